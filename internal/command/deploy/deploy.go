@@ -70,18 +70,15 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 	if err != nil {
 		return err
 	}
+	if err := dir.checkCertified(observed); err != nil {
+		return err
+	}
 	p, err := plan.New(dir.members, observed, releases)
 	if err != nil {
 		return fmt.Errorf("nothing was changed:\n%w", err)
 	}
 	if err := dir.checkLineage(p, options); err != nil {
 		return err
-	}
-	if len(p.Edits) > 0 {
-		fmt.Fprint(options.Out, describeEdits(p.Edits))
-		if !options.Overwrite && !options.TakeOver {
-			return errors.New("files were edited on the machines, and nothing was changed; --fetch copies them into this directory, and --overwrite replaces them")
-		}
 	}
 
 	checked, err := stage(ctx, p, machines)

@@ -23,6 +23,8 @@ type directory struct {
 	history plan.History
 	steps   []site.Step    // what the member list needs there
 	members []*plan.Member // as they are after the steps
+
+	uncertified map[string]error // the members that need a certificate which the directory cannot sign
 }
 
 func openDirectory(path string) (*directory, error) {
@@ -43,7 +45,7 @@ func openDirectory(path string) (*directory, error) {
 		}
 	}
 	d := &directory{site: s, history: history, members: make([]*plan.Member, len(s.Members))}
-	d.steps, err = s.Plan(time.Now())
+	d.steps, d.uncertified, err = s.PlanPossible(time.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -54,6 +56,21 @@ func openDirectory(path string) (*directory, error) {
 		err = rehearse(s, func(prepared *site.Site) error { return d.read(prepared, d.prepares) })
 	}
 	return d, err
+}
+
+// checkCertified lets only an unreachable member of the cluster go without its certificate. Its key is on its machine
+// alone, so a clone cannot fetch it, and must still be able to change the other machines.
+func (d *directory) checkCertified(observed []*plan.Machine) error {
+	for i, member := range d.members {
+		listed := slices.ContainsFunc(observed, func(m *plan.Machine) bool {
+			return m.Config != nil && m.Config.Hosts[member.Name] == member.Host
+		})
+		excused := listed && observed[i].Unreachable != ""
+		if err := d.uncertified[member.Name]; err != nil && !excused {
+			return err
+		}
+	}
+	return nil
 }
 
 func isLoopback(m site.Member) bool { return transport.Loopback(net.JoinHostPort(m.Host, "0")) }

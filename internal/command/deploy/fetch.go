@@ -16,11 +16,13 @@ import (
 	"holdfast/internal/atomicfile"
 	"holdfast/internal/command/deploy/plan"
 	"holdfast/internal/command/site"
+	"holdfast/internal/shell"
 	"holdfast/internal/sitepath"
 )
 
 // fetcher copies into the directory what it has not seen: later deployments, edits on the machines, and keys that git
 // has left out. It changes no machine. A file of the directory keeps its previous version unless that was deployed.
+// An existing file outside the directory may belong to other sites too, so it stays as it is.
 type fetcher struct {
 	*search
 	dir    string
@@ -36,6 +38,7 @@ type offer struct {
 	*origin
 	plan.Found
 	path   string // on the machine
+	shared bool
 	edited bool
 	wanted bool // the directory has not seen it
 }
@@ -61,6 +64,9 @@ func fetch(ctx context.Context, options Options, connect connector) error {
 	if err := f.apply(); err != nil {
 		return err
 	}
+	if err := f.completeGuesses(); err != nil {
+		return err
+	}
 	if err := f.noteSeen(); err != nil {
 		return err
 	}
@@ -84,11 +90,11 @@ func (f *fetcher) collect(o *origin) error {
 		if !isConfig || found.Default || (!recorded && (!local || source.Missing)) {
 			continue
 		}
-		if !site.MayHave(name) {
+		place, shared := f.placeOf(o, name)
+		if !site.MayHave(name, shared && f.secure) {
 			return fmt.Errorf("its record names the file %q, which no directory may have; nothing was fetched", name)
 		}
-		place, shared := f.placeOf(o, name)
-		next := offer{origin: o, Found: found, path: path, edited: o.Edited(path)}
+		next := offer{origin: o, Found: found, path: path, shared: shared, edited: o.Edited(path)}
 		// The directory has the shared files of every deployment in its history.
 		later := !o.known && !(shared && slices.Contains(f.history.IDs(), o.Record.ID()))
 		needed := !exists(place) && (source.Missing || o.sources == nil || slices.Contains(markingFiles, name))
@@ -127,7 +133,7 @@ func (f *fetcher) placeOf(o *origin, name string) (path string, shared bool) {
 	shared = slices.Contains(o.Record.Shared, plan.ConfigDirectory+name)
 	source, local := o.sources[name]
 	if o.Record.ID() == "" {
-		shared = site.UsuallyShared(name)
+		shared = f.seemsShared(o, name)
 	}
 	// Only a later deployment can have moved a file between a member's directory and the shared files.
 	moved := !o.known && o.Record.ID() != "" && source.Shared != shared && f.secure && sitepath.Outside(name) == name
@@ -171,6 +177,10 @@ func (f *fetcher) apply() error {
 			return fmt.Errorf("%s and %s have different versions of %s, and nothing was fetched; name the host of the one that counts with --from",
 				current[0].member.Name, current[1].member.Name, place)
 		}
+		if rival := f.absentRival(current[0]); rival != "" && exists(place) && !current[0].chosen {
+			return fmt.Errorf("%s has missed this directory's deployment to %s, so they may have different versions of %s, and nothing was fetched; "+
+				"--from %s takes its version", current[0].member.Name, rival, place, shell.Quote(current[0].member.Destination))
+		}
 		versions[place] = current
 	}
 	for _, place := range slices.Sorted(maps.Keys(versions)) {
@@ -179,6 +189,10 @@ func (f *fetcher) apply() error {
 		}
 	}
 	for _, place := range slices.Compact(slices.Sorted(slices.Values(f.gone))) {
+		if !site.Within(f.dir, filepath.Dir(place)) {
+			fmt.Fprintf(f.out, "the machine has no %s; it lies outside this directory, so it stays\n", place)
+			continue
+		}
 		backup := freeBackup(place)
 		if err := os.Rename(place, backup); err != nil {
 			return err
@@ -194,31 +208,63 @@ func (f *fetcher) apply() error {
 // currentOf returns the different versions that the directory lacks, and that no later deployment has replaced. That of
 // the chosen machine comes first.
 func currentOf(offers []offer) (current []offer) {
+	replaced := func(o offer) bool {
+		return slices.ContainsFunc(offers, func(other offer) bool { return other.Record.Supersedes(o.Record) })
+	}
+	// A version that the directory has seen counts too if a wanted version does not build on it.
+	forked := func(o offer) bool {
+		return o.Record.ID() != "" && !replaced(o) && slices.ContainsFunc(offers, func(other offer) bool {
+			return other.wanted && (other.edited || !replaced(other)) && !slices.Contains(other.Record.Lineage, o.Record.ID())
+		})
+	}
 	// Without IDs, a machine with unseen files may also be behind, so the others have a say.
 	unordered := slices.ContainsFunc(offers, func(o offer) bool { return o.wanted && !o.edited && o.Record.ID() == "" })
 	for _, o := range offers {
-		replaced := slices.ContainsFunc(offers, func(other offer) bool { return other.Record.Supersedes(o.Record) })
 		repeated := slices.ContainsFunc(current, func(other offer) bool { return other.Hash == o.Hash })
 		// An edit builds on the version that the other machines of its deployment still have.
 		editedElsewhere := slices.ContainsFunc(offers, func(other offer) bool {
 			return other.edited && other.wanted && slices.Contains(other.Record.Files[other.path], o.Hash)
 		})
-		counts := o.wanted || (unordered && !o.edited && o.Record.ID() == "")
-		if counts && !repeated && (o.edited || (!replaced && !editedElsewhere)) {
+		counts := o.wanted || forked(o) || (unordered && !o.edited && o.Record.ID() == "")
+		if counts && !repeated && (o.edited || (!replaced(o) && !editedElsewhere)) {
 			current = append(current, o)
 		}
 	}
 	return current
 }
 
+// absentRival returns a member whose machine shows no deployment now, and whose last one a shared file does not build
+// on. The directory's file then stands for that machine's version.
+func (f *fetcher) absentRival(o offer) string {
+	if !o.shared || o.known || slices.Contains(f.history.IDs(), o.Record.ID()) {
+		return ""
+	}
+	for _, name := range slices.Sorted(maps.Keys(f.local)) {
+		last := f.history.Latest(name)
+		absent := f.machineOf(f.local[name].member).Record.ID() == ""
+		if absent && last != "" && !slices.Contains(o.Record.Lineage, last) {
+			return name
+		}
+	}
+	return ""
+}
+
+// putBeside writes a version that does not replace the directory's file.
+func (f *fetcher) putBeside(place string, o offer) error {
+	beside := freeBackup(place + "." + o.member.Name)
+	if err := writeFile(beside, o.Content, 0o600); err != nil {
+		return err
+	}
+	fmt.Fprintf(f.out, "%s has another version of %s; it is now %s\n", o.member.Name, place, beside)
+	return nil
+}
+
 // take writes the first version of a file, and the others beside it.
 func (f *fetcher) take(place string, versions []offer) error {
 	for _, other := range versions[1:] {
-		beside := freeBackup(place + "." + other.member.Name)
-		if err := writeFile(beside, other.Content, 0o600); err != nil {
+		if err := f.putBeside(place, other); err != nil {
 			return err
 		}
-		fmt.Fprintf(f.out, "%s has another version of %s; it is now %s\n", other.member.Name, place, beside)
 	}
 	o := versions[0]
 	base, _ := f.baseOf(o.origin, o.path)
@@ -233,12 +279,15 @@ func (f *fetcher) take(place string, versions []offer) error {
 	case base == o.Hash:
 		fmt.Fprintf(f.out, "kept %s, which has changed only here\n", place)
 		return nil
+	case !site.Within(f.dir, place):
+		fmt.Fprintf(f.out, "kept %s, which lies outside this directory; merge the machine's version into it, or the next deployment undoes that version\n", place)
+		return f.putBeside(place, o)
 	case base != hashOf(place) || o.edited:
 		backup := freeBackup(place)
 		if err := writeFile(backup, ours, mode); err != nil {
 			return err
 		}
-		note = fmt.Sprintf("; the previous version is %s, and any change in it that was not deployed must be made again", backup)
+		note = fmt.Sprintf("; the previous version is %s, and any change in it that %s lacks must be made again", backup, o.member.Name)
 	}
 	if info, err := os.Stat(place); err == nil {
 		mode = info.Mode().Perm()
@@ -296,7 +345,12 @@ func (f *fetcher) completeLost() error {
 	if !f.secure || exists(filepath.Join(f.dir, site.AuthorityDir)) {
 		return nil
 	}
-	fmt.Fprint(f.out, `The directory can deploy again, and all clients keep working. No machine has these files; restore them if you have a copy:
+	if err := f.checkDeployable(); err != nil {
+		fmt.Fprintf(f.out, "The directory cannot deploy yet: %v\n", err)
+	} else {
+		fmt.Fprintln(f.out, "The directory can deploy again.")
+	}
+	fmt.Fprint(f.out, `All clients keep working. No machine has these files; restore them if you have a copy:
   authority/ca.key  A new member or address needs it, or else a new authority: holdfast authority add
   clients/          Without a user's password, give the user a new one: holdfast user password NAME
   invitations/      Without a site's invitation, change its copies with: holdfast invite NAME --new-password
@@ -304,6 +358,19 @@ func (f *fetcher) completeLost() error {
 docs/operate/security.md has the steps for the authority and the passwords.
 `)
 	return os.MkdirAll(filepath.Join(f.dir, site.ClientsDir), 0o700)
+}
+
+// checkDeployable returns the reason why a deployment would refuse the directory.
+func (f *fetcher) checkDeployable() error {
+	d, err := openDirectory(f.dir)
+	if err != nil {
+		return err
+	}
+	var observed []*plan.Machine
+	for _, member := range d.members {
+		observed = append(observed, f.machineOf(member))
+	}
+	return d.checkCertified(observed)
 }
 
 func writeFile(path string, content []byte, mode fs.FileMode) error {

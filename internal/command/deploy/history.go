@@ -45,12 +45,15 @@ func readHistory(dir string) (history plan.History, err error) {
 }
 
 func appendHistory(dir string, entries ...plan.Deployment) error {
+	if len(entries) == 0 {
+		return nil
+	}
 	path := filepath.Join(dir, site.HistoryFile)
 	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		text, err = []byte(historyTitle), nil
+	if errors.Is(err, fs.ErrNotExist) { // the title asks for a commit, and release 0.5 wrote no .gitignore
+		text, err = []byte(historyTitle), site.Ignore(dir)
 	}
-	if err != nil || len(entries) == 0 {
+	if err != nil {
 		return err
 	}
 	lines := []string{strings.TrimSpace(string(text))}

@@ -19,7 +19,7 @@ import (
 // checkLineage refuses a plan that would undo what the directory has not seen, and shows what that is.
 func (d *directory) checkLineage(p *plan.Plan, options Options) error {
 	marks := marksOfDirectory(d.site.Dir, d.history)
-	var unknown []*plan.Change
+	var unknown, ours []*plan.Change
 	var foreign *plan.Member
 	for _, c := range p.Changes {
 		known := d.history.Knows(c.Member, c.Machine)
@@ -28,25 +28,35 @@ func (d *directory) checkLineage(p *plan.Plan, options Options) error {
 		if !proven && marks.Foreign(marksOfMachine(c.Machine)) {
 			known, foreign = false, cmp.Or(foreign, c.Member)
 		}
-		if !known {
+		if known {
+			ours = append(ours, c)
+		} else {
 			unknown = append(unknown, c)
 		}
 	}
 	fmt.Fprint(options.Out, describeUnknown(unknown))
 	switch {
-	case options.TakeOver:
-		return nil
+	case options.TakeOver: // it covers the unknown deployments, but no keys or edits on the other machines
 	case foreign != nil:
 		return fmt.Errorf("%s belongs to a site that was set up from another directory, and nothing was changed\n"+
 			"if that directory is lost, rebuild it: holdfast deploy --dir NEW --fetch --from %s\n"+
 			"--take-over replaces that site's users, keys and settings with those of this directory", foreign, shell.Quote(foreign.Destination))
 	case len(unknown) > 0:
 		return errors.New("this directory is outdated, and nothing was changed; get the newer one, or --fetch brings this one up to date; --take-over undoes the later deployments")
+	default:
+		if err := d.checkWitnesses(p); err != nil {
+			return fmt.Errorf("%w, so this directory may be outdated, and nothing was changed; if it is the latest, pass --take-over", err)
+		}
 	}
-	if err := d.checkWitnesses(p); err != nil {
-		return fmt.Errorf("%w, so this directory may be outdated, and nothing was changed; if it is the latest, pass --take-over", err)
+	if err := checkSecrets(ours, options.Overwrite); err != nil {
+		return err
 	}
-	return d.checkSecrets(p, options.Overwrite)
+	fmt.Fprint(options.Out, describeEdits(p.Edits))
+	edited := slices.ContainsFunc(p.Edits, func(e plan.Edit) bool { return slices.Contains(names(ours), e.Member.Name) })
+	if edited && !options.Overwrite {
+		return errors.New("files were edited on the machines, and nothing was changed; --fetch copies them into this directory, and --overwrite replaces them")
+	}
+	return nil
 }
 
 func describeUnknown(changes []*plan.Change) string {
@@ -82,8 +92,8 @@ func (d *directory) checkWitnesses(p *plan.Plan) error {
 }
 
 // checkSecrets guards the files that git leaves out. They may be missing or old although the history is up to date.
-func (d *directory) checkSecrets(p *plan.Plan, overwrite bool) error {
-	for _, c := range p.Changes {
+func checkSecrets(changes []*plan.Change, overwrite bool) error {
+	for _, c := range changes {
 		for _, path := range slices.Sorted(maps.Keys(c.Machine.Record.Files)) {
 			name, found := strings.TrimPrefix(path, plan.ConfigDirectory), c.Machine.Files[path]
 			_, has := c.Member.Files[path]

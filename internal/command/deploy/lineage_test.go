@@ -194,7 +194,7 @@ func TestALostDirectoryIsRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { test(deployedByRelease05(t)) })
 }
 
-func TestAFileFromOutsideIsFetchedToItsPlaceOrIntoTheDirectory(t *testing.T) {
+func TestAFileFromOutsideIsFetchedBesideItsPlaceOrIntoTheDirectory(t *testing.T) {
 	securelyDeployed(t, func(w *world) {
 		common := filepath.Join("..", filepath.Base(w.TempDir()), "common.toml")
 		w.write(common, "# first\n")
@@ -202,9 +202,11 @@ func TestAFileFromOutsideIsFetchedToItsPlaceOrIntoTheDirectory(t *testing.T) {
 		w.must(w.deploy(Options{}))
 		w.node("n2").put(plan.ConfigDirectory+strings.Replace(common, "..", "_parent", 1), "# edited\n")
 		w.must(w.deploy(Options{Fetch: true}))
-		if w.read(common) != "# edited\n" {
-			t.Errorf("the edit was not fetched:\n%s", &w.out)
+		w.said("outside this directory", "common.toml.n2~")
+		if w.read(common) != "# first\n" {
+			t.Fatalf("the file of all sites was replaced:\n%s", &w.out)
 		}
+		w.write(common, w.read(common+".n2~"))
 		w.must(w.deploy(Options{}))
 
 		w.dir = filepath.Join(w.TempDir(), "elsewhere")
@@ -405,10 +407,19 @@ func (s *workstations) deployAndCheck() error {
 	return err
 }
 
-// fetch acts as an operator who reads the output: the lines of each version that it names go into the file.
+// fetch acts as an operator who reads the output: the lines of each version that it names go into the file. Unless the
+// fetch has stopped at a conflict, the operator trusts that no line which the directory has deployed is lost.
 func (s *workstations) fetch() error {
-	before := s.contents()
+	before, trusted := s.contents(), ""
 	err := s.deploy(Options{Fetch: true})
+	for _, m := range s.nodes {
+		known := strings.Contains(before[filepath.Join(s.dir, site.HistoryFile)], m.record.ID())
+		if known && !strings.Contains(fmt.Sprint(err), "different versions") {
+			for _, found := range m.files {
+				trusted += string(found.Content)
+			}
+		}
+	}
 	for _, name := range memberNames {
 		if strings.Contains(fmt.Sprint(err), "different versions") {
 			err = s.deploy(Options{Fetch: true, From: name + ".test"})
@@ -421,7 +432,11 @@ func (s *workstations) fetch() error {
 		s.said(path)
 		s.must(os.Remove(path))
 		name, _ := filepath.Rel(s.dir, regexp.MustCompile(`(\.n\d)?~$`).ReplaceAllString(path, ""))
-		s.add(name, strings.Join(editLine.FindAllString(content, -1), ""))
+		for _, line := range editLine.FindAllString(content, -1) {
+			if !strings.Contains(trusted, line) {
+				s.add(name, line)
+			}
+		}
 	}
 	after := s.contents()
 	for path, content := range before {

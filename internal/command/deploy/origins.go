@@ -119,7 +119,8 @@ func (s *search) run(ctx context.Context) error {
 	return nil
 }
 
-// absence returns an error for the members of the directory that are no origins.
+// absence returns an error for the members of the directory that are no origins. A leaving member may be dead for
+// good, so it counts only if there is no origin at all.
 func (s *search) absence() error {
 	opened, err := site.Open(s.options.Directory)
 	if err != nil {
@@ -127,9 +128,24 @@ func (s *search) absence() error {
 	}
 	var errs []error
 	for _, m := range opened.Members {
-		errs = append(errs, s.missed[m.Destination()])
+		if !m.Leaving || len(s.origins) == 0 {
+			errs = append(errs, s.missed[m.Destination()])
+		}
 	}
 	return errors.Join(errs...)
+}
+
+// machineOf returns what the search has seen of a member's machine. That may be nothing.
+func (s *search) machineOf(member *plan.Member) *plan.Machine {
+	for _, o := range s.origins {
+		if o.member.Name == member.Name {
+			return o.Machine
+		}
+	}
+	if unreachable, ok := errors.AsType[*remote.UnreachableError](s.missed[member.Destination]); ok {
+		return &plan.Machine{Unreachable: unreachable.Reason}
+	}
+	return &plan.Machine{}
 }
 
 func (s *search) superseded(o *origin) bool {

@@ -41,7 +41,7 @@ func rehearse(s *site.Site, look func(*site.Site) error) error {
 	if err != nil {
 		return err
 	}
-	steps, err := copied.Plan(time.Now())
+	steps, _, err := copied.PlanPossible(time.Now())
 	if err != nil {
 		return err
 	}

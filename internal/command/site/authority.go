@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -64,12 +65,15 @@ func pairFiles(keyFile string, key []byte, certFile string, certificate []byte) 
 	return []file{{path: keyFile, content: key, mode: private}, {path: certFile, content: certificate, mode: public}}
 }
 
+// errNoAuthority marks the error for a certificate that the directory cannot sign.
+var errNoAuthority = errors.New("if the key is lost, replace the authority with `holdfast authority`")
+
 // issue returns the files of a new key and certificate for a member.
 func (s *Site) issue(m Member, hosts []string, now time.Time) ([]file, error) {
 	authority, err := s.loadAuthority()
 	if err != nil {
-		return nil, fmt.Errorf("member %s needs a new certificate, and that needs %s with its key %s: %w; if the key is lost, replace the authority with `holdfast authority`",
-			m.Name, s.path(AuthorityFile), s.authorityKey(), err)
+		return nil, fmt.Errorf("member %s needs a new certificate, and that needs %s with its key %s: %w; %w",
+			m.Name, s.path(AuthorityFile), s.authorityKey(), err, errNoAuthority)
 	}
 	template := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: m.Name, Organization: []string{s.Cluster}},

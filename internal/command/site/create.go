@@ -14,7 +14,7 @@ import (
 // overwrites nothing. After an error it removes all that it has written.
 func Create(dir string, l *Layout, secret []byte, now time.Time) (err error) {
 	s := &Site{Dir: dir, Cluster: l.Cluster}
-	var names []string
+	names := []string{HistoryFile} // with it, the new site would pass for the one that was deployed
 	for _, m := range l.Members {
 		names = append(names, m.Name)
 	}

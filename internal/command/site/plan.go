@@ -1,6 +1,7 @@
 package site
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -32,26 +33,42 @@ func (step Step) writes(path string) bool {
 // Plan returns the steps that make the directory follow the member list, and changes nothing. It needs the authority's
 // key only if a member needs a certificate. In a directory from plain init, it only repairs file modes.
 func (s *Site) Plan(now time.Time) ([]Step, error) {
+	steps, uncertified, err := s.PlanPossible(now)
+	for _, m := range s.Members {
+		if reason := uncertified[m.Name]; reason != nil {
+			return nil, reason
+		}
+	}
+	return steps, err
+}
+
+// PlanPossible is like [Site.Plan], but leaves out the certificates for which the directory lacks the authority's key.
+// It returns the error of each such member, by name.
+func (s *Site) PlanPossible(now time.Time) (steps []Step, uncertified map[string]error, err error) {
 	if !s.Secure {
-		return s.planModes(), nil
+		return s.planModes(), nil, nil
 	}
-	steps, err := s.planCopies()
+	steps, err = s.planCopies()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	uncertified = map[string]error{}
 	for _, m := range s.Members {
 		own, err := s.planMember(m, now)
-		if err != nil {
-			return nil, Explain(s.Dir, err)
+		switch {
+		case errors.Is(err, errNoAuthority):
+			uncertified[m.Name] = Explain(s.Dir, err)
+		case err != nil:
+			return nil, nil, Explain(s.Dir, err)
 		}
 		steps = append(steps, own...)
 	}
 	dates, err := s.planDates(steps)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	contexts, err := s.planContexts()
-	return slices.Concat(steps, dates, contexts, s.PlanInvitations(), s.planModes()), err
+	return slices.Concat(steps, dates, contexts, s.PlanInvitations(), s.planModes()), uncertified, err
 }
 
 // Perform writes the files of a plan.
@@ -117,8 +134,11 @@ func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
 		return steps, err
 	}
 	files, err := s.issue(m, hosts, now)
+	if err != nil {
+		return steps, err
+	}
 	text := fmt.Sprintf("issue a certificate for member %s at %s, because %s", m.Name, strings.Join(hosts, " and "), reason)
-	return append(steps, Step{Member: m.Name, Text: text, files: files}), err
+	return append(steps, Step{Member: m.Name, Text: text, files: files}), nil
 }
 
 // commonLinks returns the links to shared files that all the other members have, and that a new member lacks.

@@ -58,24 +58,23 @@ func (s *Site) Files(m Member) (map[string]Source, error) {
 			return nil, fmt.Errorf("%s is no regular file, so no machine can get it; move it away", path)
 		default:
 			own := path == m.path(name) && !sitepath.Same(path, s.path(name))
+			if !MayHave(name, !own && s.Secure) {
+				return nil, fmt.Errorf("%s is hidden or has a name that the site uses itself, so no machine can get it; rename the file or its directory", path)
+			}
 			sources[name] = Source{Path: path, Shared: !own}
 		}
 	}
 	return sources, nil
 }
 
-// MayHave reports whether a machine's file with this name can have a place in a site's directory.
-func MayHave(name string) bool {
+// MayHave reports whether a machine's file with this name can have a place beside site.toml, or else in a member's
+// directory. It holds for both directions, so that whatever was deployed can be fetched. Hidden files, such as those
+// of git, control programs on the workstation.
+func MayHave(name string, shared bool) bool {
 	first, _, _ := strings.Cut(name, "/")
 	hidden := strings.Contains("/"+name, "/.")
 	ours := first == AuthorityDir || first == ClientsDir || name == HistoryFile || name == SSHFile
-	return filepath.IsLocal(name) && !hidden && !ours
-}
-
-// UsuallyShared tells the place of a file if the machine's record does not.
-func UsuallyShared(name string) bool {
-	included := filepath.Ext(name) == ".toml" && name != ConfigFile
-	return included || slices.Contains([]string{NATSFile, SecretFile, AuthorityFile}, name)
+	return filepath.IsLocal(name) && !hidden && !(shared && ours)
 }
 
 // NamedFiles returns the paths that the configurations name, as far as they can be read. It leaves out those that are
@@ -179,15 +178,15 @@ func (s *Site) checkUnhidden(m Member, name, path string) error {
 
 // StaysHere reports whether a path leads into a directory that must not leave the workstation.
 func (s *Site) StaysHere(path string) bool {
-	return s.Secure && (within(s.path(AuthorityDir), path) || within(s.path(ClientsDir), path))
+	return s.Secure && (Within(s.path(AuthorityDir), path) || Within(s.path(ClientsDir), path))
 }
 
 func staysHereError(path string) error {
 	return fmt.Errorf("%s leads to the authority's key or the passwords, which no machine may get; remove the link, or the setting that names it", path)
 }
 
-// within reports whether a path leads into a directory. Both must exist.
-func within(dir, path string) bool {
+// Within reports whether a path leads into a directory. Both must exist.
+func Within(dir, path string) bool {
 	resolve := func(path string) string {
 		path, _ = filepath.Abs(path)
 		path, _ = filepath.EvalSymlinks(path)

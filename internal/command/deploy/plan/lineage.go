@@ -42,8 +42,16 @@ func (h History) has(id, member string) bool {
 	return slices.ContainsFunc(h, func(d Deployment) bool { return d.ID == id && slices.Contains(d.Members, member) })
 }
 
-func (h History) names(member string) bool {
-	return slices.ContainsFunc(h, func(d Deployment) bool { return slices.Contains(d.Members, member) })
+func (h History) names(member string) bool { return h.Latest(member) != "" }
+
+// Latest returns the last deployment of a member that the directory has sent or fetched, or "".
+func (h History) Latest(member string) string {
+	for _, d := range slices.Backward(h) {
+		if slices.Contains(d.Members, member) {
+			return d.ID
+		}
+	}
+	return ""
 }
 
 // EndsWith reports whether a member's files in the directory build on a deployment. An empty history ends with "".
