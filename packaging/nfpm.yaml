@@ -17,7 +17,7 @@ contents:
   - {src: usr/lib/systemd/system/holdfast-backup.timer, dst: /usr/lib/systemd/system/holdfast-backup.timer}
   - {src: usr/lib/systemd/system/holdfast-backup-dir.service, dst: /usr/lib/systemd/system/holdfast-backup-dir.service}
   - {src: usr/lib/systemd/system/holdfast-backup-dir.timer, dst: /usr/lib/systemd/system/holdfast-backup-dir.timer}
-  - {src: usr/lib/systemd/system/holdfast-backup-failed.service, dst: /usr/lib/systemd/system/holdfast-backup-failed.service}
+  - {src: usr/lib/systemd/system/holdfast-backup-failed@.service, dst: /usr/lib/systemd/system/holdfast-backup-failed@.service}
   - {src: usr/lib/sysusers.d/holdfast.conf, dst: /usr/lib/sysusers.d/holdfast.conf}
   - {dst: /etc/holdfast, type: dir}
   - {src: packaging/holdfast.toml, dst: /etc/holdfast/holdfast.toml, type: config|noreplace, file_info: {mode: 0644}}

@@ -15,7 +15,7 @@ import (
 func TestSystemdAcceptsTheBackupUnits(t *testing.T) {
 	arguments := []string{"verify", "--man=no"}
 	dir := t.TempDir() // systemd would also read the other units beside them
-	for _, name := range []string{"holdfast-backup.service", "holdfast-backup.timer", "holdfast-backup-dir.service", "holdfast-backup-dir.timer", "holdfast-backup-failed.service"} {
+	for _, name := range []string{"holdfast-backup.service", "holdfast-backup.timer", "holdfast-backup-dir.service", "holdfast-backup-dir.timer", "holdfast-backup-failed@.service"} {
 		text, err := os.ReadFile(name)
 		if err == nil { // systemd checks that the program exists
 			text = bytes.ReplaceAll(text, []byte("=/usr/local/bin/holdfast"), []byte("=/bin/true"))
@@ -37,6 +37,18 @@ func TestTheBackupUnitsNeedTheMountOfTheirDirectory(t *testing.T) {
 		written := strings.TrimPrefix(settings["ReadWritePaths"][0], "-")
 		if got := settings["RequiresMountsFor"]; !slices.Contains(got, written) {
 			t.Errorf("%s: RequiresMountsFor=%q, want %s", name, got, written)
+		}
+	}
+}
+
+func TestABackupUnitSetsAndClearsOnlyItsOwnFailure(t *testing.T) {
+	sets := readUnit(t, "holdfast-backup-failed@.service")["ExecStart"]
+	for _, name := range []string{"holdfast-backup.service", "holdfast-backup-dir.service"} {
+		settings := readUnit(t, name)
+		got := slices.Concat(settings["OnFailure"], sets, settings["ExecStartPost"])
+		want := []string{"holdfast-backup-failed@%N.service", "/bin/touch /var/lib/%i.failed", "+/bin/rm -f /var/lib/%N.failed"}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
 }

@@ -50,7 +50,7 @@ reports_backup() { [[ $(holdfast status) = *'the nightly backup of n2 has failed
 await reports_backup
 on n2 'cd /var/backups/holdfast && rm manifests && umask 077 && cp -r ../manifests .'
 on n2 systemctl start holdfast-backup-dir.service
-fails on n2 test -e /var/lib/holdfast-backup.failed
+fails on n2 test -e /var/lib/holdfast-backup-dir.failed
 
 : An edit on a machine stops the deployment until it is fetched.
 on n2 'echo "# edited on n2" >>/etc/holdfast/site.toml'
