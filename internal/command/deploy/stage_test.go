@@ -84,6 +84,19 @@ func TestAnotherStoreNeedsTheFlagOnlyIfNoMajorityHasTheMessages(t *testing.T) {
 		w.must(w.deploy(Options{DryRun: true}))
 		w.configure("store = '/mnt/new'\n")
 		w.refused(Options{}, "--allow-loss")
+		for _, m := range w.nodes { // then no machine has a forecast
+			m.atStart, m.loaded = nil, nil
+		}
+		w.refused(Options{}, "--allow-loss")
+	})
+}
+
+func TestARefusalByTheOldLimitsOfRelease05NamesItsRemedy(t *testing.T) {
+	deployed(t, func(w *world) {
+		w.configure(orders)
+		w.write("nats.conf", "# higher limits\n")
+		w.cluster = cluster{maxLevel: 5, forecast: "the definition of stream \"ORDERS\" is not applied: a limit\n"}
+		w.refused(Options{}, "first deploy the limits or the new release")
 	})
 }
 

@@ -21,8 +21,9 @@ type Outlook struct {
 	Losses []string
 }
 
-// reportsRemovalsFrom is the highest level of the first release whose nodes report the updates that remove messages.
-const reportsRemovalsFrom = 6
+// fullForecastFrom is the highest level of the first release whose nodes report the updates that remove messages, and
+// use the limits of the new files.
+const fullForecastFrom = 6
 
 // Witnesses returns the machines in the order in which to ask them for a forecast. The leader applies the
 // definitions, and a stopped node may have an old state.
@@ -45,7 +46,12 @@ func (p *Plan) Witnesses() []*Change {
 func (p *Plan) Foresee(witness *Change, text string) {
 	report, status := forecast.Parse(text), witness.Machine.Status
 	losses := slices.Concat(p.newlyHidden(status, report.Hidden), report.Removing)
-	if status != nil && status.MaxLevel < reportsRemovalsFrom && witness.Member.Config.AllowsShrink {
+	oldRelease := status != nil && status.MaxLevel < fullForecastFrom
+	if oldRelease && len(report.Refused) > 0 && witness.changesNATSFiles() {
+		report.Refused = append(report.Refused, "the running release has checked the definitions against the old limits; "+
+			"if one needs a higher limit, first deploy the limits or the new release without that definition")
+	}
+	if oldRelease && witness.Member.Config.AllowsShrink {
 		for _, entry := range report.Pending {
 			if strings.HasPrefix(entry, "update ") {
 				losses = append(losses, "the files have allow_shrink, and the running release cannot tell whether this removes messages: "+entry)
@@ -62,24 +68,32 @@ func (p *Plan) Foresee(witness *Change, text string) {
 
 // Guess takes the place of Foresee if no machine has a forecast. It assumes the worst of the changed files.
 func (p *Plan) Guess(reason error) {
-	// The program reads the store of a stopped node, so its failure means that the store is empty. A kept one may be too old.
+	p.Outlook = Outlook{Losses: p.lossesBySettings()}
+	// The program reads the store that a stopped node will have, so its failure means that this store is empty.
+	// A kept program may be too old for that.
 	mayHaveMessages := func(c *Change) bool { return c.configured() && (c.Machine.Running || c.Release == nil) }
 	if !slices.ContainsFunc(p.Changes, mayHaveMessages) {
 		return
 	}
-	p.Outlook = Outlook{Unknown: reason.Error(), Losses: p.lossesBySettings()}
+	p.Outlook.Unknown = reason.Error()
 	risky := func(c *Change) bool {
 		old, next := c.Machine.Config, c.Member.Config
 		if !c.configured() || old == nil {
 			return false
 		}
 		shrinks := next.AllowsShrink && next.Definitions != old.Definitions
-		inNATSSyntax := func(file string) bool { return file == next.NATSFile || path.Ext(file) == ".conf" }
-		return shrinks || old.NATSFile != next.NATSFile || slices.ContainsFunc(c.changedConfig(), inNATSSyntax)
+		return shrinks || c.changesNATSFiles()
 	}
 	if slices.ContainsFunc(p.Changes, risky) {
 		p.Outlook.Losses = append(p.Outlook.Losses, "the new accounts or definitions may hide or delete messages, and no node can tell")
 	}
+}
+
+// changesNATSFiles reports whether the accounts or their limits may change.
+func (c *Change) changesNATSFiles() bool {
+	old, next := c.Machine.Config, c.Member.Config
+	inNATSSyntax := func(file string) bool { return file == next.NATSFile || path.Ext(file) == ".conf" }
+	return old != nil && (old.NATSFile != next.NATSFile || slices.ContainsFunc(c.changedConfig(), inNATSSyntax))
 }
 
 // newlyHidden leaves out the accounts that are hidden already, and those without messages. Only a running node has a
