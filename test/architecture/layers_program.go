@@ -15,7 +15,7 @@ var programLayers = map[string]layer{
 	"internal/webpage":  {},
 	"internal/sitepath": {imports: []string{"internal/unit"}},
 
-	"internal/command/site": {imports: []string{"internal/sitepath", "internal/tomltext", "internal/atomicfile", "internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
+	"internal/command/site": {imports: []string{"internal/command/deploy/plan", "internal/sitepath", "internal/tomltext", "internal/atomicfile", "internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
 
 	"internal/command/deploy/difference": {pure: true, imports: []string{"internal/tomltext"}, external: []string{"github.com/BurntSushi/toml"}},
 

@@ -247,7 +247,7 @@ func TestAReplacementOfTheAuthorityLocksOutNoClient(t *testing.T) {
 			w.must(w.deploy(Options{}))
 			s, err := site.Open(w.dir)
 			w.must(err)
-			first, client, deployed := w.read("n1/nats.pem"), w.read("ca.pem"), true
+			first, client := w.read("n1/nats.pem"), w.read("ca.pem")
 			for step := 0; w.accepts(client, first, "n1.test"); step++ {
 				if step == 500 {
 					t.Fatalf("seed %d: the replacement does not end:\n%s", seed, &w.out)
@@ -259,11 +259,9 @@ func TestAReplacementOfTheAuthorityLocksOutNoClient(t *testing.T) {
 						client = w.read("ca.pem")
 					}
 				case 1, 2:
-					_, err := s.SwitchAuthority()
-					deployed = deployed && err != nil
+					_, _ = s.SwitchAuthority() // it may be refused
 				case 3:
-					if deployed { // as the manual says
-						_, _ = s.FinishAuthority() // it may be refused
+					if _, err := s.FinishAuthority(); err == nil {
 						client = w.read("ca.pem")
 					}
 				case 4:
@@ -272,7 +270,7 @@ func TestAReplacementOfTheAuthorityLocksOutNoClient(t *testing.T) {
 					}
 				default:
 					w.faultAt, w.fault = 1+random.IntN(40), w.all((*model).disconnect)
-					deployed = w.deploy(Options{}) == nil
+					_ = w.deploy(Options{}) // the fault may end it
 					if len(w.did(remote.Restart)) > 0 {
 						t.Fatalf("seed %d: a reload is enough, but the changes are %v", seed, w.changes)
 					}
@@ -288,6 +286,29 @@ func TestAReplacementOfTheAuthorityLocksOutNoClient(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheOldAuthorityStaysUntilEveryMachineHasItsNewCertificate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := secureSite(t, "n1=n1.test")
+		w.nodes = map[string]*model{"n1.test": {world: w, name: "n1", files: map[string]plan.Found{}}}
+		w.must(w.deploy(Options{}))
+		s, err := site.Open(w.dir)
+		w.must(err)
+		_, err = s.AddAuthority(time.Now())
+		w.must(err)
+		_, err = s.SwitchAuthority()
+		w.must(err)
+		steps, err := s.Plan(time.Now())
+		w.must(err)
+		w.must(site.Perform(steps)) // as a deployment does that is then taken back
+		if _, err := s.FinishAuthority(); err == nil || !strings.Contains(err.Error(), "the machine of member n1") {
+			t.Fatalf("before the deployment: %v", err)
+		}
+		w.must(w.deploy(Options{}))
+		_, err = s.FinishAuthority()
+		w.must(err)
+	})
 }
 
 func TestAnExchangedAuthorityStopsTheDeployment(t *testing.T) {

@@ -54,7 +54,7 @@ func (r *rollout) run(ctx context.Context) error {
 	if unhealthy != nil && !r.blameless(ctx) {
 		return r.takeBack(ctx, unhealthy)
 	}
-	if err := errors.Join(r.confirm(ctx), r.rememberAll()); err != nil {
+	if err := r.confirmAndRemember(ctx); err != nil {
 		return errors.Join(unhealthy, err)
 	}
 	if unhealthy != nil {
@@ -66,7 +66,7 @@ func (r *rollout) run(ctx context.Context) error {
 
 // runFinal confirms a change that cannot be taken back, before any node uses it.
 func (r *rollout) runFinal(ctx context.Context) error {
-	err := errors.Join(r.confirm(ctx), r.rememberAll())
+	err := r.confirmAndRemember(ctx)
 	if err != nil {
 		return err
 	}
@@ -99,10 +99,15 @@ func (r *rollout) activateAll(ctx context.Context) error {
 	return nil
 }
 
-func (r *rollout) rememberAll() error {
-	var errs []error
+func (r *rollout) confirmAndRemember(ctx context.Context) error {
+	unconfirmed := r.confirm(ctx)
+	errs := []error{unconfirmed}
 	for _, c := range r.plan.Changes {
-		errs = append(errs, r.remember(c.Member, c.Finished()))
+		record := c.Finished()
+		if unconfirmed != nil { // the machine may return to its old files
+			record.Files = c.Begun().Files
+		}
+		errs = append(errs, r.remember(c.Member, record))
 	}
 	return errors.Join(errs...)
 }

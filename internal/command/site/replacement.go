@@ -2,6 +2,7 @@ package site
 
 import (
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/command/deploy/plan"
 	"holdfast/node/config"
 )
 
@@ -114,7 +116,7 @@ func (s *Site) FinishAuthority() (name string, err error) {
 	return f.retired[0].Subject.CommonName, writeAll(files)
 }
 
-// checkUnused returns an error if a member still has a certificate from one of the authorities.
+// checkUnused returns an error if a member or its machine may still have a certificate from one of the authorities.
 func (s *Site) checkUnused(authorities []*x509.Certificate) error {
 	for _, m := range s.Members {
 		own, err := s.settingsOf(m)
@@ -122,15 +124,31 @@ func (s *Site) checkUnused(authorities []*x509.Certificate) error {
 			return err
 		}
 		chain, _ := readCertificates(own.certFile) // it may exist only on the machine
-		if !signedBy(chain, authorities...) {
-			continue
-		}
-		if own.ownsCertFile {
+		old := signedBy(chain, authorities...)
+		switch {
+		case old && own.ownsCertFile:
 			return fmt.Errorf("member %s still has a certificate from the old authority; run `holdfast deploy` first", m.Name)
+		case old:
+			return fmt.Errorf("your own certificate %s is from the old authority; replace it, and run `holdfast deploy` first", own.certFile)
+		case own.ownsCertFile && m.awaitsCertificate():
+			return fmt.Errorf("the machine of member %s may still have a certificate from the old authority; run `holdfast deploy` first, "+
+				"or delete %s if you copy the files by hand", m.Name, m.path(plan.RecordName))
 		}
-		return fmt.Errorf("your own certificate %s is from the old authority; replace it, and run `holdfast deploy` first", own.certFile)
 	}
 	return nil
+}
+
+// awaitsCertificate reports whether the member has a deployment record that does not prove its present certificate.
+func (m Member) awaitsCertificate() bool {
+	text, err := os.ReadFile(m.path(plan.RecordName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	// A file that cannot be read proves nothing.
+	var record plan.Record
+	_ = json.Unmarshal(text, &record)
+	certificate, _ := os.ReadFile(m.path(CertFile))
+	return !slices.Equal(record.Files[plan.ConfigDirectory+CertFile], []string{plan.NewFile(certificate, 0).Hash})
 }
 
 // PlanInvitations gives the authorities of ca.pem to the invitations that were written before a step of a replacement.
