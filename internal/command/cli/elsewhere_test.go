@@ -38,6 +38,12 @@ func TestFilesOfTheMachinesBreakNoCommandOnTheWorkstation(t *testing.T) {
 		"a key and an authority of nats.conf": {func(s *secureSite, natsFile string) {
 			s.append(natsFile, "mqtt { port: 8883, tls { cert_file: /etc/holdfast/nats.pem, key_file: "+credentials+"key, ca_file: /absent/ca.pem } }")
 		}, []string{credentials + "key", "/absent/ca.pem"}},
+		"variables for files of the machine": {func(s *secureSite, natsFile string) {
+			writeFile(t, filepath.Join(s.dir, "paths.conf"), "CA = /absent/ca.pem\n")
+			s.append(natsFile, "CERT = /absent/x.pem\nKEY = /etc/holdfast/nats.key\ninclude paths.conf\n")
+			s.append(natsFile, "mqtt { port: 8883, tls { cert_file: $CERT\nkey_file: $KEY, ca_file: $CA } }\n")
+			s.append(natsFile, "websocket { port: 9443, tls { cert_file: /etc/holdfast/nats.pem, key_file: $KEY } }")
+		}, []string{"/absent/x.pem", "/absent/ca.pem"}},
 		"the certificate for sites": {func(s *secureSite, natsFile string) {
 			s.append(natsFile, "leafnodes { port: 7522, tls { cert_file: /absent/hub.pem, key_file: /absent/hub.key } }")
 		}, []string{"/absent/hub.pem", "/absent/hub.key"}},

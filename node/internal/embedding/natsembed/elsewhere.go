@@ -1,6 +1,8 @@
 package natsembed
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -39,7 +41,7 @@ func parseFor(cfg *config.Config, live bool) (in *included, unchecked []string, 
 		return nil, nil, err
 	}
 	defer os.RemoveAll(dir)
-	c := &confCopy{dir: dir, root: sitepath.Root(cfg.Files()[0])}
+	c := &confCopy{dir: dir, root: sitepath.Root(cfg.Files()[0]), variables: map[string]string{}}
 	first := sitepath.File{Name: cfg.NATS.Include, Path: cfg.NATS.Include}
 	for name, path := range cfg.NamedFiles() {
 		if path == cfg.NATS.Include {
@@ -62,6 +64,7 @@ type confCopy struct {
 	root      sitepath.File
 	originals []string // pairs of a copy and its original, for errors
 	unchecked []string
+	variables map[string]string // the latest value of each key; any key may serve as a variable
 }
 
 // add copies a file, and returns the name of the copy. Outer has the files that include it.
@@ -77,18 +80,33 @@ func (c *confCopy) add(file sitepath.File, outer []string) (name string, err err
 	c.originals = append(c.originals, filepath.Join(c.dir, name), file.Path, name, filepath.Base(file.Path))
 	text := string(content)
 	values := writtenValues(text)
-	for _, v := range slices.Backward(values) { // so the earlier positions stay valid
-		var replacement string
+	isVariable := func(v writtenValue) bool { return bytes.HasPrefix(content[v.start:], []byte("$")) }
+	copies := map[int]string{}
+	for i, v := range values { // in order, because an include may define a variable
 		if v.key == "include" {
-			replacement, err = c.add(c.root.Find(filepath.Join(filepath.Dir(file.Name), v.text)), append(outer, file.Path))
-		} else {
-			replacement, err = c.pathFor(v, values)
+			copies[i], err = c.add(c.root.Find(filepath.Join(filepath.Dir(file.Name), v.text)), append(outer, file.Path))
+		} else if isVariable(v) {
+			values[i].text = cmp.Or(c.variables[strings.ToLower(v.text[1:])], v.text)
 		}
 		if err != nil {
 			return "", err
 		}
-		if replacement != v.text {
+		c.variables[v.key] = values[i].text
+	}
+	for i, v := range slices.Backward(values) { // so the earlier positions stay valid
+		replacement, included := copies[i]
+		if !included {
+			replacement, err = c.pathFor(v, values)
+		}
+		switch {
+		case err != nil:
+			return "", err
+		case replacement == v.text:
+		case !isVariable(v):
 			text = text[:v.start] + strconv.Quote(replacement) + text[v.end:]
+		case replacement != c.here(v.text): // otherwise the variable's own line has the replacement
+			// The parser refuses an unused variable, and keeps the last value of a key.
+			text = text[:v.end] + ", " + v.key + ": " + strconv.Quote(replacement) + text[v.end:]
 		}
 	}
 	return name, os.WriteFile(filepath.Join(c.dir, name), []byte(text), 0o600)
