@@ -20,7 +20,7 @@ func PrintDefinitions(w io.Writer, monitor string) error {
 
 // PrintDefinitionsDiff prints what the definitions of a configuration file would change in the cluster of the
 // monitor at HOST:PORT. If file is "", the node reads its own file again. If the node does not run, the file's
-// store stands for the cluster.
+// store stands for the cluster, and the first line says so.
 func PrintDefinitionsDiff(w io.Writer, monitor, file string) error {
 	if file == "" {
 		return monitorclient.PrintDefinitionsDiff(w, monitor, nil)
@@ -36,6 +36,7 @@ func PrintDefinitionsDiff(w io.Writer, monitor, file string) error {
 			return err
 		}
 		text, err = predictOnStore(cfg, state)
+		text = "note: the node does not run, so this compares the file with its store, which may be outdated\n" + text
 	}
 	if err == nil {
 		_, err = io.WriteString(w, text)

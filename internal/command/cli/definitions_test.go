@@ -165,7 +165,7 @@ func TestARenamedAccountShowsWhatItHidesAlsoWhileTheNodeIsDown(t *testing.T) {
 	want := []string{`no client can reach stream "S" of account A`, "the account has 2 messages of", `create stream "S" in account "B"`}
 	expect(t, "definitions --diff -c "+s.file, 0, want...)
 	s.node.Kill()
-	expect(t, "definitions --diff -c "+s.file, 0, want...)
+	expect(t, "definitions --diff -c "+s.file, 0, append(want, "note: the node does not run")...)
 }
 
 func TestDefinitionsTakeSubjectsOnceTheyAreFree(t *testing.T) {
