@@ -104,7 +104,11 @@ func hubFlags(cmd *cobra.Command) func(...nats.Option) (*nats.Conn, error) {
 			return nil, err
 		}
 		as := login{authority: admin.Authority}
-		return as.connect(cmd, admin.URL, append(options, nats.UserInfo(admin.User, admin.Password))...)
+		conn, err := as.connect(cmd, admin.URL, append(options, nats.UserInfo(admin.User, admin.Password))...)
+		if err != nil && admin.PreviousUser != "" { // the new password may not be deployed yet
+			return as.connect(cmd, admin.URL, append(options, nats.UserInfo(admin.PreviousUser, admin.PreviousPassword))...)
+		}
+		return conn, err
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -34,20 +35,36 @@ func siteFlag(cmd *cobra.Command, others ...string) func() (*site.Site, error) {
 // statusQuery is a run of `holdfast status`.
 type statusQuery struct {
 	cmd  *cobra.Command
+	out  io.Writer
 	user string // for ssh
 	// local asks a monitor on this machine. arguments make another machine's holdfast do the same.
-	local     func(address string) error
+	local     func(out io.Writer, address string) error
 	arguments []string
 	redraws   bool // it fills the terminal again and again
 }
 
-// askSite prints the status of the first member that responds, and the reasons of those before it. Members on this
-// machine come first. A monitor listens on loopback, so the others are asked through ssh.
-func (q *statusQuery) askSite(ctx context.Context, s *site.Site) error {
+// nearestFirst returns the members of a site, with those on this machine first.
+func nearestFirst(s *site.Site) []site.Member {
 	here := slices.DeleteFunc(slices.Clone(s.Members), func(m site.Member) bool { return !m.IsHere() })
-	elsewhere := slices.DeleteFunc(slices.Clone(s.Members), site.Member.IsHere)
-	for i, m := range slices.Concat(here, elsewhere) {
-		err := q.askMember(ctx, m, i < len(here))
+	return append(here, slices.DeleteFunc(slices.Clone(s.Members), site.Member.IsHere)...)
+}
+
+// respondingFirst moves the first member that responds to the front. A watch needs that, because it stays with a node
+// that is down.
+func (q statusQuery) respondingFirst(ctx context.Context, members []site.Member) []site.Member {
+	q.out = io.Discard
+	i := slices.IndexFunc(members, func(m site.Member) bool { return q.askMember(ctx, m) == nil })
+	if i < 0 {
+		return members
+	}
+	return slices.Concat(members[i:], members[:i])
+}
+
+// askSite prints the status of the first member that responds, and the reasons of those before it. A monitor listens
+// on loopback, so the members on other machines are asked through ssh.
+func (q statusQuery) askSite(ctx context.Context, members []site.Member) error {
+	for _, m := range members {
+		err := q.askMember(ctx, m)
 		if err == nil || ctx.Err() != nil {
 			return nil
 		}
@@ -56,7 +73,7 @@ func (q *statusQuery) askSite(ctx context.Context, s *site.Site) error {
 	return errors.New("no member of the site has responded")
 }
 
-func (q *statusQuery) askMember(ctx context.Context, m site.Member, isHere bool) error {
+func (q statusQuery) askMember(ctx context.Context, m site.Member) error {
 	listen, err := m.Monitor()
 	if err != nil {
 		return err
@@ -65,9 +82,9 @@ func (q *statusQuery) askMember(ctx context.Context, m site.Member, isHere bool)
 	if err != nil {
 		return fmt.Errorf("%s: %w", m.ConfigFile(), err)
 	}
-	if isHere {
-		return q.local(address)
+	if m.IsHere() {
+		return q.local(q.out, address)
 	}
 	arguments := append([]string{"status", "--monitor", address}, q.arguments...)
-	return remote.Holdfast(ctx, q.user, m.Destination(), q.cmd.OutOrStdout(), q.redraws, arguments...)
+	return remote.Holdfast(ctx, q.user, m.Destination(), q.out, q.redraws, arguments...)
 }

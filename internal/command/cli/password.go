@@ -58,7 +58,10 @@ func (t *userTarget) beginPasswordChange(out io.Writer, table *site.UserTable) e
 	fmt.Fprintln(out, "password:    ", password)
 	fmt.Fprintln(out, "inbox prefix:", table.InboxPrefix(), "(as before)")
 	if context != "" {
-		fmt.Fprintln(out, "context:     ", context)
+		fmt.Fprintln(out, "context:     ", context, "(works after the deploy)")
+		if previous := t.site.PreviousContext(table.Name); previous != "" {
+			fmt.Fprintln(out, "old context: ", previous, "(stays until --finish)")
+		}
 	}
 	fmt.Fprintf(out, "\n%s\nThen give each client the new login and password. After that, end the old password:\n  holdfast user password %s --finish%s\n",
 		t.apply, table.Name, t.flag)
@@ -72,5 +75,8 @@ func (t *userTarget) finishPasswordChange(out io.Writer, table *site.UserTable) 
 	logins := table.Logins()
 	fmt.Fprintf(out, "removed the old password of user %s from %s\n", table.Name, strings.Join(table.Files, ", "))
 	fmt.Fprintf(out, "The new password will work with the login %s, and also with %s.\n\n%s\n", logins[len(logins)-1], table.Name, t.apply)
-	return nil
+	if t.site == nil {
+		return nil
+	}
+	return t.site.RemovePreviousLogin(table.Name)
 }

@@ -272,3 +272,16 @@ func TestARefusedPasswordChangeChangesNoFile(t *testing.T) {
 		expect(t, "check -c "+file, exitFailed, reason)
 	}
 }
+
+func TestAPasswordChangesInAFileThatAllMembersInclude(t *testing.T) {
+	t.Parallel()
+	dir, hash := t.TempDir(), passwordHash.FindString(contentOf(newSecureSite(t, 1).shared()))
+	expect(t, "init n1=10.0.0.1 n2=10.0.0.2 --dir "+dir, 0)
+	users := writeFile(t, filepath.Join(dir, "users.toml"), fmt.Sprintf("[[user]]\nname = 'u'\npassword_hash = %q\n", hash))
+	for _, m := range sure(site.Open(dir)).Members {
+		writeFile(t, m.ConfigFile(), "include = ['../users.toml']\n"+contentOf(m.ConfigFile()))
+	}
+	expect(t, "user password u --dir "+dir, 0, "u.2")
+	expect(t, "user password u --finish --dir "+dir, 0)
+	equal(t, "the old hash stays", strings.Contains(contentOf(users), hash), false)
+}

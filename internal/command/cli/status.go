@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"holdfast/internal/command/site"
 	"holdfast/node"
 )
 
@@ -40,31 +41,36 @@ down. With --json as well, it prints one object per line.`,
 	findSite := siteFlag(cmd, "monitor", "config")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, out := cmd.Context(), cmd.OutOrStdout()
-		query := statusQuery{cmd: cmd, user: *user, arguments: []string{fmt.Sprint("--json=", *asJSON)}}
-		query.local = func(address string) error { return node.PrintStatus(out, address, *asJSON) }
-		if *watch {
-			if *interval <= 0 {
-				return usagef("--interval %s: must be more than 0", *interval)
-			}
-			var stop context.CancelFunc
-			ctx, stop = signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-			defer stop()
-			query.local = func(address string) error { return watchStatus(ctx, out, address, *asJSON, *interval) }
-			query.arguments = append(query.arguments, "--watch", "--interval", interval.String())
-			query.redraws = !*asJSON && isTerminal(out)
+		query := statusQuery{cmd: cmd, out: out, user: *user, arguments: []string{fmt.Sprint("--json=", *asJSON)}}
+		query.local = func(out io.Writer, address string) error { return node.PrintStatus(out, address, *asJSON) }
+		if *watch && *interval <= 0 {
+			return usagef("--interval %s: must be more than 0", *interval)
 		}
 		s, err := findSite()
 		if err != nil {
 			return err
 		}
+		var members []site.Member
 		if s != nil {
-			return query.askSite(ctx, s)
+			members = nearestFirst(s)
+		}
+		if *watch {
+			members = query.respondingFirst(ctx, members)
+			var stop context.CancelFunc
+			ctx, stop = signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+			defer stop()
+			query.local = func(out io.Writer, address string) error { return watchStatus(ctx, out, address, *asJSON, *interval) }
+			query.arguments = append(query.arguments, "--watch", "--interval", interval.String())
+			query.redraws = !*asJSON && isTerminal(out)
+		}
+		if s != nil {
+			return query.askSite(ctx, members)
 		}
 		address, err := monitor()
 		if err != nil {
 			return err
 		}
-		return query.local(address)
+		return query.local(out, address)
 	}
 	return cmd
 }

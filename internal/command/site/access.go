@@ -36,6 +36,8 @@ type Login struct {
 	URL            string // of all members, separated by commas
 	Authority      string // a file
 	User, Password string
+	// PreviousUser and PreviousPassword are the old login during a change of the password, or "".
+	PreviousUser, PreviousPassword string
 }
 
 // FleetLogin returns the login of an administrator of the account in which the sites report. Without such a
@@ -59,7 +61,9 @@ func (s *Site) FleetLogin() (Login, error) {
 			continue
 		}
 		if login, password := s.loginOf(u.Name); password != "" {
-			return Login{URL: fmt.Sprint(keys["url"]), Authority: s.path(AuthorityFile), User: login, Password: password}, nil
+			found := Login{URL: fmt.Sprint(keys["url"]), Authority: s.path(AuthorityFile), User: login, Password: password}
+			found.PreviousUser, found.PreviousPassword = s.loginOf(u.Name + previousSuffix)
+			return found, nil
 		}
 	}
 	return Login{}, fmt.Errorf("%s has no context of a [[user]] with admin in the sites' account; copy one there, or log in with --server", s.path(ClientsDir))

@@ -2,7 +2,9 @@ package site
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,6 +15,46 @@ import (
 
 // ContextFile returns the path of a user's context for the nats command. It has the plain password.
 func (s *Site) ContextFile(user string) string { return s.path(ClientsDir, user+".json") }
+
+// previousSuffix follows the user's name in the files of its old login, from a change of its password until the end of
+// that change. The machines refuse the new login before they have the new files.
+const previousSuffix = ".previous"
+
+var clientExtensions = []string{".password", ".json"}
+
+// PreviousContext returns the path of the context with a user's old login, or "".
+func (s *Site) PreviousContext(user string) string {
+	if path := s.ContextFile(user + previousSuffix); exists(path) {
+		return path
+	}
+	return ""
+}
+
+// previousFiles returns copies of the password and the context of a user.
+func (s *Site) previousFiles(user string) (files []file, err error) {
+	for _, extension := range clientExtensions {
+		content, err := os.ReadFile(s.path(ClientsDir, user+extension))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file{path: s.path(ClientsDir, user+previousSuffix+extension), content: content, mode: private})
+	}
+	return files, nil
+}
+
+// RemovePreviousLogin removes the files of a user's old login.
+func (s *Site) RemovePreviousLogin(user string) error {
+	for _, extension := range clientExtensions {
+		err := os.Remove(s.path(ClientsDir, user+previousSuffix+extension))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
 
 // contextKeys returns the keys of a context that follow from the member list and from the place of the directory.
 func (s *Site) contextKeys() (map[string]any, error) {

@@ -17,13 +17,14 @@ import (
 // UserTable is the [[user]] table of one user, in each configuration that has it.
 type UserTable struct {
 	config.User
-	// Files have the user's password_hash.
+	// Files have the user's password_hash. A file that several configurations include stands once.
 	Files []string
 }
 
 // FindUser finds a user with a password in configurations, or in the files that they include. All must agree on its passwords.
 func FindUser(name string, configs []string) (*UserTable, error) {
 	var table *UserTable
+	listed := map[string]bool{}
 	for _, path := range configs {
 		cfg, err := config.Peek(path)
 		if err != nil {
@@ -47,7 +48,17 @@ func FindUser(name string, configs []string) (*UserTable, error) {
 		if err != nil {
 			return nil, err
 		}
-		table.Files = append(table.Files, file)
+		target, err := filepath.Abs(file)
+		if err == nil {
+			target, err = filepath.EvalSymlinks(target)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !listed[target] {
+			table.Files = append(table.Files, file)
+		}
+		listed[target] = true
 	}
 	return table, nil
 }

@@ -89,6 +89,7 @@ func (s *Site) UserFiles() (files []string) {
 }
 
 // SaveClient writes the password and the context of a user, if the site has a directory for them. It reports whether it has.
+// It keeps the old files of a user with two passwords.
 func (s *Site) SaveClient(u *config.User, password string) (bool, error) {
 	if !s.Secure || !exists(s.path(ClientsDir)) {
 		return false, nil
@@ -97,5 +98,12 @@ func (s *Site) SaveClient(u *config.User, password string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return true, writeAll(files)
+	var previous []file
+	if u.PreviousPasswordHash != "" {
+		previous, err = s.previousFiles(u.Name)
+	}
+	if err != nil {
+		return false, err
+	}
+	return true, writeAll(append(previous, files...))
 }
