@@ -7,9 +7,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// DisconnectSubscribers closes the connections of the account's clients at this server that subscribe to exactly one
-// of the subjects. It leaves routes and leaf connections open. It keeps the map, and does not wait.
-func (l *Link) DisconnectSubscribers(subjects map[string]bool) {
+// DisconnectSubscribers closes the connections of the account's clients at this server that subscribe to a matching
+// subject. It leaves routes and leaf connections open. It does not wait, and calls matches from another goroutine.
+func (l *Link) DisconnectSubscribers(matches func(subject string) bool) {
 	if !isDone(l.attached) {
 		return
 	}
@@ -20,7 +20,7 @@ func (l *Link) DisconnectSubscribers(subjects map[string]bool) {
 			return // the account is gone, and its clients with it
 		}
 		for _, c := range connections.Conns {
-			if c.Kind == "Client" && slices.ContainsFunc(c.Subs, func(subject string) bool { return subjects[subject] }) {
+			if c.Kind == "Client" && slices.ContainsFunc(c.Subs, matches) {
 				_ = host.DisconnectClientByID(c.Cid) // it fails only if the client has left
 			}
 		}

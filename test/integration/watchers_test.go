@@ -109,6 +109,8 @@ func watchersMayAskForTheFirstRevision(t *testing.T, c *cluster) {
 	late.watch(client, "watcher of updates", jetstream.UpdatesOnly())
 	stopped, err := client.keyValue().WatchAll(client.ctx, jetstream.UpdatesOnly())
 	do(t, err)
+	client.stepDown(t, "STREAM.LEADER.STEPDOWN."+watchedStream, nil, c.notLed(t, c.waitReady(t)))
+	c.waitFormed(t)
 	do(t, stopped.Stop())
 	early := newFollower(t)
 	early.watch(client, "watcher from the first revision", jetstream.ResumeFromRevision(1))

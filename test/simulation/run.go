@@ -108,6 +108,7 @@ func (w *world) build() {
 		if hasWatchers(w.options.Seed) { // a scripted test adds its own
 			w.clients.watchers.addLatecomers(nil)
 			w.clients.watchers.addLatecomers(w.hosts[0])
+			w.clients.watchers.addRewinder()
 		}
 	}
 	if w.plan.streaming {

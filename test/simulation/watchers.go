@@ -60,6 +60,8 @@ type watcher struct {
 	moves      int                  // times that its node has closed its connection
 	refusals   int                  // times that it has given up
 	created    int                  // consumers so far
+	stopped    bool                 // the application has stopped watching
+	fromFirst  bool                 // it asks for sequence 1
 
 	// Since the application began to watch.
 	began     bool   // the first request has succeeded
@@ -69,6 +71,7 @@ type watcher struct {
 	// Of the present consumer.
 	inbox     *request
 	name      string
+	confirmed bool   // the response has come; nats.go does not delete the consumer otherwise
 	delivered uint64 // the last consumer sequence
 	heard     int64  // the time of its last sign of life
 }
@@ -125,6 +128,7 @@ func (ws *watchers) publish() {
 func (one *watcher) watch() {
 	w := one.world
 	switch {
+	case one.stopped:
 	case one.inbox == nil, !one.began && w.now-one.inbox.sent > second, w.now-one.heard > 2*one.beat:
 		one.create()
 	case one.restless && !w.clients.quiet && one.delivered > 0 && w.chance(0.05):
@@ -132,6 +136,42 @@ func (one *watcher) watch() {
 		one.create()
 	}
 	w.after(250*millisecond, one.watch)
+}
+
+// addRewinder adds a watcher of new messages that the application stops after a while, to ask for sequence 1. It does so
+// only with its first consumer, because a consumer that was left in an outage may be taken for a predecessor.
+func (ws *watchers) addRewinder() {
+	w := ws.world
+	one := ws.add(nil, goPush, rareStep, server.DeliverNew)
+	w.after(w.between(second, 5*second), func() {
+		if one.began && one.created == 1 {
+			one.stop(one.rewind)
+		}
+	})
+}
+
+// unsubscribe is all that the cluster sees of a closed connection.
+func (one *watcher) unsubscribe() {
+	delete(one.client.pending, one.inbox.number)
+	one.stopped, one.began = true, false
+}
+
+// stop deletes the consumer and waits for the response, as nats.go does for the application.
+func (one *watcher) stop(done func()) {
+	one.unsubscribe()
+	call(one.client, "CONSUMER.DELETE."+watchedName+"."+one.name, nil, func(response *server.JSApiConsumerDeleteResponse, ok bool) {
+		if ok && (response.Error == nil || response.Error.Code == 404) {
+			done()
+		} else {
+			one.world.after(100*millisecond, func() { one.stop(done) })
+		}
+	})
+}
+
+// rewind begins to watch again, from sequence 1.
+func (one *watcher) rewind() {
+	one.policy, one.fromFirst, one.stopped, one.inbox = server.DeliverByStartSequence, true, false, nil
+	one.create()
 }
 
 // subject returns the inbox, which ends with a token like a NUID.
@@ -147,16 +187,18 @@ func (one *watcher) create() {
 		delete(c.pending, one.inbox.number)
 		subject := "CONSUMER.DELETE." + watchedName + "." + one.name
 		remove := func() { call(c, subject, nil, func(*server.JSApiConsumerDeleteResponse, bool) {}) }
-		if w.chance(0.5) {
+		switch {
+		case one.library == goPush && !one.confirmed:
+		case w.chance(0.5):
 			remove()
-		} else {
+		default:
 			defer remove()
 		}
 	}
 	inbox := &request{answer: func(m *outgoing) bool { one.receive(m); return false }}
 	c.expect(inbox)
 	one.created++
-	one.inbox, one.delivered, one.heard = inbox, 0, w.now
+	one.inbox, one.confirmed, one.delivered, one.heard = inbox, false, 0, w.now
 	one.steps[one.subject()] = one.step
 
 	config := one.nextConfig()
@@ -200,6 +242,8 @@ func (one *watcher) nextConfig() server.ConsumerConfig {
 	switch {
 	case one.began && (one.seen > 0 || one.library != goPull):
 		config.DeliverPolicy, config.OptStartSeq = server.DeliverByStartSequence, one.seen+1
+	case one.fromFirst:
+		one.seen, one.low, one.high, config.OptStartSeq = 0, 0, 0, 1
 	case one.policy == server.DeliverAll:
 		one.seen, one.low, one.high = 0, 0, 0
 	case one.policy == server.DeliverNew:
@@ -211,6 +255,7 @@ func (one *watcher) nextConfig() server.ConsumerConfig {
 }
 
 func (one *watcher) opened(info *server.ConsumerInfo) {
+	one.confirmed = true
 	if !one.began {
 		one.began, one.high = true, min(one.high, one.acked+1) // one more message may be stored
 		if one.library == jsPull {
@@ -266,14 +311,14 @@ func (one *watcher) take(m *outgoing) {
 // lacks reports whether the watcher waits for a message up to a sequence.
 func (one *watcher) lacks(seq uint64) bool { return !one.began || one.high/one.step < seq/one.step }
 
-// DisconnectSubscribers closes the connections of the watchers with these inboxes.
-func (p *port) DisconnectSubscribers(subjects map[string]bool) {
+// DisconnectSubscribers closes the connections of the watchers whose inboxes match.
+func (p *port) DisconnectSubscribers(matches func(subject string) bool) {
 	ws := p.host.world.clients.watchers
 	if ws == nil {
 		return
 	}
 	for _, one := range ws.all {
-		if c := one.client; c.host == p.host && one.inbox != nil && subjects[one.subject()] {
+		if c := one.client; c.host == p.host && one.inbox != nil && matches(one.subject()) {
 			one.moves++
 			c.host = nil
 			c.reconnect()

@@ -2,8 +2,13 @@ package simulation
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/test/tier"
 )
@@ -280,5 +285,149 @@ func TestAMemberThatIsCutOffDisconnectsItsWatchers(t *testing.T) {
 		}
 		w.runUntil(w.now+25*second, nil)
 		ws.wantCurrent(t, h, second)
+	}
+}
+
+func TestAMemberWithoutALeaderKeepsDisconnectingWatchers(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	defer reportViolation(t)
+	w, ws := watchedWorldWith(t, officialBeat)
+	h := w.follower()
+	one := ws.add(h, goPush, 1, server.DeliverAll)
+	w.await(t, 5*second, "the watcher begins", func() bool { return one.began })
+	ws.paused = true
+	for _, other := range w.besides(h) {
+		other.crash()
+		other.restart(300 * second)
+	}
+	w.await(t, 35*second, "the watcher is disconnected three times", func() bool { return one.moves == 3 })
+	h.stop()
+	w.await(t, 15*second, "the watcher is disconnected after a start", func() bool { return one.moves == 4 })
+}
+
+// elect makes another member the leader, and waits until the earlier one is back.
+func (w *world) elect(t *testing.T) {
+	t.Helper()
+	old := w.leader()
+	old.host.stop()
+	w.await(t, 10*second, "another member leads", func() bool { return w.leader() != nil && w.leader() != old })
+	w.await(t, 10*second, "the member is back", func() bool { return old.host.process != nil && old.host.process != old })
+	w.runUntil(w.now+2*second, nil) // its links come up
+}
+
+func TestAnApplicationMayAskForTheFirstSequence(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	defer reportViolation(t)
+	w, ws := watchedWorldWith(t, officialBeat)
+	w.runUntil(w.now+30*second, func() bool { return ws.acked > rareStep })
+	ws.paused = true
+	h := w.follower()
+	begin := func() *watcher {
+		one := ws.add(h, goPush, rareStep, server.DeliverNew)
+		w.await(t, 10*second, "a watcher begins", func() bool { return one.began })
+		return one
+	}
+	wantOld := func(one *watcher, when string) {
+		w.await(t, 5*second, "the old message comes "+when, func() bool { return one.seen == rareStep })
+		one.stopped = true
+	}
+	stopped, closedLater := begin(), begin()
+	w.elect(t)
+	stopped.stop(stopped.rewind)
+	wantOld(stopped, "after a stop that follows an election")
+
+	closed := begin()
+	closed.unsubscribe()
+	closed.rewind()
+	wantOld(closed, "after the connection of a watcher is closed")
+
+	w.runUntil(w.now+35*second, nil)
+	closedLater.unsubscribe()
+	closedLater.rewind()
+	wantOld(closedLater, "long after the election")
+}
+
+// subscribe asks for an ordered push consumer as nats.go does, from a sequence. The client listens until it forgets the inbox.
+func (ws *watchers) subscribe(t *testing.T, c *client, stream string, seq uint64) (inbox uint64, response *server.JSApiConsumerCreateResponse) {
+	t.Helper()
+	one := &watcher{client: c, inbox: &request{answer: func(*outgoing) bool { return false }}}
+	c.expect(one.inbox)
+	ws.steps[one.subject()] = 1
+	config := server.ConsumerConfig{
+		Name: fmt.Sprint("s", c.number, "-", one.inbox.number), AckPolicy: server.AckNone, MemoryStorage: true, Replicas: 1,
+		DeliverPolicy: server.DeliverByStartSequence, OptStartSeq: seq, DeliverSubject: one.subject(), FlowControl: true, Heartbeat: 5 * time.Second,
+	}
+	body := &server.CreateConsumerRequest{Stream: stream, Config: config}
+	return one.inbox.number, awaitCall[server.JSApiConsumerCreateResponse](t, c, "CONSUMER.CREATE."+stream+"."+config.Name, body)
+}
+
+func awaitCall[T any](t *testing.T, c *client, subject string, body any) (response *T) {
+	t.Helper()
+	c.world.await(t, 5*second, "the client is connected", func() bool { return c.host != nil })
+	call(c, subject, body, func(got *T, _ bool) { response = got })
+	c.world.await(t, 5*second, "a response to "+subject, func() bool { return response != nil })
+	return response
+}
+
+// The clients lose their requests to delete, and then ask for sequence 1.
+func TestALostStartIsGivenOnceAndOnlyIfItIsClear(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	defer reportViolation(t)
+	w, ws := watchedWorldWith(t, officialBeat)
+	ws.paused = true
+	single, double := w.newClient(nil), w.newClient(nil)
+	next := ws.acked + 2 // one more message may be stored
+	first, _ := ws.subscribe(t, single, watchedName, next+1)
+	delete(single.pending, first)
+	for _, seq := range []uint64{next, next + 2} {
+		inbox, _ := ws.subscribe(t, double, watchedName, seq)
+		delete(double.pending, inbox)
+	}
+	ws.paused = false
+	w.await(t, 10*second, "the starts differ in their messages", func() bool { return ws.acked > next+2 })
+	w.elect(t)
+	for _, want := range []uint64{next + 1, 1} {
+		_, response := ws.subscribe(t, single, watchedName, 1)
+		if response.Error != nil || response.Config.OptStartSeq != want {
+			t.Errorf("got %+v with the error %v, want a start at %d", response.ConsumerInfo, response.Error, want)
+		}
+	}
+	_, response := ws.subscribe(t, double, watchedName, 1)
+	if response.Error == nil || !strings.Contains(response.Error.Description, "several watchers") {
+		t.Errorf("a client with two lost starts got the error %v", response.Error)
+	}
+}
+
+func TestOnlyTheWatchersOfADeletedStreamAreRefused(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	defer reportViolation(t)
+	w, ws := watchedWorldWith(t, officialBeat)
+	const name = "AGAIN"
+	create := func() {
+		awaitCall[server.JSApiStreamCreateResponse](t, ws.client, "STREAM.CREATE."+name, &server.StreamConfig{Name: name, Storage: server.FileStorage})
+	}
+	create()
+	open, closed := w.newClient(nil), w.newClient(nil)
+	orphan, _ := ws.subscribe(t, open, name, 1)
+	inbox, _ := ws.subscribe(t, closed, name, 1)
+	w.runUntil(w.now+second, nil) // the readers are announced
+	delete(closed.pending, inbox)
+	awaitCall[server.JSApiStreamDeleteResponse](t, ws.client, "STREAM.DELETE."+name, nil)
+	create()
+	if _, response := ws.subscribe(t, closed, name, 1); response.Error != nil {
+		t.Errorf("a client that had left before the deletion got %v", response.Error)
+	}
+	delete(open.pending, orphan)
+	if _, response := ws.subscribe(t, open, name, 1); !server.IsNatsErr(response.Error, server.JSStreamNotFoundErr) {
+		t.Errorf("the replacement of a watcher of the deleted stream got the error %v", response.Error)
+	}
+	w.runUntil(w.now+2*second, nil)
+	w.elect(t)
+	if _, response := ws.subscribe(t, open, name, 1); response.Error != nil {
+		t.Errorf("after an election, the same client got %v", response.Error)
 	}
 }

@@ -297,6 +297,9 @@ func (a *Service) consumerDelete(r *call) *server.ApiError {
 	if apiErr != nil {
 		return apiErr
 	}
+	if a.awaitsSuccessor(r, c) {
+		return nil
+	}
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
 	a.Batcher.Builder().DeleteConsumer(c.Incarnation())
 	a.propose(r)

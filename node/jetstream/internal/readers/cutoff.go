@@ -1,51 +1,70 @@
 package readers
 
-import "holdfast/node/jetstream/internal/consume"
+import (
+	"cmp"
+
+	"holdfast/node/jetstream/internal/consume"
+)
 
 // A watcher of nats.go reports neither missed heartbeats nor its failed attempts to get another consumer. So a member
 // that is cut off closes the connections of watchers. Their clients notice that, and move to another node.
 
-// cutOffTicks is how long a member is without a leader before it does so. It covers several elections.
-const cutOffTicks = 4 * ticksPerSecond
+const (
+	// cutOffTicks is how long a member is without a leader before it does so. It covers several elections.
+	cutOffTicks = 4 * ticksPerSecond
+	// cutOffPeriod is the longest pause before it does so again. A client may come back, and perhaps no node is better.
+	cutOffPeriod = 8 * cutOffTicks
+)
 
-// disconnecter is a bus that can close the connections of this member's clients that subscribe to one of the subjects.
+// disconnecter is a bus that can close the connections of this member's clients that subscribe to a matching subject.
 type disconnecter interface {
-	DisconnectSubscribers(subjects map[string]bool)
+	DisconnectSubscribers(matches func(subject string) bool)
 }
 
-// watchLeader notes a change of leader. It disconnects the watchers once each time that there is none for long.
+// disconnectsAfter reports whether the watchers are disconnected after so many ticks without a leader. The pauses double.
+func disconnectsAfter(ticks uint64) bool {
+	return ticks == cutOffTicks || ticks == 3*cutOffTicks || ticks%cutOffPeriod == 7*cutOffTicks
+}
+
+// watchLeader notes a change of leader, and disconnects the watchers while there is none for long.
 func (rs *Service) watchLeader() {
-	if leader := rs.node.Leader(); leader != rs.leader {
-		rs.leader, rs.disturbed = leader, rs.Time()
-	}
+	rs.noteLeader()
 	if rs.leader != "" {
-		rs.cutOffAt = rs.ticks + cutOffTicks
+		rs.leaderless = 0
 		return
 	}
+	rs.leaderless++
 	bus, ok := rs.ServerBus.(disconnecter)
-	if !ok || rs.ticks != rs.cutOffAt {
+	if !ok || !disconnectsAfter(rs.leaderless) {
 		return
 	}
-	inboxes := make(map[string]bool)
+	// A client that has tried to replace its consumer listens to another of its inboxes.
+	owner := func(inbox string) string { return cmp.Or(clientOf(inbox), inbox) }
+	owners := make(map[string]bool)
 	for _, r := range rs.directory.hostedBy(rs.NodeName) {
 		if r.push {
-			inboxes[r.inbox] = true
+			owners[owner(r.inbox)] = true
 		}
 	}
 	for _, l := range rs.lost.list { // another member has served them
 		if l.push {
-			inboxes[l.inbox] = true
+			owners[owner(l.inbox)] = true
+		}
+	}
+	if !rs.lost.restored { // this member has had no leader since its start
+		for _, r := range rs.keptWatchers() {
+			owners[owner(r.inbox)] = true
 		}
 	}
 	for _, s := range rs.Account.Streams() {
 		for _, c := range s.Consumers() {
 			if consume.IsOrderedPush(c.Config()) {
-				inboxes[c.Config().DeliverSubject] = true
+				owners[owner(c.Config().DeliverSubject)] = true
 			}
 		}
 	}
-	if len(inboxes) > 0 {
+	if len(owners) > 0 {
 		rs.Logger.Warn("watchers are disconnected, so that they move to another node: this node has no leader", "account", rs.AccountName)
-		bus.DisconnectSubscribers(inboxes)
+		bus.DisconnectSubscribers(func(subject string) bool { return owners[owner(subject)] })
 	}
 }

@@ -32,7 +32,8 @@
 // # A client that starts again
 //
 // The rule is that a reader delivers exactly the messages that its client has asked for, in order, or the client gets an
-// error. The clients forget a part of what they have asked for when they replace a consumer. restart.go makes up for that.
+// error. The clients forget a part of what they have asked for when they replace a consumer. restart.go and start.go make
+// up for that, and start.go says where they have to guess.
 //
 // # A host that may be stale
 //

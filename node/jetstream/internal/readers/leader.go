@@ -198,5 +198,8 @@ func (rs *Service) failQuestions(fails func(*question) bool) {
 	}
 }
 
-// Follow drops the questions. The origins send their requests to the next leader.
-func (rs *Service) Follow() { clear(rs.questions) }
+// Follow drops what only a leader needs. The origins send their requests to the next leader.
+func (rs *Service) Follow() {
+	clear(rs.questions)
+	clear(rs.successions)
+}

@@ -23,6 +23,8 @@ const (
 	graceTicks = ticksPerSecond / 2
 	// lostTicks is how long a client has to reconnect. Time without a leader does not count.
 	lostTicks = 30 * ticksPerSecond
+	// expectTicks is how long after a client has stopped listening its request for another consumer may come.
+	expectTicks = ticksPerSecond
 	// sweepTicks is the time between two looks at the list.
 	sweepTicks = ticksPerSecond / 10
 )
@@ -44,9 +46,8 @@ type lostReader struct {
 	advised    bool   // the advisory of its deletion was sent
 
 	// See restart.go.
-	expectedUntil uint64 // the tick until which its client's next request may come; the client unsubscribes first
+	expectedUntil uint64 // the age until which its client's next request may come; the client unsubscribes first
 	replaced      bool   // that request has come
-	start         *start // nil unless the consumer has kept its client's start
 }
 
 // lose adds a reader to the list. The result is valid until the next call.
@@ -59,12 +60,13 @@ func (rs *Service) lose(r *Reader, s *machine.Stream) *lostReader {
 	return &rs.lost.list[len(rs.lost.list)-1]
 }
 
-// loseLogged is lose for a consumer of the log, whose deletion has an advisory of its own.
-func (rs *Service) loseLogged(c *machine.Consumer) *lostReader {
-	s := c.Stream()
-	l := rs.lose(&Reader{id: c.Incarnation(), stream: s.Incarnation(), push: true, inbox: c.Config().DeliverSubject}, s)
+// loseWithStream is lose for a watcher whose stream is deleted. Its client is told at once, and its end has an advisory already.
+func (rs *Service) loseWithStream(r *Reader, s *machine.Stream) {
+	l := rs.lose(r, s)
 	l.advised = true
-	return l
+	if rs.Bus.Interest(l.inbox) {
+		l.expectedUntil = expectTicks
+	}
 }
 
 // loseHost forgets the readers of another member.
@@ -113,7 +115,7 @@ func (rs *Service) sweepLost() {
 		tells := !l.told && (leads || l.host == rs.NodeName) // the leader may have stopped before such a reader began
 		listens := l.inbox != "" && rs.Bus.Interest(l.inbox)
 		if listens {
-			l.expectedUntil = rs.ticks + ticksPerSecond
+			l.expectedUntil = l.age + expectTicks
 		}
 		if tells && listens {
 			l.listened += sweepTicks
@@ -175,12 +177,22 @@ func (rs *Service) restoreLost() {
 		return
 	}
 	rs.lost.restored = true
+	for _, r := range rs.keptWatchers() {
+		if s := rs.streamOf(r.stream); s != nil {
+			rs.lose(r, s).advised = true
+		}
+	}
+}
+
+// keptWatchers returns the watchers that the node has kept, of all accounts.
+func (rs *Service) keptWatchers() (watchers []*Reader) {
 	kept := protocol.Reader{Rest: rs.node.Kept()}
 	for len(kept.Rest) > 0 && !kept.Failed() {
 		r := &Reader{id: machine.Incarnation(kept.Uvarint()), stream: machine.Incarnation(kept.Uvarint()), push: true}
 		r.host, r.inbox = string(readBytes(&kept)), string(readBytes(&kept))
-		if s := rs.streamOf(r.stream); s != nil && !kept.Failed() {
-			rs.lose(r, s).advised = true
+		if !kept.Failed() {
+			watchers = append(watchers, r)
 		}
 	}
+	return watchers
 }

@@ -123,7 +123,7 @@ func (rs *Service) MemberLinked(member string) {
 func (rs *Service) MemberUnlinked(member string) {
 	delete(rs.mail.frames, member)
 	rs.loseHost(member)
-	rs.disturbed = rs.Time()
+	rs.noteFault()
 }
 
 // Receive implements frontend.Correspondent.

@@ -2,7 +2,6 @@ package readers
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 	"strings"
 
@@ -19,8 +18,8 @@ import (
 //
 // nats.js takes its first position from the response, so ShowStart is enough. nats.go does not. So a push consumer that
 // passes over stored messages stays in the log, where it outlives any node and keeps its start. The leader recognizes
-// the request that replaces it. Nothing in that request names the predecessor, but the inboxes of one process begin
-// alike.
+// the request that replaces it (start.go). Nothing in that request names the predecessor, but the inboxes of one
+// process begin alike.
 
 // clientOf returns the part that the inboxes of one client share, or "" for another kind of subject. The last token of
 // an inbox is a NUID, which has a random prefix and a counter.
@@ -90,34 +89,16 @@ func firstWanted(s *machine.Stream, config *server.ConsumerConfig, firstNew uint
 	return firstNew
 }
 
-// start is where a client has begun to watch some subjects.
-type start struct {
-	seq     uint64
-	filters []string
-	used    bool // a message was sent, so the client probably has a position
-}
-
-func startOf(c *machine.Consumer) *start {
-	s, firstNew, used := c.Stream(), c.LastGiven()+1, c.NextSeq() > 1
-	if used {
-		firstNew = s.SequenceAt(c.Created().UnixNano())
-	}
-	return &start{seq: firstWanted(s, c.Config(), firstNew), filters: consumerfilter.Of(c.Config()), used: used}
-}
-
-// observeDeletion follows the end of a consumer of the log. A client that replaces a consumer sends both requests at
-// once, so the start has to outlast the consumer. That is only done if the cluster has had a fault meanwhile,
-// because a client may also stop watching and then really ask for sequence 1.
+// observeDeletion tells the client of a consumer of the log that has ended with its stream.
 func (rs *Service) observeDeletion(c *machine.Consumer) {
-	switch {
-	case rs.node == nil || !isWatcher(c.Config()):
-	case rs.streamOf(c.Stream().Incarnation()) == nil:
-		l := rs.loseLogged(c)
-		if rs.Batcher.Leads() {
-			rs.consumers.DismissLost(l.inbox, true)
-		}
-	case consume.KeepsStart(c.Config()) && c.Created().Before(rs.disturbed):
-		rs.loseLogged(c).start = startOf(c)
+	s := c.Stream()
+	if rs.node == nil || !isWatcher(c.Config()) || rs.streamOf(s.Incarnation()) != nil {
+		return
+	}
+	r := &Reader{id: c.Incarnation(), stream: s.Incarnation(), push: true, inbox: c.Config().DeliverSubject}
+	rs.loseWithStream(r, s)
+	if rs.Batcher.Leads() {
+		rs.consumers.DismissLost(r.inbox, true)
 	}
 }
 
@@ -130,83 +111,32 @@ type Restart struct {
 	// Blank says that the client may have lost its start. The caller must call FindStart.
 	Blank bool
 
-	client     client
+	inbox      string
 	candidates []*machine.Consumer
 }
 
 // Recognize looks for the predecessor of a requested consumer. The caller calls it once for a request.
 func (rs *Service) Recognize(stream string, config *server.ConsumerConfig, reply []byte) *Restart {
-	restart := new(Restart)
+	restart := &Restart{inbox: config.DeliverSubject}
 	if !isWatcher(config) || config.DeliverPolicy != server.DeliverByStartSequence {
 		return restart
 	}
-	s := rs.Account.Stream(stream)
-	restart.client = clientFor(stream, config, reply)
-	orphaned := func(l *lostReader) bool { return s == nil || l.stream != s.Incarnation() }
+	s, sender := rs.Account.Stream(stream), clientFor(stream, config, reply)
 	var found *lostReader // the earliest inbox, because the process's later connections cannot own it
 	for i := range rs.lost.list {
 		l := &rs.lost.list[i]
-		if l.replaced || l.streamName != stream || !l.push || !restart.client.owns(l.inbox) || rs.isBack(l) {
-			continue
-		}
-		expected := orphaned(l) || (l.start == nil && rs.ticks < l.expectedUntil)
-		if expected && (found == nil || l.inbox < found.inbox) {
+		expected := !l.replaced && l.age < l.expectedUntil && !rs.isBack(l)
+		if expected && l.streamName == stream && l.push && sender.owns(l.inbox) && (found == nil || l.inbox < found.inbox) {
 			found = l
 		}
 	}
 	if found != nil {
-		found.replaced, restart.Orphan, restart.Positioned = true, orphaned(found), config.OptStartSeq > 1
+		found.replaced = true
+		restart.Orphan, restart.Positioned = s == nil || found.stream != s.Incarnation(), config.OptStartSeq > 1
 	}
-	restart.Blank = s != nil && config.OptStartSeq == 1
-	if restart.Blank {
-		restart.candidates = slices.DeleteFunc(s.Consumers(), func(c *machine.Consumer) bool {
-			other := c.Config()
-			return !consume.KeepsStart(other) || !restart.client.owns(other.DeliverSubject) ||
-				!slices.Equal(consumerfilter.Of(other), consumerfilter.Of(config))
-		})
+	if s != nil && config.OptStartSeq == 1 && rs.followsFault() {
+		restart.candidates = rs.candidates(s, sender, consumerfilter.Of(config))
 	}
+	restart.Blank = len(restart.candidates) > 0
 	return restart
-}
-
-// InDoubt reports whether a consumer may yet turn out to be the predecessor of a Blank restart. Its client seems to
-// listen, but that may be stale news from a node that is cut off. The client's request to delete it ends the doubt.
-func (rs *Service) InDoubt(restart *Restart) bool {
-	return slices.ContainsFunc(restart.candidates, rs.isInUse)
-}
-
-func (rs *Service) isInUse(c *machine.Consumer) bool {
-	return c.Stream().Consumer(c.Name()) == c && rs.Bus.Interest(c.Config().DeliverSubject)
-}
-
-var errSeveralStarts = errors.New("this client has lost several watchers of the same subjects that began at different sequences; create the watcher again")
-
-// FindStart gives the configuration of a Blank restart the start of its predecessor, if there is one. A
-// predecessor has the same filters, and its client no longer listens to it. Of several, the latest start counts,
-// unless another would have other messages and has delivered none.
-func (rs *Service) FindStart(restart *Restart, s *machine.Stream, config *server.ConsumerConfig) *server.ApiError {
-	var starts []*start
-	for _, c := range restart.candidates {
-		if c.Stream() == s && !rs.isInUse(c) {
-			starts = append(starts, startOf(c))
-		}
-	}
-	for _, l := range rs.lost.list {
-		if l.start != nil && l.stream == s.Incarnation() && restart.client.owns(l.inbox) {
-			starts = append(starts, l.start)
-		}
-	}
-	filters := consumerfilter.Of(config)
-	starts = slices.DeleteFunc(starts, func(one *start) bool { return !slices.Equal(one.filters, filters) })
-	if len(starts) == 0 {
-		return nil
-	}
-	for _, one := range starts {
-		config.OptStartSeq = max(config.OptStartSeq, one.seq)
-	}
-	for _, one := range starts {
-		if !one.used && one.seq != config.OptStartSeq && s.Pending(one.seq, filters...) != s.Pending(config.OptStartSeq, filters...) {
-			return server.NewJSConsumerCreateError(errSeveralStarts)
-		}
-	}
-	return nil
 }
