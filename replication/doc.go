@@ -55,8 +55,8 @@
 //
 // # What the package is made of
 //
-// Core in core.go dispatches. election.go, leader.go, follower.go, transfer.go,
-// reads.go and gather.go are the protocol, one matter each; membership.go has
+// Core in core.go dispatches. election.go, leader.go, follower.go, transfer.go
+// and reads.go are the protocol, one matter each; membership.go has
 // configurations and peers, peer.go what a leader knows of one peer, tail.go the
 // log in memory over the durable one, quorum.go the arithmetic of majorities.
 // take.go and effects.go are the way out, message.go and encoding.go the wire.

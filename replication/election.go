@@ -152,16 +152,6 @@ func (c *Core) stepPreVote(m *Message) {
 		c.holdBack = 0
 	}
 	c.send(reply)
-	// The sender has missed the leader too, but cannot win. A busy leader often leaves one voter behind,
-	// and the election should not take longer for that.
-	if c.missesLeader() && !c.reluctant && c.eligible() && compareLogs(c.log.lastPosition(), m.At) > 0 {
-		c.campaignAsking()
-	}
-}
-
-// missesLeader reports whether this follower only waits out the random part of its election timeout.
-func (c *Core) missesLeader() bool {
-	return c.role == Follower && (c.timeout <= hurryTicks || c.quiet >= c.options.ElectionTicks)
 }
 
 // outranks reports whether this store is asking for the same pre-votes and has

@@ -27,8 +27,7 @@ type leadership struct {
 	transferSince uint64
 	transferAsked bool
 
-	reads     reads
-	gathering gathering
+	reads reads
 }
 
 // becomeLeader starts the term with an entry of its own, because entries of
@@ -83,7 +82,6 @@ func (c *Core) mayPropose() error {
 // propose appends an entry. It goes out with the next Take.
 func (c *Core) propose(kind protocol.Kind, data []byte) uint64 {
 	index := c.log.last() + 1
-	c.lead.gathering.bytes += len(data)
 	c.append(protocol.Entry{Index: index, Term: c.state.Term, Lineage: c.lineage, Kind: kind, Data: data})
 	return index
 }
@@ -141,23 +139,19 @@ func (c *Core) tickLeader() {
 	for _, p := range c.lead.peers {
 		// Appends carry the watermarks as well. Only in a pause between two
 		// appends does a follower wait for the tick.
-		untold := p.toldCommit < min(c.state.Commit, p.match) || p.toldRelease < min(c.state.Release, p.match)
-		appendFollows := c.lead.gathering.canWait(p) && p.next <= c.log.last() && p.inflightBytes < c.options.MaxInflightBytes
-		if beat || c.lead.reads.awaits(p) || (untold && !appendFollows) {
+		if beat || c.lead.reads.awaits(p) || p.toldCommit < min(c.state.Commit, p.match) || p.toldRelease < min(c.state.Release, p.match) {
 			c.heartbeat(p)
 		}
 	}
 	c.lead.reads.partial = false
-	c.lead.gathering.tick()
 }
 
 // SpreadRelease says that clients of other members wait for the entries that are released so far. Each peer then
 // learns of that as soon as it stores them, and not with the next append or tick. This only sends a heartbeat
-// earlier, which is safe at any time. For a while, no peer's entries are gathered either.
+// earlier, which is safe at any time.
 func (c *Core) SpreadRelease() {
 	if c.role == Leader {
 		c.lead.awaited = c.state.Release
-		c.lead.gathering.readUntil = c.now + readerTimeouts*uint64(c.options.ElectionTicks)
 	}
 }
 
@@ -199,7 +193,6 @@ func (c *Core) stepProgress(m *Message) {
 			if p.voter == c.lead.transferTo {
 				c.lead.transferSince = c.now
 			}
-			c.noteOrder(p)
 			c.advance()
 			c.continueTransfer()
 		}
@@ -276,9 +269,6 @@ func (c *Core) advance() {
 	if !c.check(err) {
 		return
 	}
-	if commit > c.state.Commit {
-		c.lead.gathering.commits++
-	}
 	c.raise(commit, release)
 	c.leaveIfRemoved()
 }
@@ -321,14 +311,7 @@ func (c *Core) releasable(commit, members uint64) (uint64, error) {
 // feedPeers sends every peer what it may have now. It runs once per Take, so
 // that proposals made together leave together.
 func (c *Core) feedPeers() {
-	g, gathers := &c.lead.gathering, c.gathers()
-	if !gathers {
-		g.offered, g.bytes, g.ticked = c.log.last(), 0, false
-	}
 	for _, p := range c.lead.peers {
-		if gathers && g.canWait(p) {
-			continue
-		}
 		for c.failed == nil && c.feed(p) {
 		}
 		if c.failed != nil {

@@ -45,8 +45,6 @@ type peer struct {
 	round uint64
 	// quick: it was among the first majority to confirm the last read round.
 	quick bool
-	// early: it was among the first majority to store the last entry that it has acknowledged.
-	early bool
 	// toldCommit and toldRelease are the watermarks that were sent, if nothing
 	// was lost.
 	toldCommit, toldRelease uint64

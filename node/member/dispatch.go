@@ -184,9 +184,6 @@ func (s *session) tick() {
 	s.checkpoints.BeginIfDue()
 	if s.ticks.Every(tick.PerSecond) {
 		s.machine.ForgetHeads()
-		if s.packer.Passing() {
-			s.replica.SpreadRelease() // ends the gathering of entries: a store keeps no frame with several of them
-		}
 		if s.messages.ReleaseIfIdle() && s.options.ReturnMemory != nil {
 			s.Background(s.options.ReturnMemory, func() {})
 		}

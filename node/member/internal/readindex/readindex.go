@@ -33,7 +33,6 @@ const (
 type Replica interface {
 	Raft() (status replication.Status, holding bool)
 	ReadBarrier(context uint64)
-	SpreadRelease()
 }
 
 // Config is what Barriers needs.
@@ -103,7 +102,6 @@ func (b *Barriers) ReceiveRequest(from string, body []byte) error {
 	b.lastRemote++
 	b.remote[remoteContexts|b.lastRemote] = remoteRead{from, request.Context}
 	b.cfg.Replica.ReadBarrier(remoteContexts | b.lastRemote)
-	b.cfg.Replica.SpreadRelease() // the read waits until that member has applied the entries
 	return nil
 }
 

@@ -102,9 +102,6 @@ func New(cfg Config) *Packer {
 // Applied counts one applied entry of the given size.
 func (p *Packer) Applied(bytes int) { p.turnover.bytes += int64(bytes) }
 
-// Passing reports whether limits will soon remove the new entries, so that the store keeps them in their frames.
-func (p *Packer) Passing() bool { return p.turnover.passingBytes > 0 }
-
 // Tick begins the next step if there is work.
 func (p *Packer) Tick() {
 	if index := p.cfg.Checkpoints.Index(); index != p.newest {
