@@ -144,7 +144,8 @@ func watchersEndWithARecreatedBucket(t *testing.T, c *cluster) {
 }
 
 func idleWatchersCountFourKilobytes(t *testing.T, c *cluster) {
-	const keys, watchers = 5000, 20
+	const keys, watchers = 5000, 200
+	const storeGrowth = 1 << 20 // a store in RAM counts too, and may fold its log meanwhile
 	client := newClient(t, c.nodes[0])
 	kv, err := client.js.UpdateKeyValue(client.ctx, jetstream.KeyValueConfig{Bucket: watchedBucket, History: 2})
 	do(t, err)
@@ -152,13 +153,14 @@ func idleWatchersCountFourKilobytes(t *testing.T, c *cluster) {
 		do(t, client.nc.Publish(fmt.Sprintf("$KV.%s.g%d.k%d", watchedBucket, i%50, i), nil))
 	}
 	client.putKeys(keys, keys)
+	c.waitStored(t)
 	var limits []float64
 	for _, n := range c.nodes {
 		_, used := n.memory(t)
-		limits = append(limits, used+watchers*(5<<10))
+		limits = append(limits, used+watchers*(5<<10)+storeGrowth)
 	}
 	for i := range watchers {
-		watcher, err := kv.Watch(client.ctx, fmt.Sprintf("g%d.*", i))
+		watcher, err := kv.Watch(client.ctx, fmt.Sprintf("g%d.*", i%50))
 		do(t, err)
 		for <-watcher.Updates() != nil {
 		}
