@@ -43,7 +43,8 @@ func TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader(t *testing.T) {
 				}
 				w.runUntil(w.now+w.between(millisecond, 15*millisecond), nil) // some are applied, some not
 				fault.make(w, leader)
-				w.runUntil(w.now+8*second, nil)
+				// The leader's own clients fail until they have reconnected, and their timeouts must not count in the next round.
+				w.runUntil(w.now+8500*millisecond, nil)
 				for _, s := range senders {
 					if s.client.home != leader && (s.failed > 0 || s.acknowledged == 0 || s.slowest > fault.within) {
 						t.Errorf("at %s: %d failed, %d acknowledged, the slowest after %d ms", s.client.home.name, s.failed, s.acknowledged, s.slowest/millisecond)
