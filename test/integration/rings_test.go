@@ -162,7 +162,9 @@ func TestADeclaredRingThatIsTooLargeGetsAWarningWhoseRemedyWorks(t *testing.T) {
 
 	cluster.stan = fmt.Sprintf(table, 6)
 	n.configure(t, cluster)
-	check(t, "a warning", strings.Contains(n.check(t), "max_bytes"), false)
+	checked := n.check(t)
+	check(t, "the warning of the ring", strings.Contains(checked, "discards old messages"), false)
+	wantWords(t, checked, `the new max_bytes of stream "FRAMES" removes messages`)
 	n.reload(t)
 	n.wantStatusText(t, "max_bytes", false)
 	c.pour("FRAMES", 16<<10, 1, 12<<20)
