@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -108,20 +107,6 @@ func (s *story) prepare() (err error) {
 	}
 	s.nodes = make([]*node.Node, members)
 	return nil
-}
-
-// freeAddresses finds loopback addresses that nobody listens on.
-func freeAddresses(count int) ([]string, error) {
-	var addresses []string
-	for range count {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer listener.Close()
-		addresses = append(addresses, listener.Addr().String())
-	}
-	return addresses, nil
 }
 
 func (s *story) start(i int) (err error) {

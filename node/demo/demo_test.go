@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"net/netip"
 	"os"
 	"testing"
 
@@ -13,5 +14,18 @@ func TestMain(m *testing.M) { os.Exit(servers.RunTests(m)) }
 func TestDemo(t *testing.T) {
 	if err := Run(t.Output()); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestTheKernelGivesNoPortOfTheDemoToAnotherSocket(t *testing.T) {
+	const firstEphemeral = 32768
+	addresses, err := freeAddresses(3 * members)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, address := range addresses {
+		if netip.MustParseAddrPort(address).Port() >= firstEphemeral {
+			t.Errorf("%s is an ephemeral port", address)
+		}
 	}
 }
