@@ -45,7 +45,7 @@ type Config struct {
 	StoreKeyFile string `toml:"store_key_file" kind:"path"`
 	// PreviousStoreKeyFile holds a key with which a start reads the store, to write it again for StoreKeyFile.
 	PreviousStoreKeyFile string `toml:"previous_store_key_file" kind:"path"`
-	// BackupRecipientsFile holds the public keys for which `holdfast backup` encrypts. The node does not read it.
+	// BackupRecipientsFile holds the public keys for which `holdfast backup` and Archive.URL are encrypted.
 	BackupRecipientsFile string `toml:"backup_recipients_file" kind:"path"`
 	// StoreLimitMB bounds the store's file; 1 MB: 2^20 bytes. Zero: the disk does.
 	StoreLimitMB int `toml:"store_limit_mb" kind:"mb"`
@@ -69,6 +69,8 @@ type Config struct {
 	Stan *Stan `toml:"stan"`
 	// Fleet turns on the reports to a hub. It is nil without the table.
 	Fleet *Fleet `toml:"fleet"`
+	// Archive turns on the continuous archive. It is nil without the table.
+	Archive *Archive `toml:"archive"`
 
 	// Users are added to those of NATS.Include.
 	Users []User `toml:"user"`
@@ -274,6 +276,7 @@ func (c *Config) complete() {
 	c.ScrubMBPerSecond = cmp.Or(c.ScrubMBPerSecond, DefaultScrubMBPerSecond)
 	c.Quarantine.Stores = cmp.Or(c.Quarantine.Stores, DefaultQuarantineStores)
 	c.Quarantine.MB = cmp.Or(c.Quarantine.MB, DefaultQuarantineMB)
+	c.Archive.complete()
 	if len(c.Cluster.Members) == 0 {
 		fill(&c.Name, DefaultName)
 		fill(&c.Cluster.Name, DefaultCluster)

@@ -43,6 +43,8 @@ var nodeLayers = map[string]layer{
 	}},
 	process + "reload": {imports: []string{"node/config", process + "host"}},
 
+	ops + "archive":            {},
+	ops + "archive/objects":    {imports: []string{"internal/atomicfile"}},
 	ops + "backup":             {imports: []string{"internal/atomicfile", "node/machine", "protocol", "wal"}},
 	ops + "bugreport":          {imports: []string{"node/config", ops + "monitorclient", "wal"}},
 	ops + "collect/peerreport": {imports: []string{ops + "collect/workmeter", ops + "findings", ops + "nodestatus"}},

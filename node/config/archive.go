@@ -1,0 +1,83 @@
+package config
+
+import (
+	"cmp"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// Defaults of the table [archive].
+const (
+	DefaultArchiveInterval = 10 * time.Second
+	DefaultArchiveKeep     = 14 * day
+)
+
+const (
+	minArchiveInterval = 100 * time.Millisecond
+	minArchiveRate     = 1000
+)
+
+// Archive configures the continuous archive. It needs Dir, URL or both.
+type Archive struct {
+	// Dir is a directory to which each member writes an archive of its own.
+	Dir string `toml:"dir" kind:"path"`
+	// URL is s3://BUCKET/PREFIX, to which the leader writes.
+	URL string `toml:"url"`
+	// Interval is the longest time for which a change waits to be archived.
+	Interval time.Duration `toml:"interval"`
+	// Keep is how far back a restore can go.
+	Keep time.Duration `toml:"keep"`
+	// MaxBytesPerSecond caps the writes to URL, or to Dir if there is no URL. Zero: no cap.
+	MaxBytesPerSecond int64 `toml:"max_bytes_per_second"`
+
+	// These say how URL is reached.
+	CredentialsFile string `toml:"credentials_file" kind:"path"`
+	Endpoint        string `toml:"endpoint"`
+	Region          string `toml:"region"`
+	CA              string `toml:"ca" kind:"path"`
+	PathStyle       bool   `toml:"path_style"`
+}
+
+func (a *Archive) complete() {
+	if a != nil {
+		a.Interval, a.Keep = cmp.Or(a.Interval, DefaultArchiveInterval), cmp.Or(a.Keep, DefaultArchiveKeep)
+	}
+}
+
+func (c *Config) checkArchive() {
+	a := c.Archive
+	if a == nil {
+		return
+	}
+	if a.Dir == "" && a.URL == "" {
+		c.source.complain("archive", "[archive] needs dir, url or both")
+	}
+	if a.URL != "" && !strings.HasPrefix(a.URL, "s3://") {
+		c.source.complain("archive.url", "archive.url must be s3://BUCKET or s3://BUCKET/PREFIX; for a directory, use archive.dir")
+	}
+	if a.Interval < minArchiveInterval {
+		c.source.complain("archive.interval", "archive.interval = %q: must be at least %s", a.Interval, minArchiveInterval)
+	}
+	if a.Keep < a.Interval {
+		c.source.complain("archive.keep", "archive.keep = %q: must be at least archive.interval, which is %s", a.Keep, a.Interval)
+	}
+	if a.MaxBytesPerSecond != 0 && a.MaxBytesPerSecond < minArchiveRate {
+		c.source.complain("archive.max_bytes_per_second", "archive.max_bytes_per_second = %d: must be at least %d; leave it out for no cap", a.MaxBytesPerSecond, minArchiveRate)
+	}
+	switch {
+	case a.Dir == "":
+	case contains(c.Store, a.Dir) || contains(a.Dir, c.Store):
+		c.source.complain("archive.dir", "archive.dir = %q and store = %q: neither may be inside the other", a.Dir, c.Store)
+	case volatile(a.Dir):
+		c.source.warn("archive.dir", "archive.dir = %q is on a RAM disk, so a power failure takes it away; put it on a disk", a.Dir)
+	}
+}
+
+// contains reports whether path is the directory dir, or is below it.
+func contains(dir, path string) bool {
+	dir, _ = filepath.Abs(dir)
+	path, _ = filepath.Abs(path)
+	relative, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(relative)
+}
