@@ -65,7 +65,9 @@ func checkStoreKeys(cfg *config.Config, readable bool) (encrypts bool) {
 		cfg.Note("nats.include", "jetstream.key in %s has only %d bytes, so whoever has the disk may guess it; use a random one (openssl rand -base64 32)",
 			cfg.NATS.Include, len(key))
 	}
-	if keys.Current != nil && cfg.BackupRecipientsFile == "" {
+	if err := refusePlainUpload(cfg, keys); err != nil {
+		cfg.Complain("archive.url", "%v", err)
+	} else if keys.Current != nil && cfg.BackupRecipientsFile == "" {
 		cfg.Note(name, "the nightly backup of an encrypted store needs backup_recipients_file")
 	}
 	if !readable {

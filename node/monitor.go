@@ -41,7 +41,7 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 		ready <- &backup.Snapshot{
 			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: began, Index: index, Bytes: bytes, Level: export.Level()},
 			Next:   backup.AwaitRepairs(ctx, export, n.mayOmit(index)), LastIndex: n.member.Store().Last, Release: end,
-			Select: export.Select, Store: n.member.Store(),
+			Select: export.Select, Store: n.member.Store(), Split: export.Split, LogTime: n.member.LogTime(), DateOffset: n.dateOffset(),
 			Sent: func() { n.observer.NoteBackup(began) },
 		}
 	}

@@ -42,6 +42,7 @@ type Node struct {
 	notify   *host.Notifier
 	opening  *statusbuilder.Opening
 	meter    *workmeter.Meter
+	archives archives
 	reloader *reload.Reloader
 
 	// announced is the content of this node's hello on the mesh. The loop writes it.
@@ -120,6 +121,7 @@ func (n *Node) open() (err error) {
 	if err = n.openLinks(); err != nil {
 		return err
 	}
+	n.openArchives()
 	if err = n.openMember(); err != nil {
 		return err
 	}
@@ -165,6 +167,7 @@ func (n *Node) openMember() (err error) {
 		MaxQueued: jetstream.MaxQueuedWithin(memory), TailBytes: host.BufferBytes(32<<20, memory), FeedBytes: host.BufferBytes(16<<20, memory),
 		Now: func() int64 { return time.Now().UnixNano() }, Elapsed: n.uptime.Elapsed,
 		Random: randomNumber, Restoring: n.notify.ReceivingSnapshot, Alive: n.opening.Reading, Logger: n.logger, Meter: n.meter,
+		Archives: n.archives.holds,
 	})
 	return err
 }

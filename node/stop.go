@@ -28,12 +28,16 @@ const drainTime = 100 * time.Millisecond
 func (n *Node) Stop(ctx context.Context) error {
 	began := time.Now()
 	n.logger.Info("stopping", "member", n.config.Name)
+	n.archives.prepareStop(ctx)
 	n.http.drain(ctx)
 	n.server.DisconnectMQTT()
 	n.server.AnnounceStop()
 	n.handOver(ctx)
 	n.drain(ctx)
-	n.mail.call(n.member.Finish)
+	n.mail.call(func() {
+		n.archives.orderly = true
+		n.member.Finish()
+	})
 	select {
 	case <-n.done:
 		n.logger.Info("stopped", "member", n.config.Name, "took", time.Since(began).Round(time.Millisecond))
@@ -108,6 +112,7 @@ func (n *Node) run() {
 	n.loop.run()
 	n.notify.Stopping()
 	n.board.PublishStopping()
+	n.finishArchives()
 	time.Sleep(drainTime)
 	if err := n.member.Close(); err != nil && n.err == nil {
 		n.err = err
@@ -117,6 +122,7 @@ func (n *Node) run() {
 
 // release frees the resources that Start acquired.
 func (n *Node) release() {
+	n.archives.abandon()
 	n.http.close()
 	if n.monitor != nil {
 		n.monitor.Close()

@@ -41,6 +41,17 @@ func NewKey(secret []byte) (*Key, error) {
 // ID names a key in 16 hexadecimal digits, without revealing it. It is empty for a nil Key.
 func (k *Key) ID() string { return k.seal().ID().String() }
 
+// Wrap encrypts another key, for data that lies outside the store.
+func (k *Key) Wrap(key []byte) []byte { return k.sealing.SealValue(nil, []byte(wrappedKeyLabel), key) }
+
+// Unwrap reverses Wrap. It fails for any other input.
+func (k *Key) Unwrap(wrapped []byte) ([]byte, error) {
+	return k.sealing.OpenValue([]byte(wrappedKeyLabel), wrapped)
+}
+
+// wrappedKeyLabel is the key of no checkpoint value, so neither can be taken for the other.
+const wrappedKeyLabel = "holdfast wrapped key"
+
 func (k *Key) seal() *seal.Key {
 	if k == nil {
 		return nil

@@ -12,6 +12,15 @@ func (x *Export) Select(first, last uint64) {
 	}
 }
 
+// Split returns an export with only the checkpoint, so that the entries can be read before it. X then has only
+// the parts that Select begins. It must be called before Next.
+func (x *Export) Split() *Export {
+	checkpoint := *x
+	checkpoint.Select(1, 0)
+	x.done = true
+	return &checkpoint
+}
+
 // HasHoles reports whether a chunk of an Export announces an entry with holes.
 func HasHoles(chunk []byte) bool { return snapshot.HasHoles(chunk) }
 

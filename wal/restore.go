@@ -2,8 +2,6 @@ package wal
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -134,6 +132,11 @@ func splitMissing(path string) (existing string, missing []string) {
 //
 // After an error the directory is as it was, or missing again. A crash leaves the whole store or none.
 func Restore(path string, owner Owner, opt Options, bytes int64, next Chunks) error {
+	return Continuation{}.Restore(path, owner, opt, bytes, next)
+}
+
+// Restore is the function Restore for a snapshot whose log continues.
+func (c Continuation) Restore(path string, owner Owner, opt Options, bytes int64, next Chunks) error {
 	if err := CheckRestore(path, owner, opt, bytes); err != nil {
 		return err
 	}
@@ -152,7 +155,7 @@ func Restore(path string, owner Owner, opt Options, bytes int64, next Chunks) er
 	if d.pointer.Current { // a node ran since the check
 		return errors.Join(hasStore(path), d.Close())
 	}
-	err = d.restore(next)
+	err = d.restore(next, c)
 	if errors.Is(err, ErrDiskFull) {
 		err = fmt.Errorf("%w; the store needs at least %d MiB", err, mebibytes(restoredBytes(bytes)))
 	}
@@ -180,17 +183,17 @@ func removeAdded(path string, before, created []string) error {
 	return err
 }
 
-func (d *Dir) restore(next Chunks) error {
+func (d *Dir) restore(next Chunks, c Continuation) error {
 	stage, err := d.NewStage()
 	if err != nil {
 		return err
 	}
-	err = eachChunk(next, stage.Write)
+	err = stage.Fill(next, c)
 	if err == nil {
-		_, err = stage.Finish()
+		err = stage.appendRestoredFounding(c)
 	}
 	if err == nil {
-		err = stage.attachFounding()
+		_, err = stage.Finish()
 	}
 	if err != nil {
 		return errors.Join(err, stage.Discard())
@@ -202,25 +205,4 @@ func (d *Dir) restore(next Chunks) error {
 		a.Identity.Store = protocol.StoreID(d.opt.Random())
 	}
 	return d.Activate(stage, a)
-}
-
-// attachFounding appends the founding of a restored log to a finished stage. The new lineage is
-// named after the snapshot's last entry, so all stores that are restored from one backup have the
-// same log, and stores from different backups have different lineages.
-func (g *Stage) attachFounding() error {
-	in := &g.intake
-	end, last := &in.Manifest.End, in.Marks[len(in.Marks)-1]
-	position := protocol.AppendLineage(nil, last.Lineage)
-	position = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(position, last.Term), end.Last)
-	hash := sha256.Sum256(position)
-	attempt := protocol.Attempt{Epoch: end.Epoch + 1, ID: protocol.AttemptID(binary.LittleEndian.Uint64(hash[:]) | 1)}
-
-	mark := protocol.Mark{Index: end.Last + 1, Term: last.Term + 1, Lineage: protocol.Lineage(attempt)}
-	data := protocol.AppendFounding(nil, protocol.RestoredFounding(attempt, mark.Index)) // fits into one piece
-	entry := in.Entry(&protocol.Entry{Index: mark.Index, Term: mark.Term, Lineage: mark.Lineage, Kind: protocol.KindFound, Data: data})
-	in.Marks, in.Manifest.Lineage, end.Last = append(in.Marks, mark), mark.Lineage, mark.Index
-	if err := g.builder.Mark(layout.MarkKey(nil, mark), layout.AppendMarkValue(nil, mark)); err != nil {
-		return fsys.AsDiskFull(err)
-	}
-	return fsys.AsDiskFull(g.builder.Piece(layout.AppendPieceKey(nil, entry.Key(0)), data))
 }

@@ -19,6 +19,7 @@ var findingTitles = map[string]string{
 	"redelivering":       "a consumer redelivers the same messages",
 	"site_limit":         "a site has reached its max_bytes_per_day",
 	"dead_letters":       "a consumer has dead letters",
+	"archive_behind":     "an archive lacks recent changes",
 	"failed_backup":      "a nightly backup has failed, or has never run",
 	"refused_inbox":      "clients get no responses, because of their inbox prefix",
 }

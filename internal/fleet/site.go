@@ -46,6 +46,8 @@ type Site struct {
 	// certificate expires, or nil.
 	BackupAgeSeconds   *int64 `json:"backup_age_seconds,omitempty"`
 	CertificateSeconds *int64 `json:"certificate_seconds,omitempty"`
+	// ArchiveLagSeconds is the largest lag of an archive as of the reports, or nil if the site has none.
+	ArchiveLagSeconds *int64 `json:"archive_lag_seconds,omitempty"`
 }
 
 // connected counts the members that are connected.
@@ -147,6 +149,9 @@ func (s *Site) takeFigures(best *sitereport.Report, current []*entry, now time.T
 		s.StoreBytes, s.FreeBytes = max(s.StoreBytes, r.StoreBytes), min(s.FreeBytes, r.FreeBytes)
 		if r.BackupAgeSeconds != nil {
 			lower(&s.BackupAgeSeconds, *r.BackupAgeSeconds+age)
+		}
+		if lag := r.ArchiveLagSeconds; lag != nil && (s.ArchiveLagSeconds == nil || *lag > *s.ArchiveLagSeconds) {
+			s.ArchiveLagSeconds = lag
 		}
 		if r.CertificateSeconds != nil {
 			lower(&s.CertificateSeconds, *r.CertificateSeconds-age)

@@ -77,6 +77,9 @@ func (s *Site) row() string {
 	if s.BackupAgeSeconds != nil {
 		backup = formatSeconds(*s.BackupAgeSeconds) + " ago"
 	}
+	if s.ArchiveLagSeconds != nil {
+		backup = "archive lag " + formatSeconds(*s.ArchiveLagSeconds)
+	}
 	return row + fmt.Sprintf("%d of %d\t%s\t%d\t%s\t%s", s.connected(), len(s.Members), sitereport.FormatBytes(s.FreeBytes), s.SourceLag, backup, cmp.Or(strings.Join(s.Versions, ", "), "-"))
 }
 

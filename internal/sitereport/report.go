@@ -70,6 +70,8 @@ type Report struct {
 	// first certificate expires. It is negative afterwards, and nil without certificates.
 	BackupAgeSeconds   *int64 `json:"backup_age_seconds,omitempty"`
 	CertificateSeconds *int64 `json:"certificate_seconds,omitempty"`
+	// ArchiveLagSeconds is the largest lag of the member's archives, or nil if it has none.
+	ArchiveLagSeconds *int64 `json:"archive_lag_seconds,omitempty"`
 	// SteadySeconds is the time since the last change of the state.
 	SteadySeconds int64 `json:"steady_seconds"`
 	// IntervalSeconds is the time between the site's regular reports, or 0 for the constant Interval.
@@ -185,6 +187,9 @@ func (r *Report) bound() {
 	r.IntervalSeconds = min(max(r.IntervalSeconds, 0), int64(RareInterval/time.Second))
 	if r.BackupAgeSeconds != nil {
 		r.BackupAgeSeconds = new(min(max(*r.BackupAgeSeconds, 0), maxSeconds))
+	}
+	if r.ArchiveLagSeconds != nil {
+		r.ArchiveLagSeconds = new(min(max(*r.ArchiveLagSeconds, 0), maxSeconds))
 	}
 	if r.CertificateSeconds != nil {
 		r.CertificateSeconds = new(min(max(*r.CertificateSeconds, -maxSeconds), maxSeconds))

@@ -25,6 +25,9 @@ const day = 24 * time.Hour
 // more than three years in seconds.
 const fewestNanoseconds = 100_000_000
 
+// ParseDuration reads a duration as a file has it, such as "14d".
+func ParseDuration(text string) (time.Duration, error) { return parseDuration(text) }
+
 // parseDuration reads every duration of a file. An error has the value and the remedy, and follows "KEY = ".
 func parseDuration(value any) (time.Duration, error) {
 	text := trimBlanks(fmt.Sprint(value))

@@ -115,6 +115,7 @@ func (s *session) apply(until int64) (bytes int) {
 	}
 	if done > 0 {
 		s.grown += bytes
+		s.appliedBytes += int64(bytes)
 		s.replica.Applied(s.released[done-1].Index)
 		s.released = slices.Delete(s.released, 0, done)
 		s.messages.Trim()

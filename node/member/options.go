@@ -112,6 +112,10 @@ type Options struct {
 	// up the loop. It may be nil.
 	Alive  func()
 	Logger *slog.Logger
+	// Archives returns, for each archive, the index above which it needs the log, or zero for the whole log. The
+	// member keeps that log as it does for an absent member. It may be nil.
+	Archives func() []uint64
+
 	// Applied is called with every entry that the state machine has just applied, before
 	// any client gets a response. It must only read the entry. It may be nil.
 	Applied func(entry *protocol.Entry)

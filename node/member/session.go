@@ -74,6 +74,8 @@ type session struct {
 	behind   bool // settle ran out of time
 	grown    int  // bytes applied since the last step of compaction and checkpoints
 
+	appliedBytes int64 // in this session
+
 	tenure    handoff.Tenure
 	leadSince time.Time // tenure.Since as a time of the log
 	refused   bool      // the log has refused a batch of this tenure
@@ -186,7 +188,7 @@ func (s *session) buildComponents() {
 	})
 	s.retention = retention.New(retention.Config{
 		Peers: peers, Ticks: ticks, Replica: s.replica, Space: s.space, Levels: o.Levels, Linked: s.links.Names,
-		First: s.store.First, Surplus: func() int64 { return s.machine.Surplus() }, MaxBytes: o.HoldBytes,
+		First: s.store.First, Surplus: func() int64 { return s.machine.Surplus() }, MaxBytes: o.HoldBytes, Archives: o.Archives,
 	})
 	s.checkpoints = checkpoint.New(checkpoint.Config{
 		Ticks: ticks, Machine: s.machine, Store: s.store, Replica: s.checkpointQueue(),

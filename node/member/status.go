@@ -39,6 +39,12 @@ func (m *Member) LogTime() int64 { return m.clock.Now() }
 // Store returns the current store. The caller must only read it.
 func (m *Member) Store() *wal.Store { return m.session.store }
 
+// LogGrowth returns the bytes of entries that the current session has applied, and by how many bytes the log may
+// grow without making space short.
+func (m *Member) LogGrowth() (appliedBytes, spareBytes int64) {
+	return m.session.appliedBytes, m.session.space.Retainable()
+}
+
 // Serving reports whether a client of this node reaches a leader that serves.
 func (m *Member) Serving() bool {
 	s := m.session

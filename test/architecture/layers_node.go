@@ -15,8 +15,8 @@ var nodeLayers = map[string]layer{
 		ops + "bugreport", ops + "collect/peerreport", ops + "collect/statusbuilder", ops + "collect/workmeter",
 		ops + "findings", ops + "monitor", ops + "monitor/stanz", ops + "monitorclient", ops + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
-		"node/member", "protocol", "wal", serving + "streamcheck", "node/machine", "node/offline",
-		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins",
+		"node/member", "protocol", "replication", "wal", serving + "streamcheck", "node/machine", "node/offline",
+		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", ops + "archive", ops + "archive/objects",
 	}},
 
 	serving + "httpapi": {imports: []string{
@@ -43,14 +43,14 @@ var nodeLayers = map[string]layer{
 	}},
 	process + "reload": {imports: []string{"node/config", process + "host"}},
 
-	ops + "archive":            {},
+	ops + "archive":            {imports: []string{"internal/feature", "node/config", "node/machine", ops + "archive/objects", ops + "backup", "protocol", "wal"}},
 	ops + "archive/objects":    {imports: []string{"internal/atomicfile"}},
 	ops + "backup":             {imports: []string{"internal/atomicfile", "node/machine", "protocol", "wal"}},
 	ops + "bugreport":          {imports: []string{"node/config", ops + "monitorclient", "wal"}},
-	ops + "collect/peerreport": {imports: []string{ops + "collect/workmeter", ops + "findings", ops + "nodestatus"}},
+	ops + "collect/peerreport": {imports: []string{ops + "archive", ops + "collect/workmeter", ops + "findings", ops + "nodestatus"}},
 	ops + "collect/statusbuilder": {imports: []string{
 		"internal/health", "internal/sitereport", "internal/unit", "mesh", "node/config", embedding + "natsembed", ops + "collect/peerreport",
-		ops + "collect/streamstats", ops + "collect/workmeter", ops + "monitor", ops + "monitor/metrics",
+		ops + "archive", ops + "collect/streamstats", ops + "collect/workmeter", ops + "monitor", ops + "monitor/metrics",
 		ops + "monitor/statuspage", ops + "nodestatus", process + "certs", process + "host", process + "peering",
 		process + "reload", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
 		serving + "streamcheck", ops + "findings",

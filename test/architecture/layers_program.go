@@ -6,7 +6,7 @@ var programLayers = map[string]layer{
 	"node/config":     {imports: []string{"internal/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sitelink", "internal/sitereport", "internal/shell", "internal/stanmap", "internal/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/bitrot": {},
 	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},
-	"node/offline":    {imports: []string{serving + "header", "node/internal/ops/backup", "node/machine", "protocol", "wal"}},
+	"node/offline":    {imports: []string{serving + "header", ops + "archive", ops + "archive/objects", ops + "backup", "node/config", "node/machine", "protocol", "wal"}},
 	"":                {imports: []string{"internal/command/cli"}}, // main
 	"internal/command/cli": {imports: []string{"internal/sitepath", "internal/atomicfile", "internal/command/deploy", "internal/command/deploy/remote", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
 		"internal/fleet", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",

@@ -83,7 +83,7 @@ func newRoot(version string) *cobra.Command {
 		backupCommand(), definitionsCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(), lossesCommand(),
 		moveCommand(), reportCommand(), statusCommand(), upgradeCommand())
 	addGroup("data", "Work with stores and data:",
-		compactCommand(), importCommand(), inspectCommand(), migrateCommand(), renameCommand(), restoreCommand(), verifyCommand())
+		compactCommand(), importCommand(), inspectCommand(), migrateCommand(), renameCommand(), restoreCommand(), pruneCommand(), verifyCommand())
 	addGroup("other", "Other commands:", demoCommand(), versionCommand())
 	for _, cmd := range root.Commands() {
 		prepare(cmd)

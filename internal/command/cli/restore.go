@@ -27,18 +27,27 @@ the store directories of the others empty, and start all members in any order.
 The command refuses a truncated or corrupt file, and never overwrites a store. The
 new store is encrypted if the configuration has a key.
 
-With --dir, it takes the newest backup of a directory, or the one that --backup names.`,
+With --dir, it takes the newest backup of a directory, or the one that --backup names.
+
+With --archive, it takes the newest state of a continuous archive, or the state at
+--time. The time since then does not count towards max_age. The table [archive] of
+the configuration says how a URL is reached.`,
 		Example: `  sudo holdfast restore --file holdfast.backup -c /etc/holdfast/holdfast.toml
   ssh vault cat holdfast.backup | sudo holdfast restore --file - -c /etc/holdfast/holdfast.toml
   holdfast restore --check --file holdfast.backup --identity backup.key
   sudo holdfast restore --dir /var/backups/holdfast --list
-  sudo holdfast restore --dir /var/backups/holdfast -c /etc/holdfast/holdfast.toml`,
+  sudo holdfast restore --dir /var/backups/holdfast -c /etc/holdfast/holdfast.toml
+  sudo holdfast restore --archive s3://backups/edge-1 --time 2027-01-05T14:03:00Z`,
 	}
 	name := cmd.Flags().String("file", "", "the backup `FILE`; - is standard input")
 	var dir offline.BackupDir
 	cmd.Flags().StringVar(&dir.Path, "dir", "", "the directory `DIR` of incremental backups")
 	cmd.Flags().StringVar(&dir.Backup, "backup", "", "with --dir, the `NAME` of the backup; the default is the newest")
-	list := cmd.Flags().Bool("list", false, "with --dir, only list the backups")
+	var archive offline.Archive
+	cmd.Flags().StringVar(&archive.Place, "archive", "", "the continuous archive, as a directory or an s3:// `URL`")
+	moment := cmd.Flags().String("time", "", "with --archive, the `TIME` to restore; the default is the newest")
+	cmd.Flags().StringVar(&archive.Chain, "chain", "", "with --archive, the `ID` of a chain, if several clusters have written there")
+	list := cmd.Flags().Bool("list", false, "with --dir or --archive, only list what can be restored")
 	configuration := configFlag(cmd, "the configuration `FILE` of the new member (default: /etc/holdfast/holdfast.toml)")
 	identity := cmd.Flags().String("identity", "", "the `FILE` of age-keygen with the secret key of an encrypted backup")
 	readKeys := keyFlags(cmd)
@@ -52,6 +61,13 @@ With --dir, it takes the newest backup of a directory, or the one that --backup 
 		defer debug.SetMemoryLimit(before)
 		file := os.Stdin
 		switch {
+		case archive.Place != "" && (*name != "" || dir.Path != "" || dir.Backup != ""):
+			return usagef("--archive cannot be combined with --file, --dir or --backup")
+		case archive.Place != "":
+			archive.IdentityFile = *identity
+			return useArchive(cmd, archive, *moment, *list, *check, configuration(), readKeys)
+		case cmd.Flags().Changed("time") || archive.Chain != "":
+			return usagef("--time and --chain need --archive")
 		case *name == "" && dir.Path == "":
 			return usagef("--file FILE is missing; or use --dir DIR")
 		case *name != "" && (dir.Path != "" || dir.Backup != "" || *list):
@@ -90,7 +106,46 @@ With --dir, it takes the newest backup of a directory, or the one that --backup 
 	return cmd
 }
 
-// backupSource is a backup in a file or in a directory.
+// useArchive is the command with --archive.
+func useArchive(cmd *cobra.Command, archive offline.Archive, moment string, list, check bool, configuration string, readKeys func() (wal.Keys, error)) (err error) {
+	switch {
+	case list && (check || cmd.Flags().Changed("time") || archive.Chain != ""):
+		return usagef("--list cannot be combined with --check, --time or --chain")
+	case configuration == "" && !list && !check:
+		return usagef("--config FILE is missing")
+	case cmd.Flags().Changed("time"):
+		if archive.Time, err = parseMoment(moment); err != nil {
+			return err
+		}
+	}
+	if archive.Access, err = archiveAccess(configuration); err != nil {
+		return err
+	}
+	if !list {
+		if archive.Keys, err = readKeys(); err != nil {
+			return err
+		}
+	}
+	ctx, stop := untilSignal(cmd.Context())
+	defer stop()
+	switch {
+	case list:
+		err = archive.List(ctx, cmd.ErrOrStderr(), cmd.OutOrStdout())
+	case check:
+		err = archive.Check(ctx, cmd.ErrOrStderr())
+	default:
+		return restore(ctx, cmd.ErrOrStderr(), archive, archive.Place, configuration, readKeys)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", archive.Place, err)
+	}
+	if check {
+		cmd.PrintErrln("the archive is complete and intact")
+	}
+	return nil
+}
+
+// backupSource is a backup in a file or in a directory, or an archive.
 type backupSource interface {
 	Check(ctx context.Context, report io.Writer) error
 	Restore(ctx context.Context, report io.Writer, to offline.Destination) error
@@ -131,7 +186,9 @@ func restore(ctx context.Context, report io.Writer, from backupSource, name, con
 	if err := giveToService(report, cfg.Store, configuration); err != nil {
 		return fmt.Errorf("the store is complete, but its files still belong to root: %w; run `chown -R %s: %s`", err, serviceAccount, shell.Path(cfg.Store))
 	}
-	if len(cfg.Cluster.Members) > 1 {
+	if _, isArchive := from.(offline.Archive); isArchive && len(cfg.Cluster.Members) > 1 {
+		fmt.Fprintln(report, "start all members in any order; the others need empty store directories")
+	} else if len(cfg.Cluster.Members) > 1 {
 		fmt.Fprintln(report, "start all members in any order; the others need empty store directories, or a restore of the same backup")
 	}
 	return nil

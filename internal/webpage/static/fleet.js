@@ -38,7 +38,13 @@ const figures = [
   ["Members", (site) => `${site.members.filter((member) => member.connected).length} of ${site.members.length}`],
   ["Free", (site) => bytes(site.free_bytes)],
   ["Source lag", (site) => count(site.source_lag)],
-  ["Backup", (site) => (site.backup_age_seconds === undefined ? "none" : `${duration(site.backup_age_seconds)} ago`)],
+  [
+    "Backup",
+    ({ archive_lag_seconds: lag, backup_age_seconds: age }) => {
+      if (lag !== undefined) return `archive lag ${duration(lag)}`;
+      return age === undefined ? "none" : `${duration(age)} ago`;
+    },
+  ],
   ["Version", (site) => site.versions.join(", ")],
 ];
 

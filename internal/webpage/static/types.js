@@ -96,6 +96,7 @@
  * @property {number} source_lag
  * @property {{messages: number, bytes: number, seconds?: number}} [backlog]
  * @property {number} [backup_age_seconds]
+ * @property {number} [archive_lag_seconds]
  */
 
 /** @typedef {{connected: boolean, stream?: string, ignored: number, counts: Record<Health, number>, sites: Site[]}} Fleet */

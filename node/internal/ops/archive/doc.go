@@ -20,6 +20,6 @@
 // # Reading
 //
 // [Read] lists the objects. [Reader.Summary] then describes the newest chain without reading any object.
-// [Reader.Restore] makes a store directory of a [Goal], as wal.Restore does of a backup. A Reader remembers the faults
-// that it has met, so after an Incomplete its Summary says what can really be restored.
+// [Reader.Restore] makes a store directory of a [Goal], as wal.Restore does of a backup. [Reader.Stage] reads the
+// newest intact state for a running node.
 package archive

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bufio"
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -122,8 +123,8 @@ func (r Recipients) Encrypt(w io.Writer, fill func(io.Writer) error) error {
 	return encrypted.Close()
 }
 
-// fingerprint identifies the set of keys, in any order. It is empty without recipients.
-func (r Recipients) fingerprint() string {
+// Fingerprint identifies the set of keys, in any order. It is empty without recipients.
+func (r Recipients) Fingerprint() string {
 	if len(r) == 0 {
 		return ""
 	}
@@ -156,6 +157,9 @@ func ReadIdentities(path string) (Identities, error) {
 	}
 	return identities, nil
 }
+
+// IsEncrypted reports whether a file needs an identity.
+func IsEncrypted(file []byte) bool { return bytes.HasPrefix(file, []byte(ageMagic)) }
 
 // Decrypt returns the plain backup in a file, which may be encrypted or not.
 func (ids Identities) Decrypt(file io.Reader) (io.Reader, error) {

@@ -14,7 +14,7 @@ import (
 // Add adds a backup. Request posts a body to the node's monitor, and returns the response. The manifest
 // is written last, so after an error the directory has the same backups as before, and the new files are gone.
 func (d *Dir) Add(recipients Recipients, request func(body []byte) (io.ReadCloser, error)) (err error) {
-	base, from, err := d.base(recipients.fingerprint())
+	base, from, err := d.base(recipients.Fingerprint())
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func (d *Dir) Add(recipients Recipients, request func(body []byte) (io.ReadClose
 			d.discard(a.added)
 		}
 	}()
-	a.manifest = manifest{Version: manifestVersion, Header: node.Header, Recipients: recipients.fingerprint()}
+	a.manifest = manifest{Version: manifestVersion, Header: node.Header, Recipients: recipients.Fingerprint()}
 	if err := a.advance(); err != nil {
 		return err
 	}

@@ -29,6 +29,18 @@ func trailer(name string, length int64, sum uint32) []byte {
 	return binary.LittleEndian.AppendUint32(end, crc32.Update(sum, castagnoli, []byte(name)))
 }
 
+// AppendTrailer ends the content of the file with that name.
+func AppendTrailer(content []byte, name string) []byte {
+	return append(content, trailer(name, int64(len(content)), crc32.Checksum(content, castagnoli))...)
+}
+
+// CutTrailer returns the content of the file with that name, or false if the file is truncated or corrupt.
+func CutTrailer(file []byte, name string) (content []byte, intact bool) {
+	length := max(len(file)-trailerBytes, 0)
+	content = file[:length]
+	return content, bytes.Equal(file[length:], trailer(name, int64(length), crc32.Checksum(content, castagnoli)))
+}
+
 // fault is a file that is missing, truncated or corrupt. Other errors may pass, and say nothing about the file.
 type fault struct{ path, state string }
 

@@ -98,9 +98,14 @@ func (s *Stored) Verify(ctx context.Context) error {
 
 // Read gives the backup to use as the chunks of one snapshot.
 func (s *Stored) Read(ctx context.Context, ids Identities, progress *Progress, use func(wal.Chunks) error) error {
+	return readJoined(ctx, func(emit func([]byte) error) error { return s.join(ids, emit) }, progress, use)
+}
+
+// readJoined gives the chunks that join emits to use.
+func readJoined(ctx context.Context, join func(emit func(chunk []byte) error) error, progress *Progress, use func(wal.Chunks) error) error {
 	var failure error
 	next, stop := iter.Pull(func(yield func([]byte) bool) {
-		failure = s.join(ids, func(chunk []byte) error {
+		failure = join(func(chunk []byte) error {
 			if progress.Add(int64(len(chunk))); !yield(chunk) {
 				return errStop
 			}
@@ -140,15 +145,20 @@ func (s *Stored) joinFile(joiner *wal.Joiner, ids Identities, name string, used 
 		if err != nil {
 			return err
 		}
-		r, err := NewReader(plain)
-		if err != nil {
-			return err
-		}
-		wanted := setCursor{rest: used}
-		taken, err := joiner.Add(r.Next, wanted.has)
-		if _, _, count := used.span(); err == nil && taken != count {
-			return fmt.Errorf("%w: the file has %d of the %d entries that the manifest lists", ErrCorrupt, taken, count)
-		}
-		return err
+		return joinEntries(joiner, plain, used)
 	})
+}
+
+// joinEntries adds one decrypted file.
+func joinEntries(joiner *wal.Joiner, plain io.Reader, used indexSet) error {
+	r, err := NewReader(plain)
+	if err != nil {
+		return err
+	}
+	wanted := setCursor{rest: used}
+	taken, err := joiner.Add(r.Next, wanted.has)
+	if _, _, count := used.span(); err == nil && taken != count {
+		return fmt.Errorf("%w: the file has %d of the %d entries that the manifest lists", ErrCorrupt, taken, count)
+	}
+	return err
 }

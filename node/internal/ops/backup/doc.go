@@ -11,4 +11,6 @@
 // (manifest.go) to the node. The node decides which files serve again (plan.go), and sends only the
 // checkpoint and the other entries (increment.go). The command writes them (diradd.go), and removes old
 // backups (dirprune.go). A restore joins the files into one snapshot (dirread.go).
+//
+// A [Series] makes the same increments inside the node, as the bases of an archive (series.go).
 package backup

@@ -33,6 +33,10 @@ type Snapshot struct {
 	// Select is wal.Export.Select, and Store is the store of that export. Only a directory needs them.
 	Select func(first, last uint64)
 	Store  *wal.Store
+	// Split is wal.Export.Split. LogTime is the log's clock, and DateOffset makes a date of it; both are in
+	// nanoseconds. Only a Series needs them.
+	Split               func() *wal.Export
+	LogTime, DateOffset int64
 	// LastIndex returns the index of the store's newest entry, which shows whether clients publish.
 	LastIndex func() uint64
 	// Release lets the member free space again.
@@ -105,7 +109,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // sending is the response to one request.
 type sending struct {
 	ctx      context.Context
-	out      *response
+	out      interface{ write(block []byte) error }
 	snapshot *Snapshot
 	encoder  *encoder
 	pace     *pace

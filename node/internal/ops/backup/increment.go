@@ -50,15 +50,22 @@ func (x *increment) send() error {
 	if err := x.out.write(x.encoder.block(kindCheckpoint, nil)); err != nil {
 		return err
 	}
+	if err := x.sendParts(); err != nil {
+		return err
+	}
+	return x.confirm()
+}
+
+// confirm fails if the member has allowed entries to be dropped.
+func (x *increment) confirm() error { return x.paced(func() error { return nil }) }
+
+func (x *increment) sendParts() error {
 	for _, old := range x.plan.candidates {
 		if err := x.sendCandidate(old); err != nil {
 			return err
 		}
 	}
-	if err := x.sendUpTo(x.plan.last, x.plan.partBytes); err != nil {
-		return err
-	}
-	return x.paced(func() error { return nil }) // fails if the member has allowed entries to be dropped
+	return x.sendUpTo(x.plan.last, x.plan.partBytes)
 }
 
 // sendCandidate covers the log up to the end of an old part. If it cannot reuse the part, it leaves the

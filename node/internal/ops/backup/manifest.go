@@ -15,8 +15,10 @@ type manifest struct {
 	Version    int     `json:"version"`
 	Header     Header  `json:"header"`
 	History    history `json:"history"`
-	Recipients string  `json:"recipients,omitempty"` // Recipients.fingerprint
+	Recipients string  `json:"recipients,omitempty"` // Recipients.Fingerprint
 	Parts      []part  `json:"parts"`                // ascending, and without overlap
+	// Series is set only for a backup of a Series.
+	Series seriesFields `json:"series,omitzero"`
 	// AcceptWiped tells the node of Dir.AcceptWiped. It is never stored.
 	AcceptWiped bool `json:"accept_wiped,omitempty"`
 }
@@ -44,6 +46,8 @@ type part struct {
 	Holes []byte `json:"holes,omitempty"`
 	// Used are the entries that belong to this backup. It is empty if all do.
 	Used indexSet `json:"used,omitempty"`
+	// File is the name that a Series has given the part.
+	File string `json:"file,omitempty"`
 	// Lacking tells the node that the directory has no usable file. It is never stored.
 	Lacking bool `json:"lacking,omitempty"`
 }

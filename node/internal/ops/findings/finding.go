@@ -18,12 +18,13 @@ const (
 	DeadLetters   = "dead_letters"
 	RefusedInbox  = "refused_inbox"
 	SiteLimit     = "site_limit"
+	ArchiveBehind = "archive_behind"
 	FailedBackup  = "failed_backup"
 	OldBackup     = "old_backup"
 )
 
 // Kinds has the most urgent kind first.
-var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, RefusedInbox, SiteLimit, FailedBackup, OldBackup}
+var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, RefusedInbox, SiteLimit, ArchiveBehind, FailedBackup, OldBackup}
 
 // Finding is a problem of the application or of its upkeep, which does not keep the cluster from serving.
 // It has no subject and no payload.

@@ -19,6 +19,7 @@ type Sample struct {
 	LastBackup time.Time // zero if none is known
 	// BackupTimer is that of this member's machine.
 	BackupTimer BackupTimer
+	Archives    []Archive
 	// RefusedInboxes has the users whose clients were lately refused the default inbox prefix at this member.
 	RefusedInboxes []string
 }
@@ -75,6 +76,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	maps.DeleteFunc(w.tracks, func(_ consumerKey, t *track) bool { return t.seenAt != s.Elapsed || t.idle })
 	w.space.observe(s.Space, s.Elapsed, w.member, add)
 	w.backups.observe(s, w.member, add)
+	w.observeArchives(s, add)
 	w.observeInboxes(s, add)
 	w.sites.observe(s, add)
 	list := all.list()

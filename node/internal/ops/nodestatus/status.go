@@ -63,6 +63,8 @@ type Status struct {
 	// LastBackup is when the last backup that any member has sent completely was begun. It is zero
 	// if this node knows of none.
 	LastBackup time.Time `json:"last_backup,omitzero"`
+	// Archives has the targets of the table [archive].
+	Archives []ArchiveStatus `json:"archives,omitempty"`
 	// Certificates lists the certificates that this node presents.
 	Certificates []CertificateStatus `json:"certificates,omitempty"`
 	// ReloadFailed is true if the last reload of the configuration failed. Only the log has the error,

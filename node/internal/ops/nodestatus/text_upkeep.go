@@ -18,6 +18,9 @@ func (s *Status) describeUpkeep(b *strings.Builder, now time.Time) {
 	} else {
 		fmt.Fprintf(b, "last backup: %s ago\n", sitereport.FormatAge(now.Sub(s.LastBackup)))
 	}
+	for i := range s.Archives {
+		s.Archives[i].describe(b)
+	}
 	for _, c := range s.Certificates {
 		fmt.Fprintf(b, "certificate of %s: valid until %s UTC\n", c.Use, c.Expires.UTC().Format(time.DateTime))
 	}

@@ -147,3 +147,16 @@ func (d Dir) Delete(_ context.Context, name string) error {
 	}
 	return nil
 }
+
+// ReserveFor returns a Dir.Reserve for a directory that may share its file system with a store. It is a tenth of such
+// a file system and at most 2 GiB, and otherwise zero.
+func ReserveFor(dir, store string) func() int64 {
+	return func() int64 {
+		var a, b syscall.Stat_t
+		var stat syscall.Statfs_t
+		if syscall.Stat(dir, &a) != nil || syscall.Stat(store, &b) != nil || a.Dev != b.Dev || syscall.Statfs(dir, &stat) != nil {
+			return 0
+		}
+		return min(int64(stat.Blocks)*int64(stat.Bsize)/10, 2<<30)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/node/internal/ops/archive"
 	"holdfast/node/internal/ops/collect/workmeter"
 	"holdfast/node/internal/ops/findings"
 	"holdfast/node/internal/ops/nodestatus"
@@ -31,6 +32,8 @@ type Report struct {
 	Accounts string `json:"accounts,omitempty"`
 	// LastBackup is the time of the last backup that it knows of.
 	LastBackup time.Time `json:"last_backup,omitzero"`
+	// Archive describes archive.url. Only a leader sets it.
+	Archive *Archive `json:"archive,omitempty"`
 	// Sources sums up the sources and mirrors. Only a leader sets it.
 	Sources nodestatus.SourcesStatus `json:"sources,omitzero"`
 	// Backlog is what hubs and leaf nodes have yet to copy. Only a leader sets it.
@@ -43,6 +46,12 @@ type Report struct {
 	Findings findings.List `json:"findings,omitzero"`
 	// Work is the member's last second of work as leader.
 	Work workmeter.Sample `json:"work,omitzero"`
+}
+
+// Archive is the state of the cluster's archive. The others keep the log behind the cursor, in case they come to lead.
+type Archive struct {
+	Status nodestatus.ArchiveStatus `json:"status"`
+	Cursor archive.Cursor           `json:"cursor"`
 }
 
 // Exchange holds the last report of every other member, and sends this member's report. The zero

@@ -75,7 +75,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 	}
 	w.sampling, w.due, w.interrupted = true, uptime+w.interval, false
 	_, date := o.logClock()
-	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.freeSpace(s)}
+	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.freeSpace(s), Archives: o.archiveFindings(s)}
 	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
 		sample.RefusedInboxes = upkeep.refusedInboxes
 	}

@@ -108,6 +108,11 @@ func siteReport(s *nodestatus.Status, covered []string, now time.Time) siterepor
 	if !s.LastBackup.IsZero() {
 		r.BackupAgeSeconds = new(now.Unix() - s.LastBackup.Unix())
 	}
+	for _, a := range s.Archives {
+		if r.ArchiveLagSeconds == nil || a.LagSeconds > *r.ArchiveLagSeconds {
+			r.ArchiveLagSeconds = &a.LagSeconds
+		}
+	}
 	for _, c := range s.Certificates {
 		if left := c.Expires.Unix() - now.Unix(); r.CertificateSeconds == nil || left < *r.CertificateSeconds {
 			r.CertificateSeconds = &left

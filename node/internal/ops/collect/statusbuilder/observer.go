@@ -61,6 +61,7 @@ type Observer struct {
 	reports   memberReports
 	upkeep    upkeep
 	uplinks   uplinkWatch
+	archives  archiveWatch
 	streams   streamWatch
 	findings  findingWatch
 	fleet     fleetReporter

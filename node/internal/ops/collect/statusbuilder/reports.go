@@ -32,6 +32,7 @@ func (o *Observer) shareReport(s *nodestatus.Status, members []mesh.MemberView) 
 		p.own.Repairs = &r
 	}
 	o.upkeep.share(&p.own)
+	o.archives.share(&p.own)
 	if s.Role == replication.Leader.String() {
 		p.own.Lags = p.measureLags(s, members, o.member.Progress())
 	}

@@ -40,6 +40,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	}
 	o.shareReport(s, view.Members)
 	o.reports.describe(s)
+	o.archives.describe(s, o.reports.reportOf(s.Leader, s))
 	s.Findings, s.FindingCounts = o.findings.merged.Findings, o.findings.merged.Counts
 	s.LossFindings = o.findings.own.Losses
 	o.describeRepairs(s)

@@ -9,6 +9,11 @@ var (
 	certificateEnd = describe("certificate_expiry_timestamp_seconds", "When a certificate that this node presents expires.", "use")
 	accountsDiffer = describe("member_accounts_differ", "1 if the member has other users or accounts than this node.", "member")
 
+	archiveLag     = describe("archive_lag_seconds", "How long the oldest change has waited that the archive lacks.", "target")
+	archiveFailing = describe("archive_failing", "1 if the last write to the archive has failed.", "target")
+	archiveObjects = describe("archive_written_objects_total", "The objects that this node has written to the archive.", "target")
+	archiveBytes   = describe("archive_written_bytes_total", "The bytes that this node has written to the archive.", "target")
+
 	uplinksConfigured = describe("uplinks_configured", "This node's leaf node remotes in the account.", "account")
 	uplinksConnected  = describe("uplinks_connected", "This node's leaf node remotes in the account that have a connection.", "account")
 
@@ -23,6 +28,12 @@ func collectUpkeep(to sink, s *nodestatus.Status, sources []nodestatus.SourceSta
 	to.gauge(restartNeeded, is(len(s.RestartKeys) > 0))
 	if !s.LastBackup.IsZero() {
 		to.gauge(lastBackup, float64(s.LastBackup.Unix()))
+	}
+	for _, a := range s.Archives {
+		to.gauge(archiveLag, float64(a.LagSeconds), a.Target)
+		to.gauge(archiveFailing, is(a.Error != ""), a.Target)
+		to.counter(archiveObjects, a.WrittenObjects, a.Target)
+		to.counter(archiveBytes, a.WrittenBytes, a.Target)
 	}
 	for _, c := range s.Certificates {
 		to.gauge(certificateEnd, float64(c.Expires.Unix()), c.Use)

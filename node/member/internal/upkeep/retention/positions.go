@@ -96,6 +96,13 @@ func (p *Policy) positionBound(status *replication.Status, progress []replicatio
 			needs = append(needs, at.index)
 		}
 	}
+	if p.cfg.Archives != nil {
+		for _, index := range p.cfg.Archives() {
+			if index == 0 || index >= horizon {
+				needs = append(needs, max(index, horizon))
+			}
+		}
+	}
 	slices.Sort(needs)
 	if needs = slices.Compact(needs); len(needs) > 0 && p.cfg.Surplus() >= p.limitBytes() {
 		needs = needs[1:] // the next checkpoint shows what the other members cost

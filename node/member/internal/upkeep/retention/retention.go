@@ -52,6 +52,9 @@ type Config struct {
 	First    func() uint64   // wal.Store.First
 	Surplus  func() int64    // machine.Machine.Surplus
 	MaxBytes int64           // of surplus that is kept for a member which takes none
+	// Archives returns, for each archive, the index above which it needs the log. Zero: it may need all that is
+	// left. An archive counts like an absent member. It may be nil.
+	Archives func() []uint64
 }
 
 // Policy holds the log for other members, for one session.

@@ -1,0 +1,143 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"holdfast/node/config"
+	"holdfast/node/internal/ops/archive"
+	"holdfast/node/internal/ops/archive/objects"
+	"holdfast/node/internal/ops/backup"
+	"holdfast/replication"
+	"holdfast/wal"
+)
+
+// How long a start and a stop wait for the archives. Only the member's own one may hold the only copy of the data.
+const (
+	archiveStartTimeout  = 10 * time.Second
+	archiveBaseTimeout   = 5 * time.Second
+	ownArchiveTimeout    = 30 * time.Second
+	sharedArchiveTimeout = 3 * time.Second
+)
+
+// archives are the writers of the table [archive].
+type archives struct {
+	own, shared *archive.Writer // of dir and url; each may be nil
+	all         []*archive.Writer
+	orderly     bool // the node is stopping in order; the loop owns it
+}
+
+// refusePlainUpload keeps the data of an encrypted store from leaving the site in plain text.
+func refusePlainUpload(cfg *config.Config, keys wal.Keys) error {
+	if cfg.Archive != nil && cfg.Archive.URL != "" && keys.Current != nil && cfg.BackupRecipientsFile == "" {
+		return errors.New("the store is encrypted, and archive.url would get it in plain text; set backup_recipients_file")
+	}
+	return nil
+}
+
+// openArchives starts the writers. An archive that cannot be written stops nothing, and shows in the status.
+func (n *Node) openArchives() {
+	cfg := n.config.Archive
+	if cfg == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), archiveStartTimeout)
+	defer cancel()
+	common := archive.Options{Cluster: n.config.Cluster.Name, Interval: cfg.Interval, Keep: cfg.Keep, Source: n.beginBackup}
+	if cfg.Dir != "" {
+		opt := common
+		opt.Store = objects.Dir{Path: cfg.Dir, Reserve: objects.ReserveFor(cfg.Dir, n.config.Store)}
+		opt.Recipients, opt.Logger = archive.StoreRecipients(n.keys.Current), n.logger.With("archive", cfg.Dir)
+		if cfg.URL == "" {
+			opt.BytesPerSecond = cfg.MaxBytesPerSecond
+		}
+		n.archives.own = archive.NewWriter(ctx, opt)
+		n.archives.all = append(n.archives.all, n.archives.own)
+	}
+	if cfg.URL != "" {
+		opt := common
+		recipients, err := backup.ParseRecipients(nil, n.config.BackupRecipientsFile)
+		refusal := errors.Join(err, refusePlainUpload(n.config, n.keys))
+		opt.Store = &objects.Lazy{Open: func() (objects.Store, error) {
+			if refusal != nil {
+				return nil, refusal
+			}
+			return objects.Open(cfg.URL, archive.AccessOf(cfg))
+		}}
+		opt.Shared, opt.Recipients, opt.BytesPerSecond, opt.Logger = true, recipients, cfg.MaxBytesPerSecond, n.logger.With("archive", cfg.URL)
+		n.archives.shared = archive.NewWriter(ctx, opt)
+		n.archives.all = append(n.archives.all, n.archives.shared)
+	}
+	n.observer.WatchArchives(n.archives.own, n.archives.shared)
+}
+
+// holds implements member.Options.Archives.
+func (a *archives) holds() (indexes []uint64) {
+	for _, w := range a.all {
+		indexes = append(indexes, w.Hold())
+	}
+	return indexes
+}
+
+func (n *Node) dateOffset() int64 {
+	_, offset := n.member.Machine().DateCorrection()
+	return offset
+}
+
+// followArchives tells the writers how far the member has come. It runs on the loop.
+func (n *Node) followArchives() {
+	if len(n.archives.all) == 0 {
+		return
+	}
+	raft, _ := n.member.Raft()
+	state, offset := n.member.Machine(), n.dateOffset()
+	p := archive.Position{
+		Store: n.member.Store(), Applied: state.Applied(), LiveBytes: state.LiveBytes(),
+		Open: raft.Open && raft.Leader.Name != "", Leads: raft.Role == replication.Leader,
+		Date: n.member.LogTime() + offset, DateOffset: offset,
+	}
+	p.AppliedBytes, p.SpareBytes = n.member.LogGrowth()
+	for _, w := range n.archives.all {
+		w.Follow(p)
+	}
+}
+
+// prepareStop lets a first base of the member's own archive be completed while the cluster still serves.
+func (a *archives) prepareStop(ctx context.Context) {
+	deadline := time.Now().Add(archiveBaseTimeout)
+	for a.own != nil && a.own.LacksBase() && time.Now().Before(deadline) && ctx.Err() == nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// finishArchives writes the last entries after an orderly stop. The loop has ended, and the store is still open.
+func (n *Node) finishArchives() {
+	if !n.archives.orderly {
+		n.archives.abandon()
+		return
+	}
+	n.followArchives()
+	var closing sync.WaitGroup
+	for _, w := range n.archives.all {
+		timeout, place := ownArchiveTimeout, n.config.Archive.Dir
+		if w == n.archives.shared {
+			timeout, place = sharedArchiveTimeout, n.config.Archive.URL
+		}
+		closing.Go(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
+			defer cancel()
+			if err := w.Close(ctx); err != nil {
+				n.logger.Warn("the archive lacks the newest entries", "archive", place, "error", err)
+			}
+		})
+	}
+	closing.Wait()
+}
+
+func (a *archives) abandon() {
+	for _, w := range a.all {
+		w.Abandon()
+	}
+}
