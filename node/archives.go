@@ -76,7 +76,7 @@ func (n *Node) openArchives() {
 // holds implements member.Options.Archives.
 func (a *archives) holds() (indexes []uint64) {
 	for _, w := range a.all {
-		indexes = append(indexes, w.Hold())
+		indexes = append(indexes, w.Holds()...)
 	}
 	return indexes
 }
@@ -98,7 +98,7 @@ func (n *Node) followArchives() {
 		Open: raft.Open && raft.Leader.Name != "", Leads: raft.Role == replication.Leader,
 		Date: n.member.LogTime() + offset, DateOffset: offset,
 	}
-	p.AppliedBytes, p.SpareBytes = n.member.LogGrowth()
+	p.AppliedBytes, p.SpareBytes, p.Short = n.member.LogGrowth()
 	for _, w := range n.archives.all {
 		w.Follow(p)
 	}

@@ -40,9 +40,9 @@ func (m *Member) LogTime() int64 { return m.clock.Now() }
 func (m *Member) Store() *wal.Store { return m.session.store }
 
 // LogGrowth returns the bytes of entries that the current session has applied, and by how many bytes the log may
-// grow without making space short.
-func (m *Member) LogGrowth() (appliedBytes, spareBytes int64) {
-	return m.session.appliedBytes, m.session.space.Retainable()
+// grow without making space short. While it is short, the member keeps no log for others.
+func (m *Member) LogGrowth() (appliedBytes, spareBytes int64, short bool) {
+	return m.session.appliedBytes, m.session.space.Retainable(), m.session.space.NeedsCheckpoints()
 }
 
 // Serving reports whether a client of this node reaches a leader that serves.

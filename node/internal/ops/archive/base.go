@@ -31,10 +31,13 @@ var (
 
 // bases is the state of a writer's bases.
 type bases struct {
-	series    backup.Series
-	notBefore time.Time
-	wanted    bool            // whatever the cursor says
-	corrupt   map[string]bool // files that no new base may share
+	series backup.Series
+	newest string // the name of the manifest; may be empty
+	// The next attempt waits for pause after the end of the last one.
+	ended   time.Time
+	pause   time.Duration
+	wanted  bool            // whatever the cursor says
+	corrupt map[string]bool // files that no new base may share
 }
 
 // untilBase returns the time until a base is due. Only new entries make one due, so an idle site writes nothing.
@@ -45,14 +48,11 @@ func (t *task) untilBase(g goal) time.Duration {
 	mayNotFit := c.SinceBase >= max(g.SpareBytes, t.objectBytes)
 	isLong := c.SinceBase >= max(t.baseBytes, g.LiveBytes/2)
 	isOld := c.SinceBase > 0 && c.End.Date-c.BaseDate >= int64(min(baseAge, t.opt.Keep/2))
-	wait := t.bases.notBefore.Sub(t.now())
-	switch {
-	case !t.covered || t.bases.wanted || isOld:
-		return wait
-	case mayNotFit:
-		return wait - longPause + shortPause
-	case isLong:
-		return wait
+	switch since := t.now().Sub(t.bases.ended); {
+	case t.covered && mayNotFit:
+		return min(t.bases.pause, shortPause) - since
+	case !t.covered || t.bases.wanted || isOld || isLong:
+		return t.bases.pause - since
 	}
 	return forever
 }
@@ -73,7 +73,7 @@ func (t *task) snapshot(ctx context.Context, abort func(error), lineage protocol
 func (t *task) addBase(ctx context.Context) error {
 	var m backup.Manifest
 	var end point
-	urgent := !t.covered
+	urgent, replaced := !t.covered, t.cursor.SinceBase
 	err := t.beside(ctx, func(ctx context.Context) (err error) {
 		m, end, err = t.upload(ctx, urgent)
 		return err
@@ -82,14 +82,14 @@ func (t *task) addBase(ctx context.Context) error {
 	if errors.Is(err, errPaused) || (err != nil && !t.covered) {
 		pause = min(pause, shortPause)
 	}
-	t.bases.notBefore = t.now().Add(pause)
+	t.bases.ended, t.bases.pause = t.now(), pause
 	if errors.Is(err, errPaused) || errors.Is(err, errGrown) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return t.commitBase(ctx, m, end)
+	return t.commitBase(ctx, m, end, replaced)
 }
 
 // upload stores the files of a base. It runs beside the segments.
@@ -140,8 +140,8 @@ func (t *task) forgetLostFiles(ctx context.Context) error {
 	return nil
 }
 
-// commitBase stores the manifest, after the segments up to it.
-func (t *task) commitBase(ctx context.Context, m backup.Manifest, end point) error {
+// commitBase stores the manifest, after the segments up to it. The base replaces so many bytes of entries.
+func (t *task) commitBase(ctx context.Context, m backup.Manifest, end point, replaced int64) error {
 	g := t.current()
 	if g.lineage != t.lineage {
 		return nil
@@ -159,13 +159,15 @@ func (t *task) commitBase(ctx context.Context, m backup.Manifest, end point) err
 	if t.isNew { // the object may arrive although the request fails
 		t.chain.after, t.isNew = min(t.chain.after, end.Index), false
 	}
-	if _, err := t.target.put(ctx, fmt.Sprintf("%s%s-%s", t.chain.dir(), kind, end), m.Encode(), readable); err != nil {
+	name := fmt.Sprintf("%s%s-%s", t.chain.dir(), kind, end)
+	if _, err := t.target.put(ctx, name, m.Encode(), readable); err != nil {
 		return err
 	}
 	if !t.covered {
-		t.covered, t.cursor.End = true, end
+		t.covered, t.cursor.End, replaced = true, end, t.cursor.SinceBase
 	}
-	t.cursor.BaseDate, t.cursor.SinceBase, t.bases.wanted, t.upkeep.hasNewBase = end.Date, 0, false, true
+	t.cursor.BaseDate, t.cursor.SinceBase = end.Date, t.cursor.SinceBase-replaced
+	t.bases.newest, t.bases.wanted, t.upkeep.hasNewBase = name, false, true
 	t.advance(g)
 	t.opt.Logger.Info("wrote a base to the archive", "index", end.Index, "chain", t.chain.id)
 	return nil

@@ -94,6 +94,9 @@ func (c *chain) add(name, last string) {
 	var end point
 	if m := segmentForm.FindStringSubmatch(last); m != nil {
 		end = parsePoint(m[2:])
+		if first := decimal(m[1]); first == 0 || first > end.Index {
+			return
+		}
 		c.segments = append(c.segments, &segment{point: end, name: name, chain: c, first: decimal(m[1]), bytes: int64(min(decimal(m[6]), maxSegmentBytes))})
 	} else if m := baseForm.FindStringSubmatch(last); m != nil {
 		end = parsePoint(m[2:])

@@ -29,7 +29,7 @@ func (g gap) Error() string {
 	case g.pattern != "":
 		return fmt.Sprintf("%s is missing: no segment has the entries %d to %d", g.pattern, g.after+1, g.last)
 	}
-	return fmt.Sprintf("the times between %s and %s are not in the archive", showDate(g.from), showDate(g.to))
+	return fmt.Sprintf("the times between %s and %s are not in the archive: no segment has the entries %d to %d", showDate(g.from), showDate(g.to), g.after+1, g.last)
 }
 
 // gaps returns the gaps of a chain's past, oldest first.
@@ -74,15 +74,13 @@ func (c *catalog) gaps(of *chain) (all []gap) {
 // prunedBetween reports whether pruning explains the gap between a route and a base. It leaves such a gap where it
 // spares older objects for another chain.
 func (c *catalog) prunedBetween(r route, b *base) bool {
-	if b == b.chain.bases[0] && r.last <= b.chain.after {
-		return true
-	}
 	from := r.base.Index
 	if len(r.steps) > 0 {
 		from = r.steps[len(r.steps)-1].first
 	}
 	return slices.ContainsFunc(c.chains, func(fork *chain) bool {
-		return fork.parent != nil && from <= fork.after && fork.after <= r.last
+		prunedTogether := fork.continuesParent() && (fork == b.chain || b.chain.descendsFrom(fork))
+		return fork.parent != nil && !prunedTogether && from <= fork.after && fork.after <= r.last
 	})
 }
 

@@ -51,7 +51,7 @@ func (l ownLog) has(p point) bool {
 	return p.Index <= l.last && own.Term == p.Term && (own.Sum == p.Sum || own.Sum == 0 || p.Sum == 0)
 }
 
-// firstDate returns the date of the first entry with a timestamp among the first ones of the newest lineage.
+// firstDate returns the moment before the first timestamp of the newest lineage, if one of its first entries has one.
 func (l ownLog) firstDate(dateOffset int64) int64 {
 	const searched = 64
 	mark, _ := l.store.Mark(l.last)
@@ -65,7 +65,7 @@ func (l ownLog) firstDate(dateOffset int64) int64 {
 	date := int64(never)
 	_ = l.store.EachEntry(mark.Index, min(mark.Index+searched, l.last+1), func(entry *protocol.Entry) error { // a later date will do
 		if timestamp := timestampOf(entry); timestamp != 0 {
-			date = min(date, timestamp+dateOffset)
+			date = min(date, timestamp+dateOffset-1)
 		}
 		return nil
 	})
@@ -84,7 +84,8 @@ func (t *task) resume(ctx context.Context, g goal) error {
 	origin, _ := g.Store.Mark(1)
 	fresh := chainName{history: historyName(t.opt.Cluster, origin.Lineage), number: 1, begin: max(g.began, g.Date, dateOf(g.at)),
 		id: randomID(), lineage: g.lineage, keys: keysName(t.opt.Recipients), parentID: none, after: never}
-	t.covered, t.run, t.garbage, t.bases.notBefore = false, mergeRun{}, nil, t.now()
+	t.lineage, t.covered, t.garbage, t.bases.pause, t.bases.newest = protocol.Lineage{}, false, nil, 0, ""
+	t.endRun()
 	if t.chain.history != fresh.history {
 		t.bases.series = backup.Series{}
 	}
@@ -216,6 +217,7 @@ func (t *task) examine(ctx context.Context, l listing, c *chain, end point) (res
 	}
 	way := p.follow(from, never)
 	t.cursor.BaseDate, t.cursor.SinceBase = from.Date, summarize(c, way).Bytes
+	t.bases.newest = from.name
 	if l.store == nil { // heard
 		return true, nil
 	}

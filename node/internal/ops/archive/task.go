@@ -8,12 +8,15 @@ import (
 	"syscall"
 	"time"
 
+	"holdfast/node/internal/ops/backup"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
 
 // holeTimeout is how long a segment waits for the repair of an entry. Then the archive goes on from a new base.
 const holeTimeout = 30 * time.Second
+
+var errStopping = errors.New("the node is stopping")
 
 // limits are the sizes by which a writer decides. Tests use smaller ones.
 type limits struct {
@@ -98,7 +101,7 @@ func (t *task) step(ctx context.Context) time.Duration {
 		})
 		return 0
 	}
-	if err != nil && ctx.Err() == nil {
+	if now := t.current(); err != nil && ctx.Err() == nil && now.writes && now.lineage == g.lineage {
 		t.fail(err)
 	}
 	return wait
@@ -137,6 +140,7 @@ func (t *task) retire() {
 		}
 		t.status.Cursor, t.status.BehindSince, t.status.Err = Cursor{}, time.Time{}, nil
 	})
+	t.endRun()
 	t.lineage, t.covered, t.retry, t.retryAt = protocol.Lineage{}, false, 0, time.Time{}
 }
 
@@ -158,11 +162,7 @@ func (t *task) advance(g goal) {
 		t.opt.Logger.Info("the archive is written again", "index", t.cursor.End.Index)
 	}
 	t.retry, t.retryAt, t.cursor.Dir = 0, time.Time{}, t.chain.dir()
-	if len(t.run.names) > 0 {
-		t.holdBehind(t.run.from.Index)
-	} else {
-		t.holdBehind(t.cursor.End.Index)
-	}
+	t.holdBehind(t.cursor.End.Index)
 	t.update(func() {
 		s := &t.status
 		s.Cursor, s.Err = t.cursor, nil
@@ -179,7 +179,8 @@ func (t *task) advance(g goal) {
 
 // uncover makes the archive go on from a new base.
 func (t *task) uncover() {
-	t.covered, t.run, t.bases.notBefore = false, mergeRun{}, time.Time{}
+	t.covered, t.bases.pause = false, 0
+	t.endRun()
 	t.holdBehind(math.MaxUint64)
 	t.update(func() {
 		t.status.Cursor = Cursor{}
@@ -215,12 +216,19 @@ func (t *task) writeIfDue(ctx context.Context, g goal) (time.Duration, error) {
 	if g.AppliedBytes < t.writtenBytes { // of another session
 		t.writtenBytes = 0
 	}
-	wait, isBusy := t.opt.Interval-t.now().Sub(t.written), g.AppliedBytes-t.writtenBytes >= t.objectBytes
-	if wait > 0 && !isBusy && g.writes {
-		t.waitFor(t.writtenBytes + t.objectBytes)
+	interval, dueBytes := t.opt.Interval, t.writtenBytes+min(t.objectBytes, max(g.SpareBytes/2, t.objectBytes/16))
+	if g.Short {
+		interval = min(interval, shortInterval)
+	}
+	if wait := interval - t.now().Sub(t.written); wait > 0 && g.AppliedBytes < dueBytes && g.writes {
+		t.waitFor(dueBytes)
 		return wait, nil
 	}
-	return 0, t.flush(ctx, g)
+	if err := t.flush(ctx, g); err != nil {
+		return 0, err
+	}
+	t.probe(ctx)
+	return 0, nil
 }
 
 // flush writes all entries of a goal.
@@ -285,6 +293,7 @@ func (t *task) extendRun(ctx context.Context, g goal, from point, c *cut, size i
 	}
 	if len(r.names) == 0 {
 		*r = mergeRun{from: from, dateOffset: g.DateOffset}
+		t.mergeHold.Store(from.Index)
 	}
 	r.names, r.bytes = append(r.names, t.chain.dir()+c.name()), r.bytes+c.bytes
 	if len(r.names) < t.mergeCount && r.bytes < t.objectBytes {
@@ -293,10 +302,15 @@ func (t *task) extendRun(ctx context.Context, g goal, from point, c *cut, size i
 	return t.merge(ctx, g, c.end.Index)
 }
 
+func (t *task) endRun() {
+	t.run = mergeRun{}
+	t.mergeHold.Store(math.MaxUint64)
+}
+
 // merge ends the run. It reads the entries from the log, so it needs neither a secret key nor the right to read objects.
 func (t *task) merge(ctx context.Context, g goal, last uint64) error {
 	r := t.run
-	t.run = mergeRun{}
+	defer t.endRun()
 	if len(r.names) < max(t.mergeCount/20, 2) {
 		return nil
 	}
@@ -350,6 +364,7 @@ func (t *task) finish(ctx context.Context) error {
 	if g.last == 0 {
 		return nil
 	}
+	t.opt.Source = func(context.Context, func(error)) (*backup.Snapshot, error) { return nil, errStopping }
 	if t.lineage != g.lineage {
 		if err := t.resume(ctx, g); err != nil {
 			return err

@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"time"
 )
 
@@ -12,15 +13,17 @@ const (
 	firstAudit = 10 * time.Minute
 	auditPause = 24 * time.Hour
 	prunePause = time.Hour
+	// probePause is the time between two probes of a shared archive, where each request has a price.
+	probePause = 10 * time.Minute
 	// scrubRate is how fast an audit reads a member's own archive, in bytes per second.
 	scrubRate = 8 << 20
 )
 
 // upkeep is the schedule of the work that needs a listing.
 type upkeep struct {
-	auditAt, pruneAt time.Time
-	hasNewBase       bool
-	mayNotPrune      bool // the keys lack a right
+	auditAt, pruneAt, probeAt time.Time
+	hasNewBase                bool
+	mayNotPrune               bool // the keys lack a right
 }
 
 func (u *upkeep) begin(now time.Time) { u.auditAt = now.Add(firstAudit) }
@@ -34,6 +37,27 @@ func (t *task) untilUpkeep() time.Duration {
 		return u.pruneAt.Sub(t.now())
 	}
 	return u.auditAt.Sub(t.now())
+}
+
+// probe brings the audit forward if the newest base is gone. Otherwise an archive that somebody has emptied would get
+// useless segments for a day.
+func (t *task) probe(ctx context.Context) {
+	now := t.now()
+	if t.bases.newest == "" || t.bases.wanted || now.Before(t.upkeep.probeAt) {
+		return
+	}
+	if t.opt.Shared {
+		t.upkeep.probeAt = now.Add(probePause)
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	body, err := t.opt.Store.Get(ctx, t.bases.newest)
+	if err == nil {
+		body.Close()
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		t.upkeep.auditAt, t.bases.newest = now, ""
+	}
 }
 
 // tidy prunes, and audits if that is due. Its failures do not hold up the segments.
@@ -64,7 +88,7 @@ func (t *task) tidy(ctx context.Context) error {
 	t.garbage = append(t.garbage, unneeded...)
 	if f, ok := errors.AsType[*fault](broken); ok { // the next base needs neither that object nor any segment so far
 		t.opt.Logger.Warn("the archive cannot restore its newest state; writing a new base", "error", f)
-		t.bases.wanted, t.bases.notBefore = true, time.Time{}
+		t.bases.wanted, t.bases.pause = true, 0
 	}
 	t.noteUpkeep(ctx, err)
 	return nil

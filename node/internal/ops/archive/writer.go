@@ -22,6 +22,8 @@ const (
 	// The pause after an error doubles from minRetry to maxRetry, but does not exceed the interval of a member's own archive.
 	minRetry = time.Second
 	maxRetry = time.Minute
+	// shortInterval takes the place of the interval while space is short. Entries then leave the log after a second.
+	shortInterval = 400 * time.Millisecond
 )
 
 // Options describe the target of a Writer.
@@ -47,6 +49,8 @@ type Position struct {
 	Date, DateOffset int64
 	// AppliedBytes and SpareBytes are those of member.Member.LogGrowth. LiveBytes is the size of all messages.
 	AppliedBytes, SpareBytes, LiveBytes int64
+	// Short says that space is so short that the member keeps no log for others.
+	Short bool
 }
 
 // Cursor is the end of an archive. Members tell each other of it, so that the next leader has kept the log behind it,
@@ -76,7 +80,8 @@ type Writer struct {
 	opt  Options
 	task *task
 	wake chan struct{}
-	hold atomic.Uint64
+	// The log is needed above hold, and would be useful above mergeHold.
+	hold, mergeHold atomic.Uint64
 
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -129,6 +134,7 @@ func NewWriter(ctx context.Context, opt Options) *Writer {
 func newWriter(opt Options, now func() time.Time) *Writer {
 	w := &Writer{opt: opt, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	w.task = newTask(w, now)
+	w.mergeHold.Store(math.MaxUint64)
 	return w
 }
 
@@ -159,7 +165,7 @@ func (w *Writer) Follow(p Position) {
 		w.pin.release(errGrown)
 	}
 	hasNews := g.last != before.last && p.AppliedBytes >= w.waits
-	if hasNews || g.writes != before.writes || g.lineage != before.lineage {
+	if hasNews || g.Short != before.Short || g.writes != before.writes || g.lineage != before.lineage {
 		select {
 		case w.wake <- struct{}{}:
 		default:
@@ -177,8 +183,9 @@ func (w *Writer) Hear(c Cursor) {
 	}
 }
 
-// Hold returns the index above which the writer needs the log. Zero: it may need all that is left.
-func (w *Writer) Hold() uint64 { return w.hold.Load() }
+// Holds returns the indexes above which the writer wants the log, for its next merge and for its next segment. Zero: it
+// may need all that is left.
+func (w *Writer) Holds() []uint64 { return []uint64{w.mergeHold.Load(), w.hold.Load()} }
 
 // holdBehind also keeps the entry at the index, by which a writer recognizes its own log.
 func (w *Writer) holdBehind(index uint64) { w.hold.Store(max(index, 1) - 1) }

@@ -63,6 +63,33 @@ func TestLogIsKeptFromTheLowestPosition(t *testing.T) {
 	}
 }
 
+func TestLogIsKeptForAnArchiveAsForAnAbsentMember(t *testing.T) {
+	for _, test := range []struct {
+		name          string
+		archive       uint64
+		surplus, free int64
+		want          uint64
+	}{
+		{"behind", 200, 191 << 20, 1 << 30, 200},
+		{"not listed yet", 0, 0, 1 << 30, 100},
+		{"needs a base anyway", 99, 0, 1 << 30, 900},
+		{"costs too much", 200, 192 << 20, 1 << 30, 900},
+		{"the disk is full", 200, 0, 1 << 20, released},
+	} {
+		n1 := following{feature.PositionFrames}
+		p := New(Config{
+			Peers: &frame.Peers{Self: "n1"}, Ticks: &tick.Counter{}, Replica: n1, Levels: n1, Space: measured(test.free, 16<<20), MaxBytes: 192 << 20,
+			Linked: func() []string { return nil }, First: func() uint64 { return 101 }, Surplus: func() int64 { return test.surplus },
+			Archives: func() []uint64 { return []uint64{test.archive} },
+		})
+		p.learn("n2", position{2, 900})
+		p.learn("n3", position{3, 900})
+		if got := p.Horizon(); got != test.want {
+			t.Errorf("%s: the horizon is %d, want %d", test.name, got, test.want)
+		}
+	}
+}
+
 func FuzzPosition(f *testing.F) {
 	f.Add(position{3, 200}.encode())
 	f.Fuzz(func(t *testing.T, body []byte) {
