@@ -46,12 +46,14 @@ func (n *node) backUp(t testing.TB) []byte {
 	return backup
 }
 
-// restore restores a file, a directory whose name ends with ".dir", or the input if the file is "-".
+// restore restores a file, a directory whose name ends with ".dir" or ".archive", or the input if the file is "-".
 func (n *node) restore(t *testing.T, file string, input []byte) {
 	t.Helper()
 	source := "--file"
 	if strings.HasSuffix(file, ".dir") {
 		source = "--dir"
+	} else if strings.HasSuffix(file, ".archive") {
+		source = "--archive"
 	}
 	if _, report, err := piped(input, "restore", source, file, "--config", n.path("holdfast.toml")); err != nil || !strings.Contains(report, "(100 %)") {
 		t.Fatalf("restore on %s: %v\n%s", n.name, err, report)
@@ -201,8 +203,12 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 			return nil
 		}
 	}
-	source := newCluster(t, 1).configureAll(t, "", streaming).startFormed(t)
+	source := newCluster(t, 1).configureAll(t, "", streaming+archiveTable+"keep = \"2s\"\n").startFormed(t)
 	fillStore(newClient(t, source))
+	brief := newClient(t, source) // a kept archive is far older than this max_age
+	_, err := brief.js.CreateStream(brief.ctx, jetstream.StreamConfig{Name: "BRIEF", Subjects: []string{"brief"}, MaxAge: 5 * time.Minute})
+	must(t, err)
+	brief.mustPublish("brief", "not expired")
 	fresh := filepath.Join(t.TempDir(), "fresh-extensions.backup")
 	if *keepBackup != "" {
 		fresh = filepath.Join(dir, *keepBackup+".backup")
@@ -218,12 +224,13 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 	must(t, os.WriteFile(fresh, source.backUp(t), 0o644))
 	source.backUpTo(t, fresh+".dir", "--keep", "1")
 	source.stop(t)
+	must(t, os.CopyFS(fresh+".archive", os.DirFS(source.path("archive"))))
 
 	files, err := filepath.Glob(filepath.Join(dir, "*.backup*"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no kept backups: %v", err)
 	}
-	for _, file := range append(files, fresh, fresh+".dir") {
+	for _, file := range append(files, fresh, fresh+".dir", fresh+".archive") {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t, 1).configureAll(t, "", streaming)
@@ -236,6 +243,13 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 			verifyStore(newClient(t, n))
 			if hasExtensions(filepath.Base(file)) {
 				verifyExtensions(newClient(t, n), n)
+			}
+			if client := newClient(t, n); strings.HasSuffix(file, ".archive") {
+				check(t, "the next sequence", client.mustPublish("brief", "an entry, which expires what is due").Sequence, 2)
+				s, err := client.js.Stream(client.ctx, "BRIEF")
+				must(t, err)
+				check(t, "messages with a max_age", s.CachedInfo().State.Msgs, 2)
+				check(t, "dates are those of the present", time.Since(s.CachedInfo().State.LastTime) < time.Minute, true)
 			}
 			check(t, "the durable's next message", string(nextMessage(t, connectStreaming(t, n.connect(t), "after")).Data), "two")
 		})

@@ -200,6 +200,7 @@ func (p past) follow(from *base, until int64) route {
 			}
 		}
 		if best.segment == nil {
+			r.date = max(r.date, p.quietUntil(r.last))
 			return r
 		}
 		r.steps, r.last = append(r.steps, best), best.last
@@ -211,6 +212,16 @@ func (p past) follow(from *base, until int64) route {
 			return r
 		}
 	}
+}
+
+// quietUntil returns the date of the newest base at an index, or zero. No entry followed the index until then.
+func (p past) quietUntil(index uint64) (date int64) {
+	for _, b := range p.bases {
+		if b.Index == index {
+			date = max(date, b.Date)
+		}
+	}
+	return date
 }
 
 // baseAt returns the newest base up to a date, or nil.
@@ -228,9 +239,6 @@ func (p past) spans() (all []route) {
 	for _, b := range p.bases {
 		if len(all) == 0 || b.Index > all[len(all)-1].last {
 			all = append(all, p.follow(b, never))
-		} else {
-			last := &all[len(all)-1]
-			last.date = max(last.date, b.Date)
 		}
 	}
 	return all

@@ -188,7 +188,7 @@ func (s *state) apply(e *protocol.Entry) {
 		s.live[e.Index] = true
 		return
 	}
-	s.digest = sha256.Sum256(append(s.digest[:], e.Data...))
+	s.digest = sha256.Sum256(append(s.digest[:], e.Data[:opAt+17]...))
 }
 
 // describe is the same before and after a move.
@@ -438,6 +438,6 @@ func (c *cluster) wantRestored(goal Goal) {
 	c.t.Helper()
 	got, err := c.restore(c.bucket.clone(), goal)
 	if want := c.want(goal.date()); err != nil || got != want {
-		c.t.Fatalf("%+v gives %q, %v; want %q\n%s", goal, got, err, want, strings.Join(c.bucket.names("Z-"), "\n"))
+		c.t.Fatalf("%+v gives %q, %v; want %q\n%s", goal, got, err, want, strings.Join(c.bucket.names("Z-"+goal.Chain), "\n"))
 	}
 }
