@@ -31,6 +31,8 @@ type (
 	SourcesStatus = nodestatus.SourcesStatus
 	// SourceStatus is the state of a mirror, or of one source of a stream.
 	SourceStatus = nodestatus.SourceStatus
+	// ArchiveStatus is the state of one target of the continuous archive.
+	ArchiveStatus = nodestatus.ArchiveStatus
 	// CertificateStatus is a certificate that a node presents.
 	CertificateStatus = nodestatus.CertificateStatus
 	// QuarantinedStatus describes one quarantined store.

@@ -14,11 +14,10 @@ import (
 	"holdfast/wal"
 )
 
-// How long a start and a stop wait for the archives. Only the member's own one may hold the only copy of the data.
+// How long a stop waits for the archives. Only the member's own one may hold the only copy of the data.
 const (
-	archiveStartTimeout  = 10 * time.Second
 	archiveBaseTimeout   = 5 * time.Second
-	ownArchiveTimeout    = 30 * time.Second
+	ownArchiveTimeout    = 15 * time.Second
 	sharedArchiveTimeout = 3 * time.Second
 )
 
@@ -43,8 +42,6 @@ func (n *Node) openArchives() {
 	if cfg == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), archiveStartTimeout)
-	defer cancel()
 	common := archive.Options{Cluster: n.config.Cluster.Name, Interval: cfg.Interval, Keep: cfg.Keep, Source: n.beginBackup}
 	if cfg.Dir != "" {
 		opt := common
@@ -53,7 +50,7 @@ func (n *Node) openArchives() {
 		if cfg.URL == "" {
 			opt.BytesPerSecond = cfg.MaxBytesPerSecond
 		}
-		n.archives.own = archive.NewWriter(ctx, opt)
+		n.archives.own = archive.NewWriter(opt)
 		n.archives.all = append(n.archives.all, n.archives.own)
 	}
 	if cfg.URL != "" {
@@ -67,7 +64,7 @@ func (n *Node) openArchives() {
 			return objects.Open(cfg.URL, archive.AccessOf(cfg))
 		}}
 		opt.Shared, opt.Recipients, opt.BytesPerSecond, opt.Logger = true, recipients, cfg.MaxBytesPerSecond, n.logger.With("archive", cfg.URL)
-		n.archives.shared = archive.NewWriter(ctx, opt)
+		n.archives.shared = archive.NewWriter(opt)
 		n.archives.all = append(n.archives.all, n.archives.shared)
 	}
 	n.observer.WatchArchives(n.archives.own, n.archives.shared)

@@ -224,6 +224,7 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 	must(t, os.WriteFile(fresh, source.backUp(t), 0o644))
 	source.backUpTo(t, fresh+".dir", "--keep", "1")
 	source.stop(t)
+	must(t, os.RemoveAll(fresh+".archive"))
 	must(t, os.CopyFS(fresh+".archive", os.DirFS(source.path("archive"))))
 
 	files, err := filepath.Glob(filepath.Join(dir, "*.backup*"))

@@ -43,6 +43,7 @@
  * @property {{count: number, stalled: number, max_lag: number, worst?: Source[]}} [sources]
  * @property {{messages: number, bytes: number, seconds?: number}} [backlog]
  * @property {string} [last_backup]
+ * @property {{target: string, lag_seconds: number, error?: string}[]} [archives]
  * @property {{use: string, expires: string}[]} [certificates]
  * @property {string[]} foundings
  * @property {number} store_bytes

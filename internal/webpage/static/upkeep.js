@@ -17,12 +17,13 @@ function sourceItem({ account, stream, origin, api, lag, stalled }) {
  * @param {Status} status
  * @param {number} now by the node's clock, in milliseconds
  */
-export function showUpkeep({ last_backup, uplinks = [], certificates = [], sources, backlog }, now) {
+export function showUpkeep({ last_backup, archives = [], uplinks = [], certificates = [], sources, backlog }, now) {
   const secondsUntil = (/** @type {string} */ time) => (Date.parse(time) - now) / 1000;
   const behind = sources?.worst?.filter((source) => source.stalled || source.lag > 0) ?? [];
   update(find("#upkeep"),
     h("dl", "",
       fact("Last backup", last_backup ? `${duration(Math.max(0, -secondsUntil(last_backup)))} ago` : "none known"),
+      ...archives.map((a) => fact(`Archive (${a.target})`, `${a.error ? "failing, " : ""}lag ${duration(a.lag_seconds)}`)),
       ...uplinks.map((u) => fact(u.account === "$G" ? "Uplinks" : `Uplinks of ${u.account}`, `${u.connected} of ${u.configured} connected`)),
       sources && fact("Sources and mirrors", `${count(sources.count - sources.stalled)} of ${count(sources.count)} copying`),
       sources && fact("Largest lag", plural(sources.max_lag, "message")),

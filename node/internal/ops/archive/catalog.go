@@ -21,7 +21,6 @@ type chain struct {
 	parent   *chain  // may be nil
 	bases    []*base // by index
 	segments []*segment
-	stops    []stop
 	end      point // the highest of its bases and segments
 }
 
@@ -38,11 +37,6 @@ type segment struct {
 	chain *chain
 	first uint64
 	bytes int64 // about the size of its entries in a store
-}
-
-type stop struct {
-	name  string
-	index uint64
 }
 
 type dataFile struct {
@@ -101,8 +95,6 @@ func (c *chain) add(name, last string) {
 	} else if m := baseForm.FindStringSubmatch(last); m != nil {
 		end = parsePoint(m[2:])
 		c.bases = append(c.bases, &base{point: end, name: name, chain: c, starts: m[1] == "start"})
-	} else if m := stopForm.FindStringSubmatch(last); m != nil {
-		c.stops = append(c.stops, stop{name, decimal(m[1])})
 	}
 	if end.Index > c.end.Index {
 		c.end = end

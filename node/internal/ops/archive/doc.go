@@ -14,8 +14,7 @@
 //
 // A [Writer] has one goroutine and one target. The event loop passes each new [Position] to [Writer.Follow], which
 // never blocks, and keeps the log for [Writer.Holds] within its own bound. At an orderly stop, the node calls
-// [Writer.Close] after the last Follow and before it closes the store. Close writes the remaining entries, and marks a
-// member's own archive as stopped. The next [NewWriter] removes that mark before the node serves.
+// [Writer.Close] after the last Follow and before it closes the store. Close writes the remaining entries.
 //
 // # Reading
 //

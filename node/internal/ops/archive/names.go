@@ -16,7 +16,6 @@ import (
 //	HISTORY/CHAIN/log-FIRST-POINT-BYTES       a segment: the entries from FIRST to POINT
 //	HISTORY/CHAIN/base-POINT                  the manifest of a base
 //	HISTORY/CHAIN/start-POINT                 the same, where no segment was written for the entries before it
-//	HISTORY/CHAIN/stop-INDEX                  the node stopped in order, with no entry after INDEX
 //	HISTORY/data/LINEAGE-INDEX-TAG-KIND-N     a file that the base at INDEX wrote, and that later bases may share
 //
 //	HISTORY   CLUSTER-ID, with the ID of the lineage of entry 1
@@ -40,7 +39,6 @@ var (
 	chainForm   = regexp.MustCompile(`^` + numberPattern + `-` + datePattern + `-` + idPattern + `-` + lineagePattern + `-` + idPattern + `-` + idPattern + `-` + numberPattern + `$`)
 	segmentForm = regexp.MustCompile(`^log-` + numberPattern + `-` + pointPattern + `-` + numberPattern + `$`)
 	baseForm    = regexp.MustCompile(`^(base|start)-` + pointPattern + `$`)
-	stopForm    = regexp.MustCompile(`^stop-` + numberPattern + `$`)
 	dataForm    = regexp.MustCompile(`^` + lineagePattern + `-` + numberPattern + `-[0-9a-f]{8}-(checkpoint|entries)-\d+$`)
 )
 

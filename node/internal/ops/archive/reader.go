@@ -77,8 +77,6 @@ type Summary struct {
 	Lineage protocol.Lineage
 	Index   uint64 // of the last entry
 	Date    time.Time
-	// Stopped says that the node stopped in order, and had applied no later entry.
-	Stopped bool
 	Bytes   int64 // about the size of the log behind the base
 }
 
@@ -97,7 +95,6 @@ func summarize(c *chain, r route) Summary {
 	for _, step := range r.steps {
 		s.Lineage, s.Bytes = step.chain.lineage, s.Bytes+step.bytes
 	}
-	s.Stopped = r.last == c.end.Index && slices.ContainsFunc(c.stops, func(s stop) bool { return s.index == r.last })
 	return s
 }
 

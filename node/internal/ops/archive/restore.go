@@ -107,7 +107,6 @@ func (r *Reader) read(ctx context.Context, c *chain, way route, until int64, use
 	progress := backup.NewProgress(r.report, "restored", bytes)
 	log := &replay{steps: way.steps, fetch: next, until: until, progress: progress, last: way.base.Index, date: way.base.Date, logTime: m.LogTime()}
 	err = m.Read(ctx, next, progress, func(chunks wal.Chunks) error { return use(chunks, log, bytes) })
-	summary.Stopped = summary.Stopped && log.last == summary.Index
 	summary.Index, summary.Date = log.last, timeOf(log.date)
 	return summary, err
 }

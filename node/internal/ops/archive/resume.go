@@ -176,7 +176,11 @@ func (t *task) choose(ctx context.Context, l listing, log ownLog, fresh chainNam
 			return err
 		}
 		if log.store.First() > end.Index+1 {
-			t.lose(wal.ErrCompacted)
+			if t.opt.Shared {
+				t.lose(wal.ErrCompacted)
+			} else { // as after a snapshot; the other members have archived that time
+				t.opt.Logger.Info("the archive lacks a time in which this member was away", "from", timeOf(end.Date))
+			}
 			return nil
 		}
 		if t.isNew {

@@ -3,7 +3,6 @@ package archive
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"syscall"
 	"time"
@@ -365,6 +364,7 @@ func (t *task) finish(ctx context.Context) error {
 		return nil
 	}
 	t.opt.Source = func(context.Context, func(error)) (*backup.Snapshot, error) { return nil, errStopping }
+	t.target.pace = nil // the stop must not outlast its timeout
 	if t.lineage != g.lineage {
 		if err := t.resume(ctx, g); err != nil {
 			return err
@@ -374,30 +374,8 @@ func (t *task) finish(ctx context.Context) error {
 	if isFull(err) && t.freeSpace(ctx) {
 		err = t.flush(ctx, g)
 	}
-	switch {
-	case err != nil:
-		return err
-	case !t.covered:
+	if err == nil && !t.covered {
 		return errors.New("it has no base for the newest entries yet")
-	case t.opt.Shared:
-		return nil
 	}
-	_, err = t.target.put(ctx, fmt.Sprintf("%sstop-%012d", t.chain.dir(), t.cursor.End.Index), nil, readable)
 	return err
-}
-
-// unmark removes the marks of orderly stops, which are untrue once the node serves.
-func (t *task) unmark(ctx context.Context) {
-	if t.opt.Shared {
-		return
-	}
-	l, err := list(ctx, t.opt.Store, "")
-	for _, c := range l.chains {
-		for _, s := range c.stops {
-			err = errors.Join(err, remove(ctx, t.opt.Store, s.name))
-		}
-	}
-	if err != nil {
-		t.opt.Logger.Warn("cannot read the archive, or remove its mark of an orderly stop", "error", err)
-	}
 }

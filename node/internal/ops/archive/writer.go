@@ -111,23 +111,12 @@ type pin struct {
 	release    context.CancelCauseFunc
 }
 
-// NewWriter starts a Writer, which waits for Follow. Unless the target is shared, it first removes the mark of an
-// orderly stop, for as long as ctx allows.
-func NewWriter(ctx context.Context, opt Options) *Writer {
+// NewWriter starts a Writer, which waits for Follow.
+func NewWriter(opt Options) *Writer {
 	w := newWriter(opt, time.Now)
-	run, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
 	w.cancel = cancel
-	unmarked := make(chan struct{})
-	go func() {
-		defer close(w.done)
-		w.task.unmark(run)
-		close(unmarked)
-		w.run(run)
-	}()
-	select {
-	case <-unmarked:
-	case <-ctx.Done():
-	}
+	go w.run(ctx)
 	return w
 }
 
@@ -210,6 +199,7 @@ func (w *Writer) update(change func()) {
 }
 
 func (w *Writer) run(ctx context.Context) {
+	defer close(w.done)
 	for ctx.Err() == nil {
 		w.sleep(ctx.Done(), w.task.step(ctx))
 	}
@@ -236,11 +226,17 @@ func (w *Writer) LacksBase() bool {
 	return s.Writes && s.Cursor.Dir == "" && s.Err == nil
 }
 
-// Abandon ends the writer without waiting for it.
-func (w *Writer) Abandon() { w.cancel() }
+// Abandon ends the writer at once. It does not wait long for a target that hangs.
+func (w *Writer) Abandon() {
+	w.cancel()
+	select {
+	case <-w.done:
+	case <-time.After(time.Second):
+	}
+}
 
-// Close ends the writer, and writes the entries up to the last Position. If that has succeeded, it marks a member's own
-// archive as stopped. It returns when ctx ends, even if the target hangs.
+// Close ends the writer, and writes the entries up to the last Position. It returns when ctx ends, even if the
+// target hangs.
 func (w *Writer) Close(ctx context.Context) error {
 	w.cancel()
 	result := make(chan error, 1)

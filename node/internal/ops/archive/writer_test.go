@@ -301,19 +301,12 @@ func TestStageTakesAsMuchAsIsIntact(t *testing.T) {
 	}
 }
 
-func TestOrderlyStopWritesEverythingAndIsMarkedUntilTheNextStart(t *testing.T) {
+func TestOrderlyStopWritesEverything(t *testing.T) {
 	c, m := startSite(t)
 	c.publish(100)
 	c.follow(m)
 	must(t, m.task.finish(t.Context()))
 	c.wantRestored(Goal{})
-	if s, _ := c.read(c.bucket).Summary(); !s.Stopped || s.Index != c.store.Last() {
-		t.Errorf("after the stop: %+v", s)
-	}
-	NewWriter(t.Context(), m.opt).Abandon()
-	if s, _ := c.read(c.bucket).Summary(); s.Stopped {
-		t.Errorf("after the start: %+v", s)
-	}
 }
 
 func TestEncryptedArchiveHasNoReadableMessage(t *testing.T) {
