@@ -48,6 +48,16 @@ func TestTextsOfASiteReachNeitherTheTerminalAsCodesNorTheMetrics(t *testing.T) {
 	}
 }
 
+func TestASiteShowsTheLargestLagOfItsArchives(t *testing.T) {
+	table := NewTable(0)
+	for member, lag := range map[string]int64{"n1": 3, "n2": 90, "n3": 0} {
+		table.Take("s."+member, report(func(r *sitereport.Report) { r.Store, r.ArchiveLagSeconds = member, &lag }), at(0))
+	}
+	if text := table.View(at(0)).String(); !strings.Contains(text, "archive lag 90 s") {
+		t.Error(text)
+	}
+}
+
 func TestASilentSiteHasNoFigures(t *testing.T) {
 	table := NewTable(0)
 	table.Take("s.n1", report(func(r *sitereport.Report) { r.NoSpace = true }), at(-100))
@@ -62,6 +72,7 @@ func TestMetricsAndAlertsAreDocumentedAndPassPromtool(t *testing.T) {
 	for i, trouble := range troubles {
 		table.Take(fmt.Sprint("t", i, ".n1"), report(trouble.change), at(0))
 	}
+	table.Take("archived.n1", report(func(r *sitereport.Report) { r.ArchiveLagSeconds = new(int64(3)) }), at(0))
 	page, manual := scrape(table), read(t, root+"docs/operate/fleet.md")
 	for _, match := range regexp.MustCompile(`(?:# TYPE |kind="|- alert: )(\w+)`).FindAllStringSubmatch(page+read(t, rules), -1) {
 		if !regexp.MustCompile("`" + match[1] + "[`{]").MatchString(manual) {

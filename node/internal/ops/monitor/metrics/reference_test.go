@@ -31,7 +31,7 @@ const (
 // fullScrape has every metric that a node can have.
 func fullScrape() string {
 	return scrape(&nodestatus.Status{
-		Level: 2, Foundings: []string{"epoch 1"}, Role: "leader", LastBackup: time.Now(),
+		Level: 2, Foundings: []string{"epoch 1"}, Role: "leader", LastBackup: time.Now(), Archives: []nodestatus.ArchiveStatus{{Target: "dir"}},
 		Findings: []nodestatus.Finding{{Kind: "no_worker"}},
 		Uplinks:  []nodestatus.UplinkStatus{{Account: "A"}}, Certificates: []nodestatus.CertificateStatus{{Use: "tls"}},
 		Sources: nodestatus.SourcesStatus{Worst: []nodestatus.SourceStatus{{Stream: "S"}}},
