@@ -16,7 +16,15 @@ func Account(f protocol.Founding) string {
 	}
 	text := fmt.Sprintf("epoch %d founded from %s at index %d; ", f.Attempt.Epoch, f.Voter.Name, f.Index)
 	blank := f.Index == 1
+	if f.FromArchive {
+		text = fmt.Sprintf("epoch %d founded from the archive of %s at index %d, with the writes up to %s; ",
+			f.Attempt.Epoch, f.Voter.Name, f.Index, formatDate(f.ArchiveDate))
+	}
 	switch {
+	case f.FromArchive && f.Loss.Held != "":
+		text += fmt.Sprintf("later writes that %s acknowledged are lost", names(f.Loss.Held))
+	case f.Loss.Held != "" && blank:
+		text += fmt.Sprintf("no data is kept: the archives of %s cannot be read, and all earlier acknowledged writes are lost", names(f.Loss.Held))
 	case f.Loss.Held != "":
 		text += fmt.Sprintf("acknowledged writes that only %s held are lost", names(f.Loss.Held))
 	case !blank:
@@ -40,7 +48,7 @@ func names(joined string) string { return list(strings.Split(joined, ",")) }
 // loss returns the data that the founding may lose.
 func (a *attempt) loss() protocol.Loss {
 	l := protocol.Loss{Held: strings.Join(a.losses(), ","), Absent: strings.Join(a.without, ",")}
-	if a.own.Blank() {
+	if a.own.Blank() && a.log == nil {
 		l.SetAside = strings.Join(a.replaced(), ",")
 	}
 	return l
@@ -48,6 +56,9 @@ func (a *attempt) loss() protocol.Loss {
 
 // losses lists the members whose stores may have held acknowledged entries that the founder's log lacks.
 func (a *attempt) losses() []string {
+	if a.own.Blank() {
+		return a.unarchived()
+	}
 	here := func(v protocol.Voter) bool {
 		return v == a.own.Voter() || v.IsBackup() || slices.ContainsFunc(a.asked, func(s asked) bool { return s.pin.Voter() == v && s.pin.Lineage == a.own.Lineage })
 	}

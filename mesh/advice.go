@@ -175,15 +175,20 @@ func (ad *adviser) startMissing() string {
 	if patient || survivors.winner != nil || len(survivors.view) == 0 {
 		return advice
 	}
-	return advice + fmt.Sprintf("; or, only if the state of %s is permanently lost, run %s %s", list(names), foundCommand(names, survivors.best.Member), outcome(survivors.best))
+	return advice + fmt.Sprintf("; or, only if the state of %s is permanently lost, run %s %s", list(names), foundCommand(names, survivors.best.Member), outcome(&survivors))
 }
 
 // outcome describes the result of a founding by the best survivor.
-func outcome(best *Status) string {
-	if best.Blank() {
+func outcome(p *prospect) string {
+	switch newer := p.newerArchive(); {
+	case p.fromArchive():
+		return fmt.Sprintf("to continue with the archive of %s, which has the writes up to %s", p.best.Member, formatDate(p.archive.Date))
+	case p.best.Blank():
 		return "to start a NEW, EMPTY cluster"
+	case newer != "":
+		return fmt.Sprintf("to continue with the data of %s (%s)", p.best.Member, newer)
 	}
-	return fmt.Sprintf("to continue with the data of %s", best.Member)
+	return fmt.Sprintf("to continue with the data of %s", p.best.Member)
 }
 
 // sentence joins a reason and its remedy.

@@ -40,6 +40,8 @@ type Options struct {
 	// ListenAlone makes a store listen even if its list has no other member. The owner sets it if
 	// the node has an address that former members may know.
 	ListenAlone bool
+	// Archive is the member's local archive. It counts only if the store is blank (rule P13).
+	Archive Archive
 }
 
 // patience is the lifetime of an offer or an alarm that is not renewed, and the first timeout of an
@@ -64,6 +66,7 @@ type Core struct {
 	start      *start
 	promises   *promises
 	joiner     *joiner
+	restorer   *restorer
 	granter    *granter
 	founder    *founder
 	succession *succession
@@ -101,10 +104,11 @@ func assemble(e *env) *Core {
 	c.start = &start{env: e, rollbacks: c.rollbacks, active: e.options.StartTicks > 0}
 	c.promises = &promises{env: e}
 	c.joiner = &joiner{env: e, promises: c.promises, alarms: c.alarms, adviser: c.adviser}
+	c.restorer = newRestorer(e, c.joiner)
 	c.granter = &granter{env: e, promises: c.promises, joiner: c.joiner, alarms: c.alarms, adviser: c.adviser}
-	c.founder = &founder{env: e, promises: c.promises, granter: c.granter, alarms: c.alarms, adviser: c.adviser}
+	c.founder = &founder{env: e, promises: c.promises, restorer: c.restorer, granter: c.granter, alarms: c.alarms, adviser: c.adviser}
 	c.succession = &succession{env: e, promises: c.promises, granter: c.granter, alarms: c.alarms, adviser: c.adviser}
-	c.reporter = &reporter{env: e, promises: c.promises, founder: c.founder, joiner: c.joiner, succession: c.succession,
+	c.reporter = &reporter{env: e, promises: c.promises, founder: c.founder, joiner: c.joiner, restorer: c.restorer, succession: c.succession,
 		start: c.start, alarms: c.alarms, adviser: c.adviser, reportAt: uint64(e.options.ReportTicks)}
 	c.steward = &steward{env: e, reporter: c.reporter, alarms: c.alarms, adviser: c.adviser}
 	c.announcer = &announcer{env: e, rollbacks: c.rollbacks, founder: c.founder, reporter: c.reporter}
@@ -187,6 +191,9 @@ func (c *Core) Step(from string, m Message) {
 	if c.finished || p.refuted {
 		return
 	}
+	if m.Status.Equal(&p.status) { // otherwise the message is an old one
+		p.archive = m.Archive
+	}
 	switch m.Type {
 	case TypeStatus:
 		p.takeAnnouncement(&m, c.now)
@@ -267,9 +274,12 @@ func (c *Core) act() {
 	if !c.Halted() {
 		c.start.pursue()
 	}
+	if c.restorer.pursue() {
+		c.announcer.hurry()
+	}
 	c.granter.answerAsked()
 	c.founder.pursue()
-	c.joiner.pursue(c.founder.attempting())
+	c.joiner.pursue(c.founder.attempting() || c.restorer.busy())
 	c.steward.pursue()
 	c.founder.consider()
 	if c.announcer.due() {

@@ -39,6 +39,9 @@
 //     ../docs/internals/argument.md#p11-the-member-list-changes-through-the-log
 //   - P12 (restored.go): A store that was restored from a backup starts a new cluster.
 //     ../docs/internals/argument.md#p12-a-restored-store-starts-a-new-cluster
+//   - P13 (archive.go): If every store is blank, the founding continues the newest archive instead of
+//     an empty log.
+//     ../docs/internals/argument.md#p13-blank-members-continue-the-newest-archive
 //
 // # Parts
 //
@@ -53,6 +56,7 @@
 //   - start (start.go) delays the first vote of a process.
 //   - promises (promise.go) knows what the store has promised, and whether it may leave its lineage.
 //   - joiner (join.go) chooses a snapshot and decides whether to install it.
+//   - restorer (archive.go) has the member's archive read for a founding.
 //   - granter (grant.go) responds to founders.
 //   - founder (found.go, prospect.go) makes this store's attempts to found a lineage.
 //   - succession (successor.go) makes the store give way to a later lineage.

@@ -25,6 +25,9 @@ type Effects struct {
 
 	// Install makes the store the founder of a lineage (rule P5, step 4).
 	Install *Install
+	// ReadArchive asks to stage the log of the member's archive, in the place of any staged copy.
+	// ArchiveRead or ArchiveFailed answers.
+	ReadArchive bool
 	// Stage asks for a copy of another member's store; Staged or StageFailed
 	// answers. A new request takes the place of the one before, or resumes it.
 	Stage *StageRequest
@@ -54,7 +57,7 @@ type Effects struct {
 // Empty reports whether there is nothing to do.
 func (e *Effects) Empty() bool {
 	return !e.StepDown && !e.Freeze && !e.SkipTerms && !e.DropStage && e.WriteID == 0 && len(e.Messages) == 0 && len(e.AfterWrite) == 0 &&
-		e.Install == nil && e.Stage == nil && e.Activate == nil && !e.Relearn && e.Remove == nil && e.Add == nil && e.Bump == 0 &&
+		e.Install == nil && !e.ReadArchive && e.Stage == nil && e.Activate == nil && !e.Relearn && e.Remove == nil && e.Add == nil && e.Bump == 0 &&
 		e.Members == nil && len(e.Events) == 0 && e.Regressed == ""
 }
 
@@ -69,7 +72,8 @@ func (e *Effects) reset() {
 // Install is a founding that is to be written now.
 type Install struct {
 	// Founding has the index of the FOUND entry, the next of the store's log,
-	// and as its voter this member with a fresh store ID.
+	// and as its voter this member with a fresh store ID. With Founding.FromArchive it continues the
+	// staged log of the archive instead, which replaces the store.
 	Founding protocol.Founding
 	// Term of the FOUND entry and of the new hard state; above every term that
 	// the store has seen.

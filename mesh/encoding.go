@@ -78,7 +78,42 @@ func AppendMessage(dst []byte, m *Message) []byte {
 		dst = append(dst, byte(m.Refusal))
 		dst = appendText(dst, m.Reason)
 	}
+	return appendArchive(dst, &m.Archive)
+}
+
+// archiveBytes is the size of an encoded Archive.
+const archiveBytes = 64
+
+// ArchiveBytes returns how many bytes at the end of the encoded message describe an archive. A release
+// below level 6 can decode the message only without them.
+func (m *Message) ArchiveBytes() int {
+	if m.Archive == (Archive{}) {
+		return 0
+	}
+	return archiveBytes
+}
+
+func appendArchive(dst []byte, a *Archive) []byte {
+	if *a == (Archive{}) {
+		return dst
+	}
+	dst = protocol.AppendLineage(protocol.AppendLineage(dst, a.End.Lineage), a.Stop.Lineage)
+	for _, n := range [...]uint64{a.End.Index, a.Stop.Index, uint64(a.Date), a.Epoch} {
+		dst = binary.LittleEndian.AppendUint64(dst, n)
+	}
 	return dst
+}
+
+func readArchive(r *protocol.Reader) (a Archive) {
+	if len(r.Rest) == 0 {
+		return a
+	}
+	a.End.Lineage, a.Stop.Lineage = r.Lineage(), r.Lineage()
+	a.End.Index, a.Stop.Index, a.Date, a.Epoch = r.Uint64(), r.Uint64(), int64(r.Uint64()), r.Uint64()
+	if a == (Archive{}) {
+		r.Fail()
+	}
+	return a
 }
 
 // DecodeMessage reads what AppendMessage wrote. The error wraps
@@ -117,6 +152,7 @@ func DecodeMessage(data []byte) (Message, error) {
 	default:
 		return Message{}, fmt.Errorf("decode mesh message: type %d: %w", byte(m.Type), protocol.ErrMalformed)
 	}
+	m.Archive = readArchive(&r)
 	if err := r.Done("mesh message"); err != nil {
 		return Message{}, err
 	}

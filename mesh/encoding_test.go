@@ -42,6 +42,22 @@ func sampleMessages() []Message {
 	}
 }
 
+// An older release gets a message without its archive, and keeps the date of a founding as text.
+func TestArchivesExtendTheEncodingAtItsEnd(t *testing.T) {
+	for _, m := range sampleMessages() {
+		if m.Foundings != nil {
+			m.Foundings[1].FromArchive, m.Foundings[1].ArchiveDate = true, 1e18
+		}
+		older := AppendMessage(nil, &m)
+		m.Archive = Archive{End: Position{m.Status.Lineage, 7}, Date: 1e18, Stop: Position{m.Status.Replaced, 5}, Epoch: 4}
+		data := AppendMessage(nil, &m)
+		got, err := DecodeMessage(data)
+		if err != nil || !reflect.DeepEqual(got, m) || !bytes.Equal(data[:len(data)-m.ArchiveBytes()], older) {
+			t.Errorf("%s: got %+v, %v; want %+v", m.Type, got, err, m)
+		}
+	}
+}
+
 func TestMessagesSurviveTheirEncoding(t *testing.T) {
 	for _, m := range sampleMessages() {
 		data := AppendMessage([]byte("head"), &m)[4:]

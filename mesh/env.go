@@ -39,7 +39,7 @@ func (e *env) leader() string {
 
 // send queues a message. Every message carries the sender's status.
 func (e *env) send(p *peer, m Message) {
-	m.Status = e.local.Status
+	m.Status, m.Archive = e.local.Status, e.members.archive
 	e.effects.Messages = append(e.effects.Messages, Envelope{To: p.name, Message: m})
 }
 

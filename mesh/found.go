@@ -13,6 +13,7 @@ import (
 type founder struct {
 	*env
 	promises *promises
+	restorer *restorer
 	granter  *granter
 	alarms   *alarms
 	adviser  *adviser
@@ -40,6 +41,8 @@ type attempt struct {
 	// for the promise and the counter.
 	own      Status
 	inForce  protocol.Configuration // the newest committed one in this store's log
+	archive  Archive                // this member's at the start
+	log      *ArchiveLog            // that the founding continues; nil: the store's own (rule P13)
 	asked    []asked                // the other members of the view, by name
 	without  []string
 	outlived []string // as in the prospect
@@ -57,6 +60,7 @@ type attempt struct {
 // asked is a member that must confirm and grant the attempt.
 type asked struct {
 	pin                Status
+	archive            Archive
 	confirmed, granted bool
 }
 
@@ -141,6 +145,9 @@ func (f *founder) considerOverride() {
 
 // expireOverride cancels an operator's founding that has not succeeded in time.
 func (f *founder) expireOverride() {
+	if f.override != nil && f.restorer.busy() { // a large archive takes longer than the order lasts
+		f.override.endAt = f.now + f.retry(overridePatience)
+	}
 	if o := f.override; o != nil && f.now > o.endAt && f.attempt == nil {
 		f.override = nil
 		now := f.prospect(o.without)
@@ -161,6 +168,8 @@ func (f *founder) objection(p *prospect) string {
 		return fmt.Sprintf("%s can be elected in lineage %s", p.winner.Member, p.winner.Lineage)
 	case p.differs:
 		return "the member lists differ"
+	case p.best.Member != f.options.Self && p.fromArchive():
+		return fmt.Sprintf("%s has the newest archive and must found the lineage", p.best.Member)
 	case p.best.Member != f.options.Self:
 		return fmt.Sprintf("%s has the more recent log and must found the lineage: lineage %s, last entry %d of term %d",
 			p.best.Member, p.best.Lineage, p.best.LastIndex, p.best.LastTerm)
@@ -169,25 +178,34 @@ func (f *founder) objection(p *prospect) string {
 }
 
 // nextEpoch returns an epoch above every known one. That includes the epochs of absent members, and
-// those of quarantined stores, which may be put back later.
+// those of quarantined stores, which may be put back later, and of archives, which must not outrank the
+// new lineage.
 func (f *founder) nextEpoch() uint64 {
-	epoch := max(f.promises.highest().Epoch, f.local.Epoch, f.local.Replaced.Epoch)
+	epoch := max(f.promises.highest().Epoch, f.local.Epoch, f.local.Replaced.Epoch, f.members.archive.Epoch)
 	for _, q := range f.members.peers {
-		epoch = max(epoch, q.status.Promise.Epoch, q.status.Epoch, q.status.Replaced.Epoch)
+		epoch = max(epoch, q.status.Promise.Epoch, q.status.Epoch, q.status.Replaced.Epoch, q.archive.Epoch)
 	}
 	return epoch + 1
 }
 
-// startAttempt pins the view and asks every member to confirm.
+// startAttempt pins the view and asks every member to confirm. An archive is read first, because that
+// may take long, and may show that another member's archive is better.
 func (f *founder) startAttempt(p *prospect, without []string, operator bool) {
+	var log *ArchiveLog
+	if p.fromArchive() {
+		log = f.restorer.prepare()
+		if log == nil {
+			return
+		}
+	}
 	a := &attempt{
 		Attempt: protocol.Attempt{Epoch: f.nextEpoch(), ID: protocol.AttemptID(f.fresh())},
-		own:     f.local.Status, inForce: f.local.InForce, without: without, outlived: p.outlived,
+		own:     f.local.Status, inForce: f.local.InForce, without: without, outlived: p.outlived, archive: f.members.archive, log: log,
 		operator: operator, needsConsent: p.lost && !operator, endAt: f.now + f.retry(patience<<f.timeouts),
 	}
 	for _, status := range p.view {
 		if status.Member != f.options.Self {
-			a.asked = append(a.asked, asked{pin: *status, confirmed: f.off.confirm})
+			a.asked = append(a.asked, asked{pin: *status, archive: *f.members.archiveOf(status.Member), confirmed: f.off.confirm})
 		}
 	}
 	f.attempt = a
@@ -206,6 +224,9 @@ func (f *founder) startEvent(p *prospect, a *attempt) {
 	f.event(foundingLevel(a.Attempt), "asking all members to found a new lineage", "epoch", a.Epoch, "attempt", a.ID,
 		"store", a.own.Store, "from_lineage", a.own.Lineage, "index", a.own.LastIndex, "term", a.own.LastTerm,
 		"reason", p.reason(a.operator), "without", strings.Join(a.without, ","))
+	if text := p.newerArchive(); text != "" {
+		f.event(Warning, text)
+	}
 }
 
 // pursue advances the attempt as far as the responses allow.
@@ -266,6 +287,9 @@ func (f *founder) doubtful(a *attempt) string {
 		}
 		if !f.off.counter && !p.status.Equal(&a.asked[i].pin) {
 			return fmt.Sprintf("the status of %s changed", p.name)
+		}
+		if p.archive != a.asked[i].archive {
+			return fmt.Sprintf("the archive of %s changed", p.name)
 		}
 	}
 	return ""
@@ -384,7 +408,12 @@ func (f *founder) install() {
 		Attempt: a.Attempt, Index: f.local.LastIndex + 1, Voter: protocol.Voter{Name: f.options.Self, Store: store},
 		Loss: a.loss(),
 	}
-	f.effects.Install = &Install{Founding: founding, Term: f.local.Term + 1}
+	term := f.local.Term
+	if a.log != nil {
+		founding.Index, founding.FromArchive, founding.ArchiveDate = a.log.LastIndex+1, true, a.log.Date
+		term = max(term, a.log.LastTerm)
+	}
+	f.effects.Install = &Install{Founding: founding, Term: term + 1}
 	f.finished, f.attempt = true, nil
 	level := Info
 	if founding.Loss != (protocol.Loss{}) {
@@ -414,9 +443,9 @@ func (f *founder) countListening() bool {
 }
 
 // Listening reports whether this node is blank and waits for outsiders, or has just stopped waiting and
-// is founding a lineage (rule P10).
+// is reading its archive or founding a lineage (rule P10).
 func (c *Core) Listening() bool {
-	return c.founder.listening() || c.local.Blank() && c.founder.attempting()
+	return c.founder.listening() || c.restorer.busy() || (c.local.Blank() && c.founder.attempting())
 }
 
 // Offline says that this node's network is down. A blank store then begins its wait for outsiders anew

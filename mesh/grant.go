@@ -126,7 +126,7 @@ func (g *granter) answerGrant(p *peer, m *Message) {
 		"store", g.local.Store, "lineage", g.local.Lineage, "index", g.local.LastIndex)
 	g.promise(m.Attempt)
 	g.effects.AfterWrite = append(g.effects.AfterWrite, Envelope{To: p.name,
-		Message: Message{Type: TypeGranted, Status: g.local.Status, Attempt: m.Attempt}})
+		Message: Message{Type: TypeGranted, Status: g.local.Status, Archive: g.members.archive, Attempt: m.Attempt}})
 }
 
 // judge returns the reason to refuse a request of step 1 or 3, or zero.
@@ -149,6 +149,8 @@ func (g *granter) judge(m *Message) (Refusal, string) {
 		g.alarms.raise("leave/"+m.Status.Member, fmt.Sprintf("%s wants to found a new lineage without the data of %s: %s", m.Status.Member, g.options.Self, reason),
 			g.adviser.eitherStore(m.Status.Voter(), g.local.Voter()))
 		return RefusedLeave, reason
+	case m.Status.Blank() && !m.Archive.usable() && g.members.archive.usable(): // an older release knows no archives
+		return RefusedStale, "it has an archive, so the cluster is not empty"
 	case m.Unbidden && !g.options.Continue:
 		return RefusedUnbidden, fmt.Sprintf("state is lost, and when_majority_lost = \"wait\" on %s requires an operator's decision: restore the lost stores, or run %s",
 			g.options.Self, foundCommand(nil, m.Status.Member))

@@ -22,6 +22,8 @@ type memberList struct {
 	local *Local
 	off   *switches
 
+	archive Archive // this member's, as the restorer describes it to the peers
+
 	// names is M, and contacts are the names to connect with. Neither is changed in place.
 	names, contacts []string
 	peers           []*peer // the contacts, and former ones that are still connected, by name

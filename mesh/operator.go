@@ -45,6 +45,9 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 	}
 	lost := c.reporter.lostVoters(p)
 	switch b := p.best; {
+	case p.fromArchive():
+		r.add("%s will found a new lineage, epoch %d, from its archive, which has the writes up to %s. Later writes are LOST to the cluster.",
+			b.Member, c.founder.nextEpoch(), formatDate(p.archive.Date))
 	case b.Blank() && p.lost:
 		r.add("%s will found a NEW, EMPTY cluster, epoch %d. The quarantined stores on %s stay in quarantine/ there; none of their data will be in the cluster.",
 			b.Member, c.founder.nextEpoch(), list(lost))
@@ -57,6 +60,9 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 		} else {
 			r.add("No acknowledged write is lost.")
 		}
+	}
+	if newer := p.newerArchive(); newer != "" {
+		r.add("Note that %s.", newer)
 	}
 	if len(without) > 0 {
 		r.add("%s will be treated as permanently gone. Any data in their stores that %s lacks will not be in the cluster. If one of them is still running, or comes back with its state, two lineages will be active and you must discard one manually; both raise an alarm, unless neither lists the other. First make sure that these members are stopped or blank.",

@@ -20,7 +20,8 @@ type peer struct {
 	refuted, doubted bool
 	status           Status
 	role             Role
-	offer            *offer // valid while connected
+	archive          Archive // valid while connected
+	offer            *offer  // valid while connected
 	question         question
 	// asked is a founder's request to confirm that is not answered yet, because
 	// this store does not see a member as the founder does; it came at askedAt.
@@ -44,7 +45,7 @@ type peer struct {
 // status stays: it is only a picture of the store anyway.
 func (p *peer) forget() {
 	p.role, p.offer, p.offeredAt, p.question, p.asked = Role{}, nil, 0, question{}, nil
-	p.introduced, p.successor = false, nil
+	p.introduced, p.successor, p.archive = false, nil, Archive{}
 }
 
 func (p *peer) connect(now uint64) {

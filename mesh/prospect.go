@@ -14,7 +14,10 @@ type prospect struct {
 	// differs is true if a member of the view has another list, or if this node's list lacks this node.
 	differs bool
 	winner  *Status // a store that could win an election, or nil
-	best    *Status // the best survivor
+	best    *Status // the best survivor; among blank stores, the one with the best archive
+	// archive is the best one in the view, and archiver is its member (rule P13).
+	archive  Archive
+	archiver string
 	// lost is true if a store holds a lineage or has replaced a store that did. Otherwise this is the
 	// first start of a cluster, perhaps from a backup (rule P12).
 	lost bool
@@ -48,6 +51,7 @@ func (l *memberList) survivors(without []string) prospect {
 		found.lost = found.lost || !status.Blank() || !status.Replaced.Blank()
 	}
 	found.winner, found.best = electable(found.view, *l.off), best(found.view, *l.off)
+	l.rankArchives(&found)
 	return found
 }
 
@@ -87,6 +91,8 @@ func (p *prospect) reason(operator bool) string {
 	switch {
 	case operator:
 		return "requested by an operator"
+	case p.fromArchive():
+		return "every store is blank, and this node has the newest archive"
 	case !p.lost && isRestore(p.view):
 		return "first start after a restore"
 	case !p.lost:

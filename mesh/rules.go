@@ -39,6 +39,8 @@ type switches struct {
 	spentGrant        bool // P5, P12: a survivor's grant may have led to a lineage that served
 	votersAsMembers   bool // P11: an edited list says nothing about members that were never recorded
 	followedRival     bool // P6: a lineage lives if a peer follows its leader
+	archiveLast       bool // P13: an archive counts only if every store is blank
+	archiveDates      bool // P13: the dates order archives of different histories
 	everyMember       bool // P5: a status from every member; off: a blank majority will do
 }
 

@@ -14,6 +14,7 @@ type reporter struct {
 	promises   *promises
 	founder    *founder
 	joiner     *joiner
+	restorer   *restorer
 	succession *succession
 	start      *start
 	alarms     *alarms
@@ -43,6 +44,8 @@ func (r *reporter) standing() (State, string, string) {
 	switch leader := r.leader(); {
 	case r.founder.attempting():
 		return StateFounding, r.founder.progress(), ""
+	case r.restorer.busy():
+		return StateFounding, "every store is blank; restoring this node's archive", ""
 	case r.joiner.staging():
 		return StateJoining, r.joiner.progress(), ""
 	case r.succession.halted() && !r.offered():
@@ -179,10 +182,15 @@ func (r *reporter) withoutLeader() (State, string, string) {
 		return StateWaiting, r.describeVotes() + "missing: " + list(r.describeMissing(now.missing)), r.adviser.startMissing()
 	case now.lost && !r.options.Continue && now.best.restored() && len(now.outlived) == 0:
 		return StateWaiting, fmt.Sprintf("%s was restored from a backup, but another member still has an old store", now.best.Member),
-			fmt.Sprintf("stop that member, move its store directory away, and start it; or run %s %s", foundCommand(nil, now.best.Member), outcome(now.best))
+			fmt.Sprintf("stop that member, move its store directory away, and start it; or run %s %s", foundCommand(nil, now.best.Member), outcome(&now))
 	case now.lost && !r.options.Continue:
 		return StateWaiting, fmt.Sprintf("a majority has lost its state (%s), and when_majority_lost = \"wait\" requires an operator's decision", list(r.lostVoters(&now))),
-			fmt.Sprintf("restore the lost stores, or run %s %s%s", foundCommand(nil, now.best.Member), outcome(now.best), r.quarantineHint())
+			fmt.Sprintf("restore the lost stores, or run %s %s%s", foundCommand(nil, now.best.Member), outcome(&now), r.quarantineHint())
+	case now.best.Member != r.options.Self && now.fromArchive():
+		return StateWaiting, fmt.Sprintf("%s has the newest archive and must restore it", now.best.Member), ""
+	case now.fromArchive() && r.restorer.lastProblem() != "":
+		return StateWaiting, "this node must restore its archive and will retry; the last attempt failed: " + r.restorer.lastProblem(),
+			"remove the cause; or, to go on without this archive, stop this node, move its archive directory away, and start it"
 	case now.best.Member != r.options.Self:
 		return StateWaiting, fmt.Sprintf("no member can be elected; %s has the most recent log and must found a new lineage", now.best.Member), ""
 	case r.local.Blank() && !r.founder.allListened():
@@ -210,6 +218,8 @@ func (r *reporter) describeVotes() string {
 	switch configuration := r.local.Configuration; {
 	case first && len(r.members.outsidersWithData(nil)) > 0:
 		return "no leader; all members are blank, but this is not a new cluster; "
+	case first && r.members.archive.usable():
+		return "no leader: a start from the archives needs every member; "
 	case first || isRestore(r.members.knownStores()):
 		return "no leader: the first start of a cluster needs every member; "
 	case r.local.Blank() || r.local.Frozen() || r.local.restored():

@@ -13,7 +13,8 @@ import (
 type Successor struct {
 	// Base is the last entry that the sender's log has of the member's lineage.
 	Base protocol.Mark
-	// Absent: an operator named the member absent. Otherwise it took part with another store.
+	// Absent: an operator named the member absent, or the founding continued an archive, to which a newer
+	// store never gives way (rule P13). Otherwise the member took part with another store.
 	Absent bool
 }
 
@@ -29,7 +30,7 @@ func (l *memberList) successorOf(old protocol.Lineage, member string) *Successor
 	if closed || l.secededFrom(old) || crossesRestore(l.local.Foundings[l.local.foundingOf(old):]) {
 		return nil
 	}
-	return &Successor{Base: base, Absent: slices.Contains(strings.Split(f.Loss.Absent, ","), member)}
+	return &Successor{Base: base, Absent: f.FromArchive || slices.Contains(strings.Split(f.Loss.Absent, ","), member)}
 }
 
 // succession makes this store give way to a lineage that was founded on its own (rule P9).

@@ -10,6 +10,7 @@ import (
 	"holdfast/node/internal/ops/archive"
 	"holdfast/node/internal/ops/archive/objects"
 	"holdfast/node/internal/ops/backup"
+	"holdfast/node/member"
 	"holdfast/replication"
 	"holdfast/wal"
 )
@@ -68,6 +69,15 @@ func (n *Node) openArchives() {
 		n.archives.all = append(n.archives.all, n.archives.shared)
 	}
 	n.observer.WatchArchives(n.archives.own, n.archives.shared)
+}
+
+// localArchive returns the archive from which the member can return after a blackout, or nil.
+func (n *Node) localArchive() member.LocalArchive {
+	cfg := n.config.Archive
+	if cfg == nil || cfg.Dir == "" {
+		return nil
+	}
+	return archive.Local{Dir: cfg.Dir, Keys: n.keys, Logger: n.logger.With("archive", cfg.Dir)}
 }
 
 // holds implements member.Options.Archives.

@@ -98,7 +98,7 @@ func AppendVoter(dst []byte, v Voter) []byte {
 // part of it: it is that of the entry.
 func AppendFounding(dst []byte, f Founding) []byte {
 	dst = AppendVoter(AppendAttempt(dst, f.Attempt), f.Voter)
-	for _, names := range [...]string{f.Loss.Held, f.Loss.SetAside, f.Loss.Absent} {
+	for _, names := range [...]string{f.Loss.Held, f.setAsideText(), f.Loss.Absent} {
 		dst = AppendText(dst, names[:min(len(names), maxLossBytes)])
 	}
 	return dst
@@ -242,8 +242,10 @@ func (r *Reader) Voter() Voter { return Voter{Name: r.Text(MaxNameBytes), Store:
 
 // Founding takes what AppendFounding appended; index is that of the entry.
 func (r *Reader) Founding(index uint64) Founding {
-	return Founding{Attempt: r.Attempt(), Index: index, Voter: r.Voter(),
+	f := Founding{Attempt: r.Attempt(), Index: index, Voter: r.Voter(),
 		Loss: Loss{Held: r.Text(maxLossBytes), SetAside: r.Text(maxLossBytes), Absent: r.Text(maxLossBytes)}}
+	f.takeArchiveDate()
+	return f
 }
 
 // Foundings takes what AppendFoundings appended.

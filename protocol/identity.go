@@ -145,6 +145,10 @@ type Founding struct {
 	Index   uint64 // log index of the FOUND entry
 	Voter   Voter  // the founder, as the new lineage knows it
 	Loss    Loss
+	// FromArchive says that the log before the entry came from the founder's archive (rule P13). ArchiveDate is
+	// the date of that log's end, in nanoseconds since 1970. Loss.SetAside is empty then.
+	FromArchive bool
+	ArchiveDate int64
 }
 
 // Loss is what a founding may have cost. It is for people; no rule looks at it.

@@ -146,7 +146,9 @@ func (s *session) sendFrames(frames []replica.Frame) {
 		if f.Channel == replica.Raft {
 			kind = frame.Raft
 		}
-		s.environment.Send(f.To, kind, f.Body, f.Rest...)
+		if body := s.bodyFor(&f); body != nil {
+			s.environment.Send(f.To, kind, body, f.Rest...)
+		}
 	}
 	if len(frames) > 0 && s.options.Flush != nil {
 		s.options.Flush()
@@ -177,6 +179,9 @@ func (s *session) followMembership(e *replica.Effects) {
 	if e.DropStage {
 		s.receiver.Drop("no longer needed")
 	}
+	if e.ReadArchive {
+		s.readArchive()
+	}
 	switch {
 	case e.Stage == nil:
 	case e.Stage.Resume:
@@ -190,6 +195,9 @@ func (s *session) followMembership(e *replica.Effects) {
 	case e.Activate != nil:
 		s.activation = e.Activate
 		s.end(endInstall, nil)
+	case e.Restore != nil:
+		s.reading.install = e.Restore
+		s.end(endRestore, nil)
 	case e.Failed != nil:
 		s.StoreFailed(e.Failed)
 	}

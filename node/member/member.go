@@ -40,6 +40,8 @@ type Member struct {
 	ticks      uint64   // since Open
 	// outlived is a store of this process for which mesh.Core.Outlived was true.
 	outlived protocol.StoreID
+	// stopCleared is true once the LocalArchive has no record of an orderly stop.
+	stopCleared bool
 	// failed says why no further session could begin.
 	failed error
 }
@@ -323,6 +325,7 @@ func (m *Member) Close() error {
 		return nil
 	}
 	_, err := m.session.close()
+	m.recordStop()
 	if isCorruption(err) {
 		return m.quarantine.Add(err.Error())
 	}

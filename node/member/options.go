@@ -76,6 +76,8 @@ type Options struct {
 
 	Dir         *wal.Dir // its store is closed
 	Environment Environment
+	// LocalArchive is nil if the member has none.
+	LocalArchive LocalArchive
 	// Levels lets the member take part in upgrades. If it is nil, the cluster's level is never raised.
 	Levels LevelLinks
 	// Flush is for an Environment that lets frames wait. It is called when Raft's frames should

@@ -27,6 +27,8 @@ func (m *Member) nextSession() error {
 		if err == nil || isCorruption(err) { // the snapshot also replaces a corrupt store
 			err = m.installSnapshot(old, &meta, fate)
 		}
+	case old.ended == endRestore:
+		err = m.foundOnArchive(old)
 	case old.ended == endQuarantine && fate.loss != nil:
 		err = m.quarantine.AddLoss(fate.loss)
 	case old.ended == endQuarantine:

@@ -38,7 +38,7 @@ const aliveEvery = 1000
 
 // restore builds the state machine and the replica from the store. The first election waits for
 // all members for up to waitTicks.
-func (s *session) restore(heard *mesh.Heard, waitTicks int) (err error) {
+func (s *session) restore(heard *mesh.Heard, waitTicks int, archive mesh.Archive) (err error) {
 	o, meta := s.options, s.store.Meta()
 	if s.machine, err = restoreMachine(s.store, o.SettleWork, o.Alive); err != nil {
 		return err
@@ -67,6 +67,7 @@ func (s *session) restore(heard *mesh.Heard, waitTicks int) (err error) {
 		FeedBytes:  o.FeedBytes,
 		Random:     o.random(),
 		Heard:      heard,
+		Archive:    archive,
 		StartTicks: waitTicks, ListenTicks: listenTicks, ListenAlone: o.Reachable != nil, Clock: o.Now,
 	})
 	if errors.Is(err, replication.ErrRegressed) {

@@ -104,6 +104,7 @@ type session struct {
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
 	backups  *transfer.Backups
+	reading  archiveReading
 	// Health.
 	disk       *stall.Detector
 	accounts   *reach.Accounts
@@ -114,6 +115,7 @@ type session struct {
 	ended      ending
 	cause      error
 	activation *mesh.Activation // for endInstall: the identity that the snapshot gets
+	stop       mesh.Position    // after an orderly stop
 	closed     bool
 }
 
@@ -124,6 +126,7 @@ const (
 	running       ending = iota
 	endReopen            // the store has a new identity: open it again
 	endInstall           // the received snapshot replaces the store
+	endRestore           // the staged log of the archive replaces the blank store
 	endQuarantine        // the store cannot be trusted or was discarded: quarantine it
 	endReattach          // the store's file was removed: write it again
 	endStop              // the member ends
@@ -144,7 +147,8 @@ func (m *Member) startSession() (*session, error) {
 	if m.session == nil { // only a store that this process finds can have been rolled back
 		wait = startTicks
 	}
-	if err = s.restore(&m.heard, wait); err == nil {
+	archive := m.describeArchive(s.identity.Lineage.Blank())
+	if err = s.restore(&m.heard, wait, archive); err == nil {
 		m.followMembers(s)
 		s.buildComponents()
 		s.definitions = s.newDefinitionKeeper(&m.file)
@@ -284,6 +288,7 @@ func (s *session) finish() {
 		s.endTenure(s.machine.Applied() >= s.lastIndex(), s.frontends.Shutdown)
 	}
 	s.origin.Abandon()
+	s.stop = s.replica.StopPosition(s.machine.Applied())
 	s.end(endStop, nil)
 }
 
@@ -301,7 +306,9 @@ func (s *session) close() (fate, error) {
 	s.saveKept()
 	s.frontends.EachReader(frontend.FollowerReader.CloseDirect)
 	s.frontends.EachReporter(frontend.Reporter.Silence)
+	s.reading.interrupt()
 	s.environment.End()
+	s.reading.close()
 	s.receiver.Close()
 	s.sender.Close()
 	s.backups.Close()

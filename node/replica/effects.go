@@ -22,7 +22,9 @@ type Frame struct {
 	To      string
 	Channel Channel
 	Body    []byte
-	Rest    [][]byte  // of the body, belongs behind it
+	Rest    [][]byte // of the body, belongs behind it
+	// Archive is the mesh.Message.ArchiveBytes of a membership message.
+	Archive int
 	kind    mesh.Type // of a membership message
 }
 
@@ -54,6 +56,10 @@ type Effects struct {
 	// Activate makes the finished copy the node's store and sets the present
 	// one aside.
 	Activate *mesh.Activation
+	// ReadArchive is that of mesh.Effects. Restore appends a founding to the staged log of the archive,
+	// and makes it the node's store.
+	ReadArchive bool
+	Restore     *mesh.Install
 	// Reopen: the store changed its identity in place (a founding); start over.
 	Reopen bool
 	// Failed: the store is not what it should be (it lacks what it acknowledged,
@@ -161,7 +167,7 @@ func raftFrame(m *replication.Message) Frame {
 }
 
 func membershipFrame(e *mesh.Envelope) Frame {
-	return Frame{To: e.To, Channel: Membership, Body: mesh.AppendMessage(nil, &e.Message), kind: e.Message.Type}
+	return Frame{To: e.To, Channel: Membership, Body: mesh.AppendMessage(nil, &e.Message), Archive: e.Message.ArchiveBytes(), kind: e.Message.Type}
 }
 
 // queue numbers a write and hands it out.

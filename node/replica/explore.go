@@ -26,6 +26,9 @@ func (r *Replica) SwitchOff(clause string) error {
 			return r.raft.SwitchOff(clause)
 		}
 		return nil
+	case "stop-covers":
+		r.off.stopCovers = true
+		return nil
 	case "promise-stays":
 		r.off.liftPromise = liftPromise
 		return nil

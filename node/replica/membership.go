@@ -119,6 +119,7 @@ func (r *Replica) takeMesh() bool {
 	if e.Stage != nil {
 		r.out.Stage = e.Stage
 	}
+	r.out.ReadArchive = r.out.ReadArchive || e.ReadArchive
 	r.propose(e)
 	r.leave(e)
 	if e.Regressed != "" {
@@ -188,6 +189,9 @@ func (r *Replica) relearn(learners []protocol.Voter) {
 // leave carries out what ends this replica's life over its store.
 func (r *Replica) leave(e *mesh.Effects) {
 	switch {
+	case e.Install != nil && e.Install.Founding.FromArchive:
+		r.out.Restore = e.Install
+		r.stopped = true
 	case e.Install != nil:
 		r.queue(e.Install.Write(r.hard)).founding = true
 		r.stopped = true

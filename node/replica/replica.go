@@ -56,6 +56,8 @@ type Options struct {
 	// StartTicks, ListenTicks and ListenAlone are those of mesh.Options.
 	StartTicks, ListenTicks int
 	ListenAlone             bool
+	// Archive is mesh.Options.Archive.
+	Archive mesh.Archive
 	// Clock is the wall clock in nanoseconds since 1970. It may be wrong: it only chooses the
 	// term to skip to. Nil: there is none.
 	Clock func() int64
@@ -81,6 +83,7 @@ type Replica struct {
 	counter uint64
 	local   mesh.Local
 	told    mesh.Local // to the membership core
+	opened  uint64     // the last index of the log when the store was opened
 
 	peers map[string]peer // linked members
 
@@ -123,6 +126,7 @@ func New(options Options) (*Replica, error) {
 	r.local.Listed = slices.Sorted(slices.Values(options.Members))
 	r.local.Leaving = slices.Sorted(slices.Values(options.Leaving))
 	r.refreshLocal()
+	r.opened = r.local.LastIndex
 	atStart := options.Members
 	if !slices.Contains(atStart, options.Member) {
 		atStart = append(slices.Clone(atStart), options.Member)
@@ -140,6 +144,7 @@ func New(options Options) (*Replica, error) {
 		StartTicks:  options.StartTicks,
 		ListenTicks: options.ListenTicks,
 		ListenAlone: options.ListenAlone,
+		Archive:     options.Archive,
 	}, r.local)
 	r.countMembers()
 	return r, nil

@@ -7,6 +7,7 @@ import "holdfast/replication"
 // contains sets a field.
 type switches struct {
 	removeThenAdd bool // P2: a replacement removes first
+	stopCovers    bool // P13: an orderly stop counts only if it covers the member's earlier sessions
 	// liftPromise, if set, sees every message of another replication core before
 	// this one does. P3: a promise is never lifted in place.
 	liftPromise func(*Replica, *replication.Message)

@@ -43,7 +43,7 @@ var nodeLayers = map[string]layer{
 	}},
 	process + "reload": {imports: []string{"node/config", process + "host"}},
 
-	ops + "archive":            {imports: []string{"internal/feature", "node/config", "node/machine", ops + "archive/objects", ops + "backup", "protocol", "wal"}},
+	ops + "archive":            {imports: []string{"internal/atomicfile", "internal/feature", "mesh", "node/config", "node/machine", ops + "archive/objects", ops + "backup", "protocol", "wal"}},
 	ops + "archive/objects":    {imports: []string{"internal/atomicfile"}},
 	ops + "backup":             {imports: []string{"internal/atomicfile", "node/machine", "protocol", "wal"}},
 	ops + "bugreport":          {imports: []string{"node/config", ops + "monitorclient", "wal"}},

@@ -45,13 +45,18 @@ const (
 	Backup   // leader a takes a backup
 	Restore  // a's store is moved away, the backup is restored there, and a starts
 	Rename   // a's store gets the name b, and starts under it
+	Archive  // a's archive gets the log that a has applied
+	Shutdown // a stops in order and loses its store
+	Blackout // all members lose their stores and start; k: after orderly stops
+	Rot      // the last entry of a's archive becomes unreadable; k: the archive is gone
+	Read     // a has read its archive
 	opCount
 )
 
 var opNames = [opCount]string{
 	"deliver", "deliver-one", "duplicate", "lose", "beat", "timeout", "perform", "begin", "copy", "switch", "propose", "compact", "crash", "start",
 	"wipe", "return", "stall", "unstall", "cut", "heal", "hold", "release", "park", "unpark", "found", "discard", "image", "rollback", "edit", "edit-all",
-	"backup", "restore", "rename",
+	"backup", "restore", "rename", "archive", "shutdown", "blackout", "rot", "read",
 }
 
 // Action is one step.
@@ -68,6 +73,10 @@ func (a Action) Describe(names []string) string {
 		return fmt.Sprintf("%s %s→%s", opNames[a.Op], names[a.A], names[a.B])
 	case Compact:
 		return opNames[a.Op] + " " + names[a.A] + [2]string{"", " without patience"}[a.K]
+	case Blackout:
+		return opNames[a.Op] + [2]string{"", " after orderly stops"}[a.K]
+	case Rot:
+		return opNames[a.Op] + " " + names[a.A] + [2]string{"", " entirely"}[a.K]
 	case DeliverAt:
 		return fmt.Sprintf("%s %s→%s #%d", opNames[a.Op], names[a.A], names[a.B], a.K)
 	case Edit, EditAll:
@@ -214,6 +223,16 @@ func (w *World) applyFault(a Action) bool {
 		return w.Rename(i, j)
 	case Discard:
 		return w.Discard(i)
+	case Archive:
+		return w.Archive(i)
+	case Shutdown:
+		return w.Shutdown(i)
+	case Blackout:
+		w.Blackout(a.K > 0)
+	case Rot:
+		return w.Rot(i, a.K > 0)
+	case Read:
+		return w.Read(i)
 	}
 	return true
 }
@@ -272,9 +291,7 @@ func (w *World) Propose(i int) bool {
 
 // Wipe takes the member's store away. Its next process starts on a blank one.
 func (w *World) Wipe(i int) {
-	w.kill(i)
-	n := w.nodes[i]
-	n.aside, n.store, n.gaveUp = n.store, n.blank(), false
+	w.loseStore(i)
 	w.start(i)
 }
 

@@ -11,7 +11,8 @@
 // client writes; a member makes a checkpoint and trims its log; a process dies, losing what it had not written, and starts; a store is
 // wiped, or an old one returns, or an older state of it; a disk stalls; a link
 // breaks; an operator gives a command, edits a node's member list (lists.go), restores a
-// backup or renames a store (operators.go).
+// backup or renames a store (operators.go); members archive their logs, stop in order, or all lose their
+// stores at once (archives.go).
 // Search.Run goes breadth-first through the
 // worlds that these lead to
 // and keeps one of each Fingerprint; Search.Walk goes far at random.

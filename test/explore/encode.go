@@ -81,6 +81,7 @@ var fieldRules = map[string]map[string]encode{
 		"options": skip, "off": skip, "out": skip, "raftEffects": skip, "meshEffects": skip, "mesh": skip, "raft": skip,
 		"counter": skip, // is in local
 		"lastID":  skip,
+		"opened":  skip, // only StopPosition reads it, and no search compares states with archives
 	},
 	"pendingWrite":   {"id": back(lastWrite), "raftID": back(raftWrite), "meshID": back(meshWrite)},
 	"Local":          {"Log": skip, "Hindrance": skip},
@@ -92,6 +93,7 @@ var fieldRules = map[string]map[string]encode{
 	"mesh.visitors":  {"names": skip},
 	"mesh.visitor":   {"seenAt": since(meshNow, 25*retryTicks+1)},
 	"mesh.joiner":    {"failures": skip, "stageAt": until(meshNow)},
+	"mesh.restorer":  {"problem": skip, "readAt": until(meshNow)},
 	"mesh.reporter":  {"reportAt": skip, "followed": skip, "followedIn": skip},
 
 	"mesh.memberList": {"self": skip, "initial": skip, "local": skip, "off": skip}, // the env has these
@@ -151,6 +153,7 @@ func init() {
 		reflect.TypeFor[protocol.AttemptID](): renamed,
 		reflect.TypeFor[mesh.Status]():        func(p unsafe.Pointer, e *encoder) { e.status((*mesh.Status)(p)) },
 		reflect.TypeFor[protocol.Entry]():     func(p unsafe.Pointer, e *encoder) { e.entry((*protocol.Entry)(p)) },
+		reflect.TypeFor[mesh.Archive]():       func(p unsafe.Pointer, e *encoder) { e.archive((*mesh.Archive)(p)) },
 		reflect.TypeFor[mesh.Heard]():         heardEncode(),
 		reflect.TypeFor[mesh.Trace]():         func(p unsafe.Pointer, e *encoder) { e.trace((*mesh.Trace)(p)) },
 		reflect.TypeFor[replica.Frame]():      func(p unsafe.Pointer, e *encoder) { e.packet(newPacket(*(*replica.Frame)(p))) },
@@ -412,6 +415,19 @@ func (e *encoder) status(s *mesh.Status) {
 	e.names(s.Listed)
 	e.putCounter(s.Store, 0, s.Boot)
 	e.putCounter(s.Store, 1, s.Counter)
+}
+
+// archive takes one word where there is none, which is so in most states.
+func (e *encoder) archive(a *mesh.Archive) {
+	e.put(a.Epoch)
+	if a.Epoch == 0 {
+		return
+	}
+	for _, p := range [...]mesh.Position{a.End, a.Stop} {
+		e.lineage(p.Lineage)
+		e.put(p.Index)
+	}
+	e.put(uint64(a.Date))
 }
 
 func (e *encoder) trace(t *mesh.Trace) {

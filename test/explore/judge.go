@@ -53,6 +53,7 @@ type leader struct {
 //	identity   a configuration lists a store that holds another lineage
 //	election   two stores lead one term of one lineage
 //	report     a founding loses an acknowledged entry without saying so, or without the operator's consent
+//	archive    a blank store founds although another member's archive is newer (archives.go)
 //	replace    a member is removed before its successor is a member
 //	removed    a store stops for the lineage of a member that it knows to be removed (removed.go)
 //	split      two groups serve (split.go)
@@ -236,6 +237,9 @@ func (j *judge) reports(w *World, i int, write *protocol.Write) {
 	n := w.nodes[i]
 	founding, _ := protocol.DecodeFounding(write.Entries[0].Data, write.Entries[0].Index)
 	own := n.store.identity.Lineage
+	if own.Blank() {
+		j.archives(w, i, &founding)
+	}
 	for k := range j.acked {
 		a := &j.acked[k]
 		if a.reported || a.lost || own.Blank() || n.store.holds(&a.entry) || a.entry.Lineage != own && !j.descends(a.entry.Lineage, own) {

@@ -91,6 +91,7 @@ func (w *World) live(random *rand.Rand) {
 		for range 2 * len(w.nodes) {
 			w.Deliver(random.IntN(len(w.nodes)), random.IntN(len(w.nodes)))
 		}
+		w.Read(i)
 		switch n := w.nodes[i]; {
 		case n.up && n.stage != nil && n.begun == nil:
 			w.beginCopy(i)

@@ -249,6 +249,7 @@ func (r *run) enabled(list []Action, w *World) []Action {
 			}
 		}
 		list = r.faultsOf(list, w, a)
+		list = r.archiveActions(list, w, a)
 	}
 	return list
 }

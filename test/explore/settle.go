@@ -16,7 +16,7 @@ func (w *World) settle(i int) {
 		var e replica.Effects
 		n.replica.Take(&e)
 		idle := len(e.Writes) == 0 && len(e.Frames) == 0 && len(e.Released) == 0 && len(e.Events) == 0 &&
-			!e.DropStage && e.Stage == nil && e.Activate == nil && !e.Reopen && e.Failed == nil
+			!e.DropStage && e.Stage == nil && e.Activate == nil && !e.Reopen && e.Failed == nil && !e.ReadArchive && e.Restore == nil
 		w.carryOut(i, &e)
 		n = w.nodes[i]
 		if !n.up {
@@ -59,6 +59,11 @@ func (w *World) carryOut(i int, e *replica.Effects) {
 	}
 	if e.Stage != nil && !(e.Stage.Resume && (n.stage != nil || n.staged != nil)) {
 		n.stage, n.begun, n.staged, n.ready = e.Stage, nil, nil, nil
+		n.archive.staged = nil
+	}
+	n.archive.reading = n.archive.reading || e.ReadArchive
+	if n.archive.reading && n.stage != nil {
+		w.judge.fault(w, "Failed", "%s stages a snapshot while it reads its archive", w.voter(i))
 	}
 	for k := range e.Released {
 		entry := &e.Released[k]
@@ -77,6 +82,8 @@ func (w *World) carryOut(i int, e *replica.Effects) {
 	case e.Reopen:
 		w.stop(i)
 		w.start(i)
+	case e.Restore != nil:
+		w.foundOnArchive(i, e.Restore)
 	case e.Activate != nil:
 		w.activate(i, e.Activate)
 	}

@@ -31,6 +31,7 @@ type node struct {
 	store    *store
 	aside    *store // the store that was taken away last, by a wipe; nil: none
 	image    *store // the store as it was when a copy was made of it; nil: none
+	archive  archive
 	file     uint32 // the members that its configuration file lists, as bits
 	contacts uint32 // those that its replica connects with
 	up       bool
@@ -246,7 +247,7 @@ func (w *World) start(i int) {
 		State:         s.state(),
 		ElectionTicks: electionTicks, HeartbeatTicks: heartbeatTicks, RetryTicks: retryTicks, ReportTicks: reportTicks,
 		MaxAppendBytes: 1 << 20, MaxInflightBytes: 1 << 20, MaxReleaseBytes: 1 << 20, Random: n.random, Heard: n.heard,
-		StartTicks: wait,
+		StartTicks: wait, Archive: w.describeArchive(n),
 	})
 	if err != nil {
 		w.judge.fault(w, "Failed", "%s does not start: %v", w.voter(i), err)

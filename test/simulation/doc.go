@@ -71,6 +71,7 @@
 // partitions. Several lineages may then serve, so these runs have checks of their own
 // (operated_checks_test.go). In identity_test.go, a hub sources a stream across restores and foundings.
 // In sites_test.go the hub is a cluster too, and either end loses its stores (sites_checks_test.go).
+// In blackout_test.go all members lose their stores at once, and return from their archives (archive.go).
 //
 // # Rot
 //

@@ -27,7 +27,8 @@ type host struct {
 	left    *memory   // what the last process left on it; nil: nothing, or nobody knows
 	retired []*medium // stores that could be mounted again
 	media   int
-	image   *image // an older state that the disk could give back
+	archive *archive // on another disk; nil: none
+	image   *image   // an older state that the disk could give back
 
 	skew        int64            // of the wall clock, in nanoseconds
 	pace        float64          // length of a tick relative to the right one

@@ -83,6 +83,7 @@ func (p *process) open() (err error) {
 		Now: h.clock, Elapsed: h.elapsed, Random: w.random.Uint64, Restoring: func(uint64) {},
 		Logger:          slog.New(&logHandler{world: w, who: h.name, watch: func(line string) { w.heard(p, line) }}),
 		Applied:         p.applied,
+		LocalArchive:    p.localArchive(),
 		Streaming:       w.streamingOptions(),
 		HoldBytes:       w.plan.holdBytes,
 		CheckpointBytes: w.plan.checkpointBytes, CheckpointInterval: w.plan.checkpointInterval, CaptureWork: w.plan.captureWork,
@@ -208,6 +209,9 @@ func (p *process) end(err error) {
 	h.note("process ends: %v", err)
 	if err != nil && !(h.full && noRoom(err)) {
 		w.checks.ended(h, err)
+	}
+	if err == nil {
+		p.archiveApplied()
 	}
 	err = p.member.Close()
 	if p.cut { // it was killed before it had ended

@@ -82,6 +82,9 @@ func (r *Receiver) Progress() (done, total int64, ok bool) {
 // Active reports whether a snapshot is being received, or waits to be installed.
 func (r *Receiver) Active() bool { return r.current != nil || r.staged != nil }
 
+// Discarding reports whether a transfer that was given up still writes to its stage.
+func (r *Receiver) Discarding() bool { return r.abandoned != nil }
+
 // Staged returns the complete snapshot and its last index. The snapshot is nil if there is none.
 func (r *Receiver) Staged() (snapshot *wal.Stage, last uint64) { return r.staged, r.stagedLast }
 

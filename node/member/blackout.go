@@ -1,0 +1,121 @@
+package member
+
+import (
+	"fmt"
+
+	"holdfast/internal/feature"
+	"holdfast/mesh"
+	"holdfast/node/replica"
+	"holdfast/wal"
+)
+
+// LocalArchive is the member's own archive, from which a cluster returns that has lost all its stores (rule P13).
+type LocalArchive interface {
+	// Describe is called when a session begins on a blank store.
+	Describe() mesh.Archive
+	// Stager returns a function that reads as much of the archive as is intact into a new stage of the directory. It
+	// runs beside the loop, until cancel is called. The stage is nil if nothing is intact. An error is one that is not
+	// the archive's fault, such as a full disk.
+	Stager(dir *wal.Dir) (read func() (*wal.Stage, mesh.ArchiveLog, error), cancel func())
+	// SetStop durably replaces mesh.Archive.Stop.
+	SetStop(stop mesh.Position) error
+}
+
+// archiveReading is a session's use of the LocalArchive.
+type archiveReading struct {
+	cancel  func()        // nil unless a reading has begun
+	stage   *wal.Stage    // the reading owns it until it is done
+	install *mesh.Install // for endRestore
+}
+
+// describeArchive returns the archive for the membership core. Before a store with data is used, it removes the
+// record of an orderly stop, because the member may now acknowledge more.
+func (m *Member) describeArchive(blank bool) mesh.Archive {
+	archive := m.options.LocalArchive
+	switch {
+	case archive == nil:
+	case blank:
+		return archive.Describe()
+	case !m.stopCleared:
+		err := archive.SetStop(mesh.Position{})
+		m.stopCleared = err == nil
+		if err != nil {
+			m.options.Logger.Error("cannot remove the record of the last stop from the archive; a loss after a power failure may go unreported", "error", err)
+		}
+	}
+	return mesh.Archive{}
+}
+
+// recordStop notes how far the member had come, if it has stopped in order. A blank store leaves the record of
+// an earlier stop as it is.
+func (m *Member) recordStop() {
+	stop := m.session.stop
+	if m.options.LocalArchive == nil || stop == (mesh.Position{}) {
+		return
+	}
+	err := m.options.LocalArchive.SetStop(stop)
+	if err != nil {
+		m.options.Logger.Error("cannot record the stop in the archive", "error", err)
+	}
+}
+
+// readArchive carries out mesh.Effects.ReadArchive.
+func (s *session) readArchive() {
+	s.receiver.Drop("the archive is restored")
+	if s.receiver.Discarding() {
+		s.replica.ArchiveFailed("a snapshot is still being discarded")
+		return
+	}
+	read, cancel := s.options.LocalArchive.Stager(s.options.Dir)
+	s.reading.cancel = cancel
+	var log mesh.ArchiveLog
+	var err error
+	s.Background(func() {
+		s.reading.stage, log, err = read()
+	}, func() {
+		cancel()
+		if err != nil {
+			s.replica.ArchiveFailed(err.Error())
+			return
+		}
+		s.replica.ArchiveRead(log)
+	})
+}
+
+func (r *archiveReading) interrupt() {
+	if r.cancel != nil {
+		r.cancel()
+	}
+}
+
+// close removes the staged log, unless it is about to become the store. No background work may be running.
+func (r *archiveReading) close() {
+	if r.stage != nil && r.install == nil {
+		r.stage.Discard() // if this fails, the next stage replaces the file
+	}
+}
+
+// foundOnArchive makes the log that the old session has staged, with its founding, the current store.
+func (m *Member) foundOnArchive(old *session) error {
+	install := old.reading.install
+	err := m.options.Dir.Found(old.reading.stage, install.Founding, install.Term)
+	if err != nil {
+		return fmt.Errorf("restore the archive: %w", err)
+	}
+	return nil
+}
+
+// bodyFor returns the body of a frame as its receiver can decode it. It returns nil while the link is down, because
+// the next process at its other end may be of any release.
+func (s *session) bodyFor(f *replica.Frame) []byte {
+	if f.Archive == 0 {
+		return f.Body
+	}
+	switch level := s.options.Levels.LevelOf(f.To); {
+	case level == 0:
+		return nil
+	case level < feature.ArchiveFrames:
+		return f.Body[:len(f.Body)-f.Archive]
+	}
+	return f.Body
+}

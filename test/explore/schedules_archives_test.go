@@ -1,0 +1,184 @@
+//go:build explore
+
+package explore
+
+import (
+	"runtime/debug"
+	"strings"
+	"testing"
+
+	"holdfast/mesh"
+	"holdfast/protocol"
+	"holdfast/test/tier"
+)
+
+func formedABC(rules []string) *World { return Formed(rules, "a", "b", "c") }
+
+// served lets the leader acknowledge a write, which every member then applies.
+func (s *script) served() protocol.Entry {
+	s.t.Helper()
+	leader := s.leading("abc")
+	e := s.write(leader, strings.Split(strings.ReplaceAll("abc", leader, ""), "")...)
+	s.beat(leader)
+	s.talk("a", "b", "c")
+	return e
+}
+
+func (s *script) archive(nodes string) { s.each(nodes, func(i int) { s.Archive(i) }) }
+
+// founding returns the last founding of the recovered cluster.
+func (s *script) founding() protocol.Founding {
+	foundings, _ := s.node("a").store.foundings()
+	return foundings[len(foundings)-1]
+}
+
+func (s *script) keeps(e protocol.Entry) bool { return s.node(s.leading("abc")).store.holds(&e) }
+
+// The members stop one after the other, and the others go on writing for as long as they can.
+func TestA1OrderlyStopLosesNothing(t *testing.T) {
+	for _, order := range []string{"abc", "acb", "bac", "bca", "cab", "cba"} {
+		s := newScript(t, formedABC(nil), true)
+		s.served()
+		for k, name := range order {
+			s.Shutdown(s.index(string(name)))
+			rest := strings.Split(order[k+1:], "")
+			if len(rest) == 2 && name == 'a' {
+				s.elect(rest[0], rest[1])
+			}
+			for _, other := range rest {
+				s.Propose(s.index(other))
+				s.talk(rest...)
+			}
+		}
+		s.each("abc", s.start)
+		s.recoverInPlace()
+		f := s.founding()
+		s.must(len(s.judge.acked) >= 2 && f.FromArchive && f.Loss == protocol.Loss{}, "%s: %s", order, mesh.Account(f))
+		s.spotless()
+	}
+}
+
+// After a power failure the newest archive wins. If it is corrupt or missing, the next one does.
+func TestA2TheNewestReadableArchiveWins(t *testing.T) {
+	for _, test := range []struct {
+		corrupt, missing, founder string
+		kept                      int
+	}{{founder: "c", kept: 3}, {corrupt: "cc", founder: "b", kept: 2}, {corrupt: "cc", missing: "b", founder: "a", kept: 1}} {
+		s := newScript(t, formedABC(nil), true)
+		var writes []protocol.Entry
+		for _, name := range "abc-" {
+			writes = append(writes, s.served())
+			s.archive(strings.Trim(string(name), "-"))
+		}
+		s.each(test.corrupt, func(i int) { s.Rot(i, false) })
+		s.each(test.missing, func(i int) { s.Rot(i, true) })
+		s.Blackout(false)
+		s.recoverInPlace()
+		f := s.founding()
+		s.must(f.Voter.Name == test.founder && f.Loss.Held == "a,b,c" && f.ArchiveDate == int64(test.kept), "%+v: %s", test, mesh.Account(f))
+		s.must(s.keeps(writes[test.kept-1]) && !s.keeps(writes[test.kept]), "%+v: other writes are kept", test)
+		s.spotless()
+	}
+}
+
+// A survivor founds as it does without archives, even if an archive is ahead of it. Its lineage then outranks that
+// archive.
+func TestA3AnArchiveNeverWinsOverAStore(t *testing.T) {
+	onAndOff(t, formedABC, []string{"archive-last"}, "L1", func(s *script) {
+		s.served()
+		s.isolate("c")
+		lost := s.write("a", "b")
+		s.archive("a")
+		s.wipe("a", "b")
+		if !s.recovers() {
+			return
+		}
+		s.heal("a", "b", "c")
+		s.recoverInPlace()
+		s.must(s.founding().Voter.Name == "c" && s.founding().Loss.Held == "a,b" && !s.keeps(lost), "%s", mesh.Account(s.founding()))
+		s.must(strings.Contains(s.story.String(), "the archive of a is newer than the store of c"), "the newer archive is not named")
+		kept := s.served()
+		s.archive("b")
+		s.Blackout(false)
+		s.recoverInPlace()
+		s.must(s.keeps(kept), "the old archive has won")
+	})
+}
+
+// The leader acknowledges a write and restarts. Nobody has applied that write when all members stop in order.
+func TestA4OrderlyStopAfterACrash(t *testing.T) {
+	onAndOff(t, formedABC, []string{"stop-covers"}, "report", func(s *script) {
+		s.served()
+		s.Compact(s.index("a"), false)
+		s.must(s.Propose(s.index("a")), "a takes no write")
+		s.from("a", "b")
+		s.from("b", "a")
+		s.must(len(s.judge.acked) == 2, "the write is not acknowledged")
+		s.each("bc", func(i int) { s.Shutdown(i) })
+		s.restart("a")
+		s.Shutdown(s.index("a"))
+		s.each("abc", s.start)
+		s.recoverInPlace()
+	})
+}
+
+// c is away while a and b lose their archives and begin an empty cluster. Its old archive has the higher epoch.
+func TestA5ArchiveOfAnEarlierCluster(t *testing.T) {
+	onAndOff(t, formedABC, []string{"archive-dates"}, "archive", func(s *script) {
+		s.archive("a")
+		s.Blackout(false)
+		s.recoverInPlace()
+		s.served()
+		s.Shutdown(s.index("c"))
+		s.Rot(s.index("a"), true)
+		s.each("ab", s.loseStore)
+		s.each("ab", s.start)
+		s.talk("a", "b")
+		s.order("a", "c")
+		s.idle()
+		s.must(s.acknowledges("ab"), "a and b do not serve")
+		s.archive("ab")
+		s.Blackout(false)
+		s.recoverInPlace()
+	})
+}
+
+// An operator's founding without a member also continues an archive.
+func TestA6FoundingWithoutAMemberUsesTheArchive(t *testing.T) {
+	s := newScript(t, formedABC(nil), true)
+	kept := s.served()
+	s.archive("b")
+	s.Blackout(false)
+	s.kill(s.index("c"))
+	s.talk("a", "b")
+	s.must(s.Found(s.index("a"), 1<<2) != nil, "a may found an empty cluster")
+	s.order("b", "c")
+	s.must(s.runUntil(func() bool { return s.node("a").store.holds(&kept) }), "the archive is not restored")
+	s.spotless()
+}
+
+// blackouts gives each seed its own mixture of blackouts, orderly stops, corrupt archives and other faults.
+func blackouts(seed uint64) Search {
+	return Search{Brisk: seed%3 != 0, Limits: map[Op]int{
+		Archive: 12, Shutdown: int(seed % 5), Blackout: 1 + int(seed%2), Rot: int(seed / 2 % 3), Wipe: int(seed / 6 % 3),
+		Timeout: 40, Beat: 40, Propose: 8, Crash: 2, Cut: 1, Hold: 2, Park: 1, Compact: 2,
+	}}
+}
+
+// Blackouts and orderly stops come at any moment, also during a recovery. The same walks find a weaker rule.
+func TestWalksThroughBlackoutsKeepTheRules(t *testing.T) {
+	tier.Long(t)
+	defer debug.SetGCPercent(debug.SetGCPercent(300))
+	start, weaker, found := formedABC(nil), formedABC([]string{"archive-last"}), false
+	for seed := range uint64(max(160, 2000*environment(t, "EXPLORE_MINUTES"))) {
+		s := blackouts(seed)
+		if f := s.Walk(start, seed, 200); f != nil {
+			f = s.Shorten(start, f)
+			t.Errorf("seed %d: %s: %s\n%s", seed, f.Check, f.What, s.Story(start, f.Path))
+		}
+		found = found || s.Walk(weaker, seed, 200) != nil
+	}
+	if !found {
+		t.Error("no walk notices an archive that wins over a store")
+	}
+}
