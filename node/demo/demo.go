@@ -1,6 +1,6 @@
 // Package demo runs three nodes in one process and tells what happens to them:
-// it publishes, kills the leader, wipes a node, corrupts every store, waits for them to heal,
-// and checks that every acknowledged message is there.
+// it publishes, kills the leader, wipes a node, corrupts every store, wipes all nodes at once, waits for them
+// to heal, and checks that every acknowledged message is there.
 package demo
 
 import (
@@ -69,7 +69,7 @@ func Run(out io.Writer) (err error) {
 	if err := s.prepare(); err != nil {
 		return err
 	}
-	for _, act := range []func(context.Context) error{s.form, s.publishAct, s.killLeader, s.wipeFollower, s.stopLeader, s.corruptAll, s.verify} {
+	for _, act := range []func(context.Context) error{s.form, s.publishAct, s.killLeader, s.wipeFollower, s.stopLeader, s.corruptAll, s.blackout, s.verify} {
 		if err := act(ctx); err != nil {
 			return err
 		}
@@ -99,6 +99,7 @@ func (s *story) prepare() (err error) {
 		cfg.Store = filepath.Join(s.folder, member.Name)
 		cfg.NATS.Listen = addresses[3*i+2]
 		cfg.NATS.Routes, cfg.Cluster.Listen = member.Routes, member.Mesh
+		cfg.Archive = &config.Archive{Dir: cfg.Store + "-archive", Interval: config.DefaultArchiveInterval, Keep: config.DefaultArchiveKeep}
 		cfg.Monitor.Listen = "127.0.0.1:0"
 		cfg.Cluster.Name = "demo"
 		cfg.Cluster.Members = list

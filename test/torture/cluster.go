@@ -90,6 +90,9 @@ func newCluster(folder string, target *servers.Target, programs []string, size i
 func (c *cluster) configure() (err error) {
 	for _, n := range c.nodes {
 		n.Settings = `scrub_interval = "2s"`
+		if c.archives() {
+			n.Tables = fmt.Sprintf("[archive]\ndir = %q\ninterval = \"1s\"\nkeep = \"10s\"", n.Path("archive"))
+		}
 		if n.args, err = c.target.Configure(&c.Cluster, n.Member); err != nil {
 			return fmt.Errorf("configure %s: %w", n.Name, err)
 		}

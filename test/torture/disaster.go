@@ -76,14 +76,22 @@ func (r *result) disaster(ctx context.Context, c *cluster, before string) error 
 			r.broken(nothingLost, "%s does not tell of one founding that may have lost something, but of %d: %q", n.Name, s.LossyFoundings, s.Foundings)
 		}
 	}
+	if err := r.stillStores(ctx, c, before, "the founding"); err != nil || !c.archives() {
+		return err
+	}
+	return r.blackout(ctx, c, before)
+}
+
+// stillStores stops the nodes in order, and checks that each stores what all stored before the event.
+func (r *result) stillStores(ctx context.Context, c *cluster, before, event string) error {
 	after, err := c.storedBy(ctx)
 	if err != nil {
-		r.broken(nodesAgree, "after the founding: %v", err)
+		r.broken(nodesAgree, "after %s: %v", event, err)
 		return ctx.Err()
 	}
 	for _, n := range c.nodes {
 		if after[n.Name] != before {
-			r.broken(nothingLost, "after the founding %s stores %s, before the disaster all stored %s", n.Name, after[n.Name], before)
+			r.broken(nothingLost, "after %s %s stores %s, before the disaster all stored %s", event, n.Name, after[n.Name], before)
 		}
 	}
 	return nil

@@ -23,9 +23,10 @@
 //	hub.go        a hub that copies a stream over a slow line that is often cut, for three such nodes
 //	plan.go       which faults, when: a function of the seed
 //	faults.go     how they are done, and undone
-//	disaster.go   the last: a majority loses its memory, and an operator goes on
+//	disaster.go   at the end, a majority loses its memory, and an operator goes on
+//	blackout.go   then all nodes lose their stores twice, and return from their archives
 //
-// Until the last, faults keep within what an acknowledgement promises: a majority that loses or
+// Until the end, faults keep within what an acknowledgement promises: a majority that loses or
 // spoils its memory at the same time is not among them, and after a node has lost
 // its memory, the next one does only when the first has got it back. So nothing
 // acknowledged may be lost, and no cluster may begin anew. The checkers (check.go,
