@@ -9,9 +9,6 @@ import (
 	"holdfast/test/servers"
 )
 
-// archives reports whether the nodes have an [archive], which the previous release does not know.
-func (c *cluster) archives() bool { return c.isHoldfast() && len(c.programs) == 1 }
-
 // blackout takes all stores away from a cluster that was stopped in order, and then again with a power failure just
 // after it has returned. It must return from its archives without an operator, and report a possible loss only after the
 // power failure. Nothing was written in between, so every node must store what all stored before.
@@ -20,6 +17,7 @@ func (r *result) blackout(ctx context.Context, c *cluster, before string) error 
 		{"an orderly stop", "no acknowledged write is lost"},
 		{"a power failure", "acknowledged are lost"},
 	} {
+		r.blackouts++
 		r.say("          all stores are lost in %s", step.name)
 		for _, n := range c.nodes {
 			n.kill()

@@ -32,6 +32,7 @@ type cluster struct {
 	programs []string // builds of the same target, one or two
 	nodes    []*node
 	network  *network // nil: on loopback
+	archives bool     // the nodes have an [archive], which the previous release does not know
 
 	deaths noted[string] // processes that ended by themselves
 }
@@ -90,7 +91,7 @@ func newCluster(folder string, target *servers.Target, programs []string, size i
 func (c *cluster) configure() (err error) {
 	for _, n := range c.nodes {
 		n.Settings = `scrub_interval = "2s"`
-		if c.archives() {
+		if c.archives {
 			n.Tables = fmt.Sprintf("[archive]\ndir = %q\ninterval = \"1s\"\nkeep = \"10s\"", n.Path("archive"))
 		}
 		if n.args, err = c.target.Configure(&c.Cluster, n.Member); err != nil {

@@ -76,7 +76,7 @@ func (r *result) disaster(ctx context.Context, c *cluster, before string) error 
 			r.broken(nothingLost, "%s does not tell of one founding that may have lost something, but of %d: %q", n.Name, s.LossyFoundings, s.Foundings)
 		}
 	}
-	if err := r.stillStores(ctx, c, before, "the founding"); err != nil || !c.archives() {
+	if err := r.stillStores(ctx, c, before, "the founding"); err != nil || !c.archives {
 		return err
 	}
 	return r.blackout(ctx, c, before)

@@ -37,6 +37,7 @@ func report(results []*result) string {
 		}
 		return "1"
 	})
+	row("all stores lost at once", func(r *result) string { return fmt.Sprint(r.blackouts) })
 	row("messages acknowledged", func(r *result) string { return fmt.Sprint(r.acknowledged) })
 	for rule := range ruleCount {
 		row(rule.String(), func(r *result) string {

@@ -53,6 +53,7 @@ type result struct {
 	helped       int // restarts of everything that were needed
 	delays       string
 	disasters    string // what a majority lost at once in the end, see disaster
+	blackouts    int
 }
 
 // run does all of it. An error is a fault of the harness or its machine, or the end
@@ -67,7 +68,7 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, c.end(), c.keepLogs(t.logs), os.RemoveAll(folder)) }()
-	c.Streaming = t.streaming
+	c.Streaming, c.archives = t.streaming, c.isHoldfast() && !t.mixed
 	if err := c.configure(); err != nil {
 		return nil, err
 	}
