@@ -221,7 +221,7 @@ func (h *history) checkDamage() {
 	way, _ := r.plan(chain, goal.date())
 	m, err := r.manifest(h.t.Context(), way.base)
 	must(h.t, err)
-	needed := slices.Concat([]string{way.base.name}, m.Files()[:2], way.names())
+	needed := slices.Concat([]string{way.base.name}, m.Files()[:min(len(m.Files()), 2)], way.names())
 	name := needed[h.random.IntN(len(needed))]
 	// Nothing shows that the last object of a chain is missing, or a base whose predecessor serves as well.
 	isLast := slices.ContainsFunc(way.steps, func(s step) bool { return s.name == name && s.Index >= s.chain.end.Index })
