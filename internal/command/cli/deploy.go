@@ -35,6 +35,7 @@ then brings the directory up to date. With --from, it rebuilds a lost directory.
 	flags := cmd.Flags()
 	flags.StringVar(&options.Directory, "dir", ".", "the site's `DIR`")
 	flags.StringVar(&options.User, "user", "", "log in as this `ACCOUNT`: root, or one that may use sudo without a password")
+	flags.StringVar(&options.Via, "via", "", "reach the machines through the uplink to the hub that has this `DIR`")
 	flags.StringArrayVar(&options.Packages, "package", nil, "install this binary, archive, .deb or .rpm `FILE`; repeat it for each architecture")
 	flags.BoolVar(&options.DryRun, "dry-run", false, "only check and show the plan")
 	flags.BoolVar(&options.AllowLoss, "allow-loss", false, "allow a change that hides or deletes messages")
@@ -45,6 +46,7 @@ then brings the directory up to date. With --from, it rebuilds a lost directory.
 	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "wait up to this `DURATION` for each step of the nodes, and for a lost connection")
 	options.Confirm = confirmFlag(cmd)
 	_ = cmd.MarkFlagDirname("dir") // fails only for an unknown flag
+	_ = cmd.MarkFlagDirname("via")
 	cmd.MarkFlagsMutuallyExclusive("fetch", "overwrite")
 	cmd.MarkFlagsMutuallyExclusive("fetch", "dry-run")
 	cmd.MarkFlagsMutuallyExclusive("fetch", "take-over")

@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +18,7 @@ import (
 type Options struct {
 	Directory string   // of the site
 	User      string   // for ssh; "" leaves the choice to ssh
+	Via       string   // the directory of the hub whose uplinks carry ssh; "" connects directly
 	Packages  []string // files of `make dist`
 	Version   string   // of this program
 
@@ -46,7 +46,7 @@ func Run(ctx context.Context, options Options) error {
 		return err
 	}
 	options.Out = &terminal{out: options.Out}
-	err = run(ctx, options, releases, connectBySSH(options.User))
+	err = run(ctx, options, releases, connectBySSH(options))
 	switch {
 	case err == nil:
 		return nil
@@ -60,68 +60,24 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 	if options.Fetch {
 		return fetch(ctx, options, connect)
 	}
-	dir, err := openDirectory(options.Directory)
+	d, err := makePlan(ctx, options, releases, connect)
 	if err != nil {
 		return err
 	}
-	dir.site.Warn(options.Out)
-	machines, observed, err := observe(ctx, dir.members, releases, connect)
-	defer machines.close()
-	if err != nil {
-		return err
-	}
-	if err := dir.checkCertified(observed); err != nil {
-		return err
-	}
-	p, err := plan.New(dir.members, observed, releases)
-	if err != nil {
-		return fmt.Errorf("nothing was changed:\n%w", err)
-	}
-	if err := dir.checkLineage(p, options); err != nil {
-		return err
-	}
-
-	checked, err := stage(ctx, p, machines)
-	if err != nil {
-		return err
-	}
-	text := strings.TrimSuffix(dir.describeSteps()+p.String()+checked, "\n")
-	objection := p.Objection(options.AllowLoss)
-	if objection != nil || options.DryRun || (p.Empty() && len(dir.steps) == 0) {
-		fmt.Fprintln(options.Out, text)
-	} else if !confirmed(ctx, options.Confirm, printable(text)) {
+	defer d.machines.close()
+	objection := d.plan.Objection(options.AllowLoss)
+	if objection != nil || options.DryRun || d.empty() {
+		fmt.Fprintln(options.Out, d)
+	} else if !confirmed(ctx, options.Confirm, printable(d.String())) {
 		return errDeclined
 	}
 	if objection != nil {
 		return objection
 	}
 	if options.DryRun {
-		return errors.Join(plan.Unapplied(p.Outlook.Report), absence(p))
+		return errors.Join(plan.Unapplied(d.plan.Outlook.Report), absence(d.plan))
 	}
-	if len(dir.steps) > 0 { // the new keys differ from those of the rehearsal
-		if err := dir.prepare(); err != nil {
-			return err
-		}
-		p, err = plan.New(dir.members, observed, releases)
-		if err != nil {
-			return err
-		}
-		_, err = stage(ctx, p, machines)
-		if err := cmp.Or(err, p.Objection(options.AllowLoss)); err != nil {
-			return err
-		}
-	}
-	if err := dir.begin(ctx, p, machines); err != nil {
-		return err
-	}
-	r := &rollout{plan: p, machines: machines, out: options.Out, timeout: options.Timeout, remember: dir.remember}
-	if err := errors.Join(r.run(ctx), absence(p)); err != nil {
-		return err
-	}
-	if err := r.awaitDefinitions(ctx); err != nil {
-		return fmt.Errorf("the machines have the directory's files, but not everything in them is applied:\n%w", err)
-	}
-	return nil
+	return d.carryOut(ctx)
 }
 
 func openReleases(options Options) (releases []*plan.Release, err error) {

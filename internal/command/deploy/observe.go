@@ -34,8 +34,10 @@ type machines map[string]machine
 
 type connector func(ctx context.Context, destination string) (machine, error)
 
-func connectBySSH(user string) connector {
-	return func(ctx context.Context, host string) (machine, error) { return remote.Connect(ctx, user, host) }
+func connectBySSH(options Options) connector {
+	return func(ctx context.Context, host string) (machine, error) {
+		return remote.Connect(ctx, options.User, host)
+	}
 }
 
 func (m machines) close() {

@@ -1,0 +1,98 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"holdfast/internal/command/deploy/plan"
+)
+
+// deployment is the checked plan of one site, with the connections that carry it out.
+type deployment struct {
+	options  Options
+	releases []*plan.Release
+	dir      *directory
+	machines machines
+	observed []*plan.Machine // in the order of dir.members
+	plan     *plan.Plan
+	notes    string // of the checks on the machines
+}
+
+// makePlan changes neither the directory nor what a machine runs. Unless it fails, the caller closes the machines.
+func makePlan(ctx context.Context, options Options, releases []*plan.Release, connect connector) (_ *deployment, err error) {
+	dir, err := openDirectory(options.Directory)
+	if err != nil {
+		return nil, err
+	}
+	dir.site.Warn(options.Out)
+	d := &deployment{options: options, releases: releases, dir: dir}
+	defer func() {
+		if err != nil {
+			d.machines.close()
+		}
+	}()
+	d.machines, d.observed, err = observe(ctx, dir.members, releases, connect)
+	if err != nil {
+		return nil, err
+	}
+	if err := dir.checkCertified(d.observed); err != nil {
+		return nil, err
+	}
+	d.plan, err = plan.New(dir.members, d.observed, releases)
+	if err != nil {
+		return nil, fmt.Errorf("nothing was changed:\n%w", err)
+	}
+	if err := dir.checkLineage(d.plan, options); err != nil {
+		return nil, err
+	}
+	d.notes, err = stage(ctx, d.plan, d.machines)
+	if err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// String returns the plan for the operator.
+func (d *deployment) String() string {
+	return strings.TrimSuffix(d.dir.describeSteps()+d.plan.String()+d.notes, "\n")
+}
+
+// empty reports whether there is nothing to ask the operator about.
+func (d *deployment) empty() bool { return d.plan.Empty() && len(d.dir.steps) == 0 }
+
+// carryOut performs a plan that has no objection, and that the operator has confirmed.
+func (d *deployment) carryOut(ctx context.Context) error {
+	if err := d.prepareDirectory(ctx); err != nil {
+		return err
+	}
+	if err := d.dir.begin(ctx, d.plan, d.machines); err != nil {
+		return err
+	}
+	r := &rollout{plan: d.plan, machines: d.machines, out: d.options.Out, timeout: d.options.Timeout, remember: d.dir.remember}
+	if err := errors.Join(r.run(ctx), absence(d.plan)); err != nil {
+		return err
+	}
+	if err := r.awaitDefinitions(ctx); err != nil {
+		return fmt.Errorf("the machines have the directory's files, but not everything in them is applied:\n%w", err)
+	}
+	return nil
+}
+
+// prepareDirectory performs the directory's steps. It then plans again, because the new keys differ from those of the rehearsal.
+func (d *deployment) prepareDirectory(ctx context.Context) (err error) {
+	if len(d.dir.steps) == 0 {
+		return nil
+	}
+	if err := d.dir.prepare(); err != nil {
+		return err
+	}
+	d.plan, err = plan.New(d.dir.members, d.observed, d.releases)
+	if err != nil {
+		return err
+	}
+	_, err = stage(ctx, d.plan, d.machines)
+	return cmp.Or(err, d.plan.Objection(d.options.AllowLoss))
+}
