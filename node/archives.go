@@ -56,15 +56,13 @@ func (n *Node) openArchives() {
 	}
 	if cfg.URL != "" {
 		opt := common
-		recipients, err := backup.ParseRecipients(nil, n.config.BackupRecipientsFile)
-		refusal := errors.Join(err, refusePlainUpload(n.config, n.keys))
-		opt.Store = &objects.Lazy{Open: func() (objects.Store, error) {
-			if refusal != nil {
-				return nil, refusal
-			}
-			return objects.Open(cfg.URL, archive.AccessOf(cfg))
-		}}
-		opt.Shared, opt.Recipients, opt.BytesPerSecond, opt.Logger = true, recipients, cfg.MaxBytesPerSecond, n.logger.With("archive", cfg.URL)
+		opt.Store = &objects.Lazy{Open: func() (objects.Store, error) { return objects.Open(cfg.URL, archive.AccessOf(cfg)) }}
+		opt.Shared, opt.BytesPerSecond, opt.Logger = true, cfg.MaxBytesPerSecond, n.logger.With("archive", cfg.URL)
+		recipientsFile, refusal := n.config.BackupRecipientsFile, refusePlainUpload(n.config, n.keys)
+		opt.Recipients = func() (backup.Recipients, error) {
+			recipients, err := backup.ParseRecipients(nil, recipientsFile)
+			return recipients, errors.Join(err, refusal)
+		}
 		n.archives.shared = archive.NewWriter(opt)
 		n.archives.all = append(n.archives.all, n.archives.shared)
 	}

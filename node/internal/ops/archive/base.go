@@ -38,6 +38,7 @@ type bases struct {
 	pause   time.Duration
 	wanted  bool            // whatever the cursor says
 	corrupt map[string]bool // files that no new base may share
+	drafted uint64          // Status.Bytes after the last draft
 }
 
 // untilBase returns the time until a base is due. Only new entries make one due, so an idle site writes nothing.
@@ -76,6 +77,9 @@ func (t *task) addBase(ctx context.Context) error {
 	urgent, replaced := !t.covered, t.cursor.SinceBase
 	err := t.beside(ctx, func(ctx context.Context) (err error) {
 		m, end, err = t.upload(ctx, urgent)
+		if errors.Is(err, errPaused) || errors.Is(err, errGrown) {
+			t.writeDraft(ctx, end.Index)
+		}
 		return err
 	})
 	pause := min(longPause, t.opt.Keep/4)

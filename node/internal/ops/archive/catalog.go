@@ -43,7 +43,8 @@ type dataFile struct {
 	name, history string
 	lineage       protocol.Lineage
 	index         uint64 // of the attempt that wrote it
-	isCheckpoint  bool
+	tag, kind     string
+	number        uint64
 }
 
 // newCatalog ignores the objects that belong to no archive.
@@ -58,7 +59,7 @@ func newCatalog(listed []objects.Object) *catalog {
 		}
 		if path[1] == dataDir {
 			if m := dataForm.FindStringSubmatch(path[2]); m != nil {
-				c.data = append(c.data, dataFile{object.Name, path[0], parseLineage(m[1:]), decimal(m[3]), m[4] == "checkpoint"})
+				c.data = append(c.data, dataFile{object.Name, path[0], parseLineage(m[1:]), decimal(m[3]), m[4], m[5], decimal(m[6])})
 			}
 			continue
 		}

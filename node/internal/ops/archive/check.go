@@ -96,7 +96,7 @@ func missingBase(c *chain, index uint64) gap {
 func (c *catalog) orphan(of *chain, from, to uint64) (index uint64, found bool) {
 	for _, file := range c.data {
 		inRange := file.history == of.history && file.lineage == of.lineage && from <= file.index && file.index < to
-		if file.isCheckpoint && inRange && !slices.ContainsFunc(of.bases, func(b *base) bool { return b.Index == file.index }) {
+		if file.kind == "checkpoint" && inRange && !slices.ContainsFunc(of.bases, func(b *base) bool { return b.Index == file.index }) {
 			return file.index, true
 		}
 	}

@@ -21,9 +21,10 @@ const (
 	// A reader fetches ahead, because a day has thousands of small segments.
 	fetchAheadObjects = 16
 	fetchAheadBytes   = 24 << 20
-	// A request may take requestTimeout, and the time that its bytes take at slowestRate.
+	// A request may take requestTimeout, and the time that its bytes take at slowestRate. That rate is far below
+	// 64 kbit/s, because others share such a line.
 	requestTimeout = time.Minute
-	slowestRate    = 8 << 10 // bytes per second
+	slowestRate    = 1 << 10 // bytes per second
 	listTimeout    = 10 * time.Minute
 )
 

@@ -13,12 +13,12 @@ const stanzaType = "holdfast-store-key"
 // storeKey lets age encrypt with the key of a store, so that a node can read its own archive alone.
 type storeKey struct{ key *wal.Key }
 
-// StoreRecipients returns the recipients of a member's own archive. There are none for a nil key.
-func StoreRecipients(key *wal.Key) backup.Recipients {
+// StoreRecipients returns the Options.Recipients of a member's own archive. It is nil for a nil key.
+func StoreRecipients(key *wal.Key) func() (backup.Recipients, error) {
 	if key == nil {
 		return nil
 	}
-	return backup.Recipients{storeKey{key}}
+	return func() (backup.Recipients, error) { return backup.Recipients{storeKey{key}}, nil }
 }
 
 // StoreIdentities returns the identities that open what was written for StoreRecipients of either key.

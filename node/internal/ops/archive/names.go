@@ -17,6 +17,7 @@ import (
 //	HISTORY/CHAIN/base-POINT                  the manifest of a base
 //	HISTORY/CHAIN/start-POINT                 the same, where no segment was written for the entries before it
 //	HISTORY/data/LINEAGE-INDEX-TAG-KIND-N     a file that the base at INDEX wrote, and that later bases may share
+//	HISTORY/data/LINEAGE-INDEX-KEYS-draft-N   the list of the N files that an unfinished base has written
 //
 //	HISTORY   CLUSTER-ID, with the ID of the lineage of entry 1
 //	CHAIN     NUMBER-DATE-ID-LINEAGE-KEYS-PARENT-AFTER
@@ -39,7 +40,7 @@ var (
 	chainForm   = regexp.MustCompile(`^` + numberPattern + `-` + datePattern + `-` + idPattern + `-` + lineagePattern + `-` + idPattern + `-` + idPattern + `-` + numberPattern + `$`)
 	segmentForm = regexp.MustCompile(`^log-` + numberPattern + `-` + pointPattern + `-` + numberPattern + `$`)
 	baseForm    = regexp.MustCompile(`^(base|start)-` + pointPattern + `$`)
-	dataForm    = regexp.MustCompile(`^` + lineagePattern + `-` + numberPattern + `-[0-9a-f]{8}-(checkpoint|entries)-\d+$`)
+	dataForm    = regexp.MustCompile(`^` + lineagePattern + `-` + numberPattern + `-` + idPattern + `-(checkpoint|entries|draft)-` + numberPattern + `$`)
 )
 
 // point is the place in a log at which a base or a segment ends.

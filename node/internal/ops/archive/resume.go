@@ -78,15 +78,28 @@ func randomID() string {
 	return fmt.Sprintf("%x", id)
 }
 
+// resumeIfNeeded calls resume for a new lineage, and for new keys.
+func (t *task) resumeIfNeeded(ctx context.Context, g goal) (err error) {
+	var recipients backup.Recipients
+	if t.opt.Recipients != nil {
+		recipients, err = t.opt.Recipients()
+	}
+	if err != nil || (t.lineage == g.lineage && t.chain.keys == keysName(recipients)) {
+		return err
+	}
+	t.target.recipients = recipients
+	return t.resume(ctx, g)
+}
+
 // resume finds the place at which the archive goes on. It continues a chain only if the member's log contains the
 // chain's end. So a new, restored or rolled-back cluster begins a chain of its own.
 func (t *task) resume(ctx context.Context, g goal) error {
 	origin, _ := g.Store.Mark(1)
 	fresh := chainName{history: historyName(t.opt.Cluster, origin.Lineage), number: 1, begin: max(g.began, g.Date, dateOf(g.at)),
-		id: randomID(), lineage: g.lineage, keys: keysName(t.opt.Recipients), parentID: none, after: never}
+		id: randomID(), lineage: g.lineage, keys: keysName(t.target.recipients), parentID: none, after: never}
 	t.lineage, t.covered, t.garbage, t.bases.pause, t.bases.newest = protocol.Lineage{}, false, nil, 0, ""
 	t.endRun()
-	if t.chain.history != fresh.history {
+	if t.chain.history != fresh.history || t.chain.keys != fresh.keys {
 		t.bases.series = backup.Series{}
 	}
 	prefix := "" // the numbers of a member's chains say which history is its newest
@@ -111,6 +124,7 @@ func (t *task) resume(ctx context.Context, g goal) error {
 	if err := t.choose(ctx, l, log, fresh, g); err != nil {
 		return err
 	}
+	t.continueDraft(ctx, l)
 	t.lineage = g.lineage
 	t.upkeep.begin(t.now())
 	if t.covered {

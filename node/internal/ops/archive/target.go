@@ -21,8 +21,9 @@ const (
 
 // target stores the objects of a Writer. Any goroutine may use it.
 type target struct {
-	writer *Writer
-	pace   *pace // nil: no cap
+	writer     *Writer
+	pace       *pace             // nil: no cap
+	recipients backup.Recipients // of the writer's chain
 }
 
 func newTarget(w *Writer) *target {
@@ -36,9 +37,9 @@ func newTarget(w *Writer) *target {
 // put stores an object, and returns its size. An object of the same name is as good.
 func (t *target) put(ctx context.Context, name string, content []byte, encrypt bool) (int64, error) {
 	w := t.writer
-	if encrypt && len(w.opt.Recipients) > 0 {
+	if encrypt && len(t.recipients) > 0 {
 		sealed := bytes.NewBuffer(make([]byte, 0, len(content)+len(content)/1000+4<<10))
-		err := w.opt.Recipients.Encrypt(sealed, func(to io.Writer) error {
+		err := t.recipients.Encrypt(sealed, func(to io.Writer) error {
 			_, err := to.Write(content)
 			return err
 		})

@@ -109,8 +109,8 @@ func (t *task) step(ctx context.Context) time.Duration {
 func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
 func (t *task) work(ctx context.Context, g goal) (time.Duration, error) {
-	if t.lineage != g.lineage {
-		return 0, t.resume(ctx, g)
+	if err := t.resumeIfNeeded(ctx, g); err != nil {
+		return 0, err
 	}
 	wait, err := t.writeIfDue(ctx, g)
 	if err != nil || !g.writes {
@@ -365,10 +365,8 @@ func (t *task) finish(ctx context.Context) error {
 	}
 	t.opt.Source = func(context.Context, func(error)) (*backup.Snapshot, error) { return nil, errStopping }
 	t.target.pace = nil // the stop must not outlast its timeout
-	if t.lineage != g.lineage {
-		if err := t.resume(ctx, g); err != nil {
-			return err
-		}
+	if err := t.resumeIfNeeded(ctx, g); err != nil {
+		return err
 	}
 	err := t.flush(ctx, g)
 	if isFull(err) && t.freeSpace(ctx) {

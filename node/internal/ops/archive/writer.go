@@ -31,8 +31,9 @@ type Options struct {
 	Cluster string
 	Store   objects.Store
 	// Shared says that all members have this target, and only the leader writes.
-	Shared         bool
-	Recipients     backup.Recipients
+	Shared bool
+	// Recipients returns the keys for the next objects. Other keys begin a new chain. It may be nil.
+	Recipients     func() (backup.Recipients, error)
 	Interval, Keep time.Duration
 	BytesPerSecond int64 // 0: no cap
 	Source         backup.Source

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/node/internal/ops/backup"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -330,6 +331,54 @@ func TestEncryptedArchiveHasNoReadableMessage(t *testing.T) {
 	if _, err := c.restore(c.bucket, Goal{}); err == nil || !strings.Contains(err.Error(), "--identity") {
 		t.Errorf("without the key: %v", err)
 	}
+}
+
+func TestNewRecipientsTakeOverWithoutARestart(t *testing.T) {
+	w := newWorld(t, 1)
+	var key *wal.Key
+	w.opt.Recipients = func() (backup.Recipients, error) { return StoreRecipients(key)() }
+	c := w.found("site", tempDir(t), nil)
+	for _, secret := range []string{"the key that was stolen", "the key that replaces it"} {
+		var err error
+		key, err = wal.NewKey([]byte(secret))
+		must(t, err)
+		for range 5 {
+			c.publish(5000)
+			c.settle()
+		}
+		w.ids = StoreIdentities(wal.Keys{Current: key})
+		c.wantRestored(Goal{})
+	}
+}
+
+// Each leader has time for only a part of the first base.
+func TestBaseOnASlowLineGoesOnWithTheNextLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.opt.Shared = true
+		c := w.found("site", tempDir(t), nil)
+		for range 60 {
+			c.publish(5000)
+		}
+		c.bucket.before = func(request, name string) error {
+			if request == "put" && strings.Contains(name, "-entries-") {
+				time.Sleep(pinTime / 10)
+			}
+			return nil
+		}
+		for leaders := 0; len(c.bucket.names("/start-")) == 0; leaders++ {
+			if leaders == 6 {
+				t.Fatalf("no base after %d files", len(c.bucket.names("-entries-")))
+			}
+			c.members[0].Writer = c.newWriter()
+			c.settle()
+		}
+		if len(c.bucket.names("-draft-")) == 0 {
+			t.Error("one attempt was enough")
+		}
+		c.wantRestored(Goal{})
+		must(t, c.read(c.bucket).Check(t.Context(), Goal{}))
+	})
 }
 
 func TestNextLeaderContinuesWithKeysThatMayOnlyAdd(t *testing.T) {

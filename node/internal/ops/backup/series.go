@@ -86,10 +86,33 @@ type Series struct {
 
 // Continue makes the next backup share the files of m, unless the series knows a later state.
 func (s *Series) Continue(m Manifest) {
-	if s.known == nil || s.known.Header.Index < m.m.Header.Index {
+	if s.Index() < m.m.Header.Index {
 		known := *m.m
 		known.Parts = slices.Clone(known.Parts)
 		s.known = &known
+	}
+}
+
+// Index returns the log index of the latest backup or attempt that the series knows, or zero.
+func (s *Series) Index() uint64 {
+	if s.known == nil {
+		return 0
+	}
+	return s.known.Header.Index
+}
+
+// Draft describes the files that the next backup can share, and counts them. It holds nothing of the messages.
+func (s *Series) Draft() (draft []byte, files int) {
+	if s.known == nil {
+		return nil, 0
+	}
+	return s.known.encode(), len(s.known.Parts)
+}
+
+// ContinueDraft is Continue for the Draft of another Series. It ignores a draft that it cannot decode.
+func (s *Series) ContinueDraft(draft []byte) {
+	if m, err := decodeManifest(bytes.NewReader(draft)); err == nil {
+		s.Continue(Manifest{m})
 	}
 }
 
