@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -64,34 +67,100 @@ func title(cmd *cobra.Command) string { return strings.TrimPrefix(cmd.CommandPat
 // escape keeps the plain text of the help from being read as Markdown.
 var escape = strings.NewReplacer("*", `\*`, "<", `\<`, "|", `\|`).Replace
 
-// describe writes a command's section. flagFormat formats a flag's spelling and its meaning.
-func describe(b *strings.Builder, cmd *cobra.Command, flagHeader, flagFormat string) {
-	fmt.Fprintf(b, "\n## %s\n\n`%s`\n\n", title(cmd), cmd.UseLine())
-	if cmd.Long == "" {
-		fmt.Fprintf(b, "%s.\n", escape(cmd.Short))
-	} else {
-		fmt.Fprintf(b, "%s\n", escape(strings.TrimSpace(cmd.Long)))
-	}
-	if cmd.HasAvailableLocalFlags() {
-		b.WriteString(flagHeader)
-	}
+// flagHelp is one flag of a command, with its meaning as Markdown.
+type flagHelp struct{ name, spelling, meaning string }
+
+func flagsOf(cmd *cobra.Command) (flags []flagHelp) {
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Hidden {
 			return
 		}
 		value, usage := pflag.UnquoteUsage(f)
-		spelling := strings.TrimSpace("--" + f.Name + " " + value)
+		help := flagHelp{name: f.Name, spelling: strings.TrimSpace("--" + f.Name + " " + value), meaning: escape(usage)}
 		if f.Shorthand != "" {
-			spelling = "-" + f.Shorthand + ", " + spelling
+			help.spelling = "-" + f.Shorthand + ", " + help.spelling
 		}
-		switch usage = escape(usage); f.DefValue {
-		case "", "false", "0", "0s", "[]":
-		default:
-			usage += " (default: `" + f.DefValue + "`)"
+		if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
+			help.meaning += " (default: `" + f.DefValue + "`)"
 		}
-		fmt.Fprintf(b, flagFormat, spelling, usage)
+		flags = append(flags, help)
 	})
-	fmt.Fprintf(b, "\nFor example:\n\n```sh%s\n```\n", strings.ReplaceAll("\n"+strings.Trim(cmd.Example, "\n"), "\n  ", "\n"))
+	return flags
+}
+
+func description(cmd *cobra.Command) string {
+	return escape(cmp.Or(strings.TrimSpace(cmd.Long), cmd.Short+"."))
+}
+
+func examples(cmd *cobra.Command) string {
+	return strings.ReplaceAll("\n"+strings.Trim(cmd.Example, "\n"), "\n  ", "\n")[1:]
+}
+
+// sharedFlags are the flags that the reference page explains once.
+type sharedFlags struct {
+	uses   map[flagHelp]int
+	byName map[string]flagHelp
+}
+
+const minUsesOfSharedFlag = 3
+
+// findSharedFlags takes the most common meaning of each flag that enough commands have.
+func findSharedFlags(commands []*cobra.Command) sharedFlags {
+	shared := sharedFlags{uses: map[flagHelp]int{}, byName: map[string]flagHelp{}}
+	for _, cmd := range commands {
+		for _, f := range flagsOf(cmd) {
+			shared.uses[f]++
+			if shared.uses[f] >= minUsesOfSharedFlag && shared.uses[f] > shared.uses[shared.byName[f.name]] {
+				shared.byName[f.name] = f
+			}
+		}
+	}
+	config := shared.byName["config"]
+	config.meaning = "the configuration FILE, which gives the address of the node or its monitor, or the store's directory and keys"
+	shared.byName["config"] = config
+	return shared
+}
+
+func (s sharedFlags) explain(f flagHelp) bool {
+	if f.name == "config" { // its row covers all its common meanings
+		return s.uses[f] >= minUsesOfSharedFlag
+	}
+	return s.byName[f.name] == f
+}
+
+func writeFlagTable(b *strings.Builder, flags []flagHelp) {
+	if len(flags) > 0 {
+		b.WriteString("\n| flag | meaning |\n| --- | --- |\n")
+	}
+	for _, f := range flags {
+		fmt.Fprintf(b, "| `%s` | %s |\n", f.spelling, f.meaning)
+	}
+}
+
+// writeSection leaves out a usage line and an example that would only repeat the heading.
+func writeSection(b *strings.Builder, cmd *cobra.Command, shared sharedFlags) {
+	var own []flagHelp
+	var sharedNames []string
+	for _, f := range flagsOf(cmd) {
+		if shared.explain(f) {
+			sharedNames = append(sharedNames, "`--"+f.name+"`")
+		} else {
+			own = append(own, f)
+		}
+	}
+	fmt.Fprintf(b, "\n## %s\n\n", title(cmd))
+	usage := strings.TrimSuffix(cmd.UseLine(), " [flags]")
+	switch {
+	case len(sharedNames) > 0:
+		fmt.Fprintf(b, "`%s`. [Shared flags](#shared-flags): %s.\n\n", usage, strings.Join(sharedNames, ", "))
+	case usage != cmd.CommandPath():
+		fmt.Fprintf(b, "`%s`\n\n", usage)
+	}
+	fmt.Fprintf(b, "%s\n", description(cmd))
+	writeFlagTable(b, own)
+	if examples(cmd) != cmd.CommandPath() {
+		fmt.Fprintf(b, "\n```sh\n%s\n```\n", examples(cmd))
+	}
 }
 
 func referencePage(root *cobra.Command) string {
@@ -100,8 +169,11 @@ func referencePage(root *cobra.Command) string {
 	for _, cmd := range listed(root) {
 		fmt.Fprintf(&b, "| [`%s`](#%s) | %s |\n", title(cmd), strings.ReplaceAll(title(cmd), " ", "-"), escape(cmd.Short))
 	}
+	shared := findSharedFlags(listed(root))
+	b.WriteString("\n## Shared flags\n")
+	writeFlagTable(&b, slices.SortedFunc(maps.Values(shared.byName), func(x, y flagHelp) int { return cmp.Compare(x.name, y.name) }))
 	for _, cmd := range listed(root) {
-		describe(&b, cmd, "\n| flag | meaning |\n| --- | --- |\n", "| `%s` | %s |\n")
+		writeSection(&b, cmd, shared)
 	}
 	return b.String()
 }
@@ -111,7 +183,11 @@ func manPage(root *cobra.Command) string {
 	b.WriteString("HOLDFAST 1 \"\" Holdfast \"User Commands\"\n===\n\n# NAME\n\nholdfast - replicated message streams for NATS clients\n\n")
 	fmt.Fprintf(&b, "# SYNOPSIS\n\n**holdfast** *COMMAND* [*flags*]\n\n# DESCRIPTION\n\n%s\n\n%s\n# COMMANDS\n", root.Short, conventions)
 	for _, cmd := range listed(root) {
-		describe(&b, cmd, "", "\n**%s**\n: %s\n")
+		fmt.Fprintf(&b, "\n## %s\n\n`%s`\n\n%s\n", title(cmd), cmd.UseLine(), description(cmd))
+		for _, f := range flagsOf(cmd) {
+			fmt.Fprintf(&b, "\n**%s**\n: %s\n", f.spelling, f.meaning)
+		}
+		fmt.Fprintf(&b, "\nFor example:\n\n```sh\n%s\n```\n", examples(cmd))
 	}
 	b.WriteString("\n# EXIT STATUS\n\n" + exitCodes + `
 # FILES
