@@ -57,6 +57,7 @@ var programLayers = map[string]layer{
 	"test/ramdisk":            {},
 	"test/servers/inprocess":  {imports: []string{"node", "node/config", "test/servers", "test/wait"}},
 	"test/servers/natsserver": {imports: []string{"test/servers", "test/wait"}},
+	"test/servers/s3server":   {imports: []string{"test/servers", "test/testcert", "test/tier", "test/wait"}},
 	"test/testcert":           {imports: []string{"node/config"}}, // for tests only
 	"test/testdisk":           {},                                 // tests only; the product does not link it
 }

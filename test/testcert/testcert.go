@@ -107,3 +107,14 @@ func (a *Authority) PresentedSerial(address string) int64 {
 	}
 	return client.ConnectionState().PeerCertificates[0].SerialNumber.Int64()
 }
+
+// Trusting returns the configuration of a client that trusts the authority in a file.
+func Trusting(t *testing.T, file string) *tls.Config {
+	t.Helper()
+	authority, err := os.ReadFile(file)
+	pool := x509.NewCertPool()
+	if err != nil || !pool.AppendCertsFromPEM(authority) {
+		t.Fatalf("%s has no certificate: %v", file, err)
+	}
+	return &tls.Config{RootCAs: pool}
+}

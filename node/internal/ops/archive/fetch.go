@@ -21,11 +21,10 @@ const (
 	// A reader fetches ahead, because a day has thousands of small segments.
 	fetchAheadObjects = 16
 	fetchAheadBytes   = 24 << 20
-	// A request may take requestTimeout, and the time that its bytes take at slowestRate. That rate is far below
-	// 64 kbit/s, because others share such a line.
-	requestTimeout = time.Minute
-	slowestRate    = 1 << 10 // bytes per second
-	listTimeout    = 10 * time.Minute
+	// A request may take requestTimeout, and the time that its bytes take at objects.SlowestRate. A bucket
+	// notices sooner that its server hangs. A listing has about 400 bytes for each object.
+	requestTimeout = 2 * time.Minute
+	listTimeout    = 3 * time.Hour
 )
 
 // fault is an object that is missing or corrupt. Other errors may pass, and say nothing about the object.
@@ -43,8 +42,8 @@ func malformed(name string, cause error) error {
 	return &fault{name, fmt.Sprintf("corrupt (%v)", cause)}
 }
 
-func timeoutFor(bytes, bytesPerSecond int64) time.Duration {
-	return requestTimeout + time.Duration(bytes)*time.Second/time.Duration(bytesPerSecond)
+func timeoutFor(bytes int64) time.Duration {
+	return requestTimeout + time.Duration(bytes)*time.Second/objects.SlowestRate
 }
 
 // listing is a store with its catalog.
@@ -67,7 +66,7 @@ func (l listing) get(ctx context.Context, name string) ([]byte, error) {
 		return nil, missing(name)
 	}
 	size = min(size, maxObjectBytes)
-	ctx, cancel := context.WithTimeout(ctx, timeoutFor(size, slowestRate))
+	ctx, cancel := context.WithTimeout(ctx, timeoutFor(size))
 	defer cancel()
 	file := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
 	body, err := l.store.Get(ctx, name)

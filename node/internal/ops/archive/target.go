@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/node/internal/ops/archive/objects"
 	"holdfast/node/internal/ops/backup"
 )
 
@@ -49,13 +50,10 @@ func (t *target) put(ctx context.Context, name string, content []byte, encrypt b
 		content = sealed.Bytes()
 	}
 	content = backup.AppendTrailer(content, name)
-	size, rate := int64(len(content)), int64(slowestRate)
-	if t.pace != nil { // a base and a segment may share the cap
-		rate = min(rate, t.pace.bytesPerSecond/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeoutFor(size, rate))
+	size := int64(len(content))
+	ctx, cancel := context.WithTimeout(ctx, timeoutFor(size))
 	defer cancel()
-	var body io.ReadSeeker = bytes.NewReader(content)
+	var body objects.Content = bytes.NewReader(content)
 	if t.pace != nil {
 		body = &pacedReader{body, ctx, t.pace}
 	}
@@ -92,14 +90,14 @@ func (p *pace) wait(ctx context.Context, bytes int64) error {
 }
 
 type pacedReader struct {
-	io.ReadSeeker
+	objects.Content
 	ctx  context.Context
 	pace *pace
 }
 
 // Read returns at most the bytes of a tenth of a second.
 func (r *pacedReader) Read(into []byte) (int, error) {
-	n, err := r.ReadSeeker.Read(into[:min(int64(len(into)), r.pace.bytesPerSecond/10+1)])
+	n, err := r.Content.Read(into[:min(int64(len(into)), r.pace.bytesPerSecond/10+1)])
 	if err == nil {
 		err = r.pace.wait(r.ctx, int64(n))
 	}

@@ -1,9 +1,6 @@
 package objects
 
-import (
-	"errors"
-	"strings"
-)
+import "strings"
 
 // Access says how a bucket is reached. Its fields are keys of the table [archive].
 type Access struct {
@@ -14,10 +11,14 @@ type Access struct {
 // IsURL tells a bucket from a directory.
 func IsURL(place string) bool { return strings.Contains(place, "://") }
 
-// Open returns the Store of a directory or a URL. It sends no request.
+// Open returns the Store of a directory or a URL. It reads the files of access, and sends no request.
 func Open(place string, access Access) (Store, error) {
-	if IsURL(place) {
-		return nil, errors.New("this build cannot reach a bucket")
+	if !IsURL(place) {
+		return Dir{Path: place}, nil
 	}
-	return Dir{Path: place}, nil
+	b, err := openBucket(place, access)
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
 }
