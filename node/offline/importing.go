@@ -44,6 +44,9 @@ type Choice struct {
 	Stream  string // "*": all but sessionStreams
 	// Add puts messages behind those that a stream has from elsewhere.
 	Add bool
+	// Purged is Add, and also brings back the messages that a stream has removed. It skips a message whose subject
+	// has a newer value, and stops where the stream's limits would discard a message.
+	Purged bool
 }
 
 // Import publishes the messages of an export in their order over a connection,
@@ -56,6 +59,7 @@ func Import(ctx context.Context, out io.Writer, export Export, nc *nats.Conn, ch
 	if err != nil {
 		return fmt.Errorf("import: %w", err)
 	}
+	choice.Add = choice.Add || choice.Purged
 	i := importer{ctx: ctx, out: out, nc: nc, js: js, choice: choice, targets: map[string]*target{}}
 	err = export(i.line)
 	if err == nil {
@@ -154,7 +158,17 @@ func (i *importer) publish(t *target, line *Line) error {
 	if there, err := i.has(t, line, m); err != nil {
 		return fmt.Errorf("stream %s: read the stored messages: %w", line.Stream, err)
 	} else if there {
+		t.noteValue(m)
 		return nil
+	}
+	if t.refill != nil {
+		may, err := i.mayRefill(t, line, m)
+		if err != nil {
+			return fmt.Errorf("stream %s, message %d: %w", line.Stream, line.Sequence, err)
+		}
+		if !may {
+			return nil
+		}
 	}
 	i.recordStart(t, line)
 	if t.config.AllowMsgCounter {

@@ -27,7 +27,8 @@ type target struct {
 	held      held
 	created   time.Time
 	record    record
-	begun     bool // this import has published here, or has reached the start of an earlier one
+	refill    *refill // nil without Choice.Purged
+	begun     bool    // this import has published here, or has reached the start of an earlier one
 
 	stored, known, copied, missing int
 	why                            string              // the first of the missing ones is
@@ -66,6 +67,9 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 			}
 		} else if mark != "" {
 			t.final = config
+		}
+		if state := s.CachedInfo().State; i.choice.Purged {
+			t.refill = &refill{messages: state.Msgs, bytes: state.Bytes, previous: map[string]uint64{}}
 		}
 		t.created = s.CachedInfo().Created
 		if err := i.loadRecord(t); err != nil {
@@ -251,10 +255,8 @@ func (i *importer) count(t *target, m *nats.Msg) error {
 		return err
 	}
 	// What the one before it led to has to be known.
-	if slices.ContainsFunc(i.flying, func(f flight) bool { return f.target == t && f.ack.Msg().Subject == m.Subject }) {
-		if err := i.settle(); err != nil {
-			return err
-		}
+	if err := i.settleSubject(t, m.Subject); err != nil {
+		return err
 	}
 	before := t.totals[m.Subject]
 	if before == nil {
@@ -301,6 +303,9 @@ func (t *target) String() string {
 	}
 	if t.known > 0 {
 		text += fmt.Sprintf(", %d skipped as duplicates by message ID", t.known)
+	}
+	if t.refill != nil && t.refill.superseded > 0 {
+		text += fmt.Sprintf(", %d skipped because their subjects have newer values", t.refill.superseded)
 	}
 	if t.copied > 0 {
 		text += fmt.Sprintf(", %d will be copied from the stream's sources", t.copied)

@@ -27,6 +27,7 @@ continues when you run it again.`,
 	cmd.Flags().StringVar(&choice.Account, "account", "", "import only the streams of this `ACCOUNT`; the default account is $G")
 	cmd.Flags().StringVar(&choice.Stream, "stream", "*", "the `NAME` of the stream to import; * imports all streams except MQTT sessions")
 	cmd.Flags().BoolVar(&choice.Add, "add", false, "append to streams that already hold other messages; skip the messages that a stream never lost")
+	cmd.Flags().BoolVar(&choice.Purged, "purged", false, "like --add, but also append the messages that a stream has removed, unless that would undo newer ones")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if len(*names) == 0 {
 			*names = []string{"-"}

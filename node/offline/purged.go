@@ -1,0 +1,105 @@
+package offline
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+const (
+	// A message counts against max_bytes with these bytes beside its own.
+	messageOverheadBytes, headerOverheadBytes = 30, 4
+	// clockMargin is how far this machine's clock may be ahead of the cluster's.
+	clockMargin = time.Minute
+)
+
+// refill is the state of a stream that gets removed messages back (Choice.Purged). They come behind newer messages,
+// and must neither override these nor push them out.
+type refill struct {
+	messages, bytes uint64            // that the stream holds
+	previous        map[string]uint64 // by subject: the contentHash of the export's last message that the stream has got
+	superseded      int
+}
+
+// hasValues reports whether the last message of a subject replaces the earlier ones, as in a bucket.
+func (t *target) hasValues() bool {
+	return t.config.MaxMsgsPerSubject > 0 || t.config.AllowRollup || t.config.AllowMsgCounter
+}
+
+// noteValue records that the stream has a message of the export, or is about to get it.
+func (t *target) noteValue(m *nats.Msg) {
+	if t.refill != nil && t.hasValues() {
+		t.refill.previous[m.Subject] = t.contentHash(m)
+	}
+}
+
+// mayRefill prepares a removed message, and reports whether to publish it.
+func (i *importer) mayRefill(t *target, line *Line, m *nats.Msg) (bool, error) {
+	if m.Header.Get(server.JSMsgRollup) == server.JSMsgRollupAll {
+		m.Header.Del(server.JSMsgRollup)
+	}
+	if line.Time != nil && time.Since(*line.Time) < t.config.Duplicates+clockMargin { // a purge leaves the IDs in that window
+		m.Header.Del(server.JSMsgId)
+	}
+	if t.hasValues() {
+		superseded, err := i.isSuperseded(t, m)
+		if superseded || err != nil {
+			t.refill.superseded++
+			return false, err
+		}
+	}
+	if !t.reserveSpace(m) {
+		t.absent = "they would push out newer messages; raise max_msgs or max_bytes, and repeat the import"
+		t.lose(t.absent)
+		return false, nil
+	}
+	t.noteValue(m)
+	return true, nil
+}
+
+// isSuperseded reports whether the message's subject has a newer value. Otherwise it makes the stream refuse the message
+// if a client writes that subject first.
+func (i *importer) isSuperseded(t *target, m *nats.Msg) (bool, error) {
+	if err := i.settleSubject(t, m.Subject); err != nil {
+		return false, err
+	}
+	last, err := i.get(t.name, server.JSApiMsgGetRequest{LastFor: m.Subject})
+	if err != nil {
+		return false, err
+	}
+	var sequence uint64
+	if last != nil {
+		if t.contentHash(&nats.Msg{Subject: last.Subject, Data: last.Data}) != t.refill.previous[m.Subject] {
+			delete(t.refill.previous, m.Subject) // the client's next value may equal that one
+			return true, nil
+		}
+		sequence = last.Sequence
+	}
+	if !t.config.AllowMsgCounter { // a counter takes no conditions
+		m.Header.Set(server.JSExpectedLastSubjSeq, strconv.FormatUint(sequence, 10))
+	}
+	return false, nil
+}
+
+// settleSubject waits for the responses if a message of that subject is in flight.
+func (i *importer) settleSubject(t *target, subject string) error {
+	if slices.ContainsFunc(i.flying, func(f flight) bool { return f.target == t && f.ack.Msg().Subject == subject }) {
+		return i.settle()
+	}
+	return nil
+}
+
+// reserveSpace reports whether the stream can take the message without discarding another.
+func (t *target) reserveSpace(m *nats.Msg) bool {
+	r, c := t.refill, &t.config
+	r.messages, r.bytes = r.messages+1, r.bytes+uint64(m.Size())+messageOverheadBytes
+	if len(m.Header) > 0 {
+		r.bytes += headerOverheadBytes
+	}
+	exceeds := func(value uint64, limit int64) bool { return limit > 0 && value > uint64(limit) }
+	return c.Discard == jetstream.DiscardNew || !(exceeds(r.messages, c.MaxMsgs) || exceeds(r.bytes, c.MaxBytes))
+}
