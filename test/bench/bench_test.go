@@ -25,6 +25,7 @@ func TestParseChoosesTargetsAndLoads(t *testing.T) {
 		{"-only holdfast", "holdfast", strings.Join(loadNames(), " ")},
 		{"-only consume,async128", "holdfast always default limit", "consume async128"},
 		{"-only holdfast,start -against /x/old", "holdfast old", "start"},
+		{"-only archived,holdfast,sync1", "archived holdfast", "sync1"},
 		{"-only default,start,holdfast", "default holdfast", "start"},
 	} {
 		o, err := parse(strings.Fields(c.args))
@@ -57,7 +58,7 @@ func TestParseRefusesWhatItDoesNotKnow(t *testing.T) {
 	}
 	defer null.Close()
 	os.Stderr = null
-	for _, args := range []string{"-only kafka", "-seconds 0", "-rounds 0", "-fill -1", "-history 0", "-history 1G", "-against old", "extra", "-nope"} {
+	for _, args := range []string{"-only kafka", "-seconds 0", "-rounds 0", "-fill -1", "-history 0", "-changes 1", "-history 1G", "-against old", "extra", "-nope"} {
 		if _, err := parse(strings.Fields(args)); err == nil || errors.Is(err, flag.ErrHelp) || errors.Is(err, io.EOF) {
 			t.Errorf("%s: %v", args, err)
 		}
@@ -141,6 +142,13 @@ func TestReadersAndTheSteadyLoadGiveTheirFigures(t *testing.T) {
 			t.Errorf("%s is %v", f.title(), values[target])
 		}
 	}
+
+	t.Run("the section archive restores every message", func(t *testing.T) {
+		o.disks, o.changes, o.settle = []disks{{dir: dir}}, 24, 0
+		if err := runArchive(t.Context(), o, 1<<20, turn.program); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestRequestsWithoutAnAnswerAreRepeated: nats-server drops those that come before it

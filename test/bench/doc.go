@@ -79,6 +79,14 @@
 //	log lines  a tenth of the size in JSON, with compression: the disk space and a replay
 //	backups    a tenth of the size, a backup, 5 % more, and a second backup
 //
+// The section "archive" runs only if -only names it, with one node for each size of -history. It needs twice that
+// size on the disk. It measures the archive's first base, a day of single messages of 1 KB, and the next base. It then
+// restores that day from the archive, and the same state from a backup, both without the page cache. The day takes
+// a quarter of an hour, unless -changes shortens it.
+//
+// The systems "keyed" and "archived" are Holdfast with an encrypted store, and with an archive beside its store. Name
+// one of them first to see which share of Holdfast's figures it keeps: -only archived,holdfast.
+//
 // Processor time per message is the sum over the three nodes. Bytes written are those that the
 // kernel charges to the processes (write_bytes in /proc/PID/io), divided by the payload and by the
 // number of nodes. The kernel counts none on tmpfs.

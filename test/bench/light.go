@@ -108,11 +108,20 @@ func (t *turn) addFootprint(before, after usage) {
 }
 
 func (t *turn) memory(ctx context.Context) error {
-	before, after, _, err := t.lightLoad(ctx, time.Second/10)
-	if err == nil {
-		t.addFootprint(before, after)
+	archiveBefore, beforeErr := t.cluster.archiveBytes()
+	before, after, messages, err := t.lightLoad(ctx, time.Second/10)
+	archiveAfter, afterErr := t.cluster.archiveBytes()
+	if err := errors.Join(beforeErr, err, afterErr); err != nil {
+		return err
 	}
-	return err
+	t.addFootprint(before, after)
+	if t.countsWrites() {
+		t.add("written for each", kibibytes, float64(after.written-before.written)/float64(messages*replicas))
+	}
+	if t.target == archived {
+		t.add("added to the archive for each", kibibytes, float64(archiveAfter-archiveBefore)/float64(messages*replicas))
+	}
+	return nil
 }
 
 func (t *turn) wear(ctx context.Context) error {

@@ -32,7 +32,9 @@ type options struct {
 	targets  []*servers.Target
 	loads    []string
 	history  []int64       // the sizes of the section "history", in bytes; each gets a table
-	settle   time.Duration // that this section waits for background work
+	archive  []int64       // the same for the section "archive"
+	changes  int           // the messages that this section calls a day
+	settle   time.Duration // that both sections wait for background work
 }
 
 // disks are where the nodes have their stores.
@@ -79,8 +81,8 @@ func parse(args []string) (*options, error) {
 	o := &options{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	seconds := flags.Float64("seconds", 2, "how long each load takes")
-	only := flags.String("only", "", "comma-separated names of systems ("+strings.Join(servers.Names(), ", ")+", "+limit.Name+", and only if named "+keyed.Name+
-		") and of loads ("+strings.Join(loadNames(), ", ")+", "+historyName+"); all systems or all loads if none is named")
+	only := flags.String("only", "", "comma-separated names of systems ("+strings.Join(servers.Names(), ", ")+", "+limit.Name+", and only if named "+keyed.Name+" and "+archived.Name+
+		") and of loads ("+strings.Join(loadNames(), ", ")+", "+historyName+", and only if named "+archiveName+"); all systems or all loads if none is named")
 	flags.IntVar(&o.rounds, "rounds", 5, "how often each system takes its turn")
 	flags.IntVar(&o.fill, "fill", 0, "fill the store first with this many times the data of the asynchronous loads")
 	dirs := flags.String("dir", os.TempDir()+",/dev/shm,/dev/shm+10ms",
@@ -89,8 +91,9 @@ func parse(args []string) (*options, error) {
 	flags.StringVar(&o.binary, "binary", "", "the absolute path of a Holdfast binary to measure instead of this source")
 	against := flags.String("against", "", "comma-separated absolute paths of other Holdfast binaries, which get a column each")
 	flags.StringVar(&o.profiles, "profiles", "", "a directory for processor profiles of Holdfast's nodes, named LOAD-ROLE.pprof")
-	sizes := flags.String("history", "1024,10240", "comma-separated `MiB` of messages for the section "+historyName+"; each gets a table")
-	flags.DurationVar(&o.settle, "settle", 70*time.Second, "how long the section "+historyName+" waits for packing after a burst")
+	sizes := flags.String("history", "1024,10240", "comma-separated `MiB` of messages for the sections "+historyName+" and "+archiveName+"; each gets a table")
+	flags.IntVar(&o.changes, "changes", 86_400, "the messages of a day in the section "+archiveName+", which publishes 100 a second")
+	flags.DurationVar(&o.settle, "settle", 70*time.Second, "how long these sections wait for packing after a burst")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}
@@ -98,7 +101,7 @@ func parse(args []string) (*options, error) {
 	for _, dir := range list(*dirs) {
 		o.disks = append(o.disks, parseDisks(dir))
 	}
-	if flags.NArg() > 0 || o.length <= 0 || o.rounds <= 0 || o.fill < 0 || len(o.disks) == 0 {
+	if flags.NArg() > 0 || o.length <= 0 || o.rounds <= 0 || o.fill < 0 || o.changes < 24 || len(o.disks) == 0 {
 		return nil, errors.New("bad arguments; see -help")
 	}
 	for _, size := range list(*sizes) {
@@ -113,10 +116,12 @@ func parse(args []string) (*options, error) {
 	}
 	all := append(slices.Clone(servers.Targets), limit)
 	for _, name := range list(*only) {
-		if slices.Contains(loadNames(), name) || name == historyName {
+		if slices.Contains(loadNames(), name) || isSection(name) {
 			o.loads = append(o.loads, name)
 		} else if name == keyed.Name {
 			o.targets = append(o.targets, keyed)
+		} else if name == archived.Name {
+			o.targets = append(o.targets, archived)
 		} else if i := slices.IndexFunc(all, func(t *servers.Target) bool { return t.Name == name }); i >= 0 {
 			o.targets = append(o.targets, all[i])
 		} else {
@@ -133,6 +138,9 @@ func parse(args []string) (*options, error) {
 		name := filepath.Base(path)
 		o.targets = append(o.targets, &servers.Target{Name: name, Title: name, Source: path, Configure: servers.Targets[0].Configure})
 	}
+	if slices.Contains(o.loads, archiveName) {
+		o.archive = o.history
+	}
 	if len(o.loads) == 0 {
 		o.loads = loadNames()
 	} else if !slices.Contains(o.loads, historyName) {
@@ -140,6 +148,8 @@ func parse(args []string) (*options, error) {
 	}
 	return o, nil
 }
+
+func isSection(name string) bool { return name == historyName || name == archiveName }
 
 func list(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' })
@@ -153,25 +163,30 @@ func run(ctx context.Context, o *options) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(binaries)) }()
 	holdfast := servers.Targets[0]
+	isOurs := func(t *servers.Target) bool { return t.Source == holdfast.Source }
+	hasLoads := slices.ContainsFunc(o.loads, func(name string) bool { return !isSection(name) })
 	programs, err := servers.BuildAll(ctx, binaries, slices.DeleteFunc(slices.Clone(o.targets), func(t *servers.Target) bool {
-		return t == holdfast || filepath.IsAbs(t.Source)
+		return isOurs(t) || filepath.IsAbs(t.Source) || (!hasLoads && o.history == nil)
 	}))
 	if err != nil {
 		return err
 	}
 	programs[holdfast.Source] = cmp.Or(o.binary, filepath.Join(binaries, "holdfast"))
-	if o.binary == "" && slices.Contains(o.targets, holdfast) {
+	if o.binary == "" && (o.archive != nil || slices.ContainsFunc(o.targets, isOurs)) {
 		if err := buildAsReleased(ctx, programs[holdfast.Source]); err != nil {
 			return err
 		}
 	}
 	for _, d := range o.disks {
-		if !slices.Equal(o.loads, []string{historyName}) {
+		if hasLoads {
 			err = errors.Join(err, runIn(ctx, o, d, programs))
 		}
 	}
 	for _, size := range o.history {
 		err = errors.Join(err, runHistory(ctx, o, size, programs))
+	}
+	for _, size := range o.archive {
+		err = errors.Join(err, runArchive(ctx, o, size, programs[holdfast.Source]))
 	}
 	return err
 }

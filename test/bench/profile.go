@@ -7,16 +7,19 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"holdfast/test/servers"
 )
 
 // profile starts processor profiles of Holdfast's leader and of one follower, if the option
-// -profiles asks for them. The returned function waits until they are saved.
+// -profiles asks for them. Of several variants of Holdfast, it takes the first.
+// The returned function waits until they are saved.
 func (t *turn) profile(ctx context.Context) (wait func()) {
 	var saving sync.WaitGroup
-	if t.profiles == "" || t.target != servers.Targets[0] {
+	first := slices.IndexFunc(t.targets, func(target *servers.Target) bool { return target.Source == servers.Targets[0].Source })
+	if t.profiles == "" || first < 0 || t.target != t.targets[first] {
 		return saving.Wait
 	}
 	roles := map[string]*node{}

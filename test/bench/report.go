@@ -32,7 +32,7 @@ var (
 	times        = &unit{"%.2f", 1, false} // unlike a factor, it stays beside its load
 	percent      = &unit{"%.2f %%", 100, false}
 	share        = &unit{"%.0f %%", 100, true}
-	kibibytes    = &unit{"%.1f KiB", 1.0 / 1024, false}
+	kibibytes    = &unit{"%.2f KiB", 1.0 / 1024, false}
 	factor       = &unit{"%.2f", 1, false}
 	number       = &unit{"%.0f", 1, false}
 )
