@@ -35,6 +35,10 @@ type Site struct {
 	// Members is empty if no report is readable. The figures below are then unknown.
 	Members  []sitereport.Member `json:"members"`
 	Versions []string            `json:"versions"`
+	// Deployments has the ID of the deployment of each member that reports one.
+	Deployments map[string]string `json:"deployments,omitempty"`
+	// Directory is nil unless the caller has compared the site with its directory.
+	Directory *Comparison `json:"directory,omitempty"`
 	// StoreBytes is the largest, and FreeBytes the least, among the members that report.
 	StoreBytes int64 `json:"store_bytes"`
 	FreeBytes  int64 `json:"free_bytes"`
@@ -144,8 +148,12 @@ func (s *Site) takeFigures(best *sitereport.Report, current []*entry, now time.T
 			*least = &value
 		}
 	}
+	s.Deployments = map[string]string{}
 	for _, e := range current {
 		r, age := e.report, seconds(now.Sub(e.received))
+		if r.Deployment != "" {
+			s.Deployments[e.member] = r.Deployment
+		}
 		s.StoreBytes, s.FreeBytes = max(s.StoreBytes, r.StoreBytes), min(s.FreeBytes, r.FreeBytes)
 		if r.BackupAgeSeconds != nil {
 			lower(&s.BackupAgeSeconds, *r.BackupAgeSeconds+age)

@@ -133,6 +133,8 @@ type View struct {
 	Counts map[Health]int `json:"counts"`
 	// Sites are sorted with the worst first.
 	Sites []Site `json:"sites"`
+	// UnlistedDirectories are the compared directories whose sites are not among Sites.
+	UnlistedDirectories []string `json:"unlisted_directories,omitempty"`
 }
 
 // View judges every site. It leaves Connected and Stream to the caller.

@@ -33,7 +33,7 @@ func (v *View) String() string {
 	if !v.Connected {
 		b.WriteString("NOT CONNECTED TO THE HUB: no reports arrive\n")
 	}
-	b.WriteString(v.Summary() + "\n")
+	b.WriteString(v.Summary() + "\n" + v.summarizeComparisons())
 	if v.Ignored > 0 {
 		fmt.Fprintf(&b, "messages ignored for an invalid subject, or beyond %d sites: %d\n", MaxSites, v.Ignored)
 	}
@@ -41,7 +41,7 @@ func (v *View) String() string {
 		return b.String()
 	}
 	columns := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(columns, "SITE\tHEALTH\tREPORT\tMEMBERS\tFREE\tSOURCE LAG\tBACKUP\tVERSION")
+	fmt.Fprintln(columns, "SITE\tHEALTH\tREPORT\tMEMBERS\tFREE\tSOURCE LAG\tBACKUP\tVERSION\tDEPLOYMENT")
 	for i := range v.Sites {
 		fmt.Fprintln(columns, v.Sites[i].row())
 	}
@@ -56,6 +56,7 @@ func (v *View) String() string {
 		for _, problem := range v.Sites[i].Problems {
 			fmt.Fprintf(&b, "  - %s\n", problem.Text)
 		}
+		b.WriteString(v.Sites[i].describeDeployments())
 	}
 	return b.String()
 }
@@ -71,7 +72,7 @@ func (s *Site) row() string {
 	}
 	row := fmt.Sprintf("%s\t%s\t%s\t", s.Name, health, age)
 	if len(s.Members) == 0 {
-		return row + "-\t-\t-\t-\t-"
+		return row + "-\t-\t-\t-\t-\t-"
 	}
 	backup := "none"
 	if s.BackupAgeSeconds != nil {
@@ -80,7 +81,8 @@ func (s *Site) row() string {
 	if s.ArchiveLagSeconds != nil {
 		backup = "archive lag " + formatSeconds(*s.ArchiveLagSeconds)
 	}
-	return row + fmt.Sprintf("%d of %d\t%s\t%d\t%s\t%s", s.connected(), len(s.Members), sitereport.FormatBytes(s.FreeBytes), s.SourceLag, backup, cmp.Or(strings.Join(s.Versions, ", "), "-"))
+	return row + fmt.Sprintf("%d of %d\t%s\t%d\t%s\t%s\t%s", s.connected(), len(s.Members), sitereport.FormatBytes(s.FreeBytes), s.SourceLag, backup,
+		cmp.Or(strings.Join(s.Versions, ", "), "-"), s.deploymentCell())
 }
 
 func formatSeconds(seconds int64) string {

@@ -89,6 +89,9 @@ type State struct {
 	Verdict health.State `json:"verdict,omitempty"`
 	// Rare is true if the sender leaves the regular reports to the leader. Its next one may take RareInterval.
 	Rare bool `json:"rare,omitempty"`
+	// Deployment is the ID of the deployment whose files the sender uses. It is "" from release 0.5, and from a
+	// machine that was set up by hand.
+	Deployment string `json:"deployment,omitempty"`
 
 	AlarmCount     int  `json:"alarm_count,omitempty"`
 	WarningCount   int  `json:"warning_count,omitempty"`
@@ -170,6 +173,7 @@ func Decode(payload []byte) (*Report, error) {
 // bound replaces the lists and pointers, so a copy of the report stays as it was.
 func (r *Report) bound() {
 	r.Store, r.Leader, r.Waiting = word(r.Store), word(r.Leader), printable(r.Waiting)
+	r.Deployment = word(r.Deployment)
 	r.Verdict = health.State(word(string(r.Verdict[:min(len(r.Verdict), maxKindBytes)])))
 	r.Members = slices.Clone(r.Members[:min(len(r.Members), MaxMembers)])
 	for i, m := range r.Members {
@@ -203,11 +207,11 @@ func firstTexts(texts []string, count int) (first []string) {
 	return first
 }
 
-// word bounds a name, state or version. These become label values and cells of a table.
+// word bounds a name, state, version or ID. These become label values and cells of a table.
 func word(text string) string {
 	var b []byte
 	for _, c := range []byte(text[:min(len(text), maxWordBytes)]) {
-		if c >= utf8.RuneSelf || !unicode.IsLetter(rune(c)) && !unicode.IsDigit(rune(c)) && !strings.ContainsRune("-_.+ ()", rune(c)) {
+		if c >= utf8.RuneSelf || !unicode.IsLetter(rune(c)) && !unicode.IsDigit(rune(c)) && !strings.ContainsRune("-_.+: ()", rune(c)) {
 			c = '?'
 		}
 		b = append(b, c)

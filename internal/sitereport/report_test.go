@@ -14,7 +14,7 @@ func TestTheLargestReportFitsAndIsRead(t *testing.T) {
 	long := strings.Repeat(`"`, 9000) // two bytes each in JSON
 	member := Member{Name: long, State: long, Version: long, UplinksDown: math.MaxInt}
 	r := Report{
-		State:   State{Store: long, Leader: long, Members: slices.Repeat([]Member{member}, 100), AlarmCount: math.MaxInt, StalledSources: math.MaxInt},
+		State:   State{Store: long, Deployment: long, Leader: long, Members: slices.Repeat([]Member{member}, 100), AlarmCount: math.MaxInt, StalledSources: math.MaxInt},
 		Waiting: long, Alarms: slices.Repeat([]string{long}, 100), StoreBytes: math.MaxInt64, FreeBytes: math.MaxInt64, MemberLag: math.MaxInt64,
 		SourceLag: math.MaxInt64, BackupAgeSeconds: new(int64(math.MaxInt64)), CertificateSeconds: new(int64(math.MinInt64)), SteadySeconds: math.MaxInt64,
 	}
@@ -43,7 +43,7 @@ func TestDecodeRefusesWhatIsNoReport(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add([]byte(`{"members":[{"name":"\u001b[2J","version":"a\"}\n","state":"\u202e"}],"leader":"\r","waiting":"\u009b\u202e\u2028","alarms":["\n\u0007"],"warnings":["\r"],"findings":[{"kind":"\n","cause":"\u001b"}],"free_bytes":-1}`))
+	f.Add([]byte(`{"members":[{"name":"\u001b[2J","version":"a\"}\n","state":"\u202e"}],"leader":"\r","deployment":"\u001b","waiting":"\u009b\u202e\u2028","alarms":["\n\u0007"],"warnings":["\r"],"findings":[{"kind":"\n","cause":"\u001b"}],"free_bytes":-1}`))
 	f.Add([]byte(`{"members":[` + strings.Repeat("{},", 4000) + `{}],"backup_age_seconds":9223372036854775807}`))
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		r, err := Decode(payload)

@@ -13,6 +13,9 @@ var (
 	StateDirectory = "/var/lib/holdfast"
 )
 
+// RecordName is the file beside the configuration in which `holdfast deploy` records what it has installed.
+const RecordName = ".deployed"
+
 // ConfigDirectory holds ConfigFile and the files that it names.
 func ConfigDirectory() string { return filepath.Dir(ConfigFile) }
 

@@ -140,6 +140,11 @@ func onStore(cmd *cobra.Command, do func(access offline.Access, out io.Writer, s
 	return cmd
 }
 
+// completeDirectories makes a shell complete operands that are directories.
+func completeDirectories(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+	return nil, cobra.ShellCompDirectiveFilterDirs
+}
+
 // confirmFlag adds --yes. The function that it returns prints the risk of the command and, without
 // that flag, asks for "yes" on the terminal.
 func confirmFlag(cmd *cobra.Command) func(risk string) bool {

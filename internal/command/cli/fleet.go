@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"holdfast/internal/command/deploy"
 	"holdfast/internal/fleet"
 	"holdfast/internal/sitereport"
 )
@@ -31,22 +32,28 @@ type fleetFlags struct {
 	subject, listen, forget      string
 	asJSON, watch, createStream  bool
 	interval, wait, maxBackupAge time.Duration
+
+	comparer *deploy.Comparer // has the directories of the operands, if any
 }
 
 func fleetCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "fleet",
-		Short: "List the sites that report to a hub, worst first",
+		Use:               "fleet [DIR...]",
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: completeDirectories,
+		Short:             "List the sites that report to a hub, worst first",
 		Long: `List the sites that report to a hub, worst first, with their problems. A site
 reports if its configuration has a [fleet] table. It counts as silent after 90 s
 without a report, or after 3 minutes if it is invited.
 
 In the hub's directory, the command finds the address and an administrator's login.
+With the directories of sites, it also says which sites are behind them.
 
 A hub with invited sites keeps the last report of each site, so the list appears at
 once and has the sites that are silent. Other hubs need one run with --create-stream.
 Without that stream, the command listens for reports as long as --wait says.`,
 		Example: `  holdfast fleet
+  holdfast fleet --dir hub sites/*
   holdfast fleet --server nats://hub:4222 --create-stream
   holdfast fleet --server tls://hub:4222 --creds office.creds --listen 127.0.0.1:8223`,
 	}
@@ -63,8 +70,12 @@ Without that stream, the command listens for reports as long as --wait says.`,
 	flags.StringVar(&f.forget, "forget", "", "remove the `SITE` from the list until it reports again, and exit")
 	cmd.MarkFlagsMutuallyExclusive("watch", "listen", "create-stream", "forget")
 	cmd.MarkFlagsMutuallyExclusive("json", "listen", "create-stream", "forget")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := f.check(cmd); err != nil {
+	cmd.RunE = func(cmd *cobra.Command, directories []string) (err error) {
+		if err := f.check(cmd, directories); err != nil {
+			return err
+		}
+		f.comparer, err = deploy.NewComparer(directories, cmd.Root().Version)
+		if err != nil {
 			return err
 		}
 		conn, err := connect(nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.PingInterval(10*time.Second), nats.ReconnectBufSize(-1),
@@ -123,7 +134,7 @@ func flagsToCheck(err error) string {
 	return "--server"
 }
 
-func (f *fleetFlags) check(cmd *cobra.Command) error {
+func (f *fleetFlags) check(cmd *cobra.Command, directories []string) error {
 	switch err := sitereport.CheckPrefix(f.subject); {
 	case err != nil:
 		return usagef("--subject %q: %v", f.subject, err)
@@ -131,6 +142,8 @@ func (f *fleetFlags) check(cmd *cobra.Command) error {
 		return usagef("--interval %s: must be more than 0", f.interval)
 	case f.wait < 0 || f.maxBackupAge < 0:
 		return usagef("--wait and --max-backup-age must not be negative")
+	case len(directories) > 0 && (f.createStream || cmd.Flags().Changed("forget")):
+		return usagef("unexpected argument %q; --create-stream and --forget take no directory", directories[0])
 	case cmd.Flags().Changed("forget") && !sitereport.IsName(f.forget):
 		return usagef("--forget %q: must be the name of one site", f.forget)
 	}
@@ -175,15 +188,21 @@ func (f *fleetFlags) run(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub
 	}
 	go hub.KeepLoading(ctx, unloaded == nil)
 	if f.listen != "" {
-		return serveFleet(ctx, cmd, f.listen, hub)
+		return serveFleet(ctx, cmd, f.listen, func() *fleet.View { return f.view(hub) })
 	}
 	return repeatFrames(ctx, out, f.asJSON, f.interval, func() string {
 		if !f.asJSON {
-			return fitTerminal(out, time.Now().Format(time.DateTime)+"\n"+hub.View().String())
+			return fitTerminal(out, time.Now().Format(time.DateTime)+"\n"+f.view(hub).String())
 		}
-		line, _ := json.Marshal(hub.View()) // strings and integers always encode
+		line, _ := json.Marshal(f.view(hub)) // strings and integers always encode
 		return string(line) + "\n"
 	})
+}
+
+func (f *fleetFlags) view(hub *fleet.Hub) *fleet.View {
+	view := hub.View()
+	f.comparer.Compare(view)
+	return view
 }
 
 func (f *fleetFlags) printOnce(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub, loaded bool) error {
@@ -194,7 +213,7 @@ func (f *fleetFlags) printOnce(ctx context.Context, cmd *cobra.Command, hub *fle
 		case <-time.After(f.wait):
 		}
 	}
-	view := hub.View()
+	view := f.view(hub)
 	if len(view.Sites) == 0 {
 		cmd.PrintErrf("A site needs a [fleet] table, an uplink to this account, and permission to publish to %s.SITE.*\n", f.subject)
 	}
@@ -207,13 +226,13 @@ func (f *fleetFlags) printOnce(ctx context.Context, cmd *cobra.Command, hub *fle
 	return err
 }
 
-func serveFleet(ctx context.Context, cmd *cobra.Command, address string, hub *fleet.Hub) error {
+func serveFleet(ctx context.Context, cmd *cobra.Command, address string, view func() *fleet.View) error {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}
 	cmd.PrintErrf("Serving the page at http://%s/ and the metrics at /metrics.\n", listener.Addr())
-	server := &http.Server{Handler: fleet.Handler(hub.View), ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute}
+	server := &http.Server{Handler: fleet.Handler(view), ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute}
 	defer context.AfterFunc(ctx, func() { server.Close() })()
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return err

@@ -127,6 +127,16 @@ func TestTheHubShowsThreeRealSitesAmongTwoHundred(t *testing.T) {
 		t.Errorf("%v: %.200v", err, view)
 	}
 
+	const deployment = "2026-05-01T12:00:00Z-ABCDEFGHIJ"
+	writeFile(t, east.Member.Path(".deployed"), `{"lineage":["older","`+deployment+`"]}`)
+	directory := filepath.Join(t.TempDir(), "east")
+	expect(t, "init --secure --cluster east --dir "+directory+" n1=10.0.0.1", 0)
+	shared := filepath.Join(directory, "site.toml")
+	writeFile(t, shared, contentOf(shared)+"\n[fleet]\n")
+	awaitText(t, outputOf(list+" "+directory), " "+deployment+"\n", "behind their directories: ", "directory: the site has the deployment "+deployment)
+	expect(t, list+" --json "+directory, 0, `"n1": "`+deployment, `"kind": "unknown_deployment"`)
+	expect(t, list+" "+shared, exitFailed, "site.toml is not the directory of a site")
+
 	expect(t, list+" --forget shop-7", 0, "Forgot")
 	expect(t, list+" --forget shop-7", exitFailed, "has no report of it")
 	awaitText(t, metrics, `site="shop-8"`, `!site="shop-7"`)

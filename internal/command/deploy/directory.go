@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ type directory struct {
 	steps   []site.Step    // what the member list needs there
 	members []*plan.Member // as they are after the steps
 
+	reportsAs   string           // the site's name at its hub, or "" if it sends no reports
 	uncertified map[string]error // the members that need a certificate which the directory cannot sign
 }
 
@@ -121,6 +123,9 @@ func (d *directory) read(from *site.Site, selected func(name string) bool) error
 		sources, err := from.Files(m)
 		if err != nil {
 			return err
+		}
+		if cfg.Fleet != nil {
+			d.reportsAs = cmp.Or(cfg.Fleet.Site, cfg.Cluster.Name)
 		}
 		member := memberOf(m)
 		member.Config = summarize(cfg)

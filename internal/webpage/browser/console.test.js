@@ -158,11 +158,11 @@ step("a consumer shows its position, its findings and its blocked keys", async (
 
 step("an administrator sees the verdict, all findings and the sites", async () => {
   await shop.report("station", { verdict: "healthy" });
-  await shop.report("north", { alarms: [markup] });
+  await shop.report("north", { alarms: [markup], deployment: "2026-05-01T12:00:00Z-ABCDEFGHIJ" });
   await follow(desk, "Overview");
   await shows(desk, ".health", /Serving, with \d findings.*All 3 members vote/);
   await shows(desk, ".numbers", /Published\d.*Free space\d/);
-  await shows(desk, firstRow, `northn1: ${markup}alarm`);
+  await shows(desk, firstRow, `northn1: ${markup}alarm–2026-05-01T12:00:00Z-ABCDEFGHIJ`);
   await both("sites", "h2", "Sites: 1 alarm, 1 warning, 1 healthy"); // the shop reports to itself
   await shop.report("north", { verdict: "healthy" });
   await follow(desk, "Open the consumer");

@@ -16,7 +16,7 @@ const hostile = "<img src=x onerror=alert(1)> run `rm -rf /`";
 /** @param {number} i */
 function report(i) {
   const members = ["n1", "n2", "n3"].map((name) => ({ name, state: "voter", connected: true, version: "0.2.0" }));
-  const healthy = { store: "1", serving: true, leader: "n1", members, store_bytes: 2 ** 30, free_bytes: (20 + i) * 2 ** 30, backup_age_seconds: 400 * i };
+  const healthy = { store: "1", serving: true, leader: "n1", deployment: "2026-05-01T12:00:00Z-ABCDEFGHIJ", members, store_bytes: 2 ** 30, free_bytes: (20 + i) * 2 ** 30, backup_age_seconds: 400 * i };
   const changes = [
     { serving: false, waiting: `${hostile} \u202e${"W".repeat(900)}`, members: [{ name: hostile, version: hostile.repeat(9) }] },
     { no_space: true, free_bytes: 0 },
@@ -54,6 +54,7 @@ test("the fleet page lists the worst sites first, and keeps their texts as text"
   await shows("#health", "3 of 201 sites need attention"); // the hub reports too
   assert.deepEqual((await page.locator("#sites .badge").allTextContents()).slice(0, 4), ["down", "alarm", "warning", "healthy"]);
   await shows("#sites tbody tr:first-child", hostile);
+  await shows("#sites tbody tr:first-child", "2026-05-01T12:00:00Z-ABCDEFGHIJ");
   assert.equal(await page.locator("#sites :is(img, code)").count(), 0);
   for (const [screen, width] of Object.entries({ desk: 1180, phone: 360 })) {
     await page.setViewportSize({ width, height: 800 });

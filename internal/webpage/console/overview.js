@@ -2,7 +2,7 @@
 
 import { h, name } from "../static/dom.js";
 import { bytes, count, duration, plural } from "../static/format.js";
-import { alarmCards, healths, siteTones, verdictOf, verdictParts } from "../static/health.js";
+import { alarmCards, deploymentsOf, healths, siteTones, verdictOf, verdictParts } from "../static/health.js";
 import { memberCards } from "../static/members.js";
 import { get } from "./api.js";
 import { findingCard } from "./consumers.js";
@@ -31,6 +31,7 @@ function siteList(route, page) {
       // Sites are untrusted, so their texts are never shown as commands to copy.
       ["Site", "wide", (site) => h("div", "", name(site.name), ...site.problems.map(({ text }) => h("p", "muted", name(text))))],
       ["Health", "", (site) => badge(siteTones[site.health], site.health)],
+      ["Version and deployment", "optional", (site) => h("div", "", site.versions.join(", ") || "–", ...deploymentsOf(site).map((id) => h("p", "muted", id)))],
       ["Free space", "number optional", (site) => (site.members.length > 0 ? bytes(site.free_bytes) : "–")],
       ["Report", "number optional", (site) => (site.never_reported ? "never" : `${duration(site.report_age_seconds)} ago`)]),
     pager(route, page),

@@ -2,7 +2,7 @@
 
 import { fact, find, h, name, update } from "./dom.js";
 import { backlogText, bytes, count, duration, plural } from "./format.js";
-import { healths, showVerdict, siteTones } from "./health.js";
+import { deploymentsOf, healths, showVerdict, siteTones } from "./health.js";
 import { get, poll } from "./poll.js";
 
 /** @import { Verdict } from "./health.js" */
@@ -33,7 +33,7 @@ function verdictOf({ connected, stream, ignored, counts, sites }) {
   return { tone: troubled > counts.warning ? "bad" : "warn", title: `${count(troubled)} of ${plural(sites.length, "site")} ${troubled === 1 ? "needs" : "need"} attention`, text };
 }
 
-/** The figures of a site. A narrow screen omits them. @type {[string, (site: Site) => string][]} */
+/** The figures of a site. A narrow screen omits them. @type {[string, (site: Site) => string | HTMLElement][]} */
 const figures = [
   ["Members", (site) => `${site.members.filter((member) => member.connected).length} of ${site.members.length}`],
   ["Free", (site) => bytes(site.free_bytes)],
@@ -45,14 +45,23 @@ const figures = [
       return age === undefined ? "none" : `${duration(age)} ago`;
     },
   ],
-  ["Version", (site) => site.versions.join(", ")],
+  ["Version and deployment", (site) => h("span", "", site.versions.join(", "), ...deploymentsOf(site).map((id) => h("small", "", id)))],
 ];
+
+/**
+ * The lines below a site's name: its problems, and how it differs from its directory.
+ * @param {Site} site
+ */
+function remarksOn({ problems, directory }) {
+  const texts = [...problems, ...(directory?.differences ?? [])].map(({ text }) => text);
+  return directory?.behind ? texts.toSpliced(problems.length, 0, "behind its directory:") : texts;
+}
 
 /** @param {Site} site */
 function row(site) {
   return h("tr", `${siteTones[site.health]}${site.health === "silent" ? " silent" : ""}`,
     h("th", "", name(site.name), site.backlog && h("small", "", `backlog: ${backlogText(site.backlog)}`),
-      ...site.problems.map((problem) => h("small", "", name(problem.text)))),
+      ...remarksOn(site).map((text) => h("small", "", name(text)))),
     h("td", "", h("span", "badge", site.health)),
     h("td", "", site.never_reported ? "never" : `${duration(site.report_age_seconds)} ago`),
     ...figures.map(([, figure]) => h("td", "optional", site.members.length > 0 ? figure(site) : "–")));
@@ -62,7 +71,7 @@ function showSites() {
   if (!fleet) return;
   const wanted = filter.value.trim().toLowerCase();
   const sites = fleet.sites.filter((site) =>
-    [site.name, site.health, ...site.versions, ...site.problems.map((problem) => problem.text)].some((text) => text.toLowerCase().includes(wanted)));
+    [site.name, site.health, ...site.versions, ...deploymentsOf(site), ...remarksOn(site)].some((text) => text.toLowerCase().includes(wanted)));
   update(find("#sites"),
     h("table", "",
       h("thead", "", h("tr", "", h("th", "", "Site"), h("th", "", "Health"), h("th", "", "Report"), ...figures.map(([title]) => h("th", "optional", title)))),

@@ -100,3 +100,11 @@ export function alarmCards(status) {
 
 /** @param {Status} status */
 export const showAlarms = (status) => update(find("#alarms"), ...alarmCards(status));
+
+/**
+ * Returns the IDs of the deployments that a site's members report, the oldest first.
+ * @param {{deployments?: Record<string, string>}} site
+ */
+export function deploymentsOf({ deployments }) {
+  return [...new Set(Object.values(deployments ?? {}))].sort();
+}

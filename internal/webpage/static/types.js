@@ -93,6 +93,8 @@
  * @property {{text: string}[]} problems
  * @property {{connected: boolean}[]} members
  * @property {string[]} versions
+ * @property {Record<string, string>} [deployments]
+ * @property {{behind: boolean, differences: {text: string}[]}} [directory]
  * @property {number} free_bytes
  * @property {number} source_lag
  * @property {{messages: number, bytes: number, seconds?: number}} [backlog]

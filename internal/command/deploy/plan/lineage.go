@@ -37,8 +37,8 @@ func (h History) Lineage() []string {
 	return ids[max(0, len(ids)-maxLineage):]
 }
 
-// has reports whether the directory has sent or fetched a member's files of a deployment.
-func (h History) has(id, member string) bool {
+// Has reports whether the directory has sent or fetched a member's files of a deployment.
+func (h History) Has(id, member string) bool {
 	return slices.ContainsFunc(h, func(d Deployment) bool { return d.ID == id && slices.Contains(d.Members, member) })
 }
 
@@ -60,7 +60,7 @@ func (h History) EndsWith(id, member string) bool {
 	if len(ids) == 0 {
 		return id == ""
 	}
-	return ids[len(ids)-1] == id && h.has(id, member)
+	return ids[len(ids)-1] == id && h.Has(id, member)
 }
 
 // ID returns the deployment of a record. It is "" before release 0.6.
@@ -80,7 +80,7 @@ func (r Record) Supersedes(other Record) bool {
 func (h History) Knows(member *Member, m *Machine) bool {
 	if id := m.Record.ID(); id != "" {
 		renamed := member.Last.ID() == id && !h.names(member.Name)
-		return h.has(id, member.Name) || (renamed && slices.Contains(h.IDs(), id))
+		return h.Has(id, member.Name) || (renamed && slices.Contains(h.IDs(), id))
 	}
 	// Without an ID, the hashes must tell.
 	for path, hashes := range m.Record.Files {

@@ -171,10 +171,26 @@ func lacks(member *Member, releases []*Release) (lacking []string) {
 			break
 		}
 	}
+	return append(lacking, member.unrecorded()...)
+}
+
+// unrecorded names the member's files that the last record of its machine does not have.
+func (member *Member) unrecorded() (names []string) {
 	for _, path := range slices.Sorted(maps.Keys(member.Files)) {
-		if !last.knows(path, member.Files[path].Hash) {
-			lacking = append(lacking, shortName(path))
+		if !member.Last.knows(path, member.Files[path].Hash) {
+			names = append(names, shortName(path))
 		}
 	}
-	return lacking
+	return names
+}
+
+// Edits names the files that the directory has added, changed or removed since the last record of the member's machine.
+func (member *Member) Edits() []string {
+	names := member.unrecorded()
+	for _, path := range slices.Sorted(maps.Keys(member.Last.Files)) {
+		if _, kept := member.Files[path]; isConfig(path) && !kept && !slices.Contains(member.Missing, path) {
+			names = append(names, shortName(path))
+		}
+	}
+	return names
 }

@@ -48,6 +48,11 @@ func (m *Machine) acceptsDefault(own *Release) bool {
 	return order > 0 || (order == 0 && !chosen) || m.Program == ""
 }
 
+// IsOlder reports whether a version is of an earlier release than another. Two builds of one release have no order.
+func IsOlder(version, than string) bool {
+	return slices.Compare(releaseNumber(version), releaseNumber(than)) < 0
+}
+
 // releaseNumber returns the numbers at the start of a version such as 1.2.3+gabcdef0.
 func releaseNumber(version string) (numbers []int) {
 	if end := strings.IndexAny(version, "+~-"); end >= 0 {

@@ -11,6 +11,7 @@ const RecordName = ".deployed"
 // Record says what deploy has put on a machine. Deploy writes it before the first file, with the old and the new
 // hashes and with the work that is due. It writes it again when the node uses the files. So wherever a run is
 // interrupted, the next run takes no deployed file for an edited one, and forgets no reload or restart.
+// The node reads Lineage and Due, to report its deployment to the fleet.
 type Record struct {
 	Host string `json:"host"`
 	Arch string `json:"arch"`

@@ -191,9 +191,11 @@ run_staged() {
 		$uploads/config $config "$checker" "$@" --config $config/holdfast.toml
 }
 
-# record TEXT: replaces the record.
+# record TEXT: replaces the record. The node may read it, as it may read the files whose hashes it has. Its group does
+# not exist before the first installation.
 record() {
 	(umask 077 && printf %s "$1" >$config/..deployed.deploy-new)
+	if chgrp holdfast $config/..deployed.deploy-new 2>/dev/null; then chmod 640 $config/..deployed.deploy-new; fi
 	sync $config/..deployed.deploy-new
 	mv -f $config/..deployed.deploy-new $config/.deployed
 	sync $config

@@ -135,7 +135,7 @@ take_back() {
 	lock
 	is_open || return 0
 	restore_files
-	if [ "$(wc -l <$home/paths)" -gt 1 ]; then # the first path is the record, which no node reads
+	if [ "$(wc -l <$home/paths)" -gt 1 ]; then # the first path is the record, which needs no reload
 		reload
 		[ "$(property ExecMainStartTimestampMonotonic)" = "$(cat $run/started)" ] || echo restart >$run/due
 	fi

@@ -50,7 +50,12 @@ func (o *Observer) reportToFleet(s *nodestatus.Status) {
 			if !heard {
 				f.shown += ", but no stream and no `holdfast fleet` subscribes, or the hub does not permit the subject"
 			}
-			if payload := f.schedule.Next(siteReport(s, o.upkeep.warned, now), heard, now); payload != nil {
+			report := siteReport(s, o.upkeep.warned, now)
+			if sample := o.upkeep.sample.Load(); sample != nil {
+				report.Deployment = sample.deployment
+			}
+			payload := f.schedule.Next(report, heard, now)
+			if payload != nil {
 				o.loop.Post(func() { o.sendReport(f.account, f.subject, payload) }) // the output of this turn has left
 			}
 		}

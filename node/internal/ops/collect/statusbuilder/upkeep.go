@@ -32,10 +32,11 @@ type upkeep struct {
 	reloads *reload.Reloader
 	sample  atomic.Pointer[upkeepSample] // nil until the NATS server has been sampled
 
-	sampling atomic.Bool
-	due      time.Time // of the next sample; the loop owns it
-	warned   []string  // the Status.UpkeepWarnings of the last status; the loop owns it
-	mesh     meshExpiry
+	sampling   atomic.Bool
+	due        time.Time // of the next sample; the loop owns it
+	warned     []string  // the Status.UpkeepWarnings of the last status; the loop owns it
+	mesh       meshExpiry
+	deployment deploymentWatch // the goroutine that samples owns it
 }
 
 // upkeepSample is not changed once it is published.
@@ -47,6 +48,7 @@ type upkeepSample struct {
 	listed         []nodestatus.SourceStatus
 	certificates   []nodestatus.CertificateStatus
 	accounts       string // digest
+	deployment     string // ID
 	warnings       []string
 	refusedInboxes []string // see natsembed.Server.RefusedInboxes
 }
@@ -92,6 +94,7 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	if authenticated {
 		s.accounts = inForce.Accounts.Full
 	}
+	s.deployment = u.deployment.current()
 	s.sources, s.listed = nodestatus.SumUpSources(sources)
 	for _, uplinks := range srv.UplinksByAccount() {
 		s.uplinks, s.uplinksDown = append(s.uplinks, nodestatus.UplinkStatus(uplinks)), s.uplinksDown+max(uplinks.Configured-uplinks.Connected, 0)
