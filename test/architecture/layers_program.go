@@ -8,7 +8,7 @@ var programLayers = map[string]layer{
 	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},
 	"node/offline":    {imports: []string{serving + "header", ops + "archive", ops + "archive/objects", ops + "backup", "node/config", "node/machine", "protocol", "wal"}},
 	"":                {imports: []string{"internal/command/cli"}}, // main
-	"internal/command/cli": {imports: []string{"internal/sitepath", "internal/atomicfile", "internal/command/deploy", "internal/command/deploy/remote", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
+	"internal/command/cli": {imports: []string{"internal/sitepath", "internal/atomicfile", "internal/command/deploy", "internal/command/deploy/bundle", "internal/command/deploy/remote", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
 		"internal/fleet", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",
 		"internal/command/migrate", "internal/command/migrate/jsclient", "internal/command/migrate/natsstore", "internal/command/migrate/streaming"}},
 
@@ -19,10 +19,11 @@ var programLayers = map[string]layer{
 
 	"internal/command/deploy/difference": {pure: true, imports: []string{"internal/tomltext"}, external: []string{"github.com/BurntSushi/toml"}},
 
-	"internal/command/deploy":         {imports: []string{"internal/shell", "internal/sitepath", "internal/atomicfile", "internal/command/deploy/difference", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "internal/fleet", "internal/forecast", "internal/unit", "mesh/transport", "node/config"}},
+	"internal/command/deploy":         {imports: []string{"internal/shell", "internal/sitepath", "internal/atomicfile", "internal/command/deploy/bundle", "internal/command/deploy/difference", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "internal/fleet", "internal/forecast", "internal/unit", "mesh/transport", "node/config"}},
 	"internal/command/deploy/plan":    {pure: true, imports: []string{"internal/command/deploy/difference", "internal/forecast", "internal/health", "internal/stanmap"}},
 	"internal/command/deploy/release": {imports: []string{"internal/command/deploy/plan", "systemd"}},
-	"internal/command/deploy/remote":  {imports: []string{"internal/command/deploy/plan", "internal/shell"}},
+	"internal/command/deploy/bundle":  {imports: []string{"internal/command/deploy/plan"}},
+	"internal/command/deploy/remote":  {imports: []string{"internal/command/deploy/bundle", "internal/command/deploy/plan", "internal/shell"}},
 
 	"internal/fleet":      {imports: []string{"internal/health", "internal/sitelink", "internal/sitereport", "internal/webpage"}},
 	"internal/sitelink":   {pure: true, imports: []string{"internal/sitereport"}, external: []string{natsSchema}},

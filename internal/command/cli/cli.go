@@ -85,6 +85,7 @@ func newRoot(version string) *cobra.Command {
 	addGroup("data", "Work with stores and data:",
 		compactCommand(), importCommand(), inspectCommand(), migrateCommand(), renameCommand(), restoreCommand(), pruneCommand(), verifyCommand())
 	addGroup("other", "Other commands:", demoCommand(), versionCommand())
+	root.AddCommand(bundleCommand())
 	for _, cmd := range root.Commands() {
 		prepare(cmd)
 	}

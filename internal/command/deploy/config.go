@@ -36,6 +36,10 @@ func summarize(cfg *config.Config) plan.Config {
 		ReadAtStart: []string{onMachine(cfg.Cluster.TLS.CA), onMachine(cfg.StoreKeyFile)},
 		Store:       storeOnMachine(cfg), NATSFile: onMachine(cfg.NATS.Include), Streaming: cfg.Stan.Settings(),
 	}
+	if hub := cfg.Hub; hub != nil {
+		dial := fmt.Appendf(nil, "%q", []any{hub.Site, hub.Password, hub.Addresses, hub.CertificateHosts, hub.Authority, hub.Account})
+		summary.Site, summary.Dial = hub.Site, plan.NewFile(dial, 0).Hash
+	}
 	var definitions []string
 	for _, d := range cfg.Definitions() { // without the account, which a file may leave out
 		definitions = append(definitions, fmt.Sprintln(d.Stream, d.Consumer, d.Config, d.AllowShrink))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"holdfast/internal/command/deploy/plan"
@@ -14,6 +15,7 @@ import (
 type deployment struct {
 	options  Options
 	releases []*plan.Release
+	connect  connector
 	dir      *directory
 	machines machines
 	observed []*plan.Machine // in the order of dir.members
@@ -28,7 +30,7 @@ func makePlan(ctx context.Context, options Options, releases []*plan.Release, co
 		return nil, err
 	}
 	dir.site.Warn(options.Out)
-	d := &deployment{options: options, releases: releases, dir: dir}
+	d := &deployment{options: options, releases: releases, connect: connect, dir: dir}
 	defer func() {
 		if err != nil {
 			d.machines.close()
@@ -41,8 +43,7 @@ func makePlan(ctx context.Context, options Options, releases []*plan.Release, co
 	if err := dir.checkCertified(d.observed); err != nil {
 		return nil, err
 	}
-	d.plan, err = plan.New(dir.members, d.observed, releases)
-	if err != nil {
+	if err := d.compare(); err != nil {
 		return nil, fmt.Errorf("nothing was changed:\n%w", err)
 	}
 	if err := dir.checkLineage(d.plan, options); err != nil {
@@ -55,6 +56,15 @@ func makePlan(ctx context.Context, options Options, releases []*plan.Release, co
 	return d, nil
 }
 
+// compare makes the plan from the directory and the observed machines.
+func (d *deployment) compare() (err error) {
+	d.plan, err = plan.New(d.dir.members, d.observed, d.releases)
+	if err == nil && d.options.Via != "" {
+		d.plan.UseUplink()
+	}
+	return err
+}
+
 // String returns the plan for the operator.
 func (d *deployment) String() string {
 	return strings.TrimSuffix(d.dir.describeSteps()+d.plan.String()+d.notes, "\n")
@@ -65,13 +75,19 @@ func (d *deployment) empty() bool { return d.plan.Empty() && len(d.dir.steps) ==
 
 // carryOut performs a plan that has no objection, and that the operator has confirmed.
 func (d *deployment) carryOut(ctx context.Context) error {
-	if err := d.prepareDirectory(ctx); err != nil {
+	if err := d.prepareDirectory(); err != nil {
+		return err
+	}
+	if err := d.stageAgain(ctx); err != nil {
+		return err
+	}
+	if err := d.dir.recordHostKeys(d.plan.Changes); err != nil {
 		return err
 	}
 	if err := d.dir.begin(ctx, d.plan, d.machines); err != nil {
 		return err
 	}
-	r := &rollout{plan: d.plan, machines: d.machines, out: d.options.Out, timeout: d.options.Timeout, remember: d.dir.remember}
+	r := &rollout{plan: d.plan, machines: d.machines, connect: d.connect, out: d.options.Out, timeout: d.options.Timeout, remember: d.dir.remember}
 	if err := errors.Join(r.run(ctx), absence(d.plan)); err != nil {
 		return err
 	}
@@ -82,17 +98,25 @@ func (d *deployment) carryOut(ctx context.Context) error {
 }
 
 // prepareDirectory performs the directory's steps. It then plans again, because the new keys differ from those of the rehearsal.
-func (d *deployment) prepareDirectory(ctx context.Context) (err error) {
+func (d *deployment) prepareDirectory() error {
 	if len(d.dir.steps) == 0 {
 		return nil
 	}
 	if err := d.dir.prepare(); err != nil {
 		return err
 	}
-	d.plan, err = plan.New(d.dir.members, d.observed, d.releases)
-	if err != nil {
+	return d.compare()
+}
+
+// stageAgain uploads and checks what the machines have not seen before the question: new keys, and a deferred release.
+func (d *deployment) stageAgain(ctx context.Context) error {
+	deferred := slices.ContainsFunc(d.plan.Changes, func(c *plan.Change) bool { return c.Delivery == plan.Deferred })
+	if !deferred && len(d.dir.steps) == 0 {
+		return nil
+	}
+	if err := deliver(ctx, d.plan, d.machines, d.options.Out); err != nil {
 		return err
 	}
-	_, err = stage(ctx, d.plan, d.machines)
+	_, err := stage(ctx, d.plan, d.machines)
 	return cmp.Or(err, d.plan.Objection(d.options.AllowLoss))
 }

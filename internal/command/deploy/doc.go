@@ -10,6 +10,8 @@
 //   - All machines end with the new files or all with the old (trial.go). Each takes the change back by itself unless
 //     it gets a confirmation, and none gets one before all nodes serve with the change.
 //   - Each machine records its unfinished work before it changes, so a run may end at any point.
+//   - Through the uplink, the confirmation also needs each node's uplink and a new connection to each machine (uplink.go).
+//     A release then crosses once, after the question, and checks the files again before any change (delivery.go).
 //
 // Unless the operator says so, it replaces neither a deployment that the directory does not know (lineage.go,
 // history.go) nor an edited file (edits.go). A fetch copies those into the directory (origins.go, fetch.go).

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"holdfast/internal/command/deploy/bundle"
 	"holdfast/internal/command/deploy/plan"
 	"holdfast/internal/command/deploy/remote"
 )
@@ -26,6 +27,11 @@ type machine interface {
 	Install(context.Context, *plan.Change) error
 	Record(context.Context, plan.Record) error
 	Do(context.Context, remote.Action) error
+	Probe(context.Context) error
+	Received(context.Context, *bundle.Bundle) (int, error)
+	Send(ctx context.Context, b *bundle.Bundle, progress func(size int)) error
+	Offer(ctx context.Context, b *bundle.Bundle, meanwhile func()) error
+	Fetch(ctx context.Context, b *bundle.Bundle, host string) error
 	Close()
 }
 
@@ -35,6 +41,9 @@ type machines map[string]machine
 type connector func(ctx context.Context, destination string) (machine, error)
 
 func connectBySSH(options Options) connector {
+	if options.Via != "" {
+		return connectThroughUplink(options)
+	}
 	return func(ctx context.Context, host string) (machine, error) {
 		return remote.Connect(ctx, options.User, host)
 	}
@@ -44,6 +53,11 @@ func (m machines) close() {
 	_ = concurrently(slices.Collect(maps.Values(m)), func(_ int, m machine) error { m.Close(); return nil })
 }
 
+// offlineError means that the hub has no uplink from the site.
+type offlineError struct{ reason string }
+
+func (e *offlineError) Error() string { return e.reason }
+
 // observe connects to the members' machines, and looks at them. The caller closes the machines, also after an error.
 func observe(ctx context.Context, members []*plan.Member, releases []*plan.Release, connect connector) (machines, []*plan.Machine, error) {
 	connected, observed := machines{}, make([]*plan.Machine, len(members))
@@ -51,6 +65,8 @@ func observe(ctx context.Context, members []*plan.Member, releases []*plan.Relea
 		m, err := connect(ctx, member.Destination)
 		unreachable, isUnreachable := errors.AsType[*remote.UnreachableError](err)
 		switch {
+		case isUnreachable && unreachable.Offline:
+			return connected, nil, &offlineError{unreachable.Reason}
 		case isUnreachable && ctx.Err() == nil:
 			observed[i] = &plan.Machine{Unreachable: unreachable.Reason}
 		case err != nil:

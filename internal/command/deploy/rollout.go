@@ -23,6 +23,7 @@ const pollInterval = 250 * time.Millisecond
 type rollout struct {
 	plan     *plan.Plan
 	machines machines
+	connect  connector // for a machine that was lost
 	out      io.Writer
 	timeout  time.Duration
 	remember func(*plan.Member, plan.Record) error // keeps the record of a finished machine on the workstation
@@ -54,6 +55,9 @@ func (r *rollout) run(ctx context.Context) error {
 	if unhealthy != nil && !r.blameless(ctx) {
 		return r.takeBack(ctx, unhealthy)
 	}
+	if err := r.awaitTunnel(ctx); err != nil {
+		return r.takeBack(ctx, err)
+	}
 	if err := r.confirmAndRemember(ctx); err != nil {
 		return errors.Join(unhealthy, err)
 	}
@@ -73,6 +77,9 @@ func (r *rollout) runFinal(ctx context.Context) error {
 	err = r.activateAll(ctx)
 	if err == nil {
 		err = r.awaitHealth(ctx)
+	}
+	if err == nil {
+		err = r.awaitTunnel(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("%w\nthe machines keep the new files, because a new machine or a change of members cannot be taken back; remove the cause, and run the command again", err)
@@ -266,7 +273,10 @@ func (r *rollout) restartNext(ctx context.Context) error {
 	}
 	r.restarts = slices.Delete(r.restarts, i, i+1)
 	if served { // a node that did not serve may be waiting for the restarts of the others
-		if err := r.awaitNodes(ctx, []*plan.Change{c}, plan.NotServing); err != nil {
+		err := r.awaitNodes(ctx, []*plan.Change{c}, func(names []string, services plan.Services) string {
+			return cmp.Or(plan.NotServing(names, services), r.lostUplink([]*plan.Change{c}, services))
+		})
+		if err != nil {
 			return err
 		}
 	}

@@ -49,6 +49,7 @@ type model struct {
 	rejectsLimit    string // its start fails with this store_limit_mb, and not with failingLimit
 	connected       bool
 	wayBack
+	inbox
 
 	atStart, loaded map[string]plan.Found // nil while the node does not run
 	servesFrom      time.Time
@@ -201,7 +202,10 @@ func (m *model) Service(context.Context, []string) (plan.Service, error) {
 	return plan.Service{Running: true, Status: status}, nil
 }
 
-func (m *model) Check(context.Context, *plan.Change) (string, error) {
+func (m *model) Check(_ context.Context, c *plan.Change) (string, error) {
+	if err := m.checkRelease(c); err != nil {
+		return "", err
+	}
 	if m.rejects {
 		return "", errors.New("the store is another cluster's")
 	}

@@ -17,6 +17,9 @@ func stage(ctx context.Context, p *plan.Plan, machines machines) (notes string, 
 	printed := make([]string, len(p.Changes))
 	err = concurrently(p.Changes, func(i int, c *plan.Change) (err error) {
 		printed[i], err = machines[c.Member.Name].Check(ctx, c)
+		if err != nil && c.Delivery == plan.Deferred {
+			err = fmt.Errorf("%w\nthe installed release has made this check; if the files need the new release, deploy that first", err)
+		}
 		return on(c.Member, err)
 	})
 	if err != nil {

@@ -17,12 +17,16 @@ const turnInterval = time.Minute
 
 // arm makes a machine take back whatever follows, unless it gets the confirmation.
 func (r *rollout) arm(ctx context.Context, c *plan.Change) error {
-	trial := remote.Trial{ID: r.trialID, Final: r.plan.Final(), Timeout: r.timeout}
+	trial := remote.Trial{ID: r.trialID, Final: r.plan.Final(), Timeout: r.timeout, Turn: r.turnOf(c)}
 	trial.Lost = func(err error) { r.report(c, "connecting again after: %v", err) }
-	if len(c.Member.Config.Peers) > 0 {
-		trial.Turn = turnInterval * time.Duration(1+slices.Index(r.plan.Changes, c))
-	}
 	return r.machines[c.Member.Name].Arm(ctx, c, trial)
+}
+
+func (r *rollout) turnOf(c *plan.Change) time.Duration {
+	if len(c.Member.Config.Peers) == 0 {
+		return 0
+	}
+	return turnInterval * time.Duration(1+slices.Index(r.plan.Changes, c))
 }
 
 // confirmLast gives a machine the confirmation that it missed in the last run.
@@ -72,25 +76,52 @@ func (r *rollout) takeBack(ctx context.Context, cause error) error {
 	}
 	fmt.Fprintln(r.out, "the deployment has failed; taking it back")
 	needsRestart, problems := make([]bool, len(tried)), make([]error, len(tried))
+	regained := make([]machine, len(tried))
 	_ = concurrently(tried, func(i int, c *plan.Change) error {
-		m := r.machines[c.Member.Name]
-		needsRestart[i], problems[i] = m.TakeBack(ctx)
-		if problems[i] == nil && !needsRestart[i] {
-			problems[i] = m.Do(ctx, remote.Settle)
+		var err error
+		regained[i], err = r.regain(ctx, c)
+		if err == nil {
+			needsRestart[i], err = r.takeBackOn(ctx, c, regained[i])
 		}
-		problems[i] = on(c.Member, leftToMachine(problems[i]))
+		problems[i] = on(c.Member, err)
 		return nil
 	})
-	var due []*plan.Change
+	var due, restarted []*plan.Change
 	for i, c := range tried {
-		if problems[i] == nil && needsRestart[i] {
+		switch {
+		case problems[i] != nil:
+		case needsRestart[i]:
 			due = append(due, c)
+		case regained[i] != r.machines[c.Member.Name] && c.Machine.Serves(): // it may have restarted by itself
+			restarted = append(restarted, c)
 		}
+		r.machines[c.Member.Name] = regained[i]
 	}
-	if err := errors.Join(append(problems, r.restartBack(ctx, due))...); err != nil {
+	if err := errors.Join(append(problems, r.restartBack(ctx, due, restarted))...); err != nil {
 		return fmt.Errorf("%w\nthe change was taken back, with these exceptions:\n%w", cause, err)
 	}
 	return fmt.Errorf("%w\nthe change was taken back, and all machines have their old files", cause)
+}
+
+// takeBackOn returns one machine to its old files. It ends the trial unless the node needs a restart.
+func (r *rollout) takeBackOn(ctx context.Context, c *plan.Change, m machine) (needsRestart bool, err error) {
+	if m != r.machines[c.Member.Name] { // the machine has been on its own
+		facts, err := m.Facts(ctx)
+		switch {
+		case err != nil:
+			return false, leftToMachine(err)
+		case facts.Trial.ID != r.trialID && facts.Trial.ID != c.Machine.Trial.ID:
+			return false, errors.New("another deployment has been there meanwhile")
+		case facts.Trial.ID == r.trialID && facts.Trial.State == plan.Kept:
+			return false, errors.New("it keeps the new files, because the old ones can no longer open its store")
+		}
+		r.report(c, "is reachable again")
+	}
+	needsRestart, err = m.TakeBack(ctx)
+	if err == nil && !needsRestart {
+		err = m.Do(ctx, remote.Settle)
+	}
+	return needsRestart, leftToMachine(err)
 }
 
 func leftToMachine(err error) error {
@@ -100,10 +131,10 @@ func leftToMachine(err error) error {
 	return fmt.Errorf("%w; it takes the change back by itself", err)
 }
 
-// restartBack restarts the nodes that have started with the new files, one at a time, and waits until they serve.
-func (r *rollout) restartBack(ctx context.Context, due []*plan.Change) error {
+// restartBack restarts the nodes that have started with the new files, one at a time. It waits until they serve, and
+// also those that have restarted already.
+func (r *rollout) restartBack(ctx context.Context, due, restarted []*plan.Change) error {
 	var problems []error
-	var restarted []*plan.Change
 	for len(due) > 0 {
 		var name string
 		err := r.await(ctx, func() (string, error) {

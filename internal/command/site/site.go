@@ -28,6 +28,7 @@ const (
 	HubFile        = "hub.toml"    // the invitation of this site
 	InvitationsDir = "invitations" // those that this hub has written
 	HistoryFile    = "deployments.txt"
+	KnownHostsFile = "known_hosts" // of the machines, for ssh through the uplink
 )
 
 // ErrNoSite means that a directory has neither site.toml nor the directory of a member.

@@ -73,7 +73,7 @@ func (s *Site) Files(m Member) (map[string]Source, error) {
 func MayHave(name string, shared bool) bool {
 	first, _, _ := strings.Cut(name, "/")
 	hidden := strings.Contains("/"+name, "/.")
-	ours := first == AuthorityDir || first == ClientsDir || name == HistoryFile || name == SSHFile
+	ours := first == AuthorityDir || first == ClientsDir || name == HistoryFile || name == SSHFile || name == KnownHostsFile
 	return filepath.IsLocal(name) && !hidden && !(shared && ours)
 }
 

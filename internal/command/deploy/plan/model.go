@@ -62,6 +62,8 @@ type Config struct {
 	MeshTLS       bool
 	// ReadAtStart lists the files whose new content a reload neither applies nor reports.
 	ReadAtStart []string
+	// Site is the cluster's name at its hub, and Dial is a hash of the settings with which it connects. Both may be "".
+	Site, Dial string
 
 	Store, NATSFile string
 	Streaming       *stanmap.Settings // nil without [stan]
@@ -94,6 +96,8 @@ type Machine struct {
 	RunningHash          string // of the program that the service runs, or ""
 	Enabled              bool   // the service starts at boot
 	Backups              bool   // a backup timer is on, or the operator has masked it
+
+	HostKeys []string // of its sshd, each with its type
 
 	Trial  Trial
 	Record Record
@@ -135,6 +139,7 @@ type Status struct {
 	Reloads        *uint64        `json:"reloads"` // nil before release 0.5
 	ReloadFailed   bool           `json:"reload_failed"`
 	RestartKeys    []string       `json:"restart_keys"`
+	Uplinks        []Uplink       `json:"uplinks"`
 }
 
 // MemberStatus is one member as a node sees it.

@@ -92,8 +92,11 @@ func (p *Plan) Guess(reason error) {
 // changesNATSFiles reports whether the accounts or their limits may change.
 func (c *Change) changesNATSFiles() bool {
 	old, next := c.Machine.Config, c.Member.Config
-	inNATSSyntax := func(file string) bool { return file == next.NATSFile || path.Ext(file) == ".conf" }
-	return old != nil && (old.NATSFile != next.NATSFile || slices.ContainsFunc(c.changedConfig(), inNATSSyntax))
+	return old != nil && (old.NATSFile != next.NATSFile || slices.ContainsFunc(c.changedConfig(), c.inNATSSyntax))
+}
+
+func (c *Change) inNATSSyntax(file string) bool {
+	return file == c.Member.Config.NATSFile || path.Ext(file) == ".conf"
 }
 
 // newlyHidden leaves out the accounts that are hidden already, and those without messages. Only a running node has a

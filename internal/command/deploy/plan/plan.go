@@ -15,6 +15,8 @@ type Plan struct {
 	Edits []Edit
 	// Outlook is set by Foresee or Guess.
 	Outlook Outlook
+	// ThroughUplink is set by UseUplink.
+	ThroughUplink bool
 }
 
 // Absent is a member whose machine is unreachable.
@@ -34,6 +36,7 @@ type Change struct {
 	Files         Files    // all that the machine is to have, apart from the files of a package
 	Write, Remove []string // paths
 	Package       bool     // the package manager installs Release
+	Delivery      Delivery // of Release
 
 	// Start is true for a node that does not run, and Due is what a running node needs. A reload may show that a
 	// restart is needed too, because only the node knows which settings it can change.

@@ -14,7 +14,7 @@ func shortName(path string) string { return strings.TrimPrefix(path, ConfigDirec
 // String returns the plan for the operator, with a line for each step.
 func (p *Plan) String() string {
 	var b strings.Builder
-	b.WriteString(p.describeTrial() + p.describeSite())
+	b.WriteString(p.describeTrial() + p.describeUplink() + p.describeSite())
 	restarts := false
 	for _, c := range p.Changes {
 		fmt.Fprintf(&b, "%s:\n", c.Member)

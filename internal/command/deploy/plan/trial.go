@@ -83,7 +83,8 @@ func (p *Plan) describeTrial() string {
 	say("The last deployment was cut off between its confirmations. This one finishes it on %s.", missed)
 	say("The last deployment is not confirmed on %s. This one continues it.", pending)
 	say("The last deployment was taken back on %s.", undone)
-	if p.Final() && slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Machine.Running }) {
+	hasMuchToLose := p.ThroughUplink || slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Machine.Running })
+	if p.Final() && hasMuchToLose {
 		b.WriteString("This deployment changes the members or sets up a machine, so it is not taken back if it fails.\n")
 	}
 	return b.String()

@@ -2,7 +2,8 @@
 //
 // A [Session] logs in once, locks the machine against other deployments, and shares its connection with all later
 // steps (ssh.go). Each step is a function of machine.sh, which runs as root (steps.go). The remote command line is
-// always the same: the script, its arguments and all files travel on standard input.
+// always the same: the script, its arguments and all files travel on standard input. A session may also go through the
+// site's uplink (tunnel.go), and then sends a release as a bundle that outlives the connection (bundle.go).
 //
 // When a connection ends, in whatever way, the machine deletes the uploaded files and releases the lock. A step that
 // changes the machine goes on. During a [Trial] the session connects again, and picks up that step's result.

@@ -6,6 +6,7 @@ cd /
 export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 config=/etc/holdfast
 uploads=/var/lib/holdfast-deploy # /tmp and /run may be too small
+bundles=/var/lib/holdfast-bundle # outlives a connection and a reboot
 way_back=$config/.rollback
 run=/run/holdfast-deploy
 
@@ -15,7 +16,8 @@ hash_of() { sha256sum <"$1" | cut -d ' ' -f 1; }
 program() { for path in /usr/local/bin/holdfast /usr/bin/holdfast; do [ ! -x $path ] || { echo $path && break; }; done; }
 
 # hold SESSION [again]: keeps other deployments out until the input ends or falls silent. It prints "locked". A session
-# that connects again gets "over" instead if anything else has happened on the machine meanwhile.
+# that connects again gets "over" instead if anything else has happened on the machine meanwhile. The request has put
+# this file into $script, and the later steps read it from $run.
 hold() {
 	[ -d /run/systemd/system ] || fail "it does not run systemd"
 	for needed in flock unshare tar base64 sha256sum timeout; do has $needed || fail "it lacks the program $needed; install it"; done
@@ -30,6 +32,7 @@ hold() {
 		mkdir -p $run
 		chmod 700 $run
 		rm -f $run/step.*
+		printf %s "$script" >$run/step.$1.sh
 		echo "$1" >$run/session
 	elif is_session "$1"; then
 		[ ! -e $run/timeout ] || cp $run/timeout $run/left
@@ -94,6 +97,7 @@ facts() {
 	done
 	for state in $way_back/state.*; do [ ! -e $state ] || echo "trial ${state##*.} $(cat $state)"; done
 	[ ! -e $run/due ] || echo "trial-due restart"
+	for key in /etc/ssh/ssh_host_*_key.pub; do [ ! -f $key ] || printf 'host-key %s\n' "$(head -n 1 $key)"; done
 	describe $config/.deployed $config/*.toml $config/*.secret
 }
 
@@ -135,12 +139,62 @@ service() {
 	done
 }
 
-# upload: unpacks the input, which has the new files below files/, and perhaps a program and a package.
+# received HASH SIZE: prints how many bytes of a bundle are here. It deletes all other bundles, and this one if it is corrupt.
+received() {
+	has gzip || fail "it lacks the program gzip; install it"
+	[ -d $bundles ] || mkdir -m 700 $bundles
+	for other in $bundles/*; do [ $other = $bundles/$1 ] || rm -f $other; done
+	touch $bundles/$1
+	[ "$(stat -c %s $bundles/$1)" -lt $2 ] || is_whole $1 || : >$bundles/$1
+	echo "size $(stat -c %s $bundles/$1)"
+}
+is_whole() { [ "$(hash_of $bundles/$1)" = $1 ]; }
+verify() { is_whole $1 || { rm -f $bundles/$1 && fail "the release has arrived with a wrong checksum, and was deleted"; }; }
+
+# receive HASH SIZE: prints the size of a bundle, continues it with the input, and prints each new size. It writes at its
+# own offset and does not append, so the step of a lost connection can only repeat the same bytes.
+receive() {
+	exec 5<>$bundles/$1
+	size=$(cat <&5 | wc -c)
+	while echo $size && [ $size -lt $2 ]; do
+		report=$(dd bs=262144 count=1 2>&1 >&5) || fail "$report"
+		case $report in 0+0*) fail "the upload has ended early" ;; esac
+		size=$(stat -c %s $bundles/$1)
+	done
+	sync $bundles/$1
+	verify $1
+}
+
+# offer HASH: serves a bundle on the site's network until the input ends. fetch HASH SIZE ADDRESS: copies it from there.
+# Both run the installed program, because the new one has not been verified yet.
+offer() {
+	installed=$(installed_program)
+	timeout 600 "$installed" bundle offer $1 $bundles/$1
+}
+fetch() {
+	installed=$(installed_program)
+	"$installed" bundle fetch "$@" >$bundles/fetched || { rm -f $bundles/fetched && exit 1; }
+	mv -f $bundles/fetched $bundles/$1
+	verify $1
+}
+installed_program() { program | grep . || fail "it has no holdfast yet"; }
+
+# upload [HASH]: unpacks that bundle, and the input. They have the new files below files/, and perhaps a package.
 upload() {
 	rm -rf $uploads
 	mkdir -m 700 $uploads
 	use_uploads
+	[ $# = 0 ] || unpack $1
 	tar -C $uploads -xmf -
+}
+
+# unpack HASH: a bundle does not have a package's program a second time, so the check gets it from the package.
+unpack() {
+	verify $1
+	gzip -dc $bundles/$1 | tar -C $uploads -xmf -
+	mkdir -p $uploads/files
+	[ ! -e $uploads/package.deb ] || dpkg-deb --fsys-tarfile $uploads/package.deb | tar -C $uploads/files -xmf - ./usr/bin/holdfast
+	[ ! -e $uploads/package.rpm ] || rpm2archive - <$uploads/package.rpm | gzip -dcf | tar -C $uploads/files -xmf - ./usr/bin/holdfast
 }
 
 # check PATH...: checks the configuration as it will be, without these paths.
@@ -255,7 +309,10 @@ flush() { [ "$1" = remove ] || sync "$3"; }
 replace() { if [ "$1" = remove ]; then rm -f "$2"; else mv -fT "$3" "$2"; fi; }
 flush_directory() { sync "${2%/*}"; }
 
-confirm() { rollback confirm; }
+confirm() {
+	rollback confirm
+	rm -rf $bundles
+}
 settle() { rollback settle; }
 enable_service() { systemctl --quiet enable holdfast; }
 enable_backups() { systemctl --quiet enable --now holdfast-backup-dir.timer; }

@@ -39,12 +39,17 @@ const (
 	sshFailed = 255
 	// heartbeat is the time between two signs of life for the machine, which ends a silent session; see hold.
 	heartbeat = 10 * time.Second
+	// SilenceTimeout is how long that takes.
+	SilenceTimeout = 2 * time.Minute
 	// exitTimeout is how long ssh, or a proxy that it has started, may take to end.
 	exitTimeout = 5 * time.Second
 )
 
 // UnreachableError means that ssh could not connect or log in.
-type UnreachableError struct{ Reason string }
+type UnreachableError struct {
+	Reason  string
+	Offline bool // the hub has responded, but the machine's site has not
+}
 
 func (e *UnreachableError) Error() string { return e.Reason }
 
@@ -56,7 +61,8 @@ func isUnreachable(err error) bool {
 // Session holds one machine, over one connection after another. Its methods may run concurrently.
 type Session struct {
 	id          string
-	destination []string        // the last arguments of ssh
+	options     []string        // of ssh
+	destination []string        // the arguments of ssh before the command
 	directory   string          // has the sockets of the shared connections
 	ctx         context.Context // ends all connections
 	steps       atomic.Uint64   // numbers the steps that change the machine
@@ -64,7 +70,7 @@ type Session struct {
 	mu         sync.Mutex
 	connection *connection // nil while it is lost
 	attempts   int         // to connect
-	trial      Trial       // since Arm
+	trial      Trial       // since Arm; before that, a tunnel sets Timeout and Lost
 	lostAt     time.Time
 	lost       error // why the session has ended for good
 }
@@ -107,20 +113,28 @@ func destinationOf(user, host string) (arguments []string, err error) {
 
 // Connect logs in, as user unless that is "". ssh may ask on the terminal, so connect to one machine at a time.
 func Connect(ctx context.Context, user, host string) (*Session, error) {
-	destination, err := destinationOf(user, host)
-	if err != nil {
+	s := &Session{}
+	if err := s.open(ctx, user, host); err != nil {
 		return nil, err
 	}
-	s := &Session{id: rand.Text(), destination: append(destination, bootstrap), ctx: ctx}
+	return s, nil
+}
+
+func (s *Session) open(ctx context.Context, user, host string) (err error) {
+	s.id, s.ctx, s.options = rand.Text(), ctx, slices.Concat(s.options, commonOptions)
+	s.destination, err = destinationOf(user, host)
+	if err != nil {
+		return err
+	}
 	s.directory, err = os.MkdirTemp("/tmp", "holdfast-ssh-") // the path of a socket must be short, and TMPDIR may not be
 	if err != nil {
-		return nil, err
+		return err
 	}
 	s.connection, err = s.hold()
 	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(s.directory))
+		_ = os.RemoveAll(s.directory)
 	}
-	return s, nil
+	return err
 }
 
 // hold starts the ssh of a connection, and returns when it has the machine's lock.
@@ -138,34 +152,20 @@ func (s *Session) hold(arguments ...string) (*connection, error) {
 
 func (c *connection) start(cmd *exec.Cmd, request []byte) error {
 	var complaints bytes.Buffer
-	cmd.Stderr = &complaints
-	input, err := cmd.StdinPipe()
+	input, lines, err := begin(cmd, request, &complaints)
 	if err != nil {
 		return err
 	}
-	output, err := cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("%w; install the OpenSSH client", err)
-	}
-	_, _ = input.Write(request) // Wait reports why ssh has ended
-	lines := bufio.NewScanner(output)
-	began := false
-	for lines.Scan() {
-		switch {
-		case !began:
-			began = strings.HasSuffix(lines.Text()+"\n", marker)
-		case lines.Text() == "over":
+	began := skipToMarker(lines)
+	if lines.Scan() {
+		if lines.Text() == "over" {
 			_ = cmd.Wait()
 			return errOver
-		default:
-			c.release = input
-			go c.keepAlive(input)
-			go func() { _ = cmd.Wait(); close(c.ended) }()
-			return nil
 		}
+		c.release = input
+		go c.keepAlive(input)
+		go func() { _ = cmd.Wait(); close(c.ended) }()
+		return nil
 	}
 	err = failure(cmd.Wait(), &complaints)
 	if isUnreachable(err) || began {
@@ -199,28 +199,42 @@ func (s *Session) Close() {
 	if s.connection != nil {
 		s.connection.close()
 	}
+	s.connection, s.lost = nil, cmp.Or[error](s.lost, &UnreachableError{Reason: "the connection has ended"})
 	_ = os.RemoveAll(s.directory)
 }
 
 func (s *Session) ssh(ctx context.Context, c *connection, role string) *exec.Cmd {
 	shared := []string{"-T", "-S", c.socket, "-o", role, "-o", "ControlPersist=no"}
-	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(shared, commonOptions, s.destination)...)
+	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(shared, s.options, s.destination, []string{bootstrap})...)
 	cmd.WaitDelay = exitTimeout
 	return cmd
 }
 
-// run calls a function of machine.sh, which may read input, and returns its output. If the connection is lost during
-// a trial, it calls the function again over a new one.
-func (s *Session) run(ctx context.Context, input []byte, function string, arguments ...string) (string, error) {
+// run calls a function of machine.sh, which may read input, and returns its output.
+func (s *Session) run(ctx context.Context, input []byte, function string, arguments ...string) (output string, err error) {
+	err = s.retry(ctx, func(c *connection) (err error) {
+		output, err = s.call(ctx, c, input, s.request(function, arguments...))
+		return err
+	})
+	return output, err
+}
+
+// retry runs a step. If the connection is lost in a tunnel or during a trial, it runs the step again over a new one.
+func (s *Session) retry(ctx context.Context, step func(*connection) error) error {
 	for {
 		c, err := s.connected(ctx)
 		if err != nil {
-			return "", err
+			return err
 		}
-		output, err := s.call(ctx, c, input, request(function, arguments...))
+		select {
+		case <-c.ended: // ssh would log in again, without the lock
+			err = &UnreachableError{Reason: "the connection has ended"}
+		default:
+			err = step(c)
+		}
 		s.note(c, err)
 		if !isUnreachable(err) {
-			return output, err
+			return err
 		}
 	}
 }
@@ -232,11 +246,6 @@ func (s *Session) change(ctx context.Context, function string, arguments ...stri
 }
 
 func (s *Session) call(ctx context.Context, c *connection, input, request []byte) (string, error) {
-	select {
-	case <-c.ended: // ssh would log in again, without the lock
-		return "", &UnreachableError{"the connection has ended"}
-	default:
-	}
 	cmd := s.ssh(ctx, c, "ControlMaster=no")
 	var output, complaints bytes.Buffer
 	cmd.Stdin = io.MultiReader(bytes.NewReader(request), bytes.NewReader(input))
@@ -248,22 +257,80 @@ func (s *Session) call(ctx context.Context, c *connection, input, request []byte
 	return result, nil
 }
 
-// request returns what bootstrap reads. The braces keep the shell from running a script that was cut short.
+// converse is call for a step whose input depends on its output. The input ends when talk returns.
+func (s *Session) converse(ctx context.Context, c *connection, request []byte, talk func(input io.Writer, lines *bufio.Scanner) error) error {
+	cmd := s.ssh(ctx, c, "ControlMaster=no")
+	var complaints bytes.Buffer
+	input, lines, err := begin(cmd, request, &complaints)
+	if err != nil {
+		return err
+	}
+	if skipToMarker(lines) {
+		err = talk(input, lines)
+	}
+	_ = input.Close()
+	if ended := cmd.Wait(); ended != nil {
+		return cmp.Or(ctx.Err(), err, failure(ended, &complaints))
+	}
+	return err
+}
+
+// begin starts an ssh, and sends it a request.
+func begin(cmd *exec.Cmd, request []byte, complaints io.Writer) (io.WriteCloser, *bufio.Scanner, error) {
+	cmd.Stderr = complaints
+	input, err := cmd.StdinPipe()
+	if err != nil {
+		return nil, nil, err
+	}
+	output, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := cmd.Start(); err != nil {
+		return nil, nil, fmt.Errorf("%w; install the OpenSSH client", err)
+	}
+	_, _ = input.Write(request) // Wait reports why ssh has ended
+	return input, bufio.NewScanner(output), nil
+}
+
+func skipToMarker(lines *bufio.Scanner) (found bool) {
+	for lines.Scan() {
+		if strings.HasSuffix(lines.Text()+"\n", marker) {
+			return true
+		}
+	}
+	return false
+}
+
+// request returns what bootstrap reads for a call that brings machine.sh along.
 func request(function string, arguments ...string) []byte {
+	return frame("script="+quote(script)+"\neval \"$script\"", function, arguments)
+}
+
+// request uses the copy of machine.sh that hold has left on the machine, which saves a slow line 12 kB at each step.
+func (s *Session) request(function string, arguments ...string) []byte {
+	return frame(". /run/holdfast-deploy/step."+s.id+".sh", function, arguments)
+}
+
+// frame has braces, which keep the shell from running a script that was cut short.
+func frame(definitions, function string, arguments []string) []byte {
 	call := function
 	for _, argument := range arguments {
-		call += " '" + strings.ReplaceAll(argument, "'", `'\''`) + "'"
+		call += " " + quote(argument)
 	}
-	text := fmt.Sprintf("{\n%s\nprintf '%s'\n%s\n}\n", script, marker, call)
+	text := fmt.Sprintf("{\n%s\nprintf '%s'\n%s\n}\n", definitions, marker, call)
 	return fmt.Appendf(nil, "%d\n%s", len(text), text)
 }
+
+// quote returns text as one word for any POSIX shell.
+func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // failure describes an ssh that has ended too early.
 func failure(err error, complaints *bytes.Buffer) error {
 	reason := strings.TrimSpace(strings.ReplaceAll(complaints.String(), "\r", ""))
 	reason = cmp.Or(reason, fmt.Sprint("ssh has ended: ", err))
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == sshFailed {
-		return &UnreachableError{reason}
+		return &UnreachableError{Reason: reason}
 	}
 	return errors.New(reason)
 }

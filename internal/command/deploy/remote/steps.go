@@ -1,17 +1,17 @@
 package remote
 
 import (
-	"archive/tar"
 	"bytes"
 	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
+	"holdfast/internal/command/deploy/bundle"
 	"holdfast/internal/command/deploy/plan"
 )
 
@@ -19,6 +19,9 @@ const recordFile = plan.ConfigDirectory + plan.RecordName
 
 // architectures translates the names of uname and dpkg to GOARCH.
 var architectures = map[string]string{"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "armv8l": "arm", "armhf": "arm"}
+
+// hostKey matches a line of the facts, without the key's comment.
+var hostKey = regexp.MustCompile(`(?m)^host-key ([a-z0-9-]+ [A-Za-z0-9+/=]+)`)
 
 // Facts returns what is installed on the machine, with its record, its TOML files and its secrets.
 func (s *Session) Facts(ctx context.Context) (*plan.Machine, error) {
@@ -34,6 +37,9 @@ func (s *Session) Facts(ctx context.Context) (*plan.Machine, error) {
 	}
 	if trial := strings.Fields(facts["trial"]); len(trial) >= 2 {
 		m.Trial = plan.Trial{State: plan.TrialState(trial[0]), ID: trial[1], Final: slices.Contains(trial, finalMark), NeedsRestart: facts["trial-due"] != ""}
+	}
+	for _, match := range hostKey.FindAllStringSubmatch(output, -1) {
+		m.HostKeys = append(m.HostKeys, match[1])
 	}
 	m.Files, err = describedFiles(output)
 	if err != nil {
@@ -110,25 +116,43 @@ func describedFiles(output string) (map[string]plan.Found, error) {
 // Check uploads what a change needs, and runs the program that the machine will have on the configuration that it
 // will have. It returns the output of `holdfast check`, and installs nothing.
 func (s *Session) Check(ctx context.Context, c *plan.Change) (string, error) {
+	var delivered []string
+	if c.Delivery == plan.Delivered {
+		b, err := bundle.Of(c)
+		if err != nil {
+			return "", err
+		}
+		delivered = []string{b.Hash}
+	}
+	var archive bytes.Buffer
+	if err := bundle.WriteTar(&archive, uploadsOf(c)); err != nil {
+		return "", err
+	}
+	if _, err := s.run(ctx, archive.Bytes(), "upload", delivered...); err != nil {
+		return "", err
+	}
+	if c.Delivery == plan.Deferred && c.Machine.Version == "" { // no program runs there yet
+		return "", nil
+	}
+	return s.run(ctx, nil, "check", c.Remove...)
+}
+
+func uploadsOf(c *plan.Change) plan.Files {
 	uploads := plan.Files{}
 	for _, path := range c.Write {
-		uploads["files"+path] = c.Files[path]
+		_, ofMember := c.Member.Files[path]
+		if ofMember || c.Delivery == plan.Direct {
+			uploads["files"+path] = c.Files[path]
+		}
 	}
 	if account, ok := c.Files[plan.AccountFile]; ok {
 		uploads["files"+plan.AccountFile] = account
 	}
-	if c.Package {
+	if c.Package && c.Delivery == plan.Direct {
 		uploads["files/usr/bin/holdfast"] = c.Release.Files[plan.ProgramFile]
 		uploads["package."+c.Release.Format] = plan.File{Content: c.Release.Package, Mode: 0o644}
 	}
-	archive, err := pack(uploads)
-	if err != nil {
-		return "", err
-	}
-	if _, err := s.run(ctx, archive, "upload"); err != nil {
-		return "", err
-	}
-	return s.run(ctx, nil, "check", c.Remove...)
+	return uploads
 }
 
 // Forecast returns the output of `holdfast definitions --diff` for the program and the files that Check has uploaded.
@@ -139,22 +163,6 @@ func (s *Session) Forecast(ctx context.Context, c *plan.Change, monitor string) 
 // Outstanding returns the same for the installed files.
 func (s *Session) Outstanding(ctx context.Context, monitor string) (string, error) {
 	return s.run(ctx, nil, "outstanding", monitor)
-}
-
-func pack(files plan.Files) ([]byte, error) {
-	var archive bytes.Buffer
-	writer := tar.NewWriter(&archive)
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		file := files[name]
-		if err := writer.WriteHeader(&tar.Header{Name: name, Mode: file.Mode, Size: int64(len(file.Content))}); err != nil {
-			return nil, err
-		}
-		if _, err := writer.Write(file.Content); err != nil {
-			return nil, err
-		}
-	}
-	err := writer.Close()
-	return archive.Bytes(), err
 }
 
 // Install puts what Check has uploaded in its place. It replaces each file atomically.

@@ -71,7 +71,7 @@ func (s *Session) note(c *connection, err error) {
 	default:
 		c.close()
 		s.connection = nil
-		if s.trial.ID == "" {
+		if s.trial.Timeout == 0 {
 			s.lost = err
 		} else if s.lostAt.IsZero() {
 			s.lostAt = time.Now()
@@ -91,13 +91,13 @@ func (s *Session) connected(ctx context.Context) (*connection, error) {
 		case <-time.After(reconnectPause):
 		}
 		if time.Since(s.lostAt) > s.trial.Timeout {
-			s.lost = &UnreachableError{fmt.Sprintf("the connection has not returned within %v (--timeout)", s.trial.Timeout)}
+			s.lost = &UnreachableError{Reason: fmt.Sprintf("the connection has not returned within %v (--timeout)", s.trial.Timeout)}
 			break
 		}
 		var err error
 		s.connection, err = s.hold("again") // the lost connection may still have the lock, so any other error may pass
 		if errors.Is(err, errOver) {
-			s.lost = &UnreachableError{err.Error()}
+			s.lost = &UnreachableError{Reason: err.Error()}
 		}
 	}
 	return s.connection, s.lost

@@ -1,0 +1,93 @@
+package remote
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"holdfast/internal/command/deploy/plan"
+	"holdfast/test/tier"
+)
+
+func TestOddPathsReachTheTunnelAndAnOfflineSiteIsRecognised(t *testing.T) {
+	tier.Program(t, "ssh")
+	dir := filepath.Join(t.TempDir(), `it's 100%h "$odd"`)
+	tunnel := Tunnel{Program: dir + "/holdfast", Hub: dir, Site: "North", Member: "n1", KnownHosts: dir + "/known_hosts"}
+	const program = "#!/bin/sh\nprintf '%s\\n' \"$@\" >\"$0.arguments\"\necho 'site North is offline' >&2\n"
+	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(tunnel.Program, []byte(program), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("SHELL", "/bin/sh")
+	_, err := ConnectThrough(t.Context(), "", "127.0.0.1", tunnel)
+	if unreachable, ok := errors.AsType[*UnreachableError](err); !ok || !unreachable.Offline {
+		t.Errorf("got %v", err)
+	}
+	if got, _ := os.ReadFile(tunnel.Program + ".arguments"); string(got) != "tunnel\n--via\n"+dir+"\n--\nNorth\nn1\n" {
+		t.Errorf("the arguments of the tunnel:\n%s", got)
+	}
+
+	lax := []string{"-G", "-F", "none", "-o", "StrictHostKeyChecking=no", "-o", "ForwardAgent=yes", "127.0.0.1"}
+	settings, err := exec.Command("ssh", append(tunnel.options(), lax...)...).Output()
+	for _, want := range []string{"hostkeyalias n1.north\n", "stricthostkeychecking true\n", "forwardagent no\n", "globalknownhostsfile " + tunnel.KnownHosts + " "} {
+		if !strings.Contains(string(settings), want) {
+			t.Errorf("the settings of ssh lack %q (%v)", want, err)
+		}
+	}
+}
+
+// localSession runs the steps of machine.sh on this machine, with a directory in place of /var/lib.
+func localSession(t *testing.T) (s *Session, dir string) {
+	dir, path := t.TempDir(), os.Getenv("PATH")
+	steps := filepath.Join(dir, "machine.sh")
+	if err := os.WriteFile(steps, []byte(strings.ReplaceAll(script, "/var/lib/holdfast-", dir+"/")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	fakeSSH(t, "PATH="+quote(path)+"\nread -r n\n"+`eval "$(dd bs=1 count=$n 2>/dev/null | sed '2s|.*|. `+steps+`|')"`)
+	return &Session{connection: &connection{}}, dir
+}
+
+func TestAnUploadContinuesAndIsVerified(t *testing.T) {
+	s, dir := localSession(t)
+	content := make([]byte, 3*leastInFlight+1)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(content)
+	b := new(plan.NewFile(content, 0))
+	file := filepath.Join(dir, "bundle", b.Hash)
+	has := func(content []byte, want int) {
+		t.Helper()
+		if err := os.WriteFile(file, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if size, err := s.Received(t.Context(), b); size != want || err != nil {
+			t.Fatalf("the machine has %d bytes (%v), want %d", size, err, want)
+		}
+	}
+	if size, err := s.Received(t.Context(), b); size != 0 || err != nil {
+		t.Fatalf("an empty machine has %d bytes (%v)", size, err)
+	}
+
+	has(content[:1000], 1000)
+	var sizes []int
+	err := s.Send(t.Context(), b, func(size int) { sizes = append(sizes, size) })
+	if got, _ := os.ReadFile(file); err != nil || !bytes.Equal(got, content) || sizes[0] != 1000 || sizes[1] > 1000+leastInFlight {
+		t.Fatalf("got %d bytes (%v) after the reports %v", len(got), err, sizes)
+	}
+	has(content, len(content))
+	has(make([]byte, len(content)), 0)
+
+	has(make([]byte, 1000), 1000) // as after a power cut
+	err = s.Send(t.Context(), b, func(int) {})
+	if _, kept := os.Stat(file); err == nil || !strings.Contains(err.Error(), "wrong checksum") || kept == nil {
+		t.Errorf("a corrupt start: got %v, and the file is kept: %v", err, kept == nil)
+	}
+
+	has(content, len(content))
+	_, err = s.Received(t.Context(), new(plan.NewFile([]byte("another release"), 0)))
+	if _, kept := os.Stat(file); err != nil || kept == nil {
+		t.Errorf("the bundle of another release is kept (%v)", err)
+	}
+}
