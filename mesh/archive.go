@@ -19,6 +19,10 @@ type Position struct {
 	Index   uint64
 }
 
+func (p Position) isAfter(o Position) bool {
+	return p.Lineage.Epoch > o.Lineage.Epoch || (p.Lineage == o.Lineage && p.Index > o.Index)
+}
+
 // Archive describes the local archive of a member whose store is blank. The zero value stands for none.
 type Archive struct {
 	// End is the last entry that can be restored, and Date is its date in nanoseconds since 1970.
@@ -37,11 +41,6 @@ func (a *Archive) usable() bool { return a.End.Index > 0 }
 // compare orders archives like survivors, by founding epoch and then by length.
 func (a *Archive) compare(o *Archive) int {
 	return cmp.Or(cmp.Compare(a.End.Lineage.Epoch, o.End.Lineage.Epoch), cmp.Compare(a.End.Index, o.End.Index))
-}
-
-// isAhead reports whether the archive has entries that a store of its cluster lacks.
-func (a *Archive) isAhead(s *Status) bool {
-	return a.End.Lineage.Epoch > s.Lineage.Epoch || (a.End.Lineage == s.Lineage && a.End.Index > s.LastIndex)
 }
 
 // ArchiveLog is the log that was read from an archive, and lies staged beside the blank store. The zero
@@ -93,13 +92,15 @@ func newRestorer(e *env, j *joiner) *restorer {
 	if e.local.Blank() {
 		r.own = e.options.Archive
 		r.own.Epoch = max(r.own.Epoch, r.own.End.Lineage.Epoch, r.own.Stop.Lineage.Epoch)
+		if r.own.End.isAfter(r.own.Stop) { // the member could not remove the record when it went on
+			r.own.Stop = Position{}
+		}
 	}
 	return r
 }
 
 // pursue renews the description that this member's messages carry, and reports whether it has changed.
 func (r *restorer) pursue() bool {
-	r.forgetReplacedLog()
 	before := r.members.archive
 	r.members.archive = r.own
 	if r.outdated() {
@@ -108,7 +109,8 @@ func (r *restorer) pursue() bool {
 	return r.members.archive != before
 }
 
-// forgetReplacedLog notices that a snapshot has taken the place of the staged log.
+// forgetReplacedLog notices that a snapshot has taken the place of the staged log. The core calls it as soon as the
+// joiner has acted, because the next input may already end the transfer.
 func (r *restorer) forgetReplacedLog() { r.staged = r.staged && !r.joiner.staging() }
 
 // outdated reports whether another member has a later archive of another history. Epochs do not order such
@@ -122,7 +124,6 @@ func (r *restorer) outdated() bool {
 
 // prepare returns the staged log. If there is none, it has the archive read and returns nil.
 func (r *restorer) prepare() *ArchiveLog {
-	r.forgetReplacedLog()
 	if r.staged {
 		log := r.log
 		return &log
@@ -198,7 +199,7 @@ func (p *prospect) fromArchive() bool { return p.archive.usable() && p.best.Blan
 
 // newerArchive describes an archive that is ahead of the best survivor, or returns "".
 func (p *prospect) newerArchive() string {
-	if p.best.Blank() || p.best.restored() || !p.archive.isAhead(p.best) {
+	if p.best.Blank() || p.best.restored() || !p.archive.End.isAfter(Position{p.best.Lineage, p.best.LastIndex}) {
 		return ""
 	}
 	return fmt.Sprintf("the archive of %s is newer than the store of %s, and is not used; it has the writes up to %s, and `holdfast restore --archive` can restore them",

@@ -280,6 +280,7 @@ func (c *Core) act() {
 	c.granter.answerAsked()
 	c.founder.pursue()
 	c.joiner.pursue(c.founder.attempting() || c.restorer.busy())
+	c.restorer.forgetReplacedLog()
 	c.steward.pursue()
 	c.founder.consider()
 	if c.announcer.due() {
