@@ -35,7 +35,7 @@ func (m *Member) describeArchive(blank bool) mesh.Archive {
 	switch {
 	case archive == nil:
 	case blank:
-		return archive.Describe()
+		return m.verifyStop(archive.Describe())
 	case !m.stopCleared:
 		err := archive.SetStop(mesh.Position{})
 		m.stopCleared = err == nil
@@ -44,6 +44,20 @@ func (m *Member) describeArchive(blank bool) mesh.Archive {
 		}
 	}
 	return mesh.Archive{}
+}
+
+// verifyStop drops the record of an orderly stop if the member cannot change it. The member may then have failed to
+// remove it before, and may have acknowledged more since.
+func (m *Member) verifyStop(archive mesh.Archive) mesh.Archive {
+	if archive.Stop == (mesh.Position{}) {
+		return archive
+	}
+	err := m.options.LocalArchive.SetStop(archive.Stop)
+	if err != nil {
+		m.options.Logger.Error("cannot write to the archive; its record of an orderly stop may be outdated, and is ignored", "error", err)
+		archive.Stop, archive.Epoch = mesh.Position{}, max(archive.Epoch, archive.Stop.Lineage.Epoch)
+	}
+	return archive
 }
 
 // recordStop notes how far the member had come, if it has stopped in order. A blank store leaves the record of

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"errors"
+	"syscall"
 
 	"holdfast/internal/feature"
 	"holdfast/mesh"
@@ -14,6 +15,8 @@ import (
 type archive struct {
 	states []archived // oldest first
 	stop   mesh.Position
+	// readOnly is how a card fails that is worn out.
+	readOnly bool
 }
 
 // archived is the applied log at one moment.
@@ -34,7 +37,7 @@ func (p *process) localArchive() member.LocalArchive {
 
 // archiveApplied adds the log that the process has applied to its archive.
 func (p *process) archiveApplied() {
-	if p.localArchive() == nil {
+	if p.localArchive() == nil || p.host.archive.readOnly {
 		return
 	}
 	a, local, index := p.host.archive, p.member.Local(), p.member.Machine().Applied()
@@ -94,6 +97,9 @@ func (state *archived) stage(dir *wal.Dir) (*wal.Stage, error) {
 }
 
 func (a *archive) SetStop(stop mesh.Position) error {
+	if a.readOnly {
+		return syscall.EROFS
+	}
 	a.stop = stop
 	return nil
 }

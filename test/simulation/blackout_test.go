@@ -157,3 +157,27 @@ func TestASiteReturnsFromItsArchives(t *testing.T) {
 		})
 	}
 }
+
+// The archives become read-only after an orderly stop, so its record stays while the site takes more writes. The next
+// power failure is reported as a loss, whether the archives have been repaired meanwhile or not.
+func TestAnOldRecordOfAnOrderlyStopHidesNoLoss(t *testing.T) {
+	t.Parallel()
+	for _, repaired := range []bool{false, true} {
+		t.Run(fmt.Sprint("repaired=", repaired), func(t *testing.T) {
+			defer reportViolation(t)
+			s := newRAMSite(t, 1, "n1", false)
+			archive := s.hosts[0].archive
+			s.pass(second)
+			s.stopInTurn()
+			archive.readOnly = true
+			s.recover(0, s.now)
+			archive.readOnly = !repaired
+			s.pass(2 * archiveInterval)
+			s.cutPower()
+			founding := s.recover(0, 0)
+			if founding.Loss.Held != "n1" {
+				s.fail("wrong report: %s", mesh.Account(founding))
+			}
+		})
+	}
+}
