@@ -27,6 +27,9 @@ const (
 	listTimeout    = 3 * time.Hour
 )
 
+// errCorruptFileSystem is Linux's EUCLEAN, which ext4, XFS and btrfs return for corrupt metadata.
+const errCorruptFileSystem = syscall.Errno(117)
+
 // fault is an object that is missing or corrupt. Other errors may pass, and say nothing about the object.
 type fault struct{ name, state string }
 
@@ -79,6 +82,8 @@ func (l listing) get(ctx context.Context, name string) ([]byte, error) {
 		return nil, missing(name)
 	case errors.Is(err, syscall.EIO):
 		return nil, &fault{name, "unreadable (input/output error)"}
+	case errors.Is(err, syscall.EBADMSG), errors.Is(err, errCorruptFileSystem):
+		return nil, &fault{name, "unreadable (the file system is corrupt)"}
 	case err != nil:
 		return nil, fmt.Errorf("read %s: %w", name, err)
 	}

@@ -18,6 +18,8 @@ import (
 // ErrEmpty means that a place has no archive.
 var ErrEmpty = errors.New("there is no archive at this place")
 
+var errOtherKey = errors.New("encrypted for another key")
+
 // overlap is how long a chain may go on after the begin of another, as far as clocks differ, without counting as a
 // cluster that ran at the same time.
 const overlap = int64(time.Minute)
@@ -62,8 +64,8 @@ func (r *Reader) decrypt(name string, content []byte) ([]byte, error) {
 		_, err = decrypted.ReadFrom(plain)
 	}
 	if err != nil { // the checksum is right, so the key is wrong
-		return nil, fmt.Errorf("%s is encrypted for another key; an archive off the site needs --identity with the secret key of a recipient, "+
-			"and a member's own archive needs the key of its store", name)
+		return nil, fmt.Errorf("%s is %w; an archive off the site needs --identity with the secret key of a recipient, "+
+			"and a member's own archive needs the key of its store", name, errOtherKey)
 	}
 	return decrypted.Bytes(), nil
 }

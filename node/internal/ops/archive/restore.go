@@ -82,6 +82,9 @@ func (r *Reader) Stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, wal.Manif
 		if err == nil {
 			return stage, staged, summary, nil
 		}
+		if errors.Is(err, errOtherKey) && way.base.chain.keys != c.keys { // nobody has to keep a former key
+			err = &fault{way.base.name, "encrypted for a former key"}
+		}
 		if err := errors.Join(r.note(err, way.base), stage.Discard()); err != nil {
 			return nil, wal.Manifest{}, Summary{}, err
 		}
