@@ -17,6 +17,7 @@ const titles = {
   dead_letters: "Dead letters",
   refused_inbox: "Clients get no responses",
   site_limit: "A site has reached its daily limit",
+  stopped_mirror: "A mirror has stopped",
   archive_behind: "An archive lacks recent changes",
   failed_backup: "The nightly backup does not work",
   old_backup: "The last backup is old",

@@ -18,20 +18,21 @@ const (
 	DeadLetters   = "dead_letters"
 	RefusedInbox  = "refused_inbox"
 	SiteLimit     = "site_limit"
+	StoppedMirror = "stopped_mirror"
 	ArchiveBehind = "archive_behind"
 	FailedBackup  = "failed_backup"
 	OldBackup     = "old_backup"
 )
 
 // Kinds has the most urgent kind first.
-var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, RefusedInbox, SiteLimit, ArchiveBehind, FailedBackup, OldBackup}
+var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, RefusedInbox, SiteLimit, StoppedMirror, ArchiveBehind, FailedBackup, OldBackup}
 
 // Finding is a problem of the application or of its upkeep, which does not keep the cluster from serving.
 // It has no subject and no payload.
 type Finding struct {
 	Kind string `json:"kind"`
-	// Account, Stream and Consumer are "" unless the finding is about a consumer. Ephemeral is true if that
-	// consumer has no durable name.
+	// Account, Stream and Consumer are "" unless the finding is about a consumer; that of a mirror has the first two.
+	// Ephemeral is true if that consumer has no durable name.
 	Account   string `json:"account,omitempty"`
 	Stream    string `json:"stream,omitempty"`
 	Consumer  string `json:"consumer,omitempty"`

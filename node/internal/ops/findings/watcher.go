@@ -20,6 +20,8 @@ type Sample struct {
 	// BackupTimer is that of this member's machine.
 	BackupTimer BackupTimer
 	Archives    []Archive
+	// StoppedMirrors is empty unless this member leads.
+	StoppedMirrors []Mirror
 	// RefusedInboxes has the users whose clients were lately refused the default inbox prefix at this member.
 	RefusedInboxes []string
 }
@@ -34,6 +36,7 @@ type Watcher struct {
 	backups backups
 	inboxes condition
 	sites   siteLimits
+	mirrors stoppedMirrors
 	origin  time.Time // the date at which Elapsed was 0
 }
 
@@ -79,6 +82,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.observeArchives(s, add)
 	w.observeInboxes(s, add)
 	w.sites.observe(s, add)
+	w.mirrors.observe(s, add)
 	list := all.list()
 	slices.SortFunc(losses, compareConsumers)
 	list.Losses = losses

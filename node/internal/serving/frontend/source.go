@@ -16,4 +16,6 @@ type Source struct {
 	Lag uint64 `json:"lag"`
 	// Stalled is "" while messages can be copied, and otherwise gives the reason.
 	Stalled string `json:"stalled,omitempty"`
+	// Stopped is true for a mirror that is stalled because it has messages which its origin lacks.
+	Stopped bool `json:"stopped,omitempty"`
 }

@@ -77,7 +77,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 	_, date := o.logClock()
 	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.freeSpace(s), Archives: o.archiveFindings(s)}
 	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
-		sample.RefusedInboxes = upkeep.refusedInboxes
+		sample.RefusedInboxes, sample.StoppedMirrors = upkeep.refusedInboxes, stoppedMirrors(upkeep.listed)
 	}
 	outage := slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.UplinksDown > 0 })
 	go func() {
@@ -93,6 +93,15 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 		due := uptime + time.Duration(len(sample.Consumers))*pausePerConsumer
 		o.loop.Post(func() { w.sampling, w.own, w.shared, w.due = false, list, shared, max(w.due, due) })
 	}()
+}
+
+func stoppedMirrors(sources []nodestatus.SourceStatus) (stopped []findings.Mirror) {
+	for _, s := range sources {
+		if s.Stopped {
+			stopped = append(stopped, findings.Mirror{Account: s.Account, Stream: s.Stream, Origin: s.Origin})
+		}
+	}
+	return stopped
 }
 
 // freeSpace counts the space that compaction will free as free.

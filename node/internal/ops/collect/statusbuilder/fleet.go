@@ -127,10 +127,12 @@ func siteReport(s *nodestatus.Status, covered []string, now time.Time) siterepor
 }
 
 // siteFindings counts the findings by kind. The members have the same ones, so only the leader adds causes. It
-// omits an old backup, because the hub judges the backup's age by its own limit.
+// omits an old backup, because the hub judges the backup's age by its own limit, and a stopped mirror, which the
+// report has as a stalled source.
 func siteFindings(s *nodestatus.Status) (kinds []sitereport.Findings, count int) {
 	for i, f := range s.Findings {
-		if f.Kind == findings.OldBackup || (i > 0 && s.Findings[i-1].Kind == f.Kind) {
+		omitted := f.Kind == findings.OldBackup || f.Kind == findings.StoppedMirror
+		if omitted || (i > 0 && s.Findings[i-1].Kind == f.Kind) {
 			continue
 		}
 		kind := sitereport.Findings{Kind: f.Kind, Count: s.FindingCounts[f.Kind]}
