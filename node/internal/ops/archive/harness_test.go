@@ -118,7 +118,7 @@ func (b *bucket) names(containing string) []string {
 
 // world has the clock, the bucket and the settings of a test.
 type world struct {
-	t      *testing.T
+	t      testing.TB
 	random *rand.Rand
 	date   atomic.Int64
 	bucket *bucket
@@ -127,7 +127,7 @@ type world struct {
 	ids    backup.Identities
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
+func newWorld(t testing.TB, seed uint64) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 68)), bucket: newBucket()}
 	w.date.Store(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()) // Prune also reads the real clock
 	w.opt = Options{Store: w.bucket, Interval: 10 * time.Second, Keep: 20 * time.Minute, Logger: slog.New(slog.DiscardHandler)}
@@ -222,7 +222,7 @@ func (c *cluster) want(date int64) string {
 }
 
 // stateOf reads the checkpoint of a store, and applies the entries behind it.
-func stateOf(t *testing.T, store *wal.Store) string {
+func stateOf(t testing.TB, store *wal.Store) string {
 	t.Helper()
 	s := &state{live: make(map[uint64]bool)}
 	must(t, store.LoadCheckpoint(func(_, value []byte) error {
@@ -252,7 +252,7 @@ var (
 	storeOptions = wal.Options{JournalBytes: 1 << 20}
 )
 
-func openStore(t *testing.T, path string) (_ *wal.Store, closeAll func()) {
+func openStore(t testing.TB, path string) (_ *wal.Store, closeAll func()) {
 	dir, err := wal.OpenDir(path, owner, storeOptions)
 	must(t, err)
 	store, err := dir.Open()
@@ -264,7 +264,7 @@ func openStore(t *testing.T, path string) (_ *wal.Store, closeAll func()) {
 }
 
 // tempDir prefers memory, because the tests sync thousands of times.
-func tempDir(t *testing.T) string {
+func tempDir(t testing.TB) string {
 	dir, err := os.MkdirTemp("/dev/shm", "holdfast-archive-")
 	if err != nil {
 		return t.TempDir()
