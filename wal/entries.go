@@ -17,7 +17,20 @@ import (
 // ErrCompacted: lo is below First. ErrNotPresent: hi is above Last+1. The entries end before
 // one with a hole; *HoleError: the first one has it.
 func (s *Store) Entries(lo, hi uint64, maxBytes int) (entries []protocol.Entry, err error) {
-	err = s.View(func(r *Reader) error {
+	err = s.ScanEntries(nil, lo, hi, maxBytes, func(e protocol.Entry) (next []byte) {
+		entries = append(entries, e)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return entries, nil
+}
+
+// ScanEntries calls fn for each entry that Entries would return. It reads the first entry into the memory of buffer, and
+// each later one into the memory that fn returns. Either may be nil. Fn must be brief, and must not use the store.
+func (s *Store) ScanEntries(buffer []byte, lo, hi uint64, maxBytes int, fn func(protocol.Entry) (next []byte)) error {
+	return s.View(func(r *Reader) error {
 		switch {
 		case lo <= r.st.checkpoint.Horizon:
 			return fmt.Errorf("read entry %d: %w, which is %d", lo, ErrCompacted, r.st.checkpoint.Horizon+1)
@@ -29,22 +42,18 @@ func (s *Store) Entries(lo, hi uint64, maxBytes int) (entries []protocol.Entry, 
 			if index == lo {
 				limit = math.MaxInt
 			}
-			e, fits, err := r.entry(index, limit)
+			e, fits, err := r.entryInto(buffer, index, limit)
 			if _, isHole := err.(*HoleError); isHole && index > lo {
 				return nil
 			}
 			if err != nil || !fits {
 				return err
 			}
-			entries = append(entries, e)
+			buffer = fn(e)
 			maxBytes -= len(e.Data)
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return entries, nil
 }
 
 // EntryBytes returns the size of an entry's data, without reading the segment file. Its errors are

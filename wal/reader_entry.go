@@ -70,11 +70,19 @@ func (r *Reader) locate(index uint64) (e storedEntry, err error) {
 
 // entry reads a whole entry into memory of its own, unless its data is longer than maxBytes.
 func (r *Reader) entry(index uint64, maxBytes int) (_ protocol.Entry, fits bool, err error) {
+	return r.entryInto(nil, index, maxBytes)
+}
+
+// entryInto is entry with a buffer to overwrite, which may be nil.
+func (r *Reader) entryInto(buffer []byte, index uint64, maxBytes int) (_ protocol.Entry, fits bool, err error) {
 	e, err := r.locate(index)
 	if err != nil || int(e.size) > maxBytes {
 		return e.Entry, false, err
 	}
-	e.Data, err = r.readAll([]byte{}, &e)
+	if buffer == nil { // an entry's data is never nil
+		buffer = []byte{}
+	}
+	e.Data, err = r.readAll(buffer, &e)
 	return e.Entry, err == nil, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/s2"
@@ -66,37 +67,46 @@ type cut struct {
 	entries []byte
 }
 
-// cutSegment reads the entries behind from, up to the index last or until they have about maxBytes. It reuses the
-// memory of buffer.
-func cutSegment(buffer []byte, store *wal.Store, from point, last uint64, dateOffset, maxBytes int64) (cut, error) {
+// buffers are the memory for one segment. Under load, clearing and collecting new memory would cost as much as the work.
+type buffers struct{ entry, entries, content []byte }
+
+// cutSegment reads the entries behind from, up to the index last or until they have about maxBytes. The result is valid
+// until the buffers are used again.
+func cutSegment(b *buffers, store *wal.Store, from point, last uint64, dateOffset, maxBytes int64) (cut, error) {
 	c := cut{first: from.Index + 1, end: from}
-	c.entries = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(buffer[:0], uint64(dateOffset)), c.first)
-	var lineage protocol.Lineage
+	c.entries = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b.entries[:0], uint64(dateOffset)), c.first)
+	var newest protocol.Entry
+	add := func(entry protocol.Entry) []byte {
+		if entry.Lineage == newest.Lineage && entry.Term == newest.Term {
+			c.entries = append(c.entries, byte(entry.Kind))
+		} else {
+			c.entries = binary.LittleEndian.AppendUint64(append(c.entries, byte(entry.Kind)|flagMark), entry.Term)
+			c.entries = protocol.AppendLineage(c.entries, entry.Lineage)
+		}
+		c.entries = append(binary.AppendUvarint(c.entries, uint64(len(entry.Data))), entry.Data...)
+		c.bytes += int64(len(entry.Data)) + entryOverhead
+		c.end.Index, c.end.Term = entry.Index, entry.Term
+		if timestamp := timestampOf(&entry); timestamp != 0 {
+			c.end.Date = max(timestamp+dateOffset, 0)
+		}
+		// A read that fails may still overwrite the buffer, so newest gets the copy.
+		newest, b.entry = entry, entry.Data
+		newest.Data = c.entries[len(c.entries)-len(entry.Data):]
+		return b.entry
+	}
 	for c.end.Index < last && c.bytes < maxBytes {
-		entries, err := store.Entries(c.end.Index+1, last+1, int(min(readBytes, maxBytes-c.bytes)))
+		err := store.ScanEntries(b.entry, c.end.Index+1, last+1, int(min(readBytes, maxBytes-c.bytes)), add)
 		if err != nil && c.bytes > 0 {
 			break // the next segment meets the error
 		}
 		if err != nil {
 			return cut{}, err
 		}
-		for i := range entries {
-			entry := &entries[i]
-			if entry.Lineage == lineage && entry.Term == c.end.Term {
-				c.entries = append(c.entries, byte(entry.Kind))
-			} else {
-				c.entries = binary.LittleEndian.AppendUint64(append(c.entries, byte(entry.Kind)|flagMark), entry.Term)
-				c.entries = protocol.AppendLineage(c.entries, entry.Lineage)
-			}
-			c.entries = append(binary.AppendUvarint(c.entries, uint64(len(entry.Data))), entry.Data...)
-			c.bytes += int64(len(entry.Data)) + entryOverhead
-			lineage, c.end.Index, c.end.Term = entry.Lineage, entry.Index, entry.Term
-			if timestamp := timestampOf(entry); timestamp != 0 {
-				c.end.Date = max(timestamp+dateOffset, 0)
-			}
-		}
-		c.end.Sum = sumOf(&entries[len(entries)-1])
 	}
+	if c.bytes > 0 {
+		c.end.Sum = sumOf(&newest)
+	}
+	b.entries = c.entries
 	return c, nil
 }
 
@@ -109,9 +119,8 @@ func (c *cut) encode(dst []byte, fast bool) []byte {
 		return compressor().EncodeAll(c.entries, append(dst, codecZstd))
 	}
 	dst = append(dst, codecS2)
-	start := len(dst)
-	dst = append(dst, make([]byte, s2.MaxEncodedLen(len(c.entries)))...)
-	return dst[:start+len(s2.Encode(dst[start:], c.entries))]
+	dst = slices.Grow(dst, s2.MaxEncodedLen(len(c.entries)))
+	return dst[:len(dst)+len(s2.Encode(dst[len(dst):cap(dst)], c.entries))]
 }
 
 // segmentReader returns the entries of one segment.

@@ -54,7 +54,7 @@ type task struct {
 	written      time.Time // when the last segment was cut
 	writtenBytes int64     // Position.AppliedBytes then
 	holeSince    time.Time
-	buffer       []byte
+	buffers      buffers
 	run          mergeRun
 	garbage      []string // objects to remove, in this order
 
@@ -234,7 +234,7 @@ func (t *task) writeIfDue(ctx context.Context, g goal) (time.Duration, error) {
 func (t *task) flush(ctx context.Context, g goal) error {
 	began := t.now()
 	for t.covered && t.cursor.End.Index < g.last {
-		c, err := cutSegment(t.buffer, g.Store, t.cursor.End, g.last, g.DateOffset, 2*t.objectBytes)
+		c, err := cutSegment(&t.buffers, g.Store, t.cursor.End, g.last, g.DateOffset, 2*t.objectBytes)
 		if err != nil {
 			return t.unreadable(err)
 		}
@@ -272,11 +272,12 @@ func (t *task) unreadable(err error) error {
 func (t *task) putSegment(ctx context.Context, c *cut) (size int64, err error) {
 	// Under load, the processor is scarcer than a disk's space. A line is scarcer still.
 	fast := c.bytes >= t.objectBytes/4 && !t.opt.Shared && t.opt.BytesPerSecond == 0
-	t.buffer = nil
-	if int64(cap(c.entries)) <= 4*t.objectBytes && fast {
-		t.buffer = c.entries
+	content := c.encode(t.buffers.content[:0], fast)
+	t.buffers.content = content
+	if !fast || int64(cap(c.entries)) > 4*t.objectBytes {
+		t.buffers = buffers{}
 	}
-	return t.target.put(ctx, t.chain.dir()+c.name(), c.encode(nil, fast), encrypted)
+	return t.target.put(ctx, t.chain.dir()+c.name(), content, encrypted)
 }
 
 // extendRun takes the segment that was just written into account, and merges the run if it is due.
@@ -313,7 +314,7 @@ func (t *task) merge(ctx context.Context, g goal, last uint64) error {
 	if len(r.names) < max(t.mergeCount/20, 2) {
 		return nil
 	}
-	c, err := cutSegment(nil, g.Store, r.from, last, r.dateOffset, maxSegmentBytes)
+	c, err := cutSegment(new(buffers), g.Store, r.from, last, r.dateOffset, maxSegmentBytes)
 	if err != nil || c.end.Index != last {
 		return nil // the small segments stay
 	}
