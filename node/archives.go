@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +37,23 @@ func refusePlainUpload(cfg *config.Config, keys wal.Keys) error {
 		return errors.New("the store is encrypted, and archive.url would get it in plain text; set backup_recipients_file")
 	}
 	return nil
+}
+
+// checkBucket only warns of the files for archive.url, because a node must start without them.
+func checkBucket(cfg *config.Config) {
+	if cfg.Archive == nil || !strings.HasPrefix(cfg.Archive.URL, "s3://") {
+		return // config.Load reports other URLs
+	}
+	url, access := cfg.Archive.URL, archive.AccessOf(cfg.Archive)
+	if err := objects.CheckURL(url, access); err != nil {
+		cfg.Complain("archive.url", "%v", err)
+		return
+	}
+	_, err := objects.Open(url, access)
+	isElsewhere := cfg.ForOtherMachine() && errors.As(err, new(*fs.PathError))
+	if err != nil && !isElsewhere {
+		cfg.Warn("archive.url", "archive.url cannot be written: %v", err)
+	}
 }
 
 // openArchives starts the writers. An archive that cannot be written stops nothing, and shows in the status.

@@ -15,10 +15,11 @@ import (
 )
 
 // Check finds errors that a start would meet and config.Load does not see: errors in
-// nats.include, and a certificate that is not valid now. Pass it to config.Load.
+// nats.include, a certificate that is not valid now, and the settings of archive.url. Pass it to config.Load.
 func Check(cfg *config.Config) {
 	certs.Check(cfg)
 	natsembed.Check(cfg)
+	checkBucket(cfg)
 }
 
 // SitePort describes the port on which the hub with a checked configuration accepts sites. `holdfast invite` needs it.

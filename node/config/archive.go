@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -64,6 +65,12 @@ func (c *Config) checkArchive() {
 	}
 	if a.MaxBytesPerSecond != 0 && a.MaxBytesPerSecond < minArchiveRate {
 		c.source.complain("archive.max_bytes_per_second", "archive.max_bytes_per_second = %d: must be at least %d; leave it out for no cap", a.MaxBytesPerSecond, minArchiveRate)
+	}
+	if info, err := os.Stat(a.CredentialsFile); err == nil && info.Mode().Perm()&forbiddenMode != 0 {
+		c.source.warn("archive.credentials_file", "other users can read the keys of the archive (mode %04o): %s", info.Mode().Perm(), closeTo(a.CredentialsFile))
+	}
+	if strings.HasPrefix(a.Endpoint, "http://") && c.BackupRecipientsFile == "" {
+		c.source.warn("archive.endpoint", "the messages go to archive.endpoint in plain text; use https, or set backup_recipients_file")
 	}
 	switch {
 	case a.Dir == "":

@@ -183,7 +183,7 @@ func Load(path string, overrides Overrides, further ...func(*Config)) (*Config, 
 // the file is malformed or one of these keys is wrong. The other values are unchecked, because
 // the command's user may be unable to read the node's secret, or lack the node's environment. For the same reason
 // it skips an include that the user may not read or that only a site's machines have,
-// if the other files set all the keys.
+// if the other files set all the keys. The key TABLE.* stands for all of a table, also for unknown keys.
 func Peek(path string, keys ...string) (*Config, error) {
 	return read(path, Overrides{}, func(c *Config) {
 		c.checkStore()
@@ -194,7 +194,10 @@ func Peek(path string, keys ...string) (*Config, error) {
 		} else {
 			keys = append(slices.Clip(keys), includeKey) // a missing file may have them
 		}
-		c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool { return !slices.Contains(keys, p.key) })
+		c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool {
+			table, _, _ := strings.Cut(p.key, ".")
+			return !slices.Contains(keys, p.key) && !slices.Contains(keys, table+".*")
+		})
 	})
 }
 

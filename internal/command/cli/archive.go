@@ -15,7 +15,7 @@ func archiveAccess(path string) (*config.Archive, error) {
 	if path == "" {
 		return nil, nil
 	}
-	cfg, err := config.Peek(path, "archive.credentials_file", "archive.endpoint", "archive.region", "archive.ca", "archive.path_style")
+	cfg, err := config.Peek(path, "archive.*") // a misspelled endpoint must not lead to the default one
 	if err != nil {
 		return nil, err
 	}

@@ -20,9 +20,9 @@ import (
 // bucket is a Store below a prefix in a bucket of S3. Each method needs one right, and no other: s3:PutObject,
 // s3:GetObject, s3:ListBucket or s3:DeleteObject.
 type bucket struct {
-	client       *minio.Core
-	clock        *skewCorrector
-	name, prefix string
+	location
+	client *minio.Core
+	clock  *skewCorrector
 	// unconditional says that the server does not implement If-None-Match.
 	unconditional atomic.Bool
 }

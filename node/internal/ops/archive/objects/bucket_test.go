@@ -2,6 +2,7 @@ package objects
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -131,8 +132,12 @@ func checkFaults(t *testing.T, s *s3server.Server) {
 	wantObject(t, behindFaults(t, s, "faults", loseResponse(70<<10)), "whole", content)
 	_, err := get(ctx, behindFaults(t, s, "faults", loseResponse(1)), "whole")
 	wantError(t, err, nil, "EOF")
-	_, err = behindFaults(t, s, "site 1+ä", pass, slowDown).List(ctx, "many/") // the second page fails
+	_, err = behindFaults(t, s, "pages", pass, slowDown).List(ctx, "many/") // the second page fails
 	wantError(t, err, nil, "SlowDown")
+	limited, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+	defer cancel()
+	_, err = behindFaults(t, s, "faults", func(_ http.ResponseWriter, r *http.Request, _ http.Handler) { <-r.Context().Done() }).List(limited, "")
+	wantError(t, err, nil, "does not respond")
 
 	// The server accepts signatures with a date of our own, and refuses those that are hours wrong.
 	for _, skew := range []time.Duration{2 * toleratedSkew, -3 * time.Hour} {
@@ -188,6 +193,15 @@ func checkRights(t *testing.T, s *s3server.Server) {
 	wantError(t, err, nil, "archive.credentials_file: open ")
 	must(t, os.WriteFile(access.CredentialsFile, root, 0o600))
 	wantObject(t, b, "one", "one")
+
+	// So is the file of the authority.
+	access.CA = testcert.NewAuthority(t).Files.CA
+	lazy := &Lazy{Open: func() (Store, error) { return Open("s3://backups/own", access) }}
+	wantError(t, put(ctx, lazy, "two", "two"), nil, "set archive.ca")
+	authority, err := os.ReadFile(s.CA)
+	must(t, err)
+	must(t, os.WriteFile(access.CA, authority, 0o600))
+	must(t, put(ctx, lazy, "two", "two"))
 }
 
 func writeFile(t *testing.T, text string) string {
@@ -211,14 +225,16 @@ func TestOpenNamesTheWrongSetting(t *testing.T) {
 		{"gs://backups", Access{CredentialsFile: keys}, "must be s3://BUCKET"},
 		{"s3://", Access{CredentialsFile: keys}, "must be s3://BUCKET"},
 		{"s3://backups/a/../b", Access{CredentialsFile: keys}, "must be s3://BUCKET"},
-		{"s3://backups", Access{}, "has credentials_file"},
+		{"s3://backups", Access{}, "set credentials_file"},
 		{"s3://backups", Access{CredentialsFile: keys + "x"}, "archive.credentials_file: open"},
 		{"s3://backups", Access{CredentialsFile: writeFile(t, "hidden")}, "needs the lines"},
 		{"s3://backups", Access{CredentialsFile: writeFile(t, someKeys+someKeys)}, "only one profile"},
 		{"s3://backups", Access{CredentialsFile: keys, Endpoint: "127.0.0.1:9000"}, "archive.endpoint must be"},
+		{"s3://backups", Access{CredentialsFile: keys, Endpoint: "https://id:hidden@127.0.0.1"}, "archive.endpoint must be"},
+		{"s3://backups", Access{CredentialsFile: keys, Endpoint: "https://127.0.0.1/backups"}, "without the bucket"},
 		{"s3://backups", Access{CredentialsFile: keys, CA: keys}, "has no certificate"},
 	} {
-		_, err := Open(c.place, c.access)
+		_, err := (&Lazy{Open: func() (Store, error) { return Open(c.place, c.access) }}).opened()
 		wantError(t, err, nil, c.want)
 		if strings.Contains(fmt.Sprint(err), "hidden") {
 			t.Errorf("%v shows a secret", err)

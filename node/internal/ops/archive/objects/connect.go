@@ -26,21 +26,36 @@ const (
 	attempts = 4
 )
 
-func openBucket(place string, access Access) (*bucket, error) {
+// location is where the objects of a bucket are.
+type location struct {
+	endpoint     *url.URL
+	name, prefix string // the prefix is empty, or ends with a slash
+}
+
+func locate(place string, access Access) (l location, err error) {
 	path, isS3 := strings.CutPrefix(place, "s3://")
-	name, prefix, _ := strings.Cut(strings.TrimRight(path, "/"), "/")
-	if !isS3 || s3utils.CheckValidBucketName(name) != nil || (prefix != "" && !fs.ValidPath(prefix)) {
-		return nil, fmt.Errorf("%q must be s3://BUCKET or s3://BUCKET/PREFIX", place)
+	l.name, l.prefix, _ = strings.Cut(strings.TrimRight(path, "/"), "/")
+	if !isS3 || s3utils.CheckValidBucketName(l.name) != nil || (l.prefix != "" && !fs.ValidPath(l.prefix)) {
+		return l, errors.New("the archive's URL must be s3://BUCKET or s3://BUCKET/PREFIX; the server belongs in archive.endpoint")
 	}
-	if prefix != "" {
-		prefix += "/"
+	if l.prefix != "" {
+		l.prefix += "/"
 	}
-	endpoint, err := url.Parse(cmp.Or(access.Endpoint, amazonEndpoint))
-	if err != nil || (endpoint.Scheme != "https" && endpoint.Scheme != "http") {
-		return nil, errors.New("archive.endpoint must be https://HOST or https://HOST:PORT")
+	endpoint := strings.TrimSuffix(cmp.Or(access.Endpoint, amazonEndpoint), "/")
+	l.endpoint, err = url.Parse(endpoint)
+	if err != nil || (endpoint != "https://"+l.endpoint.Host && endpoint != "http://"+l.endpoint.Host) || l.endpoint.Hostname() == "" {
+		return l, errors.New("archive.endpoint must be https://HOST or https://HOST:PORT, without the bucket")
 	}
 	if access.CredentialsFile == "" {
-		return nil, errors.New("a bucket needs keys; use a configuration (--config FILE) whose table [archive] has credentials_file")
+		return l, errors.New("a bucket needs keys; set credentials_file in the table [archive] of the configuration")
+	}
+	return l, nil
+}
+
+func openBucket(place string, access Access) (*bucket, error) {
+	at, err := locate(place, access)
+	if err != nil {
+		return nil, err
 	}
 	keys := credentialsFile(access.CredentialsFile)
 	if _, err := keys.Retrieve(); err != nil {
@@ -51,17 +66,17 @@ func openBucket(place string, access Access) (*bucket, error) {
 		return nil, err
 	}
 	// Without a region the library would ask the server for it, which needs one more right.
-	region := cmp.Or(access.Region, s3utils.GetRegionFromURL(*endpoint), defaultRegion)
+	region := cmp.Or(access.Region, s3utils.GetRegionFromURL(*at.endpoint), defaultRegion)
 	clock := &skewCorrector{next: watchdog{transport}, keys: keys, region: region}
-	options := &minio.Options{Creds: credentials.New(keys), Secure: endpoint.Scheme == "https", Transport: clock, Region: region, MaxRetries: attempts}
+	options := &minio.Options{Creds: credentials.New(keys), Secure: at.endpoint.Scheme == "https", Transport: clock, Region: region, MaxRetries: attempts}
 	if access.PathStyle {
 		options.BucketLookup = minio.BucketLookupPath
 	}
-	client, err := minio.NewCore(endpoint.Host, options)
+	client, err := minio.NewCore(at.endpoint.Host, options)
 	if err != nil {
 		return nil, fmt.Errorf("archive.endpoint: %w", err)
 	}
-	return &bucket{client: client, clock: clock, name: name, prefix: prefix}, nil
+	return &bucket{client: client, clock: clock, location: at}, nil
 }
 
 // newTransport trusts the authorities in a file, or those of the system if the path is empty.
@@ -76,7 +91,7 @@ func newTransport(caFile string) (*http.Transport, error) {
 	}
 	authorities, err := os.ReadFile(caFile)
 	if err != nil {
-		return nil, fmt.Errorf("archive.ca: %v", err)
+		return nil, fmt.Errorf("archive.ca: %w", err)
 	}
 	transport.TLSClientConfig.RootCAs = x509.NewCertPool()
 	if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(authorities) {

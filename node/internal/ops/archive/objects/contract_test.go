@@ -109,7 +109,22 @@ func noise(size int) string {
 	return string(content)
 }
 
+func checkPages(t *testing.T, s Store) {
+	ctx := t.Context()
+	var many []Object
+	var writers errgroup.Group
+	writers.SetLimit(8)
+	for i := range 1010 { // a page has 1000
+		name := fmt.Sprintf("many/%d/%04d", i/400, i)
+		many = append(many, Object{name, 1})
+		writers.Go(func() error { return put(ctx, s, name, "x") })
+	}
+	must(t, writers.Wait())
+	wantListing(t, s, "many/", many...)
+}
+
 func checkContract(t *testing.T, at func(prefix string) Store) {
+	checkPages(t, at("pages")) // first, because SeaweedFS takes no large object for 15 s after its start
 	s, ctx := at("site 1+ä"), t.Context()
 	wantListing(t, s, "")
 	must(t, put(ctx, at("site 1+ä0"), "a/b/neighbour", "other"))
@@ -127,17 +142,6 @@ func checkContract(t *testing.T, at func(prefix string) Store) {
 	wantListing(t, s, "c/")
 	must(t, errors.Join(s.Delete(ctx, "a/b/one"), s.Delete(ctx, "a/b/one")))
 	wantListing(t, s, "a/")
-
-	var many []Object
-	var writers errgroup.Group
-	writers.SetLimit(8)
-	for i := range 1010 { // a page has 1000
-		name := fmt.Sprintf("many/%d/%04d", i/400, i)
-		many = append(many, Object{name, 1})
-		writers.Go(func() error { return put(ctx, s, name, "x") })
-	}
-	must(t, writers.Wait())
-	wantListing(t, s, "many/", many...)
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
 	_, err = s.List(ended, "")

@@ -18,7 +18,7 @@ func (path credentialsFile) Retrieve() (credentials.Value, error) {
 	keys := credentials.Value{SignerType: credentials.SignatureV4}
 	text, err := os.ReadFile(string(path))
 	if err != nil {
-		return keys, fmt.Errorf("archive.credentials_file: %v", err)
+		return keys, fmt.Errorf("archive.credentials_file: %w", err)
 	}
 	fields := map[string]*string{
 		"aws_access_key_id": &keys.AccessKeyID, "aws_secret_access_key": &keys.SecretAccessKey, "aws_session_token": &keys.SessionToken,

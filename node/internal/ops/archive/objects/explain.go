@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -27,11 +28,14 @@ func (b *bucket) explain(err error) error {
 	if err == nil {
 		return nil
 	}
-	server := b.client.EndpointURL().Host
+	server := b.endpoint.Host
 	response, responded := errors.AsType[minio.ErrorResponse](err)
 	if !responded {
 		if request, ok := errors.AsType[*url.Error](err); ok {
 			err = request.Err // the URL is long, and says nothing new
+		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = errStalled
 		}
 		return bucketError{text: fmt.Sprintf("%s: %v%s", server, err, certificateAdvice(err))}
 	}

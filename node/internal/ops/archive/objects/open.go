@@ -11,6 +11,12 @@ type Access struct {
 // IsURL tells a bucket from a directory.
 func IsURL(place string) bool { return strings.Contains(place, "://") }
 
+// CheckURL returns the errors of Open that do not depend on any file.
+func CheckURL(place string, access Access) error {
+	_, err := locate(place, access)
+	return err
+}
+
 // Open returns the Store of a directory or a URL. It reads the files of access, and sends no request.
 func Open(place string, access Access) (Store, error) {
 	if !IsURL(place) {
