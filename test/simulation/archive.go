@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"errors"
-	"syscall"
 
 	"holdfast/internal/feature"
 	"holdfast/mesh"
@@ -98,7 +97,7 @@ func (state *archived) stage(dir *wal.Dir) (*wal.Stage, error) {
 
 func (a *archive) SetStop(stop mesh.Position) error {
 	if a.readOnly {
-		return syscall.EROFS
+		return errors.New("read-only file system")
 	}
 	a.stop = stop
 	return nil
