@@ -11,12 +11,14 @@ import (
 	"holdfast/wal/internal/layout"
 )
 
-// Continuation is what a restore adds to the log of a snapshot. Both functions may be nil.
+// Continuation is what a restore adds to the log of a snapshot. Its functions may be nil.
 type Continuation struct {
 	// Next returns the released entries that follow the snapshot, one with each call, and then io.EOF.
 	Next func() (*protocol.Entry, error)
 	// Batch returns a batch of that level, or nil. It becomes the last entry, in the restored lineage.
 	Batch func(level int) []byte
+	// Ended gets the end of the restored log, which an Export of the new store needs.
+	Ended func(Extent)
 }
 
 // Fill writes a whole snapshot, and the entries of Continuation.Next behind it. The caller then calls Finish.

@@ -199,6 +199,9 @@ func (d *Dir) restore(next Chunks, c Continuation) error {
 		return errors.Join(err, stage.Discard())
 	}
 	m := &stage.intake.Manifest
+	if c.Ended != nil {
+		c.Ended(Extent(m.End))
+	}
 	a := Activation{Identity: protocol.Identity{Lineage: m.Lineage}}
 	a.HardState.Term, a.HardState.Release = stage.intake.Marks[len(stage.intake.Marks)-1].Term, m.End.Last
 	for a.Identity.Store == 0 {

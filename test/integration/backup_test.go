@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/stan.go"
 
+	"holdfast/node/offline"
 	"holdfast/test/tier"
 )
 
@@ -231,7 +233,8 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no kept backups: %v", err)
 	}
-	for _, file := range append(files, fresh, fresh+".dir", fresh+".archive") {
+	files = append(files, fresh, fresh+".dir", fresh+".archive")
+	for _, file := range append(files, asDeploySends(t, fresh)...) {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t, 1).configureAll(t, "", streaming)
@@ -245,7 +248,7 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 			if hasExtensions(filepath.Base(file)) {
 				verifyExtensions(newClient(t, n), n)
 			}
-			if client := newClient(t, n); strings.HasSuffix(file, ".archive") {
+			if client := newClient(t, n); strings.Contains(filepath.Base(file), ".archive") {
 				check(t, "the next sequence", client.mustPublish("brief", "an entry, which expires what is due").Sequence, 2)
 				s, err := client.js.Stream(client.ctx, "BRIEF")
 				must(t, err)
@@ -255,6 +258,30 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 			check(t, "the durable's next message", string(nextMessage(t, connectStreaming(t, n.connect(t), "after")).Data), "two")
 		})
 	}
+}
+
+// asDeploySends returns the files that `deploy --restore` streams to a machine for a backup, and for the directory and
+// the archive beside it.
+func asDeploySends(t *testing.T, backup string) (files []string) {
+	scratch := t.TempDir()
+	for suffix, prepare := range map[string]func(context.Context, io.Writer) (*offline.Prepared, error){
+		"": func(ctx context.Context, _ io.Writer) (*offline.Prepared, error) {
+			return offline.PrepareBackup(ctx, backup, "")
+		},
+		".dir":     offline.BackupDir{Path: backup + ".dir"}.Prepare,
+		".archive": offline.Archive{Place: backup + ".archive"}.Prepare,
+	} {
+		prepared, err := prepare(t.Context(), io.Discard)
+		must(t, err)
+		check(t, "the data is recent", time.Since(prepared.Time) < time.Hour, true)
+		var sent bytes.Buffer
+		must(t, prepared.Write(t.Context(), io.Discard, &sent))
+		must(t, prepared.Close())
+		file := filepath.Join(scratch, filepath.Base(backup)+suffix+".sent")
+		must(t, os.WriteFile(file, sent.Bytes(), 0o600))
+		files = append(files, file)
+	}
+	return files
 }
 
 func TestRestoreRefusesAndLeavesNothingBehind(t *testing.T) {

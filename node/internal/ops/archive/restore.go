@@ -22,6 +22,7 @@ type Destination struct {
 	// ResumeAt keeps the time between the restored state and ResumeAt from counting as downtime, so that no message
 	// expires because of it. Such a store has a lineage of its own. Zero: all downtime counts.
 	ResumeAt time.Time
+	Ended    func(wal.Extent) // as in wal.Continuation
 }
 
 // Restore makes the state of a goal the store of a directory that has none, and describes that state. It goes around
@@ -36,7 +37,7 @@ func (r *Reader) Restore(ctx context.Context, goal Goal, to Destination) (Summar
 		if complete {
 			summary, err := r.read(ctx, c, way, goal.date(), func(chunks wal.Chunks, log *replay, bytes int64) error {
 				batch := func(level int) []byte { return skipDowntime(level, log.logTime, to.ResumeAt) }
-				return wal.Continuation{Next: log.next, Batch: batch}.Restore(to.Directory, to.Owner, to.Options, bytes, chunks)
+				return wal.Continuation{Next: log.next, Batch: batch, Ended: to.Ended}.Restore(to.Directory, to.Owner, to.Options, bytes, chunks)
 			})
 			if err == nil {
 				return summary, nil
