@@ -135,6 +135,7 @@ func badName(name string) string {
 // Below the smallest limit of a store there is no room for messages beside what
 // is kept in reserve; the largest is what a number in the file may be.
 const (
+	smallestRAMDiskMB    = 32
 	smallestStoreLimitMB = 16
 	largestStoreLimitMB  = math.MaxInt32
 )
@@ -166,6 +167,9 @@ func (c *Config) checkStore() {
 	}
 	if limit := c.StoreLimitMB; limit != 0 && (limit < smallestStoreLimitMB || limit > largestStoreLimitMB) {
 		c.source.complain("store_limit_mb", "store_limit_mb = %d: must be from %d to %d; omit it for no limit", limit, smallestStoreLimitMB, largestStoreLimitMB)
+	}
+	if size := c.RAMDiskMB; size != 0 && size < smallestRAMDiskMB {
+		c.source.complain("ram_disk_mb", "ram_disk_mb = %d: must be at least %d; omit it for no RAM disk", size, smallestRAMDiskMB)
 	}
 }
 

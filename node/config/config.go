@@ -49,6 +49,8 @@ type Config struct {
 	BackupRecipientsFile string `toml:"backup_recipients_file" kind:"path"`
 	// StoreLimitMB bounds the store's file; 1 MB: 2^20 bytes. Zero: the disk does.
 	StoreLimitMB int `toml:"store_limit_mb" kind:"mb"`
+	// RAMDiskMB is the size of the tmpfs that `holdfast deploy` mounts on Store. Zero: none. The node does not use it.
+	RAMDiskMB int `toml:"ram_disk_mb" kind:"mb"`
 	// ScrubMBPerSecond is how fast the store is read in the background to find
 	// damage; 1 MB: 2^20 bytes.
 	ScrubMBPerSecond int `toml:"scrub_mb_per_s" kind:"mb"`

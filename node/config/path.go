@@ -32,7 +32,8 @@ func (d *decoder) path(key, written string) string {
 			return locate(written)
 		}
 	}
-	if d.source.overrides.OtherMachine && isElsewhere(file.File, expanded, err) && (key != "store" || err != nil) {
+	isDirectory := key == "store" || key == "archive.dir" // the node creates it, and no site's directory has it
+	if d.source.overrides.OtherMachine && isElsewhere(file.File, expanded, err) && (!isDirectory || err != nil) {
 		d.source.leaveUnchecked(key, written)
 		return written
 	}
@@ -40,7 +41,7 @@ func (d *decoder) path(key, written string) string {
 		d.source.unusable(key, "%s = %q: %v", key, written, err)
 		return ""
 	}
-	if expanded == "" || key == "store" {
+	if expanded == "" || isDirectory {
 		return locate(expanded)
 	}
 	return d.source.find(file.File, expanded).Path

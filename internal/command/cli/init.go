@@ -33,6 +33,10 @@ Each member serves the console on port 8443.
 With --hub, the cluster also joins the hub that wrote the file, and gets the
 site's name unless --cluster gives another.
 
+--ram-disk keeps each store in RAM, with an archive in /var/lib/holdfast-archive
+unless --archive names another directory. An archive in a bucket is encrypted for
+--recipient, or for a new key in authority/backup.key, and so are the backups.
+
 ADDRESS is the IP address or host name at which the other members reach the
 member. It uses the ports 7422 (mesh), 6222 (routes), 4222 (clients) and 8222
 (monitor). Further members at the same address use the next higher ports.
@@ -43,6 +47,7 @@ If all addresses are loopback addresses, each store is in its member's
 directory, so that you can try the cluster on one machine.`,
 		Example: `  holdfast init --secure --cluster edge-1 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
   holdfast init --secure --hub north.toml n1=10.1.0.1
+  holdfast init --secure --ram-disk 1GB --archive s3://backups/edge-1 --s3-keys keys.txt n1=10.0.0.1
   holdfast init --avoid-leading n3 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
   holdfast init --dir trial n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1`,
 		Args:              cobra.ArbitraryArgs,
@@ -54,10 +59,14 @@ directory, so that you can try the cluster on one machine.`,
 	avoiding := cmd.Flags().StringSlice("avoid-leading", nil, "comma-separated `NAMES` of the members that lead only while no other can")
 	secure := cmd.Flags().Bool("secure", false, "also write site.toml, certificates and users")
 	hub := cmd.Flags().String("hub", "", "join a hub with the `FILE` that holdfast invite has written; it needs --secure")
+	storage := storageFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		layout, err := site.NewLayout(*cluster, *secure, args)
 		if err == nil {
 			err = layout.MarkAvoiding(*avoiding)
+		}
+		if err == nil {
+			err = layout.SetStorage(*storage)
 		}
 		if err != nil {
 			return usageError{err}
@@ -90,6 +99,20 @@ directory, so that you can try the cluster on one machine.`,
 	return cmd
 }
 
+func storageFlags(cmd *cobra.Command) *site.Storage {
+	var s site.Storage
+	flags := cmd.Flags()
+	flags.StringVar(&s.RAMDisk, "ram-disk", "", "keep each store on a RAM disk of this `SIZE`, such as 512MB")
+	flags.StringArrayVar(&s.Archives, "archive", nil, "keep a continuous archive at this s3:// `URL`, or in this directory of each member; repeat it for both")
+	flags.StringVar(&s.Bucket.KeysFile, "s3-keys", "", "the `FILE` with the bucket's aws_access_key_id and aws_secret_access_key")
+	flags.StringVar(&s.Bucket.Endpoint, "s3-endpoint", "", "the `URL` of the bucket's server (default: Amazon S3)")
+	flags.StringVar(&s.Bucket.Region, "s3-region", "", "the `NAME` of the bucket's region")
+	flags.StringVar(&s.Bucket.CAFile, "s3-ca", "", "the `FILE` with the authority of that server's certificate")
+	flags.BoolVar(&s.Bucket.PathStyle, "s3-path-style", false, "put the bucket into the path of each request, and not into the host name")
+	flags.StringArrayVar(&s.Bucket.Recipients, "recipient", nil, "encrypt the bucket's archive and the backups for this public `KEY` of age; repeat it for more")
+	return &s
+}
+
 func printNextSteps(out io.Writer, dir string, l *site.Layout) {
 	for _, m := range l.Members {
 		fmt.Fprintf(out, "wrote %s: clients %s, mesh %s, routes %s, monitor %s\n", filepath.Join(dir, m.Name), m.Clients(), m.Mesh(), m.Routes(), m.Monitor())
@@ -99,6 +122,12 @@ func printNextSteps(out io.Writer, dir string, l *site.Layout) {
 	}
 	if len(l.Members) == 2 {
 		fmt.Fprintln(out, "note: two members stop serving when either one fails; three survive one failure")
+	}
+	if l.HasIdentity() {
+		fmt.Fprintf(out, "wrote %s: the only key to the archive and the backups; keep a copy away from the site\n", filepath.Join(dir, site.IdentityFile))
+	}
+	if l.HasRAMDisk() {
+		fmt.Fprintf(out, "note: the stores are in RAM, and the site survives a blackout only if %s is on a disk\n", l.ArchiveDir(l.Members[0]))
 	}
 	if l.Secure {
 		fmt.Fprintf(out, "wrote %s: the members, users and streams; edit this file\n", filepath.Join(dir, site.SharedFile))
@@ -117,11 +146,14 @@ func printNextSteps(out io.Writer, dir string, l *site.Layout) {
 		}
 		return
 	}
-	if l.Secure {
+	if !l.Secure {
+		fmt.Fprint(out, "\nClients need no password until you add a user to each "+site.NATSFile+".")
+	}
+	if l.Secure || l.ArchiveDir(l.Members[0]) != "" { // only deploy sets up that directory and a RAM disk
 		fmt.Fprintf(out, "\nInstall and start the members over ssh:\n  holdfast deploy%s\n", dirFlag(dir))
 		return
 	}
-	fmt.Fprintln(out, "\nClients need no password until you add a user to each "+site.NATSFile+".\nInstall Holdfast on each machine, and copy its files:")
+	fmt.Fprintln(out, "\nInstall Holdfast on each machine, and copy its files:")
 	for _, m := range l.Members {
 		own := filepath.Join(dir, m.Name)
 		if filepath.IsLocal(own) && strings.Contains(own, ":") {

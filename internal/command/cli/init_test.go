@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -48,6 +50,44 @@ func TestInitWritesEachMembersFiles(t *testing.T) {
 	}
 }
 
+func TestInitWritesTheArchiveAndKeepsItsKeyOffTheMachines(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("keys", []byte("aws_access_key_id = a\naws_secret_access_key = b\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	const flags = " --ram-disk 1GB --archive s3://backups/edge --s3-keys keys --s3-endpoint https://127.0.0.1:9000 --s3-path-style a=10.0.0.1"
+	for dir, kind := range map[string]string{"plain": "", "secure": " --secure"} {
+		expect(t, "init --dir "+dir+kind+flags, 0, site.IdentityFile+": the only key", "holdfast deploy --dir "+dir)
+		s, err := site.Open(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := config.Load(s.Members[0].ConfigFile(), config.Overrides{})
+		if err != nil || c.RAMDiskMB != 1024 || c.Archive.Dir != site.DefaultArchiveDir || c.Archive.URL != "s3://backups/edge" || !c.Archive.PathStyle {
+			t.Fatalf("%s: got %+v, %v", dir, c, err)
+		}
+		files, err := s.Files(s.Members[0])
+		names := strings.Join(slices.Sorted(maps.Keys(files)), " ")
+		if err != nil || !strings.HasPrefix(names, site.RecipientsFile) || !strings.Contains(names, "s3.secret") || strings.Contains(names, "backup.key") {
+			t.Errorf("%s: the machine gets %s (%v)", dir, names, err)
+		}
+		recipient, _ := os.ReadFile(c.BackupRecipientsFile)
+		identity, _ := os.ReadFile(filepath.Join(dir, site.IdentityFile))
+		if !bytes.HasPrefix(recipient, []byte("age1")) || !bytes.Contains(identity, recipient) {
+			t.Errorf("%s: the recipient %q is not that of the site's key", dir, recipient)
+		}
+		expect(t, "init --dir other-"+dir+kind+flags+" --recipient "+strings.TrimSpace(string(recipient)), 0)
+		if isFile(filepath.Join("other-"+dir, site.IdentityFile)) {
+			t.Errorf("%s: init has made a key despite --recipient", dir)
+		}
+	}
+	expect(t, "init --dir trial --secure --archive archives a=127.0.0.1 b=127.0.0.1", 0)
+	c, err := config.Load("trial/b/holdfast.toml", config.Overrides{})
+	if err != nil || !strings.HasSuffix(c.Archive.Dir, "/archives/b") {
+		t.Errorf("the members of a trial need archives of their own: %v", err)
+	}
+}
+
 func TestInitLeavesNothingAfterAnError(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "taken"), 0o700); err != nil {
@@ -70,6 +110,15 @@ func TestInitLeavesNothingAfterAnError(t *testing.T) {
 		{"a=10.0.0.1:80", exitUsage, "mesh port"},
 		{"a=10.0.0.1 b=10.0.0.256", exitFailed, "not an IP address"},
 		{"a=10.0.0.1 b=10.0.0.1:7422", exitFailed, "is already the mesh address"},
+		{"--ram-disk 1GB a=127.0.0.1", exitUsage, "needs `holdfast deploy`"},
+		{"--ram-disk much a=10.0.0.1", exitFailed, `ram_disk_mb = "much"`},
+		{"--secure --ram-disk 8MB a=10.0.0.1", exitFailed, "at least 32"},
+		{"--archive archive a=10.0.0.1", exitUsage, "begin with a slash"},
+		{"--archive /a --archive /b a=10.0.0.1", exitUsage, "one of each"},
+		{"--archive s3://backups a=10.0.0.1", exitUsage, "needs --s3-keys"},
+		{"--s3-path-style a=10.0.0.1", exitUsage, "need --archive s3://"},
+		{"--archive s3://backups --s3-keys init.go --recipient x a=10.0.0.1", exitUsage, "public key of age-keygen"},
+		{"--archive ftp://backups --s3-keys init.go a=10.0.0.1", exitFailed, "archive.url must be"},
 		{"a=10.0.0.1 taken=10.0.0.2", exitFailed, "exists already"},
 	} {
 		expect(t, "init --dir "+dir+" "+c.operands, c.code, c.text)

@@ -35,7 +35,8 @@ func checkStorePlace(file string) func(*config.Config) {
 		owner := info.Sys().(*syscall.Stat_t).Uid
 		switch err := checkWritable(existing, info); {
 		case err == nil:
-			if os.Geteuid() == 0 && isWithin(file, unit.ConfigDirectory()) && !isWithin(cfg.Store, unit.StateDirectory) && !serviceCanWrite(info) {
+			ownedByUnit := isWithin(cfg.Store, unit.StateDirectory) || cfg.RAMDiskMB > 0
+			if os.Geteuid() == 0 && isWithin(file, unit.ConfigDirectory()) && !ownedByUnit && !serviceCanWrite(info) {
 				cfg.Warn("store", "the account %[1]s cannot write the store, so the service will not start; run `install -d -o %[1]s -g %[1]s -m 700 %[2]s`",
 					serviceAccount, shell.Path(cfg.Store))
 			}

@@ -3,7 +3,9 @@ package site
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"time"
 
 	"holdfast/mesh/transport"
@@ -20,6 +22,9 @@ func Create(dir string, l *Layout, secret []byte, now time.Time) (err error) {
 	}
 	if l.Secure {
 		names = append(names, SharedFile, NATSFile, SecretFile, AuthorityFile, AuthorityDir, ClientsDir)
+		names = slices.AppendSeq(names, maps.Keys(l.storage.files))
+	} else if l.HasIdentity() {
+		names = append(names, AuthorityDir)
 	}
 	if l.hub != nil {
 		names = append(names, HubFile)
@@ -38,6 +43,9 @@ func Create(dir string, l *Layout, secret []byte, now time.Time) (err error) {
 		err = s.writeSecure(l, secret, now)
 	} else {
 		err = s.writePlain(l, secret)
+	}
+	if err == nil && l.HasIdentity() {
+		err = file{path: s.path(IdentityFile), content: l.storage.identity, mode: private}.write()
 	}
 	for i := 0; err == nil && i < len(l.Members); i++ {
 		_, err = config.Load(s.path(l.Members[i].Name, ConfigFile), config.Overrides{})
@@ -58,6 +66,7 @@ func (s *Site) writePlain(l *Layout, secret []byte) error {
 			file{path: s.path(m.Name, SecretFile), content: secret, mode: private},
 			file{path: s.path(m.Name, NATSFile), content: []byte(plainNATS), mode: private},
 			file{path: s.path(m.Name, ConfigFile), content: l.plainConfiguration(m), mode: public})
+		files = append(files, l.storage.filesIn(s.path(m.Name))...)
 	}
 	return writeAll(files)
 }
@@ -89,8 +98,9 @@ func (s *Site) writeSecure(l *Layout, secret []byte, now time.Time) error {
 		file{path: s.path(SharedFile), content: []byte(shared + l.streams()), mode: private},
 		file{path: s.path(NATSFile), content: []byte(secureNATS), mode: private},
 		file{path: s.path(SecretFile), content: secret, mode: private})
+	files = append(files, l.storage.filesIn(s.Dir)...)
 	for _, m := range l.Members {
-		own := secureConfiguration(m, transport.Loopback(m.Mesh()))
+		own := append(secureConfiguration(m, transport.Loopback(m.Mesh())), l.ownArchive(m)...)
 		files = append(files, file{path: s.path(m.Name, ConfigFile), content: own, mode: public})
 	}
 	if err := writeAll(files); err != nil {

@@ -33,6 +33,7 @@ type Layout struct {
 
 	hub        *config.Hub // nil unless the site joins a hub
 	invitation []byte      // the file of hub
+	storage    storage
 }
 
 // Join makes a secure layout a site of the hub whose invitation is in a file. It returns the site's name at the hub.

@@ -23,7 +23,7 @@ func (l *Layout) plainConfiguration(self Planned) []byte {
 	text := fmt.Appendf(nil, `# Written by holdfast init. config.example.toml describes every key.
 name = %q
 store = %q
-
+%s
 [nats]
 listen = %q
 # Accounts, users and TLS, in nats-server's syntax. Until it has a user, clients need no password.
@@ -35,14 +35,14 @@ listen = %q
 [cluster]
 name = %q
 secret_file = %q
-`, self.Name, storeFor(l.Local), self.Clients(), NATSFile, self.Monitor(), l.Cluster, SecretFile)
+`, self.Name, storeFor(l.Local), l.storage.topKeys(), self.Clients(), NATSFile, self.Monitor(), l.Cluster, SecretFile)
 	if self.avoids {
 		text = append(text, avoidLeading...)
 	}
 	for _, m := range l.Members {
 		text = fmt.Appendf(text, "\n[[cluster.member]]\nname = %q\nmesh = %q\nroutes = %q\n", m.Name, m.Mesh(), m.Routes())
 	}
-	return text
+	return append(text, l.storage.table(l.ArchiveDir(self))...)
 }
 
 const plainNATS = `# Accounts, users and TLS for clients, in nats-server's syntax. Keep them the same on all members.
@@ -83,6 +83,9 @@ func (l *Layout) sharedConfiguration() string {
 	if l.hub != nil {
 		text += fmt.Sprintf("\n# The hub's invitation. Replace that file when the hub writes another.\ninclude = [%q]\n", HubFile)
 	}
+	if keys := l.storage.topKeys(); keys != "" {
+		text += "\n" + keys
+	}
 	text += fmt.Sprintf(`
 [nats]
 include = %q
@@ -100,7 +103,7 @@ member = [
 			text += fmt.Sprintf("  { name = %q, mesh = %q, routes = %q },\n", m.Name, m.Mesh(), m.Routes())
 		}
 	}
-	return text + "]\n"
+	return text + "]\n" + l.sharedArchive()
 }
 
 // The accounts have names from the start, so that a later hub moves no streams.
