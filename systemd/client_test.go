@@ -22,6 +22,7 @@ var (
 	user      = flag.String("user", "", "the user for -connect")
 	password  = flag.String("password", "", "the password for -connect")
 	inbox     = flag.String("inbox", "_INBOX", "the prefix of its inboxes")
+	next      = flag.Uint64("next", 0, "after -connect, publish to orders.new, and expect this sequence")
 	steady    = flag.Bool("steady", false, "after -connect, publish to orders.new until SIGTERM")
 )
 
@@ -48,11 +49,26 @@ func runClient() error {
 		return err
 	}
 	defer connection.Close()
+	if *next > 0 {
+		return publishNext(connection)
+	}
 	if !*steady {
 		fmt.Println("connected")
 		return nil
 	}
 	return publishSteadily(connection)
+}
+
+func publishNext(connection *nats.Conn) error {
+	js, err := jetstream.New(connection, jetstream.WithDefaultTimeout(time.Minute))
+	if err != nil {
+		return err
+	}
+	ack, err := js.Publish(context.Background(), "orders.new", nil)
+	if err == nil && ack.Sequence != *next {
+		return fmt.Errorf("the message got the sequence %d, want %d", ack.Sequence, *next)
+	}
+	return err
 }
 
 // publishSteadily returns the first failure of a publish. A gap or a repetition in the stream is a failure too.

@@ -61,3 +61,44 @@ said 'not finalized'
 [ "$(level)" = "$before" ]
 fails on n2 'ls /etc/holdfast/it*'
 unharmed
+
+# The machines become a site on RAM disks, which hide no store.
+each 'systemctl stop holdfast && rm -r /etc/holdfast'
+mkdir ~/ram && cd ~/ram
+holdfast init --cluster plain --ram-disk 64MB --archive '/var/my archive' n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+for member in $members; do printf '[[stream]]\nname = "ORDERS"\nsubjects = ["orders.>"]\n' >>$member/holdfast.toml; done
+refused
+said 'would hide its files'
+each rm -r /var/lib/holdfast
+deploy
+[ "$(on n2 findmnt --noheadings --output FSTYPE,SIZE /var/lib/holdfast | xargs)" = "tmpfs 64M" ]
+/shared/client -connect 10.0.0.1 -next 1
+
+# A shutdown unmounts a RAM disk only after its node has written the archive.
+shut_down='systemctl stop var-lib-holdfast.mount && test ! -e /var/lib/holdfast/current && rm -f /run/holdfast-restored'
+each "$shut_down"
+each systemctl start --no-block holdfast
+each holdfast health --wait 2m
+/shared/client -connect 10.0.0.2 -next 2
+
+# Only a copy of one archive survives. The first restore fails, and the machine with its data reboots.
+each "$shut_down"
+mkdir ~/vault
+on n3 'tar -C "/var/my archive" -cf - .' | tar -C ~/vault -xf -
+each 'rm -r "/var/my archive"'
+on n3 'install -D -m 644 /dev/stdin /run/systemd/system/holdfast.service.d/fail.conf && systemctl daemon-reload' <<<$'[Service]\nExecStartPre=/bin/false'
+refused --restore --from ~/vault
+said 'n1: restoring'
+on n3 'rm -r /run/systemd/system/holdfast.service.d'
+on n1 "$shut_down && systemctl start holdfast && ! systemctl is-active holdfast"
+refused
+said 'with --restore again'
+sed -i 's/"64MB"/"80MB"/' n2/holdfast.toml
+deploy --restore --from ~/vault
+said 'restore cluster "plain" with its data up to 20'
+/shared/client -connect 10.0.0.3 -next 3
+[ "$(on n2 findmnt --noheadings --output SIZE /var/lib/holdfast | xargs)" = 80M ]
+each test ! -e /etc/systemd/system/holdfast.service.d/restore.conf
+refused --restore --from ~/vault
+said 'a restore overwrites nothing'
+[ -z "$(ls /var/tmp)" ]

@@ -20,7 +20,7 @@ var programLayers = map[string]layer{
 	"internal/command/deploy/difference": {pure: true, imports: []string{"internal/tomltext"}, external: []string{"github.com/BurntSushi/toml"}},
 
 	"internal/command/deploy":         {imports: []string{"internal/shell", "internal/sitepath", "internal/atomicfile", "internal/command/deploy/bundle", "internal/command/deploy/difference", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "internal/fleet", "internal/forecast", "internal/unit", "mesh/transport", "node/config"}},
-	"internal/command/deploy/plan":    {pure: true, imports: []string{"internal/command/deploy/difference", "internal/forecast", "internal/health", "internal/stanmap"}},
+	"internal/command/deploy/plan":    {pure: true, imports: []string{"internal/command/deploy/difference", "internal/forecast", "internal/health", "internal/shell", "internal/stanmap"}},
 	"internal/command/deploy/release": {imports: []string{"internal/command/deploy/plan", "systemd"}},
 	"internal/command/deploy/bundle":  {imports: []string{"internal/command/deploy/plan"}},
 	"internal/command/deploy/remote":  {imports: []string{"internal/command/deploy/bundle", "internal/command/deploy/plan", "internal/shell"}},

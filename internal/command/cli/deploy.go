@@ -26,10 +26,15 @@ architecture. It never finalizes an upgrade, and never changes a store. If a mac
 is unreachable, it deploys to the others and exits with 1.
 
 It stops if a machine has a deployment that this directory does not know. --fetch
-then brings the directory up to date. With --from, it rebuilds a lost directory.`,
+then brings the directory up to date. With --from, it rebuilds a lost directory.
+
+--restore starts empty machines with the data of an archive or a backup. It reads and
+decrypts the source on this machine. An archive needs space for one store in $TMPDIR
+or /var/tmp. Until a run has finished, no node starts without that data.`,
 		Example: `  holdfast deploy
   holdfast deploy --user pi --package dist/holdfast_0.6.0_linux_arm64.tar.gz
-  holdfast deploy --dir rebuilt --fetch --from 10.0.0.1`,
+  holdfast deploy --dir rebuilt --fetch --from 10.0.0.1
+  holdfast deploy --restore --from vault/holdfast.backup`,
 	}
 	var options deploy.Options
 	flags := cmd.Flags()
@@ -40,11 +45,12 @@ then brings the directory up to date. With --from, it rebuilds a lost directory.
 	flags.BoolVar(&options.DryRun, "dry-run", false, "only check and show the plan")
 	flags.BoolVar(&options.AllowLoss, "allow-loss", false, "allow a change that hides or deletes messages")
 	flags.BoolVar(&options.Fetch, "fetch", false, "only copy later deployments, edited files and missing keys from the machines into the directory")
-	flags.StringVar(&options.From, "from", "", "with --fetch: begin at the machine with this ssh `ADDRESS`, whose files count if machines differ")
+	flags.StringVar(&options.From, "from", "", "with --fetch: begin at the machine with this ssh `ADDRESS`, whose files count if machines differ; with --restore: an archive, or a backup's file or directory")
 	flags.BoolVar(&options.TakeOver, "take-over", false, "also replace deployments that the directory does not know")
 	flags.BoolVar(&options.Overwrite, "overwrite", false, "replace the files that were edited on the machines")
 	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "wait up to this `DURATION` for each step of the nodes, and for a lost connection")
 	options.Confirm = confirmFlag(cmd)
+	restore := siteRestoreFlags(cmd)
 	_ = cmd.MarkFlagDirname("dir") // fails only for an unknown flag
 	_ = cmd.MarkFlagDirname("via")
 	cmd.MarkFlagsMutuallyExclusive("fetch", "overwrite")
@@ -54,8 +60,12 @@ then brings the directory up to date. With --from, it rebuilds a lost directory.
 		if options.Timeout <= 0 {
 			return usagef("--timeout %s: must be more than 0", options.Timeout)
 		}
+		if err := restore.apply(cmd, &options); err != nil {
+			return err
+		}
+		defer restore.close()
 		if options.From != "" && !options.Fetch {
-			return usagef("--from needs --fetch")
+			return usagef("--from needs --fetch or --restore")
 		}
 		options.Version, options.Out = cmd.Root().Version, cmd.OutOrStdout()
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)

@@ -19,16 +19,8 @@ func keyFlags(cmd *cobra.Command) func() (wal.Keys, error) {
 	keyFile := cmd.Flags().String("key-file", "", "the `FILE` with the key of an encrypted store, in place of the configuration's keys")
 	file := configFlag(cmd, "")
 	return func() (keys wal.Keys, err error) {
-		if *keyFile != "" {
-			secret, err := config.ReadStoreKey(*keyFile)
-			if err != nil {
-				return keys, fmt.Errorf("--key-file: %w", err)
-			}
-			keys.Current, err = wal.NewKey(secret)
-			return keys, err
-		}
-		if file() == "" {
-			return keys, nil
+		if *keyFile != "" || file() == "" {
+			return keysIn(*keyFile)
 		}
 		cfg, err := config.Peek(file(), "store_key_file", "previous_store_key_file")
 		if err != nil {
@@ -36,6 +28,19 @@ func keyFlags(cmd *cobra.Command) func() (wal.Keys, error) {
 		}
 		return node.StoreKeys(cfg)
 	}
+}
+
+// keysIn reads the value of --key-file, which may be empty.
+func keysIn(keyFile string) (keys wal.Keys, err error) {
+	if keyFile == "" {
+		return keys, nil
+	}
+	secret, err := config.ReadStoreKey(keyFile)
+	if err != nil {
+		return keys, fmt.Errorf("--key-file: %w", err)
+	}
+	keys.Current, err = wal.NewKey(secret)
+	return keys, err
 }
 
 // accessFlags is keyFlags for a command that works on an existing store. The function that it returns

@@ -40,6 +40,10 @@ func summarize(cfg *config.Config) plan.Config {
 		dial := fmt.Appendf(nil, "%q", []any{hub.Site, hub.Password, hub.Addresses, hub.CertificateHosts, hub.Authority, hub.Account})
 		summary.Site, summary.Dial = hub.Site, plan.NewFile(dial, 0).Hash
 	}
+	summary.RAMDiskMB = cfg.RAMDiskMB
+	if cfg.Archive != nil && cfg.Archive.Dir != "" {
+		summary.ArchiveDir = directoryOnMachine(cfg, cfg.Archive.Dir)
+	}
 	var definitions []string
 	for _, d := range cfg.Definitions() { // without the account, which a file may leave out
 		definitions = append(definitions, fmt.Sprintln(d.Stream, d.Consumer, d.Config, d.AllowShrink))
@@ -66,10 +70,14 @@ func storeOnMachine(cfg *config.Config) string {
 	if cfg.Store == config.DefaultStore {
 		return unit.StateDirectory
 	}
-	if name, err := filepath.Rel(filepath.Dir(cfg.Files()[0]), cfg.Store); err == nil && filepath.IsLocal(name) {
+	return directoryOnMachine(cfg, cfg.Store)
+}
+
+func directoryOnMachine(cfg *config.Config, dir string) string {
+	if name, err := filepath.Rel(filepath.Dir(cfg.Files()[0]), dir); err == nil && filepath.IsLocal(name) {
 		return plan.ConfigDirectory + name
 	}
-	return cfg.Store
+	return path.Clean(dir)
 }
 
 // configOnMachine reads the configuration from a machine's files. It returns nil if they have none that it can read.

@@ -30,6 +30,9 @@ type Options struct {
 	// From is the ssh address of the machine at which a fetch begins, and whose files count if machines differ.
 	From string
 
+	// Restore reads the data with which empty machines start, and reports its progress. It may be nil.
+	Restore func(context.Context, io.Writer) (*Data, error)
+
 	// Timeout bounds each wait for the nodes.
 	Timeout time.Duration
 	// Confirm shows the plan and asks.

@@ -20,6 +20,7 @@ type deployment struct {
 	machines machines
 	observed []*plan.Machine // in the order of dir.members
 	plan     *plan.Plan
+	data     *Data  // of a restore, or nil
 	notes    string // of the checks on the machines
 }
 
@@ -49,6 +50,9 @@ func makePlan(ctx context.Context, options Options, releases []*plan.Release, co
 	if err := dir.checkLineage(d.plan, options); err != nil {
 		return nil, err
 	}
+	if err := d.planRestore(ctx); err != nil {
+		return nil, err
+	}
 	d.notes, err = stage(ctx, d.plan, d.machines)
 	if err != nil {
 		return nil, err
@@ -75,7 +79,7 @@ func (d *deployment) empty() bool { return d.plan.Empty() && len(d.dir.steps) ==
 
 // carryOut performs a plan that has no objection, and that the operator has confirmed.
 func (d *deployment) carryOut(ctx context.Context) error {
-	if err := d.prepareDirectory(); err != nil {
+	if err := d.prepareDirectory(ctx); err != nil {
 		return err
 	}
 	if err := d.stageAgain(ctx); err != nil {
@@ -88,7 +92,11 @@ func (d *deployment) carryOut(ctx context.Context) error {
 		return err
 	}
 	r := &rollout{plan: d.plan, machines: d.machines, connect: d.connect, out: d.options.Out, timeout: d.options.Timeout, remember: d.dir.remember}
-	if err := errors.Join(r.run(ctx), absence(d.plan)); err != nil {
+	run := r.run
+	if d.data != nil {
+		r.data, run = d.data, r.runRestore
+	}
+	if err := errors.Join(run(ctx), absence(d.plan)); err != nil {
 		return err
 	}
 	if err := r.awaitDefinitions(ctx); err != nil {
@@ -98,14 +106,17 @@ func (d *deployment) carryOut(ctx context.Context) error {
 }
 
 // prepareDirectory performs the directory's steps. It then plans again, because the new keys differ from those of the rehearsal.
-func (d *deployment) prepareDirectory() error {
+func (d *deployment) prepareDirectory(ctx context.Context) error {
 	if len(d.dir.steps) == 0 {
 		return nil
 	}
 	if err := d.dir.prepare(); err != nil {
 		return err
 	}
-	return d.compare()
+	if err := d.compare(); err != nil {
+		return err
+	}
+	return d.planRestore(ctx)
 }
 
 // stageAgain uploads and checks what the machines have not seen before the question: new keys, and a deferred release.

@@ -15,6 +15,5 @@
 //
 // Unless the operator says so, it replaces neither a deployment that the directory does not know (lineage.go,
 // history.go) nor an edited file (edits.go). A fetch copies those into the directory (origins.go, fetch.go).
-// Deploy never finalizes an upgrade,
-// and never writes to a store.
+// Deploy never finalizes an upgrade. It changes no store, and only a restore creates one (restore.go).
 package deploy

@@ -15,6 +15,7 @@ import (
 
 // machine is what a deployment needs of a remote.Session.
 type machine interface {
+	storageSteps
 	Facts(context.Context) (*plan.Machine, error)
 	Files(ctx context.Context, paths []string) (map[string]plan.Found, error)
 	Service(ctx context.Context, monitors []string) (plan.Service, error)
@@ -90,6 +91,7 @@ func observeOne(ctx context.Context, m machine, member *plan.Member, releases []
 		return nil, err
 	}
 	paths := slices.AppendSeq(slices.Collect(maps.Keys(member.Files)), maps.Keys(observed.Record.Files))
+	paths = slices.AppendSeq(paths, maps.Keys(member.Config.Units()))
 	if r, _ := plan.ReleaseFor(observed, releases); r != nil { // the plan reports the error
 		paths = slices.AppendSeq(paths, maps.Keys(r.Files))
 	}
@@ -106,6 +108,12 @@ func observeOne(ctx context.Context, m machine, member *plan.Member, releases []
 	observed.Config, err = configOnMachine(observed.Files)
 	if err != nil {
 		return nil, err
+	}
+	if member.Config.Store != "" { // a fetch may not know it
+		observed.Storage, err = m.Storage(ctx, member.Config)
+		if err != nil {
+			return nil, err
+		}
 	}
 	observed.Service, err = m.Service(ctx, observed.Monitors())
 	return observed, err

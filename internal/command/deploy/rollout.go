@@ -28,6 +28,7 @@ type rollout struct {
 	timeout  time.Duration
 	remember func(*plan.Member, plan.Record) error // keeps the record of a finished machine on the workstation
 
+	data     *Data // of a restore, or nil
 	trialID  string
 	restarts []*plan.Change // those that are still due
 	summary  string         // of the healthy site
@@ -72,6 +73,9 @@ func (r *rollout) run(ctx context.Context) error {
 func (r *rollout) runFinal(ctx context.Context) error {
 	err := r.confirmAndRemember(ctx)
 	if err != nil {
+		return err
+	}
+	if err := r.placeData(ctx); err != nil {
 		return err
 	}
 	err = r.activateAll(ctx)

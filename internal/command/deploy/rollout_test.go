@@ -50,6 +50,7 @@ type model struct {
 	connected       bool
 	wayBack
 	inbox
+	disks
 
 	atStart, loaded map[string]plan.Found // nil while the node does not run
 	servesFrom      time.Time
@@ -189,6 +190,7 @@ func (m *model) Service(context.Context, []string) (plan.Service, error) {
 		return plan.Service{Failed: m.failed}, nil
 	}
 	status := &plan.Status{Name: m.name, Cluster: "edge", Role: "follower", Serving: m.serves(), Reloads: new(m.reloads), MaxLevel: m.cluster.maxLevel, Warnings: m.cluster.warnings}
+	status.Archives = m.archives()
 	if m.name == "n1" {
 		status.Role = "leader"
 	}
@@ -248,6 +250,8 @@ func (m *model) Do(_ context.Context, action remote.Action) error {
 			m.restart()
 		case remote.Confirm:
 			m.trial.State, m.trial.NeedsRestart = plan.Confirmed, false
+		case remote.OpenGate, remote.RemoveGate:
+			m.moveGate(action)
 		case remote.Settle:
 			problem = m.settle()
 		}
@@ -263,6 +267,10 @@ func (m *model) reload() {
 }
 
 func (m *model) restart() {
+	if m.gate && !m.permit {
+		m.atStart, m.loaded = nil, nil
+		return
+	}
 	for _, other := range m.nodes {
 		if m.serves() && !other.serves() && !other.booting() {
 			m.Errorf("%s restarted while %s did not serve: %v", m.name, other.name, m.changes)
@@ -273,6 +281,9 @@ func (m *model) restart() {
 	m.failed = m.fails || limit(m.files) == cmp.Or(m.rejectsLimit, failingLimit) || m.refusesStore()
 	if m.failed {
 		m.atStart, m.loaded = nil, nil
+	}
+	if !m.failed {
+		m.openStore()
 	}
 	m.converted = m.converted || limit(m.loaded) == convertingLimit
 }

@@ -129,6 +129,7 @@ func (m *model) after(d time.Duration, do func()) {
 
 func (m *model) cutPower() {
 	m.connected, m.atStart, m.loaded, m.bootedAt = false, nil, nil, time.Now()
+	m.loseRAM()
 	m.takeBack()
 	if m.isOpen() {
 		m.trial.NeedsRestart = m.enabled

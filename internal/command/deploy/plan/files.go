@@ -40,7 +40,7 @@ func (c *Change) compareFiles() (edits []Edit) {
 	// An edited file that the site no longer has stays, like every file that deploy has not written.
 	for _, path := range slices.Sorted(maps.Keys(c.Machine.Record.Files)) {
 		_, wanted := c.Files[path]
-		if isConfig(path) && !wanted && c.Machine.Record.knows(path, c.Machine.Files[path].Hash) {
+		if (isConfig(path) || isStorageUnit(path)) && !wanted && c.Machine.Record.knows(path, c.Machine.Files[path].Hash) {
 			c.Remove = append(c.Remove, path)
 		}
 	}

@@ -67,6 +67,8 @@ type Config struct {
 
 	Store, NATSFile string
 	Streaming       *stanmap.Settings // nil without [stan]
+	ArchiveDir      string            // "" without one
+	RAMDiskMB       int               // 0 without one
 	// Definitions is a hash of the streams, buckets and consumers, or "" if there are none.
 	Definitions  string
 	AllowsShrink bool // one of them does
@@ -99,10 +101,11 @@ type Machine struct {
 
 	HostKeys []string // of its sshd, each with its type
 
-	Trial  Trial
-	Record Record
-	Files  map[string]Found // of the paths that the member, its release or the record names; and all TOML files
-	Config *Config          // nil if there is none, or if it cannot be read
+	Trial   Trial
+	Record  Record
+	Files   map[string]Found // of the paths that the member, its release or the record names; and all TOML files
+	Config  *Config          // nil if there is none, or if it cannot be read
+	Storage Storage          // of the directories that the member's new configuration names
 	Service
 }
 
@@ -140,6 +143,15 @@ type Status struct {
 	ReloadFailed   bool           `json:"reload_failed"`
 	RestartKeys    []string       `json:"restart_keys"`
 	Uplinks        []Uplink       `json:"uplinks"`
+
+	Archives []ArchiveStatus `json:"archives"`
+}
+
+// ArchiveStatus is one archive of a node.
+type ArchiveStatus struct {
+	Target string `json:"target"`
+	Index  uint64 `json:"index"`
+	Error  string `json:"error"`
 }
 
 // MemberStatus is one member as a node sees it.

@@ -17,6 +17,8 @@ type Plan struct {
 	Outlook Outlook
 	// ThroughUplink is set by UseUplink.
 	ThroughUplink bool
+	// Restore is set by SetRestore.
+	Restore *Restore
 }
 
 // Absent is a member whose machine is unreachable.
@@ -82,11 +84,14 @@ func newChange(member *Member, m *Machine, releases []*Release) (*Change, []Edit
 	if err := checkIdentity(member, m); err != nil {
 		return nil, nil, err
 	}
+	if err := checkStorage(member.Config, m.Storage); err != nil {
+		return nil, nil, err
+	}
 	release, err := ReleaseFor(m, releases)
 	if err != nil {
 		return nil, nil, err
 	}
-	c := &Change{Member: member, Machine: m, Release: release, Files: Files{}, Lineage: m.Record.Lineage}
+	c := &Change{Member: member, Machine: m, Release: release, Files: member.Config.Units(), Lineage: m.Record.Lineage}
 	switch {
 	case release == nil:
 	case m.usesManagerFor(release):
@@ -126,7 +131,7 @@ func (c *Change) due() Due {
 	if deploysSecret && m.Config != nil && len(m.Config.Peers) > 0 && !hasSecret(c.Member, m) {
 		due.Secret = true
 	}
-	if c.NewProgram() || m.RunningHash != m.ProgramHash || c.changes(ServiceFile) || slices.ContainsFunc(config.ReadAtStart, c.changes) {
+	if c.NewProgram() || m.RunningHash != m.ProgramHash || c.changes(ServiceFile) || c.changesStorage() || slices.ContainsFunc(config.ReadAtStart, c.changes) {
 		due.Restart = true
 	}
 	if m.Trial.State == Back { // the node may still use the files that were taken back
@@ -156,7 +161,7 @@ func (c *Change) Empty() bool {
 
 // Empty reports whether no reachable machine needs anything.
 func (p *Plan) Empty() bool {
-	return !slices.ContainsFunc(p.Changes, func(c *Change) bool { return !c.Empty() })
+	return p.Restore == nil && !slices.ContainsFunc(p.Changes, func(c *Change) bool { return !c.Empty() })
 }
 
 // lacks compares a member with the last record of its machine.

@@ -60,7 +60,7 @@ func (c *Change) Finished() Record {
 		r.Chosen = r.Chosen || old.Chosen
 	}
 	for path, hashes := range old.Files {
-		if isUnit(path) {
+		if isUnit(path) && !isStorageUnit(path) {
 			r.Files[path] = hashes
 		}
 	}

@@ -14,7 +14,7 @@ func shortName(path string) string { return strings.TrimPrefix(path, ConfigDirec
 // String returns the plan for the operator, with a line for each step.
 func (p *Plan) String() string {
 	var b strings.Builder
-	b.WriteString(p.describeTrial() + p.describeUplink() + p.describeSite())
+	b.WriteString(p.describeTrial() + p.describeUplink() + p.describeSite() + p.describeRestore())
 	restarts := false
 	for _, c := range p.Changes {
 		fmt.Fprintf(&b, "%s:\n", c.Member)
@@ -46,6 +46,7 @@ func (c *Change) steps(clusterMatches bool) (steps []string) {
 	var written, secured []string // describeSite has the changes of the configuration
 	for _, path := range c.Write {
 		switch {
+		case isStorageUnit(path):
 		case !isConfig(path) && !c.NewProgram():
 			written = append(written, path)
 		case isConfig(path) && !c.changes(path) && c.configured():
@@ -60,6 +61,7 @@ func (c *Change) steps(clusterMatches bool) (steps []string) {
 	add(!c.configured(), "install the configuration")
 	add(len(written) > 0, "write %s", abridged(written))
 	add(len(secured) > 0, "correct the owner and the mode of %s", abridged(secured))
+	steps = append(steps, c.storageSteps()...)
 	add(c.Enable, "enable the service")
 	add(c.Backups, "turn on the nightly backup")
 	add(c.Start, "start")

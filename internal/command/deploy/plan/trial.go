@@ -31,7 +31,7 @@ const (
 // Final reports whether the plan cannot be taken back once the nodes use it. A change of members is in the log, and an
 // empty machine has nothing to go back to. Taking its files away could cost the cluster its majority.
 func (p *Plan) Final() bool {
-	return slices.ContainsFunc(p.Changes, func(c *Change) bool {
+	return p.Restore != nil || slices.ContainsFunc(p.Changes, func(c *Change) bool {
 		m, wanted := c.Machine, c.Member.Config
 		found, configured := m.Files[ConfigFile]
 		if !configured || found.Default || (m.Trial.State == Pending && m.Trial.Final) {
@@ -84,7 +84,7 @@ func (p *Plan) describeTrial() string {
 	say("The last deployment is not confirmed on %s. This one continues it.", pending)
 	say("The last deployment was taken back on %s.", undone)
 	hasMuchToLose := p.ThroughUplink || slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Machine.Running })
-	if p.Final() && hasMuchToLose {
+	if p.Final() && p.Restore == nil && hasMuchToLose {
 		b.WriteString("This deployment changes the members or sets up a machine, so it is not taken back if it fails.\n")
 	}
 	return b.String()

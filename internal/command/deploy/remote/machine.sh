@@ -1,5 +1,5 @@
 # The steps of `holdfast deploy` on a machine. They run as root in any POSIX shell, also with the tools of BusyBox.
-# None of them touches a store.
+# None of them touches a store; storage.sh has those that do.
 set -eu
 umask 022
 cd /

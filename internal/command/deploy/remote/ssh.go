@@ -24,7 +24,9 @@ import (
 )
 
 //go:embed machine.sh
-var script string
+var machineScript string
+
+var script = machineScript + storageScript
 
 // bootstrap is the remote command. It reads a length and a script of that length, and runs the script as root. dd
 // reads single bytes, so that the rest of the input is left for the script. Every login shell takes these quotes alike.

@@ -1,0 +1,134 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Restore is the data with which a plan starts an empty site.
+//
+// The rule: no node serves without that data. Blank members found a cluster only if all of them run. So every machine
+// gets a gate before anything else, which keeps its node from starting, and which closes again at each boot. The gates
+// open only while a machine has the data. They go when the site serves, and would survive a blackout.
+type Restore struct {
+	Source  string // for the operator
+	Cluster string
+	Time    time.Time // up to which the source has the data
+	Bytes   int64
+}
+
+// HasData reports whether the cluster would start with data from this machine. During a restore, all data is restored
+// data, and perhaps newer than the source. An archive from before the restore does not count.
+func (s Storage) HasData() bool { return s.Store == DataStore || s.ArchivedSince }
+
+// Restoring reports whether an earlier run has begun a restore, and has not finished it.
+func (p *Plan) Restoring() bool {
+	return slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Machine.Storage.Restoring })
+}
+
+// CheckRestore refuses a restore on a site that is not empty, and any other plan on a site whose restore is unfinished.
+func (p *Plan) CheckRestore(wanted bool) error {
+	if !wanted && p.Restoring() {
+		return errors.New("a restore of this site is unfinished; run the command with --restore again")
+	}
+	if !wanted {
+		return nil
+	}
+	var refusals []error
+	for _, a := range p.Absent {
+		refusals = append(refusals, fmt.Errorf("%s is unreachable: %s; a restored cluster starts only with all its members", a.Member, a.Reason))
+	}
+	for _, c := range p.Changes {
+		state := c.Machine.Storage.Store
+		switch {
+		case c.Member.Leaving:
+			refusals = append(refusals, fmt.Errorf("%s is marked as leaving; delete it from the members, because a restore starts a new cluster", c.Member))
+		case !p.Restoring() && (state == DataStore || state == OtherFiles):
+			refusals = append(refusals, fmt.Errorf("%s has data in %s, and a restore overwrites nothing; to go on, stop all nodes and move their stores away", c.Member, c.Member.Config.Store))
+		}
+	}
+	return errors.Join(refusals...)
+}
+
+// SetRestore makes a plan that has passed CheckRestore restore the data.
+func (p *Plan) SetRestore(r Restore) error {
+	p.Restore = &r
+	for _, c := range p.Changes {
+		if size := c.Member.Config.RAMDiskMB; size > 0 && r.Bytes > int64(size)<<20 {
+			return fmt.Errorf("the data needs more than %d MB, and %s has ram_disk_mb = %d; raise it", r.Bytes>>20, c.Member, size)
+		}
+		if c.Machine.Storage.Store != DataStore { // its gate stops the node
+			c.Start, c.Due = true, Due{}
+		}
+	}
+	return nil
+}
+
+// Receiver returns the index of the machine that must get the data, or -1 if the site has it. The states are those
+// behind the closed gates.
+func Receiver(found []Storage) (int, error) {
+	if slices.ContainsFunc(found, Storage.HasData) {
+		return -1, nil
+	}
+	for _, state := range []StoreState{NoStore, OtherFiles} { // an interrupted restore leaves files that the next one removes
+		if i := slices.IndexFunc(found, func(s Storage) bool { return s.Store == state }); i >= 0 {
+			return i, nil
+		}
+	}
+	return -1, errors.New("every machine has a blank store; remove one of them, and run the command again")
+}
+
+// Unarchived names the first member whose data a blackout would take although it has an archive, or returns "".
+// An archive that fails is no reason to wait, because the status reports it.
+func (p *Plan) Unarchived(services Services) string {
+	for _, c := range p.Changes {
+		config, status := c.Member.Config, services[c.Member.Name].Status
+		inRAM := config.RAMDiskMB > 0 || c.Machine.Storage.Mount == ramFileSystem
+		settled := status != nil && slices.ContainsFunc(status.Archives, func(a ArchiveStatus) bool {
+			return a.Target == "dir" && (a.Index > 0 || a.Error != "")
+		})
+		if inRAM && config.ArchiveDir != "" && !settled {
+			return c.Member.Name + " has not archived the restored data yet"
+		}
+	}
+	return ""
+}
+
+func (p *Plan) describeRestore() string {
+	r := p.Restore
+	if r == nil {
+		return p.describeLostSite()
+	}
+	var holders, archives []string
+	for _, c := range p.Changes {
+		if found := c.Machine.Storage; found.HasData() {
+			holders = append(holders, c.Member.Name)
+		} else if found.Archived {
+			archives = append(archives, c.Member.Name)
+		}
+	}
+	steps := []string{fmt.Sprintf("restore cluster %q with its data up to %s, from %s", r.Cluster, r.Time.UTC().Format(time.RFC3339), r.Source)}
+	switch {
+	case len(holders) > 0:
+		steps = []string{"finish the earlier restore with the data on " + strings.Join(holders, ", "), "only if that data is lost meanwhile, " + steps[0]}
+	case len(archives) > 0:
+		steps = append(steps, "do not use the archives on "+strings.Join(archives, ", ")+", which MAY BE NEWER; a deployment without --restore would use them")
+	}
+	return section("the data", steps)
+}
+
+// describeLostSite warns an operator who has forgotten --restore.
+func (p *Plan) describeLostSite() string {
+	deployed := slices.ContainsFunc(p.Changes, func(c *Change) bool { return len(c.Member.Last.Files) > 0 })
+	remains := slices.ContainsFunc(p.Changes, func(c *Change) bool {
+		found := c.Machine.Storage
+		return found.Archived || found.Store == DataStore || found.Store == OtherFiles
+	})
+	if !deployed || remains || len(p.Absent) > 0 {
+		return ""
+	}
+	return section("the data", []string{"start an EMPTY site, because no machine has a store or an archive; --restore brings the data back"})
+}

@@ -1,0 +1,80 @@
+# The steps of `holdfast deploy` that concern a member's store. This file continues machine.sh.
+
+# While the gate exists, the node starts only with the permit. A boot takes the permit away, as it does a RAM disk.
+gate=/etc/systemd/system/holdfast.service.d/restore.conf
+permit=/run/holdfast-restored
+
+# state_of STORE: prints a plan.StoreState. The file "current" is never behind the store; see wal/internal/directory.
+state_of() {
+	if ! grep -qs '^current "true"$' "$1/current"; then
+		if ls -A "$1" 2>/dev/null | grep -qvx -e lost+found -e jwt; then echo other; fi
+	elif ! grep -q '^lineage "0/0*"$' "$1/current"; then
+		echo data
+	elif grep -q '^replaced "0/0*"$' "$1/current"; then
+		echo blank
+	else
+		echo other
+	fi
+}
+
+# has_base ARCHIVE TEST...: whether an archive has a base that passes these tests of find.
+has_base() {
+	archive=$1
+	shift
+	[ -d "$archive" ] && [ -n "$(find "$archive/" -maxdepth 3 \( -name 'base-*' -o -name 'start-*' \) "$@" | head -n 1)" ]
+}
+
+# storage STORE ARCHIVE: prints a plan.Storage.
+storage() {
+	echo "store $(state_of "$1")"
+	if [ -d "$1" ] && [ "$(stat -c %d "$1/.")" != "$(stat -c %d "$1/..")" ]; then echo "mount $(stat -f -c %T "$1/.")"; fi
+	if has_base "$2"; then echo "archived yes"; fi
+	[ -e $gate ] || return 0
+	echo "restoring yes"
+	if has_base "$2" -newer $gate; then echo "archived-since yes"; fi
+}
+
+# close_gate STORE continued|first: stops a node without data, and keeps it from starting. The first run of a restore
+# sets the gate only where there is no data, so all data behind a gate is the restored data.
+close_gate() {
+	if [ "$(state_of "$1")" = data ]; then
+		touch $permit
+	else
+		rm -f $permit
+		systemctl stop holdfast 2>/dev/null || [ "$(systemctl show --property=MainPID --value holdfast)" = 0 ] || fail "its node does not stop"
+	fi
+	[ "$2" = continued ] || [ "$(state_of "$1")" != data ] || fail "its store has got data since the plan was made"
+	if [ ! -e $gate ]; then
+		mkdir -p ${gate%/*}
+		cat >$gate.new <<-END
+			# Keeps the node from starting empty. Run holdfast deploy --restore again to finish the restore.
+			# To give it up instead, delete this file on all members, and run holdfast deploy.
+			[Unit]
+			ConditionPathExists=$permit
+		END
+		sync $gate.new
+		mv $gate.new $gate
+		sync ${gate%/*} /etc/systemd/system
+	fi
+	systemctl daemon-reload
+}
+
+# restore SESSION STORE MOUNT: makes the backup on the input the store. MOUNT is the unit of its RAM disk, or empty.
+restore() {
+	is_session "$1" || fail "it has rebooted, or another deployment has been there"
+	shift
+	[ -z "$2" ] || systemctl start "$2" </dev/null
+	mkdir -p "$1"
+	chown holdfast:holdfast "$1"
+	chmod 700 "$1"
+	CREDENTIALS_DIRECTORY=/etc/credstore "$(program)" restore --config $config/holdfast.toml --file -
+}
+
+open_gate() { touch $permit; }
+
+remove_gate() {
+	rm -f $gate
+	sync ${gate%/*}
+	systemctl daemon-reload
+	rm -f $permit
+}
