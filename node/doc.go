@@ -10,7 +10,7 @@
 //	                 and server.go to the NATS server.
 //	reloading        reload.go lists the steps, and internal/reload runs them.
 //	operators        internal/ops reports to them. monitor.go and operator.go bring their requests
-//	                 to the loop.
+//	                 to the loop. tunnels.go lets the administrators of a hub reach ssh.
 //
 // # The event loop
 //

@@ -43,6 +43,7 @@ type Node struct {
 	opening  *statusbuilder.Opening
 	meter    *workmeter.Meter
 	archives archives
+	tunnels  tunnels
 	reloader *reload.Reloader
 
 	// announced is the content of this node's hello on the mesh. The loop writes it.

@@ -26,6 +26,7 @@ func (n *Node) newReloader() *reload.Reloader {
 		reload.Step{Keys: []string{"nats.include", "nats.tls.cert", "nats.tls.key", "user", "site", "site_port", "hub"}, Prepare: n.prepareServer},
 		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},
 		reload.Step{Keys: []string{"nats.copy_kbit_per_s"}, Prepare: n.prepareCopyRate},
+		reload.Step{Keys: []string{"tunnel"}, Prepare: n.prepareTunnels},
 		reload.Step{Prepare: n.prepareDefinitions},
 	)
 	return reload.New(reload.Options{Config: n.config, Check: n.checkReload, Steps: steps, Notify: n.notify, Logger: n.logger})
@@ -95,4 +96,7 @@ func (n *Node) prepareCopyRate(next *config.Config) (reload.Change, error) {
 	return reload.Change{Apply: func() error { return n.call(func() { n.setCopyRate(next) }) }}, nil
 }
 
-func (n *Node) setCopyRate(cfg *config.Config) { n.copyRate = cfg.NATS.CopyKbitPerSecond * (1000 / 8) }
+func (n *Node) setCopyRate(cfg *config.Config) { n.copyRate = copyRate(cfg) }
+
+// copyRate returns nats.copy_kbit_per_s in bytes per second.
+func copyRate(cfg *config.Config) int { return cfg.NATS.CopyKbitPerSecond * (1000 / 8) }

@@ -63,6 +63,7 @@ func (n *Node) startServer() error {
 	if err := srv.Attach(); err != nil {
 		return err
 	}
+	n.serveTunnels(srv)
 	if n.call(func() { n.listens = true }) != nil {
 		return n.err
 	}

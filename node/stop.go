@@ -113,6 +113,7 @@ func (n *Node) run() {
 	n.notify.Stopping()
 	n.board.PublishStopping()
 	n.finishArchives()
+	n.tunnels.close()
 	time.Sleep(drainTime)
 	if err := n.member.Close(); err != nil && n.err == nil {
 		n.err = err

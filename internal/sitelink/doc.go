@@ -8,6 +8,7 @@
 //	consumer         to-north                   from-north
 //	deliveries       $JS.M.north.STREAM         $JS.S.north.STREAM
 //	responses        $JSC.R.north.…             $JSC.R.HUB.*.STREAM.from-north.*
+//	tunnels          $JS.north.API.TUNNEL.…     $JS.north.API.TUNNEL.OUT.*
 //
 // Every subject that a site may use contains its name, except for the request that lists a bucket. These names
 // are an interface between releases, because hubs and sites are upgraded separately.

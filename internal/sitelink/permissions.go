@@ -8,7 +8,7 @@ import (
 
 // Permissions returns what the hub allows a site. The hub enforces them itself, whatever server the site runs.
 func Permissions(hubDomain, site string, copies []Copy) *server.Permissions {
-	publish := []string{sitereport.DefaultPrefix + "." + site + ".*", InboxPrefix(site) + ".>"}
+	publish := []string{sitereport.DefaultPrefix + "." + site + ".*", InboxPrefix(site) + ".>", TunnelOf(site).ToHub("*")}
 	subscribe := []string{apiOf(site) + ".>", "$JSC.R." + site + ".>"}
 	allowRequest := func(request string) { // the hub checks a request both with and without its domain
 		publish = append(publish, apiOf(hubDomain)+"."+request, "$JS.API."+request)

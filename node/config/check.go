@@ -35,6 +35,7 @@ func (c *Config) check(further []func(*Config)) {
 	c.checkLog()
 	c.checkStan()
 	c.checkFleet()
+	c.checkTunnel()
 	c.checkArchive()
 	c.checkHTTP()
 	c.warnOfHub()

@@ -83,6 +83,8 @@ type Config struct {
 	SitePort *SitePort `toml:"site_port"`
 	// Hub is the invitation of this site. It is nil without the table.
 	Hub *Hub `toml:"hub"`
+	// Tunnel lets the administrators of that hub reach the members' ssh ports. It is nil without the table.
+	Tunnel *Tunnel `toml:"tunnel"`
 
 	definitions []definition.Written
 	source      source

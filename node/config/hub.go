@@ -105,6 +105,8 @@ func PeekHub(path string) (*Config, error) {
 		c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool { return !strings.HasPrefix(p.key, "hub") })
 		if c.Hub == nil {
 			c.source.complain("hub", "this is no invitation, because it has no [hub] table; `holdfast invite` writes one at the hub")
+		} else if c.Tunnel != nil {
+			c.source.complain("tunnel", tunnelInInvitation)
 		}
 	})
 }

@@ -106,6 +106,10 @@ func (m *merger) add(found sitepath.File, text string) {
 	complain := func(key, format string, args ...any) {
 		s.shape = append(s.shape, Problem{File: path, Line: lines.of(key), Text: fmt.Sprintf(format, args...)})
 	}
+	isSitesOwn := len(s.files) == 1 || found.Name == sitepath.SharedFile
+	if !isSitesOwn && hasKey(tree, "hub") && hasKey(tree, "tunnel") {
+		complain("tunnel", tunnelInInvitation)
+	}
 	includes := takeIncludes(tree, complain)
 	shifts := map[string]int{}
 	m.merge("", m.tree, tree, shifts, complain)

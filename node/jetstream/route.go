@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/sitelink"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/api"
 	"holdfast/node/jetstream/internal/deadletter"
@@ -72,6 +73,7 @@ func (d *Door) route(m *Message) {
 	m = d.authorize(m)
 	switch {
 	case m == nil:
+	case sitelink.IsTunnel(m.Subject): // not even a stream of all subjects records a tunnel
 	case bytes.HasPrefix(m.Subject, []byte(wire.DirectPrefix)):
 		checked := withoutReservedReply(m)
 		d.direct.Handle(checked)

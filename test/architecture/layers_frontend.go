@@ -8,7 +8,7 @@ const jetStreamParts = "node/jetstream/internal/"
 func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
 		"protocol", "node/machine", "node/internal/serving/frontend", "node/internal/serving/reserved", "node/internal/serving/header", "internal/heap",
-		"internal/consumerfilter", "internal/feature", "internal/migrateapi", "internal/sitelink", "internal/stanmap", "node/internal/serving/line", "node/internal/serving/definition", serving + "streamcheck",
+		"internal/consumerfilter", "internal/feature", "internal/migrateapi", "internal/sitelink", "internal/stanmap", "internal/line", "node/internal/serving/definition", serving + "streamcheck",
 		serving + "rights",
 	}
 	for _, part := range parts {
@@ -26,8 +26,8 @@ func jetStreamComponent(external []string, parts ...string) layer {
 var frontendLayers = map[string]layer{
 	"node/internal/serving/reserved": {pure: true},
 	serving + "rights":               {pure: true, imports: []string{"internal/feature", "node/machine"}, external: []string{natsSchema}},
-	"node/internal/serving/line":     {pure: true, imports: []string{"internal/heap"}},
-	"node/internal/serving/frontend": {pure: true, imports: []string{"node/internal/serving/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
+	"internal/line":                  {pure: true, imports: []string{"internal/heap"}},
+	"node/internal/serving/frontend": {pure: true, imports: []string{"internal/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
 
 	"node/internal/serving/definition": {pure: true, imports: []string{serving + "streamcheck", "internal/tomltext", "internal/sitelink", "internal/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
 

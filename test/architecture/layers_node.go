@@ -11,7 +11,7 @@ const (
 // nodeLayers are package node and the parts that it starts. frontendLayers has the packages below serving.
 var nodeLayers = map[string]layer{
 	"node": {imports: []string{
-		"internal/forecast", "internal/sitelink", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", ops + "backup",
+		"internal/forecast", "internal/sitelink", "internal/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", ops + "backup",
 		ops + "bugreport", ops + "collect/peerreport", ops + "collect/statusbuilder", ops + "collect/workmeter",
 		ops + "findings", ops + "monitor", ops + "monitor/stanz", ops + "monitorclient", ops + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
@@ -27,13 +27,13 @@ var nodeLayers = map[string]layer{
 	serving + "httpapi/listener": {},
 	serving + "httpapi/logins":   {},
 
-	embedding + "permit": {imports: []string{"node/config", serving + "rights"}},
+	embedding + "permit": {imports: []string{"internal/sitelink", "node/config", serving + "rights"}},
 	embedding + "natsembed": {imports: []string{
 		"internal/sitelink", "internal/sitepath", "internal/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
-		serving + "line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
+		"internal/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 	}},
 	embedding + "natsprivate": {},
-	embedding + "sitegate":    {imports: []string{"internal/sitelink", "internal/sitereport", embedding + "natsprivate", serving + "line"}},
+	embedding + "sitegate":    {imports: []string{"internal/sitelink", "internal/sitereport", embedding + "natsprivate", "internal/line"}},
 
 	process + "certs": {imports: []string{"node/config"}},
 	process + "host":  {},

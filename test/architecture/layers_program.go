@@ -9,7 +9,7 @@ var programLayers = map[string]layer{
 	"node/offline":    {imports: []string{serving + "header", ops + "archive", ops + "archive/objects", ops + "backup", "node/config", "node/machine", "protocol", "wal"}},
 	"":                {imports: []string{"internal/command/cli"}}, // main
 	"internal/command/cli": {imports: []string{"internal/sitepath", "internal/atomicfile", "internal/command/deploy", "internal/command/deploy/bundle", "internal/command/deploy/remote", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
-		"internal/fleet", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",
+		"internal/fleet", "internal/tunnel", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",
 		"internal/command/migrate", "internal/command/migrate/jsclient", "internal/command/migrate/natsstore", "internal/command/migrate/streaming"}},
 
 	"internal/webpage":  {},
@@ -29,6 +29,9 @@ var programLayers = map[string]layer{
 	"internal/sitelink":   {pure: true, imports: []string{"internal/sitereport"}, external: []string{natsSchema}},
 	"internal/sitereport": {pure: true, imports: []string{"internal/health"}},
 	"internal/health":     {pure: true},
+
+	"internal/tunnel":      {imports: []string{"internal/sitelink", "internal/sitereport", "internal/tunnel/pipe"}},
+	"internal/tunnel/pipe": {pure: true, imports: []string{"internal/line"}},
 
 	"internal/command/migrate":           {imports: []string{"internal/consumerfilter", "internal/command/migrate/jsclient", "internal/migrateapi", "node/machine"}},
 	"internal/command/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/term"
 
 	"holdfast/internal/command/deploy"
+	"holdfast/internal/command/site"
 	"holdfast/internal/fleet"
 	"holdfast/internal/sitereport"
 )
@@ -110,17 +111,22 @@ func hubFlags(cmd *cobra.Command) func(...nats.Option) (*nats.Conn, error) {
 		if hub == nil {
 			return connect(options...)
 		}
-		admin, err := hub.FleetLogin()
-		if err != nil {
-			return nil, err
-		}
-		as := login{authority: admin.Authority}
-		conn, err := as.connect(cmd, admin.URL, append(options, nats.UserInfo(admin.User, admin.Password))...)
-		if err != nil && admin.PreviousUser != "" { // the new password may not be deployed yet
-			return as.connect(cmd, admin.URL, append(options, nats.UserInfo(admin.PreviousUser, admin.PreviousPassword))...)
-		}
-		return conn, err
+		return connectAsAdmin(cmd, hub, options...)
 	}
+}
+
+// connectAsAdmin logs in at a hub as an administrator of the sites' account.
+func connectAsAdmin(cmd *cobra.Command, hub *site.Site, options ...nats.Option) (*nats.Conn, error) {
+	admin, err := hub.FleetLogin()
+	if err != nil {
+		return nil, err
+	}
+	as := login{authority: admin.Authority}
+	conn, err := as.connect(cmd, admin.URL, append(options, nats.UserInfo(admin.User, admin.Password))...)
+	if err != nil && admin.PreviousUser != "" { // the new password may not be deployed yet
+		return as.connect(cmd, admin.URL, append(options, nats.UserInfo(admin.PreviousUser, admin.PreviousPassword))...)
+	}
+	return conn, err
 }
 
 // flagsToCheck names the flags that can mend a failed connection.

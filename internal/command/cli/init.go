@@ -60,6 +60,7 @@ directory, so that you can try the cluster on one machine.`,
 	secure := cmd.Flags().Bool("secure", false, "also write site.toml, certificates and users")
 	hub := cmd.Flags().String("hub", "", "join a hub with the `FILE` that holdfast invite has written; it needs --secure")
 	storage := storageFlags(cmd)
+	tunnel := cmd.Flags().Bool("tunnel", false, "let the hub's administrators reach the members' ssh ports; it needs --hub")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		layout, err := site.NewLayout(*cluster, *secure, args)
 		if err == nil {
@@ -71,6 +72,10 @@ directory, so that you can try the cluster on one machine.`,
 		if err != nil {
 			return usageError{err}
 		}
+		if *tunnel && *hub == "" {
+			return usagef("--tunnel needs --hub, because the tunnel leads through the uplink")
+		}
+		layout.Tunnel = *tunnel
 		if *hub != "" {
 			if !*secure {
 				return usagef("--hub needs --secure, because the site's clients can reach the hub")

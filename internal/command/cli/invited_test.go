@@ -102,6 +102,7 @@ func TestInvitedSites(t *testing.T) {
 		{"a wiped site gets everything again", f.testWipe},
 		{"a site waits at its daily limit", f.testDailyLimit},
 		{"a site is thrown out", f.testThrowingOut},
+		{"the hub's administrators reach ssh through a tunnel", f.testTunnel},
 	} {
 		if !t.Run(step.name, step.run) {
 			t.Fatalf("hub: %q\nnorth: %q\nsouth: %q", f.hub.logged(), f.north.logged(), f.south.logged())

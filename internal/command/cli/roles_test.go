@@ -50,6 +50,7 @@ var forAdministrators = []string{
 	"$JS.API.STREAM.MSG.DELETE.ORDERS", "$JS.API.STREAM.SNAPSHOT.PAYMENTS", "$JS.API.STREAM.RESTORE.COPY", "$JS.API.STREAM.MIGRATE.BEGIN.COPY",
 	"$JS.API.CONSUMER.PAUSE.ORDERS.audit", "$JS.API.STREAM.LEADER.STEPDOWN.ORDERS", "$JS.hub.API.STREAM.DELETE.ORDERS",
 	"$JS.holdfast-stan.API.CLAIM.test-cluster", "$SYS.REQ.ACCOUNT.PING.CONNZ", "$SYS.REQ.SERVER.PING.CONNZ",
+	"$JS.north.API.TUNNEL.CALL.id", "$JS.north.API.TUNNEL.IN.n1.id", "$JS.north.API.TUNNEL.OUT.id",
 }
 
 // readsOf are the ways to get at the messages of a stream.

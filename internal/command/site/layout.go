@@ -31,6 +31,9 @@ type Layout struct {
 	Local   bool // all members are on loopback
 	Secure  bool // the site gets site.toml, an authority and users
 
+	// Tunnel lets the administrators of the hub reach the members' ssh ports.
+	Tunnel bool
+
 	hub        *config.Hub // nil unless the site joins a hub
 	invitation []byte      // the file of hub
 	storage    storage

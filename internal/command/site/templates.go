@@ -103,7 +103,11 @@ member = [
 			text += fmt.Sprintf("  { name = %q, mesh = %q, routes = %q },\n", m.Name, m.Mesh(), m.Routes())
 		}
 	}
-	return text + "]\n" + l.sharedArchive()
+	text += "]\n"
+	if l.Tunnel {
+		text += "\n# The hub's administrators can reach the members' ssh ports. Remove the table to end that.\n[tunnel]\nssh_port = 22\n"
+	}
+	return text + l.sharedArchive()
 }
 
 // The accounts have names from the start, so that a later hub moves no streams.

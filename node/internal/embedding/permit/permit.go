@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/sitelink"
 	"holdfast/node/config"
 	"holdfast/node/internal/serving/rights"
 )
@@ -18,7 +19,7 @@ var privateInboxes = inboxOf(&config.User{Name: "*"})
 // alwaysDenied are closed to everybody but administrators, even if a publish list names them.
 var alwaysDenied = []string{
 	"$SYS.REQ.ACCOUNT.PING.CONNZ", "$SYS.REQ.SERVER.PING.CONNZ", // they show the queue group of the streams
-	api + "STREAM.MIGRATE.>", api + "HOLDFAST.>", "$JS.holdfast-stan.API.>",
+	api + "STREAM.MIGRATE.>", api + "HOLDFAST.>", "$JS.holdfast-stan.API.>", sitelink.AllTunnels,
 }
 
 const sharedInboxes = rights.SharedInboxPrefix + ">"
@@ -81,6 +82,9 @@ func (a *Account) Permissions(u *config.User) (*server.Permissions, error) {
 	g.publish.Allow = append([]string{"$SYS.REQ.USER.INFO"}, u.Publish...) // never empty: an empty list allows everything
 	g.publish.Deny = slices.Clone(alwaysDenied)
 	g.subscribe.Allow = append([]string{inboxOf(u)}, u.Subscribe...)
+	if overlaps(u.Subscribe, sitelink.AllTunnels) {
+		g.subscribe.Deny = append(g.subscribe.Deny, sitelink.AllTunnels)
+	}
 	if u.SharedInbox {
 		g.subscribe.Allow = append(g.subscribe.Allow, sharedInboxes)
 	}

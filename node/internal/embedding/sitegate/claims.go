@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/line"
 	"holdfast/internal/sitelink"
 	"holdfast/node/internal/embedding/natsprivate"
-	"holdfast/node/internal/serving/line"
 )
 
 const (

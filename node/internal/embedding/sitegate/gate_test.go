@@ -13,8 +13,8 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"holdfast/internal/line"
 	"holdfast/internal/sitelink"
-	"holdfast/node/internal/serving/line"
 )
 
 func newTestGate() (*Gate, *Table) {

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"log/slog"
 
-	"holdfast/node/internal/serving/line"
+	"holdfast/internal/line"
 	"holdfast/node/machine"
 )
 

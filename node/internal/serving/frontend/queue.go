@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"holdfast/node/internal/serving/line"
+	"holdfast/internal/line"
 	"holdfast/node/machine"
 )
 

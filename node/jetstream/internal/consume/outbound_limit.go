@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"holdfast/node/internal/serving/line"
+	"holdfast/internal/line"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

@@ -1,0 +1,43 @@
+package natsembed
+
+import (
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/sitelink"
+	"holdfast/node/internal/embedding/natsprivate"
+)
+
+// HubLink is this member's own uplink to the hub that has invited the site. It outlives the uplink's connections, and
+// needs neither the event loop nor a leader. Two values are equal if they have the same account.
+type HubLink struct {
+	nats    *server.Server
+	account *server.Account
+	login   string
+}
+
+// HubLink returns the uplink as of the last reload. It returns false if there is none for that site.
+func (s *Server) HubLink(site string) (HubLink, bool) {
+	login, remotes := sitelink.Login(site), s.remotesInForce()
+	i := slices.IndexFunc(remotes, func(remote *server.RemoteLeafOpts) bool { return natsprivate.HasLogin(remote, login) })
+	if i < 0 {
+		return HubLink{}, false
+	}
+	account := natsprivate.Loaded(s.nats, remotes[i].LocalAccount)
+	return HubLink{s.nats, account, login}, account != nil
+}
+
+// Subscribe passes on the messages that come from the hub, and none of the site's own clients. take must neither block
+// nor keep the message.
+func (h HubLink) Subscribe(subject string, take func(subject string, message []byte)) error {
+	return natsprivate.SubscribeToRemote(h.account, subject, h.login, take)
+}
+
+// Send publishes a message, and owns it afterwards.
+func (h HubLink) Send(subject string, message []byte) error {
+	return natsprivate.Publish(h.nats, h.account, subject, message)
+}
+
+// Reaches reports whether anybody subscribes to a subject.
+func (h HubLink) Reaches(subject string) bool { return h.account.SubscriptionInterest(subject) }
