@@ -13,7 +13,7 @@ import (
 
 func deployCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "deploy",
+		Use:   "deploy [DIR...]",
 		Short: "Install a site on its machines, or apply its changes",
 		Long: `Bring the machines to the state of the directory that init has written. The command
 logs in with ssh, checks the files on every machine and against the cluster, shows a
@@ -25,6 +25,10 @@ It installs this program, unless a machine has a later release, a package or ano
 architecture. It never finalizes an upgrade, and never changes a store. If a machine
 is unreachable, it deploys to the others and exits with 1.
 
+With several directories, it shows one summary and asks once. It deploys one site,
+then several at a time, and stops at the first failure. It exits with 1 unless all
+sites are done. ssh must then log in without a question.
+
 It stops if a machine has a deployment that this directory does not know. --fetch
 then brings the directory up to date. With --from, it rebuilds a lost directory.
 
@@ -33,6 +37,7 @@ decrypts the source on this machine. An archive needs space for one store in $TM
 or /var/tmp. Until a run has finished, no node starts without that data.`,
 		Example: `  holdfast deploy
   holdfast deploy --user pi --package dist/holdfast_0.6.0_linux_arm64.tar.gz
+  holdfast deploy --via hub sites/*
   holdfast deploy --dir rebuilt --fetch --from 10.0.0.1
   holdfast deploy --restore --from vault/holdfast.backup`,
 	}
@@ -49,6 +54,7 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 	flags.BoolVar(&options.TakeOver, "take-over", false, "also replace deployments that the directory does not know")
 	flags.BoolVar(&options.Overwrite, "overwrite", false, "replace the files that were edited on the machines")
 	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "wait up to this `DURATION` for each step of the nodes, and for a lost connection")
+	many := manySitesFlags(cmd)
 	options.Confirm = confirmFlag(cmd)
 	restore := siteRestoreFlags(cmd)
 	_ = cmd.MarkFlagDirname("dir") // fails only for an unknown flag
@@ -56,7 +62,13 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 	cmd.MarkFlagsMutuallyExclusive("fetch", "overwrite")
 	cmd.MarkFlagsMutuallyExclusive("fetch", "dry-run")
 	cmd.MarkFlagsMutuallyExclusive("fetch", "take-over")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+	cmd.RunE = func(cmd *cobra.Command, directories []string) error {
+		if err := many.check(cmd, directories); err != nil {
+			return err
+		}
+		if len(directories) == 1 {
+			options.Directory = directories[0]
+		}
 		if options.Timeout <= 0 {
 			return usagef("--timeout %s: must be more than 0", options.Timeout)
 		}
@@ -70,6 +82,9 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 		options.Version, options.Out = cmd.Root().Version, cmd.OutOrStdout()
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 		defer stop()
+		if many.applies(directories) {
+			return many.run(ctx, cmd, options, directories)
+		}
 		return deploy.Run(ctx, options)
 	}
 	return cmd

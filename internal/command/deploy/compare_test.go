@@ -15,7 +15,7 @@ import (
 )
 
 // reportsAsNorth are the keys that make a world report to a hub.
-const reportsAsNorth = "fleet.site = \"north\"\n"
+const reportsAsNorth = "hub.site = \"north\"\n"
 
 // fleetView returns what a hub makes of the reports of the running nodes.
 func (w *world) fleetView(release string) *fleet.View {

@@ -38,6 +38,9 @@ type Options struct {
 	// Confirm shows the plan and asks.
 	Confirm func(plan string) bool
 	Out     io.Writer
+
+	unattended    bool // ssh must not ask on the terminal, because other sites use it too
+	defersRelease bool // the plan is only shown, so no release is uploaded for it
 }
 
 var errDeclined = errors.New("not confirmed; nothing was changed")

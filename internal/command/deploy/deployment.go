@@ -22,6 +22,11 @@ type deployment struct {
 	plan     *plan.Plan
 	data     *Data  // of a restore, or nil
 	notes    string // of the checks on the machines
+
+	// lastCheck may forbid the first change of a machine. failing is called when a failed change is about to be taken
+	// back, which may take long. Both do nothing unless the caller sets them.
+	lastCheck func() error
+	failing   func()
 }
 
 // makePlan changes neither the directory nor what a machine runs. Unless it fails, the caller closes the machines.
@@ -32,6 +37,7 @@ func makePlan(ctx context.Context, options Options, releases []*plan.Release, co
 	}
 	dir.site.Warn(options.Out)
 	d := &deployment{options: options, releases: releases, connect: connect, dir: dir}
+	d.lastCheck, d.failing = func() error { return nil }, func() {}
 	defer func() {
 		if err != nil {
 			d.machines.close()
@@ -66,6 +72,9 @@ func (d *deployment) compare() (err error) {
 	if err == nil && d.options.Via != "" {
 		d.plan.UseUplink()
 	}
+	if err == nil && d.options.defersRelease {
+		d.plan.DeferRelease()
+	}
 	return err
 }
 
@@ -77,12 +86,18 @@ func (d *deployment) String() string {
 // empty reports whether there is nothing to ask the operator about.
 func (d *deployment) empty() bool { return d.plan.Empty() && len(d.dir.steps) == 0 }
 
+// incompleteError means that a deployment has succeeded on all machines but the unreachable ones.
+type incompleteError struct{ error }
+
 // carryOut performs a plan that has no objection, and that the operator has confirmed.
 func (d *deployment) carryOut(ctx context.Context) error {
 	if err := d.prepareDirectory(ctx); err != nil {
 		return err
 	}
 	if err := d.stageAgain(ctx); err != nil {
+		return err
+	}
+	if err := d.lastCheck(); err != nil {
 		return err
 	}
 	if err := d.dir.recordHostKeys(d.plan.Changes); err != nil {
@@ -92,12 +107,16 @@ func (d *deployment) carryOut(ctx context.Context) error {
 		return err
 	}
 	r := &rollout{plan: d.plan, machines: d.machines, connect: d.connect, out: d.options.Out, timeout: d.options.Timeout, remember: d.dir.remember}
+	r.failing = d.failing
 	run := r.run
 	if d.data != nil {
 		r.data, run = d.data, r.runRestore
 	}
-	if err := errors.Join(run(ctx), absence(d.plan)); err != nil {
-		return err
+	if err := run(ctx); err != nil {
+		return errors.Join(err, absence(d.plan))
+	}
+	if err := absence(d.plan); err != nil {
+		return incompleteError{err}
 	}
 	if err := r.awaitDefinitions(ctx); err != nil {
 		return fmt.Errorf("the machines have the directory's files, but not everything in them is applied:\n%w", err)

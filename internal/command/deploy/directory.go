@@ -124,7 +124,9 @@ func (d *directory) read(from *site.Site, selected func(name string) bool) error
 		if err != nil {
 			return err
 		}
-		if cfg.Fleet != nil {
+		if cfg.Hub != nil {
+			d.reportsAs = cfg.Hub.Site
+		} else if cfg.Fleet != nil {
 			d.reportsAs = cmp.Or(cfg.Fleet.Site, cfg.Cluster.Name)
 		}
 		member := memberOf(m)

@@ -46,8 +46,16 @@ func connectBySSH(options Options) connector {
 		return connectThroughUplink(options)
 	}
 	return func(ctx context.Context, host string) (machine, error) {
-		return remote.Connect(ctx, options.User, host)
+		return remote.Connect(ctx, options.User, host, options.forSSH()...)
 	}
+}
+
+// forSSH returns further arguments of ssh.
+func (o Options) forSSH() []string {
+	if o.unattended {
+		return []string{"-o", "BatchMode=yes"}
+	}
+	return nil
 }
 
 func (m machines) close() {

@@ -27,6 +27,7 @@ type rollout struct {
 	out      io.Writer
 	timeout  time.Duration
 	remember func(*plan.Member, plan.Record) error // keeps the record of a finished machine on the workstation
+	failing  func()                                // learns of a failure before it is taken back
 
 	data     *Data // of a restore, or nil
 	trialID  string

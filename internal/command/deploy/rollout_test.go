@@ -23,10 +23,11 @@ import (
 // world is a site whose machines are models. TestDeploy in systemd has real ones.
 type world struct {
 	*testing.T
-	dir   string
-	nodes map[string]*model // by host
-	units plan.Files        // of the release that deploys
-	out   bytes.Buffer
+	dir     string
+	members []string
+	nodes   map[string]*model // by host
+	units   plan.Files        // of the release that deploys
+	out     bytes.Buffer
 
 	cluster cluster
 
@@ -62,10 +63,12 @@ type model struct {
 
 var memberNames = []string{"n1", "n2", "n3"}
 
-func newWorld(t *testing.T) *world {
-	w := &world{T: t, dir: t.TempDir(), nodes: map[string]*model{}}
+func newWorld(t *testing.T) *world { return newWorldOf(t, memberNames) }
+
+func newWorldOf(t *testing.T, members []string) *world {
+	w := &world{T: t, dir: t.TempDir(), members: members, nodes: map[string]*model{}}
 	w.write("nats.conf", "# users\n")
-	for _, name := range memberNames {
+	for _, name := range members {
 		w.nodes[name+".test"] = &model{world: w, name: name, files: map[string]plan.Found{}}
 		w.must(os.Mkdir(filepath.Join(w.dir, name), 0o700))
 		w.must(os.Symlink("../nats.conf", filepath.Join(w.dir, name, "nats.conf")))
@@ -75,9 +78,9 @@ func newWorld(t *testing.T) *world {
 }
 
 func (w *world) configure(keys string) {
-	for _, name := range memberNames {
+	for _, name := range w.members {
 		text := fmt.Sprintf("%sname = %q\n[cluster]\nname = \"edge\"\n", keys, name)
-		for _, member := range memberNames {
+		for _, member := range w.members {
 			text += fmt.Sprintf("[[cluster.member]]\nname = %[1]q\nmesh = \"%[1]s.test:7422\"\nroutes = \"%[1]s.test:6222\"\n", member)
 		}
 		w.write(name+"/holdfast.toml", text)

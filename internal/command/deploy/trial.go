@@ -74,6 +74,7 @@ func (r *rollout) takeBack(ctx context.Context, cause error) error {
 	if ctx.Err() != nil || len(tried) == 0 {
 		return cause
 	}
+	r.failing()
 	fmt.Fprintln(r.out, "the deployment has failed; taking it back")
 	needsRestart, problems := make([]bool, len(tried)), make([]error, len(tried))
 	regained := make([]machine, len(tried))

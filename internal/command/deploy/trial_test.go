@@ -142,7 +142,7 @@ func (m *model) cutPower() {
 // all returns a fault of all machines.
 func (w *world) all(fault func(*model)) func() {
 	return func() {
-		for _, name := range memberNames {
+		for _, name := range w.members {
 			fault(w.node(name))
 		}
 	}

@@ -26,7 +26,7 @@ func connectThroughUplink(options Options) connector {
 		if err != nil {
 			return nil, err
 		}
-		return remote.ConnectThrough(ctx, options.User, destination, tunnel)
+		return remote.ConnectThrough(ctx, options.User, destination, tunnel, options.forSSH()...)
 	}
 }
 

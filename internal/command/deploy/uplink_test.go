@@ -95,7 +95,7 @@ func (m *model) hasUplink() bool {
 }
 
 func (w *world) anyNode(has func(*model) bool) bool {
-	return slices.ContainsFunc(memberNames, func(name string) bool { return has(w.node(name)) })
+	return slices.ContainsFunc(w.members, func(name string) bool { return has(w.node(name)) })
 }
 
 func (w *world) acceptsTunnel() bool {

@@ -13,11 +13,29 @@ func shortName(path string) string { return strings.TrimPrefix(path, ConfigDirec
 
 // String returns the plan for the operator, with a line for each step.
 func (p *Plan) String() string {
+	return p.describe(func(c *Change) string { return c.Member.String() })
+}
+
+// Brief is String without the members' addresses, and without their names if all have the same steps. So it is the same
+// for sites that get the same change.
+func (p *Plan) Brief() string {
+	differs := func(c *Change) bool { return !slices.Equal(c.steps(true), p.Changes[0].steps(true)) }
+	if len(p.Absent) > 0 || slices.ContainsFunc(p.Changes, differs) {
+		return p.describe(func(c *Change) string { return c.Member.Name })
+	}
+	return p.describe(func(*Change) string { return "each member" })
+}
+
+// describe shows the steps of neighbours with the same title once.
+func (p *Plan) describe(title func(*Change) string) string {
 	var b strings.Builder
 	b.WriteString(p.describeTrial() + p.describeUplink() + p.describeSite() + p.describeRestore())
 	restarts := false
-	for _, c := range p.Changes {
-		fmt.Fprintf(&b, "%s:\n", c.Member)
+	for i, c := range p.Changes {
+		if i > 0 && title(c) == title(p.Changes[i-1]) {
+			continue
+		}
+		fmt.Fprintf(&b, "%s:\n", title(c))
 		for _, step := range c.steps(p.Outlook.matches()) {
 			fmt.Fprintf(&b, "  %s\n", step)
 		}

@@ -29,14 +29,21 @@ type Uplink struct {
 // UseUplink adapts a new plan to a slow line that the change itself may break.
 func (p *Plan) UseUplink() {
 	p.ThroughUplink = true
+	p.DeferRelease()
 	for _, c := range p.Changes {
-		if c.NewProgram() {
-			c.Delivery = Deferred
-		}
 		// A reload may keep the open connection, and so hide that the next dial fails. It would also reach all members
 		// at once, whereas the restarts stop at the first member that loses its uplink.
 		if c.Machine.Running && !c.Member.Leaving && c.changesDial() {
 			c.Due.Restart, c.Due.Reload = true, c.Due.Secret
+		}
+	}
+}
+
+// DeferRelease keeps a new release out of the uploads before the question.
+func (p *Plan) DeferRelease() {
+	for _, c := range p.Changes {
+		if c.NewProgram() {
+			c.Delivery = Deferred
 		}
 	}
 }

@@ -114,8 +114,8 @@ func destinationOf(user, host string) (arguments []string, err error) {
 }
 
 // Connect logs in, as user unless that is "". ssh may ask on the terminal, so connect to one machine at a time.
-func Connect(ctx context.Context, user, host string) (*Session, error) {
-	s := &Session{}
+func Connect(ctx context.Context, user, host string, sshOptions ...string) (*Session, error) {
+	s := &Session{options: sshOptions}
 	if err := s.open(ctx, user, host); err != nil {
 		return nil, err
 	}

@@ -47,12 +47,12 @@ func (t Tunnel) options() (arguments []string) {
 }
 
 // ConnectThrough is Connect through a tunnel. The host only selects the settings in the operator's configuration of ssh.
-func ConnectThrough(ctx context.Context, user, host string, t Tunnel) (*Session, error) {
+func ConnectThrough(ctx context.Context, user, host string, t Tunnel, sshOptions ...string) (*Session, error) {
 	alias := HostKeyAlias(t.Site, t.Member)
 	if !word.MatchString(alias) {
 		return nil, fmt.Errorf("ssh cannot know a machine by the name %q; rename the member", alias)
 	}
-	s := &Session{options: t.options(), trial: Trial{Timeout: t.Timeout, Lost: t.Lost}}
+	s := &Session{options: append(t.options(), sshOptions...), trial: Trial{Timeout: t.Timeout, Lost: t.Lost}}
 	err := s.open(ctx, user, host)
 	if err == nil {
 		return s, nil
