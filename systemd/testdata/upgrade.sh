@@ -83,7 +83,7 @@ each holdfast health --wait 2m
 
 # Only a copy of one archive survives. The first restore fails, and the machine with its data reboots.
 each "$shut_down"
-mkdir ~/vault
+mkdir ~/vault ~/tmp && export TMPDIR=~/tmp
 on n3 'tar -C "/var/my archive" -cf - .' | tar -C ~/vault -xf -
 each 'rm -r "/var/my archive"'
 on n3 'install -D -m 644 /dev/stdin /run/systemd/system/holdfast.service.d/fail.conf && systemctl daemon-reload' <<<$'[Service]\nExecStartPre=/bin/false'
@@ -101,4 +101,4 @@ said 'restore cluster "plain" with its data up to 20'
 each test ! -e /etc/systemd/system/holdfast.service.d/restore.conf
 refused --restore --from ~/vault
 said 'a restore overwrites nothing'
-[ -z "$(ls /var/tmp)" ]
+[ -z "$(ls ~/tmp)" ]

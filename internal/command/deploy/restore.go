@@ -56,7 +56,7 @@ func (r *rollout) runRestore(ctx context.Context) error {
 		err = r.doEverywhere(ctx, remote.RemoveGate)
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nthe restore is unfinished, and until then no node starts at a boot; run the command again", err)
+		return fmt.Errorf("%w\nthe restore is unfinished, so no node starts at a boot; run the command again", err)
 	}
 	return nil
 }

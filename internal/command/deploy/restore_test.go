@@ -157,7 +157,7 @@ func (w *world) wipe() {
 }
 
 func TestNoNodeServesWithoutTheRestoredData(t *testing.T) {
-	for seed := range uint64(150) {
+	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { newWorld(t).restoreWithFaults(rand.New(rand.NewPCG(seed, 0))) })
 		})

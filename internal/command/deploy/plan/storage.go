@@ -61,16 +61,13 @@ func (c Config) Units() Files {
 	if c.RAMDiskMB > 0 {
 		text := fmt.Sprintf("[Unit]\nDescription=Holdfast: the RAM disk of the store\n[Mount]\nWhat=holdfast\nWhere=%s\nType=tmpfs\n"+
 			"Options=size=%dm,mode=0700,nosuid,nodev,noexec\n", c.Store, c.RAMDiskMB)
-		units[UnitDirectory+MountUnit(c.Store)] = NewFile([]byte(generated+text), 0o644)
+		units[UnitDirectory+mountUnit(c.Store)] = NewFile([]byte(generated+text), 0o644)
 		service += fmt.Sprintf(adopt, c.Store)
 		service += fmt.Sprintf("# A mounted RAM disk gets a new size, and keeps its files.\n"+
 			"ExecStartPre=-+/bin/sh -c 'mount -o remount,size=%dm \"$$0\"' \"%s\"\n", c.RAMDiskMB, c.Store)
 	}
 	if c.ArchiveDir != "" {
-		var mounts []string
-		for dir := c.ArchiveDir; len(dir) > 1; dir = path.Dir(dir) {
-			mounts = append(mounts, MountUnit(dir))
-		}
+		mounts := MountUnits(c.ArchiveDir)
 		unit += fmt.Sprintf("# The node waits for the archive's disk, but also starts without it.\nWants=%[1]s\nAfter=%[1]s\n", strings.Join(mounts, " "))
 		service += fmt.Sprintf("ReadWritePaths=\"-%s\"\n", c.ArchiveDir) + fmt.Sprintf(adopt, c.ArchiveDir)
 	}
@@ -86,8 +83,16 @@ func fitsUnit(dir string) bool {
 	return path.IsAbs(dir) && dir != "/" && !strings.ContainsFunc(dir, special)
 }
 
-// MountUnit returns the name that systemd demands for the mount of a directory.
-func MountUnit(dir string) string {
+// MountUnits returns the units of all mounts on which a directory may lie.
+func MountUnits(dir string) (units []string) {
+	for ; len(dir) > 1; dir = path.Dir(dir) {
+		units = append(units, mountUnit(dir))
+	}
+	return units
+}
+
+// mountUnit returns the name that systemd demands for the mount of a directory.
+func mountUnit(dir string) string {
 	var name strings.Builder
 	for i, b := range []byte(strings.Trim(dir, "/")) {
 		alphanumeric := b < unicode.MaxASCII && (unicode.IsLetter(rune(b)) || unicode.IsDigit(rune(b)))

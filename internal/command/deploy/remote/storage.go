@@ -51,10 +51,7 @@ func (s *Session) Restore(ctx context.Context, c plan.Config, write func(io.Writ
 	if err != nil {
 		return err
 	}
-	mount := ""
-	if c.RAMDiskMB > 0 {
-		mount = plan.MountUnit(c.Store)
-	}
+	request := s.request("restore", append([]string{s.id, c.Store}, plan.MountUnits(c.Store)...)...)
 	input, feed := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
@@ -63,7 +60,7 @@ func (s *Session) Restore(ctx context.Context, c plan.Config, write func(io.Writ
 	}()
 	var complaints bytes.Buffer
 	cmd := s.ssh(ctx, connection, "ControlMaster=no")
-	cmd.Stdin, cmd.Stderr = io.MultiReader(bytes.NewReader(s.request("restore", s.id, c.Store, mount)), input), &complaints
+	cmd.Stdin, cmd.Stderr = io.MultiReader(bytes.NewReader(request), input), &complaints
 	err = cmd.Run()
 	input.Close()
 	unwritten := <-written

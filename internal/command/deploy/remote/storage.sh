@@ -59,14 +59,18 @@ close_gate() {
 	systemctl daemon-reload
 }
 
-# restore SESSION STORE MOUNT: makes the backup on the input the store. MOUNT is the unit of its RAM disk, or empty.
+# restore SESSION STORE MOUNT...: makes the backup on the input the store. It first starts those of the mounts that
+# exist, because the start of the service would put them over the store.
 restore() {
 	is_session "$1" || fail "it has rebooted, or another deployment has been there"
-	shift
-	[ -z "$2" ] || systemctl start "$2" </dev/null
-	mkdir -p "$1"
-	chown holdfast:holdfast "$1"
-	chmod 700 "$1"
+	store=$2
+	shift 2
+	for mount; do
+		[ "$(systemctl show --property=LoadState --value -- "$mount")" != loaded ] || systemctl start -- "$mount"
+	done </dev/null
+	mkdir -p "$store"
+	chown holdfast:holdfast "$store"
+	chmod 700 "$store"
 	CREDENTIALS_DIRECTORY=/etc/credstore "$(program)" restore --config $config/holdfast.toml --file -
 }
 
