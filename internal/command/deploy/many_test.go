@@ -408,6 +408,18 @@ func TestASiteIsLeftAloneIfItsPlanDoesMoreThanWasConfirmed(t *testing.T) {
 	})
 }
 
+func TestCertificatesThatEachPlanSignsAnewAreNoChangeOfThePlan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := misdatedSite(t)
+		w.members = memberNames
+		s := &shops{T: t, all: []*shop{{world: w}}, program: "program", parallel: 1, direct: true}
+		s.expect(Options{}, Deployed)
+		s.contains(s.question, "this machine:\n    renew DIR/")
+		w.wantRenewed()
+		s.expect(Options{}, UpToDate)
+	})
+}
+
 func TestSitesWithAProblemComeLastAndAreNotCalledDone(t *testing.T) {
 	withShops(t, 4, func(s *shops) {
 		s.each(func(p *shop) { p.write("nats.conf", "# more users\n") })
