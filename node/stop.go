@@ -34,6 +34,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.server.AnnounceStop()
 	n.handOver(ctx)
 	n.drain(ctx)
+	n.tunnels.close() // while the loop still sends their last frames
 	n.mail.call(func() {
 		n.archives.orderly = true
 		n.member.Finish()

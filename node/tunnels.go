@@ -2,17 +2,24 @@ package node
 
 import (
 	"cmp"
+	"errors"
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"holdfast/internal/tunnel"
+	"holdfast/node/bus"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/reload"
 )
 
-const defaultSSHPort = 22
+const (
+	defaultSSHPort = 22
+	// maxQueuedFrames bounds the responses that a hub can make wait for the loop.
+	maxQueuedFrames = 8192
+)
 
 // tunnels connects a site's tunnel server to its uplink. The server also runs while the tunnel is off, to say so.
 type tunnels struct {
@@ -52,13 +59,37 @@ func (n *Node) followTunnels(cfg *config.Config) {
 		return
 	}
 	t.subscribed[link] = true
+	up := &uplink{HubLink: link, node: n}
 	for _, subject := range t.server.Subjects() {
-		err := link.Subscribe(subject, func(subject string, message []byte) { t.server.Receive(link, subject, message) })
-		if err != nil {
-			n.logger.Warn("the hub cannot open tunnels to this member", "error", err)
-			return
-		}
+		link.Watch(subject, func(subject string, message []byte) { t.server.Receive(up, subject, message) })
+		_ = up.onLoop(func(own *bus.Link) { own.Subscribe(subject, "") }) // nothing is queued yet
 	}
+}
+
+// uplink sends a tunnel's messages through the link of the uplink's account, which the loop owns.
+type uplink struct {
+	natsembed.HubLink
+	node   *Node
+	queued atomic.Int32
+}
+
+func (u *uplink) Send(subject string, message []byte) error {
+	return u.onLoop(func(own *bus.Link) { own.Publish([]byte(subject), nil, nil, message) })
+}
+
+// onLoop does not wait for the loop.
+func (u *uplink) onLoop(use func(*bus.Link)) error {
+	if u.queued.Add(1) > maxQueuedFrames {
+		u.queued.Add(-1)
+		return errors.New("the member that carries the tunnel is too busy; connect again")
+	}
+	u.node.mail.call(func() {
+		u.queued.Add(-1)
+		if own, _, _ := u.node.links.Find(u.Account()); own != nil {
+			use(own)
+		}
+	})
+	return nil
 }
 
 func (t *tunnels) close() {

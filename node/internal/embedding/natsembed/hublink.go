@@ -9,8 +9,8 @@ import (
 	"holdfast/node/internal/embedding/natsprivate"
 )
 
-// HubLink is this member's own uplink to the hub that has invited the site. It outlives the uplink's connections, and
-// needs neither the event loop nor a leader. Two values are equal if they have the same account.
+// HubLink is this member's own uplink to the hub that has invited the site. It outlives the uplink's connections.
+// Two values are equal if they have the same account.
 type HubLink struct {
 	nats    *server.Server
 	account *server.Account
@@ -28,15 +28,13 @@ func (s *Server) HubLink(site string) (HubLink, bool) {
 	return HubLink{s.nats, account, login}, account != nil
 }
 
-// Subscribe passes on the messages that come from the hub, and none of the site's own clients. take must neither block
-// nor keep the message.
-func (h HubLink) Subscribe(subject string, take func(subject string, message []byte)) error {
-	return natsprivate.SubscribeToRemote(h.account, subject, h.login, take)
-}
+// Account returns the name of the uplink's account.
+func (h HubLink) Account() string { return h.account.GetName() }
 
-// Send publishes a message, and owns it afterwards.
-func (h HubLink) Send(subject string, message []byte) error {
-	return natsprivate.Publish(h.nats, h.account, subject, message)
+// Watch shows the messages that come from the hub, and none of the site's own clients. The hub sends them only if the
+// account's link subscribes too. see must neither block nor keep the message.
+func (h HubLink) Watch(subject string, see func(subject string, message []byte)) {
+	natsprivate.InterceptRemote(h.nats, h.account, subject, h.login, see)
 }
 
 // Reaches reports whether anybody subscribes to a subject.

@@ -137,6 +137,10 @@ func (s Sender) RouteTo(to *Target, label []byte) {
 //
 // No other server learns of the member, and it does not count as a responder unless it takes the message.
 func Intercept(s *server.Server, a *server.Account, subject, queue string, take func(Sender) bool) {
+	intercept(s, a, subject, queue, func(sender Sender, _ string, _ []byte) bool { return take(sender) })
+}
+
+func intercept(s *server.Server, a *server.Account, subject, queue string, take func(sender Sender, subject string, message []byte) bool) {
 	l := layout()
 	owner, sub := reflect.New(l.client), reflect.New(l.subscription)
 	*field[int](owner, "kind") = server.ACCOUNT
@@ -151,8 +155,8 @@ func Intercept(s *server.Server, a *server.Account, subject, queue string, take 
 		*field[[]byte](sub, "queue") = []byte(queue)
 	}
 	*field[bool](sub, "si") = true // like a service import, it reports through the sender whether it has delivered
-	*(*handler)(open(sub, "icb").Addr().UnsafePointer()) = func(_, sender unsafe.Pointer, _ *server.Account, _, _ string, _ []byte) {
-		*at[bool](sender, l.delivered) = take(Sender{sender})
+	*(*handler)(open(sub, "icb").Addr().UnsafePointer()) = func(_, sender unsafe.Pointer, _ *server.Account, subject, _ string, message []byte) {
+		*at[bool](sender, l.delivered) = take(Sender{sender}, subject, message)
 	}
 
 	defer lock(a)()

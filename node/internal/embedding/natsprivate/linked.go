@@ -26,19 +26,10 @@ func solicitRoutes(s *server.Server, routes []*url.URL, accounts []string)
 
 // These stand for private types of the server. Only pointers to them are passed.
 type (
-	leafNodeCfg  struct{}
-	websocket    struct{}
-	client       struct{}
-	subscription struct{}
+	leafNodeCfg struct{}
+	websocket   struct{}
+	client      struct{}
 )
-
-type msgHandler = handler
 
 //go:linkname createLeafNode github.com/nats-io/nats-server/v2/server.(*Server).createLeafNode
 func createLeafNode(s *server.Server, conn net.Conn, rURL *url.URL, remote *leafNodeCfg, ws *websocket) *client
-
-//go:linkname subscribeInternal github.com/nats-io/nats-server/v2/server.(*Account).subscribeInternal
-func subscribeInternal(a *server.Account, subject string, cb msgHandler) (*subscription, error)
-
-//go:linkname sendInternalAccountMsg github.com/nats-io/nats-server/v2/server.(*Server).sendInternalAccountMsg
-func sendInternalAccountMsg(s *server.Server, a *server.Account, subject string, msg any) error
