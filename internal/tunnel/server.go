@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// MaxOpen bounds the tunnels that one member carries, and so their memory.
-	MaxOpen = 32
+	// maxOpen bounds the tunnels that one member carries, and so their memory.
+	maxOpen = 32
 	// A tunnel counts for at least minLifetime, which bounds the rate of connections and of log lines.
 	minLifetime     = time.Second
 	refusalInterval = 10 * time.Second // between two refusals in the log
@@ -159,8 +159,8 @@ func (s *Server) accept(uplink Uplink, id string, message []byte) error {
 		return errors.New("the request is malformed; use `holdfast tunnel`")
 	case address == "":
 		return fmt.Errorf("the site has no member %q; name one of %s", pipe.Printable(r.Member), strings.Join(slices.Sorted(maps.Keys(s.settings.Addresses)), ", "))
-	case len(s.open) >= MaxOpen:
-		return fmt.Errorf("member %s carries %d tunnels already; close one, or try again later", s.name, MaxOpen)
+	case len(s.open) >= maxOpen:
+		return fmt.Errorf("member %s carries %d tunnels already; close one, or try again later", s.name, maxOpen)
 	}
 	ctx, stop := context.WithCancelCause(context.Background())
 	t := &carried{newSession(s.settings.BytesPerSecond), stop}

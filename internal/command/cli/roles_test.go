@@ -94,7 +94,7 @@ func TestRoles(t *testing.T) {
 			for _, user := range []string{"nobody", "sensor", "sender", "service", "old", "worker", "reader", "viewer", "editor", "app"} {
 				c := s.connect(user)
 				c.mayNotPublish(t, forAdministrators...)
-				c.mayNotSubscribe(t, "_REPLY.admin.>", "_REPLY.admin.a.b", "$JS.API.>", "$JS.ACK.>")
+				c.mayNotSubscribe(t, "_REPLY.admin.>", "_REPLY.admin.a.b", "$JS.API.>", "$JS.ACK.>", "$JS.north.API.TUNNEL.OUT.*")
 				if user != "app" {
 					c.mayNotSubscribe(t, "$KV.secrets.>", "_REPLY.>", "*.*.>")
 					c.mayNotPublish(t, slices.Concat(readsOf("PAYMENTS"), readsOf("KV_secrets"), []string{"$KV.secrets.a", "$JS.API.STREAM.PURGE.ORDERS"})...)

@@ -120,19 +120,21 @@ func (r *rawSite) sync() bool {
 // The model of north's table. It is written from the manual, and not derived from the product's permissions.
 var (
 	northMayHear = regexp.MustCompile(`^(\$JS\.M\.north\.(COMMANDS|KV_settings)|\$JSC\.R\.north\.\S+|\$JS\.north\.API\.\S+|\$JS\.FC\.(\S+\.)?READINGS\.from-north\.\S+)$`)
-	northMaySay  = regexp.MustCompile(`^(holdfast\.fleet\.north\.[^.]+|_SITE\.north\.\S+|\$JS\.S\.north\.READINGS|\$JSC\.R\.hub\._\.READINGS\.from-north\.[^.]+|` +
+	northMaySay  = regexp.MustCompile(`^(holdfast\.fleet\.north\.[^.]+|_SITE\.north\.\S+|\$JS\.north\.API\.TUNNEL\.OUT\.[^.]+|\$JS\.S\.north\.READINGS|\$JSC\.R\.hub\._\.READINGS\.from-north\.[^.]+|` +
 		`\$JS\.API\.(CONSUMER\.RESET\.(COMMANDS|KV_settings)\.to-north|STREAM\.INFO\.KV_settings)|\$JS\.FC\.COMMANDS\.to-north\.\S+)$`)
 )
 
 // What the site draws from. Each subject that it aims at without a right has the token "aimed".
 var (
 	sitePatterns = []string{">", "*.>", "*", "commands.>", "commands.*.x", "jobs.*", "$JS.>", "$JS.API.>", "$JS.*.API.>", "$JS.M.>", "$JS.M.*.COMMANDS", "$JS.S.>",
-		"$JS.FC.>", "$JS.ACK.>", "$JSC.R.>", "$KV.>", "_SITE.>", "_GR_.>", "holdfast.fleet.>", "$HOLDFAST.claim.south.*", "$JS.north.API.>", "$JSC.R.north.x"}
+		"$JS.FC.>", "$JS.ACK.>", "$JSC.R.>", "$KV.>", "_SITE.>", "_GR_.>", "holdfast.fleet.>", "$HOLDFAST.claim.south.*", "$JS.north.API.>", "$JSC.R.north.x",
+		"$JS.*.API.TUNNEL.>", "$JS.south.API.TUNNEL.>"}
 	siteSubjects = []string{"commands.south.x", "jobs.1", "$KV.settings.mode", "$JS.hub.API.$KV.settings.mode", "$JS.S.south.READINGS", "holdfast.fleet.south.n1",
 		"_R_.aimed.x", "_GR_.aaaaaa.bbbbbb.commands.south.x", "$JS.FC.COMMANDS.to-south.x", "$JS.south.API.STREAM.PURGE.READINGS", "$JS.hub.API.STREAM.PURGE.COMMANDS",
 		"$JS.hub.API.CONSUMER.RESET.COMMANDS.to-south", "$JS.hub.API.CONSUMER.DELETE.COMMANDS.to-north", "$JS.hub.API.STREAM.INFO.COMMANDS", "$JS.API.STREAM.DELETE.ALL",
 		"$JS.hub.API.CONSUMER.RESET.COMMANDS.to-north", "$JS.hub.API.STREAM.INFO.KV_settings", "$JS.API.STREAM.INFO.KV_settings", "$JS.FC.COMMANDS.to-north.x",
-		"$JS.S.north.READINGS", "holdfast.fleet.north.n1", "holdfast.fleet.north.n1", "_SITE.north.x"}
+		"$JS.S.north.READINGS", "holdfast.fleet.north.n1", "holdfast.fleet.north.n1", "_SITE.north.x",
+		"$JS.north.API.TUNNEL.OUT.x", "$JS.north.API.TUNNEL.IN.n1.x", "$JS.south.API.TUNNEL.OUT.x", "$JS.south.API.TUNNEL.CALL.x", "$JS.south.API.TUNNEL.IN.n1.x"}
 	siteReplies = []string{"", "$JSC.R.north.x", "$JSC.R.north.x", "commands.south.aimed", "jobs.aimed", "$JSC.R.south.aimed", "$JS.FC.READINGS.from-south.aimed",
 		"$JS.ACK.READINGS.from-north.1.1.1.1.0@holdfast.fleet.south.aimed", "+ jobs.aimed workers _sys_", "| workers"}
 	siteHeaders = []string{"A: b", "A: b", "Nats-Rollup: all", "Nats-TTL: 1s", "Nats-Msg-Id: 1", "Nats-Trace-Dest: jobs.aimed", "Nats-Expected-Last-Sequence: 0",

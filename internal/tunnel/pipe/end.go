@@ -53,7 +53,7 @@ type End struct {
 
 // New returns an end that sends at most limit bytes a second, unless that is 0.
 func New(now, limit int64) *End {
-	return &End{pace: newPace(limit), heardAt: now, spokeAt: now, dataAt: now}
+	return &End{pace: newPace(now, limit), heardAt: now, spokeAt: now, dataAt: now}
 }
 
 // Writable reports whether the owner may call Write or CloseWrite.
