@@ -68,7 +68,7 @@ func (r *siteRestore) apply(cmd *cobra.Command, options *deploy.Options) (err er
 		return err
 	}
 	options.From, options.Restore = "", func(ctx context.Context, report io.Writer) (*deploy.Data, error) {
-		fmt.Fprintln(report, "reading", r.place)
+		fmt.Fprintf(report, "checking %s on this machine\n", r.place)
 		p, err := prepare(ctx, report)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", r.place, err)

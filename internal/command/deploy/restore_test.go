@@ -156,6 +156,12 @@ func (w *world) wipe() {
 	w.all(func(m *model) { m.atStart, m.loaded, m.disks = nil, nil, disks{mounted: m.mounted} })()
 }
 
+// blackOut takes the power from all machines before the first one boots.
+func (w *world) blackOut() {
+	w.all(func(m *model) { m.atStart, m.loaded = nil, nil; m.loseRAM() })()
+	w.all((*model).cutPower)()
+}
+
 func TestNoNodeServesWithoutTheRestoredData(t *testing.T) {
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -176,7 +182,7 @@ func (w *world) restoreWithFaults(random *rand.Rand) {
 	for round := 0; round == 0 || gated(); round++ {
 		fault := []func(*model){(*model).disconnect, (*model).cutPower}[random.IntN(2)]
 		victim := w.node(memberNames[random.IntN(len(memberNames))])
-		w.faultAt, w.fault = 1+random.IntN(50), []func(){func() { fault(victim) }, w.all(fault)}[random.IntN(2)]
+		w.faultAt, w.fault = 1+random.IntN(50), []func(){func() { fault(victim) }, w.all(fault), w.blackOut}[random.IntN(3)]
 		if round >= 4 {
 			w.fault = nil
 		}
@@ -187,14 +193,14 @@ func (w *world) restoreWithFaults(random *rand.Rand) {
 		time.Sleep(time.Duration(random.IntN(3)) * 70 * time.Second)
 		synctest.Wait()
 		if random.IntN(3) == 0 {
-			w.all((*model).cutPower)()
+			w.blackOut()
 		}
 		if gated() {
 			w.refused(Options{}, "with --restore again")
 		}
 	}
 	w.leaveAlone()
-	w.all((*model).cutPower)()
+	w.blackOut()
 	w.leaveAlone()
 	w.expectSettled()
 }
