@@ -93,7 +93,8 @@ func TestTheConfigurationThatInvitePrintsWorksInNATSServer(t *testing.T) {
 	reports := sure(hub.js.Conn().SubscribeSync("holdfast.fleet.>"))
 
 	invitation := filepath.Join(dir, "invitations", "north.toml")
-	north := startStation(t, contentOf(invitation)+"[[stream]]\nname = 'READINGS'\nretention = 'interest'", "").connect()
+	tunnel := fmt.Sprintf("[tunnel]\nssh_port = %d\n", serveEcho(t, "127.0.0.1", "n1"))
+	north := startStation(t, contentOf(invitation)+tunnel+"[[stream]]\nname = 'READINGS'\nretention = 'interest'", "").connect()
 	for boot, want := range []string{"[READINGS=boot0-1 ]", "[READINGS=boot0-1  READINGS=boot1-1 ]"} {
 		awaitText(t, messagesOf(t, north.js, "COMMANDS"), "[commands.north.x=go1 ]")
 		awaitText(t, messagesOf(t, north.js, "KV_settings"), "mode=eco")
@@ -107,6 +108,7 @@ func TestTheConfigurationThatInvitePrintsWorksInNATSServer(t *testing.T) {
 		}
 	}
 	equal(t, "the subject of the report", sure(reports.NextMsg(generous)).Subject, "holdfast.fleet.north.n1")
+	awaitText(t, sendThrough("north n1 --server office:p@"+hub.js.Conn().ConnectedAddr(), " hello "), "n1 hello end")
 
 	password := sure(config.PeekHub(invitation)).Hub.Password
 	expect(t, line+" --dir "+dir, 0)

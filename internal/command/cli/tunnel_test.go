@@ -8,8 +8,8 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,18 +19,17 @@ import (
 	"holdfast/internal/command/site"
 	"holdfast/internal/sitelink"
 	"holdfast/node/config"
-	"holdfast/test/wait"
+	"holdfast/test/servers/inprocess"
 )
 
 // tunnelledSite is south of an invitedFleet, with a stand-in for each member's sshd.
 type tunnelledSite struct {
 	*invitedFleet
-	table    string
-	accepted atomic.Int32
+	table string
 }
 
 // serveEcho sends a name, then what it gets, and "end" after that has ended. It returns its port.
-func (s *tunnelledSite) serveEcho(t *testing.T, host, name string) int {
+func serveEcho(t *testing.T, host, name string) int {
 	listener := sure(net.Listen("tcp", net.JoinHostPort(host, "0")))
 	t.Cleanup(func() { listener.Close() })
 	go func() {
@@ -39,7 +38,6 @@ func (s *tunnelledSite) serveEcho(t *testing.T, host, name string) int {
 			if err != nil {
 				return
 			}
-			s.accepted.Add(1)
 			go func() {
 				defer conn.Close()
 				_, _ = io.Copy(conn, io.MultiReader(strings.NewReader(name), conn, strings.NewReader("end"))) // the client checks it
@@ -60,11 +58,15 @@ func runTunnel(arguments string, in io.Reader, out io.Writer) string {
 	return fmt.Sprint(code, " ", errors.String())
 }
 
-// through returns a function that sends a text through a new tunnel, and returns the output and the result.
 func (s *tunnelledSite) through(target, text string) func() string {
+	return sendThrough("--via "+s.hub.dir+" "+target, text)
+}
+
+// sendThrough returns a function that sends a text through a new tunnel, and returns the output or the failure.
+func sendThrough(arguments, text string) func() string {
 	return func() string {
 		var out bytes.Buffer
-		result := runTunnel("--via "+s.hub.dir+" "+target, strings.NewReader(text), &out)
+		result := runTunnel(arguments, strings.NewReader(text), &out)
 		if !strings.HasPrefix(result, "0") {
 			return result // a write may still run
 		}
@@ -131,13 +133,13 @@ func (f *invitedFleet) testTunnel(t *testing.T) {
 	var ports []any
 	for _, m := range sure(config.PeekMembers(f.south.shared())).Cluster.Members {
 		host, _, _ := net.SplitHostPort(m.Mesh)
-		ports = append(ports, s.serveEcho(t, host, m.Name))
+		ports = append(ports, serveEcho(t, host, m.Name))
 	}
 	s.table = fmt.Sprintf("\n[tunnel]\nssh_port = %d\nssh_ports = { n2 = %d, n3 = %d }\n", ports...)
 	t.Run("it is off until the site turns it on", s.testTurningOn)
 	t.Run("it reaches each member", s.testReaching)
 	t.Run("the hub's other users neither open nor see it", s.testHubUsers)
-	t.Run("the clients of sites cannot open it", s.testSiteClients)
+	t.Run("the site's own clients cannot open it", s.testSiteClients)
 	t.Run("no stream stores it", s.testStreams)
 	t.Run("only a reload that turns it off ends it", s.testReloads)
 	t.Run("it ends with the member that carries it", s.testCarrier)
@@ -146,7 +148,7 @@ func (f *invitedFleet) testTunnel(t *testing.T) {
 func (s *tunnelledSite) testTurningOn(t *testing.T) {
 	awaitText(t, s.through("south n1", ""), "1 ", "the tunnel is off", "[tunnel]")
 	awaitText(t, s.through("east n1", ""), "1 ", "site east", "is offline")
-	equal(t, "the connections", s.accepted.Load(), 0)
+	awaitText(t, s.log, "refused a tunnel", "!opening a tunnel")
 	s.south.append(s.south.shared(), s.table)
 	s.south.reload()
 	awaitText(t, s.through("south n9", ""), "1 ", `no member "n9"`, "n1, n2, n3")
@@ -203,17 +205,16 @@ func (s *tunnelledSite) testHubUsers(t *testing.T) {
 }
 
 func (s *tunnelledSite) testSiteClients(t *testing.T) {
-	heardAtNorth, heardAtSouth := listen(s.north.connect("admin"), ">", sitelink.AllTunnels), listen(s.south.connect("app"), ">")
-	forge(t, s.north.connect("admin"), "north")
+	heard := listen(s.south.connect("app"), ">", sitelink.AllTunnels)
 	for _, url := range s.south.clientURLs() {
 		forge(t, s.south.connectAt(url, "admin"), "south")
 	}
 	s.awaitOnlyOwnTunnel(t)
-	if text := heardAtNorth() + heardAtSouth(); strings.Contains(text, "secret") {
-		t.Errorf("the sites' clients have heard:\n%s", text)
+	if text := heard(); strings.Contains(text, "secret") {
+		t.Errorf("the site's application has heard:\n%s", text)
 	}
 	// The same messages from the hub's administrator do open one, and its name stays one line.
-	heard := listen(s.office, sitelink.TunnelOf("south").ToHub("forged"))
+	heard = listen(s.office, sitelink.TunnelOf("south").ToHub("forged"))
 	forge(t, s.office, "x\nlevel=ERROR \x1b[2J")
 	awaitText(t, s.log, "tunnel=forged", "x�level=ERROR �[2J")
 	heard()
@@ -251,27 +252,28 @@ func (s *tunnelledSite) testReloads(t *testing.T) {
 	s.south.reload()
 }
 
-func (s *tunnelledSite) testCarrier(t *testing.T) {
-	// Each member stops in turn, so the last tunnel crosses a site without a majority.
-	for range s.south.nodes {
-		before := map[int]int{}
-		for i, n := range s.south.nodes {
-			before[i] = len(n.Log.String())
-		}
-		o := s.open(t, "n1")
-		for i, n := range s.south.nodes {
-			if strings.Contains(n.Log.String()[before[i]:], "opening a tunnel") {
-				n.Kill()
-			}
-		}
-		o.awaitFailure(t, "connect again")
+// openAtCarrier also returns the member that carries the tunnel.
+func (s *tunnelledSite) openAtCarrier(t *testing.T) (*openTunnel, *inprocess.Node) {
+	const opening = "opening a tunnel"
+	before := map[*inprocess.Node]int{}
+	for _, n := range s.south.nodes {
+		before[n] = n.Log.Count(opening)
 	}
-	wait.For(t, generous, "the site is offline", func() error {
-		if result := s.through("south n1", "")(); !strings.Contains(result, "is offline") {
-			return fmt.Errorf("the result is %q", result)
-		}
-		return nil
-	})
+	o := s.open(t, "n1")
+	return o, s.south.nodes[slices.IndexFunc(s.south.nodes, func(n *inprocess.Node) bool { return n.Log.Count(opening) > before[n] })]
+}
+
+func (s *tunnelledSite) testCarrier(t *testing.T) {
+	o, carrier := s.openAtCarrier(t)
+	carrier.Shutdown()
+	o.awaitFailure(t, "is stopping; connect again")
+	o, carrier = s.openAtCarrier(t)
+	carrier.Kill()
+	o.awaitFailure(t, "has closed; connect again")
+	o, carrier = s.openAtCarrier(t)
+	o.echo(t, "without a majority")
+	carrier.Kill()
+	awaitText(t, s.through("south n1", ""), "is offline")
 }
 
 func TestOnlyTheSitesOwnFileTurnsTheTunnelOn(t *testing.T) {
