@@ -21,12 +21,12 @@ func (t Tunnel) ToSite(carrier, id string) string { return string(t) + "IN." + c
 // ToHub returns the subject that reaches the client of the hub.
 func (t Tunnel) ToHub(id string) string { return string(t) + "OUT." + id }
 
-// IsTunnel reports whether AllTunnels matches a subject.
+// IsTunnel reports whether a subject is one of a tunnel. AllTunnels also matches the acks of a consumer TUNNEL of a stream API.
 func IsTunnel(subject []byte) bool {
 	rest, found := bytes.CutPrefix(subject, []byte("$JS."))
 	if !found {
 		return false
 	}
-	_, rest, _ = bytes.Cut(rest, []byte("."))
-	return bytes.HasPrefix(rest, []byte("API.TUNNEL."))
+	site, rest, _ := bytes.Cut(rest, []byte("."))
+	return bytes.HasPrefix(rest, []byte("API.TUNNEL.")) && !IsReserved(string(site))
 }

@@ -3,6 +3,7 @@ package offline
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -27,29 +28,39 @@ type refill struct {
 
 // hasValues reports whether the last message of a subject replaces the earlier ones, as in a bucket.
 func (t *target) hasValues() bool {
-	return t.config.MaxMsgsPerSubject > 0 || t.config.AllowRollup || t.config.AllowMsgCounter
+	isBucket := strings.HasPrefix(t.name, "KV_") || strings.HasPrefix(t.name, "OBJ_")
+	return isBucket || t.config.MaxMsgsPerSubject == 1 || t.config.AllowMsgCounter
 }
+
+// protectsSubjects reports whether an old message must not come behind a newer one of its subject.
+func (t *target) protectsSubjects() bool { return t.hasValues() || t.config.MaxMsgsPerSubject > 0 }
 
 // noteValue records that the stream has a message of the export, or is about to get it.
 func (t *target) noteValue(m *nats.Msg) {
-	if t.refill != nil && t.hasValues() {
+	if t.refill != nil && t.protectsSubjects() {
 		t.refill.previous[m.Subject] = t.contentHash(m)
 	}
 }
 
 // mayRefill prepares a removed message, and reports whether to publish it.
 func (i *importer) mayRefill(t *target, line *Line, m *nats.Msg) (bool, error) {
-	if m.Header.Get(server.JSMsgRollup) == server.JSMsgRollupAll {
+	if m.Header.Get(server.JSMsgRollup) == server.JSMsgRollupAll || !t.protectsSubjects() {
 		m.Header.Del(server.JSMsgRollup)
 	}
 	if line.Time != nil && time.Since(*line.Time) < t.config.Duplicates+clockMargin { // a purge leaves the IDs in that window
 		m.Header.Del(server.JSMsgId)
 	}
-	if t.hasValues() {
+	if t.protectsSubjects() {
 		superseded, err := i.isSuperseded(t, m)
-		if superseded || err != nil {
-			t.refill.superseded++
+		switch {
+		case err != nil:
 			return false, err
+		case superseded && t.hasValues():
+			t.refill.superseded++
+			return false, nil
+		case superseded:
+			t.lose("they could push out newer messages of their subjects; remove max_msgs_per_subject, and repeat the import")
+			return false, nil
 		}
 	}
 	if !t.reserveSpace(m) {

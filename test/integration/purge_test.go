@@ -82,7 +82,7 @@ func TestAPurgeIsUndoneAsTheManualSays(t *testing.T) {
 	check(t, "the other stream", contents(other), "2:a=2 3:a=3")
 	check(t, "the consumer's next messages", c.consumerInfo(billing).NumPending, 4)
 
-	values := create(jetstream.StreamConfig{Name: "VALUES", MaxMsgsPerSubject: 5, AllowRollup: true})
+	values := create(jetstream.StreamConfig{Name: "KV_VALUES", MaxMsgsPerSubject: 5, AllowRollup: true})
 	publish(values, nats.Header{jetstream.MsgRollup: {jetstream.MsgRollupAll}}, "r=1")
 	moment = publish(values, nil, "a=on", "b=1", "a=off", "b=2")
 	must(t, values.Purge(c.ctx))
@@ -91,6 +91,17 @@ func TestAPurgeIsUndoneAsTheManualSays(t *testing.T) {
 		wantWords(t, undo(values, moment, 0), "2 skipped because their subjects have newer values")
 		check(t, "the values", contents(values), "6:a=on 7:r=1 8:b=1 9:b=2")
 	}
+
+	// These are no values, so a newer message does not make them worthless.
+	events := create(jetstream.StreamConfig{Name: "EVENTS", MaxMsgsPerSubject: 100, AllowRollup: true})
+	moment = publish(events, nats.Header{jetstream.MsgRollup: {jetstream.MsgRollupSubject}}, "a=1")
+	must(t, events.Purge(c.ctx))
+	publish(events, nil, "a=2")
+	wantWords(t, undo(events, moment, 1), "1 MISSING: they could push out newer messages of their subjects")
+	_, err = c.js.UpdateStream(c.ctx, jetstream.StreamConfig{Name: "EVENTS", Subjects: []string{"EVENTS.*"}, AllowRollup: true})
+	must(t, err)
+	undo(events, moment, 0)
+	check(t, "the events", contents(events), "2:a=2 3:a=1")
 
 	counters, increment := create(jetstream.StreamConfig{Name: "COUNTERS", AllowMsgCounter: true}), nats.Header{"Nats-Incr": {"+2"}}
 	moment = publish(counters, increment, "a", "b", "a", "b")

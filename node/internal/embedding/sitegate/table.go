@@ -82,7 +82,7 @@ func (t *Table) allowsMessage(subject, reply string, now time.Time) bool {
 		return false
 	case strings.HasPrefix(subject, sitereport.DefaultPrefix+"."):
 		return t.reports.take(now)
-	case sitelink.IsTunnel([]byte(subject)): // it reaches only an administrator's client, which has a window
+	case sitelink.IsTunnel([]byte(subject)): // nothing stores it, and a limit on requests would end a busy tunnel
 		return true
 	case strings.HasPrefix(subject, "$JS.") && !strings.HasPrefix(subject, flowPrefix):
 		return t.requests.take(now)

@@ -12,9 +12,10 @@ import (
 // deploymentWatch follows the record that `holdfast deploy` keeps beside the configuration. A reload is no sufficient
 // sign of a change: deploy completes the record after it, and a machine may get or take back a record without one.
 type deploymentWatch struct {
-	path string      // "" without a configuration file
-	read os.FileInfo // of the record at the last read
-	id   string
+	path    string      // "" without a configuration file
+	read    os.FileInfo // of the record at the last read
+	id      string
+	started bool // current has been called
 }
 
 func watchDeployment(cfg *config.Config) (w deploymentWatch) {
@@ -26,6 +27,8 @@ func watchDeployment(cfg *config.Config) (w deploymentWatch) {
 
 // current returns the ID of the deployment whose files the node uses, or "". It waits for the disk.
 func (w *deploymentWatch) current() string {
+	starting := !w.started
+	w.started = true
 	info, err := os.Stat(w.path)
 	if err != nil {
 		return ""
@@ -41,7 +44,6 @@ func (w *deploymentWatch) current() string {
 	if err != nil || json.Unmarshal(content, &record) != nil {
 		return ""
 	}
-	starting := w.read == nil
 	w.read = info
 	switch {
 	case len(record.Due) > 0 && !starting: // the node has yet to reload or restart

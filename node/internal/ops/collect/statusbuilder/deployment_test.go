@@ -14,6 +14,7 @@ func TestANodeNamesTheDeploymentWhoseFilesItUses(t *testing.T) {
 		restarts           bool
 	}{
 		{name: "installed by hand"},
+		{name: "the first reload is due", record: `{"lineage":["A"],"due":{"reload":true}}`},
 		{name: "deployed by release 0.5", record: `{"host":"h"}`},
 		{name: "deployed", record: `{"lineage":["A"]}`, want: "A"},
 		{name: "a restart is due", record: `{"lineage":["A","B"],"due":{"restart":true}}`, want: "A"},
