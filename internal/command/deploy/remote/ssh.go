@@ -72,6 +72,7 @@ type Session struct {
 	mu         sync.Mutex
 	connection *connection // nil while it is lost
 	attempts   int         // to connect
+	uploadLost bool        // the connection of the last upload has ended, so the machine has deleted those files
 	trial      Trial       // since Arm; before that, a tunnel sets Timeout and Lost
 	lostAt     time.Time
 	lost       error // why the session has ended for good
@@ -309,7 +310,7 @@ func request(function string, arguments ...string) []byte {
 	return frame("script="+quote(script)+"\neval \"$script\"", function, arguments)
 }
 
-// request uses the copy of machine.sh that hold has left on the machine, which saves a slow line 12 kB at each step.
+// request uses the copy of machine.sh that hold has left on the machine, which saves a slow line two seconds at each step.
 func (s *Session) request(function string, arguments ...string) []byte {
 	return frame(". /run/holdfast-deploy/step."+s.id+".sh", function, arguments)
 }

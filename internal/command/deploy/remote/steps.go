@@ -131,6 +131,9 @@ func (s *Session) Check(ctx context.Context, c *plan.Change) (string, error) {
 	if _, err := s.run(ctx, archive.Bytes(), "upload", delivered...); err != nil {
 		return "", err
 	}
+	s.mu.Lock()
+	s.uploadLost = false
+	s.mu.Unlock()
 	if c.Delivery == plan.Deferred && c.Machine.Version == "" { // no program runs there yet
 		return "", nil
 	}

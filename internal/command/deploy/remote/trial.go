@@ -42,7 +42,13 @@ type Trial struct {
 func (s *Session) Arm(ctx context.Context, c *plan.Change, trial Trial) error {
 	s.mu.Lock()
 	s.trial = trial
+	uploadLost := s.uploadLost
 	s.mu.Unlock()
+	if uploadLost { // for example while the operator was reading the plan
+		if _, err := s.Check(ctx, c); err != nil {
+			return err
+		}
+	}
 	name := trial.ID
 	if trial.Final {
 		name += " " + finalMark
@@ -70,7 +76,7 @@ func (s *Session) note(c *connection, err error) {
 		s.lostAt = time.Time{}
 	default:
 		c.close()
-		s.connection = nil
+		s.connection, s.uploadLost = nil, true
 		if s.trial.Timeout == 0 {
 			s.lost = err
 		} else if s.lostAt.IsZero() {
@@ -87,6 +93,9 @@ func (s *Session) connected(ctx context.Context) (*connection, error) {
 	for s.connection == nil && s.lost == nil {
 		select {
 		case <-ctx.Done():
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) { // the step itself may have ended long ago
+				return nil, &UnreachableError{Reason: "the connection has not returned in time (--timeout)"}
+			}
 			return nil, ctx.Err()
 		case <-time.After(reconnectPause):
 		}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast/internal/command/deploy/plan"
 	"holdfast/test/tier"
@@ -37,6 +38,31 @@ func TestOddPathsReachTheTunnelAndAnOfflineSiteIsRecognised(t *testing.T) {
 		if !strings.Contains(string(settings), want) {
 			t.Errorf("the settings of ssh lack %q (%v)", want, err)
 		}
+	}
+}
+
+func TestFilesThatALostConnectionHasDeletedAreUploadedAgain(t *testing.T) {
+	tier.Long(t) // the session pauses before it connects again
+	// This ssh logs each step, and loses the connection in the first "describe".
+	arguments := fakeSSH(t, "PATH="+quote(os.Getenv("PATH"))+`
+read -r n
+step=$(head -c $n | sed -n '/^printf .holdfast-deploy$/{n;n;s/ .*//;p;q}')
+echo $step >>$0.steps
+[ $step != describe ] || [ $(grep -c describe $0.steps) != 1 ] || exit 255
+printf 'holdfast-deploy\nlocked\n'
+cat >/dev/null`)
+	s, err := ConnectThrough(t.Context(), "", "a", Tunnel{Site: "north", Member: "n1", Timeout: time.Minute, Lost: func(error) {}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	c := &plan.Change{Member: &plan.Member{}, Machine: &plan.Machine{}}
+	_, checkErr := s.Check(t.Context(), c)
+	_, filesErr := s.Files(t.Context(), nil)
+	err = errors.Join(checkErr, filesErr, s.Arm(t.Context(), c, Trial{}))
+	steps, _ := os.ReadFile(strings.TrimSuffix(arguments, "arguments") + "steps")
+	if got := strings.Join(strings.Fields(string(steps)), " "); err != nil || got != "hold upload check describe hold describe upload check once" {
+		t.Errorf("got %v after the steps %s", err, got)
 	}
 }
 
