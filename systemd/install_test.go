@@ -43,7 +43,13 @@ func TestInstall(t *testing.T) {
 		requireSSH(t)
 		runMachines(t, share(t, archive), "deploy.sh", "workstation", "n1", "n2", "n3", "n4", "n5")
 	})
-	// The same with the files of plain init and the previous release.
+	// Two sites that can only dial out get an upgrade, and changes that would cut them off.
+	t.Run("DeployThroughTheUplink", func(t *testing.T) {
+		t.Parallel()
+		requireSSH(t)
+		runMachines(t, share(t, archive), "uplink.sh", "workstation", "n1", "n2", "n3", "n4")
+	})
+	// A workstation deploys the files of plain init with the previous release, and then upgrades the site.
 	t.Run("DeployAnUpgrade", func(t *testing.T) {
 		t.Parallel()
 		requireSSH(t)
@@ -111,6 +117,7 @@ var documented = map[string]map[string]string{
 		"add-stream": "## Add a stream.*?```sh\n(.*?)```",
 	},
 	"operations.md": {"rebuild": "### Share or rebuild the directory.*?```sh\n(.*?)```"},
+	"remote.md":     {"login": "```sh\n(?:[^`]*\n)?(ssh [^`]*)```"},
 	"by-hand.md": {
 		"install-archive": "\\| archive \\| `(.*?)`",
 		"install-deb":     "\\| `.deb` \\| `(.*?)`",

@@ -19,7 +19,7 @@ account() {
 
 serve() {
 	# /usr is the host's and read-only. sshd, sudo and whatever gets installed lie on top of it.
-	mkdir -p /var/overlay/{upper,work} /run/sshd /etc/pam.d
+	mkdir -p /var/overlay/{upper,work} /run/sshd /etc/pam.d /etc/ssh
 	mount -t overlay -o lowerdir=/ssh/usr:/usr,upperdir=/var/overlay/upper,workdir=/var/overlay/work overlay /usr
 	mount -t tmpfs -o mode=755 tmpfs /usr/local
 	systemd-sysusers --inline 'u sshd -'
@@ -29,11 +29,11 @@ serve() {
 	printf '%s sufficient pam_permit.so\n' auth account session >/etc/pam.d/sudo
 	echo "127.0.0.1 localhost $name" >/etc/hosts
 	echo 'echo "Welcome to $(hostname)"' >/home/admin/.bashrc
-	ssh-keygen -q -t ed25519 -N '' -f /etc/host.key
-	printf '%s\n' 'HostKey /etc/host.key' 'AuthorizedKeysFile /shared/operator.pub' 'StrictModes no' 'KexAlgorithms curve25519-sha256' >/etc/sshd.conf
+	ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key
+	printf '%s\n' 'HostKey /etc/ssh/ssh_host_ed25519_key' 'AuthorizedKeysFile /shared/operator.pub' 'StrictModes no' 'KexAlgorithms curve25519-sha256' >/etc/sshd.conf
 	/usr/sbin/sshd -f /etc/sshd.conf -E "/shared/$name.sshd" -o PidFile=/run/sshd.pid
 	await test -s /run/sshd.pid
-	echo "10.0.0.${name#n} $(cat /etc/host.key.pub)" >"/shared/$name.new"
+	echo "10.0.0.${name#n} $(cat /etc/ssh/ssh_host_ed25519_key.pub)" >"/shared/$name.new"
 	mv "/shared/$name.new" "/shared/$name.host"
 	until [ -e /shared/over ]; do sleep 1; done
 	[ ! -e /shared/failed ] || journalctl --no-pager --unit='holdfast*' | tail -n 60
