@@ -118,8 +118,8 @@ func checkJavaScript(t *testing.T, want refusals, runtime ...string) {
 			return start(t, l.variables(), append(slices.Clone(runtime), script)...)
 		}
 	}
-	sample := saveSample(t, "@nats-io/transport-node", project, "orders.mjs")
-	secureSite().checkLibrary(t, run(sample), run(filepath.Join(project, "keys.mjs")), want)
+	must(t, os.CopyFS(project, os.DirFS(root+"examples/javascript"))) // a script finds its modules beside itself
+	secureSite().checkLibrary(t, run(filepath.Join(project, "orders.mjs")), run(filepath.Join(project, "keys.mjs")), want)
 }
 
 func TestTheJavaScriptSampleWorks(t *testing.T) {
@@ -164,7 +164,7 @@ func TestThePythonSampleWorks(t *testing.T) {
 	if err != nil {
 		t.Skipf("NOT TESTED without nats.py; run pip install nats-py: %v", err)
 	}
-	sample := saveSample(t, "import asyncio", t.TempDir(), "orders.py")
+	sample := root + "examples/python/orders.py"
 	want := refusals{wrongPassword: "Authorization Violation", unknownAuthority: "CERTIFICATE_VERIFY_FAILED"}
 	secureSite().checkLibrary(t, command("python3", sample), command("python3", "testdata/python/keys.py"), want)
 }
