@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not respond to Prometheus"
-          description: "Run `systemctl status holdfast` on its machine. The last line of its log says what to do."
+          description: "Run `systemctl status holdfast` on its machine. The last line of its log says what to do. See docs/operate/runbook.md#a-node-does-not-start."
 
       - alert: HoldfastNotServing
         expr: holdfast_serving == 0
@@ -17,14 +17,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Clients of {{ $labels.instance }} cannot use JetStream"
-          description: "Run `holdfast status` on that node for the cause and the remedy."
+          description: "Run `holdfast status` on that node for the cause and the remedy. See docs/operate/runbook.md#the-cluster-does-not-serve."
 
       - alert: HoldfastAlarm
         expr: holdfast_alarms > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} needs a decision of an operator"
-          description: "Run `holdfast status` on that node. Each alarm names the command that resolves it."
+          description: "Run `holdfast status` on that node. Each alarm names the command that resolves it. See docs/operate/runbook.md#status-shows-an-alarm."
 
       - alert: HoldfastLossyFounding
         expr: max by (job) (holdfast_lossy_foundings) > min_over_time(max by (job) (holdfast_lossy_foundings)[1h:1m])
@@ -38,14 +38,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} holds acknowledged messages that the cluster has lost"
-          description: "`holdfast status` on that node names the quarantined store, and `holdfast import` recovers its messages."
+          description: "`holdfast status` on that node names the quarantined store, and `holdfast import` recovers its messages. See docs/operate/backup.md#recover-messages-from-quarantine."
 
       - alert: HoldfastMessagesDestroyed
         expr: max by (job) (holdfast_destroyed_messages) > 0
         labels: {severity: critical}
         annotations:
           summary: "Corruption has destroyed messages of cluster {{ $labels.job }}"
-          description: "`holdfast losses` lists them. Check the disks, and then run `holdfast losses --clear`."
+          description: "`holdfast losses` lists them. Check the disks, and then run `holdfast losses --clear`. See docs/operate/runbook.md#messages-were-destroyed."
 
       - alert: HoldfastRepairWaiting
         expr: holdfast_unrepaired_entries > 0
@@ -53,7 +53,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot repair corrupt messages"
-          description: "Their readers wait. Run `holdfast status` on that node for the cause and the remedy."
+          description: "Their readers wait. Run `holdfast status` on that node for the cause and the remedy. See docs/operate/runbook.md#a-repair-waits."
 
       - alert: HoldfastDiskFull
         expr: holdfast_no_room == 1
@@ -61,7 +61,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no free space for new messages"
-          description: "Purge streams, free up disk space, or raise store_limit_mb."
+          description: "Purge streams, free up disk space, or raise store_limit_mb. See docs/operate/runbook.md#a-disk-is-full."
 
       - alert: HoldfastMemoryFull
         expr: max by (job) (holdfast_no_memory) == 1
@@ -69,7 +69,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.job }} refuses new data for lack of memory"
-          description: "Purge streams, or give more memory to the member that `holdfast status` names."
+          description: "Purge streams, or give more memory to the member that `holdfast status` names. See docs/operate/runbook.md#memory-is-full."
 
       - alert: HoldfastUnreadMessagesLost
         expr: count by (job, account, stream, consumer) (holdfast_finding_start_timestamp_seconds{kind="lost_messages"})
@@ -136,7 +136,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has no NATS route to member {{ $labels.member }}"
-          description: "Check that the members can reach the routes addresses of each other."
+          description: "Check that the members can reach the routes addresses of each other. See docs/operate/runbook.md#clients-of-one-node-get-no-responses."
 
       - alert: HoldfastMemberLagging
         expr: | # the second line is for nodes of release 0.5
@@ -146,7 +146,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Member {{ $labels.member }} lags behind the leader"
-          description: "Check its disk and its network. The cluster slows down if another member fails."
+          description: "It is connected, but more than 1,000 entries behind. Check its disk and its network. The cluster slows down if another member fails."
 
       - alert: HoldfastVersionsDiffer
         expr: count by (job) (count by (job, version) (holdfast_build_info)) > 1
@@ -168,14 +168,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has repaired corrupt data"
-          description: "Check its kernel log, and replace its disk if this happens again."
+          description: "Check its kernel log, and replace its disk if this happens again. See docs/operate/runbook.md#a-disk-corrupts-data."
 
       - alert: HoldfastDiskFailing
         expr: holdfast_disk_failing == 1
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} is failing"
-          description: "It has needed many repairs. Replace it, and start the node with an empty store."
+          description: "It has needed so many repairs that the node avoids leading. Replace it, and start the node with an empty store."
 
       - alert: HoldfastDiskFilling
         expr: predict_linear(holdfast_room_bytes[1h], 4 * 3600) < 0
@@ -198,7 +198,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has quarantined a store"
-          description: "The node heals by itself. `holdfast status` there gives the reason; if it is corruption, check the disk."
+          description: "The node heals by itself. `holdfast status` there gives the reason; if it is corruption, check the disk. See docs/operate/runbook.md#a-store-was-quarantined."
 
       - alert: HoldfastSlowDisk
         expr: histogram_quantile(0.99, rate(holdfast_fsync_duration_seconds_bucket[5m])) > 0.5
@@ -233,7 +233,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "An uplink of {{ $labels.instance }} in account {{ $labels.account }} is down"
-          description: "Check the hub, the network and the credentials. The node's log has the cause."
+          description: "Check the hub, the network and the credentials. The node's log has the cause. See docs/operate/sites.md#when-an-uplink-fails."
 
       - alert: HoldfastDeadLettersBlocked
         expr: max by (job) (holdfast_blocked_dead_letters) > 0
@@ -241,7 +241,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} dead letters cannot be stored"
-          description: "`holdfast status` names the consumer and gives the remedy."
+          description: "`holdfast status` names the consumer and gives the remedy. See docs/develop/extensions.md#when-the-copy-cannot-be-stored."
 
       - alert: HoldfastSourceStalled
         expr: max by (job, account, stream, origin, api) (holdfast_source_stalled) == 1
@@ -266,6 +266,14 @@ groups:
           summary: "Clients of cluster {{ $labels.job }} get no responses, because of their inbox prefix"
           description: "`holdfast status` names their users, and gives the remedy."
 
+      - alert: HoldfastArchiveBehind
+        expr: count by (job, member) (holdfast_finding_start_timestamp_seconds{kind="archive_behind"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An archive of member {{ $labels.member }} lacks recent changes, or has missed some times within the last day"
+          description: "`holdfast status` names the archive, and gives the cause and the remedy."
+
       - alert: HoldfastBackupFails
         expr: max by (job) (holdfast_findings{kind="failed_backup"}) > 0
         labels: {severity: warning}
@@ -273,6 +281,7 @@ groups:
           summary: "A nightly backup of cluster {{ $labels.job }} has failed, or has never run"
           description: "`holdfast status` names the member, and gives the remedy."
 
+      # This does not fire before the first backup.
       - alert: HoldfastBackupOld
         expr: |
           time() - max by (job) (holdfast_last_backup_timestamp_seconds) > 2 * 86400

@@ -17,7 +17,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast, instance: n1}
             exp_annotations:
               summary: "n1 does not respond to Prometheus"
-              description: "Run `systemctl status holdfast` on its machine. The last line of its log says what to do."
+              description: "Run `systemctl status holdfast` on its machine. The last line of its log says what to do. See docs/operate/runbook.md#a-node-does-not-start."
 
   - name: HoldfastNotServing
     interval: 1m
@@ -32,7 +32,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast, instance: n1}
             exp_annotations:
               summary: "Clients of n1 cannot use JetStream"
-              description: "Run `holdfast status` on that node for the cause and the remedy."
+              description: "Run `holdfast status` on that node for the cause and the remedy. See docs/operate/runbook.md#the-cluster-does-not-serve."
 
   - name: HoldfastAlarm
     interval: 1m
@@ -46,7 +46,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast, instance: n1}
             exp_annotations:
               summary: "n1 needs a decision of an operator"
-              description: "Run `holdfast status` on that node. Each alarm names the command that resolves it."
+              description: "Run `holdfast status` on that node. Each alarm names the command that resolves it. See docs/operate/runbook.md#status-shows-an-alarm."
 
   - name: HoldfastLossyFounding
     interval: 1m
@@ -76,7 +76,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast, instance: n1}
             exp_annotations:
               summary: "n1 holds acknowledged messages that the cluster has lost"
-              description: "`holdfast status` on that node names the quarantined store, and `holdfast import` recovers its messages."
+              description: "`holdfast status` on that node names the quarantined store, and `holdfast import` recovers its messages. See docs/operate/backup.md#recover-messages-from-quarantine."
 
   - name: HoldfastDiskFull
     interval: 1m
@@ -91,7 +91,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast, instance: n1}
             exp_annotations:
               summary: "n1 has no free space for new messages"
-              description: "Purge streams, free up disk space, or raise store_limit_mb."
+              description: "Purge streams, free up disk space, or raise store_limit_mb. See docs/operate/runbook.md#a-disk-is-full."
 
   - name: HoldfastMemoryFull
     interval: 1m
@@ -106,7 +106,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast}
             exp_annotations:
               summary: "Cluster holdfast refuses new data for lack of memory"
-              description: "Purge streams, or give more memory to the member that `holdfast status` names."
+              description: "Purge streams, or give more memory to the member that `holdfast status` names. See docs/operate/runbook.md#memory-is-full."
 
   - name: HoldfastWaiting
     interval: 1m
@@ -174,7 +174,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, instance: n1, member: n3}
             exp_annotations:
               summary: "n1 has no NATS route to member n3"
-              description: "Check that the members can reach the routes addresses of each other."
+              description: "Check that the members can reach the routes addresses of each other. See docs/operate/runbook.md#clients-of-one-node-get-no-responses."
 
   - name: HoldfastNotHealthy
     interval: 1m
@@ -208,7 +208,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, member: n3}
             exp_annotations:
               summary: "Member n3 lags behind the leader"
-              description: "Check its disk and its network. The cluster slows down if another member fails."
+              description: "It is connected, but more than 1,000 entries behind. Check its disk and its network. The cluster slows down if another member fails."
 
   - name: HoldfastVersionsDiffer
     interval: 1m
@@ -284,7 +284,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, instance: n1}
             exp_annotations:
               summary: "n1 has quarantined a store"
-              description: "The node heals by itself. `holdfast status` there gives the reason; if it is corruption, check the disk."
+              description: "The node heals by itself. `holdfast status` there gives the reason; if it is corruption, check the disk. See docs/operate/runbook.md#a-store-was-quarantined."
 
   - name: HoldfastSlowDisk
     interval: 1m
@@ -351,7 +351,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, instance: n1, account: A}
             exp_annotations:
               summary: "An uplink of n1 in account A is down"
-              description: "Check the hub, the network and the credentials. The node's log has the cause."
+              description: "Check the hub, the network and the credentials. The node's log has the cause. See docs/operate/sites.md#when-an-uplink-fails."
 
   - name: HoldfastDeadLettersBlocked
     interval: 1m
@@ -365,7 +365,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
               summary: "3 dead letters cannot be stored"
-              description: "`holdfast status` names the consumer and gives the remedy."
+              description: "`holdfast status` names the consumer and gives the remedy. See docs/develop/extensions.md#when-the-copy-cannot-be-stored."
 
   - name: HoldfastSourceStalled
     interval: 1m
@@ -500,7 +500,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast}
             exp_annotations:
               summary: "Corruption has destroyed messages of cluster holdfast"
-              description: "`holdfast losses` lists them. Check the disks, and then run `holdfast losses --clear`."
+              description: "`holdfast losses` lists them. Check the disks, and then run `holdfast losses --clear`. See docs/operate/runbook.md#messages-were-destroyed."
 
   - name: HoldfastRepairWaiting
     interval: 1m
@@ -515,7 +515,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast, instance: n1}
             exp_annotations:
               summary: "n1 cannot repair corrupt messages"
-              description: "Their readers wait. Run `holdfast status` on that node for the cause and the remedy."
+              description: "Their readers wait. Run `holdfast status` on that node for the cause and the remedy. See docs/operate/runbook.md#a-repair-waits."
 
   - name: HoldfastCorruptionRepaired
     interval: 1m
@@ -530,7 +530,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, instance: n1}
             exp_annotations:
               summary: "n1 has repaired corrupt data"
-              description: "Check its kernel log, and replace its disk if this happens again."
+              description: "Check its kernel log, and replace its disk if this happens again. See docs/operate/runbook.md#a-disk-corrupts-data."
 
   - name: HoldfastDiskFailing
     interval: 1m
@@ -545,7 +545,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, instance: n1}
             exp_annotations:
               summary: "The disk of n1 is failing"
-              description: "It has needed many repairs. Replace it, and start the node with an empty store."
+              description: "It has needed so many repairs that the node avoids leading. Replace it, and start the node with an empty store."
 
   - name: HoldfastUnreadMessagesLost
     interval: 1m
@@ -595,6 +595,22 @@ tests:
             exp_annotations:
               summary: "Cluster holdfast will run out of space at the present growth: disk_filling"
               description: "`holdfast status` says when, and gives the remedy."
+
+  - name: HoldfastArchiveBehind
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n1",kind="archive_behind",member="n2"}', values: 1x60}
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n2",kind="archive_behind",member="n2"}', values: 1x60}
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n1",kind="failed_backup",member="n1"}', values: 1x60}
+    alert_rule_test:
+      - {alertname: HoldfastArchiveBehind, eval_time: 4m}
+      - alertname: HoldfastArchiveBehind
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, member: n2}
+            exp_annotations:
+              summary: "An archive of member n2 lacks recent changes, or has missed some times within the last day"
+              description: "`holdfast status` names the archive, and gives the cause and the remedy."
 
   - name: HoldfastBackupFails
     interval: 1m

@@ -18,6 +18,8 @@ var (
 	// goFileCitation matches a Go file's path that is a whole code span. Prose such as "nats.go"
 	// and patterns such as `*_test.go` do not match.
 	goFileCitation = regexp.MustCompile("`([\\w./-]+\\.go)`")
+	// pageCitation matches a page of the manual by its path from the root, with or without a heading.
+	pageCitation = regexp.MustCompile(`docs/[\w/-]+\.md(?:#[\w-]+)?`)
 	// linkTarget matches [text](target) and the definition [label]: target.
 	linkTarget     = regexp.MustCompile(`(?m)(?:\]\(|^\[[^\]]+\]: +)([^\s)]+)`)
 	fencedCode     = regexp.MustCompile("(?ms)^ *```.*?^ *```")
@@ -115,6 +117,15 @@ func TestDocsCiteOnlyWhatExists(t *testing.T) {
 	}
 	for _, reference := range index.brokenReferences() {
 		t.Error(reference)
+	}
+	rules, err := os.ReadFile("../../contrib/prometheus/alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, target := range pageCitation.FindAllString(string(rules), -1) {
+		if !index.resolves("README.md", target) {
+			t.Errorf("alerts.yml: broken link %s", target)
+		}
 	}
 }
 

@@ -112,10 +112,15 @@ func TestRulesAndDashboardUseOnlyMetricsThatExist(t *testing.T) {
 
 func TestEveryAlertIsTestedAndDocumented(t *testing.T) {
 	t.Parallel()
-	tests, text := read(t, ruleTests), read(t, reference)
-	for alert := range pairs(`(?m)- alert: (\w+)($)`, read(t, rules)) {
-		if !strings.Contains(tests, "- alertname: "+alert+"\n") || !strings.Contains(text, "`"+alert+"`") {
-			t.Errorf("%s lacks a test in which it fires, or a row in the reference", alert)
+	tests := read(t, ruleTests)
+	for _, rule := range strings.Split(read(t, rules), "- alert: ")[1:] {
+		alert, _, _ := strings.Cut(rule, "\n")
+		if !strings.Contains(tests, "- alertname: "+alert+"\n") {
+			t.Errorf("%s lacks a test in which it fires", alert)
+		}
+		annotations := pairs(`(?m)^ +(summary|description): "(.+)"$`, rule)
+		if len(annotations) != 2 {
+			t.Errorf("%s lacks a summary or a description", alert)
 		}
 	}
 	promtool(t, "", "test", "rules", ruleTests)
