@@ -20,7 +20,7 @@ import (
 	"holdfast/test/tier"
 )
 
-// guide is docs/operate/moving.md with this test's addresses and directories.
+// guide is docs/operate/moving.md, and the corner cases that it links to, with this test's addresses and directories.
 type guide struct {
 	t         *testing.T
 	text      string
@@ -110,11 +110,13 @@ type streamBackup struct {
 func newGuide(t *testing.T, n, old *node) guide {
 	page, err := os.ReadFile("../../docs/operate/moving.md")
 	check(t, "the page", err, nil)
+	cornerCases, err := os.ReadFile("../../docs/internals/corner-cases.md")
+	check(t, "the corner cases", err, nil)
 	g := guide{t: t, directory: t.TempDir(), text: strings.NewReplacer(
 		"10.0.0.1:4222", old.clientAddress(), "10.0.0.1:8222", old.monitorAddress(), "/var/lib/nats", n.path("old"),
 		"10.0.0.2:4222", old.clientAddress(), "10.0.0.2:8222", old.monitorAddress(),
 		"10.0.1.1:4222", n.clientAddress(), "n1=10.0.1.1 n2=10.0.1.2 n3=10.0.1.3", "n1="+n.meshAddress(),
-	).Replace(string(page))}
+	).Replace(string(page) + string(cornerCases))}
 	g.holdfast(g.commands("holdfast init")[0], 0)
 	for _, name := range []string{"old.conf", "nats.conf", "stan.conf"} {
 		check(t, name, os.WriteFile(g.path(name), []byte(g.block("# "+name)), 0o600), nil)
