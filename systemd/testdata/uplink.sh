@@ -34,6 +34,16 @@ touch /shared/set-up.done
 await test ! -e /shared/set-up.done
 fails ssh 10.0.0.4 true
 
+: One command deploys both sites, and the fleet knows before and afterwards which are behind.
+fleet_says() { holdfast fleet --dir hub north south >~/said 2>&1 && said "$1" && fails said '  directory: '; }
+echo '# an edit' | tee -a north/site.toml >>south/site.toml
+await fleet_says 'behind their directories: 2 of 2'
+await deploy --via hub --dry-run north south
+deploy --via hub north south
+said '^2 sites: 2 deployed'
+await fleet_says 'behind their directories: 0 of 2'
+said "^north .* $(tail -n 1 north/deployments.txt | cut -d ' ' -f 1)"
+
 # on MEMBER COMMAND...: logs in to a member of $site with the manual's command.
 on() (
 	set +x
