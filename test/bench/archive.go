@@ -97,7 +97,7 @@ func (a *archiving) launch(tables string) error {
 
 // await repeats a probe until it succeeds or the node has ended.
 func (a *archiving) await(ctx context.Context, probe func() error) error {
-	err := servers.Await(ctx, historyTime, pollTime, func() error {
+	err := servers.Await(ctx, historyTime, sampleTime, func() error {
 		if !a.node.Process.Running() {
 			return nil
 		}
@@ -213,7 +213,6 @@ func (a *archiving) awaitArchive(ctx context.Context) error {
 		return nil
 	}
 	return a.await(ctx, func() error {
-		servers.Wait(ctx, 4*sampleTime) // a status costs the node's time too
 		status, err := a.status()
 		if err != nil || len(status.Archives) == 0 {
 			return errors.Join(err, errors.New("the status shows no archive"))

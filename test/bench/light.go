@@ -36,7 +36,7 @@ func (t *turn) newRoundTrip(ctx context.Context) (roundTrip, error) {
 	if err != nil {
 		return nil, err
 	}
-	arrivals, data := make(chan time.Time, 1), payload(lightBytes)
+	arrivals := make(chan time.Time, 1)
 	if _, err := consumer.Consume(func(m jetstream.Msg) {
 		if at := time.Now(); m.Ack() == nil {
 			arrivals <- at
@@ -45,6 +45,7 @@ func (t *turn) newRoundTrip(ctx context.Context) (roundTrip, error) {
 		return nil, fmt.Errorf("consume: %w", err)
 	}
 	return func() (acknowledged, delivered time.Duration, err error) {
+		data := payload(lightBytes) // an archive would compress a repeated one
 		began := time.Now()
 		if _, err := js.Publish(ctx, name+".load", data); err != nil {
 			return 0, 0, err
