@@ -50,6 +50,9 @@ func (r *siteRestore) apply(cmd *cobra.Command, options *deploy.Options) (err er
 	if !r.wanted {
 		return nil
 	}
+	if options.Via != "" {
+		return usagef("--restore stops all nodes, which would end the uplink that --via needs; restore over direct ssh")
+	}
 	if cmd.Flags().Changed("from") && options.From == "" {
 		return usagef("--from is empty")
 	}

@@ -56,6 +56,7 @@ func TestDeployFindsTheSourceOfARestore(t *testing.T) {
 	for flags, text := range map[string]string{
 		"--time 2027-01-05T14:03:00Z":                       "--time needs --restore",
 		"--restore --time yesterday":                        "a time with a zone",
+		"--restore --via hub":                               "would end the uplink",
 		"--restore --backup 1":                              "--backup needs --from",
 		"--restore --from keys --time 2027-01-05T14:03:00Z": "keys is a backup",
 	} {
