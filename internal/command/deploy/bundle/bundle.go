@@ -34,6 +34,11 @@ func Of(c *plan.Change) (*Bundle, error) {
 	return once.(func() (*Bundle, error))()
 }
 
+// Has reports whether the bundle of a change has a file as the change writes it.
+func Has(c *plan.Change, path string) bool {
+	return !c.Package && c.Release.Files[path].Hash == c.Files[path].Hash
+}
+
 func (s source) pack() (*Bundle, error) {
 	files := plan.Files{}
 	if s.packaged {

@@ -143,8 +143,7 @@ func (s *Session) Check(ctx context.Context, c *plan.Change) (string, error) {
 func uploadsOf(c *plan.Change) plan.Files {
 	uploads := plan.Files{}
 	for _, path := range c.Write {
-		_, ofMember := c.Member.Files[path]
-		if ofMember || c.Delivery == plan.Direct {
+		if c.Delivery == plan.Direct || !bundle.Has(c, path) {
 			uploads["files"+path] = c.Files[path]
 		}
 	}

@@ -3,10 +3,12 @@ package remote
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -75,6 +77,24 @@ func localSession(t *testing.T) (s *Session, dir string) {
 	}
 	fakeSSH(t, "PATH="+quote(path)+"\nread -r n\n"+`eval "$(dd bs=1 count=$n 2>/dev/null | sed '2s|.*|. `+steps+`|')"`)
 	return &Session{connection: &connection{}}, dir
+}
+
+func TestEveryWrittenFileIsInTheUploadOrInTheBundle(t *testing.T) {
+	member := &plan.Member{Files: plan.Files{plan.ConfigFile: plan.NewFile([]byte("configuration"), 0o640)}}
+	release := &plan.Release{Files: plan.Files{plan.ProgramFile: plan.NewFile([]byte("program"), 0o755)}}
+	for _, packaged := range []bool{false, true} {
+		c := &plan.Change{Member: member, Release: release, Package: packaged, Delivery: plan.Delivered}
+		c.Files = plan.Config{Store: "/store", RAMDiskMB: 64}.Units()
+		maps.Copy(c.Files, member.Files)
+		if !packaged {
+			maps.Copy(c.Files, release.Files)
+		}
+		c.Write = slices.Collect(maps.Keys(c.Files))
+		want := []string{"files" + plan.ConfigFile, "files" + plan.StorageFile, "files" + plan.UnitDirectory + "store.mount"}
+		if got := slices.Sorted(maps.Keys(uploadsOf(c))); !slices.Equal(got, want) {
+			t.Errorf("with a package: %v; got %v, want %v", packaged, got, want)
+		}
+	}
 }
 
 func TestAnUploadContinuesAndIsVerified(t *testing.T) {
