@@ -41,7 +41,7 @@ func (s *Session) CloseGate(ctx context.Context, c plan.Config, continued bool) 
 	if continued {
 		run = "continued"
 	}
-	_, err := s.change(ctx, "close_gate", c.Store, run)
+	_, err := s.change(ctx, "close_gate", append([]string{c.Store, run, c.ArchiveDir}, plan.MountUnits(c.ArchiveDir)...)...)
 	return err
 }
 

@@ -17,25 +17,27 @@ state_of() {
 	fi
 }
 
-# has_base ARCHIVE TEST...: whether an archive has a base that passes these tests of find.
-has_base() {
-	archive=$1
-	shift
-	[ -d "$archive" ] && [ -n "$(find "$archive/" -maxdepth 3 \( -name 'base-*' -o -name 'start-*' \) "$@" | head -n 1)" ]
+# bases ARCHIVE: prints a comment for the gate with each base of an archive. An object's name is never used again.
+bases() {
+	[ ! -d "$1" ] || find "$1/" -maxdepth 3 \( -name 'base-*' -o -name 'start-*' \) | sed 's/^/# base /'
 }
+
+# is_listed ARCHIVE: whether the gate has the bases that this archive had before the restore.
+is_listed() { grep -qsxF "# archive $1" $gate; }
 
 # storage STORE ARCHIVE: prints a plan.Storage.
 storage() {
 	echo "store $(state_of "$1")"
 	if [ -d "$1" ] && [ "$(stat -c %d "$1/.")" != "$(stat -c %d "$1/..")" ]; then echo "mount $(stat -f -c %T "$1/.")"; fi
-	if has_base "$2"; then echo "archived yes"; fi
+	if [ -n "$(bases "$2")" ]; then echo "archived yes"; fi
 	[ -e $gate ] || return 0
 	echo "restoring yes"
-	if has_base "$2" -newer $gate; then echo "archived-since yes"; fi
+	if is_listed "$2" && bases "$2" | grep -qvxFf $gate; then echo "archived-since yes"; fi
 }
 
-# close_gate STORE continued|first: stops a node without data, and keeps it from starting. The first run of a restore
-# sets the gate only where there is no data, so all data behind a gate is the restored data.
+# close_gate STORE continued|first ARCHIVE MOUNT...: stops a node without data, and keeps it from starting. The first
+# run of a restore sets the gate only where there is no data, so all data behind a gate is the restored data. The gate
+# lists the old bases of the archive, because the machine's clock may be wrong.
 close_gate() {
 	if [ "$(state_of "$1")" = data ]; then
 		touch $permit
@@ -44,14 +46,19 @@ close_gate() {
 		systemctl stop holdfast 2>/dev/null || [ "$(systemctl show --property=MainPID --value holdfast)" = 0 ] || fail "its node does not stop"
 	fi
 	[ "$2" = continued ] || [ "$(state_of "$1")" != data ] || fail "its store has got data since the plan was made"
-	if [ ! -e $gate ]; then
+	archive=$3
+	shift 3
+	if ! is_listed "$archive"; then
+		for mount; do start_mount "$mount" || true; done # the node starts without the archive's disk too
 		mkdir -p ${gate%/*}
 		cat >$gate.new <<-END
 			# Keeps the node from starting empty. Run holdfast deploy --restore again to finish the restore.
 			# To give it up instead, delete this file on all members, and run holdfast deploy.
 			[Unit]
 			ConditionPathExists=$permit
+			# archive $archive
 		END
+		bases "$archive" >>$gate.new
 		sync $gate.new
 		mv $gate.new $gate
 		sync ${gate%/*} /etc/systemd/system
@@ -65,14 +72,14 @@ restore() {
 	is_session "$1" || fail "it has rebooted, or another deployment has been there"
 	store=$2
 	shift 2
-	for mount; do
-		[ "$(systemctl show --property=LoadState --value -- "$mount")" != loaded ] || systemctl start -- "$mount"
-	done </dev/null
+	for mount; do start_mount "$mount"; done </dev/null
 	mkdir -p "$store"
 	chown holdfast:holdfast "$store"
 	chmod 700 "$store"
 	CREDENTIALS_DIRECTORY=/etc/credstore "$(program)" restore --config $config/holdfast.toml --file -
 }
+
+start_mount() { [ "$(systemctl show --property=LoadState --value -- "$1")" != loaded ] || systemctl start -- "$1"; }
 
 open_gate() { touch $permit; }
 
