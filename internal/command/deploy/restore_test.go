@@ -267,3 +267,32 @@ func TestARAMDiskFollowsTheConfigurationAndHidesNoStore(t *testing.T) {
 		w.refused(Options{}, "archive.dir must be an absolute path")
 	})
 }
+
+func TestLeavingAllStoresInRAMWithoutAnArchiveIsALoss(t *testing.T) {
+	const archiveOnly, remedy = "archive.dir = \"/srv/my archive\"\n", "have archive.dir until each machine has booted"
+	for _, members := range [][]string{memberNames, memberNames[:1]} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorldOf(t, members)
+			isLoss := func(keys string) {
+				t.Helper()
+				w.configure(keys)
+				w.refused(Options{}, "--allow-loss")
+				w.shows(remedy)
+			}
+			w.configure(ramDiskKeys)
+			w.must(w.deploy(Options{}))
+			isLoss("")
+			isLoss("ram_disk_mb = 64\n")
+			w.must(w.deploy(Options{AllowLoss: true}))
+			isLoss("")
+
+			w.configure(archiveOnly)
+			w.must(w.deploy(Options{}))
+			isLoss("") // the RAM disks are still mounted
+			w.leaveAlone()
+			w.blackOut()
+			w.leaveAlone()
+			w.must(w.deploy(Options{}))
+		})
+	}
+}

@@ -86,11 +86,10 @@ func Receiver(found []Storage) (int, error) {
 func (p *Plan) Unarchived(services Services) string {
 	for _, c := range p.Changes {
 		config, status := c.Member.Config, services[c.Member.Name].Status
-		inRAM := config.RAMDiskMB > 0 || c.Machine.Storage.Mount == ramFileSystem
 		settled := status != nil && slices.ContainsFunc(status.Archives, func(a ArchiveStatus) bool {
 			return a.Target == "dir" && (a.Index > 0 || a.Error != "")
 		})
-		if inRAM && config.ArchiveDir != "" && !settled {
+		if c.inRAM() && config.ArchiveDir != "" && !settled {
 			return c.Member.Name + " has not archived the restored data yet"
 		}
 	}
