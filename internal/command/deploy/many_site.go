@@ -215,10 +215,10 @@ func (d *deployment) effects() []plan.Effect {
 	return effects
 }
 
-// destroys reports whether the plan loses messages, edits or another directory's deployment.
+// destroys reports whether the plan loses messages, edits, another directory's deployment or the chance of a restore.
 func (d *deployment) destroys() bool {
 	unknown := func(c *plan.Change) bool { return !d.dir.history.Knows(c.Member, c.Machine) }
-	return len(d.plan.Outlook.Losses)+len(d.plan.Edits) > 0 || slices.ContainsFunc(d.plan.Changes, unknown)
+	return len(d.plan.Outlook.Losses)+len(d.plan.Edits) > 0 || d.plan.StartsEmpty() || slices.ContainsFunc(d.plan.Changes, unknown)
 }
 
 // brief returns the plan without what only tells one site from another.

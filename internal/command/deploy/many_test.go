@@ -99,6 +99,10 @@ func (s *shops) Write(text []byte) (int, error) {
 func (s *shops) connect(p *shop, host string) (machine, error) {
 	time.Sleep(p.delay)
 	m := p.nodes[host]
+	if s.direct && !p.offline && m.Probe(s.Context()) != nil { // direct ssh needs no running node
+		m.connect()
+		return m, nil
+	}
 	if p.offline || m.Probe(s.Context()) != nil {
 		return nil, &remote.UnreachableError{Reason: p.name + " is offline", Offline: !s.direct}
 	}
@@ -405,6 +409,18 @@ func TestASiteIsLeftAloneIfItsPlanDoesMoreThanWasConfirmed(t *testing.T) {
 		for i, want := range []string{"write this version of nats.conf on n1", "ORDERS", "replace the edited nats.conf on n2", "go on without n3", "start or restart n3"} {
 			s.contains(results.Sites[i].Detail, want)
 		}
+	})
+}
+
+func TestAWipedSiteStandsAloneAndStartsOnlyIfThatWasConfirmed(t *testing.T) {
+	withShops(t, 1, func(s *shops) {
+		s.direct = true
+		p := s.all[0]
+		p.all(func(m *model) { m.atStart, m.loaded = nil, nil })()
+		results := s.expect(Options{Confirm: func(string) bool { p.wipe(); return true }}, PlanChanged)
+		s.contains(results.Sites[0].Detail, "start an empty site")
+		s.expect(Options{}, Deployed)
+		s.contains(s.question, "shop-0 LOSES SOMETHING:", "start an EMPTY site")
 	})
 }
 

@@ -296,3 +296,18 @@ func TestLeavingAllStoresInRAMWithoutAnArchiveIsALoss(t *testing.T) {
 		})
 	}
 }
+
+func TestAWipedSiteWithAnArchiveOffTheSiteStartsEmptyOnlyWithTheFlag(t *testing.T) {
+	deployed(t, func(w *world) {
+		w.wipe()
+		w.must(w.deploy(Options{}))
+		w.configure("archive.url = \"s3://backups/edge\"\n")
+		w.must(w.deploy(Options{}))
+		w.wipe()
+		w.refused(Options{}, "--allow-loss")
+		w.shows("deploy it with --restore instead")
+		w.must(w.deploy(restoring()))
+		w.wipe()
+		w.must(w.deploy(Options{AllowLoss: true}))
+	})
+}

@@ -52,6 +52,7 @@ func (p *Plan) Effects(h History, generated func(path string) bool) (effects []E
 		loss, _, _ = strings.Cut(loss, ": the stream has ")
 		add(true, "", "hide or delete messages (%s)", loss)
 	}
+	add(p.StartsEmpty(), "", "start an empty site")
 	add(p.Final(), "", "make a change that cannot be taken back")
 	return effects
 }

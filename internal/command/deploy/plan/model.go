@@ -68,6 +68,7 @@ type Config struct {
 	Store, NATSFile string
 	Streaming       *stanmap.Settings // nil without [stan]
 	ArchiveDir      string            // "" without one
+	ArchivesOffSite bool              // it has archive.url
 	RAMDiskMB       int               // 0 without one
 	// Definitions is a hash of the streams, buckets and consumers, or "" if there are none.
 	Definitions  string

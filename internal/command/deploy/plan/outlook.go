@@ -130,7 +130,7 @@ func (p *Plan) lossesBySettings() (losses []string) {
 			losses = append(losses, "a lower limit in [stan] applies to the existing channels too")
 		}
 	}
-	losses = append(losses, p.lossesByBoot()...)
+	losses = slices.Concat(losses, p.lossesByBoot(), p.lossesByEmptyStart())
 	slices.Sort(losses)
 	return slices.Compact(losses)
 }

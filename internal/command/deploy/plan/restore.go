@@ -97,9 +97,12 @@ func (p *Plan) Unarchived(services Services) string {
 }
 
 func (p *Plan) describeRestore() string {
+	if p.StartsEmpty() {
+		return section("the data", []string{"start an EMPTY site, because no machine has a store or an archive; --restore brings the data back"})
+	}
 	r := p.Restore
 	if r == nil {
-		return p.describeLostSite()
+		return ""
 	}
 	var holders, archives []string
 	for _, c := range p.Changes {
@@ -119,15 +122,21 @@ func (p *Plan) describeRestore() string {
 	return section("the data", steps)
 }
 
-// describeLostSite warns an operator who has forgotten --restore.
-func (p *Plan) describeLostSite() string {
+// StartsEmpty reports whether the plan starts a site that has been deployed before, and whose data is gone. The operator
+// may have forgotten --restore, which is refused afterwards.
+func (p *Plan) StartsEmpty() bool {
 	deployed := slices.ContainsFunc(p.Changes, func(c *Change) bool { return len(c.Member.Last.Files) > 0 })
 	remains := slices.ContainsFunc(p.Changes, func(c *Change) bool {
-		found := c.Machine.Storage
-		return found.Archived || found.Store == DataStore || found.Store == OtherFiles
+		found := c.Machine.Storage // of the new directories, which a node that serves may not use yet
+		return found.Archived || found.Store == DataStore || found.Store == OtherFiles || c.Machine.Serves()
 	})
-	if !deployed || remains || len(p.Absent) > 0 {
-		return ""
+	return p.Restore == nil && deployed && !remains && len(p.Absent) == 0
+}
+
+// lossesByEmptyStart returns a loss if the site starts empty, and its data is known to be elsewhere.
+func (p *Plan) lossesByEmptyStart() []string {
+	if !p.StartsEmpty() || !slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Member.Config.ArchivesOffSite }) {
+		return nil
 	}
-	return section("the data", []string{"start an EMPTY site, because no machine has a store or an archive; --restore brings the data back"})
+	return []string{"the site starts without the data at its archive.url; deploy it with --restore instead"}
 }
