@@ -21,7 +21,8 @@ const minObserved = 16
 //
 //   - No machine changes before the question, and no connection is open during it.
 //   - A site is planned again at its turn, and is left alone if that plan has an effect that was not confirmed.
-//   - Sites go one at a time until one has been deployed and is healthy. Then at most parallel sites are under way.
+//   - A site starts beside others only if healthy sites have tried all that is new in its plan; see Plan.Novelties.
+//     At most parallel sites are under way.
 //   - After a failure, no further site begins to change its machines. A site that could not be reached is no failure.
 //
 // It keeps no state between runs: the machines and the directories tell what is left.
@@ -135,25 +136,33 @@ func (c *campaign) previewAll(ctx context.Context) {
 
 // queue returns the sites that need a turn, in the operator's order. Those that can show least about the change come
 // last: a site that has a problem already would stop the others, and one that gets only a record proves nothing.
+// Those that get a new program come first.
 func (c *campaign) queue() []*target {
-	var sound, others []*target
+	var upgrades, sound, others []*target
 	for _, t := range c.targets {
 		switch {
 		case t.Outcome != Planned:
+		case t.mayGoFirst && t.upgrades:
+			upgrades = append(upgrades, t)
 		case t.mayGoFirst:
 			sound = append(sound, t)
 		default:
 			others = append(others, t)
 		}
 	}
-	return slices.Concat(sound, others)
+	return slices.Concat(upgrades, sound, others)
 }
 
 func (c *campaign) deployAll(ctx context.Context, queue []*target) {
 	ended := make(chan *target)
-	started, running, limit := 0, 0, 1
+	started, running := 0, 0
+	tried := map[string]bool{}
+	hasRoom := func(t *target) bool {
+		untried := slices.ContainsFunc(t.novelties, func(novelty string) bool { return !tried[novelty] })
+		return running == 0 || (running < c.parallel && !untried)
+	}
 	for {
-		for started < len(queue) && running < limit && !c.failed.Load() && ctx.Err() == nil {
+		for started < len(queue) && hasRoom(queue[started]) && !c.failed.Load() && ctx.Err() == nil {
 			t := queue[started]
 			started++
 			running++
@@ -170,7 +179,9 @@ func (c *campaign) deployAll(ctx context.Context, queue []*target) {
 		running--
 		c.report(t, "%s", strings.TrimSuffix(t.Outcome.words()+": "+t.Detail, ": "))
 		if t.Outcome == Deployed {
-			limit = c.parallel
+			for _, novelty := range t.novelties {
+				tried[novelty] = true
+			}
 		}
 	}
 }

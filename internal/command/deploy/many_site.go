@@ -18,6 +18,9 @@ import (
 type preview struct {
 	effects    []plan.Effect
 	mayGoFirst bool // the site is healthy, and the plan changes its machines
+	upgrades   bool // a machine gets a new program
+	// novelties are those of the plan at the site's turn, once that has been carried out.
+	novelties []string
 	// brief is the same for sites with equal plans, and notes are the lines that it leaves out. It is "" for a plan that
 	// destroys something, which the summary shows by itself.
 	brief string
@@ -48,6 +51,7 @@ func (c *campaign) preview(ctx context.Context, t *target) {
 	default:
 		_, trouble := d.trouble()
 		t.Outcome, t.effects, t.mayGoFirst = Planned, d.effects(), trouble == nil && !d.plan.Empty()
+		t.upgrades, t.novelties = slices.ContainsFunc(d.plan.Changes, (*plan.Change).NewProgram), d.plan.Novelties()
 		if !d.destroys() {
 			t.brief, t.notes = d.brief(), slices.Collect(strings.Lines(printed.String()+d.notes))
 		}
@@ -134,7 +138,7 @@ func (c *campaign) tryDeploy(ctx context.Context, t *target) (begun bool, err er
 	d.failing = func() { c.failed.Store(true) }
 	err = d.carryOut(ctx)
 	if err == nil {
-		t.Outcome, t.Deployment = Deployed, d.id()
+		t.Outcome, t.Deployment, t.novelties = Deployed, d.id(), d.plan.Novelties()
 	}
 	return begun, err
 }

@@ -463,6 +463,27 @@ func TestAFailureOfTheFirstSiteReachesNoOther(t *testing.T) {
 	})
 }
 
+func TestANewProgramIsTriedOnOneSiteWhateverTheOthersGet(t *testing.T) {
+	withShops(t, 4, func(s *shops) {
+		s.program = refusedProgram
+		edited := s.all[0]
+		for _, m := range edited.nodes {
+			m.put(plan.ProgramFile, s.program)
+			m.atStart[plan.ProgramFile] = m.files[plan.ProgramFile]
+		}
+		edited.write("nats.conf", "# more users\n")
+		s.expect(Options{}, NotStarted, Failed, NotStarted, NotStarted)
+
+		for _, p := range s.all[1:] { // so they come last
+			p.node("n3").unreachable = true
+		}
+		s.expect(Options{}, Deployed, Failed, NotStarted, NotStarted)
+		if s.mostAtOnce != 1 {
+			t.Errorf("%d sites were under way with an untried program", s.mostAtOnce)
+		}
+	})
+}
+
 func TestWrongDirectoriesStopEverythingBeforeTheFirstConnection(t *testing.T) {
 	withShops(t, 3, func(s *shops) {
 		first, second, third := s.all[0], s.all[1], s.all[2]

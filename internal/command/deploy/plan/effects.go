@@ -57,6 +57,20 @@ func (p *Plan) Effects(h History, generated func(path string) bool) (effects []E
 	return effects
 }
 
+// Novelties names what one site should try before many get it: a deployment as such, edited files, and each new program.
+func (p *Plan) Novelties() []string {
+	names := []string{"a deployment"}
+	for _, c := range p.Changes {
+		if len(c.changedConfig()) > 0 {
+			names = append(names, "edited files")
+		}
+		if c.NewProgram() {
+			names = append(names, c.Release.Files[ProgramFile].Hash)
+		}
+	}
+	return names
+}
+
 // Beyond returns the texts of the effects that are not among the allowed ones.
 func Beyond(effects, allowed []Effect) (texts []string) {
 	for _, e := range effects {
