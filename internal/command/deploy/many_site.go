@@ -42,7 +42,7 @@ func (c *campaign) preview(ctx context.Context, t *target) {
 	}
 	switch {
 	case ctx.Err() != nil:
-	case c.isOffline(err):
+	case isLost(err):
 		t.end(Offline, err)
 	case err != nil:
 		t.end(Refused, err)
@@ -56,14 +56,6 @@ func (c *campaign) preview(ctx context.Context, t *target) {
 			t.brief, t.notes = d.brief(), slices.Collect(strings.Lines(printed.String()+d.notes))
 		}
 	}
-}
-
-// isOffline is false if a tunnel fails for another reason, such as an unknown host key. That needs the operator.
-func (c *campaign) isOffline(err error) bool {
-	if c.options.Via != "" {
-		return errors.As(err, new(*offlineError))
-	}
-	return isLost(err)
 }
 
 func isLost(err error) bool {
@@ -92,6 +84,8 @@ func (c *campaign) deploy(ctx context.Context, t *target) {
 		t.end(NotStarted, nil)
 	case errors.As(err, new(exceedsError)):
 		t.end(PlanChanged, err)
+	case errors.As(err, new(noLoginError)):
+		t.end(Refused, err)
 	case isLost(err) && !begun: // later, the change may be the cause
 		t.end(Offline, err)
 	default:
@@ -166,10 +160,18 @@ func (t *target) endSettled(d *deployment) {
 	}
 }
 
+// noLoginError means that no machine was reached, for a reason that needs the operator, such as an unknown host key.
+type noLoginError struct{ error }
+
 // unreached returns an error if no machine was reached.
 func (d *deployment) unreached() error {
 	if len(d.plan.Changes) > 0 {
 		return nil
+	}
+	for _, a := range d.plan.Absent {
+		if d.options.Via != "" || remote.IsRefusal(a.Reason) { // a tunnel to an offline site has failed in observe
+			return noLoginError{on(a.Member, errors.New(a.Reason))}
+		}
 	}
 	first := d.plan.Absent[0]
 	return on(first.Member, &remote.UnreachableError{Reason: first.Reason})

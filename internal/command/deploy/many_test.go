@@ -44,6 +44,7 @@ type shop struct {
 	name    string
 	delay   time.Duration // of a connection
 	offline bool
+	refusal string // of ssh
 
 	connections int
 	armed       bool
@@ -105,6 +106,9 @@ func (s *shops) connect(p *shop, host string) (machine, error) {
 	}
 	if p.offline || m.Probe(s.Context()) != nil {
 		return nil, &remote.UnreachableError{Reason: p.name + " is offline", Offline: !s.direct}
+	}
+	if p.refusal != "" {
+		return nil, &remote.UnreachableError{Reason: p.refusal}
 	}
 	if m.unreachable {
 		return nil, &remote.UnreachableError{Reason: "no route"}
@@ -480,6 +484,19 @@ func TestANewProgramIsTriedOnOneSiteWhateverTheOthersGet(t *testing.T) {
 		s.expect(Options{}, Deployed, Failed, NotStarted, NotStarted)
 		if s.mostAtOnce != 1 {
 			t.Errorf("%d sites were under way with an untried program", s.mostAtOnce)
+		}
+	})
+}
+
+func TestAWrongHostKeyIsNoOfflineSite(t *testing.T) {
+	withShops(t, 1, func(s *shops) {
+		p := s.all[0]
+		p.write("nats.conf", "# more users\n")
+		for _, s.direct = range []bool{false, true} {
+			p.refusal = ""
+			results := s.expect(Options{Confirm: func(string) bool { p.refusal = "Host key verification failed."; return true }}, Refused)
+			s.contains(results.Sites[0].Detail, p.refusal)
+			s.expect(Options{}, Refused)
 		}
 	})
 }

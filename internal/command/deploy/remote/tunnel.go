@@ -59,11 +59,18 @@ func ConnectThrough(ctx context.Context, user, host string, t Tunnel, sshOptions
 	}
 	if unreachable, ok := errors.AsType[*UnreachableError](err); ok {
 		unreachable.Offline = strings.Contains(unreachable.Reason, "is offline")
-		if strings.Contains(unreachable.Reason, "Host key verification failed") {
+		if strings.Contains(unreachable.Reason, wrongHostKey) {
 			unreachable.Reason += fmt.Sprintf("\ndeploy once without --via, or get the machine's key from a source that you trust, and add the line `%s TYPE KEY` to %s", alias, t.KnownHosts)
 		}
 	}
 	return nil, err
+}
+
+const wrongHostKey = "Host key verification failed"
+
+// IsRefusal reports whether the reason of an UnreachableError is a host key or a login, which no waiting mends.
+func IsRefusal(reason string) bool {
+	return strings.Contains(reason, wrongHostKey) || strings.Contains(reason, "Permission denied (")
 }
 
 // Probe logs in over a new connection. The session's own connection may outlive a change that prevents the next one.
