@@ -271,17 +271,23 @@ func asDeploySends(t *testing.T, backup string) (files []string) {
 		".dir":     offline.BackupDir{Path: backup + ".dir"}.Prepare,
 		".archive": offline.Archive{Place: backup + ".archive"}.Prepare,
 	} {
-		prepared, err := prepare(t.Context(), io.Discard)
-		must(t, err)
-		check(t, "the data is recent", time.Since(prepared.Time) < time.Hour, true)
-		var sent bytes.Buffer
-		must(t, prepared.Write(t.Context(), io.Discard, &sent))
-		must(t, prepared.Close())
 		file := filepath.Join(scratch, filepath.Base(backup)+suffix+".sent")
-		must(t, os.WriteFile(file, sent.Bytes(), 0o600))
+		must(t, os.WriteFile(file, sentFrom(t, prepare), 0o600))
 		files = append(files, file)
 	}
 	return files
+}
+
+// sentFrom returns what `deploy --restore` streams to a machine for one source.
+func sentFrom(t *testing.T, prepare func(context.Context, io.Writer) (*offline.Prepared, error)) []byte {
+	t.Helper()
+	prepared, err := prepare(t.Context(), io.Discard)
+	must(t, err)
+	check(t, "the data is recent", time.Since(prepared.Time) < time.Hour, true)
+	var sent bytes.Buffer
+	must(t, prepared.Write(t.Context(), io.Discard, &sent))
+	must(t, prepared.Close())
+	return sent.Bytes()
 }
 
 func TestRestoreRefusesAndLeavesNothingBehind(t *testing.T) {

@@ -13,6 +13,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/node/config"
+	"holdfast/node/offline"
 	"holdfast/test/servers/s3server"
 	"holdfast/test/tier"
 )
@@ -176,13 +178,19 @@ func TestASiteReturnsFromItsBucket(t *testing.T) {
 	}
 	restored := site(1, "", access(keys)+writing)
 	restored.nodes[0].command(t, 0, "restore", "--archive", bucketURL, "--identity", secret)
-	client = newClient(t, restored.configureAll(t, "", "").startFormed(t))
-	stream, err := client.js.Stream(client.ctx, "MARKED_STREAM")
-	must(t, err)
-	stored := client.readAll(stream)
-	check(t, "messages", len(stored), len(sent))
-	for i, payload := range sent {
-		check(t, fmt.Sprint("message ", i+1), stored[uint64(i+1)], payload)
+	deployed := site(1, "", "") // as by deploy --restore, which leaves the keys on the workstation
+	source := offline.Archive{Place: bucketURL, IdentityFile: secret}
+	source.Access = &config.Archive{CredentialsFile: keys, Endpoint: server.Endpoint, CA: server.CA, PathStyle: true}
+	deployed.nodes[0].restore(t, "-", sentFrom(t, source.Prepare))
+	for _, c := range []*cluster{restored.configureAll(t, "", ""), deployed} {
+		client = newClient(t, c.startFormed(t))
+		stream, err := client.js.Stream(client.ctx, "MARKED_STREAM")
+		must(t, err)
+		stored := client.readAll(stream)
+		check(t, "messages", len(stored), len(sent))
+		for i, payload := range sent {
+			check(t, fmt.Sprint("message ", i+1), stored[uint64(i+1)], payload)
+		}
 	}
 
 	// An emptied cluster of the same name may delete, and prunes its own objects only.

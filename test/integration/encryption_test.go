@@ -2,8 +2,10 @@ package integration
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/node/offline"
 	"holdfast/test/tier"
 )
 
@@ -369,4 +372,13 @@ func TestEncryptedBackup(t *testing.T) {
 	to.command(t, 0, "restore", "--file", file, "--identity", n.path("identity"))
 	to.wantReadable(t, false)
 	wantMarkers(newClient(t, fresh.startFormed(t)), 1)
+
+	// deploy --restore decrypts on the workstation, so the machine needs no identity.
+	_, err = offline.PrepareBackup(t.Context(), file, n.path("other"))
+	wantWords(t, fmt.Sprint(err), "not encrypted for this identity")
+	deployed := newCluster(t, 1)
+	deployed.nodes[0].restore(t, "-", sentFrom(t, func(ctx context.Context, _ io.Writer) (*offline.Prepared, error) {
+		return offline.PrepareBackup(ctx, file, n.path("identity"))
+	}))
+	wantMarkers(newClient(t, deployed.startFormed(t)), 1)
 }
