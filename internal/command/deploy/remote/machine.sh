@@ -68,7 +68,10 @@ once() {
 }
 
 # use_uploads: keeps the end of the session from deleting the uploads before this step has ended.
-use_uploads() { exec 8<$uploads && flock -s 8; }
+use_uploads() {
+	[ ! -d $uploads ] || { exec 8<$uploads && flock -s 8; }
+	[ -d $uploads ] || fail "it has deleted the uploaded files, because the connection was lost"
+}
 
 facts() {
 	arch=$(uname -m) manager= installed=$(program)
@@ -257,6 +260,7 @@ record() {
 
 # arm SCRIPT ARGUMENT...: installs rollback.sh, and has it keep the old files. A package replaces its files itself.
 arm() {
+	use_uploads
 	mkdir -p $way_back
 	printf %s "$1" >$way_back/rollback.new
 	sync $way_back/rollback.new
@@ -273,7 +277,6 @@ rollback() { [ ! -e $way_back/rollback.sh ] || sh $way_back/rollback.sh "$@"; }
 # install_files [write|secure|remove PATH]...: installs the uploads. All files are on the disk before the first one
 # takes its place, so a full disk changes nothing, and a key and its certificate change almost at once.
 install_files() {
-	[ -d $uploads ] || fail "it has deleted the uploaded files, because the connection was lost"
 	use_uploads
 	[ ! -e $uploads/package.deb ] || dpkg --force-confold --install $uploads/package.deb >&2
 	[ ! -e $uploads/package.rpm ] || rpm --upgrade --force $uploads/package.rpm >&2

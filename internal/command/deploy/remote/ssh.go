@@ -72,7 +72,7 @@ type Session struct {
 	mu         sync.Mutex
 	connection *connection // nil while it is lost
 	attempts   int         // to connect
-	uploadLost bool        // the connection of the last upload has ended, so the machine has deleted those files
+	uploadedAt int         // the number of attempts when the last upload began
 	trial      Trial       // since Arm; before that, a tunnel sets Timeout and Lost
 	lostAt     time.Time
 	lost       error // why the session has ended for good

@@ -116,28 +116,60 @@ func describedFiles(output string) (map[string]plan.Found, error) {
 // Check uploads what a change needs, and runs the program that the machine will have on the configuration that it
 // will have. It returns the output of `holdfast check`, and installs nothing.
 func (s *Session) Check(ctx context.Context, c *plan.Change) (string, error) {
+	if err := s.upload(ctx, c); err != nil {
+		return "", err
+	}
+	if c.Delivery == plan.Deferred && c.Machine.Version == "" { // no program runs there yet
+		return "", nil
+	}
+	return s.withUploads(ctx, c, s.ask, "check", c.Remove...)
+}
+
+func (s *Session) upload(ctx context.Context, c *plan.Change) error {
 	var delivered []string
 	if c.Delivery == plan.Delivered {
 		b, err := bundle.Of(c)
 		if err != nil {
-			return "", err
+			return err
 		}
 		delivered = []string{b.Hash}
 	}
 	var archive bytes.Buffer
 	if err := bundle.WriteTar(&archive, uploadsOf(c)); err != nil {
-		return "", err
-	}
-	if _, err := s.run(ctx, archive.Bytes(), "upload", delivered...); err != nil {
-		return "", err
+		return err
 	}
 	s.mu.Lock()
-	s.uploadLost = false
+	s.uploadedAt = s.attempts
 	s.mu.Unlock()
-	if c.Delivery == plan.Deferred && c.Machine.Version == "" { // no program runs there yet
-		return "", nil
+	_, err := s.run(ctx, archive.Bytes(), "upload", delivered...)
+	return err
+}
+
+// uploadsGone is the failure of use_uploads, with which a step ends before it has done anything.
+const uploadsGone = "it has deleted the uploaded files"
+
+// caller runs a function of machine.sh that has no input.
+type caller func(ctx context.Context, function string, arguments ...string) (string, error)
+
+func (s *Session) ask(ctx context.Context, function string, arguments ...string) (string, error) {
+	return s.run(ctx, nil, function, arguments...)
+}
+
+// withUploads calls a function that needs the uploads. They have secrets, so the machine deletes them at the end of each
+// connection. The same files are then uploaded again.
+func (s *Session) withUploads(ctx context.Context, c *plan.Change, call caller, function string, arguments ...string) (string, error) {
+	for {
+		output, err := call(ctx, function, arguments...)
+		s.mu.Lock()
+		reconnected := s.attempts != s.uploadedAt
+		s.mu.Unlock()
+		if err == nil || !reconnected || !strings.Contains(err.Error(), uploadsGone) {
+			return output, err
+		}
+		if err := s.upload(ctx, c); err != nil {
+			return "", err
+		}
 	}
-	return s.run(ctx, nil, "check", c.Remove...)
 }
 
 func uploadsOf(c *plan.Change) plan.Files {
@@ -159,7 +191,7 @@ func uploadsOf(c *plan.Change) plan.Files {
 
 // Forecast returns the output of `holdfast definitions --diff` for the program and the files that Check has uploaded.
 func (s *Session) Forecast(ctx context.Context, c *plan.Change, monitor string) (string, error) {
-	return s.run(ctx, nil, "forecast", append([]string{monitor}, c.Remove...)...)
+	return s.withUploads(ctx, c, s.ask, "forecast", append([]string{monitor}, c.Remove...)...)
 }
 
 // Outstanding returns the same for the installed files.
@@ -180,7 +212,7 @@ func (s *Session) Install(ctx context.Context, c *plan.Change) error {
 	for _, path := range c.Remove {
 		arguments = append(arguments, "remove", path)
 	}
-	_, err := s.change(ctx, "install_files", arguments...)
+	_, err := s.withUploads(ctx, c, s.change, "install_files", arguments...)
 	return err
 }
 

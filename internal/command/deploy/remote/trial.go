@@ -42,13 +42,7 @@ type Trial struct {
 func (s *Session) Arm(ctx context.Context, c *plan.Change, trial Trial) error {
 	s.mu.Lock()
 	s.trial = trial
-	uploadLost := s.uploadLost
 	s.mu.Unlock()
-	if uploadLost { // for example while the operator was reading the plan
-		if _, err := s.Check(ctx, c); err != nil {
-			return err
-		}
-	}
 	name := trial.ID
 	if trial.Final {
 		name += " " + finalMark
@@ -56,7 +50,7 @@ func (s *Session) Arm(ctx context.Context, c *plan.Change, trial Trial) error {
 	seconds := func(d time.Duration) string { return strconv.Itoa(int((d + time.Second - 1) / time.Second)) }
 	monitor := append(c.Machine.Monitors(), c.Member.Config.Monitor)[0]
 	arguments := []string{rollbackScript, name, seconds(trial.Timeout), seconds(trial.Turn), monitor, recordFile}
-	_, err := s.change(ctx, "arm", slices.Concat(arguments, c.Write, c.Remove)...)
+	_, err := s.withUploads(ctx, c, s.change, "arm", slices.Concat(arguments, c.Write, c.Remove)...)
 	return err
 }
 
@@ -76,7 +70,7 @@ func (s *Session) note(c *connection, err error) {
 		s.lostAt = time.Time{}
 	default:
 		c.close()
-		s.connection, s.uploadLost = nil, true
+		s.connection = nil
 		if s.trial.Timeout == 0 {
 			s.lost = err
 		} else if s.lostAt.IsZero() {

@@ -45,26 +45,35 @@ func TestOddPathsReachTheTunnelAndAnOfflineSiteIsRecognised(t *testing.T) {
 
 func TestFilesThatALostConnectionHasDeletedAreUploadedAgain(t *testing.T) {
 	tier.Long(t) // the session pauses before it connects again
-	// This ssh logs each step, and loses the connection in the first "describe".
-	arguments := fakeSSH(t, "PATH="+quote(os.Getenv("PATH"))+`
+	dir := t.TempDir()
+	const standIns = "is_session() { :; }\nrun_staged() { :; }\nrollback() { :; }\nsystemctl() { :; }\nid() { :; }\nsync() { :; }\n"
+	local := strings.NewReplacer("/var/lib/holdfast-", dir+"/", "/etc/", dir+"/", "/run/holdfast-deploy", dir).Replace(script) + standIns
+	if err := os.WriteFile(dir+"/machine.sh", []byte(local), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	// This ssh loses the connection before the first call of each step that needs the uploads.
+	fakeSSH(t, "PATH="+quote(os.Getenv("PATH"))+"\ndir="+quote(dir)+`
+case $* in *ControlMaster=yes*) rm -rf $dir/deploy && printf 'holdfast-deploy\nlocked\n' && exec cat >/dev/null ;; esac
 read -r n
-step=$(head -c $n | sed -n '/^printf .holdfast-deploy$/{n;n;s/ .*//;p;q}')
-echo $step >>$0.steps
-[ $step != describe ] || [ $(grep -c describe $0.steps) != 1 ] || exit 255
-printf 'holdfast-deploy\nlocked\n'
-cat >/dev/null`)
-	s, err := ConnectThrough(t.Context(), "", "a", Tunnel{Site: "north", Member: "n1", Timeout: time.Minute, Lost: func(error) {}})
+request=$(dd bs=1 count=$n 2>/dev/null | sed "2s|.*|. $dir/machine.sh|")
+step=$(printf '%s\n' "$request" | sed -n 5p | grep -owE 'check|forecast|arm|install_files')
+if [ -n "$step" ] && mkdir $dir/cut-$step 2>/dev/null; then exit 255; fi
+eval "$request"`)
+	cuts := 0
+	s, err := ConnectThrough(t.Context(), "", "a", Tunnel{Site: "north", Member: "n1", Timeout: time.Minute, Lost: func(error) { cuts++ }})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	c := &plan.Change{Member: &plan.Member{}, Machine: &plan.Machine{}}
+	file := dir + "/installed"
+	c := &plan.Change{Member: &plan.Member{}, Machine: &plan.Machine{}, Files: plan.Files{file: plan.NewFile([]byte("new"), 0o600)}, Write: []string{file}}
 	_, checkErr := s.Check(t.Context(), c)
-	_, filesErr := s.Files(t.Context(), nil)
-	err = errors.Join(checkErr, filesErr, s.Arm(t.Context(), c, Trial{}))
-	steps, _ := os.ReadFile(strings.TrimSuffix(arguments, "arguments") + "steps")
-	if got := strings.Join(strings.Fields(string(steps)), " "); err != nil || got != "hold upload check describe hold describe upload check once" {
-		t.Errorf("got %v after the steps %s", err, got)
+	_, forecastErr := s.Forecast(t.Context(), c, "monitor")
+	armErr := s.Arm(t.Context(), c, s.trial)
+	_, armedWithout := os.Stat(dir + "/deploy") // the way back would then lack the program of a package
+	err = errors.Join(checkErr, forecastErr, armErr, armedWithout, s.Install(t.Context(), c))
+	if got, _ := os.ReadFile(file); err != nil || string(got) != "new" || cuts != 4 {
+		t.Errorf("got %q after %d cuts: %v", got, cuts, err)
 	}
 }
 
