@@ -87,7 +87,7 @@ func (s *storage) readBucket() error {
 	case s.url == "":
 		return nil
 	case b.KeysFile == "":
-		return errors.New("an archive in a bucket needs --s3-keys FILE, with the lines aws_access_key_id = ... and aws_secret_access_key = ...")
+		return errors.New("an archive in a bucket needs --s3-keys FILE, with the lines aws_access_key_id = KEY and aws_secret_access_key = SECRET")
 	}
 	keys, err := os.ReadFile(b.KeysFile)
 	if err != nil {

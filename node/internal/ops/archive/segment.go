@@ -120,6 +120,7 @@ func (c *cut) encode(dst []byte, fast bool) []byte {
 	}
 	dst = append(dst, codecS2)
 	dst = slices.Grow(dst, s2.MaxEncodedLen(len(c.entries)))
+	//lint:ignore SA1019 the NATS server needs S2 anyway, and its successor would be one more library
 	return dst[:len(dst)+len(s2.Encode(dst[len(dst):cap(dst)], c.entries))]
 }
 
