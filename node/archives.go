@@ -12,7 +12,9 @@ import (
 	"holdfast/node/internal/ops/archive"
 	"holdfast/node/internal/ops/archive/objects"
 	"holdfast/node/internal/ops/backup"
+	"holdfast/node/internal/process/host"
 	"holdfast/node/member"
+	"holdfast/protocol"
 	"holdfast/replication"
 	"holdfast/wal"
 )
@@ -63,6 +65,7 @@ func (n *Node) openArchives() {
 		return
 	}
 	common := archive.Options{Cluster: n.config.Cluster.Name, Interval: cfg.Interval, Keep: cfg.Keep, Source: n.beginBackup}
+	common.RecentBytes = host.BufferBytes(16<<20, host.UsableMemory())
 	if cfg.Dir != "" {
 		opt := common
 		opt.Store = objects.Dir{Path: cfg.Dir, Reserve: objects.ReserveFor(cfg.Dir, n.config.Store)}
@@ -103,6 +106,13 @@ func (a *archives) holds() (indexes []uint64) {
 		indexes = append(indexes, w.Holds()...)
 	}
 	return indexes
+}
+
+// offer implements member.Options.Applied.
+func (a *archives) offer(entry *protocol.Entry) {
+	for _, w := range a.all {
+		w.Offer(entry)
+	}
 }
 
 func (n *Node) dateOffset() int64 {

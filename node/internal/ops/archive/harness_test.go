@@ -130,7 +130,7 @@ type world struct {
 func newWorld(t testing.TB, seed uint64) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 68)), bucket: newBucket()}
 	w.date.Store(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()) // Prune also reads the real clock
-	w.opt = Options{Store: w.bucket, Interval: 10 * time.Second, Keep: 20 * time.Minute, Logger: slog.New(slog.DiscardHandler)}
+	w.opt = Options{Store: w.bucket, Interval: 10 * time.Second, Keep: 20 * time.Minute, RecentBytes: 30_000, Logger: slog.New(slog.DiscardHandler)}
 	w.limits = limits{objectBytes: 8 << 10, smallBytes: 1500, mergeCount: 4, baseBytes: 40 << 10}
 	return w
 }
@@ -388,6 +388,9 @@ func (c *cluster) snapshot(ctx context.Context, _ func(error)) (*backup.Snapshot
 
 // follow lets a member apply the whole log.
 func (c *cluster) follow(m *member) {
+	for i := m.applied; i < c.store.Last(); i++ {
+		m.Offer(&c.log[i])
+	}
 	m.applied = c.store.Last()
 	m.Follow(Position{Store: c.store, Applied: m.applied, Open: true, Leads: m.leads, Date: c.date.Load(), AppliedBytes: c.bytes, SpareBytes: 1 << 30})
 }

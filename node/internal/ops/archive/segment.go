@@ -72,11 +72,11 @@ type buffers struct{ entry, entries, content []byte }
 
 // cutSegment reads the entries behind from, up to the index last or until they have about maxBytes. The result is valid
 // until the buffers are used again.
-func cutSegment(b *buffers, store *wal.Store, from point, last uint64, dateOffset, maxBytes int64) (cut, error) {
+func cutSegment(b *buffers, kept *recent, store *wal.Store, from point, last uint64, dateOffset, maxBytes int64) (cut, error) {
 	c := cut{first: from.Index + 1, end: from}
 	c.entries = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b.entries[:0], uint64(dateOffset)), c.first)
 	var newest protocol.Entry
-	add := func(entry protocol.Entry) []byte {
+	add := func(entry protocol.Entry) {
 		if entry.Lineage == newest.Lineage && entry.Term == newest.Term {
 			c.entries = append(c.entries, byte(entry.Kind))
 		} else {
@@ -90,12 +90,21 @@ func cutSegment(b *buffers, store *wal.Store, from point, last uint64, dateOffse
 			c.end.Date = max(timestamp+dateOffset, 0)
 		}
 		// A read that fails may still overwrite the buffer, so newest gets the copy.
-		newest, b.entry = entry, entry.Data
+		newest = entry
 		newest.Data = c.entries[len(c.entries)-len(entry.Data):]
+	}
+	addRead := func(entry protocol.Entry) []byte {
+		add(entry)
+		b.entry = entry.Data
 		return b.entry
 	}
 	for c.end.Index < last && c.bytes < maxBytes {
-		err := store.ScanEntries(b.entry, c.end.Index+1, last+1, int(min(readBytes, maxBytes-c.bytes)), add)
+		next := kept.from(c.end.Index+1, store)
+		if next.Index == c.end.Index+1 {
+			add(next)
+			continue
+		}
+		err := store.ScanEntries(b.entry, c.end.Index+1, min(next.Index, last+1), int(min(readBytes, maxBytes-c.bytes)), addRead)
 		if err != nil && c.bytes > 0 {
 			break // the next segment meets the error
 		}

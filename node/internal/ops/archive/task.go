@@ -130,6 +130,7 @@ func (t *task) work(ctx context.Context, g goal) (time.Duration, error) {
 
 // retire forgets the archive, which another member writes from now on.
 func (t *task) retire() {
+	t.recent.release(math.MaxUint64)
 	if t.lineage.Blank() && t.retry == 0 {
 		return
 	}
@@ -162,6 +163,7 @@ func (t *task) advance(g goal) {
 	}
 	t.retry, t.retryAt, t.cursor.Dir = 0, time.Time{}, t.chain.dir()
 	t.holdBehind(t.cursor.End.Index)
+	t.recent.release(t.cursor.End.Index)
 	t.update(func() {
 		s := &t.status
 		s.Cursor, s.Err = t.cursor, nil
@@ -234,7 +236,7 @@ func (t *task) writeIfDue(ctx context.Context, g goal) (time.Duration, error) {
 func (t *task) flush(ctx context.Context, g goal) error {
 	began := t.now()
 	for t.covered && t.cursor.End.Index < g.last {
-		c, err := cutSegment(&t.buffers, g.Store, t.cursor.End, g.last, g.DateOffset, 2*t.objectBytes)
+		c, err := cutSegment(&t.buffers, &t.recent, g.Store, t.cursor.End, g.last, g.DateOffset, 2*t.objectBytes)
 		if err != nil {
 			return t.unreadable(err)
 		}
@@ -314,7 +316,7 @@ func (t *task) merge(ctx context.Context, g goal, last uint64) error {
 	if len(r.names) < max(t.mergeCount/20, 2) {
 		return nil
 	}
-	c, err := cutSegment(new(buffers), g.Store, r.from, last, r.dateOffset, maxSegmentBytes)
+	c, err := cutSegment(new(buffers), &t.recent, g.Store, r.from, last, r.dateOffset, maxSegmentBytes)
 	if err != nil || c.end.Index != last {
 		return nil // the small segments stay
 	}

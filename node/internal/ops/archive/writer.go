@@ -36,6 +36,7 @@ type Options struct {
 	Recipients     func() (backup.Recipients, error)
 	Interval, Keep time.Duration
 	BytesPerSecond int64 // 0: no cap
+	RecentBytes    int   // bounds the entries that Offer keeps
 	Source         backup.Source
 	Logger         *slog.Logger
 }
@@ -83,6 +84,7 @@ type Writer struct {
 	wake chan struct{}
 	// The log is needed above hold, and would be useful above mergeHold.
 	hold, mergeHold atomic.Uint64
+	recent          recent
 
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -160,6 +162,13 @@ func (w *Writer) Follow(p Position) {
 		case w.wake <- struct{}{}:
 		default:
 		}
+	}
+}
+
+// Offer takes an entry that the member has applied, so that the writer need not read it from the store.
+func (w *Writer) Offer(entry *protocol.Entry) {
+	if len(entry.Data) >= smallestRecent && w.Status().Writes {
+		w.recent.add(entry, w.opt.RecentBytes)
 	}
 }
 
