@@ -46,6 +46,10 @@ func TestASiteOnRAMDisksSurvivesABlackout(t *testing.T) {
 				s, err := leader.status()
 				must(t, err)
 				wantWords(t, s.Foundings[len(s.Foundings)-1], report)
+				status, lossy := runToEnd(t, nil, "status", "--config", leader.path("holdfast.toml")).output, strings.HasSuffix(report, "are lost")
+				if strings.Contains(status, "after a blackout") != lossy || (lossy && strings.HasPrefix(status, "Healthy")) {
+					t.Errorf("with %q the status says:\n%s", report, status)
+				}
 				u.sensor = newClient(t, leader)
 			}
 

@@ -1,12 +1,14 @@
 package statusbuilder
 
 import (
+	"fmt"
 	"time"
 
 	"holdfast/node/internal/ops/archive"
 	"holdfast/node/internal/ops/collect/peerreport"
 	"holdfast/node/internal/ops/findings"
 	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/protocol"
 )
 
 // The targets of an archive are named after their keys.
@@ -59,6 +61,20 @@ func (w archiveWatch) describe(s *nodestatus.Status, leader peerreport.Report) {
 		a.Index, a.Time, a.LagSeconds, a.Error, a.Gap = heard.Status.Index, heard.Status.Time, heard.Status.LagSeconds, heard.Status.Error, heard.Status.Gap
 	}
 	s.Archives = append(s.Archives, a)
+}
+
+// blackoutNotice is how long the loss in a blackout stays a warning. It needs no decision, so it is no alarm.
+const blackoutNotice = 24 * time.Hour
+
+// describeBlackout keeps a site that has just lost its last writes from showing as healthy.
+func (o *Observer) describeBlackout(s *nodestatus.Status, newest protocol.Founding) {
+	if !newest.FromArchive || newest.Loss == (protocol.Loss{}) {
+		return
+	}
+	if _, date := o.logClock(); date-newest.ArchiveDate < int64(blackoutNotice) {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("the cluster has returned from an archive after a blackout, and lacks any writes from %s until then; "+
+			"publish those again if you can; this warning ends a day after that time", time.Unix(0, newest.ArchiveDate).UTC().Format(time.RFC3339)))
+	}
 }
 
 // archiveFindings returns the archives that this member writes.

@@ -49,6 +49,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	describeDeadLetters(s, m.Machine())
 	describeKeyOrder(s, m.Machine())
 	s.Warnings = append(s.Warnings, m.DefinitionWarnings()...)
+	o.describeBlackout(s, o.foundings.last)
 	o.describeUpgrade(s)
 	for _, q := range m.Quarantine() {
 		if q.Exposed {
@@ -72,6 +73,7 @@ type foundingHistory struct {
 
 func (h *foundingHistory) describe(foundings []protocol.Founding) (descriptions []string, lossy int) {
 	if len(foundings) == 0 {
+		*h = foundingHistory{}
 		return []string{}, 0
 	}
 	if last := foundings[len(foundings)-1]; h.last != last {
