@@ -25,7 +25,7 @@ TEST_IMPORTS = $(SHELL_GO) list -f '{{.ImportPath}} {{join .TestImports " "}} {{
 TIMED = $(shell $(TEST_IMPORTS) | awk 'NF > 1 && /holdfast\/test\/(servers|wait)/ { sub("holdfast", ".", $$1); print $$1 }')
 COMPUTED = $(filter-out $(TIMED),$(PACKAGES))
 # $(call slowest_first,PACKAGES) orders them so that no core is idle at the end.
-SLOWEST = ./wal ./test/simulation ./node/machine ./test/explore ./test/architecture ./test/integration ./internal/command/migrate ./node ./test/differential ./node/jetstream
+SLOWEST = ./wal ./test/simulation ./node/machine ./test/explore ./test/architecture ./test/integration ./cli/internal/deploy ./cli ./cli/internal/migrate ./node ./test/differential ./node/jetstream
 slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))
 
 # `make test` runs the packages with -short, except these.
@@ -53,7 +53,7 @@ HAS_COMPILER := $(shell command -v $$($(SHELL_GO) env CC))
 
 # -w leaves out the 11 MB that only a debugger reads. Stack traces and profiles keep their names.
 build: ## one static binary, ./holdfast
-	$(GO) build -ldflags "-w -X holdfast/internal/command/cli.commit=$$([ -e .git ] && git rev-parse --short HEAD 2>/dev/null)" -o holdfast .
+	$(GO) build -ldflags "-w -X holdfast/cli.commit=$$([ -e .git ] && git rev-parse --short HEAD 2>/dev/null)" -o holdfast .
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' Makefile

@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	"holdfast/internal/command/cli"
+	"holdfast/cli"
 )
 
 // version is set for a release: go build -ldflags "-X main.version=1.2.3".

@@ -6,8 +6,8 @@ import (
 	"net"
 	"time"
 
-	"holdfast/node/internal/ops/nodestatus"
 	"holdfast/node/internal/process/host"
+	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/member"
 )
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"holdfast/node/config"
-	"holdfast/node/internal/ops/archive"
-	"holdfast/node/internal/ops/archive/objects"
-	"holdfast/node/internal/ops/backup"
 	"holdfast/node/internal/process/host"
+	"holdfast/node/internal/recovery/archive"
+	"holdfast/node/internal/recovery/archive/objects"
+	"holdfast/node/internal/recovery/backup"
 	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/replication"

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"os"
 
-	"holdfast/internal/sitelink"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
-	"holdfast/node/internal/ops/backup"
-	"holdfast/node/internal/ops/collect/statusbuilder"
 	"holdfast/node/internal/process/certs"
+	"holdfast/node/internal/recovery/backup"
+	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/wal"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"holdfast/node/config"
-	"holdfast/node/internal/ops/backup"
-	"holdfast/node/internal/ops/bugreport"
-	"holdfast/node/internal/ops/monitorclient"
+	"holdfast/node/internal/recovery/backup"
+	"holdfast/node/internal/status/bugreport"
+	"holdfast/node/internal/status/monitorclient"
 )
 
 // ErrDeclined means that the operator did not confirm a command.

@@ -7,9 +7,9 @@ import (
 
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
-	"holdfast/node/internal/ops/monitorclient"
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/serving/definition"
+	"holdfast/node/internal/status/monitorclient"
 )
 
 // PrintDefinitions asks the monitor at HOST:PORT for the cluster's streams, consumers, buckets and object

@@ -5,7 +5,7 @@ import (
 
 	"holdfast/mesh/transport"
 	"holdfast/node/internal/embedding/natsembed"
-	"holdfast/node/internal/ops/collect/statusbuilder"
+	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/member"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
-	"holdfast/node/internal/ops/monitorclient"
 	"holdfast/node/internal/serving/definition"
 	"holdfast/node/internal/serving/streamcheck"
+	"holdfast/node/internal/status/monitorclient"
 	"holdfast/node/machine"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"holdfast/node/internal/embedding/natsembed"
-	"holdfast/node/internal/ops/backup"
-	"holdfast/node/internal/ops/monitor"
-	"holdfast/node/internal/ops/monitor/stanz"
+	"holdfast/node/internal/recovery/backup"
+	"holdfast/node/internal/status/monitor"
+	"holdfast/node/internal/status/monitor/stanz"
 	"holdfast/node/member"
 	"holdfast/wal"
 )

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"io"
 
-	"holdfast/node/internal/ops/monitorclient"
 	"holdfast/node/internal/serving/streamcheck"
+	"holdfast/node/internal/status/monitorclient"
 	"holdfast/node/machine"
 )
 

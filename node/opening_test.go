@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/node/internal/ops/collect/statusbuilder"
-	"holdfast/node/internal/ops/monitor"
-	"holdfast/node/internal/ops/nodestatus"
 	"holdfast/node/internal/process/host"
+	"holdfast/node/internal/status/collect/statusbuilder"
+	"holdfast/node/internal/status/monitor"
+	"holdfast/node/internal/status/nodestatus"
 	"holdfast/wal"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"holdfast/mesh"
-	"holdfast/node/internal/ops/collect/statusbuilder"
-	"holdfast/node/internal/ops/findings"
-	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/node/internal/status/collect/statusbuilder"
+	"holdfast/node/internal/status/findings"
+	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/wal"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/sitereport"
+	"holdfast/internal/sites/sitereport"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"holdfast/internal/tunnel"
+	"holdfast/internal/sites/tunnel"
 	"holdfast/node/bus"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"

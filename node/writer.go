@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/node/internal/ops/collect/workmeter"
+	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/wal"

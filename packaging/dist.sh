@@ -10,7 +10,7 @@ trap 'rm -rf "$work"' EXIT
 # 1.2.3 at the tag v1.2.3, 1.2.3+4.gabcdef0 four commits later, and 1.2.3~rc1 at the tag v1.2.3-rc1.
 if [ -z "${VERSION-}" ]; then
 	VERSION=$(git describe --tags --match 'v[0-9]*' 2>/dev/null) ||
-		VERSION=$(sed -n 's/^const release = "\(.*\)"$/\1/p' internal/command/cli/version.go)-$(git rev-list --count HEAD)-g$(git rev-parse --short HEAD)
+		VERSION=$(sed -n 's/^const release = "\(.*\)"$/\1/p' cli/version.go)-$(git rev-list --count HEAD)-g$(git rev-parse --short HEAD)
 fi
 VERSION=$(echo "$VERSION" | sed 's/^v//; s/-\([0-9]*\)-g/+\1.g/; s/-/~/g')
 case $VERSION in

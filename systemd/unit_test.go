@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/unit"
+	"holdfast/internal/host/unit"
 	"holdfast/test/tier"
 )
 
@@ -31,7 +31,7 @@ func TestUnitSettings(t *testing.T) {
 		{"StateDirectory", strings.TrimPrefix(unit.StateDirectory, "/var/lib/"), "commands find the store there"},
 		{"WatchdogSec", "20", "a hung loop is noticed"},
 		{"TimeoutStartSec", "60", "finite, or EXTEND_TIMEOUT_USEC has no meaning"},
-		{"TimeoutStopSec", "30", "more than stopTimeout in internal/command/cli"},
+		{"TimeoutStopSec", "30", "more than stopTimeout in cli"},
 		{"ExecStart", "/usr/local/bin/holdfast run --config " + unit.ConfigFile, "the documented command line"},
 	} {
 		if got := settings[want.key]; !slices.Equal(got, []string{want.value}) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/header"
 	"holdfast/node/internal/embedding/natsprivate"
-	"holdfast/node/internal/serving/header"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/shell"
+	"holdfast/internal/host/shell"
 	"holdfast/mesh/transport"
 )
 

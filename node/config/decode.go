@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/sitepath"
+	"holdfast/internal/host/sitepath"
 	"holdfast/internal/tomltext"
 )
 

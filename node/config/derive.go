@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/sitelink"
-	"holdfast/internal/sitereport"
+	"holdfast/internal/sites/sitelink"
+	"holdfast/internal/sites/sitereport"
 	"holdfast/node/internal/serving/definition"
 	"holdfast/node/machine"
 )

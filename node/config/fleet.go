@@ -3,7 +3,7 @@ package config
 import (
 	"cmp"
 
-	"holdfast/internal/sitereport"
+	"holdfast/internal/sites/sitereport"
 )
 
 // Fleet configures the reports that `holdfast fleet` shows at a hub.

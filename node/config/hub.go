@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/sitereport"
+	"holdfast/internal/sites/sitereport"
 	"holdfast/node/internal/serving/definition"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
-	"holdfast/internal/sitepath"
+	"holdfast/internal/host/sitepath"
 )
 
 // includeKey is the top-level key that names further TOML files.

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"holdfast/internal/sitepath"
+	"holdfast/internal/host/sitepath"
 )
 
 // variable matches $NAME, ${NAME}, ${NAME:-DEFAULT}, and $$, which stands for a dollar sign.

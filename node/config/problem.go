@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/internal/sitepath"
+	"holdfast/internal/host/sitepath"
 )
 
 // Problem is one thing that is wrong with a configuration.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/stanmap"
+	"holdfast/internal/stan/stanmap"
 )
 
 // Stan configures the NATS Streaming protocol, with the keys of nats-streaming-server. A nil field

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/stanmap"
+	"holdfast/internal/stan/stanmap"
 )
 
 func loadStan(t *testing.T, text string) (*stanmap.Settings, error) {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"holdfast/internal/unit"
+	"holdfast/internal/host/unit"
 )
 
 // stateDirectory returns the directory that systemd makes for the service, or "". systemd tells only the

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"holdfast/internal/bitrot"
+	"holdfast/internal/host/bitrot"
 )
 
 // corruptAll flips a bit on every disk, each in another message, and waits for the repairs.

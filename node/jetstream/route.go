@@ -6,7 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
-	"holdfast/internal/sitelink"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/api"
 	"holdfast/node/jetstream/internal/deadletter"

@@ -3,7 +3,7 @@ package jetstream
 import (
 	"bytes"
 
-	"holdfast/internal/sitelink"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

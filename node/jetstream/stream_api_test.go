@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	natsheader "holdfast/node/internal/serving/header"
+	natsheader "holdfast/internal/header"
 	"holdfast/node/jetstream/internal/api"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"

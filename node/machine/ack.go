@@ -4,7 +4,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/losscount"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/protocol"
 )
 
@@ -75,7 +75,7 @@ func (c *Consumer) discard(a *Ack) {
 	wasOpen := c.position.Unacked.At(a.StreamSeq) != nil
 	c.ack(a)
 	if wasOpen && c.position.Unacked.At(a.StreamSeq) == nil { // AckAll ignores an ack at or below its floor
-		c.loseDelivered(losscount.Term, a.StreamSeq)
+		c.loseDelivered(consumerloss.Term, a.StreamSeq)
 	}
 }
 

@@ -5,8 +5,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/deadletter"
-	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/position"
 )
 
@@ -26,11 +26,11 @@ type Consumer struct {
 	receiver    receiverState
 
 	position position.Position
-	letters  *deadletter.Record // nil without the metadata; see deadletter.go
-	losses   losscount.Record   // see consumer_loss.go
-	progress progress           // see vitals.go
-	missed   *missedMessages    // nil until there are any; not replicated, see vitals.go
-	cursor   *cursorState       // nil for a consumer of the replicated state; see cursor.go
+	letters  *deadletter.Record  // nil without the metadata; see deadletter.go
+	losses   consumerloss.Record // see consumer_loss.go
+	progress progress            // see vitals.go
+	missed   *missedMessages     // nil until there are any; not replicated, see vitals.go
+	cursor   *cursorState        // nil for a consumer of the replicated state; see cursor.go
 
 	indexed    []string // the filters under which consumerSet.filters has the consumer
 	everywhere bool     // the consumer is in consumerSet.watchers
@@ -96,7 +96,7 @@ func (c *Consumer) needs(seq uint64, subject uint32) bool {
 }
 
 // gone updates the consumer after a message was removed from the stream.
-func (c *Consumer) gone(r losscount.Removal, id uint32, subject string) {
+func (c *Consumer) gone(r consumerloss.Removal, id uint32, subject string) {
 	p, seq := &c.position, r.Seq
 	if !p.Reached(seq) {
 		if p.GoneAhead(id) {

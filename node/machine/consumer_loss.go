@@ -4,8 +4,8 @@ import (
 	"iter"
 
 	"holdfast/internal/feature"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/deadletter"
-	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/streaming"
 )
 
@@ -20,7 +20,7 @@ import (
 // Cursors count nothing, because they are not in the log.
 
 // ConsumerLoss sums up the messages that a consumer has lost by one cause.
-type ConsumerLoss = losscount.Loss
+type ConsumerLoss = consumerloss.Loss
 
 // CountsLosses reports whether the cluster's level lets consumers count their losses.
 func (m *Machine) CountsLosses() bool { return m.Level() >= feature.LossCounts }
@@ -51,8 +51,8 @@ func (m *Machine) EachStanGroup() iter.Seq2[*Stream, *StanGroup] {
 	}
 }
 
-func (m *Machine) momentAt(now int64) losscount.Moment {
-	return losscount.Moment{Index: m.index, Now: now, Cleared: m.cleared.Index()}
+func (m *Machine) momentAt(now int64) consumerloss.Moment {
+	return consumerloss.Moment{Index: m.index, Now: now, Cleared: m.cleared.Index()}
 }
 
 // countsLosses reports whether messages that leave the stream now count as lost. A backup or the source of a
@@ -72,7 +72,7 @@ func (s *Stream) countingRegistry() *streaming.Registry {
 func (m *Machine) settleChannels() { m.channelRemovals.Settle(m.momentAt(m.now)) }
 
 // loseAll counts the open messages of all consumers and groups, before the stream removes all its messages.
-func (s *Stream) loseAll(cause losscount.Cause) {
+func (s *Stream) loseAll(cause consumerloss.Cause) {
 	for _, c := range s.consumers.all {
 		c.countLoss(cause, c.position.Open())
 	}
@@ -82,7 +82,7 @@ func (s *Stream) loseAll(cause losscount.Cause) {
 }
 
 // countLoss counts messages that have left the consumer's reach.
-func (c *Consumer) countLoss(cause losscount.Cause, lost losscount.Messages) {
+func (c *Consumer) countLoss(cause consumerloss.Cause, lost consumerloss.Messages) {
 	if m := c.stream.machine; lost.Count > 0 && c.stream.countsLosses() {
 		c.losses.Add(m.momentAt(m.now), cause, lost)
 		c.touchCount()
@@ -90,25 +90,25 @@ func (c *Consumer) countLoss(cause losscount.Cause, lost losscount.Messages) {
 }
 
 // loseDelivered counts a message that was delivered.
-func (c *Consumer) loseDelivered(cause losscount.Cause, seq uint64) {
-	c.countLoss(cause, losscount.Messages{Range: losscount.One(seq), Delivered: 1})
+func (c *Consumer) loseDelivered(cause consumerloss.Cause, seq uint64) {
+	c.countLoss(cause, consumerloss.Messages{Range: consumerloss.One(seq), Delivered: 1})
 }
 
 // loseUndelivered counts a message that was removed before its first delivery.
-func (c *Consumer) loseUndelivered(r losscount.Removal) {
+func (c *Consumer) loseUndelivered(r consumerloss.Removal) {
 	isNew := r.Timestamp > c.created
 	if r.Cause.IsLimit() {
 		c.miss(isNew)
 	}
-	c.countLoss(r.Cause, losscount.Messages{Range: losscount.One(r.Seq), New: isNew})
+	c.countLoss(r.Cause, consumerloss.Messages{Range: consumerloss.One(r.Seq), New: isNew})
 }
 
 // abandonLetters counts the waiting letters of a consumer that is about to have no dead letters any more.
 func (c *Consumer) abandonLetters() {
 	for _, seq := range c.WaitingLetters() {
-		cause := losscount.Term
+		cause := consumerloss.Term
 		if letter, _ := c.Letter(seq); letter.Reason == deadletter.MaxDeliver {
-			cause = losscount.MaxDeliver
+			cause = consumerloss.MaxDeliver
 		}
 		c.loseDelivered(cause, seq)
 	}
@@ -116,38 +116,38 @@ func (c *Consumer) abandonLetters() {
 
 // causeUnneeded is the cause for a message that an interest or work queue stream keeps for no consumer. A consumer can
 // have such a message open only from before a change of its filters.
-const causeUnneeded = losscount.Filter
+const causeUnneeded = consumerloss.Filter
 
 // describeRemoval returns the removal of a live message. It corrects the cause where two apply.
-func (s *Stream) describeRemoval(seq uint64, cause losscount.Cause) losscount.Removal {
+func (s *Stream) describeRemoval(seq uint64, cause consumerloss.Cause) consumerloss.Removal {
 	if s.messages.ReplacedSubjects() > 0 {
 		id, _ := s.messages.Index().SubjectOf(seq)
 		if s.messages.IsReplaced(seq, id) {
-			cause = losscount.Replaced
+			cause = consumerloss.Replaced
 		}
 	}
-	if cause == losscount.Replaced && s.leavesMarkers() && s.timeLeft(seq, s.machine.now) <= 0 { // by its marker
+	if cause == consumerloss.Replaced && s.leavesMarkers() && s.timeLeft(seq, s.machine.now) <= 0 { // by its marker
 		cause = s.expiryCause(seq)
 	}
 	if cause.Intended() {
-		return losscount.Removal{Seq: seq, Cause: cause}
+		return consumerloss.Removal{Seq: seq, Cause: cause}
 	}
-	return losscount.Removal{Seq: seq, Cause: cause, Timestamp: s.messages.TimestampOf(seq)}
+	return consumerloss.Removal{Seq: seq, Cause: cause, Timestamp: s.messages.TimestampOf(seq)}
 }
 
 // totalsCause returns the limit that a stream exceeds while overTotals holds.
-func (s *Stream) totalsCause() losscount.Cause {
+func (s *Stream) totalsCause() consumerloss.Cause {
 	if msgs, _ := s.messages.Visible(); s.config.MaxMsgs > 0 && msgs > s.config.MaxMsgs {
-		return losscount.MaxMsgs
+		return consumerloss.MaxMsgs
 	}
-	return losscount.MaxBytes
+	return consumerloss.MaxBytes
 }
 
 // perSubjectCause returns the cause for a message beyond MaxMsgsPer. In a bucket, and in a stream of last values,
 // the newer message is meant to replace it.
-func (s *Stream) perSubjectCause() losscount.Cause {
+func (s *Stream) perSubjectCause() consumerloss.Cause {
 	if s.config.MaxMsgsPer == 1 || s.config.AllowRollup {
-		return losscount.Replaced
+		return consumerloss.Replaced
 	}
-	return losscount.MaxPerSubject
+	return consumerloss.MaxPerSubject
 }

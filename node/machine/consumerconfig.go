@@ -12,8 +12,8 @@ import (
 	"holdfast/internal/consumerfilter"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/deadletter"
-	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/position"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/node/machine/internal/wildcard"
@@ -165,7 +165,7 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	if !slices.Equal(oldFilters, c.position.Filters()) {
 		c.refilterReceiver()
 		if s.machine.CountsLosses() {
-			c.countLoss(losscount.Filter, c.position.LeftByFilters(oldMatches))
+			c.countLoss(consumerloss.Filter, c.position.LeftByFilters(oldMatches))
 		}
 		c.position.CountWaiting()
 		s.consumers.index(c)

@@ -3,8 +3,8 @@ package machine
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/deadletter"
-	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/workbudget"
 )
@@ -41,7 +41,7 @@ func (c *Consumer) giveUp() {
 			c.addLetter(d, deadletter.MaxDeliver)
 		} else {
 			c.position.Unacked.Exhaust(d.Seq, d.Count)
-			c.loseDelivered(losscount.MaxDeliver, d.Seq)
+			c.loseDelivered(consumerloss.MaxDeliver, d.Seq)
 		}
 		c.position.Settle(d)
 		c.touch()

@@ -65,7 +65,7 @@
 //	schedules, sources, fastbatch  message schedules, positions of sources, fast-ingest batches
 //	outbox                         the notices of messages that events call for
 //	losses                         the record of the messages that were declared lost
-//	losscount                      the messages that a consumer has lost, by cause
+//	consumerloss                      the messages that a consumer has lost, by cause
 //	streaming                      the clients, channels and subscriptions of NATS Streaming
 //	checkpoint                     the keys and values of the durable state
 //	workbudget                     the bounds on the work of one entry

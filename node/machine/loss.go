@@ -7,8 +7,8 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/losscount"
-	"holdfast/node/machine/internal/losses"
+	"holdfast/node/machine/internal/consumerloss"
+	"holdfast/node/machine/internal/declaredloss"
 	"holdfast/protocol"
 )
 
@@ -17,14 +17,14 @@ import (
 // as deleted, whatever its stream permits. Consumers, channels, dead letters and schedules refer to a
 // message by its sequence, and follow as after any removal. Only notices hold a Location of their own.
 
-// The types about lost messages. See internal/losses and internal/command.
+// The types about lost messages. See internal/declaredloss and internal/command.
 type (
 	// Losses describes the declared losses since the operator last cleared them.
-	Losses = losses.Report
+	Losses = declaredloss.Report
 	// StreamLosses describes the losses of one stream.
-	StreamLosses = losses.Stream
+	StreamLosses = declaredloss.Stream
 	// LostRange is a range of lost sequences.
-	LostRange = losses.Range
+	LostRange = declaredloss.Range
 	// Reference is a message or a notice that needs the bytes at a Location.
 	Reference = command.Reference
 )
@@ -114,14 +114,14 @@ func (s *Stream) lose(seq, entry uint64) {
 		return
 	}
 	if s.messages.IsReplaced(seq, r.Subject) { // no reader could see it any more
-		s.remove(seq, losscount.Replaced)
+		s.remove(seq, consumerloss.Replaced)
 		return
 	}
 	outdated := ""
 	if subjects := s.messages.Subjects(); subjects.Count(r.Subject) > 1 && s.messages.LastOfSubject(r.Subject) == seq {
 		outdated = subjects.Name(r.Subject)
 	}
-	s.remove(seq, losscount.Corruption)
+	s.remove(seq, consumerloss.Corruption)
 	if outdated != "" && s.holdsKeys() {
 		s.messages.Outdate(outdated)
 	}

@@ -14,11 +14,11 @@ import (
 	"holdfast/node/machine/internal/calendar"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/declared"
+	"holdfast/node/machine/internal/declaredloss"
 	"holdfast/node/machine/internal/gaps"
 	"holdfast/node/machine/internal/logspace"
-	"holdfast/node/machine/internal/losscount"
-	"holdfast/node/machine/internal/losses"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/msgstore"
 	"holdfast/node/machine/internal/pubheader"
@@ -57,9 +57,9 @@ type Machine struct {
 	outboxes  outboxes
 	streaming streaming.Accounts
 	calendar  calendar.Calendar
-	losses    losses.Record
+	losses    declaredloss.Record
 	gaps      gaps.Record
-	cleared   losscount.Cleared
+	cleared   consumerloss.Cleared
 	declared  declared.Table
 
 	fewConsumers int // see consumerSet.few

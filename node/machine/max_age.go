@@ -1,7 +1,7 @@
 package machine
 
 import (
-	"holdfast/node/machine/internal/losscount"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/msgttl"
 	"holdfast/node/machine/internal/nanos"
 	"holdfast/node/machine/internal/workbudget"
@@ -32,17 +32,17 @@ func (s *Stream) expireByAge(now int64, budget int) int {
 		if !ok || s.messages.TimestampOf(seq) > now-age {
 			break
 		}
-		budget -= workbudget.Expire + s.removeExpired(seq, losscount.MaxAge)
+		budget -= workbudget.Expire + s.removeExpired(seq, consumerloss.MaxAge)
 	}
 	return budget
 }
 
 // expiryCause says whether an expired message has reached MaxAge, or else its TTL.
-func (s *Stream) expiryCause(seq uint64) losscount.Cause {
+func (s *Stream) expiryCause(seq uint64) consumerloss.Cause {
 	if age := nanos.Span(s.config.MaxAge); age > 0 && s.messages.TimestampOf(seq) <= s.machine.now-age {
-		return losscount.MaxAge
+		return consumerloss.MaxAge
 	}
-	return losscount.TTL
+	return consumerloss.TTL
 }
 
 // timeLeft returns the time until a live message expires by MaxAge or by its TTL. It returns MaxStamp

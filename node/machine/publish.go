@@ -8,8 +8,8 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/idset"
-	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/msgttl"
 	"holdfast/node/machine/internal/pubheader"
@@ -113,9 +113,9 @@ func (s *Stream) accept(message *Message, h *pubheader.Headers, p *command.Preco
 	case h.RollupOfSubject && (p.Kind == PrefaceMarker || wildcard.IsLiteral(string(message.Subject))):
 		s.rollUp(string(message.Subject), keep)
 	case h.RollupOfSubject:
-		s.purgeMatching(string(message.Subject), 0, keep, math.MaxUint64, losscount.Replaced)
+		s.purgeMatching(string(message.Subject), 0, keep, math.MaxUint64, consumerloss.Replaced)
 	default:
-		s.purgeMatching("", 0, keep, math.MaxUint64, losscount.Replaced)
+		s.purgeMatching("", 0, keep, math.MaxUint64, consumerloss.Replaced)
 	}
 	if keep > 0 {
 		s.enforceLimits(message.Subject)

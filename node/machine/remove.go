@@ -7,15 +7,15 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/losscount"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/node/machine/internal/wildcard"
 )
 
 // remove removes a live message, and tells the consumers. It returns the number of consumers that
 // want messages of its subject.
-func (s *Stream) remove(seq uint64, cause losscount.Cause) (wanted int) {
-	var r losscount.Removal
+func (s *Stream) remove(seq uint64, cause consumerloss.Cause) (wanted int) {
+	var r consumerloss.Removal
 	registry := s.countingRegistry()
 	if len(s.consumers.all) > 0 || registry != nil {
 		r = s.describeRemoval(seq, cause)
@@ -51,7 +51,7 @@ func (s *Stream) remove(seq uint64, cause losscount.Cause) (wanted int) {
 
 // clear removes all messages at once, and raises the next sequence to at least next. The caller must
 // advance the consumers.
-func (s *Stream) clear(next uint64, cause losscount.Cause) {
+func (s *Stream) clear(next uint64, cause consumerloss.Cause) {
 	s.loseAll(cause)
 	s.messages.Clear(next)
 	s.schedules.Clear()
@@ -91,7 +91,7 @@ func (s *Stream) enforceLimits(subject []byte) {
 
 // evictForPublish removes a message for a publish that has already displaced n. It reports false if
 // the entry's budget is used up. Two may always go, so that a stream over its limits does not grow.
-func (s *Stream) evictForPublish(seq uint64, cause losscount.Cause, n int) bool {
+func (s *Stream) evictForPublish(seq uint64, cause consumerloss.Cause, n int) bool {
 	switch {
 	case n < 2:
 		s.remove(seq, cause)
@@ -115,7 +115,7 @@ func (s *Stream) deleteMessage(seq uint64, result *Result) *server.ApiError {
 		return s.missing(seq)
 	}
 	result.Seq = seq
-	s.remove(seq, losscount.Delete)
+	s.remove(seq, consumerloss.Delete)
 	return nil
 }
 
@@ -146,14 +146,14 @@ func (s *Stream) purge(limit uint64, encoded []byte, result *Result) *server.Api
 	if result.Unmet = request.Keep > 0 && s.messages.ReplacedSubjects() > 0; result.Unmet {
 		return nil
 	}
-	result.Seq = s.purgeMatching(request.Subject, request.Sequence, request.Keep, limit, losscount.Purge)
+	result.Seq = s.purgeMatching(request.Subject, request.Sequence, request.Keep, limit, consumerloss.Purge)
 	return nil
 }
 
 // purgeMatching removes the messages that match the filter and lie below the sequence before, except
 // the last keep (PurgeEx of the NATS server's stores). An empty filter matches all, and before 0 is no
 // bound. Unless it empties the stream, it removes at most limit messages. It returns their number.
-func (s *Stream) purgeMatching(filter string, before, keep, limit uint64, cause losscount.Cause) uint64 {
+func (s *Stream) purgeMatching(filter string, before, keep, limit uint64, cause consumerloss.Cause) uint64 {
 	if before == 1 || before == 0 && s.messages.LastSeq() == 0 { // no message is below the bound
 		return 0
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
-	natsheader "holdfast/node/internal/serving/header"
+	natsheader "holdfast/internal/header"
 )
 
 func TestAnIDStandsForOneRequest(t *testing.T) {

@@ -3,7 +3,7 @@ package machine
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/machine/internal/losscount"
+	"holdfast/node/machine/internal/consumerloss"
 )
 
 // reset applies a reset command (consumer.resetStartingSeqLocked of the NATS server). The consumer
@@ -14,7 +14,7 @@ func (c *Consumer) reset(seq uint64, result *Result) *server.ApiError {
 		return server.NewJSConsumerInvalidResetError(err)
 	}
 	if c.stream.machine.CountsLosses() && !c.feedsStream() { // a receiver asks to skip the messages that it has
-		c.countLoss(losscount.Reset, c.position.LeftByRestart(seq))
+		c.countLoss(consumerloss.Reset, c.position.LeftByRestart(seq))
 	}
 	c.restart(seq, result)
 	return nil

@@ -7,7 +7,7 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/losscount"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/pubheader"
 	"holdfast/node/machine/internal/schema"
 	"holdfast/node/machine/internal/wildcard"
@@ -47,7 +47,7 @@ func (s *Stream) followSchedules(message *Message, h *pubheader.Headers, p *comm
 	case wildcard.IsLiteral(string(h.Scheduler)):
 		s.rollUp(string(h.Scheduler), 0)
 	default:
-		s.purgeMatching(string(h.Scheduler), 0, 0, math.MaxUint64, losscount.Replaced)
+		s.purgeMatching(string(h.Scheduler), 0, 0, math.MaxUint64, consumerloss.Replaced)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/stanmap"
+	"holdfast/internal/stan/stanmap"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/streaming"
 	"holdfast/test/tier"

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"holdfast/node/config"
-	"holdfast/node/internal/ops/archive"
-	"holdfast/node/internal/ops/archive/objects"
-	"holdfast/node/internal/ops/backup"
+	"holdfast/node/internal/recovery/archive"
+	"holdfast/node/internal/recovery/archive/objects"
+	"holdfast/node/internal/recovery/backup"
 	"holdfast/wal"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/node/internal/serving/header"
+	"holdfast/internal/header"
 )
 
 const (

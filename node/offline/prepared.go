@@ -10,8 +10,8 @@ import (
 	"os"
 	"time"
 
-	"holdfast/node/internal/ops/archive"
-	"holdfast/node/internal/ops/backup"
+	"holdfast/node/internal/recovery/archive"
+	"holdfast/node/internal/recovery/backup"
 	"holdfast/wal"
 )
 

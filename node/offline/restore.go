@@ -6,7 +6,7 @@ import (
 	"io"
 	"os"
 
-	"holdfast/node/internal/ops/backup"
+	"holdfast/node/internal/recovery/backup"
 	"holdfast/wal"
 )
 

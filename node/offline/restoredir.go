@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"holdfast/node/internal/ops/backup"
+	"holdfast/node/internal/recovery/backup"
 	"holdfast/wal"
 )
 

@@ -7,8 +7,8 @@ const jetStreamParts = "node/jetstream/internal/"
 // the named packages below jetStreamParts.
 func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
-		"protocol", "node/machine", "node/internal/serving/frontend", "node/internal/serving/reserved", "node/internal/serving/header", "internal/heap",
-		"internal/consumerfilter", "internal/feature", "internal/migrateapi", "internal/sitelink", "internal/stanmap", "internal/line", "node/internal/serving/definition", serving + "streamcheck",
+		"protocol", "node/machine", "node/internal/serving/frontend", "node/internal/serving/reserved", "internal/header", "internal/heap",
+		"internal/consumerfilter", "internal/feature", "internal/migrateapi", "internal/sites/sitelink", "internal/stan/stanmap", "internal/sites/line", "node/internal/serving/definition", serving + "streamcheck",
 		serving + "rights",
 	}
 	for _, part := range parts {
@@ -26,18 +26,18 @@ func jetStreamComponent(external []string, parts ...string) layer {
 var frontendLayers = map[string]layer{
 	"node/internal/serving/reserved": {pure: true},
 	serving + "rights":               {pure: true, imports: []string{"internal/feature", "node/machine"}, external: []string{natsSchema}},
-	"internal/line":                  {pure: true, imports: []string{"internal/heap"}},
-	"node/internal/serving/frontend": {pure: true, imports: []string{"internal/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
+	"internal/sites/line":            {pure: true, imports: []string{"internal/heap"}},
+	"node/internal/serving/frontend": {pure: true, imports: []string{"internal/sites/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
 
-	"node/internal/serving/definition": {pure: true, imports: []string{serving + "streamcheck", "internal/tomltext", "internal/sitelink", "internal/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
+	"node/internal/serving/definition": {pure: true, imports: []string{serving + "streamcheck", "internal/tomltext", "internal/sites/sitelink", "internal/stan/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
 
-	serving + "streamcheck": {pure: true, imports: []string{"internal/shell", "internal/stanmap", "node/machine"}, external: []string{natsSchema}},
+	serving + "streamcheck": {pure: true, imports: []string{"internal/host/shell", "internal/stan/stanmap", "node/machine"}, external: []string{natsSchema}},
 
 	"node/internal/serving/stan": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
-		"internal/stanmap", "internal/stanpb", "node/machine", "node/internal/serving/frontend", "node/internal/serving/header", "node/internal/serving/reserved",
+		"internal/stan/stanmap", "internal/stan/stanpb", "node/machine", "node/internal/serving/frontend", "internal/header", "node/internal/serving/reserved",
 	}},
-	"internal/stanpb":                 {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
-	"node/internal/ops/monitor/stanz": {imports: []string{"internal/stanmap", "node/machine", "node/internal/serving/stan"}},
+	"internal/stan/stanpb":               {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
+	"node/internal/status/monitor/stanz": {imports: []string{"internal/stan/stanmap", "node/machine", "node/internal/serving/stan"}},
 
 	jetStreamParts + "wire":    jetStreamPart(nil),
 	jetStreamParts + "request": jetStreamPart(nil, "wire"),

@@ -6,9 +6,9 @@ const machinePart = "node/machine/internal/"
 // machineLayers are the state machine and its parts. See sealed.go for what they may use of the
 // NATS server.
 var machineLayers = map[string]layer{
-	"node/internal/serving/header": {pure: true},
-	"internal/consumerfilter":      {pure: true, external: []string{natsSchema}},
-	"internal/stanmap":             {pure: true},
+	"internal/header":         {pure: true},
+	"internal/consumerfilter": {pure: true, external: []string{natsSchema}},
+	"internal/stan/stanmap":   {pure: true},
 
 	"node/machine": {pure: true, external: []string{natsSchema}, imports: []string{
 		"internal/consumerfilter", "internal/heap", machinePart + "admission", machinePart + "checkpoint", machinePart + "command", machinePart + "dedup",
@@ -16,8 +16,8 @@ var machineLayers = map[string]layer{
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		machinePart + "gaps", machinePart + "losses", machinePart + "losscount", machinePart + "declared", machinePart + "keyorder",
-		machinePart + "calendar", machinePart + "outbox", machinePart + "position", machinePart + "deadletter", machinePart + "streaming", "internal/stanmap", "protocol",
+		machinePart + "gaps", machinePart + "declaredloss", machinePart + "consumerloss", machinePart + "declared", machinePart + "keyorder",
+		machinePart + "calendar", machinePart + "outbox", machinePart + "position", machinePart + "deadletter", machinePart + "streaming", "internal/stan/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "dedup", machinePart + "msgstore", machinePart + "msgttl", machinePart + "pubheader",
@@ -53,11 +53,11 @@ var machineLayers = map[string]layer{
 		machinePart + "calendar", machinePart + "checkpoint", machinePart + "command", machinePart + "idset", machinePart + "logspace", machinePart + "msgindex",
 		machinePart + "ram", machinePart + "subjecttable", machinePart + "wildcard", "protocol",
 	}},
-	machinePart + "gaps":      {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "command", "protocol"}},
-	machinePart + "losses":    {pure: true, imports: []string{machinePart + "checkpoint", "protocol"}},
-	machinePart + "losscount": {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "command", "protocol"}},
-	machinePart + "msgttl":    {pure: true, imports: []string{machinePart + "nanos", machinePart + "pubheader"}},
-	machinePart + "nanos":     {pure: true},
+	machinePart + "gaps":         {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "command", "protocol"}},
+	machinePart + "declaredloss": {pure: true, imports: []string{machinePart + "checkpoint", "protocol"}},
+	machinePart + "consumerloss": {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "command", "protocol"}},
+	machinePart + "msgttl":       {pure: true, imports: []string{machinePart + "nanos", machinePart + "pubheader"}},
+	machinePart + "nanos":        {pure: true},
 	machinePart + "normalize": {pure: true, external: []string{natsSchema}, imports: []string{
 		"node/internal/serving/reserved", machinePart + "schema", machinePart + "sources", machinePart + "validate", machinePart + "wildcard",
 	}},
@@ -66,9 +66,9 @@ var machineLayers = map[string]layer{
 	}},
 	machinePart + "position": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "idset", machinePart + "inflight", machinePart + "msgstore", machinePart + "nanos",
-		machinePart + "deadletter", machinePart + "keyorder", machinePart + "losscount", machinePart + "ram", machinePart + "wildcard", "protocol",
+		machinePart + "deadletter", machinePart + "keyorder", machinePart + "consumerloss", machinePart + "ram", machinePart + "wildcard", "protocol",
 	}},
-	machinePart + "pubheader": {pure: true, imports: []string{"node/internal/serving/header", machinePart + "schema"}},
+	machinePart + "pubheader": {pure: true, imports: []string{"internal/header", machinePart + "schema"}},
 	machinePart + "quota":     {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "command", machinePart + "schema"}},
 	machinePart + "ram":       {pure: true, external: []string{natsSchema}},
 	machinePart + "schedules": {pure: true, imports: []string{
@@ -80,7 +80,7 @@ var machineLayers = map[string]layer{
 		"protocol",
 	}},
 	machinePart + "streaming": {pure: true, external: []string{natsSchema}, imports: []string{
-		"internal/stanmap", machinePart + "validate", machinePart + "idset", machinePart + "losscount",
+		"internal/stan/stanmap", machinePart + "validate", machinePart + "idset", machinePart + "consumerloss",
 		machinePart + "checkpoint", machinePart + "command", machinePart + "inflight", machinePart + "msgstore", machinePart + "nanos",
 		machinePart + "ram", "protocol",
 	}},

@@ -16,7 +16,7 @@ func memberComponent(imports ...string) layer {
 // A component reaches another through an interface that it declares, and not through an import.
 var memberLayers = map[string]layer{
 	"node/member": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
-		"internal/feature", "internal/stanmap", "node/internal/serving/stan", "node/internal/serving/definition", serving + "rights", serving + "mqtt", memberInternal + "declare",
+		"internal/feature", "internal/stan/stanmap", "node/internal/serving/stan", "node/internal/serving/definition", serving + "rights", serving + "mqtt", memberInternal + "declare",
 		"protocol", "replication", "mesh", "wal", "node/machine", "node/replica", "node/internal/serving/frontend", "node/jetstream",
 		memberTick, memberFrame, memberInternal + "digest", memberInternal + "fitness", memberInternal + "frontends", memberInternal + "handoff",
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",
@@ -31,7 +31,7 @@ var memberLayers = map[string]layer{
 	// Outside node/member, so that the tests of a front end can run it.
 	"node/internal/serving/forward": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/serving/frontend"}, external: []string{handedLogger}},
 	"node/internal/serving/mqtt": {pure: true, external: []string{natsSchema, natsSchema + "/gsl"}, imports: []string{
-		"node/internal/serving/frontend", "node/internal/serving/header", "node/internal/serving/reserved"}},
+		"node/internal/serving/frontend", "internal/header", "node/internal/serving/reserved"}},
 
 	memberInternal + "declare": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/serving/definition", memberTick, memberFrame},
 		external: []string{natsSchema, handedLogger}},
@@ -42,7 +42,7 @@ var memberLayers = map[string]layer{
 	memberInternal + "logclock":   memberComponent("protocol", memberFrame),
 	memberInternal + "memory":     memberComponent("protocol", "node/internal/serving/frontend"),
 	memberInternal + "msgcache":   {pure: true, imports: []string{"wal", "node/machine", "node/internal/serving/frontend", memberTick}},
-	memberInternal + "quarantine": memberComponent("internal/shell", "protocol", "wal", "node/machine"),
+	memberInternal + "quarantine": memberComponent("internal/host/shell", "protocol", "wal", "node/machine"),
 	memberInternal + "liveness":   {pure: true, imports: []string{memberTick}},
 	memberInternal + "level":      {pure: true, imports: []string{"protocol", "node/machine", memberTick, memberFrame}, external: []string{handedLogger}},
 	memberInternal + "reach": {pure: true, imports: []string{"protocol", "node/machine", memberTick, memberFrame},
@@ -66,6 +66,6 @@ var memberLayers = map[string]layer{
 
 	// Real stores in a temporary directory, everything else virtual.
 	"test/simulation": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
-		"node/machine", "node/replica", "node/jetstream", "node/member", "internal/heap", "internal/stanmap"},
+		"node/machine", "node/replica", "node/jetstream", "node/member", "internal/heap", "internal/stan/stanmap"},
 		external: []string{natsSchema, handedLogger, "context", "os", "path/filepath", "runtime/debug", "github.com/nats-io/stan.go/pb"}},
 }

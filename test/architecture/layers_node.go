@@ -5,35 +5,36 @@ const (
 	embedding = "node/internal/embedding/"
 	serving   = "node/internal/serving/"
 	process   = "node/internal/process/"
-	ops       = "node/internal/ops/"
+	recovery  = "node/internal/recovery/"
+	status    = "node/internal/status/"
 )
 
 // nodeLayers are package node and the parts that it starts. frontendLayers has the packages below serving.
 var nodeLayers = map[string]layer{
 	"node": {imports: []string{
-		"internal/forecast", "internal/sitelink", "internal/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", ops + "backup",
-		ops + "bugreport", ops + "collect/peerreport", ops + "collect/statusbuilder", ops + "collect/workmeter",
-		ops + "findings", ops + "monitor", ops + "monitor/stanz", ops + "monitorclient", ops + "nodestatus", process + "certs",
+		"internal/forecast", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
+		status + "bugreport", status + "collect/peerreport", status + "collect/statusbuilder", status + "collect/workmeter",
+		status + "findings", status + "monitor", status + "monitor/stanz", status + "monitorclient", status + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
 		"node/member", "protocol", "replication", "wal", serving + "streamcheck", "node/machine", "node/offline",
-		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", ops + "archive", ops + "archive/objects",
+		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", recovery + "archive", recovery + "archive/objects",
 	}},
 
 	serving + "httpapi": {imports: []string{
-		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", ops + "nodestatus", serving + "header",
+		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", status + "nodestatus", "internal/header",
 		serving + "httpapi/listener", serving + "httpapi/logins", serving + "reserved", serving + "rights",
-		"internal/fleet", "internal/health", "internal/sitereport", ops + "collect/workmeter", ops + "findings",
+		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/workmeter", status + "findings",
 	}},
 	serving + "httpapi/listener": {},
 	serving + "httpapi/logins":   {},
 
-	embedding + "permit": {imports: []string{"internal/sitelink", "node/config", serving + "rights"}},
+	embedding + "permit": {imports: []string{"internal/sites/sitelink", "node/config", serving + "rights"}},
 	embedding + "natsembed": {imports: []string{
-		"internal/sitelink", "internal/sitepath", "internal/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
-		"internal/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
+		"internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
+		"internal/sites/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 	}},
 	embedding + "natsprivate": {},
-	embedding + "sitegate":    {imports: []string{"internal/sitelink", "internal/sitereport", embedding + "natsprivate", "internal/line"}},
+	embedding + "sitegate":    {imports: []string{"internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
 
 	process + "certs": {imports: []string{"node/config"}},
 	process + "host":  {},
@@ -43,31 +44,31 @@ var nodeLayers = map[string]layer{
 	}},
 	process + "reload": {imports: []string{"node/config", process + "host"}},
 
-	ops + "archive":            {imports: []string{"internal/atomicfile", "internal/feature", "mesh", "node/config", "node/machine", ops + "archive/objects", ops + "backup", "protocol", "wal"}},
-	ops + "archive/objects":    {imports: []string{"internal/atomicfile"}},
-	ops + "backup":             {imports: []string{"internal/atomicfile", "node/machine", "protocol", "wal"}},
-	ops + "bugreport":          {imports: []string{"node/config", ops + "monitorclient", "wal"}},
-	ops + "collect/peerreport": {imports: []string{ops + "archive", ops + "collect/workmeter", ops + "findings", ops + "nodestatus"}},
-	ops + "collect/statusbuilder": {imports: []string{
-		"internal/health", "internal/sitereport", "internal/unit", "mesh", "node/config", embedding + "natsembed", ops + "collect/peerreport",
-		ops + "archive", ops + "collect/streamstats", ops + "collect/workmeter", ops + "monitor", ops + "monitor/metrics",
-		ops + "monitor/statuspage", ops + "nodestatus", process + "certs", process + "host", process + "peering",
+	recovery + "archive":          {imports: []string{"internal/host/atomicfile", "internal/feature", "mesh", "node/config", "node/machine", recovery + "archive/objects", recovery + "backup", "protocol", "wal"}},
+	recovery + "archive/objects":  {imports: []string{"internal/host/atomicfile"}},
+	recovery + "backup":           {imports: []string{"internal/host/atomicfile", "node/machine", "protocol", "wal"}},
+	status + "bugreport":          {imports: []string{"node/config", status + "monitorclient", "wal"}},
+	status + "collect/peerreport": {imports: []string{recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus"}},
+	status + "collect/statusbuilder": {imports: []string{
+		"internal/health", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", embedding + "natsembed", status + "collect/peerreport",
+		recovery + "archive", status + "collect/streamstats", status + "collect/workmeter", status + "monitor", status + "monitor/metrics",
+		status + "monitor/statuspage", status + "nodestatus", process + "certs", process + "host", process + "peering",
 		process + "reload", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
-		serving + "streamcheck", ops + "findings",
+		serving + "streamcheck", status + "findings",
 	}},
-	ops + "collect/streamstats": {imports: []string{"internal/sitelink", "internal/consumerfilter", "node/machine", ops + "findings"}},
-	ops + "findings":            {pure: true, imports: []string{"internal/sitelink", "internal/sitereport"}},
-	ops + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
-	ops + "monitor":             {imports: []string{"mesh", ops + "monitor/peeruid", ops + "nodestatus", serving + "definition", serving + "streamcheck"}},
-	ops + "monitor/metrics": {imports: []string{
-		"internal/health", ops + "collect/streamstats", ops + "collect/workmeter", ops + "findings", ops + "nodestatus", "node/machine",
+	status + "collect/streamstats": {imports: []string{"internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
+	status + "findings":            {pure: true, imports: []string{"internal/sites/sitelink", "internal/sites/sitereport"}},
+	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
+	status + "monitor":             {imports: []string{"mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
+	status + "monitor/metrics": {imports: []string{
+		"internal/health", status + "collect/streamstats", status + "collect/workmeter", status + "findings", status + "nodestatus", "node/machine",
 	}},
-	ops + "monitor/peeruid": {},
-	ops + "monitor/stanz":   {imports: []string{"internal/stanmap", serving + "stan", "node/machine"}},
-	ops + "monitor/statuspage": {imports: []string{
-		"internal/webpage", ops + "collect/streamstats", ops + "collect/workmeter", ops + "monitor",
-		ops + "nodestatus",
+	status + "monitor/peeruid": {},
+	status + "monitor/stanz":   {imports: []string{"internal/stan/stanmap", serving + "stan", "node/machine"}},
+	status + "monitor/statuspage": {imports: []string{
+		"internal/webpage", status + "collect/streamstats", status + "collect/workmeter", status + "monitor",
+		status + "nodestatus",
 	}},
-	ops + "monitorclient": {imports: []string{"mesh", ops + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
-	ops + "nodestatus":    {imports: []string{"internal/health", "internal/sitereport", ops + "findings", serving + "frontend", "protocol"}},
+	status + "monitorclient": {imports: []string{"mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
+	status + "nodestatus":    {imports: []string{"internal/health", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},
 }

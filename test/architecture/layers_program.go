@@ -2,41 +2,41 @@ package architecture
 
 // programLayers are the public packages beside node, the commands and the test harnesses.
 var programLayers = map[string]layer{
-	"node/bus":        {imports: []string{serving + "header", "node/internal/embedding/natsprivate", "node/internal/serving/reserved", serving + "rights"}},
-	"node/config":     {imports: []string{"internal/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sitelink", "internal/sitereport", "internal/shell", "internal/stanmap", "internal/unit", "protocol", "mesh/transport", "wal"}},
-	"internal/bitrot": {},
-	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},
-	"node/offline":    {imports: []string{serving + "header", ops + "archive", ops + "archive/objects", ops + "backup", "node/config", "node/machine", "protocol", "wal"}},
-	"":                {imports: []string{"internal/command/cli"}}, // main
-	"internal/command/cli": {imports: []string{"internal/sitepath", "internal/atomicfile", "internal/command/deploy", "internal/command/deploy/bundle", "internal/command/deploy/remote", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
-		"internal/fleet", "internal/tunnel", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",
-		"internal/command/migrate", "internal/command/migrate/jsclient", "internal/command/migrate/natsstore", "internal/command/migrate/streaming"}},
+	"node/bus":             {imports: []string{"internal/header", "node/internal/embedding/natsprivate", "node/internal/serving/reserved", serving + "rights"}},
+	"node/config":          {imports: []string{"internal/host/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal"}},
+	"internal/host/bitrot": {},
+	"node/demo":            {imports: []string{"internal/host/bitrot", "node", "node/config"}},
+	"node/offline":         {imports: []string{"internal/header", recovery + "archive", recovery + "archive/objects", recovery + "backup", "node/config", "node/machine", "protocol", "wal"}},
+	"":                     {imports: []string{"cli"}}, // main
+	"cli": {imports: []string{"internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
+		"internal/sites/fleet", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",
+		"cli/internal/migrate", "cli/internal/migrate/jsclient", "cli/internal/migrate/natsstore", "cli/internal/migrate/streaming"}},
 
-	"internal/webpage":  {},
-	"internal/sitepath": {imports: []string{"internal/unit"}},
+	"internal/webpage":       {},
+	"internal/host/sitepath": {imports: []string{"internal/host/unit"}},
 
-	"internal/command/site": {imports: []string{"internal/command/deploy/plan", "internal/sitepath", "internal/tomltext", "internal/atomicfile", "internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
+	"cli/internal/site": {imports: []string{"cli/internal/deploy/plan", "internal/host/sitepath", "internal/tomltext", "internal/host/atomicfile", "internal/host/shell", "internal/sites/sitelink", "internal/host/unit", "mesh/transport", "node/config"}},
 
-	"internal/command/deploy/difference": {pure: true, imports: []string{"internal/tomltext"}, external: []string{"github.com/BurntSushi/toml"}},
+	"cli/internal/deploy/difference": {pure: true, imports: []string{"internal/tomltext"}, external: []string{"github.com/BurntSushi/toml"}},
 
-	"internal/command/deploy":         {imports: []string{"internal/shell", "internal/sitepath", "internal/atomicfile", "internal/command/deploy/bundle", "internal/command/deploy/difference", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "internal/fleet", "internal/forecast", "internal/unit", "mesh/transport", "node/config"}},
-	"internal/command/deploy/plan":    {pure: true, imports: []string{"internal/command/deploy/difference", "internal/forecast", "internal/health", "internal/shell", "internal/stanmap"}},
-	"internal/command/deploy/release": {imports: []string{"internal/command/deploy/plan", "systemd"}},
-	"internal/command/deploy/bundle":  {imports: []string{"internal/command/deploy/plan"}},
-	"internal/command/deploy/remote":  {imports: []string{"internal/command/deploy/bundle", "internal/command/deploy/plan", "internal/shell"}},
+	"cli/internal/deploy":         {imports: []string{"internal/host/shell", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy/bundle", "cli/internal/deploy/difference", "cli/internal/deploy/plan", "cli/internal/deploy/release", "cli/internal/deploy/remote", "cli/internal/site", "internal/sites/fleet", "internal/forecast", "internal/host/unit", "mesh/transport", "node/config"}},
+	"cli/internal/deploy/plan":    {pure: true, imports: []string{"cli/internal/deploy/difference", "internal/forecast", "internal/health", "internal/host/shell", "internal/stan/stanmap"}},
+	"cli/internal/deploy/release": {imports: []string{"cli/internal/deploy/plan", "systemd"}},
+	"cli/internal/deploy/bundle":  {imports: []string{"cli/internal/deploy/plan"}},
+	"cli/internal/deploy/remote":  {imports: []string{"cli/internal/deploy/bundle", "cli/internal/deploy/plan", "internal/host/shell"}},
 
-	"internal/fleet":      {imports: []string{"internal/health", "internal/sitelink", "internal/sitereport", "internal/webpage"}},
-	"internal/sitelink":   {pure: true, imports: []string{"internal/sitereport"}, external: []string{natsSchema}},
-	"internal/sitereport": {pure: true, imports: []string{"internal/health"}},
-	"internal/health":     {pure: true},
+	"internal/sites/fleet":      {imports: []string{"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/webpage"}},
+	"internal/sites/sitelink":   {pure: true, imports: []string{"internal/sites/sitereport"}, external: []string{natsSchema}},
+	"internal/sites/sitereport": {pure: true, imports: []string{"internal/health"}},
+	"internal/health":           {pure: true},
 
-	"internal/tunnel":      {imports: []string{"internal/sitelink", "internal/sitereport", "internal/tunnel/pipe"}},
-	"internal/tunnel/pipe": {pure: true, imports: []string{"internal/line"}},
+	"internal/sites/tunnel":      {imports: []string{"internal/sites/sitelink", "internal/sites/sitereport", "internal/sites/tunnel/pipe"}},
+	"internal/sites/tunnel/pipe": {pure: true, imports: []string{"internal/sites/line"}},
 
-	"internal/command/migrate":           {imports: []string{"internal/consumerfilter", "internal/command/migrate/jsclient", "internal/migrateapi", "node/machine"}},
-	"internal/command/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},
-	"internal/command/migrate/natsstore": {imports: []string{"internal/command/migrate/jsclient"}},
-	"internal/command/migrate/streaming": {imports: []string{"internal/command/migrate/jsclient", "internal/migrateapi", "internal/stanmap", "internal/stanpb"}},
+	"cli/internal/migrate":           {imports: []string{"internal/consumerfilter", "cli/internal/migrate/jsclient", "internal/migrateapi", "node/machine"}},
+	"cli/internal/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},
+	"cli/internal/migrate/natsstore": {imports: []string{"cli/internal/migrate/jsclient"}},
+	"cli/internal/migrate/streaming": {imports: []string{"cli/internal/migrate/jsclient", "internal/migrateapi", "internal/stan/stanmap", "internal/stan/stanpb"}},
 
 	"node/explore":    {imports: []string{"test/explore"}}, // released names
 	"node/simulation": {imports: []string{"test/simulation"}},
@@ -48,7 +48,7 @@ var programLayers = map[string]layer{
 	"test/stanbench":          {imports: []string{"test/servers"}},
 	"test/slowline":           {},
 	"test/uplinkbench":        {imports: []string{"test/servers", "test/slowline"}},
-	"test/torture":            {imports: []string{"internal/bitrot", "test/servers", "test/slowline"}},
+	"test/torture":            {imports: []string{"internal/host/bitrot", "test/servers", "test/slowline"}},
 	"test/soak":               {imports: []string{"test/servers"}},
 	"test/integration":        {},
 	"test/differential":       {}, // tests only, which start whole nodes

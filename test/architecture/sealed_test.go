@@ -18,7 +18,7 @@ func TestStateMachineCallsNoThirdPartyCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{sealedPackage, jsonPackage, "internal/heap", "node/internal/serving/header"} {
+	for _, want := range []string{sealedPackage, jsonPackage, "internal/heap", "internal/header"} {
 		if !slices.ContainsFunc(l.packages, func(p listedPackage) bool { return p.ImportPath == module+"/"+want }) {
 			t.Fatalf("the check does not cover %s", want)
 		}

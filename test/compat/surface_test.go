@@ -30,9 +30,9 @@ import (
 	"github.com/nats-io/nkeys"
 	"golang.org/x/crypto/bcrypt"
 
-	"holdfast/internal/command/cli"
-	"holdfast/internal/fleet"
-	"holdfast/internal/unit"
+	"holdfast/cli"
+	"holdfast/internal/host/unit"
+	"holdfast/internal/sites/fleet"
 	"holdfast/node"
 	"holdfast/node/offline"
 	"holdfast/test/servers"

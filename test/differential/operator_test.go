@@ -18,7 +18,7 @@ import (
 	"github.com/nats-io/nkeys"
 	"github.com/nats-io/stan.go"
 
-	"holdfast/internal/command/cli"
+	"holdfast/cli"
 	"holdfast/test/servers"
 	"holdfast/test/tier"
 )

@@ -19,7 +19,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/bitrot"
+	"holdfast/internal/host/bitrot"
 	"holdfast/test/servers"
 	"holdfast/test/testdisk"
 	"holdfast/test/tier"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 
-	"holdfast/internal/stanmap"
+	"holdfast/internal/stan/stanmap"
 	"holdfast/node/member"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/internal/bitrot"
+	"holdfast/internal/host/bitrot"
 	"holdfast/test/servers"
 )
 

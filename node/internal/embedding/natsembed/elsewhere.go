@@ -17,8 +17,8 @@ import (
 	"strconv"
 	"strings"
 
-	"holdfast/internal/sitepath"
-	"holdfast/internal/unit"
+	"holdfast/internal/host/sitepath"
+	"holdfast/internal/host/unit"
 	"holdfast/node/config"
 )
 

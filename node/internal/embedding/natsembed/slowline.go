@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/line"
+	"holdfast/internal/sites/line"
 )
 
 // handshakeTimeout bounds each step in which a leaf node connects. The server's defaults of one or two

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/line"
-	"holdfast/internal/sitelink"
+	"holdfast/internal/sites/line"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/node/internal/embedding/natsprivate"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"holdfast/internal/line"
-	"holdfast/internal/sitelink"
+	"holdfast/internal/sites/line"
+	"holdfast/internal/sites/sitelink"
 )
 
 func newTestGate() (*Gate, *Table) {

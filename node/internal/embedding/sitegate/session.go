@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/internal/sitelink"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/node/internal/embedding/natsprivate"
 )
 

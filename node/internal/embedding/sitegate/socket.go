@@ -15,7 +15,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/line"
+	"holdfast/internal/sites/line"
 )
 
 // socket is a leaf node's connection without its TLS. As at the server's own port, one INFO line comes before the

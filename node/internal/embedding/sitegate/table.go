@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/sitelink"
-	"holdfast/internal/sitereport"
+	"holdfast/internal/sites/sitelink"
+	"holdfast/internal/sites/sitereport"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/sitelink"
-	"holdfast/internal/stanmap"
+	"holdfast/internal/sites/sitelink"
+	"holdfast/internal/stan/stanmap"
 	"holdfast/node/machine"
 )
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"log/slog"
 
-	"holdfast/internal/line"
+	"holdfast/internal/sites/line"
 	"holdfast/node/machine"
 )
 

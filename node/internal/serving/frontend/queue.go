@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"holdfast/internal/line"
+	"holdfast/internal/sites/line"
 	"holdfast/node/machine"
 )
 

@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 
 	"holdfast/internal/webpage"
-	"holdfast/node/internal/ops/collect/workmeter"
-	"holdfast/node/internal/ops/nodestatus"
 	"holdfast/node/internal/serving/httpapi/listener"
 	"holdfast/node/internal/serving/httpapi/logins"
+	"holdfast/node/internal/status/collect/workmeter"
+	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
 )
 

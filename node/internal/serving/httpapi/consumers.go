@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/node/internal/serving/header"
+	"holdfast/internal/header"
 )
 
 // A page of messages ends once it has read maxReadBytes, or holds maxPageBytes.

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/fleet"
 	"holdfast/internal/health"
-	"holdfast/internal/sitereport"
-	"holdfast/node/internal/ops/collect/workmeter"
-	"holdfast/node/internal/ops/findings"
-	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/internal/sites/fleet"
+	"holdfast/internal/sites/sitereport"
 	"holdfast/node/internal/serving/httpapi/logins"
+	"holdfast/node/internal/status/collect/workmeter"
+	"holdfast/node/internal/status/findings"
+	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
 )
 

@@ -9,10 +9,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/fleet"
 	"holdfast/internal/health"
-	"holdfast/internal/sitelink"
-	"holdfast/internal/sitereport"
+	"holdfast/internal/sites/fleet"
+	"holdfast/internal/sites/sitelink"
+	"holdfast/internal/sites/sitereport"
 	"holdfast/node/internal/serving/httpapi"
 	"holdfast/test/wait"
 )

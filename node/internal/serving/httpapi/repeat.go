@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/feature"
-	natsheader "holdfast/node/internal/serving/header"
+	natsheader "holdfast/internal/header"
 )
 
 // Within a stream's duplicate window, an Idempotency-Key stands for one request. A repeat gets the first result, and a

@@ -14,7 +14,7 @@ import (
 
 	"holdfast/internal/consumerfilter"
 	"holdfast/internal/feature"
-	natsheader "holdfast/node/internal/serving/header"
+	natsheader "holdfast/internal/header"
 	"holdfast/node/internal/serving/httpapi/logins"
 	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/machine"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/serving/header"
+	"holdfast/internal/header"
 )
 
 // The names and formats of mqtt.go in the NATS server. They are private there, so TestMQTTAcknowledgesOnlyWhatIsStored

@@ -3,7 +3,7 @@ package stan
 import (
 	"encoding/binary"
 
-	"holdfast/internal/stanpb"
+	"holdfast/internal/stan/stanpb"
 )
 
 // Package stanpb copies every string. Publishes and acks are too frequent for that,

@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/stan.go/pb"
 
-	"holdfast/internal/stanmap"
+	"holdfast/internal/stan/stanmap"
 	"holdfast/node/internal/serving/frontend"
 )
 

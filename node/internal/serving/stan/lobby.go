@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/stanpb"
+	"holdfast/internal/stan/stanpb"
 	"holdfast/node/internal/serving/frontend"
 )
 

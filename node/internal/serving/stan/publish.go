@@ -5,8 +5,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/stanmap"
-	"holdfast/internal/stanpb"
+	"holdfast/internal/stan/stanmap"
+	"holdfast/internal/stan/stanpb"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )

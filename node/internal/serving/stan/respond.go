@@ -3,8 +3,8 @@ package stan
 import (
 	"encoding/json"
 
-	"holdfast/internal/stanmap"
-	"holdfast/internal/stanpb"
+	"holdfast/internal/stan/stanmap"
+	"holdfast/internal/stan/stanpb"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/machine"

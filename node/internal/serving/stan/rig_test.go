@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 
-	"holdfast/internal/stanmap"
+	"holdfast/internal/stan/stanmap"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )

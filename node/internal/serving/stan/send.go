@@ -1,10 +1,10 @@
 package stan
 
 import (
-	"holdfast/internal/stanmap"
-	"holdfast/internal/stanpb"
+	"holdfast/internal/header"
+	"holdfast/internal/stan/stanmap"
+	"holdfast/internal/stan/stanpb"
 	"holdfast/node/internal/serving/frontend"
-	"holdfast/node/internal/serving/header"
 	"holdfast/node/machine"
 )
 

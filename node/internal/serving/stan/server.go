@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/stanmap"
+	"holdfast/internal/stan/stanmap"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )

@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 
-	"holdfast/internal/stanmap"
-	"holdfast/internal/stanpb"
+	"holdfast/internal/stan/stanmap"
+	"holdfast/internal/stan/stanpb"
 	"holdfast/node/internal/serving/frontend"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"holdfast/internal/stanmap"
+	"holdfast/internal/stan/stanmap"
 	"holdfast/node/internal/serving/reserved"
 )
 

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/stanmap"
-	"holdfast/internal/stanpb"
+	"holdfast/internal/stan/stanmap"
+	"holdfast/internal/stan/stanpb"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"holdfast/internal/shell"
+	"holdfast/internal/host/shell"
 	"holdfast/node/machine"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/stanmap"
+	"holdfast/internal/stan/stanmap"
 )
 
 // A ring is a stream that discards old messages at its max_bytes. It discards nothing before it has

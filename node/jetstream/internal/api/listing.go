@@ -1,7 +1,7 @@
 package api
 
 import (
-	natsheader "holdfast/node/internal/serving/header"
+	natsheader "holdfast/internal/header"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

@@ -2,7 +2,7 @@ package api
 
 import (
 	"holdfast/internal/migrateapi"
-	"holdfast/internal/stanmap"
+	"holdfast/internal/stan/stanmap"
 )
 
 // The requests of "holdfast migrate" extend the routing table.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/line"
+	"holdfast/internal/sites/line"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"holdfast/internal/line"
+	"holdfast/internal/sites/line"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

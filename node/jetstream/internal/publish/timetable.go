@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/robfig/cron/v3"
 
-	natsheader "holdfast/node/internal/serving/header"
+	natsheader "holdfast/internal/header"
 	"holdfast/node/machine"
 )
 

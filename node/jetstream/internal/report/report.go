@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	natsheader "holdfast/internal/header"
 	"holdfast/node/internal/serving/frontend"
-	natsheader "holdfast/node/internal/serving/header"
 )
 
 // Operators ask every server of a cluster for its state (`nats server list`, `nats server report

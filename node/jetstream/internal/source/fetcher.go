@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/sitelink"
+	natsheader "holdfast/internal/header"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/node/internal/serving/frontend"
-	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/jetstream/internal/counter"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/wire"

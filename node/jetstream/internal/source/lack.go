@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/sitelink"
+	"holdfast/internal/sites/sitelink"
 )
 
 // A mirror cannot store a message below its last sequence. So it never gets back what it has dropped before its origin

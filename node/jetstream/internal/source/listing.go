@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	natsheader "holdfast/internal/header"
 	"holdfast/node/internal/serving/frontend"
-	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

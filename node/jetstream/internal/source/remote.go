@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/sitelink"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

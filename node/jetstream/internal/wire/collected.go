@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/sitelink"
-	natsheader "holdfast/node/internal/serving/header"
+	natsheader "holdfast/internal/header"
+	"holdfast/internal/sites/sitelink"
 )
 
 // A message that a hub collects from a site is only data. A field keeps its name only if that name belongs to an

@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/sitelink"
-	natsheader "holdfast/node/internal/serving/header"
+	natsheader "holdfast/internal/header"
+	"holdfast/internal/sites/sitelink"
 )
 
 // probeTimeout finds a wedge, and says nothing about speed.

@@ -1,20 +1,20 @@
 package position
 
 import (
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/deadletter"
 	"holdfast/node/machine/internal/idset"
 	"holdfast/node/machine/internal/inflight"
-	"holdfast/node/machine/internal/losscount"
 )
 
 // A message is open while it waits for its delivery, for its ack, or for its copy as a dead letter. The functions
 // of this file describe the open messages that a change is about to take out of the consumer's reach.
 
 // Open returns all open messages.
-func (p *Position) Open() (open losscount.Messages) {
+func (p *Position) Open() (open consumerloss.Messages) {
 	if d := p.Unacked.After(0); d != nil {
 		open.Delivered = uint64(p.Unacked.Len())
-		open.Include(losscount.Range{First: d.Seq, Last: p.Unacked.Last(), Count: open.Delivered})
+		open.Include(consumerloss.Range{First: d.Seq, Last: p.Unacked.Last(), Count: open.Delivered})
 	}
 	p.eachLetter(open.IncludeDelivered)
 	first := p.cursor
@@ -30,7 +30,7 @@ func (p *Position) Open() (open losscount.Messages) {
 }
 
 // LeftByRestart returns the open messages that the consumer will not deliver after Restart with that sequence.
-func (p *Position) LeftByRestart(seq uint64) (left losscount.Messages) {
+func (p *Position) LeftByRestart(seq uint64) (left consumerloss.Messages) {
 	if len(p.skips) > 0 {
 		return left
 	}
@@ -54,7 +54,7 @@ func (p *Position) LeftByRestart(seq uint64) (left losscount.Messages) {
 		p.messages.Index().NextWhere(from, func(at uint64, id uint32) bool {
 			passed := at < min(seq, p.cursor)
 			if passed && p.waitsForKey(at, id, p.messages.Subjects().Name(id)) {
-				left.Include(losscount.One(at))
+				left.Include(consumerloss.One(at))
 			}
 			return !passed
 		})
@@ -67,7 +67,7 @@ func (p *Position) LeftByRestart(seq uint64) (left losscount.Messages) {
 
 // LeftByFilters returns the undelivered messages that only the former filters cover. Former is the result of
 // Matches before SetFilters and Match.
-func (p *Position) LeftByFilters(former *idset.Set) (left losscount.Messages) {
+func (p *Position) LeftByFilters(former *idset.Set) (left consumerloss.Messages) {
 	if p.matches == nil {
 		return left
 	}
@@ -85,8 +85,8 @@ func (p *Position) LeftByFilters(former *idset.Set) (left losscount.Messages) {
 }
 
 // span returns a range of live messages, cut to the sequences that the stream has.
-func (p *Position) span(first, last, count uint64) losscount.Range {
-	return losscount.Range{First: max(first, p.messages.FirstSeq()), Last: min(last, p.messages.LastSeq()), Count: count}
+func (p *Position) span(first, last, count uint64) consumerloss.Range {
+	return consumerloss.Range{First: max(first, p.messages.FirstSeq()), Last: min(last, p.messages.LastSeq()), Count: count}
 }
 
 // eachLetter visits the waiting dead letters that await no ack, in no order.

@@ -6,7 +6,7 @@ import (
 	"bytes"
 	"math"
 
-	"holdfast/node/internal/serving/header"
+	"holdfast/internal/header"
 	"holdfast/node/machine/internal/schema"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/losscount"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/msgstore"
 )
 
@@ -22,7 +22,7 @@ type Channel struct {
 	closed  int   // groups without a subscription
 	touched int64 // when the channel was last opened, imported into, or left by a subscription
 
-	removals []losscount.Removal // see Removals
+	removals []consumerloss.Removal // see Removals
 }
 
 // Binding says where the messages of a channel are.

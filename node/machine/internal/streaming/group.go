@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/inflight"
-	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/nanos"
 	"holdfast/node/machine/internal/ram"
 )
@@ -43,8 +43,8 @@ type Group struct {
 	Former Settings
 
 	pending inflight.Tracker
-	losses  losscount.Record // see losses.go
-	turn    int              // index of the subscription that wins the next tie
+	losses  consumerloss.Record // see losses.go
+	turn    int                 // index of the subscription that wins the next tie
 }
 
 // Settings are the parts of a subscription that its request chose.
@@ -192,7 +192,7 @@ func (r *Registry) leave(clock Clock, s *Subscription, keepDurable bool) {
 
 // rewind moves a group before the first message, and forgets its pending messages and its losses.
 func (g *Group) rewind() {
-	g.LastSent, g.losses = 0, losscount.Record{}
+	g.LastSent, g.losses = 0, consumerloss.Record{}
 	g.pending.Reset()
 	for _, s := range g.Subscriptions {
 		s.LastSent, s.Pending = 0, 0

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/idset"
 	"holdfast/node/machine/internal/inflight"
-	"holdfast/node/machine/internal/losscount"
 )
 
 // Removals collects the messages that have left channels, so that one visit to each group counts all its losses of
@@ -22,7 +22,7 @@ type shrunkChannel struct {
 }
 
 // Add notes the removal of a message with that subject from a stream.
-func (rs *Removals) Add(r *Registry, stream command.Incarnation, subject string, removal losscount.Removal) {
+func (rs *Removals) Add(r *Registry, stream command.Incarnation, subject string, removal consumerloss.Removal) {
 	for _, filter := range [...]string{"", subject} {
 		for _, c := range r.byFilter[streamFilter{stream, filter}] {
 			if len(c.removals) == 0 {
@@ -34,9 +34,9 @@ func (rs *Removals) Add(r *Registry, stream command.Incarnation, subject string,
 }
 
 // Settle counts the collected removals at the groups that had not acknowledged them.
-func (rs *Removals) Settle(at losscount.Moment) {
+func (rs *Removals) Settle(at consumerloss.Moment) {
 	for _, c := range rs.channels {
-		slices.SortFunc(c.removals, func(a, b losscount.Removal) int {
+		slices.SortFunc(c.removals, func(a, b consumerloss.Removal) int {
 			return cmp.Or(cmp.Compare(a.Cause, b.Cause), cmp.Compare(a.Seq, b.Seq))
 		})
 		for left := c.removals; len(left) > 0; {
@@ -56,9 +56,9 @@ func (rs *Removals) Settle(at losscount.Moment) {
 }
 
 // openAmong returns those of the ascending removals that the group has not acknowledged.
-func (g *Group) openAmong(removals []losscount.Removal) (open losscount.Messages) {
+func (g *Group) openAmong(removals []consumerloss.Removal) (open consumerloss.Messages) {
 	find := func(seq uint64) (int, bool) {
-		return slices.BinarySearchFunc(removals, seq, func(r losscount.Removal, seq uint64) int { return cmp.Compare(r.Seq, seq) })
+		return slices.BinarySearchFunc(removals, seq, func(r consumerloss.Removal, seq uint64) int { return cmp.Compare(r.Seq, seq) })
 	}
 	last := removals[len(removals)-1]
 	for p := g.pending.After(removals[0].Seq - 1); p != nil && p.Seq <= last.Seq; p = g.pending.After(p.Seq) {
@@ -67,34 +67,34 @@ func (g *Group) openAmong(removals []losscount.Removal) (open losscount.Messages
 		}
 	}
 	if at, _ := find(g.LastSent + 1); at < len(removals) {
-		open.Include(losscount.Range{First: removals[at].Seq, Last: last.Seq, Count: uint64(len(removals) - at)})
+		open.Include(consumerloss.Range{First: removals[at].Seq, Last: last.Seq, Count: uint64(len(removals) - at)})
 		open.New = last.Timestamp >= int64(g.Serial)
 	}
 	return open
 }
 
 // LoseAll counts the unacknowledged messages of all groups in a stream, before all its messages are removed.
-func (r *Registry) LoseAll(at losscount.Moment, stream command.Incarnation, cause losscount.Cause) {
+func (r *Registry) LoseAll(at consumerloss.Moment, stream command.Incarnation, cause consumerloss.Cause) {
 	for _, c := range r.byStream[stream] {
 		var ids *idset.Set
 		if !c.OwnsStream() {
 			ids = c.messages.Subjects().Matching([]string{c.Filter})
 		}
 		for _, g := range c.Groups {
-			var open losscount.Messages
+			var open consumerloss.Messages
 			g.pending.Each(func(p *inflight.Delivery) {
 				if c.messages.Index().Has(p.Seq) {
 					open.IncludeDelivered(p.Seq)
 				}
 			})
 			first := max(g.LastSent+1, c.messages.FirstSeq())
-			open.Include(losscount.Range{First: first, Last: c.messages.LastSeq(), Count: c.messages.CountFrom(first, ids)})
+			open.Include(consumerloss.Range{First: first, Last: c.messages.LastSeq(), Count: c.messages.CountFrom(first, ids)})
 			r.countLoss(at, g, cause, open)
 		}
 	}
 }
 
-func (r *Registry) countLoss(at losscount.Moment, g *Group, cause losscount.Cause, lost losscount.Messages) {
+func (r *Registry) countLoss(at consumerloss.Moment, g *Group, cause consumerloss.Cause, lost consumerloss.Messages) {
 	if lost.Count > 0 {
 		g.losses.Add(at, cause, lost)
 		r.touch(g)
@@ -102,4 +102,4 @@ func (r *Registry) countLoss(at losscount.Moment, g *Group, cause losscount.Caus
 }
 
 // OpenLosses returns a copy of the group's losses that have not ended at a moment.
-func OpenLosses(g *Group, at losscount.Moment) []losscount.Loss { return g.losses.Open(at) }
+func OpenLosses(g *Group, at consumerloss.Moment) []consumerloss.Loss { return g.losses.Open(at) }

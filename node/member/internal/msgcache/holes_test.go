@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/internal/bitrot"
+	"holdfast/internal/host/bitrot"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/membertest"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"holdfast/internal/shell"
+	"holdfast/internal/host/shell"
 	"holdfast/node/machine"
 	"holdfast/protocol"
 	"holdfast/wal"

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/shell"
+	"holdfast/internal/host/shell"
 	"holdfast/node/member/internal/tick"
 	"holdfast/wal"
 )

@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/internal/site"
+)
+
+// authorityStep is a subcommand of `holdfast authority`.
+type authorityStep struct {
+	name, short string
+	perform     func(*site.Site) (authority string, err error)
+	// done takes the authority's name, and next takes the flag that names the directory.
+	done, next string
+}
+
+var authoritySteps = []authorityStep{
+	{
+		name: "add", short: "Add a new authority to ca.pem and to the invitations",
+		perform: func(s *site.Site) (string, error) { return s.AddAuthority(time.Now()) },
+		done:    "added the authority %q to ca.pem; the members keep their certificates",
+		next: "Run `holdfast deploy%s`. Give ca.pem to every client, and each invitation to its site.\n" +
+			"Only when all of them use the new files, run:\n  holdfast authority switch%[1]s",
+	},
+	{
+		name: "switch", short: "Let the next deploy give the members certificates from the new authority",
+		perform: (*site.Site).SwitchAuthority,
+		done:    "the authority %q signs from now on",
+		next:    "Run `holdfast deploy%s`. From then on, a client or site that lacks this authority cannot connect.\nThen run:\n  holdfast authority finish%[1]s",
+	},
+	{
+		name: "finish", short: "Remove the old authority and its key",
+		perform: (*site.Site).FinishAuthority,
+		done:    "removed the authority %q from ca.pem",
+		next:    "Run `holdfast deploy%s`. Give ca.pem to every client, and each invitation to its site.\nEach of them trusts the old authority until then.",
+	},
+}
+
+func authorityCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "authority",
+		Short: "Replace the authority of a site's certificates",
+		Long: `Replace the authority in three steps: add, switch and finish. Deploy after each.
+Clients and invited sites need the new ca.pem between add and switch. No step
+needs the old authority's key.`,
+		Example: `  holdfast authority add`,
+		RunE:    func(*cobra.Command, []string) error { return usagef("name a subcommand: add, switch or finish") },
+	}
+	for _, step := range authoritySteps {
+		sub := &cobra.Command{Use: step.name, Short: step.short, Example: "  holdfast authority " + step.name}
+		dir := sub.Flags().String("dir", ".", "the site's `DIR`")
+		sub.RunE = func(cmd *cobra.Command, _ []string) error { return step.run(cmd, *dir) }
+		prepare(sub)
+		cmd.AddCommand(sub)
+	}
+	return cmd
+}
+
+func (step authorityStep) run(cmd *cobra.Command, dir string) error {
+	s, err := site.Open(dir)
+	if err != nil {
+		return err
+	}
+	authority, err := step.perform(s)
+	if err != nil {
+		return err
+	}
+	out := cmd.OutOrStdout()
+	fmt.Fprintf(out, step.done+"\n", authority)
+	invitations := s.PlanInvitations()
+	for _, invitation := range invitations {
+		fmt.Fprintln(out, invitation.Text)
+	}
+	if err := site.Perform(invitations); err != nil {
+		return fmt.Errorf("%w; `holdfast prepare` tries that again", err)
+	}
+	missing, err := s.MissingInvitations()
+	for _, path := range missing {
+		fmt.Fprintf(out, "warning: %s is missing; copy the site's invitation there, run `holdfast prepare`, and copy it back\n", path)
+	}
+	fmt.Fprintf(out, "\n"+step.next+"\n", dirFlag(s.Dir))
+	return err
+}

@@ -1,0 +1,130 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast/cli/internal/site"
+	"holdfast/node/config"
+	"holdfast/test/tier"
+)
+
+func TestTheAuthorityIsReplacedAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	hub := newHub(t, 1).withMQTT()
+	hub.append(hub.shared(), "\n[[stream]]\nname = 'POSTED'\nsubjects = ['readings.http']\n")
+	hub.start("ALL", "POSTED")
+	north := newSecureSite(t, 1, "--hub", hub.invitation("north"))
+	north.start("READINGS")
+	office, sensor := hub.connect("admin"), north.connect("app")
+	collects := func(reading string) {
+		t.Helper()
+		sensor.store("readings.north.t", reading)
+		awaitText(t, messagesOf(t, office.js, "ALL"), "="+reading+"@")
+	}
+	// A new password is the one change that makes a running site dial again.
+	redial := func(reading string) {
+		t.Helper()
+		before := sure(config.PeekHub(hub.invitation("north"))).Hub.Password
+		expect(t, "invite north --new-password --dir "+hub.dir, 0)
+		hub.reload()
+		north.replace(filepath.Join(north.dir, site.HubFile), before, sure(config.PeekHub(hub.invitation("north"))).Hub.Password)
+		north.reload()
+		collects(reading)
+	}
+	handOut := func() {
+		writeFile(t, filepath.Join(north.dir, site.HubFile), contentOf(hub.invitation("north")))
+		north.reload()
+	}
+	old, oldCertificate := hub.visitor("app", "app"), contentOf(filepath.Join(hub.dir, "n1", site.CertFile))
+	oldKey := contentOf(filepath.Join(hub.dir, "n1", site.KeyFile))
+	steady, steadyDevice := sure(hub.dialNATS(old)), sure(hub.dialMQTT(old))
+	collects("before")
+	if err := os.RemoveAll(filepath.Join(hub.dir, site.AuthorityDir)); err != nil {
+		t.Fatal(err)
+	}
+
+	next := hub.follow("holdfast authority")
+	next(2)
+	both := hub.visitor("app", "app")
+	hub.admit("after add", old, both)
+	handOut()
+	collects("added")
+
+	next(2)
+	hub.admit("after switch", both)
+	hub.refuse("after switch", old, "unknown authority")
+	hub.connect("app").hadNoRefusal(t)
+	redial("switched") // the site has taken the authority with a reload
+
+	next(2)
+	fresh := hub.visitor("app", "app")
+	hub.admit("after finish", both, fresh)
+	handOut()
+	collects("finished")
+	equal(t, "the authorities of the site", sure(config.PeekHub(hub.invitation("north"))).Hub.Authority+"\n", fresh.authorities)
+	if err := errors.Join(steady.FlushTimeout(generous), steadyDevice.retain("readings/mqtt")); err != nil {
+		t.Errorf("a connection has ended: %v", err)
+	}
+	equal(t, "the reconnects of a context", office.Stats().Reconnects, 0)
+
+	writeFile(t, filepath.Join(hub.dir, "n1", site.CertFile), oldCertificate)
+	writeFile(t, filepath.Join(hub.dir, "n1", site.KeyFile), oldKey)
+	expect(t, "prepare --dir "+hub.dir, exitFailed, "no authority in")
+	hub.reload()
+	hub.refuse("with a certificate of the old authority", fresh, "unknown authority")
+	north.restart()
+	awaitText(t, func() string { return fmt.Sprint(north.logged()) }, "does not fit the invitation")
+}
+
+func TestTheStepsOfAReplacementKeepTheirOrderAndTheOperatorsFiles(t *testing.T) {
+	t.Parallel()
+	hub, other := newHub(t, 2), newSecureSite(t, 1)
+	authorities, keys := filepath.Join(hub.dir, site.AuthorityFile), filepath.Join(hub.dir, site.AuthorityDir, "ca.key")
+	oldKey, foreign := contentOf(keys), filepath.Join(other.dir, site.AuthorityFile)
+	hub.append(authorities, "# of the office\n"+contentOf(foreign))
+	expect(t, "invite lost --dir "+hub.dir+" --output "+filepath.Join(t.TempDir(), "lost.toml"), 0)
+	expect(t, "invite east --nats-server hub.example.com:7422 --authority "+foreign+" --dir "+hub.dir, 0)
+	east, north := contentOf(hub.invitation("east")), sure(config.PeekHub(hub.invitation("north"))).Hub
+	run := func(command string, code int, texts ...string) {
+		t.Helper()
+		before := contentOf(authorities) + contentOf(keys)
+		expect(t, command+" --dir "+hub.dir, code, texts...)
+		if code != 0 {
+			equal(t, "the files after "+command, contentOf(authorities)+contentOf(keys), before)
+		}
+	}
+	run("authority switch", exitFailed, "begin with `holdfast authority add`")
+	run("authority finish", exitFailed, "begin with `holdfast authority add`")
+	run("authority add", 0, "which the site north needs", "lost.toml is missing")
+	run("authority add", exitFailed, "has a new authority already")
+	run("authority finish", exitFailed, "the old authority still signs")
+	writeFile(t, keys, oldKey)
+	run("authority switch", exitFailed, "lacks the key", "begin again")
+	run("authority add", 0)
+	run("prepare", 0, "run `holdfast authority switch`")
+	run("authority switch", 0)
+	run("authority switch", exitFailed, "signs already")
+	run("authority finish", exitFailed, "member n1 still has a certificate from the old authority")
+	run("prepare", 0, "member n2", "run `holdfast authority finish`")
+	run("authority finish", 0)
+
+	equal(t, "the number of authorities", strings.Count(contentOf(authorities), "BEGIN"), 2)
+	equal(t, "the operator's authority stays", strings.HasSuffix(contentOf(authorities), "# of the office\n"+contentOf(foreign)), true)
+	equal(t, "the old key stays", strings.Contains(contentOf(keys), oldKey), false)
+	equal(t, "the invitation to another hub", contentOf(hub.invitation("east")), east)
+	north.Authority = strings.TrimSpace(strings.Replace(contentOf(authorities), "# of the office\n", "", 1))
+	equal(t, "the invitation", fmt.Sprint(sure(config.PeekHub(hub.invitation("north"))).Hub), fmt.Sprint(north))
+
+	equal(t, "the steps that are left", len(sure(sure(site.Open(hub.dir)).Plan(time.Now()))), 0)
+
+	plain := t.TempDir()
+	expect(t, "init n1=10.0.0.1 --dir "+plain, 0)
+	expect(t, "authority add --dir "+plain, exitFailed, "init --secure")
+}

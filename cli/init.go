@@ -1,0 +1,178 @@
+package cli
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/internal/site"
+	"holdfast/internal/host/shell"
+	"holdfast/internal/host/unit"
+	"holdfast/node/config"
+)
+
+func initCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "init NAME=ADDRESS...",
+		Short: "Write a configuration for each member of a cluster, and a secret",
+		Long: `Write a directory for each member, with its holdfast.toml, the shared
+cluster.secret, and a nats.conf for the users and TLS of clients. Copy the files
+to /etc/holdfast on that member's machine. The command overwrites nothing.
+
+With --secure, clients need TLS and a password. The members, users and streams
+then stand once, in site.toml. The command also writes an authority, a certificate
+for each member, and a context of the nats command for each of the users app,
+admin and sys. The directories authority and clients stay on this machine.
+Each member serves the console on port 8443.
+With --hub, the cluster also joins the hub that wrote the file, and gets the
+site's name unless --cluster gives another.
+
+--ram-disk keeps each store in RAM, with an archive in /var/lib/holdfast-archive
+unless --archive names another directory. An archive in a bucket is encrypted for
+--recipient, or for a new key in authority/backup.key, and so are the backups.
+
+ADDRESS is the IP address or host name at which the other members reach the
+member. It uses the ports 7422 (mesh), 6222 (routes), 4222 (clients) and 8222
+(monitor). Further members at the same address use the next higher ports.
+HOST:PORT sets the mesh port, and moves the other three by the same amount. The
+command prints each member's ports, and refuses to move one below 1024.
+
+If all addresses are loopback addresses, each store is in its member's
+directory, so that you can try the cluster on one machine.`,
+		Example: `  holdfast init --secure --cluster edge-1 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+  holdfast init --secure --hub north.toml n1=10.1.0.1
+  holdfast init --secure --ram-disk 1GB --archive s3://backups/edge-1 --s3-keys keys.txt n1=10.0.0.1
+  holdfast init --avoid-leading n3 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+  holdfast init --dir trial n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1`,
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	cluster := cmd.Flags().String("cluster", config.DefaultCluster, "the cluster's `NAME`")
+	dir := cmd.Flags().String("dir", ".", "write the members' directories into `DIR`")
+	secretFile := cmd.Flags().String("secret", "", "use the secret in `FILE` instead of a new one, to add members to a cluster")
+	avoiding := cmd.Flags().StringSlice("avoid-leading", nil, "comma-separated `NAMES` of the members that lead only while no other can")
+	secure := cmd.Flags().Bool("secure", false, "also write site.toml, certificates and users")
+	hub := cmd.Flags().String("hub", "", "join a hub with the `FILE` that holdfast invite has written; it needs --secure")
+	storage := storageFlags(cmd)
+	tunnel := cmd.Flags().Bool("tunnel", false, "let the hub's administrators reach the members' ssh ports; it needs --hub")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		layout, err := site.NewLayout(*cluster, *secure, args)
+		if err == nil {
+			err = layout.MarkAvoiding(*avoiding)
+		}
+		if err == nil {
+			err = layout.SetStorage(*storage)
+		}
+		if err != nil {
+			return usageError{err}
+		}
+		if *tunnel && *hub == "" {
+			return usagef("--tunnel needs --hub, because the tunnel leads through the uplink")
+		}
+		layout.Tunnel = *tunnel
+		if *hub != "" {
+			if !*secure {
+				return usagef("--hub needs --secure, because the site's clients can reach the hub")
+			}
+			name, err := layout.Join(*hub)
+			if err != nil {
+				return err
+			}
+			if !cmd.Flags().Changed("cluster") {
+				layout.Cluster = name
+			}
+		}
+		secret := []byte(rand.Text() + rand.Text())
+		if *secretFile != "" {
+			existing := config.Config{Cluster: config.Cluster{SecretFile: *secretFile}}
+			if secret, err = existing.Secret(); err != nil {
+				return err
+			}
+		}
+		if err := site.Create(cmp.Or(*dir, "."), layout, append(secret, '\n'), time.Now()); err != nil {
+			return err
+		}
+		printNextSteps(cmd.OutOrStdout(), *dir, layout)
+		return nil
+	}
+	return cmd
+}
+
+func storageFlags(cmd *cobra.Command) *site.Storage {
+	var s site.Storage
+	flags := cmd.Flags()
+	flags.StringVar(&s.RAMDisk, "ram-disk", "", "keep each store on a RAM disk of this `SIZE`, such as 512MB")
+	flags.StringArrayVar(&s.Archives, "archive", nil, "keep a continuous archive at this s3:// `URL`, or in this directory of each member; repeat it for both")
+	flags.StringVar(&s.Bucket.KeysFile, "s3-keys", "", "the `FILE` with the bucket's aws_access_key_id and aws_secret_access_key")
+	flags.StringVar(&s.Bucket.Endpoint, "s3-endpoint", "", "the `URL` of the bucket's server (default: Amazon S3)")
+	flags.StringVar(&s.Bucket.Region, "s3-region", "", "the `NAME` of the bucket's region")
+	flags.StringVar(&s.Bucket.CAFile, "s3-ca", "", "the `FILE` with the authority of that server's certificate")
+	flags.BoolVar(&s.Bucket.PathStyle, "s3-path-style", false, "put the bucket into the path of each request, and not into the host name")
+	flags.StringArrayVar(&s.Bucket.Recipients, "recipient", nil, "encrypt the bucket's archive and the backups for this public `KEY` of age; repeat it for more")
+	return &s
+}
+
+func printNextSteps(out io.Writer, dir string, l *site.Layout) {
+	for _, m := range l.Members {
+		fmt.Fprintf(out, "wrote %s: clients %s, mesh %s, routes %s, monitor %s\n", filepath.Join(dir, m.Name), m.Clients(), m.Mesh(), m.Routes(), m.Monitor())
+		if doubt := m.Doubt(); doubt != "" {
+			fmt.Fprintf(out, "warning: member %s: %s\n", m.Name, doubt)
+		}
+	}
+	if len(l.Members) == 2 {
+		fmt.Fprintln(out, "note: two members stop serving when either one fails; three survive one failure")
+	}
+	if l.HasIdentity() {
+		fmt.Fprintf(out, "wrote %s: the only key to the archive and the backups; keep a copy away from the site\n", filepath.Join(dir, site.IdentityFile))
+	}
+	if l.HasRAMDisk() {
+		fmt.Fprintf(out, "note: the stores are in RAM, and the site survives a blackout only if %s is on a disk\n", l.ArchiveDir(l.Members[0]))
+	}
+	if l.Secure {
+		fmt.Fprintf(out, "wrote %s: the members, users and streams; edit this file\n", filepath.Join(dir, site.SharedFile))
+		fmt.Fprintf(out, "wrote %s and %s: the authority's key and the passwords; keep them safe\n",
+			filepath.Join(dir, site.AuthorityDir), filepath.Join(dir, site.ClientsDir))
+		if first := l.Members[0]; first.Console() != "" {
+			defer fmt.Fprintf(out, "The console is at %s; log in as admin, with the password in %s.\n",
+				first.ConsoleURL(), filepath.Join(dir, site.ClientsDir, "admin.password"))
+		}
+		defer fmt.Fprintf(out, "\nThen try it:\n  nats --context %s account info\n", shell.Path((&site.Site{Dir: dir}).ContextFile("admin")))
+	}
+	if l.Local {
+		fmt.Fprintln(out, "\nStart each member:")
+		for _, m := range l.Members {
+			fmt.Fprintf(out, "  holdfast run -c %s\n", shell.Path(filepath.Join(dir, m.Name, site.ConfigFile)))
+		}
+		return
+	}
+	if !l.Secure {
+		fmt.Fprint(out, "\nClients need no password until you add a user to each "+site.NATSFile+".")
+	}
+	if l.Secure || l.ArchiveDir(l.Members[0]) != "" { // only deploy sets up that directory and a RAM disk
+		fmt.Fprintf(out, "\nInstall and start the members over ssh:\n  holdfast deploy%s\n", dirFlag(dir))
+		return
+	}
+	fmt.Fprintln(out, "\nInstall Holdfast on each machine, and copy its files:")
+	for _, m := range l.Members {
+		own := filepath.Join(dir, m.Name)
+		if filepath.IsLocal(own) && strings.Contains(own, ":") {
+			own = "./" + own // scp would take it for a host
+		}
+		fmt.Fprintf(out, "  scp %s/* %s\n", shell.Path(own), shell.Quote("root@"+m.BracketedHost()+":"+unit.ConfigDirectory()+"/"))
+	}
+	fmt.Fprintln(out, "Then run on each machine:\n  systemctl enable --now holdfast")
+}
+
+// dirFlag returns what a suggested command needs to find a site's directory.
+func dirFlag(dir string) string {
+	if filepath.Clean(dir) == "." {
+		return ""
+	}
+	return " --dir " + shell.Path(dir)
+}

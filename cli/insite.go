@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/internal/deploy/remote"
+	"holdfast/cli/internal/site"
+)
+
+// siteFlag adds --dir to a command that takes its addresses from a site's directory, unless one of some other flags
+// is given. The function that it returns gives nil if the command should use those flags or their defaults.
+func siteFlag(cmd *cobra.Command, others ...string) func() (*site.Site, error) {
+	dir := cmd.Flags().String("dir", "", "the site's `DIR` (default: the current directory, if it is one)")
+	_ = cmd.MarkFlagDirname("dir") // fails only for an unknown flag
+	for _, other := range others {
+		cmd.MarkFlagsMutuallyExclusive("dir", other)
+	}
+	return func() (*site.Site, error) {
+		switch {
+		case *dir != "":
+			return site.Open(*dir)
+		case slices.ContainsFunc(others, cmd.Flags().Changed):
+			return nil, nil
+		}
+		return site.Find(".")
+	}
+}
+
+// statusQuery is a run of `holdfast status`.
+type statusQuery struct {
+	cmd  *cobra.Command
+	out  io.Writer
+	user string // for ssh
+	// local asks a monitor on this machine. arguments make another machine's holdfast do the same.
+	local     func(out io.Writer, address string) error
+	arguments []string
+	redraws   bool // it fills the terminal again and again
+}
+
+// nearestFirst returns the members of a site, with those on this machine first.
+func nearestFirst(s *site.Site) []site.Member {
+	here := slices.DeleteFunc(slices.Clone(s.Members), func(m site.Member) bool { return !m.IsHere() })
+	return append(here, slices.DeleteFunc(slices.Clone(s.Members), site.Member.IsHere)...)
+}
+
+// respondingFirst moves the first member that responds to the front. A watch needs that, because it stays with a node
+// that is down.
+func (q statusQuery) respondingFirst(ctx context.Context, members []site.Member) []site.Member {
+	q.out = io.Discard
+	i := slices.IndexFunc(members, func(m site.Member) bool { return q.askMember(ctx, m) == nil })
+	if i < 0 {
+		return members
+	}
+	return slices.Concat(members[i:], members[:i])
+}
+
+// askSite prints the status of the first member that responds, and the reasons of those before it. A monitor listens
+// on loopback, so the members on other machines are asked through ssh.
+func (q statusQuery) askSite(ctx context.Context, members []site.Member) error {
+	for _, m := range members {
+		err := q.askMember(ctx, m)
+		if err == nil || ctx.Err() != nil {
+			return nil
+		}
+		q.cmd.PrintErrf("%s (%s): %v\n", m.Name, m.Host, err)
+	}
+	return errors.New("no member of the site has responded")
+}
+
+func (q statusQuery) askMember(ctx context.Context, m site.Member) error {
+	listen, err := m.Monitor()
+	if err != nil {
+		return err
+	}
+	address, err := localAddress(listen, "monitor.listen", "--monitor")
+	if err != nil {
+		return fmt.Errorf("%s: %w", m.ConfigFile(), err)
+	}
+	if m.IsHere() {
+		return q.local(q.out, address)
+	}
+	arguments := append([]string{"status", "--monitor", address}, q.arguments...)
+	return remote.Holdfast(ctx, q.user, m.Destination(), q.out, q.redraws, arguments...)
+}

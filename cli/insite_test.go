@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"holdfast/cli/internal/site"
+	"holdfast/test/servers/inprocess"
+	"holdfast/test/tier"
+)
+
+func TestStatusInASitesDirectoryAsksTheFirstMemberThatResponds(t *testing.T) {
+	s := newSecureSite(t, 2)
+	t.Chdir(s.dir)
+	expect(t, "status", exitFailed, "n1 (", "n2 (", "no member of the site has responded")
+	if frame := firstFrame(t); !strings.Contains(frame, sure(sure(site.Open(".")).Members[0].Monitor())) {
+		t.Errorf("with all members down, --watch shows %s", frame)
+	}
+	inprocess.StartFile(t, s.config(2))
+	awaitText(t, outputOf("status --json"), "n1 (", `"name": "n2"`)
+	if frame := firstFrame(t); !strings.HasPrefix(frame, `{"name":"n2"`) {
+		t.Errorf("with n1 down, --watch shows %s", frame)
+	}
+	expect(t, "status -c "+s.config(1), exitFailed, "contact the node")
+	expect(t, "status --dir "+t.TempDir(), exitFailed, "not the directory of a site")
+
+	s.append(s.shared(), "[[")
+	expect(t, "status", exitFailed, "site.toml:")
+}
+
+// firstFrame returns the first update of `status --watch --json`.
+func firstFrame(t *testing.T) (frame string) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	root := newRoot("1.2.3")
+	root.SetContext(ctx)
+	root.SetErr(io.Discard)
+	root.SetOut(frames(func(text string) { frame = text; cancel() }))
+	equal(t, "the exit code of --watch", execute(root, []string{"status", "--watch", "--json"}), 0)
+	return frame
+}
+
+func TestFleetInAHubsDirectoryNeedsNoFlags(t *testing.T) {
+	tier.Long(t)
+	hub := newHub(t, 1)
+	hub.start("HOLDFAST_FLEET")
+	t.Chdir(hub.dir)
+	t.Setenv("NATS_URL", "")
+	expect(t, "fleet", 0, "invited, but has never reported")
+
+	old, previous := contentOf("clients/admin.json"), "clients/admin.previous.json"
+	expect(t, "user password admin", 0, previous)
+	equal(t, "the old context", contentOf(previous), old)
+	expect(t, "fleet", 0, "invited, but has never reported")
+	expect(t, "user password admin --finish", 0)
+	equal(t, "the files of the old login", len(sure(filepath.Glob("clients/*.previous.*"))), 0)
+	hub.reload()
+	expect(t, "fleet", 0, "invited, but has never reported")
+
+	if err := os.Remove(filepath.Join(site.ClientsDir, "admin.json")); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "fleet", exitFailed, "no context of a [[user]] with admin", "--server")
+}

@@ -1,0 +1,108 @@
+package deploy
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"holdfast/cli/internal/deploy/plan"
+	"holdfast/internal/host/sitepath"
+	"holdfast/internal/host/unit"
+	"holdfast/node/config"
+)
+
+// peekConfig reads the configuration in a copy of a machine's directory. It does not check the files that it names.
+func peekConfig(dir string) (*config.Config, error) {
+	return config.Peek(filepath.Join(dir, path.Base(plan.ConfigFile)), "name", "cluster.name", "monitor.listen")
+}
+
+// summarize returns what the plan needs of a configuration.
+func summarize(cfg *config.Config) plan.Config {
+	onMachine := func(file string) string {
+		for name, named := range cfg.NamedFiles() {
+			if named == file && !filepath.IsAbs(name) {
+				return plan.ConfigDirectory + sitepath.Inside(name)
+			}
+		}
+		return file
+	}
+	summary := plan.Config{
+		Name: cfg.Name, Cluster: cfg.Cluster.Name, Monitor: cfg.Monitor.Listen, Hosts: map[string]string{},
+		SecretFile: onMachine(cfg.Cluster.SecretFile), MeshTLS: cfg.Cluster.TLS != config.TLS{},
+		ReadAtStart: []string{onMachine(cfg.Cluster.TLS.CA), onMachine(cfg.StoreKeyFile)},
+		Store:       storeOnMachine(cfg), NATSFile: onMachine(cfg.NATS.Include), Streaming: cfg.Stan.Settings(),
+	}
+	if hub := cfg.Hub; hub != nil {
+		dial := fmt.Appendf(nil, "%q", []any{hub.Site, hub.Password, hub.Addresses, hub.CertificateHosts, hub.Authority, hub.Account})
+		summary.Site, summary.Dial = hub.Site, plan.NewFile(dial, 0).Hash
+	}
+	summary.RAMDiskMB = cfg.RAMDiskMB
+	summary.ArchivesOffSite = cfg.Archive != nil && cfg.Archive.URL != ""
+	if cfg.Archive != nil && cfg.Archive.Dir != "" {
+		summary.ArchiveDir = directoryOnMachine(cfg, cfg.Archive.Dir)
+	}
+	var definitions []string
+	for _, d := range cfg.Definitions() { // without the account, which a file may leave out
+		definitions = append(definitions, fmt.Sprintln(d.Stream, d.Consumer, d.Config, d.AllowShrink))
+		summary.AllowsShrink = summary.AllowsShrink || d.AllowShrink
+	}
+	if len(definitions) > 0 {
+		slices.Sort(definitions)
+		summary.Definitions = plan.NewFile([]byte(strings.Join(definitions, "")), 0).Hash
+	}
+	for _, member := range cfg.Cluster.Members {
+		summary.Hosts[member.Name], _, _ = net.SplitHostPort(member.Mesh)
+		if member.Name != cfg.Name {
+			summary.Peers = append(summary.Peers, member.Mesh)
+		}
+		if member.Leaving {
+			summary.Leaving = append(summary.Leaving, member.Name)
+		}
+	}
+	return summary
+}
+
+// storeOnMachine returns the store of the service, wherever the configuration was read.
+func storeOnMachine(cfg *config.Config) string {
+	if cfg.Store == config.DefaultStore {
+		return unit.StateDirectory
+	}
+	return directoryOnMachine(cfg, cfg.Store)
+}
+
+func directoryOnMachine(cfg *config.Config, dir string) string {
+	if name, err := filepath.Rel(filepath.Dir(cfg.Files()[0]), dir); err == nil && filepath.IsLocal(name) {
+		return plan.ConfigDirectory + name
+	}
+	return path.Clean(dir)
+}
+
+// configOnMachine reads the configuration from a machine's files. It returns nil if they have none that it can read.
+func configOnMachine(files map[string]plan.Found) (*plan.Config, error) {
+	dir, err := os.MkdirTemp("", "holdfast-deploy-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	for file, found := range files {
+		name, ok := strings.CutPrefix(file, plan.ConfigDirectory)
+		if !ok || !filepath.IsLocal(name) || path.Ext(name) != ".toml" {
+			continue
+		}
+		if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700); err != nil {
+			return nil, err
+		}
+		if err := os.WriteFile(filepath.Join(dir, name), found.Content, 0o600); err != nil {
+			return nil, err
+		}
+	}
+	cfg, err := peekConfig(dir)
+	if err != nil {
+		return nil, nil // the plan shows such a file as edited
+	}
+	return new(summarize(cfg)), nil
+}

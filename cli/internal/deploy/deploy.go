@@ -1,0 +1,148 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"holdfast/cli/internal/deploy/plan"
+	"holdfast/cli/internal/deploy/release"
+)
+
+// Options are the operator's choices.
+type Options struct {
+	Directory string   // of the site
+	User      string   // for ssh; "" leaves the choice to ssh
+	Via       string   // the directory of the hub whose uplinks carry ssh; "" connects directly
+	Packages  []string // files of `make dist`
+	Version   string   // of this program
+
+	DryRun    bool // check and show the plan, and change nothing
+	AllowLoss bool // carry out a plan that hides or deletes messages
+	Fetch     bool // copy what the directory has not seen into it, and change no machine
+	Overwrite bool // replace edited files
+	TakeOver  bool // also replace deployments that the directory does not know
+	// From is the ssh address of the machine at which a fetch begins, and whose files count if machines differ.
+	From string
+
+	// Restore reads the data with which empty machines start, and reports its progress. It may be nil.
+	Restore func(context.Context, io.Writer) (*Data, error)
+
+	// Timeout bounds each wait for the nodes.
+	Timeout time.Duration
+	// Confirm shows the plan and asks.
+	Confirm func(plan string) bool
+	Out     io.Writer
+
+	unattended    bool // ssh must not ask on the terminal, because other sites use it too
+	defersRelease bool // the plan is only shown, so no release is uploaded for it
+}
+
+var errDeclined = errors.New("not confirmed; nothing was changed")
+
+// Run deploys a site. If a machine is unreachable, it deploys to the others and then returns an error.
+func Run(ctx context.Context, options Options) error {
+	releases, err := openReleases(options)
+	if err != nil {
+		return err
+	}
+	options.Out = &terminal{out: options.Out}
+	err = run(ctx, options, releases, connectBySSH(options))
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return errors.New("interrupted; run the command again to continue, or the machines take an unconfirmed change back by themselves")
+	}
+	return errors.New(printable(err.Error()))
+}
+
+func run(ctx context.Context, options Options, releases []*plan.Release, connect connector) error {
+	if options.Fetch {
+		return fetch(ctx, options, connect)
+	}
+	d, err := makePlan(ctx, options, releases, connect)
+	if err != nil {
+		return err
+	}
+	defer d.machines.close()
+	objection := d.plan.Objection(options.AllowLoss)
+	if objection != nil || options.DryRun || d.empty() {
+		fmt.Fprintln(options.Out, d)
+	} else if !confirmed(ctx, options.Confirm, printable(d.String())) {
+		return errDeclined
+	}
+	if objection != nil {
+		return objection
+	}
+	if options.DryRun {
+		return errors.Join(plan.Unapplied(d.plan.Outlook.Report), absence(d.plan))
+	}
+	return d.carryOut(ctx)
+}
+
+func openReleases(options Options) (releases []*plan.Release, err error) {
+	for _, file := range options.Packages {
+		r, err := release.Open(file)
+		if err != nil {
+			return nil, fmt.Errorf("--package: %w", err)
+		}
+		releases = append(releases, r)
+	}
+	own, err := release.Own(options.Version)
+	if own != nil {
+		releases = append(releases, own)
+	}
+	return releases, err
+}
+
+// confirmed asks, and lets an interrupt end the question.
+func confirmed(ctx context.Context, confirm func(string) bool, text string) bool {
+	answer := make(chan bool, 1)
+	go func() { answer <- confirm(text) }()
+	select {
+	case yes := <-answer:
+		return yes
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// absence returns an error if a member that stays is unreachable.
+func absence(p *plan.Plan) error {
+	var absent []error
+	for _, a := range p.Absent {
+		if !a.Member.Leaving {
+			absent = append(absent, errors.New(a.String()))
+		}
+	}
+	return errors.Join(absent...)
+}
+
+// terminal prints text that may come from a machine. It is safe for concurrent use.
+type terminal struct {
+	mu  sync.Mutex
+	out io.Writer
+}
+
+func (t *terminal) Write(text []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, err := io.WriteString(t.out, printable(string(text)))
+	return len(text), err
+}
+
+// printable replaces the characters that would control a terminal.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) && r != '\n' && r != '\t' {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, text)
+}

@@ -1,0 +1,173 @@
+package plan
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
+
+	"holdfast/internal/stan/stanmap"
+)
+
+// Paths on a machine.
+const (
+	ConfigDirectory = "/etc/holdfast/"
+	ConfigFile      = ConfigDirectory + "holdfast.toml"
+	UnitDirectory   = "/etc/systemd/system/"
+	ServiceFile     = UnitDirectory + "holdfast.service"
+	AccountFile     = "/etc/sysusers.d/holdfast.conf"
+	ProgramFile     = "/usr/local/bin/holdfast"
+)
+
+// ConfigMode is the mode of every file of a member. Each belongs to root, and to the group of the service.
+const ConfigMode = 0o640
+
+// File is a file that a machine is to have.
+type File struct {
+	Content []byte
+	Hash    string // SHA-256, in hexadecimal
+	Mode    int64  // the permission bits
+}
+
+// NewFile computes the hash of a file.
+func NewFile(content []byte, mode int64) File {
+	sum := sha256.Sum256(content)
+	return File{Content: content, Hash: hex.EncodeToString(sum[:]), Mode: mode}
+}
+
+// Files are keyed by their absolute paths on a machine.
+type Files map[string]File
+
+// Member is what the site's directory says about one member.
+type Member struct {
+	Name, Host  string
+	Destination string // for ssh
+	Leaving     bool
+	Config      Config
+	Files       Files // all below ConfigDirectory
+	// Shared lists the files that stand once for all members. Missing lists those that the configuration names, and
+	// that the directory lacks.
+	Shared, Missing []string
+	// Last is the workstation's copy of the machine's record. It also has the hashes of fetched files.
+	Last Record
+}
+
+// Config has the settings of a node on which the decisions depend. Its paths are those on the machine.
+type Config struct {
+	Name, Cluster string
+	Peers         []string          // the mesh addresses of the other members
+	Hosts         map[string]string // of all members, by name
+	Leaving       []string          // the names of the members that are marked so
+	Monitor       string
+	SecretFile    string
+	MeshTLS       bool
+	// ReadAtStart lists the files whose new content a reload neither applies nor reports.
+	ReadAtStart []string
+	// Site is the cluster's name at its hub, and Dial is a hash of the settings with which it connects. Both may be "".
+	Site, Dial string
+
+	Store, NATSFile string
+	Streaming       *stanmap.Settings // nil without [stan]
+	ArchiveDir      string            // "" without one
+	ArchivesOffSite bool              // it has archive.url
+	RAMDiskMB       int               // 0 without one
+	// Definitions is a hash of the streams, buckets and consumers, or "" if there are none.
+	Definitions  string
+	AllowsShrink bool // one of them does
+}
+
+// Release is the program for one architecture.
+type Release struct {
+	Name  string // the file that it came from, or the version of the running program
+	Own   bool   // it is the running program, which the operator has not asked for by name
+	Arch  string // as GOARCH
+	Files Files  // ProgramFile, AccountFile, the units, and whatever else an archive has
+	// Format is "deb" or "rpm" for a package, and Package is then its file.
+	Format  string
+	Package []byte
+}
+
+// Machine is what was observed on a member's machine.
+type Machine struct {
+	// Unreachable is the reason why nothing was observed, or "".
+	Unreachable string
+
+	Arch    string // as GOARCH
+	Manager string // the format of the system's packages: "deb", "rpm" or ""
+	// Program is the path of the installed program, or "". Every path but ProgramFile belongs to a package.
+	Program              string
+	ProgramHash, Version string
+	RunningHash          string // of the program that the service runs, or ""
+	Enabled              bool   // the service starts at boot
+	Backups              bool   // a backup timer is on, or the operator has masked it
+
+	HostKeys []string // of its sshd, each with its type
+
+	Trial   Trial
+	Record  Record
+	Files   map[string]Found // of the paths that the member, its release or the record names; and all TOML files
+	Config  *Config          // nil if there is none, or if it cannot be read
+	Storage Storage          // of the directories that the member's new configuration names
+	Service
+}
+
+// Found is a file on a machine.
+type Found struct {
+	Hash    string
+	Content []byte // nil for a large file, and outside /etc
+	Secured bool   // it has ConfigMode, and belongs to root and to the group of the service
+	Default bool   // it is as the package or the archive installed it
+}
+
+// Service is the state of a machine's service at one moment.
+type Service struct {
+	Running bool    // it has a process
+	Failed  bool    // its process has ended by itself
+	Status  *Status // nil if the node does not respond, or is stopping
+}
+
+// Status has the fields of `holdfast status --json` that the decisions need.
+type Status struct {
+	Name           string         `json:"name"`
+	Cluster        string         `json:"cluster"`
+	Role           string         `json:"role"`
+	Serving        bool           `json:"serving"`
+	Waiting        string         `json:"waiting"`
+	Shortage       string         `json:"shortage"`
+	Members        []MemberStatus `json:"members"`
+	ListChange     string         `json:"member_list_change"`
+	SecretRotation string         `json:"secret_rotation"`
+	Level          int            `json:"level"`
+	MaxLevel       int            `json:"max_level"`
+	Alarms         []string       `json:"alarms"`
+	Warnings       []string       `json:"warnings"`
+	Reloads        *uint64        `json:"reloads"` // nil before release 0.5
+	ReloadFailed   bool           `json:"reload_failed"`
+	RestartKeys    []string       `json:"restart_keys"`
+	Uplinks        []Uplink       `json:"uplinks"`
+
+	Archives []ArchiveStatus `json:"archives"`
+}
+
+// ArchiveStatus is one archive of a node.
+type ArchiveStatus struct {
+	Target string `json:"target"`
+	Index  uint64 `json:"index"`
+	Error  string `json:"error"`
+}
+
+// MemberStatus is one member as a node sees it.
+type MemberStatus struct {
+	Name      string  `json:"name"`
+	State     string  `json:"state"`
+	Address   string  `json:"address"`
+	Connected bool    `json:"connected"`
+	Votes     bool    `json:"votes"`
+	Unrouted  string  `json:"unrouted"`
+	Reason    string  `json:"reason"`
+	Lag       *uint64 `json:"lag"`
+}
+
+// Serves reports whether the node's clients can use JetStream.
+func (s Service) Serves() bool { return s.Status != nil && s.Status.Serving }
+
+func isConfig(path string) bool { return strings.HasPrefix(path, ConfigDirectory) }

@@ -1,0 +1,184 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"holdfast/internal/forecast"
+	"holdfast/internal/stan/stanmap"
+)
+
+// Outlook is what a plan does to the cluster's streams.
+type Outlook struct {
+	forecast.Report
+	// Unknown is the reason why no node has reported, or "". It is also "" for a new site.
+	Unknown string
+	// Losses are the changes that hide or delete messages, or that may do so.
+	Losses []string
+}
+
+// fullForecastFrom is the highest level of the first release whose nodes report the updates that remove messages, and
+// use the limits of the new files.
+const fullForecastFrom = 6
+
+// Witnesses returns the machines in the order in which to ask them for a forecast. The leader applies the
+// definitions, and a stopped node may have an old state.
+func (p *Plan) Witnesses() []*Change {
+	rank := func(c *Change) int {
+		switch {
+		case c.Member.Leaving:
+			return 3
+		case !c.Machine.Serves():
+			return 2
+		case c.Machine.Status.Role != "leader":
+			return 1
+		}
+		return 0
+	}
+	return slices.SortedStableFunc(slices.Values(p.Changes), func(a, b *Change) int { return rank(a) - rank(b) })
+}
+
+// Foresee takes the forecast of a witness for the new files.
+func (p *Plan) Foresee(witness *Change, text string) {
+	report, status := forecast.Parse(text), witness.Machine.Status
+	losses := slices.Concat(p.newlyHidden(status, report.Hidden), report.Removing)
+	oldRelease := status != nil && status.MaxLevel < fullForecastFrom
+	if oldRelease && len(report.Refused) > 0 && witness.changesNATSFiles() {
+		report.Refused = append(report.Refused, "the running release has checked the definitions against the old limits; "+
+			"if one needs a higher limit, first deploy the limits or the new release without that definition")
+	}
+	if oldRelease && witness.Member.Config.AllowsShrink {
+		for _, entry := range report.Pending {
+			if strings.HasPrefix(entry, "update ") {
+				losses = append(losses, "the files have allow_shrink, and the running release cannot tell whether this removes messages: "+entry)
+			}
+		}
+	}
+	p.Outlook = Outlook{Report: report, Losses: append(losses, p.lossesBySettings()...)}
+	// A reload brings back what a client has deleted, and repeats what the API has refused.
+	activates := slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Start || c.Due != Due{} })
+	if len(report.Pending) > 0 && !activates {
+		witness.Due.Reload = true
+	}
+}
+
+// Guess takes the place of Foresee if no machine has a forecast. It assumes the worst of the changed files.
+func (p *Plan) Guess(reason error) {
+	p.Outlook = Outlook{Losses: p.lossesBySettings()}
+	// The program reads the store that a stopped node will have, so its failure means that this store is empty.
+	// A kept program may be too old for that.
+	mayHaveMessages := func(c *Change) bool { return c.configured() && (c.Machine.Running || c.Release == nil) }
+	if !slices.ContainsFunc(p.Changes, mayHaveMessages) {
+		return
+	}
+	p.Outlook.Unknown = reason.Error()
+	risky := func(c *Change) bool {
+		old, next := c.Machine.Config, c.Member.Config
+		if !c.configured() || old == nil {
+			return false
+		}
+		shrinks := next.AllowsShrink && next.Definitions != old.Definitions
+		return shrinks || c.changesNATSFiles()
+	}
+	if slices.ContainsFunc(p.Changes, risky) {
+		p.Outlook.Losses = append(p.Outlook.Losses, "the new accounts or definitions may hide or delete messages, and no node can tell")
+	}
+}
+
+// changesNATSFiles reports whether the accounts or their limits may change.
+func (c *Change) changesNATSFiles() bool {
+	old, next := c.Machine.Config, c.Member.Config
+	return old != nil && (old.NATSFile != next.NATSFile || slices.ContainsFunc(c.changedConfig(), c.inNATSSyntax))
+}
+
+func (c *Change) inNATSSyntax(file string) bool {
+	return file == c.Member.Config.NATSFile || path.Ext(file) == ".conf"
+}
+
+// newlyHidden leaves out the accounts that are hidden already, and those without messages. Only a running node has a
+// status that names the former.
+func (p *Plan) newlyHidden(status *Status, hidden []string) []string {
+	editsFiles := slices.ContainsFunc(p.Changes, func(c *Change) bool { return len(c.changedConfig()) > 0 })
+	return slices.DeleteFunc(slices.Clone(hidden), func(entry string) bool {
+		subject, _, _ := strings.Cut(entry, ", because ")
+		switch {
+		case strings.Contains(entry, "\n  the account has 0 messages"):
+			return true
+		case status == nil:
+			return !editsFiles
+		}
+		return slices.ContainsFunc(status.Warnings, func(warning string) bool { return strings.HasPrefix(warning, subject+", because ") })
+	})
+}
+
+// lossesBySettings returns the losses that a forecast does not cover.
+func (p *Plan) lossesBySettings() (losses []string) {
+	for _, c := range p.Changes {
+		old, next := c.Machine.Config, c.Member.Config
+		if !c.configured() || old == nil || c.Member.Leaving || len(c.changedConfig()) == 0 {
+			continue
+		}
+		others := slices.DeleteFunc(slices.Clone(p.Changes), func(other *Change) bool { return other == c || !other.Machine.Serves() })
+		if old.Store != next.Store && len(others) < smallestRedundant-1 { // otherwise it copies the messages from the others
+			losses = append(losses, fmt.Sprintf("%s no longer uses the messages in %s, unless you have moved them to %s", c.Member.Name, old.Store, next.Store))
+		}
+		if lowersChannelLimit(old.Streaming, next.Streaming) {
+			losses = append(losses, "a lower limit in [stan] applies to the existing channels too")
+		}
+	}
+	losses = slices.Concat(losses, p.lossesByBoot(), p.lossesByEmptyStart())
+	slices.Sort(losses)
+	return slices.Compact(losses)
+}
+
+func lowersChannelLimit(old, next *stanmap.Settings) bool {
+	if old == nil || next == nil {
+		return false
+	}
+	patterns := slices.AppendSeq(slices.AppendSeq([]string{""}, maps.Keys(old.Channels)), maps.Keys(next.Channels))
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		from, to := old.LimitsOf(pattern), next.LimitsOf(pattern)
+		return lowers(from.MaxMsgs, to.MaxMsgs) || lowers(from.MaxBytes, to.MaxBytes) || lowers(from.MaxAge, to.MaxAge) || lowers(from.MaxInactivity, to.MaxInactivity)
+	})
+}
+
+// lowers reports whether a limit becomes stricter. A limit of 0 is none.
+func lowers[N ~int64](old, limit N) bool { return limit > 0 && (old <= 0 || limit < old) }
+
+// Objection returns an error if the plan must not be carried out.
+func (p *Plan) Objection(allowLoss bool) error {
+	reasons := slices.Clone(p.Outlook.Refused)
+	staying := slices.DeleteFunc(slices.Clone(p.Changes), func(c *Change) bool { return c.Member.Leaving })
+	if i := slices.IndexFunc(staying, func(c *Change) bool { return c.Member.Config.Definitions != staying[0].Member.Config.Definitions }); i >= 0 {
+		reasons = append(reasons, fmt.Sprintf("%s and %s have different definitions of streams, buckets or consumers; put them into a file that all members include",
+			staying[0].Member.Name, staying[i].Member.Name))
+	}
+	if len(p.Outlook.Losses) > 0 && !allowLoss {
+		reasons = append(reasons, "the deployment may hide or delete messages, as the plan says; correct the files, or pass --allow-loss")
+	}
+	if len(reasons) == 0 {
+		return nil
+	}
+	return errors.New("nothing was changed:\n" + strings.Join(reasons, "\n"))
+}
+
+// Unapplied returns an error for the objects of a report that differ from their definitions, or nil.
+func Unapplied(report forecast.Report) error {
+	if len(report.Refused)+len(report.Differing) == 0 {
+		return nil
+	}
+	text := "the cluster differs from the files:\n" + strings.Join(slices.Concat(report.Refused, report.Differing), "\n")
+	if slices.ContainsFunc(report.Differing, func(entry string) bool { return strings.HasPrefix(entry, "drift:") }) {
+		text += "\na client has caused the drift; copy its values into the definition, or edit any key there to apply all of them again"
+	}
+	return errors.New(text)
+}
+
+// matches reports whether the cluster is known to be as the files say.
+func (o *Outlook) matches() bool {
+	return len(o.Pending)+len(o.Refused)+len(o.Differing) == 0 && o.Unknown == ""
+}

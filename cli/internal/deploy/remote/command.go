@@ -1,0 +1,56 @@
+package remote
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"holdfast/internal/host/shell"
+)
+
+// Holdfast runs a machine's holdfast with some arguments, and copies its output. It needs neither root nor the lock of
+// deployments. With onTerminal, the command gets the terminal of this process.
+func Holdfast(ctx context.Context, user, host string, out io.Writer, onTerminal bool, arguments ...string) error {
+	destination, err := destinationOf(user, host)
+	if err != nil {
+		return err
+	}
+	began := strings.TrimSpace(marker)
+	line := "echo " + began + " && holdfast"
+	for _, argument := range arguments {
+		line += " " + shell.Quote(argument)
+	}
+	cmd := exec.CommandContext(ctx, "ssh", "-T")
+	if onTerminal {
+		cmd.Args[1], cmd.Stdin = "-t", os.Stdin
+	}
+	cmd.Args = slices.Concat(cmd.Args, commonOptions, destination, []string{line})
+	var complaints bytes.Buffer
+	cmd.Stderr, cmd.WaitDelay = &complaints, exitTimeout
+	pipe, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return fmt.Errorf("%w; install the OpenSSH client", err)
+	}
+	output := bufio.NewReader(pipe)
+	for {
+		skipped, err := output.ReadString('\n')
+		if err != nil || strings.HasSuffix(strings.TrimSpace(skipped), began) {
+			break
+		}
+	}
+	_, copyErr := io.Copy(out, output)
+	pipe.Close() // ends ssh if out takes no more
+	if err := cmd.Wait(); err != nil {
+		return failure(err, &complaints)
+	}
+	return copyErr
+}

@@ -1,0 +1,198 @@
+package site
+
+import (
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/cli/internal/deploy/plan"
+	"holdfast/node/config"
+)
+
+// The authority is replaced in three steps: AddAuthority, SwitchAuthority and FinishAuthority. None needs the old key.
+// Each takes effect with its write of ca.pem, and the next plan renews the certificates and the invitations. The rule:
+// a client that has the ca.pem of the first step accepts every member before, during and after the replacement.
+
+// authorityFiles are ca.pem and ca.key, for a step to edit.
+type authorityFiles struct {
+	trust
+	certificates, keys pemFile
+}
+
+func (s *Site) readAuthorityFiles() (f authorityFiles, err error) {
+	if !s.Secure {
+		return f, fmt.Errorf("%s has no authority, because it is not from `holdfast init --secure`", s.Dir)
+	}
+	f.trust, err = s.readTrust()
+	if err != nil {
+		return f, fmt.Errorf("%w; copy %s from a machine or a client", err, AuthorityFile)
+	}
+	f.keys, err = readPEM(s.authorityKey())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return f, err
+	}
+	f.certificates, err = readPEM(s.path(AuthorityFile))
+	return f, err
+}
+
+func (s *Site) trustFile(certificates pemFile) file {
+	return file{path: s.path(AuthorityFile), content: certificates.bytes(), mode: public}
+}
+
+func (s *Site) keyFile(keys pemFile) file {
+	return file{path: s.authorityKey(), content: keys.bytes(), mode: private}
+}
+
+// AddAuthority appends a new authority to ca.pem, and returns its name. It drops an earlier new authority whose key is lost.
+func (s *Site) AddAuthority(now time.Time) (name string, err error) {
+	f, err := s.readAuthorityFiles()
+	if err != nil {
+		return "", err
+	}
+	if f.successor != nil {
+		if _, err := s.withKey(f.successor); err == nil {
+			return "", fmt.Errorf("%s has a new authority already; when all clients have that file, run `holdfast authority switch`", s.path(AuthorityFile))
+		}
+		_, f.certificates = f.certificates.split(f.successor)
+	}
+	template := s.authorityTemplate(now)
+	template.Subject.CommonName += " " + now.Format(time.DateOnly) // a browser lists its authorities by this name
+	template.Subject.SerialNumber = keyID(f.signer)
+	key, certificate, err := certify(nil, template)
+	if err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(s.path(AuthorityDir), 0o700); err != nil {
+		return "", err
+	}
+	keys, certificates := append(f.keys, pemEntry{text: string(key)}), append(f.certificates, pemEntry{text: string(certificate)})
+	return template.Subject.CommonName, writeAll([]file{s.keyFile(keys), s.trustFile(certificates)})
+}
+
+// SwitchAuthority makes the new authority the one that signs, and returns its name.
+func (s *Site) SwitchAuthority() (name string, err error) {
+	f, err := s.readAuthorityFiles()
+	switch {
+	case err != nil:
+		return "", err
+	case f.successor == nil && len(f.retired) > 0:
+		return "", errors.New("the new authority signs already; deploy, and then run `holdfast authority finish`")
+	case f.successor == nil:
+		return "", fmt.Errorf("%s has no new authority; begin with `holdfast authority add`", s.path(AuthorityFile))
+	}
+	if _, err := s.withKey(f.successor); err != nil {
+		return "", fmt.Errorf("%w; copy the key there, or begin again with `holdfast authority add`", err)
+	}
+	// The keys follow the order of the certificates, because other programs read only the first of each file.
+	return f.successor.Subject.CommonName, writeAll([]file{s.trustFile(slices.Concat(f.certificates.split(f.successor))), s.keyFile(slices.Concat(f.keys.split(f.successor)))})
+}
+
+// FinishAuthority removes the replaced authority and its key, and returns its name.
+func (s *Site) FinishAuthority() (name string, err error) {
+	f, err := s.readAuthorityFiles()
+	switch {
+	case err != nil:
+		return "", err
+	case len(f.retired) == 0 && f.successor != nil:
+		return "", errors.New("the old authority still signs; when all clients have the new one, run `holdfast authority switch`")
+	case len(f.retired) == 0:
+		return "", fmt.Errorf("%s has no replaced authority; begin with `holdfast authority add`", s.path(AuthorityFile))
+	}
+	if err := s.checkUnused(f.retired); err != nil {
+		return "", err
+	}
+	_, certificates := f.certificates.split(f.retired...)
+	files := []file{s.trustFile(certificates)}
+	if old, keys := f.keys.split(f.retired...); len(old) > 0 {
+		files = append(files, s.keyFile(keys))
+	}
+	return f.retired[0].Subject.CommonName, writeAll(files)
+}
+
+// checkUnused returns an error if a member or its machine may still have a certificate from one of the authorities.
+func (s *Site) checkUnused(authorities []*x509.Certificate) error {
+	for _, m := range s.Members {
+		own, err := s.settingsOf(m)
+		if err != nil {
+			return err
+		}
+		chain, _ := readCertificates(own.certFile) // it may exist only on the machine
+		old := signedBy(chain, authorities...)
+		switch {
+		case old && own.ownsCertFile:
+			return fmt.Errorf("member %s still has a certificate from the old authority; run `holdfast deploy` first", m.Name)
+		case old:
+			return fmt.Errorf("your own certificate %s is from the old authority; replace it, and run `holdfast deploy` first", own.certFile)
+		case own.ownsCertFile && m.awaitsCertificate():
+			return fmt.Errorf("the machine of member %s may still have a certificate from the old authority; run `holdfast deploy` first, "+
+				"or delete %s if you copy the files by hand", m.Name, m.path(plan.RecordName))
+		}
+	}
+	return nil
+}
+
+// awaitsCertificate reports whether the member has a deployment record that does not prove its present certificate.
+func (m Member) awaitsCertificate() bool {
+	text, err := os.ReadFile(m.path(plan.RecordName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	// A file that cannot be read proves nothing.
+	var record plan.Record
+	_ = json.Unmarshal(text, &record)
+	certificate, _ := os.ReadFile(m.path(CertFile))
+	return !slices.Equal(record.Files[plan.ConfigDirectory+CertFile], []string{plan.NewFile(certificate, 0).Hash})
+}
+
+// PlanInvitations gives the authorities of ca.pem to the invitations that were written before a step of a replacement.
+// It leaves those alone that have other authorities.
+func (s *Site) PlanInvitations() (steps []Step) {
+	t, _ := s.readTrust() // the members' certificates report an error
+	var current string
+	var involved []string
+	for _, authority := range t.all {
+		current += string(encodeCertificate(authority.Raw))
+		if replacedID(authority) != "" {
+			involved = append(involved, keyID(authority), replacedID(authority))
+		}
+	}
+	entries, _ := os.ReadDir(s.path(InvitationsDir)) // only a hub has it
+	for _, entry := range entries {
+		path := s.path(InvitationsDir, entry.Name())
+		if len(involved) == 0 || filepath.Ext(path) != ".toml" {
+			continue
+		}
+		cfg, err := config.PeekHub(path)
+		if err != nil || strings.TrimSpace(cfg.Hub.Authority) == strings.TrimSpace(current) || checkReplaceable(path, cfg.Hub.Site) != nil {
+			continue
+		}
+		trusted, _ := parsePEM([]byte(cfg.Hub.Authority)) // PeekHub has checked it
+		if slices.ContainsFunc(trusted.certificates(), func(c *x509.Certificate) bool { return slices.Contains(involved, keyID(c)) }) {
+			cfg.Hub.Authority = current
+			text := fmt.Sprintf("write the authorities of %s into %s, which the site %s needs", AuthorityFile, path, cfg.Hub.Site)
+			steps = append(steps, Step{Text: text, files: []file{invitationFile(path, cfg.Hub)}})
+		}
+	}
+	return steps
+}
+
+// MissingInvitations returns the paths of the invitations that this hub has written, and that its directory lacks.
+func (s *Site) MissingInvitations() (paths []string, err error) {
+	cfg, err := config.Peek(s.path(SharedFile))
+	if err != nil {
+		return nil, err
+	}
+	for _, invited := range cfg.Sites {
+		if path := s.path(InvitationsDir, invited.Name+".toml"); !exists(path) {
+			paths = append(paths, path)
+		}
+	}
+	return paths, nil
+}

@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/internal/site"
+	"holdfast/internal/host/shell"
+	"holdfast/node"
+	"holdfast/node/config"
+)
+
+func userCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "user",
+		Short:   "Manage the users in a configuration",
+		Example: `  holdfast user add sensor --publish 'readings.>'`,
+		RunE:    func(*cobra.Command, []string) error { return usagef("name a subcommand: add or password") },
+	}
+	for _, sub := range []*cobra.Command{userAddCommand(), userPasswordCommand()} {
+		prepare(sub)
+		cmd.AddCommand(sub)
+	}
+	return cmd
+}
+
+func userAddCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "add NAME",
+		Short: "Add a user with a new password",
+		Long: `Append a [[user]] table to site.toml, and print the new password. The table has
+only its hash. The command also writes a context for the nats command into the
+directory clients. In a directory from plain init, it appends the table to every
+member's file. It changes nothing if the result would be invalid.
+
+The user can log in after a deploy or a reload. To change or remove a user, edit
+its table.`,
+		Example: `  holdfast user add sensor --publish 'readings.>'
+  holdfast user add billing --consume ORDERS/worker --write-buckets invoices`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	var u config.User
+	flags := cmd.Flags()
+	dir := flags.String("dir", ".", "the site's `DIR`")
+	file := configFlag(cmd, "append to this one configuration `FILE` instead")
+	cmd.MarkFlagsMutuallyExclusive("dir", "config")
+	flags.StringVar(&u.Account, "account", "", "the user's `ACCOUNT`, if it is not the only one with JetStream")
+	flags.StringVar(&u.NKey, "nkey", "", "log in with this public `KEY` instead of a password")
+	flags.BoolVar(&u.Admin, "admin", false, "allow everything in the account")
+	flags.StringSliceVar(&u.Publish, "publish", nil, "comma-separated `SUBJECTS` to publish to")
+	flags.StringSliceVar(&u.Subscribe, "subscribe", nil, "`SUBJECTS` to subscribe and respond to")
+	flags.StringSliceVar(&u.Consume, "consume", nil, "consumers to receive from, each as `STREAM/CONSUMER`")
+	flags.StringSliceVar(&u.Read, "read", nil, "`STREAMS` to read")
+	flags.StringSliceVar(&u.ReadBuckets, "read-buckets", nil, "key-value `BUCKETS` and object stores to read")
+	flags.StringSliceVar(&u.WriteBuckets, "write-buckets", nil, "`BUCKETS` to read and write")
+	flags.BoolVar(&u.SharedInbox, "shared-inbox", false, "allow the inbox prefix _INBOX, where users can see each other's responses")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		u.Name = args[0]
+		if err := config.CheckName(u.Name); err != nil {
+			return usagef("user name %q: %v", u.Name, err)
+		}
+		target, err := openUserTarget(*dir, file())
+		if err != nil {
+			return err
+		}
+		return target.addUser(cmd.OutOrStdout(), &u)
+	}
+	return cmd
+}
+
+// userTarget has the users that a command changes: those of a site's directory, or of one configuration.
+type userTarget struct {
+	site  *site.Site // nil for one configuration
+	files []string
+	check func() error
+	flag  string // names the target in another command
+	apply string // tells the operator the next step
+}
+
+func openUserTarget(dir, file string) (*userTarget, error) {
+	if file != "" {
+		check := func() error {
+			_, err := config.Load(file, config.Overrides{OtherMachine: awaitsItsMachine(file)}, node.Check)
+			return err
+		}
+		const apply = "Copy the user's table to the other members, and reload each node."
+		return &userTarget{files: []string{file}, check: check, flag: " --config " + shell.Path(file), apply: apply}, nil
+	}
+	s, err := site.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	members := s.Complete()
+	if len(members) == 0 {
+		return nil, errors.New("no member has all its files; run `holdfast prepare` first")
+	}
+	check := func() error { return checkMembers(io.Discard, members) }
+	return &userTarget{site: s, files: s.UserFiles(), check: check, flag: dirFlag(s.Dir), apply: "To apply it, run:\n  holdfast deploy" + dirFlag(s.Dir)}, nil
+}
+
+// accept checks the changed files, and saves a user's new password. It returns the path of the user's context, or "".
+func (t *userTarget) accept(u *config.User, password string) (context string, err error) {
+	err = t.check()
+	if err != nil || t.site == nil || password == "" {
+		return "", err
+	}
+	saved, err := t.site.SaveClient(u, password)
+	if !saved {
+		return "", err
+	}
+	return t.site.ContextFile(u.Name), err
+}
+
+func (t *userTarget) addUser(out io.Writer, u *config.User) error {
+	var context string
+	password, err := site.AddUser(u, t.files, func(password string) (err error) {
+		context, err = t.accept(u, password)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	printUser(out, u, password, t.files)
+	if context != "" {
+		fmt.Fprintln(out, "context:     ", context)
+	}
+	fmt.Fprintf(out, "\n%s\n", t.apply)
+	return nil
+}
+
+func printUser(out io.Writer, u *config.User, password string, files []string) {
+	fmt.Fprintf(out, "added user %s to %s\n", u.Name, strings.Join(files, ", "))
+	if password != "" {
+		fmt.Fprintln(out, "password:    ", password)
+	}
+	if u.SharedInbox {
+		fmt.Fprintln(out, "inbox prefix:", u.InboxPrefix(), "(private), or the default _INBOX (shared)")
+	} else {
+		fmt.Fprintln(out, "inbox prefix:", u.InboxPrefix(), "(set it in each client of this user)")
+	}
+	if !u.Admin && len(slices.Concat(u.Publish, u.Subscribe, u.Consume, u.Read, u.ReadBuckets, u.WriteBuckets)) == 0 {
+		fmt.Fprintln(out, "note: the user may do nothing yet; add its rights to its table, as docs/operate/security.md describes")
+	}
+}

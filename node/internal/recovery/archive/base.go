@@ -1,0 +1,178 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"holdfast/node/internal/recovery/backup"
+	"holdfast/protocol"
+)
+
+const (
+	// A snapshot keeps the member from freeing space. So an attempt at a base ends when the log has grown by
+	// pinBytes or a quarter of the messages, and after pinTime unless only the checkpoint remains.
+	pinBytes = 64 << 20
+	pinTime  = time.Minute
+	// baseAge is the longest time between two bases of a cluster that is not idle.
+	baseAge = 24 * time.Hour
+	// The next attempt waits for longPause under load. It waits only for shortPause, in which the member can make a
+	// checkpoint, if the target is slow or the base is urgent.
+	shortPause = 2 * time.Second
+	longPause  = time.Minute
+)
+
+// These end an attempt. The next one goes on from there.
+var (
+	errGrown  = errors.New("the log has grown too much during one attempt")
+	errPaused = errors.New("the attempt has had its time")
+)
+
+// bases is the state of a writer's bases.
+type bases struct {
+	series backup.Series
+	newest string // the name of the manifest; may be empty
+	// The next attempt waits for pause after the end of the last one.
+	ended   time.Time
+	pause   time.Duration
+	wanted  bool            // whatever the cursor says
+	corrupt map[string]bool // files that no new base may share
+	drafted uint64          // Status.Bytes after the last draft
+}
+
+// untilBase returns the time until a base is due. Only new entries make one due, so an idle site writes nothing.
+// A base costs about as much as the checkpoint and the changes, and follows at least half the store's size in entries.
+func (t *task) untilBase(g goal) time.Duration {
+	c := &t.cursor
+	// A restore needs space for the base and for all entries behind it.
+	mayNotFit := c.SinceBase >= max(g.SpareBytes, t.objectBytes)
+	isLong := c.SinceBase >= max(t.baseBytes, g.LiveBytes/2)
+	isOld := c.SinceBase > 0 && c.End.Date-c.BaseDate >= int64(min(baseAge, t.opt.Keep/2))
+	switch since := t.now().Sub(t.bases.ended); {
+	case t.covered && mayNotFit:
+		return min(t.bases.pause, shortPause) - since
+	case !t.covered || t.bases.wanted || isOld || isLong:
+		return t.bases.pause - since
+	}
+	return forever
+}
+
+func (t *task) snapshot(ctx context.Context, abort func(error), lineage protocol.Lineage) (*backup.Snapshot, error) {
+	s, err := t.opt.Source(ctx, abort)
+	if err != nil {
+		return nil, fmt.Errorf("take a snapshot: %w", err)
+	}
+	if mark, _ := s.Store.Mark(s.Header.Index); mark.Lineage != lineage {
+		s.Release()
+		return nil, errors.New("take a snapshot: a new lineage has begun")
+	}
+	return s, nil
+}
+
+// addBase makes one attempt.
+func (t *task) addBase(ctx context.Context) error {
+	var m backup.Manifest
+	var end point
+	urgent, replaced := !t.covered, t.cursor.SinceBase
+	err := t.beside(ctx, func(ctx context.Context) (err error) {
+		m, end, err = t.upload(ctx, urgent)
+		if errors.Is(err, errPaused) || errors.Is(err, errGrown) {
+			t.writeDraft(ctx, end.Index)
+		}
+		return err
+	})
+	pause := min(longPause, t.opt.Keep/4)
+	if errors.Is(err, errPaused) || (err != nil && !t.covered) {
+		pause = min(pause, shortPause)
+	}
+	t.bases.ended, t.bases.pause = t.now(), pause
+	if errors.Is(err, errPaused) || errors.Is(err, errGrown) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return t.commitBase(ctx, m, end, replaced)
+}
+
+// upload stores the files of a base. It runs beside the segments.
+func (t *task) upload(ctx context.Context, urgent bool) (m backup.Manifest, end point, err error) {
+	if err := t.forgetLostFiles(ctx); err != nil {
+		return m, end, err
+	}
+	reading, release := context.WithCancelCause(ctx)
+	defer release(nil)
+	s, err := t.snapshot(reading, release, t.lineage)
+	if err != nil {
+		return m, end, err
+	}
+	if urgent {
+		t.holdBehind(s.Header.Index)
+	}
+	context.AfterFunc(reading, s.Release) // also while a request hangs
+	timer := time.AfterFunc(pinTime, func() { release(errPaused) })
+	defer timer.Stop()
+	t.update(func() {
+		g := &t.goal
+		t.pin = &pin{g.AppliedBytes + min(max(pinBytes, g.LiveBytes/4), max(g.SpareBytes, t.objectBytes)), release}
+	})
+	defer t.update(func() { t.pin = nil })
+
+	end = ownLog{store: s.Store}.pointAt(s.Header.Index)
+	end.Date = s.LogTime + s.DateOffset
+	m, err = t.bases.series.Add(reading, backup.Attempt{
+		Snapshot: s, FileBytes: t.objectBytes, Urgent: urgent, Finishing: func() { timer.Stop() },
+		Prefix: fmt.Sprintf("%s/%s/%s-%012d-%s", t.chain.history, dataDir, lineageName(t.lineage), end.Index, randomID()),
+		Put: func(name string, content []byte) error {
+			_, err := t.target.put(ctx, name, content, encrypted)
+			return err
+		},
+	})
+	return m, end, err
+}
+
+func (t *task) forgetLostFiles(ctx context.Context) error {
+	l, err := list(ctx, t.opt.Store, t.chain.history+"/"+dataDir+"/")
+	if err != nil && !refused(err) {
+		return err
+	}
+	t.bases.series.Forget(func(name string) bool {
+		_, listed := l.sizes[name]
+		return t.bases.corrupt[name] || (err == nil && !listed)
+	})
+	return nil
+}
+
+// commitBase stores the manifest, after the segments up to it. The base replaces so many bytes of entries.
+func (t *task) commitBase(ctx context.Context, m backup.Manifest, end point, replaced int64) error {
+	g := t.current()
+	if g.lineage != t.lineage {
+		return nil
+	}
+	if t.covered && t.cursor.End.Index < end.Index {
+		g.last = max(g.last, end.Index)
+		if err := t.flush(ctx, g); err != nil {
+			return err
+		}
+	}
+	kind := "base"
+	if !t.covered {
+		kind = "start"
+	}
+	if t.isNew { // the object may arrive although the request fails
+		t.chain.after, t.isNew = min(t.chain.after, end.Index), false
+	}
+	name := fmt.Sprintf("%s%s-%s", t.chain.dir(), kind, end)
+	if _, err := t.target.put(ctx, name, m.Encode(), readable); err != nil {
+		return err
+	}
+	if !t.covered {
+		t.covered, t.cursor.End, replaced = true, end, t.cursor.SinceBase
+	}
+	t.cursor.BaseDate, t.cursor.SinceBase = end.Date, t.cursor.SinceBase-replaced
+	t.bases.newest, t.bases.wanted, t.upkeep.hasNewBase = name, false, true
+	t.advance(g)
+	t.opt.Logger.Info("wrote a base to the archive", "index", end.Index, "chain", t.chain.id)
+	return nil
+}

@@ -1,0 +1,162 @@
+package objects
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"holdfast/internal/host/atomicfile"
+)
+
+const (
+	// unfinishedPrefix begins the name of a file that is being written. It stays after a crash.
+	unfinishedPrefix = ".unfinished-"
+	// abandonedAfter is the age at which such a file is taken to have no writer.
+	abandonedAfter = time.Hour
+)
+
+// Dir is a Store with a file for each object. Put creates the directory if needed.
+type Dir struct {
+	Path string
+	// Reserve returns how many bytes Put must leave free on the file system, for others. It may be nil.
+	Reserve func() int64
+}
+
+func (d Dir) file(name string) (string, error) {
+	if !fs.ValidPath(name) {
+		return "", fmt.Errorf("%q is no name of an object", name)
+	}
+	return filepath.Join(d.Path, name), nil
+}
+
+// Put implements Store. Its error is syscall.ENOSPC if the reserve would not remain.
+func (d Dir) Put(ctx context.Context, name string, content io.Reader, size int64) error {
+	file, err := d.file(name)
+	if err != nil {
+		return err
+	}
+	if _, err := os.Lstat(file); err == nil {
+		return &fs.PathError{Op: "create", Path: file, Err: fs.ErrExist}
+	}
+	if err := makeDir(filepath.Dir(file)); err != nil {
+		return err
+	}
+	if err := d.checkSpace(size); err != nil {
+		return err
+	}
+	temporary, err := os.CreateTemp(filepath.Dir(file), unfinishedPrefix)
+	if err != nil {
+		return err
+	}
+	written, err := io.Copy(temporary, content)
+	if err == nil && written != size {
+		err = fmt.Errorf("%s got %d of %d bytes", file, written, size)
+	}
+	return atomicfile.Finish(temporary, file, errors.Join(err, ctx.Err()))
+}
+
+func (d Dir) checkSpace(size int64) error {
+	var stat syscall.Statfs_t
+	if d.Reserve == nil || syscall.Statfs(d.Path, &stat) != nil {
+		return nil
+	}
+	free, reserve := int64(stat.Bavail)*int64(stat.Bsize), d.Reserve()
+	if free-size < reserve {
+		return fmt.Errorf("%s: %w: %d MiB are free, and %d MiB must remain for the store", d.Path, syscall.ENOSPC, free>>20, reserve>>20)
+	}
+	return nil
+}
+
+// makeDir creates a directory and its parents durably.
+func makeDir(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := makeDir(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return atomicfile.SyncDir(filepath.Dir(dir))
+}
+
+// Get implements Store.
+func (d Dir) Get(_ context.Context, name string) (io.ReadCloser, error) {
+	file, err := d.file(name)
+	if err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(file, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe must not block
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// List implements Store. A missing directory has no objects. It removes the files that a crash has left unfinished.
+func (d Dir) List(ctx context.Context, prefix string) (listed []Object, err error) {
+	err = fs.WalkDir(os.DirFS(d.Path), path.Dir(prefix+"x"), func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return nil
+		case name == "lost+found":
+			return fs.SkipDir
+		case err != nil || !entry.Type().IsRegular() || !strings.HasPrefix(name, prefix):
+			return err
+		}
+		info, err := entry.Info()
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return err
+		case !strings.HasPrefix(entry.Name(), unfinishedPrefix):
+			listed = append(listed, Object{name, info.Size()})
+		case time.Since(info.ModTime()) > abandonedAfter:
+			os.Remove(filepath.Join(d.Path, name)) // a reader may lack the right
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", d.Path, err)
+	}
+	slices.SortFunc(listed, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
+	return listed, nil
+}
+
+// Delete implements Store. It also removes the object's directory once that is empty.
+func (d Dir) Delete(_ context.Context, name string) error {
+	file, err := d.file(name)
+	if err != nil {
+		return err
+	}
+	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if path.Dir(name) != "." {
+		syscall.Rmdir(filepath.Dir(file)) // fails while it has files
+	}
+	return nil
+}
+
+// ReserveFor returns a Dir.Reserve for a directory that may share its file system with a store. It is a tenth of such
+// a file system and at most 2 GiB, and otherwise zero.
+func ReserveFor(dir, store string) func() int64 {
+	return func() int64 {
+		var a, b syscall.Stat_t
+		var stat syscall.Statfs_t
+		if syscall.Stat(dir, &a) != nil || syscall.Stat(store, &b) != nil || a.Dev != b.Dev || syscall.Statfs(dir, &stat) != nil {
+			return 0
+		}
+		return min(int64(stat.Blocks)*int64(stat.Bsize)/10, 2<<30)
+	}
+}

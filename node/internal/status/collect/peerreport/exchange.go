@@ -1,0 +1,140 @@
+package peerreport
+
+import (
+	"bytes"
+	"encoding/json"
+	"sync"
+	"time"
+
+	"holdfast/node/internal/recovery/archive"
+	"holdfast/node/internal/status/collect/workmeter"
+	"holdfast/node/internal/status/findings"
+	"holdfast/node/internal/status/nodestatus"
+)
+
+// FrameKind is the kind of the mesh frames that carry reports. The member's own kinds are lower.
+const FrameKind byte = 0x80
+
+// Report is what one member says about itself.
+type Report struct {
+	Version string `json:"version"`
+	Role    string `json:"role"`
+	Commit  uint64 `json:"commit"` // the highest log index that it knows to be committed
+	// Lags has the number of committed entries that each member has not stored. Only a leader
+	// sets it, and it omits members of which it knows nothing.
+	Lags map[string]uint64 `json:"lags,omitempty"`
+	// Uplinks is the number of its open connections to hubs. A leader gives way to a member with more.
+	Uplinks int `json:"uplinks,omitempty"`
+	// UplinksDown is the number of its leaf node remotes without a connection.
+	UplinksDown int `json:"uplinks_down,omitempty"`
+	// Accounts is a digest of its users and accounts, or "" if it does not say. The digest may cover
+	// passwords, so it must never leave the mesh.
+	Accounts string `json:"accounts,omitempty"`
+	// LastBackup is the time of the last backup that it knows of.
+	LastBackup time.Time `json:"last_backup,omitzero"`
+	// Archive describes archive.url. Only a leader sets it.
+	Archive *Archive `json:"archive,omitempty"`
+	// Sources sums up the sources and mirrors. Only a leader sets it.
+	Sources nodestatus.SourcesStatus `json:"sources,omitzero"`
+	// Backlog is what hubs and leaf nodes have yet to copy. Only a leader sets it.
+	Backlog nodestatus.BacklogStatus `json:"backlog,omitzero"`
+	// AvoidsLeading is its cluster.avoid_leading.
+	AvoidsLeading bool `json:"avoids_leading,omitempty"`
+	// Repairs are those of its store, or nil if there are none.
+	Repairs *nodestatus.RepairStatus `json:"repairs,omitempty"`
+	// Findings has the first of the findings that it has seen itself, while its state is current.
+	Findings findings.List `json:"findings,omitzero"`
+	// Work is the member's last second of work as leader.
+	Work workmeter.Sample `json:"work,omitzero"`
+}
+
+// Archive is the state of the cluster's archive. The others keep the log behind the cursor, in case they come to lead.
+type Archive struct {
+	Status nodestatus.ArchiveStatus `json:"status"`
+	Cursor archive.Cursor           `json:"cursor"`
+}
+
+// Exchange holds the last report of every other member, and sends this member's report. The zero
+// Exchange is ready for use. It is safe for concurrent use.
+type Exchange struct {
+	mu    sync.Mutex
+	heard map[string]Report
+	sent  map[string][]byte // by linked member: the report that its link has taken, or nil
+}
+
+// Linked records that the link to a member has come up.
+func (e *Exchange) Linked(name string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.sent == nil {
+		e.sent = make(map[string][]byte)
+	}
+	e.sent[name] = nil
+}
+
+// Unlinked records that the link to a member is lost. The member's version and commit index remain
+// known, but its role does not.
+func (e *Exchange) Unlinked(name string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	delete(e.sent, name)
+	if last, ok := e.heard[name]; ok {
+		e.heard[name] = Report{Version: last.Version, Commit: last.Commit, AvoidsLeading: last.AvoidsLeading}
+	}
+}
+
+// Receive stores a member's report. It ignores a report that it cannot decode.
+func (e *Exchange) Receive(from string, body []byte) {
+	var report Report
+	if json.Unmarshal(body, &report) != nil {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.heard == nil {
+		e.heard = make(map[string]Report)
+	}
+	e.heard[from] = report
+}
+
+// Of returns a member's last report. The caller must not change it.
+func (e *Exchange) Of(name string) (report Report, known bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	report, known = e.heard[name]
+	return report, known
+}
+
+// Send passes the report to send for each linked member that does not have it yet. If send returns
+// false, the next call tries that member again. Calls of Send must not overlap.
+func (e *Exchange) Send(report *Report, send func(to string, body []byte) bool) {
+	body, err := json.Marshal(report)
+	if err != nil {
+		return
+	}
+	for _, name := range e.markSent(body) {
+		if !send(name, body) { // outside the lock, because the mesh calls Linked under its own
+			e.forgetSent(name)
+		}
+	}
+}
+
+// markSent records body as sent to all linked members, and returns those that lacked it.
+func (e *Exchange) markSent(body []byte) (names []string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for name, last := range e.sent {
+		if !bytes.Equal(last, body) {
+			e.sent[name], names = body, append(names, name)
+		}
+	}
+	return names
+}
+
+func (e *Exchange) forgetSent(name string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if _, linked := e.sent[name]; linked {
+		e.sent[name] = nil
+	}
+}

@@ -1,0 +1,127 @@
+package statusbuilder
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"holdfast/internal/host/unit"
+	"holdfast/node/internal/status/collect/streamstats"
+	"holdfast/node/internal/status/findings"
+	"holdfast/node/internal/status/nodestatus"
+	"holdfast/node/member"
+)
+
+const (
+	// defaultFindingsAfter is the default of findings_after.
+	defaultFindingsAfter = time.Minute
+	// The pause between two samples is a part of findings_after, within these bounds.
+	samplesPerFinding   = 6
+	minFindingsInterval = 250 * time.Millisecond
+	maxFindingsInterval = 10 * time.Second
+	// pausePerConsumer lengthens the pause beyond 20,000 consumers, so that samples take little of the processor.
+	pausePerConsumer = 500 * time.Microsecond
+	// sharedOfKind bounds the findings of one kind that a member reports to the others.
+	sharedOfKind = 5
+)
+
+// findingWatch runs the rules of package findings beside the loop. The loop owns it, except that the watcher
+// and the sampler belong to the goroutine of a sample while sampling is set.
+type findingWatch struct {
+	watcher  *findings.Watcher
+	sampler  *streamstats.Sampler
+	interval time.Duration
+	// isService is true for the node of the systemd unit, which the backup timers of the machine are for.
+	isService bool
+
+	sampling    bool
+	due         time.Duration // uptime of the next sample
+	interrupted bool          // the state was not current at some time since the last sample began
+
+	own, shared findings.List
+	merged      findings.List // with those of the other members
+}
+
+func (o *Observer) watchFindings() {
+	after := cmp.Or(o.config.FindingsAfter, defaultFindingsAfter)
+	o.findings = findingWatch{
+		watcher: findings.NewWatcher(o.config.Name, after), sampler: streamstats.NewSampler(o.visitState, o.logClock),
+		interval: min(max(after/samplesPerFinding, minFindingsInterval), maxFindingsInterval),
+		merged:   findings.Merge(), isService: slices.ContainsFunc(o.config.Files(), unit.Reads),
+	}
+}
+
+func (o *Observer) logClock() (now, date int64) { return logClockOf(o.member) }
+
+func logClockOf(m *member.Member) (now, date int64) {
+	now = m.LogTime()
+	return now, m.Machine().Date(now)
+}
+
+// tickFindings starts a sample if one is due. A member whose state may be stale takes none. It goes on showing
+// its last findings, but does not report them to the others.
+func (o *Observer) tickFindings(s *nodestatus.Status) {
+	w := &o.findings
+	if !s.Serving || s.Waiting != "" || !o.member.KeepsUp() {
+		w.interrupted, w.shared = true, findings.List{}
+		return
+	}
+	uptime := time.Duration(s.UptimeSeconds * float64(time.Second))
+	if w.sampling || uptime < w.due {
+		return
+	}
+	if w.interrupted {
+		w.watcher.Interrupt()
+	}
+	w.sampling, w.due, w.interrupted = true, uptime+w.interval, false
+	_, date := o.logClock()
+	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.freeSpace(s), Archives: o.archiveFindings(s)}
+	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
+		sample.RefusedInboxes, sample.StoppedMirrors = upkeep.refusedInboxes, stoppedMirrors(upkeep.listed)
+	}
+	outage := slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.UplinksDown > 0 })
+	go func() {
+		if w.isService {
+			sample.BackupTimer = findings.BackupTimer(unit.ReadBackupTimer())
+		}
+		if err := w.sampler.Fill(sample, outage); err != nil {
+			o.loop.Post(func() { w.sampling, w.interrupted = false, true })
+			return
+		}
+		list := w.watcher.Observe(sample)
+		shared := list.Shortened(sharedOfKind)
+		due := uptime + time.Duration(len(sample.Consumers))*pausePerConsumer
+		o.loop.Post(func() { w.sampling, w.own, w.shared, w.due = false, list, shared, max(w.due, due) })
+	}()
+}
+
+func stoppedMirrors(sources []nodestatus.SourceStatus) (stopped []findings.Mirror) {
+	for _, s := range sources {
+		if s.Stopped {
+			stopped = append(stopped, findings.Mirror{Account: s.Account, Stream: s.Stream, Origin: s.Origin})
+		}
+	}
+	return stopped
+}
+
+// freeSpace counts the space that compaction will free as free.
+func (o *Observer) freeSpace(s *nodestatus.Status) (space findings.Space) {
+	if state := o.member.Machine(); s.Shortage == "" {
+		space.FreeDisk = s.RoomBytes + max(state.Excess(), 0) + max(state.Surplus(), 0)
+	}
+	if s.MemoryShortage == "" {
+		space.FreeMemory = max(s.MemoryBudgetBytes-s.MemoryUsedBytes, 0)
+	}
+	return space
+}
+
+// mergeFindings renews the list that the status shows.
+func (o *Observer) mergeFindings(s *nodestatus.Status) {
+	lists := []findings.List{o.findings.own}
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Connected && m.Name != s.Name {
+			lists = append(lists, o.reports.reportOf(m.Name, s).Findings)
+		}
+	}
+	o.findings.merged = findings.Merge(lists...)
+}

@@ -1,0 +1,178 @@
+package statusbuilder
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/process/host"
+	"holdfast/node/internal/process/peering"
+	"holdfast/node/internal/process/reload"
+	"holdfast/node/internal/status/collect/peerreport"
+	"holdfast/node/internal/status/collect/streamstats"
+	"holdfast/node/internal/status/collect/workmeter"
+	"holdfast/node/internal/status/monitor"
+	"holdfast/node/internal/status/monitor/metrics"
+	"holdfast/node/internal/status/monitor/statuspage"
+	"holdfast/node/internal/status/nodestatus"
+	"holdfast/node/machine"
+	"holdfast/node/member"
+)
+
+// Loop is the node's event loop.
+type Loop interface {
+	// Post runs f in a later turn.
+	Post(f func())
+	// CallWithin runs f and waits for it, unless ctx or the node ends first.
+	CallWithin(ctx context.Context, f func()) error
+}
+
+// Options are what an Observer needs.
+type Options struct {
+	Config   *config.Config // as of the start
+	Version  string
+	Loop     Loop
+	Board    *nodestatus.Board
+	Notify   *host.Notifier
+	Meter    *workmeter.Meter
+	Peers    *peering.Peers
+	Reloader *reload.Reloader
+	Logger   *slog.Logger
+
+	StoreLimitBytes int64 // 0 for none
+}
+
+// Observer publishes the status of one node.
+type Observer struct {
+	config  *config.Config
+	version string
+	loop    Loop
+	board   *nodestatus.Board
+	notify  *host.Notifier
+	meter   *workmeter.Meter
+	peers   *peering.Peers
+	member  *member.Member
+	links   *natsembed.Links
+
+	reports   memberReports
+	upkeep    upkeep
+	uplinks   uplinkWatch
+	archives  archiveWatch
+	streams   streamWatch
+	findings  findingWatch
+	fleet     fleetReporter
+	foundings foundingHistory
+	repairs   nodestatus.RepairStatus // of the last status
+	keptUp    bool                    // the member has caught up with the leader at least once
+
+	sharedNoticed map[string]time.Time // by site: when the fleet was last told of its second site
+
+	history workmeter.History
+	work    workmeter.Sample // of the last second
+	second  int64            // of the uptime, at the last sample
+}
+
+// New returns an Observer. The caller must hold the lock of the store's directory.
+func New(options Options) *Observer {
+	o := &Observer{config: options.Config, version: options.Version, loop: options.Loop, board: options.Board,
+		notify: options.Notify, meter: options.Meter, peers: options.Peers}
+	o.upkeep.backups, o.upkeep.reloads = openLastBackup(o.config.Store, options.Logger), options.Reloader
+	o.upkeep.deployment = watchDeployment(o.config)
+	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, logger: options.Logger}
+	o.SetFleet(o.config.Fleet)
+	o.watchFindings()
+	return o
+}
+
+// Watch gives the Observer the member and its links, before the first call of Publish.
+func (o *Observer) Watch(m *member.Member, links *natsembed.Links) { o.member, o.links = m, links }
+
+// AddRoutes adds the metrics and the status page to the monitor.
+func (o *Observer) AddRoutes(monitor *monitor.Monitor) {
+	taker := streamstats.NewTaker(o.visitState, o.logClock)
+	monitor.Handle("GET /metrics", metrics.Handler(metrics.Sources{
+		Version: o.version, Status: o.board.Status, Totals: o.meter.Totals, Inventory: taker.Take, Copies: o.upkeep.listedSources,
+	}))
+	statuspage.Register(monitor.Handle, statuspage.Sources{
+		Status: o.board.Status, StartState: o.board.StartState, History: o.history.Points, Day: o.history.Day, Inventory: taker.Take,
+	})
+}
+
+// Rates returns the cluster's work in the last second. Any goroutine may call it.
+func (o *Observer) Rates() (last workmeter.Sample) {
+	if points := o.history.Points(); len(points) > 0 {
+		last = points[len(points)-1].Sample
+	}
+	return last
+}
+
+// visitState is a streamstats.Loop.
+func (o *Observer) visitState(ctx context.Context, visit func(*machine.Machine)) error {
+	return o.loop.CallWithin(ctx, func() { visit(o.member.Machine()) })
+}
+
+// Beacon takes the other members' reports. Any goroutine may use it.
+func (o *Observer) Beacon() *peerreport.Exchange { return &o.reports.exchange }
+
+// NoteBackup records a complete backup that began at a time. It waits for the disk, beside the loop.
+func (o *Observer) NoteBackup(began time.Time) {
+	o.upkeep.backups.Note(began, time.Now())
+	o.upkeep.backups.Save()
+}
+
+// Publish shows the current state to the monitor, systemd and the fleet, and returns it. Ticks is the number
+// of ticks since the last call. The server is nil until it runs, and listens says that it accepts clients.
+func (o *Observer) Publish(ticks int, srv *natsembed.Server, listens bool) *nodestatus.Status {
+	o.reports.ticks += ticks
+	o.streams.ticksLeft -= ticks
+	if listens {
+		o.tickUpkeep(srv)
+	}
+	// Without an upkeep sample, the status lacks warnings. It must not show as serving, or go to the fleet.
+	sampled := o.upkeep.sample.Load() != nil
+	status := o.status(listens && sampled)
+	if _, migrates := o.links.MigrateDelay(); srv != nil && len(status.Members) > 1 && migrates {
+		o.uplinks.tick(srv, o.loop)
+	}
+	if srv != nil {
+		o.reportSharedInvitations(status, srv)
+	}
+	if sampled {
+		o.reportToFleet(status)
+	}
+	o.board.Publish(status)
+	o.notifySystemd(status) // whoever learns that the node is ready may read the status at once
+	o.recordHistory(status)
+	o.tickFindings(status)
+	return status
+}
+
+func (o *Observer) notifySystemd(s *nodestatus.Status) {
+	o.keptUp = o.keptUp || o.member.KeepsUp()
+	switch {
+	case !s.Serving:
+		o.notify.Unavailable(s.Waiting)
+	case !o.keptUp: // not ready yet: a rolling restart would stop the next node at once
+		o.notify.Waiting(cmp.Or(s.Waiting, fmt.Sprintf("%s is the leader, and this node is still applying the entries that it missed", s.Leader)))
+	default:
+		o.notify.Serving()
+	}
+}
+
+// recordHistory adds a point to the history with the first status of each second. A follower
+// records the leader's rates, so that every node's page shows the cluster.
+func (o *Observer) recordHistory(s *nodestatus.Status) {
+	if second := int64(s.UptimeSeconds); second > o.second {
+		point := workmeter.Point{Time: int64(s.UptimeSeconds * 1000)}
+		o.second = second
+		o.work, point.Sync = o.meter.Sample()
+		if point.Sample = o.work; s.Leader != s.Name {
+			point.Sample = o.reports.reportOf(s.Leader, s).Work
+		}
+		o.history.Add(point)
+	}
+}

@@ -1,0 +1,137 @@
+package statusbuilder
+
+import (
+	"slices"
+	"strings"
+
+	"holdfast/internal/feature"
+	"holdfast/mesh"
+	"holdfast/node/internal/status/nodestatus"
+	"holdfast/protocol"
+)
+
+// status describes the member. Started says that the server accepts clients, and that an upkeep sample exists.
+func (o *Observer) status(started bool) *nodestatus.Status {
+	m := o.member
+	identity, local := m.Identity(), m.Local()
+	s := &nodestatus.Status{
+		Name: o.config.Name, Cluster: o.config.Cluster.Name, Version: o.version,
+		Store: identity.Store.String(), Lineage: identity.Lineage.String(), Epoch: local.Epoch,
+		Role: "blank", Applied: m.Machine().Applied(), Alarms: []string{}, Warnings: []string{},
+		StoreBytes: m.Store().Size(), StoreKeyID: m.Store().KeyID(), Streams: m.Machine().StreamCount(),
+		QuarantinedStores: len(m.Quarantine()), Quarantine: []nodestatus.QuarantinedStatus{}, QuarantineExcess: m.QuarantineExcess(),
+		Serving: started && m.Serving() && m.ReachesAPI(),
+	}
+	if raft, holding := m.Raft(); holding {
+		s.Role, s.Term, s.Leader = raft.Role.String(), raft.Term, raft.Leader.Name
+		s.Commit, s.Last = raft.Commit, raft.Last
+	}
+	s.Shortage, s.RoomBytes = m.Shortage()
+	s.MemoryBudgetBytes, s.MemoryUsedBytes, s.MemoryShortage = m.MemoryUse()
+	s.Repairs, s.CompressionSavedBytes = o.noteRepairs(), m.Store().Saved()
+	s.ScrubbedBytes, s.ScrubRounds = m.Scrubbed()
+	s.Foundings, s.LossyFoundings = o.foundings.describe(local.Foundings)
+	view := m.View()
+	s.Waiting, s.MemberListChange, s.SecretRotation = view.Waiting, view.ListChange, o.peers.SecretRotation()
+	losses, lostMessages := m.Losses()
+	s.Alarms, s.LostMessages = append(s.Alarms, slices.Concat(view.Alarms, losses, m.Divergences())...), lostMessages
+	for _, member := range view.Members {
+		s.Members = append(s.Members, o.memberStatus(&member, local.Configuration))
+	}
+	o.shareReport(s, view.Members)
+	o.reports.describe(s)
+	o.archives.describe(s, o.reports.reportOf(s.Leader, s))
+	s.Findings, s.FindingCounts = o.findings.merged.Findings, o.findings.merged.Counts
+	s.LossFindings = o.findings.own.Losses
+	o.describeRepairs(s)
+	o.upkeep.describe(s)
+	o.streams.describe(s, m)
+	describeDeadLetters(s, m.Machine())
+	describeKeyOrder(s, m.Machine())
+	s.Warnings = append(s.Warnings, m.DefinitionWarnings()...)
+	o.describeBlackout(s, o.foundings.last)
+	o.describeUpgrade(s)
+	for _, q := range m.Quarantine() {
+		if q.Exposed {
+			s.Warnings = append(s.Warnings, q.ExposedWarning())
+		}
+		s.Quarantine = append(s.Quarantine, nodestatus.QuarantinedStatus{File: q.Path, Store: q.Store.String(), Lineage: q.Lineage.String(),
+			Bytes: q.Bytes, Time: q.Time, Reason: q.Reason})
+	}
+	return s
+}
+
+// shownFoundings bounds the foundings in a status.
+const shownFoundings = 10
+
+// foundingHistory caches the descriptions of a log's foundings, which seldom change.
+type foundingHistory struct {
+	last         protocol.Founding
+	descriptions []string
+	lossy        int
+}
+
+func (h *foundingHistory) describe(foundings []protocol.Founding) (descriptions []string, lossy int) {
+	if len(foundings) == 0 {
+		*h = foundingHistory{}
+		return []string{}, 0
+	}
+	if last := foundings[len(foundings)-1]; h.last != last {
+		*h = foundingHistory{last: last}
+		for i, f := range foundings {
+			if f.Loss != (protocol.Loss{}) {
+				h.lossy++
+			}
+			if i >= len(foundings)-shownFoundings {
+				h.descriptions = append(h.descriptions, mesh.Account(f))
+			}
+		}
+	}
+	return h.descriptions, h.lossy
+}
+
+func (o *Observer) memberStatus(member *mesh.MemberView, voters protocol.Configuration) nodestatus.MemberStatus {
+	s := nodestatus.MemberStatus{Name: member.Name, State: member.State.String(), Connected: member.Connected,
+		Votes: voters.Contains(member.Status.Voter()), Unrouted: o.member.Unrouted(member.Name), Reason: member.Reason, Remedy: member.Remedy}
+	if r := o.peers.Refusal(member.Name); r != nil && !member.Connected {
+		s.Reason, s.Remedy = r.Error(), ""
+	}
+	if s.FileDiffers = member.FileDiffers; s.FileDiffers {
+		s.Listed = strings.Join(member.Status.Listed, ",")
+	}
+	if member.Name != o.config.Name {
+		s.Address = o.peers.Address(member.Name)
+	}
+	s.SecretDiffers = o.peers.SecretDiffers(member.Name)
+	if member.Status.Store != 0 {
+		s.Store = member.Status.Store.String()
+	}
+	if done, total, ok := o.member.Copying(member.Name); ok {
+		s.Joining = &nodestatus.JoiningStatus{Bytes: done, Total: total}
+	} else if member.Total > 0 {
+		s.Joining = &nodestatus.JoiningStatus{Bytes: int64(member.Copied), Total: int64(member.Total)}
+	}
+	return s
+}
+
+// describeUpgrade adds the levels to a status.
+func (o *Observer) describeUpgrade(s *nodestatus.Status) {
+	s.MaxLevel = protocol.MaxLevel
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Name == s.Name {
+			m.MaxLevel = s.MaxLevel
+		} else {
+			m.MaxLevel = o.peers.LevelOf(m.Name)
+		}
+	}
+	if o.member.Identity().Lineage.Blank() {
+		return
+	}
+	// A store's level is ahead of the state's while a finalization is in progress, and after a start.
+	if s.Level = o.member.Machine().Level(); max(s.Level, o.member.Store().Level()) < s.MaxLevel {
+		s.Upgrade = &nodestatus.UpgradeStatus{Ready: true, Features: feature.Above(s.Level)}
+		if err := o.member.UpgradeObstacle(); err != nil {
+			s.Upgrade.Ready, s.Upgrade.Obstacle = false, err.Error()
+		}
+	}
+}

@@ -1,0 +1,74 @@
+package statusbuilder
+
+import (
+	"log/slog"
+	"math/bits"
+	"slices"
+
+	"holdfast/node/internal/process/host"
+	"holdfast/node/internal/serving/streamcheck"
+	"holdfast/node/internal/status/nodestatus"
+	"holdfast/node/member"
+)
+
+// streamCheckTicks is the pause between two checks of all streams, which is a second.
+const streamCheckTicks = 50
+
+// streamWatch keeps the warnings about streams that no client can reach, and about rings that do not fit.
+type streamWatch struct {
+	directory  string // of the store
+	limitBytes int64
+	logger     *slog.Logger
+
+	ticksLeft int  // until the next check
+	serving   bool // at the last check
+	hidden    []string
+	logged    []string // of hidden
+	sizes     []string
+}
+
+// describe adds the warnings to a status. It checks at once when the node begins to serve, because
+// the state may have lacked streams until then.
+func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
+	if w.ticksLeft <= 0 || s.Serving != w.serving {
+		streams := streamcheck.List(m.Machine())
+		w.noteHidden(streamcheck.HiddenWarnings(streams, m.JetStreamAccounts()))
+		space := SpaceOf(w.directory, w.limitBytes, s.StoreBytes)
+		w.sizes = slices.DeleteFunc([]string{space.RingWarning(streams), space.LimitWarning()}, func(warning string) bool { return warning == "" })
+		w.ticksLeft, w.serving = streamCheckTicks, s.Serving
+	}
+	s.Warnings = append(append(s.Warnings, w.hidden...), w.sizes...)
+}
+
+// noteHidden logs the warnings once they have lasted for a second. A reload removes accounts before it adds
+// others, and an operator's accounts arrive after the start, so an earlier line could give a wrong remedy.
+func (w *streamWatch) noteHidden(hidden []string) {
+	lasts := w.ticksLeft <= 0 && slices.Equal(hidden, w.hidden)
+	w.hidden = hidden
+	if !lasts {
+		return
+	}
+	for _, warning := range hidden {
+		if !slices.Contains(w.logged, warning) {
+			w.logger.Warn("an account has streams, but JetStream is not enabled for it", "error", warning)
+		}
+	}
+	w.logged = hidden
+}
+
+// SpaceOf measures the bounds of the store in a directory, whose files take storeBytes.
+func SpaceOf(directory string, limitBytes, storeBytes int64) streamcheck.Space {
+	size, free := host.DiskBytes(directory)
+	if size == 0 {
+		return streamcheck.Space{Limit: limitBytes}
+	}
+	return streamcheck.Space{Limit: limitBytes, Disk: size, Reachable: coarse(storeBytes + free)}
+}
+
+// coarse rounds a size down by less than a sixteenth. Otherwise a warning would change with every write to the
+// disk, and each change of a warning sends a report to the fleet.
+func coarse(bytes int64) int64 {
+	const keptBits = 5
+	dropped := max(bits.Len64(uint64(bytes))-keptBits, 0)
+	return bytes >> dropped << dropped
+}

@@ -1,0 +1,145 @@
+package statusbuilder
+
+import (
+	"cmp"
+	"crypto/tls"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"holdfast/internal/feature"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/process/certs"
+	"holdfast/node/internal/process/reload"
+	"holdfast/node/internal/status/collect/peerreport"
+	"holdfast/node/internal/status/nodestatus"
+)
+
+const (
+	// sampleInterval is the pause between two samples. It grows if the sources would otherwise take more
+	// than one part in sourcesShare of the loop's time.
+	sampleInterval    = time.Second
+	sourcesShare      = 200
+	maxSampleInterval = 5 * time.Second
+	// certificateInterval is the pause between two reads of the member's certificate.
+	certificateInterval = time.Minute
+)
+
+// upkeep holds the parts of the status that do not come from the member's own view: uplinks, sources,
+// backups, certificates, reloads and accounts.
+type upkeep struct {
+	backups *lastBackup
+	reloads *reload.Reloader
+	sample  atomic.Pointer[upkeepSample] // nil until the NATS server has been sampled
+
+	sampling   atomic.Bool
+	due        time.Time // of the next sample; the loop owns it
+	warned     []string  // the Status.UpkeepWarnings of the last status; the loop owns it
+	mesh       meshExpiry
+	deployment deploymentWatch // the goroutine that samples owns it
+}
+
+// upkeepSample is not changed once it is published.
+type upkeepSample struct {
+	uplinks        []nodestatus.UplinkStatus
+	uplinksDown    int
+	sources        nodestatus.SourcesStatus
+	backlog        nodestatus.BacklogStatus
+	listed         []nodestatus.SourceStatus
+	certificates   []nodestatus.CertificateStatus
+	accounts       string // digest
+	deployment     string // ID
+	warnings       []string
+	refusedInboxes []string // see natsembed.Server.RefusedInboxes
+}
+
+// meshExpiry caches the expiry of the member's certificate. The goroutine that samples owns it.
+type meshExpiry struct {
+	end    time.Time // zero if there is no certificate
+	readAt time.Time
+	reload *reload.Outcome // the last one before the read
+}
+
+// tickUpkeep starts a sample if one is due. Whatever may wait for the NATS server or the disk runs beside the loop.
+func (o *Observer) tickUpkeep(srv *natsembed.Server) {
+	u, now := &o.upkeep, time.Now()
+	if now.Before(u.due) || !u.sampling.CompareAndSwap(false, true) {
+		return
+	}
+	sources, backlog := o.member.Sources(), nodestatus.SumUpBacklog(o.member.Outbound())
+	u.due = now.Add(samplePause(time.Since(now)))
+	for _, name := range o.member.Members() {
+		report, _ := o.reports.exchange.Of(name)
+		u.backups.Note(report.LastBackup, now)
+	}
+	if o.member.Store().Level() >= feature.LastBackupFile {
+		u.backups.AllowFile()
+	}
+	keys, mesh := o.peers.Credentials()
+	go u.take(srv, sources, backlog, mesh, mesh != nil || keys != nil)
+}
+
+// samplePause returns the pause after a sample that has held the loop for some time. That time includes any
+// stall of the process, so it says little about the next sample and must not postpone it for long.
+func samplePause(held time.Duration) time.Duration {
+	return min(max(sourcesShare*held, sampleInterval), maxSampleInterval)
+}
+
+// take completes and publishes a sample. mesh is nil without a certificate. authenticated says that the
+// mesh is encrypted and admits only members.
+func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, backlog nodestatus.BacklogStatus, mesh *tls.Config, authenticated bool) {
+	defer u.sampling.Store(false)
+	inForce := srv.InForce()
+	s := &upkeepSample{backlog: backlog, accounts: inForce.Accounts.Names, warnings: inForce.Warnings, refusedInboxes: srv.RefusedInboxes()}
+	if authenticated {
+		s.accounts = inForce.Accounts.Full
+	}
+	s.deployment = u.deployment.current()
+	s.sources, s.listed = nodestatus.SumUpSources(sources)
+	for _, uplinks := range srv.UplinksByAccount() {
+		s.uplinks, s.uplinksDown = append(s.uplinks, nodestatus.UplinkStatus(uplinks)), s.uplinksDown+max(uplinks.Configured-uplinks.Connected, 0)
+	}
+	for use, end := range inForce.Certificates {
+		s.certificates = append(s.certificates, nodestatus.CertificateStatus{Use: use, Expires: end})
+	}
+	if reload := u.reloads.Outcome(); mesh != nil && (reload != u.mesh.reload || time.Since(u.mesh.readAt) >= certificateInterval) {
+		u.mesh = meshExpiry{end: certs.End(mesh), readAt: time.Now(), reload: reload}
+	}
+	if !u.mesh.end.IsZero() {
+		s.certificates = append(s.certificates, nodestatus.CertificateStatus{Use: nodestatus.MeshCertificate, Expires: u.mesh.end})
+	}
+	slices.SortFunc(s.certificates, func(a, b nodestatus.CertificateStatus) int { return cmp.Compare(a.Use, b.Use) })
+	u.sample.Store(s)
+	u.backups.Save()
+}
+
+// share adds to this member's report what the others show of it.
+func (u *upkeep) share(report *peerreport.Report) {
+	report.LastBackup = u.backups.Last()
+	if s := u.sample.Load(); s != nil {
+		report.UplinksDown, report.Accounts, report.Sources, report.Backlog = s.uplinksDown, s.accounts, s.sources, s.backlog
+	}
+}
+
+// describe completes a status that has the contents of the members' reports.
+func (u *upkeep) describe(s *nodestatus.Status) {
+	s.LastBackup = u.backups.Last()
+	s.Warnings = append(s.Warnings, s.Backlog.Blocked...)
+	if sample := u.sample.Load(); sample != nil {
+		s.Uplinks, s.Certificates = sample.uplinks, sample.certificates
+		s.Warnings = append(s.Warnings, sample.warnings...)
+	}
+	if reload := u.reloads.Outcome(); reload != nil {
+		s.Reloads, s.ReloadFailed, s.RestartKeys = reload.Number, reload.Failed, reload.RestartKeys
+	}
+	u.warned = s.UpkeepWarnings(time.Now())
+	s.Warnings = append(s.Warnings, u.warned...)
+}
+
+// listedSources returns the sources that have metrics of their own. Any goroutine may call it.
+func (u *upkeep) listedSources() []nodestatus.SourceStatus {
+	if s := u.sample.Load(); s != nil {
+		return s.listed
+	}
+	return nil
+}

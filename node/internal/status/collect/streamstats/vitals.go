@@ -1,0 +1,163 @@
+package streamstats
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/consumerfilter"
+	"holdfast/node/internal/status/findings"
+	"holdfast/node/machine"
+)
+
+// consumerReader reads the consumers of one sample. The loop owns it.
+type consumerReader struct {
+	clock   Clock
+	budget  int  // of searchRows
+	counted bool // the log counts the losses
+}
+
+// each yields the consumers to read.
+func (r *consumerReader) each(m *machine.Machine) iter.Seq[*machine.Consumer] {
+	r.counted = m.CountsLosses()
+	return m.EachConsumerAndCopy()
+}
+
+func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
+	stream, config, vitals := c.Stream(), c.Config(), c.Vitals()
+	now, date := r.clock()
+	row := findings.Consumer{
+		Account: accountName(stream), Stream: stream.Name(), Name: c.Name(), ID: uint64(c.Incarnation()), StreamID: uint64(stream.Incarnation()),
+		Age: time.Duration(now - vitals.Created), Ephemeral: config.Durable == "", Paused: c.PausedUntil() > date,
+		FeedsCopy:      c.Direct() || config.AckPolicy == server.AckFlowControl,
+		MostDeliveries: vitals.MostDeliveries, DeadLetters: deadLetters(c),
+		Deliveries: c.NextSeq() - 1, LastGiven: c.LastGiven(), LastAck: vitals.LastAck,
+	}
+	row.Reader = row.Ephemeral && config.AckPolicy == server.AckNone && !row.FeedsCopy
+	if r.counted && !c.Direct() {
+		row.Losses = describeLosses(c.Losses(now), r.clock, vitals.LastDelivery)
+	} else {
+		row.Missed = findings.Missed{Count: vitals.Missed, Ago: time.Duration(max(now-vitals.MissedAt, 0)), New: vitals.MissedNew}
+	}
+	row.Pending, row.Unacknowledged = c.Backlog()
+	row.Full = config.MaxAckPending > 0 && row.Unacknowledged >= config.MaxAckPending
+	due := c.NextDue()
+	overdue := due != 0 && due <= now
+	row.InProgress, row.Working = vitals.HeldUntil > now && !overdue, vitals.WorkedUntil > now
+	row.Ready = overdue || (row.Pending > 0 && !row.Full)
+
+	next := stream.LastSeq() + 1
+	if row.Pending > 0 && discards(stream) {
+		next, row.UseKnown = c.OldestWaiting(&r.budget)
+	}
+	if row.UseKnown {
+		row.Use = limitUse(stream, next, now)
+	}
+	if c.Direct() {
+		row.Copy = &findings.Copy{Receiver: receiverOf(config), Filters: consumerfilter.Of(config), Next: next}
+	}
+	return row
+}
+
+// follow brings the state of a copy without a consumer up to date. The stream is nil if it was deleted.
+func (r *consumerReader) follow(row *findings.Consumer, stream *machine.Stream) {
+	position := *row.Copy
+	row.Copy = &position
+	if stream == nil || !discards(stream) {
+		position.Next, row.Missed = 0, findings.Missed{}
+		return
+	}
+	config := stream.Config()
+	if replaces := config.MaxMsgsPer > 0 || config.AllowRollup; !replaces {
+		countMissed(row, stream.State().FirstSeq)
+	}
+	wanted := func(subject string) bool {
+		r.budget--
+		covers := func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) }
+		return len(position.Filters) == 0 || slices.ContainsFunc(position.Filters, covers)
+	}
+	oldest, found, next := stream.Seek(position.Next, wanted, max(min(r.budget, searchRows/matchCost), 1))
+	position.Next, row.UseKnown = next, found
+	if found {
+		now, _ := r.clock()
+		position.Next, row.Pending, row.Use = oldest.Seq, 1, limitUse(stream, oldest.Seq, now)
+	}
+}
+
+// matchCost is about how much longer it takes to match a subject than to look up its ID.
+const matchCost = 16
+
+// countMissed adds the messages below first to those that a copy without a consumer has missed.
+func countMissed(row *findings.Consumer, first uint64) {
+	missed := first - min(row.Copy.Next, first)
+	if len(row.Copy.Filters) > 0 { // only the message that was found is known to match
+		missed = min(missed, 1)
+		if !row.UseKnown {
+			return
+		}
+	}
+	if missed > 0 {
+		row.Missed = findings.Missed{Count: row.Missed.Count + missed, New: true}
+	}
+}
+
+// discards reports whether a stream removes its oldest messages at a limit.
+func discards(stream *machine.Stream) bool {
+	config := stream.Config()
+	limited := config.MaxMsgs > 0 || config.MaxBytes > 0
+	return config.MaxAge > 0 || (limited && config.Discard == server.DiscardOld)
+}
+
+// limitUse returns how close a message is to each limit. It assumes that the stream's messages are equal in
+// size and spread evenly over its sequences.
+func limitUse(stream *machine.Stream, seq uint64, now int64) (use findings.LimitUse) {
+	config, state := stream.Config(), stream.State()
+	if config.MaxAge > 0 {
+		use[findings.ByAge] = float64(now-stream.LogTime(seq)) / float64(config.MaxAge)
+	}
+	if config.Discard != server.DiscardOld {
+		return use
+	}
+	newer := float64(state.LastSeq+1-seq) / float64(state.LastSeq+1-state.FirstSeq)
+	if config.MaxMsgs > 0 {
+		use[findings.ByCount] = newer * float64(state.Msgs) / float64(config.MaxMsgs)
+	}
+	if config.MaxBytes > 0 {
+		use[findings.ByBytes] = newer * float64(state.Bytes) / float64(config.MaxBytes)
+	}
+	return use
+}
+
+// deadLetters counts the dead letters of a consumer that still exist. Where consumers share a subject, or the
+// stream transforms it, the letters of others may count too.
+func deadLetters(c *machine.Consumer) uint64 {
+	letters := c.DeadLetters()
+	if letters.Stored == 0 {
+		return uint64(letters.Waiting)
+	}
+	var stored uint64
+	switch target := c.Stream().Account().Match([]byte(letters.Subject)); {
+	case target == nil:
+	case target.Config().SubjectTransform != nil:
+		stored, _ = target.Size()
+	default:
+		for _, subject := range target.Subjects(letters.Subject) {
+			stored += subject.Messages
+		}
+	}
+	return uint64(letters.Waiting) + min(stored, letters.Stored)
+}
+
+// receiverOf names the stream that has created a Direct consumer, or returns "".
+func receiverOf(config *server.ConsumerConfig) string {
+	metadata := func(key string) string {
+		return cmp.Or(config.Metadata["_nats.src."+key], config.Metadata["_nats.mirror."+key])
+	}
+	if domain := metadata("Domain"); domain != "" {
+		return metadata("stream") + " at " + domain
+	}
+	return metadata("stream")
+}

@@ -1,0 +1,40 @@
+package findings
+
+import (
+	"fmt"
+	"time"
+
+	"holdfast/internal/sites/sitereport"
+)
+
+// gapNotice is how long a gap in an archive stays a finding.
+const gapNotice = day
+
+// Archive is an archive that this member writes.
+type Archive struct {
+	Target        string // the key of [archive]
+	Interval, Lag time.Duration
+	Error         string // of the last write
+	// SinceGap is the time since the archive last missed entries for good. It is zero if it never has.
+	SinceGap time.Duration
+}
+
+func (w *Watcher) observeArchives(s *Sample, add report) {
+	for _, a := range s.Archives {
+		f := Finding{Kind: ArchiveBehind, Member: w.member}
+		switch overdue := a.Lag - a.Interval; {
+		case overdue >= w.after:
+			f.Cause = fmt.Sprintf("archive.%s of %s lacks the changes of the last %s", a.Target, w.member, sitereport.FormatAge(a.Lag))
+			f.Remedy = "raise archive.max_bytes_per_second, or use a faster disk or line"
+			if a.Error != "" {
+				f.Cause += fmt.Sprintf(": %.300q", a.Error)
+				f.Remedy = "remove that cause; the archive then catches up by itself"
+			}
+			add(f, (s.Elapsed - overdue).Round(time.Minute))
+		case a.SinceGap > 0 && a.SinceGap < gapNotice:
+			f.Cause = fmt.Sprintf("archive.%s of %s fell so far behind that some times cannot be restored", a.Target, w.member)
+			f.Remedy = "`holdfast restore --archive --list` shows the times that remain; more free space for the store lets it wait longer"
+			add(f, (s.Elapsed - a.SinceGap).Round(time.Minute))
+		}
+	}
+}

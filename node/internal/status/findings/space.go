@@ -1,0 +1,123 @@
+package findings
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"holdfast/internal/sites/sitereport"
+)
+
+// Space is the free space of a member, and the size of the streams, in bytes.
+type Space struct {
+	// FreeDisk and FreeMemory are 0 if they are unknown, or if the status already reports a shortage.
+	FreeDisk, FreeMemory int64
+	// Limited is the size of the streams that have a limit of age or size, and Unlimited that of the others.
+	Limited, Unlimited int64
+	// Headroom is how much the limited streams can still grow.
+	Headroom float64
+}
+
+const (
+	// spaceStep is the time that one point of the history covers.
+	spaceStep = 15 * time.Minute
+	// A forecast compares so many periods. Space must have shrunk from each to the next, so a burst is no growth.
+	spacePeriods = 4
+	// A forecast reaches spaceReach times as far as it looks back, and at most to spaceHorizon.
+	spaceReach   = 24
+	spaceHorizon = 14 * day
+)
+
+// periodSteps are the lengths of the periods that a forecast tries. The longest is for a site that grows only by day.
+var periodSteps = [...]int{1, 4, 16, int(day / spaceStep)}
+
+// spaceHistory forecasts when the disk and the memory budget will be full.
+type spaceHistory struct {
+	// points has the best values of each step, oldest first. Compaction frees space in bursts, and the
+	// best values leave its sawtooth out. The last point is unfinished.
+	points       []Space
+	stepEnd      time.Duration
+	disk, memory condition
+}
+
+func best(a, b Space) Space {
+	return Space{FreeDisk: max(a.FreeDisk, b.FreeDisk), FreeMemory: max(a.FreeMemory, b.FreeMemory),
+		Limited: min(a.Limited, b.Limited), Unlimited: min(a.Unlimited, b.Unlimited)}
+}
+
+func (h *spaceHistory) observe(s Space, now time.Duration, member string, add report) {
+	h.record(s, now)
+	left := h.fullIn(s, func(s Space) int64 { return s.FreeDisk })
+	if h.disk.lasts(left != forever, now, 0) {
+		add(Finding{Kind: DiskFilling, Member: member, Remedy: "limit or purge streams, add disk space, or raise store_limit_mb if it is set",
+			Cause: fmt.Sprintf("the disk of %s will be full %s at the present growth; %s are free", member, inAbout(left), sitereport.FormatBytes(s.FreeDisk))}, h.disk.began)
+	}
+	left = h.fullIn(s, func(s Space) int64 { return s.FreeMemory })
+	if h.memory.lasts(left != forever, now, 0) {
+		add(Finding{Kind: MemoryFilling, Remedy: "limit or purge streams, or give the smallest member more memory",
+			Cause: fmt.Sprintf("the memory budget will be full %s at the present growth; %s are free", inAbout(left), sitereport.FormatBytes(s.FreeMemory))}, h.memory.began)
+	}
+}
+
+func (h *spaceHistory) record(s Space, now time.Duration) {
+	if len(h.points) == 0 {
+		h.points, h.stepEnd = []Space{s}, now+spaceStep
+	}
+	for ; h.stepEnd <= now; h.stepEnd += spaceStep {
+		h.points = append(h.points, s)
+	}
+	kept := spacePeriods*periodSteps[len(periodSteps)-1] + 1
+	h.points = slices.Delete(h.points, 0, max(len(h.points)-kept, 0))
+	last := &h.points[len(h.points)-1]
+	*last = best(*last, s)
+}
+
+// fullIn returns when the free space will be used up, or forever if no forecast reaches that far.
+func (h *spaceHistory) fullIn(s Space, free func(Space) int64) time.Duration {
+	finished := h.points[:len(h.points)-1]
+	for _, steps := range periodSteps {
+		if free(s) <= 0 || len(finished) < spacePeriods*steps {
+			break
+		}
+		var periods []Space
+		for points := range slices.Chunk(finished[len(finished)-spacePeriods*steps:], steps) {
+			period := points[0]
+			for _, p := range points {
+				period = best(period, p)
+			}
+			periods = append(periods, period)
+		}
+		length := time.Duration(steps) * spaceStep
+		if left := forecast(s, periods, length, free); left <= min(spaceReach*spacePeriods*length, spaceHorizon) {
+			return left
+		}
+	}
+	return forever
+}
+
+// forecast extends the decline of the free space over some periods. The part of the decline that limited streams
+// cause ends when they reach their limits, so a ring that is still filling raises nothing if it will fit.
+func forecast(s Space, periods []Space, length time.Duration, free func(Space) int64) time.Duration {
+	decline := leastRise(periods, func(s Space) int64 { return -free(s) })
+	left := timeToUseUp(float64(free(s)), decline, length)
+	limited := leastRise(periods, func(s Space) int64 { return s.Limited })
+	if limited == 0 {
+		return left
+	}
+	unlimited := leastRise(periods, func(s Space) int64 { return s.Unlimited })
+	cost := decline / (limited + unlimited) // of each byte in a stream
+	beyondLimits := float64(free(s)) - cost*s.Headroom
+	if beyondLimits <= 0 {
+		return left
+	}
+	return max(left, timeToUseUp(beyondLimits, cost*unlimited, length))
+}
+
+// leastRise returns the smallest rise of a value from one period to the next, or 0 unless it has always risen.
+func leastRise(periods []Space, value func(Space) int64) float64 {
+	least := value(periods[1]) - value(periods[0])
+	for i := 2; i < len(periods); i++ {
+		least = min(least, value(periods[i])-value(periods[i-1]))
+	}
+	return float64(max(least, 0))
+}

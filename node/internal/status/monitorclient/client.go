@@ -1,0 +1,158 @@
+package monitorclient
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"holdfast/mesh"
+	"holdfast/node/internal/status/nodestatus"
+)
+
+// The client waits as long as the monitor would: requestTimeout for a read, and responseTimeout for a command.
+const (
+	requestTimeout  = 10 * time.Second
+	responseTimeout = 2 * time.Minute
+)
+
+// ErrDeclined means that the operator did not confirm a command.
+var ErrDeclined = errors.New("not confirmed; nothing was changed")
+
+// PrintStatus asks a node's monitor for its status and prints it.
+func PrintStatus(w io.Writer, monitor string, asJSON bool) error {
+	if asJSON {
+		raw, err := callMonitor(monitor, http.MethodGet, "/status", nil)
+		if err == nil {
+			_, err = w.Write(raw)
+		}
+		return err
+	}
+	status, err := fetchStatus(monitor)
+	if err == nil {
+		_, err = io.WriteString(w, status.String())
+	}
+	return err
+}
+
+func fetchStatus(monitor string) (*nodestatus.Status, error) {
+	raw, err := callMonitor(monitor, http.MethodGet, "/status", nil)
+	if err != nil {
+		return nil, err
+	}
+	var status nodestatus.Status
+	if err := json.Unmarshal(raw, &status); err != nil {
+		return nil, notAMonitor(monitor, "its response is not a status")
+	}
+	return &status, nil
+}
+
+// CheckHealth returns nil if the node serves clients. Otherwise the error gives the reason.
+func CheckHealth(monitor string) error {
+	body, err := callMonitor(monitor, http.MethodGet, "/healthz", nil)
+	if refused, ok := errors.AsType[*refusal](err); ok {
+		return fmt.Errorf("the node at %s: %s", monitor, refused.text)
+	}
+	if err == nil && strings.TrimSpace(string(body)) != "ok" {
+		return notAMonitor(monitor, "it is another HTTP server")
+	}
+	return err
+}
+
+// refusal is a response other than 200.
+type refusal struct{ monitor, text string }
+
+func (r *refusal) Error() string { return fmt.Sprintf("the node at %s refused: %s", r.monitor, r.text) }
+
+// RequestFound asks a node to found a lineage without the named members (rule P7), if confirm
+// accepts the node's description of the effect and the risk.
+func RequestFound(w io.Writer, monitor, without string, confirm func(risk string) bool) error {
+	return runCommand(w, monitor, "/found", url.Values{"without": {without}}, confirm)
+}
+
+// RequestDiscard asks a node to give up a store (rule P7), if confirm accepts the node's
+// description of the effect and the risk.
+func RequestDiscard(w io.Writer, monitor, store string, confirm func(risk string) bool) error {
+	return runCommand(w, monitor, "/discard", url.Values{"store": {store}}, confirm)
+}
+
+// runCommand gets the plan, has it confirmed, runs the command and writes the response to w. It
+// stops if absent members came back while the operator was reading the plan.
+func runCommand(w io.Writer, monitor, command string, form url.Values, confirm func(risk string) bool) error {
+	risk, err := callMonitor(monitor, http.MethodGet, command, form)
+	if err != nil {
+		return err
+	}
+	if !confirm(strings.TrimRight(string(risk), "\n")) {
+		return ErrDeclined
+	}
+	if now, err := callMonitor(monitor, http.MethodGet, command, form); err != nil {
+		return err
+	} else if running := stillRunning(now); running != "" && running != stillRunning(risk) {
+		return fmt.Errorf("nothing was changed, because the situation has changed: %s", running)
+	}
+	body, err := callMonitor(monitor, http.MethodPost, command, form)
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(body)
+	return err
+}
+
+// stillRunning returns the line of a plan that names supposedly absent members that do run, or
+// "".
+func stillRunning(risk []byte) string {
+	line, _, _ := strings.Cut(string(risk), "\n")
+	if !strings.HasPrefix(line, mesh.StillRunning) {
+		return ""
+	}
+	return line
+}
+
+// callMonitor makes one request. It returns the response body, or the node's refusal as an
+// error.
+func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) {
+	timeout := requestTimeout
+	if method == http.MethodPost {
+		timeout = responseTimeout
+	}
+	response, err := send(context.Background(), timeout, monitor, method, path+"?"+form.Encode(), nil)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		return nil, fmt.Errorf("contact the node at %s: %w", monitor, err)
+	}
+	if response.StatusCode == http.StatusNotFound && (path == "/status" || path == "/healthz") || strings.HasPrefix(response.Header.Get("Content-Type"), "text/html") {
+		return nil, notAMonitor(monitor, "it is another HTTP server")
+	}
+	if response.StatusCode != http.StatusOK {
+		return nil, &refusal{monitor, strings.TrimSpace(string(body))}
+	}
+	return body, nil
+}
+
+// send sends a request. The timeout includes reading the response, and zero means none.
+func send(ctx context.Context, timeout time.Duration, monitor, method, path string, body []byte) (*http.Response, error) {
+	call, err := http.NewRequestWithContext(ctx, method, "http://"+monitor+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, fmt.Errorf("contact the node at %s: %w", monitor, err)
+	}
+	call.Host = "localhost" // the monitor refuses other names as requests of web pages
+	// Ignore the environment's proxy, which cannot reach a monitor on this machine.
+	var probe portProbe
+	client := http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true, DialContext: probe.dial}}
+	response, err := client.Do(call)
+	if err != nil {
+		return nil, probe.explain(monitor, err)
+	}
+	return response, nil
+}

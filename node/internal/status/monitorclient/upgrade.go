@@ -1,0 +1,40 @@
+package monitorclient
+
+import (
+	"fmt"
+	"io"
+
+	"holdfast/node/internal/status/nodestatus"
+	"holdfast/protocol"
+)
+
+// PrintUpgrade asks a node's monitor for the cluster's level and the members' releases, and prints them.
+func PrintUpgrade(w io.Writer, monitor string) error {
+	s, err := fetchLevels(monitor)
+	if err == nil {
+		_, err = io.WriteString(w, nodestatus.UpgradeText(s))
+	}
+	return err
+}
+
+// RequestFinalize asks a node to finalize the upgrade, if confirm accepts the node's description of
+// the effect and the risk. It does nothing if the cluster has the node's highest level already.
+func RequestFinalize(w io.Writer, monitor string, confirm func(risk string) bool) error {
+	s, err := fetchLevels(monitor)
+	if err != nil {
+		return err
+	}
+	if s.Level == s.MaxLevel {
+		_, err = fmt.Fprintf(w, "nothing to finalize: the cluster has level %d, the highest of this release\n", s.Level)
+		return err
+	}
+	return runCommand(w, monitor, "/upgrade", nil, confirm)
+}
+
+func fetchLevels(monitor string) (*nodestatus.Status, error) {
+	s, err := fetchStatus(monitor)
+	if err == nil && s.MaxLevel < protocol.MaxLevel {
+		err = fmt.Errorf("the node at %s still runs an older release (%s); restart it with the new binary", monitor, s.Version)
+	}
+	return s, err
+}

@@ -1,0 +1,36 @@
+package nodestatus
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"holdfast/node/internal/status/findings"
+)
+
+// Finding is a problem of the application or of its upkeep. Package findings has the rules.
+type Finding = findings.Finding
+
+// FindingCount returns the number of all findings, also of those that Findings does not list.
+func (s *Status) FindingCount() (count int) {
+	for _, n := range s.FindingCounts {
+		count += n
+	}
+	return max(count, len(s.Findings))
+}
+
+// shownOfKind bounds the findings of one kind in the text.
+const shownOfKind = 5
+
+func (s *Status) describeFindings(b *strings.Builder) {
+	shown := findings.List{Findings: s.Findings}.Shortened(shownOfKind).Findings
+	for i, f := range shown {
+		fmt.Fprintf(b, "FINDING: %s (since %s UTC)\n", f.Cause, f.Since.UTC().Format(time.DateTime))
+		if i+1 == len(shown) || shown[i+1].Remedy != f.Remedy {
+			fmt.Fprintf(b, "  → %s\n", f.Remedy)
+		}
+	}
+	if more := s.FindingCount() - len(shown); more > 0 {
+		fmt.Fprintf(b, "… and %s\n", counted(uint64(more), "more finding", "more findings"))
+	}
+}

@@ -1,0 +1,56 @@
+package consumerloss
+
+// Cause says why a message has left a consumer's reach. Checkpoints store its number, so a new cause goes last.
+type Cause uint8
+
+// The causes of a loss.
+const (
+	MaxMsgs       Cause = iota
+	MaxBytes            // of the stream
+	MaxPerSubject       // in a stream that is no bucket and keeps more than one message of a subject
+	MaxAge
+	TTL        // of the message
+	MaxDeliver // without dead letters
+	Corruption // no member had a good copy
+	Purge
+	Delete   // of a single message, also by a mirror that follows deletes
+	Replaced // by a newer value or a rollup
+	Term     // without dead letters
+	Reset    // of the consumer, to a later message
+	Filter   // the consumer's filters no longer cover the message
+)
+
+var causes = [...]struct {
+	name     string
+	intended bool
+}{
+	MaxMsgs:       {"max_msgs", false},
+	MaxBytes:      {"max_bytes", false},
+	MaxPerSubject: {"max_msgs_per_subject", false},
+	MaxAge:        {"max_age", false},
+	TTL:           {"ttl", false},
+	MaxDeliver:    {"max_deliver", false},
+	Corruption:    {"corruption", false},
+	Purge:         {"purge", true},
+	Delete:        {"delete", true},
+	Replaced:      {"replaced", true},
+	Term:          {"term", true},
+	Reset:         {"reset", true},
+	Filter:        {"filter", true},
+}
+
+// String returns the name that operators see.
+func (c Cause) String() string { return causes[c].name }
+
+// Intended reports whether a client or an operator has asked for the loss.
+func (c Cause) Intended() bool { return causes[c].intended }
+
+// IsLimit reports whether the cause is a limit in the stream's configuration.
+func (c Cause) IsLimit() bool { return c <= MaxAge }
+
+// Removal describes a message that leaves its stream.
+type Removal struct {
+	Seq       uint64
+	Cause     Cause
+	Timestamp int64 // of the message; may be 0 for an intended removal
+}

@@ -1,0 +1,69 @@
+package architecture
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// topDirectories lists, for each directory at the top of the product, the others that its packages may import.
+// The empty name is main. docs/internals/architecture.md draws the same order.
+var topDirectories = map[string][]string{
+	"":            {"cli"},
+	"cli":         {"node", "systemd", "mesh", "wal", "internal", "protocol"},
+	"node":        {"mesh", "replication", "wal", "internal", "protocol"},
+	"mesh":        {"internal", "protocol"},
+	"replication": {"internal", "protocol"},
+	"wal":         {"internal", "protocol"},
+	"systemd":     {},
+	"internal":    {"protocol"},
+	"protocol":    {},
+}
+
+// releasedAliases keep two import paths of release 0.1 alive. Their code is in test, and the binary links neither.
+var releasedAliases = []string{"node/explore", "node/simulation"}
+
+func topOf(directory string) string {
+	top, _, _ := strings.Cut(directory, "/")
+	return top
+}
+
+// TestImportsPointDownwards checks that the first element of a path tells what the package may import.
+func TestImportsPointDownwards(t *testing.T) {
+	for directory, place := range layers {
+		top := topOf(directory)
+		if top == "test" || top == "examples" || slices.Contains(releasedAliases, directory) {
+			continue
+		}
+		lower, known := topDirectories[top]
+		if !known {
+			t.Errorf("%s is in a directory that topDirectories lacks", directory)
+		}
+		for _, target := range place.imports {
+			if topOf(target) != top && !slices.Contains(lower, topOf(target)) {
+				t.Errorf("%s imports %s, which does not lie below it", display(directory), target)
+			}
+		}
+	}
+}
+
+// TestTheMapOfTheSourceIsComplete checks that the tree at the top of architecture.md names each directory at the
+// top, and each one directly below an internal directory of the program.
+func TestTheMapOfTheSourceIsComplete(t *testing.T) {
+	root := filepath.Join("..", "..")
+	page, err := os.ReadFile(filepath.Join(root, "docs", "internals", "architecture.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	tree := strings.Fields(strings.Split(string(page), "```")[1])
+	for _, parent := range []string{"", "cli/internal", "node", "node/internal", "internal"} {
+		for directory := range layers {
+			rest, inside := strings.CutPrefix(directory, strings.TrimPrefix(parent+"/", "/"))
+			if inside && rest != "" && !slices.Contains(tree, topOf(rest)+"/") {
+				t.Errorf("the tree in architecture.md lacks %s/ for the package %s", topOf(rest), directory)
+			}
+		}
+	}
+}
