@@ -52,7 +52,7 @@ const (
 	Readers         = 5 // frame: ordered consumers live on one member, outside the log; it needs the cluster's level
 )
 
-// Level 6 comes with release 0.6.
+// Level 6 came with release 0.6.
 const (
 	LossCounts        = 6 // command: consumers count the messages that they lose; checkpoint values get version 8
 	RequestDigests    = 6 // command: a stream refuses a message ID that comes with the digest of another request
@@ -104,6 +104,9 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a hub enforces the max_bytes_per_day of its sites",
 		"a copy names the messages that expire before it gets them, also without a reconnect or with a filter",
 		"a restored copy skips nothing after its filter was changed, and a site's watchers see a key expire",
+	},
+	7: {
+		"stores and backups get the formats of release 0.7",
 	},
 }
 

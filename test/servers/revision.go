@@ -11,7 +11,7 @@ import (
 )
 
 // PreviousRelease is the git revision of the release that has to run in one cluster with this source.
-const PreviousRelease = "7fe8c07b" // 0.5
+const PreviousRelease = "b4b19f52" // 0.6
 
 // The revisions of older releases, whose stores and formats some tests need. `.ci/compile-releases` reads this file.
 const (
