@@ -67,6 +67,11 @@ const (
 	ExpiryNotices     = 6 // command: a bucket that follows deletes reports the keys that expire
 )
 
+// Level 7 came with release 0.7.
+const (
+	Ledgers = 7 // command: a stream keeps its refusals and the losses of removed consumers; checkpoint values get version 9
+)
+
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
 var descriptions = [protocol.MaxLevel + 1][]string{
 	3: {
@@ -107,6 +112,8 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	},
 	7: {
 		"stores and backups get the formats of release 0.7",
+		"a stream counts the messages that it refuses, and keeps the losses of a consumer that is removed for inactivity",
+		"a late ack takes a loss back, and dead letters that a limit removes count as lost",
 	},
 }
 

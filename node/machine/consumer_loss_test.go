@@ -207,8 +207,8 @@ func TestAMessageInProgressIsHeldAndADelayedOneIsNot(t *testing.T) {
 	}
 }
 
-func TestValuesKeepTheVersionOfThePreviousReleaseUntilLevel6(t *testing.T) {
-	for level, want := range map[byte]byte{protocol.BaseLevel: 6, 3: 7, 5: 7, 6: 8} {
+func TestValuesHaveTheVersionOfTheirLevel(t *testing.T) {
+	for level, want := range map[byte]byte{protocol.BaseLevel: 6, 3: 7, 5: 7, 6: 8, 7: 9} {
 		w := newWorld(t)
 		w.reachLevel(level)
 		w.stream("S")
