@@ -13,6 +13,7 @@ import (
 
 	"holdfast/cli/internal/deploy"
 	"holdfast/cli/internal/site"
+	"holdfast/internal/host/sitepath"
 	"holdfast/node/offline"
 )
 
@@ -63,7 +64,7 @@ func (r *siteRestore) apply(cmd *cobra.Command, options *deploy.Options) (err er
 		}
 	}
 	r.place, r.siteDirectory = options.From, options.Directory
-	if own := filepath.Join(r.siteDirectory, site.IdentityFile); r.identity == "" && isFile(own) {
+	if own := filepath.Join(r.siteDirectory, site.IdentityFile); r.identity == "" && sitepath.IsFile(own) {
 		r.identity = own
 	}
 	prepare, err := r.locate()
@@ -129,7 +130,7 @@ func (r *siteRestore) describeArchive() error {
 		return err
 	}
 	file := s.Members[0].ConfigFile()
-	if !isFile(file) { // the plan writes the directory of a new member
+	if !sitepath.IsFile(file) { // the plan writes the directory of a new member
 		file = filepath.Join(s.Dir, site.SharedFile)
 	}
 	access, err := archiveAccess(file)
@@ -145,9 +146,4 @@ func (r *siteRestore) describeArchive() error {
 	r.archive.Place, r.archive.Chain, r.archive.Access, r.archive.IdentityFile = r.place, r.chain, access, r.identity
 	r.archive.Keys, err = keysIn(r.keyFile)
 	return err
-}
-
-func isFile(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular()
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"holdfast/cli/internal/site"
+	"holdfast/internal/host/sitepath"
 	"holdfast/node/config"
 )
 
@@ -77,7 +78,7 @@ func TestInitWritesTheArchiveAndKeepsItsKeyOffTheMachines(t *testing.T) {
 			t.Errorf("%s: the recipient %q is not that of the site's key", dir, recipient)
 		}
 		expect(t, "init --dir other-"+dir+kind+flags+" --recipient "+strings.TrimSpace(string(recipient)), 0)
-		if isFile(filepath.Join("other-"+dir, site.IdentityFile)) {
+		if sitepath.IsFile(filepath.Join("other-"+dir, site.IdentityFile)) {
 			t.Errorf("%s: init has made a key despite --recipient", dir)
 		}
 	}

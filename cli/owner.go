@@ -6,11 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"os/user"
-	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 
+	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 )
 
@@ -20,7 +19,7 @@ const serviceAccount = "holdfast"
 // giveToService gives the service's store to the service's account, if root has written it into a
 // directory of its own. In any other directory, new files already belong to the directory's owner.
 func giveToService(report io.Writer, store, configuration string) error {
-	if os.Geteuid() != 0 || !isWithin(store, unit.StateDirectory) && !isWithin(configuration, unit.ConfigDirectory()) {
+	if os.Geteuid() != 0 || !sitepath.IsWithin(store, unit.StateDirectory) && !sitepath.IsWithin(configuration, unit.ConfigDirectory()) {
 		return nil
 	}
 	account, err := user.Lookup(serviceAccount)
@@ -34,11 +33,6 @@ func giveToService(report io.Writer, store, configuration string) error {
 		fmt.Fprintf(report, "the store belongs to the account %s\n", serviceAccount)
 	}
 	return err
-}
-
-func isWithin(path, dir string) bool {
-	absolute, err := filepath.Abs(path)
-	return err == nil && strings.HasPrefix(absolute+"/", dir+"/")
 }
 
 // chownFromRoot changes the owner of a directory of root, and of everything in it. The directory

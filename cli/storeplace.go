@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"holdfast/internal/host/shell"
+	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 	"holdfast/node/config"
 )
@@ -35,14 +36,14 @@ func checkStorePlace(file string) func(*config.Config) {
 		owner := info.Sys().(*syscall.Stat_t).Uid
 		switch err := checkWritable(existing, info); {
 		case err == nil:
-			ownedByUnit := isWithin(cfg.Store, unit.StateDirectory) || cfg.RAMDiskMB > 0
-			if os.Geteuid() == 0 && isWithin(file, unit.ConfigDirectory()) && !ownedByUnit && !serviceCanWrite(info) {
+			ownedByUnit := sitepath.IsWithin(cfg.Store, unit.StateDirectory) || cfg.RAMDiskMB > 0
+			if os.Geteuid() == 0 && sitepath.IsWithin(file, unit.ConfigDirectory()) && !ownedByUnit && !serviceCanWrite(info) {
 				cfg.Warn("store", "the account %[1]s cannot write the store, so the service will not start; run `install -d -o %[1]s -g %[1]s -m 700 %[2]s`",
 					serviceAccount, shell.Path(cfg.Store))
 			}
 		case !errors.Is(err, fs.ErrPermission):
 			cfg.Complain("store", "the node cannot write its store %s: %v; choose another directory, or mount the disk for writing", cfg.Store, err)
-		case isWithin(cfg.Store, unit.StateDirectory): // systemd creates it for the service's account
+		case sitepath.IsWithin(cfg.Store, unit.StateDirectory): // systemd creates it for the service's account
 		case owner != 0 && int(owner) != os.Geteuid() && existing == cfg.Store:
 			cfg.Warn("store", "this account cannot write the store %s, which belongs to uid %d; run the node as that account", cfg.Store, owner)
 		default:
@@ -56,7 +57,7 @@ func erasedParent(store string) string {
 	existing, _ := nearestExisting(store)
 	resolved, _ := filepath.EvalSymlinks(existing)
 	for _, erased := range erasedDirectories {
-		if isWithin(store, erased) || resolved != "" && isWithin(resolved, erased) {
+		if sitepath.IsWithin(store, erased) || resolved != "" && sitepath.IsWithin(resolved, erased) {
 			return erased
 		}
 	}

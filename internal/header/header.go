@@ -21,7 +21,10 @@ import (
 	"strings"
 )
 
-const crlf = "\r\n"
+const (
+	version = "NATS/1.0"
+	crlf    = "\r\n"
+)
 
 // Scanner reads the fields of a header block in order.
 type Scanner struct {
@@ -121,6 +124,39 @@ func Replace(block []byte, name string, value []byte) ([]byte, bool) {
 		start++
 	}
 	return slices.Concat(block[:start], value, block[s.end:]), true
+}
+
+// Prepend returns a copy of a block, which may be nil, with another field before its first one. The copy has no
+// status. The name and the value must have no line break.
+func Prepend(block []byte, name string, value []byte) []byte {
+	rest := block[lineEnd(block, 0):]
+	if len(rest) <= len(crlf) {
+		rest = []byte(crlf + crlf)
+	}
+	extended := make([]byte, 0, len(version+crlf)+len(name)+len(": ")+len(value)+len(rest))
+	extended = append(extended, version+crlf...)
+	extended = append(extended, name...)
+	extended = append(extended, ": "...)
+	extended = append(extended, value...)
+	return append(extended, rest...)
+}
+
+// Prepended returns the value of a field that stands exactly where [Prepend] puts it, and whether there is one.
+func Prepended(block []byte, name string) (value []byte, found bool) {
+	rest, found := bytes.CutPrefix(block, []byte(version+crlf))
+	if !found {
+		return nil, false
+	}
+	line := rest[:lineEnd(rest, 0)]
+	if len(line) < len(name) || string(line[:len(name)]) != name {
+		return nil, false
+	}
+	return bytes.CutPrefix(line[len(name):], []byte(": "))
+}
+
+// WithoutPrepended returns a copy of a block without the field that [Prepended] has found.
+func WithoutPrepended(block []byte) []byte {
+	return append([]byte(version), block[lineEnd(block, len(version+crlf)):]...)
 }
 
 // IsToken reports whether a text is a token of RFC 9110, section 5.6.2. Every parser reads such a name alike.

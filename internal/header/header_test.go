@@ -70,3 +70,24 @@ func TestParsingDoesNotAllocate(t *testing.T) {
 		t.Errorf("%v allocations", allocations)
 	}
 }
+
+func TestAPrependedFieldIsFoundOnlyInItsPlace(t *testing.T) {
+	for block, without := range map[string]string{
+		"":                                    "NATS/1.0\r\n\r\n",
+		"NATS/1.0\r\n":                        "NATS/1.0\r\n\r\n",
+		"NATS/1.0 100\r\nBy: you\r\n\r\n":     "NATS/1.0\r\nBy: you\r\n\r\n",
+		"NATS/1.0\r\nA: b\r\nBy: you\r\n\r\n": "NATS/1.0\r\nA: b\r\nBy: you\r\n\r\n",
+		"NATS/1.0\r\nBye: you\r\n\r\n":        "NATS/1.0\r\nBye: you\r\n\r\n",
+	} {
+		if value, found := Prepended([]byte(block), "By"); found {
+			t.Errorf("%q has the prepended value %q", block, value)
+		}
+		extended := Prepend([]byte(block), "By", []byte(" me"))
+		if value, found := Prepended(extended, "By"); !found || string(value) != " me" {
+			t.Errorf("%q has the prepended value %q", extended, value)
+		}
+		if got := WithoutPrepended(extended); string(got) != without {
+			t.Errorf("%q becomes %q without its first field, want %q", extended, got, without)
+		}
+	}
+}

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"holdfast/internal/host/printable"
 )
 
 const (
@@ -215,7 +217,7 @@ func (t *Transport) greet(stream *bufio.Reader, state *tls.ConnectionState) (hel
 	if err != nil {
 		return refuse("?", ReasonMalformed, "the hello cannot be read")
 	}
-	name := printable(h.from)
+	name := printable.Line(h.from, maxPeerTextBytes)
 	self := &t.options
 	switch {
 	case h.cluster != self.Cluster:

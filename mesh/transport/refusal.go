@@ -3,9 +3,8 @@ package transport
 import (
 	"cmp"
 	"fmt"
-	"strings"
-	"unicode"
 
+	"holdfast/internal/host/printable"
 	"holdfast/protocol"
 )
 
@@ -65,19 +64,13 @@ func appendRefusal(dst []byte, e *RefusedError) []byte {
 // log: what is not printable in it is replaced.
 func decodeRefusal(body []byte, member string) (*RefusedError, error) {
 	r := protocol.Reader{Rest: body}
-	e := &RefusedError{Member: member, Reason: Reason(r.Byte()), By: printable(r.Text(protocol.MaxNameBytes))}
+	e := &RefusedError{Member: member, Reason: Reason(r.Byte()), By: printable.Line(r.Text(protocol.MaxNameBytes), maxPeerTextBytes)}
 	if len(r.Rest) > maxDetailBytes {
 		r.Fail()
 	}
-	e.Detail = printable(string(r.Bytes(uint64(len(r.Rest)))))
+	e.Detail = printable.Line(string(r.Bytes(uint64(len(r.Rest)))), maxPeerTextBytes)
 	return e, r.Done("refusal")
 }
 
-func printable(s string) string {
-	return strings.Map(func(c rune) rune {
-		if !unicode.IsPrint(c) {
-			return unicode.ReplacementChar
-		}
-		return c
-	}, s)
-}
+// maxPeerTextBytes bounds a text that another process can put into the log.
+const maxPeerTextBytes = 4096

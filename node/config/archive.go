@@ -3,9 +3,10 @@ package config
 import (
 	"cmp"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
+
+	"holdfast/internal/host/sitepath"
 )
 
 // Defaults of the table [archive].
@@ -74,17 +75,9 @@ func (c *Config) checkArchive() {
 	}
 	switch {
 	case a.Dir == "":
-	case contains(c.Store, a.Dir) || contains(a.Dir, c.Store):
+	case sitepath.IsWithin(a.Dir, c.Store) || sitepath.IsWithin(c.Store, a.Dir):
 		c.source.complain("archive.dir", "archive.dir = %q and store = %q: neither may be inside the other", a.Dir, c.Store)
 	case volatile(a.Dir):
 		c.source.warn("archive.dir", "archive.dir = %q is on a RAM disk, so a power failure takes it away; put it on a disk", a.Dir)
 	}
-}
-
-// contains reports whether path is the directory dir, or is below it.
-func contains(dir, path string) bool {
-	dir, _ = filepath.Abs(dir)
-	path, _ = filepath.Abs(path)
-	relative, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(relative)
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 )
 
@@ -21,7 +22,7 @@ func (s *source) stateDirectory() string {
 
 // defaultStore returns the store of a configuration that names none.
 func (s *source) defaultStore() string {
-	if os.Getenv("STATE_DIRECTORY") != "" || !unit.Reads(s.file) || !exists(DefaultStore) {
+	if os.Getenv("STATE_DIRECTORY") != "" || !unit.Reads(s.file) || !sitepath.Exists(DefaultStore) {
 		return cmp.Or(s.stateDirectory(), DefaultStore)
 	}
 	// A node that was started by hand may have its data there, and must not lose sight of it.
@@ -33,13 +34,8 @@ func (s *source) defaultStore() string {
 
 // checkStoreIsClear keeps a command from working on one store while the operator means the other.
 func (s *source) checkStoreIsClear() {
-	if s.strayStore != "" && exists(unit.StateDirectory) {
+	if s.strayStore != "" && sitepath.Exists(unit.StateDirectory) {
 		s.complain("store", "store is not set, and both %s and the service's %s exist; set store to the one that you mean, or run the command in another directory",
 			s.strayStore, unit.StateDirectory)
 	}
-}
-
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return err == nil
 }

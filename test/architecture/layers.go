@@ -52,18 +52,20 @@ func union(parts ...map[string]layer) map[string]layer {
 
 // coreLayers are the protocols, their storage and their transport.
 var coreLayers = map[string]layer{
-	"protocol":                 {pure: true},
-	"internal/host/shell":      {pure: true},
-	"internal/forecast":        {pure: true},
-	"internal/host/unit":       {},
-	"internal/host/atomicfile": {},
-	"internal/tomltext":        {pure: true},
-	featureList:                {pure: true, imports: []string{"protocol"}},
-	"replication":              {pure: true, imports: []string{"protocol"}},
-	"mesh":                     {pure: true, imports: []string{"protocol"}},
-	"mesh/transport":           {imports: []string{"protocol"}},
-	"node/replica":             {pure: true, imports: []string{"protocol", "replication", "mesh"}},
-	"test/explore":             {imports: []string{"protocol", "replication", "mesh", "node/replica"}},
+	"protocol":                    {pure: true},
+	"internal/host/shell":         {pure: true},
+	"internal/forecast":           {pure: true},
+	"internal/host/printable":     {pure: true},
+	"internal/host/unit/unitpath": {pure: true},
+	"internal/host/unit":          {imports: []string{"internal/host/unit/unitpath"}},
+	"internal/host/atomicfile":    {},
+	"internal/tomltext":           {pure: true},
+	featureList:                   {pure: true, imports: []string{"protocol"}},
+	"replication":                 {pure: true, imports: []string{"protocol"}},
+	"mesh":                        {pure: true, imports: []string{"protocol"}},
+	"mesh/transport":              {imports: []string{"internal/host/printable", "protocol"}},
+	"node/replica":                {pure: true, imports: []string{"protocol", "replication", "mesh"}},
+	"test/explore":                {imports: []string{"protocol", "replication", "mesh", "node/replica"}},
 }
 
 // impureImports are the standard packages, with everything below them, that a

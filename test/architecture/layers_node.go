@@ -34,7 +34,7 @@ var nodeLayers = map[string]layer{
 		"internal/sites/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 	}},
 	embedding + "natsprivate": {},
-	embedding + "sitegate":    {imports: []string{"internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
+	embedding + "sitegate":    {imports: []string{"internal/header", "internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
 
 	process + "certs": {imports: []string{"node/config"}},
 	process + "host":  {},
@@ -49,7 +49,7 @@ var nodeLayers = map[string]layer{
 	recovery + "backup":           {imports: []string{"internal/host/atomicfile", "node/machine", "protocol", "wal"}},
 	status + "bugreport":          {imports: []string{"node/config", status + "monitorclient", "wal"}},
 	status + "collect/peerreport": {imports: []string{recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus"}},
-	status + "collect/statusbuilder": {imports: []string{
+	status + "collect/statusbuilder": {imports: []string{"internal/host/unit/unitpath",
 		"internal/health", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", embedding + "natsembed", status + "collect/peerreport",
 		recovery + "archive", status + "collect/streamstats", status + "collect/workmeter", status + "monitor", status + "monitor/metrics",
 		status + "monitor/statuspage", status + "nodestatus", process + "certs", process + "host", process + "peering",

@@ -15,25 +15,25 @@ var programLayers = map[string]layer{
 	"internal/webpage":       {},
 	"internal/host/sitepath": {imports: []string{"internal/host/unit"}},
 
-	"cli/internal/site": {imports: []string{"cli/internal/deploy/plan", "internal/host/sitepath", "internal/tomltext", "internal/host/atomicfile", "internal/host/shell", "internal/sites/sitelink", "internal/host/unit", "mesh/transport", "node/config"}},
+	"cli/internal/site": {imports: []string{"internal/host/unit/unitpath", "cli/internal/deploy/plan", "internal/host/sitepath", "internal/tomltext", "internal/host/atomicfile", "internal/host/shell", "internal/sites/sitelink", "internal/host/unit", "mesh/transport", "node/config"}},
 
 	"cli/internal/deploy/difference": {pure: true, imports: []string{"internal/tomltext"}, external: []string{"github.com/BurntSushi/toml"}},
 
-	"cli/internal/deploy":         {imports: []string{"internal/host/shell", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy/bundle", "cli/internal/deploy/difference", "cli/internal/deploy/plan", "cli/internal/deploy/release", "cli/internal/deploy/remote", "cli/internal/site", "internal/sites/fleet", "internal/forecast", "internal/host/unit", "mesh/transport", "node/config"}},
-	"cli/internal/deploy/plan":    {pure: true, imports: []string{"cli/internal/deploy/difference", "internal/forecast", "internal/health", "internal/host/shell", "internal/stan/stanmap"}},
+	"cli/internal/deploy":         {imports: []string{"internal/host/printable", "internal/host/shell", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy/bundle", "cli/internal/deploy/difference", "cli/internal/deploy/plan", "cli/internal/deploy/release", "cli/internal/deploy/remote", "cli/internal/site", "internal/sites/fleet", "internal/forecast", "internal/host/unit", "mesh/transport", "node/config"}},
+	"cli/internal/deploy/plan":    {pure: true, imports: []string{"internal/host/unit/unitpath", "cli/internal/deploy/difference", "internal/forecast", "internal/health", "internal/host/shell", "internal/stan/stanmap"}},
 	"cli/internal/deploy/release": {imports: []string{"cli/internal/deploy/plan", "systemd"}},
 	"cli/internal/deploy/bundle":  {imports: []string{"cli/internal/deploy/plan"}},
 	"cli/internal/deploy/remote":  {imports: []string{"cli/internal/deploy/bundle", "cli/internal/deploy/plan", "internal/host/shell"}},
 
 	"internal/sites/fleet":      {imports: []string{"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/webpage"}},
 	"internal/sites/sitelink":   {pure: true, imports: []string{"internal/sites/sitereport"}, external: []string{natsSchema}},
-	"internal/sites/sitereport": {pure: true, imports: []string{"internal/health"}},
+	"internal/sites/sitereport": {pure: true, imports: []string{"internal/host/printable", "internal/health"}},
 	"internal/health":           {pure: true},
 
-	"internal/sites/tunnel":      {imports: []string{"internal/sites/sitelink", "internal/sites/sitereport", "internal/sites/tunnel/pipe"}},
-	"internal/sites/tunnel/pipe": {pure: true, imports: []string{"internal/sites/line"}},
+	"internal/sites/tunnel":      {imports: []string{"internal/host/printable", "internal/sites/sitelink", "internal/sites/sitereport", "internal/sites/tunnel/pipe"}},
+	"internal/sites/tunnel/pipe": {pure: true, imports: []string{"internal/host/printable", "internal/sites/line"}},
 
-	"cli/internal/migrate":           {imports: []string{"internal/consumerfilter", "cli/internal/migrate/jsclient", "internal/migrateapi", "node/machine"}},
+	"cli/internal/migrate":           {imports: []string{"internal/consumerfilter", "internal/header", "cli/internal/migrate/jsclient", "internal/migrateapi", "node/machine"}},
 	"cli/internal/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},
 	"cli/internal/migrate/natsstore": {imports: []string{"cli/internal/migrate/jsclient"}},
 	"cli/internal/migrate/streaming": {imports: []string{"cli/internal/migrate/jsclient", "internal/migrateapi", "internal/stan/stanmap", "internal/stan/stanpb"}},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/internal/host/printable"
 	"holdfast/internal/sites/fleet"
 )
 
@@ -97,7 +98,7 @@ func (d *directory) compare(site *fleet.Site) {
 	}
 	add := func(kind fleet.DifferenceKind, format string, words []string) {
 		if len(words) > 0 {
-			site.Directory.Add(kind, format, printable(strings.Join(slices.Compact(slices.Sorted(slices.Values(words))), ", ")))
+			site.Directory.Add(kind, format, printable.Text(strings.Join(slices.Compact(slices.Sorted(slices.Values(words))), ", ")))
 		}
 	}
 	add(fleet.UnknownDeployment, "the site has the deployment %s, which this directory does not know; get the newer directory, or run `holdfast deploy --fetch`", unknown)

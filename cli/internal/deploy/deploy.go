@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/release"
+	"holdfast/internal/host/printable"
 )
 
 // Options are the operator's choices.
@@ -59,7 +58,7 @@ func Run(ctx context.Context, options Options) error {
 	case ctx.Err() != nil:
 		return errors.New("interrupted; run the command again to continue, or the machines take an unconfirmed change back by themselves")
 	}
-	return errors.New(printable(err.Error()))
+	return errors.New(printable.Text(err.Error()))
 }
 
 func run(ctx context.Context, options Options, releases []*plan.Release, connect connector) error {
@@ -74,7 +73,7 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 	objection := d.plan.Objection(options.AllowLoss)
 	if objection != nil || options.DryRun || d.empty() {
 		fmt.Fprintln(options.Out, d)
-	} else if !confirmed(ctx, options.Confirm, printable(d.String())) {
+	} else if !confirmed(ctx, options.Confirm, printable.Text(d.String())) {
 		return errDeclined
 	}
 	if objection != nil {
@@ -133,16 +132,6 @@ type terminal struct {
 func (t *terminal) Write(text []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_, err := io.WriteString(t.out, printable(string(text)))
+	_, err := io.WriteString(t.out, printable.Text(string(text)))
 	return len(text), err
-}
-
-// printable replaces the characters that would control a terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, text)
 }

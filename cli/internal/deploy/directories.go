@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holdfast/cli/internal/site"
+	"holdfast/internal/host/printable"
 )
 
 // openDirectories opens the directories of several sites. The error names every path that is no valid site.
@@ -73,5 +74,5 @@ func sshAddresses(d *directory) (marks []string) {
 // oneLine joins the lines of an error.
 func oneLine(text string) string {
 	text = strings.NewReplacer(":\n", ": ", "\n", "; ").Replace(strings.TrimSpace(text))
-	return printable(strings.Join(strings.Fields(text), " "))
+	return printable.Text(strings.Join(strings.Fields(text), " "))
 }

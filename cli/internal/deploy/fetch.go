@@ -55,7 +55,7 @@ func fetch(ctx context.Context, options Options, connect connector) error {
 	f := &fetcher{search: s, dir: options.Directory, out: options.Out, offers: map[string][]offer{}}
 	lost := len(s.local) == 0
 	_, shares := s.origins[0].Files[plan.ConfigDirectory+site.SharedFile]
-	f.secure = exists(filepath.Join(f.dir, site.SharedFile)) || (lost && shares)
+	f.secure = sitepath.IsFile(filepath.Join(f.dir, site.SharedFile)) || (lost && shares)
 	for _, o := range s.origins {
 		if err := f.collect(o); err != nil {
 			return on(o.member, err)
@@ -97,12 +97,12 @@ func (f *fetcher) collect(o *origin) error {
 		next := offer{origin: o, Found: found, path: path, shared: shared, edited: o.Edited(path)}
 		// The directory has the shared files of every deployment in its history.
 		later := !o.known && !(shared && slices.Contains(f.history.IDs(), o.Record.ID()))
-		needed := !exists(place) && (source.Missing || o.sources == nil || slices.Contains(markingFiles, name))
+		needed := !sitepath.IsFile(place) && (source.Missing || o.sources == nil || slices.Contains(markingFiles, name))
 		laterSecret := site.IsSecret(name) && !f.hasReplaced(o, path, hashOf(place))
-		unseen := o.member.Unseen(path, found) && exists(place) && (next.edited || laterSecret)
+		unseen := o.member.Unseen(path, found) && sitepath.IsFile(place) && (next.edited || laterSecret)
 		next.wanted = later || needed || unseen
 		f.offers[place] = append(f.offers[place], next)
-		if own := filepath.Join(o.dir, name); later && shared && exists(own) && !sitepath.Same(own, place) {
+		if own := filepath.Join(o.dir, name); later && shared && sitepath.IsFile(own) && !sitepath.Same(own, place) {
 			f.gone = append(f.gone, own)
 		}
 	}
@@ -177,7 +177,7 @@ func (f *fetcher) apply() error {
 			return fmt.Errorf("%s and %s have different versions of %s, and nothing was fetched; name the host of the one that counts with --from",
 				current[0].member.Name, current[1].member.Name, place)
 		}
-		if rival := f.absentRival(current[0]); rival != "" && exists(place) && !current[0].chosen {
+		if rival := f.absentRival(current[0]); rival != "" && sitepath.IsFile(place) && !current[0].chosen {
 			return fmt.Errorf("%s has missed this directory's deployment to %s, so they may have different versions of %s, and nothing was fetched; "+
 				"--from %s takes its version", current[0].member.Name, rival, place, shell.Quote(current[0].member.Destination))
 		}
@@ -342,7 +342,7 @@ func (f *fetcher) completeLost() error {
 	if err := site.Ignore(f.dir); err != nil {
 		return err
 	}
-	if !f.secure || exists(filepath.Join(f.dir, site.AuthorityDir)) {
+	if !f.secure || sitepath.Exists(filepath.Join(f.dir, site.AuthorityDir)) {
 		return nil
 	}
 	if err := f.checkDeployable(); err != nil {
@@ -383,7 +383,7 @@ func writeFile(path string, content []byte, mode fs.FileMode) error {
 // freeBackup returns a name for a previous version that replaces no earlier one.
 func freeBackup(path string) string {
 	backup := path + site.BackupSuffix
-	for number := 2; exists(backup); number++ {
+	for number := 2; sitepath.Exists(backup); number++ {
 		backup = fmt.Sprintf("%s.%d%s", path, number, site.BackupSuffix)
 	}
 	return backup
@@ -396,9 +396,4 @@ func resolved(path string) string {
 		return filepath.Join(resolved(filepath.Dir(path)), filepath.Base(path))
 	}
 	return target
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }

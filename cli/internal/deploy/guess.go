@@ -10,6 +10,7 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/site"
+	"holdfast/internal/host/sitepath"
 )
 
 // The records of release 0.5 do not say which files the members share, so a fetch compares the machines.
@@ -49,18 +50,18 @@ func (f *fetcher) completeGuesses() error {
 				continue
 			}
 			own, shared := filepath.Join(o.dir, name), filepath.Join(f.dir, name)
-			if !o.shared && exists(shared) && site.MayHave(name, true) {
+			if !o.shared && sitepath.IsFile(shared) && site.MayHave(name, true) {
 				fmt.Fprintf(f.out, "%s differs from %s, and hides it; delete it unless %s needs its own version\n", own, shared, o.member.Name)
 			}
 			sources, err := opened.Files(site.Member{Name: o.member.Name, Dir: o.dir})
 			_, gets := sources[name]
-			if err != nil || gets || !o.shared || !exists(shared) { // a deployment reports the error
+			if err != nil || gets || !o.shared || !sitepath.IsFile(shared) { // a deployment reports the error
 				continue
 			}
 			if err := os.MkdirAll(filepath.Dir(own), 0o700); err != nil {
 				return err
 			}
-			if err := os.Symlink(strings.Repeat("../", 1+strings.Count(name, "/"))+name, own); err != nil {
+			if err := os.Symlink(sitepath.LinkToShared(name), own); err != nil {
 				return err
 			}
 		}

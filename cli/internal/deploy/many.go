@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/internal/host/printable"
 )
 
 // minObserved is the least number of sites that are observed at a time. An offline site takes its place for a whole timeout.
@@ -52,7 +53,7 @@ func RunMany(ctx context.Context, options Options, paths []string, parallel int)
 	c := &campaign{options: options, parallel: parallel, releases: releases, connectTo: connectBySSH}
 	results, err := c.run(ctx, paths)
 	if err != nil {
-		err = errors.New(printable(err.Error()))
+		err = errors.New(printable.Text(err.Error()))
 	}
 	return results, err
 }
@@ -69,7 +70,7 @@ func (c *campaign) run(ctx context.Context, paths []string) (*Results, error) {
 	case ctx.Err() != nil:
 	case len(queue) == 0 || c.options.DryRun:
 		fmt.Fprintln(c.options.Out, summary)
-	case confirmed(ctx, c.options.Confirm, printable(summary)):
+	case confirmed(ctx, c.options.Confirm, printable.Text(summary)):
 		c.deployAll(ctx, queue)
 	default:
 		return nil, errDeclined

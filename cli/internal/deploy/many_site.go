@@ -10,6 +10,7 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/remote"
+	"holdfast/internal/host/printable"
 )
 
 // The two visits of a campaign to one site: the preview before the question, and the site's turn.
@@ -35,7 +36,7 @@ func (c *campaign) preview(ctx context.Context, t *target) {
 		err = d.unreached()
 	}
 	if err == nil {
-		t.Plan = printable(printed.String() + d.String())
+		t.Plan = printable.Text(printed.String() + d.String())
 		err = d.plan.Objection(c.options.AllowLoss)
 	} else {
 		t.Plan = strings.TrimSpace(printed.String())
@@ -140,7 +141,7 @@ func (c *campaign) tryDeploy(ctx context.Context, t *target) (begun bool, err er
 func (t *target) end(outcome Outcome, cause error) {
 	t.Outcome, t.Detail = outcome, ""
 	if cause != nil {
-		t.Detail = printable(cause.Error())
+		t.Detail = printable.Text(cause.Error())
 	}
 }
 

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/header"
 	"holdfast/internal/migrateapi"
 )
 
@@ -111,7 +111,7 @@ func (j *job) checkMessages(ctx context.Context) (action, error) {
 	// the source. Only a new copy can replace them.
 	return replace, j.target.Read(ctx, at, j.before.Copied+1, func(m *migrateapi.Message) error {
 		for _, key := range []string{server.JSStreamSource, server.JSMarkerReason, server.JSScheduler} {
-			if bytes.Contains(m.Header, []byte("\r\n"+key+":")) {
+			if header.Index(m.Header, key) >= 0 {
 				return nil
 			}
 		}

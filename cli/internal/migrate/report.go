@@ -64,8 +64,8 @@ func copiedMessages(jobs []*job) (sum uint64) {
 	return sum
 }
 
-// printable quotes text that has characters which a terminal would not simply show.
-func printable(text string) string {
+// quoteIfUnprintable quotes text that has characters which a terminal would not simply show.
+func quoteIfUnprintable(text string) string {
 	if strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return strconv.Quote(text)
 	}
@@ -87,10 +87,10 @@ func printPlan(out io.Writer, jobs []*job) error {
 	for _, j := range jobs {
 		if j.err != nil {
 			failed++
-			fmt.Fprintf(table, "%s\t-\t-\t-\t%s\n", printable(j.name), j.failure())
+			fmt.Fprintf(table, "%s\t-\t-\t-\t%s\n", quoteIfUnprintable(j.name), j.failure())
 			continue
 		}
-		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%s\n", printable(j.name), j.info.State.Msgs, j.info.State.LastSeq, j.expected, j.action)
+		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%s\n", quoteIfUnprintable(j.name), j.info.State.Msgs, j.info.State.LastSeq, j.expected, j.action)
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -116,7 +116,7 @@ func printDetails(out io.Writer, stream string, lines ...string) {
 		lines = append(lines[:maxDetails:maxDetails], fmt.Sprintf("and %d more", len(lines)-maxDetails))
 	}
 	for _, line := range lines {
-		fmt.Fprintf(out, "%s: %s\n", printable(stream), printable(line))
+		fmt.Fprintf(out, "%s: %s\n", quoteIfUnprintable(stream), quoteIfUnprintable(line))
 	}
 }
 
@@ -129,13 +129,13 @@ func printOutcome(out io.Writer, jobs []*job, onlyAtTarget []string, took time.D
 		c, result := j.comparison, "equal"
 		if j.err != nil {
 			unequal++
-			fmt.Fprintf(table, "%s\t-\t-\t-\t%d\t%s\n", printable(j.name), j.copied.Load(), j.failure())
+			fmt.Fprintf(table, "%s\t-\t-\t-\t%d\t%s\n", quoteIfUnprintable(j.name), j.copied.Load(), j.failure())
 			continue
 		}
 		if len(c.differences) > 0 {
 			unequal, moved, result = unequal+1, moved || c.moved, "differs"
 		}
-		fmt.Fprintf(table, "%s\t%d / %d\t%d / %d\t%d / %d\t%d\t%s\n", printable(j.name), c.source.State.Msgs, c.target.State.Msgs,
+		fmt.Fprintf(table, "%s\t%d / %d\t%d / %d\t%d / %d\t%d\t%s\n", quoteIfUnprintable(j.name), c.source.State.Msgs, c.target.State.Msgs,
 			c.source.State.LastSeq, c.target.State.LastSeq, c.sourceConsumers, c.targetConsumers, j.copied.Load(), result)
 	}
 	if err := table.Flush(); err != nil {

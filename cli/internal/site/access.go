@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 	"holdfast/node/config"
 )
@@ -21,11 +22,11 @@ const systemAccount = "SYS"
 // Find is Open for a command that also works elsewhere. It returns nil if dir is not the directory of a site. A
 // machine's /etc/holdfast is not, although it has site.toml.
 func Find(dir string) (*Site, error) {
-	if exists(filepath.Join(dir, ConfigFile)) {
+	if sitepath.Exists(filepath.Join(dir, ConfigFile)) {
 		return nil, nil
 	}
 	s, err := Open(dir)
-	if errors.Is(err, fs.ErrPermission) || (err != nil && !exists(filepath.Join(dir, SharedFile))) {
+	if errors.Is(err, fs.ErrPermission) || (err != nil && !sitepath.Exists(filepath.Join(dir, SharedFile))) {
 		return nil, nil // any directory may be unreadable, or have files of other nodes below it
 	}
 	return s, err

@@ -14,6 +14,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"holdfast/internal/host/sitepath"
 )
 
 // A site may have wrong clocks and nobody on call, and an expired certificate would lock out all its clients. So
@@ -121,7 +123,7 @@ func encodeCertificate(der []byte) []byte {
 // certificate, which [Site.Warn] checks. It fails for a certificate of this package whose authority has left ca.pem,
 // because a renewal would lock out the clients that still have the earlier file.
 func (s *Site) renewalReason(m Member, hosts []string, now time.Time) (string, error) {
-	if !exists(m.path(CertFile)) {
+	if !sitepath.Exists(m.path(CertFile)) {
 		return "it has none", nil
 	}
 	chain, err := readCertificates(m.path(CertFile))

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"holdfast/internal/host/sitepath"
 	"holdfast/node/config"
 )
 
@@ -24,7 +25,7 @@ var clientExtensions = []string{".password", ".json"}
 
 // PreviousContext returns the path of the context with a user's old login, or "".
 func (s *Site) PreviousContext(user string) string {
-	if path := s.ContextFile(user + previousSuffix); exists(path) {
+	if path := s.ContextFile(user + previousSuffix); sitepath.Exists(path) {
 		return path
 	}
 	return ""

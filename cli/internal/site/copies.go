@@ -13,6 +13,7 @@ import (
 
 	"holdfast/internal/host/shell"
 	"holdfast/internal/host/sitepath"
+	"holdfast/internal/host/unit/unitpath"
 )
 
 // A directory travels by scp, zip and git. These lose file modes, and may turn the links of release 0.5 into copies.
@@ -20,7 +21,7 @@ import (
 
 // LostLinks reports whether a member's links have become copies. No member has a site.toml of its own.
 func (s *Site) LostLinks(m Member) bool {
-	return s.Secure && exists(m.path(SharedFile)) && !sitepath.Same(m.path(SharedFile), s.path(SharedFile))
+	return s.Secure && sitepath.Exists(m.path(SharedFile)) && !sitepath.Same(m.path(SharedFile), s.path(SharedFile))
 }
 
 // copiesOf returns the names of a member's files that hide a shared file. site.toml comes last, because it marks the
@@ -31,7 +32,7 @@ func (s *Site) copiesOf(m Member) ([]string, error) {
 		return nil, err
 	}
 	maps.DeleteFunc(paths, func(name, path string) bool {
-		return name == SharedFile || !exists(s.path(name)) || sitepath.Same(path, s.path(name))
+		return name == SharedFile || !sitepath.Exists(s.path(name)) || sitepath.Same(path, s.path(name))
 	})
 	return append(slices.Sorted(maps.Keys(paths)), SharedFile), nil
 }
@@ -51,7 +52,7 @@ func (s *Site) planCopies() (steps []Step, err error) {
 		}
 		var files []file
 		for _, name := range names {
-			link := strings.Repeat("../", 1+strings.Count(name, "/")) + name
+			link := sitepath.LinkToShared(name)
 			copied, _ := os.ReadFile(m.path(name))
 			shared, err := os.ReadFile(s.path(name))
 			if err != nil {
@@ -92,7 +93,7 @@ func IsSecret(name string) bool {
 
 // Explain adds the remedy to an error that says that a deployed directory lacks a key, as a git clone does.
 func Explain(dir string, err error) error {
-	if err == nil || !exists(filepath.Join(dir, HistoryFile)) {
+	if err == nil || !sitepath.Exists(filepath.Join(dir, HistoryFile)) {
 		return err
 	}
 	for _, match := range missingFile.FindAllStringSubmatch(err.Error(), -1) {
@@ -113,7 +114,7 @@ func Ignore(dir string) error {
 		return err
 	}
 	// A member's .deployed has the hashes of its secrets, and a previous version may be one of a secret.
-	lines := slices.DeleteFunc(slices.Concat(secretPatterns, []string{".deployed", "*" + BackupSuffix}), func(line string) bool {
+	lines := slices.DeleteFunc(slices.Concat(secretPatterns, []string{unitpath.RecordName, "*" + BackupSuffix}), func(line string) bool {
 		return slices.Contains(strings.Fields(string(text)), line)
 	})
 	if len(lines) == 0 {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/host/sitepath"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 )
@@ -30,7 +31,7 @@ func Create(dir string, l *Layout, secret []byte, now time.Time) (err error) {
 		names = append(names, HubFile)
 	}
 	for _, name := range names {
-		if exists(s.path(name)) {
+		if sitepath.Exists(s.path(name)) {
 			return fmt.Errorf("%s exists already, and nothing was written; name another directory with --dir", s.path(name))
 		}
 	}

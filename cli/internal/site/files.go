@@ -60,9 +60,3 @@ func writeAll(files []file) error {
 	}
 	return nil
 }
-
-// exists also reports true for a link that leads nowhere.
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return err == nil
-}

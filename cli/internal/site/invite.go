@@ -10,6 +10,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"holdfast/internal/host/shell"
+	"holdfast/internal/host/sitepath"
 	"holdfast/node/config"
 )
 
@@ -138,7 +139,7 @@ func (h *Hub) replaceHash(site *config.Site, hash string, write bool) error {
 
 // checkReplaceable refuses a file that is anything but an invitation of the site.
 func checkReplaceable(path, site string) error {
-	if !exists(path) {
+	if !sitepath.Exists(path) {
 		return nil
 	}
 	text, err := os.ReadFile(path)

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 
 	"holdfast/internal/host/atomicfile"
 	"holdfast/node/config"
@@ -139,7 +138,7 @@ func editAll(files []string, edit func(string) string, accept func() error) (err
 			return
 		}
 		for path, text := range before {
-			err = errors.Join(err, replaceText(path, text))
+			err = errors.Join(err, atomicfile.Replace(path, []byte(text)))
 		}
 	}()
 	for _, path := range files {
@@ -151,30 +150,10 @@ func editAll(files []string, edit func(string) string, accept func() error) (err
 		if edited == string(text) {
 			return fmt.Errorf("cannot find the user's keys in %s; change them by hand as config.example.toml describes", path)
 		}
-		if err := replaceText(path, edited); err != nil {
+		if err := atomicfile.Replace(path, []byte(edited)); err != nil {
 			return err
 		}
 		before[path] = string(text)
 	}
 	return accept()
-}
-
-// replaceText replaces a file in one step. The file keeps its mode, its owner and the symbolic links to it.
-func replaceText(path, text string) error {
-	path, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return err
-	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	temporary, err := os.CreateTemp(filepath.Dir(path), ".new-")
-	if err != nil {
-		return err
-	}
-	owner := info.Sys().(*syscall.Stat_t)
-	_, err = temporary.WriteString(text)
-	err = errors.Join(err, temporary.Chown(int(owner.Uid), int(owner.Gid)), temporary.Chmod(info.Mode().Perm()))
-	return atomicfile.Finish(temporary, path, err)
 }

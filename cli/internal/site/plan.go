@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/host/sitepath"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 )
@@ -107,16 +108,16 @@ func (s *Site) settingsOf(m Member) (settings, error) {
 func (s *Site) Complete() []Member {
 	return slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool {
 		own, _ := s.settingsOf(m) // the check reports an error
-		lacksCertificate := own.ownsCertFile && (!exists(m.path(CertFile)) || !exists(m.path(KeyFile)))
+		lacksCertificate := own.ownsCertFile && (!sitepath.Exists(m.path(CertFile)) || !sitepath.Exists(m.path(KeyFile)))
 		return s.Secure && (s.unfinished(m) || lacksCertificate)
 	})
 }
 
 // unfinished reports whether a plan must change a member's directory before its configuration means what it should.
-func (s *Site) unfinished(m Member) bool { return !exists(m.ConfigFile()) || s.LostLinks(m) }
+func (s *Site) unfinished(m Member) bool { return !sitepath.Exists(m.ConfigFile()) || s.LostLinks(m) }
 
 func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
-	if !exists(m.ConfigFile()) {
+	if !sitepath.Exists(m.ConfigFile()) {
 		// holdfast.toml comes last, because it marks the directory as complete.
 		own := file{path: m.ConfigFile(), content: secureConfiguration(plannedFor(m), transport.Loopback(m.mesh)), mode: public}
 		steps = append(steps, Step{Member: m.Name, Text: "write the directory " + m.Dir + " for the new member " + m.Name, files: append(s.commonLinks(m), own)})
@@ -143,7 +144,7 @@ func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
 
 // commonLinks returns the links to shared files that all the other members have, and that a new member lacks.
 func (s *Site) commonLinks(newcomer Member) (links []file) {
-	configured := slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return !exists(m.ConfigFile()) })
+	configured := slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return !sitepath.Exists(m.ConfigFile()) })
 	entries, _ := os.ReadDir(s.Dir)
 	for _, entry := range entries {
 		link := file{path: newcomer.path(entry.Name()), target: filepath.Join("..", entry.Name())}
@@ -151,7 +152,7 @@ func (s *Site) commonLinks(newcomer Member) (links []file) {
 			target, _ := os.Readlink(m.path(entry.Name()))
 			return target != link.target
 		}
-		if len(configured) > 0 && !slices.ContainsFunc(configured, lacks) && !exists(link.path) {
+		if len(configured) > 0 && !slices.ContainsFunc(configured, lacks) && !sitepath.Exists(link.path) {
 			links = append(links, link)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/internal/host/sitepath"
 	"holdfast/node/config"
 )
 
@@ -190,7 +191,7 @@ func (s *Site) MissingInvitations() (paths []string, err error) {
 		return nil, err
 	}
 	for _, invited := range cfg.Sites {
-		if path := s.path(InvitationsDir, invited.Name+".toml"); !exists(path) {
+		if path := s.path(InvitationsDir, invited.Name+".toml"); !sitepath.Exists(path) {
 			paths = append(paths, path)
 		}
 	}

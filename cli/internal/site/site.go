@@ -107,7 +107,7 @@ func openPlain(dir string) (*Site, error) {
 	s := &Site{Dir: dir}
 	for _, entry := range entries {
 		file := s.path(entry.Name(), ConfigFile)
-		if !exists(file) {
+		if !sitepath.Exists(file) {
 			continue
 		}
 		cfg, err := config.PeekMembers(file)

@@ -108,7 +108,7 @@ func (s *Site) namedBy(m Member) (map[string]string, error) {
 			addNamedByNATS(root, name, path, named)
 		}
 	}
-	if authority := root.Find(AuthorityFile); s.Secure && exists(authority.Path) {
+	if authority := root.Find(AuthorityFile); s.Secure && sitepath.Exists(authority.Path) {
 		named[authority.Name] = authority.Path
 	}
 	return named, nil
@@ -131,7 +131,7 @@ func addNamedByNATS(root sitepath.File, name, path string, named map[string]stri
 	}
 	for _, match := range natsInclude.FindAllStringSubmatch(text, -1) {
 		file := root.Find(filepath.Join(filepath.Dir(name), match[1]))
-		if named[file.Name] == "" && filepath.IsLocal(file.Name) && exists(file.Path) {
+		if named[file.Name] == "" && filepath.IsLocal(file.Name) && sitepath.Exists(file.Path) {
 			named[file.Name] = file.Path
 			addNamedByNATS(root, file.Name, file.Path, named)
 		}
@@ -170,7 +170,7 @@ func (s *Site) checkUnhidden(m Member, name, path string) error {
 	if !isCopy || filepath.IsLocal(name) {
 		return nil
 	}
-	if original := filepath.Join(dir, name); exists(original) {
+	if original := filepath.Join(dir, name); sitepath.Exists(original) {
 		return fmt.Errorf("%s is a copy that hides %s from member %s; compare the two, and delete the copy", path, original, m.Name)
 	}
 	return nil

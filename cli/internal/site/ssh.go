@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 
+	"holdfast/internal/host/sitepath"
+
 	"github.com/BurntSushi/toml"
 )
 
@@ -63,7 +65,7 @@ func (s *Site) addSSH() error {
 		delete(addresses, m.Name)
 	}
 	for name := range addresses {
-		if !exists(s.path(name, ConfigFile)) {
+		if !sitepath.Exists(s.path(name, ConfigFile)) {
 			return fmt.Errorf("%s: no member is named %q; correct or delete its line", s.path(SSHFile), name)
 		}
 	}

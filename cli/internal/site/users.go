@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
+	"holdfast/internal/host/sitepath"
 	"holdfast/node/config"
 )
 
@@ -91,7 +92,7 @@ func (s *Site) UserFiles() (files []string) {
 // SaveClient writes the password and the context of a user, if the site has a directory for them. It reports whether it has.
 // It keeps the old files of a user with two passwords.
 func (s *Site) SaveClient(u *config.User, password string) (bool, error) {
-	if !s.Secure || !exists(s.path(ClientsDir)) {
+	if !s.Secure || !sitepath.Exists(s.path(ClientsDir)) {
 		return false, nil
 	}
 	files, err := s.clientFiles(u, password)

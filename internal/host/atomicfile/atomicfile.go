@@ -14,12 +14,32 @@ var ErrNotDurable = errors.New("may not survive a power loss")
 
 // Write creates or replaces the file at path.
 func Write(path string, content []byte, mode os.FileMode) error {
+	return write(path, content, func(temporary *os.File) error { return temporary.Chmod(mode) })
+}
+
+// Replace gives an existing file other content. The file keeps its owner and its mode, and a link to it stays a link.
+func Replace(path string, content []byte) error {
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return err
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	owner := info.Sys().(*syscall.Stat_t)
+	return write(path, content, func(temporary *os.File) error {
+		return errors.Join(temporary.Chown(int(owner.Uid), int(owner.Gid)), temporary.Chmod(info.Mode().Perm()))
+	})
+}
+
+func write(path string, content []byte, setAccess func(temporary *os.File) error) error {
 	temporary, err := os.CreateTemp(filepath.Dir(path), ".new-")
 	if err != nil {
 		return err
 	}
 	_, err = temporary.Write(content)
-	return Finish(temporary, path, errors.Join(err, temporary.Chmod(mode)))
+	return Finish(temporary, path, errors.Join(err, setAccess(temporary)))
 }
 
 // Finish closes a temporary file in the directory of path, and renames it to path. If the caller's writes have failed

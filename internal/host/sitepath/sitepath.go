@@ -9,7 +9,6 @@
 package sitepath
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -39,7 +38,7 @@ func Root(path string) File {
 	dir := filepath.Dir(path)
 	root := File{Name: filepath.Base(path), Path: path, dir: dir}
 	above := filepath.Join(dir, "..")
-	if root.Name != SharedFile && isFile(filepath.Join(above, SharedFile)) && !unit.Reads(path) {
+	if root.Name != SharedFile && IsFile(filepath.Join(above, SharedFile)) && !unit.Reads(path) {
 		root.site = above
 	}
 	return root
@@ -62,7 +61,7 @@ func (f File) Find(written string) File {
 	name, onMachine := strings.CutPrefix(found.Name, unit.ConfigDirectory()+"/")
 	if onMachine && f.site != "" {
 		here := File{Name: filepath.Clean(name), dir: f.dir, site: f.site}.search(f.shared)
-		if isFile(here.Path) {
+		if IsFile(here.Path) {
 			return here
 		}
 	}
@@ -77,13 +76,13 @@ func (f File) search(namedBySharedFile bool) File {
 	}
 	for _, dir := range dirs {
 		f.Path = filepath.Join(dir, Inside(f.Name))
-		if isFile(f.Path) {
+		if IsFile(f.Path) {
 			f.shared = dir == f.site || f.isLinkToShared()
 			return f
 		}
 	}
 	f.Path = filepath.Join(f.site, f.Name)
-	f.shared = namedBySharedFile && !filepath.IsLocal(f.Name) && isFile(f.Path)
+	f.shared = namedBySharedFile && !filepath.IsLocal(f.Name) && IsFile(f.Path)
 	if !f.shared {
 		f.Path = filepath.Join(f.dir, f.Name)
 	}
@@ -109,28 +108,4 @@ func Outside(name string) string {
 		return "../" + Outside(rest)
 	}
 	return name
-}
-
-// Same reports whether two paths lead to one file.
-func Same(first, second string) bool {
-	a, err := os.Stat(first)
-	if err != nil {
-		return false
-	}
-	b, err := os.Stat(second)
-	return err == nil && os.SameFile(a, b)
-}
-
-// Readable reports whether this account can open a path.
-func Readable(path string) bool {
-	file, err := os.Open(path)
-	if err == nil {
-		file.Close()
-	}
-	return err == nil
-}
-
-func isFile(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && !info.IsDir()
 }

@@ -5,16 +5,15 @@ package unit
 import (
 	"os"
 	"path/filepath"
+
+	"holdfast/internal/host/unit/unitpath"
 )
 
 // The paths of the unit. They are variables so that tests can leave the machine's own files alone.
 var (
-	ConfigFile     = "/etc/holdfast/holdfast.toml"
-	StateDirectory = "/var/lib/holdfast"
+	ConfigFile     = unitpath.ConfigDirectory + "holdfast.toml"
+	StateDirectory = unitpath.StateDirectory
 )
-
-// RecordName is the file beside the configuration in which `holdfast deploy` records what it has installed.
-const RecordName = ".deployed"
 
 // ConfigDirectory holds ConfigFile and the files that it names.
 func ConfigDirectory() string { return filepath.Dir(ConfigFile) }

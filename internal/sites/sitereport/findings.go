@@ -1,5 +1,7 @@
 package sitereport
 
+import "holdfast/internal/host/printable"
+
 // A site repeats its findings in every report, perhaps for weeks, so they must be short.
 const (
 	maxFindingKinds = 12
@@ -22,7 +24,7 @@ func boundFindings(all []Findings) (bounded []Findings) {
 			f.Cause = ""
 		}
 		kind := word(f.Kind[:min(len(f.Kind), maxKindBytes)])
-		bounded = append(bounded, Findings{Kind: kind, Count: min(max(f.Count, 1), maxCount), Cause: printableWithin(f.Cause, maxCauseBytes)})
+		bounded = append(bounded, Findings{Kind: kind, Count: min(max(f.Count, 1), maxCount), Cause: printable.Line(f.Cause, maxCauseBytes)})
 	}
 	return bounded
 }

@@ -21,6 +21,7 @@ import (
 	"unicode/utf8"
 
 	"holdfast/internal/health"
+	"holdfast/internal/host/printable"
 )
 
 // DefaultPrefix is the subject below which sites report, unless they name another.
@@ -172,7 +173,7 @@ func Decode(payload []byte) (*Report, error) {
 
 // bound replaces the lists and pointers, so a copy of the report stays as it was.
 func (r *Report) bound() {
-	r.Store, r.Leader, r.Waiting = word(r.Store), word(r.Leader), printable(r.Waiting)
+	r.Store, r.Leader, r.Waiting = word(r.Store), word(r.Leader), printable.Line(r.Waiting, maxTextBytes)
 	r.Deployment = word(r.Deployment)
 	r.Verdict = health.State(word(string(r.Verdict[:min(len(r.Verdict), maxKindBytes)])))
 	r.Members = slices.Clone(r.Members[:min(len(r.Members), MaxMembers)])
@@ -182,7 +183,7 @@ func (r *Report) bound() {
 	r.Alarms, r.Warnings = firstTexts(r.Alarms, maxAlarms), firstTexts(r.Warnings, maxWarnings)
 	r.AlarmCount, r.WarningCount = min(max(r.AlarmCount, len(r.Alarms)), maxCount), min(max(r.WarningCount, len(r.Warnings)), maxCount)
 	r.StalledSources = min(max(r.StalledSources, 0), maxCount)
-	r.Stalled = printable(r.Stalled)
+	r.Stalled = printable.Line(r.Stalled, maxTextBytes)
 	r.Findings, r.FindingCount = boundFindings(r.Findings), min(max(r.FindingCount, 0), maxCount)
 	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag, &r.RepairedEntries, &r.Backlog.Messages, &r.Backlog.Bytes, &r.Backlog.Seconds} {
 		*amount = min(max(*amount, 0), maxAmount)
@@ -202,7 +203,7 @@ func (r *Report) bound() {
 
 func firstTexts(texts []string, count int) (first []string) {
 	for _, text := range texts[:min(len(texts), count)] {
-		first = append(first, printable(text))
+		first = append(first, printable.Line(text, maxTextBytes))
 	}
 	return first
 }
@@ -217,23 +218,6 @@ func word(text string) string {
 		b = append(b, c)
 	}
 	return string(b)
-}
-
-// printable bounds a sentence. It replaces control characters and those that change the writing direction.
-func printable(text string) string { return printableWithin(text, maxTextBytes) }
-
-func printableWithin(text string, maxBytes int) string {
-	var b strings.Builder
-	for _, r := range text {
-		if !unicode.IsPrint(r) {
-			r = utf8.RuneError
-		}
-		if b.Len()+utf8.RuneLen(r) > maxBytes {
-			return b.String() + "…"
-		}
-		b.WriteRune(r)
-	}
-	return b.String()
 }
 
 var (

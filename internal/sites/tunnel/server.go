@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/host/printable"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/internal/sites/sitereport"
 	"holdfast/internal/sites/tunnel/pipe"
@@ -158,7 +159,7 @@ func (s *Server) accept(uplink Uplink, id string, message []byte) error {
 	case !wellFormed:
 		return errors.New("the request is malformed; use `holdfast tunnel`")
 	case address == "":
-		return fmt.Errorf("the site has no member %q; name one of %s", pipe.Printable(r.Member), strings.Join(slices.Sorted(maps.Keys(s.settings.Addresses)), ", "))
+		return fmt.Errorf("the site has no member %q; name one of %s", printable.Line(r.Member, pipe.MaxTextBytes), strings.Join(slices.Sorted(maps.Keys(s.settings.Addresses)), ", "))
 	case len(s.open) >= maxOpen:
 		return fmt.Errorf("member %s carries %d tunnels already; close one, or try again later", s.name, maxOpen)
 	}
@@ -167,7 +168,7 @@ func (s *Server) accept(uplink Uplink, id string, message []byte) error {
 	s.open[id] = t
 	s.running.Go(func() {
 		defer stop(nil)
-		logger := s.logger.With("tunnel", id, "claimed_user", pipe.Printable(r.User), "member", r.Member)
+		logger := s.logger.With("tunnel", id, "claimed_user", printable.Line(r.User, pipe.MaxTextBytes), "member", r.Member)
 		logger.Info("opening a tunnel from the hub", "address", address)
 		reason := "both ends have closed it"
 		if err := t.carry(ctx, address, uplink, s.subjects.ToHub(id)); err != nil {

@@ -5,12 +5,13 @@ import (
 	"encoding/hex"
 	"strings"
 
+	"holdfast/internal/host/unit/unitpath"
 	"holdfast/internal/stan/stanmap"
 )
 
 // Paths on a machine.
 const (
-	ConfigDirectory = "/etc/holdfast/"
+	ConfigDirectory = unitpath.ConfigDirectory
 	ConfigFile      = ConfigDirectory + "holdfast.toml"
 	UnitDirectory   = "/etc/systemd/system/"
 	ServiceFile     = UnitDirectory + "holdfast.service"

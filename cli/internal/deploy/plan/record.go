@@ -3,10 +3,12 @@ package plan
 import (
 	"maps"
 	"slices"
+
+	"holdfast/internal/host/unit/unitpath"
 )
 
 // RecordName is the name of the record in ConfigDirectory, and of its copy in the member's directory.
-const RecordName = ".deployed"
+const RecordName = unitpath.RecordName
 
 // Record says what deploy has put on a machine. Deploy writes it before the first file, with the old and the new
 // hashes and with the work that is due. It writes it again when the node uses the files. So wherever a run is

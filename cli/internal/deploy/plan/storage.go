@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"holdfast/internal/host/shell"
+	"holdfast/internal/host/unit/unitpath"
 )
 
 // The RAM disk and the service's writable paths are units that follow from the configuration. So they are compared,
@@ -16,9 +17,6 @@ import (
 
 // StorageFile is the drop-in of the service that names its directories.
 const StorageFile = ServiceFile + ".d/storage.conf"
-
-// stateDirectory is the store that the service itself creates and may write.
-const stateDirectory = "/var/lib/holdfast"
 
 // Storage is the state of a member's directories on its machine.
 type Storage struct {
@@ -53,7 +51,7 @@ const adopt = `ExecStartPre=-+/bin/sh -c 'umask 022 && mkdir -p "$$0" && ls -A "
 func (c Config) Units() Files {
 	units := Files{}
 	var unit, service string
-	if c.RAMDiskMB > 0 || (c.Store != stateDirectory && fitsUnit(c.Store)) {
+	if c.RAMDiskMB > 0 || (c.Store != unitpath.StateDirectory && fitsUnit(c.Store)) {
 		// This also keeps the disk mounted until the node has stopped and written its archive.
 		unit += fmt.Sprintf("RequiresMountsFor=\"%s\"\n", c.Store)
 		service += fmt.Sprintf("ReadWritePaths=\"-%s\"\n", c.Store)

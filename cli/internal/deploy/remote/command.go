@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strings"
 
 	"holdfast/internal/host/shell"
 )
@@ -21,8 +20,7 @@ func Holdfast(ctx context.Context, user, host string, out io.Writer, onTerminal 
 	if err != nil {
 		return err
 	}
-	began := strings.TrimSpace(marker)
-	line := "echo " + began + " && holdfast"
+	line := "echo " + marker + " && holdfast"
 	for _, argument := range arguments {
 		line += " " + shell.Quote(argument)
 	}
@@ -41,12 +39,7 @@ func Holdfast(ctx context.Context, user, host string, out io.Writer, onTerminal 
 		return fmt.Errorf("%w; install the OpenSSH client", err)
 	}
 	output := bufio.NewReader(pipe)
-	for {
-		skipped, err := output.ReadString('\n')
-		if err != nil || strings.HasSuffix(strings.TrimSpace(skipped), began) {
-			break
-		}
-	}
+	skipToMarker(output)
 	_, copyErr := io.Copy(out, output)
 	pipe.Close() // ends ssh if out takes no more
 	if err := cmd.Wait(); err != nil {

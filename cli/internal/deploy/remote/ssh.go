@@ -34,7 +34,7 @@ const bootstrap = `sh -c 'if [ "$(id -u)" = 0 ]; then exec sh -c "$0"; fi; exec 
 	`'read -r n && s=$(dd bs=1 count="$n" 2>/dev/null) && eval "$s"'`
 
 // marker begins the output of every step. A login script may print something before it.
-const marker = "holdfast-deploy\n"
+const marker = "holdfast-deploy"
 
 const (
 	// sshFailed is the exit code with which ssh reports its own errors.
@@ -155,11 +155,12 @@ func (s *Session) hold(arguments ...string) (*connection, error) {
 
 func (c *connection) start(cmd *exec.Cmd, request []byte) error {
 	var complaints bytes.Buffer
-	input, lines, err := begin(cmd, request, &complaints)
+	input, output, err := begin(cmd, request, &complaints)
 	if err != nil {
 		return err
 	}
-	began := skipToMarker(lines)
+	began := skipToMarker(output)
+	lines := bufio.NewScanner(output)
 	if lines.Scan() {
 		if lines.Text() == "over" {
 			_ = cmd.Wait()
@@ -256,20 +257,20 @@ func (s *Session) call(ctx context.Context, c *connection, input, request []byte
 	if err := cmd.Run(); err != nil {
 		return "", cmp.Or(ctx.Err(), failure(err, &complaints))
 	}
-	_, result, _ := strings.Cut(output.String(), marker)
-	return result, nil
+	skipToMarker(&output)
+	return output.String(), nil
 }
 
 // converse is call for a step whose input depends on its output. The input ends when talk returns.
 func (s *Session) converse(ctx context.Context, c *connection, request []byte, talk func(input io.Writer, lines *bufio.Scanner) error) error {
 	cmd := s.ssh(ctx, c, "ControlMaster=no")
 	var complaints bytes.Buffer
-	input, lines, err := begin(cmd, request, &complaints)
+	input, output, err := begin(cmd, request, &complaints)
 	if err != nil {
 		return err
 	}
-	if skipToMarker(lines) {
-		err = talk(input, lines)
+	if skipToMarker(output) {
+		err = talk(input, bufio.NewScanner(output))
 	}
 	_ = input.Close()
 	if ended := cmd.Wait(); ended != nil {
@@ -279,7 +280,7 @@ func (s *Session) converse(ctx context.Context, c *connection, request []byte, t
 }
 
 // begin starts an ssh, and sends it a request.
-func begin(cmd *exec.Cmd, request []byte, complaints io.Writer) (io.WriteCloser, *bufio.Scanner, error) {
+func begin(cmd *exec.Cmd, request []byte, complaints io.Writer) (io.WriteCloser, *bufio.Reader, error) {
 	cmd.Stderr = complaints
 	input, err := cmd.StdinPipe()
 	if err != nil {
@@ -293,16 +294,20 @@ func begin(cmd *exec.Cmd, request []byte, complaints io.Writer) (io.WriteCloser,
 		return nil, nil, fmt.Errorf("%w; install the OpenSSH client", err)
 	}
 	_, _ = input.Write(request) // Wait reports why ssh has ended
-	return input, bufio.NewScanner(output), nil
+	return input, bufio.NewReader(output), nil
 }
 
-func skipToMarker(lines *bufio.Scanner) (found bool) {
-	for lines.Scan() {
-		if strings.HasSuffix(lines.Text()+"\n", marker) {
+// skipToMarker reads up to the end of the marker's line, which a terminal ends with CR LF.
+func skipToMarker(output interface{ ReadString(byte) (string, error) }) (found bool) {
+	for {
+		line, err := output.ReadString('\n')
+		if err != nil {
+			return false
+		}
+		if strings.HasSuffix(strings.TrimSpace(line), marker) {
 			return true
 		}
 	}
-	return false
 }
 
 // request returns what bootstrap reads for a call that brings machine.sh along.
@@ -321,7 +326,7 @@ func frame(definitions, function string, arguments []string) []byte {
 	for _, argument := range arguments {
 		call += " " + quote(argument)
 	}
-	text := fmt.Sprintf("{\n%s\nprintf '%s'\n%s\n}\n", definitions, marker, call)
+	text := fmt.Sprintf("{\n%s\necho %s\n%s\n}\n", definitions, marker, call)
 	return fmt.Appendf(nil, "%d\n%s", len(text), text)
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"holdfast/internal/host/printable"
 	"holdfast/internal/sites/line"
 )
 
@@ -112,7 +113,7 @@ func (e *End) Receive(message []byte, now int64) {
 	f, ok := decode(message)
 	switch {
 	case f.kind == kindAbort:
-		e.err = errors.New(Printable(string(f.data)))
+		e.err = errors.New(printable.Line(string(f.data), MaxTextBytes))
 	case !ok, f.arrived > e.sent, f.consumed > f.arrived:
 		e.Abort(errProtocol)
 	case f.position > e.received:

@@ -173,7 +173,7 @@ func TestAnEndRefusesFramesThatBreakTheProtocol(t *testing.T) {
 func TestTheReasonOfTheOtherEndStaysOneShortLine(t *testing.T) {
 	e := New(0, 0)
 	e.Receive(AbortFrame("a\nb\x1b"+strings.Repeat("c", 5000)), 0)
-	if _, err := e.Result(); err.Error() != "a�b�"+strings.Repeat("c", maxReasonRunes-4)+"…" {
+	if _, err := e.Result(); err.Error() != "a�b�"+strings.Repeat("c", MaxTextBytes-8)+"…" {
 		t.Errorf("the error is %q", err)
 	}
 }

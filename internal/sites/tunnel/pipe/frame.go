@@ -2,8 +2,6 @@ package pipe
 
 import (
 	"encoding/binary"
-	"strings"
-	"unicode"
 )
 
 // A frame is an interface between releases. Its numbers are unsigned varints.
@@ -19,8 +17,8 @@ const (
 	kindAbort
 )
 
-// maxReasonRunes bounds the text that the other end can put into a log.
-const maxReasonRunes = 400
+// MaxTextBytes bounds the text that the other end can put into a log.
+const MaxTextBytes = 400
 
 type frame struct {
 	kind                        byte
@@ -63,20 +61,3 @@ func IsAbort(message []byte) bool { return len(message) > 0 && message[0] == kin
 
 // AbortFrame returns the frame that ends the other end's pipe.
 func AbortFrame(reason string) []byte { return append([]byte{kindAbort}, reason...) }
-
-// Printable returns a text of the other end as one short line without control characters.
-func Printable(text string) string {
-	var line strings.Builder
-	runes := 0
-	for _, r := range text {
-		if runes == maxReasonRunes {
-			return line.String() + "…"
-		}
-		if !unicode.IsPrint(r) {
-			r = unicode.ReplacementChar
-		}
-		line.WriteRune(r)
-		runes++
-	}
-	return line.String()
-}

@@ -24,8 +24,10 @@ type clientLayout struct {
 	client, subscription, routeTargets reflect.Type
 
 	mu, kind, opts, queues, delivered, targets uintptr // in a client
-	owner                                      uintptr // in a subscription
+	owner, queue                               uintptr // in a subscription
 	targetSub, targetNames, targetSubs         uintptr // in a routeTarget
+	accountMu, sublist                         uintptr // in an Account
+	groups                                     uintptr // in a SublistResult
 }
 
 // layout must be called only after the declared fields were checked.
@@ -54,6 +56,10 @@ var layout = sync.OnceValue(func() (l clientLayout) {
 	l.delivered, _ = find(l.client, "pa", "delivered")
 	l.targets, l.routeTargets = find(l.client, "in", "rts")
 	l.owner, _ = find(l.subscription, "client")
+	l.queue, _ = find(l.subscription, "queue")
+	l.accountMu, _ = find(reflect.TypeFor[server.Account](), "mu")
+	l.sublist, _ = find(reflect.TypeFor[server.Account](), "sl")
+	l.groups, _ = find(reflect.TypeFor[server.SublistResult](), "qsubs")
 	l.targetSub, _ = find(l.routeTargets.Elem(), "sub")
 	l.targetNames, _ = find(l.routeTargets.Elem(), "qs")
 	l.targetSubs, _ = find(l.routeTargets.Elem(), "qsubs")

@@ -15,32 +15,17 @@ type RoutedMember struct {
 	route          unsafe.Pointer
 }
 
-// matchOffsets are what RoutedMembers needs for each message. Reflection would cost more than the server's routing.
-var matchOffsets = sync.OnceValue(func() (o struct{ mu, list, groups, queue uintptr }) {
-	offset := func(t reflect.Type, name string) uintptr {
-		if declared[t.Name()][name] == "" {
-			panic("natsprivate: the field " + name + " of " + t.Name() + " is not declared")
-		}
-		f, _ := t.FieldByName(name)
-		return f.Offset
-	}
-	account := reflect.TypeFor[server.Account]()
-	o.mu, o.list = offset(account, "mu"), offset(account, "sl")
-	o.groups, o.queue = offset(reflect.TypeFor[server.SublistResult](), "qsubs"), offset(layout().subscription, "queue")
-	return o
-})
-
 func sublistOf(a *server.Account) *server.Sublist {
-	o := matchOffsets()
-	mu := at[sync.RWMutex](unsafe.Pointer(a), o.mu)
+	o := layout()
+	mu := at[sync.RWMutex](unsafe.Pointer(a), o.accountMu)
 	mu.RLock()
 	defer mu.RUnlock()
-	return *at[*server.Sublist](unsafe.Pointer(a), o.list)
+	return *at[*server.Sublist](unsafe.Pointer(a), o.sublist)
 }
 
 // RoutedMembers returns those for a subject, in the groups that wanted selects. It keeps no reference to the subject.
 func RoutedMembers(a *server.Account, subject string, wanted func(queue []byte) bool) (members []RoutedMember) {
-	list, o := sublistOf(a), matchOffsets()
+	list, o := sublistOf(a), layout()
 	if list == nil {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/header"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/internal/sites/sitereport"
 )
@@ -95,14 +96,16 @@ func (t *Table) leadsBack(reply string) bool {
 }
 
 // allowsHeartbeat checks the header of a delivery without a reply subject. It may name a subject to respond to.
-func (t *Table) allowsHeartbeat(header []byte) bool {
-	for _, rest := range bytes.Split(header, []byte(server.JSConsumerStalled+":"))[1:] {
-		value, _, _ := bytes.Cut(rest, []byte("\r\n"))
-		if !t.leadsBack(string(bytes.TrimLeft(value, " "))) {
-			return false
+//
+// The field's name may stand nowhere else in the header, because some clients also begin a line after a bare LF.
+func (t *Table) allowsHeartbeat(block []byte) bool {
+	allowed := 0
+	for fields := header.Scan(block); fields.Next(); {
+		if string(fields.Name()) == server.JSConsumerStalled && t.leadsBack(string(fields.Value())) {
+			allowed++
 		}
 	}
-	return true
+	return allowed == bytes.Count(block, []byte(server.JSConsumerStalled+":"))
 }
 
 // allowance is a token bucket that fills at requestsPerSecond.

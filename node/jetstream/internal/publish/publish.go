@@ -51,17 +51,26 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 		reply = nil
 	}
 	header := p.storedHeader(m.Header)
-	if !p.Admission.TakeDiskFor(s, frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject))) {
+	if p.admit(s, frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)), reply) {
+		p.addAdmitted(s, m, reply, header)
+	}
+}
+
+// admit charges the disk space for a message, and checks that the queue has a place for it. Otherwise it refuses
+// the message.
+func (p *Publisher) admit(s *machine.Stream, diskBytes int64, reply []byte) bool {
+	if !p.Admission.TakeDiskFor(s, diskBytes) {
 		p.Admission.Refused(frontend.OfDisk)
 		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
-		return
+		return false
 	}
-	if p.Admission.Overloaded() || p.Account.Outbox().Behind() && s.RepublishesIntoStream() {
+	awaitsOutbox := p.Account.Outbox().Behind() && s.RepublishesIntoStream()
+	if p.Admission.Overloaded() || awaitsOutbox {
 		p.Admission.Refused(frontend.OfQueue)
 		p.refusePublish(reply, s, []byte(wire.StatusTooManyRequests), server.NewJSStreamTooManyRequestsError())
-		return
+		return false
 	}
-	p.addAdmitted(s, m, reply, header)
+	return true
 }
 
 // addAdmitted adds a message to the open batch, with the header that it is stored with.

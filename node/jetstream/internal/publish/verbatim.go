@@ -4,7 +4,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/frontend"
-	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -13,19 +12,12 @@ import (
 func (p *Publisher) PublishVerbatim(s *machine.Stream, m *frontend.Message) {
 	header := p.storedHeader(m.Header)
 	size := len(header) + len(m.Payload)
-	if p.Admission.Overloaded() || (p.Account.Outbox().Behind() && s.RepublishesIntoStream()) {
-		p.Admission.Refused(frontend.OfQueue)
-		p.refusePublish(m.Reply, s, []byte(wire.StatusTooManyRequests), server.NewJSStreamTooManyRequestsError())
+	if !p.Admission.TakeMessageMemory(s, m.Subject, header) {
+		p.Admission.Refused(frontend.OfMemory)
+		p.refusePublish(m.Reply, s, nil, server.NewJSInsufficientResourcesError())
 		return
 	}
-	fits := p.Admission.TakeMessageMemory(s, m.Subject, header)
-	lacking := frontend.OfMemory
-	if fits {
-		fits, lacking = p.Admission.TakeDiskFor(s, frontend.DiskBytes(size, len(m.Subject))), frontend.OfDisk
-	}
-	if !fits {
-		p.Admission.Refused(lacking)
-		p.refusePublish(m.Reply, s, nil, server.NewJSInsufficientResourcesError())
+	if !p.admit(s, frontend.DiskBytes(size, len(m.Subject)), m.Reply) {
 		return
 	}
 	p.Batcher.MakeRoom(size + len(m.Subject) + frontend.CommandOverhead)

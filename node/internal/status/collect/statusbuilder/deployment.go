@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"holdfast/internal/host/unit"
+	"holdfast/internal/host/unit/unitpath"
 	"holdfast/node/config"
 )
 
@@ -20,7 +20,7 @@ type deploymentWatch struct {
 
 func watchDeployment(cfg *config.Config) (w deploymentWatch) {
 	if files := cfg.Files(); len(files) > 0 {
-		w.path = filepath.Join(filepath.Dir(files[0]), unit.RecordName)
+		w.path = filepath.Join(filepath.Dir(files[0]), unitpath.RecordName)
 	}
 	return w
 }
