@@ -70,7 +70,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	}
 	if !natsprivate.Verified {
 		opts.Logger.Warn("this program was built with an untested version of the NATS server, so a start, a new account and a new member reload the server; "+
-			"that can disconnect clients and delete retained MQTT messages; a hub does not check the subscriptions of its sites; build the program with the tested version", "version", server.VERSION, "tested", natsprivate.VerifiedVersion)
+			"that can disconnect clients and delete retained MQTT messages; build the program with the tested version", "version", server.VERSION, "tested", natsprivate.VerifiedVersion)
 	}
 	in, err := readConfigured(cfg, true)
 	if err != nil {
