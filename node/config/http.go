@@ -11,6 +11,8 @@ type HTTP struct {
 	Listen string `toml:"listen" kind:"address"` // host:port; port 0: a free one; empty: no listener
 	// Hosts are further names under which the listener may be reached; see Config.HTTPHosts.
 	Hosts []string `toml:"hosts"`
+	// BareETags makes the ETag of a key its revision alone. Such a tag also matches in a recreated bucket.
+	BareETags bool `toml:"bare_etags"`
 }
 
 // HTTPHosts returns the names that a request to http.listen may have in its Host header: http.hosts, and the names

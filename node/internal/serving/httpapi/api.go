@@ -25,6 +25,8 @@ type Options struct {
 	Rates func() workmeter.Sample
 	// Inspect runs read on the event loop. After an error, read may still run later.
 	Inspect func(ctx context.Context, read func(*machine.Machine)) error
+	// BareETags leaves the generation out of the tags that responses have.
+	BareETags bool
 }
 
 type api struct {

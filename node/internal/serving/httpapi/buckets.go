@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -86,10 +85,6 @@ func lastOfEach[Row any](r *request, stream jetstream.Stream, subjects page[subj
 
 // getKey responds with the value of a key, or with the revision that the query names.
 func getKey(r *request) (any, error) {
-	wanted, err := r.number("revision", 0, 1, math.MaxInt64)
-	if err != nil {
-		return nil, err
-	}
 	bucket, err := r.JS.KeyValue(r, r.name("bucket"))
 	if err != nil {
 		return nil, err
@@ -98,14 +93,18 @@ func getKey(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	wanted, err := g.queriedRevision(r)
+	if err != nil {
+		return nil, err
+	}
 	entry, err := bucket.GetRevision(r, r.name("key"), wanted) // 0 is the latest
 	if err != nil {
 		return nil, err
 	}
-	r.response.Header().Set("ETag", g.tag(entry.Revision()))
+	r.response.Header().Set("ETag", g.tag(r, entry.Revision()))
 	c := conditionOf(r)
 	if c.match != "" && !g.isIn(c.match, entry.Revision()) {
-		return nil, failf(http.StatusPreconditionFailed, "the key has revision %d, and the tag %s", entry.Revision(), g.tag(entry.Revision()))
+		return nil, failf(http.StatusPreconditionFailed, "the key has revision %d, and the tag %s", entry.Revision(), g.tag(r, entry.Revision()))
 	}
 	if g.isIn(c.noneMatch, entry.Revision()) {
 		r.response.WriteHeader(http.StatusNotModified)

@@ -24,7 +24,7 @@ func putKey(r *request) (any, error) {
 	return r.withBody(r.MaxPayload(), func(body []byte) (any, error) {
 		ack, g, err := writeKey(r, &nats.Msg{Header: nats.Header{}, Data: body})
 		if err == nil {
-			r.response.Header().Set("ETag", g.tag(ack.Sequence))
+			r.response.Header().Set("ETag", g.tag(r, ack.Sequence))
 		}
 		return ack, err
 	})

@@ -3,6 +3,8 @@ package httpapi
 import (
 	"crypto/sha256"
 	"fmt"
+	"math"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,7 +13,7 @@ import (
 )
 
 // An entity tag is "REVISION-GENERATION". A bucket that is recreated or restored uses its revisions again, but has
-// another generation. A condition may also name a bare revision, which then stands for that revision of any generation.
+// another generation. A request may also name a bare revision, which then stands for that revision of any generation.
 
 // generation names the history of a bucket. It is "" if it is unknown.
 type generation string
@@ -38,19 +40,42 @@ func generationOf(r *request) (generation, error) {
 	return g, err
 }
 
-func (g generation) tag(revision uint64) string {
-	if g == "" {
+// tag returns the entity tag of a revision in this generation.
+func (g generation) tag(r *request, revision uint64) string {
+	if g == "" || r.api.BareETags {
 		return fmt.Sprintf(`"%d"`, revision)
 	}
 	return fmt.Sprintf(`"%d-%s"`, revision, g)
 }
 
-// revisionIn returns the revision that a strong tag names in this generation. The quotes are optional, because shells
+// splitTag returns the revision of a strong tag, and its generation or "". The quotes are optional, because shells
 // remove them.
-func (g generation) revisionIn(tag string) (revision uint64, ok bool) {
-	number, named, hasGeneration := strings.Cut(strings.Trim(strings.TrimSpace(tag), `"`), "-")
+func splitTag(tag string) (revision uint64, named generation, ok bool) {
+	number, suffix, hasGeneration := strings.Cut(strings.Trim(strings.TrimSpace(tag), `"`), "-")
 	revision, err := strconv.ParseUint(number, 10, 63)
-	return revision, err == nil && (!hasGeneration || (g != "" && generation(named) == g))
+	return revision, generation(suffix), err == nil && hasGeneration == (suffix != "")
+}
+
+// revisionIn returns the revision that a strong tag names in this generation.
+func (g generation) revisionIn(tag string) (revision uint64, ok bool) {
+	revision, named, ok := splitTag(tag)
+	return revision, ok && (named == "" || named == g)
+}
+
+// queriedRevision returns the revision that the query names by its number or its tag, or 0 without one.
+func (g generation) queriedRevision(r *request) (uint64, error) {
+	text := r.query("revision")
+	if text == "" {
+		return 0, nil
+	}
+	if revision, _, ok := splitTag(text); !ok || revision == 0 {
+		return 0, failf(http.StatusBadRequest, "revision is %q, but must be a number from 1 to %d, or the ETag of a key", text, math.MaxInt64)
+	}
+	revision, ok := g.revisionIn(text)
+	if !ok {
+		return 0, failf(http.StatusNotFound, "the tag %q is not from this bucket, or the bucket was recreated or restored since; get the key again", text)
+	}
+	return revision, nil
 }
 
 // isIn reports whether a list of tags covers a revision of this generation.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -169,7 +171,29 @@ func TestAnOldTagDoesNotMatchARecreatedBucket(t *testing.T) {
 	for _, method := range []string{"GET", "PUT", "DELETE"} {
 		c.expect(412, method+" /v1/kv/b/k", "", "If-Match", old)
 	}
+	c.expect(404, "GET /v1/kv/b/k?revision="+url.QueryEscape(old), "")
 	c.expect(200, "PUT /v1/kv/b/k", "", "If-Match", current)
+}
+
+func TestATagLeadsBackToItsRevision(t *testing.T) {
+	t.Parallel()
+	for setting, form := range map[string]string{"": `^"1-[0-9a-f]+"$`, "http.bare_etags = true\n": `^"1"$`} {
+		r := start(t, listens+setting, "")
+		r.connect("").bucket("b")
+		c := r.as("")
+		tag := c.expect(200, "PUT /v1/kv/b/k", "first").header.Get("ETag")
+		if !regexp.MustCompile(form).MatchString(tag) {
+			t.Errorf("with %q, the tag is %s", setting, tag)
+		}
+		c.expect(200, "PUT /v1/kv/b/k", "second", "If-Match", tag)
+		for _, revision := range []string{"1", tag, strings.Trim(tag, `"`)} {
+			got := c.expect(200, "GET /v1/kv/b/k?revision="+url.QueryEscape(revision), "")
+			equal(t, "the revision "+revision, got.body+got.header.Get("ETag"), "first"+tag)
+		}
+		for _, malformed := range []string{"0", "-1", "1-", "x"} {
+			c.expect(400, "GET /v1/kv/b/k?revision="+malformed, "")
+		}
+	}
 }
 
 func TestAKeyIsTheMessageIDOfNATSClients(t *testing.T) {
