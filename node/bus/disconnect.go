@@ -3,6 +3,7 @@ package bus
 import (
 	"math"
 	"slices"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -10,6 +11,11 @@ import (
 // DisconnectSubscribers closes the connections of the account's clients at this server that subscribe to a matching
 // subject. It leaves routes and leaf connections open. It does not wait, and calls matches from another goroutine.
 func (l *Link) DisconnectSubscribers(matches func(subject string) bool) {
+	l.DisconnectSubscribersOlderThan(0, matches)
+}
+
+// DisconnectSubscribersOlderThan is DisconnectSubscribers for the connections that have been open for at least that long.
+func (l *Link) DisconnectSubscribersOlderThan(age time.Duration, matches func(subject string) bool) {
 	if !isDone(l.attached) {
 		return
 	}
@@ -20,7 +26,7 @@ func (l *Link) DisconnectSubscribers(matches func(subject string) bool) {
 			return // the account is gone, and its clients with it
 		}
 		for _, c := range connections.Conns {
-			if c.Kind == "Client" && slices.ContainsFunc(c.Subs, matches) {
+			if c.Kind == "Client" && time.Since(c.Start).Abs() >= age && slices.ContainsFunc(c.Subs, matches) {
 				_ = host.DisconnectClientByID(c.Cid) // it fails only if the client has left
 			}
 		}

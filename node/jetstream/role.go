@@ -15,7 +15,7 @@ func (d *Door) Lead() {
 		d.publisher.AdoptBatches(s)
 		d.advisor.StreamLeader(s)
 		for _, c := range s.Consumers() {
-			d.consumers.Open(c, now)
+			d.consumers.Adopt(c, now)
 			d.advisor.ConsumerLeader(c)
 		}
 	}

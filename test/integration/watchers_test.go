@@ -58,7 +58,6 @@ func TestWatchersGetOnlyNewValuesAfterARestart(t *testing.T) {
 		client, late := withConnection(t, connectAll(t, c.nodes...)), newFollower(t)
 		late.watch(client, "watcher of updates", jetstream.UpdatesOnly())
 		late.watch(client, "watcher that resumes", jetstream.ResumeFromRevision(last+1))
-		late.subscribe(client, "consumer that gives up at once", 200*time.Millisecond, nats.DeliverNew())
 		fault()
 		last++
 		newClient(t, c.waitFormed(t)).putKeys(int(last), int(last))
@@ -92,14 +91,6 @@ func TestWatchersGetOnlyNewValuesAfterARestart(t *testing.T) {
 			n.start(t)
 			c.waitFormed(t)
 		}
-	})
-
-	s.step(3, "all nodes are killed")
-	across(func() {
-		for _, n := range c.nodes {
-			n.kill(t)
-		}
-		c.startAll(t)
 	})
 }
 

@@ -138,13 +138,12 @@ func (one *watcher) watch() {
 	w.after(250*millisecond, one.watch)
 }
 
-// addRewinder adds a watcher of new messages that the application stops after a while, to ask for sequence 1. It does so
-// only with its first consumer, because a consumer that was left in an outage may be taken for a predecessor.
+// addRewinder adds a watcher of new messages that the application stops after a while, to ask for sequence 1.
 func (ws *watchers) addRewinder() {
 	w := ws.world
 	one := ws.add(nil, goPush, rareStep, server.DeliverNew)
 	w.after(w.between(second, 5*second), func() {
-		if one.began && one.created == 1 {
+		if one.began {
 			one.stop(one.rewind)
 		}
 	})
@@ -242,6 +241,9 @@ func (one *watcher) nextConfig() server.ConsumerConfig {
 	switch {
 	case one.began && (one.seen > 0 || one.library != goPull):
 		config.DeliverPolicy, config.OptStartSeq = server.DeliverByStartSequence, one.seen+1
+		if one.library == goPush { // without a message it has forgotten its start
+			one.low, one.high = one.seen, one.seen
+		}
 	case one.fromFirst:
 		one.seen, one.low, one.high, config.OptStartSeq = 0, 0, 0, 1
 	case one.policy == server.DeliverAll:
@@ -311,8 +313,8 @@ func (one *watcher) take(m *outgoing) {
 // lacks reports whether the watcher waits for a message up to a sequence.
 func (one *watcher) lacks(seq uint64) bool { return !one.began || one.high/one.step < seq/one.step }
 
-// DisconnectSubscribers closes the connections of the watchers whose inboxes match.
-func (p *port) DisconnectSubscribers(matches func(subject string) bool) {
+// DisconnectSubscribersOlderThan closes the connections of the watchers whose inboxes match.
+func (p *port) DisconnectSubscribersOlderThan(_ time.Duration, matches func(subject string) bool) {
 	ws := p.host.world.clients.watchers
 	if ws == nil {
 		return

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -206,27 +205,20 @@ func (ws *watchers) awaitLatecomers(t *testing.T) (all []*watcher) {
 	return all
 }
 
-func TestAWatcherWithoutAMessageGetsNoOldOnes(t *testing.T) {
+func TestAWatcherWithALateStartSurvivesARollingRestart(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	defer reportViolation(t)
-	w, ws := watchedWorld(t)
+	w, ws := watchedWorldWith(t, officialBeat)
 	latecomers := ws.awaitLatecomers(t)
 	for _, h := range w.hosts { // a rolling restart
 		h.stop()
 		w.runUntil(w.now+3*second, nil)
 	}
-	for _, h := range w.hosts { // an outage for longer than the clients wait, and than an unused consumer would last
-		h.crash()
-		h.restart(8 * second)
-	}
-	w.runUntil(w.now+12*second, nil)
-	w.blockFor(w.hosts[0], w.waysOf(w.hosts[0]), 8*second, func() {})
-	w.runUntil(w.now+12*second, nil)
 	ws.paused = false
 	w.runUntil(w.now+30*second, func() bool { return ws.acked > 2*rareStep+commonStep })
 	for _, one := range latecomers {
-		if one.seen != 2*rareStep || one.refusals > 0 || one.created == 1 {
+		if one.seen != 2*rareStep || one.refusals > 0 || (one.library == goPush && one.created > 1) {
 			t.Errorf("%s is at message %d, with %d consumers and %d refusals", one.name, one.seen, one.created, one.refusals)
 		}
 	}
@@ -288,7 +280,7 @@ func TestAMemberThatIsCutOffDisconnectsItsWatchers(t *testing.T) {
 	}
 }
 
-func TestAMemberWithoutALeaderKeepsDisconnectingWatchers(t *testing.T) {
+func TestAMemberWithoutALeaderDisconnectsWatchersOnce(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	defer reportViolation(t)
@@ -301,9 +293,10 @@ func TestAMemberWithoutALeaderKeepsDisconnectingWatchers(t *testing.T) {
 		other.crash()
 		other.restart(300 * second)
 	}
-	w.await(t, 35*second, "the watcher is disconnected three times", func() bool { return one.moves == 3 })
-	h.stop()
-	w.await(t, 15*second, "the watcher is disconnected after a start", func() bool { return one.moves == 4 })
+	w.runUntil(w.now+70*second, nil)
+	if one.moves != 1 {
+		t.Errorf("the watcher was disconnected %d times in one outage", one.moves)
+	}
 }
 
 // elect makes another member the leader, and waits until the earlier one is back.
@@ -333,20 +326,20 @@ func TestAnApplicationMayAskForTheFirstSequence(t *testing.T) {
 		w.await(t, 5*second, "the old message comes "+when, func() bool { return one.seen == rareStep })
 		one.stopped = true
 	}
-	stopped, closedLater := begin(), begin()
+	stopped, closed := begin(), begin()
 	w.elect(t)
 	stopped.stop(stopped.rewind)
 	wantOld(stopped, "after a stop that follows an election")
 
-	closed := begin()
 	closed.unsubscribe()
 	closed.rewind()
-	wantOld(closed, "after the connection of a watcher is closed")
+	wantOld(closed, "while the consumer of an earlier watcher has no listener")
 
-	w.runUntil(w.now+35*second, nil)
-	closedLater.unsubscribe()
-	closedLater.rewind()
-	wantOld(closedLater, "long after the election")
+	abandoned := begin()
+	abandoned.unsubscribe()
+	w.await(t, 7*second, "an abandoned consumer ends after its inactive_threshold", func() bool {
+		return w.leader().member.Machine().Consumer(watchedName, abandoned.name) == nil
+	})
 }
 
 // subscribe asks for an ordered push consumer as nats.go does, from a sequence. The client listens until it forgets the inbox.
@@ -369,36 +362,6 @@ func awaitCall[T any](t *testing.T, c *client, subject string, body any) (respon
 	call(c, subject, body, func(got *T, _ bool) { response = got })
 	c.world.await(t, 5*second, "a response to "+subject, func() bool { return response != nil })
 	return response
-}
-
-// The clients lose their requests to delete, and then ask for sequence 1.
-func TestALostStartIsGivenOnceAndOnlyIfItIsClear(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	defer reportViolation(t)
-	w, ws := watchedWorldWith(t, officialBeat)
-	ws.paused = true
-	single, double := w.newClient(nil), w.newClient(nil)
-	next := ws.acked + 2 // one more message may be stored
-	first, _ := ws.subscribe(t, single, watchedName, next+1)
-	delete(single.pending, first)
-	for _, seq := range []uint64{next, next + 2} {
-		inbox, _ := ws.subscribe(t, double, watchedName, seq)
-		delete(double.pending, inbox)
-	}
-	ws.paused = false
-	w.await(t, 10*second, "the starts differ in their messages", func() bool { return ws.acked > next+2 })
-	w.elect(t)
-	for _, want := range []uint64{next + 1, 1} {
-		_, response := ws.subscribe(t, single, watchedName, 1)
-		if response.Error != nil || response.Config.OptStartSeq != want {
-			t.Errorf("got %+v with the error %v, want a start at %d", response.ConsumerInfo, response.Error, want)
-		}
-	}
-	_, response := ws.subscribe(t, double, watchedName, 1)
-	if response.Error == nil || !strings.Contains(response.Error.Description, "several watchers") {
-		t.Errorf("a client with two lost starts got the error %v", response.Error)
-	}
 }
 
 func TestOnlyTheWatchersOfADeletedStreamAreRefused(t *testing.T) {

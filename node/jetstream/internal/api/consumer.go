@@ -104,14 +104,6 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 	if r.restart.Orphan { // its position belongs to an earlier stream with that name
 		return server.NewJSStreamNotFoundError()
 	}
-	if r.restart.Blank {
-		if a.awaitsPredecessor(r) {
-			return nil
-		}
-		if apiErr := a.readers.FindStart(r.restart, s, &body.Config); apiErr != nil {
-			return apiErr
-		}
-	}
 	if a.awaitsOwner(r, s, body.Config.Name) {
 		return nil
 	}
@@ -296,9 +288,6 @@ func (a *Service) consumerDelete(r *call) *server.ApiError {
 	c, apiErr := a.findConsumer(r)
 	if apiErr != nil {
 		return apiErr
-	}
-	if a.awaitsSuccessor(r, c) {
-		return nil
 	}
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
 	a.Batcher.Builder().DeleteConsumer(c.Incarnation())

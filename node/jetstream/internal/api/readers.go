@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -82,42 +81,6 @@ func (a *Service) isNew(s *machine.Stream, name string) bool {
 func (a *Service) becomesReader(r *call, s *machine.Stream, config *server.ConsumerConfig, action server.ConsumerAction) bool {
 	fromClient := r.definition == nil && len(r.Reply) > 0 && len(r.Payload) <= maxReaderBytes
 	return fromClient && action != server.ActionUpdate && a.isNew(s, config.Name) && a.readers.Fits(s, config, r.restart)
-}
-
-// The two requests that replace a watcher wait for each other. The times are in nanoseconds.
-const (
-	// doubtTimeout bounds how long the request to create waits for news of its predecessor.
-	doubtTimeout = int64(time.Second)
-	// deletionDelay is how long the request to delete waits.
-	deletionDelay = int64(250 * time.Millisecond)
-)
-
-// delay reports whether a request has to wait: for a barrier, and then while it is younger than the limit. It is then
-// served again.
-func (a *Service) delay(r *call, limit int64) bool {
-	if !r.fresh {
-		return a.wait(r)
-	}
-	now := a.Node.Now()
-	waits := now-r.Arrived < limit && a.reads.Postpone(r, now)
-	if waits {
-		r.Ticket = a.Requests.Keep()
-	}
-	return waits
-}
-
-// awaitsPredecessor reports whether a request that may have lost its start has to wait.
-func (a *Service) awaitsPredecessor(r *call) bool {
-	if r.fresh && !a.readers.InDoubt(r.restart) {
-		return false
-	}
-	return a.delay(r, doubtTimeout)
-}
-
-// awaitsSuccessor reports whether a request to delete a consumer has to wait.
-func (a *Service) awaitsSuccessor(r *call, c *machine.Consumer) bool {
-	mayBeReplaced := a.readers.NoteDeletion(c)
-	return mayBeReplaced && a.delay(r, deletionDelay)
 }
 
 // createReader creates a reader, after a barrier.

@@ -163,8 +163,6 @@ func (c *consumer) threshold() int64 {
 		return later(threshold, pullSlack)
 	case threshold > 0 && c.fillsRetained():
 		return max(threshold, retainedThreshold)
-	case c.outwaitsClient():
-		return startThreshold
 	case threshold > 0 && c.mayWaitLong():
 		return max(threshold, longThreshold)
 	}

@@ -28,6 +28,8 @@ type push struct {
 	flow      *flow // nil without flow control
 	unheeded  int   // heartbeats that have asked for a reset
 
+	missedBeat bool // the subscriber may not have got the last heartbeat; see watcher.go
+
 	goneKeys [][]string // the subjects that wait for a notice; see notice.go
 
 	out       *outbound // nil unless a source subscribes across a leaf connection
@@ -114,6 +116,7 @@ func (c *consumer) followInterest(listens bool, now int64) {
 	}
 	p.active, p.askedForReset, p.unlistedUntil, c.lastActive = listens, false, 0, now
 	c.claim()
+	c.makeUpForBeat(now)
 	if !listens && !c.replaceable() {
 		p.dismissed = false // the next subscriber may be another one
 	}
@@ -233,6 +236,7 @@ func (c *consumer) runPushDue(now int64) {
 		return
 	}
 	if now >= p.nextBeat {
+		p.missedBeat = !p.active
 		if p.active {
 			var stalled []byte
 			if p.flow != nil {

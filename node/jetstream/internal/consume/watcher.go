@@ -1,14 +1,13 @@
 package consume
 
 import (
-	"time"
-
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine"
 )
 
-// startThreshold is how long a consumer that KeepsStart waits for its client, instead of the default of five seconds.
-// The official clients give their other ordered consumers the same time.
-const startThreshold = int64(5 * time.Minute)
+// nats.go replaces a watcher after two silent heartbeat intervals, and forgets its start if it has had no message. A rolling
+// restart could cause such a silence. So a watcher gets a heartbeat at once from a new leader, and after it has missed one.
 
 // IsOrderedPush reports whether a consumer has the configuration of an ordered push consumer, such as a key watcher.
 func IsOrderedPush(config *server.ConsumerConfig) bool {
@@ -17,14 +16,19 @@ func IsOrderedPush(config *server.ConsumerConfig) bool {
 	return config.DeliverSubject != "" && config.AckPolicy == server.AckNone && config.FlowControl && alone && !feedsStream
 }
 
-// KeepsStart reports whether a consumer may be the only record of where its client wanted to begin. Until nats.go
-// has got a message, it replaces an ordered push consumer by one that begins at sequence 1.
-func KeepsStart(config *server.ConsumerConfig) bool {
-	late := config.DeliverPolicy == server.DeliverNew || config.DeliverPolicy == server.DeliverByStartTime || config.OptStartSeq > 1
-	return late && config.MemoryStorage && IsOrderedPush(config)
+// Adopt is Open for a consumer that an earlier leader may have served.
+func (cs *Set) Adopt(m *machine.Consumer, now int64) {
+	cs.Open(m, now)
+	if c := cs.byIncarnation[m.Incarnation()]; c.push != nil {
+		c.push.missedBeat = true
+		c.makeUpForBeat(now)
+	}
 }
 
-// outwaitsClient reports whether the consumer gets startThreshold.
-func (c *consumer) outwaitsClient() bool {
-	return c.set.local == nil && c.config().InactiveThreshold == server.JsDeleteWaitTimeDefault && KeepsStart(c.config())
+// makeUpForBeat makes the next heartbeat of a watcher due, if it has missed one and listens now.
+func (c *consumer) makeUpForBeat(now int64) {
+	if p := c.push; p.missedBeat && p.active && IsOrderedPush(c.config()) {
+		p.nextBeat = now
+		c.wakeAt(now)
+	}
 }

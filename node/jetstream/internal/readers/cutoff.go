@@ -2,40 +2,36 @@ package readers
 
 import (
 	"cmp"
+	"time"
 
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/consume"
 )
 
 // A watcher of nats.go reports neither missed heartbeats nor its failed attempts to get another consumer. So a member
 // that is cut off closes the connections of watchers. Their clients notice that, and move to another node.
+//
+// Perhaps no node is better, and each reconnect loses core messages. So a member does it once in an outage. It spares
+// the connections that began during the outage, because they may come from another member that has done the same.
 
-const (
-	// cutOffTicks is how long a member is without a leader before it does so. It covers several elections.
-	cutOffTicks = 4 * ticksPerSecond
-	// cutOffPeriod is the longest pause before it does so again. A client may come back, and perhaps no node is better.
-	cutOffPeriod = 8 * cutOffTicks
-)
+// cutOffTime is how long a member is without a leader before it does so. It covers several elections.
+const cutOffTime = 4 * time.Second
 
 // disconnecter is a bus that can close the connections of this member's clients that subscribe to a matching subject.
 type disconnecter interface {
-	DisconnectSubscribers(matches func(subject string) bool)
+	DisconnectSubscribersOlderThan(age time.Duration, matches func(subject string) bool)
 }
 
-// disconnectsAfter reports whether the watchers are disconnected after so many ticks without a leader. The pauses double.
-func disconnectsAfter(ticks uint64) bool {
-	return ticks == cutOffTicks || ticks == 3*cutOffTicks || ticks%cutOffPeriod == 7*cutOffTicks
-}
-
-// watchLeader notes a change of leader, and disconnects the watchers while there is none for long.
+// watchLeader notes the leader, and disconnects the watchers when there has been none for long.
 func (rs *Service) watchLeader() {
-	rs.noteLeader()
+	rs.leader = rs.node.Leader()
 	if rs.leader != "" {
 		rs.leaderless = 0
 		return
 	}
 	rs.leaderless++
 	bus, ok := rs.ServerBus.(disconnecter)
-	if !ok || !disconnectsAfter(rs.leaderless) {
+	if !ok || rs.leaderless != uint64(cutOffTime/frontend.TickInterval) {
 		return
 	}
 	// A client that has tried to replace its consumer listens to another of its inboxes.
@@ -51,11 +47,6 @@ func (rs *Service) watchLeader() {
 			owners[owner(l.inbox)] = true
 		}
 	}
-	if !rs.lost.restored { // this member has had no leader since its start
-		for _, r := range rs.keptWatchers() {
-			owners[owner(r.inbox)] = true
-		}
-	}
 	for _, s := range rs.Account.Streams() {
 		for _, c := range s.Consumers() {
 			if consume.IsOrderedPush(c.Config()) {
@@ -65,6 +56,6 @@ func (rs *Service) watchLeader() {
 	}
 	if len(owners) > 0 {
 		rs.Logger.Warn("watchers are disconnected, so that they move to another node: this node has no leader", "account", rs.AccountName)
-		bus.DisconnectSubscribers(func(subject string) bool { return owners[owner(subject)] })
+		bus.DisconnectSubscribersOlderThan(cutOffTime, func(subject string) bool { return owners[owner(subject)] })
 	}
 }

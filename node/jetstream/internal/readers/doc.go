@@ -32,15 +32,15 @@
 // # A client that starts again
 //
 // The rule is that a reader delivers exactly the messages that its client has asked for, in order, or the client gets an
-// error. The clients forget a part of what they have asked for when they replace a consumer. restart.go and start.go make
-// up for that, and start.go says where they have to guess.
+// error. The clients forget a part of what they have asked for when they replace a consumer. restart.go says
+// what follows from that. The start that a request names is never changed.
 //
 // # A host that may be stale
 //
 // A host with readers passes a barrier every second. If that takes too long, it suspends them: it sends no
 // heartbeat and recalls the pull requests, as a leader does that is cut off. They continue once a barrier passes.
 // If a leader is known all the while, the host lags. It then ends its readers, so that they move to the leader.
-// A member without a leader closes the connections of watchers (cutoff.go).
+// A member without a leader closes the connections of watchers, once in an outage (cutoff.go).
 //
 // # What the caller owes
 //

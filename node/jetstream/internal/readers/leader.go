@@ -199,7 +199,4 @@ func (rs *Service) failQuestions(fails func(*question) bool) {
 }
 
 // Follow drops what only a leader needs. The origins send their requests to the next leader.
-func (rs *Service) Follow() {
-	clear(rs.questions)
-	clear(rs.successions)
-}
+func (rs *Service) Follow() { clear(rs.questions) }

@@ -177,22 +177,12 @@ func (rs *Service) restoreLost() {
 		return
 	}
 	rs.lost.restored = true
-	for _, r := range rs.keptWatchers() {
-		if s := rs.streamOf(r.stream); s != nil {
-			rs.lose(r, s).advised = true
-		}
-	}
-}
-
-// keptWatchers returns the watchers that the node has kept, of all accounts.
-func (rs *Service) keptWatchers() (watchers []*Reader) {
-	kept := protocol.Reader{Rest: rs.node.Kept()}
+	kept := protocol.Reader{Rest: rs.node.Kept()} // of all accounts
 	for len(kept.Rest) > 0 && !kept.Failed() {
 		r := &Reader{id: machine.Incarnation(kept.Uvarint()), stream: machine.Incarnation(kept.Uvarint()), push: true}
 		r.host, r.inbox = string(readBytes(&kept)), string(readBytes(&kept))
-		if !kept.Failed() {
-			watchers = append(watchers, r)
+		if s := rs.streamOf(r.stream); s != nil && !kept.Failed() {
+			rs.lose(r, s).advised = true
 		}
 	}
-	return watchers
 }

@@ -123,7 +123,6 @@ func (rs *Service) MemberLinked(member string) {
 func (rs *Service) MemberUnlinked(member string) {
 	delete(rs.mail.frames, member)
 	rs.loseHost(member)
-	rs.noteFault()
 }
 
 // Receive implements frontend.Correspondent.

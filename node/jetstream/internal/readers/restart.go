@@ -12,13 +12,15 @@ import (
 	"holdfast/node/machine"
 )
 
-// A client replaces an ordered consumer by one that begins after the last message that it has got. That goes wrong
-// in two cases. Without any message it begins at sequence 1, although it may have asked for new messages only. And
-// it does not notice that its stream was deleted and created again.
+// A client replaces an ordered consumer by one that begins after the last message that it has got. It always gets the
+// start that it asks for, but it may ask for the wrong one in two cases.
 //
-// nats.js takes its first position from the response, so ShowStart is enough. nats.go does not. So a push consumer that
-// passes over stored messages stays in the log, where it outlives any node and keeps its start. The leader recognizes
-// the request that replaces it (start.go). Nothing in that request names the predecessor, but the inboxes of one
+// Without any message it asks for sequence 1, although it may have begun with new messages only. nats.js takes its first
+// position from the response, so ShowStart is enough. nats.go does not. So a push consumer that passes over stored
+// messages stays in the log, where it outlives any node and seldom needs a replacement.
+//
+// A client also does not notice that its stream was deleted and created again. Its position could skip messages of the new
+// stream, so the leader refuses the request. Nothing in that request names the predecessor, but the inboxes of one
 // process begin alike.
 
 // clientOf returns the part that the inboxes of one client share, or "" for another kind of subject. The last token of
@@ -71,22 +73,18 @@ func ShowStart(info *server.ConsumerInfo) {
 
 // passesOver reports whether a new consumer needs the log to keep its start.
 func passesOver(s *machine.Stream, config *server.ConsumerConfig) bool {
-	if !consume.KeepsStart(config) {
+	first := config.OptStartSeq
+	switch config.DeliverPolicy {
+	case server.DeliverNew:
+		first = s.LastSeq() + 1
+	case server.DeliverByStartTime:
+		first = s.SequenceAt(config.OptStartTime.UnixNano())
+	}
+	if first <= 1 || !consume.IsOrderedPush(config) {
 		return false
 	}
-	first, filters := firstWanted(s, config, s.LastSeq()+1), consumerfilter.Of(config)
+	filters := consumerfilter.Of(config)
 	return first > s.LastSeq()+1 || s.Pending(first, filters...) < s.Pending(1, filters...)
-}
-
-// firstWanted returns the sequence at which a consumer that keeps its start begins, given that of the first new message.
-func firstWanted(s *machine.Stream, config *server.ConsumerConfig, firstNew uint64) uint64 {
-	switch {
-	case config.DeliverPolicy == server.DeliverByStartSequence:
-		return config.OptStartSeq
-	case config.OptStartTime != nil:
-		return s.SequenceAt(config.OptStartTime.UnixNano())
-	}
-	return firstNew
 }
 
 // observeDeletion tells the client of a consumer of the log that has ended with its stream.
@@ -108,16 +106,11 @@ type Restart struct {
 	Orphan bool
 	// Positioned says that the predecessor was a reader, so that the client has named its own position.
 	Positioned bool
-	// Blank says that the client may have lost its start. The caller must call FindStart.
-	Blank bool
-
-	inbox      string
-	candidates []*machine.Consumer
 }
 
 // Recognize looks for the predecessor of a requested consumer. The caller calls it once for a request.
 func (rs *Service) Recognize(stream string, config *server.ConsumerConfig, reply []byte) *Restart {
-	restart := &Restart{inbox: config.DeliverSubject}
+	restart := &Restart{}
 	if !isWatcher(config) || config.DeliverPolicy != server.DeliverByStartSequence {
 		return restart
 	}
@@ -134,9 +127,5 @@ func (rs *Service) Recognize(stream string, config *server.ConsumerConfig, reply
 		found.replaced = true
 		restart.Orphan, restart.Positioned = s == nil || found.stream != s.Incarnation(), config.OptStartSeq > 1
 	}
-	if s != nil && config.OptStartSeq == 1 && rs.followsFault() {
-		restart.candidates = rs.candidates(s, sender, consumerfilter.Of(config))
-	}
-	restart.Blank = len(restart.candidates) > 0
 	return restart
 }

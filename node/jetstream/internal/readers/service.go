@@ -30,10 +30,8 @@ type Service struct {
 	mail      mail
 	lost      losses
 
-	leader     string    // at the last tick
-	disturbed  time.Time // when this member last lost a link, or saw the leader change
-	calmAt     uint64    // the tick at which that is no longer recent
-	leaderless uint64    // ticks in a row
+	leader     string // at the last tick
+	leaderless uint64 // ticks in a row
 
 	// As a host.
 	cursors   machine.Cursors
@@ -47,7 +45,6 @@ type Service struct {
 	questions    map[uint64]*question
 	lastQuestion uint64
 	granted      []grant // may not be announced yet; oldest first
-	successions  map[*machine.Consumer]succession
 }
 
 // Init prepares the Service. Logged serves the consumers of the log. Init calls no other component.
@@ -55,7 +52,6 @@ func (rs *Service) Init(
 	e *env.Env, advisor *advisory.Advisor, logged *consume.Set, peers consume.Peers, describe func(*machine.Consumer) *server.ConsumerInfo,
 ) {
 	*rs = Service{Env: e, advisor: advisor, describe: describe, peers: peers, questions: make(map[uint64]*question)}
-	rs.successions = make(map[*machine.Consumer]succession)
 	rs.directory = newDirectory(e.Admission.ChargeReaders)
 	rs.proof.barriers = frontend.NewReadQueue[*request.Request](e.Barriers)
 	rs.lost.barriers = frontend.NewReadQueue[*request.Request](e.Barriers)
@@ -118,7 +114,6 @@ func (rs *Service) Tick(now int64) {
 	}
 	rs.expireGrants()
 	rs.expireQuestions()
-	rs.expireSuccessions()
 	rs.sweepLost()
 	rs.measure()
 	rs.tickMail()
