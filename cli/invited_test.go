@@ -91,6 +91,7 @@ func TestInvitedSites(t *testing.T) {
 		{"an existing site joins with its earlier readings", f.testExistingSite},
 		{"the fleet lists a site that never reported", f.testFleet},
 		{"the hub manages a site", f.testManaging},
+		{"the hub backs up, restores and reads a site's stream", f.testLargeOperations},
 		{"printed definitions leave out the sites", f.testPrinting},
 		{"a site sees nothing of another", f.testReading},
 		{"a site makes no other request", f.testRequests},

@@ -187,6 +187,7 @@ func (in *included) addSiteUsers(cfg *config.Config, complain complainer) {
 			complain(path+".name", "%s has a user %s, which is the login of site %s; remove or rename that user", cfg.NATS.Include, login, site.Name)
 		default:
 			permissions := sitelink.Permissions(in.domain, site.Name, site.Copies())
+			permissions.Subscribe.Allow = append(permissions.Subscribe.Allow, sitegate.BackupSubjects...)
 			opts.Users = append(opts.Users, &server.User{
 				Username: login, Password: site.PasswordHash, Permissions: permissions, Account: in.declared(account.name),
 				AllowedConnectionTypes: map[string]struct{}{jwt.ConnectionTypeLeafnode: {}},

@@ -62,3 +62,16 @@ func LeafGroups(a *server.Account, subject string) (groups []LeafGroup) {
 	}
 	return groups
 }
+
+// WatchInterest sends true to a channel when a subject without wildcards gets its first subscriber, at any server of the
+// cluster. It also sends false, and never waits for the channel. The account may be nil.
+func WatchInterest(a *server.Account, subject string, changes chan<- bool) (stop func()) {
+	var list *server.Sublist
+	if a != nil {
+		list = sublistOf(a)
+	}
+	if list == nil || list.RegisterNotification(subject, changes) != nil {
+		return func() {}
+	}
+	return func() { list.ClearNotification(subject, changes) }
+}

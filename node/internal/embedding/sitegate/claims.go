@@ -158,6 +158,10 @@ func (s *session) followClaim(changed subscription) {
 		delete(g.claimants, s)
 	}
 	g.mu.Unlock()
+	if old == nil {
+		s.replaceEarlier(all)
+	}
+	s.awaitReplacement(next)
 	s.announce(old, next)
 }
 

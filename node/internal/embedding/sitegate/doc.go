@@ -19,5 +19,7 @@
 // ping, and is closed if it stays silent. Any line that it sends afterwards proves that there are two sites. The gate
 // repeats that challenge for as long as the rival waits.
 //
+// A site that has only dialled again has the same server, and replaces its old connection at once (redial.go).
+//
 // The server calls a session from its read loop. A goroutine of the Gate checks the claims every second.
 package sitegate

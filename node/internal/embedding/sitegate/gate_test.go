@@ -50,6 +50,13 @@ func TestTheServerGetsOnlyTheLinesThatTheTablePermits(t *testing.T) {
 	for line, passes := range map[string]bool{
 		"LS+ $JS.M.north.C":                                          true,
 		"LS+ $JS.north.API.STREAM.> work 7":                          true,
+		"LS+ $JS.SNAPSHOT.ACK.R.id.> q 1":                            true,
+		"LS+ $JS.SNAPSHOT.RESTORE.R.id":                              true,
+		"LS+ $JS.SNAPSHOT.ACK.R.>":                                   false,
+		"LS+ $JS.SNAPSHOT.RESTORE.R.*":                               false,
+		"LS+ $JS.SNAPSHOT.RESTORE.R.>":                               false,
+		"LMSG _SITE.north.x $JS.SNAPSHOT.ACK.R.id.1.1 0\r\n":         true,
+		"LMSG _SITE.north.x $JS.SNAPSHOT.RESTORE.R.id 0\r\n":         false,
 		"LS+ $JS.*.API.>":                                            false,
 		"LS+ > work 1":                                               false,
 		"LS+ $LDS.other":                                             false,

@@ -53,6 +53,7 @@ type session struct {
 
 	// challengers are the servers of the rivals, from the ping until this connection shows that it lives.
 	challengers atomic.Pointer[[]string]
+	endWait     atomic.Pointer[chan struct{}] // see awaitReplacement
 
 	// The gate's lock guards these fields. Only the read loop changes the claim.
 	claim       *claim
@@ -96,6 +97,7 @@ func (s *session) Read(to []byte) (int, error) {
 // Close also ends the claim.
 func (s *session) Close() error {
 	err := s.socket.Close()
+	s.awaitReplacement(nil)
 	go s.gate.forget(s) // the server holds the connection's lock, which the gate may be waiting for
 	return err
 }

@@ -26,12 +26,17 @@ const (
 	// maxWeight is the highest weight that a site's members give their queue groups.
 	maxWeight = 1000
 
-	ackPrefix  = "$JS.ACK."
-	flowPrefix = "$JS.FC."
+	ackPrefix      = "$JS.ACK."
+	flowPrefix     = "$JS.FC."
+	chunkAckPrefix = "$JS.SNAPSHOT.ACK."
 	// A gateway puts _GR_.<cluster>.<server>. before a reply subject.
 	gatewayPrefix = "_GR_."
 	gatewayBytes  = len(gatewayPrefix + "123456.123456.")
 )
+
+// BackupSubjects are those on which a site takes the acks of a backup, and the chunks of a restore. The wildcards stand for a stream
+// and a random ID. The gate demands that the site names both, so it cannot hear another backup. Permissions could not demand that.
+var BackupSubjects = []string{chunkAckPrefix + "*.*.>", "$JS.SNAPSHOT.RESTORE.*.*"}
 
 // Table says what one site may do. It also counts the site's requests, over all its connections to this member.
 type Table struct {
@@ -61,7 +66,10 @@ func within(filters []string, pattern string) bool {
 }
 
 func (t *Table) allowsSubscription(pattern string) bool {
-	return server.IsValidSubject(pattern) && within(t.subscribe, pattern)
+	const namedTokens = 5 // up to the ID
+	named := strings.TrimSuffix(pattern, ".>")
+	isOfOneBackup := within(BackupSubjects, pattern) && server.IsValidLiteralSubject(named) && strings.Count(named, ".")+1 >= namedTokens
+	return server.IsValidSubject(pattern) && (isOfOneBackup || within(t.subscribe, pattern))
 }
 
 func (t *Table) maxSubscriptions() int { return baseSubscriptions + perSubject*len(t.subscribe) }
@@ -73,9 +81,11 @@ func (t *Table) allowsMessage(subject, reply string, now time.Time) bool {
 	}
 	// A consumer delivers to the hub's sources, which send no ack, and to the inboxes of its administrators.
 	isCollected := t.deliveries[subject]
-	isDelivery := strings.HasPrefix(reply, ackPrefix) && (isCollected || strings.HasPrefix(subject, sitelink.InboxPrefix(t.site)+"."))
+	isForInbox := strings.HasPrefix(subject, sitelink.InboxPrefix(t.site)+".")
+	isDelivery := strings.HasPrefix(reply, ackPrefix) && (isCollected || isForInbox)
+	isChunk := strings.HasPrefix(reply, chunkAckPrefix) && isForInbox
 	switch {
-	case reply != "" && !isDelivery && !t.leadsBack(reply):
+	case reply != "" && !isDelivery && !isChunk && !t.leadsBack(reply):
 		return false
 	case isCollected:
 		return true
