@@ -68,7 +68,7 @@ func TestNoHeaderOfACollectedMessageActs(t *testing.T) {
 		{"Nats-Rollup: all|", "*Nats-Rollup: all|"},
 		{"Nats-TTL: 1s|Nats-Incr: x|", "*Nats-TTL: 1s|*Nats-Incr: x|"},
 		{"Nats-Scheduler: own.a|Nats-Schedule-Next: purge|", "*Nats-Scheduler: own.a|*Nats-Schedule-Next: purge|"},
-		{"Nats-Subject: own.a|KV-Operation: DEL|Status: 404|", "*Nats-Subject: own.a|*KV-Operation: DEL|*Status: 404|"},
+		{"Nats-Subject: own.a|KV-Operation: DEL|Status: 404|Description: gone|", "*Nats-Subject: own.a|*KV-Operation: DEL|Status: 404|Description: gone|"},
 		{"holdfast-site: south| Nats-TTL: 1s|junk|", "*holdfast-site: south|*Malformed:  Nats-TTL: 1s|*Malformed: junk|"},
 	} {
 		seq := uint64(i + 1)
@@ -87,6 +87,12 @@ func TestNoHeaderOfACollectedMessageActs(t *testing.T) {
 	}
 	f.wait(2 * time.Second)
 	f.wantStored("ALL", want)
+
+	north.deliver(10, "r", "NATS/1.0|Status: 404||", "")
+	f.run()
+	if header := f.header("ALL", 11); !strings.Contains(header, "\nHoldfast-Site-Status: 404") {
+		t.Errorf("a message that clients would take for a status is stored with %q", header)
+	}
 }
 
 func TestAHubCollectsTheValuesOfBucketsAndCounters(t *testing.T) {

@@ -227,7 +227,7 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 		f.schedule()
 		return
 	}
-	header, admitted := f.admit(subject, m.Header)
+	header, admitted := f.admit(subject, m.Header, m.Payload)
 	if !admitted {
 		return
 	}

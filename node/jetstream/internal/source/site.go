@@ -97,7 +97,7 @@ func (f *fetcher) dailyLimit() int64 {
 
 // admit returns the header to store for a delivery. It refuses a subject that the hub does not collect from the site.
 // The fetcher then stays before that message, because its ack would let the site drop it.
-func (f *fetcher) admit(subject, header []byte) (marked []byte, ok bool) {
+func (f *fetcher) admit(subject, header, payload []byte) (marked []byte, ok bool) {
 	if f.site == nil {
 		return header, true
 	}
@@ -107,7 +107,7 @@ func (f *fetcher) admit(subject, header []byte) (marked []byte, ok bool) {
 		f.retryRemote()
 		return nil, false
 	}
-	marked = wire.AppendCollected(nil, header, link.Site, strings.HasPrefix(link.Stream, bucketPrefix))
+	marked = wire.AppendCollected(nil, header, link.Site, strings.HasPrefix(link.Stream, bucketPrefix), len(payload) == 0)
 	if f.stream.Config().AllowMsgCounter { // the hub computes the step from the value in the payload
 		marked = wire.AppendLine(marked, server.JSMessageIncr, "0")
 	}

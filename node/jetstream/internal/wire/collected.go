@@ -25,13 +25,14 @@ const (
 var (
 	// systemPrefixes begin the names of NATS, Holdfast, buckets, MQTT, NATS Streaming, and tracing in the format B3.
 	systemPrefixes = []string{"Nats-", "Holdfast-", "KV-", "Nmqtt-", "Stan-", "X-B3-"}
-	// systemNames have no such prefix. Clients take the first two for a status, and the server traces for the others.
-	systemNames = []string{"Status", "Description", "traceparent", "B3", "Uber-Trace-Id"}
+	// systemNames have no such prefix. The server traces for them.
+	systemNames = []string{"traceparent", "B3", "Uber-Trace-Id"}
 )
 
 // AppendCollected appends the header with which a hub stores a message of a site, without the empty line that ends it.
-// ofBucket says that the hub's table collects a bucket, whose data includes the deletion of a key.
-func AppendCollected(dst, header []byte, site string, ofBucket bool) []byte {
+// ofBucket says that the hub's table collects a bucket, whose data includes the deletion of a key. Clients take
+// a message without a payload for a status of the server if it has the field Status, so isEmpty renames that too.
+func AppendCollected(dst, header []byte, site string, ofBucket, isEmpty bool) []byte {
 	dst = AppendLine(append(dst, HeaderLine...), sitelink.SiteHeader, site)
 	for s := natsheader.Scan(header); s.NextLine(); {
 		name := sitelink.UnmutedName(string(s.Name()))
@@ -39,7 +40,8 @@ func AppendCollected(dst, header []byte, site string, ofBucket bool) []byte {
 			dst = AppendLine(dst, malformedLine, s.Line())
 			continue
 		}
-		passes := isOfApplication(name) || (ofBucket && name == OperationHeader)
+		isStatus := isEmpty && strings.EqualFold(name, "Status")
+		passes := (isOfApplication(name) && !isStatus) || (ofBucket && name == OperationHeader)
 		if !passes {
 			dst = append(dst, renamedPrefix...)
 		}

@@ -139,7 +139,7 @@ func FuzzHeadersAgainstNATS(f *testing.F) {
 		if delivered := WithLine(stored, server.JSStream, "S"); !p.isPlain(t, delivered) {
 			t.Errorf("%q is delivered as %q, which the server traces", block, delivered)
 		}
-		collected := append(AppendCollected(nil, block, "north", false), CRLF...)
+		collected := append(AppendCollected(nil, block, "north", false, true), CRLF...)
 		if !p.isPlain(t, collected) || p.expectsOtherStream(t, collected) {
 			t.Errorf("%q is collected as %q, which acts at the server", block, collected)
 		}
