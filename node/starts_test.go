@@ -214,3 +214,28 @@ func TestAReloadLogsTheWarningsOfTheCheck(t *testing.T) {
 		t.Errorf("the log has no warning:\n%s", logged)
 	}
 }
+
+func TestASingleNodeAdmitsClientsOnlyOnceItServes(t *testing.T) {
+	for _, include := range []string{"", "server_name: box"} {
+		n := inprocess.New(t, servers.Cluster{Include: include})
+		cfg, err := config.Load(n.File, config.Overrides{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := make(chan error, 1)
+		go func() {
+			for t.Context().Err() == nil {
+				if nc, err := nats.Connect(cfg.NATS.Listen); err == nil {
+					defer nc.Close()
+					_, err = nc.Request("$JS.API.INFO", nil, servers.Timeout)
+					first <- err
+					return
+				}
+			}
+		}()
+		n.Start()
+		if err := <-first; err != nil {
+			t.Errorf("with %q, the first client got: %v", include, err)
+		}
+	}
+}

@@ -193,6 +193,15 @@ func TestStaleAcksAreDropped(t *testing.T) {
 }
 
 // A stream that is deleted under load leaves behind what is on its way to it.
+func TestAnAckMayBeBuiltFromASequence(t *testing.T) {
+	f := withWork(t, 1)
+	f.want(f.pull("ORDERS", "work", "1"), "00000001")
+	f.ask("$JS.ACK.ORDERS.work.1.1.1.0.0", "", "+TERM")
+	if info := f.info("ORDERS", "work"); info.NumAckPending != 0 {
+		t.Errorf("the ack has no effect: %+v", info)
+	}
+}
+
 func TestStaleMessagesAreToldOfTogether(t *testing.T) {
 	f := withWork(t, 0)
 	log := f.captureLog()

@@ -42,7 +42,8 @@ func Start(links *Links) (*Server, error) {
 	// Clients should connect only after the links are attached. Two cases do not allow that: a
 	// server with routes opens the route and client ports together, and the server maps
 	// certificates to users only if it listens from the start.
-	late := (links.options.Cluster.Port == 0 || links.router.standby) && !links.options.TLSMap
+	hasRoutes := !links.router.Standby() || links.written.options.Cluster.Port != 0
+	late := !hasRoutes && !links.options.TLSMap
 	links.options.DontListen = late
 	dropUnwritablePidFile(links.options, links.logger)
 	srv, err := newServer(links.options)

@@ -16,7 +16,7 @@ import (
 
 // HandleAck takes the ack of a delivery. It counts and drops an ack that names a deleted message. A
 // new stream or consumer may have the same name, and another message the same sequence; the timestamp
-// in the subject tells the messages apart.
+// in the subject tells the messages apart. A script that builds the subject from a sequence gives the timestamp 0.
 func (cs *Set) HandleAck(m *frontend.Message) {
 	a, ok := wire.ParseAck(m.Subject)
 	if !ok {
@@ -29,7 +29,7 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 	if !c.admitsResponse(m.Header) {
 		return
 	}
-	if stored, ok := c.machine.Stream().Message(a.StreamSeq); ok && stored.Stamp != a.Timestamp {
+	if stored, ok := c.machine.Stream().Message(a.StreamSeq); ok && a.Timestamp != 0 && stored.Stamp != a.Timestamp {
 		cs.dropStale(m)
 		return
 	}
