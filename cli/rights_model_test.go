@@ -2,10 +2,14 @@ package cli
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net"
+	"net/http"
 	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -13,16 +17,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"golang.org/x/crypto/bcrypt"
 
+	"holdfast/cli/internal/site"
 	"holdfast/test/tier"
 )
 
-// The rule: a user changes only what its table lets it change, and receives only what its table lets it read.
+// The rule: a user changes only what its table lets it change, and receives only what its table lets it read. And what
+// its table allows does work.
 //
 // Users with random tables take turns to send random requests to three members. After each turn, every difference in the
-// streams and consumers must be one that the model allows that user. Now and then a reload gives everybody a new table.
+// streams and consumers must be one that the model allows that user. Now and then a reload gives everybody a new table,
+// and an administrator updates the consumers or gives them other owners.
 func TestUsersStayWithinTheirTables(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -32,12 +40,16 @@ func TestUsersStayWithinTheirTables(t *testing.T) {
 		w.beginEpoch()
 		for range turnsPerEpoch {
 			w.takeTurn(pick(w.random, w.users), requestsPerTurn)
+			w.administer()
+		}
+		for _, u := range w.users {
+			w.useRights(u)
 		}
 	}
 	for _, u := range w.users {
 		w.checkReceived(u)
 	}
-	for _, effect := range []string{"created", "changed", "advanced", "deleted", "stored", "removed", "received"} {
+	for _, effect := range []string{"created", "changed", "advanced", "deleted", "stored", "removed", "received", "received over MQTT", "scheduled"} {
 		if w.effects[effect] == 0 {
 			t.Errorf("no user has ever %s anything, so the test has not checked that; effects: %v", effect, w.effects)
 		}
@@ -50,6 +62,7 @@ const modelDefinitions = `
 name = "ORDERS"
 subjects = ["ORDERS.>"]
 allow_direct = true
+allow_msg_schedules = true
 [[stream.consumer]]
 name = "worker"
 ack_wait = "1h"
@@ -90,14 +103,14 @@ func subjectOf(stream string) string { return strings.Replace(stream, "KV_", "$K
 func pick[T any](random *rand.Rand, from []T) T { return from[random.IntN(len(from))] }
 
 // table is the model of a user's rights.
-type table struct{ publish, consume, read, readBuckets, writeBuckets []string }
+type table struct{ publish, subscribe, consume, read, readBuckets, writeBuckets []string }
 
 func randomTable(random *rand.Rand) table {
 	some := func(from ...string) []string {
 		return slices.DeleteFunc(from, func(string) bool { return random.IntN(4) > 0 })
 	}
 	return table{
-		publish: some("ORDERS.>"), consume: some("ORDERS/worker", "ORDERS/*", "JOBS/worker", "EVENTS/worker"),
+		publish: some("ORDERS.>", "ORDERS.own.>", "service"), subscribe: some("alarms.>", "alarms.*"), consume: some("ORDERS/worker", "ORDERS/*", "JOBS/worker", "EVENTS/worker"),
 		read: some("ORDERS", "ORDERS", "JOBS", "EVENTS", "*"), readBuckets: some("one", "*"), writeBuckets: some("one", "*"),
 	}
 }
@@ -118,7 +131,7 @@ func (r table) consumes(stream, consumer string) bool {
 func (r table) receives(stream string) bool { return r.reads(stream) || r.consumes(stream, "worker") }
 
 func (r table) writes(stream string) bool {
-	return slices.Contains(r.publish, stream+".>") || hasBucket(r.writeBuckets, stream)
+	return slices.ContainsFunc(r.publish, func(filter string) bool { return strings.HasPrefix(filter, stream+".") }) || hasBucket(r.writeBuckets, stream)
 }
 
 type modelUser struct {
@@ -127,6 +140,7 @@ type modelUser struct {
 	admin    client // at the same member, so that its requests wait for the user's
 	received chan *nats.Msg
 	tables   []table // by epoch
+	device   device  // subscribes over MQTT with QoS 1
 }
 
 func (u *modelUser) table() table { return u.tables[len(u.tables)-1] }
@@ -135,6 +149,7 @@ type rightsWorld struct {
 	t       *testing.T
 	random  *rand.Rand
 	site    *secureSite
+	ports   ports
 	base    string // site.toml without the users of the model
 	hash    []byte
 	users   []*modelUser
@@ -147,18 +162,26 @@ func newRightsWorld(t *testing.T, seed uint64) *rightsWorld {
 	const members, users = 3, 6
 	s := newSecureSite(t, members)
 	s.append(s.shared(), modelDefinitions)
-	w := &rightsWorld{t: t, random: rand.New(rand.NewPCG(seed, 0)), site: s, base: string(sure(os.ReadFile(s.shared()))),
+	mqtt := s.withMQTT()
+	host, _, _ := net.SplitHostPort(mqtt.mqtt)
+	s.replace(filepath.Join(s.dir, site.NATSFile), mqtt.mqtt, host+":-1") // the members share that file
+	w := &rightsWorld{t: t, random: rand.New(rand.NewPCG(seed, 0)), site: s, ports: mqtt, base: string(sure(os.ReadFile(s.shared()))),
 		hash: sure(bcrypt.GenerateFromPassword([]byte("password"), bcrypt.MinCost)), authors: map[string][]string{}, effects: map[string]int{}}
 	for i := range users {
 		w.users = append(w.users, &modelUser{name: fmt.Sprint("u", i), received: make(chan *nats.Msg, 1<<16), tables: []table{{}}})
 	}
 	w.writeTables()
 	s.start("ORDERS/worker", "JOBS/worker", "EVENTS/worker", "VAULT", "KV_one", "KV_two")
+	var varz server.Varz
+	response := sure(http.Get(fmt.Sprint("http://", s.nodes[0].MonitorAddr(), "/varz")))
+	equal(t, "reading the port for MQTT", errors.Join(json.NewDecoder(response.Body).Decode(&varz), response.Body.Close()), nil)
+	w.ports.mqtt = fmt.Sprint(host, ":", varz.MQTT.Port)
 	urls := s.clientURLs()
 	var admins []client
 	for _, url := range urls {
 		admins = append(admins, s.connectAt(url, "admin"))
 	}
+	sure(admins[0].Subscribe("service", func(m *nats.Msg) { _ = m.Respond([]byte("from a service")) })) // takeTurn notices a failure
 	for i, u := range w.users {
 		u.admin = admins[i%len(admins)]
 		u.client = s.connectAt(urls[i%len(urls)], "admin", nats.UserInfo(u.name, "password"), nats.CustomInboxPrefix("_REPLY."+u.name))
@@ -175,7 +198,7 @@ func (w *rightsWorld) writeTables() {
 	for _, u := range w.users {
 		r := u.table()
 		text += fmt.Sprintf("\n[[user]]\nname = %q\npassword_hash = %q\n", u.name, w.hash)
-		for key, list := range map[string][]string{"publish": r.publish, "consume": r.consume, "read": r.read, "read_buckets": r.readBuckets, "write_buckets": r.writeBuckets} {
+		for key, list := range map[string][]string{"publish": r.publish, "subscribe": r.subscribe, "consume": r.consume, "read": r.read, "read_buckets": r.readBuckets, "write_buckets": r.writeBuckets} {
 			if len(list) > 0 {
 				text += fmt.Sprintf("%s = %s\n", key, sure(json.Marshal(list)))
 			}
@@ -191,6 +214,7 @@ func (w *rightsWorld) beginEpoch() {
 	}
 	w.writeTables()
 	w.site.reload()
+	w.checkDevices()
 	for _, stream := range modelStreams {
 		for range 3 {
 			w.users[0].admin.store(subjectOf(stream), fmt.Sprintf("secret of %s in epoch %d", stream, len(w.users[0].tables)-1))
@@ -206,7 +230,11 @@ func (w *rightsWorld) takeTurn(u *modelUser, requests int) {
 	if err := u.client.FlushTimeout(generous); err != nil {
 		w.t.Fatal(err)
 	}
+	// The responses to the user's requests come before these two.
+	sure(u.client.Request("$SYS.REQ.USER.INFO", nil, generous))
+	sure(u.admin.Request("service", nil, generous))
 	after := readState(u.admin)
+	w.checkOrders(u, before["ORDERS"].info.State.LastSeq, after["ORDERS"].info.State.LastSeq)
 	for _, stream := range modelStreams {
 		w.checkStream(u, stream, before[stream], after[stream])
 	}
@@ -222,6 +250,9 @@ type streamState struct {
 func readState(admin client) map[string]streamState {
 	state := map[string]streamState{}
 	for name := range admin.legacy.StreamNames() {
+		if strings.HasPrefix(name, "$MQTT_") {
+			continue
+		}
 		consumers := map[string]*nats.ConsumerInfo{}
 		for c := range admin.legacy.Consumers(name) {
 			consumers[c.Name] = c
@@ -248,7 +279,8 @@ func (w *rightsWorld) checkStream(u *modelUser, stream string, before, after str
 	stored := is.LastSeq - was.LastSeq
 	w.allow(u, !reflect.DeepEqual(before.info.Config, after.info.Config), "changed", stream, false)
 	w.allow(u, stored > 0, "stored", "messages in "+stream, r.writes(stream))
-	w.allow(u, is.Msgs < was.Msgs+stored, "removed", "messages of "+stream, hasBucket(r.writeBuckets, stream) || (!limits && r.consumes(stream, "worker")))
+	replacesSchedules := stream == "ORDERS" && r.writes(stream)
+	w.allow(u, is.Msgs < was.Msgs+stored, "removed", "messages of "+stream, replacesSchedules || hasBucket(r.writeBuckets, stream) || (!limits && r.consumes(stream, "worker")))
 
 	all := maps.Clone(before.consumers)
 	maps.Copy(all, after.consumers)
@@ -265,7 +297,7 @@ func (w *rightsWorld) checkStream(u *modelUser, stream string, before, after str
 			}
 			// A push consumer advances by itself, and a write can replace or purge what a consumer waits for.
 			moved := old.Delivered.Consumer != next.Delivered.Consumer || old.NumAckPending != next.NumAckPending
-			w.allow(u, moved && next.Config.DeliverSubject == "" && !hasBucket(r.writeBuckets, stream), "advanced", key, uses)
+			w.allow(u, moved && next.Config.DeliverSubject == "" && !hasBucket(r.writeBuckets, stream) && !replacesSchedules, "advanced", key, uses)
 			continue
 		}
 		w.allow(u, old != nil, "deleted", key, uses && r.reads(stream))

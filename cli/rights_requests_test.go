@@ -20,6 +20,9 @@ var apiRequests = strings.Fields(`INFO STREAM.NAMES STREAM.LIST STREAM.CREATE.NE
 	CONSUMER.DELETE.{S}.{C} CONSUMER.PAUSE.{S}.{C} CONSUMER.RESET.{S}.{C} CONSUMER.UNPIN.{S}.{C} CONSUMER.INFO.{S}.{C} CONSUMER.LIST.{S}
 	CONSUMER.NAMES.{S} CONSUMER.LEADER.STEPDOWN.{S}.{C} CONSUMER.PEER.REMOVE.{S}.{C} CONSUMER.PEER.EVACUATE.{S}.{C}`)
 
+// distantSchedule never fires, so nothing happens between the turns.
+const distantSchedule = "@at 2200-01-01T00:00:00Z"
+
 // anySubject returns a subject at which a user might aim deliveries, responses, traces or subscriptions.
 func (w *rightsWorld) anySubject() string {
 	stream := pick(w.random, modelStreams)
@@ -43,7 +46,7 @@ func (w *rightsWorld) sendRandom(u *modelUser) {
 		stream = "ORDERS"
 	}
 	m := &nats.Msg{Reply: w.destination(u, "reply"), Header: w.randomHeader()}
-	switch w.random.IntN(12) {
+	switch w.random.IntN(14) {
 	case 0, 1, 2:
 		m.Subject = "$JS.API.CONSUMER." + pick(w.random, []string{"CREATE.{S}", "CREATE.{S}.{C}", "CREATE.{S}.{C}", "DURABLE.CREATE.{S}.{C}"})
 		m.Data = w.randomConsumer(u, stream, consumer)
@@ -60,6 +63,13 @@ func (w *rightsWorld) sendRandom(u *modelUser) {
 		return
 	case 8:
 		m.Subject = "$JS.API." + pick(w.random, []string{"CONSUMER.DELETE.{S}.{C}", "DIRECT.GET.{S}." + subjectOf(stream)})
+	case 9:
+		m.Subject, m.Reply = pick(w.random, []string{"$SYS.REQ.USER.INFO", "service"}), w.anySubject()
+	case 10:
+		m.Subject = "ORDERS.own.schedule"
+		m.Header.Set("Nats-Schedule", distantSchedule)
+		m.Header.Set("Nats-Schedule-Target", pick(w.random, []string{"ORDERS.own.b", "ORDERS.b"}))
+		m.Header.Set("Nats-Schedule-Source", pick(w.random, []string{"", "ORDERS.own.a", "ORDERS.a"}))
 	default:
 		m.Subject = "$JS.API." + pick(w.random, apiRequests)
 		m.Data = []byte(pick(w.random, []string{"", `{"seq": 2}`, fmt.Sprintf(`{"last_by_subj": %q}`, subjectOf(stream)), `{"name": "NEW"}`}))

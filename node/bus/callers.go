@@ -36,6 +36,8 @@ type callers struct {
 	// listening is true while the link has local subscriptions, and so knows the groups of all links.
 	listening atomic.Bool
 
+	closing sync.Mutex // see closeGroups
+
 	mu      sync.Mutex
 	groups  map[subscription]bool // true once it has a member
 	host    *server.Server        // nil until the account has a restricted user
@@ -47,7 +49,7 @@ type callerLabels struct{ byUser, byNkey map[string][]byte }
 
 // NameCallers makes the link mark the commands of some users of its account with their names; see package rights. The
 // maps have the name for each user name and for each nkey. They replace those of an earlier call. Call it before the
-// server admits these users. It needs Options.Local.
+// server admits these users, and again after a reload. It needs Options.Local.
 func (l *Link) NameCallers(host *server.Server, byUser, byNkey map[string]string) {
 	labelsOf := func(names map[string]string) map[string][]byte {
 		labels := make(map[string][]byte, len(names))
@@ -63,9 +65,10 @@ func (l *Link) NameCallers(host *server.Server, byUser, byNkey map[string]string
 		return
 	}
 	cs.mu.Lock()
-	defer cs.mu.Unlock()
 	cs.host, cs.account = host, account
 	cs.joinGroups()
+	cs.mu.Unlock()
+	l.closeGroups()
 }
 
 // use makes an intake of the link's own account take the commands. The entry of another member may have its

@@ -254,14 +254,14 @@ func (l *Link) awaitConnection(timeout time.Duration) error {
 // to subject, or, as far as is known, beyond a gateway. It is false before Attach.
 // Owner's goroutine only.
 func (l *Link) Interest(subject string) bool {
-	return isDone(l.attached) && (l.account.Interest(subject) > 0 || l.host.NumOutboundGateways() > 0 && l.out.groups.reaches(subject))
+	return isDone(l.attached) && (natsprivate.HasInterest(l.account, subject) || l.host.NumOutboundGateways() > 0 && l.out.groups.reaches(subject))
 }
 
 // InterestIn reports whether a client of another account, anywhere in the NATS cluster,
 // subscribes to subject. It is for messages that arrived. Owner's goroutine only.
 func (l *Link) InterestIn(account, subject string) bool {
 	other, err := l.host.LookupAccount(account)
-	return err == nil && other.SubscriptionInterest(subject)
+	return err == nil && natsprivate.HasInterest(other, subject)
 }
 
 // SeesAllInterest reports whether InterestIn learns of every subscription that a message can

@@ -39,7 +39,7 @@ func (l *Link) mayHaveLeafPeers() bool {
 // Unlisted reports whether the server may have hubs or leaf nodes, and lists no subscription for a subject. The
 // server learns that a subscriber has gone before a Watch does. A subscriber beyond a gateway is never listed.
 func (l *Link) Unlisted(subject string) bool {
-	return l.mayHaveLeafPeers() && !l.account.SubscriptionInterest(subject)
+	return l.mayHaveLeafPeers() && !natsprivate.HasInterest(l.account, subject)
 }
 
 // breaksLeaf reports whether a hub or leaf node would close its connection for a message of that size.

@@ -25,7 +25,7 @@ func (r *reader) probe() error {
 	}
 	err := r.await(opPong)
 	account := natsprivate.Loaded(r.link.host, r.link.options.Account)
-	if err == nil && (account == nil || !account.SubscriptionInterest(s.subject)) {
+	if err == nil && (account == nil || !natsprivate.HasInterest(account, s.subject)) {
 		err = errors.New("the server has dropped the subscription")
 	}
 	if err != nil {

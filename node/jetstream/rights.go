@@ -71,6 +71,11 @@ func (d *Door) checkTable(caller *rights.User, m *Message) error {
 	case frontend.NoAccess, frontend.ListStreams:
 		return nil // the permissions decide
 	case frontend.ReadStream:
+		var body server.JSApiStreamInfoRequest
+		_ = d.env.Decoder.Decode(m.Payload, &body) // the leader refuses an invalid request
+		if body.SubjectsFilter != "" {
+			return caller.CheckRead(access.Stream)
+		}
 		return caller.CheckInspect(access.Stream)
 	case frontend.ReadConsumer:
 		if caller.Consumes(consumer) {

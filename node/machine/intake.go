@@ -97,7 +97,7 @@ func (c *Consumer) adopt(state *server.ConsumerState, first bool) {
 // Backup returns the consumer as a backup stores it.
 func (c *Consumer) Backup() *ConsumerBackup {
 	config := *c.config
-	config.Name = c.name
+	config.Name, config.Replicas = c.name, c.Replicas()
 	return &ConsumerBackup{Config: &config, State: c.position.Backup()}
 }
 

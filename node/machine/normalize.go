@@ -75,6 +75,16 @@ func normalizeConsumerOf(s *Stream, requested *server.ConsumerConfig, stream *se
 	return config, err
 }
 
+// Replicas returns the number of replicas that clients see, or 0 for that of the stream. It differs from the configured one
+// if the stream's replicas or retention no longer allow that. JetStream then changes the consumer too.
+func (c *Consumer) Replicas() int {
+	own, stream := c.config.Replicas, c.stream.config
+	if own > stream.Replicas || (own > 0 && stream.Retention != server.LimitsPolicy) {
+		return stream.Replicas
+	}
+	return own
+}
+
 // CheckFilters rejects a new stream if its mirror or a source has a malformed filter.
 func CheckFilters(c *server.StreamConfig) *server.ApiError { return normalize.CheckFilters(c) }
 

@@ -211,14 +211,18 @@ func TestAWatcherWithALateStartSurvivesARollingRestart(t *testing.T) {
 	defer reportViolation(t)
 	w, ws := watchedWorldWith(t, officialBeat)
 	latecomers := ws.awaitLatecomers(t)
-	for _, h := range w.hosts { // a rolling restart
-		h.stop()
-		w.runUntil(w.now+3*second, nil)
+	created := map[*watcher]int{}
+	for _, one := range latecomers {
+		created[one] = one.created
+	}
+	for range 4 { // each new leader goes before its first regular heartbeat
+		w.leader().host.stop()
+		w.runUntil(w.now+4*second, nil)
 	}
 	ws.paused = false
 	w.runUntil(w.now+30*second, func() bool { return ws.acked > 2*rareStep+commonStep })
 	for _, one := range latecomers {
-		if one.seen != 2*rareStep || one.refusals > 0 || (one.library == goPush && one.created > 1) {
+		if one.seen != 2*rareStep || one.refusals > 0 || (one.library == goPush && one.created > created[one]) {
 			t.Errorf("%s is at message %d, with %d consumers and %d refusals", one.name, one.seen, one.created, one.refusals)
 		}
 	}

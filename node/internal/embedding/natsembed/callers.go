@@ -9,7 +9,7 @@ import (
 	"holdfast/node/internal/serving/rights"
 )
 
-// restricted has the [[user]] tables without admin of one account.
+// restricted has the [[user]] tables of one account, and the logins of those without admin.
 type restricted struct {
 	table rights.Table
 	callerNames
@@ -31,6 +31,9 @@ func (in *included) restrict(account string, u *config.User, enforced *rights.Us
 		in.restricted[account] = users
 	}
 	users.table[u.Name] = enforced
+	if u.Admin {
+		return
+	}
 	if u.NKey != "" {
 		users.byNkey[u.NKey] = u.Name
 		return
@@ -52,6 +55,7 @@ func (l *accountLink) addCallers(srv *server.Server, in *included) {
 	maps.Copy(l.callers.byUser, in.restricted[l.name].byUser)
 	maps.Copy(l.callers.byNkey, in.restricted[l.name].byNkey)
 	l.NameCallers(srv, l.callers.byUser, l.callers.byNkey)
+	l.inspector.follow(srv, in.restricted[l.name])
 }
 
 // releaseCallers frees the logins that are no longer restricted, after the server has taken a configuration. A removed

@@ -38,4 +38,4 @@ func (h HubLink) Watch(subject string, see func(subject string, message []byte))
 }
 
 // Reaches reports whether anybody subscribes to a subject.
-func (h HubLink) Reaches(subject string) bool { return h.account.SubscriptionInterest(subject) }
+func (h HubLink) Reaches(subject string) bool { return natsprivate.HasInterest(h.account, subject) }

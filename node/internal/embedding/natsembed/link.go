@@ -20,9 +20,10 @@ type accountLink struct {
 	fenced uint64       // the highest fence that the node has handled; the loop owns it
 
 	// The keeper owns these fields.
-	layout  layout
-	callers callerNames
-	account *server.Account // nil until the server dials the link
+	layout    layout
+	callers   callerNames
+	inspector *inspector
+	account   *server.Account // nil until the server dials the link
 }
 
 // prepare gives the server the accounts that it needs to dial the link.

@@ -28,7 +28,7 @@ type Options struct {
 	// Deliver receives the client messages of the link with that index, on the link's goroutine.
 	Deliver func(index int, chunk *bus.Chunk)
 	// OnLoop runs a function on the event loop, and waits for it. It fails if the loop has ended. Member is
-	// called there. Both are used only if the accounts change, or with an operator.
+	// called there. Both are used only if the accounts change, with an operator, or with restricted users.
 	OnLoop func(func()) error
 	Member func() *member.Member
 	// MaxUnreadBytes is bus.Options.MaxUnread for each link.
@@ -132,7 +132,7 @@ func (ls *Links) prepare(cfg *config.Config) (err error) {
 
 // listen opens the link to an account.
 func (ls *Links) listen(account string, y layout, opts Options) (*accountLink, error) {
-	l := &accountLink{name: account, layout: y}
+	l := &accountLink{name: account, layout: y, inspector: &inspector{account: account, opts: opts}}
 	options := ls.linkOptions(l, opts)
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

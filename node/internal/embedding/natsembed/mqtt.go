@@ -1,6 +1,8 @@
 package natsembed
 
 import (
+	"math"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -19,6 +21,38 @@ func (s *Server) DisconnectMQTT() {
 	if s.hasMQTT() && s.disconnect(func(c *server.ConnInfo) bool { return c.Type == "mqtt" }) {
 		time.Sleep(mqttGrace) // the server does not say when it is done
 	}
+}
+
+// disconnectNarrowedMQTT closes the MQTT connections that have lost a subscription in a reload. With QoS 1 or 2, a subscription
+// has a consumer whose deliveries the server goes on passing. It checks them again when the client resumes its session.
+// The caller calls it before the reload, and the result afterwards.
+func (s *Server) disconnectNarrowedMQTT() (finish func()) {
+	if !s.hasMQTT() {
+		return func() {}
+	}
+	before := s.mqttSubscriptions()
+	return func() {
+		for id, kept := range s.mqttSubscriptions() {
+			if slices.ContainsFunc(before[id], func(subject string) bool { return !slices.Contains(kept, subject) }) {
+				_ = s.nats.DisconnectClientByID(id) // it fails only if the client has left
+			}
+		}
+	}
+}
+
+// mqttSubscriptions returns the subjects of each MQTT connection by its ID.
+func (s *Server) mqttSubscriptions() map[uint64][]string {
+	subjects := map[uint64][]string{}
+	connections, err := s.nats.Connz(&server.ConnzOptions{Limit: math.MaxInt32, Subscriptions: true})
+	if err != nil {
+		return nil // the shutdown closes them
+	}
+	for _, c := range connections.Conns {
+		if c.Type == "mqtt" {
+			subjects[c.Cid] = c.Subs
+		}
+	}
+	return subjects
 }
 
 // retainedReads is the subject on which the server reads a retained message.

@@ -47,9 +47,7 @@ func (in *included) addUsers(cfg *config.Config, complain complainer) {
 			complain(path, "user %s: %v", u.Name, err)
 			continue
 		}
-		if !u.Admin {
-			in.restrict(name, u, peers[name].Rights(u, permissions))
-		}
+		in.restrict(name, u, peers[name].Rights(u, permissions))
 		names := u.Logins()
 		namesake := slices.IndexFunc(opts.Users, func(other *server.User) bool { return slices.Contains(names, other.Username) })
 		sameKey := func(other *server.NkeyUser) bool { return other.Nkey == u.NKey }

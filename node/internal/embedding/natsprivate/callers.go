@@ -24,6 +24,7 @@ type clientLayout struct {
 	client, subscription, routeTargets reflect.Type
 
 	mu, kind, opts, queues, delivered, targets uintptr // in a client
+	reply, headerBytes                         uintptr // in a client
 	owner, queue                               uintptr // in a subscription
 	targetSub, targetNames, targetSubs         uintptr // in a routeTarget
 	accountMu, sublist                         uintptr // in an Account
@@ -54,6 +55,8 @@ var layout = sync.OnceValue(func() (l clientLayout) {
 	l.kind, _ = find(l.client, "kind")
 	l.opts, _ = find(l.client, "opts")
 	l.delivered, _ = find(l.client, "pa", "delivered")
+	l.reply, _ = find(l.client, "pa", "reply")
+	l.headerBytes, _ = find(l.client, "pa", "hdr")
 	l.targets, l.routeTargets = find(l.client, "in", "rts")
 	l.owner, _ = find(l.subscription, "client")
 	l.queue, _ = find(l.subscription, "queue")

@@ -23,7 +23,7 @@ var declared = structs{
 		"startupComplete": "chan struct {}", "grWG": "sync.WaitGroup", "routeListener": "net.Listener", "routeInfo": "server.Info",
 		"routes": "map[string][]*server.client", "accRoutes": "map[string]map[string]*server.client",
 		"leafs": "map[uint64]*server.client", "grMu": "sync.Mutex", "grTmpClients": "map[uint64]*server.client",
-		"leafNodeInfo": "server.Info",
+		"leafNodeInfo": "server.Info", "users": "map[string]*server.User", "nkeys": "map[string]*server.NkeyUser",
 		"leafNodeOpts": "struct { resolver server.netResolver; dialTimeout time.Duration; dialer server.netDialer }",
 	},
 	"":              {"dialer": "server.netDialer"}, // the type of leafNodeOpts has no name
@@ -48,7 +48,7 @@ var declared = structs{
 	"client": {"mu": "sync.RWMutex", "nc": "net.Conn", "mpay": "int32", "msubs": "int32", "subs": "map[string]*server.subscription",
 		"opts": "server.ClientOpts", "leaf": "*server.leaf", "kind": "int", "headers": "bool", "srv": "*server.Server", "acc": "*server.Account",
 		"pa": "server.pubArg", "in": "server.readCache", "rtt": "time.Duration"},
-	"pubArg":      {"delivered": "bool", "queues": "[][]uint8"},
+	"pubArg":      {"delivered": "bool", "reply": "[]uint8", "hdr": "int", "queues": "[][]uint8"},
 	"readCache":   {"rts": "[]server.routeTarget"},
 	"routeTarget": {"sub": "*server.subscription", "qs": "[]uint8", "qsubs": "[]*server.subscription"},
 	"leaf":        {"remote": "*server.leafNodeCfg"},

@@ -39,6 +39,9 @@ func LeafPeerOf(a *server.Account, subject, own string) (peer LeafPeer, found bo
 	var shared, addressed bool
 	for _, group := range groups {
 		for _, sub := range group.Seq2() {
+			if isInspector(sub) {
+				continue
+			}
 			origin := string(*field[[]byte](sub, "origin"))
 			exact := string(*field[[]byte](sub, "subject")) == subject
 			local := origin == own || origin == "" && (!*field[bool](sub, "leaf") || isOwnLink(open(sub, "client")))

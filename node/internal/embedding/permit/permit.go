@@ -117,6 +117,9 @@ func (a *Account) Permissions(u *config.User) (*server.Permissions, error) {
 
 // Rights returns the part of a user's table that the front end enforces, given the user's permissions.
 func (a *Account) Rights(u *config.User, permissions *server.Permissions) *rights.User {
+	if u.Admin {
+		return &rights.User{Name: u.Name, Admin: true}
+	}
 	return &rights.User{
 		Name: u.Name, Publish: u.Publish, Denied: permissions.Publish.Deny, Subscribe: u.Subscribe, SharedInbox: u.SharedInbox,
 		Consume: consumersOf(u), Read: u.Read, ReadBuckets: u.ReadBuckets, WriteBuckets: u.WriteBuckets, Protected: a.protected,

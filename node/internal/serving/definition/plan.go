@@ -82,6 +82,9 @@ func Plan(m *machine.Machine, d *Definition, limits *machine.Limits) Step {
 	if err != nil {
 		return d.Refused(err)
 	}
+	if config.Replicas == c.Replicas() {
+		config.Replicas = c.Config().Replicas
+	}
 	config.Name, config.PauseUntil = c.Config().Name, c.Config().PauseUntil // no update changes these
 	if applied {
 		d.keepInherited(config, c, *limits)

@@ -40,7 +40,8 @@ func List(m *machine.Machine, limitsOf func(account string) *machine.Limits) (li
 		}
 		listed := listedStream{account: account, limits: *limits, config: withoutSites(*s.Config())}
 		for _, c := range s.Consumers() {
-			config := c.Config()
+			config := new(*c.Config())
+			config.Replicas = c.Replicas()
 			_, derived := sitelink.CopyOf(s.Name(), c.Name(), config.DeliverSubject)
 			lasts := (config.Durable != "" && !config.Sourcing) || declared(c.Name())
 			if lasts && !derived {

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/tomltext"
+	"holdfast/node/internal/serving/rights"
 )
 
 // style writes the types of the JetStream API, by the names that their fields have in JSON.
@@ -70,11 +71,14 @@ func spell(key string, value any) string {
 	return ""
 }
 
-// metadataLiteral leaves out the keys that the server sets.
+// serverKeys are the keys of metadata that the server sets.
+var serverKeys = []string{server.JSRequiredLevelMetadataKey, server.JSServerVersionMetadataKey, server.JSServerLevelMetadataKey, rights.OwnerKey}
+
+// metadataLiteral leaves out the serverKeys, so they are neither printed nor compared.
 func metadataLiteral(metadata map[string]string) string {
 	var pairs []string
 	for _, key := range slices.Sorted(maps.Keys(metadata)) {
-		if key != server.JSRequiredLevelMetadataKey && key != server.JSServerVersionMetadataKey && key != server.JSServerLevelMetadataKey {
+		if !slices.Contains(serverKeys, key) {
 			pairs = append(pairs, quote(key)+" = "+quote(metadata[key]))
 		}
 	}

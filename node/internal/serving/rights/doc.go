@@ -13,5 +13,9 @@
 // A user may use a consumer if its consume list covers it. It may also use a consumer of a stream that it reads, if
 // the consumer is its own and has no effect on the stream ([User.CheckUse]). On the streams that it
 // reads, it may create, change and delete both kinds. Nothing is sent on its behalf to a subject that is neither
-// its inbox nor open to its publishes.
+// its inbox nor open to its publishes. That includes any response and any schedule, so the embedded server shows each message of
+// such a user to the checks of message.go.
+//
+// A delivery depends on the present rights of its receiver ([Table.CheckPush]). The owner only keeps readers apart, and answers
+// for deliveries into another stream ([Table.CheckRelay]).
 package rights

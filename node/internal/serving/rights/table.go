@@ -1,6 +1,8 @@
 package rights
 
 import (
+	"cmp"
+	"fmt"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -9,7 +11,8 @@ import (
 )
 
 const (
-	// OwnerKey is the key of a consumer's metadata that names the restricted user who has created it.
+	// OwnerKey is the key of a consumer's metadata that names the restricted user who has created it. It is kept there, where
+	// every release looks for it, but it is no part of the configuration that clients compare or update.
 	OwnerKey = "holdfast.owner"
 	// PrivateInboxPrefix and a user's name begin the inboxes of that user.
 	PrivateInboxPrefix = "_REPLY."
@@ -17,7 +20,7 @@ const (
 	SharedInboxPrefix = "_INBOX."
 )
 
-// Table has the restricted users of one account by name. It may be nil, and never changes once it is in use.
+// Table has the users of one account by name. It may be nil, and never changes once it is in use.
 type Table map[string]*User
 
 // Caller returns the user that a request's header names, or nil if the request is not restricted. A user that the table
@@ -27,19 +30,26 @@ func (t Table) Caller(header []byte) *User {
 	if !marked {
 		return nil
 	}
-	if u := t[string(name)]; u != nil {
+	if u := t.restricted(string(name)); u != nil {
 		return u
 	}
 	return &User{Name: string(name), unknown: true}
 }
 
 // Receiver returns the user for whom messages are sent to a subject: the named user, or else the one whose private inbox
-// that is. It returns nil if the table has no such user.
+// that is. It returns nil if the table has no such restricted user.
 func (t Table) Receiver(name, subject string) *User {
 	if name == "" {
 		name = inboxOwner(subject)
 	}
-	return t[name]
+	return t.restricted(name)
+}
+
+func (t Table) restricted(name string) *User {
+	if u := t[name]; u != nil && !u.Admin {
+		return u
+	}
+	return nil
 }
 
 // ownerOf returns the name of a consumer's owner, or "". Before release 0.6 only the deliver subject showed it.
@@ -60,25 +70,62 @@ func inboxOwner(subject string) string {
 	return name
 }
 
-// CheckPush returns an error if a push consumer would deliver for a user who may not use it.
-func (t Table) CheckPush(s *machine.Stream, config *server.ConsumerConfig, level int) error {
-	if u := t[ownerOf(config)]; u != nil {
-		return u.CheckUse(s, config, level)
+// CheckPush returns an error if a push consumer would deliver to a user who may not receive its messages.
+//
+// A private inbox names its receiver. On any other subject, the permissions of the subscribers decide. But the owner may have
+// chosen a subject to which it subscribes itself. So it counts as a receiver while it may, unless the consumer is protected.
+func (t Table) CheckPush(s *machine.Stream, config *server.ConsumerConfig) error {
+	c, to := Consumer{s.Name(), config.Name}, config.DeliverSubject
+	owner, receiver := t.restricted(ownerOf(config)), t.restricted(inboxOwner(to))
+	if inboxOwner(to) == "" && owner != nil && owner.subscribes(to) && !owner.isProtected(c) {
+		receiver = owner
 	}
-	return nil
+	switch {
+	case receiver == nil:
+		return nil
+	case receiver == owner && !owner.Consumes(c): // a reader answers for its dead letters too
+		return cmp.Or(owner.checkReceive(s, config), owner.checkDestinations(config, &server.ConsumerConfig{DeliverSubject: to}))
+	}
+	return receiver.checkReceive(s, config)
 }
 
-// NextOwner returns the owner of a consumer after a caller has given it a configuration, or "". Existing is nil for a new
-// consumer. An owner stays while it may use the consumer, so that two users who create the same consumer do not conflict.
-func (t Table) NextOwner(caller *User, s *machine.Stream, config, existing *server.ConsumerConfig, level int) string {
-	if existing != nil {
-		owner := existing.Metadata[OwnerKey]
-		lapsed := t[owner] != nil && t[owner].CheckUse(s, existing, level) != nil
-		if !lapsed && config.DeliverSubject == existing.DeliverSubject {
-			return owner
-		}
+// CheckRelay returns an error if a push consumer may not deliver into another stream. Such a delivery has no receiver, so
+// the rights of its owner count. A consumer without an owner is an administrator's.
+func (t Table) CheckRelay(s *machine.Stream, config *server.ConsumerConfig) error {
+	name := config.Metadata[OwnerKey]
+	switch owner := t[name]; {
+	case name == "":
+		return nil
+	case owner == nil:
+		return fmt.Errorf("its owner %.80q is no user any more; delete the consumer, or set its metadata %s to another user", name, OwnerKey)
+	case owner.Admin:
+		return nil
+	case !owner.publishes(config.DeliverSubject):
+		return owner.refuse("have messages stored on %q; add that subject to the user's publish", config.DeliverSubject)
+	default:
+		return owner.checkReceive(s, config)
 	}
-	if caller.isProtected(Consumer{s.Name(), config.Name}) {
+}
+
+// NextOwner returns the owner of a consumer after a request has given it a configuration, or "". The caller is nil unless it is
+// restricted. Existing is nil for a new consumer.
+//
+// Only an administrator names an owner. Otherwise the owner stays until somebody chooses another deliver subject.
+func NextOwner(caller *User, s *machine.Stream, request *server.CreateConsumerRequest, existing *server.ConsumerConfig) string {
+	config := &request.Config
+	named, isNamed := config.Metadata[OwnerKey]
+	switch {
+	case existing != nil && request.Action == server.ActionCreate: // the request is only compared
+		return existing.Metadata[OwnerKey]
+	case caller == nil && isNamed:
+		return named
+	case existing != nil && config.DeliverSubject == existing.DeliverSubject:
+		return existing.Metadata[OwnerKey]
+	case caller == nil:
+		return ""
+	}
+	relays := config.DeliverSubject != "" && s.Account().Match([]byte(config.DeliverSubject)) != nil
+	if caller.isProtected(Consumer{s.Name(), config.Name}) && !relays {
 		return ""
 	}
 	return caller.Name

@@ -1,6 +1,7 @@
 package rights
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -26,6 +27,8 @@ func covers(pattern, name string) bool { return pattern == "*" || pattern == nam
 // the cluster.
 type User struct {
 	Name string
+	// Admin marks a user that is not restricted. A Table has only its name, because it may own a consumer.
+	Admin bool
 	// Publish has the subjects of the table, and Denied those that stay closed although a wildcard there matches them.
 	Publish, Denied []string
 	Subscribe       []string
@@ -94,7 +97,7 @@ func (u *User) CheckRead(stream string) error {
 	return u.refuse("read stream %q; add it to the user's read or read_buckets", stream)
 }
 
-// CheckInspect is for a request that describes a stream.
+// CheckInspect is for a request that describes a stream, without the subjects of its messages.
 func (u *User) CheckInspect(stream string) error {
 	if slices.ContainsFunc(u.Consume, func(c Consumer) bool { return covers(c.Stream, stream) }) {
 		return nil
@@ -155,9 +158,17 @@ func (u *User) CheckUse(s *machine.Stream, config *server.ConsumerConfig, level 
 // CheckConfig is for the configuration that a request gives to a consumer. Existing is nil for a new consumer. The caller
 // checks an existing one with CheckOwner.
 func (u *User) CheckConfig(s *machine.Stream, config, existing *server.ConsumerConfig) error {
+	if !u.Consumes(Consumer{s.Name(), config.Name}) {
+		existing = nil // a reader answers for the earlier destinations too
+	}
+	return cmp.Or(u.checkReceive(s, config), u.checkDestinations(config, existing))
+}
+
+// checkReceive is for the messages of a consumer, whoever owns it.
+func (u *User) checkReceive(s *machine.Stream, config *server.ConsumerConfig) error {
 	c := Consumer{s.Name(), config.Name}
 	if u.Consumes(c) {
-		return u.checkDestinations(config, existing)
+		return nil
 	}
 	if err := u.CheckName(c); err != nil {
 		return err
@@ -168,7 +179,7 @@ func (u *User) CheckConfig(s *machine.Stream, config, existing *server.ConsumerC
 	case config.Direct || config.Sourcing:
 		return u.refuse("create the consumer of a source or mirror on stream %q; remove direct and sourcing, or add the consumer to the user's consume", c.Stream)
 	}
-	return u.checkDestinations(config, nil)
+	return nil
 }
 
 // checkDestinations checks the subjects to which a consumer sends, unless an earlier configuration has the same. That
@@ -204,6 +215,10 @@ func (u *User) isInbox(subject string) bool {
 		return true
 	}
 	return subject[0] == '_' && matchesAny(u.Subscribe, subject) && !matchesAny(u.Denied, subject)
+}
+
+func (u *User) subscribes(subject string) bool {
+	return u.isInbox(subject) || matchesAny(u.Subscribe, subject)
 }
 
 func (u *User) publishes(subject string) bool {

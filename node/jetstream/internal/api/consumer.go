@@ -110,6 +110,7 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 	if apiErr := a.restrictConsumer(r, s, &body); apiErr != nil {
 		return apiErr
 	}
+	a.setOwner(r, s, &body)
 	if apiErr := a.prepareSourcing(r, s, &body.Config); apiErr != nil {
 		return apiErr
 	}
@@ -198,6 +199,10 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 		// Only a pause request changes this.
 		config.PauseUntil = existing.Config().PauseUntil
 	}
+	keepsReplicas := existing != nil && (config.Replicas == existing.Config().Replicas || config.Replicas == existing.Replicas())
+	if keepsReplicas {
+		config.Replicas = existing.Replicas()
+	}
 	normal, apiErr := machine.NormalizeConsumerOf(s, config, a.Limits, body.Pedantic)
 	if declared {
 		normal, apiErr = machine.NormalizeDeclaredConsumer(s, config, a.Limits)
@@ -209,6 +214,9 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 		return nil, server.NewJSConsumerNameExistError()
 	case updates && takesWholeQueue(s, normal):
 		return nil, server.NewJSConsumerWQMultipleUnfilteredError()
+	}
+	if keepsReplicas {
+		normal.Replicas = existing.Config().Replicas // the machine compares the request with the stored configuration
 	}
 	return normal, cmp.Or(a.checkKeyOrder(existing, normal), deadletter.Check(s, normal, a.Machine.Level()))
 }
@@ -274,7 +282,7 @@ func (a *Service) consumerDelete(r *call) *server.ApiError {
 		return cmp.Or(r.CheckLevel(), server.NewJSNotEmptyRequestError())
 	}
 	s := a.Account.Stream(r.Args[0])
-	if a.awaitsOwner(r, s, r.Args[1]) {
+	if a.Rights.Caller(r.Header) != nil && a.awaitsOwner(r, s, r.Args[1]) {
 		return nil
 	}
 	if apiErr := a.checkOwner(r, s, r.Args[1]); apiErr != nil {

@@ -86,7 +86,7 @@ func (a *Service) resume(r *call) {
 	a.Requests.Resume(r.Ticket, r.Reply, func() { a.serve(r) })
 }
 
-// ResumeReads serves the requests again that wait for an unreadable message, or for the other half of a replacement.
+// ResumeReads serves the requests again that wait for an unreadable message.
 func (a *Service) ResumeReads(now int64) { a.reads.Resume(now, a.resume) }
 
 // A flood of API requests must not block publishes. So requests are served in groups of

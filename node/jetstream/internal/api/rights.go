@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"maps"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -12,11 +13,19 @@ import (
 
 // This file keeps a restricted user to its own consumers. The Door has checked the rest of its table.
 
-// awaitsOwner reports whether a request has to wait for the configuration of a reader, which only its host knows. The
-// request is then served again.
+// awaitsOwner reports whether a request has to wait for the configuration of a consumer. That may be in a batch in flight, or
+// only the host of a reader knows it. The request is then served again.
 func (a *Service) awaitsOwner(r *call, s *machine.Stream, name string) bool {
+	hasOwners := len(a.Rights) > 0 || a.Rights.Caller(r.Header) != nil
+	if s == nil || !hasOwners || r.definition != nil {
+		return false
+	}
 	reader := a.readers.Find(s, name)
-	if reader == nil || reader == r.reader || a.Rights.Caller(r.Header) == nil {
+	if reader == nil {
+		inFlight := s.Consumer(name) == nil && !a.isNew(s, name)
+		return inFlight && !r.fresh && a.wait(r)
+	}
+	if reader == r.reader {
 		return false
 	}
 	if !r.fresh {
@@ -58,7 +67,7 @@ func (a *Service) checkOwner(r *call, s *machine.Stream, name string) *server.Ap
 	return nil
 }
 
-// restrictConsumer checks a restricted user's request to create or update a consumer, and writes the owner into it.
+// restrictConsumer checks a restricted user's request to create or update a consumer.
 func (a *Service) restrictConsumer(r *call, s *machine.Stream, body *server.CreateConsumerRequest) *server.ApiError {
 	caller, config := a.Rights.Caller(r.Header), &body.Config
 	if caller == nil {
@@ -78,11 +87,18 @@ func (a *Service) restrictConsumer(r *call, s *machine.Stream, body *server.Crea
 		}
 		body.Action = server.ActionCreate
 	}
+	return nil
+}
+
+// setOwner writes the next owner into a request to create or update a consumer. It comes after awaitsOwner.
+func (a *Service) setOwner(r *call, s *machine.Stream, body *server.CreateConsumerRequest) {
+	config := &body.Config
+	existing := a.existingConfig(r, s, cmp.Or(config.Name, config.Durable))
+	owner := rights.NextOwner(a.Rights.Caller(r.Header), s, body, existing)
 	delete(config.Metadata, rights.OwnerKey)
-	if owner := a.Rights.NextOwner(caller, s, config, existing, a.Machine.Level()); owner != "" {
+	if owner != "" {
 		metadata := map[string]string{rights.OwnerKey: owner}
 		maps.Copy(metadata, config.Metadata)
 		config.Metadata = metadata
 	}
-	return nil
 }

@@ -21,7 +21,8 @@ type push struct {
 	listener  listener
 	subject   []byte // listener.subject as bytes
 	active    bool   // the destination has a subscriber, and forbidden is false
-	forbidden bool   // the consumer would deliver for a user who may not use it
+	forbidden bool   // checkPush has refused the deliveries
+	relays    bool   // a stream stored them at that check
 	heartbeat int64  // interval in nanoseconds, 0 for none
 	nextBeat  int64
 	burstEnd  int64 // when the last deliveries are to be confirmed, ahead of a later heartbeat; 0 for never
@@ -151,6 +152,9 @@ func (cs *Set) RecheckInterest(subject string) {
 // advancePush proposes the next delivery of a push consumer.
 func (c *consumer) advancePush(now int64) {
 	p := c.push
+	if p.relays != (c.machine.RelaysInto() != nil) {
+		c.followRights()
+	}
 	c.askForReset()
 	c.reportGaps(now)
 	if !p.active || c.machine.AwaitsReset() || p.flow.stalled() {

@@ -81,7 +81,7 @@ func (de *Describer) Alternates(s *machine.Stream) []server.StreamAlternate {
 // Consumer describes a consumer for an info response.
 func (de *Describer) Consumer(m *machine.Consumer) *server.ConsumerInfo {
 	config := *m.Config()
-	config.Metadata = withVersion(config.Metadata)
+	config.Metadata, config.Replicas = withVersion(config.Metadata), m.Replicas()
 	state := m.State()
 	info := &server.ConsumerInfo{
 		Stream:         m.Stream().Name(),

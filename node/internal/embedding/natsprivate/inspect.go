@@ -1,0 +1,56 @@
+package natsprivate
+
+import (
+	"reflect"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// The permissions of a user see only the subject of a message, and the server has no hook for the rest. So an inspector
+// subscribes to everything. The server matches the shortest wildcard first, and its accounts cache no results. So the
+// inspector comes before every subscription but those to > itself.
+
+// inspectorSubject is what intercept leaves of the subject >.
+const inspectorSubject = "_"
+
+// Inspect shows the reply subject and the header of each message in an account to a function, unless both are empty. The function
+// may overwrite their bytes, and the subscribers then get the result. It delays only the sender. The caller calls Inspect once for an
+// account, and asks HasInterest instead of the account from then on.
+func Inspect(s *server.Server, a *server.Account, inspect func(from Sender, reply, header []byte)) {
+	l := layout()
+	intercept(s, a, ">", "", func(from Sender, _ string, message []byte) bool {
+		reply, headerBytes := *at[[]byte](from.client, l.reply), *at[int](from.client, l.headerBytes)
+		if header := message[:min(max(headerBytes, 0), len(message))]; len(reply)+len(header) > 0 {
+			inspect(from, reply, header)
+		}
+		return false
+	})
+}
+
+func isInspector(sub reflect.Value) bool {
+	return text(sub, "subject") == inspectorSubject && *field[bool](sub, "si")
+}
+
+// HasInterest reports whether an account has a subscription to a subject, other than that of Inspect.
+func HasInterest(a *server.Account, subject string) bool {
+	count := a.Interest(subject)
+	if count != 1 {
+		return count > 1
+	}
+	list := sublistOf(a)
+	if list == nil {
+		return false
+	}
+	// Without any subscription to >, no reflection is needed.
+	if plain, _ := list.NumInterest(unusedSubject); plain == 0 {
+		return true
+	}
+	for _, sub := range open(list.Match(unusedSubject), "psubs").Seq2() {
+		if isInspector(sub) {
+			return false
+		}
+	}
+	return true
+}
+
+const unusedSubject = "$HOLDFAST.unused"

@@ -1,0 +1,61 @@
+package rights
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	natsheader "holdfast/internal/header"
+)
+
+// A message can name other subjects than its own, and the permissions see none of them. Whoever responds, and a stream that
+// fires a schedule, would use them with rights of its own.
+
+// responsePrefixes begin the subjects that exist for responses. The server keeps its clients from the last three, and they are
+// here for leaf nodes.
+var responsePrefixes = []string{SharedInboxPrefix, PrivateInboxPrefix, "$JSC.R.", "$JS.", "_R_.", "_GR_."}
+
+// StreamFinder returns the name of the stream that stores a subject, or "". It may be slow.
+type StreamFinder func(subject string) string
+
+// WritesEverywhere reports whether the user may write to every stream and bucket. Its messages need no check.
+func (u *User) WritesEverywhere() bool {
+	return u.Admin || (slices.Contains(u.Publish, ">") && slices.Contains(u.WriteBuckets, "*"))
+}
+
+// CheckResponse is for the reply subject of any message. It is more lenient than CheckReply, because the response
+// has no stored messages, and a service may pass a request on.
+func (u *User) CheckResponse(reply string, streamOf StreamFinder) error {
+	isForResponses := slices.ContainsFunc(responsePrefixes, func(prefix string) bool { return strings.HasPrefix(reply, prefix) })
+	if reply == "" || isForResponses {
+		return nil
+	}
+	err := u.CheckReply(reply)
+	if err != nil && reply[0] != '$' && u.subscribes(reply) && !matchesAny(u.Denied, reply) && streamOf(reply) == "" {
+		return nil
+	}
+	return err
+}
+
+// CheckSchedule is for the header of any message. It calls refuse for each subject that the user may not name there. That
+// subject aliases the header.
+func (u *User) CheckSchedule(header []byte, streamOf StreamFinder, refuse func(subject []byte, why error)) {
+	for fields := natsheader.Scan(header); fields.Next(); {
+		switch subject := fields.Value(); string(fields.Name()) {
+		case server.JSScheduleTarget, server.JSScheduler: // the second ends a schedule
+			if len(subject) > 0 && !u.publishes(string(subject)) {
+				refuse(subject, u.refuse("name %.200q in %s; add that subject to the user's publish", subject, fields.Name()))
+			}
+		case server.JSScheduleSource:
+			if len(subject) > 0 && !u.mayCopy(string(subject), streamOf) {
+				refuse(subject, u.refuse("name %.200q in %s; add its stream to the user's read", subject, fields.Name()))
+			}
+		}
+	}
+}
+
+// mayCopy reports whether a schedule of the user may repeat the messages of a subject.
+func (u *User) mayCopy(subject string, streamOf StreamFinder) bool {
+	return u.publishes(subject) || (len(u.Read) > 0 && u.reads(streamOf(subject)))
+}
