@@ -109,7 +109,7 @@ long-store:
 # The tests of long-timed build other programs. This fills the build cache, so that they only link.
 compile-long:
 	$(COMPILE_TESTS) $(TIMED)
-	GO='$(GO)' $(BIG_HEAP) sh .ci/compile-releases
+	GO='$(GO)' $(BIG_HEAP) sh .ci/compile-previous
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(COMPILE_TESTS) -race . ./test/integration)
 
 # Two cores carry the clusters or browsers of only one line at a time.

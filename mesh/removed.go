@@ -42,7 +42,7 @@ func (l *memberList) secededFrom(old protocol.Lineage) bool {
 }
 
 // disowns reports whether this store ignores the successor that a peer has reported, because the peer
-// was removed. Such a peer runs release 0.3, or has not heard of its removal yet. A peer that only the
+// was removed. Such a peer has not heard of its removal yet. A peer that only the
 // list names still counts, because it may have replaced the founder of a true successor.
 func (l *memberList) disowns(name string, base protocol.Mark) bool {
 	onlyListed := l.lists(name) && !slices.Contains(l.names, name)

@@ -65,6 +65,9 @@ func storedStreams(cfg *config.Config) (streams []streamcheck.Stream, text strin
 	state, err := storedState(cfg)
 	switch {
 	case errors.Is(err, wal.ErrLocked):
+		if err := monitorclient.CheckUpgradePath(cfg.Monitor.Listen); err != nil {
+			cfg.Complain("", "%v", err)
+		}
 		listing, err := monitorclient.FetchStreams(cfg.Monitor.Listen)
 		if err != nil {
 			return nil, "", err

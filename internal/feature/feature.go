@@ -5,7 +5,7 @@
 //
 //	command  the level of the state machine, both where a command is proposed and where it is applied
 //	store    the level of the store
-//	frame    the highest levels that the sender's and the receiver's releases support
+//	frame    the highest level of the receiver's release, which is at least that of the previous release
 //
 // A released level never changes. docs/internals/argument.md (7.7) says why two releases can run together.
 package feature
@@ -24,20 +24,16 @@ const (
 	AtomicGroups    = 3 // command: atomic batches across streams
 	UnmappedReports = 3 // command: requests for reports keep their subjects
 	LastBackupFile  = 3 // store: the file with the time of the last backup
-	FitnessFrames   = 3 // frame: how well a member would lead
 )
 
 // Level 4 came with release 0.4.
 const (
-	Definitions      = 4 // command and frame: streams and consumers that the configuration declares
+	Definitions      = 4 // command: streams and consumers that the configuration declares
 	KeyOrder         = 4 // command: order per key
 	Losses           = 4 // command: messages that are declared lost
 	NotedOffsets     = 4 // command: a step of the clocks is noted before the date is corrected
 	StreamIdentities = 4 // command: a source notices that its origin was restored or recreated
 	Packs            = 4 // store: packs, compression, and their records in a snapshot
-	RepairFrames     = 4 // frame: the repair of corrupt entries
-	PositionFrames   = 4 // frame: how much of the log a member still needs
-	PullDemands      = 4 // frame: the reports of waiting pull requests say how much each one asks for
 )
 
 // Level 5 came with release 0.5.

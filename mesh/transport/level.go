@@ -56,9 +56,15 @@ func (t *Transport) RequireLevel(level int) {
 	})
 }
 
-// outdated refuses an incoming connection whose process does not support the required level. A link
-// needs both directions, so that keeps all frames from the process.
+// outdated refuses an incoming connection whose process is older than the previous release, or does not support the
+// required level. A link needs both directions, so that keeps all frames from the process.
 func (p *peer) outdated(in *link) error {
+	if own := p.t.options.Level; in.dialledLevel() < own-1 {
+		return p.refuse(ReasonVersion, fmt.Sprintf(
+			"%s runs a release of holdfast with level %d, and %s one with level %d, but a release runs only beside the one before it: "+
+				"put the old release back on %[3]s and upgrade through each release in turn, or install the release of %[3]s on all members",
+			p.name, in.dialledLevel(), p.t.options.Self, own))
+	}
 	required := int(p.t.requiredLevel.Load())
 	if in.dialledLevel() >= required {
 		return nil

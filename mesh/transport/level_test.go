@@ -49,3 +49,20 @@ func TestAProcessThatStartsWithARequiredLevelRefusesOlderOnes(t *testing.T) {
 		t.Error("a link came up")
 	}
 }
+
+func TestOnlyThePreviousReleaseIsAdmittedBeforeAFinalization(t *testing.T) {
+	w := newTown(t, "n1", "n2", "n3")
+	n1 := w.start("n1", 1, withLevels(7, 2))
+	w.start("n2", 1, withLevels(6, 2))
+	old := w.start("n3", 1, withLevels(5, 2))
+	n1.awaitUp("n2", 1)
+	old.awaitRefusal("n3", ReasonVersion)
+	old.change(func() {
+		if text := old.refused[len(old.refused)-1].Error(); !strings.Contains(text, "upgrade through each release in turn") {
+			t.Errorf("the refusal names no remedy: %s", text)
+		}
+	})
+	if n1.links("n3")+old.links("n1") != 0 {
+		t.Error("a link to the older release came up")
+	}
+}

@@ -95,7 +95,7 @@ type Options struct {
 	Logger  *slog.Logger // nil: no log
 
 	// Level is the highest cluster level that this process supports, and RequiredLevel the level that
-	// the other processes must support. Zero stands for protocol.BaseLevel.
+	// the other processes must support. They must also support the level below Level. Zero stands for protocol.BaseLevel.
 	Level, RequiredLevel int
 
 	MaxFrame  int // bytes of a frame's body; zero for DefaultMaxFrame; the same on every node

@@ -17,7 +17,7 @@ import (
 // the group as well: the server gives a spoke no plain copy of a message from a route, but it does give it a group's copy,
 // and the spoke at the first server has that message already.
 //
-// A member of release 0.5, or one with another configuration, does take a group's copy from a route. So a plain spoke
+// A member with another configuration does take a group's copy from a route. So a plain spoke
 // drops a message whose copy may have gone to such a member. Beside another member's entry, that would be every
 // message. So the spoke then joins its groups after all, and counts as such a member itself.
 

@@ -76,7 +76,6 @@ func (s *session) unlinked(name string, cause error) {
 	s.pulls.Unlinked(name)
 	s.frontends.Unlinked(name)
 	s.space.Unlinked(name)
-	s.routes.Unlinked(name)
 	s.barriers.Unlinked(name)
 	s.receiver.Unlinked(name)
 	s.sender.Unlinked(name)
@@ -115,8 +114,7 @@ func (s *session) frame(from string, kind byte, body []byte) {
 		err = s.space.Receive(from, body)
 	case frame.Position:
 		err = s.retention.Receive(from, body)
-	case frame.Routes:
-		err = s.routes.Receive(from, body)
+	case frame.Routes: // release 0.6 still sends it
 	case frame.Fitness:
 		err = s.ranking.Receive(from, body)
 	case frame.Definitions:

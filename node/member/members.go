@@ -73,8 +73,8 @@ func (m *Member) followMembers(s *session) {
 // member's status (rule P10).
 func (m *Member) isVisitor(name string) bool { return slices.Contains(m.visitors, name) }
 
-// visitorLinked reports a visitor's link to the replica alone. No other component may act on it: a
-// node at protocol.BaseLevel would accept this leader's offer, and forward its clients here.
+// visitorLinked reports a visitor's link to the replica alone. No other component may act on it,
+// because the visitor is no part of this cluster.
 func (s *session) visitorLinked(name string, hello []byte) {
 	if status, err := mesh.DecodeStatus(hello); err == nil && s.Running() {
 		s.logger.Info("a node of another lineage connected", "member", name, "store", status.Store, "lineage", status.Lineage)

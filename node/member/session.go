@@ -177,7 +177,7 @@ func (s *session) buildComponents() {
 		Peers: peers, Ticks: ticks, Replica: s.replica, Lineage: s.identity.Lineage,
 		Applied: func() uint64 { return s.machine.Applied() }, Done: s.barriered,
 	})
-	s.pulls = recall.New(peers, o.Levels, ticks, &s.frontends, len(o.servedAccounts()))
+	s.pulls = recall.New(peers, ticks, &s.frontends, len(o.servedAccounts()))
 	s.handoff = handoff.New(handoff.Config{
 		Host: s, Peers: peers, Ticks: ticks, Logger: logger, Replica: s.replica, Responsive: s.links.Responsive,
 		Compare: func(a, b string) int { return s.ranking.Compare(a, b) },
@@ -191,7 +191,7 @@ func (s *session) buildComponents() {
 		},
 	})
 	s.retention = retention.New(retention.Config{
-		Peers: peers, Ticks: ticks, Replica: s.replica, Space: s.space, Levels: o.Levels, Linked: s.links.Names,
+		Peers: peers, Ticks: ticks, Replica: s.replica, Space: s.space, Linked: s.links.Names,
 		First: s.store.First, Surplus: func() int64 { return s.machine.Surplus() }, MaxBytes: o.HoldBytes, Archives: o.Archives,
 	})
 	s.checkpoints = checkpoint.New(checkpoint.Config{
@@ -212,7 +212,7 @@ func (s *session) buildComponents() {
 	}
 	s.scrubber, s.directory = scrub.New(scrubbing), scrub.NewChecker(scrubbing)
 	s.repairer = repair.New(repair.Config{
-		Host: s, Peers: peers, Ticks: ticks, Logger: logger, Store: s.store, Machine: s.machine, Links: s.links, Levels: o.Levels,
+		Host: s, Peers: peers, Ticks: ticks, Logger: logger, Store: s.store, Machine: s.machine, Links: s.links,
 		Totals: s.repairs, Random: o.Random, Receiving: func() bool { return s.receiver.Active() }, Scrub: s.scrubber.Request,
 	})
 	s.log.Repairer = s.repairer
@@ -243,7 +243,7 @@ func (s *session) buildComponents() {
 	s.routes.SetAccounts(o.reachedAccounts())
 	s.ranking = fitness.New(fitness.Config{
 		Host: s, Peers: peers, Ticks: ticks, Replica: s.replica, Disk: s.disk, Space: s.space, Routes: s.routes, Handoff: s.handoff,
-		Levels: o.Levels, Linked: s.links.Names, Uplinks: o.Uplinks, UplinkDelay: o.UplinkDelay,
+		Linked: s.links.Names, Uplinks: o.Uplinks, UplinkDelay: o.UplinkDelay,
 		Avoids: func() bool { return o.AvoidLeading || s.repairs.Failing() },
 	})
 	s.comparison = digest.New(peers, s.identity, s.machine.Stamp(), logger)

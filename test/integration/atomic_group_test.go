@@ -179,19 +179,15 @@ func TestEachMessageOfABatchAcrossStreamsNeedsItsPermission(t *testing.T) {
 	check(t, "the messages", fmt.Sprint(all.info(a).State.Msgs, all.info(b).State.Msgs), "2 1")
 }
 
+// Release 0.2 took any metadata. It has written the kept store, with the streams A and B of groupMember.
 func TestAGroupFromLevel2BeginsWithTheFinalization(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	c := newCluster(t, 1)
-	n := c.nodes[0]
-	n.program = builtRelease(t, buildRelease02)
-	old := newClient(t, c.startFormed(t))
-	old.create(groupMember("A"))
-	old.create(groupMember("B"))
-	n.stop(t)
-	n.program = program
-	client := newClient(t, c.startFormed(t))
+	n := storeOwner(t, "")
+	unpackStore(t, "testdata/release-0.2-atomic-group.tar.gz", n.store())
+	n.start(t)
+	client := newClientOf(t, n)
 
 	_, err := client.js.CreateStream(client.ctx, groupMember("C"))
 	wantWords(t, fmt.Sprint(err), "holdfast upgrade --finalize")

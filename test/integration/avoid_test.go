@@ -42,7 +42,7 @@ func TestLittleThird(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
 	t.Run("one release", func(t *testing.T) { littleThird(t, "") })
-	t.Run("beside the previous release", func(t *testing.T) { littleThird(t, builtRelease(t, buildPrevious)) })
+	t.Run("beside the previous release", func(t *testing.T) { littleThird(t, previousRelease(t)) })
 }
 
 func littleThird(t *testing.T, program string) {

@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -21,15 +22,16 @@ func shrinkingPayload(sequence uint64) []byte {
 	return payload
 }
 
-// The store is full when the old release stops, and never has space for its messages twice.
+// The store is one of release 0.3, and is full before the finalization. It never has space for its messages twice.
 func TestFullStoreOfRelease03IsCompressedInPlace(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)
+	c.name = "kept"
 	n := c.nodes[0]
 	n.limitStore(t, c, 24)
-	n.program = builtRelease(t, buildRelease03)
+	unpackStore(t, filepath.Join(storesFolder, "formats-4-checkpoint.tar.gz"), n.store())
 	client := newClient(t, c.startFormed(t))
 	client.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Compression: jetstream.S2Compression})
 	// fill publishes until that is refused. Every other message has the subject that is purged later.
@@ -68,7 +70,6 @@ func TestFullStoreOfRelease03IsCompressedInPlace(t *testing.T) {
 	fill(10)
 	uncompressed := len(sequences)
 	n.stop(t)
-	n.program = program
 	n.limitStore(t, c, 28) // a finalization needs some free space
 	c.startFormed(t)
 	n.run(t, 0, "upgrade", "--finalize", "--yes")

@@ -218,7 +218,7 @@ func TestMQTTAcknowledgesOnlyWhatALeaderOfThePreviousReleaseStores(t *testing.T)
 	t.Parallel()
 	c := newCluster(t, 3)
 	addresses := c.listenForMQTT(t, "")
-	old := builtRelease(t, buildPrevious)
+	old := previousRelease(t)
 	c.nodes[0].program, c.nodes[1].program = old, old
 	client := newClient(t, c.startFormed(t))
 	client.create(jetstream.StreamConfig{})

@@ -564,12 +564,17 @@ func bucketIn(t *testing.T, nc *nats.Conn, domain string) (js jetstream.JetStrea
 	return js, kv
 }
 
-// Readers came with level 5, so the cluster begins with an earlier release than the previous one.
+// Readers came with level 5, so the cluster begins with kept stores of level 4, which were never finalized.
 func TestReadersStayInTheLogUntilTheUpgradeIsFinalized(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	r := startRelease(t, buildRelease03)
+	r := &twoReleases{previous: previousRelease(t), cluster: newKeptCluster(t, 3), t: t}
+	for _, n := range r.nodes {
+		unpackStore(t, filepath.Join(keptClusters, "formats-5", n.name+".tar.gz"), n.store())
+		n.program = r.previous
+	}
+	r.startFormed(t)
 	switchTo := func(binary string, nodes ...*node) {
 		for _, n := range nodes {
 			n.stop(t)

@@ -26,24 +26,16 @@ type twoReleases struct {
 	stored   map[string]uint64 // messages by stream
 }
 
-// These build a release from git, beside the binary under test.
-var (
-	buildPrevious  = buildOnce(servers.PreviousRelease)
-	buildRelease03 = buildOnce(servers.Release03)
-	buildRelease02 = buildOnce(servers.Release02)
-)
+// buildPrevious builds the previous release from git, beside the binary under test.
+var buildPrevious = sync.OnceValues(func() (string, error) {
+	binary := filepath.Join(filepath.Dir(program), servers.PreviousRelease)
+	return binary, servers.BuildRevision(context.Background(), servers.PreviousRelease, binary)
+})
 
-func buildOnce(revision string) func() (string, error) {
-	return sync.OnceValues(func() (string, error) {
-		binary := filepath.Join(filepath.Dir(program), revision)
-		return binary, servers.BuildRevision(context.Background(), revision, binary)
-	})
-}
-
-// builtRelease returns the binary of a release, or skips the test if git lacks it.
-func builtRelease(t *testing.T, build func() (string, error)) string {
+// previousRelease returns the binary of the previous release, or skips the test if git lacks it.
+func previousRelease(t *testing.T) string {
 	t.Helper()
-	binary, err := build()
+	binary, err := buildPrevious()
 	if errors.Is(err, servers.ErrNoRevision) {
 		t.Skip(err)
 	}
@@ -52,11 +44,8 @@ func builtRelease(t *testing.T, build func() (string, error)) string {
 }
 
 // startPreviousRelease starts three nodes of the previous release.
-func startPreviousRelease(t *testing.T) *twoReleases { return startRelease(t, buildPrevious) }
-
-// startRelease starts three nodes of an earlier release.
-func startRelease(t *testing.T, build func() (string, error)) *twoReleases {
-	r := &twoReleases{previous: builtRelease(t, build), cluster: newCluster(t, 3), t: t, stored: map[string]uint64{}}
+func startPreviousRelease(t *testing.T) *twoReleases {
+	r := &twoReleases{previous: previousRelease(t), cluster: newCluster(t, 3), t: t, stored: map[string]uint64{}}
 	for _, n := range r.nodes {
 		n.program = r.previous
 		n.start(t)

@@ -15,7 +15,7 @@ func TestClusterServesBesideARemovedFounder(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 3)
 			for _, i := range previous {
-				c.nodes[i].program = builtRelease(t, buildPrevious)
+				c.nodes[i].program = previousRelease(t)
 			}
 			for _, n := range c.nodes {
 				n.start(t)

@@ -352,11 +352,11 @@ func corruptEncrypted(t *testing.T, n *node, except int) (seq int) {
 	return 0
 }
 
-func TestRepairsBesideRelease03(t *testing.T) {
+func TestRepairsBesideThePreviousRelease(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	r := startRelease(t, buildRelease03)
+	r := startPreviousRelease(t)
 	o := storeOldMessages(t, r.cluster, 40, 10_000)
 	for i, n := range o.nodes[:2] {
 		n.program = ""
@@ -365,7 +365,7 @@ func TestRepairsBesideRelease03(t *testing.T) {
 	o.start()
 	o.wantRepaired(t, o.nodes[:2]...)
 
-	// n1 goes back with its repaired store. No member can then repair n2, which quarantines its store.
+	// n1 goes back with its repaired store. Only members of the previous release can then repair n2.
 	back, alone := o.nodes[0], o.nodes[1]
 	back.program = r.previous
 	back.start(t)
@@ -373,8 +373,9 @@ func TestRepairsBesideRelease03(t *testing.T) {
 	o.wantDirect(back, 10)
 	o.corrupt(alone, 30)
 	alone.start(t)
-	wait.Until(t, readyLimit, "n2 quarantines its store", func() bool { return len(alone.storeFiles(t, true)) > 0 })
+	o.await(alone, "a repair", func(s *repairStatus) bool { return s.Repairs.Entries >= 1 })
 	o.waitFormed(t)
+	check(t, "quarantined stores", len(alone.storeFiles(t, true)), 0)
 	o.wantDirect(alone, 30)
 	o.await(back, "no alarm", hasNoAlarm)
 }

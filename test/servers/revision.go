@@ -11,13 +11,8 @@ import (
 )
 
 // PreviousRelease is the git revision of the release that has to run in one cluster with this source.
+// `.ci/compile-previous` reads this line.
 const PreviousRelease = "b4b19f52" // 0.6
-
-// The revisions of older releases, whose stores and formats some tests need. `.ci/compile-releases` reads this file.
-const (
-	Release03 = "d858b94b"
-	Release02 = "4ffbefb"
-)
 
 // ErrNoRevision means that git does not have a revision, as in a shallow clone or a source archive.
 var ErrNoRevision = errors.New("git does not have that revision; fetch the whole history")

@@ -286,17 +286,23 @@ func TestBelowLevel4AStoreIsRepairedOrQuarantined(t *testing.T) {
 	defer reportViolation(t)
 	r := newRotWorld(t, 1, func(p *plan) { p.upgrades, p.oldLevel = true, 3 })
 	r.fill(2)
-	for i, quarantined := range []int{1, 0} { // the first upgraded member has nobody to ask
-		h := r.hosts[i]
+	repaired, alone := r.hosts[0], r.hosts[1]
+	r.rot(1, 0.5, repaired)
+	r.scrubOnce(repaired)
+	r.awaitHealed()
+	r.expect("quarantined stores with members to ask", len(repaired.process.member.Quarantine()), 0)
+
+	absent := []*host{r.hosts[0], r.hosts[2]}
+	for _, h := range absent {
 		off(h)
-		h.old = false
-		h.start()
-		r.awaitHealed()
-		r.rot(1, 0.5, h)
-		r.scrubOnce(h)
-		r.awaitHealed()
-		r.expect("quarantined stores", len(h.process.member.Quarantine()), quarantined)
 	}
+	r.rot(1, 0.5, alone)
+	r.scrubOnce(alone)
+	r.await("quarantine", func() bool { return len(alone.process.member.Quarantine()) == 1 })
+	for _, h := range absent {
+		h.start()
+	}
+	r.awaitHealed()
 	r.getAll(true)
 }
 

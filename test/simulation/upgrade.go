@@ -9,7 +9,8 @@ import (
 )
 
 // An old release is this code with plan.oldLevel as its highest level. It would take data of a
-// higher level, as release 0.2 does, so RequireLevel fails the run when it gets any.
+// higher level, so RequireLevel fails the run when it gets any. Only the previous release runs beside this one, but a
+// cluster that was never finalized still has an earlier level. So the runs cover all levels.
 
 // upgrades reports whether the hosts of a run begin with the old release.
 func upgrades(seed uint64) bool { return seed%3 == 1 }

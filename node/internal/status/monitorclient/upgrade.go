@@ -38,3 +38,14 @@ func fetchLevels(monitor string) (*nodestatus.Status, error) {
 	}
 	return s, err
 }
+
+// CheckUpgradePath returns an error if a node runs beside other members, and its release is older than the previous
+// one. This release could not take its place in a rolling restart. A node that does not respond gives no error.
+func CheckUpgradePath(monitor string) error {
+	s, err := fetchStatus(monitor)
+	if err != nil || len(s.Members) < 2 || s.MaxLevel >= protocol.MaxLevel-1 {
+		return nil
+	}
+	return fmt.Errorf("the running node has holdfast %q, but this release runs only beside the one before it; "+
+		"upgrade through each release in turn, or stop all members before you start this release", s.Version)
+}

@@ -137,19 +137,11 @@ func (a *Service) serve(r *call) {
 		}
 	}
 	if !r.fresh && failed(response) {
-		if !a.mayRetry(r) {
-			r.refusal = response
-		}
+		r.refusal = response
 		a.wait(r)
 		return
 	}
 	a.respond(r, response)
-}
-
-// mayRetry reports whether a change that has just failed is checked again after its barrier. It may depend on
-// a change in flight, because an origin of release 0.3 holds no request back.
-func (a *Service) mayRetry(r *call) bool {
-	return !a.Batcher.Decided(a.Batcher.LastRequest()) && !r.endpoint.access.RemovesMessages()
 }
 
 // failed reports whether a response carries an error.

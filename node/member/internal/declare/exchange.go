@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/definition"
 	"holdfast/node/member/internal/frame"
 	"holdfast/protocol"
@@ -102,7 +101,7 @@ func (e *exchange) send(name string, body []byte) {
 func (e *exchange) flush(name string) {
 	unsent := &e.peers[name].unsent
 	for kind, body := range unsent {
-		if body != nil && e.cfg.LevelOf(name) >= feature.Definitions && e.cfg.Peers.Send(name, frame.Definitions, body) {
+		if body != nil && e.cfg.Peers.Send(name, frame.Definitions, body) {
 			unsent[kind] = nil
 		}
 	}

@@ -40,7 +40,6 @@ type Config struct {
 	Ticks   *tick.Counter
 	Logger  *slog.Logger
 	Linked  func() []string // in order
-	LevelOf func(member string) int
 	Machine func() *machine.Machine
 	Level   func() int // the highest of anything in the store
 	// Account returns nil twice for an account that this member does not serve.

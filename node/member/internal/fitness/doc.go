@@ -5,8 +5,5 @@
 // that is strictly better in this order, and every member ranks the others by their own reports. So no
 // handoff undoes another while the reports stay the same, and a cluster of n members makes at most n-1.
 //
-// A member at protocol.BaseLevel sends no report, and has its own separate rules for free space, routes
-// and uplinks. Its rank is estimated, and it does not get the leadership if it might hand it back.
-//
 // A session has one [Ranking]. The session ticks it, and passes it frames and links.
 package fitness

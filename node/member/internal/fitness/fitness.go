@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/feature"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 	"holdfast/replication"
@@ -21,8 +20,7 @@ const (
 	stallMemoryTicks = 30 * tick.PerSecond
 	// linkTicks is how long a link must be missing. Members notice a dead one up to 2 s apart.
 	linkTicks = 5 * tick.PerSecond
-	// routeTicks is the same for a route. The NATS servers dial each other only once both run, and a
-	// member at protocol.BaseLevel reports a missing route only after 10 s.
+	// routeTicks is the same for a route. The NATS servers dial each other only once both run.
 	routeTicks = 12 * tick.PerSecond
 )
 
@@ -59,7 +57,6 @@ type Space interface {
 // Routes is the part of reach.Routes that a Ranking uses.
 type Routes interface {
 	Lacking() int
-	LackingAt(name string) int
 	Pending(name string) bool
 }
 
@@ -67,12 +64,6 @@ type Routes interface {
 type Handoff interface {
 	Resign(cause string, suits func(name string) bool)
 	GiveWay(suits func(name string) bool)
-}
-
-// Levels is the part of level.Links that a Ranking uses.
-type Levels interface {
-	MaxLevel() int
-	LevelOf(name string) int
 }
 
 // Config is what a Ranking needs.
@@ -85,7 +76,6 @@ type Config struct {
 	Space   Space
 	Routes  Routes
 	Handoff Handoff
-	Levels  Levels
 	Linked  func() []string // the linked processes, sorted
 	Avoids  func() bool     // this member leads only if no other member is as fit
 	// Uplinks returns the number of a member's connections to hubs. A leader may have fewer than
@@ -110,7 +100,6 @@ type Ranking struct {
 type other struct {
 	report   report
 	reported bool
-	ranked   bool // it has reported, or its rank was estimated
 	rank     rank
 	// betterTicks says for how long it has been better than this member in each handicap.
 	betterTicks [handicaps]uint64
@@ -182,26 +171,17 @@ func (r *Ranking) announce(own *report) {
 		return
 	}
 	for _, name := range own.linked {
-		if r.exchangesReports(name) {
-			r.cfg.Peers.Send(name, frame.Fitness, r.sent)
-		}
+		r.cfg.Peers.Send(name, frame.Fitness, r.sent)
 	}
-}
-
-func (r *Ranking) exchangesReports(name string) bool {
-	return min(r.cfg.Levels.MaxLevel(), r.cfg.Levels.LevelOf(name)) >= feature.FitnessFrames
 }
 
 // review ranks a linked process anew.
 func (r *Ranking) review(name string, o *other) {
 	c := &r.cfg
 	o.rank = rankOf(name, &o.report, c.Peers.Members, c.Uplinks(name))
-	if o.ranked = o.reported || !r.exchangesReports(name); !o.reported {
-		o.rank[lowOnSpace], o.rank[unlinked], o.rank[unrouted] = count(!c.Space.Spacious(name)), r.own[unlinked], c.Routes.LackingAt(name)
-	}
 	for h := range handicaps {
-		o.betterTicks[h] = extend(o.betterTicks[h], o.ranked && o.rank[h] < r.own[h])
-		if o.ranked && o.rank[h] > r.own[h] {
+		o.betterTicks[h] = extend(o.betterTicks[h], o.reported && o.rank[h] < r.own[h])
+		if o.reported && o.rank[h] > r.own[h] {
 			o.worseTicks[h] = min(o.worseTicks[h]+reviewTicks, linkTicks)
 		} else {
 			o.worseTicks[h] -= min(o.worseTicks[h], reviewTicks)
@@ -246,7 +226,7 @@ func (r *Ranking) yield() {
 // reasonToYield returns the handicap for which this leader should give way to a member now, if any.
 func (r *Ranking) reasonToYield(name string) (handicap, bool) {
 	o := r.others[name]
-	if o == nil || !o.ranked {
+	if o == nil || !o.reported {
 		return 0, false
 	}
 	// A member that was worse until a moment ago still counts as worse. Otherwise a link that drops briefly
@@ -266,9 +246,8 @@ func (r *Ranking) counts(h handicap, name string, o *other) bool {
 	if h == stalled {
 		return c.Disk.Obstruction() != ""
 	}
-	// A member that is leaving would hand the leadership back, and so might one of the older release.
-	returns := !c.Host.Lists(name) || !o.reported && (o.rank[unrouted] > r.own[unrouted] || o.rank[fewUplinks] > r.own[fewUplinks])
-	if _, steady := c.Host.LeadTerm(); !steady || returns {
+	// A member that is leaving would hand the leadership back.
+	if _, steady := c.Host.LeadTerm(); !steady || !c.Host.Lists(name) {
 		return false
 	}
 	switch h {
@@ -289,7 +268,7 @@ func (r *Ranking) counts(h handicap, name string, o *other) bool {
 // caughtUp reports whether a member could take over from this leader without a long pause.
 func (r *Ranking) caughtUp(name string) bool {
 	o := r.others[name]
-	return o != nil && o.ranked && !o.report.behind && slices.ContainsFunc(r.cfg.Replica.Progress(), func(p replication.Progress) bool {
+	return o != nil && o.reported && !o.report.behind && slices.ContainsFunc(r.cfg.Replica.Progress(), func(p replication.Progress) bool {
 		return p.Voter.Name == name && p.Active && p.Replicating && p.Match >= r.mark
 	})
 }

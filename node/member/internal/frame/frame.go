@@ -15,14 +15,14 @@ const (
 	Pulls        byte = 25 // the requests that wait at a leader; package recall
 	Accounts     byte = 26 // the accounts that the sender serves; package reach
 	Handoff      byte = 27 // the sender is stopping; package handoff
-	Routes       byte = 28 // the number of NATS routes that the sender lacks; package reach
+	Routes       byte = 28 // ignored: Fitness has the number of NATS routes that the sender lacks
 	Digests      byte = 29 // digests of the sender's state; package digest
 	Memory       byte = 30 // memory budgets; package memory
-	Level        byte = 31 // a request to finalize an upgrade; package level; only for peers above protocol.BaseLevel
-	Fitness      byte = 32 // how well the sender would lead; package fitness; only for peers above protocol.BaseLevel
-	Repair       byte = 33 // the bytes of a corrupt entry, or an order about losses; package repair; only for peers of level 4
-	Position     byte = 35 // how much of the committed log the sender stores; package retention; only for peers of level 4
-	Definitions  byte = 40 // the definitions in the members' files; package declare; only for peers of level 4
+	Level        byte = 31 // a request to finalize an upgrade; package level
+	Fitness      byte = 32 // how well the sender would lead; package fitness
+	Repair       byte = 33 // the bytes of a corrupt entry, or an order about losses; package repair
+	Position     byte = 35 // how much of the committed log the sender stores; package retention
+	Definitions  byte = 40 // the definitions in the members' files; package declare
 	Reassign     byte = 44 // an order to move streams to another account; package reassign; only at level 5
 	Counterpart  byte = 45 // from a front end to the one with its name; package frontends; only at level 5
 )

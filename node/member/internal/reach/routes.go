@@ -1,7 +1,6 @@
 package reach
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -32,15 +31,14 @@ type RoutesConfig struct {
 // Routes notices linked members whose NATS server has no route to this member's server. Clients
 // do not notice a missing route while a third member leads, so package fitness counts them.
 type Routes struct {
-	cfg      RoutesConfig
-	routed   []string       // the members, linked or not, that had a route at the last check
-	missing  map[string]int // seconds for which the route to a linked member has been missing
-	reported map[string]int // the number of routes that each linked member lacks
+	cfg     RoutesConfig
+	routed  []string       // the members, linked or not, that had a route at the last check
+	missing map[string]int // seconds for which the route to a linked member has been missing
 }
 
 // NewRoutes returns a Routes that misses no route yet.
 func NewRoutes(cfg RoutesConfig) *Routes {
-	return &Routes{cfg: cfg, missing: make(map[string]int), reported: make(map[string]int)}
+	return &Routes{cfg: cfg, missing: make(map[string]int)}
 }
 
 // SetAccounts takes the bus of one of the accounts, if there is any.
@@ -70,19 +68,14 @@ func (r *Routes) check() []string {
 	return unrouted
 }
 
-// report counts one more second for each missing route. It broadcasts the number of overdue routes, on
-// which members at protocol.BaseLevel act.
+// report counts one more second for each missing route. It logs a route once, when it is overdue.
 func (r *Routes) report(unrouted []string) {
-	lacking := 0
 	for _, name := range unrouted {
-		if r.missing[name]++; r.missing[name] == routelessSeconds {
+		r.missing[name]++
+		if r.missing[name] == routelessSeconds {
 			r.cfg.Logger.Warn(r.Problem(name))
 		}
-		if r.missing[name] >= routelessSeconds {
-			lacking++
-		}
 	}
-	r.cfg.Peers.Broadcast(frame.Routes, []byte{byte(lacking)})
 }
 
 // Routed reports whether the NATS server had a route to a member at the last check.
@@ -106,26 +99,6 @@ func (r *Routes) Lacking() (count int) {
 	}
 	return count
 }
-
-// LackingAt estimates the same number for a linked member, from its last frame.Routes.
-func (r *Routes) LackingAt(name string) int {
-	if r.lacks(name) {
-		return max(r.reported[name], 1)
-	}
-	return r.reported[name]
-}
-
-// Receive takes the body of a frame.Routes.
-func (r *Routes) Receive(from string, body []byte) error {
-	if len(body) != 1 {
-		return errors.New("decode route report: malformed")
-	}
-	r.reported[from] = int(body[0])
-	return nil
-}
-
-// Unlinked forgets the report of a member whose link is lost.
-func (r *Routes) Unlinked(name string) { delete(r.reported, name) }
 
 // Problem describes the missing route to a linked member, its effect and the remedy. It returns ""
 // if the route is not missing.

@@ -27,7 +27,6 @@
 package recall
 
 import (
-	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
@@ -40,16 +39,9 @@ type Frontends interface {
 	Recall(name, reply string, demand frontend.Demand)
 }
 
-// Levels returns the highest levels that this member and the linked members support.
-type Levels interface {
-	MaxLevel() int
-	LevelOf(name string) int
-}
-
 // Tracker tracks the pull requests that wait at leaders, for one session.
 type Tracker struct {
 	peers     *frame.Peers
-	levels    Levels
 	ticks     *tick.Counter
 	frontends Frontends
 
@@ -64,8 +56,8 @@ type Tracker struct {
 }
 
 // New returns a Tracker that divides its capacity among the given number of accounts.
-func New(peers *frame.Peers, levels Levels, ticks *tick.Counter, frontends Frontends, accounts int) *Tracker {
-	t := &Tracker{peers: peers, levels: levels, ticks: ticks, frontends: frontends}
+func New(peers *frame.Peers, ticks *tick.Counter, frontends Frontends, accounts int) *Tracker {
+	t := &Tracker{peers: peers, ticks: ticks, frontends: frontends}
 	t.collect = t.addChange
 	t.Divide(accounts)
 	return t
@@ -104,24 +96,7 @@ func (t *Tracker) Report() {
 	} else if len(report.changes) == 0 {
 		return
 	}
-	t.broadcast(&report)
-}
-
-// broadcast sends a report to each member in the newest version that it can read.
-func (t *Tracker) broadcast(report *pullsReport) {
-	var body []byte
-	for _, names := range [...][]string{t.peers.Members, t.peers.Guests} {
-		for _, name := range names {
-			if name == t.peers.Self {
-				continue
-			}
-			if demands := min(t.levels.MaxLevel(), t.levels.LevelOf(name)) >= feature.PullDemands; body == nil || demands != report.demands {
-				report.demands = demands
-				body = report.encode()
-			}
-			t.peers.Send(name, frame.Pulls, body)
-		}
-	}
+	t.peers.Broadcast(frame.Pulls, report.encode())
 }
 
 // Released reports that no request waits at this member any more, because it has notified all clients.

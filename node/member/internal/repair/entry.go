@@ -46,8 +46,7 @@ type entry struct {
 	// The result of the last pass.
 	tried    bool     // there is one
 	triedAt  uint64   // tick of the first
-	unheard  []string // the members that have not responded
-	absent   []string // those of them that are awaited
+	absent   []string // the members that have not responded
 	obstacle error    // why the store could not write, or nil
 	kept     string   // a file with the corrupt bytes, "none" if the disk yields none, or "" until they are kept
 	needed   bool     // a search has found a message in the holes

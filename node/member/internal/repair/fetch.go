@@ -30,8 +30,8 @@ type source struct {
 	late    bool   // its response is overdue, or was undecided
 }
 
-// asks reports whether a process is linked and understands requests.
-func (f *fetcher) asks(name string) bool { return f.sources[name] != nil && f.cfg.understands(name) }
+// asks reports whether a process is linked.
+func (f *fetcher) asks(name string) bool { return f.sources[name] != nil }
 
 // awaited reports whether a response about an entry can be expected soon.
 func (f *fetcher) awaited(e *entry) bool {
@@ -40,21 +40,14 @@ func (f *fetcher) awaited(e *entry) bool {
 	})
 }
 
-// unheard returns the members that may have missing bytes of an entry.
-func (f *fetcher) unheard(e *entry) (names []string) {
+// absent returns the members that have not responded, and so may have missing bytes of an entry.
+func (f *fetcher) absent(e *entry) (names []string) {
 	for _, name := range f.cfg.Peers.Members {
 		if name != f.cfg.Peers.Self && e.awaits(name) {
 			names = append(names, name)
 		}
 	}
 	return names
-}
-
-// absent is unheard without the members of an older release, which cannot respond.
-func (f *fetcher) absent(e *entry) []string {
-	return slices.DeleteFunc(f.unheard(e), func(name string) bool {
-		return f.cfg.Levels.LevelOf(name) > 0 && !f.cfg.understands(name)
-	})
 }
 
 // ask sends the requests that are due.

@@ -42,7 +42,6 @@ type member struct {
 	readError       bool
 	unkept          uint64 // the entry for whose corrupt bytes there is no space
 	slowTicks       int    // that disk work takes in addition
-	peerLevel       int
 	writes, scrubs  int
 }
 
@@ -51,7 +50,7 @@ func newCluster(t *testing.T) *cluster {
 	stream := c.log.CreateStream("S")
 	c.log.Apply(func(b *machine.Batch) {
 		b.Publish(stream, []byte("S.a"), nil, make([]byte, 300_000))
-		b.Bytes()[0] = feature.RepairFrames
+		b.Bytes()[0] = feature.Losses
 	})
 	stored, _ := c.log.Machine.Stream("S").Message(1)
 	c.message = stored.Location
@@ -60,10 +59,10 @@ func newCluster(t *testing.T) *cluster {
 }
 
 func (c *cluster) add(name string) *member {
-	m := &member{cluster: c, name: name, holes: map[uint64]ranges{}, term: 1, peerLevel: feature.RepairFrames}
+	m := &member{cluster: c, name: name, holes: map[uint64]ranges{}, term: 1}
 	m.Repairer = New(Config{
 		Host: m, Peers: &frame.Peers{Transport: m, Self: name, Members: []string{"n1", "n2", "n3"}}, Ticks: &c.ticks,
-		Logger: membertest.Logger(), Store: m, Machine: c.log.Machine, Links: m, Levels: m, Totals: &Totals{},
+		Logger: membertest.Logger(), Store: m, Machine: c.log.Machine, Links: m, Totals: &Totals{},
 		Random: rand.NewPCG(1, 1).Uint64, Receiving: func() bool { return m.receiving }, Scrub: func() { m.scrubs++ },
 	})
 	for _, other := range m.Names() {
@@ -109,8 +108,6 @@ func (c *cluster) lost() uint64 { return c.log.Machine.Losses().Messages }
 
 func (m *member) LeadTerm() (uint64, bool)          { return 1, m.name == "n1" }
 func (m *member) StoreFailed(err error)             { m.cluster.t.Fatal(err) }
-func (m *member) MaxLevel() int                     { return feature.RepairFrames }
-func (m *member) LevelOf(string) int                { return m.peerLevel }
 func (m *member) Arriving(string, byte) int64       { return 0 }
 func (m *member) HadReadError() bool                { return m.readError }
 func (m *member) Path() string                      { return "store" }
@@ -226,7 +223,6 @@ func TestAHoleWithoutAMessageCausesNoAlarmAndNoFurtherWork(t *testing.T) {
 func TestAHoleWithoutAMessageIsFilledWhenThatBecomesPossible(t *testing.T) {
 	for name, hinder := range map[string]func(*cluster){
 		"a full disk":    func(c *cluster) { c.n1.full = true },
-		"older releases": func(c *cluster) { c.n1.peerLevel = feature.RepairFrames - 1 },
 		"late responses": func(c *cluster) { c.n2.term, c.n3.slowTicks = 2, int(7*tick.PerSecond) },
 	} {
 		c := newCluster(t)
@@ -234,7 +230,7 @@ func TestAHoleWithoutAMessageIsFilledWhenThatBecomesPossible(t *testing.T) {
 		hinder(c)
 		c.run(10 * tick.PerSecond)
 		c.expect("holes with "+name, len(c.n1.Holes()), 1)
-		c.n1.full, c.n1.peerLevel, c.n3.slowTicks = false, feature.RepairFrames, 0
+		c.n1.full, c.n3.slowTicks = false, 0
 		c.run(minute)
 		c.expect("holes after "+name, len(c.n1.Holes()), 0)
 	}

@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"slices"
 
-	"holdfast/internal/feature"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
@@ -40,12 +39,6 @@ type Links interface {
 	Names() []string
 }
 
-// Levels is the part of level.Links that a Repairer uses.
-type Levels interface {
-	MaxLevel() int
-	LevelOf(name string) int
-}
-
 // Config is what a Repairer needs.
 type Config struct {
 	Host    Host
@@ -55,17 +48,12 @@ type Config struct {
 	Store   Store
 	Machine *machine.Machine
 	Links   Links
-	Levels  Levels
 	Totals  *Totals // they outlive the session
 	Random  func() uint64
 	// Receiving reports whether this member receives a snapshot, or has one that is not installed yet.
 	Receiving func() bool
 	// Scrub asks for a round of the scrub.
 	Scrub func()
-}
-
-func (c *Config) understands(name string) bool {
-	return min(c.Levels.MaxLevel(), c.Levels.LevelOf(name)) >= feature.RepairFrames
 }
 
 // Repairer repairs the store of one session, and helps the other members to repair theirs.
@@ -119,7 +107,7 @@ func (r *Repairer) Linked(name string) {
 func (r *Repairer) retryUnused() {
 	for _, h := range r.listed {
 		e := r.entries[h.Index]
-		if e.step == unused && (e.obstacle != nil || slices.ContainsFunc(e.unheard, r.fetcher.asks)) {
+		if e.step == unused && (e.obstacle != nil || slices.ContainsFunc(e.absent, r.fetcher.asks)) {
 			r.reopen(e)
 		}
 	}
@@ -159,9 +147,7 @@ func (r *Repairer) Receive(from string, body []byte) error {
 func (r *Repairer) broadcast(m message) {
 	body := m.encode()
 	for _, name := range r.cfg.Links.Names() {
-		if r.cfg.understands(name) {
-			r.cfg.Peers.Send(name, frame.Repair, body)
-		}
+		r.cfg.Peers.Send(name, frame.Repair, body)
 	}
 }
 

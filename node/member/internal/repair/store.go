@@ -111,7 +111,7 @@ func (r *Repairer) conclude(e *entry) {
 		e.tried, e.triedAt = true, r.cfg.Ticks.Now()
 	}
 	e.step, e.holes = searching, e.listed
-	e.unheard, e.absent = r.fetcher.unheard(e), r.fetcher.absent(e)
+	e.absent = r.fetcher.absent(e)
 	switch {
 	case e.obstacle != nil || !e.holes.within(e.missing): // only a new pass fetches the parts again
 		e.denials, e.missing = 0, nil

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"holdfast/internal/feature"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
@@ -59,15 +58,10 @@ func (p *Policy) Tick() {
 	status, _ := p.cfg.Replica.Raft()
 	at := position{p.cfg.Replica.Self().Store, min(status.Commit, status.Durable)}
 	for _, name := range p.cfg.Linked() {
-		if p.reports(name) && p.reported[name] != at && p.cfg.Peers.Send(name, frame.Position, at.encode()) {
+		if p.reported[name] != at && p.cfg.Peers.Send(name, frame.Position, at.encode()) {
 			p.reported[name] = at
 		}
 	}
-}
-
-// reports says whether this member and a linked one exchange their positions.
-func (p *Policy) reports(name string) bool {
-	return min(p.cfg.Levels.MaxLevel(), p.cfg.Levels.LevelOf(name)) >= feature.PositionFrames
 }
 
 // positionBound returns the index up to which no voter or learner that is worth waiting for needs entries.
@@ -83,10 +77,6 @@ func (p *Policy) positionBound(status *replication.Status, progress []replicatio
 	var needs []uint64
 	for _, v := range stores {
 		if v.Name == p.cfg.Peers.Self {
-			continue
-		}
-		if status.Role != replication.Leader && slices.Contains(p.cfg.Linked(), v.Name) && !p.reports(v.Name) {
-			delete(p.positions, v.Name) // presumably it follows the leader
 			continue
 		}
 		if _, known := p.positions[v.Name]; !known { // it may need all that is left

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"testing"
 
-	"holdfast/internal/feature"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 	"holdfast/node/member/internal/upkeep/space"
@@ -15,12 +14,10 @@ import (
 const released = 1000
 
 // following is n1, a follower whose horizon is 100. The store of member nX has the ID X.
-type following struct{ level int }
+type following struct{}
 
 func (following) Self() protocol.Voter                                        { return protocol.Voter{Name: "n1", Store: 1} }
 func (following) Progress() []replication.Progress                            { return nil }
-func (following) MaxLevel() int                                               { return feature.PositionFrames }
-func (f following) LevelOf(string) int                                        { return f.level }
 func (following) Horizon(func(protocol.Voter) bool, func(string) bool) uint64 { return released }
 func (f following) Raft() (replication.Status, bool) {
 	voters := protocol.NewConfiguration(f.Self(), protocol.Voter{Name: "n2", Store: 2}, protocol.Voter{Name: "n3", Store: 3})
@@ -32,28 +29,22 @@ func TestLogIsKeptFromTheLowestPosition(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		n3      position
-		old     bool // n3 is linked, and does not report
 		surplus int64
 		space   *space.Monitor
 		want    uint64
 	}{
-		{"behind", position{3, 200}, false, 191 << 20, spacious, 200},
-		{"never heard", position{}, false, 0, spacious, 100},
-		{"never heard, and the disk is not measured yet", position{}, false, 1 << 20, space.New(space.Config{}), 100},
-		{"linked without reports", position{}, true, 0, spacious, 900},
-		{"needs a snapshot anyway", position{3, 99}, false, 0, spacious, 900},
-		{"has another store", position{4, 200}, false, 0, spacious, 900},
-		{"costs too much", position{3, 200}, false, 192 << 20, spacious, 900},
-		{"costs half of the free space", position{3, 200}, false, 10 << 20, measured(20<<20, 16<<20), 900},
-		{"the disk is full", position{3, 200}, false, 0, measured(1<<20, 16<<20), released},
+		{"behind", position{3, 200}, 191 << 20, spacious, 200},
+		{"never heard", position{}, 0, spacious, 100},
+		{"never heard, and the disk is not measured yet", position{}, 1 << 20, space.New(space.Config{}), 100},
+		{"needs a snapshot anyway", position{3, 99}, 0, spacious, 900},
+		{"has another store", position{4, 200}, 0, spacious, 900},
+		{"costs too much", position{3, 200}, 192 << 20, spacious, 900},
+		{"costs half of the free space", position{3, 200}, 10 << 20, measured(20<<20, 16<<20), 900},
+		{"the disk is full", position{3, 200}, 0, measured(1<<20, 16<<20), released},
 	} {
-		n1, linked := following{feature.PositionFrames}, []string(nil)
-		if test.old {
-			n1, linked = following{feature.PositionFrames - 1}, []string{"n3"}
-		}
 		p := New(Config{
-			Peers: &frame.Peers{Self: "n1"}, Ticks: &tick.Counter{}, Replica: n1, Levels: n1, Space: test.space, MaxBytes: 192 << 20,
-			Linked: func() []string { return linked }, First: func() uint64 { return 101 }, Surplus: func() int64 { return test.surplus },
+			Peers: &frame.Peers{Self: "n1"}, Ticks: &tick.Counter{}, Replica: following{}, Space: test.space, MaxBytes: 192 << 20,
+			Linked: func() []string { return nil }, First: func() uint64 { return 101 }, Surplus: func() int64 { return test.surplus },
 		})
 		p.learn("n2", position{2, 900})
 		p.learn("n3", test.n3)
@@ -76,9 +67,8 @@ func TestLogIsKeptForAnArchiveAsForAnAbsentMember(t *testing.T) {
 		{"costs too much", 200, 192 << 20, 1 << 30, 900},
 		{"the disk is full", 200, 0, 1 << 20, released},
 	} {
-		n1 := following{feature.PositionFrames}
 		p := New(Config{
-			Peers: &frame.Peers{Self: "n1"}, Ticks: &tick.Counter{}, Replica: n1, Levels: n1, Space: measured(test.free, 16<<20), MaxBytes: 192 << 20,
+			Peers: &frame.Peers{Self: "n1"}, Ticks: &tick.Counter{}, Replica: following{}, Space: measured(test.free, 16<<20), MaxBytes: 192 << 20,
 			Linked: func() []string { return nil }, First: func() uint64 { return 101 }, Surplus: func() int64 { return test.surplus },
 			Archives: func() []uint64 { return []uint64{test.archive} },
 		})

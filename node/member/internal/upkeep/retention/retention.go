@@ -35,19 +35,12 @@ type Space interface {
 	Retainable() (bytes int64)
 }
 
-// Levels is the part of level.Links that a Policy uses.
-type Levels interface {
-	MaxLevel() int
-	LevelOf(name string) int
-}
-
 // Config is what a Policy needs.
 type Config struct {
 	Peers    *frame.Peers
 	Ticks    *tick.Counter
 	Replica  Replica
 	Space    Space
-	Levels   Levels
 	Linked   func() []string // the linked members, sorted
 	First    func() uint64   // wal.Store.First
 	Surplus  func() int64    // machine.Machine.Surplus
