@@ -131,12 +131,15 @@ func TestALinkDoesNotHearWhatLinksSay(t *testing.T) {
 		n.link.Subscribe(">", "")
 		n.link.Subscribe("orders.>", "ingest")
 		n.settle()
-		n.link.Subscribe(fmt.Sprintf("marker.%d", i), "")
-		n.settle()
+		if _, err := n.client().SubscribeSync(fmt.Sprint("marker.", i)); err != nil {
+			t.Fatal(err)
+		}
 	}
+	// Each marker crosses the routes behind the subscriptions of its server's link. Interest could not tell, because
+	// a server's own link subscribes to every subject.
 	for _, n := range nodes {
 		for i := range nodes {
-			n.interested(fmt.Sprintf("marker.%d", i))
+			wait.Until(t, patience, "the marker of each server", func() bool { return n.link.Others(fmt.Sprint("marker.", i)) })
 		}
 	}
 	for _, n := range nodes {
