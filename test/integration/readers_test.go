@@ -573,8 +573,10 @@ func TestReadersStayInTheLogUntilTheUpgradeIsFinalized(t *testing.T) {
 	for _, n := range r.nodes {
 		unpackStore(t, filepath.Join(keptClusters, "formats-5", n.name+".tar.gz"), n.store())
 		n.program = r.previous
+		n.start(t)
 	}
-	r.startFormed(t)
+	r.waitReady(t).run(t, 0, "losses", "--clear", "--yes") // the kept cluster has one
+	r.waitFormed(t)
 	switchTo := func(binary string, nodes ...*node) {
 		for _, n := range nodes {
 			n.stop(t)

@@ -11,7 +11,7 @@ import (
 )
 
 func fetchLosses(monitor string) (*nodestatus.Losses, error) {
-	if _, err := fetchLevels(monitor); err != nil {
+	if _, err := fetchStatusFrom(monitor, previousLevel); err != nil {
 		return nil, err
 	}
 	raw, err := callMonitor(monitor, http.MethodGet, "/losses", nil)
@@ -56,7 +56,7 @@ func RequestClearLosses(w io.Writer, monitor string, confirm func(risk string) b
 // RequestGiveUp has the messages declared lost whose repair waits for the named members, if confirm accepts
 // the node's description of the effect and the risk.
 func RequestGiveUp(w io.Writer, monitor, without string, confirm func(risk string) bool) error {
-	if _, err := fetchLevels(monitor); err != nil {
+	if _, err := fetchStatusFrom(monitor, previousLevel); err != nil {
 		return err
 	}
 	return runCommand(w, monitor, "/losses/give-up", url.Values{"without": {without}}, confirm)

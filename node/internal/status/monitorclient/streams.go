@@ -27,7 +27,7 @@ func FetchStreams(monitor string) (listing streamcheck.Listing, err error) {
 // RequestMove asks a node to move the named streams, or else all streams, from one account to another, if
 // confirm accepts the node's description of the effect.
 func RequestMove(w io.Writer, monitor, from, to string, streams []string, confirm func(risk string) bool) error {
-	if _, err := fetchLevels(monitor); err != nil {
+	if _, err := fetchStatusFrom(monitor, previousLevel); err != nil {
 		return err
 	}
 	return runCommand(w, monitor, "/move", url.Values{"from": {from}, "to": {to}, "stream": streams}, confirm)

@@ -10,7 +10,7 @@ import (
 
 // PrintUpgrade asks a node's monitor for the cluster's level and the members' releases, and prints them.
 func PrintUpgrade(w io.Writer, monitor string) error {
-	s, err := fetchLevels(monitor)
+	s, err := fetchStatusFrom(monitor, protocol.MaxLevel)
 	if err == nil {
 		_, err = io.WriteString(w, nodestatus.UpgradeText(s))
 	}
@@ -20,7 +20,7 @@ func PrintUpgrade(w io.Writer, monitor string) error {
 // RequestFinalize asks a node to finalize the upgrade, if confirm accepts the node's description of
 // the effect and the risk. It does nothing if the cluster has the node's highest level already.
 func RequestFinalize(w io.Writer, monitor string, confirm func(risk string) bool) error {
-	s, err := fetchLevels(monitor)
+	s, err := fetchStatusFrom(monitor, protocol.MaxLevel)
 	if err != nil {
 		return err
 	}
@@ -31,9 +31,13 @@ func RequestFinalize(w io.Writer, monitor string, confirm func(risk string) bool
 	return runCommand(w, monitor, "/upgrade", nil, confirm)
 }
 
-func fetchLevels(monitor string) (*nodestatus.Status, error) {
+// previousLevel is the highest level of the previous release.
+const previousLevel = protocol.MaxLevel - 1
+
+// fetchStatusFrom returns the status of a node whose release supports a level.
+func fetchStatusFrom(monitor string, level int) (*nodestatus.Status, error) {
 	s, err := fetchStatus(monitor)
-	if err == nil && s.MaxLevel < protocol.MaxLevel {
+	if err == nil && s.MaxLevel < level {
 		err = fmt.Errorf("the node at %s still runs an older release (%s); restart it with the new binary", monitor, s.Version)
 	}
 	return s, err
@@ -43,7 +47,7 @@ func fetchLevels(monitor string) (*nodestatus.Status, error) {
 // one. This release could not take its place in a rolling restart. A node that does not respond gives no error.
 func CheckUpgradePath(monitor string) error {
 	s, err := fetchStatus(monitor)
-	if err != nil || len(s.Members) < 2 || s.MaxLevel >= protocol.MaxLevel-1 {
+	if err != nil || len(s.Members) < 2 || s.MaxLevel >= previousLevel {
 		return nil
 	}
 	return fmt.Errorf("the running node has holdfast %q, but this release runs only beside the one before it; "+

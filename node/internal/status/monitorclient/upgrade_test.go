@@ -24,7 +24,7 @@ func TestOnlyAClusterOfThePreviousReleaseCanBeUpgradedWhileItRuns(t *testing.T) 
 			w.Header().Set("Content-Type", "application/json")
 			fmt.Fprintf(w, `{"version": "old", "max_level": %d, "members": [%s]}`, test.level, test.members)
 		}))
-		err := CheckUpgradePath(node.URL)
+		err := CheckUpgradePath(node.Listener.Addr().String())
 		node.Close()
 		if refused := strings.Contains(fmt.Sprint(err), "upgrade through each release"); refused != test.refused {
 			t.Errorf("level %d with the members %s: %v", test.level, test.members, err)

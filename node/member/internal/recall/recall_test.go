@@ -144,7 +144,7 @@ func TestListOfWhoWaitsIsBounded(t *testing.T) {
 
 func FuzzDecodePulls(f *testing.F) {
 	f.Add((&pullsReport{term: 7, whole: true, changes: []waiting{{inbox: inbox{"A", "_INBOX.1"}, requests: 2}}}).encode())
-	f.Add((&pullsReport{term: 7, demands: true, changes: []waiting{{inbox: inbox{"", "_INBOX.1"}, requests: 0}}}).encode())
+	f.Add((&pullsReport{term: 7, changes: []waiting{{inbox: inbox{"", "_INBOX.1"}, requests: 0}}}).encode())
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		report, err := decodePulls(body)

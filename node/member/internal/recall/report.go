@@ -17,8 +17,8 @@ type pullsReport struct {
 
 const (
 	pullsVersion byte = 2
-	// bareVersion has no demands. Release 0.6 still sends it when it has released all requests.
-	bareVersion byte = 1
+	// emptyVersion is the version of the empty report that release 0.6 sends when it has released all requests.
+	emptyVersion byte = 1
 )
 
 // encode returns the frame body: version, whether it is whole, term, changes.
@@ -49,12 +49,11 @@ func decodePulls(body []byte) (pullsReport, error) {
 			r.Fail()
 		}
 		c := waiting{inbox: to, requests: int(requests)}
-		if version == pullsVersion {
-			c.demand = frontend.Demand{Messages: r.Uvarint(), Bytes: r.Uvarint(), Heartbeats: r.Uvarint()}
-		}
+		c.demand = frontend.Demand{Messages: r.Uvarint(), Bytes: r.Uvarint(), Heartbeats: r.Uvarint()}
 		report.changes = append(report.changes, c)
 	}
-	if r.Failed() || (version != pullsVersion && version != bareVersion) || whole > 1 {
+	known := version == pullsVersion || (version == emptyVersion && len(report.changes) == 0)
+	if r.Failed() || !known || whole > 1 {
 		return pullsReport{}, errors.New("decode pull request report: malformed")
 	}
 	return report, nil
