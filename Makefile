@@ -83,6 +83,7 @@ test: ## unit tests, short simulations and the main process tests
 
 quick-computed:
 	$(GO_TEST) -short -p 3 $(call slowest_first,$(filter-out $(NOT_QUICK),$(COMPUTED)))
+	$(GO_TEST) -run '^TestReleasedAPI$$' ./test/compat
 
 # `go test` would link each binary beside the clusters of other packages.
 quick-binaries:

@@ -12,17 +12,31 @@ import (
 	"holdfast/test/tier"
 )
 
-// sitesOfRelease05 unpacks two directories that release 0.5 wrote. The hub edge has three members, the added user
+// eachKeptRelease runs a test for each release whose site directories are kept.
+func eachKeptRelease(t *testing.T, test func(t *testing.T, edge, north string)) {
+	for _, release := range []string{"0.5", "0.6"} {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			edge, north := sitesOfRelease(t, release)
+			test(t, edge, north)
+		})
+	}
+}
+
+// sitesOfRelease unpacks two directories that a release wrote. The hub edge has three members, the added user
 // sensor, and the invitation of north. The site north was made from that invitation. Their keys guard nothing.
-func sitesOfRelease05(t *testing.T) (edge, north string) {
+func sitesOfRelease(t *testing.T, release string) (edge, north string) {
 	dir := t.TempDir()
-	sure(exec.Command("tar", "-xzf", "internal/site/testdata/release-0.5.tar.gz", "-C", dir).Output())
+	sure(exec.Command("tar", "-xzf", "internal/site/testdata/release-"+release+".tar.gz", "-C", dir).Output())
 	return filepath.Join(dir, "edge"), filepath.Join(dir, "north")
 }
 
-func TestSitesOfRelease05PassTheCheck(t *testing.T) {
+func TestSitesOfEarlierReleasesPassTheCheck(t *testing.T) {
 	t.Parallel()
-	edge, north := sitesOfRelease05(t)
+	eachKeptRelease(t, passTheCheck)
+}
+
+func passTheCheck(t *testing.T, edge, north string) {
 	for _, dir := range []string{edge, north} {
 		expect(t, "prepare --dir "+dir, 0) // it renews the certificates when their time has come
 		for _, m := range sure(site.Open(dir)).Members {
@@ -31,10 +45,13 @@ func TestSitesOfRelease05PassTheCheck(t *testing.T) {
 	}
 }
 
-func TestAnInvitationOfRelease05JoinsItsHub(t *testing.T) {
+func TestAnInvitationOfAnEarlierReleaseJoinsItsHub(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	dir, _ := sitesOfRelease05(t)
+	eachKeptRelease(t, joinTheHub)
+}
+
+func joinTheHub(t *testing.T, dir, _ string) {
 	hub := &secureSite{t: t, dir: dir}
 
 	// Only the addresses and the store change, so that one member runs here.

@@ -70,7 +70,7 @@ func TestAGitCloneHasNoKeysAndMakesNone(t *testing.T) {
 
 func TestLinksThatHaveBecomeCopiesAreRepairedOrRefused(t *testing.T) {
 	t.Parallel()
-	edge, _ := sitesOfRelease05(t)
+	edge, _ := sitesOfRelease(t, "0.5")
 	s := travel(t, edge)
 	writeFile(t, filepath.Join(s.dir, "n2", site.SharedFile), "../site.toml") // as git writes it without links
 	expect(t, "user add --dir "+s.dir+" early", exitFailed, "holdfast prepare")

@@ -113,6 +113,7 @@ func startProduct(t *testing.T) *product {
 	hash, nkey := must(bcrypt.GenerateFromPassword([]byte("p"), bcrypt.MinCost)), must(must(nkeys.CreateUser()).PublicKey())
 	p.placeholders = strings.NewReplacer("; ", "\n", "HASH", strconv.Quote(string(hash)), "NKEY", strconv.Quote(nkey), "PEM", strconv.Quote(certificate))
 	p.write("accounts.conf", "accounts { APP { jetstream: enabled } }\n")
+	p.write("s3.credentials", "[default]\naws_access_key_id = id\naws_secret_access_key = secret\n")
 	p.write("shared.toml", "log.level = \"debug\"\n")
 
 	// The console needs a configuration file, and some released lines need a node without one.

@@ -13,8 +13,6 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/test/tier"
-
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -28,8 +26,8 @@ const storesFolder = "testdata/stores"
 // set of formats that there has ever been since the first that is kept. The one was
 // killed, so that all of it is in the log; the other was stopped, so that all of it is
 // in a checkpoint. What is in them is always the same (see [fillStore], [hasExtensions], [hasKeys] and [hasLosses]).
+// The quick tier opens only the oldest format, and that of the previous release.
 func TestStoresOfEveryFormat(t *testing.T) {
-	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	if *keepStore != "" {
@@ -55,6 +53,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 	archives, err := filepath.Glob(filepath.Join(storesFolder, "*.tar.gz"))
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("no stores: %v", err)
+	}
+	if testing.Short() {
+		archives = []string{filepath.Join(storesFolder, "formats-1.tar.gz"), filepath.Join(storesFolder, "release-0.6-extensions-keys-losses-checkpoint.tar.gz")}
 	}
 	for _, archive := range archives {
 		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T) {

@@ -216,7 +216,7 @@ func TestARenewalLeavesTheOperatorsCertificatesAlone(t *testing.T) {
 
 func TestTheCertificatesThatRelease05WroteAreRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := deployedByRelease05(t)
+		w := deployedByRelease(t, "0.5")
 		roots := x509.NewCertPool()
 		roots.AddCert(w.parse(w.read("ca.pem")))
 		w.must(w.deploy(Options{}))

@@ -30,7 +30,7 @@ func (w *world) reachOnly(names string) {
 
 func TestADirectoryOfRelease05IgnoresItsKeysOnceItHasAHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := deployedByRelease05(t)
+		w := deployedByRelease(t, "0.5")
 		w.must(w.deploy(Options{}))
 		if !strings.Contains(w.read(".gitignore"), "/authority/") {
 			t.Error("git would take the authority's key")
@@ -128,7 +128,7 @@ func TestARebuiltDirectorySaysThatItCannotDeploy(t *testing.T) {
 
 func TestMachinesOfRelease05ShowWhichFilesTheyShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := deployedByRelease05(t)
+		w := deployedByRelease(t, "0.5")
 		w.all(func(m *model) {
 			m.putDeployed(site.SharedFile, "backup_recipients_file = \"backup.recipients\"\n"+m.content(site.SharedFile))
 			m.putDeployed(site.ConfigFile, strings.Replace(m.content(site.ConfigFile), `"site.toml"`, `"site.toml", "local.toml"`, 1))

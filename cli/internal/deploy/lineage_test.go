@@ -95,7 +95,7 @@ func TestAnotherDirectoryTakesASiteOverOnlyOnPurpose(t *testing.T) {
 		w.refused(Options{}, "set up from another directory")
 	}
 	securelyDeployed(t, test)
-	synctest.Test(t, func(t *testing.T) { test(deployedByRelease05(t)) })
+	synctest.Test(t, func(t *testing.T) { test(deployedByRelease(t, "0.5")) })
 }
 
 func TestAnOutdatedCopyStopsAndIsBroughtUpToDate(t *testing.T) {
@@ -138,7 +138,7 @@ func TestAnOutdatedCopyStopsAndIsBroughtUpToDate(t *testing.T) {
 
 func TestAnOutdatedCopyOfRelease05Stops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := deployedByRelease05(t)
+		w := deployedByRelease(t, "0.5")
 		const path = plan.ConfigDirectory + site.NATSFile
 		for _, name := range []string{"n1", "n2"} { // as another copy has deployed with release 0.5
 			m := w.node(name)
@@ -191,7 +191,7 @@ func TestALostDirectoryIsRebuilt(t *testing.T) {
 		w.node("n3").unreachable = false
 		test(w)
 	})
-	synctest.Test(t, func(t *testing.T) { test(deployedByRelease05(t)) })
+	synctest.Test(t, func(t *testing.T) { test(deployedByRelease(t, "0.5")) })
 }
 
 func TestAFileFromOutsideIsFetchedBesideItsPlaceOrIntoTheDirectory(t *testing.T) {

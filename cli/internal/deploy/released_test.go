@@ -14,12 +14,13 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/remote"
+	"holdfast/internal/host/sitepath"
 )
 
-// deployedByRelease05 returns a site that release 0.5 wrote and deployed, with its machines as that deployment left them.
-func deployedByRelease05(t *testing.T) *world {
+// deployedByRelease returns a site that a release wrote and deployed, with its machines as that deployment left them.
+func deployedByRelease(t *testing.T, release string) *world {
 	w, unpacked := newWorld(t), t.TempDir()
-	w.must(exec.Command("tar", "-xzf", "../site/testdata/release-0.5.tar.gz", "-C", unpacked).Run())
+	w.must(exec.Command("tar", "-xzf", "../site/testdata/release-"+release+".tar.gz", "-C", unpacked).Run())
 	w.dir = filepath.Join(unpacked, "edge")
 	w.units = plan.Files{plan.ServiceFile: plan.NewFile([]byte("a later unit"), 0o644)}
 	for _, m := range w.nodes {
@@ -33,15 +34,12 @@ func deployedByRelease05(t *testing.T) *world {
 
 		m.files[plan.ProgramFile] = plan.Found{Hash: m.record.Program}
 		m.files[plan.ServiceFile] = plan.Found{Hash: m.record.Files[plan.ServiceFile][0]}
-		entries, err := os.ReadDir(filepath.Dir(copied))
-		w.must(err)
-		for _, entry := range entries {
-			if entry.Name() == plan.RecordName {
+		for path := range m.record.Files {
+			name, isConfiguration := strings.CutPrefix(path, plan.ConfigDirectory)
+			if !isConfiguration {
 				continue
 			}
-			content, err := os.ReadFile(filepath.Join(w.dir, m.name, entry.Name()))
-			w.must(err)
-			m.put(plan.ConfigDirectory+entry.Name(), string(content))
+			m.put(path, string(w.fileOf(m, name)))
 		}
 		m.enabled, m.backup = true, true
 		m.atStart, m.loaded = maps.Clone(m.files), maps.Clone(m.files)
@@ -49,10 +47,28 @@ func deployedByRelease05(t *testing.T) *world {
 	return w
 }
 
-// The clock of synctest keeps the certificates from growing old.
-func TestASiteThatRelease05DeployedIsUpgradedAndChanged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := deployedByRelease05(t)
+// fileOf returns the content of a member's own file, or else that of the shared one.
+func (w *world) fileOf(m *model, name string) []byte {
+	source := filepath.Join(w.dir, m.name, name)
+	if !sitepath.Exists(source) {
+		source = filepath.Join(w.dir, name)
+	}
+	content, err := os.ReadFile(source)
+	w.must(err)
+	return content
+}
+
+// eachDeployedSite runs a test on the site of each release. The clock of synctest keeps the certificates from growing old.
+func eachDeployedSite(t *testing.T, test func(t *testing.T, w *world)) {
+	for _, release := range []string{"0.5", "0.6"} {
+		t.Run(release, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { test(t, deployedByRelease(t, release)) })
+		})
+	}
+}
+
+func TestASiteThatAnEarlierReleaseDeployedIsUpgradedAndChanged(t *testing.T) {
+	eachDeployedSite(t, func(t *testing.T, w *world) {
 		w.write("nats.conf", w.contents()[filepath.Join(w.dir, "nats.conf")]+"max_payload: 2MB\n")
 		w.must(w.deploy(Options{}))
 		if got := w.did(remote.Restart); !slices.Equal(got, []string{"n2", "n3", "n1"}) {
@@ -62,9 +78,8 @@ func TestASiteThatRelease05DeployedIsUpgradedAndChanged(t *testing.T) {
 	})
 }
 
-func TestARecordOfRelease05ShowsOnlyTheEditedFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := deployedByRelease05(t)
+func TestARecordOfAnEarlierReleaseShowsOnlyTheEditedFile(t *testing.T) {
+	eachDeployedSite(t, func(t *testing.T, w *world) {
 		w.write("nats.conf", w.contents()[filepath.Join(w.dir, "nats.conf")]+"max_payload: 2MB\n")
 		w.nodes["n2.test"].put(plan.ConfigDirectory+"nats.conf", "# edited\n")
 		w.refused(Options{}, "--fetch")

@@ -304,8 +304,7 @@ func (w *world) expectSettled() {
 	w.Helper()
 	for _, m := range w.nodes {
 		for _, name := range []string{"holdfast.toml", "nats.conf"} {
-			wanted, err := os.ReadFile(filepath.Join(w.dir, m.name, name))
-			w.must(err)
+			wanted := w.fileOf(m, name)
 			if !m.serves() || m.needsRestart() || !m.enabled || !m.backup || !bytes.Equal(m.loaded[plan.ConfigDirectory+name].Content, wanted) {
 				w.Fatalf("%s does not serve with the site's %s:\n%s", m.name, name, &w.out)
 			}
