@@ -288,12 +288,10 @@ func testAimedRequests(t *testing.T, s *secureSite) {
 		sure(c.js.Stream(ctx, "ORDERS"))
 	}
 	sensor.PublishRequest("orders.new", "payments.aimed", nil)
-	for {
-		response := sure(responses.NextMsg(generous))
-		if strings.Contains(string(response.Data), `"seq":`) {
-			break
-		}
-		t.Errorf("a response to a JetStream request was sent to a subject that its user may not publish to: %q", response.Data)
+	sensor.store("orders.new", "") // its ack follows the aimed one
+	admin.hadNoRefusal(t)
+	if response, err := responses.NextMsg(0); err == nil {
+		t.Errorf("a response was sent to a subject that its user may not publish to: %q", response.Data)
 	}
 	equal(t, "the next sequence of the stream at which responses were aimed", admin.store("payments.new", ""), before+1)
 }

@@ -412,6 +412,9 @@ func TestReadersGoOnWithoutAGap(t *testing.T) {
 	staying.want(1, last)
 	leaving, mobile := newFollower(t), withConnection(t, connectAll(t, home, other))
 	leaving.watch(mobile, "watcher of updates", jetstream.UpdatesOnly())
+	first, last = store(other) // without a value, its client would ask for sequence 1 after the silence
+	leaving.want(first, last)
+	staying.want(first, last)
 	network.isolate(home)
 	home.says(t, readyLimit, "level=WARN", "ordered consumers are suspended")
 	select {
