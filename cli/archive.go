@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/internal/host/timetext"
 	"holdfast/node/config"
 	"holdfast/node/offline"
 )
@@ -24,9 +25,9 @@ func archiveAccess(path string) (*config.Archive, error) {
 
 // parseMoment reads the value of --time. It needs a zone, because the operator's and the site's may differ.
 func parseMoment(text string) (time.Time, error) {
-	moment, err := time.Parse(time.RFC3339Nano, text)
+	moment, err := timetext.Parse(text)
 	if err != nil || moment.Year() < 1970 {
-		return time.Time{}, usagef("--time %q must be a time with a zone, such as 2027-01-05T14:03:00Z or 2027-01-05T15:03:00+01:00", text)
+		return time.Time{}, usagef("--time %q must be a time with a zone, such as 2027-01-05T14:03:00Z, \"2027-01-05 14:03 UTC\" or 2027-01-05T15:03:00+01:00", text)
 	}
 	return moment, nil
 }
@@ -37,7 +38,7 @@ func pruneCommand() *cobra.Command {
 		Short: "Remove old times from an archive",
 		Long: `Remove the objects of an archive that no restore of a recent time needs. A cluster
 does this by itself, unless its keys may only add objects. The command needs no
-secret key of age. It counts back from the last change of each cluster in the
+secret key of age. It counts back from the newest base of each cluster in the
 archive, so it always leaves the newest state.`,
 		Example: `  holdfast prune --archive s3://backups/edge-1 --keep 14d -c vault.toml`,
 	}

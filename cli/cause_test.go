@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/cli/internal/site"
+	"holdfast/internal/host/mounts"
 	"holdfast/internal/host/unit"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
@@ -37,6 +38,17 @@ func TestCheckJudgesThePlaceOfTheStore(t *testing.T) {
 	if os.Geteuid() != 0 {
 		expect(t, check("/usr/holdfast"), exitFailed, "n1.toml:2: this account cannot write the store")
 	}
+}
+
+func TestCheckJudgesTheArchive(t *testing.T) {
+	check := func(keys string) string { return "check -c " + writeFile(t, "n1.toml", "[archive]\n"+keys) }
+	expect(t, check(`dir = "/var/tmp/holdfast-absent"`), 0, "warning: ", "the archive /var/tmp/holdfast-absent is below /var/tmp", "is valid")
+	expect(t, check(`dir = "/proc/holdfast"`), 0, "warning: ", "the node cannot write its archive", "is valid")
+	expect(t, check("dir = 's3://backups/edge-1'\nkeep = 0"), exitFailed, "n1.toml:2: ", `write url = "s3://`, "n1.toml:3: ", `such as "14d"`)
+
+	defer func(table string) { mounts.Table = table }(mounts.Table)
+	mounts.Table = writeFile(t, "fstab", "/dev/sdz1 /mnt/holdfast-absent ext4 nofail 0 2\n")
+	expect(t, check(`dir = "/mnt/holdfast-absent/archive"`), 0, "warning: ", "/mnt/holdfast-absent is not mounted", "is valid")
 }
 
 func TestCommandsRecognizeAWrongPort(t *testing.T) {

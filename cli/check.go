@@ -23,9 +23,10 @@ func checkCommand() *cobra.Command {
 its line. That includes a store directory that cannot be written, or that belongs
 to another member, cluster or program. The command warns of a port that is open to
 the network without authentication, of a certificate that does not cover the address
-that clients are given, and of a store that the system may erase. It
-also warns of stored streams that no client could reach or whose max_bytes does not
-fit, and of definitions that the cluster would not apply or that remove messages.
+that clients are given, and of a store, an archive or backups that the system may
+erase, or whose disk is not mounted. It also warns of stored streams that no
+client could reach or whose max_bytes does not fit, and of definitions that the
+cluster would not apply or that remove messages.
 It lists the included NATS settings that have no effect.
 It changes nothing, and works while the node runs. Without --config, it checks
 /etc/holdfast/holdfast.toml, or every member in the directory of init --secure.`,
@@ -48,7 +49,7 @@ It changes nothing, and works while the node runs. Without --config, it checks
 			return fmt.Errorf("check: --config FILE is missing, and this account finds no %s", unit.ConfigFile)
 		}
 		hidden := hiddenCredentials()
-		cfg, err := config.Load(file(), overrides, node.Check, node.CheckStore, checkStorePlace(file()), checkOverlay)
+		cfg, err := config.Load(file(), overrides, node.Check, node.CheckStore, checkPlaces(file()))
 		if err != nil && hidden != "" && strings.Contains(err.Error(), hidden) {
 			return checkWithoutCredentials(cmd.OutOrStdout(), file(), overrides, hidden)
 		}

@@ -198,7 +198,7 @@ func (f *fleetFlags) run(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub
 	}
 	return repeatFrames(ctx, out, f.asJSON, f.interval, func() string {
 		if !f.asJSON {
-			return fitTerminal(out, time.Now().Format(time.DateTime)+"\n"+f.view(hub).String())
+			return fitTerminal(out, time.Now().UTC().Format(time.DateTime)+" UTC\n"+f.view(hub).String())
 		}
 		line, _ := json.Marshal(f.view(hub)) // strings and integers always encode
 		return string(line) + "\n"

@@ -46,7 +46,7 @@ the configuration says how a URL is reached.`,
 	var archive offline.Archive
 	cmd.Flags().StringVar(&archive.Place, "archive", "", "the continuous archive, as a directory or an s3:// `URL`")
 	moment := cmd.Flags().String("time", "", "with --archive, the `TIME` to restore; the default is the newest")
-	cmd.Flags().StringVar(&archive.Chain, "chain", "", "with --archive, the `ID` of a chain, if several clusters have written there")
+	cmd.Flags().StringVar(&archive.Chain, "chain", "", "with --archive, the `ID` of a chain, if several clusters have written there or a time occurred twice")
 	list := cmd.Flags().Bool("list", false, "with --dir or --archive, only list what can be restored")
 	configuration := configFlag(cmd, "the configuration `FILE` of the new member (default: /etc/holdfast/holdfast.toml)")
 	identity := cmd.Flags().String("identity", "", "the `FILE` of age-keygen with the secret key of an encrypted backup")

@@ -41,7 +41,7 @@ one-node cluster on loopback. Flags override the configuration. SIGHUP reloads i
 			overrides.LogLevel = "debug"
 		}
 		settings := config.Log{Format: overrides.LogFormat}
-		cfg, err := config.Load(file(), overrides, checkOverlay)
+		cfg, err := config.Load(file(), overrides, checkOverlays)
 		if err == nil {
 			settings = cfg.Log
 		} else {

@@ -119,7 +119,7 @@ func statusFrame(address string, asJSON bool) string {
 		if err != nil {
 			fmt.Fprintln(&status, err)
 		}
-		return time.Now().Format(time.DateTime) + "\n" + status.String()
+		return time.Now().UTC().Format(time.DateTime) + " UTC\n" + status.String()
 	}
 	if err == nil {
 		err = json.Compact(&line, status.Bytes())

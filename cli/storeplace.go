@@ -7,69 +7,128 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"holdfast/internal/host/mounts"
 	"holdfast/internal/host/shell"
 	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 	"holdfast/node/config"
 )
 
-// erasedDirectories are emptied by the system: at a boot, by age, at a logout, or when the service stops.
-var erasedDirectories = []string{"/tmp", "/var/tmp", "/dev/shm", "/run/user"}
+// place is a directory that must keep data.
+type place struct {
+	key, name, dir string
+	// isNeeded is true if the node does not start without it.
+	isNeeded bool
+	// isAdopted is true if a unit gives it to the service's account.
+	isAdopted bool
+}
 
-// checkStorePlace returns a check for config.Load that finds a store which the node cannot write, or
-// which the system may erase. It writes nothing. file is the configuration.
-func checkStorePlace(file string) func(*config.Config) {
+// placesOf returns the store, the archive and the nightly backups, as far as a configuration has them.
+func placesOf(cfg *config.Config, file string) []place {
+	all := []place{{key: "store", name: "store", dir: cfg.Store, isNeeded: true,
+		isAdopted: sitepath.IsWithin(cfg.Store, unit.StateDirectory) || cfg.RAMDiskMB > 0}}
+	if cfg.Archive != nil && cfg.Archive.Dir != "" && !strings.Contains(cfg.Archive.Dir, "://") {
+		files, _ := os.ReadDir(cfg.Archive.Dir) // the unit of `holdfast deploy` adopts only an empty directory
+		isEmpty := !slices.ContainsFunc(files, func(f fs.DirEntry) bool { return f.Name() != "lost+found" })
+		isStaged := !unit.Reads(file)
+		all = append(all, place{key: "archive.dir", name: "archive", dir: cfg.Archive.Dir, isAdopted: isEmpty && (isStaged || unit.HasStorageFile())})
+	}
+	if unit.Reads(file) && unit.ReadBackupTimer().Name != "" {
+		all = append(all, place{key: "store", name: "directory of the backups", dir: unit.BackupDirectory, isAdopted: true})
+	}
+	return all
+}
+
+// checkPlaces returns a check for config.Load that finds a place which is not mounted, which the system may erase, or
+// which the node cannot write. It writes nothing. file is the configuration.
+func checkPlaces(file string) func(*config.Config) {
 	return func(cfg *config.Config) {
-		existing, info := nearestExisting(cfg.Store)
-		if info == nil || existing == cfg.Store && !info.IsDir() {
-			return // other checks report these
-		}
-		if erased := erasedParent(cfg.Store); erased != "" {
-			cfg.Warn("store", "the store %s is below %s, and the system may erase this directory; use a directory such as %s, or mount a tmpfs there for a RAM disk",
-				cfg.Store, erased, unit.StateDirectory)
-		}
-		owner := info.Sys().(*syscall.Stat_t).Uid
-		switch err := checkWritable(existing, info); {
-		case err == nil:
-			ownedByUnit := sitepath.IsWithin(cfg.Store, unit.StateDirectory) || cfg.RAMDiskMB > 0
-			if os.Geteuid() == 0 && sitepath.IsWithin(file, unit.ConfigDirectory()) && !ownedByUnit && !serviceCanWrite(info) {
-				cfg.Warn("store", "the account %[1]s cannot write the store, so the service will not start; run `install -d -o %[1]s -g %[1]s -m 700 %[2]s`",
-					serviceAccount, shell.Path(cfg.Store))
+		for _, p := range placesOf(cfg, file) {
+			if err := mounts.Check(p.dir); err != nil {
+				cfg.Warn(p.key, "the disk of the %s %s is missing: %v", p.name, p.dir, err)
+				continue
 			}
-		case !errors.Is(err, fs.ErrPermission):
-			cfg.Complain("store", "the node cannot write its store %s: %v; choose another directory, or mount the disk for writing", cfg.Store, err)
-		case sitepath.IsWithin(cfg.Store, unit.StateDirectory): // systemd creates it for the service's account
-		case owner != 0 && int(owner) != os.Geteuid() && existing == cfg.Store:
-			cfg.Warn("store", "this account cannot write the store %s, which belongs to uid %d; run the node as that account", cfg.Store, owner)
-		default:
-			cfg.Complain("store", "this account cannot write the store %s: %v; give the directory to the node's account, and run the check as that account", cfg.Store, err)
+			p.checkErased(cfg)
+			p.checkOverlay(cfg)
+			p.checkAccess(cfg, file)
 		}
 	}
 }
 
-// erasedParent returns the one of erasedDirectories that holds the store, or "".
-func erasedParent(store string) string {
-	existing, _ := nearestExisting(store)
+func (p place) checkErased(cfg *config.Config) {
+	switch erased := erasedParent(p.dir); {
+	case erased != "" && p.isNeeded:
+		cfg.Warn(p.key, "the store %s is below %s, and the system may erase this directory; use a directory such as %s, or mount a tmpfs there for a RAM disk",
+			p.dir, erased, unit.StateDirectory)
+	case erased != "":
+		cfg.Warn(p.key, "the %s %s is below %s, and the system may erase this directory; put it on a disk that keeps its files", p.name, p.dir, erased)
+	case p.dir == unit.BackupDirectory && (&config.Config{Store: p.dir}).StoreInMemory(): // config.Load reports the archive
+		cfg.Warn(p.key, "the %s %s is on a RAM disk, so a power failure takes it away; mount a disk there", p.name, p.dir)
+	}
+}
+
+func (p place) checkAccess(cfg *config.Config, file string) {
+	existing, info := nearestExisting(p.dir)
+	if info == nil || (p.isNeeded && existing == p.dir && !info.IsDir()) {
+		return // other checks report these
+	}
+	report, result := cfg.Warn, "it keeps nothing"
+	if p.isNeeded {
+		report, result = cfg.Complain, "the service will not start"
+	}
+	isForService := sitepath.IsWithin(file, unit.ConfigDirectory())
+	owner := info.Sys().(*syscall.Stat_t).Uid
+	switch err := checkWritable(existing, info); {
+	case err == nil:
+		if os.Geteuid() == 0 && isForService && !p.isAdopted && !serviceCanWrite(info) {
+			cfg.Warn(p.key, "the account %[1]s cannot write the %[3]s, so %[4]s; run `install -d -o %[1]s -g %[1]s -m 700 %[2]s`",
+				serviceAccount, shell.Path(p.dir), p.name, result)
+		}
+	case !errors.Is(err, fs.ErrPermission):
+		report(p.key, "the node cannot write its %s %s: %v; choose another directory, or mount the disk for writing", p.name, p.dir, err)
+	case sitepath.IsWithin(p.dir, unit.StateDirectory), p.dir == unit.BackupDirectory: // a unit creates it for the service's account
+	case owner != 0 && int(owner) != os.Geteuid() && existing == p.dir:
+		cfg.Warn(p.key, "this account cannot write the %s %s, which belongs to uid %d; run the node as that account", p.name, p.dir, owner)
+	default:
+		report(p.key, "this account cannot write the %s %s: %v; give the directory to the node's account, and run the check as that account", p.name, p.dir, err)
+	}
+}
+
+// erasedParent returns the one of mounts.Erased that holds a directory, or "".
+func erasedParent(dir string) string {
+	existing, _ := nearestExisting(dir)
 	resolved, _ := filepath.EvalSymlinks(existing)
-	for _, erased := range erasedDirectories {
-		if sitepath.IsWithin(store, erased) || resolved != "" && sitepath.IsWithin(resolved, erased) {
+	for _, erased := range mounts.Erased {
+		if sitepath.IsWithin(dir, erased) || resolved != "" && sitepath.IsWithin(resolved, erased) {
 			return erased
 		}
 	}
 	return ""
 }
 
-// checkOverlay is a check for config.Load that warns of a store which looks durable and may not be.
-// overlayfs does not report the type of the file system that takes its writes. A store in one of
-// erasedDirectories is temporary on any file system.
-func checkOverlay(cfg *config.Config) {
-	if onOverlay(cfg.Store) && erasedParent(cfg.Store) == "" {
-		cfg.Warn("store", "the store %s is on overlayfs, so a reboot or a new container may erase it; mount a disk or a volume there, or a tmpfs for a RAM disk", cfg.Store)
+// checkOverlays is the part of checkPlaces that a start makes.
+func checkOverlays(cfg *config.Config) {
+	for _, p := range placesOf(cfg, "") {
+		p.checkOverlay(cfg)
+	}
+}
+
+// checkOverlay warns of a place which looks durable and may not be. overlayfs does not report the type of the file
+// system that takes its writes. A place in one of mounts.Erased is temporary on any file system.
+func (p place) checkOverlay(cfg *config.Config) {
+	remedy := "mount a disk or a volume there"
+	if p.isNeeded {
+		remedy += ", or a tmpfs for a RAM disk"
+	}
+	if onOverlay(p.dir) && erasedParent(p.dir) == "" {
+		cfg.Warn(p.key, "the %s %s is on overlayfs, so a reboot or a new container may erase it; %s", p.name, p.dir, remedy)
 	}
 }
 

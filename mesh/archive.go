@@ -3,6 +3,7 @@ package mesh
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -34,7 +35,17 @@ type Archive struct {
 	// Epoch is the highest founding epoch that the archive has had. It stays when End falls because of
 	// corruption. It is at least 1 for an archive that is not empty, even if nothing of it can be read.
 	Epoch uint64
+
+	// Doubt says why the member may have an archive that it cannot describe, and the remedy. Such a member takes no
+	// part in the founding of an empty cluster. OtherSecret is true if the archive was written under another secret.
+	// Only the member itself knows these two.
+	Doubt       string
+	OtherSecret bool
 }
+
+// unproven is added to the date in the description of an archive with another secret. The cluster may have changed its
+// secret while it had no store, or the archive is that of a namesake. So it counts as older than all others.
+const unproven = math.MinInt64
 
 func (a *Archive) usable() bool { return a.End.Index > 0 }
 
@@ -102,11 +113,20 @@ func newRestorer(e *env, j *joiner) *restorer {
 // pursue renews the description that this member's messages carry, and reports whether it has changed.
 func (r *restorer) pursue() bool {
 	before := r.members.archive
-	r.members.archive = r.own
+	r.members.archive = r.described()
 	if r.outdated() {
 		r.members.archive.End = Position{}
 	}
 	return r.members.archive != before
+}
+
+func (r *restorer) described() Archive {
+	a := r.own
+	if a.OtherSecret && a.usable() {
+		a.Date += unproven
+	}
+	a.Doubt, a.OtherSecret = "", false
+	return a
 }
 
 // forgetReplacedLog notices that a snapshot has taken the place of the staged log. The core calls it as soon as the
@@ -118,7 +138,7 @@ func (r *restorer) forgetReplacedLog() { r.staged = r.staged && !r.joiner.stagin
 func (r *restorer) outdated() bool {
 	return r.log.LastIndex > 0 && !r.off.archiveDates && slices.ContainsFunc(r.members.peers, func(p *peer) bool {
 		unrelated := p.archive.usable() && r.log.lastOf(p.archive.End.Lineage) == 0
-		return unrelated && r.members.lists(p.name) && p.archive.Date > r.own.Date
+		return unrelated && r.members.lists(p.name) && p.archive.Date > r.described().Date
 	})
 }
 
@@ -197,6 +217,17 @@ func (l *memberList) rankArchives(p *prospect) {
 // fromArchive reports whether the founding would continue an archive.
 func (p *prospect) fromArchive() bool { return p.archive.usable() && p.best.Blank() }
 
+// doubt returns the reason why this member takes no part in the founding of an empty cluster, or "".
+func (e *env) doubt() string {
+	if !e.local.Blank() || e.options.Archive.Doubt == "" || e.off.archiveDoubt {
+		return ""
+	}
+	return fmt.Sprintf("%s waits for its archive, so that the cluster does not start empty: %s", e.options.Self, e.options.Archive.Doubt)
+}
+
+// isEmpty reports whether the founding would begin an empty cluster.
+func (p *prospect) isEmpty() bool { return p.best.Blank() && !p.archive.usable() }
+
 // newerArchive describes an archive that is ahead of the best survivor, or returns "".
 func (p *prospect) newerArchive() string {
 	if p.best.Blank() || p.best.restored() || !p.archive.End.isAfter(Position{p.best.Lineage, p.best.LastIndex}) {
@@ -226,4 +257,4 @@ func (a *attempt) unarchived() []string {
 	return names
 }
 
-func formatDate(nanos int64) string { return time.Unix(0, nanos).UTC().Format(time.RFC3339) }
+func formatDate(nanos int64) string { return time.Unix(0, nanos&^unproven).UTC().Format(time.RFC3339) }

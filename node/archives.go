@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
 	"holdfast/node/config"
 	"holdfast/node/internal/process/host"
+	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/recovery/archive"
 	"holdfast/node/internal/recovery/archive/objects"
 	"holdfast/node/internal/recovery/backup"
@@ -30,7 +32,9 @@ const (
 type archives struct {
 	own, shared *archive.Writer // of dir and url; each may be nil
 	all         []*archive.Writer
-	orderly     bool // the node is stopping in order; the loop owns it
+	local       *archive.Local // of dir; may be nil
+	secret      string         // archive.Position.Secret; the loop owns it
+	orderly     bool           // the node is stopping in order; the loop owns it
 }
 
 // refusePlainUpload keeps the data of an encrypted store from leaving the site in plain text.
@@ -68,8 +72,11 @@ func (n *Node) openArchives() {
 	common.RecentBytes = host.BufferBytes(16<<20, host.UsableMemory())
 	if cfg.Dir != "" {
 		opt := common
-		opt.Store = objects.Dir{Path: cfg.Dir, Reserve: objects.ReserveFor(cfg.Dir, n.config.Store)}
-		opt.Recipients, opt.Logger = archive.StoreRecipients(n.keys.Current), n.logger.With("archive", cfg.Dir)
+		local := n.newLocalArchive()
+		dir := objects.Dir{Path: cfg.Dir, Reserve: objects.ReserveFor(cfg.Dir, n.config.Store), Mounted: local.Mounted}
+		opt.Store, opt.Free, opt.Written = dir, dir.Free, local.Expect
+		opt.Recipients, opt.Logger = archive.StoreRecipients(n.keys.Current), local.Logger
+		n.archives.local, n.archives.secret = local, local.Secrets[0]
 		if cfg.URL == "" {
 			opt.BytesPerSecond = cfg.MaxBytesPerSecond
 		}
@@ -91,13 +98,34 @@ func (n *Node) openArchives() {
 	n.observer.WatchArchives(n.archives.own, n.archives.shared)
 }
 
+// markSuffix follows the name of the configuration file in the name of archive.Local.Mark.
+const markSuffix = ".archived"
+
+func (n *Node) newLocalArchive() *archive.Local {
+	cfg := n.config
+	secret, _ := cfg.Secret() // the mesh has read both
+	previous, _ := cfg.PreviousSecret()
+	dir, _ := filepath.Abs(cfg.Archive.Dir)
+	local := &archive.Local{Dir: dir, Keys: n.keys, Logger: n.logger.With("archive", cfg.Archive.Dir),
+		Cluster: cfg.Cluster.Name, Secrets: []string{archive.Fingerprint(secret), archive.Fingerprint(previous)}}
+	if files := cfg.Files(); len(files) > 0 {
+		local.Mark = files[0] + markSuffix
+	}
+	return local
+}
+
+// prepareArchives lets the member's own archive record a new secret.
+func (n *Node) prepareArchives(next *config.Config) (reload.Change, error) {
+	secret, _ := next.Secret() // preparePeers has read it
+	return reload.Change{Apply: func() error { return n.call(func() { n.archives.secret = archive.Fingerprint(secret) }) }}, nil
+}
+
 // localArchive returns the archive from which the member can return after a blackout, or nil.
 func (n *Node) localArchive() member.LocalArchive {
-	cfg := n.config.Archive
-	if cfg == nil || cfg.Dir == "" {
+	if n.archives.local == nil {
 		return nil
 	}
-	return archive.Local{Dir: cfg.Dir, Keys: n.keys, Logger: n.logger.With("archive", cfg.Dir)}
+	return n.archives.local
 }
 
 // holds implements member.Options.Archives.
@@ -130,7 +158,7 @@ func (n *Node) followArchives() {
 	p := archive.Position{
 		Store: n.member.Store(), Applied: state.Applied(), LiveBytes: state.LiveBytes(),
 		Open: raft.Open && raft.Leader.Name != "", Leads: raft.Role == replication.Leader,
-		Date: n.member.LogTime() + offset, DateOffset: offset,
+		Date: n.member.LogTime() + offset, DateOffset: offset, Secret: n.archives.secret,
 	}
 	p.AppliedBytes, p.SpareBytes, p.Short = n.member.LogGrowth()
 	for _, w := range n.archives.all {

@@ -43,7 +43,7 @@ func TestCheckReadsTheInclude(t *testing.T) {
 		"mqtt { port: 1883 }":                   "",
 		"authorization {":                       "nats.conf",
 		"operator: " + operatorToken:            "operator needs a resolver",
-		"http: 8222":                            "monitor.listen (127.0.0.1:8222) and http of nats.include (127.0.0.1:8222) are the same port",
+		"http: 8222":                            "monitor.listen (127.0.0.1:8222) and http of nats.include (127.0.0.1:8222) are the same port: this node needs both; remove that port",
 		"leafnodes { port: 4222 }":              "nats.listen (127.0.0.1:4222) and leafnodes of nats.include (0.0.0.0:4222) are the same port",
 		"no_auth_user: nobody":                  "nobody",
 		"cluster { name: a }\ngateway { name: b, port: 7222 }": `gateway.name is "b", and must be the name of the cluster, "a"`,

@@ -19,10 +19,14 @@ type Continuation struct {
 	Batch func(level int) []byte
 	// Ended gets the end of the restored log, which an Export of the new store needs.
 	Ended func(Extent)
+	// Checkpoint, unless nil, replaces that of the snapshot. Its Index is that of the last entry of Next, Puts has all its
+	// pairs, and Dead lists in ascending order the entries that the restore leaves out. Only Stamp counts beside these.
+	Checkpoint *protocol.Checkpoint
 }
 
 // Fill writes a whole snapshot, and the entries of Continuation.Next behind it. The caller then calls Finish.
 func (g *Stage) Fill(chunks Chunks, c Continuation) error {
+	g.later = c.Checkpoint
 	if err := eachChunk(chunks, g.Write); err != nil {
 		return err
 	}
@@ -41,7 +45,10 @@ func (g *Stage) Fill(chunks Chunks, c Continuation) error {
 			return err
 		}
 	}
-	return nil
+	if g.later == nil {
+		return nil
+	}
+	return g.attempt(g.adoptCheckpoint)
 }
 
 // appendRestoredFounding names the new lineage after the log's last entry and the batch. So restored stores have the same
@@ -77,7 +84,7 @@ func (g *Stage) appendEntry(entry *protocol.Entry) error {
 		for piece := range layout.Pieces(stored.Size) {
 			from, to := layout.PieceSpan(stored.Size, piece)
 			key = layout.AppendPieceKey(key[:0], stored.Key(piece))
-			if err := g.builder.Piece(key, stored.Data[from:to]); err != nil {
+			if err := g.sink().Piece(key, stored.Data[from:to]); err != nil {
 				return err
 			}
 		}
@@ -102,7 +109,14 @@ func (g *Stage) describeEntry(entry *protocol.Entry) error {
 		if err != nil {
 			return err
 		}
-		end.Foundings = append(end.Foundings, founding)
+		end.Foundings, end.Configuration = append(end.Foundings, founding), protocol.NewConfiguration(founding.Voter)
+	}
+	if entry.Kind == protocol.KindConfig {
+		configuration, err := protocol.DecodeConfiguration(entry.Data)
+		if err != nil {
+			return err
+		}
+		end.Configuration = configuration
 	}
 	if entry.Kind == protocol.KindBump {
 		epoch, err := protocol.DecodeEpoch(entry.Data)

@@ -128,7 +128,7 @@ func splitMissing(path string) (existing string, missing []string) {
 
 // Restore makes a snapshot the store of a directory that has none. All entries of the snapshot must
 // be released. The log gets one more entry, a protocol.RestoredFounding, so the store belongs to no
-// running cluster. Bytes is as for CheckRestore.
+// running cluster. Bytes is as for CheckRestore, or zero if it is not known.
 //
 // After an error the directory is as it was, or missing again. A crash leaves the whole store or none.
 func Restore(path string, owner Owner, opt Options, bytes int64, next Chunks) error {
@@ -156,7 +156,7 @@ func (c Continuation) Restore(path string, owner Owner, opt Options, bytes int64
 		return errors.Join(hasStore(path), d.Close())
 	}
 	err = d.restore(next, c)
-	if errors.Is(err, ErrDiskFull) {
+	if errors.Is(err, ErrDiskFull) && bytes > 0 {
 		err = fmt.Errorf("%w; the store needs at least %d MiB", err, mebibytes(restoredBytes(bytes)))
 	}
 	if err != nil {

@@ -19,8 +19,9 @@ type Stage struct {
 	path    string
 	builder *builder // nil: discarded, or it has become a store
 	intake  snapshot.Intake
-	whole   bool  // Finish succeeded
-	err     error // the first failure; the copy is void
+	later   *protocol.Checkpoint // Continuation.Checkpoint
+	whole   bool                 // Finish succeeded
+	err     error                // the first failure; the copy is void
 }
 
 // Manifest says what a staged copy holds.
@@ -56,7 +57,7 @@ func (g *Stage) Write(chunk []byte) error {
 		if err := g.builder.opt.disk.Ask("commit", g.path); err != nil {
 			return err
 		}
-		return g.intake.Chunk(chunk, g.builder)
+		return g.intake.Chunk(chunk, g.sink())
 	})
 }
 

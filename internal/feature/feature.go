@@ -65,7 +65,8 @@ const (
 
 // Level 7 came with release 0.7.
 const (
-	Ledgers = 7 // command: a stream keeps its refusals and the losses of removed consumers; checkpoint values get version 9
+	Ledgers     = 7 // command: a stream keeps its refusals and the losses of removed consumers; checkpoint values get version 9
+	NoticesFile = 7 // store: the file that counts for how long the losses of an archive have shown
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.

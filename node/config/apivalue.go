@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/host/timetext"
 	"holdfast/node/internal/serving/definition"
 )
 
@@ -148,7 +149,7 @@ func (d *decoder) date(path string, value any) time.Time {
 		return date
 	}
 	text, _ := value.(string)
-	date, err := time.Parse(time.RFC3339Nano, text)
+	date, err := timetext.Parse(text)
 	if err != nil {
 		d.complain(path, "%s must be a date with a time and a zone, such as 2026-01-31T08:00:00Z", lastKey(path))
 	}

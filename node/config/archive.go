@@ -41,9 +41,14 @@ type Archive struct {
 	PathStyle       bool   `toml:"path_style"`
 }
 
-func (a *Archive) complete() {
-	if a != nil {
-		a.Interval, a.Keep = cmp.Or(a.Interval, DefaultArchiveInterval), cmp.Or(a.Keep, DefaultArchiveKeep)
+// completeArchive leaves a zero that the file has, so that the check refuses it.
+func (c *Config) completeArchive() {
+	a := c.Archive
+	if a != nil && c.source.lines["archive.interval"] == 0 {
+		a.Interval = cmp.Or(a.Interval, DefaultArchiveInterval)
+	}
+	if a != nil && c.source.lines["archive.keep"] == 0 {
+		a.Keep = cmp.Or(a.Keep, DefaultArchiveKeep)
 	}
 }
 
@@ -61,7 +66,9 @@ func (c *Config) checkArchive() {
 	if a.Interval < minArchiveInterval {
 		c.source.complain("archive.interval", "archive.interval = %q: must be at least %s", a.Interval, minArchiveInterval)
 	}
-	if a.Keep < a.Interval {
+	if a.Keep == 0 {
+		c.source.complain("archive.keep", "archive.keep must not be zero; write how far back a restore must go, such as \"14d\", or \"3650d\" to keep as much as fits")
+	} else if a.Keep < a.Interval {
 		c.source.complain("archive.keep", "archive.keep = %q: must be at least archive.interval, which is %s", a.Keep, a.Interval)
 	}
 	if a.MaxBytesPerSecond != 0 && a.MaxBytesPerSecond < minArchiveRate {

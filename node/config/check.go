@@ -344,7 +344,11 @@ func (c *Config) compare(listeners []listener, b listener) {
 		if c.source.lines[a.key] > c.source.lines[b.key] || c.source.flags[a.key] != "" {
 			later = a.key
 		}
-		c.source.complain(later, "%s (%s) and %s (%s) are the same port: this node needs both", a.label, a.address, b.label, b.address)
+		remedy := "change one of them"
+		if a.key == "monitor.listen" && b.key == "nats.include" {
+			remedy = "remove that port from the included file, or move Holdfast's own monitor, for example with listen = \"127.0.0.1:8223\" in the table [monitor]"
+		}
+		c.source.complain(later, "%s (%s) and %s (%s) are the same port: this node needs both; %s", a.label, a.address, b.label, b.address, remedy)
 	}
 }
 

@@ -283,7 +283,7 @@ func (c *Config) complete() {
 	c.ScrubMBPerSecond = cmp.Or(c.ScrubMBPerSecond, DefaultScrubMBPerSecond)
 	c.Quarantine.Stores = cmp.Or(c.Quarantine.Stores, DefaultQuarantineStores)
 	c.Quarantine.MB = cmp.Or(c.Quarantine.MB, DefaultQuarantineMB)
-	c.Archive.complete()
+	c.completeArchive()
 	if len(c.Cluster.Members) == 0 {
 		fill(&c.Name, DefaultName)
 		fill(&c.Cluster.Name, DefaultCluster)

@@ -24,6 +24,10 @@ func (d *decoder) path(key, written string) string {
 		}
 		return file.Find(path).Path
 	}
+	if key == "archive.dir" && strings.Contains(written, "://") {
+		d.source.unusable(key, "archive.dir = %q is a URL, but must be a directory; for a bucket, write url = \"s3://BUCKET/PREFIX\" instead", written)
+		return written
+	}
 	expanded, err := d.source.expand(trimBlanks(written))
 	if expanded != written || err != nil {
 		// The first release took every path literally. A node must not lose sight of its store.

@@ -5,13 +5,14 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/mesh"
+	"holdfast/node/member/internal/tick"
 	"holdfast/node/replica"
 	"holdfast/wal"
 )
 
 // LocalArchive is the member's own archive, from which a cluster returns that has lost all its stores (rule P13).
 type LocalArchive interface {
-	// Describe is called when a session begins on a blank store.
+	// Describe is called when a session begins on a blank store, and again while its result has a doubt.
 	Describe() mesh.Archive
 	// Stager returns a function that reads as much of the archive as is intact into a new stage of the directory. It
 	// runs beside the loop, until cancel is called. The stage is nil if nothing is intact. An error is one that is not
@@ -35,7 +36,9 @@ func (m *Member) describeArchive(blank bool) mesh.Archive {
 	switch {
 	case archive == nil:
 	case blank:
-		return m.verifyStop(archive.Describe())
+		found := m.verifyStop(archive.Describe())
+		m.doubt = found.Doubt
+		return found
 	case !m.stopCleared:
 		err := archive.SetStop(mesh.Position{})
 		m.stopCleared = err == nil
@@ -44,6 +47,18 @@ func (m *Member) describeArchive(blank bool) mesh.Archive {
 		}
 	}
 	return mesh.Archive{}
+}
+
+// doubtTicks is the pause between two looks at an archive that is in doubt.
+const doubtTicks = 2 * tick.PerSecond
+
+// watchDoubt begins a new session when the archive for which a blank member waits has changed.
+func (m *Member) watchDoubt() {
+	s := m.session
+	waits := m.doubt != "" && s.identity.Lineage.Blank() && !s.receiver.Active()
+	if waits && m.ticks%doubtTicks == 0 && m.options.LocalArchive.Describe().Doubt != m.doubt {
+		m.Reopen()
+	}
 }
 
 // verifyStop drops the record of an orderly stop if the member cannot change it. The member may then have failed to

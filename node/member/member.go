@@ -42,6 +42,8 @@ type Member struct {
 	outlived protocol.StoreID
 	// stopCleared is true once the LocalArchive has no record of an orderly stop.
 	stopCleared bool
+	// doubt is the mesh.Archive.Doubt of the last blank store.
+	doubt string
 	// failed says why no further session could begin.
 	failed error
 }
@@ -219,6 +221,7 @@ func (m *Member) Tick() {
 		m.admitMemory(m.ticks%memory.ReportTicks == 0)
 		m.awaitNetwork()
 		m.session.tick()
+		m.watchDoubt()
 	}
 }
 

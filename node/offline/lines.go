@@ -9,11 +9,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"holdfast/internal/host/timetext"
 )
 
 // Export calls fn with every line of an export, until that returns an error.
@@ -121,18 +122,16 @@ func decodeLine(text []byte) (*Line, error) {
 	return line, nil
 }
 
-// writtenTime is a time as in RFC 3339, or as other tools rewrite it: with a blank before the
-// hour, or without a colon in the offset.
+// writtenTime is a time as in RFC 3339, or as other tools rewrite it.
 type writtenTime time.Time
 
 func (t *writtenTime) UnmarshalText(text []byte) error {
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700"} {
-		if parsed, err := time.Parse(layout, strings.Replace(string(text), " ", "T", 1)); err == nil {
-			*t = writtenTime(parsed)
-			return nil
-		}
+	parsed, err := timetext.Parse(string(text))
+	if err != nil {
+		return fmt.Errorf("the time %q is not like 2006-01-02T15:04:05Z", text)
 	}
-	return fmt.Errorf("the time %q is not like 2006-01-02T15:04:05Z", text)
+	*t = writtenTime(parsed)
+	return nil
 }
 
 // objectReader splits a text into JSON objects, and counts its lines.

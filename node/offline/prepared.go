@@ -112,7 +112,7 @@ func (a Archive) Prepare(ctx context.Context, report io.Writer) (_ *Prepared, er
 	t := &temporaryStore{path: path}
 	t.owner, t.options = Destination{Cluster: "restored", Member: "restored", Key: key}.store()
 	t.state, err = r.Restore(ctx, a.goal(), archive.Destination{
-		Directory: path, Owner: t.owner, Options: t.options, ResumeAt: time.Now(), Ended: func(end wal.Extent) { t.end = end },
+		Directory: path, Owner: t.owner, Options: t.options, ResumeAt: time.Now(), Condense: true, Ended: func(end wal.Extent) { t.end = end },
 	})
 	if errors.Is(err, wal.ErrDiskFull) {
 		err = fmt.Errorf("%w; set TMPDIR to a directory with more space", err)

@@ -58,6 +58,8 @@ var coreLayers = map[string]layer{
 	"internal/host/printable":     {pure: true},
 	"internal/host/unit/unitpath": {pure: true},
 	"internal/host/unit":          {imports: []string{"internal/host/unit/unitpath"}},
+	"internal/host/mounts":        {},
+	"internal/host/timetext":      {},
 	"internal/host/atomicfile":    {},
 	"internal/tomltext":           {pure: true},
 	featureList:                   {pure: true, imports: []string{"protocol"}},

@@ -20,7 +20,7 @@ var nodeLayers = map[string]layer{
 		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", recovery + "archive", recovery + "archive/objects",
 	}},
 
-	serving + "httpapi": {imports: []string{
+	serving + "httpapi": {imports: []string{"internal/host/timetext",
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", status + "nodestatus", "internal/header",
 		serving + "httpapi/listener", serving + "httpapi/logins", serving + "reserved", serving + "rights",
 		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/workmeter", status + "findings",
@@ -44,12 +44,12 @@ var nodeLayers = map[string]layer{
 	}},
 	process + "reload": {imports: []string{"node/config", process + "host"}},
 
-	recovery + "archive":          {imports: []string{"internal/host/atomicfile", "internal/feature", "mesh", "node/config", "node/machine", recovery + "archive/objects", recovery + "backup", "protocol", "wal"}},
+	recovery + "archive":          {imports: []string{"internal/host/atomicfile", "internal/host/mounts", "internal/feature", "mesh", "node/config", "node/machine", recovery + "archive/objects", recovery + "backup", "protocol", "wal"}},
 	recovery + "archive/objects":  {imports: []string{"internal/host/atomicfile"}},
 	recovery + "backup":           {imports: []string{"internal/host/atomicfile", "node/machine", "protocol", "wal"}},
 	status + "bugreport":          {imports: []string{"node/config", status + "monitorclient", "wal"}},
 	status + "collect/peerreport": {imports: []string{recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus"}},
-	status + "collect/statusbuilder": {imports: []string{"internal/host/unit/unitpath",
+	status + "collect/statusbuilder": {imports: []string{"internal/host/mounts", "internal/host/unit/unitpath",
 		"internal/health", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", embedding + "natsembed", status + "collect/peerreport",
 		recovery + "archive", status + "collect/streamstats", status + "collect/workmeter", status + "monitor", status + "monitor/metrics",
 		status + "monitor/statuspage", status + "nodestatus", process + "certs", process + "host", process + "peering",

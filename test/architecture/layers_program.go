@@ -3,12 +3,12 @@ package architecture
 // programLayers are the public packages beside node, the commands and the test harnesses.
 var programLayers = map[string]layer{
 	"node/bus":             {imports: []string{"internal/header", "node/internal/embedding/natsprivate", "node/internal/serving/reserved", serving + "rights"}},
-	"node/config":          {imports: []string{"internal/host/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal"}},
+	"node/config":          {imports: []string{"internal/host/timetext", "internal/host/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/host/bitrot": {},
 	"node/demo":            {imports: []string{"internal/host/bitrot", "node", "node/config"}},
-	"node/offline":         {imports: []string{"internal/header", recovery + "archive", recovery + "archive/objects", recovery + "backup", "node/config", "node/machine", "protocol", "wal"}},
+	"node/offline":         {imports: []string{"internal/host/timetext", "internal/header", recovery + "archive", recovery + "archive/objects", recovery + "backup", "node/config", "node/machine", "protocol", "wal"}},
 	"":                     {imports: []string{"cli"}}, // main
-	"cli": {imports: []string{"internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
+	"cli": {imports: []string{"internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
 		"internal/sites/fleet", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",
 		"cli/internal/migrate", "cli/internal/migrate/jsclient", "cli/internal/migrate/natsstore", "cli/internal/migrate/streaming"}},
 

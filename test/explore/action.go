@@ -50,13 +50,14 @@ const (
 	Blackout // all members lose their stores and start; k: after orderly stops
 	Rot      // the last entry of a's archive becomes unreadable; k: the archive is gone
 	Read     // a has read its archive
+	Mount    // the disk of a's archive goes; k: it comes back
 	opCount
 )
 
 var opNames = [opCount]string{
 	"deliver", "deliver-one", "duplicate", "lose", "beat", "timeout", "perform", "begin", "copy", "switch", "propose", "compact", "crash", "start",
 	"wipe", "return", "stall", "unstall", "cut", "heal", "hold", "release", "park", "unpark", "found", "discard", "image", "rollback", "edit", "edit-all",
-	"backup", "restore", "rename", "archive", "shutdown", "blackout", "rot", "read",
+	"backup", "restore", "rename", "archive", "shutdown", "blackout", "rot", "read", "mount",
 }
 
 // Action is one step.
@@ -233,6 +234,8 @@ func (w *World) applyFault(a Action) bool {
 		return w.Rot(i, a.K > 0)
 	case Read:
 		return w.Read(i)
+	case Mount:
+		return w.Mount(i, a.K > 0)
 	}
 	return true
 }

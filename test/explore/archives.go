@@ -14,8 +14,10 @@ type archive struct {
 	entries  []protocol.Entry // never changed in place
 	readable int              // how many of them are intact; only a reading shows that
 	stop     mesh.Position
-	reading  bool
-	staged   []protocol.Entry
+	// unmounted hides the archive from the next process. Foreign says that it was written under another secret.
+	unmounted, foreign bool
+	reading            bool
+	staged             []protocol.Entry
 }
 
 // dateOf stands for the date of a log's end: the place of its last write among all acknowledged ones.
@@ -30,11 +32,14 @@ func (j *judge) dateOf(entries []protocol.Entry) int64 {
 
 // describeArchive is what a starting member finds in its archive. A store with data ends an orderly stop.
 func (w *World) describeArchive(n *node) mesh.Archive {
+	n.archive.reading, n.archive.staged = false, nil
+	if n.archive.unmounted {
+		return mesh.Archive{Doubt: "its disk is not mounted"}
+	}
 	if !n.store.identity.Lineage.Blank() {
 		n.archive.stop = mesh.Position{}
 	}
-	n.archive.reading, n.archive.staged = false, nil
-	found := mesh.Archive{Stop: n.archive.stop, Date: w.judge.dateOf(n.archive.entries)}
+	found := mesh.Archive{OtherSecret: n.archive.foreign, Stop: n.archive.stop, Date: w.judge.dateOf(n.archive.entries)}
 	if count := len(n.archive.entries); count > 0 {
 		found.End = mesh.Position{Lineage: n.archive.entries[count-1].Lineage, Index: uint64(count)}
 	}
@@ -44,7 +49,7 @@ func (w *World) describeArchive(n *node) mesh.Archive {
 // Archive brings a member's archive up to its applied log.
 func (w *World) Archive(i int) bool {
 	n := w.nodes[i]
-	if !n.up || n.applied == 0 || n.applied > n.store.Last() {
+	if !n.up || n.archive.unmounted || n.applied == 0 || n.applied > n.store.Last() {
 		return false
 	}
 	entries := n.store.entries[:n.applied:n.applied]
@@ -52,7 +57,7 @@ func (w *World) Archive(i int) bool {
 		return false
 	}
 	a := &w.own(i).archive
-	a.entries, a.readable = entries, len(entries)
+	a.entries, a.readable, a.foreign = entries, len(entries), false
 	return true
 }
 
@@ -62,7 +67,7 @@ func (w *World) Shutdown(i int) bool {
 		return false
 	}
 	w.Archive(i)
-	if n := w.own(i); !n.store.identity.Lineage.Blank() {
+	if n := w.own(i); !n.store.identity.Lineage.Blank() && !n.archive.unmounted {
 		n.archive.stop = n.replica.StopPosition(n.applied)
 	}
 	w.loseStore(i)
@@ -96,6 +101,23 @@ func (w *World) Rot(i int, whole bool) bool {
 	a.readable--
 	if whole {
 		a.entries, a.readable, a.stop = nil, 0, mesh.Position{}
+	}
+	return true
+}
+
+// Mount takes the disk of a member's archive away, or brings it back. A member that runs begins a new session.
+func (w *World) Mount(i int, mounted bool) bool {
+	if w.nodes[i].archive.unmounted != mounted {
+		return false
+	}
+	n := w.own(i)
+	n.archive.unmounted = !mounted
+	if !mounted { // the member cannot remove the record while it goes on, and a blank one ignores what it cannot write
+		n.archive.stop = mesh.Position{}
+	}
+	if n.up {
+		w.kill(i)
+		w.start(i)
 	}
 	return true
 }
@@ -142,9 +164,12 @@ func (j *judge) archives(w *World, i int, founding *protocol.Founding) {
 		if theirs.Last() == 0 || (n.ordered && n.without&(1<<m) != 0) {
 			continue
 		}
+		if other.archive.foreign || (other.archive.unmounted && own.Last() > 0) { // only an empty cluster must wait for it
+			continue
+		}
 		longer := theirs.Last() > own.Last() && (own.Last() == 0 || theirs.holds(&own.entries[own.Last()-1]))
 		later := own.Last() > 0 && !own.holds(&theirs.entries[0]) && j.dateOf(theirs.entries) > j.dateOf(own.entries)
-		if longer || later {
+		if longer || later || n.archive.foreign {
 			j.fault(w, "archive", "%s founds on %d entries, although the archive of %s is newer", w.voter(i), own.Last(), other.name)
 		}
 	}
@@ -179,6 +204,9 @@ func (r *run) archiveActions(list []Action, w *World, a int8) []Action {
 	for k := range int8(2) {
 		if n.archive.readable > 0 && r.allowed(w, Rot) {
 			list = append(list, Action{Op: Rot, A: a, K: k})
+		}
+		if n.archive.unmounted == (k > 0) && r.allowed(w, Mount) {
+			list = append(list, Action{Op: Mount, A: a, K: k})
 		}
 		if a == 0 && r.allowed(w, Blackout) {
 			list = append(list, Action{Op: Blackout, K: k})

@@ -4,6 +4,7 @@ package explore
 
 import (
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 
@@ -157,10 +158,57 @@ func TestA6FoundingWithoutAMemberUsesTheArchive(t *testing.T) {
 	s.spotless()
 }
 
+// After a blackout, the disks of the archives are late. Neither the founder nor another member agrees to an empty cluster.
+func TestA7MissingDiskIsNoEmptyArchive(t *testing.T) {
+	for _, holder := range []string{"a", "c"} {
+		onAndOff(t, formedABC, []string{"archive-doubt"}, "archive", func(s *script) {
+			kept := s.served()
+			s.archive(holder)
+			s.Mount(s.index(holder), false)
+			s.Blackout(false)
+			if s.runUntil(func() bool { return !s.node("a").store.identity.Lineage.Blank() }) {
+				return
+			}
+			s.Mount(s.index(holder), true)
+			s.recoverInPlace()
+			s.must(s.keeps(kept), "the archive is not restored")
+		})
+	}
+}
+
+// The archive of c is that of a namesake with another secret. It has the highest epoch and the latest date.
+func TestA8ArchiveWithAnotherSecretComesLast(t *testing.T) {
+	namesake := newScript(t, formedABC(nil), true)
+	namesake.archive("a")
+	namesake.Blackout(false)
+	namesake.recoverInPlace()
+	namesake.served()
+	namesake.archive("c")
+	spare := namesake.node("c").archive
+	spare.foreign, spare.entries = true, slices.Clone(spare.entries)
+	for i := range spare.entries {
+		e := &spare.entries[i]
+		e.Lineage.ID += 1000
+		if f, err := protocol.DecodeFounding(e.Data, e.Index); e.Kind == protocol.KindFound && err == nil {
+			f.Attempt = protocol.Attempt(e.Lineage)
+			e.Data = protocol.AppendFounding(nil, f)
+		}
+	}
+
+	s := newScript(t, formedABC(nil), true)
+	kept := s.served()
+	s.archive("a")
+	s.own(s.index("c")).archive = spare
+	s.Blackout(false)
+	s.recoverInPlace()
+	s.must(s.keeps(kept), "the spare has won")
+	s.spotless()
+}
+
 // blackouts gives each seed its own mixture of blackouts, orderly stops, corrupt archives and other faults.
 func blackouts(seed uint64) Search {
 	return Search{Brisk: seed%3 != 0, Limits: map[Op]int{
-		Archive: 12, Shutdown: int(seed % 5), Blackout: 1 + int(seed%2), Rot: int(seed / 2 % 3), Wipe: int(seed / 6 % 3),
+		Archive: 12, Shutdown: int(seed % 5), Blackout: 1 + int(seed%2), Rot: int(seed / 2 % 3), Wipe: int(seed / 6 % 3), Mount: int(seed % 4),
 		Timeout: 40, Beat: 40, Propose: 8, Crash: 2, Cut: 1, Hold: 2, Park: 1, Compact: 2,
 	}}
 }

@@ -49,7 +49,7 @@ func (s *Search) Walk(start *World, seed uint64, steps int) *Finding {
 var unusual = [opCount]bool{
 	Duplicate: true, Lose: true, Timeout: true, Crash: true, Wipe: true, Return: true, Stall: true, Cut: true, Hold: true, Park: true,
 	Found: true, Discard: true, Compact: true, Image: true, Rollback: true, Edit: true, EditAll: true,
-	Backup: true, Restore: true, Rename: true, Shutdown: true, Blackout: true, Rot: true,
+	Backup: true, Restore: true, Rename: true, Shutdown: true, Blackout: true, Rot: true, Mount: true,
 }
 
 // Shorten leaves out what a path does not need to come to its fault.

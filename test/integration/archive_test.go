@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -51,7 +50,7 @@ func TestArchiveRestoresTheMomentBeforeAPurge(t *testing.T) {
 	kept.stop(t)
 	blocked.kill(t)
 
-	archive, moment := kept.path("archive"), last.Time.Format(time.RFC3339Nano)
+	archive, moment := kept.path("archive"), last.Time.UTC().String()
 	check(t, "lines of the list", strings.Count(mustPipe(t, "restore", "--archive", archive, "--list"), "\n"), 2)
 	mustPipe(t, "restore", "--archive", archive, "--check")
 	restored := func(flags ...string) (*jetstream.StreamInfo, *jetstream.ConsumerInfo) {

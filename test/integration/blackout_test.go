@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
@@ -129,4 +131,89 @@ func corruptArchive(t *testing.T, n *node) {
 	for _, file := range archivedFiles(t, n) {
 		must(t, os.WriteFile(file, []byte("corrupt"), 0o600))
 	}
+}
+
+// The base has a backlog that is purged later. A node could not start on it and the entries behind it.
+func TestSiteReturnsOnTheStoreThatItRanOn(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	small := func(size int, tables string) *cluster {
+		c := newCluster(t, size)
+		for _, n := range c.nodes {
+			n.settings = "store_limit_mb = 48"
+		}
+		return c.configureAll(t, "", tables)
+	}
+	site := small(3, archiveTable)
+	sensor := newClient(t, site.startFormed(t))
+	s, err := sensor.js.CreateStream(sensor.ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
+	must(t, err)
+	consumer := sensor.consumer(s, jetstream.ConsumerConfig{Durable: "d", AckPolicy: jetstream.AckExplicitPolicy})
+	payload := strings.Repeat("x", 100_000)
+	publish := func(count int) {
+		for range count {
+			sensor.mustPublish("s", payload)
+		}
+	}
+	publish(280)
+	for _, n := range site.nodes {
+		eventually(t, readyLimit, "the archive lags", n.hasArchivedAll)
+	}
+	for _, n := range site.nodes { // an archive that was emptied gets a base of all messages
+		must(t, os.Rename(n.path("archive"), n.path("old")))
+	}
+	for _, n := range site.nodes {
+		eventually(t, readyLimit, "the backlog is in no base", func() error {
+			sensor.mustPublish("s", "wakes the writer")
+			bases, _ := filepath.Glob(n.path("archive/*/*/base-*"))
+			if len(bases) == 0 {
+				return errors.New("none")
+			}
+			return nil
+		})
+	}
+	must(t, s.Purge(sensor.ctx))
+	publish(30)
+	sensor.acknowledge(sensor.fetch(consumer, 3)...)
+	before, position := sensor.info(s).State, sensor.consumerInfo(consumer)
+	for _, n := range site.nodes {
+		n.stop(t)
+		n.wipe(t)
+	}
+
+	wantState := func(n *node) {
+		t.Helper()
+		c := newClient(t, n)
+		s, err := c.js.Stream(c.ctx, "S")
+		must(t, err)
+		consumer, err := s.Consumer(c.ctx, "d")
+		must(t, err)
+		check(t, "last sequence", s.CachedInfo().State.LastSeq, before.LastSeq)
+		check(t, "acknowledged", consumer.CachedInfo().AckFloor.Stream, position.AckFloor.Stream)
+		for _, m := range c.fetch(consumer, 27) {
+			check(t, "message is intact", string(m.Data()) == payload, true)
+		}
+		c.mustPublish("s", "after")
+	}
+	byHand := small(1, "")
+	wantWords(t, byHand.nodes[0].command(t, 0, "restore", "--archive", site.nodes[0].path("archive")), "to save space")
+	wantState(byHand.startFormed(t))
+
+	// The disks of the archives come late.
+	for _, n := range site.nodes {
+		must(t, os.Rename(n.path("archive"), n.path("unmounted")))
+		n.start(t)
+	}
+	for _, n := range site.nodes {
+		n.wantStatusText(t, "waits for its archive", true)
+	}
+	for _, n := range site.nodes {
+		n.pause(t)
+		must(t, os.Rename(n.path("unmounted"), n.path("archive")))
+	}
+	for _, n := range site.nodes {
+		n.resume(t)
+	}
+	wantState(site.waitReady(t))
 }

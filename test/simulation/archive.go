@@ -15,7 +15,8 @@ type archive struct {
 	states []archived // oldest first
 	stop   mesh.Position
 	// readOnly is how a card fails that is worn out.
-	readOnly bool
+	readOnly  bool
+	unmounted bool
 }
 
 // archived is the applied log at one moment.
@@ -36,7 +37,7 @@ func (p *process) localArchive() member.LocalArchive {
 
 // archiveApplied adds the log that the process has applied to its archive.
 func (p *process) archiveApplied() {
-	if p.localArchive() == nil || p.host.archive.readOnly {
+	if p.localArchive() == nil || p.host.archive.readOnly || p.host.archive.unmounted {
 		return
 	}
 	a, local, index := p.host.archive, p.member.Local(), p.member.Machine().Applied()
@@ -62,6 +63,9 @@ func (p *process) archiveApplied() {
 }
 
 func (a *archive) Describe() mesh.Archive {
+	if a.unmounted {
+		return mesh.Archive{Doubt: "its disk is not mounted"}
+	}
 	found := mesh.Archive{Stop: a.stop}
 	if count := len(a.states); count > 0 {
 		found.End, found.Date = a.states[count-1].end, a.states[count-1].log.Date
@@ -96,7 +100,7 @@ func (state *archived) stage(dir *wal.Dir) (*wal.Stage, error) {
 }
 
 func (a *archive) SetStop(stop mesh.Position) error {
-	if a.readOnly {
+	if a.readOnly || a.unmounted {
 		return errors.New("read-only file system")
 	}
 	a.stop = stop

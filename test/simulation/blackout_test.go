@@ -181,3 +181,27 @@ func TestAnOldRecordOfAnOrderlyStopHidesNoLoss(t *testing.T) {
 		})
 	}
 }
+
+// The disks of the archives come long after the members. Those wait, say for what, and need no restart.
+func TestMembersWaitForTheDisksOfTheirArchives(t *testing.T) {
+	t.Parallel()
+	for _, members := range []string{"n1", "n1 n2 n3"} {
+		t.Run(members, func(t *testing.T) {
+			defer reportViolation(t)
+			s := newRAMSite(t, 1, members, false)
+			s.pass(second)
+			s.stopInTurn()
+			stopped := s.now
+			s.each(members, func(h *host) { h.archive.unmounted = true })
+			s.heal()
+			s.pass(15 * second)
+			s.each(members, func(h *host) {
+				if waiting := h.process.member.View().Waiting; !strings.Contains(waiting, "its disk is not mounted") {
+					s.fail("%s says %q", h.name, waiting)
+				}
+				h.archive.unmounted = false
+			})
+			s.recover(0, stopped)
+		})
+	}
+}

@@ -11,9 +11,16 @@ import (
 
 // The paths of the unit. They are variables so that tests can leave the machine's own files alone.
 var (
-	ConfigFile     = unitpath.ConfigDirectory + "holdfast.toml"
-	StateDirectory = unitpath.StateDirectory
+	ConfigFile      = unitpath.ConfigDirectory + "holdfast.toml"
+	StateDirectory  = unitpath.StateDirectory
+	BackupDirectory = "/var/backups/holdfast"
 )
+
+// HasStorageFile reports whether the unit has the drop-in with which `holdfast deploy` prepares its directories.
+func HasStorageFile() bool {
+	_, err := os.Stat("/etc/systemd/system/holdfast.service.d/storage.conf")
+	return err == nil
+}
 
 // ConfigDirectory holds ConfigFile and the files that it names.
 func ConfigDirectory() string { return filepath.Dir(ConfigFile) }

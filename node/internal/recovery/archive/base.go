@@ -15,7 +15,7 @@ const (
 	// pinBytes or a quarter of the messages, and after pinTime unless only the checkpoint remains.
 	pinBytes = 64 << 20
 	pinTime  = time.Minute
-	// baseAge is the longest time between two bases of a cluster that is not idle.
+	// baseAge bounds basePeriod.
 	baseAge = 24 * time.Hour
 	// The next attempt waits for longPause under load. It waits only for shortPause, in which the member can make a
 	// checkpoint, if the target is slow or the base is urgent.
@@ -41,16 +41,21 @@ type bases struct {
 	drafted uint64          // Status.Bytes after the last draft
 }
 
+// basePeriod returns the longest time between two bases of a cluster that is not idle.
+func basePeriod(keep time.Duration) time.Duration { return min(baseAge, keep/2) }
+
 // untilBase returns the time until a base is due. Only new entries make one due, so an idle site writes nothing.
 // A base costs about as much as the checkpoint and the changes, and follows at least half the store's size in entries.
 func (t *task) untilBase(g goal) time.Duration {
 	c := &t.cursor
-	// A restore needs space for the base and for all entries behind it.
+	// A restore is fastest, and loses no compression, if the store has space for all entries behind the base.
 	mayNotFit := c.SinceBase >= max(g.SpareBytes, t.objectBytes)
 	isLong := c.SinceBase >= max(t.baseBytes, g.LiveBytes/2)
-	isOld := c.SinceBase > 0 && c.End.Date-c.BaseDate >= int64(min(baseAge, t.opt.Keep/2))
+	// Only a new base lets a full directory give up its oldest entries.
+	fillsDisk := t.opt.Free != nil && c.SinceBase >= max(t.objectBytes, g.LiveBytes/2) && c.SinceBase >= t.opt.Free()
+	isOld := c.SinceBase > 0 && time.Duration(c.End.Date-c.BaseDate).Abs() >= basePeriod(t.opt.Keep)
 	switch since := t.now().Sub(t.bases.ended); {
-	case t.covered && mayNotFit:
+	case t.covered && (mayNotFit || fillsDisk):
 		return min(t.bases.pause, shortPause) - since
 	case !t.covered || t.bases.wanted || isOld || isLong:
 		return t.bases.pause - since

@@ -22,6 +22,7 @@ type chain struct {
 	bases    []*base // by index
 	segments []*segment
 	end      point // the highest of its bases and segments
+	succeeds bool  // see names.go
 }
 
 type base struct {
@@ -37,6 +38,9 @@ type segment struct {
 	chain *chain
 	first uint64
 	bytes int64 // about the size of its entries in a store
+	// undated is true if it has the date of its predecessor, because none of its entries has a timestamp. The clocks may
+	// have been set since.
+	undated bool
 }
 
 type dataFile struct {
@@ -76,17 +80,20 @@ func newCatalog(listed []objects.Object) *catalog {
 	}
 	c.chains = slices.DeleteFunc(c.chains, func(c *chain) bool { return c.end.Index == 0 })
 	slices.SortStableFunc(c.chains, func(a, b *chain) int {
-		return cmp.Or(cmp.Compare(a.lineage.Epoch, b.lineage.Epoch), cmp.Compare(a.begin, b.begin))
+		return cmp.Or(cmp.Compare(a.lineage.Epoch, b.lineage.Epoch), cmp.Compare(a.after, b.after), cmp.Compare(a.number, b.number), cmp.Compare(a.begin, b.begin))
 	})
+	firstWithDate := make(map[int64]uint64)
 	for i, child := range c.chains {
 		slices.SortStableFunc(child.bases, func(a, b *base) int { return cmp.Compare(a.Index, b.Index) })
 		child.findParent(c.chains[:i])
+		child.findUndated(firstWithDate)
 	}
 	return c
 }
 
 func (c *chain) add(name, last string) {
 	var end point
+	c.succeeds = c.succeeds || last == succeedsName
 	if m := segmentForm.FindStringSubmatch(last); m != nil {
 		end = parsePoint(m[2:])
 		if first := decimal(m[1]); first == 0 || first > end.Index {
@@ -99,6 +106,24 @@ func (c *chain) add(name, last string) {
 	}
 	if end.Index > c.end.Index {
 		c.end = end
+	}
+}
+
+// findUndated takes the lowest index of each date in the chains so far, and adds this chain.
+func (c *chain) findUndated(firstWithDate map[int64]uint64) {
+	note := func(p point) {
+		if index, known := firstWithDate[p.Date]; !known || p.Index < index {
+			firstWithDate[p.Date] = p.Index
+		}
+	}
+	for _, b := range c.bases {
+		note(b.point)
+	}
+	for _, s := range c.segments {
+		note(s.point)
+	}
+	for _, s := range c.segments {
+		s.undated = firstWithDate[s.Date] < s.first
 	}
 }
 
@@ -115,6 +140,9 @@ func (c *chain) findParent(earlier []*chain) {
 
 // continuesParent reports whether the chain's log contains all of its parent's.
 func (c *chain) continuesParent() bool { return c.parent != nil && c.after >= c.parent.end.Index }
+
+// replacesParent reports whether the parent's objects go with the old objects of this chain.
+func (c *chain) replacesParent() bool { return c.continuesParent() || (c.parent != nil && c.succeeds) }
 
 func (c *chain) descendsFrom(ancestor *chain) bool {
 	for c = c.parent; c != nil; c = c.parent {
@@ -141,6 +169,22 @@ func (c *catalog) newestFirst() []*chain {
 	slices.SortStableFunc(chains, func(a, b *chain) int { return cmp.Compare(a.number, b.number) })
 	slices.Reverse(chains)
 	return chains
+}
+
+// latest returns the chain that was begun last among some. Ancestry decides, and then the numbers. Dates decide only for
+// a writer that could see no earlier chain.
+func latest(chains []*chain) *chain {
+	last := chains[0]
+	for _, c := range chains[1:] { // a parent comes before its children
+		order := cmp.Compare(c.begin, last.begin)
+		if c.history == last.history && min(c.number, last.number) > 1 {
+			order = cmp.Or(cmp.Compare(c.number, last.number), order)
+		}
+		if order >= 0 || c.descendsFrom(last) {
+			last = c
+		}
+	}
+	return last
 }
 
 // past has the objects of one log: those of a chain, and those of its ancestors up to where it left them.
@@ -182,10 +226,11 @@ type route struct {
 	date  int64  // up to which it has every entry
 }
 
-// follow goes from a base until it reaches a date or a gap. Segments may overlap, and it takes the longest.
-func (p past) follow(from *base, until int64) route {
-	r := route{base: from, last: from.Index, date: from.Date}
-	for rest := p.steps; ; {
+// follow goes from a base until it reaches a moment or a gap. Segments may overlap, and it takes the longest.
+func (p past) follow(from *base, until moment) route {
+	r := route{base: from, last: from.Index}
+	r.note(from.point, until)
+	for rest := p.steps; r.last < until.upTo; {
 		best := step{last: r.last}
 		for ; len(rest) > 0 && rest[0].first <= r.last+1; rest = rest[1:] {
 			if rest[0].last > best.last {
@@ -193,34 +238,36 @@ func (p past) follow(from *base, until int64) route {
 			}
 		}
 		if best.segment == nil {
-			r.date = max(r.date, p.quietUntil(r.last))
-			return r
+			break
 		}
 		r.steps, r.last = append(r.steps, best), best.last
-		if best.last < best.Index {
-			continue // its date is that of an entry of another log
+		if best.last < best.Index || best.undated {
+			continue // its date is that of another entry
 		}
-		r.date = max(r.date, best.Date)
-		if best.Date >= until {
-			return r
+		r.note(best.point, until)
+		if until.reachedAt(point{Index: r.last, Date: r.date}) {
+			break
 		}
 	}
-}
-
-// quietUntil returns the date of the newest base at an index, or zero. No entry followed the index until then.
-func (p past) quietUntil(index uint64) (date int64) {
 	for _, b := range p.bases {
-		if b.Index == index {
-			date = max(date, b.Date)
+		if b.Index == r.last { // no entry followed the index until the date of that base
+			r.note(b.point, until)
 		}
 	}
-	return date
+	return r
 }
 
-// baseAt returns the newest base up to a date, or nil.
-func (p past) baseAt(date int64) *base {
+// note takes the date of a point on the route, if it belongs to the window of a moment.
+func (r *route) note(p point, until moment) {
+	if until.after < p.Index && p.Index <= until.upTo {
+		r.date = max(r.date, p.Date)
+	}
+}
+
+// baseAt returns the newest base up to a moment, or nil.
+func (p past) baseAt(m moment) *base {
 	for _, b := range slices.Backward(p.bases) {
-		if b.Date <= date {
+		if m.includes(b.point) {
 			return b
 		}
 	}
@@ -231,7 +278,7 @@ func (p past) baseAt(date int64) *base {
 func (p past) spans() (all []route) {
 	for _, b := range p.bases {
 		if len(all) == 0 || b.Index > all[len(all)-1].last {
-			all = append(all, p.follow(b, never))
+			all = append(all, p.follow(b, newest))
 		}
 	}
 	return all

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"text/tabwriter"
 
 	"holdfast/node/internal/recovery/backup"
@@ -45,7 +46,7 @@ func (c *catalog) gaps(of *chain) (all []gap) {
 	if len(p.bases) == 0 {
 		return all
 	}
-	for at := p.follow(p.bases[0], never); ; {
+	for at := p.follow(p.bases[0], newest); ; {
 		nextBase := slices.IndexFunc(p.bases, func(b *base) bool { return b.Index > at.last })
 		nextStep := slices.IndexFunc(p.steps, func(s step) bool { return s.last > at.last })
 		g := gap{after: at.last, from: at.date}
@@ -58,14 +59,14 @@ func (c *catalog) gaps(of *chain) (all []gap) {
 			if !b.starts && !c.prunedBetween(at, b) {
 				g.pattern = segmentPattern(b.chain, g.after+1)
 			}
-			at = p.follow(b, never)
+			at = p.follow(b, newest)
 		default:
 			s := p.steps[nextStep]
 			g.last, g.pattern = s.first-1, segmentPattern(s.chain, g.after+1)
 			if index, ok := c.orphan(s.chain, g.last, s.first); ok {
 				g = missingBase(s.chain, index)
 			}
-			at = p.follow(&base{point: point{Index: s.first - 1, Date: s.Date}}, never)
+			at = p.follow(&base{point: point{Index: s.first - 1, Date: s.Date}}, newest)
 		}
 		all = append(all, g)
 	}
@@ -79,7 +80,7 @@ func (c *catalog) prunedBetween(r route, b *base) bool {
 		from = r.steps[len(r.steps)-1].first
 	}
 	return slices.ContainsFunc(c.chains, func(fork *chain) bool {
-		prunedTogether := fork.continuesParent() && (fork == b.chain || b.chain.descendsFrom(fork))
+		prunedTogether := fork.replacesParent() && (fork == b.chain || b.chain.descendsFrom(fork))
 		return fork.parent != nil && !prunedTogether && from <= fork.after && fork.after <= r.last
 	})
 }
@@ -111,20 +112,47 @@ type Span struct {
 	Encrypted      bool
 }
 
-// Spans returns the times that can be restored, oldest chain first. It reads only the manifests.
+// Spans returns the times that can be restored, oldest chain first. It reads the manifests and a few segments.
 func (r *Reader) Spans(ctx context.Context) (all []Span, err error) {
 	if _, err := r.readManifests(ctx); err != nil {
 		return nil, err
 	}
 	for _, c := range slices.Backward(r.newestFirst()) {
-		for _, way := range c.past(r.faults).spans() {
-			from := max(way.base.Date, c.begin)
-			if way.date >= from || way.last == c.end.Index {
-				all = append(all, Span{c.id, c.cluster(), from, max(way.date, from), way.last, c.keys != none})
-			}
+		periods, err := r.periods(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if !goesBack(periods) {
+			periods = []period{{window: wholeLog, chain: c}}
+		}
+		for _, p := range periods {
+			all = append(all, r.spansOf(p)...)
 		}
 	}
 	return all, nil
+}
+
+func (r *Reader) spansOf(p period) (all []Span) {
+	c, past := p.chain, p.chain.past(r.faults)
+	if p.upTo <= c.after && c.parent != nil { // the parent lists it
+		return nil
+	}
+	for _, whole := range past.spans() {
+		if whole.last <= p.after || whole.base.Index > p.upTo {
+			continue
+		}
+		way, from := past.follow(whole.base, moment{never, p.window}), whole.base.Date
+		switch {
+		case whole.base.Index <= p.after:
+			from = p.first
+		case p.after == 0:
+			from = max(from, c.begin)
+		}
+		if way.date >= from || way.last == c.end.Index {
+			all = append(all, Span{p.name(), c.cluster(), from, max(way.date, from), way.last, c.keys != none})
+		}
+	}
+	return all
 }
 
 // readManifests notes the bases that are corrupt or lack a file, and returns the files of all readable ones.
@@ -174,24 +202,38 @@ func (r *Reader) allFaults() []error {
 	return all
 }
 
+// checkRounds bounds how often Check lists an archive whose faults may come from a cluster that is writing it.
+const checkRounds = 3
+
 // Check reads every byte of the archive. Without identities, it verifies only the checksums of encrypted objects.
-// If an object is missing or corrupt, it returns an *Incomplete with the latest time up to the goal that works.
+// If an object is missing or corrupt, it returns an *Incomplete with the latest time up to the goal that works. It also
+// fails if there are identities, and none of them opens some objects.
 func (r *Reader) Check(ctx context.Context, goal Goal) error {
-	files, err := r.readManifests(ctx)
-	if err != nil {
-		return err
+	opened := make(map[string]bool) // has false for an intact object that stays encrypted
+	for round := 1; ; round++ {
+		files, err := r.readManifests(ctx)
+		if err == nil {
+			err = r.checkObjects(ctx, files, opened)
+		}
+		if err != nil {
+			return err
+		}
+		if len(r.allFaults()) == 0 || round == checkRounds {
+			break
+		}
+		clear(r.faults)
+		if err := r.relist(ctx); err != nil {
+			return err
+		}
 	}
-	if err := r.checkObjects(ctx, files); err != nil {
-		return err
-	}
-	c, err := r.choose(goal)
+	c, until, err := r.locate(ctx, goal)
 	if err != nil && goal != (Goal{}) {
 		return err
 	}
 	if err != nil { // the objects of all clusters were read
 		c = r.newestFirst()[0]
 	}
-	way, complete := r.plan(c, goal.date())
+	way, complete := r.plan(c, until)
 	if faults := r.allFaults(); len(faults) > 0 {
 		e := &Incomplete{Faults: faults}
 		if way.base != nil {
@@ -200,13 +242,30 @@ func (r *Reader) Check(ctx context.Context, goal Goal) error {
 		return e
 	}
 	if !complete {
-		return r.explain(c, way, goal.date())
+		return r.explain(c, way, until)
 	}
-	if c.keys != none && len(r.identities) == 0 {
+	closed := r.closedChains(opened)
+	switch {
+	case len(closed) == 0:
+		return r.checkBase(ctx, way.base)
+	case len(r.identities) == 0:
 		fmt.Fprintln(r.report, "the encrypted objects have the right checksums; add --identity or --key-file to check that your key decrypts them")
 		return nil
 	}
-	return r.checkBase(ctx, way.base)
+	return fmt.Errorf("the times of chain %s cannot be restored, because its objects are %w; --list shows those times; an archive off the site needs "+
+		"--identity with the secret keys of all recipients that it has had, and a member's own archive needs the key of its store at that time",
+		strings.Join(closed, ", "), errOtherKey)
+}
+
+// closedChains returns the IDs of the chains with an object that no identity has opened.
+func (r *Reader) closedChains(opened map[string]bool) (ids []string) {
+	for _, c := range r.chains {
+		closed := slices.ContainsFunc(c.segments, func(s *segment) bool { return !opened[s.name] })
+		if closed || slices.ContainsFunc(c.bases, func(b *base) bool { return !opened[b.name] }) {
+			ids = append(ids, c.id)
+		}
+	}
+	return ids
 }
 
 // beginIfReached returns the chain's begin if a route gets to the chain's end, and otherwise zero. Its entries may
@@ -218,8 +277,9 @@ func (c *chain) beginIfReached(way route) int64 {
 	return 0
 }
 
-// checkObjects notes the faults of all segments, and of the files of the bases.
-func (r *Reader) checkObjects(ctx context.Context, files map[*base][]string) error {
+// checkObjects notes the faults of all segments, and of the files of the bases. It skips the objects in opened, and
+// adds those that are intact.
+func (r *Reader) checkObjects(ctx context.Context, files map[*base][]string, opened map[string]bool) error {
 	segments := make(map[string]*segment) // has nil for a file of a base
 	for _, names := range files {
 		for _, name := range names {
@@ -231,14 +291,13 @@ func (r *Reader) checkObjects(ctx context.Context, files map[*base][]string) err
 			segments[s.name] = s
 		}
 	}
-	var total int64
-	names := slices.Sorted(maps.Keys(segments))
-	for _, name := range names {
-		total += r.sizes[name]
+	for name := range opened {
+		delete(segments, name)
 	}
+	names := slices.Sorted(maps.Keys(segments))
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	next, progress := r.fetchAhead(ctx, names, r.openIfPossible), backup.NewProgress(r.report, "checked", total)
+	next, progress := r.fetchAhead(ctx, names, r.openIfPossible), backup.NewProgress(r.report, "checked", r.bytes(names))
 	for _, name := range names {
 		content, err := next()
 		if s := segments[name]; err == nil && s != nil && !backup.IsEncrypted(content) {
@@ -248,11 +307,14 @@ func (r *Reader) checkObjects(ctx context.Context, files map[*base][]string) err
 			r.faults[name] = f
 		} else if err != nil {
 			return err
+		} else {
+			opened[name] = !backup.IsEncrypted(content)
 		}
 		progress.Add(r.sizes[name])
 	}
 	progress.Finish()
 	for b, names := range files {
+		opened[b.name] = !slices.ContainsFunc(names, func(name string) bool { return !opened[name] })
 		if i := slices.IndexFunc(names, func(name string) bool { return r.faults[name] != nil }); i >= 0 {
 			r.faults[b.name] = r.faults[names[i]]
 		}

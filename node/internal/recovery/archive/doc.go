@@ -8,7 +8,7 @@
 //
 // For every time that [Reader.List] shows, [Reader.Restore] gives exactly the log that the cluster had applied by
 // then. If objects are missing or corrupt, it does that or fails with an [Incomplete], which names them and the latest
-// time that still works. A cluster removes only objects whose entries its own log contains.
+// time that still works. A cluster removes only objects whose entries its own log contains, or has lost in a founding.
 //
 // # Writing
 //

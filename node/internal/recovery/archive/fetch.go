@@ -62,6 +62,9 @@ func list(ctx context.Context, store objects.Store, prefix string) (listing, err
 	return listing{store, newCatalog(listed)}, err
 }
 
+// readAttempts is how often an object is read before it counts as missing or corrupt.
+const readAttempts = 3
+
 // get returns the content of an object, after it has checked the trailer.
 func (l listing) get(ctx context.Context, name string) ([]byte, error) {
 	size, listed := l.sizes[name]
@@ -71,11 +74,26 @@ func (l listing) get(ctx context.Context, name string) ([]byte, error) {
 	size = min(size, maxObjectBytes)
 	ctx, cancel := context.WithTimeout(ctx, timeoutFor(size))
 	defer cancel()
+	for attempt := 1; ; attempt++ {
+		content, err := l.download(ctx, name, size)
+		inDoubt := errors.As(err, new(*fault)) || errors.Is(err, errBroken)
+		if !inDoubt || attempt == readAttempts || ctx.Err() != nil {
+			return content, err
+		}
+	}
+}
+
+var errBroken = errors.New("the download broke off")
+
+func (l listing) download(ctx context.Context, name string, size int64) ([]byte, error) {
 	file := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
 	body, err := l.store.Get(ctx, name)
 	if err == nil {
 		_, err = file.ReadFrom(io.LimitReader(body, maxObjectBytes))
 		body.Close()
+		if err != nil {
+			err = fmt.Errorf("%w: %w", errBroken, err)
+		}
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -104,6 +122,15 @@ func (l listing) manifest(ctx context.Context, b *base) (backup.Manifest, error)
 		return m, malformed(b.name, err)
 	}
 	return m, nil
+}
+
+// verifyBase returns an error unless a base is readable, and all its files are listed.
+func (l listing) verifyBase(ctx context.Context, b *base) error {
+	m, err := l.manifest(ctx, b)
+	if err != nil {
+		return err
+	}
+	return l.lacks(m)
 }
 
 // lacks returns the first file of a base that is not listed, or nil.

@@ -18,11 +18,13 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"holdfast/node/internal/recovery/archive/objects"
 	"holdfast/node/internal/recovery/backup"
+	"holdfast/node/machine"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -42,6 +44,10 @@ type bucket struct {
 	before func(request, name string) error
 	puts   int
 	bytes  int // written
+	// capacity bounds the bytes of all objects, unless it is zero.
+	capacity int64
+	// spoil may change what a download returns.
+	spoil func(name string, content []byte) io.Reader
 }
 
 func newBucket() *bucket { return &bucket{objects: make(map[string][]byte)} }
@@ -77,6 +83,9 @@ func (b *bucket) Put(_ context.Context, name string, content io.Reader, _ int64)
 		if b.objects[name] != nil {
 			return fs.ErrExist
 		}
+		if b.capacity > 0 && int64(len(data)) > b.unused() {
+			return syscall.ENOSPC
+		}
 		b.objects[name], b.puts, b.bytes = data, b.puts+1, b.bytes+len(data)
 		return nil
 	})
@@ -88,6 +97,9 @@ func (b *bucket) Get(_ context.Context, name string) (body io.ReadCloser, err er
 			return fs.ErrNotExist
 		}
 		body = io.NopCloser(bytes.NewReader(b.objects[name]))
+		if b.spoil != nil {
+			body = io.NopCloser(b.spoil(name, b.objects[name]))
+		}
 		return nil
 	})
 	return body, err
@@ -112,6 +124,20 @@ func (b *bucket) Delete(_ context.Context, name string) error {
 	})
 }
 
+func (b *bucket) unused() int64 {
+	free := b.capacity
+	for _, content := range b.objects {
+		free -= int64(len(content))
+	}
+	return free
+}
+
+func (b *bucket) free() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.unused()
+}
+
 func (b *bucket) names(containing string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.clone().objects)), func(name string) bool { return !strings.Contains(name, containing) })
 }
@@ -120,16 +146,18 @@ func (b *bucket) names(containing string) []string {
 type world struct {
 	t      testing.TB
 	random *rand.Rand
-	date   atomic.Int64
-	bucket *bucket
-	opt    Options
-	limits limits
-	ids    backup.Identities
+	date   atomic.Int64 // the log's time
+	// smallDisk makes every restore leave out the dead entries.
+	smallDisk bool
+	bucket    *bucket
+	opt       Options
+	limits    limits
+	ids       backup.Identities
 }
 
 func newWorld(t testing.TB, seed uint64) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 68)), bucket: newBucket()}
-	w.date.Store(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()) // Prune also reads the real clock
+	w.date.Store(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano())
 	w.opt = Options{Store: w.bucket, Interval: 10 * time.Second, Keep: 20 * time.Minute, RecentBytes: 30_000, Logger: slog.New(slog.DiscardHandler)}
 	w.limits = limits{objectBytes: 8 << 10, smallBytes: 1500, mergeCount: 4, baseBytes: 40 << 10}
 	return w
@@ -144,14 +172,17 @@ func (w *world) pass(d time.Duration) { w.date.Add(int64(d)) }
 // compaction does. The state is a digest of all commands that have a timestamp, and the content of the live messages.
 type cluster struct {
 	*world
-	name    string
-	store   *wal.Store
-	lineage protocol.Lineage
-	term    uint64
-	log     []protocol.Entry
-	bytes   int64
-	members []*member
-	pinned  atomic.Int32
+	name      string
+	store     *wal.Store
+	lineage   protocol.Lineage
+	term      uint64
+	log       []protocol.Entry
+	bytes     int64
+	members   []*member
+	pinned    atomic.Int32
+	offset    int64 // of the dates from the log's time
+	secret    string
+	foundings []protocol.Founding
 }
 
 type member struct {
@@ -205,6 +236,49 @@ func (s *state) describe(read func(index uint64) []byte) string {
 	return fmt.Sprintf("commands %.4x, %d messages %.4x", s.digest, len(messages), sha256.Sum256([]byte(strings.Join(messages, ""))))
 }
 
+// fakeMachine is a state as a stateMachine.
+type fakeMachine struct{ state }
+
+func restoreFakeMachine(c *protocol.Checkpoint) (stateMachine, error) {
+	m := &fakeMachine{state{live: make(map[uint64]bool)}}
+	for _, pair := range c.Puts {
+		m.decode(pair.Value)
+	}
+	return m, nil
+}
+
+func (s *state) decode(value []byte) {
+	for index := range slices.Chunk(value[copy(s.digest[:], value):], 8) {
+		s.live[binary.LittleEndian.Uint64(index)] = true
+	}
+}
+
+func (s *state) Checkpoint() (puts []protocol.Pair, deletes [][]byte) {
+	value := slices.Clone(s.digest[:])
+	for index := range s.live {
+		value = binary.LittleEndian.AppendUint64(value, index)
+	}
+	return []protocol.Pair{{Key: []byte("k"), Value: value}}, nil
+}
+
+func (*fakeMachine) Stored(uint64)        {}
+func (*fakeMachine) Pass(*protocol.Entry) {}
+func (*fakeMachine) Stamp() int64         { return 0 }
+
+func (m *fakeMachine) Apply(index uint64, data []byte, _ *machine.Results) error {
+	m.apply(&protocol.Entry{Index: index, Kind: protocol.KindBatch, Data: data})
+	return nil
+}
+
+func (m *fakeMachine) Dead(horizon uint64) (dead []uint64) {
+	for index := uint64(1); index <= horizon; index++ {
+		if !m.live[index] {
+			dead = append(dead, index)
+		}
+	}
+	return dead
+}
+
 // stateAt applies the model's entries up to a date.
 func (c *cluster) stateAt(date int64) *state {
 	s := &state{live: make(map[uint64]bool)}
@@ -226,9 +300,7 @@ func stateOf(t testing.TB, store *wal.Store) string {
 	t.Helper()
 	s := &state{live: make(map[uint64]bool)}
 	must(t, store.LoadCheckpoint(func(_, value []byte) error {
-		for index := range slices.Chunk(value[copy(s.digest[:], value):], 8) {
-			s.live[binary.LittleEndian.Uint64(index)] = true
-		}
+		s.decode(value)
 		return nil
 	}))
 	entries := make(map[uint64][]byte)
@@ -294,6 +366,7 @@ func (c *cluster) refound() {
 	last, _ := c.store.Mark(c.store.Last())
 	c.lineage, c.term = protocol.Lineage{Epoch: last.Lineage.Epoch + 1, ID: protocol.AttemptID(c.random.Uint64() | 1)}, last.Term+1
 	founding := protocol.Founding{Attempt: protocol.Attempt(c.lineage), Index: c.store.Last() + 1, Voter: protocol.Voter{Name: "n1", Store: 7}}
+	c.foundings = append(c.foundings, founding)
 	c.commit(protocol.KindFound, protocol.AppendFounding(nil, founding))
 }
 
@@ -354,11 +427,8 @@ func (c *cluster) checkpoint(holds bool) {
 			}
 		}
 	}
-	value := slices.Clone(s.digest[:])
-	for index := range s.live {
-		value = binary.LittleEndian.AppendUint64(value, index)
-	}
-	k.Puts = []protocol.Pair{{Key: []byte("k"), Value: value}}
+	k.Puts, _ = s.Checkpoint()
+	k.Foundings = c.foundings
 	must(c.t, c.store.Indices(1, k.Horizon+1, func(index uint64) error {
 		if !s.live[index] {
 			k.Dead = append(k.Dead, index)
@@ -380,7 +450,7 @@ func (c *cluster) snapshot(ctx context.Context, _ func(error)) (*backup.Snapshot
 	c.pinned.Add(1)
 	_, size := export.Progress()
 	return &backup.Snapshot{
-		Header: backup.Header{Cluster: c.name, Index: last, Level: export.Level(), Time: c.now(), Bytes: size}, LogTime: c.date.Load(),
+		Header: backup.Header{Cluster: c.name, Index: last, Level: export.Level(), Time: c.now(), Bytes: size}, LogTime: c.date.Load(), DateOffset: c.offset,
 		Next: export.Next, Select: export.Select, Split: export.Split, Store: c.store, LastIndex: func() uint64 { return last },
 		Release: func() { c.pinned.Add(-1) },
 	}, nil
@@ -392,7 +462,26 @@ func (c *cluster) follow(m *member) {
 		m.Offer(&c.log[i])
 	}
 	m.applied = c.store.Last()
-	m.Follow(Position{Store: c.store, Applied: m.applied, Open: true, Leads: m.leads, Date: c.date.Load(), AppliedBytes: c.bytes, SpareBytes: 1 << 30})
+	p := Position{Store: c.store, Applied: m.applied, Open: true, Leads: m.leads, Date: c.date.Load() + c.offset, DateOffset: c.offset,
+		AppliedBytes: c.bytes, SpareBytes: 1 << 30, Secret: c.secret}
+	if c.opt.Free != nil {
+		for index := range c.stateAt(never).live {
+			p.LiveBytes += int64(len(c.log[index-1].Data))
+		}
+	}
+	m.Follow(p)
+}
+
+// setClocks corrects the date, with an entry that has no timestamp.
+func (c *cluster) setClocks(by time.Duration) {
+	for _, m := range c.members {
+		c.follow(m)
+	}
+	c.commit(protocol.KindBatch, append([]byte{protocol.MaxLevel}, make([]byte, 8)...))
+	c.offset += int64(by)
+	for _, m := range c.members {
+		c.follow(m)
+	}
 }
 
 // work runs a member's writer until it has to wait.
@@ -422,6 +511,10 @@ func (w *world) read(from objects.Store) *Reader {
 	w.t.Helper()
 	r, err := Read(w.t.Context(), from, w.ids, io.Discard)
 	must(w.t, err)
+	r.restoreMachine = restoreFakeMachine
+	if w.smallDisk {
+		r.spaceFactor = 1 << 35
+	}
 	return r
 }
 

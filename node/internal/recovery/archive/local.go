@@ -2,6 +2,8 @@ package archive
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -10,8 +12,12 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
 
 	"holdfast/internal/host/atomicfile"
+	"holdfast/internal/host/mounts"
 	"holdfast/mesh"
 	"holdfast/node/internal/recovery/archive/objects"
 	"holdfast/wal"
@@ -26,24 +32,113 @@ type Local struct {
 	Dir    string
 	Keys   wal.Keys
 	Logger *slog.Logger
+	// Cluster is the name of the member's cluster, and Secrets has the Fingerprint of its secret and of the previous one.
+	Cluster string
+	Secrets []string
+	// Mark is a file on another disk, which says that Dir has had an archive. It may be empty.
+	Mark string
+
+	marked  sync.Once
+	foreign string // the last history that was reported
 }
 
-func (l Local) read(ctx context.Context) (*Reader, error) {
-	return Read(ctx, objects.Dir{Path: l.Dir}, StoreIdentities(l.Keys), io.Discard)
+// Fingerprint identifies a secret in an archive. It is empty for no secret.
+func Fingerprint(secret []byte) string {
+	if len(secret) == 0 {
+		return ""
+	}
+	hash := sha256.Sum256(append([]byte("holdfast archive\n"), secret...))
+	return hex.EncodeToString(hash[:8])
+}
+
+// Expect writes the mark, once. A node that may not write there relies on the system's list of mounts.
+func (l *Local) Expect() {
+	l.marked.Do(func() {
+		text := l.Dir + "\n" + mounts.Of(l.Dir) + "\n"
+		if old, _ := os.ReadFile(l.Mark); l.Mark == "" || string(old) == text {
+			return
+		}
+		if err := atomicfile.Write(l.Mark, []byte(text), 0o644); err != nil {
+			l.Logger.Debug("cannot note that this node has an archive", "error", err)
+		}
+	})
+}
+
+// expected reads the mark. It returns the mount point on which the archive was.
+func (l *Local) expected() (mountPoint string, isExpected bool) {
+	text, _ := os.ReadFile(l.Mark) // there may be none
+	return strings.CutPrefix(strings.TrimSuffix(string(text), "\n"), l.Dir+"\n")
+}
+
+// Mounted returns an error while the directory's disk is missing.
+func (l *Local) Mounted() error {
+	if err := mounts.Check(l.Dir); err != nil {
+		return err
+	}
+	if mountPoint, ok := l.expected(); ok && !mounts.IsMounted(mountPoint) {
+		return fmt.Errorf("%s is not mounted; mount it, or delete %s if that disk is gone for good", mountPoint, l.Mark)
+	}
+	return nil
+}
+
+// hasSecret reports whether a chain's cluster has had one of this member's secrets.
+func (l *Local) hasSecret(r *Reader, c *chain) bool {
+	return slices.ContainsFunc(l.Secrets, func(secret string) bool {
+		_, listed := r.sizes[c.history+"/"+secretPrefix+secret]
+		return listed
+	})
+}
+
+// hasOtherSecret reports whether a chain's cluster is known to have had only other secrets.
+func (l *Local) hasOtherSecret(r *Reader, c *chain) bool {
+	for name := range r.sizes {
+		if strings.HasPrefix(name, c.history+"/"+secretPrefix) {
+			return !l.hasSecret(r, c)
+		}
+	}
+	return false
+}
+
+// read returns only the chains of this cluster. A cluster may have got another name or another secret while its stores
+// were lost, but one that has neither is another cluster.
+func (l *Local) read(ctx context.Context) (r *Reader, foreign *chain, err error) {
+	r, err = Read(ctx, objects.Dir{Path: l.Dir, Mounted: l.Mounted}, StoreIdentities(l.Keys), io.Discard)
+	if err != nil {
+		return nil, nil, err
+	}
+	r.chains = slices.DeleteFunc(r.chains, func(c *chain) bool {
+		isOurs := c.cluster() == l.Cluster || l.hasSecret(r, c)
+		if !isOurs {
+			foreign = c
+		}
+		return !isOurs
+	})
+	if len(r.chains) == 0 {
+		return nil, foreign, ErrEmpty
+	}
+	return r, foreign, nil
 }
 
 // Describe reads only the names of the objects.
-func (l Local) Describe() mesh.Archive {
-	found := mesh.Archive{Stop: l.stop()}
-	r, err := l.read(context.Background())
-	if errors.Is(err, ErrEmpty) {
-		return found
+func (l *Local) Describe() mesh.Archive {
+	r, foreign, err := l.read(context.Background())
+	if foreign != nil && foreign.history != l.foreign {
+		l.foreign = foreign.history
+		l.Logger.Warn("the directory has an archive of another cluster; leaving it alone", "cluster", foreign.cluster(), "directory", filepath.Join(l.Dir, foreign.history))
 	}
-	found.Epoch = 1
-	if err != nil {
-		l.Logger.Error("cannot read this node's archive; going on without it", "error", err)
-		return found
+	_, isExpected := l.expected()
+	switch isEmpty := errors.Is(err, ErrEmpty); {
+	case isEmpty && foreign != nil:
+		return mesh.Archive{Doubt: fmt.Sprintf("%s has only an archive of the cluster %q; if that is this cluster, start once with its old name or secret; otherwise move %s away",
+			l.Dir, foreign.cluster(), filepath.Join(l.Dir, foreign.history))}
+	case isEmpty && isExpected:
+		return mesh.Archive{Doubt: fmt.Sprintf("%s has had an archive, and is empty now; bring its disk back, or delete %s to go on without it", l.Dir, l.Mark)}
+	case isEmpty:
+		return mesh.Archive{Stop: l.stop()}
+	case err != nil:
+		return mesh.Archive{Doubt: fmt.Sprintf("%s cannot be read: %v", l.Dir, err)}
 	}
+	found := mesh.Archive{Stop: l.stop(), Epoch: 1, OtherSecret: l.hasOtherSecret(r, r.newestFirst()[0])}
 	for _, c := range r.chains {
 		found.Epoch = max(found.Epoch, c.lineage.Epoch)
 	}
@@ -54,17 +149,14 @@ func (l Local) Describe() mesh.Archive {
 }
 
 // Stager implements member.LocalArchive.
-func (l Local) Stager(dir *wal.Dir) (read func() (*wal.Stage, mesh.ArchiveLog, error), cancel func()) {
+func (l *Local) Stager(dir *wal.Dir) (read func() (*wal.Stage, mesh.ArchiveLog, error), cancel func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	return func() (*wal.Stage, mesh.ArchiveLog, error) { return l.stage(ctx, dir) }, cancel
 }
 
-func (l Local) stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, mesh.ArchiveLog, error) {
-	r, err := l.read(ctx)
-	if errors.Is(err, ErrEmpty) {
-		return nil, mesh.ArchiveLog{}, nil
-	}
-	if err != nil {
+func (l *Local) stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, mesh.ArchiveLog, error) {
+	r, _, err := l.read(ctx)
+	if err != nil { // its disk may have gone since Describe, so even an empty directory is worth waiting for
 		return nil, mesh.ArchiveLog{}, err
 	}
 	stage, staged, summary, err := r.Stage(ctx, dir)
@@ -81,7 +173,10 @@ func (l Local) stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, mesh.Archiv
 }
 
 // SetStop implements member.LocalArchive.
-func (l Local) SetStop(stop mesh.Position) error {
+func (l *Local) SetStop(stop mesh.Position) error {
+	if err := l.Mounted(); err != nil {
+		return err
+	}
 	path := filepath.Join(l.Dir, stopFile)
 	if stop != (mesh.Position{}) {
 		return atomicfile.Write(path, []byte(formatStop(stop)), 0o600)
@@ -102,7 +197,7 @@ func formatStop(stop mesh.Position) string {
 }
 
 // stop returns zero for a missing or corrupt file, so that a founding reports a possible loss.
-func (l Local) stop() (stop mesh.Position) {
+func (l *Local) stop() (stop mesh.Position) {
 	content, err := os.ReadFile(filepath.Join(l.Dir, stopFile))
 	if err != nil {
 		return stop

@@ -51,6 +51,7 @@ func TestEveryListedTimeRestoresTheStateOfThatTime(t *testing.T) {
 			}
 			h.start(h.found("site", tempDir(t), nil))
 			for range 6 {
+				h.smallDisk = h.random.IntN(2) == 0
 				for range 60 {
 					h.act()
 				}
@@ -125,8 +126,8 @@ func (h *history) act() {
 			h.unbrokenSince = 0
 		}
 	case n < 91:
-		h.failure, h.requests = []error{syscall.ECONNREFUSED, errUnconfirmed, syscall.ENOSPC}[h.random.IntN(3)], h.random.IntN(6)
-		if h.failure == syscall.ENOSPC {
+		h.failure, h.requests = []error{syscall.ECONNREFUSED, errUnconfirmed, syscall.ENOSPC, fs.ErrPermission}[h.random.IntN(4)], h.random.IntN(6)
+		if h.failure == syscall.ENOSPC || h.failure == fs.ErrPermission {
 			h.unbrokenSince = 0
 		}
 	case n < 98:
@@ -218,7 +219,7 @@ func (h *history) checkDamage() {
 	s := spans[len(spans)-1]
 	chain, goal, damaged := r.find(s.Chain), h.pick(s), h.bucket.clone()
 	c := h.byLineage[chain.lineage]
-	way, _ := r.plan(chain, goal.date())
+	way, _ := r.plan(chain, moment{goal.date(), wholeLog})
 	m, err := r.manifest(h.t.Context(), way.base)
 	must(h.t, err)
 	needed := slices.Concat([]string{way.base.name}, m.Files()[:min(len(m.Files()), 2)], way.names())

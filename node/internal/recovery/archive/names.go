@@ -16,6 +16,8 @@ import (
 //	HISTORY/CHAIN/log-FIRST-POINT-BYTES       a segment: the entries from FIRST to POINT
 //	HISTORY/CHAIN/base-POINT                  the manifest of a base
 //	HISTORY/CHAIN/start-POINT                 the same, where no segment was written for the entries before it
+//	HISTORY/CHAIN/succeeds                    empty; the parent had ended for good when this chain began
+//	HISTORY/secret-FINGERPRINT                empty; in a member's own archive: the cluster has had that secret
 //	HISTORY/data/LINEAGE-INDEX-TAG-KIND-N     a file that the base at INDEX wrote, and that later bases may share
 //	HISTORY/data/LINEAGE-INDEX-KEYS-draft-N   the list of the N files that an unfinished base has written
 //
@@ -23,8 +25,10 @@ import (
 //	CHAIN     NUMBER-DATE-ID-LINEAGE-KEYS-PARENT-AFTER
 //	POINT     INDEX-TERM-SUM-DATE
 const (
-	dateLayout = "20060102T150405.000000000Z"
-	dataDir    = "data"
+	dateLayout   = "20060102T150405.000000000Z"
+	dataDir      = "data"
+	succeedsName = "succeeds"
+	secretPrefix = "secret-"
 	// none stands for no keys, and for no parent.
 	none = "none"
 
@@ -106,7 +110,7 @@ func parseChain(history, name string) (chainName, bool) {
 
 func (c *chainName) cluster() string { return historyForm.FindStringSubmatch(c.history)[1] }
 
-// The patterns admit only numbers that fit.
+// decimal returns zero for a text that is no number.
 func decimal(text string) uint64 {
 	number, _ := strconv.ParseUint(text, 10, 64)
 	return number

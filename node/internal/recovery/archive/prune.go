@@ -14,7 +14,7 @@ import (
 )
 
 // Prune removes what no restore of the last keep needs, for a cluster whose own keys may not. It measures that time
-// back from the end of each log, so the archive of a cluster that has ceased to exist stays as it is.
+// back from the newest base of each log, so the archive of a cluster that has ceased to exist stays as it is.
 func Prune(ctx context.Context, store objects.Store, keep time.Duration, report io.Writer) error {
 	l, err := list(ctx, store, "")
 	if err != nil {
@@ -23,13 +23,17 @@ func Prune(ctx context.Context, store objects.Store, keep time.Duration, report 
 	if len(l.chains) == 0 {
 		return ErrEmpty
 	}
-	cutoffs := make(map[*chain]int64)
+	keptFrom := make(map[*chain]uint64)
 	for _, c := range l.chains {
-		if !slices.ContainsFunc(l.chains, func(child *chain) bool { return child.parent == c && child.continuesParent() }) {
-			cutoffs[c] = cutoff(c, time.Now(), keep)
+		if slices.ContainsFunc(l.chains, func(child *chain) bool { return child.parent == c && child.replacesParent() }) {
+			continue
+		}
+		keptFrom[c], err = l.oldestNeeded(ctx, c, keep)
+		if err != nil {
+			return err
 		}
 	}
-	names, err := l.unneeded(ctx, cutoffs)
+	names, err := l.unneeded(ctx, keptFrom)
 	if err != nil {
 		return err
 	}
@@ -53,11 +57,6 @@ func remove(ctx context.Context, store objects.Store, name string) error {
 	return nil
 }
 
-// cutoff returns the earliest date that must stay. Both the log and the clock must say that a time is too old.
-func cutoff(c *chain, now time.Time, keep time.Duration) int64 {
-	return min(c.end.Date, dateOf(now)) - int64(keep)
-}
-
 // pruning collects the objects that can go.
 type pruning struct {
 	listing
@@ -65,17 +64,16 @@ type pruning struct {
 	spared   map[string]bool
 }
 
-// unneeded returns the objects that can go if each of the chains must restore every time from its cutoff on. Only these
-// chains lose objects, and the ancestors whose whole log they contain. The order is safe for an interruption.
-func (l listing) unneeded(ctx context.Context, cutoffs map[*chain]int64) ([]string, error) {
+// unneeded returns the objects that can go if each of the chains must restore every state from an index on. Only these
+// chains lose objects, and the ancestors that they replace. The order is safe for an interruption.
+func (l listing) unneeded(ctx context.Context, keptFrom map[*chain]uint64) ([]string, error) {
 	p := pruning{l, make(map[*chain]uint64), make(map[string]bool)}
-	for c, date := range cutoffs {
-		index, err := p.oldestNeeded(ctx, c, date)
-		if err != nil {
-			return nil, err
-		}
+	for c, index := range keptFrom {
 		p.lower(c, index)
-		for ; c.continuesParent(); c = c.parent {
+		for ; c.replacesParent(); c = c.parent {
+			if index > c.after { // the entries that a blackout has cut off go too
+				index = never
+			}
 			p.lower(c.parent, index)
 		}
 	}
@@ -90,15 +88,15 @@ func (l listing) unneeded(ctx context.Context, cutoffs map[*chain]int64) ([]stri
 func (p *pruning) spareAncestors(c *chain) {
 	past := c.past(nil)
 	from, pruned := p.keptFrom[c]
-	if newest := past.baseAt(never); !pruned && newest != nil {
-		from = newest.Index
+	if last := past.baseAt(newest); !pruned && last != nil {
+		from = last.Index
 	}
 	for _, b := range past.bases {
 		if b.chain != c && b.Index >= from {
 			p.spared[b.name] = true
 		}
 	}
-	for _, s := range past.follow(&base{point: point{Index: from}}, never).steps {
+	for _, s := range past.follow(&base{point: point{Index: from}}, newest).steps {
 		if s.chain != c {
 			p.spared[s.name] = true
 		}
@@ -111,18 +109,25 @@ func (p *pruning) lower(c *chain, index uint64) {
 	}
 }
 
-// oldestNeeded returns the index of the newest complete base up to a date, or zero.
-func (p *pruning) oldestNeeded(ctx context.Context, c *chain, date int64) (uint64, error) {
+// oldestNeeded returns the index of the newest complete base that is older than keep, or zero.
+//
+// Ages come from the log's time, which no setting of the clocks moves while the cluster runs. But a start believes the
+// clocks about its downtime. So the time between two bases counts only as far as a running cluster would let it pass.
+func (l listing) oldestNeeded(ctx context.Context, c *chain, keep time.Duration) (uint64, error) {
+	var age time.Duration
+	var later int64 // the log's time of the base after this one
 	for _, b := range slices.Backward(c.past(nil).bases) {
-		if b.Date > date {
+		m, err := l.manifest(ctx, b)
+		if errors.As(err, new(*fault)) {
 			continue
 		}
-		m, err := p.manifest(ctx, b)
-		if err == nil {
-			err = p.lacks(m)
+		if err != nil {
+			return 0, err
 		}
-		if !errors.As(err, new(*fault)) {
-			return b.Index, err
+		age += min(max(time.Duration(later-m.LogTime()), 0), basePeriod(keep))
+		later = m.LogTime()
+		if age >= keep && l.lacks(m) == nil {
+			return b.Index, nil
 		}
 	}
 	return 0, nil
@@ -142,6 +147,9 @@ func (p *pruning) collect(ctx context.Context) ([]string, error) {
 		}
 		if pruned {
 			segments = append(segments, c.unneededSegments(from)...)
+		}
+		if c.succeeds && from > c.end.Index {
+			segments = append(segments, c.dir()+succeedsName)
 		}
 	}
 	segments = slices.DeleteFunc(segments, func(name string) bool { return p.spared[name] })
@@ -184,7 +192,12 @@ func (p *pruning) unneededData(ctx context.Context, kept []*base) ([]string, err
 			continue
 		}
 		m, err := p.manifest(ctx, b)
-		if errors.As(err, new(*fault)) {
+		if errors.As(err, new(*fault)) { // the next reading may succeed, and the base may have any earlier file
+			for _, file := range p.data {
+				if file.history == b.chain.history && file.index <= b.Index {
+					delete(unneeded, file.name)
+				}
+			}
 			continue
 		}
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -31,6 +32,9 @@ type Reader struct {
 	report     io.Writer
 	// faults has the objects that cannot be used. A base has the fault of one of its files.
 	faults map[string]error
+	// Tests replace these, because their entries are small, and no real batches.
+	spaceFactor    int64
+	restoreMachine func(*protocol.Checkpoint) (stateMachine, error)
 }
 
 // Read lists an archive, or returns ErrEmpty. The Reader writes its progress and warnings to report.
@@ -42,7 +46,25 @@ func Read(ctx context.Context, store objects.Store, identities backup.Identities
 	if len(listed.chains) == 0 {
 		return nil, ErrEmpty
 	}
-	return &Reader{listing: listed, identities: identities, report: report, faults: make(map[string]error)}, nil
+	return &Reader{listing: listed, identities: identities, report: report, faults: make(map[string]error), spaceFactor: spaceFactor, restoreMachine: restoreMachine}, nil
+}
+
+// relist lists the objects again, because a running cluster merges segments and prunes. It forgets the faults of the
+// objects that are gone.
+func (r *Reader) relist(ctx context.Context) error {
+	listed, err := list(ctx, r.store, "")
+	if err != nil {
+		return err
+	}
+	if len(listed.chains) == 0 {
+		return ErrEmpty
+	}
+	r.listing = listed
+	maps.DeleteFunc(r.faults, func(name string, _ error) bool {
+		_, isListed := r.sizes[name]
+		return !isListed && !strings.Contains(name, "/"+dataDir+"/")
+	})
+	return nil
 }
 
 // open returns the decrypted content of a segment or of a base's file.
@@ -89,7 +111,7 @@ func (r *Reader) Summary() (Summary, bool) {
 	if len(p.bases) == 0 {
 		return Summary{}, false
 	}
-	return summarize(c, p.follow(p.baseAt(never), never)), true
+	return summarize(c, p.follow(p.baseAt(newest), newest)), true
 }
 
 func summarize(c *chain, r route) Summary {
@@ -103,7 +125,8 @@ func summarize(c *chain, r route) Summary {
 // Goal chooses a state. The zero Goal is the newest one.
 type Goal struct {
 	Time time.Time // zero: the end
-	// Chain is the ID of a chain. It is needed only if several clusters have written to the place.
+	// Chain is the ID of a chain. It is needed only if several clusters have written to the place, or if the clocks
+	// have shown the time twice. ID@INDEX then chooses the period with that log index.
 	Chain string
 }
 
@@ -124,17 +147,12 @@ func (r *Reader) choose(goal Goal) (*chain, error) {
 	}
 	date := goal.date()
 	begun := slices.DeleteFunc(slices.Clone(r.chains), func(c *chain) bool { return c.begin > date })
-	if len(begun) == 0 {
-		return nil, tooEarly(date)
+	if len(begun) == 0 { // its clocks may have been set back later
+		begun = r.chains[:1]
 	}
-	chosen := begun[0]
+	chosen := latest(begun)
 	for _, c := range begun {
-		if c.begin >= chosen.begin || c.descendsFrom(chosen) {
-			chosen = c
-		}
-	}
-	for _, c := range begun {
-		ranBeside := c.lineage != chosen.lineage && c.end.Date > chosen.begin+overlap
+		ranBeside := c.lineage != chosen.lineage && c.end.Date > chosen.begin+overlap && !chosen.replaces(c)
 		if c.history != chosen.history || ranBeside {
 			return nil, fmt.Errorf("several clusters have written to this archive, such as %q with chain %s and %q with chain %s; --list shows them, and --chain chooses one",
 				c.cluster(), c.id, chosen.cluster(), chosen.id)
@@ -150,6 +168,16 @@ func (r *Reader) choose(goal Goal) (*chain, error) {
 
 func tooEarly(date int64) error {
 	return fmt.Errorf("the archive has no state as early as %s; --list shows the times that can be restored", showDate(date))
+}
+
+// replaces reports whether an ancestor is known to have ended before the chain began.
+func (c *chain) replaces(ancestor *chain) bool {
+	for ; c.replacesParent(); c = c.parent {
+		if c.parent == ancestor {
+			return true
+		}
+	}
+	return false
 }
 
 // Incomplete says that an archive cannot give the state of a time.
@@ -169,16 +197,16 @@ func (e *Incomplete) Error() string {
 	return strings.Join(append(lines, "the latest time that still works is "+showDate(e.Latest.UnixNano())+"; give it to --time"), "\n")
 }
 
-// plan returns the route that comes closest to a date without a known fault, and whether it gets there. The route
+// plan returns the route that comes closest to a moment without a known fault, and whether it gets there. The route
 // has no base if there is none.
-func (r *Reader) plan(c *chain, date int64) (_ route, complete bool) {
+func (r *Reader) plan(c *chain, until moment) (_ route, complete bool) {
 	p := c.past(r.faults)
-	from := p.baseAt(date)
+	from := p.baseAt(until)
 	if from == nil {
 		return route{}, false
 	}
-	way := p.follow(from, date)
-	return way, way.date >= date || way.last == c.end.Index
+	way := p.follow(from, until)
+	return way, until.reachedAt(point{Index: way.last, Date: way.date}) || way.last == c.end.Index
 }
 
 // note records the fault that an error reports, and returns any other error. A file of a base takes the base with it.
@@ -195,16 +223,16 @@ func (r *Reader) note(err error, b *base) error {
 }
 
 // incomplete reads objects until it knows the latest time that works, and returns an *Incomplete.
-func (r *Reader) incomplete(ctx context.Context, c *chain, date int64) error {
+func (r *Reader) incomplete(ctx context.Context, c *chain, until moment) error {
 	verified := make(map[string]bool)
 	for {
-		way, _ := r.plan(c, date)
+		way, _ := r.plan(c, until)
 		if way.base == nil {
-			return r.explain(c, way, date)
+			return r.explain(c, way, until)
 		}
 		err := r.verifyRoute(ctx, way, verified)
 		if err == nil {
-			return r.explain(c, way, date)
+			return r.explain(c, way, until)
 		}
 		if err := r.note(err, way.base); err != nil {
 			return err
@@ -212,9 +240,9 @@ func (r *Reader) incomplete(ctx context.Context, c *chain, date int64) error {
 	}
 }
 
-func (r *Reader) explain(c *chain, way route, date int64) error {
+func (r *Reader) explain(c *chain, way route, until moment) error {
 	e := &Incomplete{Faults: r.knownFaults()}
-	if way.base != nil {
+	if way.base != nil && way.date > 0 {
 		e.Latest = timeOf(way.date)
 	}
 	for _, g := range r.gaps(c) {
@@ -223,8 +251,8 @@ func (r *Reader) explain(c *chain, way route, date int64) error {
 			break
 		}
 	}
-	if way.base == nil && c.past(nil).baseAt(date) == nil && !slices.ContainsFunc(r.gaps(c), gap.lacksBase) {
-		return tooEarly(date)
+	if way.base == nil && c.past(nil).baseAt(until) == nil && !slices.ContainsFunc(r.gaps(c), gap.lacksBase) {
+		return tooEarly(until.date)
 	}
 	return e
 }

@@ -22,22 +22,27 @@ type Destination struct {
 	// ResumeAt keeps the time between the restored state and ResumeAt from counting as downtime, so that no message
 	// expires because of it. Such a store has a lineage of its own. Zero: all downtime counts.
 	ResumeAt time.Time
+	// Condense leaves out the dead entries even if there is space for them, because the store goes to another machine.
+	Condense bool
 	Ended    func(wal.Extent) // as in wal.Continuation
 }
 
 // Restore makes the state of a goal the store of a directory that has none, and describes that state. It goes around
 // a faulty object if others have the same entries. After an error the directory is as it was.
 func (r *Reader) Restore(ctx context.Context, goal Goal, to Destination) (Summary, error) {
+	fits := func(bytes int64) bool {
+		return !to.Condense && !errors.Is(wal.CheckRestore(to.Directory, to.Owner, to.Options, bytes), wal.ErrDiskFull)
+	}
 	for relisted := false; ; {
-		c, err := r.choose(goal)
+		c, until, err := r.locate(ctx, goal)
 		if err != nil {
 			return Summary{}, err
 		}
-		way, complete := r.plan(c, goal.date())
+		way, complete := r.plan(c, until)
 		if complete {
-			summary, err := r.read(ctx, c, way, goal.date(), func(chunks wal.Chunks, log *replay, bytes int64) error {
-				batch := func(level int) []byte { return skipDowntime(level, log.logTime, to.ResumeAt) }
-				return wal.Continuation{Next: log.next, Batch: batch, Ended: to.Ended}.Restore(to.Directory, to.Owner, to.Options, bytes, chunks)
+			summary, err := r.read(ctx, c, way, until, fits, func(chunks wal.Chunks, rest wal.Continuation, log *replay, bytes int64) error {
+				rest.Batch, rest.Ended = func(level int) []byte { return skipDowntime(level, log.logTime, to.ResumeAt) }, to.Ended
+				return rest.Restore(to.Directory, to.Owner, to.Options, bytes, chunks)
 			})
 			if err == nil {
 				return summary, nil
@@ -46,17 +51,16 @@ func (r *Reader) Restore(ctx context.Context, goal Goal, to Destination) (Summar
 				return Summary{}, err
 			}
 			fmt.Fprintf(r.report, "warning: %v\n", err)
+			relisted = false
 			continue
 		}
 		if relisted {
-			return Summary{}, r.incomplete(ctx, c, goal.date())
+			return Summary{}, r.incomplete(ctx, c, until)
 		}
-		// A running cluster may have merged segments during the listing, or since.
-		listed, err := list(ctx, r.store, "")
-		if err != nil {
+		if err := r.relist(ctx); err != nil {
 			return Summary{}, err
 		}
-		r.listing, relisted = listed, true
+		relisted = true
 	}
 }
 
@@ -65,7 +69,7 @@ func (r *Reader) Restore(ctx context.Context, goal Goal, to Destination) (Summar
 func (r *Reader) Stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, wal.Manifest, Summary, error) {
 	c := r.newestFirst()[0]
 	for {
-		way, _ := r.plan(c, never)
+		way, _ := r.plan(c, newest)
 		if way.base == nil {
 			return nil, wal.Manifest{}, Summary{}, nil
 		}
@@ -74,8 +78,8 @@ func (r *Reader) Stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, wal.Manif
 			return nil, wal.Manifest{}, Summary{}, err
 		}
 		var staged wal.Manifest
-		summary, err := r.read(ctx, c, way, never, func(chunks wal.Chunks, log *replay, _ int64) (err error) {
-			if err = stage.Fill(chunks, wal.Continuation{Next: log.next}); err == nil {
+		summary, err := r.read(ctx, c, way, newest, dir.Fits, func(chunks wal.Chunks, rest wal.Continuation, _ *replay, _ int64) (err error) {
+			if err = stage.Fill(chunks, rest); err == nil {
 				staged, err = stage.Finish()
 			}
 			return err
@@ -93,8 +97,10 @@ func (r *Reader) Stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, wal.Manif
 	}
 }
 
-// read gives the base and the later entries of a route to use, with about their size.
-func (r *Reader) read(ctx context.Context, c *chain, way route, until int64, use func(wal.Chunks, *replay, int64) error) (Summary, error) {
+// read gives the base and the later entries of a route to use, with about their size. If the store lacks the space for
+// them, use also gets the checkpoint that leaves out the dead entries, and a size of zero.
+func (r *Reader) read(ctx context.Context, c *chain, way route, until moment, fits func(bytes int64) bool,
+	use func(wal.Chunks, wal.Continuation, *replay, int64) error) (Summary, error) {
 	m, err := r.manifest(ctx, way.base)
 	if err == nil {
 		err = r.lacks(m)
@@ -104,15 +110,31 @@ func (r *Reader) read(ctx context.Context, c *chain, way route, until int64, use
 	}
 	summary := summarize(c, way)
 	fmt.Fprintf(r.report, "restoring cluster %q from chain %s: the base at log index %d, and %d segments\n", summary.Cluster, c.id, way.base.Index, len(way.steps))
+	bytes := m.Header().Bytes + summary.Bytes
+	var checkpoint *protocol.Checkpoint
+	if !fits(r.spaceFactor * bytes) {
+		checkpoint, err = r.condense(ctx, m, way, until)
+		if err != nil {
+			return Summary{}, err
+		}
+		bytes = 0
+	}
+	end, err := r.stream(ctx, m, way, until, "restored", func(chunks wal.Chunks, log *replay) error {
+		return use(chunks, wal.Continuation{Next: log.next, Checkpoint: checkpoint}, log, bytes)
+	})
+	summary.Index, summary.Date = end.Index, timeOf(end.Date)
+	return summary, err
+}
+
+// stream reads the objects of a route once, and returns the end of the entries that use has taken.
+func (r *Reader) stream(ctx context.Context, m backup.Manifest, way route, until moment, verb string, use func(wal.Chunks, *replay) error) (point, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	next := r.fetchAhead(ctx, append(m.Files(), way.names()...), r.open)
-	bytes := m.Header().Bytes + summary.Bytes
-	progress := backup.NewProgress(r.report, "restored", bytes)
+	progress := backup.NewProgress(r.report, verb, m.Header().Bytes+summarize(way.base.chain, way).Bytes)
 	log := &replay{steps: way.steps, fetch: next, until: until, progress: progress, last: way.base.Index, date: way.base.Date, logTime: m.LogTime()}
-	err = m.Read(ctx, next, progress, func(chunks wal.Chunks) error { return use(chunks, log, bytes) })
-	summary.Index, summary.Date = log.last, timeOf(log.date)
-	return summary, err
+	err := m.Read(ctx, next, progress, func(chunks wal.Chunks) error { return use(chunks, log) })
+	return point{Index: log.last, Date: log.date}, err
 }
 
 // skipDowntime returns a batch which records that the clocks are ahead of the log's time. A cluster that starts counts
@@ -134,7 +156,7 @@ func skipDowntime(level int, logTime int64, resumeAt time.Time) []byte {
 type replay struct {
 	steps    []step
 	fetch    func() ([]byte, error) // returns the content of the next step
-	until    int64
+	until    moment
 	progress *backup.Progress
 
 	segment *segmentReader // of steps[0]; may be nil
@@ -155,9 +177,12 @@ func (p *replay) next() (*protocol.Entry, error) {
 	if err != nil {
 		return nil, err
 	}
+	if entry.Index > p.until.upTo {
+		return nil, io.EOF
+	}
 	if timestamp := timestampOf(entry); timestamp != 0 {
 		date := timestamp + p.segment.dateOffset
-		if date > p.until {
+		if !p.until.includes(point{Index: entry.Index, Date: date}) {
 			return nil, io.EOF
 		}
 		p.date, p.logTime = date, max(p.logTime, timestamp)

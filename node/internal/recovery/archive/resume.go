@@ -107,6 +107,9 @@ func (t *task) resume(ctx context.Context, g goal) error {
 		prefix = fresh.history + "/"
 	}
 	l, err := list(ctx, t.opt.Store, prefix)
+	if refused(err) { // a single refusal must not cut the new chain off from its parent
+		l, err = list(ctx, t.opt.Store, prefix)
+	}
 	if refused(err) {
 		l, err = t.heardListing(), nil
 		t.bases.series = backup.Series{} // others may have pruned its files
@@ -229,11 +232,11 @@ func (c *chain) lastPoint(upTo uint64, whole bool) (last point, found bool) {
 func (t *task) examine(ctx context.Context, l listing, c *chain, end point) (restorable bool, err error) {
 	p := c.past(nil)
 	p.bases = slices.DeleteFunc(p.bases, func(b *base) bool { return b.Index > end.Index })
-	from := p.baseAt(never)
+	from := p.baseAt(newest)
 	if from == nil {
 		return false, nil
 	}
-	way := p.follow(from, never)
+	way := p.follow(from, newest)
 	t.cursor.BaseDate, t.cursor.SinceBase = from.Date, summarize(c, way).Bytes
 	t.bases.newest = from.name
 	if l.store == nil { // heard

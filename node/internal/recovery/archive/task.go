@@ -50,6 +50,7 @@ type task struct {
 	// covered says that the archive can restore the cursor's state, and that the log has the entries behind it.
 	covered bool
 	cursor  Cursor
+	marked  string // the name of the last mark of a secret
 
 	written      time.Time // when the last segment was cut
 	writtenBytes int64     // Position.AppliedBytes then
@@ -89,8 +90,11 @@ func (t *task) step(ctx context.Context) time.Duration {
 		return wait
 	}
 	wait, err := t.work(ctx, g)
-	if isFull(err) && t.freeSpace(ctx) {
+	if isFull(err) && (t.freeSpace(ctx) || t.makeWayForBase(ctx, g)) {
 		return 0
+	}
+	if refused(err) && t.isNew { // wrong keys may also have been the reason for a refused listing
+		t.lineage = protocol.Lineage{}
 	}
 	if !g.writes { // a deposed leader has had its one try
 		t.update(func() {
@@ -112,6 +116,9 @@ func (t *task) work(ctx context.Context, g goal) (time.Duration, error) {
 	if err := t.resumeIfNeeded(ctx, g); err != nil {
 		return 0, err
 	}
+	if err := t.markSecret(ctx, g); err != nil {
+		return 0, err
+	}
 	wait, err := t.writeIfDue(ctx, g)
 	if err != nil || !g.writes {
 		return 0, err
@@ -126,6 +133,19 @@ func (t *task) work(ctx context.Context, g goal) (time.Duration, error) {
 	default:
 		return min(wait, baseWait, upkeepWait), nil
 	}
+}
+
+// markSecret records that the history is that of the cluster with the present secret.
+func (t *task) markSecret(ctx context.Context, g goal) error {
+	name := t.chain.history + "/" + secretPrefix + g.Secret
+	if g.Secret == "" || t.opt.Shared || t.marked == name {
+		return nil
+	}
+	_, err := t.target.put(ctx, name, nil, readable)
+	if err == nil {
+		t.marked = name
+	}
+	return err
 }
 
 // retire forgets the archive, which another member writes from now on.
@@ -164,6 +184,9 @@ func (t *task) advance(g goal) {
 	t.retry, t.retryAt, t.cursor.Dir = 0, time.Time{}, t.chain.dir()
 	t.holdBehind(t.cursor.End.Index)
 	t.recent.release(t.cursor.End.Index)
+	if t.opt.Written != nil {
+		t.opt.Written()
+	}
 	t.update(func() {
 		s := &t.status
 		s.Cursor, s.Err = t.cursor, nil
@@ -193,7 +216,7 @@ func (t *task) uncover() {
 
 // lose gives up the entries behind the cursor.
 func (t *task) lose(cause error) {
-	t.opt.Logger.Warn("the log no longer has the entries that the archive lacks; the times from its end to the next base cannot be restored",
+	t.opt.Logger.Warn("the archive has a gap; the times from its end to the next base cannot be restored",
 		"end", timeOf(t.cursor.End.Date), "error", cause)
 	t.update(func() { t.status.Gap = t.now() })
 	t.uncover()
@@ -236,7 +259,8 @@ func (t *task) writeIfDue(ctx context.Context, g goal) (time.Duration, error) {
 func (t *task) flush(ctx context.Context, g goal) error {
 	began := t.now()
 	for t.covered && t.cursor.End.Index < g.last {
-		c, err := cutSegment(&t.buffers, &t.recent, g.Store, t.cursor.End, g.last, g.DateOffset, 2*t.objectBytes)
+		part := g.partAfter(t.cursor.End.Index)
+		c, err := cutSegment(&t.buffers, &t.recent, g.Store, t.cursor.End, part.last, part.DateOffset, 2*t.objectBytes)
 		if err != nil {
 			return t.unreadable(err)
 		}
@@ -247,7 +271,7 @@ func (t *task) flush(ctx context.Context, g goal) error {
 		}
 		from := t.cursor.End
 		t.cursor.End, t.cursor.SinceBase = c.end, t.cursor.SinceBase+c.bytes
-		err = t.extendRun(ctx, g, from, &c, size)
+		err = t.extendRun(ctx, part, from, &c, size)
 		t.advance(g)
 		if err != nil {
 			return err
@@ -371,7 +395,7 @@ func (t *task) finish(ctx context.Context) error {
 	if err := t.resumeIfNeeded(ctx, g); err != nil {
 		return err
 	}
-	err := t.flush(ctx, g)
+	err := errors.Join(t.markSecret(ctx, g), t.flush(ctx, g))
 	if isFull(err) && t.freeSpace(ctx) {
 		err = t.flush(ctx, g)
 	}

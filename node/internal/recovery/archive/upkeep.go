@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"slices"
 	"time"
+
+	"holdfast/protocol"
 )
 
 const (
@@ -23,7 +26,7 @@ const (
 type upkeep struct {
 	auditAt, pruneAt, probeAt time.Time
 	hasNewBase                bool
-	mayNotPrune               bool // the keys lack a right
+	wasRefused                bool // the log has said so; the keys may have got the right since
 }
 
 func (u *upkeep) begin(now time.Time) { u.auditAt = now.Add(firstAudit) }
@@ -70,7 +73,7 @@ func (t *task) tidy(ctx context.Context) error {
 	u.pruneAt, u.hasNewBase = now.Add(min(prunePause, t.opt.Keep/4)), false
 	var unneeded []string
 	var broken error
-	name, end, wasPruning := t.chain, t.cursor.End, !u.mayNotPrune
+	name, end, store := t.chain, t.cursor.End, t.current().Store
 	err := t.beside(ctx, func(ctx context.Context) error {
 		l, err := list(ctx, t.opt.Store, name.history+"/")
 		if err != nil {
@@ -80,8 +83,15 @@ func (t *task) tidy(ctx context.Context) error {
 		if audits {
 			broken = t.audit(ctx, l, own, end)
 		}
-		if own != nil && broken == nil && wasPruning {
-			unneeded, err = l.unneeded(ctx, map[*chain]int64{own: cutoff(own, now, t.opt.Keep)})
+		if own == nil || broken != nil {
+			return nil
+		}
+		if err := t.markSuccessions(ctx, own, store.Meta().Foundings); err != nil {
+			return err
+		}
+		index, err := l.oldestNeeded(ctx, own, t.opt.Keep)
+		if err == nil {
+			unneeded, err = l.unneeded(ctx, map[*chain]uint64{own: index})
 		}
 		return err
 	})
@@ -89,15 +99,35 @@ func (t *task) tidy(ctx context.Context) error {
 	if f, ok := errors.AsType[*fault](broken); ok { // the next base needs neither that object nor any segment so far
 		t.opt.Logger.Warn("the archive cannot restore its newest state; writing a new base", "error", f)
 		t.bases.wanted, t.bases.pause = true, 0
+		t.update(func() { t.status.Gap = t.now() })
 	}
 	t.noteUpkeep(ctx, err)
 	return nil
 }
 
+// markSuccessions marks the chains whose parent has entries that a founding has lost. The parent of a restored cluster
+// may still run, and so may that of a founding without some members. Otherwise the parent has ended for good.
+func (t *task) markSuccessions(ctx context.Context, own *chain, foundings []protocol.Founding) error {
+	for c := own; c.parent != nil; c = c.parent {
+		i := slices.IndexFunc(foundings, func(f protocol.Founding) bool { return protocol.Lineage(f.Attempt) == c.parent.lineage })
+		if c.replacesParent() || c.lineage == c.parent.lineage || i < 0 || i+1 == len(foundings) {
+			continue
+		}
+		if next := foundings[i+1]; next.Voter.IsBackup() || next.Loss.Absent != "" {
+			continue
+		}
+		if _, err := t.target.put(ctx, c.dir()+succeedsName, nil, readable); err != nil {
+			return err
+		}
+		c.succeeds = true
+	}
+	return nil
+}
+
 func (t *task) noteUpkeep(ctx context.Context, err error) {
 	switch {
-	case refused(err) && !t.upkeep.mayNotPrune:
-		t.upkeep.mayNotPrune = true
+	case refused(err) && !t.upkeep.wasRefused:
+		t.upkeep.wasRefused = true
 		t.opt.Logger.Info("the keys of the archive may not prune it; run `holdfast prune` on another machine", "error", err)
 	case err != nil && !refused(err) && ctx.Err() == nil && t.current().writes:
 		t.opt.Logger.Warn("cannot prune the archive", "error", err)
@@ -110,11 +140,11 @@ func (t *task) audit(ctx context.Context, l listing, own *chain, end point) erro
 	if own == nil {
 		own = l.find(t.chain.parentID) // the chain has no object yet
 	}
-	if own == nil || own.past(nil).baseAt(never) == nil {
+	if own == nil || own.past(nil).baseAt(newest) == nil {
 		return missing("the base of " + t.chain.dir())
 	}
 	p := own.past(nil)
-	way := p.follow(p.baseAt(never), never)
+	way := p.follow(p.baseAt(newest), newest)
 	m, err := l.manifest(ctx, way.base)
 	if err != nil {
 		return err
@@ -143,9 +173,7 @@ func (t *task) audit(ctx context.Context, l listing, own *chain, end point) erro
 func (t *task) removeGarbage(ctx context.Context) error {
 	garbage := t.garbage
 	t.garbage = nil
-	if !t.upkeep.mayNotPrune {
-		t.noteUpkeep(ctx, t.beside(ctx, func(ctx context.Context) error { return t.removeAll(ctx, garbage) }))
-	}
+	t.noteUpkeep(ctx, t.beside(ctx, func(ctx context.Context) error { return t.removeAll(ctx, garbage) }))
 	return nil
 }
 
@@ -156,28 +184,4 @@ func (t *task) removeAll(ctx context.Context, names []string) error {
 		}
 	}
 	return nil
-}
-
-// freeSpace gives up the oldest time of a full archive, because the newest state matters more. It reports whether it has
-// removed an object.
-func (t *task) freeSpace(ctx context.Context) bool {
-	l, err := list(ctx, t.opt.Store, t.chain.history+"/")
-	own := l.find(t.chain.id)
-	if own == nil && t.covered {
-		own = l.find(t.chain.parentID)
-	}
-	if err != nil || own == nil || (own.lineage != t.lineage && own.end.Index > t.chain.after) {
-		return false
-	}
-	for _, b := range own.past(nil).bases {
-		names, err := l.unneeded(ctx, map[*chain]int64{own: b.Date})
-		if err != nil {
-			return false
-		}
-		if len(names) > 0 {
-			t.opt.Logger.Warn("the archive's disk is full; removing its oldest times before archive.keep has passed", "kept_from", timeOf(b.Date))
-			return t.removeAll(ctx, names) == nil
-		}
-	}
-	return false
 }

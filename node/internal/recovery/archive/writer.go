@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,8 +38,12 @@ type Options struct {
 	Interval, Keep time.Duration
 	BytesPerSecond int64 // 0: no cap
 	RecentBytes    int   // bounds the entries that Offer keeps
-	Source         backup.Source
-	Logger         *slog.Logger
+	// Free returns how many more bytes a directory takes, which is negative if it has too many. It may be nil.
+	Free func() int64
+	// Written is called whenever the archive can restore a new state. It may be nil.
+	Written func()
+	Source  backup.Source
+	Logger  *slog.Logger
 }
 
 // Position is what the event loop tells a Writer.
@@ -53,6 +58,8 @@ type Position struct {
 	AppliedBytes, SpareBytes, LiveBytes int64
 	// Short says that space is so short that the member keeps no log for others.
 	Short bool
+	// Secret is the Fingerprint of the cluster's secret.
+	Secret string
 }
 
 // Cursor is the end of an archive. Members tell each other of it, so that the next leader has kept the log behind it,
@@ -73,7 +80,7 @@ type Status struct {
 	Err         error // of the last write, if that has failed
 	// Objects and Bytes count what this process has written.
 	Objects, Bytes uint64
-	// Gap is when this process last found that the log had lost entries which the archive lacks.
+	// Gap is when this process last found that the archive lacks some times for good.
 	Gap time.Time
 }
 
@@ -106,6 +113,27 @@ type goal struct {
 	last    uint64           // index; that of a deposed leader does not rise
 	writes  bool
 	at      time.Time
+	// offsets are the last few values of DateOffset, each with the last index that had it.
+	offsets []formerOffset
+}
+
+type formerOffset struct {
+	last   uint64
+	offset int64
+}
+
+const maxFormerOffsets = 16
+
+// partAfter ends the goal where the clocks were next set after an index. So entries keep their dates, however late they
+// are archived.
+func (g goal) partAfter(index uint64) goal {
+	for _, former := range g.offsets {
+		if index < former.last {
+			g.last, g.DateOffset = min(g.last, former.last), former.offset
+			break
+		}
+	}
+	return g
 }
 
 // pin bounds the growth of the log while a snapshot keeps the member from freeing space.
@@ -136,6 +164,13 @@ func (w *Writer) Follow(p Position) {
 	defer w.mu.Unlock()
 	before, g := w.goal, &w.goal
 	g.Position, g.at = p, w.task.now()
+	if p.DateOffset != before.DateOffset && before.Applied > 0 {
+		kept := g.offsets[max(len(g.offsets)-maxFormerOffsets, 0):]
+		g.offsets = append(slices.Clip(kept), formerOffset{before.Applied, before.DateOffset})
+	}
+	if p.Applied < before.Applied { // another session
+		g.offsets = nil
+	}
 	// A member that applies the log of an earlier lineage again has nothing to add.
 	mark, _ := p.Store.Mark(p.Applied)
 	current := p.Applied > 0 && mark.Lineage == p.Store.Meta().Identity.Lineage
@@ -157,7 +192,7 @@ func (w *Writer) Follow(p Position) {
 		w.pin.release(errGrown)
 	}
 	hasNews := g.last != before.last && p.AppliedBytes >= w.waits
-	if hasNews || g.Short != before.Short || g.writes != before.writes || g.lineage != before.lineage {
+	if hasNews || g.Short != before.Short || g.Secret != before.Secret || g.writes != before.writes || g.lineage != before.lineage {
 		select {
 		case w.wake <- struct{}{}:
 		default:

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/header"
+	"holdfast/internal/host/timetext"
 )
 
 // A page of messages ends once it has read maxReadBytes, or holds maxPageBytes.
@@ -141,7 +142,7 @@ func rangeOf(w *walk, backward bool) (first, last uint64, err error) {
 		return 0, 0, err
 	}
 	if text := w.query("time"); text != "" && seq == 0 {
-		at, err := time.Parse(time.RFC3339Nano, text)
+		at, err := timetext.Parse(text)
 		if err != nil || at.Year() < 1970 || at.Year() > 2261 {
 			return 0, 0, failf(http.StatusBadRequest, "time is %q, but must be like 2026-05-17T08:30:00Z", text)
 		}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/host/timetext"
 )
 
 // distantFuture ends a pause without a limit, because JetStream needs a time. Nanoseconds since 1970 can still hold it.
@@ -15,7 +17,7 @@ func pauseConsumer(r *request) (any, error) {
 	until := distantFuture
 	if text := r.query("until"); text != "" {
 		var err error
-		until, err = time.Parse(time.RFC3339Nano, text)
+		until, err = timetext.Parse(text)
 		if err != nil || !until.After(time.Now()) || until.After(distantFuture) {
 			return nil, failf(http.StatusBadRequest, "until is %q, but must be like 2026-05-17T08:30:00Z, in the future and before 2200", text)
 		}

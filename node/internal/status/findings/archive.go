@@ -15,7 +15,7 @@ type Archive struct {
 	Target        string // the key of [archive]
 	Interval, Lag time.Duration
 	Error         string // of the last write
-	// SinceGap is the time since the archive last missed entries for good. It is zero if it never has.
+	// SinceGap is for how long the cluster has served since the archive last lost some times. It is zero if it never has.
 	SinceGap time.Duration
 }
 
@@ -32,8 +32,8 @@ func (w *Watcher) observeArchives(s *Sample, add report) {
 			}
 			add(f, (s.Elapsed - overdue).Round(time.Minute))
 		case a.SinceGap > 0 && a.SinceGap < gapNotice:
-			f.Cause = fmt.Sprintf("archive.%s of %s fell so far behind that some times cannot be restored", a.Target, w.member)
-			f.Remedy = "`holdfast restore --archive --list` shows the times that remain; more free space for the store lets it wait longer"
+			f.Cause = fmt.Sprintf("archive.%s of %s fell too far behind, or has lost objects, so some times cannot be restored", a.Target, w.member)
+			f.Remedy = "`holdfast restore --archive --list` shows the times that remain; more free space for the store and the archive lets it wait longer"
 			add(f, (s.Elapsed - a.SinceGap).Round(time.Minute))
 		}
 	}

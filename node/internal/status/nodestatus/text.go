@@ -152,7 +152,7 @@ func (s *Status) describeQuarantine(b *strings.Builder) {
 			fmt.Fprintf(b, "  … and %d more\n", len(s.Quarantine)-i)
 			break
 		}
-		fmt.Fprintf(b, "  %s  %s  %s  store %s  lineage %s\n      %s\n", q.File, sitereport.FormatBytes(q.Bytes), q.Time.Format(time.DateTime), q.Store, q.Lineage, q.Reason)
+		fmt.Fprintf(b, "  %s  %s  %s  store %s  lineage %s\n      %s\n", q.File, sitereport.FormatBytes(q.Bytes), q.Time.UTC().Format(time.DateTime)+" UTC", q.Store, q.Lineage, q.Reason)
 	}
 	if s.QuarantineExcess != "" {
 		fmt.Fprintf(b, "WARNING: %s\n", s.QuarantineExcess)

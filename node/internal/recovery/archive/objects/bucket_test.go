@@ -225,6 +225,8 @@ func TestOpenNamesTheWrongSetting(t *testing.T) {
 		{"gs://backups", Access{CredentialsFile: keys}, "must be s3://BUCKET"},
 		{"s3://", Access{CredentialsFile: keys}, "must be s3://BUCKET"},
 		{"s3://backups/a/../b", Access{CredentialsFile: keys}, "must be s3://BUCKET"},
+		{"s3://127.0.0.1:9000/backups", Access{CredentialsFile: keys}, `url = "s3://backups" and endpoint = "https://127.0.0.1:9000"`},
+		{"s3://minio.test/backups", Access{CredentialsFile: keys, Endpoint: "https://minio.test:9000"}, "must begin with the bucket"},
 		{"s3://backups", Access{}, "set credentials_file"},
 		{"s3://backups", Access{CredentialsFile: keys + "x"}, "archive.credentials_file: open"},
 		{"s3://backups", Access{CredentialsFile: writeFile(t, "hidden")}, "needs the lines"},
@@ -238,6 +240,15 @@ func TestOpenNamesTheWrongSetting(t *testing.T) {
 		wantError(t, err, nil, c.want)
 		if strings.Contains(fmt.Sprint(err), "hidden") {
 			t.Errorf("%v shows a secret", err)
+		}
+	}
+}
+
+func TestCommentsAndQuotesAreNoPartOfAKey(t *testing.T) {
+	for _, value := range []string{"a#b", "'a#b'", `"a#b" # new`, "a#b  # of May", "a#b\t; of May", "'a#b' # it's new"} {
+		keys, err := credentialsFile(writeFile(t, "# aws_access_key_id = old\naws_access_key_id = id\naws_secret_access_key = "+value+"\r\n")).Retrieve()
+		if err != nil || keys.SecretAccessKey != "a#b" {
+			t.Errorf("%s gives %q, %v", value, keys.SecretAccessKey, err)
 		}
 	}
 }

@@ -38,6 +38,12 @@ func locate(place string, access Access) (l location, err error) {
 	if !isS3 || s3utils.CheckValidBucketName(l.name) != nil || (l.prefix != "" && !fs.ValidPath(l.prefix)) {
 		return l, errors.New("the archive's URL must be s3://BUCKET or s3://BUCKET/PREFIX; the server belongs in archive.endpoint")
 	}
+	server, _ := url.Parse(access.Endpoint)
+	namesServer := server != nil && server.Hostname() == l.name && strings.Contains(l.name, ".")
+	if namesServer || strings.Contains(l.name, ":") {
+		return l, fmt.Errorf("the archive's URL begins with the server %q, but must begin with the bucket; write url = %q and endpoint = %q",
+			l.name, "s3://"+cmp.Or(l.prefix, "BUCKET"), cmp.Or(access.Endpoint, "https://"+l.name))
+	}
 	if l.prefix != "" {
 		l.prefix += "/"
 	}

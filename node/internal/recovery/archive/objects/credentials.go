@@ -3,6 +3,7 @@ package objects
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -31,7 +32,7 @@ func (path credentialsFile) Retrieve() (credentials.Value, error) {
 		case *field != "":
 			return keys, fmt.Errorf("archive.credentials_file: %s has %s twice; keep only one profile in it", path, name)
 		default:
-			*field = strings.Trim(strings.TrimSpace(value), `"`)
+			*field = unquote(strings.TrimSpace(value))
 		}
 	}
 	if keys.AccessKeyID == "" || keys.SecretAccessKey == "" {
@@ -39,6 +40,19 @@ func (path credentialsFile) Retrieve() (credentials.Value, error) {
 	}
 	return keys, nil
 }
+
+// unquote returns a value without its quotes, and without a comment. In a value without quotes, a comment follows a blank.
+func unquote(value string) string {
+	for _, quote := range []string{`"`, `'`} {
+		if rest, quoted := strings.CutPrefix(value, quote); quoted {
+			inner, _, _ := strings.Cut(rest, quote)
+			return inner
+		}
+	}
+	return comment.ReplaceAllString(value, "")
+}
+
+var comment = regexp.MustCompile(`\s+[#;].*`)
 
 // RetrieveWithCredContext implements credentials.Provider.
 func (path credentialsFile) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -29,6 +30,15 @@ type Dir struct {
 	Path string
 	// Reserve returns how many bytes Put must leave free on the file system, for others. It may be nil.
 	Reserve func() int64
+	// Mounted returns an error while the directory's disk is missing. It may be nil.
+	Mounted func() error
+}
+
+func (d Dir) mounted() error {
+	if d.Mounted == nil {
+		return nil
+	}
+	return d.Mounted()
 }
 
 func (d Dir) file(name string) (string, error) {
@@ -42,6 +52,9 @@ func (d Dir) file(name string) (string, error) {
 func (d Dir) Put(ctx context.Context, name string, content io.Reader, size int64) error {
 	file, err := d.file(name)
 	if err != nil {
+		return err
+	}
+	if err := d.mounted(); err != nil {
 		return err
 	}
 	if _, err := os.Lstat(file); err == nil {
@@ -64,16 +77,22 @@ func (d Dir) Put(ctx context.Context, name string, content io.Reader, size int64
 	return atomicfile.Finish(temporary, file, errors.Join(err, ctx.Err()))
 }
 
-func (d Dir) checkSpace(size int64) error {
+// Free returns how many bytes Put can still take. It is negative while less than the reserve is free.
+func (d Dir) Free() int64 {
 	var stat syscall.Statfs_t
-	if d.Reserve == nil || syscall.Statfs(d.Path, &stat) != nil {
+	if d.Reserve == nil || syscall.Statfs(d.Path, &stat) != nil || stat.Blocks == 0 {
+		return math.MaxInt64 / 2
+	}
+	return int64(stat.Bavail)*int64(stat.Bsize) - d.Reserve()
+}
+
+func (d Dir) checkSpace(size int64) error {
+	free := d.Free()
+	if free >= size {
 		return nil
 	}
-	free, reserve := int64(stat.Bavail)*int64(stat.Bsize), d.Reserve()
-	if free-size < reserve {
-		return fmt.Errorf("%s: %w: %d MiB are free, and %d MiB must remain for the store", d.Path, syscall.ENOSPC, free>>20, reserve>>20)
-	}
-	return nil
+	reserve := d.Reserve()
+	return fmt.Errorf("%s: %w: %d MiB are free, and %d MiB must remain for the store", d.Path, syscall.ENOSPC, (free+reserve)>>20, reserve>>20)
 }
 
 // makeDir creates a directory and its parents durably.
@@ -105,6 +124,9 @@ func (d Dir) Get(_ context.Context, name string) (io.ReadCloser, error) {
 
 // List implements Store. A missing directory has no objects. It removes the files that a crash has left unfinished.
 func (d Dir) List(ctx context.Context, prefix string) (listed []Object, err error) {
+	if err := d.mounted(); err != nil {
+		return nil, err
+	}
 	err = fs.WalkDir(os.DirFS(d.Path), path.Dir(prefix+"x"), func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist):

@@ -34,6 +34,10 @@ type Report struct {
 	LastBackup time.Time `json:"last_backup,omitzero"`
 	// Archive describes archive.url. Only a leader sets it.
 	Archive *Archive `json:"archive,omitempty"`
+	// Notices has the losses of the cluster's archives, by subject.
+	Notices map[string]Notice `json:"notices,omitempty"`
+	// Volatile is true if a blackout would take its store, and it writes no archive that would keep the data.
+	Volatile bool `json:"volatile,omitempty"`
 	// Sources sums up the sources and mirrors. Only a leader sets it.
 	Sources nodestatus.SourcesStatus `json:"sources,omitzero"`
 	// Backlog is what hubs and leaf nodes have yet to copy. Only a leader sets it.
@@ -52,6 +56,12 @@ type Report struct {
 type Archive struct {
 	Status nodestatus.ArchiveStatus `json:"status"`
 	Cursor archive.Cursor           `json:"cursor"`
+}
+
+// Notice says for how long a loss has shown in the status.
+type Notice struct {
+	Event int64         `json:"event"` // tells the loss from others
+	Shown time.Duration `json:"shown"`
 }
 
 // Exchange holds the last report of every other member, and sends this member's report. The zero

@@ -2,8 +2,13 @@ package statusbuilder
 
 import (
 	"fmt"
+	"path/filepath"
+	"slices"
 	"time"
 
+	"holdfast/internal/feature"
+	"holdfast/internal/host/mounts"
+	"holdfast/node/config"
 	"holdfast/node/internal/recovery/archive"
 	"holdfast/node/internal/status/collect/peerreport"
 	"holdfast/node/internal/status/findings"
@@ -18,10 +23,30 @@ const (
 )
 
 // archiveWatch has the writers of the node's archives. Each may be nil.
-type archiveWatch struct{ own, shared *archive.Writer }
+type archiveWatch struct {
+	own, shared *archive.Writer
+	notices     *notices
+	// inRAM is true for a store on a RAM disk, and ownInRAM for an archive.dir on one.
+	inRAM, ownInRAM bool
+}
+
+// watchArchives leaves out the store of a trial, which has no archive and is in the system's scratch space.
+func watchArchives(cfg *config.Config) archiveWatch {
+	isTrial := cfg.Archive == nil && mounts.IsScratch(cfg.Store)
+	w := archiveWatch{inRAM: cfg.StoreInMemory() && !isTrial}
+	dir := cfg.Store
+	if cfg.Archive != nil && cfg.Archive.Dir != "" {
+		dir = cfg.Archive.Dir
+		w.ownInRAM = (&config.Config{Store: dir}).StoreInMemory()
+	}
+	w.notices = newNotices(filepath.Join(dir, noticesFile))
+	return w
+}
 
 // WatchArchives gives the Observer the writers of archive.dir and archive.url, before the first call of Publish.
-func (o *Observer) WatchArchives(own, shared *archive.Writer) { o.archives = archiveWatch{own, shared} }
+func (o *Observer) WatchArchives(own, shared *archive.Writer) {
+	o.archives.own, o.archives.shared = own, shared
+}
 
 func describeArchive(target string, s archive.Status) nodestatus.ArchiveStatus {
 	a := nodestatus.ArchiveStatus{Target: target, Index: s.Cursor.End.Index, Gap: s.Gap, WrittenObjects: s.Objects, WrittenBytes: s.Bytes}
@@ -37,8 +62,25 @@ func describeArchive(target string, s archive.Status) nodestatus.ArchiveStatus {
 	return a
 }
 
-// share lets the leader tell the others how far the cluster's archive has come.
+// keeps reports whether a writer has an archive that can be restored, and that takes the new entries.
+func keeps(w *archive.Writer) bool {
+	if w == nil {
+		return false
+	}
+	s := w.Status()
+	return s.Cursor.End.Index > 0 && s.Err == nil
+}
+
+// isVolatile returns peerreport.Report.Volatile.
+func (w archiveWatch) isVolatile() bool {
+	keepsOwn := keeps(w.own) && !w.ownInRAM
+	return w.inRAM && !keepsOwn && !keeps(w.shared)
+}
+
+// share tells the others of the losses, and lets the leader tell them how far the cluster's archive has come.
 func (w archiveWatch) share(report *peerreport.Report) {
+	report.Notices, report.Volatile = w.notices.rounded(), w.isVolatile()
+	delete(report.Notices, ownTarget)
 	if w.shared == nil {
 		return
 	}
@@ -58,23 +100,62 @@ func (w archiveWatch) describe(s *nodestatus.Status, leader peerreport.Report) {
 	a := describeArchive(sharedTarget, w.shared.Status())
 	if heard := leader.Archive; heard != nil && s.Leader != s.Name {
 		w.shared.Hear(heard.Cursor)
-		a.Index, a.Time, a.LagSeconds, a.Error, a.Gap = heard.Status.Index, heard.Status.Time, heard.Status.LagSeconds, heard.Status.Error, heard.Status.Gap
+		a.Gap = heard.Status.Gap
+		a.Index, a.Time, a.LagSeconds, a.Error = heard.Status.Index, heard.Status.Time, heard.Status.LagSeconds, heard.Status.Error
 	}
 	s.Archives = append(s.Archives, a)
 }
 
-// blackoutNotice is how long the loss in a blackout stays a warning. It needs no decision, so it is no alarm.
-const blackoutNotice = 24 * time.Hour
+// describeLosses keeps a site from showing as healthy that has lost writes or times, or that a blackout would empty.
+func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Founding) {
+	w, volatile := &o.archives, o.archives.isVolatile()
+	w.notices.pass(time.Duration(s.UptimeSeconds*float64(time.Second)), s.Serving)
+	for i := range s.Members {
+		if name := s.Members[i].Name; name != s.Name {
+			report := o.reports.reportOf(name, s)
+			w.notices.merge(report.Notices)
+			volatile = volatile && report.Volatile
+		}
+	}
+	if volatile && s.Serving {
+		s.Warnings = append(s.Warnings, "all stores are on RAM disks, and no member has a working archive on a disk or in a bucket, so a power failure would lose all data; "+
+			"set archive.dir to a directory on a disk, or repair the archive")
+	}
+	if w.own != nil {
+		w.notices.noteGap(ownTarget, w.own.Status().Gap)
+	}
+	if w.shared != nil {
+		w.notices.noteGap(sharedTarget, w.shared.Status().Gap)
+	}
+	for i := range s.Archives {
+		if notice, known := w.notices.bySubject[s.Archives[i].Target]; known {
+			s.Archives[i].Gap = time.Unix(0, notice.Event).UTC()
+		}
+	}
+	if f, found := lastBlackout(foundings); found {
+		w.notices.note(blackoutSubject, int64(f.Attempt.ID))
+		if w.notices.bySubject[blackoutSubject].Shown < noticeTime {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("the cluster has returned from an archive after a blackout, and lacks any writes from %s until then; "+
+				"publish those again if you can; this warning ends when the cluster has served for a day", time.Unix(0, f.ArchiveDate).UTC().Format(time.RFC3339)))
+		}
+	}
+	if w.own != nil || o.member.Store().Level() >= feature.NoticesFile {
+		w.notices.save()
+	}
+}
 
-// describeBlackout keeps a site that has just lost its last writes from showing as healthy.
-func (o *Observer) describeBlackout(s *nodestatus.Status, newest protocol.Founding) {
-	if !newest.FromArchive || newest.Loss == (protocol.Loss{}) {
-		return
+// lastBlackout returns the newest founding from an archive that may have lost writes. A later founding without a loss does
+// not end its warning, but a restore does.
+func lastBlackout(foundings []protocol.Founding) (protocol.Founding, bool) {
+	for _, f := range slices.Backward(foundings) {
+		if f.Voter.IsBackup() {
+			break
+		}
+		if f.FromArchive && f.Loss != (protocol.Loss{}) {
+			return f, true
+		}
 	}
-	if _, date := o.logClock(); date-newest.ArchiveDate < int64(blackoutNotice) {
-		s.Warnings = append(s.Warnings, fmt.Sprintf("the cluster has returned from an archive after a blackout, and lacks any writes from %s until then; "+
-			"publish those again if you can; this warning ends a day after that time", time.Unix(0, newest.ArchiveDate).UTC().Format(time.RFC3339)))
-	}
+	return protocol.Founding{}, false
 }
 
 // archiveFindings returns the archives that this member writes.
@@ -84,8 +165,8 @@ func (o *Observer) archiveFindings(s *nodestatus.Status) (written []findings.Arc
 			continue
 		}
 		f := findings.Archive{Target: a.Target, Interval: o.config.Archive.Interval, Lag: time.Duration(a.LagSeconds) * time.Second, Error: a.Error}
-		if !a.Gap.IsZero() {
-			f.SinceGap = time.Since(a.Gap)
+		if notice, known := o.archives.notices.bySubject[a.Target]; known {
+			f.SinceGap = max(notice.Shown, 1)
 		}
 		written = append(written, f)
 	}

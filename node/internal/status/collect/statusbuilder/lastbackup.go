@@ -79,7 +79,8 @@ func (r *lastBackup) Save() {
 	}
 }
 
-// overwrite does not truncate, so a crash leaves the old text or the new one. Both have the same length.
+// overwrite does not truncate first, so it needs no free space. A crash leaves the old text or the new one, if both
+// have the same length.
 func overwrite(path, text string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {

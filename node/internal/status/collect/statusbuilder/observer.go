@@ -83,6 +83,7 @@ func New(options Options) *Observer {
 	o.upkeep.backups, o.upkeep.reloads = openLastBackup(o.config.Store, options.Logger), options.Reloader
 	o.upkeep.deployment = watchDeployment(o.config)
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, logger: options.Logger}
+	o.archives = watchArchives(o.config)
 	o.SetFleet(o.config.Fleet)
 	o.watchFindings()
 	return o

@@ -49,7 +49,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	describeDeadLetters(s, m.Machine())
 	describeKeyOrder(s, m.Machine())
 	s.Warnings = append(s.Warnings, m.DefinitionWarnings()...)
-	o.describeBlackout(s, o.foundings.last)
+	o.describeLosses(s, local.Foundings)
 	o.describeUpgrade(s)
 	for _, q := range m.Quarantine() {
 		if q.Exposed {

@@ -1,0 +1,121 @@
+// Package mounts tells a directory on a missing disk from a new one. Both look empty.
+//
+// It compares device numbers instead of reading the kernel's table, because the sandbox of the service has a mount of
+// its own on every writable directory.
+package mounts
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// The system's lists of mounts. They are variables so that tests can have their own.
+var (
+	Table = "/etc/fstab"
+	Units = "/etc/systemd/system/*.mount"
+)
+
+// mount is a line of Table, or one of Units.
+type mount struct{ source, point, options, file string }
+
+// Check returns an error if the system expects a mount on dir or above it, and that mount is missing.
+func Check(dir string) error {
+	dir, _ = filepath.Abs(dir)
+	for _, m := range slices.Concat(inTable(), inUnits()) {
+		point := filepath.Clean(m.point)
+		holds := func(path string) bool { return strings.HasPrefix(path+"/", point+"/") }
+		if filepath.IsAbs(point) && (holds(dir) || holds(resolve(dir))) && !m.isThere() {
+			return fmt.Errorf("%s is not mounted; mount it, or remove it from %s if that disk is gone for good", point, m.file)
+		}
+	}
+	return nil
+}
+
+func (m mount) isThere() bool {
+	options := strings.Split(m.options, ",")
+	if !slices.Contains(options, "bind") && !slices.Contains(options, "rbind") {
+		return IsMounted(m.point)
+	}
+	source, _ := os.Stat(m.source)
+	point, _ := os.Stat(m.point)
+	return os.SameFile(source, point) || IsMounted(m.point)
+}
+
+func inTable() (all []mount) {
+	text, _ := os.ReadFile(Table) // there may be none
+	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\134`, `\`).Replace
+	for line := range strings.Lines(string(text)) {
+		if f := append(strings.Fields(line), ""); len(f) > 3 && !strings.HasPrefix(f[0], "#") {
+			all = append(all, mount{unescape(f[0]), unescape(f[1]), f[3], Table})
+		}
+	}
+	return all
+}
+
+func inUnits() (all []mount) {
+	files, _ := filepath.Glob(Units)
+	for _, file := range files {
+		text, _ := os.ReadFile(file) // the service may lack the right
+		settings := make(map[string]string)
+		for line := range strings.Lines(string(text)) {
+			key, value, _ := strings.Cut(line, "=")
+			settings[strings.TrimSpace(key)] = strings.TrimSpace(value)
+		}
+		all = append(all, mount{settings["What"], settings["Where"], settings["Options"], file})
+	}
+	return all
+}
+
+// resolve follows the links in a path, also those that lead nowhere.
+func resolve(path string) string {
+	const maxLinks = 40
+	for rest, links := "", 0; links < maxLinks; {
+		if resolved, err := filepath.EvalSymlinks(path); err == nil || path == filepath.Dir(path) {
+			return filepath.Join(resolved, rest)
+		}
+		target, err := os.Readlink(path)
+		switch {
+		case err != nil:
+			path, rest = filepath.Dir(path), filepath.Join(filepath.Base(path), rest)
+		case filepath.IsAbs(target):
+			path, links = target, links+1
+		default:
+			path, links = filepath.Join(filepath.Dir(path), target), links+1
+		}
+	}
+	return path
+}
+
+// IsMounted reports whether a directory is the root of a file system.
+func IsMounted(dir string) bool {
+	var own, parent syscall.Stat_t
+	if syscall.Stat(dir+"/.", &own) != nil && syscall.Stat(dir, &own) != nil { // the dot starts an automount, but needs a right
+		return false
+	}
+	if syscall.Stat(dir+"/..", &parent) != nil && syscall.Stat(filepath.Dir(dir), &parent) != nil {
+		return false
+	}
+	return own.Dev != parent.Dev || own.Ino == parent.Ino
+}
+
+// Of returns the mount point of the file system that has an absolute path.
+func Of(path string) string {
+	path = resolve(path)
+	for !IsMounted(path) && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+	}
+	return path
+}
+
+// Erased are the directories that the system empties: at a boot, by age, at a logout, or when the service stops.
+var Erased = []string{"/tmp", "/var/tmp", "/dev/shm", "/run/user"}
+
+// IsScratch reports whether a path is on the file system of one of Erased, and not on one that was mounted for it.
+func IsScratch(path string) bool {
+	path, _ = filepath.Abs(path)
+	return slices.Contains(Erased, Of(path))
+}
