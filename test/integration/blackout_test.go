@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/node/config"
 	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
@@ -216,4 +218,65 @@ func TestSiteReturnsOnTheStoreThatItRanOn(t *testing.T) {
 		n.resume(t)
 	}
 	wantState(site.waitReady(t))
+}
+
+// A spare is fitted after a power failure. It has just run in another cluster, which may even have the site's name.
+func TestSpareMachineBringsNoDataOfItsOwn(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	for _, isNamesake := range []bool{false, true} {
+		t.Run(fmt.Sprint("namesake=", isNamesake), func(t *testing.T) {
+			t.Parallel()
+			site, bench := newCluster(t, 3), newCluster(t, 1)
+			bench.name = "bench"
+			if isNamesake {
+				bench.name = site.name
+			}
+			for _, c := range []*cluster{site, bench} {
+				c.secretFile = filepath.Join(t.TempDir(), "secret")
+				must(t, os.WriteFile(c.secretFile, []byte(rand.Text()), 0o600))
+				leader := c.configureAll(t, "", archiveTable).startFormed(t)
+				sensor := newClient(t, leader)
+				_, err := sensor.js.CreateStream(sensor.ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
+				must(t, err)
+				for range 60 / len(c.nodes) { // the spare has the longer log
+					sensor.mustPublish("s", "reading")
+				}
+				for _, n := range c.nodes {
+					eventually(t, readyLimit, "the archive lags", n.hasArchivedAll)
+				}
+				for _, n := range c.nodes {
+					n.kill(t)
+					n.wipe(t)
+				}
+			}
+			spare := site.nodes[0]
+			must(t, os.RemoveAll(spare.path("archive")))
+			must(t, os.Rename(bench.nodes[0].path("archive"), spare.path("archive")))
+			foreign := archivedFiles(t, spare)
+
+			for range 2 { // the orderly reboot leaves the warning
+				leader := site.startFormed(t)
+				wantWords(t, newClient(t, leader).api("STREAM.INFO.S", ""), `"messages":20,`)
+				leader.wantStatusText(t, "after a blackout", true)
+				for _, n := range site.nodes {
+					n.stop(t)
+					n.wipe(t)
+				}
+			}
+			kept := archivedFiles(t, spare)
+			check(t, "the other archive is left alone", slices.ContainsFunc(foreign, func(file string) bool { return !slices.Contains(kept, file) }), false)
+		})
+	}
+}
+
+func TestRAMDiskWithoutAWorkingArchiveIsNotHealthy(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 1).configureAll(t, "", "\n[archive]\ndir = \"/proc/holdfast\"\n")
+	if !(&config.Config{Store: c.nodes[0].store()}).StoreInMemory() {
+		t.Skip("the tests run on a disk")
+	}
+	c.startFormed(t).wantStatusText(t, "a power failure would lose all data", true)
 }
