@@ -31,7 +31,9 @@ func (d *Door) authorize(m *Message) *Message {
 		return &Message{Subject: m.Subject, Reply: m.Reply, Header: rights.Unmark(m.Header), Payload: m.Payload}
 	}
 	if err := caller.CheckReply(string(m.Reply)); err != nil {
-		d.env.LogRefusal(err)
+		if len(bytes.Trim(m.Reply, "_")) > 0 { // otherwise the embedded server has overwritten the subject, and has logged why
+			d.env.LogRefusal(err)
+		}
 		return nil
 	}
 	if err := d.checkTable(caller, m); err != nil {

@@ -32,6 +32,7 @@ const officialBeat = 5 * second
 
 func watchedWorldWith(t *testing.T, beat int64) (*world, *watchers) {
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.watchers, p.checkpointBytes = 0, true, 16<<20 })
+	w.makeRoom(1) // for a test's own stream
 	ws := w.clients.watchers
 	ws.restless, ws.beat = false, beat
 	if !w.runUntil(30*second, func() bool { return !slices.ContainsFunc(ws.all, func(one *watcher) bool { return one.seen == 0 }) }) {
@@ -375,7 +376,10 @@ func TestOnlyTheWatchersOfADeletedStreamAreRefused(t *testing.T) {
 	w, ws := watchedWorldWith(t, officialBeat)
 	const name = "AGAIN"
 	create := func() {
-		awaitCall[server.JSApiStreamCreateResponse](t, ws.client, "STREAM.CREATE."+name, &server.StreamConfig{Name: name, Storage: server.FileStorage})
+		config := &server.StreamConfig{Name: name, Storage: server.FileStorage}
+		if response := awaitCall[server.JSApiStreamCreateResponse](t, ws.client, "STREAM.CREATE."+name, config); response.Error != nil {
+			t.Fatal(response.Error)
+		}
 	}
 	create()
 	open, closed := w.newClient(nil), w.newClient(nil)
