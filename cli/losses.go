@@ -14,8 +14,9 @@ func lossesCommand() *cobra.Command {
 and those that a source or mirror could not copy. Their alarm or warning stays until you
 clear it with --clear.
 
-Also list the messages that each consumer has lost before their acknowledgement, by cause.
-These stay until you clear them, or until a day has passed without another loss.
+Also list the messages that each consumer has lost before their acknowledgement, by cause,
+and those that each stream has refused. These stay until you clear them, or until a day has
+passed without another loss.
 
 While a member that may have a good copy is absent, nothing is given up, and readers
 wait. --give-up ends that wait. Both flags describe the effect and ask before they act.

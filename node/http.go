@@ -50,8 +50,10 @@ func (n *Node) serveHTTP(srv *natsembed.Server) {
 		return n.callWithin(ctx, func() { read(n.member.Machine()) })
 	}
 	n.http.logins.Attach(srv)
-	api := httpapi.New(httpapi.Options{Logins: n.http.logins, Status: n.board.Status, Rates: n.observer.Rates, Inspect: inspect,
-		BareETags: n.config.HTTP.BareETags})
+	api := httpapi.New(httpapi.Options{
+		Logins: n.http.logins, Status: n.board.Status, Rates: n.observer.Rates, Inspect: inspect,
+		Clock: n.observer.LogClock, ClearLosses: n.member.ClearLossesOf, BareETags: n.config.HTTP.BareETags,
+	})
 	n.http.listener.Serve(api, listener.Options{TLS: srv.ClientTLS, Hosts: n.config.HTTPHosts()})
 	scheme := "http://"
 	if srv.ClientTLS() != nil {

@@ -119,7 +119,7 @@ func (o operator) ClearLosses(index uint64) error {
 	case left.Index != 0 || len(left.Gaps) > 0:
 		return errors.New("the alarm stays, because the list of losses has changed; run the command again")
 	case len(left.Consumers) > 0 && findings.Unintended(left.Consumers[0].Losses):
-		return fmt.Errorf("%s has lost more messages meanwhile, and keeps its losses; remove the cause, and run the command again", left.Consumers[0].Title())
+		return fmt.Errorf("%s more messages meanwhile, and keeps their count; remove the cause, and run the command again", left.Consumers[0].Title())
 	}
 	return nil
 }

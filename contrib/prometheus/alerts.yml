@@ -90,7 +90,7 @@ groups:
       - alert: HoldfastConsumerStuck
         expr: |
           count by (job, kind, account, stream, consumer) (
-            holdfast_finding_start_timestamp_seconds{kind=~"will_lose_messages|max_ack_pending|no_worker|redelivering|dead_letters"}
+            holdfast_finding_start_timestamp_seconds{kind=~"will_lose_messages|max_ack_pending|small_pulls|no_worker|redelivering|dead_letters"}
           )
         for: 5m
         labels: {severity: warning}

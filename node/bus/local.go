@@ -180,6 +180,7 @@ func (l *Link) Remotes() []*server.RemoteLeafOpts {
 func (l *Link) SubscribeLocal(subject, queue string) {
 	if l.locals.wanted != nil {
 		l.locals.wanted[subscription{subject, queue}] = true
+		l.devices.watch(subscription{subject, queue})
 	}
 	for _, in := range l.locals.intakes {
 		if !in.isPlain() {
@@ -194,6 +195,7 @@ func (l *Link) SubscribeLocal(subject, queue string) {
 // server has already sent still arrive: a Fence after it tells when they have. Owner's goroutine only.
 func (l *Link) UnsubscribeLocal(subject, queue string) {
 	delete(l.locals.wanted, subscription{subject, queue})
+	l.devices.unwatch(subscription{subject, queue})
 	l.callers.listening.Store(len(l.locals.wanted) > 0)
 	for _, in := range l.locals.intakes {
 		in.unsubscribe(subject, queue)

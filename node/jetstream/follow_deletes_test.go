@@ -506,3 +506,28 @@ func TestAMirrorTellsALackFromAClockThatIsAhead(t *testing.T) {
 		})
 	}
 }
+
+func TestABucketSaysThatItsTTLIsShorterBeforeItLacksAKey(t *testing.T) {
+	for name, then := range map[string]func(f *fixture){
+		"a new key arrives": func(f *fixture) { f.publish("$KV.o.b", "b") },
+		"the key expires":   func(*fixture) {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.raiseLevel()
+			origin := server.StreamConfig{Name: "KV_o", Subjects: []string{"$KV.o.>"}, MaxMsgsPer: 1, MaxAge: 2 * time.Minute}
+			config := follower("KV_f", server.StreamSource{Name: "KV_o"})
+			config.MaxAge, config.MaxMsgsPer = origin.MaxAge, 1
+			f.createStream(origin)
+			f.createStream(config)
+			f.publish("$KV.o.a", "a")
+			f.wait(5 * time.Second)
+			f.wantProblem("")
+			origin.MaxAge = 0
+			f.updateStream(origin)
+			then(f)
+			f.wait(map[string]time.Duration{"a new key arrives": 65 * time.Second, "the key expires": 125 * time.Second}[name])
+			f.wantProblem("give it the origin's limits")
+		})
+	}
+}

@@ -23,6 +23,7 @@ func (m *Machine) acks(body *protocol.Reader, reason []byte, result *Result) {
 		changed := false
 		switch a.Kind {
 		case AckDone:
+			c.revokeAcknowledged(&a)
 			c.ack(&a)
 		case AckTerm:
 			switch {

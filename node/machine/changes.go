@@ -15,6 +15,10 @@ type streamChanges struct {
 	config bool // the configuration changed
 	saved  bool // a checkpoint has written the configuration and the state
 	parts  int  // continuation pages of the state in the checkpoint
+
+	ledger      bool // the ledger changed
+	ledgerSaved bool // a checkpoint has written it
+	ledgerParts int  // its continuation pages in the checkpoint
 }
 
 // consumerChanges says which of a consumer's values the next checkpoint must write.
@@ -43,6 +47,9 @@ func (s *Stream) forgetSaved() {
 	if saved := s.machine.saved(s.incarnation); s.changed.saved {
 		saved.Delete(checkpoint.KeyStream)
 		saved.DeleteParts(checkpoint.KeyStreamState, s.changed.parts)
+		if s.changed.ledgerSaved {
+			saved.DeleteParts(checkpoint.KeyLedger, s.changed.ledgerParts)
+		}
 	}
 }
 

@@ -31,6 +31,10 @@ func (s *Stream) checkpoint() {
 		s.changed.config = false
 	}
 	s.changed.parts = saved.PutParts(checkpoint.KeyStreamState, s.appendState(nil), s.changed.parts)
+	if s.changed.ledger {
+		s.changed.ledgerParts = saved.PutParts(checkpoint.KeyLedger, s.ledger.Append(nil), s.changed.ledgerParts)
+		s.changed.ledger, s.changed.ledgerSaved = false, true
+	}
 	s.changed.saved = true
 	s.schedules.Checkpoint()
 	s.dedup.Checkpoint()
@@ -136,8 +140,11 @@ func (c *Consumer) appendCount(dst []byte) []byte {
 	if c.receiver != (receiverState{}) {
 		flags |= flagReceiver
 	}
-	if !c.losses.IsZero() {
+	if !c.savedLosses().IsZero() {
 		flags |= flagLosses
+	}
+	if c.losses.HasRevocable() {
+		flags |= flagRevocable
 	}
 	if c.savedProgress() != (progress{}) {
 		flags |= flagProgress
@@ -149,7 +156,7 @@ func (c *Consumer) appendCount(dst []byte) []byte {
 // appendOptional encodes the parts of a consumer's count that have a flag.
 func (c *Consumer) appendOptional(dst []byte) []byte {
 	dst = c.receiver.append(c.resumption.append(dst))
-	return c.savedProgress().append(c.losses.Append(dst))
+	return c.savedProgress().append(c.losses.AppendRevocable(c.savedLosses().Append(dst)))
 }
 
 // BeginCheckpoint begins a checkpoint as of the last applied entry. Capture must have returned the
@@ -227,4 +234,5 @@ const (
 	flagReceiver   = 8
 	flagLosses     = 16
 	flagProgress   = 32
+	flagRevocable  = 64
 )

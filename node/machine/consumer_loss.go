@@ -2,6 +2,10 @@ package machine
 
 import (
 	"iter"
+	"math"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/consumerloss"
@@ -13,7 +17,8 @@ import (
 // and its sequence. So each message that a consumer wants is acknowledged, still open, or counted.
 //
 // A consumer without acks acknowledges a message by delivering it, and a dead letter is acknowledged by its copy.
-// The count stays if an ack arrives afterwards, or if a reset brings the message back. Such a message can count twice.
+// From level 7 on, a delivered message leaves the count again if its ack arrives afterwards, if a reset brings it back,
+// or if it becomes a dead letter.
 //
 // A removal visits the consumers that want the message's subject anyway, so the count needs no further visit.
 // The groups of NATS Streaming are visited once for a run of removals; see streaming.Removals.
@@ -28,7 +33,22 @@ func (m *Machine) CountsLosses() bool { return m.Level() >= feature.LossCounts }
 // Losses returns a copy of the consumer's losses at the timestamp now. They end when the operator clears them, or
 // after a day without another loss. Intended losses do not extend the time of the others.
 func (c *Consumer) Losses(now int64) []ConsumerLoss {
-	return c.losses.Open(c.stream.machine.momentAt(now))
+	return c.savedLosses().Open(c.stream.machine.momentAt(now))
+}
+
+// IsWorker reports whether somebody relies on the consumer to get all its messages. A consumer without a durable name
+// only looks, unless its acks remove jobs, it has dead letters, or it feeds a copy.
+func (c *Consumer) IsWorker() bool {
+	return c.config.Durable != "" || c.stream.config.Retention == server.WorkQueuePolicy || c.letters != nil || c.Direct() || c.feedsStream()
+}
+
+// savedLosses returns the losses as far as they are part of the replicated state. Below level 6, each member counts
+// for its own Vitals only.
+func (c *Consumer) savedLosses() *consumerloss.Record {
+	if c.losses.IsZero() || c.stream.machine.CountsLosses() {
+		return &c.losses
+	}
+	return &consumerloss.Record{}
 }
 
 // StanLosses is Consumer.Losses for a group of NATS Streaming.
@@ -83,7 +103,7 @@ func (s *Stream) loseAll(cause consumerloss.Cause) {
 
 // countLoss counts messages that have left the consumer's reach.
 func (c *Consumer) countLoss(cause consumerloss.Cause, lost consumerloss.Messages) {
-	if m := c.stream.machine; lost.Count > 0 && c.stream.countsLosses() {
+	if m := c.stream.machine; lost.Count > 0 && !c.stream.copying() {
 		c.losses.Add(m.momentAt(m.now), cause, lost)
 		c.touchCount()
 	}
@@ -92,15 +112,49 @@ func (c *Consumer) countLoss(cause consumerloss.Cause, lost consumerloss.Message
 // loseDelivered counts a message that was delivered.
 func (c *Consumer) loseDelivered(cause consumerloss.Cause, seq uint64) {
 	c.countLoss(cause, consumerloss.Messages{Range: consumerloss.One(seq), Delivered: 1})
+	if !cause.Intended() && c.stream.keepsLedger() && c.IsWorker() && !c.feedsStream() {
+		c.losses.AllowRevoking(cause, seq)
+	}
+}
+
+// revoke takes back the losses of delivered messages between two sequences, as far as applies holds.
+func (c *Consumer) revoke(first, last uint64, applies func(cause consumerloss.Cause, seq uint64) bool) {
+	if c.losses.Revoke(first, last, applies) {
+		c.touchCount()
+	}
+}
+
+// revokeAcknowledged takes back the losses that a late ack covers. As in ackUpTo, it covers no earlier message
+// that was given up.
+func (c *Consumer) revokeAcknowledged(a *Ack) {
+	if c.losses.IsZero() || a.StreamSeq > c.position.LastGiven() {
+		return
+	}
+	first := a.StreamSeq
+	if c.config.AckPolicy == server.AckAll {
+		first = 0
+	}
+	c.revoke(first, a.StreamSeq, func(cause consumerloss.Cause, seq uint64) bool {
+		return seq == a.StreamSeq || cause != consumerloss.MaxDeliver
+	})
+}
+
+// revokeRedelivered takes back the losses of the messages that the consumer delivers after a restart at a sequence.
+func (c *Consumer) revokeRedelivered(from uint64) {
+	c.revoke(from, math.MaxUint64, func(_ consumerloss.Cause, seq uint64) bool {
+		id, live := c.stream.messages.Index().SubjectOf(seq)
+		return live && c.position.Wants(id) && !c.position.Reached(seq)
+	})
+}
+
+// revokeLetters takes back the losses of the given-up messages that have become dead letters.
+func (c *Consumer) revokeLetters() {
+	c.revoke(0, math.MaxUint64, func(_ consumerloss.Cause, seq uint64) bool { return c.letterWaits(seq) })
 }
 
 // loseUndelivered counts a message that was removed before its first delivery.
 func (c *Consumer) loseUndelivered(r consumerloss.Removal) {
-	isNew := r.Timestamp > c.created
-	if r.Cause.IsLimit() {
-		c.miss(isNew)
-	}
-	c.countLoss(r.Cause, consumerloss.Messages{Range: consumerloss.One(r.Seq), New: isNew})
+	c.countLoss(r.Cause, consumerloss.Messages{Range: consumerloss.One(r.Seq), New: r.Timestamp > c.created})
 }
 
 // abandonLetters counts the waiting letters of a consumer that is about to have no dead letters any more.
@@ -146,7 +200,11 @@ func (s *Stream) totalsCause() consumerloss.Cause {
 // perSubjectCause returns the cause for a message beyond MaxMsgsPer. In a bucket, and in a stream of last values,
 // the newer message is meant to replace it.
 func (s *Stream) perSubjectCause() consumerloss.Cause {
-	if s.config.MaxMsgsPer == 1 || s.config.AllowRollup {
+	isBucket := strings.HasPrefix(s.config.Name, "KV_")
+	if !s.machine.KeepsLedgers() {
+		isBucket = s.config.AllowRollup
+	}
+	if s.config.MaxMsgsPer == 1 || isBucket {
 		return consumerloss.Replaced
 	}
 	return consumerloss.MaxPerSubject

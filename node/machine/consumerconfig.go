@@ -55,6 +55,7 @@ func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encode
 	c.position.Start(s.config)
 	m.registerConsumer(c)
 	s.consumers.index(c)
+	c.inheritLosses()
 	c.changed.config = true
 	c.touch()
 	result.Consumer, result.Created = c, true
@@ -162,6 +163,7 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	c.changed.config = true
 	c.touch()
 	c.position.Retime(old, s.machine.now)
+	c.revokeLetters()
 	if !slices.Equal(oldFilters, c.position.Filters()) {
 		c.refilterReceiver()
 		if s.machine.CountsLosses() {
@@ -198,6 +200,7 @@ func (c *Consumer) CheckSameConfig(config *server.ConsumerConfig) *server.ApiErr
 // deleteConsumer applies a delete command.
 func (m *Machine) deleteConsumer(c *Consumer) {
 	s := c.stream
+	c.bequeathLosses()
 	m.unregisterConsumer(c)
 	if s.config.Retention != server.InterestPolicy {
 		return

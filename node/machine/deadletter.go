@@ -12,6 +12,7 @@ import (
 	"holdfast/node/machine/internal/inflight"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/pubheader"
+	"holdfast/node/machine/internal/ram"
 	"holdfast/protocol"
 )
 
@@ -86,6 +87,23 @@ func (c *Consumer) Letter(seq uint64) (Letter, bool) {
 	stored, ok := c.stream.Message(seq)
 	deliveries := c.position.Unacked.ExhaustedCount(seq)
 	return Letter{Stored: stored, Deliveries: uint64(deliveries), Reason: c.letters.Reason(seq, deliveries, c.config.MaxDeliver)}, ok
+}
+
+// maxWatchedLetters bounds the messages that WatchLetter follows at one consumer. The lowest sequence goes first.
+const maxWatchedLetters = 256
+
+// WatchLetter reports whether this member has seen the copy of a message stored, since the last call that found the
+// message open. It changes no replicated state.
+func (c *Consumer) WatchLetter(seq uint64) (copied bool) {
+	isOpen := c.position.Unacked.At(seq) != nil || c.letterWaits(seq)
+	if !isOpen || !c.hasLetters() {
+		return c.watchedLetters[seq]
+	}
+	if len(c.watchedLetters) > maxWatchedLetters {
+		delete(c.watchedLetters, slices.Min(slices.Collect(maps.Keys(c.watchedLetters))))
+	}
+	ram.SetIn(&c.watchedLetters, seq, false)
+	return false
 }
 
 // HoldsLetters reports whether the consumer's letters must wait for the end of a restore or a migration.
@@ -236,7 +254,11 @@ func (m *Machine) storeLetter(s *Stream, message *Message, p *command.Preconditi
 	}
 	c.endLetter(seq) // first, because the copy may displace the original
 	c.letters.Stored++
+	if _, watched := c.watchedLetters[seq]; watched {
+		c.watchedLetters[seq] = true
+	}
 	result.Seq = s.accept(message, &pubheader.None, &command.NoPrecondition, r)
+	s.noteLetter(result.Seq, c)
 	c.stream.released(seq)
 }
 

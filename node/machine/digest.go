@@ -82,6 +82,9 @@ func (d *digester) stream(s *Stream) {
 	d.text(s.account.name)
 	d.text(string(s.encoded))
 	d.text(string(s.appendState(nil)))
+	if s.ledger != nil {
+		d.text(string(s.ledger.Append(nil)))
+	}
 	s.messages.Index().Each(func(seq uint64, r *msgindex.Record) bool {
 		at := s.messages.Locate(r)
 		d.numbers(seq, uint64(r.Timestamp), uint64(r.Slot), at.Index, uint64(at.Offset), uint64(at.Size))

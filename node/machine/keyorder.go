@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/keyorder"
 )
 
@@ -126,7 +127,7 @@ func (m *Machine) raiseLevel(level int) {
 		for _, c := range m.consumers { // the order has no effect
 			c.updateKeys()
 			if before < feature.LossCounts {
-				c.progress = progress{} // a member that was restored lacks it
+				c.progress, c.losses = progress{}, consumerloss.Record{} // a member that was restored lacks them
 			}
 		}
 	}

@@ -95,7 +95,7 @@ func measureStream(s *Stream) int64 {
 	if s.deleted {
 		return 0
 	}
-	return ram.StreamBytes(s.config, len(s.encoded)) + s.messages.Memory() + s.dedup.Memory() +
+	return ram.StreamBytes(s.config, len(s.encoded)) + s.ledger.Memory() + s.messages.Memory() + s.dedup.Memory() +
 		s.schedules.Memory() + s.fast.Memory() + int64(8*cap(s.review.previous))
 }
 

@@ -54,6 +54,9 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	default:
 		s.publishAlone(&message, h, &p, &r, result)
 	}
+	if result.Err != nil && !p.FromLeader() && p.Kind != command.PrefaceDeadLetter { // the leader tries its own messages again
+		result.Stream.countRefusal(result.Err)
+	}
 	m.out.Tally.countPublish(&message, result)
 }
 

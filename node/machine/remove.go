@@ -15,7 +15,7 @@ import (
 // remove removes a live message, and tells the consumers. It returns the number of consumers that
 // want messages of its subject.
 func (s *Stream) remove(seq uint64, cause consumerloss.Cause) (wanted int) {
-	var r consumerloss.Removal
+	r, claimed := consumerloss.Removal{Seq: seq, Cause: cause}, false
 	registry := s.countingRegistry()
 	if len(s.consumers.all) > 0 || registry != nil {
 		r = s.describeRemoval(seq, cause)
@@ -34,9 +34,11 @@ func (s *Stream) remove(seq uint64, cause consumerloss.Cause) (wanted int) {
 	for c := range s.consumers.concerned(subject) {
 		if c.position.Wants(id) {
 			wanted++
+			claimed = claimed || c.IsWorker()
 		}
 		c.gone(r, id, subject)
 	}
+	s.countUnclaimed(r, claimed)
 	slices.SortFunc(s.machine.out.Events[firstEvent:], func(a, b Event) int { return compareConsumers(a.Consumer, b.Consumer) })
 	if released {
 		for c := range s.consumers.watching(subject) {
@@ -53,6 +55,7 @@ func (s *Stream) remove(seq uint64, cause consumerloss.Cause) (wanted int) {
 // advance the consumers.
 func (s *Stream) clear(next uint64, cause consumerloss.Cause) {
 	s.loseAll(cause)
+	s.forgetLetters()
 	s.messages.Clear(next)
 	s.schedules.Clear()
 	for _, c := range s.consumers.all {

@@ -31,6 +31,7 @@ func (c *Consumer) restart(seq uint64, result *Result) {
 	} else {
 		result.Seq = c.position.Restart(seq)
 	}
+	c.revokeRedelivered(result.Seq)
 	c.stream.consumers.index(c)
 	c.touch()
 	if s := c.stream; s.config.Retention == server.InterestPolicy {

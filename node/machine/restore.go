@@ -54,6 +54,9 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 	if err != nil {
 		return nil, err
 	}
+	from, to := checkpoint.FindKind(all, checkpoint.KeyLedger), checkpoint.FindKind(all, checkpoint.KeyLedger+1)
+	ledgers := slices.Clone(all[from:to])
+	all = slices.Delete(all, from, to)
 	if all, err = m.declared.Restore(all); err != nil {
 		return nil, err
 	}
@@ -85,6 +88,9 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 		if err := s.finishRestore(); err != nil {
 			return nil, fmt.Errorf("restore stream %q: %w", s.config.Name, err)
 		}
+	}
+	if err := m.restoreLedgers(ledgers); err != nil {
+		return nil, err
 	}
 	for _, p := range all[consumers:states] {
 		if err := m.restoreConsumer(p); err != nil {
@@ -250,6 +256,9 @@ func (c *Consumer) restore(kind byte, r *protocol.Reader) error {
 		}
 		if flags&flagLosses != 0 {
 			c.losses.Restore(r)
+		}
+		if flags&flagRevocable != 0 {
+			c.losses.RestoreRevocable(r)
 		}
 		if flags&flagProgress != 0 {
 			c.progress = readProgress(r)

@@ -11,6 +11,7 @@ import (
 	"holdfast/node/machine/internal/admission"
 	"holdfast/node/machine/internal/dedup"
 	"holdfast/node/machine/internal/fastbatch"
+	"holdfast/node/machine/internal/ledger"
 	"holdfast/node/machine/internal/msgstore"
 	"holdfast/node/machine/internal/schedules"
 	"holdfast/node/machine/internal/sources"
@@ -43,6 +44,7 @@ type Stream struct {
 	admission admission.Checker
 	consumers consumerSet
 	cursors   *streamCursors // nil without cursors; not part of the replicated state
+	ledger    *ledger.Ledger // nil until the stream has counted something; see ledger.go
 	review    review
 	expiry    expiryTimes
 

@@ -27,9 +27,13 @@ func (m *Machine) Summary() uint64 {
 		if !s.identities.IsZero() {
 			sum += mix(uint64(s.incarnation), uint64(checkpoint.Checksum(s.identities.Append(nil))))
 		}
+		if s.ledger != nil {
+			numbers = s.ledger.AppendCounters(append(numbers[:0], uint64(s.incarnation)))
+			sum += mix(numbers...)
+		}
 		for _, c := range s.consumers.all {
 			numbers = c.position.AppendCounters(append(numbers[:0], uint64(c.incarnation), uint64(c.configSum)))
-			numbers = c.losses.AppendCounters(numbers)
+			numbers = c.savedLosses().AppendCounters(numbers)
 			sum += mix(numbers...)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"iter"
 	"maps"
+	"time"
 
 	"holdfast/node/machine/internal/inflight"
 	"holdfast/node/machine/internal/nanos"
@@ -21,19 +22,25 @@ type Vitals struct {
 	// MostDeliveries is the highest number of deliveries among the 64 oldest unacknowledged messages,
 	// or 0 if none was redelivered.
 	MostDeliveries uint64
-	// Missed counts the undelivered messages that the stream's limits have removed. It is not replicated, and
-	// begins at 0 when the state is restored. MissedAt is the time of the last removal, and MissedNew says
-	// that one of the messages was stored after the consumer was created.
+	// Missed counts the undelivered messages that the stream's limits have removed. It may begin at 0 again. MissedAt
+	// is the time of the last removal, and MissedNew says that one of the messages was stored after the consumer was
+	// created.
 	Missed    uint64
 	MissedAt  int64
 	MissedNew bool
+	// SmallPull is the max_bytes of a pull request that the next message has exceeded at the time SmallPullAt. It
+	// is 0 after any delivery.
+	SmallPull   uint64
+	SmallPullAt int64
 }
 
-// missedMessages has the fields of that name in Vitals.
-type missedMessages struct {
-	count uint64
-	at    int64
-	new   bool
+// SmallPullInterval is the pause after which a leader repeats a Batch.NoteSmallPull.
+const SmallPullInterval = time.Minute
+
+// smallPull is the last Batch.NoteSmallPull, with the consumer sequence of the delivery that it is about.
+type smallPull struct {
+	maxBytes, nextSeq uint64
+	at                int64
 }
 
 // inspectedDeliveries bounds the work of Vitals.
@@ -47,8 +54,9 @@ func (c *Consumer) Vitals() Vitals {
 		v.WorkedUntil = d.Due
 	}
 	v.HeldUntil = max(v.WorkedUntil, c.heldUntil(unacked.NextDue()), c.heldUntil(unacked.NextFinal()))
-	if m := c.missed; m != nil {
-		v.Missed, v.MissedAt, v.MissedNew = m.count, m.at, m.new
+	v.Missed, v.MissedAt, v.MissedNew = c.losses.Missed()
+	if p := c.smallPull; p != nil && p.nextSeq == c.NextSeq() {
+		v.SmallPull, v.SmallPullAt = p.maxBytes, p.at
 	}
 	if unacked.Redelivered() > 0 {
 		for d, n := unacked.After(0), 0; d != nil && n < inspectedDeliveries; d, n = unacked.After(d.Seq), n+1 {
@@ -74,15 +82,6 @@ func (m *Machine) EachConsumerAndCopy() iter.Seq[*Consumer] {
 			}
 		}
 	}
-}
-
-// miss notes that a limit has removed an undelivered message.
-func (c *Consumer) miss(isNew bool) {
-	if c.missed == nil {
-		c.missed = &missedMessages{}
-	}
-	m := c.missed
-	m.count, m.at, m.new = m.count+1, c.stream.machine.now, m.new || isNew
 }
 
 // progress is the last AckProgress: its message, and the end of the ack wait that it began. It is replicated from

@@ -183,11 +183,16 @@ func (m *Member) HandleLocal(account int, message *frontend.Message) {
 	}
 	place := s.placeFor(account, message)
 	taken := place == s.served[account].first && m.mqtt.Takes(account, message)
-	switch {
-	case taken:
-	case s.Running():
+	if !taken {
+		m.forward(place, message)
+	}
+}
+
+// forward takes a message to the leader, or keeps it while the member is between two stores.
+func (m *Member) forward(place int, message *frontend.Message) {
+	if m.session.Running() {
 		m.origin.Handle(place, message)
-	default:
+	} else {
 		m.origin.Queue(place, message)
 	}
 }

@@ -2,19 +2,29 @@ package member
 
 import (
 	"iter"
+	"time"
 
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/mqtt"
 )
 
 // mqttMember is the Member as its mqtt.Gate sees it.
 type mqttMember Member
 
 func (m *mqttMember) Forward(account int, message *frontend.Message) {
-	if s := m.session; s.Running() {
-		m.origin.Handle(s.served[account].first, message)
-	} else {
-		m.origin.Queue(s.served[account].first, message)
+	(*Member)(m).forward(m.session.served[account].first, message)
+}
+
+// deviceBus is a bus that knows the senders of MQTT messages; see bus.Link.
+type deviceBus interface {
+	DeviceOf(subject, payload []byte) (client string, connection uint64, packet uint16, repeats bool)
+}
+
+func (m *mqttMember) Sender(account int, message *frontend.Message) (d mqtt.Device, known bool) {
+	if bus, ok := m.options.Accounts[account].Bus.(deviceBus); ok {
+		d.Client, d.Connection, d.Packet, d.Repeats = bus.DeviceOf(message.Subject, message.Payload)
 	}
+	return d, d.Packet != 0
 }
 
 func (m *mqttMember) Respond(account int, reply, header, payload []byte) {
@@ -44,4 +54,19 @@ func (m *mqttMember) Servers() []string {
 		names = append(names, info.Name)
 	}
 	return names
+}
+
+// HeldUpDevice is an MQTT client whose message a stream has refused.
+type HeldUpDevice struct {
+	Account, Stream, Client, Reason string
+	For                             time.Duration // since the first refusal
+}
+
+// HeldUpDevices returns this member's MQTT clients that have got no acknowledgement since a refusal in the last ten
+// minutes. Those of one stream are adjacent.
+func (m *Member) HeldUpDevices() (all []HeldUpDevice) {
+	for _, d := range m.mqtt.HeldUp() {
+		all = append(all, HeldUpDevice{m.options.Accounts[d.Account].Name, d.Stream, d.Client, d.Reason, d.For})
+	}
+	return all
 }

@@ -29,6 +29,15 @@ func (m *Member) ClearLosses(index uint64) error {
 	return m.session.repairer.ClearLosses(index)
 }
 
+// ClearLossesOf is ClearLosses for one present or former consumer, or with the name "" for the stream's own losses and
+// refusals. The caller repeats it while Stream.WouldClear holds. It fails below cluster level 7.
+func (m *Member) ClearLossesOf(s *machine.Stream, consumer string, index uint64) error {
+	if !m.session.Running() {
+		return errBetweenStores
+	}
+	return m.session.repairer.ClearLossesOf(s, consumer, index)
+}
+
 // GiveUp asks the leader to declare the waiting messages lost, although the members in without have not
 // responded. Without must have all of Repairs().Absent. The order covers only the entries that wait now. It
 // may get lost, so the caller repeats it while Repairs().Absent is not empty. Any member takes the order.

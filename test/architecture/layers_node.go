@@ -23,7 +23,7 @@ var nodeLayers = map[string]layer{
 	serving + "httpapi": {imports: []string{"internal/host/timetext",
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", status + "nodestatus", "internal/header",
 		serving + "httpapi/listener", serving + "httpapi/logins", serving + "reserved", serving + "rights",
-		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/workmeter", status + "findings",
+		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/streamstats", status + "collect/workmeter", status + "findings",
 	}},
 	serving + "httpapi/listener": {},
 	serving + "httpapi/logins":   {},
@@ -57,7 +57,7 @@ var nodeLayers = map[string]layer{
 		serving + "streamcheck", status + "findings",
 	}},
 	status + "collect/streamstats": {imports: []string{"internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
-	status + "findings":            {pure: true, imports: []string{"internal/sites/sitelink", "internal/sites/sitereport"}},
+	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
 	status + "monitor":             {imports: []string{"mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	status + "monitor/metrics": {imports: []string{

@@ -16,8 +16,8 @@ import (
 const quickFindings = "findings_after = \"1s\"\n"
 
 type finding struct {
-	Kind, Consumer, Cause string
-	Since                 time.Time
+	Kind, Stream, Consumer, Cause, Remedy string
+	Since                                 time.Time
 }
 
 func (n *node) findings() ([]finding, error) {
@@ -166,6 +166,8 @@ func TestStuckConsumersShowEverywhereUntilTheyRecover(t *testing.T) {
 	app.acknowledge(append(app.fetch(alone, 2), app.fetch(full, 1)...)...)
 	do(t, dead.Purge(app.ctx))
 	do(t, small.DeleteConsumer(app.ctx, "late"))
+	awaitOutput(t, status, "Serving, with 1 finding", `the removed consumer "late" of stream "SMALL" has lost 3 unread messages`)
+	follower.run(t, 0, "losses", "--clear", "--yes")
 	for _, n := range c.nodes {
 		n.awaitFindings(t)
 	}
@@ -243,7 +245,9 @@ func TestALossOutlastsARestartUntilItIsCleared(t *testing.T) {
 	c.waitReady(t)
 	awaitOutput(t, status, "Serving, with 1 finding", finding)
 	n.awaitMetric(t, `holdfast_consumer_lost_messages{account="$G",cause="max_deliver",consumer="worker",stream="JOBS"} 3`)
-	wantWords(t, n.run(t, 0, "losses"), "3 messages to max_deliver, the last at ", "UTC: sequence 2-4", "1 message to term (intended)")
+	list := n.run(t, 0, "losses")
+	wantWords(t, list, "3 messages to max_deliver, the last at ", "UTC: sequence 2-4", "1 message to term (intended)")
+	check(t, "the list denies its losses", strings.Contains(list, "no messages"), false)
 
 	wantWords(t, n.run(t, 0, "losses", "--clear", "--yes"), "the alarm is cleared")
 	check(t, "the list after clearing", n.run(t, 0, "losses"), "no messages were declared lost\n")

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/node/offline"
+
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -90,22 +92,40 @@ func verifyKeys(c *client) {
 // hasLosses reports whether a kept store also holds what fillLosses makes.
 func hasLosses(name string) bool { return strings.Contains(name, "losses") }
 
-// fillLosses leaves a consumer with a cleared loss, two open ones, and a message in progress.
+// fillLosses leaves a consumer with a cleared loss, two open ones, and a message in progress. Its stream has refused
+// a message.
 func fillLosses(t *testing.T, n *node) {
 	t.Helper()
 	c := newClient(t, n)
 	const century = 100 * 365 * 24 * time.Hour
-	stream := c.create(jetstream.StreamConfig{Name: "LOSSY", Subjects: []string{"lossy"}, MaxMsgs: 2})
+	stream := c.create(jetstream.StreamConfig{Name: "LOSSY", Subjects: []string{"lossy"}, MaxMsgs: 2, MaxMsgSize: 1})
 	consumer := c.consumer(stream, jetstream.ConsumerConfig{Durable: "w", AckWait: century})
 	for range 3 {
 		c.mustPublish("lossy", "x")
 	}
 	n.run(t, 0, "losses", "--clear", "--yes")
 	c.mustPublish("lossy", "x")
+	must(t, c.js.Conn().Publish("lossy", []byte("too long")))
 	got := c.fetch(consumer, 2)
 	must(t, got[1].InProgress())
 	must(t, got[0].Term())
 	awaitOutput(t, []string{"losses", "--monitor", n.monitorAddress()}, "1 message to max_msgs", "1 message to term")
+}
+
+// verifyKeptLosses reads the losses of a stopped store at the time of its last entry.
+func verifyKeptLosses(t *testing.T, directory string) {
+	t.Helper()
+	m, err := offline.Access{}.State(directory)
+	must(t, err)
+	s, kept := m.Stream("LOSSY"), ""
+	for _, l := range append(s.Consumer("w").Losses(m.Stamp()), s.Ledger(m.Stamp()).Refused...) {
+		kept += fmt.Sprint(l.Cause, l.Ranges, " ")
+	}
+	want := "max_msgs [{2 2 1}] term [{3 3 1}] "
+	if m.KeepsLedgers() {
+		want += "max_msg_size [{4 4 1}] "
+	}
+	check(t, "the kept losses", kept, want)
 }
 
 // verifyLosses expects a new loss to be counted. The kept ones may have ended, because they last a day.

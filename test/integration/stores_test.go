@@ -65,6 +65,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 			if e := runToEnd(t, nil, "verify", "-c", n.path("holdfast.toml")); e.code != 0 {
 				t.Fatalf("verify: exit code %d:\n%s", e.code, e.output)
 			}
+			if hasLosses(archive) && !strings.HasPrefix(filepath.Base(archive), "encrypted") {
+				verifyKeptLosses(t, n.store())
+			}
 			n.start(t)
 			verifyStore(newClientOf(t, n))
 			if hasExtensions(archive) {

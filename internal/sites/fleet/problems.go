@@ -11,9 +11,6 @@ import (
 	"holdfast/internal/sites/sitereport"
 )
 
-// tolerableSourceLag is in messages, and matches the alert rule of a single cluster.
-const tolerableSourceLag = 10_000
-
 // Problem is one thing that is wrong at a site.
 type Problem struct {
 	Severity Health `json:"severity"`
@@ -59,14 +56,12 @@ func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time
 	for _, e := range current {
 		quote(Alarm, "alarm", e.member, e.report.Alarms, e.report.AlarmCount)
 		quote(Warning, "other", e.member, e.report.Warnings, e.report.WarningCount)
-		if e.report.RecentRepair {
-			s.add(Warning, "disk", "%s: its disk has corrupted data; log entries repaired since its start: %d", e.member, e.report.RepairedEntries)
-		}
 		if best.Serving && e.report.Waiting != "" {
 			s.add(Warning, "member", "%s: %s", e.member, e.report.Waiting)
 		}
 	}
 	s.findMemberProblems(current, asOf)
+	s.judgeFigures(current)
 	s.takeFindings(best, current)
 	for _, m := range best.Members {
 		switch trouble := m.Facts().Trouble(); {
@@ -85,8 +80,8 @@ func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time
 	if best.Stalled != "" {
 		s.add(Warning, "source", "%s", best.Stalled)
 	}
-	if s.SourceLag > tolerableSourceLag {
-		s.add(Warning, "source", "a source or mirror is %d messages behind", s.SourceLag)
+	for _, p := range (health.Figures{SourceLag: s.SourceLag}).Problems() {
+		s.add(Warning, p.Kind, "%s", p.Text)
 	}
 	if best.AccountsDiffer {
 		s.add(Warning, "accounts", "the members have different users or accounts")
@@ -99,7 +94,7 @@ func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time
 	}
 	if left := s.CertificateSeconds; left != nil && *left <= 0 {
 		s.add(Alarm, "certificate", "a certificate expired %s ago", formatSeconds(-*left))
-	} else if left != nil && *left < seconds(sitereport.ExpiryNotice) {
+	} else if left != nil && *left < seconds(health.ExpiryNotice) {
 		s.add(Warning, "certificate", "a certificate expires in %s", formatSeconds(*left))
 	}
 	for _, e := range current {
@@ -120,6 +115,23 @@ func (s *Site) takeVerdict(e *entry) {
 	}
 }
 
+// judgeFigures adds the problems that the members' own statuses derive from the same figures.
+func (s *Site) judgeFigures(current []*entry) {
+	var found []health.Problem
+	members := map[health.Problem][]string{}
+	for _, e := range current {
+		for _, p := range e.report.Figures().Problems() {
+			if members[p] == nil {
+				found = append(found, p)
+			}
+			members[p] = append(members[p], e.member)
+		}
+	}
+	for _, p := range found {
+		s.add(Warning, p.Kind, "%s: %s", strings.Join(members[p], ", "), p.Text)
+	}
+}
+
 // findMemberProblems adds one problem for each condition, with the members that have it.
 func (s *Site) findMemberProblems(current []*entry, asOf time.Time) {
 	for _, c := range []struct {
@@ -127,10 +139,9 @@ func (s *Site) findMemberProblems(current []*entry, asOf time.Time) {
 		kind, text string
 		applies    func(*entry) bool
 	}{
-		{Alarm, "no_space", "no free space for new messages", func(e *entry) bool { return e.report.NoSpace }},
-		{Alarm, "no_memory", "no memory for new messages", func(e *entry) bool { return e.report.NoMemory }},
+		{Alarm, health.NoSpace, "no free space for new messages", func(e *entry) bool { return e.report.NoSpace }},
+		{Alarm, health.NoMemory, "no memory for new messages", func(e *entry) bool { return e.report.NoMemory }},
 		{Alarm, "shared_name", "several sites report under this name; give each its own fleet.site", func(e *entry) bool { return !asOf.After(e.sharedUntil) }},
-		{Warning, "low_space", "less than 10 % of the store's space is free", func(e *entry) bool { return !e.report.NoSpace && e.report.LowSpace() }},
 		{Warning, "reload", "the last reload failed", func(e *entry) bool { return e.report.ReloadFailed }},
 		{Warning, "restart", "changed keys need a restart", func(e *entry) bool { return e.report.RestartNeeded }},
 	} {

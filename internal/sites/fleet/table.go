@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/internal/sites/sitereport"
 )
@@ -18,7 +19,7 @@ const (
 	// silentIntervals without a report make a site silent: the next two are missing as well.
 	silentIntervals = 3
 	// DefaultMaxBackupAge is the age from which a backup is a problem, unless the operator names another.
-	DefaultMaxBackupAge = 48 * time.Hour
+	DefaultMaxBackupAge = health.MaxBackupAge
 	// SilentAfter is that time for a site whose reports name no interval.
 	SilentAfter = silentIntervals * sitereport.Interval
 )

@@ -7,9 +7,6 @@ import (
 
 // A node's status and the list of a fleet show the same ages and sizes, so they share these definitions.
 
-// ExpiryNotice is how long before a certificate expires the status and the fleet begin to warn.
-const ExpiryNotice = 14 * 24 * time.Hour
-
 // FormatAge formats a duration in its largest useful unit.
 func FormatAge(d time.Duration) string {
 	switch {

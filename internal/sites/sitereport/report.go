@@ -27,9 +27,6 @@ import (
 // DefaultPrefix is the subject below which sites report, unless they name another.
 const DefaultPrefix = "holdfast.fleet"
 
-// RepairNotice is how long the repair of a corrupt log entry counts as a problem of its site.
-const RepairNotice = 24 * time.Hour
-
 // Bounds of a report. Encode stays within MaxBytes for any report.
 const (
 	MaxBytes   = 16 << 10
@@ -103,7 +100,7 @@ type State struct {
 	AccountsDiffer bool `json:"accounts_differ,omitempty"`
 	ReloadFailed   bool `json:"reload_failed,omitempty"`
 	RestartNeeded  bool `json:"restart_needed,omitempty"`
-	RecentRepair   bool `json:"recent_repair,omitempty"` // within RepairNotice
+	RecentRepair   bool `json:"recent_repair,omitempty"` // within health.RepairNotice
 }
 
 // Member is a member as the sender sees it.
@@ -138,8 +135,10 @@ func (r *Report) Judged() health.State {
 	return health.Judge(facts).State
 }
 
-// LowSpace reports whether less than a tenth of the sender's space is free.
-func (r *Report) LowSpace() bool { return 9*r.FreeBytes < r.StoreBytes }
+// Figures returns the measurements of the sender's own machine.
+func (r *Report) Figures() health.Figures {
+	return health.Figures{StoreBytes: r.StoreBytes, FreeBytes: r.FreeBytes, NoSpace: r.NoSpace, RecentRepair: r.RecentRepair, RepairedEntries: r.RepairedEntries}
+}
 
 // Encode returns the payload of a report. It shortens what exceeds the bounds.
 func Encode(r Report) []byte {

@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"time"
+
+	"holdfast/internal/health"
 )
 
 const (
@@ -63,8 +65,8 @@ func (r *Report) Interval() time.Duration {
 func (r *Report) leaderSpeaksFor(member string) bool {
 	leaderReports := slices.ContainsFunc(r.Members, func(m Member) bool { return m.Name == r.Leader && m.CanReport() })
 	missesOne := slices.ContainsFunc(r.Members, func(m Member) bool { return !m.Connected }) // the leader may still reach it
-	isShort := r.NoSpace || r.NoMemory || r.LowSpace()
+	isShort := r.NoSpace || r.NoMemory || r.Figures().LowSpace()
 	needsCare := r.AlarmCount > 0 || r.WarningCount > 0 || r.Waiting != "" || r.ReloadFailed || r.RestartNeeded || r.RecentRepair
-	expires := r.CertificateSeconds != nil && *r.CertificateSeconds < int64(ExpiryNotice/time.Second)
+	expires := r.CertificateSeconds != nil && *r.CertificateSeconds < int64(health.ExpiryNotice/time.Second)
 	return r.Serving && r.Leader != member && leaderReports && !missesOne && !isShort && !needsCare && !expires
 }

@@ -223,7 +223,7 @@ step("a stuck message is retried or given up, and a consumer is paused, after a 
   await desk.goto(`${shop.url}/#/streams/ORDERS/consumers/billing`);
   await both("stuck", firstRow, "Retry now");
   await pressAt(98, "Retry now");
-  await shows(desk, "dialog", "Retry message 98 now?");
+  await shows(desk, "dialog", /Retry message 98 now\?.*orders\./);
   await press(desk, "Retry now");
   await shows(desk, "#outcome", "Message 98 is ready");
   await shop.work("ORDERS", "billing", [""]);
@@ -248,6 +248,21 @@ step("a stuck message is retried or given up, and a consumer is paused, after a 
     await shows(desk, "#outcome", outcome);
     assert.equal((await billing()).paused, paused);
   }
+});
+
+step("a consumer has one card, and an administrator clears its losses there", async () => {
+  await shop.js("STREAM.CREATE.RING", { name: "RING", subjects: ["ring"], max_msgs: 1 });
+  await shop.js("CONSUMER.DURABLE.CREATE.RING.slow", { stream_name: "RING", config: { durable_name: "slow", ack_policy: "explicit" } });
+  for (let i = 0; i < 3; i++) await shop.api("POST", "publish/ring");
+  await follow(desk, "Overview");
+  const card = "section.alarm:has-text('RING')";
+  await shows(desk, card, /has lost 2 unread messages.*no worker/);
+  assert.equal(await desk.locator(card).count(), 1);
+  await desk.locator(card).getByRole("button", { name: "Clear losses" }).click();
+  await desk.locator("dialog").getByRole("button", { name: "Clear losses" }).click();
+  await shows(desk, "#outcome", "The losses are cleared.");
+  await shows(desk, card, /^Consumer "slow" of stream "RING" has a backlog/);
+  await shop.js("STREAM.DELETE.RING", {});
 });
 
 step("a key is changed and deleted, but not over somebody else's change", async () => {

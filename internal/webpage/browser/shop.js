@@ -123,6 +123,21 @@ export class Shop extends Cluster {
   }
 
   /**
+   * Makes a request to JetStream's API.
+   * @param {string} request its subject below $JS.API
+   * @param {object} body
+   */
+  async js(request, body) {
+    const payload = JSON.stringify(body), socket = this.#connect(`SUB in 1\r\nPUB $JS.API.${request} in ${payload.length}\r\n${payload}`);
+    for await (const line of createInterface(socket)) {
+      if (!line.startsWith("{")) continue;
+      assert.ok(!line.includes('"error"'), line);
+      break;
+    }
+    socket.destroy();
+  }
+
+  /**
    * Receives messages of a consumer, and responds to each. It leaves a message unacknowledged for "".
    * @param {string} stream
    * @param {string} consumer

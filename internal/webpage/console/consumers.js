@@ -5,28 +5,62 @@ import { count, exact, plural, sentence } from "../static/format.js";
 import { get } from "./api.js";
 import { link } from "./links.js";
 import { jsonCard } from "./payload.js";
-import { pauseButton, unackedList } from "./unstick.js";
+import { clearButton, pauseButton, unackedList } from "./unstick.js";
 import { ago, badge, figures, heading, pager, search, table, twoLines } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
 /** @import { Consumer, Finding, Page, Route, Seq, Stream, View } from "./types.js" */
 
+/** The kinds of findings that stay until their counts are cleared. */
+const countedKinds = ["lost_messages", "refused_messages"];
+
 /**
- * @param {Finding} finding
- * @param {boolean} linked It leads to its consumer.
+ * Returns one card for each consumer or stream that has findings, and one for each other finding.
+ * @param {Finding[]} findings
+ * @param {{linked?: boolean, mayAct?: boolean}} options With linked, a card leads to its consumer.
  */
-export function findingCard({ kind, stream, consumer, cause, remedy, since }, linked) {
-  const hasView = !!stream && !!consumer && !consumer.includes("."); // NATS Streaming's subscriptions have a dot
-  return h("section", `card alarm ${kind === "lost_messages" ? "bad" : "warn"}`, h("h3", "", ...prose(sentence(cause))), h("p", "", ...prose(sentence(remedy))),
-    h("small", "", `Began ${ago(since)}. `, linked && hasView && link(["streams", stream, "consumers", consumer], {}, "Open the consumer")));
+export function findingCards(findings, { linked = false, mayAct = false }) {
+  /** @type {Map<string | Finding, Finding[]>} */
+  const groups = new Map();
+  for (const finding of findings) {
+    const key = finding.stream ? JSON.stringify([finding.account, finding.stream, finding.consumer]) : finding;
+    groups.set(key, [...groups.get(key) ?? [], finding]);
+  }
+  return [...groups.values()].map((group) => {
+    const { stream = "", consumer = "", removed } = /** @type {Finding} */ (group[0]);
+    const isKnown = !!stream && !consumer.includes("."); // NATS Streaming's subscriptions have a dot
+    const began = group.map(({ since }) => since).sort()[0];
+    const counted = group.filter(({ kind }) => countedKinds.includes(kind));
+    return h("section", `card alarm ${counted.length > 0 ? "bad" : "warn"}`,
+      ...group.flatMap(({ cause, remedy }) => [h("h3", "", ...prose(sentence(cause))), h("p", "", ...prose(sentence(remedy)))]),
+      h("small", "", `Began ${ago(began)}. `, linked && isKnown && !!consumer && !removed && link(["streams", stream, "consumers", consumer], {}, "Open the consumer")),
+      mayAct && isKnown && counted.some(({ clearable }) => clearable) && h("div", "actions", clearButton(stream, consumer)));
+  });
 }
 
 /** @param {Consumer} consumer */
-function state({ findings, paused, num_pending, num_ack_pending }) {
+function state({ findings, losses = [], paused, num_pending, num_ack_pending }) {
   if (findings.length > 0) return badge("warn", plural(findings.length, "finding"));
-  if (paused) return badge("plain", "paused");
-  return num_pending + num_ack_pending > 0 ? badge("info", "has work") : badge("good", "up to date");
+  const activity = paused ? "paused" : num_pending + num_ack_pending > 0 ? "has work" : "up to date";
+  const undone = losses.reduce((sum, { messages }) => sum + messages, 0);
+  if (undone > 0) return badge("info", `${activity}, ${count(undone)} ${losses.every(({ cause }) => cause === "term") ? "terminated" : "not processed"}`);
+  return badge(paused ? "plain" : activity === "has work" ? "info" : "good", activity);
 }
+
+/**
+ * @param {Consumer} c
+ * @param {boolean} mayAct
+ * @returns {Child[]}
+ */
+const lossList = (c, mayAct) => !c.losses ? [] : [
+  h("h2", "", "Messages that were not processed"),
+  table(c.losses, "",
+    ["Cause", "wide", ({ cause, intended }) => (cause === "term" ? "terminated by a worker" : cause) + (intended ? " (intended)" : "")],
+    ["Messages", "number", ({ messages }) => exact(messages)],
+    ["Sequences", "number optional", ({ sequences }) => sequences.map(({ first, last }) => (first === last ? first : `${first}–${last}`)).join(", ")],
+    ["Last", "number optional", ({ latest }) => ago(latest)]),
+  mayAct && h("div", "actions", clearButton(c.stream_name, c.name)),
+];
 
 /** @param {Consumer} consumer */
 const filterOf = ({ config }) => config.filter_subject ?? config.filter_subjects?.join(", ");
@@ -92,7 +126,7 @@ export async function consumerView(route, stream, consumer, mayAct) {
     live: true,
     content: [
       heading([link(["streams"], {}, "Streams"), link(["streams", stream, "consumers"], {}, name(stream))], name(consumer), state(c), mayAct && pauseButton(c)),
-      h("div", "", ...c.findings.map((finding) => findingCard(finding, false)),
+      h("div", "", ...findingCards(c.findings, {}),
         c.findings_cut && h("p", "card alarm warn", "The cluster has too many findings to list them all, so this consumer may have one that is not shown.")),
       figures(["Waiting", exact(c.num_pending)], ["Unacknowledged", exact(c.num_ack_pending) + (limit > 0 ? ` of ${exact(limit)}` : "")],
         ["Redelivered", exact(c.num_redelivered)], ["Workers", c.config.deliver_subject ? bound : plural(c.num_waiting, "open pull")]),
@@ -100,7 +134,8 @@ export async function consumerView(route, stream, consumer, mayAct) {
       figures(["Delivered up to", after(c.delivered.stream_seq)], ["Last delivery", ago(c.delivered.last_active)],
         ["All acknowledged up to", after(c.ack_floor.stream_seq)], ["Last acknowledgement", ago(c.ack_floor.last_active)]),
       ...(c.blocked_keys ? blockedKeys(stream, c.blocked_keys) : []),
-      ...unackedList(c, mayAct),
+      ...await unackedList(route, c, mayAct),
+      ...lossList(c, mayAct),
       ...(c.dead_letters ? deadLetters(c.dead_letters) : []),
       h("h2", "", "Configuration"),
       jsonCard(c.config),

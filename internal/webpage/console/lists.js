@@ -3,7 +3,7 @@
 import { h, name } from "../static/dom.js";
 import { bytes, count } from "../static/format.js";
 import { get } from "./api.js";
-import { findingCard } from "./consumers.js";
+import { findingCards } from "./consumers.js";
 import { link } from "./links.js";
 import { publishButton } from "./publish.js";
 import { ago, heading, pager, search, table, twoLines } from "./widgets.js";
@@ -38,6 +38,7 @@ export async function sectionView(route, { title, kind, prefix, opens, empty }) 
   const { match, offset } = route.query, isHome = kind === "stream";
   /** @type {[Page<Stream>, Page<Finding> | false]} */
   const [page, findings] = await Promise.all([get(route, ["streams"], { kind, match, offset }), isHome && !match && !offset && get(route, ["findings"])]);
+  const cards = findings ? findingCards(findings.items, { linked: true }) : [];
   const titleOf = (/** @type {Stream} */ { config }) => {
     const own = config.name.slice(prefix.length);
     return twoLines(link([opens, own], {}, name(own)), config.description ?? (prefix ? "" : config.subjects?.join(", ")));
@@ -46,8 +47,8 @@ export async function sectionView(route, { title, kind, prefix, opens, empty }) 
     title,
     content: [
       heading([], title, isHome && publishButton("")),
-      findings && h("div", "", ...findings.items.slice(0, shownFindings).map((finding) => findingCard(finding, true)),
-        findings.items.length > shownFindings && h("p", "note", "There are more findings. The consumers of each stream show theirs.")),
+      findings && h("div", "", ...cards.slice(0, shownFindings),
+        cards.length > shownFindings && h("p", "note", "There are more findings. The consumers of each stream show theirs.")),
       search(route, "Name"),
       table(page.items, match ? "No name matches." : empty,
         ["Name", "wide", titleOf],

@@ -5,7 +5,7 @@ import { bytes, count, duration, plural } from "../static/format.js";
 import { alarmCards, deploymentsOf, healths, siteTones, verdictOf, verdictParts } from "../static/health.js";
 import { memberCards } from "../static/members.js";
 import { get } from "./api.js";
-import { findingCard } from "./consumers.js";
+import { findingCards } from "./consumers.js";
 import { badge, errorText, figures, heading, pager, table } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
@@ -76,7 +76,7 @@ export async function overviewView(route) {
         ["Free memory", o.memory_budget_bytes > 0 ? bytes(Math.max(0, o.memory_budget_bytes - o.memory_used_bytes)) : "–"]),
       h("h2", "", "Members"),
       h("ul", "members", ...memberCards(o)),
-      h("div", "", o.findings.length > 0 && h("h2", "", "Findings"), ...o.findings.map((finding) => findingCard(finding, true))),
+      h("div", "", o.findings.length > 0 && h("h2", "", "Findings"), ...findingCards(o.findings, { linked: true, mayAct: true })),
       h("div", "", ...sites(route)),
     ],
   };

@@ -29,7 +29,10 @@
 /** @typedef {{seq: Seq, time: string, subject: string, headers?: Record<string, string[]>, size: number, data: string}} Message */
 /** @typedef {{key: string, revision: Seq, time: string, deleted?: boolean, size: number, data: string}} Revision */
 /** @typedef {{name: string, description?: string, size: number, mtime: string, options?: {link?: object}}} StoredObject */
-/** @typedef {{kind: string, stream?: string, consumer?: string, cause: string, remedy: string, since: string}} Finding */
+/**
+ * @typedef {{kind: string, account?: string, stream?: string, consumer?: string, removed?: boolean, clearable?: boolean,
+ *   cause: string, remedy: string, since: string}} Finding
+ */
 /**
  * @typedef {Summary & Pick<Status, "room_bytes" | "memory_used_bytes" | "memory_budget_bytes"> &
  *   {rates: Omit<Point, "time">, findings: Finding[], unlisted?: number}} Overview
@@ -55,6 +58,7 @@
  * @property {boolean} [push_bound]
  * @property {boolean} [paused]
  * @property {{seq: Seq, deliveries: number, due?: string}[]} [unacked]
+ * @property {{cause: string, intended?: boolean, messages: number, sequences: {first: Seq, last: Seq}[], latest: string}[]} [losses]
  * @property {Finding[]} findings
  * @property {boolean} [findings_cut]
  * @property {{subject: string, stream?: string, stored: number, waiting: number, obstacle?: string}} [dead_letters]

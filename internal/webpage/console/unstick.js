@@ -2,13 +2,14 @@
 
 import { h, name } from "../static/dom.js";
 import { duration, exact } from "../static/format.js";
-import { send } from "./api.js";
+import { Refusal, get, send } from "./api.js";
 import { confirm } from "./dialogs.js";
 import { address, link, reload } from "./links.js";
+import { preview } from "./payload.js";
 import { button, set, table } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
-/** @import { Consumer, Seq } from "./types.js" */
+/** @import { Consumer, Message, Page, Route, Seq } from "./types.js" */
 
 /** By the names of their routes. # stands for the sequence of the message. */
 const actions = {
@@ -20,32 +21,74 @@ const actions = {
     detail: "It delivers nothing until you resume it. The stream's limits still remove the messages that wait." },
   "resume": { label: "Resume", question: "Resume this consumer?", outcome: "The consumer delivers again.",
     detail: "Its workers get the messages that wait." },
+  "clear-losses": { label: "Clear losses", question: "Clear these losses?", outcome: "The losses are cleared.",
+    detail: "The cluster forgets their counts and sequences, and their finding ends. No message comes back." },
 };
+
+/** The beginnings of the unacknowledged messages, for each visit. @type {WeakMap<Route, Map<Seq, Message | undefined>>} */
+const previewsOfVisit = new WeakMap();
 
 /**
  * A live view keeps its elements and their listeners, so a button reads its action from its attributes.
- * @param {Consumer} consumer
  * @param {keyof typeof actions} action
- * @param {Seq} [seq]
+ * @param {{stream: string, consumer: string, seq?: Seq, subject?: string, data?: string}} target The consumer may be "".
  */
-function actionButton({ stream_name: stream, name: consumer }, action, seq) {
+function actionButton(action, target) {
   const element = button(actions[action].label, "", () => {
-    const chosen = /** @type {keyof typeof actions} */ (element.dataset.action), message = element.dataset.seq;
+    const { stream = "", consumer = "", seq, subject, data } = element.dataset, chosen = /** @type {keyof typeof actions} */ (element.dataset.action);
     const { label, question, detail, outcome } = actions[chosen];
     confirm({
-      question: question.replace("#", message ?? ""), action: label, destroys: chosen === "give-up", after: reload,
-      details: [h("p", "muted", "Consumer ", name(consumer), " of ", name(stream)), h("p", "", detail)],
+      question: question.replace("#", seq ?? ""), action: label, destroys: chosen === "give-up" || chosen === "clear-losses", after: reload,
+      details: [
+        h("p", "muted", ...(consumer ? ["Consumer ", name(consumer), " of "] : ["Stream "]), name(stream)),
+        !!subject && h("p", "", h("bdi", "clipped", subject), h("bdi", "clipped muted", data ?? "")),
+        h("p", "", detail),
+      ],
       run: async () => {
-        await send(address(["streams", stream, "consumers", consumer, chosen], { seq: message }), { method: "POST" });
-        return outcome.replace("#", message ?? "");
+        await send(address(["streams", stream, ...(consumer ? ["consumers", consumer] : []), chosen], { seq }), { method: "POST" });
+        return outcome.replace("#", seq ?? "");
       },
     });
   });
-  return set(element, { "data-action": action, "data-seq": seq === undefined ? undefined : String(seq) });
+  const { stream, consumer, seq, subject, data } = target;
+  return set(element, {
+    "data-action": action, "data-stream": stream, "data-consumer": consumer, "data-seq": seq === undefined ? undefined : String(seq), "data-subject": subject, "data-data": data,
+  });
 }
 
-/** @param {Consumer} consumer */
-export const pauseButton = (consumer) => actionButton(consumer, consumer.paused ? "resume" : "pause");
+/** @param {Consumer} c */
+export const pauseButton = (c) => actionButton(c.paused ? "resume" : "pause", { stream: c.stream_name, consumer: c.name });
+
+/**
+ * @param {string} stream
+ * @param {string} consumer "" for the stream's own losses and refusals
+ */
+export const clearButton = (stream, consumer) => actionButton("clear-losses", { stream, consumer });
+
+/**
+ * Reads the beginning of each message once in a visit. A message stays undefined if the user may not read it.
+ * @param {Route} route
+ * @param {string} stream
+ * @param {Seq[]} sequences
+ */
+async function previews(route, stream, sequences) {
+  const known = previewsOfVisit.get(route), current = new Map();
+  for (const seq of sequences) {
+    if (known?.has(seq)) {
+      current.set(seq, known.get(seq));
+      continue;
+    }
+    try {
+      /** @type {Page<Message>} */
+      const page = await get(route, ["streams", stream, "messages"], { seq, limit: 1, preview: 200 });
+      current.set(seq, page.items.find((message) => message.seq === seq));
+    } catch (error) {
+      if (error instanceof Refusal && !error.passes) current.set(seq, undefined);
+    }
+  }
+  previewsOfVisit.set(route, current);
+  return /** @type {Map<Seq, Message | undefined>} */ (current);
+}
 
 /** @param {string | undefined} due */
 function dueText(due) {
@@ -56,16 +99,27 @@ function dueText(due) {
 
 /**
  * Lists the oldest messages that await their ack.
+ * @param {Route} route
  * @param {Consumer} c
  * @param {boolean} mayAct
- * @returns {Child[]}
+ * @returns {Promise<Child[]>}
  */
-export const unackedList = (c, mayAct) => !c.unacked ? [] : [
-  h("h2", "", "Unacknowledged messages"),
-  table(c.unacked, "",
-    ["Message", "wide", ({ seq }) => link(["streams", c.stream_name, "messages", seq], {}, String(seq))],
-    ["Deliveries", "number optional", ({ deliveries }) => exact(deliveries)],
-    ["Wait ends", "number optional", ({ due }) => dueText(due)],
-    mayAct && ["Actions", "", ({ seq }) => h("div", "actions", actionButton(c, "retry", seq), c.dead_letters && actionButton(c, "give-up", seq))]),
-  c.num_ack_pending > c.unacked.length && h("p", "note", `These are the oldest ${c.unacked.length}.`),
-];
+export async function unackedList(route, c, mayAct) {
+  if (!c.unacked) return [];
+  const messages = await previews(route, c.stream_name, c.unacked.map(({ seq }) => seq));
+  const rows = c.unacked.map((row) => ({ ...row, message: messages.get(row.seq) }));
+  const buttons = (/** @type {(typeof rows)[number]} */ { seq, message }) => {
+    const target = { stream: c.stream_name, consumer: c.name, seq, subject: message?.subject, data: message && (preview(message).textContent ?? "") };
+    return h("div", "actions", actionButton("retry", target), c.dead_letters && actionButton("give-up", target));
+  };
+  return [
+    h("h2", "", "Unacknowledged messages"),
+    table(rows, "",
+      ["Message", "", ({ seq }) => link(["streams", c.stream_name, "messages", seq], {}, String(seq))],
+      ["Subject and data", "wide", ({ message }) => (message ? h("div", "", h("bdi", "clipped", message.subject), preview(message)) : h("i", "muted", "not shown"))],
+      ["Deliveries", "number optional", ({ deliveries }) => exact(deliveries)],
+      ["Wait ends", "number optional", ({ due }) => dueText(due)],
+      mayAct && ["Actions", "", buttons]),
+    c.num_ack_pending > c.unacked.length && h("p", "note", `These are the oldest ${c.unacked.length}.`),
+  ];
+}

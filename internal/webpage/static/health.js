@@ -3,7 +3,7 @@
 import { find, h, prose, svg, update } from "./dom.js";
 import { duration, sentence } from "./format.js";
 
-/** @import { Health, Status, Summary } from "./types.js" */
+/** @import { Health, Problem, Status, Summary } from "./types.js" */
 /** @typedef {{tone: keyof typeof icons, title: string, text: string}} Verdict */
 
 const icons = { good: "M7 12.5l3.5 3.5L17 9", warn: "M12 7v6M12 17h0", bad: "M8 8l8 8M16 8l-8 8", info: "M12 7v5l3 3" };
@@ -18,6 +18,21 @@ export const healths = /** @type {Health[]} */ (Object.keys(siteTones));
 const freeing = "`nats stream report` lists the streams by size, and `nats stream purge STREAM` deletes the messages of one";
 const finalizing = "all members run the new release. Run `holdfast upgrade --finalize` when you no longer need to go back";
 
+/** @type {Record<string, string | undefined>} */
+const problemTitles = { no_space: "No free space", no_memory: "No memory", quarantine: "The quarantine is too large" };
+
+/**
+ * @param {Problem} problem
+ * @returns {Verdict}
+ */
+function problemVerdict({ severity, kind, text, remedy }) {
+  const isAlarm = severity === "alarm", isShortage = kind === "no_space" || kind === "no_memory";
+  return {
+    tone: isAlarm ? "bad" : "warn", title: problemTitles[kind] ?? (isAlarm ? "Alarm" : "Warning"),
+    text: text + (remedy ? `: ${remedy}` : "") + (isShortage ? `. ${freeing}` : ""),
+  };
+}
+
 /**
  * Lists what an operator has to resolve. The node's texts name the commands.
  * @param {Summary} status
@@ -26,16 +41,12 @@ const finalizing = "all members run the new release. Run `holdfast upgrade --fin
 function alarmsOf(status) {
   /** @type {[Verdict["tone"], string, string | undefined][]} */
   const all = [
-    ["bad", "No free space", status.shortage && `${status.shortage}. ${freeing}`],
-    ["bad", "No memory", status.memory_shortage && `${status.memory_shortage}. ${freeing}`],
-    ["warn", "The quarantine is too large", status.quarantine_excess],
     ["info", "The member list is changing", status.member_list_change],
     ["info", "The upgrade is ready to be finalized", status.upgrade?.ready ? finalizing : ""],
     ["info", "The upgrade cannot be finalized yet", status.upgrade?.obstacle],
   ];
   return [
-    ...status.alarms.map((text) => /** @type {Verdict} */ ({ tone: "bad", title: "Alarm", text })),
-    ...status.warnings.map((text) => /** @type {Verdict} */ ({ tone: "warn", title: "Warning", text })),
+    ...status.problems.filter(({ severity }) => severity !== "finding").map(problemVerdict),
     ...all.flatMap(([tone, title, text]) => (text ? [{ tone, title, text }] : [])),
   ];
 }

@@ -35,6 +35,7 @@
  * @property {string} [member_list_change]
  * @property {{ready: boolean, obstacle?: string}} [upgrade]
  * @property {Member[]} members
+ * @property {Problem[]} problems
  * @property {string[]} alarms
  * @property {string[]} warnings
  * @property {Finding[]} findings
@@ -59,8 +60,8 @@
  */
 
 /**
- * @typedef {Pick<Status, "name" | "leader" | "verdict" | "waiting" | "members" | "alarms" | "warnings" | "shortage" | "memory_shortage" |
- *   "quarantine_excess" | "member_list_change" | "upgrade">} Summary the part of a status that the console has too
+ * @typedef {Pick<Status, "name" | "leader" | "verdict" | "waiting" | "members" | "problems" | "alarms" |
+ *   "member_list_change" | "upgrade">} Summary the part of a status that the console has too
  */
 
 /**
@@ -82,6 +83,7 @@
 /** @typedef {{streams: number, consumers: number, messages: number, bytes: number, pending: number, unacknowledged: number}} Totals */
 /** @typedef {{totals: Totals, streams: Stream[], consumers: Consumer[], matching_streams: number, matching_consumers: number}} Listing */
 
+/** @typedef {{severity: "alarm" | "finding" | "warning", kind: string, text: string, remedy?: string}} Problem */
 /** @typedef {"down" | "silent" | "alarm" | "warning" | "healthy"} Health */
 
 /**

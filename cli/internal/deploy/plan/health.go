@@ -13,13 +13,8 @@ import (
 // Services has the state of each reachable machine at about the same moment, by member.
 type Services map[string]Service
 
-const (
-	// smallestRedundant is the size from which a cluster serves without one member.
-	smallestRedundant = 3
-	// maxLag is the number of log entries that a member may lack and still count as caught up. A busy member always
-	// lacks some. It is stricter than health.TolerableLag, because publishes wait for that member after the restart.
-	maxLag = 256
-)
+// smallestRedundant is the size from which a cluster serves without one member.
+const smallestRedundant = 3
 
 // Obstacle says why no member may restart now.
 type Obstacle struct {
@@ -133,7 +128,7 @@ func problemOf(m MemberStatus) string {
 		facts.State, facts.Reason = "voter", ""
 	}
 	trouble := facts.Trouble()
-	if trouble == "" && (m.Lag == nil || *m.Lag > maxLag) {
+	if trouble == "" && (m.Lag == nil || *m.Lag > health.CaughtUpLag) {
 		return "has not caught up"
 	}
 	return trouble

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/health"
 	"holdfast/node"
 )
 
@@ -61,9 +62,9 @@ func TestARestartNeedsAMajorityOfTheRest(t *testing.T) {
 		{name: "a voter has an alarm", members: "a b c", due: "b", next: "b",
 			change: func(s Services) { s.seen("c", func(m *MemberStatus) { m.State, m.Reason = "alarmed", "why" }) }},
 		{name: "a member lags", members: "a b c", due: "b", reason: "c has not caught up",
-			change: func(s Services) { s.seen("c", func(m *MemberStatus) { *m.Lag = maxLag + 1 }) }},
+			change: func(s Services) { s.seen("c", func(m *MemberStatus) { *m.Lag = health.CaughtUpLag + 1 }) }},
 		{name: "the lagging member itself", members: "a b c", due: "b c", next: "c",
-			change: func(s Services) { s.seen("c", func(m *MemberStatus) { *m.Lag = maxLag + 1 }) }},
+			change: func(s Services) { s.seen("c", func(m *MemberStatus) { *m.Lag = health.CaughtUpLag + 1 }) }},
 		{name: "a disk hangs", members: "a b c", due: "b", reason: "no status received",
 			change: func(s Services) {
 				s.seen("c", func(m *MemberStatus) { m.Reason = "connected, but no status received" })

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"strings"
 
+	"holdfast/internal/health"
 	"holdfast/internal/host/unit/unitpath"
 	"holdfast/internal/stan/stanmap"
 )
@@ -146,7 +147,16 @@ type Status struct {
 	RestartKeys    []string       `json:"restart_keys"`
 	Uplinks        []Uplink       `json:"uplinks"`
 
-	Archives []ArchiveStatus `json:"archives"`
+	Archives []ArchiveStatus  `json:"archives"`
+	Problems []health.Problem `json:"problems"` // nil before release 0.7
+}
+
+// problems returns the status's own list. An older release has only its alarms.
+func (s *Status) problems() []health.Problem {
+	if s.Problems != nil {
+		return s.Problems
+	}
+	return health.Alarms(s.Alarms, s.Shortage, "")
 }
 
 // ArchiveStatus is one archive of a node.

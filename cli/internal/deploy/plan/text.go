@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"holdfast/internal/health"
 )
 
 func (m *Member) String() string { return fmt.Sprintf("%s (%s)", m.Name, m.Host) }
@@ -103,7 +105,7 @@ func abridged(names []string) string {
 func (p *Plan) Summary(services Services) string {
 	var b strings.Builder
 	var voters []string
-	finalized := true
+	finalized, shown := true, map[health.Problem]bool{}
 	for _, c := range p.Changes {
 		name := c.Member.Name
 		if c.Member.Leaving {
@@ -111,11 +113,11 @@ func (p *Plan) Summary(services Services) string {
 			continue
 		}
 		status := services[name].Status
-		for _, alarm := range status.Alarms {
-			fmt.Fprintf(&b, "%s: ALARM: %s\n", name, alarm)
-		}
-		if status.Shortage != "" {
-			fmt.Fprintf(&b, "%s: NO FREE SPACE: %s\n", name, status.Shortage)
+		for _, problem := range status.problems() {
+			if problem.Severity == health.Alarm || !shown[problem] { // the members share most findings and warnings
+				fmt.Fprintf(&b, "%s: %s\n", name, problem)
+			}
+			shown[problem] = true
 		}
 		voters = append(voters, name)
 		finalized = finalized && status.Level >= status.MaxLevel

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"unsafe"
 
@@ -27,8 +28,12 @@ type clientLayout struct {
 	reply, headerBytes                         uintptr // in a client
 	owner, queue                               uintptr // in a subscription
 	targetSub, targetNames, targetSubs         uintptr // in a routeTarget
-	accountMu, sublist                         uintptr // in an Account
-	groups                                     uintptr // in a SublistResult
+
+	number, mqtt            uintptr // in a client
+	mqttClient, mqttPublish uintptr // in an mqtt
+	packetID, packetFlags   uintptr // in an mqttPublish
+	accountMu, sublist      uintptr // in an Account
+	groups                  uintptr // in a SublistResult
 }
 
 // layout must be called only after the declared fields were checked.
@@ -66,6 +71,13 @@ var layout = sync.OnceValue(func() (l clientLayout) {
 	l.targetSub, _ = find(l.routeTargets.Elem(), "sub")
 	l.targetNames, _ = find(l.routeTargets.Elem(), "qs")
 	l.targetSubs, _ = find(l.routeTargets.Elem(), "qsubs")
+	var state, publish reflect.Type
+	l.number, _ = find(l.client, "cid")
+	l.mqtt, state = find(l.client, "mqtt")
+	l.mqttClient, _ = find(state.Elem(), "cid")
+	l.mqttPublish, publish = find(state.Elem(), "pp")
+	l.packetID, _ = find(publish.Elem(), "pi")
+	l.packetFlags, _ = find(publish.Elem(), "flags")
 	return l
 })
 
@@ -149,7 +161,7 @@ func Intercept(s *server.Server, a *server.Account, subject, queue string, take 
 	intercept(s, a, subject, queue, func(sender Sender, _ string, _ []byte) bool { return take(sender) })
 }
 
-func intercept(s *server.Server, a *server.Account, subject, queue string, take func(sender Sender, subject string, message []byte) bool) {
+func intercept(s *server.Server, a *server.Account, subject, queue string, take func(sender Sender, subject string, message []byte) bool) (stop func()) {
 	l := layout()
 	owner, sub := reflect.New(l.client), reflect.New(l.subscription)
 	*field[int](owner, "kind") = server.ACCOUNT
@@ -173,5 +185,12 @@ func intercept(s *server.Server, a *server.Account, subject, queue string, take 
 	reflect.ValueOf(list.Insert).Call([]reflect.Value{sub}) // it fails only for an invalid subject
 	// The server tells each new leaf node of all subscriptions in the list, which it reads under the account's lock. The leaf
 	// node gets a subject that nobody uses.
-	announced[0], announced[len(announced)-1] = '_', '_'
+	hide := func() { copy(announced, strings.Repeat("_", len(announced))) }
+	hide()
+	return func() {
+		defer lock(a)()
+		copy(announced, subject) // the list finds a subscription by its subject
+		reflect.ValueOf(list.Remove).Call([]reflect.Value{sub})
+		hide()
+	}
 }

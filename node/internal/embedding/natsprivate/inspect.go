@@ -2,6 +2,7 @@ package natsprivate
 
 import (
 	"reflect"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -9,9 +10,6 @@ import (
 // The permissions of a user see only the subject of a message, and the server has no hook for the rest. So an inspector
 // subscribes to everything. The server matches the shortest wildcard first, and its accounts cache no results. So the
 // inspector comes before every subscription but those to > itself.
-
-// inspectorSubject is what intercept leaves of the subject >.
-const inspectorSubject = "_"
 
 // Inspect shows the reply subject and the header of each message in an account to a function, unless both are empty. The function
 // may overwrite their bytes, and the subscribers then get the result. It delays only the sender. The caller calls Inspect once for an
@@ -27,8 +25,9 @@ func Inspect(s *server.Server, a *server.Account, inspect func(from Sender, repl
 	})
 }
 
+// isInspector reports whether intercept has made a subscription. It leaves only underscores of the subject.
 func isInspector(sub reflect.Value) bool {
-	return text(sub, "subject") == inspectorSubject && *field[bool](sub, "si")
+	return strings.Trim(text(sub, "subject"), "_") == "" && *field[bool](sub, "si")
 }
 
 // HasInterest reports whether an account has a subscription to a subject, other than that of Inspect.

@@ -6,11 +6,11 @@ import (
 	"net/netip"
 	"path"
 	"strings"
-	"sync/atomic"
 
 	"holdfast/internal/webpage"
 	"holdfast/node/internal/serving/httpapi/listener"
 	"holdfast/node/internal/serving/httpapi/logins"
+	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
@@ -25,6 +25,9 @@ type Options struct {
 	Rates func() workmeter.Sample
 	// Inspect runs read on the event loop. After an error, read may still run later.
 	Inspect func(ctx context.Context, read func(*machine.Machine)) error
+	// Clock and ClearLosses may be called only within Inspect. The second is member.Member.ClearLossesOf.
+	Clock       streamstats.Clock
+	ClearLosses func(s *machine.Stream, consumer string, index uint64) error
 	// BareETags leaves the generation out of the tags that responses have.
 	BareETags bool
 }
@@ -34,8 +37,6 @@ type api struct {
 	requests, bodies, responses budget
 	reads                       *turns
 	listings                    *turns // of subjects; each is also a read
-
-	storesOneAccount atomic.Bool // see isOnlyAccount
 }
 
 // handler returns the value of a JSON response, or nil if it has responded itself.
@@ -76,6 +77,9 @@ func New(opts Options) http.Handler {
 		"POST /v1/streams/{stream}/consumers/{consumer}/give-up": forAdmins(giveUpMessage),
 		"POST /v1/streams/{stream}/consumers/{consumer}/pause":   forAdmins(pauseConsumer),
 		"POST /v1/streams/{stream}/consumers/{consumer}/resume":  forAdmins(resumeConsumer),
+
+		"POST /v1/streams/{stream}/clear-losses":                      forAdmins(clearLosses),
+		"POST /v1/streams/{stream}/consumers/{consumer}/clear-losses": forAdmins(clearLosses),
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, serve) })
 	}

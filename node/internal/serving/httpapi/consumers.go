@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
 )
@@ -93,7 +94,14 @@ func listConsumers(r *request) (any, error) {
 		return nil, err
 	}
 	visible := readable(r, all, w, func(name string) string { return consumerInfoSubject(stream, name) })
-	return fill(r, visible, func(r *request, name string) (*consumer, error) { return consumerInfo(r, stream, name) })
+	return fill(r, visible, func(r *request, name string) (*consumer, error) {
+		c, err := consumerInfo(r, stream, name)
+		if err != nil {
+			return nil, err
+		}
+		c.Losses, err = inspect(r, func(a *machine.Account) []findings.Loss { return lossesOf(r, a.Consumer(stream, name)) })
+		return c, err
+	})
 }
 
 func getConsumer(r *request) (any, error) {
@@ -102,7 +110,7 @@ func getConsumer(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.extensions, err = inspect(r, func(a *machine.Account) extensions { return extensionsOf(a.Consumer(stream, name)) })
+	c.extensions, err = inspect(r, func(a *machine.Account) extensions { return extensionsOf(r, a.Consumer(stream, name)) })
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/httpapi/logins"
+	"holdfast/node/internal/status/findings"
 	"holdfast/node/machine"
 )
 
@@ -82,9 +83,10 @@ func letterStream(c *machine.Consumer) string {
 
 // extensions is the state of a consumer that JetStream's info lacks.
 type extensions struct {
-	DeadLetters *deadLetters `json:"dead_letters,omitempty"`
-	BlockedKeys *blockedKeys `json:"blocked_keys,omitempty"`
-	Unacked     []unacked    `json:"unacked,omitempty"` // the oldest
+	DeadLetters *deadLetters    `json:"dead_letters,omitempty"`
+	BlockedKeys *blockedKeys    `json:"blocked_keys,omitempty"`
+	Unacked     []unacked       `json:"unacked,omitempty"` // the oldest
+	Losses      []findings.Loss `json:"losses,omitempty"`
 }
 
 type unacked struct {
@@ -115,10 +117,11 @@ type blockedKey struct {
 }
 
 // extensionsOf describes a consumer, which may be nil.
-func extensionsOf(c *machine.Consumer) (e extensions) {
+func extensionsOf(r *request, c *machine.Consumer) (e extensions) {
 	if c == nil {
 		return e
 	}
+	e.Losses = lossesOf(r, c)
 	if letters := c.DeadLetters(); letters.Subject != "" {
 		e.DeadLetters = &deadLetters{letters.Subject, letterStream(c), letters.Stored, letters.Waiting, letters.Obstacle}
 	}

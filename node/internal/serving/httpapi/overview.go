@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"time"
 
 	"holdfast/internal/health"
 	"holdfast/internal/sites/fleet"
@@ -13,7 +12,6 @@ import (
 	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
-	"holdfast/node/machine"
 )
 
 // overview is the part of the status that an administrator gets. Its fields have the names of the status.
@@ -36,6 +34,8 @@ type overview struct {
 	MemoryShortage    string `json:"memory_shortage,omitempty"`
 	QuarantineExcess  string `json:"quarantine_excess,omitempty"`
 
+	// Problems has the visible alarms and warnings with their kinds. Findings has more about each finding.
+	Problems []health.Problem     `json:"problems"`
 	Alarms   []string             `json:"alarms"`
 	Warnings []string             `json:"warnings"`
 	Findings []nodestatus.Finding `json:"findings"`
@@ -55,7 +55,8 @@ func forAdmins(serve handler) handler {
 
 // getOverview makes no request to JetStream, so it needs no leader.
 func getOverview(r *request) (any, error) {
-	s, alone := r.api.Status(), isOnlyAccount(r)
+	s := r.api.Status()
+	alone := isOnlyAccount(r, s)
 	o := &overview{
 		Name: s.Name, Leader: s.Leader, Verdict: s.Verdict, Waiting: s.Waiting, Members: s.Members, Rates: r.api.Rates(),
 		StoreBytes: s.StoreBytes, RoomBytes: s.RoomBytes, Shortage: s.Shortage, QuarantineExcess: s.QuarantineExcess,
@@ -65,10 +66,13 @@ func getOverview(r *request) (any, error) {
 	if alone { // these texts name streams, and do not say of which account
 		o.Alarms, o.Warnings = s.Alarms, s.Warnings
 	}
+	o.Problems = slices.DeleteFunc(append([]health.Problem{}, s.Problems...), func(p health.Problem) bool {
+		return p.Severity == health.Finding || (p.Kind == health.Other && !alone)
+	})
 	o.Findings = visibleFindings(s, func(f nodestatus.Finding) bool {
 		return alone || f.Account == r.Account || slices.Contains(namelessKinds, f.Kind)
 	})
-	o.Unlisted = len(s.Alarms) - len(o.Alarms) + len(s.Warnings) - len(o.Warnings) + max(s.FindingCount()-len(o.Findings), 0)
+	o.Unlisted = len(s.Problems) - len(s.Findings) - len(o.Problems) + max(s.FindingCount()-len(o.Findings), 0)
 	return o, nil
 }
 
@@ -90,20 +94,10 @@ func visibleFindings(s *nodestatus.Status, visible func(nodestatus.Finding) bool
 	return append(unlisted, listed...)
 }
 
-// stateTimeout bounds the overview's wait for the event loop, which may hang on its disk.
-const stateTimeout = 2 * time.Second
-
-// isOnlyAccount reports whether neither the configuration nor the store has another account, as far as is known.
-func isOnlyAccount(r *request) bool {
-	if r.HasOtherAccounts() {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(r, stateTimeout)
-	defer cancel()
-	_ = r.api.Inspect(ctx, func(m *machine.Machine) { // after an error, the last result stands
-		r.api.storesOneAccount.Store(!slices.ContainsFunc(m.AccountsWithStreams(), func(a *machine.Account) bool { return !r.isIn(a) }))
-	})
-	return r.api.storesOneAccount.Load()
+// isOnlyAccount reports whether neither the configuration nor the store has another account. It does not ask the event
+// loop, which may hang on its disk.
+func isOnlyAccount(r *request, s *nodestatus.Status) bool {
+	return !r.HasOtherAccounts() && !slices.ContainsFunc(s.StreamAccounts, func(name string) bool { return name != r.Account })
 }
 
 // listSites lists the sites that report to the caller's account, as `holdfast fleet` judges them.

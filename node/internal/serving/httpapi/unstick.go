@@ -24,6 +24,7 @@ type delivery struct {
 	machine.Unacked // zero unless the message awaits its ack
 	isOldest        bool
 	isLetter        bool // it was given up, and has no copy yet
+	isCopied        bool // its dead letter was stored since the first look at it
 
 	created      time.Time // of the consumer; zero if there is none
 	nextSeq      uint64
@@ -42,6 +43,7 @@ func deliveryOf(c *machine.Consumer, seq uint64) (d delivery) {
 		letters: c.DeadLetters(), letterStream: letterStream(c),
 	}
 	_, d.isLetter = c.Letter(seq)
+	d.isCopied = c.WatchLetter(seq)
 	if found := c.Unacked(seq, 1); len(found) > 0 && found[0].Seq == seq {
 		d.Unacked, d.isOldest = found[0], c.Unacked(1, 1)[0].Seq == seq
 	}
@@ -123,12 +125,17 @@ func retryMessage(r *request) (any, error) {
 	case before.IsDue: // a nak could only hit the next delivery
 		return handled{Seq: seq}, nil
 	}
-	if !before.nearsLastDelivery() {
-		if err := respondTo(r, before, string(server.AckNak)); err != nil {
-			return nil, err
-		}
+	ended := func(d delivery) bool { return !d.awaitsAck() || d.IsDue || d.Deliveries > before.Deliveries }
+	after := before
+	if before.nearsLastDelivery() { // the wait ends by itself, unless the worker extends it, which also makes a nak safe
+		after, err = awaitDelivery(r, seq, func(d delivery) bool { return ended(d) || d.Due.After(before.Due) })
 	}
-	after, err := awaitDelivery(r, seq, func(d delivery) bool { return !d.awaitsAck() || d.IsDue || d.Deliveries > before.Deliveries })
+	if err == nil && !ended(after) {
+		err = respondTo(r, before, string(server.AckNak))
+	}
+	if err == nil {
+		after, err = awaitDelivery(r, seq, ended)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -166,7 +173,7 @@ func giveUpMessage(r *request) (any, error) {
 		return nil, err
 	case after.isLetter:
 		return nil, failf(http.StatusConflict, "message %d is given up, but stays in its stream until its dead letter can be stored: %s", seq, after.letters.Obstacle)
-	case after.letters.Stored <= before.letters.Stored, after.letters.Lost > before.letters.Lost:
+	case !after.isCopied:
 		return nil, notAwaited(seq)
 	}
 	return handled{Seq: seq, DeadLetterStream: after.letterStream}, nil

@@ -107,3 +107,43 @@ func TestGivingUpLosesNoMessage(t *testing.T) {
 	must(t, dead.Purge(t.Context()))
 	wait.Until(t, timeout, "the letter is stored", func() bool { return js.messages(dead) == 1 })
 }
+
+func TestARetryBeforeTheLastAttemptOvertakesAWorkerThatReportsProgress(t *testing.T) {
+	t.Parallel()
+	r := start(t, listens, "")
+	js, c := r.connect(""), r.as("")
+	js.stream("S", "s")
+	js.fill("s")
+	worker := js.consumer("S", jetstream.ConsumerConfig{Durable: "w", MaxDeliver: 2, AckWait: 1900 * time.Millisecond})
+	held := take(t, worker, 1)[0]
+	go func() {
+		for t.Context().Err() == nil && held.InProgress() == nil {
+			time.Sleep(100 * time.Millisecond)
+		}
+	}()
+	c.expect(200, atConsumer+"w/retry?seq=1", "")
+	equal(t, "the next delivery", nextSeq(t, worker), 1)
+}
+
+func TestAnAdministratorClearsTheLossesOfOneConsumer(t *testing.T) {
+	t.Parallel()
+	r := start(t, listens+admin+user("worker", "consume = ['S/w']"), "")
+	js, c := r.connect("admin"), r.as("admin")
+	js.stream("S", "s")
+	js.fill("s", "s", "s")
+	for _, name := range []string{"other", "w"} {
+		_, messages := stuck(js, name, "", jetstream.ConsumerConfig{})
+		must(t, messages[0].Term())
+		must(t, messages[1].DoubleAck(t.Context()))
+	}
+	losses := func() string {
+		return fmt.Sprint(get[struct {
+			Items []struct{ Losses []struct{ Cause string } }
+		}](c, "/v1/streams/S/consumers").Items)
+	}
+	equal(t, "the losses", losses(), "[{[{term}]} {[{term}]}]")
+	r.as("worker").expect(403, atConsumer+"w/clear-losses", "")
+	c.expect(404, "POST /v1/streams/NONE/clear-losses", "")
+	c.expect(200, atConsumer+"w/clear-losses", "")
+	equal(t, "the losses after clearing", losses(), "[{[{term}]} {[]}]")
+}

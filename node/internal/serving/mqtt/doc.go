@@ -21,5 +21,7 @@
 // interchangeable: each acknowledgement uses up one that was stored. A copy without a reading fails if a stream
 // listens to its subject, because the reading was then lost on the way to this member.
 //
+// The readings behind a refused one are stored once, however often their device repeats them; see device.go.
+//
 // One goroutine makes all calls. A Gate belongs to the process, like the origin that it feeds.
 package mqtt

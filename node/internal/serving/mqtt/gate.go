@@ -28,6 +28,8 @@ type Member interface {
 	SubscriptionChanges() uint64
 	// IsSilent reports whether the stream for a subject has no_ack.
 	IsSilent(account int, subject []byte) bool
+	// Sender returns the device that has published a reading at this member. Each call uses one publish up.
+	Sender(account int, m *frontend.Message) (Device, bool)
 	// Servers returns the names of the NATS servers of this cluster.
 	Servers() []string
 }
@@ -44,6 +46,7 @@ type Gate struct {
 	// deletions of held messages wait for the next message of any client or the next tick, so that they need no commit of their own.
 	deletions []addressed
 
+	devices  devices
 	unpaired unpaired
 	releases recent[heldMessage, *reading] // the readings with QoS 2 whose release has not arrived
 
@@ -60,7 +63,10 @@ type addressed struct {
 
 // NewGate returns a Gate. id must be random, because a client who knew it could forge a PubAck.
 func NewGate(member Member, id uint64) *Gate {
-	return &Gate{member: member, inbox: fmt.Sprintf("$MQTT.%x.", id), listens: make(map[int]*gsl.SimpleSublist)}
+	return &Gate{
+		member: member, inbox: fmt.Sprintf("$MQTT.%x.", id), listens: make(map[int]*gsl.SimpleSublist),
+		devices: devices{heldUp: make(map[client]refusals)},
+	}
 }
 
 // Takes reports whether the Gate has taken a message that has entered the cluster at this member. The caller
@@ -142,6 +148,7 @@ func (g *Gate) Flush() {
 func (g *Gate) Tick() {
 	g.admitDeletions()
 	g.ticks++
+	g.devices.tick(g.ticks)
 	if g.ticks%ageTicks == 0 {
 		g.awaited.age()
 		g.unpaired.age()

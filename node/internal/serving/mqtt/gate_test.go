@@ -21,6 +21,7 @@ type model struct {
 	random *rand.Rand
 	gate   *Gate
 	faulty bool
+	full   bool // the stream refuses flaky.full
 
 	arriving []frontend.Message // from the server
 	waiting  []frontend.Message // at the leader
@@ -30,6 +31,7 @@ type model struct {
 	stored, acknowledged map[string]int // by subject and payload
 	held                 map[string]heldReading
 	lastHeld             uint64
+	senders              []Device // of the next readings
 }
 
 type heldReading struct {
@@ -61,6 +63,14 @@ func (*model) Subscriptions(int) iter.Seq[string] {
 func (*model) SubscriptionChanges() uint64         { return 1 }
 func (*model) IsSilent(_ int, subject []byte) bool { return hasPrefix(subject, "silent.") }
 func (*model) Servers() []string                   { return []string{"n1"} }
+
+func (m *model) Sender(int, *frontend.Message) (from Device, known bool) {
+	if len(m.senders) == 0 {
+		return from, false
+	}
+	from, m.senders = m.senders[0], m.senders[1:]
+	return from, true
+}
 
 func (m *model) happens() bool { return m.faulty && m.random.IntN(4) == 0 }
 
@@ -173,6 +183,8 @@ func (m *model) carryOut(message *frontend.Message) string {
 		m.lastHeld++
 		m.held[subject] = heldReading{m.lastHeld, string(message.Payload)}
 	case strings.HasPrefix(subject, copyPrefix):
+	case subject == "flaky.full" && m.full:
+		return refusal("maximum messages exceeded")
 	case strings.HasPrefix(subject, "flaky.") && m.happens():
 		m.stored[text] += m.random.IntN(2)
 		return []string{refusal("maximum messages exceeded"), " ", ""}[m.random.IntN(3)] // a status has no JSON
@@ -302,5 +314,38 @@ func TestTheGateForgetsReadingsWithoutACopy(t *testing.T) {
 	m.run()
 	if failure == nil || !strings.Contains(failure.Description, `"good.a" has not reached its stream`) {
 		t.Errorf("the copy gets %v", failure)
+	}
+}
+
+// The device sends equal readings around a refused one, and repeats all that were not acknowledged. Another device
+// sends the same reading with the same packet IDs.
+func TestTheReadingsBehindARefusedOneAreStoredOnce(t *testing.T) {
+	for seed := range uint64(50) {
+		m := newModel(t, seed)
+		m.full = true
+		texts, acknowledged := []string{"good.a 1", "flaky.full 1", "good.a 1", "good.a 1", "flaky.b 2"}, 0
+		const attempts = 4
+		for attempt := range uint64(attempts) {
+			if attempt == attempts-1 {
+				if held := m.gate.HeldUp(); len(held) != 1 || held[0].Client != "d" || held[0].Stream != "S" {
+					t.Fatalf("seed %d: held up are %+v", seed, held)
+				}
+				m.full = false
+			}
+			succeeded := make([]bool, len(texts))
+			for i := acknowledged; i < len(texts); i++ {
+				m.senders = append(m.senders, Device{"d", 2 * attempt, uint16(i + 1), attempt > 0}, Device{"other", 2*attempt + 1, uint16(i + 1), true})
+				m.deliver(texts[i], "1", "", func(failure *server.ApiError) { succeeded[i] = failure == nil })
+				m.deliver("good.a 1", "1", "", func(*server.ApiError) {})
+				m.stored["good.a 1"]--
+			}
+			m.run()
+			for acknowledged < len(texts) && succeeded[acknowledged] {
+				acknowledged++
+			}
+		}
+		if got := fmt.Sprint(acknowledged, m.stored, m.gate.HeldUp()); got != "5 map[flaky.b 2:1 flaky.full 1:1 good.a 1:3] []" {
+			t.Fatalf("seed %d: %s", seed, got)
+		}
 	}
 }

@@ -34,7 +34,9 @@ type reading struct {
 	next    *reading // see unpaired
 	decided bool
 	failure []byte // the response to its copy and its release; nil if it is stored
-	waiting []func()
+	// refuser is the stream that has refused the reading, and reason is its error. Another failure has neither.
+	refuser, reason string
+	waiting         []func()
 }
 
 // whenDecided calls act as soon as the fate of the reading is known.
@@ -48,10 +50,23 @@ func (r *reading) whenDecided(act func()) {
 
 // decide takes the response to the reading.
 func (r *reading) decide(header, payload []byte) {
-	r.decided = true
 	if reason := refusalOf(header, payload); reason != nil {
 		r.failure = failure("the stream for %q has not confirmed the message: %s", r.subject, reason.Description)
+		r.refuser, r.reason = refuserOf(payload), reason.Description
 	}
+	r.finish()
+}
+
+// adopt gives the reading the fate of an earlier one that it repeats.
+func (r *reading) adopt(earlier *reading) {
+	earlier.whenDecided(func() {
+		r.failure, r.refuser, r.reason = earlier.failure, earlier.refuser, earlier.reason
+		r.finish()
+	})
+}
+
+func (r *reading) finish() {
+	r.decided = true
 	for _, act := range r.waiting {
 		act()
 	}
@@ -65,10 +80,19 @@ func (g *Gate) takeReading(account int, m *frontend.Message, qos byte) bool {
 	}
 	r := &reading{content: contentOf(account, m.Subject, qos, m.Payload), decided: g.member.IsSilent(account, m.Subject)}
 	g.unpaired.add(r)
-	if r.decided {
-		return false
+	var earlier *reading
+	if from, known := g.member.Sender(account, m); known {
+		earlier = g.devices.original(r, from)
+		g.follow(r, from)
 	}
-	g.ask(account, m, r.decide)
+	switch {
+	case earlier != nil:
+		r.adopt(earlier)
+	case r.decided:
+		return false
+	default:
+		g.ask(account, m, r.decide)
+	}
 	return true
 }
 

@@ -77,6 +77,13 @@ func refusalOf(block, payload []byte) *server.ApiError {
 	return response.Error
 }
 
+// refuserOf returns the stream that has sent a refusal, or "".
+func refuserOf(payload []byte) string {
+	var response struct{ Stream string }
+	_ = json.Unmarshal(payload, &response) // a status has no JSON
+	return response.Stream
+}
+
 // failure returns a response that makes the server log the description and close the device's connection.
 func failure(format string, args ...any) []byte {
 	reason := &server.ApiError{Code: 503, ErrCode: uint16(server.JSStreamStoreFailedF), Description: fmt.Sprintf(format, args...)}

@@ -4,12 +4,11 @@ import (
 	"fmt"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/sites/sitereport"
 )
 
 const (
-	// maxBackupAge is the age at which the last backup becomes a finding.
-	maxBackupAge = 2 * day
 	// firstBackupWithin is the time for a daily timer to fire, and for its first backup to end.
 	firstBackupWithin = 26 * time.Hour
 )
@@ -30,10 +29,10 @@ type backups struct {
 func (b *backups) observe(s *Sample, member string, add report) {
 	if !s.LastBackup.IsZero() {
 		age := b.last.of(s.LastBackup, s)
-		if age >= maxBackupAge {
+		if age >= health.MaxBackupAge {
 			add(Finding{Kind: OldBackup, Cause: "the last backup is " + sitereport.FormatAge(age) + " old",
-				Remedy: "run `systemctl status holdfast-backup-dir holdfast-backup` on the members"},
-				(s.Elapsed - age + maxBackupAge).Round(time.Minute))
+				Remedy: "take one with `holdfast backup`; `systemctl status holdfast-backup-dir holdfast-backup` on the members shows why the nightly one is missing"},
+				(s.Elapsed - age + health.MaxBackupAge).Round(time.Minute))
 		}
 	}
 	b.observeTimer(s, member, add)

@@ -9,11 +9,12 @@ import (
 type Consumer struct {
 	Account, Stream, Name string
 	ID, StreamID          uint64 // incarnations
-	Age                   time.Duration
 	Ephemeral, Paused     bool
-	// Reader is true for a temporary consumer without acks. Some clients leave one behind after they have listed the
-	// keys of a bucket, and it ends by itself.
-	Reader bool
+	// Looks is true unless the consumer is a worker by its configuration. Nobody relies on it to get every message, so
+	// it loses none, and lacks no worker.
+	Looks bool
+	// Removed is true if only the consumer's losses or its dead letters are left.
+	Removed bool
 	// FeedsCopy is true if a source or mirror reads the consumer. Copy is nil unless that reader has also created
 	// the consumer, for the time of its connection.
 	FeedsCopy bool
@@ -25,6 +26,8 @@ type Consumer struct {
 	Full           bool // max_ack_pending is reached
 	InProgress     bool // a worker may still work on an unacknowledged message, and none is overdue
 	Working        bool // a worker has reported a message as in progress, and its ack wait has not ended
+	// SmallPull is the max_bytes of a recent pull request that the next message exceeds, or 0.
+	SmallPull uint64
 	// MostDeliveries is the highest number of deliveries among the oldest unacknowledged messages.
 	MostDeliveries uint64
 	DeadLetters    uint64 // that still exist
@@ -36,6 +39,8 @@ type Consumer struct {
 	// Losses are those that the log has counted. Missed stands in for them below cluster level 6, and for a Copy.
 	Losses []Loss
 	Missed Missed
+	// ResetTo is the sequence from which a reset delivers the given-up messages again, or 0 if none does.
+	ResetTo uint64
 	// Use says how close the oldest undelivered message is to each limit of the stream. UseKnown is false
 	// while that message has not been found.
 	Use      LimitUse
@@ -59,11 +64,14 @@ func (c *Consumer) key() consumerKey {
 	if c.Copy != nil {
 		return consumerKey{c.StreamID, c.Name}
 	}
+	if c.Removed {
+		return consumerKey{c.StreamID, c.Stream + "." + c.Name}
+	}
 	return consumerKey{id: c.ID}
 }
 
 func (c *Consumer) finding(kind string) Finding {
-	return Finding{Kind: kind, Account: c.Account, Stream: c.Stream, Consumer: c.Name, Ephemeral: c.Ephemeral}
+	return Finding{Kind: kind, Account: c.Account, Stream: c.Stream, Consumer: c.Name, Ephemeral: c.Ephemeral, Removed: c.Removed}
 }
 
 func (c *Consumer) idle() bool {
@@ -95,9 +103,9 @@ func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
 	acked := c.LastAck != t.lastAck
 	delivered, advanced := c.Deliveries != t.deliveries, c.LastGiven != t.lastGiven
 	t.deliveries, t.lastGiven, t.lastAck = c.Deliveries, c.LastGiven, c.LastAck
-	t.loss.observe(c, now, after)
+	t.loss.observe(c, now)
 	t.seenAt, t.idle = now, c.idle() && t.loss.count == 0
-	losses := c.notableLosses(after)
+	losses := c.notableLosses()
 	if len(losses) > 0 { // a pause does not stop the stream's limits
 		add(c.lossFinding(losses), 0)
 	}
@@ -119,9 +127,8 @@ func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
 	}
 	attended := delivered || acked || c.InProgress
 	unattended := t.unattended.lasts(c.Ready && !attended, now, after)
-	abandoned := c.Reader && t.unattended.holds
 	losing := (t.loss.count > 0 && now-t.loss.last < after) || slices.ContainsFunc(losses, func(l Loss) bool { return l.Ago < after })
-	if t.forecast.observe(c, now, after) && !losing && !abandoned {
+	if t.forecast.observe(c, now, after) && !losing && !c.Looks {
 		raise(WillLose, t.forecast.danger.began)
 	}
 	if c.Copy != nil { // it has no workers, and no acks
@@ -129,10 +136,14 @@ func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
 	}
 
 	// A consumer whose acks keep coming only uses its limit. That is how max_ack_pending = 1 keeps the order.
-	if t.full.lasts(c.Full && c.Pending > 0 && !acked && !advanced && !c.Working, now, after) {
+	if t.full.lasts(c.Full && c.Pending > 0 && !acked && !advanced && !c.Working && !c.Looks, now, after) {
 		raise(MaxAckPending, t.full.began)
 	}
-	if unattended && !c.Reader && !t.full.holds {
+	switch {
+	case !unattended || t.full.holds:
+	case c.SmallPull > 0:
+		raise(SmallPulls, t.unattended.began)
+	case !c.Looks:
 		raise(NoWorker, t.unattended.began)
 	}
 	if t.failing.lasts(c.MostDeliveries >= repeatedDeliveries, now, after) {
@@ -157,13 +168,13 @@ type loss struct {
 	id, counted uint64
 }
 
-func (l *loss) observe(c *Consumer, now, after time.Duration) {
+func (l *loss) observe(c *Consumer, now time.Duration) {
 	m := c.Missed
 	if c.ID != l.id || m.Count < l.counted {
 		l.id, l.counted = c.ID, 0
 	}
-	atStart := !m.New && c.beginsToRead(m.Ago, after)
-	if m.Count > l.counted && !atStart {
+	leftToGaps := c.Copy != nil && !m.New // a copy reports exactly which of the messages before its consumer it lacks
+	if m.Count > l.counted && !leftToGaps {
 		if l.count == 0 {
 			l.began = now - m.Ago
 		}

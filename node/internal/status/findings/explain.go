@@ -8,6 +8,12 @@ const defaultAccount = "$G"
 // title names the consumer in a sentence. Clients choose the names, so they are quoted.
 func (c *Consumer) title() string {
 	who := fmt.Sprintf("consumer %q of stream %q", c.Name, c.Stream)
+	switch {
+	case c.Name == "":
+		who = fmt.Sprintf("stream %q", c.Stream)
+	case c.Removed:
+		who = "the removed " + who
+	}
 	if c.Copy != nil {
 		who = fmt.Sprintf("the copy of stream %q", c.Stream)
 		if c.Copy.Receiver != "" {
@@ -37,6 +43,9 @@ func (t *track) explain(c *Consumer, kind string) (cause, remedy string) {
 	case MaxAckPending:
 		return fmt.Sprintf("is stuck at its max_ack_pending of %d, with %s waiting", c.Unacknowledged, counted(c.Pending, "message")),
 			c.revive("check that its workers run and acknowledge, or raise max_ack_pending")
+	case SmallPulls:
+		return fmt.Sprintf("delivers nothing, because its next message exceeds the max_bytes of %d in its worker's pull requests", c.SmallPull),
+			"raise max_bytes in the worker above the size of that message with its subjects and headers, or delete the message"
 	case NoWorker:
 		return fmt.Sprintf("has a backlog of %s and no worker", counted(c.Pending+uint64(c.Unacknowledged), "message")),
 			c.revive("start a worker") + ", or pause or delete the consumer"

@@ -4,39 +4,52 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"holdfast/internal/health"
 )
 
 // The kinds of findings.
 const (
-	LostMessages  = "lost_messages"
-	WillLose      = "will_lose_messages"
-	DiskFilling   = "disk_filling"
-	MemoryFilling = "memory_filling"
-	MaxAckPending = "max_ack_pending"
-	NoWorker      = "no_worker"
-	Redelivering  = "redelivering"
-	DeadLetters   = "dead_letters"
-	RefusedInbox  = "refused_inbox"
-	SiteLimit     = "site_limit"
-	StoppedMirror = "stopped_mirror"
-	ArchiveBehind = "archive_behind"
-	FailedBackup  = "failed_backup"
-	OldBackup     = "old_backup"
+	LostMessages    = "lost_messages"
+	RefusedMessages = "refused_messages"
+	RefusedDevice   = "refused_device"
+	WillLose        = "will_lose_messages"
+	DiskFilling     = "disk_filling"
+	MemoryFilling   = "memory_filling"
+	MaxAckPending   = "max_ack_pending"
+	SmallPulls      = "small_pulls"
+	NoWorker        = "no_worker"
+	Redelivering    = "redelivering"
+	DeadLetters     = "dead_letters"
+	RefusedInbox    = "refused_inbox"
+	SiteLimit       = "site_limit"
+	StoppedMirror   = "stopped_mirror"
+	ArchiveBehind   = "archive_behind"
+	FailedBackup    = "failed_backup"
+	OldBackup       = "old_backup"
 )
 
 // Kinds has the most urgent kind first.
-var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, RefusedInbox, SiteLimit, StoppedMirror, ArchiveBehind, FailedBackup, OldBackup}
+var Kinds = func() (names []string) {
+	for _, kind := range health.FindingKinds {
+		names = append(names, kind.Name)
+	}
+	return names
+}()
 
 // Finding is a problem of the application or of its upkeep, which does not keep the cluster from serving.
 // It has no subject and no payload.
 type Finding struct {
 	Kind string `json:"kind"`
-	// Account, Stream and Consumer are "" unless the finding is about a consumer; that of a mirror has the first two.
+	// Account, Stream and Consumer are "" unless the finding is about a consumer; that of a stream has the first two.
 	// Ephemeral is true if that consumer has no durable name.
 	Account   string `json:"account,omitempty"`
 	Stream    string `json:"stream,omitempty"`
 	Consumer  string `json:"consumer,omitempty"`
 	Ephemeral bool   `json:"ephemeral,omitempty"`
+	// Removed is true if the consumer no longer exists. Clearable is true if the finding ends when its counts are cleared.
+	Removed   bool `json:"removed,omitempty"`
+	Clearable bool `json:"clearable,omitempty"`
 	// Member is "" unless the finding is about the disk, the backup or the clients of that member.
 	Member string `json:"member,omitempty"`
 	// Site is "" unless the finding is about a site of this hub. Account is then that of the site.

@@ -57,7 +57,7 @@ func (f *limitForecast) observe(c *Consumer, now, step time.Duration) bool {
 	case !f.marked:
 		*f = limitForecast{marked: true, last: present, moved: present}
 	case now-f.last.at >= step:
-		f.danger.lasts(f.predict(&present), now, 2*step)
+		f.danger.lasts(f.predict(&present, c.waitsForWorker()), now, 2*step)
 		if present.lastGiven != f.last.lastGiven {
 			f.moved = present
 		}
@@ -67,7 +67,7 @@ func (f *limitForecast) observe(c *Consumer, now, step time.Duration) bool {
 }
 
 // predict sets limit and left, and reports whether the message is in danger.
-func (f *limitForecast) predict(present *mark) (danger bool) {
+func (f *limitForecast) predict(present *mark, unattended bool) (danger bool) {
 	stalled := present.lastGiven == f.last.lastGiven
 	caughtUpIn := forever
 	if !stalled {
@@ -78,7 +78,7 @@ func (f *limitForecast) predict(present *mark) (danger bool) {
 		switch {
 		case use >= nearUse && stalled:
 			from = &f.moved // publishes may come only now and then
-		case stalled:
+		case stalled && unattended:
 			horizon = stalledHorizon
 		case use < nearUse:
 			continue
@@ -89,6 +89,13 @@ func (f *limitForecast) predict(present *mark) (danger bool) {
 		}
 	}
 	return danger
+}
+
+// waitsForWorker reports whether only the lack of a worker can explain that the consumer stands still. A job in
+// progress and a delayed retry explain it too.
+func (c *Consumer) waitsForWorker() bool {
+	busy := c.Working || c.InProgress
+	return c.Copy != nil || (!busy && (c.Ready || c.Full))
 }
 
 func (f *limitForecast) describe() string { return limitNames[f.limit] + " " + inAbout(f.left) }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"holdfast/internal/host/shell"
 )
 
 // Loss sums up the messages that a consumer has lost by one cause, as the log has counted them.
@@ -21,11 +23,10 @@ type Loss struct {
 	Latest    time.Time   `json:"latest"`
 	Index     uint64      `json:"index"` // of the log entry with the latest loss
 
-	// Ago is the time since the latest loss. Inherited says that a limit has removed only undelivered messages
-	// that are older than the consumer. ReadOn says that the consumer has delivered a message since the first loss.
-	Ago       time.Duration `json:"-"`
-	Inherited bool          `json:"-"`
-	ReadOn    bool          `json:"-"`
+	// DeadLetters is how many of the messages were dead letters in the stream that stores them.
+	DeadLetters uint64 `json:"dead_letters,omitempty"`
+
+	Ago time.Duration `json:"-"` // since the latest loss
 }
 
 // LossRange says that so many lost messages lie between two sequences, both included.
@@ -54,17 +55,39 @@ func (l *Loss) Where() string {
 	return "sequence " + strings.Join(ranges, ", ")
 }
 
-// ConsumerLosses has the losses of one consumer, in the order of their causes.
+// ConsumerLosses has the losses of one consumer, in the order of their causes. Without a Consumer, it has the losses
+// that its stream counts itself, or with Refused the messages that the stream has refused. Those have no Sequences.
 type ConsumerLosses struct {
 	Account  string `json:"account"`
 	Stream   string `json:"stream"`
 	Consumer string `json:"consumer"`
+	Removed  bool   `json:"removed,omitempty"` // the consumer no longer exists
+	Refused  bool   `json:"refused,omitempty"`
 	Losses   []Loss `json:"losses"`
 }
 
-// Title names the consumer in a sentence.
+func (l *ConsumerLosses) owner() *Consumer {
+	return &Consumer{Account: l.Account, Stream: l.Stream, Name: l.Consumer, Removed: l.Removed, Losses: l.Losses}
+}
+
+// Title begins a sentence that a number of messages completes.
 func (l *ConsumerLosses) Title() string {
-	return (&Consumer{Account: l.Account, Stream: l.Stream, Name: l.Consumer}).title()
+	if l.Refused {
+		return l.owner().title() + " has refused"
+	}
+	return l.owner().title() + " has lost"
+}
+
+// observe raises the finding about an entry of a stream's ledger.
+func (l *ConsumerLosses) observe(add report) {
+	c := l.owner()
+	switch losses := c.notableLosses(); {
+	case len(losses) == 0:
+	case l.Refused:
+		add(c.refusalFinding(losses), 0)
+	default:
+		add(c.lossFinding(losses), 0)
+	}
 }
 
 // Unintended reports whether nobody has asked for one of the losses.
@@ -72,46 +95,42 @@ func Unintended(losses []Loss) bool {
 	return slices.ContainsFunc(losses, func(l Loss) bool { return !l.Intended })
 }
 
-// notableLosses returns the counted losses that make a finding.
-func (c *Consumer) notableLosses(after time.Duration) (notable []Loss) {
+// notableLosses returns the counted losses that make a finding. The receiver of a copy confirms its messages only now and
+// then, and reports a gap if it lacks a delivered one.
+func (c *Consumer) notableLosses() (notable []Loss) {
 	for _, l := range c.Losses {
-		switch {
-		case l.Intended:
-		case l.Inherited && c.beginsToRead(l.Ago, after):
-		case c.Reader && !l.ReadOn: // its client has gone
-		case c.FeedsCopy && l.Delivered == l.Messages: // a receiver confirms its messages only now and then
-		default:
+		unconfirmed := c.FeedsCopy && l.Delivered == l.Messages
+		if !l.Intended && !unconfirmed {
 			notable = append(notable, l)
 		}
 	}
 	return notable
 }
 
-// beginsToRead reports whether a loss so long ago belongs to the consumer's start. A full ring drops a few of its
-// oldest messages between the creation of a consumer and its first delivery. Those are no finding if the consumer
-// begins to read.
-func (c *Consumer) beginsToRead(ago, after time.Duration) bool {
-	reads := c.Deliveries > 0 || c.Age < after
-	return c.Age-ago < after && reads
+func firstOf(losses []Loss) time.Time {
+	return slices.MinFunc(losses, func(a, b Loss) int { return a.Since.Compare(b.Since) }).Since.Truncate(time.Second)
 }
 
 // lossFinding returns the finding about the notableLosses of a consumer, of which there is at least one.
 func (c *Consumer) lossFinding(losses []Loss) Finding {
 	f := c.finding(LostMessages)
-	f.Since = slices.MinFunc(losses, func(a, b Loss) int { return a.Since.Compare(b.Since) }).Since.Truncate(time.Second)
-	var total uint64
+	f.Since, f.Clearable = firstOf(losses), true
+	var total, delivered, letters uint64
 	var causes, remedies []string
-	thing := "unread message"
 	for _, l := range losses {
-		total += l.Messages
-		if l.Delivered > 0 {
-			thing = "unacknowledged message"
-		}
+		total, delivered, letters = total+l.Messages, delivered+l.Delivered, letters+l.DeadLetters
 		cause := fmt.Sprintf("to %s (%s)", l.Cause, l.Where())
 		if len(losses) > 1 {
 			cause = fmt.Sprint(l.Messages, " ", cause)
 		}
-		causes, remedies = append(causes, cause), append(remedies, c.lossRemedy(l.Cause))
+		causes, remedies = append(causes, cause), append(remedies, c.lossRemedy(&l))
+	}
+	thing := "unread message"
+	switch {
+	case letters == total:
+		thing = "dead letter"
+	case delivered > 0:
+		thing = "unacknowledged message"
 	}
 	separator := " "
 	if len(losses) > 1 {
@@ -122,12 +141,25 @@ func (c *Consumer) lossFinding(losses []Loss) Finding {
 	return f
 }
 
-func (c *Consumer) lossRemedy(cause string) string {
-	switch cause {
-	case "max_deliver":
-		return "look for errors in the workers' log, and give the consumer dead letters; a reset delivers the messages that the stream still has"
-	case "corruption":
+func (c *Consumer) lossRemedy(l *Loss) string {
+	switch {
+	case l.Cause == "corruption":
 		return "publish the messages again"
+	case l.Cause == "inactive_threshold" && !c.Removed:
+		return "raise or remove the consumer's inactive_threshold, and publish again the messages that it has missed"
+	case l.Cause == "inactive_threshold":
+		return fmt.Sprintf("create the consumer again with a higher inactive_threshold or none, so that it delivers from sequence %d on, "+
+			"and publish again the messages that the stream no longer has", l.Sequences[0].First)
+	case l.DeadLetters > 0:
+		return "send dead letters again or discard them sooner, or raise the stream's limits"
+	case c.Name == "" || c.Removed:
+		return "publish the messages again, and give the stream a consumer with a worker or raise its limits"
+	case l.Cause == "max_deliver" && c.ResetTo > 0:
+		subject := shell.Quote("$JS.API.CONSUMER.RESET." + c.Stream + "." + c.Name)
+		return fmt.Sprintf("look for errors in the workers' log; `nats request %s '{\"seq\":%d}'` resets the consumer, "+
+			"which then delivers these messages again with all later ones that the stream has", subject, c.ResetTo)
+	case l.Cause == "max_deliver":
+		return "look for errors in the workers' log, and give the consumer dead letters, which also takes the messages that the stream still has"
 	}
 	return c.keepUp()
 }

@@ -14,6 +14,8 @@ type Sample struct {
 	Date    time.Time     // of the log
 
 	Consumers  []Consumer
+	Ledgers    []ConsumerLosses // the losses that no present consumer has
+	Devices    []Device         // by account and stream
 	Sites      []SiteUse
 	Space      Space
 	LastBackup time.Time // zero if none is known
@@ -77,6 +79,10 @@ func (w *Watcher) Observe(s *Sample) List {
 		}
 	}
 	maps.DeleteFunc(w.tracks, func(_ consumerKey, t *track) bool { return t.seenAt != s.Elapsed || t.idle })
+	for i := range s.Ledgers {
+		s.Ledgers[i].observe(add)
+	}
+	w.observeDevices(s, add)
 	w.space.observe(s.Space, s.Elapsed, w.member, add)
 	w.backups.observe(s, w.member, add)
 	w.observeArchives(s, add)

@@ -68,17 +68,18 @@ func TestRulesAboutConsumers(t *testing.T) {
 		}, "", ""},
 		"a reader that its client has left behind": {time.Hour, func(at time.Duration, c *Consumer) {
 			ring(c, 1+2*seconds(at), 0)
-			c.Reader, c.Losses = true, []Loss{{Cause: "max_age", Messages: 1}}
+			c.Looks = true
 		}, "", ""},
-		"a counted loss at the start of a consumer that reads": {time.Hour, func(at time.Duration, c *Consumer) {
-			c.Losses, c.Deliveries = []Loss{{Cause: "max_msgs", Messages: 3, Ago: at, Inherited: true}}, seconds(at)
+		"a long job, with a distant max_age": {time.Hour, func(at time.Duration, c *Consumer) {
+			ring(c, 5, 1)
+			c.Use[ByAge], c.Working, c.InProgress = at.Hours()/12, true, true
 		}, "", ""},
 		"unconfirmed deliveries to a source": {time.Hour, func(_ time.Duration, c *Consumer) {
 			c.FeedsCopy, c.Losses = true, []Loss{{Cause: "max_age", Messages: 3, Delivered: 3}}
 		}, "", ""},
 		"one redelivery": {time.Hour, func(_ time.Duration, c *Consumer) { c.Unacknowledged, c.InProgress, c.MostDeliveries = 1, true, 2 }, "", ""},
-		"a new consumer that begins to read a full ring": {time.Hour, func(at time.Duration, c *Consumer) {
-			c.Missed, c.Deliveries = Missed{Count: 3, Ago: at}, seconds(at)
+		"a new copy that begins to read a full ring": {time.Hour, func(at time.Duration, c *Consumer) {
+			c.Copy, c.Missed, c.Deliveries = &Copy{}, Missed{Count: 3, Ago: at}, seconds(at)
 		}, "", ""},
 		"an old burst that will be done before it expires": {3 * time.Hour, func(at time.Duration, c *Consumer) {
 			ring(c, 4000, min(seconds(at), 4000))
@@ -115,9 +116,10 @@ func TestRulesAboutConsumers(t *testing.T) {
 		"a loss, a snapshot and another loss": {time.Hour, func(at time.Duration, c *Consumer) {
 			c.Missed = Missed{Count: []uint64{4, 0, 1}[at/(25*time.Minute)], New: true}
 		}, "[0s lost_messages]", `consumer "c" of stream "S" has lost 5 unread messages to the stream's limits`},
-		"a counted loss at the start of a consumer that never reads": {time.Hour, func(at time.Duration, c *Consumer) {
-			c.Losses = []Loss{{Cause: "max_msgs", Messages: 3, Ago: at, Inherited: true, Sequences: []LossRange{{1, 3, 3}}}}
-		}, "[1m0s lost_messages]", `consumer "c" of stream "S" has lost 3 unread messages to max_msgs (sequence 1-3)`},
+		"a counted loss at the start of a consumer that reads": {time.Hour, func(at time.Duration, c *Consumer) {
+			c.Deliveries = seconds(at)
+			c.Losses = []Loss{{Cause: "max_msgs", Messages: 3, Ago: at, Sequences: []LossRange{{1, 3, 3}}}}
+		}, "[0s lost_messages]", `consumer "c" of stream "S" has lost 3 unread messages to max_msgs (sequence 1-3)`},
 		"counted losses of a paused consumer": {time.Hour, func(_ time.Duration, c *Consumer) {
 			c.Paused, c.Losses = true, []Loss{
 				{Cause: "max_age", Messages: 3, Sequences: []LossRange{{1, 9, 2}, {20, 20, 1}}},
@@ -126,10 +128,10 @@ func TestRulesAboutConsumers(t *testing.T) {
 			}
 		}, "[0s lost_messages]", `consumer "c" of stream "S" has lost 4 unacknowledged messages: 3 to max_age (sequence 2 within 1-9, 20), 1 to max_deliver (sequence 30)`},
 		"a new consumer that never reads what it has lost": {time.Hour, func(at time.Duration, c *Consumer) { c.Missed = Missed{Count: 3, Ago: at} },
-			"[1m0s lost_messages]", ""},
+			"[0s lost_messages]", ""},
 	} {
 		got, last := history(test.length, step, func(at time.Duration, s *Sample) {
-			s.Consumers = []Consumer{{Account: "$G", Stream: "S", Name: "c", ID: 2, StreamID: 1, Age: at}}
+			s.Consumers = []Consumer{{Account: "$G", Stream: "S", Name: "c", ID: 2, StreamID: 1}}
 			test.state(at, &s.Consumers[0])
 		})
 		if got != test.want {
@@ -322,5 +324,39 @@ func TestListsAreBoundedAndMergeWithoutRepeats(t *testing.T) {
 	want := []Finding{many.Findings[0], many.Findings[1], many.Findings[listedOfKind]}
 	if !slices.Equal(merged.Findings, want) || fmt.Sprint(merged.Counts) != fmt.Sprint(many.Counts) {
 		t.Errorf("%v, %v", merged.Findings, merged.Counts)
+	}
+}
+
+// The tests in test/integration carry out the remedies of the other kinds on a running node. These take hours or days.
+func TestTheRemedyEndsAFindingAboutUpkeep(t *testing.T) {
+	const gib = 1 << 30
+	shrinks := func(at time.Duration, mended bool) int64 {
+		if mended {
+			return 10 * gib
+		}
+		return 10*gib - int64(gib*at.Hours())
+	}
+	for kind, test := range map[string]struct {
+		remedy string
+		state  func(at time.Duration, mended bool, s *Sample)
+	}{
+		DiskFilling:   {"purge streams", func(at time.Duration, mended bool, s *Sample) { s.Space.FreeDisk = shrinks(at, mended) }},
+		MemoryFilling: {"purge streams", func(at time.Duration, mended bool, s *Sample) { s.Space.FreeMemory = shrinks(at, mended) }},
+		SiteLimit: {"raise the limit", func(_ time.Duration, mended bool, s *Sample) {
+			s.Sites = []SiteUse{{Site: "north", Bytes: 10, Limit: map[bool]int64{false: 10, true: 20}[mended]}}
+		}},
+		FailedBackup: {"systemctl start holdfast-backup", func(_ time.Duration, mended bool, s *Sample) {
+			s.BackupTimer, s.LastBackup = BackupTimer{Name: "holdfast-backup", Failed: !mended}, startDate
+		}},
+		OldBackup: {"`holdfast backup`", func(_ time.Duration, mended bool, s *Sample) {
+			s.LastBackup = startDate.Add(map[bool]time.Duration{false: -3 * day, true: 3 * time.Hour}[mended])
+		}},
+	} {
+		for mendedAt, want := range map[time.Duration]int{day: 1, 3 * time.Hour: 0} {
+			_, last := history(4*time.Hour, time.Minute, func(at time.Duration, s *Sample) { test.state(at, at >= mendedAt, s) })
+			if len(last.Findings) != want || (want > 0 && (last.Findings[0].Kind != kind || !strings.Contains(last.Findings[0].Remedy, test.remedy))) {
+				t.Errorf("%s, mended after %v: %+v", kind, mendedAt, last.Findings)
+			}
+		}
 	}
 }

@@ -10,14 +10,20 @@ import (
 func (l *Losses) describeConsumers(b *strings.Builder) {
 	for i := range l.Consumers {
 		c := &l.Consumers[i]
-		fmt.Fprintf(b, "%s has lost:\n", c.Title())
+		fmt.Fprintf(b, "%s:\n", c.Title())
 		for _, loss := range c.Losses {
-			intended := ""
-			if loss.Intended {
-				intended = " (intended)"
+			what, last := counted(loss.Messages, "message", "messages"), loss.Latest.UTC().Format(time.DateTime)
+			if loss.DeadLetters == loss.Messages {
+				what = counted(loss.Messages, "dead letter", "dead letters")
 			}
-			fmt.Fprintf(b, "  %s to %s%s, the last at %s UTC: %s\n",
-				counted(loss.Messages, "message", "messages"), loss.Cause, intended, loss.Latest.UTC().Format(time.DateTime), loss.Where())
+			switch {
+			case c.Refused:
+				fmt.Fprintf(b, "  %s because of %s, the last at %s UTC\n", what, loss.Cause, last)
+			case loss.Intended:
+				fmt.Fprintf(b, "  %s to %s (intended), the last at %s UTC: %s\n", what, loss.Cause, last, loss.Where())
+			default:
+				fmt.Fprintf(b, "  %s to %s, the last at %s UTC: %s\n", what, loss.Cause, last, loss.Where())
+			}
 		}
 	}
 	if l.MoreConsumers > 0 {

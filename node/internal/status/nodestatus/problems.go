@@ -2,11 +2,45 @@ package nodestatus
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/sites/sitereport"
 )
+
+// listProblems builds Problems from the other fields, the most urgent first.
+func (s *Status) listProblems() []health.Problem {
+	all := health.Alarms(s.Alarms, s.Shortage, s.MemoryShortage)
+	for _, f := range s.Findings {
+		all = append(all, health.Problem{Severity: health.Finding, Kind: f.Kind, Text: f.Cause, Remedy: f.Remedy})
+	}
+	measured := s.figures(time.Now()).Problems()
+	for _, text := range s.Warnings {
+		problem := health.Problem{Severity: health.Warning, Kind: health.Other, Text: text}
+		if at := slices.IndexFunc(measured, func(p health.Problem) bool { return p.Sentence() == text }); at >= 0 {
+			problem = measured[at]
+		}
+		all = append(all, problem)
+	}
+	if s.QuarantineExcess != "" {
+		all = append(all, health.Problem{Severity: health.Warning, Kind: health.Quarantine, Text: s.QuarantineExcess})
+	}
+	return all
+}
+
+// figures returns the measurements that the fleet judges by the same rules.
+func (s *Status) figures(now time.Time) health.Figures {
+	f := health.Figures{
+		NoSpace: s.Shortage != "", SourceLag: int64(s.Sources.MaxLag),
+		RecentRepair: now.Sub(s.Repairs.Last) < health.RepairNotice, RepairedEntries: int64(s.Repairs.Entries),
+	}
+	if s.RoomBytes > 0 { // otherwise it is not measured yet
+		f.StoreBytes, f.FreeBytes = s.StoreBytes, s.RoomBytes
+	}
+	return f
+}
 
 // RepairProblems returns the alarms and the warnings about the repairs of all members, and about declared losses.
 func (s *Status) RepairProblems() (alarms, warnings []string) {
@@ -34,9 +68,12 @@ func (s *Status) RepairProblems() (alarms, warnings []string) {
 	return alarms, warnings
 }
 
-// UpkeepWarnings returns the warnings about uplinks, sources, certificates, reloads and accounts.
+// UpkeepWarnings returns the warnings for which a report to the fleet has fields of its own.
 func (s *Status) UpkeepWarnings(now time.Time) (warnings []string) {
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+	for _, p := range s.figures(now).Problems() {
+		warnings = append(warnings, p.Sentence())
+	}
 	for _, u := range s.Uplinks {
 		if u.Connected < u.Configured {
 			warn("an uplink of account %s to %s is down: check the hub, the network and the credentials; this node's log has the cause", u.Account, strings.Join(u.Hubs, ", "))
@@ -61,7 +98,7 @@ func (s *Status) UpkeepWarnings(now time.Time) (warnings []string) {
 		}
 		if left := c.Expires.Sub(now); left <= 0 {
 			warn("the certificate of %s expired %s ago: %s", c.Use, sitereport.FormatAge(-left), remedy)
-		} else if left < sitereport.ExpiryNotice {
+		} else if left < health.ExpiryNotice {
 			warn("the certificate of %s expires in %s: %s", c.Use, sitereport.FormatAge(left), remedy)
 		}
 	}

@@ -40,6 +40,9 @@ type Status struct {
 	Level    int            `json:"level"`
 	MaxLevel int            `json:"max_level"`
 	Upgrade  *UpgradeStatus `json:"upgrade,omitempty"`
+	// Problems has the alarms, shortages, findings and warnings of the other fields in one list, from which the verdict
+	// follows. It is nil in the status of release 0.6.
+	Problems []health.Problem `json:"problems"`
 	// Alarms need an operator. Each names the command to run and the node to run it on.
 	Alarms []string `json:"alarms"`
 	// Warnings describe problems that do not keep the node from serving. Each gives the remedy.
@@ -110,6 +113,8 @@ type Status struct {
 	ScrubbedBytes uint64 `json:"scrubbed_bytes"`
 	ScrubRounds   uint64 `json:"scrub_rounds"`
 	Streams       int    `json:"streams"`
+	// StreamAccounts has the names of the accounts that have streams, as of the last second.
+	StreamAccounts []string `json:"-"`
 	// Quarantine lists the quarantined stores, oldest first, and QuarantinedStores counts them.
 	QuarantinedStores int                 `json:"quarantined_stores"`
 	Quarantine        []QuarantinedStatus `json:"quarantine"`

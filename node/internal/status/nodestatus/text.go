@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/sites/sitereport"
 )
 
@@ -56,19 +57,17 @@ func (s *Status) String() string {
 }
 
 func (s *Status) describeProblems(b *strings.Builder) {
-	for _, alarm := range s.Alarms {
-		fmt.Fprintf(b, "ALARM: %s\n", alarm)
+	problems := s.listProblems()
+	describe := func(severity health.Severity) {
+		for _, p := range problems {
+			if p.Severity == severity && p.Kind != health.Quarantine { // it follows the list of the stores
+				fmt.Fprintln(b, p)
+			}
+		}
 	}
-	if s.Shortage != "" {
-		fmt.Fprintf(b, "NO FREE SPACE: %s\n", s.Shortage)
-	}
-	if s.MemoryShortage != "" {
-		fmt.Fprintf(b, "NO MEMORY: %s\n", s.MemoryShortage)
-	}
+	describe(health.Alarm)
 	s.describeFindings(b)
-	for _, warning := range s.Warnings {
-		fmt.Fprintf(b, "WARNING: %s\n", warning)
-	}
+	describe(health.Warning)
 	explains := func(m MemberStatus) bool { return m.Reason != "" && strings.HasPrefix(s.Waiting, m.Reason) }
 	if s.Waiting != "" && !slices.ContainsFunc(s.Members, explains) {
 		fmt.Fprintf(b, "waiting: %s\n", s.Waiting)

@@ -62,7 +62,7 @@ func (s *StreamLosses) describe(maxRanges int) string {
 func (l *Losses) String() string {
 	var b strings.Builder
 	l.describeConsumers(&b)
-	if l.Index == 0 && len(l.Gaps) == 0 {
+	if l.Index == 0 && len(l.Gaps) == 0 && len(l.Consumers) == 0 {
 		b.WriteString("no messages were declared lost\n")
 	}
 	for i := range l.Gaps {

@@ -4,14 +4,14 @@ import "holdfast/internal/health"
 
 // Facts returns the parts of a status that its verdict depends on.
 func Facts(s *Status) health.Facts {
-	f := health.Facts{Serving: s.Serving, Waiting: s.Waiting != "", Alarms: len(s.Alarms), Findings: s.FindingCount(), Warnings: len(s.Warnings)}
-	for _, shortage := range []string{s.Shortage, s.MemoryShortage} {
-		if shortage != "" {
+	f := health.Facts{Serving: s.Serving, Waiting: s.Waiting != "", Findings: s.FindingCount()} // not all findings are listed
+	for _, p := range s.listProblems() {
+		switch p.Severity {
+		case health.Alarm:
 			f.Alarms++
+		case health.Warning:
+			f.Warnings++
 		}
-	}
-	if s.QuarantineExcess != "" {
-		f.Warnings++
 	}
 	for i := range s.Members {
 		f.Members = append(f.Members, MemberFacts(&s.Members[i]))
@@ -31,8 +31,9 @@ func MemberFacts(m *MemberStatus) health.Member {
 	return f
 }
 
-// judged sets the verdict, and returns s.
+// judged sets the problems and the verdict, and returns s.
 func (s *Status) judged() *Status {
+	s.Problems = s.listProblems()
 	s.Verdict = health.Judge(Facts(s))
 	return s
 }

@@ -68,6 +68,11 @@ type consumer struct {
 	// been sent; see repeat.go.
 	doubtful uint64
 
+	smallPull struct { // the last one that was reported; see reportSmallPull
+		nextSeq uint64
+		at      int64
+	}
+
 	prefetch *prefetch   // for the Deliver in flight, or nil
 	repair   *repairWait // nil unless the consumer waits for an unreadable message
 
@@ -269,7 +274,11 @@ func (c *consumer) removeUnused(now int64) bool {
 	if c.set.Batcher.Decided(c.removedIn) {
 		c.set.Logger.Info("inactive consumer removed", "stream", c.machine.Stream().Name(), "consumer", c.machine.Name())
 		c.set.Batcher.MakeRoom(frontend.CommandOverhead)
-		c.set.Batcher.Builder().DeleteConsumer(c.machine.Incarnation())
+		if c.set.Machine.KeepsLedgers() {
+			c.set.Batcher.Builder().RemoveInactive(c.machine.Incarnation())
+		} else {
+			c.set.Batcher.Builder().DeleteConsumer(c.machine.Incarnation())
+		}
 		c.removedIn = c.set.Batcher.OpenNumber()
 	}
 	c.wakeAt(later(now, threshold)) // try again in case the command is lost

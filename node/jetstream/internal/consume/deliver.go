@@ -87,10 +87,24 @@ func (c *consumer) serveNext(now, timestamp int64, messages int) {
 			c.addDeliver(target, min(fitting, messages), bytes)
 			return
 		}
+		c.reportSmallPull(target, now)
 		c.set.sendPullStatus(target.reply, wire.StatusTooLarge, target.messages, target.bytes)
 		c.endPull(target)
 	}
 	c.nothingToDeliver(now)
+}
+
+// reportSmallPull tells all members of a request that cannot take even one message. They would otherwise conclude that
+// no worker asks.
+func (c *consumer) reportSmallPull(p *pull, now int64) {
+	last := &c.smallPull
+	reported := last.nextSeq == c.machine.NextSeq() && now-last.at < int64(machine.SmallPullInterval)
+	if reported || p.delivered > 0 || c.set.local != nil || !c.set.Machine.KeepsLedgers() {
+		return
+	}
+	last.nextSeq, last.at = c.machine.NextSeq(), now
+	c.set.Batcher.MakeRoom(frontend.CommandOverhead)
+	c.set.Batcher.Builder().NoteSmallPull(c.machine.Incarnation(), p.bytes)
 }
 
 // nothingToDeliver handles a consumer that has no message for its clients. It ends the no-wait

@@ -27,7 +27,7 @@ func (p *Publisher) PublishAs(m *frontend.Message, subject []byte) {
 		m = &frontend.Message{Subject: subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload}
 	}
 	if !p.takePublish(s, m) {
-		p.Admission.Refused(frontend.OfMemory)
+		p.countShortage(s, m.Reply, frontend.OfMemory)
 		if !s.Config().NoAck {
 			p.refusePublish(m.Reply, s, nil, server.NewJSInsufficientResourcesError())
 		}
@@ -60,13 +60,13 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 // the message.
 func (p *Publisher) admit(s *machine.Stream, diskBytes int64, reply []byte) bool {
 	if !p.Admission.TakeDiskFor(s, diskBytes) {
-		p.Admission.Refused(frontend.OfDisk)
+		p.countShortage(s, reply, frontend.OfDisk)
 		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return false
 	}
 	awaitsOutbox := p.Account.Outbox().Behind() && s.RepublishesIntoStream()
 	if p.Admission.Overloaded() || awaitsOutbox {
-		p.Admission.Refused(frontend.OfQueue)
+		p.countShortage(s, reply, frontend.OfQueue)
 		p.refusePublish(reply, s, []byte(wire.StatusTooManyRequests), server.NewJSStreamTooManyRequestsError())
 		return false
 	}

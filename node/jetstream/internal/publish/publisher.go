@@ -20,6 +20,7 @@ type Publisher struct {
 	fast   fastBatches
 	zones  zones
 
+	unrecorded    unrecorded   // see refusals.go
 	lastRepublish republishing // of the last call of Republished
 
 	streams    map[machine.Incarnation]*stream
@@ -60,6 +61,7 @@ func (p *Publisher) Reset() {
 	p.rescheduling = make(map[machine.Incarnation]*rescheduling)
 	p.subjects, p.reserved = make(map[string]int), 0
 	p.lastStream, p.last = nil, nil
+	p.unrecorded = unrecorded{counts: make(map[machine.Incarnation]machine.Refusals)}
 	p.atomic.order.Init()
 	p.atomic.grouped = make(map[groupKey]*atomicBatch)
 	p.fast.order.Init()
@@ -72,6 +74,7 @@ func (p *Publisher) Tick(now int64) {
 	p.fast.tick(now)
 	p.tickRescheduling(now)
 	p.tickSchedules(now)
+	p.recordRefusals(now)
 }
 
 // HasDeadline reports whether a delete marker or a schedule is due at or before that time.

@@ -14,15 +14,18 @@ import (
 
 // compareCounts takes the origin's response to the round's first request.
 func (p *pruner) compareCounts(origin *server.StreamInfo) {
-	count, unit := p.lacking(origin)
-	if count == 0 {
-		p.lack = ""
-		return
+	lack := ""
+	own := p.stream.Config()
+	switch count, unit := p.lacking(origin); {
+	case count > 0:
+		lack = fmt.Sprintf("the mirror lacks %d %s that its origin has; give it the origin's limits, then delete it and create it again", count, unit)
+	case sitelink.IsBucket(p.source.Name) && isLower(own.MaxAge, origin.Config.MaxAge): // no count shows it until the next keys have expired
+		lack = fmt.Sprintf("the mirror's ttl of %v removes keys that its origin keeps; give it the origin's limits, then delete it and create it again", own.MaxAge)
 	}
-	if p.lack == "" {
-		p.set.Logger.Warn("a mirror lacks messages that its origin has, and cannot fetch them", "stream", p.stream.Name(), "source", p.source.Name, unit, count)
+	if lack != "" && p.lack == "" {
+		p.set.Logger.Warn("a mirror cannot keep all messages of its origin", "stream", p.stream.Name(), "source", p.source.Name, "error", lack)
 	}
-	p.lack = fmt.Sprintf("the mirror lacks %d %s that its origin has; give it the origin's limits, then delete it and create it again", count, unit)
+	p.lack = lack
 }
 
 // lacking returns the least number of keys or messages that the origin has, and that the mirror has passed and lacks.

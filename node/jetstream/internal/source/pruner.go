@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"holdfast/internal/sites/sitelink"
 	"holdfast/node/machine"
 )
 
@@ -40,6 +41,8 @@ type pruner struct {
 	timeouts  int    // of consecutive rounds
 	problem   error  // why the mirror does not follow deletes
 	lack      string // the status of a mirror that lacks messages, or ""
+
+	heldBefore uint64 // the mirror's messages at the start of the last round
 
 	lookedAt int64 // at the line
 	reached  bool  // the origin's API has had a known subscriber; it has none behind a gateway
@@ -126,7 +129,16 @@ func (p *pruner) isDue(now int64) bool {
 	if p.lag > 0 { // the lag stays if the origin removes the pending messages
 		return now >= p.dueAt+IdleRoundPause && p.isFollowing()
 	}
-	return now >= p.dueAt && p.isFollowing()
+	return (now >= p.dueAt || p.hasExpired(now)) && p.isFollowing()
+}
+
+// hasExpired reports that the mirror's own ttl has removed keys since the last round, which its origin may keep.
+func (p *pruner) hasExpired(now int64) bool {
+	if p.lack != "" || now < p.startedAt+minRoundPause || p.stream.Config().MaxAge == 0 || !sitelink.IsBucket(p.source.Name) {
+		return false
+	}
+	messages, _ := p.stream.Size()
+	return messages < p.heldBefore
 }
 
 // isFollowing reports that the origin has accepted the mirror's position, and still delivers.
@@ -158,6 +170,7 @@ func (p *pruner) begin(now int64) {
 	p.startedAt, p.dueAt = now, now+followers*IdleRoundPause
 	state := p.stream.State()
 	p.held.messages, p.held.subjects = state.Msgs, uint64(state.NumSubjects)
+	p.heldBefore = state.Msgs
 	p.ask(counting, 0, now)
 }
 

@@ -18,6 +18,16 @@ const (
 	Term     // without dead letters
 	Reset    // of the consumer, to a later message
 	Filter   // the consumer's filters no longer cover the message
+	Inactive // the consumer was removed at its inactive_threshold
+
+	// These causes occur only as reasons for which a stream refuses a message. So do the first three limits.
+	MaxMsgSize
+	Sealed
+	AccountLimit
+	Headers // the stream does not allow them, or they are invalid
+	NoSpace
+	NoMemory
+	Overload
 )
 
 var causes = [...]struct {
@@ -37,6 +47,14 @@ var causes = [...]struct {
 	Term:          {"term", true},
 	Reset:         {"reset", true},
 	Filter:        {"filter", true},
+	Inactive:      {"inactive_threshold", false},
+	MaxMsgSize:    {"max_msg_size", false},
+	Sealed:        {"sealed", false},
+	AccountLimit:  {"account_limit", false},
+	Headers:       {"headers", false},
+	NoSpace:       {"no_space", false},
+	NoMemory:      {"no_memory", false},
+	Overload:      {"overload", false},
 }
 
 // String returns the name that operators see.

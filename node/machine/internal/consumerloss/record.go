@@ -67,6 +67,8 @@ type Loss struct {
 	Index         uint64
 	// Ranges has at most four ranges, in ascending order. The nearest ones are joined to stay within that bound.
 	Ranges []Range
+
+	revocable []uint64 // see revoke.go
 }
 
 func (l *Loss) addRange(r Range) {
@@ -180,17 +182,55 @@ func (r *Record) Open(at Moment) (open []Loss) {
 	ends := r.ends()
 	for _, l := range r.losses {
 		if !ends.before(at, &l) {
-			l.Ranges = slices.Clone(l.Ranges)
+			l.Ranges, l.revocable = slices.Clone(l.Ranges), nil
 			open = append(open, l)
 		}
 	}
 	return open
 }
 
+// Clear drops each cause that has no loss after a log index.
+func (r *Record) Clear(index uint64) {
+	r.losses = slices.DeleteFunc(r.losses, func(l Loss) bool { return l.Index <= index })
+}
+
+// Drop drops the losses of a cause.
+func (r *Record) Drop(cause Cause) {
+	r.losses = slices.DeleteFunc(r.losses, func(l Loss) bool { return l.Cause == cause })
+}
+
+// Absorb counts the open losses of another record as losses of this moment.
+func (r *Record) Absorb(at Moment, other *Record) {
+	for _, l := range other.Open(at) {
+		for i, one := range l.Ranges {
+			lost := Messages{Range: one}
+			if i == 0 {
+				lost.Delivered = l.Delivered
+			}
+			r.Add(at, l.Cause, lost)
+		}
+	}
+}
+
+// Missed sums up the undelivered messages that limits have removed, whether or not their losses have ended.
+func (r *Record) Missed() (count uint64, latest int64, isNew bool) {
+	for i := range r.losses {
+		l := &r.losses[i]
+		if l.Cause.IsLimit() && l.Count > l.Delivered {
+			count, latest, isNew = count+l.Count-l.Delivered, max(latest, l.Latest), isNew || l.New
+		}
+	}
+	return count, latest, isNew
+}
+
 // Memory returns the estimated RAM in bytes.
 func (r *Record) Memory() int64 {
-	const lossBytes = 80 + 2*maxRanges*24
-	return int64(cap(r.losses)) * lossBytes
+	const lossBytes = 104 + 2*maxRanges*24
+	bytes := cap(r.losses) * lossBytes
+	for i := range r.losses {
+		bytes += 8 * cap(r.losses[i].revocable)
+	}
+	return int64(bytes)
 }
 
 // AppendCounters appends the numbers that a summary of the state covers.

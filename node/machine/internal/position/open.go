@@ -84,6 +84,16 @@ func (p *Position) LeftByFilters(former *idset.Set) (left consumerloss.Messages)
 	return left
 }
 
+// WillDeliver reports whether the stream still has the start of a range, and the consumer has yet to deliver as many
+// messages in the range as it counts.
+func (p *Position) WillDeliver(r consumerloss.Range) bool {
+	if r.First < p.messages.FirstSeq() {
+		return false
+	}
+	from := min(max(r.First, p.cursor), r.Last+1)
+	return p.messages.CountFrom(from, p.matches)-p.messages.CountFrom(r.Last+1, p.matches) >= r.Count
+}
+
 // span returns a range of live messages, cut to the sequences that the stream has.
 func (p *Position) span(first, last, count uint64) consumerloss.Range {
 	return consumerloss.Range{First: max(first, p.messages.FirstSeq()), Last: min(last, p.messages.LastSeq()), Count: count}

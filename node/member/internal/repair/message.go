@@ -22,6 +22,8 @@ const (
 	typeRepaired byte = 3 // the sender has repaired an entry, so all members scrub
 	typeClear    byte = 4 // the operator clears the losses up to the log index number
 	typeGiveUp   byte = 5 // the operator does not wait for the members in names
+	// typeClearOf is typeClear for one consumer of a stream. It needs the cluster's level 7.
+	typeClearOf byte = 6
 )
 
 // verdict says what a member has of an entry.
@@ -50,12 +52,18 @@ type message struct {
 	number uint64
 	names  []string
 	ranges []wanted
+
+	stream   uint64 // the incarnation; only with typeClearOf
+	consumer string
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func (m *message) encode() []byte {
 	body := protocol.AppendNames(binary.AppendUvarint([]byte{m.kind}, m.number), m.names)
+	if m.kind == typeClearOf {
+		body = protocol.AppendText(binary.AppendUvarint(body, m.stream), m.consumer)
+	}
 	for _, w := range m.ranges {
 		for _, n := range [...]uint64{w.Index, w.term, w.lineage.Epoch, uint64(w.lineage.ID)} {
 			body = binary.AppendUvarint(body, n)
@@ -78,11 +86,14 @@ func decodeMessage(body []byte) (message, error) {
 	}
 	r := protocol.Reader{Rest: body[:end]}
 	m, bytes := message{kind: r.Byte(), number: r.Uvarint(), names: r.Names()}, uint64(0)
+	if m.kind == typeClearOf {
+		m.stream, m.consumer = r.Uvarint(), string(r.Bytes(r.Uvarint()))
+	}
 	for len(r.Rest) > 0 && !r.Failed() && len(m.ranges) < maxRanges {
 		w := readWanted(&r)
 		m.ranges, bytes = append(m.ranges, w), bytes+uint64(w.To-w.From)
 	}
-	if m.kind < typeRequest || m.kind > typeGiveUp || bytes > maxRangeBytes {
+	if m.kind < typeRequest || m.kind > typeClearOf || bytes > maxRangeBytes {
 		r.Fail()
 	}
 	return m, r.Done("repair message")

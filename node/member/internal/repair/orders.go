@@ -35,6 +35,30 @@ func (r *Repairer) clear(index uint64) {
 	}
 }
 
+// ClearLossesOf asks the leader for a Batch.ClearLossesOf.
+func (r *Repairer) ClearLossesOf(s *machine.Stream, consumer string, index uint64) error {
+	if !r.cfg.Machine.KeepsLedgers() {
+		return errors.New("before `holdfast upgrade --finalize`, only `holdfast losses --clear` clears losses")
+	}
+	r.broadcast(message{kind: typeClearOf, number: index, stream: uint64(s.Incarnation()), consumer: consumer})
+	r.clearOf(s, consumer, index)
+	return nil
+}
+
+// clearOf carries the order out on a leader. The stream may be nil.
+func (r *Repairer) clearOf(s *machine.Stream, consumer string, index uint64) {
+	_, steady := r.cfg.Host.LeadTerm()
+	if !steady || s == nil || !r.cfg.Machine.KeepsLedgers() || !s.WouldClear(consumer, index) {
+		return
+	}
+	var batch machine.Batch
+	batch.Reset(0)
+	batch.ClearLossesOf(s.Incarnation(), consumer, index)
+	if _, err := r.cfg.Host.Propose(batch.Bytes()); err == nil { // otherwise the caller repeats the order
+		r.cfg.Logger.Info("clearing losses, by an administrator's order", "stream", s.Name(), "consumer", consumer, "index", index)
+	}
+}
+
 // GiveUp lets the leader declare the waiting messages lost without a response of the named members.
 func (r *Repairer) GiveUp(without []string) error {
 	switch absent := r.Status().Absent; {

@@ -138,6 +138,8 @@ func (r *Repairer) Receive(from string, body []byte) error {
 		r.cfg.Scrub()
 	case typeClear:
 		r.clear(m.number)
+	case typeClearOf:
+		r.clearOf(r.cfg.Machine.StreamOf(machine.Incarnation(m.stream)), m.consumer, m.number)
 	case typeGiveUp:
 		r.excuse(m.names)
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/internal/host/unit"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/findings"
@@ -45,13 +47,14 @@ type findingWatch struct {
 func (o *Observer) watchFindings() {
 	after := cmp.Or(o.config.FindingsAfter, defaultFindingsAfter)
 	o.findings = findingWatch{
-		watcher: findings.NewWatcher(o.config.Name, after), sampler: streamstats.NewSampler(o.visitState, o.logClock),
+		watcher: findings.NewWatcher(o.config.Name, after), sampler: streamstats.NewSampler(o.visitState, o.LogClock),
 		interval: min(max(after/samplesPerFinding, minFindingsInterval), maxFindingsInterval),
 		merged:   findings.Merge(), isService: slices.ContainsFunc(o.config.Files(), unit.Reads),
 	}
 }
 
-func (o *Observer) logClock() (now, date int64) { return logClockOf(o.member) }
+// LogClock is a streamstats.Clock.
+func (o *Observer) LogClock() (now, date int64) { return logClockOf(o.member) }
 
 func logClockOf(m *member.Member) (now, date int64) {
 	now = m.LogTime()
@@ -74,10 +77,14 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 		w.watcher.Interrupt()
 	}
 	w.sampling, w.due, w.interrupted = true, uptime+w.interval, false
-	_, date := o.logClock()
+	_, date := o.LogClock()
 	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.freeSpace(s), Archives: o.archiveFindings(s)}
 	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
 		sample.RefusedInboxes, sample.StoppedMirrors = upkeep.refusedInboxes, stoppedMirrors(upkeep.listed)
+	}
+	for _, d := range o.member.HeldUpDevices() {
+		d.Account = cmp.Or(d.Account, server.DEFAULT_GLOBAL_ACCOUNT)
+		sample.Devices = append(sample.Devices, findings.Device(d))
 	}
 	outage := slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.UplinksDown > 0 })
 	go func() {

@@ -84,7 +84,7 @@ func siteReport(s *nodestatus.Status, covered []string, now time.Time) siterepor
 		State: sitereport.State{
 			Store: s.Store, Serving: s.Serving, Leader: s.Leader, AlarmCount: len(s.Alarms), NoSpace: s.Shortage != "", NoMemory: s.MemoryShortage != "",
 			StalledSources: s.Sources.Stalled, ReloadFailed: s.ReloadFailed, RestartNeeded: len(s.RestartKeys) > 0,
-			RecentRepair:   now.Sub(s.Repairs.Last) < sitereport.RepairNotice,
+			RecentRepair:   now.Sub(s.Repairs.Last) < health.RepairNotice,
 			AccountsDiffer: slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.AccountsDiffer }),
 		},
 		Waiting: s.Waiting, Alarms: s.Alarms, StoreBytes: s.StoreBytes, FreeBytes: s.RoomBytes, SourceLag: int64(s.Sources.MaxLag),

@@ -94,7 +94,7 @@ func (o *Observer) Watch(m *member.Member, links *natsembed.Links) { o.member, o
 
 // AddRoutes adds the metrics and the status page to the monitor.
 func (o *Observer) AddRoutes(monitor *monitor.Monitor) {
-	taker := streamstats.NewTaker(o.visitState, o.logClock)
+	taker := streamstats.NewTaker(o.visitState, o.LogClock)
 	monitor.Handle("GET /metrics", metrics.Handler(metrics.Sources{
 		Version: o.version, Status: o.board.Status, Totals: o.meter.Totals, Inventory: taker.Take, Copies: o.upkeep.listedSources,
 	}))

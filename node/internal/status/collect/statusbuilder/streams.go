@@ -1,9 +1,12 @@
 package statusbuilder
 
 import (
+	"cmp"
 	"log/slog"
 	"math/bits"
 	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/process/host"
 	"holdfast/node/internal/serving/streamcheck"
@@ -25,6 +28,7 @@ type streamWatch struct {
 	hidden    []string
 	logged    []string // of hidden
 	sizes     []string
+	accounts  []string // that have streams
 }
 
 // describe adds the warnings to a status. It checks at once when the node begins to serve, because
@@ -35,8 +39,13 @@ func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
 		w.noteHidden(streamcheck.HiddenWarnings(streams, m.JetStreamAccounts()))
 		space := SpaceOf(w.directory, w.limitBytes, s.StoreBytes)
 		w.sizes = slices.DeleteFunc([]string{space.RingWarning(streams), space.LimitWarning()}, func(warning string) bool { return warning == "" })
+		w.accounts = nil // earlier statuses keep their list
+		for _, a := range m.Machine().AccountsWithStreams() {
+			w.accounts = append(w.accounts, cmp.Or(a.Name(), server.DEFAULT_GLOBAL_ACCOUNT))
+		}
 		w.ticksLeft, w.serving = streamCheckTicks, s.Serving
 	}
+	s.StreamAccounts = w.accounts
 	s.Warnings = append(append(s.Warnings, w.hidden...), w.sizes...)
 }
 

@@ -11,16 +11,19 @@ import (
 	"holdfast/node/machine"
 )
 
-// ListLosses returns the losses of all consumers and groups of NATS Streaming, in no order. It must run on the
+// ListLosses returns the losses of all workers, streams and groups of NATS Streaming, in no order. It must run on the
 // loop. It leaves out the Direct consumers of sources and mirrors, which linger after their receiver has replaced them.
 func ListLosses(m *machine.Machine, clock Clock) (all []findings.ConsumerLosses) {
 	now, _ := clock()
 	for c := range m.EachConsumer() {
-		if losses := c.Losses(now); len(losses) > 0 {
+		if losses := c.Losses(now); len(losses) > 0 && c.IsWorker() {
 			all = append(all, findings.ConsumerLosses{
-				Account: accountName(c.Stream()), Stream: c.Stream().Name(), Consumer: c.Name(), Losses: describeLosses(losses, clock, 0),
+				Account: accountName(c.Stream()), Stream: c.Stream().Name(), Consumer: c.Name(), Losses: DescribeLosses(losses, clock),
 			})
 		}
+	}
+	for s := range m.EachStream() {
+		all = append(all, readLedger(s, clock)...)
 	}
 	for g := range eachGroup(m) {
 		if row := g.read(clock); len(row.Losses) > 0 {
@@ -46,8 +49,42 @@ func UnintendedFirst(a, b []findings.Loss) int {
 	return 1
 }
 
-// describeLosses converts the losses of a consumer whose last delivery has that timestamp.
-func describeLosses(losses []machine.ConsumerLoss, clock Clock, lastDelivery int64) (described []findings.Loss) {
+// readLedger returns the losses of a stream that none of its present consumers has.
+func readLedger(s *machine.Stream, clock Clock) (rows []findings.ConsumerLosses) {
+	if isOfMQTT(s.Name()) {
+		return nil
+	}
+	now, _ := clock()
+	ledger := s.Ledger(now)
+	add := func(row findings.ConsumerLosses) {
+		if len(row.Losses) > 0 {
+			row.Account, row.Stream = accountName(s), s.Name()
+			rows = append(rows, row)
+		}
+	}
+	refused, unclaimed := DescribeLosses(ledger.Refused, clock), DescribeLosses(ledger.Unclaimed, clock)
+	for i := range refused {
+		refused[i].Sequences = []findings.LossRange{}
+	}
+	for i := range unclaimed {
+		unclaimed[i].DeadLetters = unclaimed[i].Delivered
+	}
+	add(findings.ConsumerLosses{Refused: true, Losses: refused})
+	add(findings.ConsumerLosses{Losses: append(unclaimed, DescribeLosses(ledger.Former[""], clock)...)})
+	for name, losses := range ledger.Former {
+		if name != "" {
+			add(findings.ConsumerLosses{Consumer: name, Removed: true, Losses: DescribeLosses(losses, clock)})
+		}
+	}
+	return rows
+}
+
+// isOfMQTT reports whether the NATS server keeps its MQTT sessions in a stream. Their consumers wait for devices that may
+// be off for good, and the server provokes refusals to find repeated messages.
+func isOfMQTT(stream string) bool { return strings.HasPrefix(stream, "$MQTT_") }
+
+// DescribeLosses converts the losses of the log.
+func DescribeLosses(losses []machine.ConsumerLoss, clock Clock) (described []findings.Loss) {
 	if len(losses) == 0 {
 		return nil
 	}
@@ -57,7 +94,7 @@ func describeLosses(losses []machine.ConsumerLoss, clock Clock, lastDelivery int
 		loss := findings.Loss{
 			Cause: l.Cause.String(), Intended: l.Cause.Intended(), Messages: l.Count, Delivered: l.Delivered,
 			Since: date(l.Began), Latest: date(l.Latest), Index: l.Index,
-			Ago: time.Duration(max(now-l.Latest, 0)), Inherited: l.Cause.IsLimit() && l.Delivered == 0 && !l.New, ReadOn: lastDelivery >= l.Began,
+			Ago: time.Duration(max(now-l.Latest, 0)),
 		}
 		for _, r := range l.Ranges {
 			loss.Sequences = append(loss.Sequences, findings.LossRange{First: r.First, Last: r.Last, Messages: r.Count})
@@ -91,14 +128,10 @@ func (g group) read(clock Clock) findings.Consumer {
 	if len(losses) == 0 {
 		return findings.Consumer{}
 	}
-	row := findings.Consumer{
+	return findings.Consumer{
 		Account: accountName(g.stream), Stream: g.stream.Name(), Name: g.name(), ID: g.Serial, StreamID: uint64(g.stream.Incarnation()),
-		Age: time.Duration(now - int64(g.Serial)), Ephemeral: g.Name.Durable == "", Losses: describeLosses(losses, clock, 0),
+		Ephemeral: g.Name.Durable == "", Losses: DescribeLosses(losses, clock),
 	}
-	if len(g.Subscriptions) > 0 || !g.HasUndelivered() { // a group does not count its deliveries
-		row.Deliveries = 1
-	}
-	return row
 }
 
 // name joins the group's names with dots, which no consumer of JetStream has in its name.

@@ -134,6 +134,27 @@ func TestFindingsFollowTheStateOfAConsumer(t *testing.T) {
 			w.apply(func(b *machine.Batch) { b.Deliver(c, 1, 0) })
 			w.publish(1)
 		}, "", ""},
+		"somebody looks at a ring that turns": {func(w *watched) {
+			w.publish(50)
+			c := w.consumer(server.ConsumerConfig{Name: "pager", AckPolicy: server.AckExplicit})
+			w.respond(c, 10, machine.AckDone, 0)
+			w.publish(50)
+			if listed := ListLosses(w.Machine, w.clock); len(listed) > 0 {
+				w.t.Errorf("the losses of a viewer are listed: %v", listed)
+			}
+		}, "", ""},
+		"older messages go in a consumer's first minute": {func(w *watched) {
+			w.publish(50)
+			c := w.consumer(plain)
+			w.respond(c, 5, machine.AckDone, 0)
+			w.publish(45)
+			w.respond(c, 50, machine.AckDone, 0)
+		}, `consumer "c" has lost 40 unread messages to max_msgs (sequence 6-45)`, `consumer "c" has lost 40 unread messages to the stream's limits`},
+		"messages wait behind a delayed one of their key": {func(w *watched) {
+			c := w.consumer(worker(func(c *server.ConsumerConfig) { c.Metadata = map[string]string{machine.OrderedByKey: "subject"} }))
+			w.publish(5)
+			w.respond(c, 1, machine.AckNak, time.Hour)
+		}, "", ""},
 		"a subscription of NATS Streaming falls behind": {func(w *watched) {
 			w.apply(func(b *machine.Batch) {
 				b.StanConnect(&machine.StanConnect{ClientID: "app", ConnID: "n", HeartbeatInbox: "h"})
@@ -143,7 +164,7 @@ func TestFindingsFollowTheStateOfAConsumer(t *testing.T) {
 			w.publish(52)
 		}, `consumer "stan.app.d" has lost 2 unread messages to max_msgs (sequence 1-2)`, ""},
 	} {
-		for level, want := range map[byte]string{feature.LossCounts: test.want, feature.LossCounts - 1: test.atLevel5} {
+		for level, want := range map[byte]string{feature.Ledgers: test.want, feature.LossCounts: test.want, feature.LossCounts - 1: test.atLevel5} {
 			w := newWatched(t, level)
 			test.story(w)
 			if got := w.after(3 * time.Minute); got != want {

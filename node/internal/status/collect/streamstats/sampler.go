@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"holdfast/node/internal/status/findings"
@@ -36,7 +35,9 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 	if err != nil {
 		return err
 	}
+	var removed []findings.Consumer
 	for _, size := range sizes {
+		sample.Ledgers, removed = append(sample.Ledgers, size.ledger...), append(removed, size.removed...)
 		sample.Sites = append(sample.Sites, size.sites...)
 		if math.IsInf(size.headroom, 1) {
 			sample.Space.Unlimited += size.bytes
@@ -51,8 +52,7 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 		return err
 	}
 	s.streams, s.consumers = len(sizes), len(rows)
-	// The consumers of MQTT sessions wait for devices that may be off for good.
-	rows = slices.DeleteFunc(rows, func(c findings.Consumer) bool { return strings.HasPrefix(c.Stream, "$MQTT_") })
+	rows = slices.DeleteFunc(rows, func(c findings.Consumer) bool { return isOfMQTT(c.Stream) })
 	rows = withoutReplaced(rows)
 	groups, err := gather(s.loop, eachGroup, func(g group) findings.Consumer { return g.read(s.clock) }, 0)
 	if err != nil {
@@ -60,7 +60,7 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 	}
 	rows = append(rows, slices.DeleteFunc(groups, func(g findings.Consumer) bool { return len(g.Losses) == 0 })...)
 	absent, err := s.absentCopies(rows, sample.Elapsed, outage, reader)
-	sample.Consumers = append(rows, absent...)
+	sample.Consumers = append(append(rows, absent...), removed...)
 	return err
 }
 
@@ -95,6 +95,8 @@ type streamSize struct {
 	bytes    int64
 	headroom float64
 	sites    []findings.SiteUse
+	ledger   []findings.ConsumerLosses
+	removed  []findings.Consumer // whose dead letters the stream has
 }
 
 func (s *Sampler) streamSize(stream *machine.Stream) streamSize {
@@ -115,5 +117,11 @@ func (s *Sampler) streamSize(stream *machine.Stream) streamSize {
 		}
 		full = min(full, float64(bytes)*float64(config.MaxAge)/float64(age))
 	}
-	return streamSize{bytes: int64(bytes), headroom: max(full-float64(bytes), 0), sites: s.siteUses(stream)}
+	size := streamSize{bytes: int64(bytes), headroom: max(full-float64(bytes), 0), sites: s.siteUses(stream), ledger: readLedger(stream, s.clock)}
+	for names, count := range stream.OrphanedLetters() {
+		size.removed = append(size.removed, findings.Consumer{
+			Account: accountName(stream), Stream: names[0], Name: names[1], StreamID: uint64(stream.Incarnation()), Removed: true, DeadLetters: count,
+		})
+	}
+	return size
 }

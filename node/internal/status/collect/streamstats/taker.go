@@ -108,7 +108,7 @@ func (t *Taker) consumerRow(c *machine.Consumer) Consumer {
 	row := Consumer{
 		Account: accountName(s), Stream: s.Name(), Name: c.Name(), ID: c.Incarnation(), streamID: s.Incarnation(),
 		Pending: pending, Unacknowledged: uint64(unacknowledged), Redelivered: uint64(redelivered), Letters: c.DeadLetters(),
-		Ephemeral: c.Config().Durable == "", Losses: describeLosses(c.Losses(now), t.clock, 0),
+		Ephemeral: c.Config().Durable == "", Losses: DescribeLosses(c.Losses(now), t.clock),
 	}
 	if c.HasKeys() {
 		row.Keys = new(c.BlockedKeys())

@@ -31,15 +31,17 @@ func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
 	now, date := r.clock()
 	row := findings.Consumer{
 		Account: accountName(stream), Stream: stream.Name(), Name: c.Name(), ID: uint64(c.Incarnation()), StreamID: uint64(stream.Incarnation()),
-		Age: time.Duration(now - vitals.Created), Ephemeral: config.Durable == "", Paused: c.PausedUntil() > date,
+		Looks: !c.IsWorker(), Ephemeral: config.Durable == "", Paused: c.PausedUntil() > date,
 		FeedsCopy:      c.Direct() || config.AckPolicy == server.AckFlowControl,
-		MostDeliveries: vitals.MostDeliveries, DeadLetters: deadLetters(c),
+		MostDeliveries: vitals.MostDeliveries, DeadLetters: uint64(c.DeadLetters().Waiting) + c.StoredLetters(),
 		Deliveries: c.NextSeq() - 1, LastGiven: c.LastGiven(), LastAck: vitals.LastAck,
 	}
-	row.Reader = row.Ephemeral && config.AckPolicy == server.AckNone && !row.FeedsCopy
-	if r.counted && !c.Direct() {
-		row.Losses = describeLosses(c.Losses(now), r.clock, vitals.LastDelivery)
-	} else {
+	switch {
+	case row.Looks:
+	case r.counted && !c.Direct():
+		row.Losses = DescribeLosses(c.Losses(now), r.clock)
+		row.ResetTo = resetTarget(c, row.Losses)
+	default:
 		row.Missed = findings.Missed{Count: vitals.Missed, Ago: time.Duration(max(now-vitals.MissedAt, 0)), New: vitals.MissedNew}
 	}
 	row.Pending, row.Unacknowledged = c.Backlog()
@@ -48,6 +50,12 @@ func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
 	overdue := due != 0 && due <= now
 	row.InProgress, row.Working = vitals.HeldUntil > now && !overdue, vitals.WorkedUntil > now
 	row.Ready = overdue || (row.Pending > 0 && !row.Full)
+	if c.HasKeys() { // a message that waits behind another of its key is not ready
+		row.Ready = overdue || c.Ready(now) > 0
+	}
+	if now-vitals.SmallPullAt < int64(2*machine.SmallPullInterval) {
+		row.SmallPull = vitals.SmallPull
+	}
 
 	next := stream.LastSeq() + 1
 	if row.Pending > 0 && discards(stream) {
@@ -131,24 +139,18 @@ func limitUse(stream *machine.Stream, seq uint64, now int64) (use findings.Limit
 	return use
 }
 
-// deadLetters counts the dead letters of a consumer that still exist. Where consumers share a subject, or the
-// stream transforms it, the letters of others may count too.
-func deadLetters(c *machine.Consumer) uint64 {
-	letters := c.DeadLetters()
-	if letters.Stored == 0 {
-		return uint64(letters.Waiting)
+// resetTarget returns the first message that the consumer has given up, or 0 if no reset delivers one again.
+func resetTarget(c *machine.Consumer, losses []findings.Loss) uint64 {
+	at := slices.IndexFunc(losses, func(l findings.Loss) bool { return l.Cause == "max_deliver" })
+	if at < 0 {
+		return 0
 	}
-	var stored uint64
-	switch target := c.Stream().Account().Match([]byte(letters.Subject)); {
-	case target == nil:
-	case target.Config().SubjectTransform != nil:
-		stored, _ = target.Size()
-	default:
-		for _, subject := range target.Subjects(letters.Subject) {
-			stored += subject.Messages
-		}
+	ranges := losses[at].Sequences
+	first := max(ranges[0].First, c.Stream().State().FirstSeq)
+	if first > ranges[len(ranges)-1].Last || !c.MayResetTo(first) {
+		return 0
 	}
-	return uint64(letters.Waiting) + min(stored, letters.Stored)
+	return first
 }
 
 // receiverOf names the stream that has created a Direct consumer, or returns "".

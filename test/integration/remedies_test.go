@@ -1,0 +1,253 @@
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// trouble is one stream of a node, at which a test causes a finding and carries its remedy out.
+type trouble struct {
+	*client
+	node   *node
+	mqtt   string // the address
+	config jetstream.StreamConfig
+	stream jetstream.Stream
+}
+
+func (tr *trouble) open(config jetstream.StreamConfig) {
+	config.Name, config.Subjects = tr.config.Name, []string{tr.config.Name + ".>"}
+	tr.config, tr.stream = config, tr.create(config)
+}
+
+func (tr *trouble) update(change func(*jetstream.StreamConfig)) {
+	change(&tr.config)
+	_, err := tr.js.UpdateStream(tr.ctx, tr.config)
+	must(tr.t, err)
+}
+
+func (tr *trouble) fill(count int, payload string) {
+	for range count {
+		tr.mustPublish(tr.config.Name+".job", payload)
+	}
+}
+
+func (tr *trouble) worker(config jetstream.ConsumerConfig) jetstream.Consumer {
+	config.Durable = "w"
+	consumer, err := tr.stream.CreateOrUpdateConsumer(tr.ctx, config)
+	must(tr.t, err)
+	return consumer
+}
+
+// await waits until the stream has a finding of a kind with these words in its cause and its remedy.
+func (tr *trouble) await(kind string, words ...string) (found finding) {
+	tr.t.Helper()
+	eventually(tr.t, readyLimit, "no finding "+kind, func() error {
+		all, err := tr.node.findings()
+		at := slices.IndexFunc(all, func(f finding) bool {
+			lacks := func(word string) bool { return !strings.Contains(f.Cause+" → "+f.Remedy, word) }
+			return f.Stream == tr.config.Name && f.Kind == kind && !slices.ContainsFunc(words, lacks)
+		})
+		if at < 0 {
+			return fmt.Errorf("the findings are %v, %v", all, err)
+		}
+		found = all[at]
+		return nil
+	})
+	return found
+}
+
+// awaitOnly waits until the stream has findings of these kinds only.
+func (tr *trouble) awaitOnly(kinds ...string) {
+	tr.t.Helper()
+	eventually(tr.t, readyLimit, "a finding stays", func() error {
+		all, err := tr.node.findings()
+		at := slices.IndexFunc(all, func(f finding) bool { return f.Stream == tr.config.Name && !slices.Contains(kinds, f.Kind) })
+		if at >= 0 {
+			return fmt.Errorf("%v", all[at])
+		}
+		return err
+	})
+}
+
+func (tr *trouble) awaitMessages(want uint64) {
+	tr.t.Helper()
+	eventually(tr.t, readyLimit, "the stream's messages", func() error {
+		if got := tr.info(tr.stream).State.Msgs; got != want {
+			return fmt.Errorf("it has %d, want %d", got, want)
+		}
+		return nil
+	})
+}
+
+// remedies has the stories. Only the counts that end with `holdfast losses --clear` may be left after one.
+var remedies = map[string]func(t *testing.T, tr *trouble){
+	"GIVEN_UP": func(t *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{Retention: jetstream.WorkQueuePolicy})
+		w := tr.worker(jetstream.ConsumerConfig{MaxDeliver: 1, AckWait: time.Hour})
+		tr.fill(12, "x")
+		for _, m := range tr.fetch(w, 12) {
+			do(t, m.Nak())
+		}
+		f := tr.await("lost_messages", "12 unacknowledged messages to max_deliver")
+		command := regexp.MustCompile("`nats request '(.+)' '(.+)'`").FindStringSubmatch(f.Remedy)
+		tr.api(strings.TrimPrefix(command[1], "$JS.API."), command[2])
+		tr.acknowledge(tr.fetch(w, 12)...)
+		tr.awaitMessages(0)
+		tr.awaitOnly()
+	},
+	"LATE_ACKS": func(_ *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{Retention: jetstream.WorkQueuePolicy})
+		w := tr.worker(jetstream.ConsumerConfig{MaxDeliver: 1, AckWait: 100 * time.Millisecond})
+		tr.fill(10, "x")
+		held := tr.fetch(w, 10)
+		tr.await("lost_messages", "has lost 10")
+		tr.acknowledge(held...)
+		tr.awaitOnly()
+	},
+	"INACTIVE": func(_ *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{})
+		tr.fill(3, "x")
+		tr.worker(jetstream.ConsumerConfig{InactiveThreshold: 100 * time.Millisecond})
+		tr.await("lost_messages", `the removed consumer "w"`, "3 unread messages to inactive_threshold", "create the consumer again", "from sequence 1 on")
+		tr.acknowledge(tr.fetch(tr.worker(jetstream.ConsumerConfig{}), 3)...)
+		tr.awaitOnly()
+	},
+	"LETTERS": func(t *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{})
+		dead := tr.create(jetstream.StreamConfig{Name: "DEAD", Subjects: []string{"dead"}, MaxMsgs: 1})
+		w := tr.worker(jetstream.ConsumerConfig{Metadata: map[string]string{"holdfast.dead_letter": "dead"}})
+		tr.fill(3, "x")
+		for _, m := range tr.fetch(w, 3) {
+			do(t, m.Term())
+		}
+		tr.await("dead_letters", "has 1 dead letter", "delete them from their stream")
+		do(t, dead.Purge(tr.ctx))
+		tr.awaitOnly()
+		tr.config.Name = "DEAD"
+		tr.await("lost_messages", `stream "DEAD" has lost 2 dead letters to max_msgs (sequence 1-2)`)
+	},
+	"FULL": func(t *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{MaxMsgs: 1, Discard: jetstream.DiscardNew})
+		for range 4 {
+			do(t, tr.js.Conn().Publish("FULL.a", nil))
+		}
+		tr.await("refused_messages", "has refused 3 messages because of max_msgs", "raise the stream's max_msgs", "`holdfast losses --clear`")
+		tr.update(func(c *jetstream.StreamConfig) { c.MaxMsgs = 2 })
+		tr.fill(1, "x")
+	},
+	"DEVICE": func(t *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{MaxMsgSize: 60})
+		readings := []string{strings.Repeat("x", 70), "21.5", "21.5", "22"}
+		sendAll := func(flags byte) *mqttClient {
+			c := connectMQTT(t, tr.mqtt, "sensor-7")
+			var packets []byte
+			for i, payload := range readings {
+				body := mqttText("DEVICE/a") + string([]byte{0, byte(i + 1)}) + payload
+				packets = append(append(packets, mqttPublish|flags, byte(len(body))), body...)
+			}
+			_, err := c.conn.Write(packets)
+			must(t, err)
+			return c
+		}
+		const duplicate = 0x08
+		for _, flags := range []byte{0, duplicate, duplicate} {
+			got, _ := io.ReadAll(sendAll(flags).in) // until the node closes the connection
+			check(t, "bytes of acknowledgements", len(got), 0)
+		}
+		tr.await("refused_device", `stream "DEVICE"`, `MQTT client "sensor-7"`, "exceeds maximum", "raise that limit")
+		tr.update(func(c *jetstream.StreamConfig) { c.MaxMsgSize = 200 })
+		c := sendAll(duplicate)
+		for range readings {
+			c.await(mqttAck)
+		}
+		c.send(mqttPublish, mqttText("DEVICE/a")+"\x00\x02"+"21.5") // a new reading that equals a repeated one
+		c.await(mqttAck)
+		check(t, "the stream", strings.Join(tr.contents(tr.stream), " "), "21.5 21.5 22 "+readings[0]+" 21.5")
+		tr.awaitOnly("refused_messages")
+	},
+	"SMALL_PULLS": func(t *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{})
+		w := tr.worker(jetstream.ConsumerConfig{})
+		tr.fill(1, strings.Repeat("x", 2000))
+		_, err := w.FetchBytes(1000)
+		must(t, err)
+		tr.await("small_pulls", "max_bytes of 1000", "raise max_bytes in the worker")
+		tr.awaitOnly("small_pulls")
+		batch, err := w.FetchBytes(3000)
+		must(t, err)
+		tr.acknowledge(<-batch.Messages())
+		tr.awaitOnly()
+	},
+	"UNATTENDED": func(_ *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{MaxAge: time.Hour})
+		w := tr.worker(jetstream.ConsumerConfig{})
+		tr.fill(2, "x")
+		tr.await("no_worker", "start a worker")
+		tr.await("will_lose_messages", "start or add workers")
+		tr.acknowledge(tr.fetch(w, 2)...)
+		tr.awaitOnly()
+	},
+	"AT_THE_LIMIT": func(_ *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{})
+		w := tr.worker(jetstream.ConsumerConfig{MaxAckPending: 1, AckWait: time.Hour})
+		tr.fill(2, "x")
+		tr.fetch(w, 1)
+		tr.await("max_ack_pending", "raise max_ack_pending")
+		tr.fetch(tr.worker(jetstream.ConsumerConfig{MaxAckPending: 2, AckWait: time.Hour}), 1)
+		tr.awaitOnly()
+	},
+	"SLOW": func(_ *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{})
+		w := tr.worker(jetstream.ConsumerConfig{AckWait: 100 * time.Millisecond})
+		tr.fill(1, "x")
+		for range 3 {
+			tr.fetch(w, 1)
+		}
+		tr.await("redelivering", "raise ack_wait")
+		tr.acknowledge(tr.fetch(tr.worker(jetstream.ConsumerConfig{AckWait: time.Hour}), 1)...)
+		tr.awaitOnly()
+	},
+}
+
+func TestTheRemedyOfAFindingEndsItsProblem(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 3)
+	for _, n := range c.nodes {
+		n.settings = quickFindings
+	}
+	addresses := c.listenForMQTT(t, "")
+	for _, n := range c.nodes {
+		n.start(t)
+	}
+	follower := c.others(c.waitReady(t))[0]
+	t.Run("at once", func(t *testing.T) {
+		var stories sync.WaitGroup
+		for name, story := range remedies {
+			stories.Go(func() { // they mostly wait, so they need no slots of parallel tests
+				t.Run(name, func(t *testing.T) {
+					story(t, &trouble{client: newClient(t, follower), node: follower, mqtt: addresses[follower], config: jetstream.StreamConfig{Name: name}})
+				})
+			})
+		}
+		stories.Wait()
+	})
+	var status struct {
+		Problems []struct{ Severity, Kind string }
+	}
+	_, body, err := get(follower.monitorURL("/status"))
+	do(t, err, json.Unmarshal(body, &status))
+	wantWords(t, fmt.Sprint(status.Problems), "{finding lost_messages} {finding refused_messages}")
+	wantWords(t, follower.run(t, 0, "losses"), `stream "FULL" has refused:`, "3 messages because of max_msgs", "2 dead letters to max_msgs")
+	follower.run(t, 0, "losses", "--clear", "--yes")
+	follower.awaitFindings(t)
+}
