@@ -28,6 +28,7 @@ type notices struct {
 	bySubject map[string]peerreport.Notice
 	gaps      map[string]time.Time // by target: the last one that this member's writer has reported
 	uptime    time.Duration        // of the last call of pass
+	hasServed bool
 
 	path   string
 	saved  map[string]peerreport.Notice // the content of the last attempt to save
@@ -36,12 +37,16 @@ type notices struct {
 
 func newNotices(path string) *notices {
 	n := &notices{bySubject: map[string]peerreport.Notice{}, gaps: map[string]time.Time{}, path: path}
+	n.load()
+	return n
+}
+
+func (n *notices) load() {
 	var saved map[string]peerreport.Notice
-	text, _ := os.ReadFile(path) // there may be none
+	text, _ := os.ReadFile(n.path) // there may be none
 	if json.Unmarshal(text, &saved) == nil {
 		n.merge(saved)
 	}
-	return n
 }
 
 // note begins the count for an event, unless it has begun.
@@ -74,6 +79,10 @@ func (n *notices) merge(others map[string]peerreport.Notice) {
 
 // pass counts the time since the last call, if the member serves.
 func (n *notices) pass(uptime time.Duration, serving bool) {
+	if serving && !n.hasServed { // the member may have waited for the file's disk
+		n.hasServed = true
+		n.load()
+	}
 	for subject, notice := range n.bySubject {
 		if serving {
 			notice.Shown = min(notice.Shown+uptime-n.uptime, noticeTime)
@@ -98,7 +107,7 @@ func (n *notices) rounded() map[string]peerreport.Notice {
 // save writes the counts beside the loop if they have changed. After a failure, the next step tries again.
 func (n *notices) save() {
 	all := n.rounded()
-	if maps.Equal(all, n.saved) || !n.saving.CompareAndSwap(false, true) {
+	if !n.hasServed || maps.Equal(all, n.saved) || !n.saving.CompareAndSwap(false, true) {
 		return
 	}
 	n.saved = all

@@ -26,6 +26,18 @@ func TestLossShowsForADayOfServingThroughRestarts(t *testing.T) {
 	})
 }
 
+func TestGapOutlastsALateDisk(t *testing.T) {
+	path := filepath.Join(t.TempDir(), noticesFile)
+	n := newNotices(path)
+	if err := overwrite(path, `{"dir":{"event":7,"shown":5}}`); err != nil {
+		t.Fatal(err)
+	}
+	n.pass(0, true)
+	if got := n.bySubject[ownTarget]; got.Event != 7 {
+		t.Errorf("the gap is %+v", got)
+	}
+}
+
 func TestNextLeaderKnowsTheLastGapWhateverTheClocksSay(t *testing.T) {
 	first, second := newNotices(""), newNotices("")
 	first.noteGap(sharedTarget, time.Unix(2e9, 0))
