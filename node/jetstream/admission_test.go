@@ -107,3 +107,21 @@ func TestAChannelIsRestoredWhateverItsMaxBytes(t *testing.T) {
 	}
 	f.wantStored("C", "1:c=1")
 }
+
+func TestPlainPublishesWithoutSpaceAreCountedInOneEntryAMinute(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	f.createStream(server.StreamConfig{Name: "ORDERS", Subjects: []string{"orders"}})
+	f.door.queue.Admit(0)
+	f.publishWith("orders", "", "this publisher gets an error")
+	entries := len(f.node.entries)
+	for range 50 {
+		f.send("orders", "", "", "x")
+		f.wait(time.Second)
+	}
+	f.wait(15 * time.Second)
+	refused := f.machine.Stream("ORDERS").Ledger(f.machine.Stamp()).Refused
+	if added := len(f.node.entries) - entries; len(refused) != 1 || refused[0].Cause.String() != "no_space" || refused[0].Count != 50 || added != 2 {
+		t.Errorf("%d entries have counted %+v", added, refused)
+	}
+}

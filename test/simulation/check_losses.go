@@ -38,15 +38,16 @@ func (c *checks) lossesCounted(p *process, entry *protocol.Entry, previous, at p
 			if !follows {
 				continue
 			}
-			counted := c.newLosses(m, consumer, &before, &t.balance)
+			late := lateAcks(acks, consumer, &before)
+			counted := c.newLosses(m, consumer, &before, &t.balance, late)
 			if reset { // it also opens messages again
 				continue
 			}
 			left := int64(before.open + t.balance.stored - before.stored - t.balance.open)
 			least, most := acknowledgedBy(acks, consumer, &before)
-			if acknowledged := left - counted; acknowledged < least || acknowledged > most {
+			if acknowledged := left - counted; acknowledged < least || acknowledged > most+late {
 				c.world.fail("wrong count of losses: with entry %d at %s, %d messages have left %s of %s; %d to %d were acknowledged, and %d are counted",
-					entry.Index, p.host.name, left, consumer.Name(), s.Name(), least, most, counted)
+					entry.Index, p.host.name, left, consumer.Name(), s.Name(), least, most+late, counted)
 			}
 		}
 	}
@@ -74,22 +75,24 @@ func balanceOf(m *machine.Machine, consumer *machine.Consumer, at position, befo
 	return b
 }
 
-// newLosses returns how many messages an entry has counted, and checks that no count has ended early.
-func (c *checks) newLosses(m *machine.Machine, consumer *machine.Consumer, before, after *balance) (counted int64) {
+// newLosses returns how many messages an entry has counted, and checks that no count has ended early. So many late acks
+// may have lowered the counts.
+func (c *checks) newLosses(m *machine.Machine, consumer *machine.Consumer, before, after *balance, late int64) (counted int64) {
 	kept := maps.Clone(before.losses)
 	for cause, old := range before.losses {
 		if after.losses[cause].Began == old.Began {
 			continue
 		}
 		delete(kept, cause)
-		if m.Stamp() < old.Latest+int64(24*time.Hour) {
+		revoked := old.Count == old.Delivered && int64(old.Count) <= late
+		if !revoked && m.Stamp() < old.Latest+int64(24*time.Hour) {
 			c.world.fail("wrong count of losses: %s of %s has forgotten %+v", consumer.Name(), consumer.Stream().Name(), old)
 		}
 	}
 	for cause, l := range after.losses {
 		added := int64(l.Count - kept[cause].Count)
 		switch {
-		case added == 0:
+		case added <= 0:
 		case cause == "filter" || cause == "max_deliver":
 			c.world.fail("wrong count of losses: %s of %s has neither a filter nor max_deliver, and counts %+v", consumer.Name(), consumer.Stream().Name(), l)
 		case l.Cause.Intended():
@@ -100,6 +103,26 @@ func (c *checks) newLosses(m *machine.Machine, consumer *machine.Consumer, befor
 		counted += added
 	}
 	return counted
+}
+
+// lateAcks returns the most losses that an entry's acks can take back. Only a delivered message that has left the stream
+// has such a loss.
+func lateAcks(acks []machine.Ack, consumer *machine.Consumer, before *balance) int64 {
+	var delivered, late int64
+	for _, l := range before.losses {
+		delivered += int64(l.Delivered)
+	}
+	for _, a := range acks {
+		_, there := consumer.Stream().Message(a.StreamSeq)
+		switch {
+		case a.Kind != machine.AckDone:
+		case consumer.Config().AckPolicy == server.AckAll:
+			return delivered
+		case !there && !before.inFlight[a.StreamSeq]:
+			late++
+		}
+	}
+	return min(late, delivered)
 }
 
 // acknowledgedBy returns how many open messages an entry has acknowledged. The bounds differ where the entry may have

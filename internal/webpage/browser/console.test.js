@@ -227,7 +227,7 @@ step("a stuck message is retried or given up, and a consumer is paused, after a 
   await press(desk, "Retry now");
   await shows(desk, "#outcome", "Message 98 is ready");
   await shop.work("ORDERS", "billing", [""]);
-  assert.equal((await billing()).unacked[1].deliveries, 2);
+  await until(async () => (await billing()).unacked[1].deliveries === 2); // the follower applies the delivery a moment later
 
   await pressAt(97, "Give up");
   await press(desk, "Cancel");
