@@ -27,6 +27,10 @@ type Loss struct {
 	DeadLetters uint64 `json:"dead_letters,omitempty"`
 
 	Ago time.Duration `json:"-"` // since the latest loss
+
+	// Deprecated: Inherited and ReadOn are always false. They stay because the public Status leads to this type.
+	Inherited bool `json:"-"`
+	ReadOn    bool `json:"-"`
 }
 
 // LossRange says that so many lost messages lie between two sequences, both included.
