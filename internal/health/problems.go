@@ -102,7 +102,7 @@ func (f Figures) Problems() (all []Problem) {
 			"limit or purge streams, add disk space, or raise store_limit_mb if it is set"})
 	}
 	if f.RecentRepair {
-		all = append(all, Problem{Warning, Disk, fmt.Sprintf("its disk has corrupted data; log entries repaired since its start: %d", f.RepairedEntries),
+		all = append(all, Problem{Warning, Disk, fmt.Sprintf("the disk has corrupted data; log entries repaired since the node's start: %d", f.RepairedEntries),
 			"check the disk of this node; this warning ends a day after the last repair, or with a restart"})
 	}
 	if f.SourceLag > TolerableSourceLag {
