@@ -229,10 +229,11 @@ bench: ## three nodes of ours beside three of nats-server; BENCH="-only sync1 -r
 	$(GO) run ./test/bench $(BENCH)
 
 # A build with a profile compiles every package again, so only `make dist` and `make bench` use it.
-profile: ## renews packaging/cpu.pprof, by which the compiler optimises `make dist` and `make bench`
+# It names ./holdfast, because pprof would otherwise record the path of the benchmark's temporary binary.
+profile: build ## renews packaging/cpu.pprof, by which the compiler optimises `make dist` and `make bench`
 	@work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; \
-	$(GO) run ./test/bench -rounds 1 -seconds 5 -dir /dev/shm -profiles "$$work" -only holdfast,async128,async1k,consume,sync64,kvput,kvget,queue && \
-	$(GO) tool pprof -proto -output packaging/cpu.pprof "$$work"/*.pprof
+	$(GO) run ./test/bench -rounds 1 -seconds 5 -dir /dev/shm -binary '$(CURDIR)/holdfast' -profiles "$$work" -only holdfast,async128,async1k,consume,sync64,kvput,kvget,queue && \
+	$(GO) tool pprof -proto -symbolize=none -output packaging/cpu.pprof holdfast "$$work"/*.pprof
 
 bench-uplink: ## a site and its hub on slow lines, seven minutes; BENCH="-only fast": a fast link
 	$(GO) run ./test/uplinkbench $(BENCH)
