@@ -74,7 +74,9 @@ func inboxOwner(subject string) string {
 //
 // A private inbox names its receiver. On any other subject, the permissions of the subscribers decide. But the owner may have
 // chosen a subject to which it subscribes itself. So it counts as a receiver while it may, unless the consumer is protected.
-func (t Table) CheckPush(s *machine.Stream, config *server.ConsumerConfig) error {
+//
+// The last argument is unused. It stays because jetstream.Options has released the signature, as it has that of NextOwner.
+func (t Table) CheckPush(s *machine.Stream, config *server.ConsumerConfig, _ int) error {
 	c, to := Consumer{s.Name(), config.Name}, config.DeliverSubject
 	owner, receiver := t.restricted(ownerOf(config)), t.restricted(inboxOwner(to))
 	if inboxOwner(to) == "" && owner != nil && owner.subscribes(to) && !owner.isProtected(c) {
@@ -111,12 +113,9 @@ func (t Table) CheckRelay(s *machine.Stream, config *server.ConsumerConfig) erro
 // restricted. Existing is nil for a new consumer.
 //
 // Only an administrator names an owner. Otherwise the owner stays until somebody chooses another deliver subject.
-func NextOwner(caller *User, s *machine.Stream, request *server.CreateConsumerRequest, existing *server.ConsumerConfig) string {
-	config := &request.Config
+func (Table) NextOwner(caller *User, s *machine.Stream, config, existing *server.ConsumerConfig, _ int) string {
 	named, isNamed := config.Metadata[OwnerKey]
 	switch {
-	case existing != nil && request.Action == server.ActionCreate: // the request is only compared
-		return existing.Metadata[OwnerKey]
 	case caller == nil && isNamed:
 		return named
 	case existing != nil && config.DeliverSubject == existing.DeliverSubject:

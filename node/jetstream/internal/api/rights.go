@@ -94,7 +94,10 @@ func (a *Service) restrictConsumer(r *call, s *machine.Stream, body *server.Crea
 func (a *Service) setOwner(r *call, s *machine.Stream, body *server.CreateConsumerRequest) {
 	config := &body.Config
 	existing := a.existingConfig(r, s, cmp.Or(config.Name, config.Durable))
-	owner := rights.NextOwner(a.Rights.Caller(r.Header), s, body, existing)
+	owner := a.Rights.NextOwner(a.Rights.Caller(r.Header), s, config, existing, 0)
+	if existing != nil && body.Action == server.ActionCreate { // the request is only compared
+		owner = existing.Metadata[rights.OwnerKey]
+	}
 	delete(config.Metadata, rights.OwnerKey)
 	if owner != "" {
 		metadata := map[string]string{rights.OwnerKey: owner}

@@ -68,5 +68,5 @@ func (c *consumer) checkPush() error {
 	if c.push.relays && c.set.Machine.Declared(name) == 0 {
 		return c.set.Rights.CheckRelay(stream, c.config())
 	}
-	return c.set.Rights.CheckPush(stream, c.config())
+	return c.set.Rights.CheckPush(stream, c.config(), 0)
 }
