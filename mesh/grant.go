@@ -149,7 +149,7 @@ func (g *granter) judge(m *Message) (Refusal, string) {
 		g.alarms.raise("leave/"+m.Status.Member, fmt.Sprintf("%s wants to found a new lineage without the data of %s: %s", m.Status.Member, g.options.Self, reason),
 			g.adviser.eitherStore(m.Status.Voter(), g.local.Voter()))
 		return RefusedLeave, reason
-	case m.Status.Blank() && !m.Archive.usable() && g.members.archive.usable(): // an older release knows no archives
+	case m.Status.Blank() && !m.Archive.usable() && g.members.archive.usable():
 		return RefusedStale, "it has an archive, so the cluster is not empty"
 	case m.Status.Blank() && !m.Archive.usable() && g.doubt() != "":
 		return RefusedUnbidden, g.doubt()

@@ -56,7 +56,6 @@ const (
 	ConsumerOwners    = 6 // frame: a reader uses no consumer that lacks an owner; it needs the cluster's level
 	Resends           = 6 // frame: the request that stores a dead letter in its first stream; it needs the cluster's level
 	UniformLimits     = 6 // command: a full stream with several replicas takes what it would take with one
-	ArchiveFrames     = 6 // frame: the messages of a blank member describe its archive
 	DailyBytes        = 6 // command: a stream counts the bytes that it copies from each source in a day
 	KeptReceivers     = 6 // command: a consumer that a copy names keeps its receiver's position when its filters change
 	WatchersFile      = 6 // store: the file with the inboxes of the watchers at a planned stop

@@ -146,9 +146,7 @@ func (s *session) sendFrames(frames []replica.Frame) {
 		if f.Channel == replica.Raft {
 			kind = frame.Raft
 		}
-		if body := s.bodyFor(&f); body != nil {
-			s.environment.Send(f.To, kind, body, f.Rest...)
-		}
+		s.environment.Send(f.To, kind, f.Body, f.Rest...)
 	}
 	if len(frames) > 0 && s.options.Flush != nil {
 		s.options.Flush()

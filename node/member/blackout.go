@@ -3,10 +3,8 @@ package member
 import (
 	"fmt"
 
-	"holdfast/internal/feature"
 	"holdfast/mesh"
 	"holdfast/node/member/internal/tick"
-	"holdfast/node/replica"
 	"holdfast/wal"
 )
 
@@ -132,19 +130,4 @@ func (m *Member) foundOnArchive(old *session) error {
 		return fmt.Errorf("restore the archive: %w", err)
 	}
 	return nil
-}
-
-// bodyFor returns the body of a frame as its receiver can decode it. It returns nil while the link is down, because
-// the next process at its other end may be of any release.
-func (s *session) bodyFor(f *replica.Frame) []byte {
-	if f.Archive == 0 {
-		return f.Body
-	}
-	switch level := s.options.Levels.LevelOf(f.To); {
-	case level == 0:
-		return nil
-	case level < feature.ArchiveFrames:
-		return f.Body[:len(f.Body)-f.Archive]
-	}
-	return f.Body
 }

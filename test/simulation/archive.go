@@ -3,7 +3,6 @@ package simulation
 import (
 	"errors"
 
-	"holdfast/internal/feature"
 	"holdfast/mesh"
 	"holdfast/node/member"
 	"holdfast/wal"
@@ -27,9 +26,9 @@ type archived struct {
 	corrupt bool // only a reading shows that
 }
 
-// localArchive returns the archive of the process, or nil. The old release has none.
+// localArchive returns the archive of the process, or nil.
 func (p *process) localArchive() member.LocalArchive {
-	if p.host.archive == nil || p.maxLevel < feature.ArchiveFrames {
+	if p.host.archive == nil {
 		return nil
 	}
 	return p.host.archive
@@ -105,15 +104,4 @@ func (a *archive) SetStop(stop mesh.Position) error {
 	}
 	a.stop = stop
 	return nil
-}
-
-// understood fails the run if a message describes an archive to a release that cannot decode that.
-func (e *environment) understood(to string, body []byte) {
-	if level := e.LevelOf(to); level == 0 || level >= feature.ArchiveFrames {
-		return
-	}
-	m, err := mesh.DecodeMessage(body)
-	if err != nil || m.ArchiveBytes() > 0 {
-		e.process.host.world.fail("too new: %s describes its archive to %s, which runs the old release", e.process.host.name, to)
-	}
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/feature"
 	"holdfast/mesh"
 	"holdfast/protocol"
 	"holdfast/test/tier"
@@ -24,11 +23,11 @@ type ramSite struct {
 	hub     *hubSource
 }
 
-// newRAMSite starts the listed hosts. With mixed, the first one runs release 0.5, and would found an empty cluster.
+// newRAMSite starts the listed hosts. With mixed, the first one runs the previous release.
 func newRAMSite(t *testing.T, seed uint64, members string, mixed bool) *ramSite {
 	o := &operated{pending: map[string]protocol.Mark{}, parents: map[protocol.Lineage]protocol.Lineage{}, overriders: map[protocol.Lineage]string{}}
 	o.world = calmWorld(t, seed, func(p *plan) {
-		p.hosts, p.operated, p.kinds, p.oldLevel = len(names(members)), true, nil, feature.ArchiveFrames-1
+		p.hosts, p.operated, p.kinds, p.oldLevel = len(names(members)), true, nil, protocol.MaxLevel-1
 	})
 	o.applied, o.hosts[0].old = o.entryApplied, mixed
 	s := &ramSite{operated: o, members: members}
@@ -145,7 +144,7 @@ func TestASiteReturnsFromItsArchives(t *testing.T) {
 					keptUntil -= archiveInterval
 				}
 				founding := s.recover(from, keptUntil)
-				if lossless := kind == 0 && !mixed; lossless != (founding.Loss == protocol.Loss{}) {
+				if lossless := kind == 0; lossless != (founding.Loss == protocol.Loss{}) {
 					s.fail("wrong report after blackout %d: %s", kind, mesh.Account(founding))
 				}
 				s.hub.check()

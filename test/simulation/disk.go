@@ -65,9 +65,6 @@ func (e *environment) Send(to string, kind byte, body []byte, rest ...[]byte) bo
 	if e.process.cut {
 		return true // it is dead already
 	}
-	if kind == frameMembership && e.process.host.archive != nil {
-		e.understood(to, body)
-	}
 	return e.process.host.world.network.send(e.process.era, to, kind, body)
 }
 
