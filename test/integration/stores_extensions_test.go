@@ -98,14 +98,14 @@ func fillLosses(t *testing.T, n *node) {
 	t.Helper()
 	c := newClient(t, n)
 	const century = 100 * 365 * 24 * time.Hour
-	stream := c.create(jetstream.StreamConfig{Name: "LOSSY", Subjects: []string{"lossy"}, MaxMsgs: 2, MaxMsgSize: 1})
+	stream := c.create(jetstream.StreamConfig{Name: "LOSSY", Subjects: []string{"lossy"}, MaxMsgs: 2, MaxMsgSize: 500})
 	consumer := c.consumer(stream, jetstream.ConsumerConfig{Durable: "w", AckWait: century})
 	for range 3 {
 		c.mustPublish("lossy", "x")
 	}
 	n.run(t, 0, "losses", "--clear", "--yes")
 	c.mustPublish("lossy", "x")
-	must(t, c.js.Conn().Publish("lossy", []byte("too long")))
+	must(t, c.js.Conn().Publish("lossy", make([]byte, 501)))
 	got := c.fetch(consumer, 2)
 	must(t, got[1].InProgress())
 	must(t, got[0].Term())

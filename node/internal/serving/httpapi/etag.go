@@ -69,7 +69,7 @@ func (g generation) queriedRevision(r *request) (uint64, error) {
 		return 0, nil
 	}
 	if revision, _, ok := splitTag(text); !ok || revision == 0 {
-		return 0, failf(http.StatusBadRequest, "revision is %q, but must be a number from 1 to %d, or the ETag of a key", text, math.MaxInt64)
+		return 0, failf(http.StatusBadRequest, "revision is %q, but must be a number from 1 to %d, or the ETag of a key", text, int64(math.MaxInt64))
 	}
 	revision, ok := g.revisionIn(text)
 	if !ok {
