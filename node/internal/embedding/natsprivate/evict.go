@@ -31,8 +31,12 @@ func EvictFromGroup(a *server.Account, subject, queue string) (evicted int) {
 				continue
 			}
 			client := open(sub, "client")
-			if client.Interface().(interface{ Kind() int }).Kind() == server.CLIENT || isAcceptedLeaf(client) {
-				reflect.ValueOf(list.Remove).Call([]reflect.Value{sub}) // it fails only if the subscription has ended
+			if client.Interface().(interface{ Kind() int }).Kind() != server.CLIENT && !isAcceptedLeaf(client) {
+				continue
+			}
+			// It fails if the subscription has ended, or another goroutine has just evicted it.
+			failure := reflect.ValueOf(list.Remove).Call([]reflect.Value{sub})[0]
+			if failure.IsNil() {
 				evicted++
 			}
 		}
