@@ -46,6 +46,7 @@ func (f *invitedFleet) testLargeOperations(t *testing.T) {
 				equal(t, "the status of the backup of "+name, m.Header.Get("Status"), "204")
 				break
 			}
+			equal(t, "a chunk fits a slow line", len(m.Data) <= 16<<10, true)
 			backup = append(backup, m.Data...)
 			if m.Reply != "" {
 				f.must(t, m.Respond(nil))
@@ -55,6 +56,9 @@ func (f *invitedFleet) testLargeOperations(t *testing.T) {
 
 		var restore server.JSApiStreamRestoreResponse
 		call("STREAM.RESTORE.BIG", server.JSApiStreamRestoreRequest{Config: *snapshot.Config, State: *snapshot.State}, &restore)
+		if name == "north" {
+			time.Sleep(6 * time.Second) // a chunk on a slow line; a client at the site has 5 s
+		}
 		for _, chunk := range append(slices.Collect(slices.Chunk(backup, 128<<10)), nil) {
 			_, err := manager.Request(restore.DeliverSubject, chunk, generous)
 			f.must(t, err)

@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -400,6 +401,41 @@ func TestARestoreEndsWithItsLeader(t *testing.T) {
 	f.wait(time.Duration(backup.ChunkTimeout) + time.Second)
 	if f.number("backups", "restores") != 0 {
 		t.Error("a restore without a client is still under way")
+	}
+}
+
+func TestTransfersFitASlowUplink(t *testing.T) {
+	const slow = 30 * time.Second
+	f := newSite(t)
+	payload := make([]byte, 50_000)
+	for range 10 {
+		rand.Read(payload)
+		f.publish("s", string(payload))
+	}
+	deliver := f.inbox()
+	call[server.JSApiStreamSnapshotResponse](f, "STREAM.SNAPSHOT.S", fmt.Sprintf(`{"deliver_subject":%q}`, deliver))
+	f.wait(slow)
+	chunks := f.take(deliver)
+	if len(chunks) != 4 || len(chunks[3].payload) != 16<<10 {
+		t.Fatalf("%d messages are on the line", len(chunks))
+	}
+	f.send(chunks[0].reply, "", "", "")
+	f.wait(slow)
+	if got := f.take(deliver); len(got) != 1 || got[0].payload == "" {
+		t.Fatalf("a late ack is followed by %d messages", len(got))
+	}
+	f.wait(time.Duration(backup.LeafTimeout))
+	f.want(deliver, "<408 No Flow Response>")
+
+	whole, response := f.backUp("S", "")
+	f.deleteStream("S")
+	begun := call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.S", server.JSApiStreamRestoreRequest{Config: *response.Config, State: *response.State})
+	for _, chunk := range [][]byte{whole[:1000], whole[1000:], nil} {
+		f.wait(slow)
+		f.ask(begun.DeliverSubject, "", string(chunk))
+	}
+	if s := f.machine.Stream("S"); s == nil || s.State().Msgs != 10 {
+		t.Error("the stream was not restored")
 	}
 }
 

@@ -40,6 +40,13 @@ const (
 	maxBackups = 64
 )
 
+// Bounds for a client beyond a leaf connection, whose line may be slow. All other traffic of that line waits behind the window.
+const (
+	leafChunk, leafWindow = 16 << 10, 64 << 10
+	// LeafTimeout replaces AckTimeout and ChunkTimeout.
+	LeafTimeout = int64(time.Minute)
+)
+
 // backup sends a stream to a client in chunks, of which a bounded number is unacknowledged. A new
 // leader does not continue it.
 type backup struct {
@@ -64,6 +71,8 @@ type backup struct {
 	moved  int64
 	heard  bool // the deliver subject has had a subscriber
 	status string
+
+	timeout int64 // for the next acknowledgement
 }
 
 // CanSend reports whether a backup has chunks to send once the bus takes them.
@@ -120,7 +129,7 @@ func (bs *Service) newBackup(s *machine.Stream, body *server.JSApiStreamSnapshot
 	b := &backup{
 		stream: s, state: s.State(), deliver: []byte(body.DeliverSubject), begun: bs.Time(),
 		acks:  backupAcks + s.Name() + "." + wire.RandomName(bs.Random, wire.IdentifierSize),
-		chunk: clamp(body.ChunkSize, defaultChunk, minChunk, maxChunk), index: 1, moved: now,
+		chunk: clamp(body.ChunkSize, defaultChunk, minChunk, maxChunk), index: 1, moved: now, timeout: AckTimeout,
 	}
 	b.slots = max(clamp(body.WindowSize, defaultWindow, minWindow, maxWindow), b.chunk) / b.chunk
 	b.next = b.state.FirstSeq
@@ -200,7 +209,10 @@ func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 		b.status = "NATS/1.0 408 No Interest\r\n\r\n"
 		return true, errNoInterest
 	}
-	if b.slots <= 0 && now-b.moved > AckTimeout {
+	if b.index == 1 {
+		bs.fitLine(b)
+	}
+	if b.slots <= 0 && now-b.moved > b.timeout {
 		b.status = "NATS/1.0 408 No Flow Response\r\n\r\n"
 		return true, errNoFlow
 	}
@@ -232,6 +244,15 @@ func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 		b.status = "NATS/1.0 204\r\n\r\n"
 	}
 	return false, nil
+}
+
+// fitLine narrows a backup that has sent nothing yet, if its client is beyond a leaf connection.
+func (bs *Service) fitLine(b *backup) {
+	if _, beyond := bs.LeafPeer(string(b.deliver)); beyond {
+		window := min(b.slots*b.chunk, leafWindow)
+		b.chunk = min(b.chunk, leafChunk)
+		b.slots, b.timeout = window/b.chunk, LeafTimeout
+	}
 }
 
 // fillBackup extends the backup until the buffer has a chunk, or until it has read "most" bytes of

@@ -71,6 +71,7 @@ type restore struct {
 	final   []byte   // reply subject for the outcome
 	total   int64
 	moved   int64
+	timeout int64 // for the next chunk
 	err     error
 	given   bool // the restore was abandoned, and its stream is being removed
 	done    bool
@@ -85,8 +86,11 @@ func (bs *Service) StartRestore(r *request.Request) any {
 		return resp
 	}
 	rs := &restore{
-		name: config.Name, config: config, begun: bs.Time(), moved: bs.Node.Now(),
+		name: config.Name, config: config, begun: bs.Time(), moved: bs.Node.Now(), timeout: ChunkTimeout,
 		subject: restoreChunks + config.Name + "." + wire.RandomName(bs.Random, wire.IdentifierSize),
+	}
+	if _, beyond := bs.LeafPeer(string(r.Reply)); beyond {
+		rs.timeout = LeafTimeout
 	}
 	bs.restores = append(bs.restores, rs)
 	bs.Subscriptions.Add(rs.subject)
@@ -192,9 +196,9 @@ func (bs *Service) continueRestore(rs *restore, now int64) bool {
 		}
 		slice -= read
 	}
-	timeout := ChunkTimeout
+	timeout := rs.timeout
 	if rs.inFlight > 0 {
-		timeout = logTimeout
+		timeout = max(timeout, logTimeout)
 	}
 	switch {
 	case rs.done:
