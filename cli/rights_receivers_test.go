@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -39,6 +40,7 @@ func TestRightsFollowTheReceiver(t *testing.T) {
 	p := s.withMQTT()
 	s.append(filepath.Join(s.dir, site.NATSFile), "server_name: box\n")
 	s.append(s.shared(), receiverDefinitions)
+	writeFile(t, s.config(1), "findings_after = \"1s\"\n"+string(sure(os.ReadFile(s.config(1)))))
 	for _, user := range []string{
 		"north --publish orders.north.>,ask --subscribe copy.*,mine.*", "sampler --publish orders.north.> --read ORDERS", "maker --publish deliver.> --consume ORDERS/* --read ORDERS",
 		"billing --subscribe deliver.billing --consume ORDERS/*", "leaver --publish copy.leaver --read ORDERS", "risen --publish copy.risen --read ORDERS",
@@ -58,6 +60,7 @@ func TestRightsFollowTheReceiver(t *testing.T) {
 	})
 	t.Run("the owner is not compared, updated or exported", func(t *testing.T) { testOwnerBesideConfig(t, s) })
 	t.Run("deliveries follow the receiver", func(t *testing.T) { testReceivers(t, s) })
+	t.Run("the manual ends a removed user's schedule", func(t *testing.T) { testEndingSchedules(t, s) })
 	t.Run("a reload ends an MQTT subscription", func(t *testing.T) { testNarrowedDevice(t, p) })
 }
 
@@ -165,11 +168,104 @@ func testReceivers(t *testing.T, s *secureSite) {
 	wait.Until(t, generous, "the consumer of a new administrator copies", func() bool { return admin.count("COPY") > 0 })
 	stopped := sure(admin.legacy.ConsumerInfo("ORDERS", "leaver"))
 	equal(t, "the messages that a deleted user's consumer has not copied", stopped.NumPending, 1)
+	wait.For(t, generous, "the status says why it has stopped", func() error {
+		found := s.nodes[0].Status().Findings
+		for _, f := range found {
+			if strings.HasSuffix(f.Cause, `delivers nothing, because its owner "leaver" is not a [[user]]`) && strings.Contains(f.Remedy, "holdfast.owner") {
+				return nil
+			}
+		}
+		return fmt.Errorf("the findings are %+v", found)
+	})
 
 	stopped.Config.Metadata["holdfast.owner"] = "admin"
 	request := sure(json.Marshal(map[string]any{"stream_name": "ORDERS", "config": stopped.Config}))
 	equal(t, "taking the consumer over", admin.ask("CONSUMER.CREATE.ORDERS.leaver", string(request)), nil)
 	wait.Until(t, generous, "it copies again", func() bool { return admin.count("COPY") == 2 })
+}
+
+// testEndingSchedules sends what the two commands in security.md send.
+func testEndingSchedules(t *testing.T, s *secureSite) {
+	ctx, admin := t.Context(), s.connect("admin")
+	header := nats.Header{"Nats-Schedule": {"@every 1s"}, "Nats-Schedule-Target": {"orders.north.tick"}}
+	sure(s.connect("north").js.PublishMsg(ctx, &nats.Msg{Subject: "orders.north.timer", Header: header}))
+	s.replace(s.shared(), `name = "north"`, `name = "successor"`)
+	s.reload()
+	before := admin.count("ORDERS")
+	wait.Until(t, generous, "the schedule outlasts its user", func() bool { return admin.count("ORDERS") > before })
+
+	listing := sure(admin.legacy.SubscribeSync("orders.north.>", nats.BindStream("ORDERS"), nats.DeliverLastPerSubject(), nats.HeadersOnly(), nats.AckNone()))
+	var ended []string
+	for more := true; more; {
+		m := sure(listing.NextMsg(generous))
+		position := sure(m.Metadata())
+		if m.Header.Get("Nats-Schedule") != "" {
+			equal(t, "deleting the schedule", admin.legacy.DeleteMsg("ORDERS", position.Sequence.Stream), nil)
+			ended = append(ended, m.Subject)
+		}
+		more = position.NumPending > 0
+	}
+	equal(t, "the listed schedules", strings.Join(ended, " "), "orders.north.timer")
+
+	// Schedules fire in order, so the deleted one would come before this one.
+	before = admin.count("ORDERS")
+	header = nats.Header{"Nats-Schedule": {"@at " + time.Now().Add(3*time.Second).UTC().Format(time.RFC3339)}, "Nats-Schedule-Target": {"orders.marked"}}
+	sure(admin.js.PublishMsg(ctx, &nats.Msg{Subject: "orders.marker", Header: header}))
+	wait.For(t, generous, "a later schedule fires", func() error {
+		_, err := admin.legacy.GetLastMsg("ORDERS", "orders.marked")
+		return err
+	})
+	equal(t, "the messages since the end", admin.count("ORDERS")-before, 1)
+}
+
+const divertingAccounts = `APP {
+    jetstream: enabled
+    mappings { "old.>": "kept.>" }
+    exports [{stream: "out.>"}, {stream: "same.*"}, {stream: "turned.*.*"}]
+    imports [{service: {account: OTHER, subject: "kept.service"}, to: "service"}]
+  }
+  OTHER {
+    jetstream: enabled
+    users [{user: other, password: secret}]
+    exports [{service: "kept.service"}]
+    imports [
+      {stream: {account: APP, subject: "out.>"}, prefix: "from"}
+      {stream: {account: APP, subject: "same.*"}}
+      {stream: {account: APP, subject: "turned.*.*"}, to: "kept.$2.$1"}
+    ]
+  }`
+
+func TestAResponseReachesNoStreamThroughMappingsOrImports(t *testing.T) {
+	t.Parallel()
+	s := newSecureSite(t, 1)
+	s.addUser("north --account APP --publish ask --subscribe old.>,out.>,same.*,turned.>,service")
+	s.replace(filepath.Join(s.dir, site.NATSFile), "APP { jetstream: enabled }", divertingAccounts)
+	s.start()
+	admin, north, other := s.connect("admin"), s.connect("north"), s.connect("admin", nats.UserInfo("other", "secret"))
+	sure(admin.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "KEPT", Subjects: []string{"kept.>"}}))
+	sure(other.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "KEPT", Subjects: []string{"kept.>", "from.out.kept", "same.kept"}}))
+	sure(admin.Subscribe("ask", func(m *nats.Msg) { _ = m.Respond([]byte("response")) })) // the last requests show a failure
+	admin.hadNoRefusal(t)
+
+	stored := []string{"old.1", "service", "out.kept", "same.kept", "turned.a.b"}
+	for _, reply := range stored {
+		north.PublishRequest("ask", reply, nil)
+	}
+	for _, reply := range []string{"out.free", "same.free"} {
+		inbox := sure(north.SubscribeSync(reply))
+		north.PublishRequest("ask", reply, nil)
+		sure(inbox.NextMsg(generous))
+	}
+	for _, subject := range stored { // these come after the responses, on the same connection
+		admin.Publish(subject, []byte("publish"))
+	}
+	for c, count := range map[*client]uint64{&admin: 1, &other: 4} {
+		wait.Until(t, generous, "each subject leads to a stream", func() bool { return c.count("KEPT") >= count })
+		for seq := range count {
+			m := sure(c.legacy.GetMsg("KEPT", seq+1))
+			equal(t, "the message on "+m.Subject, string(m.Data), "publish")
+		}
+	}
 }
 
 func testNarrowedDevice(t *testing.T, p ports) {

@@ -16,6 +16,6 @@
 // its inbox nor open to its publishes. That includes any response and any schedule, so the embedded server shows each message of
 // such a user to the checks of message.go.
 //
-// A delivery depends on the present rights of its receiver ([Table.CheckPush]). The owner only keeps readers apart, and answers
-// for deliveries into another stream ([Table.CheckRelay]).
+// A delivery depends on the present rights of its receiver ([Table.CheckDeliveries]). The owner only keeps readers apart, and answers
+// for deliveries into another stream.
 package rights

@@ -25,14 +25,14 @@ func (u *User) WritesEverywhere() bool {
 }
 
 // CheckResponse is for the reply subject of any message. It is more lenient than CheckReply, because the response
-// has no stored messages, and a service may pass a request on.
-func (u *User) CheckResponse(reply string, streamOf StreamFinder) error {
+// has no stored messages, and a service may pass a request on. mayBeStored reports whether a message to a subject can end in a stream.
+func (u *User) CheckResponse(reply string, mayBeStored func(subject string) bool) error {
 	isForResponses := slices.ContainsFunc(responsePrefixes, func(prefix string) bool { return strings.HasPrefix(reply, prefix) })
 	if reply == "" || isForResponses {
 		return nil
 	}
 	err := u.CheckReply(reply)
-	if err != nil && reply[0] != '$' && u.subscribes(reply) && !matchesAny(u.Denied, reply) && streamOf(reply) == "" {
+	if err != nil && reply[0] != '$' && u.subscribes(reply) && !matchesAny(u.Denied, reply) && !mayBeStored(reply) {
 		return nil
 	}
 	return err

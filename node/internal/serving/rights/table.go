@@ -70,6 +70,16 @@ func inboxOwner(subject string) string {
 	return name
 }
 
+// CheckDeliveries returns an error if a push consumer may not deliver. A declared one is the administrator's, whoever has created it.
+func (t Table) CheckDeliveries(m *machine.Machine, c *machine.Consumer) error {
+	s := c.Stream()
+	name := machine.ObjectName{Account: s.Account().Name(), Stream: s.Name(), Consumer: c.Name()}
+	if c.RelaysInto() != nil && m.Declared(name) == 0 {
+		return t.checkRelay(s, c.Config())
+	}
+	return t.CheckPush(s, c.Config(), 0)
+}
+
 // CheckPush returns an error if a push consumer would deliver to a user who may not receive its messages.
 //
 // A private inbox names its receiver. On any other subject, the permissions of the subscribers decide. But the owner may have
@@ -91,15 +101,15 @@ func (t Table) CheckPush(s *machine.Stream, config *server.ConsumerConfig, _ int
 	return receiver.checkReceive(s, config)
 }
 
-// CheckRelay returns an error if a push consumer may not deliver into another stream. Such a delivery has no receiver, so
+// checkRelay returns an error if a push consumer may not deliver into another stream. Such a delivery has no receiver, so
 // the rights of its owner count. A consumer without an owner is an administrator's.
-func (t Table) CheckRelay(s *machine.Stream, config *server.ConsumerConfig) error {
+func (t Table) checkRelay(s *machine.Stream, config *server.ConsumerConfig) error {
 	name := config.Metadata[OwnerKey]
 	switch owner := t[name]; {
 	case name == "":
 		return nil
 	case owner == nil:
-		return fmt.Errorf("its owner %.80q is no user any more; delete the consumer, or set its metadata %s to another user", name, OwnerKey)
+		return fmt.Errorf("its owner %.80q is not a [[user]]; delete the consumer, or set its metadata %s to another user", name, OwnerKey)
 	case owner.Admin:
 		return nil
 	case !owner.publishes(config.DeliverSubject):

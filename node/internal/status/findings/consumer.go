@@ -19,6 +19,8 @@ type Consumer struct {
 	// the consumer, for the time of its connection.
 	FeedsCopy bool
 	Copy      *Copy
+	// Forbidden is nil unless the rights of a user keep the consumer from delivering. Its text ends with "; " and a remedy.
+	Forbidden error
 
 	Pending        uint64 // undelivered messages
 	Unacknowledged int

@@ -1,6 +1,9 @@
 package findings
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // defaultAccount is the only account unless the configuration declares others.
 const defaultAccount = "$G"
@@ -47,8 +50,12 @@ func (t *track) explain(c *Consumer, kind string) (cause, remedy string) {
 		return fmt.Sprintf("delivers nothing, because its next message exceeds the max_bytes of %d in its worker's pull requests", c.SmallPull),
 			"raise max_bytes in the worker above the size of that message with its subjects and headers, or delete the message"
 	case NoWorker:
-		return fmt.Sprintf("has a backlog of %s and no worker", counted(c.Pending+uint64(c.Unacknowledged), "message")),
-			c.revive("start a worker") + ", or pause or delete the consumer"
+		backlog := "has a backlog of " + counted(c.Pending+uint64(c.Unacknowledged), "message")
+		if c.Forbidden != nil {
+			reason, remedy, _ := strings.CutLast(c.Forbidden.Error(), "; ")
+			return backlog + " and delivers nothing, because " + reason, remedy
+		}
+		return backlog + " and no worker", c.revive("start a worker") + ", or pause or delete the consumer"
 	case Redelivering:
 		return fmt.Sprintf("redelivers the same messages, up to %d times so far", c.MostDeliveries),
 			"look for errors in the workers' log; raise ack_wait if they need longer, or set max_deliver together with dead letters"
@@ -60,8 +67,11 @@ func (c *Consumer) keepUp() string {
 	return c.revive("start or add workers") + ", or raise the stream's limits"
 }
 
-// revive returns the advice about workers, unless a source or mirror reads the consumer.
+// revive returns the advice about workers, unless rights stop the consumer, or a source or mirror reads it.
 func (c *Consumer) revive(advice string) string {
+	if c.Forbidden != nil {
+		return fmt.Sprintf("let it deliver again (%v)", c.Forbidden)
+	}
 	if c.FeedsCopy {
 		return "check the uplink and the receiving stream"
 	}

@@ -21,7 +21,7 @@ type push struct {
 	listener  listener
 	subject   []byte // listener.subject as bytes
 	active    bool   // the destination has a subscriber, and forbidden is false
-	forbidden bool   // checkPush has refused the deliveries
+	forbidden bool   // followRights has refused the deliveries
 	relays    bool   // a stream stored them at that check
 	heartbeat int64  // interval in nanoseconds, 0 for none
 	nextBeat  int64

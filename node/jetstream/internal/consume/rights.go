@@ -3,8 +3,6 @@ package consume
 import (
 	"maps"
 	"slices"
-
-	"holdfast/node/machine"
 )
 
 // This file keeps the messages of a consumer from the restricted users who may not use it.
@@ -49,7 +47,7 @@ func (c *consumer) followRights() {
 		return
 	}
 	c.push.relays = c.machine.RelaysInto() != nil
-	err := c.checkPush()
+	err := c.set.Rights.CheckDeliveries(c.set.Machine, c.machine)
 	if (err != nil) == c.push.forbidden {
 		return
 	}
@@ -59,14 +57,4 @@ func (c *consumer) followRights() {
 	}
 	to := c.push.listener
 	c.followInterest(c.set.Bus.Watch(to.subject, to.queue), c.set.Node.Now())
-}
-
-// checkPush returns an error if a push consumer may not deliver. A declared one is the administrator's, whoever has created it.
-func (c *consumer) checkPush() error {
-	stream := c.machine.Stream()
-	name := machine.ObjectName{Account: stream.Account().Name(), Stream: stream.Name(), Consumer: c.machine.Name()}
-	if c.push.relays && c.set.Machine.Declared(name) == 0 {
-		return c.set.Rights.CheckRelay(stream, c.config())
-	}
-	return c.set.Rights.CheckPush(stream, c.config(), 0)
 }

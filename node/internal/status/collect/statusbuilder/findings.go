@@ -11,6 +11,7 @@ import (
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
+	"holdfast/node/machine"
 	"holdfast/node/member"
 )
 
@@ -47,11 +48,14 @@ type findingWatch struct {
 func (o *Observer) watchFindings() {
 	after := cmp.Or(o.config.FindingsAfter, defaultFindingsAfter)
 	o.findings = findingWatch{
-		watcher: findings.NewWatcher(o.config.Name, after), sampler: streamstats.NewSampler(o.visitState, o.LogClock),
+		watcher: findings.NewWatcher(o.config.Name, after), sampler: streamstats.NewSampler(o.visitState, o.LogClock, o.checkDeliveries),
 		interval: min(max(after/samplesPerFinding, minFindingsInterval), maxFindingsInterval),
 		merged:   findings.Merge(), isService: slices.ContainsFunc(o.config.Files(), unit.Reads),
 	}
 }
+
+// checkDeliveries is a streamstats.DeliveryCheck.
+func (o *Observer) checkDeliveries(c *machine.Consumer) error { return o.member.CheckDeliveries(c) }
 
 // LogClock is a streamstats.Clock.
 func (o *Observer) LogClock() (now, date int64) { return logClockOf(o.member) }

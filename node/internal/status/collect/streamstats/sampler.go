@@ -17,6 +17,7 @@ const searchRows = 1 << 17
 type Sampler struct {
 	loop  Loop
 	clock Clock
+	check DeliveryCheck
 
 	copies             findings.Copies
 	streams, consumers int // in the last sample
@@ -25,8 +26,13 @@ type Sampler struct {
 // Clock returns the time of the log and its date, in nanoseconds since 1970. Only the loop calls it.
 type Clock func() (now, date int64)
 
+// DeliveryCheck returns an error if rights keep a push consumer from delivering. Only the loop calls it.
+type DeliveryCheck func(*machine.Consumer) error
+
 // NewSampler returns a Sampler that reaches the state through loop.
-func NewSampler(loop Loop, clock Clock) *Sampler { return &Sampler{loop: loop, clock: clock} }
+func NewSampler(loop Loop, clock Clock, check DeliveryCheck) *Sampler {
+	return &Sampler{loop: loop, clock: clock, check: check}
+}
 
 // Fill adds the consumers and the sizes of the streams to a sample. outage says that an uplink is down.
 // It fails if the loop is blocked or has ended.
@@ -46,7 +52,7 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 			sample.Space.Headroom += size.headroom
 		}
 	}
-	reader := &consumerReader{clock: s.clock, budget: searchRows}
+	reader := &consumerReader{clock: s.clock, check: s.check, budget: searchRows}
 	rows, err := gather(s.loop, reader.each, reader.read, s.consumers)
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ func (s *state) sampler(visit Loop) *Sampler {
 	if visit == nil {
 		visit = func(_ context.Context, f func(*machine.Machine)) error { f(s.Machine); return nil }
 	}
-	return NewSampler(visit, s.clock)
+	return NewSampler(visit, s.clock, func(*machine.Consumer) error { return nil })
 }
 
 func TestACopyWithAFilterMissesOnlyItsOwnMessagesInAnOutage(t *testing.T) {

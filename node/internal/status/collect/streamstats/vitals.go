@@ -16,6 +16,7 @@ import (
 // consumerReader reads the consumers of one sample. The loop owns it.
 type consumerReader struct {
 	clock   Clock
+	check   DeliveryCheck
 	budget  int  // of searchRows
 	counted bool // the log counts the losses
 }
@@ -55,6 +56,9 @@ func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
 	}
 	if now-vitals.SmallPullAt < int64(2*machine.SmallPullInterval) {
 		row.SmallPull = vitals.SmallPull
+	}
+	if config.DeliverSubject != "" {
+		row.Forbidden = r.check(c)
 	}
 
 	next := stream.LastSeq() + 1
