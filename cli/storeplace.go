@@ -134,8 +134,7 @@ func (p place) checkOverlay(cfg *config.Config) {
 
 func onOverlay(path string) bool {
 	existing, _ := nearestExisting(path)
-	var stat unix.Statfs_t
-	return unix.Statfs(existing, &stat) == nil && stat.Type == unix.OVERLAYFS_SUPER_MAGIC
+	return mounts.IsOverlay(existing)
 }
 
 // nearestExisting returns path or its nearest parent that this account can see, or a nil info.

@@ -36,18 +36,21 @@ type Archive struct {
 	// corruption. It is at least 1 for an archive that is not empty, even if nothing of it can be read.
 	Epoch uint64
 
-	// Doubt says why the member may have an archive that it cannot describe, and the remedy. Such a member takes no
-	// part in the founding of an empty cluster. OtherSecret is true if the archive was written under another secret.
+	// Doubt says why the member may have an archive that it cannot describe, or cannot remove the record of its last
+	// stop, and names the remedy. OtherSecret is true if the archive was written under another secret or another name.
 	// Only the member itself knows these two.
 	Doubt       string
 	OtherSecret bool
 }
 
-// unproven is added to the date in the description of an archive with another secret. The cluster may have changed its
-// secret while it had no store, or the archive is that of a namesake. So it counts as older than all others.
+// unproven is added to the date in the description of an archive with another secret or name. The cluster may have changed
+// that while it had no store, or the archive is another cluster's. So it counts as older than all others.
 const unproven = math.MinInt64
 
 func (a *Archive) usable() bool { return a.End.Index > 0 }
+
+// proven reports whether a description is that of a usable archive with the cluster's name and secret.
+func (a *Archive) proven() bool { return a.usable() && a.Date&unproven == 0 }
 
 // compare orders archives like survivors, by founding epoch and then by length.
 func (a *Archive) compare(o *Archive) int {
@@ -217,16 +220,29 @@ func (l *memberList) rankArchives(p *prospect) {
 // fromArchive reports whether the founding would continue an archive.
 func (p *prospect) fromArchive() bool { return p.archive.usable() && p.best.Blank() }
 
-// doubt returns the reason why this member takes no part in the founding of an empty cluster, or "".
-func (e *env) doubt() string {
-	if !e.local.Blank() || e.options.Archive.Doubt == "" || e.off.archiveDoubt {
+// doubt returns the reason why this member agrees to a founding of blank stores only on a proven archive, or "".
+func (r *restorer) doubt() string {
+	reason := r.options.Archive.Doubt
+	if reason == "" && r.own.Epoch > 0 && !r.own.usable() {
+		reason = "it is corrupt or incomplete, and no state can be restored from it; `holdfast restore --archive DIR --check` names the objects; " +
+			"put intact copies back and restart this node, or restore a backup; to go on without it, stop this node, move archive.dir away, and start it"
+	}
+	if !r.local.Blank() || reason == "" || r.off.archiveDoubt {
 		return ""
 	}
-	return fmt.Sprintf("%s waits for its archive, so that the cluster does not start empty: %s", e.options.Self, e.options.Archive.Doubt)
+	return fmt.Sprintf("%s waits for its archive: %s", r.options.Self, reason)
 }
 
-// isEmpty reports whether the founding would begin an empty cluster.
-func (p *prospect) isEmpty() bool { return p.best.Blank() && !p.archive.usable() }
+// objection returns the doubt if it keeps this member from founding in that view. A founder in doubt about a usable
+// archive cannot remove the record of its stop. That hides no later loss if another member can remove its own.
+func (r *restorer) objection(p *prospect) string {
+	hasStop := func(s *Status) bool { return r.members.archiveOf(s.Member).Stop != Position{} }
+	isEmpty := p.best.Blank() && !p.archive.usable()
+	if isEmpty || (p.fromArchive() && p.archiver == r.options.Self && !slices.ContainsFunc(p.view, hasStop)) {
+		return r.doubt()
+	}
+	return ""
+}
 
 // newerArchive describes an archive that is ahead of the best survivor, or returns "".
 func (p *prospect) newerArchive() string {

@@ -105,7 +105,7 @@ func assemble(e *env) *Core {
 	c.promises = &promises{env: e}
 	c.joiner = &joiner{env: e, promises: c.promises, alarms: c.alarms, adviser: c.adviser}
 	c.restorer = newRestorer(e, c.joiner)
-	c.granter = &granter{env: e, promises: c.promises, joiner: c.joiner, alarms: c.alarms, adviser: c.adviser}
+	c.granter = &granter{env: e, restorer: c.restorer, promises: c.promises, joiner: c.joiner, alarms: c.alarms, adviser: c.adviser}
 	c.founder = &founder{env: e, promises: c.promises, restorer: c.restorer, granter: c.granter, alarms: c.alarms, adviser: c.adviser}
 	c.succession = &succession{env: e, promises: c.promises, granter: c.granter, alarms: c.alarms, adviser: c.adviser}
 	c.reporter = &reporter{env: e, promises: c.promises, founder: c.founder, joiner: c.joiner, restorer: c.restorer, succession: c.succession,

@@ -173,10 +173,8 @@ func (f *founder) objection(p *prospect) string {
 	case p.best.Member != f.options.Self:
 		return fmt.Sprintf("%s has the more recent log and must found the lineage: lineage %s, last entry %d of term %d",
 			p.best.Member, p.best.Lineage, p.best.LastIndex, p.best.LastTerm)
-	case p.isEmpty():
-		return f.doubt()
 	}
-	return ""
+	return f.restorer.objection(p)
 }
 
 // nextEpoch returns an epoch above every known one. That includes the epochs of absent members, and

@@ -9,6 +9,7 @@ import (
 // granter responds to the requests of founders (rule P5), and gives every promise of this store.
 type granter struct {
 	*env
+	restorer *restorer
 	promises *promises
 	joiner   *joiner
 	alarms   *alarms
@@ -151,8 +152,8 @@ func (g *granter) judge(m *Message) (Refusal, string) {
 		return RefusedLeave, reason
 	case m.Status.Blank() && !m.Archive.usable() && g.members.archive.usable():
 		return RefusedStale, "it has an archive, so the cluster is not empty"
-	case m.Status.Blank() && !m.Archive.usable() && g.doubt() != "":
-		return RefusedUnbidden, g.doubt()
+	case m.Status.Blank() && !m.Archive.proven() && g.restorer.doubt() != "":
+		return RefusedUnbidden, g.restorer.doubt()
 	case m.Unbidden && !g.options.Continue:
 		return RefusedUnbidden, fmt.Sprintf("state is lost, and when_majority_lost = \"wait\" on %s requires an operator's decision: restore the lost stores, or run %s",
 			g.options.Self, foundCommand(nil, m.Status.Member))

@@ -40,7 +40,7 @@ type switches struct {
 	votersAsMembers   bool // P11: an edited list says nothing about members that were never recorded
 	followedRival     bool // P6: a lineage lives if a peer follows its leader
 	archiveLast       bool // P13: an archive counts only if every store is blank
-	archiveDoubt      bool // P13: a member in doubt about its archive agrees to no empty cluster
+	archiveDoubt      bool // P13: a member in doubt about its archive agrees to no empty cluster, and to no unproven archive
 	archiveDates      bool // P13: the dates order archives of different histories
 	everyMember       bool // P5: a status from every member; off: a blank majority will do
 }

@@ -178,8 +178,8 @@ func (r *reporter) withoutLeader() (State, string, string) {
 		files, _ := r.members.describeLists()
 		return StateWaiting, sentence("no leader; a new lineage is founded only if you use the same names in the member list of every node", files),
 			sentence("edit the files and reload the nodes", r.adviser.startMissing())
-	case len(now.missing) == 0 && now.isEmpty() && r.doubt() != "":
-		return StateWaiting, r.doubt(), ""
+	case len(now.missing) == 0 && r.restorer.objection(&now) != "":
+		return StateWaiting, r.restorer.doubt(), ""
 	case len(now.missing) > 0:
 		return StateWaiting, r.describeVotes() + "missing: " + list(r.describeMissing(now.missing)), r.adviser.startMissing()
 	case now.lost && !r.options.Continue && now.best.restored() && len(now.outlived) == 0:

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/host/mounts"
 	"holdfast/node/config"
 	"holdfast/node/internal/process/host"
 	"holdfast/node/internal/process/reload"
@@ -74,7 +75,7 @@ func (n *Node) openArchives() {
 		opt := common
 		local := n.newLocalArchive()
 		dir := objects.Dir{Path: cfg.Dir, Reserve: objects.ReserveFor(cfg.Dir, n.config.Store), Mounted: local.Mounted}
-		opt.Store, opt.Free, opt.Written = dir, dir.Free, local.Expect
+		opt.Store, opt.Free, opt.Written, opt.TakeFault = dir, dir.Free, local.Expect, local.TakeFault
 		opt.Recipients, opt.Logger = archive.StoreRecipients(n.keys.Current), local.Logger
 		n.archives.local, n.archives.secret = local, local.Secrets[0]
 		if cfg.URL == "" {
@@ -108,6 +109,7 @@ func (n *Node) newLocalArchive() *archive.Local {
 	dir, _ := filepath.Abs(cfg.Archive.Dir)
 	local := &archive.Local{Dir: dir, Keys: n.keys, Logger: n.logger.With("archive", cfg.Archive.Dir),
 		Cluster: cfg.Cluster.Name, Secrets: []string{archive.Fingerprint(secret), archive.Fingerprint(previous)}}
+	local.StoreLasts = !cfg.StoreInMemory() && !mounts.IsTemporary(cfg.Store) && !mounts.IsOverlay(cfg.Store)
 	if files := cfg.Files(); len(files) > 0 {
 		local.Mark = files[0] + markSuffix
 	}

@@ -3,6 +3,8 @@ package config
 import (
 	"cmp"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,10 +43,10 @@ type Archive struct {
 	PathStyle       bool   `toml:"path_style"`
 }
 
-// completeArchive leaves a zero that the file has, so that the check refuses it.
+// completeArchive leaves a keep of zero that the file has, so that the check refuses it.
 func (c *Config) completeArchive() {
 	a := c.Archive
-	if a != nil && c.source.lines["archive.interval"] == 0 {
+	if a != nil {
 		a.Interval = cmp.Or(a.Interval, DefaultArchiveInterval)
 	}
 	if a != nil && c.source.lines["archive.keep"] == 0 {
@@ -66,9 +68,11 @@ func (c *Config) checkArchive() {
 	if a.Interval < minArchiveInterval {
 		c.source.complain("archive.interval", "archive.interval = %q: must be at least %s", a.Interval, minArchiveInterval)
 	}
-	if a.Keep == 0 {
+	switch keep := c.source.at("archive.keep", ""); {
+	case slices.ContainsFunc(c.source.shape, func(p Problem) bool { return p.File == keep.File && p.Line == keep.Line }): // it is no duration
+	case a.Keep == 0:
 		c.source.complain("archive.keep", "archive.keep must not be zero; write how far back a restore must go, such as \"14d\", or \"3650d\" to keep as much as fits")
-	} else if a.Keep < a.Interval {
+	case a.Keep < a.Interval:
 		c.source.complain("archive.keep", "archive.keep = %q: must be at least archive.interval, which is %s", a.Keep, a.Interval)
 	}
 	if a.MaxBytesPerSecond != 0 && a.MaxBytesPerSecond < minArchiveRate {
@@ -81,10 +85,36 @@ func (c *Config) checkArchive() {
 		c.source.warn("archive.endpoint", "the messages go to archive.endpoint in plain text; use https, or set backup_recipients_file")
 	}
 	switch {
+	case a.Dir == "" && a.URL != "" && (c.RAMDiskMB > 0 || c.StoreInMemory()):
+		c.source.warn("archive.url", "the store is on a RAM disk, and a site does not return from archive.url by itself, so it starts empty after a power failure; "+
+			"also set archive.dir to a directory on a disk")
 	case a.Dir == "":
-	case sitepath.IsWithin(a.Dir, c.Store) || sitepath.IsWithin(c.Store, a.Dir):
+	case isNested(a.Dir, c.Store) || (!c.ForOtherMachine() && isNested(followLinks(a.Dir), followLinks(c.Store))):
 		c.source.complain("archive.dir", "archive.dir = %q and store = %q: neither may be inside the other", a.Dir, c.Store)
 	case volatile(a.Dir):
 		c.source.warn("archive.dir", "archive.dir = %q is on a RAM disk, so a power failure takes it away; put it on a disk", a.Dir)
 	}
+}
+
+func isNested(a, b string) bool { return sitepath.IsWithin(a, b) || sitepath.IsWithin(b, a) }
+
+// followLinks resolves the symbolic links of a path, also those whose targets do not exist yet.
+func followLinks(path string) string {
+	const maxLinks = 40
+	rest := ""
+	for links := 0; links < maxLinks && path != filepath.Dir(path); {
+		if resolved, err := filepath.EvalSymlinks(path); err == nil {
+			return filepath.Join(resolved, rest)
+		}
+		target, err := os.Readlink(path)
+		switch {
+		case err != nil:
+			path, rest = filepath.Dir(path), filepath.Join(filepath.Base(path), rest)
+		case filepath.IsAbs(target):
+			path, links = target, links+1
+		default:
+			path, links = filepath.Join(filepath.Dir(path), target), links+1
+		}
+	}
+	return filepath.Join(path, rest)
 }

@@ -54,21 +54,22 @@ const doubtTicks = 2 * tick.PerSecond
 func (m *Member) watchDoubt() {
 	s := m.session
 	waits := m.doubt != "" && s.identity.Lineage.Blank() && !s.receiver.Active()
-	if waits && m.ticks%doubtTicks == 0 && m.options.LocalArchive.Describe().Doubt != m.doubt {
+	if waits && m.ticks%doubtTicks == 0 && m.verifyStop(m.options.LocalArchive.Describe()).Doubt != m.doubt {
 		m.Reopen()
 	}
 }
 
-// verifyStop drops the record of an orderly stop if the member cannot change it. The member may then have failed to
-// remove it before, and may have acknowledged more since.
+// verifyStop drops the record of an orderly stop if the member cannot write it again. The member may then have failed to
+// remove it before, and may have acknowledged more since. A record that cannot be removed either is a doubt.
 func (m *Member) verifyStop(archive mesh.Archive) mesh.Archive {
-	if archive.Stop == (mesh.Position{}) {
+	local := m.options.LocalArchive
+	if archive.Stop == (mesh.Position{}) || local.SetStop(archive.Stop) == nil {
 		return archive
 	}
-	err := m.options.LocalArchive.SetStop(archive.Stop)
-	if err != nil {
-		m.options.Logger.Error("cannot write to the archive; its record of an orderly stop may be outdated, and is ignored", "error", err)
-		archive.Stop, archive.Epoch = mesh.Position{}, max(archive.Epoch, archive.Stop.Lineage.Epoch)
+	archive.Stop, archive.Epoch = mesh.Position{}, max(archive.Epoch, archive.Stop.Lineage.Epoch)
+	if local.SetStop(mesh.Position{}) != nil {
+		archive.Doubt = "archive.dir cannot be written, so its record of an orderly stop would hide a later loss; " +
+			"mount it for writing, or copy the archive to a working disk and name that in archive.dir"
 	}
 	return archive
 }

@@ -105,6 +105,21 @@ func (w *World) Rot(i int, whole bool) bool {
 	return true
 }
 
+// giveUpArchive is the operator who moves an archive away of which nothing can be read, if no member has a better one.
+func (w *World) giveUpArchive(i int) {
+	if len(w.nodes[i].archive.entries) == 0 || slices.ContainsFunc(w.nodes, func(n *node) bool { return n.archive.readable > 0 }) {
+		return
+	}
+	n := w.own(i)
+	n.archive.entries, n.archive.stop = nil, mesh.Position{}
+	for k := range w.nodes { // as the manual says
+		if w.nodes[k].up {
+			w.kill(k)
+			w.start(k)
+		}
+	}
+}
+
 // Mount takes the disk of a member's archive away, or brings it back. A member that runs begins a new session.
 func (w *World) Mount(i int, mounted bool) bool {
 	if w.nodes[i].archive.unmounted != mounted {

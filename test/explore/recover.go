@@ -56,6 +56,7 @@ func (w *World) healed(restart bool) *World {
 	for i := range c.nodes {
 		clear(c.cut[i])
 		c.Mount(i, true)
+		c.giveUpArchive(i)
 		if !c.nodes[i].up {
 			c.start(i)
 		}

@@ -176,8 +176,8 @@ func TestA7MissingDiskIsNoEmptyArchive(t *testing.T) {
 	}
 }
 
-// The archive of c is that of a namesake with another secret. It has the highest epoch and the latest date.
-func TestA8ArchiveWithAnotherSecretComesLast(t *testing.T) {
+// spareArchive is that of a namesake with another secret. It has the highest epoch and the latest date.
+func spareArchive(t *testing.T) archive {
 	namesake := newScript(t, formedABC(nil), true)
 	namesake.archive("a")
 	namesake.Blackout(false)
@@ -194,15 +194,41 @@ func TestA8ArchiveWithAnotherSecretComesLast(t *testing.T) {
 			e.Data = protocol.AppendFounding(nil, f)
 		}
 	}
+	return spare
+}
 
-	s := newScript(t, formedABC(nil), true)
-	kept := s.served()
-	s.archive("a")
-	s.own(s.index("c")).archive = spare
-	s.Blackout(false)
-	s.recoverInPlace()
-	s.must(s.keeps(kept), "the spare has won")
-	s.spotless()
+// The spare does not win, also while the disk of the site's archive is late.
+func TestA8ArchiveWithAnotherSecretComesLast(t *testing.T) {
+	for _, isLate := range []bool{false, true} {
+		s := newScript(t, formedABC(nil), true)
+		kept := s.served()
+		s.archive("a")
+		s.own(s.index("c")).archive = spareArchive(t)
+		s.Mount(s.index("a"), !isLate)
+		s.Blackout(false)
+		if isLate {
+			s.must(!s.runUntil(func() bool { return !s.node("c").store.identity.Lineage.Blank() }), "the spare has founded")
+			s.Mount(s.index("a"), true)
+		}
+		s.recoverInPlace()
+		s.must(s.keeps(kept), "the spare has won")
+		s.spotless()
+	}
+}
+
+// Nothing of the only archive can be read. The members wait until an operator has moved it away.
+func TestA9CorruptArchiveIsNoEmptyArchive(t *testing.T) {
+	for _, holder := range []string{"a", "c"} {
+		s := newScript(t, formedABC(nil), true)
+		s.served()
+		s.archive(holder)
+		for s.Rot(s.index(holder), false) {
+		}
+		s.Blackout(false)
+		s.must(!s.runUntil(func() bool { return !s.node("a").store.identity.Lineage.Blank() }), "an empty cluster was founded")
+		s.giveUpArchive(s.index(holder))
+		s.recoverInPlace()
+	}
 }
 
 // blackouts gives each seed its own mixture of blackouts, orderly stops, corrupt archives and other faults.

@@ -157,26 +157,58 @@ func TestASiteReturnsFromItsArchives(t *testing.T) {
 	}
 }
 
-// The archives become read-only after an orderly stop, so its record stays while the site takes more writes. The next
-// power failure is reported as a loss, whether the archives have been repaired meanwhile or not.
+// Archives become read-only after an orderly stop, so their records stay. The site serves only if one member can remove
+// its record, and so the next power failure is reported as a loss.
 func TestAnOldRecordOfAnOrderlyStopHidesNoLoss(t *testing.T) {
 	t.Parallel()
-	for _, repaired := range []bool{false, true} {
-		t.Run(fmt.Sprint("repaired=", repaired), func(t *testing.T) {
+	for _, members := range []string{"n1", "n1 n2 n3"} {
+		t.Run(members, func(t *testing.T) {
 			defer reportViolation(t)
-			s := newRAMSite(t, 1, "n1", false)
-			archive := s.hosts[0].archive
+			s := newRAMSite(t, 1, members, false)
 			s.pass(second)
 			s.stopInTurn()
-			archive.readOnly = true
-			s.recover(0, s.now)
-			archive.readOnly = !repaired
+			stopped := s.now
+			s.each(members, func(h *host) { h.archive.readOnly = true })
+			s.heal()
+			s.pass(10 * second)
+			s.wantWaiting("cannot be written")
+			s.hosts[len(s.hosts)-1].archive.readOnly = false
+			s.recover(0, stopped)
 			s.pass(2 * archiveInterval)
 			s.cutPower()
-			founding := s.recover(0, 0)
-			if founding.Loss.Held != "n1" {
+			s.each(members, func(h *host) { h.archive.readOnly = false })
+			if founding := s.recover(0, 0); founding.Loss.Held == "" {
 				s.fail("wrong report: %s", mesh.Account(founding))
 			}
+		})
+	}
+}
+
+// wantWaiting checks that every store is blank, and that a member gives the reason.
+func (s *ramSite) wantWaiting(reason string) {
+	hasData := func(h *host) bool { return !h.process.member.Local().Lineage.Blank() }
+	says := func(h *host) bool { return strings.Contains(h.process.member.View().Waiting, reason) }
+	if slices.ContainsFunc(s.hosts, hasData) || !slices.ContainsFunc(s.hosts, says) {
+		s.fail("the members do not wait with %q\n%s", reason, s.standing())
+	}
+}
+
+func TestCorruptArchivesFoundNoEmptyCluster(t *testing.T) {
+	t.Parallel()
+	for _, members := range []string{"n1", "n1 n2 n3"} {
+		t.Run(members, func(t *testing.T) {
+			defer reportViolation(t)
+			s := newRAMSite(t, 1, members, false)
+			s.pass(2 * archiveInterval)
+			s.cutPower()
+			s.each(members, func(h *host) {
+				for i := range h.archive.states {
+					h.archive.states[i].corrupt = true
+				}
+			})
+			s.heal()
+			s.pass(10 * second)
+			s.wantWaiting("no state can be restored")
 		})
 	}
 }

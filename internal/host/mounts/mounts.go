@@ -119,3 +119,17 @@ func IsScratch(path string) bool {
 	path, _ = filepath.Abs(path)
 	return slices.Contains(Erased, Of(path))
 }
+
+// IsTemporary reports whether a path is below a directory for temporary files, on whatever file system.
+func IsTemporary(path string) bool {
+	path, _ = filepath.Abs(path)
+	isBelow := func(dir string) bool { return strings.HasPrefix(path, filepath.Clean(dir)+"/") }
+	return isBelow(os.TempDir()) || slices.ContainsFunc(Erased, isBelow)
+}
+
+// IsOverlay reports whether an existing path is on overlayfs, which does not tell whether its writes go to RAM.
+func IsOverlay(path string) bool {
+	const overlayMagic = 0x794c7630
+	var stat syscall.Statfs_t
+	return syscall.Statfs(path, &stat) == nil && stat.Type == overlayMagic
+}

@@ -36,9 +36,18 @@ type bases struct {
 	// The next attempt waits for pause after the end of the last one.
 	ended   time.Time
 	pause   time.Duration
-	wanted  bool            // whatever the cursor says
-	corrupt map[string]bool // files that no new base may share
-	drafted uint64          // Status.Bytes after the last draft
+	wanted  bool   // whatever the cursor says
+	suspect bool   // the archive has a fault, so the next base shares no file with an earlier one
+	drafted uint64 // Status.Bytes after the last draft
+}
+
+// noteFault reports a gap. A disk that has spoiled one object is not trusted with the others.
+func (t *task) noteFault(cause error) {
+	t.opt.Logger.Warn("the archive cannot restore its newest state; writing a new base", "error", cause)
+	t.update(func() { t.status.Gap = t.now() })
+	if !t.opt.Shared {
+		t.bases.series, t.bases.suspect = backup.Series{}, true
+	}
 }
 
 // basePeriod returns the longest time between two bases of a cluster that is not idle.
@@ -144,7 +153,7 @@ func (t *task) forgetLostFiles(ctx context.Context) error {
 	}
 	t.bases.series.Forget(func(name string) bool {
 		_, listed := l.sizes[name]
-		return t.bases.corrupt[name] || (err == nil && !listed)
+		return err == nil && !listed
 	})
 	return nil
 }
@@ -176,7 +185,7 @@ func (t *task) commitBase(ctx context.Context, m backup.Manifest, end point, rep
 		t.covered, t.cursor.End, replaced = true, end, t.cursor.SinceBase
 	}
 	t.cursor.BaseDate, t.cursor.SinceBase = end.Date, t.cursor.SinceBase-replaced
-	t.bases.newest, t.bases.wanted, t.upkeep.hasNewBase = name, false, true
+	t.bases.newest, t.bases.wanted, t.bases.suspect, t.upkeep.hasNewBase = name, false, false, true
 	t.advance(g)
 	t.opt.Logger.Info("wrote a base to the archive", "index", end.Index, "chain", t.chain.id)
 	return nil

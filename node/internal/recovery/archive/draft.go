@@ -30,7 +30,7 @@ func (t *task) continueDraft(ctx context.Context, l listing) {
 	drafts := slices.DeleteFunc(slices.Clone(l.data), func(f dataFile) bool {
 		return f.kind != "draft" || f.history != t.chain.history || f.lineage != t.chain.lineage || f.tag != t.chain.keys
 	})
-	if len(drafts) == 0 {
+	if len(drafts) == 0 || t.bases.suspect {
 		return
 	}
 	newest := slices.MaxFunc(drafts, func(a, b dataFile) int { return cmp.Or(cmp.Compare(a.index, b.index), cmp.Compare(a.number, b.number)) })

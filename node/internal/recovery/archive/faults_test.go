@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"holdfast/internal/host/mounts"
+	"holdfast/mesh"
 	"holdfast/node/internal/recovery/archive/objects"
 	"holdfast/node/internal/recovery/backup"
 	"holdfast/protocol"
@@ -320,7 +321,7 @@ func TestMemberDescribesOnlyTheArchiveOfItsCluster(t *testing.T) {
 	site.secret = Fingerprint([]byte("rotated"))
 	site.settle()
 	for _, test := range []struct{ name, secret, want string }{
-		{"site", "first", "usable"}, {"site", "rotated", "usable"}, {"renamed", "rotated", "usable"},
+		{"site", "first", "usable"}, {"site", "rotated", "usable"}, {"renamed", "rotated", "last"},
 		{"site", "another", "last"}, {"other", "another", "doubt"}, {"other", "", "doubt"},
 	} {
 		a := newLocal(dir, test.name, test.secret).Describe()
@@ -361,5 +362,67 @@ func TestMissingPlaceIsNotEmpty(t *testing.T) {
 	wantDoubt(filepath.Dir(dir) + " is not mounted")
 	if err := (objects.Dir{Path: dir, Mounted: local.Mounted}).Put(t.Context(), "a", strings.NewReader("a"), 1); err == nil {
 		t.Error("an object was written below the empty mount point")
+	}
+}
+
+func TestKnownFaultGivesAFullBaseAndAGap(t *testing.T) {
+	for _, isMissing := range []bool{false, true} {
+		c, m := startSite(t)
+		c.publish(100)
+		c.settle()
+		old := c.bucket.names("/data/")
+		if isMissing {
+			delete(c.bucket.objects, c.bucket.names("-checkpoint-")[0])
+		}
+		c.opt.TakeFault = func() bool { return !isMissing }
+		m.Writer = c.newWriter()
+		c.publish(100)
+		c.settle()
+		if m.Status().Gap.IsZero() {
+			t.Errorf("missing %t: no gap is reported", isMissing)
+		}
+		for _, name := range old {
+			delete(c.bucket.objects, name)
+		}
+		c.wantRestored(Goal{})
+	}
+}
+
+func TestEmptiedClusterNoticesItsPredecessor(t *testing.T) {
+	w := newWorld(t, 1)
+	w.opt.Shared = true
+	for i, name := range []string{"site-2", "site", "site"} {
+		c := w.found(name, tempDir(t), nil)
+		c.publish(100)
+		c.settle()
+		if unused := c.members[0].Status().Unused; (unused != 0) != (i == 2) {
+			t.Errorf("cluster %d finds writes up to %d", i, unused)
+		}
+	}
+}
+
+// The member serves while the disk of its archive is away, and then loses its store.
+func TestRecordOfAStopIsNotBelievedAfterARunWithoutItsDisk(t *testing.T) {
+	defer func(table string) { mounts.Table = table }(mounts.Table)
+	for _, storeLasts := range []bool{false, true} {
+		root := tempDir(t)
+		local := newLocal(filepath.Join(root, "disk"), "site", "")
+		site := localSite(t, local.Dir, "site", "")
+		if local.StoreLasts = storeLasts; storeLasts {
+			local.Mark = "" // as for the service
+		}
+		mounts.Table = filepath.Join(root, "fstab")
+		must(t, local.SetStop(mesh.Position{Lineage: site.lineage, Index: 2}))
+		if hasStop := local.Describe().Stop.Index == 2; hasStop == storeLasts {
+			t.Errorf("the store lasts: %t, and the stop is recorded: %t", storeLasts, hasStop)
+		}
+		must(t, os.WriteFile(mounts.Table, []byte("nas:/x "+local.Dir+" nfs nofail 0 0\n"), 0o600))
+		if err := local.SetStop(mesh.Position{}); (err != nil) != storeLasts {
+			t.Errorf("the store lasts: %t, and the removal gives %v", storeLasts, err)
+		}
+		must(t, os.Remove(mounts.Table))
+		if a := local.Describe(); a.End.Index == 0 || a.Stop.Index != 0 {
+			t.Errorf("the store lasts: %t, and the archive is %+v", storeLasts, a)
+		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"holdfast/internal/host/atomicfile"
 	"holdfast/internal/host/mounts"
@@ -37,8 +38,12 @@ type Local struct {
 	Secrets []string
 	// Mark is a file on another disk, which says that Dir has had an archive. It may be empty.
 	Mark string
+	// StoreLasts says that the store outlasts a reboot. It may then serve while Dir is away, and be lost afterwards. So
+	// no record of an orderly stop can be trusted.
+	StoreLasts bool
 
 	marked  sync.Once
+	faulty  atomic.Bool
 	foreign string // the last history that was reported
 }
 
@@ -138,7 +143,8 @@ func (l *Local) Describe() mesh.Archive {
 	case err != nil:
 		return mesh.Archive{Doubt: fmt.Sprintf("%s cannot be read: %v", l.Dir, err)}
 	}
-	found := mesh.Archive{Stop: l.stop(), Epoch: 1, OtherSecret: l.hasOtherSecret(r, r.newestFirst()[0])}
+	last := r.newestFirst()[0]
+	found := mesh.Archive{Stop: l.stop(), Epoch: 1, OtherSecret: last.cluster() != l.Cluster || l.hasOtherSecret(r, last)}
 	for _, c := range r.chains {
 		found.Epoch = max(found.Epoch, c.lineage.Epoch)
 	}
@@ -162,6 +168,7 @@ func (l *Local) stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, mesh.Archi
 	stage, staged, summary, err := r.Stage(ctx, dir)
 	for _, fault := range r.knownFaults() {
 		l.Logger.Warn("cannot use an object of this node's archive", "error", fault)
+		l.faulty.Store(true)
 	}
 	if stage == nil {
 		return nil, mesh.ArchiveLog{}, err
@@ -172,8 +179,29 @@ func (l *Local) stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, mesh.Archi
 	}, nil
 }
 
-// SetStop implements member.LocalArchive.
+// TakeFault implements Options.TakeFault.
+func (l *Local) TakeFault() bool { return l.faulty.Swap(false) }
+
+// revokedSuffix follows Local.Mark in the name of a file which says that the record of the last stop is outdated.
+const revokedSuffix = "-unstopped"
+
+// SetStop implements member.LocalArchive. A record that cannot be removed is revoked beside the mark, if that is possible.
 func (l *Local) SetStop(stop mesh.Position) error {
+	if l.StoreLasts {
+		stop = mesh.Position{}
+	}
+	err := l.writeStop(stop)
+	switch {
+	case l.Mark == "":
+	case err == nil:
+		os.Remove(l.Mark + revokedSuffix) // if it stays, a founding only reports a possible loss
+	case stop == mesh.Position{} && atomicfile.Write(l.Mark+revokedSuffix, nil, 0o644) == nil:
+		return nil
+	}
+	return err
+}
+
+func (l *Local) writeStop(stop mesh.Position) error {
 	if err := l.Mounted(); err != nil {
 		return err
 	}
@@ -196,10 +224,11 @@ func formatStop(stop mesh.Position) string {
 	return fmt.Sprintf("%s %08x\n", text, crc32.ChecksumIEEE([]byte(text)))
 }
 
-// stop returns zero for a missing or corrupt file, so that a founding reports a possible loss.
+// stop returns zero for a missing, corrupt or revoked record, so that a founding reports a possible loss.
 func (l *Local) stop() (stop mesh.Position) {
 	content, err := os.ReadFile(filepath.Join(l.Dir, stopFile))
-	if err != nil {
+	_, notRevoked := os.Stat(l.Mark + revokedSuffix)
+	if err != nil || notRevoked == nil || l.StoreLasts {
 		return stop
 	}
 	_, err = fmt.Sscanf(string(content), "%d %x %d", &stop.Lineage.Epoch, (*uint64)(&stop.Lineage.ID), &stop.Index)

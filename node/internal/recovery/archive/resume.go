@@ -102,9 +102,12 @@ func (t *task) resume(ctx context.Context, g goal) error {
 	if t.chain.history != fresh.history || t.chain.keys != fresh.keys {
 		t.bases.series = backup.Series{}
 	}
+	if t.opt.TakeFault != nil && t.opt.TakeFault() {
+		t.noteFault(errors.New("a reading has found a missing or corrupt object"))
+	}
 	prefix := "" // the numbers of a member's chains say which history is its newest
 	if t.opt.Shared {
-		prefix = fresh.history + "/"
+		prefix = t.opt.Cluster + "-"
 	}
 	l, err := list(ctx, t.opt.Store, prefix)
 	if refused(err) { // a single refusal must not cut the new chain off from its parent
@@ -124,6 +127,11 @@ func (t *task) resume(ctx context.Context, g goal) error {
 			return err
 		}
 	}
+	unused := l.unused(log, t.opt.Cluster, g.lineage)
+	t.update(func() { t.status.Unused = unused })
+	if t.opt.Shared {
+		l.chains = slices.DeleteFunc(l.chains, func(c *chain) bool { return c.history != fresh.history })
+	}
 	if err := t.choose(ctx, l, log, fresh, g); err != nil {
 		return err
 	}
@@ -136,6 +144,16 @@ func (t *task) resume(ctx context.Context, g goal) error {
 		t.uncover()
 	}
 	return nil
+}
+
+// unused returns Status.Unused for a log and its newest lineage.
+func (c *catalog) unused(log ownLog, cluster string, own protocol.Lineage) (date int64) {
+	for _, other := range c.chains {
+		if other.cluster() == cluster && other.lineage != own && other.end.Index > log.end(other.lineage) {
+			date = max(date, other.end.Date)
+		}
+	}
+	return date
 }
 
 // currentLog returns a log with everything that was acknowledged before the call.
@@ -231,9 +249,12 @@ func (c *chain) lastPoint(upTo uint64, whole bool) (last point, found bool) {
 // the cursor's count from there.
 func (t *task) examine(ctx context.Context, l listing, c *chain, end point) (restorable bool, err error) {
 	p := c.past(nil)
+	if len(p.bases) == 0 {
+		t.noteFault(missing("the base of " + c.dir()))
+	}
 	p.bases = slices.DeleteFunc(p.bases, func(b *base) bool { return b.Index > end.Index })
 	from := p.baseAt(newest)
-	if from == nil {
+	if from == nil || t.bases.suspect {
 		return false, nil
 	}
 	way := p.follow(from, newest)
@@ -252,7 +273,7 @@ func (t *task) examine(ctx context.Context, l listing, c *chain, end point) (res
 	}
 	switch {
 	case errors.As(err, new(*fault)):
-		t.opt.Logger.Warn("the archive cannot restore its newest state; writing a new base", "error", err)
+		t.noteFault(err)
 		return false, nil
 	case refused(err):
 		return way.last >= end.Index, nil

@@ -13,7 +13,7 @@ import (
 const (
 	// A writer looks for missing objects once a day, and prunes after a new base, but at most once an hour. It also
 	// looks soon after its start, because a machine may never run for a day.
-	firstAudit = 10 * time.Minute
+	firstAudit = time.Minute
 	auditPause = 24 * time.Hour
 	prunePause = time.Hour
 	// probePause is the time between two probes of a shared archive, where each request has a price.
@@ -97,9 +97,8 @@ func (t *task) tidy(ctx context.Context) error {
 	})
 	t.garbage = append(t.garbage, unneeded...)
 	if f, ok := errors.AsType[*fault](broken); ok { // the next base needs neither that object nor any segment so far
-		t.opt.Logger.Warn("the archive cannot restore its newest state; writing a new base", "error", f)
+		t.noteFault(f)
 		t.bases.wanted, t.bases.pause = true, 0
-		t.update(func() { t.status.Gap = t.now() })
 	}
 	t.noteUpkeep(ctx, err)
 	return nil
@@ -156,11 +155,10 @@ func (t *task) audit(ctx context.Context, l listing, own *chain, end point) erro
 		return errors.Join(err, l.lacks(m))
 	}
 	reading := &pace{bytesPerSecond: scrubRate}
-	t.bases.corrupt = make(map[string]bool)
 	for _, name := range append(m.Files(), way.names()...) {
 		_, failure := l.get(ctx, name)
 		if errors.As(failure, new(*fault)) {
-			err, t.bases.corrupt[name] = failure, true
+			return failure
 		}
 		if err := reading.wait(ctx, l.sizes[name]); err != nil {
 			return err

@@ -42,8 +42,10 @@ type Options struct {
 	Free func() int64
 	// Written is called whenever the archive can restore a new state. It may be nil.
 	Written func()
-	Source  backup.Source
-	Logger  *slog.Logger
+	// TakeFault reports whether a reader has found a faulty object since the last call. It may be nil.
+	TakeFault func() bool
+	Source    backup.Source
+	Logger    *slog.Logger
 }
 
 // Position is what the event loop tells a Writer.
@@ -82,6 +84,8 @@ type Status struct {
 	Objects, Bytes uint64
 	// Gap is when this process last found that the archive lacks some times for good.
 	Gap time.Time
+	// Unused is the date of the newest writes in the archive that have the cluster's name, and that its log lacks. It may be zero.
+	Unused int64
 }
 
 // Writer keeps one archive up to date.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"holdfast/internal/host/shell"
 	"holdfast/internal/sites/sitereport"
 )
 
@@ -13,6 +14,7 @@ const gapNotice = day
 // Archive is an archive that this member writes.
 type Archive struct {
 	Target        string // the key of [archive]
+	Place         string // its directory or URL
 	Interval, Lag time.Duration
 	Error         string // of the last write
 	// SinceGap is for how long the cluster has served since the archive last lost some times. It is zero if it never has.
@@ -33,7 +35,7 @@ func (w *Watcher) observeArchives(s *Sample, add report) {
 			add(f, (s.Elapsed - overdue).Round(time.Minute))
 		case a.SinceGap > 0 && a.SinceGap < gapNotice:
 			f.Cause = fmt.Sprintf("archive.%s of %s fell too far behind, or has lost objects, so some times cannot be restored", a.Target, w.member)
-			f.Remedy = "`holdfast restore --archive --list` shows the times that remain; more free space for the store and the archive lets it wait longer"
+			f.Remedy = "`holdfast restore --archive " + shell.Path(a.Place) + " --list` shows the times that remain, and --check names faulty objects; replace a disk that corrupts them; more free space for the store and the archive lets it wait longer"
 			add(f, (s.Elapsed - a.SinceGap).Round(time.Minute))
 		}
 	}

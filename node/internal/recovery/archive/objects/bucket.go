@@ -7,9 +7,12 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -66,8 +69,11 @@ func (b *bucket) Put(ctx context.Context, name string, from io.Reader, size int6
 		if !b.unconditional.Load() {
 			options.SetMatchETagExcept("*")
 		}
-		_, err := b.client.PutObject(ctx, b.name, b.prefix+name, content, size,
+		stored, err := b.client.PutObject(ctx, b.name, b.prefix+name, content, size,
 			base64.StdEncoding.EncodeToString(digest.Sum(nil)), hex.EncodeToString(hash.Sum(nil)), options)
+		if err == nil && stored.ETag == "" {
+			return errors.New("the response to an upload has no ETag, so it does not come from S3; check archive.endpoint, and any proxy or login page on the way")
+		}
 		return err
 	}
 	err = b.do(put)
@@ -78,7 +84,22 @@ func (b *bucket) Put(ctx context.Context, name string, from io.Reader, size int6
 	case http.StatusConflict: // with another request for the name, such as an earlier attempt
 		err = b.do(put)
 	}
-	return b.explain(err)
+	return b.confirm(ctx, name, b.explain(err))
+}
+
+// confirm passes on the error of an upload. It believes that the object exists only if it finds it, or may not look.
+func (b *bucket) confirm(ctx context.Context, name string, refusal error) error {
+	if !errors.Is(refusal, fs.ErrExist) {
+		return refusal
+	}
+	body, err := b.Get(ctx, name)
+	if err == nil {
+		body.Close()
+	}
+	if err == nil || errors.Is(err, fs.ErrPermission) {
+		return refusal
+	}
+	return bucketError{text: fmt.Sprintf("the server refuses an upload because the object exists, but does not return that object: %v", err)}
 }
 
 // Get implements Store.
@@ -134,9 +155,17 @@ func (d *download) Read(into []byte) (int, error) {
 	return n, d.open()
 }
 
+// listAttempts is how often a listing is begun whose responses break off.
+const listAttempts = 3
+
+// brokeOff reports whether an error came while a response was read. The library repeats a request only before that.
+func brokeOff(err error) bool {
+	return err != nil && !errors.As(err, new(minio.ErrorResponse)) && !errors.As(err, new(*url.Error))
+}
+
 // List implements Store.
 func (b *bucket) List(ctx context.Context, prefix string) (listed []Object, err error) {
-	err = b.do(func() error {
+	list := func() error {
 		listed = nil
 		options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true, FetchOwner: new(false)}
 		for object := range b.client.ListObjectsIter(ctx, b.name, options) {
@@ -149,7 +178,11 @@ func (b *bucket) List(ctx context.Context, prefix string) (listed []Object, err 
 			}
 		}
 		return ctx.Err() // the library would end the listing early, without an error
-	})
+	}
+	err = b.do(list)
+	for attempt := 1; attempt < listAttempts && brokeOff(err) && ctx.Err() == nil; attempt++ {
+		err = b.do(list)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list the objects: %w", b.explain(err))
 	}

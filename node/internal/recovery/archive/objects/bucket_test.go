@@ -258,12 +258,38 @@ func TestAWrongClockFollowsTheServers(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		now := time.Now().Add(ahead).UTC()
 		w.Header().Set("Date", now.Format(http.TimeFormat))
+		w.Header().Set("ETag", `"1"`)
 		if signed, _ := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date")); now.Sub(signed).Abs() > 15*time.Minute {
 			refusal(http.StatusForbidden, "RequestTimeTooSkewed")(w, r, nil)
 		}
 	}))
 	defer server.Close()
 	must(t, put(t.Context(), open(t, "", Access{CredentialsFile: writeFile(t, someKeys), Endpoint: server.URL}), "one", "one"))
+}
+
+func TestUploadThatIsNotStoredIsAnError(t *testing.T) {
+	for want, respond := range map[string]fault{
+		"no ETag":                     func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { fmt.Fprint(w, "<html>login</html>") },
+		"does not return that object": refusal(http.StatusPreconditionFailed, "PreconditionFailed"),
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { respond(w, r, nil) }))
+		defer server.Close()
+		wantError(t, put(t.Context(), open(t, "", Access{CredentialsFile: writeFile(t, someKeys), Endpoint: server.URL}), "one", "one"), nil, want)
+	}
+}
+
+func TestBrokenListingIsRepeated(t *testing.T) {
+	const page = "<ListBucketResult><Contents><Key>one</Key><Size>3</Size></Contents></ListBucketResult>"
+	var requests atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) < listAttempts {
+			fmt.Fprint(w, page[:len(page)/2])
+			return
+		}
+		fmt.Fprint(w, page)
+	}))
+	defer server.Close()
+	wantListing(t, open(t, "", Access{CredentialsFile: writeFile(t, someKeys), Endpoint: server.URL}), "", Object{"one", 3})
 }
 
 func TestRefusalsNameTheRemedy(t *testing.T) {

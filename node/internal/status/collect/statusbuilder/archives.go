@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/internal/host/mounts"
+	"holdfast/internal/host/shell"
 	"holdfast/node/config"
 	"holdfast/node/internal/recovery/archive"
 	"holdfast/node/internal/status/collect/peerreport"
@@ -73,14 +74,14 @@ func keeps(w *archive.Writer) bool {
 
 // isVolatile returns peerreport.Report.Volatile.
 func (w archiveWatch) isVolatile() bool {
-	keepsOwn := keeps(w.own) && !w.ownInRAM
-	return w.inRAM && !keepsOwn && !keeps(w.shared)
+	return w.inRAM && (!keeps(w.own) || w.ownInRAM)
 }
 
 // share tells the others of the losses, and lets the leader tell them how far the cluster's archive has come.
 func (w archiveWatch) share(report *peerreport.Report) {
 	report.Notices, report.Volatile = w.notices.rounded(), w.isVolatile()
 	delete(report.Notices, ownTarget)
+	delete(report.Notices, unusedPrefix+ownTarget)
 	if w.shared == nil {
 		return
 	}
@@ -118,14 +119,20 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 		}
 	}
 	if volatile && s.Serving {
-		s.Warnings = append(s.Warnings, "all stores are on RAM disks, and no member has a working archive on a disk or in a bucket, so a power failure would lose all data; "+
-			"set archive.dir to a directory on a disk, or repair the archive")
+		result := "a power failure would lose all data"
+		if w.shared != nil {
+			result = "the site would start empty after a power failure, because it does not return from archive.url by itself"
+		}
+		s.Warnings = append(s.Warnings, "all stores are on RAM disks, and no member has a working archive on a disk, so "+result+
+			"; set archive.dir to a directory on a disk, or repair the archive")
 	}
 	if w.own != nil {
 		w.notices.noteGap(ownTarget, w.own.Status().Gap)
+		o.describeUnused(s, ownTarget, w.own.Status().Unused, foundings)
 	}
 	if w.shared != nil {
 		w.notices.noteGap(sharedTarget, w.shared.Status().Gap)
+		o.describeUnused(s, sharedTarget, w.shared.Status().Unused, foundings)
 	}
 	for i := range s.Archives {
 		if notice, known := w.notices.bySubject[s.Archives[i].Target]; known {
@@ -142,6 +149,42 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 	if w.own != nil || o.member.Store().Level() >= feature.NoticesFile {
 		w.notices.save()
 	}
+}
+
+// unusedPrefix and a target are the subject of the notice that the archive has writes which the cluster lacks.
+const unusedPrefix = "unused-"
+
+// describeUnused warns of writes that only an archive has. The date is archive.Status.Unused.
+func (o *Observer) describeUnused(s *nodestatus.Status, target string, date int64, foundings []protocol.Founding) {
+	if date > o.archives.notices.bySubject[unusedPrefix+target].Event {
+		o.archives.notices.note(unusedPrefix+target, date)
+	}
+	notice, known := o.archives.notices.bySubject[unusedPrefix+target]
+	if known && notice.Shown < noticeTime && !isChosen(foundings) {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("archive.%s has writes up to %s that a cluster of this name has made, and that this cluster lacks; "+
+			"`holdfast restore --archive %[3]s --list` shows their chain; to go back to them, stop all nodes, move their stores away, and run "+
+			"`holdfast restore --archive %[3]s --chain CHAIN`; this warning ends when the cluster has served for a day",
+			target, time.Unix(0, notice.Event).UTC().Format(time.RFC3339), shell.Path(o.placeOf(target))))
+	}
+}
+
+// isChosen reports whether an operator has restored the cluster, and no later founding has lost writes.
+func isChosen(foundings []protocol.Founding) bool {
+	for _, f := range slices.Backward(foundings) {
+		if f.Voter.IsBackup() || f.Loss != (protocol.Loss{}) {
+			return f.Voter.IsBackup()
+		}
+	}
+	return false
+}
+
+// placeOf returns the value of --archive for a target.
+func (o *Observer) placeOf(target string) string {
+	if target == sharedTarget {
+		return o.config.Archive.URL
+	}
+	dir, _ := filepath.Abs(o.config.Archive.Dir) // the node has opened it
+	return dir
 }
 
 // lastBlackout returns the newest founding from an archive that may have lost writes. A later founding without a loss does
@@ -164,7 +207,7 @@ func (o *Observer) archiveFindings(s *nodestatus.Status) (written []findings.Arc
 		if a.Target == sharedTarget && s.Leader != s.Name {
 			continue
 		}
-		f := findings.Archive{Target: a.Target, Interval: o.config.Archive.Interval, Lag: time.Duration(a.LagSeconds) * time.Second, Error: a.Error}
+		f := findings.Archive{Target: a.Target, Place: o.placeOf(a.Target), Interval: o.config.Archive.Interval, Lag: time.Duration(a.LagSeconds) * time.Second, Error: a.Error}
 		if notice, known := o.archives.notices.bySubject[a.Target]; known {
 			f.SinceGap = max(notice.Shown, 1)
 		}

@@ -18,7 +18,8 @@ const (
 	noticeStep = time.Minute
 	// noticesFile is in archive.dir, which outlasts a RAM disk, or else in the store's directory.
 	noticesFile = "notices"
-	// blackoutSubject is the subject of the loss in a blackout. The other subjects are the targets of archives.
+	// blackoutSubject is the subject of the loss in a blackout. The other subjects are the targets of archives,
+	// with or without unusedPrefix.
 	blackoutSubject = "blackout"
 )
 
