@@ -36,10 +36,15 @@ func (c *Consumer) Losses(now int64) []ConsumerLoss {
 	return c.savedLosses().Open(c.stream.machine.momentAt(now))
 }
 
-// IsWorker reports whether somebody relies on the consumer to get all its messages. A consumer without a durable name
+// pagerPrefix begins the durable name of the consumer that `nats stream view` creates, and deletes when it quits.
+const pagerPrefix = "stream_pager_"
+
+// IsWorker reports whether somebody relies on the consumer to get all its messages. One that is not meant to last
 // only looks, unless its acks remove jobs, it has dead letters, or it feeds a copy.
 func (c *Consumer) IsWorker() bool {
-	return c.config.Durable != "" || c.stream.config.Retention == server.WorkQueuePolicy || c.letters != nil || c.Direct() || c.feedsStream()
+	isPager := c.config.InactiveThreshold > 0 && strings.HasPrefix(c.config.Durable, pagerPrefix)
+	lasts := c.config.Durable != "" && !isPager
+	return lasts || c.stream.config.Retention == server.WorkQueuePolicy || c.letters != nil || c.Direct() || c.feedsStream()
 }
 
 // savedLosses returns the losses as far as they are part of the replicated state. Below level 6, each member counts

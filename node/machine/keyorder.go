@@ -130,6 +130,9 @@ func (m *Machine) raiseLevel(level int) {
 				c.progress, c.losses = progress{}, consumerloss.Record{} // a member that was restored lacks them
 			}
 		}
+		if before < feature.Ledgers && m.KeepsLedgers() {
+			m.adoptLetters()
+		}
 	}
 }
 

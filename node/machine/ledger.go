@@ -1,9 +1,11 @@
 package machine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -85,7 +87,7 @@ func (c *Consumer) StoredLetters() uint64 {
 	if target.ledger != nil {
 		known = &target.ledger.Letters
 	}
-	unknown := target.messages.Count() - known.Total()
+	unknown := target.messages.Count() - known.WithOrigin()
 	if target.config.SubjectTransform == nil {
 		unknown = 0
 		for _, stored := range target.Subjects(letters.Subject) {
@@ -146,6 +148,42 @@ func (s *Stream) noteLetter(seq uint64, from *Consumer) {
 	}
 }
 
+// adoptLetters notes the dead letters from before the level of ledgers, so that their loss counts. Nobody has recorded
+// their sequences. They are taken to be the newest messages of their subject, up to the number that consumers have stored.
+func (m *Machine) adoptLetters() {
+	type place struct {
+		stream  *Stream
+		subject string
+	}
+	stored := map[place]uint64{}
+	for _, c := range m.consumers { // the order has no effect, here and below
+		if letters := c.DeadLetters(); letters.Stored > 0 {
+			stored[place{c.stream.account.Match([]byte(letters.Subject)), letters.Subject}] += letters.Stored
+		}
+	}
+	adopted := map[*Stream][]uint64{}
+	for at, most := range stored {
+		if at.stream == nil {
+			continue
+		}
+		var seqs []uint64
+		for seq, found := at.stream.messages.NextMatching(0, at.subject); found; seq, found = at.stream.messages.NextMatching(seq+1, at.subject) {
+			seqs = append(seqs, seq)
+			if uint64(len(seqs)) > most {
+				seqs = seqs[1:]
+			}
+		}
+		adopted[at.stream] = append(adopted[at.stream], seqs...)
+	}
+	byAge := func(a, b *Stream) int { return cmp.Compare(a.incarnation, b.incarnation) }
+	for _, s := range slices.SortedFunc(maps.Keys(adopted), byAge) {
+		slices.Sort(adopted[s])
+		for _, seq := range slices.Compact(adopted[s]) {
+			s.editLedger().Letters.Add(seq, ledger.Origin{})
+		}
+	}
+}
+
 // countUnclaimed follows the removal of a message. Claimed says that a worker wants its subject, and so accounts for
 // it. Without a worker, only a dead letter and a job of a work queue were waiting for somebody.
 func (s *Stream) countUnclaimed(r consumerloss.Removal, claimed bool) {
@@ -190,7 +228,7 @@ func (c *Consumer) bequeathLosses() {
 }
 
 // inheritLosses gives a new consumer the losses of the former one with its name. The messages that the former one has
-// left behind are no loss if the new one gets them. A work queue has counted those that it has removed meanwhile.
+// left behind are no loss if the new one gets them.
 func (c *Consumer) inheritLosses() {
 	s := c.stream
 	if s.ledger == nil || !c.leavesLosses() {
@@ -200,7 +238,7 @@ func (c *Consumer) inheritLosses() {
 	c.revokeRedelivered(0)
 	for _, l := range c.Losses(s.machine.now) {
 		missesSome := func(r consumerloss.Range) bool { return !c.position.WillDeliver(r) }
-		if l.Cause == consumerloss.Inactive && (s.config.Retention == server.WorkQueuePolicy || !slices.ContainsFunc(l.Ranges, missesSome)) {
+		if l.Cause == consumerloss.Inactive && !slices.ContainsFunc(l.Ranges, missesSome) {
 			c.losses.Drop(l.Cause)
 		}
 	}
@@ -239,10 +277,11 @@ func (m *Machine) ledgerCommand(body *protocol.Reader, op command.Opcode, result
 }
 
 // removeInactive deletes a consumer that nobody has asked to delete. Without acks it has promised no work, so its
-// messages count only if they go with it.
+// messages count only if they go with it. A work queue keeps the jobs for any other consumer, and counts those that it removes.
 func (c *Consumer) removeInactive() {
 	s := c.stream
-	if c.leavesLosses() && (c.config.AckPolicy != server.AckNone || s.config.Retention == server.InterestPolicy) {
+	promised := c.config.AckPolicy != server.AckNone || s.config.Retention == server.InterestPolicy
+	if c.leavesLosses() && promised && s.config.Retention != server.WorkQueuePolicy {
 		c.countLoss(consumerloss.Inactive, c.position.Open())
 	}
 	s.machine.deleteConsumer(c)

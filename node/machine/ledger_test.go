@@ -143,6 +143,7 @@ func TestARemovedConsumerLeavesItsLosses(t *testing.T) {
 		"interest":        {server.InterestPolicy, jobWorker, false, left, "max_msgs 1-1:1 inactive_threshold 2-3:2"},
 		"limits":          {server.LimitsPolicy, jobWorker, false, left, "max_msgs 1-1:1"},
 		"by request":      {server.InterestPolicy, jobWorker, true, `"c": max_msgs 1-1:1; `, "max_msgs 1-1:1"},
+		"work queue":      {server.WorkQueuePolicy, jobWorker, false, `"c": max_msgs 1-1:1; `, "max_msgs 1-1:1"},
 		"one that looked": {server.LimitsPolicy, server.ConsumerConfig{Name: "c", AckPolicy: server.AckExplicit}, false, "", ""},
 	} {
 		w := ledgerWorld(t)
@@ -162,6 +163,40 @@ func TestARemovedConsumerLeavesItsLosses(t *testing.T) {
 		w.apply()
 		expect(t, name+", cleared", w.lossesOf(c), "")
 	}
+}
+
+func TestTheJobsOfAnInactiveConsumerCountOnlyWhenTheQueueRemovesThem(t *testing.T) {
+	w := ledgerWorld(t)
+	s := w.stream("S", func(c *server.StreamConfig) { c.Retention, c.MaxMsgs = server.WorkQueuePolicy, 3 })
+	c := w.consumer(s, jobWorker)
+	w.publishAll(s, "s.a", "s.a", "s.a")
+	w.removeInactive(c)
+	expect(t, "while the queue has the jobs", w.ledgerOf(s), "")
+	w.publishAll(s, "s.a", "s.a")
+	expect(t, "after it has removed two", w.ledgerOf(s), "max_msgs 1-2:2")
+}
+
+func TestThePagerOfTheNATSCLIOnlyLooks(t *testing.T) {
+	w := ledgerWorld(t)
+	s := w.stream("S", func(c *server.StreamConfig) { c.MaxMsgs = 1 })
+	c := w.consumer(s, server.ConsumerConfig{Durable: "stream_pager_4711798613", AckPolicy: server.AckExplicit, InactiveThreshold: time.Hour})
+	w.publishAll(s, "s.a", "s.a", "s.a")
+	expect(t, "it is a worker", c.IsWorker(), false)
+	w.batch.DeleteConsumer(c.incarnation)
+	w.apply()
+	expect(t, "what it leaves", w.ledgerOf(s), "")
+}
+
+func TestDeadLettersFromBeforeTheLedgerCountWhenTheyAreLost(t *testing.T) {
+	w := newWorld(t)
+	w.reachLevel(feature.LossCounts)
+	a, _, dead := giveUpLetters(w)
+	w.publish(dead, "dead.other")
+	w.reachLevel(feature.Ledgers)
+	expect(t, "letters", fmt.Sprint(a.StoredLetters(), w.restored().Consumer("S", "b").StoredLetters()), "2 2")
+	w.pass(2 * time.Hour)
+	w.tick()
+	expect(t, "expired letters", fmt.Sprint(w.ledgerOf(dead), " ", a.StoredLetters()), "max_age 1-4:4 0")
 }
 
 func TestTheOldestFormerConsumersAreFoldedIntoOne(t *testing.T) {

@@ -62,8 +62,8 @@ type HeldUpDevice struct {
 	For                             time.Duration // since the first refusal
 }
 
-// HeldUpDevices returns this member's MQTT clients that have got no acknowledgement since a refusal in the last ten
-// minutes. Those of one stream are adjacent.
+// HeldUpDevices returns this member's MQTT clients that have got no acknowledgement since a refusal in the last
+// minute. Those of one stream are adjacent.
 func (m *Member) HeldUpDevices() (all []HeldUpDevice) {
 	for _, d := range m.mqtt.HeldUp() {
 		all = append(all, HeldUpDevice{m.options.Accounts[d.Account].Name, d.Stream, d.Client, d.Reason, d.For})

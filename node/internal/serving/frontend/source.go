@@ -18,4 +18,6 @@ type Source struct {
 	Stalled string `json:"stalled,omitempty"`
 	// Stopped is true for a mirror that is stalled because it has messages which its origin lacks.
 	Stopped bool `json:"stopped,omitempty"`
+	// Incomplete is true for a mirror that copies, but cannot keep all messages of its origin. Stalled then says why.
+	Incomplete bool `json:"incomplete,omitempty"`
 }

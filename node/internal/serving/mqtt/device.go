@@ -19,8 +19,9 @@ const (
 	// after which the older ones are forgotten.
 	strandedTicks = uint64(time.Hour / frontend.TickInterval)
 	maxStranded   = 1 << 16
-	// heldUpTicks is how long a device counts as held up after its last refusal. maxHeldUp bounds their number.
-	heldUpTicks = uint64(10 * time.Minute / frontend.TickInterval)
+	// heldUpTicks is how long a device counts as held up after its last refusal. It is short, because the device may
+	// have gone on at another node or under another ID. maxHeldUp bounds their number.
+	heldUpTicks = uint64(time.Minute / frontend.TickInterval)
 	maxHeldUp   = 1024
 )
 
@@ -147,10 +148,9 @@ func (d *devices) tick(now uint64) {
 	if now%strandedTicks == 0 {
 		d.stranded.age()
 	}
-	if now%ageTicks != 0 {
-		return
+	if now%ageTicks == 0 {
+		d.connections.age()
 	}
-	d.connections.age()
 	for c, known := range d.heldUp { // the order has no effect
 		if now-known.last >= heldUpTicks {
 			delete(d.heldUp, c)
@@ -158,7 +158,7 @@ func (d *devices) tick(now uint64) {
 	}
 }
 
-// HeldUp returns the devices that have got no acknowledgement since a recent refusal, by account, stream and client.
+// HeldUp returns the devices that have got no acknowledgement here since a recent refusal, by account, stream and client.
 func (g *Gate) HeldUp() (all []HeldUp) {
 	for c, known := range g.devices.heldUp {
 		all = append(all, HeldUp{c.account, known.stream, c.id, known.reason, time.Duration(g.ticks-known.first) * frontend.TickInterval})

@@ -349,3 +349,20 @@ func TestTheReadingsBehindARefusedOneAreStoredOnce(t *testing.T) {
 		}
 	}
 }
+
+// The device may have gone on at another node, or under another ID.
+func TestADeviceIsHeldUpForAMinuteAfterItsLastRefusal(t *testing.T) {
+	m := newModel(t, 0)
+	m.full, m.senders = true, []Device{{"d", 1, 1, false}}
+	m.deliver("flaky.full 1", "1", "", func(*server.ApiError) {})
+	m.run()
+	if held := m.gate.HeldUp(); len(held) != 1 {
+		t.Fatalf("held up are %+v", held)
+	}
+	for range 2 * ageTicks {
+		m.gate.Tick()
+	}
+	if held := m.gate.HeldUp(); len(held) != 0 {
+		t.Errorf("a minute later, held up are %+v", held)
+	}
+}

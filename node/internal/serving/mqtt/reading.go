@@ -51,7 +51,11 @@ func (r *reading) whenDecided(act func()) {
 // decide takes the response to the reading.
 func (r *reading) decide(header, payload []byte) {
 	if reason := refusalOf(header, payload); reason != nil {
-		r.failure = failure("the stream for %q has not confirmed the message: %s", r.subject, reason.Description)
+		risk := ""
+		if r.qos == 2 { // the server confirms the release of a packet ID that the new session does not know
+			risk = "; without a client ID and a persistent session, the client can lose its other messages in flight"
+		}
+		r.failure = failure("the stream for %q has not confirmed the message: %s%s", r.subject, reason.Description, risk)
 		r.refuser, r.reason = refuserOf(payload), reason.Description
 	}
 	r.finish()

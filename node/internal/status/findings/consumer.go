@@ -33,6 +33,7 @@ type Consumer struct {
 	// MostDeliveries is the highest number of deliveries among the oldest unacknowledged messages.
 	MostDeliveries uint64
 	DeadLetters    uint64 // that still exist
+	WaitingLetters uint64 // the part of DeadLetters that no stream has stored yet
 
 	// These three change with each delivery, with each first delivery of a message, and with each ack.
 	Deliveries, LastGiven uint64
@@ -148,7 +149,7 @@ func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
 	case !c.Looks:
 		raise(NoWorker, t.unattended.began)
 	}
-	if t.failing.lasts(c.MostDeliveries >= repeatedDeliveries, now, after) {
+	if t.failing.lasts(c.MostDeliveries >= repeatedDeliveries && !c.Looks, now, after) {
 		raise(Redelivering, t.failing.began)
 	}
 	if t.letters.lasts(c.DeadLetters > 0, now, after) {

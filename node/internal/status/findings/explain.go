@@ -60,7 +60,20 @@ func (t *track) explain(c *Consumer, kind string) (cause, remedy string) {
 		return fmt.Sprintf("redelivers the same messages, up to %d times so far", c.MostDeliveries),
 			"look for errors in the workers' log; raise ack_wait if they need longer, or set max_deliver together with dead letters"
 	}
-	return "has " + counted(c.DeadLetters, "dead letter"), "remove the cause, and then send them again or delete them from their stream"
+	return c.explainLetters()
+}
+
+func (c *Consumer) explainLetters() (cause, remedy string) {
+	var causes, remedies []string
+	if c.WaitingLetters > 0 {
+		causes = append(causes, "has given up "+counted(c.WaitingLetters, "message")+" that no stream has stored as a dead letter yet")
+		remedies = append(remedies, "make a stream accept the consumer's dead letters, which then move there by themselves")
+	}
+	if stored := c.DeadLetters - c.WaitingLetters; stored > 0 {
+		causes = append(causes, "has "+counted(stored, "dead letter"))
+		remedies = append(remedies, "remove the cause, and then send them again or delete them from their stream")
+	}
+	return strings.Join(causes, ", and "), strings.Join(remedies, "; ")
 }
 
 func (c *Consumer) keepUp() string {

@@ -45,7 +45,7 @@ func (r LossRange) String() string {
 	case r.First == r.Last:
 		return fmt.Sprint(r.First)
 	case r.Messages <= r.Last-r.First:
-		return fmt.Sprintf("%d within %d-%d", r.Messages, r.First, r.Last)
+		return fmt.Sprintf("%d-%d (%d of them)", r.First, r.Last, r.Messages)
 	}
 	return fmt.Sprintf("%d-%d", r.First, r.Last)
 }
@@ -161,7 +161,8 @@ func (c *Consumer) lossRemedy(l *Loss) string {
 	case l.Cause == "max_deliver" && c.ResetTo > 0:
 		subject := shell.Quote("$JS.API.CONSUMER.RESET." + c.Stream + "." + c.Name)
 		return fmt.Sprintf("look for errors in the workers' log; `nats request %s '{\"seq\":%d}'` resets the consumer, "+
-			"which then delivers these messages again with all later ones that the stream has", subject, c.ResetTo)
+			"which then delivers these messages again with all later ones that the stream has; "+
+			"reset it only once, because a count from before the upgrade to 0.7 was finalized stays until you clear it", subject, c.ResetTo)
 	case l.Cause == "max_deliver":
 		return "look for errors in the workers' log, and give the consumer dead letters, which also takes the messages that the stream still has"
 	}

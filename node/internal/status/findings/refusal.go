@@ -33,7 +33,7 @@ func (c *Consumer) refusalFinding(refusals []Loss) Finding {
 	return f
 }
 
-// Device is an MQTT client of this member whose message a stream keeps refusing.
+// Device is an MQTT client of this member whose message a stream has refused within the last minute.
 type Device struct {
 	Account, Stream, Client string
 	Reason                  string
@@ -56,10 +56,14 @@ func (w *Watcher) observeDevices(s *Sample, add report) {
 		stream := Consumer{Account: first.Account, Stream: first.Stream}
 		f := stream.finding(RefusedDevice)
 		f.Member = w.member
-		f.Cause = fmt.Sprintf("%s refuses a message of the MQTT client %s at %s (%s), so none of its later messages is acknowledged",
-			stream.title(), someOf(names), w.member, first.Reason)
+		what := "a message of the MQTT client " + names[0]
+		if len(names) > 1 {
+			what = "MQTT messages with the client IDs " + someOf(names) + " (a device without an ID gets a new one at each connection)"
+		}
+		f.Cause = fmt.Sprintf("%s has refused %s at %s within the last minute: %s", stream.title(), what, w.member, first.Reason)
 		f.Remedy = "raise that limit of the stream or remove messages from it, or make the client drop the message; " +
-			"this finding ends when the client gets an acknowledgement, or ten minutes after its last attempt"
+			"each refusal closes the connection, and a client with QoS 2 can then lose its other messages in flight, uncounted, " +
+			"unless it has a client ID and a persistent session; this finding ends at most a minute after the last refusal at " + w.member
 		add(f, s.Elapsed-first.For)
 	}
 }

@@ -68,7 +68,7 @@ func TestRulesAboutConsumers(t *testing.T) {
 		}, "", ""},
 		"a reader that its client has left behind": {time.Hour, func(at time.Duration, c *Consumer) {
 			ring(c, 1+2*seconds(at), 0)
-			c.Looks = true
+			c.Looks, c.Unacknowledged, c.MostDeliveries = true, 1, 9
 		}, "", ""},
 		"a long job, with a distant max_age": {time.Hour, func(at time.Duration, c *Consumer) {
 			ring(c, 5, 1)
@@ -96,6 +96,8 @@ func TestRulesAboutConsumers(t *testing.T) {
 		}, "[2m0s redelivering]", `consumer "c" of stream "S" redelivers the same messages, up to 21 times so far`},
 		"dead letters": {time.Hour, func(_ time.Duration, c *Consumer) { c.Account, c.DeadLetters = "A", 2 },
 			"[1m0s dead_letters]", `consumer "c" of stream "S" in account A has 2 dead letters`},
+		"dead letters that cannot be stored": {time.Hour, func(_ time.Duration, c *Consumer) { c.DeadLetters, c.WaitingLetters = 3, 3 },
+			"[1m0s dead_letters]", `consumer "c" of stream "S" has given up 3 messages that no stream has stored as a dead letter yet`},
 		"too slow for the ring": {2 * time.Hour, func(at time.Duration, c *Consumer) { ring(c, 2*seconds(at), seconds(at)) },
 			"[1h26m10s will_lose_messages]", `consumer "c" of stream "S" will lose unread messages to max_msgs in about 47 min`},
 		"an old burst that will expire first": {time.Hour, func(at time.Duration, c *Consumer) {
@@ -126,7 +128,7 @@ func TestRulesAboutConsumers(t *testing.T) {
 				{Cause: "max_deliver", Messages: 1, Delivered: 1, Sequences: []LossRange{{30, 30, 1}}},
 				{Cause: "purge", Messages: 5, Intended: true},
 			}
-		}, "[0s lost_messages]", `consumer "c" of stream "S" has lost 4 unacknowledged messages: 3 to max_age (sequence 2 within 1-9, 20), 1 to max_deliver (sequence 30)`},
+		}, "[0s lost_messages]", `consumer "c" of stream "S" has lost 4 unacknowledged messages: 3 to max_age (sequence 1-9 (2 of them), 20), 1 to max_deliver (sequence 30)`},
 		"a new consumer that never reads what it has lost": {time.Hour, func(at time.Duration, c *Consumer) { c.Missed = Missed{Count: 3, Ago: at} },
 			"[0s lost_messages]", ""},
 	} {

@@ -24,13 +24,33 @@ const shownOfKind = 5
 
 func (s *Status) describeFindings(b *strings.Builder) {
 	shown := findings.List{Findings: s.Findings}.Shortened(shownOfKind).Findings
+	more, ofKind := s.FindingCount()-len(shown), 0
 	for i, f := range shown {
 		fmt.Fprintf(b, "FINDING: %s (since %s UTC)\n", f.Cause, f.Since.UTC().Format(time.DateTime))
-		if i+1 == len(shown) || shown[i+1].Remedy != f.Remedy {
+		ofKind++
+		endsKind := i+1 == len(shown) || shown[i+1].Kind != f.Kind
+		if endsKind || shown[i+1].Remedy != f.Remedy {
 			fmt.Fprintf(b, "  → %s\n", f.Remedy)
 		}
+		if !endsKind {
+			continue
+		}
+		if hidden := s.FindingCounts[f.Kind] - ofKind; hidden > 0 {
+			describeHidden(b, f.Kind, hidden)
+			more -= hidden
+		}
+		ofKind = 0
 	}
-	if more := s.FindingCount() - len(shown); more > 0 {
+	if more > 0 {
 		fmt.Fprintf(b, "… and %s\n", counted(uint64(more), "more finding", "more findings"))
 	}
+}
+
+// describeHidden stands in for further findings of a kind, before any less urgent kind is shown.
+func describeHidden(b *strings.Builder, kind string, count int) {
+	fmt.Fprintf(b, "… and %s of the kind %s", counted(uint64(count), "more finding", "more findings"), kind)
+	if kind == findings.LostMessages || kind == findings.RefusedMessages {
+		b.WriteString(": `holdfast losses` lists the counts")
+	}
+	b.WriteString("\n")
 }

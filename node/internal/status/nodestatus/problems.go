@@ -68,6 +68,22 @@ func (s *Status) RepairProblems() (alarms, warnings []string) {
 	return alarms, warnings
 }
 
+// MirrorWarnings returns a warning for each of the worst mirrors that copies, but cannot keep all messages of its origin.
+func (s *Status) MirrorWarnings() (warnings []string) {
+	for _, source := range s.Sources.Worst {
+		if !source.Incomplete {
+			continue
+		}
+		kind := "stream"
+		name, isBucket := strings.CutPrefix(source.Stream, "KV_")
+		if isBucket {
+			kind = "bucket"
+		}
+		warnings = append(warnings, fmt.Sprintf("%s %q of account %s: %s", kind, name, source.Account, source.Stalled))
+	}
+	return warnings
+}
+
 // UpkeepWarnings returns the warnings for which a report to the fleet has fields of its own.
 func (s *Status) UpkeepWarnings(now time.Time) (warnings []string) {
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
@@ -88,8 +104,8 @@ func (s *Status) UpkeepWarnings(now time.Time) (warnings []string) {
 			warn("%s has other users or accounts than this node: give both the same nats.include, and reload them", m.Name)
 		}
 	}
-	if s.Sources.Stalled > 0 {
-		warn("%d of %d sources and mirrors cannot copy messages: check their origins, and the uplinks to them", s.Sources.Stalled, s.Sources.Count)
+	if stalled := s.Sources.Stalled - s.Sources.Incomplete; stalled > 0 {
+		warn("%d of %d sources and mirrors cannot copy messages: check their origins, and the uplinks to them", stalled, s.Sources.Count)
 	}
 	for _, c := range s.Certificates {
 		remedy := "renew it, and reload this node"

@@ -44,7 +44,9 @@ func (s *Status) describeUpkeep(b *strings.Builder, now time.Time) {
 			fmt.Fprintf(b, " at %q", source.API)
 		}
 		fmt.Fprintf(b, ": lag %d", source.Lag)
-		if source.Stalled != "" {
+		if source.Incomplete {
+			fmt.Fprintf(b, ", incomplete: %q", source.Stalled)
+		} else if source.Stalled != "" {
 			fmt.Fprintf(b, ", stalled: %q", source.Stalled)
 		}
 		b.WriteString("\n")

@@ -34,7 +34,9 @@ type SourcesStatus struct {
 	Count   int    `json:"count"`
 	Stalled int    `json:"stalled"`
 	MaxLag  uint64 `json:"max_lag"` // messages
-	// Worst has up to five of them: first the stalled, then those with the largest lag.
+	// Incomplete is the part of Stalled that does copy, but cannot keep all messages.
+	Incomplete int `json:"incomplete,omitempty"`
+	// Worst has up to five of them: first the stalled, then the incomplete, then those with the largest lag.
 	Worst []SourceStatus `json:"worst,omitempty"`
 }
 
@@ -64,7 +66,7 @@ func SumUpSources(list []SourceStatus) (sum SourcesStatus, listed []SourceStatus
 	for _, s := range list {
 		if last := len(listed) - 1; last >= 0 && byName(listed[last], s) == 0 {
 			listed[last].Lag += s.Lag
-			listed[last].Stalled = cmp.Or(listed[last].Stalled, s.Stalled)
+			listed[last].Stalled = cmp.Or(listed[last].Stalled, s.Stalled) // a mirror, which may be incomplete, has one origin
 		} else {
 			listed = append(listed, s)
 		}
@@ -72,8 +74,17 @@ func SumUpSources(list []SourceStatus) (sum SourcesStatus, listed []SourceStatus
 	stalls := func(s SourceStatus) int { return min(len(s.Stalled), 1) }
 	for _, s := range listed {
 		sum.Count, sum.Stalled, sum.MaxLag = sum.Count+1, sum.Stalled+stalls(s), max(sum.MaxLag, s.Lag)
+		if s.Incomplete {
+			sum.Incomplete++
+		}
 	}
-	slices.SortStableFunc(listed, func(a, b SourceStatus) int { return cmp.Or(stalls(b)-stalls(a), cmp.Compare(b.Lag, a.Lag)) })
+	urgency := func(s SourceStatus) int {
+		if s.Incomplete {
+			return 1
+		}
+		return 2 * stalls(s)
+	}
+	slices.SortStableFunc(listed, func(a, b SourceStatus) int { return cmp.Or(urgency(b)-urgency(a), cmp.Compare(b.Lag, a.Lag)) })
 	sum.Worst = listed[:min(len(listed), shownSources)]
 	return sum, listed[:min(len(listed), listedSources)]
 }

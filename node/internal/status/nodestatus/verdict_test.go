@@ -50,8 +50,28 @@ func TestFindingsAndFreeSpaceComeBeforeIdentifiers(t *testing.T) {
 	finding := Finding{Kind: "no_worker", Cause: "cause", Remedy: "remedy", Since: time.Unix(0, 0)}
 	s := &Status{Name: "n1", Serving: true, RoomBytes: 20 << 30, Findings: slices.Repeat([]Finding{finding}, 20), FindingCounts: map[string]int{"no_worker": 21}}
 	want := "Serving, with 21 findings\n" + strings.Repeat("FINDING: cause (since 1970-01-01 00:00:00 UTC)\n", shownOfKind) +
-		"  → remedy\n… and 16 more findings\nfree space: 20 GiB\n\nn1 of cluster"
+		"  → remedy\n… and 16 more findings of the kind no_worker\nfree space: 20 GiB\n\nn1 of cluster"
 	if got := s.String(); !strings.HasPrefix(got, want) {
 		t.Error(got)
+	}
+}
+
+func TestHiddenLossesAreNamedBeforeLessUrgentFindings(t *testing.T) {
+	s := &Status{
+		Findings:      append(slices.Repeat([]Finding{{Kind: "lost_messages"}}, 18), Finding{Kind: "no_worker", Cause: "idle"}),
+		FindingCounts: map[string]int{"lost_messages": 18, "no_worker": 1},
+	}
+	const want = "… and 13 more findings of the kind lost_messages: `holdfast losses` lists the counts\nFINDING: idle"
+	if got := s.String(); !strings.Contains(got, want) || strings.Count(got, "…") != 1 {
+		t.Error(got)
+	}
+}
+
+func TestAMirrorWithAShorterTTLHasOneWarningThatNamesItsBucket(t *testing.T) {
+	s := &Status{}
+	s.Sources, _ = SumUpSources([]SourceStatus{{Account: "APP", Stream: "KV_settings", Stalled: "the ttl", Incomplete: true}, {Stream: "M", Lag: 1}})
+	got := append(s.UpkeepWarnings(time.Now()), s.MirrorWarnings()...)
+	if want := []string{`bucket "settings" of account APP: the ttl`}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

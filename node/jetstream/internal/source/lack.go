@@ -16,11 +16,15 @@ import (
 func (p *pruner) compareCounts(origin *server.StreamInfo) {
 	lack := ""
 	own := p.stream.Config()
+	const remedy = "; give it the origin's limits, then delete it and create it again"
+	expiresSooner := sitelink.IsBucket(p.source.Name) && isLower(own.MaxAge, origin.Config.MaxAge)
 	switch count, unit := p.lacking(origin); {
+	case count > 0 && expiresSooner:
+		lack = fmt.Sprintf("the mirror lacks %d %s that its origin has, and has a shorter ttl of %v"+remedy, count, unit, own.MaxAge)
 	case count > 0:
-		lack = fmt.Sprintf("the mirror lacks %d %s that its origin has; give it the origin's limits, then delete it and create it again", count, unit)
-	case sitelink.IsBucket(p.source.Name) && isLower(own.MaxAge, origin.Config.MaxAge): // no count shows it until the next keys have expired
-		lack = fmt.Sprintf("the mirror's ttl of %v removes keys that its origin keeps; give it the origin's limits, then delete it and create it again", own.MaxAge)
+		lack = fmt.Sprintf("the mirror lacks %d %s that its origin has"+remedy, count, unit)
+	case expiresSooner: // no count shows it until the next keys have expired
+		lack = fmt.Sprintf("the mirror's ttl of %v removes keys that its origin keeps"+remedy, own.MaxAge)
 	}
 	if lack != "" && p.lack == "" {
 		p.set.Logger.Warn("a mirror cannot keep all messages of its origin", "stream", p.stream.Name(), "source", p.source.Name, "error", lack)

@@ -24,7 +24,7 @@ func (fs *Set) States(list []frontend.Source) []frontend.Source {
 		case f.pruner != nil && f.pruner.problem != nil:
 			state.Stalled = "deletes are not followed: " + f.pruner.problem.Error()
 		case f.pruner != nil:
-			state.Stalled = f.pruner.lack
+			state.Stalled, state.Incomplete = f.pruner.lack, f.pruner.lack != ""
 		}
 		list = append(list, state)
 	}

@@ -9,7 +9,8 @@ import (
 	"holdfast/protocol"
 )
 
-// Origin names the consumer that has given a dead letter up, and the subject under which the letter is stored.
+// Origin names the consumer that has given a dead letter up, and the subject under which the letter is stored. It is
+// zero if they are unknown.
 type Origin struct{ Stream, Consumer, Subject string }
 
 // Letters knows which of a stream's messages are dead letters, and whose. The zero value is empty.
@@ -18,6 +19,8 @@ type Letters struct {
 	// The other fields follow from runs. An Origin with only a Subject, or without one, has the sum over the rest.
 	counts map[Origin]uint64
 	total  uint64
+	// unknown is the part of total with a zero Origin. It is not in counts.
+	unknown uint64
 }
 
 // run is a range of sequences that were all letters of one origin. So many of them are still live.
@@ -26,7 +29,7 @@ type run struct {
 	origin            Origin
 }
 
-// Add notes that the stream's newest message is a letter.
+// Add notes that a message is a letter. It must be newer than all other letters.
 func (l *Letters) Add(seq uint64, from Origin) {
 	end := len(l.runs) - 1
 	if end >= 0 && l.runs[end].last+1 == seq && l.runs[end].origin == from {
@@ -60,6 +63,10 @@ func (l *Letters) Remove(seq uint64) bool {
 
 func (l *Letters) count(from Origin, delta int64) {
 	l.total += uint64(delta)
+	if from == (Origin{}) {
+		l.unknown += uint64(delta)
+		return
+	}
 	for _, key := range [...]Origin{{Stream: from.Stream, Consumer: from.Consumer}, {Subject: from.Subject}} {
 		ram.SetIn(&l.counts, key, l.counts[key]+uint64(delta))
 		if l.counts[key] == 0 {
@@ -68,8 +75,8 @@ func (l *Letters) count(from Origin, delta int64) {
 	}
 }
 
-// Total returns the number of all letters.
-func (l *Letters) Total() uint64 { return l.total }
+// WithOrigin returns the number of the letters whose origin is known.
+func (l *Letters) WithOrigin() uint64 { return l.total - l.unknown }
 
 // OfConsumer returns the number of a consumer's letters.
 func (l *Letters) OfConsumer(stream, consumer string) uint64 {

@@ -83,7 +83,7 @@ func siteReport(s *nodestatus.Status, covered []string, now time.Time) siterepor
 	r := sitereport.Report{
 		State: sitereport.State{
 			Store: s.Store, Serving: s.Serving, Leader: s.Leader, AlarmCount: len(s.Alarms), NoSpace: s.Shortage != "", NoMemory: s.MemoryShortage != "",
-			StalledSources: s.Sources.Stalled, ReloadFailed: s.ReloadFailed, RestartNeeded: len(s.RestartKeys) > 0,
+			StalledSources: s.Sources.Stalled - s.Sources.Incomplete, ReloadFailed: s.ReloadFailed, RestartNeeded: len(s.RestartKeys) > 0,
 			RecentRepair:   now.Sub(s.Repairs.Last) < health.RepairNotice,
 			AccountsDiffer: slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.AccountsDiffer }),
 		},
@@ -100,7 +100,7 @@ func siteReport(s *nodestatus.Status, covered []string, now time.Time) siterepor
 		facts.Members[i].Lag = 0 // it changes too often, and each new verdict costs a report
 	}
 	r.Verdict = health.Judge(facts).State
-	if worst := s.Sources.Worst; len(worst) > 0 && worst[0].Stalled != "" {
+	if worst := s.Sources.Worst; len(worst) > 0 && worst[0].Stalled != "" && !worst[0].Incomplete {
 		r.Stalled = fmt.Sprintf("%.64s from %.64s: %s", worst[0].Stream, worst[0].Origin, worst[0].Stalled)
 	}
 	for i := range s.Members {

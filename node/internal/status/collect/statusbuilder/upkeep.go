@@ -132,6 +132,7 @@ func (u *upkeep) describe(s *nodestatus.Status) {
 	if reload := u.reloads.Outcome(); reload != nil {
 		s.Reloads, s.ReloadFailed, s.RestartKeys = reload.Number, reload.Failed, reload.RestartKeys
 	}
+	s.Warnings = append(s.Warnings, s.MirrorWarnings()...)
 	u.warned = s.UpkeepWarnings(time.Now())
 	s.Warnings = append(s.Warnings, u.warned...)
 }

@@ -37,6 +37,7 @@ func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
 		MostDeliveries: vitals.MostDeliveries, DeadLetters: uint64(c.DeadLetters().Waiting) + c.StoredLetters(),
 		Deliveries: c.NextSeq() - 1, LastGiven: c.LastGiven(), LastAck: vitals.LastAck,
 	}
+	row.WaitingLetters = uint64(c.DeadLetters().Waiting)
 	switch {
 	case row.Looks:
 	case r.counted && !c.Direct():
