@@ -3,11 +3,11 @@ package config
 import (
 	"cmp"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"holdfast/internal/host/mounts"
 	"holdfast/internal/host/sitepath"
 )
 
@@ -89,7 +89,7 @@ func (c *Config) checkArchive() {
 		c.source.warn("archive.url", "the store is on a RAM disk, and a site does not return from archive.url by itself, so it starts empty after a power failure; "+
 			"also set archive.dir to a directory on a disk")
 	case a.Dir == "":
-	case isNested(a.Dir, c.Store) || (!c.ForOtherMachine() && isNested(followLinks(a.Dir), followLinks(c.Store))):
+	case isNested(a.Dir, c.Store) || (!c.ForOtherMachine() && isNested(mounts.Resolve(a.Dir), mounts.Resolve(c.Store))):
 		c.source.complain("archive.dir", "archive.dir = %q and store = %q: neither may be inside the other", a.Dir, c.Store)
 	case volatile(a.Dir):
 		c.source.warn("archive.dir", "archive.dir = %q is on a RAM disk, so a power failure takes it away; put it on a disk", a.Dir)
@@ -97,24 +97,3 @@ func (c *Config) checkArchive() {
 }
 
 func isNested(a, b string) bool { return sitepath.IsWithin(a, b) || sitepath.IsWithin(b, a) }
-
-// followLinks resolves the symbolic links of a path, also those whose targets do not exist yet.
-func followLinks(path string) string {
-	const maxLinks = 40
-	rest := ""
-	for links := 0; links < maxLinks && path != filepath.Dir(path); {
-		if resolved, err := filepath.EvalSymlinks(path); err == nil {
-			return filepath.Join(resolved, rest)
-		}
-		target, err := os.Readlink(path)
-		switch {
-		case err != nil:
-			path, rest = filepath.Dir(path), filepath.Join(filepath.Base(path), rest)
-		case filepath.IsAbs(target):
-			path, links = target, links+1
-		default:
-			path, links = filepath.Join(filepath.Dir(path), target), links+1
-		}
-	}
-	return filepath.Join(path, rest)
-}

@@ -28,7 +28,7 @@ func Check(dir string) error {
 	for _, m := range slices.Concat(inTable(), inUnits()) {
 		point := filepath.Clean(m.point)
 		holds := func(path string) bool { return strings.HasPrefix(path+"/", point+"/") }
-		if filepath.IsAbs(point) && (holds(dir) || holds(resolve(dir))) && !m.isThere() {
+		if filepath.IsAbs(point) && (holds(dir) || holds(Resolve(dir))) && !m.isThere() {
 			return fmt.Errorf("%s is not mounted; mount it, or remove it from %s if that disk is gone for good", point, m.file)
 		}
 	}
@@ -70,8 +70,8 @@ func inUnits() (all []mount) {
 	return all
 }
 
-// resolve follows the links in a path, also those that lead nowhere.
-func resolve(path string) string {
+// Resolve follows the links in a path, also those that lead nowhere.
+func Resolve(path string) string {
 	const maxLinks = 40
 	for rest, links := "", 0; links < maxLinks; {
 		if resolved, err := filepath.EvalSymlinks(path); err == nil || path == filepath.Dir(path) {
@@ -104,7 +104,7 @@ func IsMounted(dir string) bool {
 
 // Of returns the mount point of the file system that has an absolute path.
 func Of(path string) string {
-	path = resolve(path)
+	path = Resolve(path)
 	for !IsMounted(path) && path != filepath.Dir(path) {
 		path = filepath.Dir(path)
 	}
