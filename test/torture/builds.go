@@ -45,7 +45,7 @@ func (o *options) build(ctx context.Context, folder string) error {
 func (o *options) buildBoth(ctx context.Context, builds []string) error {
 	for i, program := range builds {
 		version := fmt.Sprintf("torture-%c", 'a'+i)
-		named := "-ldflags=-X main.version=" + version
+		named := "-ldflags=-w -X main.version=" + version
 		if i == 1 && o.previous != "" {
 			return servers.BuildRevision(ctx, o.previous, program, named)
 		}
