@@ -124,7 +124,11 @@ func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *se
 		return nil, apiErr
 	}
 	switch s := bs.Account.Stream(name); {
-	case s != nil && !s.YieldsToRestore(), slices.ContainsFunc(bs.restores, func(other *restore) bool { return other.name == name }):
+	case slices.ContainsFunc(bs.restores, func(other *restore) bool { return other.name == name }):
+		busy := *server.NewJSStreamNameExistRestoreFailedError() // the server shares the original
+		busy.Description += ": another restore of it is in progress; if its client has gone, try again in a minute"
+		return nil, &busy
+	case s != nil && !s.YieldsToRestore():
 		return nil, server.NewJSStreamNameExistRestoreFailedError()
 	case len(bs.restores) >= maxBackups:
 		return nil, server.NewJSStreamRestoreError(fmt.Errorf("%d other restores are in progress, try again later", maxBackups))
