@@ -37,6 +37,9 @@ func deleteKey(r *request) (any, error) {
 
 // writeKey stores a message as the next revision of the key in the path.
 func writeKey(r *request, m *nats.Msg) (*jetstream.PubAck, generation, error) {
+	if r.query("revision") != "" {
+		return nil, "", failf(http.StatusBadRequest, "only GET takes ?revision=; to change a key only at that revision, send it in the header If-Match")
+	}
 	bucket, key := r.name("bucket"), r.name("key")
 	if !bucketName.MatchString(bucket) {
 		return nil, "", jetstream.ErrInvalidBucketName

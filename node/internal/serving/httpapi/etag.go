@@ -64,8 +64,8 @@ func (g generation) revisionIn(tag string) (revision uint64, ok bool) {
 
 // queriedRevision returns the revision that the query names by its number or its tag, or 0 without one.
 func (g generation) queriedRevision(r *request) (uint64, error) {
-	text := r.query("revision")
-	if text == "" {
+	text := strings.Trim(strings.TrimPrefix(r.query("revision"), "W/"), `"`) // a proxy may have made the tag weak
+	if r.query("revision") == "" {
 		return 0, nil
 	}
 	if revision, _, ok := splitTag(text); !ok || revision == 0 {

@@ -186,9 +186,12 @@ func TestATagLeadsBackToItsRevision(t *testing.T) {
 			t.Errorf("with %q, the tag is %s", setting, tag)
 		}
 		c.expect(200, "PUT /v1/kv/b/k", "second", "If-Match", tag)
-		for _, revision := range []string{"1", tag, strings.Trim(tag, `"`)} {
+		for _, revision := range []string{"1", tag, "W/" + tag, strings.Trim(tag, `"`)} {
 			got := c.expect(200, "GET /v1/kv/b/k?revision="+url.QueryEscape(revision), "")
 			equal(t, "the revision "+revision, got.body+got.header.Get("ETag"), "first"+tag)
+		}
+		for _, method := range []string{"PUT", "DELETE"} {
+			contains(t, c.expect(400, method+" /v1/kv/b/k?revision=1", "").body, "If-Match")
 		}
 		for _, malformed := range []string{"0", "-1", "1-", "x"} {
 			c.expect(400, "GET /v1/kv/b/k?revision="+malformed, "")

@@ -1,6 +1,7 @@
 package monitorclient
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 
@@ -38,18 +39,29 @@ const previousLevel = protocol.MaxLevel - 1
 func fetchStatusFrom(monitor string, level int) (*nodestatus.Status, error) {
 	s, err := fetchStatus(monitor)
 	if err == nil && s.MaxLevel < level {
-		err = fmt.Errorf("the node at %s still runs an older release (%s); restart it with the new binary", monitor, s.Version)
+		err = cmp.Or(upgradeObstacle(s), fmt.Errorf("the node at %s still runs an older release (%s); restart it with the new binary", monitor, s.Version))
 	}
 	return s, err
 }
 
-// CheckUpgradePath returns an error if a node runs beside other members, and its release is older than the previous
-// one. This release could not take its place in a rolling restart. A node that does not respond gives no error.
+// CheckUpgradePath returns an error if a node is in a cluster with a release that is older than the previous one. This
+// release could not take its place in a rolling restart. A node that does not respond gives no error.
 func CheckUpgradePath(monitor string) error {
 	s, err := fetchStatus(monitor)
-	if err != nil || len(s.Members) < 2 || s.MaxLevel >= previousLevel {
+	if err != nil {
 		return nil
 	}
-	return fmt.Errorf("the running node has holdfast %q, but this release runs only beside the one before it; "+
-		"upgrade through each release in turn, or stop all members before you start this release", s.Version)
+	return upgradeObstacle(s)
+}
+
+func upgradeObstacle(s *nodestatus.Status) error {
+	for _, m := range s.Members {
+		isOwnTooOld := m.Name == s.Name && s.MaxLevel < previousLevel
+		isTooOld := m.MaxLevel > 0 && m.MaxLevel < previousLevel // an absent member has no level
+		if len(s.Members) > 1 && (isOwnTooOld || isTooOld) {
+			return fmt.Errorf("the member %q runs holdfast %q, but this release runs only beside the one before it; "+
+				"upgrade through each release in turn, or stop all members before you start this release", m.Name, m.Version)
+		}
+	}
+	return nil
 }
