@@ -32,7 +32,7 @@ type cluster struct {
 	programs []string // builds of the same target, one or two
 	nodes    []*node
 	network  *network // nil: on loopback
-	archives bool     // the nodes have an [archive], which the previous release does not know
+	archives bool     // the nodes have an [archive]
 
 	deaths noted[string] // processes that ended by themselves
 }

@@ -150,7 +150,7 @@ func (r *result) torment(ctx context.Context, t *tormentor) {
 		r.broken(comesBack, "not whole %v after the last fault: %v\n%s", t.cluster.patience(), err, t.cluster.logs(25))
 		_ = r.help(ctx, t.cluster) // what is still missing then, the checkers say
 	}
-	if r.mixed || ctx.Err() != nil { // release 0.3 repairs nothing
+	if ctx.Err() != nil {
 		return
 	}
 	if err := t.perform(ctx, act{faults: []fault{{kind: rotted}}, settles: true}); err != nil {
@@ -239,9 +239,7 @@ func (r *result) judge(ctx context.Context, c *cluster, l *load) error {
 		r.checkTwice(h)
 		r.checkOrder(h)
 		r.checkTruth(h)
-		if h != &l.singles || !r.mixed { // up to 0.3, a node refuses an ack with a status that these workers cannot see
-			r.checkAcks(h)
-		}
+		r.checkAcks(h)
 		r.checkDelivered(h)
 		r.acknowledged += h.acknowledged()
 	}

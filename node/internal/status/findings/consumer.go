@@ -143,10 +143,10 @@ func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
 		raise(MaxAckPending, t.full.began)
 	}
 	switch {
-	case !unattended || t.full.holds:
+	case !unattended || t.full.holds || c.Looks:
 	case c.SmallPull > 0:
 		raise(SmallPulls, t.unattended.began)
-	case !c.Looks:
+	default:
 		raise(NoWorker, t.unattended.began)
 	}
 	if t.failing.lasts(c.MostDeliveries >= repeatedDeliveries && !c.Looks, now, after) {

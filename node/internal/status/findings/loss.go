@@ -157,11 +157,12 @@ func (c *Consumer) lossRemedy(l *Loss) string {
 	case l.DeadLetters > 0:
 		return "send dead letters again or discard them sooner, or raise the stream's limits"
 	case c.Name == "" || c.Removed:
-		return "publish the messages again, and give the stream a consumer with a worker or raise its limits"
+		return "give the stream a consumer with a worker, which gets the messages that the stream still has; publish only the others again, and raise its limits if they removed them"
 	case l.Cause == "max_deliver" && c.ResetTo > 0:
 		subject := shell.Quote("$JS.API.CONSUMER.RESET." + c.Stream + "." + c.Name)
 		return fmt.Sprintf("look for errors in the workers' log; `nats request %s '{\"seq\":%d}'` resets the consumer, "+
 			"which then delivers these messages again with all later ones that the stream has; "+
+			"a later one that a limit removes before its second ack counts as lost; "+
 			"reset it only once, because a count from before the upgrade to 0.7 was finalized stays until you clear it", subject, c.ResetTo)
 	case l.Cause == "max_deliver":
 		return "look for errors in the workers' log, and give the consumer dead letters, which also takes the messages that the stream still has"

@@ -105,7 +105,7 @@ func (s *Status) UpkeepWarnings(now time.Time) (warnings []string) {
 		}
 	}
 	if stalled := s.Sources.Stalled - s.Sources.Incomplete; stalled > 0 {
-		warn("%d of %d sources and mirrors cannot copy messages: check their origins, and the uplinks to them", stalled, s.Sources.Count)
+		warn("%d of %d sources and mirrors cannot copy messages: check their origins, the uplinks to them, and whether a limit of the receiving stream refuses the messages", stalled, s.Sources.Count)
 	}
 	for _, c := range s.Certificates {
 		remedy := "renew it, and reload this node"
