@@ -147,6 +147,9 @@ func (i *importer) publish(t *target, line *Line) error {
 	if len(line.Header) > 0 {
 		m.Header, wrong = decodeHeader(line.Header)
 	}
+	if t.refill != nil && t.refill.hasCopied && t.follows(m) {
+		return i.findCopied(t, line, m)
+	}
 	if !t.takes(m, line.Copied) {
 		return nil
 	}

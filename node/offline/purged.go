@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +25,26 @@ type refill struct {
 	messages, bytes uint64            // that the stream holds
 	previous        map[string]uint64 // by subject: the contentHash of the export's last message that the stream has got
 	superseded      int
+	// hasCopied is false for a stream that has never had a message, so that its sources begin at their start.
+	hasCopied bool
+}
+
+// findCopied counts a message that a source or a mirror has brought. These keep their positions, so a removed one is missing.
+func (i *importer) findCopied(t *target, line *Line, m *nats.Msg) (err error) {
+	var stored *server.StoredMsg
+	if line.Sequence != 0 {
+		stored, err = i.get(t.name, server.JSApiMsgGetRequest{Seq: line.Sequence})
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("stream %s: read the stored messages: %w", line.Stream, err)
+	case stored != nil && t.matches(stored, m):
+		t.kept++
+	default:
+		t.lose("they were copied from another stream, and neither a source nor a mirror copies a message twice; to get those that the origin " +
+			"still has, create a new stream with the same sources or mirror; keep the export, which has them all")
+	}
+	return nil
 }
 
 // hasValues reports whether the last message of a subject replaces the earlier ones, as in a bucket.

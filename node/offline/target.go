@@ -30,10 +30,10 @@ type target struct {
 	refill    *refill // nil without Choice.Purged
 	begun     bool    // this import has published here, or has reached the start of an earlier one
 
-	stored, known, copied, missing int
-	why                            string              // the first of the missing ones is
-	ids                            map[uint64]struct{} // hashes of the message IDs that were published
-	totals                         map[string]*big.Int // of a counter's subjects, as acknowledged
+	stored, known, copied, kept, missing int
+	why                                  string              // the first of the missing ones is
+	ids                                  map[uint64]struct{} // hashes of the message IDs that were published
+	totals                               map[string]*big.Int // of a counter's subjects, as acknowledged
 }
 
 var hashSeed = maphash.MakeSeed()
@@ -69,7 +69,7 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 			t.final = config
 		}
 		if state := s.CachedInfo().State; i.choice.Purged {
-			t.refill = &refill{messages: state.Msgs, bytes: state.Bytes, previous: map[string]uint64{}}
+			t.refill = &refill{messages: state.Msgs, bytes: state.Bytes, previous: map[string]uint64{}, hasCopied: t.held.last > 0}
 		}
 		t.created = s.CachedInfo().Created
 		if err := i.loadRecord(t); err != nil {
@@ -170,11 +170,16 @@ func (i *importer) configure(action string, config *server.StreamConfig) (refuse
 	return changed.Error, err
 }
 
+// follows reports whether the stream gets such a message by copying it from another stream.
+func (t *target) follows(m *nats.Msg) bool {
+	return t.config.Mirror != nil || len(t.config.Sources) > 0 && m.Header.Get(server.JSStreamSource) != ""
+}
+
 // takes reports whether a message can be published to the stream as it is, and takes
 // note of one that cannot. copied: it comes again from another stream of the export.
 func (t *target) takes(m *nats.Msg, copied bool) bool {
 	c := &t.config
-	follows := c.Mirror != nil || len(c.Sources) > 0 && m.Header.Get(server.JSStreamSource) != ""
+	follows := t.follows(m)
 	matches := func(filter string) bool { return server.SubjectsCollide(filter, m.Subject) }
 	switch {
 	case t.absent != "":
@@ -295,8 +300,8 @@ func readTotal(data []byte) (*big.Int, error) {
 // String is what became of the stream's messages.
 func (t *target) String() string {
 	text := fmt.Sprintf("stream %s: %d messages imported", t.name, t.stored)
-	if t.held.same > 0 {
-		text += fmt.Sprintf(", %d already present", t.held.same)
+	if present := t.held.same + t.kept; present > 0 {
+		text += fmt.Sprintf(", %d already present", present)
 	}
 	if t.held.gone > 0 {
 		text += fmt.Sprintf(", %d were present and have been removed", t.held.gone)

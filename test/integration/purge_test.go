@@ -53,7 +53,7 @@ func TestAPurgeIsUndoneAsTheManualSays(t *testing.T) {
 	}
 	undo := func(s jetstream.Stream, moment time.Time, wantCode int) string {
 		t.Helper()
-		eventually(t, readyLimit, "the archive lags", follower.hasArchivedAll)
+		eventually(t, readyLimit, "the archive lags", func() error { return follower.hasArchivedUpTo(moment) })
 		script := strings.NewReplacer("sudo holdfast", program, "sudo ", "", "/var/lib/holdfast-archive", follower.path("archive"), "ORDERS", s.CachedInfo().Config.Name,
 			"2027-01-05T14:03:00Z", moment.Format(time.RFC3339Nano), "/etc/holdfast/holdfast.toml", follower.path("holdfast.toml")).Replace(recipe)
 		command := exec.Command("sh", "-ec", script)
@@ -123,6 +123,22 @@ func TestAPurgeIsUndoneAsTheManualSays(t *testing.T) {
 		check(t, "the stream with a higher limit", contents(ring), "4:a=4 5:a=1 6:a=2 7:a=3")
 	}
 
+	origin := create(jetstream.StreamConfig{Name: "ORIGIN"})
+	publish(origin, nil, "a=1", "a=2", "a=3")
+	source := &jetstream.StreamSource{Name: "ORIGIN"}
+	for _, config := range []jetstream.StreamConfig{{Name: "MIRROR", Mirror: source}, {Name: "SOURCED", Sources: []*jetstream.StreamSource{source}}} {
+		copies, err := c.js.CreateStream(c.ctx, config)
+		must(t, err)
+		c.awaitCount(config.Name, 3)
+		moment = publish(other, nil, "a=later than the copies")
+		must(t, copies.Purge(c.ctx, jetstream.WithPurgeKeep(1)))
+		wantWords(t, undo(copies, moment, 1), "1 already present, 2 MISSING: they were copied from another stream, and neither")
+		config.Name += "2" // the remedy
+		_, err = c.js.CreateStream(c.ctx, config)
+		must(t, err)
+		c.awaitCount(config.Name, 3)
+	}
+
 	// The messages are past their max_age before the recipe begins.
 	brief := create(jetstream.StreamConfig{Name: "BRIEF", MaxAge: 500 * time.Millisecond})
 	moment = publish(brief, nil, "a=1")
@@ -131,14 +147,23 @@ func TestAPurgeIsUndoneAsTheManualSays(t *testing.T) {
 	check(t, "the copy has a new timestamp", c.info(brief).State.LastTime.After(moment.Add(500*time.Millisecond)), true)
 }
 
-func (n *node) hasArchivedAll() error {
+func (n *node) hasArchivedAll() error { return n.hasArchivedUpTo(time.Time{}) }
+
+// hasArchivedUpTo also waits for a moment, because a status may be older than the last acknowledgement.
+func (n *node) hasArchivedUpTo(moment time.Time) error {
 	var status struct {
 		Commit   uint64
-		Archives []struct{ Index uint64 }
+		Archives []struct {
+			Index uint64
+			Time  time.Time
+		}
 	}
 	err := n.member().Get("/status", &status)
 	if err == nil && status.Archives[0].Index < status.Commit {
 		err = fmt.Errorf("it has %d of %d entries", status.Archives[0].Index, status.Commit)
+	}
+	if err == nil && status.Archives[0].Time.Before(moment) {
+		err = fmt.Errorf("it ends at %v, before %v", status.Archives[0].Time, moment)
 	}
 	return err
 }
