@@ -64,7 +64,7 @@ type label struct {
 	offset, logTime int64
 }
 
-// periods divides a chain's log. It finds each change of the offset by bisection, so it reads only two objects if the
+// periods divides a chain's log. It finds each change of the offset by bisection, so it reads only a few objects if the
 // clocks were never set. It does without the objects that it cannot read.
 func (r *Reader) periods(ctx context.Context, c *chain) ([]period, error) {
 	var labels []label
@@ -96,11 +96,13 @@ func (r *Reader) periods(ctx context.Context, c *chain) ([]period, error) {
 	return divide(c, slices.DeleteFunc(labels, func(l label) bool { return !l.known })), nil
 }
 
-// nextToRead returns the place of an end that is not known, or of the middle between two different offsets, or -1.
+// nextToRead returns the place of an unknown label at either end of a run of rising dates, or of the middle between two
+// different offsets, or -1. The ends of the log alone would hide clocks that were set wrong and then right again.
 func nextToRead(labels []label) int {
-	for _, end := range []int{0, len(labels) - 1} {
-		if len(labels) > 0 && !labels[end].known {
-			return end
+	beginsRun := func(i int) bool { return i == 0 || i == len(labels) || labels[i].Date < labels[i-1].Date }
+	for i := range labels {
+		if !labels[i].known && (beginsRun(i) || beginsRun(i+1)) {
+			return i
 		}
 	}
 	before := 0
