@@ -30,16 +30,21 @@ const day = 24 * time.Hour
 func TestADateRestoresAMomentThatHadIt(t *testing.T) {
 	type shown struct{ date, logTime int64 }
 	refusals := 0
-	for seed := range *seeds {
+	for seed := range 2 * *seeds {
 		w := newWorld(t, seed)
 		w.opt.Keep, w.smallDisk = 1000*time.Hour, seed%2 == 1
 		c := w.found("site", tempDir(t), nil)
 		c.publish(100)
 		c.settle()
 		var moments []shown
-		for range 80 {
+		returns := seed >= *seeds // the offset returns to exactly its first value
+		for step := range 80 {
 			switch n := w.random.IntN(20); {
-			case n < 2:
+			case returns && step%20 == 10 && c.offset == 0:
+				c.setClocks([]time.Duration{-30 * day, 20 * day}[w.random.IntN(2)])
+			case returns && step%20 == 10:
+				c.setClocks(-time.Duration(c.offset))
+			case n < 2 && !returns:
 				c.setClocks([]time.Duration{-30 * day, -5 * time.Minute, time.Hour, -time.Duration(c.offset)}[w.random.IntN(4)] + time.Duration(w.random.IntN(1e6)+1))
 			case n < 4:
 				c.remove(1, c.store.Last())
@@ -398,6 +403,30 @@ func TestEmptiedClusterNoticesItsPredecessor(t *testing.T) {
 		if unused := c.members[0].Status().Unused; (unused != 0) != (i == 2) {
 			t.Errorf("cluster %d finds writes up to %d", i, unused)
 		}
+	}
+}
+
+func TestUnusedWritesNameTheLineageThatHasLeftThem(t *testing.T) {
+	w := newWorld(t, 1)
+	work := func(c *cluster) {
+		c.publish(100)
+		c.settle()
+	}
+	old := w.found("site", tempDir(t), nil)
+	work(old)
+	moment := old.now()
+	work(old)
+	path := filepath.Join(tempDir(t), "store")
+	restored, err := w.read(w.bucket).Restore(t.Context(), Goal{Time: moment}, Destination{Directory: path, Owner: owner, Options: storeOptions, ResumeAt: w.now()})
+	must(t, err)
+	c := w.found("site", path, old.log[:restored.Index])
+	want := c.lineage.Epoch
+	for range 3 {
+		work(c)
+		if s := c.members[0].Status(); s.Unused == 0 || s.LeftInEpoch != want {
+			t.Errorf("epoch %d finds writes up to %d that epoch %d has left; want %d", c.lineage.Epoch, s.Unused, s.LeftInEpoch, want)
+		}
+		c.refound()
 	}
 }
 

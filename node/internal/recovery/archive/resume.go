@@ -127,8 +127,8 @@ func (t *task) resume(ctx context.Context, g goal) error {
 			return err
 		}
 	}
-	unused := l.unused(log, t.opt.Cluster, g.lineage)
-	t.update(func() { t.status.Unused = unused })
+	unused, leftIn := l.unused(log, t.opt, g.lineage)
+	t.update(func() { t.status.Unused, t.status.LeftInEpoch = unused, leftIn })
 	if t.opt.Shared {
 		l.chains = slices.DeleteFunc(l.chains, func(c *chain) bool { return c.history != fresh.history })
 	}
@@ -146,14 +146,27 @@ func (t *task) resume(ctx context.Context, g goal) error {
 	return nil
 }
 
-// unused returns Status.Unused for a log and its newest lineage.
-func (c *catalog) unused(log ownLog, cluster string, own protocol.Lineage) (date int64) {
+// unused returns Status.Unused and Status.LeftInEpoch for a log and its newest lineage.
+func (c *catalog) unused(log ownLog, opt Options, own protocol.Lineage) (date int64, leftIn uint64) {
 	for _, other := range c.chains {
-		if other.cluster() == cluster && other.lineage != own && other.end.Index > log.end(other.lineage) {
-			date = max(date, other.end.Date)
+		if other.cluster() != opt.Cluster || other.lineage == own || other.end.Index <= log.end(other.lineage) {
+			continue
+		}
+		epoch := own.Epoch
+		for _, next := range c.chains {
+			isLater := next.number > other.number
+			if opt.Shared && next.history != other.history { // each history has its own numbers there
+				isLater = next.begin > other.begin
+			}
+			if isLater && next.lineage != other.lineage && log.end(next.lineage) > 0 {
+				epoch = min(epoch, next.lineage.Epoch)
+			}
+		}
+		if epoch > leftIn || (epoch == leftIn && other.end.Date > date) {
+			date, leftIn = other.end.Date, epoch
 		}
 	}
-	return date
+	return date, leftIn
 }
 
 // currentLog returns a log with everything that was acknowledged before the call.

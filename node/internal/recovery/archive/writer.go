@@ -86,6 +86,8 @@ type Status struct {
 	Gap time.Time
 	// Unused is the date of the newest writes in the archive that have the cluster's name, and that its log lacks. It may be zero.
 	Unused int64
+	// LeftInEpoch is the epoch of the log's first lineage that has begun a chain after those writes.
+	LeftInEpoch uint64
 }
 
 // Writer keeps one archive up to date.

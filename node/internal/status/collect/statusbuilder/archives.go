@@ -128,23 +128,19 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 	}
 	if w.own != nil {
 		w.notices.noteGap(ownTarget, w.own.Status().Gap)
-		o.describeUnused(s, ownTarget, w.own.Status().Unused, foundings)
+		o.describeUnused(s, ownTarget, w.own.Status(), foundings)
 	}
 	if w.shared != nil {
 		w.notices.noteGap(sharedTarget, w.shared.Status().Gap)
-		o.describeUnused(s, sharedTarget, w.shared.Status().Unused, foundings)
+		o.describeUnused(s, sharedTarget, w.shared.Status(), foundings)
 	}
 	for i := range s.Archives {
 		if notice, known := w.notices.bySubject[s.Archives[i].Target]; known {
 			s.Archives[i].Gap = time.Unix(0, notice.Event).UTC()
 		}
 	}
-	if f, found := lastBlackout(foundings); found {
-		w.notices.note(blackoutSubject, int64(f.Attempt.ID))
-		if w.notices.bySubject[blackoutSubject].Shown < noticeTime {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("the cluster has returned from an archive after a blackout, and lacks any writes from %s until then; "+
-				"publish those again if you can; this warning ends when the cluster has served for a day", time.Unix(0, f.ArchiveDate).UTC().Format(time.RFC3339)))
-		}
+	if recent := w.notices.noteBlackouts(foundings); len(recent) > 0 {
+		s.Warnings = append(s.Warnings, blackoutWarning(recent))
 	}
 	if w.own != nil || o.member.Store().Level() >= feature.NoticesFile {
 		w.notices.save()
@@ -154,18 +150,32 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 // unusedPrefix and a target are the subject of the notice that the archive has writes which the cluster lacks.
 const unusedPrefix = "unused-"
 
-// describeUnused warns of writes that only an archive has. The date is archive.Status.Unused.
-func (o *Observer) describeUnused(s *nodestatus.Status, target string, date int64, foundings []protocol.Founding) {
-	if date > o.archives.notices.bySubject[unusedPrefix+target].Event {
-		o.archives.notices.note(unusedPrefix+target, date)
-	}
-	notice, known := o.archives.notices.bySubject[unusedPrefix+target]
-	if known && notice.Shown < noticeTime && !isChosen(foundings) {
+// describeUnused warns of writes that only an archive has.
+func (o *Observer) describeUnused(s *nodestatus.Status, target string, found archive.Status, foundings []protocol.Founding) {
+	if date, shows := o.archives.notices.noteUnused(target, found, foundings); shows {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("archive.%s has writes up to %s that a cluster of this name has made, and that this cluster lacks; "+
-			"`holdfast restore --archive %[3]s --list` shows their chain; to go back to them, stop all nodes, move their stores away, and run "+
+			"`holdfast restore --archive %[3]s --list` shows their chain; if `--check --chain CHAIN` names a corrupt object, the cluster may have "+
+			"fallen back to the time before it, and you must first put an intact copy of it back; to go back to those writes, stop all nodes, move their stores away, and run "+
 			"`holdfast restore --archive %[3]s --chain CHAIN`; this warning ends when the cluster has served for a day",
-			target, time.Unix(0, notice.Event).UTC().Format(time.RFC3339), shell.Path(o.placeOf(target))))
+			target, time.Unix(0, date).UTC().Format(time.RFC3339), shell.Path(o.placeOf(target))))
 	}
+}
+
+// noteUnused returns the date of the unused writes, and whether they still show. Writes that an operator has left with a
+// restore never show.
+func (n *notices) noteUnused(target string, found archive.Status, foundings []protocol.Founding) (date int64, shows bool) {
+	subject, isLeftOnPurpose := unusedPrefix+target, false
+	for i, f := range foundings {
+		isLeftOnPurpose = isLeftOnPurpose || (f.Attempt.Epoch >= found.LeftInEpoch && isChosen(foundings[:i+1]))
+	}
+	if !isLeftOnPurpose && found.Unused > n.bySubject[subject].Event {
+		n.note(subject, found.Unused)
+	}
+	if isChosen(foundings) {
+		delete(n.bySubject, subject)
+	}
+	notice, known := n.bySubject[subject]
+	return notice.Event, known && notice.Shown < noticeTime
 }
 
 // isChosen reports whether an operator has restored the cluster, and no later founding has lost writes.
@@ -187,18 +197,36 @@ func (o *Observer) placeOf(target string) string {
 	return dir
 }
 
-// lastBlackout returns the newest founding from an archive that may have lost writes. A later founding without a loss does
-// not end its warning, but a restore does.
-func lastBlackout(foundings []protocol.Founding) (protocol.Founding, bool) {
+// noteBlackouts returns the foundings from an archive whose loss has not shown for a day, newest first. A later founding
+// does not end the warning of a loss, but a restore does.
+func (n *notices) noteBlackouts(foundings []protocol.Founding) (recent []protocol.Founding) {
+	isOver := false // an earlier loss has shown at least as long as a later one
 	for _, f := range slices.Backward(foundings) {
-		if f.Voter.IsBackup() {
-			break
+		isOver = isOver || f.Voter.IsBackup()
+		if !f.FromArchive || f.Loss == (protocol.Loss{}) {
+			continue
 		}
-		if f.FromArchive && f.Loss != (protocol.Loss{}) {
-			return f, true
+		subject := fmt.Sprint(blackoutPrefix, uint64(f.Attempt.ID))
+		if isOver {
+			delete(n.bySubject, subject)
+			continue
+		}
+		n.note(subject, int64(f.Attempt.ID))
+		if isOver = n.bySubject[subject].Shown >= noticeTime; !isOver {
+			recent = append(recent, f)
 		}
 	}
-	return protocol.Founding{}, false
+	return recent
+}
+
+// blackoutWarning names the earliest loss of those that noteBlackouts returns.
+func blackoutWarning(recent []protocol.Founding) string {
+	text := fmt.Sprintf("the cluster has returned from an archive after a blackout, and lacks any writes from %s until then; ",
+		time.Unix(0, recent[len(recent)-1].ArchiveDate).UTC().Format(time.RFC3339))
+	if len(recent) > 1 {
+		text += fmt.Sprintf("that was the first of %d such losses, and the last began at %s; ", len(recent), time.Unix(0, recent[0].ArchiveDate).UTC().Format(time.RFC3339))
+	}
+	return text + "publish those again if you can; this warning ends when the cluster has served for a day"
 }
 
 // archiveFindings returns the archives that this member writes.

@@ -18,9 +18,9 @@ const (
 	noticeStep = time.Minute
 	// noticesFile is in archive.dir, which outlasts a RAM disk, or else in the store's directory.
 	noticesFile = "notices"
-	// blackoutSubject is the subject of the loss in a blackout. The other subjects are the targets of archives,
-	// with or without unusedPrefix.
-	blackoutSubject = "blackout"
+	// blackoutPrefix and the ID of a founding are the subject of the loss in a blackout. The other subjects are the
+	// targets of archives, with or without unusedPrefix.
+	blackoutPrefix = "blackout-"
 )
 
 // notices count for how long the newest loss of each subject has shown. The loop owns them. If the file and all
@@ -65,12 +65,11 @@ func (n *notices) noteGap(target string, gap time.Time) {
 	}
 }
 
-// merge keeps the higher count of one event. Of two gaps it keeps the later one. Only the log says which
-// blackout was the last.
+// merge keeps the higher count of one event. Of two gaps it keeps the later one.
 func (n *notices) merge(others map[string]peerreport.Notice) {
 	for subject, other := range others {
 		own, known := n.bySubject[subject]
-		isLater := subject != blackoutSubject && other.Event > own.Event
+		isLater := other.Event > own.Event
 		hasShownLonger := other.Event == own.Event && other.Shown > own.Shown
 		if !known || isLater || hasShownLonger {
 			n.bySubject[subject] = other

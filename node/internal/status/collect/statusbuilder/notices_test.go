@@ -2,10 +2,12 @@ package statusbuilder
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"holdfast/node/internal/recovery/archive"
 	"holdfast/protocol"
 )
 
@@ -14,8 +16,8 @@ func TestLossShowsForADayOfServingThroughRestarts(t *testing.T) {
 		path := filepath.Join(t.TempDir(), noticesFile)
 		for boot := range 4 {
 			n := newNotices(path)
-			n.note(blackoutSubject, 7)
-			if shown := n.bySubject[blackoutSubject].Shown; shown != time.Duration(boot)*8*time.Hour {
+			n.note(ownTarget, 7)
+			if shown := n.bySubject[ownTarget].Shown; shown != time.Duration(boot)*8*time.Hour {
 				t.Fatalf("at boot %d it has shown for %v", boot, shown)
 			}
 			n.pass(100*time.Hour, false)
@@ -52,9 +54,53 @@ func TestNextLeaderKnowsTheLastGapWhateverTheClocksSay(t *testing.T) {
 	}
 }
 
-func TestOrderlyRebootLeavesTheLossOfABlackout(t *testing.T) {
-	lossy := protocol.Founding{Index: 5, FromArchive: true, Loss: protocol.Loss{Held: "n1"}}
-	if f, _ := lastBlackout([]protocol.Founding{{Index: 1}, lossy, {Index: 9, FromArchive: true}}); f != lossy {
-		t.Errorf("the last blackout is %+v", f)
+func blackout(epoch uint64) protocol.Founding {
+	return protocol.Founding{Attempt: protocol.Attempt{Epoch: epoch, ID: protocol.AttemptID(epoch)}, FromArchive: true,
+		ArchiveDate: int64(epoch) * int64(time.Hour), Loss: protocol.Loss{Held: "n1"}}
+}
+
+func TestWarningNamesTheEarliestLossThatHasNotShownForADay(t *testing.T) {
+	n, foundings := newNotices(""), []protocol.Founding{{Index: 1}}
+	for _, step := range []struct {
+		uptime   time.Duration
+		founding protocol.Founding
+		want     string
+	}{
+		{0, blackout(2), "from 1970-01-01T02:00:00Z"},
+		{time.Hour, protocol.Founding{FromArchive: true}, "from 1970-01-01T02:00:00Z"}, // an orderly reboot
+		{10 * time.Hour, blackout(4), "from 1970-01-01T02:00:00Z"},
+		{24 * time.Hour, protocol.Founding{}, "from 1970-01-01T04:00:00Z"},
+		{34 * time.Hour, protocol.Founding{}, ""},
+	} {
+		n.pass(step.uptime, true)
+		foundings = append(foundings, step.founding)
+		got := ""
+		if recent := n.noteBlackouts(foundings); len(recent) > 0 {
+			got = blackoutWarning(recent)
+		}
+		if !strings.Contains(got, step.want) || (got == "") != (step.want == "") {
+			t.Errorf("after %v the warning is %q; want %q", step.uptime, got, step.want)
+		}
+	}
+	if len(n.bySubject) != 1 {
+		t.Errorf("the notices are %v", n.bySubject)
+	}
+}
+
+func TestWritesThatARestoreHasLeftNeverShow(t *testing.T) {
+	restore := protocol.Founding{Attempt: protocol.Attempt{Epoch: 3}, Voter: protocol.Voter{Name: "a backup"}}
+	n, foundings := newNotices(""), []protocol.Founding{blackout(2), restore, blackout(4), blackout(5)}
+	for i, step := range []struct {
+		found archive.Status
+		shows bool
+	}{
+		{archive.Status{Unused: 100, LeftInEpoch: 2}, true},
+		{archive.Status{Unused: 200, LeftInEpoch: 3}, false},
+		{archive.Status{Unused: 200, LeftInEpoch: 3}, false},
+		{archive.Status{Unused: 50, LeftInEpoch: 5}, true}, // a new loss, under an earlier date
+	} {
+		if _, shows := n.noteUnused(ownTarget, step.found, foundings[:i+1]); shows != step.shows {
+			t.Errorf("after founding %d, shows is %t", i+1, shows)
+		}
 	}
 }
