@@ -248,11 +248,11 @@ func TestCompetingReasonsDoNotBounceTheLead(t *testing.T) {
 			n1.uplinks = 1
 		}, leader: "n2"},
 		"an old member with more uplinks": {old: true, impair: func(_ *world, _, n2, _ *host) { n2.uplinks = 1 }, leader: "n2"},
-		"an old member would hand back": {old: true, impair: func(w *world, n1, _, little *host) {
+		"space outranks uplinks beside an old member": {old: true, impair: func(w *world, n1, _, little *host) {
 			little.tight = true
 			w.runUntil(w.now+second, nil)
 			n1.tight, n1.uplinks = true, 1
-		}, leader: "n1"},
+		}, leader: "n2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			defer reportViolation(t)

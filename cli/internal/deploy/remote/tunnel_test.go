@@ -56,7 +56,7 @@ func TestFilesThatALostConnectionHasDeletedAreUploadedAgain(t *testing.T) {
 case $* in *ControlMaster=yes*) rm -rf $dir/deploy && printf 'holdfast-deploy\nlocked\n' && exec cat >/dev/null ;; esac
 read -r n
 request=$(dd bs=1 count=$n 2>/dev/null | sed "2s|.*|. $dir/machine.sh|")
-step=$(printf '%s\n' "$request" | sed -n 5p | grep -owE 'check|forecast|arm|install_files')
+step=$(printf '%s\n' "$request" | sed -n 4p | grep -owE 'check|forecast|arm|install_files')
 if [ -n "$step" ] && mkdir $dir/cut-$step 2>/dev/null; then exit 255; fi
 eval "$request"`)
 	cuts := 0
