@@ -25,7 +25,7 @@ func jetStreamComponent(external []string, parts ...string) layer {
 // frontendLayers are the client protocols and what they share.
 var frontendLayers = map[string]layer{
 	"node/internal/serving/reserved": {pure: true},
-	serving + "rights":               {pure: true, imports: []string{"internal/consumerfilter", "internal/feature", "internal/header", "node/machine"}, external: []string{natsSchema}},
+	serving + "rights":               {pure: true, imports: []string{"internal/feature", "internal/header", "node/machine"}, external: []string{natsSchema}},
 	"internal/sites/line":            {pure: true, imports: []string{"internal/heap"}},
 	"node/internal/serving/frontend": {pure: true, imports: []string{"internal/sites/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
 

@@ -3,12 +3,10 @@ package rights
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/consumerfilter"
 	"holdfast/node/machine"
 )
 
@@ -117,33 +115,8 @@ func (t Table) checkRelay(s *machine.Stream, config *server.ConsumerConfig) erro
 	case !owner.publishes(config.DeliverSubject):
 		return owner.refuse("have messages stored on %q; add that subject to the user's publish", config.DeliverSubject)
 	default:
-		return cmp.Or(owner.checkReceive(s, config), owner.checkRelayedSubjects(s, config))
+		return owner.checkReceive(s, config)
 	}
-}
-
-// checkRelayedSubjects keeps a user from writing to other subjects of the stream that stores its deliveries. That stream
-// stores a delivery under the message's first subject, and not under the deliver subject.
-func (u *User) checkRelayedSubjects(s *machine.Stream, config *server.ConsumerConfig) error {
-	target := s.Account().Match([]byte(config.DeliverSubject))
-	if target == nil {
-		return nil
-	}
-	source, filters := s.Config(), consumerfilter.Of(config)
-	held := source.Subjects
-	if source.Mirror != nil || len(source.Sources) > 0 || source.SubjectTransform != nil {
-		held = []string{">"}
-	}
-	if len(filters) == 0 {
-		filters = held
-	}
-	for _, subject := range target.Config().Subjects {
-		collides := func(other string) bool { return server.SubjectsCollide(subject, other) }
-		isForeign := func(filter string) bool { return collides(filter) && !u.publishes(filter) }
-		if !u.publishes(subject) && slices.ContainsFunc(held, collides) && slices.ContainsFunc(filters, isForeign) {
-			return u.refuse("have messages stored on %q; narrow the consumer's filter, or add that subject to the user's publish", subject)
-		}
-	}
-	return nil
 }
 
 // NextOwner returns the owner of a consumer after a request has given it a configuration, or "". The caller is nil unless it is
