@@ -18,6 +18,7 @@ func TestTheManualGivesEachMemberOfASiteItsKeys(t *testing.T) {
 	t.Parallel()
 	tier.Program(t, "openssl")
 	s := newSecureSite(t, 3)
+	//lint:ignore SA1019 sites have such keys
 	recipient := sure(age.GenerateX25519Identity()).Recipient().String()
 	blocks := recipes("encryption.md", "sh")
 	follow := func(key string) {

@@ -104,6 +104,7 @@ func startProduct(t *testing.T) *product {
 	p.write("other-member.toml", fmt.Sprintf("name = \"n2\"\nstore = \"stopped\"\nnats.listen = %q\nmonitor.listen = %[1]q\n", "127.0.0.1:0"))
 	p.write("nats.conf", "max_payload: 1MB\n")
 	p.write("secret", rand.Text())
+	//lint:ignore SA1019 sites have such keys
 	p.write("recipients", must(age.GenerateX25519Identity()).Recipient().String())
 	public, private, _ := ed25519.GenerateKey(nil)
 	template := &x509.Certificate{DNSNames: []string{"n1"}, NotBefore: time.Now(), NotAfter: time.Now().AddDate(1, 0, 0), IsCA: true, BasicConstraintsValid: true}

@@ -36,6 +36,7 @@ func TestBackupDirectoryAcrossMembersAndARestore(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
 	const messages, size = 8, 100 << 10
+	//lint:ignore SA1019 sites have such keys
 	identity, err := age.GenerateX25519Identity()
 	must(t, err)
 	dir, key, recipient := filepath.Join(t.TempDir(), "backups"), filepath.Join(t.TempDir(), "key"), "--recipient="+identity.Recipient().String()
@@ -117,6 +118,7 @@ func TestBackupDirectoryOnAFullDisk(t *testing.T) {
 	command := exec.CommandContext(t.Context(), "unshare", "-r", "-m", "sh", "-exc", script, program)
 	command.Env = append(os.Environ(), "DIR="+t.TempDir(), "MONITOR="+n.monitorAddress())
 	for range 2 {
+		//lint:ignore SA1019 sites have such keys
 		identity, err := age.GenerateX25519Identity()
 		must(t, err)
 		command.Args = append(command.Args, identity.Recipient().String())

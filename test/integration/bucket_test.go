@@ -98,6 +98,7 @@ func TestASiteReturnsFromItsBucket(t *testing.T) {
 	_, policy, _ := strings.Cut(textOf(t, "../../docs/operate/backup.md"), "```json\n")
 	policy, _, _ = strings.Cut(policy, "```")
 	wantWords(t, policy, "s3:PutObject") // an empty policy would give all rights
+	//lint:ignore SA1019 sites have such keys
 	identity, err := age.GenerateX25519Identity()
 	must(t, err)
 	file := func(name, text string) string {

@@ -334,6 +334,7 @@ func TestEncryptedBackup(t *testing.T) {
 	storeMarkers(newClient(t, c.startFormed(t)))
 	var recipients []string
 	for _, name := range []string{"identity", "other"} {
+		//lint:ignore SA1019 sites have such keys
 		identity, err := age.GenerateX25519Identity()
 		do(t, err)
 		write(t, n.path(name), identity.String()+"\n")

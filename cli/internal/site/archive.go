@@ -106,6 +106,7 @@ func (s *storage) readBucket() error {
 func (s *storage) chooseRecipients() error {
 	recipients := strings.Join(s.Bucket.Recipients, "\n")
 	if len(s.Bucket.Recipients) == 0 {
+		//lint:ignore SA1019 released sites have X25519 keys, and every version of age reads them
 		identity, err := age.GenerateX25519Identity()
 		if err != nil {
 			return err
@@ -113,6 +114,7 @@ func (s *storage) chooseRecipients() error {
 		recipients = identity.Recipient().String()
 		s.identity = fmt.Appendf(nil, "# public key: %s\n%s\n", recipients, identity)
 	}
+	//lint:ignore SA1019 released sites have X25519 keys, and every version of age reads them
 	if _, err := age.ParseRecipients(strings.NewReader(recipients)); err != nil { // the error may quote a secret key
 		return errors.New("--recipient must be a public key of age-keygen, which begins with age1")
 	}

@@ -64,6 +64,7 @@ func ParseRecipients(keys []string, path string) (all Recipients, err error) {
 				return fmt.Errorf("%s has the key %s..., which is for a plugin of age; %s", source, prefix, remedy)
 			}
 		}
+		//lint:ignore SA1019 released sites have X25519 keys, and every version of age reads them
 		parsed, err := age.ParseRecipients(strings.NewReader(text))
 		if err != nil {
 			return fmt.Errorf("%s: %w; a recipient is a public key of age-keygen, and begins with age1", source, err)
