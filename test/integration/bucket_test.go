@@ -155,7 +155,8 @@ func TestASiteReturnsFromItsBucket(t *testing.T) {
 	server.Start()
 	leader = old.waitFormed(t)
 	leader.awaitArchived(t)
-	awaitNames(t, server, "a later base", publish, func(names string) bool { return strings.Contains(names, "/base-") })
+	// prune counts at most half of its keep between two bases, so it spares the newest three.
+	awaitNames(t, server, "three later bases", publish, func(names string) bool { return strings.Count(names, "/base-") >= 3 })
 	publish()
 	leader.awaitArchived(t)
 	for _, n := range old.nodes {
