@@ -64,8 +64,9 @@
 //	deadletter                     the reasons and totals of a consumer's dead letters
 //	schedules, sources, fastbatch  message schedules, positions of sources, fast-ingest batches
 //	outbox                         the notices of messages that events call for
-//	losses                         the record of the messages that were declared lost
-//	consumerloss                      the messages that a consumer has lost, by cause
+//	declaredloss                   the record of the messages that were declared lost
+//	consumerloss                   the messages that a consumer has lost, by cause
+//	ledger                         the refusals of a stream, and the losses that no present consumer has
 //	streaming                      the clients, channels and subscriptions of NATS Streaming
 //	checkpoint                     the keys and values of the durable state
 //	workbudget                     the bounds on the work of one entry
