@@ -126,14 +126,16 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 		s.Warnings = append(s.Warnings, "all stores are on RAM disks, and no member has a working archive on a disk, so "+result+
 			"; set archive.dir to a directory on a disk, or repair the archive")
 	}
-	if w.own != nil {
-		w.notices.noteGap(ownTarget, w.own.Status().Gap)
-		o.describeUnused(s, ownTarget, w.own.Status(), foundings)
+	note := func(target string, writer *archive.Writer) {
+		if writer == nil {
+			return
+		}
+		found := writer.Status()
+		w.notices.noteGap(target, found.Gap)
+		o.describeUnused(s, target, found, foundings)
 	}
-	if w.shared != nil {
-		w.notices.noteGap(sharedTarget, w.shared.Status().Gap)
-		o.describeUnused(s, sharedTarget, w.shared.Status(), foundings)
-	}
+	note(ownTarget, w.own)
+	note(sharedTarget, w.shared)
 	for i := range s.Archives {
 		if notice, known := w.notices.bySubject[s.Archives[i].Target]; known {
 			s.Archives[i].Gap = time.Unix(0, notice.Event).UTC()
