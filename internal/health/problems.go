@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -22,16 +23,20 @@ type Problem struct {
 	Remedy   string   `json:"remedy,omitempty"` // "" if Text has it
 }
 
-// The kinds of alarms and warnings that have a name. Findings have the kinds of FindingKinds.
-const (
-	NoSpace    = "no_space"
-	NoMemory   = "no_memory"
-	LowSpace   = "low_space"
-	Disk       = "disk"
-	Source     = "source"
-	Quarantine = "quarantine"
-	Other      = "other"
-)
+// Problems returns a problem for each text that is not "".
+func Problems(severity Severity, kind string, texts ...string) (all []Problem) {
+	for _, text := range texts {
+		if text != "" {
+			all = append(all, Problem{Severity: severity, Kind: kind, Text: text})
+		}
+	}
+	return all
+}
+
+// Warn returns a warning with a formatted text.
+func Warn(kind, format string, args ...any) Problem {
+	return Problem{Severity: Warning, Kind: kind, Text: fmt.Sprintf(format, args...)}
+}
 
 // Sentence returns the text with its remedy.
 func (p Problem) Sentence() string {
@@ -53,19 +58,9 @@ func (p Problem) String() string {
 	return label + ": " + p.Sentence()
 }
 
-// Alarms returns the problems for the fields of these names in a status.
+// Alarms returns the problems for the fields of these names in a status of release 0.6, which has no kinds.
 func Alarms(alarms []string, shortage, memoryShortage string) []Problem {
-	all := []Problem{}
-	for _, text := range alarms {
-		all = append(all, Problem{Severity: Alarm, Kind: Other, Text: text})
-	}
-	if shortage != "" {
-		all = append(all, Problem{Severity: Alarm, Kind: NoSpace, Text: shortage})
-	}
-	if memoryShortage != "" {
-		all = append(all, Problem{Severity: Alarm, Kind: NoMemory, Text: memoryShortage})
-	}
-	return all
+	return slices.Concat(Problems(Alarm, Other, alarms...), Problems(Alarm, NoSpace, shortage), Problems(Alarm, NoMemory, memoryShortage))
 }
 
 // These are all thresholds of the status, `fleet` and `deploy`, with TolerableLag.
@@ -92,12 +87,9 @@ type Figures struct {
 	RepairedEntries       int64
 }
 
-// LowSpace reports whether less than a tenth of the store's space is free.
-func (f Figures) LowSpace() bool { return 9*f.FreeBytes < f.StoreBytes }
-
 // Problems returns the warnings that follow from the figures.
 func (f Figures) Problems() (all []Problem) {
-	if f.LowSpace() && !f.NoSpace {
+	if 9*f.FreeBytes < f.StoreBytes && !f.NoSpace {
 		all = append(all, Problem{Warning, LowSpace, "less than 10 % of the store's space is free",
 			"limit or purge streams, add disk space, or raise store_limit_mb if it is set"})
 	}
@@ -110,38 +102,4 @@ func (f Figures) Problems() (all []Problem) {
 			"wait until it has caught up, or give it a faster line"})
 	}
 	return all
-}
-
-// FindingKind is a kind of finding, with a title that names nothing.
-type FindingKind struct{ Name, Title string }
-
-// FindingKinds has the most urgent kind first.
-var FindingKinds = []FindingKind{
-	{"lost_messages", "a consumer has lost messages"},
-	{"refused_messages", "a stream has refused messages"},
-	{"refused_device", "a refused message holds an MQTT client up"},
-	{"will_lose_messages", "a consumer will lose unread messages"},
-	{"disk_filling", "a disk will be full soon"},
-	{"memory_filling", "the memory budget will be full soon"},
-	{"max_ack_pending", "a consumer is stuck at its max_ack_pending"},
-	{"small_pulls", "a message exceeds the max_bytes of a worker's pulls"},
-	{"no_worker", "a consumer has a backlog and no worker"},
-	{"redelivering", "a consumer redelivers the same messages"},
-	{"dead_letters", "a consumer has dead letters"},
-	{"refused_inbox", "clients get no responses, because of their inbox prefix"},
-	{"site_limit", "a site has reached its max_bytes_per_day"},
-	{"stopped_mirror", "a mirror has stopped"},
-	{"archive_behind", "an archive lacks recent changes"},
-	{"failed_backup", "a nightly backup has failed, or has never run"},
-	{"old_backup", "the last backup is old"},
-}
-
-// TitleOf returns the title of a kind of finding, or "" for a kind of a later release.
-func TitleOf(kind string) string {
-	for _, k := range FindingKinds {
-		if k.Name == kind {
-			return k.Title
-		}
-	}
-	return ""
 }

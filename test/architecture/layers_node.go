@@ -30,7 +30,7 @@ var nodeLayers = map[string]layer{
 
 	embedding + "permit": {imports: []string{"internal/sites/sitelink", "node/config", serving + "rights"}},
 	embedding + "natsembed": {imports: []string{
-		"internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
+		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		"internal/sites/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 	}},
 	embedding + "natsprivate": {},
@@ -53,7 +53,7 @@ var nodeLayers = map[string]layer{
 		"internal/health", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", embedding + "natsembed", status + "collect/peerreport",
 		recovery + "archive", status + "collect/streamstats", status + "collect/workmeter", status + "monitor", status + "monitor/metrics",
 		status + "monitor/statuspage", status + "nodestatus", process + "certs", process + "host", process + "peering",
-		process + "reload", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
+		process + "reload", serving + "definition", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
 		serving + "streamcheck", status + "findings",
 	}},
 	status + "collect/streamstats": {imports: []string{"internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},

@@ -20,7 +20,7 @@ func (s *Site) takeFindings(best *sitereport.Report, current []*entry) {
 	for _, f := range list {
 		kind, title := f.Kind, health.TitleOf(f.Kind)
 		if title == "" { // a site chooses the kinds in its reports, so only the known ones may become labels
-			kind, title = "other", "a finding of the kind "+f.Kind
+			kind, title = health.Other, "a finding of the kind "+f.Kind
 		}
 		text := cmp.Or(f.Cause, title)
 		if f.Count > 1 {

@@ -14,7 +14,7 @@ import (
 // Problem is one thing that is wrong at a site.
 type Problem struct {
 	Severity Health `json:"severity"`
-	Kind     string `json:"kind"` // a constant of this package, so it is safe as a label
+	Kind     string `json:"kind"` // a constant of the program, so it is safe as a label
 	Text     string `json:"text"`
 }
 
@@ -36,55 +36,32 @@ func (s *Site) add(severity Health, kind, format string, args ...any) {
 	}
 }
 
+// take adds a problem of the site's own list. It leaves out the remedy, which is for somebody at the site.
+func (s *Site) take(p health.Problem) {
+	severity := Warning
+	if p.Severity == health.Alarm {
+		severity = Alarm
+	}
+	s.add(severity, p.Kind, "%s", p.Text)
+}
+
 // findProblems takes the problems of the whole site from the best report, and those of one member from its own.
 func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time.Time, maxBackupAge time.Duration) {
 	if !best.Serving {
 		s.add(Down, "not_serving", "not serving: %s", cmp.Or(best.Waiting, "the site gives no reason"))
 	}
-	seen := map[string]bool{} // members often have the same texts
-	quote := func(severity Health, kind, member string, texts []string, count int) {
-		for _, text := range texts {
-			if !seen[text] {
-				seen[text] = true
-				s.add(severity, kind, "%s: %s", member, text)
-			}
-		}
-		if count > len(texts) {
-			s.add(severity, kind, "%s: and %d more in its status", member, count-len(texts))
-		}
-	}
-	for _, e := range current {
-		quote(Alarm, "alarm", e.member, e.report.Alarms, e.report.AlarmCount)
-		quote(Warning, "other", e.member, e.report.Warnings, e.report.WarningCount)
-		if best.Serving && e.report.Waiting != "" {
-			s.add(Warning, "member", "%s: %s", e.member, e.report.Waiting)
-		}
-	}
-	s.findMemberProblems(current, asOf)
-	s.judgeFigures(current)
+	s.takeOwnProblems(best, current, asOf)
 	s.takeFindings(best, current)
 	for _, m := range best.Members {
-		switch trouble := m.Facts().Trouble(); {
-		case m.Connected && m.UplinksDown > 0:
-			s.add(Warning, "uplink", "%s has an uplink that is down", m.Name)
-		case trouble != "" && (best.Serving || !m.Connected):
+		if trouble := m.Facts().Trouble(); trouble != "" && (best.Serving || !m.Connected) {
 			s.add(Warning, "member", "%s %s", m.Name, trouble)
 		}
 	}
-	if s.MemberLag > health.TolerableLag {
+	if (health.Member{Connected: true, Lag: uint64(s.MemberLag)}).Lags() {
 		s.add(Warning, "member", "a member is %d log entries behind", s.MemberLag)
 	}
-	if best.StalledSources > 0 {
-		s.add(Warning, "source", "sources or mirrors that cannot copy messages: %d", best.StalledSources)
-	}
-	if best.Stalled != "" {
-		s.add(Warning, "source", "%s", best.Stalled)
-	}
-	for _, p := range (health.Figures{SourceLag: s.SourceLag}).Problems() {
-		s.add(Warning, p.Kind, "%s", p.Text)
-	}
-	if best.AccountsDiffer {
-		s.add(Warning, "accounts", "the members have different users or accounts")
+	for _, p := range best.SiteProblems() {
+		s.take(p)
 	}
 	if len(s.Versions) > 1 {
 		s.add(Warning, "versions", "the members run different versions")
@@ -92,13 +69,42 @@ func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time
 	if age := s.BackupAgeSeconds; age != nil && maxBackupAge > 0 && *age > seconds(maxBackupAge) {
 		s.add(Warning, "backup", "the last backup is %s old", formatSeconds(*age))
 	}
-	if left := s.CertificateSeconds; left != nil && *left <= 0 {
-		s.add(Alarm, "certificate", "a certificate expired %s ago", formatSeconds(-*left))
-	} else if left != nil && *left < seconds(health.ExpiryNotice) {
-		s.add(Warning, "certificate", "a certificate expires in %s", formatSeconds(*left))
+	if left := s.CertificateSeconds; left != nil {
+		p, isDue := sitereport.CertificateProblem("a certificate", time.Duration(*left)*time.Second)
+		if *left <= 0 { // the site itself only warns, because an alarm would stop the deployment of a new certificate
+			p.Severity = health.Alarm
+		}
+		if isDue {
+			s.take(p)
+		}
 	}
 	for _, e := range current {
 		s.takeVerdict(e)
+	}
+}
+
+// takeOwnProblems adds each problem of the members once, with the names of those that have it.
+func (s *Site) takeOwnProblems(best *sitereport.Report, current []*entry, asOf time.Time) {
+	var found []health.Problem
+	members := map[health.Problem][]string{}
+	for _, e := range current {
+		own := e.report.OwnProblems()
+		if !asOf.After(e.sharedUntil) {
+			own = append(own, health.Problems(health.Alarm, health.SharedName, "several sites report under this name; give each its own fleet.site")...)
+		}
+		if best.Serving {
+			own = append(own, health.Problems(health.Warning, "member", e.report.Waiting)...)
+		}
+		for _, p := range own {
+			if members[p] == nil {
+				found = append(found, p)
+			}
+			members[p] = append(members[p], e.member)
+		}
+	}
+	for _, p := range found {
+		p.Text = strings.Join(members[p], ", ") + ": " + p.Text
+		s.take(p)
 	}
 }
 
@@ -111,48 +117,6 @@ func (s *Site) takeVerdict(e *entry) {
 	}
 	explains := func(p Problem) bool { return p.Severity != Silent && p.order() <= slices.Index(healths, severity) }
 	if verdict != health.Healthy && !slices.ContainsFunc(s.Problems, explains) {
-		s.add(severity, "other", "%s: its verdict is %q; run `holdfast status` there", e.member, verdict)
-	}
-}
-
-// judgeFigures adds the problems that the members' own statuses derive from the same figures.
-func (s *Site) judgeFigures(current []*entry) {
-	var found []health.Problem
-	members := map[health.Problem][]string{}
-	for _, e := range current {
-		for _, p := range e.report.Figures().Problems() {
-			if members[p] == nil {
-				found = append(found, p)
-			}
-			members[p] = append(members[p], e.member)
-		}
-	}
-	for _, p := range found {
-		s.add(Warning, p.Kind, "%s: %s", strings.Join(members[p], ", "), p.Text)
-	}
-}
-
-// findMemberProblems adds one problem for each condition, with the members that have it.
-func (s *Site) findMemberProblems(current []*entry, asOf time.Time) {
-	for _, c := range []struct {
-		severity   Health
-		kind, text string
-		applies    func(*entry) bool
-	}{
-		{Alarm, health.NoSpace, "no free space for new messages", func(e *entry) bool { return e.report.NoSpace }},
-		{Alarm, health.NoMemory, "no memory for new messages", func(e *entry) bool { return e.report.NoMemory }},
-		{Alarm, "shared_name", "several sites report under this name; give each its own fleet.site", func(e *entry) bool { return !asOf.After(e.sharedUntil) }},
-		{Warning, "reload", "the last reload failed", func(e *entry) bool { return e.report.ReloadFailed }},
-		{Warning, "restart", "changed keys need a restart", func(e *entry) bool { return e.report.RestartNeeded }},
-	} {
-		var names []string
-		for _, e := range current {
-			if c.applies(e) {
-				names = append(names, e.member)
-			}
-		}
-		if len(names) > 0 {
-			s.add(c.severity, c.kind, "%s: %s", strings.Join(names, ", "), c.text)
-		}
+		s.add(severity, health.Other, "%s: its verdict is %q; run `holdfast status` there", e.member, verdict)
 	}
 }

@@ -162,6 +162,8 @@ var troubles = []struct {
 	{"accounts", Warning, func(r *sitereport.Report) { r.AccountsDiffer = true }},
 	{"versions", Warning, func(r *sitereport.Report) { r.Members[2].Version = "0.1.0" }},
 	{"other", Warning, func(r *sitereport.Report) { r.Warnings = []string{"a port is open"} }},
+	{"open_port", Warning, func(r *sitereport.Report) { r.Quote(health.Warn(health.OpenPort, "a port is open")) }},
+	{"other", Warning, func(r *sitereport.Report) { r.Warnings, r.WarningKinds = []string{"text"}, []string{"invented"} }},
 	{"reload", Warning, func(r *sitereport.Report) { r.ReloadFailed = true }},
 	{"restart", Warning, func(r *sitereport.Report) { r.RestartNeeded = true }},
 	{"backup", Warning, func(r *sitereport.Report) { r.BackupAgeSeconds = new(int64(3590)) }}, // it ages after the report
@@ -185,7 +187,7 @@ func TestEveryProblemIsFoundAndTheWorstSitesComeFirst(t *testing.T) {
 	for _, site := range v.Sites {
 		order = append(order, site.Health)
 	}
-	if !slices.Equal(slices.Compact(order), []Health{Down, Silent, Alarm, Warning, Healthy}) || v.Summary() != "23 sites: 1 down, 1 silent, 5 alarm, 15 warning, 1 healthy" {
+	if !slices.Equal(slices.Compact(order), []Health{Down, Silent, Alarm, Warning, Healthy}) || v.Summary() != "25 sites: 1 down, 1 silent, 5 alarm, 17 warning, 1 healthy" {
 		t.Error(v)
 	}
 }

@@ -49,6 +49,8 @@ type Report struct {
 	Alarms  []string `json:"alarms,omitempty"`
 	// Warnings has the first of the status's warnings for which the report has no other field.
 	Warnings []string `json:"warnings,omitempty"`
+	// WarningKinds has the kind of each of these. Release 0.6 sends none.
+	WarningKinds []string `json:"warning_kinds,omitempty"`
 	// Findings has the findings of the status by kind, the most urgent first.
 	Findings []Findings `json:"findings,omitempty"`
 	// Stalled names the first source or mirror that cannot copy, and gives the reason.
@@ -135,11 +137,6 @@ func (r *Report) Judged() health.State {
 	return health.Judge(facts).State
 }
 
-// Figures returns the measurements of the sender's own machine.
-func (r *Report) Figures() health.Figures {
-	return health.Figures{StoreBytes: r.StoreBytes, FreeBytes: r.FreeBytes, NoSpace: r.NoSpace, RecentRepair: r.RecentRepair, RepairedEntries: r.RepairedEntries}
-}
-
 // Encode returns the payload of a report. It shortens what exceeds the bounds.
 func Encode(r Report) []byte {
 	r.bound()
@@ -181,6 +178,10 @@ func (r *Report) bound() {
 	}
 	r.Alarms, r.Warnings = firstTexts(r.Alarms, maxAlarms), firstTexts(r.Warnings, maxWarnings)
 	r.AlarmCount, r.WarningCount = min(max(r.AlarmCount, len(r.Alarms)), maxCount), min(max(r.WarningCount, len(r.Warnings)), maxCount)
+	r.WarningKinds = slices.Clone(r.WarningKinds[:min(len(r.WarningKinds), len(r.Warnings))])
+	for i, kind := range r.WarningKinds {
+		r.WarningKinds[i] = word(kind[:min(len(kind), maxKindBytes)])
+	}
 	r.StalledSources = min(max(r.StalledSources, 0), maxCount)
 	r.Stalled = printable.Line(r.Stalled, maxTextBytes)
 	r.Findings, r.FindingCount = boundFindings(r.Findings), min(max(r.FindingCount, 0), maxCount)

@@ -19,6 +19,7 @@ func TestTheLargestReportFitsAndIsRead(t *testing.T) {
 		SourceLag: math.MaxInt64, BackupAgeSeconds: new(int64(math.MaxInt64)), CertificateSeconds: new(int64(math.MinInt64)), SteadySeconds: math.MaxInt64,
 	}
 	r.Warnings, r.WarningCount, r.Stalled = r.Alarms, math.MaxInt, long
+	r.WarningKinds = r.Alarms
 	r.Findings, r.FindingCount = slices.Repeat([]Findings{{long, math.MaxInt, long}}, 100), math.MaxInt
 	r.Backlog = Backlog{math.MaxInt64, math.MaxInt64, math.MaxInt64}
 	r.IntervalSeconds, r.Rare = math.MaxInt64, true

@@ -65,8 +65,7 @@ func (r *Report) Interval() time.Duration {
 func (r *Report) leaderSpeaksFor(member string) bool {
 	leaderReports := slices.ContainsFunc(r.Members, func(m Member) bool { return m.Name == r.Leader && m.CanReport() })
 	missesOne := slices.ContainsFunc(r.Members, func(m Member) bool { return !m.Connected }) // the leader may still reach it
-	isShort := r.NoSpace || r.NoMemory || r.Figures().LowSpace()
-	needsCare := r.AlarmCount > 0 || r.WarningCount > 0 || r.Waiting != "" || r.ReloadFailed || r.RestartNeeded || r.RecentRepair
+	needsCare := r.Waiting != "" || len(r.OwnProblems()) > 0
 	expires := r.CertificateSeconds != nil && *r.CertificateSeconds < int64(health.ExpiryNotice/time.Second)
-	return r.Serving && r.Leader != member && leaderReports && !missesOne && !isShort && !needsCare && !expires
+	return r.Serving && r.Leader != member && leaderReports && !missesOne && !needsCare && !expires
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/health"
 	"holdfast/node/config"
 )
 
@@ -20,7 +21,7 @@ type InForce struct {
 	// Certificates has the earliest expiry in each block that has certificates, by the block's key.
 	Certificates map[string]time.Time
 	// Warnings are about ports without authentication, and a certificate that clients may refuse.
-	Warnings []string
+	Warnings []health.Problem
 }
 
 // InForce returns the present description, which the caller must not change. It is nil before Attach.
@@ -30,10 +31,11 @@ func (s *Server) InForce() *InForce { return s.inForce.Load() }
 // warnings. The caller holds the keeper's lock, so no other reload runs.
 func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, certificates map[string]time.Time) {
 	uncovered := uncoveredAddress(opts, s.links.written.givenHosts) // the others keep giving the address of the start
-	warnings := slices.DeleteFunc([]string{openPorts(opts), exposedHTTP(opts, s.links.written.httpAddress), uncovered}, func(warning string) bool { return warning == "" })
+	warnings := health.Problems(health.Warning, health.OpenPort, openPorts(opts), exposedHTTP(opts, s.links.written.httpAddress))
+	warnings = append(warnings, health.Problems(health.Warning, health.CertificateNames, uncovered)...)
 	s.inForce.Store(&InForce{accounts, certificates, warnings})
 	for _, warning := range warnings {
-		s.links.logger.Warn(warning)
+		s.links.logger.Warn(warning.Text)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/health"
 	"holdfast/internal/tomltext"
 	"holdfast/node/machine"
 )
@@ -61,7 +62,7 @@ func Plan(m *machine.Machine, d *Definition, limits *machine.Limits) Step {
 	case restoring, s != nil && s.Migration().Open, s == nil && d.Consumer != "":
 		return Step{Action: Wait}
 	case missing && applied:
-		return Step{Action: Deleted, Problem: "drift: " + Title(d.ObjectName) + " was deleted; reload a node to create it again, or remove its definition"}
+		return Step{Action: Deleted, Problem: driftPrefix + Title(d.ObjectName) + " was deleted; reload a node to create it again, or remove its definition"}
 	case missing:
 		return Step{Action: Create}
 	case d.Consumer == "":
@@ -128,7 +129,7 @@ func planUpdate[C any](d *Definition, o object[C], config *C, applied bool) (ste
 	case len(changes) == 0:
 		step.Action = Record
 	case applied:
-		step = Step{Action: Drift, Problem: fmt.Sprintf("drift: %s differs from its definition in %s; change it back, or edit the definition (see `holdfast definitions --diff`)",
+		step = Step{Action: Drift, Problem: fmt.Sprintf(driftPrefix+"%s differs from its definition in %s; change it back, or edit the definition (see `holdfast definitions --diff`)",
 			Title(d.ObjectName), strings.Join(keys, ", "))}
 	case len(fixed) > 0:
 		step = d.refuse("JetStream forbids this change of " + strings.Join(fixed, ", ") + "; undo the edit, or delete the object with its data to have it created anew")
@@ -186,4 +187,15 @@ func differences[C any](old, config *C) (changes []Change) {
 		}
 	}
 	return changes
+}
+
+// driftPrefix begins the problem of an object that a client has changed or deleted.
+const driftPrefix = "drift: "
+
+// KindOf returns the kind of a warning about definitions. The leader sends only the texts to the other members.
+func KindOf(warning string) string {
+	if strings.HasPrefix(warning, driftPrefix) {
+		return health.Drift
+	}
+	return health.Definition
 }

@@ -67,7 +67,8 @@ func getOverview(r *request) (any, error) {
 		o.Alarms, o.Warnings = s.Alarms, s.Warnings
 	}
 	o.Problems = slices.DeleteFunc(append([]health.Problem{}, s.Problems...), func(p health.Problem) bool {
-		return p.Severity == health.Finding || (p.Kind == health.Other && !alone)
+		isVisible := alone || slices.Contains(namelessKinds, p.Kind)
+		return p.Severity == health.Finding || !isVisible
 	})
 	o.Findings = visibleFindings(s, func(f nodestatus.Finding) bool {
 		return alone || f.Account == r.Account || slices.Contains(namelessKinds, f.Kind)
@@ -76,8 +77,11 @@ func getOverview(r *request) (any, error) {
 	return o, nil
 }
 
-// namelessKinds are the findings that name nothing of any account.
-var namelessKinds = []string{findings.DiskFilling, findings.MemoryFilling, findings.FailedBackup, findings.OldBackup}
+// namelessKinds are the problems that name nothing of any account.
+var namelessKinds = []string{
+	health.NoSpace, health.NoMemory, health.LowSpace, health.Disk, health.FailingDisk, health.Source, health.Quarantine,
+	findings.DiskFilling, findings.MemoryFilling, findings.FailedBackup, findings.OldBackup,
+}
 
 // visibleFindings returns those of the status, after the losses that its bound has left out.
 func visibleFindings(s *nodestatus.Status, visible func(nodestatus.Finding) bool) []nodestatus.Finding {

@@ -19,6 +19,7 @@ func NewBoard() *Board { return &Board{started: time.Now()} }
 // Publish sets the uptime and the verdict in status and shows it. The caller must not change status afterwards.
 func (b *Board) Publish(status *Status) {
 	status.UptimeSeconds = time.Since(b.started).Seconds()
+	status.sortProblems()
 	b.status.Store(status.judged())
 }
 

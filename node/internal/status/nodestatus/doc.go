@@ -1,7 +1,7 @@
 // Package nodestatus defines what a node tells operators about itself. It does no I/O.
 //
 //	status.go and its siblings  the model, whose JSON is the response of /status
-//	problems.go                 the alarms and warnings that follow from the model
+//	problems.go                 the list of problems, and those that follow from the model
 //	verdict.go                  the facts of the model that package health judges
 //	text*.go                    the model as the commands print it
 //	board.go                    the latest status, for readers on other goroutines

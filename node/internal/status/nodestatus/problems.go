@@ -10,24 +10,61 @@ import (
 	"holdfast/internal/sites/sitereport"
 )
 
-// listProblems builds Problems from the other fields, the most urgent first.
-func (s *Status) listProblems() []health.Problem {
-	all := health.Alarms(s.Alarms, s.Shortage, s.MemoryShortage)
-	for _, f := range s.Findings {
-		all = append(all, health.Problem{Severity: health.Finding, Kind: f.Kind, Text: f.Cause, Remedy: f.Remedy})
-	}
-	measured := s.figures(time.Now()).Problems()
-	for _, text := range s.Warnings {
-		problem := health.Problem{Severity: health.Warning, Kind: health.Other, Text: text}
-		if at := slices.IndexFunc(measured, func(p health.Problem) bool { return p.Sentence() == text }); at >= 0 {
-			problem = measured[at]
+// Add adds problems to the list of a status, and the texts of alarms and warnings to its fields of those names. The
+// shortages and the quarantine's excess have fields of their own.
+func Add(s *Status, problems ...health.Problem) {
+	s.Problems = append(s.Problems, problems...)
+	for _, p := range problems {
+		switch {
+		case p.Kind == health.NoSpace, p.Kind == health.NoMemory, p.Kind == health.Quarantine:
+		case p.Severity == health.Alarm:
+			s.Alarms = append(s.Alarms, p.Sentence())
+		case p.Severity == health.Warning:
+			s.Warnings = append(s.Warnings, p.Sentence())
 		}
-		all = append(all, problem)
 	}
-	if s.QuarantineExcess != "" {
-		all = append(all, health.Problem{Severity: health.Warning, Kind: health.Quarantine, Text: s.QuarantineExcess})
+}
+
+// Alarm adds an alarm for each text that is not "".
+func Alarm(s *Status, kind string, texts ...string) {
+	Add(s, health.Problems(health.Alarm, kind, texts...)...)
+}
+
+// Warn adds a warning for each text that is not "".
+func Warn(s *Status, kind string, texts ...string) {
+	Add(s, health.Problems(health.Warning, kind, texts...)...)
+}
+
+// AddDerived adds the problems that follow from the other fields of a status. Call it once, when those are complete.
+func AddDerived(s *Status, now time.Time) {
+	Alarm(s, health.NoSpace, s.Shortage)
+	Alarm(s, health.NoMemory, s.MemoryShortage)
+	for _, f := range s.Findings {
+		Add(s, health.Problem{Severity: health.Finding, Kind: f.Kind, Text: f.Cause, Remedy: f.Remedy})
 	}
-	return all
+	Add(s, s.repairProblems()...)
+	Warn(s, health.Gap, s.GapWarnings()...)
+	Warn(s, health.BlockedCopy, s.Backlog.Blocked...)
+	Warn(s, health.IncompleteMirror, s.mirrorWarnings()...)
+	Add(s, s.upkeepProblems(now)...)
+	Warn(s, health.Quarantine, s.QuarantineExcess)
+}
+
+// problems returns Problems. For a status of release 0.6 it returns the alarms and warnings, without their kinds.
+func (s *Status) problems() []health.Problem {
+	if s.Problems != nil {
+		return s.Problems
+	}
+	return slices.Concat(health.Alarms(s.Alarms, s.Shortage, s.MemoryShortage),
+		health.Problems(health.Warning, health.Other, s.Warnings...), health.Problems(health.Warning, health.Quarantine, s.QuarantineExcess))
+}
+
+// sortProblems puts the alarms first, and the warnings last.
+func (s *Status) sortProblems() {
+	order := []health.Severity{health.Alarm, health.Finding, health.Warning}
+	slices.SortStableFunc(s.Problems, func(a, b health.Problem) int {
+		return slices.Index(order, a.Severity) - slices.Index(order, b.Severity)
+	})
 }
 
 // figures returns the measurements that the fleet judges by the same rules.
@@ -44,8 +81,21 @@ func (s *Status) figures(now time.Time) health.Figures {
 
 // RepairProblems returns the alarms and the warnings about the repairs of all members, and about declared losses.
 func (s *Status) RepairProblems() (alarms, warnings []string) {
+	var texts Status
+	Add(&texts, s.repairProblems()...)
+	return texts.Alarms, texts.Warnings
+}
+
+// UpkeepWarnings returns the warnings for which a report to the fleet has fields of its own.
+func (s *Status) UpkeepWarnings(now time.Time) (warnings []string) {
+	var texts Status
+	Add(&texts, s.upkeepProblems(now)...)
+	return texts.Warnings
+}
+
+func (s *Status) repairProblems() (all []health.Problem) {
 	if s.DeclaredLosses.Index != 0 {
-		alarms = append(alarms, s.DeclaredLosses.alarm())
+		all = health.Problems(health.Alarm, health.DeclaredLosses, s.DeclaredLosses.alarm())
 	}
 	for i := range s.Members {
 		name, r := s.Members[i].Name, s.Members[i].Repairs
@@ -56,20 +106,21 @@ func (s *Status) RepairProblems() (alarms, warnings []string) {
 		case r.Waiting == 0:
 		case len(r.Absent) > 0:
 			absent := strings.Join(r.Absent, ",")
-			alarms = append(alarms, fmt.Sprintf("%s cannot repair %s, because only %s may have a good copy, and readers of these messages wait: "+
-				"start or reconnect %[3]s, or run `holdfast losses --give-up %[3]s` on %[1]s", name, corruptEntries(uint64(r.Waiting)), absent))
+			text := fmt.Sprintf("%s cannot repair %s, because only %s may have a good copy, and readers of these messages wait: "+
+				"start or reconnect %[3]s, or run `holdfast losses --give-up %[3]s` on %[1]s", name, corruptEntries(uint64(r.Waiting)), absent)
+			all = append(all, health.Problem{Severity: health.Alarm, Kind: health.Repair, Text: text})
 		case r.Obstacle != "":
-			warnings = append(warnings, fmt.Sprintf("%s cannot repair %s yet: %s", name, corruptEntries(uint64(r.Waiting)), r.Obstacle))
+			all = append(all, health.Warn(health.Repair, "%s cannot repair %s yet: %s", name, corruptEntries(uint64(r.Waiting)), r.Obstacle))
 		}
 		if r.DiskFailing {
-			warnings = append(warnings, fmt.Sprintf("the disk of %s is failing, and has needed many repairs: replace it", name))
+			all = append(all, health.Warn(health.FailingDisk, "the disk of %s is failing, and has needed many repairs: replace it", name))
 		}
 	}
-	return alarms, warnings
+	return all
 }
 
-// MirrorWarnings returns a warning for each of the worst mirrors that copies, but cannot keep all messages of its origin.
-func (s *Status) MirrorWarnings() (warnings []string) {
+// mirrorWarnings returns a warning for each of the worst mirrors that copies, but cannot keep all messages of its origin.
+func (s *Status) mirrorWarnings() (warnings []string) {
 	for _, source := range s.Sources.Worst {
 		if !source.Incomplete {
 			continue
@@ -84,45 +135,43 @@ func (s *Status) MirrorWarnings() (warnings []string) {
 	return warnings
 }
 
-// UpkeepWarnings returns the warnings for which a report to the fleet has fields of its own.
-func (s *Status) UpkeepWarnings(now time.Time) (warnings []string) {
-	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
-	for _, p := range s.figures(now).Problems() {
-		warnings = append(warnings, p.Sentence())
-	}
+// upkeepProblems returns the warnings of health.MeasuredKinds.
+func (s *Status) upkeepProblems(now time.Time) []health.Problem {
+	all := s.figures(now).Problems()
+	warn := func(kind, format string, args ...any) { all = append(all, health.Warn(kind, format, args...)) }
 	for _, u := range s.Uplinks {
 		if u.Connected < u.Configured {
-			warn("an uplink of account %s to %s is down: check the hub, the network and the credentials; this node's log has the cause", u.Account, strings.Join(u.Hubs, ", "))
+			warn(health.Uplink, "an uplink of account %s to %s is down: check the hub, the network and the credentials; this node's log has the cause", u.Account, strings.Join(u.Hubs, ", "))
 		}
 	}
 	for i := range s.Members {
 		m := &s.Members[i]
 		if m.UplinksDown > 0 && m.Name != s.Name {
-			warn("%s has an uplink that is down: run `holdfast status` there", m.Name)
+			warn(health.Uplink, "%s has an uplink that is down: run `holdfast status` there", m.Name)
 		}
 		if m.AccountsDiffer {
-			warn("%s has other users or accounts than this node: give both the same nats.include, and reload them", m.Name)
+			warn(health.Accounts, "%s has other users or accounts than this node: give both the same nats.include, and reload them", m.Name)
 		}
 	}
 	if stalled := s.Sources.Stalled - s.Sources.Incomplete; stalled > 0 {
-		warn("%d of %d sources and mirrors cannot copy messages: check their origins, the uplinks to them, and whether a limit of the receiving stream refuses the messages", stalled, s.Sources.Count)
+		warn(health.Source, "%d of %d sources and mirrors cannot copy messages: check their origins, the uplinks to them, and whether a limit of the receiving stream refuses the messages", stalled, s.Sources.Count)
 	}
 	for _, c := range s.Certificates {
-		remedy := "renew it, and reload this node"
+		p, isDue := sitereport.CertificateProblem("the certificate of "+c.Use, c.Expires.Sub(now))
+		if !isDue {
+			continue
+		}
+		p.Remedy = "renew it, and reload this node"
 		if c.Use == MeshCertificate {
-			remedy = "renew its files, which the node reads by itself; only a new authority needs a restart"
+			p.Remedy = "renew its files, which the node reads by itself; only a new authority needs a restart"
 		}
-		if left := c.Expires.Sub(now); left <= 0 {
-			warn("the certificate of %s expired %s ago: %s", c.Use, sitereport.FormatAge(-left), remedy)
-		} else if left < health.ExpiryNotice {
-			warn("the certificate of %s expires in %s: %s", c.Use, sitereport.FormatAge(left), remedy)
-		}
+		all = append(all, p)
 	}
 	if s.ReloadFailed {
-		warn("the last reload of the configuration failed: correct the error that this node's log names, and reload again")
+		warn(health.Reload, "the last reload of the configuration failed: correct the error that this node's log names, and reload again")
 	}
 	if len(s.RestartKeys) > 0 {
-		warn("changed keys need a restart of this node to take effect: %s", strings.Join(s.RestartKeys, ", "))
+		warn(health.Restart, "changed keys need a restart of this node to take effect: %s", strings.Join(s.RestartKeys, ", "))
 	}
-	return warnings
+	return all
 }

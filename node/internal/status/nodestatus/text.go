@@ -57,7 +57,7 @@ func (s *Status) String() string {
 }
 
 func (s *Status) describeProblems(b *strings.Builder) {
-	problems := s.listProblems()
+	problems := s.problems()
 	describe := func(severity health.Severity) {
 		for _, p := range problems {
 			if p.Severity == severity && p.Kind != health.Quarantine { // it follows the list of the stores

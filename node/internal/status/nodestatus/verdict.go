@@ -5,7 +5,7 @@ import "holdfast/internal/health"
 // Facts returns the parts of a status that its verdict depends on.
 func Facts(s *Status) health.Facts {
 	f := health.Facts{Serving: s.Serving, Waiting: s.Waiting != "", Findings: s.FindingCount()} // not all findings are listed
-	for _, p := range s.listProblems() {
+	for _, p := range s.problems() {
 		switch p.Severity {
 		case health.Alarm:
 			f.Alarms++
@@ -31,9 +31,8 @@ func MemberFacts(m *MemberStatus) health.Member {
 	return f
 }
 
-// judged sets the problems and the verdict, and returns s.
+// judged sets the verdict, and returns s.
 func (s *Status) judged() *Status {
-	s.Problems = s.listProblems()
 	s.Verdict = health.Judge(Facts(s))
 	return s
 }

@@ -13,10 +13,10 @@ func TestTheTextOpensWithAVerdict(t *testing.T) {
 	for want, change := range map[string]func(s *Status){
 		"Healthy":                 func(*Status) {},
 		"Serving, with 1 finding": func(s *Status) { s.Findings = []Finding{{Kind: "no_worker"}} },
-		"Serving, with 30 findings and 1 warning": func(s *Status) { s.FindingCounts, s.Warnings = map[string]int{"no_worker": 30}, []string{""} },
+		"Serving, with 30 findings and 1 warning": func(s *Status) { s.FindingCounts, s.Warnings = map[string]int{"no_worker": 30}, []string{"text"} },
 		"Degraded":                       func(s *Status) { s.Members[0].Connected = false },
 		"Degraded, with 1 warning":       func(s *Status) { s.Members[0].Lag, s.QuarantineExcess = new(uint64(5000)), "too large" },
-		"Needs attention, with 2 alarms": func(s *Status) { s.Alarms, s.Shortage = []string{""}, "full" },
+		"Needs attention, with 2 alarms": func(s *Status) { s.Alarms, s.Shortage = []string{"text"}, "full" },
 		"Not serving":                    func(s *Status) { s.Serving = false },
 	} {
 		s := &Status{Serving: true, Members: []MemberStatus{{State: "voter", Connected: true, Votes: true}}}
@@ -70,8 +70,28 @@ func TestHiddenLossesAreNamedBeforeLessUrgentFindings(t *testing.T) {
 func TestAMirrorWithAShorterTTLHasOneWarningThatNamesItsBucket(t *testing.T) {
 	s := &Status{}
 	s.Sources, _ = SumUpSources([]SourceStatus{{Account: "APP", Stream: "KV_settings", Stalled: "the ttl", Incomplete: true}, {Stream: "M", Lag: 1}})
-	got := append(s.UpkeepWarnings(time.Now()), s.MirrorWarnings()...)
-	if want := []string{`bucket "settings" of account APP: the ttl`}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+	AddDerived(s, time.Now())
+	if want := []health.Problem{health.Warn(health.IncompleteMirror, `bucket "settings" of account APP: the ttl`)}; !slices.Equal(s.Problems, want) {
+		t.Errorf("%q, want %q", s.Problems, want)
+	}
+}
+
+func TestTheListHasEachProblemOnceAndTheReleasedFieldsKeepTheirTexts(t *testing.T) {
+	s := &Status{Shortage: "full", QuarantineExcess: "too large", ReloadFailed: true, Findings: []Finding{{Kind: "no_worker"}}}
+	Warn(s, health.OpenPort, "open", "")
+	AddDerived(s, time.Now())
+	Alarm(s, health.SharedName, "shared")
+	board := NewBoard()
+	board.Publish(s)
+	board.PublishStopping()
+	var kinds []string
+	for _, p := range board.Status().Problems {
+		kinds = append(kinds, p.Kind)
+	}
+	if want := []string{"no_space", "shared_name", "no_worker", "open_port", "reload", "quarantine"}; !slices.Equal(kinds, want) {
+		t.Errorf("%q, want %q", kinds, want)
+	}
+	if !slices.Equal(s.Alarms, []string{"shared"}) || !slices.Equal(s.Warnings, append([]string{"open"}, s.UpkeepWarnings(time.Now())...)) {
+		t.Errorf("the alarms are %q, and the warnings are %q", s.Alarms, s.Warnings)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/health"
 	"holdfast/internal/host/mounts"
 	"holdfast/internal/host/shell"
 	"holdfast/node/config"
@@ -123,7 +124,7 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 		if w.shared != nil {
 			result = "the site would start empty after a power failure, because it does not return from archive.url by itself"
 		}
-		s.Warnings = append(s.Warnings, "all stores are on RAM disks, and no member has a working archive on a disk, so "+result+
+		nodestatus.Warn(s, health.Volatile, "all stores are on RAM disks, and no member has a working archive on a disk, so "+result+
 			"; set archive.dir to a directory on a disk, or repair the archive")
 	}
 	note := func(target string, writer *archive.Writer) {
@@ -142,7 +143,7 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 		}
 	}
 	if recent := w.notices.noteBlackouts(foundings); len(recent) > 0 {
-		s.Warnings = append(s.Warnings, blackoutWarning(recent))
+		nodestatus.Warn(s, health.Blackout, blackoutWarning(recent))
 	}
 	if w.own != nil || o.member.Store().Level() >= feature.NoticesFile {
 		w.notices.save()
@@ -155,7 +156,7 @@ const unusedPrefix = "unused-"
 // describeUnused warns of writes that only an archive has.
 func (o *Observer) describeUnused(s *nodestatus.Status, target string, found archive.Status, foundings []protocol.Founding) {
 	if date, shows := o.archives.notices.noteUnused(target, found, foundings); shows {
-		s.Warnings = append(s.Warnings, fmt.Sprintf("archive.%s has writes up to %s that a cluster of this name has made, and that this cluster lacks; "+
+		nodestatus.Warn(s, health.UnusedArchive, fmt.Sprintf("archive.%s has writes up to %s that a cluster of this name has made, and that this cluster lacks; "+
 			"`holdfast restore --archive %[3]s --list` shows their chain; if `--check --chain CHAIN` names a corrupt object, the cluster may have "+
 			"fallen back to the time before it, and you must first put an intact copy of it back; to go back to those writes, stop all nodes, move their stores away, and run "+
 			"`holdfast restore --archive %[3]s --chain CHAIN`; this warning ends when the cluster has served for a day",

@@ -2,10 +2,10 @@ package statusbuilder
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/health"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
@@ -20,12 +20,12 @@ func describeDeadLetters(s *nodestatus.Status, m *machine.Machine) {
 	for i, c := range blocked {
 		letters := c.DeadLetters()
 		if s.BlockedDeadLetters += letters.Waiting; i < shownBlockedConsumers {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("the dead letters of consumer %q cannot be stored, and %d wait in stream %q of account %s: %s",
+			nodestatus.Add(s, health.Warn(health.BlockedLetters, "the dead letters of consumer %q cannot be stored, and %d wait in stream %q of account %s: %s",
 				c.Name(), letters.Waiting, c.Stream().Name(), accountOf(c), letters.Obstacle))
 		}
 	}
 	if more := len(blocked) - shownBlockedConsumers; more > 0 {
-		s.Warnings = append(s.Warnings, fmt.Sprintf("the dead letters of %d more consumers cannot be stored: see the metric holdfast_consumer_waiting_dead_letters", more))
+		nodestatus.Add(s, health.Warn(health.BlockedLetters, "the dead letters of %d more consumers cannot be stored: see the metric holdfast_consumer_waiting_dead_letters", more))
 	}
 }
 
@@ -36,7 +36,7 @@ func describeKeyOrder(s *nodestatus.Status, m *machine.Machine) {
 	for _, c := range m.ConsumersWithKeys() {
 		if !c.HasKeys() {
 			if warned++; warned <= shownBlockedConsumers {
-				s.Warnings = append(s.Warnings, fmt.Sprintf("consumer %q of stream %q, account %s, does not keep the order per key: %s",
+				nodestatus.Add(s, health.Warn(health.KeyOrder, "consumer %q of stream %q, account %s, does not keep the order per key: %s",
 					c.Name(), c.Stream().Name(), accountOf(c), machine.CheckKeyOrder(c.Config(), m.Level()).Description))
 			}
 			continue

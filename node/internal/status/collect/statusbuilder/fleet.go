@@ -50,7 +50,7 @@ func (o *Observer) reportToFleet(s *nodestatus.Status) {
 			if !heard {
 				f.shown += ", but no stream and no `holdfast fleet` subscribes, or the hub does not permit the subject"
 			}
-			report := siteReport(s, o.upkeep.warned, now)
+			report := siteReport(s, now)
 			if sample := o.upkeep.sample.Load(); sample != nil {
 				report.Deployment = sample.deployment
 			}
@@ -60,9 +60,8 @@ func (o *Observer) reportToFleet(s *nodestatus.Status) {
 			}
 		}
 	}
-	if s.Fleet = f.shown; f.warning != "" {
-		s.Warnings = append(s.Warnings, f.warning)
-	}
+	s.Fleet = f.shown
+	nodestatus.Warn(s, health.FleetAccount, f.warning)
 }
 
 func (o *Observer) sendReport(accountName, to string, payload []byte) {
@@ -78,21 +77,21 @@ func (o *Observer) sendReport(accountName, to string, payload []byte) {
 	}
 }
 
-// siteReport omits the warnings in covered, for which the report has fields of its own.
-func siteReport(s *nodestatus.Status, covered []string, now time.Time) sitereport.Report {
+func siteReport(s *nodestatus.Status, now time.Time) sitereport.Report {
 	r := sitereport.Report{
 		State: sitereport.State{
-			Store: s.Store, Serving: s.Serving, Leader: s.Leader, AlarmCount: len(s.Alarms), NoSpace: s.Shortage != "", NoMemory: s.MemoryShortage != "",
+			Store: s.Store, Serving: s.Serving, Leader: s.Leader, NoSpace: s.Shortage != "", NoMemory: s.MemoryShortage != "",
 			StalledSources: s.Sources.Stalled - s.Sources.Incomplete, ReloadFailed: s.ReloadFailed, RestartNeeded: len(s.RestartKeys) > 0,
 			RecentRepair:   now.Sub(s.Repairs.Last) < health.RepairNotice,
 			AccountsDiffer: slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.AccountsDiffer }),
 		},
-		Waiting: s.Waiting, Alarms: s.Alarms, StoreBytes: s.StoreBytes, FreeBytes: s.RoomBytes, SourceLag: int64(s.Sources.MaxLag),
+		Waiting: s.Waiting, StoreBytes: s.StoreBytes, FreeBytes: s.RoomBytes, SourceLag: int64(s.Sources.MaxLag),
 		RepairedEntries: int64(s.Repairs.Entries),
 		Backlog:         s.Backlog.Backlog,
 	}
-	r.Warnings = slices.DeleteFunc(slices.Clone(s.Warnings), func(warning string) bool { return slices.Contains(covered, warning) })
-	r.WarningCount = len(r.Warnings)
+	for _, p := range s.Problems {
+		r.Quote(p)
+	}
 	r.Findings, r.FindingCount = siteFindings(s)
 	facts := nodestatus.Facts(s)
 	facts.Findings = r.FindingCount

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/sites/sitereport"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/status/nodestatus"
@@ -14,7 +15,7 @@ import (
 func (o *Observer) reportSharedInvitations(s *nodestatus.Status, srv *natsembed.Server) {
 	now, noticed := time.Now(), map[string]time.Time{}
 	for _, shared := range srv.SharedInvitations() {
-		s.Alarms = append(s.Alarms, fmt.Sprintf("site %s: %v", shared.Site, sitereport.ErrSecondSite))
+		nodestatus.Alarm(s, health.SharedName, fmt.Sprintf("site %s: %v", shared.Site, sitereport.ErrSecondSite))
 		if s.Leader != s.Name || !s.Serving {
 			continue
 		}

@@ -29,10 +29,7 @@ func (o *Observer) describeRepairs(s *nodestatus.Status) {
 	for i := range s.DeclaredLosses.Streams {
 		s.DeclaredLosses.Streams[i].Subjects = nil
 	}
-	alarms, warnings := s.RepairProblems()
-	s.Alarms, s.Warnings = append(s.Alarms, alarms...), append(s.Warnings, warnings...)
 	s.Gaps = Gaps(o.member)
-	s.Warnings = append(s.Warnings, s.GapWarnings()...)
 }
 
 // listedLosers bounds the consumers that `holdfast losses` lists.

@@ -1,11 +1,13 @@
 package statusbuilder
 
 import (
-	"slices"
 	"strings"
+	"time"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/health"
 	"holdfast/mesh"
+	"holdfast/node/internal/serving/definition"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/protocol"
 )
@@ -17,7 +19,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	s := &nodestatus.Status{
 		Name: o.config.Name, Cluster: o.config.Cluster.Name, Version: o.version,
 		Store: identity.Store.String(), Lineage: identity.Lineage.String(), Epoch: local.Epoch,
-		Role: "blank", Applied: m.Machine().Applied(), Alarms: []string{}, Warnings: []string{},
+		Role: "blank", Applied: m.Machine().Applied(), Problems: []health.Problem{}, Alarms: []string{}, Warnings: []string{},
 		StoreBytes: m.Store().Size(), StoreKeyID: m.Store().KeyID(), Streams: m.Machine().StreamCount(),
 		QuarantinedStores: len(m.Quarantine()), Quarantine: []nodestatus.QuarantinedStatus{}, QuarantineExcess: m.QuarantineExcess(),
 		Serving: started && m.Serving() && m.ReachesAPI(),
@@ -34,7 +36,10 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	view := m.View()
 	s.Waiting, s.MemberListChange, s.SecretRotation = view.Waiting, view.ListChange, o.peers.SecretRotation()
 	losses, lostMessages := m.Losses()
-	s.Alarms, s.LostMessages = append(s.Alarms, slices.Concat(view.Alarms, losses, m.Divergences())...), lostMessages
+	s.LostMessages = lostMessages
+	nodestatus.Alarm(s, health.Membership, view.Alarms...)
+	nodestatus.Alarm(s, health.LostWrites, losses...)
+	nodestatus.Alarm(s, health.Divergence, m.Divergences()...)
 	for _, member := range view.Members {
 		s.Members = append(s.Members, o.memberStatus(&member, local.Configuration))
 	}
@@ -45,15 +50,18 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	s.LossFindings = o.findings.own.Losses
 	o.describeRepairs(s)
 	o.upkeep.describe(s)
+	nodestatus.AddDerived(s, time.Now())
 	o.streams.describe(s, m)
 	describeDeadLetters(s, m.Machine())
 	describeKeyOrder(s, m.Machine())
-	s.Warnings = append(s.Warnings, m.DefinitionWarnings()...)
+	for _, warning := range m.DefinitionWarnings() {
+		nodestatus.Warn(s, definition.KindOf(warning), warning)
+	}
 	o.describeLosses(s, local.Foundings)
 	o.describeUpgrade(s)
 	for _, q := range m.Quarantine() {
 		if q.Exposed {
-			s.Warnings = append(s.Warnings, q.ExposedWarning())
+			nodestatus.Warn(s, health.Unencrypted, q.ExposedWarning())
 		}
 		s.Quarantine = append(s.Quarantine, nodestatus.QuarantinedStatus{File: q.Path, Store: q.Store.String(), Lineage: q.Lineage.String(),
 			Bytes: q.Bytes, Time: q.Time, Reason: q.Reason})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/health"
 	"holdfast/node/internal/process/host"
 	"holdfast/node/internal/serving/streamcheck"
 	"holdfast/node/internal/status/nodestatus"
@@ -38,7 +39,7 @@ func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
 		streams := streamcheck.List(m.Machine())
 		w.noteHidden(streamcheck.HiddenWarnings(streams, m.JetStreamAccounts()))
 		space := SpaceOf(w.directory, w.limitBytes, s.StoreBytes)
-		w.sizes = slices.DeleteFunc([]string{space.RingWarning(streams), space.LimitWarning()}, func(warning string) bool { return warning == "" })
+		w.sizes = []string{space.RingWarning(streams), space.LimitWarning()}
 		w.accounts = nil // earlier statuses keep their list
 		for _, a := range m.Machine().AccountsWithStreams() {
 			w.accounts = append(w.accounts, cmp.Or(a.Name(), server.DEFAULT_GLOBAL_ACCOUNT))
@@ -46,7 +47,8 @@ func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
 		w.ticksLeft, w.serving = streamCheckTicks, s.Serving
 	}
 	s.StreamAccounts = w.accounts
-	s.Warnings = append(append(s.Warnings, w.hidden...), w.sizes...)
+	nodestatus.Warn(s, health.HiddenStreams, w.hidden...)
+	nodestatus.Warn(s, health.StoreSize, w.sizes...)
 }
 
 // noteHidden logs the warnings once they have lasted for a second. A reload removes accounts before it adds

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/health"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/certs"
 	"holdfast/node/internal/process/reload"
@@ -34,7 +35,6 @@ type upkeep struct {
 
 	sampling   atomic.Bool
 	due        time.Time // of the next sample; the loop owns it
-	warned     []string  // the Status.UpkeepWarnings of the last status; the loop owns it
 	mesh       meshExpiry
 	deployment deploymentWatch // the goroutine that samples owns it
 }
@@ -49,7 +49,7 @@ type upkeepSample struct {
 	certificates   []nodestatus.CertificateStatus
 	accounts       string // digest
 	deployment     string // ID
-	warnings       []string
+	warnings       []health.Problem
 	refusedInboxes []string // see natsembed.Server.RefusedInboxes
 }
 
@@ -124,17 +124,13 @@ func (u *upkeep) share(report *peerreport.Report) {
 // describe completes a status that has the contents of the members' reports.
 func (u *upkeep) describe(s *nodestatus.Status) {
 	s.LastBackup = u.backups.Last()
-	s.Warnings = append(s.Warnings, s.Backlog.Blocked...)
 	if sample := u.sample.Load(); sample != nil {
 		s.Uplinks, s.Certificates = sample.uplinks, sample.certificates
-		s.Warnings = append(s.Warnings, sample.warnings...)
+		nodestatus.Add(s, sample.warnings...)
 	}
 	if reload := u.reloads.Outcome(); reload != nil {
 		s.Reloads, s.ReloadFailed, s.RestartKeys = reload.Number, reload.Failed, reload.RestartKeys
 	}
-	s.Warnings = append(s.Warnings, s.MirrorWarnings()...)
-	u.warned = s.UpkeepWarnings(time.Now())
-	s.Warnings = append(s.Warnings, u.warned...)
 }
 
 // listedSources returns the sources that have metrics of their own. Any goroutine may call it.

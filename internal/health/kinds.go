@@ -1,0 +1,88 @@
+package health
+
+// The kinds of alarms and warnings. Their values are released in JSON and as labels. docs/concepts/status.md describes each.
+const (
+	NoSpace        = "no_space"
+	NoMemory       = "no_memory"
+	Membership     = "membership"
+	LostWrites     = "lost_writes"
+	Divergence     = "divergence"
+	DeclaredLosses = "declared_losses"
+	SharedName     = "shared_name"
+
+	LowSpace    = "low_space"
+	Disk        = "disk"
+	Source      = "source"
+	Uplink      = "uplink"
+	Accounts    = "accounts"
+	Certificate = "certificate"
+	Reload      = "reload"
+	Restart     = "restart"
+
+	Repair           = "repair"
+	FailingDisk      = "failing_disk"
+	Quarantine       = "quarantine"
+	Unencrypted      = "unencrypted"
+	Gap              = "gap"
+	BlockedCopy      = "blocked_copy"
+	IncompleteMirror = "incomplete_mirror"
+	BlockedLetters   = "blocked_dead_letters"
+	KeyOrder         = "key_order"
+	HiddenStreams    = "hidden_streams"
+	StoreSize        = "store_size"
+	Definition       = "definition"
+	Drift            = "drift"
+	OpenPort         = "open_port"
+	CertificateNames = "certificate_names"
+	Volatile         = "volatile"
+	Blackout         = "blackout"
+	UnusedArchive    = "unused_archive"
+	FleetAccount     = "fleet_account"
+
+	// Other stands for the kind of a problem that an earlier or a later release has reported.
+	Other = "other"
+)
+
+var (
+	// MeasuredKinds are the warnings that a hub derives from the figures and flags of a site's report.
+	MeasuredKinds = []string{LowSpace, Disk, Source, Uplink, Accounts, Certificate, Reload, Restart}
+	// QuotedKinds are the other warnings. A report has their texts.
+	QuotedKinds = []string{
+		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
+		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
+	}
+)
+
+// FindingKind is a kind of finding, with a title that names nothing.
+type FindingKind struct{ Name, Title string }
+
+// FindingKinds has the most urgent kind first.
+var FindingKinds = []FindingKind{
+	{"lost_messages", "a consumer has lost messages"},
+	{"refused_messages", "a stream has refused messages"},
+	{"refused_device", "a refused message holds an MQTT client up"},
+	{"will_lose_messages", "a consumer will lose unread messages"},
+	{"disk_filling", "a disk will be full soon"},
+	{"memory_filling", "the memory budget will be full soon"},
+	{"max_ack_pending", "a consumer is stuck at its max_ack_pending"},
+	{"small_pulls", "a message exceeds the max_bytes of a worker's pulls"},
+	{"no_worker", "a consumer has a backlog and no worker"},
+	{"redelivering", "a consumer redelivers the same messages"},
+	{"dead_letters", "a consumer has dead letters"},
+	{"refused_inbox", "clients get no responses, because of their inbox prefix"},
+	{"site_limit", "a site has reached its max_bytes_per_day"},
+	{"stopped_mirror", "a mirror has stopped"},
+	{"archive_behind", "an archive lacks recent changes"},
+	{"failed_backup", "a nightly backup has failed, or has never run"},
+	{"old_backup", "the last backup is old"},
+}
+
+// TitleOf returns the title of a kind of finding, or "" for a kind of a later release.
+func TitleOf(kind string) string {
+	for _, k := range FindingKinds {
+		if k.Name == kind {
+			return k.Title
+		}
+	}
+	return ""
+}
