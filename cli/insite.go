@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/cli/internal/deploy"
 	"holdfast/cli/internal/deploy/remote"
 	"holdfast/cli/internal/site"
 )
@@ -37,10 +38,31 @@ type statusQuery struct {
 	cmd  *cobra.Command
 	out  io.Writer
 	user string // for ssh
+	// tunnels lead to the members, by name. The map is empty for direct ssh.
+	tunnels map[string]*remote.Tunnel
 	// local asks a monitor on this machine. arguments make another machine's holdfast do the same.
 	local     func(out io.Writer, address string) error
 	arguments []string
 	redraws   bool // it fills the terminal again and again
+}
+
+// tunnelsTo returns the ways to the members of a site through the hub that has the directory via.
+func tunnelsTo(s *site.Site, via string) (map[string]*remote.Tunnel, error) {
+	if s == nil {
+		return nil, usagef("--via needs the site's directory; run the command there, or name it with --dir")
+	}
+	if _, err := site.Open(via); err != nil {
+		return nil, fmt.Errorf("--via: %w", err)
+	}
+	tunnels := map[string]*remote.Tunnel{}
+	for _, m := range s.Members {
+		tunnel, err := deploy.Tunnel(via, s, m)
+		if err != nil {
+			return nil, err
+		}
+		tunnels[m.Name] = &tunnel
+	}
+	return tunnels, nil
 }
 
 // nearestFirst returns the members of a site, with those on this machine first.
@@ -69,6 +91,9 @@ func (q statusQuery) askSite(ctx context.Context, members []site.Member) error {
 			return nil
 		}
 		q.cmd.PrintErrf("%s (%s): %v\n", m.Name, m.Host, err)
+		if unreachable, ok := errors.AsType[*remote.UnreachableError](err); ok && unreachable.Offline {
+			break // the other members are behind the same uplinks
+		}
 	}
 	return errors.New("no member of the site has responded")
 }
@@ -82,9 +107,9 @@ func (q statusQuery) askMember(ctx context.Context, m site.Member) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", m.ConfigFile(), err)
 	}
-	if m.IsHere() {
+	if len(q.tunnels) == 0 && m.IsHere() {
 		return q.local(q.out, address)
 	}
 	arguments := append([]string{"status", "--monitor", address}, q.arguments...)
-	return remote.Holdfast(ctx, q.user, m.Destination(), q.out, q.redraws, arguments...)
+	return remote.Holdfast(ctx, q.user, m.Destination(), q.tunnels[m.Name], q.out, q.redraws, arguments...)
 }

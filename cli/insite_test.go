@@ -66,3 +66,25 @@ func TestFleetInAHubsDirectoryNeedsNoFlags(t *testing.T) {
 	}
 	expect(t, "fleet", exitFailed, "no context of a [[user]] with admin", "--server")
 }
+
+func TestStatusAsksASiteThroughItsUplink(t *testing.T) {
+	hub, programs := newHub(t, 1), t.TempDir()
+	north := newSecureSite(t, 2, "--tunnel --hub", hub.invitation("north")) // its addresses are also those of this machine
+	t.Setenv("PATH", programs)
+	ssh := func(script string) {
+		if err := os.WriteFile(filepath.Join(programs, "ssh"), []byte("#!/bin/sh\n"+script), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	line := "status --json --via " + hub.dir + " --dir " + north.dir
+	ssh(`echo holdfast-deploy; echo "$@"`)
+	expect(t, line, 0, "tunnel --via '"+hub.dir+"' -- 'north' 'n1'", "HostKeyAlias=n1.north", "StrictHostKeyChecking=yes", "holdfast status --monitor", "--json=true")
+	ssh("echo 'Host key verification failed.' >&2; exit 255")
+	expect(t, line, exitFailed, "`n1.north TYPE KEY`", "`n2.north TYPE KEY`")
+	ssh("echo 'site north is offline' >&2; exit 255")
+	awaitText(t, outputOf(line), "is offline", "!n2 (")
+
+	expect(t, "status --via "+hub.dir, exitUsage, "--dir")
+	expect(t, "status --via "+programs+" --dir "+north.dir, exitFailed, "--via: ")
+	expect(t, "status --via "+hub.dir+" --dir "+hub.dir, exitFailed, "has no [hub] table")
+}

@@ -26,18 +26,24 @@ func statusCommand() *cobra.Command {
 with their remedies, the free space, and each member's state, version and lag.
 The lag is the number of committed log entries that the member has not stored.
 In a site's directory, it asks the first member that responds, through ssh if needed.
+With --via, ssh goes through the tunnel of an invited site, as for deploy.
 
 With --watch, the command repeats until you interrupt it, also while the node is
 down. With --json as well, it prints one object per line.`,
 		Example: `  holdfast status
   holdfast status --watch
+  holdfast status --via hub --dir sites/north
   holdfast status --monitor http://10.0.0.2:8222 --json`,
 	}
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	watch := cmd.Flags().BoolP("watch", "w", false, "show the status again and again")
 	interval := cmd.Flags().Duration("interval", time.Second, "the `DURATION` between two updates of --watch")
 	user := cmd.Flags().String("user", "", "in a site's directory, log in with ssh as this `ACCOUNT`")
+	via := cmd.Flags().String("via", "", "reach the members through the uplink to the hub that has this `DIR`")
+	_ = cmd.MarkFlagDirname("via") // fails only for an unknown flag
 	monitor := monitorFlags(cmd)
+	cmd.MarkFlagsMutuallyExclusive("via", "monitor")
+	cmd.MarkFlagsMutuallyExclusive("via", "config")
 	findSite := siteFlag(cmd, "monitor", "config")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, out := cmd.Context(), cmd.OutOrStdout()
@@ -47,6 +53,9 @@ down. With --json as well, it prints one object per line.`,
 			return usagef("--interval %s: must be more than 0", *interval)
 		}
 		s, err := findSite()
+		if err == nil && *via != "" {
+			query.tunnels, err = tunnelsTo(s, *via)
+		}
 		if err != nil {
 			return err
 		}

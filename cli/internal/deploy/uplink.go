@@ -39,14 +39,21 @@ func tunnelTo(options Options, destination string) (t remote.Tunnel, err error) 
 	if i < 0 {
 		return t, &remote.UnreachableError{Reason: "--via reaches only the members that the directory lists"}
 	}
-	t = remote.Tunnel{Site: nameAtHub(s), Member: s.Members[i].Name, Timeout: options.Timeout}
-	if t.Site == "" {
-		return t, fmt.Errorf("%s has no [hub] table, so the site has no uplink; deploy it without --via", s.Dir)
-	}
+	t, err = Tunnel(options.Via, s, s.Members[i])
+	t.Timeout = options.Timeout
 	t.Lost = func(err error) { fmt.Fprintf(options.Out, "%s: connecting again after: %v\n", t.Member, err) }
+	return t, err
+}
+
+// Tunnel returns the way to a member's machine through the hub that has the directory via.
+func Tunnel(via string, s *site.Site, m site.Member) (remote.Tunnel, error) {
+	t := remote.Tunnel{Site: nameAtHub(s), Member: m.Name}
+	if t.Site == "" {
+		return t, fmt.Errorf("%s has no [hub] table, so the site has no uplink; leave out --via", s.Dir)
+	}
 	var errs [3]error
 	t.Program, errs[0] = os.Executable()
-	t.Hub, errs[1] = filepath.Abs(options.Via)
+	t.Hub, errs[1] = filepath.Abs(via)
 	t.KnownHosts, errs[2] = filepath.Abs(filepath.Join(s.Dir, site.KnownHostsFile))
 	return t, errors.Join(errs[:]...)
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // Holdfast runs a machine's holdfast with some arguments, and copies its output. It needs neither root nor the lock of
-// deployments. With onTerminal, the command gets the terminal of this process.
-func Holdfast(ctx context.Context, user, host string, out io.Writer, onTerminal bool, arguments ...string) error {
+// deployments. With onTerminal, the command gets the terminal of this process. The tunnel is nil for direct ssh.
+func Holdfast(ctx context.Context, user, host string, tunnel *Tunnel, out io.Writer, onTerminal bool, arguments ...string) error {
 	destination, err := destinationOf(user, host)
 	if err != nil {
 		return err
@@ -27,6 +27,9 @@ func Holdfast(ctx context.Context, user, host string, out io.Writer, onTerminal 
 	cmd := exec.CommandContext(ctx, "ssh", "-T")
 	if onTerminal {
 		cmd.Args[1], cmd.Stdin = "-t", os.Stdin
+	}
+	if tunnel != nil {
+		cmd.Args = append(cmd.Args, tunnel.options()...)
 	}
 	cmd.Args = slices.Concat(cmd.Args, commonOptions, destination, []string{line})
 	var complaints bytes.Buffer
@@ -43,7 +46,7 @@ func Holdfast(ctx context.Context, user, host string, out io.Writer, onTerminal 
 	_, copyErr := io.Copy(out, output)
 	pipe.Close() // ends ssh if out takes no more
 	if err := cmd.Wait(); err != nil {
-		return failure(err, &complaints)
+		return tunnel.explain(failure(err, &complaints))
 	}
 	return copyErr
 }

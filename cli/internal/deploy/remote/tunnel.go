@@ -57,13 +57,21 @@ func ConnectThrough(ctx context.Context, user, host string, t Tunnel, sshOptions
 	if err == nil {
 		return s, nil
 	}
-	if unreachable, ok := errors.AsType[*UnreachableError](err); ok {
-		unreachable.Offline = strings.Contains(unreachable.Reason, "is offline")
-		if strings.Contains(unreachable.Reason, wrongHostKey) {
-			unreachable.Reason += fmt.Sprintf("\ndeploy once without --via, or get the machine's key from a source that you trust, and add the line `%s TYPE KEY` to %s", alias, t.KnownHosts)
-		}
+	return nil, t.explain(err)
+}
+
+// explain completes the error of a connection. The tunnel may be nil.
+func (t *Tunnel) explain(err error) error {
+	unreachable, ok := errors.AsType[*UnreachableError](err)
+	if !ok || t == nil {
+		return err
 	}
-	return nil, err
+	unreachable.Offline = strings.Contains(unreachable.Reason, "is offline")
+	if strings.Contains(unreachable.Reason, wrongHostKey) {
+		unreachable.Reason += fmt.Sprintf("\ndeploy once without --via, or get the machine's key from a source that you trust, and add the line `%s TYPE KEY` to %s",
+			HostKeyAlias(t.Site, t.Member), t.KnownHosts)
+	}
+	return err
 }
 
 const wrongHostKey = "Host key verification failed"
