@@ -27,6 +27,7 @@ that clients are given, and of a store, an archive or backups that the system ma
 erase, or whose disk is not mounted. It also warns of stored streams that no
 client could reach or whose max_bytes does not fit, and of definitions that the
 cluster would not apply or that remove messages.
+On a workstation, it warns of a key or a password that git does not ignore.
 It lists the included NATS settings that have no effect.
 It changes nothing, and works while the node runs. Without --config, it checks
 /etc/holdfast/holdfast.toml, or every member in the directory of init --secure.`,
@@ -42,6 +43,7 @@ It changes nothing, and works while the node runs. Without --config, it checks
 			return checkSite(cmd.OutOrStdout())
 		}
 		if overrides == (config.Overrides{}) && filepath.Base(file()) == site.ConfigFile && awaitsItsMachine(file()) {
+			site.WarnOfSecrets(cmd.OutOrStdout(), file())
 			return checkMembers(cmd.OutOrStdout(), []site.Member{{Dir: filepath.Dir(file())}})
 		}
 		useInstalledConfig(cmd)
@@ -57,6 +59,9 @@ It changes nothing, and works while the node runs. Without --config, it checks
 			return errors.New(withNeededKey(err, file(), overrides).Error()) // every problem exits with 1
 		}
 		printNotes(cmd.OutOrStdout(), cfg.Notes())
+		if !unit.Reads(file()) { // a repository of /etc, as that of etckeeper, is meant to have secrets
+			site.WarnOfSecrets(cmd.OutOrStdout(), file())
+		}
 		fmt.Fprintln(cmd.OutOrStdout(), file(), "is valid")
 		return nil
 	}

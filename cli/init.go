@@ -75,7 +75,7 @@ directory, so that you can try the cluster on one machine.`,
 		if *tunnel && *hub == "" {
 			return usagef("--tunnel needs --hub, because the tunnel leads through the uplink")
 		}
-		layout.Tunnel = *tunnel
+		layout.Tunnel, layout.SecretFile = *tunnel, *secretFile
 		if *hub != "" {
 			if !*secure {
 				return usagef("--hub needs --secure, because the site's clients can reach the hub")

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/cli/internal/site"
 	"holdfast/internal/host/shell"
+	"holdfast/internal/host/unit"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/node"
 	"holdfast/node/config"
@@ -78,11 +79,16 @@ configuration to paste.`,
 		f.authority = cmp.Or(f.authority, filepath.Join(f.dir, site.AuthorityFile))
 		switch {
 		case len(f.natsServers) > 0:
-			return f.inviteToNATS(cmd.OutOrStdout(), table)
+			err = f.inviteToNATS(cmd.OutOrStdout(), table)
 		case flags.Changed("domain"):
 			return usagef("--domain needs --nats-server; a Holdfast hub takes its domain from nats.conf")
+		default:
+			err = f.invite(cmd.OutOrStdout(), table, file())
 		}
-		return f.invite(cmd.OutOrStdout(), table, file())
+		if err != nil || unit.Reads(file()) || !site.Within(f.dir, f.output) {
+			return err
+		}
+		return site.Ignore(f.dir, f.output)
 	}
 	return cmd
 }

@@ -6,6 +6,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"holdfast/internal/host/sitepath"
@@ -48,7 +49,25 @@ func (d *decoder) path(key, written string) string {
 	if expanded == "" || isDirectory {
 		return locate(expanded)
 	}
-	return d.source.find(file.File, expanded).Path
+	path := d.source.find(file.File, expanded).Path
+	if !slices.Contains(publicFileKeys, key) {
+		d.source.secrets = append(d.source.secrets, path)
+	}
+	return path
+}
+
+// publicFileKeys name files without a secret. The file of any other key counts as a secret, so a new key is safe by default.
+var publicFileKeys = []string{"backup_recipients_file", "nats.include", "nats.tls.cert", "cluster.tls.cert", "cluster.tls.ca", "archive.ca"}
+
+// SecretFiles returns the paths of the files with a key or a password that the TOML files name, also of missing ones.
+// The TOML file with the hub's password is among them. It does not look into nats.include.
+func (c *Config) SecretFiles() []string {
+	paths := slices.Clone(c.source.secrets)
+	if c.Hub != nil && c.Hub.Password != "" {
+		file, _ := c.source.locate(c.source.lines.of("hub.password"))
+		paths = append(paths, file)
+	}
+	return paths
 }
 
 // isElsewhere reports whether only the machine that a configuration is meant for can have a file: its path needs that

@@ -47,6 +47,7 @@ type source struct {
 	file       string
 	files      []sourceFile    // file and its includes
 	named      []sitepath.File // see Config.NamedFiles
+	secrets    []string        // the paths of those with a secret
 	unread     Errors          // the includes that this account may not read
 	unchecked  []string        // the keys of leaveUnchecked
 	overrides  Overrides

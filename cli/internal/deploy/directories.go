@@ -5,17 +5,26 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"holdfast/cli/internal/site"
 	"holdfast/internal/host/printable"
+	"holdfast/internal/host/sitepath"
 )
 
-// openDirectories opens the directories of several sites. The error names every path that is no valid site.
+// openDirectories opens the directories of several sites. The error names every path that is no valid site. It skips
+// a file beside a site's directory, because a pattern such as sites/* also matches the files that the sites share.
 func openDirectories(paths []string) (directories []*directory, err error) {
 	var problems []error
 	for _, path := range paths {
 		path = filepath.Clean(path)
+		isNeighbour := func(other string) bool {
+			return filepath.Dir(filepath.Clean(other)) == filepath.Dir(path) && !sitepath.IsFile(other)
+		}
+		if sitepath.IsFile(path) && slices.ContainsFunc(paths, isNeighbour) {
+			continue
+		}
 		d, err := openNamedDirectory(path)
 		if err != nil {
 			problems = append(problems, err)

@@ -26,6 +26,7 @@ type directory struct {
 	members []*plan.Member // as they are after the steps
 
 	reportsAs   string           // the site's name at its hub, or "" if it sends no reports
+	secrets     map[string]bool  // the names on the machines of the files with keys and passwords
 	uncertified map[string]error // the members that need a certificate which the directory cannot sign
 }
 
@@ -46,7 +47,7 @@ func openDirectory(path string) (*directory, error) {
 			return nil, fmt.Errorf("%s and %s are both on %s, and the service runs one node on each machine", s.Members[j].Name, m.Name, m.Destination())
 		}
 	}
-	d := &directory{site: s, history: history, members: make([]*plan.Member, len(s.Members))}
+	d := &directory{site: s, history: history, secrets: map[string]bool{}, members: make([]*plan.Member, len(s.Members))}
 	d.steps, d.uncertified, err = s.PlanPossible(time.Now())
 	if err != nil {
 		return nil, err
@@ -123,6 +124,9 @@ func (d *directory) read(from *site.Site, selected func(name string) bool) error
 		sources, err := from.Files(m)
 		if err != nil {
 			return err
+		}
+		for name, source := range sources {
+			d.secrets[name] = d.secrets[name] || source.Secret
 		}
 		if cfg.Hub != nil {
 			d.reportsAs = cfg.Hub.Site

@@ -98,7 +98,8 @@ func (f *fetcher) collect(o *origin) error {
 		// The directory has the shared files of every deployment in its history.
 		later := !o.known && !(shared && slices.Contains(f.history.IDs(), o.Record.ID()))
 		needed := !sitepath.IsFile(place) && (source.Missing || o.sources == nil || slices.Contains(markingFiles, name))
-		laterSecret := site.IsSecret(name) && !f.hasReplaced(o, path, hashOf(place))
+		secret := source.Secret || site.IsSecret(name) // a directory that lacks an include has no sources
+		laterSecret := secret && !f.hasReplaced(o, path, hashOf(place))
 		unseen := o.member.Unseen(path, found) && sitepath.IsFile(place) && (next.edited || laterSecret)
 		next.wanted = later || needed || unseen
 		f.offers[place] = append(f.offers[place], next)
@@ -339,24 +340,25 @@ func (f *fetcher) noteSeen() error {
 
 // completeLost says what no machine has.
 func (f *fetcher) completeLost() error {
-	if err := site.Ignore(f.dir); err != nil {
-		return err
+	s, err := site.Open(f.dir)
+	if err != nil {
+		return errors.Join(err, site.Ignore(f.dir))
 	}
-	if !f.secure || sitepath.Exists(filepath.Join(f.dir, site.AuthorityDir)) {
-		return nil
+	if err := site.Ignore(f.dir, s.Secrets()...); err != nil {
+		return err
 	}
 	if err := f.checkDeployable(); err != nil {
 		fmt.Fprintf(f.out, "The directory cannot deploy yet: %v\n", err)
 	} else {
 		fmt.Fprintln(f.out, "The directory can deploy again.")
 	}
-	fmt.Fprint(f.out, `All clients keep working. No machine has these files; restore them if you have a copy:
-  authority/ca.key  A new member or address needs it, or else a new authority: holdfast authority add
-  clients/          Without a user's password, give the user a new one: holdfast user password NAME
-  invitations/      Without a site's invitation, change its copies with: holdfast invite NAME --new-password
-  ssh.toml          Write it again if members have ssh addresses of their own.
-docs/operate/security.md has the steps for the authority and the passwords.
-`)
+	if lost := s.DescribeLost(); lost != "" {
+		fmt.Fprintf(f.out, "All clients keep working. No machine has these files; restore those of which you have a copy:\n%s"+
+			"docs/operate/security.md has the steps for the authority and the passwords.\n", lost)
+	}
+	if !s.Secure {
+		return nil
+	}
 	return os.MkdirAll(filepath.Join(f.dir, site.ClientsDir), 0o700)
 }
 

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"holdfast/cli/internal/deploy/plan"
-	"holdfast/cli/internal/site"
 	"holdfast/internal/host/shell"
 )
 
@@ -48,7 +47,7 @@ func (d *directory) checkLineage(p *plan.Plan, options Options) error {
 			return fmt.Errorf("%w, so this directory may be outdated, and nothing was changed; if it is the latest, pass --take-over", err)
 		}
 	}
-	if err := checkSecrets(ours, options.Overwrite); err != nil {
+	if err := d.checkSecrets(ours, options.Overwrite); err != nil {
 		return err
 	}
 	fmt.Fprint(options.Out, describeEdits(p.Edits))
@@ -92,7 +91,7 @@ func (d *directory) checkWitnesses(p *plan.Plan) error {
 }
 
 // checkSecrets guards the files that git leaves out. They may be missing or old although the history is up to date.
-func checkSecrets(changes []*plan.Change, overwrite bool) error {
+func (d *directory) checkSecrets(changes []*plan.Change, overwrite bool) error {
 	for _, c := range changes {
 		for _, path := range slices.Sorted(maps.Keys(c.Machine.Record.Files)) {
 			name, found := strings.TrimPrefix(path, plan.ConfigDirectory), c.Machine.Files[path]
@@ -101,7 +100,7 @@ func checkSecrets(changes []*plan.Change, overwrite bool) error {
 			case found.Hash == "":
 			case slices.Contains(c.Member.Missing, path):
 				return fmt.Errorf("%s needs %s, which this directory lacks, and nothing was changed; --fetch copies it from the machines", c.Member, name)
-			case has && site.IsSecret(name) && !overwrite && !c.Machine.Edited(path) && c.Member.Unseen(path, found):
+			case has && d.secrets[name] && !overwrite && !c.Machine.Edited(path) && c.Member.Unseen(path, found):
 				return fmt.Errorf("%s has a %s that this copy of the directory has not seen, and nothing was changed; --fetch copies it into the directory, and --overwrite replaces it", c.Member, name)
 			}
 		}

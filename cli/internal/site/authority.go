@@ -37,7 +37,9 @@ const authorityOrganization = "Holdfast authority"
 // loopbackHosts are in every certificate, for commands that run on the machine or through a tunnel.
 var loopbackHosts = []string{"localhost", "127.0.0.1", "::1"}
 
-func (s *Site) authorityKey() string { return s.path(AuthorityDir, "ca.key") }
+const authorityKeyFile = AuthorityDir + "/ca.key"
+
+func (s *Site) authorityKey() string { return s.path(authorityKeyFile) }
 
 // loadAuthority returns the authority that signs, with its key.
 func (s *Site) loadAuthority() (tls.Certificate, error) {
@@ -161,8 +163,9 @@ func (s *Site) renewalReason(m Member, hosts []string, now time.Time) (string, e
 	return "", nil
 }
 
-// Warn prints a line for each problem of the certificates that a plan cannot solve, and that stops no deployment.
+// Warn prints a line for each problem of the secrets and the certificates that a plan cannot solve, and that stops no deployment.
 func (s *Site) Warn(out io.Writer) {
+	warnOfSecrets(out, s.Dir, s.Secrets())
 	t, err := s.readTrust()
 	if err != nil || !s.Secure {
 		return

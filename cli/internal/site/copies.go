@@ -3,17 +3,13 @@ package site
 import (
 	"bytes"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"holdfast/internal/host/shell"
 	"holdfast/internal/host/sitepath"
-	"holdfast/internal/host/unit/unitpath"
 )
 
 // A directory travels by scp, zip and git. These lose file modes, and may turn the links of release 0.5 into copies.
@@ -77,80 +73,4 @@ func (s *Site) planCopies() (steps []Step, err error) {
 			strings.Join(different, ", "), strings.Join(all, " "))
 	}
 	return steps, nil
-}
-
-// secretPatterns match the files with keys and passwords, in the form of a .gitignore.
-var secretPatterns = []string{"/" + AuthorityDir + "/", "/" + ClientsDir + "/", "/" + InvitationsDir + "/", "/" + HubFile, "*.secret", "*.key"}
-
-// IsSecret reports whether git leaves out the file with this name in the site's directory, or in that of a member.
-func IsSecret(name string) bool {
-	return slices.ContainsFunc(secretPatterns, func(pattern string) bool {
-		matches, _ := filepath.Match(pattern, filepath.Base(name))
-		inDirectory := strings.HasSuffix(pattern, "/") && strings.HasPrefix("/"+name, pattern)
-		return matches || inDirectory || "/"+name == pattern
-	})
-}
-
-// Explain adds the remedy to an error that says that a deployed directory lacks a key, as a git clone does.
-func Explain(dir string, err error) error {
-	if err == nil || !sitepath.Exists(filepath.Join(dir, HistoryFile)) {
-		return err
-	}
-	for _, match := range missingFile.FindAllStringSubmatch(err.Error(), -1) {
-		if name := filepath.Base(match[1]); IsSecret(name) {
-			return fmt.Errorf("%w\ngit leaves out keys and passwords; `holdfast deploy --fetch --from HOST` copies those that the machines have", err)
-		}
-	}
-	return err
-}
-
-var missingFile = regexp.MustCompile(`(\S+): no such file`)
-
-// Ignore keeps the keys and passwords of a directory out of git. It adds to a .gitignore that exists.
-func Ignore(dir string) error {
-	path := filepath.Join(dir, ".gitignore")
-	text, err := os.ReadFile(path)
-	if err != nil && !os.IsNotExist(err) {
-		return err
-	}
-	// A member's .deployed has the hashes of its secrets, and a previous version may be one of a secret.
-	lines := slices.DeleteFunc(slices.Concat(secretPatterns, []string{unitpath.RecordName, "*" + BackupSuffix}), func(line string) bool {
-		return slices.Contains(strings.Fields(string(text)), line)
-	})
-	if len(lines) == 0 {
-		return nil
-	}
-	if len(text) > 0 {
-		text = append(text, '\n')
-	}
-	text = fmt.Appendf(text, "# Holdfast's keys and passwords. docs/operate/operations.md says how to share them.\n%s\n", strings.Join(lines, "\n"))
-	return file{path: path, content: text, mode: public}.write()
-}
-
-// planModes closes the secrets that everybody may read. A node would refuse them.
-func (s *Site) planModes() []Step {
-	paths := s.NamedFiles()
-	dirs := []string{s.path(AuthorityDir), s.path(ClientsDir), s.path(InvitationsDir)}
-	for _, m := range s.Members {
-		dirs = append(dirs, m.Dir)
-	}
-	for _, dir := range dirs {
-		entries, _ := os.ReadDir(dir)
-		for _, entry := range entries {
-			paths = append(paths, filepath.Join(dir, entry.Name()))
-		}
-	}
-	const tooOpen fs.FileMode = 0o027
-	var files []file
-	for _, path := range paths {
-		name, _ := filepath.Rel(s.Dir, path)
-		info, err := os.Stat(path)
-		if err == nil && info.Mode().IsRegular() && info.Mode()&tooOpen != 0 && IsSecret(name) {
-			files = append(files, file{path: path, mode: private, modeOnly: true})
-		}
-	}
-	if len(files) == 0 {
-		return nil
-	}
-	return []Step{{Text: "close the keys and passwords in " + s.Dir + " to other users", files: files}}
 }

@@ -57,7 +57,7 @@ func Create(dir string, l *Layout, secret []byte, now time.Time) (err error) {
 	if err != nil {
 		return err
 	}
-	return Ignore(dir)
+	return Ignore(dir, l.SecretFile, l.invitationFile, l.storage.Bucket.KeysFile)
 }
 
 func (s *Site) writePlain(l *Layout, secret []byte) error {

@@ -11,14 +11,18 @@
 //	ca.pem             the authorities that clients trust; the first one signs (trust.go)
 //	hub.toml           with --hub: the invitation of this site, which site.toml includes
 //	ssh.toml           optional: the members' own ssh addresses
+//	known_hosts        the machines' keys, for ssh through the uplink
 //	deployments.txt    the history, which deploy writes
 //	n1/                a member
 //	  holdfast.toml    its name, store and ports; it includes site.toml
 //	  nats.pem         its certificate for clients
 //	  nats.key
 //	authority/ca.key   never sent to a machine
+//	authority/backup.key  never sent to a machine: opens the archive in a bucket, and the backups
 //	clients/           never sent to a machine: NAME.password and NAME.json, a context of the nats command
 //	invitations/       never sent to a machine: NAME.toml for each site that this hub has invited
+//
+// own.go lists what no machine has, and secrets.go keeps keys and passwords out of git.
 //
 // The member list in site.toml decides. [Site.Plan] finds what it needs, and [Perform] writes that. Each file is
 // replaced in one step, so after an interruption the next plan has the rest. The directory of a former member

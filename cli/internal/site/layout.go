@@ -33,10 +33,13 @@ type Layout struct {
 
 	// Tunnel lets the administrators of the hub reach the members' ssh ports.
 	Tunnel bool
+	// SecretFile is the operator's file with the cluster secret, or "".
+	SecretFile string
 
-	hub        *config.Hub // nil unless the site joins a hub
-	invitation []byte      // the file of hub
-	storage    storage
+	hub            *config.Hub // nil unless the site joins a hub
+	invitationFile string      // the path of hub
+	invitation     []byte      // its content
+	storage        storage
 }
 
 // Join makes a secure layout a site of the hub whose invitation is in a file. It returns the site's name at the hub.
@@ -45,7 +48,7 @@ func (l *Layout) Join(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	l.hub = cfg.Hub
+	l.hub, l.invitationFile = cfg.Hub, path
 	l.invitation, err = os.ReadFile(path)
 	return l.hub.Site, err
 }

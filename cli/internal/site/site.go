@@ -141,7 +141,7 @@ func memberOf(entry config.Member, dir string) Member {
 
 // CheckDirectoryName refuses a member whose directory would be one that must stay on the workstation.
 func CheckDirectoryName(name string) error {
-	if slices.Contains([]string{AuthorityDir, ClientsDir, InvitationsDir}, strings.ToLower(name)) {
+	if slices.Contains(secretDirectories(), strings.ToLower(name)) {
 		return errors.New("the site keeps its own files in a directory of that name; choose another name")
 	}
 	return nil

@@ -21,6 +21,7 @@ const BackupSuffix = "~"
 type Source struct {
 	Path    string
 	Shared  bool // it lies outside the member's directory, or is a link to the site's file of that name
+	Secret  bool // it has a key or a password, so git should leave it out
 	Missing bool // the configuration names it, but it does not exist
 }
 
@@ -44,7 +45,7 @@ func (s *Site) Files(m Member) (map[string]Source, error) {
 		}
 		paths[sitepath.Inside(name)] = path
 	}
-	sources := map[string]Source{}
+	sources, secrets := map[string]Source{}, secretsOf(m.ConfigFile())
 	for name, path := range paths {
 		info, err := os.Stat(path)
 		switch {
@@ -61,7 +62,7 @@ func (s *Site) Files(m Member) (map[string]Source, error) {
 			if !MayHave(name, !own && s.Secure) {
 				return nil, fmt.Errorf("%s is hidden or has a name that the site uses itself, so no machine can get it; rename the file or its directory", path)
 			}
-			sources[name] = Source{Path: path, Shared: !own}
+			sources[name] = Source{Path: path, Shared: !own, Secret: IsSecret(name) || slices.Contains(secrets, path)}
 		}
 	}
 	return sources, nil
@@ -73,7 +74,10 @@ func (s *Site) Files(m Member) (map[string]Source, error) {
 func MayHave(name string, shared bool) bool {
 	first, _, _ := strings.Cut(name, "/")
 	hidden := strings.Contains("/"+name, "/.")
-	ours := first == AuthorityDir || first == ClientsDir || name == HistoryFile || name == SSHFile || name == KnownHostsFile
+	ours := name == HistoryFile || slices.ContainsFunc(ownFiles, func(f ownFile) bool {
+		reserved, _, _ := strings.Cut(f.name, "/")
+		return first == reserved && first != InvitationsDir // a site may keep its own invitation there
+	})
 	return filepath.IsLocal(name) && !hidden && !(shared && ours)
 }
 
@@ -103,9 +107,12 @@ func (s *Site) namedBy(m Member) (map[string]string, error) {
 		return nil, err
 	}
 	named, root := cfg.NamedFiles(), sitepath.Root(m.ConfigFile())
-	for name, path := range cfg.NamedFiles() {
-		if path == cfg.NATS.Include && !filepath.IsAbs(name) {
-			addNamedByNATS(root, name, path, named)
+	absolute := regexp.MustCompile(regexp.QuoteMeta(unit.ConfigDirectory()) + `/[^\s"',;}\]]+`)
+	for file, text := range natsTexts(root, cfg) {
+		named[file.name] = file.path
+		for _, written := range absolute.FindAllString(text, -1) {
+			found := root.Find(written)
+			named[found.Name] = found.Path
 		}
 	}
 	if authority := root.Find(AuthorityFile); s.Secure && sitepath.Exists(authority.Path) {
@@ -120,22 +127,30 @@ var (
 	natsComment = regexp.MustCompile(`(?m)(^|\s)(#|//).*`)
 )
 
-// addNamedByNATS adds the existing files that a file in nats-server's syntax names.
-func addNamedByNATS(root sitepath.File, name, path string, named map[string]string) {
-	content, _ := os.ReadFile(path) // Files reports the error
-	text := natsComment.ReplaceAllString(string(content), "")
-	absolute := regexp.MustCompile(regexp.QuoteMeta(unit.ConfigDirectory()) + `/[^\s"',;}\]]+`)
-	for _, written := range absolute.FindAllString(text, -1) {
-		file := root.Find(written)
-		named[file.Name] = file.Path
-	}
-	for _, match := range natsInclude.FindAllStringSubmatch(text, -1) {
-		file := root.Find(filepath.Join(filepath.Dir(name), match[1]))
-		if named[file.Name] == "" && filepath.IsLocal(file.Name) && sitepath.Exists(file.Path) {
-			named[file.Name] = file.Path
-			addNamedByNATS(root, file.Name, file.Path, named)
+// natsFile is a file in nats-server's syntax, with its name on the machine.
+type natsFile struct{ name, path string }
+
+// natsTexts returns nats.include and the existing files that it includes, without their comments.
+func natsTexts(root sitepath.File, cfg *config.Config) map[natsFile]string {
+	texts := map[natsFile]string{}
+	var add func(natsFile)
+	add = func(file natsFile) {
+		content, _ := os.ReadFile(file.path) // Files reports the error
+		texts[file] = natsComment.ReplaceAllString(string(content), "")
+		for _, match := range natsInclude.FindAllStringSubmatch(texts[file], -1) {
+			found := root.Find(filepath.Join(filepath.Dir(file.name), match[1]))
+			included := natsFile{found.Name, found.Path}
+			if _, seen := texts[included]; !seen && filepath.IsLocal(found.Name) && sitepath.Exists(found.Path) {
+				add(included)
+			}
 		}
 	}
+	for name, path := range cfg.NamedFiles() {
+		if path == cfg.NATS.Include && !filepath.IsAbs(name) {
+			add(natsFile{name, path})
+		}
+	}
+	return texts
 }
 
 // listOwn adds the files below a member's directory, and follows links. It leaves out hidden files and previous versions.
