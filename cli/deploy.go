@@ -18,7 +18,8 @@ func deployCommand() *cobra.Command {
 		Long: `Bring the machines to the state of the directory that init has written. The command
 logs in with ssh, checks the files on every machine and against the cluster, shows a
 plan and asks. Then it reloads the nodes, or restarts one after the other while the
-rest keeps a majority, and waits until all serve. You can interrupt and repeat it.
+rest keeps a majority. It waits until all serve, and have written their archives.
+You can interrupt and repeat it.
 If the change fails, or the command does not return, the machines take it back.
 
 It installs this program, unless a machine has a later release, a package or another
@@ -26,8 +27,9 @@ architecture. It never finalizes an upgrade, and never changes a store. If a mac
 is unreachable, it deploys to the others and exits with 1.
 
 With several directories, it shows one summary and asks once. It deploys one site,
-then several at a time, and stops at the first failure. It exits with 1 unless all
-sites are done. ssh must then log in without a question.
+watches it for the time of --soak, and then deploys several at a time. It stops at
+the first failure, and exits with 1 unless all sites are done. ssh must then log in
+without a question.
 
 It stops if a machine has a deployment that this directory does not know. --fetch
 then brings the directory up to date. With --from, it rebuilds a lost directory.
@@ -54,6 +56,7 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 	flags.BoolVar(&options.TakeOver, "take-over", false, "also replace deployments that the directory does not know")
 	flags.BoolVar(&options.Overwrite, "overwrite", false, "replace the files that were edited on the machines")
 	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "wait up to this `DURATION` for each step of the nodes, and for a lost connection")
+	flags.DurationVar(&options.Soak, "soak", 2*time.Minute, "the first of several sites must stay healthy for this `DURATION` before the others begin")
 	many := manySitesFlags(cmd)
 	options.Confirm = confirmFlag(cmd)
 	restore := siteRestoreFlags(cmd)
@@ -71,6 +74,9 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 		}
 		if options.Timeout <= 0 {
 			return usagef("--timeout %s: must be more than 0", options.Timeout)
+		}
+		if options.Soak < 0 {
+			return usagef("--soak %s: must not be negative", options.Soak)
 		}
 		if err := restore.apply(cmd, &options); err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/cli/internal/deploy"
 	"holdfast/cli/internal/site"
+	"holdfast/internal/host/shell"
 	"holdfast/internal/host/sitepath"
 	"holdfast/node/offline"
 )
@@ -23,9 +24,10 @@ type siteRestore struct {
 	moment, chain, backup            string
 	identity, keyFile, siteDirectory string
 
-	place    string
-	archive  offline.Archive
-	prepared *offline.Prepared // nil until the source is read
+	place     string
+	listFlags string // with which `holdfast restore` finds the source; "" for a file
+	archive   offline.Archive
+	prepared  *offline.Prepared // nil until the source is read
 }
 
 func siteRestoreFlags(cmd *cobra.Command) *siteRestore {
@@ -75,7 +77,7 @@ func (r *siteRestore) apply(cmd *cobra.Command, options *deploy.Options) (err er
 		fmt.Fprintf(report, "checking %s on this machine\n", r.place)
 		p, err := prepare(ctx, report)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", r.place, err)
+			return nil, fmt.Errorf("%s: %w%s", r.place, err, r.listAdvice())
 		}
 		r.prepared = p
 		data := &deploy.Data{Write: func(ctx context.Context, w io.Writer) error { return p.Write(ctx, report, w) }}
@@ -83,6 +85,14 @@ func (r *siteRestore) apply(cmd *cobra.Command, options *deploy.Options) (err er
 		return data, nil
 	}
 	return nil
+}
+
+// listAdvice names the command that has --list, which the errors of a source advise.
+func (r *siteRestore) listAdvice() string {
+	if r.listFlags == "" {
+		return ""
+	}
+	return fmt.Sprintf("\ndeploy has no --list; to see what this source holds, run `holdfast restore %s --list`", r.listFlags)
 }
 
 func (r *siteRestore) close() {
@@ -115,6 +125,7 @@ func (r *siteRestore) locate() (func(context.Context, io.Writer) (*offline.Prepa
 			return offline.PrepareBackup(ctx, r.place, r.identity)
 		}, nil
 	case isBackups:
+		r.listFlags = "--dir " + shell.Path(r.place)
 		return offline.BackupDir{Path: r.place, Backup: r.backup, IdentityFile: r.identity}.Prepare, nil
 	}
 	if err := r.describeArchive(); err != nil {
@@ -144,6 +155,10 @@ func (r *siteRestore) describeArchive() error {
 		return errors.New("the site has no archive.url; name an archive or a backup on this machine with --from")
 	}
 	r.archive.Place, r.archive.Chain, r.archive.Access, r.archive.IdentityFile = r.place, r.chain, access, r.identity
+	r.listFlags = "--archive " + shell.Path(r.place)
+	if access != nil {
+		r.listFlags += " --config " + shell.Path(file)
+	}
 	r.archive.Keys, err = keysIn(r.keyFile)
 	return err
 }

@@ -38,7 +38,7 @@ func TestDeployFindsTheSourceOfARestore(t *testing.T) {
 	if a := r.archive; err != nil || a.Place != "s3://backups/edge" || a.Access.CredentialsFile != "edge/s3.secret" || a.IdentityFile != "edge/"+site.IdentityFile {
 		t.Errorf("the site's own archive: got %+v with %+v, %v", a, a.Access, err)
 	}
-	for from, problem := range map[string]string{backup: "", backup + ".dir": "", "keys": "not a file of", "bare": "no archive at this place"} {
+	for from, problem := range map[string]string{backup: "", backup + ".dir": "", "keys": "not a file of", "bare": "run `holdfast restore --archive bare --config edge/a/holdfast.toml --list`"} {
 		_, options, err := locate(from)
 		if err != nil {
 			t.Fatal(err)

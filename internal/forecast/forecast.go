@@ -12,9 +12,16 @@ import (
 type Report struct {
 	Pending   []string // objects that the cluster would create or update
 	Refused   []string // definitions that the cluster would not apply
+	Lowering  []string // those of Refused that only lack allow_shrink
 	Differing []string // objects that differ from their definitions for a reason outside the files
 	Removing  []string // updates that remove messages; release 0.5 does not report them
 	Hidden    []string // accounts whose streams no client could reach, also if that is so already
+}
+
+// WithoutAmounts returns an entry without its last line about the stored messages, which changes with each of them.
+func WithoutAmounts(entry string) string {
+	entry, _, _ = strings.Cut(entry, "\n  the stream has ")
+	return entry
 }
 
 // Parse reads the text.
@@ -43,6 +50,9 @@ func Parse(text string) (r Report) {
 			r.Differing = append(r.Differing, entry)
 		case strings.HasPrefix(entry, "the definition"):
 			r.Refused = append(r.Refused, entry)
+			if strings.Contains(entry, " would remove stored messages; ") {
+				r.Lowering = append(r.Lowering, entry)
+			}
 		}
 	}
 	for _, entry := range r.Pending {

@@ -41,7 +41,9 @@ func summarize(cfg *config.Config) plan.Config {
 		summary.Site, summary.Dial = hub.Site, plan.NewFile(dial, 0).Hash
 	}
 	summary.RAMDiskMB = cfg.RAMDiskMB
-	summary.ArchivesOffSite = cfg.Archive != nil && cfg.Archive.URL != ""
+	if cfg.Archive != nil {
+		summary.ArchiveURL = cfg.Archive.URL
+	}
 	if cfg.Archive != nil && cfg.Archive.Dir != "" {
 		summary.ArchiveDir = directoryOnMachine(cfg, cfg.Archive.Dir)
 	}

@@ -34,6 +34,8 @@ type Options struct {
 
 	// Timeout bounds each wait for the nodes.
 	Timeout time.Duration
+	// Soak is how long a site must stay healthy with a change that other sites are waiting for.
+	Soak time.Duration
 	// Confirm shows the plan and asks.
 	Confirm func(plan string) bool
 	Out     io.Writer
@@ -80,7 +82,8 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 		return objection
 	}
 	if options.DryRun {
-		return errors.Join(plan.Unapplied(d.plan.Outlook.Report), absence(d.plan))
+		_, broken := d.plan.UnwrittenArchives(d.plan.Observed())
+		return errors.Join(plan.Unapplied(d.plan.Outlook.Report), absence(d.plan), archiveError(broken))
 	}
 	return d.carryOut(ctx)
 }

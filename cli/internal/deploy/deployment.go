@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"holdfast/cli/internal/deploy/plan"
 )
@@ -27,6 +28,8 @@ type deployment struct {
 	// back, which may take long. Both do nothing unless the caller sets them.
 	lastCheck func() error
 	failing   func()
+	// soakTime is how long the site must stay healthy before the change is confirmed.
+	soakTime time.Duration
 }
 
 // makePlan changes neither the directory nor what a machine runs. Unless it fails, the caller closes the machines.
@@ -107,7 +110,7 @@ func (d *deployment) carryOut(ctx context.Context) error {
 		return err
 	}
 	r := &rollout{plan: d.plan, machines: d.machines, connect: d.connect, out: d.options.Out, timeout: d.options.Timeout, remember: d.dir.remember}
-	r.failing = d.failing
+	r.failing, r.soakTime = d.failing, d.soakTime
 	run := r.run
 	if d.data != nil {
 		r.data, run = d.data, r.runRestore
@@ -121,7 +124,7 @@ func (d *deployment) carryOut(ctx context.Context) error {
 	if err := r.awaitDefinitions(ctx); err != nil {
 		return fmt.Errorf("the machines have the directory's files, but not everything in them is applied:\n%w", err)
 	}
-	return nil
+	return archiveError(r.brokenArchive)
 }
 
 // prepareDirectory performs the directory's steps. It then plans again, because the new keys differ from those of the rehearsal.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/internal/host/printable"
@@ -23,7 +24,7 @@ const minObserved = 16
 //   - No machine changes before the question, and no connection is open during it.
 //   - A site is planned again at its turn, and is left alone if that plan has an effect that was not confirmed.
 //   - A site starts beside others only if healthy sites have tried all that is new in its plan; see Plan.Novelties.
-//     At most parallel sites are under way.
+//     Such a site must stay healthy for Options.Soak before its change is confirmed. At most parallel sites are under way.
 //   - After a failure, no further site begins to change its machines. A site that could not be reached is no failure.
 //
 // It keeps no state between runs: the machines and the directories tell what is left.
@@ -41,6 +42,7 @@ type campaign struct {
 type target struct {
 	Result
 	preview
+	soakTime time.Duration // 0 unless it tries something for the others
 }
 
 // RunMany deploys the sites of several directories, and asks once. It returns no results if a directory is invalid or the
@@ -158,15 +160,18 @@ func (c *campaign) deployAll(ctx context.Context, queue []*target) {
 	ended := make(chan *target)
 	started, running := 0, 0
 	tried := map[string]bool{}
-	hasRoom := func(t *target) bool {
-		untried := slices.ContainsFunc(t.novelties, func(novelty string) bool { return !tried[novelty] })
-		return running == 0 || (running < c.parallel && !untried)
+	isNovel := func(t *target) bool {
+		return slices.ContainsFunc(t.novelties, func(novelty string) bool { return !tried[novelty] })
 	}
+	hasRoom := func(t *target) bool { return running == 0 || (running < c.parallel && !isNovel(t)) }
 	for {
 		for started < len(queue) && hasRoom(queue[started]) && !c.failed.Load() && ctx.Err() == nil {
 			t := queue[started]
 			started++
 			running++
+			if isNovel(t) && started < len(queue) {
+				t.soakTime = c.options.Soak
+			}
 			c.report(t, "starting (%d of %d)", started, len(queue))
 			go func() {
 				c.deploy(ctx, t)

@@ -79,13 +79,15 @@ func (c *campaign) deploy(ctx context.Context, t *target) {
 	case err == nil:
 	case errors.As(err, new(incompleteError)):
 		t.end(Partial, err)
+	case errors.As(err, new(unhealthyError)):
+		t.end(Unhealthy, err)
 	case ctx.Err() != nil && begun:
 		t.end(Interrupted, errors.New("unless you run the command again, its machines take an unconfirmed change back by themselves"))
 	case ctx.Err() != nil, errors.Is(err, errStopped):
 		t.end(NotStarted, nil)
 	case errors.As(err, new(exceedsError)):
 		t.end(PlanChanged, err)
-	case errors.As(err, new(noLoginError)):
+	case errors.As(err, new(noLoginError)), isBlocked(err):
 		t.end(Refused, err)
 	case isLost(err) && !begun: // later, the change may be the cause
 		t.end(Offline, err)
@@ -130,6 +132,7 @@ func (c *campaign) tryDeploy(ctx context.Context, t *target) (begun bool, err er
 		begun = err == nil
 		return err
 	}
+	d.soakTime = t.soakTime
 	d.failing = func() { c.failed.Store(true) }
 	err = d.carryOut(ctx)
 	if err == nil {
@@ -189,15 +192,16 @@ func (d *deployment) trouble() (Outcome, error) {
 		return Partial, err
 	}
 	var staying []string
-	services := plan.Services{}
 	for _, c := range d.plan.Changes {
-		services[c.Member.Name] = c.Machine.Service
 		if !c.Member.Leaving {
 			staying = append(staying, c.Member.Name)
 		}
 	}
-	if reason := plan.Unhealthy(staying, services); reason != "" {
+	if reason := plan.Unhealthy(staying, d.plan.Observed()); reason != "" {
 		return Unhealthy, errors.New(reason)
+	}
+	if _, broken := d.plan.UnwrittenArchives(d.plan.Observed()); broken != "" {
+		return Unhealthy, errors.New(broken)
 	}
 	if err := plan.Unapplied(d.plan.Outlook.Report); err != nil {
 		return Unhealthy, err

@@ -12,7 +12,7 @@ import (
 // Outcome says what has become of one of many sites.
 type Outcome string
 
-// The outcomes. Only Deployed, Partial, Interrupted and Failed may have changed a machine.
+// The outcomes. Only Deployed, Partial, Unhealthy, Interrupted and Failed may leave a machine changed.
 const (
 	UpToDate    Outcome = "up_to_date"
 	Deployed    Outcome = "deployed"
@@ -21,8 +21,8 @@ const (
 	Offline     Outcome = "offline"
 	PlanChanged Outcome = "plan_changed" // it would now do more than was confirmed
 	Partial     Outcome = "partial"      // the reachable machines have the files
-	Unhealthy   Outcome = "unhealthy"    // it has the files, and needed no turn
-	Refused     Outcome = "refused"      // before the question
+	Unhealthy   Outcome = "unhealthy"    // it has the files, and keeps a fault that it had before
+	Refused     Outcome = "refused"      // before the question, or because a dead machine allows no restart
 	Interrupted Outcome = "interrupted"
 	Failed      Outcome = "failed"
 )
@@ -157,7 +157,8 @@ func (c *campaign) describeOrder(queue []*target) string {
 	case 1:
 		return "Only " + queue[0].Site + " gets a change."
 	}
-	return fmt.Sprintf("%d sites get a change. %s goes first. When it is healthy, up to %d follow at a time, until one fails.", len(queue), queue[0].Site, c.parallel)
+	return fmt.Sprintf("%d sites get a change. %s goes first. When it has been healthy for %v, up to %d follow at a time, until one fails.",
+		len(queue), queue[0].Site, c.options.Soak, c.parallel)
 }
 
 func paragraph(title, text string) string {

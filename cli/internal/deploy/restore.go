@@ -58,6 +58,9 @@ func (r *rollout) runRestore(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w\nthe restore is unfinished, so no node starts at a boot; run the command again", err)
 	}
+	if err := r.awaitArchives(ctx); err != nil {
+		return fmt.Errorf("%w\nthe site serves with the restored data; repair its archive", err)
+	}
 	return nil
 }
 

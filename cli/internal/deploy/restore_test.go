@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,9 @@ const (
 // disks is the model of remote/storage.sh, and of the founding of a cluster.
 type disks struct {
 	store        plan.StoreState
-	mounted      bool // the store is on a RAM disk
+	storeDir     string   // as the configuration names it
+	outdated     []string // the directories that the node has left
+	mounted      bool     // the store is on a RAM disk
 	gate, permit bool
 	archivedAt   time.Time // zero: never
 	gatedAt      time.Time
@@ -38,13 +41,19 @@ func (m *model) archived() bool { return !m.archivedAt.IsZero() && !time.Now().B
 func (m *model) hasData() bool  { return m.store == plan.DataStore || m.archived() }
 
 func (m *model) hasArchive() bool {
-	return strings.Contains(string(m.files[plan.ConfigFile].Content), "archive.dir")
+	return setting(m.files, "archive.dir") != "" && !hasText(m.files, "holdfast.toml", unwritable)
 }
 
-func (m *model) Storage(context.Context, plan.Config) (plan.Storage, error) {
+func (m *model) Storage(_ context.Context, c plan.Config) (plan.Storage, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	found := plan.Storage{Store: m.store, Restoring: m.gate, Archived: m.archived()}
+	isAt := func(dir string) bool {
+		return c.Store == cmp.Or(dir, "/var/lib/holdfast") || c.Store == plan.ConfigDirectory+dir
+	}
+	if !isAt(m.storeDir) && !slices.ContainsFunc(m.outdated, isAt) {
+		found.Store = plan.NoStore
+	}
 	found.ArchivedSince = m.gate && m.archived() && m.archivedAt.After(m.gatedAt)
 	if m.mounted {
 		found.Mount = "tmpfs"
@@ -126,11 +135,21 @@ func (m *model) loseRAM() {
 	m.mounted, m.permit = false, false
 }
 
-func (m *model) archives() []plan.ArchiveStatus {
-	if !m.archived() {
-		return nil
+func (m *model) archives() (all []plan.ArchiveStatus) {
+	for _, target := range []string{"dir", "url"} {
+		a, place := plan.ArchiveStatus{Target: target}, setting(m.atStart, "archive."+target)
+		switch {
+		case place == "":
+			continue
+		case time.Since(m.servesFrom) < archiveDelay || (target == "dir" && !m.archived() && m.hasArchive()):
+		case strings.Contains(place, unwritable):
+			a.Error = "access denied"
+		default:
+			a.Index, a.WrittenObjects = 1, 1
+		}
+		all = append(all, a)
 	}
-	return []plan.ArchiveStatus{{Target: "dir", Index: 1}}
+	return all
 }
 
 const ramDiskKeys = "ram_disk_mb = 64\narchive.dir = \"/srv/my archive\"\n"

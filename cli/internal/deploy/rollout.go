@@ -26,6 +26,7 @@ type rollout struct {
 	connect  connector // for a machine that was lost
 	out      io.Writer
 	timeout  time.Duration
+	soakTime time.Duration                         // for which the site must stay healthy; may be 0
 	remember func(*plan.Member, plan.Record) error // keeps the record of a finished machine on the workstation
 	failing  func()                                // learns of a failure before it is taken back
 
@@ -33,6 +34,8 @@ type rollout struct {
 	trialID  string
 	restarts []*plan.Change // those that are still due
 	summary  string         // of the healthy site
+	// brokenArchive describes an archive that did not work before the change, and does not now.
+	brokenArchive string
 }
 
 // run carries out a plan that has been staged.
@@ -57,7 +60,7 @@ func (r *rollout) run(ctx context.Context) error {
 	if unhealthy != nil && !r.blameless(ctx) {
 		return r.takeBack(ctx, unhealthy)
 	}
-	if err := r.awaitTunnel(ctx); err != nil {
+	if err := r.prove(ctx, unhealthy == nil); err != nil {
 		return r.takeBack(ctx, err)
 	}
 	if err := r.confirmAndRemember(ctx); err != nil {
@@ -84,10 +87,10 @@ func (r *rollout) runFinal(ctx context.Context) error {
 		err = r.awaitHealth(ctx)
 	}
 	if err == nil {
-		err = r.awaitTunnel(ctx)
+		err = r.prove(ctx, true)
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nthe machines keep the new files, because a new machine or a change of members cannot be taken back; remove the cause, and run the command again", err)
+		return fmt.Errorf("%v\nthe machines keep the new files, because a new machine or a change of members cannot be taken back; remove the cause, and run the command again", err)
 	}
 	fmt.Fprint(r.out, r.summary)
 	return nil
@@ -294,7 +297,7 @@ func waitFor(obstacle *plan.Obstacle) (string, error) {
 	case obstacle == nil:
 		return "", nil
 	case obstacle.Lasting:
-		return "", errors.New(obstacle.Reason)
+		return "", obstacle
 	}
 	return obstacle.Reason, nil
 }

@@ -143,8 +143,9 @@ func (m *model) change(name string, do func()) error {
 		do()
 		m.changes = append(m.changes, m.name+" "+name)
 		if m.fault != nil && len(m.changes) == m.faultAt {
-			m.fault()
+			fault := m.fault
 			m.fault = nil
+			fault()
 		}
 	}
 	if !m.connected {
@@ -156,13 +157,12 @@ func (m *model) change(name string, do func()) error {
 func (m *model) serves() bool { return m.loaded != nil && !time.Now().Before(m.servesFrom) }
 
 // limit returns the value of store_limit_mb, or "".
-func limit(files map[string]plan.Found) string {
-	_, rest, _ := strings.Cut(string(files[plan.ConfigFile].Content), "store_limit_mb = ")
-	value, _, _ := strings.Cut(rest, "\n")
-	return value
-}
+func limit(files map[string]plan.Found) string { return setting(files, "store_limit_mb") }
 
-func (m *model) needsRestart() bool { return limit(m.atStart) != limit(m.loaded) }
+func (m *model) needsRestart() bool {
+	differs := func(key string) bool { return setting(m.atStart, key) != setting(m.loaded, key) }
+	return slices.ContainsFunc([]string{"store_limit_mb", "store", "archive.url"}, differs)
+}
 
 func (m *model) Facts(context.Context) (*plan.Machine, error) {
 	facts := &plan.Machine{Arch: "amd64", Enabled: m.enabled, Backups: m.backup, Record: m.record, Trial: m.trial, Files: maps.Clone(m.files), RunningHash: m.atStart[plan.ProgramFile].Hash}
@@ -204,7 +204,7 @@ func (m *model) Service(context.Context, []string) (plan.Service, error) {
 		peer := m.nodes[host]
 		status.Members = append(status.Members, plan.MemberStatus{Name: peer.name, Connected: peer.loaded != nil, Votes: peer.serves(), Lag: new(uint64)})
 	}
-	return plan.Service{Running: true, Status: status}, nil
+	return plan.Service{Running: true, PID: m.pid(), Status: status}, nil
 }
 
 func (m *model) Check(_ context.Context, c *plan.Change) (string, error) {
@@ -286,6 +286,7 @@ func (m *model) restart() {
 		m.atStart, m.loaded = nil, nil
 	}
 	if !m.failed {
+		m.useStore()
 		m.openStore()
 	}
 	m.converted = m.converted || limit(m.loaded) == convertingLimit

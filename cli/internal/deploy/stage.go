@@ -37,6 +37,7 @@ func foresee(ctx context.Context, p *plan.Plan, machines machines) {
 			text, err := machines[c.Member.Name].Forecast(ctx, c, monitor)
 			if err == nil {
 				p.Foresee(c, text)
+				excuse(ctx, p, machines[c.Member.Name], monitor)
 				return
 			}
 			failures = append(failures, on(c.Member, err))
@@ -45,6 +46,37 @@ func foresee(ctx context.Context, p *plan.Plan, machines machines) {
 	if len(failures) > 0 {
 		p.Guess(failures[0])
 	}
+}
+
+// excuse tells a plan which definitions the cluster refuses with the installed files too.
+func excuse(ctx context.Context, p *plan.Plan, witness machine, monitor string) {
+	if len(p.Outlook.Refused) == 0 {
+		return
+	}
+	text, err := witness.Outstanding(ctx, monitor)
+	if err == nil { // otherwise all refusals count
+		p.Excuse(forecast.Parse(text))
+	}
+}
+
+// whatStays describes the definitions that a change leaves behind after it was taken back, or returns "".
+func (r *rollout) whatStays(ctx context.Context) string {
+	if len(r.plan.Outlook.Pending) == 0 {
+		return ""
+	}
+	const created = "\nif the cluster has applied the new definitions, it keeps those that the old files do not have"
+	for _, c := range r.plan.Witnesses() {
+		text, err := r.machines[c.Member.Name].Outstanding(ctx, monitorsOf(c)[0])
+		if err != nil {
+			continue
+		}
+		refused := forecast.Parse(text).Refused
+		if len(refused) == 0 {
+			break
+		}
+		return created + "\nthese changes stay too, and block no later deployment:\n" + strings.Join(refused, "\n")
+	}
+	return created
 }
 
 // monitorsOf returns the addresses at which a node may respond, before or after its change.
@@ -72,7 +104,7 @@ func (r *rollout) awaitDefinitions(ctx context.Context) error {
 		if err != nil { // it does not serve during an election
 			return on(witness, err).Error(), nil
 		}
-		report := forecast.Parse(text)
+		report := r.plan.WithoutStaying(forecast.Parse(text))
 		if len(report.Pending) == 0 || len(report.Refused) > 0 {
 			return "", plan.Unapplied(report)
 		}

@@ -53,15 +53,13 @@ func (r *rollout) confirm(ctx context.Context) error {
 // blameless reports whether a change may stay although the site is not healthy. Otherwise one broken member would
 // block every change. The site must have had a problem before, and each node that served must serve with the change.
 func (r *rollout) blameless(ctx context.Context) bool {
-	before := plan.Services{}
 	for _, c := range r.plan.Changes {
 		if c.Machine.Trial.State == plan.Pending { // the problem may come from that change
 			return false
 		}
-		before[c.Member.Name] = c.Machine.Service
 	}
 	served := r.served()
-	if len(served) == 0 || plan.Unhealthy(names(r.staying()), before) == "" {
+	if len(served) == 0 || plan.Unhealthy(names(r.staying()), r.plan.Observed()) == "" {
 		return false
 	}
 	now, err := r.services(ctx)
@@ -74,8 +72,12 @@ func (r *rollout) takeBack(ctx context.Context, cause error) error {
 	if ctx.Err() != nil || len(tried) == 0 {
 		return cause
 	}
-	r.failing()
-	fmt.Fprintln(r.out, "the deployment has failed; taking it back")
+	if isBlocked(cause) {
+		fmt.Fprintln(r.out, "no node may restart; taking the deployment back")
+	} else {
+		r.failing()
+		fmt.Fprintln(r.out, "the deployment has failed; taking it back")
+	}
 	needsRestart, problems := make([]bool, len(tried)), make([]error, len(tried))
 	regained := make([]machine, len(tried))
 	_ = concurrently(tried, func(i int, c *plan.Change) error {
@@ -96,13 +98,21 @@ func (r *rollout) takeBack(ctx context.Context, cause error) error {
 		case regained[i] != r.machines[c.Member.Name] && c.Machine.Serves(): // it may have restarted by itself
 			restarted = append(restarted, c)
 		}
+		wasAlone := regained[i] != r.machines[c.Member.Name]
 		r.machines[c.Member.Name] = regained[i]
+		if wasAlone && isLost(cause) { // its node may have failed, and have taken the uplink with it
+			cause = r.withJournal(ctx, c, fmt.Errorf("%w\n%s was out of reach with the change", cause, c.Member))
+		}
 	}
 	if err := errors.Join(append(problems, r.restartBack(ctx, due, restarted))...); err != nil {
-		return fmt.Errorf("%w\nthe change was taken back, with these exceptions:\n%w", cause, err)
+		return fmt.Errorf("%v\nthe change was taken back, with these exceptions:\n%v%s", cause, err, r.whatStays(ctx))
 	}
-	return fmt.Errorf("%w\nthe change was taken back, and all machines have their old files", cause)
+	return fmt.Errorf("%w\nthe change was taken back, and all machines have their old files%s", cause, r.whatStays(ctx))
 }
+
+// isBlocked reports whether a dead machine has prevented a restart, and the site has its old files. That says nothing
+// about the change.
+func isBlocked(err error) bool { return errors.As(err, new(*plan.Obstacle)) }
 
 // takeBackOn returns one machine to its old files. It ends the trial unless the node needs a restart.
 func (r *rollout) takeBackOn(ctx context.Context, c *plan.Change, m machine) (needsRestart bool, err error) {
@@ -114,11 +124,14 @@ func (r *rollout) takeBackOn(ctx context.Context, c *plan.Change, m machine) (ne
 		case facts.Trial.ID != r.trialID && facts.Trial.ID != c.Machine.Trial.ID:
 			return false, errors.New("another deployment has been there meanwhile")
 		case facts.Trial.ID == r.trialID && facts.Trial.State == plan.Kept:
-			return false, errors.New("it keeps the new files, because the old ones can no longer open its store")
+			return false, remote.ErrKept
 		}
 		r.report(c, "is reachable again")
 	}
 	needsRestart, err = m.TakeBack(ctx)
+	if errors.Is(err, remote.ErrKept) {
+		return false, err
+	}
 	if err == nil && !needsRestart {
 		err = m.Do(ctx, remote.Settle)
 	}

@@ -28,6 +28,7 @@ type wayBack struct {
 	terms       remote.Trial
 	old, tried  version
 	startsAtArm int
+	newStore    string // of the trial, or ""
 	countdown   *time.Timer
 	bootedAt    time.Time
 }
@@ -46,13 +47,16 @@ func (w *world) leaveAlone()          { time.Sleep(time.Hour); synctest.Wait() }
 func (w *world) setLimit(mb string)   { w.configure("store_limit_mb = " + mb + "\n") }
 func (w *world) node(n string) *model { return w.nodes[n+".test"] }
 
-func (m *model) Arm(_ context.Context, _ *plan.Change, terms remote.Trial) error {
+func (m *model) Arm(_ context.Context, c *plan.Change, terms remote.Trial) error {
 	return m.change("arm", func() {
 		if !m.isOpen() {
 			m.startsAtArm = m.starts
 		}
 		if m.trial.State != plan.Pending {
-			m.old = m.version()
+			m.old, m.newStore = m.version(), ""
+		}
+		if c.MovesStore() {
+			m.newStore = c.Member.Config.Store
 		}
 		m.terms, m.trial.ID, m.trial.State, m.trial.Final = terms, terms.ID, plan.Pending, terms.Final
 	})
@@ -60,11 +64,18 @@ func (m *model) Arm(_ context.Context, _ *plan.Change, terms remote.Trial) error
 
 func (m *model) TakeBack(context.Context) (needsRestart bool, err error) {
 	err = m.change("take back", func() { m.takeBack(); needsRestart = m.trial.NeedsRestart })
+	if err == nil && m.trial.State == plan.Kept {
+		return false, remote.ErrKept
+	}
 	return needsRestart, err
 }
 
 func (m *model) takeBack() {
 	if !m.isOpen() {
+		return
+	}
+	if m.hasMoved() {
+		m.trial.State = plan.Kept
 		return
 	}
 	if m.trial.State == plan.Pending {
@@ -169,7 +180,12 @@ func (w *world) versions() (versions []string) {
 // failsWith expects a deployment to fail with all of these words.
 func (w *world) failsWith(words ...string) {
 	w.Helper()
-	err := w.deploy(Options{})
+	w.failsWithOptions(Options{}, words...)
+}
+
+func (w *world) failsWithOptions(options Options, words ...string) {
+	w.Helper()
+	err := w.deploy(options)
 	for _, want := range words {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			w.Fatalf("got %v after %v, want %q", err, w.changes, want)

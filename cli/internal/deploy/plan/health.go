@@ -23,6 +23,10 @@ type Obstacle struct {
 	Lasting bool
 }
 
+func (o *Obstacle) isLasting() bool { return o != nil && o.Lasting }
+
+func (o *Obstacle) Error() string { return o.Reason }
+
 // NextRestart returns the one of the due members that may restart now. The leader comes last, so that it hands over
 // only once.
 func NextRestart(due []string, services Services) (name string, obstacle *Obstacle) {
@@ -69,6 +73,9 @@ func (s Services) obstacleTo(name string) *Obstacle {
 		return nil
 	}
 	obstacle := &Obstacle{Reason: name + " cannot restart, because no other member is known to serve", Lasting: len(s) == 1}
+	if len(s) > 1 && own.Serves() && s.obstacleSeenBy(own.Status, name).isLasting() { // a start of the others would not help
+		obstacle = s.obstacleSeenBy(own.Status, name)
+	}
 	for _, other := range slices.Sorted(maps.Keys(s)) {
 		if other == name || !s[other].Serves() {
 			continue

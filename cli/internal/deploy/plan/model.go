@@ -70,7 +70,7 @@ type Config struct {
 	Store, NATSFile string
 	Streaming       *stanmap.Settings // nil without [stan]
 	ArchiveDir      string            // "" without one
-	ArchivesOffSite bool              // it has archive.url
+	ArchiveURL      string            // "" without one
 	RAMDiskMB       int               // 0 without one
 	// Definitions is a hash of the streams, buckets and consumers, or "" if there are none.
 	Definitions  string
@@ -123,6 +123,7 @@ type Found struct {
 // Service is the state of a machine's service at one moment.
 type Service struct {
 	Running bool    // it has a process
+	PID     int     // of that process, or 0
 	Failed  bool    // its process has ended by itself
 	Status  *Status // nil if the node does not respond, or is stopping
 }
@@ -164,6 +165,8 @@ type ArchiveStatus struct {
 	Target string `json:"target"`
 	Index  uint64 `json:"index"`
 	Error  string `json:"error"`
+	// WrittenObjects counts the node's own writes since its start.
+	WrittenObjects uint64 `json:"written_objects"`
 }
 
 // MemberStatus is one member as a node sees it.

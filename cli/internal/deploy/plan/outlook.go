@@ -19,6 +19,10 @@ type Outlook struct {
 	Unknown string
 	// Losses are the changes that hide or delete messages, or that may do so.
 	Losses []string
+	// Staying are the higher limits that the cluster keeps, although both the installed and the new files have lower ones.
+	Staying []string
+
+	hasOldLimits bool // the report is for the limits of the installed files, which change
 }
 
 // fullForecastFrom is the highest level of the first release whose nodes report the updates that remove messages, and
@@ -47,10 +51,6 @@ func (p *Plan) Foresee(witness *Change, text string) {
 	report, status := forecast.Parse(text), witness.Machine.Status
 	losses := slices.Concat(p.newlyHidden(status, report.Hidden), report.Removing)
 	oldRelease := status != nil && status.MaxLevel < fullForecastFrom
-	if oldRelease && len(report.Refused) > 0 && witness.changesNATSFiles() {
-		report.Refused = append(report.Refused, "the running release has checked the definitions against the old limits; "+
-			"if one needs a higher limit, first deploy the limits or the new release without that definition")
-	}
 	if oldRelease && witness.Member.Config.AllowsShrink {
 		for _, entry := range report.Pending {
 			if strings.HasPrefix(entry, "update ") {
@@ -58,12 +58,41 @@ func (p *Plan) Foresee(witness *Change, text string) {
 			}
 		}
 	}
-	p.Outlook = Outlook{Report: report, Losses: append(losses, p.lossesBySettings()...)}
+	p.Outlook = Outlook{Report: report, Losses: append(losses, p.lossesBySettings()...), hasOldLimits: oldRelease && witness.changesNATSFiles()}
 	// A reload brings back what a client has deleted, and repeats what the API has refused.
 	activates := slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Start || c.Due != Due{} })
 	if len(report.Pending) > 0 && !activates {
 		witness.Due.Reload = true
 	}
+}
+
+// Excuse takes the report for the installed files. A definition that the cluster refuses already blocks no deployment,
+// because a change that was taken back may have left its object so. It counts like drift, unless the object only keeps
+// more messages than the files ask for.
+func (p *Plan) Excuse(installed forecast.Report) {
+	o := &p.Outlook
+	var refused []string
+	for _, entry := range o.Refused {
+		switch {
+		case !hasEntry(installed.Refused, entry):
+			refused = append(refused, entry)
+		case slices.Contains(o.Lowering, entry):
+			o.Staying = append(o.Staying, entry)
+		default:
+			o.Differing = append(o.Differing, entry)
+		}
+	}
+	o.Refused = refused
+}
+
+// WithoutStaying returns a later report without the refusals of Outlook.Staying.
+func (p *Plan) WithoutStaying(report forecast.Report) forecast.Report {
+	report.Refused = slices.DeleteFunc(slices.Clone(report.Refused), func(entry string) bool { return hasEntry(p.Outlook.Staying, entry) })
+	return report
+}
+
+func hasEntry(entries []string, entry string) bool {
+	return slices.ContainsFunc(entries, func(other string) bool { return forecast.WithoutAmounts(other) == forecast.WithoutAmounts(entry) })
 }
 
 // Guess takes the place of Foresee if no machine has a forecast. It assumes the worst of the changed files.
@@ -152,6 +181,10 @@ func lowers[N ~int64](old, limit N) bool { return limit > 0 && (old <= 0 || limi
 // Objection returns an error if the plan must not be carried out.
 func (p *Plan) Objection(allowLoss bool) error {
 	reasons := slices.Clone(p.Outlook.Refused)
+	if len(reasons) > 0 && p.Outlook.hasOldLimits {
+		reasons = append(reasons, "the running release has checked the definitions against the old limits; "+
+			"if one needs a higher limit, first deploy the limits or the new release without that definition")
+	}
 	staying := slices.DeleteFunc(slices.Clone(p.Changes), func(c *Change) bool { return c.Member.Leaving })
 	if i := slices.IndexFunc(staying, func(c *Change) bool { return c.Member.Config.Definitions != staying[0].Member.Config.Definitions }); i >= 0 {
 		reasons = append(reasons, fmt.Sprintf("%s and %s have different definitions of streams, buckets or consumers; put them into a file that all members include",
@@ -160,10 +193,13 @@ func (p *Plan) Objection(allowLoss bool) error {
 	if len(p.Outlook.Losses) > 0 && !allowLoss {
 		reasons = append(reasons, "the deployment may hide or delete messages, as the plan says; correct the files, or pass --allow-loss")
 	}
-	if len(reasons) == 0 {
-		return nil
+	if len(reasons) > 0 {
+		return errors.New("nothing was changed:\n" + strings.Join(reasons, "\n"))
 	}
-	return errors.New("nothing was changed:\n" + strings.Join(reasons, "\n"))
+	if obstacle := p.blockedRestart(); obstacle != nil {
+		return fmt.Errorf("nothing was changed:\n%w; repair or replace the unreachable machine first", obstacle)
+	}
+	return nil
 }
 
 // Unapplied returns an error for the objects of a report that differ from their definitions, or nil.
@@ -180,5 +216,5 @@ func Unapplied(report forecast.Report) error {
 
 // matches reports whether the cluster is known to be as the files say.
 func (o *Outlook) matches() bool {
-	return len(o.Pending)+len(o.Refused)+len(o.Differing) == 0 && o.Unknown == ""
+	return len(o.Pending)+len(o.Refused)+len(o.Differing)+len(o.Staying) == 0 && o.Unknown == ""
 }

@@ -68,6 +68,11 @@ func New(members []*Member, machines []*Machine, releases []*Release) (*Plan, er
 		}
 		p.Changes, p.Edits = append(p.Changes, c), append(p.Edits, edits...)
 	}
+	for _, c := range p.Changes {
+		if err := p.checkMove(c); err != nil {
+			refusals = append(refusals, fmt.Errorf("%s: %w", c.Member, err))
+		}
+	}
 	for _, r := range releases {
 		fits := slices.ContainsFunc(machines, func(m *Machine) bool { return m.Arch == r.Arch || m.Unreachable != "" })
 		if !r.Own && !fits {

@@ -47,7 +47,8 @@ func (p *Plan) CheckRestore(wanted bool) error {
 		case c.Member.Leaving:
 			refusals = append(refusals, fmt.Errorf("%s is marked as leaving; delete it from the members, because a restore starts a new cluster", c.Member))
 		case !p.Restoring() && (state == DataStore || state == OtherFiles):
-			refusals = append(refusals, fmt.Errorf("%s has data in %s, and a restore overwrites nothing; to go on, stop all nodes and move their stores away", c.Member, c.Member.Config.Store))
+			refusals = append(refusals, fmt.Errorf("%s has data in %s, and a restore overwrites nothing; to go on, stop all nodes, and run `%s` as root on each machine",
+				c.Member, c.Member.Config.Store, moveAway(c.Member.Config.Store)))
 		}
 	}
 	return errors.Join(refusals...)
@@ -82,14 +83,12 @@ func Receiver(found []Storage) (int, error) {
 }
 
 // Unarchived names the first member whose data a blackout would take although it has an archive, or returns "".
-// An archive that fails is no reason to wait, because the status reports it.
+// An archive that fails is no reason to wait, because the nodes must start at a boot all the same.
 func (p *Plan) Unarchived(services Services) string {
 	for _, c := range p.Changes {
-		config, status := c.Member.Config, services[c.Member.Name].Status
-		settled := status != nil && slices.ContainsFunc(status.Archives, func(a ArchiveStatus) bool {
-			return a.Target == "dir" && (a.Index > 0 || a.Error != "")
-		})
-		if c.inRAM() && config.ArchiveDir != "" && !settled {
+		own := services[c.Member.Name].archive(ownArchive)
+		settled := own.Index > 0 || own.Error != ""
+		if c.inRAM() && c.Member.Config.ArchiveDir != "" && !settled {
 			return c.Member.Name + " has not archived the restored data yet"
 		}
 	}
@@ -135,7 +134,7 @@ func (p *Plan) StartsEmpty() bool {
 
 // lossesByEmptyStart returns a loss if the site starts empty, and its data is known to be elsewhere.
 func (p *Plan) lossesByEmptyStart() []string {
-	if !p.StartsEmpty() || !slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Member.Config.ArchivesOffSite }) {
+	if !p.StartsEmpty() || !slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Member.Config.ArchiveURL != "" }) {
 		return nil
 	}
 	return []string{"the site starts without the data at its archive.url; deploy it with --restore instead"}

@@ -60,7 +60,8 @@ func (p *Plan) describeSite() string {
 	if p.Outlook.Unknown != "" {
 		cluster = append(cluster, "no node could compare it with the files: "+p.Outlook.Unknown)
 	}
-	return section("the site", differences) + section("the cluster", cluster)
+	return section("the site", differences) + section("the cluster", cluster) +
+		section("the cluster keeps these higher limits; copy them into the files, or lower them with allow_shrink", p.Outlook.Staying)
 }
 
 // follows reports whether a difference of the files says all that an entry of the forecast does. It does not if the
@@ -90,7 +91,7 @@ func section(title string, entries []string) string {
 func (p *Plan) Notes(printed []string) string {
 	var lines []string
 	members := map[string][]string{}
-	told := slices.Concat(p.Outlook.Losses, p.Outlook.Refused, p.Outlook.Differing)
+	told := slices.Concat(p.Outlook.Losses, p.Outlook.Refused, p.Outlook.Differing, p.Outlook.Staying)
 	for i, output := range printed {
 		for line := range strings.Lines(output) {
 			line = strings.TrimSpace(line)

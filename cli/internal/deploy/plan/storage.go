@@ -129,11 +129,16 @@ func checkStorage(c Config, found Storage) error {
 		return nil
 	}
 	hidden := fmt.Sprintf("%s is not empty, and the RAM disk of ram_disk_mb would hide its files", c.Store)
-	move := fmt.Sprintf("run `systemctl stop holdfast && mv %s %s` on its machine", shell.Path(c.Store), shell.Path(c.Store+".old"))
+	move := fmt.Sprintf("run `systemctl stop holdfast && %s` as root on its machine", moveAway(c.Store))
 	if len(c.Peers) == 0 {
 		return fmt.Errorf("%s; take a backup, %s, and deploy with --restore", hidden, move)
 	}
 	return fmt.Errorf("%s; change only one member at a time, so that it can copy the data from the others: set the key in its holdfast.toml, %s, and deploy", hidden, move)
+}
+
+// moveAway returns a command that empties a store's directory. The directory itself may be a mount, which cannot be moved.
+func moveAway(store string) string {
+	return fmt.Sprintf("mkdir %[1]s && mv %[2]s/* %[1]s", shell.Path(store+".old"), shell.Path(store))
 }
 
 // changesStorage reports whether the service gets other directories.
@@ -173,6 +178,9 @@ func (c *Change) storageSteps() (steps []string) {
 	}
 	if slices.ContainsFunc(c.Remove, isMount) {
 		steps = append(steps, "remove the old RAM disk at the next boot, with the store on it")
+	}
+	if c.MovesStore() {
+		steps = append(steps, fmt.Sprintf("move the store from %s to %s, which is not taken back once the node uses it", c.Machine.Config.Store, config.Store))
 	}
 	if c.changesStorage() {
 		dirs := slices.DeleteFunc([]string{config.Store, config.ArchiveDir}, func(dir string) bool { return dir == "" })

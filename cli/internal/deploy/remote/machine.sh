@@ -322,9 +322,17 @@ enable_backups() { systemctl --quiet enable --now holdfast-backup-dir.timer; }
 
 # The first start needs all members, so it does not wait.
 start() {
+	note_start
 	systemctl reset-failed holdfast 2>/dev/null || true
 	systemctl restart --no-block holdfast
 }
-restart() { systemctl restart holdfast; }
+restart() {
+	note_start
+	systemctl restart holdfast
+}
+# note_start: tells the way back that the node may use the new directory of its store from now on.
+note_start() { [ ! -e $way_back/store ] || { touch $way_back/moving && sync $way_back; }; }
 reload() { systemctl reload holdfast; }
-journal() { journalctl --unit=holdfast --lines=10 --output=cat --no-pager; }
+
+# journal: prints the end of the node's log. If the machine has taken a change back by itself, that is the log before.
+journal() { cat $run/journal 2>/dev/null || journalctl --unit=holdfast --lines=10 --output=cat --no-pager; }

@@ -5,8 +5,8 @@
 # the file state.* is the state, and its content names the trial. One rename changes the state:
 #
 #   pending ──> confirmed
-#      └──────> back ──> undone
-#                 └────> kept     the old files can no longer open the store
+#      ├──────> back ──> undone
+#      └──────────┴────> kept     the store has moved, or the old files can no longer open it
 #
 # Every function may be cut off at any line, and then be run again.
 set -eu
@@ -67,13 +67,23 @@ switch_to() {
 	systemctl daemon-reload
 }
 
-# arm TRIAL SECONDS TURN MONITOR PATH...: keeps the old versions of the paths. The machine goes back to them after
+# has_moved: whether the node may have used the new directory of its store. The old store is then outdated, and must not
+# return. After a boot an empty directory shows nothing, because it may be a RAM disk, or not be mounted yet.
+has_moved() {
+	[ -e $home/store ] || return 1
+	if [ -e $home/moving ] && [ ! -e $run/started ]; then return 0; fi
+	ls -A "$(cat $home/store)" 2>/dev/null | grep -qvx -e lost+found -e jwt
+}
+
+# arm TRIAL SECONDS TURN MONITOR STORE PATH...: keeps the old versions of the paths. The machine goes back to them after
 # SECONDS without a deployment, and restarts its node TURN seconds later. A pending trial keeps its old versions.
+# STORE is the new directory of the store, or empty.
 arm() {
 	lock
 	trial=$1
 	echo "$2" >$run/timeout
 	echo "$3" >$run/turn
+	rm -f $run/journal
 	shift 3
 	if ! is pending; then
 		! is back || become undone
@@ -81,7 +91,11 @@ arm() {
 		rm -f $home/state.*
 		echo "$1" >$run/monitor
 	fi
-	shift
+	if [ -n "$2" ]; then
+		printf %s "$2" >$home/next
+		put $home/store
+	fi
+	shift 2
 	[ -e $run/started ] || property ExecMainStartTimestampMonotonic >$run/started
 
 	touch $home/paths
@@ -130,11 +144,16 @@ confirm() {
 	end
 }
 
-# take_back: returns to the old files and reloads the node. It prints "restart" if that is not enough.
+# take_back: returns to the old files and reloads the node. It prints "restart" if that is not enough, or "kept".
 take_back() {
 	lock
 	is_open || return 0
 	restore_files
+	if is kept; then
+		end
+		echo kept
+		return
+	fi
 	if [ "$(wc -l <$home/paths)" -gt 1 ]; then # the first path is the record, which needs no reload
 		reload
 		[ "$(property ExecMainStartTimestampMonotonic)" = "$(cat $run/started)" ] || echo restart >$run/due
@@ -143,12 +162,23 @@ take_back() {
 }
 
 restore_files() {
+	if has_moved; then
+		keep
+		return
+	fi
+	rm -f $home/moving
 	if is pending; then
 		each $home/paths duplicate tried
 		flush $home/paths
 		become back
 	fi
 	switch_to old
+}
+
+keep() {
+	echo "keeping the new files" >&2
+	is pending || switch_to tried
+	become kept
 }
 
 # reload: waits for the outcome, because all nodes must accept the old secret before one of them restarts with it.
@@ -171,7 +201,10 @@ status() { report | grep "^  \"$1\":" || true; }
 settle() {
 	lock
 	problem=
-	if is back; then
+	if is back && has_moved; then # the node was starting with the new files when they were taken back
+		keep
+		problem="it keeps the new files, because its store has moved"
+	elif is back; then
 		if [ ! -e $run/due ] || systemctl "$(cat $run/due)" holdfast; then
 			become undone
 		elif [ "$(property ExecMainStatus)" = $store_refused ]; then
@@ -190,7 +223,7 @@ settle() {
 
 clean() {
 	each $home/paths forget
-	rm -f $home/paths
+	rm -f $home/paths $home/store $home/moving
 }
 end() {
 	clean
@@ -205,6 +238,7 @@ boot() {
 	is_open || return 0
 	echo "the machine has booted before the deployment was confirmed; taking it back"
 	restore_files
+	is back || return 0
 	if [ "$(property MainPID)" != 0 ]; then
 		echo restart >$run/due
 	elif systemctl --quiet is-enabled holdfast; then
@@ -217,8 +251,9 @@ watch() {
 		count_down "$(cat $run/timeout)"
 		rm -f $run/session
 		echo "the deployment was not confirmed in time; taking it back"
+		journalctl --unit=holdfast --lines=10 --output=cat --no-pager >$run/journal || true # for the deployment's report
 		due=$(take_back)
-		if [ -n "$due" ] && [ "$(property ActiveState)" = active ]; then await_turn "$(cat $run/turn)"; fi
+		if [ "$due" = restart ] && [ "$(property ActiveState)" = active ]; then await_turn "$(cat $run/turn)"; fi
 	fi
 	settle
 }

@@ -21,6 +21,7 @@ ln() { spend && command ln "$@"; }
 rm() { spend && command rm "$@"; }
 sync() { :; }
 sleep() { printf . >>$ROOT/log; }
+journalctl() { :; }
 holdfast() { cat $ROOT/status; }
 systemctl() {
 	case $* in
@@ -41,11 +42,12 @@ var (
 // disk is a directory in which rollback.sh runs as on a machine. TestInstall in systemd has real machines.
 type disk struct {
 	*testing.T
-	root string
+	root     string
+	newStore string // "" unless the change moves the store
 }
 
 func newDisk(t *testing.T, commandsUntilCut int) *disk {
-	d := &disk{t, t.TempDir()}
+	d := &disk{T: t, root: t.TempDir()}
 	for _, dir := range []string{"etc/holdfast/.rollback", "etc/systemd/system/multi-user.target.wants", "run"} {
 		d.must(os.MkdirAll(filepath.Join(d.root, dir), 0o700))
 	}
@@ -80,7 +82,7 @@ func (d *disk) call(arguments ...string) bool {
 	cmd := exec.Command("sh", append([]string{d.root + "/rollback.sh"}, arguments...)...)
 	cmd.Env = append(os.Environ(), "ROOT="+d.root)
 	output, err := cmd.CombinedOutput()
-	if err != nil && cmd.ProcessState.Exited() {
+	if err != nil && cmd.ProcessState.Exited() && !strings.Contains(string(output), "it keeps the new files") {
 		d.Fatalf("%s: %v\n%s", arguments[0], err, output)
 	}
 	return err == nil
@@ -88,7 +90,7 @@ func (d *disk) call(arguments ...string) bool {
 
 // try arms the way back with a timeout of 2 s and a turn of 5 s, and installs the new files.
 func (d *disk) try() bool {
-	arguments := []string{"arm", "id", "2", "5", "monitor"}
+	arguments := []string{"arm", "id", "2", "5", "monitor", d.newStore}
 	for _, name := range []string{".deployed", "changed", "added", "it's removed"} {
 		arguments = append(arguments, filepath.Join(d.root, "etc/holdfast", name))
 	}
@@ -143,6 +145,36 @@ func TestAPowerCutAtAnyCommandLeavesTheOldFilesOrTheConfirmedOnes(t *testing.T) 
 			if got := d.files(); !maps.Equal(got, want) {
 				t.Fatalf("%s, with a cut after %d commands: got %v, want %v", ending, commands, got, want)
 			}
+		}
+	}
+}
+
+func TestNoWayBackLeadsToAnOlderStore(t *testing.T) {
+	tier.Program(t, "flock")
+	use := func(d *disk) { d.write("new store/current", "") }
+	start := func(d *disk) { d.write("etc/holdfast/.rollback/moving", "") } // as note_start of machine.sh
+	takeBack := func(d *disk) { d.call("take_back") }
+	settle := func(d *disk) { d.call("settle") }
+	for name, c := range map[string]struct {
+		events []func(*disk)
+		want   map[string]string
+	}{
+		"a boot before the restart":    {[]func(*disk){(*disk).boot}, oldFiles},
+		"a boot empties the new store": {[]func(*disk){start, (*disk).boot}, newFiles},
+		"a boot after a crash":         {[]func(*disk){use, (*disk).boot}, newFiles},
+		"a failed start":               {[]func(*disk){start, takeBack, (*disk).boot}, oldFiles},
+		"a failure elsewhere":          {[]func(*disk){start, use, takeBack, (*disk).boot}, newFiles},
+		"a start during the way back":  {[]func(*disk){start, takeBack, use, settle}, newFiles},
+	} {
+		d := newDisk(t, -1)
+		d.newStore = d.root + "/new store"
+		d.must(os.MkdirAll(d.newStore+"/lost+found", 0o700))
+		d.try()
+		for _, event := range c.events {
+			event(d)
+		}
+		if got := d.files(); !maps.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

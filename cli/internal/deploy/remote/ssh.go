@@ -145,7 +145,7 @@ func (s *Session) hold(arguments ...string) (*connection, error) {
 	s.attempts++
 	ctx, stop := context.WithCancel(s.ctx)
 	c := &connection{socket: filepath.Join(s.directory, strconv.Itoa(s.attempts)), stop: stop, ended: make(chan struct{})}
-	err := c.start(s.ssh(ctx, c, "ControlMaster=yes"), request("hold", append([]string{s.id}, arguments...)...))
+	err := c.start(s.ssh(ctx, c, asMaster), request("hold", append([]string{s.id}, arguments...)...))
 	if err != nil {
 		stop()
 		return nil, err
@@ -207,9 +207,16 @@ func (s *Session) Close() {
 	_ = os.RemoveAll(s.directory)
 }
 
-func (s *Session) ssh(ctx context.Context, c *connection, role string) *exec.Cmd {
-	shared := []string{"-T", "-S", c.socket, "-o", role, "-o", "ControlPersist=no"}
-	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(shared, s.options, s.destination, []string{bootstrap})...)
+// The roles of an ssh in a connection. Without that connection, the ssh of a step would complain of its socket, and
+// log in again without the lock. Its proxy prevents that.
+var (
+	asMaster = []string{"-o", "ControlMaster=yes"}
+	asStep   = []string{"-o", "ControlMaster=no", "-o", "ProxyCommand=false", "-o", "LogLevel=QUIET"}
+)
+
+func (s *Session) ssh(ctx context.Context, c *connection, role []string) *exec.Cmd {
+	shared := []string{"-T", "-S", c.socket, "-o", "ControlPersist=no"}
+	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(shared, role, s.options, s.destination, []string{bootstrap})...)
 	cmd.WaitDelay = exitTimeout
 	return cmd
 }
@@ -230,12 +237,7 @@ func (s *Session) retry(ctx context.Context, step func(*connection) error) error
 		if err != nil {
 			return err
 		}
-		select {
-		case <-c.ended: // ssh would log in again, without the lock
-			err = &UnreachableError{Reason: "the connection has ended"}
-		default:
-			err = step(c)
-		}
+		err = step(c)
 		s.note(c, err)
 		if !isUnreachable(err) {
 			return err
@@ -250,7 +252,7 @@ func (s *Session) change(ctx context.Context, function string, arguments ...stri
 }
 
 func (s *Session) call(ctx context.Context, c *connection, input, request []byte) (string, error) {
-	cmd := s.ssh(ctx, c, "ControlMaster=no")
+	cmd := s.ssh(ctx, c, asStep)
 	var output, complaints bytes.Buffer
 	cmd.Stdin = io.MultiReader(bytes.NewReader(request), bytes.NewReader(input))
 	cmd.Stdout, cmd.Stderr = &output, &complaints
@@ -263,7 +265,7 @@ func (s *Session) call(ctx context.Context, c *connection, input, request []byte
 
 // converse is call for a step whose input depends on its output. The input ends when talk returns.
 func (s *Session) converse(ctx context.Context, c *connection, request []byte, talk func(input io.Writer, lines *bufio.Scanner) error) error {
-	cmd := s.ssh(ctx, c, "ControlMaster=no")
+	cmd := s.ssh(ctx, c, asStep)
 	var complaints bytes.Buffer
 	input, output, err := begin(cmd, request, &complaints)
 	if err != nil {
@@ -336,9 +338,8 @@ func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\'
 // failure describes an ssh that has ended too early.
 func failure(err error, complaints *bytes.Buffer) error {
 	reason := strings.TrimSpace(strings.ReplaceAll(complaints.String(), "\r", ""))
-	reason = cmp.Or(reason, fmt.Sprint("ssh has ended: ", err))
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == sshFailed {
-		return &UnreachableError{Reason: reason}
+		return &UnreachableError{Reason: cmp.Or(reason, "the connection has ended; the machine may have rebooted")}
 	}
-	return errors.New(reason)
+	return errors.New(cmp.Or(reason, fmt.Sprint("ssh has ended: ", err)))
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"holdfast/test/tier"
 )
 
 // fakeSSH makes ssh a script. It returns the file in which the script leaves its arguments.
@@ -54,6 +56,15 @@ func TestAnAccountWithoutSudoIsNoUnreachableMachine(t *testing.T) {
 	fakeSSH(t, "echo 'Welcome!'; echo 'sudo: a password is required' >&2; exit 1")
 	_, err := Connect(t.Context(), "", "a")
 	if _, unreachable := errors.AsType[*UnreachableError](err); unreachable || err == nil || !strings.Contains(err.Error(), "a password is required; log in as root") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestAStepWithoutItsConnectionSaysSoInPlainWords(t *testing.T) {
+	tier.Program(t, "ssh")
+	s := &Session{options: []string{"-F", "none"}, destination: []string{"--", "127.0.0.1"}}
+	_, err := s.call(t.Context(), &connection{socket: filepath.Join(t.TempDir(), "gone")}, nil, nil)
+	if !isUnreachable(err) || err.Error() != "the connection has ended; the machine may have rebooted" {
 		t.Errorf("got %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"holdfast/cli/internal/deploy/bundle"
@@ -72,9 +73,10 @@ func (s *Session) Service(ctx context.Context, monitors []string) (plan.Service,
 		return plan.Service{}, err
 	}
 	unit := fields(output)
+	pid, _ := strconv.Atoi(unit["MainPID"]) // 0 without a process
 	service := plan.Service{
-		Running: unit["MainPID"] != "0",
-		Failed:  (unit["ActiveState"] == "failed" && unit["Job"] == "") || unit["SubState"] == "auto-restart",
+		Running: pid != 0, PID: pid,
+		Failed: (unit["ActiveState"] == "failed" && unit["Job"] == "") || unit["SubState"] == "auto-restart",
 	}
 	if status := unit["status"]; status != "" && unit["ActiveState"] != "deactivating" {
 		err = json.Unmarshal([]byte(status), &service.Status)

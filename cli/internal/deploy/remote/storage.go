@@ -59,7 +59,7 @@ func (s *Session) Restore(ctx context.Context, c plan.Config, write func(io.Writ
 		feed.Close()
 	}()
 	var complaints bytes.Buffer
-	cmd := s.ssh(ctx, connection, "ControlMaster=no")
+	cmd := s.ssh(ctx, connection, asStep)
 	cmd.Stdin, cmd.Stderr = io.MultiReader(bytes.NewReader(request), input), &complaints
 	err = cmd.Run()
 	input.Close()

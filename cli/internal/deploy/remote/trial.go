@@ -24,6 +24,9 @@ const reconnectPause = time.Second
 
 var errOver = errors.New("it has rebooted or taken the change back, or another deployment has been there")
 
+// ErrKept means that a machine has not taken a change back.
+var ErrKept = errors.New("it keeps the new files, because its store has moved, or because the old files can no longer open it")
+
 // Trial has the terms on which a machine tries a change.
 type Trial struct {
 	ID    string // one word, the same on all machines
@@ -49,14 +52,22 @@ func (s *Session) Arm(ctx context.Context, c *plan.Change, trial Trial) error {
 	}
 	seconds := func(d time.Duration) string { return strconv.Itoa(int((d + time.Second - 1) / time.Second)) }
 	monitor := append(c.Machine.Monitors(), c.Member.Config.Monitor)[0]
-	arguments := []string{rollbackScript, name, seconds(trial.Timeout), seconds(trial.Turn), monitor, recordFile}
+	newStore := ""
+	if c.MovesStore() {
+		newStore = c.Member.Config.Store
+	}
+	arguments := []string{rollbackScript, name, seconds(trial.Timeout), seconds(trial.Turn), monitor, newStore, recordFile}
 	_, err := s.withUploads(ctx, c, s.change, "arm", slices.Concat(arguments, c.Write, c.Remove)...)
 	return err
 }
 
 // TakeBack returns to the old files, and reloads the node. Settle must follow, or the machine does that by itself.
+// After ErrKept the trial has ended.
 func (s *Session) TakeBack(ctx context.Context) (needsRestart bool, err error) {
 	output, err := s.change(ctx, "rollback", "take_back")
+	if strings.TrimSpace(output) == "kept" {
+		return false, ErrKept
+	}
 	return strings.TrimSpace(output) == "restart", err
 }
 

@@ -1,0 +1,86 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"holdfast/cli/internal/deploy/plan"
+)
+
+// What a site must show after its nodes serve with a change, and before that change counts as a success.
+
+// soakInterval is the pause between two looks at a site that must stay healthy.
+const soakInterval = 5 * time.Second
+
+// prove returns nil if the site survives its next boot, and if the next deployment can reach it.
+func (r *rollout) prove(ctx context.Context, isHealthy bool) (err error) {
+	if isHealthy { // otherwise no other site follows
+		err = r.soak(ctx)
+	}
+	if err == nil && r.data == nil { // a restore must end first, or a broken archive would keep the nodes from starting
+		err = r.awaitArchives(ctx)
+	}
+	if err == nil {
+		err = r.awaitTunnel(ctx)
+	}
+	return err
+}
+
+// soak fails unless the nodes of a healthy site keep their processes for the soak time, and are healthy at its end.
+func (r *rollout) soak(ctx context.Context) error {
+	if r.soakTime == 0 || r.plan.Empty() {
+		return nil
+	}
+	fmt.Fprintf(r.out, "watching it for %v before other sites begin (--soak)\n", r.soakTime)
+	first, err := r.services(ctx)
+	if err != nil {
+		return err
+	}
+	for began := time.Now(); time.Since(began) < r.soakTime; {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(min(soakInterval, r.soakTime)):
+		}
+		now, err := r.services(ctx)
+		if err != nil {
+			return err
+		}
+		for _, c := range r.staying() {
+			if name := c.Member.Name; now[name].PID != first[name].PID {
+				ended := fmt.Errorf("the node has ended %v after the site was healthy", time.Since(began).Round(time.Second))
+				return on(c.Member, r.withJournal(ctx, c, ended))
+			}
+		}
+	}
+	return r.awaitHealth(ctx)
+}
+
+// awaitArchives waits for the first write of each archive. It notes an archive that was broken before the change.
+func (r *rollout) awaitArchives(ctx context.Context) error {
+	hasArchive := func(c *plan.Change) bool { return c.Member.Config.ArchiveDir+c.Member.Config.ArchiveURL != "" }
+	if !slices.ContainsFunc(r.plan.Changes, hasArchive) {
+		return nil
+	}
+	return r.awaitNodes(ctx, r.served(), func(served []string, services plan.Services) (awaited string) {
+		if reason := plan.NotServing(served, services); reason != "" { // a node that does not serve shows no archive
+			return reason
+		}
+		awaited, r.brokenArchive = r.plan.UnwrittenArchives(services)
+		return awaited
+	})
+}
+
+// unhealthyError means that the machines have the files, and that the site keeps a fault which it had before.
+type unhealthyError struct{ error }
+
+// archiveError returns nil for "", and otherwise the error for an archive that no change has broken.
+func archiveError(broken string) error {
+	if broken == "" {
+		return nil
+	}
+	return unhealthyError{errors.New(broken + "\nthat archive did not work before this run either; repair it, or remove it from the files")}
+}
