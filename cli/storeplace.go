@@ -69,7 +69,7 @@ func (p place) checkErased(cfg *config.Config) {
 			p.dir, erased, unit.StateDirectory)
 	case erased != "":
 		cfg.Warn(p.key, "the %s %s is below %s, and the system may erase this directory; put it on a disk that keeps its files", p.name, p.dir, erased)
-	case p.dir == unit.BackupDirectory && (&config.Config{Store: p.dir}).StoreInMemory(): // config.Load reports the archive
+	case p.dir == unit.BackupDirectory && mounts.IsInMemory(p.dir): // config.Load reports the archive
 		cfg.Warn(p.key, "the %s %s is on a RAM disk, so a power failure takes it away; mount a disk there", p.name, p.dir)
 	}
 }

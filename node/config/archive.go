@@ -91,7 +91,7 @@ func (c *Config) checkArchive() {
 	case a.Dir == "":
 	case isNested(a.Dir, c.Store) || (!c.ForOtherMachine() && isNested(mounts.Resolve(a.Dir), mounts.Resolve(c.Store))):
 		c.source.complain("archive.dir", "archive.dir = %q and store = %q: neither may be inside the other", a.Dir, c.Store)
-	case volatile(a.Dir):
+	case mounts.IsInMemory(a.Dir):
 		c.source.warn("archive.dir", "archive.dir = %q is on a RAM disk, so a power failure takes it away; put it on a disk", a.Dir)
 	}
 }

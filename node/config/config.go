@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/host/mounts"
 	"holdfast/node/internal/serving/definition"
 )
 
@@ -346,4 +347,4 @@ func (c *Config) ContinueWhenLost() bool {
 }
 
 // StoreInMemory reports whether the store is on a RAM disk (tmpfs or ramfs).
-func (c *Config) StoreInMemory() bool { return volatile(c.Store) }
+func (c *Config) StoreInMemory() bool { return mounts.IsInMemory(c.Store) }

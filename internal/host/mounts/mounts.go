@@ -5,7 +5,9 @@
 package mounts
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -132,4 +134,23 @@ func IsOverlay(path string) bool {
 	const overlayMagic = 0x794c7630
 	var stat syscall.Statfs_t
 	return syscall.Statfs(path, &stat) == nil && stat.Type == overlayMagic
+}
+
+// IsInMemory reports whether a directory, or the place where it would be created, is on tmpfs or ramfs. It returns false
+// if that cannot be found out. A RAM disk that is a block device with its own file system cannot be told from a disk.
+func IsInMemory(dir string) bool {
+	const tmpfsMagic, ramfsMagic = 0x01021994, 0x858458f6
+	path, err := filepath.Abs(dir)
+	if err != nil {
+		return false
+	}
+	for {
+		var stat syscall.Statfs_t
+		err := syscall.Statfs(path, &stat)
+		if !errors.Is(err, fs.ErrNotExist) || path == filepath.Dir(path) {
+			kind := uint32(stat.Type) // its width and sign differ between architectures
+			return kind == tmpfsMagic || kind == ramfsMagic
+		}
+		path = filepath.Dir(path)
+	}
 }

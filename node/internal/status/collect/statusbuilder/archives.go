@@ -39,7 +39,7 @@ func watchArchives(cfg *config.Config) archiveWatch {
 	dir := cfg.Store
 	if cfg.Archive != nil && cfg.Archive.Dir != "" {
 		dir = cfg.Archive.Dir
-		w.ownInRAM = (&config.Config{Store: dir}).StoreInMemory()
+		w.ownInRAM = mounts.IsInMemory(dir)
 	}
 	w.notices = newNotices(filepath.Join(dir, noticesFile))
 	return w
