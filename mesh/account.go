@@ -27,6 +27,8 @@ func Account(f protocol.Founding) string {
 		text += fmt.Sprintf("no data is kept: the archives of %s cannot be read, and all earlier acknowledged writes are lost", names(f.Loss.Held))
 	case f.Loss.Held != "":
 		text += fmt.Sprintf("acknowledged writes that only %s held are lost", names(f.Loss.Held))
+	case f.FromArchive: // the archives may be older copies, which know nothing of a later run
+		text += "an orderly stop followed them, and no acknowledged write is lost up to that stop"
 	case !blank:
 		text += "no acknowledged write is lost"
 	case f.Loss.SetAside != "":

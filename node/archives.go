@@ -24,7 +24,8 @@ import (
 
 // How long a stop waits for the archives. Only the member's own one may hold the only copy of the data.
 const (
-	archiveBaseTimeout   = 5 * time.Second
+	archiveBaseTimeout   = 15 * time.Second
+	archiveStallTimeout  = 5 * time.Second // for the next object of that base
 	ownArchiveTimeout    = 15 * time.Second
 	sharedArchiveTimeout = 3 * time.Second
 )
@@ -168,11 +169,20 @@ func (n *Node) followArchives() {
 	}
 }
 
-// prepareStop lets a first base of the member's own archive be completed while the cluster still serves.
+// prepareStop checks the member's own archive, and lets a base that it lacks be completed while the cluster still serves.
 func (a *archives) prepareStop(ctx context.Context) {
-	deadline := time.Now().Add(archiveBaseTimeout)
-	for a.own != nil && a.own.LacksBase() && time.Now().Before(deadline) && ctx.Err() == nil {
+	if a.own == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, archiveBaseTimeout)
+	defer cancel()
+	a.own.Verify()
+	objects, progressed := a.own.Status().Objects, time.Now()
+	for a.own.LacksBase() && time.Since(progressed) < archiveStallTimeout && ctx.Err() == nil {
 		time.Sleep(10 * time.Millisecond)
+		if written := a.own.Status().Objects; written != objects {
+			objects, progressed = written, time.Now()
+		}
 	}
 }
 

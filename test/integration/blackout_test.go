@@ -280,3 +280,23 @@ func TestRAMDiskWithoutAWorkingArchiveIsNotHealthy(t *testing.T) {
 	}
 	c.startFormed(t).wantStatusText(t, "a power failure would lose all data", true)
 }
+
+// Nothing is published after the archive has gone, so only the stop can notice that.
+func TestOrderlyStopWritesAnEmptiedArchiveAgain(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	site := newCluster(t, 1).configureAll(t, "", archiveTable)
+	n := site.startFormed(t)
+	sensor := newClient(t, n)
+	_, err := sensor.js.CreateStream(sensor.ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
+	must(t, err)
+	sensor.mustPublish("s", "reading")
+	eventually(t, readyLimit, "the archive lags", n.hasArchivedAll)
+	must(t, os.Rename(n.path("archive"), n.path("gone")))
+	n.stop(t)
+	n.wipe(t)
+	wantWords(t, runToEnd(t, nil, "restore", "--archive", n.path("archive"), "--check").output, "complete and intact")
+
+	wantWords(t, newClient(t, site.startFormed(t)).api("STREAM.INFO.S", ""), `"messages":1,`)
+	n.wantStatusText(t, "no acknowledged write is lost up to that stop", true)
+}

@@ -184,6 +184,9 @@ func (t *task) commitBase(ctx context.Context, m backup.Manifest, end point, rep
 	if !t.covered {
 		t.covered, t.cursor.End, replaced = true, end, t.cursor.SinceBase
 	}
+	if t.cursor.End.Index == end.Index {
+		t.lastSegment = ""
+	}
 	t.cursor.BaseDate, t.cursor.SinceBase = end.Date, t.cursor.SinceBase-replaced
 	t.bases.newest, t.bases.wanted, t.bases.suspect, t.upkeep.hasNewBase = name, false, false, true
 	t.advance(g)

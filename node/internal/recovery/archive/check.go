@@ -199,7 +199,31 @@ func (r *Reader) allFaults() []error {
 			}
 		}
 	}
+	if err := r.missingEnd(); err != nil {
+		all = append(all, err)
+	}
 	return all
+}
+
+// missingEnd returns an error if the chains end before the orderly stop that the archive records.
+func (r *Reader) missingEnd() error {
+	if r.stop.Index == 0 {
+		return nil
+	}
+	var longest *chain
+	for _, c := range r.chains {
+		if c.lineage == r.stop.Lineage && (longest == nil || c.end.Index > longest.end.Index) {
+			longest = c
+		}
+	}
+	wentOn := func(c *chain) bool { return c.lineage.Epoch > r.stop.Lineage.Epoch }
+	switch {
+	case longest != nil && longest.end.Index < r.stop.Index:
+		return gap{after: longest.end.Index, last: r.stop.Index, pattern: segmentPattern(longest, longest.end.Index+1)}
+	case longest == nil && !slices.ContainsFunc(r.chains, wentOn): // otherwise the record is outdated, and its chain was pruned
+		return fmt.Errorf("the chain of lineage %s is missing: the member has stopped in it at log index %d", lineageName(r.stop.Lineage), r.stop.Index)
+	}
+	return nil
 }
 
 // checkRounds bounds how often Check lists an archive whose faults may come from a cluster that is writing it.
@@ -230,11 +254,15 @@ func (r *Reader) Check(ctx context.Context, goal Goal) error {
 	if err != nil && goal != (Goal{}) {
 		return err
 	}
+	faults := r.allFaults()
+	if err != nil && len(faults) > 0 { // each cluster has its own latest time
+		return errors.Join(append(faults, err)...)
+	}
 	if err != nil { // the objects of all clusters were read
 		c = r.newestFirst()[0]
 	}
 	way, complete := r.plan(c, until)
-	if faults := r.allFaults(); len(faults) > 0 {
+	if len(faults) > 0 {
 		e := &Incomplete{Faults: faults}
 		if way.base != nil {
 			e.Latest = timeOf(min(max(way.date, c.beginIfReached(way)), goal.date()))

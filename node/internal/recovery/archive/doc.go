@@ -14,7 +14,8 @@
 //
 // A [Writer] has one goroutine and one target. The event loop passes each new [Position] to [Writer.Follow], which
 // never blocks, and keeps the log for [Writer.Holds] within its own bound. At an orderly stop, the node calls
-// [Writer.Close] after the last Follow and before it closes the store. Close writes the remaining entries.
+// [Writer.Verify] while the loop still runs, and [Writer.Close] after the last Follow and before it closes the store.
+// Close writes the remaining entries.
 //
 // # Reading
 //

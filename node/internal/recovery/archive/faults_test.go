@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -59,18 +58,12 @@ func TestADateRestoresAMomentThatHadIt(t *testing.T) {
 		}
 		c.settle()
 		for _, m := range moments {
-			got, err := c.restore(c.bucket, Goal{Time: timeOf(m.date)})
-			states := []string{got}
-			if err != nil {
+			states, isRefused := c.offered(m.date)
+			if isRefused {
 				refusals++
-				for _, choice := range regexp.MustCompile(`--chain (\S+)  for`).FindAllStringSubmatch(err.Error(), -1) {
-					got, err := c.restore(c.bucket, Goal{Time: timeOf(m.date), Chain: choice[1]})
-					must(t, err)
-					states = append(states, got)
-				}
 			}
 			if !slices.Contains(states, c.want(m.logTime)) {
-				t.Fatalf("seed %d: %s gives %q, %v; want %q", seed, showDate(m.date), states, err, c.want(m.logTime))
+				t.Fatalf("seed %d: %s gives %q; want %q", seed, showDate(m.date), states, c.want(m.logTime))
 			}
 		}
 		spans, err := c.read(c.bucket).Spans(t.Context())
@@ -446,6 +439,7 @@ func TestRecordOfAStopIsNotBelievedAfterARunWithoutItsDisk(t *testing.T) {
 			t.Errorf("the store lasts: %t, and the stop is recorded: %t", storeLasts, hasStop)
 		}
 		must(t, os.WriteFile(mounts.Table, []byte("nas:/x "+local.Dir+" nfs nofail 0 0\n"), 0o600))
+		local.mounted.Store(nil) // the next process
 		if err := local.SetStop(mesh.Position{}); (err != nil) != storeLasts {
 			t.Errorf("the store lasts: %t, and the removal gives %v", storeLasts, err)
 		}

@@ -28,6 +28,8 @@ import (
 // the archive lacks the last entries, and because it is the only file that changes.
 const stopFile = "stopped"
 
+const maxStopBytes = 100
+
 // Local is a member's own archive, as a member.LocalArchive.
 type Local struct {
 	Dir    string
@@ -44,7 +46,8 @@ type Local struct {
 
 	marked  sync.Once
 	faulty  atomic.Bool
-	foreign string // the last history that was reported
+	mounted atomic.Pointer[fs.FileInfo] // Dir, when Mounted last found its disk
+	foreign string                      // the last history that was reported
 }
 
 // Fingerprint identifies a secret in an archive. It is empty for no secret.
@@ -75,14 +78,20 @@ func (l *Local) expected() (mountPoint string, isExpected bool) {
 	return strings.CutPrefix(strings.TrimSuffix(string(text), "\n"), l.Dir+"\n")
 }
 
-// Mounted returns an error while the directory's disk is missing.
+// Mounted returns an error while the directory's disk is missing. It reads the system's lists of mounts only if the path
+// leads to another directory than at the last success.
 func (l *Local) Mounted() error {
+	dir, _ := os.Stat(l.Dir) // it may not exist yet
+	if known := l.mounted.Load(); known != nil && os.SameFile(*known, dir) {
+		return nil
+	}
 	if err := mounts.Check(l.Dir); err != nil {
 		return err
 	}
 	if mountPoint, ok := l.expected(); ok && !mounts.IsMounted(mountPoint) {
 		return fmt.Errorf("%s is not mounted; mount it, or delete %s if that disk is gone for good", mountPoint, l.Mark)
 	}
+	l.mounted.Store(&dir)
 	return nil
 }
 
@@ -182,20 +191,22 @@ func (l *Local) stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, mesh.Archi
 // TakeFault implements Options.TakeFault.
 func (l *Local) TakeFault() bool { return l.faulty.Swap(false) }
 
-// revokedSuffix follows Local.Mark in the name of a file which says that the record of the last stop is outdated.
-const revokedSuffix = "-unstopped"
+// stopCopySuffix follows Local.Mark in the name of a second record of the last stop. It exposes a record that could not be
+// removed, or that has come back with an older copy of the archive.
+const stopCopySuffix = "-stop"
 
-// SetStop implements member.LocalArchive. A record that cannot be removed is revoked beside the mark, if that is possible.
+// SetStop implements member.LocalArchive. To remove a record, it is enough that one of the two can be written.
 func (l *Local) SetStop(stop mesh.Position) error {
 	if l.StoreLasts {
 		stop = mesh.Position{}
 	}
 	err := l.writeStop(stop)
-	switch {
-	case l.Mark == "":
-	case err == nil:
-		os.Remove(l.Mark + revokedSuffix) // if it stays, a founding only reports a possible loss
-	case stop == mesh.Position{} && atomicfile.Write(l.Mark+revokedSuffix, nil, 0o644) == nil:
+	removes := stop == mesh.Position{}
+	if l.Mark == "" || (err != nil && !removes) {
+		return err
+	}
+	// If an outdated copy stays, a founding only reports a possible loss.
+	if atomicfile.Write(l.Mark+stopCopySuffix, []byte(formatStop(stop)), 0o644) == nil {
 		return nil
 	}
 	return err
@@ -224,16 +235,37 @@ func formatStop(stop mesh.Position) string {
 	return fmt.Sprintf("%s %08x\n", text, crc32.ChecksumIEEE([]byte(text)))
 }
 
-// stop returns zero for a missing, corrupt or revoked record, so that a founding reports a possible loss.
-func (l *Local) stop() (stop mesh.Position) {
-	content, err := os.ReadFile(filepath.Join(l.Dir, stopFile))
-	_, notRevoked := os.Stat(l.Mark + revokedSuffix)
-	if err != nil || notRevoked == nil || l.StoreLasts {
-		return stop
-	}
-	_, err = fmt.Sscanf(string(content), "%d %x %d", &stop.Lineage.Epoch, (*uint64)(&stop.Lineage.ID), &stop.Index)
-	if err != nil || formatStop(stop) != string(content) {
+// parseStop returns zero for a corrupt record.
+func parseStop(record []byte) (stop mesh.Position) {
+	_, err := fmt.Sscanf(string(record), "%d %x %d", &stop.Lineage.Epoch, (*uint64)(&stop.Lineage.ID), &stop.Index)
+	if err != nil || formatStop(stop) != string(record) {
 		return mesh.Position{}
 	}
 	return stop
+}
+
+// readStop returns zero unless the objects include an intact record of a stop.
+func (l listing) readStop(ctx context.Context) mesh.Position {
+	size, isListed := l.sizes[stopFile]
+	if !isListed {
+		return mesh.Position{}
+	}
+	body, err := l.store.Get(ctx, stopFile)
+	if err != nil { // the member may have started since
+		return mesh.Position{}
+	}
+	defer body.Close()
+	record, _ := io.ReadAll(io.LimitReader(body, min(size, maxStopBytes))) // the record has a checksum
+	return parseStop(record)
+}
+
+// stop returns zero for a missing, corrupt or outdated record, so that a founding reports a possible loss.
+func (l *Local) stop() mesh.Position {
+	record, _ := os.ReadFile(filepath.Join(l.Dir, stopFile)) // there may be none
+	second, err := os.ReadFile(l.Mark + stopCopySuffix)
+	isOutdated := l.Mark != "" && err == nil && string(second) != string(record)
+	if isOutdated || l.StoreLasts {
+		return mesh.Position{}
+	}
+	return parseStop(record)
 }

@@ -58,6 +58,7 @@ func TestEveryListedTimeRestoresTheStateOfThatTime(t *testing.T) {
 				h.checkSpans()
 				h.heal()
 				h.checkDamage()
+				h.replacePlace()
 				h.changeCluster()
 			}
 		})
@@ -255,6 +256,43 @@ func (h *history) checkDamage() {
 	}
 	if want := c.want(goal.date()); err != nil || got != want {
 		h.t.Fatalf("without %s, %+v gives %q, %v; want %q", name, goal, got, err, want)
+	}
+}
+
+// replacePlace may empty the place, or put an older copy back. The writers then restore the newest state without a new
+// entry: soon, or at a stop.
+func (h *history) replacePlace() {
+	if h.rights != "put get list delete" || h.random.IntN(2) == 0 {
+		return
+	}
+	older := h.bucket.clone().objects
+	for _, c := range h.clusters {
+		for range 1 + h.random.IntN(5) {
+			c.publish(3000)
+			c.settle()
+		}
+		c.checkpoint(true)
+	}
+	empties := h.opt.Shared || h.random.IntN(2) == 0
+	if empties {
+		clear(older)
+		h.frozen = nil
+	}
+	h.bucket.objects, h.unbrokenSince = older, 0
+	stops := !h.opt.Shared && h.random.IntN(2) == 0
+	if !stops {
+		h.pass(map[bool]time.Duration{false: ownProbePause, true: idleProbePause}[h.opt.Shared])
+	}
+	for _, c := range h.clusters {
+		m := c.members[0]
+		if stops {
+			m.Verify()
+		}
+		c.work(m)
+		if m.LacksBase() || (empties && m.Status().Gap.IsZero()) {
+			h.t.Fatalf("after the place was replaced, the status is %+v", m.Status())
+		}
+		c.wantRestored(Goal{Chain: m.task.chain.id})
 	}
 }
 

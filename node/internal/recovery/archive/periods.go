@@ -127,21 +127,9 @@ func (r *Reader) readLabel(ctx context.Context, l *label) error {
 		}
 		return err
 	}
-	content, err := r.open(ctx, l.step.name)
-	if err != nil {
-		return err
-	}
-	entries, err := openSegment(content)
-	for err == nil && len(entries.rest.Rest) > 0 {
-		_, err = entries.next()
-		if timestamp := timestampOf(&entries.entry); err == nil && timestamp != 0 {
-			l.known, l.logTime, l.offset = true, timestamp, entries.dateOffset
-		}
-	}
-	if err != nil {
-		return malformed(l.step.name, err)
-	}
-	return nil
+	return r.eachTimestamp(ctx, l.step.name, wholeLog, func(p point, logTime int64) {
+		l.known, l.logTime, l.offset = true, logTime, p.Date-logTime
+	})
 }
 
 func divide(c *chain, labels []label) []period {
@@ -187,7 +175,8 @@ func occurrences(periods []period, date int64) (found []period) {
 	return slices.Compact([]period{byDate, before[len(before)-1]})
 }
 
-// locate returns the chain and the moment of a goal. It refuses a time that the clocks have shown more than once.
+// locate returns the chain and the moment of a goal. It refuses a time that the clocks have shown more than once, or
+// that they may have shown too early.
 func (r *Reader) locate(ctx context.Context, goal Goal) (*chain, moment, error) {
 	date := goal.date()
 	id, index, hasIndex := strings.Cut(goal.Chain, "@")
@@ -206,20 +195,35 @@ func (r *Reader) locate(ctx context.Context, goal Goal) (*chain, moment, error) 
 		}
 		return c, moment{date, periods[i].window}, nil
 	}
-	if tip := latest(r.chains); id == "" && tip.descendsFrom(c) { // a successor may have had the date too
-		periods, err = r.withSuccessor(ctx, periods, tip, date)
+	tip, complete := latest(r.chains), periods
+	if id == "" && tip.descendsFrom(c) { // a successor may have had the date too, or have corrected it
+		later, err := r.periods(ctx, tip)
+		if err != nil {
+			return nil, newest, err
+		}
+		periods = withSuccessor(periods, later, date)
+		if tip.replaces(c) {
+			complete = later
+		}
 	}
-	if err != nil || !goesBack(periods) {
+	earlier, err := r.earlierStates(ctx, complete, date)
+	if err != nil || (!goesBack(periods) && len(earlier) == 0) {
 		return c, moment{date, wholeLog}, err
 	}
 	found := occurrences(periods, date)
 	if len(found) == 0 {
 		return nil, newest, tooEarly(date)
 	}
-	if len(found) == 1 {
+	if len(found) == 1 && len(earlier) == 0 {
 		return found[0].chain, moment{date, found[0].window}, nil
 	}
 	text := fmt.Sprintf("the clocks were set back, so %s may have occurred more than once; choose one of these, oldest first:", showDate(date))
+	if len(earlier) > 0 {
+		text = fmt.Sprintf("the clocks were set forward after a start, so changes that are dated before %s may have been made after it; choose one of these:", showDate(date))
+	}
+	for _, state := range earlier {
+		text += "\n  " + state.String()
+	}
 	for _, p := range found {
 		text += fmt.Sprintf("\n  --chain %s  for the changes from %s to %s", p.name(), showDate(p.first), showDate(p.last))
 	}
@@ -228,13 +232,12 @@ func (r *Reader) locate(ctx context.Context, goal Goal) (*chain, moment, error) 
 
 // withSuccessor returns the periods of a descendant if the clocks were set back in its log. It adds the ancestor's own
 // periods that have the date in entries which the descendant lacks.
-func (r *Reader) withSuccessor(ctx context.Context, own []period, tip *chain, date int64) ([]period, error) {
-	periods, err := r.periods(ctx, tip)
-	if err != nil || !goesBack(periods) {
-		return own, err
+func withSuccessor(own, descendant []period, date int64) []period {
+	if !goesBack(descendant) {
+		return own
 	}
-	ancestor, shared := own[0].chain, uint64(never)
-	for c := tip; c != ancestor; c = c.parent {
+	periods, ancestor, shared := slices.Clone(descendant), own[0].chain, uint64(never)
+	for c := descendant[0].chain; c != ancestor; c = c.parent {
 		shared = min(shared, c.after)
 	}
 	fork, _ := ancestor.lastPoint(shared, false)
@@ -243,5 +246,5 @@ func (r *Reader) withSuccessor(ctx context.Context, own []period, tip *chain, da
 			periods = append(periods, p)
 		}
 	}
-	return periods, nil
+	return periods
 }

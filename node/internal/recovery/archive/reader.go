@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/mesh"
 	"holdfast/node/internal/recovery/archive/objects"
 	"holdfast/node/internal/recovery/backup"
 	"holdfast/protocol"
@@ -32,6 +33,8 @@ type Reader struct {
 	report     io.Writer
 	// faults has the objects that cannot be used. A base has the fault of one of its files.
 	faults map[string]error
+	// stop is the orderly stop that a member's own archive records, or zero.
+	stop mesh.Position
 	// Tests replace these, because their entries are small, and no real batches.
 	spaceFactor    int64
 	restoreMachine func(*protocol.Checkpoint) (stateMachine, error)
@@ -39,14 +42,11 @@ type Reader struct {
 
 // Read lists an archive, or returns ErrEmpty. The Reader writes its progress and warnings to report.
 func Read(ctx context.Context, store objects.Store, identities backup.Identities, report io.Writer) (*Reader, error) {
-	listed, err := list(ctx, store, "")
-	if err != nil {
+	r := &Reader{listing: listing{store: store}, identities: identities, report: report, faults: make(map[string]error), spaceFactor: spaceFactor, restoreMachine: restoreMachine}
+	if err := r.relist(ctx); err != nil {
 		return nil, err
 	}
-	if len(listed.chains) == 0 {
-		return nil, ErrEmpty
-	}
-	return &Reader{listing: listed, identities: identities, report: report, faults: make(map[string]error), spaceFactor: spaceFactor, restoreMachine: restoreMachine}, nil
+	return r, nil
 }
 
 // relist lists the objects again, because a running cluster merges segments and prunes. It forgets the faults of the
@@ -59,7 +59,7 @@ func (r *Reader) relist(ctx context.Context) error {
 	if len(listed.chains) == 0 {
 		return ErrEmpty
 	}
-	r.listing = listed
+	r.listing, r.stop = listed, listed.readStop(ctx)
 	maps.DeleteFunc(r.faults, func(name string, _ error) bool {
 		_, isListed := r.sizes[name]
 		return !isListed && !strings.Contains(name, "/"+dataDir+"/")

@@ -45,6 +45,9 @@ func (r *Reader) Restore(ctx context.Context, goal Goal, to Destination) (Summar
 				return rest.Restore(to.Directory, to.Owner, to.Options, bytes, chunks)
 			})
 			if err == nil {
+				if lack := r.missingEnd(); lack != nil && summary.Index == c.end.Index {
+					fmt.Fprintf(r.report, "warning: %v\n", lack)
+				}
 				return summary, nil
 			}
 			if err := r.note(err, way.base); err != nil {

@@ -78,17 +78,26 @@ func randomID() string {
 	return fmt.Sprintf("%x", id)
 }
 
-// resumeIfNeeded calls resume for a new lineage, and for new keys.
+// resumeIfNeeded calls resume for a new lineage, for new keys, and for an archive that is in doubt.
 func (t *task) resumeIfNeeded(ctx context.Context, g goal) (err error) {
 	var recipients backup.Recipients
 	if t.opt.Recipients != nil {
 		recipients, err = t.opt.Recipients()
 	}
-	if err != nil || (t.lineage == g.lineage && t.chain.keys == keysName(recipients)) {
+	inDoubt := t.inDoubt.Load()
+	if err != nil || (t.lineage == g.lineage && t.chain.keys == keysName(recipients) && !inDoubt) {
 		return err
 	}
 	t.target.recipients = recipients
-	return t.resume(ctx, g)
+	if err := t.resume(ctx, g); err != nil || !inDoubt {
+		return err
+	}
+	if !t.covered {
+		t.noteFault(errors.New("it has lost objects, or was replaced"))
+	}
+	t.marked = ""
+	t.inDoubt.Store(false)
+	return t.flush(ctx, g) // an older copy must not wait for the interval
 }
 
 // resume finds the place at which the archive goes on. It continues a chain only if the member's log contains the
@@ -272,7 +281,10 @@ func (t *task) examine(ctx context.Context, l listing, c *chain, end point) (res
 	}
 	way := p.follow(from, newest)
 	t.cursor.BaseDate, t.cursor.SinceBase = from.Date, summarize(c, way).Bytes
-	t.bases.newest = from.name
+	t.bases.newest, t.lastSegment = from.name, ""
+	if len(way.steps) > 0 {
+		t.lastSegment = way.steps[len(way.steps)-1].name
+	}
 	if l.store == nil { // heard
 		return true, nil
 	}

@@ -51,6 +51,8 @@ type task struct {
 	covered bool
 	cursor  Cursor
 	marked  string // the name of the last mark of a secret
+	// lastSegment is the name of the segment that ends at the cursor. It is empty if a base ends there.
+	lastSegment string
 
 	written      time.Time // when the last segment was cut
 	writtenBytes int64     // Position.AppliedBytes then
@@ -120,10 +122,13 @@ func (t *task) work(ctx context.Context, g goal) (time.Duration, error) {
 		return 0, err
 	}
 	wait, err := t.writeIfDue(ctx, g)
-	if err != nil || !g.writes {
+	if err != nil || !g.writes || t.inDoubt.Load() {
 		return 0, err
 	}
-	switch baseWait, upkeepWait := t.untilBase(g), t.untilUpkeep(); {
+	switch baseWait, upkeepWait, probeWait := t.untilBase(g), t.untilUpkeep(), t.untilProbe(); {
+	case probeWait <= 0:
+		t.probe(ctx)
+		return 0, nil
 	case len(t.garbage) > 0:
 		return 0, t.removeGarbage(ctx)
 	case baseWait <= 0:
@@ -131,7 +136,7 @@ func (t *task) work(ctx context.Context, g goal) (time.Duration, error) {
 	case upkeepWait <= 0:
 		return 0, t.tidy(ctx)
 	default:
-		return min(wait, baseWait, upkeepWait), nil
+		return min(wait, baseWait, upkeepWait, probeWait), nil
 	}
 }
 
@@ -248,11 +253,13 @@ func (t *task) writeIfDue(ctx context.Context, g goal) (time.Duration, error) {
 		t.waitFor(dueBytes)
 		return wait, nil
 	}
-	if err := t.flush(ctx, g); err != nil {
-		return 0, err
+	if g.writes {
+		t.probe(ctx)
 	}
-	t.probe(ctx)
-	return 0, nil
+	if g.writes && t.inDoubt.Load() { // the segment might follow a gap
+		return 0, nil
+	}
+	return 0, t.flush(ctx, g)
 }
 
 // flush writes all entries of a goal.
@@ -271,6 +278,7 @@ func (t *task) flush(ctx context.Context, g goal) error {
 		}
 		from := t.cursor.End
 		t.cursor.End, t.cursor.SinceBase = c.end, t.cursor.SinceBase+c.bytes
+		t.lastSegment = t.chain.dir() + c.name()
 		err = t.extendRun(ctx, part, from, &c, size)
 		t.advance(g)
 		if err != nil {
@@ -348,11 +356,14 @@ func (t *task) merge(ctx context.Context, g goal, last uint64) error {
 		return err
 	}
 	t.garbage = append(t.garbage, r.names...)
+	if last == t.cursor.End.Index {
+		t.lastSegment = t.chain.dir() + c.name()
+	}
 	return nil
 }
 
 // beside runs slow work, and goes on writing segments meanwhile. The work must not touch the state of the segments. It is
-// cancelled if the member ceases to write this archive.
+// cancelled if the member ceases to write this archive, and ends with errPaused if the archive is in doubt.
 func (t *task) beside(ctx context.Context, work func(context.Context) error) (err error) {
 	workCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -374,6 +385,11 @@ func (t *task) beside(ctx context.Context, work func(context.Context) error) (er
 			<-done
 			return err
 		}
+		if t.inDoubt.Load() {
+			cancel()
+			<-done
+			return errPaused
+		}
 		if wait = t.retryAt.Sub(t.now()); wait > 0 {
 			continue
 		}
@@ -392,6 +408,9 @@ func (t *task) finish(ctx context.Context) error {
 	}
 	t.opt.Source = func(context.Context, func(error)) (*backup.Snapshot, error) { return nil, errStopping }
 	t.target.pace = nil // the stop must not outlast its timeout
+	if !t.opt.Shared {
+		t.probe(ctx)
+	}
 	if err := t.resumeIfNeeded(ctx, g); err != nil {
 		return err
 	}

@@ -16,20 +16,24 @@ const (
 	firstAudit = time.Minute
 	auditPause = 24 * time.Hour
 	prunePause = time.Hour
-	// probePause is the time between two probes of a shared archive, where each request has a price.
-	probePause = 10 * time.Minute
+	// A member probes its own archive before each segment, and after ownProbePause without one. Each request to a shared
+	// archive has a price. So it is probed at most once in sharedProbePause, and once in idleProbePause without segments.
+	ownProbePause    = 5 * time.Second
+	sharedProbePause = 10 * time.Minute
+	idleProbePause   = time.Hour
 	// scrubRate is how fast an audit reads a member's own archive, in bytes per second.
 	scrubRate = 8 << 20
 )
 
 // upkeep is the schedule of the work that needs a listing.
 type upkeep struct {
-	auditAt, pruneAt, probeAt time.Time
-	hasNewBase                bool
-	wasRefused                bool // the log has said so; the keys may have got the right since
+	auditAt, pruneAt time.Time
+	probed           time.Time
+	hasNewBase       bool
+	wasRefused       bool // the log has said so; the keys may have got the right since
 }
 
-func (u *upkeep) begin(now time.Time) { u.auditAt = now.Add(firstAudit) }
+func (u *upkeep) begin(now time.Time) { u.auditAt, u.probed = now.Add(firstAudit), now }
 
 func (t *task) untilUpkeep() time.Duration {
 	u := &t.upkeep
@@ -42,25 +46,51 @@ func (t *task) untilUpkeep() time.Duration {
 	return u.auditAt.Sub(t.now())
 }
 
-// probe brings the audit forward if the newest base is gone. Otherwise an archive that somebody has emptied would get
-// useless segments for a day.
+func (t *task) untilProbe() time.Duration {
+	switch since := t.now().Sub(t.upkeep.probed); {
+	case !t.covered:
+		return forever
+	case t.opt.Shared:
+		return idleProbePause - since
+	default:
+		return ownProbePause - since
+	}
+}
+
+// probe puts the archive in doubt if its newest base is gone, because somebody has emptied it or its disk is away. In a
+// directory it also looks for the last segment, which an older copy lacks.
 func (t *task) probe(ctx context.Context) {
 	now := t.now()
-	if t.bases.newest == "" || t.bases.wanted || now.Before(t.upkeep.probeAt) {
+	if !t.covered || (t.opt.Shared && now.Sub(t.upkeep.probed) < sharedProbePause) {
 		return
 	}
-	if t.opt.Shared {
-		t.upkeep.probeAt = now.Add(probePause)
+	t.upkeep.probed = now
+	isThere := t.finds(ctx, t.bases.newest) && (t.opt.Shared || t.finds(ctx, t.lastSegment))
+	if isThere {
+		return
+	}
+	t.inDoubt.Store(true)
+	t.update(func() {
+		t.heard = Cursor{}
+		if t.status.BehindSince.IsZero() {
+			t.status.BehindSince = now
+		}
+	})
+}
+
+// finds returns false if an object is missing, or if a directory cannot open it. The name may be empty.
+func (t *task) finds(ctx context.Context, name string) bool {
+	if name == "" {
+		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	body, err := t.opt.Store.Get(ctx, t.bases.newest)
-	if err == nil {
-		body.Close()
+	body, err := t.opt.Store.Get(ctx, name)
+	if err != nil {
+		return t.opt.Shared && !errors.Is(err, fs.ErrNotExist)
 	}
-	if errors.Is(err, fs.ErrNotExist) {
-		t.upkeep.auditAt, t.bases.newest = now, ""
-	}
+	body.Close()
+	return true
 }
 
 // tidy prunes, and audits if that is due. Its failures do not hold up the segments.
@@ -128,6 +158,7 @@ func (t *task) noteUpkeep(ctx context.Context, err error) {
 	case refused(err) && !t.upkeep.wasRefused:
 		t.upkeep.wasRefused = true
 		t.opt.Logger.Info("the keys of the archive may not prune it; run `holdfast prune` on another machine", "error", err)
+	case errors.Is(err, errPaused):
 	case err != nil && !refused(err) && ctx.Err() == nil && t.current().writes:
 		t.opt.Logger.Warn("cannot prune the archive", "error", err)
 	}

@@ -98,6 +98,9 @@ type Writer struct {
 	// The log is needed above hold, and would be useful above mergeHold.
 	hold, mergeHold atomic.Uint64
 	recent          recent
+	// inDoubt says that the archive may no longer have the cursor's state. It stays set until the writer has compared a
+	// listing with the log.
+	inDoubt atomic.Bool
 
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -199,10 +202,14 @@ func (w *Writer) Follow(p Position) {
 	}
 	hasNews := g.last != before.last && p.AppliedBytes >= w.waits
 	if hasNews || g.Short != before.Short || g.Secret != before.Secret || g.writes != before.writes || g.lineage != before.lineage {
-		select {
-		case w.wake <- struct{}{}:
-		default:
-		}
+		w.wakeUp()
+	}
+}
+
+func (w *Writer) wakeUp() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
 	}
 }
 
@@ -270,11 +277,20 @@ func (w *Writer) sleep(ended <-chan struct{}, wait time.Duration) {
 	}
 }
 
-// LacksBase reports whether the writer is working on a base without which Close could write nothing. A node that
+// Verify makes the writer list the archive, and write again what the newest state lacks. LacksBase is true meanwhile.
+func (w *Writer) Verify() {
+	if w.Status().Cursor.Dir != "" {
+		w.inDoubt.Store(true)
+		w.wakeUp()
+	}
+}
+
+// LacksBase reports whether the writer may still need a base without which Close could write nothing. A node that
 // stops waits for that, because a base needs the event loop.
 func (w *Writer) LacksBase() bool {
+	inDoubt := w.inDoubt.Load() // the status changes before the doubt ends
 	s := w.Status()
-	return s.Writes && s.Cursor.Dir == "" && s.Err == nil
+	return s.Writes && s.Err == nil && (inDoubt || s.Cursor.Dir == "")
 }
 
 // Abandon ends the writer at once. It does not wait long for a target that hangs.
