@@ -12,7 +12,9 @@ import (
 // authorityStep is a subcommand of `holdfast authority`.
 type authorityStep struct {
 	name, short string
-	perform     func(*site.Site) (authority string, err error)
+	perform     func(s *site.Site, accept func() error) (authority string, err error)
+	// asksSites is true if perform calls accept, which refuses an outdated invitation.
+	asksSites bool
 	// done takes the authority's name, and next takes the flag that names the directory.
 	done, next string
 }
@@ -20,22 +22,22 @@ type authorityStep struct {
 var authoritySteps = []authorityStep{
 	{
 		name: "add", short: "Add a new authority to ca.pem and to the invitations",
-		perform: func(s *site.Site) (string, error) { return s.AddAuthority(time.Now()) },
+		perform: func(s *site.Site, _ func() error) (string, error) { return s.AddAuthority(time.Now()) },
 		done:    "added the authority %q to ca.pem; the members keep their certificates",
 		next: "Run `holdfast deploy%s`. Give ca.pem to every client, and each invitation to its site.\n" +
 			"Only when all of them use the new files, run:\n  holdfast authority switch%[1]s",
 	},
 	{
 		name: "switch", short: "Let the next deploy give the members certificates from the new authority",
-		perform: (*site.Site).SwitchAuthority,
-		done:    "the authority %q signs from now on",
-		next:    "Run `holdfast deploy%s`. From then on, a client or site that lacks this authority cannot connect.\nThen run:\n  holdfast authority finish%[1]s",
+		perform: (*site.Site).SwitchAuthority, asksSites: true,
+		done: "the authority %q signs from now on",
+		next: "Run `holdfast deploy%s`. From then on, a client or site that lacks this authority cannot connect.\nThen run:\n  holdfast authority finish%[1]s",
 	},
 	{
 		name: "finish", short: "Remove the old authority and its key",
-		perform: (*site.Site).FinishAuthority,
-		done:    "removed the authority %q from ca.pem",
-		next:    "Run `holdfast deploy%s`. Give ca.pem to every client, and each invitation to its site.\nEach of them trusts the old authority until then.",
+		perform: (*site.Site).FinishAuthority, asksSites: true,
+		done: "removed the authority %q from ca.pem",
+		next: "Run `holdfast deploy%s`. Give ca.pem to every client, and each invitation to its site.\nEach of them trusts the old authority until then.",
 	},
 }
 
@@ -45,26 +47,33 @@ func authorityCommand() *cobra.Command {
 		Short: "Replace the authority of a site's certificates",
 		Long: `Replace the authority in three steps: add, switch and finish. Deploy after each.
 Clients and invited sites need the new ca.pem between add and switch. No step
-needs the old authority's key.`,
+needs the old authority's key.
+
+At a hub, switch and finish log in as an administrator and read the sites' last
+reports. They refuse until each invited site has reported the new authority.`,
 		Example: `  holdfast authority add`,
 		RunE:    func(*cobra.Command, []string) error { return usagef("name a subcommand: add, switch or finish") },
 	}
 	for _, step := range authoritySteps {
 		sub := &cobra.Command{Use: step.name, Short: step.short, Example: "  holdfast authority " + step.name}
 		dir := sub.Flags().String("dir", ".", "the site's `DIR`")
-		sub.RunE = func(cmd *cobra.Command, _ []string) error { return step.run(cmd, *dir) }
+		var without []string
+		if step.asksSites {
+			sub.Flags().StringSliceVar(&without, "without", nil, "go on although these comma-separated `SITES` may lack the new authority")
+		}
+		sub.RunE = func(cmd *cobra.Command, _ []string) error { return step.run(cmd, *dir, without) }
 		prepare(sub)
 		cmd.AddCommand(sub)
 	}
 	return cmd
 }
 
-func (step authorityStep) run(cmd *cobra.Command, dir string) error {
+func (step authorityStep) run(cmd *cobra.Command, dir string, without []string) error {
 	s, err := site.Open(dir)
 	if err != nil {
 		return err
 	}
-	authority, err := step.perform(s)
+	authority, err := step.perform(s, func() error { return checkSites(cmd, s, without) })
 	if err != nil {
 		return err
 	}

@@ -38,9 +38,11 @@ func TestTheAuthorityIsReplacedAsTheManualSays(t *testing.T) {
 		north.reload()
 		collects(reading)
 	}
+	listed := outputOf(fleetLine(hub.dir))
 	handOut := func() {
 		writeFile(t, filepath.Join(north.dir, site.HubFile), contentOf(hub.invitation("north")))
 		north.reload()
+		awaitText(t, listed, "north", "!invitation")
 	}
 	old, oldCertificate := hub.visitor("app", "app"), contentOf(filepath.Join(hub.dir, "n1", site.CertFile))
 	oldKey := contentOf(filepath.Join(hub.dir, "n1", site.KeyFile))
@@ -51,9 +53,27 @@ func TestTheAuthorityIsReplacedAsTheManualSays(t *testing.T) {
 	}
 
 	next := hub.follow("holdfast authority")
+	awaitText(t, listed, "1 healthy")
 	next(2)
 	both := hub.visitor("app", "app")
 	hub.admit("after add", old, both)
+	// The operator misses the step at the site.
+	awaitText(t, listed, "1 warning", "n1: the invitation lacks the hub's new authority; copy invitations/north.toml")
+	expect(t, "authority switch --dir "+hub.dir, exitFailed, "north: n1: the invitation lacks", "delete its [[site]] table", "--without north")
+	shop := t.TempDir() // deploy refuses the loopback addresses of north
+	expect(t, "init --secure --tunnel --hub "+filepath.Join(north.dir, site.HubFile)+" --dir "+shop+" n1=n1.invalid", 0)
+	expect(t, "deploy --json --via "+hub.dir+" "+shop, exitFailed, `"outcome": "refused"`,
+		"outdated invitation: copy "+hub.invitation("north")+" to "+filepath.Join(shop, site.HubFile))
+	writeFile(t, filepath.Join(shop, site.HubFile), contentOf(hub.invitation("north")))
+	equal(t, "the check of the new invitation", sure(site.Open(shop)).CheckInvitation(hub.dir), nil)
+	writeFile(t, filepath.Join(north.dir, site.HubFile), contentOf(hub.invitation("north")))
+	expect(t, "authority switch --dir "+hub.dir, exitFailed, "north: n1: the invitation lacks") // it is copied, but not deployed
+	var warning strings.Builder
+	deployed := newRoot("test")
+	deployed.SetContext(t.Context())
+	deployed.SetOut(&warning)
+	equal(t, "the end of the hub's deployment", warnOfSites(deployed, hub.dir), nil)
+	awaitText(t, warning.String, "warning:", "north: n1: the invitation lacks")
 	handOut()
 	collects("added")
 
@@ -66,6 +86,7 @@ func TestTheAuthorityIsReplacedAsTheManualSays(t *testing.T) {
 	next(2)
 	fresh := hub.visitor("app", "app")
 	hub.admit("after finish", both, fresh)
+	awaitText(t, listed, "still trusts the authority that the hub has removed")
 	handOut()
 	collects("finished")
 	equal(t, "the authorities of the site", sure(config.PeekHub(hub.invitation("north"))).Hub.Authority+"\n", fresh.authorities)
@@ -109,11 +130,15 @@ func TestTheStepsOfAReplacementKeepTheirOrderAndTheOperatorsFiles(t *testing.T) 
 	run("authority switch", exitFailed, "lacks the key", "begin again")
 	run("authority add", 0)
 	run("prepare", 0, "run `holdfast authority switch`")
-	run("authority switch", 0)
+	run("authority switch", exitFailed, "lost, north: cannot read the reports at the hub", "--without lost,north")
+	run("authority switch --without north", exitFailed, "  lost: ", "--without north,lost")
+	run("authority switch --without nort", exitUsage, "no [[site]] of that name")
+	run("authority switch --without lost,north", 0)
 	run("authority switch", exitFailed, "signs already")
 	run("authority finish", exitFailed, "member n1 still has a certificate from the old authority")
 	run("prepare", 0, "member n2", "run `holdfast authority finish`")
-	run("authority finish", 0)
+	run("authority finish", exitFailed, "--without lost,north")
+	run("authority finish --without lost,north", 0)
 
 	equal(t, "the number of authorities", strings.Count(contentOf(authorities), "BEGIN"), 2)
 	equal(t, "the operator's authority stays", strings.HasSuffix(contentOf(authorities), "# of the office\n"+contentOf(foreign)), true)

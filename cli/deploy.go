@@ -91,7 +91,10 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 		if many.applies(directories) {
 			return many.run(ctx, cmd, options, directories)
 		}
-		return deploy.Run(ctx, options)
+		if err := deploy.Run(ctx, options); err != nil {
+			return err
+		}
+		return warnOfSites(cmd, options.Directory)
 	}
 	return cmd
 }

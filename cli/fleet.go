@@ -35,6 +35,8 @@ type fleetFlags struct {
 	interval, wait, maxBackupAge time.Duration
 
 	comparer *deploy.Comparer // has the directories of the operands, if any
+	hubDir   string           // "" if the flags name the hub
+	table    *fleet.Table
 }
 
 func fleetCommand() *cobra.Command {
@@ -48,6 +50,7 @@ reports if its configuration has a [fleet] table. It counts as silent after 90 s
 without a report, or after 3 minutes if it is invited.
 
 In the hub's directory, the command finds the address and an administrator's login.
+It then also names the sites whose invitations lack a new authority of the hub.
 With the directories of sites, it also says which sites are behind them.
 
 A hub with invited sites keeps the last report of each site, so the list appears at
@@ -59,7 +62,7 @@ Without that stream, the command listens for reports as long as --wait says.`,
   holdfast fleet --server tls://hub:4222 --creds office.creds --listen 127.0.0.1:8223`,
 	}
 	var f fleetFlags
-	connect, flags := hubFlags(cmd), cmd.Flags()
+	connect, flags := f.hubFlags(cmd), cmd.Flags()
 	flags.StringVar(&f.subject, "subject", sitereport.DefaultPrefix, "the `SUBJECT` in the sites' fleet.subject")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON; with --watch, one object per line")
 	flags.BoolVarP(&f.watch, "watch", "w", false, "show the list again and again")
@@ -85,7 +88,8 @@ Without that stream, the command listens for reports as long as --wait says.`,
 			return fmt.Errorf("connect to the hub (%s): %w", flagsToCheck(err), err)
 		}
 		defer conn.Close()
-		hub, err := fleet.NewHub(conn, f.subject, fleet.NewTable(f.maxBackupAge))
+		f.table = fleet.NewTable(f.maxBackupAge)
+		hub, err := fleet.NewHub(conn, f.subject, f.table)
 		if err != nil {
 			return err
 		}
@@ -97,7 +101,7 @@ Without that stream, the command listens for reports as long as --wait says.`,
 }
 
 // hubFlags is serverFlags for a command that also finds the hub by its directory. $NATS_URL goes before the current directory.
-func hubFlags(cmd *cobra.Command) func(...nats.Option) (*nats.Conn, error) {
+func (f *fleetFlags) hubFlags(cmd *cobra.Command) func(...nats.Option) (*nats.Conn, error) {
 	connect := serverFlags(cmd)
 	findSite := siteFlag(cmd, "server", "config", "creds", "tlscert", "tlsca")
 	return func(options ...nats.Option) (*nats.Conn, error) {
@@ -111,16 +115,21 @@ func hubFlags(cmd *cobra.Command) func(...nats.Option) (*nats.Conn, error) {
 		if hub == nil {
 			return connect(options...)
 		}
+		f.hubDir = hub.Dir
 		return connectAsAdmin(cmd, hub, options...)
 	}
 }
 
 // connectAsAdmin logs in at a hub as an administrator of the sites' account.
 func connectAsAdmin(cmd *cobra.Command, hub *site.Site, options ...nats.Option) (*nats.Conn, error) {
-	admin, err := hub.FleetLogin()
+	admin, err := hub.AdminLogin("")
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w, or log in with --server", err)
 	}
+	return connectWith(cmd, admin, options...)
+}
+
+func connectWith(cmd *cobra.Command, admin site.Login, options ...nats.Option) (*nats.Conn, error) {
 	as := login{authority: admin.Authority}
 	conn, err := as.connect(cmd, admin.URL, append(options, nats.UserInfo(admin.User, admin.Password))...)
 	if err != nil && admin.PreviousUser != "" { // the new password may not be deployed yet
@@ -206,6 +215,9 @@ func (f *fleetFlags) run(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub
 }
 
 func (f *fleetFlags) view(hub *fleet.Hub) *fleet.View {
+	if f.hubDir != "" { // a replacement may begin while the command runs
+		f.table.SetAuthorities(site.ReadAuthorities(f.hubDir))
+	}
 	view := hub.View()
 	f.comparer.Compare(view)
 	return view

@@ -90,7 +90,7 @@ func (n *Node) preparePeers(next *config.Config) (reload.Change, error) {
 }
 
 func (n *Node) prepareFleet(next *config.Config) (reload.Change, error) {
-	return reload.Change{Apply: func() error { return n.call(func() { n.observer.SetFleet(next.Fleet) }) }}, nil
+	return reload.Change{Apply: func() error { return n.call(func() { n.observer.SetFleet(next.Fleet, next.Hub) }) }}, nil
 }
 
 func (n *Node) prepareCopyRate(next *config.Config) (reload.Change, error) {

@@ -50,7 +50,7 @@ var nodeLayers = map[string]layer{
 	status + "bugreport":          {imports: []string{"node/config", status + "monitorclient", "wal"}},
 	status + "collect/peerreport": {imports: []string{recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus"}},
 	status + "collect/statusbuilder": {imports: []string{"internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
-		"internal/health", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", embedding + "natsembed", status + "collect/peerreport",
+		"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", embedding + "natsembed", status + "collect/peerreport",
 		recovery + "archive", status + "collect/streamstats", status + "collect/workmeter", status + "monitor", status + "monitor/metrics",
 		status + "monitor/statuspage", status + "nodestatus", process + "certs", process + "host", process + "peering",
 		process + "reload", serving + "definition", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",

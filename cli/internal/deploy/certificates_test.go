@@ -28,6 +28,8 @@ var (
 	certificateFiles = []string{"ca.pem", "n1/nats.pem", "n2/nats.pem", "n3/nats.pem"}
 )
 
+func noSites() error { return nil }
+
 func (w *world) read(name string) string {
 	content, err := os.ReadFile(filepath.Join(w.dir, name))
 	w.must(err)
@@ -259,9 +261,9 @@ func TestAReplacementOfTheAuthorityLocksOutNoClient(t *testing.T) {
 						client = w.read("ca.pem")
 					}
 				case 1, 2:
-					_, _ = s.SwitchAuthority() // it may be refused
+					_, _ = s.SwitchAuthority(noSites) // it may be refused
 				case 3:
-					if _, err := s.FinishAuthority(); err == nil {
+					if _, err := s.FinishAuthority(noSites); err == nil {
 						client = w.read("ca.pem")
 					}
 				case 4:
@@ -297,16 +299,16 @@ func TestTheOldAuthorityStaysUntilEveryMachineHasItsNewCertificate(t *testing.T)
 		w.must(err)
 		_, err = s.AddAuthority(time.Now())
 		w.must(err)
-		_, err = s.SwitchAuthority()
+		_, err = s.SwitchAuthority(noSites)
 		w.must(err)
 		steps, err := s.Plan(time.Now())
 		w.must(err)
 		w.must(site.Perform(steps)) // as a deployment does that is then taken back
-		if _, err := s.FinishAuthority(); err == nil || !strings.Contains(err.Error(), "the machine of member n1") {
+		if _, err := s.FinishAuthority(noSites); err == nil || !strings.Contains(err.Error(), "the machine of member n1") {
 			t.Fatalf("before the deployment: %v", err)
 		}
 		w.must(w.deploy(Options{}))
-		_, err = s.FinishAuthority()
+		_, err = s.FinishAuthority(noSites)
 		w.must(err)
 	})
 }

@@ -38,6 +38,11 @@ func makePlan(ctx context.Context, options Options, releases []*plan.Release, co
 	if err != nil {
 		return nil, err
 	}
+	if options.Via != "" {
+		if err := dir.site.CheckInvitation(options.Via); err != nil {
+			return nil, err
+		}
+	}
 	dir.site.Warn(options.Out)
 	d := &deployment{options: options, releases: releases, connect: connect, dir: dir}
 	d.lastCheck, d.failing = func() error { return nil }, func() {}

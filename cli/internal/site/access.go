@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -41,9 +42,9 @@ type Login struct {
 	PreviousUser, PreviousPassword string
 }
 
-// FleetLogin returns the login of an administrator of the account in which the sites report. Without such a
+// AdminLogin returns the login of an administrator of an account; "" means the one in which the sites report. Without such a
 // user in the clients' directory, it returns an error. A directory from plain init knows only the addresses.
-func (s *Site) FleetLogin() (Login, error) {
+func (s *Site) AdminLogin(account string) (Login, error) {
 	if !s.Secure {
 		return s.plainLogin()
 	}
@@ -55,7 +56,7 @@ func (s *Site) FleetLogin() (Login, error) {
 	if err != nil {
 		return Login{}, err
 	}
-	account := fleetAccount(cfg)
+	account = cmp.Or(account, fleetAccount(cfg))
 	for _, u := range cfg.Users {
 		inAccount := u.Account == account || u.Account == "" || (account == "" && u.Account != systemAccount)
 		if !u.Admin || !inAccount {
@@ -67,7 +68,7 @@ func (s *Site) FleetLogin() (Login, error) {
 			return found, nil
 		}
 	}
-	return Login{}, fmt.Errorf("%s has no context of a [[user]] with admin in the sites' account; copy one there, or log in with --server", s.path(ClientsDir))
+	return Login{}, fmt.Errorf("%s has no context of a [[user]] with admin in the sites' account; copy one there", s.path(ClientsDir))
 }
 
 func (s *Site) plainLogin() (Login, error) {

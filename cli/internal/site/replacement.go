@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -77,8 +78,9 @@ func (s *Site) AddAuthority(now time.Time) (name string, err error) {
 	return template.Subject.CommonName, writeAll([]file{s.keyFile(keys), s.trustFile(certificates)})
 }
 
-// SwitchAuthority makes the new authority the one that signs, and returns its name.
-func (s *Site) SwitchAuthority() (name string, err error) {
+// SwitchAuthority makes the new authority the one that signs, and returns its name. It calls accept, which may refuse
+// the step, after its own checks and before it writes.
+func (s *Site) SwitchAuthority(accept func() error) (name string, err error) {
 	f, err := s.readAuthorityFiles()
 	switch {
 	case err != nil:
@@ -91,12 +93,15 @@ func (s *Site) SwitchAuthority() (name string, err error) {
 	if _, err := s.withKey(f.successor); err != nil {
 		return "", fmt.Errorf("%w; copy the key there, or begin again with `holdfast authority add`", err)
 	}
+	if err := accept(); err != nil {
+		return "", err
+	}
 	// The keys follow the order of the certificates, because other programs read only the first of each file.
 	return f.successor.Subject.CommonName, writeAll([]file{s.trustFile(slices.Concat(f.certificates.split(f.successor))), s.keyFile(slices.Concat(f.keys.split(f.successor)))})
 }
 
-// FinishAuthority removes the replaced authority and its key, and returns its name.
-func (s *Site) FinishAuthority() (name string, err error) {
+// FinishAuthority removes the replaced authority and its key, and returns its name. It calls accept like SwitchAuthority.
+func (s *Site) FinishAuthority(accept func() error) (name string, err error) {
 	f, err := s.readAuthorityFiles()
 	switch {
 	case err != nil:
@@ -107,6 +112,9 @@ func (s *Site) FinishAuthority() (name string, err error) {
 		return "", fmt.Errorf("%s has no replaced authority; begin with `holdfast authority add`", s.path(AuthorityFile))
 	}
 	if err := s.checkUnused(f.retired); err != nil {
+		return "", err
+	}
+	if err := accept(); err != nil {
 		return "", err
 	}
 	_, certificates := f.certificates.split(f.retired...)
@@ -157,25 +165,21 @@ func (m Member) awaitsCertificate() bool {
 func (s *Site) PlanInvitations() (steps []Step) {
 	t, _ := s.readTrust() // the members' certificates report an error
 	var current string
-	var involved []string
 	for _, authority := range t.all {
 		current += string(encodeCertificate(authority.Raw))
-		if replacedID(authority) != "" {
-			involved = append(involved, keyID(authority), replacedID(authority))
-		}
 	}
+	replacement := t.replacement()
 	entries, _ := os.ReadDir(s.path(InvitationsDir)) // only a hub has it
 	for _, entry := range entries {
 		path := s.path(InvitationsDir, entry.Name())
-		if len(involved) == 0 || filepath.Ext(path) != ".toml" {
+		if len(replacement.Current) == 0 || filepath.Ext(path) != ".toml" {
 			continue
 		}
 		cfg, err := config.PeekHub(path)
 		if err != nil || strings.TrimSpace(cfg.Hub.Authority) == strings.TrimSpace(current) || checkReplaceable(path, cfg.Hub.Site) != nil {
 			continue
 		}
-		trusted, _ := parsePEM([]byte(cfg.Hub.Authority)) // PeekHub has checked it
-		if slices.ContainsFunc(trusted.certificates(), func(c *x509.Certificate) bool { return slices.Contains(involved, keyID(c)) }) {
+		if replacement.Concern(trustedBy(cfg.Hub)) {
 			cfg.Hub.Authority = current
 			text := fmt.Sprintf("write the authorities of %s into %s, which the site %s needs", AuthorityFile, path, cfg.Hub.Site)
 			steps = append(steps, Step{Text: text, files: []file{invitationFile(path, cfg.Hub)}})
@@ -184,16 +188,50 @@ func (s *Site) PlanInvitations() (steps []Step) {
 	return steps
 }
 
-// MissingInvitations returns the paths of the invitations that this hub has written, and that its directory lacks.
-func (s *Site) MissingInvitations() (paths []string, err error) {
+// CheckInvitation returns an error if a member of the site has an invitation with other authorities than the hub that
+// has the directory hubDir.
+func (s *Site) CheckInvitation(hubDir string) error {
+	wanted := ReadAuthorities(hubDir)
+	if len(wanted.Current) == 0 {
+		return nil
+	}
+	for _, m := range s.Members {
+		cfg, err := config.Peek(m.ConfigFile())
+		if err != nil || cfg.Hub == nil { // a new member has no configuration yet
+			continue
+		}
+		if reason := wanted.Outdated(trustedBy(cfg.Hub)); reason != "" {
+			own := slices.IndexFunc(cfg.Files(), func(path string) bool { return checkReplaceable(path, cfg.Hub.Site) == nil })
+			target := "the site's file with the [hub] table"
+			if own >= 0 {
+				target = cfg.Files()[own]
+			}
+			return fmt.Errorf("outdated invitation: copy %s to %s, because %s", filepath.Join(hubDir, InvitationsDir, cfg.Hub.Site+".toml"), target, reason)
+		}
+	}
+	return nil
+}
+
+// Invited returns the account of each site that this hub has invited, by the site's name. An account may be "".
+func (s *Site) Invited() (map[string]string, error) {
 	cfg, err := config.Peek(s.path(SharedFile))
 	if err != nil {
 		return nil, err
 	}
+	accounts := map[string]string{}
 	for _, invited := range cfg.Sites {
-		if path := s.path(InvitationsDir, invited.Name+".toml"); !sitepath.Exists(path) {
+		accounts[invited.Name] = invited.Account
+	}
+	return accounts, nil
+}
+
+// MissingInvitations returns the paths of the invitations that this hub has written, and that its directory lacks.
+func (s *Site) MissingInvitations() (paths []string, err error) {
+	invited, err := s.Invited()
+	for _, name := range slices.Sorted(maps.Keys(invited)) {
+		if path := s.path(InvitationsDir, name+".toml"); !sitepath.Exists(path) {
 			paths = append(paths, path)
 		}
 	}
-	return paths, nil
+	return paths, err
 }

@@ -1,7 +1,6 @@
 package site
 
 import (
-	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -9,6 +8,9 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"holdfast/internal/sites/sitelink"
+	"holdfast/node/config"
 )
 
 // ca.pem has every authority that clients trust, and the first one signs. While the authority is replaced, the file has
@@ -97,7 +99,16 @@ func readCertificates(path string) ([]*x509.Certificate, error) {
 
 // keyID names an authority. It stays when the authority gets a new date.
 func keyID(authority *x509.Certificate) string {
-	return fmt.Sprintf("%.8x", sha256.Sum256(authority.RawSubjectPublicKeyInfo))
+	return sitelink.AuthorityID(authority.RawSubjectPublicKeyInfo)
+}
+
+// trustedBy returns the keyIDs of an invitation's authorities. It returns none for a text that the check refuses.
+func trustedBy(invitation *config.Hub) (ids []string) {
+	entries, _ := parsePEM([]byte(invitation.Authority))
+	for _, authority := range entries.certificates() {
+		ids = append(ids, keyID(authority))
+	}
+	return ids
 }
 
 // replacedID returns the keyID of the authority that this one replaces, or "".
@@ -137,6 +148,31 @@ func (s *Site) readTrust() (trust, error) {
 		t.retired = append(t.retired, last)
 	}
 	return t, nil
+}
+
+// ReadAuthorities returns the authorities that the sites of the hub with this directory should trust. It returns the
+// zero value if it cannot read ca.pem, which the commands that need that file report.
+func ReadAuthorities(dir string) sitelink.Authorities {
+	t, _ := (&Site{Dir: dir}).readTrust()
+	return t.replacement()
+}
+
+func (t trust) replacement() (a sitelink.Authorities) {
+	var present, involved []string
+	for _, authority := range t.all {
+		present = append(present, keyID(authority))
+		if replacedID(authority) != "" {
+			involved = append(involved, keyID(authority), replacedID(authority))
+		}
+	}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(involved))) {
+		if slices.Contains(present, id) {
+			a.Current = append(a.Current, id)
+		} else {
+			a.Removed = append(a.Removed, id)
+		}
+	}
+	return a
 }
 
 // signedBy reports whether a chain leads to one of the authorities.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/sites/sitelink"
 	"holdfast/internal/sites/sitereport"
 )
 
@@ -65,11 +66,12 @@ func (s *Site) connected() (count int) {
 }
 
 // judge combines the last reports of a site's members. An invited site may have none.
-func judge(name string, entries []*entry, now time.Time, maxBackupAge time.Duration) Site {
+func judge(name string, entries []*entry, now time.Time, maxBackupAge time.Duration, authorities sitelink.Authorities) Site {
 	s := Site{Name: name, Health: Healthy, Problems: []Problem{}, Members: []sitereport.Member{}, Versions: []string{}}
 	if len(entries) == 0 {
 		s.Health, s.NeverReported = Silent, true
 		s.add(Silent, "silent", "invited, but has never reported")
+		s.judgeInvitation(nil, authorities)
 		return s
 	}
 	newest := slices.MaxFunc(entries, byArrival)
@@ -102,6 +104,7 @@ func judge(name string, entries []*entry, now time.Time, maxBackupAge time.Durat
 		s.takeFigures(best, current, now)
 		s.findProblems(best, current, asOf, maxBackupAge)
 	}
+	s.judgeInvitation(current, authorities)
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return a.order() - b.order() })
 	if len(s.Problems) > 0 {
 		s.Health = s.Problems[0].Severity

@@ -56,11 +56,12 @@ func (e *entry) lifetime() time.Duration {
 type Table struct {
 	maxBackupAge time.Duration
 
-	mu      sync.Mutex
-	sites   map[string]map[string]*entry
-	invited []string
-	atLimit map[string]int64 // never changed
-	ignored uint64
+	mu          sync.Mutex
+	sites       map[string]map[string]*entry
+	invited     []string
+	atLimit     map[string]int64 // never changed
+	authorities sitelink.Authorities
+	ignored     uint64
 }
 
 // NewTable returns an empty table. A backup that is older than maxBackupAge is a problem, unless that is 0.
@@ -142,8 +143,9 @@ type View struct {
 func (t *Table) View(now time.Time) *View {
 	t.mu.Lock()
 	v, entries := &View{Ignored: t.ignored, Counts: map[Health]int{}, Sites: []Site{}}, map[string][]*entry{}
+	wanted := map[string]sitelink.Authorities{} // of the invited sites
 	for _, name := range t.invited {
-		entries[name] = nil
+		entries[name], wanted[name] = nil, t.authorities
 	}
 	for name, members := range t.sites {
 		entries[name] = slices.Collect(maps.Values(members))
@@ -154,7 +156,7 @@ func (t *Table) View(now time.Time) *View {
 		v.Counts[health] = 0
 	}
 	for name, members := range entries {
-		site := judge(name, members, now, t.maxBackupAge)
+		site := judge(name, members, now, t.maxBackupAge, wanted[name])
 		if limit := atLimit[name]; limit > 0 {
 			site.add(Warning, "site_limit", "%s", sitelink.DescribeLimit(name, limit))
 			site.Health = site.Problems[0].Severity // no problem is milder than a warning

@@ -32,13 +32,15 @@ const (
 	MaxBytes   = 16 << 10
 	MaxMembers = 32
 
-	maxAlarms    = 3
-	maxWarnings  = 2
-	maxTextBytes = 480
-	maxWordBytes = 64
-	maxCount     = 1 << 20
-	maxAmount    = 1 << 53 // JavaScript and Prometheus count exactly up to here
-	maxSeconds   = 100 * 365 * 24 * 3600
+	maxAuthorities    = 16
+	maxAuthorityBytes = 16
+	maxAlarms         = 3
+	maxWarnings       = 2
+	maxTextBytes      = 480
+	maxWordBytes      = 64
+	maxCount          = 1 << 20
+	maxAmount         = 1 << 53 // JavaScript and Prometheus count exactly up to here
+	maxSeconds        = 100 * 365 * 24 * 3600
 )
 
 // Report is one member's view of its site.
@@ -92,6 +94,8 @@ type State struct {
 	// Deployment is the ID of the deployment whose files the sender uses. It is "" from release 0.5, and from a
 	// machine that was set up by hand.
 	Deployment string `json:"deployment,omitempty"`
+	// Authorities has the IDs of the first authorities that an invited site accepts for its hub. Release 0.6 sends none.
+	Authorities []string `json:"authorities,omitempty"`
 
 	AlarmCount     int  `json:"alarm_count,omitempty"`
 	WarningCount   int  `json:"warning_count,omitempty"`
@@ -144,8 +148,8 @@ func Encode(r Report) []byte {
 	encoder := json.NewEncoder(&payload)
 	encoder.SetEscapeHTML(false)                       // so that no character grows to more than two bytes
 	_ = encoder.Encode(&r)                             // strings and integers cannot fail
-	if payload.Len() > MaxBytes && r.Findings != nil { // the rest always fits, and earlier releases read no more
-		r.Findings = nil
+	if payload.Len() > MaxBytes && (r.Findings != nil || r.Authorities != nil) { // the rest always fits, and earlier releases read no more
+		r.Findings, r.Authorities = nil, nil
 		return Encode(r)
 	}
 	return payload.Bytes()
@@ -171,6 +175,10 @@ func Decode(payload []byte) (*Report, error) {
 func (r *Report) bound() {
 	r.Store, r.Leader, r.Waiting = word(r.Store), word(r.Leader), printable.Line(r.Waiting, maxTextBytes)
 	r.Deployment = word(r.Deployment)
+	r.Authorities = slices.Clone(r.Authorities[:min(len(r.Authorities), maxAuthorities)])
+	for i, id := range r.Authorities {
+		r.Authorities[i] = word(id[:min(len(id), maxAuthorityBytes)])
+	}
 	r.Verdict = health.State(word(string(r.Verdict[:min(len(r.Verdict), maxKindBytes)])))
 	r.Members = slices.Clone(r.Members[:min(len(r.Members), MaxMembers)])
 	for i, m := range r.Members {

@@ -1,11 +1,14 @@
 package statusbuilder
 
 import (
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"slices"
 	"time"
 
 	"holdfast/internal/health"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/internal/sites/sitereport"
 	"holdfast/node/config"
 	"holdfast/node/internal/status/findings"
@@ -18,21 +21,34 @@ const fleetLookInterval = time.Second
 
 // fleetReporter sends this member's reports for `holdfast fleet`. The loop owns it.
 type fleetReporter struct {
-	account, subject string // no subject: it sends none
+	account, subject string   // no subject: it sends none
+	authorities      []string // of the invitation
 	schedule         sitereport.Schedule
 	lookedAt         time.Time
 	// shown and warning are for the status, as of the last look.
 	shown, warning string
 }
 
-// SetFleet applies the [fleet] table, which is nil if there is none.
-func (o *Observer) SetFleet(table *config.Fleet) {
+// SetFleet applies the tables [fleet] and [hub]. Each may be nil.
+func (o *Observer) SetFleet(table *config.Fleet, hub *config.Hub) {
 	if o.fleet = (fleetReporter{}); table != nil {
 		running := *o.config // other names of the member or the cluster need a restart
 		running.Fleet = table
 		o.fleet.account, o.fleet.subject = table.Account, running.FleetSubject()
 		o.fleet.schedule = sitereport.Schedule{Member: running.Name, Invited: running.Hub != nil}
 	}
+	if hub != nil {
+		o.fleet.authorities = authorityIDs(hub.Authority)
+	}
+}
+
+func authorityIDs(certificates string) (ids []string) {
+	for block, rest := pem.Decode([]byte(certificates)); block != nil; block, rest = pem.Decode(rest) {
+		if certificate, err := x509.ParseCertificate(block.Bytes); err == nil {
+			ids = append(ids, sitelink.AuthorityID(certificate.RawSubjectPublicKeyInfo))
+		}
+	}
+	return ids
 }
 
 // reportToFleet runs on each tick with the new status, to which it adds the state of the reports.
@@ -51,6 +67,7 @@ func (o *Observer) reportToFleet(s *nodestatus.Status) {
 				f.shown += ", but no stream and no `holdfast fleet` subscribes, or the hub does not permit the subject"
 			}
 			report := siteReport(s, now)
+			report.Authorities = f.authorities
 			if sample := o.upkeep.sample.Load(); sample != nil {
 				report.Deployment = sample.deployment
 			}

@@ -84,7 +84,7 @@ func New(options Options) *Observer {
 	o.upkeep.deployment = watchDeployment(o.config)
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, logger: options.Logger}
 	o.archives = watchArchives(o.config)
-	o.SetFleet(o.config.Fleet)
+	o.SetFleet(o.config.Fleet, o.config.Hub)
 	o.watchFindings()
 	return o
 }

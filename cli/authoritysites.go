@@ -1,0 +1,124 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/internal/site"
+	"holdfast/internal/sites/fleet"
+	"holdfast/internal/sites/sitereport"
+)
+
+// A site that lacks the hub's new authority loses its uplink at its first reconnect after the switch, and its tunnel with
+// it. The files on the workstation do not prove what a site runs with, so these functions read the sites' last reports.
+
+// outdatedSites has the reason for each invited site that may lack the hub's authorities, by name.
+type outdatedSites map[string]string
+
+// findOutdatedSites asks the hub, unless all its sites are excused.
+func findOutdatedSites(cmd *cobra.Command, hub *site.Site, excused []string) (outdatedSites, error) {
+	invited, err := hub.Invited()
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range excused {
+		if _, known := invited[name]; !known {
+			return nil, usagef("--without %q: the hub has no [[site]] of that name", name)
+		}
+	}
+	byAccount := map[string][]string{} // each account has its own stream of reports
+	for name, account := range invited {
+		if !slices.Contains(excused, name) {
+			byAccount[account] = append(byAccount[account], name)
+		}
+	}
+	outdated := outdatedSites{}
+	for account, names := range byAccount {
+		table := fleet.NewTable(0)
+		if err := loadReports(cmd, hub, account, table); err != nil {
+			for _, name := range names {
+				outdated[name] = fmt.Sprintf("cannot read the reports at the hub: %v", err)
+			}
+			continue
+		}
+		table.SetInvited(names) // the hub may not have all tables yet
+		table.SetAuthorities(site.ReadAuthorities(hub.Dir))
+		for _, s := range table.View(time.Now()).Sites {
+			i := slices.IndexFunc(s.Problems, func(p fleet.Problem) bool { return p.Kind == fleet.OutdatedInvitation })
+			if i < 0 {
+				continue
+			}
+			outdated[s.Name] = s.Problems[i].Text
+			if s.Health == fleet.Silent && !s.NeverReported {
+				outdated[s.Name] += " (it is offline now)"
+			}
+		}
+	}
+	return outdated, nil
+}
+
+func loadReports(cmd *cobra.Command, hub *site.Site, account string, table *fleet.Table) error {
+	admin, err := hub.AdminLogin(account)
+	if err != nil {
+		return err
+	}
+	conn, err := connectWith(cmd, admin, nats.NoReconnect(), nats.Timeout(10*time.Second))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	reports, err := fleet.NewHub(conn, sitereport.DefaultPrefix, table)
+	if err != nil {
+		return err
+	}
+	return reports.Load(cmd.Context())
+}
+
+// String returns a line for each reason, with its sites.
+func (o outdatedSites) String() string {
+	sites := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(o)) {
+		sites[o[name]] = append(sites[o[name]], name)
+	}
+	var lines []string
+	for reason, names := range sites {
+		lines = append(lines, "  "+strings.Join(names, ", ")+": "+reason+"\n")
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "")
+}
+
+// checkSites refuses a step of a replacement while an invited site may have an outdated invitation.
+func checkSites(cmd *cobra.Command, hub *site.Site, excused []string) error {
+	outdated, err := findOutdatedSites(cmd, hub, excused)
+	if err != nil || len(outdated) == 0 {
+		return err
+	}
+	all := slices.Concat(excused, slices.Sorted(maps.Keys(outdated)))
+	return errors.New("nothing was changed, because these sites may have an outdated invitation:\n" + outdated.String() +
+		"If a site is gone for good, delete its [[site]] table.\n" +
+		"--without " + strings.Join(all, ",") + " goes on all the same; only direct ssh then reaches a site that lacks the new authority.")
+}
+
+// warnOfSites names the sites for which a hub's replacement of its authority waits. It does nothing for another directory.
+func warnOfSites(cmd *cobra.Command, dir string) error {
+	if !site.ReadAuthorities(dir).Changing() {
+		return nil
+	}
+	hub, err := site.Open(dir)
+	if err != nil {
+		return err
+	}
+	outdated, err := findOutdatedSites(cmd, hub, nil)
+	if len(outdated) > 0 {
+		fmt.Fprintf(cmd.OutOrStdout(), "warning: these sites may have an outdated invitation:\n%s", outdated)
+	}
+	return err
+}
