@@ -85,7 +85,7 @@ func newRoot(version string) *cobra.Command {
 	addGroup("data", "Work with stores and data:",
 		compactCommand(), importCommand(), inspectCommand(), migrateCommand(), renameCommand(), restoreCommand(), pruneCommand(), verifyCommand())
 	addGroup("other", "Other commands:", demoCommand(), versionCommand())
-	root.AddCommand(bundleCommand())
+	root.AddCommand(bundleCommand(), stepCommand())
 	for _, cmd := range root.Commands() {
 		prepare(cmd)
 	}

@@ -30,14 +30,14 @@ func checkStreams(cfg *config.Config, readable bool) {
 		return // Check reports the error
 	}
 	var streams []streamcheck.Stream
-	var text string
+	var report forecast.Report
 	if readable {
-		streams, text, err = storedStreams(cfg)
+		streams, report, err = storedStreams(cfg)
 	}
 	if err != nil {
 		cfg.Note("store", "the stored streams were not compared with the configuration: %v", err)
 	}
-	warnOfForecast(cfg, text)
+	warnOfForecast(cfg, report)
 
 	space := statusbuilder.SpaceOf(cfg.Store, limit, wal.StoreBytes(cfg.Store, ownerOf(cfg)))
 	if warning := space.LimitWarning(); warning != "" {
@@ -49,19 +49,18 @@ func checkStreams(cfg *config.Config, readable bool) {
 }
 
 // warnOfForecast passes on what `holdfast definitions --diff` has against a configuration.
-func warnOfForecast(cfg *config.Config, text string) {
-	report := forecast.Parse(text)
+func warnOfForecast(cfg *config.Config, report forecast.Report) {
 	oneLine := strings.NewReplacer("\n  ", "; ")
-	for _, entry := range report.Hidden {
+	for _, entry := range forecast.Texts(report.Hidden) {
 		cfg.Warn("nats.include", "%s", oneLine.Replace(entry))
 	}
-	for _, entry := range slices.Concat(report.Refused, report.Removing, report.Differing) {
+	for _, entry := range forecast.Texts(report.Refused, report.Removing, report.Differing) {
 		cfg.Warn("", "%s", oneLine.Replace(entry))
 	}
 }
 
 // storedStreams reads the streams from the store, or asks the node that runs on it. It also returns the forecast.
-func storedStreams(cfg *config.Config) (streams []streamcheck.Stream, text string, err error) {
+func storedStreams(cfg *config.Config) (streams []streamcheck.Stream, report forecast.Report, err error) {
 	state, err := storedState(cfg)
 	switch {
 	case errors.Is(err, wal.ErrLocked):
@@ -70,18 +69,18 @@ func storedStreams(cfg *config.Config) (streams []streamcheck.Stream, text strin
 		}
 		listing, err := monitorclient.FetchStreams(cfg.Monitor.Listen)
 		if err != nil {
-			return nil, "", err
+			return nil, report, err
 		}
 		if listing.Cluster != cfg.Cluster.Name {
-			return nil, "", fmt.Errorf("the monitor at %s belongs to another cluster", cfg.Monitor.Listen)
+			return nil, report, fmt.Errorf("the monitor at %s belongs to another cluster", cfg.Monitor.Listen)
 		}
-		text, err = predictAtNode(cfg, cfg.Monitor.Listen, false)
-		return listing.Streams, text, err
+		report, err = predictAtNode(cfg, cfg.Monitor.Listen, false)
+		return listing.Streams, report, err
 	case state == nil:
-		return nil, "", err
+		return nil, report, err
 	}
-	text, err = predictOnStore(cfg, state)
-	return streamcheck.List(state), text, err
+	report, err = predictOnStore(cfg, state)
+	return streamcheck.List(state), report, err
 }
 
 // storedState returns nil if the store is empty, or cannot be read.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 
+	"holdfast/internal/forecast"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/reload"
@@ -22,26 +23,32 @@ func PrintDefinitions(w io.Writer, monitor string) error {
 // monitor at HOST:PORT. If file is "", the node reads its own file again. If the node does not run, the file's
 // store stands for the cluster, and the first line says so.
 func PrintDefinitionsDiff(w io.Writer, monitor, file string) error {
+	report, err := ForecastDefinitions(monitor, file)
+	if err == nil {
+		_, err = io.WriteString(w, report.Text)
+	}
+	return err
+}
+
+// ForecastDefinitions returns what PrintDefinitionsDiff prints, for the program's own commands.
+func ForecastDefinitions(monitor, file string) (forecast.Report, error) {
 	if file == "" {
-		return monitorclient.PrintDefinitionsDiff(w, monitor, nil)
+		return monitorclient.FetchForecast(monitor, nil)
 	}
 	cfg, err := config.PeekDefinitions(file)
 	if err != nil {
-		return err
+		return forecast.Report{}, err
 	}
-	text, err := predictAtNode(cfg, monitor, cfg.NATS.Include == "")
+	report, err := predictAtNode(cfg, monitor, cfg.NATS.Include == "")
 	if err != nil {
 		state, _ := storedState(cfg) // the node's error says more
 		if state == nil {
-			return err
+			return report, err
 		}
-		text, err = predictOnStore(cfg, state)
-		text = "note: the node does not run, so this compares the file with its store, which may be outdated\n" + text
+		report, err = predictOnStore(cfg, state)
+		report.Text = "note: the node does not run, so this compares the file with its store, which may be outdated\n" + report.Text
 	}
-	if err == nil {
-		_, err = io.WriteString(w, text)
-	}
-	return err
+	return report, err
 }
 
 func (n *Node) prepareDefinitions(next *config.Config) (reload.Change, error) {
@@ -60,18 +67,18 @@ func (n definitionPages) List(ctx context.Context) (string, error) {
 	return listing.String(), nil
 }
 
-func (n definitionPages) Diff(ctx context.Context, candidate *definition.Candidate) (string, error) {
+func (n definitionPages) Diff(ctx context.Context, candidate *definition.Candidate) (report forecast.Report, err error) {
 	if candidate == nil {
 		next, err := n.config.Reread(Check)
 		if errors.Is(err, config.ErrNoFile) {
-			return "", errors.New(err.Error() + "; name a file with --config")
+			return report, errors.New(err.Error() + "; name a file with --config")
 		}
 		if err != nil {
-			return "", err
+			return report, err
 		}
 		candidate, _, err = natsembed.Candidate(next)
 		if err != nil {
-			return "", err
+			return report, err
 		}
 	}
 	return predict(candidate, n.config.NATS.Include, func(look func(servedState)) error {

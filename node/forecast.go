@@ -2,10 +2,10 @@ package node
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/nats-io/nkeys"
 
+	"holdfast/internal/forecast"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/serving/definition"
@@ -14,39 +14,38 @@ import (
 	"holdfast/node/machine"
 )
 
-// The functions of this file return the text of `holdfast definitions --diff`.
+// The functions of this file return the report of `holdfast definitions --diff`.
 
 // predictAtNode asks a running node. With nodesAccounts, the definitions belong to the node's accounts, as those of a
 // file without anything else do.
-func predictAtNode(cfg *config.Config, monitor string, nodesAccounts bool) (string, error) {
+func predictAtNode(cfg *config.Config, monitor string, nodesAccounts bool) (report forecast.Report, err error) {
 	candidate, operator, err := natsembed.Candidate(cfg)
 	if nodesAccounts {
 		candidate.Definitions, candidate.Limits, err = cfg.Definitions(), nil, nil
 	}
 	if err != nil {
-		return "", err
+		return report, err
 	}
 	listing, unlisted := monitorclient.FetchStreams(monitor)
 	if operator {
 		keepOnlyKeys(candidate, listing.Streams)
 	}
-	var text strings.Builder
-	err = monitorclient.PrintDefinitionsDiff(&text, monitor, candidate)
+	report, err = monitorclient.FetchForecast(monitor, candidate)
 	if err != nil && unlisted == nil && candidate.Limits != nil {
 		// Release 0.5 refuses the definitions of an account that it does not serve yet. They cannot harm a stream.
 		candidate.Definitions = slices.DeleteFunc(candidate.Definitions, func(d definition.Written) bool {
 			return !slices.ContainsFunc(listing.Streams, func(s streamcheck.Stream) bool { return streamcheck.DisplayName(s.Account) == d.Account })
 		})
-		err = monitorclient.PrintDefinitionsDiff(&text, monitor, candidate)
+		report, err = monitorclient.FetchForecast(monitor, candidate)
 	}
-	return text.String(), err
+	return report, err
 }
 
 // predictOnStore uses the state of a node that does not run.
-func predictOnStore(cfg *config.Config, m *machine.Machine) (string, error) {
+func predictOnStore(cfg *config.Config, m *machine.Machine) (forecast.Report, error) {
 	candidate, operator, err := natsembed.Candidate(cfg)
 	if err != nil {
-		return "", err
+		return forecast.Report{}, err
 	}
 	streams := streamcheck.List(m)
 	if operator {
@@ -83,37 +82,43 @@ type servedState struct {
 const predictStep = 100
 
 // predict compares a candidate with the state that visit shows. Include resolves the accounts that the candidate has not.
-func predict(candidate *definition.Candidate, include string, visit func(look func(servedState)) error) (string, error) {
+func predict(candidate *definition.Candidate, include string, visit func(look func(servedState)) error) (report forecast.Report, err error) {
 	all, err := resolve(candidate, include)
 	if err != nil {
-		return "", err
+		return report, err
 	}
-	var hidden string
+	var hidden []forecast.Entry
 	var hides bool
 	if err := visit(func(s servedState) { hidden, hides = s.predictHidden(candidate) }); err != nil {
-		return "", err
+		return report, err
 	}
-	var forecast definition.Forecast
+	var f definition.Forecast
 	allowed := true
 	for part := range slices.Chunk(all, predictStep) {
 		err := visit(func(s servedState) {
 			allowed = s.machine.TakesDefinitions() || s.machine.Applied() == 0 // the first entry brings the level
 			for _, d := range part {
-				forecast.Add(s.machine, &d, s.limitsWith(candidate, d.Account))
+				f.Add(s.machine, &d, s.limitsWith(candidate, d.Account))
 			}
 		})
 		if err != nil {
-			return "", err
+			return report, err
 		}
 	}
-	text, changes := forecast.Text()
+	report = f.Report()
 	switch {
 	case !allowed:
-		text += definition.NeedsLevel + "\n"
-	case !changes && !hides:
-		text += "a reload would change nothing\n"
+		report.Text += definition.NeedsLevel + "\n"
+		report.Refused = append(report.Refused, forecast.Entry{Text: definition.NeedsLevel})
+	case len(report.Pending) == 0 && !hides:
+		report.Text += "a reload would change nothing\n"
 	}
-	return hidden + text, nil
+	warnings := ""
+	for _, e := range hidden {
+		warnings += "warning: " + e.String() + "\n"
+	}
+	report.Text, report.Hidden = warnings+report.Text, hidden
+	return report, nil
 }
 
 func resolve(candidate *definition.Candidate, include string) (all []definition.Definition, err error) {
@@ -140,18 +145,21 @@ func (s servedState) limitsWith(candidate *definition.Candidate, account string)
 
 // predictHidden returns an entry for each account whose streams no client could reach with a candidate, and
 // whether the candidate changes these entries.
-func (s servedState) predictHidden(candidate *definition.Candidate) (text string, changes bool) {
+func (s servedState) predictHidden(candidate *definition.Candidate) (hidden []forecast.Entry, changes bool) {
 	served := s.accounts
 	if candidate.HasAccounts {
 		served = candidate.Accounts
 	}
 	streams := streamcheck.List(s.machine)
-	warnings, amounts := streamcheck.HiddenWarnings(streams, served), streamcheck.HiddenAmounts(s.machine, served)
-	for i, warning := range warnings {
-		text += "warning: " + warning + "\n"
-		if i < len(amounts) {
-			text += "  " + amounts[i] + "\n"
+	warnings, accounts := streamcheck.HiddenWarnings(streams, served), streamcheck.HiddenAccounts(s.machine, served)
+	for _, warning := range warnings {
+		hidden = append(hidden, forecast.Entry{Text: warning})
+	}
+	for i, account := range accounts {
+		hidden[i].Amount = "\n  the account has " + streamcheck.Amount(account.Messages, account.Bytes)
+		if account.Messages == 0 || !slices.Contains(s.accounts, account.Name) {
+			hidden[i].Cause = forecast.Harmless
 		}
 	}
-	return text, !slices.Equal(warnings, streamcheck.HiddenWarnings(streams, s.accounts))
+	return hidden, !slices.Equal(warnings, streamcheck.HiddenWarnings(streams, s.accounts))
 }

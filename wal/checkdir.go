@@ -1,6 +1,10 @@
 package wal
 
-import "holdfast/wal/internal/directory"
+import (
+	"path/filepath"
+
+	"holdfast/wal/internal/directory"
+)
 
 // CheckDir returns the ErrForeign or ErrUnknownFormat with which OpenDir would refuse a directory,
 // or an error if it cannot read the directory. It takes no lock and changes nothing, so a node may
@@ -26,4 +30,18 @@ func StoreBytes(path string, owner Owner) int64 {
 		return 0
 	}
 	return directory.Bytes(d.storePath(found.pointer.Serial))
+}
+
+// Holds reports whether a directory has a store with data, or a blank store that replaces none. Both are false for any
+// other content. It takes no lock and changes nothing.
+func Holds(path string) (hasData, isBlank bool) {
+	content, err := directory.ReadText(filepath.Join(path, directory.PointerName))
+	if err != nil {
+		return false, false
+	}
+	p, err := directory.DecodePointer(content)
+	if err != nil || !p.Current {
+		return false, false
+	}
+	return !p.Blank(), p.Blank() && p.Replaced.Blank()
 }

@@ -1,70 +1,54 @@
-// Package forecast reads the output of `holdfast definitions --diff`, which says what a configuration would do to
-// a cluster. `check` and `deploy` act on that text, because the nodes of release 0.5 have no other form of it.
-// So its beginnings of lines are an interface between releases.
+// Package forecast says what a configuration would do to a cluster. A node makes a [Report], and `check` and `deploy`
+// act on it. Its JSON is an interface between releases. The nodes of release 0.6 have only the text (legacy.go).
 package forecast
 
-import (
-	"slices"
-	"strings"
+import "slices"
+
+// Report sorts the effects of a configuration.
+type Report struct {
+	Text      string  `json:"text"`      // the output of `holdfast definitions --diff`
+	Pending   []Entry `json:"pending"`   // objects that the cluster would create or update
+	Refused   []Entry `json:"refused"`   // definitions that the cluster would not apply
+	Differing []Entry `json:"differing"` // objects that differ from their definitions for a reason outside the files
+	Removing  []Entry `json:"removing"`  // updates that remove messages; release 0.5 does not report them
+	Hidden    []Entry `json:"hidden"`    // accounts whose streams no client could reach, also if that is so already
+}
+
+// Entry is one effect.
+type Entry struct {
+	// Text describes it for the operator. Amount is the end of that description, about the stored messages, and may be "".
+	// Only Amount changes with each message.
+	Text   string `json:"text"`
+	Amount string `json:"amount,omitempty"`
+	Cause  Cause  `json:"cause,omitempty"`
+	// Object and Keys are the title of a pending object without its account, and the keys that change.
+	Object string   `json:"object,omitempty"`
+	Keys   []string `json:"keys,omitempty"`
+}
+
+// Cause tells the entries of one list apart. Most refusals have none.
+type Cause string
+
+// The causes.
+const (
+	Create   Cause = "create"   // of Pending
+	Update   Cause = "update"   // of Pending
+	Lowering Cause = "lowering" // of Refused: the definition only lacks allow_shrink
+	Drift    Cause = "drift"    // of Differing: a client has changed the object
+	Harmless Cause = "harmless" // of Hidden: the account has no messages, or a running node hides it already
 )
 
-// Report sorts the entries of the text. An entry is a line with the indented lines below it.
-type Report struct {
-	Pending   []string // objects that the cluster would create or update
-	Refused   []string // definitions that the cluster would not apply
-	Lowering  []string // those of Refused that only lack allow_shrink
-	Differing []string // objects that differ from their definitions for a reason outside the files
-	Removing  []string // updates that remove messages; release 0.5 does not report them
-	Hidden    []string // accounts whose streams no client could reach, also if that is so already
+func (e Entry) String() string { return e.Text + e.Amount }
+
+// Blocked returns the refusal of a pending object that needs the subject of a stream which no update changes.
+func (e Entry) Blocked() Entry {
+	return Entry{Text: e.Text + "; change the subjects of one of the two, or delete the other stream"}
 }
 
-// WithoutAmounts returns an entry without its last line about the stored messages, which changes with each of them.
-func WithoutAmounts(entry string) string {
-	entry, _, _ = strings.Cut(entry, "\n  the stream has ")
-	return entry
-}
-
-// Parse reads the text.
-func Parse(text string) (r Report) {
-	var entries []string
-	for line := range strings.Lines(text) {
-		line = strings.TrimSuffix(line, "\n")
-		if strings.HasPrefix(line, "  ") && len(entries) > 0 {
-			entries[len(entries)-1] += "\n" + line
-		} else {
-			entries = append(entries, line)
-		}
+// Texts returns the descriptions of all entries.
+func Texts(lists ...[]Entry) (texts []string) {
+	for _, e := range slices.Concat(lists...) {
+		texts = append(texts, e.String())
 	}
-	for _, entry := range entries {
-		word, rest, _ := strings.Cut(entry, " ")
-		switch {
-		case word == "create", word == "update":
-			r.Pending = append(r.Pending, entry)
-		case word == "loss:":
-			r.Removing = append(r.Removing, rest)
-		case word == "warning:":
-			r.Hidden = append(r.Hidden, rest)
-		case word == "drift:", strings.HasSuffix(entry, " waits for the end of a restore or a migration"):
-			r.Differing = append(r.Differing, entry)
-		case strings.HasSuffix(entry, "or push its JWT"): // which needs a running cluster, so it must not stop a deployment
-			r.Differing = append(r.Differing, entry)
-		case strings.HasPrefix(entry, "the definition"):
-			r.Refused = append(r.Refused, entry)
-			if strings.Contains(entry, " would remove stored messages; ") {
-				r.Lowering = append(r.Lowering, entry)
-			}
-		}
-	}
-	for _, entry := range r.Pending {
-		if r.staysBlocked(entry) {
-			r.Refused = append(r.Refused, entry+"; change the subjects of one of the two, or delete the other stream")
-		}
-	}
-	return r
-}
-
-// staysBlocked reports whether an object needs the subject of a stream that no update changes.
-func (r *Report) staysBlocked(entry string) bool {
-	_, other, overlaps := strings.Cut(entry, " overlaps the subjects of ")
-	return overlaps && !slices.ContainsFunc(r.Pending, func(pending string) bool { return strings.HasPrefix(pending, "update "+other) })
+	return texts
 }

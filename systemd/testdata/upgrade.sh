@@ -3,7 +3,7 @@
 mkdir "it's a \$site" && cd "it's a \$site"
 holdfast init --cluster plain n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
 for member in $members; do
-	printf '[[stream]]\nname = "ORDERS"\nsubjects = ["orders.>"]\n' >>$member/holdfast.toml
+	printf '[[stream]]\nname = "ORDERS"\nsubjects = ["orders.>"]\nmax_age = "1d"\n' >>$member/holdfast.toml
 	cat /shared/password >>$member/nats.conf
 done
 echo text >"n2/it's a \$(file)"
@@ -32,8 +32,11 @@ kill -KILL $!
 wait $! || true
 first=$(sed -n 's/: restarting//p' ~/said)
 # One machine loses power. A boot empties /run, and starts the enabled units together.
-on $first 'cd /run && rm holdfast-deploy/session && for lock in holdfast-deploy.lock holdfast-deploy/step.*.lock; do flock $lock true; done'
-on $first 'systemctl is-enabled holdfast-rollback && systemctl stop holdfast-rollback holdfast && rm -r /run/holdfast-deploy'
+cut_power() {
+	on $1 'cd /run && rm holdfast-deploy/session && for lock in holdfast-deploy.lock holdfast-deploy/step.*.lock; do flock $lock true; done'
+	on $1 'systemctl is-enabled holdfast-rollback && systemctl stop holdfast-rollback holdfast && rm -r /run/holdfast-deploy'
+}
+cut_power $first
 on $first systemctl start holdfast holdfast-rollback
 # On the others, the time runs out.
 for member in $members; do
@@ -61,6 +64,36 @@ said 'not finalized'
 [ "$(level)" = "$before" ]
 fails on n2 'ls /etc/holdfast/it*'
 unharmed
+
+# A higher limit outlasts a rollback, and blocks no deployment of the old files.
+sed -i 's/"1d"/"2d"/; $a [http]\nlisten = "127.0.0.1:443"' n?/holdfast.toml
+refused
+said 'these changes stay too'
+sed -i 's/"2d"/"1d"/; /^\[http]$/,$d' n?/holdfast.toml
+deploy
+said 'the cluster keeps these higher limits'
+
+# The plan knows an archive that the service cannot write.
+on n2 'mkdir /var/used && touch /var/used/file'
+sed -i '1i archive.dir = "/var/used"' n2/holdfast.toml
+refused --dry-run
+said 'the service cannot write archive.dir /var/used'
+sed -i 1d n2/holdfast.toml
+
+# The power fails while the stores move. The members that have moved keep their new stores.
+each install -d -o holdfast -g holdfast /var/moved
+sed -i '1i store = "/var/moved"' n?/holdfast.toml
+deploy_until ': restarting'
+first=$(sed -n 's/: restarting//p' ~/said | head -n 1)
+await eval '[ "$(grep -c restarting ~/said)" -ge 2 ] || ! kill -0 $!'
+kill -KILL $!
+wait $! || true
+for member in $members; do cut_power $member; done
+each systemctl start --no-block holdfast holdfast-rollback
+each holdfast health --wait 1m
+on $first grep /var/moved /etc/holdfast/holdfast.toml
+[ "$(each 'ls /etc/holdfast/.rollback' | grep -c state.kept)" -lt 3 ]
+for member in $members; do await on $member test ! -e /etc/systemd/system/holdfast-rollback.service; done
 
 # The machines become a site on RAM disks, which hide no store.
 each 'systemctl stop holdfast && rm -r /etc/holdfast'

@@ -39,7 +39,7 @@ fleet_says() { holdfast fleet --dir hub north south >~/said 2>&1 && said "$1" &&
 echo '# an edit' | tee -a north/site.toml >>south/site.toml
 await fleet_says 'behind their directories: 2 of 2'
 await deploy --via hub --dry-run north south
-deploy --via hub north south
+deploy --via hub --soak 1s north south
 said '^2 sites: 2 deployed'
 await fleet_says 'behind their directories: 0 of 2'
 said "^north .* $(tail -n 1 north/deployments.txt | cut -d ' ' -f 1)"
@@ -96,6 +96,6 @@ change() {
 	: This program passes every check, and does not start.
 	each 'install -D -m 644 /shared/refuse.conf /run/systemd/system/holdfast.service.d/refuse.conf'
 	taken_back --package broken
-	if [ $site = north ]; then said 'Job for holdfast.service failed'; else said 'n1: is reachable again'; fi
+	if [ $site = north ]; then said 'Job for holdfast.service failed'; else said 'n1: is reachable again' && said 'Failed to start holdfast'; fi
 }
 both change

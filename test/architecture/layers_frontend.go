@@ -29,7 +29,7 @@ var frontendLayers = map[string]layer{
 	"internal/sites/line":            {pure: true, imports: []string{"internal/heap"}},
 	"node/internal/serving/frontend": {pure: true, imports: []string{"internal/sites/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
 
-	"node/internal/serving/definition": {pure: true, imports: []string{"internal/health", serving + "streamcheck", serving + "rights", "internal/tomltext", "internal/sites/sitelink", "internal/stan/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
+	"node/internal/serving/definition": {pure: true, imports: []string{"internal/forecast", "internal/health", serving + "streamcheck", serving + "rights", "internal/tomltext", "internal/sites/sitelink", "internal/stan/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
 
 	serving + "streamcheck": {pure: true, imports: []string{"internal/host/shell", "internal/stan/stanmap", "node/machine"}, external: []string{natsSchema}},
 

@@ -59,7 +59,7 @@ var nodeLayers = map[string]layer{
 	status + "collect/streamstats": {imports: []string{"internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
 	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
-	status + "monitor":             {imports: []string{"mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
+	status + "monitor":             {imports: []string{"internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	status + "monitor/metrics": {imports: []string{
 		"internal/health", status + "collect/streamstats", status + "collect/workmeter", status + "findings", status + "nodestatus", "node/machine",
 	}},
@@ -69,6 +69,6 @@ var nodeLayers = map[string]layer{
 		"internal/webpage", status + "collect/streamstats", status + "collect/workmeter", status + "monitor",
 		status + "nodestatus",
 	}},
-	status + "monitorclient": {imports: []string{"mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
+	status + "monitorclient": {imports: []string{"internal/forecast", "mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
 	status + "nodestatus":    {imports: []string{"internal/health", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},
 }

@@ -16,6 +16,7 @@ import (
 // These texts stand for changes that pass every check.
 const (
 	unwritable   = "unwritable" // in archive.dir or archive.url
+	locked       = "locked"     // in archive.dir: the machine can tell that it is unwritable
 	dyingProgram = "dies later" // as the program
 	lifetime     = 45 * time.Second
 )
@@ -127,6 +128,8 @@ func TestAnArchiveThatCannotBeWrittenIsTakenBack(t *testing.T) {
 		deployed(t, func(w *world) {
 			w.configure(keys)
 			w.failsWith("has not written its archive", "access denied", "all machines have their old files")
+			w.configure("archive.dir = '/srv/locked'\n")
+			w.refused(Options{DryRun: true}, "the service cannot write archive.dir /srv/locked")
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {

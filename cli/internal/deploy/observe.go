@@ -11,6 +11,7 @@ import (
 	"holdfast/cli/internal/deploy/bundle"
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/remote"
+	"holdfast/internal/forecast"
 )
 
 // machine is what a deployment needs of a remote.Session.
@@ -21,8 +22,8 @@ type machine interface {
 	Service(ctx context.Context, monitors []string) (plan.Service, error)
 	Journal(context.Context) (string, error)
 	Check(context.Context, *plan.Change) (string, error)
-	Forecast(ctx context.Context, c *plan.Change, monitor string) (string, error)
-	Outstanding(ctx context.Context, monitor string) (string, error)
+	Forecast(ctx context.Context, c *plan.Change, monitor string) (forecast.Report, error)
+	Outstanding(ctx context.Context, monitor string) (forecast.Report, error)
 	Arm(context.Context, *plan.Change, remote.Trial) error
 	TakeBack(context.Context) (needsRestart bool, err error)
 	Install(context.Context, *plan.Change) error

@@ -47,7 +47,7 @@ func (m *model) hasArchive() bool {
 func (m *model) Storage(_ context.Context, c plan.Config) (plan.Storage, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	found := plan.Storage{Store: m.store, Restoring: m.gate, Archived: m.archived()}
+	found := plan.Storage{Contents: plan.Contents{Store: m.store, ArchiveLocked: strings.Contains(c.ArchiveDir, locked)}, Restoring: m.gate, Archived: m.archived()}
 	isAt := func(dir string) bool {
 		return c.Store == cmp.Or(dir, "/var/lib/holdfast") || c.Store == plan.ConfigDirectory+dir
 	}

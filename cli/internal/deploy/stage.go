@@ -9,6 +9,7 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/internal/forecast"
+	"holdfast/internal/health"
 )
 
 // stage uploads the files of a plan, checks them on the machines, and gives the plan its outlook. It installs nothing,
@@ -34,9 +35,9 @@ func foresee(ctx context.Context, p *plan.Plan, machines machines) {
 	var failures []error
 	for _, c := range p.Witnesses() {
 		for _, monitor := range monitorsOf(c) {
-			text, err := machines[c.Member.Name].Forecast(ctx, c, monitor)
+			report, err := machines[c.Member.Name].Forecast(ctx, c, monitor)
 			if err == nil {
-				p.Foresee(c, text)
+				p.Foresee(c, report)
 				excuse(ctx, p, machines[c.Member.Name], monitor)
 				return
 			}
@@ -53,9 +54,9 @@ func excuse(ctx context.Context, p *plan.Plan, witness machine, monitor string) 
 	if len(p.Outlook.Refused) == 0 {
 		return
 	}
-	text, err := witness.Outstanding(ctx, monitor)
+	report, err := witness.Outstanding(ctx, monitor)
 	if err == nil { // otherwise all refusals count
-		p.Excuse(forecast.Parse(text))
+		p.Excuse(report)
 	}
 }
 
@@ -66,11 +67,11 @@ func (r *rollout) whatStays(ctx context.Context) string {
 	}
 	const created = "\nif the cluster has applied the new definitions, it keeps those that the old files do not have"
 	for _, c := range r.plan.Witnesses() {
-		text, err := r.machines[c.Member.Name].Outstanding(ctx, monitorsOf(c)[0])
+		report, err := r.machines[c.Member.Name].Outstanding(ctx, monitorsOf(c)[0])
 		if err != nil {
 			continue
 		}
-		refused := forecast.Parse(text).Refused
+		refused := forecast.Texts(report.Refused)
 		if len(refused) == 0 {
 			break
 		}
@@ -100,18 +101,18 @@ func (r *rollout) awaitDefinitions(ctx context.Context) error {
 			return services[c.Member.Name].Serves() && services[c.Member.Name].Status.Role == "leader"
 		})
 		witness := staying[max(i, 0)].Member // in operator mode, only the leader is sure to know the accounts
-		text, err := r.machines[witness.Name].Outstanding(ctx, witness.Config.Monitor)
+		report, err := r.machines[witness.Name].Outstanding(ctx, witness.Config.Monitor)
 		if err != nil { // it does not serve during an election
 			return on(witness, err).Error(), nil
 		}
-		report := r.plan.WithoutStaying(forecast.Parse(text))
+		report = r.plan.WithoutStaying(report)
 		if len(report.Pending) == 0 || len(report.Refused) > 0 {
 			return "", plan.Unapplied(report)
 		}
 		status := cmp.Or(services[witness.Name].Status, &plan.Status{})
-		if j := slices.IndexFunc(status.Warnings, func(warning string) bool { return strings.HasPrefix(warning, "the definition of ") }); j >= 0 {
-			return status.Warnings[j], nil
+		if j := slices.IndexFunc(status.Problems, func(p health.Problem) bool { return p.Kind == health.Definition }); j >= 0 {
+			return status.Problems[j].Sentence(), nil
 		}
-		return "the cluster has yet to " + report.Pending[0], nil
+		return "the cluster has yet to " + report.Pending[0].Text, nil
 	})
 }

@@ -12,25 +12,31 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/remote"
+	"holdfast/internal/forecast"
+	"holdfast/internal/health"
 )
 
 // cluster has the responses of the model's nodes to `holdfast definitions --diff`. Package definition tests the real ones.
 type cluster struct {
 	forecast, outstanding string
-	silent                bool
+	silent, hidesAlready  bool
 	maxLevel              int
-	warnings              []string
+	problems              []health.Problem
 }
 
-func (m *model) Forecast(context.Context, *plan.Change, string) (string, error) {
+func (m *model) Forecast(context.Context, *plan.Change, string) (forecast.Report, error) {
 	if m.cluster.silent || m.loaded == nil {
-		return "", errors.New("it does not serve")
+		return forecast.Report{}, errors.New("it does not serve")
 	}
-	return m.cluster.forecast, nil
+	report := forecast.Parse(m.cluster.forecast)
+	if m.cluster.hidesAlready {
+		report.Hidden[0].Cause = forecast.Harmless
+	}
+	return report, nil
 }
 
-func (m *model) Outstanding(context.Context, string) (string, error) {
-	return m.cluster.outstanding, nil
+func (m *model) Outstanding(context.Context, string) (forecast.Report, error) {
+	return forecast.Parse(m.cluster.outstanding), nil
 }
 
 const (
@@ -103,7 +109,7 @@ func TestARefusalByTheOldLimitsOfRelease05NamesItsRemedy(t *testing.T) {
 func TestStreamsThatAreHiddenAlreadyNeedNoFlag(t *testing.T) {
 	deployed(t, func(w *world) {
 		w.write("nats.conf", "# more users\n")
-		w.cluster = cluster{forecast: "warning: " + hidden + "\n", warnings: []string{hidden}}
+		w.cluster = cluster{forecast: "warning: " + hidden + "\n", hidesAlready: true}
 		w.must(w.deploy(Options{}))
 	})
 }
@@ -122,7 +128,7 @@ func TestSuccessMeansThatTheDefinitionsAreApplied(t *testing.T) {
 		w.refused(Options{AllowLoss: true}, refusal)
 
 		const create = "create stream \"ORDERS\"\n"
-		w.cluster = cluster{forecast: create, outstanding: create, warnings: []string{refusal}}
+		w.cluster = cluster{forecast: create, outstanding: create, problems: []health.Problem{{Kind: health.Definition, Text: refusal}}}
 		fails(refusal)
 		w.cluster.outstanding = ""
 		w.must(w.deploy(Options{}))

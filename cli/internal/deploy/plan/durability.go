@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"holdfast/internal/host/shell"
 )
 
 // The checks that a site keeps its data and survives its next boot. Each runs on the observed machines before the
@@ -53,6 +55,16 @@ func (p *Plan) checkMove(c *Change) error {
 		return errors.New("a deployment that changes the cluster secret cannot move a store too; deploy one after the other")
 	}
 	return nil
+}
+
+// checkArchive refuses a new archive.dir whose first write is sure to fail.
+func (c *Change) checkArchive() error {
+	dir := c.Member.Config.ArchiveDir
+	if !c.Machine.Storage.ArchiveLocked || dir == c.Machine.Config.archivePlace(ownArchive) {
+		return nil
+	}
+	return fmt.Errorf("the service cannot write archive.dir %s, and deploy gives it only an empty directory; choose a new directory below it, "+
+		"or run `install -d -o holdfast -g holdfast -m 700 %s` as root on its machine", dir, shell.Path(dir))
 }
 
 // The targets of the archives in a status.

@@ -3,7 +3,6 @@ package plan
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Effect is one thing that the operator allows with a plan. A later plan that has no other effects needs no new question.
@@ -48,9 +47,7 @@ func (p *Plan) Effects(h History, generated func(path string) bool) (effects []E
 		add(!a.Member.Leaving, "", "go on without %s", a.Member.Name)
 	}
 	for _, loss := range p.Outlook.Losses { // without the amounts, which change with every message
-		loss, _, _ = strings.Cut(loss, "\n")
-		loss, _, _ = strings.Cut(loss, ": the stream has ")
-		add(true, "", "hide or delete messages (%s)", loss)
+		add(true, "", "hide or delete messages (%s)", loss.Text)
 	}
 	add(p.StartsEmpty(), "", "start an empty site")
 	add(p.Final(), "", "make a change that cannot be taken back")

@@ -149,15 +149,7 @@ type Status struct {
 	Uplinks        []Uplink       `json:"uplinks"`
 
 	Archives []ArchiveStatus  `json:"archives"`
-	Problems []health.Problem `json:"problems"` // nil before release 0.7
-}
-
-// problems returns the status's own list. An older release has only its alarms.
-func (s *Status) problems() []health.Problem {
-	if s.Problems != nil {
-		return s.Problems
-	}
-	return health.Alarms(s.Alarms, s.Shortage, "")
+	Problems []health.Problem `json:"problems"` // package remote derives those of release 0.6
 }
 
 // ArchiveStatus is one archive of a node.

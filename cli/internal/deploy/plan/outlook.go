@@ -18,9 +18,9 @@ type Outlook struct {
 	// Unknown is the reason why no node has reported, or "". It is also "" for a new site.
 	Unknown string
 	// Losses are the changes that hide or delete messages, or that may do so.
-	Losses []string
+	Losses []forecast.Entry
 	// Staying are the higher limits that the cluster keeps, although both the installed and the new files have lower ones.
-	Staying []string
+	Staying []forecast.Entry
 
 	hasOldLimits bool // the report is for the limits of the installed files, which change
 }
@@ -47,14 +47,14 @@ func (p *Plan) Witnesses() []*Change {
 }
 
 // Foresee takes the forecast of a witness for the new files.
-func (p *Plan) Foresee(witness *Change, text string) {
-	report, status := forecast.Parse(text), witness.Machine.Status
+func (p *Plan) Foresee(witness *Change, report forecast.Report) {
+	status := witness.Machine.Status
 	losses := slices.Concat(p.newlyHidden(status, report.Hidden), report.Removing)
 	oldRelease := status != nil && status.MaxLevel < fullForecastFrom
 	if oldRelease && witness.Member.Config.AllowsShrink {
 		for _, entry := range report.Pending {
-			if strings.HasPrefix(entry, "update ") {
-				losses = append(losses, "the files have allow_shrink, and the running release cannot tell whether this removes messages: "+entry)
+			if entry.Cause == forecast.Update {
+				losses = append(losses, forecast.Entry{Text: "the files have allow_shrink, and the running release cannot tell whether this removes messages: " + entry.Text})
 			}
 		}
 	}
@@ -71,12 +71,12 @@ func (p *Plan) Foresee(witness *Change, text string) {
 // more messages than the files ask for.
 func (p *Plan) Excuse(installed forecast.Report) {
 	o := &p.Outlook
-	var refused []string
+	var refused []forecast.Entry
 	for _, entry := range o.Refused {
 		switch {
 		case !hasEntry(installed.Refused, entry):
 			refused = append(refused, entry)
-		case slices.Contains(o.Lowering, entry):
+		case entry.Cause == forecast.Lowering:
 			o.Staying = append(o.Staying, entry)
 		default:
 			o.Differing = append(o.Differing, entry)
@@ -87,12 +87,12 @@ func (p *Plan) Excuse(installed forecast.Report) {
 
 // WithoutStaying returns a later report without the refusals of Outlook.Staying.
 func (p *Plan) WithoutStaying(report forecast.Report) forecast.Report {
-	report.Refused = slices.DeleteFunc(slices.Clone(report.Refused), func(entry string) bool { return hasEntry(p.Outlook.Staying, entry) })
+	report.Refused = slices.DeleteFunc(slices.Clone(report.Refused), func(entry forecast.Entry) bool { return hasEntry(p.Outlook.Staying, entry) })
 	return report
 }
 
-func hasEntry(entries []string, entry string) bool {
-	return slices.ContainsFunc(entries, func(other string) bool { return forecast.WithoutAmounts(other) == forecast.WithoutAmounts(entry) })
+func hasEntry(entries []forecast.Entry, entry forecast.Entry) bool {
+	return slices.ContainsFunc(entries, func(other forecast.Entry) bool { return other.Text == entry.Text })
 }
 
 // Guess takes the place of Foresee if no machine has a forecast. It assumes the worst of the changed files.
@@ -114,7 +114,7 @@ func (p *Plan) Guess(reason error) {
 		return shrinks || c.changesNATSFiles()
 	}
 	if slices.ContainsFunc(p.Changes, risky) {
-		p.Outlook.Losses = append(p.Outlook.Losses, "the new accounts or definitions may hide or delete messages, and no node can tell")
+		p.Outlook.Losses = append(p.Outlook.Losses, forecast.Entry{Text: "the new accounts or definitions may hide or delete messages, and no node can tell"})
 	}
 }
 
@@ -128,24 +128,19 @@ func (c *Change) inNATSSyntax(file string) bool {
 	return file == c.Member.Config.NATSFile || path.Ext(file) == ".conf"
 }
 
-// newlyHidden leaves out the accounts that are hidden already, and those without messages. Only a running node has a
-// status that names the former.
-func (p *Plan) newlyHidden(status *Status, hidden []string) []string {
+// newlyHidden leaves out the accounts that are hidden already, and those without messages. Only a running node knows
+// the former.
+func (p *Plan) newlyHidden(status *Status, hidden []forecast.Entry) []forecast.Entry {
 	editsFiles := slices.ContainsFunc(p.Changes, func(c *Change) bool { return len(c.changedConfig()) > 0 })
-	return slices.DeleteFunc(slices.Clone(hidden), func(entry string) bool {
-		subject, _, _ := strings.Cut(entry, ", because ")
-		switch {
-		case strings.Contains(entry, "\n  the account has 0 messages"):
-			return true
-		case status == nil:
-			return !editsFiles
-		}
-		return slices.ContainsFunc(status.Warnings, func(warning string) bool { return strings.HasPrefix(warning, subject+", because ") })
-	})
+	if status == nil && !editsFiles {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(hidden), func(entry forecast.Entry) bool { return entry.Cause == forecast.Harmless })
 }
 
 // lossesBySettings returns the losses that a forecast does not cover.
-func (p *Plan) lossesBySettings() (losses []string) {
+func (p *Plan) lossesBySettings() (entries []forecast.Entry) {
+	var losses []string
 	for _, c := range p.Changes {
 		old, next := c.Machine.Config, c.Member.Config
 		if !c.configured() || old == nil || c.Member.Leaving || len(c.changedConfig()) == 0 {
@@ -161,7 +156,10 @@ func (p *Plan) lossesBySettings() (losses []string) {
 	}
 	losses = slices.Concat(losses, p.lossesByBoot(), p.lossesByEmptyStart())
 	slices.Sort(losses)
-	return slices.Compact(losses)
+	for _, loss := range slices.Compact(losses) {
+		entries = append(entries, forecast.Entry{Text: loss})
+	}
+	return entries
 }
 
 func lowersChannelLimit(old, next *stanmap.Settings) bool {
@@ -180,7 +178,7 @@ func lowers[N ~int64](old, limit N) bool { return limit > 0 && (old <= 0 || limi
 
 // Objection returns an error if the plan must not be carried out.
 func (p *Plan) Objection(allowLoss bool) error {
-	reasons := slices.Clone(p.Outlook.Refused)
+	reasons := forecast.Texts(p.Outlook.Refused)
 	if len(reasons) > 0 && p.Outlook.hasOldLimits {
 		reasons = append(reasons, "the running release has checked the definitions against the old limits; "+
 			"if one needs a higher limit, first deploy the limits or the new release without that definition")
@@ -207,8 +205,8 @@ func Unapplied(report forecast.Report) error {
 	if len(report.Refused)+len(report.Differing) == 0 {
 		return nil
 	}
-	text := "the cluster differs from the files:\n" + strings.Join(slices.Concat(report.Refused, report.Differing), "\n")
-	if slices.ContainsFunc(report.Differing, func(entry string) bool { return strings.HasPrefix(entry, "drift:") }) {
+	text := "the cluster differs from the files:\n" + strings.Join(forecast.Texts(report.Refused, report.Differing), "\n")
+	if slices.ContainsFunc(report.Differing, func(entry forecast.Entry) bool { return entry.Cause == forecast.Drift }) {
 		text += "\na client has caused the drift; copy its values into the definition, or edit any key there to apply all of them again"
 	}
 	return errors.New(text)

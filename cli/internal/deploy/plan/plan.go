@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -69,7 +70,7 @@ func New(members []*Member, machines []*Machine, releases []*Release) (*Plan, er
 		p.Changes, p.Edits = append(p.Changes, c), append(p.Edits, edits...)
 	}
 	for _, c := range p.Changes {
-		if err := p.checkMove(c); err != nil {
+		if err := cmp.Or(p.checkMove(c), c.checkArchive()); err != nil {
 			refusals = append(refusals, fmt.Errorf("%s: %w", c.Member, err))
 		}
 	}

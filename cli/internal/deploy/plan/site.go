@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"holdfast/cli/internal/deploy/difference"
+	"holdfast/internal/forecast"
 )
 
 // The parts of a plan's text that concern the whole site.
@@ -55,27 +56,23 @@ func (p *Plan) Differences() []string {
 
 func (p *Plan) describeSite() string {
 	differences := p.Differences()
-	cluster := slices.DeleteFunc(slices.Clone(p.Outlook.Pending), func(entry string) bool { return follows(entry, differences) })
-	cluster = append(cluster, p.Outlook.Differing...)
+	pending := slices.DeleteFunc(slices.Clone(p.Outlook.Pending), func(entry forecast.Entry) bool { return follows(entry, differences) })
+	cluster := forecast.Texts(pending, p.Outlook.Differing)
 	if p.Outlook.Unknown != "" {
 		cluster = append(cluster, "no node could compare it with the files: "+p.Outlook.Unknown)
 	}
 	return section("the site", differences) + section("the cluster", cluster) +
-		section("the cluster keeps these higher limits; copy them into the files, or lower them with allow_shrink", p.Outlook.Staying)
+		section("the cluster keeps these higher limits; copy them into the files, or lower them with allow_shrink", forecast.Texts(p.Outlook.Staying))
 }
 
 // follows reports whether a difference of the files says all that an entry of the forecast does. It does not if the
 // cluster differs from the old files.
-func follows(entry string, differences []string) bool {
-	lines := strings.Split(entry, "\n  ")
-	verb, title, _ := strings.Cut(lines[0], " ")
-	title, _, _ = strings.Cut(title, " in account ") // which the files may leave out
-	prefix := map[string]string{"create": "add ", "update": "change "}[verb] + title
-	return slices.ContainsFunc(differences, func(line string) bool {
-		return strings.HasPrefix(line, prefix) && !slices.ContainsFunc(lines[1:], func(detail string) bool {
-			key, _, _ := strings.Cut(detail, ":")
-			return !strings.Contains(line, " "+key+" ")
-		})
+func follows(entry forecast.Entry, differences []string) bool {
+	prefix := map[forecast.Cause]string{forecast.Create: "add ", forecast.Update: "change "}[entry.Cause] + entry.Object
+	hasRemark := strings.Count(entry.Text, "\n") > len(entry.Keys) // each key has a line
+	return !hasRemark && slices.ContainsFunc(differences, func(line string) bool {
+		lacks := func(key string) bool { return !strings.Contains(line, " "+key+" ") }
+		return strings.HasPrefix(line, prefix) && !slices.ContainsFunc(entry.Keys, lacks)
 	})
 }
 
@@ -91,7 +88,7 @@ func section(title string, entries []string) string {
 func (p *Plan) Notes(printed []string) string {
 	var lines []string
 	members := map[string][]string{}
-	told := slices.Concat(p.Outlook.Losses, p.Outlook.Refused, p.Outlook.Differing, p.Outlook.Staying)
+	told := forecast.Texts(p.Outlook.Losses, p.Outlook.Refused, p.Outlook.Differing, p.Outlook.Staying)
 	for i, output := range printed {
 		for line := range strings.Lines(output) {
 			line = strings.TrimSpace(line)
@@ -112,5 +109,5 @@ func (p *Plan) Notes(printed []string) string {
 	for _, line := range lines {
 		fmt.Fprintf(&b, "%s: %s\n", strings.Join(members[line], ", "), line)
 	}
-	return b.String() + section("THIS HIDES OR DELETES MESSAGES", p.Outlook.Losses)
+	return b.String() + section("THIS HIDES OR DELETES MESSAGES", forecast.Texts(p.Outlook.Losses))
 }

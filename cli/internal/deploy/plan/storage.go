@@ -20,12 +20,19 @@ const StorageFile = ServiceFile + ".d/storage.conf"
 
 // Storage is the state of a member's directories on its machine.
 type Storage struct {
-	Store StoreState
+	Contents
 	Mount string // the type of the file system whose root is the store's directory, or ""
 	// Restoring is true from the begin of a restore until its end; see [Restore].
 	Restoring bool
 	// Archived is true if the member's own archive has a base. ArchivedSince is true if it got one during the restore.
 	Archived, ArchivedSince bool
+}
+
+// Contents is the part of a Storage that only the machine's program can tell.
+type Contents struct {
+	Store StoreState `json:"store"`
+	// ArchiveLocked is true if archive.dir exists, and the service could not write it.
+	ArchiveLocked bool `json:"archive_locked"`
 }
 
 // StoreState says what a store's directory holds.

@@ -113,7 +113,7 @@ func (p *Plan) Summary(services Services) string {
 			continue
 		}
 		status := services[name].Status
-		for _, problem := range status.problems() {
+		for _, problem := range status.Problems {
 			if problem.Severity == health.Alarm || !shown[problem] { // the members share most findings and warnings
 				fmt.Fprintf(&b, "%s: %s\n", name, problem)
 			}

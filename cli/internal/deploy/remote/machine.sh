@@ -1,5 +1,6 @@
 # The steps of `holdfast deploy` on a machine. They run as root in any POSIX shell, also with the tools of BusyBox.
-# None of them touches a store; storage.sh has those that do.
+# None of them touches a store; storage.sh has those that do. They must work on a machine without the program, and they
+# leave all that needs to know Holdfast's formats to `holdfast step`.
 set -eu
 umask 022
 cd /
@@ -9,9 +10,10 @@ uploads=/var/lib/holdfast-deploy # /tmp and /run may be too small
 bundles=/var/lib/holdfast-bundle # outlives a connection and a reboot
 way_back=$config/.rollback
 run=/run/holdfast-deploy
-
 has() { command -v "$1" >/dev/null; }
-fail() { printf '%s\n' "$1" >&2 && exit 1; }
+uploads_gone=75 # an exit code
+
+fail() { printf '%s\n' "$1" >&2 && exit "${2-1}"; }
 hash_of() { sha256sum <"$1" | cut -d ' ' -f 1; }
 program() { for path in /usr/local/bin/holdfast /usr/bin/holdfast; do [ ! -x $path ] || { echo $path && break; }; done; }
 
@@ -64,13 +66,17 @@ once() {
 		echo $? >"$result"
 	fi
 	cat "$result.out"
-	[ "$(cat "$result")" = 0 ] || fail "$(cat "$result.err")"
+	case $(cat "$result") in
+	0) ;;
+	$uploads_gone) fail "$(cat "$result.err")" $uploads_gone ;;
+	*) fail "$(cat "$result.err")" ;;
+	esac
 }
 
 # use_uploads: keeps the end of the session from deleting the uploads before this step has ended.
 use_uploads() {
 	[ ! -d $uploads ] || { exec 8<$uploads && flock -s 8; }
-	[ -d $uploads ] || fail "it has deleted the uploaded files, because the connection was lost"
+	[ -d $uploads ] || fail "it has deleted the uploaded files, because the connection was lost" $uploads_gone
 }
 
 facts() {
@@ -211,11 +217,11 @@ forecast() {
 	monitor=$1
 	shift
 	stage "$@"
-	run_staged definitions --diff --monitor "$monitor"
+	run_staged step forecast "$monitor"
 }
 
 # outstanding MONITOR: compares the installed configuration with the cluster.
-outstanding() { "$(program)" definitions --diff --monitor "$1"; }
+outstanding() { "$(program)" step forecast "$1"; }
 
 # stage PATH...: puts together the program and the configuration that the machine will have, without these paths.
 stage() {

@@ -183,18 +183,19 @@ keep() {
 
 # reload: waits for the outcome, because all nodes must accept the old secret before one of them restarts with it.
 reload() {
-	before=$(status reloads)
+	before=$(node reloads)
 	[ -n "$before" ] || [ "$(property ActiveState)" = active ] || return 0
 	systemctl reload holdfast >&2 || return 0 # the old files fail the check, so a restart would not help either
 	waited=0
-	while [ -n "$before" ] && [ "$(status reloads)" = "$before" ] && [ $waited -lt 60 ]; do
+	while [ -n "$before" ] && [ "$(node reloads)" = "$before" ] && [ $waited -lt 60 ]; do
 		sleep 1
 		waited=$((waited + 1))
 	done
-	if [ -z "$before" ] || [ -n "$(status reload_failed)" ]; then echo restart >$run/due; fi
+	if [ -z "$before" ] || [ "$(node reload-failed)" = true ]; then echo restart >$run/due; fi
 }
-report() { holdfast status --json --monitor "$(cat $run/monitor)" 2>/dev/null; }
-status() { report | grep "^  \"$1\":" || true; }
+
+# node QUESTION: prints the answer of a node that responds, or nothing.
+node() { holdfast step "$1" "$(cat $run/monitor)" 2>/dev/null || old_node "$1" "$(cat $run/monitor)"; }
 
 # settle: ends the way back, with a restart if one is due. A node may have changed its store for good, with a new key
 # or a finalized upgrade. It then gets the new files again, so that it is not stranded.
@@ -263,7 +264,7 @@ watch() {
 await_turn() {
 	count_down "$1"
 	extra=0
-	while [ $extra -lt "$1" ] && report | grep -q '"connected": false'; do
+	while [ $extra -lt "$1" ] && [ "$(node member-down)" = true ]; do
 		count_down 5
 		extra=$((extra + 5))
 	done

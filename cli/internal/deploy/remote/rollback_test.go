@@ -22,7 +22,15 @@ rm() { spend && command rm "$@"; }
 sync() { :; }
 sleep() { printf . >>$ROOT/log; }
 journalctl() { :; }
-holdfast() { cat $ROOT/status; }
+holdfast() {
+	[ $1 = step ] || { cat $ROOT/status && return; }
+	[ -e $ROOT/has-steps ] || return 2
+	case $2 in
+	reloads) sed -n 's/.*"reloads": //p' $ROOT/status ;;
+	reload-failed) if grep -q reload_failed $ROOT/status; then echo true; else echo false; fi ;;
+	member-down) if grep -q connected $ROOT/status; then echo true; else echo false; fi ;;
+	esac
+}
 systemctl() {
 	case $* in
 	show*) cat $ROOT/${2#*=} ;;
@@ -51,7 +59,7 @@ func newDisk(t *testing.T, commandsUntilCut int) *disk {
 	for _, dir := range []string{"etc/holdfast/.rollback", "etc/systemd/system/multi-user.target.wants", "run"} {
 		d.must(os.MkdirAll(filepath.Join(d.root, dir), 0o700))
 	}
-	d.write("rollback.sh", standIns+strings.NewReplacer("/etc/", d.root+"/etc/", "/run/", d.root+"/run/").Replace(rollbackScript))
+	d.write("rollback.sh", standIns+oldWayBack+strings.NewReplacer("/etc/", d.root+"/etc/", "/run/", d.root+"/run/").Replace(rollbackScript))
 	d.write("power", fmt.Sprintln(commandsUntilCut))
 	d.write("status", "  \"reloads\": 0\n")
 	d.write("ExecMainStartTimestampMonotonic", "1")
@@ -193,15 +201,18 @@ func TestAMachineOnItsOwnRestartsARunningNodeOnlyInItsTurn(t *testing.T) {
 		"another member is down": {map[string]string{restarted: "2", "status": "  \"reloads\": 0\n\"connected\": false"}, "..reload..........restart"},
 		"it has failed":          {map[string]string{restarted: "2", "status": "", "ActiveState": "failed"}, "..restart"},
 	} {
-		d := newDisk(t, -1)
-		d.try()
-		d.try() // a second run keeps the first run's old files
-		for file, content := range c.node {
-			d.write(file, content)
-		}
-		d.call("watch")
-		if log, _ := os.ReadFile(d.root + "/log"); string(log) != c.want || !maps.Equal(d.files(), oldFiles) {
-			t.Errorf("%s: got %q and %v, want %q and the old files", name, log, d.files(), c.want)
+		for _, release := range []string{"has-steps", "0.6"} {
+			d := newDisk(t, -1)
+			d.write(release, "")
+			d.try()
+			d.try() // a second run keeps the first run's old files
+			for file, content := range c.node {
+				d.write(file, content)
+			}
+			d.call("watch")
+			if log, _ := os.ReadFile(d.root + "/log"); string(log) != c.want || !maps.Equal(d.files(), oldFiles) {
+				t.Errorf("%s, %s: got %q and %v, want %q and the old files", name, release, log, d.files(), c.want)
+			}
 		}
 	}
 }

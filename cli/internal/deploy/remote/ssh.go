@@ -26,7 +26,7 @@ import (
 //go:embed machine.sh
 var machineScript string
 
-var script = machineScript + storageScript
+var script = machineScript + storageScript + oldSteps
 
 // bootstrap is the remote command. It reads a length and a script of that length, and runs the script as root. dd
 // reads single bytes, so that the rest of the input is left for the script. Every login shell takes these quotes alike.
@@ -39,6 +39,10 @@ const marker = "holdfast-deploy"
 const (
 	// sshFailed is the exit code with which ssh reports its own errors.
 	sshFailed = 255
+	// uploadsGone is the exit code of use_uploads, with which a step ends before it has done anything.
+	uploadsGone = 75
+	// unknownStep is the exit code of a program without `holdfast step`.
+	unknownStep = 2
 	// heartbeat is the time between two signs of life for the machine, which ends a silent session; see hold.
 	heartbeat = 10 * time.Second
 	// SilenceTimeout is how long that takes.
@@ -58,6 +62,19 @@ func (e *UnreachableError) Error() string { return e.Reason }
 func isUnreachable(err error) bool {
 	_, unreachable := errors.AsType[*UnreachableError](err)
 	return unreachable
+}
+
+// stepError is the failure of a step on the machine.
+type stepError struct {
+	reason   string
+	exitCode int
+}
+
+func (e *stepError) Error() string { return e.reason }
+
+func hasExitCode(err error, code int) bool {
+	failed, ok := errors.AsType[*stepError](err)
+	return ok && failed.exitCode == code
 }
 
 // Session holds one machine, over one connection after another. Its methods may run concurrently.
@@ -338,8 +355,12 @@ func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\'
 // failure describes an ssh that has ended too early.
 func failure(err error, complaints *bytes.Buffer) error {
 	reason := strings.TrimSpace(strings.ReplaceAll(complaints.String(), "\r", ""))
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == sshFailed {
+	exitCode := -1
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		exitCode = exit.ExitCode()
+	}
+	if exitCode == sshFailed {
 		return &UnreachableError{Reason: cmp.Or(reason, "the connection has ended; the machine may have rebooted")}
 	}
-	return errors.New(cmp.Or(reason, fmt.Sprint("ssh has ended: ", err)))
+	return &stepError{cmp.Or(reason, fmt.Sprint("ssh has ended: ", err)), exitCode}
 }

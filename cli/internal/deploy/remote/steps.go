@@ -14,6 +14,7 @@ import (
 
 	"holdfast/cli/internal/deploy/bundle"
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/internal/forecast"
 )
 
 const recordFile = plan.ConfigDirectory + plan.RecordName
@@ -80,6 +81,7 @@ func (s *Session) Service(ctx context.Context, monitors []string) (plan.Service,
 	}
 	if status := unit["status"]; status != "" && unit["ActiveState"] != "deactivating" {
 		err = json.Unmarshal([]byte(status), &service.Status)
+		oldProblems(service.Status)
 	}
 	return service, err
 }
@@ -147,9 +149,6 @@ func (s *Session) upload(ctx context.Context, c *plan.Change) error {
 	return err
 }
 
-// uploadsGone is the failure of use_uploads, with which a step ends before it has done anything.
-const uploadsGone = "it has deleted the uploaded files"
-
 // caller runs a function of machine.sh that has no input.
 type caller func(ctx context.Context, function string, arguments ...string) (string, error)
 
@@ -165,7 +164,7 @@ func (s *Session) withUploads(ctx context.Context, c *plan.Change, call caller, 
 		s.mu.Lock()
 		reconnected := s.attempts != s.uploadedAt
 		s.mu.Unlock()
-		if err == nil || !reconnected || !strings.Contains(err.Error(), uploadsGone) {
+		if !reconnected || !hasExitCode(err, uploadsGone) {
 			return output, err
 		}
 		if err := s.upload(ctx, c); err != nil {
@@ -191,14 +190,29 @@ func uploadsOf(c *plan.Change) plan.Files {
 	return uploads
 }
 
-// Forecast returns the output of `holdfast definitions --diff` for the program and the files that Check has uploaded.
-func (s *Session) Forecast(ctx context.Context, c *plan.Change, monitor string) (string, error) {
-	return s.withUploads(ctx, c, s.ask, "forecast", append([]string{monitor}, c.Remove...)...)
+// Forecast returns what the program and the files that Check has uploaded would do to the cluster.
+func (s *Session) Forecast(ctx context.Context, c *plan.Change, monitor string) (forecast.Report, error) {
+	report, err := reportOf("forecast", func(function string) (string, error) {
+		return s.withUploads(ctx, c, s.ask, function, append([]string{monitor}, c.Remove...)...)
+	})
+	oldHidden(report, c.Machine.Status)
+	return report, err
 }
 
 // Outstanding returns the same for the installed files.
-func (s *Session) Outstanding(ctx context.Context, monitor string) (string, error) {
-	return s.run(ctx, nil, "outstanding", monitor)
+func (s *Session) Outstanding(ctx context.Context, monitor string) (forecast.Report, error) {
+	return reportOf("outstanding", func(function string) (string, error) { return s.ask(ctx, function, monitor) })
+}
+
+func reportOf(function string, call func(function string) (string, error)) (report forecast.Report, err error) {
+	output, err := call(function)
+	if hasExitCode(err, unknownStep) {
+		return oldReport(call, function)
+	}
+	if err == nil {
+		err = json.Unmarshal([]byte(output), &report)
+	}
+	return report, err
 }
 
 // Install puts what Check has uploaded in its place. It replaces each file atomically.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
+	"encoding/json"
 	"errors"
 	"io"
 
@@ -22,26 +23,56 @@ const (
 
 // Storage looks at the directories that a configuration names.
 func (s *Session) Storage(ctx context.Context, c plan.Config) (plan.Storage, error) {
-	output, err := s.run(ctx, nil, "storage", c.Store, c.ArchiveDir)
-	return storageOf(output), err
+	output, err := s.ask(ctx, "storage", c.Store, c.ArchiveDir)
+	found := storageOf(output)
+	if err != nil {
+		return found, err
+	}
+	output, err = s.ask(ctx, "contents", c.Store, c.ArchiveDir)
+	switch {
+	case err == nil:
+		err = json.Unmarshal([]byte(output), &found.Contents)
+	case isUnreachable(err):
+	case found.Store == plan.NoStore: // the machine has no program that can tell more
+		err = nil
+	default:
+		found.Store, err = s.oldStoreState(ctx, c.Store)
+	}
+	return found, err
 }
 
 func storageOf(output string) plan.Storage {
 	facts := fields(output)
-	return plan.Storage{
-		Store: plan.StoreState(facts["store"]), Mount: facts["mount"],
+	found := plan.Storage{
+		Mount:     facts["mount"],
 		Restoring: facts["restoring"] != "", Archived: facts["archived"] != "", ArchivedSince: facts["archived-since"] != "",
 	}
+	if facts["files"] != "" {
+		found.Store = plan.OtherFiles
+	}
+	return found
 }
 
 // CloseGate stops a node without data, and keeps it from starting. Unless an earlier restore is continued, it fails
-// for a store with data.
+// for a store with data. So all data behind a gate is the restored data.
 func (s *Session) CloseGate(ctx context.Context, c plan.Config, continued bool) error {
-	run := "first"
-	if continued {
-		run = "continued"
+	found, err := s.Storage(ctx, c)
+	if err == nil && found.Store != plan.DataStore {
+		err = s.Do(ctx, "stop_empty")
 	}
-	_, err := s.change(ctx, "close_gate", append([]string{c.Store, run, c.ArchiveDir}, plan.MountUnits(c.ArchiveDir)...)...)
+	if err == nil {
+		found, err = s.Storage(ctx, c) // the node may have got data before it stopped
+	}
+	switch {
+	case err != nil || found.Store != plan.DataStore:
+	case continued:
+		err = s.Do(ctx, OpenGate)
+	default:
+		err = errors.New("its store has got data since the plan was made")
+	}
+	if err == nil {
+		_, err = s.change(ctx, "close_gate", append([]string{c.ArchiveDir}, plan.MountUnits(c.ArchiveDir)...)...)
+	}
 	return err
 }
 

@@ -4,18 +4,8 @@
 gate=/etc/systemd/system/holdfast.service.d/restore.conf
 permit=/run/holdfast-restored
 
-# state_of STORE: prints a plan.StoreState. The file "current" is never behind the store; see wal/internal/directory.
-state_of() {
-	if ! grep -qs '^current "true"$' "$1/current"; then
-		if ls -A "$1" 2>/dev/null | grep -qvx -e lost+found -e jwt; then echo other; fi
-	elif ! grep -q '^lineage "0/0*"$' "$1/current"; then
-		echo data
-	elif grep -q '^replaced "0/0*"$' "$1/current"; then
-		echo blank
-	else
-		echo other
-	fi
-}
+# contents STORE ARCHIVE: prints a plan.Contents.
+contents() { "$(program)" step contents "$1" "$2"; }
 
 # bases ARCHIVE: prints a comment for the gate with each base of an archive. An object's name is never used again.
 bases() {
@@ -25,9 +15,9 @@ bases() {
 # is_listed ARCHIVE: whether the gate has the bases that this archive had before the restore.
 is_listed() { grep -qsxF "# archive $1" $gate; }
 
-# storage STORE ARCHIVE: prints a plan.Storage.
+# storage STORE ARCHIVE: prints the rest of a plan.Storage, and whether the store has any file.
 storage() {
-	echo "store $(state_of "$1")"
+	if ls -A "$1" 2>/dev/null | grep -qvx -e lost+found -e jwt; then echo "files yes"; fi
 	if [ -d "$1" ] && [ "$(stat -c %d "$1/.")" != "$(stat -c %d "$1/..")" ]; then echo "mount $(stat -f -c %T "$1/.")"; fi
 	if [ -n "$(bases "$2")" ]; then echo "archived yes"; fi
 	[ -e $gate ] || return 0
@@ -35,19 +25,17 @@ storage() {
 	if is_listed "$2" && bases "$2" | grep -qvxFf $gate; then echo "archived-since yes"; fi
 }
 
-# close_gate STORE continued|first ARCHIVE MOUNT...: stops a node without data, and keeps it from starting. The first
-# run of a restore sets the gate only where there is no data, so all data behind a gate is the restored data. The gate
-# lists the old bases of the archive, because the machine's clock may be wrong.
+# stop_empty: stops a node without data, and takes its permit away.
+stop_empty() {
+	rm -f $permit
+	systemctl stop holdfast 2>/dev/null || [ "$(systemctl show --property=MainPID --value holdfast)" = 0 ] || fail "its node does not stop"
+}
+
+# close_gate ARCHIVE MOUNT...: keeps the node from starting without the permit. The gate lists the old bases of the
+# archive, because the machine's clock may be wrong.
 close_gate() {
-	if [ "$(state_of "$1")" = data ]; then
-		touch $permit
-	else
-		rm -f $permit
-		systemctl stop holdfast 2>/dev/null || [ "$(systemctl show --property=MainPID --value holdfast)" = 0 ] || fail "its node does not stop"
-	fi
-	[ "$2" = continued ] || [ "$(state_of "$1")" != data ] || fail "its store has got data since the plan was made"
-	archive=$3
-	shift 3
+	archive=$1
+	shift
 	if ! is_listed "$archive"; then
 		for mount; do start_mount "$mount" || true; done # the node starts without the archive's disk too
 		mkdir -p ${gate%/*}

@@ -13,14 +13,14 @@ import (
 	"holdfast/wal"
 )
 
-// The script reads the file "current" without the program, so it must follow that file's format.
+// Without `holdfast step`, the script reads the file "current", so it must follow that file's format.
 func TestTheScriptTellsTheStatesOfAStore(t *testing.T) {
 	store, archive := filepath.Join(t.TempDir(), "a store"), t.TempDir()
+	s, _ := localSession(t)
 	expect := func(want plan.Storage) {
 		t.Helper()
-		output, err := exec.Command("sh", "-euc", storageScript+`gate=$0/none; storage "$@"`, archive, store, archive).CombinedOutput()
-		if got := storageOf(string(output)); err != nil || got != want {
-			t.Fatalf("got %+v (%v), want %+v:\n%s", got, err, want, output)
+		if got, err := s.Storage(t.Context(), plan.Config{Store: store, ArchiveDir: archive}); err != nil || got != want {
+			t.Fatalf("got %+v (%v), want %+v", got, err, want)
 		}
 	}
 	check := func(err error) {
@@ -35,12 +35,12 @@ func TestTheScriptTellsTheStatesOfAStore(t *testing.T) {
 	dir, err := wal.OpenDir(store, wal.Owner{Cluster: "edge", Member: "n1"}, wal.Options{})
 	check(err)
 	defer dir.Close()
-	expect(plan.Storage{Store: plan.OtherFiles})
+	expect(plan.Storage{Contents: plan.Contents{Store: plan.OtherFiles}})
 	blank, err := dir.Open()
 	check(err)
 	check(blank.Close())
 	check(os.MkdirAll(filepath.Join(archive, "history", "chain", "start-1"), 0o700))
-	expect(plan.Storage{Store: plan.BlankStore, Archived: true})
+	expect(plan.Storage{Contents: plan.Contents{Store: plan.BlankStore}, Archived: true})
 }
 
 func TestOnlyABaseFromAfterTheGateCountsWhateverTheClockSays(t *testing.T) {
@@ -70,15 +70,15 @@ func TestOnlyABaseFromAfterTheGateCountsWhateverTheClockSays(t *testing.T) {
 	}
 	addBase(archive, "start-1", -time.Hour)
 	addBase(other, "start-2", -time.Hour)
-	call("close_gate", store, "first", archive, "srv.mount")
+	call("close_gate", archive, "srv.mount")
 	expect(archive, false)
 	addBase(archive, "base-10", time.Hour)
 	expect(archive, true)
-	call("close_gate", store, "continued", archive)
+	call("close_gate", archive)
 	expect(archive, true)
 
 	expect(other, false) // the operator has changed archive.dir between two runs
-	call("close_gate", store, "continued", other)
+	call("close_gate", other)
 	expect(other, false)
 	addBase(other, "base-20", time.Hour)
 	expect(other, true)

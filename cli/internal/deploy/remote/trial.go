@@ -56,7 +56,7 @@ func (s *Session) Arm(ctx context.Context, c *plan.Change, trial Trial) error {
 	if c.MovesStore() {
 		newStore = c.Member.Config.Store
 	}
-	arguments := []string{rollbackScript, name, seconds(trial.Timeout), seconds(trial.Turn), monitor, newStore, recordFile}
+	arguments := []string{oldWayBack + rollbackScript, name, seconds(trial.Timeout), seconds(trial.Turn), monitor, newStore, recordFile}
 	_, err := s.withUploads(ctx, c, s.change, "arm", slices.Concat(arguments, c.Write, c.Remove)...)
 	return err
 }

@@ -46,7 +46,7 @@ func TestOddPathsReachTheTunnelAndAnOfflineSiteIsRecognised(t *testing.T) {
 func TestFilesThatALostConnectionHasDeletedAreUploadedAgain(t *testing.T) {
 	tier.Long(t) // the session pauses before it connects again
 	dir := t.TempDir()
-	const standIns = "is_session() { :; }\nrun_staged() { :; }\nrollback() { :; }\nsystemctl() { :; }\nid() { :; }\nsync() { :; }\n"
+	const standIns = "is_session() { :; }\nrun_staged() { echo {}; }\nrollback() { :; }\nsystemctl() { :; }\nid() { :; }\nsync() { :; }\n"
 	local := strings.NewReplacer("/var/lib/holdfast-", dir+"/", "/etc/", dir+"/", "/run/holdfast-deploy", dir).Replace(script) + standIns
 	if err := os.WriteFile(dir+"/machine.sh", []byte(local), 0o600); err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ eval "$request"`)
 func localSession(t *testing.T) (s *Session, dir string) {
 	dir, path := t.TempDir(), os.Getenv("PATH")
 	steps := filepath.Join(dir, "machine.sh")
-	if err := os.WriteFile(steps, []byte(strings.ReplaceAll(script, "/var/lib/holdfast-", dir+"/")), 0o600); err != nil {
+	if err := os.WriteFile(steps, []byte(strings.ReplaceAll(script, "/var/lib/holdfast-", dir+"/")+"program() { :; }\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	fakeSSH(t, "PATH="+quote(path)+"\nread -r n\n"+`eval "$(dd bs=1 count=$n 2>/dev/null | sed '2s|.*|. `+steps+`|')"`)

@@ -8,12 +8,13 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/forecast"
 	"holdfast/node/internal/serving/streamcheck"
 	"holdfast/node/machine"
 )
 
-// Forecast writes the text of `holdfast definitions --diff`, which package forecast reads. Only Add looks at the
-// state, so another goroutine may call Text.
+// Forecast makes the report of `holdfast definitions --diff`. Only Add looks at the state, so another goroutine may
+// call Report.
 type Forecast struct {
 	accounts map[string]AccountLimits
 	entries  []*entry
@@ -30,9 +31,14 @@ type AccountLimits struct {
 // entry is the forecast for one definition.
 type entry struct {
 	Definition
-	headline, details, loss string
-	pending                 bool // a reload would try to create or update the object
-	exists                  bool
+	headline, details string
+	removes, stored   string // the key by which the edit removes messages, and their amount
+	cause             forecast.Cause
+	keys              []string // that change
+	overlaps          string   // the stream that has one of its subjects, or ""
+	pending           bool     // a reload would try to create or update the object
+	refused           bool
+	exists            bool
 }
 
 // Add compares a definition with the state. Limits is nil if the account is not served. A stream must come
@@ -40,22 +46,25 @@ type entry struct {
 func (f *Forecast) Add(m *machine.Machine, d *Definition, limits *AccountLimits) {
 	e := &entry{Definition: *d, exists: Stored(m, d.ObjectName) != nil}
 	f.entries = append(f.entries, e)
-	if limits == nil {
+	if limits == nil { // a JWT needs a running cluster, so this is no refusal that stops a deployment
 		e.headline = Plan(m, d, nil).Problem
 		return
 	}
 	step, title := Plan(m, d, &limits.Configs), Title(d.ObjectName)
 	switch a := step.Action; {
 	case a == Create, a == Deleted, a == Wait && d.Consumer != "" && !e.exists:
-		e.headline, e.pending = "create "+title, true
+		e.headline, e.pending, e.cause = "create "+title, true, forecast.Create
 	case a == Update, a == Refuse && len(step.Changes) == 0 && f.changesStreamOf(d): // the stream's new limits may allow it
-		e.headline, e.pending = "update "+title, true
+		e.headline, e.pending, e.cause = "update "+title, true, forecast.Update
 	case a == Wait:
 		e.headline = title + " waits for the end of a restore or a migration"
 	case a == Drift:
-		e.headline = "drift: " + title + " stays as it is until its definition is edited"
+		e.headline, e.cause = "drift: "+title+" stays as it is until its definition is edited", forecast.Drift
 	case a == Refuse:
-		e.headline = step.Problem
+		e.headline, e.refused = step.Problem, true
+		if step.Removes != "" {
+			e.cause = forecast.Lowering
+		}
 	}
 	e.describe(m, step, limits.Configs)
 	if e.pending {
@@ -64,30 +73,32 @@ func (f *Forecast) Add(m *machine.Machine, d *Definition, limits *AccountLimits)
 }
 
 func (f *Forecast) changesStreamOf(d *Definition) bool {
-	stream := machine.ObjectName{Account: d.Account, Stream: d.Stream}
-	return d.Consumer != "" && slices.ContainsFunc(f.entries, func(e *entry) bool { return e.pending && e.ObjectName == stream })
+	return d.Consumer != "" && f.changesStream(d.Account, d.Stream)
+}
+
+func (f *Forecast) changesStream(account, name string) bool {
+	stream := machine.ObjectName{Account: account, Stream: name}
+	return slices.ContainsFunc(f.entries, func(e *entry) bool { return e.pending && e.ObjectName == stream })
 }
 
 func (e *entry) describe(m *machine.Machine, step Step, limits machine.Limits) {
 	account := m.Account(e.Account)
 	for _, c := range step.Changes {
-		e.details += fmt.Sprintf("  %s: %s -> %s\n", c.Key, c.From, c.To)
+		e.details += fmt.Sprintf("\n  %s: %s -> %s", c.Key, c.From, c.To)
+		e.keys = append(e.keys, c.Key)
 	}
 	if len(step.Reapply) > 0 {
-		e.details += "  and its declared consumers get their definitions again, without the removed limit\n"
+		e.details += "\n  and its declared consumers get their definitions again, without the removed limit"
 	}
 	if step.Removes != "" {
 		state := account.Stream(e.Stream).State()
-		stored := fmt.Sprintf("the stream has %s, the oldest from %s", streamcheck.Amount(state.Msgs, state.Bytes), state.FirstTime.UTC().Format(time.RFC3339))
-		if e.pending {
-			e.loss = fmt.Sprintf("loss: the new %s of %s removes messages: %s\n", step.Removes, Title(e.ObjectName), stored)
-		} else {
-			e.details += "  " + stored + "\n"
-		}
+		e.removes = step.Removes
+		e.stored = fmt.Sprintf("the stream has %s, the oldest from %s", streamcheck.Amount(state.Msgs, state.Bytes), state.FirstTime.UTC().Format(time.RFC3339))
 	}
 	if config, err := e.streamConfig(limits); err == nil && e.pending && e.Consumer == "" {
-		if overlap := findOverlap(account, config); overlap != "" {
-			e.details += "  but not while " + overlap + "\n"
+		if overlap, other := findOverlap(account, config); overlap != "" {
+			e.details += "\n  but not while " + overlap
+			e.overlaps = other
 		}
 	}
 }
@@ -114,19 +125,42 @@ func (f *Forecast) keepAccount(m *machine.Machine, name string, limits AccountLi
 	}
 }
 
-// Text returns the forecast, and whether a reload would change an object.
-func (f *Forecast) Text() (text string, changes bool) {
+// Report returns the forecast. Its text has the entries in the order of the definitions.
+func (f *Forecast) Report() (r forecast.Report) {
 	for name, limits := range f.accounts {
 		f.rehearse(name, limits)
 	}
-	var b strings.Builder
+	var text strings.Builder
+	var blocked []forecast.Entry
 	for _, e := range f.entries {
-		if e.headline != "" {
-			b.WriteString(e.headline + "\n" + e.details + e.loss)
+		if e.headline == "" {
+			continue
 		}
-		changes = changes || e.pending
+		effect := forecast.Entry{Text: e.headline + e.details, Cause: e.cause}
+		switch {
+		case e.pending:
+			effect.Object, effect.Keys = Title(machine.ObjectName{Stream: e.Stream, Consumer: e.Consumer}), e.keys
+			r.Pending = append(r.Pending, effect)
+		case e.refused:
+			if e.stored != "" {
+				effect.Amount = "\n  " + e.stored
+			}
+			r.Refused = append(r.Refused, effect)
+		default:
+			r.Differing = append(r.Differing, effect)
+		}
+		fmt.Fprintln(&text, effect)
+		if e.pending && e.removes != "" {
+			loss := forecast.Entry{Text: fmt.Sprintf("the new %s of %s removes messages", e.removes, Title(e.ObjectName)), Amount: ": " + e.stored}
+			r.Removing = append(r.Removing, loss)
+			fmt.Fprintln(&text, "loss:", loss)
+		}
+		if e.pending && e.overlaps != "" && !f.changesStream(e.Account, e.overlaps) {
+			blocked = append(blocked, effect.Blocked())
+		}
 	}
-	return b.String(), changes
+	r.Text, r.Refused = text.String(), append(r.Refused, blocked...)
+	return r
 }
 
 // rehearse finds the refusals that depend on the other objects of an account. Like the leader, it tries a refused
@@ -151,7 +185,8 @@ func (f *Forecast) rehearse(account string, limits AccountLimits) {
 	}
 	for _, e := range waiting {
 		if refusal := refusals[e]; refusal != nil {
-			e.headline, e.pending, e.loss = e.Refused(refusal).Problem, false, ""
+			e.headline, e.pending, e.refused = e.Refused(refusal).Problem, false, true
+			e.cause, e.stored = "", ""
 		}
 	}
 }

@@ -3,6 +3,7 @@ package definition
 import (
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -95,8 +96,11 @@ func TestTheForecastNamesEveryRefusalAndEveryLoss(t *testing.T) {
 		for _, d := range file {
 			f.Add(s.machine, d, &AccountLimits{Totals: &limits})
 		}
-		text, _ := f.Text()
-		report := forecast.Parse(text)
+		report := f.Report()
+		text := report.Text
+		if parsed := forecast.Parse(text); !reflect.DeepEqual(parsed, report) { // the text is still that of release 0.6
+			t.Fatalf("seed %d: the report is\n%#v\nand its text reads as\n%#v", seed, report, parsed)
+		}
 
 		before := s.messages()
 		s.batch.LimitAccount(&limits)

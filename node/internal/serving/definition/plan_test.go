@@ -211,6 +211,6 @@ func FuzzDecode(f *testing.F) {
 		for i := range all {
 			forecast.Add(s.machine, &all[i], &AccountLimits{})
 		}
-		forecast.Text()
+		forecast.Report()
 	})
 }

@@ -89,7 +89,7 @@ func (r *Rehearsal) Add(d *Definition) (overlap string, refusal *server.ApiError
 	if refusal != nil {
 		return "", refusal
 	}
-	if overlap := findOverlap(r.machine.Account(machine.DefaultAccount), config); overlap != "" {
+	if overlap, _ := findOverlap(r.machine.Account(machine.DefaultAccount), config); overlap != "" {
 		return overlap, nil
 	}
 	if refusal := machine.CheckFilters(config); refusal != nil {
@@ -122,14 +122,14 @@ func (r *Rehearsal) apply() *server.ApiError {
 	return r.results.Slots[0].Err
 }
 
-// findOverlap describes a subject that another stream of the account has too, or returns "".
-func findOverlap(account *machine.Account, config *server.StreamConfig) string {
+// findOverlap describes a subject that another stream of the account has too, and names that stream. Both may be "".
+func findOverlap(account *machine.Account, config *server.StreamConfig) (overlap, stream string) {
 	for _, subject := range config.Subjects {
 		for _, other := range account.Listening(subject) {
 			if other.Name() != config.Name && len(other.Config().Subjects) > 0 {
-				return fmt.Sprintf("the subject %q overlaps the subjects of %s", subject, Title(machine.ObjectName{Stream: other.Name()}))
+				return fmt.Sprintf("the subject %q overlaps the subjects of %s", subject, Title(machine.ObjectName{Stream: other.Name()})), other.Name()
 			}
 		}
 	}
-	return ""
+	return "", ""
 }

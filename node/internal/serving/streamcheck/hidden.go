@@ -11,20 +11,26 @@ import (
 // shownAccounts bounds the accounts that the warnings name.
 const shownAccounts = 10
 
-// HiddenAmounts returns, for each account among the HiddenWarnings of a state, how much it stores.
-func HiddenAmounts(m *machine.Machine, served []string) (amounts []string) {
+// HiddenAccount is what an account among the HiddenWarnings stores.
+type HiddenAccount struct {
+	Name            string
+	Messages, Bytes uint64
+}
+
+// HiddenAccounts returns the accounts of the HiddenWarnings of a state, in their order.
+func HiddenAccounts(m *machine.Machine, served []string) (all []HiddenAccount) {
 	for _, account := range m.AccountsWithStreams() {
-		if slices.Contains(served, account.Name()) || len(amounts) == shownAccounts {
+		if slices.Contains(served, account.Name()) || len(all) == shownAccounts {
 			continue
 		}
-		var messages, bytes uint64
+		hidden := HiddenAccount{Name: account.Name()}
 		for _, s := range account.Streams() {
 			state := s.State()
-			messages, bytes = messages+state.Msgs, bytes+state.Bytes
+			hidden.Messages, hidden.Bytes = hidden.Messages+state.Msgs, hidden.Bytes+state.Bytes
 		}
-		amounts = append(amounts, "the account has "+Amount(messages, bytes))
+		all = append(all, hidden)
 	}
-	return amounts
+	return all
 }
 
 // Amount describes stored messages.

@@ -18,16 +18,16 @@ type Streams interface {
 
 // ServeStreams adds the routes of these commands.
 func (m *Monitor) ServeStreams(source Streams) {
-	m.serveState("GET /check/streams", func(r *http.Request) (string, error) {
+	m.serveState("GET /check/streams", func(r *http.Request) (any, error) {
 		listing, err := source.List(r.Context())
 		body, _ := json.Marshal(&listing) // of strings and numbers
 		return string(body), err
 	})
-	m.serveState("GET /move", func(r *http.Request) (string, error) {
+	m.serveState("GET /move", func(r *http.Request) (any, error) {
 		query := r.URL.Query()
 		return source.PlanMove(query.Get("from"), query.Get("to"), query["stream"])
 	})
-	m.serveState("POST /move", func(r *http.Request) (string, error) {
+	m.serveState("POST /move", func(r *http.Request) (any, error) {
 		query := r.URL.Query()
 		return "the streams have moved\n", source.Move(query.Get("from"), query.Get("to"), query["stream"])
 	})

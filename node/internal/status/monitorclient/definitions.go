@@ -8,35 +8,46 @@ import (
 	"net/http"
 	"strings"
 
+	"holdfast/internal/forecast"
 	"holdfast/node/internal/serving/definition"
 )
 
 // PrintDefinitions prints the objects of a node's cluster as definitions.
 func PrintDefinitions(w io.Writer, monitor string) error {
-	return printText(w, monitor, http.MethodGet, "/definitions", nil)
+	text, _, err := fetchState(monitor, http.MethodGet, "/definitions", nil)
+	if err == nil {
+		_, err = w.Write(text)
+	}
+	return err
 }
 
-// PrintDefinitionsDiff prints what a candidate, or else the node's own file, would change.
-func PrintDefinitionsDiff(w io.Writer, monitor string, candidate *definition.Candidate) error {
+// FetchForecast returns what a candidate, or else the node's own file, would change.
+func FetchForecast(monitor string, candidate *definition.Candidate) (report forecast.Report, err error) {
 	body, _ := json.Marshal(candidate) // of strings and flags
-	return printText(w, monitor, http.MethodPost, "/definitions/diff", body)
+	response, isJSON, err := fetchState(monitor, http.MethodPost, "/definitions/diff?format=json", body)
+	if err != nil || !isJSON { // release 0.6 ignores the format
+		return forecast.Parse(string(response)), err
+	}
+	err = json.Unmarshal(response, &report)
+	return report, err
 }
 
-func printText(w io.Writer, monitor, method, path string, body []byte) error {
+func fetchState(monitor, method, path string, body []byte) (content []byte, isJSON bool, err error) {
 	response, err := send(context.Background(), responseTimeout, monitor, method, path, body)
 	if err != nil {
-		return err
+		return nil, false, err
 	}
 	defer response.Body.Close()
-	switch text, err := io.ReadAll(response.Body); {
+	kind := response.Header.Get("Content-Type")
+	isJSON = method == http.MethodPost && kind == "application/json"
+	content, err = io.ReadAll(response.Body)
+	switch isKnown := isJSON || strings.HasPrefix(kind, "text/plain"); {
 	case err != nil:
-		return fmt.Errorf("contact the node at %s: %w", monitor, err)
-	case response.StatusCode == http.StatusNotFound || !strings.HasPrefix(response.Header.Get("Content-Type"), "text/plain"):
-		return fmt.Errorf("%s knows no definitions: it is a node of an older release, or another HTTP server", monitor)
+		return nil, false, fmt.Errorf("contact the node at %s: %w", monitor, err)
+	case response.StatusCode == http.StatusNotFound || !isKnown:
+		return nil, false, fmt.Errorf("%s knows no definitions: it is a node of an older release, or another HTTP server", monitor)
 	case response.StatusCode != http.StatusOK:
-		return &refusal{monitor, strings.TrimSpace(string(text))}
-	default:
-		_, err = w.Write(text)
-		return err
+		return nil, false, &refusal{monitor, strings.TrimSpace(string(content))}
 	}
+	return content, isJSON, nil
 }
