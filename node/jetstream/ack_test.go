@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -192,7 +193,6 @@ func TestStaleAcksAreDropped(t *testing.T) {
 	}
 }
 
-// A stream that is deleted under load leaves behind what is on its way to it.
 func TestAnAckMayBeBuiltFromASequence(t *testing.T) {
 	f := withWork(t, 1)
 	f.want(f.pull("ORDERS", "work", "1"), "00000001")
@@ -202,6 +202,23 @@ func TestAnAckMayBeBuiltFromASequence(t *testing.T) {
 	}
 }
 
+func TestAnAckMayHaveTheConsumerSequenceZero(t *testing.T) {
+	for _, policy := range []server.AckPolicy{server.AckExplicit, server.AckAll} {
+		f := withWork(t, 4, func(c *server.ConsumerConfig) { c.AckPolicy = policy })
+		f.take(f.pull("ORDERS", "work", "4"))
+		for seq := range uint64(4) {
+			subject := fmt.Sprintf("$JS.ACK.ORDERS.work.1.%d.0.0.0", seq+1)
+			f.ask(subject, "", "-NAK")
+			f.want(f.pull("ORDERS", "work", "1"), fmt.Sprintf("%08d", seq+1))
+			f.ask(subject, "", "+ACK")
+			if info := f.info("ORDERS", "work"); info.AckFloor.Stream != seq+1 || info.NumAckPending != int(3-seq) {
+				t.Fatalf("%v: after the ack of %d: %+v", policy, seq+1, info)
+			}
+		}
+	}
+}
+
+// A stream that is deleted under load leaves behind what is on its way to it.
 func TestStaleMessagesAreToldOfTogether(t *testing.T) {
 	f := withWork(t, 0)
 	log := f.captureLog()

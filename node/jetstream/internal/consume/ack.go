@@ -2,6 +2,7 @@ package consume
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -16,7 +17,8 @@ import (
 
 // HandleAck takes the ack of a delivery. It counts and drops an ack that names a deleted message. A
 // new stream or consumer may have the same name, and another message the same sequence; the timestamp
-// in the subject tells the messages apart. A script that builds the subject from a sequence gives the timestamp 0.
+// in the subject tells the messages apart. A script that builds the subject from a sequence gives the timestamp 0,
+// and may give the consumer sequence 0.
 func (cs *Set) HandleAck(m *frontend.Message) {
 	a, ok := wire.ParseAck(m.Subject)
 	if !ok {
@@ -48,6 +50,7 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 	case bytes.HasPrefix(kind, server.AckNak):
 		ack.Kind = machine.AckNak
 		ack.Delay = c.parseNakDelay(kind[len(server.AckNak):])
+		ack.ConsumerSeq = cmp.Or(ack.ConsumerSeq, c.machine.NextSeq()-1) // it only has to lie above the ack floor
 	case bytes.Equal(kind, server.AckProgress):
 		ack.Kind = machine.AckProgress
 	case bytes.HasPrefix(kind, server.AckTerm):

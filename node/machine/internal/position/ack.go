@@ -49,8 +49,13 @@ func (p *Position) RaiseFloor(a *command.Ack, now int64) bool {
 
 // FloorFor returns the consumer sequence to propose with a positive ack.
 func (p *Position) FloorFor(a command.Ack) uint64 {
-	policy := p.config.AckPolicy
-	if policy != server.AckAll && policy != server.AckFlowControl || a.ConsumerSeq <= p.floorConsumer || a.ConsumerSeq >= p.nextSeq {
+	if p.config.AckPolicy != server.AckAll && p.config.AckPolicy != server.AckFlowControl {
+		return a.ConsumerSeq
+	}
+	if a.ConsumerSeq == 0 && p.config.AckPolicy == server.AckAll { // a script has built the ack from the stream's sequence
+		a.ConsumerSeq = p.floorConsumer + 1
+	}
+	if a.ConsumerSeq <= p.floorConsumer || a.ConsumerSeq >= p.nextSeq {
 		return a.ConsumerSeq
 	}
 	if p.Unacked.Last() <= a.StreamSeq {
