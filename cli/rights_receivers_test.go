@@ -44,7 +44,7 @@ func TestRightsFollowTheReceiver(t *testing.T) {
 	for _, user := range []string{
 		"north --publish orders.north.>,ask --subscribe copy.*,mine.*", "sampler --publish orders.north.> --read ORDERS", "maker --publish deliver.> --consume ORDERS/* --read ORDERS",
 		"billing --subscribe deliver.billing --consume ORDERS/*", "leaver --publish copy.leaver --read ORDERS", "risen --publish copy.risen --read ORDERS",
-		"device --subscribe alarms.>", "steady --subscribe alarms.fire",
+		"replayer --publish copy.replayer --read HISTORY", "device --subscribe alarms.>", "steady --subscribe alarms.fire",
 	} {
 		s.addUser(user)
 	}
@@ -60,6 +60,7 @@ func TestRightsFollowTheReceiver(t *testing.T) {
 	})
 	t.Run("the owner is not compared, updated or exported", func(t *testing.T) { testOwnerBesideConfig(t, s) })
 	t.Run("deliveries follow the receiver", func(t *testing.T) { testReceivers(t, s) })
+	t.Run("a delivery is stored under no other subject of its stream", func(t *testing.T) { testRelayedSubjects(t, s) })
 	t.Run("the manual ends a removed user's schedule", func(t *testing.T) { testEndingSchedules(t, s) })
 	t.Run("a reload ends an MQTT subscription", func(t *testing.T) { testNarrowedDevice(t, p) })
 }
@@ -182,6 +183,27 @@ func testReceivers(t *testing.T, s *secureSite) {
 	request := sure(json.Marshal(map[string]any{"stream_name": "ORDERS", "config": stopped.Config}))
 	equal(t, "taking the consumer over", admin.ask("CONSUMER.CREATE.ORDERS.leaver", string(request)), nil)
 	wait.Until(t, generous, "it copies again", func() bool { return admin.count("COPY") == 2 })
+}
+
+// testRelayedSubjects has a user deliver a mirror's messages back into their stream.
+func testRelayedSubjects(t *testing.T, s *secureSite) {
+	admin := s.connect("admin")
+	sure(admin.legacy.AddStream(&nats.StreamConfig{Name: "HISTORY", Mirror: &nats.StreamSource{Name: "COPY", FilterSubject: "copy.other"}}))
+	admin.store("copy.other", "old")
+	before := admin.count("COPY")
+	sure(admin.SubscribeSync("copy.replayer"))
+	admin.hadNoRefusal(t)
+	sure(s.connect("replayer").legacy.AddConsumer("HISTORY", &nats.ConsumerConfig{Durable: "replayer", DeliverSubject: "copy.replayer"}))
+	wait.For(t, generous, "the status says that the message was refused", func() error {
+		found := s.nodes[0].Status().Findings
+		for _, f := range found {
+			if f.Stream == "COPY" && strings.Contains(f.Cause, "1 message because of rights") && strings.Contains(f.Remedy, "publish of its owner") {
+				return nil
+			}
+		}
+		return fmt.Errorf("the findings are %+v", found)
+	})
+	equal(t, "the messages of the stream", admin.count("COPY"), before)
 }
 
 // testEndingSchedules sends what the two commands in security.md send.

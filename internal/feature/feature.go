@@ -65,6 +65,7 @@ const (
 // Level 7 came with release 0.7.
 const (
 	Ledgers     = 7 // command: a stream keeps its refusals and the losses of removed consumers; checkpoint values get version 9
+	RelayOwners = 7 // meaning: the notice of a delivery into a stream names the consumer's owner
 	NoticesFile = 7 // store: the file that counts for how long the losses of an archive have shown
 )
 

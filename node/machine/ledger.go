@@ -254,11 +254,12 @@ func (m *Machine) ledgerCommand(body *protocol.Reader, op command.Opcode, result
 			c.removeInactive()
 		}
 	case op == command.OpCountRefusals:
-		s, counts := m.namedStream(body, result), Refusals{NoSpace: body.Uvarint(), NoMemory: body.Uvarint(), Overload: body.Uvarint()}
+		s, counts := m.namedStream(body, result), Refusals{NoSpace: body.Uvarint(), NoMemory: body.Uvarint(), Overload: body.Uvarint(), Rights: body.Uvarint()}
 		if s != nil && !body.Failed() {
 			s.countRefusals(consumerloss.NoSpace, counts.NoSpace)
 			s.countRefusals(consumerloss.NoMemory, counts.NoMemory)
 			s.countRefusals(consumerloss.Overload, counts.Overload)
+			s.countRefusals(consumerloss.Rights, counts.Rights)
 		}
 	case op == command.OpClearLossesOf:
 		s, index, name := m.namedStream(body, result), body.Uvarint(), string(body.Bytes(body.Uvarint()))

@@ -301,7 +301,7 @@ func everyLedgerFormat(t *testing.T) (written []byte) {
 		w.pass(time.Minute)
 	}
 	w.batch.RemoveInactive(former.incarnation)
-	w.batch.CountRefusals(dead.incarnation, Refusals{NoSpace: 1, NoMemory: 2, Overload: 3})
+	w.batch.CountRefusals(dead.incarnation, Refusals{NoSpace: 1, NoMemory: 2, Overload: 3, Rights: 4})
 	w.batch.ClearLossesOf(s.incarnation, "a", 1)
 	w.batch.NoteSmallPull(present.incarnation, 100)
 	written = slices.Clone(w.batch.Bytes()[9:])

@@ -3,6 +3,7 @@ package machine
 import (
 	"time"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/outbox"
 )
 
@@ -59,6 +60,9 @@ func (r *Results) Notices(index int, yield func(Notice)) {
 		yield(n)
 	case e.Kind == EventRelayed:
 		n.Subject, n.HeadersOnly = e.Consumer.config.DeliverSubject, e.Consumer.config.HeadersOnly
+		if e.Stream.machine.Level() >= feature.RelayOwners { // the consumer may be gone when the leader checks the message
+			n.Text = e.Consumer.RelayOwner()
+		}
 		yield(n)
 	case e.Kind == EventRepublish && e.Stream.config.RePublish != nil:
 		to := e.Stream.config.RePublish

@@ -55,6 +55,19 @@ func (c *Consumer) RelaysInto() *Stream {
 	return nil
 }
 
+// OwnerKey is the key of a consumer's metadata that names the restricted user who has created it.
+const OwnerKey = "holdfast.owner"
+
+// RelayOwner returns the user whose rights count for the deliveries that a stream stores. It is "" for a consumer of an
+// administrator, which includes every declared one.
+func (c *Consumer) RelayOwner() string {
+	s, owner := c.stream, c.config.Metadata[OwnerKey]
+	if owner == "" || s.machine.Declared(ObjectName{Account: s.account.Name(), Stream: s.Name(), Consumer: c.Name()}) != 0 {
+		return ""
+	}
+	return owner
+}
+
 // relay reports the deliveries that a stream stores.
 func (c *Consumer) relay(deliveries []Delivery) {
 	if c.RelaysInto() == nil {

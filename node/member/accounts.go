@@ -117,13 +117,14 @@ func (m *Member) OthersServe(account string) (some, all bool) {
 // JetStreamAccounts returns the accounts in which this member serves streams, as the state machine knows them.
 func (m *Member) JetStreamAccounts() []string { return m.options.servedAccounts() }
 
-// CheckDeliveries returns an error if the rights of a user keep a push consumer from delivering.
+// CheckDeliveries returns an error if the rights of a user keep a push consumer from delivering, or if
+// no restricted user may pull from a pull consumer.
 func (m *Member) CheckDeliveries(c *machine.Consumer) error {
 	account := m.options.servedIndex(c.Stream().Account().Name())
 	if account < 0 {
 		return nil
 	}
-	return m.options.Accounts[account].Rights.CheckDeliveries(m.session.machine, c)
+	return m.options.Accounts[account].Rights.CheckDeliveries(c)
 }
 
 // PlanMove returns the order that moves the named streams, or else all streams, from one account to another.

@@ -2,6 +2,7 @@ package rights
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -13,7 +14,7 @@ import (
 const (
 	// OwnerKey is the key of a consumer's metadata that names the restricted user who has created it. It is kept there, where
 	// every release looks for it, but it is no part of the configuration that clients compare or update.
-	OwnerKey = "holdfast.owner"
+	OwnerKey = machine.OwnerKey
 	// PrivateInboxPrefix and a user's name begin the inboxes of that user.
 	PrivateInboxPrefix = "_REPLY."
 	// SharedInboxPrefix begins the inboxes that clients use by default.
@@ -70,14 +71,34 @@ func inboxOwner(subject string) string {
 	return name
 }
 
-// CheckDeliveries returns an error if a push consumer may not deliver. A declared one is the administrator's, whoever has created it.
-func (t Table) CheckDeliveries(m *machine.Machine, c *machine.Consumer) error {
-	s := c.Stream()
-	name := machine.ObjectName{Account: s.Account().Name(), Stream: s.Name(), Consumer: c.Name()}
-	if c.RelaysInto() != nil && m.Declared(name) == 0 {
-		return t.checkRelay(s, c.Config())
+// CheckDeliveries returns an error if a push consumer may not deliver, or if no restricted user may pull from a pull consumer.
+func (t Table) CheckDeliveries(c *machine.Consumer) error {
+	switch {
+	case c.Config().DeliverSubject == "":
+		return t.checkPullers(c)
+	case c.RelaysInto() != nil:
+		return t.checkRelay(c)
 	}
-	return t.CheckPush(s, c.Config(), 0)
+	return t.CheckPush(c.Stream(), c.Config(), 0)
+}
+
+// checkPullers returns nil for an account without restricted users, and for a consumer that an administrator owns.
+func (t Table) checkPullers(c *machine.Consumer) error {
+	s, config := c.Stream(), c.Config()
+	isRestricted := false
+	for _, u := range t {
+		if !u.Admin && u.Consumes(Consumer{s.Name(), config.Name}) {
+			return nil
+		}
+		isRestricted = isRestricted || !u.Admin
+	}
+	switch owner := t[ownerOf(config)]; {
+	case !isRestricted || (owner != nil && owner.Admin):
+		return nil
+	case owner != nil:
+		return owner.checkReceive(s, config)
+	}
+	return errors.New("no [[user]] without admin may pull from it; add it to the consume of its worker's user")
 }
 
 // CheckPush returns an error if a push consumer would deliver to a user who may not receive its messages.
@@ -101,22 +122,46 @@ func (t Table) CheckPush(s *machine.Stream, config *server.ConsumerConfig, _ int
 	return receiver.checkReceive(s, config)
 }
 
-// checkRelay returns an error if a push consumer may not deliver into another stream. Such a delivery has no receiver, so
-// the rights of its owner count. A consumer without an owner is an administrator's.
-func (t Table) checkRelay(s *machine.Stream, config *server.ConsumerConfig) error {
-	name := config.Metadata[OwnerKey]
-	switch owner := t[name]; {
-	case name == "":
-		return nil
-	case owner == nil:
-		return fmt.Errorf("its owner %.80q is not a [[user]]; delete the consumer, or set its metadata %s to another user", name, OwnerKey)
-	case owner.Admin:
-		return nil
-	case !owner.publishes(config.DeliverSubject):
-		return owner.refuse("have messages stored on %q; add that subject to the user's publish", config.DeliverSubject)
-	default:
-		return owner.checkReceive(s, config)
+// relayOwner returns the restricted user who answers for deliveries into another stream, or nil. Such a delivery has no receiver.
+func (t Table) relayOwner(name string) (*User, error) {
+	if name != "" && t[name] == nil {
+		return nil, fmt.Errorf("its owner %.80q is not a [[user]]; delete the consumer, or set its metadata %s to another user", name, OwnerKey)
 	}
+	return t.restricted(name), nil
+}
+
+// checkRelay returns an error if a push consumer may not deliver into another stream.
+func (t Table) checkRelay(c *machine.Consumer) error {
+	owner, err := t.relayOwner(c.RelayOwner())
+	if owner == nil {
+		return err
+	}
+	if to := c.Config().DeliverSubject; !owner.publishes(to) {
+		return owner.refuseStoring(to)
+	}
+	return owner.checkReceive(c.Stream(), c.Config())
+}
+
+// CheckRelayed is for each message that a push consumer has delivered into a stream, which stores it under its original
+// subject. If others may write that subject to the stream, the consumer's owner must have the right to it.
+func (t Table) CheckRelayed(ownerName string, into *machine.Stream, subject []byte) error {
+	if ownerName == "" {
+		return nil
+	}
+	config := into.Config()
+	isShared := into.Account().Match(subject) == into || len(config.Sources) > 0 || config.SubjectTransform != nil
+	if !isShared {
+		return nil
+	}
+	owner, err := t.relayOwner(ownerName)
+	if owner == nil || owner.publishes(string(subject)) || coversBucket(owner.WriteBuckets, into.Name()) {
+		return err
+	}
+	return owner.refuseStoring(string(subject))
+}
+
+func (u *User) refuseStoring(subject string) error {
+	return u.refuse("have messages stored on %.200q; add that subject to the user's publish", subject)
 }
 
 // NextOwner returns the owner of a consumer after a request has given it a configuration, or "". The caller is nil unless it is

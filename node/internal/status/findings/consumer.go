@@ -21,6 +21,8 @@ type Consumer struct {
 	Copy      *Copy
 	// Forbidden is nil unless the rights of a user keep the consumer from delivering. Its text ends with "; " and a remedy.
 	Forbidden error
+	// NoPuller is nil unless rights refuse the pulls of every restricted user. Its text has the same form. Other users may still pull.
+	NoPuller error
 
 	Pending        uint64 // undelivered messages
 	Unacknowledged int

@@ -55,6 +55,10 @@ func (t *track) explain(c *Consumer, kind string) (cause, remedy string) {
 			reason, remedy, _ := strings.CutLast(c.Forbidden.Error(), "; ")
 			return backlog + " and delivers nothing, because " + reason, remedy
 		}
+		if c.NoPuller != nil {
+			reason, remedy, _ := strings.CutLast(c.NoPuller.Error(), "; ")
+			return backlog + " and no worker, and " + reason, remedy + "; or start a worker as an administrator, or pause or delete the consumer"
+		}
 		return backlog + " and no worker", c.revive("start a worker") + ", or pause or delete the consumer"
 	case Redelivering:
 		return fmt.Sprintf("redelivers the same messages, up to %d times so far", c.MostDeliveries),

@@ -47,7 +47,7 @@ func (c *consumer) followRights() {
 		return
 	}
 	c.push.relays = c.machine.RelaysInto() != nil
-	err := c.set.Rights.CheckDeliveries(c.set.Machine, c.machine)
+	err := c.set.Rights.CheckDeliveries(c.machine)
 	if (err != nil) == c.push.forbidden {
 		return
 	}

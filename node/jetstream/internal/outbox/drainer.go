@@ -1,8 +1,12 @@
 package outbox
 
 import (
+	"fmt"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/header"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/advisory"
 	"holdfast/node/jetstream/internal/env"
@@ -110,6 +114,8 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	into, size := d.Account.Match(subject), len(m.Header)+len(m.Payload)
 	switch {
 	case into == nil:
+	case n.Kind == machine.EventRelayed && !d.admitsRelayed(n, into, m.Subject):
+		d.publisher.CountForbidden(into)
 	case !d.Incomplete(into) && d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
 		d.Admission.TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing):
 		d.fullSince = 0
@@ -125,6 +131,19 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	return size, true
 }
 
+// admitsRelayed checks the subject of a push delivery against the present rights of the consumer's owner.
+func (d *Drainer) admitsRelayed(n *machine.Notice, into *machine.Stream, subject []byte) bool {
+	owner := n.Text
+	if s := d.Account.Stream(n.Stream); owner == "" && s != nil && s.Consumer(n.Consumer) != nil {
+		owner = s.Consumer(n.Consumer).RelayOwner() // below level 7 a notice names no owner
+	}
+	err := d.Rights.CheckRelayed(owner, into, subject)
+	if err != nil {
+		d.LogRefusal(fmt.Errorf("consumer %q of stream %q: %w", n.Consumer, n.Stream, err))
+	}
+	return err == nil
+}
+
 // message builds the message of a notice.
 func (d *Drainer) message(n *machine.Notice) (frontend.Message, bool) {
 	if n.Kind != machine.EventRepublish && n.Kind != machine.EventRelayed {
@@ -132,9 +151,13 @@ func (d *Drainer) message(n *machine.Notice) (frontend.Message, bool) {
 		return frontend.Message{Subject: []byte(n.Subject), Payload: body}, body != nil
 	}
 	m, ok := d.load(n)
-	switch {
-	case !ok:
+	if !ok {
 		return frontend.Message{}, false
+	}
+	if header.Index(m.Header, server.JSStreamSource) >= 0 { // a stream takes that field only from its own sources
+		m.Header = wire.AppendWithout(nil, m.Header, server.JSStreamSource+":")
+	}
+	switch {
 	case n.Kind == machine.EventRepublish:
 		return d.publisher.Republished(n, m)
 	case n.HeadersOnly:

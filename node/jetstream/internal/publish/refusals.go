@@ -41,6 +41,15 @@ func (p *Publisher) countShortage(s *machine.Stream, reply []byte, why frontend.
 	p.unrecorded.counts[s.Incarnation()] = counts
 }
 
+// CountForbidden counts a push delivery that a stream does not store, because the consumer's owner lacks the right.
+func (p *Publisher) CountForbidden(s *machine.Stream) {
+	if p.Machine.KeepsLedgers() {
+		counts := p.unrecorded.counts[s.Incarnation()]
+		counts.Rights++
+		p.unrecorded.counts[s.Incarnation()] = counts
+	}
+}
+
 func (p *Publisher) recordRefusals(now int64) {
 	u := &p.unrecorded
 	if len(u.counts) == 0 || now < u.dueAt {

@@ -9,13 +9,13 @@ import (
 // The opcodes about a stream's ledger, each with the fields of its body. They need cluster level 7.
 const (
 	OpRemoveInactive Opcode = 160 // incarnation of the consumer
-	OpCountRefusals  Opcode = 161 // incarnation of the stream, three counts
+	OpCountRefusals  Opcode = 161 // incarnation of the stream, four counts
 	OpClearLossesOf  Opcode = 162 // incarnation of the stream, log index, name of the consumer
 	OpNoteSmallPull  Opcode = 163 // incarnation of the consumer, bytes
 )
 
-// Refusals counts the messages that a leader has refused before they reached the log, by what it lacked.
-type Refusals struct{ NoSpace, NoMemory, Overload uint64 }
+// Refusals counts the messages that a leader has refused before they reached the log, by what was lacking.
+type Refusals struct{ NoSpace, NoMemory, Overload, Rights uint64 }
 
 // RemoveInactive is DeleteConsumer for a consumer that has reached its inactive threshold. Its open messages count as lost.
 func (b *Batch) RemoveInactive(consumer Incarnation) int {
@@ -24,7 +24,7 @@ func (b *Batch) RemoveInactive(consumer Incarnation) int {
 
 // CountRefusals adds refusals to a stream's ledger.
 func (b *Batch) CountRefusals(stream Incarnation, r Refusals) int {
-	return b.add(OpCountRefusals, fields(stream.append(nil)).number(r.NoSpace).number(r.NoMemory).number(r.Overload))
+	return b.add(OpCountRefusals, fields(stream.append(nil)).number(r.NoSpace).number(r.NoMemory).number(r.Overload).number(r.Rights))
 }
 
 // ClearLossesOf is ClearLosses for one present or former consumer. The name "" stands for the stream's own losses

@@ -28,6 +28,7 @@ const (
 	NoSpace
 	NoMemory
 	Overload
+	Rights // of the owner of a push consumer that delivers into the stream
 )
 
 var causes = [...]struct {
@@ -55,6 +56,7 @@ var causes = [...]struct {
 	NoSpace:       {"no_space", false},
 	NoMemory:      {"no_memory", false},
 	Overload:      {"overload", false},
+	Rights:        {"rights", false},
 }
 
 // String returns the name that operators see.

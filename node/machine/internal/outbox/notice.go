@@ -23,8 +23,8 @@ type Notice[K Kind] struct {
 	// Subject is that of the advisory, the deliver subject, or the destination pattern of republishing.
 	Subject          string
 	Stream, Consumer string
-	// Text is the source pattern of republishing, the end of a pause in RFC 3339, or an audited
-	// request: its subject, a space and its body.
+	// Text is the source pattern of republishing, the end of a pause in RFC 3339, the owner of a push
+	// consumer, or an audited request: its subject, a space and its body.
 	Text                                   string
 	Seq, ConsumerSeq, Deliveries, Previous uint64
 	Stamp                                  int64            // of the message

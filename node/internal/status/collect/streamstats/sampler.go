@@ -26,7 +26,8 @@ type Sampler struct {
 // Clock returns the time of the log and its date, in nanoseconds since 1970. Only the loop calls it.
 type Clock func() (now, date int64)
 
-// DeliveryCheck returns an error if rights keep a push consumer from delivering. Only the loop calls it.
+// DeliveryCheck returns an error if rights keep a consumer from delivering, as rights.Table.CheckDeliveries
+// does. Only the loop calls it.
 type DeliveryCheck func(*machine.Consumer) error
 
 // NewSampler returns a Sampler that reaches the state through loop.

@@ -60,6 +60,8 @@ func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
 	}
 	if config.DeliverSubject != "" {
 		row.Forbidden = r.check(c)
+	} else if row.Ready {
+		row.NoPuller = r.check(c)
 	}
 
 	next := stream.LastSeq() + 1
