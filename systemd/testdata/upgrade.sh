@@ -82,7 +82,7 @@ sed -i 1d n2/holdfast.toml
 
 # The power fails while the stores move. The members that have moved keep their new stores.
 each install -d -o holdfast -g holdfast /var/moved
-sed -i '1i store = "/var/moved"' n?/holdfast.toml
+sed -i 's|^store = .*|store = "/var/moved"|' n?/holdfast.toml
 deploy_until ': restarting'
 first=$(sed -n 's/: restarting//p' ~/said | head -n 1)
 await eval '[ "$(grep -c restarting ~/said)" -ge 2 ] || ! kill -0 $!'
