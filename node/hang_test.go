@@ -1,12 +1,17 @@
 package node_test
 
 import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/health"
 	"holdfast/node"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
@@ -33,6 +38,44 @@ func TestALeaderThatHangsTakesNothing(t *testing.T) {
 		if _, err := js.Publish("s", nil, nats.RetryAttempts(0), nats.AckWait(servers.Timeout)); err != nil {
 			t.Fatalf("publish %d: %v", i, err)
 		}
+	}
+}
+
+// A node whose loop waits for its disk can respond to no request, but its console must still say what is wrong.
+func TestTheOverviewShowsTheProblemsOfANodeWhoseDiskHangs(t *testing.T) {
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{Settings: "store_limit_mb = 1073741824\nhttp.listen = '127.0.0.1:0'\n"})
+	hangs, goOn := make(chan struct{}), make(chan struct{})
+	defer close(goOn)
+	n.PostToLoop(func(node.Loop) {
+		close(hangs)
+		<-goOn
+	})
+	<-hangs
+	var overview struct {
+		Verdict  health.Verdict
+		Waiting  string
+		Problems []health.Problem
+		Unlisted int
+	}
+	awaitProbe(t, func() error {
+		response, err := (&http.Client{Timeout: servers.Timeout}).Get(fmt.Sprint("http://", n.HTTPAddr(), "/v1/overview"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		err = json.NewDecoder(response.Body).Decode(&overview)
+		// An administrator sees this kind only if the node has no other account.
+		if err != nil || len(overview.Problems) != 1 || overview.Problems[0].Kind != health.StoreSize || overview.Unlisted > 0 {
+			t.Fatalf("%s, %v: %+v", response.Status, err, overview)
+		}
+		if overview.Verdict.State != health.NotServing {
+			return fmt.Errorf("the verdict is %q", overview.Verdict.Title)
+		}
+		return nil
+	})
+	if !strings.Contains(overview.Waiting, "waiting for its disk") {
+		t.Errorf("the node waits for %q", overview.Waiting)
 	}
 }
 

@@ -116,6 +116,22 @@ func TestALateAckTakesBackOnlyItsOwnLoss(t *testing.T) {
 	}
 }
 
+// A reset asks for the work again, as after a fault of the worker. So the first ack no longer says that it is done.
+func TestAResetOpensAcknowledgedMessagesAgain(t *testing.T) {
+	w := ledgerWorld(t)
+	s := w.stream("S", func(c *server.StreamConfig) { c.MaxMsgs = 3 })
+	c := w.consumer(s, jobWorker)
+	w.publishAll(s, "s.a", "s.a", "s.a")
+	w.deliver(c, 3)
+	w.ack(c, AckDone, 0, 1, 1, 2, 2, 3, 3)
+	w.batch.ResetConsumer(c.incarnation, 2)
+	w.apply()
+	w.deliver(c, 1)
+	w.ack(c, AckDone, 0, 2, 1)
+	w.publishAll(s, "s.a", "s.a", "s.a")
+	expect(t, "only the message without a second ack is lost", w.lossesOf(c), "max_msgs 3-3:1")
+}
+
 func TestAGivenUpMessageThatBecomesADeadLetterIsNoLoss(t *testing.T) {
 	w := ledgerWorld(t)
 	s := w.stream("S")

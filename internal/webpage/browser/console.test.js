@@ -265,6 +265,16 @@ step("a consumer has one card, and an administrator clears its losses there", as
   await shop.js("STREAM.DELETE.RING", {});
 });
 
+step("a consumer that has terminated messages says so", async () => {
+  await shop.js("STREAM.CREATE.JOBS", { name: "JOBS", subjects: ["job"] });
+  await shop.js("CONSUMER.DURABLE.CREATE.JOBS.picky", { stream_name: "JOBS", config: { durable_name: "picky", ack_policy: "explicit" } });
+  for (let i = 0; i < 3; i++) await shop.api("POST", "publish/job");
+  await shop.work("JOBS", "picky", ["+TERM", "+ACK", "+TERM"]);
+  await desk.goto(`${shop.url}/#/streams/JOBS/consumers/picky`);
+  await shows(desk, "main", /up to date, 2 terminated.*terminated by a worker \(intended\)/);
+  await shop.js("STREAM.DELETE.JOBS", {});
+});
+
 step("a key is changed and deleted, but not over somebody else's change", async () => {
   await follow(desk, "Buckets");
   await follow(desk, "settings");
