@@ -419,14 +419,19 @@ func (f *invitedFleet) testDailyLimit(t *testing.T) {
 	for _, text := range []string{"south-a", "south-b", "south-waits"} { // one may pass today, and one if the day ends
 		f.atSouth.store("readings.south.limited", text)
 	}
-	awaitText(t, f.hub.status, "site south has reached its max_bytes_per_day")
+	awaitText(t, f.hub.status, "site south has reached its max_bytes_per_day", "raise the limit in its [[site]] table")
 	awaitText(t, outputOf(fleetLine(f.hub.dir)), "site south has reached its max_bytes_per_day")
 	awaitText(t, messagesOf(t, f.office.js, "ALL"), "!south-waits")
 	awaitText(t, outputOf("definitions -c "+f.hub.config(1)), "ALL", "!holdfast.daily", "!holdfast.limited")
-	f.hub.replace(f.hub.shared(), limit, "")
+	const raised = "max_bytes_per_day = 1000000\n"
+	f.hub.replace(f.hub.shared(), limit, raised)
 	f.hub.reload()
 	awaitText(t, messagesOf(t, f.office.js, "ALL"), "=south-a@south readings.south.limited=south-b@south readings.south.limited=south-waits@south")
 	awaitText(t, outputOf(fleetLine(f.hub.dir)), "south", "!max_bytes_per_day")
+	awaitText(t, f.hub.status, "free space", "!max_bytes_per_day")
+	f.hub.replace(f.hub.shared(), raised, "")
+	f.hub.reload()
+	awaitText(t, func() string { return fmt.Sprint(f.office.config(t, "ALL").Metadata) }, "!"+sitelink.LimitKey("south"))
 }
 
 func (f *invitedFleet) testThrowingOut(t *testing.T) {

@@ -267,6 +267,8 @@ func testDefaultInbox(t *testing.T, s *secureSite) {
 		t.Errorf("the log does not name the remedy:\n%s", log)
 	}
 
+	sure(s.connect("python", nats.CustomInboxPrefix("_REPLY.python")).Request("$JS.API.INFO", nil, generous))
+
 	s.replace(s.shared(), `name = "python"`, `name = "python"`+"\nshared_inbox = true")
 	s.reload()
 	python := s.connect("python", withoutPrefix)

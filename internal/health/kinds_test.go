@@ -28,3 +28,41 @@ func TestTheManualDescribesEveryKind(t *testing.T) {
 		}
 	}
 }
+
+// remedyTests names the test that causes a finding, carries out its remedy, and sees the problem and the finding end.
+// Each entry has the file, and a text by which the test waits for the finding.
+var remedyTests = map[string][2]string{
+	"lost_messages":      {stories, `await("lost_messages"`},
+	"refused_messages":   {stories, `await("refused_messages"`},
+	"refused_device":     {stories, `await("refused_device"`},
+	"will_lose_messages": {stories, `await("will_lose_messages"`},
+	"max_ack_pending":    {stories, `await("max_ack_pending"`},
+	"small_pulls":        {stories, `await("small_pulls"`},
+	"no_worker":          {stories, `await("no_worker"`},
+	"redelivering":       {stories, `await("redelivering"`},
+	"dead_letters":       {stories, `await("dead_letters"`},
+	"stopped_mirror":     {stories, `await("stopped_mirror"`},
+	"archive_behind":     {stories, `awaitFindings(t, "archive_behind:")`},
+	"old_backup":         {stories, `awaitFindings(t, "old_backup:")`},
+	"disk_filling":       {"node/filling_test.go", "findings.DiskFilling"},
+	"memory_filling":     {"node/filling_test.go", "findings.MemoryFilling"},
+	"refused_inbox":      {"cli/rights_test.go", "their requests time out"},
+	"site_limit":         {"cli/invited_test.go", "raise the limit in its [[site]] table"},
+	"failed_backup":      {"systemd/testdata/deploy.sh", "remove the cause, and run `systemctl start"},
+}
+
+const stories = "test/integration/remedies_test.go"
+
+func TestEveryKindOfFindingHasATestOfItsRemedy(t *testing.T) {
+	for _, kind := range FindingKinds {
+		test, exists := remedyTests[kind.Name]
+		if !exists {
+			t.Errorf("no test carries out the remedy of %s; write one, and add it to remedyTests", kind.Name)
+			continue
+		}
+		source, err := os.ReadFile("../../" + test[0])
+		if !strings.Contains(string(source), test[1]) {
+			t.Errorf("%s no longer waits for %s with %q: %v", test[0], kind.Name, test[1], err)
+		}
+	}
+}

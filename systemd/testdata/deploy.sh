@@ -5,6 +5,8 @@ mkdir site && cd site
 follow() { (holdfast() { command holdfast "$@" <<<yes; } && . "/shared/$1") 2>&1 | tee ~/said; }
 greet() { /shared/client -connect "tls://10.0.0.${1#n}" -ca ca.pem -user "$2" -password "$(cat "clients/$2.password")"; }
 voters() { on n1 holdfast status | sed -n 's/^  \(n[0-9]\) *voter .*/\1/p' | xargs; }
+reports() { [[ $(holdfast status) = *"$1"* ]]; }
+lacks() { local status && status=$(holdfast status) && [[ $status != *"$1"* ]]; }
 count() { grep -c -- "$1" ~/said || true; }
 
 : n2 runs no program from /var or /tmp. n3 has the tools of BusyBox, whose flock has only these options.
@@ -20,7 +22,9 @@ follow set-up
 each systemctl --quiet is-enabled holdfast '&&' systemctl --quiet is-active holdfast-backup-dir.timer
 [ "$(on n2 'cd /etc/holdfast && stat -c "%F %U:%G %a" *' | sort -u)" = "regular file root:holdfast 640" ]
 [ "$(on n2 'cd /etc/holdfast && sha256sum *' | sort -k 2)" = "$({ sha256sum ca.pem cluster.secret nats.conf site.toml && cd n2 && sha256sum *; } | sort -k 2)" ]
-on n2 systemctl start holdfast-backup-dir.service
+on n2 'touch -h -d "2 days ago" /etc/systemd/system/timers.target.wants/holdfast-backup-dir.timer'
+await reports 'run `systemctl start holdfast-backup-dir.timer holdfast-backup-dir` there'
+on n2 systemctl start holdfast-backup-dir.timer holdfast-backup-dir
 on n2 'cd /var/backups/holdfast && mv manifests ../manifests && touch manifests'
 fails on n2 systemctl start holdfast-backup-dir.service
 before=$(pids)
@@ -46,10 +50,11 @@ deploy --allow-loss
 on n2 holdfast definitions | grep 'max_age = "1d"'
 
 : A failed backup is a finding at every member. Files that root has copied do not make it fail.
-reports_backup() { [[ $(holdfast status) = *'the nightly backup of n2 has failed'* ]]; }
-await reports_backup
+await reports 'the nightly backup of n2 has failed'
+lacks 'no backup is known'
 on n2 'cd /var/backups/holdfast && rm manifests && umask 077 && cp -r ../manifests .'
-on n2 systemctl start holdfast-backup-dir.service
+reports 'remove the cause, and run `systemctl start holdfast-backup-dir`'
+on n2 systemctl start holdfast-backup-dir
 fails on n2 test -e /var/lib/holdfast-backup-dir.failed
 
 : An edit on a machine stops the deployment until it is fetched.
@@ -59,6 +64,7 @@ said '^+# edited on n2'
 deploy --fetch
 test ! -e n2/site.toml
 grep 'edited on n2' site.toml
+await lacks 'the nightly backup of n2' # its remedy was carried out above
 
 : A check that fails on one machine keeps the others as they are.
 sed -i '1i store_key_file = "absent.key"' n3/holdfast.toml

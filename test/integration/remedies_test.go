@@ -1,9 +1,13 @@
 package integration
 
 import (
+	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -87,6 +91,9 @@ func (tr *trouble) awaitMessages(want uint64) {
 		return nil
 	})
 }
+
+// commandIn returns the words of the first command in a remedy.
+func commandIn(remedy string) []string { return strings.Fields(strings.Split(remedy, "`")[1]) }
 
 // remedies has the stories. Only the counts that end with `holdfast losses --clear` may be left after one.
 var remedies = map[string]func(t *testing.T, tr *trouble){
@@ -174,6 +181,43 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 		check(t, "the stream", strings.Join(tr.contents(tr.stream), " "), "21.5 21.5 22 "+readings[0]+" 21.5")
 		tr.awaitOnly("refused_messages")
 	},
+	"NAMELESS_DEVICE": func(t *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{MaxMsgSize: 60})
+		const cleanSession, publishOnce, received, release = 0x02, 0x34, 0x50, 0x62
+		c := connectMQTTWith(t, tr.mqtt, "", cleanSession, "")
+		c.send(publishOnce, mqttText("NAMELESS_DEVICE/a")+"\x00\x01"+strings.Repeat("x", 70))
+		c.await(received)
+		c.send(release, "\x00\x01")
+		got, _ := io.ReadAll(c.in) // until the node closes the connection
+		check(t, "bytes of a PUBCOMP", len(got), 0)
+		tr.await("refused_messages", "has refused 1 message because of max_msg_size")
+		tr.await("refused_device", "QoS 2 can then lose its other messages in flight")
+	},
+	"MIRROR": func(t *testing.T, tr *trouble) {
+		origin := jetstream.StreamConfig{Name: "ORIGIN", Subjects: []string{"origin"}}
+		tr.create(origin)
+		tr.config.Mirror = &jetstream.StreamSource{Name: origin.Name}
+		createMirror := func() {
+			var err error
+			tr.stream, err = tr.js.CreateStream(tr.ctx, tr.config)
+			must(t, err)
+		}
+		createMirror()
+		tr.mustPublish("origin", "old")
+		tr.awaitMessages(1)
+		do(t, tr.js.DeleteStream(tr.ctx, origin.Name))
+		tr.create(origin)
+		tr.mustPublish("origin", "new")
+		f := tr.await("stopped_mirror", `its origin "ORIGIN"`, "delete it and create it again")
+		var saved streamBackup
+		guide{t: t}.nats(append([]string{"nats", "-s", tr.node.clientAddress()}, commandIn(f.Remedy)[1:]...), &saved)
+		check(t, "saved messages", saved.request.State.Msgs, 1)
+		do(t, tr.js.DeleteStream(tr.ctx, tr.config.Name))
+		createMirror()
+		tr.awaitMessages(1)
+		check(t, "the mirror", strings.Join(tr.contents(tr.stream), " "), "new")
+		tr.awaitOnly()
+	},
 	"SMALL_PULLS": func(t *testing.T, tr *trouble) {
 		tr.open(jetstream.StreamConfig{})
 		w := tr.worker(jetstream.ConsumerConfig{})
@@ -249,5 +293,68 @@ func TestTheRemedyOfAFindingEndsItsProblem(t *testing.T) {
 	wantWords(t, fmt.Sprint(status.Problems), "{finding lost_messages} {finding refused_messages}")
 	wantWords(t, follower.run(t, 0, "losses"), `stream "FULL" has refused:`, "3 messages because of max_msgs", "2 dead letters to max_msgs")
 	follower.run(t, 0, "losses", "--clear", "--yes")
-	follower.awaitFindings(t)
+	follower.awaitFindings(t, "refused_device:") // NAMELESS_DEVICE has not come back
+}
+
+func TestTheRemedyOfAnOldBackupEndsIt(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	n := c.nodes[0]
+	n.settings = quickFindings
+	c.configureAll(t, "", "").startFormed(t)
+	n.stop(t)
+	lastBackup := time.Now().Add(-73 * time.Hour).UTC().Format(time.RFC3339)
+	must(t, os.WriteFile(filepath.Join(n.store(), "last-backup"), []byte(lastBackup), 0o600))
+	c.startFormed(t)
+
+	f := n.awaitFindings(t, "old_backup:")[0]
+	check(t, "the cause", f.Cause, "the last backup is 3 days old")
+	file := n.path("new.backup")
+	n.run(t, 0, commandIn(strings.Replace(f.Remedy, "FILE", file, 1))[1:]...)
+	mustPipe(t, "restore", "--check", "--file", file)
+	n.awaitFindings(t)
+}
+
+func TestTheRemediesOfAnArchiveThatIsBehindEndItsLag(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	n := c.nodes[0]
+	n.settings = quickFindings
+	c.configureAll(t, "", archiveTable+"max_bytes_per_second = 10000\n").startFormed(t)
+	app := newClient(t, n)
+	app.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
+	incompressible := make([]byte, 900_000)
+	rand.Read(incompressible)
+	app.mustPublish("s", string(incompressible))
+	awaitCaughtUp := func() {
+		written, err := n.status()
+		must(t, err)
+		eventually(t, readyLimit, "the archive lacks changes", func() error {
+			var status struct{ Archives []struct{ Index uint64 } }
+			_, body, err := get(n.monitorURL("/status"))
+			if err = errors.Join(err, json.Unmarshal(body, &status)); err == nil && status.Archives[0].Index < written.Applied {
+				return fmt.Errorf("it ends at %d of %d", status.Archives[0].Index, written.Applied)
+			}
+			return err
+		})
+		n.awaitFindings(t)
+	}
+
+	wantWords(t, n.awaitFindings(t, "archive_behind:")[0].Remedy, "raise archive.max_bytes_per_second and restart the node")
+	n.stop(t)
+	c.configureAll(t, "", archiveTable+"max_bytes_per_second = 100000000\n").startFormed(t)
+	awaitCaughtUp()
+
+	n.pause(t)
+	do(t, os.Rename(n.path("archive"), n.path("moved")), os.WriteFile(n.path("archive"), nil, 0o600))
+	n.resume(t)
+	newClient(t, n).mustPublish("s", "x")
+	f := n.awaitFindings(t, "archive_behind:")[0]
+	wantWords(t, f.Cause+f.Remedy, "not a directory", "remove that cause")
+	n.pause(t)
+	do(t, os.Remove(n.path("archive")), os.Rename(n.path("moved"), n.path("archive")))
+	n.resume(t)
+	awaitCaughtUp()
 }

@@ -27,7 +27,7 @@ func (w *Watcher) observeArchives(s *Sample, add report) {
 		switch overdue := a.Lag - a.Interval; {
 		case overdue >= w.after:
 			f.Cause = fmt.Sprintf("archive.%s of %s lacks the changes of the last %s", a.Target, w.member, sitereport.FormatAge(a.Lag))
-			f.Remedy = "raise archive.max_bytes_per_second, or use a faster disk or line"
+			f.Remedy = "raise archive.max_bytes_per_second and restart the node, or use a faster disk or line"
 			if a.Error != "" {
 				f.Cause += fmt.Sprintf(": %.300q", a.Error)
 				f.Remedy = "remove that cause; the archive then catches up by itself"

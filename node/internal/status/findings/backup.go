@@ -31,7 +31,7 @@ func (b *backups) observe(s *Sample, member string, add report) {
 		age := b.last.of(s.LastBackup, s)
 		if age >= health.MaxBackupAge {
 			add(Finding{Kind: OldBackup, Cause: "the last backup is " + sitereport.FormatAge(age) + " old",
-				Remedy: "take one with `holdfast backup`; `systemctl status holdfast-backup-dir holdfast-backup` on the members shows why the nightly one is missing"},
+				Remedy: "take one with `holdfast backup --file FILE` on a member; `systemctl status holdfast-backup-dir holdfast-backup` on the members shows why the nightly one is missing"},
 				(s.Elapsed - age + health.MaxBackupAge).Round(time.Minute))
 		}
 	}

@@ -3,6 +3,8 @@ package findings
 import (
 	"fmt"
 	"time"
+
+	"holdfast/internal/host/shell"
 )
 
 // Mirror names a mirror and its origin.
@@ -23,7 +25,8 @@ func (m *stoppedMirrors) observe(s *Sample, add report) {
 			Kind: StoppedMirror, Account: mirror.Account, Stream: mirror.Stream,
 			Cause: fmt.Sprintf("mirror %q of account %s has stopped, because its origin %q has lost messages that the mirror has",
 				mirror.Stream, mirror.Account, mirror.Origin),
-			Remedy: "save the mirror with `nats backup stream`, then delete it and create it again; a source in its place would continue by itself",
+			Remedy: "save the mirror with `nats backup stream " + shell.Quote(mirror.Stream) + " DIR`, then delete it and create it again; " +
+				"a source in its place would continue by itself",
 		}, began)
 	}
 	*m = stopped

@@ -12,8 +12,8 @@ import (
 type Space struct {
 	// FreeDisk and FreeMemory are 0 if they are unknown, or if the status already reports a shortage.
 	FreeDisk, FreeMemory int64
-	// Limited is the size of the streams that have a limit of age or size, and Unlimited that of the others.
-	Limited, Unlimited int64
+	// Streams is the size of all streams, and Unlimited that of the streams without a limit of age or size.
+	Streams, Unlimited int64
 	// Headroom is how much the limited streams can still grow.
 	Headroom float64
 }
@@ -42,7 +42,7 @@ type spaceHistory struct {
 
 func best(a, b Space) Space {
 	return Space{FreeDisk: max(a.FreeDisk, b.FreeDisk), FreeMemory: max(a.FreeMemory, b.FreeMemory),
-		Limited: min(a.Limited, b.Limited), Unlimited: min(a.Unlimited, b.Unlimited)}
+		Streams: min(a.Streams, b.Streams), Unlimited: min(a.Unlimited, b.Unlimited)}
 }
 
 func (h *spaceHistory) observe(s Space, now time.Duration, member string, add report) {
@@ -96,16 +96,17 @@ func (h *spaceHistory) fullIn(s Space, free func(Space) int64) time.Duration {
 }
 
 // forecast extends the decline of the free space over some periods. The part of the decline that limited streams
-// cause ends when they reach their limits, so a ring that is still filling raises nothing if it will fit.
+// cause ends when they reach their limits, so a ring that is still filling raises nothing if it will fit. That
+// part is the rest of all growth, so the past growth of a stream counts as limited as soon as the stream gets a limit.
 func forecast(s Space, periods []Space, length time.Duration, free func(Space) int64) time.Duration {
 	decline := leastRise(periods, func(s Space) int64 { return -free(s) })
 	left := timeToUseUp(float64(free(s)), decline, length)
-	limited := leastRise(periods, func(s Space) int64 { return s.Limited })
-	if limited == 0 {
+	growth := leastRise(periods, func(s Space) int64 { return s.Streams })
+	unlimited := leastRise(periods, func(s Space) int64 { return s.Unlimited })
+	if growth <= unlimited {
 		return left
 	}
-	unlimited := leastRise(periods, func(s Space) int64 { return s.Unlimited })
-	cost := decline / (limited + unlimited) // of each byte in a stream
+	cost := decline / growth // of each byte in a stream
 	beyondLimits := float64(free(s)) - cost*s.Headroom
 	if beyondLimits <= 0 {
 		return left

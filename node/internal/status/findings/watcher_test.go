@@ -192,26 +192,33 @@ func TestTheForecastOfSpace(t *testing.T) {
 		"steady": {9 * day, func(time.Duration) Space { return Space{FreeDisk: gib, FreeMemory: gib} }, "", ""},
 		"a burst of 20 minutes takes most of the disk": {9 * day, func(at time.Duration) Space {
 			used := grown(min(max(at-130*time.Minute, 0), 20*time.Minute), 650)
-			return Space{FreeDisk: 10*gib - used, Unlimited: used}
+			return Space{FreeDisk: 10*gib - used, Streams: used, Unlimited: used}
 		}, "", ""},
 		"a full ring with the sawtooth of compaction": {9 * day, func(at time.Duration) Space {
-			return Space{FreeDisk: gib - grown(at%(25*time.Minute), 50), Limited: 5 * gib}
+			return Space{FreeDisk: gib - grown(at%(25*time.Minute), 50), Streams: 5 * gib}
 		}, "", ""},
 		"a ring that fills and fits": {9 * day, func(at time.Duration) Space {
 			size := min(grown(at, 2), 8*gib)
-			return Space{FreeDisk: 10*gib - size*11/10, FreeMemory: gib - size/10, Limited: size, Headroom: float64(8*gib - size)}
+			return Space{FreeDisk: 10*gib - size*11/10, FreeMemory: gib - size/10, Streams: size, Headroom: float64(8*gib - size)}
 		}, "", ""},
 		"growth for a year": {9 * day, func(at time.Duration) Space { return Space{FreeDisk: 365*gib - grown(at, 1)} }, "", ""},
 
 		"a ring that does not fit": {day, func(at time.Duration) Space {
-			return Space{FreeDisk: 10*gib - grown(at, 1), Limited: grown(at, 1), Headroom: float64(20*gib - grown(at, 1))}
+			return Space{FreeDisk: 10*gib - grown(at, 1), Streams: grown(at, 1), Headroom: float64(20*gib - grown(at, 1))}
 		}, "[16h0m0s disk_filling]", "the disk of n1 will be full in about 9 days at the present growth; 9216 MiB are free"},
 		"fast growth, until a purge": {day, func(at time.Duration) Space {
 			if at >= 5*time.Hour {
 				return Space{FreeDisk: 10 * gib}
 			}
-			return Space{FreeDisk: 10*gib - grown(at, 24), Unlimited: grown(at, 24)}
+			return Space{FreeDisk: 10*gib - grown(at, 24), Streams: grown(at, 24), Unlimited: grown(at, 24)}
 		}, "[1h0m0s disk_filling][5h15m0s ]", ""},
+		"growth, until the stream gets a limit that fits": {9 * day, func(at time.Duration) Space {
+			size := min(grown(at, 1), 7*gib)
+			if at >= 5*day {
+				return Space{FreeDisk: 10*gib - size, Streams: size, Headroom: float64(7*gib - size)}
+			}
+			return Space{FreeDisk: 10*gib - size, Streams: size, Unlimited: size}
+		}, "[16h0m0s disk_filling][120h15m0s ]", ""},
 		"memory that grows only by day": {6 * day, func(at time.Duration) Space {
 			return Space{FreeMemory: gib - grown(at.Truncate(day)+24*min(at%day, time.Hour/2)*2, 0.0625)}
 		}, "[96h0m0s memory_filling]", "the memory budget will be full in about 10 days at the present growth; 640 MiB are free"},
@@ -326,39 +333,5 @@ func TestListsAreBoundedAndMergeWithoutRepeats(t *testing.T) {
 	want := []Finding{many.Findings[0], many.Findings[1], many.Findings[listedOfKind]}
 	if !slices.Equal(merged.Findings, want) || fmt.Sprint(merged.Counts) != fmt.Sprint(many.Counts) {
 		t.Errorf("%v, %v", merged.Findings, merged.Counts)
-	}
-}
-
-// The tests in test/integration carry out the remedies of the other kinds on a running node. These take hours or days.
-func TestTheRemedyEndsAFindingAboutUpkeep(t *testing.T) {
-	const gib = 1 << 30
-	shrinks := func(at time.Duration, mended bool) int64 {
-		if mended {
-			return 10 * gib
-		}
-		return 10*gib - int64(gib*at.Hours())
-	}
-	for kind, test := range map[string]struct {
-		remedy string
-		state  func(at time.Duration, mended bool, s *Sample)
-	}{
-		DiskFilling:   {"purge streams", func(at time.Duration, mended bool, s *Sample) { s.Space.FreeDisk = shrinks(at, mended) }},
-		MemoryFilling: {"purge streams", func(at time.Duration, mended bool, s *Sample) { s.Space.FreeMemory = shrinks(at, mended) }},
-		SiteLimit: {"raise the limit", func(_ time.Duration, mended bool, s *Sample) {
-			s.Sites = []SiteUse{{Site: "north", Bytes: 10, Limit: map[bool]int64{false: 10, true: 20}[mended]}}
-		}},
-		FailedBackup: {"systemctl start holdfast-backup", func(_ time.Duration, mended bool, s *Sample) {
-			s.BackupTimer, s.LastBackup = BackupTimer{Name: "holdfast-backup", Failed: !mended}, startDate
-		}},
-		OldBackup: {"`holdfast backup`", func(_ time.Duration, mended bool, s *Sample) {
-			s.LastBackup = startDate.Add(map[bool]time.Duration{false: -3 * day, true: 3 * time.Hour}[mended])
-		}},
-	} {
-		for mendedAt, want := range map[time.Duration]int{day: 1, 3 * time.Hour: 0} {
-			_, last := history(4*time.Hour, time.Minute, func(at time.Duration, s *Sample) { test.state(at, at >= mendedAt, s) })
-			if len(last.Findings) != want || (want > 0 && (last.Findings[0].Kind != kind || !strings.Contains(last.Findings[0].Remedy, test.remedy))) {
-				t.Errorf("%s, mended after %v: %+v", kind, mendedAt, last.Findings)
-			}
-		}
 	}
 }

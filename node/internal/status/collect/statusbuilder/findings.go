@@ -82,7 +82,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 	}
 	w.sampling, w.due, w.interrupted = true, uptime+w.interval, false
 	_, date := o.LogClock()
-	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.freeSpace(s), Archives: o.archiveFindings(s)}
+	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.FreeSpace(s), Archives: o.archiveFindings(s)}
 	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
 		sample.RefusedInboxes, sample.StoppedMirrors = upkeep.refusedInboxes, stoppedMirrors(upkeep.listed)
 	}
@@ -115,8 +115,8 @@ func stoppedMirrors(sources []nodestatus.SourceStatus) (stopped []findings.Mirro
 	return stopped
 }
 
-// freeSpace counts the space that compaction will free as free.
-func (o *Observer) freeSpace(s *nodestatus.Status) (space findings.Space) {
+// FreeSpace counts the space that compaction will free as free. Only the loop may call it.
+func (o *Observer) FreeSpace(s *nodestatus.Status) (space findings.Space) {
 	if state := o.member.Machine(); s.Shortage == "" {
 		space.FreeDisk = s.RoomBytes + max(state.Excess(), 0) + max(state.Surplus(), 0)
 	}

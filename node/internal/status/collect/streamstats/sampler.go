@@ -46,10 +46,10 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 	for _, size := range sizes {
 		sample.Ledgers, removed = append(sample.Ledgers, size.ledger...), append(removed, size.removed...)
 		sample.Sites = append(sample.Sites, size.sites...)
+		sample.Space.Streams += size.bytes
 		if math.IsInf(size.headroom, 1) {
 			sample.Space.Unlimited += size.bytes
 		} else {
-			sample.Space.Limited += size.bytes
 			sample.Space.Headroom += size.headroom
 		}
 	}

@@ -48,7 +48,7 @@ func TestACopyWithAFilterMissesOnlyItsOwnMessagesInAnOutage(t *testing.T) {
 		}
 	}
 	expect("others", 4, "pending 0, missed 0")
-	if space := sample.Space; space.Unlimited == 0 || space.Headroom != 1.5*float64(space.Limited) {
+	if space := sample.Space; space.Unlimited == 0 || space.Headroom != 1.5*float64(space.Streams-space.Unlimited) {
 		t.Errorf("with 4 of 10 messages: %+v", space)
 	}
 	s.apply(func(b *machine.Batch) { b.DeleteConsumer(ring.Consumer("hub").Incarnation()) })
