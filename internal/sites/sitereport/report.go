@@ -146,8 +146,8 @@ func Encode(r Report) []byte {
 	r.bound()
 	var payload bytes.Buffer
 	encoder := json.NewEncoder(&payload)
-	encoder.SetEscapeHTML(false)                       // so that no character grows to more than two bytes
-	_ = encoder.Encode(&r)                             // strings and integers cannot fail
+	encoder.SetEscapeHTML(false)                                                 // so that no character grows to more than two bytes
+	_ = encoder.Encode(&r)                                                       // strings and integers cannot fail
 	if payload.Len() > MaxBytes && (r.Findings != nil || r.Authorities != nil) { // the rest always fits, and earlier releases read no more
 		r.Findings, r.Authorities = nil, nil
 		return Encode(r)
