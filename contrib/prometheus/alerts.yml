@@ -38,7 +38,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} holds acknowledged messages that the cluster has lost"
-          description: "`holdfast status` on that node names the quarantined store, and `holdfast import` recovers its messages. See docs/operate/backup.md#recover-messages-from-quarantine."
+          description: "`holdfast status` on that node names the quarantined store, and `holdfast import` recovers its messages. See docs/operate/restore.md#recover-messages-from-quarantine."
 
       - alert: HoldfastMessagesDestroyed
         expr: max by (job) (holdfast_destroyed_messages) > 0

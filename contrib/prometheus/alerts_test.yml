@@ -76,7 +76,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast, instance: n1}
             exp_annotations:
               summary: "n1 holds acknowledged messages that the cluster has lost"
-              description: "`holdfast status` on that node names the quarantined store, and `holdfast import` recovers its messages. See docs/operate/backup.md#recover-messages-from-quarantine."
+              description: "`holdfast status` on that node names the quarantined store, and `holdfast import` recovers its messages. See docs/operate/restore.md#recover-messages-from-quarantine."
 
   - name: HoldfastDiskFull
     interval: 1m

@@ -89,13 +89,13 @@ func (n *node) awaitArchived(t *testing.T) {
 	n.awaitBucket(t, "the archive lacks entries", func(s bucketStatus) bool { return s.Index >= applied && s.Error == "" })
 }
 
-// The site's keys have only s3:PutObject at first, and then the policy of docs/operate/backup.md.
+// The site's keys have only s3:PutObject at first, and then the policy of docs/operate/archive.md.
 func TestASiteReturnsFromItsBucket(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	server, dir := s3server.MinIO(t), t.TempDir()
-	_, policy, _ := strings.Cut(textOf(t, "../../docs/operate/backup.md"), "```json\n")
+	_, policy, _ := strings.Cut(textOf(t, "../../docs/operate/archive.md"), "```json\n")
 	policy, _, _ = strings.Cut(policy, "```")
 	wantWords(t, policy, "s3:PutObject") // an empty policy would give all rights
 	//lint:ignore SA1019 sites have such keys

@@ -14,14 +14,15 @@ import (
 	"holdfast/test/tier"
 )
 
-// The commands are those of docs/operate/backup.md.
+// The commands are those of docs/operate/restore.md.
 func TestAPurgeIsUndoneAsTheManualSays(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/operate/backup.md")
+	page, err := os.ReadFile("../../docs/operate/restore.md")
 	must(t, err)
-	recipe := guide{t: t, text: string(page)}.block("import --purged")
+	manual := guide{t: t, text: string(page)}
+	recipe := manual.block("inspect --store undo") + manual.block("import --purged")
 	cluster := newCluster(t, 3).configureAll(t, "", archiveTable)
 	follower := cluster.others(cluster.startFormed(t))[0]
 	follower.wantStatusText(t, "archive (dir): up to ", true)
@@ -55,7 +56,8 @@ func TestAPurgeIsUndoneAsTheManualSays(t *testing.T) {
 		t.Helper()
 		eventually(t, readyLimit, "the archive lags", func() error { return follower.hasArchivedUpTo(moment) })
 		script := strings.NewReplacer("sudo holdfast", program, "sudo ", "", "/var/lib/holdfast-archive", follower.path("archive"), "ORDERS", s.CachedInfo().Config.Name,
-			"2027-01-05T14:03:00Z", moment.Format(time.RFC3339Nano), "/etc/holdfast/holdfast.toml", follower.path("holdfast.toml")).Replace(recipe)
+			"2027-01-05T14:03:00Z", moment.Format(time.RFC3339Nano),
+			"tls://admin:PASSWORD@10.0.0.1:4222 --tlsca /etc/holdfast/ca.pem", "nats://"+follower.clientAddress()).Replace(recipe)
 		command := exec.Command("sh", "-ec", script)
 		command.Dir = t.TempDir()
 		out, _ := command.CombinedOutput()
