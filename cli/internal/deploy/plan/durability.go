@@ -42,6 +42,13 @@ func (c *Change) MovesStore() bool {
 	return c.configured() && c.Machine.Config != nil && c.Machine.Config.Store != c.Member.Config.Store
 }
 
+// MovesArchive reports whether a member on a RAM disk gets an empty archive.dir. Once that has a base, it has the
+// newest data that survives a boot. So a boot does not take such a change back.
+func (c *Change) MovesArchive() bool {
+	dir := c.Member.Config.ArchiveDir
+	return c.configured() && c.inRAM() && dir != "" && dir != c.Machine.Config.archivePlace(ownArchive) && !c.Machine.Storage.Archived
+}
+
 // checkMove refuses a move after which a boot could put an older or an empty store into service, or cut the node off.
 func (p *Plan) checkMove(c *Change) error {
 	switch {

@@ -6,7 +6,7 @@
 #
 #   pending ──> confirmed
 #      ├──────> back ──> undone
-#      └──────────┴────> kept     the store has moved, or the old files can no longer open it
+#      └──────────┴────> kept     the data has moved, or the old files can no longer open the store
 #
 # Every function may be cut off at any line, and then be run again.
 set -eu
@@ -68,16 +68,20 @@ switch_to() {
 }
 
 # has_moved: whether the node may have used the new directory of its store. The old store is then outdated, and must not
-# return. After a boot an empty directory shows nothing, because it may be a RAM disk, or not be mounted yet.
+# return. After a boot an empty directory shows nothing, because it may be a RAM disk, or not be mounted yet. The new
+# archive of a RAM disk then counts as its store.
 has_moved() {
+	if [ -e $home/archive ] && [ ! -e $run/started ]; then
+		if find "$(cat $home/archive)/" -maxdepth 3 \( -name 'base-*' -o -name 'start-*' \) 2>/dev/null | grep -q .; then return 0; fi
+	fi
 	[ -e $home/store ] || return 1
 	if [ -e $home/moving ] && [ ! -e $run/started ]; then return 0; fi
 	ls -A "$(cat $home/store)" 2>/dev/null | grep -qvx -e lost+found -e jwt
 }
 
-# arm TRIAL SECONDS TURN MONITOR STORE PATH...: keeps the old versions of the paths. The machine goes back to them after
-# SECONDS without a deployment, and restarts its node TURN seconds later. A pending trial keeps its old versions.
-# STORE is the new directory of the store, or empty.
+# arm TRIAL SECONDS TURN MONITOR STORE ARCHIVE MOUNTS PATH...: keeps the old versions of the paths. The machine goes
+# back to them after SECONDS without a deployment, and restarts its node TURN seconds later. A pending trial keeps its
+# old versions. STORE and ARCHIVE are the new directories for has_moved, or empty. MOUNTS are the units of the archive.
 arm() {
 	lock
 	trial=$1
@@ -91,11 +95,10 @@ arm() {
 		rm -f $home/state.*
 		echo "$1" >$run/monitor
 	fi
-	if [ -n "$2" ]; then
-		printf %s "$2" >$home/next
-		put $home/store
-	fi
-	shift 2
+	remember store "$2"
+	remember archive "$3"
+	mounts=$4
+	shift 4
 	[ -e $run/started ] || property ExecMainStartTimestampMonotonic >$run/started
 
 	touch $home/paths
@@ -114,6 +117,7 @@ arm() {
 		Description=Holdfast: take back a deployment that is not confirmed
 		ConditionPathExists=$home/rollback.sh
 		Before=holdfast.service
+		After=$mounts
 		[Service]
 		ExecStartPre=/bin/sh $home/rollback.sh boot
 		ExecStart=/bin/sh $home/rollback.sh watch
@@ -131,6 +135,11 @@ arm() {
 	systemctl restart $unit
 }
 
+remember() {
+	[ -n "$2" ] || return 0
+	printf %s "$2" >$home/next
+	put $home/$1
+}
 put() {
 	sync $home/next
 	mv -f $home/next "$1"
@@ -224,7 +233,7 @@ settle() {
 
 clean() {
 	each $home/paths forget
-	rm -f $home/paths $home/store $home/moving
+	rm -f $home/paths $home/store $home/archive $home/moving
 }
 end() {
 	clean

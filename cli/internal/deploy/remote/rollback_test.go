@@ -50,8 +50,8 @@ var (
 // disk is a directory in which rollback.sh runs as on a machine. TestInstall in systemd has real machines.
 type disk struct {
 	*testing.T
-	root     string
-	newStore string // "" unless the change moves the store
+	root                 string
+	newStore, newArchive string // "" unless the change moves them
 }
 
 func newDisk(t *testing.T, commandsUntilCut int) *disk {
@@ -98,7 +98,7 @@ func (d *disk) call(arguments ...string) bool {
 
 // try arms the way back with a timeout of 2 s and a turn of 5 s, and installs the new files.
 func (d *disk) try() bool {
-	arguments := []string{"arm", "id", "2", "5", "monitor", d.newStore}
+	arguments := []string{"arm", "id", "2", "5", "monitor", d.newStore, d.newArchive, "srv.mount"}
 	for _, name := range []string{".deployed", "changed", "added", "it's removed"} {
 		arguments = append(arguments, filepath.Join(d.root, "etc/holdfast", name))
 	}
@@ -161,21 +161,25 @@ func TestNoWayBackLeadsToAnOlderStore(t *testing.T) {
 	tier.Program(t, "flock")
 	use := func(d *disk) { d.write("new store/current", "") }
 	start := func(d *disk) { d.write("etc/holdfast/.rollback/moving", "") } // as note_start of machine.sh
+	archive := func(d *disk) { d.write("new archive/base-1", "") }
 	takeBack := func(d *disk) { d.call("take_back") }
 	settle := func(d *disk) { d.call("settle") }
 	for name, c := range map[string]struct {
 		events []func(*disk)
 		want   map[string]string
 	}{
-		"a boot before the restart":    {[]func(*disk){(*disk).boot}, oldFiles},
-		"a boot empties the new store": {[]func(*disk){start, (*disk).boot}, newFiles},
-		"a boot after a crash":         {[]func(*disk){use, (*disk).boot}, newFiles},
-		"a failed start":               {[]func(*disk){start, takeBack, (*disk).boot}, oldFiles},
-		"a failure elsewhere":          {[]func(*disk){start, use, takeBack, (*disk).boot}, newFiles},
-		"a start during the way back":  {[]func(*disk){start, takeBack, use, settle}, newFiles},
+		"a boot before the restart":        {[]func(*disk){(*disk).boot}, oldFiles},
+		"a boot empties the new store":     {[]func(*disk){start, (*disk).boot}, newFiles},
+		"a boot after a crash":             {[]func(*disk){use, (*disk).boot}, newFiles},
+		"a boot after the archive's write": {[]func(*disk){archive, (*disk).boot}, newFiles},
+		"a failure after that write":       {[]func(*disk){archive, takeBack, settle, (*disk).boot}, oldFiles},
+		"a failed start":                   {[]func(*disk){start, takeBack, (*disk).boot}, oldFiles},
+		"a failure elsewhere":              {[]func(*disk){start, use, takeBack, (*disk).boot}, newFiles},
+		"a start during the way back":      {[]func(*disk){start, takeBack, use, settle}, newFiles},
 	} {
 		d := newDisk(t, -1)
-		d.newStore = d.root + "/new store"
+		d.newStore, d.newArchive = d.root+"/new store", d.root+"/new archive"
+		d.must(os.MkdirAll(d.newArchive+"/a foreign directory", 0o700))
 		d.must(os.MkdirAll(d.newStore+"/lost+found", 0o700))
 		d.try()
 		for _, event := range c.events {

@@ -25,7 +25,7 @@ const reconnectPause = time.Second
 var errOver = errors.New("it has rebooted or taken the change back, or another deployment has been there")
 
 // ErrKept means that a machine has not taken a change back.
-var ErrKept = errors.New("it keeps the new files, because its store has moved, or because the old files can no longer open it")
+var ErrKept = errors.New("it keeps the new files, because its data has moved, or because the old files can no longer open its store")
 
 // Trial has the terms on which a machine tries a change.
 type Trial struct {
@@ -52,11 +52,15 @@ func (s *Session) Arm(ctx context.Context, c *plan.Change, trial Trial) error {
 	}
 	seconds := func(d time.Duration) string { return strconv.Itoa(int((d + time.Second - 1) / time.Second)) }
 	monitor := append(c.Machine.Monitors(), c.Member.Config.Monitor)[0]
-	newStore := ""
+	var newStore, newArchive string
 	if c.MovesStore() {
 		newStore = c.Member.Config.Store
 	}
-	arguments := []string{oldWayBack + rollbackScript, name, seconds(trial.Timeout), seconds(trial.Turn), monitor, newStore, recordFile}
+	if c.MovesArchive() {
+		newArchive = c.Member.Config.ArchiveDir
+	}
+	mounts := strings.Join(plan.MountUnits(c.Member.Config.ArchiveDir), " ")
+	arguments := []string{oldWayBack + rollbackScript, name, seconds(trial.Timeout), seconds(trial.Turn), monitor, newStore, newArchive, mounts, recordFile}
 	_, err := s.withUploads(ctx, c, s.change, "arm", slices.Concat(arguments, c.Write, c.Remove)...)
 	return err
 }
