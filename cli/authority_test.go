@@ -52,7 +52,7 @@ func TestTheAuthorityIsReplacedAsTheManualSays(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	next := hub.follow("holdfast authority")
+	next := hub.follow("certificates.md", "holdfast authority")
 	awaitText(t, listed, "1 healthy")
 	next(2)
 	both := hub.visitor("app", "app")

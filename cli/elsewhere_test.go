@@ -21,7 +21,7 @@ func TestFilesOfTheMachinesBreakNoCommandOnTheWorkstation(t *testing.T) {
 	t.Setenv("CREDENTIALS_DIRECTORY", "")
 	const credentials = "/run/credentials/absent.service/"
 	ownTLS := `tls = { cert = "nats.pem", key = "nats.key" }`
-	_, manual, _ := strings.Cut(contentOf("../docs/develop/applications.md"), "```\nmqtt {")
+	_, manual, _ := strings.Cut(contentOf("../docs/develop/mqtt.md"), "```\nmqtt {")
 	manual, _, _ = strings.Cut(manual, "```")
 	for name, c := range map[string]struct {
 		edit      func(s *secureSite, natsFile string)

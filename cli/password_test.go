@@ -143,13 +143,14 @@ func (p ports) refuse(when string, v visitor, reasons ...string) {
 	}
 }
 
-// follow returns a function that runs the next commands of a recipe in the page on security. It prepares and reloads
+// follow returns a function that runs the next commands of a recipe in a page. It prepares and reloads
 // in place of deploy, and returns the output.
-func (s *secureSite) follow(recipe string) (next func(commands int) string) {
+func (s *secureSite) follow(page, recipe string) (next func(commands int) string) {
 	var lines []string
-	for _, block := range recipes("security.md", "sh") {
+	for _, block := range recipes(page, "sh") {
+		block = strings.TrimSpace(block)
 		if strings.HasPrefix(block, recipe) {
-			lines = strings.Split(strings.TrimSpace(block), "\n")
+			lines = append(lines, strings.Split(block, "\n")...)
 		}
 	}
 	return func(commands int) (printed string) {
@@ -187,7 +188,7 @@ func TestAPasswordChangesAsTheManualSays(t *testing.T) {
 	old := p.visitor("billing", "billing")
 	for _, login := range []string{"billing.2", "billing.3"} {
 		oldConn, oldDevice := sure(p.dialNATS(old)), sure(p.dialMQTT(old))
-		next := p.follow("holdfast user password")
+		next := p.follow("users.md", "holdfast user password")
 		printed := next(2)
 		fresh := p.visitor("billing", login)
 		equal(t, "the login and the password are printed", strings.Contains(printed, login+"\n") && strings.Contains(printed, fresh.password), true)

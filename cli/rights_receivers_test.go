@@ -206,7 +206,7 @@ func testRelayedSubjects(t *testing.T, s *secureSite) {
 	equal(t, "the messages of the stream", admin.count("COPY"), before)
 }
 
-// testEndingSchedules sends what the two commands in security.md send.
+// testEndingSchedules sends what the two commands in users.md send.
 func testEndingSchedules(t *testing.T, s *secureSite) {
 	ctx, admin := t.Context(), s.connect("admin")
 	header := nats.Header{"Nats-Schedule": {"@every 1s"}, "Nats-Schedule-Target": {"orders.north.tick"}}

@@ -145,6 +145,6 @@ func printUser(out io.Writer, u *config.User, password string, files []string) {
 		fmt.Fprintln(out, "inbox prefix:", u.InboxPrefix(), "(set it in each client of this user)")
 	}
 	if !u.Admin && len(slices.Concat(u.Publish, u.Subscribe, u.Consume, u.Read, u.ReadBuckets, u.WriteBuckets)) == 0 {
-		fmt.Fprintln(out, "note: the user may do nothing yet; add its rights to its table, as docs/operate/security.md describes")
+		fmt.Fprintln(out, "note: the user may do nothing yet; add its rights to its table, as docs/operate/users.md describes")
 	}
 }

@@ -20,6 +20,7 @@ var (
 	goFileCitation = regexp.MustCompile("`([\\w./-]+\\.go)`")
 	// pageCitation matches a page of the manual by its path from the root, with or without a heading.
 	pageCitation = regexp.MustCompile(`docs/[\w/-]+\.md(?:#[\w-]+)?`)
+	internalPage = regexp.MustCompile(`internals/[\w.-]*`)
 	// linkTarget matches [text](target) and the definition [label]: target.
 	linkTarget     = regexp.MustCompile(`(?m)(?:\]\(|^\[[^\]]+\]: +)([^\s)]+)`)
 	fencedCode     = regexp.MustCompile("(?ms)^ *```.*?^ *```")
@@ -125,6 +126,27 @@ func TestDocsCiteOnlyWhatExists(t *testing.T) {
 	for _, target := range pageCitation.FindAllString(string(rules), -1) {
 		if !index.resolves("README.md", target) {
 			t.Errorf("alerts.yml: broken link %s", target)
+		}
+	}
+}
+
+// TestUsersNeedNoInternals checks that no page for users links into docs/internals. The index lists those pages for
+// contributors, and the page on performance names the one that says how to repeat its measurements from the source.
+func TestUsersNeedNoInternals(t *testing.T) {
+	pages, err := fs.Glob(os.DirFS("../.."), "docs/*/*.md")
+	if err != nil || len(pages) == 0 {
+		t.Fatalf("found no pages: %v", err)
+	}
+	for _, page := range append(pages, "README.md", "SECURITY.md", "config.example.toml") {
+		text, err := os.ReadFile("../../" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, target := range internalPage.FindAllString(string(text), -1) {
+			isMethod := page == "docs/reference/performance.md" && target == "internals/benchmarks.md"
+			if !isMethod && path.Dir(page) != "docs/internals" {
+				t.Errorf("%s sends users to %s; move what they need into their pages", page, target)
+			}
 		}
 	}
 }

@@ -1,7 +1,10 @@
 package clients
 
 import (
+	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -31,6 +34,36 @@ func TestMosquittoPublishesAsTheManualSays(t *testing.T) {
 		publish(t, l).succeeds()
 		wantMessages(t, stream, "orders.new eggs")
 	})
+}
+
+func TestMosquittoBridgesAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	broker := tier.Program(t, "mosquitto", root+".tools/mosquitto/usr/sbin/mosquitto")
+	publisher := tier.Program(t, "mosquitto_pub")
+	s := secureSite()
+	stream := s.createOrders(t)
+	device, listener := s.login(t, "device"), servers.Address(t)
+	host, port, _ := net.SplitHostPort(listener)
+	bridge := strings.NewReplacer("10.0.0.1:8883", address(s.Members[0], mqttPort), "/etc/mosquitto/ca.pem", device.authority,
+		"PASSWORD", device.password).Replace(sample(t, "connection holdfast"))
+	// Without the first line, a broker that root starts changes to an account that may not read the site's files.
+	settings := fmt.Sprintf("user root\nlistener %s %s\nallow_anonymous true\nlog_type all\n%s", port, host, bridge)
+	file := filepath.Join(t.TempDir(), "mosquitto.conf")
+	must(t, os.WriteFile(file, []byte(settings), 0o600))
+
+	running := start(t, nil, broker, "-c", file)
+	awaitLog := func(text string) {
+		running.await(text, func() error {
+			if !strings.Contains(running.output.String(), text) {
+				return fmt.Errorf("the broker's log is\n%s", &running.output)
+			}
+			return nil
+		})
+	}
+	awaitLog("Received CONNACK")
+	start(t, nil, publisher, "-h", host, "-p", port, "-q", "1", "-t", "orders/new", "-m", "eggs").succeeds()
+	awaitLog("Received PUBACK")
+	wantMessages(t, stream, "orders.new eggs")
 }
 
 func TestMosquittoFailsIfTheStreamRefuses(t *testing.T) {

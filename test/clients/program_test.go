@@ -113,11 +113,11 @@ func codeBlocks(owner servers.Owner, page, text string) (found []string) {
 	return found
 }
 
-// sample returns the code block of the page for applications that has a text.
+// sample returns the code block of the pages for applications and MQTT that has a text.
 func sample(owner servers.Owner, text string) string {
-	found := codeBlocks(owner, "applications.md", text)
+	found := append(codeBlocks(owner, "applications.md", text), codeBlocks(owner, "mqtt.md", text)...)
 	if len(found) != 1 {
-		owner.Fatalf("applications.md has %d code blocks with %q, want 1", len(found), text)
+		owner.Fatalf("applications.md and mqtt.md have %d code blocks with %q, want 1", len(found), text)
 	}
 	return found[0]
 }

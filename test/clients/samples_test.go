@@ -157,7 +157,7 @@ func TestRustlsAcceptsTheCertificates(t *testing.T) {
 	})
 }
 
-// Neither Debian nor conda-forge has nats.py. So this is the one test that is skipped even where tools are required.
+// Neither Debian nor conda-forge has nats.py. So this test is skipped even where tools are required.
 func TestThePythonSampleWorks(t *testing.T) {
 	tier.Long(t)
 	err := exec.Command("python3", "-c", "import nats").Run()

@@ -110,7 +110,7 @@ type streamBackup struct {
 func newGuide(t *testing.T, n, old *node) guide {
 	page, err := os.ReadFile("../../docs/operate/moving.md")
 	check(t, "the page", err, nil)
-	cornerCases, err := os.ReadFile("../../docs/internals/corner-cases.md")
+	cornerCases, err := os.ReadFile("../../docs/reference/corner-cases.md")
 	check(t, "the corner cases", err, nil)
 	g := guide{t: t, directory: t.TempDir(), text: strings.NewReplacer(
 		"10.0.0.1:4222", old.clientAddress(), "10.0.0.1:8222", old.monitorAddress(), "/var/lib/nats", n.path("old"),

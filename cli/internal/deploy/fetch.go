@@ -354,7 +354,7 @@ func (f *fetcher) completeLost() error {
 	}
 	if lost := s.DescribeLost(); lost != "" {
 		fmt.Fprintf(f.out, "All clients keep working. No machine has these files; restore those of which you have a copy:\n%s"+
-			"docs/operate/security.md has the steps for the authority and the passwords.\n", lost)
+			"docs/operate/certificates.md has the steps for the authority, and users.md those for the passwords.\n", lost)
 	}
 	if !s.Secure {
 		return nil
