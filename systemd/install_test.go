@@ -116,8 +116,8 @@ var documented = map[string]map[string]string{
 		"set-up":     "## Set up the site.*?```sh\n(.*?)```",
 		"add-stream": "## Add a stream.*?```sh\n(.*?)```",
 	},
-	"operations.md": {"rebuild": "### Share or rebuild the directory.*?```sh\n(.*?)```"},
-	"remote.md":     {"login": "```sh\n(?:[^`]*\n)?(ssh [^`]*)```"},
+	"deploy.md": {"rebuild": "## Share or rebuild the directory.*?```sh\n(.*?)```"},
+	"remote.md": {"login": "```sh\n(?:[^`]*\n)?(ssh [^`]*)```"},
 	"by-hand.md": {
 		"install-archive": "\\| archive \\| `(.*?)`",
 		"install-deb":     "\\| `.deb` \\| `(.*?)`",

@@ -26,12 +26,12 @@ name = "billing"
 ack_wait = "1h"
 `
 
-// The files and the command are those of docs/operate/operations.md.
+// The files and the command are those of docs/operate/cluster.md.
 func TestStreamsMoveIntoAnAccountAsTheManualSays(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/operate/operations.md")
+	page, err := os.ReadFile("../../docs/operate/cluster.md")
 	check(t, "the page", err, nil)
 	manual := guide{t: t, text: string(page)}
 	command := strings.TrimPrefix(strings.TrimSpace(manual.block("holdfast move")), "sudo ")

@@ -99,7 +99,7 @@ func Ignore(dir string, secrets ...string) error {
 	if len(text) > 0 {
 		text = append(text, '\n')
 	}
-	text = fmt.Appendf(text, "# Holdfast's keys and passwords. docs/operate/operations.md says how to share them.\n%s\n", strings.Join(lines, "\n"))
+	text = fmt.Appendf(text, "# Holdfast's keys and passwords. docs/operate/deploy.md says how to share them.\n%s\n", strings.Join(lines, "\n"))
 	return file{path: path, content: text, mode: public}.write()
 }
 
