@@ -119,7 +119,7 @@ var documented = map[string]map[string]string{
 	"deploy.md": {"rebuild": "## Share or rebuild the directory.*?```sh\n(.*?)```"},
 	"remote.md": {"login": "```sh\n(?:[^`]*\n)?(ssh [^`]*)```"},
 	"by-hand.md": {
-		"install-archive": "\\| archive \\| `(.*?)`",
+		"install-archive": "\\| `.tar.gz` \\| `(.*?)`",
 		"install-deb":     "\\| `.deb` \\| `(.*?)`",
 		"remove-deb":      "\\| `.deb` \\| `.*?` \\| `(.*?)`",
 		"install-rpm":     "\\| `.rpm` \\| `(.*?)`",
