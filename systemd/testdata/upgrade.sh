@@ -96,7 +96,7 @@ on $first grep /var/moved /etc/holdfast/holdfast.toml
 for member in $members; do await on $member test ! -e /etc/systemd/system/holdfast-rollback.service; done
 
 # The machines become a site on RAM disks, which hide no store.
-each 'systemctl stop holdfast && rm -r /etc/holdfast'
+each 'systemctl stop holdfast && rm -rf /etc/holdfast /etc/systemd/system/holdfast.service.d'
 mkdir ~/ram && cd ~/ram
 holdfast init --cluster plain --ram-disk 64MB --archive '/var/my archive' n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
 for member in $members; do printf '[[stream]]\nname = "ORDERS"\nsubjects = ["orders.>"]\n' >>$member/holdfast.toml; done
