@@ -167,8 +167,7 @@ func TestSiteReturnsOnTheStoreThatItRanOn(t *testing.T) {
 	}
 	for _, n := range site.nodes {
 		eventually(t, readyLimit, "the backlog is in no base", func() error {
-			sensor.mustPublish("s", "wakes the writer")
-			bases, _ := filepath.Glob(n.path("archive/*/*/base-*"))
+			bases, _ := filepath.Glob(n.path("archive/*/*/start-*"))
 			if len(bases) == 0 {
 				return errors.New("none")
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/node/internal/recovery/backup"
@@ -107,7 +108,11 @@ func (t *task) addBase(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.commitBase(ctx, m, end, replaced)
+	err = t.commitBase(ctx, m, end, replaced)
+	if err != nil && !t.covered {
+		t.bases.pause = min(t.bases.pause, shortPause)
+	}
+	return err
 }
 
 // upload stores the files of a base. It runs beside the segments.
@@ -163,6 +168,14 @@ func (t *task) commitBase(ctx context.Context, m backup.Manifest, end point, rep
 	g := t.current()
 	if g.lineage != t.lineage {
 		return nil
+	}
+	// Later probes look only for this manifest, so it must not hide that the directory was replaced meanwhile.
+	t.probe(ctx)
+	if t.inDoubt.Load() {
+		return nil
+	}
+	if !t.opt.Shared && slices.ContainsFunc(m.Files(), func(name string) bool { return !t.finds(ctx, name) }) {
+		return errors.New("a file of the new base has gone while it was written")
 	}
 	if t.covered && t.cursor.End.Index < end.Index {
 		g.last = max(g.last, end.Index)

@@ -138,3 +138,36 @@ func TestCheckOffersNoTimeOfAnotherCluster(t *testing.T) {
 		t.Errorf("the check of the chain gives %v", err)
 	}
 }
+
+// The manifest of that base must not hide the loss from the probes.
+func TestArchiveThatIsEmptiedDuringABaseIsWrittenAgain(t *testing.T) {
+	for _, isFirst := range []bool{false, true} {
+		c := newWorld(t, 1).found("site", tempDir(t), nil)
+		if !isFirst {
+			c.publish(100)
+			c.settle()
+		}
+		for range 10 {
+			c.publish(5000)
+		}
+		c.pass(longPause)
+		files := 0
+		c.bucket.before = func(request, name string) error {
+			if request == "put" && strings.Contains(name, "/data/") {
+				files++
+			}
+			if request == "put" && files == 2 && strings.Contains(name, "/data/") {
+				c.bucket.mu.Lock()
+				defer c.bucket.mu.Unlock()
+				clear(c.bucket.objects)
+			}
+			return nil
+		}
+		c.settle()
+		c.settle()
+		if files < 2 {
+			t.Fatal("no base was written")
+		}
+		c.wantRestored(Goal{})
+	}
+}
