@@ -2,6 +2,7 @@ package objects
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -24,6 +25,10 @@ const (
 	// abandonedAfter is the age at which such a file is taken to have no writer.
 	abandonedAfter = time.Hour
 )
+
+// ownPrefix begins the names of this process's unfinished files. Their dates cannot tell that they are abandoned, because
+// the clock may be set during a write, and a NAS has a clock of its own.
+var ownPrefix = unfinishedPrefix + rand.Text()[:8] + "-"
 
 // Dir is a Store with a file for each object. Put creates the directory if needed.
 type Dir struct {
@@ -66,7 +71,7 @@ func (d Dir) Put(ctx context.Context, name string, content io.Reader, size int64
 	if err := d.checkSpace(size); err != nil {
 		return err
 	}
-	temporary, err := os.CreateTemp(filepath.Dir(file), unfinishedPrefix)
+	temporary, err := os.CreateTemp(filepath.Dir(file), ownPrefix)
 	if err != nil {
 		return err
 	}
@@ -143,7 +148,7 @@ func (d Dir) List(ctx context.Context, prefix string) (listed []Object, err erro
 			return err
 		case !strings.HasPrefix(entry.Name(), unfinishedPrefix):
 			listed = append(listed, Object{name, info.Size()})
-		case time.Since(info.ModTime()) > abandonedAfter:
+		case !strings.HasPrefix(entry.Name(), ownPrefix) && time.Since(info.ModTime()) > abandonedAfter:
 			os.Remove(filepath.Join(d.Path, name)) // a reader may lack the right
 		}
 		return ctx.Err()

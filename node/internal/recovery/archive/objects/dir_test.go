@@ -56,3 +56,19 @@ func TestDirStoresAWholeObjectOrNothing(t *testing.T) {
 		t.Errorf("the emptied directory stays: %v", err)
 	}
 }
+
+func TestAListingLeavesTheFileThatIsBeingWrittenWhateverItsDate(t *testing.T) {
+	d, ctx := Dir{Path: t.TempDir()}, t.Context()
+	content, writer := io.Pipe()
+	done := make(chan error)
+	go func() { done <- d.Put(ctx, "one", content, 1) }()
+	_, err := writer.Write(nil) // it returns once Put has its file, and reads
+	must(t, err)
+	files, err := filepath.Glob(filepath.Join(d.Path, unfinishedPrefix+"*"))
+	must(t, err)
+	must(t, os.Chtimes(files[0], time.Time{}, time.Now().Add(-2*abandonedAfter)))
+	_, err = d.List(ctx, "")
+	must(t, err)
+	_, err = writer.Write([]byte("1"))
+	must(t, errors.Join(err, writer.Close(), <-done))
+}
