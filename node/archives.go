@@ -161,7 +161,7 @@ func (n *Node) followArchives() {
 	p := archive.Position{
 		Store: n.member.Store(), Applied: state.Applied(), LiveBytes: state.LiveBytes(),
 		Open: raft.Open && raft.Leader.Name != "", Leads: raft.Role == replication.Leader,
-		Date: n.member.LogTime() + offset, DateOffset: offset, Secret: n.archives.secret,
+		Date: n.member.LogTime() + offset, DateOffset: offset, Present: n.member.PresentDate(offset), Secret: n.archives.secret,
 	}
 	p.AppliedBytes, p.SpareBytes, p.Short = n.member.LogGrowth()
 	for _, w := range n.archives.all {

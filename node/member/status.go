@@ -36,6 +36,10 @@ func (m *Member) Machine() *machine.Machine { return m.session.machine }
 // LogTime returns the time of the log's clock, in nanoseconds since 1970.
 func (m *Member) LogTime() int64 { return m.clock.Now() }
 
+// PresentDate returns the date by most members' clocks, or that of the log if it is later. Offset is the log's date
+// correction. Both are in nanoseconds.
+func (m *Member) PresentDate(offset int64) int64 { return m.clock.Present(offset) }
+
 // Store returns the current store. The caller must only read it.
 func (m *Member) Store() *wal.Store { return m.session.store }
 

@@ -161,6 +161,24 @@ func TestFullDiskKeepsItsStateIfNoBaseWouldFit(t *testing.T) {
 }
 
 // A power failure takes entries that only the bucket has. After keep they go, unless the old cluster may still run.
+func TestLeaderWhoseClockIsAheadDoesNotHideItsChain(t *testing.T) {
+	w, path := newWorld(t, 1), tempDir(t)
+	old := w.found("site", path, nil)
+	old.publish(100)
+	old.settle()
+	survivor, survivorLog := filepath.Join(tempDir(t), "store"), slices.Clone(old.log)
+	must(t, os.CopyFS(survivor, os.DirFS(path)))
+	old.publish(100)
+	old.settle()
+	w.pass(time.Hour)
+	w.leaderError = 365 * day
+	c := w.found("site", survivor, survivorLog)
+	c.settle()
+	c.publish(100)
+	c.settle()
+	c.wantRestored(Goal{Time: c.now()})
+}
+
 func TestChainThatWasAheadAtABlackoutIsPruned(t *testing.T) {
 	for _, absent := range []string{"", "n3"} {
 		w, path := newWorld(t, 1), tempDir(t)

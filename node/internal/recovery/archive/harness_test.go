@@ -147,6 +147,8 @@ type world struct {
 	t      testing.TB
 	random *rand.Rand
 	date   atomic.Int64 // the log's time
+	// leaderError is how far the wall clock of the writers' machines is ahead of the cluster's.
+	leaderError time.Duration
 	// smallDisk makes every restore leave out the dead entries.
 	smallDisk bool
 	bucket    *bucket
@@ -373,7 +375,7 @@ func (c *cluster) refound() {
 func (c *cluster) newWriter() *Writer {
 	opt := c.opt
 	opt.Cluster, opt.Source = c.name, c.snapshot
-	w := newWriter(opt, c.now)
+	w := newWriter(opt, func() time.Time { return c.now().Add(c.leaderError) })
 	w.task.limits = c.limits
 	return w
 }
@@ -463,7 +465,7 @@ func (c *cluster) follow(m *member) {
 	}
 	m.applied = c.store.Last()
 	p := Position{Store: c.store, Applied: m.applied, Open: true, Leads: m.leads, Date: c.date.Load() + c.offset, DateOffset: c.offset,
-		AppliedBytes: c.bytes, SpareBytes: 1 << 30, Secret: c.secret}
+		AppliedBytes: c.bytes, SpareBytes: 1 << 30, Secret: c.secret, Present: c.date.Load() + max(c.offset, 0)}
 	if c.opt.Free != nil {
 		for index := range c.stateAt(never).live {
 			p.LiveBytes += int64(len(c.log[index-1].Data))

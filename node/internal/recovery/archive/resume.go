@@ -104,7 +104,7 @@ func (t *task) resumeIfNeeded(ctx context.Context, g goal) (err error) {
 // chain's end. So a new, restored or rolled-back cluster begins a chain of its own.
 func (t *task) resume(ctx context.Context, g goal) error {
 	origin, _ := g.Store.Mark(1)
-	fresh := chainName{history: historyName(t.opt.Cluster, origin.Lineage), number: 1, begin: max(g.began, g.Date, dateOf(g.at)),
+	fresh := chainName{history: historyName(t.opt.Cluster, origin.Lineage), number: 1, begin: max(g.began, g.Present),
 		id: randomID(), lineage: g.lineage, keys: keysName(t.target.recipients), parentID: none, after: never}
 	t.lineage, t.covered, t.garbage, t.bases.pause, t.bases.newest = protocol.Lineage{}, false, nil, 0, ""
 	t.endRun()

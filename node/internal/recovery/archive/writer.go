@@ -56,6 +56,9 @@ type Position struct {
 	Open, Leads bool
 	// Date is the present by the log's clock, which DateOffset has been added to. Both are in nanoseconds.
 	Date, DateOffset int64
+	// Present is the date by most members' clocks, or Date if that is later. Unlike Date, it is right at once after a start.
+	// It dates a chain, so one machine's wrong clock must have no part in it.
+	Present int64
 	// AppliedBytes and SpareBytes are those of member.Member.LogGrowth. LiveBytes is the size of all messages.
 	AppliedBytes, SpareBytes, LiveBytes int64
 	// Short says that space is so short that the member keeps no log for others.
@@ -187,7 +190,7 @@ func (w *Writer) Follow(p Position) {
 		g.lineage, g.last = protocol.Lineage{}, 0
 	}
 	if g.lineage.Blank() && current && p.Open {
-		g.lineage, g.began = mark.Lineage, max(p.Date, dateOf(g.at))
+		g.lineage, g.began = mark.Lineage, p.Present
 	}
 	g.writes = !g.lineage.Blank() && (p.Leads || !w.opt.Shared)
 	if g.writes || (before.writes && !g.lineage.Blank()) {

@@ -86,6 +86,19 @@ func (c *Clock) Now() int64 {
 	return min(c.time+passed+min(max(c.gap, -passed/slew), passed/slew), max(c.time, maxClock))
 }
 
+// Present returns the median of the members' wall clocks, or the date of the log with an offset if that is later. This
+// member's own wall clock decides only if it knows neither.
+func (c *Clock) Present(offset int64) int64 {
+	median, trusted := c.median()
+	switch {
+	case c.known && trusted:
+		return max(c.Now()+offset, median)
+	case c.known:
+		return c.Now() + offset
+	}
+	return median
+}
+
 // Lead starts the clock when this member begins to serve. Floor is the newest time in the log.
 func (c *Clock) Lead(floor int64) {
 	offset := c.calendar.Offset()

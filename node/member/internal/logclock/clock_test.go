@@ -108,6 +108,15 @@ func TestClockOfTheLogIsTheMedianWhenItBegins(t *testing.T) {
 	}
 }
 
+func TestOneWrongClockDoesNotMoveThePresent(t *testing.T) {
+	m := newMachines(9000*hour, 0, 0)
+	m.report(-1)
+	near(t, "before the clock begins", m.clocks[0].Present(0), m.real, 0)
+	m.clocks[0].begin(m.real)
+	near(t, "with a date that is not corrected yet", m.clocks[0].Present(-hour), m.real, 0)
+	near(t, "with a date that is ahead", m.clocks[0].Present(hour), m.real+hour, 0)
+}
+
 // The clock goes on from leader to leader, whatever their own clocks show.
 func TestClockGoesOnUnderAnotherLeader(t *testing.T) {
 	m := newMachines(0, 9*hour, -9*hour)
