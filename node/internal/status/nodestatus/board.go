@@ -16,9 +16,12 @@ type Board struct {
 // NewBoard returns an empty board for a node that starts now.
 func NewBoard() *Board { return &Board{started: time.Now()} }
 
+// Uptime is the time since the node's start.
+func (b *Board) Uptime() time.Duration { return time.Since(b.started) }
+
 // Publish sets the uptime and the verdict in status and shows it. The caller must not change status afterwards.
 func (b *Board) Publish(status *Status) {
-	status.UptimeSeconds = time.Since(b.started).Seconds()
+	status.UptimeSeconds = b.Uptime().Seconds()
 	status.sortProblems()
 	b.status.Store(status.judged())
 }
@@ -47,7 +50,7 @@ func (b *Board) Status() *Status {
 	if s == nil {
 		return nil
 	}
-	age := time.Since(b.started) - time.Duration(s.UptimeSeconds*float64(time.Second))
+	age := b.Uptime() - time.Duration(s.UptimeSeconds*float64(time.Second))
 	if age < stallTimeout || s.Waiting == stoppingReason {
 		return s
 	}

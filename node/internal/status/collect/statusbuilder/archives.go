@@ -42,6 +42,7 @@ func watchArchives(cfg *config.Config) archiveWatch {
 		w.ownInRAM = mounts.IsInMemory(dir)
 	}
 	w.notices = newNotices(filepath.Join(dir, noticesFile))
+	w.notices.continues = cfg.ContinueWhenLost()
 	return w
 }
 
@@ -111,7 +112,7 @@ func (w archiveWatch) describe(s *nodestatus.Status, leader peerreport.Report) {
 // describeLosses keeps a site from showing as healthy that has lost writes or times, or that a blackout would empty.
 func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Founding) {
 	w, volatile := &o.archives, o.archives.isVolatile()
-	w.notices.pass(time.Duration(s.UptimeSeconds*float64(time.Second)), s.Serving)
+	w.notices.pass(o.board.Uptime(), s.Serving) // the status gets its uptime only when it is published
 	for i := range s.Members {
 		if name := s.Members[i].Name; name != s.Name {
 			report := o.reports.reportOf(name, s)
@@ -142,9 +143,8 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 			s.Archives[i].Gap = time.Unix(0, notice.Event).UTC()
 		}
 	}
-	if recent := w.notices.noteBlackouts(foundings); len(recent) > 0 {
-		nodestatus.Warn(s, health.Blackout, blackoutWarning(recent))
-	}
+	recent := w.notices.noteBlackouts(foundings)
+	nodestatus.Warn(s, health.Blackout, blackoutWarning(recent), survivorWarning(recent))
 	if w.own != nil || o.member.Store().Level() >= feature.NoticesFile {
 		w.notices.save()
 	}
@@ -200,13 +200,14 @@ func (o *Observer) placeOf(target string) string {
 	return dir
 }
 
-// noteBlackouts returns the foundings from an archive whose loss has not shown for a day, newest first. A later founding
+// noteBlackouts returns the foundings without an operator whose loss has not shown for a day, newest first. A later founding
 // does not end the warning of a loss, but a restore does.
 func (n *notices) noteBlackouts(foundings []protocol.Founding) (recent []protocol.Founding) {
 	isOver := false // an earlier loss has shown at least as long as a later one
 	for _, f := range slices.Backward(foundings) {
 		isOver = isOver || f.Voter.IsBackup()
-		if !f.FromArchive || f.Loss == (protocol.Loss{}) {
+		isFromSurvivor := n.continues && f.Loss.Held != "" && f.Loss.Absent == "" && f.Index > 1
+		if (!f.FromArchive && !isFromSurvivor) || f.Loss == (protocol.Loss{}) {
 			continue
 		}
 		subject := fmt.Sprint(blackoutPrefix, uint64(f.Attempt.ID))
@@ -222,8 +223,22 @@ func (n *notices) noteBlackouts(foundings []protocol.Founding) (recent []protoco
 	return recent
 }
 
-// blackoutWarning names the earliest loss of those that noteBlackouts returns.
+// survivorWarning names the newest founding from a surviving store of those that noteBlackouts returns, or is "".
+func survivorWarning(recent []protocol.Founding) string {
+	at := slices.IndexFunc(recent, func(f protocol.Founding) bool { return !f.FromArchive })
+	if at < 0 {
+		return ""
+	}
+	return fmt.Sprintf("a majority of the members has lost its stores, and the cluster has continued from the store of %s, which may have lacked the last writes; "+
+		"publish those again if you can; this warning ends when the cluster has served for a day", recent[at].Voter.Name)
+}
+
+// blackoutWarning names the earliest return from an archive of those that noteBlackouts returns, or is "".
 func blackoutWarning(recent []protocol.Founding) string {
+	recent = slices.DeleteFunc(slices.Clone(recent), func(f protocol.Founding) bool { return !f.FromArchive })
+	if len(recent) == 0 {
+		return ""
+	}
 	text := fmt.Sprintf("the cluster has returned from an archive after a blackout, and lacks any writes from %s until then; ",
 		time.Unix(0, recent[len(recent)-1].ArchiveDate).UTC().Format(time.RFC3339))
 	if len(recent) > 1 {

@@ -30,6 +30,8 @@ type notices struct {
 	gaps      map[string]time.Time // by target: the last one that this member's writer has reported
 	uptime    time.Duration        // of the last call of pass
 	hasServed bool
+	// continues is true if the cluster goes on by itself after a majority has lost its stores. No operator accepts that loss.
+	continues bool
 
 	path   string
 	saved  map[string]peerreport.Notice // the content of the last attempt to save

@@ -87,6 +87,22 @@ func TestWarningNamesTheEarliestLossThatHasNotShownForADay(t *testing.T) {
 	}
 }
 
+func TestALossThatNoOperatorHasAcceptedShowsForADay(t *testing.T) {
+	foundings := []protocol.Founding{{Index: 1}, {Attempt: protocol.Attempt{ID: 5}, Index: 9, Voter: protocol.Voter{Name: "n3", Store: 7}, Loss: protocol.Loss{Held: "n1,n2"}}}
+	for _, continues := range []bool{false, true} {
+		n := newNotices("")
+		n.continues = continues
+		recent := n.noteBlackouts(foundings)
+		if got := survivorWarning(recent); strings.Contains(got, "the store of n3") != continues || blackoutWarning(recent) != "" {
+			t.Errorf("the cluster continues by itself: %t, and the warnings are %q and %q", continues, got, blackoutWarning(recent))
+		}
+		n.pass(noticeTime, true)
+		if got := survivorWarning(n.noteBlackouts(foundings)); got != "" {
+			t.Errorf("after a day the warning is %q", got)
+		}
+	}
+}
+
 func TestWritesThatARestoreHasLeftNeverShow(t *testing.T) {
 	restore := protocol.Founding{Attempt: protocol.Attempt{Epoch: 3}, Voter: protocol.Voter{Name: "a backup"}}
 	n, foundings := newNotices(""), []protocol.Founding{blackout(2), restore, blackout(4), blackout(5)}
