@@ -225,7 +225,7 @@ tools: ## the programs, clients, browsers and linters that the tests need; on De
 tools-dist: tools ## also what test-dist needs: qemu-user and rpm
 	@sh .ci/tools-dist
 
-bench: ## three nodes of ours beside three of nats-server; BENCH="-only sync1 -rounds 1": a part
+bench: ## three nodes and one node, each beside nats-server; BENCH="-only sync1 -rounds 1": a part
 	$(GO) run ./test/bench $(BENCH)
 
 # A build with a profile compiles every package again, so only `make dist` and `make bench` use it.

@@ -35,7 +35,7 @@ func runArchive(ctx context.Context, o *options, size int64, program string) err
 	a := &archiving{turn: &turn{options: o, target: servers.Targets[0], program: program, disks: d, results: results}}
 	fmt.Fprintf(os.Stderr, "%s of %d MiB\n", archiveName, size>>20)
 	err := a.runSteps(ctx, a.steps(size))
-	fmt.Printf("%s\nOne run with -history %d -changes %d, and only one node. %s.\n\n", results.table(), size>>20, o.changes, machine(d))
+	fmt.Printf("%s\nOne run with -history %d -changes %d. %s.\n\n", results.table(), size>>20, o.changes, machine(d, true))
 	return err
 }
 

@@ -26,6 +26,7 @@ func TestParseChoosesTargetsAndLoads(t *testing.T) {
 		{"-only consume,async128", "holdfast always default limit", "consume async128"},
 		{"-only holdfast,start -against /x/old", "holdfast old", "start"},
 		{"-only archived,holdfast,sync1", "archived holdfast", "sync1"},
+		{"-only single", "holdfast always default limit", "single-sync1 single-sync32 single-async single-consume single-ordered single-kvput single-kvget"},
 		{"-only default,start,holdfast", "default holdfast", "start"},
 	} {
 		o, err := parse(strings.Fields(c.args))
@@ -143,6 +144,22 @@ func TestReadersAndTheSteadyLoadGiveTheirFigures(t *testing.T) {
 		}
 	}
 
+	t.Run("a single node gives a rate for each load", func(t *testing.T) {
+		alone := *o
+		alone.loads, alone.length = loadNames(), 100*time.Millisecond
+		single := *turn
+		single.options, single.single, single.results = &alone, true, newResults(o.targets)
+		if err := single.run(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for _, l := range singleLoads {
+			rates := single.results.values[figure{l.title, "", perSecond}][target]
+			if len(rates) != 1 || rates[0] <= 0 || len(single.cluster.nodes) != 1 {
+				t.Errorf("%s on %d nodes: %v", l.name, len(single.cluster.nodes), rates)
+			}
+		}
+	})
+
 	t.Run("the section archive restores every message", func(t *testing.T) {
 		o.disks, o.changes, o.settle = []disks{{dir: dir}}, 24, 0
 		if err := runArchive(t.Context(), o, 1<<20, turn.program); err != nil {
@@ -175,7 +192,7 @@ func TestRequestsWithoutAnAnswerAreRepeated(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), dropped*time.Second/2)
 	defer cancel()
-	if err := createStream(ctx, js, streamConfig("first")); err != nil {
+	if err := (&turn{single: true}).createStream(ctx, js, streamConfig("first")); err != nil {
 		t.Errorf("no stream is created, but %v", err)
 	}
 }
@@ -225,7 +242,7 @@ var silent = &servers.Target{Name: "silent", Configure: func(*servers.Cluster, *
 
 // TestDeadNodesAreNamed: a process that ends although nobody asked it to is told of.
 func TestDeadNodesAreNamed(t *testing.T) {
-	c, err := newCluster(silent, "/bin/sh", t.TempDir(), "")
+	c, err := newCluster(silent, "/bin/sh", t.TempDir(), "", replicas)
 	if err != nil {
 		t.Fatal(err)
 	}

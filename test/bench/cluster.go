@@ -29,16 +29,12 @@ type node struct {
 }
 
 // newCluster makes folders, ports and configurations; nothing runs yet.
-func newCluster(t *servers.Target, program, dir, secret string) (*cluster, error) {
+func newCluster(t *servers.Target, program, dir, secret string, size int) (*cluster, error) {
 	folder, err := os.MkdirTemp(dir, t.Name+"-")
 	if err != nil {
 		return nil, err
 	}
 	c := &cluster{Cluster: servers.Cluster{Name: "bench", Folder: folder, Secret: secret}}
-	size := replicas
-	if t == limit {
-		size = 1
-	}
 	nodes, err := c.OnLoopback(t, program, size)
 	for _, n := range nodes {
 		c.nodes = append(c.nodes, &node{Node: n})

@@ -1,5 +1,5 @@
-// Bench compares a cluster of three Holdfast nodes with a cluster of three NATS servers with
-// JetStream, of the version that Holdfast embeds.
+// Bench compares Holdfast with JetStream, in the version of nats-server that Holdfast embeds. Each system
+// runs as a cluster of three nodes, and as a single node.
 //
 //	go run ./test/bench [-only NAMES] [-rounds N] [-seconds N] [-dir DIRECTORIES] [-fill N] [-against BINARIES]
 //
@@ -9,7 +9,7 @@
 // /dev/shm+10ms. There every node has a disk of its own that takes 10 ms for a sync, and only the loads
 // latency, list, sync64, spread, steady and get4k run.
 //
-// Streams, buckets and consumers have three replicas and file storage. Holdfast's nodes have a
+// Streams, buckets and consumers have a replica on each node, and file storage. Holdfast's nodes have a
 // cluster secret and so encrypt their traffic. The NATS servers do not.
 //
 // The client is the same code for all systems, and connects to the leader of its stream or
@@ -70,6 +70,17 @@
 // settled. Background work after earlier loads also counts, so measure it without them:
 //
 //	go run ./test/bench -dir /tmp -seconds 4 -only holdfast,default,list,steady,get4k,get32m,replay
+//
+// A single node gets a table of its own for each directory without delayed syncs. Its loads use nats.go as
+// the commands of `nats bench` do, with their default sizes. The name "single" stands for all of them:
+//
+//	single-sync1    js pub sync
+//	single-sync32   js pub sync --clients 32
+//	single-async    js pub async, which waits after each 500 messages
+//	single-consume  js consume
+//	single-ordered  js ordered
+//	single-kvput    kv put --clients 32, with a new key for each put
+//	single-kvget    kv get
 //
 // The section "history" shows how work grows with the stored data. It runs once for each size of -history,
 // in the first directory, which needs five times that size. It has three clusters for each system:

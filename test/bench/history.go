@@ -55,7 +55,7 @@ func runHistory(ctx context.Context, o *options, size int64, programs map[string
 			}
 		}
 	}
-	fmt.Printf("%s\nOne run with -history %d, and %v after each burst. %s.\n\n", results.table(), size>>20, o.settle, machine(d))
+	fmt.Printf("%s\nOne run with -history %d, and %v after each burst. %s.\n\n", results.table(), size>>20, o.settle, machine(d, false))
 	return failures
 }
 

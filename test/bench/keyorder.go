@@ -114,7 +114,7 @@ func (t *turn) workers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.repeat(ctx, slices.Repeat([]request{func() error {
+	return t.repeat(ctx, 1, slices.Repeat([]request{func() error {
 		m, err := consumer.Next()
 		if err != nil {
 			return err

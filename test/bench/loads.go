@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -55,8 +56,8 @@ var loads = []load{
 	{"sync64", "64 synchronous publishers", synchronous(manyClients, false), anyTurn},
 	{"spread", "64 synchronous publishers on all nodes", synchronous(manyClients, true), anyDisk},
 	{"groups", "1 KB, ten at a time", (*turn).groups, storing},
-	{"kvput", "key-value put, 64 clients", keyValue(false), everySystem},
-	{"kvget", "key-value get, 64 clients", keyValue(true), everySystem},
+	{"kvput", "key-value put, 64 clients", keyValue(manyClients, false), everySystem},
+	{"kvget", "key-value get, 64 clients", keyValue(manyClients, true), everySystem},
 	{"queue", "work queue, published and acknowledged", (*turn).queue, storing},
 	{"keys", "consume with order per key, 10,000 keys", (*turn).keys, onlyHoldfast},
 	{"workers", "16 workers of 10 ms that keep the order", (*turn).workers, storing},
@@ -86,7 +87,7 @@ const (
 )
 
 func loadNames() (names []string) {
-	for _, l := range loads {
+	for _, l := range slices.Concat(loads, singleLoads) {
 		names = append(names, l.name)
 	}
 	return names
@@ -200,8 +201,9 @@ func (t *turn) clients(count int, nodes []*node, prepare func(jetstream.JetStrea
 	return requests, nil
 }
 
-// repeat records the rate of clients that each repeat their request. Any error fails the load.
-func (t *turn) repeat(ctx context.Context, requests []request) error {
+// repeat records the rate of clients that each repeat their request, which stands for so many messages.
+// Any error fails the load.
+func (t *turn) repeat(ctx context.Context, messages int64, requests []request) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var count atomic.Int64
 	var running sync.WaitGroup
@@ -212,7 +214,7 @@ func (t *turn) repeat(ctx context.Context, requests []request) error {
 					stop(err)
 					return
 				}
-				count.Add(1)
+				count.Add(messages)
 			}
 		})
 	}
@@ -250,18 +252,18 @@ func synchronous(count int, spread bool) func(*turn, context.Context) error {
 		if err != nil {
 			return err
 		}
-		return t.repeat(ctx, requests)
+		return t.repeat(ctx, 1, requests)
 	}
 }
 
-func keyValue(get bool) func(*turn, context.Context) error {
+func keyValue(clients int, get bool) func(*turn, context.Context) error {
 	return func(t *turn, ctx context.Context) error {
 		keys, value := bucketKeys*max(1, t.fill), payload(small.size)
 		leader, err := t.filledBucket(ctx, bucket, keys, value)
 		if err != nil {
 			return err
 		}
-		requests, err := t.clients(manyClients, []*node{leader}, func(js jetstream.JetStream) (request, error) {
+		requests, err := t.clients(clients, []*node{leader}, func(js jetstream.JetStream) (request, error) {
 			kv, err := js.KeyValue(ctx, bucket)
 			return func() (err error) {
 				if key := strconv.Itoa(rand.IntN(keys)); get {
@@ -275,14 +277,14 @@ func keyValue(get bool) func(*turn, context.Context) error {
 		if err != nil {
 			return err
 		}
-		return t.repeat(ctx, requests)
+		return t.repeat(ctx, 1, requests)
 	}
 }
 
 // filledBucket creates a bucket, gives each key a value, and returns the bucket's leader.
 func (t *turn) filledBucket(ctx context.Context, name string, keys int, value []byte) (*node, error) {
 	leader, err := t.stream(ctx, jetstream.StreamConfig{
-		Name: "KV_" + name, Subjects: []string{"$KV." + name + ".>"}, Replicas: replicas, MaxMsgsPerSubject: 1,
+		Name: "KV_" + name, Subjects: []string{"$KV." + name + ".>"}, MaxMsgsPerSubject: 1,
 		Discard: jetstream.DiscardNew, AllowRollup: true, DenyDelete: true, AllowDirect: true,
 	})
 	if err != nil {
@@ -294,20 +296,12 @@ func (t *turn) filledBucket(ctx context.Context, name string, keys int, value []
 	}
 	const batch = 1000
 	for first := 0; first < keys; first += batch {
-		var futures []jetstream.PubAckFuture
+		var subjects []string
 		for key := first; key < min(keys, first+batch); key++ {
-			f, err := js.PublishAsync("$KV."+name+"."+strconv.Itoa(key), value)
-			if err != nil {
-				return nil, fmt.Errorf("fill the bucket: %w", err)
-			}
-			futures = append(futures, f)
+			subjects = append(subjects, "$KV."+name+"."+strconv.Itoa(key))
 		}
-		for _, f := range futures {
-			select {
-			case <-f.Ok():
-			case err := <-f.Err():
-				return nil, fmt.Errorf("fill the bucket: %w", err)
-			}
+		if err := publishBatch(js, subjects, value); err != nil {
+			return nil, fmt.Errorf("fill the bucket: %w", err)
 		}
 	}
 	servers.Wait(ctx, quietTime) // JetStream's followers answer gets before they have every key

@@ -82,7 +82,7 @@ func parse(args []string) (*options, error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	seconds := flags.Float64("seconds", 2, "how long each load takes")
 	only := flags.String("only", "", "comma-separated names of systems ("+strings.Join(servers.Names(), ", ")+", "+limit.Name+", and only if named "+keyed.Name+" and "+archived.Name+
-		") and of loads ("+strings.Join(loadNames(), ", ")+", "+historyName+", and only if named "+archiveName+"); all systems or all loads if none is named")
+		") and of loads ("+strings.Join(loadNames(), ", ")+", "+singleName+", "+historyName+", and only if named "+archiveName+"); all systems or all loads if none is named")
 	flags.IntVar(&o.rounds, "rounds", 5, "how often each system takes its turn")
 	flags.IntVar(&o.fill, "fill", 0, "fill the store first with this many times the data of the asynchronous loads")
 	dirs := flags.String("dir", os.TempDir()+",/dev/shm,/dev/shm+10ms",
@@ -118,6 +118,10 @@ func parse(args []string) (*options, error) {
 	for _, name := range list(*only) {
 		if slices.Contains(loadNames(), name) || isSection(name) {
 			o.loads = append(o.loads, name)
+		} else if name == singleName {
+			for _, l := range singleLoads {
+				o.loads = append(o.loads, l.name)
+			}
 		} else if name == keyed.Name {
 			o.targets = append(o.targets, keyed)
 		} else if name == archived.Name {
@@ -179,7 +183,7 @@ func run(ctx context.Context, o *options) (err error) {
 	}
 	for _, d := range o.disks {
 		if hasLoads {
-			err = errors.Join(err, runIn(ctx, o, d, programs))
+			err = errors.Join(err, runIn(ctx, o, d, false, programs), runIn(ctx, o, d, true, programs))
 		}
 	}
 	for _, size := range o.history {
@@ -200,16 +204,16 @@ func buildAsReleased(ctx context.Context, program string) error {
 	return servers.Build(ctx, strings.TrimSpace(string(module)), program, servers.Targets[0].Source, "-pgo=packaging/cpu.pprof")
 }
 
-// runIn prints the table for one directory. A turn that fails costs only its remaining figures.
-func runIn(ctx context.Context, o *options, d disks, programs map[string]string) (failures error) {
+// runIn prints the table for one directory, with three nodes or a single one. A turn that fails costs only its remaining figures.
+func runIn(ctx context.Context, o *options, d disks, single bool, programs map[string]string) (failures error) {
 	results := newResults(o.targets)
 	for round := range o.rounds {
 		for _, t := range o.targets {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			turn := &turn{options: o, target: t, program: cmp.Or(programs[t.Source], t.Source), disks: d, round: round, results: results}
-			if !slices.ContainsFunc(loads, turn.runs) {
+			turn := &turn{options: o, target: t, program: cmp.Or(programs[t.Source], t.Source), disks: d, single: single, round: round, results: results}
+			if len(turn.chosenLoads()) == 0 {
 				continue
 			}
 			fmt.Fprintf(os.Stderr, "%s, round %d of %d: %s\n", d, round+1, o.rounds, t.Title)
@@ -219,10 +223,13 @@ func runIn(ctx context.Context, o *options, d disks, programs map[string]string)
 			}
 		}
 	}
+	if len(results.figures) == 0 {
+		return failures
+	}
 	fmt.Print(results.table())
 	if first := o.targets[0]; len(o.targets) > 1 {
 		fmt.Printf("\n× says how many times better %s is: above 1 better, below 1 worse.\n", first.Title)
 	}
-	fmt.Printf("\nMedians of %d rounds, %v for each load, -fill %d. %s.\n\n", o.rounds, o.length, o.fill, machine(d))
+	fmt.Printf("\nMedians of %d rounds, %v for each load, -fill %d. %s.\n\n", o.rounds, o.length, o.fill, machine(d, single))
 	return failures
 }

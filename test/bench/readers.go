@@ -27,6 +27,7 @@ type readResult struct{ count, seconds, writtenBytes float64 }
 // each for an equal part of the load's length and at least once.
 func (t *turn) readAtEachNode(ctx context.Context, prepare func(jetstream.JetStream) (read, error)) (readResult, error) {
 	var reads []read
+	nodes := len(t.cluster.nodes)
 	for _, n := range t.cluster.nodes {
 		js, err := t.connect(n)
 		if err != nil {
@@ -34,7 +35,7 @@ func (t *turn) readAtEachNode(ctx context.Context, prepare func(jetstream.JetStr
 		}
 		r, err := prepare(js)
 		if err == nil {
-			_, err = r.repeatFor(ctx, t.warmUp()/replicas)
+			_, err = r.repeatFor(ctx, t.warmUp()/time.Duration(nodes))
 		}
 		if err != nil {
 			return readResult{}, fmt.Errorf("warm up at %s: %w", n.Name, err)
@@ -46,7 +47,7 @@ func (t *turn) readAtEachNode(ctx context.Context, prepare func(jetstream.JetStr
 	before, beforeErr := t.cluster.usage()
 	var result readResult
 	for i, r := range reads {
-		count, err := r.repeatFor(ctx, t.length/replicas)
+		count, err := r.repeatFor(ctx, t.length/time.Duration(nodes))
 		if err != nil {
 			return readResult{}, fmt.Errorf("read at %s: %w", t.cluster.nodes[i].Name, err)
 		}
@@ -55,7 +56,7 @@ func (t *turn) readAtEachNode(ctx context.Context, prepare func(jetstream.JetStr
 	result.seconds = time.Since(before.at).Seconds()
 	servers.Wait(ctx, quietTime)
 	after, afterErr := t.cluster.usage()
-	result.writtenBytes = float64(after.written-before.written) / replicas
+	result.writtenBytes = float64(after.written-before.written) / float64(nodes)
 	return result, errors.Join(beforeErr, afterErr)
 }
 
@@ -130,7 +131,7 @@ func (t *turn) putObject(ctx context.Context, name string, data []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, startTime)
 	defer cancel()
 	leader, err := t.stream(ctx, jetstream.StreamConfig{
-		Name: "OBJ_" + name, Subjects: []string{"$O." + name + ".C.>", "$O." + name + ".M.>"}, Replicas: replicas,
+		Name: "OBJ_" + name, Subjects: []string{"$O." + name + ".C.>", "$O." + name + ".M.>"},
 		Discard: jetstream.DiscardNew, AllowRollup: true, AllowDirect: true,
 	})
 	if err != nil {

@@ -164,10 +164,14 @@ func quantile(values []float64, thousandths int) float64 {
 }
 
 // machine describes what all this ran on.
-func machine(d disks) string {
-	return fmt.Sprintf("%d × %s, %s of memory, stores on %s; Linux %s, %s, nats-server %s; three nodes and the client on this machine",
+func machine(d disks, single bool) string {
+	nodes := "three nodes"
+	if single {
+		nodes = "one node"
+	}
+	return fmt.Sprintf("%d × %s, %s of memory, stores on %s; Linux %s, %s, nats-server %s; %s and the client on this machine",
 		runtime.NumCPU(), field("/proc/cpuinfo", "model name"), field("/proc/meminfo", "MemTotal"), d,
-		strings.TrimSpace(readFile("/proc/sys/kernel/osrelease")), runtime.Version(), server.VERSION)
+		strings.TrimSpace(readFile("/proc/sys/kernel/osrelease")), runtime.Version(), server.VERSION, nodes)
 }
 
 // field is the first value of a key in a file of "key : value" lines.

@@ -32,7 +32,8 @@ type turn struct {
 	target  *servers.Target
 	program string
 	disks   disks
-	round   int // from 0
+	single  bool // one node runs singleLoads
+	round   int  // from 0
 	results *results
 	script  []load // runs instead of the chosen loads, unless it is nil
 
@@ -65,7 +66,7 @@ func (t *turn) run(ctx context.Context) (err error) {
 		defer slow.close()
 		place = slow.place
 	}
-	if t.cluster, err = newCluster(t.target, t.program, t.disks.dir, t.secret); err != nil {
+	if t.cluster, err = newCluster(t.target, t.program, t.disks.dir, t.secret, t.nodes()); err != nil {
 		return err
 	}
 	defer func() {
@@ -101,14 +102,28 @@ func (t *turn) run(ctx context.Context) (err error) {
 	return t.runLoads(ctx)
 }
 
-// runs reports whether a load was chosen and belongs to this turn.
-func (t *turn) runs(l load) bool { return slices.Contains(t.loads, l.name) && l.suits(t) }
+// nodes is the size of the turn's cluster.
+func (t *turn) nodes() int {
+	if t.single || t.target == limit {
+		return 1
+	}
+	return replicas
+}
+
+// chosenLoads returns the loads that were chosen and belong to this turn.
+func (t *turn) chosenLoads() []load {
+	all := loads
+	if t.single {
+		all = singleLoads
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(l load) bool { return !slices.Contains(t.loads, l.name) || !l.suits(t) })
+}
 
 // runLoads runs the chosen loads. It goes on after a failure as long as all nodes run.
 func (t *turn) runLoads(ctx context.Context) (failures error) {
 	script := t.script
 	if script == nil {
-		script = slices.DeleteFunc(slices.Clone(loads), func(l load) bool { return !t.runs(l) })
+		script = t.chosenLoads()
 	}
 	for _, t.load = range script {
 		t.disconnect()
@@ -130,7 +145,7 @@ func (t *turn) firstStream(ctx context.Context) error {
 	for {
 		js, err := t.connect(t.cluster.nodes[0])
 		if err == nil {
-			err = createStream(ctx, js, streamConfig("first"))
+			err = t.createStream(ctx, js, streamConfig("first"))
 		}
 		if err == nil {
 			return nil
@@ -164,7 +179,7 @@ func (t *turn) stream(ctx context.Context, config jetstream.StreamConfig) (*node
 	defer cancel()
 	js, err := t.connect(t.cluster.nodes[0])
 	if err == nil {
-		err = createStream(ctx, js, config)
+		err = t.createStream(ctx, js, config)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("create stream %s: %w", config.Name, err)
@@ -187,7 +202,9 @@ func (t *turn) awaitLeader(ctx context.Context, lookUp func(context.Context) (*j
 		if err != nil {
 			return fmt.Errorf("look up the leader: %w", err)
 		}
-		if info != nil {
+		if t.single { // its consumers name no leader
+			leader = t.cluster.nodes[0]
+		} else if info != nil {
 			leader = t.cluster.named(info.Leader)
 		}
 		if leader == nil {
@@ -198,10 +215,11 @@ func (t *turn) awaitLeader(ctx context.Context, lookUp func(context.Context) (*j
 	return leader, err
 }
 
-// createStream creates a stream as soon as the cluster does that. A young one may
+// createStream creates a stream on all nodes as soon as the cluster does that. A young one may
 // not know yet that all of its members are there, and nats-server drops requests
 // before it knows a leader. It returns the last refusal.
-func createStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
+func (t *turn) createStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
+	config.Replicas = t.nodes()
 	request, err := json.Marshal(config)
 	if err != nil {
 		return err
@@ -239,5 +257,5 @@ func refusal(answers *nats.Subscription) error {
 }
 
 func streamConfig(name string) jetstream.StreamConfig {
-	return jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}, Storage: jetstream.FileStorage, Replicas: replicas}
+	return jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}, Storage: jetstream.FileStorage}
 }

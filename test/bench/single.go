@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/test/servers"
+)
+
+const (
+	// singleName stands for all loads of a single node.
+	singleName = "single"
+	// singleClients is the number of clients in the loads that have several.
+	singleClients = 32
+	// asyncBatch is the number of messages that `nats bench js pub async` sends before it waits.
+	asyncBatch = 500
+)
+
+// singleLoads run on one node. Each uses nats.go as the command of `nats bench` in its title does.
+var singleLoads = []load{
+	{"single-sync1", "`js pub sync`", synchronous(1, false), storing},
+	{"single-sync32", "`js pub sync --clients 32`", synchronous(singleClients, false), storing},
+	{"single-async", "`js pub async`", (*turn).publishInBatches, storing},
+	{"single-consume", "`js consume`", (*turn).consume, storing},
+	{"single-ordered", "`js ordered`", (*turn).replayInOrder, onlyReads},
+	{"single-kvput", "`kv put --clients 32`", (*turn).putNewKeys, storing},
+	{"single-kvget", "`kv get`", keyValue(1, true), onlyReads},
+}
+
+// onlyReads leaves out `sync_interval: always`, which changes nothing for a read and makes its preparation slow.
+func onlyReads(t *turn) bool { return storing(t) && t.target != servers.Named("always") }
+
+// publishInBatches sends a batch of asynchronous publishes, and waits for all of them before the next.
+func (t *turn) publishInBatches(ctx context.Context) error {
+	leader, err := t.stream(ctx, streamConfig(small.stream))
+	if err != nil {
+		return err
+	}
+	js, err := t.connect(leader)
+	if err != nil {
+		return err
+	}
+	subjects, data := slices.Repeat([]string{small.stream + ".load"}, asyncBatch), payload(small.size)
+	return t.repeat(ctx, asyncBatch, []request{func() error { return publishBatch(js, subjects, data) }})
+}
+
+// publishBatch publishes to each subject asynchronously, and waits for all acknowledgements.
+func publishBatch(js jetstream.JetStream, subjects []string, data []byte) error {
+	futures := make([]jetstream.PubAckFuture, 0, len(subjects))
+	for _, subject := range subjects {
+		future, err := js.PublishAsync(subject, data)
+		if err != nil {
+			return fmt.Errorf("publish to %s: %w", subject, err)
+		}
+		futures = append(futures, future)
+	}
+	<-js.PublishAsyncComplete()
+	for _, future := range futures {
+		select {
+		case <-future.Ok():
+		case err := <-future.Err():
+			return fmt.Errorf("publish to %s: %w", future.Msg().Subject, err)
+		}
+	}
+	return nil
+}
+
+// putNewKeys adds a key to a bucket with each put.
+func (t *turn) putNewKeys(ctx context.Context) error {
+	name, value := "growing", payload(small.size)
+	leader, err := t.filledBucket(ctx, name, 0, value)
+	if err != nil {
+		return err
+	}
+	var keys atomic.Int64
+	requests, err := t.clients(singleClients, []*node{leader}, func(js jetstream.JetStream) (request, error) {
+		kv, err := js.KeyValue(ctx, name)
+		return func() error {
+			_, err := kv.Put(context.Background(), strconv.FormatInt(keys.Add(1), 10), value)
+			return err
+		}, err
+	})
+	if err != nil {
+		return err
+	}
+	return t.repeat(ctx, 1, requests)
+}
