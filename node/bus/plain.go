@@ -134,12 +134,17 @@ func (in *intake) isEntryOfOther(member natsprivate.RoutedMember) bool {
 }
 
 // mayBeRouted reports whether another member may have got a plain message too. The spoke's reader calls it.
-func (in *intake) mayBeRouted(m *Message, queues []byte) bool {
+// A server without routes has no subscribers elsewhere, so it need not match the subject a second time.
+func (in *intake) mayBeRouted(m *Message, queues []byte, hasRoutes bool) bool {
 	if len(queues) > 0 || !in.isPlain() {
 		return false
 	}
 	p, subject := &in.plain, unsafe.String(unsafe.SliceData(m.Subject), len(m.Subject))
-	for _, member := range natsprivate.RoutedMembers(in.spoke.account, subject, p.isOfStreams) {
+	var members []natsprivate.RoutedMember
+	if hasRoutes {
+		members = natsprivate.RoutedMembers(in.spoke.account, subject, p.isOfStreams)
+	}
+	for _, member := range members {
 		if in.takesRouted(member) {
 			p.routed[member.Subject] = time.Now()
 			return true

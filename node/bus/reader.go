@@ -152,6 +152,7 @@ func (r *reader) cut() error {
 	var chunk *Chunk
 	from := r.start
 	refuse := r.link.root.unread.Load() > int64(r.link.options.MaxUnread)
+	hasRoutes := r.link.intake != nil && r.link.host.NumRemotes() > 0
 	var op operation
 	for {
 		n, err := r.parser.next(r.block.buf[r.start:r.end], &op)
@@ -163,7 +164,7 @@ func (r *reader) cut() error {
 		switch op.kind {
 		case opMessage:
 			if in := r.link.intake; in != nil {
-				if !in.admit(&op.message, op.queues) || in.mayBeRouted(&op.message, op.queues) {
+				if !in.admit(&op.message, op.queues) || in.mayBeRouted(&op.message, op.queues, hasRoutes) {
 					continue
 				}
 				nameRequester(r.link.account, &op.message)
