@@ -67,6 +67,18 @@ func Build(ctx context.Context, module, program, source string, flags ...string)
 	return nil
 }
 
+// ModuleRoot is the directory with the go.mod around the working directory.
+func ModuleRoot() string {
+	directory, _ := os.Getwd()
+	for directory != filepath.Dir(directory) {
+		if _, err := os.Stat(filepath.Join(directory, "go.mod")); err == nil {
+			break
+		}
+		directory = filepath.Dir(directory)
+	}
+	return directory
+}
+
 // BuildAll makes the binaries of the targets in a folder and returns their paths
 // by source.
 func BuildAll(ctx context.Context, folder string, targets []*Target) (map[string]string, error) {

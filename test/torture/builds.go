@@ -21,6 +21,9 @@ func programs(folder string, t *servers.Target) []string {
 
 // build makes the binaries that are needed.
 func (o *options) build(ctx context.Context, folder string) error {
+	if o.months > 0 {
+		return buildWithClock(ctx, o.previous, programs(folder, servers.Targets[0])[0])
+	}
 	done := map[string]bool{}
 	for _, t := range o.targets {
 		if t == servers.Targets[0] {

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // rule is one that every run has to keep.
@@ -48,6 +50,14 @@ func (v *verdict) broken(r rule, format string, args ...any) {
 }
 
 func (v *verdict) clean() bool { return v.counts == [ruleCount]int{} }
+
+// err has the examples, or is nil if no rule is broken.
+func (v *verdict) err() error {
+	if v.clean() {
+		return nil
+	}
+	return errors.New(strings.Join(v.examples, "; "))
+}
 
 // checkLost: what was acknowledged is in the stream, whoever leads it; of a work
 // queue, it was delivered at least.

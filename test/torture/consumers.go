@@ -144,6 +144,10 @@ func (l *load) fetch(consumer jetstream.Consumer, r *reader) error {
 	var acks sync.WaitGroup
 	defer acks.Wait()
 	for m := range batch.Messages() {
+		if r.crashes.Load() {
+			_ = m.Nak() // without it, the message comes again too
+			continue
+		}
 		d := delivery{id: idOf(m.Data()), asked: asked, came: l.now()}
 		metadata, err := m.Metadata()
 		if err != nil {

@@ -34,13 +34,16 @@ func newDisk(folder string, inFile bool) (disk, error) {
 	return newRAMDisk(folder)
 }
 
-type ramDisk struct{ folder string }
+type ramDisk struct {
+	folder string
+	size   int64 // while it is not filled
+}
 
 func newRAMDisk(folder string) (*ramDisk, error) {
 	if err := syscall.Mount("tmpfs", folder, "tmpfs", 0, fmt.Sprintf("size=%d,mode=755", int64(diskSize))); err != nil {
 		return nil, fmt.Errorf("mount a RAM disk: %w", err)
 	}
-	return &ramDisk{folder}, nil
+	return &ramDisk{folder, diskSize}, nil
 }
 
 func (d *ramDisk) unmount() error { return syscall.Unmount(d.folder, syscall.MNT_DETACH) }
@@ -61,7 +64,7 @@ func (d *ramDisk) fill() error {
 	return err
 }
 
-func (d *ramDisk) empty() error { return d.resize(diskSize) }
+func (d *ramDisk) empty() error { return d.resize(d.size) }
 
 func (d *ramDisk) resize(size int64) error {
 	if err := syscall.Mount("tmpfs", d.folder, "tmpfs", syscall.MS_REMOUNT, fmt.Sprintf("size=%d", size)); err != nil {

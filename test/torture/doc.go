@@ -2,6 +2,7 @@
 // and judges what their clients saw.
 //
 //	go run ./test/torture [-minutes N] [-nodes 3,5] [-targets NAMES] [-seed N] [-stores memory|disk] [-previous REVISION]
+//	go run ./test/torture -months N [-seed N] [-stores memory|disk] [-previous REVISION]
 //
 // Where the kernel allows it, a copy of this program runs in namespaces of its own,
 // and every node in a network namespace on a disk of its own (see sandbox.go): then
@@ -34,13 +35,24 @@
 // leader acknowledges what only itself has stored, three of them complain within a
 // minute.
 //
-// What no fault here does is to change the time of day: it is the machine's, the same
-// for all nodes and everybody else on it, a time namespace does not change it, and a
-// static Go program asks nobody who could lie to it. That the clocks of nodes are
-// wrong by hours is simulated (test/simulation). Packets that are repeated or change
-// places would change nothing either: all that nodes say goes over TCP.
+// No fault of a trial changes the time of day. Packets that are repeated or change
+// places would change nothing: all that nodes say goes over TCP.
 //
 // The same trial drives nats-server with JetStream. Its faults are the same; a
 // cluster that does not come back by itself within half a minute is restarted there,
 // and that is counted.
+//
+// # A year of a site
+//
+// With -months, the same machines, faults and clients make up a site as it is deployed,
+// in place of the trials. It needs the namespaces, MinIO and amd64.
+//
+//	year.go          the course of a month, and which events a seed draws
+//	site.go          `init --secure` for the site and its hub, and the machines' files and disks
+//	applications.go  the site's clients; device.go is its MQTT client
+//	events.go        what happens to the machines, and the circumstances in which it does
+//	clock.go         a build whose clocks can be moved
+//	bucket.go        a proxy that makes the S3 server fail
+//	operator.go      the remedies that the operator follows
+//	audit.go         the checks against the clients' ledger
 package main

@@ -295,7 +295,7 @@ func (t *tormentor) rolling(ctx context.Context) error {
 		t.set(t.conditions.down, []*node{n}, 1)
 		err := n.stop()
 		n.build = (n.build + 1) % len(t.cluster.programs)
-		err = errors.Join(err, t.cluster.configure(), n.start())
+		err = errors.Join(err, n.start())
 		t.set(t.conditions.down, []*node{n}, -1)
 		if err == nil {
 			err = t.cluster.waitWhole(ctx, t.cluster.patience())

@@ -3,6 +3,7 @@ package main
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -63,6 +64,8 @@ type reader struct {
 	ordered bool
 	// askedFor: each delivery answers a request of which the time is known.
 	askedFor bool
+	// crashes: its clients reject each message of a pull, and note none.
+	crashes atomic.Bool
 
 	noted[delivery]
 }
@@ -74,6 +77,15 @@ func (r *reader) last() uint64 {
 		return 0
 	}
 	return got[len(got)-1].seq
+}
+
+// ids are those of the messages that it has got.
+func (r *reader) ids() map[string]bool {
+	ids := map[string]bool{}
+	for _, d := range r.all() {
+		ids[d.id] = true
+	}
+	return ids
 }
 
 // stored is one message that a stream has in the end.

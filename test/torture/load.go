@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +29,7 @@ const (
 type load struct {
 	cluster *cluster
 	now     func() time.Duration // since the run began
+	pause   time.Duration        // of a waiting publisher after each message, beyond pace
 
 	ledger, work, singles, channel history
 	registry                       *registry
@@ -65,11 +67,12 @@ func newLoad(c *cluster, now func() time.Duration) (*load, error) {
 }
 
 // connect returns a connection to a node that comes back whenever the node does.
-func connect(n *node) (*nats.Conn, error) {
-	nc, err := nats.Connect(n.URL(), nats.IgnoreDiscoveredServers(), nats.RetryOnFailedConnect(true),
+func connect(n *node, options ...nats.Option) (*nats.Conn, error) {
+	options = append(options, nats.IgnoreDiscoveredServers(), nats.RetryOnFailedConnect(true),
 		nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond), nats.ReconnectJitter(0, 0), nats.Timeout(time.Second),
 		nats.PingInterval(time.Second), nats.MaxPingsOutstanding(2),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // each call tells of its own
+	nc, err := nats.Connect(n.URL(), options...)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", n.Name, err)
 	}
@@ -207,9 +210,14 @@ func (l *load) produce(js jetstream.JetStream, name string) {
 	l.publishers.Go(func() { l.send(js, p, "work."+name) })
 }
 
-func (l *load) send(js jetstream.JetStream, p *publisher, subject string) {
-	for i := 0; ; i++ {
+// send goes on with a publisher's messages. A subject that ends with a dot is completed by each message's ID.
+func (l *load) send(js jetstream.JetStream, p *publisher, prefix string) {
+	for i := len(p.all()); ; i++ {
 		s := sent{id: fmt.Sprintf("%s-%d", p.name, i), began: l.now()}
+		subject := prefix
+		if strings.HasSuffix(prefix, ".") {
+			subject += s.id
+		}
 		var options []jetstream.PublishOpt
 		if p.once {
 			options = append(options, jetstream.WithMsgID(s.id))
@@ -228,7 +236,7 @@ func (l *load) send(js jetstream.JetStream, p *publisher, subject string) {
 			}
 		}
 		p.add(s)
-		if !rest(l.publishing, err) {
+		if !rest(l.publishing, err) || !servers.Wait(l.publishing, l.pause) {
 			return
 		}
 	}

@@ -30,6 +30,8 @@ type options struct {
 	previous string
 	// inFiles: the nodes' disks are file systems in files of the folder.
 	inFiles bool
+	// months, if there are any, are those of a site's year, which runs in place of the trials.
+	months int
 	// probe: only tell what this machine lacks for a sandbox.
 	probe bool
 }
@@ -87,6 +89,7 @@ func parse(arguments []string) (*options, error) {
 	flags.StringVar(&o.folder, "dir", os.TempDir(), "a folder for binaries, logs and stores on disk; stores in memory are on disks of their own where mounts are allowed")
 	flags.StringVar(&o.logs, "logs", "", "a `FOLDER` that the logs of the nodes are kept in")
 	flags.StringVar(&o.previous, "previous", "", "a git `REVISION` that rolling restarts go to and come from; none: the present one under another version")
+	flags.IntVar(&o.months, "months", 0, "in place of the trials, run a whole site for so many months; with -previous, all of it runs that revision")
 	flags.BoolVar(&o.probe, "probe", false, "only tell what this machine lacks for networks and disks of the nodes' own")
 	stores := flags.String("stores", "memory", "where the nodes' disks are: in memory, or in files of `disk`; that needs root")
 	if err := flags.Parse(arguments); err != nil {
@@ -128,6 +131,9 @@ func (o *options) outside(ctx context.Context, arguments []string) (code int, er
 		return 0, err
 	}
 	if err := probeSandbox(); err != nil {
+		if o.months > 0 {
+			return 0, fmt.Errorf("a site needs networks and disks of its own: %w", err)
+		}
 		fmt.Printf("No network, no disks and no latency of the nodes' own, so no faults of them: %v\nThe nodes are on loopback.\n", err)
 		return o.inside(ctx, folder, false)
 	}
@@ -140,6 +146,9 @@ func (o *options) inside(ctx context.Context, folder string, sandboxed bool) (co
 		if err := furnish(); err != nil {
 			return 0, err
 		}
+	}
+	if o.months > 0 {
+		return o.liveYear(ctx, folder)
 	}
 	var results []*result
 	for _, t := range o.targets {

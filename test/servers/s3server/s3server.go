@@ -3,6 +3,7 @@ package s3server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -58,9 +60,48 @@ func MinIO(t *testing.T) *Server {
 	authority.Issue(2, 1)
 	s.Endpoint, s.CA = "https://"+address, authority.Files.CA
 	s.command = []string{program(t, "minio"), "server", "--quiet", "--address", address, "--certs-dir", s.dir, t.TempDir()}
-	s.env = []string{"MINIO_ROOT_USER=" + rootKey, "MINIO_ROOT_PASSWORD=" + rootSecret, "MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off"}
+	s.env = minioEnvironment()
 	s.begin()
 	return s
+}
+
+func minioEnvironment() []string {
+	return []string{"MINIO_ROOT_USER=" + rootKey, "MINIO_ROOT_PASSWORD=" + rootSecret, "MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off"}
+}
+
+// KeysFile is the name of the credentials file with all rights.
+const KeysFile = "root.credentials"
+
+// RunMinIO starts a MinIO without TLS for a program that is no test, and waits until it has the bucket. It writes its
+// data and KeysFile into a new directory. The caller must kill the process, also after an error.
+func RunMinIO(ctx context.Context, directory, address string) (*servers.Process, error) {
+	path, err := exec.LookPath("minio")
+	if err != nil {
+		path = ToolPath("minio")
+	}
+	keys := keysText(credentials.Value{AccessKeyID: rootKey, SecretAccessKey: rootSecret})
+	if err := errors.Join(os.Mkdir(directory, 0o755), os.WriteFile(filepath.Join(directory, KeysFile), []byte(keys), 0o600)); err != nil {
+		return nil, err
+	}
+	command := exec.Command(path, "server", "--quiet", "--address", address, filepath.Join(directory, "data"))
+	command.Env = append(minioEnvironment(), "HOME="+directory)
+	process, err := servers.Here().StartCommand(command, filepath.Join(directory, "log"), nil)
+	if err != nil {
+		return nil, fmt.Errorf("%w; `make tools` gets MinIO", err)
+	}
+	client, err := minio.New(address, &minio.Options{Creds: credentials.NewStaticV4(rootKey, rootSecret, ""), Region: region, MaxRetries: 1})
+	if err != nil {
+		return process, err
+	}
+	return process, servers.Await(ctx, servers.Timeout, 50*time.Millisecond, func() error { return makeBucket(ctx, client) })
+}
+
+func makeBucket(ctx context.Context, client *minio.Client) error {
+	exists, err := client.BucketExists(ctx, Bucket)
+	if err != nil || exists {
+		return err
+	}
+	return client.MakeBucket(ctx, Bucket, minio.MakeBucketOptions{})
 }
 
 // SeaweedFS starts a SeaweedFS without TLS.
@@ -98,21 +139,19 @@ func SeaweedFS(t *testing.T) *Server {
 	return s
 }
 
-// program also looks in the .tools of the module around the working directory.
+// ToolPath is where `make tools` puts a server's program.
+func ToolPath(name string) string {
+	return filepath.Join(servers.ModuleRoot(), ".tools", "s3", "bin", name)
+}
+
 func program(t *testing.T, name string) string {
 	t.Helper()
-	var tools []string
-	for directory, _ := os.Getwd(); directory != filepath.Dir(directory) && tools == nil; directory = filepath.Dir(directory) {
-		if _, err := os.Stat(filepath.Join(directory, "go.mod")); err == nil {
-			tools = []string{filepath.Join(directory, ".tools", "s3", "bin", name)}
-		}
-	}
-	return tier.Program(t, name, tools...)
+	return tier.Program(t, name, ToolPath(name))
 }
 
 func newServer(t *testing.T) *Server {
 	s := &Server{t: t, dir: t.TempDir()}
-	s.RootKeys = s.writeKeys("root.credentials", credentials.Value{AccessKeyID: rootKey, SecretAccessKey: rootSecret})
+	s.RootKeys = s.writeKeys(KeysFile, credentials.Value{AccessKeyID: rootKey, SecretAccessKey: rootSecret})
 	return s
 }
 
@@ -131,11 +170,15 @@ func (s *Server) write(name, text string) string {
 }
 
 func (s *Server) writeKeys(name string, keys credentials.Value) string {
+	return s.write(name, keysText(keys))
+}
+
+func keysText(keys credentials.Value) string {
 	text := fmt.Sprintf("[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n", keys.AccessKeyID, keys.SecretAccessKey)
 	if keys.SessionToken != "" {
 		text += "aws_session_token = " + keys.SessionToken + "\n"
 	}
-	return s.write(name, text)
+	return text
 }
 
 // begin starts the server for the first time, and creates the bucket.
@@ -172,11 +215,7 @@ func (s *Server) Start() {
 	wait.For(s.t, servers.Timeout, "the bucket", func() error {
 		ctx, cancel := context.WithTimeout(s.t.Context(), servers.Timeout)
 		defer cancel()
-		exists, err := s.Root.BucketExists(ctx, Bucket)
-		if err != nil || exists {
-			return err
-		}
-		return s.Root.MakeBucket(ctx, Bucket, minio.MakeBucketOptions{})
+		return makeBucket(ctx, s.Root.Client)
 	})
 }
 
