@@ -2,10 +2,12 @@ package main
 
 import (
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 
 	"holdfast/test/servers"
+	"holdfast/test/servers/s3server"
 	"holdfast/test/tier"
 )
 
@@ -42,6 +44,26 @@ func TestTortureOfMixedReleases(t *testing.T) {
 		t.Skip(servers.ErrNoRevision)
 	}
 	if code := command([]string{"-minutes", "1", "-nodes", "3", "-seed", "1", "-previous", servers.PreviousRelease, "-dir", t.TempDir()}); code != 0 {
+		t.Errorf("exit code %d", code)
+	}
+}
+
+// TestHalfAYearOfASite has a seed whose six months meet every circumstance of the clocks and of the applications.
+func TestHalfAYearOfASite(t *testing.T) {
+	tier.Long(t)
+	tier.Program(t, "minio", s3server.ToolPath("minio"))
+	if runtime.GOARCH != "amd64" {
+		t.Skip("the clocks can be moved only on amd64")
+	}
+	if err := probeSandbox(); err != nil {
+		t.Skip(err)
+	}
+	folder, err := os.MkdirTemp("/var/tmp", "holdfast-year-") // an archive in RAM is never Healthy, and /tmp may be there
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(folder)
+	if code := command([]string{"-months", "6", "-seed", "74", "-dir", folder}); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }
