@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,7 +16,9 @@ type authorityStep struct {
 	perform     func(s *site.Site, accept func() error) (authority string, err error)
 	// asksSites is true if perform calls accept, which refuses an outdated invitation.
 	asksSites bool
-	// done takes the authority's name, and next takes the flag that names the directory.
+	// cutsOff is true if the next deployment needs the step's --without too.
+	cutsOff bool
+	// done takes the authority's name, and next takes the flags of the next commands.
 	done, next string
 }
 
@@ -29,7 +32,7 @@ var authoritySteps = []authorityStep{
 	},
 	{
 		name: "switch", short: "Let the next deploy give the members certificates from the new authority",
-		perform: (*site.Site).SwitchAuthority, asksSites: true,
+		perform: (*site.Site).SwitchAuthority, asksSites: true, cutsOff: true,
 		done: "the authority %q signs from now on",
 		next: "Run `holdfast deploy%s`. From then on, a client or site that lacks this authority cannot connect.\nThen run:\n  holdfast authority finish%[1]s",
 	},
@@ -90,6 +93,10 @@ func (step authorityStep) run(cmd *cobra.Command, dir string, without []string) 
 	for _, path := range missing {
 		fmt.Fprintf(out, "warning: %s is missing; copy the site's invitation there, run `holdfast prepare`, and copy it back\n", path)
 	}
-	fmt.Fprintf(out, "\n"+step.next+"\n", dirFlag(s.Dir))
+	flags := dirFlag(s.Dir)
+	if step.cutsOff && len(without) > 0 {
+		flags += " --without " + strings.Join(without, ",")
+	}
+	fmt.Fprintf(out, "\n"+step.next+"\n", flags)
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"holdfast/cli/internal/deploy"
 	"holdfast/cli/internal/site"
 	"holdfast/internal/sites/fleet"
 	"holdfast/internal/sites/sitereport"
@@ -19,11 +20,8 @@ import (
 // A site that lacks the hub's new authority loses its uplink at its first reconnect after the switch, and its tunnel with
 // it. The files on the workstation do not prove what a site runs with, so these functions read the sites' last reports.
 
-// outdatedSites has the reason for each invited site that may lack the hub's authorities, by name.
-type outdatedSites map[string]string
-
-// findOutdatedSites asks the hub, unless all its sites are excused.
-func findOutdatedSites(cmd *cobra.Command, hub *site.Site, excused []string) (outdatedSites, error) {
+// findOutdatedSites returns the invited sites that may lack the hub's authorities. It asks the hub, unless all are excused.
+func findOutdatedSites(cmd *cobra.Command, hub *site.Site, excused []string) (deploy.SiteReasons, error) {
 	invited, err := hub.Invited()
 	if err != nil {
 		return nil, err
@@ -39,7 +37,7 @@ func findOutdatedSites(cmd *cobra.Command, hub *site.Site, excused []string) (ou
 			byAccount[account] = append(byAccount[account], name)
 		}
 	}
-	outdated := outdatedSites{}
+	outdated := deploy.SiteReasons{}
 	for account, names := range byAccount {
 		table := fleet.NewTable(0)
 		if err := loadReports(cmd, hub, account, table); err != nil {
@@ -79,20 +77,6 @@ func loadReports(cmd *cobra.Command, hub *site.Site, account string, table *flee
 		return err
 	}
 	return reports.Load(cmd.Context())
-}
-
-// String returns a line for each reason, with its sites.
-func (o outdatedSites) String() string {
-	sites := map[string][]string{}
-	for _, name := range slices.Sorted(maps.Keys(o)) {
-		sites[o[name]] = append(sites[o[name]], name)
-	}
-	var lines []string
-	for reason, names := range sites {
-		lines = append(lines, "  "+strings.Join(names, ", ")+": "+reason+"\n")
-	}
-	slices.Sort(lines)
-	return strings.Join(lines, "")
 }
 
 // checkSites refuses a step of a replacement while an invited site may have an outdated invitation.

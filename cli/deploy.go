@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/cli/internal/deploy"
+	"holdfast/cli/internal/site"
 )
 
 func deployCommand() *cobra.Command {
@@ -51,6 +52,7 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 	flags.StringArrayVar(&options.Packages, "package", nil, "install this binary, archive, .deb or .rpm `FILE`; repeat it for each architecture")
 	flags.BoolVar(&options.DryRun, "dry-run", false, "only check and show the plan")
 	flags.BoolVar(&options.AllowLoss, "allow-loss", false, "allow a change that hides or deletes messages")
+	flags.StringSliceVar(&options.Without, "without", nil, "at a hub: go on although the change may cut these comma-separated `SITES` off")
 	flags.BoolVar(&options.Fetch, "fetch", false, "only copy later deployments, edited files and missing keys from the machines into the directory")
 	flags.StringVar(&options.From, "from", "", "with --fetch: begin at the machine with this ssh `ADDRESS`, whose files count if machines differ; with --restore: an archive, or a backup's file or directory")
 	flags.BoolVar(&options.TakeOver, "take-over", false, "also replace deployments that the directory does not know")
@@ -86,6 +88,7 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 			return usagef("--from needs --fetch or --restore")
 		}
 		options.Version, options.Out = cmd.Root().Version, cmd.OutOrStdout()
+		options.OutdatedSites = func(hub *site.Site) (deploy.SiteReasons, error) { return findOutdatedSites(cmd, hub, nil) }
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 		defer stop()
 		if many.applies(directories) {

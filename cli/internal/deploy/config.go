@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"os"
@@ -14,6 +15,8 @@ import (
 	"holdfast/internal/host/unit"
 	"holdfast/node/config"
 )
+
+const defaultSSHPort = 22
 
 // peekConfig reads the configuration in a copy of a machine's directory. It does not check the files that it names.
 func peekConfig(dir string) (*config.Config, error) {
@@ -40,7 +43,10 @@ func summarize(cfg *config.Config) plan.Config {
 		dial := fmt.Appendf(nil, "%q", []any{hub.Site, hub.Password, hub.Addresses, hub.CertificateHosts, hub.Authority, hub.Account})
 		summary.Site, summary.Dial = hub.Site, plan.NewFile(dial, 0).Hash
 	}
-	summary.RAMDiskMB = cfg.RAMDiskMB
+	if tunnel := cfg.Tunnel; tunnel != nil {
+		summary.SSHPort = cmp.Or(tunnel.SSHPorts[cfg.Name], tunnel.SSHPort, defaultSSHPort)
+	}
+	summary.RAMDiskMB, summary.StoreKeyFile = cfg.RAMDiskMB, onMachine(cfg.StoreKeyFile)
 	if cfg.Archive != nil {
 		summary.ArchiveURL = cfg.Archive.URL
 	}
@@ -65,6 +71,14 @@ func summarize(cfg *config.Config) plan.Config {
 			summary.Leaving = append(summary.Leaving, member.Name)
 		}
 	}
+	for _, invited := range cfg.Sites {
+		summary.Invited = append(summary.Invited, invited.Name)
+	}
+	host, port, _ := net.SplitHostPort(cfg.SiteAddress()) // the check on the machine reports a wrong address
+	if host == summary.Hosts[cfg.Name] || net.ParseIP(host).IsUnspecified() {
+		host = ""
+	}
+	summary.SiteAddress = net.JoinHostPort(host, port)
 	return summary
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/release"
+	"holdfast/cli/internal/site"
 	"holdfast/internal/host/printable"
 )
 
@@ -28,6 +29,11 @@ type Options struct {
 	TakeOver  bool // also replace deployments that the directory does not know
 	// From is the ssh address of the machine at which a fetch begins, and whose files count if machines differ.
 	From string
+
+	// Without names the invited sites that the deployment of a hub may cut off.
+	Without []string
+	// OutdatedSites returns the sites of a hub that may lack its new authority. It may be nil.
+	OutdatedSites func(hub *site.Site) (SiteReasons, error)
 
 	// Restore reads the data with which empty machines start, and reports its progress. It may be nil.
 	Restore func(context.Context, io.Writer) (*Data, error)
@@ -72,7 +78,7 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 		return err
 	}
 	defer d.machines.close()
-	objection := d.plan.Objection(options.AllowLoss)
+	objection := d.objection()
 	if objection != nil || options.DryRun || d.empty() {
 		fmt.Fprintln(options.Out, d)
 	} else if !confirmed(ctx, options.Confirm, printable.Text(d.String())) {

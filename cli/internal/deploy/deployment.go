@@ -21,8 +21,9 @@ type deployment struct {
 	machines machines
 	observed []*plan.Machine // in the order of dir.members
 	plan     *plan.Plan
-	data     *Data  // of a restore, or nil
-	notes    string // of the checks on the machines
+	data     *Data       // of a restore, or nil
+	notes    string      // of the checks on the machines
+	cutOff   SiteReasons // the invited sites that may be unable to connect afterwards
 
 	// lastCheck may forbid the first change of a machine. failing is called when a failed change is about to be taken
 	// back, which may take long. Both do nothing unless the caller sets them.
@@ -71,6 +72,10 @@ func makePlan(ctx context.Context, options Options, releases []*plan.Release, co
 	if err != nil {
 		return nil, err
 	}
+	d.cutOff, err = d.findCutOff()
+	if err != nil {
+		return nil, err
+	}
 	return d, nil
 }
 
@@ -88,7 +93,12 @@ func (d *deployment) compare() (err error) {
 
 // String returns the plan for the operator.
 func (d *deployment) String() string {
-	return strings.TrimSuffix(d.dir.describeSteps()+d.plan.String()+d.notes, "\n")
+	return strings.TrimSuffix(d.dir.describeSteps()+d.plan.String()+d.notes+d.describeCutOff(), "\n")
+}
+
+// objection returns an error if the plan must not be carried out.
+func (d *deployment) objection() error {
+	return cmp.Or(d.plan.CheckWayBack(), d.plan.Objection(d.options.AllowLoss), d.checkCutOff())
 }
 
 // empty reports whether there is nothing to ask the operator about.
@@ -112,6 +122,9 @@ func (d *deployment) carryOut(ctx context.Context) error {
 		return err
 	}
 	if err := d.dir.begin(ctx, d.plan, d.machines); err != nil {
+		return err
+	}
+	if err := d.dir.rememberSent(d.plan.Changes); err != nil {
 		return err
 	}
 	r := &rollout{plan: d.plan, machines: d.machines, connect: d.connect, out: d.options.Out, timeout: d.options.Timeout, remember: d.dir.remember}
@@ -156,5 +169,5 @@ func (d *deployment) stageAgain(ctx context.Context) error {
 		return err
 	}
 	_, err := stage(ctx, d.plan, d.machines)
-	return cmp.Or(err, d.plan.Objection(d.options.AllowLoss))
+	return cmp.Or(err, d.objection())
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/cli/internal/deploy/plan"
@@ -180,6 +181,25 @@ func (d *directory) remember(member *plan.Member, record plan.Record) error {
 	}
 	i := slices.IndexFunc(d.site.Members, func(m site.Member) bool { return m.Name == member.Name })
 	return writeRecord(d.site.Members[i].Dir, record)
+}
+
+// rememberSent notes the secrets that the machines are about to get. However the run ends, they are no news to this
+// copy of the directory.
+func (d *directory) rememberSent(changes []*plan.Change) error {
+	for _, c := range changes {
+		record := c.Member.Last
+		for _, path := range c.Write {
+			hash := c.Files[path].Hash
+			if d.secrets[strings.TrimPrefix(path, plan.ConfigDirectory)] && !slices.Contains(record.Sent, hash) {
+				record.Sent = append(record.Sent, hash)
+			}
+		}
+		if err := d.remember(c.Member, record); err != nil {
+			return err
+		}
+		c.Member.Last = record
+	}
+	return nil
 }
 
 func writeRecord(memberDir string, record plan.Record) error {

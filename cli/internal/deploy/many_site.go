@@ -37,7 +37,7 @@ func (c *campaign) preview(ctx context.Context, t *target) {
 	}
 	if err == nil {
 		t.Plan = printable.Text(printed.String() + d.String())
-		err = d.plan.Objection(c.options.AllowLoss)
+		err = d.objection()
 	} else {
 		t.Plan = strings.TrimSpace(printed.String())
 	}
@@ -116,7 +116,7 @@ func (c *campaign) tryDeploy(ctx context.Context, t *target) (begun bool, err er
 	if err := d.unreached(); err != nil {
 		return false, err
 	}
-	if err := d.plan.Objection(c.options.AllowLoss); err != nil {
+	if err := d.objection(); err != nil {
 		return false, err
 	}
 	if d.settled() {
@@ -226,10 +226,10 @@ func (d *deployment) effects() []plan.Effect {
 	return effects
 }
 
-// destroys reports whether the plan loses messages, edits, another directory's deployment or the chance of a restore.
+// destroys reports whether the plan loses messages, edits, sites, another directory's deployment or the chance of a restore.
 func (d *deployment) destroys() bool {
 	unknown := func(c *plan.Change) bool { return !d.dir.history.Knows(c.Member, c.Machine) }
-	return len(d.plan.Outlook.Losses)+len(d.plan.Edits) > 0 || d.plan.StartsEmpty() || slices.ContainsFunc(d.plan.Changes, unknown)
+	return len(d.plan.Outlook.Losses)+len(d.plan.Edits)+len(d.cutOff) > 0 || d.plan.StartsEmpty() || slices.ContainsFunc(d.plan.Changes, unknown)
 }
 
 // brief returns the plan without what only tells one site from another.

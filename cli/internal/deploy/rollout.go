@@ -413,15 +413,6 @@ func (r *rollout) services(ctx context.Context) (plan.Services, error) {
 	return services, err
 }
 
-// withJournal adds the end of the node's log to an error.
-func (r *rollout) withJournal(ctx context.Context, c *plan.Change, cause error) error {
-	journal, err := r.machines[c.Member.Name].Journal(ctx)
-	if err != nil {
-		return cause
-	}
-	return fmt.Errorf("%w\nthe end of its log:\n%s", cause, strings.TrimSpace(journal))
-}
-
 func names(changes []*plan.Change) (names []string) {
 	for _, c := range changes {
 		names = append(names, c.Member.Name)

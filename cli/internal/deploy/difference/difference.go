@@ -90,6 +90,7 @@ func compareOutlines(old, next outline) (changes []change) {
 		from, existed := old[s]
 		to, exists := next[s]
 		switch {
+		case !exists && next.fills(s), !existed && old.fills(s): // the lines of its keys say it
 		case !exists && s.rank == rankDefinition:
 			changes = append(changes, change{s, "no longer declare " + s.title + "; the cluster keeps it"})
 		case !exists:

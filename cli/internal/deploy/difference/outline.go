@@ -41,6 +41,14 @@ func (k keys) String() string {
 // outline is the content of a member's TOML files, whichever file has each part.
 type outline map[subject]keys
 
+// fills reports whether a subject is an empty table in which the outline has something.
+func (o outline) fills(table subject) bool {
+	key, isTable := strings.CutPrefix(strings.TrimSuffix(table.title, "]"), "table [")
+	return isTable && slices.ContainsFunc(slices.Collect(maps.Keys(o)), func(s subject) bool {
+		return strings.HasPrefix(s.title, "setting "+key+".") || strings.HasPrefix(s.title, "table ["+key+".")
+	})
+}
+
 // namedTables are the lists whose tables have names.
 var namedTables = map[string]subject{
 	"cluster.member": {rankMember, "member"},

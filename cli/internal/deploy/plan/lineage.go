@@ -103,9 +103,10 @@ func (h History) Knows(member *Member, m *Machine) bool {
 }
 
 // Unseen reports whether a machine has a version of a file that differs from the member's, and that this copy of the
-// directory has neither deployed nor fetched.
+// directory has neither sent nor fetched.
 func (member *Member) Unseen(path string, found Found) bool {
-	return found.Hash != "" && found.Hash != member.Files[path].Hash && !member.Last.knows(path, found.Hash)
+	seen := member.Last.knows(path, found.Hash) || slices.Contains(member.Last.Sent, found.Hash)
+	return found.Hash != "" && found.Hash != member.Files[path].Hash && !seen
 }
 
 // Edited reports whether somebody else than deploy or a package has written a file on the machine.

@@ -66,6 +66,14 @@ type Config struct {
 	ReadAtStart []string
 	// Site is the cluster's name at its hub, and Dial is a hash of the settings with which it connects. Both may be "".
 	Site, Dial string
+	// SSHPort is where the tunnel reaches this member. It is 0 without [tunnel].
+	SSHPort int
+	// Invited has the names of a hub's sites, and SiteAddress is where it listens for them. That address has no host if
+	// it includes the member's own.
+	Invited     []string
+	SiteAddress string
+
+	StoreKeyFile string // "" without one
 
 	Store, NATSFile string
 	Streaming       *stanmap.Settings // nil without [stan]

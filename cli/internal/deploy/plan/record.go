@@ -29,6 +29,8 @@ type Record struct {
 	Lineage []string `json:"lineage,omitempty"`
 	// Shared lists the files that the site's directory has only once, so that a fetch puts them there.
 	Shared []string `json:"shared,omitempty"`
+	// Sent has the hashes of the secrets of the runs that have not succeeded since. Only the workstation's copy has it.
+	Sent []string `json:"sent,omitempty"`
 }
 
 // Due is what a node needs before it uses the files on its machine.
@@ -46,7 +48,7 @@ func (r Record) knows(path, hash string) bool { return slices.Contains(r.Files[p
 func (r Record) Equal(other Record) bool {
 	sameProgram := r.Arch == other.Arch && r.Program == other.Program && r.Chosen == other.Chosen
 	sameNode := r.Host == other.Host && r.Due == other.Due && r.Monitor == other.Monitor
-	sameOrigin := slices.Equal(r.Lineage, other.Lineage) && slices.Equal(r.Shared, other.Shared)
+	sameOrigin := slices.Equal(r.Lineage, other.Lineage) && slices.Equal(r.Shared, other.Shared) && slices.Equal(r.Sent, other.Sent)
 	return sameProgram && sameNode && sameOrigin && maps.EqualFunc(r.Files, other.Files, slices.Equal)
 }
 

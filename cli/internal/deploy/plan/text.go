@@ -82,12 +82,16 @@ func (c *Change) steps(clusterMatches bool) (steps []string) {
 	add(len(written) > 0, "write %s", abridged(written))
 	add(len(secured) > 0, "correct the owner and the mode of %s", abridged(secured))
 	steps = append(steps, c.storageSteps()...)
+	add(c.MovesArchive(), "archive the RAM disk in %s, which a boot does not take back after the first write there", c.Member.Config.ArchiveDir)
+	add(c.changesStoreKey(), "change the key of the store, which is not taken back once the node uses it")
 	add(c.Enable, "enable the service")
 	add(c.Backups, "turn on the nightly backup")
 	add(c.Start, "start")
 	add(len(c.changedConfig()) > 0 && c.configured() && !c.Start && c.Due == Due{}, "update the configuration")
 	add(c.Due.Reload && !c.Due.Restart, "reload, and restart only if a changed setting needs it")
-	add(c.Due.Restart, "restart, while the others keep a majority")
+	redundant := 1+len(c.Member.Config.Peers) >= smallestRedundant
+	add(c.Due.Restart && redundant, "restart, while the others keep a majority")
+	add(c.Due.Restart && !redundant, "restart")
 	add(c.Empty() && clusterMatches, "up to date")
 	add(c.Empty() && !clusterMatches, "no change")
 	return steps

@@ -90,8 +90,8 @@ func (s Service) uplinks() (sum Uplink) {
 
 func (p *Plan) describeUplink() string {
 	var b strings.Builder
-	if p.ThroughUplink && p.Final() {
-		b.WriteString("If the uplink does not return after it, somebody must reach the site in another way.\n")
+	if p.ThroughUplink && p.lastingStep() != "" {
+		b.WriteString("If the uplink does not return after a step that is not taken back, somebody must reach the site in another way.\n")
 	}
 	if slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Delivery == Deferred }) {
 		b.WriteString("The new release is sent only after this plan is accepted. It checks the files again before any machine changes.\n")

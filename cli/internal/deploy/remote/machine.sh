@@ -341,4 +341,9 @@ note_start() { [ ! -e $way_back/store ] || { touch $way_back/moving && sync $way
 reload() { systemctl reload holdfast; }
 
 # journal: prints the end of the node's log. If the machine has taken a change back by itself, that is the log before.
-journal() { cat $run/journal 2>/dev/null || journalctl --unit=holdfast --lines=10 --output=cat --no-pager; }
+# It leaves out the stacks and the registers of a crash, which follow its cause in thousands of lines.
+journal() {
+	{ cat $run/journal 2>/dev/null || journalctl --unit=holdfast --lines=10000 --output=cat --no-pager; } |
+		grep -avE -e '^-*$' -e '^(goroutine [0-9]|created by |runtime stack:|PC=0x|\.\.\.)' -e '^[^ ]+\(.*\)$' \
+			-e '^[[:space:]]*[^ ]+\.(go|s):[0-9]+( |$)' -e '^[a-z0-9]+ +0x[0-9a-f]+$' | tail -n 40
+}

@@ -261,7 +261,7 @@ watch() {
 		count_down "$(cat $run/timeout)"
 		rm -f $run/session
 		echo "the deployment was not confirmed in time; taking it back"
-		journalctl --unit=holdfast --lines=10 --output=cat --no-pager >$run/journal || true # for the deployment's report
+		journalctl --unit=holdfast --lines=10000 --output=cat --no-pager >$run/journal || true # for the deployment's report
 		due=$(take_back)
 		if [ "$due" = restart ] && [ "$(property ActiveState)" = active ]; then await_turn "$(cat $run/turn)"; fi
 	fi

@@ -360,7 +360,7 @@ func failure(err error, complaints *bytes.Buffer) error {
 		exitCode = exit.ExitCode()
 	}
 	if exitCode == sshFailed {
-		return &UnreachableError{Reason: cmp.Or(reason, "the connection has ended; the machine may have rebooted")}
+		return &UnreachableError{Reason: cmp.Or(reason, "the connection has ended")}
 	}
 	return &stepError{cmp.Or(reason, fmt.Sprint("ssh has ended: ", err)), exitCode}
 }

@@ -64,7 +64,7 @@ func TestAStepWithoutItsConnectionSaysSoInPlainWords(t *testing.T) {
 	tier.Program(t, "ssh")
 	s := &Session{options: []string{"-F", "none"}, destination: []string{"--", "127.0.0.1"}}
 	_, err := s.call(t.Context(), &connection{socket: filepath.Join(t.TempDir(), "gone")}, nil, nil)
-	if !isUnreachable(err) || err.Error() != "the connection has ended; the machine may have rebooted" {
+	if !isUnreachable(err) || err.Error() != "the connection has ended" {
 		t.Errorf("got %v", err)
 	}
 }
