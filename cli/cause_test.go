@@ -51,6 +51,25 @@ func TestCheckJudgesTheArchive(t *testing.T) {
 	expect(t, check(`dir = "/mnt/holdfast-absent/archive"`), 0, "warning: ", "/mnt/holdfast-absent is not mounted", "is valid")
 }
 
+func TestCheckWarnsOfAFileThatABootErases(t *testing.T) {
+	writeBelow := func(parent, text string) string {
+		dir, err := os.MkdirTemp(parent, "holdfast-test-")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { os.RemoveAll(dir) })
+		file := filepath.Join(dir, "n1.toml")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	include := writeBelow("/dev/shm", "")
+	file := writeBelow("/var/tmp", fmt.Sprintf("include = [%q]", include))
+	expect(t, "check -c "+file, 0, "the file "+include+" is on the RAM disk /dev/shm", "is valid")
+	expect(t, "step places "+file+" "+include, 0, file+`":{"fate":"private"`, include+`":{"fate":"memory"`)
+}
+
 func TestCommandsRecognizeAWrongPort(t *testing.T) {
 	t.Parallel()
 	text, clients := singleNode(t)

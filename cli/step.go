@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/internal/host/mounts"
 	"holdfast/node"
 	"holdfast/wal"
 )
@@ -18,8 +19,8 @@ import (
 func stepCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "step", Short: "Look at this machine, for deploy", Hidden: true}
 	file := cmd.PersistentFlags().String("config", "", "the configuration `FILE` of a forecast")
-	add := func(use string, arguments int, step func(args []string) (any, error)) {
-		sub := &cobra.Command{Use: use, Args: cobra.ExactArgs(arguments), RunE: func(cmd *cobra.Command, args []string) error {
+	add := func(use string, arguments cobra.PositionalArgs, step func(args []string) (any, error)) {
+		sub := &cobra.Command{Use: use, Args: arguments, RunE: func(cmd *cobra.Command, args []string) error {
 			response, err := step(args)
 			if err != nil {
 				return err
@@ -29,8 +30,9 @@ func stepCommand() *cobra.Command {
 		prepare(sub)
 		cmd.AddCommand(sub)
 	}
-	add("contents STORE ARCHIVE", 2, func(args []string) (any, error) { return contentsOf(args[0], args[1]), nil })
-	add("forecast MONITOR", 1, func(args []string) (any, error) { return node.ForecastDefinitions(args[0], *file) })
+	add("contents STORE ARCHIVE", cobra.ExactArgs(2), func(args []string) (any, error) { return contentsOf(args[0], args[1]), nil })
+	add("places DIRECTORY...", cobra.ArbitraryArgs, func(args []string) (any, error) { return fatesOf(args), nil })
+	add("forecast MONITOR", cobra.ExactArgs(1), func(args []string) (any, error) { return node.ForecastDefinitions(args[0], *file) })
 
 	// The way back is a shell script, so it gets single values.
 	for name, read := range map[string]func(*plan.Status) any{
@@ -40,7 +42,7 @@ func stepCommand() *cobra.Command {
 			return slices.ContainsFunc(s.Members, func(m plan.MemberStatus) bool { return !m.Connected })
 		},
 	} {
-		add(name+" MONITOR", 1, func(args []string) (any, error) {
+		add(name+" MONITOR", cobra.ExactArgs(1), func(args []string) (any, error) {
 			var text bytes.Buffer
 			if err := node.PrintStatus(&text, args[0], true); err != nil {
 				return nil, err
@@ -68,6 +70,15 @@ func contentsOf(store, archive string) (found plan.Contents) {
 		found.ArchiveLocked = !info.IsDir() || (!isAdopted && !serviceCanWrite(info))
 	}
 	return found
+}
+
+func fatesOf(dirs []string) map[string]plan.Place {
+	places := map[string]plan.Place{}
+	for _, dir := range dirs {
+		fate, reason := mounts.FateOf(dir)
+		places[dir] = plan.Place{Fate: plan.Fate(fate), Reason: reason}
+	}
+	return places
 }
 
 func hasFiles(dir, ignored string) bool {

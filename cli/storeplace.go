@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -59,10 +60,25 @@ func checkPlaces(file string) func(*config.Config) {
 			p.checkOverlay(cfg)
 			p.checkAccess(cfg, file)
 		}
+		checkNamedFiles(cfg, file)
+	}
+}
+
+// checkNamedFiles warns of a file that the configuration outlasts. That is no error, because an agent may write the file
+// at each boot, as systemd does with credentials.
+func checkNamedFiles(cfg *config.Config, file string) {
+	own, _ := mounts.FateOf(file)
+	for _, path := range slices.Sorted(maps.Values(cfg.NamedFiles())) {
+		fate, reason := mounts.FateOf(path)
+		if fate != mounts.Lasts && fate != own && !sitepath.IsWithin(path, "/run/credentials") {
+			cfg.Warn("", "the file %s %s; move it to %s, unless something provides it before each start", path, reason, unit.ConfigDirectory())
+		}
 	}
 }
 
 func (p place) checkErased(cfg *config.Config) {
+	fate, reason := mounts.FateOf(p.dir)
+	isOwnRAMDisk := p.isNeeded && cfg.RAMDiskMB > 0
 	switch erased := erasedParent(p.dir); {
 	case erased != "" && p.isNeeded:
 		cfg.Warn(p.key, "the store %s is below %s, and the system may erase this directory; use a directory such as %s, or mount a tmpfs there for a RAM disk",
@@ -71,6 +87,11 @@ func (p place) checkErased(cfg *config.Config) {
 		cfg.Warn(p.key, "the %s %s is below %s, and the system may erase this directory; put it on a disk that keeps its files", p.name, p.dir, erased)
 	case p.dir == unit.BackupDirectory && mounts.IsInMemory(p.dir): // config.Load reports the archive
 		cfg.Warn(p.key, "the %s %s is on a RAM disk, so a power failure takes it away; mount a disk there", p.name, p.dir)
+	case isOwnRAMDisk:
+	case fate == mounts.Unlisted || fate == mounts.Unknown:
+		cfg.Warn(p.key, "the %s %s %s; list it in %s", p.name, p.dir, reason, mounts.Table)
+	case fate == mounts.InMemory && p.isNeeded && !p.isAdopted && !mounts.IsMounted(p.dir):
+		cfg.Warn(p.key, "the store %s %s, and the service cannot create it again; use a disk, or set ram_disk_mb", p.dir, reason)
 	}
 }
 

@@ -49,6 +49,23 @@ said 'the new max_age of stream "ORDERS".* removes messages: the stream has [0-9
 deploy --allow-loss
 on n2 holdfast definitions | grep 'max_age = "1d"'
 
+: A store must survive a restart and a boot. Another file only gets a warning.
+cp n1/holdfast.toml ~/n1.toml
+sed -i '/^store = /d; 1i store = "/var/tmp/store"' n1/holdfast.toml
+refused --dry-run --allow-loss
+said 'store /var/tmp/store is below /var/tmp.*choose another directory'
+on n1 'mkdir -p /srv/disk /var/disk && mount --bind /var/disk /srv/disk && install -d -o holdfast /srv/disk/store'
+sed -i 's|/var/tmp/store|/srv/disk/store|' n1/holdfast.toml
+refused --dry-run
+said 'store /srv/disk/store depends on the mount /srv/disk, which a boot does not bring back'
+said 'pass --allow-loss'
+on n1 'echo "/var/disk /srv/disk none bind" >>/etc/fstab && head -c 32 /dev/urandom | base64 | install -m 600 /dev/stdin /run/store.key'
+sed -i '1i store_key_file = "/run/store.key"' n1/holdfast.toml
+deploy --dry-run
+said 'the file /run/store.key is on the RAM disk /run'
+on n1 'umount /srv/disk && rm /etc/fstab'
+cp ~/n1.toml n1/holdfast.toml
+
 : A failed backup is a finding at every member. Files that root has copied do not make it fail.
 await reports 'the nightly backup of n2 has failed'
 lacks 'no backup is known'

@@ -89,7 +89,7 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 	}
 	if options.DryRun {
 		_, broken := d.plan.UnwrittenArchives(d.plan.Observed())
-		return errors.Join(plan.Unapplied(d.plan.Outlook.Report), absence(d.plan), archiveError(broken))
+		return errors.Join(plan.Unapplied(d.plan.Outlook.Report), absence(d.plan), oldFaults(d.plan, broken))
 	}
 	return d.carryOut(ctx)
 }

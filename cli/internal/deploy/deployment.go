@@ -142,7 +142,7 @@ func (d *deployment) carryOut(ctx context.Context) error {
 	if err := r.awaitDefinitions(ctx); err != nil {
 		return fmt.Errorf("the machines have the directory's files, but not everything in them is applied:\n%w", err)
 	}
-	return archiveError(r.brokenArchive)
+	return oldFaults(d.plan, r.brokenArchive)
 }
 
 // prepareDirectory performs the directory's steps. It then plans again, because the new keys differ from those of the rehearsal.

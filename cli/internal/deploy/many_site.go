@@ -200,8 +200,9 @@ func (d *deployment) trouble() (Outcome, error) {
 	if reason := plan.Unhealthy(staying, d.plan.Observed()); reason != "" {
 		return Unhealthy, errors.New(reason)
 	}
-	if _, broken := d.plan.UnwrittenArchives(d.plan.Observed()); broken != "" {
-		return Unhealthy, errors.New(broken)
+	_, broken := d.plan.UnwrittenArchives(d.plan.Observed())
+	if err := oldFaults(d.plan, broken); err != nil {
+		return Unhealthy, err
 	}
 	if err := plan.Unapplied(d.plan.Outlook.Report); err != nil {
 		return Unhealthy, err

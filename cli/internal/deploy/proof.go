@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/cli/internal/deploy/plan"
@@ -77,10 +78,17 @@ func (r *rollout) awaitArchives(ctx context.Context) error {
 // unhealthyError means that the machines have the files, and that the site keeps a fault which it had before.
 type unhealthyError struct{ error }
 
-// archiveError returns nil for "", and otherwise the error for an archive that no change has broken.
-func archiveError(broken string) error {
-	if broken == "" {
+// oldFaults returns an error for the directories and the archive that no change has broken, or nil. brokenArchive may be "".
+func oldFaults(p *plan.Plan, brokenArchive string) error {
+	faults := p.ExistingLosses()
+	if len(faults) > 0 {
+		faults = append(faults, "that was so before this run too; list the disk in /etc/fstab, or choose another directory")
+	}
+	if brokenArchive != "" {
+		faults = append(faults, brokenArchive, "that archive did not work before this run either; repair it, or remove it from the files")
+	}
+	if len(faults) == 0 {
 		return nil
 	}
-	return unhealthyError{errors.New(broken + "\nthat archive did not work before this run either; repair it, or remove it from the files")}
+	return unhealthyError{errors.New(strings.Join(faults, "\n"))}
 }

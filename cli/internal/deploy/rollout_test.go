@@ -30,6 +30,7 @@ type world struct {
 	out     bytes.Buffer
 
 	cluster cluster
+	fates   map[string]plan.Fate // of the paths with that prefix, on all machines
 
 	mu      sync.Mutex
 	changes []string // what was done to the machines

@@ -21,6 +21,9 @@ func stage(ctx context.Context, p *plan.Plan, machines machines) (notes string, 
 		if err != nil && c.Delivery == plan.Deferred {
 			err = fmt.Errorf("%w\nthe installed release has made this check; if the files need the new release, deploy that first", err)
 		}
+		if err == nil {
+			c.Places, err = machines[c.Member.Name].Places(ctx, c)
+		}
 		return on(c.Member, err)
 	})
 	if err != nil {

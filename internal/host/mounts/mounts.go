@@ -1,6 +1,7 @@
-// Package mounts tells a directory on a missing disk from a new one. Both look empty.
+// Package mounts tells a directory on a missing disk from a new one. Both look empty. It also tells whether a path
+// survives a restart of the service and a boot; see [FateOf].
 //
-// It compares device numbers instead of reading the kernel's table, because the sandbox of the service has a mount of
+// Check compares device numbers instead of reading the kernel's table, because the sandbox of the service has a mount of
 // its own on every writable directory.
 package mounts
 
@@ -29,8 +30,7 @@ func Check(dir string) error {
 	dir, _ = filepath.Abs(dir)
 	for _, m := range slices.Concat(inTable(), inUnits()) {
 		point := filepath.Clean(m.point)
-		holds := func(path string) bool { return strings.HasPrefix(path+"/", point+"/") }
-		if filepath.IsAbs(point) && (holds(dir) || holds(Resolve(dir))) && !m.isThere() {
+		if filepath.IsAbs(point) && (isWithin(dir, point) || isWithin(Resolve(dir), point)) && !m.isThere() {
 			return fmt.Errorf("%s is not mounted; mount it, or remove it from %s if that disk is gone for good", point, m.file)
 		}
 	}
@@ -47,9 +47,10 @@ func (m mount) isThere() bool {
 	return os.SameFile(source, point) || IsMounted(m.point)
 }
 
+var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\134`, `\`).Replace
+
 func inTable() (all []mount) {
 	text, _ := os.ReadFile(Table) // there may be none
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\134`, `\`).Replace
 	for line := range strings.Lines(string(text)) {
 		if f := append(strings.Fields(line), ""); len(f) > 3 && !strings.HasPrefix(f[0], "#") {
 			all = append(all, mount{unescape(f[0]), unescape(f[1]), f[3], Table})
@@ -62,14 +63,19 @@ func inUnits() (all []mount) {
 	files, _ := filepath.Glob(Units)
 	for _, file := range files {
 		text, _ := os.ReadFile(file) // the service may lack the right
-		settings := make(map[string]string)
-		for line := range strings.Lines(string(text)) {
-			key, value, _ := strings.Cut(line, "=")
-			settings[strings.TrimSpace(key)] = strings.TrimSpace(value)
-		}
+		settings := settingsOf(string(text))
 		all = append(all, mount{settings["What"], settings["Where"], settings["Options"], file})
 	}
 	return all
+}
+
+func settingsOf(text string) map[string]string {
+	settings := make(map[string]string)
+	for line := range strings.Lines(text) {
+		key, value, _ := strings.Cut(line, "=")
+		settings[strings.TrimSpace(key)] = strings.TrimSpace(value)
+	}
+	return settings
 }
 
 // Resolve follows the links in a path, also those that lead nowhere.

@@ -146,15 +146,15 @@ func (p *Plan) lossesBySettings() (entries []forecast.Entry) {
 		if !c.configured() || old == nil || c.Member.Leaving || len(c.changedConfig()) == 0 {
 			continue
 		}
-		others := slices.DeleteFunc(slices.Clone(p.Changes), func(other *Change) bool { return other == c || !other.Machine.Serves() })
-		if old.Store != next.Store && len(others) < smallestRedundant-1 { // otherwise it copies the messages from the others
+		if old.Store != next.Store && !p.othersHaveData(c) {
 			losses = append(losses, fmt.Sprintf("%s no longer uses the messages in %s, unless you have moved them to %s", c.Member.Name, old.Store, next.Store))
 		}
 		if lowersChannelLimit(old.Streaming, next.Streaming) {
 			losses = append(losses, "a lower limit in [stan] applies to the existing channels too")
 		}
 	}
-	losses = slices.Concat(losses, p.lossesByBoot(), p.lossesByEmptyStart())
+	places, _ := p.lostPlaces()
+	losses = slices.Concat(losses, places, p.lossesByRestart(), p.lossesByBoot(), p.lossesByEmptyStart())
 	slices.Sort(losses)
 	for _, loss := range slices.Compact(losses) {
 		entries = append(entries, forecast.Entry{Text: loss})
@@ -183,6 +183,7 @@ func (p *Plan) Objection(allowLoss bool) error {
 		reasons = append(reasons, "the running release has checked the definitions against the old limits; "+
 			"if one needs a higher limit, first deploy the limits or the new release without that definition")
 	}
+	reasons = append(reasons, p.refusedPlaces()...)
 	staying := slices.DeleteFunc(slices.Clone(p.Changes), func(c *Change) bool { return c.Member.Leaving })
 	if i := slices.IndexFunc(staying, func(c *Change) bool { return c.Member.Config.Definitions != staying[0].Member.Config.Definitions }); i >= 0 {
 		reasons = append(reasons, fmt.Sprintf("%s and %s have different definitions of streams, buckets or consumers; put them into a file that all members include",

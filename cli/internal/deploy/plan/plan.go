@@ -47,6 +47,9 @@ type Change struct {
 	Due   Due
 
 	Enable, Backups bool // turn on the service at boot, and the backup timer
+
+	// Places has what the machine's next program says about each of Directories. It is set before the outlook.
+	Places map[string]Place
 }
 
 // New compares each member with the machine at the same index. The error names every machine that must not be

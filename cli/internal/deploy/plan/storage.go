@@ -159,20 +159,6 @@ func (c *Change) inRAM() bool {
 	return c.Member.Config.RAMDiskMB > 0 || c.Machine.Storage.Mount == ramFileSystem
 }
 
-// lossesByBoot returns a loss if the plan removes a RAM disk or an archive, and no member would keep the data in a blackout.
-func (p *Plan) lossesByBoot() []string {
-	keeps := func(c *Change) bool { return !c.Member.Leaving && (!c.inRAM() || c.Member.Config.ArchiveDir != "") }
-	removes := func(c *Change) bool {
-		old, next := c.Machine.Config, c.Member.Config
-		return old != nil && ((old.ArchiveDir != "" && next.ArchiveDir == "") || (old.RAMDiskMB > 0 && next.RAMDiskMB == 0))
-	}
-	if slices.ContainsFunc(p.Changes, keeps) || !slices.ContainsFunc(p.Changes, removes) {
-		return nil
-	}
-	return []string{"all stores stay on RAM disks, and no member has archive.dir, so a boot of all machines loses everything; " +
-		"have archive.dir until each machine has booted without ram_disk_mb"}
-}
-
 // storageSteps returns the lines of the plan for the units of [Config.Units].
 func (c *Change) storageSteps() (steps []string) {
 	config := c.Member.Config

@@ -53,6 +53,19 @@ func (s *Session) oldStoreState(ctx context.Context, store string) (plan.StoreSt
 	return plan.StoreState(strings.TrimSpace(output)), err
 }
 
+// oldPlaces judges directories by their names alone.
+func oldPlaces(dirs []string) map[string]plan.Place {
+	places := map[string]plan.Place{}
+	for parent, fate := range map[string]plan.Fate{"/tmp": plan.Private, "/var/tmp": plan.Private, "/run": plan.InMemory, "/dev/shm": plan.InMemory} {
+		for _, dir := range dirs {
+			if strings.HasPrefix(dir+"/", parent+"/") {
+				places[dir] = plan.Place{Fate: fate, Reason: "is below " + parent + ", which the system erases"}
+			}
+		}
+	}
+	return places
+}
+
 // oldReport calls the counterpart of a function of machine.sh that prints a report.
 func oldReport(call func(function string) (string, error), function string) (forecast.Report, error) {
 	text, err := call("old_" + function)

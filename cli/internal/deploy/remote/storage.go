@@ -41,6 +41,21 @@ func (s *Session) Storage(ctx context.Context, c plan.Config) (plan.Storage, err
 	return found, err
 }
 
+// Places asks the program that Check has uploaded whether the directories of a change survive a restart and a boot.
+func (s *Session) Places(ctx context.Context, c *plan.Change) (places map[string]plan.Place, err error) {
+	if c.Delivery == plan.Deferred && c.Machine.Version == "" { // no program runs there yet
+		return nil, nil
+	}
+	output, err := s.withUploads(ctx, c, s.ask, "places", c.Directories()...)
+	if hasExitCode(err, unknownStep) {
+		return oldPlaces(c.Directories()), nil
+	}
+	if err == nil {
+		err = json.Unmarshal([]byte(output), &places)
+	}
+	return places, err
+}
+
 func storageOf(output string) plan.Storage {
 	facts := fields(output)
 	found := plan.Storage{

@@ -7,6 +7,12 @@ permit=/run/holdfast-restored
 # contents STORE ARCHIVE: prints a plan.Contents.
 contents() { "$(program)" step contents "$1" "$2"; }
 
+# places DIRECTORY...: prints a plan.Place for each.
+places() {
+	stage
+	run_staged step places "$@"
+}
+
 # bases ARCHIVE: prints a comment for the gate with each base of an archive. An object's name is never used again.
 bases() {
 	[ ! -d "$1" ] || find "$1/" -maxdepth 3 \( -name 'base-*' -o -name 'start-*' \) | sed 's/^/# base /'

@@ -1,0 +1,89 @@
+package deploy
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"holdfast/cli/internal/deploy/plan"
+	"holdfast/cli/internal/deploy/remote"
+)
+
+const needsAllowLoss = "pass --allow-loss"
+
+func (m *model) Places(_ context.Context, c *plan.Change) (map[string]plan.Place, error) {
+	places := map[string]plan.Place{}
+	for _, dir := range c.Directories() {
+		for parent, fate := range m.fates {
+			if strings.HasPrefix(dir, parent) {
+				places[dir] = plan.Place{Fate: fate, Reason: "is " + string(fate)}
+			}
+		}
+	}
+	return places, nil
+}
+
+func TestAPlaceThatNoBootKeepsIsRefusedOrNeedsTheFlag(t *testing.T) {
+	fates := map[string]plan.Fate{"/var/tmp/": plan.Private, "/run/": plan.InMemory, "/hand/": plan.Unlisted, "/unsure/": "unknown"}
+	const ram = "ram_disk_mb = 64\n"
+	const firstInstallation = "first"
+	for _, test := range []struct{ before, after, refusal string }{
+		{firstInstallation, "store = '/var/tmp/s'\n", "choose another directory"},
+		{firstInstallation, "store = '/hand/s'\n", needsAllowLoss},
+		{firstInstallation, ram + "archive.dir = '/hand/a'\n", needsAllowLoss},
+		{firstInstallation, ram + "store = '/hand/s'\narchive.dir = '/unsure/a'\n", ""},
+		{"", "archive.dir = '/var/tmp/a'\n", "choose another directory"},
+		{"", "archive.dir = '/hand/a'\n", ""}, // the stores last
+		{"", "store = '/hand/s'\n", needsAllowLoss},
+		{"", "store = '/run/s'\n", needsAllowLoss},
+		{"archive.dir = '/hand/a'\n", ram + "store = '/ram'\narchive.dir = '/hand/a'\n", needsAllowLoss},
+		{ramDiskKeys, ram + "archive.dir = '/run/a'\n", needsAllowLoss},
+		{ramDiskKeys, ram + "archive.dir = '/hand/a'\n", needsAllowLoss},
+		{ramDiskKeys, ram, needsAllowLoss},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			t.Logf("%+v", test)
+			w := newWorld(t)
+			w.fates = fates
+			if test.before != firstInstallation {
+				w.configure(test.before)
+				w.must(w.deploy(Options{}))
+			}
+			w.configure(test.after)
+			if test.refusal != "" {
+				w.refused(Options{AllowLoss: test.refusal != needsAllowLoss}, test.refusal)
+			}
+			if test.refusal == "" || test.refusal == needsAllowLoss {
+				w.must(w.deploy(Options{AllowLoss: test.refusal != ""}))
+			}
+		})
+	}
+}
+
+func TestAPlaceThatTheSiteHadBlocksNoChangeAndShowsUntilItsRemedy(t *testing.T) {
+	for _, fate := range []plan.Fate{plan.Private, plan.Unlisted} {
+		deployed(t, func(w *world) {
+			w.fates = map[string]plan.Fate{"/var/lib/": fate}
+			w.refused(Options{DryRun: true}, "n1: store /var/lib/holdfast is "+string(fate))
+			w.setLimit("99")
+			w.failsWith("before this run too")
+			if len(w.did(remote.Confirm)) != len(memberNames) {
+				t.Errorf("the changes: %v", w.changes)
+			}
+			w.configure("store = '/mnt/new'\n")
+			w.must(w.deploy(Options{}))
+		})
+	}
+}
+
+func TestARestartThatErasesTheOnlyCopyNeedsTheFlag(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorldOf(t, memberNames[:1])
+		w.must(w.deploy(Options{}))
+		w.fates = map[string]plan.Fate{"/var/lib/": plan.Private}
+		w.setLimit("99")
+		w.refused(Options{}, needsAllowLoss)
+		w.shows("THIS HIDES OR DELETES MESSAGES", "a restart deletes its messages")
+	})
+}

@@ -1,0 +1,146 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+)
+
+// The rule: each store, and the last archive of a site on RAM disks, survives a restart of the service and a boot.
+// A plan that newly breaks it is a loss. A site that has broken it before gets every change, but no success.
+
+// Place is what a machine says about a directory. The zero value means that it lasts.
+type Place struct {
+	Fate   Fate   `json:"fate"`
+	Reason string `json:"reason"` // continues a sentence that begins with the path
+}
+
+// Fate is a mounts.Fate.
+type Fate string
+
+// The fates that are sure to take a directory away. `holdfast check` warns of the others.
+const (
+	Private  Fate = "private"
+	InMemory Fate = "memory"
+	Unlisted Fate = "unlisted"
+)
+
+func (p Place) isLost() bool { return p.Fate == Private || p.Fate == InMemory || p.Fate == Unlisted }
+
+// Directories returns the paths for Change.Places.
+func (c *Change) Directories() []string {
+	dirs := []string{c.Member.Config.Store, c.Member.Config.ArchiveDir, c.before().Store}
+	return slices.DeleteFunc(dirs, func(dir string) bool { return dir == "" })
+}
+
+// before returns the configuration that the machine has of its own, or the zero value.
+func (c *Change) before() Config {
+	if !c.configured() || c.Machine.Config == nil {
+		return Config{}
+	}
+	return *c.Machine.Config
+}
+
+func (c *Change) hasRAMStore() bool {
+	return c.inRAM() || c.Places[c.Member.Config.Store].Fate == InMemory
+}
+
+func (c *Change) hasLastingArchive() bool {
+	dir := c.Member.Config.ArchiveDir
+	return dir != "" && !c.Places[dir].isLost()
+}
+
+func (c *Change) describePlace(key, dir string) string {
+	return fmt.Sprintf("%s: %s %s %s", c.Member.Name, key, dir, c.Places[dir].Reason)
+}
+
+// refusedPlaces names the new directories that the service would erase by itself.
+func (p *Plan) refusedPlaces() (reasons []string) {
+	for _, c := range p.Changes {
+		refuse := func(key, old, dir string) {
+			if dir != old && c.Places[dir].Fate == Private {
+				reasons = append(reasons, c.describePlace(key, dir)+"; choose another directory")
+			}
+		}
+		refuse("store", c.before().Store, c.Member.Config.Store)
+		refuse("archive.dir", c.before().ArchiveDir, c.Member.Config.ArchiveDir)
+	}
+	return reasons
+}
+
+// lostPlaces describes the directories that break the rule: those that the plan brings, and those that the site has.
+func (p *Plan) lostPlaces() (added, existing []string) {
+	note := func(isNew bool, text string) {
+		if isNew {
+			added = append(added, text)
+		} else {
+			existing = append(existing, text)
+		}
+	}
+	for _, c := range p.Changes {
+		if c.Member.Leaving {
+			continue
+		}
+		old, next := c.before(), c.Member.Config
+		if store := c.Places[next.Store]; store.Fate == Private || (store.isLost() && !c.hasRAMStore()) {
+			note(next.Store != old.Store, c.describePlace("store", next.Store))
+		}
+		if c.Places[next.ArchiveDir].isLost() && !p.survivesBlackout() {
+			isNew := next.ArchiveDir != old.ArchiveDir || c.entersRAM()
+			note(isNew, c.describePlace("archive.dir", next.ArchiveDir)+", and no other archive or store survives a boot")
+		}
+	}
+	return added, existing
+}
+
+// entersRAM reports whether the plan puts an existing store on a RAM disk.
+func (c *Change) entersRAM() bool {
+	old, next := c.before(), c.Member.Config
+	wasOnDisk := old.Store != "" && old.RAMDiskMB == 0 && c.Places[old.Store].Fate != InMemory
+	return wasOnDisk && c.hasRAMStore() && (next.Store != old.Store || next.RAMDiskMB > 0)
+}
+
+// survivesBlackout reports whether a member has its store on a disk, or an archive that lasts.
+func (p *Plan) survivesBlackout() bool {
+	return slices.ContainsFunc(p.Changes, func(c *Change) bool { return !c.Member.Leaving && (!c.hasRAMStore() || c.hasLastingArchive()) })
+}
+
+// lossesByBoot returns a loss if the plan removes a RAM disk or an archive, or moves the stores from their disks, and no
+// member would keep the data in a blackout.
+func (p *Plan) lossesByBoot() []string {
+	removes := func(c *Change) bool {
+		old, next := c.before(), c.Member.Config
+		leavesDisk := c.MovesStore() && c.entersRAM()
+		return (old.ArchiveDir != "" && next.ArchiveDir == "") || (old.RAMDiskMB > 0 && next.RAMDiskMB == 0) || leavesDisk
+	}
+	if p.survivesBlackout() || !slices.ContainsFunc(p.Changes, removes) {
+		return nil
+	}
+	return []string{"all stores stay on RAM disks, and no member has archive.dir on a lasting disk, so a boot of all machines loses everything; " +
+		"have archive.dir until each machine has booted without ram_disk_mb"}
+}
+
+// lossesByRestart returns a loss for each store that a restart erases, and that the node cannot get back.
+// A reload counts too, because it may show that a restart is needed.
+func (p *Plan) lossesByRestart() (losses []string) {
+	for _, c := range p.Changes {
+		old := c.before()
+		mayRestart := c.Due.Restart || c.Due.Reload
+		isArchived := old.ArchiveDir == c.Member.Config.ArchiveDir && c.hasLastingArchive() && c.Machine.archive(ownArchive).works()
+		if mayRestart && c.Places[old.Store].Fate == Private && !isArchived && !p.othersHaveData(c) {
+			losses = append(losses, c.describePlace("store", old.Store)+", so a restart deletes its messages; take a backup first, and restore it into another store")
+		}
+	}
+	return losses
+}
+
+// othersHaveData reports whether a node that starts empty can copy the messages from the others.
+func (p *Plan) othersHaveData(c *Change) bool {
+	others := slices.DeleteFunc(slices.Clone(p.Changes), func(other *Change) bool { return other == c || !other.Machine.Serves() })
+	return len(others) >= smallestRedundant-1
+}
+
+// ExistingLosses describes the directories that did not survive a restart or a boot before the plan either.
+func (p *Plan) ExistingLosses() []string {
+	_, existing := p.lostPlaces()
+	return existing
+}
