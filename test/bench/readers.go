@@ -166,7 +166,7 @@ func (t *turn) replayInOrder(ctx context.Context) error {
 		return err
 	}
 	result, err := t.readAtEachNode(ctx, func(js jetstream.JetStream) (read, error) {
-		return func(ctx context.Context) error { return replayOnce(ctx, js, t.load.name) }, nil
+		return func(ctx context.Context) error { return replayOnce(ctx, js, t.load.name, replayedMessages) }, nil
 	})
 	if err == nil {
 		t.add("", perSecond, result.count*replayedMessages/result.seconds)
@@ -174,9 +174,9 @@ func (t *turn) replayInOrder(ctx context.Context) error {
 	return err
 }
 
-// replayOnce reads the stream with a new ordered consumer. It deletes the consumer, which would
+// replayOnce reads the first messages of a stream with a new ordered consumer. It deletes the consumer, which would
 // otherwise stay for five minutes and burden later loads.
-func replayOnce(ctx context.Context, js jetstream.JetStream, stream string) error {
+func replayOnce(ctx context.Context, js jetstream.JetStream, stream string, count uint64) error {
 	consumer, err := js.OrderedConsumer(ctx, stream, jetstream.OrderedConsumerConfig{})
 	if err != nil {
 		return err
@@ -186,7 +186,7 @@ func replayOnce(ctx context.Context, js jetstream.JetStream, stream string) erro
 		return err
 	}
 	defer messages.Stop()
-	for want := uint64(1); want <= replayedMessages; want++ {
+	for want := uint64(1); want <= count; want++ {
 		m, err := messages.Next(jetstream.NextContext(ctx))
 		if err != nil {
 			return fmt.Errorf("wait for message %d: %w", want, err)

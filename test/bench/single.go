@@ -27,7 +27,7 @@ var singleLoads = []load{
 	{"single-sync32", "`js pub sync --clients 32`", synchronous(singleClients, false), storing},
 	{"single-async", "`js pub async`", (*turn).publishInBatches, storing},
 	{"single-consume", "`js consume`", (*turn).consume, storing},
-	{"single-ordered", "`js ordered`", (*turn).replayInOrder, onlyReads},
+	{"single-ordered", "`js ordered`", (*turn).readOnce, onlyReads},
 	{"single-kvput", "`kv put --clients 32`", (*turn).putNewKeys, storing},
 	{"single-kvget", "`kv get`", keyValue(1, true), onlyReads},
 }
@@ -68,6 +68,34 @@ func publishBatch(js jetstream.JetStream, subjects []string, data []byte) error 
 		}
 	}
 	return nil
+}
+
+// readOnce reads a new stream with an ordered consumer. Unlike the load "replay", it finds no message cached by an earlier read.
+func (t *turn) readOnce(ctx context.Context) error {
+	load := small
+	load.stream = "ordered"
+	leader, err := t.stream(ctx, streamConfig(load.stream))
+	if err != nil {
+		return err
+	}
+	published, err := t.publishFor(ctx, leader, load, t.length)
+	if err != nil {
+		return err
+	}
+	js, err := t.connect(leader)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, ackTime+10*t.length)
+	defer cancel()
+	before, err := t.cluster.usage()
+	if err != nil {
+		return err
+	}
+	if err := replayOnce(ctx, js, load.stream, uint64(published)); err != nil {
+		return err
+	}
+	return t.addRate(before, published)
 }
 
 // putNewKeys adds a key to a bucket with each put.
