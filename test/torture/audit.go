@@ -18,13 +18,13 @@ import (
 	"holdfast/test/servers"
 )
 
-// The promises that a year checks.
+// Each of these errors stands for a promise that a year checks.
 var (
-	thereOnce     = errors.New("BROKEN each acknowledged message is there once, or the status reports its loss")
-	healthyIsTrue = errors.New("BROKEN nothing is lost or stuck under Healthy, and the remedies lead back to it")
-	returnsAlone  = errors.New("BROKEN the site returns without an operator")
-	bucketIsTrue  = errors.New("BROKEN the bucket restores a chosen moment")
-	promises      = []error{thereOnce, healthyIsTrue, returnsAlone, bucketIsTrue}
+	errUnaccounted  = errors.New("BROKEN each acknowledged message is there once, or the status reports its loss")
+	errWrongHealth  = errors.New("BROKEN nothing is lost or stuck under Healthy, and the remedies lead back to it")
+	errNoReturn     = errors.New("BROKEN the site returns without an operator")
+	errWrongRestore = errors.New("BROKEN the bucket restores a chosen moment")
+	promises        = []error{errUnaccounted, errWrongHealth, errNoReturn, errWrongRestore}
 )
 
 // failed says that an error breaks a promise. It returns nil for nil.
@@ -108,14 +108,14 @@ func (y *year) audit(ctx context.Context) error {
 	for _, step := range []struct {
 		promise error
 		check   func(context.Context) error
-	}{{healthyIsTrue, y.workIsDone}, {thereOnce, y.auditJobs}, {thereOnce, y.auditStreams}, {healthyIsTrue, y.auditWatchers}, {thereOnce, y.auditHub}} {
+	}{{errWrongHealth, y.workIsDone}, {errUnaccounted, y.auditJobs}, {errUnaccounted, y.auditStreams}, {errWrongHealth, y.auditWatchers}, {errUnaccounted, y.auditHub}} {
 		if err := patiently(ctx, func() error { return step.check(ctx) }); err != nil {
 			return failed(step.promise, err)
 		}
 	}
 	y.hasFounded = false
 	if deaths := slices.Concat(y.deaths.all(), y.hub.deaths.all()); len(deaths) > 0 {
-		return failed(returnsAlone, fmt.Errorf("processes have ended by themselves: %q", deaths))
+		return failed(errNoReturn, fmt.Errorf("processes have ended by themselves: %q", deaths))
 	}
 	return nil
 }
@@ -227,7 +227,7 @@ func (y *year) awaitArchives(ctx context.Context, target string) (at time.Time, 
 		}
 		return nil
 	})
-	return at, failed(healthyIsTrue, err)
+	return at, failed(errWrongHealth, err)
 }
 
 // moment is a time that the status has printed for the bucket, with the ledger of that time.
@@ -244,7 +244,7 @@ func (y *year) chooseMoment(ctx context.Context) (m moment, err error) {
 		return err
 	})
 	if err := errors.Join(err, y.purge(ctx, eventsStream)); err != nil {
-		return m, failed(healthyIsTrue, err)
+		return m, failed(errWrongHealth, err)
 	}
 	m.at, err = y.awaitArchives(ctx, "url")
 	return m, err
@@ -267,7 +267,7 @@ func (y *year) auditBucket(ctx context.Context, m moment, layout string) error {
 		}
 		err = errors.Join(err, choiceErr)
 	}
-	return failed(bucketIsTrue, err)
+	return failed(errWrongRestore, err)
 }
 
 func (y *year) restores(ctx context.Context, m moment, choice ...string) error {

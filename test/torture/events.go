@@ -52,7 +52,7 @@ func (y *year) outage(ctx context.Context, off func(context.Context, ...*node) e
 func (y *year) shutDown(_ context.Context, nodes ...*node) error {
 	for _, i := range y.random.Perm(len(nodes)) {
 		if err := nodes[i].stop(); err != nil {
-			return failed(returnsAlone, err)
+			return failed(errNoReturn, err)
 		}
 	}
 	return y.forget(nodes...)
@@ -130,7 +130,7 @@ func (y *year) lateDisks(ctx context.Context) error {
 		err = errors.Join(err, n.unmountArchive(), y.boot(n))
 	}
 	for _, n := range y.nodes {
-		err = errors.Join(err, failed(returnsAlone, patiently(ctx, func() error {
+		err = errors.Join(err, failed(errNoReturn, patiently(ctx, func() error {
 			s, err := n.Status()
 			if err == nil && !s.Serving && !strings.Contains(s.Waiting, "not mounted") {
 				err = fmt.Errorf("%s does not name its missing disk, but says %q", n.Name, s.Waiting)
@@ -198,7 +198,7 @@ func (y *year) loseMajority(ctx context.Context) error {
 		return err
 	}
 	y.hasFounded = true
-	return failed(returnsAlone, errors.Join(patiently(ctx, y.allAsk), y.found(ctx)))
+	return failed(errNoReturn, errors.Join(patiently(ctx, y.allAsk), y.found(ctx)))
 }
 
 // drainedBacklog leaves an archive that has far more bytes since its last base than a RAM disk can hold.
@@ -220,7 +220,7 @@ func (y *year) drainedBacklog(ctx context.Context) error {
 		err = errors.Join(err, y.purge(ctx, name))
 	}
 	if err != nil {
-		return failed(healthyIsTrue, err)
+		return failed(errWrongHealth, err)
 	}
 	return y.outage(ctx, y.shutDown, time.Hour)
 }
@@ -229,7 +229,7 @@ func (y *year) drainedBacklog(ctx context.Context) error {
 func (y *year) torture(ctx context.Context) error {
 	a := y.plan.act()
 	a.settles = true
-	return failed(returnsAlone, y.tormentor.perform(ctx, a))
+	return failed(errNoReturn, y.tormentor.perform(ctx, a))
 }
 
 // circumstance is something that lasts while a month's event happens. It begins before the publishers start, and
@@ -326,8 +326,8 @@ func (y *year) absentWorker(ctx context.Context) (func() error, error) {
 			_ = y.fetch(consumer, pager) // only the alerts that it has got count
 			return y.account(h, pager.ids(), lossReport(alertsStream))
 		}))
-		return failed(thereOnce, errors.Join(err, y.purge(ctx, alertsStream)))
-	}, failed(healthyIsTrue, err)
+		return failed(errUnaccounted, errors.Join(err, y.purge(ctx, alertsStream)))
+	}, failed(errWrongHealth, err)
 }
 
 // largeReading holds the device up until the operator raises the limit. The device repeats the readings behind the
@@ -337,7 +337,7 @@ func (y *year) largeReading(ctx context.Context) (func() error, error) {
 	err := y.update(ctx, readingsStream, func(c *jetstream.StreamConfig) { c.MaxMsgSize = limit })
 	before, sizeErr := y.streamSize(ctx, readingsStream)
 	if err := errors.Join(err, sizeErr); err != nil {
-		return nil, failed(healthyIsTrue, err)
+		return nil, failed(errWrongHealth, err)
 	}
 	y.device.measure(limit)
 	for range behind {
@@ -345,14 +345,14 @@ func (y *year) largeReading(ctx context.Context) (func() error, error) {
 	}
 	for range 4 {
 		if y.device.flush() == nil {
-			return nil, failed(thereOnce, errors.New("a reading above max_msg_size is acknowledged"))
+			return nil, failed(errUnaccounted, errors.New("a reading above max_msg_size is acknowledged"))
 		}
 	}
 	after, err := y.streamSize(ctx, readingsStream)
 	if err == nil && after > before+behind {
 		err = fmt.Errorf("%d readings behind a refused one have become %d messages", behind, after-before)
 	}
-	return nil, failed(thereOnce, err)
+	return nil, failed(errUnaccounted, err)
 }
 
 // fullStream sends more than a stream takes, without asking for acknowledgements. Only the status can tell.
@@ -367,5 +367,5 @@ func (y *year) fullStream(ctx context.Context) (func() error, error) {
 	if err != nil {
 		err = fmt.Errorf("%s refuses messages, and %w", eventsStream, err)
 	}
-	return nil, failed(healthyIsTrue, err)
+	return nil, failed(errWrongHealth, err)
 }

@@ -103,7 +103,7 @@ func (y *year) operate(ctx context.Context) error {
 		}
 		return stuck
 	})
-	return failed(healthyIsTrue, err)
+	return failed(errWrongHealth, err)
 }
 
 // follow carries out the remedies of a node's problems. If there is none, it waits a day where that ends a problem.

@@ -194,10 +194,10 @@ func (y *year) endure(ctx context.Context, plan monthPlan) error {
 func (y *year) awaitService(ctx context.Context) error {
 	err := y.waitWhole(ctx, wholeTime)
 	if err != nil {
-		return failed(returnsAlone, err)
+		return failed(errNoReturn, err)
 	}
 	since := y.now()
-	return failed(returnsAlone, patiently(ctx, func() error {
+	return failed(errNoReturn, patiently(ctx, func() error {
 		if names := slices.Concat(y.ledger.unanswered(since), y.work.unanswered(since), y.settings.unanswered(since)); len(names) > 0 {
 			return fmt.Errorf("nothing is acknowledged to %s", strings.Join(names, ", "))
 		}
