@@ -355,11 +355,11 @@ func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\'
 // failure describes an ssh that has ended too early.
 func failure(err error, complaints *bytes.Buffer) error {
 	reason := strings.TrimSpace(strings.ReplaceAll(complaints.String(), "\r", ""))
-	exitCode := -1
+	exitCode, wasKilled := -1, false
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		exitCode = exit.ExitCode()
+		exitCode, wasKilled = exit.ExitCode(), !exit.Exited()
 	}
-	if exitCode == sshFailed {
+	if exitCode == sshFailed || wasKilled { // a signal that ssh does not catch says nothing about the step either
 		return &UnreachableError{Reason: cmp.Or(reason, "the connection has ended")}
 	}
 	return &stepError{cmp.Or(reason, fmt.Sprint("ssh has ended: ", err)), exitCode}
