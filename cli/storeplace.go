@@ -100,6 +100,9 @@ func (p place) checkAccess(cfg *config.Config, file string) {
 	if info == nil || (p.isNeeded && existing == p.dir && !info.IsDir()) {
 		return // other checks report these
 	}
+	if p.dir == unit.BackupDirectory && os.Geteuid() != 0 {
+		return // the node's unit sees it as read-only, and the backup has a unit of its own
+	}
 	report, result := cfg.Warn, "it keeps nothing"
 	if p.isNeeded {
 		report, result = cfg.Complain, "the service will not start"
@@ -114,7 +117,7 @@ func (p place) checkAccess(cfg *config.Config, file string) {
 		}
 	case !errors.Is(err, fs.ErrPermission):
 		report(p.key, "the node cannot write its %s %s: %v; choose another directory, or mount the disk for writing", p.name, p.dir, err)
-	case sitepath.IsWithin(p.dir, unit.StateDirectory), p.dir == unit.BackupDirectory: // a unit creates it for the service's account
+	case sitepath.IsWithin(p.dir, unit.StateDirectory): // a unit creates it for the service's account
 	case owner != 0 && int(owner) != os.Geteuid() && existing == p.dir:
 		cfg.Warn(p.key, "this account cannot write the %s %s, which belongs to uid %d; run the node as that account", p.name, p.dir, owner)
 	default:

@@ -102,6 +102,7 @@ said 'connecting again'
 said 'issue a certificate for member n3'
 [ "$(count ': restarting')" = 3 ]
 [ "$(each journalctl --unit=holdfast | grep -c ': Stopping holdfast')" = 3 ]
+[ "$(each journalctl --unit=holdfast | grep -c 'cannot write its directory of the backups')" = 0 ]
 [ "$(each holdfast status | grep -c -e '^secret' -e 'need a restart')" = 0 ]
 greet n3 app
 
