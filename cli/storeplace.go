@@ -36,8 +36,7 @@ func placesOf(cfg *config.Config, file string) []place {
 	all := []place{{key: "store", name: "store", dir: cfg.Store, isNeeded: true,
 		isAdopted: sitepath.IsWithin(cfg.Store, unit.StateDirectory) || cfg.RAMDiskMB > 0}}
 	if cfg.Archive != nil && cfg.Archive.Dir != "" && !strings.Contains(cfg.Archive.Dir, "://") {
-		files, _ := os.ReadDir(cfg.Archive.Dir) // the unit of `holdfast deploy` adopts only an empty directory
-		isEmpty := !slices.ContainsFunc(files, func(f fs.DirEntry) bool { return f.Name() != "lost+found" })
+		isEmpty := !hasFiles(cfg.Archive.Dir, "") // the unit of `holdfast deploy` adopts only an empty directory
 		isStaged := !unit.Reads(file)
 		all = append(all, place{key: "archive.dir", name: "archive", dir: cfg.Archive.Dir, isAdopted: isEmpty && (isStaged || unit.HasStorageFile())})
 	}
