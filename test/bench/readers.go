@@ -27,7 +27,6 @@ type readResult struct{ count, seconds, writtenBytes float64 }
 // each for an equal part of the load's length and at least once.
 func (t *turn) readAtEachNode(ctx context.Context, prepare func(jetstream.JetStream) (read, error)) (readResult, error) {
 	var reads []read
-	nodes := len(t.cluster.nodes)
 	for _, n := range t.cluster.nodes {
 		js, err := t.connect(n)
 		if err != nil {
@@ -35,7 +34,7 @@ func (t *turn) readAtEachNode(ctx context.Context, prepare func(jetstream.JetStr
 		}
 		r, err := prepare(js)
 		if err == nil {
-			_, err = r.repeatFor(ctx, t.warmUp()/time.Duration(nodes))
+			_, err = r.repeatFor(ctx, t.warmUp()/replicas)
 		}
 		if err != nil {
 			return readResult{}, fmt.Errorf("warm up at %s: %w", n.Name, err)
@@ -47,7 +46,7 @@ func (t *turn) readAtEachNode(ctx context.Context, prepare func(jetstream.JetStr
 	before, beforeErr := t.cluster.usage()
 	var result readResult
 	for i, r := range reads {
-		count, err := r.repeatFor(ctx, t.length/time.Duration(nodes))
+		count, err := r.repeatFor(ctx, t.length/replicas)
 		if err != nil {
 			return readResult{}, fmt.Errorf("read at %s: %w", t.cluster.nodes[i].Name, err)
 		}
@@ -56,7 +55,7 @@ func (t *turn) readAtEachNode(ctx context.Context, prepare func(jetstream.JetStr
 	result.seconds = time.Since(before.at).Seconds()
 	servers.Wait(ctx, quietTime)
 	after, afterErr := t.cluster.usage()
-	result.writtenBytes = float64(after.written-before.written) / float64(nodes)
+	result.writtenBytes = float64(after.written-before.written) / replicas
 	return result, errors.Join(beforeErr, afterErr)
 }
 
