@@ -214,11 +214,13 @@ torture: ## kill, freeze, wipe, damage, fill and cut off real nodes: make tortur
 	$(GO) run ./test/torture -minutes $(MINUTES) -nodes $(NODES) -targets $(TARGETS) -seed $(SEED) -stores $(STORES) $(if $(PREVIOUS),-previous $(PREVIOUS))
 
 # A whole site with its hub and its bucket, whose clocks are moved. PREVIOUS is the revision that all nodes run.
+# FROM is a revision that sets the site up, which is then upgraded.
 MONTHS ?= 12
+FROM ?=
 
 year: SEED = 0
 year: ## months of a site's life, with an operator who follows the status: make year MONTHS=12 SEED=7
-	$(GO) run ./test/torture -months $(MONTHS) -seed $(SEED) -stores $(STORES) $(if $(PREVIOUS),-previous $(PREVIOUS))
+	$(GO) run ./test/torture -months $(MONTHS) -seed $(SEED) -stores $(STORES) $(if $(PREVIOUS),-previous $(PREVIOUS)) $(if $(FROM),-from $(FROM))
 
 soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
 	$(GO) run ./test/soak -minutes $(MINUTES)

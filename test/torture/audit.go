@@ -201,6 +201,8 @@ func (y *year) auditHub(ctx context.Context) error {
 func (y *year) awaitArchives(ctx context.Context, target string) (at time.Time, err error) {
 	// A status that is newer than the first one was made after the call.
 	first, commits := map[*node]float64{}, map[*node]uint64{}
+	cannotWrite := func(n *node) bool { return target == "dir" && n == y.withoutArchive }
+	writers := slices.DeleteFunc(slices.Clone(y.nodes), cannotWrite)
 	err = patiently(ctx, func() error {
 		var errs []error
 		var archived []uint64
@@ -216,13 +218,13 @@ func (y *year) awaitArchives(ctx context.Context, target string) (at time.Time, 
 				commits[n] = s.Commit
 			}
 			for _, a := range s.Archives {
-				if a.Target == target {
+				if a.Target == target && !cannotWrite(n) {
 					archived, at = append(archived, a.Index), a.Time
 				}
 			}
 			errs = append(errs, fmt.Errorf("%s says %q, and archives %+v", n.Name, s.problems(), s.Archives))
 		}
-		if len(commits) < len(y.nodes) || len(archived) < len(y.nodes) || slices.Min(archived) < slices.Max(slices.Collect(maps.Values(commits))) {
+		if len(commits) < len(y.nodes) || len(archived) < len(writers) || slices.Min(archived) < slices.Max(slices.Collect(maps.Values(commits))) {
 			return fmt.Errorf("archive.%s does not catch up: %w", target, errors.Join(errs...))
 		}
 		return nil

@@ -22,7 +22,7 @@ func programs(folder string, t *servers.Target) []string {
 // build makes the binaries that are needed.
 func (o *options) build(ctx context.Context, folder string) error {
 	if o.months > 0 {
-		return buildWithClock(ctx, o.previous, programs(folder, servers.Targets[0])[0])
+		return o.buildForYear(ctx, programs(folder, servers.Targets[0]))
 	}
 	done := map[string]bool{}
 	for _, t := range o.targets {
@@ -41,6 +41,14 @@ func (o *options) build(ctx context.Context, folder string) error {
 		}
 	}
 	return nil
+}
+
+func (o *options) buildForYear(ctx context.Context, builds []string) error {
+	err := buildWithClock(ctx, o.previous, builds[presentBuild])
+	if err != nil || o.from == "" {
+		return err
+	}
+	return buildWithClock(ctx, o.from, builds[olderBuild])
 }
 
 // buildBoth makes two builds of Holdfast that call themselves by different versions,

@@ -2,7 +2,7 @@
 // and judges what their clients saw.
 //
 //	go run ./test/torture [-minutes N] [-nodes 3,5] [-targets NAMES] [-seed N] [-stores memory|disk] [-previous REVISION]
-//	go run ./test/torture -months N [-seed N] [-stores memory|disk] [-previous REVISION]
+//	go run ./test/torture -months N [-seed N] [-stores memory|disk] [-previous REVISION | -from REVISION]
 //
 // Where the kernel allows it, a copy of this program runs in namespaces of its own,
 // and every node in a network namespace on a disk of its own (see sandbox.go): then
@@ -51,6 +51,7 @@
 //	site.go          `init --secure` for the site and its hub, and the machines' files and disks
 //	applications.go  the site's clients; device.go is its MQTT client
 //	events.go        what happens to the machines, and the circumstances in which it does
+//	upgrade.go       the upgrade of a site and a hub that an older release has set up
 //	clock.go         a build whose clocks can be moved
 //	bucket.go        a proxy that makes the S3 server fail
 //	operator.go      the remedies that the operator follows

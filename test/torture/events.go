@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -36,7 +37,7 @@ var events = []event{
 	{"two machines lose their stores", (*year).loseMajority},
 	{"a backlog drains before an orderly stop", (*year).drainedBacklog},
 	{"faults of the torture", (*year).torture},
-	{"faults of the torture", (*year).torture},
+	{"a machine gets its old disks back before a power failure", (*year).oldDisksReturn},
 }
 
 // outage turns all machines off, and on again after some time.
@@ -151,7 +152,7 @@ func (y *year) fitSpare(ctx context.Context) error {
 		return err
 	}
 	y.pass(time.Hour)
-	archive := n.archiveMount() + "/archive"
+	archive := n.archiveDisk() + "/archive"
 	folder, err := os.MkdirTemp(y.Folder, "spare-")
 	if err := errors.Join(err, os.RemoveAll(n.Store), os.RemoveAll(archive), os.RemoveAll(n.Path(servers.ConfigFile+".archived"))); err != nil {
 		return err
@@ -183,6 +184,30 @@ func (y *year) deadMachine(ctx context.Context) error {
 	y.pass(10 * day)
 	servers.Wait(ctx, y.upTo(time.Second))
 	return errors.Join(err, y.boot(n))
+}
+
+// oldDisksReturn gives a machine new disks for ten days, and then its old ones. They have a store of a member that was
+// replaced, and an archive that is ten days behind.
+func (y *year) oldDisksReturn(ctx context.Context) error {
+	n := y.anyNode()
+	places := []string{n.archiveDisk() + "/archive", n.Store}
+	err := n.stop()
+	for _, place := range places {
+		err = errors.Join(err, os.Rename(place, place+".old"))
+	}
+	err = errors.Join(err, os.RemoveAll(n.Path(servers.ConfigFile+".archived")), y.boot(n), y.awaitService(ctx))
+	if err != nil {
+		return failed(errNoReturn, err)
+	}
+	y.pass(10 * day)
+	err = errors.Join(y.awaitService(ctx), n.stop())
+	for _, place := range places {
+		err = errors.Join(err, os.RemoveAll(place), os.Rename(place+".old", place))
+	}
+	if err := errors.Join(err, y.boot(n), y.awaitService(ctx)); err != nil {
+		return failed(errNoReturn, err)
+	}
+	return y.outage(ctx, y.cutPower, time.Hour)
 }
 
 // loseMajority cuts one machine off, and takes the stores of the others. On RAM disks the site goes on from the third store.
@@ -277,6 +302,8 @@ var circumstances = [][]circumstance{{
 	{"a worker stays away from its alerts", (*year).absentWorker},
 	{"a reading of the MQTT device is too large", (*year).largeReading},
 	{"a full stream refuses plain publishes", (*year).fullStream},
+}, {
+	{"one archive's disk is read-only", (*year).readOnlyArchive},
 }}
 
 // bootWrong gives each machine that boots a wrong date. NTP corrects it an hour after the site has returned.
@@ -297,6 +324,20 @@ func refusingBucket(status int32) func(*year, context.Context) (func() error, er
 		y.bucket.refusal.Store(status)
 		return func() error { y.bucket.refusal.Store(0); return nil }, nil
 	}
+}
+
+// readOnlyArchive does what ageing flash does at its end. The disk can be written again once the site has returned.
+func (y *year) readOnlyArchive(ctx context.Context) (func() error, error) {
+	n := y.anyNode()
+	y.withoutArchive = n
+	remount := func(flags uintptr) error {
+		return syscall.Mount("", n.archiveMount(), "", syscall.MS_REMOUNT|syscall.MS_BIND|flags, "")
+	}
+	end := func() error {
+		y.withoutArchive = nil
+		return remount(0)
+	}
+	return end, patiently(ctx, func() error { return remount(syscall.MS_RDONLY) }) // it is busy during a write
 }
 
 // absentWorker leaves alerts to a consumer that is removed after a day without its worker. The worker creates it

@@ -28,6 +28,8 @@ type options struct {
 	// previous is the revision of git that the second build is made of; "": the
 	// present one.
 	previous string
+	// from is the revision that sets up the site of a year, which then begins with an upgrade; "": there is none.
+	from string
 	// inFiles: the nodes' disks are file systems in files of the folder.
 	inFiles bool
 	// months, if there are any, are those of a site's year, which runs in place of the trials.
@@ -90,6 +92,7 @@ func parse(arguments []string) (*options, error) {
 	flags.StringVar(&o.logs, "logs", "", "a `FOLDER` that the logs of the nodes are kept in")
 	flags.StringVar(&o.previous, "previous", "", "a git `REVISION` that rolling restarts go to and come from; none: the present one under another version")
 	flags.IntVar(&o.months, "months", 0, "in place of the trials, run a whole site for so many months; with -previous, all of it runs that revision")
+	flags.StringVar(&o.from, "from", "", "with -months: a git `REVISION` that sets the site up, which then begins with an upgrade")
 	flags.BoolVar(&o.probe, "probe", false, "only tell what this machine lacks for networks and disks of the nodes' own")
 	stores := flags.String("stores", "memory", "where the nodes' disks are: in memory, or in files of `disk`; that needs root")
 	if err := flags.Parse(arguments); err != nil {
@@ -97,8 +100,11 @@ func parse(arguments []string) (*options, error) {
 	}
 	o.length = time.Duration(*minutes * float64(time.Minute))
 	o.inFiles = *stores == "disk"
-	if flags.NArg() > 0 || o.length <= 0 || !o.inFiles && *stores != "memory" {
+	if flags.NArg() > 0 || o.length <= 0 || (!o.inFiles && *stores != "memory") {
 		return nil, errors.New("bad arguments; see -help")
+	}
+	if o.from != "" && (o.months == 0 || o.previous != "") {
+		return nil, errors.New("-from needs -months, and excludes -previous")
 	}
 	for _, word := range strings.Split(*nodes, ",") {
 		size, err := strconv.Atoi(word)

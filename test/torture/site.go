@@ -63,8 +63,8 @@ var siteUsers = []string{
 // site is a cluster as `holdfast init --secure` sets it up, with its hub and its bucket. It needs the sandbox.
 type site struct {
 	*cluster
-	program string
-	inRAM   bool // the stores end with the power
+	program string // of the workstation
+	inRAM   bool   // the stores end with the power
 
 	hub    *cluster // of one node
 	line   *slowline.Line
@@ -189,7 +189,7 @@ func (s *site) install(n *node) (err error) {
 	if err != nil {
 		return err
 	}
-	n.Port, n.build = initPort, 0
+	n.Port, n.build = initPort, len(s.programs)-1 // the older build, if there is one
 	n.args = []string{"run", "--config", servers.ConfigFile, "--monitor", n.Address(servers.MonitorPort)}
 	if err := edit(n.cluster.directory(n.Name, servers.ConfigFile), initStore, fmt.Sprintf("%q", n.Store)); err != nil {
 		return err

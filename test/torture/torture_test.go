@@ -84,7 +84,7 @@ func TestParse(t *testing.T) {
 	if o, err := parse(nil); err != nil || o.seed == 0 || len(o.sizes) != 2 || len(o.targets) != 1 {
 		t.Errorf("got %+v, %v", o, err)
 	}
-	for _, bad := range []string{"-minutes 0", "-nodes 4", "-targets kafka", "-stores paper", "extra"} {
+	for _, bad := range []string{"-minutes 0", "-nodes 4", "-targets kafka", "-stores paper", "extra", "-from v1", "-months 1 -from v1 -previous v1"} {
 		if _, err := parse(strings.Fields(bad)); err == nil {
 			t.Errorf("%q is taken", bad)
 		}

@@ -25,6 +25,8 @@ type year struct {
 
 	// bootError is how wrong the date of a machine is that boots now.
 	bootError time.Duration
+	// withoutArchive is the node that cannot write archive.dir now, or nil.
+	withoutArchive *node
 	// risks are the times in which the site may lose acknowledged messages, if it reports that.
 	risks []span
 	// hasFounded is true if the operator has accepted such a loss in this month, with `holdfast found`.
@@ -81,9 +83,27 @@ func (p monthPlan) String() string {
 	return strings.Join(names, "; ")
 }
 
+// planYear returns the months of a run. An upgrade adds two for the site at the start, and one for the hub in the middle.
+func (o *options) planYear() []monthPlan {
+	calendar := newCalendar(o.seed)
+	var months []monthPlan
+	for range o.months {
+		months = append(months, calendar.next())
+	}
+	if o.from == "" {
+		return months
+	}
+	only := func(e event) monthPlan { return monthPlan{event: e, timeLayout: time.RFC3339} }
+	months = slices.Insert(months, len(months)/2, only(hubUpgrade))
+	return slices.Insert(months, 0, only(abandonedUpgrade), only(finalizedUpgrade))
+}
+
 // liveYear runs a site for some months, and returns the exit code. It ends at the first promise that is broken.
 func (o *options) liveYear(ctx context.Context, folder string) (code int, err error) {
-	programs := programs(folder, servers.Targets[0])[:1]
+	programs := programs(folder, servers.Targets[0])
+	if o.from == "" {
+		programs = programs[:olderBuild]
+	}
 	folder, err = os.MkdirTemp(folder, "site-")
 	if err != nil {
 		return 0, err
@@ -92,7 +112,7 @@ func (o *options) liveYear(ctx context.Context, folder string) (code int, err er
 	if err != nil {
 		return 0, err
 	}
-	s := &site{cluster: c, program: programs[0], inRAM: !o.inFiles}
+	s := &site{cluster: c, program: programs[len(programs)-1], inRAM: !o.inFiles}
 	defer func() {
 		s.close()
 		err = errors.Join(err, c.end(), c.keepLogs(o.logs))
@@ -103,6 +123,7 @@ func (o *options) liveYear(ctx context.Context, folder string) (code int, err er
 	if err := s.start(ctx); err != nil {
 		return 0, fmt.Errorf("the site did not start: %w", err)
 	}
+	s.program = programs[presentBuild]
 	began := time.Now()
 	now := func() time.Duration { return time.Since(began) }
 	y := &year{site: s, random: rand.New(rand.NewPCG(o.seed, 13)), plan: newPlan(o.seed, len(c.nodes), true, true), settled: map[string]bool{}}
@@ -111,11 +132,12 @@ func (o *options) liveYear(ctx context.Context, folder string) (code int, err er
 	if err != nil {
 		return 0, err
 	}
-	calendar := newCalendar(o.seed)
 	err = y.operate(ctx)
-	for number := 1; number <= o.months && err == nil; number++ {
-		plan := calendar.next()
-		y.note("month %d of seed %d: %v", number, o.seed, plan)
+	for i, plan := range o.planYear() {
+		if err != nil {
+			break
+		}
+		y.note("month %d of seed %d: %v", i+1, o.seed, plan)
 		err = y.live(ctx, plan)
 	}
 	isBroken := slices.ContainsFunc(promises, func(promise error) bool { return errors.Is(err, promise) })
