@@ -68,7 +68,7 @@ package: build ## the same for other machines, where `tar -C / -xzf` installs it
 
 ARCHES ?= amd64 arm64 armv7
 
-dist: ## binaries, archives, .deb and .rpm packages and checksums in dist/: make dist ARCHES=arm64 VERSION=1.2.3
+dist: ## binaries, .tar.gz, .deb and .rpm packages and checksums in dist/: make dist ARCHES=arm64 VERSION=1.2.3
 	@GO='$(GO)' ARCHES='$(ARCHES)' VERSION='$(VERSION)' sh packaging/dist.sh
 
 test-dist: dist ## the packages under systemd; the demo and the store tests for ARM under qemu-user. Needs `make tools-dist`

@@ -49,7 +49,7 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 	flags.StringVar(&options.Directory, "dir", ".", "the site's `DIR`")
 	flags.StringVar(&options.User, "user", "", "log in as this `ACCOUNT`: root, or one that may use sudo without a password")
 	flags.StringVar(&options.Via, "via", "", "reach the machines through the uplink to the hub that has this `DIR`")
-	flags.StringArrayVar(&options.Packages, "package", nil, "install this binary, archive, .deb or .rpm `FILE`; repeat it for each architecture")
+	flags.StringArrayVar(&options.Packages, "package", nil, "install this binary, .tar.gz, .deb or .rpm `FILE`; repeat it for each architecture")
 	flags.BoolVar(&options.DryRun, "dry-run", false, "only check and show the plan")
 	flags.BoolVar(&options.AllowLoss, "allow-loss", false, "allow a change that hides or deletes messages")
 	flags.StringSliceVar(&options.Without, "without", nil, "at a hub: go on although the change may cut these comma-separated `SITES` off")

@@ -1,5 +1,5 @@
 #!/bin/sh
-# `make dist`: binaries, archives, packages and checksums in dist/, for each of ARCHES.
+# `make dist`: binaries, .tar.gz files, packages and checksums in dist/, for each of ARCHES.
 set -eu
 cd "$(dirname "$0")/.."
 source=$PWD dist=$PWD/dist go=${GO:-go}

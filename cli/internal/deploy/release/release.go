@@ -18,10 +18,10 @@ import (
 // packagedProgram is the program's path in a .deb or .rpm.
 const packagedProgram = "/usr/bin/holdfast"
 
-// installed matches the paths that an archive may have.
+// installed matches the paths that a .tar.gz may have.
 var installed = regexp.MustCompile(`^/(usr/local|etc/systemd/system|etc/sysusers\.d)/.*holdfast|^/etc/holdfast/holdfast\.example\.toml$`)
 
-var errUnknown = errors.New("it is no binary, archive, .deb or .rpm of Holdfast for Linux; `make dist` builds these")
+var errUnknown = errors.New("it is no binary, .tar.gz, .deb or .rpm of Holdfast for Linux; `make dist` builds these")
 
 // Own returns the running program, or nil if it is not for Linux.
 func Own(version string) (*plan.Release, error) {

@@ -123,7 +123,7 @@ describe() {
 	done
 }
 
-# is_default PATH HASH: whether a file is as a package or an archive has installed it.
+# is_default PATH HASH: whether a file is as a package or a .tar.gz has installed it.
 is_default() {
 	case $1 in
 	$config/holdfast.toml)
