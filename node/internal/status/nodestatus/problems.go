@@ -30,8 +30,8 @@ func Alarm(s *Status, kind string, texts ...string) {
 	Add(s, health.Problems(health.Alarm, kind, texts...)...)
 }
 
-// Warn adds a warning for each text that is not "".
-func Warn(s *Status, kind string, texts ...string) {
+// AddWarnings adds a warning for each text that is not "".
+func AddWarnings(s *Status, kind string, texts ...string) {
 	Add(s, health.Problems(health.Warning, kind, texts...)...)
 }
 
@@ -43,11 +43,11 @@ func AddDerived(s *Status, now time.Time) {
 		Add(s, health.Problem{Severity: health.Finding, Kind: f.Kind, Text: f.Cause, Remedy: f.Remedy})
 	}
 	Add(s, s.repairProblems()...)
-	Warn(s, health.Gap, s.GapWarnings()...)
-	Warn(s, health.BlockedCopy, s.Backlog.Blocked...)
-	Warn(s, health.IncompleteMirror, s.mirrorWarnings()...)
+	AddWarnings(s, health.Gap, s.GapWarnings()...)
+	AddWarnings(s, health.BlockedCopy, s.Backlog.Blocked...)
+	AddWarnings(s, health.IncompleteMirror, s.mirrorWarnings()...)
 	Add(s, s.upkeepProblems(now)...)
-	Warn(s, health.Quarantine, s.QuarantineExcess)
+	AddWarnings(s, health.Quarantine, s.QuarantineExcess)
 }
 
 // problems returns Problems. For a status of release 0.6 it returns the alarms and warnings, without their kinds.

@@ -78,7 +78,7 @@ func TestAMirrorWithAShorterTTLHasOneWarningThatNamesItsBucket(t *testing.T) {
 
 func TestTheListHasEachProblemOnceAndTheReleasedFieldsKeepTheirTexts(t *testing.T) {
 	s := &Status{Shortage: "full", QuarantineExcess: "too large", ReloadFailed: true, Findings: []Finding{{Kind: "no_worker"}}}
-	Warn(s, health.OpenPort, "open", "")
+	AddWarnings(s, health.OpenPort, "open", "")
 	AddDerived(s, time.Now())
 	Alarm(s, health.SharedName, "shared")
 	board := NewBoard()

@@ -125,7 +125,7 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 		if w.shared != nil {
 			result = "the site would start empty after a power failure, because it does not return from archive.url by itself"
 		}
-		nodestatus.Warn(s, health.Volatile, "all stores are on RAM disks, and no member has a working archive on a disk, so "+result+
+		nodestatus.AddWarnings(s, health.Volatile, "all stores are on RAM disks, and no member has a working archive on a disk, so "+result+
 			"; set archive.dir to a directory on a disk, or repair the archive")
 	}
 	note := func(target string, writer *archive.Writer) {
@@ -144,7 +144,7 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 		}
 	}
 	recent := w.notices.noteBlackouts(foundings)
-	nodestatus.Warn(s, health.Blackout, blackoutWarning(recent), survivorWarning(recent))
+	nodestatus.AddWarnings(s, health.Blackout, blackoutWarning(recent), survivorWarning(recent))
 	if w.own != nil || o.member.Store().Level() >= feature.NoticesFile {
 		w.notices.save()
 	}
@@ -156,7 +156,7 @@ const unusedPrefix = "unused-"
 // describeUnused warns of writes that only an archive has.
 func (o *Observer) describeUnused(s *nodestatus.Status, target string, found archive.Status, foundings []protocol.Founding) {
 	if date, shows := o.archives.notices.noteUnused(target, found, foundings); shows {
-		nodestatus.Warn(s, health.UnusedArchive, fmt.Sprintf("archive.%s has writes up to %s that a cluster of this name has made, and that this cluster lacks; "+
+		nodestatus.AddWarnings(s, health.UnusedArchive, fmt.Sprintf("archive.%s has writes up to %s that a cluster of this name has made, and that this cluster lacks; "+
 			"`holdfast restore --archive %[3]s --list` shows their chain; if `--check --chain CHAIN` names a corrupt object, the cluster may have "+
 			"fallen back to the time before it, and you must first put an intact copy of it back; to go back to those writes, stop all nodes, move their stores away, and run "+
 			"`holdfast restore --archive %[3]s --chain CHAIN`; this warning ends when the cluster has served for a day",

@@ -78,7 +78,7 @@ func (o *Observer) reportToFleet(s *nodestatus.Status) {
 		}
 	}
 	s.Fleet = f.shown
-	nodestatus.Warn(s, health.FleetAccount, f.warning)
+	nodestatus.AddWarnings(s, health.FleetAccount, f.warning)
 }
 
 func (o *Observer) sendReport(accountName, to string, payload []byte) {

@@ -55,13 +55,13 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	describeDeadLetters(s, m.Machine())
 	describeKeyOrder(s, m.Machine())
 	for _, warning := range m.DefinitionWarnings() {
-		nodestatus.Warn(s, definition.KindOf(warning), warning)
+		nodestatus.AddWarnings(s, definition.KindOf(warning), warning)
 	}
 	o.describeLosses(s, local.Foundings)
 	o.describeUpgrade(s)
 	for _, q := range m.Quarantine() {
 		if q.Exposed {
-			nodestatus.Warn(s, health.Unencrypted, q.ExposedWarning())
+			nodestatus.AddWarnings(s, health.Unencrypted, q.ExposedWarning())
 		}
 		s.Quarantine = append(s.Quarantine, nodestatus.QuarantinedStatus{File: q.Path, Store: q.Store.String(), Lineage: q.Lineage.String(),
 			Bytes: q.Bytes, Time: q.Time, Reason: q.Reason})

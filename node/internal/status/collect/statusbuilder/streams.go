@@ -47,8 +47,8 @@ func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
 		w.ticksLeft, w.serving = streamCheckTicks, s.Serving
 	}
 	s.StreamAccounts = w.accounts
-	nodestatus.Warn(s, health.HiddenStreams, w.hidden...)
-	nodestatus.Warn(s, health.StoreSize, w.sizes...)
+	nodestatus.AddWarnings(s, health.HiddenStreams, w.hidden...)
+	nodestatus.AddWarnings(s, health.StoreSize, w.sizes...)
 }
 
 // noteHidden logs the warnings once they have lasted for a second. A reload removes accounts before it adds
