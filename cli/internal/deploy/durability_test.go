@@ -54,16 +54,7 @@ func (m *model) pid() int {
 // The rule: a success leaves a site whose archives work. No run, whatever becomes of it, returns a node to an older
 // store, or leaves a site that the next run cannot bring to good files.
 func TestASuccessMeansThatTheSiteKeepsItsData(t *testing.T) {
-	for seed := range uint64(12) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			deployed(t, func(w *world) {
-				random := rand.New(rand.NewPCG(seed, 0))
-				for round := range 4 {
-					w.tryRandomStorage(random, round)
-				}
-			})
-		})
-	}
+	tryRandomRounds(t, 12, 4, (*world).tryRandomStorage)
 }
 
 func (w *world) tryRandomStorage(random *rand.Rand, round int) {

@@ -194,12 +194,17 @@ func (w *world) failsWithOptions(options Options, words ...string) {
 }
 
 func TestAllMachinesEndWithTheNewFilesOrAllWithTheOld(t *testing.T) {
-	for seed := range uint64(20) {
+	tryRandomRounds(t, 20, 6, (*world).tryRandomChange)
+}
+
+// tryRandomRounds runs some rounds on a deployed site for each seed.
+func tryRandomRounds(t *testing.T, seeds uint64, rounds int, try func(w *world, random *rand.Rand, round int)) {
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			deployed(t, func(w *world) {
 				random := rand.New(rand.NewPCG(seed, 0))
-				for round := range 6 {
-					w.tryRandomChange(random, round)
+				for round := range rounds {
+					try(w, random, round)
 				}
 			})
 		})

@@ -14,7 +14,7 @@ type Place struct {
 	Reason string `json:"reason"` // continues a sentence that begins with the path
 }
 
-// Fate is a mounts.Fate.
+// Fate has the values of mounts.Fate. This package is pure, so it cannot import that one.
 type Fate string
 
 // The fates that are sure to take a directory away. `holdfast check` warns of the others.
