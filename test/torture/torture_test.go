@@ -48,7 +48,8 @@ func TestTortureOfMixedReleases(t *testing.T) {
 	}
 }
 
-// TestHalfAYearOfASite has a seed whose six months meet every circumstance of the clocks and of the applications.
+// TestHalfAYearOfASite has a seed whose six months meet every circumstance of the clocks, the disks and the applications.
+// The previous release sets the site up, if git has it.
 func TestHalfAYearOfASite(t *testing.T) {
 	tier.Long(t)
 	tier.Program(t, "minio", s3server.ToolPath("minio"))
@@ -63,7 +64,11 @@ func TestHalfAYearOfASite(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(folder)
-	if code := command([]string{"-months", "6", "-seed", "74", "-dir", folder}); code != 0 {
+	arguments := []string{"-months", "6", "-seed", "91", "-dir", folder}
+	if servers.HasRevision(t.Context(), servers.PreviousRelease) {
+		arguments = append(arguments, "-from", servers.PreviousRelease)
+	}
+	if code := command(arguments); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }
