@@ -25,11 +25,12 @@ With --dir, the command adds a backup to a directory, and writes only what the
 directory lacks. Its files never change, so rsync carries little.
 
 With a recipient, the backup is encrypted with age for that public key. A node with
-an encrypted store needs a recipient or --plain.`,
+an encrypted store needs a recipient or --plain. Without --config and --monitor,
+the command uses /etc/holdfast/holdfast.toml and its recipients if that file exists.`,
 		Example: `  sudo holdfast backup --dir /var/backups/holdfast --keep 14
   sudo holdfast backup --file /var/backups/holdfast.backup
   sudo holdfast backup --recipients-file backup.recipients --file holdfast.backup
-  sudo holdfast backup -c /etc/holdfast/holdfast.toml --file - | ssh vault 'cat > holdfast.backup'`,
+  sudo holdfast backup --file - | ssh vault 'cat > holdfast.backup'`,
 	}
 	configuration := configFlag(cmd, "take the monitor's address and the recipients from this configuration `FILE`")
 	monitor := monitorFlags(cmd)
@@ -58,6 +59,9 @@ an encrypted store needs a recipient or --plain.`,
 			return usagef("--accept-wiped needs --dir")
 		case *file == "-" && isTerminal(cmd.OutOrStdout()):
 			return usagef("standard output is a terminal, and a backup is binary; redirect the output, or name a file")
+		}
+		if !cmd.Flags().Changed("monitor") {
+			useInstalledConfig(cmd)
 		}
 		address, err := monitor()
 		if err != nil {

@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"filippo.io/age"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/host/unit"
@@ -47,6 +49,21 @@ func TestCommandsFindTheStoreOfTheService(t *testing.T) {
 		service := &station{t: t, file: unit.ConfigFile}
 		service.start()
 		service.connect().awaitMessages("S", stored)
+	}
+}
+
+func TestABackupIsEncryptedForTheRecipientsOfTheService(t *testing.T) {
+	//lint:ignore SA1019 sites have such keys
+	recipients := writeFile(t, "backup.recipients", sure(age.GenerateX25519Identity()).Recipient().String())
+	text, _ := singleNode(t)
+	installService(t, fmt.Sprintf("backup_recipients_file = %q\n", recipients)+text)
+	service := &station{t: t, file: unit.ConfigFile}
+	service.start()
+	service.connect().create(jetstream.StreamConfig{Name: "S"})
+
+	for flags, wantEncrypted := range map[string]bool{"": true, " --plain": false} {
+		expect(t, "backup --file backup"+flags, 0)
+		equal(t, "encrypted with"+flags, strings.HasPrefix(contentOf("backup"), "age-encryption.org/"), wantEncrypted)
 	}
 }
 
