@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"fmt"
 	"net/http"
 	"time"
@@ -14,6 +15,15 @@ import (
 var distantFuture = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func pauseConsumer(r *request) (any, error) {
+	return r.withBody(smallBodyBytes, func(body []byte) (any, error) {
+		if bytes.Contains(body, []byte("until")) { // to ignore it would pause the consumer for ever
+			return nil, failf(http.StatusBadRequest, "until belongs into the URL, as in pause?until=2026-05-17T08:30:00Z")
+		}
+		return pauseAsQueried(r)
+	})
+}
+
+func pauseAsQueried(r *request) (any, error) {
 	until := distantFuture
 	if text := r.query("until"); text != "" {
 		var err error

@@ -54,6 +54,7 @@ func TestAnAdministratorActsAtAStuckConsumer(t *testing.T) {
 	for _, action := range []string{"retry", "give-up?seq=0", "pause?until=soon", "pause?until=2001-01-01T00:00:00Z"} {
 		c.expect(400, atConsumer+"w/"+action, "")
 	}
+	contains(t, c.expect(400, atConsumer+"w/pause", `{"until": "2100-01-01T00:00:00Z"}`).body, "pause?until=")
 
 	c.expect(200, atConsumer+"w/retry?seq=2", "")
 	c.expect(200, atConsumer+"w/retry?seq=2", "")
