@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -81,6 +82,11 @@ func TestAPurgeIsUndoneAsTheManualSays(t *testing.T) {
 		wantWords(t, undo(orders, moment, 0), report)
 		check(t, "the purged stream", contents(orders), "4:a=4 5:a=1 6:a=2 7:a=3")
 	}
+	scratch := filepath.Join(t.TempDir(), "undo.toml")
+	must(t, os.WriteFile(scratch, []byte(`store = "undo"`), 0o600))
+	tooEarly, err := exec.Command(program, "restore", "--archive", follower.path("archive"), "--time", time.Now().Add(time.Hour).Format(time.RFC3339), "-c", scratch).CombinedOutput()
+	must(t, err)
+	wantWords(t, string(tooEarly), "before the time that you asked for")
 	check(t, "the other stream", contents(other), "2:a=2 3:a=3")
 	check(t, "the consumer's next messages", c.consumerInfo(billing).NumPending, 4)
 

@@ -45,8 +45,8 @@ func (r *Reader) Restore(ctx context.Context, goal Goal, to Destination) (Summar
 				return rest.Restore(to.Directory, to.Owner, to.Options, bytes, chunks)
 			})
 			if err == nil {
-				if lack := r.missingEnd(); lack != nil && summary.Index == c.end.Index {
-					fmt.Fprintf(r.report, "warning: %v\n", lack)
+				if summary.Index == c.end.Index {
+					r.reportEnd(goal, summary)
 				}
 				return summary, nil
 			}
@@ -64,6 +64,17 @@ func (r *Reader) Restore(ctx context.Context, goal Goal, to Destination) (Summar
 			return Summary{}, err
 		}
 		relisted = true
+	}
+}
+
+// reportEnd says what the last state of a chain may lack.
+func (r *Reader) reportEnd(goal Goal, last Summary) {
+	if lack := r.missingEnd(); lack != nil {
+		fmt.Fprintf(r.report, "warning: %v\n", lack)
+	}
+	if goal.Time.After(last.Date) {
+		fmt.Fprintf(r.report, "note: the chain's last change is from %s, before the time that you asked for; "+
+			"if the cluster has had writes in between, wait until --list shows a later end, and restore again\n", last.Date.Format(time.RFC3339Nano))
 	}
 }
 
