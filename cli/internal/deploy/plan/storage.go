@@ -145,7 +145,7 @@ func checkStorage(c Config, found Storage) error {
 
 // moveAway returns a command that empties a store's directory. The directory itself may be a mount, which cannot be moved.
 func moveAway(store string) string {
-	return fmt.Sprintf("mkdir %[1]s && mv %[2]s/* %[1]s", shell.Path(store+".old"), shell.Path(store))
+	return fmt.Sprintf(`mv %s/* "$(mktemp -d %s)"`, shell.Path(store), shell.Path(store+".old.XXXXXX"))
 }
 
 // changesStorage reports whether the service gets other directories.
