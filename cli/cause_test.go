@@ -132,7 +132,7 @@ func TestAPasswordClosesTheOpenPort(t *testing.T) {
 		}
 	}
 	expectOpen(true, 1)
-	writeFile(t, include, `authorization { user: app, password: "a long random text" }`)
+	writeFile(t, include, `authorization { users: [{ user: app, password: "a long random text" }] }`)
 	reload()
 	expectOpen(false, 1)
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"holdfast/cli/internal/site"
 	"holdfast/node/config"
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -46,6 +48,24 @@ func TestTheManualGivesEachMemberOfASiteItsKeys(t *testing.T) {
 	equal(t, "the previous key", contentOf(cfg.PreviousStoreKeyFile), first)
 	equal(t, "the key is new", contentOf(cfg.StoreKeyFile) != first, true)
 	equal(t, "the recipients", contentOf(cfg.BackupRecipientsFile), recipient+"\n")
+}
+
+func TestTheManualGivesAnArchiveInS3AKey(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	dir, bin := t.TempDir(), t.TempDir()
+	if err := servers.Build(t.Context(), "", filepath.Join(bin, "age-keygen"), "filippo.io/age/cmd/age-keygen"); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "init --secure --dir "+dir+" n1=10.0.0.1", 0)
+	command := exec.Command("sh", "-ec", recipes("archive.md", "sh")[0])
+	command.Dir, command.Env = dir, []string{"PATH=" + bin + ":" + os.Getenv("PATH")}
+	if out, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	expect(t, "prepare --dir "+dir, 0, "is valid")
+	recipient := contentOf(sure(config.Peek(filepath.Join(dir, "n1", site.ConfigFile))).BackupRecipientsFile)
+	equal(t, "the key is the recipient's", strings.Contains(contentOf(filepath.Join(dir, "authority", "backup.key")), "public key: "+recipient), true)
 }
 
 // The workstation has neither the credential nor the variable that names its directory.

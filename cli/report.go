@@ -18,13 +18,13 @@ const maxProfile = time.Minute
 func reportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "report --file FILE",
-		Short: "Write an archive for a bug report, without messages or secrets",
+		Short: "Write a .tar.gz for a bug report, without messages or secrets",
 		Long: `Write a .tar.gz with a node's status, metrics, profiles and versions, facts about
 its machine, a list of its store's files, and its configuration without secrets.
-The archive holds no messages and no log. Run the command on the node's machine,
+The file holds no messages and no log. Run the command on the node's machine,
 as root or as the node's account. It overwrites nothing.
 
-If the node is down, the archive has the rest, and the command names the missing
+If the node is down, the file has the rest, and the command names the missing
 parts. Without --config and --monitor, it uses /etc/holdfast/holdfast.toml if
 that exists.`,
 		Example: `  sudo holdfast report --file report.tar.gz`,

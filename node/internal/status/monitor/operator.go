@@ -70,7 +70,7 @@ func serveOperator(mux *http.ServeMux, board *nodestatus.Board, operator Operato
 		if err != nil {
 			return "", errors.New("the parameter index must be the highest index that GET /losses returns")
 		}
-		return "the alarm is cleared\n", operator.ClearLosses(index)
+		return "the alarm is cleared; a finding about these losses ends in about ten seconds\n", operator.ClearLosses(index)
 	})
 	handle("GET /losses/give-up", func(r *http.Request) (string, error) { return operator.PlanGiveUp(absentMembers(r)) })
 	handle("POST /losses/give-up", func(r *http.Request) (string, error) {
