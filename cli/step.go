@@ -31,7 +31,7 @@ func stepCommand() *cobra.Command {
 		cmd.AddCommand(sub)
 	}
 	add("contents STORE ARCHIVE", cobra.ExactArgs(2), func(args []string) (any, error) { return contentsOf(args[0], args[1]), nil })
-	add("places DIRECTORY...", cobra.ArbitraryArgs, func(args []string) (any, error) { return fatesOf(args), nil })
+	add("places DIRECTORY...", cobra.ArbitraryArgs, func(args []string) (any, error) { return describePlaces(args), nil })
 	add("forecast MONITOR", cobra.ExactArgs(1), func(args []string) (any, error) { return node.ForecastDefinitions(args[0], *file) })
 
 	// The way back is a shell script, so it gets single values.
@@ -72,11 +72,15 @@ func contentsOf(store, archive string) (found plan.Contents) {
 	return found
 }
 
-func fatesOf(dirs []string) map[string]plan.Place {
+func describePlaces(dirs []string) map[string]plan.Place {
 	places := map[string]plan.Place{}
 	for _, dir := range dirs {
 		fate, reason := mounts.FateOf(dir)
-		places[dir] = plan.Place{Fate: plan.Fate(fate), Reason: reason}
+		place := plan.Place{Fate: plan.Fate(fate), Reason: reason}
+		if free, err := mounts.FreeBytes(dir); err == nil {
+			place.FreeBytes = &free
+		}
+		places[dir] = place
 	}
 	return places
 }

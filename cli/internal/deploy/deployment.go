@@ -142,6 +142,11 @@ func (d *deployment) carryOut(ctx context.Context) error {
 	if err := r.awaitDefinitions(ctx); err != nil {
 		return fmt.Errorf("the machines have the directory's files, but not everything in them is applied:\n%w", err)
 	}
+	if d.data != nil && !d.options.AllowLoss {
+		if err := r.checkRestoredAccounts(ctx); err != nil {
+			return err
+		}
+	}
 	return oldFaults(d.plan, r.brokenArchive)
 }
 

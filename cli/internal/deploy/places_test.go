@@ -20,6 +20,9 @@ func (m *model) Places(_ context.Context, c *plan.Change) (map[string]plan.Place
 				places[dir] = plan.Place{Fate: fate, Reason: "is " + string(fate)}
 			}
 		}
+		if strings.HasPrefix(dir, "/small/") {
+			places[dir] = plan.Place{FreeBytes: new(int64(modelStoreBytes - 1<<20))}
+		}
 	}
 	return places, nil
 }
@@ -37,6 +40,8 @@ func TestAPlaceThatNoBootKeepsIsRefusedOrNeedsTheFlag(t *testing.T) {
 		{"", "archive.dir = '/hand/a'\n", ""}, // the stores last
 		{"", "store = '/hand/s'\n", needsAllowLoss},
 		{"", "store = '/run/s'\n", needsAllowLoss},
+		{"", "store = '/small/s'\n", "has 49 MiB free, and the present store takes 50 MiB"},
+		{firstInstallation, "store = '/small/s'\n", ""},
 		{"archive.dir = '/hand/a'\n", ram + "store = '/ram'\narchive.dir = '/hand/a'\n", needsAllowLoss},
 		{ramDiskKeys, ram + "archive.dir = '/run/a'\n", needsAllowLoss},
 		{ramDiskKeys, ram + "archive.dir = '/hand/a'\n", needsAllowLoss},

@@ -56,12 +56,21 @@ func (r *rollout) runRestore(ctx context.Context) error {
 		err = r.doEverywhere(ctx, remote.RemoveGate)
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nthe restore is unfinished, so no node starts at a boot; run the command again", err)
+		return fmt.Errorf("%w\nthe restore is unfinished, so no node starts at a boot; remove the cause, and run the command again", err)
 	}
 	if err := r.awaitArchives(ctx); err != nil {
 		return fmt.Errorf("%w\nthe site serves with the restored data; repair its archive", err)
 	}
 	return nil
+}
+
+// checkRestoredAccounts fails if the files lack an account of the restored data. The plan cannot see that in the source.
+func (r *rollout) checkRestoredAccounts(ctx context.Context) error {
+	services, err := r.services(ctx)
+	if hidden := plan.HiddenStreams(services); hidden != "" {
+		return fmt.Errorf("the data is restored, but clients cannot reach all of it: %s\ncorrect the accounts, and deploy without --restore", hidden)
+	}
+	return err
 }
 
 // placeData lets the nodes start once a machine has the data of a restore. The files of the plan are installed.

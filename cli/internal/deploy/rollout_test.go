@@ -62,6 +62,8 @@ type model struct {
 	converted       bool // its store has seen convertingLimit
 }
 
+const modelStoreBytes = 50 << 20
+
 var memberNames = []string{"n1", "n2", "n3"}
 
 func newWorld(t *testing.T) *world { return newWorldOf(t, memberNames) }
@@ -194,7 +196,7 @@ func (m *model) Service(context.Context, []string) (plan.Service, error) {
 		return plan.Service{Failed: m.failed}, nil
 	}
 	status := &plan.Status{Name: m.name, Cluster: "edge", Role: "follower", Serving: m.serves(), Reloads: new(m.reloads), MaxLevel: m.cluster.maxLevel, Problems: m.cluster.problems}
-	status.Archives = m.archives()
+	status.Archives, status.StoreBytes = m.archives(), modelStoreBytes
 	if m.name == "n1" {
 		status.Role = "leader"
 	}

@@ -146,16 +146,30 @@ func IsOverlay(path string) bool {
 // if that cannot be found out. A RAM disk that is a block device with its own file system cannot be told from a disk.
 func IsInMemory(dir string) bool {
 	const tmpfsMagic, ramfsMagic = 0x01021994, 0x858458f6
+	stat, _ := fileSystemOf(dir) // an unknown file system has no type
+	kind := uint32(stat.Type)    // its width and sign differ between architectures
+	return kind == tmpfsMagic || kind == ramfsMagic
+}
+
+// FreeBytes returns the space that an account without privileges has in a directory, which need not exist.
+func FreeBytes(dir string) (int64, error) {
+	stat, err := fileSystemOf(dir)
+	if err == nil && stat.Blocks == 0 {
+		err = errors.New("the file system has no size")
+	}
+	return int64(stat.Bavail) * int64(stat.Bsize), err
+}
+
+// fileSystemOf describes the file system of a directory, or of its nearest parent that exists.
+func fileSystemOf(dir string) (stat syscall.Statfs_t, err error) {
 	path, err := filepath.Abs(dir)
 	if err != nil {
-		return false
+		return stat, err
 	}
 	for {
-		var stat syscall.Statfs_t
 		err := syscall.Statfs(path, &stat)
 		if !errors.Is(err, fs.ErrNotExist) || path == filepath.Dir(path) {
-			kind := uint32(stat.Type) // its width and sign differ between architectures
-			return kind == tmpfsMagic || kind == ramfsMagic
+			return stat, err
 		}
 		path = filepath.Dir(path)
 	}

@@ -36,6 +36,16 @@ func (p *Plan) blockedRestart() *Obstacle {
 	return nil
 }
 
+// replacesAllVoters reports whether the change keeps none of the members that vote. No cluster begins such a change.
+func (c *Change) replacesAllVoters() bool {
+	config := c.Member.Config
+	if len(config.Hosts) == 0 || !c.Machine.Serves() {
+		return false
+	}
+	voters := slices.DeleteFunc(slices.Clone(c.Machine.Status.Members), func(m MemberStatus) bool { return !m.Votes })
+	return len(voters) > 0 && !slices.ContainsFunc(voters, func(m MemberStatus) bool { return config.keeps(m.Name) })
+}
+
 // MovesStore reports whether the node gets another directory for its store. The machine does not take such a change
 // back once that directory is in use.
 func (c *Change) MovesStore() bool {

@@ -51,7 +51,7 @@ func checkReplaced(c *Change, machines []*Machine) error {
 		}
 		for _, seen := range other.Status.Members {
 			if seen.Name == c.Member.Name && seen.Connected && seen.Address != "" {
-				return fmt.Errorf("this member still runs at %s; run `systemctl disable --now holdfast` there first", seen.Address)
+				return fmt.Errorf("this member still runs at %s; run `systemctl disable --now holdfast holdfast-backup-dir.timer` there first", seen.Address)
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package plan
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"holdfast/internal/health"
@@ -85,6 +86,12 @@ type Config struct {
 	AllowsShrink bool // one of them does
 }
 
+// keeps reports whether the configuration has a member, and does not mark it as leaving.
+func (c Config) keeps(member string) bool {
+	_, isListed := c.Hosts[member]
+	return isListed && !slices.Contains(c.Leaving, member)
+}
+
 // Release is the program for one architecture.
 type Release struct {
 	Name  string // the file that it came from, or the version of the running program
@@ -144,6 +151,7 @@ type Status struct {
 	Serving        bool           `json:"serving"`
 	Waiting        string         `json:"waiting"`
 	Shortage       string         `json:"shortage"`
+	StoreBytes     int64          `json:"store_bytes"`
 	Members        []MemberStatus `json:"members"`
 	ListChange     string         `json:"member_list_change"`
 	SecretRotation string         `json:"secret_rotation"`

@@ -184,6 +184,9 @@ func (p *Plan) Objection(allowLoss bool) error {
 			"if one needs a higher limit, first deploy the limits or the new release without that definition")
 	}
 	reasons = append(reasons, p.refusedPlaces()...)
+	if slices.ContainsFunc(p.Changes, (*Change).replacesAllVoters) {
+		reasons = append(reasons, "a change of members must keep at least one of the present members; first add the new ones, and let the old ones leave in a second deployment")
+	}
 	staying := slices.DeleteFunc(slices.Clone(p.Changes), func(c *Change) bool { return c.Member.Leaving })
 	if i := slices.IndexFunc(staying, func(c *Change) bool { return c.Member.Config.Definitions != staying[0].Member.Config.Definitions }); i >= 0 {
 		reasons = append(reasons, fmt.Sprintf("%s and %s have different definitions of streams, buckets or consumers; put them into a file that all members include",

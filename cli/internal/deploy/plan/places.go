@@ -12,6 +12,8 @@ import (
 type Place struct {
 	Fate   Fate   `json:"fate"`
 	Reason string `json:"reason"` // continues a sentence that begins with the path
+	// FreeBytes is the free space of its file system. It is nil if that is unknown.
+	FreeBytes *int64 `json:"free_bytes,omitempty"`
 }
 
 // Fate has the values of mounts.Fate. This package is pure, so it cannot import that one.
@@ -53,7 +55,7 @@ func (c *Change) describePlace(key, dir string) string {
 	return fmt.Sprintf("%s: %s %s %s", c.Member.Name, key, dir, c.Places[dir].Reason)
 }
 
-// refusedPlaces names the new directories that the service would erase by itself.
+// refusedPlaces names the new directories that the service would erase by itself, or that are too small.
 func (p *Plan) refusedPlaces() (reasons []string) {
 	for _, c := range p.Changes {
 		refuse := func(key, old, dir string) {
@@ -63,8 +65,24 @@ func (p *Plan) refusedPlaces() (reasons []string) {
 		}
 		refuse("store", c.before().Store, c.Member.Config.Store)
 		refuse("archive.dir", c.before().ArchiveDir, c.Member.Config.ArchiveDir)
+		if shortage := c.shortageAfterMove(); shortage != "" {
+			reasons = append(reasons, shortage)
+		}
 	}
 	return reasons
+}
+
+// shortageAfterMove describes a new disk that is smaller than the store of the running node, or returns "". A RAM disk is
+// not mounted yet, so its directory shows the space of another disk.
+func (c *Change) shortageAfterMove() string {
+	dir, status := c.Member.Config.Store, c.Machine.Status
+	free := c.Places[dir].FreeBytes
+	isKnown := free != nil && status != nil && c.Member.Config.RAMDiskMB == 0
+	if !c.MovesStore() || !isKnown || *free >= status.StoreBytes {
+		return ""
+	}
+	return fmt.Sprintf("%s: store %s has %d MiB free, and the present store takes %d MiB; choose a larger disk, or first shrink the store with `holdfast compact`",
+		c.Member.Name, dir, *free>>20, status.StoreBytes>>20)
 }
 
 // lostPlaces describes the directories that break the rule: those that the plan brings, and those that the site has.
@@ -99,24 +117,46 @@ func (c *Change) entersRAM() bool {
 	return wasOnDisk && c.hasRAMStore() && (next.Store != old.Store || next.RAMDiskMB > 0)
 }
 
-// survivesBlackout reports whether a member has its store on a disk, or an archive that lasts.
+// survivesBlackout reports whether the member has its store on a disk, or an archive that lasts.
+func (c *Change) survivesBlackout() bool { return !c.hasRAMStore() || c.hasLastingArchive() }
+
+// survivesBlackout reports whether that holds for a member that stays.
 func (p *Plan) survivesBlackout() bool {
-	return slices.ContainsFunc(p.Changes, func(c *Change) bool { return !c.Member.Leaving && (!c.hasRAMStore() || c.hasLastingArchive()) })
+	return slices.ContainsFunc(p.Changes, func(c *Change) bool { return !c.Member.Leaving && c.survivesBlackout() })
 }
 
-// lossesByBoot returns a loss if the plan removes a RAM disk or an archive, or moves the stores from their disks, and no
-// member would keep the data in a blackout.
+// lossesByBoot returns a loss if the plan removes a RAM disk, an archive or a member, or moves the stores from their
+// disks, and no member would keep the data in a blackout.
 func (p *Plan) lossesByBoot() []string {
 	removes := func(c *Change) bool {
 		old, next := c.before(), c.Member.Config
 		leavesDisk := c.MovesStore() && c.entersRAM()
 		return (old.ArchiveDir != "" && next.ArchiveDir == "") || (old.RAMDiskMB > 0 && next.RAMDiskMB == 0) || leavesDisk
 	}
-	if p.survivesBlackout() || !slices.ContainsFunc(p.Changes, removes) {
-		return nil
+	const loss = "all stores stay on RAM disks, and no member has archive.dir on a lasting disk, so a boot of all machines loses everything; "
+	switch {
+	case p.survivesBlackout():
+	case slices.ContainsFunc(p.Changes, removes):
+		return []string{loss + "have archive.dir until each machine has booted without ram_disk_mb"}
+	case slices.ContainsFunc(p.Changes, p.dropsLastingMember):
+		return []string{loss + "give archive.dir to a member that stays, before the other one leaves"}
 	}
-	return []string{"all stores stay on RAM disks, and no member has archive.dir on a lasting disk, so a boot of all machines loses everything; " +
-		"have archive.dir until each machine has booted without ram_disk_mb"}
+	return nil
+}
+
+// dropsLastingMember reports whether a machine's files lose a member that may keep the data in a blackout.
+func (p *Plan) dropsLastingMember(c *Change) bool {
+	old := c.before()
+	for name := range old.Hosts {
+		if !old.keeps(name) || c.Member.Config.keeps(name) {
+			continue
+		}
+		isVolatile := func(other *Change) bool { return other.Member.Name == name && !other.survivesBlackout() }
+		if !slices.ContainsFunc(p.Changes, isVolatile) {
+			return true
+		}
+	}
+	return false
 }
 
 // lossesByRestart returns a loss for each store that a restart erases, and that the node cannot get back.

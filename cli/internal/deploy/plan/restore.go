@@ -1,11 +1,15 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"holdfast/internal/health"
 )
 
 // Restore is the data with which a plan starts an empty site.
@@ -132,10 +136,31 @@ func (p *Plan) StartsEmpty() bool {
 	return p.Restore == nil && deployed && !remains && len(p.Absent) == 0
 }
 
-// lossesByEmptyStart returns a loss if the site starts empty, and its data is known to be elsewhere.
+// lossesByEmptyStart returns a loss if the site starts empty, and its data is or may be elsewhere.
 func (p *Plan) lossesByEmptyStart() []string {
-	if !p.StartsEmpty() || !slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Member.Config.ArchiveURL != "" }) {
+	if !p.StartsEmpty() {
 		return nil
 	}
-	return []string{"the site starts without the data at its archive.url; deploy it with --restore instead"}
+	for _, c := range p.Changes {
+		last := c.Member.Last.Host
+		switch {
+		case c.Member.Config.ArchiveURL != "":
+			return []string{"the site starts without the data at its archive.url; deploy it with --restore instead"}
+		case last != "" && last != c.Member.Host:
+			return []string{fmt.Sprintf("the site starts without the data that %s had at %s; deploy it with --restore instead, "+
+				"or add the new machine as a member while the old one runs", c.Member.Name, last)}
+		}
+	}
+	return nil
+}
+
+// HiddenStreams returns the first warning of streams that no client can reach, or "".
+func HiddenStreams(services Services) string {
+	for _, name := range slices.Sorted(maps.Keys(services)) {
+		status := cmp.Or(services[name].Status, &Status{})
+		if i := slices.IndexFunc(status.Problems, func(p health.Problem) bool { return p.Kind == health.HiddenStreams }); i >= 0 {
+			return status.Problems[i].Sentence()
+		}
+	}
+	return ""
 }

@@ -338,7 +338,13 @@ restart() {
 }
 # note_start: tells the way back that the node may use the new directory of its store from now on.
 note_start() { [ ! -e $way_back/store ] || { touch $way_back/moving && sync $way_back; }; }
-reload() { systemctl reload holdfast; }
+# A node that cannot catch up stays in its start, and systemd lets a reload wait for the end of that.
+reload() {
+	case $(systemctl show --property=ActiveState --value holdfast) in
+	activating) systemctl kill --kill-who=main --signal=HUP holdfast ;;
+	*) systemctl reload holdfast ;;
+	esac
+}
 
 # journal: prints the end of the node's log. If the machine has taken a change back by itself, that is the log before.
 # It leaves out the stacks and the registers of a crash, which follow its cause in thousands of lines.

@@ -18,6 +18,7 @@ run=/run/holdfast-deploy # a reboot empties it
 unit=holdfast-rollback.service
 units=/etc/systemd/system
 store_refused=78 # the node's exit code
+start_seconds=300 # after which the way back no longer waits for a start, so that its lock is free again
 
 fail() { printf '%s\n' "$1" >&2 && exit 1; }
 exists() { [ -e "$1" ] || [ -L "$1" ]; }
@@ -194,7 +195,11 @@ keep() {
 reload() {
 	before=$(node reloads)
 	[ -n "$before" ] || [ "$(property ActiveState)" = active ] || return 0
-	systemctl reload holdfast >&2 || return 0 # the old files fail the check, so a restart would not help either
+	if [ "$(property ActiveState)" = activating ]; then # a reload would wait for the end of the start, which may never come
+		systemctl kill --kill-who=main --signal=HUP holdfast >&2 || return 0
+	else
+		systemctl reload holdfast >&2 || return 0 # the old files fail the check, so a restart would not help either
+	fi
 	waited=0
 	while [ -n "$before" ] && [ "$(node reloads)" = "$before" ] && [ $waited -lt 60 ]; do
 		sleep 1
@@ -215,7 +220,7 @@ settle() {
 		keep
 		problem="it keeps the new files, because its store has moved"
 	elif is back; then
-		if [ ! -e $run/due ] || systemctl "$(cat $run/due)" holdfast; then
+		if [ ! -e $run/due ] || timeout $start_seconds systemctl "$(cat $run/due)" holdfast; then
 			become undone
 		elif [ "$(property ExecMainStatus)" = $store_refused ]; then
 			switch_to tried

@@ -22,6 +22,7 @@ rm() { spend && command rm "$@"; }
 sync() { :; }
 sleep() { printf . >>$ROOT/log; }
 journalctl() { :; }
+timeout() { shift && "$@"; }
 holdfast() {
 	[ $1 = step ] || { cat $ROOT/status && return; }
 	[ -e $ROOT/has-steps ] || return 2
@@ -36,6 +37,7 @@ systemctl() {
 	show*) cat $ROOT/${2#*=} ;;
 	*enable\ *) command ln -sf ../$3 $ROOT/etc/systemd/system/multi-user.target.wants/ ;;
 	reload\ holdfast) printf reload >>$ROOT/log && sed -i 's/"reloads": /&1/' $ROOT/status ;;
+	kill*HUP\ holdfast) printf signal >>$ROOT/log && sed -i 's/"reloads": /&1/' $ROOT/status ;;
 	*start\ holdfast) printf $1 >>$ROOT/log ;;
 	esac
 }
@@ -203,6 +205,7 @@ func TestAMachineOnItsOwnRestartsARunningNodeOnlyInItsTurn(t *testing.T) {
 		"it has restarted":       {map[string]string{restarted: "2"}, "..reload.....restart"},
 		"it refuses the reload":  {map[string]string{"status": "  \"reloads\": 0\n  \"reload_failed\": true"}, "..reload.....restart"},
 		"another member is down": {map[string]string{restarted: "2", "status": "  \"reloads\": 0\n\"connected\": false"}, "..reload..........restart"},
+		"it is still starting":   {map[string]string{"ActiveState": "activating"}, "..signal"},
 		"it has failed":          {map[string]string{restarted: "2", "status": "", "ActiveState": "failed"}, "..restart"},
 	} {
 		for _, release := range []string{"has-steps", "0.6"} {

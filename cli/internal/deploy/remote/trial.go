@@ -25,7 +25,7 @@ const reconnectPause = time.Second
 var errOver = errors.New("it has rebooted or taken the change back, or another deployment has been there")
 
 // ErrKept means that a machine has not taken a change back.
-var ErrKept = errors.New("it keeps the new files, because its data has moved, or because the old files can no longer open its store")
+var ErrKept = errors.New("it keeps the new files, because its data has moved, or because the old files can no longer open its store; remove the cause above, and deploy again")
 
 // Trial has the terms on which a machine tries a change.
 type Trial struct {
