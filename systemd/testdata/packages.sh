@@ -34,7 +34,7 @@ api 4222 S kept | grep '"seq": *1'
 
 case $name in
 n1 | n2)
-	zgrep -q 'holdfast init' /usr/share/man/man1/holdfast.1.gz
+	zgrep -c 'holdfast init' /usr/share/man/man1/holdfast.1.gz # with -q, gzip may fail on the closed pipe
 	ls /usr/share/zsh/*/_holdfast /usr/share/fish/vendor_completions.d/holdfast.fish /usr/share/doc/holdfast/docs/operate/install.md
 	(. /usr/share/bash-completion/completions/holdfast && complete -p holdfast)
 
