@@ -7,11 +7,12 @@ cd "$(dirname "$0")/.."
 skipped='PowerCuts|TestForcedFailures|TestEvery'
 for arch in $ARCHES; do
 	case $arch in
-	arm64) qemu=qemu-aarch64 ;;
+	# qemu keeps a record of every page that was ever mapped. Without a bound on the addresses, the tests fill any RAM.
+	arm64) qemu='qemu-aarch64 -R 64G' ;;
 	armv7) qemu=qemu-arm ;;
 	*) continue ;;
 	esac
 	echo "== $arch under $qemu"
 	$qemu dist/holdfast_*_linux_$arch demo
-	GOARCH=${arch%v7} GOARM=7 ${GO:-go} test -exec $qemu -timeout 60m -skip "$skipped" ./wal/...
+	GOARCH=${arch%v7} GOARM=7 ${GO:-go} test -exec "$qemu" -timeout 60m -skip "$skipped" ./wal/...
 done
