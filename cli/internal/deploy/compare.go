@@ -19,23 +19,27 @@ const rereadInterval = 10 * time.Second
 // changes no file. It is safe for concurrent use.
 type Comparer struct {
 	version string
+	paths   []string
 
-	mu          sync.Mutex
+	mu sync.Mutex
+	// directories has the last good read of each path, or nil.
 	directories []*directory
 	unreadable  []error // of each directory, at the last read
 	readAt      time.Time
 }
 
-// NewComparer reads the directories. Version is that of this program.
+// NewComparer reads the directories. A site's directory that is unreadable is no error, but shows in each view.
+// Version is that of this program.
 func NewComparer(paths []string, version string) (*Comparer, error) {
-	directories, err := openDirectories(paths)
-	if err == nil {
-		err = errors.Join(checkDistinct(directories, namesAtHub)...)
-	}
-	if err != nil {
+	paths = withoutSharedFiles(paths)
+	c := &Comparer{version: version, paths: paths, directories: make([]*directory, len(paths)), unreadable: make([]error, len(paths))}
+	c.reread()
+	noSites := slices.DeleteFunc(slices.Clone(c.unreadable), func(err error) bool { return !errors.Is(err, errNoSite) })
+	readable := slices.DeleteFunc(slices.Clone(c.directories), func(d *directory) bool { return d == nil })
+	if err := errors.Join(append(noSites, checkDistinct(readable, namesAtHub)...)...); err != nil {
 		return nil, err
 	}
-	return &Comparer{version: version, directories: directories, unreadable: make([]error, len(directories)), readAt: time.Now()}, nil
+	return c, nil
 }
 
 // Compare adds the comparisons to a view.
@@ -46,6 +50,10 @@ func (c *Comparer) Compare(view *fleet.View) {
 		c.reread()
 	}
 	for i, d := range c.directories {
+		if d == nil { // the name of its site is unknown
+			view.UnreadableDirectories = append(view.UnreadableDirectories, oneLine(c.unreadable[i].Error()))
+			continue
+		}
 		j := slices.IndexFunc(view.Sites, func(s fleet.Site) bool { return s.Name == d.reportsAs })
 		if j < 0 {
 			view.UnlistedDirectories = append(view.UnlistedDirectories, d.site.Dir)
@@ -65,8 +73,8 @@ func (c *Comparer) Compare(view *fleet.View) {
 }
 
 func (c *Comparer) reread() {
-	for i, old := range c.directories {
-		d, err := openDirectory(old.site.Dir)
+	for i, path := range c.paths {
+		d, err := openNamedDirectory(path)
 		c.unreadable[i] = err
 		if err == nil {
 			c.directories[i] = d

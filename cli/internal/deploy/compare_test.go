@@ -88,6 +88,14 @@ func TestTheFleetSaysWhichSitesAreBehindTheirDirectories(t *testing.T) {
 		w.write("n1/holdfast.toml", "name = ")
 		expect("a broken file", "true cannot_tell older_release", "n1/holdfast.toml")
 
+		late, err := NewComparer([]string{w.dir}, "1.0.0")
+		w.must(err)
+		view := w.fleetView(release)
+		late.Compare(view)
+		if text := view.String(); !strings.Contains(text, "unreadable directory: "+w.dir) || !strings.Contains(text, "north") {
+			t.Errorf("a directory that is unreadable from the start gives:\n%s", text)
+		}
+
 		empty := fleet.NewTable(0).View(time.Now())
 		comparer.Compare(empty)
 		if !strings.Contains(empty.String(), "directories whose sites do not report here: "+w.dir) {

@@ -13,18 +13,10 @@ import (
 	"holdfast/internal/host/sitepath"
 )
 
-// openDirectories opens the directories of several sites. The error names every path that is no valid site. It skips
-// a file beside a site's directory, because a pattern such as sites/* also matches the files that the sites share.
+// openDirectories opens the directories of several sites. The error names every path that is no valid site.
 func openDirectories(paths []string) (directories []*directory, err error) {
 	var problems []error
-	for _, path := range paths {
-		path = filepath.Clean(path)
-		isNeighbour := func(other string) bool {
-			return filepath.Dir(filepath.Clean(other)) == filepath.Dir(path) && !sitepath.IsFile(other)
-		}
-		if sitepath.IsFile(path) && slices.ContainsFunc(paths, isNeighbour) {
-			continue
-		}
+	for _, path := range withoutSharedFiles(paths) {
 		d, err := openNamedDirectory(path)
 		if err != nil {
 			problems = append(problems, err)
@@ -35,9 +27,26 @@ func openDirectories(paths []string) (directories []*directory, err error) {
 	return directories, errors.Join(problems...)
 }
 
+// withoutSharedFiles skips a file beside a site's directory, because a pattern such as sites/* also matches the files
+// that the sites share.
+func withoutSharedFiles(paths []string) (rest []string) {
+	for _, path := range paths {
+		path = filepath.Clean(path)
+		isNeighbour := func(other string) bool {
+			return filepath.Dir(filepath.Clean(other)) == filepath.Dir(path) && !sitepath.IsFile(other)
+		}
+		if !sitepath.IsFile(path) || !slices.ContainsFunc(paths, isNeighbour) {
+			rest = append(rest, path)
+		}
+	}
+	return rest
+}
+
+var errNoSite = errors.New("is not the directory of a site; leave it out")
+
 // openNamedDirectory is openDirectory with errors that name the directory.
 func openNamedDirectory(path string) (*directory, error) {
-	noSite := fmt.Errorf("%s is not the directory of a site; leave it out", path)
+	noSite := fmt.Errorf("%s %w", path, errNoSite)
 	if info, err := os.Stat(path); err == nil && !info.IsDir() {
 		return nil, noSite
 	}

@@ -54,10 +54,13 @@ func (v *View) summarizeComparisons() string {
 			}
 		}
 	}
-	if compared+len(v.UnlistedDirectories) == 0 {
+	if compared+len(v.UnlistedDirectories)+len(v.UnreadableDirectories) == 0 {
 		return ""
 	}
 	text := fmt.Sprintf("behind their directories: %d of %d\n", behind, compared)
+	for _, problem := range v.UnreadableDirectories {
+		text += "unreadable directory: " + problem + "\n"
+	}
 	if len(v.UnlistedDirectories) > 0 {
 		text += "directories whose sites do not report here: " + strings.Join(v.UnlistedDirectories, ", ") + "\n"
 	}

@@ -137,6 +137,8 @@ type View struct {
 	Sites []Site `json:"sites"`
 	// UnlistedDirectories are the compared directories whose sites are not among Sites.
 	UnlistedDirectories []string `json:"unlisted_directories,omitempty"`
+	// UnreadableDirectories has an error for each directory that could not be compared with any site.
+	UnreadableDirectories []string `json:"unreadable_directories,omitempty"`
 }
 
 // View judges every site. It leaves Connected and Stream to the caller.
