@@ -77,6 +77,9 @@ func describePlaces(dirs []string) map[string]plan.Place {
 	for _, dir := range dirs {
 		fate, reason := mounts.FateOf(dir)
 		place := plan.Place{Fate: plan.Fate(fate), Reason: reason}
+		if err := mounts.Check(dir); err != nil {
+			place.MissingDisk = err.Error()
+		}
 		if free, err := mounts.FreeBytes(dir); err == nil {
 			place.FreeBytes = &free
 		}

@@ -31,13 +31,16 @@ type place struct {
 	isAdopted bool
 }
 
+// stagedVariable is set while `holdfast deploy` checks files that it will install together with their units.
+const stagedVariable = "HOLDFAST_STAGED"
+
 // placesOf returns the store, the archive and the nightly backups, as far as a configuration has them.
 func placesOf(cfg *config.Config, file string) []place {
 	all := []place{{key: "store", name: "store", dir: cfg.Store, isNeeded: true,
 		isAdopted: sitepath.IsWithin(cfg.Store, unit.StateDirectory) || cfg.RAMDiskMB > 0}}
 	if cfg.Archive != nil && cfg.Archive.Dir != "" && !strings.Contains(cfg.Archive.Dir, "://") {
 		isEmpty := !hasFiles(cfg.Archive.Dir, "") // the unit of `holdfast deploy` adopts only an empty directory
-		isStaged := !unit.Reads(file)
+		isStaged := !unit.Reads(file) || os.Getenv(stagedVariable) != ""
 		all = append(all, place{key: "archive.dir", name: "archive", dir: cfg.Archive.Dir, isAdopted: isEmpty && (isStaged || unit.HasStorageFile())})
 	}
 	if unit.Reads(file) && unit.ReadBackupTimer().Name != "" {
@@ -69,7 +72,7 @@ func checkNamedFiles(cfg *config.Config, file string) {
 	own, _ := mounts.FateOf(file)
 	for _, path := range slices.Sorted(maps.Values(cfg.NamedFiles())) {
 		fate, reason := mounts.FateOf(path)
-		if fate != mounts.Lasts && fate != own && !sitepath.IsWithin(path, "/run/credentials") {
+		if fate != mounts.Lasts && fate != own && !sitepath.IsWithin(path, unit.CredentialsDirectory) {
 			cfg.Warn("", "the file %s %s; move it to %s, unless something provides it before each start", path, reason, unit.ConfigDirectory())
 		}
 	}

@@ -3,6 +3,7 @@ package deploy
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path"
@@ -47,6 +48,13 @@ func summarize(cfg *config.Config) plan.Config {
 		summary.SSHPort = cmp.Or(tunnel.SSHPorts[cfg.Name], tunnel.SSHPort, defaultSSHPort)
 	}
 	summary.RAMDiskMB, summary.StoreKeyFile = cfg.RAMDiskMB, onMachine(cfg.StoreKeyFile)
+	summary.StoreLimitMB, summary.ContinuesAlone = cfg.StoreLimitMB, cfg.Cluster.WhenMajorityLost == config.Continue
+	for _, file := range slices.Sorted(maps.Values(cfg.NamedFiles())) {
+		file = onMachine(file)
+		if !strings.HasPrefix(file, plan.ConfigDirectory) && !sitepath.IsWithin(file, unit.CredentialsDirectory) {
+			summary.OutsideFiles = append(summary.OutsideFiles, file)
+		}
+	}
 	if cfg.Archive != nil {
 		summary.ArchiveURL = cfg.Archive.URL
 	}

@@ -60,7 +60,7 @@ func makePlan(ctx context.Context, options Options, releases []*plan.Release, co
 		return nil, err
 	}
 	if err := d.compare(); err != nil {
-		return nil, fmt.Errorf("nothing was changed:\n%w", err)
+		return nil, fmt.Errorf("nothing was changed:\n%s%w", dir.describeOutdated(d.observed), err)
 	}
 	if err := dir.checkLineage(d.plan, options); err != nil {
 		return nil, err
@@ -173,6 +173,12 @@ func (d *deployment) stageAgain(ctx context.Context) error {
 	if err := deliver(ctx, d.plan, d.machines, d.options.Out); err != nil {
 		return err
 	}
-	_, err := stage(ctx, d.plan, d.machines)
-	return cmp.Or(err, d.objection())
+	notes, err := stage(ctx, d.plan, d.machines)
+	if err != nil {
+		return err
+	}
+	if err := d.objection(); err != nil {
+		return fmt.Errorf("%w\nthe check with the uploaded files adds this to the plan:\n%s", err, strings.TrimSuffix(notes, "\n"))
+	}
+	return nil
 }

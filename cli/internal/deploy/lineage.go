@@ -15,6 +15,18 @@ import (
 	"holdfast/internal/host/shell"
 )
 
+// describeOutdated returns a line if a machine has a deployment that the directory does not list, or "". That may be the
+// cause of any other objection.
+func (d *directory) describeOutdated(machines []*plan.Machine) string {
+	for i, m := range machines {
+		if id := m.Record.ID(); id != "" && !slices.Contains(d.history.IDs(), id) {
+			return fmt.Sprintf("%s has a deployment that this directory does not list; if it is this site's machine, first get the newer directory, "+
+				"or run the command with --fetch\n", d.members[i])
+		}
+	}
+	return ""
+}
+
 // checkLineage refuses a plan that would undo what the directory has not seen, and shows what that is.
 func (d *directory) checkLineage(p *plan.Plan, options Options) error {
 	marks := marksOfDirectory(d.site.Dir, d.history)

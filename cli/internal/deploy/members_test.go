@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/cli/internal/site"
 	"holdfast/internal/health"
 )
 
@@ -24,6 +25,41 @@ func (w *world) editMembers(old, replacement string) {
 func (w *world) markLeaving(name string) {
 	line := fmt.Sprintf("mesh = \"%s.test:7422\"\n", name)
 	w.editMembers(line, line+"leaving = true\n")
+}
+
+func (w *world) continueAlone() {
+	w.editMembers("[cluster]\n", "[cluster]\nwhen_majority_lost = 'continue'\n")
+}
+
+func TestASiteThatWouldWaitAfterABootNeedsTheFlag(t *testing.T) {
+	deployed(t, func(w *world) {
+		convert := func(name string) {
+			w.write(name+"/holdfast.toml", "ram_disk_mb = 64\nstore = '/ram'\n"+w.read(name+"/holdfast.toml"))
+		}
+		convert("n1")
+		w.must(w.deploy(Options{}))
+		convert("n2")
+		w.refused(Options{}, needsAllowLoss)
+		w.shows(`set when_majority_lost = "continue"`)
+		w.continueAlone()
+		w.must(w.deploy(Options{}))
+		w.editMembers("'continue'", "'wait'")
+		w.refused(Options{}, needsAllowLoss)
+		w.must(w.deploy(Options{AllowLoss: true}))
+		w.write("nats.conf", "# a later change\n")
+		w.must(w.deploy(Options{}))
+	})
+}
+
+func TestAnOutdatedDirectoryIsNamedBeforeItsOtherFaults(t *testing.T) {
+	deployed(t, func(w *world) {
+		history := w.read(site.HistoryFile)
+		w.configure("store = '/mnt/new'\n")
+		w.must(w.deploy(Options{}))
+		w.write(site.HistoryFile, history)
+		w.editMembers(`"edge"`, `"former"`)
+		w.refused(Options{}, "nothing was changed:\nn1 (n1.test) has a deployment that this directory does not list")
+	})
 }
 
 // The rule: a member's departure needs the flag exactly if no lasting copy remains, and that member may have had one.
@@ -47,6 +83,7 @@ func TestTheLastMemberWithALastingCopyLeavesOnlyWithTheFlag(t *testing.T) {
 					for name, keys := range map[string]string{"n1": ram, "n2": staying, "n3": leaving} {
 						w.write(name+"/holdfast.toml", keys+w.read(name+"/holdfast.toml"))
 					}
+					w.continueAlone()
 					w.must(w.deploy(Options{}))
 					depart(w)
 					err := w.deploy(Options{DryRun: true})

@@ -14,11 +14,14 @@ const needsAllowLoss = "pass --allow-loss"
 
 func (m *model) Places(_ context.Context, c *plan.Change) (map[string]plan.Place, error) {
 	places := map[string]plan.Place{}
-	for _, dir := range c.Directories() {
+	for _, dir := range c.Paths() {
 		for parent, fate := range m.fates {
 			if strings.HasPrefix(dir, parent) {
 				places[dir] = plan.Place{Fate: fate, Reason: "is " + string(fate)}
 			}
+		}
+		if strings.HasPrefix(dir, "/unmounted/") {
+			places[dir] = plan.Place{MissingDisk: "mount it"}
 		}
 		if strings.HasPrefix(dir, "/small/") {
 			places[dir] = plan.Place{FreeBytes: new(int64(modelStoreBytes - 1<<20))}
@@ -42,6 +45,13 @@ func TestAPlaceThatNoBootKeepsIsRefusedOrNeedsTheFlag(t *testing.T) {
 		{"", "store = '/run/s'\n", needsAllowLoss},
 		{"", "store = '/small/s'\n", "has 49 MiB free, and the present store takes 50 MiB"},
 		{firstInstallation, "store = '/small/s'\n", ""},
+		{"", "store = '/unmounted/s'\n", "may have an older store"},
+		{"", "store_key_file = '/run/store.secret'\n", needsAllowLoss},
+		{firstInstallation, "store_key_file = '/hand/store.secret'\n", needsAllowLoss},
+		{firstInstallation, "store_key_file = '/run/credentials/holdfast.service/key'\n", ""},
+		{"", "store_limit_mb = 49\n", needsAllowLoss},
+		{"", "store_limit_mb = 50\n", ""},
+		{ramDiskKeys, strings.Replace(ramDiskKeys, "64", "49", 1), needsAllowLoss},
 		{"archive.dir = '/hand/a'\n", ram + "store = '/ram'\narchive.dir = '/hand/a'\n", needsAllowLoss},
 		{ramDiskKeys, ram + "archive.dir = '/run/a'\n", needsAllowLoss},
 		{ramDiskKeys, ram + "archive.dir = '/hand/a'\n", needsAllowLoss},

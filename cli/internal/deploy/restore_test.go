@@ -96,8 +96,9 @@ func (m *model) moveGate(action remote.Action) {
 }
 
 func (m *model) mount() {
-	if _, wanted := m.files[mountFile]; wanted && !m.mounted {
-		if m.store != plan.NoStore {
+	isMount := func(path string) bool { return strings.HasSuffix(path, ".mount") }
+	if slices.ContainsFunc(slices.Collect(maps.Keys(m.files)), isMount) && !m.mounted {
+		if m.store != plan.NoStore && len(m.outdated) == 0 { // a store that has moved lies elsewhere
 			m.Errorf("%s mounts a RAM disk over its store", m.name)
 		}
 		m.mounted = true

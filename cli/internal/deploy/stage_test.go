@@ -89,6 +89,11 @@ func TestAnotherStoreNeedsTheFlagOnlyIfNoMajorityHasTheMessages(t *testing.T) {
 		w.configure("store = 'data' # the same\n")
 		w.must(w.deploy(Options{DryRun: true}))
 		w.configure("store = '/mnt/new'\n")
+		w.must(w.deploy(Options{})) // n3 starts first, and the restarts wait for it
+		w.expectSettled()
+		stop()
+		w.node("n2").atStart, w.node("n2").loaded = nil, nil
+		w.configure("store = '/mnt/newer'\n")
 		w.refused(Options{}, "--allow-loss")
 		for _, m := range w.nodes { // then no machine has a forecast
 			m.atStart, m.loaded = nil, nil

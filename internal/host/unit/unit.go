@@ -16,6 +16,9 @@ var (
 	BackupDirectory = "/var/backups/holdfast"
 )
 
+// CredentialsDirectory is where systemd provides credentials at each start.
+const CredentialsDirectory = "/run/credentials"
+
 // HasStorageFile reports whether the unit has the drop-in with which `holdfast deploy` prepares its directories.
 func HasStorageFile() bool {
 	_, err := os.Stat("/etc/systemd/system/holdfast.service.d/storage.conf")

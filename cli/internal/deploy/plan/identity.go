@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-const foreignAdvice = "correct the member's address, or stop that node and move its configuration and its store away"
+const foreignAdvice = "correct the member's address, or stop that node and move its configuration and its store away; " +
+	"if you have changed a name on purpose, its store needs `holdfast rename`"
 
 // checkIdentity refuses a machine that belongs to another cluster or member. A store without a configuration is
 // left to `holdfast check`.

@@ -42,6 +42,19 @@ func (c *Change) addsToPending() bool {
 	return c.Machine.Trial.State == Pending && (c.changesWayIn() || c.changesStoreKey() || c.MovesStore() || c.MovesArchive())
 }
 
+// closedTunnels names the members whose tunnel gets a port on which nothing listens. A deployment through the uplink
+// tries the tunnel instead.
+func (p *Plan) closedTunnels() (reasons []string) {
+	for _, c := range p.Changes {
+		port := c.Member.Config.SSHPort
+		isNew := port != 0 && port != c.before().SSHPort
+		if isNew && !p.ThroughUplink && c.Machine.Ports != nil && !slices.Contains(c.Machine.Ports, port) {
+			reasons = append(reasons, fmt.Sprintf("%s: nothing listens on port %d, so the tunnel would not work; set the port of its sshd in [tunnel]", c.Member.Name, port))
+		}
+	}
+	return reasons
+}
+
 // CheckWayBack refuses a plan through the uplink that could cut the site off for good.
 func (p *Plan) CheckWayBack() error {
 	step := p.lastingStep()

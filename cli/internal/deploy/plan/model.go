@@ -81,6 +81,11 @@ type Config struct {
 	ArchiveDir      string            // "" without one
 	ArchiveURL      string            // "" without one
 	RAMDiskMB       int               // 0 without one
+	StoreLimitMB    int               // 0 without one
+	// ContinuesAlone is true if when_majority_lost lets a store on a disk go on without the others.
+	ContinuesAlone bool
+	// OutsideFiles are the files that the configuration names outside its directory, apart from systemd's credentials.
+	OutsideFiles []string
 	// Definitions is a hash of the streams, buckets and consumers, or "" if there are none.
 	Definitions  string
 	AllowsShrink bool // one of them does
@@ -118,6 +123,7 @@ type Machine struct {
 	Backups              bool   // a backup timer is on, or the operator has masked it
 
 	HostKeys []string // of its sshd, each with its type
+	Ports    []int    // on which any program listens for TCP; nil if that is unknown
 
 	Trial   Trial
 	Record  Record

@@ -154,7 +154,7 @@ func (p *Plan) lossesBySettings() (entries []forecast.Entry) {
 		}
 	}
 	places, _ := p.lostPlaces()
-	losses = slices.Concat(losses, places, p.lossesByRestart(), p.lossesByBoot(), p.lossesByEmptyStart())
+	losses = slices.Concat(losses, places, p.lossesByRestart(), p.lossesByBoot(), p.lossesBySize(), p.lossesByWaiting(), p.lossesByEmptyStart())
 	slices.Sort(losses)
 	for _, loss := range slices.Compact(losses) {
 		entries = append(entries, forecast.Entry{Text: loss})
@@ -184,6 +184,7 @@ func (p *Plan) Objection(allowLoss bool) error {
 			"if one needs a higher limit, first deploy the limits or the new release without that definition")
 	}
 	reasons = append(reasons, p.refusedPlaces()...)
+	reasons = append(reasons, p.closedTunnels()...)
 	if slices.ContainsFunc(p.Changes, (*Change).replacesAllVoters) {
 		reasons = append(reasons, "a change of members must keep at least one of the present members; first add the new ones, and let the old ones leave in a second deployment")
 	}

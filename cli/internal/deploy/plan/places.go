@@ -12,6 +12,8 @@ import (
 type Place struct {
 	Fate   Fate   `json:"fate"`
 	Reason string `json:"reason"` // continues a sentence that begins with the path
+	// MissingDisk says which mount the system expects above it, and lacks. It may be "".
+	MissingDisk string `json:"missing_disk,omitempty"`
 	// FreeBytes is the free space of its file system. It is nil if that is unknown.
 	FreeBytes *int64 `json:"free_bytes,omitempty"`
 }
@@ -28,10 +30,11 @@ const (
 
 func (p Place) isLost() bool { return p.Fate == Private || p.Fate == InMemory || p.Fate == Unlisted }
 
-// Directories returns the paths for Change.Places.
-func (c *Change) Directories() []string {
-	dirs := []string{c.Member.Config.Store, c.Member.Config.ArchiveDir, c.before().Store}
-	return slices.DeleteFunc(dirs, func(dir string) bool { return dir == "" })
+// Paths returns the keys of Change.Places.
+func (c *Change) Paths() []string {
+	next := c.Member.Config
+	paths := append([]string{next.Store, next.ArchiveDir, c.before().Store}, next.OutsideFiles...)
+	return slices.DeleteFunc(paths, func(path string) bool { return path == "" })
 }
 
 // before returns the configuration that the machine has of its own, or the zero value.
@@ -55,7 +58,7 @@ func (c *Change) describePlace(key, dir string) string {
 	return fmt.Sprintf("%s: %s %s %s", c.Member.Name, key, dir, c.Places[dir].Reason)
 }
 
-// refusedPlaces names the new directories that the service would erase by itself, or that are too small.
+// refusedPlaces names the new directories that the service would erase by itself, or to which no store can move.
 func (p *Plan) refusedPlaces() (reasons []string) {
 	for _, c := range p.Changes {
 		refuse := func(key, old, dir string) {
@@ -65,24 +68,27 @@ func (p *Plan) refusedPlaces() (reasons []string) {
 		}
 		refuse("store", c.before().Store, c.Member.Config.Store)
 		refuse("archive.dir", c.before().ArchiveDir, c.Member.Config.ArchiveDir)
-		if shortage := c.shortageAfterMove(); shortage != "" {
-			reasons = append(reasons, shortage)
+		if obstacle := c.obstacleToMove(); obstacle != "" {
+			reasons = append(reasons, obstacle)
 		}
 	}
 	return reasons
 }
 
-// shortageAfterMove describes a new disk that is smaller than the store of the running node, or returns "". A RAM disk is
-// not mounted yet, so its directory shows the space of another disk.
-func (c *Change) shortageAfterMove() string {
+// obstacleToMove says why the store of a running node cannot move to its new disk, or returns "". A RAM disk is not mounted
+// yet, so its directory shows another disk.
+func (c *Change) obstacleToMove() string {
 	dir, status := c.Member.Config.Store, c.Machine.Status
-	free := c.Places[dir].FreeBytes
-	isKnown := free != nil && status != nil && c.Member.Config.RAMDiskMB == 0
-	if !c.MovesStore() || !isKnown || *free >= status.StoreBytes {
-		return ""
+	place := c.Places[dir]
+	switch {
+	case !c.MovesStore() || !c.Machine.Running || c.Member.Config.RAMDiskMB > 0:
+	case place.MissingDisk != "":
+		return fmt.Sprintf("%s: store %s may have an older store on its disk, and deploy cannot see that: %s", c.Member.Name, dir, place.MissingDisk)
+	case place.FreeBytes != nil && status != nil && *place.FreeBytes < status.StoreBytes:
+		return fmt.Sprintf("%s: store %s has %d MiB free, and the present store takes %d MiB; choose a larger disk, or first shrink the store with `holdfast compact`",
+			c.Member.Name, dir, *place.FreeBytes>>20, status.StoreBytes>>20)
 	}
-	return fmt.Sprintf("%s: store %s has %d MiB free, and the present store takes %d MiB; choose a larger disk, or first shrink the store with `holdfast compact`",
-		c.Member.Name, dir, *free>>20, status.StoreBytes>>20)
+	return ""
 }
 
 // lostPlaces describes the directories that break the rule: those that the plan brings, and those that the site has.
@@ -105,6 +111,12 @@ func (p *Plan) lostPlaces() (added, existing []string) {
 		if c.Places[next.ArchiveDir].isLost() && !p.survivesBlackout() {
 			isNew := next.ArchiveDir != old.ArchiveDir || c.entersRAM()
 			note(isNew, c.describePlace("archive.dir", next.ArchiveDir)+", and no other archive or store survives a boot")
+		}
+		for _, file := range next.OutsideFiles {
+			// An agent may provide the file at each boot. So the operator is asked only when it is new.
+			if c.Places[file].isLost() && !slices.Contains(old.OutsideFiles, file) {
+				note(true, c.describePlace("the file", file)+"; the node does not start without it, unless something provides it before each start")
+			}
 		}
 	}
 	return added, existing
@@ -175,6 +187,9 @@ func (p *Plan) lossesByRestart() (losses []string) {
 
 // othersHaveData reports whether a node that starts empty can copy the messages from the others.
 func (p *Plan) othersHaveData(c *Change) bool {
+	if c.Machine.Serves() && len(c.Machine.Status.Members) >= smallestRedundant {
+		return true // its restart waits until the others are a majority that has caught up
+	}
 	others := slices.DeleteFunc(slices.Clone(p.Changes), func(other *Change) bool { return other == c || !other.Machine.Serves() })
 	return len(others) >= smallestRedundant-1
 }

@@ -48,7 +48,7 @@ type Change struct {
 
 	Enable, Backups bool // turn on the service at boot, and the backup timer
 
-	// Places has what the machine's next program says about each of Directories. It is set before the outlook.
+	// Places has what the machine's next program says about each of Paths. It is set before the outlook.
 	Places map[string]Place
 }
 

@@ -263,3 +263,13 @@ func TestThePlanSaysWhatAnUnreachableMachineLacks(t *testing.T) {
 	s.Last.Host = "the old machine"
 	says("everything")
 }
+
+func TestATunnelNeedsAPortThatListens(t *testing.T) {
+	for port, isRefused := range map[int]bool{22: false, 2222: true} {
+		s := deployedScene(t)
+		s.machine.Ports, s.Config.SSHPort = []int{22, 4222}, port
+		if err := s.mustPlan(t).Objection(true); (err != nil) != isRefused {
+			t.Errorf("port %d: %v", port, err)
+		}
+	}
+}

@@ -138,7 +138,7 @@ func checkStorage(c Config, found Storage) error {
 	hidden := fmt.Sprintf("%s is not empty, and the RAM disk of ram_disk_mb would hide its files", c.Store)
 	move := fmt.Sprintf("run `systemctl stop holdfast && %s` as root on its machine", moveAway(c.Store))
 	if len(c.Peers) == 0 {
-		return fmt.Errorf("%s; take a backup, %s, and deploy with --restore", hidden, move)
+		return fmt.Errorf("%s; take a backup, %s, and deploy with --restore; these steps stop the uplink, so they need direct ssh", hidden, move)
 	}
 	return fmt.Errorf("%s; change only one member at a time, so that it can copy the data from the others: set the key in its holdfast.toml, %s, and deploy", hidden, move)
 }

@@ -107,6 +107,7 @@ facts() {
 	for state in $way_back/state.*; do [ ! -e $state ] || echo "trial ${state##*.} $(cat $state)"; done
 	[ ! -e $run/due ] || echo "trial-due restart"
 	for key in /etc/ssh/ssh_host_*_key.pub; do [ ! -f $key ] || printf 'host-key %s\n' "$(head -n 1 $key)"; done
+	cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | sed -n 's/^ *[0-9]*: [0-9A-F]*:\([0-9A-F]*\) [0-9A-F:]* 0A .*/listens \1/p'
 	describe $config/.deployed $config/*.toml $config/*.secret
 }
 
@@ -250,7 +251,7 @@ stage() {
 
 # run_staged ARGUMENT...: runs that program. The new files hide the old ones from it alone, so that absolute paths work.
 run_staged() {
-	CREDENTIALS_DIRECTORY=$credentials unshare --mount sh -c 'mount --bind "$0" "$1" && shift && exec "$@"' \
+	HOLDFAST_STAGED=yes CREDENTIALS_DIRECTORY=$credentials unshare --mount sh -c 'mount --bind "$0" "$1" && shift && exec "$@"' \
 		$uploads/config $config "$checker" "$@" --config $config/holdfast.toml
 }
 

@@ -25,6 +25,8 @@ var architectures = map[string]string{"x86_64": "amd64", "aarch64": "arm64", "ar
 // hostKey matches a line of the facts, without the key's comment.
 var hostKey = regexp.MustCompile(`(?m)^host-key ([a-z0-9-]+ [A-Za-z0-9+/=]+)`)
 
+var listeningPort = regexp.MustCompile(`(?m)^listens ([0-9A-F]{4})$`)
+
 // Facts returns what is installed on the machine, with its record, its TOML files and its secrets.
 func (s *Session) Facts(ctx context.Context) (*plan.Machine, error) {
 	output, err := s.run(ctx, nil, "facts")
@@ -42,6 +44,10 @@ func (s *Session) Facts(ctx context.Context) (*plan.Machine, error) {
 	}
 	for _, match := range hostKey.FindAllStringSubmatch(output, -1) {
 		m.HostKeys = append(m.HostKeys, match[1])
+	}
+	for _, match := range listeningPort.FindAllStringSubmatch(output, -1) {
+		port, _ := strconv.ParseUint(match[1], 16, 16) // the pattern allows nothing else
+		m.Ports = append(m.Ports, int(port))
 	}
 	m.Files, err = describedFiles(output)
 	if err != nil {

@@ -46,9 +46,9 @@ func (s *Session) Places(ctx context.Context, c *plan.Change) (places map[string
 	if c.Delivery == plan.Deferred && c.Machine.Version == "" { // no program runs there yet
 		return nil, nil
 	}
-	output, err := s.withUploads(ctx, c, s.ask, "places", c.Directories()...)
+	output, err := s.withUploads(ctx, c, s.ask, "places", c.Paths()...)
 	if hasExitCode(err, unknownStep) {
-		return oldPlaces(c.Directories()), nil
+		return oldPlaces(c.Paths()), nil
 	}
 	if err == nil {
 		err = json.Unmarshal([]byte(output), &places)
