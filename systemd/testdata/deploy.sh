@@ -61,9 +61,19 @@ said 'store /srv/disk/store depends on the mount /srv/disk, which a boot does no
 said 'pass --allow-loss'
 on n1 'echo "/var/disk /srv/disk none bind" >>/etc/fstab && head -c 32 /dev/urandom | base64 | install -m 600 /dev/stdin /run/store.key'
 sed -i '1i store_key_file = "/run/store.key"' n1/holdfast.toml
-deploy --dry-run
+refused --dry-run
 said 'the file /run/store.key is on the RAM disk /run'
-on n1 'umount /srv/disk && rm /etc/fstab'
+deploy --dry-run --allow-loss
+on n1 'umount /srv/disk'
+refused --dry-run --allow-loss
+said 'may have an older store on its disk'
+on n1 'rm /etc/fstab'
+cp ~/n1.toml n1/holdfast.toml
+
+: A new directory for the archive needs no preparation.
+sed -i '1i archive.dir = "/var/lib/holdfast-archive"' n1/holdfast.toml
+deploy --dry-run
+[ "$(grep -c 'cannot write' ~/said)" = 0 ]
 cp ~/n1.toml n1/holdfast.toml
 
 : A failed backup is a finding at every member. Files that root has copied do not make it fail.

@@ -28,6 +28,12 @@ both() {
 	cat /shared/south.log
 }
 
+: A tunnel to a closed port is refused while direct ssh can still correct it.
+sed -i 's/^ssh_port = 22$/ssh_port = 2222/' south/site.toml
+refused --dry-run --dir south
+said 'nothing listens on port 2222'
+sed -i 's/^ssh_port = 2222$/ssh_port = 22/' south/site.toml
+
 : The sites are set up over direct ssh. From then on they can only dial out.
 both 'eval deploy --dir $site'
 touch /shared/set-up.done
