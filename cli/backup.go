@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/internal/host/unit"
 	"holdfast/node"
 	"holdfast/node/config"
 )
@@ -25,12 +26,12 @@ With --dir, the command adds a backup to a directory, and writes only what the
 directory lacks. Its files never change, so rsync carries little.
 
 With a recipient, the backup is encrypted with age for that public key. A node with
-an encrypted store needs a recipient or --plain. Without --config and --monitor,
-the command uses /etc/holdfast/holdfast.toml and its recipients if that file exists.`,
-		Example: `  sudo holdfast backup --dir /var/backups/holdfast --keep 14
-  sudo holdfast backup --file /var/backups/holdfast.backup
+an encrypted store needs a recipient or --plain. The recipients of a configuration
+count only with --config; the command warns if the service has some that it does not use.`,
+		Example: `  sudo holdfast backup -c /etc/holdfast/holdfast.toml --dir /var/backups/holdfast --keep 14
+  sudo holdfast backup -c /etc/holdfast/holdfast.toml --file /var/backups/holdfast.backup
   sudo holdfast backup --recipients-file backup.recipients --file holdfast.backup
-  sudo holdfast backup --file - | ssh vault 'cat > holdfast.backup'`,
+  sudo holdfast backup -c /etc/holdfast/holdfast.toml --file - | ssh vault 'cat > holdfast.backup'`,
 	}
 	configuration := configFlag(cmd, "take the monitor's address and the recipients from this configuration `FILE`")
 	monitor := monitorFlags(cmd)
@@ -60,14 +61,15 @@ the command uses /etc/holdfast/holdfast.toml and its recipients if that file exi
 		case *file == "-" && isTerminal(cmd.OutOrStdout()):
 			return usagef("standard output is a terminal, and a backup is binary; redirect the output, or name a file")
 		}
-		if !cmd.Flags().Changed("monitor") {
-			useInstalledConfig(cmd)
-		}
 		address, err := monitor()
 		if err != nil {
 			return err
 		}
-		if configuration() != "" && !named && !options.Plain {
+		switch {
+		case named || options.Plain:
+		case configuration() == "":
+			warnOfUnusedRecipients(cmd)
+		default:
 			cfg, err := config.Peek(configuration(), "backup_recipients_file")
 			if err != nil {
 				return err
@@ -85,6 +87,14 @@ the command uses /etc/holdfast/holdfast.toml and its recipients if that file exi
 		return options.Backup(ctx, cmd.ErrOrStderr(), address, *file)
 	}
 	return cmd
+}
+
+// warnOfUnusedRecipients does not encrypt the backup, because a script may restore it without a key.
+func warnOfUnusedRecipients(cmd *cobra.Command) {
+	cfg, err := config.Peek(unit.ConfigFile, "backup_recipients_file")
+	if err == nil && cfg.BackupRecipientsFile != "" {
+		cmd.PrintErrf("warning: this backup is NOT ENCRYPTED for the service's backup_recipients_file; add -c %s, or --plain\n", unit.ConfigFile)
+	}
 }
 
 // untilSignal returns a context that the first signal ends, so that the command can remove its

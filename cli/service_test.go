@@ -52,7 +52,7 @@ func TestCommandsFindTheStoreOfTheService(t *testing.T) {
 	}
 }
 
-func TestABackupIsEncryptedForTheRecipientsOfTheService(t *testing.T) {
+func TestABackupWarnsIfItLeavesOutTheRecipientsOfTheService(t *testing.T) {
 	//lint:ignore SA1019 sites have such keys
 	recipients := writeFile(t, "backup.recipients", sure(age.GenerateX25519Identity()).Recipient().String())
 	text, _ := singleNode(t)
@@ -61,9 +61,16 @@ func TestABackupIsEncryptedForTheRecipientsOfTheService(t *testing.T) {
 	service.start()
 	service.connect().create(jetstream.StreamConfig{Name: "S"})
 
-	for flags, wantEncrypted := range map[string]bool{"": true, " --plain": false} {
-		expect(t, "backup --file backup"+flags, 0)
-		equal(t, "encrypted with"+flags, strings.HasPrefix(contentOf("backup"), "age-encryption.org/"), wantEncrypted)
+	monitor := "--monitor=" + sure(config.Peek(unit.ConfigFile)).Monitor.Listen
+	for flag, want := range map[string]struct{ isEncrypted, warns bool }{
+		"--config=" + unit.ConfigFile: {isEncrypted: true},
+		"--plain=false":               {warns: true},
+		"--plain":                     {},
+	} {
+		code, out := holdfast("backup", "--file", "backup", monitor, flag)
+		equal(t, "the exit code with "+flag, code, 0)
+		equal(t, "encrypted with "+flag, strings.HasPrefix(contentOf("backup"), "age-encryption.org/"), want.isEncrypted)
+		equal(t, "a warning with "+flag, strings.Contains(out, "NOT ENCRYPTED"), want.warns)
 	}
 }
 

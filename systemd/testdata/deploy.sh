@@ -49,7 +49,7 @@ said 'the new max_age of stream "ORDERS".* removes messages: the stream has [0-9
 deploy --allow-loss
 on n2 holdfast definitions | grep 'max_age = "1d"'
 
-: A store must survive a restart and a boot. Another file only gets a warning.
+: A store must survive a restart and a boot. So must any other file.
 cp n1/holdfast.toml ~/n1.toml
 sed -i '/^store = /d; 1i store = "/var/tmp/store"' n1/holdfast.toml
 refused --dry-run --allow-loss

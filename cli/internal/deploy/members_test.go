@@ -51,6 +51,29 @@ func TestASiteThatWouldWaitAfterABootNeedsTheFlag(t *testing.T) {
 	})
 }
 
+func TestOneDiskAmongRAMDisksNeedsTheFlag(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.configure(ramDiskKeys)
+		w.must(w.deploy(Options{}))
+		w.write("n3/holdfast.toml", strings.Replace(w.read("n3/holdfast.toml"), "ram_disk_mb = 64\n", "", 1))
+		w.refused(Options{}, needsAllowLoss)
+		w.shows("are not a majority")
+	})
+}
+
+func TestAStoppedNodeReturnsToAnOlderStoreOnlyWithTheFlag(t *testing.T) {
+	deployed(t, func(w *world) {
+		former := w.read("n3/holdfast.toml")
+		w.configure("store = '/mnt/new'\n")
+		w.must(w.deploy(Options{}))
+		w.node("n3").atStart, w.node("n3").loaded = nil, nil
+		w.write("n3/holdfast.toml", former)
+		w.refused(Options{}, needsAllowLoss)
+		w.shows("n3 may start with an older store")
+	})
+}
+
 func TestAnOutdatedDirectoryIsNamedBeforeItsOtherFaults(t *testing.T) {
 	deployed(t, func(w *world) {
 		history := w.read(site.HistoryFile)

@@ -255,7 +255,7 @@ func TestARestoreChecksEverythingBeforeAMachineChanges(t *testing.T) {
 func TestARAMDiskFollowsTheConfigurationAndHidesNoStore(t *testing.T) {
 	deployed(t, func(w *world) {
 		w.configure(ramDiskKeys)
-		w.refused(Options{}, "would hide its files; change only one member at a time")
+		w.refused(Options{}, "would hide its files; set store to a new directory too, or change only one member at a time")
 
 		w.configure("")
 		n3, file := w.node("n3"), filepath.Join("n3", "holdfast.toml")

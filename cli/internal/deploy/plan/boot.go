@@ -27,6 +27,9 @@ func (p *Plan) lossesBySize() (losses []string) {
 	return losses
 }
 
+// leavesRAM reports whether the store loses its RAM disk, at the latest with the next boot.
+func (c *Change) leavesRAM() bool { return c.before().RAMDiskMB > 0 && c.Member.Config.RAMDiskMB == 0 }
+
 // lossesByWaiting returns a loss if the plan leaves no majority of stores on disks, and one of them waits for an operator.
 func (p *Plan) lossesByWaiting() []string {
 	var members, onDisk int
@@ -42,18 +45,21 @@ func (p *Plan) lossesByWaiting() []string {
 		}
 	}
 	for _, c := range p.Changes {
-		count(c.Member, c.hasRAMStore())
+		count(c.Member, c.hasRAMStore() && !c.leavesRAM())
 	}
 	for _, a := range p.Absent {
 		count(a.Member, a.Member.Config.RAMDiskMB > 0)
 	}
+	isNewSite := !slices.ContainsFunc(p.Changes, (*Change).configured)
 	causes := func(c *Change) bool {
-		stopsContinuing := c.before().ContinuesAlone && !c.Member.Config.ContinuesAlone
-		return !c.configured() || c.entersRAM() || stopsContinuing || p.dropsLastingMember(c)
+		old, next := c.before(), c.Member.Config
+		stopsContinuing := old.ContinuesAlone && !next.ContinuesAlone
+		addsMembers := c.configured() && len(next.Peers) > len(old.Peers)
+		return isNewSite || addsMembers || stopsContinuing || c.entersRAM() || c.leavesRAM() || p.dropsLastingMember(c)
 	}
 	if !waits || 2*onDisk > members || !slices.ContainsFunc(p.Changes, causes) {
 		return nil
 	}
-	return []string{"the stores on disks are no majority, so after a boot of all machines the site waits until somebody runs `holdfast found`; " +
+	return []string{"the stores on disks are not a majority, so after a boot of all machines the site waits until somebody runs `holdfast found`; " +
 		`set when_majority_lost = "continue" in [cluster] to let it go on by itself`}
 }

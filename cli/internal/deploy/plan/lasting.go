@@ -47,7 +47,7 @@ func (c *Change) addsToPending() bool {
 func (p *Plan) closedTunnels() (reasons []string) {
 	for _, c := range p.Changes {
 		port := c.Member.Config.SSHPort
-		isNew := port != 0 && port != c.before().SSHPort
+		isNew := port != 0 && !c.Member.Leaving && port != c.before().SSHPort
 		if isNew && !p.ThroughUplink && c.Machine.Ports != nil && !slices.Contains(c.Machine.Ports, port) {
 			reasons = append(reasons, fmt.Sprintf("%s: nothing listens on port %d, so the tunnel would not work; set the port of its sshd in [tunnel]", c.Member.Name, port))
 		}

@@ -149,6 +149,10 @@ func (p *Plan) lossesBySettings() (entries []forecast.Entry) {
 		if old.Store != next.Store && !p.othersHaveData(c) {
 			losses = append(losses, fmt.Sprintf("%s no longer uses the messages in %s, unless you have moved them to %s", c.Member.Name, old.Store, next.Store))
 		}
+		mayHaveFiles := c.Machine.Storage.Store != NoStore || c.Places[next.Store].MissingDisk != ""
+		if old.Store != next.Store && !c.Machine.Running && mayHaveFiles && p.othersHaveData(c) { // a running node is refused
+			losses = append(losses, fmt.Sprintf("%s may start with an older store in %s, unless you have moved its present one there", c.Member.Name, next.Store))
+		}
 		if lowersChannelLimit(old.Streaming, next.Streaming) {
 			losses = append(losses, "a lower limit in [stan] applies to the existing channels too")
 		}

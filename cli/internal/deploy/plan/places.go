@@ -132,7 +132,7 @@ func (c *Change) entersRAM() bool {
 // survivesBlackout reports whether the member has its store on a disk, or an archive that lasts.
 func (c *Change) survivesBlackout() bool { return !c.hasRAMStore() || c.hasLastingArchive() }
 
-// survivesBlackout reports whether that holds for a member that stays.
+// survivesBlackout reports whether a member that stays keeps the data in a blackout.
 func (p *Plan) survivesBlackout() bool {
 	return slices.ContainsFunc(p.Changes, func(c *Change) bool { return !c.Member.Leaving && c.survivesBlackout() })
 }
@@ -187,7 +187,7 @@ func (p *Plan) lossesByRestart() (losses []string) {
 
 // othersHaveData reports whether a node that starts empty can copy the messages from the others.
 func (p *Plan) othersHaveData(c *Change) bool {
-	if c.Machine.Serves() && len(c.Machine.Status.Members) >= smallestRedundant {
+	if !p.Final() && c.Machine.Serves() && len(c.Machine.Status.Members) >= smallestRedundant {
 		return true // its restart waits until the others are a majority that has caught up
 	}
 	others := slices.DeleteFunc(slices.Clone(p.Changes), func(other *Change) bool { return other == c || !other.Machine.Serves() })

@@ -1,10 +1,8 @@
 package plan
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -154,12 +152,17 @@ func (p *Plan) lossesByEmptyStart() []string {
 	return nil
 }
 
-// HiddenStreams returns the first warning of streams that no client can reach, or "".
+// HiddenStreams returns the leader's warning of streams that no client can reach, or "". In operator mode, only the leader
+// is sure to know the accounts.
 func HiddenStreams(services Services) string {
-	for _, name := range slices.Sorted(maps.Keys(services)) {
-		status := cmp.Or(services[name].Status, &Status{})
-		if i := slices.IndexFunc(status.Problems, func(p health.Problem) bool { return p.Kind == health.HiddenStreams }); i >= 0 {
-			return status.Problems[i].Sentence()
+	for _, service := range services {
+		if service.Status == nil || service.Status.Role != "leader" {
+			continue
+		}
+		for _, problem := range service.Status.Problems {
+			if problem.Kind == health.HiddenStreams {
+				return problem.Sentence()
+			}
 		}
 	}
 	return ""

@@ -140,7 +140,8 @@ func checkStorage(c Config, found Storage) error {
 	if len(c.Peers) == 0 {
 		return fmt.Errorf("%s; take a backup, %s, and deploy with --restore; these steps stop the uplink, so they need direct ssh", hidden, move)
 	}
-	return fmt.Errorf("%s; change only one member at a time, so that it can copy the data from the others: set the key in its holdfast.toml, %s, and deploy", hidden, move)
+	return fmt.Errorf("%s; set store to a new directory too, or change only one member at a time, so that it can copy the data from the others: "+
+		"set the key in its holdfast.toml, %s, and deploy", hidden, move)
 }
 
 // moveAway returns a command that empties a store's directory. The directory itself may be a mount, which cannot be moved.

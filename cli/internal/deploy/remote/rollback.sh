@@ -18,7 +18,7 @@ run=/run/holdfast-deploy # a reboot empties it
 unit=holdfast-rollback.service
 units=/etc/systemd/system
 store_refused=78 # the node's exit code
-start_seconds=300 # after which the way back no longer waits for a start, so that its lock is free again
+start_seconds=300 # the longest wait for a start, so that the lock is released
 
 fail() { printf '%s\n' "$1" >&2 && exit 1; }
 exists() { [ -e "$1" ] || [ -L "$1" ]; }
@@ -196,6 +196,7 @@ reload() {
 	before=$(node reloads)
 	[ -n "$before" ] || [ "$(property ActiveState)" = active ] || return 0
 	if [ "$(property ActiveState)" = activating ]; then # a reload would wait for the end of the start, which may never come
+		holdfast check --config ${home%/*}/holdfast.toml >&2 || return 0
 		systemctl kill --kill-who=main --signal=HUP holdfast >&2 || return 0
 	else
 		systemctl reload holdfast >&2 || return 0 # the old files fail the check, so a restart would not help either
@@ -227,6 +228,9 @@ settle() {
 			systemctl restart --no-block holdfast
 			become kept
 			problem="it keeps the new files, because the old ones can no longer open its store"
+		elif [ "$(property SubState)" = start ]; then
+			become undone
+			problem="it has the old files, and its node is still starting with them"
 		else
 			become undone
 			problem="it has the old files, but its node does not start with them"

@@ -24,6 +24,7 @@ sleep() { printf . >>$ROOT/log; }
 journalctl() { :; }
 timeout() { shift && "$@"; }
 holdfast() {
+	[ $1 != check ] || return 0
 	[ $1 = step ] || { cat $ROOT/status && return; }
 	[ -e $ROOT/has-steps ] || return 2
 	case $2 in

@@ -1,8 +1,9 @@
 package httpapi
 
 import (
-	"bytes"
+	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
@@ -15,15 +16,6 @@ import (
 var distantFuture = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func pauseConsumer(r *request) (any, error) {
-	return r.withBody(smallBodyBytes, func(body []byte) (any, error) {
-		if bytes.Contains(body, []byte("until")) { // to ignore it would pause the consumer for ever
-			return nil, failf(http.StatusBadRequest, "until belongs into the URL, as in pause?until=2026-05-17T08:30:00Z")
-		}
-		return pauseAsQueried(r)
-	})
-}
-
-func pauseAsQueried(r *request) (any, error) {
 	until := distantFuture
 	if text := r.query("until"); text != "" {
 		var err error
@@ -31,8 +23,16 @@ func pauseAsQueried(r *request) (any, error) {
 		if err != nil || !until.After(time.Now()) || until.After(distantFuture) {
 			return nil, failf(http.StatusBadRequest, "until is %q, but must be like 2026-05-17T08:30:00Z, in the future and before 2200", text)
 		}
+	} else if hasTimeInBody(r) { // to ignore it would pause the consumer for ever
+		return nil, failf(http.StatusBadRequest, "until belongs in the URL, as in pause?until=2026-05-17T08:30:00Z")
 	}
 	return setPause(r, until)
+}
+
+func hasTimeInBody(r *request) bool {
+	var keys map[string]any
+	_ = json.NewDecoder(io.LimitReader(r.http.Body, smallBodyBytes)).Decode(&keys) // any other body means nothing
+	return keys["until"] != nil || keys["pause_until"] != nil
 }
 
 func resumeConsumer(r *request) (any, error) { return setPause(r, time.Time{}) }
