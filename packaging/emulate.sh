@@ -5,6 +5,8 @@ set -eu
 cd "$(dirname "$0")/.."
 # These tests start their own binary, which the kernel cannot run without qemu, or are exhaustive.
 skipped='PowerCuts|TestForcedFailures|TestEvery'
+# qemu ignores the advice MADV_RANDOM, so one page of the index brings its neighbours into the cache.
+skipped="$skipped|TestScrubLeavesThePageCacheAlone"
 for arch in $ARCHES; do
 	case $arch in
 	# qemu keeps a record of every page that was ever mapped. Without a bound on the addresses, the tests fill any RAM.
