@@ -136,6 +136,7 @@ func TestTheHubShowsThreeRealSitesAmongTwoHundred(t *testing.T) {
 	awaitText(t, outputOf(list+" "+directory), " "+deployment+"\n", "behind their directories: ", "directory: the site has the deployment "+deployment)
 	expect(t, list+" --json "+directory, 0, `"n1": "`+deployment, `"kind": "unknown_deployment"`)
 	expect(t, list+" "+shared, exitFailed, "site.toml is not the directory of a site")
+	expect(t, list+" "+directory+"-mistyped", exitFailed, "east-mistyped", "no such file")
 
 	expect(t, list+" --forget shop-7", 0, "Forgot")
 	expect(t, list+" --forget shop-7", exitFailed, "has no report of it")

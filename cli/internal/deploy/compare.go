@@ -9,6 +9,7 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/internal/host/printable"
+	"holdfast/internal/host/sitepath"
 	"holdfast/internal/sites/fleet"
 )
 
@@ -28,15 +29,23 @@ type Comparer struct {
 	readAt      time.Time
 }
 
-// NewComparer reads the directories. A site's directory that is unreadable is no error, but shows in each view.
-// Version is that of this program.
+// NewComparer reads the directories. A path that is missing or no site is an error. A site's directory that is
+// unreadable shows in each view instead. Version is that of this program.
 func NewComparer(paths []string, version string) (*Comparer, error) {
 	paths = withoutSharedFiles(paths)
 	c := &Comparer{version: version, paths: paths, directories: make([]*directory, len(paths)), unreadable: make([]error, len(paths))}
 	c.reread()
-	noSites := slices.DeleteFunc(slices.Clone(c.unreadable), func(err error) bool { return !errors.Is(err, errNoSite) })
-	readable := slices.DeleteFunc(slices.Clone(c.directories), func(d *directory) bool { return d == nil })
-	if err := errors.Join(append(noSites, checkDistinct(readable, namesAtHub)...)...); err != nil {
+	var readable []*directory
+	var problems []error
+	for i, err := range c.unreadable {
+		switch {
+		case err == nil:
+			readable = append(readable, c.directories[i])
+		case errors.Is(err, errNoSite) || !sitepath.Exists(paths[i]):
+			problems = append(problems, err)
+		}
+	}
+	if err := errors.Join(append(problems, checkDistinct(readable, namesAtHub)...)...); err != nil {
 		return nil, err
 	}
 	return c, nil
