@@ -98,7 +98,7 @@ func (m *model) moveGate(action remote.Action) {
 func (m *model) mount() {
 	isMount := func(path string) bool { return strings.HasSuffix(path, ".mount") }
 	if slices.ContainsFunc(slices.Collect(maps.Keys(m.files)), isMount) && !m.mounted {
-		if m.store != plan.NoStore && len(m.outdated) == 0 { // a store that has moved lies elsewhere
+		if m.store != plan.NoStore && setting(m.files, "store") == m.storeDir {
 			m.Errorf("%s mounts a RAM disk over its store", m.name)
 		}
 		m.mounted = true
@@ -107,7 +107,6 @@ func (m *model) mount() {
 
 // openStore follows each start. Members without data found an empty cluster once all of them run.
 func (m *model) openStore() {
-	m.mount()
 	if m.store != plan.DataStore {
 		m.store = plan.BlankStore
 	}

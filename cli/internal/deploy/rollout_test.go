@@ -289,6 +289,7 @@ func (m *model) restart() {
 		m.atStart, m.loaded = nil, nil
 	}
 	if !m.failed {
+		m.mount()
 		m.useStore()
 		m.openStore()
 	}
