@@ -101,7 +101,7 @@ func (r *rollout) awaitDefinitions(ctx context.Context) error {
 			return "", err
 		}
 		i := slices.IndexFunc(staying, func(c *plan.Change) bool {
-			return services[c.Member.Name].Serves() && services[c.Member.Name].Status.Role == "leader"
+			return services[c.Member.Name].Serves() && services[c.Member.Name].Leads()
 		})
 		witness := staying[max(i, 0)].Member // in operator mode, only the leader is sure to know the accounts
 		report, err := r.machines[witness.Name].Outstanding(ctx, witness.Config.Monitor)

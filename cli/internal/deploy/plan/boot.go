@@ -27,9 +27,6 @@ func (p *Plan) lossesBySize() (losses []string) {
 	return losses
 }
 
-// leavesRAM reports whether the store loses its RAM disk, at the latest with the next boot.
-func (c *Change) leavesRAM() bool { return c.before().RAMDiskMB > 0 && c.Member.Config.RAMDiskMB == 0 }
-
 // lossesByWaiting returns a loss if the plan leaves no majority of stores on disks, and one of them waits for an operator.
 func (p *Plan) lossesByWaiting() []string {
 	var members, onDisk int

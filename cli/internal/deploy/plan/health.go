@@ -32,7 +32,7 @@ func (o *Obstacle) Error() string { return o.Reason }
 func NextRestart(due []string, services Services) (name string, obstacle *Obstacle) {
 	var followers, leaders []string
 	for _, name := range due {
-		if s := services[name].Status; s != nil && s.Role == "leader" {
+		if services[name].Leads() {
 			leaders = append(leaders, name)
 		} else {
 			followers = append(followers, name)

@@ -9,6 +9,9 @@ import (
 const foreignAdvice = "correct the member's address, or stop that node and move its configuration and its store away; " +
 	"if you have changed a name on purpose, its store needs `holdfast rename`"
 
+// disableCommand ends all that a deployment has turned on at a machine.
+const disableCommand = "systemctl disable --now holdfast holdfast-backup-dir.timer"
+
 // checkIdentity refuses a machine that belongs to another cluster or member. A store without a configuration is
 // left to `holdfast check`.
 func checkIdentity(member *Member, m *Machine) error {
@@ -52,7 +55,7 @@ func checkReplaced(c *Change, machines []*Machine) error {
 		}
 		for _, seen := range other.Status.Members {
 			if seen.Name == c.Member.Name && seen.Connected && seen.Address != "" {
-				return fmt.Errorf("this member still runs at %s; run `systemctl disable --now holdfast holdfast-backup-dir.timer` there first", seen.Address)
+				return fmt.Errorf("this member still runs at %s; run `%s` there first", seen.Address, disableCommand)
 			}
 		}
 	}

@@ -198,4 +198,7 @@ type MemberStatus struct {
 // Serves reports whether the node's clients can use JetStream.
 func (s Service) Serves() bool { return s.Status != nil && s.Status.Serving }
 
+// Leads reports whether the node says that it is the leader.
+func (s Service) Leads() bool { return s.Status != nil && s.Status.Role == "leader" }
+
 func isConfig(path string) bool { return strings.HasPrefix(path, ConfigDirectory) }

@@ -38,7 +38,7 @@ func (p *Plan) Witnesses() []*Change {
 			return 3
 		case !c.Machine.Serves():
 			return 2
-		case c.Machine.Status.Role != "leader":
+		case !c.Machine.Leads():
 			return 1
 		}
 		return 0
@@ -146,11 +146,12 @@ func (p *Plan) lossesBySettings() (entries []forecast.Entry) {
 		if !c.configured() || old == nil || c.Member.Leaving || len(c.changedConfig()) == 0 {
 			continue
 		}
-		if old.Store != next.Store && !p.othersHaveData(c) {
-			losses = append(losses, fmt.Sprintf("%s no longer uses the messages in %s, unless you have moved them to %s", c.Member.Name, old.Store, next.Store))
-		}
 		mayHaveFiles := c.Machine.Storage.Store != NoStore || c.Places[next.Store].MissingDisk != ""
-		if old.Store != next.Store && !c.Machine.Running && mayHaveFiles && p.othersHaveData(c) { // a running node is refused
+		switch {
+		case !c.MovesStore():
+		case !p.othersHaveData(c):
+			losses = append(losses, fmt.Sprintf("%s no longer uses the messages in %s, unless you have moved them to %s", c.Member.Name, old.Store, next.Store))
+		case mayHaveFiles && !c.Machine.Running: // a running node is refused
 			losses = append(losses, fmt.Sprintf("%s may start with an older store in %s, unless you have moved its present one there", c.Member.Name, next.Store))
 		}
 		if lowersChannelLimit(old.Streaming, next.Streaming) {

@@ -129,6 +129,9 @@ func (c *Change) entersRAM() bool {
 	return wasOnDisk && c.hasRAMStore() && (next.Store != old.Store || next.RAMDiskMB > 0)
 }
 
+// leavesRAM reports whether the store loses its RAM disk, at the latest with the next boot.
+func (c *Change) leavesRAM() bool { return c.before().RAMDiskMB > 0 && c.Member.Config.RAMDiskMB == 0 }
+
 // survivesBlackout reports whether the member has its store on a disk, or an archive that lasts.
 func (c *Change) survivesBlackout() bool { return !c.hasRAMStore() || c.hasLastingArchive() }
 
@@ -143,7 +146,7 @@ func (p *Plan) lossesByBoot() []string {
 	removes := func(c *Change) bool {
 		old, next := c.before(), c.Member.Config
 		leavesDisk := c.MovesStore() && c.entersRAM()
-		return (old.ArchiveDir != "" && next.ArchiveDir == "") || (old.RAMDiskMB > 0 && next.RAMDiskMB == 0) || leavesDisk
+		return (old.ArchiveDir != "" && next.ArchiveDir == "") || c.leavesRAM() || leavesDisk
 	}
 	const loss = "all stores stay on RAM disks, and no member has archive.dir on a lasting disk, so a boot of all machines loses everything; "
 	switch {

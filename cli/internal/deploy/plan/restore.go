@@ -156,7 +156,7 @@ func (p *Plan) lossesByEmptyStart() []string {
 // is sure to know the accounts.
 func HiddenStreams(services Services) string {
 	for _, service := range services {
-		if service.Status == nil || service.Status.Role != "leader" {
+		if !service.Leads() {
 			continue
 		}
 		for _, problem := range service.Status.Problems {

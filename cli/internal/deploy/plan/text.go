@@ -113,7 +113,7 @@ func (p *Plan) Summary(services Services) string {
 	for _, c := range p.Changes {
 		name := c.Member.Name
 		if c.Member.Leaving {
-			fmt.Fprintf(&b, "%s has left: run `systemctl disable --now holdfast holdfast-backup-dir.timer` there, and delete it from the members\n", c.Member)
+			fmt.Fprintf(&b, "%s has left: run `%s` there, and delete it from the members\n", c.Member, disableCommand)
 			continue
 		}
 		status := services[name].Status
