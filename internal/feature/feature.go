@@ -112,6 +112,9 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a stream counts the messages that it refuses, and keeps the losses of a consumer that is removed for inactivity",
 		"a late ack takes a loss back, and dead letters that a limit removes count as lost",
 	},
+	8: {
+		"stores and backups get the formats of release 0.8",
+	},
 }
 
 // Above describes what a finalization turns on in a cluster of that level, which is at most protocol.MaxLevel.

@@ -160,7 +160,7 @@ func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
 	r.restart(n1, program, false)
 	r.lead(n2)
 	r.restart(n1, program, true)
-	wantWords(t, n1.run(t, 0, "upgrade"), "level 6", "supports level 7", "n2 runs an older release")
+	wantWords(t, n1.run(t, 0, "upgrade"), "level 7", "supports level 8", "n2 runs an older release")
 	wantWords(t, n1.run(t, 1, "upgrade", "--finalize", "--yes"), "n2 runs an older release")
 	wantWords(t, n2.run(t, 1, "upgrade"), "still runs an older release")
 
@@ -172,7 +172,7 @@ func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
 	s.step(3, "all are upgraded, and their backups stay readable")
 	r.restart(n2, program, false)
 	r.restart(n3, program, false)
-	n3.wantMetric(t, "holdfast_cluster_level 6")
+	n3.wantMetric(t, "holdfast_cluster_level 7")
 	if out, err := r.previousChecks(n3); err != nil {
 		t.Errorf("the previous release refuses a backup: %v\n%s", err, out)
 	}
@@ -224,7 +224,7 @@ func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
 	asked.wantMetric(t, "holdfast_upgrade_ready 1")
 	wantWords(t, asked.run(t, 0, "status"), "ready to be finalized")
 	wantWords(t, asked.run(t, 1, "upgrade", "--finalize"), "NO WAY BACK") // nobody confirms
-	asked.wantMetric(t, "holdfast_cluster_level 6")
+	asked.wantMetric(t, "holdfast_cluster_level 7")
 	r.underLoad(r.nodes, func() { wantWords(t, asked.run(t, 0, "upgrade", "--finalize", "--yes"), "is finalized") })
 	wantWords(t, other.run(t, 0, "upgrade", "--finalize", "--yes"), "nothing to finalize")
 	out, err := r.previousChecks(other)
@@ -256,7 +256,7 @@ func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
 
 	s.step(5, "it heals with this release")
 	r.restart(other, program, false)
-	other.wantMetric(t, "holdfast_cluster_level 7")
+	other.wantMetric(t, "holdfast_cluster_level 8")
 	r.wantEverything(other)
 }
 
@@ -266,7 +266,7 @@ func TestANewClusterStartsAtTheNewLevel(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		c := startCluster(t, size)
-		wantWords(t, c.waitFormed(t).run(t, 0, "upgrade"), ": level 7", "nothing to finalize")
+		wantWords(t, c.waitFormed(t).run(t, 0, "upgrade"), ": level 8", "nothing to finalize")
 	}
 }
 
