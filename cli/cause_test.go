@@ -30,7 +30,7 @@ func TestCheckJudgesThePlaceOfTheStore(t *testing.T) {
 	for _, store := range []string{"/dev/shm/holdfast-absent", "/tmp/holdfast-absent/a", "/var/tmp/holdfast-absent", link + "/holdfast-absent"} {
 		expect(t, check(store), 0, "warning: ", "n1.toml:2: ", "the system may erase this directory", "is valid")
 	}
-	if code, out := holdfast(strings.Fields(check(unit.StateDirectory + "/absent"))...); code != 0 || strings.Contains(out, "warning") != onOverlay(unit.StateDirectory) {
+	if code, out := holdfast(strings.Fields(check(unit.StateDirectory + "/absent"))...); code != 0 || strings.Contains(out, "warning") != mounts.MayRevert(unit.StateDirectory) {
 		t.Errorf("the service's directory: exit code %d\n%s", code, out)
 	}
 	expect(t, check("/proc/holdfast"), exitFailed, "n1.toml:2: the node cannot write its store")

@@ -76,7 +76,7 @@ func describePlaces(dirs []string) map[string]plan.Place {
 	places := map[string]plan.Place{}
 	for _, dir := range dirs {
 		fate, reason := mounts.FateOf(dir)
-		place := plan.Place{Fate: plan.Fate(fate), Reason: reason}
+		place := plan.Place{Fate: fate, Reason: reason}
 		if err := mounts.Check(dir); err != nil {
 			place.MissingDisk = err.Error()
 		}

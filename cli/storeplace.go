@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"holdfast/internal/host/mounts"
+	"holdfast/internal/host/mounts/fate"
 	"holdfast/internal/host/shell"
 	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
@@ -71,17 +72,17 @@ func checkPlaces(file string) func(*config.Config) {
 func checkNamedFiles(cfg *config.Config, file string) {
 	own, _ := mounts.FateOf(file)
 	for _, path := range slices.Sorted(maps.Values(cfg.NamedFiles())) {
-		fate, reason := mounts.FateOf(path)
-		if fate != mounts.Lasts && fate != own && !sitepath.IsWithin(path, unit.CredentialsDirectory) {
+		found, reason := mounts.FateOf(path)
+		if found != fate.Lasts && found != own && !sitepath.IsWithin(path, unit.CredentialsDirectory) {
 			cfg.Warn("", "the file %s %s; move it to %s, unless something provides it before each start", path, reason, unit.ConfigDirectory())
 		}
 	}
 }
 
 func (p place) checkErased(cfg *config.Config) {
-	fate, reason := mounts.FateOf(p.dir)
+	found, reason := mounts.FateOf(p.dir)
 	isOwnRAMDisk := p.isNeeded && cfg.RAMDiskMB > 0
-	switch erased := erasedParent(p.dir); {
+	switch erased := mounts.ErasedParent(p.dir); {
 	case erased != "" && p.isNeeded:
 		cfg.Warn(p.key, "the store %s is below %s, and the system may erase this directory; use a directory such as %s, or mount a tmpfs there for a RAM disk",
 			p.dir, erased, unit.StateDirectory)
@@ -90,9 +91,9 @@ func (p place) checkErased(cfg *config.Config) {
 	case p.dir == unit.BackupDirectory && mounts.IsInMemory(p.dir): // config.Load reports the archive
 		cfg.Warn(p.key, "the %s %s is on a RAM disk, so a power failure takes it away; mount a disk there", p.name, p.dir)
 	case isOwnRAMDisk:
-	case fate == mounts.Unlisted || fate == mounts.Unknown:
+	case found == fate.Unknown:
 		cfg.Warn(p.key, "the %s %s %s; list it in %s", p.name, p.dir, reason, mounts.Table)
-	case fate == mounts.InMemory && p.isNeeded && !p.isAdopted && !mounts.IsMounted(p.dir):
+	case found == fate.InMemory && p.isNeeded && !p.isAdopted && !mounts.IsMounted(p.dir):
 		cfg.Warn(p.key, "the store %s %s, and the service cannot create it again; use a disk, or set ram_disk_mb", p.dir, reason)
 	}
 }
@@ -127,18 +128,6 @@ func (p place) checkAccess(cfg *config.Config, file string) {
 	}
 }
 
-// erasedParent returns the one of mounts.Erased that holds a directory, or "".
-func erasedParent(dir string) string {
-	existing, _ := nearestExisting(dir)
-	resolved, _ := filepath.EvalSymlinks(existing)
-	for _, erased := range mounts.Erased {
-		if sitepath.IsWithin(dir, erased) || resolved != "" && sitepath.IsWithin(resolved, erased) {
-			return erased
-		}
-	}
-	return ""
-}
-
 // checkOverlays is the part of checkPlaces that a start makes.
 func checkOverlays(cfg *config.Config) {
 	for _, p := range placesOf(cfg, "") {
@@ -153,14 +142,10 @@ func (p place) checkOverlay(cfg *config.Config) {
 	if p.isNeeded {
 		remedy += ", or a tmpfs for a RAM disk"
 	}
-	if onOverlay(p.dir) && erasedParent(p.dir) == "" {
-		cfg.Warn(p.key, "the %s %s is on overlayfs, so a reboot or a new container may erase it; %s", p.name, p.dir, remedy)
+	if !cfg.OverlayLasts && mounts.MayRevert(p.dir) {
+		cfg.Warn(p.key, "the %s %s is on overlayfs, so a reboot or a new container may erase it; %s; "+
+			"if the overlay keeps its writes, set overlay_lasts = true", p.name, p.dir, remedy)
 	}
-}
-
-func onOverlay(path string) bool {
-	existing, _ := nearestExisting(path)
-	return mounts.IsOverlay(existing)
 }
 
 // nearestExisting returns path or its nearest parent that this account can see, or a nil info.

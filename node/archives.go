@@ -76,7 +76,7 @@ func (n *Node) openArchives() {
 		opt := common
 		local := n.newLocalArchive()
 		dir := objects.Dir{Path: cfg.Dir, Reserve: objects.ReserveFor(cfg.Dir, n.config.Store), Mounted: local.Mounted}
-		opt.Store, opt.Free, opt.Written, opt.TakeFault = dir, dir.Free, local.Expect, local.TakeFault
+		opt.Store, opt.Free, opt.Written, opt.TakeFault = dir, dir.Free, local.NotePlace, local.TakeFault
 		opt.Recipients, opt.Logger = archive.StoreRecipients(n.keys.Current), local.Logger
 		n.archives.local, n.archives.secret = local, local.Secrets[0]
 		if cfg.URL == "" {
@@ -100,9 +100,6 @@ func (n *Node) openArchives() {
 	n.observer.WatchArchives(n.archives.own, n.archives.shared)
 }
 
-// markSuffix follows the name of the configuration file in the name of archive.Local.Mark.
-const markSuffix = ".archived"
-
 func (n *Node) newLocalArchive() *archive.Local {
 	cfg := n.config
 	secret, _ := cfg.Secret() // the mesh has read both
@@ -110,10 +107,9 @@ func (n *Node) newLocalArchive() *archive.Local {
 	dir, _ := filepath.Abs(cfg.Archive.Dir)
 	local := &archive.Local{Dir: dir, Keys: n.keys, Logger: n.logger.With("archive", cfg.Archive.Dir),
 		Cluster: cfg.Cluster.Name, Secrets: []string{archive.Fingerprint(secret), archive.Fingerprint(previous)}}
-	local.StoreLasts = !cfg.StoreInMemory() && !mounts.IsTemporary(cfg.Store) && !mounts.IsOverlay(cfg.Store)
-	if files := cfg.Files(); len(files) > 0 {
-		local.Mark = files[0] + markSuffix
-	}
+	local.Record = n.record.Keeper
+	local.StoreInRAM = cfg.StoreInMemory()
+	local.MayRevert = !cfg.OverlayLasts && mounts.MayRevert(dir)
 	return local
 }
 
@@ -123,12 +119,12 @@ func (n *Node) prepareArchives(next *config.Config) (reload.Change, error) {
 	return reload.Change{Apply: func() error { return n.call(func() { n.archives.secret = archive.Fingerprint(secret) }) }}, nil
 }
 
-// localArchive returns the archive from which the member can return after a blackout, or nil.
+// localArchive returns what the member knows of its data when its store is blank.
 func (n *Node) localArchive() member.LocalArchive {
-	if n.archives.local == nil {
-		return nil
+	if n.archives.local != nil {
+		n.record.consent.LocalArchive = n.archives.local
 	}
-	return n.archives.local
+	return n.record.consent
 }
 
 // holds implements member.Options.Archives.

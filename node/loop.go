@@ -151,6 +151,7 @@ func (n *Node) tick(count int) time.Duration {
 func (n *Node) publishStatus(ticks int) *Status {
 	n.followLeader()
 	n.peers.Tick()
+	n.followRecord()
 	n.followArchives()
 	return n.observer.Publish(ticks, n.server, n.listens)
 }

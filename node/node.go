@@ -43,6 +43,7 @@ type Node struct {
 	opening  *statusbuilder.Opening
 	meter    *workmeter.Meter
 	archives archives
+	record   recording
 	tunnels  tunnels
 	reloader *reload.Reloader
 
@@ -111,8 +112,9 @@ func (n *Node) open() (err error) {
 	if n.dir, err = wal.OpenDir(cfg.Store, ownerOf(cfg), n.opening.StoreOptions(n.storeLimit, n.keys)); err != nil {
 		return err
 	}
+	n.openRecord()
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
-		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit})
+		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper})
 	if n.monitor, err = monitor.Listen(monitor.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes}); err != nil {
 		return err
 	}

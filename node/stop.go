@@ -114,6 +114,7 @@ func (n *Node) run() {
 	n.notify.Stopping()
 	n.board.PublishStopping()
 	n.finishArchives()
+	n.finishRecord()
 	n.tunnels.close()
 	time.Sleep(drainTime)
 	if err := n.member.Close(); err != nil && n.err == nil {

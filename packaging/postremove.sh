@@ -1,5 +1,5 @@
 #!/bin/sh
-# Even a purge keeps the store in /var/lib/holdfast, the account that owns it, the secret and nats.conf.
+# Even a purge keeps the store in /var/lib/holdfast, the record in /var/lib/holdfast-record, their account, the secret and nats.conf.
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
 fi

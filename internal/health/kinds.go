@@ -37,6 +37,9 @@ const (
 	Volatile         = "volatile"
 	Blackout         = "blackout"
 	UnusedArchive    = "unused_archive"
+	MissingData      = "missing_data"
+	Overlay          = "overlay"
+	NoRecord         = "no_record"
 	FleetAccount     = "fleet_account"
 
 	// Other stands for the kind of a problem that an earlier or a later release has reported.
@@ -50,6 +53,7 @@ var (
 	QuotedKinds = []string{
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
+		MissingData, Overlay, NoRecord,
 	}
 )
 

@@ -37,6 +37,7 @@ func (c *Config) check(further []func(*Config)) {
 	c.checkFleet()
 	c.checkTunnel()
 	c.checkArchive()
+	c.checkRecord()
 	c.checkHTTP()
 	c.warnOfHub()
 	c.checkCopyRate()

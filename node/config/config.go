@@ -52,6 +52,10 @@ type Config struct {
 	StoreLimitMB int `toml:"store_limit_mb" kind:"mb"`
 	// RAMDiskMB is the size of the tmpfs that `holdfast deploy` mounts on Store. Zero: none. The node does not use it.
 	RAMDiskMB int `toml:"ram_disk_mb" kind:"mb"`
+	// RecordDir holds the member's record. Empty: see Config.RecordFile.
+	RecordDir string `toml:"record_dir" kind:"path"`
+	// OverlayLasts is the operator's word that an overlay file system keeps the writes to Store and Archive.Dir.
+	OverlayLasts bool `toml:"overlay_lasts"`
 	// ScrubMBPerSecond is how fast the store is read in the background to find
 	// damage; 1 MB: 2^20 bytes.
 	ScrubMBPerSecond int `toml:"scrub_mb_per_s" kind:"mb"`

@@ -37,7 +37,7 @@ func (d *decoder) path(key, written string) string {
 			return locate(written)
 		}
 	}
-	isDirectory := key == "store" || key == "archive.dir" // the node creates it, and no site's directory has it
+	isDirectory := key == "store" || key == "archive.dir" || key == "record_dir" // the node creates it, and no site's directory has it
 	if d.source.overrides.OtherMachine && isElsewhere(file.File, expanded, err) && (!isDirectory || err != nil) {
 		d.source.leaveUnchecked(key, written)
 		return written

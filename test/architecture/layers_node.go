@@ -12,7 +12,7 @@ const (
 // nodeLayers are package node and the parts that it starts. frontendLayers has the packages below serving.
 var nodeLayers = map[string]layer{
 	"node": {imports: []string{
-		"internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
+		recovery + "record", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
 		status + "bugreport", status + "collect/peerreport", status + "collect/statusbuilder", status + "collect/workmeter",
 		status + "findings", status + "monitor", status + "monitor/stanz", status + "monitorclient", status + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
@@ -44,12 +44,13 @@ var nodeLayers = map[string]layer{
 	}},
 	process + "reload": {imports: []string{"node/config", process + "host"}},
 
-	recovery + "archive":          {imports: []string{"internal/host/atomicfile", "internal/host/mounts", "internal/feature", "mesh", "node/config", "node/machine", recovery + "archive/objects", recovery + "backup", "protocol", "wal"}},
+	recovery + "record":           {imports: []string{"internal/host/atomicfile", "internal/host/mounts", "mesh", "protocol"}},
+	recovery + "archive":          {imports: []string{recovery + "record", "internal/host/atomicfile", "internal/host/mounts", "internal/feature", "mesh", "node/config", "node/machine", recovery + "archive/objects", recovery + "backup", "protocol", "wal"}},
 	recovery + "archive/objects":  {imports: []string{"internal/host/atomicfile"}},
 	recovery + "backup":           {imports: []string{"internal/host/atomicfile", "node/machine", "protocol", "wal"}},
 	status + "bugreport":          {imports: []string{"node/config", status + "monitorclient", "wal"}},
 	status + "collect/peerreport": {imports: []string{recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus"}},
-	status + "collect/statusbuilder": {imports: []string{"internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
+	status + "collect/statusbuilder": {imports: []string{recovery + "record", "internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
 		"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", embedding + "natsembed", status + "collect/peerreport",
 		recovery + "archive", status + "collect/streamstats", status + "collect/workmeter", status + "monitor", status + "monitor/metrics",
 		status + "monitor/statuspage", status + "nodestatus", process + "certs", process + "host", process + "peering",

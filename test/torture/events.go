@@ -154,7 +154,7 @@ func (y *year) fitSpare(ctx context.Context) error {
 	y.pass(time.Hour)
 	archive := n.archiveDisk() + "/archive"
 	folder, err := os.MkdirTemp(y.Folder, "spare-")
-	if err := errors.Join(err, os.RemoveAll(n.Store), os.RemoveAll(archive), os.RemoveAll(n.Path(servers.ConfigFile+".archived"))); err != nil {
+	if err := errors.Join(err, os.RemoveAll(n.Store), os.RemoveAll(archive), os.RemoveAll(n.Path(servers.ConfigFile+".record"))); err != nil {
 		return err
 	}
 	other := servers.Cluster{Name: "south", Folder: folder, Secret: rand.Text() + rand.Text(), Tables: fmt.Sprintf("[archive]\ndir = %q\n[[stream]]\nname = \"SOUTH\"", archive)}
@@ -195,7 +195,7 @@ func (y *year) oldDisksReturn(ctx context.Context) error {
 	for _, place := range places {
 		err = errors.Join(err, os.Rename(place, place+".old"))
 	}
-	err = errors.Join(err, os.RemoveAll(n.Path(servers.ConfigFile+".archived")), y.boot(n), y.awaitService(ctx))
+	err = errors.Join(err, os.RemoveAll(n.Path(servers.ConfigFile+".record")), y.boot(n), y.awaitService(ctx))
 	if err != nil {
 		return failed(errNoReturn, err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/remote"
+	"holdfast/internal/host/mounts/fate"
 )
 
 const needsAllowLoss = "pass --allow-loss"
@@ -15,9 +16,9 @@ const needsAllowLoss = "pass --allow-loss"
 func (m *model) Places(_ context.Context, c *plan.Change) (map[string]plan.Place, error) {
 	places := map[string]plan.Place{}
 	for _, dir := range c.Paths() {
-		for parent, fate := range m.fates {
+		for parent, its := range m.fates {
 			if strings.HasPrefix(dir, parent) {
-				places[dir] = plan.Place{Fate: fate, Reason: "is " + string(fate)}
+				places[dir] = plan.Place{Fate: its, Reason: "is " + string(its)}
 			}
 		}
 		if strings.HasPrefix(dir, "/unmounted/") {
@@ -31,7 +32,7 @@ func (m *model) Places(_ context.Context, c *plan.Change) (map[string]plan.Place
 }
 
 func TestAPlaceThatNoBootKeepsIsRefusedOrNeedsTheFlag(t *testing.T) {
-	fates := map[string]plan.Fate{"/var/tmp/": plan.Private, "/run/": plan.InMemory, "/hand/": plan.Unlisted, "/unsure/": "unknown"}
+	fates := map[string]fate.Fate{"/var/tmp/": fate.Private, "/run/": fate.InMemory, "/hand/": fate.Unlisted, "/unsure/": "unknown"}
 	const ram = "ram_disk_mb = 64\n"
 	const firstInstallation = "first"
 	for _, test := range []struct{ before, after, refusal string }{
@@ -77,10 +78,10 @@ func TestAPlaceThatNoBootKeepsIsRefusedOrNeedsTheFlag(t *testing.T) {
 }
 
 func TestAPlaceThatTheSiteHadBlocksNoChangeAndShowsUntilItsRemedy(t *testing.T) {
-	for _, fate := range []plan.Fate{plan.Private, plan.Unlisted} {
+	for _, its := range []fate.Fate{fate.Private, fate.Unlisted} {
 		deployed(t, func(w *world) {
-			w.fates = map[string]plan.Fate{"/var/lib/": fate}
-			w.refused(Options{DryRun: true}, "n1: store /var/lib/holdfast is "+string(fate))
+			w.fates = map[string]fate.Fate{"/var/lib/": its}
+			w.refused(Options{DryRun: true}, "n1: store /var/lib/holdfast is "+string(its))
 			w.setLimit("99")
 			w.failsWith("before this run too")
 			if len(w.did(remote.Confirm)) != len(memberNames) {
@@ -96,7 +97,7 @@ func TestARestartThatErasesTheOnlyCopyNeedsTheFlag(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldOf(t, memberNames[:1])
 		w.must(w.deploy(Options{}))
-		w.fates = map[string]plan.Fate{"/var/lib/": plan.Private}
+		w.fates = map[string]fate.Fate{"/var/lib/": fate.Private}
 		w.setLimit("99")
 		w.refused(Options{}, needsAllowLoss)
 		w.shows("THIS HIDES OR DELETES MESSAGES", "a restart deletes its messages")

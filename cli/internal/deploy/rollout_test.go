@@ -18,6 +18,7 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/remote"
+	"holdfast/internal/host/mounts/fate"
 )
 
 // world is a site whose machines are models. TestDeploy in systemd has real ones.
@@ -30,7 +31,7 @@ type world struct {
 	out     bytes.Buffer
 
 	cluster cluster
-	fates   map[string]plan.Fate // of the paths with that prefix, on all machines
+	fates   map[string]fate.Fate // of the paths with that prefix, on all machines
 
 	mu      sync.Mutex
 	changes []string // what was done to the machines

@@ -1,8 +1,8 @@
-// Package mounts tells a directory on a missing disk from a new one. Both look empty. It also tells whether a path
-// survives a restart of the service and a boot; see [FateOf].
+// Package mounts says where a path leads ([Machine.Locate]), whether the system expects a mount there that is missing
+// ([Check]), and whether the path survives a restart of the service and a boot ([FateOf]).
 //
-// Check compares device numbers instead of reading the kernel's table, because the sandbox of the service has a mount of
-// its own on every writable directory.
+// A line in the kernel's table does not prove that a disk is there, because the sandbox of the service has a mount of its
+// own on every writable directory.
 package mounts
 
 import (
@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"holdfast/internal/host/sitepath"
 )
 
 // The system's lists of mounts. They are variables so that tests can have their own.
@@ -30,11 +32,23 @@ func Check(dir string) error {
 	dir, _ = filepath.Abs(dir)
 	for _, m := range slices.Concat(inTable(), inUnits()) {
 		point := filepath.Clean(m.point)
-		if filepath.IsAbs(point) && (isWithin(dir, point) || isWithin(Resolve(dir), point)) && !m.isThere() {
+		if !filepath.IsAbs(point) || point == "/" {
+			continue
+		}
+		holdsDir := sitepath.IsWithin(dir, point) || sitepath.IsWithin(Resolve(dir), resolvePoint(point))
+		if holdsDir && !m.isThere() {
 			return fmt.Errorf("%s is not mounted; mount it, or remove it from %s if that disk is gone for good", point, m.file)
 		}
 	}
 	return nil
+}
+
+// resolvePoint follows the links to a mount point. It does not look at the mount itself, whose server may hang.
+func resolvePoint(point string) string {
+	if _, err := os.Readlink(point); err == nil {
+		return Resolve(point)
+	}
+	return filepath.Join(Resolve(filepath.Dir(point)), filepath.Base(point))
 }
 
 func (m mount) isThere() bool {
@@ -44,7 +58,7 @@ func (m mount) isThere() bool {
 	}
 	source, _ := os.Stat(m.source)
 	point, _ := os.Stat(m.point)
-	return os.SameFile(source, point) || IsMounted(m.point)
+	return os.SameFile(source, point) || IsMounted(m.point) || isBound(Resolve(m.point))
 }
 
 var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\134`, `\`).Replace
@@ -128,18 +142,22 @@ func IsScratch(path string) bool {
 	return slices.Contains(Erased, Of(path))
 }
 
-// IsTemporary reports whether a path is below a directory for temporary files, on whatever file system.
-func IsTemporary(path string) bool {
-	path, _ = filepath.Abs(path)
-	isBelow := func(dir string) bool { return strings.HasPrefix(path, filepath.Clean(dir)+"/") }
-	return isBelow(os.TempDir()) || slices.ContainsFunc(Erased, isBelow)
+// MayRevert reports whether a directory looks durable, but is on overlayfs, which does not tell whether its writes go to
+// RAM. A directory in one of Erased does not look durable.
+func MayRevert(dir string) bool {
+	const overlayMagic = 0x794c7630
+	stat, _ := fileSystemOf(dir) // an unknown file system has no type
+	return stat.Type == overlayMagic && ErasedParent(dir) == ""
 }
 
-// IsOverlay reports whether an existing path is on overlayfs, which does not tell whether its writes go to RAM.
-func IsOverlay(path string) bool {
-	const overlayMagic = 0x794c7630
-	var stat syscall.Statfs_t
-	return syscall.Statfs(path, &stat) == nil && stat.Type == overlayMagic
+// ErasedParent returns the one of Erased that holds a directory, or "".
+func ErasedParent(dir string) string {
+	for _, erased := range Erased {
+		if sitepath.IsWithin(dir, erased) || sitepath.IsWithin(Resolve(dir), erased) {
+			return erased
+		}
+	}
+	return ""
 }
 
 // IsInMemory reports whether a directory, or the place where it would be created, is on tmpfs or ramfs. It returns false

@@ -16,6 +16,10 @@ var (
 	BackupDirectory = "/var/backups/holdfast"
 )
 
+// RecordSuffix follows StateDirectory in the name of the directory of the member's record. That directory is not below the
+// store, because disks get mounted there.
+const RecordSuffix = "-record"
+
 // CredentialsDirectory is where systemd provides credentials at each start.
 const CredentialsDirectory = "/run/credentials"
 

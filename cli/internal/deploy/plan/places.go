@@ -3,6 +3,8 @@ package plan
 import (
 	"fmt"
 	"slices"
+
+	"holdfast/internal/host/mounts/fate"
 )
 
 // The rule: each store, and the last archive of a site on RAM disks, survives a restart of the service and a boot.
@@ -10,25 +12,18 @@ import (
 
 // Place is what a machine says about a directory. The zero value means that it lasts.
 type Place struct {
-	Fate   Fate   `json:"fate"`
-	Reason string `json:"reason"` // continues a sentence that begins with the path
+	Fate   fate.Fate `json:"fate"`
+	Reason string    `json:"reason"` // continues a sentence that begins with the path
 	// MissingDisk says which mount the system expects above it, and lacks. It may be "".
 	MissingDisk string `json:"missing_disk,omitempty"`
 	// FreeBytes is the free space of its file system. It is nil if that is unknown.
 	FreeBytes *int64 `json:"free_bytes,omitempty"`
 }
 
-// Fate has the values of mounts.Fate. This package is pure, so it cannot import that one.
-type Fate string
-
-// The fates that are sure to take a directory away. `holdfast check` warns of the others.
-const (
-	Private  Fate = "private"
-	InMemory Fate = "memory"
-	Unlisted Fate = "unlisted"
-)
-
-func (p Place) isLost() bool { return p.Fate == Private || p.Fate == InMemory || p.Fate == Unlisted }
+// isLost reports whether the directory is sure to go away. `holdfast check` warns of the other fates.
+func (p Place) isLost() bool {
+	return p.Fate == fate.Private || p.Fate == fate.InMemory || p.Fate == fate.Unlisted
+}
 
 // Paths returns the keys of Change.Places.
 func (c *Change) Paths() []string {
@@ -46,7 +41,7 @@ func (c *Change) before() Config {
 }
 
 func (c *Change) hasRAMStore() bool {
-	return c.inRAM() || c.Places[c.Member.Config.Store].Fate == InMemory
+	return c.inRAM() || c.Places[c.Member.Config.Store].Fate == fate.InMemory
 }
 
 func (c *Change) hasLastingArchive() bool {
@@ -62,7 +57,7 @@ func (c *Change) describePlace(key, dir string) string {
 func (p *Plan) refusedPlaces() (reasons []string) {
 	for _, c := range p.Changes {
 		refuse := func(key, old, dir string) {
-			if dir != old && c.Places[dir].Fate == Private {
+			if dir != old && c.Places[dir].Fate == fate.Private {
 				reasons = append(reasons, c.describePlace(key, dir)+"; choose another directory")
 			}
 		}
@@ -105,7 +100,7 @@ func (p *Plan) lostPlaces() (added, existing []string) {
 			continue
 		}
 		old, next := c.before(), c.Member.Config
-		if store := c.Places[next.Store]; store.Fate == Private || (store.isLost() && !c.hasRAMStore()) {
+		if store := c.Places[next.Store]; store.Fate == fate.Private || (store.isLost() && !c.hasRAMStore()) {
 			note(next.Store != old.Store, c.describePlace("store", next.Store))
 		}
 		if c.Places[next.ArchiveDir].isLost() && !p.survivesBlackout() {
@@ -125,7 +120,7 @@ func (p *Plan) lostPlaces() (added, existing []string) {
 // entersRAM reports whether the plan puts an existing store on a RAM disk.
 func (c *Change) entersRAM() bool {
 	old, next := c.before(), c.Member.Config
-	wasOnDisk := old.Store != "" && old.RAMDiskMB == 0 && c.Places[old.Store].Fate != InMemory
+	wasOnDisk := old.Store != "" && old.RAMDiskMB == 0 && c.Places[old.Store].Fate != fate.InMemory
 	return wasOnDisk && c.hasRAMStore() && (next.Store != old.Store || next.RAMDiskMB > 0)
 }
 
@@ -181,7 +176,7 @@ func (p *Plan) lossesByRestart() (losses []string) {
 		old := c.before()
 		mayRestart := c.Due.Restart || c.Due.Reload
 		isArchived := old.ArchiveDir == c.Member.Config.ArchiveDir && c.hasLastingArchive() && c.Machine.archive(ownArchive).works()
-		if mayRestart && c.Places[old.Store].Fate == Private && !isArchived && !p.othersHaveData(c) {
+		if mayRestart && c.Places[old.Store].Fate == fate.Private && !isArchived && !p.othersHaveData(c) {
 			losses = append(losses, c.describePlace("store", old.Store)+", so a restart deletes its messages; take a backup first, and restore it into another store")
 		}
 	}

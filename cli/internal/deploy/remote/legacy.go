@@ -8,6 +8,7 @@ import (
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/internal/forecast"
 	"holdfast/internal/health"
+	"holdfast/internal/host/mounts/fate"
 )
 
 // The programs of release 0.6 and earlier have no `holdfast step`. This file gets the same facts from their text and
@@ -56,10 +57,10 @@ func (s *Session) oldStoreState(ctx context.Context, store string) (plan.StoreSt
 // oldPlaces judges directories by their names alone.
 func oldPlaces(dirs []string) map[string]plan.Place {
 	places := map[string]plan.Place{}
-	for parent, fate := range map[string]plan.Fate{"/tmp": plan.Private, "/var/tmp": plan.Private, "/run": plan.InMemory, "/dev/shm": plan.InMemory} {
+	for parent, its := range map[string]fate.Fate{"/tmp": fate.Private, "/var/tmp": fate.Private, "/run": fate.InMemory, "/dev/shm": fate.InMemory} {
 		for _, dir := range dirs {
 			if strings.HasPrefix(dir+"/", parent+"/") {
-				places[dir] = plan.Place{Fate: fate, Reason: "is below " + parent + ", which the system erases"}
+				places[dir] = plan.Place{Fate: its, Reason: "is below " + parent + ", which the system erases"}
 			}
 		}
 	}

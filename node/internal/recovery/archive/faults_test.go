@@ -18,6 +18,7 @@ import (
 	"holdfast/mesh"
 	"holdfast/node/internal/recovery/archive/objects"
 	"holdfast/node/internal/recovery/backup"
+	"holdfast/node/internal/recovery/record"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -328,7 +329,8 @@ func localSite(t *testing.T, dir, name, secret string) *cluster {
 }
 
 func newLocal(dir, name, secret string) *Local {
-	return &Local{Dir: dir, Logger: slog.New(slog.DiscardHandler), Cluster: name, Secrets: []string{Fingerprint([]byte(secret))}, Mark: dir + ".mark"}
+	return &Local{Dir: dir, Logger: slog.New(slog.DiscardHandler), Cluster: name, Secrets: []string{Fingerprint([]byte(secret))},
+		Record: record.Open(record.Options{File: dir + ".record", Archive: dir})}
 }
 
 func TestMemberDescribesOnlyTheArchiveOfItsCluster(t *testing.T) {
@@ -356,7 +358,6 @@ func TestMissingPlaceIsNotEmpty(t *testing.T) {
 	root := tempDir(t)
 	dir := filepath.Join(root, "disk", "archive")
 	local := newLocal(dir, "site", "")
-	local.Mark = filepath.Join(root, "mark")
 	wantDoubt := func(words string) {
 		t.Helper()
 		if doubt := local.Describe().Doubt; !strings.Contains(doubt, words) || (words == "" && doubt != "") {
@@ -365,12 +366,8 @@ func TestMissingPlaceIsNotEmpty(t *testing.T) {
 	}
 	wantDoubt("")
 	localSite(t, dir, "site", "")
-	local.Expect()
 	wantDoubt("")
 	must(t, os.RemoveAll(dir))
-	wantDoubt("delete " + local.Mark)
-	must(t, os.Remove(local.Mark))
-	wantDoubt("")
 
 	defer func(table string) { mounts.Table = table }(mounts.Table)
 	mounts.Table = filepath.Join(root, "fstab")
@@ -444,26 +441,28 @@ func TestUnusedWritesNameTheLineageThatHasLeftThem(t *testing.T) {
 // The member serves while the disk of its archive is away, and then loses its store.
 func TestRecordOfAStopIsNotBelievedAfterARunWithoutItsDisk(t *testing.T) {
 	defer func(table string) { mounts.Table = table }(mounts.Table)
-	for _, storeLasts := range []bool{false, true} {
+	for _, lacksRecord := range []bool{false, true} {
 		root := tempDir(t)
 		local := newLocal(filepath.Join(root, "disk"), "site", "")
 		site := localSite(t, local.Dir, "site", "")
-		if local.StoreLasts = storeLasts; storeLasts {
-			local.Mark = "" // as for the service
+		if lacksRecord {
+			local.Record = record.Open(record.Options{File: filepath.Join(os.DevNull, "record"), Logger: local.Logger})
 		}
 		mounts.Table = filepath.Join(root, "fstab")
-		must(t, local.SetStop(mesh.Position{Lineage: site.lineage, Index: 2}))
-		if hasStop := local.Describe().Stop.Index == 2; hasStop == storeLasts {
-			t.Errorf("the store lasts: %t, and the stop is recorded: %t", storeLasts, hasStop)
+		if err := local.SetStop(mesh.Position{Lineage: site.lineage, Index: 2}); (err != nil) != lacksRecord {
+			t.Errorf("the record is unwritable: %t, and the stop gives %v", lacksRecord, err)
+		}
+		if hasStop := local.Describe().Stop.Index == 2; hasStop == lacksRecord {
+			t.Errorf("the record is unwritable: %t, and the stop is recorded: %t", lacksRecord, hasStop)
 		}
 		must(t, os.WriteFile(mounts.Table, []byte("nas:/x "+local.Dir+" nfs nofail 0 0\n"), 0o600))
 		local.mounted.Store(nil) // the next process
-		if err := local.SetStop(mesh.Position{}); (err != nil) != storeLasts {
-			t.Errorf("the store lasts: %t, and the removal gives %v", storeLasts, err)
+		if err := local.SetStop(mesh.Position{}); (err != nil) != lacksRecord {
+			t.Errorf("the record is unwritable: %t, and the removal gives %v", lacksRecord, err)
 		}
 		must(t, os.Remove(mounts.Table))
 		if a := local.Describe(); a.End.Index == 0 || a.Stop.Index != 0 {
-			t.Errorf("the store lasts: %t, and the archive is %+v", storeLasts, a)
+			t.Errorf("the record is unwritable: %t, and the archive is %+v", lacksRecord, a)
 		}
 	}
 }

@@ -18,6 +18,8 @@ import (
 type Operator interface {
 	PlanFound(without []string) (mesh.Risk, error)
 	Found(without []string) error
+	PlanFoundEmpty() (string, error)
+	FoundEmpty() error
 	PlanDiscard(store string) (mesh.Risk, error)
 	Discard(store string) error
 	PlanFinalize() (string, error)
@@ -52,6 +54,8 @@ func serveOperator(mux *http.ServeMux, board *nodestatus.Board, operator Operato
 		}
 		return strings.TrimSpace("requested; `holdfast status` shows the progress\n"+risk.NextStep) + "\n", operator.Found(absentMembers(r))
 	})
+	handle("GET /found/empty", func(*http.Request) (string, error) { return operator.PlanFoundEmpty() })
+	handle("POST /found/empty", func(*http.Request) (string, error) { return "the cluster has started\n", operator.FoundEmpty() })
 	handle("GET /discard", func(r *http.Request) (string, error) {
 		return planText(operator.PlanDiscard(r.FormValue("store")))
 	})

@@ -76,6 +76,11 @@ func RequestFound(w io.Writer, monitor, without string, confirm func(risk string
 	return runCommand(w, monitor, "/found", url.Values{"without": {without}}, confirm)
 }
 
+// RequestFoundEmpty lets blank members stop waiting for their data (rule P13), if confirm accepts the node's description of the effect.
+func RequestFoundEmpty(w io.Writer, monitor string, confirm func(risk string) bool) error {
+	return runCommand(w, monitor, "/found/empty", nil, confirm)
+}
+
 // RequestDiscard asks a node to give up a store (rule P7), if confirm accepts the node's
 // description of the effect and the risk.
 func RequestDiscard(w io.Writer, monitor, store string, confirm func(risk string) bool) error {

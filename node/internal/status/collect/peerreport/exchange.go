@@ -38,6 +38,8 @@ type Report struct {
 	Notices map[string]Notice `json:"notices,omitempty"`
 	// Volatile is true if a blackout would take its store, and it writes no archive that would keep the data.
 	Volatile bool `json:"volatile,omitempty"`
+	// OrdersEmpty is true while its store is blank, if an operator has run `holdfast found --empty` on it.
+	OrdersEmpty bool `json:"orders_empty,omitempty"`
 	// Sources sums up the sources and mirrors. Only a leader sets it.
 	Sources nodestatus.SourcesStatus `json:"sources,omitzero"`
 	// Backlog is what hubs and leaf nodes have yet to copy. Only a leader sets it.

@@ -143,6 +143,7 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 			s.Archives[i].Gap = time.Unix(0, notice.Event).UTC()
 		}
 	}
+	o.record.describe(s, w.notices, foundings)
 	recent := w.notices.noteBlackouts(foundings)
 	nodestatus.AddWarnings(s, health.Blackout, blackoutWarning(recent), survivorWarning(recent))
 	if w.own != nil || o.member.Store().Level() >= feature.NoticesFile {

@@ -12,6 +12,7 @@ import (
 	"holdfast/node/internal/process/host"
 	"holdfast/node/internal/process/peering"
 	"holdfast/node/internal/process/reload"
+	"holdfast/node/internal/recovery/record"
 	"holdfast/node/internal/status/collect/peerreport"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/collect/workmeter"
@@ -41,6 +42,7 @@ type Options struct {
 	Meter    *workmeter.Meter
 	Peers    *peering.Peers
 	Reloader *reload.Reloader
+	Record   *record.Keeper
 	Logger   *slog.Logger
 
 	StoreLimitBytes int64 // 0 for none
@@ -62,6 +64,7 @@ type Observer struct {
 	upkeep    upkeep
 	uplinks   uplinkWatch
 	archives  archiveWatch
+	record    recordWatch
 	streams   streamWatch
 	findings  findingWatch
 	fleet     fleetReporter
@@ -84,6 +87,7 @@ func New(options Options) *Observer {
 	o.upkeep.deployment = watchDeployment(o.config)
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, logger: options.Logger}
 	o.archives = watchArchives(o.config)
+	o.record = watchRecord(o.config, options.Record)
 	o.SetFleet(o.config.Fleet, o.config.Hub)
 	o.watchFindings()
 	return o

@@ -26,7 +26,7 @@ func (o *Observer) shareReport(s *nodestatus.Status, members []mesh.MemberView) 
 	}
 	p.ticks = 0
 	p.own = peerreport.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: o.work, Uplinks: o.uplinks.count,
-		AvoidsLeading: o.config.Cluster.AvoidLeading, Findings: o.findings.shared}
+		AvoidsLeading: o.config.Cluster.AvoidLeading, Findings: o.findings.shared, OrdersEmpty: o.record.ordersEmpty}
 	o.mergeFindings(s)
 	if r := s.Repairs; r.Entries > 0 || r.Waiting > 0 || r.DiskFailing {
 		p.own.Repairs = &r

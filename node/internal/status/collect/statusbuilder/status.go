@@ -44,6 +44,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 		s.Members = append(s.Members, o.memberStatus(&member, local.Configuration))
 	}
 	o.shareReport(s, view.Members)
+	o.followEmptyOrder(s)
 	o.reports.describe(s)
 	o.archives.describe(s, o.reports.reportOf(s.Leader, s))
 	s.Findings, s.FindingCounts = o.findings.merged.Findings, o.findings.merged.Counts

@@ -1,0 +1,179 @@
+package record
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"holdfast/internal/host/mounts"
+	"holdfast/mesh"
+	"holdfast/protocol"
+)
+
+// Options describe a member as it is configured now.
+type Options struct {
+	File          string // "": the record ends with the process
+	Configuration string // the file beside which release 0.7 kept its marks; may be ""
+	Cluster       string
+	// Store and Archive are absolute paths. Archive is "" for none.
+	Store, Archive string
+	Disks          Disks        // nil: those of this machine
+	Logger         *slog.Logger // nil: slog.Default()
+}
+
+// Keeper owns the record of a running member. It is safe for concurrent use.
+type Keeper struct {
+	options Options
+	store   Place // as of the start, because the store keeps its files open
+
+	mu         sync.Mutex // never held while a disk is used
+	record     Record
+	mayBeEmpty bool
+	failure    error // of the last Save
+
+	saving sync.Mutex
+	saved  []byte
+}
+
+// Open reads the record. One that cannot be read counts as missing.
+func Open(options Options) *Keeper {
+	options.Logger = cmp.Or(options.Logger, slog.Default())
+	if options.Disks == nil {
+		options.Disks = mounts.Machine{}
+	}
+	r, err := read(options.File)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		options.Logger.Warn("cannot read this member's record; going on without it", "error", err)
+	}
+	if err != nil && options.Configuration != "" {
+		r = readMarks(options.Configuration)
+	}
+	return &Keeper{options: options, store: locate(options.Disks, options.Store), record: r, saved: encode(&r)}
+}
+
+func (k *Keeper) locked(use func(r *Record)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	use(&k.record)
+}
+
+// Save writes the record if it has changed, and waits for the disk. No other method writes it.
+func (k *Keeper) Save() (err error) {
+	k.saving.Lock()
+	defer k.saving.Unlock()
+	var text []byte
+	k.locked(func(r *Record) { text = encode(r) })
+	if k.options.File == "" || bytes.Equal(text, k.saved) {
+		return nil
+	}
+	err = write(k.options.File, text)
+	if err != nil && k.Failure() == nil {
+		k.options.Logger.Warn("cannot write this member's record", "file", k.options.File, "error", err)
+	}
+	k.locked(func(*Record) { k.failure = err })
+	if err != nil {
+		k.saved = nil // the file may have either content
+		return err
+	}
+	k.saved = text
+	if k.options.Configuration != "" {
+		removeMarks(k.options.Configuration)
+	}
+	return nil
+}
+
+// Failure returns the error of the last Save.
+func (k *Keeper) Failure() (err error) {
+	k.locked(func(*Record) { err = k.failure })
+	return err
+}
+
+// Doubt is for a member that has found no data. It says where the data may be, or returns "" if the record has nothing
+// against an empty founding. It looks at the archive's disk.
+func (k *Keeper) Doubt() string {
+	var store, archive Place
+	k.locked(func(r *Record) { store, archive = r.Store, r.Archive })
+	disks := k.options.Disks
+	return cmp.Or(store.elsewhere("store", k.store, disks), archive.elsewhere("archive.dir", locate(disks, k.options.Archive), disks))
+}
+
+// AllowEmpty takes an operator's consent to an empty founding. It ends when the member serves, or with the process.
+func (k *Keeper) AllowEmpty() { k.locked(func(*Record) { k.mayBeEmpty = true }) }
+
+// AllowsEmpty reports whether that consent holds.
+func (k *Keeper) AllowsEmpty() (allows bool) {
+	k.locked(func(*Record) { allows = k.mayBeEmpty })
+	return allows
+}
+
+// Serve takes the log that the member has begun to serve. Call it once for each store that the process serves from.
+func (k *Keeper) Serve(log Log) {
+	k.locked(func(r *Record) {
+		before := r.Loss
+		r.serve(k.options.Cluster, log, k.mayBeEmpty)
+		if r.Loss != before && r.Loss != (Loss{}) {
+			k.options.Logger.Warn("the cluster lacks data that this member has served", "lineage", r.Loss.Missing.Lineage,
+				"index", r.Loss.Missing.Index, "places", r.Loss.Places)
+		}
+		k.mayBeEmpty = false
+		r.Store = k.store
+		if k.options.Archive == "" { // otherwise the old archive counts until the new one has a base
+			r.Archive = Place{}
+		}
+	})
+}
+
+// Reach notes how far the member has come in the log that it gave to Serve.
+func (k *Keeper) Reach(index uint64) {
+	k.locked(func(r *Record) { r.Reached.Index = max(r.Reached.Index, index) })
+}
+
+// NoteArchive notes that the archive has data. It looks at the archive's disk.
+func (k *Keeper) NoteArchive() {
+	place := locate(k.options.Disks, k.options.Archive)
+	k.locked(func(r *Record) { r.Archive = place })
+}
+
+// Left returns the lineages that an operator has left. A state that ends in one of them must not return by itself.
+func (k *Keeper) Left() (left []protocol.Lineage) {
+	k.locked(func(r *Record) { left = slices.Clone(r.Left) })
+	return left
+}
+
+// Loss returns the last loss that Serve has found, also in an earlier process.
+func (k *Keeper) Loss() (loss Loss) {
+	k.locked(func(r *Record) { loss = r.Loss })
+	return loss
+}
+
+// ForgetLoss ends a loss that has been reported for long enough.
+func (k *Keeper) ForgetLoss() { k.locked(func(r *Record) { r.Loss = Loss{} }) }
+
+// NoteStop notes an orderly stop.
+func (k *Keeper) NoteStop(stop mesh.Position) {
+	k.locked(func(r *Record) { r.Stop, r.Resumed = stop, false })
+}
+
+// Resume notes that the member goes on after its last stop. archived is the stop that the archive has, if that is known.
+func (k *Keeper) Resume(archived mesh.Position) {
+	k.locked(func(r *Record) {
+		if r.isFromMark || r.precedes(archived) {
+			r.Stop = archived
+		}
+		r.Resumed = true
+	})
+}
+
+// Refutes reports whether the member has gone on after the stop that its archive has. The archive may have been away or
+// read-only then, or it is an older copy.
+func (k *Keeper) Refutes(stop mesh.Position) (refutes bool) {
+	k.locked(func(r *Record) {
+		isLast := stop == r.Stop && !r.Resumed
+		refutes = !isLast && !r.precedes(stop)
+	})
+	return refutes
+}

@@ -1,0 +1,148 @@
+package record
+
+import (
+	"slices"
+
+	"holdfast/mesh"
+	"holdfast/protocol"
+)
+
+// maxLineages bounds each list of lineages. A site on RAM disks founds one at every boot.
+const maxLineages = 64
+
+// Record is the content of the file. A later release may only add fields.
+type Record struct {
+	Cluster string `json:"cluster,omitempty"`
+	// History is the first lineage of the log that the member has served. Ancestry has its newest ones, oldest first.
+	History  protocol.Lineage   `json:"history,omitzero"`
+	Ancestry []protocol.Lineage `json:"ancestry,omitempty"`
+	// Reached is an entry that the member has applied, and Opening is the use of the store in which it did.
+	Reached mesh.Position `json:"reached,omitzero"`
+	Opening Opening       `json:"opening,omitzero"`
+	// Left has the lineages that an operator has left, by a restore or by starting empty.
+	Left []protocol.Lineage `json:"left,omitempty"`
+
+	Store   Place `json:"store,omitzero"`
+	Archive Place `json:"archive,omitzero"`
+
+	// Stop is the last orderly stop of a member with an archive. Resumed says that the member may have gone on since.
+	Stop    mesh.Position `json:"stop,omitzero"`
+	Resumed bool          `json:"resumed,omitempty"`
+
+	Loss Loss `json:"loss,omitzero"`
+
+	isFromMark bool // Stop comes from the files of release 0.7, which do not say how far the member has come
+}
+
+// Opening names one use of a store. A copy of the store from before that use repeats its boot counter.
+type Opening struct {
+	Store protocol.StoreID `json:"store"`
+	Boot  uint64           `json:"boot"`
+}
+
+// Loss says that the cluster lacks data which this member has served. The zero value stands for none.
+type Loss struct {
+	Missing mesh.Position    `json:"missing"`
+	In      protocol.Lineage `json:"in"`     // the lineage that lacks it
+	IsTotal bool             `json:"total"`  // the cluster has another history
+	Places  string           `json:"places"` // where the data was, in words
+}
+
+// Log describes the log that a member serves.
+type Log struct {
+	Foundings []protocol.Founding // oldest first; at least one
+	Applied   uint64
+	Opening   Opening
+	// Inherited is nil unless the member leads. It reports whether the log had an entry at that index before the election.
+	Inherited func(index uint64) bool
+}
+
+func lineageOf(f protocol.Founding) protocol.Lineage { return protocol.Lineage(f.Attempt) }
+
+func (l Log) lineage() protocol.Lineage { return lineageOf(l.Foundings[len(l.Foundings)-1]) }
+
+// isKeptBy reports whether a log has everything that the record knows of.
+func (r *Record) isKeptBy(log Log) bool {
+	at := slices.IndexFunc(log.Foundings, func(f protocol.Founding) bool { return lineageOf(f) == r.Reached.Lineage })
+	switch {
+	case at < 0:
+		return r.Reached.Lineage.Blank()
+	case at < len(log.Foundings)-1:
+		return r.Reached.Index < log.Foundings[at+1].Index
+	case log.Inherited == nil: // a follower gets what it lacks, and the leader judges its own log
+		return true
+	}
+	isOlderCopy := log.Opening.Store == r.Opening.Store && log.Opening.Boot <= r.Opening.Boot
+	return !isOlderCopy && log.Inherited(r.Reached.Index)
+}
+
+// unknown returns the foundings after the last one that the member has served or left.
+func (r *Record) unknown(foundings []protocol.Founding) []protocol.Founding {
+	for i, f := range slices.Backward(foundings) {
+		if slices.Contains(r.Ancestry, lineageOf(f)) || slices.Contains(r.Left, lineageOf(f)) {
+			return foundings[i+1:]
+		}
+	}
+	return foundings
+}
+
+// serve judges a log by the record, and then makes the record describe it. mayBeEmpty is the operator's consent to a new history.
+func (r *Record) serve(cluster string, log Log, mayBeEmpty bool) {
+	history, unknown := lineageOf(log.Foundings[0]), r.unknown(log.Foundings)
+	isOtherHistory := history != r.History
+	isRestored := slices.ContainsFunc(unknown, func(f protocol.Founding) bool { return f.Voter.IsBackup() })
+	namesItsLoss := slices.ContainsFunc(unknown, func(f protocol.Founding) bool { return f.Loss != protocol.Loss{} })
+	isOtherCluster := isOtherHistory && cluster != r.Cluster
+	switch {
+	case isRestored || isOtherCluster || (isOtherHistory && mayBeEmpty):
+		r.leave(r.Ancestry)
+		r.Loss = Loss{}
+	case !r.isKeptBy(log) && !namesItsLoss:
+		r.Loss = Loss{Missing: r.Reached, In: log.lineage(), IsTotal: isOtherHistory, Places: r.describePlaces()}
+	}
+	r.Cluster = cluster
+	r.History = history
+	r.Ancestry = nil
+	for _, f := range newest(log.Foundings) {
+		r.Ancestry = append(r.Ancestry, lineageOf(f))
+	}
+	r.returnTo(log.Foundings)
+	r.Reached = mesh.Position{Lineage: log.lineage(), Index: log.Applied}
+	r.Opening = log.Opening
+}
+
+func (r *Record) leave(lineages []protocol.Lineage) {
+	for _, lineage := range lineages {
+		if !slices.Contains(r.Left, lineage) {
+			r.Left = append(r.Left, lineage)
+		}
+	}
+	r.Left = newest(r.Left)
+}
+
+// returnTo takes a log's lineages since its last restore out of Left. An operator may have put the old stores back.
+func (r *Record) returnTo(foundings []protocol.Founding) {
+	for _, f := range slices.Backward(foundings) {
+		r.Left = slices.DeleteFunc(r.Left, func(left protocol.Lineage) bool { return left == lineageOf(f) })
+		if f.Voter.IsBackup() {
+			return
+		}
+	}
+}
+
+func newest[T any](list []T) []T { return list[max(0, len(list)-maxLineages):] }
+
+func (r *Record) describePlaces() string {
+	if r.Archive.Path == "" {
+		return r.Store.String()
+	}
+	return r.Store.String() + " and " + r.Archive.String()
+}
+
+// precedes reports whether a position is later than everything in the record, which is stale then.
+func (r *Record) precedes(p mesh.Position) bool {
+	isAfter := func(known mesh.Position) bool {
+		return p.Lineage.Epoch > known.Lineage.Epoch || (p.Lineage == known.Lineage && p.Index > known.Index)
+	}
+	return !r.isFromMark && isAfter(r.Stop) && isAfter(r.Reached) && !slices.Contains(r.Left, p.Lineage)
+}

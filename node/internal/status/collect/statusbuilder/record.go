@@ -1,0 +1,104 @@
+package statusbuilder
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"holdfast/internal/health"
+	"holdfast/internal/host/mounts"
+	"holdfast/node/config"
+	"holdfast/node/internal/recovery/record"
+	"holdfast/node/internal/status/nodestatus"
+	"holdfast/protocol"
+)
+
+// missingPrefix begins the subject of the notice of a record.Loss. Its event is the ID of the lineage that lacks the data.
+const missingPrefix = "missing-"
+
+// recordWatch shows what the member's record knows, and why it may not know it.
+type recordWatch struct {
+	keeper      *record.Keeper
+	dir         string
+	overlay     string // the warning of data on an overlay, or ""
+	ordersEmpty bool   // an operator has run `holdfast found --empty` on this member
+}
+
+func watchRecord(cfg *config.Config, keeper *record.Keeper) recordWatch {
+	w := recordWatch{keeper: keeper, dir: filepath.Dir(cfg.RecordFile())}
+	if cfg.RecordFile() == "" || cfg.OverlayLasts {
+		return w
+	}
+	var places []string
+	if mounts.MayRevert(cfg.Store) {
+		places = append(places, "the store "+cfg.Store)
+	}
+	if cfg.Archive != nil && cfg.Archive.Dir != "" && mounts.MayRevert(cfg.Archive.Dir) {
+		places = append(places, "archive.dir "+cfg.Archive.Dir)
+	}
+	if len(places) > 0 {
+		w.overlay = "overlayfs holds " + strings.Join(places, " and ") + ", so a boot or a new container may take the data back unnoticed, " +
+			"and may have done so; mount a disk or a volume there, or set overlay_lasts = true if the overlay keeps its writes"
+	}
+	return w
+}
+
+// OrderEmpty gives an operator's consent to an empty founding to this member, and with its reports to the others.
+func (o *Observer) OrderEmpty() { o.record.ordersEmpty = true }
+
+// followEmptyOrder lets the order end with the blank store, so that it cannot apply to a later loss.
+func (o *Observer) followEmptyOrder(s *nodestatus.Status) {
+	if !o.member.Identity().Lineage.Blank() {
+		o.record.ordersEmpty = false
+		return
+	}
+	if slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return o.reports.reportOf(m.Name, s).OrdersEmpty }) {
+		o.record.keeper.AllowEmpty()
+	}
+}
+
+func (w *recordWatch) describe(s *nodestatus.Status, n *notices, foundings []protocol.Founding) {
+	nodestatus.AddWarnings(s, health.Overlay, w.overlay)
+	if w.keeper.Failure() != nil {
+		nodestatus.AddWarnings(s, health.NoRecord, fmt.Sprintf("this member cannot write its record in %s, so it may start empty if its disk "+
+			"goes missing; the log has the error; install the unit of this release, or set record_dir to a directory that the node can write", w.dir))
+	}
+	loss := w.keeper.Loss()
+	if loss != (record.Loss{}) {
+		subject := fmt.Sprintf("%s%s-%s-%d", missingPrefix, loss.In, loss.Missing.Lineage, loss.Missing.Index)
+		n.note(subject, int64(loss.In.ID))
+		if n.bySubject[subject].Shown >= noticeTime {
+			w.keeper.ForgetLoss()
+		}
+	}
+	if n.showsMissing(foundings) {
+		nodestatus.AddWarnings(s, health.MissingData, missingWarning(loss))
+	}
+}
+
+// showsMissing reports whether any member has found a loss in this log that has not shown for a day. A restore ends that.
+func (n *notices) showsMissing(foundings []protocol.Founding) bool {
+	for subject, notice := range n.bySubject {
+		if !strings.HasPrefix(subject, missingPrefix) || notice.Shown >= noticeTime {
+			continue
+		}
+		at := slices.IndexFunc(foundings, func(f protocol.Founding) bool { return int64(f.Attempt.ID) == notice.Event })
+		if at >= 0 && !slices.ContainsFunc(foundings[at:], func(f protocol.Founding) bool { return f.Voter.IsBackup() }) {
+			return true
+		}
+	}
+	return false
+}
+
+func missingWarning(loss record.Loss) string {
+	const end = "; this warning ends when the cluster has served for a day"
+	const remedy = "; to get it back, stop all nodes, and put those files back or restore a backup"
+	switch {
+	case loss == record.Loss{}:
+		return "the cluster lacks data that another member has served, whose status says where that data was" + end
+	case loss.IsTotal:
+		return "the cluster has lost all data that this member has served before, which was in " + loss.Places + remedy + end
+	}
+	return "the cluster has come back with an older state than this member has served before, which was in " + loss.Places + remedy + end
+}

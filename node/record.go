@@ -1,0 +1,188 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"holdfast/mesh"
+	"holdfast/node/internal/recovery/record"
+	"holdfast/node/internal/status/monitorclient"
+	"holdfast/node/member"
+	"holdfast/protocol"
+	"holdfast/replication"
+	"holdfast/wal"
+)
+
+const (
+	// recordRetry is the pause after a write of the record has failed.
+	recordRetry = 10 * time.Second
+	// recordTimeout bounds how long a stop waits for the record's disk.
+	recordTimeout = 3 * time.Second
+)
+
+// recording connects the member with its record. The loop owns it, but any goroutine may use the Keeper.
+type recording struct {
+	*record.Keeper
+	served  protocol.StoreID // the store whose log the Keeper has judged
+	lineage protocol.Lineage // of that log
+	savedAt time.Time
+	consent *consent
+}
+
+func (n *Node) openRecord() {
+	cfg := n.config
+	options := record.Options{File: cfg.RecordFile(), Cluster: cfg.Cluster.Name, Logger: n.logger}
+	options.Store, _ = filepath.Abs(cfg.Store) // the node has opened it
+	if cfg.Archive != nil && cfg.Archive.Dir != "" {
+		options.Archive, _ = filepath.Abs(cfg.Archive.Dir)
+	}
+	if files := cfg.Files(); len(files) > 0 {
+		options.Configuration = files[0]
+	}
+	n.record.Keeper = record.Open(options)
+	opened, _ := os.Stat(cfg.Store)
+	n.record.consent = &consent{LocalArchive: noArchive{}, record: n.record.Keeper, store: cfg.Store, opened: opened}
+}
+
+// followRecord runs on the loop before each status, so that no status shows a log that the record has not judged.
+func (n *Node) followRecord() {
+	r, identity := &n.record, n.member.Identity()
+	isJudged := identity.Store == r.served && identity.Lineage == r.lineage
+	switch {
+	case identity.Lineage.Blank() && r.consent.isStoreReplaced():
+		n.member.Stop(fmt.Errorf("another disk has appeared at %s; start the node again to use it, as the service does by itself", n.config.Store))
+	case !isJudged && n.member.Serving():
+		r.served, r.lineage = identity.Store, identity.Lineage
+		r.Serve(n.servedLog())
+		r.saveSoon()
+	case r.Failure() != nil && time.Since(r.savedAt) > recordRetry:
+		r.saveSoon()
+	}
+}
+
+func (n *Node) servedLog() record.Log {
+	store := n.member.Store()
+	log := record.Log{Foundings: n.member.Local().Foundings, Applied: n.member.Machine().Applied(),
+		Opening: record.Opening{Store: n.member.Identity().Store, Boot: store.Meta().Boot}}
+	if raft, _ := n.member.Raft(); raft.Role == replication.Leader {
+		log.Inherited = func(index uint64) bool {
+			mark, _ := store.Mark(index)
+			return index <= store.Last() && mark.Term < raft.Term
+		}
+	}
+	return log
+}
+
+// saveSoon writes beside the loop, because the record's disk may be much slower than the store's.
+func (r *recording) saveSoon() (saved <-chan error) {
+	r.savedAt = time.Now()
+	result := make(chan error, 1) // nobody needs to read it, because the log and the status report a failure
+	go func() { result <- r.Save() }()
+	return result
+}
+
+// finishRecord notes how far the member has come. The loop has ended, and the store is still open.
+func (n *Node) finishRecord() {
+	if n.member.Identity().Lineage == n.record.lineage && !n.record.lineage.Blank() {
+		n.record.Reach(n.member.Machine().Applied())
+	}
+	select {
+	case <-n.record.saveSoon():
+	case <-time.After(recordTimeout):
+	}
+}
+
+// consent is the member's own archive, together with the record's objection to an empty founding (rule P13).
+type consent struct {
+	member.LocalArchive
+	record *record.Keeper
+	store  string
+	opened fs.FileInfo // the store's directory at the start
+	last   atomic.Pointer[mesh.Archive]
+}
+
+// Describe implements member.LocalArchive.
+func (c *consent) Describe() mesh.Archive {
+	found := c.LocalArchive.Describe()
+	if found.End.Index == 0 {
+		found.Doubt = c.doubt(found.Doubt)
+	}
+	// The archive may have come with the store's disk. The blank store must not act on it, because its path leads to that disk now.
+	if last := c.last.Load(); last != nil && c.isStoreReplaced() {
+		return *last
+	}
+	c.last.Store(&found)
+	return found
+}
+
+func (c *consent) doubt(ofArchive string) string {
+	if c.record.AllowsEmpty() {
+		return ""
+	}
+	reason := ofArchive
+	if reason == "" {
+		reason = c.record.Doubt()
+	}
+	if reason == "" {
+		return ""
+	}
+	return reason + "; to start without that data, run `holdfast found --empty`"
+}
+
+func (c *consent) isStoreReplaced() bool {
+	now, err := os.Stat(c.store)
+	return err == nil && !os.SameFile(now, c.opened)
+}
+
+// noArchive is the archive of a member without archive.dir.
+type noArchive struct{}
+
+func (noArchive) Describe() mesh.Archive      { return mesh.Archive{} }
+func (noArchive) SetStop(mesh.Position) error { return nil }
+
+func (noArchive) Stager(*wal.Dir) (read func() (*wal.Stage, mesh.ArchiveLog, error), cancel func()) {
+	return func() (*wal.Stage, mesh.ArchiveLog, error) { return nil, mesh.ArchiveLog{}, nil }, func() {}
+}
+
+// RequestFoundEmpty lets a cluster start empty whose members all have blank stores, and wait for data that may be
+// elsewhere. It returns once the node serves. confirm works as for RequestFound.
+func RequestFoundEmpty(w io.Writer, monitor string, confirm func(risk string) bool) error {
+	return monitorclient.RequestFoundEmpty(w, monitor, confirm)
+}
+
+func (o operator) PlanFoundEmpty() (plan string, err error) {
+	var view mesh.View
+	ended := o.node.call(func() { view = o.node.member.View() })
+	for _, m := range view.Members {
+		isHere := m.Connected || m.Name == o.node.config.Name
+		if isHere && !m.Status.Blank() {
+			err = fmt.Errorf("the store of %s has data, so the cluster cannot start empty; see `holdfast status`", m.Name)
+		}
+	}
+	return "Now: " + view.Waiting + "\n" +
+		"The members stop waiting for data that they cannot see. Unless one has an archive, the cluster starts WITHOUT ANY MESSAGES.\n" +
+		"No file is deleted, but the old data cannot be merged with the new data later.\n", cmp.Or(ended, err)
+}
+
+// FoundEmpty returns once the node serves.
+func (o operator) FoundEmpty() error {
+	if _, err := o.PlanFoundEmpty(); err != nil {
+		return err
+	}
+	n := o.node
+	order := func() error {
+		n.observer.OrderEmpty()
+		return nil
+	}
+	return o.repeat(order, func() bool { return n.board.Status().Serving }, func(cause error) error {
+		cause = cmp.Or(cause, errors.New(n.board.Status().Waiting))
+		return fmt.Errorf("the consent holds until the nodes restart, but the cluster has not started yet: %w", cause)
+	})
+}
