@@ -69,6 +69,11 @@ const (
 	NoticesFile = 7 // store: the file that counts for how long the losses of an archive have shown
 )
 
+// Level 8 comes with release 0.8.
+const (
+	LastingWorkers = 8 // command: ledgers and late acks also cover workers without a durable name
+)
+
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
 var descriptions = [protocol.MaxLevel + 1][]string{
 	3: {
@@ -114,6 +119,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	},
 	8: {
 		"stores and backups get the formats of release 0.8",
+		"the losses of a worker without a durable name outlast its consumer, and its late ack takes a loss back",
 	},
 }
 

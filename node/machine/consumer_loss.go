@@ -36,12 +36,28 @@ func (c *Consumer) Losses(now int64) []ConsumerLoss {
 	return c.savedLosses().Open(c.stream.machine.momentAt(now))
 }
 
-// pagerPrefix begins the durable name of the consumer that `nats stream view` creates, and deletes when it quits.
+// pagerPrefix begins the name of the consumer that `nats stream view` creates, and deletes when it quits.
 const pagerPrefix = "stream_pager_"
 
 // IsWorker reports whether somebody relies on the consumer to get all its messages. One that is not meant to last
 // only looks, unless its acks remove jobs, it has dead letters, or it feeds a copy.
+//
+// It holds at every level, because all consumers count their losses. The replicated state uses isLedgerWorker.
 func (c *Consumer) IsWorker() bool {
+	// A client that asks for nothing gets the default threshold, which only bridges a reconnect.
+	outlivesClient := c.config.InactiveThreshold > server.JsDeleteWaitTimeDefault && !strings.HasPrefix(c.name, pagerPrefix)
+	return c.isWorkerAtLevel7() || (outlivesClient && c.config.AckPolicy != server.AckNone)
+}
+
+// isLedgerWorker is IsWorker as far as all members at the cluster's level agree on it.
+func (c *Consumer) isLedgerWorker() bool {
+	if c.stream.machine.Level() < feature.LastingWorkers {
+		return c.isWorkerAtLevel7()
+	}
+	return c.IsWorker()
+}
+
+func (c *Consumer) isWorkerAtLevel7() bool {
 	isPager := c.config.InactiveThreshold > 0 && strings.HasPrefix(c.config.Durable, pagerPrefix)
 	lasts := c.config.Durable != "" && !isPager
 	return lasts || c.stream.config.Retention == server.WorkQueuePolicy || c.letters != nil || c.Direct() || c.feedsStream()
@@ -117,7 +133,7 @@ func (c *Consumer) countLoss(cause consumerloss.Cause, lost consumerloss.Message
 // loseDelivered counts a message that was delivered.
 func (c *Consumer) loseDelivered(cause consumerloss.Cause, seq uint64) {
 	c.countLoss(cause, consumerloss.Messages{Range: consumerloss.One(seq), Delivered: 1})
-	if !cause.Intended() && c.stream.keepsLedger() && c.IsWorker() && !c.feedsStream() {
+	if !cause.Intended() && c.stream.keepsLedger() && c.isLedgerWorker() && !c.feedsStream() {
 		c.losses.AllowRevoking(cause, seq)
 	}
 }

@@ -216,7 +216,7 @@ func (s *Stream) forgetLetters() {
 
 // leavesLosses reports whether the stream keeps the consumer's losses after its removal. A copy has gaps instead.
 func (c *Consumer) leavesLosses() bool {
-	return c.stream.keepsLedger() && c.IsWorker() && !c.feedsStream() && !c.Direct()
+	return c.stream.keepsLedger() && c.isLedgerWorker() && !c.feedsStream() && !c.Direct()
 }
 
 // bequeathLosses hands the losses of a consumer that is removed to its stream.

@@ -192,6 +192,35 @@ func TestTheJobsOfAnInactiveConsumerCountOnlyWhenTheQueueRemovesThem(t *testing.
 	expect(t, "after it has removed two", w.ledgerOf(s), "max_msgs 1-2:2")
 }
 
+func TestAConsumerWithAcksThatOutlivesItsClientIsAWorker(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	for name, test := range map[string]struct {
+		config server.ConsumerConfig
+		works  bool
+	}{
+		"explicit acks":         {server.ConsumerConfig{Name: "c", AckPolicy: server.AckExplicit, InactiveThreshold: week}, true},
+		"acks for all":          {server.ConsumerConfig{Name: "c", AckPolicy: server.AckAll, InactiveThreshold: time.Minute}, true},
+		"no acks":               {server.ConsumerConfig{Name: "c", AckPolicy: server.AckNone, InactiveThreshold: week}, false},
+		"the default threshold": {server.ConsumerConfig{Name: "c", AckPolicy: server.AckExplicit}, false},
+		"a pager":               {server.ConsumerConfig{Name: "stream_pager_1", AckPolicy: server.AckExplicit, InactiveThreshold: week}, false},
+	} {
+		for _, level := range []byte{feature.Ledgers, feature.LastingWorkers} {
+			w := newWorld(t)
+			w.reachLevel(level)
+			s := w.stream("S", func(c *server.StreamConfig) { c.MaxMsgs = 2 })
+			c := w.consumer(s, test.config)
+			w.publishAll(s, "s.a", "s.a", "s.a")
+			expect(t, name+": it is a worker", c.IsWorker(), test.works)
+			w.removeInactive(c)
+			left := ""
+			if test.works && level == feature.LastingWorkers {
+				left = `"c": max_msgs 1-1:1 inactive_threshold 2-3:2; `
+			}
+			expect(t, fmt.Sprint(name, ": the ledger at level ", level), w.ledgerOf(w.restored().Stream("S")), left)
+		}
+	}
+}
+
 func TestThePagerOfTheNATSCLIOnlyLooks(t *testing.T) {
 	w := ledgerWorld(t)
 	s := w.stream("S", func(c *server.StreamConfig) { c.MaxMsgs = 1 })

@@ -34,7 +34,7 @@ func (s *Stream) remove(seq uint64, cause consumerloss.Cause) (wanted int) {
 	for c := range s.consumers.concerned(subject) {
 		if c.position.Wants(id) {
 			wanted++
-			claimed = claimed || c.IsWorker()
+			claimed = claimed || c.isLedgerWorker()
 		}
 		c.gone(r, id, subject)
 	}

@@ -128,6 +128,14 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 		tr.acknowledge(tr.fetch(tr.worker(jetstream.ConsumerConfig{}), 3)...)
 		tr.awaitOnly()
 	},
+	"NOT_DURABLE": func(_ *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{MaxMsgs: 10})
+		w := tr.consumer(tr.stream, jetstream.ConsumerConfig{Name: "w", InactiveThreshold: 7 * 24 * time.Hour})
+		tr.fill(50, "x")
+		tr.await("lost_messages", "40 unread messages to max_msgs")
+		tr.acknowledge(tr.fetch(w, 10)...)
+		tr.awaitOnly("lost_messages")
+	},
 	"LETTERS": func(t *testing.T, tr *trouble) {
 		tr.open(jetstream.StreamConfig{})
 		dead := tr.create(jetstream.StreamConfig{Name: "DEAD", Subjects: []string{"dead"}, MaxMsgs: 1})
