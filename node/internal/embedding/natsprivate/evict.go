@@ -1,6 +1,7 @@
 package natsprivate
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 
@@ -31,7 +32,7 @@ func EvictFromGroup(a *server.Account, subject, queue string) (evicted int) {
 				continue
 			}
 			client := open(sub, "client")
-			if client.Interface().(interface{ Kind() int }).Kind() != server.CLIENT && !isAcceptedLeaf(client) {
+			if kindOf(client) != server.CLIENT && !isAcceptedLeaf(client) {
 				continue
 			}
 			// It fails if the subscription has ended, or another goroutine has just evicted it.
@@ -55,43 +56,51 @@ func DenyGroup(s *server.Server, a *server.Account, queue string, logins []strin
 		p.Subscribe = &server.SubjectPermission{Allow: p.Subscribe.Allow, Deny: append(slices.Clip(p.Subscribe.Deny), denial)}
 		return &p
 	}
-	changed := map[string]any{} // each is a *server.User or a *server.NkeyUser
+	changed := map[string]bool{}
 	unlock := lock(s)
 	users, nkeys := *field[map[string]*server.User](s, "users"), *field[map[string]*server.NkeyUser](s, "nkeys")
 	for _, login := range logins {
 		if u := nkeys[login]; u != nil && lacks(u.Permissions) {
 			next := *u
 			next.Permissions = withDenial(*u.Permissions)
-			nkeys[login], changed[login] = &next, &next
+			nkeys[login] = &next
+			changed[login] = true
 		}
 		if u := users[login]; u != nil && lacks(u.Permissions) {
 			next := *u
 			next.Permissions = withDenial(*u.Permissions)
-			users[login], changed[login] = &next, &next
+			users[login] = &next
+			changed[login] = true
 		}
 	}
 	unlock()
-	registerAgain(a, changed)
-}
 
-// registerAgain gives the clients of an account the present permissions of their users, as a reload does.
-func registerAgain(a *server.Account, users map[string]any) {
-	unlock := readLock(a)
+	unlock = readLock(a)
 	clients := slices.Collect(open(a, "clients").Seq())
 	unlock()
 	for _, client := range clients {
-		c := client.Interface().(interface {
-			server.ClientAuthentication
-			RegisterNkeyUser(*server.NkeyUser) error
-		})
-		if c.Kind() != server.CLIENT {
-			continue
-		}
 		name, nkey := Sender{client.UnsafePointer()}.Login()
-		if u, found := users[nkey].(*server.NkeyUser); found {
-			_ = c.RegisterNkeyUser(u) // it closes the connection if it fails
-		} else if u, found := users[name].(*server.User); found && nkey == "" {
-			c.RegisterUser(u)
+		if changed[cmp.Or(nkey, name)] && kindOf(client) == server.CLIENT {
+			denyGroupTo(client, queue)
 		}
 	}
 }
+
+// denyGroupTo adds one denial to the permissions of a client. The public RegisterUser would also drop the filter that
+// keeps denied subjects from the client's present wildcard subscriptions.
+func denyGroupTo(client reflect.Value, queue string) {
+	defer lock(client)()
+	if open(client, "perms").IsNil() {
+		return // a reload has just made its user an administrator
+	}
+	denials := field[*server.Sublist](client, "perms", "sub", "deny")
+	if *denials == nil {
+		*denials = server.NewSublistNoCache()
+	}
+	denial := reflect.New(layout().subscription)
+	*field[[]byte](denial, "subject") = []byte(">")
+	*field[[]byte](denial, "queue") = []byte(queue)
+	reflect.ValueOf((*denials).Insert).Call([]reflect.Value{denial}) // it fails only for an invalid subject
+}
+
+func kindOf(client reflect.Value) int { return client.Interface().(interface{ Kind() int }).Kind() }
