@@ -61,7 +61,7 @@ type definitionPages struct{ *Node }
 
 func (n definitionPages) List(ctx context.Context) (string, error) {
 	var listing definition.Listing
-	if err := n.callWithin(ctx, func() { listing = definition.List(n.member.Machine(), n.member.LimitsOf) }); err != nil {
+	if err := n.callWithin(ctx, func() { listing = definition.List(n.member.Machine(), n.member.LimitsOf, n.member.RestrictedUsers()) }); err != nil {
 		return "", err
 	}
 	return listing.String(), nil
@@ -78,6 +78,11 @@ func (n definitionPages) Diff(ctx context.Context, candidate *definition.Candida
 		}
 		candidate, _, err = natsembed.Candidate(next)
 		if err != nil {
+			return report, err
+		}
+	}
+	if len(candidate.Users) == 0 && candidate.Limits == nil { // a file with nothing but definitions
+		if err := n.callWithin(ctx, func() { candidate.Users = n.member.RestrictedUsers() }); err != nil {
 			return report, err
 		}
 	}

@@ -87,7 +87,7 @@ func predict(candidate *definition.Candidate, include string, visit func(look fu
 	if err != nil {
 		return report, err
 	}
-	var hidden []forecast.Entry
+	var hidden, lockedOut []forecast.Entry
 	var hides bool
 	if err := visit(func(s servedState) { hidden, hides = s.predictHidden(candidate) }); err != nil {
 		return report, err
@@ -99,6 +99,9 @@ func predict(candidate *definition.Candidate, include string, visit func(look fu
 			allowed = s.machine.TakesDefinitions() || s.machine.Applied() == 0 // the first entry brings the level
 			for _, d := range part {
 				f.Add(s.machine, &d, s.limitsWith(candidate, d.Account))
+				if warning := candidate.Users.LockOut(s.machine, &d); warning != "" {
+					lockedOut = append(lockedOut, forecast.Entry{Text: warning})
+				}
 			}
 		})
 		if err != nil {
@@ -106,15 +109,16 @@ func predict(candidate *definition.Candidate, include string, visit func(look fu
 		}
 	}
 	report = f.Report()
+	report.LockedOut = lockedOut
 	switch {
 	case !allowed:
 		report.Text += definition.NeedsLevel + "\n"
 		report.Refused = append(report.Refused, forecast.Entry{Text: definition.NeedsLevel})
-	case len(report.Pending) == 0 && !hides:
+	case len(report.Pending) == 0 && !hides && len(lockedOut) == 0:
 		report.Text += "a reload would change nothing\n"
 	}
 	warnings := ""
-	for _, e := range hidden {
+	for _, e := range slices.Concat(hidden, lockedOut) {
 		warnings += "warning: " + e.String() + "\n"
 	}
 	report.Text, report.Hidden = warnings+report.Text, hidden

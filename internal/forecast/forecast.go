@@ -6,12 +6,13 @@ import "slices"
 
 // Report sorts the effects of a configuration.
 type Report struct {
-	Text      string  `json:"text"`      // the output of `holdfast definitions --diff`
-	Pending   []Entry `json:"pending"`   // objects that the cluster would create or update
-	Refused   []Entry `json:"refused"`   // definitions that the cluster would not apply
-	Differing []Entry `json:"differing"` // objects that differ from their definitions for a reason outside the files
-	Removing  []Entry `json:"removing"`  // updates that remove messages; release 0.5 does not report them
-	Hidden    []Entry `json:"hidden"`    // accounts whose streams no client could reach, also if that is so already
+	Text      string  `json:"text"`       // the output of `holdfast definitions --diff`
+	Pending   []Entry `json:"pending"`    // objects that the cluster would create or update
+	Refused   []Entry `json:"refused"`    // definitions that the cluster would not apply
+	Differing []Entry `json:"differing"`  // objects that differ from their definitions for a reason outside the files
+	Removing  []Entry `json:"removing"`   // updates that remove messages; release 0.5 does not report them
+	Hidden    []Entry `json:"hidden"`     // accounts whose streams no client could reach, also if that is so already
+	LockedOut []Entry `json:"locked_out"` // consumers that their definitions take from their users
 }
 
 // Entry is one effect.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/rights"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/reach"
 	"holdfast/node/member/internal/reassign"
@@ -125,6 +126,19 @@ func (m *Member) CheckDeliveries(c *machine.Consumer) error {
 		return nil
 	}
 	return m.options.Accounts[account].Rights.CheckDeliveries(c)
+}
+
+// RestrictedUsers returns the consume list of each [[user]] without admin, in all accounts.
+func (m *Member) RestrictedUsers() map[string][]rights.Consumer {
+	users := map[string][]rights.Consumer{}
+	for _, account := range m.options.Accounts {
+		for name, u := range account.Rights {
+			if !u.Admin {
+				users[name] = u.Consume
+			}
+		}
+	}
+	return users
 }
 
 // PlanMove returns the order that moves the named streams, or else all streams, from one account to another.

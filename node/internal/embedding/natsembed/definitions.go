@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/config"
+	"holdfast/node/internal/embedding/permit"
 	"holdfast/node/internal/serving/definition"
 	"holdfast/node/machine"
 )
@@ -33,9 +34,9 @@ func Definitions(include string, written []definition.Written) (all []definition
 func Candidate(cfg *config.Config) (c *definition.Candidate, operator bool, err error) {
 	in, _, err := parseFor(cfg, false)
 	if err != nil || in.hasOperator() {
-		return &definition.Candidate{Definitions: cfg.Definitions()}, err == nil, nil
+		return &definition.Candidate{Definitions: cfg.Definitions(), Users: Users(cfg)}, err == nil, nil
 	}
-	c = &definition.Candidate{HasAccounts: true, Limits: map[string]definition.AccountLimits{}}
+	c = &definition.Candidate{HasAccounts: true, Limits: map[string]definition.AccountLimits{}, Users: Users(cfg)}
 	for _, a := range in.served() {
 		c.Accounts = append(c.Accounts, machineName(a.name))
 		c.Limits[machineName(a.name)] = definition.AccountLimits{Configs: in.machineLimits(a), Totals: in.accountLimits(a)}
@@ -46,6 +47,17 @@ func Candidate(cfg *config.Config) (c *definition.Candidate, operator bool, err 
 		c.Definitions = append(c.Definitions, d)
 	})
 	return c, false, err
+}
+
+// Users returns the restricted users of a configuration.
+func Users(cfg *config.Config) definition.Users {
+	users := definition.Users{}
+	for _, u := range cfg.Users {
+		if !u.Admin {
+			users[u.Name] = permit.ConsumersOf(&u)
+		}
+	}
+	return users
 }
 
 // checkDefinitions finds the mistakes of definitions that depend on their accounts, or on each other.

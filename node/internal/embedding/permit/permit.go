@@ -26,7 +26,8 @@ const sharedInboxes = rights.SharedInboxPrefix + ">"
 
 func tokens(c rights.Consumer) string { return c.Stream + "." + c.Name }
 
-func consumersOf(u *config.User) (consumers []rights.Consumer) {
+// ConsumersOf returns the consume list of a user.
+func ConsumersOf(u *config.User) (consumers []rights.Consumer) {
 	for _, text := range u.Consume {
 		stream, name, _ := strings.Cut(text, "/")
 		consumers = append(consumers, rights.Consumer{Stream: stream, Name: name})
@@ -63,7 +64,7 @@ func (a *Account) ProtectedNames() (names []string) {
 // Add adds a user. All users and consumers must be added before the first call of Permissions.
 func (a *Account) Add(u *config.User) {
 	a.inboxes = append(a.inboxes, inboxOf(u))
-	for _, c := range consumersOf(u) {
+	for _, c := range ConsumersOf(u) {
 		if c.Name != "*" {
 			a.Declare(c, "")
 		}
@@ -92,7 +93,7 @@ func (a *Account) Permissions(u *config.User) (*server.Permissions, error) {
 		// The server's allow_responses would open every subject to a user who sends a request to itself.
 		g.allow(sharedInboxes, privateInboxes, "_R_.>")
 	}
-	for _, c := range consumersOf(u) {
+	for _, c := range ConsumersOf(u) {
 		g.consume(c)
 	}
 	for _, stream := range u.Read {
@@ -122,7 +123,7 @@ func (a *Account) Rights(u *config.User, permissions *server.Permissions) *right
 	}
 	return &rights.User{
 		Name: u.Name, Publish: u.Publish, Denied: permissions.Publish.Deny, Subscribe: u.Subscribe, SharedInbox: u.SharedInbox,
-		Consume: consumersOf(u), Read: u.Read, ReadBuckets: u.ReadBuckets, WriteBuckets: u.WriteBuckets, Protected: a.protected,
+		Consume: ConsumersOf(u), Read: u.Read, ReadBuckets: u.ReadBuckets, WriteBuckets: u.WriteBuckets, Protected: a.protected,
 	}
 }
 
@@ -133,7 +134,7 @@ func (a *Account) separate(u *config.User, g *grants) {
 			g.subscribe.Deny = append(g.subscribe.Deny, inbox)
 		}
 	}
-	own := consumersOf(u)
+	own := ConsumersOf(u)
 	var shared, foreign []string // deliver subjects
 	for c, deliverSubject := range a.protected {
 		if slices.ContainsFunc(own, func(o rights.Consumer) bool { return o.Covers(c) }) {

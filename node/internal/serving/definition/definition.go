@@ -145,4 +145,5 @@ type Candidate struct {
 	HasAccounts bool
 	// Limits has those of each of the Accounts, if each definition names its account. Nil: the node's own count.
 	Limits map[string]AccountLimits
+	Users  Users
 }

@@ -2,6 +2,7 @@ package definition
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -22,13 +23,15 @@ type listedStream struct {
 	limits    machine.Limits
 	config    *server.StreamConfig
 	consumers []*server.ConsumerConfig
+	comments  []string // about the consumers that stay with their readers
 }
 
 // List returns the objects that a file could declare. It leaves out those that come and go by themselves:
 // the streams of MQTT, the channels of NATS Streaming, ephemeral consumers, and the consumers of sources.
 // It also leaves out what follows from [[site]] and [hub], because a copy in the file would outlast those tables.
+// A consumer that a definition would take from its user becomes a comment.
 // LimitsOf returns nil for an account that this node does not serve.
-func List(m *machine.Machine, limitsOf func(account string) *machine.Limits) (listing Listing) {
+func List(m *machine.Machine, limitsOf func(account string) *machine.Limits, users Users) (listing Listing) {
 	for _, s := range m.Streams() {
 		account := s.Account().Name()
 		declared := func(consumer string) bool {
@@ -44,7 +47,12 @@ func List(m *machine.Machine, limitsOf func(account string) *machine.Limits) (li
 			config.Replicas = c.Replicas()
 			_, derived := sitelink.CopyOf(s.Name(), c.Name(), config.DeliverSubject)
 			lasts := (config.Durable != "" && !config.Sourcing) || declared(c.Name())
-			if lasts && !derived {
+			switch reader := users.readerOf(c); {
+			case !lasts || derived:
+			case reader != "" && !declared(c.Name()):
+				listed.comments = append(listed.comments, fmt.Sprintf("# Consumer %s belongs to user %s. To declare it, first add %s to that user's consume.\n",
+					quote(c.Name()), reader, quote(s.Name()+"/"+c.Name())))
+			default:
 				listed.consumers = append(listed.consumers, config)
 			}
 		}
@@ -99,6 +107,7 @@ func (l Listing) String() string {
 		for _, c := range s.consumers {
 			add(header+".consumer", consumerLines(*c))
 		}
+		tables = append(tables, s.comments...)
 	}
 	return strings.Join(tables, "\n")
 }
