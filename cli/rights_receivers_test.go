@@ -61,7 +61,7 @@ func TestRightsFollowTheReceiver(t *testing.T) {
 	t.Run("the owner is not compared, updated or exported", func(t *testing.T) { testOwnerBesideConfig(t, s) })
 	t.Run("deliveries follow the receiver", func(t *testing.T) { testReceivers(t, s) })
 	t.Run("a delivery is stored under no other subject of its stream", func(t *testing.T) { testRelayedSubjects(t, s) })
-	t.Run("the manual ends a removed user's schedule", func(t *testing.T) { testEndingSchedules(t, s) })
+	t.Run("the manual ends a schedule without an owner", func(t *testing.T) { testEndingSchedules(t, s) })
 	t.Run("a reload ends an MQTT subscription", func(t *testing.T) { testNarrowedDevice(t, p) })
 }
 
@@ -117,11 +117,12 @@ func testStreamGroup(t *testing.T, s *secureSite) {
 	account := sha256.Sum256([]byte("APP"))
 	founding := regexp.MustCompile(`"1/([0-9a-f]{16})"`).FindSubmatch(sure(json.Marshal(s.nodes[0].Status())))[1]
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s holdfast-holdfast-%x", founding, account[:8]))
-	for round := range 2 {
-		north := s.connect("north")
-		_, err := north.QueueSubscribeSync("copy.*", fmt.Sprintf("holdfast-%x", sum[:8]))
-		if north.refusal("copy.*", err) == nil {
-			t.Errorf("after %d reloads, a user may join the group", round)
+	for round, old := range []client{s.connect("north"), s.connect("north")} {
+		for _, north := range []client{old, s.connect("north")} {
+			_, err := north.QueueSubscribeSync("copy.*", fmt.Sprintf("holdfast-%x", sum[:8]))
+			if north.refusal("copy.*", err) == nil {
+				t.Errorf("after %d reloads, a user may join the group", round)
+			}
 		}
 		s.addUser(fmt.Sprint("extra", round, " --publish nothing"))
 		s.reload()
@@ -194,27 +195,29 @@ func testRelayedSubjects(t *testing.T, s *secureSite) {
 	sure(admin.SubscribeSync("copy.replayer"))
 	admin.hadNoRefusal(t)
 	sure(s.connect("replayer").legacy.AddConsumer("HISTORY", &nats.ConsumerConfig{Durable: "replayer", DeliverSubject: "copy.replayer"}))
-	wait.For(t, generous, "the status says that the message was refused", func() error {
+	wait.For(t, generous, "the status says that the message waits", func() error {
 		found := s.nodes[0].Status().Findings
 		for _, f := range found {
-			if f.Stream == "COPY" && strings.Contains(f.Cause, "1 message because of rights") && strings.Contains(f.Remedy, "publish of its owner") {
+			if f.Stream == "HISTORY" && strings.Contains(f.Cause, `stored on "copy.other"`) && strings.Contains(f.Remedy, "to the user's publish") {
 				return nil
 			}
 		}
 		return fmt.Errorf("the findings are %+v", found)
 	})
 	equal(t, "the messages of the stream", admin.count("COPY"), before)
+	s.replace(s.shared(), `publish = ["copy.replayer"]`, `publish = ["copy.replayer", "copy.other"]`)
+	s.reload()
+	wait.Until(t, generous, "the remedy lets it arrive", func() bool { return admin.count("COPY") > before })
+	equal(t, "ending the loop through the mirror", admin.legacy.DeleteStream("HISTORY"), nil)
 }
 
 // testEndingSchedules sends what the two commands in users.md send.
 func testEndingSchedules(t *testing.T, s *secureSite) {
 	ctx, admin := t.Context(), s.connect("admin")
 	header := nats.Header{"Nats-Schedule": {"@every 1s"}, "Nats-Schedule-Target": {"orders.north.tick"}}
-	sure(s.connect("north").js.PublishMsg(ctx, &nats.Msg{Subject: "orders.north.timer", Header: header}))
-	s.replace(s.shared(), `name = "north"`, `name = "successor"`)
-	s.reload()
+	sure(admin.js.PublishMsg(ctx, &nats.Msg{Subject: "orders.north.timer", Header: header}))
 	before := admin.count("ORDERS")
-	wait.Until(t, generous, "the schedule outlasts its user", func() bool { return admin.count("ORDERS") > before })
+	wait.Until(t, generous, "the schedule fires", func() bool { return admin.count("ORDERS") > before })
 
 	listing := sure(admin.legacy.SubscribeSync("orders.north.>", nats.BindStream("ORDERS"), nats.DeliverLastPerSubject(), nats.HeadersOnly(), nats.AckNone()))
 	var ended []string

@@ -164,6 +164,7 @@ func (r *reader) cut() error {
 		switch op.kind {
 		case opMessage:
 			if in := r.link.intake; in != nil {
+				op.queues = markOwner(&op.message, op.queues)
 				if !in.admit(&op.message, op.queues) || in.mayBeRouted(&op.message, op.queues, hasRoutes) {
 					continue
 				}

@@ -172,10 +172,12 @@ func (d *Door) Reconfigure(next Options) {
 	o, before := &d.options, *d.api.ConfiguredLimits()
 	o.Imports, o.Limits, o.Allowed = next.Imports, next.Limits, next.Allowed
 	o.Served, o.Titles, o.MaxPayload = next.Served, next.Titles, next.MaxPayload
+	d.env.FormerRights = o.Rights
 	o.Rights = next.Rights
 	d.env.Settings = o.settings()
 	d.consumers.FollowRights()
 	d.readers.FollowRights()
+	d.publisher.FollowRights()
 	if before != *d.api.ConfiguredLimits() && d.leads() {
 		d.api.ProposeLimits()
 	}

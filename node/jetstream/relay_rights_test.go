@@ -30,6 +30,7 @@ func withNotes(t *testing.T, finalized bool) *fixture {
 	f.reconfigure(func(o *Options) {
 		o.Rights = rights.Table{
 			"narrow": {Name: "narrow", Publish: []string{"in", "sink.own"}, Read: []string{"*"}},
+			"middle": {Name: "middle", Publish: []string{"in", "sink.*"}, Read: []string{"*"}},
 			"wide":   {Name: "wide", Publish: []string{"in", "sink.*", "elsewhere"}, Read: []string{"*"}},
 			"admin":  {Name: "admin", Admin: true},
 		}
@@ -45,47 +46,68 @@ func withNotes(t *testing.T, finalized bool) *fixture {
 	return f
 }
 
-func TestARelayStoresOnlyWhatItsOwnerMayPublish(t *testing.T) {
-	const all = "sink.own sink.other elsewhere"
-	for _, test := range []struct {
-		owner   string
-		change  func(*server.StreamConfig)
-		want    string
-		refused uint64
+func TestARelayWaitsBeforeASubjectOfOthers(t *testing.T) {
+	const all, withoutLast = "sink.own sink.other elsewhere", "sink.own sink.other"
+	source := func(s server.StreamSource) server.StreamConfig {
+		return server.StreamConfig{Sources: []*server.StreamSource{&s}}
+	}
+	for i, test := range []struct {
+		owner string
+		sink  server.StreamConfig
+		want  string
 	}{
 		{owner: "", want: all},
 		{owner: "admin", want: all},
 		{owner: "wide", want: all},
-		{owner: "narrow", want: "sink.own elsewhere", refused: 1},
-		{"narrow", func(c *server.StreamConfig) { c.Sources = []*server.StreamSource{{Name: "LATER"}} }, "sink.own", 2},
-		{"narrow", func(c *server.StreamConfig) {
-			c.SubjectTransform = &server.SubjectTransformConfig{Source: "in", Destination: "elsewhere"}
-		}, "sink.own", 2},
+		{owner: "narrow", want: "sink.own"},
+		{owner: "middle", want: all},
+		{"middle", source(server.StreamSource{Name: "ORDERS"}), all},
+		{"middle", source(server.StreamSource{Name: "UNKNOWN", FilterSubject: "orders.>"}), all},
+		{"middle", source(server.StreamSource{Name: "UNKNOWN"}), withoutLast},
+		{"middle", source(server.StreamSource{Name: "ORDERS", SubjectTransforms: []server.SubjectTransformConfig{{Source: "orders.*", Destination: "$1"}}}), withoutLast},
+		{"middle", server.StreamConfig{SubjectTransform: &server.SubjectTransformConfig{Source: "in", Destination: "unrelated"}}, all},
+		{"middle", server.StreamConfig{SubjectTransform: &server.SubjectTransformConfig{Source: "in", Destination: "elsewhere"}}, withoutLast},
 	} {
 		for _, finalized := range []bool{false, true} {
 			f := withNotes(t, finalized)
 			log := f.captureLog()
-			sink := server.StreamConfig{Name: "SINK", Subjects: []string{"in", "sink.*"}}
-			if test.change != nil {
-				test.change(&sink)
-			}
-			f.createStream(sink)
+			f.createStream(orders())
+			test.sink.Name = "SINK"
+			test.sink.Subjects = []string{"in", "sink.*"}
+			f.createStream(test.sink)
 			f.createConsumer("NOTES", relayTo("in", test.owner))
 			f.wait(2 * time.Second)
 			if got := f.collected(payloadOf); got != test.want {
-				t.Errorf("owner %q, finalized %t: the stream has %q, want %q", test.owner, finalized, got, test.want)
+				t.Errorf("case %d, finalized %t: the stream has %q, want %q", i, finalized, got, test.want)
 			}
-			if isLogged := strings.Contains(log.String(), "may not have messages stored on"); isLogged != (test.refused > 0) {
-				t.Errorf("owner %q: the log has %q", test.owner, log)
+			waits := test.want != all
+			if isLogged := strings.Contains(log.String(), "may not have messages stored on"); isLogged != waits {
+				t.Errorf("case %d: the log has %q", i, log)
 			}
-			var counted uint64
-			for _, l := range f.machine.Stream("SINK").Ledger(f.node.now).Refused {
-				counted += l.Count
-			}
-			if finalized && counted != test.refused {
-				t.Errorf("owner %q: %d refusals are counted, want %d", test.owner, counted, test.refused)
+			f.reconfigure(func(o *Options) {
+				if err := o.Rights.CheckDeliveries(f.machine.Stream("NOTES").Consumer("relay")); (err != nil) != waits {
+					t.Errorf("case %d: the status would say %v", i, err)
+				}
+				o.Rights = rights.Table{test.owner: o.Rights["wide"]}
+			})
+			f.wait(2 * time.Second)
+			if got := f.collected(payloadOf); got != all {
+				t.Errorf("case %d, finalized %t: with the right, the stream has %q", i, finalized, got)
 			}
 		}
+	}
+}
+
+func TestARelayedRollupErasesNoMessagesOfOthers(t *testing.T) {
+	f := withNotes(t, true)
+	f.createStream(server.StreamConfig{Name: "OWN", Subjects: []string{"own"}, AllowRollup: true})
+	f.createStream(server.StreamConfig{Name: "SINK", Subjects: []string{"in", "sink.*"}, AllowMsgSchedules: true})
+	f.publish("sink.other", "kept")
+	f.publishWith("own", wire.HeaderLine+"Nats-Rollup: all\r\n\r\n", "relayed")
+	f.createConsumer("OWN", relayTo("in", "narrow"))
+	f.wait(time.Second)
+	if got := f.collected(payloadOf); got != "kept relayed" {
+		t.Errorf("the stream has %q", got)
 	}
 }
 
@@ -102,6 +124,9 @@ func TestDeletingARelayDoesNotHideItsOwner(t *testing.T) {
 	f.wait(time.Second)
 	if got := f.collected(payloadOf); got != "sink.own elsewhere" {
 		t.Errorf("the stream has %q", got)
+	}
+	if refused := f.machine.Stream("SINK").Ledger(f.node.now).Refused; len(refused) != 1 || refused[0].Count != 1 {
+		t.Errorf("the refusals are %+v", refused)
 	}
 }
 

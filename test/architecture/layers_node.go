@@ -32,6 +32,7 @@ var nodeLayers = map[string]layer{
 	embedding + "natsembed": {imports: []string{
 		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		"internal/sites/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
+		"internal/header",
 	}},
 	embedding + "natsprivate": {},
 	embedding + "sitegate":    {imports: []string{"internal/header", "internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},

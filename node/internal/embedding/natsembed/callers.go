@@ -55,7 +55,7 @@ func (l *accountLink) addCallers(srv *server.Server, in *included) {
 	maps.Copy(l.callers.byUser, in.restricted[l.name].byUser)
 	maps.Copy(l.callers.byNkey, in.restricted[l.name].byNkey)
 	l.NameCallers(srv, l.callers.byUser, l.callers.byNkey)
-	l.inspector.follow(srv, in.restricted[l.name])
+	l.inspector.follow(srv, l.Link, in.restricted[l.name])
 }
 
 // releaseCallers frees the logins that are no longer restricted, after the server has taken a configuration. A removed

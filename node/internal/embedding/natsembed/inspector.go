@@ -7,6 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	natsheader "holdfast/internal/header"
+	"holdfast/node/bus"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/rights"
 )
@@ -14,42 +16,90 @@ import (
 // refusalPause is the shortest time between two log lines of an inspector.
 const refusalPause = 5 * time.Second
 
-// inspector checks the reply subject and the schedule of each message that a restricted user of one account sends. The
-// server is already routing the message, so the inspector overwrites a refused subject. A response then goes to a subject
-// of underscores, and a stream refuses the schedule as invalid.
+// inspector checks the reply subject, the schedule and the rollup of each message that a restricted user of one account sends.
+// The server is already routing the message, so the inspector overwrites a refused value. A response then goes to a subject
+// of underscores, and a stream refuses the header as invalid.
 type inspector struct {
 	account string
 	opts    Options
 
 	users    atomic.Pointer[restricted]
+	received receivedReplies
 	loggedAt atomic.Pointer[time.Time]
 	started  bool // the keeper owns it
 }
 
-// follow takes the users of a configuration. An account pays for the inspection only once it has a user who needs it.
-func (in *inspector) follow(srv *server.Server, users restricted) {
+// inspected is a message that the server is routing. Reply and header alias the server's buffer.
+type inspected struct {
+	server        *server.Server
+	account       *server.Account
+	subject       string
+	reply, header []byte
+}
+
+// follow takes the users of a configuration. An account pays for the inspection only once it has a restricted user.
+func (in *inspector) follow(srv *server.Server, link *bus.Link, users restricted) {
+	in.received.follow(users.table)
 	in.users.Store(&users)
 	account := natsprivate.Loaded(srv, in.account)
-	for _, u := range users.table {
-		if !in.started && account != nil && !u.WritesEverywhere() {
-			in.started = true
-			natsprivate.Inspect(srv, account, func(from natsprivate.Sender, reply, header []byte) { in.inspect(srv, account, from, reply, header) })
-		}
+	if in.started || account == nil || len(users.byUser)+len(users.byNkey) == 0 {
+		return
+	}
+	in.started = true
+	natsprivate.Inspect(srv, account, func(from natsprivate.Sender, subject string, reply, header []byte) {
+		in.inspect(link, from, inspected{server: srv, account: account, subject: subject, reply: reply, header: header})
+	})
+}
+
+func (in *inspector) inspect(link *bus.Link, from natsprivate.Sender, m inspected) {
+	u := in.users.Load().userOf(from.Login())
+	if reply := string(m.reply); !rights.IsOpenReply(reply) && in.admitReply(u, m) {
+		in.received.add(m.subject, string(m.reply), u, time.Now())
+	}
+	if u == nil || len(m.header) == 0 {
+		return
+	}
+	if !u.WritesEverywhere() {
+		in.checkHeader(u, m)
+	}
+	// A label would keep a message from the queue groups behind a service import.
+	if natsheader.Value(m.header, server.JSSchedulePattern) != nil && !isImportedService(m.account, m.subject) {
+		link.NameOwner(from, m.account, m.subject, u.Name)
 	}
 }
 
-func (in *inspector) inspect(srv *server.Server, account *server.Account, from natsprivate.Sender, reply, header []byte) {
-	u := in.users.Load().userOf(from.Login())
-	if u == nil || u.WritesEverywhere() {
+// admitReply overwrites a reply subject that its sender may not name, and reports whether it has stayed. The user may be nil.
+func (in *inspector) admitReply(u *rights.User, m inspected) bool {
+	if u == nil || u.WritesEverywhere() || in.received.has(u.Name, string(m.reply), time.Now()) {
+		return true
+	}
+	err := u.CheckResponse(string(m.reply), func(reply string) bool {
+		return isMapped(m.account, reply) || isImportedService(m.account, reply) || len(in.streamsOf(m.server, reply)) > 0
+	})
+	if err != nil {
+		in.refuse(m.reply, '_', err)
+	}
+	return err == nil
+}
+
+// checkHeader overwrites the values with which a stream would act beyond the user's table. To clients they are only text.
+func (in *inspector) checkHeader(u *rights.User, m inspected) {
+	u.CheckSchedule(m.header, in.streamOf, func(value []byte, why error) {
+		if !natsprivate.ReachesOnlyClients(m.server, m.account, m.subject) || len(in.importingStreams(m.server, m.subject)) > 0 {
+			in.refuse(value, '.', why)
+		}
+	})
+	rollups := rights.WideRollups(m.subject, m.header)
+	if len(rollups) == 0 {
 		return
 	}
-	mayBeStored := func(subject string) bool {
-		return isDiverted(account, subject) || in.streamOf(subject) != "" || in.importerStores(srv, subject)
+	for _, into := range in.streamsOf(m.server, m.subject) {
+		for _, value := range rollups {
+			if err := rights.CheckRollup(u, into, m.subject, value); err != nil {
+				in.refuse(value, '.', err)
+			}
+		}
 	}
-	if err := u.CheckResponse(string(reply), mayBeStored); err != nil {
-		in.refuse(reply, '_', err)
-	}
-	u.CheckSchedule(header, in.streamOf, func(subject []byte, why error) { in.refuse(subject, '.', why) })
 }
 
 func (in *inspector) refuse(subject []byte, filler byte, why error) {
@@ -62,19 +112,32 @@ func (in *inspector) refuse(subject []byte, filler byte, why error) {
 	}
 }
 
-// isDiverted reports whether a mapping or a service import passes the messages of a subject on. Those can lead anywhere.
-func isDiverted(account *server.Account, subject string) bool {
+// isMapped reports whether a mapping passes the messages of a subject on. Like a service import, it can lead anywhere.
+func isMapped(account *server.Account, subject string) bool {
 	for source := range natsprivate.Mappings(account) {
 		if server.SubjectMatchesFilter(subject, source) {
 			return true
 		}
 	}
+	return false
+}
+
+func isImportedService(account *server.Account, subject string) bool {
 	_, services := natsprivate.Imports(account)
 	return slices.ContainsFunc(services, func(one natsprivate.Import) bool { return server.SubjectMatchesFilter(subject, one.Local) })
 }
 
-// importerStores reports whether an account imports a subject of this account, and has a stream for it. Imports are not transitive.
-func (in *inspector) importerStores(srv *server.Server, subject string) bool {
+// streamsOf returns the streams of this cluster that store a subject of this account.
+func (in *inspector) streamsOf(srv *server.Server, subject string) []*server.StreamConfig {
+	streams := in.importingStreams(srv, subject)
+	if own := in.streamIn(in.account, subject); own != nil {
+		streams = append(streams, own)
+	}
+	return streams
+}
+
+// importingStreams is streamsOf for the accounts that import the subject. Imports are not transitive.
+func (in *inspector) importingStreams(srv *server.Server, subject string) (found []*server.StreamConfig) {
 	for _, loaded := range natsprivate.Accounts(srv).Range {
 		importer := loaded.(*server.Account)
 		streams, _ := natsprivate.Imports(importer)
@@ -82,12 +145,15 @@ func (in *inspector) importerStores(srv *server.Server, subject string) bool {
 			if one.Invalid || one.Exporter != in.account || !server.SubjectMatchesFilter(subject, one.Subject) {
 				continue
 			}
-			if local, err := importedAs(one, subject); err != nil || in.streamIn(importer.Name, local) != "" {
-				return true
+			local, err := importedAs(one, subject)
+			if err != nil {
+				found = append(found, &server.StreamConfig{}) // an unknown stream may store it
+			} else if stream := in.streamIn(importer.Name, local); stream != nil {
+				found = append(found, stream)
 			}
 		}
 	}
-	return false
+	return found
 }
 
 // importedAs returns the name that a subject of a stream import has in the importing account.
@@ -103,21 +169,26 @@ func importedAs(one natsprivate.Import, subject string) (string, error) {
 }
 
 // streamOf implements rights.StreamFinder.
-func (in *inspector) streamOf(subject string) string { return in.streamIn(in.account, subject) }
+func (in *inspector) streamOf(subject string) string {
+	if stream := in.streamIn(in.account, subject); stream != nil {
+		return stream.Name
+	}
+	return ""
+}
 
-// streamIn returns the name of the stream that stores a subject of an account, or "". It waits for the loop, which never waits for a client.
-func (in *inspector) streamIn(account, subject string) (name string) {
+// streamIn returns the stream that stores a subject of an account, or nil. It waits for the loop, which never waits for a client.
+func (in *inspector) streamIn(account, subject string) (config *server.StreamConfig) {
 	_ = in.opts.OnLoop(func() { // it fails only if the node has stopped
 		for _, a := range in.opts.Member().Machine().AccountsWithStreams() { // a lookup by name would create the account
 			if a.Name() != machineName(account) {
 				continue
 			}
 			if s := a.Match([]byte(subject)); s != nil {
-				name = s.Name()
+				config = s.Config() // the machine never changes it in place
 			}
 		}
 	})
-	return name
+	return config
 }
 
 // userOf returns the restricted user with a login, or nil.

@@ -14,12 +14,12 @@ import (
 // Inspect shows the reply subject and the header of each message in an account to a function, unless both are empty. The function
 // may overwrite their bytes, and the subscribers then get the result. It delays only the sender. The caller calls Inspect once for an
 // account, and asks HasInterest instead of the account from then on.
-func Inspect(s *server.Server, a *server.Account, inspect func(from Sender, reply, header []byte)) {
+func Inspect(s *server.Server, a *server.Account, inspect func(from Sender, subject string, reply, header []byte)) {
 	l := layout()
-	intercept(s, a, ">", "", func(from Sender, _ string, message []byte) bool {
+	intercept(s, a, ">", "", func(from Sender, subject string, message []byte) bool {
 		reply, headerBytes := *at[[]byte](from.client, l.reply), *at[int](from.client, l.headerBytes)
 		if header := message[:min(max(headerBytes, 0), len(message))]; len(reply)+len(header) > 0 {
-			inspect(from, reply, header)
+			inspect(from, subject, reply, header)
 		}
 		return false
 	})

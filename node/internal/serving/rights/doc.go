@@ -17,5 +17,5 @@
 // such a user to the checks of message.go.
 //
 // A delivery depends on the present rights of its receiver ([Table.CheckDeliveries]). The owner only keeps readers apart, and answers
-// for deliveries into another stream, and for the subject of each ([Table.CheckRelayed]).
+// for the messages that Holdfast stores on its behalf (behalf.go).
 package rights

@@ -13,3 +13,15 @@ func Unmark(block []byte) []byte { return header.WithoutPrepended(block) }
 
 // callerOf returns the name in a header, and false if the header has no mark.
 func callerOf(block []byte) (name []byte, marked bool) { return header.Prepended(block, callerField) }
+
+// scheduleOwnerField names the restricted user who has published a schedule. Every release leaves the fields with its
+// prefix out of the messages that the schedule produces.
+const scheduleOwnerField = "Nats-Schedule-Owner"
+
+// MarkSchedule returns a copy of a schedule's header that names its owner.
+func MarkSchedule(block, owner []byte) []byte {
+	if marked, found := header.Replace(block, scheduleOwnerField, owner); found {
+		return marked
+	}
+	return header.Prepend(block, scheduleOwnerField, owner)
+}

@@ -1,6 +1,7 @@
 package rights
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -16,6 +17,11 @@ import (
 // here for leaf nodes.
 var responsePrefixes = []string{SharedInboxPrefix, PrivateInboxPrefix, "$JSC.R.", "$JS.", "_R_.", "_GR_."}
 
+// IsOpenReply reports whether every user may name a reply subject, which may be "".
+func IsOpenReply(reply string) bool {
+	return reply == "" || slices.ContainsFunc(responsePrefixes, func(prefix string) bool { return strings.HasPrefix(reply, prefix) })
+}
+
 // StreamFinder returns the name of the stream that stores a subject, or "". It may be slow.
 type StreamFinder func(subject string) string
 
@@ -27,8 +33,7 @@ func (u *User) WritesEverywhere() bool {
 // CheckResponse is for the reply subject of any message. It is more lenient than CheckReply, because the response
 // has no stored messages, and a service may pass a request on. mayBeStored reports whether a message to a subject can end in a stream.
 func (u *User) CheckResponse(reply string, mayBeStored func(subject string) bool) error {
-	isForResponses := slices.ContainsFunc(responsePrefixes, func(prefix string) bool { return strings.HasPrefix(reply, prefix) })
-	if reply == "" || isForResponses {
+	if IsOpenReply(reply) {
 		return nil
 	}
 	err := u.CheckReply(reply)
@@ -58,4 +63,41 @@ func (u *User) CheckSchedule(header []byte, streamOf StreamFinder, refuse func(s
 // mayCopy reports whether a schedule of the user may repeat the messages of a subject.
 func (u *User) mayCopy(subject string, streamOf StreamFinder) bool {
 	return u.publishes(subject) || (len(u.Read) > 0 && u.reads(streamOf(subject)))
+}
+
+// WideRollups returns the values of a header that would replace the messages of other subjects too. They alias the header.
+func WideRollups(subject string, header []byte) (values [][]byte) {
+	for fields := natsheader.Scan(header); fields.Next(); {
+		if string(fields.Name()) != server.JSMsgRollup {
+			continue
+		}
+		if isRollupOfAll(fields.Value()) || !server.IsValidPublishSubject(subject) {
+			values = append(values, fields.Value())
+		}
+	}
+	return values
+}
+
+func isRollupOfAll(value []byte) bool {
+	return strings.EqualFold(string(bytes.TrimSpace(value)), server.JSMsgRollupAll)
+}
+
+// CheckRollup is for a value of WideRollups. Schedules, delete markers and buckets turn rollups on for their own use. In such a
+// stream nobody has chosen to let one user replace the messages of another, so the user needs every subject that it replaces.
+func CheckRollup(u *User, into *server.StreamConfig, subject string, value []byte) error {
+	isBucket := coversBucket([]string{"*"}, into.Name)
+	isImplied := into.AllowMsgSchedules || into.SubjectDeleteMarkerTTL > 0 || isBucket
+	if !isImplied || coversBucket(u.WriteBuckets, into.Name) {
+		return nil
+	}
+	replaced := []string{subject}
+	if isRollupOfAll(value) {
+		replaced = into.Subjects
+	}
+	for _, filter := range replaced {
+		if !u.publishes(filter) {
+			return u.refuse("replace the messages of %.200q in stream %q by a rollup; add that subject to the user's publish", filter, into.Name)
+		}
+	}
+	return nil
 }

@@ -3,7 +3,7 @@ package rights
 import (
 	"cmp"
 	"errors"
-	"fmt"
+	"math"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -71,12 +71,23 @@ func inboxOwner(subject string) string {
 	return name
 }
 
-// CheckDeliveries returns an error if a push consumer may not deliver, or if no restricted user may pull from a pull consumer.
+// CheckDeliveries returns an error if a push consumer may not deliver its next message, or if no restricted user may pull
+// from a pull consumer.
 func (t Table) CheckDeliveries(c *machine.Consumer) error {
-	switch {
-	case c.Config().DeliverSubject == "":
+	if c.Config().DeliverSubject == "" {
 		return t.checkPullers(c)
-	case c.RelaysInto() != nil:
+	}
+	if err := CheckDestination(t, c); err != nil {
+		return err
+	}
+	_, ofNew := CountRelayable(t, c, 0, 1)
+	_, ofRedelivery := CountRelayable(t, c, math.MaxInt64, 1)
+	return cmp.Or(ofRedelivery, ofNew)
+}
+
+// CheckDestination returns an error if a push consumer may deliver no message at all.
+func CheckDestination(t Table, c *machine.Consumer) error {
+	if c.RelaysInto() != nil {
 		return t.checkRelay(c)
 	}
 	return t.CheckPush(c.Stream(), c.Config(), 0)
@@ -120,48 +131,6 @@ func (t Table) CheckPush(s *machine.Stream, config *server.ConsumerConfig, _ int
 		return cmp.Or(owner.checkReceive(s, config), owner.checkDestinations(config, &server.ConsumerConfig{DeliverSubject: to}))
 	}
 	return receiver.checkReceive(s, config)
-}
-
-// relayOwner returns the restricted user who answers for deliveries into another stream, or nil. Such a delivery has no receiver.
-func (t Table) relayOwner(name string) (*User, error) {
-	if name != "" && t[name] == nil {
-		return nil, fmt.Errorf("its owner %.80q is not a [[user]]; delete the consumer, or set its metadata %s to another user", name, OwnerKey)
-	}
-	return t.restricted(name), nil
-}
-
-// checkRelay returns an error if a push consumer may not deliver into another stream.
-func (t Table) checkRelay(c *machine.Consumer) error {
-	owner, err := t.relayOwner(c.RelayOwner())
-	if owner == nil {
-		return err
-	}
-	if to := c.Config().DeliverSubject; !owner.publishes(to) {
-		return owner.refuseStoring(to)
-	}
-	return owner.checkReceive(c.Stream(), c.Config())
-}
-
-// CheckRelayed is for each message that a push consumer has delivered into a stream, which stores it under its original
-// subject. If others may write that subject to the stream, the consumer's owner must have the right to it.
-func (t Table) CheckRelayed(ownerName string, into *machine.Stream, subject []byte) error {
-	if ownerName == "" {
-		return nil
-	}
-	config := into.Config()
-	isShared := into.Account().Match(subject) == into || len(config.Sources) > 0 || config.SubjectTransform != nil
-	if !isShared {
-		return nil
-	}
-	owner, err := t.relayOwner(ownerName)
-	if owner == nil || owner.publishes(string(subject)) || coversBucket(owner.WriteBuckets, into.Name()) {
-		return err
-	}
-	return owner.refuseStoring(string(subject))
-}
-
-func (u *User) refuseStoring(subject string) error {
-	return u.refuse("have messages stored on %.200q; add that subject to the user's publish", subject)
 }
 
 // NextOwner returns the owner of a consumer after a request has given it a configuration, or "". The caller is nil unless it is

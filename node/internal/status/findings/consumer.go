@@ -145,7 +145,7 @@ func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
 		raise(MaxAckPending, t.full.began)
 	}
 	switch {
-	case !unattended || t.full.holds || c.Looks:
+	case !unattended || t.full.holds || (c.Looks && c.Forbidden == nil):
 	case c.SmallPull > 0:
 		raise(SmallPulls, t.unattended.began)
 	default:

@@ -16,7 +16,7 @@ var refusalRemedies = map[string]string{
 	"headers":       "allow the feature that the publishers' headers ask for in the stream, or correct these headers",
 	"no_space":      "limit or purge streams, add disk space, or raise store_limit_mb if it is set",
 	"no_memory":     "limit or purge streams, or give the smallest member more memory",
-	"rights":        "the leader's log names the push consumer that delivers them; narrow its filter, or add their subjects to the publish of its owner",
+	"rights":        "the leader's log names the schedule or consumer; delete it, or add the subjects to the publish of its owner",
 	"overload":      "let the publishers wait for their acknowledgements",
 }
 

@@ -262,6 +262,10 @@ func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 			c.giveUp(now)
 			return
 		}
+		messages = c.permitted(messages, timestamp)
+		if messages == 0 {
+			return
+		}
 		if messages = c.readable(messages, bytes, timestamp); messages == 0 {
 			return
 		}

@@ -29,7 +29,8 @@ type push struct {
 	flow      *flow // nil without flow control
 	unheeded  int   // heartbeats that have asked for a reset
 
-	missedBeat bool // the subscriber may not have got the last heartbeat; see watcher.go
+	awaitsRight bool // the next message is forbidden; see permitted
+	missedBeat  bool // the subscriber may not have got the last heartbeat; see watcher.go
 
 	goneKeys [][]string // the subjects that wait for a notice; see notice.go
 

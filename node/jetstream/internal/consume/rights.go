@@ -3,6 +3,9 @@ package consume
 import (
 	"maps"
 	"slices"
+	"time"
+
+	"holdfast/node/internal/serving/rights"
 )
 
 // This file keeps the messages of a consumer from the restricted users who may not use it.
@@ -47,7 +50,7 @@ func (c *consumer) followRights() {
 		return
 	}
 	c.push.relays = c.machine.RelaysInto() != nil
-	err := c.set.Rights.CheckDeliveries(c.machine)
+	err := rights.CheckDestination(c.set.Rights, c.machine)
 	if (err != nil) == c.push.forbidden {
 		return
 	}
@@ -57,4 +60,26 @@ func (c *consumer) followRights() {
 	}
 	to := c.push.listener
 	c.followInterest(c.set.Bus.Watch(to.subject, to.queue), c.set.Node.Now())
+}
+
+// rightsPoll is the time after which a consumer looks at a forbidden message again. The message may be gone by then, or
+// the rights or the streams may have changed.
+const rightsPoll = int64(time.Second)
+
+// permitted returns how many messages a Deliver may ask for, so that it ends before the first one that the receiving stream would
+// refuse to the consumer's owner. If that is the next one, it arranges for the consumer to run again.
+func (c *consumer) permitted(messages int, timestamp int64) int {
+	if c.push == nil || !c.push.relays {
+		return messages
+	}
+	messages, err := rights.CountRelayable(c.set.Rights, c.machine, timestamp, messages)
+	waits := messages == 0
+	if waits && err != nil && !c.push.awaitsRight {
+		c.set.Logger.Warn("a push consumer waits before a forbidden message", "consumer", c.key, "error", err)
+	}
+	c.push.awaitsRight = waits
+	if waits {
+		c.wakeAt(c.set.Node.Now() + rightsPoll)
+	}
+	return messages
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/rights"
 	"holdfast/node/machine"
 )
 
@@ -32,6 +33,9 @@ func (r *round) run() error {
 	}
 	if t.err != nil {
 		return t.err
+	}
+	if err := rights.CheckDeadLetters(r.Rights, c); err != nil {
+		return err
 	}
 	if r.Incomplete(t.stream) {
 		return fmt.Errorf("stream %q waits for its declared consumers; if that lasts, correct their definitions", t.stream.Name())

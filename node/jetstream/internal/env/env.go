@@ -38,6 +38,9 @@ type Env struct {
 
 	Settings
 
+	// FormerRights is the table before the last reload. It has permitted the deliveries that were in flight then.
+	FormerRights rights.Table
+
 	scratch     []byte // the status that is being built
 	nextRefusal int64  // the log's time from which a refused request is logged again
 }

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/header"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/rights"
 	"holdfast/node/jetstream/internal/advisory"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/publish"
@@ -114,7 +115,7 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	into, size := d.Account.Match(subject), len(m.Header)+len(m.Payload)
 	switch {
 	case into == nil:
-	case n.Kind == machine.EventRelayed && !d.admitsRelayed(n, into, m.Subject):
+	case n.Kind == machine.EventRelayed && !d.admitsRelayed(n, into, &m):
 		d.publisher.CountForbidden(into)
 	case !d.Incomplete(into) && d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
 		d.Admission.TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing):
@@ -131,17 +132,22 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	return size, true
 }
 
-// admitsRelayed checks the subject of a push delivery against the present rights of the consumer's owner.
-func (d *Drainer) admitsRelayed(n *machine.Notice, into *machine.Stream, subject []byte) bool {
+// admitsRelayed checks a push delivery against the rights of the consumer's owner, and removes a rollup that goes beyond them.
+// The consumer waits before a forbidden message, but an entry in flight can put another message in the place of a checked one.
+func (d *Drainer) admitsRelayed(n *machine.Notice, into *machine.Stream, m *frontend.Message) bool {
 	owner := n.Text
 	if s := d.Account.Stream(n.Stream); owner == "" && s != nil && s.Consumer(n.Consumer) != nil {
 		owner = s.Consumer(n.Consumer).RelayOwner() // below level 7 a notice names no owner
 	}
-	err := d.Rights.CheckRelayed(owner, into, subject)
-	if err != nil {
-		d.LogRefusal(fmt.Errorf("consumer %q of stream %q: %w", n.Consumer, n.Stream, err))
+	if !rights.MayRelayRollup(d.Rights, owner, into, m.Subject, m.Header) {
+		m.Header = wire.AppendWithout(nil, m.Header, server.JSMsgRollup+":")
 	}
-	return err == nil
+	err := d.Rights.CheckRelayed(owner, into, m.Subject)
+	if err == nil || d.FormerRights.CheckRelayed(owner, into, m.Subject) == nil {
+		return true
+	}
+	d.LogRefusal(fmt.Errorf("consumer %q of stream %q: %w", n.Consumer, n.Stream, err))
+	return false
 }
 
 // message builds the message of a notice.

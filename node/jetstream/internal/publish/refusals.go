@@ -41,7 +41,7 @@ func (p *Publisher) countShortage(s *machine.Stream, reply []byte, why frontend.
 	p.unrecorded.counts[s.Incarnation()] = counts
 }
 
-// CountForbidden counts a push delivery that a stream does not store, because the consumer's owner lacks the right.
+// CountForbidden counts a push delivery or a scheduled message that a stream does not store, because its owner lacks the right.
 func (p *Publisher) CountForbidden(s *machine.Stream) {
 	if p.Machine.KeepsLedgers() {
 		counts := p.unrecorded.counts[s.Incarnation()]

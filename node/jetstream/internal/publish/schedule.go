@@ -69,7 +69,7 @@ func (p *Publisher) tickSchedules(now int64) {
 }
 
 // fireSchedules publishes the messages of a stream's due schedules, in the order in which the
-// schedules were stored. The next round starts when all of these are decided. An unreadable schedule
+// schedules were stored. The next round starts when all of these are decided. An unreadable or forbidden schedule
 // stays due, and takes no place of the others.
 func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64) {
 	var due []machine.DueSchedule
@@ -86,7 +86,7 @@ func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64
 		}
 	})
 	for _, one := range due {
-		target, header, payload, ok := p.scheduledMessage(s, one, timestamp)
+		target, header, payload, ok := p.scheduledMessage(s, st, one, timestamp)
 		if !ok {
 			st.unfired++
 			continue
@@ -131,9 +131,14 @@ func (p *Publisher) readSchedule(s *machine.Stream, seq uint64) (m machine.Messa
 
 // scheduledMessage builds the message that a schedule publishes. It is a copy of the schedule, or of
 // the last message of the subject that the schedule names as its source.
-func (p *Publisher) scheduledMessage(s *machine.Stream, one machine.DueSchedule, timestamp int64) (target, header, payload []byte, ok bool) {
+func (p *Publisher) scheduledMessage(
+	s *machine.Stream, st *stream, one machine.DueSchedule, timestamp int64,
+) (target, header, payload []byte, ok bool) {
+	if st.forbidden.has(one.Seq, p.Node.Now()) {
+		return nil, nil, nil, false
+	}
 	m, table, ok := p.readSchedule(s, one.Seq)
-	if !ok {
+	if !ok || !p.mayFire(s, st, one.Seq, m.Header) {
 		return nil, nil, nil, false
 	}
 	value := func(name string) string { return string(natsheader.Value(m.Header, name)) }

@@ -20,7 +20,8 @@ type stream struct {
 	endsIn     uint64 // number of the last batch that expires messages
 	nextEndAt  int64  // no message expires before this time, unless new ones are stored
 	fireAt     int64  // no schedule fires before this time; see schedule.go
-	unfired    int    // due schedules that the last round could not read
+	unfired    int    // due schedules that the last round could not read, or that are forbidden
+	forbidden  forbiddenSchedules
 
 	group  string                  // the atomic group in the configuration; see groupOf
 	atomic map[string]*atomicBatch // uncommitted atomic batches that began at the stream, by ID

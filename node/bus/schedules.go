@@ -1,0 +1,37 @@
+package bus
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/rights"
+)
+
+// ownerLabel and a user's name stand among the queue groups of a schedule that the user has published.
+const ownerLabel = "owner:"
+
+// NameOwner makes the link mark a schedule, which the server is routing, with the name of its user. It is for the embedded server's
+// inspector. It changes no message's path, so a schedule stays unmarked if its subject is Central at another member.
+func (l *Link) NameOwner(from natsprivate.Sender, account *server.Account, subject, user string) {
+	connection := l.callers.connection.Load()
+	if connection == nil {
+		return
+	}
+	if target := connection.target.Load(); target != nil {
+		from.Label(account, subject, target, []byte(ownerLabel+user+" "))
+	}
+}
+
+// markOwner moves the label of a schedule into its header, and returns the real queue groups.
+func markOwner(m *Message, queues []byte) []byte {
+	before, labelled, found := bytes.Cut(queues, []byte(ownerLabel))
+	if !found {
+		return queues
+	}
+	name, after, _ := bytes.Cut(labelled, []byte(" "))
+	m.Header = rights.MarkSchedule(m.Header, name)
+	return slices.Concat(before, after)
+}

@@ -1,0 +1,32 @@
+package natsembed
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"holdfast/node/internal/serving/rights"
+)
+
+func TestReceivedRepliesEndByAgeAndBySize(t *testing.T) {
+	var r receivedReplies
+	router := &rights.User{Name: "router", Subscribe: []string{"ask.*"}, Publish: []string{"ask.eu"}}
+	r.follow(rights.Table{router.Name: router})
+	start := time.Unix(1, 0)
+	r.add("ask.any", "first", nil, start)
+	r.add("ask.eu", "first", router, start.Add(time.Minute))
+	if !r.has("router", "first", start.Add(replyLifetime-1)) || r.has("router", "first", start.Add(replyLifetime)) {
+		t.Error("a reply subject must last for its lifetime, which the user's own request does not extend")
+	}
+	const kept = 30_000 // as users.md says
+	name := func(i int) string { return fmt.Sprintf("_INBOX_own.%031d", i) }
+	for i := range 4 * kept {
+		r.add("ask.any", name(i), nil, start)
+		if !r.has("router", name(max(i-kept, 0)), start) {
+			t.Fatalf("request %d has displaced a recent one", i)
+		}
+	}
+	if r.has("router", "first", start) {
+		t.Error("the oldest reply subject is still kept")
+	}
+}

@@ -1,0 +1,48 @@
+package publish
+
+import (
+	"fmt"
+	"time"
+
+	"holdfast/node/internal/serving/rights"
+	"holdfast/node/machine"
+)
+
+// forbiddenPause is the longest time between two attempts of a forbidden schedule. Each attempt counts as a refusal, so the
+// finding lasts for as long as the schedule waits.
+const forbiddenPause = int64(time.Hour)
+
+// forbiddenSchedules has the due schedules of a stream whose owners lack a right.
+type forbiddenSchedules struct {
+	sequences map[uint64]bool
+	until     int64
+}
+
+func (f *forbiddenSchedules) has(seq uint64, now int64) bool {
+	return now < f.until && f.sequences[seq]
+}
+
+func (f *forbiddenSchedules) add(seq uint64, now int64) {
+	if now >= f.until {
+		*f = forbiddenSchedules{sequences: map[uint64]bool{}, until: now + forbiddenPause}
+	}
+	f.sequences[seq] = true
+}
+
+// mayFire checks a due schedule against the present rights of its owner, and reports a refusal.
+func (p *Publisher) mayFire(s *machine.Stream, st *stream, seq uint64, header []byte) bool {
+	err := rights.CheckFiring(p.Rights, s, header)
+	if err != nil {
+		st.forbidden.add(seq, p.Node.Now())
+		p.CountForbidden(s)
+		p.LogRefusal(fmt.Errorf("the schedule in message %d of stream %q waits: %w", seq, s.Name(), err))
+	}
+	return err == nil
+}
+
+// FollowRights lets the forbidden schedules try again.
+func (p *Publisher) FollowRights() {
+	for _, st := range p.scheduling { // the order of the map has no effect
+		st.forbidden = forbiddenSchedules{}
+	}
+}
