@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"sync/atomic"
 	"time"
 
 	"holdfast/mesh"
+	"holdfast/node/config"
 	"holdfast/node/internal/recovery/record"
 	"holdfast/node/internal/status/monitorclient"
 	"holdfast/node/member"
@@ -36,17 +38,33 @@ type recording struct {
 	consent *consent
 }
 
-func (n *Node) openRecord() {
-	cfg := n.config
-	options := record.Options{File: cfg.RecordFile(), Cluster: cfg.Cluster.Name, Logger: n.logger}
-	options.Store, _ = filepath.Abs(cfg.Store) // the node has opened it
+func readRecord(cfg *config.Config, logger *slog.Logger) *record.Keeper {
+	options := record.Options{File: cfg.RecordFile(), Cluster: cfg.Cluster.Name, Logger: logger}
+	options.Store, _ = filepath.Abs(cfg.Store) // it fails only without a working directory
 	if cfg.Archive != nil && cfg.Archive.Dir != "" {
 		options.Archive, _ = filepath.Abs(cfg.Archive.Dir)
 	}
 	if files := cfg.Files(); len(files) > 0 {
 		options.Configuration = files[0]
 	}
-	n.record.Keeper = record.Open(options)
+	return record.Open(options)
+}
+
+// checkRecord warns of a configuration under which the member would not find the data that it has served.
+func checkRecord(cfg *config.Config) {
+	hasData, _ := wal.Holds(cfg.Store)
+	_, err := os.ReadDir(cfg.Store)
+	if hasData || errors.Is(err, fs.ErrPermission) {
+		return
+	}
+	if doubt := readRecord(cfg, slog.New(slog.DiscardHandler)).Doubt(); doubt != "" {
+		cfg.Warn("store", "the store %s is empty, so this member will wait unless another member or an archive has the data: %s", cfg.Store, doubt)
+	}
+}
+
+func (n *Node) openRecord() {
+	cfg := n.config
+	n.record.Keeper = readRecord(cfg, n.logger)
 	opened, _ := os.Stat(cfg.Store)
 	n.record.consent = &consent{LocalArchive: noArchive{}, record: n.record.Keeper, store: cfg.Store, opened: opened}
 }

@@ -7,6 +7,8 @@ if command -v systemd-sysusers >/dev/null; then
 elif ! getent passwd holdfast >/dev/null; then
 	useradd --system --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin --comment Holdfast holdfast
 fi
+# The unit creates this too, but the root may be read-only by then.
+install -d -o holdfast -g holdfast -m 700 /var/lib/holdfast-record
 # holdfast.toml includes this file. The package does not own it, because it may exist already.
 if [ ! -e /etc/holdfast/nats.conf ]; then
 	echo "# Accounts, users and TLS for clients, in nats-server's syntax." |

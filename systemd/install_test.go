@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"holdfast/internal/host/mounts"
 	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
@@ -36,6 +37,15 @@ func TestInstall(t *testing.T) {
 	t.Run("ByHand", func(t *testing.T) {
 		t.Parallel()
 		runMachines(t, share(t, archive), "machine.sh", "n1", "n2", "n3")
+	})
+	// One machine boots with disks that are new, missing, late or below an overlay.
+	t.Run("ThroughBoots", func(t *testing.T) {
+		t.Parallel()
+		folder := share(t, archive)
+		if mounts.IsInMemory(folder) {
+			t.Skip("needs a temporary directory on a disk")
+		}
+		runMachines(t, folder, "boots.sh", "lasting")
 	})
 	// A workstation deploys a site to empty machines, and then changes it while a client publishes.
 	t.Run("Deploy", func(t *testing.T) {

@@ -29,6 +29,7 @@ func TestUnitSettings(t *testing.T) {
 		{"RestartPreventExitStatus", "78", "the exit code of a refusal"},
 		{"StartLimitIntervalSec", "0", "systemd must not give up on a node"},
 		{"StateDirectory", strings.TrimPrefix(unit.StateDirectory, "/var/lib/"), "commands find the store there"},
+		{"ReadWritePaths", "-" + unit.StateDirectory + unit.RecordSuffix, "the node keeps its record there, and starts without it"},
 		{"WatchdogSec", "20", "a hung loop is noticed"},
 		{"TimeoutStartSec", "60", "finite, or EXTEND_TIMEOUT_USEC has no meaning"},
 		{"TimeoutStopSec", "30", "more than stopTimeout in cli"},

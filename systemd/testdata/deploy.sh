@@ -57,7 +57,7 @@ said 'store /var/tmp/store is below /var/tmp.*choose another directory'
 on n1 'mkdir -p /srv/disk /var/disk && mount --bind /var/disk /srv/disk && install -d -o holdfast /srv/disk/store'
 sed -i 's|/var/tmp/store|/srv/disk/store|' n1/holdfast.toml
 refused --dry-run
-said 'store /srv/disk/store depends on the mount /srv/disk, which a boot does not bring back'
+said 'store /srv/disk/store depends on the mount /srv/disk, which a boot may not bring back'
 said 'pass --allow-loss'
 on n1 'echo "/var/disk /srv/disk none bind" >>/etc/fstab && head -c 32 /dev/urandom | base64 | install -m 600 /dev/stdin /run/store.key'
 sed -i '1i store_key_file = "/run/store.key"' n1/holdfast.toml

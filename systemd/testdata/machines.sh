@@ -15,6 +15,7 @@ folder=${2-}
 # Where the host has no systemd-nspawn, `make tools` has unpacked one.
 tools=$(realpath "$(dirname "$0")/../..")/.tools
 PATH=$PATH:$tools/bin
+local_files=(--tmpfs=/usr/local:mode=755)
 
 # machine NAME [OPTION...] PROGRAM [ARGUMENT...]: PROGRAM is its first process.
 machine() {
@@ -24,7 +25,7 @@ machine() {
 		echo 0 >"$hierarchy/$groups-$1/cgroup.procs" # this process
 	done
 	exec systemd-nspawn --quiet --register=no --keep-unit --console=pipe --machine="$1" \
-		--directory=/ --volatile=yes --tmpfs=/usr/local:mode=755 --network-bridge=switch "${@:2}"
+		--directory=/ --volatile=yes "${local_files[@]}" --network-bridge=switch "${@:2}"
 }
 
 # systemd-nspawn leaves locks and directories below /run/systemd. This mount is private.
@@ -36,8 +37,21 @@ if [ -z "$folder" ]; then
 fi
 mounts=(--bind="$folder:/shared" --bind-ro="$folder/machine.service:/etc/systemd/system/machine.service")
 [ ! -d "$tools/ssh" ] || mounts+=(--bind-ro="$tools/ssh:/ssh")
+boot() { machine "$@" "${mounts[@]}" /usr/lib/systemd/systemd --unit=machine.service; }
+
+# The machine "lasting" keeps its files in the folder, and boots again if its script leaves the file "reboot" there.
+boot_repeatedly() {
+	mkdir -p "$folder"/root/{etc,var,home,usr/local}
+	for dir in etc var home usr/local; do mounts+=(--bind="$folder/root/$dir:/$dir"); done
+	local_files=()
+	for ((count = 1; ; count++)); do
+		(boot "boot$count" --hostname=lasting)
+		[ -e "$folder/reboot" ] || break
+		rm "$folder/reboot"
+	done
+}
 for name in "${@:3}"; do
-	machine "$name" "${mounts[@]}" /usr/lib/systemd/systemd --unit=machine.service &
+	if [ "$name" = lasting ]; then boot_repeatedly & else boot "$name" & fi
 done
 for name in "${@:3}"; do
 	wait -n || { tail -n +1 "$folder"/*.log; exit 1; }

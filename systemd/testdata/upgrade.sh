@@ -62,6 +62,7 @@ fails said "$first: restarting"
 said 'not finalized'
 [ "$(each holdfast status | grep -c "^holdfast $(holdfast version)")" = 3 ]
 [ "$(level)" = "$before" ]
+each test -s /var/lib/holdfast-record/record
 fails on n2 'ls /etc/holdfast/it*'
 unharmed
 
@@ -102,7 +103,7 @@ holdfast init --cluster plain --ram-disk 64MB --archive '/var/my archive' n1=10.
 for member in $members; do printf '[[stream]]\nname = "ORDERS"\nsubjects = ["orders.>"]\n' >>$member/holdfast.toml; done
 refused
 said 'would hide its files'
-each rm -r /var/lib/holdfast
+each rm -r /var/lib/holdfast /var/lib/holdfast-record
 deploy
 [ "$(on n2 findmnt --noheadings --output FSTYPE,SIZE /var/lib/holdfast | xargs)" = "tmpfs 64M" ]
 /shared/client -connect 10.0.0.1 -next 1
@@ -135,3 +136,11 @@ each test ! -e /etc/systemd/system/holdfast.service.d/restore.conf
 refused --restore --from ~/vault
 said 'a restore overwrites nothing'
 [ -z "$(ls ~/tmp)" ]
+
+# Without its stores, the site leaves its archives only with the flag.
+each "$shut_down"
+sed -i 's|/var/my archive|/var/other|' n?/holdfast.toml
+refused
+said 'the site starts empty, without the data'
+deploy --allow-loss
+/shared/client -connect 10.0.0.1 -next 1

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/remote"
@@ -39,7 +40,9 @@ func TestAPlaceThatNoBootKeepsIsRefusedOrNeedsTheFlag(t *testing.T) {
 		{firstInstallation, "store = '/var/tmp/s'\n", "choose another directory"},
 		{firstInstallation, "store = '/hand/s'\n", needsAllowLoss},
 		{firstInstallation, ram + "archive.dir = '/hand/a'\n", needsAllowLoss},
-		{firstInstallation, ram + "store = '/hand/s'\narchive.dir = '/unsure/a'\n", ""},
+		{firstInstallation, ram + "store = '/hand/s'\narchive.dir = '/srv/a'\n", ""},
+		{firstInstallation, ram + "archive.dir = '/unsure/a'\n", needsAllowLoss},
+		{"", "store = '/unsure/s'\n", needsAllowLoss},
 		{"", "archive.dir = '/var/tmp/a'\n", "choose another directory"},
 		{"", "archive.dir = '/hand/a'\n", ""}, // the stores last
 		{"", "store = '/hand/s'\n", needsAllowLoss},
@@ -101,5 +104,34 @@ func TestARestartThatErasesTheOnlyCopyNeedsTheFlag(t *testing.T) {
 		w.setLimit("99")
 		w.refused(Options{}, needsAllowLoss)
 		w.shows("THIS HIDES OR DELETES MESSAGES", "a restart deletes its messages")
+	})
+}
+
+func TestADiskThatWillHideTheStoreIsNoSuccess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.configure("store = '/unmounted/s'\n")
+		w.must(w.deploy(Options{}))
+		w.failsWith("the next boot mounts a disk over the files in store /unmounted/s")
+	})
+}
+
+func TestASiteWithoutStoresLeavesItsArchiveOnlyWithTheFlag(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.configure(ramDiskKeys)
+		w.must(w.deploy(Options{}))
+		w.all(func(m *model) {
+			m.atStart, m.loaded = nil, nil
+			m.store = plan.BlankStore
+			m.archivedAt = time.Time{}
+		})()
+		w.configure("ram_disk_mb = 64\narchive.dir = '/srv/other'\n")
+		w.refused(Options{}, needsAllowLoss)
+		w.shows("the site starts empty, without the data")
+		w.must(w.deploy(Options{AllowLoss: true}))
+		if len(w.did(remote.FoundEmpty)) != 1 {
+			t.Errorf("the changes: %v", w.changes)
+		}
 	})
 }

@@ -82,7 +82,7 @@ type unhealthyError struct{ error }
 func oldFaults(p *plan.Plan, brokenArchive string) error {
 	faults := p.ExistingLosses()
 	if len(faults) > 0 {
-		faults = append(faults, "that was so before this run too; list the disk in /etc/fstab, or choose another directory")
+		faults = append(faults, "that was so before this run too; correct /etc/fstab, or choose another directory")
 	}
 	if brokenArchive != "" {
 		faults = append(faults, brokenArchive, "that archive did not work before this run either; repair it, or remove it from the files")

@@ -36,6 +36,7 @@ type rollout struct {
 	summary  string         // of the healthy site
 	// brokenArchive describes an archive that did not work before the change, and does not now.
 	brokenArchive string
+	orderedEmpty  bool
 }
 
 // run carries out a plan that has been staged.
@@ -342,8 +343,23 @@ func (r *rollout) awaitNodes(ctx context.Context, changes []*plan.Change, lackin
 		if err := r.failure(ctx, changes, services); err != nil {
 			return "", err
 		}
-		return lacking(names(changes), services), nil
+		return lacking(names(changes), services), r.orderEmpty(ctx, services)
 	})
+}
+
+// orderEmpty passes --allow-loss on to members that wait for the data which the plan leaves, once all have the new files.
+func (r *rollout) orderEmpty(ctx context.Context, services plan.Services) error {
+	if r.orderedEmpty || len(r.restarts) > 0 || !r.plan.LeavesItsData() {
+		return nil
+	}
+	staying := r.staying()
+	for _, name := range names(staying) {
+		if services[name].Status == nil || services[name].Serves() {
+			return nil
+		}
+	}
+	r.orderedEmpty = true
+	return on(staying[0].Member, r.do(ctx, staying[0], remote.FoundEmpty))
 }
 
 // failure returns an error if one of the nodes has failed.

@@ -13,6 +13,7 @@ func TestDirectoryBelowAMissingMountIsFound(t *testing.T) {
 	Table, Units = filepath.Join(root, "fstab"), filepath.Join(root, "*.mount")
 	for name, text := range map[string]string{
 		"fstab":     "#x ROOT/old ext4\nUUID=1 / ext4 defaults\nproc /proc proc defaults\n/dev/sda1 ROOT/usb\\040stick/ ext4 nofail 0 2\nROOT ROOT none bind\n",
+		"sd.mount":  "[Mount]\nWhat=/dev/sdb1\nWhere=ROOT/media/sd\n",
 		"nas.mount": "[Mount]\nWhat=nas:/x\nWhere=ROOT/nas\n",
 	} {
 		if err := os.WriteFile(filepath.Join(root, name), []byte(strings.ReplaceAll(text, "ROOT", root)), 0o600); err != nil {
@@ -22,7 +23,11 @@ func TestDirectoryBelowAMissingMountIsFound(t *testing.T) {
 	if err := os.Symlink("nas/holdfast", filepath.Join(root, "link")); err != nil {
 		t.Fatal(err)
 	}
-	for dir, isMissing := range map[string]bool{"usb stick": true, "usb stick/a": true, "nas/a": true, "link/a": true, "nas2": false, "old": false} {
+	if err := os.Symlink("var/media", filepath.Join(root, "media")); err != nil {
+		t.Fatal(err)
+	}
+	for dir, isMissing := range map[string]bool{"var/media/sd/a": true,
+		"usb stick": true, "usb stick/a": true, "nas/a": true, "link/a": true, "nas2": false, "old": false} {
 		if err := Check(filepath.Join(root, dir)); (err != nil) != isMissing {
 			t.Errorf("%s gives %v", dir, err)
 		}

@@ -25,6 +25,10 @@ func (p Place) isLost() bool {
 	return p.Fate == fate.Private || p.Fate == fate.InMemory || p.Fate == fate.Unlisted
 }
 
+// isAtRisk also covers a new path on a mount that no list has. Something else may mount it at each boot, so the
+// operator is asked only once.
+func (p Place) isAtRisk(isNew bool) bool { return p.isLost() || (isNew && p.Fate == fate.Unknown) }
+
 // Paths returns the keys of Change.Places.
 func (c *Change) Paths() []string {
 	next := c.Member.Config
@@ -46,11 +50,16 @@ func (c *Change) hasRAMStore() bool {
 
 func (c *Change) hasLastingArchive() bool {
 	dir := c.Member.Config.ArchiveDir
-	return dir != "" && !c.Places[dir].isLost()
+	return dir != "" && !c.Places[dir].isAtRisk(dir != c.before().ArchiveDir || c.entersRAM())
 }
 
 func (c *Change) describePlace(key, dir string) string {
 	return fmt.Sprintf("%s: %s %s %s", c.Member.Name, key, dir, c.Places[dir].Reason)
+}
+
+func (c *Change) describeHidden(key, dir string) string {
+	return fmt.Sprintf("%s: the next boot mounts a disk over the files in %s %s, so first stop the node and move them onto that disk: %s",
+		c.Member.Name, key, dir, c.Places[dir].MissingDisk)
 }
 
 // refusedPlaces names the new directories that the service would erase by itself, or to which no store can move.
@@ -100,16 +109,23 @@ func (p *Plan) lostPlaces() (added, existing []string) {
 			continue
 		}
 		old, next := c.before(), c.Member.Config
-		if store := c.Places[next.Store]; store.Fate == fate.Private || (store.isLost() && !c.hasRAMStore()) {
-			note(next.Store != old.Store, c.describePlace("store", next.Store))
+		store, isNewStore := c.Places[next.Store], next.Store != old.Store
+		if store.Fate == fate.Private || (store.isAtRisk(isNewStore) && !c.hasRAMStore()) {
+			note(isNewStore, c.describePlace("store", next.Store))
 		}
-		if c.Places[next.ArchiveDir].isLost() && !p.survivesBlackout() {
-			isNew := next.ArchiveDir != old.ArchiveDir || c.entersRAM()
+		if c.Machine.Storage.Store == DataStore && store.MissingDisk != "" && next.RAMDiskMB == 0 {
+			note(isNewStore, c.describeHidden("store", next.Store))
+		}
+		archive, isNew := c.Places[next.ArchiveDir], next.ArchiveDir != old.ArchiveDir || c.entersRAM()
+		if c.Machine.Storage.Archived && archive.MissingDisk != "" {
+			note(isNew, c.describeHidden("archive.dir", next.ArchiveDir))
+		}
+		if archive.isAtRisk(isNew) && !p.survivesBlackout() {
 			note(isNew, c.describePlace("archive.dir", next.ArchiveDir)+", and no other archive or store survives a boot")
 		}
 		for _, file := range next.OutsideFiles {
 			// An agent may provide the file at each boot. So the operator is asked only when it is new.
-			if c.Places[file].isLost() && !slices.Contains(old.OutsideFiles, file) {
+			if c.Places[file].isAtRisk(true) && !slices.Contains(old.OutsideFiles, file) {
 				note(true, c.describePlace("the file", file)+"; the node does not start without it, unless something provides it before each start")
 			}
 		}

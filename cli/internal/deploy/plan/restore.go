@@ -134,8 +134,27 @@ func (p *Plan) StartsEmpty() bool {
 	return p.Restore == nil && deployed && !remains && len(p.Absent) == 0
 }
 
+// LeavesItsData reports whether the plan gives the site other directories, none of which has data or can get it. The
+// members' records would make them wait for the old directories.
+func (p *Plan) LeavesItsData() bool {
+	moves := func(c *Change) bool {
+		old := c.before().ArchiveDir
+		return c.MovesStore() || (old != "" && old != c.Member.Config.ArchiveDir)
+	}
+	keeps := func(c *Change) bool {
+		found := c.Machine.Storage
+		goesOn := c.Machine.Serves() && (!c.MovesStore() || len(c.Member.Config.Peers) > 0)
+		return found.Archived || found.Store == DataStore || found.Store == OtherFiles || goesOn
+	}
+	return p.Restore == nil && len(p.Absent) == 0 && slices.ContainsFunc(p.Changes, moves) && !slices.ContainsFunc(p.Changes, keeps)
+}
+
 // lossesByEmptyStart returns a loss if the site starts empty, and its data is or may be elsewhere.
 func (p *Plan) lossesByEmptyStart() []string {
+	if p.LeavesItsData() {
+		return []string{"the site starts empty, without the data in its present store and archive.dir; " +
+			"bring that data back or copy it to the new directories first, or deploy with --restore"}
+	}
 	if !p.StartsEmpty() {
 		return nil
 	}

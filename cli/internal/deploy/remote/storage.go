@@ -21,6 +21,9 @@ const (
 	RemoveGate Action = "remove_gate"
 )
 
+// FoundEmpty ends the wait of blank members for their data.
+const FoundEmpty Action = "found_empty"
+
 // Storage looks at the directories that a configuration names.
 func (s *Session) Storage(ctx context.Context, c plan.Config) (plan.Storage, error) {
 	output, err := s.ask(ctx, "storage", c.Store, c.ArchiveDir)

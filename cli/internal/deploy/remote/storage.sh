@@ -83,3 +83,6 @@ remove_gate() {
 	systemctl daemon-reload
 	rm -f $permit
 }
+
+# found_empty: the command fails if the members have not waited. The caller sees in their status whether they serve.
+found_empty() { "$(program)" found --empty --yes --config $config/holdfast.toml || true; }
