@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/reserved"
 )
 
 // Whoever joins a queue group takes a share of its messages. So a spoke subscribes plainly where it can. It must not be in
@@ -30,6 +31,11 @@ const (
 	// entryPause lies between two looks for another member's entry. A busy node flushes many times for each commit.
 	entryPause = 10 * time.Millisecond
 )
+
+// isMarker reports whether a link subscribes to a subject only to show something to the other members.
+func isMarker(subject []byte) bool {
+	return string(subject) == plainMarker || bytes.HasPrefix(subject, []byte(reserved.UplinkMarkPrefix))
+}
 
 // plainSpoke is the state of a spoke that subscribes plainly.
 type plainSpoke struct {

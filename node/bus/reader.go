@@ -170,7 +170,7 @@ func (r *reader) cut() error {
 				}
 				nameRequester(r.link.account, &op.message)
 				markCaller(&op.message, op.queues)
-			} else if string(op.message.Subject) == plainMarker {
+			} else if isMarker(op.message.Subject) {
 				continue
 			}
 			if refuse {

@@ -28,7 +28,7 @@ type Options struct {
 	// Deliver receives the client messages of the link with that index, on the link's goroutine.
 	Deliver func(index int, chunk *bus.Chunk)
 	// OnLoop runs a function on the event loop, and waits for it. It fails if the loop has ended. Member is
-	// called there. Both are used only if the accounts change, with an operator, or with restricted users.
+	// called there. Both are used only if the accounts change, with an operator, restricted users or leaf nodes.
 	OnLoop func(func()) error
 	Member func() *member.Member
 	// MaxUnreadBytes is bus.Options.MaxUnread for each link.

@@ -93,6 +93,9 @@ func (s *Server) Attach() error {
 		}
 	}
 	go s.links.router.run(s)
+	if s.links.ways.leafPort {
+		go s.watchRedials()
+	}
 	return nil
 }
 

@@ -61,7 +61,8 @@ func startSite(t *testing.T, includes ...string) *site {
 		cfg.Cluster.Name, cfg.Cluster.Members = "site", members
 		cfg.NATS.Listen, cfg.NATS.Routes, cfg.NATS.Include = "127.0.0.1:0", members[i].Routes, writeConf(t, include)
 		var links *Links
-		links, err := OpenLinks(cfg, Options{Logger: slog.New(slog.DiscardHandler), Deliver: func(index int, chunk *bus.Chunk) {
+		noLoop := func(func()) error { return bus.ErrClosed }
+		links, err := OpenLinks(cfg, Options{Logger: slog.New(slog.DiscardHandler), OnLoop: noLoop, Deliver: func(index int, chunk *bus.Chunk) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			for _, m := range chunk.Messages {

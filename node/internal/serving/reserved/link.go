@@ -5,6 +5,10 @@ import "strings"
 // LinkPrefix begins the server name under which a node is a leaf node of its own NATS server.
 const LinkPrefix = "holdfast-own-link-"
 
+// UplinkMarkPrefix begins the subjects to which the members of a hub subscribe to show each other their leaf connections.
+// A link ignores the messages of these subscriptions.
+const UplinkMarkPrefix = "$HOLDFAST.uplink."
+
 // ServerInbox begins the reply subject of a request that one NATS server makes to the others.
 const ServerInbox = "$SYS._INBOX_."
 

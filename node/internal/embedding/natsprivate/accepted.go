@@ -1,0 +1,40 @@
+package natsprivate
+
+import (
+	"bytes"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// LeafNames are the names by which a server recognises a leaf node that has dialled again.
+type LeafNames struct{ Server, Cluster, Account, RemoteAccount string }
+
+// NamesOfLeaf returns false if the connection has ended.
+func NamesOfLeaf(s *server.Server, id uint64) (LeafNames, bool) {
+	c := s.GetLeafNode(id)
+	if c == nil {
+		return LeafNames{}, false
+	}
+	account := c.Account().GetName()
+	defer readLock(c)()
+	leaf := open(c, "leaf")
+	return LeafNames{
+		Server: *field[string](leaf, "remoteServer"), Cluster: *field[string](leaf, "remoteCluster"),
+		Account: account, RemoteAccount: *field[string](leaf, "remoteAccName"),
+	}, true
+}
+
+// IsLeafInGroup reports whether a leaf connection subscribes in a queue group whose name has that prefix.
+func IsLeafInGroup(s *server.Server, id uint64, prefix string) bool {
+	c := s.GetLeafNode(id)
+	if c == nil {
+		return false
+	}
+	defer readLock(c)()
+	for _, sub := range open(c, "subs").Seq2() {
+		if bytes.HasPrefix(open(sub, "queue").Bytes(), []byte(prefix)) {
+			return true
+		}
+	}
+	return false
+}

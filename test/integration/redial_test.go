@@ -1,0 +1,125 @@
+package integration
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/test/servers"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
+)
+
+// mobileLine relays a site's uplinks. It never closes the hub's end of a connection, so the hub notices no change of the line.
+type mobileLine struct {
+	net.Listener
+	mu       sync.Mutex
+	target   string
+	siteEnds []net.Conn
+}
+
+func openMobileLine(t *testing.T, target string) *mobileLine {
+	listener, err := net.Listen("tcp", servers.Address(t))
+	must(t, err)
+	t.Cleanup(func() { listener.Close() })
+	l := &mobileLine{Listener: listener, target: target}
+	go func() {
+		for {
+			site, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go l.relay(site)
+		}
+	}()
+	return l
+}
+
+func (l *mobileLine) relay(site net.Conn) {
+	defer site.Close()
+	l.mu.Lock()
+	hub, err := net.Dial("tcp", l.target)
+	l.siteEnds = append(l.siteEnds, site)
+	l.mu.Unlock()
+	if err != nil {
+		return
+	}
+	defer hub.Close()
+	go io.Copy(hub, site)
+	io.Copy(site, hub)
+	io.Copy(io.Discard, hub)
+}
+
+func (l *mobileLine) changeTo(target string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, site := range l.siteEnds {
+		site.Close()
+	}
+	l.siteEnds = nil
+	l.target = target
+}
+
+// dials counts the connections since the last change.
+func (l *mobileLine) dials() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.siteEnds)
+}
+
+func TestASiteWithoutAnInvitationGetsAllPublishesAfterARedial(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	for name, test := range map[string]struct {
+		members  int
+		accounts string
+	}{
+		"three members":       {members: 3},
+		"a hub with accounts": {members: 1, accounts: "accounts { A { jetstream: enabled, users: [{user: a, password: a}] } }\nno_auth_user: a\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			hub := newCluster(t, 3)
+			var ports []string
+			for i, n := range hub.nodes {
+				ports = append(ports, servers.Address(t))
+				hub.include = servers.HubInclude(ports[i], "ping_interval: 1h") + test.accounts
+				n.configure(t, hub)
+			}
+			hub.startFormed(t)
+			line := openMobileLine(t, ports[0])
+			site := newCluster(t, test.members).configureAll(t, servers.SiteInclude(line.Addr().String(), ""), "")
+			newClient(t, site.startFormed(t)).create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
+			for round := range 4 {
+				if round > 0 {
+					line.changeTo(ports[round%len(ports)])
+				}
+				wait.Until(t, readyLimit, "the site dials", func() bool { return line.dials() >= test.members })
+				for _, n := range hub.nodes {
+					awaitUnbrokenPublishes(t, n)
+				}
+				check(t, "the dials of the site", line.dials(), test.members)
+			}
+		})
+	}
+}
+
+// awaitUnbrokenPublishes waits for a run of acknowledgements that is too long to be luck beside a dead uplink.
+func awaitUnbrokenPublishes(t *testing.T, n *node) {
+	t.Helper()
+	nc := n.connect(t)
+	eventually(t, readyLimit, "publishes at "+n.name+" vanish", func() error {
+		for i := range 40 {
+			if _, err := nc.Request("s", nil, time.Second); err != nil {
+				return fmt.Errorf("after %d: %w", i, err)
+			}
+		}
+		return nil
+	})
+}
