@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"holdfast/node/config"
 	"holdfast/node/internal/recovery/record"
 	"holdfast/node/internal/status/monitorclient"
+	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/replication"
@@ -27,15 +29,18 @@ const (
 	recordRetry = 10 * time.Second
 	// recordTimeout bounds how long a stop waits for the record's disk.
 	recordTimeout = 3 * time.Second
+	// emptyStartTimeout leaves time for a founder that pauses after a refusal.
+	emptyStartTimeout = time.Minute
 )
 
 // recording connects the member with its record. The loop owns it, but any goroutine may use the Keeper.
 type recording struct {
 	*record.Keeper
-	served  protocol.StoreID // the store whose log the Keeper has judged
-	lineage protocol.Lineage // of that log
-	savedAt time.Time
-	consent *consent
+	served   protocol.StoreID // the store whose log the Keeper has judged
+	lineage  protocol.Lineage // of that log
+	promised protocol.Attempt // by the last blank store
+	savedAt  time.Time
+	consent  *consent
 }
 
 func readRecord(cfg *config.Config, logger *slog.Logger) *record.Keeper {
@@ -76,6 +81,8 @@ func (n *Node) followRecord() {
 	switch {
 	case identity.Lineage.Blank() && r.consent.isStoreReplaced():
 		n.member.Stop(fmt.Errorf("another disk has appeared at %s; start the node again to use it, as the service does by itself", n.config.Store))
+	case identity.Lineage.Blank():
+		r.promised = n.member.Local().Promise
 	case !isJudged && n.member.Serving():
 		r.served, r.lineage = identity.Store, identity.Lineage
 		r.Serve(n.servedLog())
@@ -89,6 +96,8 @@ func (n *Node) servedLog() record.Log {
 	store := n.member.Store()
 	log := record.Log{Foundings: n.member.Local().Foundings, Applied: n.member.Machine().Applied(),
 		Opening: record.Opening{Store: n.member.Identity().Store, Boot: store.Meta().Boot}}
+	first := log.Foundings[0]
+	log.BeganHere = first.Attempt == n.record.promised || first.Voter.Store == log.Opening.Store
 	if raft, _ := n.member.Raft(); raft.Role == replication.Leader {
 		log.Inherited = func(index uint64) bool {
 			mark, _ := store.Mark(index)
@@ -184,8 +193,7 @@ func (o operator) PlanFoundEmpty() (plan string, err error) {
 			err = fmt.Errorf("the store of %s has data, so the cluster cannot start empty; see `holdfast status`", m.Name)
 		}
 	}
-	return "Now: " + view.Waiting + "\n" +
-		"The members stop waiting for data that they cannot see. Unless one has an archive, the cluster starts WITHOUT ANY MESSAGES.\n" +
+	return "The members stop waiting for data that they cannot see. Unless one has an archive, the cluster starts WITHOUT ANY MESSAGES.\n" +
 		"No file is deleted, but the old data cannot be merged with the new data later.\n", cmp.Or(ended, err)
 }
 
@@ -195,12 +203,18 @@ func (o operator) FoundEmpty() error {
 		return err
 	}
 	n := o.node
-	order := func() error {
-		n.observer.OrderEmpty()
-		return nil
+	if err := n.call(n.observer.OrderEmpty); err != nil {
+		return err
 	}
-	return o.repeat(order, func() bool { return n.board.Status().Serving }, func(cause error) error {
-		cause = cmp.Or(cause, errors.New(n.board.Status().Waiting))
-		return fmt.Errorf("the consent holds until the nodes restart, but the cluster has not started yet: %w", cause)
-	})
+	isAbsent := func(m nodestatus.MemberStatus) bool { return !m.Connected && m.Name != n.config.Name }
+	lacksMember := slices.ContainsFunc(n.board.Status().Members, isAbsent)
+	for deadline := time.Now().Add(emptyStartTimeout); ; time.Sleep(orderPause) {
+		status := n.board.Status()
+		if status.Serving {
+			return nil
+		}
+		if time.Now().After(deadline) || lacksMember {
+			return fmt.Errorf("the order holds until the nodes restart, but the cluster has not started yet: %s", status.Waiting)
+		}
+	}
 }

@@ -46,6 +46,10 @@ func TestInstall(t *testing.T) {
 			t.Skip("needs a temporary directory on a disk")
 		}
 		runMachines(t, folder, "boots.sh", "lasting")
+		boots, steps := len(read(t, filepath.Join(folder, "boots"))), bytes.Count(read(t, "testdata/boots.sh"), []byte("\nstep_"))
+		if boots != steps {
+			t.Errorf("the machine has booted %d times for %d steps", boots, steps)
+		}
 	})
 	// A workstation deploys a site to empty machines, and then changes it while a client publishes.
 	t.Run("Deploy", func(t *testing.T) {

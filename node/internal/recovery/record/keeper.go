@@ -114,13 +114,12 @@ func (k *Keeper) AllowsEmpty() (allows bool) {
 func (k *Keeper) Serve(log Log) {
 	k.locked(func(r *Record) {
 		before := r.Loss
-		r.serve(k.options.Cluster, log, k.mayBeEmpty)
+		r.serve(k.options.Cluster, log, k.store, k.mayBeEmpty)
 		if r.Loss != before && r.Loss != (Loss{}) {
 			k.options.Logger.Warn("the cluster lacks data that this member has served", "lineage", r.Loss.Missing.Lineage,
 				"index", r.Loss.Missing.Index, "places", r.Loss.Places)
 		}
 		k.mayBeEmpty = false
-		r.Store = k.store
 		if k.options.Archive == "" { // otherwise the old archive counts until the new one has a base
 			r.Archive = Place{}
 		}

@@ -13,12 +13,16 @@ const maxLineages = 64
 // Record is the content of the file. A later release may only add fields.
 type Record struct {
 	Cluster string `json:"cluster,omitempty"`
-	// History is the first lineage of the log that the member has served. Ancestry has its newest ones, oldest first.
+	// History is the first lineage of the log that the member has served. Ancestry has the lineages of all logs that it has
+	// served, so that an old restore does not pass for a new order. The most recent come last.
 	History  protocol.Lineage   `json:"history,omitzero"`
 	Ancestry []protocol.Lineage `json:"ancestry,omitempty"`
 	// Reached is an entry that the member has applied, and Opening is the use of the store in which it did.
 	Reached mesh.Position `json:"reached,omitzero"`
 	Opening Opening       `json:"opening,omitzero"`
+	// Forked is a lineage in which the member has gone on from an older copy of its store. Each of the two stores has writes
+	// that the other lacks, and their positions cannot tell them apart.
+	Forked protocol.Lineage `json:"forked,omitzero"`
 	// Left has the lineages that an operator has left, by a restore or by starting empty.
 	Left []protocol.Lineage `json:"left,omitempty"`
 
@@ -53,6 +57,8 @@ type Log struct {
 	Foundings []protocol.Founding // oldest first; at least one
 	Applied   uint64
 	Opening   Opening
+	// BeganHere is true if the member has taken part in the first founding, and has not joined a living cluster.
+	BeganHere bool
 	// Inherited is nil unless the member leads. It reports whether the log had an entry at that index before the election.
 	Inherited func(index uint64) bool
 }
@@ -62,18 +68,20 @@ func lineageOf(f protocol.Founding) protocol.Lineage { return protocol.Lineage(f
 func (l Log) lineage() protocol.Lineage { return lineageOf(l.Foundings[len(l.Foundings)-1]) }
 
 // isKeptBy reports whether a log has everything that the record knows of.
-func (r *Record) isKeptBy(log Log) bool {
+func (r *Record) isKeptBy(log Log, store Place) bool {
 	at := slices.IndexFunc(log.Foundings, func(f protocol.Founding) bool { return lineageOf(f) == r.Reached.Lineage })
 	switch {
 	case at < 0:
 		return r.Reached.Lineage.Blank()
 	case at < len(log.Foundings)-1:
-		return r.Reached.Index < log.Foundings[at+1].Index
+		wasServedBefore := slices.Contains(r.Ancestry, lineageOf(log.Foundings[at+1])) // so it branched off before the last run
+		return !wasServedBefore && r.Reached.Index < log.Foundings[at+1].Index
 	case log.Inherited == nil: // a follower gets what it lacks, and the leader judges its own log
 		return true
 	}
 	isOlderCopy := log.Opening.Store == r.Opening.Store && log.Opening.Boot <= r.Opening.Boot
-	return !isOlderCopy && log.Inherited(r.Reached.Index)
+	mayBeOtherFork := r.Forked == r.Reached.Lineage && !store.IsSame(r.Store.Location)
+	return !isOlderCopy && !mayBeOtherFork && log.Inherited(r.Reached.Index)
 }
 
 // unknown returns the foundings after the last one that the member has served or left.
@@ -87,37 +95,47 @@ func (r *Record) unknown(foundings []protocol.Founding) []protocol.Founding {
 }
 
 // serve judges a log by the record, and then makes the record describe it. mayBeEmpty is the operator's consent to a new history.
-func (r *Record) serve(cluster string, log Log, mayBeEmpty bool) {
+func (r *Record) serve(cluster string, log Log, store Place, mayBeEmpty bool) {
 	history, unknown := lineageOf(log.Foundings[0]), r.unknown(log.Foundings)
 	isOtherHistory := history != r.History
-	isRestored := slices.ContainsFunc(unknown, func(f protocol.Founding) bool { return f.Voter.IsBackup() })
+	// A second restore of one backup repeats its lineage, so only the founding behind it is new.
+	sinceKnown := log.Foundings[max(0, len(log.Foundings)-len(unknown)-1):]
+	isRestored := len(unknown) > 0 && slices.ContainsFunc(sinceKnown, func(f protocol.Founding) bool { return f.Voter.IsBackup() })
 	namesItsLoss := slices.ContainsFunc(unknown, func(f protocol.Founding) bool { return f.Loss != protocol.Loss{} })
-	isOtherCluster := isOtherHistory && cluster != r.Cluster
+	isSpare := isOtherHistory && cluster != r.Cluster && !log.BeganHere
 	switch {
-	case isRestored || isOtherCluster || (isOtherHistory && mayBeEmpty):
+	case isRestored || (isOtherHistory && mayBeEmpty):
 		r.leave(r.Ancestry)
 		r.Loss = Loss{}
-	case !r.isKeptBy(log) && !namesItsLoss:
+	case isSpare: // it has joined another cluster, which has lost nothing
+		r.Loss = Loss{}
+	case !r.isKeptBy(log, store) && !namesItsLoss:
 		r.Loss = Loss{Missing: r.Reached, In: log.lineage(), IsTotal: isOtherHistory, Places: r.describePlaces()}
+		if slices.Contains(r.Ancestry, log.lineage()) {
+			r.Forked = log.lineage()
+		}
 	}
 	r.Cluster = cluster
 	r.History = history
-	r.Ancestry = nil
 	for _, f := range newest(log.Foundings) {
-		r.Ancestry = append(r.Ancestry, lineageOf(f))
+		r.Ancestry = withLast(r.Ancestry, lineageOf(f))
 	}
 	r.returnTo(log.Foundings)
 	r.Reached = mesh.Position{Lineage: log.lineage(), Index: log.Applied}
 	r.Opening = log.Opening
+	r.Store = store
 }
 
 func (r *Record) leave(lineages []protocol.Lineage) {
 	for _, lineage := range lineages {
-		if !slices.Contains(r.Left, lineage) {
-			r.Left = append(r.Left, lineage)
-		}
+		r.Left = withLast(r.Left, lineage)
 	}
-	r.Left = newest(r.Left)
+}
+
+// withLast adds a lineage to the end of a list, or moves it there.
+func withLast(list []protocol.Lineage, last protocol.Lineage) []protocol.Lineage {
+	list = slices.DeleteFunc(list, func(l protocol.Lineage) bool { return l == last })
+	return newest(append(list, last))
 }
 
 // returnTo takes a log's lineages since its last restore out of Left. An operator may have put the old stores back.

@@ -1,0 +1,68 @@
+package integration
+
+import (
+	"os"
+	"testing"
+
+	"holdfast/test/tier"
+)
+
+func TestASiteThatHasServedStartsEmptyOnlyByOrderOrWithAWarning(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	const stream = "[[stream]]\nname = \"S\"\nsubjects = [\"s\"]\n"
+	site := newCluster(t, 3).configureAll(t, "", stream)
+	restart := func(change func(n *node)) {
+		for _, n := range site.nodes {
+			n.stop(t)
+		}
+		for _, n := range site.nodes {
+			change(n)
+			n.configure(t, site)
+			n.start(t)
+		}
+	}
+	allShow := func(text string, shows bool) {
+		t.Helper()
+		for _, n := range site.nodes {
+			n.wantStatusText(t, text, shows)
+		}
+	}
+	foundEmpty := func() string {
+		return runToEnd(t, nil, "found", "--empty", "--yes", "--config", site.nodes[1].path("holdfast.toml")).output
+	}
+	const warning = "served for a day"
+	newClient(t, site.startFormed(t)).mustPublish("s", "reading")
+	wantWords(t, foundEmpty(), "has data, so the cluster cannot start empty")
+
+	// One record is enough, also if its member is not the founder.
+	restart(func(n *node) {
+		n.elsewhere = n.path("second")
+		if n != site.nodes[2] {
+			must(t, os.Remove(n.path("holdfast.toml.record")))
+		}
+	})
+	allShow("holdfast found --empty", true)
+	wantWords(t, foundEmpty(), "the cluster has started")
+	leader := site.waitReady(t)
+	allShow(warning, false)
+	wantWords(t, newClient(t, leader).api("STREAM.INFO.S", ""), `"messages":0,`)
+
+	// A member that can copy the data does not wait.
+	restart(func(*node) { site.nodes[0].elsewhere = site.nodes[0].path("third") })
+	site.waitReady(t)
+	allShow(warning, false)
+
+	restart(func(n *node) {
+		n.wipe(t)
+		if n != site.nodes[2] {
+			must(t, os.WriteFile(n.path("holdfast.toml.record"), []byte("corrupt"), 0o600))
+		}
+	})
+	site.waitReady(t)
+	allShow(warning, true)
+	restart(func(*node) {})
+	site.waitReady(t)
+	allShow(warning, true)
+}
