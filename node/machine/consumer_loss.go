@@ -4,6 +4,7 @@ import (
 	"iter"
 	"math"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -39,13 +40,15 @@ func (c *Consumer) Losses(now int64) []ConsumerLoss {
 // pagerPrefix begins the name of the consumer that `nats stream view` creates, and deletes when it quits.
 const pagerPrefix = "stream_pager_"
 
+// reconnectThreshold is the default inactive_threshold of a consumer without a durable name. It only bridges a reconnect.
+const reconnectThreshold = 5 * time.Second
+
 // IsWorker reports whether somebody relies on the consumer to get all its messages. One that is not meant to last
 // only looks, unless its acks remove jobs, it has dead letters, or it feeds a copy.
 //
 // It holds at every level, because all consumers count their losses. The replicated state uses isLedgerWorker.
 func (c *Consumer) IsWorker() bool {
-	// A client that asks for nothing gets the default threshold, which only bridges a reconnect.
-	outlivesClient := c.config.InactiveThreshold > server.JsDeleteWaitTimeDefault && !strings.HasPrefix(c.name, pagerPrefix)
+	outlivesClient := c.config.InactiveThreshold > reconnectThreshold && !strings.HasPrefix(c.name, pagerPrefix)
 	return c.isWorkerAtLevel7() || (outlivesClient && c.config.AckPolicy != server.AckNone)
 }
 
