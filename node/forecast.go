@@ -26,19 +26,11 @@ func predictAtNode(cfg *config.Config, monitor string, nodesAccounts bool) (repo
 	if err != nil {
 		return report, err
 	}
-	listing, unlisted := monitorclient.FetchStreams(monitor)
 	if operator {
+		listing, _ := monitorclient.FetchStreams(monitor) // the forecast reports a node that does not respond
 		keepOnlyKeys(candidate, listing.Streams)
 	}
-	report, err = monitorclient.FetchForecast(monitor, candidate)
-	if err != nil && unlisted == nil && candidate.Limits != nil {
-		// Release 0.5 refuses the definitions of an account that it does not serve yet. They cannot harm a stream.
-		candidate.Definitions = slices.DeleteFunc(candidate.Definitions, func(d definition.Written) bool {
-			return !slices.ContainsFunc(listing.Streams, func(s streamcheck.Stream) bool { return streamcheck.DisplayName(s.Account) == d.Account })
-		})
-		report, err = monitorclient.FetchForecast(monitor, candidate)
-	}
-	return report, err
+	return monitorclient.FetchForecast(monitor, candidate)
 }
 
 // predictOnStore uses the state of a node that does not run.

@@ -1,5 +1,5 @@
 // Package forecast says what a configuration would do to a cluster. A node makes a [Report], and `check` and `deploy`
-// act on it. Its JSON is an interface between releases. The nodes of release 0.6 have only the text (legacy.go).
+// act on it. Its JSON is an interface between releases.
 package forecast
 
 import "slices"
@@ -10,7 +10,7 @@ type Report struct {
 	Pending   []Entry `json:"pending"`    // objects that the cluster would create or update
 	Refused   []Entry `json:"refused"`    // definitions that the cluster would not apply
 	Differing []Entry `json:"differing"`  // objects that differ from their definitions for a reason outside the files
-	Removing  []Entry `json:"removing"`   // updates that remove messages; release 0.5 does not report them
+	Removing  []Entry `json:"removing"`   // updates that remove messages
 	Hidden    []Entry `json:"hidden"`     // accounts whose streams no client could reach, also if that is so already
 	LockedOut []Entry `json:"locked_out"` // consumers that their definitions take from their users
 }

@@ -114,7 +114,6 @@ func (s *session) frame(from string, kind byte, body []byte) {
 		err = s.space.Receive(from, body)
 	case frame.Position:
 		err = s.retention.Receive(from, body)
-	case frame.Routes: // release 0.6 still sends it
 	case frame.Fitness:
 		err = s.ranking.Receive(from, body)
 	case frame.Definitions:

@@ -23,7 +23,7 @@ var programLayers = map[string]layer{
 	"cli/internal/deploy/plan":    {pure: true, imports: []string{"internal/host/mounts/fate", "internal/host/unit/unitpath", "cli/internal/deploy/difference", "internal/forecast", "internal/health", "internal/host/shell", "internal/stan/stanmap"}},
 	"cli/internal/deploy/release": {imports: []string{"cli/internal/deploy/plan", "systemd"}},
 	"cli/internal/deploy/bundle":  {imports: []string{"cli/internal/deploy/plan"}},
-	"cli/internal/deploy/remote":  {imports: []string{"internal/forecast", "internal/health", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "internal/host/shell"}},
+	"cli/internal/deploy/remote":  {imports: []string{"internal/forecast", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "internal/host/shell"}},
 
 	"internal/sites/fleet":      {imports: []string{"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/webpage"}},
 	"internal/sites/sitelink":   {pure: true, imports: []string{"internal/sites/sitereport"}, external: []string{natsSchema}},

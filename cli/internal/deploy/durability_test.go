@@ -11,6 +11,7 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/remote"
+	"holdfast/internal/forecast"
 )
 
 // These texts stand for changes that pass every check.
@@ -199,14 +200,17 @@ func TestABuildThatDiesLaterReachesOneSiteAndIsTakenBack(t *testing.T) {
 
 func TestALimitThatARollbackCannotLowerIsNamedAndBlocksNothing(t *testing.T) {
 	const refusal = `the definition of stream "ORDERS" is not applied: the new max_age would remove stored messages; correct it, or add allow_shrink = true`
-	lowers := func(to string, messages int) string {
-		return fmt.Sprintf("%s\n  max_age: \"60d\" -> %q\n  the stream has %d messages\n", refusal, to, messages)
+	lowers := func(to string, messages int) forecast.Report {
+		return forecast.Report{Refused: []forecast.Entry{{
+			Text: fmt.Sprintf("%s\n  max_age: \"60d\" -> %q", refusal, to), Cause: forecast.Lowering,
+			Amount: fmt.Sprintf("\n  the stream has %d messages", messages),
+		}}}
 	}
 	deployed(t, func(w *world) {
 		w.configure(orders)
 		w.must(w.deploy(Options{}))
 		w.configure(strings.Replace(orders, "30d", "60d", 1) + "store_limit_mb = " + failingLimit + "\n")
-		w.cluster = cluster{forecast: "update stream \"ORDERS\"\n", outstanding: lowers("30d", 5)}
+		w.cluster = cluster{forecast: pendingOrders(forecast.Update), outstanding: lowers("30d", 5)}
 		w.failsWith("all machines have their old files", "these changes stay too", `max_age: "60d"`)
 
 		w.configure(orders)

@@ -372,7 +372,7 @@ func TestTheSummaryGroupsEqualPlansAndHidesNoLoss(t *testing.T) {
 		for _, p := range s.all[:6] {
 			p.write("nats.conf", "# more users\n")
 		}
-		s.all[2].cluster.forecast = "loss: the new max_age of stream ORDERS removes messages: the stream has 5 messages\n"
+		s.all[2].cluster.forecast = removingOrders(5)
 		s.all[3].node("n2").put(plan.ConfigDirectory+"nats.conf", "# an edit\n")
 		s.all[4].node("n1").rejects = true
 		s.all[5].offline = true
@@ -388,7 +388,7 @@ func TestTheSummaryGroupsEqualPlansAndHidesNoLoss(t *testing.T) {
 		s.contains(s.question, "The plan of 2 sites", "shop-2 LOSES SOMETHING:", "ORDERS removes messages", "shop-3 LOSES SOMETHING:", "+# an edit", "4 sites get a change. shop-0 goes first.")
 
 		generous.Confirm = func(string) bool { // the stream goes on growing
-			s.all[2].cluster.forecast = strings.Replace(s.all[2].cluster.forecast, "5", "6", 1)
+			s.all[2].cluster.forecast = removingOrders(6)
 			return true
 		}
 		results := s.expect(generous, Deployed, Deployed, Deployed, Deployed, Refused, Offline, UpToDate)
@@ -403,7 +403,7 @@ func TestASiteIsLeftAloneIfItsPlanDoesMoreThanWasConfirmed(t *testing.T) {
 		s.each(func(p *shop) { p.write("nats.conf", "# more users\n") })
 		results := s.expect(Options{AllowLoss: true, Overwrite: true, Confirm: func(string) bool {
 			s.all[0].write("nats.conf", "# other users\n")
-			s.all[1].cluster.forecast = "loss: the new max_age of stream ORDERS removes messages: the stream has 5 messages\n"
+			s.all[1].cluster.forecast = removingOrders(5)
 			s.all[2].node("n2").put(plan.ConfigDirectory+"nats.conf", "# an edit\n")
 			s.all[3].node("n3").unreachable = true
 			s.all[4].node("n3").atStart, s.all[4].node("n3").loaded = nil, nil

@@ -196,7 +196,7 @@ func (m *model) Service(context.Context, []string) (plan.Service, error) {
 	if m.loaded == nil {
 		return plan.Service{Failed: m.failed}, nil
 	}
-	status := &plan.Status{Name: m.name, Cluster: "edge", Role: "follower", Serving: m.serves(), Reloads: new(m.reloads), MaxLevel: m.cluster.maxLevel, Problems: m.cluster.problems}
+	status := &plan.Status{Name: m.name, Cluster: "edge", Role: "follower", Serving: m.serves(), Reloads: new(m.reloads), Problems: m.cluster.problems}
 	status.Archives, status.StoreBytes = m.archives(), modelStoreBytes
 	if m.name == "n1" {
 		status.Role = "leader"

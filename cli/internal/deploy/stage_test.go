@@ -18,9 +18,8 @@ import (
 
 // cluster has the responses of the model's nodes to `holdfast definitions --diff`. Package definition tests the real ones.
 type cluster struct {
-	forecast, outstanding string
-	silent, hidesAlready  bool
-	maxLevel              int
+	forecast, outstanding forecast.Report
+	silent                bool
 	problems              []health.Problem
 }
 
@@ -28,21 +27,31 @@ func (m *model) Forecast(context.Context, *plan.Change, string) (forecast.Report
 	if m.cluster.silent || m.loaded == nil {
 		return forecast.Report{}, errors.New("it does not serve")
 	}
-	report := forecast.Parse(m.cluster.forecast)
-	if m.cluster.hidesAlready {
-		report.Hidden[0].Cause = forecast.Harmless
-	}
-	return report, nil
+	return m.cluster.forecast, nil
 }
 
 func (m *model) Outstanding(context.Context, string) (forecast.Report, error) {
-	return forecast.Parse(m.cluster.outstanding), nil
+	return m.cluster.outstanding, nil
+}
+
+// pendingOrders is the report for a stream that the cluster would create or update.
+func pendingOrders(cause forecast.Cause) forecast.Report {
+	const object = `stream "ORDERS"`
+	return forecast.Report{Pending: []forecast.Entry{{Text: string(cause) + " " + object, Cause: cause, Object: object}}}
+}
+
+func removingOrders(messages int) forecast.Report {
+	amount := fmt.Sprintf(": the stream has %d messages", messages)
+	return forecast.Report{Removing: []forecast.Entry{{Text: "the new max_age of stream ORDERS removes messages", Amount: amount}}}
+}
+
+func hiding(cause forecast.Cause) forecast.Report {
+	return forecast.Report{Hidden: []forecast.Entry{{Text: hidden, Cause: cause}}}
 }
 
 const (
 	orders  = "stream = [{ name = 'ORDERS', max_age = '30d' }]\n"
 	shorter = "stream = [{ name = 'ORDERS', max_age = '1d', allow_shrink = true }]\n"
-	update  = "update stream \"ORDERS\"\n  max_age: \"30d\" -> \"1d\"\n"
 	hidden  = `no client can reach 6 streams, such as "A", of account APP, because the configuration does not serve that account`
 )
 
@@ -51,10 +60,9 @@ func TestAChangeThatLosesMessagesNeedsItsFlag(t *testing.T) {
 		keys, nats, shown string
 		cluster
 	}{
-		"a lower limit":          {shorter, "", "it has 7 messages", cluster{maxLevel: 6, forecast: update + "loss: it has 7 messages\n"}},
-		"the same on 0.5":        {shorter, "", "cannot tell", cluster{maxLevel: 5, forecast: update}},
+		"a lower limit":          {shorter, "", "has 7 messages", cluster{forecast: removingOrders(7)}},
 		"the same, unseen":       {shorter, "", "no node can tell", cluster{silent: true}},
-		"a renamed account":      {orders, "# renamed", "6 streams", cluster{forecast: "warning: " + hidden + "\n"}},
+		"a renamed account":      {orders, "# renamed", "6 streams", cluster{forecast: hiding("")}},
 		"an account, unseen":     {orders, "# renamed", "no node can tell", cluster{silent: true}},
 		"a limit of the channel": {orders + "stan.channels.a.max_age = '1h'\n", "", "[stan]", cluster{}},
 	} {
@@ -102,19 +110,10 @@ func TestAnotherStoreNeedsTheFlagOnlyIfNoMajorityHasTheMessages(t *testing.T) {
 	})
 }
 
-func TestARefusalByTheOldLimitsOfRelease05NamesItsRemedy(t *testing.T) {
-	deployed(t, func(w *world) {
-		w.configure(orders)
-		w.write("nats.conf", "# higher limits\n")
-		w.cluster = cluster{maxLevel: 5, forecast: "the definition of stream \"ORDERS\" is not applied: a limit\n"}
-		w.refused(Options{}, "first deploy the limits or the new release")
-	})
-}
-
 func TestStreamsThatAreHiddenAlreadyNeedNoFlag(t *testing.T) {
 	deployed(t, func(w *world) {
 		w.write("nats.conf", "# more users\n")
-		w.cluster = cluster{forecast: "warning: " + hidden + "\n", hidesAlready: true}
+		w.cluster = cluster{forecast: hiding(forecast.Harmless)}
 		w.must(w.deploy(Options{}))
 	})
 }
@@ -129,20 +128,21 @@ func TestSuccessMeansThatTheDefinitionsAreApplied(t *testing.T) {
 			}
 		}
 		w.configure(orders)
-		w.cluster.forecast = refusal + "\n"
+		w.cluster.forecast.Refused = []forecast.Entry{{Text: refusal}}
 		w.refused(Options{AllowLoss: true}, refusal)
 
-		const create = "create stream \"ORDERS\"\n"
+		create := pendingOrders(forecast.Create)
 		w.cluster = cluster{forecast: create, outstanding: create, problems: []health.Problem{{Kind: health.Definition, Text: refusal}}}
 		fails(refusal)
-		w.cluster.outstanding = ""
+		w.cluster.outstanding = forecast.Report{}
 		w.must(w.deploy(Options{}))
-		if len(w.did(remote.Reload)) != 1 || !strings.Contains(w.out.String(), "the cluster:\n  "+create) {
+		if len(w.did(remote.Reload)) != 1 || !strings.Contains(w.out.String(), "the cluster:\n  create stream \"ORDERS\"\n") {
 			t.Errorf("with the same files, the changes are %v, after:\n%s", w.changes, &w.out)
 		}
 
-		const drift = "drift: stream \"ORDERS\" stays as it is until its definition is edited\n"
-		w.cluster = cluster{forecast: drift, outstanding: drift}
+		const drift = "drift: stream \"ORDERS\" stays as it is until its definition is edited"
+		drifted := forecast.Report{Differing: []forecast.Entry{{Text: drift, Cause: forecast.Drift}}}
+		w.cluster = cluster{forecast: drifted, outstanding: drifted}
 		fails(drift)
 		w.refused(Options{DryRun: true}, drift)
 

@@ -163,15 +163,13 @@ type Status struct {
 	SecretRotation string         `json:"secret_rotation"`
 	Level          int            `json:"level"`
 	MaxLevel       int            `json:"max_level"`
-	Alarms         []string       `json:"alarms"`
-	Warnings       []string       `json:"warnings"`
 	Reloads        *uint64        `json:"reloads"` // nil before release 0.5
 	ReloadFailed   bool           `json:"reload_failed"`
 	RestartKeys    []string       `json:"restart_keys"`
 	Uplinks        []Uplink       `json:"uplinks"`
 
 	Archives []ArchiveStatus  `json:"archives"`
-	Problems []health.Problem `json:"problems"` // package remote derives those of release 0.6
+	Problems []health.Problem `json:"problems"`
 }
 
 // ArchiveStatus is one archive of a node.

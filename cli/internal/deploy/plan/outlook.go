@@ -21,13 +21,7 @@ type Outlook struct {
 	Losses []forecast.Entry
 	// Staying are the higher limits that the cluster keeps, although both the installed and the new files have lower ones.
 	Staying []forecast.Entry
-
-	hasOldLimits bool // the report is for the limits of the installed files, which change
 }
-
-// fullForecastFrom is the highest level of the first release whose nodes report the updates that remove messages, and
-// use the limits of the new files.
-const fullForecastFrom = 6
 
 // Witnesses returns the machines in the order in which to ask them for a forecast. The leader applies the
 // definitions, and a stopped node may have an old state.
@@ -50,15 +44,7 @@ func (p *Plan) Witnesses() []*Change {
 func (p *Plan) Foresee(witness *Change, report forecast.Report) {
 	status := witness.Machine.Status
 	losses := slices.Concat(p.newlyHidden(status, report.Hidden), report.Removing)
-	oldRelease := status != nil && status.MaxLevel < fullForecastFrom
-	if oldRelease && witness.Member.Config.AllowsShrink {
-		for _, entry := range report.Pending {
-			if entry.Cause == forecast.Update {
-				losses = append(losses, forecast.Entry{Text: "the files have allow_shrink, and the running release cannot tell whether this removes messages: " + entry.Text})
-			}
-		}
-	}
-	p.Outlook = Outlook{Report: report, Losses: append(losses, p.lossesBySettings()...), hasOldLimits: oldRelease && witness.changesNATSFiles()}
+	p.Outlook = Outlook{Report: report, Losses: append(losses, p.lossesBySettings()...)}
 	// A reload brings back what a client has deleted, and repeats what the API has refused.
 	activates := slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Start || c.Due != Due{} })
 	if len(report.Pending) > 0 && !activates {
@@ -184,10 +170,6 @@ func lowers[N ~int64](old, limit N) bool { return limit > 0 && (old <= 0 || limi
 // Objection returns an error if the plan must not be carried out.
 func (p *Plan) Objection(allowLoss bool) error {
 	reasons := forecast.Texts(p.Outlook.Refused)
-	if len(reasons) > 0 && p.Outlook.hasOldLimits {
-		reasons = append(reasons, "the running release has checked the definitions against the old limits; "+
-			"if one needs a higher limit, first deploy the limits or the new release without that definition")
-	}
 	reasons = append(reasons, p.refusedPlaces()...)
 	reasons = append(reasons, p.closedTunnels()...)
 	if slices.ContainsFunc(p.Changes, (*Change).replacesAllVoters) {

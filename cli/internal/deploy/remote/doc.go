@@ -6,7 +6,7 @@
 // site's uplink (tunnel.go), and then sends a release as a bundle that outlives the connection (bundle.go).
 //
 // The shell knows none of Holdfast's formats. It calls the hidden command `holdfast step`, whose responses are the JSON
-// of types in packages plan and forecast. Only legacy.go reads the text and the files of releases without that command.
+// of types in packages plan and forecast. Only where no program can respond, the shell reads the state of a store itself.
 //
 // When a connection ends, in whatever way, the machine deletes the uploaded files and releases the lock. A step that
 // changes the machine goes on. During a [Trial] the session connects again, and picks up that step's result.

@@ -210,7 +210,7 @@ reload() {
 }
 
 # node QUESTION: prints the answer of a node that responds, or nothing.
-node() { holdfast step "$1" "$(cat $run/monitor)" 2>/dev/null || old_node "$1" "$(cat $run/monitor)"; }
+node() { holdfast step "$1" "$(cat $run/monitor)" 2>/dev/null || true; }
 
 # settle: ends the way back, with a restart if one is due. A node may have changed its store for good, with a new key
 # or a finalized upgrade. It then gets the new files again, so that it is not stranded.

@@ -25,8 +25,7 @@ journalctl() { :; }
 timeout() { shift && "$@"; }
 holdfast() {
 	[ $1 != check ] || return 0
-	[ $1 = step ] || { cat $ROOT/status && return; }
-	[ -e $ROOT/has-steps ] || return 2
+	[ ! -e $ROOT/no-steps ] || return 2
 	case $2 in
 	reloads) sed -n 's/.*"reloads": //p' $ROOT/status ;;
 	reload-failed) if grep -q reload_failed $ROOT/status; then echo true; else echo false; fi ;;
@@ -62,7 +61,7 @@ func newDisk(t *testing.T, commandsUntilCut int) *disk {
 	for _, dir := range []string{"etc/holdfast/.rollback", "etc/systemd/system/multi-user.target.wants", "run"} {
 		d.must(os.MkdirAll(filepath.Join(d.root, dir), 0o700))
 	}
-	d.write("rollback.sh", standIns+oldWayBack+strings.NewReplacer("/etc/", d.root+"/etc/", "/run/", d.root+"/run/").Replace(rollbackScript))
+	d.write("rollback.sh", standIns+strings.NewReplacer("/etc/", d.root+"/etc/", "/run/", d.root+"/run/").Replace(rollbackScript))
 	d.write("power", fmt.Sprintln(commandsUntilCut))
 	d.write("status", "  \"reloads\": 0\n")
 	d.write("ExecMainStartTimestampMonotonic", "1")
@@ -206,21 +205,19 @@ func TestAMachineOnItsOwnRestartsARunningNodeOnlyInItsTurn(t *testing.T) {
 		"it has restarted":       {map[string]string{restarted: "2"}, "..reload.....restart"},
 		"it refuses the reload":  {map[string]string{"status": "  \"reloads\": 0\n  \"reload_failed\": true"}, "..reload.....restart"},
 		"another member is down": {map[string]string{restarted: "2", "status": "  \"reloads\": 0\n\"connected\": false"}, "..reload..........restart"},
+		"it cannot be asked":     {map[string]string{"no-steps": ""}, "..reload.....restart"},
 		"it is still starting":   {map[string]string{"ActiveState": "activating"}, "..signal"},
 		"it has failed":          {map[string]string{restarted: "2", "status": "", "ActiveState": "failed"}, "..restart"},
 	} {
-		for _, release := range []string{"has-steps", "0.6"} {
-			d := newDisk(t, -1)
-			d.write(release, "")
-			d.try()
-			d.try() // a second run keeps the first run's old files
-			for file, content := range c.node {
-				d.write(file, content)
-			}
-			d.call("watch")
-			if log, _ := os.ReadFile(d.root + "/log"); string(log) != c.want || !maps.Equal(d.files(), oldFiles) {
-				t.Errorf("%s, %s: got %q and %v, want %q and the old files", name, release, log, d.files(), c.want)
-			}
+		d := newDisk(t, -1)
+		d.try()
+		d.try() // a second run keeps the first run's old files
+		for file, content := range c.node {
+			d.write(file, content)
+		}
+		d.call("watch")
+		if log, _ := os.ReadFile(d.root + "/log"); string(log) != c.want || !maps.Equal(d.files(), oldFiles) {
+			t.Errorf("%s: got %q and %v, want %q and the old files", name, log, d.files(), c.want)
 		}
 	}
 }

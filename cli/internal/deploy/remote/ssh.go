@@ -26,7 +26,7 @@ import (
 //go:embed machine.sh
 var machineScript string
 
-var script = machineScript + storageScript + oldSteps
+var script = machineScript + storageScript
 
 // bootstrap is the remote command. It reads a length and a script of that length, and runs the script as root. dd
 // reads single bytes, so that the rest of the input is left for the script. Every login shell takes these quotes alike.

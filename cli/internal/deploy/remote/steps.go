@@ -87,7 +87,6 @@ func (s *Session) Service(ctx context.Context, monitors []string) (plan.Service,
 	}
 	if status := unit["status"]; status != "" && unit["ActiveState"] != "deactivating" {
 		err = json.Unmarshal([]byte(status), &service.Status)
-		oldProblems(service.Status)
 	}
 	return service, err
 }
@@ -198,23 +197,16 @@ func uploadsOf(c *plan.Change) plan.Files {
 
 // Forecast returns what the program and the files that Check has uploaded would do to the cluster.
 func (s *Session) Forecast(ctx context.Context, c *plan.Change, monitor string) (forecast.Report, error) {
-	report, err := reportOf("forecast", func(function string) (string, error) {
-		return s.withUploads(ctx, c, s.ask, function, append([]string{monitor}, c.Remove...)...)
-	})
-	oldHidden(report, c.Machine.Status)
-	return report, err
+	return reportOf(s.withUploads(ctx, c, s.ask, "forecast", append([]string{monitor}, c.Remove...)...))
 }
 
 // Outstanding returns the same for the installed files.
 func (s *Session) Outstanding(ctx context.Context, monitor string) (forecast.Report, error) {
-	return reportOf("outstanding", func(function string) (string, error) { return s.ask(ctx, function, monitor) })
+	return reportOf(s.ask(ctx, "outstanding", monitor))
 }
 
-func reportOf(function string, call func(function string) (string, error)) (report forecast.Report, err error) {
-	output, err := call(function)
-	if hasExitCode(err, unknownStep) {
-		return oldReport(call, function)
-	}
+func reportOf(output string, err error) (forecast.Report, error) {
+	var report forecast.Report
 	if err == nil {
 		err = json.Unmarshal([]byte(output), &report)
 	}

@@ -7,7 +7,9 @@ import (
 	_ "embed"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"strings"
 
 	"holdfast/cli/internal/deploy/plan"
 )
@@ -39,7 +41,8 @@ func (s *Session) Storage(ctx context.Context, c plan.Config) (plan.Storage, err
 	case found.Store == plan.NoStore: // the machine has no program that can tell more
 		err = nil
 	default:
-		found.Store, err = s.oldStoreState(ctx, c.Store)
+		output, err = s.ask(ctx, "state_of", c.Store)
+		found.Store = plan.StoreState(strings.TrimSpace(output))
 	}
 	return found, err
 }
@@ -51,7 +54,8 @@ func (s *Session) Places(ctx context.Context, c *plan.Change) (places map[string
 	}
 	output, err := s.withUploads(ctx, c, s.ask, "places", c.Paths()...)
 	if hasExitCode(err, unknownStep) {
-		return oldPlaces(c.Paths()), nil
+		return nil, fmt.Errorf("it would run a release before 0.7, which this program cannot deploy; "+
+			"pass a later one with --package, or deploy with the program of that release: %w", err)
 	}
 	if err == nil {
 		err = json.Unmarshal([]byte(output), &places)

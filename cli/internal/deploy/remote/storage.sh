@@ -7,6 +7,19 @@ permit=/run/holdfast-restored
 # contents STORE ARCHIVE: prints a plan.Contents.
 contents() { "$(program)" step contents "$1" "$2"; }
 
+# state_of STORE: prints the plan.StoreState of a directory with files. A reinstalled machine may have a store, but no program.
+state_of() {
+	if ! grep -qs '^current "true"$' "$1/current"; then
+		echo other
+	elif ! grep -q '^lineage "0/0*"$' "$1/current"; then
+		echo data
+	elif grep -q '^replaced "0/0*"$' "$1/current"; then
+		echo blank
+	else
+		echo other
+	fi
+}
+
 # places DIRECTORY...: prints a plan.Place for each.
 places() {
 	stage

@@ -60,7 +60,7 @@ func (s *Session) Arm(ctx context.Context, c *plan.Change, trial Trial) error {
 		newArchive = c.Member.Config.ArchiveDir
 	}
 	mounts := strings.Join(plan.MountUnits(c.Member.Config.ArchiveDir), " ")
-	arguments := []string{oldWayBack + rollbackScript, name, seconds(trial.Timeout), seconds(trial.Turn), monitor, newStore, newArchive, mounts, recordFile}
+	arguments := []string{rollbackScript, name, seconds(trial.Timeout), seconds(trial.Turn), monitor, newStore, newArchive, mounts, recordFile}
 	_, err := s.withUploads(ctx, c, s.change, "arm", slices.Concat(arguments, c.Write, c.Remove)...)
 	return err
 }

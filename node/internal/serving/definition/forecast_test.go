@@ -3,14 +3,12 @@ package definition
 import (
 	"fmt"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/forecast"
 	"holdfast/node/machine"
 )
 
@@ -98,9 +96,6 @@ func TestTheForecastNamesEveryRefusalAndEveryLoss(t *testing.T) {
 		}
 		report := f.Report()
 		text := report.Text
-		if parsed := forecast.Parse(text); !reflect.DeepEqual(parsed, report) { // the text is still that of release 0.6
-			t.Fatalf("seed %d: the report is\n%#v\nand its text reads as\n%#v", seed, report, parsed)
-		}
 
 		before := s.messages()
 		s.batch.LimitAccount(&limits)

@@ -25,8 +25,11 @@ func PrintDefinitions(w io.Writer, monitor string) error {
 func FetchForecast(monitor string, candidate *definition.Candidate) (report forecast.Report, err error) {
 	body, _ := json.Marshal(candidate) // of strings and flags
 	response, isJSON, err := fetchState(monitor, http.MethodPost, "/definitions/diff?format=json", body)
-	if err != nil || !isJSON { // release 0.6 ignores the format
-		return forecast.Parse(string(response)), err
+	if err != nil {
+		return report, err
+	}
+	if !isJSON {
+		return report, fmt.Errorf("the node at %s runs a release before 0.7; ask it with its own program, or stop it first", monitor)
 	}
 	err = json.Unmarshal(response, &report)
 	return report, err

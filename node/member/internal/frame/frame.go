@@ -15,7 +15,7 @@ const (
 	Pulls        byte = 25 // the requests that wait at a leader; package recall
 	Accounts     byte = 26 // the accounts that the sender serves; package reach
 	Handoff      byte = 27 // the sender is stopping; package handoff
-	Routes       byte = 28 // ignored: Fitness has the number of NATS routes that the sender lacks
+	_            byte = 28 // releases up to 0.6 have used it
 	Digests      byte = 29 // digests of the sender's state; package digest
 	Memory       byte = 30 // memory budgets; package memory
 	Level        byte = 31 // a request to finalize an upgrade; package level

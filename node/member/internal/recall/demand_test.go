@@ -29,10 +29,3 @@ func TestASuccessorRecallsTheDemandsOfTheWaitingRequests(t *testing.T) {
 		t.Errorf("the successor recalls %+v, want the demand %+v", got, want)
 	}
 }
-
-func TestTheLastReportOfRelease06IsRead(t *testing.T) {
-	report, err := decodePulls([]byte{1, 1, 7, 0, 0, 0, 0, 0, 0, 0})
-	if err != nil || !report.whole || report.term != 7 || len(report.changes) > 0 {
-		t.Errorf("got %+v, %v", report, err)
-	}
-}

@@ -15,11 +15,7 @@ type pullsReport struct {
 	changes []waiting
 }
 
-const (
-	pullsVersion byte = 2
-	// emptyVersion is the version of the empty report that release 0.6 sends when it has released all requests.
-	emptyVersion byte = 1
-)
+const pullsVersion byte = 2
 
 // encode returns the frame body: version, whether it is whole, term, changes.
 func (r *pullsReport) encode() []byte {
@@ -52,8 +48,7 @@ func decodePulls(body []byte) (pullsReport, error) {
 		c.demand = frontend.Demand{Messages: r.Uvarint(), Bytes: r.Uvarint(), Heartbeats: r.Uvarint()}
 		report.changes = append(report.changes, c)
 	}
-	known := version == pullsVersion || (version == emptyVersion && len(report.changes) == 0)
-	if r.Failed() || !known || whole > 1 {
+	if r.Failed() || version != pullsVersion || whole > 1 {
 		return pullsReport{}, errors.New("decode pull request report: malformed")
 	}
 	return report, nil
