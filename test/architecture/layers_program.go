@@ -52,6 +52,7 @@ var programLayers = map[string]layer{
 	"test/soak":               {imports: []string{"test/servers"}},
 	"test/integration":        {},
 	"test/differential":       {}, // tests only, which start whole nodes
+	"test/regression":         {}, // tests only
 	"test/clients":            {}, // tests only
 	"test/architecture":       {},
 	"test/compat":             {}, // tests only

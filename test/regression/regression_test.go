@@ -1,0 +1,117 @@
+package regression
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"holdfast/test/servers"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
+)
+
+var (
+	previous = flag.String("previous", servers.PreviousRelease, "the git revision that judges, or the absolute path of its binary")
+	next     = flag.String("next", "", "the revision or binary that is judged, in place of this source")
+	seeds    = flag.Uint64("seeds", 2, "the number of seeds; an odd seed has one node, and an even seed has three")
+)
+
+const timeout = 30 * time.Second
+
+func TestMain(m *testing.M) { os.Exit(servers.RunTests(m)) }
+
+func TestProgramsSeeWhatThePreviousReleaseShowed(t *testing.T) {
+	tier.Long(t)
+	older, newer := build(t, *previous), build(t, *next)
+	seen := map[*difference]bool{}
+	for seed := range *seeds {
+		t.Run(fmt.Sprint("seed ", seed+1), func(t *testing.T) { compare(t, seed+1, older, newer, seen) })
+	}
+	for i, d := range differences {
+		if !seen[&differences[i]] && !t.Failed() {
+			t.Errorf("%s: %s: a difference is listed, but no seed shows it", d.program, d.aspect)
+		}
+	}
+}
+
+func build(t *testing.T, revision string) string {
+	if filepath.IsAbs(revision) {
+		return revision
+	}
+	binary := filepath.Join(t.TempDir(), "holdfast")
+	if revision == "" {
+		check(t, servers.Build(t.Context(), "", binary, servers.Targets[0].Source))
+		return binary
+	}
+	err := servers.BuildRevision(t.Context(), revision, binary)
+	if errors.Is(err, servers.ErrNoRevision) {
+		t.Skip(err)
+	}
+	check(t, err)
+	return binary
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// event happens to both sites before a round of the programs.
+type event struct {
+	name   string
+	happen func(*site)
+}
+
+func timeline(random *rand.Rand) []event {
+	reload, restart := event{"a reload", (*site).reload}, event{"a restart", (*site).restart}
+	later := []event{reload, restart, {"the finalization", (*site).finalize}}
+	random.Shuffle(len(later), func(i, j int) { later[i], later[j] = later[j], later[i] })
+	return slices.Concat([]event{{"the start", (*site).start}, reload, {"the upgrade", (*site).upgrade}}, later, []event{reload})
+}
+
+// compare adds the intended differences that it meets to seen.
+func compare(t *testing.T, seed uint64, older, newer string, seen map[*difference]bool) {
+	judge, judged := newSite(t, seed, older, older), newSite(t, seed, older, newer)
+	reported := map[fact]bool{}
+	var was, is facts
+	for round, e := range timeline(rand.New(rand.NewPCG(seed, 0))) {
+		for _, s := range []*site{judge, judged} {
+			e.happen(s)
+			s.play(round)
+		}
+		judge.awaitVerdict()
+		judged.awaitVerdict()
+
+		var differing []fact
+		wait.Reached(timeout, func() bool { // sources and relays store in the background
+			was, is = judge.observe(), judged.observe()
+			differing = slices.DeleteFunc(slices.Collect(maps.Keys(was)), func(f fact) bool {
+				return was[f] == is[f] || reported[f] || findDifference(f, is[f]) != nil
+			})
+			return len(differing) == 0
+		})
+		for f := range was {
+			if was[f] != is[f] {
+				seen[findDifference(f, is[f])] = true
+			}
+		}
+		for _, f := range differing {
+			reported[f] = true
+			t.Errorf("after %s: %s: %s: was %q, is %q", e.name, f.program, f.aspect, was[f], is[f])
+		}
+	}
+	if testing.Verbose() {
+		for f, value := range is {
+			t.Logf("%s: %s: %q", f.program, f.aspect, value)
+		}
+	}
+}
