@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
@@ -71,29 +72,47 @@ func (s *scanner) Piece(key, data []byte) error {
 	return s.take(&entry)
 }
 
-// liveSink passes on neither the pairs of a snapshot nor its dead entries.
-type liveSink struct {
+// tightSink saves space. It packs the entries up to the checkpoint, as a running store does. With a later checkpoint, it
+// passes on neither the pairs of the snapshot nor the dead entries.
+type tightSink struct {
 	*builder
-	dead []uint64
+	stage *Stage
 }
 
-func (liveSink) Pair(_, _ []byte) error { return nil }
-
-func (s liveSink) Piece(key, data []byte) error {
-	k, _ := layout.ParsePieceKey(key)
-	if _, isDead := slices.BinarySearch(s.dead, k.Index); isDead {
-		s.builder.Form(layout.Form{})
+func (s tightSink) Pair(key, value []byte) error {
+	if s.stage.later != nil {
 		return nil
+	}
+	return s.builder.Pair(key, value)
+}
+
+func (s tightSink) Piece(key, data []byte) error {
+	g := s.stage
+	k, _ := layout.ParsePieceKey(key)
+	checkpoint := g.intake.Manifest.Checkpoint.Index
+	if g.later != nil {
+		checkpoint = g.later.Index
+		if _, isDead := slices.BinarySearch(g.later.Dead, k.Index); isDead {
+			s.builder.Form(layout.Form{})
+			return nil
+		}
+	}
+	mayPack := k.Piece == 0 && k.Header.Size > 0 && k.Index <= checkpoint && g.intake.Level >= feature.Packs
+	switch {
+	case mayPack && g.compress:
+		s.form.Packing = layout.Compressed
+	case mayPack && !k.Header.Large():
+		s.form.Packing = max(s.form.Packing, layout.Packed)
 	}
 	return s.builder.Piece(key, data)
 }
 
 // sink returns the receiver of the stage's records.
 func (g *Stage) sink() snapshot.Sink {
-	if g.later == nil {
+	if g.later == nil && !g.compress {
 		return g.builder
 	}
-	return liveSink{g.builder, g.later.Dead}
+	return tightSink{g.builder, g}
 }
 
 // adoptCheckpoint puts the later checkpoint in the place of the snapshot's own.

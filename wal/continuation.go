@@ -22,11 +22,14 @@ type Continuation struct {
 	// Checkpoint, unless nil, replaces that of the snapshot. Its Index is that of the last entry of Next, Puts has all its
 	// pairs, and Dead lists in ascending order the entries that the restore leaves out. Only Stamp counts beside these.
 	Checkpoint *protocol.Checkpoint
+	// Compress compresses all entries up to the checkpoint. A store compresses its entries some time after it has got them,
+	// so a copy that was made before then may not fit otherwise.
+	Compress bool
 }
 
 // Fill writes a whole snapshot, and the entries of Continuation.Next behind it. The caller then calls Finish.
 func (g *Stage) Fill(chunks Chunks, c Continuation) error {
-	g.later = c.Checkpoint
+	g.later, g.compress = c.Checkpoint, c.Compress
 	if err := eachChunk(chunks, g.Write); err != nil {
 		return err
 	}

@@ -16,12 +16,13 @@ import (
 // beside the current store, which stays as it is. It becomes the store by
 // Dir.Activate.
 type Stage struct {
-	path    string
-	builder *builder // nil: discarded, or it has become a store
-	intake  snapshot.Intake
-	later   *protocol.Checkpoint // Continuation.Checkpoint
-	whole   bool                 // Finish succeeded
-	err     error                // the first failure; the copy is void
+	path     string
+	builder  *builder // nil: discarded, or it has become a store
+	intake   snapshot.Intake
+	later    *protocol.Checkpoint // Continuation.Checkpoint
+	compress bool                 // Continuation.Compress
+	whole    bool                 // Finish succeeded
+	err      error                // the first failure; the copy is void
 }
 
 // Manifest says what a staged copy holds.

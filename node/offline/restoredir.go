@@ -2,6 +2,7 @@ package offline
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -60,8 +61,9 @@ func (b BackupDir) Restore(ctx context.Context, report io.Writer, to Destination
 		if err := s.Verify(ctx); err != nil {
 			return err
 		}
+		isTight := errors.Is(wal.CheckRestore(to.Directory, owner, options, s.PlainBytes()), wal.ErrDiskFull)
 		return s.Read(ctx, ids, backup.NewProgress(report, "restored", bytes), func(next wal.Chunks) error {
-			return wal.Restore(to.Directory, owner, options, bytes, next)
+			return wal.Continuation{Compress: isTight}.Restore(to.Directory, owner, options, bytes, next)
 		})
 	})
 }

@@ -30,16 +30,23 @@ var (
 	errPaused = errors.New("the attempt has had its time")
 )
 
+// baseError is the failure of an attempt at a base. The segments may still be written.
+type baseError struct{ error }
+
+func (e baseError) Unwrap() error { return e.error }
+
 // bases is the state of a writer's bases.
 type bases struct {
 	series backup.Series
 	newest string // the name of the manifest; may be empty
 	// The next attempt waits for pause after the end of the last one.
-	ended   time.Time
-	pause   time.Duration
-	wanted  bool   // whatever the cursor says
-	suspect bool   // the archive has a fault, so the next base shares no file with an earlier one
-	drafted uint64 // Status.Bytes after the last draft
+	ended     time.Time
+	pause     time.Duration
+	completed bool   // the last attempt has stored its manifest
+	wanted    bool   // whatever the cursor says
+	suspect   bool   // the archive has a fault, so the next base shares no file with an earlier one
+	intact    string // the name of a base whose files were read since that fault
+	drafted   uint64 // Status.Bytes after the last draft
 }
 
 // noteFault reports a gap. A disk that has spoiled one object is not trusted with the others.
@@ -48,6 +55,7 @@ func (t *task) noteFault(cause error) {
 	t.update(func() { t.status.Gap = t.now() })
 	if !t.opt.Shared {
 		t.bases.series, t.bases.suspect = backup.Series{}, true
+		t.bases.intact = ""
 	}
 }
 
@@ -56,16 +64,19 @@ func basePeriod(keep time.Duration) time.Duration { return min(baseAge, keep/2) 
 
 // untilBase returns the time until a base is due. Only new entries make one due, so an idle site writes nothing.
 // A base costs about as much as the checkpoint and the changes, and follows at least half the store's size in entries.
-func (t *task) untilBase(g goal) time.Duration {
+func (t *task) untilBase(ctx context.Context, g goal) time.Duration {
 	c := &t.cursor
-	// A restore is fastest, and loses no compression, if the store has space for all entries behind the base.
+	// A restore is fastest if the store has space for all entries behind the base.
 	mayNotFit := c.SinceBase >= max(g.SpareBytes, t.objectBytes)
 	isLong := c.SinceBase >= max(t.baseBytes, g.LiveBytes/2)
-	// Only a new base lets a full directory give up its oldest entries.
-	fillsDisk := t.opt.Free != nil && c.SinceBase >= max(t.objectBytes, g.LiveBytes/2) && c.SinceBase >= t.opt.Free()
 	isOld := c.SinceBase > 0 && time.Duration(c.End.Date-c.BaseDate).Abs() >= basePeriod(t.opt.Keep)
 	switch since := t.now().Sub(t.bases.ended); {
-	case t.covered && (mayNotFit || fillsDisk):
+	case t.covered && t.fillsDisk(ctx, g):
+		if t.bases.completed { // the segments of a pause would take the space
+			return 0
+		}
+		return min(t.bases.pause, shortPause) - since
+	case t.covered && mayNotFit:
 		return min(t.bases.pause, shortPause) - since
 	case !t.covered || t.bases.wanted || isOld || isLong:
 		return t.bases.pause - since
@@ -87,6 +98,14 @@ func (t *task) snapshot(ctx context.Context, abort func(error), lineage protocol
 
 // addBase makes one attempt.
 func (t *task) addBase(ctx context.Context) error {
+	t.bases.completed = false
+	if t.space.exhausted && !t.baseFits(ctx, t.usableBytes(ctx)) {
+		t.bases.ended, t.bases.pause = t.now(), shortPause
+		if t.covered {
+			return nil
+		}
+		return errBaseTooLarge
+	}
 	var m backup.Manifest
 	var end point
 	urgent, replaced := !t.covered, t.cursor.SinceBase
@@ -120,13 +139,36 @@ func (t *task) upload(ctx context.Context, urgent bool) (m backup.Manifest, end 
 	if err := t.forgetLostFiles(ctx); err != nil {
 		return m, end, err
 	}
+	put := func(name string, content []byte) error {
+		_, err := t.target.put(ctx, name, content, encrypted)
+		return err
+	}
+	return t.attempt(ctx, &t.bases.series, backup.Attempt{Urgent: urgent, Put: put}, urgent)
+}
+
+// measureBase returns the size of the files that upload would store.
+func (t *task) measureBase(ctx context.Context) (bytes int64, err error) {
+	if err := t.forgetLostFiles(ctx); err != nil {
+		return 0, err
+	}
+	count := func(_ string, content []byte) error {
+		bytes += int64(len(content))
+		return nil
+	}
+	series := t.bases.series // the writer's own must not learn of these files
+	_, _, err = t.attempt(ctx, &series, backup.Attempt{Urgent: true, Put: count}, false)
+	return bytes, err
+}
+
+// attempt adds a snapshot to a series. Holds says that the segments will begin behind it.
+func (t *task) attempt(ctx context.Context, series *backup.Series, a backup.Attempt, holds bool) (m backup.Manifest, end point, err error) {
 	reading, release := context.WithCancelCause(ctx)
 	defer release(nil)
 	s, err := t.snapshot(reading, release, t.lineage)
 	if err != nil {
 		return m, end, err
 	}
-	if urgent {
+	if holds {
 		t.holdBehind(s.Header.Index)
 	}
 	context.AfterFunc(reading, s.Release) // also while a request hangs
@@ -140,14 +182,10 @@ func (t *task) upload(ctx context.Context, urgent bool) (m backup.Manifest, end 
 
 	end = ownLog{store: s.Store}.pointAt(s.Header.Index)
 	end.Date = s.LogTime + s.DateOffset
-	m, err = t.bases.series.Add(reading, backup.Attempt{
-		Snapshot: s, FileBytes: t.objectBytes, Urgent: urgent, Finishing: func() { timer.Stop() },
-		Prefix: fmt.Sprintf("%s/%s/%s-%012d-%s", t.chain.history, dataDir, lineageName(t.lineage), end.Index, randomID()),
-		Put: func(name string, content []byte) error {
-			_, err := t.target.put(ctx, name, content, encrypted)
-			return err
-		},
-	})
+	a.Snapshot, a.FileBytes = s, t.objectBytes
+	a.Finishing = func() { timer.Stop() }
+	a.Prefix = fmt.Sprintf("%s/%s/%s-%012d-%s", t.chain.history, dataDir, lineageName(t.lineage), end.Index, randomID())
+	m, err = series.Add(reading, a)
 	return m, end, err
 }
 
@@ -174,14 +212,19 @@ func (t *task) commitBase(ctx context.Context, m backup.Manifest, end point, rep
 	if t.inDoubt.Load() {
 		return nil
 	}
-	if !t.opt.Shared && slices.ContainsFunc(m.Files(), func(name string) bool { return !t.finds(ctx, name) }) {
-		return errors.New("a file of the new base has gone while it was written")
-	}
 	if t.covered && t.cursor.End.Index < end.Index {
 		g.last = max(g.last, end.Index)
-		if err := t.flush(ctx, g); err != nil {
+		err := t.flush(ctx, g)
+		if err != nil && (t.opt.Shared || !isFull(err)) {
 			return err
 		}
+		if err != nil && t.cursor.End.Index < end.Index { // only this base can free space
+			t.lose(errGaveWay)
+			t.holdBehind(end.Index)
+		}
+	}
+	if !t.opt.Shared && slices.ContainsFunc(m.Files(), func(name string) bool { return !t.finds(ctx, name) }) {
+		return errors.New("a file of the new base has gone while it was written")
 	}
 	kind := "base"
 	if !t.covered {
@@ -202,6 +245,8 @@ func (t *task) commitBase(ctx context.Context, m backup.Manifest, end point, rep
 	}
 	t.cursor.BaseDate, t.cursor.SinceBase = end.Date, t.cursor.SinceBase-replaced
 	t.bases.newest, t.bases.wanted, t.bases.suspect, t.upkeep.hasNewBase = name, false, false, true
+	t.bases.completed = true
+	t.space = space{}
 	t.advance(g)
 	t.opt.Logger.Info("wrote a base to the archive", "index", end.Index, "chain", t.chain.id)
 	return nil

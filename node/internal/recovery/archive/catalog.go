@@ -21,8 +21,8 @@ type chain struct {
 	parent   *chain  // may be nil
 	bases    []*base // by index
 	segments []*segment
-	end      point // the highest of its bases and segments
-	succeeds bool  // see names.go
+	end      point  // the highest of its bases and segments
+	mark     string // succeedsName, restoresName or empty
 }
 
 type base struct {
@@ -93,7 +93,9 @@ func newCatalog(listed []objects.Object) *catalog {
 
 func (c *chain) add(name, last string) {
 	var end point
-	c.succeeds = c.succeeds || last == succeedsName
+	if last == succeedsName || last == restoresName {
+		c.mark = last
+	}
 	if m := segmentForm.FindStringSubmatch(last); m != nil {
 		end = parsePoint(m[2:])
 		if first := decimal(m[1]); first == 0 || first > end.Index {
@@ -142,7 +144,9 @@ func (c *chain) findParent(earlier []*chain) {
 func (c *chain) continuesParent() bool { return c.parent != nil && c.after >= c.parent.end.Index }
 
 // replacesParent reports whether the parent's objects go with the old objects of this chain.
-func (c *chain) replacesParent() bool { return c.continuesParent() || (c.parent != nil && c.succeeds) }
+func (c *chain) replacesParent() bool {
+	return c.continuesParent() || (c.parent != nil && c.mark != "")
+}
 
 func (c *chain) descendsFrom(ancestor *chain) bool {
 	for c = c.parent; c != nil; c = c.parent {
@@ -179,6 +183,9 @@ func latest(chains []*chain) *chain {
 		order := cmp.Compare(c.begin, last.begin)
 		if c.history == last.history && min(c.number, last.number) > 1 {
 			order = cmp.Or(cmp.Compare(c.number, last.number), order)
+		}
+		if c.isRenamed(&last.chainName) { // in a bucket, each name has its own numbers
+			order = cmp.Or(cmp.Compare(c.lineage.Epoch, last.lineage.Epoch), cmp.Compare(c.end.Index, last.end.Index), order)
 		}
 		if order >= 0 || c.descendsFrom(last) {
 			last = c

@@ -26,6 +26,15 @@ type stateMachine interface {
 	Checkpoint() (puts []protocol.Pair, deletes [][]byte)
 	Dead(horizon uint64) []uint64
 	Stamp() int64
+	Space() (stored, live int64)
+	Streams() []*machine.Stream
+}
+
+// capacity describes the store that a restore fills.
+type capacity struct {
+	fits func(bytes int64) bool
+	// elsewhere says that the store goes on to another machine, whose space is not known.
+	elsewhere bool
 }
 
 func restoreMachine(c *protocol.Checkpoint) (stateMachine, error) {
@@ -84,8 +93,20 @@ func (c *condenser) checkpoint() *protocol.Checkpoint {
 	return &protocol.Checkpoint{Index: c.last, Stamp: c.state.Stamp(), Puts: slices.SortedFunc(maps.Values(pairs), byKey), Dead: dead}
 }
 
-// condense returns the checkpoint of a route's end. It writes nothing.
-func (r *Reader) condense(ctx context.Context, m backup.Manifest, way route, until moment) (*protocol.Checkpoint, error) {
+// mustCompress reports whether the state of a checkpoint may not fit without compression. Then the restore compresses all
+// streams, because messages stay compressed in a store after their stream has ceased to ask for it. Otherwise the node
+// compresses after its start.
+func (c *condenser) mustCompress(checkpoint *protocol.Checkpoint, store capacity) bool {
+	size, _ := c.state.Space()
+	for _, pair := range checkpoint.Puts {
+		size += int64(len(pair.Key) + len(pair.Value))
+	}
+	compresses := func(s *machine.Stream) bool { return s.Config().Compression != 0 }
+	return !store.fits(size) || (store.elsewhere && slices.ContainsFunc(c.state.Streams(), compresses))
+}
+
+// condense returns the checkpoint of a route's end, and whether to compress. It writes nothing.
+func (r *Reader) condense(ctx context.Context, m backup.Manifest, way route, until moment, store capacity) (wal.Continuation, error) {
 	fmt.Fprintln(r.report, "reading the objects twice to save space: only the entries with live messages are written")
 	c := &condenser{restore: r.restoreMachine}
 	_, err := r.stream(ctx, m, way, until, "applied", func(chunks wal.Chunks, log *replay) error {
@@ -103,7 +124,8 @@ func (r *Reader) condense(ctx context.Context, m backup.Manifest, way route, unt
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return wal.Continuation{}, err
 	}
-	return c.checkpoint(), nil
+	checkpoint := c.checkpoint()
+	return wal.Continuation{Checkpoint: checkpoint, Compress: c.mustCompress(checkpoint, store)}, nil
 }

@@ -10,6 +10,10 @@
 // then. If objects are missing or corrupt, it does that or fails with an [Incomplete], which names them and the latest
 // time that still works. A cluster removes only objects whose entries its own log contains, or has lost in a founding.
 //
+// While a member's own [Writer] reports neither an error nor a lag, its archive restores the member's state into a store
+// of the same size. A base stays until its successor is complete, however full the disk is. For that, a full directory
+// also gives up the entries that a restore has left behind (space.go).
+//
 // # Writing
 //
 // A [Writer] has one goroutine and one target. The event loop passes each new [Position] to [Writer.Follow], which

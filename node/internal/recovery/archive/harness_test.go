@@ -267,6 +267,11 @@ func (*fakeMachine) Stored(uint64)        {}
 func (*fakeMachine) Pass(*protocol.Entry) {}
 func (*fakeMachine) Stamp() int64         { return 0 }
 
+func (*fakeMachine) Streams() []*machine.Stream { return nil }
+
+// Space makes about half of the states too large for any store, so that they are compressed.
+func (m *fakeMachine) Space() (stored, live int64) { return int64(m.digest[0]%2) << 55, 0 }
+
 func (m *fakeMachine) Apply(index uint64, data []byte, _ *machine.Results) error {
 	m.apply(&protocol.Entry{Index: index, Kind: protocol.KindBatch, Data: data})
 	return nil

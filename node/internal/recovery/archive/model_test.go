@@ -128,6 +128,11 @@ func (h *history) act() {
 		}
 	case n < 91:
 		h.failure, h.requests = []error{syscall.ECONNREFUSED, errUnconfirmed, syscall.ENOSPC, fs.ErrPermission}[h.random.IntN(4)], h.random.IntN(6)
+		if h.failure == syscall.ENOSPC && !h.opt.Shared { // a full directory gives up the chains that a restore has left
+			origin, _ := h.clusters[0].store.Mark(1)
+			isLeft := func(name string) bool { return strings.HasPrefix(name, historyName("site", origin.Lineage)) }
+			h.frozen = slices.DeleteFunc(h.frozen, isLeft)
+		}
 		if h.failure == syscall.ENOSPC || h.failure == fs.ErrPermission {
 			h.unbrokenSince = 0
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"holdfast/protocol"
@@ -17,6 +18,7 @@ import (
 //	HISTORY/CHAIN/base-POINT                  the manifest of a base
 //	HISTORY/CHAIN/start-POINT                 the same, where no segment was written for the entries before it
 //	HISTORY/CHAIN/succeeds                    empty; the parent had ended for good when this chain began
+//	HISTORY/CHAIN/restores                    the same, where an operator has left the parent's last entries with a restore
 //	HISTORY/secret-FINGERPRINT                empty; in a member's own archive: the cluster has had that secret
 //	HISTORY/data/LINEAGE-INDEX-TAG-KIND-N     a file that the base at INDEX wrote, and that later bases may share
 //	HISTORY/data/LINEAGE-INDEX-KEYS-draft-N   the list of the N files that an unfinished base has written
@@ -28,6 +30,7 @@ const (
 	dateLayout   = "20060102T150405.000000000Z"
 	dataDir      = "data"
 	succeedsName = "succeeds"
+	restoresName = "restores"
 	secretPrefix = "secret-"
 	// none stands for no keys, and for no parent.
 	none = "none"
@@ -109,6 +112,14 @@ func parseChain(history, name string) (chainName, bool) {
 }
 
 func (c *chainName) cluster() string { return historyForm.FindStringSubmatch(c.history)[1] }
+
+// originOf returns the ID in the name of a history. It stays the same when the cluster is renamed.
+func originOf(history string) string { return history[strings.LastIndex(history, "-")+1:] }
+
+// isRenamed reports whether two chains descend from one first founding, and have different names of the cluster.
+func (c *chainName) isRenamed(other *chainName) bool {
+	return c.history != other.history && originOf(c.history) == originOf(other.history)
+}
 
 // decimal returns zero for a text that is no number.
 func decimal(text string) uint64 {

@@ -148,8 +148,8 @@ func (p *pruning) collect(ctx context.Context) ([]string, error) {
 		if pruned {
 			segments = append(segments, c.unneededSegments(from)...)
 		}
-		if c.succeeds && from > c.end.Index {
-			segments = append(segments, c.dir()+succeedsName)
+		if c.mark != "" && from > c.end.Index {
+			segments = append(segments, c.dir()+c.mark)
 		}
 	}
 	segments = slices.DeleteFunc(segments, func(name string) bool { return p.spared[name] })

@@ -153,7 +153,7 @@ func (r *Reader) choose(goal Goal) (*chain, error) {
 	chosen := latest(begun)
 	for _, c := range begun {
 		ranBeside := c.lineage != chosen.lineage && c.end.Date > chosen.begin+overlap && !chosen.replaces(c)
-		if c.history != chosen.history || ranBeside {
+		if originOf(c.history) != originOf(chosen.history) || ranBeside {
 			return nil, fmt.Errorf("several clusters have written to this archive, such as %q with chain %s and %q with chain %s; --list shows them, and --chain chooses one",
 				c.cluster(), c.id, chosen.cluster(), chosen.id)
 		}
@@ -170,9 +170,10 @@ func tooEarly(date int64) error {
 	return fmt.Errorf("the archive has no state as early as %s; --list shows the times that can be restored", showDate(date))
 }
 
-// replaces reports whether an ancestor is known to have ended before the chain began.
+// replaces reports whether an ancestor is known to have ended before the chain began. A restore does not count, because the
+// times that it has left are no outage.
 func (c *chain) replaces(ancestor *chain) bool {
-	for ; c.replacesParent(); c = c.parent {
+	for ; c.replacesParent() && c.mark != restoresName; c = c.parent {
 		if c.parent == ancestor {
 			return true
 		}

@@ -30,8 +30,9 @@ type Destination struct {
 // Restore makes the state of a goal the store of a directory that has none, and describes that state. It goes around
 // a faulty object if others have the same entries. After an error the directory is as it was.
 func (r *Reader) Restore(ctx context.Context, goal Goal, to Destination) (Summary, error) {
-	fits := func(bytes int64) bool {
-		return !to.Condense && !errors.Is(wal.CheckRestore(to.Directory, to.Owner, to.Options, bytes), wal.ErrDiskFull)
+	store := capacity{elsewhere: to.Condense}
+	store.fits = func(bytes int64) bool {
+		return !errors.Is(wal.CheckRestore(to.Directory, to.Owner, to.Options, bytes), wal.ErrDiskFull)
 	}
 	for relisted := false; ; {
 		c, until, err := r.locate(ctx, goal)
@@ -40,7 +41,7 @@ func (r *Reader) Restore(ctx context.Context, goal Goal, to Destination) (Summar
 		}
 		way, complete := r.plan(c, until)
 		if complete {
-			summary, err := r.read(ctx, c, way, until, fits, func(chunks wal.Chunks, rest wal.Continuation, log *replay, bytes int64) error {
+			summary, err := r.read(ctx, c, way, until, store, func(chunks wal.Chunks, rest wal.Continuation, log *replay, bytes int64) error {
 				rest.Batch, rest.Ended = func(level int) []byte { return skipDowntime(level, log.logTime, to.ResumeAt) }, to.Ended
 				return rest.Restore(to.Directory, to.Owner, to.Options, bytes, chunks)
 			})
@@ -82,6 +83,7 @@ func (r *Reader) reportEnd(goal Goal, last Summary) {
 // faulty, it takes the newest state that is intact. The stage is nil if there is none, and after an error.
 func (r *Reader) Stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, wal.Manifest, Summary, error) {
 	c := r.newestFirst()[0]
+	store := capacity{fits: dir.Fits}
 	for {
 		way, _ := r.plan(c, newest)
 		if way.base == nil {
@@ -92,7 +94,7 @@ func (r *Reader) Stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, wal.Manif
 			return nil, wal.Manifest{}, Summary{}, err
 		}
 		var staged wal.Manifest
-		summary, err := r.read(ctx, c, way, newest, dir.Fits, func(chunks wal.Chunks, rest wal.Continuation, _ *replay, _ int64) (err error) {
+		summary, err := r.read(ctx, c, way, newest, store, func(chunks wal.Chunks, rest wal.Continuation, _ *replay, _ int64) (err error) {
 			if err = stage.Fill(chunks, rest); err == nil {
 				staged, err = stage.Finish()
 			}
@@ -113,7 +115,7 @@ func (r *Reader) Stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, wal.Manif
 
 // read gives the base and the later entries of a route to use, with about their size. If the store lacks the space for
 // them, use also gets the checkpoint that leaves out the dead entries, and a size of zero.
-func (r *Reader) read(ctx context.Context, c *chain, way route, until moment, fits func(bytes int64) bool,
+func (r *Reader) read(ctx context.Context, c *chain, way route, until moment, store capacity,
 	use func(wal.Chunks, wal.Continuation, *replay, int64) error) (Summary, error) {
 	m, err := r.manifest(ctx, way.base)
 	if err == nil {
@@ -125,16 +127,17 @@ func (r *Reader) read(ctx context.Context, c *chain, way route, until moment, fi
 	summary := summarize(c, way)
 	fmt.Fprintf(r.report, "restoring cluster %q from chain %s: the base at log index %d, and %d segments\n", summary.Cluster, c.id, way.base.Index, len(way.steps))
 	bytes := m.Header().Bytes + summary.Bytes
-	var checkpoint *protocol.Checkpoint
-	if !fits(r.spaceFactor * bytes) {
-		checkpoint, err = r.condense(ctx, m, way, until)
+	var rest wal.Continuation
+	if store.elsewhere || !store.fits(r.spaceFactor*(m.PlainBytes()+summary.Bytes)) {
+		rest, err = r.condense(ctx, m, way, until, store)
 		if err != nil {
 			return Summary{}, err
 		}
 		bytes = 0
 	}
 	end, err := r.stream(ctx, m, way, until, "restored", func(chunks wal.Chunks, log *replay) error {
-		return use(chunks, wal.Continuation{Next: log.next, Checkpoint: checkpoint}, log, bytes)
+		rest.Next = log.next
+		return use(chunks, rest, log, bytes)
 	})
 	summary.Index, summary.Date = end.Index, timeOf(end.Date)
 	return summary, err

@@ -108,6 +108,7 @@ func (t *task) resume(ctx context.Context, g goal) error {
 		id: randomID(), lineage: g.lineage, keys: keysName(t.target.recipients), parentID: none, after: never}
 	t.lineage, t.covered, t.garbage, t.bases.pause, t.bases.newest = protocol.Lineage{}, false, nil, 0, ""
 	t.endRun()
+	t.space = space{}
 	if t.chain.history != fresh.history || t.chain.keys != fresh.keys {
 		t.bases.series = backup.Series{}
 	}
@@ -213,7 +214,10 @@ func (t *task) choose(ctx context.Context, l listing, log ownLog, fresh chainNam
 		fresh.number = chains[0].number + 1
 	}
 	t.chain, t.isNew = fresh, true
+	// A member returns from the chain with the highest number. So a cluster that gets a former name back needs a new chain.
+	wasRenamed := false
 	for _, c := range chains {
+		wasRenamed = wasRenamed || c.isRenamed(&fresh)
 		end, ok := c.lastPoint(log.end(c.lineage), c.lineage == fresh.lineage)
 		if c.history != fresh.history || !ok || !log.has(end) {
 			continue
@@ -225,7 +229,7 @@ func (t *task) choose(ctx context.Context, l listing, log ownLog, fresh chainNam
 		if c.keys != fresh.keys {
 			return nil
 		}
-		if c.lineage == fresh.lineage {
+		if c.lineage == fresh.lineage && !wasRenamed {
 			t.chain, t.isNew = c.chainName, false
 		}
 		restorable, err := t.examine(ctx, l, c, end)

@@ -63,6 +63,7 @@ type task struct {
 
 	bases  bases
 	upkeep upkeep
+	space  space
 
 	retry   time.Duration
 	retryAt time.Time
@@ -92,8 +93,11 @@ func (t *task) step(ctx context.Context) time.Duration {
 		return wait
 	}
 	wait, err := t.work(ctx, g)
-	if isFull(err) && (t.freeSpace(ctx) || t.makeWayForBase(ctx, g)) {
-		return 0
+	if isFull(err) {
+		err = t.makeSpace(ctx, g, err)
+		if err == nil {
+			return 0
+		}
 	}
 	if refused(err) && t.isNew { // wrong keys may also have been the reason for a refused listing
 		t.lineage = protocol.Lineage{}
@@ -125,14 +129,17 @@ func (t *task) work(ctx context.Context, g goal) (time.Duration, error) {
 	if err != nil || !g.writes || t.inDoubt.Load() {
 		return 0, err
 	}
-	switch baseWait, upkeepWait, probeWait := t.untilBase(g), t.untilUpkeep(), t.untilProbe(); {
+	switch baseWait, upkeepWait, probeWait := t.untilBase(ctx, g), t.untilUpkeep(), t.untilProbe(); {
 	case probeWait <= 0:
 		t.probe(ctx)
 		return 0, nil
 	case len(t.garbage) > 0:
 		return 0, t.removeGarbage(ctx)
 	case baseWait <= 0:
-		return 0, t.addBase(ctx)
+		if err := t.addBase(ctx); err != nil {
+			return 0, baseError{err}
+		}
+		return 0, nil
 	case upkeepWait <= 0:
 		return 0, t.tidy(ctx)
 	default:
@@ -146,7 +153,7 @@ func (t *task) markSecret(ctx context.Context, g goal) error {
 	if g.Secret == "" || t.opt.Shared || t.marked == name {
 		return nil
 	}
-	_, err := t.target.put(ctx, name, nil, readable)
+	_, err := t.putFreeing(ctx, name, nil, readable)
 	if err == nil {
 		t.marked = name
 	}
@@ -311,7 +318,17 @@ func (t *task) putSegment(ctx context.Context, c *cut) (size int64, err error) {
 	if !fast || int64(cap(c.entries)) > 4*t.objectBytes {
 		t.buffers = buffers{}
 	}
-	return t.target.put(ctx, t.chain.dir()+c.name(), content, encrypted)
+	return t.putFreeing(ctx, t.chain.dir()+c.name(), content, encrypted)
+}
+
+// putFreeing stores an object, for which a full target gives up its past.
+func (t *task) putFreeing(ctx context.Context, name string, content []byte, encrypt bool) (int64, error) {
+	for {
+		size, err := t.target.put(ctx, name, content, encrypt)
+		if !isFull(err) || !t.freeSpace(ctx) {
+			return size, err
+		}
+	}
 }
 
 // extendRun takes the segment that was just written into account, and merges the run if it is due.
@@ -352,7 +369,11 @@ func (t *task) merge(ctx context.Context, g goal, last uint64) error {
 	if err != nil || c.end.Index != last {
 		return nil // the small segments stay
 	}
-	if _, err := t.target.put(ctx, t.chain.dir()+c.name(), c.encode(nil, false), encrypted); err != nil {
+	_, err = t.putFreeing(ctx, t.chain.dir()+c.name(), c.encode(nil, false), encrypted)
+	if isFull(err) {
+		return nil // the next segment may still fit
+	}
+	if err != nil {
 		return err
 	}
 	t.garbage = append(t.garbage, r.names...)
@@ -415,7 +436,8 @@ func (t *task) finish(ctx context.Context) error {
 		return err
 	}
 	err := errors.Join(t.markSecret(ctx, g), t.flush(ctx, g))
-	if isFull(err) && t.freeSpace(ctx) {
+	if isFull(err) {
+		t.dropUnfinished(ctx)
 		err = t.flush(ctx, g)
 	}
 	if err == nil && !t.covered {

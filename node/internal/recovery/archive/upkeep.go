@@ -136,19 +136,24 @@ func (t *task) tidy(ctx context.Context) error {
 
 // markSuccessions marks the chains whose parent has entries that a founding has lost. The parent of a restored cluster
 // may still run, and so may that of a founding without some members. Otherwise the parent has ended for good.
+// In a member's own archive, a restore ends it too, because the restored cluster has taken its only writer.
 func (t *task) markSuccessions(ctx context.Context, own *chain, foundings []protocol.Founding) error {
 	for c := own; c.parent != nil; c = c.parent {
 		i := slices.IndexFunc(foundings, func(f protocol.Founding) bool { return protocol.Lineage(f.Attempt) == c.parent.lineage })
 		if c.replacesParent() || c.lineage == c.parent.lineage || i < 0 || i+1 == len(foundings) {
 			continue
 		}
-		if next := foundings[i+1]; next.Voter.IsBackup() || next.Loss.Absent != "" {
+		next := foundings[i+1]
+		if (next.Voter.IsBackup() && t.opt.Shared) || next.Loss.Absent != "" {
 			continue
 		}
-		if _, err := t.target.put(ctx, c.dir()+succeedsName, nil, readable); err != nil {
+		c.mark = succeedsName
+		if next.Voter.IsBackup() {
+			c.mark = restoresName
+		}
+		if _, err := t.target.put(ctx, c.dir()+c.mark, nil, readable); err != nil {
 			return err
 		}
-		c.succeeds = true
 	}
 	return nil
 }
@@ -202,6 +207,7 @@ func (t *task) audit(ctx context.Context, l listing, own *chain, end point) erro
 func (t *task) removeGarbage(ctx context.Context) error {
 	garbage := t.garbage
 	t.garbage = nil
+	t.space.counted = false
 	t.noteUpkeep(ctx, t.beside(ctx, func(ctx context.Context) error { return t.removeAll(ctx, garbage) }))
 	return nil
 }

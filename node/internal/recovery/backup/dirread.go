@@ -83,6 +83,9 @@ func (s *Stored) Header() Header { return s.manifest.Header }
 // Encrypted reports whether Read needs an identity.
 func (s *Stored) Encrypted() bool { return s.manifest.Recipients != "" }
 
+// PlainBytes is as for a Manifest.
+func (s *Stored) PlainBytes() int64 { return s.manifest.plainBytes() }
+
 // String names the backup for people.
 func (s *Stored) String() string { return fmt.Sprintf("backup %s of %s", s.run.name, s.Header()) }
 

@@ -52,6 +52,16 @@ type part struct {
 	Lacking bool `json:"lacking,omitempty"`
 }
 
+// plainBytes returns about the size of a restored store if no entry is compressed. Header.Bytes may be far less, although a
+// shared file has its entries in the form that they had when it was written.
+func (m *manifest) plainBytes() (sum int64) {
+	const most = 1 << 60 // as in Header.isValid
+	for i := range m.Parts {
+		sum = min(sum+min(m.Parts[i].Bytes, most), most)
+	}
+	return max(sum, m.Header.Bytes)
+}
+
 func (p *part) used() indexSet {
 	if len(p.Used) > 0 {
 		return p.Used

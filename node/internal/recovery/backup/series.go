@@ -42,6 +42,9 @@ func (m Manifest) Encode() []byte { return m.m.encode() }
 // Header describes the backup.
 func (m Manifest) Header() Header { return m.m.Header }
 
+// PlainBytes returns about the most space that a restore takes without wal.Continuation.Compress.
+func (m Manifest) PlainBytes() int64 { return m.m.plainBytes() }
+
 // LogTime returns the log's clock at the time of the backup, in nanoseconds.
 func (m Manifest) LogTime() int64 { return m.m.Series.LogTime }
 
