@@ -108,14 +108,19 @@ func (t *task) addBase(ctx context.Context) error {
 	}
 	var m backup.Manifest
 	var end point
-	urgent, replaced := !t.covered, t.cursor.SinceBase
+	starts, replaced := !t.covered, t.cursor.SinceBase
+	isTight := t.covered && t.fillsDisk(ctx, t.current())
+	if isTight {
+		t.reserveForBase(ctx)
+	}
 	err := t.beside(ctx, func(ctx context.Context) (err error) {
-		m, end, err = t.upload(ctx, urgent)
+		m, end, err = t.upload(ctx, starts || isTight, starts)
 		if errors.Is(err, errPaused) || errors.Is(err, errGrown) {
 			t.writeDraft(ctx, end.Index)
 		}
 		return err
 	})
+	t.space.segmentsUntil = 0
 	pause := min(longPause, t.opt.Keep/4)
 	if errors.Is(err, errPaused) || (err != nil && !t.covered) {
 		pause = min(pause, shortPause)
@@ -135,7 +140,7 @@ func (t *task) addBase(ctx context.Context) error {
 }
 
 // upload stores the files of a base. It runs beside the segments.
-func (t *task) upload(ctx context.Context, urgent bool) (m backup.Manifest, end point, err error) {
+func (t *task) upload(ctx context.Context, urgent, starts bool) (m backup.Manifest, end point, err error) {
 	if err := t.forgetLostFiles(ctx); err != nil {
 		return m, end, err
 	}
@@ -143,7 +148,7 @@ func (t *task) upload(ctx context.Context, urgent bool) (m backup.Manifest, end 
 		_, err := t.target.put(ctx, name, content, encrypted)
 		return err
 	}
-	return t.attempt(ctx, &t.bases.series, backup.Attempt{Urgent: urgent, Put: put}, urgent)
+	return t.attempt(ctx, &t.bases.series, backup.Attempt{Urgent: urgent, Put: put}, starts)
 }
 
 // measureBase returns the size of the files that upload would store.
@@ -160,15 +165,15 @@ func (t *task) measureBase(ctx context.Context) (bytes int64, err error) {
 	return bytes, err
 }
 
-// attempt adds a snapshot to a series. Holds says that the segments will begin behind it.
-func (t *task) attempt(ctx context.Context, series *backup.Series, a backup.Attempt, holds bool) (m backup.Manifest, end point, err error) {
+// attempt adds a snapshot to a series. Starts says that the segments will begin behind it.
+func (t *task) attempt(ctx context.Context, series *backup.Series, a backup.Attempt, starts bool) (m backup.Manifest, end point, err error) {
 	reading, release := context.WithCancelCause(ctx)
 	defer release(nil)
 	s, err := t.snapshot(reading, release, t.lineage)
 	if err != nil {
 		return m, end, err
 	}
-	if holds {
+	if starts {
 		t.holdBehind(s.Header.Index)
 	}
 	context.AfterFunc(reading, s.Release) // also while a request hangs
@@ -214,11 +219,11 @@ func (t *task) commitBase(ctx context.Context, m backup.Manifest, end point, rep
 	}
 	if t.covered && t.cursor.End.Index < end.Index {
 		g.last = max(g.last, end.Index)
-		err := t.flush(ctx, g)
+		err := t.flushUpTo(ctx, g, end.Index) // later entries may need the space that this base frees
 		if err != nil && (t.opt.Shared || !isFull(err)) {
 			return err
 		}
-		if err != nil && t.cursor.End.Index < end.Index { // only this base can free space
+		if err != nil { // only this base can free space
 			t.lose(errGaveWay)
 			t.holdBehind(end.Index)
 		}

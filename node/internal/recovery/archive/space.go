@@ -28,6 +28,9 @@ type space struct {
 	surplusBytes, checkpointBytes int64
 	counted                       bool
 
+	// segmentsUntil is the Position.AppliedBytes above which segments wait for the running base. Zero: they never do.
+	segmentsUntil int64
+
 	// exhausted says that a write has failed although no old time was left. A base is then measured before it is written.
 	exhausted bool
 	baseBytes int64 // the last measurement, which stands until measureAt
@@ -63,6 +66,17 @@ func (t *task) fillsDisk(ctx context.Context, g goal) bool {
 	}
 	usable := t.usableBytes(ctx)
 	return usable <= need+t.space.checkpointBytes
+}
+
+// reserveForBase frees the space for an attempt that fillsDisk asks for, and keeps the segments from taking it.
+func (t *task) reserveForBase(ctx context.Context) {
+	need := t.cursor.SinceBase + t.objectBytes/2 + t.space.checkpointBytes
+	t.space.segmentsUntil = t.writtenBytes + max(t.usableBytes(ctx)-need, t.objectBytes/4)
+	for t.opt.Free() < need {
+		if !t.freeSpace(ctx) {
+			return
+		}
+	}
 }
 
 // freeSpace removes some objects that neither the newest state nor a running base needs. It reports whether it has.

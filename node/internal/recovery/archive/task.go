@@ -272,9 +272,18 @@ func (t *task) writeIfDue(ctx context.Context, g goal) (time.Duration, error) {
 // flush writes all entries of a goal.
 func (t *task) flush(ctx context.Context, g goal) error {
 	began := t.now()
-	for t.covered && t.cursor.End.Index < g.last {
+	err := t.flushUpTo(ctx, g, g.last)
+	if err == nil && t.covered {
+		t.written, t.writtenBytes = began, g.AppliedBytes
+	}
+	return err
+}
+
+// flushUpTo writes the entries of a goal up to an index.
+func (t *task) flushUpTo(ctx context.Context, g goal, last uint64) error {
+	for t.covered && t.cursor.End.Index < last {
 		part := g.partAfter(t.cursor.End.Index)
-		c, err := cutSegment(&t.buffers, &t.recent, g.Store, t.cursor.End, part.last, part.DateOffset, 2*t.objectBytes)
+		c, err := cutSegment(&t.buffers, &t.recent, g.Store, t.cursor.End, min(part.last, last), part.DateOffset, 2*t.objectBytes)
 		if err != nil {
 			return t.unreadable(err)
 		}
@@ -292,7 +301,6 @@ func (t *task) flush(ctx context.Context, g goal) error {
 			return err
 		}
 	}
-	t.written, t.writtenBytes = began, g.AppliedBytes
 	return nil
 }
 
@@ -412,6 +420,10 @@ func (t *task) beside(ctx context.Context, work func(context.Context) error) (er
 			return errPaused
 		}
 		if wait = t.retryAt.Sub(t.now()); wait > 0 {
+			continue
+		}
+		if until := t.space.segmentsUntil; until > 0 && g.AppliedBytes > until {
+			wait = forever
 			continue
 		}
 		var failure error
