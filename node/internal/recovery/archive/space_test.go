@@ -216,11 +216,11 @@ func TestCorruptBaseMakesWayForItsSuccessor(t *testing.T) {
 
 func TestFullDiskGivesUpTheChainThatARestoreHasLeft(t *testing.T) {
 	s := newTightSite(t, 1)
-	for s.bucket.free() > tightDiskBytes/3 {
+	for range 28 {
 		s.turnOver(2, 10)
 	}
 	moment := s.now()
-	for s.bucket.free() > 3*messageBytes {
+	for range 8 {
 		s.turnOver(1, 10)
 	}
 	s.goBack(Goal{Time: moment})
