@@ -178,6 +178,10 @@ func restore(ctx context.Context, report io.Writer, from backupSource, name, con
 	if err := from.Restore(ctx, report, to); err != nil {
 		return fmt.Errorf("nothing was restored from %s: %w", name, err)
 	}
+	if err := offline.RecordRestore(ctx, cfg); err != nil {
+		fmt.Fprintf(report, "warning: cannot note the restore in this member's record: %v; "+
+			"if the store is lost before the cluster has started, the state from before the restore may return\n", err)
+	}
 	fmt.Fprintf(report, "%s is the store of member %s of cluster %s\n", cfg.Store, cfg.Name, cfg.Cluster.Name)
 	if cfg.Store == config.DefaultStore {
 		fmt.Fprintf(report, "warning: %s does not set store, so a node finds this store only if it starts by hand in this directory; the service uses %s\n",

@@ -46,6 +46,11 @@ func (ad *adviser) eitherStore(founder, holder protocol.Voter) string {
 		return fmt.Sprintf("lineage %s was replaced by the lineage of %s while this store was offline; run %s (acknowledged writes that only this store holds are lost to the cluster; %s)",
 			old, founder.Name, discardCommand(holder), kept)
 	}
+	if ad.members.archiveOf(founder.Name).usable() {
+		return fmt.Sprintf("to continue with the archive of %s, run %s (acknowledged writes that only this store holds are lost to the "+
+			"cluster; %s); to continue with the store instead, stop the other members, move their archive.dir away, and start them",
+			founder.Name, discardCommand(holder), kept)
+	}
 	others := ad.members.survivors([]string{founder.Name})
 	return fmt.Sprintf("decide which of the two stores to keep; to continue without the data that only %s holds, run %s (its acknowledged writes are lost to the cluster; %s); to keep that data and continue without the data that only %s holds, run %s and, once %s raises an alarm, %s",
 		holder.Name, discardCommand(holder), kept, founder.Name, foundCommand([]string{founder.Name}, others.best.Member), founder.Name, discardCommand(founder))

@@ -11,7 +11,7 @@ import (
 )
 
 // This file is rule P13. An archive is an old state of a member, so it has no part in any election. It
-// only takes the place of the empty log on which blank members would found a lineage.
+// only gives a blank member a log on which it can found a lineage.
 
 // Position names a released entry. Those of one lineage never conflict, so it needs no term. The zero
 // value names none.
@@ -29,6 +29,8 @@ type Archive struct {
 	// End is the last entry that can be restored, and Date is its date in nanoseconds since 1970.
 	End  Position
 	Date int64
+	// Term is that of End. An archive without it counts only if every store is blank. It is 0 from a member below level 8.
+	Term uint64
 	// Stop is set if the member stopped in order, and has applied nothing since. The log up to Stop then
 	// has every write that the member has acknowledged.
 	Stop Position
@@ -36,15 +38,15 @@ type Archive struct {
 	// corruption. It is at least 1 for an archive that is not empty, even if nothing of it can be read.
 	Epoch uint64
 
-	// Doubt says why the member may have an archive that it cannot describe, or cannot remove the record of its last
-	// stop, and names the remedy. OtherSecret is true if the archive was written under another secret or another name.
+	// Doubt says why the member may have data that it cannot describe, and names the remedy.
+	// OtherSecret is true if the archive was written under another secret or another name.
 	// Only the member itself knows these two.
 	Doubt       string
 	OtherSecret bool
 }
 
 // unproven is added to the date in the description of an archive with another secret or name. The cluster may have changed
-// that while it had no store, or the archive is another cluster's. So it counts as older than all others.
+// that while it had no store, or the archive is another cluster's. So it comes last.
 const unproven = math.MinInt64
 
 func (a *Archive) usable() bool { return a.End.Index > 0 }
@@ -65,6 +67,24 @@ type ArchiveLog struct {
 	Epoch               uint64 // the highest of its foundings and bumps
 	// Foundings are oldest first. The last one began the lineage of the last entry.
 	Foundings []protocol.Founding
+	// Marks has the first entry of each term of each lineage, oldest first.
+	Marks []protocol.Mark
+}
+
+// covers reports whether the log has every acknowledged entry of a store. It is the leave test of rule P5.
+func (l *ArchiveLog) covers(s *Status) bool {
+	if s.Blank() {
+		return true
+	}
+	if s.Lineage == l.end().Lineage {
+		return s.compareLogs(&Status{LastTerm: l.LastTerm, LastIndex: l.LastIndex}) <= 0
+	}
+	for _, mark := range slices.Backward(l.Marks) {
+		if mark.Index <= s.LastIndex {
+			return mark.Lineage == s.Lineage && mark.Term == s.LastTerm
+		}
+	}
+	return false
 }
 
 func (l *ArchiveLog) end() Position {
@@ -104,6 +124,7 @@ type restorer struct {
 func newRestorer(e *env, j *joiner) *restorer {
 	r := &restorer{env: e, joiner: j}
 	if e.local.Blank() {
+		e.members.record = e.options.Record
 		r.own = e.options.Archive
 		r.own.Epoch = max(r.own.Epoch, r.own.End.Lineage.Epoch, r.own.Stop.Lineage.Epoch)
 		if r.own.End.isAfter(r.own.Stop) { // the member could not remove the record when it went on
@@ -117,8 +138,12 @@ func newRestorer(e *env, j *joiner) *restorer {
 func (r *restorer) pursue() bool {
 	before := r.members.archive
 	r.members.archive = r.described()
-	if r.outdated() {
+	withholds := !r.members.eligible(&r.own) || r.yieldsToArchive()
+	if withholds {
 		r.members.archive.End = Position{}
+	}
+	if withholds || r.yieldsToStores() {
+		r.members.archive.Term = 0
 	}
 	return r.members.archive != before
 }
@@ -136,15 +161,6 @@ func (r *restorer) described() Archive {
 // joiner has acted, because the next input may already end the transfer.
 func (r *restorer) forgetReplacedLog() { r.staged = r.staged && !r.joiner.staging() }
 
-// outdated reports whether another member has a later archive of another history. Epochs do not order such
-// archives: they begin again in an empty cluster, and go back with a restore. So the dates decide.
-func (r *restorer) outdated() bool {
-	return r.log.LastIndex > 0 && !r.off.archiveDates && slices.ContainsFunc(r.members.peers, func(p *peer) bool {
-		unrelated := p.archive.usable() && r.log.lastOf(p.archive.End.Lineage) == 0
-		return unrelated && r.members.lists(p.name) && p.archive.Date > r.described().Date
-	})
-}
-
 // prepare returns the staged log. If there is none, it has the archive read and returns nil.
 func (r *restorer) prepare() *ArchiveLog {
 	if r.staged {
@@ -153,7 +169,7 @@ func (r *restorer) prepare() *ArchiveLog {
 	}
 	if !r.reading && !r.joiner.staging() && r.now >= r.readAt {
 		r.reading, r.effects.ReadArchive, r.problem = true, true, ""
-		r.event(Info, "every store is blank; restoring this node's archive, which is the newest", "lineage", r.own.End.Lineage,
+		r.event(Info, "restoring this node's archive, which has the newest state", "lineage", r.own.End.Lineage,
 			"index", r.own.End.Index, "date", formatDate(r.own.Date))
 	}
 	return nil
@@ -172,6 +188,9 @@ func (r *restorer) finish(log ArchiveLog) {
 	}
 	r.reading, r.staged, r.log = false, log.LastIndex > 0, log
 	r.own.End, r.own.Date, r.own.Epoch = log.end(), log.Date, max(r.own.Epoch, log.Epoch)
+	if r.own.Term != 0 {
+		r.own.Term = log.LastTerm
+	}
 }
 
 func (r *restorer) fail(reason string) {
@@ -196,81 +215,51 @@ func (c *Core) ArchiveFailed(reason string) {
 	}
 }
 
-// archiveOf returns the archive of this node or of a peer.
-func (l *memberList) archiveOf(name string) *Archive {
-	if p := l.peer(name); p != nil {
-		return &p.archive
-	}
-	return &l.archive
-}
-
-// rankArchives finds the best archive of the view. If all stores are blank, its member becomes the founder.
-func (l *memberList) rankArchives(p *prospect) {
-	var holder *Status
-	for _, s := range p.view {
-		if a := l.archiveOf(s.Member); a.usable() && a.compare(&p.archive) > 0 {
-			holder, p.archive, p.archiver = s, *a, s.Member
-		}
-	}
-	if holder != nil && (p.best.Blank() || l.off.archiveLast) {
-		p.best = holder
-	}
-}
-
-// fromArchive reports whether the founding would continue an archive.
-func (p *prospect) fromArchive() bool { return p.archive.usable() && p.best.Blank() }
-
 // doubt returns the reason why this member agrees to a founding of blank stores only on a proven archive, or "".
 func (r *restorer) doubt() string {
-	reason := r.options.Archive.Doubt
+	reason := cmp.Or(r.options.Archive.Doubt, r.members.describeLeftArchive(r.options.Self, &r.own))
 	if reason == "" && r.own.Epoch > 0 && !r.own.usable() {
-		reason = "it is corrupt or incomplete, and no state can be restored from it; `holdfast restore --archive DIR --check` names the objects; " +
+		reason = "its archive is corrupt or incomplete, and no state can be restored from it; `holdfast restore --archive DIR --check` names the objects; " +
 			"put intact copies back and restart this node, or restore a backup; to go on without it, stop this node, move archive.dir away, and start it"
 	}
 	if !r.local.Blank() || reason == "" || r.off.archiveDoubt {
 		return ""
 	}
-	return fmt.Sprintf("%s waits for its archive: %s", r.options.Self, reason)
+	return fmt.Sprintf("%s waits for its data: %s", r.options.Self, reason)
 }
 
-// objection returns the doubt if it keeps this member from founding in that view. A founder in doubt about a usable
-// archive cannot remove the record of its stop. That hides no later loss if another member can remove its own.
+// objection returns the doubt if it keeps this member from founding in that view.
 func (r *restorer) objection(p *prospect) string {
-	hasStop := func(s *Status) bool { return r.members.archiveOf(s.Member).Stop != Position{} }
-	isEmpty := p.best.Blank() && !p.archive.usable()
-	if isEmpty || (p.fromArchive() && p.archiver == r.options.Self && !slices.ContainsFunc(p.view, hasStop)) {
+	if p.best.Blank() && !p.archive.usable() {
 		return r.doubt()
 	}
 	return ""
 }
 
-// newerArchive describes an archive that is ahead of the best survivor, or returns "".
-func (p *prospect) newerArchive() string {
-	if p.best.Blank() || p.best.restored() || !p.archive.End.isAfter(Position{p.best.Lineage, p.best.LastIndex}) {
-		return ""
-	}
-	return fmt.Sprintf("the archive of %s is newer than the store of %s, and is not used; it has the writes up to %s, and `holdfast restore --archive` can restore them",
-		p.archiver, p.best.Member, formatDate(p.archive.Date))
-}
-
 // unarchived lists the members that may have acknowledged writes which the founding of a blank store lacks.
 func (a *attempt) unarchived() []string {
 	var names []string
-	consider := func(name string, archive *Archive) {
-		lacks := *archive != Archive{}
-		if a.log != nil {
-			lacks = !a.log.contains(archive.Stop)
-		}
-		if lacks {
-			names = append(names, name)
-		}
+	if a.mayLackWritesOf(&a.own, &a.archive) {
+		names = append(names, a.own.Member)
 	}
-	consider(a.own.Member, &a.archive)
 	for i := range a.asked {
-		consider(a.asked[i].pin.Member, &a.asked[i].archive)
+		if s := &a.asked[i]; a.mayLackWritesOf(&s.pin, &s.archive) {
+			names = append(names, s.pin.Member)
+		}
 	}
 	slices.Sort(names)
 	return names
+}
+
+func (a *attempt) mayLackWritesOf(s *Status, archive *Archive) bool {
+	switch {
+	case a.log == nil:
+		return *archive != Archive{}
+	case s.Blank():
+		return !a.log.contains(archive.Stop)
+	}
+	// Only a voter's log is known to have the writes that the member's earlier stores have acknowledged.
+	return !s.Configuration.Contains(s.Voter()) || !a.log.covers(s)
 }
 
 func formatDate(nanos int64) string { return time.Unix(0, nanos&^unproven).UTC().Format(time.RFC3339) }

@@ -42,6 +42,8 @@ type Options struct {
 	ListenAlone bool
 	// Archive is the member's local archive. It counts only if the store is blank (rule P13).
 	Archive Archive
+	// Record is the member's record (rule P13). Beside a store with data, only its epochs count.
+	Record Record
 }
 
 // patience is the lifetime of an offer or an alarm that is not renewed, and the first timeout of an
@@ -193,6 +195,7 @@ func (c *Core) Step(from string, m Message) {
 	}
 	if m.Status.Equal(&p.status) { // otherwise the message is an old one
 		p.archive = m.Archive
+		p.record = m.Record
 	}
 	switch m.Type {
 	case TypeStatus:

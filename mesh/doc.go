@@ -39,9 +39,9 @@
 //     ../docs/internals/argument.md#p11-the-member-list-changes-through-the-log
 //   - P12 (restored.go): A store that was restored from a backup starts a new cluster.
 //     ../docs/internals/argument.md#p12-a-restored-store-starts-a-new-cluster
-//   - P13 (archive.go): If every store is blank, the founding continues the newest archive instead of
-//     an empty log.
-//     ../docs/internals/argument.md#p13-blank-members-continue-the-newest-archive
+//   - P13 (archive.go, choice.go, record.go): A founding continues the newest state among the surviving stores
+//     and the archives of blank members, and no state that an operator has left.
+//     ../docs/internals/argument.md#p13-a-founding-continues-the-newest-state
 //
 // # Parts
 //

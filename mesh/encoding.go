@@ -78,42 +78,85 @@ func AppendMessage(dst []byte, m *Message) []byte {
 		dst = append(dst, byte(m.Refusal))
 		dst = appendText(dst, m.Reason)
 	}
-	return appendArchive(dst, &m.Archive)
+	return appendArchiveAndRecord(dst, m)
 }
 
-// archiveBytes is the size of an encoded Archive.
-const archiveBytes = 64
+// A blank member's message may end with one or both of these parts. The second part needs the first, which may then be zero.
+//
+//	level 6   lineages of End and Stop, indices of End and Stop, Date, Epoch
+//	level 8   Archive.Term, Record.Lineage, and Record.Left up to the end of the message
+const (
+	archiveBytes   = 64
+	lineageBytes   = 16
+	minRecordBytes = 8 + lineageBytes
+)
 
-// ArchiveBytes returns how many bytes at the end of the encoded message describe an archive. A release
+func (m *Message) hasArchivePart() bool {
+	a := &m.Archive
+	return a.End != Position{} || a.Stop != Position{} || a.Date != 0 || a.Epoch != 0
+}
+
+func (m *Message) hasRecordPart() bool {
+	return m.Archive.Term != 0 || m.Record.Lineage != protocol.Lineage{} || len(m.Record.Left) > 0
+}
+
+// ArchiveBytes returns how many bytes at the end of the encoded message describe an archive and a record. A release
 // below level 6 can decode the message only without them.
 func (m *Message) ArchiveBytes() int {
-	if m.Archive == (Archive{}) {
-		return 0
+	switch {
+	case m.hasRecordPart():
+		return archiveBytes + minRecordBytes + lineageBytes*len(m.Record.Left)
+	case m.hasArchivePart():
+		return archiveBytes
 	}
-	return archiveBytes
+	return 0
 }
 
-func appendArchive(dst []byte, a *Archive) []byte {
-	if *a == (Archive{}) {
+// RecordBytes returns how many bytes at the end of the encoded message must be cut off for a release below level 8.
+func (m *Message) RecordBytes() int {
+	if m.hasArchivePart() {
+		return m.ArchiveBytes() - archiveBytes
+	}
+	return m.ArchiveBytes()
+}
+
+func appendArchiveAndRecord(dst []byte, m *Message) []byte {
+	if m.ArchiveBytes() == 0 {
 		return dst
 	}
+	a := &m.Archive
 	dst = protocol.AppendLineage(protocol.AppendLineage(dst, a.End.Lineage), a.Stop.Lineage)
 	for _, n := range [...]uint64{a.End.Index, a.Stop.Index, uint64(a.Date), a.Epoch} {
 		dst = binary.LittleEndian.AppendUint64(dst, n)
 	}
+	if !m.hasRecordPart() {
+		return dst
+	}
+	dst = binary.LittleEndian.AppendUint64(dst, a.Term)
+	dst = protocol.AppendLineage(dst, m.Record.Lineage)
+	for _, left := range m.Record.Left {
+		dst = protocol.AppendLineage(dst, left)
+	}
 	return dst
 }
 
-func readArchive(r *protocol.Reader) (a Archive) {
-	if len(r.Rest) == 0 {
-		return a
+func readArchiveAndRecord(r *protocol.Reader, m *Message) {
+	size := len(r.Rest)
+	a := &m.Archive
+	if size > 0 {
+		a.End.Lineage, a.Stop.Lineage = r.Lineage(), r.Lineage()
+		a.End.Index, a.Stop.Index, a.Date, a.Epoch = r.Uint64(), r.Uint64(), int64(r.Uint64()), r.Uint64()
 	}
-	a.End.Lineage, a.Stop.Lineage = r.Lineage(), r.Lineage()
-	a.End.Index, a.Stop.Index, a.Date, a.Epoch = r.Uint64(), r.Uint64(), int64(r.Uint64()), r.Uint64()
-	if a == (Archive{}) {
+	if size > archiveBytes {
+		a.Term = r.Uint64()
+		m.Record.Lineage = r.Lineage()
+		for range len(r.Rest) / lineageBytes {
+			m.Record.Left = append(m.Record.Left, r.Lineage())
+		}
+	}
+	if m.ArchiveBytes() != size { // a message has only one encoding
 		r.Fail()
 	}
-	return a
 }
 
 // DecodeMessage reads what AppendMessage wrote. The error wraps
@@ -152,7 +195,7 @@ func DecodeMessage(data []byte) (Message, error) {
 	default:
 		return Message{}, fmt.Errorf("decode mesh message: type %d: %w", byte(m.Type), protocol.ErrMalformed)
 	}
-	m.Archive = readArchive(&r)
+	readArchiveAndRecord(&r, &m)
 	if err := r.Done("mesh message"); err != nil {
 		return Message{}, err
 	}

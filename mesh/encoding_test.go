@@ -58,6 +58,25 @@ func TestArchivesExtendTheEncodingAtItsEnd(t *testing.T) {
 	}
 }
 
+// Release 0.7 gets exactly the bytes that it would have written itself.
+func TestRecordsExtendTheEncodingAtItsEnd(t *testing.T) {
+	for _, archive := range []Archive{{}, {End: Position{lineage1, 7}, Epoch: 4}} {
+		for _, record := range []Record{{}, {Lineage: lineage1}, {Left: []protocol.Lineage{lineage1, {Epoch: 9, ID: 9}}}} {
+			for _, m := range sampleMessages() {
+				m.Archive = archive
+				older := AppendMessage(nil, &m)
+				m.Archive.Term = archive.End.Index
+				m.Record = record
+				data := AppendMessage(nil, &m)
+				got, err := DecodeMessage(data)
+				if err != nil || !reflect.DeepEqual(got, m) || !bytes.Equal(data[:len(data)-m.RecordBytes()], older) {
+					t.Errorf("%s: got %+v, %v; want %+v", m.Type, got, err, m)
+				}
+			}
+		}
+	}
+}
+
 func TestMessagesSurviveTheirEncoding(t *testing.T) {
 	for _, m := range sampleMessages() {
 		data := AppendMessage([]byte("head"), &m)[4:]

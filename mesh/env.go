@@ -40,6 +40,7 @@ func (e *env) leader() string {
 // send queues a message. Every message carries the sender's status.
 func (e *env) send(p *peer, m Message) {
 	m.Status, m.Archive = e.local.Status, e.members.archive
+	m.Record = e.members.record
 	e.effects.Messages = append(e.effects.Messages, Envelope{To: p.name, Message: m})
 }
 

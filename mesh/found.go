@@ -179,13 +179,25 @@ func (f *founder) objection(p *prospect) string {
 
 // nextEpoch returns an epoch above every known one. That includes the epochs of absent members, and
 // those of quarantined stores, which may be put back later, and of archives, which must not outrank the
-// new lineage.
+// new lineage. The records stand in for the archives that are out of sight.
 func (f *founder) nextEpoch() uint64 {
 	epoch := max(f.promises.highest().Epoch, f.local.Epoch, f.local.Replaced.Epoch, f.members.archive.Epoch)
 	for _, q := range f.members.peers {
 		epoch = max(epoch, q.status.Promise.Epoch, q.status.Epoch, q.status.Replaced.Epoch, q.archive.Epoch)
 	}
-	return epoch + 1
+	return max(epoch, f.recordedEpoch()) + 1
+}
+
+// recordedEpoch returns the highest epoch in the known records.
+func (f *founder) recordedEpoch() uint64 {
+	if f.off.recordedEpoch {
+		return 0
+	}
+	epoch := f.options.Record.epoch()
+	for _, q := range f.members.peers {
+		epoch = max(epoch, q.record.epoch())
+	}
+	return epoch
 }
 
 // startAttempt pins the view and asks every member to confirm. An archive is read first, because that
@@ -280,6 +292,12 @@ func (f *founder) obsolete(a *attempt) string {
 // doubtful returns the reason why a member will not confirm, or "". The founder does not wait for the
 // refusal, because a new attempt costs nothing while no promise exists.
 func (f *founder) doubtful(a *attempt) string {
+	if f.members.archive != a.archive {
+		return "the rank of this node's archive changed"
+	}
+	if f.recordedEpoch() >= a.Epoch {
+		return "a member has recorded a higher epoch"
+	}
 	for i := range a.asked {
 		p := f.members.peer(a.asked[i].pin.Member) // the list has not changed, or the attempt would have ended
 		if !p.connected {
@@ -312,6 +330,10 @@ func (f *founder) ask(a *attempt) {
 		s := &a.asked[i]
 		m := Message{Type: TypeConfirm, Attempt: a.Attempt, Pinned: s.pin,
 			Contained: contains(f.local.Log, &s.pin), Foundings: f.local.Foundings, Pins: a.pins(), Unbidden: a.needsConsent}
+		if a.log != nil {
+			m.Contained = a.log.covers(&s.pin)
+			m.Foundings = a.log.Foundings
+		}
 		if a.phase == granting {
 			m.Type, m.Pins = TypeGrant, nil
 		}
@@ -334,8 +356,10 @@ func (a *attempt) pins() []Status {
 	return all
 }
 
-// askAgain makes a running attempt repeat its requests at once.
+// askAgain makes a running attempt repeat its requests at once. It also ends the long pause after a member has withheld
+// its consent, because that member connects again when its reason has gone.
 func (f *founder) askAgain() {
+	f.retryAt = min(f.retryAt, f.now+f.retry(2))
 	if f.attempt != nil {
 		f.attempt.askAt = 0
 	}

@@ -127,7 +127,7 @@ func (g *granter) answerGrant(p *peer, m *Message) {
 		"store", g.local.Store, "lineage", g.local.Lineage, "index", g.local.LastIndex)
 	g.promise(m.Attempt)
 	g.effects.AfterWrite = append(g.effects.AfterWrite, Envelope{To: p.name,
-		Message: Message{Type: TypeGranted, Status: g.local.Status, Archive: g.members.archive, Attempt: m.Attempt}})
+		Message: Message{Type: TypeGranted, Status: g.local.Status, Archive: g.members.archive, Record: g.members.record, Attempt: m.Attempt}})
 }
 
 // judge returns the reason to refuse a request of step 1 or 3, or zero.
@@ -142,8 +142,12 @@ func (g *granter) judge(m *Message) (Refusal, string) {
 	case g.local.Leader && g.local.InContact && !g.off.leaderRefuses:
 		return RefusedLeading, fmt.Sprintf("it leads lineage %s and is in contact with its quorum", g.local.Lineage)
 	case !g.off.leaveTest && !g.mayLeaveForFounder(m):
+		end := Position{Lineage: m.Status.Lineage, Index: m.Status.LastIndex}
+		if m.Status.Blank() {
+			end = m.Archive.End
+		}
 		reason := fmt.Sprintf("its store %s holds lineage %s to index %d, which the log of %s, lineage %s to index %d, does not contain",
-			g.local.Store, g.local.Lineage, g.local.LastIndex, m.Status.Member, m.Status.Lineage, m.Status.LastIndex)
+			g.local.Store, g.local.Lineage, g.local.LastIndex, m.Status.Member, end.Lineage, end.Index)
 		if g.local.restored() && m.Status.restored() {
 			reason = "they were restored from different backups; " + reason
 		}
@@ -154,6 +158,10 @@ func (g *granter) judge(m *Message) (Refusal, string) {
 		return RefusedStale, "it has an archive, so the cluster is not empty"
 	case m.Status.Blank() && !m.Archive.proven() && g.restorer.doubt() != "":
 		return RefusedUnbidden, g.restorer.doubt()
+	case m.Archive.usable() && !g.members.eligible(&m.Archive): // a founder below level 8 hears of no record
+		return RefusedUnbidden, g.members.describeLeftArchive(m.Status.Member, &m.Archive)
+	case m.Unbidden && g.members.isLeft(&m.Status):
+		return RefusedUnbidden, sentence(g.members.describeLeftStore(&m.Status))
 	case m.Unbidden && !g.options.Continue:
 		return RefusedUnbidden, fmt.Sprintf("state is lost, and when_majority_lost = \"wait\" on %s requires an operator's decision: restore the lost stores, or run %s",
 			g.options.Self, foundCommand(nil, m.Status.Member))

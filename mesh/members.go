@@ -23,6 +23,7 @@ type memberList struct {
 	off   *switches
 
 	archive Archive // this member's, as the restorer describes it to the peers
+	record  Record  // this member's while its store is blank
 
 	// names is M, and contacts are the names to connect with. Neither is changed in place.
 	names, contacts []string

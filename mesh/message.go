@@ -42,8 +42,9 @@ type Message struct {
 	Type Type
 	// Status is the sender's, in every message.
 	Status Status
-	// Archive is the sender's while its store is blank, in every message (rule P13).
+	// Archive and Record are the sender's while its store is blank, in every message (rule P13).
 	Archive Archive
+	Record  Record
 	// Role is the sender's, in TypeStatus and TypeOffer.
 	Role Role
 	// Heard is what the sender remembers of the receiver's store, in TypeStatus.

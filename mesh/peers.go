@@ -21,6 +21,7 @@ type peer struct {
 	status           Status
 	role             Role
 	archive          Archive // valid while connected
+	record           Record  // valid while connected
 	offer            *offer  // valid while connected
 	question         question
 	// asked is a founder's request to confirm that is not answered yet, because
@@ -46,6 +47,7 @@ type peer struct {
 func (p *peer) forget() {
 	p.role, p.offer, p.offeredAt, p.question, p.asked = Role{}, nil, 0, question{}, nil
 	p.introduced, p.successor, p.archive = false, nil, Archive{}
+	p.record = Record{}
 }
 
 func (p *peer) connect(now uint64) {

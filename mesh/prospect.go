@@ -14,7 +14,8 @@ type prospect struct {
 	// differs is true if a member of the view has another list, or if this node's list lacks this node.
 	differs bool
 	winner  *Status // a store that could win an election, or nil
-	best    *Status // the best survivor; among blank stores, the one with the best archive
+	// survivor is the best store. Best is the founder: the survivor, or a blank store whose archive is ahead of it.
+	survivor, best *Status
 	// archive is the best one in the view, and archiver is its member (rule P13).
 	archive  Archive
 	archiver string
@@ -92,7 +93,7 @@ func (p *prospect) reason(operator bool) string {
 	case operator:
 		return "requested by an operator"
 	case p.fromArchive():
-		return "every store is blank, and this node has the newest archive"
+		return "no member could win an election, and this node's archive has the newest state"
 	case !p.lost && isRestore(p.view):
 		return "first start after a restore"
 	case !p.lost:
@@ -104,5 +105,5 @@ func (p *prospect) reason(operator bool) string {
 
 // holds reports whether a voter of the best survivor's lineage is in the view.
 func (p *prospect) holds(v protocol.Voter) bool {
-	return v.IsBackup() || slices.ContainsFunc(p.view, func(s *Status) bool { return s.Voter() == v && s.Lineage == p.best.Lineage })
+	return v.IsBackup() || slices.ContainsFunc(p.view, func(s *Status) bool { return s.Voter() == v && s.Lineage == p.survivor.Lineage })
 }

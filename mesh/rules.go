@@ -39,9 +39,12 @@ type switches struct {
 	spentGrant        bool // P5, P12: a survivor's grant may have led to a lineage that served
 	votersAsMembers   bool // P11: an edited list says nothing about members that were never recorded
 	followedRival     bool // P6: a lineage lives if a peer follows its leader
-	archiveLast       bool // P13: an archive counts only if every store is blank
+	archiveAhead      bool // P13: an archive that is ahead of every store wins
+	archiveAncestry   bool // P13: an archive wins over a store only if it has that store's lineage
 	archiveDoubt      bool // P13: a member in doubt about its archive agrees to no empty cluster, and to no unproven archive
-	archiveDates      bool // P13: the dates order archives of different histories
+	servedLast        bool // P13: of two unrelated archives, that of the lineage which a majority served last wins
+	left              bool // P13: a lineage that a record calls left never wins
+	recordedEpoch     bool // P13: a founding's epoch is above those of the records
 	everyMember       bool // P5: a status from every member; off: a blank majority will do
 }
 

@@ -45,7 +45,7 @@ func (r *reporter) standing() (State, string, string) {
 	case r.founder.attempting():
 		return StateFounding, r.founder.progress(), ""
 	case r.restorer.busy():
-		return StateFounding, "every store is blank; restoring this node's archive", ""
+		return StateFounding, "restoring this node's archive", ""
 	case r.joiner.staging():
 		return StateJoining, r.joiner.progress(), ""
 	case r.succession.halted() && !r.offered():
@@ -182,6 +182,9 @@ func (r *reporter) withoutLeader() (State, string, string) {
 		return StateWaiting, r.restorer.doubt(), ""
 	case len(now.missing) > 0:
 		return StateWaiting, r.describeVotes() + "missing: " + list(r.describeMissing(now.missing)), r.adviser.startMissing()
+	case r.members.isLeft(now.best):
+		reason, remedy := r.members.describeLeftStore(now.best)
+		return StateWaiting, reason, remedy
 	case now.lost && !r.options.Continue && now.best.restored() && len(now.outlived) == 0:
 		return StateWaiting, fmt.Sprintf("%s was restored from a backup, but another member still has an old store", now.best.Member),
 			fmt.Sprintf("stop that member, move its store directory away, and start it; or run %s %s", foundCommand(nil, now.best.Member), outcome(&now))
@@ -283,7 +286,7 @@ func (r *reporter) lostVoters(p *prospect) []string {
 	if p.best.Member == r.options.Self {
 		before = r.local.InForce
 	}
-	names := gone(p.holds, p.best.Configuration, before)
+	names := gone(p.holds, p.survivor.Configuration, before)
 	for _, s := range p.view {
 		if p.best.Blank() && !s.Replaced.Blank() {
 			names = append(names, s.Member)

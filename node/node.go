@@ -170,7 +170,7 @@ func (n *Node) openMember() (err error) {
 		MaxQueued: jetstream.MaxQueuedWithin(memory), TailBytes: host.BufferBytes(32<<20, memory), FeedBytes: host.BufferBytes(16<<20, memory),
 		Now: func() int64 { return time.Now().UnixNano() }, Elapsed: n.uptime.Elapsed,
 		Random: randomNumber, Restoring: n.notify.ReceivingSnapshot, Alive: n.opening.Reading, Logger: n.logger, Meter: n.meter,
-		Archives: n.archives.holds, Applied: n.archives.offer, LocalArchive: n.localArchive(),
+		Archives: n.archives.holds, Applied: n.archives.offer, LocalArchive: n.localArchive(), Record: n.record.Lineages,
 	})
 	return err
 }

@@ -71,6 +71,7 @@ const (
 
 // Level 8 comes with release 0.8.
 const (
+	Records        = 8 // frame: a blank member sends its record, and the term of its archive
 	LastingWorkers = 8 // command: ledgers and late acks also cover workers without a durable name
 )
 

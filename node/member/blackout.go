@@ -3,6 +3,7 @@ package member
 import (
 	"fmt"
 
+	"holdfast/internal/feature"
 	"holdfast/mesh"
 	"holdfast/node/member/internal/tick"
 	"holdfast/wal"
@@ -25,6 +26,7 @@ type archiveReading struct {
 	cancel  func()        // nil unless a reading has begun
 	stage   *wal.Stage    // the reading owns it until it is done
 	install *mesh.Install // for endRestore
+	failed  bool          // the last reading has ended with an error
 }
 
 // describeArchive returns the archive for the membership core. Before a store with data is used, it removes the
@@ -47,30 +49,40 @@ func (m *Member) describeArchive(blank bool) mesh.Archive {
 	return mesh.Archive{}
 }
 
+func (s *session) record() mesh.Record {
+	if s.options.Record == nil {
+		return mesh.Record{}
+	}
+	return s.options.Record()
+}
+
+// readsRecords reports whether another member's release can decode a membership message with a record.
+func (s *session) readsRecords(name string) bool {
+	return s.options.Levels != nil && s.options.Levels.LevelOf(name) >= feature.Records
+}
+
 // doubtTicks is the pause between two looks at an archive that is in doubt.
 const doubtTicks = 2 * tick.PerSecond
 
-// watchDoubt begins a new session when the archive for which a blank member waits has changed.
+// watchDoubt begins a new session when the archive for which a blank member waits has changed. After a failed reading,
+// the archive may have gone or stopped responding, and the other members must then no longer wait for it.
 func (m *Member) watchDoubt() {
 	s := m.session
-	waits := m.doubt != "" && s.identity.Lineage.Blank() && !s.receiver.Active()
-	if waits && m.ticks%doubtTicks == 0 && m.verifyStop(m.options.LocalArchive.Describe()).Doubt != m.doubt {
+	waits := (m.doubt != "" || s.reading.failed) && s.identity.Lineage.Blank() && !s.receiver.Active()
+	if waits && m.ticks%doubtTicks == 0 && m.options.LocalArchive.Describe().Doubt != m.doubt {
 		m.Reopen()
 	}
 }
 
 // verifyStop drops the record of an orderly stop if the member cannot write it again. The member may then have failed to
-// remove it before, and may have acknowledged more since. A record that cannot be removed either is a doubt.
+// remove it before, and may have acknowledged more since.
 func (m *Member) verifyStop(archive mesh.Archive) mesh.Archive {
 	local := m.options.LocalArchive
 	if archive.Stop == (mesh.Position{}) || local.SetStop(archive.Stop) == nil {
 		return archive
 	}
 	archive.Stop, archive.Epoch = mesh.Position{}, max(archive.Epoch, archive.Stop.Lineage.Epoch)
-	if local.SetStop(mesh.Position{}) != nil {
-		archive.Doubt = "archive.dir cannot be written, so its record of an orderly stop would hide a later loss; " +
-			"mount it for writing, or copy the archive to a working disk and name that in archive.dir"
-	}
+	_ = local.SetStop(mesh.Position{}) // the first session with data tries again, and logs a failure
 	return archive
 }
 
@@ -102,6 +114,7 @@ func (s *session) readArchive() {
 		s.reading.stage, log, err = read()
 	}, func() {
 		cancel()
+		s.reading.failed = err != nil
 		if err != nil {
 			s.replica.ArchiveFailed(err.Error())
 			return

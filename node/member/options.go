@@ -78,6 +78,8 @@ type Options struct {
 	Environment Environment
 	// LocalArchive is nil if the member has none.
 	LocalArchive LocalArchive
+	// Record returns the member's record when a session begins. It is nil if the member keeps none.
+	Record func() mesh.Record
 	// Levels lets the member take part in upgrades. If it is nil, the cluster's level is never raised.
 	Levels LevelLinks
 	// Flush is for an Environment that lets frames wait. It is called when Raft's frames should

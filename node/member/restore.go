@@ -68,6 +68,7 @@ func (s *session) restore(heard *mesh.Heard, waitTicks int, archive mesh.Archive
 		Random:     o.random(),
 		Heard:      heard,
 		Archive:    archive,
+		Record:     s.record(),
 		StartTicks: waitTicks, ListenTicks: listenTicks, ListenAlone: o.Reachable != nil, Clock: o.Now,
 	})
 	if errors.Is(err, replication.ErrRegressed) {

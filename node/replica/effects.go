@@ -25,7 +25,9 @@ type Frame struct {
 	Rest    [][]byte // of the body, belongs behind it
 	// Archive is the mesh.Message.ArchiveBytes of a membership message.
 	Archive int
-	kind    mesh.Type // of a membership message
+	// Record is its mesh.Message.RecordBytes.
+	Record int
+	kind   mesh.Type // of a membership message
 }
 
 // Bytes is the whole body.
@@ -167,7 +169,8 @@ func raftFrame(m *replication.Message) Frame {
 }
 
 func membershipFrame(e *mesh.Envelope) Frame {
-	return Frame{To: e.To, Channel: Membership, Body: mesh.AppendMessage(nil, &e.Message), Archive: e.Message.ArchiveBytes(), kind: e.Message.Type}
+	return Frame{To: e.To, Channel: Membership, Body: mesh.AppendMessage(nil, &e.Message),
+		Archive: e.Message.ArchiveBytes(), Record: e.Message.RecordBytes(), kind: e.Message.Type}
 }
 
 // queue numbers a write and hands it out.

@@ -56,8 +56,9 @@ type Options struct {
 	// StartTicks, ListenTicks and ListenAlone are those of mesh.Options.
 	StartTicks, ListenTicks int
 	ListenAlone             bool
-	// Archive is mesh.Options.Archive.
+	// Archive and Record are those of mesh.Options.
 	Archive mesh.Archive
+	Record  mesh.Record
 	// Clock is the wall clock in nanoseconds since 1970. It may be wrong: it only chooses the
 	// term to skip to. Nil: there is none.
 	Clock func() int64
@@ -145,6 +146,7 @@ func New(options Options) (*Replica, error) {
 		ListenTicks: options.ListenTicks,
 		ListenAlone: options.ListenAlone,
 		Archive:     options.Archive,
+		Record:      options.Record,
 	}, r.local)
 	r.countMembers()
 	return r, nil

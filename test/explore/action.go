@@ -51,13 +51,15 @@ const (
 	Rot      // the last entry of a's archive becomes unreadable; k: the archive is gone
 	Read     // a has read its archive
 	Mount    // the disk of a's archive goes; k: it comes back
+	Hide     // a starts on a blank store at another place
+	Spoil    // a's record becomes read-only; k: it is gone
 	opCount
 )
 
 var opNames = [opCount]string{
 	"deliver", "deliver-one", "duplicate", "lose", "beat", "timeout", "perform", "begin", "copy", "switch", "propose", "compact", "crash", "start",
 	"wipe", "return", "stall", "unstall", "cut", "heal", "hold", "release", "park", "unpark", "found", "discard", "image", "rollback", "edit", "edit-all",
-	"backup", "restore", "rename", "archive", "shutdown", "blackout", "rot", "read", "mount",
+	"backup", "restore", "rename", "archive", "shutdown", "blackout", "rot", "read", "mount", "hide", "spoil",
 }
 
 // Action is one step.
@@ -76,7 +78,7 @@ func (a Action) Describe(names []string) string {
 		return opNames[a.Op] + " " + names[a.A] + [2]string{"", " without patience"}[a.K]
 	case Blackout:
 		return opNames[a.Op] + [2]string{"", " after orderly stops"}[a.K]
-	case Rot:
+	case Rot, Spoil:
 		return opNames[a.Op] + " " + names[a.A] + [2]string{"", " entirely"}[a.K]
 	case DeliverAt:
 		return fmt.Sprintf("%s %s→%s #%d", opNames[a.Op], names[a.A], names[a.B], a.K)
@@ -236,6 +238,10 @@ func (w *World) applyFault(a Action) bool {
 		return w.Read(i)
 	case Mount:
 		return w.Mount(i, a.K > 0)
+	case Hide:
+		return w.Hide(i)
+	case Spoil:
+		w.Spoil(i, a.K > 0)
 	}
 	return true
 }

@@ -42,6 +42,9 @@ func (w *World) describeArchive(n *node) mesh.Archive {
 	found := mesh.Archive{OtherSecret: n.archive.foreign, Stop: n.archive.stop, Date: w.judge.dateOf(n.archive.entries)}
 	if count := len(n.archive.entries); count > 0 {
 		found.End = mesh.Position{Lineage: n.archive.entries[count-1].Lineage, Index: uint64(count)}
+		found.Term = n.archive.entries[count-1].Term
+	} else if n.record.elsewhere {
+		found.Doubt = "its store may be elsewhere"
 	}
 	return found
 }
@@ -148,6 +151,11 @@ func (w *World) Read(i int) bool {
 	log := mesh.ArchiveLog{Date: w.judge.dateOf(staged.entries)}
 	log.LastIndex, log.LastTerm = staged.last()
 	log.Foundings, log.Epoch = staged.foundings()
+	for k, e := range staged.entries {
+		if k == 0 || e.Term != staged.entries[k-1].Term || e.Kind == protocol.KindFound {
+			log.Marks = append(log.Marks, protocol.Mark{Index: e.Index, Term: e.Term, Lineage: e.Lineage})
+		}
+	}
 	w.say("%s has read its archive to index %d", n.name, log.LastIndex)
 	n.replica.ArchiveRead(log)
 	w.settle(i)
@@ -176,7 +184,7 @@ func (j *judge) archives(w *World, i int, founding *protocol.Founding) {
 	own := n.store
 	for m, other := range w.nodes {
 		theirs := &store{entries: other.archive.entries[:other.archive.readable]}
-		if theirs.Last() == 0 || (n.ordered && n.without&(1<<m) != 0) {
+		if theirs.Last() == 0 || !w.takesPart(m, i) || w.isLeft(theirs.entries, i) || !other.store.identity.Lineage.Blank() {
 			continue
 		}
 		if other.archive.foreign || (other.archive.unmounted && own.Last() > 0) { // only an empty cluster must wait for it
@@ -196,6 +204,19 @@ func (j *judge) archives(w *World, i int, founding *protocol.Founding) {
 		a.reported = true
 		if founding.FromArchive && founding.Loss == (protocol.Loss{}) && !j.returned {
 			j.fault(w, "report", "%s founds on its archive without entry %d of %s, and reports no loss", w.voter(i), a.entry.Index, a.entry.Lineage)
+		}
+	}
+}
+
+// survivor judges a founding of a store with data. No blank member that took part has an archive which continues that store's log.
+func (j *judge) survivor(w *World, i int) {
+	own := w.nodes[i].store
+	for m, other := range w.nodes {
+		a := &other.archive
+		theirs := &store{entries: a.entries[:a.readable]}
+		counts := w.takesPart(m, i) && other.store.identity.Lineage.Blank() && !a.foreign && !a.unmounted && !w.isLeft(theirs.entries, i)
+		if counts && theirs.Last() > own.Last() && theirs.holds(&own.entries[own.Last()-1]) {
+			j.fault(w, "archive", "%s founds on its store, although the archive of %s is newer", w.voter(i), other.name)
 		}
 	}
 }

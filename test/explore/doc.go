@@ -12,7 +12,7 @@
 // wiped, or an old one returns, or an older state of it; a disk stalls; a link
 // breaks; an operator gives a command, edits a node's member list (lists.go), restores a
 // backup or renames a store (operators.go); members archive their logs, stop in order, or all lose their
-// stores at once (archives.go).
+// stores at once (archives.go); a store goes out of sight, or a record becomes stale (records.go).
 // Search.Run goes breadth-first through the
 // worlds that these lead to
 // and keeps one of each Fingerprint; Search.Walk goes far at random.

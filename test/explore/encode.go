@@ -428,6 +428,7 @@ func (e *encoder) archive(a *mesh.Archive) {
 		e.put(p.Index)
 	}
 	e.put(uint64(a.Date))
+	e.put(a.Term)
 }
 
 func (e *encoder) trace(t *mesh.Trace) {

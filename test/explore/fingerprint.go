@@ -171,6 +171,7 @@ var limited = [opCount]bool{
 	Duplicate: true, Lose: true, Propose: true, Crash: true, Wipe: true, Return: true, Stall: true, Cut: true, Found: true, Discard: true,
 	Image: true, Rollback: true, Timeout: true, Beat: true, Compact: true, DeliverAt: true, Hold: true, Park: true, Edit: true, EditAll: true,
 	Backup: true, Restore: true, Rename: true, Archive: true, Shutdown: true, Blackout: true, Rot: true, Mount: true,
+	Hide: true, Spoil: true,
 }
 
 func (e *encoder) judge(j *judge) {

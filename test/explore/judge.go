@@ -53,7 +53,8 @@ type leader struct {
 //	identity   a configuration lists a store that holds another lineage
 //	election   two stores lead one term of one lineage
 //	report     a founding loses an acknowledged entry without saying so, or without the operator's consent
-//	archive    a blank store founds although another member's archive is newer (archives.go)
+//	archive    a member founds although another member's archive is newer (archives.go)
+//	record     a founding is empty beside a hidden store, or continues a left lineage (records.go)
 //	replace    a member is removed before its successor is a member
 //	removed    a store stops for the lineage of a member that it knows to be removed (removed.go)
 //	split      two groups serve (split.go)
@@ -237,8 +238,11 @@ func (j *judge) reports(w *World, i int, write *protocol.Write) {
 	n := w.nodes[i]
 	founding, _ := protocol.DecodeFounding(write.Entries[0].Data, write.Entries[0].Index)
 	own := n.store.identity.Lineage
+	j.records(w, i)
 	if own.Blank() {
 		j.archives(w, i, &founding)
+	} else {
+		j.survivor(w, i)
 	}
 	for k := range j.acked {
 		a := &j.acked[k]

@@ -57,6 +57,7 @@ func (w *World) healed(restart bool) *World {
 		clear(c.cut[i])
 		c.Mount(i, true)
 		c.giveUpArchive(i)
+		c.giveUpHidden(i)
 		if !c.nodes[i].up {
 			c.start(i)
 		}

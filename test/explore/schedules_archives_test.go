@@ -82,28 +82,24 @@ func TestA2TheNewestReadableArchiveWins(t *testing.T) {
 	}
 }
 
-// A survivor founds as it does without archives, even if an archive is ahead of it. Its lineage then outranks that
-// archive.
-func TestA3AnArchiveNeverWinsOverAStore(t *testing.T) {
-	onAndOff(t, formedABC, []string{"archive-last"}, "L1", func(s *script) {
-		s.served()
-		s.isolate("c")
-		lost := s.write("a", "b")
-		s.archive("a")
-		s.wipe("a", "b")
-		if !s.recovers() {
-			return
-		}
-		s.heal("a", "b", "c")
-		s.recoverInPlace()
-		s.must(s.founding().Voter.Name == "c" && s.founding().Loss.Held == "a,b" && !s.keeps(lost), "%s", mesh.Account(s.founding()))
-		s.must(strings.Contains(s.story.String(), "the archive of a is newer than the store of c"), "the newer archive is not named")
-		kept := s.served()
-		s.archive("b")
-		s.Blackout(false)
-		s.recoverInPlace()
-		s.must(s.keeps(kept), "the old archive has won")
-	})
+// c keeps its store while the others go on, and then lose theirs. A loss is reported unless they stop in order.
+func TestA3ANewerArchiveWinsOverAStore(t *testing.T) {
+	for _, orderly := range []bool{false, true} {
+		onAndOff(t, formedABC, []string{"archive-ahead"}, "archive", func(s *script) {
+			s.served()
+			s.isolate("c")
+			kept := s.write("a", "b")
+			s.archive("a")
+			if orderly {
+				s.each("ab", func(i int) { s.Shutdown(i) })
+			}
+			s.wipe("a", "b")
+			s.heal("a", "b", "c")
+			s.recoverInPlace()
+			f := s.founding()
+			s.must(!s.on || (s.keeps(kept) && orderly == (f.Loss == protocol.Loss{})), "%s", mesh.Account(f))
+		})
+	}
 }
 
 // The leader acknowledges a write and restarts. Nobody has applied that write when all members stop in order.
@@ -123,21 +119,26 @@ func TestA4OrderlyStopAfterACrash(t *testing.T) {
 	})
 }
 
-// c is away while a and b lose their archives and begin an empty cluster. Its old archive has the higher epoch.
+// beginEmptyWithoutC lets a and b lose their archives and begin an empty cluster. c is away, with an archive of epoch 2.
+func (s *script) beginEmptyWithoutC() {
+	s.archive("a")
+	s.Blackout(false)
+	s.recoverInPlace()
+	s.served()
+	s.Shutdown(s.index("c"))
+	s.Rot(s.index("a"), true)
+	s.each("ab", s.loseStore)
+	s.each("ab", s.start)
+	s.talk("a", "b")
+	s.order("a", "c")
+	s.idle()
+	s.must(s.acknowledges("ab"), "a and b do not serve")
+}
+
+// The members have no records, so the archive of the earlier cluster has the higher epoch.
 func TestA5ArchiveOfAnEarlierCluster(t *testing.T) {
-	onAndOff(t, formedABC, []string{"archive-dates"}, "archive", func(s *script) {
-		s.archive("a")
-		s.Blackout(false)
-		s.recoverInPlace()
-		s.served()
-		s.Shutdown(s.index("c"))
-		s.Rot(s.index("a"), true)
-		s.each("ab", s.loseStore)
-		s.each("ab", s.start)
-		s.talk("a", "b")
-		s.order("a", "c")
-		s.idle()
-		s.must(s.acknowledges("ab"), "a and b do not serve")
+	onAndOff(t, formedABC, []string{"served-last"}, "archive", func(s *script) {
+		s.beginEmptyWithoutC()
 		s.archive("ab")
 		s.Blackout(false)
 		s.recoverInPlace()
@@ -235,15 +236,48 @@ func TestA9CorruptArchiveIsNoEmptyArchive(t *testing.T) {
 func blackouts(seed uint64) Search {
 	return Search{Brisk: seed%3 != 0, Limits: map[Op]int{
 		Archive: 12, Shutdown: int(seed % 5), Blackout: 1 + int(seed%2), Rot: int(seed / 2 % 3), Wipe: int(seed / 6 % 3), Mount: int(seed % 4),
-		Timeout: 40, Beat: 40, Propose: 8, Crash: 2, Cut: 1, Hold: 2, Park: 1, Compact: 2,
+		Timeout: 40, Beat: 40, Propose: 8, Crash: 2, Cut: 1, Hold: 2, Park: 1, Compact: 2, Hide: int(seed / 3 % 3), Spoil: int(seed / 5 % 4),
 	}}
+}
+
+// staleStores lets members lag, and then takes only some stores away.
+func staleStores(seed uint64) Search {
+	return Search{Brisk: true, Limits: map[Op]int{
+		Archive: 12, Shutdown: 2 + int(seed%3), Wipe: int(seed % 2), Rot: int(seed / 2 % 2), Spoil: int(seed / 4 % 2),
+		Timeout: 40, Beat: 40, Propose: 8, Crash: 1, Cut: 1, Hold: 2, Park: 1,
+	}}
+}
+
+// Each walk begins while the store of c lags. The same walks find the rule by which a store always wins.
+func TestWalksBesideAStaleStoreKeepTheRules(t *testing.T) {
+	tier.Long(t)
+	lagging := func(rules ...string) *World {
+		s := newScript(t, recordedABC(rules), true)
+		s.kill(s.index("c"))
+		s.write("a", "b")
+		s.Shutdown(s.index("a"))
+		s.tell = nil
+		return s.World
+	}
+	start, weaker, found := lagging(), lagging("archive-ahead"), false
+	for seed := range uint64(max(60, 2000*environment(t, "EXPLORE_MINUTES"))) {
+		s := staleStores(seed)
+		if f := s.Walk(start, seed, 150); f != nil {
+			f = s.Shorten(start, f)
+			t.Errorf("seed %d: %s: %s\n%s", seed, f.Check, f.What, s.Story(start, f.Path))
+		}
+		found = found || s.Walk(weaker, seed, 150) != nil
+	}
+	if !found {
+		t.Error("no walk notices a store that wins over a newer archive")
+	}
 }
 
 // Blackouts and orderly stops come at any moment, also during a recovery. The same walks find a weaker rule.
 func TestWalksThroughBlackoutsKeepTheRules(t *testing.T) {
 	tier.Long(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
-	start, weaker, found := formedABC(nil), formedABC([]string{"archive-last"}), false
+	start, weaker, found := recordedABC(nil), recordedABC([]string{"archive-doubt"}), false
 	for seed := range uint64(max(160, 2000*environment(t, "EXPLORE_MINUTES"))) {
 		s := blackouts(seed)
 		if f := s.Walk(start, seed, 200); f != nil {
@@ -253,6 +287,6 @@ func TestWalksThroughBlackoutsKeepTheRules(t *testing.T) {
 		found = found || s.Walk(weaker, seed, 200) != nil
 	}
 	if !found {
-		t.Error("no walk notices an archive that wins over a store")
+		t.Error("no walk notices an empty founding beside data that is out of sight")
 	}
 }

@@ -250,6 +250,7 @@ func (r *run) enabled(list []Action, w *World) []Action {
 		}
 		list = r.faultsOf(list, w, a)
 		list = r.archiveActions(list, w, a)
+		list = r.recordActions(list, w, a)
 	}
 	return list
 }

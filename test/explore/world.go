@@ -32,6 +32,7 @@ type node struct {
 	aside    *store // the store that was taken away last, by a wipe; nil: none
 	image    *store // the store as it was when a copy was made of it; nil: none
 	archive  archive
+	record   record
 	file     uint32 // the members that its configuration file lists, as bits
 	contacts uint32 // those that its replica connects with
 	up       bool
@@ -242,12 +243,13 @@ func (w *World) start(i int) {
 			wait = startTicks
 		}
 	}
+	known := n.renewRecord()
 	r, err := replica.New(replica.Options{
 		Member: n.name, Members: w.subset(n.file), Leaving: w.subset(w.leavers &^ n.file), Continue: !w.wait, Log: s,
 		State:         s.state(),
 		ElectionTicks: electionTicks, HeartbeatTicks: heartbeatTicks, RetryTicks: retryTicks, ReportTicks: reportTicks,
 		MaxAppendBytes: 1 << 20, MaxInflightBytes: 1 << 20, MaxReleaseBytes: 1 << 20, Random: n.random, Heard: n.heard,
-		StartTicks: wait, Archive: w.describeArchive(n),
+		StartTicks: wait, Record: known, Archive: w.describeArchive(n),
 	})
 	if err != nil {
 		w.judge.fault(w, "Failed", "%s does not start: %v", w.voter(i), err)

@@ -207,7 +207,7 @@ func TestSiteReturnsOnTheStoreThatItRanOn(t *testing.T) {
 		n.start(t)
 	}
 	for _, n := range site.nodes {
-		n.wantStatusText(t, "waits for its archive", true)
+		n.wantStatusText(t, "waits for its data", true)
 	}
 	for _, n := range site.nodes {
 		n.pause(t)

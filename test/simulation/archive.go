@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"errors"
+	"slices"
 
 	"holdfast/mesh"
 	"holdfast/node/member"
@@ -16,6 +17,10 @@ type archive struct {
 	// readOnly is how a card fails that is worn out.
 	readOnly  bool
 	unmounted bool
+
+	// The member's record lies on another disk. If that is writable too, the record refutes a stop that could not be removed.
+	record       mesh.Record
+	recordsStops bool
 }
 
 // archived is the applied log at one moment.
@@ -32,6 +37,13 @@ func (p *process) localArchive() member.LocalArchive {
 		return nil
 	}
 	return p.host.archive
+}
+
+func (p *process) record() mesh.Record {
+	if p.host.archive == nil {
+		return mesh.Record{}
+	}
+	return p.host.archive.record
 }
 
 // archiveApplied adds the log that the process has applied to its archive.
@@ -58,6 +70,9 @@ func (p *process) archiveApplied() {
 		p.host.world.fail("%s cannot archive its log: %v", p.host.name, err)
 	}
 	state.log = mesh.ArchiveLog{LastIndex: index, LastTerm: mark.Term, Date: p.member.Machine().Stamp(), Epoch: local.Epoch, Foundings: local.Foundings}
+	for ok := true; ok && mark.Index > 0; mark, ok = p.member.Store().Mark(mark.Index - 1) {
+		state.log.Marks = slices.Insert(state.log.Marks, 0, mark)
+	}
 	a.states = append(a.states, state)
 }
 
@@ -68,6 +83,7 @@ func (a *archive) Describe() mesh.Archive {
 	found := mesh.Archive{Stop: a.stop}
 	if count := len(a.states); count > 0 {
 		found.End, found.Date = a.states[count-1].end, a.states[count-1].log.Date
+		found.Term = a.states[count-1].log.LastTerm
 	}
 	return found
 }
@@ -99,7 +115,8 @@ func (state *archived) stage(dir *wal.Dir) (*wal.Stage, error) {
 }
 
 func (a *archive) SetStop(stop mesh.Position) error {
-	if a.readOnly || a.unmounted {
+	isRefuted := a.recordsStops && stop == mesh.Position{}
+	if (a.readOnly || a.unmounted) && !isRefuted {
 		return errors.New("read-only file system")
 	}
 	a.stop = stop

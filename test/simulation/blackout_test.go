@@ -51,14 +51,18 @@ func (s *ramSite) keepArchiving(h *host) {
 
 func (s *ramSite) cutPower() { s.each(s.members, func(h *host) { off(h); h.wipe() }) }
 
+// shutDown stops a host in order, and takes its store away.
+func (s *ramSite) shutDown(h *host) {
+	h.stop()
+	s.runUntil(s.now+10*second, func() bool { return h.process == nil })
+	off(h)
+	h.wipe()
+}
+
 // stopInTurn stops the hosts in any order, while the clients of the others go on.
 func (s *ramSite) stopInTurn() {
 	for _, i := range s.random.Perm(len(s.hosts)) {
-		h := s.hosts[i]
-		h.stop()
-		s.runUntil(s.now+10*second, func() bool { return h.process == nil })
-		off(h)
-		h.wipe()
+		s.shutDown(s.hosts[i])
 		s.pass(s.often(millisecond, 2*second))
 	}
 }
@@ -157,8 +161,8 @@ func TestASiteReturnsFromItsArchives(t *testing.T) {
 	}
 }
 
-// Archives become read-only after an orderly stop, so their records stay. The site serves only if one member can remove
-// its record, and so the next power failure is reported as a loss.
+// Archives become read-only after an orderly stop, so their stops stay. The site returns all the same. One member can
+// write its record, and so the next power failure is reported as a loss.
 func TestAnOldRecordOfAnOrderlyStopHidesNoLoss(t *testing.T) {
 	t.Parallel()
 	for _, members := range []string{"n1", "n1 n2 n3"} {
@@ -169,10 +173,7 @@ func TestAnOldRecordOfAnOrderlyStopHidesNoLoss(t *testing.T) {
 			s.stopInTurn()
 			stopped := s.now
 			s.each(members, func(h *host) { h.archive.readOnly = true })
-			s.heal()
-			s.pass(10 * second)
-			s.wantWaiting("cannot be written")
-			s.hosts[len(s.hosts)-1].archive.readOnly = false
+			s.hosts[len(s.hosts)-1].archive.recordsStops = true
 			s.recover(0, stopped)
 			s.pass(2 * archiveInterval)
 			s.cutPower()

@@ -84,6 +84,7 @@ func (p *process) open() (err error) {
 		Logger:          slog.New(&logHandler{world: w, who: h.name, watch: func(line string) { w.heard(p, line) }}),
 		Applied:         p.applied,
 		LocalArchive:    p.localArchive(),
+		Record:          p.record,
 		Streaming:       w.streamingOptions(),
 		HoldBytes:       w.plan.holdBytes,
 		CheckpointBytes: w.plan.checkpointBytes, CheckpointInterval: w.plan.checkpointInterval, CaptureWork: w.plan.captureWork,

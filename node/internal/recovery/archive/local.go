@@ -13,11 +13,20 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"holdfast/mesh"
 	"holdfast/node/internal/recovery/archive/objects"
 	"holdfast/node/internal/recovery/record"
+	"holdfast/protocol"
 	"holdfast/wal"
+)
+
+// How long the disk of a member's own archive may make no progress. The event loop waits for both at most once in a row,
+// so their sum is below the watchdog of the service.
+const (
+	localReadTimeout = 10 * time.Second // a sleeping disk has to spin up
+	stopWriteTimeout = 5 * time.Second
 )
 
 // Local is a member's own archive, as a member.LocalArchive.
@@ -37,6 +46,8 @@ type Local struct {
 	faulty  atomic.Bool
 	mounted atomic.Pointer[fs.FileInfo] // Dir, when Mounted last found its disk
 	foreign string                      // the last history that was reported
+	// A frozen file system can still be read, so a write that hangs must not stop the reads.
+	reads, writes objects.Guard
 }
 
 // Fingerprint identifies a secret in an archive. It is empty for no secret.
@@ -66,10 +77,26 @@ func (l *Local) hasOtherSecret(r *Reader, c *chain) bool {
 	return false
 }
 
+func (l *Local) guardedDir() objects.GuardedDir {
+	return objects.GuardedDir{Dir: objects.Dir{Path: l.Dir, Mounted: l.Mounted}, Guard: &l.reads, Timeout: localReadTimeout}
+}
+
+// NewestLineages returns the lineages of the last chains in a directory, oldest first. It returns none if the directory
+// cannot be read.
+func NewestLineages(ctx context.Context, dir string) (lineages []protocol.Lineage) {
+	const most = 32 // they must not push the newest lineages out of a record
+	listed, _ := list(ctx, (&Local{Dir: dir}).guardedDir(), "")
+	chains := listed.newestFirst()
+	for _, c := range slices.Backward(chains[:min(len(chains), most)]) {
+		lineages = append(lineages, c.lineage)
+	}
+	return lineages
+}
+
 // read returns only the chains of this cluster. A cluster may have got another name or another secret while its stores
 // were lost, but one that has neither is another cluster.
 func (l *Local) read(ctx context.Context) (r *Reader, foreign *chain, err error) {
-	r, err = Read(ctx, objects.Dir{Path: l.Dir, Mounted: l.Mounted}, StoreIdentities(l.Keys), io.Discard)
+	r, err = Read(ctx, l.guardedDir(), StoreIdentities(l.Keys), io.Discard)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -109,6 +136,7 @@ func (l *Local) Describe() mesh.Archive {
 	}
 	if summary, ok := r.Summary(); ok {
 		found.End, found.Date = mesh.Position{Lineage: summary.Lineage, Index: summary.Index}, dateOf(summary.Date)
+		found.Term = summary.term
 	}
 	return found
 }
@@ -134,7 +162,7 @@ func (l *Local) stage(ctx context.Context, dir *wal.Dir) (*wal.Stage, mesh.Archi
 	}
 	return stage, mesh.ArchiveLog{
 		LastIndex: staged.Last, LastTerm: staged.Marks[len(staged.Marks)-1].Term, Date: dateOf(summary.Date),
-		Epoch: staged.Epoch, Foundings: staged.Foundings,
+		Epoch: staged.Epoch, Foundings: staged.Foundings, Marks: staged.Marks,
 	}, nil
 }
 

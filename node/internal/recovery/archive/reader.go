@@ -102,6 +102,8 @@ type Summary struct {
 	Index   uint64 // of the last entry
 	Date    time.Time
 	Bytes   int64 // about the size of the log behind the base
+
+	term uint64 // at the end of the last object
 }
 
 // Summary returns the newest state of the chain that was begun last, or false if it has none. It reads no object.
@@ -116,7 +118,9 @@ func (r *Reader) Summary() (Summary, bool) {
 
 func summarize(c *chain, r route) Summary {
 	s := Summary{Cluster: c.cluster(), History: c.history, Chain: c.id, Lineage: r.base.chain.lineage, Index: r.last, Date: timeOf(r.date)}
+	s.term = r.base.Term
 	for _, step := range r.steps {
+		s.term = step.Term
 		s.Lineage, s.Bytes = step.chain.lineage, s.Bytes+step.bytes
 	}
 	return s

@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/host/atomicfile"
 	"holdfast/mesh"
+	"holdfast/node/internal/recovery/archive/objects"
 )
 
 // stopFile holds the position of an orderly stop. It is beside the chains, because it is true of the member even if
@@ -44,7 +45,13 @@ func (l *Local) removeStop() error {
 	return err
 }
 
+// writeStop may take effect long after it has timed out. That is no worse than a stop that cannot be removed.
 func (l *Local) writeStop(stop mesh.Position) error {
+	_, err := objects.Guarded(&l.writes, stopWriteTimeout, func(func()) (any, error) { return nil, l.writeStopFile(stop) })
+	return err
+}
+
+func (l *Local) writeStopFile(stop mesh.Position) error {
 	if err := l.Mounted(); err != nil {
 		return err
 	}
@@ -92,7 +99,8 @@ func (l listing) readStop(ctx context.Context) mesh.Position {
 }
 
 func (l *Local) archivedStop() mesh.Position {
-	text, _ := os.ReadFile(filepath.Join(l.Dir, stopFile)) // there may be none
+	read := func(func()) ([]byte, error) { return os.ReadFile(filepath.Join(l.Dir, stopFile)) }
+	text, _ := objects.Guarded(&l.reads, localReadTimeout, read) // there may be none
 	return parseStop(text)
 }
 

@@ -63,6 +63,9 @@ func Leave(file string, lineages ...protocol.Lineage) error {
 	r, _ := read(file) // a new record replaces a missing or corrupt one
 	r.leave(r.Ancestry)
 	r.leave(lineages)
+	if len(r.Left) == 0 { // as for a scratch store
+		return nil
+	}
 	return write(file, encode(&r))
 }
 

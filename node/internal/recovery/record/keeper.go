@@ -143,6 +143,13 @@ func (k *Keeper) Left() (left []protocol.Lineage) {
 	return left
 }
 
+// Lineages returns the part of the record that helps to choose a state for a founding (rule P13).
+func (k *Keeper) Lineages() mesh.Record {
+	known := mesh.Record{Left: k.Left()}
+	k.locked(func(r *Record) { known.Lineage = r.Reached.Lineage })
+	return known
+}
+
 // Loss returns the last loss that Serve has found, also in an earlier process.
 func (k *Keeper) Loss() (loss Loss) {
 	k.locked(func(r *Record) { loss = r.Loss })

@@ -128,11 +128,18 @@ func (d Dir) Get(_ context.Context, name string) (io.ReadCloser, error) {
 }
 
 // List implements Store. A missing directory has no objects. It removes the files that a crash has left unfinished.
-func (d Dir) List(ctx context.Context, prefix string) (listed []Object, err error) {
+func (d Dir) List(ctx context.Context, prefix string) ([]Object, error) {
+	remove := func(name string) { os.Remove(filepath.Join(d.Path, name)) } // a reader may lack the right
+	return d.list(ctx, prefix, func() {}, remove)
+}
+
+// list calls progress for each file, and abandoned for each unfinished file that has no writer.
+func (d Dir) list(ctx context.Context, prefix string, progress func(), abandoned func(name string)) (listed []Object, err error) {
 	if err := d.mounted(); err != nil {
 		return nil, err
 	}
 	err = fs.WalkDir(os.DirFS(d.Path), path.Dir(prefix+"x"), func(name string, entry fs.DirEntry, err error) error {
+		progress()
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 			return nil
@@ -149,7 +156,7 @@ func (d Dir) List(ctx context.Context, prefix string) (listed []Object, err erro
 		case !strings.HasPrefix(entry.Name(), unfinishedPrefix):
 			listed = append(listed, Object{name, info.Size()})
 		case !strings.HasPrefix(entry.Name(), ownPrefix) && time.Since(info.ModTime()) > abandonedAfter:
-			os.Remove(filepath.Join(d.Path, name)) // a reader may lack the right
+			abandoned(name)
 		}
 		return ctx.Err()
 	})

@@ -1,0 +1,20 @@
+package offline
+
+import (
+	"context"
+
+	"holdfast/node/config"
+	"holdfast/node/internal/recovery/archive"
+	memberrecord "holdfast/node/internal/recovery/record"
+	"holdfast/protocol"
+)
+
+// RecordRestore notes in the record of a stopped member that a restore has replaced its earlier state. Call it after
+// the restore. If the restored store is then lost, as on a RAM disk, no archive brings the earlier state back.
+func RecordRestore(ctx context.Context, cfg *config.Config) error {
+	var archived []protocol.Lineage // the record lacks them if only an older release has served them
+	if cfg.Archive != nil && cfg.Archive.Dir != "" {
+		archived = archive.NewestLineages(ctx, cfg.Archive.Dir)
+	}
+	return memberrecord.Leave(cfg.RecordFile(), archived...)
+}

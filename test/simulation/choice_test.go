@@ -1,0 +1,84 @@
+package simulation
+
+import (
+	"fmt"
+	"testing"
+
+	"holdfast/mesh"
+	"holdfast/protocol"
+)
+
+// eachOddHost runs a story once for each host of a site of three. That host has another fate than the others.
+func eachOddHost(t *testing.T, story func(s *ramSite, odd *host, others []*host)) {
+	t.Parallel()
+	for i := range 3 {
+		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
+			defer reportViolation(t)
+			s := newRAMSite(t, uint64(i+1), "n1 n2 n3", false)
+			s.pass(second)
+			story(s, s.hosts[i], []*host{s.hosts[(i+1)%3], s.hosts[(i+2)%3]})
+		})
+	}
+}
+
+func TestNewerArchivesWinOverAStaleStore(t *testing.T) {
+	eachOddHost(t, func(s *ramSite, stale *host, others []*host) {
+		off(stale)
+		s.pass(3 * second)
+		for _, h := range others {
+			s.shutDown(h)
+		}
+		founding := s.recover(0, s.now)
+		if founding.Loss != (protocol.Loss{}) {
+			s.fail("wrong report: %s", mesh.Account(founding))
+		}
+		s.hub.check()
+	})
+}
+
+// The newest archive has an orderly stop that its member can neither remove nor refute.
+func TestAReadOnlyArchiveIsEnough(t *testing.T) {
+	eachOddHost(t, func(s *ramSite, worn *host, others []*host) {
+		for _, h := range others {
+			off(h)
+			h.wipe()
+		}
+		keptUntil := s.now - 200*millisecond
+		s.shutDown(worn)
+		worn.archive.readOnly = true
+		founding := s.recover(0, keptUntil)
+		if founding.Loss.Held == "" {
+			s.fail("wrong report: %s", mesh.Account(founding))
+		}
+	})
+}
+
+// One archive keeps the state from before a restore. The power fails before the first start, and again after it.
+func TestALeftLineageNeverReturns(t *testing.T) {
+	eachOddHost(t, func(s *ramSite, worn *host, _ []*host) {
+		s.takeBackup(s.leader().host)
+		s.stopInTurn()
+		s.recover(0, s.now)
+		s.pass(2 * archiveInterval)
+		worn.archive.readOnly = true
+		restorer := s.hosts[0]
+		for _, f := range s.leader().member.Local().Foundings {
+			restorer.archive.record.Left = append(restorer.archive.record.Left, protocol.Lineage(f.Attempt))
+		}
+		s.cutPower()
+		s.restore(restorer)
+		s.cutPower()
+		s.heal()
+		s.pass(5 * second)
+		s.wantWaiting("repeat the restore")
+
+		s.cutPower()
+		s.restore(restorer)
+		s.heal()
+		s.reach(s.members)
+		from := len(s.acks)
+		s.pass(3 * archiveInterval)
+		s.cutPower()
+		s.recover(from, s.now-2*archiveInterval)
+	})
+}
