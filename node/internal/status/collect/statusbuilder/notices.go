@@ -16,6 +16,8 @@ const (
 	noticeTime = 24 * time.Hour
 	// noticeStep is the unit in which members save and report that time.
 	noticeStep = time.Minute
+	// loadTimeout is how long the loop waits for the file.
+	loadTimeout = 2 * time.Second
 	// noticesFile is in archive.dir, which outlasts a RAM disk, or else in the store's directory.
 	noticesFile = "notices"
 	// blackoutPrefix and the ID of a founding are the subject of the loss in a blackout. The other subjects are the
@@ -34,6 +36,7 @@ type notices struct {
 	continues bool
 
 	path   string
+	loaded <-chan []byte
 	saved  map[string]peerreport.Notice // the content of the last attempt to save
 	saving atomic.Bool
 }
@@ -44,9 +47,23 @@ func newNotices(path string) *notices {
 	return n
 }
 
+// load reads beside the loop, because the file's disk may hang. pass takes a result that comes too late.
 func (n *notices) load() {
+	loaded := make(chan []byte, 1)
+	n.loaded = loaded
+	go func() {
+		text, _ := os.ReadFile(n.path) // there may be none
+		loaded <- text
+	}()
+	select {
+	case text := <-loaded:
+		n.mergeSaved(text)
+	case <-time.After(loadTimeout):
+	}
+}
+
+func (n *notices) mergeSaved(text []byte) {
 	var saved map[string]peerreport.Notice
-	text, _ := os.ReadFile(n.path) // there may be none
 	if json.Unmarshal(text, &saved) == nil {
 		n.merge(saved)
 	}
@@ -84,6 +101,11 @@ func (n *notices) pass(uptime time.Duration, serving bool) {
 	if serving && !n.hasServed { // the member may have waited for the file's disk
 		n.hasServed = true
 		n.load()
+	}
+	select {
+	case text := <-n.loaded:
+		n.mergeSaved(text)
+	default:
 	}
 	for subject, notice := range n.bySubject {
 		if serving {
