@@ -13,19 +13,37 @@ import (
 // member does that for its own connections. A message may go to such a subscriber before that, and the name of a group can be
 // computed. So the restricted users, whom nobody need trust, may not join at all.
 
-// claimGroup makes a queue group the link's own. Owner's goroutine only.
-func (l *Link) claimGroup(queue string) {
-	if !strings.HasPrefix(queue, GroupPrefix) {
+// maxFilters bounds the denials of one group in a user's permissions. Beyond it, the group is denied on every subject.
+const maxFilters = 64
+
+// claimGroup makes the queue group of a subscription the link's own. Owner's goroutine only.
+func (l *Link) claimGroup(s subscription) {
+	if !strings.HasPrefix(s.queue, GroupPrefix) {
 		return // other servers may share it
 	}
-	_, known := l.ownGroups.LoadOrStore(queue, true)
-	if known {
+	value, known := l.ownGroups.Load(s.queue)
+	filters, _ := value.([]string)
+	filter := filterOf(s.subject)
+	if slices.Contains(filters, filter) || slices.Contains(filters, ">") {
 		return
 	}
-	go l.closeGroups() // it takes the server's lock, which a reload may hold while it waits for the owner
-	if isDone(l.attached) {
-		l.evict("", queue)
+	if len(filters) == maxFilters {
+		filter = ">"
 	}
+	l.ownGroups.Store(s.queue, append(slices.Clip(filters), filter))
+	go l.closeGroups() // it takes the server's lock, which a reload may hold while it waits for the owner
+	if !known && isDone(l.attached) {
+		l.evict("", s.queue)
+	}
+}
+
+// filterOf returns a filter that covers a subject, and few inboxes. Once a denial overlaps a client's wildcard inbox, the
+// server compares each delivery's stored subject with all the client's denials. It would then drop stored advisories.
+func filterOf(subject string) string {
+	if first, _, hasMore := strings.Cut(subject, "."); hasMore && first != "*" {
+		return first + ".>"
+	}
+	return subject
 }
 
 // closeGroups denies the link's own groups to the restricted users. Any goroutine but the owner's.
@@ -41,8 +59,8 @@ func (l *Link) closeGroups() {
 	}
 	labels := cs.labels.Load()
 	logins := slices.AppendSeq(slices.Collect(maps.Keys(labels.byUser)), maps.Keys(labels.byNkey))
-	for queue := range l.ownGroups.Range {
-		natsprivate.DenyGroup(host, account, queue.(string), logins)
+	for queue, filters := range l.ownGroups.Range {
+		natsprivate.DenyGroup(host, account, queue.(string), filters.([]string), logins)
 	}
 }
 

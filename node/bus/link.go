@@ -88,7 +88,7 @@ type Link struct {
 
 	strangers atomic.Uint64 // connections that were refused
 
-	ownGroups sync.Map      // the names of the queue groups of local subscriptions; see intruders.go
+	ownGroups sync.Map      // the filters of each queue group of local subscriptions; see intruders.go
 	evictions atomic.Uint64 // from those groups
 
 	// generation is the number of the attached connection, 0 while there is

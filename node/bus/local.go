@@ -184,7 +184,7 @@ func (l *Link) SubscribeLocal(subject, queue string) {
 	}
 	for _, in := range l.locals.intakes {
 		if !in.isPlain() {
-			l.claimGroup(in.resolve(subject, queue).queue)
+			l.claimGroup(in.resolve(subject, queue))
 		}
 		in.subscribe(subject, queue)
 	}

@@ -69,7 +69,7 @@ func (in *intake) setOnSpoke(s subscription, on bool) {
 
 // joinOnSpoke subscribes in a group, from which the link then has to keep others.
 func (in *intake) joinOnSpoke(s subscription) {
-	in.spoke.root.claimGroup(s.queue)
+	in.spoke.root.claimGroup(s)
 	in.spoke.Subscribe(s.subject, s.queue)
 }
 

@@ -20,6 +20,7 @@ const (
 // differences is the one list of the intended differences to the previous release. A new release begins with an empty list.
 var differences = []difference{
 	{"listener on >", "heard", "@.ask", "A reload no longer opens private inboxes"},
+	{"auditor", "received", `\$JS.EVENT.ADVISORY.@ @`, "such a user again receives the advisories that a stream has stored"},
 	{"relay .* beside a source", "stored in @-books", `@.order=\d+ @.refund=\d+`, relayLine},
 	{"relay .* beside a source", "findings", "", relayLine},
 	{"absent named worker", "findings", "lost_messages no_worker", "A consumer with acks is a worker if it outlives its client"},

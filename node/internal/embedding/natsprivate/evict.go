@@ -45,15 +45,13 @@ func EvictFromGroup(a *server.Account, subject, queue string) (evicted int) {
 	return evicted
 }
 
-// DenyGroup forbids some users to join a queue group, until the next reload. It also applies to their present clients in an
-// account. Logins has the user names and the nkeys. The public way is a reload, which disturbs all clients.
-func DenyGroup(s *server.Server, a *server.Account, queue string, logins []string) {
-	denial := "> " + queue
-	lacks := func(p *server.Permissions) bool {
-		return p != nil && p.Subscribe != nil && !slices.Contains(p.Subscribe.Deny, denial)
-	}
+// DenyGroup forbids some users to get messages of some filters in a queue group, until the next reload. It also applies to their present
+// clients in an account. Logins has the user names and the nkeys. The public way is a reload, which disturbs all clients.
+func DenyGroup(s *server.Server, a *server.Account, queue string, filters, logins []string) {
+	lacks := func(p *server.Permissions) bool { return len(missingDenials(p, queue, filters)) > 0 }
 	withDenial := func(p server.Permissions) *server.Permissions {
-		p.Subscribe = &server.SubjectPermission{Allow: p.Subscribe.Allow, Deny: append(slices.Clip(p.Subscribe.Deny), denial)}
+		denials := slices.Concat(p.Subscribe.Deny, missingDenials(&p, queue, filters))
+		p.Subscribe = &server.SubjectPermission{Allow: p.Subscribe.Allow, Deny: denials}
 		return &p
 	}
 	changed := map[string]bool{}
@@ -86,7 +84,22 @@ func DenyGroup(s *server.Server, a *server.Account, queue string, logins []strin
 	}
 }
 
-// denyGroupTo adds one denial to the permissions of a client. The public RegisterUser would also drop the filter that
+// missingDenials leaves out the filters to which a user cannot subscribe anyway.
+func missingDenials(p *server.Permissions, queue string, filters []string) (missing []string) {
+	if p == nil || p.Subscribe == nil {
+		return nil
+	}
+	for _, filter := range filters {
+		overlaps := func(allowed string) bool { return server.SubjectsCollide(allowed, filter) }
+		isOpen := len(p.Subscribe.Allow) == 0 || slices.ContainsFunc(p.Subscribe.Allow, overlaps)
+		if denial := filter + " " + queue; isOpen && !slices.Contains(p.Subscribe.Deny, denial) {
+			missing = append(missing, denial)
+		}
+	}
+	return missing
+}
+
+// denyGroupTo refuses a client's new subscriptions in a group. The public RegisterUser would also drop the filter that
 // keeps denied subjects from the client's present wildcard subscriptions.
 func denyGroupTo(client reflect.Value, queue string) {
 	defer lock(client)()
