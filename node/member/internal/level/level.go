@@ -93,12 +93,13 @@ func (k *Keeper) Fence(w *protocol.Write) {
 
 // foundingLevel returns the level at which this member founds an empty log: the highest that all members
 // support, and at most that of a lost store. An absent member supports the lost store's level, because
-// it had to when that level was reached.
+// it had to when that level was reached. Without a lost store it counts as the previous release, because no older one gets a link.
 func (k *Keeper) foundingLevel() int {
+	previous := max(k.cfg.Links.MaxLevel()-1, protocol.BaseLevel)
 	peers, level := k.cfg.Peers, cmp.Or(k.cfg.LostLevel, k.cfg.Links.MaxLevel())
 	for i, name := range slices.Concat(peers.Members, peers.Guests) {
 		if supported := k.cfg.Links.LevelOf(name); name != peers.Self && (supported > 0 || i < len(peers.Members)) {
-			level = min(level, cmp.Or(supported, k.cfg.LostLevel, protocol.BaseLevel))
+			level = min(level, cmp.Or(supported, k.cfg.LostLevel, previous))
 		}
 	}
 	return level
