@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -94,17 +95,26 @@ func TestASiteWithoutAnInvitationGetsAllPublishesAfterARedial(t *testing.T) {
 			}
 			hub.startFormed(t)
 			line := openMobileLine(t, ports[0])
-			site := newCluster(t, test.members).configureAll(t, servers.SiteInclude(line.Addr().String(), ""), "")
+			site := newCluster(t, test.members)
+			site.configureAll(t, servers.SiteInclude(line.Addr().String(), ""), "")
 			newClient(t, site.startFormed(t)).create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
-			for round := range 4 {
+			// Another site has the same names, and stays at the third member.
+			otherLine := openMobileLine(t, ports[2])
+			include := strings.Replace(servers.SiteInclude(otherLine.Addr().String(), ""), "domain: site", "domain: other", 1)
+			other := newCluster(t, 1)
+			other.name = site.name
+			other.configureAll(t, include, "")
+			newClient(t, other.startFormed(t)).create(jetstream.StreamConfig{Name: "OTHER"})
+			for round := range 3 {
 				if round > 0 {
-					line.changeTo(ports[round%len(ports)])
+					line.changeTo(ports[round%2])
 				}
 				wait.Until(t, readyLimit, "the site dials", func() bool { return line.dials() >= test.members })
 				for _, n := range hub.nodes {
 					awaitUnbrokenPublishes(t, n)
 				}
 				check(t, "the dials of the site", line.dials(), test.members)
+				check(t, "the dials of the other site", otherLine.dials(), 1)
 			}
 		})
 	}

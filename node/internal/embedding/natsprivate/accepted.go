@@ -6,8 +6,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// LeafNames are the names by which a server recognises a leaf node that has dialled again.
-type LeafNames struct{ Server, Cluster, Account, RemoteAccount string }
+// LeafNames are the names by which a server recognises a leaf node that has dialled again, and its JetStream domain.
+// The domain tells two sites apart that were given the same names.
+type LeafNames struct{ Server, Cluster, Account, RemoteAccount, Domain string }
 
 // NamesOfLeaf returns false if the connection has ended.
 func NamesOfLeaf(s *server.Server, id uint64) (LeafNames, bool) {
@@ -20,7 +21,7 @@ func NamesOfLeaf(s *server.Server, id uint64) (LeafNames, bool) {
 	leaf := open(c, "leaf")
 	return LeafNames{
 		Server: *field[string](leaf, "remoteServer"), Cluster: *field[string](leaf, "remoteCluster"),
-		Account: account, RemoteAccount: *field[string](leaf, "remoteAccName"),
+		Account: account, RemoteAccount: *field[string](leaf, "remoteAccName"), Domain: *field[string](leaf, "remoteDomain"),
 	}, true
 }
 

@@ -56,7 +56,8 @@ var declared = structs{
 	"pubArg":      {"delivered": "bool", "reply": "[]uint8", "hdr": "int", "queues": "[][]uint8"},
 	"readCache":   {"rts": "[]server.routeTarget"},
 	"routeTarget": {"sub": "*server.subscription", "qs": "[]uint8", "qsubs": "[]*server.subscription"},
-	"leaf":        {"remote": "*server.leafNodeCfg", "remoteServer": "string", "remoteCluster": "string", "remoteAccName": "string"},
+	"leaf": {"remote": "*server.leafNodeCfg", "remoteServer": "string", "remoteCluster": "string", "remoteAccName": "string",
+		"remoteDomain": "string"},
 	"subscription": {"subject": "[]uint8", "queue": "[]uint8", "shadow": "[]*server.subscription", "im": "*server.streamImport", "closed": "int32",
 		"client": "*server.client", "icb": "server.msgHandler", "leaf": "bool", "origin": "[]uint8", "si": "bool"},
 }
