@@ -24,7 +24,8 @@ var (
 	errWrongHealth  = errors.New("BROKEN nothing is lost or stuck under Healthy, and the remedies lead back to it")
 	errNoReturn     = errors.New("BROKEN the site returns without an operator")
 	errWrongRestore = errors.New("BROKEN the bucket restores a chosen moment")
-	promises        = []error{errUnaccounted, errWrongHealth, errNoReturn, errWrongRestore}
+	errWrongArchive = errors.New("BROKEN a Healthy member's archive restores the site into a store of the same size")
+	promises        = []error{errUnaccounted, errWrongHealth, errNoReturn, errWrongRestore, errWrongArchive}
 )
 
 // failed says that an error breaks a promise. It returns nil for nil.
@@ -282,11 +283,19 @@ func (y *year) restores(ctx context.Context, m moment, choice ...string) error {
 	if _, err := y.holdfast(ctx, servers.Here(), y.directory(), words...); err != nil {
 		return err
 	}
-	export, err := y.holdfast(ctx, servers.Here(), y.directory(), "inspect", "--store", "restored", "--stream", ledgerStream, "--export", "-")
-	if err != nil {
-		return err
+	restored, err := y.ledgerIn(ctx, "restored")
+	if err == nil && !slices.Equal(restored, m.ledger) {
+		err = fmt.Errorf("%q gives a ledger of %d messages, which differs from that of %d at the moment", choice, len(restored), len(m.ledger))
 	}
-	var restored []stored
+	return err
+}
+
+// ledgerIn exports the ledger from a store at the workstation.
+func (y *year) ledgerIn(ctx context.Context, store string) (restored []stored, err error) {
+	export, err := y.holdfast(ctx, servers.Here(), y.directory(), "inspect", "--store", store, "--stream", ledgerStream, "--export", "-")
+	if err != nil {
+		return nil, err
+	}
 	for line := range bytes.Lines(export) {
 		var message struct {
 			Sequence uint64
@@ -294,16 +303,13 @@ func (y *year) restores(ctx context.Context, m moment, choice ...string) error {
 			Data     []byte
 		}
 		if err := json.Unmarshal(line, &message); err != nil {
-			return err
+			return nil, err
 		}
 		if message.Sequence > 0 {
 			restored = append(restored, stored{seq: message.Sequence, subject: message.Subject, id: idOf(message.Data)})
 		}
 	}
-	if !slices.Equal(restored, m.ledger) {
-		return fmt.Errorf("%q gives a ledger of %d messages, which differs from that of %d at the moment", choice, len(restored), len(m.ledger))
-	}
-	return nil
+	return restored, nil
 }
 
 // streamSize returns the number of messages in a stream.

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -38,6 +37,9 @@ var events = []event{
 	{"a backlog drains before an orderly stop", (*year).drainedBacklog},
 	{"faults of the torture", (*year).torture},
 	{"a machine gets its old disks back before a power failure", (*year).oldDisksReturn},
+	{"an orderly stop with a compressed backlog", (*year).compressedBacklog},
+	{"an earlier time is restored before a power failure", (*year).goBack},
+	{"the directories are mistyped during a stop", (*year).mistypedPlaces},
 }
 
 // outage turns all machines off, and on again after some time.
@@ -152,7 +154,10 @@ func (y *year) fitSpare(ctx context.Context) error {
 		return err
 	}
 	y.pass(time.Hour)
-	archive := n.archiveDisk() + "/archive"
+	if disk := y.archiveDisks[n]; disk != nil {
+		_ = os.Truncate(disk.ballast(), 0) // the spare's disk is not full; there may be no ballast
+	}
+	archive := n.archiveDir()
 	folder, err := os.MkdirTemp(y.Folder, "spare-")
 	if err := errors.Join(err, os.RemoveAll(n.Store), os.RemoveAll(archive), os.RemoveAll(n.Path(servers.ConfigFile+".record"))); err != nil {
 		return err
@@ -190,7 +195,7 @@ func (y *year) deadMachine(ctx context.Context) error {
 // replaced, and an archive that is ten days behind.
 func (y *year) oldDisksReturn(ctx context.Context) error {
 	n := y.anyNode()
-	places := []string{n.archiveDisk() + "/archive", n.Store}
+	places := []string{n.archiveDir(), n.Store}
 	err := n.stop()
 	for _, place := range places {
 		err = errors.Join(err, os.Rename(place, place+".old"))
@@ -228,26 +233,36 @@ func (y *year) loseMajority(ctx context.Context) error {
 
 // drainedBacklog leaves an archive that has far more bytes since its last base than a RAM disk can hold.
 func (y *year) drainedBacklog(ctx context.Context) error {
-	const name, messageKB = "BULK", 512
-	data := make([]byte, messageKB<<10)
-	err := patiently(ctx, func() error {
-		_, err := y.admin.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{"bulk"}})
-		return err
-	})
+	bulk := jetstream.StreamConfig{Name: "BULK"}
 	for _, percent := range []int{70, 40} {
-		for sent := 0; err == nil && sent < siteDiskMB<<10*percent/100; sent += messageKB {
-			rand.Read(data)
-			err = patiently(ctx, func() error {
-				_, err := y.admin.Publish(ctx, "bulk", data)
-				return err
-			})
+		if err := y.sendBulk(ctx, bulk, siteDiskMB*percent/100, bulkBytes); err != nil {
+			return err
 		}
-		err = errors.Join(err, y.purge(ctx, name))
-	}
-	if err != nil {
-		return failed(errWrongHealth, err)
+		if err := errors.Join(y.mayRehearse(ctx), failed(errWrongHealth, y.purge(ctx, bulk.Name))); err != nil {
+			return err
+		}
 	}
 	return y.outage(ctx, y.shutDown, time.Hour)
+}
+
+// compressedBacklog stops a site whose messages fit on a RAM disk only because they are compressed.
+func (y *year) compressedBacklog(ctx context.Context) error {
+	const megabytes = siteDiskMB * 2
+	logs := jetstream.StreamConfig{Name: "LOGS", Compression: jetstream.S2Compression}
+	if err := y.sendBulk(ctx, logs, megabytes, bulkBytes/100); err != nil {
+		return err
+	}
+	if err := y.rehearse(ctx, y.anyNode()); err != nil {
+		return err
+	}
+	if err := errors.Join(y.outage(ctx, y.shutDown, time.Hour), y.awaitService(ctx)); err != nil {
+		return err
+	}
+	size, err := y.streamSize(ctx, logs.Name)
+	if sent := uint64(megabytes << 20 / bulkBytes); err == nil && size < sent {
+		err = fmt.Errorf("%s has %d of %d messages", logs.Name, size, sent)
+	}
+	return failed(errUnaccounted, errors.Join(err, y.purge(ctx, logs.Name)))
 }
 
 // torture performs the next act of the torture's plan.
@@ -304,6 +319,9 @@ var circumstances = [][]circumstance{{
 	{"a full stream refuses plain publishes", (*year).fullStream},
 }, {
 	{"one archive's disk is read-only", (*year).readOnlyArchive},
+	{"one archive's disk is tight", (*year).tightArchive},
+	{"one archive's disk is full", (*year).fullArchive},
+	{"one archive vanishes", (*year).vanishedArchive},
 }}
 
 // bootWrong gives each machine that boots a wrong date. NTP corrects it an hour after the site has returned.
@@ -324,20 +342,6 @@ func refusingBucket(status int32) func(*year, context.Context) (func() error, er
 		y.bucket.refusal.Store(status)
 		return func() error { y.bucket.refusal.Store(0); return nil }, nil
 	}
-}
-
-// readOnlyArchive does what ageing flash does at its end. The disk can be written again once the site has returned.
-func (y *year) readOnlyArchive(ctx context.Context) (func() error, error) {
-	n := y.anyNode()
-	y.withoutArchive = n
-	remount := func(flags uintptr) error {
-		return syscall.Mount("", n.archiveMount(), "", syscall.MS_REMOUNT|syscall.MS_BIND|flags, "")
-	}
-	end := func() error {
-		y.withoutArchive = nil
-		return remount(0)
-	}
-	return end, patiently(ctx, func() error { return remount(syscall.MS_RDONLY) }) // it is busy during a write
 }
 
 // absentWorker leaves alerts to a consumer that is removed after a day without its worker. The worker creates it

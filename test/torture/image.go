@@ -24,8 +24,8 @@ func newImage(folder, file string) (*image, error) {
 	}
 	for _, words := range [][]string{
 		// No block is kept back for root, who runs the nodes here.
-		{"mkfs.ext4", "-q", "-m", "0", "-E", "lazy_itable_init=1", file},
-		{"mount", "-o", "loop", file, folder},
+		{"mkfs.ext4", "-q", "-m", "0", "-E", "lazy_itable_init=1,lazy_journal_init=1", file},
+		{"mount", "-o", "loop,noinit_itable", file, folder},
 	} {
 		if out, err := exec.Command(words[0], words[1:]...).CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("%s: %w: %s", strings.Join(words, " "), err, strings.TrimSpace(string(out)))
@@ -40,8 +40,10 @@ func (d *image) unmount() error { return syscall.Unmount(d.folder, syscall.MNT_D
 // ballast is the file that takes the room of a full disk.
 func (d *image) ballast() string { return d.folder + "/ballast" }
 
-// fill takes all room but lastRoom, in some steps while others give some back.
-func (d *image) fill() error {
+func (d *image) fill() error { return d.leave(lastRoom) }
+
+// leave takes all free space but so many bytes, in some steps while others give some back.
+func (d *image) leave(bytes int64) error {
 	f, err := os.Create(d.ballast())
 	if err != nil {
 		return err
@@ -52,7 +54,7 @@ func (d *image) fill() error {
 		if err = syscall.Statfs(d.folder, &s); err != nil {
 			break
 		}
-		free := int64(s.Bavail)*s.Bsize - lastRoom
+		free := int64(s.Bavail)*s.Bsize - bytes
 		if free <= 0 {
 			break
 		}

@@ -35,6 +35,7 @@ const (
 // definitions end site.toml, whose last table is the stream that the hub collects. The duplicate windows outlast any
 // event, so a publisher may always send again.
 const definitions = `duplicate_window = "1000d"
+compression = "s2"
 [[stream]]
 name = "WORK"
 subjects = ["work.>"]
@@ -70,6 +71,8 @@ type site struct {
 	line   *slowline.Line
 	bucket *bucketProxy
 	clocks map[*node]*clock
+	// archiveDisks lacks the disks that cannot be filled.
+	archiveDisks map[*node]*image
 
 	cleanups []func()
 }
@@ -154,13 +157,13 @@ func (s *site) initSite(ctx context.Context) error {
 	if s.inRAM {
 		line += fmt.Sprintf(" --ram-disk %dMB", siteDiskMB)
 	}
+	s.archiveDisks = map[*node]*image{}
 	var fstab string
 	var errs []error
 	for _, n := range s.nodes {
 		line += " " + n.Name + "=" + n.Host
 		fstab += fmt.Sprintf("%s %s none bind,nofail\n", n.archiveDisk(), n.archiveMount())
-		errs = append(errs, os.Mkdir(n.archiveDisk(), 0o755), os.Mkdir(n.archiveMount(), 0o755), n.mountArchive())
-		s.atClose(func() { _ = n.unmountArchive() }) // an event may have left it unmounted
+		errs = append(errs, s.fitArchiveDisk(n))
 		if d, inRAM := n.disk.(*ramDisk); inRAM {
 			d.size = siteDiskMB << 20
 			errs = append(errs, d.empty())
@@ -237,15 +240,6 @@ func edit(file, old, replacement string) error {
 	}
 	return os.WriteFile(file, []byte(strings.Replace(string(text), old, replacement, 1)), 0o600)
 }
-
-func (n *node) archiveDisk() string  { return n.Path("archive-disk") }
-func (n *node) archiveMount() string { return n.Path("mnt") }
-
-func (n *node) mountArchive() error {
-	return syscall.Mount(n.archiveDisk(), n.archiveMount(), "", syscall.MS_BIND, "")
-}
-
-func (n *node) unmountArchive() error { return syscall.Unmount(n.archiveMount(), syscall.MNT_DETACH) }
 
 // atWorkstation runs a command line of holdfast in the directory of a site or a hub.
 func (s *site) atWorkstation(ctx context.Context, c *cluster, line string) error {

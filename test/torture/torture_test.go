@@ -48,7 +48,7 @@ func TestTortureOfMixedReleases(t *testing.T) {
 	}
 }
 
-// TestHalfAYearOfASite has a seed whose six months meet every circumstance of the clocks, the disks and the applications.
+// TestHalfAYearOfASite has a seed whose five months meet every circumstance of the clocks, the disks and the applications.
 // The previous release sets the site up, if git has it.
 func TestHalfAYearOfASite(t *testing.T) {
 	tier.Long(t)
@@ -64,7 +64,7 @@ func TestHalfAYearOfASite(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(folder)
-	arguments := []string{"-months", "6", "-seed", "91", "-dir", folder}
+	arguments := []string{"-months", "5", "-seed", "11459", "-dir", folder}
 	if servers.HasRevision(t.Context(), servers.PreviousRelease) {
 		arguments = append(arguments, "-from", servers.PreviousRelease)
 	}

@@ -25,11 +25,11 @@ type year struct {
 
 	// bootError is how wrong the date of a machine is that boots now.
 	bootError time.Duration
-	// withoutArchive is the node that cannot write archive.dir now, or nil.
+	// withoutArchive is the node that may be unable to write archive.dir now, or nil.
 	withoutArchive *node
 	// risks are the times in which the site may lose acknowledged messages, if it reports that.
 	risks []span
-	// hasFounded is true if the operator has accepted such a loss in this month, with `holdfast found`.
+	// hasFounded is true if the operator has accepted such a loss in this month, with `holdfast found` or a restore.
 	hasFounded bool
 	// settled has the IDs of the messages that the status has reported as lost, or as dead letters.
 	settled map[string]bool
@@ -173,6 +173,9 @@ func (y *year) live(ctx context.Context, plan monthPlan) error {
 	if err := y.operate(ctx); err != nil {
 		return err
 	}
+	if err := y.rehearse(ctx, y.anyNode()); err != nil {
+		return err
+	}
 	y.pass(month - week)
 	return y.operate(ctx)
 }
@@ -195,6 +198,9 @@ func (y *year) endure(ctx context.Context, plan monthPlan) error {
 		return err
 	}
 	servers.Wait(ctx, y.upTo(time.Second))
+	if err := y.mayRehearse(ctx); err != nil {
+		return err
+	}
 	if err := plan.event.happen(y, ctx); err != nil {
 		return err
 	}
