@@ -173,3 +173,21 @@ func TestExportedDefinitionsLeaveAReaderItsConsumer(t *testing.T) {
 	equal(t, "a warning after its remedy", warns(), false)
 	pull()
 }
+
+func TestADefinitionFreesARelayOfItsDeletedOwner(t *testing.T) {
+	t.Parallel()
+	s := newSecureSite(t, 1)
+	s.start()
+	admin := s.connect("admin")
+	for _, name := range []string{"ORDERS", "BOOKS"} {
+		sure(admin.legacy.AddStream(&nats.StreamConfig{Name: name}))
+	}
+	owner := map[string]string{"holdfast.owner": "deleted"}
+	sure(admin.legacy.AddConsumer("ORDERS", &nats.ConsumerConfig{Durable: "relay", DeliverSubject: "BOOKS", Metadata: owner}))
+	admin.store("ORDERS", "order")
+	equal(t, "the messages that wait", sure(admin.legacy.ConsumerInfo("ORDERS", "relay")).NumPending, 1)
+	_, exported := holdfast("definitions", "-c", s.config(1))
+	s.append(s.shared(), exported)
+	s.reload()
+	wait.Until(t, generous, "the declared consumer delivers", func() bool { return admin.count("BOOKS") == 1 })
+}

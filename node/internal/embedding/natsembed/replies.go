@@ -12,8 +12,8 @@ import (
 const (
 	// replyLifetime is how long a user may pass on a reply subject that it has received.
 	replyLifetime = 10 * time.Minute
-	// generationBytes bounds each of the two generations of receivedReplies. An entry costs replyOverheadBytes beside its subject.
-	generationBytes    = 4 << 20
+	// generationBytes bounds each of the two generations of receivedReplies. An entry costs replyOverheadBytes beside its subjects.
+	generationBytes    = 5 << 20
 	replyOverheadBytes = 96
 )
 
@@ -22,11 +22,16 @@ const (
 type receivedReplies struct {
 	mu           sync.Mutex
 	routers      *gsl.GenericSublist[string] // the names of the users who may also publish, by their subscribe lists
-	newer, older map[receivedReply]time.Time
+	newer, older map[receivedReply]receivedRequest
 	newerBytes   int
 }
 
 type receivedReply struct{ user, reply string }
+
+type receivedRequest struct {
+	subject string
+	at      time.Time
+}
 
 // follow takes the users of a configuration. It must be called first.
 func (r *receivedReplies) follow(users rights.Table) {
@@ -54,11 +59,11 @@ func (r *receivedReplies) add(subject, reply string, sender *rights.User, now ti
 		}
 		if r.newer == nil || r.newerBytes >= generationBytes {
 			r.older = r.newer
-			r.newer = map[receivedReply]time.Time{}
+			r.newer = map[receivedReply]receivedRequest{}
 			r.newerBytes = 0
 		}
-		r.newer[receivedReply{user, reply}] = now
-		r.newerBytes += len(reply) + replyOverheadBytes
+		r.newer[receivedReply{user, reply}] = receivedRequest{subject: subject, at: now}
+		r.newerBytes += len(subject) + len(reply) + replyOverheadBytes
 	})
 }
 
@@ -66,9 +71,14 @@ func (r *receivedReplies) add(subject, reply string, sender *rights.User, now ti
 func (r *receivedReplies) has(user, reply string, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	at, found := r.newer[receivedReply{user, reply}]
+	request, found := r.newer[receivedReply{user, reply}]
 	if !found {
-		at, found = r.older[receivedReply{user, reply}]
+		request, found = r.older[receivedReply{user, reply}]
 	}
-	return found && now.Sub(at) < replyLifetime
+	if !found || now.Sub(request.at) >= replyLifetime {
+		return false
+	}
+	subscribes := false // a reload may have narrowed the user
+	r.routers.Match(request.subject, func(name string) { subscribes = subscribes || name == user })
+	return subscribes
 }

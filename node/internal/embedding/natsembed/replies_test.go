@@ -8,7 +8,7 @@ import (
 	"holdfast/node/internal/serving/rights"
 )
 
-func TestReceivedRepliesEndByAgeAndBySize(t *testing.T) {
+func TestReceivedRepliesEndByAgeBySizeAndWithTheirRight(t *testing.T) {
 	var r receivedReplies
 	router := &rights.User{Name: "router", Subscribe: []string{"ask.*"}, Publish: []string{"ask.eu"}}
 	r.follow(rights.Table{router.Name: router})
@@ -28,5 +28,9 @@ func TestReceivedRepliesEndByAgeAndBySize(t *testing.T) {
 	}
 	if r.has("router", "first", start) {
 		t.Error("the oldest reply subject is still kept")
+	}
+	r.follow(rights.Table{router.Name: {Name: router.Name, Subscribe: []string{"other"}, Publish: router.Publish}})
+	if r.has("router", name(4*kept-1), start) {
+		t.Error("a reply subject has outlasted the right to its request")
 	}
 }

@@ -71,7 +71,7 @@ func (c *Consumer) explainLetters() (cause, remedy string) {
 	var causes, remedies []string
 	if c.WaitingLetters > 0 {
 		causes = append(causes, "has given up "+counted(c.WaitingLetters, "message")+" that no stream has stored as a dead letter yet")
-		remedies = append(remedies, "make a stream accept the consumer's dead letters, which then move there by themselves")
+		remedies = append(remedies, "remove the obstacle that the warning names, and the dead letters move into their stream by themselves")
 	}
 	if stored := c.DeadLetters - c.WaitingLetters; stored > 0 {
 		causes = append(causes, "has "+counted(stored, "dead letter"))

@@ -13,11 +13,12 @@ var refusalRemedies = map[string]string{
 	"max_msg_size":  "raise the stream's max_msg_size, or send smaller messages",
 	"sealed":        "stop the publishers, or give their subjects to another stream",
 	"account_limit": "raise the account's JetStream limits, or purge its streams",
-	"headers":       "allow the feature that the publishers' headers ask for in the stream, or correct these headers",
-	"no_space":      "limit or purge streams, add disk space, or raise store_limit_mb if it is set",
-	"no_memory":     "limit or purge streams, or give the smallest member more memory",
-	"rights":        "the leader's log names the schedule or consumer; delete it, or add the subjects to the publish of its owner",
-	"overload":      "let the publishers wait for their acknowledgements",
+	"headers": "allow the feature that the publishers' headers ask for in the stream, or correct these headers; " +
+		"if a user lacks the right to one, the log of its node says so",
+	"no_space":  "limit or purge streams, add disk space, or raise store_limit_mb if it is set",
+	"no_memory": "limit or purge streams, or give the smallest member more memory",
+	"rights":    "the leader's log names the schedule or consumer; delete it, or add the subjects to the publish of its owner",
+	"overload":  "let the publishers wait for their acknowledgements",
 }
 
 // refusalFinding returns the finding about the messages that a stream has refused. c has no name.

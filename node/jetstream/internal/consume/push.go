@@ -153,9 +153,7 @@ func (cs *Set) RecheckInterest(subject string) {
 // advancePush proposes the next delivery of a push consumer.
 func (c *consumer) advancePush(now int64) {
 	p := c.push
-	if p.relays != (c.machine.RelaysInto() != nil) {
-		c.followRights()
-	}
+	c.recheckRelay(now)
 	c.askForReset()
 	c.reportGaps(now)
 	if !p.active || c.machine.AwaitsReset() || p.flow.stalled() {

@@ -83,3 +83,15 @@ func (c *consumer) permitted(messages int, timestamp int64) int {
 	}
 	return messages
 }
+
+// recheckRelay follows the changes of which a consumer gets no event: a stream that begins or ceases to store its
+// deliveries, and a definition that frees it of its owner.
+func (c *consumer) recheckRelay(now int64) {
+	p := c.push
+	if p.relays != (c.machine.RelaysInto() != nil) || (p.relays && p.forbidden) {
+		c.followRights()
+	}
+	if p.relays && p.forbidden {
+		c.wakeAt(now + rightsPoll)
+	}
+}

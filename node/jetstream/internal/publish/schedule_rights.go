@@ -1,7 +1,6 @@
 package publish
 
 import (
-	"fmt"
 	"time"
 
 	"holdfast/node/internal/serving/rights"
@@ -11,6 +10,9 @@ import (
 // forbiddenPause is the longest time between two attempts of a forbidden schedule. Each attempt counts as a refusal, so the
 // finding lasts for as long as the schedule waits.
 const forbiddenPause = int64(time.Hour)
+
+// maxLoggedSchedules bounds the log lines of one stream within forbiddenPause.
+const maxLoggedSchedules = 20
 
 // forbiddenSchedules has the due schedules of a stream whose owners lack a right.
 type forbiddenSchedules struct {
@@ -32,12 +34,15 @@ func (f *forbiddenSchedules) add(seq uint64, now int64) {
 // mayFire checks a due schedule against the present rights of its owner, and reports a refusal.
 func (p *Publisher) mayFire(s *machine.Stream, st *stream, seq uint64, header []byte) bool {
 	err := rights.CheckFiring(p.Rights, s, header)
-	if err != nil {
-		st.forbidden.add(seq, p.Node.Now())
-		p.CountForbidden(s)
-		p.LogRefusal(fmt.Errorf("the schedule in message %d of stream %q waits: %w", seq, s.Name(), err))
+	if err == nil {
+		return true
 	}
-	return err == nil
+	st.forbidden.add(seq, p.Node.Now())
+	p.CountForbidden(s)
+	if len(st.forbidden.sequences) <= maxLoggedSchedules {
+		p.Logger.Warn("a schedule waits", "account", p.AccountName, "stream", s.Name(), "sequence", seq, "error", err)
+	}
+	return false
 }
 
 // FollowRights lets the forbidden schedules try again.
