@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/test/servers"
@@ -98,6 +99,10 @@ func TestASiteWithoutAnInvitationGetsAllPublishesAfterARedial(t *testing.T) {
 			site := newCluster(t, test.members)
 			site.configureAll(t, servers.SiteInclude(line.Addr().String(), ""), "")
 			newClient(t, site.startFormed(t)).create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
+			for _, n := range site.nodes {
+				_, err := n.connect(t).QueueSubscribe("service."+n.name, "q", func(m *nats.Msg) { m.Respond(nil) })
+				must(t, err)
+			}
 			// Another site has the same names, and stays at the third member.
 			otherLine := openMobileLine(t, ports[2])
 			include := strings.Replace(servers.SiteInclude(otherLine.Addr().String(), ""), "domain: site", "domain: other", 1)
@@ -111,7 +116,10 @@ func TestASiteWithoutAnInvitationGetsAllPublishesAfterARedial(t *testing.T) {
 				}
 				wait.Until(t, readyLimit, "the site dials", func() bool { return line.dials() >= test.members })
 				for _, n := range hub.nodes {
-					awaitUnbrokenPublishes(t, n)
+					awaitUnbrokenPublishes(t, n, "s")
+				}
+				for _, n := range site.nodes {
+					awaitUnbrokenPublishes(t, hub.nodes[2], "service."+n.name)
 				}
 				check(t, "the dials of the site", line.dials(), test.members)
 				check(t, "the dials of the other site", otherLine.dials(), 1)
@@ -121,12 +129,12 @@ func TestASiteWithoutAnInvitationGetsAllPublishesAfterARedial(t *testing.T) {
 }
 
 // awaitUnbrokenPublishes waits for a run of acknowledgements that is too long to be luck beside a dead uplink.
-func awaitUnbrokenPublishes(t *testing.T, n *node) {
+func awaitUnbrokenPublishes(t *testing.T, n *node, subject string) {
 	t.Helper()
 	nc := n.connect(t)
-	eventually(t, readyLimit, "publishes at "+n.name+" vanish", func() error {
+	eventually(t, readyLimit, "publishes to "+subject+" at "+n.name+" vanish", func() error {
 		for i := range 40 {
-			if _, err := nc.Request("s", nil, time.Second); err != nil {
+			if _, err := nc.Request(subject, nil, time.Second); err != nil {
 				return fmt.Errorf("after %d: %w", i, err)
 			}
 		}

@@ -10,14 +10,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/sites/sitelink"
-	"holdfast/node/bus"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/reserved"
 )
 
 // A site whose line has changed dials again, while the hub still holds the old connection. Both are then in the queue groups
-// of the site's streams, and the dead one would swallow half of the messages. A NATS server closes a connection whose names a
-// new one has, but only among its own. This file extends that rule to all members of a hub.
+// of the site's streams and clients, and the dead one would swallow half of the messages. A NATS server closes a connection whose
+// names a new one has, but only among its own. This file extends that rule to all members of a hub.
 //
 // A member marks each leaf connection with a queue subscription, which the routes carry to the others. The subject stands
 // for the leaf node's names and login. The queue has a generation, one above the highest that the member sees. So no clocks
@@ -136,11 +135,11 @@ func (r *redials) highestOther(mark uplinkMark) (highest uint64) {
 	return highest
 }
 
-// closeReplaced spares a connection that takes no messages from a stream, as nats-server does.
+// closeReplaced spares a connection that is in no queue group, because it takes no messages from the new one.
 func (r *redials) closeReplaced() {
 	for id, mark := range r.marks {
 		isReplaced := mark.subject != "" && r.highestOther(mark) >= mark.generation
-		if isReplaced && natsprivate.IsLeafInGroup(r.nats, id, bus.GroupPrefix) {
+		if isReplaced && natsprivate.IsLeafInGroup(r.nats, id) {
 			names, _ := natsprivate.NamesOfLeaf(r.nats, id)
 			r.links.logger.Info("closing the old connection of a leaf node that has reconnected to another member",
 				"leaf_server", names.Server, "leaf_cluster", names.Cluster, "account", names.Account)

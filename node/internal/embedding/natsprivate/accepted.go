@@ -1,8 +1,6 @@
 package natsprivate
 
 import (
-	"bytes"
-
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -25,15 +23,15 @@ func NamesOfLeaf(s *server.Server, id uint64) (LeafNames, bool) {
 	}, true
 }
 
-// IsLeafInGroup reports whether a leaf connection subscribes in a queue group whose name has that prefix.
-func IsLeafInGroup(s *server.Server, id uint64, prefix string) bool {
+// IsLeafInGroup reports whether a leaf connection subscribes in any queue group.
+func IsLeafInGroup(s *server.Server, id uint64) bool {
 	c := s.GetLeafNode(id)
 	if c == nil {
 		return false
 	}
 	defer readLock(c)()
 	for _, sub := range open(c, "subs").Seq2() {
-		if bytes.HasPrefix(open(sub, "queue").Bytes(), []byte(prefix)) {
+		if open(sub, "queue").Len() > 0 {
 			return true
 		}
 	}
