@@ -201,9 +201,10 @@ func TestSiteReturnsOnTheStoreThatItRanOn(t *testing.T) {
 	wantWords(t, byHand.nodes[0].command(t, 0, "restore", "--archive", site.nodes[0].path("archive")), "to save space")
 	wantState(byHand.startFormed(t))
 
-	// The disks of the archives come late.
+	// The archives can be read only later. An empty place would not make the members wait, because it is in RAM here.
 	for _, n := range site.nodes {
 		must(t, os.Rename(n.path("archive"), n.path("unmounted")))
+		must(t, os.WriteFile(n.path("archive"), nil, 0o600))
 		n.start(t)
 	}
 	for _, n := range site.nodes {
@@ -211,6 +212,7 @@ func TestSiteReturnsOnTheStoreThatItRanOn(t *testing.T) {
 	}
 	for _, n := range site.nodes {
 		n.pause(t)
+		must(t, os.Remove(n.path("archive")))
 		must(t, os.Rename(n.path("unmounted"), n.path("archive")))
 	}
 	for _, n := range site.nodes {

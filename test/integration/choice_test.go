@@ -15,7 +15,9 @@ import (
 	"holdfast/test/tier"
 )
 
-// archivedSite has three members with archives, and one stream. The archive of n1 may be on a disk that can fail.
+const archivedStream = archiveTable + "[[stream]]\nname = \"S\"\nsubjects = [\"s\"]\n"
+
+// archivedSite has members with archives, and one stream. The archive of n1 may be on a disk that can fail.
 type archivedSite struct {
 	*cluster
 	t         *testing.T
@@ -32,7 +34,7 @@ func newArchivedSite(t *testing.T) *archivedSite {
 
 // begin starts the site, and stores five messages. prepare may change the nodes first.
 func (s *archivedSite) begin(prepare func()) {
-	s.cluster = newRAMDiskCluster(s.t, 3).configureAll(s.t, "", archiveTable+"[[stream]]\nname = \"S\"\nsubjects = [\"s\"]\n")
+	s.cluster = newRAMDiskCluster(s.t, 3).configureAll(s.t, "", archivedStream)
 	prepare()
 	s.returnWith(0)
 	s.publish(5, s.nodes...)
@@ -209,4 +211,21 @@ func TestSiteOfTwoReleasesReturnsFromItsArchives(t *testing.T) {
 	s.nodes[0].wipe(t)
 	s.shutDown(s.nodes[1:]...)
 	s.returnWith(10)
+}
+
+// The copy is electable, so no founding compares it with the archive. After a crash, the record cannot expose it either.
+func TestOlderCopyOfAStoreIsNotHealthyBesideItsArchive(t *testing.T) {
+	s := newArchivedSite(t)
+	s.cluster = newCluster(t, 1).configureAll(t, "", archivedStream)
+	n := s.nodes[0]
+	s.returnWith(0)
+	s.publish(5, n)
+	n.pause(t)
+	must(t, os.CopyFS(n.path("copy"), os.DirFS(n.store())))
+	n.resume(t)
+	s.publish(5, n)
+	s.cutPower(n)
+	must(t, os.Rename(n.path("copy"), n.store()))
+	s.returnWith(5)
+	n.wantStatusText(t, "that this cluster lacks", true)
 }

@@ -159,7 +159,11 @@ func (t *task) resume(ctx context.Context, g goal) error {
 // unused returns Status.Unused and Status.LeftInEpoch for a log and its newest lineage.
 func (c *catalog) unused(log ownLog, opt Options, own protocol.Lineage) (date int64, leftIn uint64) {
 	for _, other := range c.chains {
-		if other.cluster() != opt.Cluster || other.lineage == own || other.end.Index <= log.end(other.lineage) {
+		isKept := other.end.Index <= log.end(other.lineage)
+		if other.lineage == own { // older copies of all stores may have been put back
+			isKept = log.has(other.end)
+		}
+		if other.cluster() != opt.Cluster || isKept {
 			continue
 		}
 		epoch := own.Epoch
