@@ -285,3 +285,20 @@ func TestRenamedClusterIsRestoredWithoutAChoice(t *testing.T) {
 		}
 	}
 }
+
+func TestMemberSoonNoticesAnyMissingObject(t *testing.T) {
+	for _, kind := range []string{"-entries-", "-checkpoint-", "/log-"} {
+		c, m := startSite(t)
+		c.pass(firstAudit)
+		for range 3 {
+			c.publish(3000)
+			c.settle()
+		}
+		delete(c.bucket.objects, c.bucket.names(kind)[0])
+		c.settle()
+		if m.Status().Gap.IsZero() {
+			t.Errorf("without an object %s, the status is %+v", kind, m.Status())
+		}
+		c.wantRestored(Goal{})
+	}
+}

@@ -142,8 +142,11 @@ func (t *task) work(ctx context.Context, g goal) (time.Duration, error) {
 		return 0, nil
 	case upkeepWait <= 0:
 		return 0, t.tidy(ctx)
+	case t.untilListing() <= 0:
+		t.checkListing(ctx)
+		return 0, nil
 	default:
-		return min(wait, baseWait, upkeepWait, probeWait), nil
+		return min(wait, baseWait, upkeepWait, probeWait, t.untilListing()), nil
 	}
 }
 

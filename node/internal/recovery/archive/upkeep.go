@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// A writer looks for missing objects once a day, and prunes after a new base, but at most once an hour. It also
-	// looks soon after its start, because a machine may never run for a day.
+	// A writer audits once a day, and prunes after a new base, but at most once an hour. It also
+	// audits soon after its start, because a machine may never run for a day.
 	firstAudit = time.Minute
 	auditPause = 24 * time.Hour
 	prunePause = time.Hour
@@ -21,6 +21,9 @@ const (
 	ownProbePause    = 5 * time.Second
 	sharedProbePause = 10 * time.Minute
 	idleProbePause   = time.Hour
+	// A member lists its own archive after listingPause, but spends at most one in listingShare parts of its time on that.
+	listingPause = 10 * time.Second
+	listingShare = 200
 	// scrubRate is how fast an audit reads a member's own archive, in bytes per second.
 	scrubRate = 8 << 20
 )
@@ -28,12 +31,17 @@ const (
 // upkeep is the schedule of the work that needs a listing.
 type upkeep struct {
 	auditAt, pruneAt time.Time
+	listAt           time.Time
 	probed           time.Time
 	hasNewBase       bool
 	wasRefused       bool // the log has said so; the keys may have got the right since
 }
 
-func (u *upkeep) begin(now time.Time) { u.auditAt, u.probed = now.Add(firstAudit), now }
+func (u *upkeep) begin(now time.Time) {
+	u.auditAt = now.Add(firstAudit)
+	u.listAt = now.Add(listingPause)
+	u.probed = now
+}
 
 func (t *task) untilUpkeep() time.Duration {
 	u := &t.upkeep
@@ -66,9 +74,36 @@ func (t *task) probe(ctx context.Context) {
 	}
 	t.upkeep.probed = now
 	isThere := t.finds(ctx, t.bases.newest) && (t.opt.Shared || t.finds(ctx, t.lastSegment))
-	if isThere {
-		return
+	if !isThere {
+		t.doubt(now)
 	}
+}
+
+func (t *task) untilListing() time.Duration {
+	if !t.covered || t.opt.Shared || t.bases.suspect {
+		return forever
+	}
+	return t.upkeep.listAt.Sub(t.now())
+}
+
+// checkListing puts a member's own archive in doubt if it lacks any object of the newest state.
+func (t *task) checkListing(ctx context.Context) {
+	began, end := t.now(), t.cursor.End
+	err := t.beside(ctx, func(ctx context.Context) error {
+		l, err := list(ctx, t.opt.Store, t.chain.history+"/")
+		if err == nil {
+			_, err = t.neededFor(ctx, l, end)
+		}
+		return err
+	})
+	now := t.now()
+	t.upkeep.listAt = now.Add(max(listingPause, listingShare*min(now.Sub(began), time.Minute)))
+	if errors.As(err, new(*fault)) {
+		t.doubt(now)
+	}
+}
+
+func (t *task) doubt(now time.Time) {
 	t.inDoubt.Store(true)
 	t.update(func() {
 		t.heard = Cursor{}
@@ -111,7 +146,7 @@ func (t *task) tidy(ctx context.Context) error {
 		}
 		own := l.find(name.id)
 		if audits {
-			broken = t.audit(ctx, l, own, end)
+			broken = t.audit(ctx, l, end)
 		}
 		if own == nil || broken != nil {
 			return nil
@@ -169,29 +204,37 @@ func (t *task) noteUpkeep(ctx context.Context, err error) {
 	}
 }
 
-// audit returns a fault that keeps the archive from restoring a point. In a member's own archive it reads every byte
-// that this needs, because flash decays.
-func (t *task) audit(ctx context.Context, l listing, own *chain, end point) error {
-	if own == nil {
-		own = l.find(t.chain.parentID) // the chain has no object yet
-	}
-	if own == nil || own.past(nil).baseAt(newest) == nil {
-		return missing("the base of " + t.chain.dir())
+// neededFor returns the objects that restore a point of the writer's chain, or the fault of one that is not listed.
+func (t *task) neededFor(ctx context.Context, l listing, end point) ([]string, error) {
+	own := l.find(t.chain.id)
+	if own == nil { // the chain has no object yet
+		own = &chain{chainName: t.chain, parent: l.find(t.chain.parentID)}
 	}
 	p := own.past(nil)
-	way := p.follow(p.baseAt(newest), newest)
-	m, err := l.manifest(ctx, way.base)
+	from := p.baseAt(newest)
+	if from == nil {
+		return nil, missing("the base of " + t.chain.dir())
+	}
+	way := p.follow(from, newest)
+	m, err := l.manifest(ctx, from)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if way.last < end.Index {
-		err = missing(segmentPattern(own, way.last+1))
+		return nil, missing(segmentPattern(own, way.last+1))
 	}
-	if t.opt.Shared {
-		return errors.Join(err, l.lacks(m))
+	return append(m.Files(), way.names()...), l.lacks(m)
+}
+
+// audit returns a fault that keeps the archive from restoring a point. In a member's own archive it reads every byte
+// that this needs, because flash decays.
+func (t *task) audit(ctx context.Context, l listing, end point) error {
+	names, err := t.neededFor(ctx, l, end)
+	if err != nil || t.opt.Shared {
+		return err
 	}
 	reading := &pace{bytesPerSecond: scrubRate}
-	for _, name := range append(m.Files(), way.names()...) {
+	for _, name := range names {
 		_, failure := l.get(ctx, name)
 		if errors.As(failure, new(*fault)) {
 			return failure
@@ -200,7 +243,7 @@ func (t *task) audit(ctx context.Context, l listing, own *chain, end point) erro
 			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // removeGarbage leaves the rest to the next pruning after an error.
