@@ -10,7 +10,7 @@ import (
 )
 
 // RecordRestore notes in the record of a stopped member that a restore has replaced its earlier state. Call it after
-// the restore. If the restored store is then lost, as on a RAM disk, no archive brings the earlier state back.
+// the restore. If the restored store is then lost, as on a RAM disk, the site returns neither empty nor with the earlier state.
 func RecordRestore(ctx context.Context, cfg *config.Config) error {
 	var archived []protocol.Lineage // the record lacks them if only an older release has served them
 	if cfg.Archive != nil && cfg.Archive.Dir != "" {

@@ -229,3 +229,27 @@ func TestOlderCopyOfAStoreIsNotHealthyBesideItsArchive(t *testing.T) {
 	s.returnWith(5)
 	n.wantStatusText(t, "that this cluster lacks", true)
 }
+
+// The new machine has neither a record nor an archive from before the restore.
+func TestLostRestoreOnANewMachineIsNoEmptySite(t *testing.T) {
+	s := newArchivedSite(t)
+	s.cluster = newCluster(t, 1).configureAll(t, "", archivedStream)
+	s.returnWith(0)
+	s.publish(5, s.nodes...)
+	s.shutDown(s.nodes...)
+	source := s.nodes[0].path("archive")
+
+	s.cluster = newCluster(t, 1).configureAll(t, "", archivedStream)
+	n := s.nodes[0]
+	n.command(t, 0, "restore", "--archive", source)
+	n.wipe(t)
+	n.start(t)
+	n.wantStatusText(t, "repeat the restore", true)
+	s.shutDown(n)
+	n.command(t, 0, "restore", "--archive", source)
+	s.returnWith(5)
+
+	s.shutDown(n)
+	must(t, os.RemoveAll(n.path("archive")))
+	s.returnWith(0) // the member has served since, so it no longer waits
+}

@@ -54,7 +54,7 @@ func write(file string, text []byte) error {
 	return atomicfile.Write(file, text, 0o644)
 }
 
-// Leave notes in the record of a stopped member that an operator has left all lineages which the member has served, and
+// Leave notes in the record of a stopped member that a restore has left all lineages which the member has served, and
 // the given ones. It does nothing if file is "".
 func Leave(file string, lineages ...protocol.Lineage) error {
 	if file == "" {
@@ -63,9 +63,7 @@ func Leave(file string, lineages ...protocol.Lineage) error {
 	r, _ := read(file) // a new record replaces a missing or corrupt one
 	r.leave(r.Ancestry)
 	r.leave(lineages)
-	if len(r.Left) == 0 { // as for a scratch store
-		return nil
-	}
+	r.Restored = true
 	return write(file, encode(&r))
 }
 

@@ -95,6 +95,12 @@ func (k *Keeper) Failure() (err error) {
 // Doubt is for a member that has found no data. It says where the data may be, or returns "" if the record has nothing
 // against an empty founding. It looks at the archive's disk.
 func (k *Keeper) Doubt() string {
+	var isRestored bool
+	k.locked(func(r *Record) { isRestored = r.Restored })
+	if isRestored {
+		return "its restored store has gone before the first start; bring that disk back, " +
+			"or stop all members, move their stores away, and repeat the restore"
+	}
 	var store, archive Place
 	k.locked(func(r *Record) { store, archive = r.Store, r.Archive })
 	disks := k.options.Disks

@@ -25,6 +25,8 @@ type Record struct {
 	Forked protocol.Lineage `json:"forked,omitzero"`
 	// Left has the lineages that an operator has left, by a restore or by starting empty.
 	Left []protocol.Lineage `json:"left,omitempty"`
+	// Restored says that a restore has made a store here, and that the member has not served since.
+	Restored bool `json:"restored,omitempty"`
 
 	Store   Place `json:"store,omitzero"`
 	Archive Place `json:"archive,omitzero"`
@@ -117,6 +119,7 @@ func (r *Record) serve(cluster string, log Log, store Place, mayBeEmpty bool) {
 	}
 	r.Cluster = cluster
 	r.History = history
+	r.Restored = false
 	for _, f := range newest(log.Foundings) {
 		r.Ancestry = withLast(r.Ancestry, lineageOf(f))
 	}
