@@ -145,6 +145,11 @@ func (d *Dir) relock() error {
 	}
 	fresh := d.lock
 	d.lock = held
+	// Another lock and another pointer belong to another store, as on a disk that was mounted late. This store's sync mark
+	// would make that one look corrupt.
+	if pointer, err := os.Lstat(d.pointerPath()); err == nil && !os.SameFile(pointer, d.written) {
+		return errors.Join(errors.New("another store has appeared in the directory; restart the node to use it"), fresh.Close())
+	}
 	directory.SyncMark{Lock: held}.CopyTo(fresh)
 	err := syscall.Dup3(int(fresh.Fd()), int(held.Fd()), syscall.O_CLOEXEC)
 	return errors.Join(err, fresh.Close())

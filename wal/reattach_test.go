@@ -329,3 +329,33 @@ func TestFolderIsMendedBelowAnOpenStore(t *testing.T) {
 		t.Errorf("the next process has %+v, last %d; want %d", s.Meta(), s.Last(), was)
 	}
 }
+
+// A disk that is mounted late has another copy of the store, with the same tag and fewer frames.
+func TestAStoreThatAppearsAtThePathStaysIntact(t *testing.T) {
+	for name, repair := range map[string]func(*Dir, *Store) error{
+		"mend":     func(d *Dir, s *Store) error { return errors.Join(d.Mend(), s.Close()) },
+		"reattach": func(d *Dir, s *Store) error { return errors.Join(s.Close(), d.Reattach()) },
+	} {
+		path := filepath.Join(t.TempDir(), "store")
+		d := openDir(t, path, small)
+		s := openStoreIn(t, d)
+		commit(t, s, founded())
+		want := s.Last()
+		if err := os.CopyFS(path+".disk", os.DirFS(path)); err != nil {
+			t.Fatal(err)
+		}
+		commit(t, s, &protocol.Write{Entries: batches(s.Last()+1, 1, 1, 100)})
+		if err := errors.Join(os.Rename(path, path+".hidden"), os.Rename(path+".disk", path)); err != nil {
+			t.Fatal(err)
+		}
+		if repair(d, s) == nil {
+			t.Errorf("%s has taken the other store's directory", name)
+		}
+		if err := d.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if got := openStoreIn(t, openDir(t, path, small)).Last(); got != want {
+			t.Errorf("after %s, the other store ends at %d, want %d", name, got, want)
+		}
+	}
+}
