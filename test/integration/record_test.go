@@ -66,3 +66,15 @@ func TestASiteThatHasServedStartsEmptyOnlyByOrderOrWithAWarning(t *testing.T) {
 	site.waitReady(t)
 	allShow(warning, true)
 }
+
+func TestARecordOnARAMDiskIsAWarning(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	dir, err := os.MkdirTemp("/dev/shm", "holdfast-record-")
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	site := newCluster(t, 1).configureAll(t, "record_dir = \""+dir+"\"", "")
+	site.startFormed(t).wantStatusText(t, "a boot may erase this member's record", true)
+}

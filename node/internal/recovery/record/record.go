@@ -52,6 +52,8 @@ type Loss struct {
 	In      protocol.Lineage `json:"in"`     // the lineage that lacks it
 	IsTotal bool             `json:"total"`  // the cluster has another history
 	Places  string           `json:"places"` // where the data was, in words
+	// IsFork is true if the member has served two copies of its store, and either may have writes that the other lacks.
+	IsFork bool `json:"fork,omitempty"`
 }
 
 // Log describes the log that a member serves.
@@ -113,6 +115,7 @@ func (r *Record) serve(cluster string, log Log, store Place, mayBeEmpty bool) {
 		r.Loss = Loss{}
 	case !r.isKeptBy(log, store) && !namesItsLoss:
 		r.Loss = Loss{Missing: r.Reached, In: log.lineage(), IsTotal: isOtherHistory, Places: r.describePlaces()}
+		r.Loss.IsFork = r.Forked == log.lineage()
 		if slices.Contains(r.Ancestry, log.lineage()) {
 			r.Forked = log.lineage()
 		}

@@ -22,12 +22,20 @@ type recordWatch struct {
 	keeper      *record.Keeper
 	dir         string
 	overlay     string // the warning of data on an overlay, or ""
+	mayVanish   bool   // the record is new, and a boot may erase it
 	ordersEmpty bool   // an operator has run `holdfast found --empty` on this member
 }
 
 func watchRecord(cfg *config.Config, keeper *record.Keeper) recordWatch {
 	w := recordWatch{keeper: keeper, dir: filepath.Dir(cfg.RecordFile())}
-	if cfg.RecordFile() == "" || cfg.OverlayLasts {
+	if cfg.RecordFile() == "" {
+		return w
+	}
+	// A record from before the root became read-only stays below its overlay.
+	isNewOnOverlay := !cfg.OverlayLasts && mounts.MayRevert(w.dir) && keeper.Lineages().Lineage.Blank()
+	isOnRAMDisk := cfg.RecordDir != "" && mounts.IsInMemory(w.dir)
+	w.mayVanish = isNewOnOverlay || isOnRAMDisk
+	if cfg.OverlayLasts {
 		return w
 	}
 	var places []string
@@ -64,6 +72,10 @@ func (w *recordWatch) describe(s *nodestatus.Status, n *notices, foundings []pro
 		nodestatus.AddWarnings(s, health.NoRecord, fmt.Sprintf("this member cannot write its record in %s, so it may start empty if its disk "+
 			"goes missing; the log has the error; install the unit of this release, or set record_dir to a directory that the node can write", w.dir))
 	}
+	if w.mayVanish && w.overlay == "" {
+		nodestatus.AddWarnings(s, health.NoRecord, fmt.Sprintf("a boot may erase this member's record in %s, so it may start empty if its disk "+
+			"goes missing; set record_dir to a directory on a disk, or set overlay_lasts = true if an overlay there keeps its writes", w.dir))
+	}
 	loss := w.keeper.Loss()
 	if loss != (record.Loss{}) {
 		subject := fmt.Sprintf("%s%s-%s-%d", missingPrefix, loss.In, loss.Missing.Lineage, loss.Missing.Index)
@@ -97,6 +109,9 @@ func missingWarning(loss record.Loss) string {
 	switch {
 	case loss == record.Loss{}:
 		return "the cluster lacks data that another member has served, whose status says where that data was" + end
+	case loss.IsFork:
+		return "this member has changed between two copies of its store, so the cluster lacks any writes that it took in " + loss.Places +
+			"; `holdfast inspect` can export them from there" + end
 	case loss.IsTotal:
 		return "the cluster has lost all data that this member has served before, which was in " + loss.Places + remedy + end
 	}
