@@ -110,3 +110,26 @@ func TestSmallArchiveDiskKeepsThePresent(t *testing.T) {
 	n.wipe(t)
 	wantLastMessage(t, site, last.Sequence, string(data))
 }
+
+// The log keeps a burst for an archive whose disk is full. A base would fit only without those dead entries, and no write follows.
+func TestIdleSiteWritesABaseWithoutTheDeadLog(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	archive := mountRAMDisk(t, "8m")
+	n := newCluster(t, 1).configureAll(t, "", fmt.Sprintf("\n[archive]\ndir = %q\ninterval = \"100ms\"\n", archive)).startFormed(t)
+	sensor := newClient(t, n)
+	s, err := sensor.js.CreateStream(sensor.ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxMsgs: 2})
+	must(t, err)
+	n.wantStatusText(t, "archive (dir): up to ", true)
+	remount := func(flags uintptr) error { return syscall.Mount("", archive, "", syscall.MS_REMOUNT|flags, "") }
+	eventually(t, readyLimit, "the disk is busy", func() error { return remount(syscall.MS_RDONLY) })
+	data := make([]byte, 500_000)
+	for range 40 {
+		rand.Read(data)
+		sensor.mustPublish("s", string(data))
+	}
+	must(t, remount(0))
+	sent := sensor.info(s).State.LastTime
+	eventually(t, readyLimit, "the archive lags", func() error { return n.hasArchivedUpTo(sent) })
+}

@@ -23,7 +23,9 @@ type waiter struct {
 // Every call of start must be followed by one call of Unpin.
 func (c *Checkpointer) Pin(to string, start func()) {
 	if c.pins++; c.pins == 1 {
-		c.wantFresh = !c.busy() && c.index != c.cfg.Machine.Applied()
+		// An idle member makes no other checkpoint, and a snapshot with its dead log may never fit into a small archive.
+		hasDeadLog := c.cfg.Machine.Surplus() >= shortBytes && c.horizonMayMove()
+		c.wantFresh = !c.busy() && (c.index != c.cfg.Machine.Applied() || hasDeadLog)
 	}
 	c.waiting = append(c.waiting, waiter{to: to, since: c.cfg.Ticks.Now(), start: start})
 	c.startWaiters()
