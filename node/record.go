@@ -39,6 +39,7 @@ type recording struct {
 	served   protocol.StoreID // the store whose log the Keeper has judged
 	lineage  protocol.Lineage // of that log
 	promised protocol.Attempt // by the last blank store
+	hasTerm  bool             // the record has an entry that the log has got in this run
 	savedAt  time.Time
 	consent  *consent
 }
@@ -86,10 +87,25 @@ func (n *Node) followRecord() {
 	case !isJudged && n.member.Serving():
 		r.served, r.lineage = identity.Store, identity.Lineage
 		r.Serve(n.servedLog())
+		r.hasTerm = n.hasAppliedTerm()
+		r.saveSoon()
+	case isJudged && !r.hasTerm && n.hasAppliedTerm(): // a follower serves before it has caught up
+		r.hasTerm = true
+		r.Reach(n.member.Machine().Applied())
 		r.saveSoon()
 	case r.Failure() != nil && time.Since(r.savedAt) > recordRetry:
 		r.saveSoon()
 	}
+}
+
+// hasAppliedTerm reports whether the member has applied an entry of the present term. A copy of the store from before that term lacks it.
+func (n *Node) hasAppliedTerm() bool {
+	if !n.member.Serving() {
+		return false
+	}
+	raft, _ := n.member.Raft()
+	mark, _ := n.member.Store().Mark(n.member.Machine().Applied())
+	return mark.Term == raft.Term
 }
 
 func (n *Node) servedLog() record.Log {

@@ -1,10 +1,13 @@
 package integration
 
 import (
+	"encoding/json"
+	"errors"
 	"os"
 	"testing"
 
 	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 func TestASiteThatHasServedStartsEmptyOnlyByOrderOrWithAWarning(t *testing.T) {
@@ -75,6 +78,34 @@ func TestARecordOnARAMDiskIsAWarning(t *testing.T) {
 		t.Skip(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	site := newCluster(t, 1).configureAll(t, "record_dir = \""+dir+"\"", "")
+	site := newCluster(t, 1)
+	site.nodes[0].settings = `record_dir = "` + dir + `"`
+	site.nodes[0].configure(t, site)
 	site.startFormed(t).wantStatusText(t, "a boot may erase this member's record", true)
+}
+
+// Any member may lead after a crash, and only its record can then show that the stores are copies from before the last run.
+func TestEachRecordHasAnEntryOfThePresentRun(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	site := newCluster(t, 3)
+	site.startFormed(t)
+	reached := func(n *node) uint64 {
+		var file struct {
+			Record struct{ Reached struct{ Index uint64 } }
+		}
+		text, err := os.ReadFile(n.path("holdfast.toml.record"))
+		must(t, errors.Join(err, json.Unmarshal(text, &file)))
+		return file.Record.Reached.Index
+	}
+	var before uint64
+	for _, n := range site.nodes {
+		n.stop(t)
+		before = max(before, reached(n))
+	}
+	site.startFormed(t)
+	for _, n := range site.nodes {
+		wait.Until(t, readyLimit, n.name+" records a later entry", func() bool { return reached(n) > before })
+	}
 }
