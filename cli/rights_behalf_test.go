@@ -97,7 +97,13 @@ func TestARouterPassesOnOnlyWhatItHasReceived(t *testing.T) {
 		equal(t, "the reply subject", passed.Reply, "_INBOX_own.1")
 		equal(t, "the header", passed.Header.Get("Nats-Scheduler"), "timers.price")
 
-		for _, reply := range []string{"copy.x", "_INBOX_own.2", "_INBOX_own.unseen"} {
+		router.PublishRequest("price.eu", request.Reply, nil)
+		equal(t, "the reply subject for a second service", sure(service.NextMsg(generous)).Reply, "_INBOX_own.1")
+		admin.PublishRequest("price.get", "copy.once", nil)
+		router.PublishRequest("price.eu", sure(requests.NextMsg(generous)).Reply, nil)
+		equal(t, "a stored reply subject", sure(service.NextMsg(generous)).Reply, "copy.once")
+
+		for _, reply := range []string{"copy.once", "copy.x", "_INBOX_own.2", "_INBOX_own.unseen"} {
 			router.PublishRequest("price.own", reply, nil)
 			router.PublishRequest("price.eu", reply, nil)
 			equal(t, "what is left of "+reply, strings.Trim(sure(service.NextMsg(generous)).Reply, "_"), "")

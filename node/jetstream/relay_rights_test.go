@@ -65,6 +65,7 @@ func TestARelayWaitsBeforeASubjectOfOthers(t *testing.T) {
 		{"middle", source(server.StreamSource{Name: "UNKNOWN", FilterSubject: "orders.>"}), all},
 		{"middle", source(server.StreamSource{Name: "UNKNOWN"}), withoutLast},
 		{"middle", source(server.StreamSource{Name: "ORDERS", SubjectTransforms: []server.SubjectTransformConfig{{Source: "orders.*", Destination: "$1"}}}), withoutLast},
+		{"middle", server.StreamConfig{SubjectTransform: &server.SubjectTransformConfig{Source: ">", Destination: "copy.>"}}, all},
 		{"middle", server.StreamConfig{SubjectTransform: &server.SubjectTransformConfig{Source: "in", Destination: "unrelated"}}, all},
 		{"middle", server.StreamConfig{SubjectTransform: &server.SubjectTransformConfig{Source: "in", Destination: "elsewhere"}}, withoutLast},
 	} {
@@ -170,5 +171,19 @@ func TestTheTableSaysWhyNobodyPulls(t *testing.T) {
 		if (err == nil) != (test.want == "") || !strings.Contains(fmt.Sprint(err), test.want) {
 			t.Errorf("%+v gets %v", test, err)
 		}
+	}
+}
+
+func TestAForbiddenRelayIsNotInactive(t *testing.T) {
+	f := withNotes(t, true)
+	f.createStream(server.StreamConfig{Name: "SINK", Subjects: []string{"in"}})
+	config := relayTo("in", "away")
+	config.InactiveThreshold = time.Second
+	f.createConsumer("NOTES", config)
+	f.wait(5 * time.Second)
+	f.reconfigure(func(o *Options) { o.Rights = rights.Table{"away": o.Rights["wide"]} })
+	f.wait(time.Second)
+	if got := f.collected(payloadOf); got != "sink.own sink.other elsewhere" {
+		t.Errorf("after its owner has returned, the stream has %q", got)
 	}
 }

@@ -21,7 +21,14 @@ func (s *Stream) SubjectOf(seq uint64) string {
 
 // MayTake reports whether the stream's publishers, its subject transform or its origins may bring it a subject. An origin
 // outside the account may have any subject that no stream of the account takes from publishers.
-func (s *Stream) MayTake(subject string) bool { return s.mayTake(subject, map[*Stream]bool{}) }
+func (s *Stream) MayTake(subject string) bool {
+	// A transform of all subjects can only add a prefix, so different subjects stay different.
+	t := s.config.SubjectTransform
+	if t != nil && cmp.Or(t.Source, wildcard.AnyTail) == wildcard.AnyTail && len(s.config.Sources) == 0 {
+		return s.account.Match([]byte(subject)) == s
+	}
+	return s.mayTake(subject, map[*Stream]bool{})
+}
 
 func (s *Stream) mayTake(subject string, visited map[*Stream]bool) bool {
 	if visited[s] {

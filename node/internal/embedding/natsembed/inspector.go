@@ -70,12 +70,19 @@ func (in *inspector) inspect(link *bus.Link, from natsprivate.Sender, m inspecte
 
 // admitReply overwrites a reply subject that its sender may not name, and reports whether it has stayed. The user may be nil.
 func (in *inspector) admitReply(u *rights.User, m inspected) bool {
-	if u == nil || u.WritesEverywhere() || in.received.has(u.Name, string(m.reply), time.Now()) {
+	if u == nil || u.WritesEverywhere() {
 		return true
 	}
-	err := u.CheckResponse(string(m.reply), func(reply string) bool {
+	mayBeStored := func(reply string) bool {
 		return isMapped(m.account, reply) || isImportedService(m.account, reply) || len(in.streamsOf(m.server, reply)) > 0
-	})
+	}
+	// A router may ask several services. But one request must not open a stream to any number of its messages.
+	reply := string(m.reply)
+	isReceived, isRepeated := in.received.pass(u.Name, reply, time.Now())
+	if isReceived && (!isRepeated || !mayBeStored(reply)) {
+		return true
+	}
+	err := u.CheckResponse(reply, mayBeStored)
 	if err != nil {
 		in.refuse(m.reply, '_', err)
 	}

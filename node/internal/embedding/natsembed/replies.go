@@ -1,6 +1,7 @@
 package natsembed
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -22,15 +23,17 @@ const (
 type receivedReplies struct {
 	mu           sync.Mutex
 	routers      *gsl.GenericSublist[string] // the names of the users who may also publish, by their subscribe lists
-	newer, older map[receivedReply]receivedRequest
+	newer, older map[receivedReply]*receivedRequest
 	newerBytes   int
 }
 
 type receivedReply struct{ user, reply string }
 
+// receivedRequest describes the last request with a reply subject.
 type receivedRequest struct {
-	subject string
-	at      time.Time
+	subject  string
+	at       time.Time
+	unpassed int // requests with this reply subject that the user has not passed on
 }
 
 // follow takes the users of a configuration. It must be called first.
@@ -57,28 +60,43 @@ func (r *receivedReplies) add(subject, reply string, sender *rights.User, now ti
 		if sender != nil && sender.Name == user {
 			return
 		}
+		key := receivedReply{user, reply}
+		request := &receivedRequest{subject: subject, at: now, unpassed: 1}
+		if earlier := r.find(key, now); earlier != nil {
+			request.unpassed += earlier.unpassed
+		}
 		if r.newer == nil || r.newerBytes >= generationBytes {
 			r.older = r.newer
-			r.newer = map[receivedReply]receivedRequest{}
+			r.newer = map[receivedReply]*receivedRequest{}
 			r.newerBytes = 0
 		}
-		r.newer[receivedReply{user, reply}] = receivedRequest{subject: subject, at: now}
+		r.newer[key] = request
 		r.newerBytes += len(subject) + len(reply) + replyOverheadBytes
 	})
 }
 
-// has reports whether a user may pass a reply subject on.
-func (r *receivedReplies) has(user, reply string, now time.Time) bool {
+// find returns nil unless there was such a request within replyLifetime. The caller holds the lock.
+func (r *receivedReplies) find(key receivedReply, now time.Time) *receivedRequest {
+	request := cmp.Or(r.newer[key], r.older[key])
+	if request == nil || now.Sub(request.at) >= replyLifetime {
+		return nil
+	}
+	return request
+}
+
+// pass notes that a user passes a reply subject on. It reports whether the user has received it, and whether the
+// user has now passed it on more often than that.
+func (r *receivedReplies) pass(user, reply string, now time.Time) (isReceived, isRepeated bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	request, found := r.newer[receivedReply{user, reply}]
-	if !found {
-		request, found = r.older[receivedReply{user, reply}]
+	request := r.find(receivedReply{user, reply}, now)
+	if request == nil {
+		return false, false
 	}
-	if !found || now.Sub(request.at) >= replyLifetime {
-		return false
+	r.routers.Match(request.subject, func(name string) { isReceived = isReceived || name == user }) // a reload may have narrowed it
+	if request.unpassed == 0 {
+		return isReceived, true
 	}
-	subscribes := false // a reload may have narrowed the user
-	r.routers.Match(request.subject, func(name string) { subscribes = subscribes || name == user })
-	return subscribes
+	request.unpassed--
+	return isReceived, false
 }

@@ -253,7 +253,8 @@ func (c *consumer) removeUnused(now int64) bool {
 	if threshold == 0 {
 		return false
 	}
-	if c.pulls.len > 0 || c.push != nil && c.push.active || c.machine.DeadLetters().Waiting > 0 {
+	awaitsRight := c.push != nil && c.push.forbidden && c.machine.RelaysInto() != nil // its receiver is still there
+	if c.pulls.len > 0 || c.push != nil && c.push.active || awaitsRight || c.machine.DeadLetters().Waiting > 0 {
 		c.lastActive = now
 	}
 	until := later(c.lastActive, threshold)
