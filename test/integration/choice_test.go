@@ -26,7 +26,6 @@ type archivedSite struct {
 }
 
 func newArchivedSite(t *testing.T) *archivedSite {
-	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	return &archivedSite{t: t}
@@ -99,6 +98,7 @@ func (s *archivedSite) restore(n *node, moment time.Time) {
 
 // Both remedies in the status are tried: the same restore again, and the way back.
 func TestPowerFailureAfterARestoreDoesNotUndoIt(t *testing.T) {
+	tier.Long(t)
 	s := newArchivedSite(t)
 	s.begin(func() {})
 	moment := s.lastWrite
@@ -127,6 +127,7 @@ func TestPowerFailureAfterARestoreDoesNotUndoIt(t *testing.T) {
 
 // n1 has the best archive, with an orderly stop, and can write neither there nor in its record.
 func TestSiteReturnsFromAReadOnlyArchive(t *testing.T) {
+	tier.Long(t)
 	s := newArchivedSite(t)
 	var worn atomic.Bool
 	s.beginOnDisk(readOnlyWhile(&worn))
@@ -143,6 +144,7 @@ func TestSiteReturnsFromAReadOnlyArchive(t *testing.T) {
 
 // The disk of n1 hangs from its first operation of one kind on. A read hangs only once n1 has been chosen as the founder.
 func TestSiteReturnsBesideAFrozenArchive(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, kind := range []string{"create", "read"} {
 		t.Run(kind, func(t *testing.T) {
@@ -172,6 +174,7 @@ func TestSiteReturnsBesideAFrozenArchive(t *testing.T) {
 
 // The abandoned archive has a lineage that the restored log lacks, and the higher epoch.
 func TestAbandonedArchiveNeverWins(t *testing.T) {
+	tier.Long(t)
 	s := newArchivedSite(t)
 	var worn atomic.Bool
 	s.beginOnDisk(readOnlyWhile(&worn))
@@ -191,6 +194,7 @@ func TestAbandonedArchiveNeverWins(t *testing.T) {
 }
 
 func TestNewerArchivesWinOverASurvivingStore(t *testing.T) {
+	tier.Long(t)
 	s := newArchivedSite(t)
 	s.begin(func() {})
 	s.nodes[2].stop(t)
@@ -202,6 +206,7 @@ func TestNewerArchivesWinOverASurvivingStore(t *testing.T) {
 
 // Each release is the founder once, because the first name wins among equal archives.
 func TestSiteOfTwoReleasesReturnsFromItsArchives(t *testing.T) {
+	tier.Long(t)
 	s := newArchivedSite(t)
 	s.begin(func() { s.nodes[0].program = previousRelease(t) })
 	s.cutPower(s.nodes...)
@@ -215,6 +220,7 @@ func TestSiteOfTwoReleasesReturnsFromItsArchives(t *testing.T) {
 
 // The copy is electable, so no founding compares it with the archive. After a crash, the record cannot expose it either.
 func TestOlderCopyOfAStoreIsNotHealthyBesideItsArchive(t *testing.T) {
+	tier.Long(t)
 	s := newArchivedSite(t)
 	s.cluster = newCluster(t, 1).configureAll(t, "", archivedStream)
 	n := s.nodes[0]
@@ -232,6 +238,7 @@ func TestOlderCopyOfAStoreIsNotHealthyBesideItsArchive(t *testing.T) {
 
 // The new machine has neither a record nor an archive from before the restore.
 func TestLostRestoreOnANewMachineIsNoEmptySite(t *testing.T) {
+	tier.Long(t)
 	s := newArchivedSite(t)
 	s.cluster = newCluster(t, 1).configureAll(t, "", archivedStream)
 	s.returnWith(0)
