@@ -173,6 +173,13 @@ func (t *task) makeWayForBase(ctx context.Context, g goal, h holdings, free int6
 	}
 	segments, end := h.state.names(), t.cursor.End
 	available := free + h.bytes(segments)
+	// After a change of the name or the keys, the segments may be the only copy of most live messages. An operator has made that
+	// change, and can add space. So they give way only to a base which shows that most of them are dead.
+	old := h.state.base
+	isConversion := old != nil && (old.chain.history != t.chain.history || old.chain.keys != t.chain.keys)
+	if isConversion {
+		available = max(free, h.bytes(segments)/2)
+	}
 	fits := t.baseFits(ctx, available)
 	if t.cursor.End != end || t.inDoubt.Load() { // the listing is outdated
 		return nil
@@ -184,8 +191,12 @@ func (t *task) makeWayForBase(ctx context.Context, g goal, h holdings, free int6
 		if t.space.baseBytes <= available {
 			return full
 		}
+		missing := t.space.baseBytes - available
+		if isConversion {
+			missing = t.space.baseBytes - free
+		}
 		return fmt.Errorf("the disk needs about %d MiB more, because the old base stays until a new one is complete: %w",
-			(t.space.baseBytes-available)>>20+1, full)
+			missing>>20+1, full)
 	}
 	var names []string
 	for _, name := range slices.Backward(segments) {

@@ -199,6 +199,28 @@ func TestOnlyBaseStaysIfItsSuccessorDoesNotFitBesideIt(t *testing.T) {
 	s.wantCurrent()
 }
 
+func TestARenameKeepsTheSegmentsThatHaveTheLiveMessages(t *testing.T) {
+	s := newTightSite(t, 1)
+	s.bucket.capacity *= 10 // so that no early base is written
+	s.turnOver(55, 55)
+	s.bucket.capacity = tightDiskBytes
+	segments := s.bucket.names(s.members[0].task.chain.dir())
+	s.rename("other")
+	for range 3 {
+		s.pass(longPause)
+		s.settle()
+	}
+	for _, name := range segments {
+		if s.bucket.objects[name] == nil {
+			t.Fatalf("%s has gone", name)
+		}
+	}
+	if err := s.status().Err; err == nil || !strings.Contains(err.Error(), "MiB more") {
+		t.Errorf("the status has the error %v", err)
+	}
+	s.recover()
+}
+
 func TestCorruptBaseMakesWayForItsSuccessor(t *testing.T) {
 	s := newTightSite(t, 1)
 	for range 40 {
