@@ -197,3 +197,16 @@ func TestADefinitionFreesARelayOfItsDeletedOwner(t *testing.T) {
 	s.reload()
 	wait.Until(t, generous, "the declared consumer delivers", func() bool { return admin.count("BOOKS") == 1 })
 }
+
+func TestTheHeaderOfAScheduleHidesNoCaller(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	siteShapes(t, func(t *testing.T, s *secureSite) {
+		s.addUser("writer --write-buckets *")
+		s.start("ORDERS")
+		purge := &nats.Msg{Subject: "$JS.API.STREAM.PURGE.ORDERS", Header: nats.Header{"Nats-Schedule": {distantSchedule}}}
+		if response := string(sure(s.connect("writer").RequestMsg(purge, generous)).Data); !strings.Contains(response, "may not purge") {
+			t.Errorf("the response is %s", response)
+		}
+	})
+}

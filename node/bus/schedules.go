@@ -17,7 +17,7 @@ const ownerLabel = "owner:"
 // inspector. It changes no message's path, so a schedule stays unmarked if its subject is Central at another member.
 func (l *Link) NameOwner(from natsprivate.Sender, account *server.Account, subject, user string) {
 	connection := l.callers.connection.Load()
-	if connection == nil {
+	if connection == nil || isCommand(subject) { // a label would take a command past the group member that names its caller
 		return
 	}
 	if target := connection.target.Load(); target != nil {

@@ -2,6 +2,7 @@ package natsembed
 
 import (
 	"cmp"
+	"strings"
 	"sync"
 	"time"
 
@@ -54,6 +55,9 @@ func (r *receivedReplies) follow(users rights.Table) {
 
 // add notes a request. Its sender, which may be nil, gains nothing by a request to itself.
 func (r *receivedReplies) add(subject, reply string, sender *rights.User, now time.Time) {
+	if strings.HasPrefix(subject, "$JS.") || strings.HasPrefix(subject, rights.PrivateInboxPrefix) {
+		return // a wildcard in a subscribe list does not open these
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.routers.Match(subject, func(user string) {
