@@ -260,3 +260,26 @@ func TestLostRestoreOnANewMachineIsNoEmptySite(t *testing.T) {
 	must(t, os.RemoveAll(n.path("archive")))
 	s.returnWith(0) // the member has served since, so it no longer waits
 }
+
+func TestACopyOfARestoredStoreIsNoSecondRestore(t *testing.T) {
+	tier.Long(t)
+	s := newArchivedSite(t)
+	s.cluster = newCluster(t, 1).configureAll(t, "", archivedStream)
+	n := s.nodes[0]
+	s.returnWith(0)
+	s.publish(5, n)
+	n.command(t, 0, "backup", "--file", n.path("backup"))
+	const warning = "older state than this member has served"
+	for _, copied := range []string{"first", "second"} {
+		s.shutDown(n)
+		n.command(t, 0, "restore", "--file", n.path("backup"))
+		must(t, os.CopyFS(n.path(copied), os.DirFS(n.path("store"))))
+		s.returnWith(5)
+		s.publish(5, n)
+		n.wantStatusText(t, warning, false)
+	}
+	s.shutDown(n)
+	must(t, os.CopyFS(n.path("store"), os.DirFS(n.path("first"))))
+	s.returnWith(5)
+	n.wantStatusText(t, warning, true)
+}

@@ -105,6 +105,10 @@ func (r *Record) serve(cluster string, log Log, store Place, mayBeEmpty bool) {
 	// A second restore of one backup repeats its lineage, so only the founding behind it is new.
 	sinceKnown := log.Foundings[max(0, len(log.Foundings)-len(unknown)-1):]
 	isRestored := len(unknown) > 0 && slices.ContainsFunc(sinceKnown, func(f protocol.Founding) bool { return f.Voter.IsBackup() })
+	// But the member on which a restore is repeated has noted that. Otherwise it has found a copy of the first restore's store.
+	if isRestored && len(unknown) == 1 && unknown[0].Voter.Store == log.Opening.Store {
+		isRestored = r.Restored
+	}
 	namesItsLoss := slices.ContainsFunc(unknown, func(f protocol.Founding) bool { return f.Loss != protocol.Loss{} })
 	isSpare := isOtherHistory && cluster != r.Cluster && !log.BeganHere
 	switch {
