@@ -52,6 +52,20 @@ func TestTortureOfMixedReleases(t *testing.T) {
 // The previous release sets the site up, if git has it.
 func TestHalfAYearOfASite(t *testing.T) {
 	tier.Long(t)
+	arguments := []string{"-months", "5", "-seed", "11459"}
+	if servers.HasRevision(t.Context(), servers.PreviousRelease) {
+		arguments = append(arguments, "-from", servers.PreviousRelease)
+	}
+	liveMonths(t, arguments...)
+}
+
+// TestAQuarterOfASite has old disks that return, the faults of the torture, and a stop for a night.
+func TestAQuarterOfASite(t *testing.T) {
+	tier.Long(t)
+	liveMonths(t, "-months", "3", "-seed", "22246")
+}
+
+func liveMonths(t *testing.T, arguments ...string) {
 	tier.Program(t, "minio", s3server.ToolPath("minio"))
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the clocks can be moved only on amd64")
@@ -64,11 +78,7 @@ func TestHalfAYearOfASite(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(folder)
-	arguments := []string{"-months", "5", "-seed", "11459", "-dir", folder}
-	if servers.HasRevision(t.Context(), servers.PreviousRelease) {
-		arguments = append(arguments, "-from", servers.PreviousRelease)
-	}
-	if code := command(arguments); code != 0 {
+	if code := command(append(arguments, "-dir", folder)); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }
