@@ -22,7 +22,7 @@ func siteShapes(t *testing.T, test func(*testing.T, *secureSite)) {
 		members int
 		include string
 	}{
-		"one node":    {1, ""},
+		"named node":  {1, "server_name: box\n"},
 		"a cluster":   {3, ""},
 		"below a hub": {3, fmt.Sprintf("leafnodes { remotes [{url: \"nats://%s\", account: APP}] }\n", servers.Address(t))},
 	} {
@@ -193,7 +193,9 @@ func TestADefinitionFreesARelayOfItsDeletedOwner(t *testing.T) {
 	admin.store("ORDERS", "order")
 	equal(t, "the messages that wait", sure(admin.legacy.ConsumerInfo("ORDERS", "relay")).NumPending, 1)
 	_, exported := holdfast("definitions", "-c", s.config(1))
-	s.append(s.shared(), exported)
+	equal(t, "the export declares it", strings.Contains(exported, "[[stream.consumer]]"), false)
+	equal(t, "the export names it", strings.Contains(exported, `# Consumer "relay" waits`), true)
+	s.append(s.shared(), exported+"[[stream.consumer]]\nname = \"relay\"\ndeliver_subject = \"BOOKS\"\nack_policy = \"none\"\n")
 	s.reload()
 	wait.Until(t, generous, "the declared consumer delivers", func() bool { return admin.count("BOOKS") == 1 })
 }
@@ -203,10 +205,18 @@ func TestTheHeaderOfAScheduleHidesNoCaller(t *testing.T) {
 	t.Parallel()
 	siteShapes(t, func(t *testing.T, s *secureSite) {
 		s.addUser("writer --write-buckets *")
-		s.start("ORDERS")
+		s.start("ORDERS", "KV_settings")
 		purge := &nats.Msg{Subject: "$JS.API.STREAM.PURGE.ORDERS", Header: nats.Header{"Nats-Schedule": {distantSchedule}}}
 		if response := string(sure(s.connect("writer").RequestMsg(purge, generous)).Data); !strings.Contains(response, "may not purge") {
 			t.Errorf("the response is %s", response)
 		}
+
+		admin, writer := s.connect("admin"), s.connect("writer")
+		admin.store("orders.a", "job")
+		worker := sure(admin.js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "worker"}))
+		job := sure(worker.Next(jetstream.FetchMaxWait(generous)))
+		equal(t, "sending an ack", writer.PublishMsg(&nats.Msg{Subject: job.Reply(), Header: purge.Header}), nil)
+		writer.store("$KV.settings.fence", "behind the ack")
+		equal(t, "the unacknowledged jobs", sure(worker.Info(t.Context())).NumAckPending, 1)
 	})
 }

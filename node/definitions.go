@@ -61,7 +61,10 @@ type definitionPages struct{ *Node }
 
 func (n definitionPages) List(ctx context.Context) (string, error) {
 	var listing definition.Listing
-	if err := n.callWithin(ctx, func() { listing = definition.List(n.member.Machine(), n.member.LimitsOf, n.member.RestrictedUsers()) }); err != nil {
+	list := func() {
+		listing = definition.List(n.member.Machine(), n.member.LimitsOf, n.member.RestrictedUsers(), n.member.CheckDeliveries)
+	}
+	if err := n.callWithin(ctx, list); err != nil {
 		return "", err
 	}
 	return listing.String(), nil

@@ -23,15 +23,17 @@ type listedStream struct {
 	limits    machine.Limits
 	config    *server.StreamConfig
 	consumers []*server.ConsumerConfig
-	comments  []string // about the consumers that stay with their readers
+	comments  []string // about the consumers that are left out
 }
 
 // List returns the objects that a file could declare. It leaves out those that come and go by themselves:
 // the streams of MQTT, the channels of NATS Streaming, ephemeral consumers, and the consumers of sources.
 // It also leaves out what follows from [[site]] and [hub], because a copy in the file would outlast those tables.
-// A consumer that a definition would take from its user becomes a comment.
+// A consumer that a definition would take from its user, or would let deliver against its owner's rights, becomes a comment.
 // LimitsOf returns nil for an account that this node does not serve.
-func List(m *machine.Machine, limitsOf func(account string) *machine.Limits, users Users) (listing Listing) {
+func List(
+	m *machine.Machine, limitsOf func(account string) *machine.Limits, users Users, checkDeliveries func(*machine.Consumer) error,
+) (listing Listing) {
 	for _, s := range m.Streams() {
 		account := s.Account().Name()
 		declared := func(consumer string) bool {
@@ -52,6 +54,9 @@ func List(m *machine.Machine, limitsOf func(account string) *machine.Limits, use
 			case reader != "" && !declared(c.Name()):
 				listed.comments = append(listed.comments, fmt.Sprintf("# Consumer %s belongs to user %s. To declare it, first add %s to that user's consume.\n",
 					quote(c.Name()), reader, quote(s.Name()+"/"+c.Name())))
+			case c.RelaysInto() != nil && checkDeliveries(c) != nil:
+				listed.comments = append(listed.comments,
+					fmt.Sprintf("# Consumer %s waits, because its owner lacks a right. A definition would let it deliver.\n", quote(c.Name())))
 			default:
 				listed.consumers = append(listed.consumers, config)
 			}
