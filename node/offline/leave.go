@@ -2,19 +2,36 @@ package offline
 
 import (
 	"context"
+	"errors"
 
 	"holdfast/node/config"
 	"holdfast/node/internal/recovery/archive"
 	memberrecord "holdfast/node/internal/recovery/record"
 	"holdfast/protocol"
+	"holdfast/wal"
 )
 
 // RecordRestore notes in the record of a stopped member that a restore has replaced its earlier state. Call it after
 // the restore. If the restored store is then lost, as on a RAM disk, the site returns neither empty nor with the earlier state.
 func RecordRestore(ctx context.Context, cfg *config.Config) error {
+	if isInUse(memberrecord.StoreOf(cfg.RecordFile())) {
+		return nil // a rehearsal beside the running member replaces nothing
+	}
 	var archived []protocol.Lineage // the record lacks them if only an older release has served them
 	if cfg.Archive != nil && cfg.Archive.Dir != "" {
 		archived = archive.NewestLineages(ctx, cfg.Archive.Dir)
 	}
 	return memberrecord.Leave(cfg.RecordFile(), archived...)
+}
+
+// isInUse reports whether a node runs on a store directory, which may be "".
+func isInUse(store string) bool {
+	if store == "" {
+		return false
+	}
+	dir, err := wal.LookInto(store)
+	if err == nil {
+		dir.Close()
+	}
+	return errors.Is(err, wal.ErrLocked)
 }

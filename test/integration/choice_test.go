@@ -283,3 +283,18 @@ func TestACopyOfARestoredStoreIsNoSecondRestore(t *testing.T) {
 	s.returnWith(5)
 	n.wantStatusText(t, warning, true)
 }
+
+func TestARehearsedRestoreDoesNotStopTheNextReturn(t *testing.T) {
+	tier.Long(t)
+	s := newArchivedSite(t)
+	s.begin(func() {})
+	n := s.nodes[0]
+	store := n.elsewhere
+	n.elsewhere = n.path("rehearsal")
+	n.configure(t, s.cluster)
+	n.command(t, 0, "restore", "--archive", n.path("archive"))
+	n.elsewhere = store
+	n.configure(t, s.cluster)
+	s.cutPower(s.nodes...)
+	s.returnWith(5)
+}

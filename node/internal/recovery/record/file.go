@@ -54,6 +54,12 @@ func write(file string, text []byte) error {
 	return atomicfile.Write(file, text, 0o644)
 }
 
+// StoreOf returns the path of the store in a record, or "".
+func StoreOf(file string) string {
+	r, _ := read(file) // a missing or corrupt record names none
+	return r.Store.Path
+}
+
 // Leave notes in the record of a stopped member that a restore has left all lineages which the member has served, and
 // the given ones. It does nothing if file is "".
 func Leave(file string, lineages ...protocol.Lineage) error {
