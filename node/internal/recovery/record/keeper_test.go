@@ -75,15 +75,19 @@ func TestARestoreLeavesTheServedLineageUntilItServesAgain(t *testing.T) {
 
 func TestASpareAndARepeatedRestoreReportNoLoss(t *testing.T) {
 	restored := protocol.RestoredFounding(protocol.Attempt{Epoch: 2, ID: 2}, 5)
+	const founder, follower = 11, 12
 	founded := func(id protocol.AttemptID) protocol.Founding {
-		return protocol.Founding{Attempt: protocol.Attempt{Epoch: 3, ID: id}, Index: 6}
+		return protocol.Founding{Attempt: protocol.Attempt{Epoch: 3, ID: id}, Index: 6, Voter: protocol.Voter{Name: "n1", Store: founder}}
 	}
 	for cluster, next := range map[string][]protocol.Founding{"site": {first, restored, founded(4)}, "other": {founded(5)}} {
-		var r Record
-		r.serve("site", Log{Foundings: []protocol.Founding{first, restored, founded(3)}, Applied: 9}, Place{}, false)
-		r.serve(cluster, Log{Foundings: next, Applied: 7}, Place{}, false)
-		if r.Loss != (Loss{}) || slices.Contains(r.Left, lineageOf(founded(3))) != (cluster == "site") {
-			t.Errorf("%s: %+v", cluster, r)
+		for _, store := range []protocol.StoreID{founder, follower} {
+			var r Record
+			r.serve("site", Log{Foundings: []protocol.Founding{first, restored, founded(3)}, Applied: 9}, Place{}, false)
+			r.Restored = cluster == "site" && store == founder // as the command leaves it
+			r.serve(cluster, Log{Foundings: next, Applied: 7, Opening: Opening{Store: store}}, Place{}, false)
+			if r.Loss != (Loss{}) || slices.Contains(r.Left, lineageOf(founded(3))) != (cluster == "site") {
+				t.Errorf("%s: %+v", cluster, r)
+			}
 		}
 	}
 }

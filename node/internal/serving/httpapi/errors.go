@@ -71,7 +71,7 @@ var statusOfCode = map[server.ErrorIdentifier]int{
 	server.JSAccountResourcesExceededErr:        http.StatusInsufficientStorage,
 	server.JSStreamStoreFailedF:                 http.StatusInsufficientStorage,
 	server.JSStreamMsgDeleteFailedF:             http.StatusConflict,
-	server.JSStreamRollupFailedF:               http.StatusBadRequest,
+	server.JSStreamRollupFailedF:                http.StatusBadRequest,
 	server.JSNotEnabledForAccountErr:            http.StatusForbidden,
 }
 
