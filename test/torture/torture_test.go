@@ -66,6 +66,7 @@ func TestAQuarterOfASite(t *testing.T) {
 }
 
 func liveMonths(t *testing.T, arguments ...string) {
+	t.Parallel() // a site mostly waits, and has a sandbox of its own
 	tier.Program(t, "minio", s3server.ToolPath("minio"))
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the clocks can be moved only on amd64")
