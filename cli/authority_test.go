@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"holdfast/cli/internal/site"
+	"holdfast/internal/sites/hubtrust"
 	"holdfast/node/config"
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -152,4 +154,55 @@ func TestTheStepsOfAReplacementKeepTheirOrderAndTheOperatorsFiles(t *testing.T) 
 	plain := t.TempDir()
 	expect(t, "init n1=10.0.0.1 --dir "+plain, 0)
 	expect(t, "authority add --dir "+plain, exitFailed, "init --secure")
+}
+
+// The sites' reports are all that a hub knows of a site behind NAT, so each step is judged as deploy does.
+func TestAHubGetsYourAuthorityAndANewAddressAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	hub := newHub(t, 1)
+	hub.start("ALL")
+	north := newSecureSite(t, 1, "--hub", hub.invitation("north"))
+	north.start("READINGS")
+	awaitText(t, outputOf(fleetLine(hub.dir)), "1 healthy")
+	cmd := newRoot("test")
+	cmd.SetContext(t.Context())
+	host, authorities := sure(site.Open(hub.dir)).Members[0].Host, filepath.Join(hub.dir, site.AuthorityFile)
+	endpoint := func(dir, listen string) []hubtrust.Endpoint {
+		chain := hubtrust.ParseCertificates([]byte(contentOf(filepath.Join(dir, "n1", site.CertFile))))
+		return []hubtrust.Endpoint{{Member: "n1", Host: host, Listen: listen, Chain: chain}}
+	}
+	prepareSite := func(change hubtrust.Change, refusal string) {
+		t.Helper()
+		change.Authorities = hubtrust.ParseCertificates([]byte(contentOf(authorities)))
+		cutOff := func() string { return sure(findCutOffSites(cmd, sure(site.Open(hub.dir)), change)).String() }
+		hub.follow("certificates.md", "holdfast invite")(1)
+		writeFile(t, filepath.Join(north.dir, site.HubFile), contentOf(hub.invitation("north")))
+		awaitText(t, cutOff, "north: "+refusal) // it is copied, but not deployed
+		north.reload()
+		awaitText(t, cutOff, "!north")
+	}
+	redials := func(reading string) {
+		t.Helper()
+		hub.restart("ALL")
+		north.connect("app").store("readings.north.t", reading)
+		awaitText(t, messagesOf(t, hub.connect("admin").js, "ALL"), "="+reading+"@")
+	}
+
+	office, listen := t.TempDir(), sure(config.Peek(hub.config(1))).SiteAddress()
+	expect(t, "init --secure --cluster office --dir "+office+" n1="+host, 0)
+	hub.append(authorities, contentOf(filepath.Join(office, site.AuthorityFile)))
+	prepareSite(hubtrust.Change{Before: endpoint(hub.dir, listen), After: endpoint(office, listen)}, `no report shows that it trusts the authority "office"`)
+	for _, name := range []string{site.CertFile, site.KeyFile} {
+		writeFile(t, filepath.Join(hub.dir, "n1", name), contentOf(filepath.Join(office, "n1", name)))
+	}
+	expect(t, "prepare --dir "+hub.dir, 0, "is valid")
+	redials("certified")
+
+	moved := sure(servers.FreeAddress()) // another host and another port
+	addresses := strings.NewReplacer("10.0.0.1:7522", listen, "10.0.0.1:7599", moved).Replace(recipes("sites.md", "toml")[2])
+	hub.replace(hub.shared(), "[site_port]\n", "[site_port]\n"+addresses)
+	prepareSite(hubtrust.Change{Before: endpoint(hub.dir, listen), After: endpoint(hub.dir, moved)}, "it dials only "+listen)
+	hub.replace(hub.shared(), "[site_port]\n", fmt.Sprintf("[site_port]\nlisten = %q\n", moved))
+	redials("moved")
 }

@@ -14,6 +14,7 @@ import (
 	"holdfast/cli/internal/deploy"
 	"holdfast/cli/internal/site"
 	"holdfast/internal/sites/fleet"
+	"holdfast/internal/sites/hubtrust"
 	"holdfast/internal/sites/sitereport"
 )
 
@@ -22,6 +23,23 @@ import (
 
 // findOutdatedSites returns the invited sites that may lack the hub's authorities. It asks the hub, unless all are excused.
 func findOutdatedSites(cmd *cobra.Command, hub *site.Site, excused []string) (deploy.SiteReasons, error) {
+	return judgeSites(cmd, hub, excused, func(s *fleet.Site) string {
+		i := slices.IndexFunc(s.Problems, func(p fleet.Problem) bool { return p.Kind == fleet.OutdatedInvitation })
+		if i < 0 {
+			return ""
+		}
+		return s.Problems[i].Text
+	})
+}
+
+// findCutOffSites returns the invited sites that may be unable to connect after a change of the hub.
+func findCutOffSites(cmd *cobra.Command, hub *site.Site, change hubtrust.Change) (deploy.SiteReasons, error) {
+	return judgeSites(cmd, hub, nil, func(s *fleet.Site) string { return s.CutOffBy(change) })
+}
+
+// judgeSites returns the objections to the last reports of the invited sites that are not excused. If the hub does not
+// respond, the sites count as if they had never reported.
+func judgeSites(cmd *cobra.Command, hub *site.Site, excused []string, objection func(*fleet.Site) string) (deploy.SiteReasons, error) {
 	invited, err := hub.Invited()
 	if err != nil {
 		return nil, err
@@ -40,22 +58,18 @@ func findOutdatedSites(cmd *cobra.Command, hub *site.Site, excused []string) (de
 	outdated := deploy.SiteReasons{}
 	for account, names := range byAccount {
 		table := fleet.NewTable(0)
-		if err := loadReports(cmd, hub, account, table); err != nil {
-			for _, name := range names {
-				outdated[name] = fmt.Sprintf("cannot read the reports at the hub: %v", err)
-			}
-			continue
-		}
+		unreadable := loadReports(cmd, hub, account, table)
 		table.SetInvited(names) // the hub may not have all tables yet
 		table.SetAuthorities(site.ReadAuthorities(hub.Dir))
 		for _, s := range table.View(time.Now()).Sites {
-			i := slices.IndexFunc(s.Problems, func(p fleet.Problem) bool { return p.Kind == fleet.OutdatedInvitation })
-			if i < 0 {
-				continue
-			}
-			outdated[s.Name] = s.Problems[i].Text
-			if s.Health == fleet.Silent && !s.NeverReported {
-				outdated[s.Name] += " (it is offline now)"
+			switch reason := objection(&s); {
+			case reason == "" || !slices.Contains(names, s.Name):
+			case unreadable != nil:
+				outdated[s.Name] = fmt.Sprintf("cannot read the reports at the hub: %v", unreadable)
+			case s.Health == fleet.Silent && !s.NeverReported:
+				outdated[s.Name] = reason + " (it is offline now)"
+			default:
+				outdated[s.Name] = reason
 			}
 		}
 	}

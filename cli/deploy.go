@@ -10,6 +10,7 @@ import (
 
 	"holdfast/cli/internal/deploy"
 	"holdfast/cli/internal/site"
+	"holdfast/internal/sites/hubtrust"
 )
 
 func deployCommand() *cobra.Command {
@@ -88,7 +89,9 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 			return usagef("--from needs --fetch or --restore")
 		}
 		options.Version, options.Out = cmd.Root().Version, cmd.OutOrStdout()
-		options.OutdatedSites = func(hub *site.Site) (deploy.SiteReasons, error) { return findOutdatedSites(cmd, hub, nil) }
+		options.CutOffSites = func(hub *site.Site, change hubtrust.Change) (deploy.SiteReasons, error) {
+			return findCutOffSites(cmd, hub, change)
+		}
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 		defer stop()
 		if many.applies(directories) {

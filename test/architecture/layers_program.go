@@ -9,7 +9,7 @@ var programLayers = map[string]layer{
 	"node/offline":         {imports: []string{"internal/host/timetext", "internal/header", recovery + "archive", recovery + "archive/objects", recovery + "backup", recovery + "record", "node/config", "node/machine", "protocol", "wal"}},
 	"":                     {imports: []string{"cli"}}, // main
 	"cli": {imports: []string{"internal/host/mounts/fate", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
-		"internal/sites/fleet", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",
+		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",
 		"cli/internal/migrate", "cli/internal/migrate/jsclient", "cli/internal/migrate/natsstore", "cli/internal/migrate/streaming"}},
 
 	"internal/webpage":       {},
@@ -19,13 +19,14 @@ var programLayers = map[string]layer{
 
 	"cli/internal/deploy/difference": {pure: true, imports: []string{"internal/tomltext"}, external: []string{"github.com/BurntSushi/toml"}},
 
-	"cli/internal/deploy":         {imports: []string{"internal/host/printable", "internal/host/shell", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy/bundle", "cli/internal/deploy/difference", "cli/internal/deploy/plan", "cli/internal/deploy/release", "cli/internal/deploy/remote", "cli/internal/site", "internal/sites/fleet", "internal/forecast", "internal/health", "internal/host/unit", "mesh/transport", "node/config"}},
+	"cli/internal/deploy":         {imports: []string{"internal/host/printable", "internal/host/shell", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy/bundle", "cli/internal/deploy/difference", "cli/internal/deploy/plan", "cli/internal/deploy/release", "cli/internal/deploy/remote", "cli/internal/site", "internal/sites/fleet", "internal/sites/hubtrust", "internal/forecast", "internal/health", "internal/host/unit", "mesh/transport", "node/config"}},
 	"cli/internal/deploy/plan":    {pure: true, imports: []string{"internal/host/mounts/fate", "internal/host/unit/unitpath", "cli/internal/deploy/difference", "internal/forecast", "internal/health", "internal/host/shell", "internal/stan/stanmap"}},
 	"cli/internal/deploy/release": {imports: []string{"cli/internal/deploy/plan", "systemd"}},
 	"cli/internal/deploy/bundle":  {imports: []string{"cli/internal/deploy/plan"}},
 	"cli/internal/deploy/remote":  {imports: []string{"internal/forecast", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "internal/host/shell"}},
 
-	"internal/sites/fleet":      {imports: []string{"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/webpage"}},
+	"internal/sites/hubtrust":   {imports: []string{"internal/sites/sitelink"}},
+	"internal/sites/fleet":      {imports: []string{"internal/sites/hubtrust", "internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/webpage"}},
 	"internal/sites/sitelink":   {pure: true, imports: []string{"internal/sites/sitereport"}, external: []string{natsSchema}},
 	"internal/sites/sitereport": {pure: true, imports: []string{"internal/host/printable", "internal/health"}},
 	"internal/health":           {pure: true},

@@ -11,6 +11,7 @@ import (
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/remote"
 	"holdfast/cli/internal/site"
+	"holdfast/internal/sites/hubtrust"
 )
 
 // The rule: through the uplink, the plan names a step that is not taken back, and never has it together with a change
@@ -66,24 +67,38 @@ func TestAnUnconfirmedChangeTakesNoChangeOfTheWayInOnTop(t *testing.T) {
 	})
 }
 
+// reporting returns the options for a hub whose sites have all sent the same report.
+func reporting(trust hubtrust.Trust, without ...string) Options {
+	return Options{Without: without, CutOffSites: func(_ *site.Site, change hubtrust.Change) (SiteReasons, error) {
+		if reason := change.CutsOff(trust); reason != "" {
+			return SiteReasons{"north": reason, "south": reason, "not yet deployed": reason}, nil
+		}
+		return nil, nil
+	}}
+}
+
 func TestAHubMovesItsPortOnlyIfTheOperatorNamesItsSites(t *testing.T) {
 	const sites = "site = [{ name = 'north' }, { name = 'south' }]\n"
 	deployed(t, func(w *world) {
 		w.configure(sites + "nats.listen = '0.0.0.0:4222'\nsite_port = {}\n")
 		w.must(w.deploy(Options{}))
 		w.configure(sites + "nats.listen = '0.0.0.0:4222'\nsite_port.listen = ':7522'\n") // the same port
-		w.must(w.deploy(Options{DryRun: true}))
+		old := hubtrust.Trust{Addresses: []string{"n1.test:7522"}}
+		w.must(w.deploy(reporting(old)))
 		if strings.Contains(w.out.String(), "table [site_port]") {
 			t.Errorf("the plan:\n%s", &w.out)
 		}
 		for _, keys := range []string{"nats.listen = '0.0.0.0:4223'\n", "site_port.listen = '127.0.0.1:7522'\n", "site_port.listen = '0.0.0.0:7599'\n"} {
 			w.configure(sites + keys)
-			w.refused(Options{}, "--without north,south")
-			w.shows("THIS MAY CUT THESE SITES OFF:\n  north, south: the port for sites moves from :7522 to ")
+			w.refused(reporting(old), "--without north,south")
+			w.shows("THIS MAY CUT THESE SITES OFF:\n  north, south: it dials only n1.test:7522, and the hub moves to ")
 		}
-		w.refused(Options{Without: []string{"north"}}, "--without north,south")
-		w.must(w.deploy(Options{Without: []string{"north", "south"}}))
-		w.shows("north, south: the port for sites moves")
+		prepared := reporting(hubtrust.Trust{Addresses: []string{"n1.test:7522", "n1.test:7599"}})
+		prepared.DryRun = true
+		w.must(w.deploy(prepared))
+		w.refused(reporting(old, "north"), "--without north,south")
+		w.must(w.deploy(reporting(old, "north", "south")))
+		w.shows("north, south: it dials only")
 		w.expectSettled()
 	})
 }
@@ -92,7 +107,8 @@ func TestAHubShowsItsNewAuthorityOnlyIfTheOperatorNamesTheSitesThatLackIt(t *tes
 	synctest.Test(t, func(t *testing.T) {
 		w := secureSite(t, "n1=n1.test")
 		w.nodes = map[string]*model{"n1.test": {world: w, name: "n1", files: map[string]plan.Found{}}}
-		options := Options{OutdatedSites: func(*site.Site) (SiteReasons, error) { return SiteReasons{"south": "it lacks the authority"}, nil }}
+		w.write(site.SharedFile, w.read(site.SharedFile)+"[[site]]\nname = 'south'\n")
+		options := reporting(hubtrust.Trust{})
 		w.must(w.deploy(options))
 		s, err := site.Open(w.dir)
 		w.must(err)
@@ -108,10 +124,36 @@ func TestAHubShowsItsNewAuthorityOnlyIfTheOperatorNamesTheSitesThatLackIt(t *tes
 		w.refused(options, "--without south")
 		options.Without = []string{"south"}
 		w.must(w.deploy(options))
-		w.shows("THIS MAY CUT THESE SITES OFF:\n  south: it lacks the authority")
+		w.shows("THIS MAY CUT THESE SITES OFF:\n  south: no report shows that it trusts the authority")
 		options.Without = nil
 		w.must(w.deploy(options))
 	})
+}
+
+func TestAHubNoticesThatItsSitesLackYourOwnAuthorityOrItsNewHost(t *testing.T) {
+	for want, edit := range map[string]func(w, office *world){
+		"trusts the authority": func(w, office *world) {
+			w.write(site.AuthorityFile, w.read(site.AuthorityFile)+office.read(site.AuthorityFile))
+			w.write("n1/nats.pem", office.read("n1/nats.pem"))
+			w.write("n1/nats.key", office.read("n1/nats.key"))
+		},
+		"the hub moves to moved.test:7522": func(w, _ *world) {
+			w.write(site.SharedFile, strings.Replace(w.read(site.SharedFile), "n1.test", "moved.test", 1))
+			w.nodes["moved.test"] = w.nodes["n1.test"]
+			delete(w.nodes, "n1.test")
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := secureSite(t, "n1=n1.test")
+			w.nodes = map[string]*model{"n1.test": {world: w, name: "n1", files: map[string]plan.Found{}}}
+			w.write(site.SharedFile, w.read(site.SharedFile)+"[[site]]\nname = 'south'\n")
+			options := reporting(hubtrust.Trust{Addresses: []string{"n1.test:7522"}})
+			w.must(w.deploy(options))
+			edit(w, secureSite(t, "n1=n1.test"))
+			w.refused(options, "--without south")
+			w.shows(want)
+		})
+	}
 }
 
 func TestADirectoryKnowsTheSecretsOfItsInterruptedRun(t *testing.T) {

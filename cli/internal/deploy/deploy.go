@@ -12,6 +12,7 @@ import (
 	"holdfast/cli/internal/deploy/release"
 	"holdfast/cli/internal/site"
 	"holdfast/internal/host/printable"
+	"holdfast/internal/sites/hubtrust"
 )
 
 // Options are the operator's choices.
@@ -32,8 +33,8 @@ type Options struct {
 
 	// Without names the invited sites that the deployment of a hub may cut off.
 	Without []string
-	// OutdatedSites returns the sites of a hub that may lack its new authority. It may be nil.
-	OutdatedSites func(hub *site.Site) (SiteReasons, error)
+	// CutOffSites returns the invited sites whose reports do not clear a change of their hub. It may be nil.
+	CutOffSites func(hub *site.Site, change hubtrust.Change) (SiteReasons, error)
 
 	// Restore reads the data with which empty machines start, and reports its progress. It may be nil.
 	Restore func(context.Context, io.Writer) (*Data, error)

@@ -1,8 +1,6 @@
 package deploy
 
 import (
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +8,7 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/site"
+	"holdfast/internal/sites/hubtrust"
 )
 
 // A hub's nodes are healthy without their sites, so no machine takes back a change that locks the sites out. The plan
@@ -34,47 +33,28 @@ func (r SiteReasons) String() string {
 
 // findCutOff returns the invited sites that may be unable to connect after the plan.
 func (d *deployment) findCutOff() (SiteReasons, error) {
-	cutOff := SiteReasons{}
-	hub := d.dir.site
-	if d.options.OutdatedSites != nil && site.ReadAuthorities(hub.Dir).Changing() && slices.ContainsFunc(d.plan.Changes, changesIssuer) {
-		outdated, err := d.options.OutdatedSites(hub)
-		if err != nil {
-			return nil, err
-		}
-		maps.Copy(cutOff, outdated)
-	}
+	var change hubtrust.Change
+	var invited []string // before the plan, because a new site has nothing to lose
 	for _, c := range d.plan.Changes {
-		old, next := c.Machine.Config, c.Member.Config
-		if old == nil || c.Member.Leaving || old.SiteAddress == next.SiteAddress {
-			continue
+		if old := c.Machine.Config; old != nil && len(old.Invited) > 0 {
+			invited = append(invited, old.Invited...)
+			change.Before = append(change.Before, endpointOf(*old, c.Machine.Files[plan.ConfigDirectory+site.CertFile].Content))
 		}
-		for _, name := range old.Invited {
-			if slices.Contains(next.Invited, name) {
-				cutOff[name] = fmt.Sprintf("the port for sites moves from %s to %s; first deploy each site with an invitation that has both addresses", old.SiteAddress, next.SiteAddress)
-			}
+		if !c.Member.Leaving {
+			change.After = append(change.After, endpointOf(c.Member.Config, c.Member.Files[plan.ConfigDirectory+site.CertFile].Content))
+			change.Authorities = hubtrust.ParseCertificates(c.Member.Files[plan.ConfigDirectory+site.AuthorityFile].Content)
 		}
 	}
-	return cutOff, nil
+	if len(invited) == 0 || change.Empty() || d.options.CutOffSites == nil {
+		return nil, nil
+	}
+	cutOff, err := d.options.CutOffSites(d.dir.site, change)
+	maps.DeleteFunc(cutOff, func(name, _ string) bool { return !slices.Contains(invited, name) })
+	return cutOff, err
 }
 
-// changesIssuer reports whether a member gets a certificate from another authority.
-func changesIssuer(c *plan.Change) bool {
-	const path = plan.ConfigDirectory + site.CertFile
-	old, next := issuerOf(c.Machine.Files[path].Content), issuerOf(c.Member.Files[path].Content)
-	return old != "" && next != "" && old != next
-}
-
-// issuerOf returns "" for a text that does not begin with a certificate.
-func issuerOf(text []byte) string {
-	block, _ := pem.Decode(text)
-	if block == nil {
-		return ""
-	}
-	certificate, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		return ""
-	}
-	return string(certificate.RawIssuer)
+func endpointOf(c plan.Config, chain []byte) hubtrust.Endpoint {
+	return hubtrust.Endpoint{Member: c.Name, Host: c.Hosts[c.Name], Listen: c.SiteAddress, Chain: hubtrust.ParseCertificates(chain)}
 }
 
 func (d *deployment) describeCutOff() string {

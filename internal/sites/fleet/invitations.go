@@ -3,6 +3,7 @@ package fleet
 import (
 	"slices"
 
+	"holdfast/internal/sites/hubtrust"
 	"holdfast/internal/sites/sitelink"
 )
 
@@ -33,4 +34,17 @@ func (s *Site) judgeInvitation(current []*entry, wanted sitelink.Authorities) {
 	case slices.ContainsFunc(current, func(e *entry) bool { return len(e.report.Authorities) == 0 }):
 		s.add(Warning, OutdatedInvitation, "a release before 0.7 does not report whether it has the hub's new authority; upgrade the site, and give it invitations/%s.toml", s.Name)
 	}
+}
+
+// CutOffBy says why a member of the site may be unable to connect after a change of its hub, or returns "".
+func (s *Site) CutOffBy(change hubtrust.Change) string {
+	if len(s.Trusts) == 0 {
+		return change.CutsOff(hubtrust.Trust{})
+	}
+	for _, trust := range s.Trusts {
+		if reason := change.CutsOff(trust); reason != "" {
+			return reason
+		}
+	}
+	return ""
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/sites/hubtrust"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/internal/sites/sitereport"
 )
@@ -53,6 +54,8 @@ type Site struct {
 	CertificateSeconds *int64 `json:"certificate_seconds,omitempty"`
 	// ArchiveLagSeconds is the largest lag of an archive as of the reports, or nil if the site has none.
 	ArchiveLagSeconds *int64 `json:"archive_lag_seconds,omitempty"`
+	// Trusts has the invitation of each member whose report counts.
+	Trusts []hubtrust.Trust `json:"-"`
 }
 
 // connected counts the members that are connected.
@@ -105,6 +108,9 @@ func judge(name string, entries []*entry, now time.Time, maxBackupAge time.Durat
 		s.findProblems(best, current, asOf, maxBackupAge)
 	}
 	s.judgeInvitation(current, authorities)
+	for _, e := range current {
+		s.Trusts = append(s.Trusts, hubtrust.Trust{Authorities: e.report.Authorities, Addresses: e.report.HubAddresses, CertificateHosts: e.report.HubHosts})
+	}
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return a.order() - b.order() })
 	if len(s.Problems) > 0 {
 		s.Health = s.Problems[0].Severity

@@ -34,6 +34,8 @@ const (
 
 	maxAuthorities    = 16
 	maxAuthorityBytes = 16
+	maxHubAddresses   = 16
+	maxAddressBytes   = 128
 	maxAlarms         = 3
 	maxWarnings       = 2
 	maxTextBytes      = 480
@@ -96,6 +98,9 @@ type State struct {
 	Deployment string `json:"deployment,omitempty"`
 	// Authorities has the IDs of the first authorities that an invited site accepts for its hub. Release 0.6 sends none.
 	Authorities []string `json:"authorities,omitempty"`
+	// HubAddresses and HubHosts are the first addresses and certificate_hosts of its invitation. Release 0.7 sends none.
+	HubAddresses []string `json:"hub_addresses,omitempty"`
+	HubHosts     []string `json:"hub_hosts,omitempty"`
 
 	AlarmCount     int  `json:"alarm_count,omitempty"`
 	WarningCount   int  `json:"warning_count,omitempty"`
@@ -146,10 +151,10 @@ func Encode(r Report) []byte {
 	r.bound()
 	var payload bytes.Buffer
 	encoder := json.NewEncoder(&payload)
-	encoder.SetEscapeHTML(false)                                                 // so that no character grows to more than two bytes
-	_ = encoder.Encode(&r)                                                       // strings and integers cannot fail
-	if payload.Len() > MaxBytes && (r.Findings != nil || r.Authorities != nil) { // the rest always fits, and earlier releases read no more
-		r.Findings, r.Authorities = nil, nil
+	encoder.SetEscapeHTML(false)                                                                                               // so that no character grows to more than two bytes
+	_ = encoder.Encode(&r)                                                                                                     // strings and integers cannot fail
+	if payload.Len() > MaxBytes && (r.Findings != nil || r.Authorities != nil || r.HubAddresses != nil || r.HubHosts != nil) { // the rest always fits, and earlier releases read no more
+		r.Findings, r.Authorities, r.HubAddresses, r.HubHosts = nil, nil, nil, nil
 		return Encode(r)
 	}
 	return payload.Bytes()
@@ -179,6 +184,7 @@ func (r *Report) bound() {
 	for i, id := range r.Authorities {
 		r.Authorities[i] = word(id[:min(len(id), maxAuthorityBytes)])
 	}
+	r.HubAddresses, r.HubHosts = firstAddresses(r.HubAddresses), firstAddresses(r.HubHosts)
 	r.Verdict = health.State(word(string(r.Verdict[:min(len(r.Verdict), maxKindBytes)])))
 	r.Members = slices.Clone(r.Members[:min(len(r.Members), MaxMembers)])
 	for i, m := range r.Members {
@@ -253,3 +259,10 @@ const (
 
 // ErrSecondSite is the error of Decode for SecondSiteNotice.
 var ErrSecondSite = errors.New("two sites use this invitation, and the hub ignores the second; stop one, or give it an invitation of its own")
+
+func firstAddresses(all []string) (first []string) {
+	for _, address := range all[:min(len(all), maxHubAddresses)] {
+		first = append(first, printable.Line(address, maxAddressBytes))
+	}
+	return first
+}

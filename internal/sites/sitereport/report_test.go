@@ -22,7 +22,7 @@ func TestTheLargestReportFitsAndIsRead(t *testing.T) {
 	r.WarningKinds = r.Alarms
 	r.Findings, r.FindingCount = slices.Repeat([]Findings{{long, math.MaxInt, long}}, 100), math.MaxInt
 	r.Backlog = Backlog{math.MaxInt64, math.MaxInt64, math.MaxInt64}
-	r.Authorities = r.Alarms
+	r.Authorities, r.HubAddresses, r.HubHosts = r.Alarms, r.Alarms, r.Alarms
 	r.IntervalSeconds, r.Rare = math.MaxInt64, true
 	r.NoSpace, r.NoMemory, r.AccountsDiffer, r.ReloadFailed, r.RestartNeeded = true, true, true, true, true
 	if _, err := Decode(Encode(r)); err != nil {

@@ -23,6 +23,7 @@ const fleetLookInterval = time.Second
 type fleetReporter struct {
 	account, subject string   // no subject: it sends none
 	authorities      []string // of the invitation
+	addresses, hosts []string // of the invitation
 	schedule         sitereport.Schedule
 	lookedAt         time.Time
 	// shown and warning are for the status, as of the last look.
@@ -39,6 +40,7 @@ func (o *Observer) SetFleet(table *config.Fleet, hub *config.Hub) {
 	}
 	if hub != nil {
 		o.fleet.authorities = authorityIDs(hub.Authority)
+		o.fleet.addresses, o.fleet.hosts = hub.Addresses, hub.CertificateHosts
 	}
 }
 
@@ -67,7 +69,7 @@ func (o *Observer) reportToFleet(s *nodestatus.Status) {
 				f.shown += ", but no stream and no `holdfast fleet` subscribes, or the hub does not permit the subject"
 			}
 			report := siteReport(s, now)
-			report.Authorities = f.authorities
+			report.Authorities, report.HubAddresses, report.HubHosts = f.authorities, f.addresses, f.hosts
 			if sample := o.upkeep.sample.Load(); sample != nil {
 				report.Deployment = sample.deployment
 			}
