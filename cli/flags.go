@@ -39,13 +39,19 @@ func useInstalledConfig(cmd *cobra.Command) bool {
 }
 
 // monitorFlags adds --monitor and --config to a command that calls a running node. The function
-// that it returns gives the monitor's HOST:PORT.
+// that it returns gives the monitor's HOST:PORT. The running node comes before its file, which may have been edited.
 func monitorFlags(cmd *cobra.Command) func() (string, error) {
 	monitor := cmd.Flags().String("monitor", config.DefaultMonitor, "the node's monitor, as `HOST:PORT` or as a URL")
-	file := configFlag(cmd, "take the monitor's address from this configuration `FILE`")
+	file := configFlag(cmd, "ask the node that runs with this configuration `FILE`")
 	return func() (string, error) {
-		if file() == "" || cmd.Flags().Changed("monitor") {
+		if cmd.Flags().Changed("monitor") {
 			return monitorAddress(*monitor)
+		}
+		if address, found := config.RunningMonitor(file()); found {
+			return address, nil
+		}
+		if file() == "" {
+			return config.DefaultMonitor, nil
 		}
 		cfg, err := config.Peek(file(), "monitor.listen")
 		if err != nil {

@@ -22,10 +22,14 @@ exit with 1, also if the node does not respond.`,
   holdfast health -c /etc/holdfast/holdfast.toml --wait 1m`,
 	}
 	wait := cmd.Flags().Duration("wait", 0, "wait up to this `DURATION` for the node to serve")
-	return onMonitor(cmd, func(address string) error {
+	monitor := monitorFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		for deadline := time.Now().Add(*wait); ; time.Sleep(healthInterval) {
-			err := node.CheckHealth(address)
-			if err == nil {
+			address, err := monitor() // a node that starts meanwhile may have another address
+			if err != nil {
+				return err
+			}
+			if err = node.CheckHealth(address); err == nil {
 				fmt.Fprintln(cmd.OutOrStdout(), "ok")
 				return nil
 			}
@@ -33,5 +37,6 @@ exit with 1, also if the node does not respond.`,
 				return err
 			}
 		}
-	})
+	}
+	return cmd
 }

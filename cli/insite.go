@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"holdfast/cli/internal/deploy"
 	"holdfast/cli/internal/deploy/remote"
 	"holdfast/cli/internal/site"
+	"holdfast/node/config"
 )
 
 // siteFlag adds --dir to a command that takes its addresses from a site's directory, unless one of some other flags
@@ -41,7 +43,7 @@ type statusQuery struct {
 	// tunnels lead to the members, by name. The map is empty for direct ssh.
 	tunnels map[string]*remote.Tunnel
 	// local asks a monitor on this machine. arguments make another machine's holdfast do the same.
-	local     func(out io.Writer, address string) error
+	local     func(out io.Writer, address func() string) error
 	arguments []string
 	redraws   bool // it fills the terminal again and again
 }
@@ -108,7 +110,10 @@ func (q statusQuery) askMember(ctx context.Context, m site.Member) error {
 		return fmt.Errorf("%s: %w", m.ConfigFile(), err)
 	}
 	if len(q.tunnels) == 0 && m.IsHere() {
-		return q.local(q.out, address)
+		return q.local(q.out, func() string {
+			running, _ := config.RunningMonitor(m.ConfigFile())
+			return cmp.Or(running, address)
+		})
 	}
 	arguments := append([]string{"status", "--monitor", address}, q.arguments...)
 	return remote.Holdfast(ctx, q.user, m.Destination(), q.tunnels[m.Name], q.out, q.redraws, arguments...)

@@ -133,7 +133,7 @@ func TestWatchOutlivesTheNode(t *testing.T) {
 		default:
 			cancel()
 		}
-	}), cfg.Monitor.Listen, true, time.Millisecond)
+	}), func() string { return cfg.Monitor.Listen }, true, time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"holdfast/node"
 	"holdfast/node/config"
 )
 
@@ -24,16 +25,28 @@ func serverFlags(cmd *cobra.Command) func(...nats.Option) (*nats.Conn, error) {
 	return func(options ...nats.Option) (*nats.Conn, error) {
 		url := *server
 		if url == "" && file() != "" {
-			cfg, err := config.Peek(file(), "nats.listen")
-			if err != nil {
-				return nil, err
-			}
-			if url, err = localAddress(cfg.NATS.Listen, "nats.listen", "--server"); err != nil {
+			var err error
+			if url, err = clientAddress(file()); err != nil {
 				return nil, err
 			}
 		}
 		return as.connect(cmd, cmp.Or(url, os.Getenv("NATS_URL"), "nats://"+config.DefaultListen), options...)
 	}
+}
+
+// clientAddress returns the address at which the node with a configuration file accepts clients of this machine. The
+// running node comes before its file, which may have been edited.
+func clientAddress(file string) (string, error) {
+	if monitor, found := config.RunningMonitor(file); found {
+		if listen, err := node.ClientAddress(monitor); err == nil {
+			return localAddress(listen, "nats.listen", "--server")
+		}
+	}
+	cfg, err := config.Peek(file, "nats.listen")
+	if err != nil {
+		return "", err
+	}
+	return localAddress(cfg.NATS.Listen, "nats.listen", "--server")
 }
 
 // login is how a command authenticates itself and a NATS server. The strings name files, and may be empty.

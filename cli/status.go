@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -48,7 +49,7 @@ down. With --json as well, it prints one object per line.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, out := cmd.Context(), cmd.OutOrStdout()
 		query := statusQuery{cmd: cmd, out: out, user: *user, arguments: []string{fmt.Sprint("--json=", *asJSON)}}
-		query.local = func(out io.Writer, address string) error { return node.PrintStatus(out, address, *asJSON) }
+		query.local = func(out io.Writer, address func() string) error { return node.PrintStatus(out, address(), *asJSON) }
 		if *watch && *interval <= 0 {
 			return usagef("--interval %s: must be more than 0", *interval)
 		}
@@ -68,7 +69,9 @@ down. With --json as well, it prints one object per line.`,
 			var stop context.CancelFunc
 			ctx, stop = signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			query.local = func(out io.Writer, address string) error { return watchStatus(ctx, out, address, *asJSON, *interval) }
+			query.local = func(out io.Writer, address func() string) error {
+				return watchStatus(ctx, out, address, *asJSON, *interval)
+			}
 			query.arguments = append(query.arguments, "--watch", "--interval", interval.String())
 			query.redraws = !*asJSON && isTerminal(out)
 		}
@@ -79,7 +82,10 @@ down. With --json as well, it prints one object per line.`,
 		if err != nil {
 			return err
 		}
-		return query.local(out, address)
+		return query.local(out, func() string {
+			latest, _ := monitor() // a restart during a watch may move the monitor
+			return cmp.Or(latest, address)
+		})
 	}
 	return cmd
 }
@@ -87,8 +93,8 @@ down. With --json as well, it prints one object per line.`,
 // clearScreen moves a terminal's cursor to the top and erases what follows.
 const clearScreen = "\x1b[H\x1b[J"
 
-func watchStatus(ctx context.Context, out io.Writer, address string, asJSON bool, interval time.Duration) error {
-	return repeatFrames(ctx, out, asJSON, interval, func() string { return statusFrame(address, asJSON) })
+func watchStatus(ctx context.Context, out io.Writer, address func() string, asJSON bool, interval time.Duration) error {
+	return repeatFrames(ctx, out, asJSON, interval, func() string { return statusFrame(address(), asJSON) })
 }
 
 // repeatFrames prints the updates of --watch until ctx ends.

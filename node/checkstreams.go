@@ -64,17 +64,21 @@ func storedStreams(cfg *config.Config) (streams []streamcheck.Stream, report for
 	state, err := storedState(cfg)
 	switch {
 	case errors.Is(err, wal.ErrLocked):
-		if err := monitorclient.CheckUpgradePath(cfg.Monitor.Listen); err != nil {
+		monitor, found := cfg.RunningMonitor()
+		if !found {
+			monitor = cfg.Monitor.Listen
+		}
+		if err := monitorclient.CheckUpgradePath(monitor); err != nil {
 			cfg.Complain("", "%v", err)
 		}
-		listing, err := monitorclient.FetchStreams(cfg.Monitor.Listen)
+		listing, err := monitorclient.FetchStreams(monitor)
 		if err != nil {
 			return nil, report, err
 		}
 		if listing.Cluster != cfg.Cluster.Name {
-			return nil, report, fmt.Errorf("the monitor at %s belongs to another cluster", cfg.Monitor.Listen)
+			return nil, report, fmt.Errorf("the monitor at %s belongs to another cluster", monitor)
 		}
-		report, err = predictAtNode(cfg, cfg.Monitor.Listen, false)
+		report, err = predictAtNode(cfg, monitor, false)
 		return listing.Streams, report, err
 	case state == nil:
 		return nil, report, err

@@ -26,6 +26,9 @@ func PrintStatus(w io.Writer, monitor string, asJSON bool) error {
 // error gives the reason.
 func CheckHealth(monitor string) error { return monitorclient.CheckHealth(monitor) }
 
+// ClientAddress returns the HOST:PORT on which the node with a monitor listens for clients.
+func ClientAddress(monitor string) (string, error) { return monitorclient.FetchClientAddress(monitor) }
+
 // RequestFound asks a node to found a lineage (rule P7). without names the absent members, if any,
 // separated by commas. confirm receives the node's description of the effect and the risk; if it
 // returns false, RequestFound returns ErrDeclined.

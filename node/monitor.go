@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"holdfast/internal/host/beacon"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/recovery/backup"
 	"holdfast/node/internal/status/monitor"
@@ -13,6 +14,23 @@ import (
 	"holdfast/node/member"
 	"holdfast/wal"
 )
+
+// listenMonitor starts the monitor, and tells the commands on this machine where it is.
+func (n *Node) listenMonitor() (err error) {
+	cfg := n.config
+	n.monitor, err = monitor.Listen(monitor.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes})
+	if err != nil {
+		return err
+	}
+	traits := beacon.Traits{Store: cfg.Store, Member: cfg.Name, Cluster: cfg.Cluster.Name, Clients: cfg.NATS.Listen, Monitor: n.monitor.Addr().String()}
+	if files := cfg.Files(); len(files) > 0 {
+		traits.File = files[0]
+	}
+	if n.beacon, err = beacon.Announce(traits); err != nil {
+		n.logger.Warn("cannot announce the monitor; commands find this node only by monitor.listen or --monitor", "error", err)
+	}
+	return nil
+}
 
 // addRoutes adds the metrics, the status page and backups to the monitor.
 func (n *Node) addRoutes(monitor *monitor.Monitor) {

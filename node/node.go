@@ -10,6 +10,7 @@ import (
 	"time"
 	_ "time/tzdata" // time zones for schedules; the system may have none
 
+	"holdfast/internal/host/beacon"
 	"holdfast/mesh"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
@@ -35,7 +36,8 @@ type Node struct {
 	dir      *wal.Dir
 	links    *natsembed.Links
 	monitor  *monitor.Monitor
-	http     *httpServer // nil without http.listen
+	beacon   *beacon.Beacon // nil if the node could not announce its monitor
+	http     *httpServer    // nil without http.listen
 	board    *nodestatus.Board
 	mail     *mailbox
 	loop     *loop
@@ -115,7 +117,7 @@ func (n *Node) open() (err error) {
 	n.openRecord()
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
 		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper})
-	if n.monitor, err = monitor.Listen(monitor.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes}); err != nil {
+	if err = n.listenMonitor(); err != nil {
 		return err
 	}
 	if err = n.listenHTTP(); err != nil {

@@ -127,6 +127,7 @@ func (n *Node) run() {
 func (n *Node) release() {
 	n.archives.abandon()
 	n.http.close()
+	n.beacon.Close()
 	if n.monitor != nil {
 		n.monitor.Close()
 	}

@@ -347,7 +347,7 @@ func (c *Config) compare(listeners []listener, b listener) {
 		}
 		remedy := "change one of them"
 		if a.key == "monitor.listen" && b.key == "nats.include" {
-			remedy = "remove that port from the included file, or move Holdfast's own monitor, for example with listen = \"127.0.0.1:8223\" in the table [monitor]"
+			remedy = "remove that port from the included file, or remove listen from the table [monitor], or give it another port"
 		}
 		c.source.complain(later, "%s (%s) and %s (%s) are the same port: this node needs both; %s", a.label, a.address, b.label, b.address, remedy)
 	}
@@ -360,7 +360,8 @@ func sameSocket(a, b string) bool {
 	if whyA != "" || whyB != "" || portA != portB || portA == 0 {
 		return false
 	}
-	return hostA == hostB || everyInterface(hostA) || everyInterface(hostB)
+	resolved := strings.NewReplacer("localhost", "127.0.0.1")
+	return resolved.Replace(hostA) == resolved.Replace(hostB) || everyInterface(hostA) || everyInterface(hostB)
 }
 
 // checkMemberAddresses finds an address that two members, or one member twice,

@@ -111,7 +111,8 @@ type NATS struct {
 
 // Monitor configures the HTTP endpoint for health, metrics and status.
 type Monitor struct {
-	Listen string `toml:"listen" kind:"address"` // host:port; port 0: a free one
+	// Listen is host:port; port 0: a free one. Empty: DefaultMonitor, or port 8221 if NATS.Include has its own monitor there.
+	Listen string `toml:"listen" kind:"address"`
 }
 
 // Quarantine bounds what is kept without a word of stores that were set aside.
@@ -282,7 +283,9 @@ func (c *Config) complete() {
 		c.Store = c.source.defaultStore()
 	}
 	fill(&c.NATS.Listen, DefaultListen)
-	fill(&c.Monitor.Listen, DefaultMonitor)
+	if c.Monitor.Listen == "" {
+		c.Monitor.Listen = c.defaultMonitor()
+	}
 	fill(&c.Log.Level, "info")
 	fill(&c.Log.Format, LogText)
 	c.ScrubMBPerSecond = cmp.Or(c.ScrubMBPerSecond, DefaultScrubMBPerSecond)

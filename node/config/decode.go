@@ -21,17 +21,25 @@ import (
 // values of the wrong type) are noted, all of them; it returns false when a
 // file is missing or not TOML at all, which is noted as well.
 func (c *Config) decode(text string) bool {
-	tree := map[string]any{}
-	c.source.lines = keyLines{}
-	files := merger{source: &c.source, tree: tree}
-	files.add(sitepath.Root(c.source.file), text)
-	if files.failed {
-		return false
+	tree, isWhole := c.source.merge(text)
+	if isWhole {
+		c.fill(tree)
 	}
+	return isWhole
+}
+
+// merge returns the keys of a file and of its includes, and whether each of them was found and is TOML.
+func (s *source) merge(text string) (tree map[string]any, isWhole bool) {
+	s.lines = keyLines{}
+	files := merger{source: s, tree: map[string]any{}}
+	files.add(sitepath.Root(s.file), text)
+	return files.tree, !files.failed
+}
+
+func (c *Config) fill(tree map[string]any) {
 	c.definitions = readDefinitions(&c.source, tree)
 	d := decoder{source: &c.source, given: map[string]bool{}}
 	d.table("", tree, reflect.ValueOf(c).Elem(), append(slices.Clone(definitionTables), includeKey)...)
-	return true
 }
 
 // decoder reads TOML values into Go values.

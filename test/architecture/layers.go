@@ -57,6 +57,7 @@ var coreLayers = map[string]layer{
 	"internal/forecast":           {pure: true},
 	"internal/host/printable":     {pure: true},
 	"internal/host/unit/unitpath": {pure: true},
+	"internal/host/beacon":        {},
 	"internal/host/unit":          {imports: []string{"internal/host/unit/unitpath"}},
 	"internal/host/mounts":        {imports: []string{"internal/host/mounts/fate", "internal/host/sitepath"}},
 	"internal/host/mounts/fate":   {pure: true},

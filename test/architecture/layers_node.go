@@ -12,7 +12,7 @@ const (
 // nodeLayers are package node and the parts that it starts. frontendLayers has the packages below serving.
 var nodeLayers = map[string]layer{
 	"node": {imports: []string{
-		recovery + "record", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
+		recovery + "record", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
 		status + "bugreport", status + "collect/peerreport", status + "collect/statusbuilder", status + "collect/workmeter",
 		status + "findings", status + "monitor", status + "monitor/stanz", status + "monitorclient", status + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
@@ -28,9 +28,10 @@ var nodeLayers = map[string]layer{
 	serving + "httpapi/listener": {},
 	serving + "httpapi/logins":   {},
 
-	embedding + "permit": {imports: []string{"internal/sites/sitelink", "node/config", serving + "rights"}},
+	embedding + "natsfile": {},
+	embedding + "permit":   {imports: []string{"internal/sites/sitelink", "node/config", serving + "rights"}},
 	embedding + "natsembed": {imports: []string{
-		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
+		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsfile", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		"internal/sites/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 		"internal/header",
 	}},

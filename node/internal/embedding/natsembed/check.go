@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsfile"
 	"holdfast/node/member"
 )
 
@@ -57,7 +58,7 @@ func check(cfg *config.Config) *included {
 	in.addUsers(cfg, cfg.Complain)
 	in.addSiteLinks(cfg, cfg.Complain)
 	in.noteIgnored(cfg)
-	for _, warning := range repeatedSettings(cfg.NATS.Include) {
+	for _, warning := range natsfile.RepeatedSettings(cfg.NATS.Include) {
 		cfg.Warn("nats.include", "%s", warning)
 	}
 	if cfg.Stan != nil {

@@ -20,6 +20,7 @@ import (
 	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsfile"
 )
 
 // The server's parser opens the files that a configuration names. So to check the configuration of another machine,
@@ -79,19 +80,19 @@ func (c *confCopy) add(file sitepath.File, outer []string) (name string, err err
 	name = fmt.Sprintf("copy-%d.conf", len(c.originals))
 	c.originals = append(c.originals, filepath.Join(c.dir, name), file.Path, name, filepath.Base(file.Path))
 	text := string(content)
-	values := writtenValues(text)
-	isVariable := func(v writtenValue) bool { return bytes.HasPrefix(content[v.start:], []byte("$")) }
+	values := natsfile.Values(text)
+	isVariable := func(v natsfile.Value) bool { return bytes.HasPrefix(content[v.Start:], []byte("$")) }
 	copies := map[int]string{}
 	for i, v := range values { // in order, because an include may define a variable
-		if v.key == "include" {
-			copies[i], err = c.add(c.root.Find(filepath.Join(filepath.Dir(file.Name), v.text)), append(outer, file.Path))
+		if v.Key == "include" {
+			copies[i], err = c.add(c.root.Find(filepath.Join(filepath.Dir(file.Name), v.Text)), append(outer, file.Path))
 		} else if isVariable(v) {
-			values[i].text = cmp.Or(c.variables[strings.ToLower(v.text[1:])], v.text)
+			values[i].Text = cmp.Or(c.variables[strings.ToLower(v.Text[1:])], v.Text)
 		}
 		if err != nil {
 			return "", err
 		}
-		c.variables[v.key] = values[i].text
+		c.variables[v.Key] = values[i].Text
 	}
 	for i, v := range slices.Backward(values) { // so the earlier positions stay valid
 		replacement, included := copies[i]
@@ -101,40 +102,40 @@ func (c *confCopy) add(file sitepath.File, outer []string) (name string, err err
 		switch {
 		case err != nil:
 			return "", err
-		case replacement == v.text:
+		case replacement == v.Text:
 		case !isVariable(v):
-			text = text[:v.start] + strconv.Quote(replacement) + text[v.end:]
-		case replacement != c.here(v.text): // otherwise the variable's own line has the replacement
+			text = text[:v.Start] + strconv.Quote(replacement) + text[v.End:]
+		case replacement != c.here(v.Text): // otherwise the variable's own line has the replacement
 			// The parser refuses an unused variable, and keeps the last value of a key.
-			text = text[:v.end] + ", " + v.key + ": " + strconv.Quote(replacement) + text[v.end:]
+			text = text[:v.End] + ", " + v.Key + ": " + strconv.Quote(replacement) + text[v.End:]
 		}
 	}
 	return name, os.WriteFile(filepath.Join(c.dir, name), []byte(text), 0o600)
 }
 
 // pathFor returns the text that the copy has in place of a value.
-func (c *confCopy) pathFor(v writtenValue, all []writtenValue) (string, error) {
-	isPair := func(v writtenValue) bool { return v.key == "cert_file" || v.key == "key_file" }
-	breaksPair := func(other writtenValue) bool {
-		return other.block == v.block && isPair(other) && c.isElsewhere(other.text)
+func (c *confCopy) pathFor(v natsfile.Value, all []natsfile.Value) (string, error) {
+	isPair := func(v natsfile.Value) bool { return v.Key == "cert_file" || v.Key == "key_file" }
+	breaksPair := func(other natsfile.Value) bool {
+		return other.Block == v.Block && isPair(other) && c.isElsewhere(other.Text)
 	}
-	elsewhere := c.isElsewhere(v.text)
+	elsewhere := c.isElsewhere(v.Text)
 	switch {
-	case (isPair(v) && slices.ContainsFunc(all, breaksPair)) || (v.key == "ca_file" && elsewhere):
+	case (isPair(v) && slices.ContainsFunc(all, breaksPair)) || (v.Key == "ca_file" && elsewhere):
 		if elsewhere {
-			c.unchecked = append(c.unchecked, v.text)
+			c.unchecked = append(c.unchecked, v.Text)
 		}
 		path := filepath.Join(c.dir, "stand-in.pem")
 		return path, os.WriteFile(path, standInPEM(), 0o600)
-	case v.key == "dir" && filepath.IsAbs(v.text): // of a resolver; the parser creates it
-		c.unchecked = append(c.unchecked, v.text)
+	case v.Key == "dir" && filepath.IsAbs(v.Text): // of a resolver; the parser creates it
+		c.unchecked = append(c.unchecked, v.Text)
 		return filepath.Join(c.dir, "resolver"), nil
-	case (v.key == "operator" || v.key == "operators") && elsewhere:
-		return "", fmt.Errorf("%w, as %s", errOperatorElsewhere, v.text)
+	case (v.Key == "operator" || v.Key == "operators") && elsewhere:
+		return "", fmt.Errorf("%w, as %s", errOperatorElsewhere, v.Text)
 	case elsewhere:
-		return v.text, nil
+		return v.Text, nil
 	}
-	return c.here(v.text), nil
+	return c.here(v.Text), nil
 }
 
 // here returns the path on this machine for one that the other machine has in /etc/holdfast, and any other text as it is.

@@ -2,16 +2,17 @@ package natsembed
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/nats-io/nats-server/v2/conf"
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/bus"
 	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsfile"
 	"holdfast/node/internal/embedding/sitegate"
 	"holdfast/node/jetstream"
 	"holdfast/node/machine"
@@ -103,7 +104,10 @@ func parseIncluded(path string, live bool) (*included, error) {
 		return in, nil
 	}
 	// The server does not expose the JetStream settings of accounts, so the node parses the file too.
-	file, parseErr := conf.ParseFile(path)
+	file, parseErr := natsfile.Parse(path)
+	if errors.Is(parseErr, natsfile.ErrCycle) {
+		return nil, fmt.Errorf("read nats.include %s: %w", path, parseErr)
+	}
 	if !live {
 		defer undoResolverDirectory(file)()
 	}

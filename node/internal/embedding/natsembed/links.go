@@ -15,6 +15,7 @@ import (
 	"holdfast/mesh/transport"
 	"holdfast/node/bus"
 	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsfile"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/jetstream"
 	"holdfast/node/member"
@@ -79,7 +80,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	if ignored := in.ignored(cfg); len(ignored) > 0 {
 		opts.Logger.Info("ignoring settings in nats.include: the node's own configuration sets the listen addresses, logging, storage and cluster", "settings", ignored)
 	}
-	for _, warning := range repeatedSettings(cfg.NATS.Include) {
+	for _, warning := range natsfile.RepeatedSettings(cfg.NATS.Include) {
 		opts.Logger.Warn("check the configuration", "note", warning)
 	}
 	ls := &Links{included: in, cluster: cfg.Cluster.Name, logger: opts.Logger, open: map[*accountLink]bool{}}

@@ -5,7 +5,7 @@ import (
 	"os"
 	"regexp"
 
-	"github.com/nats-io/nats-server/v2/conf"
+	"holdfast/node/internal/embedding/natsfile"
 )
 
 // The names of JetStream's encryption keys in the jetstream block.
@@ -25,7 +25,7 @@ func StoreKeys(path string) (current, previous []byte, err error) {
 	if path == "" {
 		return nil, nil, nil
 	}
-	file, err := conf.ParseFile(path)
+	file, err := natsfile.Parse(path)
 	if err != nil {
 		if text, unread := os.ReadFile(path); os.IsNotExist(unread) || unread == nil && !mayHaveStoreKey.Match(text) {
 			return nil, nil, nil

@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -63,6 +65,22 @@ func CheckHealth(monitor string) error {
 		return notAMonitor(monitor, "it is another HTTP server")
 	}
 	return err
+}
+
+// FetchClientAddress returns the HOST:PORT on which a node listens for clients.
+func FetchClientAddress(monitor string) (string, error) {
+	raw, err := callMonitor(monitor, http.MethodGet, "/varz", nil)
+	if err != nil {
+		return "", err
+	}
+	var varz struct {
+		Host string `json:"host"`
+		Port int    `json:"port"`
+	}
+	if err := json.Unmarshal(raw, &varz); err != nil || varz.Port == 0 {
+		return "", notAMonitor(monitor, "its response names no port for clients")
+	}
+	return net.JoinHostPort(varz.Host, strconv.Itoa(varz.Port)), nil
 }
 
 // refusal is a response other than 200.

@@ -1,23 +1,41 @@
-package natsembed
+// Package natsfile reads a file in nats-server's syntax, and finds what the server's parser hides.
+//
+// That parser keeps only the last value of a key, and says nothing. So a second authorization block locks out the users
+// of the first. It also follows a cycle of includes until the process runs out of stack. It does not show its tokens, so
+// this package reads the text a second time.
+package natsfile
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/nats-io/nats-server/v2/conf"
 )
 
-// The server's parser keeps only the last value of a key, and says nothing. So a second authorization block locks
-// out the users of the first. The parser does not show its tokens, so this file reads the text a second time.
+// ErrCycle means that the server must not be given the file.
+var ErrCycle = errors.New("includes itself")
+
+// Parse returns the settings of a file and of its includes, as the server reads them.
+func Parse(path string) (map[string]any, error) {
+	var s settingScanner
+	s.file(path, map[string]string{}, true)
+	if s.cycle != nil {
+		return nil, s.cycle
+	}
+	return conf.ParseFile(path)
+}
 
 // maxRepeatedSettings bounds the warnings, which a generated file may cause thousands of times.
 const maxRepeatedSettings = 20
 
-// repeatedSettings returns a warning for each key that a block has twice, in a file that the server has parsed
+// RepeatedSettings returns a warning for each key that a block has twice, in a file that the server has parsed
 // or in its includes. The path may be "".
-func repeatedSettings(path string) []string {
+func RepeatedSettings(path string) []string {
 	var s settingScanner
 	s.file(path, map[string]string{}, true)
 	return s.warnings[:min(len(s.warnings), maxRepeatedSettings)]
@@ -27,23 +45,24 @@ type settingScanner struct {
 	textPosition
 	reading  []string // the file, and those that include it
 	warnings []string
+	cycle    error
 
 	// values are those of the whole text, and blocks counts its blocks. With oneFile, an include is only such a value.
 	oneFile bool
-	values  []writtenValue
+	values  []Value
 	blocks  int
 }
 
-// writtenValue is a text, a number or the like, and its place in a file.
-type writtenValue struct {
-	key        string // in lower case; also for each element of a list
-	block      int    // the same for the values of one block
-	text       string // without quotes
-	start, end int    // in bytes, with the quotes
+// Value is a text, a number or the like, and its place in a file.
+type Value struct {
+	Key        string // in lower case; also for each element of a list
+	Block      int    // the same for the values of one block
+	Text       string // without quotes
+	Start, End int    // in bytes, with the quotes
 }
 
-// writtenValues lists the values of a text in their order. An include has the key "include".
-func writtenValues(text string) []writtenValue {
+// Values lists the values of a text in their order. An include has the key "include".
+func Values(text string) []Value {
 	s := settingScanner{textPosition: textPosition{rest: text}, oneFile: true}
 	s.block(map[string]string{}, true)
 	return s.values
@@ -58,6 +77,7 @@ type textPosition struct {
 // file adds the keys of a file to those of a block. Seen has the FILE:LINE of each key.
 func (s *settingScanner) file(path string, seen map[string]string, topLevel bool) {
 	if slices.Contains(s.reading, path) {
+		s.cycle = fmt.Errorf("%s %w; remove the include at %s:%d", path, ErrCycle, s.path, s.line)
 		return
 	}
 	text, _ := os.ReadFile(path) // the server reports an error
@@ -102,11 +122,11 @@ func (s *settingScanner) block(seen map[string]string, topLevel bool) {
 			s.warnings = append(s.warnings, fmt.Sprintf("%q is set at %s and again at %s, and only one of the two applies; merge them", key, first, place))
 		}
 		seen[key] = place
-		s.value(writtenValue{key: strings.ToLower(key), block: block})
+		s.value(Value{Key: strings.ToLower(key), Block: block})
 	}
 }
 
-func (s *settingScanner) value(v writtenValue) {
+func (s *settingScanner) value(v Value) {
 	switch {
 	case s.take("{"):
 		s.block(map[string]string{}, false)
@@ -115,9 +135,9 @@ func (s *settingScanner) value(v writtenValue) {
 			s.value(v)
 		}
 	default:
-		v.start = s.offset
-		v.text = strings.Trim(s.word(settingValue), `"'`)
-		v.end = s.offset
+		v.Start = s.offset
+		v.Text = strings.Trim(s.word(settingValue), `"'`)
+		v.End = s.offset
 		s.values = append(s.values, v)
 	}
 }

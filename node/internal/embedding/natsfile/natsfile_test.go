@@ -1,4 +1,4 @@
-package natsembed
+package natsfile
 
 import (
 	"os"
@@ -37,7 +37,7 @@ func TestRepeatedSettingsAreFoundWithBothLines(t *testing.T) {
 			t.Fatalf("%s: %v", text, err)
 		}
 		var found []string
-		for _, warning := range repeatedSettings(path) {
+		for _, warning := range RepeatedSettings(path) {
 			found = append(found, parts.FindStringSubmatch(warning)[1:]...)
 		}
 		if got := strings.Join(found, " "); got != want {
