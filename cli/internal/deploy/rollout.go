@@ -174,11 +174,11 @@ func (r *rollout) install(ctx context.Context, c *plan.Change) error {
 // enable is not taken back. So it must not precede the confirmation on a machine that had no configuration.
 func (r *rollout) enable(ctx context.Context, c *plan.Change) (err error) {
 	m := r.machines[c.Member.Name]
-	if c.Enable {
-		err = m.Do(ctx, remote.Enable)
-	}
-	if err == nil && c.Backups {
+	if c.Backups { // first, because the next run leaves the timer of an enabled service alone
 		err = m.Do(ctx, remote.EnableBackups)
+	}
+	if err == nil && c.Enable {
+		err = m.Do(ctx, remote.Enable)
 	}
 	return err
 }

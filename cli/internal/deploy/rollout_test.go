@@ -432,3 +432,14 @@ func TestAnEditIsShownAndFetchedOrOverwritten(t *testing.T) {
 		w.expectSettled()
 	})
 }
+
+func TestABackupTimerThatTheOperatorHasDisabledStaysOff(t *testing.T) {
+	deployed(t, func(w *world) {
+		w.node("n2").backup = false
+		w.write("nats.conf", "# more users\n")
+		w.must(w.deploy(Options{}))
+		if w.node("n2").backup {
+			t.Errorf("the timer is on again, after %v", w.changes)
+		}
+	})
+}

@@ -112,7 +112,9 @@ func newChange(member *Member, m *Machine, releases []*Release) (*Change, []Edit
 	edits := c.compareFiles()
 
 	if !member.Leaving {
-		c.Start, c.Enable, c.Backups = !m.Running, !m.Enabled, !m.Backups
+		c.Start, c.Enable = !m.Running, !m.Enabled
+		// The timer is part of a member's setup. If it is off at a member in service, the operator wants it so.
+		c.Backups = !m.Backups && (c.Enable || !c.configured())
 	}
 	if m.Running {
 		c.Due = c.due()

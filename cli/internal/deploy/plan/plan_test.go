@@ -142,17 +142,18 @@ func TestALaterPlanHasOnlyWhatDiffers(t *testing.T) {
 		change func(*scene)
 		want   string
 	}{
-		"nothing":            {func(*scene) {}, "up to date"},
-		"a user":             {func(s *scene) { s.Files[usersFile] = file("more") }, reload + users},
-		"a deleted file":     {func(s *scene) { delete(s.Files, usersFile) }, "update the configuration | remove file nats.conf"},
-		"a file of somebody": {func(s *scene) { s.machine.Files[ConfigDirectory+"own.key"] = found("key") }, "up to date"},
-		"a wrong mode":       {func(s *scene) { s.machine.Files[secretFile] = Found{Hash: file("secret").Hash} }, "correct the owner and the mode of cluster.secret"},
-		"a stopped node":     {func(s *scene) { s.machine.Service = Service{} }, "start"},
-		"no timer":           {func(s *scene) { s.machine.Backups = false }, "turn on the nightly backup"},
-		"a failed reload":    {func(s *scene) { s.machine.Status.ReloadFailed = true }, reload},
-		"a pending key":      {func(s *scene) { s.machine.Status.RestartKeys = []string{"nats.listen"} }, restart},
-		"an old process":     {func(s *scene) { s.machine.RunningHash = "old" }, restart},
-		"a new unit":         {func(s *scene) { s.releases[0].Files[ServiceFile] = file("new") }, "write " + ServiceFile + " | " + restart},
+		"nothing":               {func(*scene) {}, "up to date"},
+		"a user":                {func(s *scene) { s.Files[usersFile] = file("more") }, reload + users},
+		"a deleted file":        {func(s *scene) { delete(s.Files, usersFile) }, "update the configuration | remove file nats.conf"},
+		"a file of somebody":    {func(s *scene) { s.machine.Files[ConfigDirectory+"own.key"] = found("key") }, "up to date"},
+		"a wrong mode":          {func(s *scene) { s.machine.Files[secretFile] = Found{Hash: file("secret").Hash} }, "correct the owner and the mode of cluster.secret"},
+		"a stopped node":        {func(s *scene) { s.machine.Service = Service{} }, "start"},
+		"no timer":              {func(s *scene) { s.machine.Backups = false }, "up to date"},
+		"a member that returns": {func(s *scene) { s.machine.Enabled, s.machine.Backups = false, false }, "enable the service | turn on the nightly backup"},
+		"a failed reload":       {func(s *scene) { s.machine.Status.ReloadFailed = true }, reload},
+		"a pending key":         {func(s *scene) { s.machine.Status.RestartKeys = []string{"nats.listen"} }, restart},
+		"an old process":        {func(s *scene) { s.machine.RunningHash = "old" }, restart},
+		"a new unit":            {func(s *scene) { s.releases[0].Files[ServiceFile] = file("new") }, "write " + ServiceFile + " | " + restart},
 		"a file that only a start reads": {func(s *scene) {
 			s.Config.ReadAtStart, s.Files[usersFile] = []string{usersFile}, file("new")
 		}, restart + users},
