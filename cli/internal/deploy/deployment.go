@@ -139,8 +139,10 @@ func (d *deployment) carryOut(ctx context.Context) error {
 	if err := absence(d.plan); err != nil {
 		return incompleteError{err}
 	}
-	if err := r.awaitDefinitions(ctx); err != nil {
-		return fmt.Errorf("the machines have the directory's files, but not everything in them is applied:\n%w", err)
+	unapplied := r.awaitDefinitions(ctx)
+	r.printSummary(ctx)
+	if unapplied != nil {
+		return fmt.Errorf("the machines have the directory's files, but not everything in them is applied:\n%w", unapplied)
 	}
 	if d.data != nil && !d.options.AllowLoss {
 		if err := r.checkRestoredAccounts(ctx); err != nil {

@@ -75,6 +75,30 @@ func (r *rollout) awaitArchives(ctx context.Context) error {
 	})
 }
 
+// settleTime is how long a status may show a problem that has ended. A node samples its state each second, and the other
+// members get the sample with its next report.
+const settleTime = 5 * time.Second
+
+// printSummary ends a deployment that has made the site healthy. Each reload and restart raises warnings for a moment, so it
+// gives the problems time to end. The change is confirmed, so a failed look fails nothing.
+func (r *rollout) printSummary(ctx context.Context) {
+	if r.healthy == nil {
+		return
+	}
+	staying := names(r.staying())
+	hasProblems := func(name string) bool { return len(r.healthy[name].Status.Problems) > 0 }
+	for began := time.Now(); ctx.Err() == nil; time.Sleep(pollInterval) {
+		services, err := r.services(ctx)
+		if err == nil && plan.Unhealthy(staying, services) == "" {
+			r.healthy = services
+		}
+		if r.plan.Empty() || !slices.ContainsFunc(staying, hasProblems) || time.Since(began) >= settleTime {
+			break
+		}
+	}
+	fmt.Fprint(r.out, r.plan.Summary(r.healthy))
+}
+
 // unhealthyError means that the machines have the files, and that the site keeps a fault which it had before.
 type unhealthyError struct{ error }
 

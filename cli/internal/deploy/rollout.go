@@ -33,7 +33,7 @@ type rollout struct {
 	data     *Data // of a restore, or nil
 	trialID  string
 	restarts []*plan.Change // those that are still due
-	summary  string         // of the healthy site
+	healthy  plan.Services  // the last look that found the whole site healthy, or nil
 	// brokenArchive describes an archive that did not work before the change, and does not now.
 	brokenArchive string
 	orderedEmpty  bool
@@ -70,7 +70,6 @@ func (r *rollout) run(ctx context.Context) error {
 	if unhealthy != nil {
 		return fmt.Errorf("%w\nthe machines have the directory's files, and nothing was taken back, because the site was not healthy before either", unhealthy)
 	}
-	fmt.Fprint(r.out, r.summary)
 	return nil
 }
 
@@ -93,7 +92,6 @@ func (r *rollout) runFinal(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%v\nthe machines keep the new files, because a new machine or a change of members cannot be taken back; remove the cause, and run the command again", err)
 	}
-	fmt.Fprint(r.out, r.summary)
 	return nil
 }
 
@@ -327,7 +325,7 @@ func (r *rollout) awaitHealth(ctx context.Context) error {
 		}
 		reason := plan.Unhealthy(staying, services)
 		if reason == "" {
-			r.summary = r.plan.Summary(services)
+			r.healthy = services
 		}
 		return reason
 	})

@@ -18,6 +18,7 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/remote"
+	"holdfast/internal/health"
 	"holdfast/internal/host/mounts/fate"
 )
 
@@ -58,6 +59,8 @@ type model struct {
 	atStart, loaded map[string]plan.Found // nil while the node does not run
 	servesFrom      time.Time
 	reloads         uint64
+	reloadedAt      time.Time
+	staleFor        time.Duration // after a reload, the status still compares the old users
 	starts          int
 	failed          bool // its last start
 	converted       bool // its store has seen convertingLimit
@@ -197,6 +200,9 @@ func (m *model) Service(context.Context, []string) (plan.Service, error) {
 		return plan.Service{Failed: m.failed}, nil
 	}
 	status := &plan.Status{Name: m.name, Cluster: "edge", Role: "follower", Serving: m.serves(), Reloads: new(m.reloads), Problems: m.cluster.problems}
+	if time.Since(m.reloadedAt) < m.staleFor {
+		status.Problems = append(slices.Clone(status.Problems), health.Warn(health.Accounts, "a member has other users"))
+	}
 	status.Archives, status.StoreBytes = m.archives(), modelStoreBytes
 	if m.name == "n1" {
 		status.Role = "leader"
@@ -270,6 +276,7 @@ func (m *model) reload() {
 	if m.loaded != nil {
 		m.loaded = maps.Clone(m.files)
 		m.reloads++
+		m.reloadedAt = time.Now()
 	}
 }
 
@@ -442,4 +449,18 @@ func TestABackupTimerThatTheOperatorHasDisabledStaysOff(t *testing.T) {
 			t.Errorf("the timer is on again, after %v", w.changes)
 		}
 	})
+}
+
+func TestADeploymentEndsOnlyWithTheWarningsThatLast(t *testing.T) {
+	for staleFor, shown := range map[time.Duration]bool{3 * time.Second: false, time.Hour: true} {
+		deployed(t, func(w *world) {
+			w.node("n2").staleFor = staleFor
+			w.write("nats.conf", "# more users\n")
+			w.must(w.deploy(Options{}))
+			w.shows("All members serve and vote")
+			if strings.Contains(w.out.String(), "n2: WARNING") != shown {
+				t.Errorf("with a warning for %v:\n%s", staleFor, &w.out)
+			}
+		})
+	}
 }
