@@ -25,8 +25,9 @@ You can interrupt and repeat it.
 If the change fails, or the command does not return, the machines take it back.
 
 It installs this program, unless a machine has a later release, a package or another
-architecture. It never finalizes an upgrade, and never changes a store. If a machine
-is unreachable, it deploys to the others and exits with 1.
+architecture, or you pass --keep-release. It never finalizes an upgrade, and never
+changes a store. If a machine is unreachable, it deploys to the others and exits
+with 1.
 
 With several directories, it shows one summary and asks once. It deploys one site,
 watches it for the time of --soak, and then deploys several at a time. It stops at
@@ -51,6 +52,7 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 	flags.StringVar(&options.User, "user", "", "log in as this `ACCOUNT`: root, or one that may use sudo without a password")
 	flags.StringVar(&options.Via, "via", "", "reach the machines through the uplink to the hub that has this `DIR`")
 	flags.StringArrayVar(&options.Packages, "package", nil, "install this binary, .tar.gz, .deb or .rpm `FILE`; repeat it for each architecture")
+	flags.BoolVar(&options.KeepRelease, "keep-release", false, "install no program, and deploy only the files")
 	flags.BoolVar(&options.DryRun, "dry-run", false, "only check and show the plan")
 	flags.BoolVar(&options.AllowLoss, "allow-loss", false, "allow a change that hides or deletes messages")
 	flags.StringSliceVar(&options.Without, "without", nil, "at a hub: go on although the change may cut these comma-separated `SITES` off")
@@ -65,6 +67,7 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 	restore := siteRestoreFlags(cmd)
 	_ = cmd.MarkFlagDirname("dir") // fails only for an unknown flag
 	_ = cmd.MarkFlagDirname("via")
+	cmd.MarkFlagsMutuallyExclusive("keep-release", "package")
 	cmd.MarkFlagsMutuallyExclusive("fetch", "overwrite")
 	cmd.MarkFlagsMutuallyExclusive("fetch", "dry-run")
 	cmd.MarkFlagsMutuallyExclusive("fetch", "take-over")

@@ -22,6 +22,8 @@ type Options struct {
 	Via       string   // the directory of the hub whose uplinks carry ssh; "" connects directly
 	Packages  []string // files of `make dist`
 	Version   string   // of this program
+	// KeepRelease leaves each machine its program, even if this one is later.
+	KeepRelease bool
 
 	DryRun    bool // check and show the plan, and change nothing
 	AllowLoss bool // carry out a plan that hides or deletes messages

@@ -45,6 +45,9 @@ func makePlan(ctx context.Context, options Options, releases []*plan.Release, co
 		}
 	}
 	dir.site.Warn(options.Out)
+	if options.KeepRelease {
+		releases = nil
+	}
 	d := &deployment{options: options, releases: releases, connect: connect, dir: dir}
 	d.lastCheck, d.failing = func() error { return nil }, func() {}
 	defer func() {
@@ -98,7 +101,12 @@ func (d *deployment) String() string {
 
 // objection returns an error if the plan must not be carried out.
 func (d *deployment) objection() error {
-	return cmp.Or(d.plan.CheckWayBack(), d.plan.Objection(d.options.AllowLoss), d.checkCutOff())
+	err := cmp.Or(d.plan.CheckWayBack(), d.plan.Objection(d.options.AllowLoss), d.checkCutOff())
+	_, blocksRestart := errors.AsType[*plan.Obstacle](err)
+	if blocksRestart && slices.ContainsFunc(d.plan.Changes, (*plan.Change).NewProgram) {
+		return fmt.Errorf("%w\nthe new release needs that restart; --keep-release deploys only the files", err)
+	}
+	return err
 }
 
 // empty reports whether there is nothing to ask the operator about.

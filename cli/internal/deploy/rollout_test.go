@@ -25,11 +25,12 @@ import (
 // world is a site whose machines are models. TestDeploy in systemd has real ones.
 type world struct {
 	*testing.T
-	dir     string
-	members []string
-	nodes   map[string]*model // by host
-	units   plan.Files        // of the release that deploys
-	out     bytes.Buffer
+	dir      string
+	members  []string
+	nodes    map[string]*model // by host
+	units    plan.Files        // of the release that deploys
+	upgraded bool              // the workstation has a later release than the machines
+	out      bytes.Buffer
 
 	cluster cluster
 	fates   map[string]fate.Fate // of the paths with that prefix, on all machines
@@ -114,6 +115,9 @@ func (w *world) deploy(options Options) error {
 	}
 	own := &plan.Release{Name: "1.0.0", Own: true, Arch: "amd64", Files: plan.Files{plan.ProgramFile: plan.NewFile([]byte("program"), 0o755)}}
 	maps.Copy(own.Files, w.units)
+	if w.upgraded {
+		own.Name, own.Files[plan.ProgramFile] = "1.1.0", plan.NewFile([]byte("later program"), 0o755)
+	}
 	return run(w.Context(), options, []*plan.Release{own}, func(_ context.Context, host string) (machine, error) {
 		if w.nodes[host].unreachable {
 			return nil, &remote.UnreachableError{Reason: "no route"}
@@ -463,4 +467,23 @@ func TestADeploymentEndsOnlyWithTheWarningsThatLast(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestANewerWorkstationAddsAUserDespiteADeadMachine(t *testing.T) {
+	deployed(t, func(w *world) {
+		dead := w.node("n3")
+		dead.unreachable, dead.atStart, dead.loaded = true, nil, nil
+		w.upgraded = true
+		w.write("nats.conf", "# more users\n")
+		w.refused(Options{}, "--keep-release")
+		err := w.deploy(Options{KeepRelease: true})
+		if !strings.HasSuffix(fmt.Sprint(err), "it lacks nats.conf") || len(w.did(remote.Reload)) != 2 || w.did(remote.Restart) != nil {
+			t.Errorf("got %v after %v", err, w.changes)
+		}
+		w.shows("keep holdfast 1.0.0")
+
+		dead.unreachable = false
+		delete(dead.files, plan.ProgramFile)
+		w.refused(Options{KeepRelease: true}, "n3 (n3.test): it has no Holdfast")
+	})
 }

@@ -114,7 +114,7 @@ func TestTheFirstPlan(t *testing.T) {
 		want   string
 	}{
 		"an empty machine":     {func(*scene) {}, "install holdfast 0.5.0 | " + first},
-		"another architecture": {func(s *scene) { s.machine.Arch = "arm64" }, "refused: its architecture is arm64; pass..."},
+		"another architecture": {func(s *scene) { s.machine.Arch = "arm64" }, "refused: it has no Holdfast, and its architecture is arm64; pass..."},
 		"its file": {func(s *scene) {
 			s.machine.Arch, s.releases = "arm64", append(s.releases, newRelease("arm.tar.gz", "arm64", ""))
 		}, "install holdfast arm.tar.gz | " + first},

@@ -27,7 +27,7 @@ func ReleaseFor(m *Machine, releases []*Release) (*Release, error) {
 	case i >= 0 && m.acceptsDefault(releases[i]):
 		return releases[i], nil
 	case m.Program == "":
-		return nil, fmt.Errorf("its architecture is %s; pass the file that `make dist` builds for it with --package", m.Arch)
+		return nil, fmt.Errorf("it has no Holdfast, and its architecture is %s; pass the file that `make dist` builds for it with --package", m.Arch)
 	}
 	return nil, nil
 }
