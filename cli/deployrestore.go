@@ -82,6 +82,7 @@ func (r *siteRestore) apply(cmd *cobra.Command, options *deploy.Options) (err er
 		r.prepared = p
 		data := &deploy.Data{Write: func(ctx context.Context, w io.Writer) error { return p.Write(ctx, report, w) }}
 		data.Source, data.Cluster, data.Time, data.Bytes = r.place, p.Cluster, p.Time, p.Bytes
+		data.Level = p.Level
 		return data, nil
 	}
 	return nil

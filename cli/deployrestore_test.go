@@ -47,7 +47,7 @@ func TestDeployFindsTheSourceOfARestore(t *testing.T) {
 		if problem != "" && (err == nil || !strings.Contains(err.Error(), problem)) {
 			t.Errorf("%s: got %v, want %q", from, err, problem)
 		}
-		if problem == "" && (err != nil || data.Time.IsZero()) {
+		if problem == "" && (err != nil || data.Time.IsZero() || data.Level != 5) {
 			t.Errorf("%s: got %+v, %v", from, data, err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/internal/host/mounts"
 	"holdfast/node"
+	"holdfast/protocol"
 	"holdfast/wal"
 )
 
@@ -32,6 +33,7 @@ func stepCommand() *cobra.Command {
 	}
 	add("contents STORE ARCHIVE", cobra.ExactArgs(2), func(args []string) (any, error) { return contentsOf(args[0], args[1]), nil })
 	add("places DIRECTORY...", cobra.ArbitraryArgs, func(args []string) (any, error) { return describePlaces(args), nil })
+	add("max-level", cobra.NoArgs, func([]string) (any, error) { return protocol.MaxLevel, nil })
 	add("forecast MONITOR", cobra.ExactArgs(1), func(args []string) (any, error) { return node.ForecastDefinitions(args[0], *file) })
 
 	// The way back is a shell script, so it gets single values.

@@ -2,10 +2,12 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"holdfast/protocol"
 	"holdfast/wal"
 )
 
@@ -28,4 +30,9 @@ func TestAStepTellsTheContentsOfTheDirectories(t *testing.T) {
 	}
 	defer blank.Close()
 	expect(t, "step contents store none", 0, `"store":"blank"`)
+}
+
+func TestAStepTellsTheLevelOfTheProgram(t *testing.T) {
+	expect(t, "step max-level --config none.toml", 0, fmt.Sprintln(protocol.MaxLevel))
+	expect(t, "step of-a-later-release --config none.toml", 0, "Usage") // deploy relies on that
 }

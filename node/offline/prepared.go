@@ -21,6 +21,7 @@ type Prepared struct {
 	Cluster string
 	Time    time.Time // up to which it has the cluster's data
 	Bytes   int64     // about its size
+	Level   int       // the cluster level that a release must support to restore it; 0 for the lowest
 
 	read  func(context.Context, useChunks) error
 	close func() error
@@ -42,7 +43,7 @@ func (p *Prepared) Close() error { return p.close() }
 func prepare(ctx context.Context, read func(context.Context, useChunks) error, close func() error) (*Prepared, error) {
 	p := &Prepared{read: read, close: close}
 	err := read(ctx, func(h backup.Header, next wal.Chunks) error {
-		p.Cluster, p.Time, p.Bytes = h.Cluster, h.Time, h.Bytes
+		p.Cluster, p.Time, p.Bytes, p.Level = h.Cluster, h.Time, h.Bytes, h.Level
 		return wal.CheckSnapshot(next)
 	})
 	if err != nil {

@@ -23,6 +23,7 @@ type machine interface {
 	Journal(context.Context) (string, error)
 	Check(context.Context, *plan.Change) (string, error)
 	Places(context.Context, *plan.Change) (map[string]plan.Place, error)
+	MaxLevel(context.Context, *plan.Change) (int, error)
 	Forecast(ctx context.Context, c *plan.Change, monitor string) (forecast.Report, error)
 	Outstanding(ctx context.Context, monitor string) (forecast.Report, error)
 	Arm(context.Context, *plan.Change, remote.Trial) error

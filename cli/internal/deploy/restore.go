@@ -38,6 +38,15 @@ func (d *deployment) planRestore(ctx context.Context) error {
 	return nil
 }
 
+// checkLevel refuses a program that cannot read the restored data. Every member gets that data, so it holds for all.
+func checkLevel(ctx context.Context, m machine, c *plan.Change, level int) error {
+	supported, err := m.MaxLevel(ctx, c)
+	if err == nil && supported < level {
+		return fmt.Errorf("the data has level %d, and the release for this machine supports only level %d; pass a later release with --package", level, supported)
+	}
+	return err
+}
+
 // runRestore is run for a plan with a restore.
 func (r *rollout) runRestore(ctx context.Context) error {
 	err := r.everywhere(ctx, func(ctx context.Context, c *plan.Change) error {

@@ -35,6 +35,7 @@ type disks struct {
 	archivedAt   time.Time // zero: never
 	gatedAt      time.Time
 	mustHaveData bool // a restore has begun
+	maxLevel     int  // of the program that the machine gets; 0 is the level of the data
 }
 
 func (m *model) archived() bool { return !m.archivedAt.IsZero() && !time.Now().Before(m.archivedAt) }
@@ -88,6 +89,10 @@ func (m *model) Restore(_ context.Context, _ plan.Config, write func(io.Writer) 
 		return err
 	}
 	return m.change("restore", func() { m.store = plan.DataStore })
+}
+
+func (m *model) MaxLevel(context.Context, *plan.Change) (int, error) {
+	return cmp.Or(m.maxLevel, 8), nil
 }
 
 func (m *model) moveGate(action remote.Action) {
@@ -156,7 +161,7 @@ const ramDiskKeys = "ram_disk_mb = 64\narchive.dir = \"/srv/my archive\"\n"
 
 func restoring() Options {
 	return Options{Restore: func(context.Context, io.Writer) (*Data, error) {
-		r := plan.Restore{Source: "vault", Cluster: "edge", Time: time.Date(2027, 1, 5, 14, 3, 0, 0, time.UTC), Bytes: 40 << 20}
+		r := plan.Restore{Source: "vault", Cluster: "edge", Time: time.Date(2027, 1, 5, 14, 3, 0, 0, time.UTC), Bytes: 40 << 20, Level: 8}
 		return &Data{Restore: r, Write: func(context.Context, io.Writer) error { return nil }}, nil
 	}}
 }
@@ -241,6 +246,9 @@ func TestARestoreChecksEverythingBeforeAMachineChanges(t *testing.T) {
 		w.node("n1").store, w.node("n2").archivedAt = plan.BlankStore, time.Now()
 		options := restoring()
 		options.DryRun = true
+		w.node("n3").maxLevel = 7
+		w.refused(options, "n3 (n3.test): the data has level 8")
+		w.node("n3").maxLevel = 8
 		w.must(w.deploy(options))
 		w.shows(`restore cluster "edge" with its data up to 2027-01-05T14:03:00Z, from vault`, "the archives on n2, which MAY BE NEWER")
 		w.node("n2").archivedAt = time.Time{}

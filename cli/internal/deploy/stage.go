@@ -24,6 +24,9 @@ func stage(ctx context.Context, p *plan.Plan, machines machines) (notes string, 
 		if err == nil {
 			c.Places, err = machines[c.Member.Name].Places(ctx, c)
 		}
+		if err == nil && p.Restore != nil {
+			err = checkLevel(ctx, machines[c.Member.Name], c, p.Restore.Level)
+		}
 		return on(c.Member, err)
 	})
 	if err != nil {

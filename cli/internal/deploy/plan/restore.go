@@ -20,6 +20,7 @@ type Restore struct {
 	Cluster string
 	Time    time.Time // up to which the source has the data
 	Bytes   int64
+	Level   int // of the cluster that wrote it; 0 for the lowest
 }
 
 // HasData reports whether the cluster would start with data from this machine. During a restore, all data is restored

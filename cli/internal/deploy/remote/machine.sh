@@ -221,6 +221,12 @@ forecast() {
 	run_staged step forecast "$monitor"
 }
 
+# max_level: prints the highest cluster level of the program that the machine will have.
+max_level() {
+	stage
+	run_staged step max-level
+}
+
 # outstanding MONITOR: compares the installed configuration with the cluster.
 outstanding() { "$(program)" step forecast "$1"; }
 

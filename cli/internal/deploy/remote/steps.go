@@ -200,7 +200,20 @@ func (s *Session) Forecast(ctx context.Context, c *plan.Change, monitor string) 
 	return reportOf(s.withUploads(ctx, c, s.ask, "forecast", append([]string{monitor}, c.Remove...)...))
 }
 
-// Outstanding returns the same for the installed files.
+// levelWithoutStep is the highest level of release 0.7, which prints its help for the step that it lacks.
+const levelWithoutStep = 7
+
+// MaxLevel returns the highest cluster level that the program supports which the machine has after the change.
+func (s *Session) MaxLevel(ctx context.Context, c *plan.Change) (int, error) {
+	output, err := s.withUploads(ctx, c, s.ask, "max_level")
+	level, noNumber := strconv.Atoi(strings.TrimSpace(output))
+	if noNumber != nil {
+		return levelWithoutStep, err
+	}
+	return level, err
+}
+
+// Outstanding is like Forecast, for the installed files.
 func (s *Session) Outstanding(ctx context.Context, monitor string) (forecast.Report, error) {
 	return reportOf(s.ask(ctx, "outstanding", monitor))
 }
