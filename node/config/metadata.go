@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/losscause"
 	"holdfast/node/internal/serving/definition"
 	"holdfast/node/machine"
 )
@@ -14,8 +15,8 @@ import (
 // The metadata keys that turn a feature on. JetStream takes any other key as plain text, so a misspelt
 // key leaves the feature off in silence.
 var (
-	streamFeatures   = []string{machine.AtomicGroupKey, machine.FollowDeletesKey}
-	consumerFeatures = []string{machine.OrderedByKey, machine.DeadLetterKey}
+	streamFeatures   = []string{machine.AtomicGroupKey, machine.FollowDeletesKey, losscause.IntendedKey}
+	consumerFeatures = []string{machine.OrderedByKey, machine.DeadLetterKey, losscause.IntendedKey}
 )
 
 // ownMetadata matches the keys that seem to be meant for Holdfast.
@@ -36,7 +37,7 @@ func (r *definitionReader) warnOfMetadata(d *definition.Written, metadata map[st
 			hint = "; it belongs into the metadata of a " + otherKind
 		case hint != "":
 		case ownMetadata.MatchString(key):
-			hint = fmt.Sprintf("; Holdfast reads only %s here", strings.Join(known, " and "))
+			hint = fmt.Sprintf("; Holdfast reads only %s here", strings.Join(known, ", "))
 		default:
 			continue
 		}

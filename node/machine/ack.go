@@ -3,8 +3,8 @@ package machine
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/protocol"
 )
 
@@ -76,7 +76,7 @@ func (c *Consumer) discard(a *Ack) {
 	wasOpen := c.position.Unacked.At(a.StreamSeq) != nil
 	c.ack(a)
 	if wasOpen && c.position.Unacked.At(a.StreamSeq) == nil { // AckAll ignores an ack at or below its floor
-		c.loseDelivered(consumerloss.Term, a.StreamSeq)
+		c.loseDelivered(losscause.Term, a.StreamSeq)
 	}
 }
 

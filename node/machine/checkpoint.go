@@ -149,6 +149,9 @@ func (c *Consumer) appendCount(dst []byte) []byte {
 	if c.savedProgress() != (progress{}) {
 		flags |= flagProgress
 	}
+	if c.standing != (standing{}) {
+		flags |= flagStanding
+	}
 	dst = binary.LittleEndian.AppendUint64(append(dst, flags), c.position.Count())
 	return c.appendOptional(dst)
 }
@@ -156,7 +159,8 @@ func (c *Consumer) appendCount(dst []byte) []byte {
 // appendOptional encodes the parts of a consumer's count that have a flag.
 func (c *Consumer) appendOptional(dst []byte) []byte {
 	dst = c.receiver.append(c.resumption.append(dst))
-	return c.savedProgress().append(c.losses.AppendRevocable(c.savedLosses().Append(dst)))
+	dst = c.losses.AppendRevocable(c.savedLosses().Append(dst))
+	return c.standing.append(c.savedProgress().append(dst))
 }
 
 // BeginCheckpoint begins a checkpoint as of the last applied entry. Capture must have returned the
@@ -235,4 +239,5 @@ const (
 	flagLosses     = 16
 	flagProgress   = 32
 	flagRevocable  = 64
+	flagStanding   = 128
 )

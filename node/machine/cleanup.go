@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/losscause"
 	"holdfast/internal/stan/stanmap"
-	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/workbudget"
 )
 
@@ -79,7 +79,7 @@ func (s *Stream) trim() {
 }
 
 // evict removes a message and charges it to the cleanup budget.
-func (s *Stream) evict(seq uint64, cause consumerloss.Cause) {
+func (s *Stream) evict(seq uint64, cause losscause.Cause) {
 	s.machine.budget.Cleanup -= workbudget.Remove + s.remove(seq, cause)
 }
 
@@ -99,7 +99,7 @@ func (s *Stream) look(seq uint64) {
 	switch {
 	case s.messages.IsReplaced(seq, id):
 		s.purging = true
-		s.evict(seq, consumerloss.Replaced)
+		s.evict(seq, losscause.Replaced)
 		s.purging = false
 	case limit > 0 && int64(s.messages.Subjects().Count(id)) > limit:
 		s.evict(seq, s.perSubjectCause())

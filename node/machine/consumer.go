@@ -28,10 +28,12 @@ type Consumer struct {
 	position       position.Position
 	letters        *deadletter.Record  // nil without the metadata; see deadletter.go
 	losses         consumerloss.Record // see consumer_loss.go
-	progress       progress            // see vitals.go
-	watchedLetters map[uint64]bool     // not replicated; see WatchLetter
-	smallPull      *smallPull          // nil until there is one; not replicated, see vitals.go
-	cursor         *cursorState        // nil for a consumer of the replicated state; see cursor.go
+	standing       standing
+	workerWaitedAt int64           // not replicated, see vitals.go
+	progress       progress        // see vitals.go
+	watchedLetters map[uint64]bool // not replicated; see WatchLetter
+	smallPull      *smallPull      // nil until there is one; not replicated, see vitals.go
+	cursor         *cursorState    // nil for a consumer of the replicated state; see cursor.go
 
 	indexed    []string // the filters under which consumerSet.filters has the consumer
 	everywhere bool     // the consumer is in consumerSet.watchers

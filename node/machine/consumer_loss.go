@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/deadletter"
 	"holdfast/node/machine/internal/streaming"
@@ -34,7 +35,17 @@ func (m *Machine) CountsLosses() bool { return m.Level() >= feature.LossCounts }
 // Losses returns a copy of the consumer's losses at the timestamp now. They end when the operator clears them, or
 // after a day without another loss. Intended losses do not extend the time of the others.
 func (c *Consumer) Losses(now int64) []ConsumerLoss {
-	return c.savedLosses().Open(c.stream.machine.momentAt(now))
+	return c.savedLosses().Open(c.stream.machine.momentAt(now).Declaring(c.IntendedLosses()))
+}
+
+// IntendedLosses returns the causes that the metadata of the consumer or of its stream declares as intended.
+func (c *Consumer) IntendedLosses() losscause.Set {
+	return losscause.Declared(c.config.Metadata) | losscause.Declared(c.stream.config.Metadata)
+}
+
+// lossMoment returns the present moment for a change of the consumer's losses.
+func (c *Consumer) lossMoment() consumerloss.Moment {
+	return c.stream.ledgerMoment().Declaring(c.stream.machine.declaredIn(c.config.Metadata))
 }
 
 // pagerPrefix begins the name of the consumer that `nats stream view` creates, and deletes when it quits.
@@ -77,7 +88,11 @@ func (c *Consumer) savedLosses() *consumerloss.Record {
 
 // StanLosses is Consumer.Losses for a group of NATS Streaming.
 func (m *Machine) StanLosses(g *StanGroup, now int64) []ConsumerLoss {
-	return streaming.OpenLosses(g, m.momentAt(now))
+	at := m.momentAt(now)
+	if s := m.byID[g.Channel.Stream]; s != nil {
+		at = at.Declaring(losscause.Declared(s.config.Metadata))
+	}
+	return streaming.OpenLosses(g, at)
 }
 
 // EachStanGroup yields the groups of NATS Streaming whose channel has a stream, in no order. Like EachConsumer, it
@@ -116,7 +131,7 @@ func (s *Stream) countingRegistry() *streaming.Registry {
 func (m *Machine) settleChannels() { m.channelRemovals.Settle(m.momentAt(m.now)) }
 
 // loseAll counts the open messages of all consumers and groups, before the stream removes all its messages.
-func (s *Stream) loseAll(cause consumerloss.Cause) {
+func (s *Stream) loseAll(cause losscause.Cause) {
 	for _, c := range s.consumers.all {
 		c.countLoss(cause, c.position.Open())
 	}
@@ -126,15 +141,15 @@ func (s *Stream) loseAll(cause consumerloss.Cause) {
 }
 
 // countLoss counts messages that have left the consumer's reach.
-func (c *Consumer) countLoss(cause consumerloss.Cause, lost consumerloss.Messages) {
-	if m := c.stream.machine; lost.Count > 0 && !c.stream.copying() {
-		c.losses.Add(m.momentAt(m.now), cause, lost)
+func (c *Consumer) countLoss(cause losscause.Cause, lost consumerloss.Messages) {
+	if lost.Count > 0 && !c.stream.copying() {
+		c.losses.Add(c.lossMoment(), cause, lost)
 		c.touchCount()
 	}
 }
 
 // loseDelivered counts a message that was delivered.
-func (c *Consumer) loseDelivered(cause consumerloss.Cause, seq uint64) {
+func (c *Consumer) loseDelivered(cause losscause.Cause, seq uint64) {
 	c.countLoss(cause, consumerloss.Messages{Range: consumerloss.One(seq), Delivered: 1})
 	if !cause.Intended() && c.stream.keepsLedger() && c.isLedgerWorker() && !c.feedsStream() {
 		c.losses.AllowRevoking(cause, seq)
@@ -142,30 +157,35 @@ func (c *Consumer) loseDelivered(cause consumerloss.Cause, seq uint64) {
 }
 
 // revoke takes back the losses of delivered messages between two sequences, as far as applies holds.
-func (c *Consumer) revoke(first, last uint64, applies func(cause consumerloss.Cause, seq uint64) bool) {
+func (c *Consumer) revoke(first, last uint64, applies func(cause losscause.Cause, seq uint64) bool) {
 	if c.losses.Revoke(first, last, applies) {
 		c.touchCount()
 	}
 }
 
-// revokeAcknowledged takes back the losses that a late ack covers. As in ackUpTo, it covers no earlier message
-// that was given up.
+// revokeAcknowledged takes back the losses that a late ack covers. With AckAll, the late ack of a given-up message
+// also covers those that were given up since the previous ack. Any other ack covers no earlier message that was given
+// up, because the worker has gone on without it.
 func (c *Consumer) revokeAcknowledged(a *Ack) {
 	if c.losses.IsZero() || a.StreamSeq > c.position.LastGiven() {
 		return
 	}
-	first := a.StreamSeq
+	first, firstGivenUp := a.StreamSeq, a.StreamSeq
 	if c.config.AckPolicy == server.AckAll {
 		first = 0
+		if c.stream.machine.KnowsSenders() && c.losses.MayRevoke(losscause.MaxDeliver, a.StreamSeq) {
+			firstGivenUp = min(c.standing.acknowledged+1, a.StreamSeq)
+		}
+		c.noteAcknowledged(a.StreamSeq)
 	}
-	c.revoke(first, a.StreamSeq, func(cause consumerloss.Cause, seq uint64) bool {
-		return seq == a.StreamSeq || cause != consumerloss.MaxDeliver
+	c.revoke(first, a.StreamSeq, func(cause losscause.Cause, seq uint64) bool {
+		return seq >= firstGivenUp || cause != losscause.MaxDeliver
 	})
 }
 
 // revokeRedelivered takes back the losses of the messages that the consumer delivers after a restart at a sequence.
 func (c *Consumer) revokeRedelivered(from uint64) {
-	c.revoke(from, math.MaxUint64, func(_ consumerloss.Cause, seq uint64) bool {
+	c.revoke(from, math.MaxUint64, func(_ losscause.Cause, seq uint64) bool {
 		id, live := c.stream.messages.Index().SubjectOf(seq)
 		return live && c.position.Wants(id) && !c.position.Reached(seq)
 	})
@@ -173,7 +193,7 @@ func (c *Consumer) revokeRedelivered(from uint64) {
 
 // revokeLetters takes back the losses of the given-up messages that have become dead letters.
 func (c *Consumer) revokeLetters() {
-	c.revoke(0, math.MaxUint64, func(_ consumerloss.Cause, seq uint64) bool { return c.letterWaits(seq) })
+	c.revoke(0, math.MaxUint64, func(_ losscause.Cause, seq uint64) bool { return c.letterWaits(seq) })
 }
 
 // loseUndelivered counts a message that was removed before its first delivery.
@@ -184,9 +204,9 @@ func (c *Consumer) loseUndelivered(r consumerloss.Removal) {
 // abandonLetters counts the waiting letters of a consumer that is about to have no dead letters any more.
 func (c *Consumer) abandonLetters() {
 	for _, seq := range c.WaitingLetters() {
-		cause := consumerloss.Term
+		cause := losscause.Term
 		if letter, _ := c.Letter(seq); letter.Reason == deadletter.MaxDeliver {
-			cause = consumerloss.MaxDeliver
+			cause = losscause.MaxDeliver
 		}
 		c.loseDelivered(cause, seq)
 	}
@@ -194,17 +214,17 @@ func (c *Consumer) abandonLetters() {
 
 // causeUnneeded is the cause for a message that an interest or work queue stream keeps for no consumer. A consumer can
 // have such a message open only from before a change of its filters.
-const causeUnneeded = consumerloss.Filter
+const causeUnneeded = losscause.Filter
 
 // describeRemoval returns the removal of a live message. It corrects the cause where two apply.
-func (s *Stream) describeRemoval(seq uint64, cause consumerloss.Cause) consumerloss.Removal {
+func (s *Stream) describeRemoval(seq uint64, cause losscause.Cause) consumerloss.Removal {
 	if s.messages.ReplacedSubjects() > 0 {
 		id, _ := s.messages.Index().SubjectOf(seq)
 		if s.messages.IsReplaced(seq, id) {
-			cause = consumerloss.Replaced
+			cause = losscause.Replaced
 		}
 	}
-	if cause == consumerloss.Replaced && s.leavesMarkers() && s.timeLeft(seq, s.machine.now) <= 0 { // by its marker
+	if cause == losscause.Replaced && s.leavesMarkers() && s.timeLeft(seq, s.machine.now) <= 0 { // by its marker
 		cause = s.expiryCause(seq)
 	}
 	if cause.Intended() {
@@ -214,22 +234,22 @@ func (s *Stream) describeRemoval(seq uint64, cause consumerloss.Cause) consumerl
 }
 
 // totalsCause returns the limit that a stream exceeds while overTotals holds.
-func (s *Stream) totalsCause() consumerloss.Cause {
+func (s *Stream) totalsCause() losscause.Cause {
 	if msgs, _ := s.messages.Visible(); s.config.MaxMsgs > 0 && msgs > s.config.MaxMsgs {
-		return consumerloss.MaxMsgs
+		return losscause.MaxMsgs
 	}
-	return consumerloss.MaxBytes
+	return losscause.MaxBytes
 }
 
 // perSubjectCause returns the cause for a message beyond MaxMsgsPer. In a bucket, and in a stream of last values,
 // the newer message is meant to replace it.
-func (s *Stream) perSubjectCause() consumerloss.Cause {
+func (s *Stream) perSubjectCause() losscause.Cause {
 	isBucket := strings.HasPrefix(s.config.Name, "KV_")
 	if !s.machine.KeepsLedgers() {
 		isBucket = s.config.AllowRollup
 	}
 	if s.config.MaxMsgsPer == 1 || isBucket {
-		return consumerloss.Replaced
+		return losscause.Replaced
 	}
-	return consumerloss.MaxPerSubject
+	return losscause.MaxPerSubject
 }

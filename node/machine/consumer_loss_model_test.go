@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
-	"holdfast/node/machine/internal/consumerloss"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/wildcard"
 	"holdfast/test/tier"
 )
@@ -25,7 +25,7 @@ type lossModel struct {
 	stream    *Stream
 	subjects  map[uint64]string // of the stream's live messages
 	consumers []*modelConsumer
-	causes    map[consumerloss.Cause]bool // that have occurred
+	causes    map[losscause.Cause]bool // that have occurred
 
 	options Options
 	replica *Machine
@@ -38,11 +38,11 @@ type modelConsumer struct {
 	inFlight             map[uint64]uint64 // the last consumer sequence
 	// lost has the sequences that the current entry must count. counted has the counts before that entry.
 	lost    []uint64
-	counted map[consumerloss.Cause]uint64
+	counted map[losscause.Cause]uint64
 }
 
 func TestEveryMessageIsAcknowledgedOpenOrCounted(t *testing.T) {
-	causes := map[consumerloss.Cause]bool{}
+	causes := map[losscause.Cause]bool{}
 	for seed := range uint64(120) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			if seed >= 18 {
@@ -54,10 +54,10 @@ func TestEveryMessageIsAcknowledgedOpenOrCounted(t *testing.T) {
 			}
 		})
 	}
-	expect(t, "causes that have occurred", len(causes), int(consumerloss.Filter)+1)
+	expect(t, "causes that have occurred", len(causes), int(losscause.Filter)+1)
 }
 
-func newLossModel(t *testing.T, seed uint64, causes map[consumerloss.Cause]bool) *lossModel {
+func newLossModel(t *testing.T, seed uint64, causes map[losscause.Cause]bool) *lossModel {
 	m := &lossModel{
 		world: newWorld(t), random: rand.New(rand.NewPCG(seed, 0)), subjects: map[uint64]string{}, causes: causes,
 		options: Options{BlockMessages: 8, SettleWork: 40 * int(seed/3%2)}, saved: map[string][]byte{},
@@ -273,7 +273,7 @@ func (m *lossModel) check() {
 		pending, unacked := c.Backlog()
 		expect(m.t, "open messages", fmt.Sprint(pending, unacked, c.DeadLetters().Waiting), fmt.Sprint(len(c.undelivered), len(c.inFlight), len(c.letters)))
 
-		added, uncovered, counted := 0, slices.Clone(c.lost), map[consumerloss.Cause]uint64{}
+		added, uncovered, counted := 0, slices.Clone(c.lost), map[losscause.Cause]uint64{}
 		for _, l := range c.Losses(m.now) {
 			m.causes[l.Cause], counted[l.Cause] = true, l.Count
 			if l.Count == c.counted[l.Cause] {

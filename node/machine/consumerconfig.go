@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/consumerfilter"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/deadletter"
 	"holdfast/node/machine/internal/position"
 	"holdfast/node/machine/internal/validate"
@@ -55,7 +55,9 @@ func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encode
 	c.position.Start(s.config)
 	m.registerConsumer(c)
 	s.consumers.index(c)
-	c.inheritLosses()
+	if !c.inheritLosses() {
+		c.noteNewcomer()
+	}
 	c.changed.config = true
 	c.touch()
 	result.Consumer, result.Created = c, true
@@ -167,7 +169,7 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	if !slices.Equal(oldFilters, c.position.Filters()) {
 		c.refilterReceiver()
 		if s.machine.CountsLosses() {
-			c.countLoss(consumerloss.Filter, c.position.LeftByFilters(oldMatches))
+			c.countLoss(losscause.Filter, c.position.LeftByFilters(oldMatches))
 		}
 		c.position.CountWaiting()
 		s.consumers.index(c)

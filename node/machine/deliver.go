@@ -3,7 +3,7 @@ package machine
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/machine/internal/consumerloss"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/deadletter"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/workbudget"
@@ -24,6 +24,7 @@ func (c *Consumer) deliver(messages int, size int64, onlyNew bool, result *Resul
 	if all := out.deliveries; len(all) > d.start {
 		result.Deliveries = all[d.start:len(all):len(all)]
 		c.relay(result.Deliveries)
+		c.beginWork()
 		c.touch()
 	}
 }
@@ -41,7 +42,7 @@ func (c *Consumer) giveUp() {
 			c.addLetter(d, deadletter.MaxDeliver)
 		} else {
 			c.position.Unacked.Exhaust(d.Seq, d.Count)
-			c.loseDelivered(consumerloss.MaxDeliver, d.Seq)
+			c.loseDelivered(losscause.MaxDeliver, d.Seq)
 		}
 		c.position.Settle(d)
 		c.touch()

@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/schema"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/protocol"
@@ -97,7 +97,7 @@ func (s *Stream) drop(drops []Drop) (next uint64, err *server.ApiError) {
 		if d.Announce && subjects.Count(id) == 1 {
 			gone = append(gone, subjects.Name(id))
 		}
-		s.evict(d.Seq, consumerloss.Delete)
+		s.evict(d.Seq, losscause.Delete)
 	}
 	s.purging = false
 	if len(gone) > 0 {
@@ -108,7 +108,7 @@ func (s *Stream) drop(drops []Drop) (next uint64, err *server.ApiError) {
 
 // removeExpired is remove for a message whose time is over. A bucket that follows deletes reports the end of a key,
 // because the origin's marker may expire before the mirror can copy it.
-func (s *Stream) removeExpired(seq uint64, cause consumerloss.Cause) (wanted int) {
+func (s *Stream) removeExpired(seq uint64, cause losscause.Cause) (wanted int) {
 	if s.FollowsDeletes() && strings.HasPrefix(s.config.Name, "KV_") && s.machine.Level() >= feature.ExpiryNotices {
 		r, _ := s.messages.Index().Get(seq)
 		if subjects := s.messages.Subjects(); subjects.Count(r.Subject) == 1 {

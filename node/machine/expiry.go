@@ -2,7 +2,7 @@ package machine
 
 import (
 	"holdfast/internal/heap"
-	"holdfast/node/machine/internal/consumerloss"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/workbudget"
 )
 
@@ -161,7 +161,7 @@ func (s *Stream) updateDue(kind expiryKind) {
 // expireTTLs removes the messages whose own TTL has ended at time now, while the budget lasts. It
 // returns the remaining budget.
 func (s *Stream) expireTTLs(now int64, budget int) int {
-	return s.messages.Index().ExpireTTLs(now, budget, func(seq uint64) int { return workbudget.Expire + s.removeExpired(seq, consumerloss.TTL) })
+	return s.messages.Index().ExpireTTLs(now, budget, func(seq uint64) int { return workbudget.Expire + s.removeExpired(seq, losscause.TTL) })
 }
 
 // expireIDs drops the pages of the duplicate window that are too old at time now, while the budget

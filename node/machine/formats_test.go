@@ -52,7 +52,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"identities of streams", feature.StreamIdentities, everyIdentityFormat(t), "4 47086724", raise},
 		{"gaps and positions of copies", feature.CopyGaps, everyCopyFormat(t), "5 a354fee5", raise},
 		{"daily bytes of sources", feature.DailyBytes, everyDailyCount(t), "6 b7e757b4", raise},
-		{"ledgers of streams", checkpoint.Version, everyLedgerFormat(t), "9 fc4beb07", raise},
+		{"ledgers of streams", checkpoint.LedgerVersion, everyLedgerFormat(t), "9 fc4beb07", raise},
 		{"losses of consumers", checkpoint.LossVersion, everyLossCount(t), "8 6801c022", raise},
 	} {
 		if sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written)); sum != format.want {

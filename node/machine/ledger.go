@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/consumerloss"
@@ -18,19 +19,25 @@ import (
 	"holdfast/protocol"
 )
 
-// The rule: a message that a stream has refused, or removed before its worker was done, is counted, and a message
-// whose work was done is not. A consumer keeps its own counts while it exists (consumer_loss.go). The stream's ledger
-// has all others, from level 7 on.
+// The rule: a message that a stream has refused without telling anybody (outcome.go), or removed before its worker was
+// done, is counted. A message whose work was done is not. A consumer keeps its own counts while it exists
+// (consumer_loss.go). The stream's ledger has all others, from level 7 on.
 
 // Refusals counts the messages that a leader has refused before they reached the log.
 type Refusals = command.Refusals
 
 // Ledger has the open losses of a stream that none of its present consumers has.
 type Ledger struct {
-	// Refused has the refused messages. A range covers the stream's last sequences at the times of the refusals.
+	// Refused has the refused messages whose senders were not told; at level 7 it has all. A range covers the stream's
+	// last sequences at the times of the refusals.
 	Refused []ConsumerLoss
+	// Refusing has the refusals that have reached their publishers, and still go on. They have no ranges. They end
+	// when the stream takes a message, or after a minute without another one. A member forgets them at a restart.
+	Refusing []ConsumerLoss
+	// Schedules has the schedules that were removed before they had fired for the last time.
+	Schedules []ConsumerLoss
 	// Unclaimed has the removed messages for which no worker existed. Those that count as delivered were dead
-	// letters, and the others were the jobs of a work queue.
+	// letters, and the others were the jobs of a work queue, or have a cause that says what they were.
 	Unclaimed []ConsumerLoss
 	// Former has the losses of removed consumers by name. Those of the oldest ones are summed up under the name "".
 	Former map[string][]ConsumerLoss
@@ -41,13 +48,17 @@ func (m *Machine) KeepsLedgers() bool { return m.Level() >= feature.Ledgers }
 
 // Ledger returns a copy of the stream's ledger at the timestamp now. Its losses end as those of Consumer.Losses do.
 func (s *Stream) Ledger(now int64) (open Ledger) {
+	at := s.machine.momentAt(now).Declaring(losscause.Declared(s.config.Metadata))
+	open.Refusing = s.pushback.Lasting(at)
 	if s.ledger == nil {
 		return open
 	}
-	at := s.machine.momentAt(now)
-	open = Ledger{Refused: s.ledger.Refused.Open(at), Unclaimed: s.ledger.Unclaimed.Open(at), Former: map[string][]ConsumerLoss{}}
+	open.Refused = s.ledger.Refused.Open(at)
+	open.Schedules = s.ledger.Schedules.Open(at)
+	open.Unclaimed = s.ledger.Unclaimed.Open(at)
+	open.Former = map[string][]ConsumerLoss{}
 	for _, f := range slices.Concat(s.ledger.Former, []ledger.Former{{Losses: s.ledger.Folded}}) {
-		if losses := f.Losses.Open(at); len(losses) > 0 {
+		if losses := f.Losses.Open(at.Declaring(f.Declared)); len(losses) > 0 {
 			open.Former[f.Name] = losses
 		}
 	}
@@ -68,7 +79,7 @@ func (s *Stream) LossesOf(consumer string, now int64) []ConsumerLoss {
 	if consumer != "" {
 		return open.Former[consumer]
 	}
-	return slices.Concat(open.Refused, open.Unclaimed, open.Former[""])
+	return slices.Concat(open.Refused, open.Schedules, open.Unclaimed, open.Former[""])
 }
 
 // StoredLetters returns how many dead letters of the consumer still exist in their stream. The stream does not know
@@ -126,17 +137,27 @@ func (s *Stream) editLedger() *ledger.Ledger {
 	return s.ledger
 }
 
-// countRefusal counts a client's publish that has failed, unless only its own condition has.
-func (s *Stream) countRefusal(err *server.ApiError) {
-	if cause, refused := s.admission.CauseOf(err); refused {
-		s.countRefusals(cause, 1)
-	}
+// ledgerMoment returns the present moment for a change of the stream's ledger.
+func (s *Stream) ledgerMoment() consumerloss.Moment {
+	return s.machine.momentAt(s.machine.now).Declaring(s.machine.declaredIn(s.config.Metadata))
 }
 
-func (s *Stream) countRefusals(cause consumerloss.Cause, count uint64) {
-	if count > 0 && s.keepsLedger() {
-		after := consumerloss.Range{First: s.LastSeq(), Last: s.LastSeq(), Count: count}
-		s.editLedger().Refused.Add(s.machine.momentAt(s.machine.now), cause, consumerloss.Messages{Range: after})
+// declaredIn returns the intended causes in the metadata, as far as they may affect the replicated state. Below level
+// 8 they only change how a member shows the losses.
+func (m *Machine) declaredIn(metadata map[string]string) losscause.Set {
+	if !m.KnowsSenders() {
+		return 0
+	}
+	return losscause.Declared(metadata)
+}
+
+// countDiscarded counts a message that an interest stream has acknowledged, and not kept.
+func (s *Stream) countDiscarded(seq uint64, isSchedule bool) {
+	switch {
+	case isSchedule:
+		s.loseSchedule(seq, causeUnneeded)
+	case s.machine.KnowsSenders():
+		s.editLedger().Unclaimed.Add(s.ledgerMoment(), losscause.NoInterest, consumerloss.Messages{Range: consumerloss.One(seq)})
 	}
 }
 
@@ -184,17 +205,50 @@ func (m *Machine) adoptLetters() {
 	}
 }
 
-// countUnclaimed follows the removal of a message. Claimed says that a worker wants its subject, and so accounts for
+// forgetLetter follows the removal of a message, and reports whether it was a dead letter.
+func (s *Stream) forgetLetter(seq uint64) bool {
+	if s.ledger == nil || !s.ledger.Letters.Remove(seq) {
+		return false
+	}
+	s.editLedger()
+	return true
+}
+
+// accountsFor reports whether a consumer that wants the subject of a removed message has done its work, or counts it.
+// It must be called before Consumer.gone.
+func (c *Consumer) accountsFor(r consumerloss.Removal, isLetter bool) bool {
+	if !c.isLedgerWorker() {
+		return false
+	}
+	if !isLetter || !c.stream.machine.KnowsSenders() {
+		return true
+	}
+	isOpen := !c.position.Reached(r.Seq) || c.position.Unacked.At(r.Seq) != nil || c.letterWaits(r.Seq)
+	return isOpen || !c.startsAfter(r)
+}
+
+// startsAfter reports whether the deliver policy may have let the consumer skip a message.
+func (c *Consumer) startsAfter(r consumerloss.Removal) bool {
+	switch policy := c.config.DeliverPolicy; {
+	case policy == server.DeliverAll:
+		return false
+	case policy == server.DeliverByStartSequence:
+		return r.Seq < c.config.OptStartSeq
+	case policy == server.DeliverByStartTime && c.config.OptStartTime != nil:
+		return r.Timestamp < c.created && c.stream.messages.Time(r.Timestamp).Before(*c.config.OptStartTime)
+	}
+	return r.Timestamp < c.created
+}
+
+// countUnclaimed follows the removal of a message. Claimed says that a worker accounts for
 // it. Without a worker, only a dead letter and a job of a work queue were waiting for somebody.
-func (s *Stream) countUnclaimed(r consumerloss.Removal, claimed bool) {
+func (s *Stream) countUnclaimed(r consumerloss.Removal, isLetter, claimed bool) {
 	lost := consumerloss.Messages{Range: consumerloss.One(r.Seq)}
-	isLetter := s.ledger != nil && s.ledger.Letters.Remove(r.Seq)
 	if isLetter {
-		s.editLedger()
 		lost.Delivered = 1
 	}
-	if isLetter && r.Cause == consumerloss.Replaced && s.config.MaxMsgsPer > 0 { // a letter is no newer value of another
-		r.Cause = consumerloss.MaxPerSubject
+	if isLetter && r.Cause == losscause.Replaced && s.config.MaxMsgsPer > 0 { // a letter is no newer value of another
+		r.Cause = losscause.MaxPerSubject
 	}
 	isJob := s.config.Retention == server.WorkQueuePolicy
 	doneOrCounted := r.Cause == causeUnneeded || !r.Cause.Intended()
@@ -203,7 +257,7 @@ func (s *Stream) countUnclaimed(r consumerloss.Removal, claimed bool) {
 	}
 	waited := isLetter || isJob
 	if waited && !claimed && !r.Cause.Intended() && s.keepsLedger() {
-		s.editLedger().Unclaimed.Add(s.machine.momentAt(s.machine.now), r.Cause, lost)
+		s.editLedger().Unclaimed.Add(s.ledgerMoment(), r.Cause, lost)
 	}
 }
 
@@ -222,26 +276,30 @@ func (c *Consumer) leavesLosses() bool {
 // bequeathLosses hands the losses of a consumer that is removed to its stream.
 func (c *Consumer) bequeathLosses() {
 	m := c.stream.machine
-	if c.leavesLosses() && len(c.Losses(m.now)) > 0 {
-		c.stream.editLedger().Keep(m.momentAt(m.now), c.name, c.losses)
+	if c.leavesLosses() && len(c.losses.Open(c.lossMoment())) > 0 {
+		former := ledger.Former{Name: c.name, Losses: c.losses, Declared: m.declaredIn(c.config.Metadata)}
+		c.stream.editLedger().Keep(c.stream.ledgerMoment(), former)
 	}
 }
 
 // inheritLosses gives a new consumer the losses of the former one with its name. The messages that the former one has
-// left behind are no loss if the new one gets them.
-func (c *Consumer) inheritLosses() {
+// left behind are no loss if the new one gets them. It reports whether there were any losses.
+func (c *Consumer) inheritLosses() (inherited bool) {
 	s := c.stream
 	if s.ledger == nil || !c.leavesLosses() {
-		return
+		return false
 	}
 	c.losses = s.editLedger().Take(c.name)
+	inherited = !c.losses.IsZero()
 	c.revokeRedelivered(0)
-	for _, l := range c.Losses(s.machine.now) {
+	for _, l := range c.losses.Open(c.lossMoment()) {
 		missesSome := func(r consumerloss.Range) bool { return !c.position.WillDeliver(r) }
-		if l.Cause == consumerloss.Inactive && !slices.ContainsFunc(l.Ranges, missesSome) {
+		leftBehind := l.Cause == losscause.Inactive || l.Cause == losscause.ConsumerDeleted
+		if leftBehind && !slices.ContainsFunc(l.Ranges, missesSome) {
 			c.losses.Drop(l.Cause)
 		}
 	}
+	return inherited
 }
 
 // ledgerCommand applies a command about ledgers. It returns false for another command, and below their level.
@@ -254,13 +312,7 @@ func (m *Machine) ledgerCommand(body *protocol.Reader, op command.Opcode, result
 			c.removeInactive()
 		}
 	case op == command.OpCountRefusals:
-		s, counts := m.namedStream(body, result), Refusals{NoSpace: body.Uvarint(), NoMemory: body.Uvarint(), Overload: body.Uvarint(), Rights: body.Uvarint()}
-		if s != nil && !body.Failed() {
-			s.countRefusals(consumerloss.NoSpace, counts.NoSpace)
-			s.countRefusals(consumerloss.NoMemory, counts.NoMemory)
-			s.countRefusals(consumerloss.Overload, counts.Overload)
-			s.countRefusals(consumerloss.Rights, counts.Rights)
-		}
+		m.countRefusals(body, result)
 	case op == command.OpClearLossesOf:
 		s, index, name := m.namedStream(body, result), body.Uvarint(), string(body.Bytes(body.Uvarint()))
 		if s != nil && !body.Failed() {
@@ -270,6 +322,14 @@ func (m *Machine) ledgerCommand(body *protocol.Reader, op command.Opcode, result
 		c, maxBytes := m.namedConsumer(body, result), body.Uvarint()
 		if c != nil && !body.Failed() {
 			c.smallPull = &smallPull{maxBytes: maxBytes, at: m.now, nextSeq: c.NextSeq()}
+		}
+	case !m.KnowsSenders():
+		return false
+	case op == command.OpSentBy:
+		m.senders = readSenders(body)
+	case op == command.OpNoteWaitingWorker:
+		if c := m.namedConsumer(body, result); c != nil {
+			c.workerWaitedAt = m.now
 		}
 	default:
 		return false
@@ -283,7 +343,17 @@ func (c *Consumer) removeInactive() {
 	s := c.stream
 	promised := c.config.AckPolicy != server.AckNone || s.config.Retention == server.InterestPolicy
 	if c.leavesLosses() && promised && s.config.Retention != server.WorkQueuePolicy {
-		c.countLoss(consumerloss.Inactive, c.position.Open())
+		c.countLoss(losscause.Inactive, c.position.Open())
+	}
+	s.machine.deleteConsumer(c)
+}
+
+// removeByRequest deletes a consumer. An interest stream then drops its open messages. Some clients send that request
+// when a subscription ends, so the ledger lists these messages.
+func (c *Consumer) removeByRequest() {
+	s := c.stream
+	if s.machine.KnowsSenders() && s.config.Retention == server.InterestPolicy && c.leavesLosses() {
+		c.countLoss(losscause.ConsumerDeleted, c.position.Open())
 	}
 	s.machine.deleteConsumer(c)
 }

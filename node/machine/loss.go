@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/declaredloss"
 	"holdfast/protocol"
 )
@@ -114,14 +114,14 @@ func (s *Stream) lose(seq, entry uint64) {
 		return
 	}
 	if s.messages.IsReplaced(seq, r.Subject) { // no reader could see it any more
-		s.remove(seq, consumerloss.Replaced)
+		s.remove(seq, losscause.Replaced)
 		return
 	}
 	outdated := ""
 	if subjects := s.messages.Subjects(); subjects.Count(r.Subject) > 1 && s.messages.LastOfSubject(r.Subject) == seq {
 		outdated = subjects.Name(r.Subject)
 	}
-	s.remove(seq, consumerloss.Corruption)
+	s.remove(seq, losscause.Corruption)
 	if outdated != "" && s.holdsKeys() {
 		s.messages.Outdate(outdated)
 	}

@@ -86,6 +86,7 @@ type Machine struct {
 	precondition    command.Precondition
 	nextOrigin      command.OriginCommand
 	declaring       nextDeclaration
+	senders         declaredSenders
 	batch           *atomicBatch // nil outside an atomic batch
 	run             fastRun      // valid while run.left is above 0
 
@@ -153,6 +154,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	m.version, m.hasPrecondition, m.batch, m.run.left = data[0], false, nil, 0
 	out.reset(index, m.now, m.Date(m.now))
 	m.nextOrigin.Set = false
+	m.senders = declaredSenders{}
 	m.budget.Reset()
 	m.cleanUp()
 	m.expire()
@@ -242,7 +244,7 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		}
 	case command.OpDeleteConsumer:
 		if c := m.namedConsumer(body, result); c != nil {
-			m.deleteConsumer(c)
+			c.removeByRequest()
 		}
 	case command.OpDeliver, command.OpDeliverNew:
 		onlyNew := op == command.OpDeliverNew

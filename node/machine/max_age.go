@@ -1,7 +1,7 @@
 package machine
 
 import (
-	"holdfast/node/machine/internal/consumerloss"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/msgttl"
 	"holdfast/node/machine/internal/nanos"
 	"holdfast/node/machine/internal/workbudget"
@@ -32,17 +32,17 @@ func (s *Stream) expireByAge(now int64, budget int) int {
 		if !ok || s.messages.TimestampOf(seq) > now-age {
 			break
 		}
-		budget -= workbudget.Expire + s.removeExpired(seq, consumerloss.MaxAge)
+		budget -= workbudget.Expire + s.removeExpired(seq, losscause.MaxAge)
 	}
 	return budget
 }
 
 // expiryCause says whether an expired message has reached MaxAge, or else its TTL.
-func (s *Stream) expiryCause(seq uint64) consumerloss.Cause {
+func (s *Stream) expiryCause(seq uint64) losscause.Cause {
 	if age := nanos.Span(s.config.MaxAge); age > 0 && s.messages.TimestampOf(seq) <= s.machine.now-age {
-		return consumerloss.MaxAge
+		return losscause.MaxAge
 	}
-	return consumerloss.TTL
+	return losscause.TTL
 }
 
 // timeLeft returns the time until a live message expires by MaxAge or by its TTL. It returns MaxStamp

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/protocol"
 )
@@ -178,7 +178,7 @@ func (s migrator) removeRanges(body *protocol.Reader) (next uint64, err *server.
 				break
 			}
 			s.purging = true
-			s.evict(seq, consumerloss.Delete)
+			s.evict(seq, losscause.Delete)
 			s.purging = false
 			first = seq + 1
 		}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/outbox"
 	"holdfast/node/machine/internal/ram"
@@ -11,7 +12,7 @@ import (
 	"holdfast/protocol"
 )
 
-// MaxOutboxBytes bounds the RAM of one account's outbox. Further notices are dropped.
+// MaxOutboxBytes bounds the RAM of one account's outbox. Further notices are dropped, and counted.
 const MaxOutboxBytes = outbox.MaxBytes
 
 // firstOutboxVersion is the first batch version whose entries leave notices.
@@ -94,10 +95,25 @@ func (m *Machine) fillOutboxes() {
 			if n.Kind != EventRepublish && a.Match([]byte(n.Subject)) == nil {
 				return
 			}
-			if m.outboxes.Add(&a.outbox, &n) && n.Kind == EventAudit {
+			switch {
+			case !m.outboxes.Add(&a.outbox, &n):
+				a.concludeOverflow(e, &n)
+			case n.Kind == EventAudit:
 				m.out.Slots[e.Slot].Seq = n.Number
 			}
 		})
+	}
+}
+
+// concludeOverflow concludes a message whose notice the full outbox has not taken. Only the leader maps the subject of
+// a republished message, so its first stream counts it.
+func (a *Account) concludeOverflow(e *Event, n *Notice) {
+	switch {
+	case !a.machine.KnowsSenders():
+	case n.Kind != EventRepublish:
+		a.Match([]byte(n.Subject)).conclude(outcome{sender: SenderOutbox, cause: losscause.Overload, refused: 1})
+	case !e.Stream.deleted:
+		e.Stream.conclude(outcome{sender: SenderOutbox, cause: losscause.Outbox, seq: n.Seq})
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/idset"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/msgttl"
@@ -20,6 +20,7 @@ import (
 // publish applies a publish command whose bytes lie at offset in the entry.
 func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size uint32, result *Result) {
 	encoded := len(body.Rest)
+	sender := m.takeSender()
 	s := m.namedStream(body, result)
 	message := command.ReadContent(body, op)
 	content := command.ContentOf(&message, op)
@@ -42,6 +43,9 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	if m.nextOrigin.Set {
 		m.nextOrigin.Set = false
 		result.Err = s.take(&m.nextOrigin, &message, h, &p, &r, result)
+		if result.Err != nil {
+			s.concludeRefusal(command.SenderRetrying, result.Err)
+		}
 		return
 	}
 	switch {
@@ -54,8 +58,8 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	default:
 		s.publishAlone(&message, h, &p, &r, result)
 	}
-	if result.Err != nil && !p.FromLeader() && p.Kind != command.PrefaceDeadLetter { // the leader tries its own messages again
-		result.Stream.countRefusal(result.Err)
+	if result.Err != nil {
+		result.Stream.concludeRefusal(senderOf(sender, &p), result.Err)
 	}
 	m.out.Tally.countPublish(&message, result)
 }
@@ -79,6 +83,9 @@ func (s *Stream) accept(message *Message, h *pubheader.Headers, p *command.Preco
 	if s.machine.overdue {
 		s.expireAhead()
 	}
+	if s.pushback != nil {
+		s.pushback = nil
+	}
 	seq := s.messages.LastSeq() + 1
 	// A copied message keeps its time, which may be before that of the previous message. MaxAge and
 	// searches by time rely on times that do not fall.
@@ -88,6 +95,7 @@ func (s *Stream) accept(message *Message, h *pubheader.Headers, p *command.Preco
 	if !s.intake && !s.migration.Open && s.unwanted(message.Subject) {
 		s.messages.Discard(timestamp)
 		s.touch()
+		s.countDiscarded(seq, startsSchedule(h, p))
 		keep = 0
 	} else {
 		previous := uint64(0)
@@ -116,9 +124,9 @@ func (s *Stream) accept(message *Message, h *pubheader.Headers, p *command.Preco
 	case h.RollupOfSubject && (p.Kind == PrefaceMarker || wildcard.IsLiteral(string(message.Subject))):
 		s.rollUp(string(message.Subject), keep)
 	case h.RollupOfSubject:
-		s.purgeMatching(string(message.Subject), 0, keep, math.MaxUint64, consumerloss.Replaced)
+		s.purgeMatching(string(message.Subject), 0, keep, math.MaxUint64, losscause.Replaced)
 	default:
-		s.purgeMatching("", 0, keep, math.MaxUint64, consumerloss.Replaced)
+		s.purgeMatching("", 0, keep, math.MaxUint64, losscause.Replaced)
 	}
 	if keep > 0 {
 		s.enforceLimits(message.Subject)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/validate"
@@ -14,10 +15,11 @@ import (
 
 // remove removes a live message, and tells the consumers. It returns the number of consumers that
 // want messages of its subject.
-func (s *Stream) remove(seq uint64, cause consumerloss.Cause) (wanted int) {
+func (s *Stream) remove(seq uint64, cause losscause.Cause) (wanted int) {
 	r, claimed := consumerloss.Removal{Seq: seq, Cause: cause}, false
 	registry := s.countingRegistry()
-	if len(s.consumers.all) > 0 || registry != nil {
+	mayBeSchedule := s.schedules.Len() > 0 && s.machine.KnowsSenders()
+	if len(s.consumers.all) > 0 || registry != nil || mayBeSchedule {
 		r = s.describeRemoval(seq, cause)
 	}
 	id, subject, released := s.messages.Remove(seq)
@@ -25,20 +27,22 @@ func (s *Stream) remove(seq uint64, cause consumerloss.Cause) (wanted int) {
 		s.machine.channelRemovals.Add(registry, s.incarnation, subject, r)
 	}
 	s.touch()
-	if s.schedules.Len() > 0 {
-		if schedule, _ := s.schedules.Of(id); schedule.Seq == seq {
-			s.schedules.End(id)
-		}
+	isLetter := s.forgetLetter(seq)
+	if s.endRemovedSchedule(r, id) && s.machine.KnowsSenders() {
+		claimed = true // it was no job
 	}
 	firstEvent := len(s.machine.out.Events)
 	for c := range s.consumers.concerned(subject) {
 		if c.position.Wants(id) {
 			wanted++
-			claimed = claimed || c.isLedgerWorker()
+			claimed = claimed || c.accountsFor(r, isLetter)
+			if isLetter {
+				c.endNewcomer() // the loss of a letter always counts
+			}
 		}
 		c.gone(r, id, subject)
 	}
-	s.countUnclaimed(r, claimed)
+	s.countUnclaimed(r, isLetter, claimed)
 	slices.SortFunc(s.machine.out.Events[firstEvent:], func(a, b Event) int { return compareConsumers(a.Consumer, b.Consumer) })
 	if released {
 		for c := range s.consumers.watching(subject) {
@@ -53,11 +57,11 @@ func (s *Stream) remove(seq uint64, cause consumerloss.Cause) (wanted int) {
 
 // clear removes all messages at once, and raises the next sequence to at least next. The caller must
 // advance the consumers.
-func (s *Stream) clear(next uint64, cause consumerloss.Cause) {
+func (s *Stream) clear(next uint64, cause losscause.Cause) {
 	s.loseAll(cause)
 	s.forgetLetters()
 	s.messages.Clear(next)
-	s.schedules.Clear()
+	s.loseSchedules(cause)
 	for _, c := range s.consumers.all {
 		c.loseLetters()
 		c.position.ForgetMessages()
@@ -94,7 +98,7 @@ func (s *Stream) enforceLimits(subject []byte) {
 
 // evictForPublish removes a message for a publish that has already displaced n. It reports false if
 // the entry's budget is used up. Two may always go, so that a stream over its limits does not grow.
-func (s *Stream) evictForPublish(seq uint64, cause consumerloss.Cause, n int) bool {
+func (s *Stream) evictForPublish(seq uint64, cause losscause.Cause, n int) bool {
 	switch {
 	case n < 2:
 		s.remove(seq, cause)
@@ -118,7 +122,7 @@ func (s *Stream) deleteMessage(seq uint64, result *Result) *server.ApiError {
 		return s.missing(seq)
 	}
 	result.Seq = seq
-	s.remove(seq, consumerloss.Delete)
+	s.remove(seq, losscause.Delete)
 	return nil
 }
 
@@ -149,14 +153,14 @@ func (s *Stream) purge(limit uint64, encoded []byte, result *Result) *server.Api
 	if result.Unmet = request.Keep > 0 && s.messages.ReplacedSubjects() > 0; result.Unmet {
 		return nil
 	}
-	result.Seq = s.purgeMatching(request.Subject, request.Sequence, request.Keep, limit, consumerloss.Purge)
+	result.Seq = s.purgeMatching(request.Subject, request.Sequence, request.Keep, limit, losscause.Purge)
 	return nil
 }
 
 // purgeMatching removes the messages that match the filter and lie below the sequence before, except
 // the last keep (PurgeEx of the NATS server's stores). An empty filter matches all, and before 0 is no
 // bound. Unless it empties the stream, it removes at most limit messages. It returns their number.
-func (s *Stream) purgeMatching(filter string, before, keep, limit uint64, cause consumerloss.Cause) uint64 {
+func (s *Stream) purgeMatching(filter string, before, keep, limit uint64, cause losscause.Cause) uint64 {
 	if before == 1 || before == 0 && s.messages.LastSeq() == 0 { // no message is below the bound
 		return 0
 	}

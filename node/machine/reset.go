@@ -3,7 +3,7 @@ package machine
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/machine/internal/consumerloss"
+	"holdfast/internal/losscause"
 )
 
 // reset applies a reset command (consumer.resetStartingSeqLocked of the NATS server). The consumer
@@ -14,7 +14,7 @@ func (c *Consumer) reset(seq uint64, result *Result) *server.ApiError {
 		return server.NewJSConsumerInvalidResetError(err)
 	}
 	if c.stream.machine.CountsLosses() && !c.feedsStream() { // a receiver asks to skip the messages that it has
-		c.countLoss(consumerloss.Reset, c.position.LeftByRestart(seq))
+		c.countLoss(losscause.Reset, c.position.LeftByRestart(seq))
 	}
 	c.restart(seq, result)
 	return nil
@@ -26,6 +26,7 @@ func (c *Consumer) MayResetTo(seq uint64) bool { return c.position.CheckReset(se
 // restart is reset without the check of the sequence.
 func (c *Consumer) restart(seq uint64, result *Result) {
 	c.resumption.awaited = false
+	c.standing = standing{}
 	if c.hasLetters() {
 		result.Seq = c.restartWithLetters(seq)
 	} else {

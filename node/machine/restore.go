@@ -263,6 +263,9 @@ func (c *Consumer) restore(kind byte, r *protocol.Reader) error {
 		if flags&flagProgress != 0 {
 			c.progress = readProgress(r)
 		}
+		if flags&flagStanding != 0 {
+			c.standing = readStanding(r)
+		}
 		c.stream.consumers.index(c)
 	default:
 		r.Fail()

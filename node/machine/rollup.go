@@ -1,7 +1,7 @@
 package machine
 
 import (
-	"holdfast/node/machine/internal/consumerloss"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/workbudget"
 )
 
@@ -31,7 +31,7 @@ func (s *Stream) rollSome(id uint32, keep uint64) (next uint64, left bool) {
 	s.purging = true
 	seq := s.messages.FirstOfSubject(id)
 	for n := uint64(s.messages.Subjects().Count(id)) - keep; ; {
-		work -= workbudget.Remove + s.remove(seq, consumerloss.Replaced)
+		work -= workbudget.Remove + s.remove(seq, losscause.Replaced)
 		next = seq + 1
 		if n--; n == 0 {
 			break
@@ -66,7 +66,7 @@ func (s *Stream) rollLater(subject string, id uint32, from, keep uint64) {
 // exceed the budget, it empties the stream before the new message is stored.
 func (s *Stream) clearForRollup() {
 	if work := s.messages.Count() * uint64(s.removeCost()); work > uint64(s.machine.budget.ForRollup()) {
-		s.clear(0, consumerloss.Replaced)
+		s.clear(0, losscause.Replaced)
 	} else {
 		s.machine.budget.Commands -= int(work)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/pubheader"
@@ -25,14 +26,71 @@ func (s *Stream) NextSchedule() int64 { return s.schedules.NextDue() }
 // false.
 func (s *Stream) DueSchedules(now int64, f func(DueSchedule) bool) { s.schedules.EachDue(now, f) }
 
+// oncePrefix begins the pattern of a schedule that fires only once.
+const oncePrefix = "@at "
+
+// startsSchedule reports whether a publish is a valid schedule.
+func startsSchedule(h *pubheader.Headers, p *command.Precondition) bool {
+	return p.Kind == PrefaceSchedule && len(h.Schedule) > 0 && p.B == uint64(ScheduleFine)
+}
+
+func (s *Stream) markRepeating(id uint32) {
+	if s.machine.KnowsSenders() {
+		s.schedules.MarkRepeating(id)
+	}
+}
+
+// endRemovedSchedule ends the schedule in a message that was removed, and reports whether there was one.
+func (s *Stream) endRemovedSchedule(r consumerloss.Removal, id uint32) bool {
+	if s.schedules.Len() == 0 {
+		return false
+	}
+	if schedule, _ := s.schedules.Of(id); schedule.Seq != r.Seq {
+		return false
+	}
+	endsAsPlanned := r.Cause == losscause.TTL && s.schedules.Repeats(id) // a TTL is the way to give it an end
+	s.schedules.End(id)
+	if !endsAsPlanned {
+		s.loseSchedule(r.Seq, r.Cause)
+	}
+	return true
+}
+
+// loseSchedule concludes a schedule that will not fire, unless somebody has asked for that.
+func (s *Stream) loseSchedule(seq uint64, cause losscause.Cause) {
+	if cause == causeUnneeded {
+		cause = losscause.Retention
+	}
+	fires := s.config.AllowMsgSchedules && s.config.Mirror == nil
+	if fires && !cause.Intended() {
+		s.conclude(outcome{sender: command.SenderSchedule, cause: cause, seq: seq})
+	}
+}
+
+// loseSchedules ends all schedules, when the stream removes all its messages.
+func (s *Stream) loseSchedules(cause losscause.Cause) {
+	if cause == causeUnneeded { // the other causes are intended
+		for _, schedule := range s.schedules.Sorted() {
+			s.loseSchedule(schedule.Seq, cause)
+		}
+	}
+	s.schedules.Clear()
+}
+
 // followSchedules starts, advances or ends schedules for an accepted message. Keep is 0 if the
 // message was not stored.
 func (s *Stream) followSchedules(message *Message, h *pubheader.Headers, p *command.Precondition, seq, keep uint64) {
 	if id, ok := s.messages.Subjects().Lookup(message.Subject); ok && keep > 0 {
-		if len(h.Schedule) > 0 && p.Kind == PrefaceSchedule && p.B == uint64(ScheduleFine) {
+		switch {
+		case startsSchedule(h, p):
 			s.schedules.End(id)
 			s.schedules.Set(id, seq, int64(p.A))
-		} else if s.schedules.Len() > 0 && (len(h.Scheduler) == 0 || s.machine.Level() >= feature.ScheduleEnds) {
+			if !bytes.HasPrefix(h.Schedule, []byte(oncePrefix)) {
+				s.markRepeating(id)
+			}
+		case p.Kind == PrefaceMarker && h.RollupOfSubject && s.machine.KnowsSenders():
+			// The schedule has expired. It ends with the removal of its message, which counts it.
+		case s.schedules.Len() > 0 && (len(h.Scheduler) == 0 || s.machine.Level() >= feature.ScheduleEnds):
 			s.schedules.End(id)
 		}
 	}
@@ -47,7 +105,7 @@ func (s *Stream) followSchedules(message *Message, h *pubheader.Headers, p *comm
 	case wildcard.IsLiteral(string(h.Scheduler)):
 		s.rollUp(string(h.Scheduler), 0)
 	default:
-		s.purgeMatching(string(h.Scheduler), 0, 0, math.MaxUint64, consumerloss.Replaced)
+		s.purgeMatching(string(h.Scheduler), 0, 0, math.MaxUint64, losscause.Replaced)
 	}
 }
 
@@ -61,6 +119,7 @@ func (s *Stream) moveSchedule(h *pubheader.Headers) bool {
 	}
 	if old, ok := s.schedules.Of(id); ok {
 		s.schedules.Set(id, old.Seq, ScheduleStamp(next))
+		s.markRepeating(id) // it may be from before level 8
 		s.touch()
 	}
 	return true
@@ -77,7 +136,7 @@ func ScheduleStamp(at time.Time) int64 {
 	return at.UnixNano()
 }
 
-// refused handles a publish that was not stored. A message that a schedule produced is not retried:
+// refused handles a publish that was not stored. A message that a schedule produced is counted, and not retried:
 // the schedule waits for its next time, or ends if it has none.
 func (s *Stream) refused(h *pubheader.Headers, p *command.Precondition) {
 	if p.Kind != PrefaceFire || s.moveSchedule(h) {

@@ -32,9 +32,11 @@ type Vitals struct {
 	// is 0 after any delivery.
 	SmallPull   uint64
 	SmallPullAt int64
+	// WorkerWaitedAt is the time of the last Batch.NoteWaitingWorker.
+	WorkerWaitedAt int64
 }
 
-// SmallPullInterval is the pause after which a leader repeats a Batch.NoteSmallPull.
+// SmallPullInterval is the pause after which a leader repeats a Batch.NoteSmallPull or a Batch.NoteWaitingWorker.
 const SmallPullInterval = time.Minute
 
 // smallPull is the last Batch.NoteSmallPull, with the consumer sequence of the delivery that it is about.
@@ -49,6 +51,7 @@ const inspectedDeliveries = 64
 // Vitals returns the consumer's signs of trouble.
 func (c *Consumer) Vitals() Vitals {
 	v := Vitals{Created: c.created, LastAck: c.position.LastAck(), LastDelivery: c.position.LastDelivery()}
+	v.WorkerWaitedAt = c.workerWaitedAt
 	unacked := &c.position.Unacked
 	if d := unacked.At(c.progress.seq); d != nil && d.Due == c.progress.due {
 		v.WorkedUntil = d.Due

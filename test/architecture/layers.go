@@ -19,6 +19,9 @@ type layer struct {
 // import it.
 const featureList = "internal/feature"
 
+// lossCauses names the causes of losses. It too has only constants and texts, and every package may import it.
+const lossCauses = "internal/losscause"
+
 // natsSchema has the JSON types and the error constructors of the JetStream
 // API, which are not written a second time.
 const natsSchema = "github.com/nats-io/nats-server/v2/server"
@@ -64,6 +67,7 @@ var coreLayers = map[string]layer{
 	"internal/host/timetext":      {},
 	"internal/host/atomicfile":    {},
 	"internal/tomltext":           {pure: true},
+	lossCauses:                    {pure: true},
 	featureList:                   {pure: true, imports: []string{"protocol"}},
 	"replication":                 {pure: true, imports: []string{"protocol"}},
 	"mesh":                        {pure: true, imports: []string{"protocol"}},

@@ -77,7 +77,7 @@ func orderClearing(a *api, s *machine.Stream, consumer string, index uint64) (st
 	state.index = index
 	for _, l := range losses {
 		state.due = state.due || l.Index <= index
-		state.lostMore = state.lostMore || (l.Index > index && !l.Cause.Intended())
+		state.lostMore = state.lostMore || (l.Index > index && !l.Intended())
 	}
 	if state.due {
 		state.refusal = a.ClearLosses(s, consumer, index)

@@ -30,6 +30,8 @@ type Consumer struct {
 	Full           bool // max_ack_pending is reached
 	InProgress     bool // a worker may still work on an unacknowledged message, and none is overdue
 	Working        bool // a worker has reported a message as in progress, and its ack wait has not ended
+	// WorkerWaits is true if a worker has lately asked for messages that the priority policy or the pace held back.
+	WorkerWaits bool
 	// SmallPull is the max_bytes of a recent pull request that the next message exceeds, or 0.
 	SmallPull uint64
 	// MostDeliveries is the highest number of deliveries among the oldest unacknowledged messages.
@@ -130,7 +132,7 @@ func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
 		t.complete(&f, c)
 		add(f, t.loss.began)
 	}
-	attended := delivered || acked || c.InProgress
+	attended := delivered || acked || c.InProgress || c.WorkerWaits
 	unattended := t.unattended.lasts(c.Ready && !attended, now, after)
 	losing := (t.loss.count > 0 && now-t.loss.last < after) || slices.ContainsFunc(losses, func(l Loss) bool { return l.Ago < after })
 	if t.forecast.observe(c, now, after) && !losing && !c.Looks {

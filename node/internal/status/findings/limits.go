@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"holdfast/internal/losscause"
 	"holdfast/internal/sites/sitereport"
 )
 
@@ -14,11 +15,21 @@ const (
 	ByBytes
 )
 
-var limitNames = [...]string{ByAge: "max_age", ByCount: "max_msgs", ByBytes: "max_bytes"}
+var limitCauses = [...]losscause.Cause{ByAge: losscause.MaxAge, ByCount: losscause.MaxMsgs, ByBytes: losscause.MaxBytes}
 
 // LimitUse is the part of each limit that a message has used up. At 1 the stream discards the message. It is 0
 // for a limit that the stream does not have.
-type LimitUse [len(limitNames)]float64
+type LimitUse [len(limitCauses)]float64
+
+// Without returns the use of the limits whose losses are not intended.
+func (use LimitUse) Without(intended losscause.Set) LimitUse {
+	for limit, cause := range limitCauses {
+		if intended.Has(cause) {
+			use[limit] = 0
+		}
+	}
+	return use
+}
 
 const (
 	// A message that has used up nearUse of a limit is in danger if it will reach the limit within
@@ -98,7 +109,9 @@ func (c *Consumer) waitsForWorker() bool {
 	return c.Copy != nil || (!busy && (c.Ready || c.Full))
 }
 
-func (f *limitForecast) describe() string { return limitNames[f.limit] + " " + inAbout(f.left) }
+func (f *limitForecast) describe() string {
+	return limitCauses[f.limit].String() + " " + inAbout(f.left)
+}
 
 const forever = time.Duration(math.MaxInt64)
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/host/shell"
+	"holdfast/internal/losscause"
 )
 
 // Loss sums up the messages that a consumer has lost by one cause, as the log has counted them.
@@ -26,7 +26,11 @@ type Loss struct {
 	// DeadLetters is how many of the messages were dead letters in the stream that stores them.
 	DeadLetters uint64 `json:"dead_letters,omitempty"`
 
-	Ago time.Duration `json:"-"` // since the latest loss
+	// Schedules is how many of the messages were schedules that had yet to fire.
+	Schedules uint64 `json:"schedules,omitempty"`
+
+	Kind losscause.Cause `json:"-"` // Cause is its name
+	Ago  time.Duration   `json:"-"` // since the latest loss
 
 	// Deprecated: Inherited and ReadOn are always false. They stay because the public Status leads to this type.
 	Inherited bool `json:"-"`
@@ -68,6 +72,8 @@ type ConsumerLosses struct {
 	Removed  bool   `json:"removed,omitempty"` // the consumer no longer exists
 	Refused  bool   `json:"refused,omitempty"`
 	Losses   []Loss `json:"losses"`
+	// Refusing has the refusals that have reached their publishers, and still go on. They are no losses.
+	Refusing []Loss `json:"-"`
 }
 
 func (l *ConsumerLosses) owner() *Consumer {
@@ -82,13 +88,16 @@ func (l *ConsumerLosses) Title() string {
 	return l.owner().title() + " has lost"
 }
 
-// observe raises the finding about an entry of a stream's ledger.
-func (l *ConsumerLosses) observe(add report) {
+// observe raises the finding about an entry of a stream's ledger. A refusal that reaches its publishers must have
+// lasted for after.
+func (l *ConsumerLosses) observe(after time.Duration, add report) {
 	c := l.owner()
-	switch losses := c.notableLosses(); {
-	case len(losses) == 0:
+	losses := c.notableLosses()
+	lasting := slices.DeleteFunc(slices.Clone(l.Refusing), func(r Loss) bool { return r.Intended || r.Latest.Sub(r.Since) < after })
+	switch {
+	case len(losses) == 0 && len(lasting) == 0:
 	case l.Refused:
-		add(c.refusalFinding(losses), 0)
+		add(c.refusalFinding(losses, lasting), 0)
 	default:
 		add(c.lossFinding(losses), 0)
 	}
@@ -119,10 +128,11 @@ func firstOf(losses []Loss) time.Time {
 func (c *Consumer) lossFinding(losses []Loss) Finding {
 	f := c.finding(LostMessages)
 	f.Since, f.Clearable = firstOf(losses), true
-	var total, delivered, letters uint64
+	var total, delivered, letters, schedules uint64
 	var causes, remedies []string
 	for _, l := range losses {
 		total, delivered, letters = total+l.Messages, delivered+l.Delivered, letters+l.DeadLetters
+		schedules += l.Schedules
 		cause := fmt.Sprintf("to %s (%s)", l.Cause, l.Where())
 		if len(losses) > 1 {
 			cause = fmt.Sprint(l.Messages, " ", cause)
@@ -133,6 +143,8 @@ func (c *Consumer) lossFinding(losses []Loss) Finding {
 	switch {
 	case letters == total:
 		thing = "dead letter"
+	case schedules == total:
+		thing = "pending schedule"
 	case delivered > 0:
 		thing = "unacknowledged message"
 	}
@@ -141,33 +153,8 @@ func (c *Consumer) lossFinding(losses []Loss) Finding {
 		separator = ": "
 	}
 	f.Cause = c.title() + " has lost " + counted(total, thing) + separator + strings.Join(causes, ", ")
-	f.Remedy = strings.Join(slices.Compact(remedies), "; ") + "; this finding ends with `holdfast losses --clear`, or a day after the last loss"
+	f.Remedy = strings.Join(slices.Compact(remedies), "; ") + c.howToDeclare(losses) + "; this finding ends with `holdfast losses --clear`, or a day after the last loss"
 	return f
-}
-
-func (c *Consumer) lossRemedy(l *Loss) string {
-	switch {
-	case l.Cause == "corruption":
-		return "publish the messages again"
-	case l.Cause == "inactive_threshold" && !c.Removed:
-		return "raise or remove the consumer's inactive_threshold, and publish again the messages that it has missed"
-	case l.Cause == "inactive_threshold":
-		return fmt.Sprintf("create the consumer again with a higher inactive_threshold or none, so that it delivers from sequence %d on, "+
-			"and publish again the messages that the stream no longer has", l.Sequences[0].First)
-	case l.DeadLetters > 0:
-		return "send dead letters again or discard them sooner, or raise the stream's limits"
-	case c.Name == "" || c.Removed:
-		return "give the stream a consumer with a worker, which gets the messages that the stream still has; publish only the others again, and raise its limits if they removed them"
-	case l.Cause == "max_deliver" && c.ResetTo > 0:
-		subject := shell.Quote("$JS.API.CONSUMER.RESET." + c.Stream + "." + c.Name)
-		return fmt.Sprintf("look for errors in the workers' log; `nats request %s '{\"seq\":%d}'` resets the consumer, "+
-			"which then delivers these messages again with all later ones that the stream has; "+
-			"a later one that a limit removes before its second ack counts as lost; "+
-			"reset it only once, because a count from before the upgrade to 0.7 was finalized stays until you clear it", subject, c.ResetTo)
-	case l.Cause == "max_deliver":
-		return "look for errors in the workers' log, and give the consumer dead letters, which also takes the messages that the stream still has"
-	}
-	return c.keepUp()
 }
 
 // ByConsumer has findings in the order of their account, stream and consumer.

@@ -1,38 +1,43 @@
 package findings
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 )
 
-// refusalRemedies has the remedy for each cause of a refusal that no limit of a full stream is.
-var refusalRemedies = map[string]string{
-	"max_msg_size":  "raise the stream's max_msg_size, or send smaller messages",
-	"sealed":        "stop the publishers, or give their subjects to another stream",
-	"account_limit": "raise the account's JetStream limits, or purge its streams",
-	"headers": "allow the feature that the publishers' headers ask for in the stream, or correct these headers; " +
-		"if a user lacks the right to one, the log of its node says so",
-	"no_space":  "limit or purge streams, add disk space, or raise store_limit_mb if it is set",
-	"no_memory": "limit or purge streams, or give the smallest member more memory",
-	"rights":    "the leader's log names the schedule or consumer; delete it, or add the subjects to the publish of its owner",
-	"overload":  "let the publishers wait for their acknowledgements",
-}
-
-// refusalFinding returns the finding about the messages that a stream has refused. c has no name.
-func (c *Consumer) refusalFinding(refusals []Loss) Finding {
-	var counts, remedies []string
-	for _, r := range refusals {
-		counts = append(counts, counted(r.Messages, "message")+" because of "+r.Cause)
-		remedies = append(remedies, cmp.Or(refusalRemedies[r.Cause], "raise the stream's "+r.Cause+", or remove messages from it"))
+// refusalFinding returns the finding about a stream's refusals: the counted ones, of which nobody was told, and the
+// lasting ones, which reach their publishers. There is at least one. c has no name.
+func (c *Consumer) refusalFinding(untold, lasting []Loss) Finding {
+	var causes, remedies []string
+	end := "when the stream takes a message, or a minute after the last attempt"
+	if len(untold) > 0 {
+		causes = append(causes, "has refused "+listRefusals(untold))
+		end = "with `holdfast losses --clear`, or a day after the last refusal"
+	}
+	if len(lasting) > 0 {
+		causes = append(causes, "keeps refusing its publishers, who get an error: "+listRefusals(lasting))
+	}
+	all := slices.Concat(untold, lasting)
+	for _, r := range all {
+		if !slices.Contains(remedies, refusalRemedies[r.Kind]) {
+			remedies = append(remedies, refusalRemedies[r.Kind])
+		}
 	}
 	f := c.finding(RefusedMessages)
-	f.Since, f.Clearable = firstOf(refusals), true
-	f.Cause = c.title() + " has refused " + strings.Join(counts, ", and ")
-	f.Remedy = strings.Join(remedies, "; ") + "; this finding ends with `holdfast losses --clear`, or a day after the last refusal"
+	f.Since, f.Clearable = firstOf(all), len(untold) > 0
+	f.Cause = c.title() + " " + strings.Join(causes, "; it ")
+	f.Remedy = strings.Join(remedies, "; ") + c.howToDeclare(all) + "; this finding ends " + end
 	return f
+}
+
+func listRefusals(refusals []Loss) string {
+	var counts []string
+	for _, r := range refusals {
+		counts = append(counts, counted(r.Messages, "message")+" because of "+r.Cause)
+	}
+	return strings.Join(counts, ", and ")
 }
 
 // Device is an MQTT client of this member whose message a stream has refused within the last minute.

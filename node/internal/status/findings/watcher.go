@@ -80,7 +80,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	}
 	maps.DeleteFunc(w.tracks, func(_ consumerKey, t *track) bool { return t.seenAt != s.Elapsed || t.idle })
 	for i := range s.Ledgers {
-		s.Ledgers[i].observe(add)
+		s.Ledgers[i].observe(w.after, add)
 	}
 	w.observeDevices(s, add)
 	w.space.observe(s.Space, s.Elapsed, w.member, add)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/internal/losscause"
 )
 
 const step = 10 * time.Second
@@ -75,7 +77,7 @@ func TestRulesAboutConsumers(t *testing.T) {
 			c.Use[ByAge], c.Working, c.InProgress = at.Hours()/12, true, true
 		}, "", ""},
 		"unconfirmed deliveries to a source": {time.Hour, func(_ time.Duration, c *Consumer) {
-			c.FeedsCopy, c.Losses = true, []Loss{{Cause: "max_age", Messages: 3, Delivered: 3}}
+			c.FeedsCopy, c.Losses = true, []Loss{{Cause: "max_age", Kind: losscause.MaxAge, Messages: 3, Delivered: 3}}
 		}, "", ""},
 		"one redelivery": {time.Hour, func(_ time.Duration, c *Consumer) { c.Unacknowledged, c.InProgress, c.MostDeliveries = 1, true, 2 }, "", ""},
 		"a new copy that begins to read a full ring": {time.Hour, func(at time.Duration, c *Consumer) {
@@ -120,13 +122,13 @@ func TestRulesAboutConsumers(t *testing.T) {
 		}, "[0s lost_messages]", `consumer "c" of stream "S" has lost 5 unread messages to the stream's limits`},
 		"a counted loss at the start of a consumer that reads": {time.Hour, func(at time.Duration, c *Consumer) {
 			c.Deliveries = seconds(at)
-			c.Losses = []Loss{{Cause: "max_msgs", Messages: 3, Ago: at, Sequences: []LossRange{{1, 3, 3}}}}
+			c.Losses = []Loss{{Cause: "max_msgs", Kind: losscause.MaxMsgs, Messages: 3, Ago: at, Sequences: []LossRange{{1, 3, 3}}}}
 		}, "[0s lost_messages]", `consumer "c" of stream "S" has lost 3 unread messages to max_msgs (sequence 1-3)`},
 		"counted losses of a paused consumer": {time.Hour, func(_ time.Duration, c *Consumer) {
 			c.Paused, c.Losses = true, []Loss{
-				{Cause: "max_age", Messages: 3, Sequences: []LossRange{{1, 9, 2}, {20, 20, 1}}},
-				{Cause: "max_deliver", Messages: 1, Delivered: 1, Sequences: []LossRange{{30, 30, 1}}},
-				{Cause: "purge", Messages: 5, Intended: true},
+				{Cause: "max_age", Kind: losscause.MaxAge, Messages: 3, Sequences: []LossRange{{1, 9, 2}, {20, 20, 1}}},
+				{Cause: "max_deliver", Kind: losscause.MaxDeliver, Messages: 1, Delivered: 1, Sequences: []LossRange{{30, 30, 1}}},
+				{Cause: "purge", Kind: losscause.Purge, Messages: 5, Intended: true},
 			}
 		}, "[0s lost_messages]", `consumer "c" of stream "S" has lost 4 unacknowledged messages: 3 to max_age (sequence 1-9 (2 of them), 20), 1 to max_deliver (sequence 30)`},
 		"a new consumer that never reads what it has lost": {time.Hour, func(at time.Duration, c *Consumer) { c.Missed = Missed{Count: 3, Ago: at} },

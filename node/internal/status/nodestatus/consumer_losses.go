@@ -16,7 +16,12 @@ func (l *Losses) describeConsumers(b *strings.Builder) {
 			if loss.DeadLetters == loss.Messages {
 				what = counted(loss.Messages, "dead letter", "dead letters")
 			}
+			if loss.Schedules == loss.Messages {
+				what = counted(loss.Messages, "pending schedule", "pending schedules")
+			}
 			switch {
+			case c.Refused && loss.Intended:
+				fmt.Fprintf(b, "  %s because of %s (intended), the last at %s UTC\n", what, loss.Cause, last)
 			case c.Refused:
 				fmt.Fprintf(b, "  %s because of %s, the last at %s UTC\n", what, loss.Cause, last)
 			case loss.Intended:

@@ -68,6 +68,8 @@ type consumer struct {
 	// been sent; see repeat.go.
 	doubtful uint64
 
+	reportWaitingAt int64 // see reportWaitingWorker
+
 	smallPull struct { // the last one that was reported; see reportSmallPull
 		nextSeq uint64
 		at      int64

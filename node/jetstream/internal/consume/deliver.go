@@ -91,7 +91,32 @@ func (c *consumer) serveNext(now, timestamp int64, messages int) {
 		c.set.sendPullStatus(target.reply, wire.StatusTooLarge, target.messages, target.bytes)
 		c.endPull(target)
 	}
+	c.reportWaitingWorker(now) // the priority policy serves none of the requests that are left
 	c.nothingToDeliver(now)
+}
+
+// reportWaitingWorker tells all members if a worker asks for messages that the consumer's priority policy or pace holds
+// back. They would otherwise conclude that it has no worker. The report is repeated while the worker waits.
+func (c *consumer) reportWaitingWorker(now int64) {
+	if c.set.local != nil || !c.set.Machine.KnowsSenders() || !c.machine.IsWorker() || !c.hasListener() {
+		return
+	}
+	if now >= c.reportWaitingAt {
+		c.reportWaitingAt = now + int64(machine.SmallPullInterval)
+		c.set.Batcher.MakeRoom(frontend.CommandOverhead)
+		c.set.Batcher.Builder().NoteWaitingWorker(c.machine.Incarnation())
+	}
+	c.wakeAt(c.reportWaitingAt)
+}
+
+// hasListener reports whether a client would get a message now.
+func (c *consumer) hasListener() bool {
+	for p := c.pulls.head; p != nil; p = p.next {
+		if p.listens(c.set.Bus) {
+			return true
+		}
+	}
+	return c.push != nil && c.push.active
 }
 
 // reportSmallPull tells all members of a request that cannot take even one message. They would otherwise conclude that

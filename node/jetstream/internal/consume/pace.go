@@ -106,6 +106,7 @@ func (c *consumer) pacedMessages(now, timestamp int64) int {
 	if count == 0 {
 		// Each run costs a log entry, so a fast consumer gets its messages in portions.
 		c.wakeAt(max(wait, later(c.lastDelivered, RetryDelay), now+1))
+		c.reportWaitingWorker(now)
 	}
 	return count
 }

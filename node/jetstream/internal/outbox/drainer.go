@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// SpaceTimeout is how long messages wait for disk space or memory before they are dropped. They
+	// SpaceTimeout is how long messages wait for disk space or memory before they are dropped and counted. They
 	// cannot wait for ever, because the log entries that their notices keep may be the missing space.
 	SpaceTimeout = int64(30 * time.Second)
 	// flushBytes bounds the messages that one Flush builds.
@@ -97,6 +97,7 @@ func (d *Drainer) BeforeClose() {
 	if d.first == 0 {
 		return
 	}
+	d.publisher.RecordDropped()
 	d.Batcher.Builder().SettleNotices(d.first, d.cursor)
 	d.first, d.lastBatch = 0, d.Batcher.OpenNumber()
 }
@@ -128,8 +129,20 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 		return 0, false
 	default:
 		d.refused++
+		d.publisher.CountDropped(into, d.shortage(into, frontend.DiskBytes(size, len(m.Subject))))
 	}
 	return size, true
+}
+
+// shortage says why a stream cannot take a message that needs so many bytes on disk.
+func (d *Drainer) shortage(into *machine.Stream, diskBytes int64) frontend.Shortage {
+	switch {
+	case d.Incomplete(into):
+		return frontend.OfQueue
+	case d.Admission.FreeDisk() < diskBytes:
+		return frontend.OfDisk
+	}
+	return frontend.OfMemory
 }
 
 // admitsRelayed checks a push delivery against the rights of the consumer's owner, and removes a rollup that goes beyond them.

@@ -84,7 +84,7 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 	}
 	memory, fits := ab.publisher.fitsBatch(b)
 	if !fits {
-		ab.Admission.Refused(frontend.OfMemory)
+		ab.publisher.countShortage(s, reply, frontend.OfMemory)
 		ab.publisher.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return nil
 	}
@@ -98,6 +98,7 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 	}
 	ab.Batcher.MakeRoom(size)
 	ab.Admission.ChargeMemory(memory)
+	ab.publisher.declareSender(reply, len(members))
 	ab.Batcher.Builder().BeginAtomic(b.messages[0].stream.Incarnation())
 	for i := range members {
 		m := &members[i]

@@ -10,16 +10,26 @@ import (
 func (p *Publisher) Store(into *machine.Stream, m *frontend.Message) {
 	header := p.storedHeader(m.Header)
 	p.Admission.ChargeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)))
+	p.storesOwn = true
 	p.Requests.Resume(frontend.Ticket{}, nil, func() { p.addAdmitted(into, m, nil, header) })
+	p.storesOwn = false
 }
 
 // Attach adds an advisory to the open batch without closing that batch first, so that it shares the
-// fate of the previous command. Like any message, it is not stored if the disks or the memory are full.
+// fate of the previous command. Like any message, it is only counted if the disks or the memory are full.
 func (p *Publisher) Attach(m *frontend.Message) {
 	s := p.Account.Match(m.Subject)
-	if s == nil || p.Incomplete(s) || !p.takePublish(s, m) || !p.Admission.TakeDiskFor(s, frontend.DiskBytes(len(m.Payload), len(m.Subject))) {
+	switch {
+	case s == nil || p.Incomplete(s):
+		return
+	case !p.takePublish(s, m):
+		p.countLacking(s, frontend.OfMemory)
+		return
+	case !p.Admission.TakeDiskFor(s, frontend.DiskBytes(len(m.Payload), len(m.Subject))):
+		p.countLacking(s, frontend.OfDisk)
 		return
 	}
+	p.declareSender(nil, 1)
 	p.Batcher.Builder().Publish(s.Incarnation(), p.StoredSubject(s, m.Subject), nil, m.Payload)
 	p.NoteWrite(s)
 }

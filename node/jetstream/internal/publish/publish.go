@@ -96,6 +96,7 @@ func (p *Publisher) addAdmitted(s *machine.Stream, m *frontend.Message, reply, h
 		}
 	}
 	p.Batcher.MakeRoom(len(header) + len(m.Payload) + len(subject) + 2*frontend.CommandOverhead)
+	p.declareSender(reply, 1)
 	p.Batcher.AddPreface(preface)
 	p.Batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
 	p.NoteWrite(s)
@@ -168,6 +169,9 @@ func appendPubAck(dst, prefix []byte, seq uint64, duplicate bool, value string) 
 // reject counts and refuses a publish that has failed a check before the log.
 func (p *Publisher) reject(reply []byte, s *machine.Stream, apiErr *server.ApiError) {
 	p.Admission.Rejected(apiErr)
+	if len(reply) == 0 {
+		p.countRejected(s)
+	}
 	p.refusePublish(reply, s, nil, apiErr)
 }
 

@@ -21,6 +21,7 @@ type Publisher struct {
 	zones  zones
 
 	unrecorded    unrecorded   // see refusals.go
+	storesOwn     bool         // Store is adding a message of the outbox
 	lastRepublish republishing // of the last call of Republished
 
 	streams    map[machine.Incarnation]*stream

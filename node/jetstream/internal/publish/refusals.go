@@ -16,17 +16,25 @@ import (
 // refusalPause lies between two proposals of the counts, so that a flood of refused messages does not wear the disk.
 const refusalPause = int64(time.Minute)
 
-// unrecorded has the refusals that the log does not have yet. A change of leader loses them.
+// unrecorded has the refusals that the log does not have yet. A change of leader loses them, except those of the outbox,
+// whose notices then come again.
 type unrecorded struct {
-	counts map[machine.Incarnation]machine.Refusals
-	dueAt  int64
+	counts   map[machine.Incarnation]machine.Refusals
+	dueAt    int64
+	ofOutbox bool // some belong into the batch that settles their notices
 }
 
 // countShortage counts a publish that is refused before it reaches the log.
 func (p *Publisher) countShortage(s *machine.Stream, reply []byte, why frontend.Shortage) {
 	p.Admission.Refused(why)
 	learns := len(reply) > 0 && !s.Config().NoAck
-	if learns || !p.Machine.KeepsLedgers() {
+	if !learns {
+		p.countLacking(s, why)
+	}
+}
+
+func (p *Publisher) countLacking(s *machine.Stream, why frontend.Shortage) {
+	if !p.Machine.KeepsLedgers() {
 		return
 	}
 	counts := p.unrecorded.counts[s.Incarnation()]
@@ -41,12 +49,52 @@ func (p *Publisher) countShortage(s *machine.Stream, reply []byte, why frontend.
 	p.unrecorded.counts[s.Incarnation()] = counts
 }
 
-// CountForbidden counts a push delivery or a scheduled message that a stream does not store, because its owner lacks the right.
+// CountDropped counts a message of the outbox that a shortage has kept out of a stream for too long.
+func (p *Publisher) CountDropped(s *machine.Stream, why frontend.Shortage) {
+	p.countLacking(s, why)
+	p.unrecorded.ofOutbox = true
+}
+
+// CountForbidden counts a push delivery that a stream does not store, because its owner lacks the right.
 func (p *Publisher) CountForbidden(s *machine.Stream) {
+	p.countForbidden(s)
+	p.unrecorded.ofOutbox = true
+}
+
+// countRejected counts a message without a reply subject whose headers have failed a check before the log.
+func (p *Publisher) countRejected(s *machine.Stream) {
+	if p.Machine.KnowsSenders() {
+		counts := p.unrecorded.counts[s.Incarnation()]
+		counts.Headers++
+		p.unrecorded.counts[s.Incarnation()] = counts
+		p.unrecorded.ofOutbox = p.unrecorded.ofOutbox || p.storesOwn
+	}
+}
+
+// declareSender tells the state machine if nobody will get the response to the publishes that the caller adds next.
+func (p *Publisher) declareSender(reply []byte, publishes int) {
+	switch {
+	case len(reply) > 0 || !p.Machine.KnowsSenders():
+	case p.storesOwn:
+		p.Batcher.Builder().SentBy(machine.SenderOutbox, publishes)
+	default:
+		p.Batcher.Builder().SentBy(machine.SenderUnheard, publishes)
+	}
+}
+
+func (p *Publisher) countForbidden(s *machine.Stream) {
 	if p.Machine.KeepsLedgers() {
 		counts := p.unrecorded.counts[s.Incarnation()]
 		counts.Rights++
 		p.unrecorded.counts[s.Incarnation()] = counts
+	}
+}
+
+// RecordDropped adds the counts of the outbox to the open batch, without closing it. The caller settles their notices
+// in the same batch, so each message is counted exactly once.
+func (p *Publisher) RecordDropped() {
+	if p.unrecorded.ofOutbox {
+		p.addRefusals()
 	}
 }
 
@@ -55,10 +103,16 @@ func (p *Publisher) recordRefusals(now int64) {
 	if len(u.counts) == 0 || now < u.dueAt {
 		return
 	}
+	p.Batcher.MakeRoom(len(u.counts) * frontend.CommandOverhead)
+	p.addRefusals()
+	u.dueAt = now + refusalPause
+}
+
+func (p *Publisher) addRefusals() {
+	u := &p.unrecorded
 	for _, stream := range slices.Sorted(maps.Keys(u.counts)) {
-		p.Batcher.MakeRoom(frontend.CommandOverhead)
 		p.Batcher.Builder().CountRefusals(stream, u.counts[stream])
 	}
 	clear(u.counts)
-	u.dueAt = now + refusalPause
+	u.ofOutbox = false
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/dedup"
 	"holdfast/node/machine/internal/msgstore"
 	"holdfast/node/machine/internal/msgttl"
@@ -70,7 +70,7 @@ const MaxSubject = 32 << 10
 // every earlier message, including the earlier messages of the same atomic batch.
 func (c *Checker) Check(message *command.Message, h *pubheader.Headers, p *command.Precondition, content uint32, batch *AtomicBatch) (uint64, *server.ApiError) {
 	if c.config.Sealed {
-		return 0, c.refuse(consumerloss.Sealed, server.NewJSStreamSealedError())
+		return 0, c.refuse(losscause.Sealed, server.NewJSStreamSealedError())
 	}
 	marker := p.Kind == command.PrefaceMarker // replaces a message, so even a full stream takes it
 	if !marker {
@@ -79,10 +79,10 @@ func (c *Checker) Check(message *command.Message, h *pubheader.Headers, p *comma
 		}
 	}
 	if limit := int(c.config.MaxMsgSize); limit >= 0 && len(message.Header)+len(message.Payload) > limit {
-		return 0, c.refuse(consumerloss.MaxMsgSize, server.NewJSStreamMessageExceedsMaximumError())
+		return 0, c.refuse(losscause.MaxMsgSize, server.NewJSStreamMessageExceedsMaximumError())
 	}
 	if content>>1 > maxFileMessage/2 && c.config.Storage == server.FileStorage && c.messages.Size(len(message.Subject), content) > maxFileMessage {
-		return 0, c.refuse(consumerloss.MaxMsgSize, server.NewJSStreamStoreFailedError(server.ErrMsgTooLarge))
+		return 0, c.refuse(losscause.MaxMsgSize, server.NewJSStreamStoreFailedError(server.ErrMsgTooLarge))
 	}
 	if len(message.Header) > 0 {
 		if seq, err := c.checkHeaders(message, h, p, batch); err != nil || seq > 0 {
@@ -90,7 +90,7 @@ func (c *Checker) Check(message *command.Message, h *pubheader.Headers, p *comma
 		}
 	}
 	if c.config.AllowMsgCounter && len(h.Increment) == 0 {
-		return 0, c.refuse(consumerloss.Headers, server.NewJSMessageIncrMissingError())
+		return 0, c.refuse(losscause.Headers, server.NewJSMessageIncrMissingError())
 	}
 	if p.Kind == command.PrefaceBroken {
 		return 0, server.NewJSMessageCounterBrokenError()
@@ -100,13 +100,13 @@ func (c *Checker) Check(message *command.Message, h *pubheader.Headers, p *comma
 			return 0, err
 		}
 		if err := c.checkSchedule(message, h, p); err != nil {
-			return 0, c.refuse(consumerloss.Headers, err)
+			return 0, c.refuse(losscause.Headers, err)
 		}
 		if err := c.checkSchedulePurge(message, h, p, batch); err != nil {
 			return 0, err
 		}
 		if err := c.CheckRollup(message, h, p, batch); err != nil {
-			return 0, c.refuse(consumerloss.Headers, err)
+			return 0, c.refuse(losscause.Headers, err)
 		}
 	}
 	if batch != nil {
@@ -126,14 +126,14 @@ func (c *Checker) Check(message *command.Message, h *pubheader.Headers, p *comma
 // checkHeaders makes the checks up to the message ID. A sequence above 0 means a duplicate.
 func (c *Checker) checkHeaders(message *command.Message, h *pubheader.Headers, p *command.Precondition, batch *AtomicBatch) (uint64, *server.ApiError) {
 	if len(h.AtomicBatch) > 0 && batch == nil && !c.config.AllowAtomicPublish {
-		return 0, c.refuse(consumerloss.Headers, server.NewJSAtomicPublishDisabledError())
+		return 0, c.refuse(losscause.Headers, server.NewJSAtomicPublishDisabledError())
 	}
 	if len(message.Header) > math.MaxUint16 {
-		return 0, c.refuse(consumerloss.Headers, server.NewJSStreamHeaderExceedsMaximumError())
+		return 0, c.refuse(losscause.Headers, server.NewJSStreamHeaderExceedsMaximumError())
 	}
 	if len(h.Increment) > 0 {
 		if err := c.checkIncrement(message, h, p); err != nil {
-			return 0, c.refuse(consumerloss.Headers, err)
+			return 0, c.refuse(losscause.Headers, err)
 		}
 	}
 	if len(h.ExpectedStream) > 0 && string(h.ExpectedStream) != c.config.Name {
@@ -142,10 +142,10 @@ func (c *Checker) checkHeaders(message *command.Message, h *pubheader.Headers, p
 	if len(h.TTL) > 0 && !p.FromLeader() {
 		zero, ok := msgttl.Valid(h.TTL)
 		if (!ok || !zero) && !c.config.AllowMsgTTL {
-			return 0, c.refuse(consumerloss.Headers, server.NewJSMessageTTLDisabledError())
+			return 0, c.refuse(losscause.Headers, server.NewJSMessageTTLDisabledError())
 		}
 		if !ok {
-			return 0, c.refuse(consumerloss.Headers, server.NewJSMessageTTLInvalidError())
+			return 0, c.refuse(losscause.Headers, server.NewJSMessageTTLInvalidError())
 		}
 	}
 	if len(h.ID) > 0 {
@@ -154,7 +154,7 @@ func (c *Checker) checkHeaders(message *command.Message, h *pubheader.Headers, p
 		}
 	}
 	if len(h.Source) > 0 && !p.FromLeader() {
-		return 0, c.refuse(consumerloss.Headers, server.NewJSMessageSourceHdrNotAllowedError())
+		return 0, c.refuse(losscause.Headers, server.NewJSMessageSourceHdrNotAllowedError())
 	}
 	return 0, nil
 }
@@ -207,7 +207,7 @@ func (c *Checker) CheckUsage(message *command.Message, content uint32, batch *At
 		pending = &batch.pending
 	}
 	if !c.quota.HasSpace(c.config, c.messages.Size(len(message.Subject), content), pending) {
-		return c.refuse(consumerloss.AccountLimit, server.NewJSAccountResourcesExceededError())
+		return c.refuse(losscause.AccountLimit, server.NewJSAccountResourcesExceededError())
 	}
 	return nil
 }

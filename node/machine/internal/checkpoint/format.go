@@ -38,9 +38,10 @@ const (
 
 const (
 	// Version is the version of the values. Each version only adds to the one before, so one decoder
-	// reads all. Version is written from level 7 on, LossVersion at level 6, MiddleVersion at the levels 3 to 5,
-	// and BaseVersion at protocol.BaseLevel.
-	Version       = 9
+	// reads all. Version is written from level 8 on, LedgerVersion at level 7, LossVersion at level 6, MiddleVersion
+	// at the levels 3 to 5, and BaseVersion at protocol.BaseLevel.
+	Version       = 10
+	LedgerVersion = 9
 	LossVersion   = 8
 	MiddleVersion = 7
 	BaseVersion   = 6

@@ -19,8 +19,10 @@ func (w *Writer) RaiseLevel(level int) {
 
 func (w *Writer) version() byte {
 	switch {
-	case w.level >= feature.Ledgers:
+	case w.level >= feature.Outcomes:
 		return Version
+	case w.level >= feature.Ledgers:
+		return LedgerVersion
 	case w.level >= feature.LossCounts:
 		return LossVersion
 	case w.level > protocol.BaseLevel:

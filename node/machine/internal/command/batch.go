@@ -30,6 +30,8 @@ type Batch struct {
 
 	atomicAt, atomicSlots int // offset and slot at which the open atomic batch begins
 	run                   runBuilder
+	senders               senderRun
+	publishes             int       // commands that Publish has added
 	move                  MovedFrom // of the message that Move added last
 	body                  []byte    // of the command being built
 }
@@ -47,6 +49,7 @@ func (b *Batch) Reset(timestamp int64) {
 	b.data = binary.LittleEndian.AppendUint64(b.data, uint64(timestamp))
 	b.slots = 0
 	b.run.slot = -1
+	b.senders = senderRun{}
 }
 
 // SetStamp replaces the timestamp that Reset set. It is for a caller that learns the time of a
@@ -85,6 +88,7 @@ func (b *Batch) Publish(stream Incarnation, subject, header, payload []byte) int
 		b.data = append(b.data, header...)
 	}
 	b.data = append(b.data, payload...)
+	b.publishes++
 	b.slots++
 	return b.slots - 1
 }

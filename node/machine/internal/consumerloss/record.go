@@ -9,6 +9,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
 	"holdfast/protocol"
 )
@@ -19,6 +20,16 @@ const (
 	Lifetime  = 24 * 3600 * 1_000_000_000
 	maxRanges = 4 // for each cause
 )
+
+// Cause says why a message was lost.
+type Cause = losscause.Cause
+
+// Removal describes a message that leaves its stream.
+type Removal struct {
+	Seq       uint64
+	Cause     Cause
+	Timestamp int64 // of the message; may be 0 for an intended removal
+}
 
 // Range says that Count lost messages lie between the sequences First and Last, both included.
 type Range struct{ First, Last, Count uint64 }
@@ -67,9 +78,14 @@ type Loss struct {
 	Index         uint64
 	// Ranges has at most four ranges, in ascending order. The nearest ones are joined to stay within that bound.
 	Ranges []Range
+	// Declared says that the operator has declared the cause as intended. Only the results of Open have it.
+	Declared bool
 
 	revocable []uint64 // see revoke.go
 }
+
+// Intended reports whether a client or an operator has asked for the loss.
+func (l *Loss) Intended() bool { return l.Declared || l.Cause.Intended() }
 
 func (l *Loss) addRange(r Range) {
 	end := len(l.Ranges)
@@ -108,7 +124,17 @@ type Moment struct {
 	Index   uint64 // of the entry
 	Now     int64  // timestamp
 	Cleared uint64 // the operator has cleared the losses up to this log index
+	// Declared has the causes that the operator has declared as intended for the record.
+	Declared losscause.Set
 }
+
+// Declaring returns the moment with more declared causes.
+func (at Moment) Declaring(causes losscause.Set) Moment {
+	at.Declared |= causes
+	return at
+}
+
+func (at Moment) intends(cause Cause) bool { return cause.Intended() || at.Declared.Has(cause) }
 
 // Record is the replicated state of one consumer. The zero value is empty.
 type Record struct {
@@ -141,7 +167,7 @@ func (r *Record) find(cause Cause) *Loss {
 
 // begin drops the losses that have ended, and returns the loss of a cause with the time of the moment.
 func (r *Record) begin(at Moment, cause Cause) *Loss {
-	ends := r.ends()
+	ends := r.ends(at)
 	r.losses = slices.DeleteFunc(r.losses, func(l Loss) bool { return ends.before(at, &l) })
 	place, found := slices.BinarySearchFunc(r.losses, cause, func(l Loss, c Cause) int { return cmp.Compare(l.Cause, c) })
 	if !found {
@@ -156,10 +182,10 @@ func (r *Record) begin(at Moment, cause Cause) *Loss {
 // they may come every day, and must not keep a finding alive.
 type ends struct{ intended, others int64 }
 
-func (r *Record) ends() (e ends) {
+func (r *Record) ends(at Moment) (e ends) {
 	for i := range r.losses {
 		l := &r.losses[i]
-		if l.Cause.Intended() {
+		if at.intends(l.Cause) {
 			e.intended = max(e.intended, l.Latest+Lifetime)
 		} else {
 			e.others = max(e.others, l.Latest+Lifetime)
@@ -171,7 +197,7 @@ func (r *Record) ends() (e ends) {
 // before reports whether a loss has ended by a moment.
 func (e ends) before(at Moment, l *Loss) bool {
 	end := e.others
-	if l.Cause.Intended() {
+	if at.intends(l.Cause) {
 		end = e.intended
 	}
 	return l.Index <= at.Cleared || at.Now >= end
@@ -179,10 +205,11 @@ func (e ends) before(at Moment, l *Loss) bool {
 
 // Open returns a copy of the losses that have not ended at a moment, in the order of their causes.
 func (r *Record) Open(at Moment) (open []Loss) {
-	ends := r.ends()
+	ends := r.ends(at)
 	for _, l := range r.losses {
 		if !ends.before(at, &l) {
 			l.Ranges, l.revocable = slices.Clone(l.Ranges), nil
+			l.Declared = at.Declared.Has(l.Cause)
 			open = append(open, l)
 		}
 	}
@@ -197,6 +224,11 @@ func (r *Record) Clear(index uint64) {
 // Drop drops the losses of a cause.
 func (r *Record) Drop(cause Cause) {
 	r.losses = slices.DeleteFunc(r.losses, func(l Loss) bool { return l.Cause == cause })
+}
+
+// DropAll drops the losses of several causes.
+func (r *Record) DropAll(causes losscause.Set) {
+	r.losses = slices.DeleteFunc(r.losses, func(l Loss) bool { return causes.Has(l.Cause) })
 }
 
 // Absorb counts the open losses of another record as losses of this moment.
@@ -267,7 +299,7 @@ func (r *Record) Restore(in *protocol.Reader) {
 		l := Loss{Cause: Cause(in.Byte()), New: in.Byte() == 1, Delivered: in.Uvarint(), Began: int64(in.Uvarint()), Latest: int64(in.Uvarint()), Index: in.Uvarint()}
 		ranges := in.Uvarint()
 		ascends := r.IsZero() || r.losses[len(r.losses)-1].Cause < l.Cause
-		if int(l.Cause) >= len(causes) || !ascends || ranges == 0 || ranges > maxRanges {
+		if !l.Cause.Known() || !ascends || ranges == 0 || ranges > maxRanges {
 			in.Fail()
 			return
 		}

@@ -69,6 +69,16 @@ func (l *Loss) uncount(seq uint64) {
 	}
 }
 
+// MayRevoke reports whether Revoke could take back the loss of a message by that cause.
+func (r *Record) MayRevoke(cause Cause, seq uint64) bool {
+	l := r.find(cause)
+	if l == nil {
+		return false
+	}
+	_, found := slices.BinarySearch(l.revocable, seq)
+	return found
+}
+
 // HasRevocable reports whether Revoke could take a loss back.
 func (r *Record) HasRevocable() bool {
 	return slices.ContainsFunc(r.losses, func(l Loss) bool { return len(l.revocable) > 0 })

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/losscause"
 	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/node/machine/internal/wildcard"
@@ -350,6 +351,9 @@ func checkConsumerRest(c *server.ConsumerConfig) *server.ApiError {
 		return server.NewJSConsumerNameTooLongError(server.JSMaxNameLen)
 	case metadataSize(c.Metadata) > server.JSMaxMetadataLen:
 		return server.NewJSConsumerMetadataLengthError(fmt.Sprintf("%dKB", server.JSMaxMetadataLen/1024))
+	}
+	if err := losscause.Check(c.Metadata); err != nil {
+		return validate.InvalidStream("%v", err)
 	}
 	if c.PriorityPolicy == server.PriorityNone {
 		if len(c.PriorityGroups) > 0 {

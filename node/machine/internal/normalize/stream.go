@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/schema"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/node/machine/internal/wildcard"
@@ -67,6 +68,9 @@ func checkStreamText(c *server.StreamConfig) *server.ApiError {
 		return validate.InvalidStream("stream metadata exceeds maximum size of %d bytes", server.JSMaxMetadataLen)
 	case longestDestination(c) > maxDestination:
 		return validate.InvalidStream("the destination of a subject transform or a source is too long, maximum allowed is %d", maxDestination)
+	}
+	if err := losscause.Check(c.Metadata); err != nil {
+		return validate.InvalidStream("%v", err)
 	}
 	if err := checkSubjects("the subjects of a stream", c.Subjects); err != nil {
 		return err

@@ -27,8 +27,9 @@ type Schedule struct {
 
 type schedule struct {
 	Schedule
-	saved bool // a checkpoint has written its key
-	dirty bool // Due changed since the last checkpoint
+	saved   bool // a checkpoint has written its key
+	dirty   bool // it has changed since the last checkpoint
+	repeats bool
 }
 
 // Table is the schedules of one stream.
@@ -85,13 +86,26 @@ func (t *Table) subjectOf(seq uint64) (uint32, bool) {
 // End a schedule in another message.
 func (t *Table) Set(id uint32, seq uint64, due int64) {
 	old := t.bySubject[id]
-	ram.SetIn(&t.bySubject, id, schedule{Schedule: Schedule{seq, due}, saved: old.saved && old.Seq == seq, dirty: true})
+	if old.Seq != seq {
+		old = schedule{}
+	}
+	ram.SetIn(&t.bySubject, id, schedule{Schedule: Schedule{seq, due}, saved: old.saved, dirty: true, repeats: old.repeats})
 	t.changed = append(t.changed, seq)
 	if t.queue.Len() > 2*len(t.bySubject)+64 {
 		t.queue.Compact(t.current)
 	}
 	t.queue.Push(timers.Timer{Due: due, Order: seq, Seq: seq})
 }
+
+// MarkRepeating follows a Set, and notes that the schedule fires more than once.
+func (t *Table) MarkRepeating(id uint32) {
+	one := t.bySubject[id]
+	one.repeats = true
+	t.bySubject[id] = one
+}
+
+// Repeats reports whether the schedule of a subject is marked as repeating.
+func (t *Table) Repeats(id uint32) bool { return t.bySubject[id].repeats }
 
 // End ends the schedule of a subject, and reports whether it had one.
 func (t *Table) End(id uint32) bool {
@@ -147,7 +161,11 @@ func (t *Table) Checkpoint() {
 	for _, seq := range t.changed {
 		id, ok := t.subjectOf(seq)
 		if one := t.bySubject[id]; ok && one.dirty {
-			t.saved.PutPage(checkpoint.KeySchedule, seq, binary.AppendUvarint(nil, uint64(one.Due)))
+			value := binary.AppendUvarint(nil, uint64(one.Due))
+			if one.repeats {
+				value = append(value, 1)
+			}
+			t.saved.PutPage(checkpoint.KeySchedule, seq, value)
 			one.saved, one.dirty = true, false
 			t.bySubject[id] = one
 		}
@@ -158,6 +176,7 @@ func (t *Table) Checkpoint() {
 // Restore decodes one schedule. The message index must be restored already.
 func (t *Table) Restore(seq uint64, body *protocol.Reader) error {
 	due := body.Uvarint()
+	repeats := len(body.Rest) > 0 && body.Byte() == 1
 	id, ok := t.messages.SubjectOf(seq)
 	if _, twice := t.bySubject[id]; !ok || twice || due > nanos.Max {
 		body.Fail()
@@ -165,7 +184,7 @@ func (t *Table) Restore(seq uint64, body *protocol.Reader) error {
 	if err := body.Done("schedule"); err != nil {
 		return err
 	}
-	ram.SetIn(&t.bySubject, id, schedule{Schedule: Schedule{seq, int64(due)}, saved: true})
+	ram.SetIn(&t.bySubject, id, schedule{Schedule: Schedule{seq, int64(due)}, saved: true, repeats: repeats})
 	t.queue.Push(timers.Timer{Due: int64(due), Order: seq, Seq: seq})
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/idset"
@@ -74,7 +75,7 @@ func (g *Group) openAmong(removals []consumerloss.Removal) (open consumerloss.Me
 }
 
 // LoseAll counts the unacknowledged messages of all groups in a stream, before all its messages are removed.
-func (r *Registry) LoseAll(at consumerloss.Moment, stream command.Incarnation, cause consumerloss.Cause) {
+func (r *Registry) LoseAll(at consumerloss.Moment, stream command.Incarnation, cause losscause.Cause) {
 	for _, c := range r.byStream[stream] {
 		var ids *idset.Set
 		if !c.OwnsStream() {
@@ -94,7 +95,7 @@ func (r *Registry) LoseAll(at consumerloss.Moment, stream command.Incarnation, c
 	}
 }
 
-func (r *Registry) countLoss(at consumerloss.Moment, g *Group, cause consumerloss.Cause, lost consumerloss.Messages) {
+func (r *Registry) countLoss(at consumerloss.Moment, g *Group, cause losscause.Cause, lost consumerloss.Messages) {
 	if lost.Count > 0 {
 		g.losses.Add(at, cause, lost)
 		r.touch(g)

@@ -23,7 +23,11 @@ func ListLosses(m *machine.Machine, clock Clock) (all []findings.ConsumerLosses)
 		}
 	}
 	for s := range m.EachStream() {
-		all = append(all, readLedger(s, clock)...)
+		for _, row := range readLedger(s, clock) {
+			if len(row.Losses) > 0 {
+				all = append(all, row)
+			}
+		}
 	}
 	for g := range eachGroup(m) {
 		if row := g.read(clock); len(row.Losses) > 0 {
@@ -57,7 +61,7 @@ func readLedger(s *machine.Stream, clock Clock) (rows []findings.ConsumerLosses)
 	now, _ := clock()
 	ledger := s.Ledger(now)
 	add := func(row findings.ConsumerLosses) {
-		if len(row.Losses) > 0 {
+		if len(row.Losses) > 0 || len(row.Refusing) > 0 {
 			row.Account, row.Stream = accountName(s), s.Name()
 			rows = append(rows, row)
 		}
@@ -69,8 +73,12 @@ func readLedger(s *machine.Stream, clock Clock) (rows []findings.ConsumerLosses)
 	for i := range unclaimed {
 		unclaimed[i].DeadLetters = unclaimed[i].Delivered
 	}
-	add(findings.ConsumerLosses{Refused: true, Losses: refused})
-	add(findings.ConsumerLosses{Losses: append(unclaimed, DescribeLosses(ledger.Former[""], clock)...)})
+	schedules := DescribeLosses(ledger.Schedules, clock)
+	for i := range schedules {
+		schedules[i].Schedules = schedules[i].Messages
+	}
+	add(findings.ConsumerLosses{Refused: true, Losses: refused, Refusing: DescribeLosses(ledger.Refusing, clock)})
+	add(findings.ConsumerLosses{Losses: slices.Concat(schedules, unclaimed, DescribeLosses(ledger.Former[""], clock))})
 	for name, losses := range ledger.Former {
 		if name != "" {
 			add(findings.ConsumerLosses{Consumer: name, Removed: true, Losses: DescribeLosses(losses, clock)})
@@ -92,7 +100,7 @@ func DescribeLosses(losses []machine.ConsumerLoss, clock Clock) (described []fin
 	date := func(timestamp int64) time.Time { return time.Unix(0, timestamp+today-now).UTC() }
 	for _, l := range losses {
 		loss := findings.Loss{
-			Cause: l.Cause.String(), Intended: l.Cause.Intended(), Messages: l.Count, Delivered: l.Delivered,
+			Cause: l.Cause.String(), Kind: l.Cause, Intended: l.Intended(), Messages: l.Count, Delivered: l.Delivered,
 			Since: date(l.Began), Latest: date(l.Latest), Index: l.Index,
 			Ago: time.Duration(max(now-l.Latest, 0)),
 		}

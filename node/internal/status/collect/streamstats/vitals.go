@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/consumerfilter"
+	"holdfast/internal/losscause"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/machine"
 )
@@ -58,6 +59,7 @@ func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
 	if now-vitals.SmallPullAt < int64(2*machine.SmallPullInterval) {
 		row.SmallPull = vitals.SmallPull
 	}
+	row.WorkerWaits = vitals.WorkerWaitedAt != 0 && now-vitals.WorkerWaitedAt < int64(2*machine.SmallPullInterval)
 	if config.DeliverSubject != "" {
 		row.Forbidden = r.check(c)
 	} else if row.Ready {
@@ -73,6 +75,8 @@ func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
 	}
 	if c.Direct() {
 		row.Copy = &findings.Copy{Receiver: receiverOf(config), Filters: consumerfilter.Of(config), Next: next}
+	} else {
+		row.Use = row.Use.Without(c.IntendedLosses())
 	}
 	return row
 }
@@ -148,7 +152,7 @@ func limitUse(stream *machine.Stream, seq uint64, now int64) (use findings.Limit
 
 // resetTarget returns the first message that the consumer has given up, or 0 if no reset delivers one again.
 func resetTarget(c *machine.Consumer, losses []findings.Loss) uint64 {
-	at := slices.IndexFunc(losses, func(l findings.Loss) bool { return l.Cause == "max_deliver" })
+	at := slices.IndexFunc(losses, func(l findings.Loss) bool { return l.Kind == losscause.MaxDeliver })
 	if at < 0 {
 		return 0
 	}

@@ -1,6 +1,8 @@
-package consumerloss
+// Package losscause names the causes for which a message is lost or refused. The state machine counts by them, and
+// the status chooses its remedies by them.
+package losscause
 
-// Cause says why a message has left a consumer's reach. Checkpoints store its number, so a new cause goes last.
+// Cause says why a message was lost or refused. Checkpoints store its number, so a new cause goes last.
 type Cause uint8
 
 // The causes of a loss.
@@ -29,6 +31,14 @@ const (
 	NoMemory
 	Overload
 	Rights // of the owner of a push consumer that delivers into the stream
+
+	// These causes are counted from level 8 on.
+	Condition       // of a message that Holdfast has passed on, such as an expected sequence; a refusal
+	Retention       // an interest stream or a work queue has not kept a schedule
+	Outbox          // too many messages waited to be republished
+	ConsumerDeleted // by a request, on an interest stream
+	NoInterest      // an interest stream had no consumer for the message
+	BeforeStart     // a limit has removed a message that is older than the consumer, before its first delivery
 )
 
 var causes = [...]struct {
@@ -57,6 +67,13 @@ var causes = [...]struct {
 	NoMemory:      {"no_memory", false},
 	Overload:      {"overload", false},
 	Rights:        {"rights", false},
+
+	Condition:       {"condition", false},
+	Retention:       {"retention", false},
+	Outbox:          {"full_outbox", false},
+	ConsumerDeleted: {"consumer_deleted", true},
+	NoInterest:      {"no_interest", true},
+	BeforeStart:     {"before_start", true},
 }
 
 // String returns the name that operators see.
@@ -68,9 +85,15 @@ func (c Cause) Intended() bool { return causes[c].intended }
 // IsLimit reports whether the cause is a limit in the stream's configuration.
 func (c Cause) IsLimit() bool { return c <= MaxAge }
 
-// Removal describes a message that leaves its stream.
-type Removal struct {
-	Seq       uint64
-	Cause     Cause
-	Timestamp int64 // of the message; may be 0 for an intended removal
+// Known reports whether this release has the cause.
+func (c Cause) Known() bool { return int(c) < len(causes) }
+
+// Named returns the cause with that result of String.
+func Named(name string) (Cause, bool) {
+	for c := range causes {
+		if causes[c].name == name {
+			return Cause(c), true
+		}
+	}
+	return 0, false
 }
