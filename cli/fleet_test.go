@@ -111,7 +111,7 @@ func TestTheHubShowsThreeRealSitesAmongTwoHundred(t *testing.T) {
 	metrics := listenTo(t, url)
 	awaitText(t, metrics, `holdfast_fleet_sites{health="healthy"} 203`, `holdfast_fleet_site_members_connected{site="north"} 3`)
 
-	east.Member.Settings, east.Member.Tables = "store_limit_mb = 64", "[fleet]"
+	east.Member.Settings, east.Member.Tables = "scrub_mb_per_s = 64", "[fleet]"
 	east.Configure()
 	if err := east.Reload(); err != nil {
 		t.Fatal(err)

@@ -30,7 +30,7 @@ import (
 type Node struct {
 	config     *config.Config // as of the start; a reload does not change it
 	logger     *slog.Logger
-	storeLimit int64 // in bytes; 0: none
+	storeLimit int64 // in bytes; 0: none; a reload changes it on the loop
 
 	keys     wal.Keys
 	dir      *wal.Dir

@@ -22,6 +22,7 @@ func (n *Node) Reload() error { return n.reloader.Reload() }
 // for a leader that only the new member list brings.
 func (n *Node) newReloader() *reload.Reloader {
 	steps := append(logLevelSteps(n.logger),
+		reload.Step{Keys: []string{"store_limit_mb"}, Prepare: n.prepareStoreLimit},
 		reload.Step{Keys: peering.ReloadedKeys, Prepare: n.preparePeers},
 		reload.Step{Keys: []string{"nats.include", "nats.tls.cert", "nats.tls.key", "user", "site", "site_port", "hub"}, Prepare: n.prepareServer},
 		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},

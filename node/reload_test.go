@@ -51,7 +51,7 @@ func TestReloadReportsItsOutcome(t *testing.T) {
 		fails        bool
 	}{
 		{"store = \"data\"\nstore_limt_mb = 64\n", "holdfast.toml:2: ", true},
-		{"store = \"data\"\nstore_limit_mb = 64\n", "need a restart of this node to take effect\" keys=store_limit_mb\n", false},
+		{"store = \"data\"\nscrub_mb_per_s = 64\n", "need a restart of this node to take effect\" keys=scrub_mb_per_s\n", false},
 		{"store = \"data\"\n", "configuration reloaded", false},
 	} {
 		write(c.text)

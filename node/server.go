@@ -1,7 +1,6 @@
 package node
 
 import (
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -87,20 +86,6 @@ func (n *Node) inspectServer(read func(*server.Server), done func()) {
 		read(srv)
 		n.mail.call(done)
 	}()
-}
-
-// storage describes the store for JetStream's reports. The store holds both file and memory
-// streams, and is synced before every acknowledgement. A limit of -1 means that only the disk
-// limits it.
-func (n *Node) storage(strict bool) server.JetStreamConfig {
-	limit, directory := int64(-1), n.config.Store
-	if n.storeLimit > 0 {
-		limit = n.storeLimit
-	}
-	if absolute, err := filepath.Abs(directory); err == nil {
-		directory = absolute
-	}
-	return server.JetStreamConfig{MaxMemory: limit, MaxStore: limit, StoreDir: directory, SyncAlways: true, Strict: strict}
 }
 
 // followLeader tells the links which member leads, as of the last status. The loop calls it.

@@ -139,10 +139,10 @@ func TestStatusShowsCertificatesAndTheOutcomeOfAReload(t *testing.T) {
 	awaitShown(t, f, "the certificate of tls expires in 4 days", "the certificate of cluster.tls expires in 9 days")
 
 	clients.Issue(2, 100)
-	f.Member.Settings = "store_limit_mb = 64"
+	f.Member.Settings = "scrub_mb_per_s = 64"
 	f.Configure()
 	reloadWith(t, f, include+"max_pending: 100MB")
-	awaitShown(t, f, "!the certificate of tls", "need a restart of this node to take effect: max_pending, store_limit_mb")
+	awaitShown(t, f, "!the certificate of tls", "need a restart of this node to take effect: max_pending, scrub_mb_per_s")
 	awaitSample(t, f, "restart_needed", 1)
 
 	reloadsBefore := f.Status().Reloads

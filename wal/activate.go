@@ -44,7 +44,8 @@ func (d *Dir) NewStage() (*Stage, error) {
 		d.stage = nil
 	}
 	path := filepath.Join(d.path, directory.StageName)
-	b, err := newBuilder(path, &d.opt)
+	opt := d.opt // the stage is written without d.mu, beside SetMaxBytes
+	b, err := newBuilder(path, &opt)
 	if err != nil {
 		return nil, fmt.Errorf("receive a snapshot in %s: %w", path, err)
 	}

@@ -136,7 +136,7 @@ func (g *Stage) adoptCheckpoint() error {
 // Fits reports whether the directory has the space in which a node can start on a snapshot of so many bytes.
 func (d *Dir) Fits(bytes int64) bool {
 	need := restoredBytes(bytes)
-	if d.opt.MaxBytes > 0 && d.opt.MaxBytes < need {
+	if limit := d.maxBytes(); limit > 0 && limit < need {
 		return false
 	}
 	f, err := os.Open(d.path)

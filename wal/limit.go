@@ -61,3 +61,36 @@ func (p *space) limitWarning() string {
 	return fmt.Sprintf("the store holds %d MiB, more than its limit of %d MiB, and has no free space for new messages: delete or purge messages, or raise store_limit_mb",
 		mebibytes(u.live), p.opt.MaxBytes>>20)
 }
+
+// SetMaxBytes replaces Options.MaxBytes, also for the store that is open. The store then behaves as if it had been
+// opened with that limit. A snapshot that is being received keeps the former limit. It may wait for the disk.
+func (d *Dir) SetMaxBytes(bytes int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if bytes == d.opt.MaxBytes {
+		return
+	}
+	d.opt.MaxBytes = bytes
+	if d.store != nil {
+		d.store.setMaxBytes(bytes)
+	}
+}
+
+func (d *Dir) maxBytes() int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.opt.MaxBytes
+}
+
+func (s *Store) setMaxBytes(bytes int64) {
+	s.lockIndex()
+	defer s.writing.Unlock()
+	if s.usable() != nil {
+		return
+	}
+	s.opt.MaxBytes = bytes
+	durable := s.states.Load().durable
+	s.space.open(durable)
+	s.space.update(durable) // open has measured without the bounds
+	s.requestTrim()         // the files may be above a lower limit
+}

@@ -82,3 +82,30 @@ func TestFilesReturnToTheLimitOnceTheDataAndItsReserveFit(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLimitOfAnOpenStoreChanges(t *testing.T) {
+	const low, high = 12 << 20, 24 << 20
+	inBothFiles(t, func(t *testing.T, entry int) {
+		d := openDir(t, ramFolder(t), Options{MaxBytes: low})
+		s := openStoreIn(t, d)
+		growFull(t, s, entry)
+
+		d.SetMaxBytes(high)
+		if added := growFull(t, s, entry); added < (high-low)/2 || s.Size() > high+1<<20 {
+			t.Errorf("%d bytes fit below the higher limit, and the files take %d", added, s.Size())
+		}
+
+		purge(t, s, 1)
+		d.SetMaxBytes(low)
+		trim(t, s)
+		if added := growFull(t, s, entry); added < low/3 || s.Size() > low+1<<20 {
+			t.Errorf("%d bytes fit below the lower limit, and the files take %d", added, s.Size())
+		}
+
+		d.SetMaxBytes(0)
+		must(t, s.Abandon())
+		s = openStoreIn(t, d)
+		grow(t, s, 16, entry)
+		must(t, readable(s))
+	})
+}

@@ -165,13 +165,15 @@ func (o *Options) settings() env.Settings {
 	}
 }
 
-// Reconfigure applies the options that may change while a Door runs: Imports, Rights, Limits, Allowed, Served,
+// Reconfigure applies the options that may change while a Door runs: Imports, Rights, Limits, Allowed, Storage, Served,
 // Titles and MaxPayload. It ignores the others. A leader proposes the account's new limits.
 func (d *Door) Reconfigure(next Options) {
 	next.setDefaults()
 	o, before := &d.options, *d.api.ConfiguredLimits()
 	o.Imports, o.Limits, o.Allowed = next.Imports, next.Limits, next.Allowed
 	o.Served, o.Titles, o.MaxPayload = next.Served, next.Titles, next.MaxPayload
+	o.Storage = next.Storage
+	d.reports.SetStorage(o.Storage)
 	d.env.FormerRights = o.Rights
 	o.Rights = next.Rights
 	d.env.Settings = o.settings()

@@ -3,6 +3,8 @@ package member
 import (
 	"slices"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/serving/rights"
 	"holdfast/node/machine"
@@ -40,6 +42,12 @@ func (m *Member) SetAccounts(accounts []Account, maxPayload int) {
 	s.pulls.Divide(len(o.servedAccounts()))
 	s.accounts.Replace(o.reachedAccounts())
 	s.routes.SetAccounts(o.reachedAccounts())
+}
+
+// SetStorage replaces Options.Storage while the member runs.
+func (m *Member) SetStorage(storage server.JetStreamConfig) {
+	m.options.Storage = storage
+	m.SetAccounts(m.options.Accounts, m.options.MaxPayload)
 }
 
 // openAccount builds the front ends of a new account, and brings them into the member's role.

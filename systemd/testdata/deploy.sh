@@ -103,7 +103,7 @@ on n1 '! grep "edited on n2" /etc/holdfast/site.toml'
 : A new certificate, a new secret and a setting that needs a restart, all at once.
 rm n3/nats.pem
 head -c 32 /dev/urandom | base64 >cluster.secret
-sed -i '1i store_limit_mb = 512' site.toml
+sed -i '1i scrub_mb_per_s = 16' site.toml
 : All connections break during the first restart.
 deploy_until ': restarting'
 kill $(cat /proc/$!/task/*/children) || true

@@ -33,7 +33,7 @@ var restartKeys = map[string]string{
 	"HTTPHost": "http", "HTTPPort": "http", "HTTPSPort": "https", "HTTPBasePath": "http_base_path", "ProfPort": "prof_port",
 	"AuthCallout": "authorization.auth_callout", "ProxyRequired": "authorization.proxy_required", "ProxyProtocol": "proxy_protocol", "Proxies": "proxies",
 	"AllowNonTLS": "allow_non_tls", "TLSRateLimit": "tls.connection_rate_limit", "TLSVerifyOptional": "tls.verify", "WriteTimeout": "write_timeout",
-	"JetStreamDomain": "jetstream.domain", "JetStreamMaxStore": "jetstream.max_file_store", "NoJetStreamStrict": "jetstream.strict",
+	"JetStreamDomain": "jetstream.domain", "NoJetStreamStrict": "jetstream.strict",
 	"JetStreamKey": "jetstream.key", "JetStreamOldKey": "jetstream.prev_key",
 	"JsAccDefaultDomain": "default_js_domain", "FeatureFlags": "feature_flags", "NoHeaderSupport": "no_header_support",
 	"TrustedOperators": "operator", "AccountResolverTLSConfig": "resolver_tls", "AllowedAlgorithms": "allowed_algorithms",

@@ -34,6 +34,9 @@ type Host struct {
 // Init prepares the Service. It calls no other component.
 func (rs *Service) Init(e *env.Env, host Host) { *rs = Service{Env: e, host: host} }
 
+// SetStorage replaces Host.Storage.
+func (rs *Service) SetStorage(storage server.JetStreamConfig) { rs.host.Storage = storage }
+
 // Peer gives the reports access to the front end of one account.
 type Peer struct {
 	Account   *machine.Account

@@ -32,6 +32,12 @@ type streamWatch struct {
 	accounts  []string // that have streams
 }
 
+// SetStoreLimit replaces Options.StoreLimitBytes. The loop calls it.
+func (o *Observer) SetStoreLimit(bytes int64) {
+	o.streams.limitBytes = bytes
+	o.streams.ticksLeft = 0
+}
+
 // describe adds the warnings to a status. It checks at once when the node begins to serve, because
 // the state may have lacked streams until then.
 func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
