@@ -71,6 +71,7 @@ const (
 
 // Level 8 comes with release 0.8.
 const (
+	SourceEdits    = 8 // command: a source keeps its position through an edit, and records its first contact
 	Records        = 8 // frame: a blank member sends its record, and the term of its archive
 	Outcomes       = 8 // command: a ledger counts what nobody was told of, and nothing else; checkpoint values get version 10
 	LastingWorkers = 8 // command: ledgers and late acks also cover workers without a durable name
@@ -121,6 +122,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	},
 	8: {
 		"stores and backups get the formats of release 0.8",
+		"a source keeps its position when its filters or transforms change, and names a gap before its first message",
 		"the losses of a worker without a durable name outlast its consumer, and its late ack takes a loss back",
 		"a refusal that reaches its publisher is no longer counted, and schedules that are lost or refused are counted",
 	},

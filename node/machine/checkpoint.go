@@ -70,7 +70,8 @@ func (s *Stream) appendState(dst []byte) []byte {
 		dst = protocol.AppendText(dst, s.firstAccount.name)
 	}
 	dst = s.sources.AppendDates(s.sources.Append(s.migration.append(dst)))
-	return s.sources.AppendDaily(s.messages.AppendOutdated(s.fast.Append(dst)))
+	dst = s.sources.AppendDaily(s.messages.AppendOutdated(s.fast.Append(dst)))
+	return s.sources.AppendEdits(dst)
 }
 
 func restoreStreamState(s *Stream, r *protocol.Reader) {
@@ -98,6 +99,9 @@ func restoreStreamState(s *Stream, r *protocol.Reader) {
 	}
 	if len(r.Rest) > 0 { // no flag is left for it
 		s.sources.RestoreDaily(r)
+	}
+	if len(r.Rest) > 0 {
+		s.sources.RestoreEdits(r)
 	}
 	s.sources.Mark(s.config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
 }

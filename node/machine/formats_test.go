@@ -51,6 +51,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"moves to another account", feature.Reassignments, everyReassignment(t), "5 ccdee77e", raise},
 		{"identities of streams", feature.StreamIdentities, everyIdentityFormat(t), "4 47086724", raise},
 		{"gaps and positions of copies", feature.CopyGaps, everyCopyFormat(t), "5 a354fee5", raise},
+		{"edits and first contacts of sources", feature.SourceEdits, everyEditFormat(t), "8 47c72aa2", raise},
 		{"daily bytes of sources", feature.DailyBytes, everyDailyCount(t), "6 b7e757b4", raise},
 		{"ledgers of streams", checkpoint.LedgerVersion, everyLedgerFormat(t), "9 fc4beb07", raise},
 		{"losses of consumers", checkpoint.LossVersion, everyLossCount(t), "8 6801c022", raise},

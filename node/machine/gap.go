@@ -16,6 +16,8 @@ type (
 	Gap = command.Gap
 	// NotedGap is a Gap with the log index of the entry that recorded it.
 	NotedGap = gaps.Noted
+	// Contact says where a source or mirror began when it first reached its origin.
+	Contact = command.Contact
 )
 
 // RecordsGaps reports whether the cluster's level allows Batch.NoteGap.
@@ -45,6 +47,32 @@ func (m *Machine) gapCommand(body *protocol.Reader, op command.Opcode) bool {
 	g := command.ReadGap(body)
 	if !body.Failed() {
 		m.gaps.Add(m.index, g)
+	}
+	return true
+}
+
+// FirstContact returns where the source with that SourceName began, or the mirror for "". It is zero before the first
+// contact, and once the copy has a position. A mirror takes its origin's position and identity at the first contact, so
+// only the mirror of an origin that never had a message stays without a position.
+func (s *Stream) FirstContact(source string) Contact {
+	if source != "" {
+		return s.sources.Contact(source)
+	}
+	if identity := s.identities.Mirrored.Identity; identity != "" && s.messages.LastSeq() == 0 {
+		return Contact{Next: 1, Identity: identity}
+	}
+	return Contact{}
+}
+
+// contactCommand applies a Batch.NoteContact. It returns false for another command, and below its level.
+func (m *Machine) contactCommand(body *protocol.Reader, op command.Opcode, result *Result) bool {
+	if op != command.OpNoteContact || m.Level() < feature.SourceEdits {
+		return false
+	}
+	s, source, contact := m.namedStream(body, result), body.Bytes(body.Uvarint()), command.ReadContact(body)
+	if s != nil && !body.Failed() {
+		s.sources.NoteContact(string(source), contact)
+		s.touch()
 	}
 	return true
 }

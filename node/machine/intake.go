@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/ram"
 	"holdfast/node/machine/internal/validate"
@@ -114,7 +115,10 @@ func (s *Stream) endIntake(last uint64) *server.ApiError {
 		return err
 	}
 	s.messages.SkipTo(last)
-	s.sources.DropUnused() // a source without messages in the backup starts like a new one
+	s.sources.DropUnused() // a source without messages in the backup starts like an added one
+	if s.machine.Level() >= feature.SourceEdits {
+		s.sources.Edit(s.config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
+	}
 	s.sources.Mark(s.config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
 	s.intake = false
 	delete(a.intakes, s.config.Name)

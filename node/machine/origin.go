@@ -45,6 +45,11 @@ func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.H
 	if s.migration.Open && s.config.Sealed {
 		return server.NewJSStreamSealedError()
 	}
+	if follows && s.sources.CopiedBefore(o, h.Source) {
+		result.Duplicate = true
+		s.advanceSource(o, message, 0)
+		return nil
+	}
 	if err := s.admission.CheckUsage(message, r.Content, nil); err != nil {
 		return err
 	}
@@ -65,11 +70,17 @@ func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.H
 	}
 	if seq > 0 {
 		result.Seq, result.Duplicate = seq, true
-		s.sources.Advance(o, 0)
+		s.advanceSource(o, message, 0)
 	} else {
 		result.Seq = s.accept(message, h, &command.NoPrecondition, r)
-		s.sources.Advance(o, result.Seq)
+		s.advanceSource(o, message, result.Seq)
 	}
+	return nil
+}
+
+// advanceSource moves a source past a message. At is the message's sequence in this stream, or 0 for a duplicate.
+func (s *Stream) advanceSource(o *command.OriginCommand, message *Message, at uint64) {
+	s.sources.Advance(o, at)
 	if s.machine.TracksReceivers() {
 		s.sources.KeepDate(o)
 	}
@@ -77,7 +88,6 @@ func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.H
 		s.sources.CountBytes(o.Source, len(message.Subject)+len(message.Header)+len(message.Payload), s.machine.now)
 	}
 	s.touch()
-	return nil
 }
 
 // takeForMirror stores a message with its origin's sequence and time. It caps a time in the future,
@@ -142,6 +152,10 @@ func (s *Stream) LastCopied(source string) (seq uint64, date int64) {
 	}
 	return s.sources.LastCopied(source)
 }
+
+// CopiedAhead returns the origin's sequence up to which removed sources have copied some subjects of the source with
+// that SourceName. It returns 0 if none of them is ahead of that source.
+func (s *Stream) CopiedAhead(source string) uint64 { return s.sources.CopiedAhead(source) }
 
 // CopiedToday returns the bytes of the subjects, headers and payloads that were copied from the source with that
 // SourceName on the day of the timestamp now. It also returns the timestamp at which that day of the log's clock

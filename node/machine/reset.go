@@ -3,6 +3,7 @@ package machine
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/losscause"
 )
 
@@ -10,7 +11,7 @@ import (
 // forgets its deliveries and continues at seq, or after its ack floor if seq is 0. Result.Seq is the
 // new position.
 func (c *Consumer) reset(seq uint64, result *Result) *server.ApiError {
-	if err := c.position.CheckReset(seq); err != nil {
+	if err := c.checkReset(seq); err != nil {
 		return server.NewJSConsumerInvalidResetError(err)
 	}
 	if c.stream.machine.CountsLosses() && !c.feedsStream() { // a receiver asks to skip the messages that it has
@@ -20,8 +21,17 @@ func (c *Consumer) reset(seq uint64, result *Result) *server.ApiError {
 	return nil
 }
 
+// checkReset refuses a sequence before the consumer's start. The consumer that a source has made follows that source,
+// whose edit may go back further.
+func (c *Consumer) checkReset(seq uint64) error {
+	if c.config.Sourcing && c.stream.machine.Level() >= feature.SourceEdits {
+		return nil
+	}
+	return c.position.CheckReset(seq)
+}
+
 // MayResetTo reports whether the consumer's deliver policy allows a reset to seq.
-func (c *Consumer) MayResetTo(seq uint64) bool { return c.position.CheckReset(seq) == nil }
+func (c *Consumer) MayResetTo(seq uint64) bool { return c.checkReset(seq) == nil }
 
 // restart is reset without the check of the sequence.
 func (c *Consumer) restart(seq uint64, result *Result) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/admission"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
@@ -90,7 +91,11 @@ func (s *Stream) setConfig(config *server.StreamConfig) {
 	s.messages.Configure(config, s.account.quota.Counter(config))
 	s.dedup.SetLength(config.Duplicates)
 	s.admission.Configure(config)
-	s.sources.Reconfigure(config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
+	if s.machine.Level() >= feature.SourceEdits {
+		s.sources.Edit(config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
+	} else {
+		s.sources.Reconfigure(config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
+	}
 }
 
 // updateStream applies an update command.

@@ -33,7 +33,11 @@ type receiver struct {
 	// last is the sequence of its last message, or 0. lastDate is that message's date, or 0 if it is unknown.
 	last     uint64
 	lastDate int64
-	// holdfast says that the request has wire.LastCopied.
+	// contact is the value of wire.FirstContact, or zero.
+	contact machine.Contact
+	// ahead is the value of wire.CopiedAhead, or 0.
+	ahead uint64
+	// holdfast says that the request has wire.LastCopied, wire.FirstContact or wire.CopiedAhead.
 	holdfast bool
 	// identifies says that the response has the stream's identity.
 	identifies bool
@@ -51,6 +55,13 @@ func newReceiver(header []byte, name string, start uint64) *receiver {
 	rc.last = max(start, 1) - 1
 	if seq, date, ok := wire.ParsePair(natsheader.Value(header, wire.LastCopied)); ok {
 		rc.last, rc.lastDate, rc.holdfast = seq, int64(date), true
+	}
+	if ahead, ok := wire.ParseNumber(natsheader.Value(header, wire.CopiedAhead)); ok {
+		rc.ahead, rc.holdfast = ahead, true
+	}
+	seq, identity, _ := strings.Cut(string(natsheader.Value(header, wire.FirstContact)), " ")
+	if next, ok := wire.ParseNumber([]byte(seq)); ok {
+		rc.contact, rc.holdfast = machine.Contact{Next: next, Identity: trunkOf(identity)}, true
 	}
 	return rc
 }
@@ -174,7 +185,7 @@ func (rc *receiver) branch() string {
 
 // newestDirect returns the newest direct consumer that the receiver has got for a name and its branch, or nil.
 func (rc *receiver) newestDirect(s *machine.Stream, name string) (newest *machine.Consumer) {
-	if rc.identity == "" {
+	if rc.identity == "" && rc.contact.Next == 0 {
 		return nil
 	}
 	prefix, branch := name+"-", rc.branch()

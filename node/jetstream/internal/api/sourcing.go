@@ -1,8 +1,11 @@
 package api
 
 import (
+	"slices"
+
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/consumerfilter"
 	natsheader "holdfast/internal/header"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/wire"
@@ -70,6 +73,13 @@ func (a *Service) resetSourcing(r *call, s *machine.Stream, config *server.Consu
 		return
 	}
 	a.Batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) { created.Err = result.Err })}, nil)
+	// Under other filters, the acks say nothing about the messages that the receiver has.
+	refiltered := !slices.Equal(consumerfilter.Of(existing.Config()), consumerfilter.Of(config))
+	next := r.receiver.firstWanted(s)
+	if refiltered && r.receiver.holdfast && next > 0 && existing.MayResetTo(next) {
+		a.Batcher.Builder().ResetConsumer(existing.Incarnation(), next)
+		return
+	}
 	a.addReset(r.receiver, existing)
 }
 

@@ -61,11 +61,12 @@ type fetcher struct {
 	retryAt  int64  // nothing is proposed before this time
 	limited  int64  // time of the last log line about a refused message
 
-	adopted    string // the identity that a mirror has recorded or proposed
-	stopped    error  // why a mirror cannot continue
-	comparison comparison
-	skipLogged bool // see warnOfSkipped
-	gaps       env.GapSeries
+	adopted     string // the identity that a mirror has recorded or proposed
+	stopped     error  // why a mirror cannot continue
+	comparison  comparison
+	skipLogged  bool // see warnOfSkipped
+	gaps        env.GapSeries
+	lastRefusal refusal
 
 	site    *site // nil unless the stream collects from an invited site
 	atLimit bool  // the last result of waitsForNextDay
@@ -223,6 +224,9 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 		f.remote.settled(stored)
 	}
 	refused := result.Err != nil && result.Err.ErrCode != uint16(server.JSStreamSequenceNotMatchErr)
+	if refused && f.inFlight == 0 { // this was the last proposal, as it is at every retry
+		f.lastRefusal = refusal{f.identity, f.previous}
+	}
 	switch {
 	case stored:
 		f.refused = 0

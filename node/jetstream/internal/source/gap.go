@@ -3,7 +3,10 @@ package source
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	natsheader "holdfast/internal/header"
+	"holdfast/internal/sites/sitelink"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -15,10 +18,41 @@ func (f *fetcher) reportGap(header []byte, info *server.ConsumerInfo, wanted uin
 	// nats-server and release 0.4 do not name the gap, but their consumer begins behind it. That proves no loss
 	// with a filter, or where later messages replace earlier ones.
 	unfiltered := info.Config.FilterSubject == "" && len(info.Config.FilterSubjects) == 0
-	if config := f.stream.Config(); !told && unfiltered && config.MaxMsgsPer <= 0 && !config.AllowRollup {
+	config := f.stream.Config()
+	switch replaces := config.MaxMsgsPer > 0 || config.AllowRollup; {
+	case replaces:
+	case !told && unfiltered:
 		first, last = wanted, info.Delivered.Stream
+	case last == 0 && !sitelink.IsBucket(f.source.Name):
+		first, last = f.refusedSeq(), info.Delivered.Stream
 	}
 	f.set.ReportGap(f.gap(first, last))
+}
+
+// refusal is a message of the origin that the stream has refused. The fetcher knows that it passes the filters, which
+// the origin cannot tell once it has removed the message.
+type refusal struct {
+	identity string
+	seq      uint64
+}
+
+// refusedSeq returns the origin's sequence of the message that waits because the stream has refused it, or 0.
+func (f *fetcher) refusedSeq() uint64 {
+	if f.lastRefusal.identity != f.identity || f.lastRefusal.seq <= f.previous {
+		return 0
+	}
+	return f.lastRefusal.seq
+}
+
+// noteContact proposes the sequence at which a source begins, if it reaches its origin for the first time.
+func (f *fetcher) noteContact(next uint64) {
+	if f.name == "" || f.set.Machine.Level() < feature.SourceEdits {
+		return
+	}
+	if taken, _ := f.stream.Taken(f.name); taken == 0 && f.stream.FirstContact(f.name).Next == 0 {
+		f.set.Batcher.MakeRoom(frontend.CommandOverhead + len(f.name) + len(f.identity))
+		f.set.Batcher.Builder().NoteContact(f.stream.Incarnation(), f.name, machine.Contact{Next: next, Identity: f.identity})
+	}
 }
 
 func (f *fetcher) gap(first, last uint64) machine.Gap {
@@ -37,21 +71,31 @@ func (f *fetcher) takeAnnouncedGap(header []byte) {
 }
 
 // reportLocalGap reports the messages that an origin which is read directly has removed ahead of the fetcher. Nothing
-// tells their subjects, so a fetcher with a filter reports none.
+// tells their subjects, so a fetcher that copies only some subjects reports a gap only from a refused message on.
 func (f *fetcher) reportLocalGap(origin *machine.Stream) {
-	if f.previous > 0 && len(f.filters) == 0 && f.set.Machine.CountsLosses() && f.next < origin.State().FirstSeq {
-		f.set.ReportInSeries(&f.gaps, f.gap(f.next, wire.RemovedUpTo(origin)))
+	first := f.next
+	switch {
+	case !wire.CoversStream(f.filters, origin):
+		first = f.refusedSeq()
+	case f.previous == 0:
+		first = wire.FirstWanted(origin, f.stream.FirstContact(f.name))
+	}
+	if first > 0 && first < origin.State().FirstSeq && f.set.Machine.CountsLosses() {
+		f.set.ReportInSeries(&f.gaps, f.gap(max(first, f.source.OptStartSeq), wire.RemovedUpTo(origin)))
 	}
 }
 
 // firstWantedRemote returns the first sequence that the fetcher needs from the consumer that a response grants.
-// It returns 0 for a fetcher that has copied nothing yet, because that one misses nothing.
+// It returns 0 at the first contact, because a copy misses nothing that was removed before.
 func (f *fetcher) firstWantedRemote(header []byte) uint64 {
 	identity := wire.IdentityIn(header)
 	shared, former := wire.ParseNumber(natsheader.Value(header, wire.SharedSequence))
 	changed := identity != "" && f.identity != "" && identity != f.identity
 	switch {
 	case f.previous == 0 && !f.again:
+		if contact := f.stream.FirstContact(f.name); contact.Next > 0 && contact.Identity == identity {
+			return max(contact.Next, f.source.OptStartSeq)
+		}
 		return 0
 	case former:
 		return min(f.previous, shared) + 1

@@ -3,6 +3,7 @@ package source
 import (
 	"cmp"
 	"errors"
+	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -146,6 +147,12 @@ func (f *fetcher) requestHeader() []byte {
 			seq, date = 0, 0
 		}
 		header = wire.AppendPairLine(header, wire.LastCopied, seq, uint64(date))
+	}
+	if contact := f.stream.FirstContact(f.name); contact.Next > 0 {
+		header = wire.AppendLine(header, wire.FirstContact, fmt.Sprint(contact.Next, " ", contact.Identity))
+	}
+	if ahead := f.stream.CopiedAhead(f.name); ahead > 0 {
+		header = wire.AppendNumberLine(header, wire.CopiedAhead, ahead)
 	}
 	return append(header, wire.CRLF...)
 }

@@ -87,6 +87,7 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 		if f.next = f.firstWanted(origin); f.next > origin.State().FirstSeq {
 			f.warnOfSkipped(f.next - 1)
 		}
+		f.noteContact(max(f.next, origin.State().FirstSeq))
 	}
 }
 
@@ -105,7 +106,7 @@ func (f *fetcher) firstWanted(origin *machine.Stream) uint64 {
 // the origin's first message.
 func (f *fetcher) startTime() *time.Time {
 	at, earliest := f.source.OptStartTime, f.stream.NotBefore(f.name)
-	if earliest.IsZero() || at != nil && at.After(earliest) {
+	if at != nil || earliest.IsZero() {
 		return at
 	}
 	return &earliest

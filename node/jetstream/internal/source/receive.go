@@ -69,6 +69,7 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 		return
 	}
 	f.reportGap(m.Header, info, wanted)
+	f.noteContact(info.Delivered.Stream + 1)
 	f.err, f.heard, r.fails = nil, now, 0
 	r.state, r.consumer, r.silent = remoteFollowing, info.Name, true
 	r.heartbeat = min(int64(info.Config.Heartbeat), maxSilence)

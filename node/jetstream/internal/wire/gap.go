@@ -2,6 +2,7 @@ package wire
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -31,6 +32,30 @@ func RemovedUpTo(s *machine.Stream) uint64 {
 		return 0
 	}
 	return max(s.State().FirstSeq, 1) - 1
+}
+
+// FirstWanted returns the first sequence of a stream that a copy wants which has only made contact, or 0 without a contact.
+func FirstWanted(s *machine.Stream, c machine.Contact) uint64 {
+	if c.Identity == s.Identity() {
+		return c.Next
+	}
+	shared, _ := s.FormerIdentity(c.Identity)
+	return min(c.Next, shared+1)
+}
+
+// CoversStream reports whether filters cover every message that a stream can have.
+func CoversStream(filters []string, s *machine.Stream) bool {
+	if len(filters) == 0 {
+		return true
+	}
+	stream := s.Config()
+	subjects := stream.Subjects
+	if stream.Mirror != nil || len(stream.Sources) > 0 || stream.SubjectTransform != nil {
+		subjects = []string{">"}
+	}
+	return !slices.ContainsFunc(subjects, func(subject string) bool {
+		return !slices.ContainsFunc(filters, func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) })
+	})
 }
 
 // Lost is what a consumer that feeds a copy has lost against everybody's will. The copy may still have such a message,

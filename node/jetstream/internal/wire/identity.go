@@ -17,11 +17,16 @@ const (
 	// LastCopied is a pair in a request: the sequence of the receiver's last message, and its date at the origin
 	// in nanoseconds since 1970. The sequence is 0 if there is no message, and the date if it is unknown.
 	LastCopied = "Holdfast-Last-Copied"
+	// FirstContact is in the request of a receiver that has reached the origin before, and has copied nothing yet. It has
+	// the first sequence that the receiver wanted then, and the origin's identity at that time.
+	FirstContact = "Holdfast-First-Contact"
+	// CopiedAhead is in the request of an edited source. Up to that sequence, it has some messages beyond its position.
+	CopiedAhead = "Holdfast-Copied-Ahead"
 	// SharedSequence is in the response to a request that names a former identity. It is the last sequence
 	// that stands for the same message under both identities.
 	SharedSequence = "Holdfast-Shared-Sequence"
 	// Missing is a pair in a response: the first and the last sequence that the receiver lacks and the origin
-	// has removed. If there is no such message, only a request with LastCopied gets the header, with 0 twice.
+	// has removed. If there is no such message, only a request with one of the last three headers gets it, with 0 twice.
 	Missing = "Holdfast-Missing"
 )
 

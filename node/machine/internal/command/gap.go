@@ -47,3 +47,26 @@ func ReadGap(r *protocol.Reader) Gap {
 
 // NoteGap records a gap, whose texts are Bounded, until ClearLosses.
 func (b *Batch) NoteGap(g Gap) int { return b.add(OpNoteGap, g.Append(nil)) }
+
+// OpNoteContact has the incarnation of a stream, the name of a source and a Contact as its body.
+const OpNoteContact Opcode = 134
+
+// Contact says where a copy began when it first reached its origin. The copy misses every message from there on that
+// the origin removes, also before it has copied any.
+type Contact struct {
+	Next     uint64 // the first sequence that the copy wanted; 0 if there was no contact
+	Identity string // of the origin at that time
+}
+
+// Append encodes the contact.
+func (c Contact) Append(dst []byte) []byte { return fields(dst).texts(c.Identity).number(c.Next) }
+
+// ReadContact decodes the result of Append.
+func ReadContact(r *protocol.Reader) Contact {
+	return Contact{Identity: string(r.Bytes(r.Uvarint())), Next: r.Uvarint()}
+}
+
+// NoteContact records the first contact of the source with that SourceName. It needs feature.SourceEdits.
+func (b *Batch) NoteContact(stream Incarnation, source string, c Contact) int {
+	return b.add(OpNoteContact, c.Append(fields(stream.append(nil)).texts(source)))
+}

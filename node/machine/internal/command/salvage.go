@@ -71,7 +71,7 @@ func EachCreate(index uint64, data []byte, yield func(stream Incarnation, accoun
 func IsBookkeeping(data []byte) bool {
 	return eachCommand(0, data, func(_ int, op Opcode, _ protocol.Reader) error {
 		switch op {
-		case OpSettleNotices, OpLimitAccount, OpCorrectDate, OpReschedule, OpNoteOffset, OpAdoptOrigin, OpStanLimit, OpStanResend, OpLoseMessage, OpLoseNotice:
+		case OpSettleNotices, OpLimitAccount, OpCorrectDate, OpReschedule, OpNoteOffset, OpAdoptOrigin, OpNoteContact, OpStanLimit, OpStanResend, OpLoseMessage, OpLoseNotice:
 			return nil
 		}
 		return errOtherCommand

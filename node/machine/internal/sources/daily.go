@@ -36,9 +36,9 @@ func (t *Table) BytesToday(source string, now int64) (bytes uint64, end int64) {
 	return bytes, (today + 1) * dayLength
 }
 
-// AppendDaily encodes the counts of the positions. It appends nothing if no position has one.
+// AppendDaily encodes the counts of the positions. It appends nothing if no position has one, and no edits follow.
 func (t *Table) AppendDaily(dst []byte) []byte {
-	counted := false
+	counted := t.hasEdits()
 	for _, p := range t.positions { // the order has no effect
 		counted = counted || p.daily.bytes > 0
 	}

@@ -1,10 +1,12 @@
 package sources
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/ram"
 )
 
@@ -37,7 +39,8 @@ func (t *Table) Resume(configured []*server.StreamSource, reached []uint64) {
 			resumed.seq, resumed.identity = reached[i], ""
 		}
 		if resumed.seq > 0 {
-			resumed.listed = true
+			resumed.listed, resumed.overlapped = true, false
+			resumed.contact, resumed.ahead = command.Contact{}, slices.Clone(resumed.ahead)
 			ram.SetIn(&t.positions, name, &resumed)
 		}
 	}

@@ -3,6 +3,7 @@ package sources
 import (
 	"cmp"
 	"crypto/sha256"
+	"iter"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -28,6 +29,19 @@ func Name(source *server.StreamSource) string {
 		from, to = append(from, cmp.Or(t.Source, wildcard.AnyTail)), append(to, cmp.Or(t.Destination, wildcard.AnyTail))
 	}
 	return name + " " + strings.Join(from, "\f") + " " + strings.Join(to, "\f")
+}
+
+// originOf returns the part of a Name that names the origin, and its consumer if the source has one.
+func originOf(name string) string {
+	origin, _, _ := strings.Cut(name, " ")
+	return origin
+}
+
+// filtersOf yields the filters in a Name.
+func filtersOf(name string) iter.Seq[string] {
+	_, rest, _ := strings.Cut(name, " ")
+	filters, _, _ := strings.Cut(rest, " ")
+	return strings.FieldsFuncSeq(filters, func(r rune) bool { return r == '\f' })
 }
 
 // ShortHash is getHash of the NATS server.

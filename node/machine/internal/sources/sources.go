@@ -3,10 +3,11 @@
 // A Table owns one position for each source, and the state of a mirror that is not implied by its
 // last sequence. The caller stores a copied message only if Follows allows it, and then calls
 // Advance. Each message is therefore stored exactly once, whichever member leads and whichever
-// proposals are lost.
+// proposals are lost. edit.go has the rule by which a position outlasts an edit of its source.
 package sources
 
 import (
+	"cmp"
 	"encoding/binary"
 	"maps"
 	"slices"
@@ -27,16 +28,26 @@ type Table struct {
 	positions map[string]*position // by Name
 }
 
-// position says how far the stream has copied one source.
-type position struct {
+// cursor is the last message that was copied from a source.
+type cursor struct {
 	seq      uint64 // the origin's sequence of the last copied message
 	identity string // of the origin at that time
 	date     int64  // of that message at the origin, in nanoseconds since 1970; 0 if unknown
 	at       uint64 // this stream's sequence of the last copied message that was not a duplicate; 0 for none
-	listed   bool   // the configuration has this source
+}
+
+// position says how far the stream has copied one source.
+type position struct {
+	cursor
+	listed bool // the configuration has this source
 	// notBefore is a timestamp, or 0. It applies while seq is 0. See Table.NotBefore.
 	notBefore int64
+	contact   command.Contact // zero unless seq is 0
 	daily     daily
+	ahead     []progress // of removed sources, beyond the cursor
+	// overlapped is set for a removed source that shared subjects with another source. Each was meant to store
+	// its own copy of a message, so its progress lets no other source pass over one.
+	overlapped bool
 }
 
 // Follows reports whether a message is the next one of a configured source.
@@ -55,7 +66,8 @@ func (t *Table) Follows(next *command.OriginCommand) bool {
 // a duplicate.
 func (t *Table) Advance(copied *command.OriginCommand, at uint64) {
 	p := t.positions[string(copied.Source)]
-	p.seq = copied.Seq
+	p.seq, p.contact = copied.Seq, command.Contact{}
+	p.ahead = slices.DeleteFunc(p.ahead, func(later progress) bool { return !later.reaches(copied) || later.seq == copied.Seq })
 	if at > 0 {
 		p.at = at
 	}
@@ -95,6 +107,21 @@ func (t *Table) NotBefore(source string, date func(timestamp int64) time.Time) t
 	return time.Time{}
 }
 
+// NoteContact records where a configured source began, unless it has begun before.
+func (t *Table) NoteContact(source string, contact command.Contact) {
+	if p := t.positions[source]; p != nil && p.listed && p.seq == 0 && p.contact.Next == 0 && contact.Next > 0 {
+		p.contact = contact
+	}
+}
+
+// Contact returns the value of NoteContact, as long as no message was copied.
+func (t *Table) Contact(source string) command.Contact {
+	if p := t.positions[source]; p != nil {
+		return p.contact
+	}
+	return command.Contact{}
+}
+
 // MaxLearned bounds the length of a header that Learn accepts.
 const MaxLearned = 4096
 
@@ -117,7 +144,7 @@ func (t *Table) Learn(header string, at uint64) {
 		state = &position{}
 		ram.SetIn(&t.positions, name, state)
 	}
-	state.seq, state.at, state.identity, state.date = seq, at, "", 0
+	state.cursor, state.contact = cursor{seq: seq, at: at}, command.Contact{}
 	if len(fields) > 5 {
 		state.identity = strings.Clone(fields[5])
 	}
@@ -130,16 +157,16 @@ func (t *Table) evictOldest() {
 		return
 	}
 	oldest := ""
-	for name, state := range t.positions {
-		if !state.listed && (oldest == "" || state.at < t.positions[oldest].at) {
+	for name, state := range t.positions { // the name breaks a tie, so the order has no effect
+		if !state.listed && (oldest == "" || cmp.Or(cmp.Compare(state.at, t.positions[oldest].at), cmp.Compare(name, oldest)) < 0) {
 			oldest = name
 		}
 	}
 	delete(t.positions, oldest)
 }
 
-// Reconfigure applies a new list of sources. First and lastTimestamp describe the stream. The table
-// remembers a removed source while the stream may hold its messages, so that the source continues
+// Reconfigure applies a new list of sources below feature.SourceEdits. First and lastTimestamp describe the stream.
+// The table remembers a removed source while the stream may hold its messages, so that the source continues
 // from its position if it is added again.
 func (t *Table) Reconfigure(configured []*server.StreamSource, first uint64, lastTimestamp int64) {
 	before := t.positions
@@ -155,8 +182,8 @@ func (t *Table) Reconfigure(configured []*server.StreamSource, first uint64, las
 }
 
 // Mark marks the configured sources, and adds those that are new. A new source skips messages that
-// are older than the stream's last message, unless the stream still has all its messages and the
-// source has no start time (trySetupSourceConsumer of the NATS server).
+// are older than the stream's last message, unless the stream still has all its messages
+// (trySetupSourceConsumer of the NATS server). The fetcher prefers a start that the source names.
 func (t *Table) Mark(configured []*server.StreamSource, first uint64, lastTimestamp int64) {
 	for _, source := range configured {
 		if source == nil {
@@ -201,7 +228,7 @@ func (t *Table) Restore(r *protocol.Reader) {
 	t.positions = nil
 	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
 		name := string(r.Bytes(r.Uvarint()))
-		state := &position{seq: r.Uvarint(), at: r.Uvarint(), identity: string(r.Bytes(r.Uvarint()))}
+		state := &position{cursor: cursor{seq: r.Uvarint(), at: r.Uvarint(), identity: string(r.Bytes(r.Uvarint()))}}
 		if state.seq == 0 {
 			state.at, state.notBefore = 0, int64(state.at)
 		}

@@ -1,0 +1,52 @@
+package sources
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"holdfast/node/machine/internal/command"
+	"holdfast/protocol"
+)
+
+// hasEdits reports whether any position has state that only feature.SourceEdits produces.
+func (t *Table) hasEdits() bool {
+	for _, p := range t.positions { // the order has no effect
+		if p.overlapped || len(p.ahead) > 0 || p.contact.Next > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// AppendEdits encodes that state. It follows AppendDaily, and appends nothing if no position has any.
+func (t *Table) AppendEdits(dst []byte) []byte {
+	if !t.hasEdits() {
+		return dst
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.positions)) {
+		p := t.positions[name]
+		dst = p.contact.Append(command.AppendFlag(dst, p.overlapped))
+		dst = binary.AppendUvarint(dst, uint64(len(p.ahead)))
+		for _, later := range p.ahead {
+			dst = protocol.AppendText(protocol.AppendText(dst, later.filter), later.identity)
+			dst = binary.AppendUvarint(dst, later.seq)
+			dst = binary.AppendUvarint(dst, uint64(later.date))
+			dst = binary.AppendUvarint(dst, later.at)
+		}
+	}
+	return dst
+}
+
+// RestoreEdits decodes a result of AppendEdits that is not empty. It comes between Restore and Mark.
+func (t *Table) RestoreEdits(r *protocol.Reader) {
+	text := func() string { return string(r.Bytes(r.Uvarint())) }
+	for _, name := range slices.Sorted(maps.Keys(t.positions)) {
+		p := t.positions[name]
+		p.overlapped = r.Byte() == 1
+		p.contact = command.ReadContact(r)
+		for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+			p.ahead = append(p.ahead, progress{text(), cursor{identity: text(), seq: r.Uvarint(), date: int64(r.Uvarint()), at: r.Uvarint()}})
+		}
+	}
+}
