@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/host/mounts"
 	"holdfast/node"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
@@ -181,5 +182,33 @@ func TestTheFirstStatusThatServesHasTheWarningsOfTheConfiguration(t *testing.T) 
 		if shown := first.String(); !first.Serving || !strings.Contains(shown, warning) {
 			t.Errorf("the status does not serve, or lacks %q:\n%s", warning, shown)
 		}
+	}
+}
+
+func TestAMemberOnARAMDiskRemembersItsLastBackupAfterABoot(t *testing.T) {
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{})
+	if !mounts.IsInMemory(n.Member.Store) {
+		t.Skip("the temporary directory is not on a RAM disk")
+	}
+	if err := node.BackupTo(t.Context(), io.Discard, n.MonitorAddr().String(), io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	awaitShown(t, n, " s ago")
+	taken := n.Status().LastBackup
+	awaitProbe(t, func() error { // the node saves the time beside its loop
+		text, err := os.ReadFile(filepath.Join(n.Member.Store, "last-backup"))
+		if err == nil && len(text) == 0 {
+			return io.EOF
+		}
+		return err
+	})
+	n.Kill()
+	if err := os.RemoveAll(n.Member.Store); err != nil {
+		t.Fatal(err)
+	}
+	n.Start()
+	if last := n.Status().LastBackup; !last.Equal(taken) {
+		t.Errorf("the last backup is of %v, want %v", last, taken)
 	}
 }

@@ -4,10 +4,13 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"holdfast/node/config"
 )
 
 // lastBackupFile is among the names that package wal accepts in a store's directory.
@@ -19,9 +22,9 @@ const clockSlack = 10 * time.Minute
 // lastBackup is the time of the last backup. It is safe for concurrent use, and only Save waits for the disk.
 //
 // The time is for operators only. It is not in the log: members report it to each other, and each keeps the
-// latest in a file of the store's directory. A file that is lost or unreadable means that no backup is known.
+// latest in the files of lastBackupFiles. A file that is lost or unreadable means that no backup is known.
 type lastBackup struct {
-	path   string
+	paths  []string
 	logger *slog.Logger
 	last   atomic.Int64 // Unix seconds; 0: none
 	stored atomic.Bool  // Save may write
@@ -30,14 +33,26 @@ type lastBackup struct {
 	saved  int64
 }
 
-// openLastBackup reads the record in a store's directory.
-func openLastBackup(directory string, logger *slog.Logger) *lastBackup {
-	r := &lastBackup{path: filepath.Join(directory, lastBackupFile), logger: logger}
-	text, _ := os.ReadFile(r.path) // there may be none
-	if at, err := time.Parse(time.RFC3339, strings.TrimSpace(string(text))); err == nil {
-		r.saved = at.Unix()
-		r.last.Store(r.saved)
+// lastBackupFiles returns the files in which a member keeps the time. A boot erases a RAM disk, so such a member
+// also keeps the time beside its record.
+func lastBackupFiles(cfg *config.Config) (paths []string) {
+	if record := cfg.RecordFile(); record != "" && cfg.StoreInMemory() {
+		paths = append(paths, record+"."+lastBackupFile)
 	}
+	return append(paths, filepath.Join(cfg.Store, lastBackupFile))
+}
+
+// openLastBackup takes the latest time in some files. Save brings the others up to date.
+func openLastBackup(paths []string, logger *slog.Logger) *lastBackup {
+	times := make([]int64, len(paths))
+	for i, path := range paths {
+		text, _ := os.ReadFile(path) // there may be none
+		if at, err := time.Parse(time.RFC3339, strings.TrimSpace(string(text))); err == nil {
+			times[i] = at.Unix()
+		}
+	}
+	r := &lastBackup{paths: paths, logger: logger, saved: slices.Min(times)}
+	r.last.Store(slices.Max(times))
 	return r
 }
 
@@ -74,8 +89,10 @@ func (r *lastBackup) Save() {
 		return
 	}
 	r.saved = last
-	if err := overwrite(r.path, time.Unix(last, 0).UTC().Format(time.RFC3339)+"\n"); err != nil {
-		r.logger.Warn("cannot store the time of the last backup", "error", err)
+	for _, path := range r.paths {
+		if err := overwrite(path, time.Unix(last, 0).UTC().Format(time.RFC3339)+"\n"); err != nil {
+			r.logger.Warn("cannot store the time of the last backup", "error", err)
+		}
 	}
 }
 

@@ -16,7 +16,7 @@ var (
 )
 
 func TestTheLatestTimeCountsUnlessAClockIsAhead(t *testing.T) {
-	r, nextYear := openLastBackup(t.TempDir(), quiet), noon.AddDate(1, 0, 0)
+	r, nextYear := openLastBackup([]string{filepath.Join(t.TempDir(), lastBackupFile)}, quiet), noon.AddDate(1, 0, 0)
 	for _, step := range []struct {
 		what          string
 		at, now, want time.Time
@@ -37,7 +37,7 @@ func TestTheLatestTimeCountsUnlessAClockIsAhead(t *testing.T) {
 
 func TestTheFileIsWrittenOnceAllowedAndDoesNotMakeTheDirectoryForeign(t *testing.T) {
 	dir := t.TempDir()
-	r := openLastBackup(dir, quiet)
+	r := openLastBackup([]string{filepath.Join(dir, lastBackupFile)}, quiet)
 	r.Note(noon, noon)
 	r.Save()
 	if names, _ := os.ReadDir(dir); len(names) > 0 {
@@ -46,12 +46,12 @@ func TestTheFileIsWrittenOnceAllowedAndDoesNotMakeTheDirectoryForeign(t *testing
 	if err := os.WriteFile(filepath.Join(dir, lastBackupFile), []byte("corrupt, and longer than any time"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if last := openLastBackup(dir, quiet).Last(); !last.IsZero() {
+	if last := openLastBackup([]string{filepath.Join(dir, lastBackupFile)}, quiet).Last(); !last.IsZero() {
 		t.Errorf("a corrupt file gives %v", last)
 	}
 	r.AllowFile()
 	r.Save()
-	if last := openLastBackup(dir, quiet).Last(); !last.Equal(noon) {
+	if last := openLastBackup([]string{filepath.Join(dir, lastBackupFile)}, quiet).Last(); !last.Equal(noon) {
 		t.Errorf("after a restart: %v", last)
 	}
 	opened, err := wal.OpenDir(dir, wal.Owner{Cluster: "c", Member: "m"}, wal.Options{})

@@ -83,7 +83,7 @@ type Observer struct {
 func New(options Options) *Observer {
 	o := &Observer{config: options.Config, version: options.Version, loop: options.Loop, board: options.Board,
 		notify: options.Notify, meter: options.Meter, peers: options.Peers}
-	o.upkeep.backups, o.upkeep.reloads = openLastBackup(o.config.Store, options.Logger), options.Reloader
+	o.upkeep.backups, o.upkeep.reloads = openLastBackup(lastBackupFiles(o.config), options.Logger), options.Reloader
 	o.upkeep.deployment = watchDeployment(o.config)
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, logger: options.Logger}
 	o.archives = watchArchives(o.config)
