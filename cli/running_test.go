@@ -4,14 +4,10 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"holdfast/internal/host/unit"
 	"holdfast/node/config"
@@ -65,7 +61,7 @@ func TestCheckAsksTheRunningNodeAfterItsMonitorWasEdited(t *testing.T) {
 
 // The test needs the standard ports, so it runs itself again in a network namespace of its own.
 func TestAnIncludedMonitorOnTheStandardPortWorksAsItIs(t *testing.T) {
-	if !hasOwnNetwork(t) {
+	if !hasOwnMachine(t) {
 		return
 	}
 	get := func(url string) int {
@@ -93,36 +89,4 @@ func TestAnIncludedMonitorOnTheStandardPortWorksAsItIs(t *testing.T) {
 	installService(t, "store = 'data'\nmonitor.listen = '127.0.0.1:9000'\n")
 	inprocess.StartFile(t, unit.ConfigFile)
 	expect(t, "health --wait 1m", 0, "ok")
-}
-
-// hasOwnNetwork reports whether the test runs in a network namespace of its own. If not, it runs the test in one.
-func hasOwnNetwork(t *testing.T) bool {
-	const marker = "HOLDFAST_TEST_OWN_NETWORK"
-	if os.Getenv(marker) != "" {
-		socket := sure(unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0))
-		defer unix.Close(socket)
-		loopback := sure(unix.NewIfreq("lo"))
-		loopback.SetUint16(unix.IFF_UP)
-		if err := unix.IoctlIfreq(socket, unix.SIOCSIFFLAGS, loopback); err != nil {
-			t.Fatal(err)
-		}
-		return true
-	}
-	t.Parallel()
-	child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-	child.Env = append(os.Environ(), marker+"=1")
-	child.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNET,
-		UidMappings: []syscall.SysProcIDMap{{HostID: os.Geteuid(), Size: 1}},
-		GidMappings: []syscall.SysProcIDMap{{HostID: os.Getegid(), Size: 1}},
-	}
-	var out strings.Builder
-	child.Stdout, child.Stderr = &out, &out
-	if err := child.Start(); err != nil {
-		t.Skipf("this account gets no network namespace: %v", err)
-	}
-	if err := child.Wait(); err != nil {
-		t.Errorf("%v\n%s", err, &out)
-	}
-	return false
 }

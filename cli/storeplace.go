@@ -61,6 +61,7 @@ func checkPlaces(file string) func(*config.Config) {
 			}
 			p.checkErased(cfg)
 			p.checkOverlay(cfg)
+			p.checkRAMDisk(cfg)
 			p.checkAccess(cfg, file)
 		}
 		checkNamedFiles(cfg, file)
@@ -95,6 +96,16 @@ func (p place) checkErased(cfg *config.Config) {
 		cfg.Warn(p.key, "the %s %s %s; list it in %s", p.name, p.dir, reason, mounts.Table)
 	case found == fate.InMemory && p.isNeeded && !p.isAdopted && !mounts.IsMounted(p.dir):
 		cfg.Warn(p.key, "the store %s %s, and the service cannot create it again; use a disk, or set ram_disk_mb", p.dir, reason)
+	}
+}
+
+// checkRAMDisk warns of a ram_disk_mb that nothing puts into effect. The units of `holdfast deploy` do so at the next start.
+func (p place) checkRAMDisk(cfg *config.Config) {
+	if !p.isNeeded || cfg.ForOtherMachine() || os.Getenv(stagedVariable) != "" {
+		return
+	}
+	if warning := mounts.RAMDiskWarning(p.dir, cfg.RAMDiskMB); warning != "" {
+		cfg.Warn("ram_disk_mb", "%s", warning)
 	}
 }
 

@@ -39,6 +39,7 @@ const (
 	UnusedArchive    = "unused_archive"
 	MissingData      = "missing_data"
 	Overlay          = "overlay"
+	RAMDisk          = "ram_disk"
 	NoRecord         = "no_record"
 	FleetAccount     = "fleet_account"
 
@@ -53,7 +54,7 @@ var (
 	QuotedKinds = []string{
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
-		MissingData, Overlay, NoRecord,
+		MissingData, Overlay, NoRecord, RAMDisk,
 	}
 )
 

@@ -50,7 +50,8 @@ type Config struct {
 	BackupRecipientsFile string `toml:"backup_recipients_file" kind:"path"`
 	// StoreLimitMB bounds the store's file; 1 MB: 2^20 bytes. Zero: the disk does.
 	StoreLimitMB int `toml:"store_limit_mb" kind:"mb"`
-	// RAMDiskMB is the size of the tmpfs that `holdfast deploy` mounts on Store. Zero: none. The node does not use it.
+	// RAMDiskMB is the size of the tmpfs that `holdfast deploy` mounts on Store. Zero: none.
+	// The node only warns if Store has no such RAM disk.
 	RAMDiskMB int `toml:"ram_disk_mb" kind:"mb"`
 	// RecordDir holds the member's record. Empty: see Config.RecordFile.
 	RecordDir string `toml:"record_dir" kind:"path"`

@@ -62,7 +62,7 @@ var coreLayers = map[string]layer{
 	"internal/host/unit/unitpath": {pure: true},
 	"internal/host/beacon":        {},
 	"internal/host/unit":          {imports: []string{"internal/host/unit/unitpath"}},
-	"internal/host/mounts":        {imports: []string{"internal/host/mounts/fate", "internal/host/sitepath"}},
+	"internal/host/mounts":        {imports: []string{"internal/host/mounts/fate", "internal/host/shell", "internal/host/sitepath"}},
 	"internal/host/mounts/fate":   {pure: true},
 	"internal/host/timetext":      {},
 	"internal/host/atomicfile":    {},

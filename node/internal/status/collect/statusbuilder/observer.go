@@ -85,7 +85,7 @@ func New(options Options) *Observer {
 		notify: options.Notify, meter: options.Meter, peers: options.Peers}
 	o.upkeep.backups, o.upkeep.reloads = openLastBackup(lastBackupFiles(o.config), options.Logger), options.Reloader
 	o.upkeep.deployment = watchDeployment(o.config)
-	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, logger: options.Logger}
+	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, ramDiskMB: o.config.RAMDiskMB, logger: options.Logger}
 	o.archives = watchArchives(o.config)
 	o.record = watchRecord(o.config, options.Record)
 	o.SetFleet(o.config.Fleet, o.config.Hub)

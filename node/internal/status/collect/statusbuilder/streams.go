@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/health"
+	"holdfast/internal/host/mounts"
 	"holdfast/node/internal/process/host"
 	"holdfast/node/internal/serving/streamcheck"
 	"holdfast/node/internal/status/nodestatus"
@@ -18,10 +19,11 @@ import (
 // streamCheckTicks is the pause between two checks of all streams, which is a second.
 const streamCheckTicks = 50
 
-// streamWatch keeps the warnings about streams that no client can reach, and about rings that do not fit.
+// streamWatch keeps the warnings about streams that no client can reach, and about the size of the store.
 type streamWatch struct {
 	directory  string // of the store
 	limitBytes int64
+	ramDiskMB  int
 	logger     *slog.Logger
 
 	ticksLeft int  // until the next check
@@ -29,6 +31,7 @@ type streamWatch struct {
 	hidden    []string
 	logged    []string // of hidden
 	sizes     []string
+	ramDisk   string
 	accounts  []string // that have streams
 }
 
@@ -46,6 +49,7 @@ func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
 		w.noteHidden(streamcheck.HiddenWarnings(streams, m.JetStreamAccounts()))
 		space := SpaceOf(w.directory, w.limitBytes, s.StoreBytes)
 		w.sizes = []string{space.RingWarning(streams), space.LimitWarning()}
+		w.ramDisk = mounts.RAMDiskWarning(w.directory, w.ramDiskMB)
 		w.accounts = nil // earlier statuses keep their list
 		for _, a := range m.Machine().AccountsWithStreams() {
 			w.accounts = append(w.accounts, cmp.Or(a.Name(), server.DEFAULT_GLOBAL_ACCOUNT))
@@ -55,6 +59,7 @@ func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
 	s.StreamAccounts = w.accounts
 	nodestatus.AddWarnings(s, health.HiddenStreams, w.hidden...)
 	nodestatus.AddWarnings(s, health.StoreSize, w.sizes...)
+	nodestatus.AddWarnings(s, health.RAMDisk, w.ramDisk)
 }
 
 // noteHidden logs the warnings once they have lasted for a second. A reload removes accounts before it adds
