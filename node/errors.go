@@ -38,7 +38,7 @@ func advised(err error, name string) error {
 	case errors.Is(err, syscall.EACCES) && errors.As(err, new(*net.OpError)):
 		return fmt.Errorf("%w: a port below 1024 needs the capability CAP_NET_BIND_SERVICE; see \"A port below 1024\" in docs/operate/service.md", err)
 	case errors.Is(err, syscall.EROFS):
-		return fmt.Errorf("%w: the kernel remounts a disk read-only after errors, so check the kernel log; as a service, holdfast may write only below /var/lib/holdfast: mount the disk there, or add the directory to ReadWritePaths= with `systemctl edit holdfast`", err)
+		return fmt.Errorf("%w: the kernel remounts a disk read-only after errors, so check the kernel log; as a service, holdfast may write only below /var/lib/holdfast: mount the disk there, or add ReadWritePaths=-DIR with `systemctl edit holdfast`", err)
 	case errors.Is(err, wal.ErrNoResources): // it names its remedy, and the disk is not full
 	case errors.Is(err, wal.ErrDiskFull):
 		return fmt.Errorf("%w: the store needs free space to start: free up space on its disk (while the node is stopped, you can move the files in the store's quarantine/ directory elsewhere), or, if `store_limit_mb` or the included `max_file_store` is set, raise it above the size of the store", err)

@@ -35,7 +35,7 @@ func TestWhatMayBeWrongIsSaid(t *testing.T) {
 		want string
 	}{
 		{elsewhere, "`name`"},
-		{&os.PathError{Op: "mkdir", Path: "/srv/disk/holdfast", Err: syscall.EROFS}, "ReadWritePaths="},
+		{&os.PathError{Op: "mkdir", Path: "/srv/disk/holdfast", Err: syscall.EROFS}, "ReadWritePaths=-"},
 		{&os.PathError{Op: "open", Path: "/var/lib/holdfast/lock", Err: syscall.EROFS}, "read-only after errors"},
 		{fmt.Errorf("grow the store: %w", wal.ErrDiskFull), "`store_limit_mb`"},
 		{fmt.Errorf("create store: %w", wal.ErrDiskFull), "quarantine/"},
