@@ -113,7 +113,7 @@ func prepare(cmd *cobra.Command) {
 	if run := cmd.RunE; run != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			if err := run(cmd, args); err != nil {
-				return runError{err}
+				return runError{adviseInSite(cmd, err)}
 			}
 			return nil
 		}

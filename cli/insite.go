@@ -6,13 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
+	"syscall"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
 	"holdfast/cli/internal/deploy"
 	"holdfast/cli/internal/deploy/remote"
 	"holdfast/cli/internal/site"
+	"holdfast/internal/host/shell"
 	"holdfast/node/config"
 )
 
@@ -33,6 +37,35 @@ func siteFlag(cmd *cobra.Command, others ...string) func() (*site.Site, error) {
 		}
 		return site.Find(".")
 	}
+}
+
+// adviseInSite says how to reach a member, if a command has found no node at its default address in a site's directory.
+// Such a directory is usually on a workstation.
+func adviseInSite(cmd *cobra.Command, err error) error {
+	flags := cmd.Flags()
+	needsMonitor := flags.Lookup("monitor") != nil && errors.Is(err, syscall.ECONNREFUSED)
+	needsServer := flags.Lookup("server") != nil && errors.Is(err, nats.ErrNoServers) && os.Getenv("NATS_URL") == ""
+	namesNode := slices.ContainsFunc([]string{"monitor", "server", "config", "via"}, flags.Changed)
+	if namesNode || (!needsMonitor && !needsServer) {
+		return err
+	}
+	s, _ := site.Find(".") // the command has not needed the directory, so its mistakes are for others to report
+	if s == nil || len(s.Members) == 0 {
+		return err
+	}
+	const inSite = "%w\nthis is a site's directory, and the command looks for a node only on this machine; "
+	m := nearestFirst(s)[0]
+	switch {
+	case needsServer && cmd.Name() == "fleet": // it has tried the members
+		return err
+	case needsServer && s.Secure:
+		return fmt.Errorf(inSite+"add --tlsca %s, and --server with the address and the login of a context in %s", err, site.AuthorityFile, site.ClientsDir)
+	case needsServer:
+		return fmt.Errorf(inSite+"name a member such as %s with --server", err, m.Host)
+	case m.IsHere():
+		return fmt.Errorf(inSite+"start member %s, and name it with --config %s", err, m.Name, shell.Path(m.ConfigFile()))
+	}
+	return fmt.Errorf(inSite+"log in at a member with `ssh %s`, and run `sudo %s` there", err, shell.Path(m.Destination()), cmd.CommandPath())
 }
 
 // statusQuery is a run of `holdfast status`.

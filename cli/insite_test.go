@@ -8,7 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+	"github.com/spf13/cobra"
+
 	"holdfast/cli/internal/site"
+	"holdfast/node"
+	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
 	"holdfast/test/tier"
 )
@@ -87,4 +92,37 @@ func TestStatusAsksASiteThroughItsUplink(t *testing.T) {
 	expect(t, "status --via "+hub.dir, exitUsage, "--dir")
 	expect(t, "status --via "+programs+" --dir "+north.dir, exitFailed, "--via: ")
 	expect(t, "status --via "+hub.dir+" --dir "+hub.dir, exitFailed, "has no [hub] table")
+}
+
+func TestACommandThatFindsNoNodeInASitesDirectoryNamesAMember(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("NATS_URL", "")
+	closed := sure(servers.FreeAddress()) // stands for the default addresses, at which a real node may listen
+	_, noServer := nats.Connect("nats://" + closed)
+	failures := map[string]error{"monitor": node.PrintUpgrade(io.Discard, closed), "server": noServer}
+	advice := func(name, flag string) string {
+		cmd, _, _ := newRoot("test").Find([]string{name})
+		cmd.RunE = func(*cobra.Command, []string) error { return failures[flag] }
+		prepare(cmd)
+		return cmd.RunE(cmd, nil).Error()
+	}
+	equal(t, "the error in another directory", advice("upgrade", "monitor"), failures["monitor"].Error())
+
+	expect(t, "init --secure n1=10.0.0.1", 0)
+	writeFile(t, sure(filepath.Abs(site.SSHFile)), `n1 = "pi@gateway:2201"`)
+	for _, cmd := range newRoot("test").Commands() {
+		for flag, want := range map[string]string{"monitor": "`ssh ssh://pi@gateway:2201`, and run `sudo holdfast " + cmd.Name(), "server": "--tlsca ca.pem"} {
+			if cmd.Flags().Lookup(flag) != nil && cmd.Name() != "fleet" && !strings.Contains(advice(cmd.Name(), flag), want) {
+				t.Errorf("%s lacks %q: %s", cmd.Name(), want, advice(cmd.Name(), flag))
+			}
+		}
+	}
+	if _, out := holdfast("upgrade", "--monitor", closed); strings.Contains(out, "site's directory") {
+		t.Errorf("with a named node: %s", out)
+	}
+
+	t.Chdir(newSecureSite(t, 1).dir)
+	if got := advice("upgrade", "monitor"); !strings.Contains(got, "--config n1/holdfast.toml") {
+		t.Errorf("with a member on this machine: %s", got)
+	}
 }
