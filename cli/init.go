@@ -23,7 +23,7 @@ func initCommand() *cobra.Command {
 		Short: "Write a configuration for each member of a cluster, and a secret",
 		Long: `Write a directory for each member, with its holdfast.toml, the shared
 cluster.secret, and a nats.conf for the users and TLS of clients. Copy the files
-to /etc/holdfast on that member's machine. The command overwrites nothing.
+to /etc/holdfast on that member's new machine. The command overwrites nothing.
 
 With --secure, clients need TLS and a password. The members, users and streams
 then stand once, in site.toml. The command also writes an authority, a certificate
@@ -158,13 +158,16 @@ func printNextSteps(out io.Writer, dir string, l *site.Layout) {
 		fmt.Fprintf(out, "\nInstall and start the members over ssh:\n  holdfast deploy%s\n", dirFlag(dir))
 		return
 	}
-	fmt.Fprintln(out, "\nInstall Holdfast on each machine, and copy its files:")
+	fmt.Fprintln(out, "\nInstall Holdfast on each machine, and copy its files. These commands skip a machine whose node has run, because they\n"+
+		"would replace its users and streams. For such a node, see \"Grow one node to three\" in docs/operate/by-hand.md.")
 	for _, m := range l.Members {
 		own := filepath.Join(dir, m.Name)
 		if filepath.IsLocal(own) && strings.Contains(own, ":") {
 			own = "./" + own // scp would take it for a host
 		}
-		fmt.Fprintf(out, "  scp %s/* %s\n", shell.Path(own), shell.Quote("root@"+m.BracketedHost()+":"+unit.ConfigDirectory()+"/"))
+		// Every store has the file "current".
+		unused := fmt.Sprintf("ssh %s test ! -e %s/current", shell.Quote("root@"+strings.Trim(m.BracketedHost(), "[]")), unit.StateDirectory)
+		fmt.Fprintf(out, "  %s && scp %s/* %s\n", unused, shell.Path(own), shell.Quote("root@"+m.BracketedHost()+":"+unit.ConfigDirectory()+"/"))
 	}
 	fmt.Fprintln(out, "Then run on each machine:\n  systemctl enable --now holdfast")
 }
