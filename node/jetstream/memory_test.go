@@ -111,7 +111,7 @@ func TestMirrorsAndRestoresDoNotGetAroundTheMemoryBudget(t *testing.T) {
 	f.wait(time.Second)
 	before := f.door.env.Account.Stream("M").LastSeq()
 	f.door.queue.AdmitMemory(MemoryBudget{Limit: 1 << 30, Refusing: true})
-	f.door.publisher.Store(f.door.env.Account.Stream("O"), &Message{Subject: []byte("o.x")})
+	f.door.publisher.Store(f.door.env.Account.Stream("O"), &Message{Subject: []byte("o.x")}, machine.SenderOutbox)
 	f.wait(time.Second)
 	if last := f.door.env.Account.Stream("M").LastSeq(); last != before {
 		t.Errorf("without memory the mirror went from %d to %d", before, last)

@@ -20,8 +20,9 @@ type Sender = command.Sender
 
 // The senders that Batch.SentBy takes.
 const (
-	SenderUnheard = command.SenderUnheard // a client that gets no response
-	SenderOutbox  = command.SenderOutbox  // a republished message, a push delivery or an advisory
+	SenderUnheard     = command.SenderUnheard     // a client that gets no response
+	SenderOutbox      = command.SenderOutbox      // a push delivery or an advisory
+	SenderRepublisher = command.SenderRepublisher // a republished message
 )
 
 // KnowsSenders reports whether the cluster's level allows Batch.SentBy, Batch.NoteWaitingWorker and Refusals.Headers.
@@ -87,7 +88,7 @@ type declaredSenders struct {
 
 func readSenders(body *protocol.Reader) declaredSenders {
 	d := declaredSenders{sender: Sender(body.Byte()), left: body.Uint32()}
-	if body.Failed() || d.sender > SenderOutbox {
+	if body.Failed() || d.sender > SenderRepublisher {
 		body.Fail()
 		return declaredSenders{}
 	}

@@ -36,6 +36,9 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	}
 	r := msgindex.Record{Entry: m.index, Timestamp: m.now, Offset: offset, Content: content, Slot: uint16(m.slot)}
 	h := m.readHeaders(&message)
+	if sender == SenderRepublisher && h.ID != nil {
+		h.ID = nil
+	}
 	var p command.Precondition
 	if m.hasPrecondition {
 		p, m.hasPrecondition = m.precondition, false

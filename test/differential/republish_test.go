@@ -64,3 +64,16 @@ func TestRepublishOfTheLargest(t *testing.T) {
 		s.api("STREAM.DELETE."+other, nil)
 	})
 }
+
+func TestRepublishOfAConditionalPublish(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	compare(t, func(s *session) {
+		s.create(object{"republish": object{"src": ">", "dest": "out.conditional.>"}})
+		out := s.listen("out.conditional.>")
+		s.ask(s.name+".a", "payload", "Nats-Expected-Stream: "+s.name, "Own: x")
+		s.known("Headers for the first stream", "header Nats-Expected-Stream 0")
+		out.hear(1)
+		s.delete()
+	})
+}

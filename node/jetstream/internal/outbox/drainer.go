@@ -6,7 +6,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/header"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/serving/rights"
 	"holdfast/node/jetstream/internal/advisory"
@@ -121,7 +120,7 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	case !d.Incomplete(into) && d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
 		d.Admission.TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing):
 		d.fullSince = 0
-		d.publisher.Store(into, &m)
+		d.publisher.Store(into, &m, senderOf(n))
 	case d.fullSince == 0:
 		d.fullSince = d.Node.Now()
 		return 0, false
@@ -132,6 +131,14 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 		d.publisher.CountDropped(into, d.shortage(into, frontend.DiskBytes(size, len(m.Subject))))
 	}
 	return size, true
+}
+
+// senderOf returns the sender under which the message of a notice is stored.
+func senderOf(n *machine.Notice) machine.Sender {
+	if n.Kind == machine.EventRepublish {
+		return machine.SenderRepublisher
+	}
+	return machine.SenderOutbox
 }
 
 // shortage says why a stream cannot take a message that needs so many bytes on disk.
@@ -172,9 +179,6 @@ func (d *Drainer) message(n *machine.Notice) (frontend.Message, bool) {
 	m, ok := d.load(n)
 	if !ok {
 		return frontend.Message{}, false
-	}
-	if header.Index(m.Header, server.JSStreamSource) >= 0 { // a stream takes that field only from its own sources
-		m.Header = wire.AppendWithout(nil, m.Header, server.JSStreamSource+":")
 	}
 	switch {
 	case n.Kind == machine.EventRepublish:

@@ -7,7 +7,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
-	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -68,17 +67,4 @@ func (ab *atomicBatches) setGroup(st *stream, group string) {
 			ab.reportAbandoned(b, nil, server.BatchIncomplete)
 		}
 	}
-}
-
-// withoutGroupBatch returns the header of a message that the named stream republishes. A stream in an
-// atomic group has only a part of each batch. It omits the batch's headers, because a stream that collects
-// the messages would take them for an incomplete batch and store none.
-func (p *Publisher) withoutGroupBatch(name string, header []byte) []byte {
-	if len(header) == 0 {
-		return header
-	}
-	if s := p.Account.Stream(name); s == nil || s.AtomicGroup() == "" || p.Machine.Level() < feature.AtomicGroups {
-		return header
-	}
-	return wire.AppendWithout(nil, header, "Nats-Batch-")
 }

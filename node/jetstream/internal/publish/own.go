@@ -2,15 +2,16 @@ package publish
 
 import (
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
 // Store adds a message of the outbox to the open batch. The caller has checked that the disks have
 // space for it, and has charged its memory.
-func (p *Publisher) Store(into *machine.Stream, m *frontend.Message) {
-	header := p.storedHeader(m.Header)
+func (p *Publisher) Store(into *machine.Stream, m *frontend.Message, sender machine.Sender) {
+	header := p.storedHeader(wire.ForStream(m.Header, into.Config()))
 	p.Admission.ChargeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)))
-	p.storesOwn = true
+	p.storesOwn, p.ownSender = true, sender
 	p.Requests.Resume(frontend.Ticket{}, nil, func() { p.addAdmitted(into, m, nil, header) })
 	p.storesOwn = false
 }

@@ -20,9 +20,10 @@ type Publisher struct {
 	fast   fastBatches
 	zones  zones
 
-	unrecorded    unrecorded   // see refusals.go
-	storesOwn     bool         // Store is adding a message of the outbox
-	lastRepublish republishing // of the last call of Republished
+	unrecorded    unrecorded     // see refusals.go
+	storesOwn     bool           // Store is adding a message of the outbox
+	ownSender     machine.Sender // of that message
+	lastRepublish republishing   // of the last call of Republished
 
 	streams    map[machine.Incarnation]*stream
 	lastStream *machine.Stream                 // the last argument of streamOf

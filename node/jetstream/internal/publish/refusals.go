@@ -76,7 +76,7 @@ func (p *Publisher) declareSender(reply []byte, publishes int) {
 	switch {
 	case len(reply) > 0 || !p.Machine.KnowsSenders():
 	case p.storesOwn:
-		p.Batcher.Builder().SentBy(machine.SenderOutbox, publishes)
+		p.Batcher.Builder().SentBy(p.ownSender, publishes)
 	default:
 		p.Batcher.Builder().SentBy(machine.SenderUnheard, publishes)
 	}

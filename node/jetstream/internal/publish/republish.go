@@ -87,7 +87,7 @@ func (p *Publisher) republished(transform server.SubjectTransformer, n *machine.
 	if !ok || !server.IsValidPublishSubject(subject) || reserved.Destination([]byte(subject)) {
 		return frontend.Message{}, false
 	}
-	m.Header = p.withoutGroupBatch(n.Stream, m.Header)
+	m.Header = wire.WithoutConditions(m.Header) // any subscriber may be a stream
 	out := frontend.Message{Subject: []byte(subject), Header: appendRepublished(nil, n, &m)}
 	if !n.HeadersOnly {
 		out.Payload = m.Payload

@@ -188,9 +188,9 @@ func (f *fetcher) takenHeader(o *machine.Origin, subject string, header []byte) 
 	header = wire.WithoutTracing(header)
 	b := f.set.header[:0]
 	if f.name == "" {
-		b = wire.AppendWithout(b, header, "Nats-Expected-", "Nats-Batch-")
+		b = wire.AppendWithout(b, header, wire.ExpectedPrefix, wire.BatchPrefix)
 	} else {
-		b = wire.AppendWithout(b, header, "Nats-Expected-", "Nats-Batch-", server.JSStreamSource+":")
+		b = wire.AppendWithout(b, header, wire.ExpectedPrefix, wire.BatchPrefix, server.JSStreamSource+":")
 		if len(b) == 0 {
 			b = append(f.set.header[:0], wire.HeaderLine...)
 		} else {

@@ -34,8 +34,11 @@ const (
 	SenderClient Sender = iota
 	// SenderUnheard is a client that gets no response.
 	SenderUnheard
-	// SenderOutbox passes on a republished message, a push delivery or an advisory, and does so only once.
+	// SenderOutbox passes on a push delivery or an advisory, and does so only once.
 	SenderOutbox
+	// SenderRepublisher is the outbox with a republished message. Its Nats-Msg-Id was meant for the first stream, and
+	// another stream may use the same ID for another message. So the message is never a duplicate.
+	SenderRepublisher
 
 	// The commands of the other senders identify them, so no OpSentBy names these.
 

@@ -1,0 +1,44 @@
+package wire
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// A stored message keeps the headers with which its publisher has steered the first stream. Another stream would take
+// them for its own, and refuse the message or hold it back.
+
+const (
+	// ExpectedPrefix and BatchPrefix begin the conditions of a publish. They were met when the first stream stored it.
+	ExpectedPrefix = "Nats-Expected-"
+	BatchPrefix    = "Nats-Batch-"
+	// schedulePrefix begins the headers of a schedule, and those of a message that a schedule has published.
+	schedulePrefix = "Nats-Schedule"
+)
+
+// WithoutConditions returns a header without the conditions of its publish.
+func WithoutConditions(header []byte) []byte {
+	if len(header) == 0 {
+		return header
+	}
+	return AppendWithout(nil, header, ExpectedPrefix, BatchPrefix)
+}
+
+// ForStream returns the header with which a stream stores a message of another stream as if it were published. It has no
+// conditions, and only the instructions that the stream has turned on. A schedule names subjects of the first stream, and
+// a stream takes Nats-Stream-Source only from its own sources.
+func ForStream(header []byte, into *server.StreamConfig) []byte {
+	if len(header) == 0 {
+		return header
+	}
+	without := []string{ExpectedPrefix, BatchPrefix, schedulePrefix, server.JSStreamSource + ":"}
+	if !into.AllowRollup || into.DenyPurge {
+		without = append(without, server.JSMsgRollup+":")
+	}
+	if !into.AllowMsgTTL {
+		without = append(without, server.JSMessageTTL+":")
+	}
+	if !into.AllowMsgCounter {
+		without = append(without, server.JSMessageIncr+":")
+	}
+	return AppendWithout(nil, header, without...)
+}

@@ -1,0 +1,170 @@
+package jetstream
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/losscause"
+	"holdfast/node/jetstream/internal/wire"
+)
+
+func headerOf(lines ...string) string {
+	return wire.HeaderLine + strings.Join(lines, "\r\n") + "\r\n\r\n"
+}
+
+// passingOn has the ways in which the messages of FIRST reach SINK. Each creates both streams.
+var passingOn = map[string]func(f *fixture, first, sink server.StreamConfig){
+	"republish": func(f *fixture, first, sink server.StreamConfig) {
+		first.RePublish = &server.RePublish{Source: "first.>", Destination: "sink.>"}
+		f.createStream(sink)
+		f.createStream(first)
+	},
+	"push consumer": func(f *fixture, first, sink server.StreamConfig) {
+		f.createStream(sink)
+		f.createStream(first)
+		f.createConsumer("FIRST", server.ConsumerConfig{Durable: "relay", DeliverSubject: "sink.in", AckPolicy: server.AckNone})
+	},
+	"source": func(f *fixture, first, sink server.StreamConfig) {
+		sink.Sources = []*server.StreamSource{{Name: "FIRST"}}
+		f.createStream(first)
+		f.createStream(sink)
+	},
+}
+
+func firstAndSink() (first, sink server.StreamConfig) {
+	return server.StreamConfig{Name: "FIRST", Subjects: []string{"first.>"}}, server.StreamConfig{Name: "SINK", Subjects: []string{"sink.>"}}
+}
+
+func TestHeadersForTheFirstStreamDoNotStopTheNext(t *testing.T) {
+	for name, c := range map[string]struct {
+		allow   func(*server.StreamConfig)
+		headers []string // of the messages
+		want    uint64
+	}{
+		"expectations": {headers: []string{
+			headerOf("Nats-Expected-Stream: FIRST", "Nats-Msg-Id: a"), headerOf("Nats-Expected-Last-Msg-Id: a"),
+			headerOf("Nats-Expected-Last-Sequence: 2"), headerOf("Nats-Expected-Last-Subject-Sequence: 3"),
+		}, want: 4},
+		"rollups":   {func(c *server.StreamConfig) { c.AllowRollup = true }, []string{headerOf("Nats-Rollup: sub"), headerOf("Nats-Rollup: all")}, 2},
+		"a TTL":     {func(c *server.StreamConfig) { c.AllowMsgTTL = true }, []string{headerOf("Nats-TTL: 2s")}, 1},
+		"a counter": {func(c *server.StreamConfig) { c.AllowMsgCounter = true }, []string{headerOf("Nats-Incr: +1"), headerOf("Nats-Incr: +2")}, 2},
+		"a batch":   {func(c *server.StreamConfig) { c.AllowAtomicPublish = true }, []string{batchHeader("b", 1), batchHeader("b", 2, commitLine)}, 2},
+		"a schedule and its message": {func(c *server.StreamConfig) { c.AllowMsgSchedules = true }, []string{
+			headerOf("Nats-Schedule: @at "+time.Unix(0, start).Add(3*time.Second).UTC().Format(time.RFC3339), "Nats-Schedule-Target: first.due"),
+		}, 2},
+	} {
+		for path, connect := range passingOn {
+			t.Run(name+" by "+path, func(t *testing.T) {
+				f := newFixture(t)
+				f.raiseLevel()
+				first, sink := firstAndSink()
+				if c.allow != nil {
+					c.allow(&first)
+				}
+				connect(f, first, sink)
+				f.publish("sink.own", "")
+				for _, header := range c.headers {
+					f.ask("first.a", header, "")
+					f.wait(100 * time.Millisecond)
+				}
+				f.wait(5 * time.Second)
+				if state := f.machine.Stream("SINK").State(); state.Msgs != c.want+1 {
+					t.Errorf("the stream has %d of %d messages", state.Msgs-1, c.want)
+				}
+			})
+		}
+	}
+}
+
+func TestTheNextStreamFollowsTheInstructionsThatItAllows(t *testing.T) {
+	for path, connect := range passingOn {
+		f := newFixture(t)
+		f.raiseLevel()
+		first, sink := firstAndSink()
+		first.AllowRollup, first.AllowMsgTTL = true, true
+		sink.AllowRollup, sink.AllowMsgTTL = true, true
+		connect(f, first, sink)
+		f.publish("first.a", "replaced")
+		f.publishWith("first.a", headerOf("Nats-Rollup: sub"), "kept")
+		f.publishWith("first.b", headerOf("Nats-TTL: 1s"), "expires")
+		f.wait(3 * time.Second)
+		if got := f.collected(payloadOf); got != "kept" {
+			t.Errorf("%s: the stream has %q", path, got)
+		}
+	}
+}
+
+// A stream in another account or cluster is such a subscriber.
+func TestSubscribersGetNoConditionsOfARepublishedMessage(t *testing.T) {
+	f := newFixture(t)
+	first, _ := firstAndSink()
+	first.RePublish = &server.RePublish{Source: "first.>", Destination: "out.>"}
+	f.createStream(first)
+	f.publishWith("first.a", headerOf("Nats-Expected-Last-Sequence: 0", "Own: x"), "")
+	if got := f.take("out.a"); len(got) != 1 || got[0].value("Own") != "x" || strings.Contains(got[0].header, "Expected") {
+		t.Errorf("the subscriber gets %+v", got)
+	}
+}
+
+func TestTwoStreamsMayRepublishTheSameMessageID(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	first, sink := firstAndSink()
+	passingOn["republish"](f, first, sink)
+	f.createStream(server.StreamConfig{Name: "SECOND", Subjects: []string{"second"}, RePublish: &server.RePublish{Source: "second", Destination: "sink.b"}})
+	for _, subject := range []string{"first.a", "first.a", "second"} {
+		f.publishWith(subject, headerOf("Nats-Msg-Id: 1"), subject)
+	}
+	f.wantStored("SINK", "1:sink.a=first.a 2:sink.b=second")
+	if header := f.header("SINK", 1); !strings.Contains(header, "Nats-Msg-Id: 1\r\n") {
+		t.Errorf("the header is %q", header)
+	}
+}
+
+func TestARefusedMessageWaitsOrIsCountedOnce(t *testing.T) {
+	for cause, refuse := range map[losscause.Cause]func(*server.StreamConfig){
+		losscause.MaxMsgs:    func(c *server.StreamConfig) { c.Discard, c.MaxMsgs = server.DiscardNew, 1 },
+		losscause.MaxBytes:   func(c *server.StreamConfig) { c.Discard, c.MaxBytes = server.DiscardNew, 60 },
+		losscause.MaxMsgSize: func(c *server.StreamConfig) { c.MaxMsgSize = 10 },
+		losscause.Sealed:     func(c *server.StreamConfig) { c.Sealed = true },
+	} {
+		for _, path := range []string{"republish", "source"} {
+			for rounds := 1; rounds <= 3; rounds++ {
+				t.Run(fmt.Sprint(cause, " ", path, " ", rounds), func(t *testing.T) {
+					f := newFixture(t)
+					f.raiseLevel()
+					first, sink := firstAndSink()
+					passingOn[path](f, first, sink)
+					f.publish("sink.own", "")
+					sink = *f.machine.Stream("SINK").Config()
+					refusing := sink
+					refuse(&refusing)
+					f.updateStream(refusing)
+					for range 3 {
+						f.send("first.a", "", "", "x")
+					}
+					f.failAfter(rounds)
+					counted := f.machine.Stream("SINK").Ledger(f.machine.Stamp()).Refused
+					if path == "republish" {
+						if len(counted) != 1 || counted[0].Cause != cause || counted[0].Count != 3 {
+							t.Errorf("the ledger has %+v", counted)
+						}
+						return
+					}
+					if states := f.door.sources.States(nil); len(counted) > 0 || states[0].Stalled == "" {
+						t.Errorf("the ledger has %+v, and the source is %+v", counted, states)
+					}
+					if cause != losscause.Sealed {
+						f.updateStream(sink)
+						f.wait(5 * time.Second)
+						f.wantStored("SINK", "1:sink.own= 2:first.a=x 3:first.a=x 4:first.a=x")
+					}
+				})
+			}
+		}
+	}
+}
