@@ -272,3 +272,19 @@ func TestAReplacedSourceBeginsAtTheStartThatItNames(t *testing.T) {
 	s.copy.updateStream(config)
 	s.copy.wantStored("S", "2:r.a=2 3:r.b=1")
 }
+
+func TestSequencesBeforeTheFirstOfARecreatedOriginAreNoGap(t *testing.T) {
+	atBothDistances(t, func(t *testing.T, remote bool) {
+		s := newSites(t, remote, server.StreamConfig{})
+		s.copy.createStream(sourced(s.source()))
+		s.copy.createStream(mirror(*s.source()))
+		s.wait(time.Second)
+		s.origin.deleteStream("O")
+		s.origin.createStream(server.StreamConfig{Name: "O", Subjects: []string{"r.*"}, FirstSeq: 1000})
+		s.origin.publish("r.a", "x")
+		s.reconnect()
+		s.copy.wantStored("S", "1:r.a=x")
+		s.copy.wantStored("M", "1000:r.a=x")
+		s.copy.wantGaps("")
+	})
+}

@@ -20,7 +20,7 @@ type copyModel struct {
 	*sites
 	t       *testing.T
 	random  *rand.Rand
-	choices [][][]string // lists of sources, each with its filters
+	choices [][][]string // lists of sources, each with its filters; nil for a mirror
 	inexact bool         // a gap may have messages that have arrived
 	config  server.StreamConfig
 	filters []string // of all configured sources
@@ -52,6 +52,7 @@ func TestASourceNeitherSkipsNorRepeats(t *testing.T) {
 	}{
 		"an origin that keeps all": {choices: someSubjects},
 		"an origin with limits":    {origin: limited, choices: oneFilter},
+		"a mirror":                 {origin: limited},
 		"limits and wider filters": {origin: limited, choices: allSubjects, inexact: true},
 		"an interest stream":       {origin: server.StreamConfig{Retention: server.InterestPolicy}, choices: oneFilter[1:]},
 		"a work queue":             {origin: server.StreamConfig{Retention: server.WorkQueuePolicy}, choices: someSubjects},
@@ -80,16 +81,23 @@ func (m *copyModel) fail(format string, args ...any) {
 }
 
 func (m *copyModel) run() {
-	m.config = m.trimmedHub()
-	m.config.Discard = server.DiscardNew
-	m.configure(m.choices[1+m.random.IntN(len(m.choices)-1)])
+	if m.choices == nil {
+		m.filters = []string{""}
+		m.copy.createStream(server.StreamConfig{Name: "S", Mirror: m.source()})
+	} else {
+		m.config = m.trimmedHub()
+		m.config.Discard = server.DiscardNew
+		m.configure(m.choices[1+m.random.IntN(len(m.choices)-1)])
+	}
 	m.wait(time.Second) // a copy misses nothing before its first contact
 	for range 60 {
 		m.act()
 		m.observe()
 	}
-	m.config.MaxMsgs, m.config.MaxMsgSize = -1, -1
-	m.configure([][]string{{"r.*"}})
+	if m.choices != nil {
+		m.config.MaxMsgs, m.config.MaxMsgSize = -1, -1
+		m.configure([][]string{{"r.*"}})
+	}
 	m.reconnect()
 	m.observe()
 	for _, seq := range m.owed {
@@ -109,7 +117,11 @@ func (m *copyModel) run() {
 }
 
 func (m *copyModel) act() {
-	switch m.random.IntN(12) {
+	action := m.random.IntN(12)
+	if m.choices == nil && slices.Contains([]int{3, 4, 6, 7}, action) { // these need sources or subjects
+		return
+	}
+	switch action {
 	case 0, 1, 2:
 		for range 1 + m.random.IntN(4) {
 			m.publish()

@@ -81,7 +81,7 @@ func (f *fetcher) reportLocalGap(origin *machine.Stream) {
 		first = wire.FirstWanted(origin, f.stream.FirstContact(f.name))
 	}
 	if first > 0 && first < origin.State().FirstSeq && f.set.Machine.CountsLosses() {
-		f.set.ReportInSeries(&f.gaps, f.gap(max(first, f.source.OptStartSeq), wire.RemovedUpTo(origin)))
+		f.set.ReportInSeries(&f.gaps, f.gap(max(first, f.source.OptStartSeq, origin.Config().FirstSeq), wire.RemovedUpTo(origin)))
 	}
 }
 
