@@ -98,7 +98,7 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 	}
 	ab.Batcher.MakeRoom(size)
 	ab.Admission.ChargeMemory(memory)
-	ab.publisher.declareSender(reply, len(members))
+	ab.publisher.declareSender(len(reply) > 0, len(members))
 	ab.Batcher.Builder().BeginAtomic(b.messages[0].stream.Incarnation())
 	for i := range members {
 		m := &members[i]

@@ -19,7 +19,7 @@ func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, h
 		return
 	}
 	p.Batcher.MakeRoom(sum.Size() + len(subject) + 2*frontend.CommandOverhead)
-	p.declareSender(reply, 1)
+	p.declareSender(hearsErrors(reply, m.Header), 1)
 	p.counters.AddToBatch(s, subject, &sum)
 	p.waitForResult(total, reply, func(result *machine.Result) {
 		if result.Unmet { // the sum was out of date

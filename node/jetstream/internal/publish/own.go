@@ -30,7 +30,7 @@ func (p *Publisher) Attach(m *frontend.Message) {
 		p.countLacking(s, frontend.OfDisk)
 		return
 	}
-	p.declareSender(nil, 1)
+	p.declareSender(false, 1)
 	p.Batcher.Builder().Publish(s.Incarnation(), p.StoredSubject(s, m.Subject), nil, m.Payload)
 	p.NoteWrite(s)
 }

@@ -96,7 +96,7 @@ func (p *Publisher) addAdmitted(s *machine.Stream, m *frontend.Message, reply, h
 		}
 	}
 	p.Batcher.MakeRoom(len(header) + len(m.Payload) + len(subject) + 2*frontend.CommandOverhead)
-	p.declareSender(reply, 1)
+	p.declareSender(hearsErrors(reply, m.Header), 1)
 	p.Batcher.AddPreface(preface)
 	p.Batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
 	p.NoteWrite(s)

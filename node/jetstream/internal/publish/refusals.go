@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 	"time"
@@ -71,10 +72,19 @@ func (p *Publisher) countRejected(s *machine.Stream) {
 	}
 }
 
-// declareSender tells the state machine if nobody will get the response to the publishes that the caller adds next.
-func (p *Publisher) declareSender(reply []byte, publishes int) {
+// deviceHeader begins the header of an MQTT device's message. Its node waits for the response, but MQTT 3.1.1 cannot
+// pass an error on to the device.
+const deviceHeader = "NATS/1.0\r\nNmqtt-Pub:"
+
+// hearsErrors reports whether the publisher of a message learns of a refusal.
+func hearsErrors(reply, header []byte) bool {
+	return len(reply) > 0 && !bytes.HasPrefix(header, []byte(deviceHeader))
+}
+
+// declareSender tells the state machine if nobody will learn of a refusal of the publishes that the caller adds next.
+func (p *Publisher) declareSender(heard bool, publishes int) {
 	switch {
-	case len(reply) > 0 || !p.Machine.KnowsSenders():
+	case heard || !p.Machine.KnowsSenders():
 	case p.storesOwn:
 		p.Batcher.Builder().SentBy(p.ownSender, publishes)
 	default:
