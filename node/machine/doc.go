@@ -75,7 +75,7 @@
 //
 // A publish goes through publish.go, then admission, then msgstore. Messages leave by max_age.go,
 // expiry.go (TTLs), remove.go (limits and purges), rollup.go, cleanup.go and loss.go. consumer_loss.go
-// counts those that a consumer has not acknowledged. intake.go restores a backup, and migration.go copies
+// counts those that a consumer has not acknowledged, and outcome.go those that do not arrive. intake.go restores a backup, and migration.go copies
 // a stream from another system. identity.go renews the identities of streams at a founding, and
 // reassign.go moves streams to another account.
 package machine

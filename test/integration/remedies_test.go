@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -149,6 +150,23 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 		tr.awaitOnly()
 		tr.config.Name = "DEAD"
 		tr.await("lost_messages", `stream "DEAD" has lost 2 dead letters to max_msgs (sequence 1-2)`)
+	},
+	"DELAYED": func(t *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{MaxAge: 200 * time.Millisecond, AllowMsgSchedules: true})
+		delay := func(d time.Duration) {
+			job := nats.NewMsg("DELAYED.later.1")
+			job.Header.Set("Nats-Schedule", "@at "+time.Now().Add(d).UTC().Format(time.RFC3339))
+			job.Header.Set("Nats-Schedule-Target", "DELAYED.due")
+			_, err := tr.js.PublishMsg(tr.ctx, job)
+			must(t, err)
+		}
+		delay(time.Hour)
+		tr.await("lost_messages", "1 pending schedule to max_age", "raise the stream's max_age", `add "max_age" to the metadata "holdfast.intended_losses"`)
+		tr.update(func(c *jetstream.StreamConfig) { c.MaxAge = 0 })
+		delay(2 * time.Second)
+		tr.acknowledge(tr.fetch(tr.worker(jetstream.ConsumerConfig{FilterSubject: "DELAYED.due"}), 1)...)
+		tr.update(func(c *jetstream.StreamConfig) { c.Metadata = map[string]string{"holdfast.intended_losses": "max_age"} })
+		tr.awaitOnly()
 	},
 	"FULL": func(t *testing.T, tr *trouble) {
 		tr.open(jetstream.StreamConfig{MaxMsgs: 1, Discard: jetstream.DiscardNew})
