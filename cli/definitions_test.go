@@ -113,7 +113,7 @@ func TestAReloadAppliesEditsAndLosesNothing(t *testing.T) {
 	s.awaitWarnings("forbids this change of storage", "the new max_age would remove stored messages")
 	expect(t, "definitions -c "+s.file, 0, `ack_wait = "1m"`, `max_age = "30d"`)
 	s.edit(`"30m"`, "'30m'\nallow_shrink = true", "storage = 'memory'", "")
-	const loss = `the new max_age of stream "READINGS" removes messages: the stream has 3 messages of`
+	const loss = `the new max_age of stream "READINGS" removes messages earlier than the present one: the stream has 3 messages of`
 	expect(t, "check -c "+s.file, 0, loss)
 	s.must(s.reload())
 	s.awaitWarnings()

@@ -45,7 +45,7 @@ refused --dry-run
 said 'forbids this change of storage'
 sed -i 's/^storage = "memory"/allow_shrink = true/' site.toml
 refused
-said 'the new max_age of stream "ORDERS".* removes messages: the stream has [0-9]* message'
+said 'the new max_age of stream "ORDERS".* removes messages earlier than the present one: the stream has [0-9]* message'
 deploy --allow-loss
 on n2 holdfast definitions | grep 'max_age = "1d"'
 

@@ -151,7 +151,7 @@ func (f *Forecast) Report() (r forecast.Report) {
 		}
 		fmt.Fprintln(&text, effect)
 		if e.pending && e.removes != "" {
-			loss := forecast.Entry{Text: fmt.Sprintf("the new %s of %s removes messages", e.removes, Title(e.ObjectName)), Amount: ": " + e.stored}
+			loss := forecast.Entry{Text: fmt.Sprintf("the new %s of %s removes messages%s", e.removes, Title(e.ObjectName), whenRemoved(e.removes)), Amount: ": " + e.stored}
 			r.Removing = append(r.Removing, loss)
 			fmt.Fprintln(&text, "loss:", loss)
 		}

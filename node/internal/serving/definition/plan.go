@@ -134,13 +134,25 @@ func planUpdate[C any](d *Definition, o object[C], config *C, applied bool) (ste
 	case len(fixed) > 0:
 		step = d.refuse("JetStream forbids this change of " + strings.Join(fixed, ", ") + "; undo the edit, or delete the object with its data to have it created anew")
 	case !d.AllowShrink && o.ShrinksBy(config) != "":
-		step = d.refuse("the new " + d.keyOf(o.ShrinksBy(config)) + " would remove stored messages; correct it, or add allow_shrink = true")
-		step.Removes = d.keyOf(o.ShrinksBy(config))
+		key := d.keyOf(o.ShrinksBy(config))
+		step = d.refuse("the new " + key + " would remove stored messages" + whenRemoved(key) + "; correct it, or add allow_shrink = true")
+		step.Removes = key
 	default:
 		step = Step{Action: Update, Removes: d.keyOf(o.ShrinksBy(config))}
 	}
 	step.Changes = changes
 	return step
+}
+
+// whenRemoved completes a sentence about a key that removes messages. Some keys may remove none of them today.
+func whenRemoved(key string) string {
+	switch key {
+	case "max_age", bucketKeys["max_age"]:
+		return " earlier than the present one"
+	case "discard", "discard_new_per_subject":
+		return " at its limit, where it refuses new ones now"
+	}
+	return ""
 }
 
 // beginsToFollowDeletes returns the key with which a mirror drops the messages that its origin no longer has, or "".
