@@ -1,15 +1,18 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"holdfast/cli/internal/site"
+	"holdfast/internal/forecast"
 	"holdfast/internal/host/unit"
 	"holdfast/node"
 	"holdfast/node/config"
@@ -29,20 +32,32 @@ client could reach or whose max_bytes does not fit, and of definitions that the
 cluster would not apply or that remove messages.
 On a workstation, it warns of a key or a password that git does not ignore.
 It lists the included NATS settings that have no effect.
-It changes nothing, and works while the node runs. Without --config, it checks
-/etc/holdfast/holdfast.toml, or every member in the directory of init --secure.`,
+
+While the node runs, the command also compares the files with it, as a reload does.
+It fails if the next boot would not open the data, if messages would be hidden or
+deleted, or if clients, members or sites could no longer connect.
+
+It changes nothing. Without --config, it checks /etc/holdfast/holdfast.toml, or
+every member in the directory of init --secure. A copy of a node's configuration
+is checked as if it were installed. For a copy of another file, add --in-place-of.`,
 		Example: `  sudo holdfast check
-  holdfast check -c edited.toml`,
+  sudo holdfast check -c edited.toml
+  sudo holdfast check -c /tmp/new.conf --in-place-of /etc/holdfast/nats.conf`,
 	}
 	file := configFlag(cmd, "the configuration `FILE`")
 	var overrides config.Overrides
 	cmd.Flags().StringVar(&overrides.Store, "store", "", "check this store `DIR` instead of the configured one")
 	cmd.Flags().StringVar(&overrides.StoreKeyFile, "key-file", "", "read the store's key from this `FILE` instead of store_key_file")
+	original := cmd.Flags().String("in-place-of", "", "check --config as the new version of this installed `FILE`")
+	allowLoss := cmd.Flags().Bool("allow-loss", false, "only warn of files that lose messages, or cut somebody off")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().NFlag() == 0 && inSiteDirectory() {
 			return checkSite(cmd.OutOrStdout())
 		}
-		if overrides == (config.Overrides{}) && filepath.Base(file()) == site.ConfigFile && awaitsItsMachine(file()) {
+		if *original != "" && file() == "" {
+			return usagef("--in-place-of needs the new version in --config")
+		}
+		if overrides == (config.Overrides{}) && *original == "" && filepath.Base(file()) == site.ConfigFile && awaitsItsMachine(file()) {
 			site.WarnOfSecrets(cmd.OutOrStdout(), file())
 			return checkMembers(cmd.OutOrStdout(), []site.Member{{Dir: filepath.Dir(file())}})
 		}
@@ -51,21 +66,49 @@ It changes nothing, and works while the node runs. Without --config, it checks
 			return fmt.Errorf("check: --config FILE is missing, and this account finds no %s", unit.ConfigFile)
 		}
 		hidden := hiddenCredentials()
-		cfg, err := config.Load(file(), overrides, node.Check, node.CheckStore, checkPlaces(file()))
+		t := findTarget(file(), *original, overrides)
+		cfg, err := config.Load(t.file, t.overrides, node.Check, node.CheckStore, checkPlaces(t.file), t.checkCopyIsRead)
 		if err != nil && hidden != "" && strings.Contains(err.Error(), hidden) {
-			return checkWithoutCredentials(cmd.OutOrStdout(), file(), overrides, hidden)
+			return checkWithoutCredentials(cmd.OutOrStdout(), t.file, t.overrides, hidden)
 		}
 		if err != nil {
-			return errors.New(withNeededKey(err, file(), overrides).Error()) // every problem exits with 1
+			return errors.New(withNeededKey(err, t.file, t.overrides).Error()) // every problem exits with 1
 		}
-		printNotes(cmd.OutOrStdout(), cfg.Notes())
-		if !unit.Reads(file()) { // a repository of /etc, as that of etckeeper, is meant to have secrets
+		if t.overrides.Copy != "" {
+			fmt.Fprintf(cmd.OutOrStdout(), "note: checking %s in the place of %s\n", t.overrides.Copy, t.overrides.Original)
+		}
+		if err := compareWithNode(cmd.OutOrStdout(), t, cfg, *allowLoss); err != nil {
+			return err
+		}
+		if t.overrides.Copy == "" && !unit.Reads(file()) { // a repository of /etc, as that of etckeeper, is meant to have secrets
 			site.WarnOfSecrets(cmd.OutOrStdout(), file())
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), file(), "is valid")
 		return nil
 	}
 	return cmd
+}
+
+// compareWithNode prints the notes of a valid configuration, and what it would do to the running node.
+func compareWithNode(out io.Writer, t checkTarget, cfg *config.Config, allowLoss bool) error {
+	refused, others, err := node.Compare(t.monitor, cfg)
+	harms := slices.Concat(others, refused)
+	printNotes(out, slices.DeleteFunc(slices.Clone(cfg.Notes()), func(note config.Problem) bool {
+		return slices.ContainsFunc(harms, func(h forecast.Harm) bool { return strings.HasPrefix(note.Text, h.Text) })
+	}))
+	if err := cmp.Or(t.unasked, err); err != nil {
+		fmt.Fprintln(out, "warning: the files were not compared with the running node:", err)
+	}
+	if allowLoss {
+		others, refused = harms, nil
+	}
+	for _, h := range others {
+		fmt.Fprintln(out, "warning:", h)
+	}
+	if len(refused) > 0 {
+		return refused
+	}
+	return nil
 }
 
 func printNotes(out io.Writer, notes []config.Problem) {

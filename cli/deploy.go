@@ -54,7 +54,7 @@ or /var/tmp. Until a run has finished, no node starts without that data.`,
 	flags.StringArrayVar(&options.Packages, "package", nil, "install this binary, .tar.gz, .deb or .rpm `FILE`; repeat it for each architecture")
 	flags.BoolVar(&options.KeepRelease, "keep-release", false, "install no program, and deploy only the files")
 	flags.BoolVar(&options.DryRun, "dry-run", false, "only check and show the plan")
-	flags.BoolVar(&options.AllowLoss, "allow-loss", false, "allow a change that hides or deletes messages")
+	flags.BoolVar(&options.AllowLoss, "allow-loss", false, "allow a change that hides or deletes messages, or cuts clients off")
 	flags.StringSliceVar(&options.Without, "without", nil, "at a hub: go on although the change may cut these comma-separated `SITES` off")
 	flags.BoolVar(&options.Fetch, "fetch", false, "only copy later deployments, edited files and missing keys from the machines into the directory")
 	flags.StringVar(&options.From, "from", "", "with --fetch: begin at the machine with this ssh `ADDRESS`, whose files count if machines differ; with --restore: an archive, or a backup's file or directory")

@@ -9,8 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/internal/forecast"
 	"holdfast/internal/host/mounts"
 	"holdfast/node"
+	"holdfast/node/config"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -19,7 +21,7 @@ import (
 // later release calls them too, so a step may only gain fields.
 func stepCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "step", Short: "Look at this machine, for deploy", Hidden: true}
-	file := cmd.PersistentFlags().String("config", "", "the configuration `FILE` of a forecast")
+	file := cmd.PersistentFlags().String("config", "", "the configuration `FILE`")
 	add := func(use string, arguments cobra.PositionalArgs, step func(args []string) (any, error)) {
 		sub := &cobra.Command{Use: use, Args: arguments, RunE: func(cmd *cobra.Command, args []string) error {
 			response, err := step(args)
@@ -32,7 +34,15 @@ func stepCommand() *cobra.Command {
 		cmd.AddCommand(sub)
 	}
 	add("contents STORE ARCHIVE", cobra.ExactArgs(2), func(args []string) (any, error) { return contentsOf(args[0], args[1]), nil })
-	add("places DIRECTORY...", cobra.ArbitraryArgs, func(args []string) (any, error) { return describePlaces(args), nil })
+	add("places DIRECTORY...", cobra.ArbitraryArgs, func(args []string) (any, error) { return node.DescribePlaces(args), nil })
+	add("harms", cobra.NoArgs, func([]string) (any, error) { return unplannedHarms(*file) })
+	add("allow", cobra.NoArgs, func([]string) (any, error) {
+		monitor, found := config.RunningMonitor(*file)
+		if !found {
+			return "", nil
+		}
+		return "", node.RequestAllowLoss(monitor)
+	})
 	add("max-level", cobra.NoArgs, func([]string) (any, error) { return protocol.MaxLevel, nil })
 	add("forecast MONITOR", cobra.ExactArgs(1), func(args []string) (any, error) { return node.ForecastDefinitions(args[0], *file) })
 
@@ -63,34 +73,30 @@ func contentsOf(store, archive string) (found plan.Contents) {
 		found.Store = plan.DataStore
 	case isBlank:
 		found.Store = plan.BlankStore
-	case hasFiles(store, "jwt"):
+	case mounts.HasFiles(store, "jwt"):
 		found.Store = plan.OtherFiles
 	}
 	info, err := os.Stat(archive)
 	if err == nil {
-		isAdopted := info.IsDir() && !hasFiles(archive, "") // by the unit
+		isAdopted := info.IsDir() && !mounts.HasFiles(archive, "") // by the unit
 		found.ArchiveLocked = !info.IsDir() || (!isAdopted && !serviceCanWrite(info))
 	}
 	return found
 }
 
-func describePlaces(dirs []string) map[string]plan.Place {
-	places := map[string]plan.Place{}
-	for _, dir := range dirs {
-		fate, reason := mounts.FateOf(dir)
-		place := plan.Place{Fate: fate, Reason: reason}
-		if err := mounts.Check(dir); err != nil {
-			place.MissingDisk = err.Error()
-		}
-		if free, err := mounts.FreeBytes(dir); err == nil {
-			place.FreeBytes = &free
-		}
-		places[dir] = place
+// unplannedHarms returns the harms of a configuration that deploy cannot find by itself.
+func unplannedHarms(file string) ([]forecast.Harm, error) {
+	monitor, found := config.RunningMonitor(file)
+	if !found {
+		return nil, nil
 	}
-	return places
-}
-
-func hasFiles(dir, ignored string) bool {
-	files, _ := os.ReadDir(dir) // a missing directory has none
-	return slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() != "lost+found" && f.Name() != ignored })
+	cfg, err := config.Load(file, config.Overrides{})
+	if err != nil {
+		return nil, err
+	}
+	refused, others, err := node.Compare(monitor, cfg)
+	if err != nil { // a node that hangs or starts must not stop its own repair
+		return []forecast.Harm{forecast.NewHarm(forecast.Notice, "%s: the files were not compared with the running node: %v", cfg.Name, err)}, nil
+	}
+	return slices.DeleteFunc(append(others, refused...), func(h forecast.Harm) bool { return h.IsPlanned }), nil
 }

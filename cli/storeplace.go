@@ -40,7 +40,7 @@ func placesOf(cfg *config.Config, file string) []place {
 	all := []place{{key: "store", name: "store", dir: cfg.Store, isNeeded: true,
 		isAdopted: sitepath.IsWithin(cfg.Store, unit.StateDirectory) || cfg.RAMDiskMB > 0}}
 	if cfg.Archive != nil && cfg.Archive.Dir != "" && !strings.Contains(cfg.Archive.Dir, "://") {
-		isEmpty := !hasFiles(cfg.Archive.Dir, "") // the unit of `holdfast deploy` adopts only an empty directory
+		isEmpty := !mounts.HasFiles(cfg.Archive.Dir, "") // the unit of `holdfast deploy` adopts only an empty directory
 		isStaged := !unit.Reads(file) || os.Getenv(stagedVariable) != ""
 		all = append(all, place{key: "archive.dir", name: "archive", dir: cfg.Archive.Dir, isAdopted: isEmpty && (isStaged || unit.HasStorageFile())})
 	}
@@ -58,6 +58,9 @@ func checkPlaces(file string) func(*config.Config) {
 			if err := mounts.Check(p.dir); err != nil {
 				cfg.Warn(p.key, "the disk of the %s %s is missing: %v", p.name, p.dir, err)
 				continue
+			}
+			if hidden := unit.HiddenParent(mounts.Resolve(p.dir)); hidden != "" && unit.Reads(file) {
+				cfg.Warn(p.key, "the %s %s is below %s, which the service cannot see; choose another directory", p.name, p.dir, hidden)
 			}
 			p.checkErased(cfg)
 			p.checkOverlay(cfg)

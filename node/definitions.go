@@ -89,6 +89,10 @@ func (n definitionPages) Diff(ctx context.Context, candidate *definition.Candida
 			return report, err
 		}
 	}
+	return n.predictHere(ctx, candidate)
+}
+
+func (n *Node) predictHere(ctx context.Context, candidate *definition.Candidate) (forecast.Report, error) {
 	return predict(candidate, n.config.NATS.Include, func(look func(servedState)) error {
 		return n.callWithin(ctx, func() { look(servedState{n.member.Machine(), n.member.JetStreamAccounts(), n.member.LimitsOf}) })
 	})

@@ -15,6 +15,7 @@ import (
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/host"
+	"holdfast/node/internal/process/impact"
 	"holdfast/node/internal/process/peering"
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/status/collect/statusbuilder"
@@ -48,6 +49,7 @@ type Node struct {
 	record   recording
 	tunnels  tunnels
 	reloader *reload.Reloader
+	judge    *impact.Judge
 
 	// announced is the content of this node's hello on the mesh. The loop writes it.
 	announced atomic.Pointer[mesh.Status]
@@ -117,6 +119,9 @@ func (n *Node) open() (err error) {
 	n.openRecord()
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
 		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper})
+	if err = n.openJudge(); err != nil {
+		return err
+	}
 	if err = n.listenMonitor(); err != nil {
 		return err
 	}

@@ -13,8 +13,9 @@ import (
 )
 
 // Reload reads the node's configuration file again, and applies the keys that can change while
-// the node runs. If the file has an error, nothing changes. Reload logs the outcome, and names the
-// changed keys that need a restart. It reloads the embedded NATS server only if the users, the
+// the node runs. Nothing changes if the file has an error, or would lose data or cut somebody off; see
+// [Node.AllowLoss]. Reload logs the outcome, and names the changed
+// keys that need a restart. It reloads the embedded NATS server only if the users, the
 // certificates or the files of nats.include have changed. It must not be called on the loop.
 func (n *Node) Reload() error { return n.reloader.Reload() }
 
@@ -30,6 +31,7 @@ func (n *Node) newReloader() *reload.Reloader {
 		reload.Step{Keys: []string{"tunnel"}, Prepare: n.prepareTunnels},
 		reload.Step{Prepare: n.prepareArchives},
 		reload.Step{Prepare: n.prepareDefinitions},
+		reload.Step{Prepare: n.prepareJudge},
 	)
 	return reload.New(reload.Options{Config: n.config, Check: n.checkReload, Steps: steps, Notify: n.notify, Logger: n.logger})
 }

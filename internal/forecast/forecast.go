@@ -1,5 +1,6 @@
-// Package forecast says what a configuration would do to a cluster. A node makes a [Report], and `check` and `deploy`
-// act on it. Its JSON is an interface between releases.
+// Package forecast says what a configuration would do to a cluster. A node makes a [Report] of the definitions. An [Edit] and
+// [BootHarms] find each [Harm] to the stored data. `check`, a reload and `deploy` all act on these, so they agree.
+// The JSON of these types is an interface between releases.
 package forecast
 
 import "slices"

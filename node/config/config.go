@@ -172,6 +172,11 @@ type Overrides struct {
 
 	// OtherMachine tells checks that the file is meant for another machine; see Config.ForOtherMachine.
 	OtherMachine bool
+
+	// Copy is read in the place of Original, which is the configuration or a file that it names. Both may be empty.
+	Copy, Original string
+	// DefaultStore is the store of a configuration that names none. Empty: see Default.
+	DefaultStore string
 }
 
 // Default is the configuration of a node without a file: a durable one-node
@@ -232,11 +237,11 @@ func PeekMembers(path string) (*Config, error) {
 func read(path string, overrides Overrides, check func(*Config)) (*Config, error) {
 	c := &Config{}
 	if path != "" {
-		text, err := os.ReadFile(path)
+		c.source.file, c.source.overrides = path, overrides
+		text, err := os.ReadFile(c.source.root().Path)
 		if err != nil {
 			return nil, err
 		}
-		c.source.file, c.source.overrides = path, overrides
 		if !c.decode(plainText(text)) {
 			return nil, c.source.errors()
 		}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/host/sitepath"
 	"holdfast/internal/tomltext"
 )
 
@@ -32,7 +31,7 @@ func (c *Config) decode(text string) bool {
 func (s *source) merge(text string) (tree map[string]any, isWhole bool) {
 	s.lines = keyLines{}
 	files := merger{source: s, tree: map[string]any{}}
-	files.add(sitepath.Root(s.file), text)
+	files.add(s.root(), text)
 	return files.tree, !files.failed
 }
 

@@ -58,12 +58,12 @@ func (s *source) fileOf(line int) sourceFile {
 			return f
 		}
 	}
-	return sourceFile{File: sitepath.Root(s.file)}
+	return sourceFile{File: s.root()}
 }
 
 // find returns the file that another file means by a path, and notes it.
 func (s *source) find(from sitepath.File, written string) sitepath.File {
-	file := from.Find(written)
+	file := s.orCopy(from.Find(written))
 	other := slices.IndexFunc(s.named, func(f sitepath.File) bool { return f.Name == file.Name && f.Path != file.Path })
 	if other >= 0 {
 		text := fmt.Sprintf("%s and %s would be one file on the machine; rename one", s.named[other].Path, file.Path)

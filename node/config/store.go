@@ -22,6 +22,9 @@ func (s *source) stateDirectory() string {
 
 // defaultStore returns the store of a configuration that names none.
 func (s *source) defaultStore() string {
+	if s.overrides.DefaultStore != "" {
+		return s.overrides.DefaultStore
+	}
 	if os.Getenv("STATE_DIRECTORY") != "" || !unit.Reads(s.file) || !sitepath.Exists(DefaultStore) {
 		return cmp.Or(s.stateDirectory(), DefaultStore)
 	}

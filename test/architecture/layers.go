@@ -57,7 +57,7 @@ func union(parts ...map[string]layer) map[string]layer {
 var coreLayers = map[string]layer{
 	"protocol":                    {pure: true},
 	"internal/host/shell":         {pure: true},
-	"internal/forecast":           {pure: true},
+	"internal/forecast":           {imports: []string{"internal/host/mounts/fate", "internal/stan/stanmap"}, pure: true},
 	"internal/host/printable":     {pure: true},
 	"internal/host/unit/unitpath": {pure: true},
 	"internal/host/beacon":        {},

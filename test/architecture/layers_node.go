@@ -12,7 +12,7 @@ const (
 // nodeLayers are package node and the parts that it starts. frontendLayers has the packages below serving.
 var nodeLayers = map[string]layer{
 	"node": {imports: []string{
-		recovery + "record", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
+		process + "impact", "internal/sites/fleet", "internal/sites/sitereport", recovery + "record", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
 		status + "bugreport", status + "collect/peerreport", status + "collect/statusbuilder", status + "collect/workmeter",
 		status + "findings", status + "monitor", status + "monitor/stanz", status + "monitorclient", status + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
@@ -39,7 +39,12 @@ var nodeLayers = map[string]layer{
 	embedding + "sitegate":    {imports: []string{"internal/header", "internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
 
 	process + "certs": {imports: []string{"node/config"}},
-	process + "host":  {},
+	process + "impact": {imports: []string{
+		"internal/forecast", "internal/host/mounts", "internal/host/mounts/fate", "internal/host/sitepath", "internal/host/unit",
+		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/sitelink", "mesh/transport", "node/config", "wal",
+		embedding + "natsembed", recovery + "archive", recovery + "archive/objects", serving + "definition",
+	}},
+	process + "host": {},
 	process + "peering": {imports: []string{
 		"mesh", "mesh/transport", "node/config", embedding + "natsembed", process + "certs", process + "host",
 		process + "reload", "node/member", "protocol",
@@ -51,8 +56,8 @@ var nodeLayers = map[string]layer{
 	recovery + "archive/objects":  {imports: []string{"internal/host/atomicfile"}},
 	recovery + "backup":           {imports: []string{"internal/host/atomicfile", "node/machine", "protocol", "wal"}},
 	status + "bugreport":          {imports: []string{"node/config", status + "monitorclient", "wal"}},
-	status + "collect/peerreport": {imports: []string{recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus"}},
-	status + "collect/statusbuilder": {imports: []string{recovery + "record", "internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
+	status + "collect/peerreport": {imports: []string{"internal/forecast", recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus"}},
+	status + "collect/statusbuilder": {imports: []string{"internal/forecast", recovery + "record", "internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
 		"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", embedding + "natsembed", status + "collect/peerreport",
 		recovery + "archive", status + "collect/streamstats", status + "collect/workmeter", status + "monitor", status + "monitor/metrics",
 		status + "monitor/statuspage", status + "nodestatus", process + "certs", process + "host", process + "peering",
@@ -62,7 +67,7 @@ var nodeLayers = map[string]layer{
 	status + "collect/streamstats": {imports: []string{"internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
 	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
-	status + "monitor":             {imports: []string{"internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
+	status + "monitor":             {imports: []string{process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	status + "monitor/metrics": {imports: []string{
 		"internal/health", status + "collect/streamstats", status + "collect/workmeter", status + "findings", status + "nodestatus", "node/machine",
 	}},
@@ -72,6 +77,6 @@ var nodeLayers = map[string]layer{
 		"internal/webpage", status + "collect/streamstats", status + "collect/workmeter", status + "monitor",
 		status + "nodestatus",
 	}},
-	status + "monitorclient": {imports: []string{"internal/forecast", "mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
+	status + "monitorclient": {imports: []string{process + "impact", "internal/forecast", "mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
 	status + "nodestatus":    {imports: []string{"internal/health", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},
 }

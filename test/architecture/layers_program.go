@@ -8,7 +8,7 @@ var programLayers = map[string]layer{
 	"node/demo":            {imports: []string{"internal/host/bitrot", "node", "node/config"}},
 	"node/offline":         {imports: []string{"internal/host/timetext", "internal/header", recovery + "archive", recovery + "archive/objects", recovery + "backup", recovery + "record", "node/config", "node/machine", "protocol", "wal"}},
 	"":                     {imports: []string{"cli"}}, // main
-	"cli": {imports: []string{"internal/host/mounts/fate", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "protocol", "wal",
+	"cli": {imports: []string{"internal/forecast", "internal/host/mounts/fate", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "protocol", "wal",
 		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",
 		"cli/internal/migrate", "cli/internal/migrate/jsclient", "cli/internal/migrate/natsstore", "cli/internal/migrate/streaming"}},
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/internal/forecast"
 	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 	"holdfast/node/config"
@@ -38,7 +39,7 @@ func summarize(cfg *config.Config) plan.Config {
 		Name: cfg.Name, Cluster: cfg.Cluster.Name, Monitor: cfg.Monitor.Listen, Hosts: map[string]string{},
 		SecretFile: onMachine(cfg.Cluster.SecretFile), MeshTLS: cfg.Cluster.TLS != config.TLS{},
 		ReadAtStart: []string{onMachine(cfg.Cluster.TLS.CA), onMachine(cfg.StoreKeyFile)},
-		Store:       storeOnMachine(cfg), NATSFile: onMachine(cfg.NATS.Include), Streaming: cfg.Stan.Settings(),
+		NATSFile:    onMachine(cfg.NATS.Include),
 	}
 	if hub := cfg.Hub; hub != nil {
 		dial := fmt.Appendf(nil, "%q", []any{hub.Site, hub.Password, hub.Addresses, hub.CertificateHosts, hub.Authority, hub.Account})
@@ -47,8 +48,9 @@ func summarize(cfg *config.Config) plan.Config {
 	if tunnel := cfg.Tunnel; tunnel != nil {
 		summary.SSHPort = cmp.Or(tunnel.SSHPorts[cfg.Name], tunnel.SSHPort, defaultSSHPort)
 	}
-	summary.RAMDiskMB, summary.StoreKeyFile = cfg.RAMDiskMB, onMachine(cfg.StoreKeyFile)
-	summary.StoreLimitMB, summary.ContinuesAlone = cfg.StoreLimitMB, cfg.Cluster.WhenMajorityLost == config.Continue
+	summary.StoreKeyFile = onMachine(cfg.StoreKeyFile)
+	summary.Storage = forecast.Storage{Store: storeOnMachine(cfg), RAMDiskMB: cfg.RAMDiskMB, LimitBytes: int64(cfg.StoreLimitMB) << 20,
+		ContinuesAlone: cfg.Cluster.WhenMajorityLost == config.Continue, Streaming: cfg.Stan.Settings()}
 	for _, file := range slices.Sorted(maps.Values(cfg.NamedFiles())) {
 		file = onMachine(file)
 		if !strings.HasPrefix(file, plan.ConfigDirectory) && !sitepath.IsWithin(file, unit.CredentialsDirectory) {

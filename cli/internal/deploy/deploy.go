@@ -26,7 +26,7 @@ type Options struct {
 	KeepRelease bool
 
 	DryRun    bool // check and show the plan, and change nothing
-	AllowLoss bool // carry out a plan that hides or deletes messages
+	AllowLoss bool // carry out a plan that hides or deletes messages, or cuts clients off
 	Fetch     bool // copy what the directory has not seen into it, and change no machine
 	Overwrite bool // replace edited files
 	TakeOver  bool // also replace deployments that the directory does not know

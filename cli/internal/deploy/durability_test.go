@@ -111,7 +111,7 @@ func TestAMemberThatHasMovedKeepsItsNewStoreThroughAPowerCut(t *testing.T) {
 			t.Errorf("the nodes use %q", got)
 		}
 		w.configure("")
-		w.refused(Options{}, "n2 (n2.test): /var/lib/holdfast has files already")
+		w.refused(Options{}, "n2: /var/lib/holdfast has files already")
 	})
 }
 

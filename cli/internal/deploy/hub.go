@@ -8,6 +8,7 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/site"
+	"holdfast/internal/forecast"
 	"holdfast/internal/sites/hubtrust"
 )
 
@@ -33,6 +34,22 @@ func (r SiteReasons) String() string {
 
 // findCutOff returns the invited sites that may be unable to connect after the plan.
 func (d *deployment) findCutOff() (SiteReasons, error) {
+	cutOff := SiteReasons{}
+	for _, harm := range d.plan.Harms() { // the nodes also know the ports and the certificates of nats.conf
+		if harm.Kind != forecast.CutsOffSites {
+			continue
+		}
+		for _, name := range harm.Sites {
+			cutOff[name] = harm.Text
+		}
+	}
+	byFiles, err := d.cutOffByFiles()
+	maps.Copy(cutOff, byFiles)
+	return cutOff, err
+}
+
+// cutOffByFiles also works for nodes that are stopped.
+func (d *deployment) cutOffByFiles() (SiteReasons, error) {
 	var change hubtrust.Change
 	var invited []string // before the plan, because a new site has nothing to lose
 	for _, c := range d.plan.Changes {

@@ -9,35 +9,38 @@ import (
 
 	"holdfast/cli/internal/deploy/plan"
 	"holdfast/cli/internal/deploy/remote"
+	"holdfast/internal/forecast"
 	"holdfast/internal/host/mounts/fate"
 )
 
 const needsAllowLoss = "pass --allow-loss"
 
-func (m *model) Places(_ context.Context, c *plan.Change) (map[string]plan.Place, error) {
-	places := map[string]plan.Place{}
+func (m *model) Places(_ context.Context, c *plan.Change) (map[string]forecast.Place, error) {
+	places := map[string]forecast.Place{}
 	for _, dir := range c.Paths() {
 		for parent, its := range m.fates {
 			if strings.HasPrefix(dir, parent) {
-				places[dir] = plan.Place{Fate: its, Reason: "is " + string(its)}
+				places[dir] = forecast.Place{Fate: its, Reason: "is " + string(its)}
 			}
 		}
 		if strings.HasPrefix(dir, "/unmounted/") {
-			places[dir] = plan.Place{MissingDisk: "mount it"}
+			places[dir] = forecast.Place{MissingDisk: "mount it"}
 		}
 		if strings.HasPrefix(dir, "/small/") {
-			places[dir] = plan.Place{FreeBytes: new(int64(modelStoreBytes - 1<<20))}
+			places[dir] = forecast.Place{FreeBytes: new(int64(modelStoreBytes - 1<<20))}
 		}
 	}
 	return places, nil
 }
 
 func TestAPlaceThatNoBootKeepsIsRefusedOrNeedsTheFlag(t *testing.T) {
-	fates := map[string]fate.Fate{"/var/tmp/": fate.Private, "/run/": fate.InMemory, "/hand/": fate.Unlisted, "/unsure/": "unknown"}
+	fates := map[string]fate.Fate{"/var/tmp/": fate.Private, "/home/": fate.Hidden, "/run/": fate.InMemory, "/hand/": fate.Unlisted, "/unsure/": "unknown"}
 	const ram = "ram_disk_mb = 64\n"
 	const firstInstallation = "first"
 	for _, test := range []struct{ before, after, refusal string }{
 		{firstInstallation, "store = '/var/tmp/s'\n", "choose another directory"},
+		{firstInstallation, "store = '/home/pi/s'\n", "choose another directory"},
+		{"", "archive.dir = '/home/pi/a'\n", "choose another directory"},
 		{firstInstallation, "store = '/hand/s'\n", needsAllowLoss},
 		{firstInstallation, ram + "archive.dir = '/hand/a'\n", needsAllowLoss},
 		{firstInstallation, ram + "store = '/hand/s'\narchive.dir = '/srv/a'\n", ""},

@@ -219,14 +219,20 @@ func (r *rollout) activate(ctx context.Context, c *plan.Change) error {
 
 // reload reports whether the node has applied all changes. It had ended the given number of reloads before.
 func (r *rollout) reload(ctx context.Context, c *plan.Change, before uint64) (enough bool, err error) {
+	hasReloaded := func(status *plan.Status) bool {
+		return status != nil && status.Reloads != nil && *status.Reloads != before
+	}
 	if err := r.do(ctx, c, remote.Reload); err != nil {
-		return false, err
+		// The unit also fails if its check passes and only the node refuses, as for a change that needs a restart.
+		if service, _ := r.service(ctx, c); !hasReloaded(service.Status) {
+			return false, err
+		}
 	}
 	var status *plan.Status
 	err = r.await(ctx, func() (string, error) {
 		service, err := r.service(ctx, c)
 		status = service.Status
-		if status == nil || status.Reloads == nil || *status.Reloads == before {
+		if !hasReloaded(status) {
 			return "the node has not reloaded", err
 		}
 		return "", nil

@@ -27,6 +27,9 @@ func stage(ctx context.Context, p *plan.Plan, machines machines) (notes string, 
 		if err == nil && p.Restore != nil {
 			err = checkLevel(ctx, machines[c.Member.Name], c, p.Restore.Level)
 		}
+		if err == nil && c.Machine.Running && !c.Empty() {
+			c.Harms, err = machines[c.Member.Name].Harms(ctx, c)
+		}
 		return on(c.Member, err)
 	})
 	if err != nil {

@@ -21,6 +21,11 @@ type cluster struct {
 	forecast, outstanding forecast.Report
 	silent                bool
 	problems              []health.Problem
+	harms                 []forecast.Harm
+}
+
+func (m *model) Harms(context.Context, *plan.Change) ([]forecast.Harm, error) {
+	return m.cluster.harms, nil
 }
 
 func (m *model) Forecast(context.Context, *plan.Change, string) (forecast.Report, error) {
@@ -192,4 +197,27 @@ func TestTheQuestionShowsEveryChangeOfRandomFilesOnce(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestWhatTheNodesFindStopsADeploymentWithTheSameWords(t *testing.T) {
+	const text = "the words of the node"
+	for kind, consent := range map[forecast.Kind]Options{
+		forecast.Loss: {AllowLoss: true}, forecast.CutsOffClients: {AllowLoss: true}, forecast.CutsOffHub: {AllowLoss: true},
+		forecast.CutsOffSites: {Without: []string{"north"}}, forecast.Notice: {},
+	} {
+		deployed(t, func(w *world) {
+			harm := forecast.NewHarm(kind, text)
+			harm.Sites = consent.Without
+			w.cluster.harms = []forecast.Harm{harm}
+			w.write("nats.conf", "# edited\n")
+			if harm.NeedsConsent() {
+				w.refused(Options{}, "nothing was changed")
+				w.shows(text)
+			}
+			w.must(w.deploy(consent))
+			if strings.Count(w.out.String(), text) != 1 {
+				t.Errorf("the plan for a harm of the kind %s:\n%s", kind, &w.out)
+			}
+		})
+	}
 }

@@ -19,6 +19,11 @@ func FateOf(path string) (_ fate.Fate, reason string) {
 			return fate.Private, "is below " + dir + ", which the service gets empty at each start"
 		}
 	}
+	return FateOutsideUnit(path)
+}
+
+// FateOutsideUnit is FateOf for a node that does not run in the sandbox of the service. The path is absolute.
+func FateOutsideUnit(path string) (_ fate.Fate, reason string) {
 	if point := Of(path); point != "/" && IsInMemory(path) {
 		return fate.InMemory, "is on the RAM disk " + point + ", which a boot empties"
 	}
@@ -27,7 +32,7 @@ func FateOf(path string) (_ fate.Fate, reason string) {
 	}
 	// This process may have mounts of its own. The service cannot read that table, and then finds nothing.
 	table, _ := os.ReadFile("/proc/1/mountinfo")
-	return fateOfDisk(resolved, string(table))
+	return fateOfDisk(Resolve(path), string(table))
 }
 
 // fateOfDisk looks at the mounts on which a resolved path depends. table has the format of /proc/PID/mountinfo.

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unsafe"
 
@@ -128,4 +129,10 @@ func isBound(point string) bool {
 	own, _ := mountOf(point)
 	parent, _ := mountOf(filepath.Dir(point))
 	return own.inside(point) != parent.inside(point)
+}
+
+// HasFiles reports whether a directory has an entry other than lost+found and the ignored one.
+func HasFiles(dir, ignored string) bool {
+	files, _ := os.ReadDir(dir) // a missing directory has none
+	return slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() != "lost+found" && f.Name() != ignored })
 }

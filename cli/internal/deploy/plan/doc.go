@@ -3,6 +3,7 @@
 //
 //   - [New] says what differs, and what forbids a deployment (plan.go, program.go, identity.go, files.go).
 //   - An [Outlook] says what the plan does to the streams, and [Plan.Objection] whether that stops it (outlook.go).
+//   - [Plan.Harms] applies the rules of a reload to all members at once (harms.go).
 //   - The plan's text describes the site once (site.go), and then the steps of each machine (text.go).
 //   - [NextRestart] says which member may restart now, and [Unhealthy] what the site still waits for (health.go).
 //   - The checks that the site keeps its data run on the observed machines, and again on the changed ones (durability.go).

@@ -59,13 +59,11 @@ func (c *Change) MovesArchive() bool {
 	return c.configured() && c.inRAM() && dir != "" && dir != c.Machine.Config.archivePlace(ownArchive) && !c.Machine.Storage.Archived
 }
 
-// checkMove refuses a move after which a boot could put an older or an empty store into service, or cut the node off.
+// checkMove refuses a move after which a boot could put an empty store into service, or cut the node off.
 func (p *Plan) checkMove(c *Change) error {
 	switch {
 	case !c.MovesStore() || !c.Machine.Running:
 		return nil
-	case c.Machine.Storage.Store != NoStore:
-		return fmt.Errorf("%s has files already, which may be older than the store of the running node; choose an empty directory", c.Member.Config.Store)
 	case p.Final():
 		return errors.New("a deployment that changes the members or sets up a machine cannot move a store too; deploy one after the other")
 	case c.Due.Secret:

@@ -49,6 +49,9 @@ func (p *Plan) Effects(h History, generated func(path string) bool) (effects []E
 	for _, loss := range p.Outlook.Losses { // without the amounts, which change with every message
 		add(true, "", "hide or delete messages (%s)", loss.Text)
 	}
+	for _, cut := range p.Outlook.CutOff {
+		add(true, "", "cut connections off (%s)", cut.Text)
+	}
 	add(p.StartsEmpty(), "", "start an empty site")
 	add(p.Final(), "", "make a change that cannot be taken back")
 	return effects

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/forecast"
 	"holdfast/internal/health"
 	"holdfast/internal/host/unit/unitpath"
-	"holdfast/internal/stan/stanmap"
 )
 
 // Paths on a machine.
@@ -76,16 +76,9 @@ type Config struct {
 
 	StoreKeyFile string // "" without one
 
-	Store, NATSFile string
-	Streaming       *stanmap.Settings // nil without [stan]
-	ArchiveDir      string            // "" without one
-	ArchiveURL      string            // "" without one
-	RAMDiskMB       int               // 0 without one
-	StoreLimitMB    int               // 0 without one
-	// ContinuesAlone is true if when_majority_lost lets a store on a disk go on without the others.
-	ContinuesAlone bool
-	// OutsideFiles are the files that the configuration names outside its directory, apart from systemd's credentials.
-	OutsideFiles []string
+	forecast.Storage
+	NATSFile   string
+	ArchiveURL string // "" without one
 	// Definitions is a hash of the streams, buckets and consumers, or "" if there are none.
 	Definitions  string
 	AllowsShrink bool // one of them does
@@ -158,6 +151,7 @@ type Status struct {
 	Waiting        string         `json:"waiting"`
 	Shortage       string         `json:"shortage"`
 	StoreBytes     int64          `json:"store_bytes"`
+	DataBytes      *int64         `json:"data_bytes"` // nil before release 0.8
 	Members        []MemberStatus `json:"members"`
 	ListChange     string         `json:"member_list_change"`
 	SecretRotation string         `json:"secret_rotation"`

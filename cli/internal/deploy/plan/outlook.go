@@ -3,13 +3,11 @@ package plan
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
 
 	"holdfast/internal/forecast"
-	"holdfast/internal/stan/stanmap"
 )
 
 // Outlook is what a plan does to the cluster's streams.
@@ -19,6 +17,8 @@ type Outlook struct {
 	Unknown string
 	// Losses are the changes that hide or delete messages, or that may do so.
 	Losses []forecast.Entry
+	// CutOff are the changes after which clients or members cannot connect, or the site cannot reach its hub.
+	CutOff []forecast.Entry
 	// Staying are the higher limits that the cluster keeps, although both the installed and the new files have lower ones.
 	Staying []forecast.Entry
 }
@@ -44,7 +44,8 @@ func (p *Plan) Witnesses() []*Change {
 func (p *Plan) Foresee(witness *Change, report forecast.Report) {
 	status := witness.Machine.Status
 	losses := slices.Concat(p.newlyHidden(status, report.Hidden), report.Removing)
-	p.Outlook = Outlook{Report: report, Losses: append(losses, p.lossesBySettings()...)}
+	p.Outlook = p.outlookOfHarms()
+	p.Outlook.Report, p.Outlook.Losses = report, append(losses, p.Outlook.Losses...)
 	// A reload brings back what a client has deleted, and repeats what the API has refused.
 	activates := slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Start || c.Due != Due{} })
 	if len(report.Pending) > 0 && !activates {
@@ -83,7 +84,7 @@ func hasEntry(entries []forecast.Entry, entry forecast.Entry) bool {
 
 // Guess takes the place of Foresee if no machine has a forecast. It assumes the worst of the changed files.
 func (p *Plan) Guess(reason error) {
-	p.Outlook = Outlook{Losses: p.lossesBySettings()}
+	p.Outlook = p.outlookOfHarms()
 	// The program reads the store that a stopped node will have, so its failure means that this store is empty.
 	// A kept program may be too old for that.
 	mayHaveMessages := func(c *Change) bool { return c.configured() && (c.Machine.Running || c.Release == nil) }
@@ -124,53 +125,16 @@ func (p *Plan) newlyHidden(status *Status, hidden []forecast.Entry) []forecast.E
 	return slices.DeleteFunc(slices.Clone(hidden), func(entry forecast.Entry) bool { return entry.Cause == forecast.Harmless })
 }
 
-// lossesBySettings returns the losses that a forecast does not cover.
-func (p *Plan) lossesBySettings() (entries []forecast.Entry) {
-	var losses []string
-	for _, c := range p.Changes {
-		old, next := c.Machine.Config, c.Member.Config
-		if !c.configured() || old == nil || c.Member.Leaving || len(c.changedConfig()) == 0 {
-			continue
-		}
-		mayHaveFiles := c.Machine.Storage.Store != NoStore || c.Places[next.Store].MissingDisk != ""
-		switch {
-		case !c.MovesStore():
-		case !p.othersHaveData(c):
-			losses = append(losses, fmt.Sprintf("%s no longer uses the messages in %s, unless you have moved them to %s", c.Member.Name, old.Store, next.Store))
-		case mayHaveFiles && !c.Machine.Running: // a running node is refused
-			losses = append(losses, fmt.Sprintf("%s may start with an older store in %s, unless you have moved its present one there", c.Member.Name, next.Store))
-		}
-		if lowersChannelLimit(old.Streaming, next.Streaming) {
-			losses = append(losses, "a lower limit in [stan] applies to the existing channels too")
-		}
-	}
-	places, _ := p.lostPlaces()
-	losses = slices.Concat(losses, places, p.lossesByRestart(), p.lossesByBoot(), p.lossesBySize(), p.lossesByWaiting(), p.lossesByEmptyStart())
-	slices.Sort(losses)
-	for _, loss := range slices.Compact(losses) {
-		entries = append(entries, forecast.Entry{Text: loss})
-	}
-	return entries
+// outlookOfHarms returns the part of an outlook that needs no forecast.
+func (p *Plan) outlookOfHarms() Outlook {
+	harms := p.Harms()
+	return Outlook{Losses: forecast.OfKinds(harms, forecast.Loss), CutOff: forecast.OfKinds(harms, forecast.CutsOffClients, forecast.CutsOffHub)}
 }
-
-func lowersChannelLimit(old, next *stanmap.Settings) bool {
-	if old == nil || next == nil {
-		return false
-	}
-	patterns := slices.AppendSeq(slices.AppendSeq([]string{""}, maps.Keys(old.Channels)), maps.Keys(next.Channels))
-	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		from, to := old.LimitsOf(pattern), next.LimitsOf(pattern)
-		return lowers(from.MaxMsgs, to.MaxMsgs) || lowers(from.MaxBytes, to.MaxBytes) || lowers(from.MaxAge, to.MaxAge) || lowers(from.MaxInactivity, to.MaxInactivity)
-	})
-}
-
-// lowers reports whether a limit becomes stricter. A limit of 0 is none.
-func lowers[N ~int64](old, limit N) bool { return limit > 0 && (old <= 0 || limit < old) }
 
 // Objection returns an error if the plan must not be carried out.
 func (p *Plan) Objection(allowLoss bool) error {
 	reasons := forecast.Texts(p.Outlook.Refused)
-	reasons = append(reasons, p.refusedPlaces()...)
+	reasons = append(reasons, forecast.Texts(forecast.OfKinds(p.Harms(), forecast.Unworkable))...)
 	reasons = append(reasons, p.closedTunnels()...)
 	if slices.ContainsFunc(p.Changes, (*Change).replacesAllVoters) {
 		reasons = append(reasons, "a change of members must keep at least one of the present members; first add the new ones, and let the old ones leave in a second deployment")
@@ -182,6 +146,9 @@ func (p *Plan) Objection(allowLoss bool) error {
 	}
 	if len(p.Outlook.Losses) > 0 && !allowLoss {
 		reasons = append(reasons, "the deployment may hide or delete messages, as the plan says; correct the files, or pass --allow-loss")
+	}
+	if len(p.Outlook.CutOff) > 0 && !allowLoss {
+		reasons = append(reasons, "the deployment may cut connections off, as the plan says; correct the files, or pass --allow-loss")
 	}
 	if len(reasons) > 0 {
 		return errors.New("nothing was changed:\n" + strings.Join(reasons, "\n"))

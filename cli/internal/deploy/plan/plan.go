@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"holdfast/internal/forecast"
 )
 
 // Plan is what a deployment does.
@@ -49,7 +51,9 @@ type Change struct {
 	Enable, Backups bool // turn on the service at boot, and the backup timer
 
 	// Places has what the machine's next program says about each of Paths. It is set before the outlook.
-	Places map[string]Place
+	Places map[string]forecast.Place
+	// Harms are those that only its node and its machine can find. They are set at the same time.
+	Harms []forecast.Harm
 }
 
 // New compares each member with the machine at the same index. The error names every machine that must not be

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/forecast"
 	"holdfast/internal/health"
 )
 
@@ -150,11 +151,11 @@ func (p *Plan) LeavesItsData() bool {
 	return p.Restore == nil && len(p.Absent) == 0 && slices.ContainsFunc(p.Changes, moves) && !slices.ContainsFunc(p.Changes, keeps)
 }
 
-// lossesByEmptyStart returns a loss if the site starts empty, and its data is or may be elsewhere.
-func (p *Plan) lossesByEmptyStart() []string {
+// harmsOfEmptyStart returns a loss if the site starts empty, and its data is or may be elsewhere.
+func (p *Plan) harmsOfEmptyStart() []forecast.Harm {
 	if p.LeavesItsData() {
-		return []string{"the site starts empty, without the data in its present store and archive.dir; " +
-			"bring that data back or copy it to the new directories first, or deploy with --restore"}
+		return []forecast.Harm{forecast.NewHarm(forecast.Loss, "the site starts empty, without the data in its present store and archive.dir; "+
+			"bring that data back or copy it to the new directories first, or deploy with --restore")}
 	}
 	if !p.StartsEmpty() {
 		return nil
@@ -163,9 +164,9 @@ func (p *Plan) lossesByEmptyStart() []string {
 		last := c.Member.Last.Host
 		switch {
 		case c.Member.Config.ArchiveURL != "":
-			return []string{"the site starts without the data at its archive.url; deploy it with --restore instead"}
+			return []forecast.Harm{forecast.NewHarm(forecast.Loss, "the site starts without the data at its archive.url; deploy it with --restore instead")}
 		case last != "" && last != c.Member.Host:
-			return []string{fmt.Sprintf("the site starts without the data that %s had at %s; deploy it with --restore instead, "+
+			return []forecast.Harm{forecast.NewHarm(forecast.Loss, "the site starts without the data that %s had at %s; deploy it with --restore instead, "+
 				"or add the new machine as a member while the old one runs", c.Member.Name, last)}
 		}
 	}

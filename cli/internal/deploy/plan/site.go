@@ -88,7 +88,7 @@ func section(title string, entries []string) string {
 func (p *Plan) Notes(printed []string) string {
 	var lines []string
 	members := map[string][]string{}
-	told := forecast.Texts(p.Outlook.Losses, p.Outlook.Refused, p.Outlook.Differing, p.Outlook.Staying)
+	told := forecast.Texts(p.Outlook.Losses, p.Outlook.CutOff, p.Outlook.Refused, p.Outlook.Differing, p.Outlook.Staying)
 	for i, output := range printed {
 		for line := range strings.Lines(output) {
 			line = strings.TrimSpace(line)
@@ -109,5 +109,9 @@ func (p *Plan) Notes(printed []string) string {
 	for _, line := range lines {
 		fmt.Fprintf(&b, "%s: %s\n", strings.Join(members[line], ", "), line)
 	}
+	for _, notice := range forecast.OfKinds(p.Harms(), forecast.Notice) {
+		fmt.Fprintln(&b, "warning:", notice)
+	}
+	b.WriteString(section("THIS CUTS CONNECTIONS OFF", forecast.Texts(p.Outlook.CutOff)))
 	return b.String() + section("THIS HIDES OR DELETES MESSAGES", forecast.Texts(p.Outlook.Losses))
 }

@@ -227,6 +227,12 @@ max_level() {
 	run_staged step max-level
 }
 
+# harms PATH...: compares that configuration with the running node.
+harms() {
+	stage "$@"
+	run_staged step harms
+}
+
 # outstanding MONITOR: compares the installed configuration with the cluster.
 outstanding() { "$(program)" step forecast "$1"; }
 
@@ -346,7 +352,9 @@ restart() {
 # note_start: tells the way back that the node may use the new directory of its store from now on.
 note_start() { [ ! -e $way_back/store ] || { touch $way_back/moving && sync $way_back; }; }
 # A node that cannot catch up stays in its start, and systemd lets a reload wait for the end of that.
+# The plan has named the consequences of the files already, and the operator has accepted them.
 reload() {
+	"$(program)" step allow --config $config/holdfast.toml >/dev/null 2>&1 || true # the reload reports a wrong file
 	case $(systemctl show --property=ActiveState --value holdfast) in
 	activating) systemctl kill --kill-who=main --signal=HUP holdfast ;;
 	*) systemctl reload holdfast ;;

@@ -195,11 +195,13 @@ keep() {
 reload() {
 	before=$(node reloads)
 	[ -n "$before" ] || [ "$(property ActiveState)" = active ] || return 0
+	holdfast step allow --config ${home%/*}/holdfast.toml >/dev/null 2>&1 || true # the way back needs no consent
 	if [ "$(property ActiveState)" = activating ]; then # a reload would wait for the end of the start, which may never come
-		holdfast check --config ${home%/*}/holdfast.toml >&2 || return 0
+		HOLDFAST_STAGED=yes holdfast check --config ${home%/*}/holdfast.toml >&2 || return 0
 		systemctl kill --kill-who=main --signal=HUP holdfast >&2 || return 0
 	else
-		systemctl reload holdfast >&2 || return 0 # the old files fail the check, so a restart would not help either
+		# If the node has not even tried, the old files fail the check. Then a restart would not help either.
+		systemctl reload holdfast >&2 || [ "$(node reloads)" != "$before" ] || return 0
 	fi
 	waited=0
 	while [ -n "$before" ] && [ "$(node reloads)" = "$before" ] && [ $waited -lt 60 ]; do

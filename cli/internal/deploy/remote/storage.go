@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/internal/forecast"
 )
 
 //go:embed storage.sh
@@ -48,7 +49,7 @@ func (s *Session) Storage(ctx context.Context, c plan.Config) (plan.Storage, err
 }
 
 // Places asks the program that Check has uploaded whether the directories of a change survive a restart and a boot.
-func (s *Session) Places(ctx context.Context, c *plan.Change) (places map[string]plan.Place, err error) {
+func (s *Session) Places(ctx context.Context, c *plan.Change) (places map[string]forecast.Place, err error) {
 	if c.Delivery == plan.Deferred && c.Machine.Version == "" { // no program runs there yet
 		return nil, nil
 	}
@@ -121,4 +122,16 @@ func (s *Session) Restore(ctx context.Context, c plan.Config, write func(io.Writ
 		return cmp.Or(ctx.Err(), failure(err, &complaints))
 	}
 	return unwritten
+}
+
+// Harms returns what the node finds against the files that Check has uploaded, as it would in a reload.
+func (s *Session) Harms(ctx context.Context, c *plan.Change) (harms []forecast.Harm, err error) {
+	output, err := s.withUploads(ctx, c, s.ask, "harms", c.Remove...)
+	if hasExitCode(err, unknownStep) || (err == nil && !json.Valid([]byte(output))) { // release 0.7 prints its help
+		return nil, nil
+	}
+	if err == nil {
+		err = json.Unmarshal([]byte(output), &harms)
+	}
+	return harms, err
 }

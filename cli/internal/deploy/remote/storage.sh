@@ -20,7 +20,7 @@ state_of() {
 	fi
 }
 
-# places DIRECTORY...: prints a plan.Place for each.
+# places DIRECTORY...: prints a forecast.Place for each.
 places() {
 	stage
 	run_staged step places "$@"

@@ -51,6 +51,11 @@ func stayingRemotes(block any) (count int) {
 func (s *Server) Uplinks() int { return len(s.openUplinks()) }
 
 func (s *Server) openUplinks() []*server.LeafInfo {
+	return slices.DeleteFunc(s.foreignLeafs(), func(leaf *server.LeafInfo) bool { return !leaf.IsSpoke })
+}
+
+// foreignLeafs returns the leaf connections in both directions, without the node's own links.
+func (s *Server) foreignLeafs() []*server.LeafInfo {
 	report, err := s.nats.Leafz(nil)
 	if err != nil {
 		return nil
@@ -62,7 +67,7 @@ func (s *Server) openUplinks() []*server.LeafInfo {
 		}
 	}
 	return slices.DeleteFunc(report.Leafs, func(leaf *server.LeafInfo) bool {
-		return !leaf.IsSpoke || slices.Contains(own, net.JoinHostPort(leaf.IP, strconv.Itoa(leaf.Port)))
+		return slices.Contains(own, net.JoinHostPort(leaf.IP, strconv.Itoa(leaf.Port)))
 	})
 }
 

@@ -35,6 +35,8 @@ type Change struct {
 	// RestartKeys have changed, but need a restart. File has them, if it is not the node's own file.
 	RestartKeys []string
 	File        string
+	// Warnings say what the change does that the operator should know.
+	Warnings []string
 }
 
 // Outcome describes a finished reload. It is not changed once it is published.
@@ -42,6 +44,7 @@ type Outcome struct {
 	Number      uint64 // 1 for the first reload since the start
 	Failed      bool
 	RestartKeys []string
+	Warnings    []string // of the applied changes
 }
 
 // Options are what a Reloader needs.
@@ -80,8 +83,15 @@ func (r *Reloader) run(force bool) error {
 	defer r.mu.Unlock()
 	r.options.Notify.Reloading()
 	defer r.options.Notify.Reloaded()
+	var warnings []string
 	changes, err := r.prepare()
 	if err == nil {
+		for _, change := range changes {
+			warnings = append(warnings, change.Warnings...)
+		}
+		for _, warning := range warnings {
+			r.options.Logger.Warn("the reload has a consequence", "warning", warning)
+		}
 		err = r.apply(changes, force)
 	} else {
 		for line := range strings.Lines(err.Error()) {
@@ -93,6 +103,7 @@ func (r *Reloader) run(force bool) error {
 		Number:      r.finished,
 		Failed:      err != nil && !errors.Is(err, config.ErrNoFile), // without a file, an operator can correct nothing
 		RestartKeys: slices.Compact(slices.Sorted(slices.Values(r.restartKeys))),
+		Warnings:    warnings,
 	})
 	return err
 }

@@ -96,6 +96,8 @@ type Status struct {
 	StoreKeyID string `json:"store_key_id,omitempty"`
 	// StoreBytes is the size of the store's file.
 	StoreBytes int64 `json:"store_bytes"`
+	// DataBytes is about how much of that size is live data.
+	DataBytes int64 `json:"data_bytes"`
 	// CompressionSavedBytes is how much larger the store's entries would be without compression.
 	CompressionSavedBytes int64 `json:"compression_saved_bytes"`
 	// RoomBytes estimates the store's free space, including the reserve. Shortage is "" unless

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -18,7 +19,14 @@ import (
 type bucketError struct {
 	text    string
 	meaning error
+	// isRefusal is true if the server has responded, and the same request will fail again.
+	isRefusal bool
 }
+
+// ErrRefused matches the errors of a bucket that has turned a request down, as for wrong keys or a wrong name.
+var ErrRefused = errors.New("the bucket refuses the request")
+
+func (e bucketError) Is(target error) bool { return target == ErrRefused && e.isRefusal }
 
 func (e bucketError) Error() string { return e.text }
 func (e bucketError) Unwrap() error { return e.meaning }
@@ -40,6 +48,8 @@ func (b *bucket) explain(err error) error {
 		return bucketError{text: fmt.Sprintf("%s: %v%s", server, err, certificateAdvice(err))}
 	}
 	e := bucketError{text: fmt.Sprintf("%s responds %.200q", server, response.Code+": "+strings.TrimSuffix(response.Message, "."))}
+	mayPass := response.StatusCode == http.StatusRequestTimeout || response.StatusCode == http.StatusTooManyRequests
+	e.isRefusal = response.StatusCode < http.StatusInternalServerError && !mayPass && response.Code != "RequestTimeTooSkewed"
 	switch code := response.Code; {
 	case response.Region != "" && response.Region != b.clock.region && response.StatusCode <= 400:
 		e.text += fmt.Sprintf("; set archive.region = %.40q", response.Region)

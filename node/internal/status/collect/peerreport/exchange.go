@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/forecast"
 	"holdfast/node/internal/recovery/archive"
 	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/findings"
@@ -38,6 +39,8 @@ type Report struct {
 	Notices map[string]Notice `json:"notices,omitempty"`
 	// Volatile is true if a blackout would take its store, and it writes no archive that would keep the data.
 	Volatile bool `json:"volatile,omitempty"`
+	// Boot is what its next boot does to it, with the files that it has accepted last. Release 0.7 does not say.
+	Boot *forecast.Boot `json:"boot,omitempty"`
 	// OrdersEmpty is true while its store is blank, if an operator has run `holdfast found --empty` on it.
 	OrdersEmpty bool `json:"orders_empty,omitempty"`
 	// Sources sums up the sources and mirrors. Only a leader sets it.

@@ -1,19 +1,22 @@
 package statusbuilder
 
 import (
+	"holdfast/internal/forecast"
 	"holdfast/mesh"
 	"holdfast/node/internal/status/collect/peerreport"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/replication"
+	"sync/atomic"
 )
 
 // reportTicks is the pause between two looks at this member's report: 200 ms.
 const reportTicks = 10
 
-// memberReports supplies each member's version, role and lag to the status. Apart from the exchange,
-// it belongs to the loop.
+// memberReports supplies each member's version, role and lag to the status. Apart from the exchange and
+// boot, it belongs to the loop.
 type memberReports struct {
 	exchange peerreport.Exchange
+	boot     atomic.Pointer[forecast.Boot]
 	own      peerreport.Report
 	ticks    int // since the last look at the report
 }
@@ -26,7 +29,7 @@ func (o *Observer) shareReport(s *nodestatus.Status, members []mesh.MemberView) 
 	}
 	p.ticks = 0
 	p.own = peerreport.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: o.work, Uplinks: o.uplinks.count,
-		AvoidsLeading: o.config.Cluster.AvoidLeading, Findings: o.findings.shared, OrdersEmpty: o.record.ordersEmpty}
+		AvoidsLeading: o.config.Cluster.AvoidLeading, Findings: o.findings.shared, OrdersEmpty: o.record.ordersEmpty, Boot: p.boot.Load()}
 	o.mergeFindings(s)
 	if r := s.Repairs; r.Entries > 0 || r.Waiting > 0 || r.DiskFailing {
 		p.own.Repairs = &r
@@ -38,6 +41,9 @@ func (o *Observer) shareReport(s *nodestatus.Status, members []mesh.MemberView) 
 	}
 	p.exchange.Send(&p.own, func(to string, body []byte) bool { return o.peers.Send(to, peerreport.FrameKind, body) })
 }
+
+// SetBoot sets peerreport.Report.Boot. Any goroutine may call it.
+func (o *Observer) SetBoot(boot forecast.Boot) { o.reports.boot.Store(&boot) }
 
 // measureLags returns, on the leader, how many committed entries each member has not stored. If a
 // member's present store has acknowledged nothing to this leader, the member's last report counts.

@@ -24,6 +24,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 		QuarantinedStores: len(m.Quarantine()), Quarantine: []nodestatus.QuarantinedStatus{}, QuarantineExcess: m.QuarantineExcess(),
 		Serving: started && m.Serving() && m.ReachesAPI(),
 	}
+	s.DataBytes = min(m.Machine().LiveBytes(), s.StoreBytes) // the files may be compressed
 	if raft, holding := m.Raft(); holding {
 		s.Role, s.Term, s.Leader = raft.Role.String(), raft.Term, raft.Leader.Name
 		s.Commit, s.Last = raft.Commit, raft.Last

@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"holdfast/cli/internal/site"
+	"holdfast/internal/host/sitepath"
+	"holdfast/internal/host/unit"
+	"holdfast/node"
+	"holdfast/node/config"
+)
+
+// checkTarget is the configuration that a check is about, and the node that runs with it.
+type checkTarget struct {
+	file      string
+	overrides config.Overrides // they have the given file as a copy, unless it is the configuration itself
+	monitor   string           // "" if there is no node to compare the files with
+	unasked   error            // why a running node cannot be asked
+}
+
+// findTarget takes the file of --config, and that of --in-place-of, which may be "".
+func findTarget(given, original string, flags config.Overrides) checkTarget {
+	t := checkTarget{file: given}
+	if original != "" {
+		t.file = original
+	}
+	monitor, isRunning := config.RunningMonitor(t.file)
+	switch beside := filepath.Join(filepath.Dir(original), site.ConfigFile); {
+	case os.Getenv(stagedVariable) != "": // deploy compares in a step of its own, and has its own flags for the consent
+		isRunning = false
+	case original != "" && sitepath.IsFile(beside):
+		t.file = beside
+		monitor, isRunning = config.RunningMonitor(t.file)
+	case original == "" && !isRunning && config.NeedsFilesOf(given, unit.ConfigFile):
+		t.file = unit.ConfigFile
+		monitor, isRunning = config.RunningMonitor(t.file)
+	}
+	if isRunning {
+		file, overrides, err := node.Origin(monitor)
+		t.unasked = err
+		if file != "" {
+			t.file, t.overrides, t.monitor = file, overrides, monitor
+		}
+	}
+	if original == "" && (given == t.file || sitepath.Same(given, t.file)) {
+		t.file = given
+	} else {
+		t.overrides.Copy, t.overrides.Original = given, cmp.Or(original, t.file)
+	}
+	t.overrides.Store = cmp.Or(flags.Store, t.overrides.Store)
+	t.overrides.StoreKeyFile = cmp.Or(flags.StoreKeyFile, t.overrides.StoreKeyFile)
+	return t
+}
+
+// checkCopyIsRead refuses a check that would pass without a look at the given file.
+func (t checkTarget) checkCopyIsRead(cfg *config.Config) {
+	isRead := slices.Contains(cfg.Files(), t.overrides.Copy)
+	for _, path := range cfg.NamedFiles() {
+		isRead = isRead || path == t.overrides.Copy
+	}
+	if t.overrides.Copy != "" && !isRead {
+		cfg.Complain("", "--in-place-of %s: no TOML file of the configuration names that file", t.overrides.Original)
+	}
+}

@@ -1,0 +1,29 @@
+package unit
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestWhatTheUnitHidesIsKnownUnlessADropInChangesIt(t *testing.T) {
+	service, err := os.ReadFile("../../../systemd/holdfast.service")
+	if err != nil || !strings.Contains(string(service), "\nProtectHome=yes\n") {
+		t.Fatalf("the unit does not hide the home directories: %v", err)
+	}
+	listed := regexp.MustCompile(`\nInaccessiblePaths=(.*)`).FindSubmatch(service)[1]
+	dropIn := filepath.Join(t.TempDir(), "own.conf")
+	for _, dir := range append(strings.Fields(strings.ReplaceAll(string(listed), "-", "")), "/home", "/run/user") {
+		if hiddenParent(dir+"/store", dropIn) != dir || hiddenParent(dir+"work", dropIn) != "" {
+			t.Errorf("%s does not count as hidden, or its neighbour does", dir)
+		}
+	}
+	if err := os.WriteFile(dropIn, []byte("[Service]\nProtectHome=no\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if dir := hiddenParent("/home/pi", dropIn); dir != "" {
+		t.Errorf("%s counts as hidden with the drop-in", dir)
+	}
+}

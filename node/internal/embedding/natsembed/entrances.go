@@ -1,0 +1,112 @@
+package natsembed
+
+import (
+	"cmp"
+	"crypto/tls"
+	"math"
+	"net"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsprivate"
+)
+
+// The names of the ports. Each also names, in a sentence, those who connect there.
+const (
+	ClientPort    = "clients"
+	MQTTPort      = "MQTT devices"
+	WebSocketPort = "WebSocket clients"
+	LeafPort      = "leaf nodes"
+)
+
+// Entrances describes the ways into the server of a configuration.
+type Entrances struct {
+	Ports map[string]Port // the open ones, by name
+	Hosts []string        // under which clients are told to reach this node
+	// Logins has a digest of each user's password, by the name that its connections show. The name "" is there if a
+	// client needs no login. The users of JWTs and of a callout are missing.
+	Logins map[string]string
+}
+
+// Port is one listener.
+type Port struct {
+	Host   string
+	Number int      // negative: any free one
+	Chain  [][]byte // DER; empty without TLS
+	// SharesCertificate is true if the chain is that of the client port.
+	SharesCertificate bool
+}
+
+// EntrancesOf reads the files of a configuration. It opens no port.
+func EntrancesOf(cfg *config.Config) (Entrances, error) {
+	in, err := readConfigured(cfg, false)
+	if err != nil {
+		return Entrances{}, err
+	}
+	opts := in.options
+	e := Entrances{Ports: map[string]Port{}, Hosts: slices.Clone(in.givenHosts), Logins: loginsOf(opts)}
+	add := func(name, host string, number int, security *tls.Config) {
+		port := Port{Host: host, Number: number, SharesCertificate: name == LeafPort && in.hasSitePort}
+		if security != nil && len(security.Certificates) > 0 {
+			port.Chain = security.Certificates[0].Certificate
+		}
+		if number != 0 {
+			e.Ports[name] = port
+		}
+	}
+	host, number, _ := splitAddress(cfg.NATS.Listen) // config.Load has checked it
+	add(ClientPort, host, cmp.Or(number, server.RANDOM_PORT), opts.TLSConfig)
+	add(MQTTPort, opts.MQTT.Host, opts.MQTT.Port, opts.MQTT.TLSConfig)
+	add(WebSocketPort, opts.Websocket.Host, opts.Websocket.Port, opts.Websocket.TLSConfig)
+	add(LeafPort, opts.LeafNode.Host, opts.LeafNode.Port, opts.LeafNode.TLSConfig)
+	if known, _, err := net.SplitHostPort(cfg.ClientAddress()); err == nil && !slices.Contains(e.Hosts, known) {
+		e.Hosts = append(e.Hosts, known)
+	}
+	return e, nil
+}
+
+func loginsOf(opts *server.Options) map[string]string {
+	logins := map[string]string{}
+	for _, u := range opts.Users {
+		logins[u.Username] = digest(u.Password)
+	}
+	for _, u := range opts.Nkeys {
+		logins[u.Nkey] = ""
+	}
+	if opts.Username != "" {
+		logins[opts.Username] = digest(opts.Password)
+	}
+	if !hasLogins(opts) {
+		logins[""] = ""
+	}
+	return logins
+}
+
+// Connection is a client or a leaf node that has dialled this node.
+type Connection struct {
+	Port   string // its name
+	From   string // an IP address
+	User   string // may be ""
+	HasTLS bool
+}
+
+// Connections leaves out the node's own clients and links.
+func (s *Server) Connections() (all []Connection) {
+	ports := map[string]string{"nats": ClientPort, "mqtt": MQTTPort, "websocket": WebSocketPort}
+	if clients, err := s.nats.Connz(&server.ConnzOptions{Limit: math.MaxInt32, Username: true}); err == nil { // it fails only for bad options
+		for _, c := range clients.Conns {
+			if c.Kind == "Client" && c.IP != "" {
+				all = append(all, Connection{Port: ports[c.Type], From: c.IP, User: c.AuthorizedUser, HasTLS: c.TLSVersion != ""})
+			}
+		}
+	}
+	hasTLS := natsprivate.CurrentOptions(s.nats).LeafNode.TLSConfig != nil
+	for _, leaf := range s.foreignLeafs() {
+		if !leaf.IsSpoke && s.links.ways.leafPort {
+			all = append(all, Connection{Port: LeafPort, From: leaf.IP, HasTLS: hasTLS})
+		}
+	}
+	return all
+}

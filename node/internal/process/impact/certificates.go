@@ -1,0 +1,176 @@
+package impact
+
+import (
+	"bytes"
+	"crypto/x509"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/forecast"
+	"holdfast/internal/sites/hubtrust"
+	"holdfast/node/internal/embedding/natsembed"
+)
+
+// The rule: a client that accepts a port's certificate now also accepts the next one. Clients come and go, so that
+// holds whether or not one is connected. The clock may be wrong, so a date counts only if the running certificate is
+// valid by the same clock.
+
+// chain is a certificate, followed by those of its issuers. It is not empty.
+type chain []*x509.Certificate
+
+func parseChain(ders [][]byte) chain {
+	parsed, _ := x509.ParseCertificates(slices.Concat(ders...)) // the server has loaded them
+	return parsed
+}
+
+// CheckDates returns a notice for each certificate that has expired by the clock. It needs no running node.
+func CheckDates(member string, p *Proposal, now time.Time) []forecast.Harm {
+	c := comparison{member: member, started: p, applied: p, next: p, Running: Running{Now: now}}
+	return c.harmsOfCertificates()
+}
+
+func (c *comparison) harmsOfCertificates() (harms []forecast.Harm) {
+	for _, name := range sortedKeys(c.next.Entrances.Ports) {
+		port := c.next.Entrances.Ports[name]
+		old, next := parseChain(c.applied.Entrances.Ports[name].Chain), parseChain(port.Chain)
+		if len(next) == 0 || port.SharesCertificate {
+			continue
+		}
+		r := renewal{comparison: c, port: name, old: old, next: next}
+		harms = append(harms, r.harmsOfDates()...)
+		if len(old) > 0 && !slices.EqualFunc(old, next, (*x509.Certificate).Equal) {
+			harms = slices.Concat(harms, r.harmsOfNames(), r.harmsOfIssuer())
+		}
+	}
+	return harms
+}
+
+// renewal is the change of one port's certificate. old may be empty.
+type renewal struct {
+	*comparison
+	port      string
+	old, next chain
+}
+
+func (r renewal) harms(kind forecast.Kind, format string, args ...any) []forecast.Harm {
+	return []forecast.Harm{r.harm(kind, "the certificate for %s "+format, append([]any{r.port}, args...)...)}
+}
+
+func (r renewal) harmsOfDates() []forecast.Harm {
+	next, date := r.next[0], r.Now
+	if len(r.old) > 0 && r.old[0].NotBefore.After(date) { // it has been issued, so the clock is behind
+		date = r.old[0].NotBefore
+	}
+	isOldValid := len(r.old) == 0 || !r.old[0].NotAfter.Before(date)
+	isNew := len(r.old) == 0 || !r.old[0].Equal(next)
+	const expired = "has expired on %s, so they refuse it; install a valid one, or correct this machine's clock"
+	switch {
+	case next.NotAfter.Before(date) && isOldValid:
+		return r.harms(forecast.CutsOffClients, expired, next.NotAfter.UTC().Format(time.DateOnly))
+	case next.NotAfter.Before(date):
+		return r.harms(forecast.Notice, expired, next.NotAfter.UTC().Format(time.DateOnly))
+	case next.NotBefore.After(date) && isNew:
+		return r.harms(forecast.Notice, "is valid only from %s, so they refuse it until then, unless this machine's clock is behind",
+			next.NotBefore.UTC().Format(time.DateTime+" MST"))
+	}
+	return nil
+}
+
+// harmsOfNames refuses the loss of an address that the configuration gives to clients, and that of all names.
+func (r renewal) harmsOfNames() []forecast.Harm {
+	old, next := r.old[0], r.next[0]
+	lost := func(hosts []string) []string {
+		return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
+			return old.VerifyHostname(host) != nil || next.VerifyHostname(host) == nil
+		})
+	}
+	names := namesOf(old)
+	const format = "no longer covers %s, so those that connect to that address refuse it; it covers only %q"
+	switch given, dropped := lost(r.started.Entrances.Hosts), lost(names); {
+	case len(given) > 0:
+		return r.harms(forecast.CutsOffClients, format, strings.Join(given, " and "), namesOf(next))
+	case len(dropped) == 0:
+		return nil
+	case len(dropped) == len(names):
+		return r.harms(forecast.CutsOffClients, format, strings.Join(dropped, " and "), namesOf(next))
+	default:
+		return r.harms(forecast.Notice, format, strings.Join(dropped, " and "), namesOf(next))
+	}
+}
+
+func namesOf(certificate *x509.Certificate) []string {
+	names := slices.Clone(certificate.DNSNames)
+	for _, ip := range certificate.IPAddresses {
+		names = append(names, ip.String())
+	}
+	return names
+}
+
+// harmsOfIssuer knows two things that clients may trust: the authority file, and the authorities of the system.
+func (r renewal) harmsOfIssuer() []forecast.Harm {
+	if r.old.servesUnder(poolOf(r.old[:1])) && !r.next.servesUnder(poolOf(r.next[:1])) {
+		return r.harms(forecast.CutsOffClients, "is not meant for a server, so they refuse it; get one with the extended key usage serverAuth")
+	}
+	given := poolOf(hubtrust.ParseCertificates(r.applied.Authorities))
+	proposed := poolOf(hubtrust.ParseCertificates(r.comparison.next.Authorities))
+	issuer := r.next[0].Issuer.String()
+	const order = "append that authority to " + authorityFile + " beside the configuration, and give that file to them before you replace the certificate"
+	switch {
+	case r.next.servesUnder(given) && r.old.servesUnder(given):
+		return nil
+	case r.next.servesUnder(proposed) && r.old.servesUnder(proposed):
+		return r.harms(forecast.Notice, "comes from %q, so they need the new %s to connect again", issuer, authorityFile)
+	case r.old.servesUnder(given) || r.old.servesUnder(proposed):
+		return r.harms(forecast.CutsOffClients, "comes from %q, which their %s lacks, so they refuse it; %s", issuer, authorityFile, order)
+	case r.old.servesUnder(nil) && r.next.servesUnder(nil):
+		return nil
+	case r.old.servesUnder(nil):
+		return r.harms(forecast.CutsOffClients, "comes from %q, which the system does not trust; add its intermediate certificates to the file, or %s", issuer, order)
+	case r.old.hasIssuerOf(r.next):
+		return nil
+	}
+	// Nobody knows what the clients trust. So only those that are connected can be a reason to refuse.
+	kind := forecast.Notice
+	if slices.ContainsFunc(r.Connections, func(conn natsembed.Connection) bool { return conn.Port == r.port && conn.HasTLS }) {
+		kind = forecast.CutsOffClients
+	}
+	return r.harms(kind, "comes from another authority, %q, which they may not trust; give them that authority first", issuer)
+}
+
+func poolOf(authorities []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, authority := range authorities {
+		pool.AddCert(authority)
+	}
+	return pool
+}
+
+// servesUnder reports whether a client with these authorities accepts the chain at some date. nil stands for those of the system.
+func (c chain) servesUnder(authorities *x509.CertPool) bool {
+	return c.isValidUnder(authorities, x509.ExtKeyUsageServerAuth)
+}
+
+func (c chain) isValidUnder(authorities *x509.CertPool, usage x509.ExtKeyUsage) bool {
+	options := x509.VerifyOptions{Roots: authorities, Intermediates: poolOf(c[1:]), KeyUsages: []x509.ExtKeyUsage{usage}}
+	// An authority may be younger than the first day of its certificates, or end before their last.
+	for _, date := range []time.Time{time.Now(), c[0].NotBefore.Add(time.Second), c[0].NotAfter} {
+		options.CurrentTime = date
+		if _, err := c[0].Verify(options); err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// hasIssuerOf reports whether one authority has signed both. A certificate that signs itself is its own authority.
+func (c chain) hasIssuerOf(other chain) bool {
+	a, b := c[len(c)-1], other[len(other)-1]
+	if a.CheckSignature(a.SignatureAlgorithm, a.RawTBSCertificate, a.Signature) == nil {
+		return bytes.Equal(a.RawSubjectPublicKeyInfo, b.RawSubjectPublicKeyInfo) || b.CheckSignatureFrom(a) == nil
+	}
+	isSame := func(a, b *x509.Certificate) bool {
+		return bytes.Equal(a.RawIssuer, b.RawIssuer) && bytes.Equal(a.AuthorityKeyId, b.AuthorityKeyId)
+	}
+	return isSame(a, b) || isSame(c[0], other[0])
+}

@@ -1,0 +1,190 @@
+package impact
+
+import (
+	"crypto/tls"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"holdfast/internal/forecast"
+	"holdfast/internal/host/sitepath"
+	"holdfast/internal/host/unit"
+	"holdfast/internal/sites/fleet"
+	"holdfast/node/internal/embedding/natsembed"
+)
+
+// smallestRedundant is the size of the smallest cluster that outlives the loss of one store.
+const smallestRedundant = 3
+
+// Running is what a node sees at one moment.
+type Running struct {
+	Now         time.Time
+	StoreBytes  int64
+	DataBytes   int64
+	Peers       []Peer
+	Mesh        *tls.Config // nil without [cluster.tls]
+	Connections []natsembed.Connection
+	HasUplink   bool
+	Sites       []fleet.Site    // as a hub's last reports show them
+	Streams     forecast.Report // for the proposal's definitions and accounts
+}
+
+// Peer is another member.
+type Peer struct {
+	Name    string
+	HasData bool           // it is connected, and votes
+	Boot    *forecast.Boot // by the files that it has accepted last; nil if it does not say
+}
+
+// Verdict is a judge's response.
+type Verdict struct {
+	Harms []forecast.Harm
+	// Allowed has the texts of the harms to which the operator has consented.
+	Allowed []string
+	// HasNewBucket is true if the way to archive.url differs. Only the proposer can try it, because it has the keys.
+	HasNewBucket bool
+}
+
+// Refused returns the harms that stop a reload, and the others.
+func (v Verdict) Refused() (refused, others []forecast.Harm) {
+	for _, h := range v.Harms {
+		if h.NeedsConsent() && !slices.Contains(v.Allowed, h.Line()) {
+			refused = append(refused, h)
+		} else {
+			others = append(others, h)
+		}
+	}
+	return refused, others
+}
+
+// Judge remembers the files with which a node runs, and the operator's consent. It is safe for concurrent use.
+type Judge struct {
+	member, file string
+	started      *Proposal // a restart is needed for directories and addresses, so these count for them
+
+	mu      sync.Mutex
+	applied *Proposal // of the last reload, or of the start
+	allowed []string
+}
+
+// NewJudge takes the description of the files of the start. file is the node's configuration, or "".
+func NewJudge(member, file string, started *Proposal) *Judge {
+	return &Judge{member: member, file: file, started: started, applied: started}
+}
+
+// Compare takes a located proposal. It looks at the disks of the running node.
+func (j *Judge) Compare(next *Proposal, running Running) Verdict {
+	j.mu.Lock()
+	applied, allowed := j.applied, j.allowed
+	j.mu.Unlock()
+	c := comparison{member: j.member, started: j.started, applied: applied, next: next, Running: running}
+	edit := j.editOf(applied, next, running)
+	harms := slices.Concat(edit.HarmsOfDirectories(), c.harmsOfBoot(edit), c.harmsToStreams())
+	for i := range harms {
+		harms[i].IsPlanned = true
+	}
+	harms = slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToClients(), c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
+	return Verdict{Harms: harms, Allowed: allowed, HasNewBucket: next.Bucket != "" && next.Bucket != applied.Bucket}
+}
+
+// Allow notes the consent to harms. It holds for as long as each reload finds them, so a harm that waits for a restart
+// does not stop the reloads until then.
+func (j *Judge) Allow(harms []forecast.Harm) {
+	var texts []string
+	for _, h := range harms {
+		texts = append(texts, h.Line())
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.allowed = texts
+}
+
+// Applied takes the proposal of a successful reload, with its harms.
+func (j *Judge) Applied(p *Proposal, harms []forecast.Harm) {
+	j.Allow(harms)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.applied = p
+}
+
+// NextBoot says what a boot does to this member with the files that it has accepted last. It looks at the disks.
+func (j *Judge) NextBoot() forecast.Boot {
+	j.mu.Lock()
+	applied := j.applied
+	j.mu.Unlock()
+	storage := applied.Storage
+	edit := forecast.Edit{Old: storage, Next: storage, Places: Places(storage.Paths(), unit.Reads(j.file))}
+	return edit.After()
+}
+
+func (j *Judge) editOf(applied, next *Proposal, running Running) *forecast.Edit {
+	old, storage := j.started.Storage, next.Storage
+	old.LimitBytes, old.OutsideFiles = applied.Storage.LimitBytes, applied.Storage.OutsideFiles
+	if sitepath.Same(old.Store, storage.Store) { // another name for the same directory
+		old.Store = storage.Store
+	}
+	if sitepath.Same(old.ArchiveDir, storage.ArchiveDir) {
+		old.ArchiveDir = storage.ArchiveDir
+	}
+	places := Places(forecast.Storage{Store: old.Store, ArchiveDir: old.ArchiveDir}.Paths(), unit.Reads(j.file))
+	maps.Copy(places, next.Places)
+	copies := slices.DeleteFunc(slices.Clone(running.Peers), func(p Peer) bool { return !p.HasData || !slices.Contains(next.Members, p.Name) })
+	return &forecast.Edit{
+		Member: j.member, Old: old, Next: storage, Places: places,
+		StoreHasFiles: next.StoreHasFiles, StoreHasData: next.StoreHasData, ArchiveHasData: next.ArchiveHasData,
+		Running: true, StoreBytes: running.StoreBytes, DataBytes: running.DataBytes, OthersHaveData: len(copies) >= smallestRedundant-1,
+	}
+}
+
+// comparison is one call of Judge.Compare.
+type comparison struct {
+	member                 string
+	started, applied, next *Proposal
+	Running
+}
+
+func (c *comparison) harm(kind forecast.Kind, format string, args ...any) forecast.Harm {
+	return forecast.NewHarm(kind, "%s: "+format, append([]any{c.member}, args...)...)
+}
+
+// harmsOfBoot assumes that a member which does not say what a boot does to it has the same files as this one.
+func (c *comparison) harmsOfBoot(edit *forecast.Edit) []forecast.Harm {
+	bootOf := func(name string, own forecast.Boot) forecast.Boot {
+		i := slices.IndexFunc(c.Peers, func(p Peer) bool { return p.Name == name })
+		if i < 0 || c.Peers[i].Boot == nil {
+			return own
+		}
+		return *c.Peers[i].Boot
+	}
+	var before, after []forecast.Boot
+	for _, name := range c.applied.Members {
+		before = append(before, bootOf(name, edit.Before()))
+	}
+	for _, name := range c.next.Members {
+		after = append(after, bootOf(name, edit.After()))
+	}
+	harms := forecast.BootHarms(before, after)
+	if !forecast.KeepsData(after) {
+		harms = append(harms, edit.HarmsOfLastArchive()...)
+	}
+	return harms
+}
+
+// harmsToStreams only names a definition that removes messages, because its allow_shrink is the operator's consent.
+func (c *comparison) harmsToStreams() (harms []forecast.Harm) {
+	add := func(kind forecast.Kind, entry forecast.Entry) {
+		entry.Amount = strings.ReplaceAll(entry.Amount, "\n  ", "; ")
+		harms = append(harms, forecast.Harm{Kind: kind, Entry: entry})
+	}
+	for _, entry := range c.Streams.Hidden {
+		if entry.Cause != forecast.Harmless {
+			add(forecast.Loss, entry)
+		}
+	}
+	for _, entry := range c.Streams.Removing {
+		add(forecast.Notice, entry)
+	}
+	return harms
+}

@@ -1,0 +1,119 @@
+package impact
+
+import (
+	"crypto/tls"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"holdfast/internal/forecast"
+	"holdfast/internal/host/mounts/fate"
+	"holdfast/node/config"
+	"holdfast/test/testcert"
+)
+
+// box is the model of one member's files.
+type box struct{ inRAM, archives, continues bool }
+
+func (b box) proposal(members []string) *Proposal {
+	p := &Proposal{Members: members, Storage: forecast.Storage{Store: "/nowhere/disk", ContinuesAlone: b.continues}}
+	if b.inRAM {
+		p.Storage.Store = "/nowhere/ram"
+	}
+	if b.archives {
+		p.Storage.ArchiveDir = "/nowhere/archive"
+	}
+	p.Places = map[string]forecast.Place{"/nowhere/ram": {Fate: fate.InMemory}}
+	return p
+}
+
+// returns is the model of a blackout: the site comes back by itself, and has its data.
+func returns(boxes []box) bool {
+	disks, waiting, archives := 0, 0, 0
+	for _, b := range boxes {
+		if b.archives {
+			archives++
+		}
+		if !b.inRAM {
+			disks++
+		}
+		if !b.inRAM && !b.continues {
+			waiting++
+		}
+	}
+	return disks+archives > 0 && (disks >= 2 || waiting == 0)
+}
+
+// The rule: an operator who edits one machine after the other is stopped at the edit after which the site would not return.
+func TestEditsOfOneMemberAfterTheOtherKeepASiteThatReturns(t *testing.T) {
+	members := []string{"n1", "n2", "n3"}
+	random := rand.New(rand.NewPCG(1, 0))
+	boxes, refusals := make([]box, len(members)), 0
+	for range 2000 {
+		i := random.IntN(len(boxes))
+		var running Running
+		for j, other := range boxes {
+			if p := other.proposal(members); j != i {
+				boot := (&forecast.Edit{Old: p.Storage, Next: p.Storage, Places: p.Places}).After()
+				running.Peers = append(running.Peers, Peer{Name: members[j], HasData: true, Boot: &boot})
+			}
+		}
+		next := slices.Clone(boxes)
+		next[i] = box{inRAM: random.IntN(3) > 0, archives: random.IntN(3) == 0, continues: random.IntN(2) == 0}
+		refused, _ := NewJudge(members[i], "", boxes[i].proposal(members)).Compare(next[i].proposal(members), running).Refused()
+		if (len(refused) == 0) != returns(next) {
+			t.Fatalf("from %+v to %+v: %v", boxes, next, refused)
+		}
+		if len(refused) == 0 {
+			boxes = next
+		} else {
+			refusals++
+		}
+	}
+	if refusals == 0 {
+		t.Error("no edit was refused")
+	}
+}
+
+func TestMembersChangeTheirAuthorityOnlyInTheOrderOfTheManual(t *testing.T) {
+	read := func(file string) []byte {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return text
+	}
+	type files struct {
+		issuer  *testcert.Authority
+		trusted []*testcert.Authority
+	}
+	old, fresh := testcert.NewAuthority(t), testcert.NewAuthority(t)
+	old.Issue(2, 30)
+	fresh.Issue(3, 30)
+	proposalOf := func(f files) *Proposal {
+		p := &Proposal{Members: []string{"n1", "n2"}, Mesh: Mesh{Chain: read(f.issuer.Files.Cert)}}
+		for _, a := range f.trusted {
+			p.Mesh.Authorities = append(p.Mesh.Authorities, read(a.Files.CA)...)
+		}
+		return p
+	}
+	both := []*testcert.Authority{old, fresh}
+	steps := []files{{old, both[:1]}, {old, both}, {fresh, both}, {fresh, both[1:]}}
+	for from, started := range steps {
+		mesh, err := (&config.Config{Name: "n1", Cluster: config.Cluster{TLS: started.issuer.Files}}).MeshTLS()
+		if err != nil {
+			t.Fatal(err)
+		}
+		mesh.RootCAs.AppendCertsFromPEM(proposalOf(started).Mesh.Authorities)
+		mesh.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &mesh.Certificates[0], nil }
+		for to := from; to < len(steps); to++ {
+			verdict := NewJudge("n1", "", proposalOf(started)).Compare(proposalOf(steps[to]), Running{Mesh: mesh, Peers: []Peer{{Name: "n2"}}})
+			if isRefused := strings.Contains(fmt.Sprint(verdict.Harms), "refuse each other"); isRefused != (to > from+1) {
+				t.Errorf("from step %d to step %d: %v", from, to, verdict.Harms)
+			}
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package impact
+
+import (
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+
+	"holdfast/internal/forecast"
+	"holdfast/mesh/transport"
+	"holdfast/node/internal/embedding/natsembed"
+)
+
+// harmsToClients looks at the connections that the node has now. An edit that takes a login away, or that demands more
+// of clients, does so on purpose. It gets only a notice, because nothing may delay the lockout of a stolen password.
+func (c *comparison) harmsToClients() (harms []forecast.Harm) {
+	counts := map[string]int{}
+	add := func(kind forecast.Kind, format string, args ...any) {
+		h := c.harm(kind, format, args...)
+		if counts[h.Text] == 0 {
+			harms = append(harms, h)
+		}
+		counts[h.Text]++
+	}
+	for _, conn := range c.Connections {
+		if c.applied.Hub != nil && conn.Port == natsembed.LeafPort {
+			continue // harmsToSites also covers the sites that are offline
+		}
+		old, next := c.started.Entrances.Ports[conn.Port], c.next.Entrances.Ports[conn.Port]
+		hasTLS := len(c.applied.Entrances.Ports[conn.Port].Chain) > 0
+		switch {
+		case next.Number == 0:
+			add(forecast.CutsOffClients, "after a restart, nothing listens for the %s that connect to %s; move them away first", conn.Port, addressOf(old))
+		case !stillAccepts(old, next, conn):
+			add(forecast.CutsOffClients, "after a restart, the %s that connect to %s must connect to %s; give them both addresses first",
+				conn.Port, addressOf(old), addressOf(next))
+		case conn.HasTLS && len(next.Chain) == 0:
+			add(forecast.CutsOffClients, "the %s that demand TLS cannot connect again, because their port has no certificate any more", conn.Port)
+		case !hasTLS && len(next.Chain) > 0:
+			add(forecast.Notice, "the %s that connect without TLS must trust the new certificate to connect again", conn.Port)
+		}
+		login, hadLogin := c.applied.Entrances.Logins[conn.User]
+		switch now, hasLogin := c.next.Entrances.Logins[conn.User]; {
+		case !hadLogin || (hasLogin && now == login):
+		case conn.User == "":
+			add(forecast.Notice, "the connections without a user need a login from now on")
+		default:
+			add(forecast.Notice, "the user %q can no longer log in as it does now", conn.User)
+		}
+	}
+	for i := range harms {
+		harms[i].Amount = " (connections now: " + strconv.Itoa(counts[harms[i].Text]) + ")"
+	}
+	return harms
+}
+
+// stillAccepts reports whether the address that a connection has dialled leads to the next port too. That address is
+// unknown for a port on every interface, but a client on loopback has dialled loopback.
+func stillAccepts(old, next natsembed.Port, conn natsembed.Connection) bool {
+	switch {
+	case old.Number != next.Number:
+		return false
+	case old.Host == next.Host || isEveryInterface(next.Host):
+		return true
+	case isEveryInterface(old.Host):
+		return isLoopback(conn.From) == isLoopback(next.Host)
+	}
+	return isLoopback(old.Host) && isLoopback(next.Host) && (old.Host == "localhost" || next.Host == "localhost")
+}
+
+func isEveryInterface(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+
+func isLoopback(host string) bool { return transport.Loopback(net.JoinHostPort(host, "0")) }
+
+func addressOf(port natsembed.Port) string {
+	return net.JoinHostPort(port.Host, strconv.Itoa(max(port.Number, 0)))
+}
+
+func sortedKeys[V any](byName map[string]V) []string { return slices.Sorted(maps.Keys(byName)) }

@@ -1,0 +1,123 @@
+package impact
+
+import (
+	"cmp"
+	"net"
+	"slices"
+	"strconv"
+
+	"holdfast/internal/forecast"
+	"holdfast/internal/sites/fleet"
+	"holdfast/internal/sites/hubtrust"
+	"holdfast/internal/sites/sitelink"
+	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsembed"
+)
+
+// Hub describes a node that accepts sites.
+type Hub struct {
+	Host    string            // under which it is known
+	Invited map[string]string // the hashes of the sites' passwords, by name
+}
+
+func hubOf(cfg *config.Config) *Hub {
+	if !cfg.IsHub() {
+		return nil
+	}
+	hub := &Hub{Invited: map[string]string{}}
+	hub.Host, _, _ = net.SplitHostPort(cfg.ClientAddress())
+	for _, m := range cfg.Cluster.Members {
+		if m.Name == cfg.Name {
+			hub.Host = cmp.Or(m.Host, hub.Host)
+		}
+	}
+	for _, site := range cfg.Sites {
+		hub.Invited[site.Name] = digest(site.PasswordHash)
+	}
+	return hub
+}
+
+// harmsToSites leaves the other members of the hub out, because they usually get the same edit.
+func (c *comparison) harmsToSites() (harms []forecast.Harm) {
+	if c.started.Hub == nil || c.applied.Hub == nil {
+		return nil
+	}
+	next := cmp.Or(c.next.Hub, &Hub{})
+	change := hubtrust.Change{
+		Before:      []hubtrust.Endpoint{c.endpointOf(c.started, c.applied)},
+		After:       []hubtrust.Endpoint{c.endpointOf(c.next, c.next)},
+		Authorities: hubtrust.ParseCertificates(slices.Concat(c.next.Authorities, c.applied.Authorities)),
+	}
+	add := func(kind forecast.Kind, site, reason string) {
+		i := slices.IndexFunc(harms, func(h forecast.Harm) bool { return h.Text == reason })
+		if i < 0 {
+			i, harms = len(harms), append(harms, forecast.NewHarm(kind, "%s", reason))
+		}
+		harms[i].Sites = append(harms[i].Sites, site)
+	}
+	for _, name := range sortedKeys(c.applied.Hub.Invited) {
+		site := &fleet.Site{}
+		if i := slices.IndexFunc(c.Sites, func(s fleet.Site) bool { return s.Name == name }); i >= 0 {
+			site = &c.Sites[i]
+		}
+		switch password, stays := next.Invited[name]; {
+		case !stays:
+			add(forecast.Notice, name, "it is no longer invited, so its uplinks close")
+		case password != c.applied.Hub.Invited[name]:
+			add(forecast.Notice, name, "it has a new password, so it cannot connect until it has its new invitation")
+		case !change.Empty() && site.CutOffBy(change) != "":
+			add(forecast.CutsOffSites, name, site.CutOffBy(change))
+		}
+	}
+	return harms
+}
+
+// endpointOf takes the address from one proposal, and the certificate from another.
+func (c *comparison) endpointOf(address, certificate *Proposal) hubtrust.Endpoint {
+	port, known := address.Entrances.Ports[natsembed.LeafPort], cmp.Or(address.Hub, &Hub{}).Host
+	host := port.Host
+	if isEveryInterface(host) || host == known {
+		host = ""
+	}
+	return hubtrust.Endpoint{Member: c.member, Host: known, Listen: net.JoinHostPort(host, strconv.Itoa(port.Number)),
+		Chain: parseChain(certificate.Entrances.Ports[natsembed.LeafPort].Chain)}
+}
+
+// Uplink is the way from an invited site to its hub.
+type Uplink struct {
+	Login                  string // a digest
+	Addresses, Authorities []string
+}
+
+func uplinkOf(cfg *config.Config) *Uplink {
+	if cfg.Hub == nil {
+		return nil
+	}
+	uplink := &Uplink{Login: digest(cfg.Hub.Site, cfg.Hub.Password), Addresses: cfg.Hub.Addresses}
+	for _, authority := range hubtrust.ParseCertificates([]byte(cfg.Hub.Authority)) {
+		uplink.Authorities = append(uplink.Authorities, sitelink.AuthorityID(authority.RawSubjectPublicKeyInfo))
+	}
+	return uplink
+}
+
+// harmsToUplink protects a working uplink, which may be the only way to the site.
+func (c *comparison) harmsToUplink() []forecast.Harm {
+	old, next := c.applied.Uplink, c.next.Uplink
+	const remedy = "; get an invitation from the hub that has the old and the new one"
+	switch {
+	case old == nil || !c.HasUplink:
+	case next == nil:
+		return []forecast.Harm{c.harm(forecast.Notice, "without [hub], the site's uplink closes")}
+	case !overlap(old.Addresses, next.Addresses):
+		return []forecast.Harm{c.harm(forecast.CutsOffHub, "[hub] keeps none of the addresses with which the uplink works now"+remedy)}
+	case !overlap(old.Authorities, next.Authorities):
+		return []forecast.Harm{c.harm(forecast.CutsOffHub, "[hub] keeps none of the authorities with which the uplink works now"+remedy)}
+	case old.Login != next.Login:
+		return []forecast.Harm{c.harm(forecast.Notice, "[hub] has a new name or password, so the uplink closes until the hub has it too")}
+	}
+	return nil
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(item string) bool { return slices.Contains(b, item) })
+}

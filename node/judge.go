@@ -1,0 +1,161 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/sites/fleet"
+	"holdfast/internal/sites/sitelink"
+	"holdfast/internal/sites/sitereport"
+	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/process/impact"
+	"holdfast/node/internal/process/reload"
+	"holdfast/node/machine"
+)
+
+// This file gives package impact the state of the running node. edits.go has the side of the commands.
+
+func (n *Node) openJudge() error {
+	started, err := impact.Describe(n.config)
+	if err != nil {
+		return err
+	}
+	file, _ := n.config.Origin()
+	n.judge = impact.NewJudge(n.config.Name, file, started)
+	go func() { n.observer.SetBoot(n.judge.NextBoot()) }() // the start does not wait for the archive's disk
+	return nil
+}
+
+// AllowLoss says that the consequences of the node's files, as they are now, are intended. The following reloads then
+// apply them, although they lose data or cut somebody off. It must not be called on the loop.
+func (n *Node) AllowLoss() error {
+	next, err := n.config.Reread(n.checkReload)
+	if err != nil {
+		return err
+	}
+	_, verdict, err := weigh(next, n.compareHere)
+	if err == nil {
+		n.judge.Allow(verdict.Harms)
+	}
+	return err
+}
+
+// prepareJudge is the step of a reload that refuses harmful files.
+func (n *Node) prepareJudge(next *config.Config) (reload.Change, error) {
+	proposal, verdict, err := weigh(next, n.compareHere)
+	if err != nil {
+		return reload.Change{}, err
+	}
+	refused, others := verdict.Refused()
+	if len(refused) > 0 {
+		return reload.Change{}, HarmError(refused)
+	}
+	change := reload.Change{Apply: func() error {
+		n.judge.Applied(proposal, verdict.Harms)
+		n.observer.SetBoot(n.judge.NextBoot())
+		return nil
+	}}
+	for _, h := range others {
+		change.Warnings = append(change.Warnings, h.String())
+	}
+	return change, nil
+}
+
+func (n *Node) compareHere(proposal *impact.Proposal) (impact.Verdict, error) {
+	return reloadPages{n}.Compare(context.Background(), proposal)
+}
+
+// reloadPages implements monitor.Reloads.
+type reloadPages struct{ *Node }
+
+func (n reloadPages) Origin() impact.Origin {
+	file, overrides := n.config.Origin()
+	return impact.Origin{File: file, Overrides: overrides}
+}
+
+func (n reloadPages) Reload() (string, error) {
+	if err := n.Node.Reload(); err != nil {
+		return "", err
+	}
+	var text strings.Builder
+	outcome := n.reloader.Outcome()
+	for _, warning := range outcome.Warnings {
+		fmt.Fprintln(&text, "warning:", warning)
+	}
+	if len(outcome.RestartKeys) > 0 {
+		fmt.Fprintln(&text, "these keys take effect only with a restart of this node:", strings.Join(outcome.RestartKeys, ", "))
+	}
+	return text.String() + "reloaded\n", nil
+}
+
+func (n reloadPages) Compare(ctx context.Context, proposal *impact.Proposal) (impact.Verdict, error) {
+	running := impact.Running{Now: time.Now()}
+	var srv *natsembed.Server
+	var hasState bool
+	var reports []siteReport
+	err := n.callWithin(ctx, func() {
+		srv, hasState = n.server, n.member.Machine() != nil
+		_, running.Mesh = n.peers.Credentials()
+		if hasState && n.config.IsHub() {
+			reports = n.siteReports()
+		}
+	})
+	if err == nil && srv == nil {
+		err = errors.New("the node is still starting; try again when it accepts clients")
+	}
+	if err == nil && hasState && proposal.Definitions != nil {
+		running.Streams, err = n.predictHere(ctx, proposal.Definitions)
+	}
+	if err != nil {
+		return impact.Verdict{}, err
+	}
+	running.Connections, running.HasUplink, running.Sites = srv.Connections(), srv.Uplinks() > 0, sitesOf(reports)
+	status := n.board.Status()
+	running.StoreBytes, running.DataBytes = status.StoreBytes, status.DataBytes
+	for _, m := range status.Members {
+		if m.Name != n.config.Name {
+			report, _ := n.observer.Beacon().Of(m.Name)
+			running.Peers = append(running.Peers, impact.Peer{Name: m.Name, HasData: m.Connected && m.Votes, Boot: report.Boot})
+		}
+	}
+	return n.judge.Compare(proposal, running), nil
+}
+
+// siteReport is the last report of one member of a site.
+type siteReport struct {
+	machine.Message
+	storedAt time.Time
+}
+
+// siteReports runs on the loop. A site whose report cannot be read counts as one that has never reported.
+func (n *Node) siteReports() (reports []siteReport) {
+	for _, account := range n.member.Machine().AccountsWithStreams() {
+		stream := account.Stream(sitelink.ReportStreamName)
+		if stream == nil {
+			continue
+		}
+		for stored, found := stream.Next(0, ">"); found; stored, found = stream.Next(stored.Seq+1, ">") {
+			if message, isRead := n.member.ReadMessage(stored.Location); isRead {
+				reports = append(reports, siteReport{message, time.Unix(0, stored.Stamp)})
+			}
+		}
+	}
+	return reports
+}
+
+func sitesOf(reports []siteReport) []fleet.Site {
+	if len(reports) == 0 {
+		return nil
+	}
+	table := fleet.NewTable(0)
+	for _, r := range reports {
+		table.Take(strings.TrimPrefix(string(r.Subject), sitereport.DefaultPrefix+"."), r.Payload, r.storedAt)
+	}
+	newest := slices.MaxFunc(reports, func(a, b siteReport) int { return a.storedAt.Compare(b.storedAt) })
+	return table.View(newest.storedAt).Sites // the log's time, because this machine's clock may be wrong
+}
