@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/deadletter"
 	"holdfast/node/machine/internal/position"
@@ -19,6 +20,7 @@ type Consumer struct {
 	config      *server.ConsumerConfig // never changed in place
 	encoded     []byte                 // config as JSON
 	configSum   uint32                 // checksum of encoded, for Summary
+	intended    losscause.Set          // the causes that config declares as intended
 	created     int64                  // timestamp
 	deleted     bool
 	migrated    bool // see migration.go

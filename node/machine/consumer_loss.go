@@ -40,12 +40,12 @@ func (c *Consumer) Losses(now int64) []ConsumerLoss {
 
 // IntendedLosses returns the causes that the metadata of the consumer or of its stream declares as intended.
 func (c *Consumer) IntendedLosses() losscause.Set {
-	return losscause.Declared(c.config.Metadata) | losscause.Declared(c.stream.config.Metadata)
+	return c.intended | c.stream.intended
 }
 
 // lossMoment returns the present moment for a change of the consumer's losses.
 func (c *Consumer) lossMoment() consumerloss.Moment {
-	return c.stream.ledgerMoment().Declaring(c.stream.machine.declaredIn(c.config.Metadata))
+	return c.stream.ledgerMoment().Declaring(c.stream.machine.replicatedCauses(c.intended))
 }
 
 // pagerPrefix begins the name of the consumer that `nats stream view` creates, and deletes when it quits.
@@ -90,7 +90,7 @@ func (c *Consumer) savedLosses() *consumerloss.Record {
 func (m *Machine) StanLosses(g *StanGroup, now int64) []ConsumerLoss {
 	at := m.momentAt(now)
 	if s := m.byID[g.Channel.Stream]; s != nil {
-		at = at.Declaring(losscause.Declared(s.config.Metadata))
+		at = at.Declaring(s.intended)
 	}
 	return streaming.OpenLosses(g, at)
 }

@@ -70,6 +70,7 @@ func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encode
 func (c *Consumer) keepConfig(config *server.ConsumerConfig) {
 	c.config, c.encoded = config, command.EncodeJSON(config)
 	c.configSum = checkpoint.Checksum(c.encoded)
+	c.intended = losscause.Declared(config.Metadata)
 	c.position.Configure(config)
 	c.configureLetters()
 }

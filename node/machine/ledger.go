@@ -48,7 +48,7 @@ func (m *Machine) KeepsLedgers() bool { return m.Level() >= feature.Ledgers }
 
 // Ledger returns a copy of the stream's ledger at the timestamp now. Its losses end as those of Consumer.Losses do.
 func (s *Stream) Ledger(now int64) (open Ledger) {
-	at := s.machine.momentAt(now).Declaring(losscause.Declared(s.config.Metadata))
+	at := s.machine.momentAt(now).Declaring(s.intended)
 	open.Refusing = s.pushback.Lasting(at)
 	if s.ledger == nil {
 		return open
@@ -139,16 +139,16 @@ func (s *Stream) editLedger() *ledger.Ledger {
 
 // ledgerMoment returns the present moment for a change of the stream's ledger.
 func (s *Stream) ledgerMoment() consumerloss.Moment {
-	return s.machine.momentAt(s.machine.now).Declaring(s.machine.declaredIn(s.config.Metadata))
+	return s.machine.momentAt(s.machine.now).Declaring(s.machine.replicatedCauses(s.intended))
 }
 
-// declaredIn returns the intended causes in the metadata, as far as they may affect the replicated state. Below level
+// replicatedCauses returns the declared causes, as far as they may affect the replicated state. Below level
 // 8 they only change how a member shows the losses.
-func (m *Machine) declaredIn(metadata map[string]string) losscause.Set {
+func (m *Machine) replicatedCauses(declared losscause.Set) losscause.Set {
 	if !m.KnowsSenders() {
 		return 0
 	}
-	return losscause.Declared(metadata)
+	return declared
 }
 
 // countDiscarded counts a message that an interest stream has acknowledged, and not kept.
@@ -277,7 +277,7 @@ func (c *Consumer) leavesLosses() bool {
 func (c *Consumer) bequeathLosses() {
 	m := c.stream.machine
 	if c.leavesLosses() && len(c.losses.Open(c.lossMoment())) > 0 {
-		former := ledger.Former{Name: c.name, Losses: c.losses, Declared: m.declaredIn(c.config.Metadata)}
+		former := ledger.Former{Name: c.name, Losses: c.losses, Declared: m.replicatedCauses(c.intended)}
 		c.stream.editLedger().Keep(c.stream.ledgerMoment(), former)
 	}
 }

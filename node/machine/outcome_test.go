@@ -204,3 +204,34 @@ func everyOutcomeFormat(t *testing.T) (written []byte) {
 	expect(t, "the schedule repeats", restored.Stream("S").schedules.Repeats(id), true)
 	return binary.BigEndian.AppendUint64(written, w.machine.Summary())
 }
+
+func TestARestoredOrMigratedWorkerIsNoNewcomer(t *testing.T) {
+	ring := func(c *server.StreamConfig) { c.MaxMsgs = 3 }
+	for name, bring := range map[string]func(w *world) *Stream{
+		"restored": func(w *world) *Stream {
+			from := w.stream("FROM", ring)
+			w.publishAll(from, "from.a", "from.a", "from.a")
+			w.consumer(from, jobWorker)
+			s := w.backUp(from, "S")
+			w.endIntake(s, 3)
+			return s
+		},
+		"migrated": func(w *world) *Stream {
+			s := w.beginMigration(ring).Stream
+			expect(t, "error", w.migrate(s, nil, 1, 2, 3), nil)
+			config := server.ConsumerConfig{Name: "c", Durable: "c", AckPolicy: server.AckExplicit}
+			w.batch.MigrateConsumer(s.Incarnation(), w.now+1e9, true, &ConsumerBackup{Config: &config})
+			w.apply()
+			w.endMigration(s, nil, ring)
+			return s
+		},
+	} {
+		atBothLevels(t, name, "max_msgs 1-1:1", "max_msgs 1-1:1", func(w *world) string {
+			s := bring(w)
+			w.publishAll(s, "s.a")
+			w.batch.Deliver(s.Consumer("c").incarnation, 1, 0)
+			w.apply()
+			return w.lossesOf(s.Consumer("c"))
+		})
+	}
+}

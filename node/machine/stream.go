@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/admission"
 	"holdfast/node/machine/internal/dedup"
 	"holdfast/node/machine/internal/fastbatch"
@@ -26,6 +27,7 @@ type Stream struct {
 	config      *server.StreamConfig // never changed in place
 	encoded     []byte               // config as JSON
 	configSum   uint32               // checksum of encoded, for Summary
+	intended    losscause.Set        // the causes that config declares as intended
 	circular    []bool               // caches validate.CircularSources
 	created     int64                // timestamp
 	deleted     bool

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/admission"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
@@ -88,6 +89,7 @@ func (a *Account) addStream(inc Incarnation, created int64, config *server.Strea
 func (s *Stream) setConfig(config *server.StreamConfig) {
 	s.config, s.encoded, s.circular = config, command.EncodeJSON(config), nil
 	s.configSum = checkpoint.Checksum(s.encoded)
+	s.intended = losscause.Declared(config.Metadata)
 	s.messages.Configure(config, s.account.quota.Counter(config))
 	s.dedup.SetLength(config.Duplicates)
 	s.admission.Configure(config)
