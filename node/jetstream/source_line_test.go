@@ -8,7 +8,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
 )
 
 // sites is a cluster with the origin O and a cluster with its copy. Both may be the same cluster.
@@ -287,4 +289,101 @@ func TestSequencesBeforeTheFirstOfARecreatedOriginAreNoGap(t *testing.T) {
 		s.copy.wantStored("M", "1000:r.a=x")
 		s.copy.wantGaps("")
 	})
+}
+
+func TestASourceWithAStartTimeRepeatsNothingAfterAnEditAtLevel7(t *testing.T) {
+	for _, upgrades := range []bool{false, true} {
+		f := newFixture(t)
+		f.applyAt(feature.SourceEdits-1, func(*machine.Batch) {})
+		f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"r.*"}})
+		at := time.Unix(0, start)
+		config := sourced(&server.StreamSource{Name: "O", FilterSubject: "r.a", OptStartTime: &at})
+		config.Subjects = []string{"own"}
+		f.createStream(config)
+		f.publish("r.a", "1")
+		f.wait(time.Second)
+		f.publish("own", "x")
+		config.Sources[0].FilterSubject = "r.*"
+		f.updateStream(config)
+		if upgrades {
+			f.raiseLevel()
+			f.replaceLeader()
+			config.Description = "another update"
+			f.updateStream(config)
+		}
+		f.wait(time.Second)
+		f.publish("r.b", "2")
+		f.wantStored("S", "1:r.a=1 2:own=x 3:r.b=2")
+	}
+}
+
+func TestARestoredSourceWithAStartTimeRepeatsNothing(t *testing.T) {
+	s := newSites(t, false, server.StreamConfig{})
+	f, source, at := s.copy, s.source(), time.Unix(0, start)
+	source.OptStartTime = &at
+	s.trimmedHub(source)
+	f.publish("r.a", "1")
+	s.wait(time.Second)
+	f.publish("own", "x")
+	f.deleteMessage("S", 2)
+	whole, response := f.backUp("S", "")
+	f.deleteStream("S")
+	if outcome := f.restore(response.Config, response.State, whole, 700); outcome.Error != nil {
+		t.Fatal(outcome.Error)
+	}
+	s.wait(time.Second)
+	f.wantStored("S", "3:own=x")
+}
+
+func TestASourceThatHasCopiedNothingFollowsANewStartTime(t *testing.T) {
+	s := newSites(t, false, server.StreamConfig{})
+	s.origin.publish("r.a", "1")
+	s.wait(time.Second)
+	config, at := s.trimmedHub(), time.Unix(0, start)
+	config.Sources = []*server.StreamSource{s.source()}
+	s.copy.updateStream(config)
+	s.copy.wantStored("S", "")
+	config.Sources[0].OptStartTime = &at
+	s.copy.updateStream(config)
+	s.copy.replaceLeader()
+	s.wait(time.Second)
+	s.copy.wantStored("S", "2:r.a=1")
+}
+
+func TestASourceThatReturnsBeginsAtANewlyStatedStart(t *testing.T) {
+	early := time.Unix(0, start)
+	for name, c := range map[string]struct {
+		before, after uint64
+		at            *time.Time
+		purge         bool
+		want          string
+	}{
+		"a sequence":             {after: 2, want: "1:r.a=1 2:r.a=2 3:r.a=2 4:r.a=3"},
+		"a time":                 {at: &early, want: "1:r.a=1 2:r.a=2 3:r.a=1 4:r.a=2 5:r.a=3"},
+		"the same start":         {before: 1, after: 1, want: "1:r.a=1 2:r.a=2 3:r.a=3"},
+		"the same after a purge": {before: 1, after: 1, purge: true, want: "3:r.a=1 4:r.a=2 5:r.a=3"},
+		"none after a purge":     {before: 1, purge: true, want: "3:r.a=3"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atBothDistances(t, func(t *testing.T, remote bool) {
+				s := newSites(t, remote, server.StreamConfig{})
+				source := s.source()
+				source.OptStartSeq = c.before
+				s.copy.createStream(sourced(source))
+				s.origin.publish("r.a", "1")
+				s.origin.publish("r.a", "2")
+				s.wait(time.Second)
+				s.copy.updateStream(sourced())
+				s.wait(time.Second)
+				s.origin.publish("r.a", "3")
+				if c.purge {
+					call[server.JSApiStreamPurgeResponse](s.copy, "STREAM.PURGE.S", nil)
+				}
+				source.OptStartSeq, source.OptStartTime = c.after, c.at
+				s.copy.updateStream(sourced(source))
+				s.reconnect()
+				s.copy.wantStored("S", c.want)
+			})
+		})
+	}
 }

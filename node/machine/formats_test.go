@@ -51,7 +51,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"moves to another account", feature.Reassignments, everyReassignment(t), "5 ccdee77e", raise},
 		{"identities of streams", feature.StreamIdentities, everyIdentityFormat(t), "4 47086724", raise},
 		{"gaps and positions of copies", feature.CopyGaps, everyCopyFormat(t), "5 a354fee5", raise},
-		{"edits and first contacts of sources", feature.SourceEdits, everyEditFormat(t), "8 47c72aa2", raise},
+		{"edits and first contacts of sources", feature.SourceEdits, everyEditFormat(t), "8 9f18e8f2", raise},
 		{"daily bytes of sources", feature.DailyBytes, everyDailyCount(t), "6 b7e757b4", raise},
 		{"ledgers of streams", checkpoint.LedgerVersion, everyLedgerFormat(t), "9 fc4beb07", raise},
 		{"senders, lost schedules and declared losses", checkpoint.Version, everyOutcomeFormat(t), "10 43296473", raise},

@@ -75,6 +75,25 @@ func TestAPositionOfAnotherHistorySkipsNothing(t *testing.T) {
 	expect(t, "stored", fmt.Sprint(stored), "[true false true]")
 }
 
+func TestARemovedSourceRemembersItsStartAfterARestart(t *testing.T) {
+	for start, want := range map[uint64]uint64{1: 10, 2: 0} {
+		w := newWorld(t)
+		w.reachLevel(feature.SourceEdits)
+		startingAt := func(seq uint64) func(*server.StreamConfig) {
+			return func(c *server.StreamConfig) {
+				c.Sources = []*server.StreamSource{{Name: "O", FilterSubject: "o.a", OptStartSeq: seq}}
+			}
+		}
+		w.stream("S", startingAt(1))
+		w.offer("o.a", "o.a", 10, "one")
+		w.setSources()
+		w.machine = w.restored()
+		expect(t, "update", w.updateStream("S", startingAt(start)), nil)
+		seq, _ := w.machine.Stream("S").Taken("O o.a >")
+		expect(t, "position", seq, want)
+	}
+}
+
 // everyEditFormat returns the command about a first contact, and the state of a stream with edited sources.
 func everyEditFormat(t *testing.T) []byte {
 	w := mergeTwo(t, feature.SourceEdits, "one")

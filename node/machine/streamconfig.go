@@ -138,6 +138,9 @@ func (a *Account) updateStream(encoded []byte, result *Result) *server.ApiError 
 	if err := checkShrink(a.machine, s.ShrinksBy, config); err != nil {
 		return err
 	}
+	if a.machine.Level() >= feature.SourceEdits {
+		s.sources.FollowStarts(s.config.Sources, config.Sources, s.messages.FirstSeq())
+	}
 	s.migration.Open = false
 	s.replaceConfig(config)
 	return nil

@@ -106,7 +106,7 @@ func (f *fetcher) firstWanted(origin *machine.Stream) uint64 {
 // the origin's first message.
 func (f *fetcher) startTime() *time.Time {
 	at, earliest := f.source.OptStartTime, f.stream.NotBefore(f.name)
-	if at != nil || earliest.IsZero() {
+	if earliest.IsZero() || (at != nil && at.After(earliest)) {
 		return at
 	}
 	return &earliest

@@ -20,7 +20,7 @@ import (
 //	A source continues where the removed sources of its origin have left its subjects.
 //
 // If they have left them at different positions, the source begins at the earliest. It remembers the later ones, and
-// passes over the messages that these cover.
+// passes over the messages that these cover. start.go has the exception for a source that names its start.
 
 // progress says that a source with that filter has passed the origin's messages up to the cursor.
 type progress struct {
@@ -43,10 +43,7 @@ type predecessor struct {
 // Edit is Reconfigure from feature.SourceEdits on. It follows the rule above.
 func (t *Table) Edit(configured []*server.StreamSource, first uint64, lastTimestamp int64) {
 	configured = slices.DeleteFunc(slices.Clone(configured), func(s *server.StreamSource) bool { return s == nil })
-	wanted := make(map[string]*server.StreamSource, len(configured))
-	for _, source := range configured {
-		wanted[Name(source)] = source
-	}
+	wanted := byName(configured)
 	edited := t.unlistAllBut(wanted)
 	predecessors := t.predecessors(edited)
 	successors := make(map[string]*position)
@@ -69,6 +66,7 @@ func (t *Table) Edit(configured []*server.StreamSource, first uint64, lastTimest
 	t.Mark(configured, first, lastTimestamp)
 	for name := range wanted {
 		t.positions[name].overlapped = false
+		t.positions[name].start = ""
 	}
 	t.forgetSucceeded(successors)
 	t.forgetOldest()
@@ -118,8 +116,7 @@ func succeed(source *server.StreamSource, predecessors []predecessor) *position 
 			predecessors[i].filter = wildcard.AnyTail
 		}
 	}
-	namesStart := source.OptStartSeq > 0 || source.OptStartTime != nil
-	if namesStart && !slices.ContainsFunc(predecessors, func(from predecessor) bool { return from.concerns(filters) }) {
+	if namesStart(source) && !slices.ContainsFunc(predecessors, func(from predecessor) bool { return from.concerns(filters) }) {
 		return nil
 	}
 	var p *position

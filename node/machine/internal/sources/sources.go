@@ -48,6 +48,8 @@ type position struct {
 	// overlapped is set for a removed source that shared subjects with another source. Each was meant to store
 	// its own copy of a message, so its progress lets no other source pass over one.
 	overlapped bool
+	// start is the startOf of a source that an update has removed. It is "" for any other source, and below level 8.
+	start string
 }
 
 // Follows reports whether a message is the next one of a configured source.
@@ -182,8 +184,8 @@ func (t *Table) Reconfigure(configured []*server.StreamSource, first uint64, las
 }
 
 // Mark marks the configured sources, and adds those that are new. A new source skips messages that
-// are older than the stream's last message, unless the stream still has all its messages
-// (trySetupSourceConsumer of the NATS server). The fetcher prefers a start that the source names.
+// are older than the stream's last message, unless the stream still has all its messages and the
+// source has no start time (trySetupSourceConsumer of the NATS server). FollowStarts makes the exceptions.
 func (t *Table) Mark(configured []*server.StreamSource, first uint64, lastTimestamp int64) {
 	for _, source := range configured {
 		if source == nil {
