@@ -149,3 +149,66 @@ func TestAWorkerThatTheConsumerHoldsBackIsReported(t *testing.T) {
 		})
 	}
 }
+
+func TestTheCommitOfAnAtomicBatchHearsForAllItsMessages(t *testing.T) {
+	for name, test := range map[string]struct {
+		config      server.StreamConfig
+		full        bool
+		reply, want string
+	}{
+		"a message is too large": {config: server.StreamConfig{AllowAtomicPublish: true, MaxMsgSize: 200}, reply: "inbox"},
+		"the disk is full":       {config: server.StreamConfig{AllowAtomicPublish: true}, full: true, reply: "inbox"},
+		"batches are off":        {reply: "inbox"},
+		"nobody waits":           {config: server.StreamConfig{AllowAtomicPublish: true, MaxMsgSize: 200}, want: "headers 1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.raiseLevel()
+			test.config.Name, test.config.Subjects = "S", []string{"s"}
+			f.createStream(test.config)
+			f.ask("s", batchHeader("b", 1), "x")
+			if test.full {
+				f.door.queue.Admit(0)
+			}
+			f.send("s", "", batchHeader("b", 2), strings.Repeat("x", 200))
+			f.send("s", "", batchHeader("b", 3), "x")
+			f.send("s", test.reply, batchHeader("b", 4, commitLine), "x")
+			f.wait(2 * time.Second)
+			if told := f.take("inbox"); test.reply != "" && (len(told) != 1 || !strings.Contains(told[0].payload, `"error"`)) {
+				t.Errorf("the commit gets %+v", told)
+			}
+			f.wantCounted("S", test.want)
+		})
+	}
+}
+
+func TestEachMessageOfAFastBatchHearsItsRefusal(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	config := orders()
+	config.AllowBatchPublish = true
+	f.createStream(config)
+	f.ingest("unknown", 2, server.FastBatchOpAppend)
+	f.wait(2 * time.Second)
+	if f.told() == "" {
+		t.Error("the publisher gets no error")
+	}
+	f.wantCounted("ORDERS", "")
+}
+
+func TestARefusalBeforeTheLogIsCountedForADevice(t *testing.T) {
+	for want, refuse := range map[string]func(f *fixture){
+		"no_space 1":  func(f *fixture) { f.door.queue.Admit(0) },
+		"no_memory 1": func(f *fixture) { f.leaveMemory(-1<<20, 0) },
+		"headers 1":   func(*fixture) {}, // the counter misses an increment
+	} {
+		f := newFixture(t)
+		f.raiseLevel()
+		f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s"}, AllowMsgCounter: true})
+		refuse(f)
+		f.publishWith("s", headerOf("Nmqtt-Pub:1"), "x")
+		f.publishWith("s", headerOf("Other: 1"), "x")
+		f.wait(2 * time.Minute)
+		f.wantCounted("S", want)
+	}
+}

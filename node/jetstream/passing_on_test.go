@@ -168,3 +168,62 @@ func TestARefusedMessageWaitsOrIsCountedOnce(t *testing.T) {
 		}
 	}
 }
+
+// republishing creates a stream for the subject of its name in lower case, which republishes to another subject.
+func (f *fixture) republishing(name, to string) {
+	subject := strings.ToLower(name)
+	f.createStream(server.StreamConfig{Name: name, Subjects: []string{subject}, RePublish: &server.RePublish{Source: subject, Destination: to}})
+}
+
+func TestAMessageIDEndsALoopOfRepublishing(t *testing.T) {
+	for _, entry := range []string{"a", "outside"} {
+		f := newFixture(t)
+		f.raiseLevel()
+		for name, to := range map[string]string{"OUTSIDE": "a", "A": "b", "B": "a"} {
+			f.republishing(name, to)
+		}
+		f.send(entry, "", headerOf("Nats-Msg-Id: 1"), "x")
+		for range 20 { // run would not end in a loop
+			f.flush()
+			f.commit()
+		}
+		f.wantStored("A", "1:a=x")
+		f.wantStored("B", "1:b=x")
+	}
+}
+
+func TestAChainOfRepublishingKeepsMessagesWithTheSameID(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	for name, to := range map[string]string{"A": "b", "OTHER": "b", "B": "c", "C": "out"} {
+		f.republishing(name, to)
+	}
+	for _, subject := range []string{"a", "other"} {
+		f.publishWith(subject, headerOf("Nats-Msg-Id: 1"), subject)
+	}
+	f.wantStored("C", "1:c=a 2:c=other")
+}
+
+func TestADeliveryFromElsewhereLosesTheHeadersOfItsFirstStream(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	_, sink := firstAndSink()
+	f.createStream(sink)
+	for i, line := range []string{"Nats-Expected-Stream: FIRST", "Nats-Expected-Last-Sequence: 7", "Nats-TTL: 1h", "Nats-Batch-Id: b"} {
+		f.send("sink.in", "$JS.ACK.FIRST.relay.1.1.1.1.0@first.a", headerOf(line), fmt.Sprint(i))
+	}
+	f.run()
+	f.wantStored("SINK", "1:first.a=0 2:first.a=1 3:first.a=2 4:first.a=3")
+}
+
+func TestARefusedDeliveryOfABatchIsCounted(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	first, sink := firstAndSink()
+	first.AllowAtomicPublish, sink.MaxMsgSize = true, 1
+	passingOn["push consumer"](f, first, sink)
+	f.ask("first.a", batchHeader("b", 1), "large")
+	f.ask("first.a", batchHeader("b", 2, commitLine), "large")
+	f.wait(time.Second)
+	f.wantCounted("SINK", "max_msg_size 2")
+}

@@ -36,7 +36,7 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	}
 	r := msgindex.Record{Entry: m.index, Timestamp: m.now, Offset: offset, Content: content, Slot: uint16(m.slot)}
 	h := m.readHeaders(&message)
-	if sender == SenderRepublisher && h.ID != nil {
+	if sender == SenderRepublisher && h.ID != nil && !s.awaitsReturn(h.ID) {
 		h.ID = nil
 	}
 	var p command.Precondition
@@ -65,6 +65,13 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 		result.Stream.concludeRefusal(senderOf(sender, &p), result.Err)
 	}
 	m.out.Tally.countPublish(&message, result)
+}
+
+// awaitsReturn reports whether the stream notes the ID of a republished message, because a loop may bring that message
+// back. It never notes a known ID, which would make the message a duplicate.
+func (s *Stream) awaitsReturn(id []byte) bool {
+	_, known := s.dedup.Find(id, s.machine.now)
+	return !known && s.RepublishesIntoStream()
 }
 
 // publishAlone applies a publish that is part of no batch.

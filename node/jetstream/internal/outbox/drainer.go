@@ -120,7 +120,7 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	case !d.Incomplete(into) && d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
 		d.Admission.TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing):
 		d.fullSince = 0
-		d.publisher.Store(into, &m, senderOf(n))
+		d.publisher.Store(into, &m, senderOf(n, into, m.Header))
 	case d.fullSince == 0:
 		d.fullSince = d.Node.Now()
 		return 0, false
@@ -133,9 +133,10 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	return size, true
 }
 
-// senderOf returns the sender under which the message of a notice is stored.
-func senderOf(n *machine.Notice) machine.Sender {
-	if n.Kind == machine.EventRepublish {
+// senderOf returns the sender under which the message of a notice is stored. A republished message that returns to a
+// stream may be a duplicate there, so that its ID ends a loop.
+func senderOf(n *machine.Notice, into *machine.Stream, header []byte) machine.Sender {
+	if n.Kind == machine.EventRepublish && !wire.RepublishedBy(header, into.Name()) {
 		return machine.SenderRepublisher
 	}
 	return machine.SenderOutbox

@@ -104,16 +104,16 @@ func commitOf(header []byte) commitKind {
 // processJetStreamAtomicBatchMsg of the NATS server.
 func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, header, id []byte) {
 	if apiErr := admitMember(s, len(header)+len(m.Payload)); apiErr != nil {
-		ab.publisher.reject(reply, s, apiErr)
+		ab.publisher.reject(reply, m.Header, s, apiErr)
 		return
 	}
 	if len(id) > maxBatchID {
-		ab.publisher.reject(reply, s, server.NewJSAtomicPublishInvalidBatchIDError())
+		ab.publisher.reject(reply, m.Header, s, server.NewJSAtomicPublishInvalidBatchIDError())
 		return
 	}
 	seq, ok := parseBatchSequence(natsheader.Value(header, server.JSBatchSeq))
 	if !ok {
-		ab.publisher.reject(reply, s, server.NewJSAtomicPublishMissingSeqError())
+		ab.publisher.reject(reply, m.Header, s, server.NewJSAtomicPublishMissingSeqError())
 		return
 	}
 	commit := commitOf(header)
@@ -124,7 +124,7 @@ func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, h
 	st := ab.publisher.streamOf(s)
 	b, apiErr := ab.findOrOpen(st, id, seq, count)
 	if apiErr != nil {
-		ab.publisher.reject(reply, s, apiErr)
+		ab.publisher.reject(reply, m.Header, s, apiErr)
 		return
 	}
 	header, reason, apiErr := ab.check(b, header, len(m.Subject)+len(m.Payload), seq, count, commit)
@@ -133,7 +133,7 @@ func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, h
 		if reason != "" {
 			ab.reportAbandoned(b, s, reason)
 		}
-		ab.publisher.reject(reply, s, apiErr)
+		ab.publisher.reject(reply, m.Header, s, apiErr)
 		return
 	}
 	ab.extendDeadline(b)

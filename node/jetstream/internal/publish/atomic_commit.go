@@ -84,14 +84,14 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 	}
 	memory, fits := ab.publisher.fitsBatch(b)
 	if !fits {
-		ab.publisher.countShortage(s, reply, frontend.OfMemory)
+		ab.publisher.countShortage(s, reply, nil, frontend.OfMemory)
 		ab.publisher.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return nil
 	}
 	members, size, waits, apiErr := ab.compose(b)
 	switch {
 	case apiErr != nil:
-		ab.publisher.reject(reply, s, apiErr)
+		ab.publisher.reject(reply, nil, s, apiErr)
 		return nil
 	case waits != nil:
 		return waits

@@ -89,13 +89,13 @@ func (fb *fastBatches) handle(s *machine.Stream, m *frontend.Message, encoded, r
 		b, apiErr = fb.findOrOpen(s, &fast)
 	}
 	if apiErr != nil {
-		fb.publisher.reject(reply, s, apiErr)
+		fb.publisher.reject(reply, m.Header, s, apiErr)
 		return
 	}
 	header, met := wire.StripAPILevel(header)
 	if !met {
 		fb.close(b, true)
-		fb.publisher.reject(reply, s, server.NewJSRequiredApiLevelError())
+		fb.publisher.reject(reply, m.Header, s, server.NewJSRequiredApiLevelError())
 		return
 	}
 	fb.extendDeadline(b)

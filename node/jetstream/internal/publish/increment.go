@@ -9,7 +9,7 @@ import (
 func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, header, reply []byte) {
 	sum, apiErr := p.counters.Add(s, subject, header, m.Payload)
 	if apiErr != nil {
-		p.reject(reply, s, apiErr)
+		p.reject(reply, m.Header, s, apiErr)
 		return
 	}
 	kept := frontend.CloneMessage(&frontend.Message{Subject: m.Subject, Reply: reply, Header: m.Header, Payload: m.Payload})

@@ -9,7 +9,8 @@ import (
 // Store adds a message of the outbox to the open batch. The caller has checked that the disks have
 // space for it, and has charged its memory.
 func (p *Publisher) Store(into *machine.Stream, m *frontend.Message, sender machine.Sender) {
-	header := p.storedHeader(wire.ForStream(m.Header, into.Config()))
+	m = &frontend.Message{Subject: m.Subject, Header: wire.ForStream(m.Header, into.Config()), Payload: m.Payload}
+	header := p.storedHeader(m.Header)
 	p.Admission.ChargeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)))
 	p.storesOwn, p.ownSender = true, sender
 	p.Requests.Resume(frontend.Ticket{}, nil, func() { p.addAdmitted(into, m, nil, header) })

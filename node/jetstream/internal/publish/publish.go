@@ -16,7 +16,8 @@ import (
 // its subject.
 func (p *Publisher) Publish(m *frontend.Message) { p.PublishAs(m, nil) }
 
-// PublishAs is Publish for a message that is stored under another subject, unless that is empty.
+// PublishAs is Publish for a push delivery from another account or cluster, which is stored under its original subject.
+// An empty subject stands for any other message.
 func (p *Publisher) PublishAs(m *frontend.Message, subject []byte) {
 	s := p.Account.Match(m.Subject)
 	if s == nil || p.Incomplete(s) {
@@ -24,10 +25,10 @@ func (p *Publisher) PublishAs(m *frontend.Message, subject []byte) {
 		return
 	}
 	if len(subject) > 0 {
-		m = &frontend.Message{Subject: subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload}
+		m = &frontend.Message{Subject: subject, Reply: m.Reply, Header: wire.ForStream(m.Header, s.Config()), Payload: m.Payload}
 	}
 	if !p.takePublish(s, m) {
-		p.countShortage(s, m.Reply, frontend.OfMemory)
+		p.countShortage(s, m.Reply, m.Header, frontend.OfMemory)
 		if !s.Config().NoAck {
 			p.refusePublish(m.Reply, s, nil, server.NewJSInsufficientResourcesError())
 		}
@@ -51,22 +52,22 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 		reply = nil
 	}
 	header := p.storedHeader(m.Header)
-	if p.admit(s, frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)), reply) {
+	if p.admit(s, frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)), reply, m.Header) {
 		p.addAdmitted(s, m, reply, header)
 	}
 }
 
 // admit charges the disk space for a message, and checks that the queue has a place for it. Otherwise it refuses
 // the message.
-func (p *Publisher) admit(s *machine.Stream, diskBytes int64, reply []byte) bool {
+func (p *Publisher) admit(s *machine.Stream, diskBytes int64, reply, header []byte) bool {
 	if !p.Admission.TakeDiskFor(s, diskBytes) {
-		p.countShortage(s, reply, frontend.OfDisk)
+		p.countShortage(s, reply, header, frontend.OfDisk)
 		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return false
 	}
 	awaitsOutbox := p.Account.Outbox().Behind() && s.RepublishesIntoStream()
 	if p.Admission.Overloaded() || awaitsOutbox {
-		p.countShortage(s, reply, frontend.OfQueue)
+		p.countShortage(s, reply, header, frontend.OfQueue)
 		p.refusePublish(reply, s, []byte(wire.StatusTooManyRequests), server.NewJSStreamTooManyRequestsError())
 		return false
 	}
@@ -167,9 +168,9 @@ func appendPubAck(dst, prefix []byte, seq uint64, duplicate bool, value string) 
 }
 
 // reject counts and refuses a publish that has failed a check before the log.
-func (p *Publisher) reject(reply []byte, s *machine.Stream, apiErr *server.ApiError) {
+func (p *Publisher) reject(reply, header []byte, s *machine.Stream, apiErr *server.ApiError) {
 	p.Admission.Rejected(apiErr)
-	if len(reply) == 0 {
+	if !hearsErrors(reply, header) {
 		p.countRejected(s)
 	}
 	p.refusePublish(reply, s, nil, apiErr)

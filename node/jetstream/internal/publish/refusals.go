@@ -6,6 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
+	natsheader "holdfast/internal/header"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
@@ -26,9 +29,9 @@ type unrecorded struct {
 }
 
 // countShortage counts a publish that is refused before it reaches the log.
-func (p *Publisher) countShortage(s *machine.Stream, reply []byte, why frontend.Shortage) {
+func (p *Publisher) countShortage(s *machine.Stream, reply, header []byte, why frontend.Shortage) {
 	p.Admission.Refused(why)
-	learns := len(reply) > 0 && !s.Config().NoAck
+	learns := hearsErrors(reply, header) && !s.Config().NoAck
 	if !learns {
 		p.countLacking(s, why)
 	}
@@ -62,7 +65,7 @@ func (p *Publisher) CountForbidden(s *machine.Stream) {
 	p.unrecorded.ofOutbox = true
 }
 
-// countRejected counts a message without a reply subject whose headers have failed a check before the log.
+// countRejected counts a message that has failed a check before the log, and whose publisher does not learn of that.
 func (p *Publisher) countRejected(s *machine.Stream) {
 	if p.Machine.KnowsSenders() {
 		counts := p.unrecorded.counts[s.Incarnation()]
@@ -76,9 +79,13 @@ func (p *Publisher) countRejected(s *machine.Stream) {
 // pass an error on to the device.
 const deviceHeader = "NATS/1.0\r\nNmqtt-Pub:"
 
-// hearsErrors reports whether the publisher of a message learns of a refusal.
+// hearsErrors reports whether the publisher of a message learns of a refusal. A message within an atomic batch needs no
+// reply subject for that. Its refusal fails the commit, which gets the error or is counted.
 func hearsErrors(reply, header []byte) bool {
-	return len(reply) > 0 && !bytes.HasPrefix(header, []byte(deviceHeader))
+	if len(reply) == 0 {
+		return len(natsheader.Value(header, server.JSBatchId)) > 0 && commitOf(header) == commitNot
+	}
+	return !bytes.HasPrefix(header, []byte(deviceHeader))
 }
 
 // declareSender tells the state machine if nobody will learn of a refusal of the publishes that the caller adds next.

@@ -17,7 +17,7 @@ func (p *Publisher) PublishVerbatim(s *machine.Stream, m *frontend.Message) {
 		p.refusePublish(m.Reply, s, nil, server.NewJSInsufficientResourcesError())
 		return
 	}
-	if !p.admit(s, frontend.DiskBytes(size, len(m.Subject)), m.Reply) {
+	if !p.admit(s, frontend.DiskBytes(size, len(m.Subject)), m.Reply, nil) {
 		return
 	}
 	p.Batcher.MakeRoom(size + len(m.Subject) + frontend.CommandOverhead)

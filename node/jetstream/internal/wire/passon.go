@@ -2,6 +2,8 @@ package wire
 
 import (
 	"github.com/nats-io/nats-server/v2/server"
+
+	natsheader "holdfast/internal/header"
 )
 
 // A stored message keeps the headers with which its publisher has steered the first stream. Another stream would take
@@ -21,6 +23,16 @@ func WithoutConditions(header []byte) []byte {
 		return header
 	}
 	return AppendWithout(nil, header, ExpectedPrefix, BatchPrefix)
+}
+
+// RepublishedBy reports whether a message has come through a stream. Each stream that republishes it adds its own name.
+func RepublishedBy(header []byte, stream string) bool {
+	for s := natsheader.Scan(header); s.Next(); {
+		if string(s.Name()) == server.JSStream && string(s.Value()) == stream {
+			return true
+		}
+	}
+	return false
 }
 
 // ForStream returns the header with which a stream stores a message of another stream as if it were published. It has no

@@ -34,7 +34,7 @@ const (
 	SenderClient Sender = iota
 	// SenderUnheard is a client that gets no response.
 	SenderUnheard
-	// SenderOutbox passes on a push delivery or an advisory, and does so only once.
+	// SenderOutbox passes on a push delivery, an advisory, or a republished message that returns to a stream. It does so only once.
 	SenderOutbox
 	// SenderRepublisher is the outbox with a republished message. Its Nats-Msg-Id was meant for the first stream, and
 	// another stream may use the same ID for another message. So the message is never a duplicate.
