@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -67,6 +68,14 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 		}
 		hidden := hiddenCredentials()
 		t := findTarget(file(), *original, overrides)
+		if filepath.Ext(*original) == ".conf" {
+			path, err := besideOriginal(file(), *original)
+			if err != nil {
+				return err
+			}
+			defer os.RemoveAll(filepath.Dir(path))
+			t.overrides.Copy = path
+		}
 		cfg, err := config.Load(t.file, t.overrides, node.Check, node.CheckStore, checkPlaces(t.file), t.checkCopyIsRead)
 		if err != nil && hidden != "" && strings.Contains(err.Error(), hidden) {
 			return checkWithoutCredentials(cmd.OutOrStdout(), t.file, t.overrides, hidden)
@@ -75,7 +84,7 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 			return errors.New(withNeededKey(err, t.file, t.overrides).Error()) // every problem exits with 1
 		}
 		if t.overrides.Copy != "" {
-			fmt.Fprintf(cmd.OutOrStdout(), "note: checking %s in the place of %s\n", t.overrides.Copy, t.overrides.Original)
+			fmt.Fprintf(cmd.OutOrStdout(), "note: checking %s in the place of %s\n", file(), t.overrides.Original)
 		}
 		if err := compareWithNode(cmd.OutOrStdout(), t, cfg, *allowLoss); err != nil {
 			return err

@@ -31,6 +31,8 @@ func findTarget(given, original string, flags config.Overrides) checkTarget {
 	switch beside := filepath.Join(filepath.Dir(original), site.ConfigFile); {
 	case os.Getenv(stagedVariable) != "": // deploy compares in a step of its own, and has its own flags for the consent
 		isRunning = false
+	case flags.Store != "": // that is no edit of the node's files
+		isRunning = false
 	case original != "" && sitepath.IsFile(beside):
 		t.file = beside
 		monitor, isRunning = config.RunningMonitor(t.file)
@@ -64,4 +66,33 @@ func (t checkTarget) checkCopyIsRead(cfg *config.Config) {
 	if t.overrides.Copy != "" && !isRead {
 		cfg.Complain("", "--in-place-of %s: no TOML file of the configuration names that file", t.overrides.Original)
 	}
+}
+
+// besideOriginal returns a path for a copy in nats-server's syntax, from which its relative includes find what lies
+// beside the original. The NATS server reads those itself. The caller removes the path's directory.
+func besideOriginal(file, original string) (string, error) {
+	from, err := filepath.Abs(filepath.Dir(original))
+	if err != nil {
+		return "", err
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return "", err
+	}
+	dir, err := os.MkdirTemp("", "holdfast-check-")
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(dir, filepath.Base(original))
+	err = os.WriteFile(path, text, 0o600)
+	entries, _ := os.ReadDir(from) // the check reports an include that is missing
+	for _, entry := range entries {
+		if err == nil && entry.Name() != filepath.Base(original) {
+			err = os.Symlink(filepath.Join(from, entry.Name()), filepath.Join(dir, entry.Name()))
+		}
+	}
+	if err != nil {
+		os.RemoveAll(dir)
+	}
+	return path, err
 }

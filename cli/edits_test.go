@@ -15,6 +15,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -169,8 +170,12 @@ func TestAPortMovesWithoutConsentOnlyIfNobodyUsesIt(t *testing.T) {
 	e.start()
 	moved := servers.Address(t)
 	e.configure(fmt.Sprintf("nats.listen = %q\n", moved))
-	expect(t, "check -c "+e.file, 0, "is valid")
+	e.accepts()
 	e.fill(0)
+	e.accepts("must connect to " + moved) // the node has accepted this edit
+	e.configure("")
+	e.accepts()
+	e.configure(fmt.Sprintf("nats.listen = %q\n", moved))
 	e.refuses("the clients that connect to " + e.clients + " must connect to " + moved)
 	_, port, _ := net.SplitHostPort(e.clients)
 	e.configure("nats.listen = '0.0.0.0:" + port + "'\n")
@@ -341,6 +346,9 @@ func TestACopyIsCheckedInThePlaceOfItsOriginal(t *testing.T) {
 	check("scrub_mb_per_s = 2\n", " --in-place-of "+e.path("shared.toml"), 0, "source is valid")
 	check("scrub_mb_per_s = 'x'\n", " --in-place-of "+e.path("shared.toml"), exitFailed, "source:1: ")
 	check("accounts { A { jetstream: enabled } }", " --in-place-of "+e.path("nats.conf"), exitFailed, "no client can reach")
+	e.write("limits.conf", "max_connections: 9\n")
+	check("include 'limits.conf'\n", " --in-place-of "+e.path("nats.conf"), 0, "source is valid")
+	expect(t, "check -c "+e.file+" --store "+e.path("restored"), 0, "is valid")
 	check("", " --in-place-of "+e.path("unknown.conf"), exitFailed, "no TOML file of the configuration names that file")
 
 	installService(t, "include = ['shared.toml']\n") // its node does not run
@@ -348,4 +356,18 @@ func TestACopyIsCheckedInThePlaceOfItsOriginal(t *testing.T) {
 	writeFile(t, filepath.Join(unit.ConfigDirectory(), "shared.toml"), keys)
 	check("include = ['shared.toml']\n", "", 0, "in the place of "+unit.ConfigFile)
 	check("include = ['missing.toml']\n", "", exitFailed, "missing.toml")
+}
+
+func TestOnlyOneMemberAtATimeLeavesItsStore(t *testing.T) {
+	t.Parallel()
+	s := newSecureSite(t, 3)
+	s.start()
+	for i := 1; i <= 3; i++ {
+		awaitText(t, outputOf("status -c "+s.config(i)), "Healthy")
+		store := sure(config.Peek(s.config(i))).Store
+		writeFile(t, s.config(i), regexp.MustCompile(`(?m)^store = .*`).ReplaceAllString(contentOf(s.config(i)), fmt.Sprintf("store = %q", store+"-typo")))
+	}
+	expect(t, "reload -c "+s.config(1), 0, "restart of this node: store")
+	awaitText(t, outputOf("check -c "+s.config(2)), "n2 no longer uses the messages")
+	expect(t, "reload -c "+s.config(2), exitFailed, "n2 no longer uses the messages")
 }

@@ -59,7 +59,7 @@ func checkPlaces(file string) func(*config.Config) {
 				cfg.Warn(p.key, "the disk of the %s %s is missing: %v", p.name, p.dir, err)
 				continue
 			}
-			if hidden := unit.HiddenParent(mounts.Resolve(p.dir)); hidden != "" && unit.Reads(file) {
+			if hidden := unit.HiddenParent(mounts.Resolve(p.dir)); hidden != "" && unit.Runs(file) {
 				cfg.Warn(p.key, "the %s %s is below %s, which the service cannot see; choose another directory", p.name, p.dir, hidden)
 			}
 			p.checkErased(cfg)

@@ -67,6 +67,7 @@ func storedStreams(cfg *config.Config) (streams []streamcheck.Stream, report for
 		monitor, found := cfg.RunningMonitor()
 		if !found {
 			monitor = cfg.Monitor.Listen
+			cfg.Note("", "the running node may be older than release 0.8, so only its streams were compared with the files")
 		}
 		if err := monitorclient.CheckUpgradePath(monitor); err != nil {
 			cfg.Complain("", "%v", err)

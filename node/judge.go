@@ -31,8 +31,8 @@ func (n *Node) openJudge() error {
 	return nil
 }
 
-// AllowLoss says that the consequences of the node's files, as they are now, are intended. The following reloads then
-// apply them, although they lose data or cut somebody off. It must not be called on the loop.
+// AllowLoss says that the consequences of the node's files, as they are now, are intended. The next reload then
+// applies them, although they lose data or cut somebody off. It must not be called on the loop.
 func (n *Node) AllowLoss() error {
 	next, err := n.config.Reread(n.checkReload)
 	if err != nil {
@@ -56,7 +56,7 @@ func (n *Node) prepareJudge(next *config.Config) (reload.Change, error) {
 		return reload.Change{}, HarmError(refused)
 	}
 	change := reload.Change{Apply: func() error {
-		n.judge.Applied(proposal, verdict.Harms)
+		n.judge.Applied(proposal)
 		n.observer.SetBoot(n.judge.NextBoot())
 		return nil
 	}}
@@ -96,19 +96,18 @@ func (n reloadPages) Reload() (string, error) {
 func (n reloadPages) Compare(ctx context.Context, proposal *impact.Proposal) (impact.Verdict, error) {
 	running := impact.Running{Now: time.Now()}
 	var srv *natsembed.Server
-	var hasState bool
 	var reports []siteReport
 	err := n.callWithin(ctx, func() {
-		srv, hasState = n.server, n.member.Machine() != nil
+		srv = n.server
 		_, running.Mesh = n.peers.Credentials()
-		if hasState && n.config.IsHub() {
+		if n.config.IsHub() {
 			reports = n.siteReports()
 		}
 	})
 	if err == nil && srv == nil {
 		err = errors.New("the node is still starting; try again when it accepts clients")
 	}
-	if err == nil && hasState && proposal.Definitions != nil {
+	if err == nil && proposal.Definitions != nil {
 		running.Streams, err = n.predictHere(ctx, proposal.Definitions)
 	}
 	if err != nil {

@@ -14,6 +14,8 @@ type Boot struct {
 	OnDisk    bool `json:"on_disk,omitempty"`    // its store is on a disk after the boot
 	// ContinuesAlone is that of Storage.
 	ContinuesAlone bool `json:"continues_alone,omitempty"`
+	// LeavesStore is true if it starts with another store than the one that it runs on.
+	LeavesStore bool `json:"leaves_store,omitempty"`
 }
 
 // BootHarms compares the members before an edit with those after it. A new site has none before.
@@ -60,6 +62,7 @@ func (e *Edit) After() Boot {
 		KeepsData:      !e.HasRAMStore() || e.HasLastingArchive(),
 		OnDisk:         !e.HasRAMStore() || e.leavesRAM(),
 		ContinuesAlone: e.Next.ContinuesAlone,
+		LeavesStore:    e.MovesStore(),
 	}
 }
 

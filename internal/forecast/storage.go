@@ -147,16 +147,16 @@ func (e *Edit) harmsOfPlaces() (harms []Harm) {
 // HarmsOfLimits finds the new bounds that the data exceeds. A mounted RAM disk that is too full keeps its size, and gets
 // the smaller one at the next boot.
 func (e *Edit) HarmsOfLimits() (harms []Harm) {
-	check := func(keys string, oldBytes, nextBytes int64) {
-		if lowers(oldBytes, nextBytes) && e.DataBytes > nextBytes {
+	check := func(keys string, oldBytes, nextBytes, neededBytes int64) {
+		if lowers(oldBytes, nextBytes) && neededBytes > nextBytes {
 			harm := e.harm(Loss, "the data is larger than the %d MB of %s, so the node may refuse publishes, or not get its data back after a boot; "+
 				"choose a higher limit, or first remove messages", nextBytes>>20, keys)
-			harm.Amount = fmt.Sprintf(" (it takes %d MB)", e.DataBytes>>20)
+			harm.Amount = fmt.Sprintf(" (it takes %d MB)", neededBytes>>20)
 			harms = append(harms, harm)
 		}
 	}
-	check("ram_disk_mb", int64(e.Old.RAMDiskMB)<<20, int64(e.Next.RAMDiskMB)<<20)
-	check("store_limit_mb or max_file_store", e.Old.LimitBytes, e.Next.LimitBytes)
+	check("ram_disk_mb", int64(e.Old.RAMDiskMB)<<20, int64(e.Next.RAMDiskMB)<<20, e.StoreBytes)
+	check("store_limit_mb or max_file_store", e.Old.LimitBytes, e.Next.LimitBytes, e.DataBytes) // the files shrink to a limit
 	if lowersChannelLimit(e.Old.Streaming, e.Next.Streaming) {
 		harms = append(harms, NewHarm(Loss, "a lower limit in [stan] applies to the existing channels too"))
 	}

@@ -73,6 +73,13 @@ n2)
 	until journalctl --unit=holdfast | grep 'configuration reloaded'; do sleep 0.1; done
 	greet "$(cat clients/sys.password)" | grep connected
 	greet "$(cat clients/app.password)" | grep 'Authorization Violation'
+	# Only the node can refuse this edit, because the files are valid.
+	cp /etc/holdfast/holdfast.toml valid.toml
+	sed -i '/^\[cluster\]/d; 1i cluster.listen = "0.0.0.0:7999"' /etc/holdfast/holdfast.toml
+	holdfast check --allow-loss
+	if systemctl reload holdfast; then exit 1; fi
+	until journalctl --unit=holdfast | grep 'holdfast: n2: cluster.listen has the port 7999'; do sleep 0.1; done
+	cat valid.toml >/etc/holdfast/holdfast.toml
 	sed -i '1i stoer = 1' /etc/holdfast/holdfast.toml
 	if systemctl reload holdfast; then exit 1; fi
 	until journalctl --unit=holdfast | grep 'holdfast.toml:1: unknown key'; do sleep 0.1; done

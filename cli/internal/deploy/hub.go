@@ -34,22 +34,6 @@ func (r SiteReasons) String() string {
 
 // findCutOff returns the invited sites that may be unable to connect after the plan.
 func (d *deployment) findCutOff() (SiteReasons, error) {
-	cutOff := SiteReasons{}
-	for _, harm := range d.plan.Harms() { // the nodes also know the ports and the certificates of nats.conf
-		if harm.Kind != forecast.CutsOffSites {
-			continue
-		}
-		for _, name := range harm.Sites {
-			cutOff[name] = harm.Text
-		}
-	}
-	byFiles, err := d.cutOffByFiles()
-	maps.Copy(cutOff, byFiles)
-	return cutOff, err
-}
-
-// cutOffByFiles also works for nodes that are stopped.
-func (d *deployment) cutOffByFiles() (SiteReasons, error) {
 	var change hubtrust.Change
 	var invited []string // before the plan, because a new site has nothing to lose
 	for _, c := range d.plan.Changes {
@@ -63,11 +47,26 @@ func (d *deployment) cutOffByFiles() (SiteReasons, error) {
 		}
 	}
 	if len(invited) == 0 || change.Empty() || d.options.CutOffSites == nil {
-		return nil, nil
+		return d.cutOffByNodes(), nil
 	}
 	cutOff, err := d.options.CutOffSites(d.dir.site, change)
 	maps.DeleteFunc(cutOff, func(name, _ string) bool { return !slices.Contains(invited, name) })
 	return cutOff, err
+}
+
+// cutOffByNodes has the findings of the running nodes. Each knows only its own address, but also the ports and the
+// certificates of nats.conf.
+func (d *deployment) cutOffByNodes() SiteReasons {
+	cutOff := SiteReasons{}
+	for _, harm := range d.plan.Harms() {
+		if harm.Kind != forecast.CutsOffSites {
+			continue
+		}
+		for _, name := range harm.Sites {
+			cutOff[name] = harm.Text
+		}
+	}
+	return cutOff
 }
 
 func endpointOf(c plan.Config, chain []byte) hubtrust.Endpoint {

@@ -30,8 +30,12 @@ func FateOutsideUnit(path string) (_ fate.Fate, reason string) {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return fate.Lasts, "" // something else mounts the disks, such as a container's runtime
 	}
-	// This process may have mounts of its own. The service cannot read that table, and then finds nothing.
-	table, _ := os.ReadFile("/proc/1/mountinfo")
+	// This process may have mounts of its own, so the system's table comes first. The service cannot read it. Its own
+	// table has the system's disks too, and the sandbox only binds directories onto themselves.
+	table, err := os.ReadFile("/proc/1/mountinfo")
+	if err != nil {
+		table, _ = os.ReadFile("/proc/self/mountinfo")
+	}
 	return fateOfDisk(Resolve(path), string(table))
 }
 

@@ -79,18 +79,30 @@ func (j *Judge) Compare(next *Proposal, running Running) Verdict {
 	j.mu.Lock()
 	applied, allowed := j.applied, j.allowed
 	j.mu.Unlock()
+	harms := j.harmsOf(applied, next, running)
+	if applied != j.started { // a harm that waits for a restart must not stop the reloads until then
+		running.Streams = forecast.Report{}
+		accepted := j.harmsOf(applied, applied, running)
+		for i, h := range harms {
+			if h.NeedsConsent() && slices.ContainsFunc(accepted, func(other forecast.Harm) bool { return other.Line() == h.Line() }) {
+				harms[i].Kind = forecast.Notice
+			}
+		}
+	}
+	return Verdict{Harms: harms, Allowed: allowed, HasNewBucket: next.Bucket != "" && next.Bucket != applied.Bucket}
+}
+
+func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Harm {
 	c := comparison{member: j.member, started: j.started, applied: applied, next: next, Running: running}
 	edit := j.editOf(applied, next, running)
 	harms := slices.Concat(edit.HarmsOfDirectories(), c.harmsOfBoot(edit), c.harmsToStreams())
 	for i := range harms {
 		harms[i].IsPlanned = true
 	}
-	harms = slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToClients(), c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
-	return Verdict{Harms: harms, Allowed: allowed, HasNewBucket: next.Bucket != "" && next.Bucket != applied.Bucket}
+	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToClients(), c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
 }
 
-// Allow notes the consent to harms. It holds for as long as each reload finds them, so a harm that waits for a restart
-// does not stop the reloads until then.
+// Allow notes the consent to harms. It holds until a reload succeeds.
 func (j *Judge) Allow(harms []forecast.Harm) {
 	var texts []string
 	for _, h := range harms {
@@ -101,12 +113,11 @@ func (j *Judge) Allow(harms []forecast.Harm) {
 	j.allowed = texts
 }
 
-// Applied takes the proposal of a successful reload, with its harms.
-func (j *Judge) Applied(p *Proposal, harms []forecast.Harm) {
-	j.Allow(harms)
+// Applied takes the proposal of a successful reload.
+func (j *Judge) Applied(p *Proposal) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.applied = p
+	j.applied, j.allowed = p, nil
 }
 
 // NextBoot says what a boot does to this member with the files that it has accepted last. It looks at the disks.
@@ -114,9 +125,7 @@ func (j *Judge) NextBoot() forecast.Boot {
 	j.mu.Lock()
 	applied := j.applied
 	j.mu.Unlock()
-	storage := applied.Storage
-	edit := forecast.Edit{Old: storage, Next: storage, Places: Places(storage.Paths(), unit.Reads(j.file))}
-	return edit.After()
+	return j.editOf(applied, applied, Running{}).After()
 }
 
 func (j *Judge) editOf(applied, next *Proposal, running Running) *forecast.Edit {
@@ -128,9 +137,12 @@ func (j *Judge) editOf(applied, next *Proposal, running Running) *forecast.Edit 
 	if sitepath.Same(old.ArchiveDir, storage.ArchiveDir) {
 		old.ArchiveDir = storage.ArchiveDir
 	}
-	places := Places(forecast.Storage{Store: old.Store, ArchiveDir: old.ArchiveDir}.Paths(), unit.Reads(j.file))
+	places := Places(forecast.Storage{Store: old.Store, ArchiveDir: old.ArchiveDir}.Paths(), unit.Runs(j.file))
 	maps.Copy(places, next.Places)
-	copies := slices.DeleteFunc(slices.Clone(running.Peers), func(p Peer) bool { return !p.HasData || !slices.Contains(next.Members, p.Name) })
+	copies := slices.DeleteFunc(slices.Clone(running.Peers), func(p Peer) bool {
+		leavesStore := p.Boot != nil && p.Boot.LeavesStore
+		return !p.HasData || leavesStore || !slices.Contains(next.Members, p.Name)
+	})
 	return &forecast.Edit{
 		Member: j.member, Old: old, Next: storage, Places: places,
 		StoreHasFiles: next.StoreHasFiles, StoreHasData: next.StoreHasData, ArchiveHasData: next.ArchiveHasData,

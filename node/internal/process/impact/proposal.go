@@ -95,7 +95,7 @@ func (p *Proposal) Locate(file string) {
 	p.StoreHasFiles = mounts.HasFiles(store, "jwt")
 	p.StoreHasData, _ = wal.Holds(store)
 	p.ArchiveHasData = mounts.HasFiles(p.Storage.ArchiveDir, "")
-	p.Places = Places(p.Storage.Paths(), unit.Reads(file))
+	p.Places = Places(p.Storage.Paths(), unit.Runs(file))
 	own, _ := mounts.FateOf(file)
 	for _, path := range p.Storage.OutsideFiles {
 		if found, _ := mounts.FateOf(path); found == own { // it lasts as long as the configuration

@@ -1,12 +1,13 @@
 package statusbuilder
 
 import (
+	"sync/atomic"
+
 	"holdfast/internal/forecast"
 	"holdfast/mesh"
 	"holdfast/node/internal/status/collect/peerreport"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/replication"
-	"sync/atomic"
 )
 
 // reportTicks is the pause between two looks at this member's report: 200 ms.
