@@ -74,7 +74,7 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 				return err
 			}
 			defer os.RemoveAll(filepath.Dir(path))
-			t.overrides.Copy = path
+			t.overrides.Copy, t.overrides.Original = throughInclude(t.file, path, *original)
 		}
 		cfg, err := config.Load(t.file, t.overrides, node.Check, node.CheckStore, checkPlaces(t.file), t.checkCopyIsRead)
 		if err != nil && hidden != "" && strings.Contains(err.Error(), hidden) {
@@ -84,7 +84,7 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 			return errors.New(withNeededKey(err, t.file, t.overrides).Error()) // every problem exits with 1
 		}
 		if t.overrides.Copy != "" {
-			fmt.Fprintf(cmd.OutOrStdout(), "note: checking %s in the place of %s\n", file(), t.overrides.Original)
+			fmt.Fprintf(cmd.OutOrStdout(), "note: checking %s in the place of %s\n", file(), cmp.Or(*original, t.file))
 		}
 		if err := compareWithNode(cmd.OutOrStdout(), t, cfg, *allowLoss); err != nil {
 			return err

@@ -96,3 +96,13 @@ func besideOriginal(file, original string) (string, error) {
 	}
 	return path, err
 }
+
+// throughInclude takes the result of besideOriginal. If nats.include is a neighbour of the original, and may include it, it
+// returns the paths with which the server reads the copy that way.
+func throughInclude(file, copied, original string) (string, string) {
+	cfg, err := config.Peek(file, "nats.include")
+	if err != nil || !sitepath.IsFile(original) || !sitepath.Same(filepath.Dir(cfg.NATS.Include), filepath.Dir(original)) {
+		return copied, original
+	}
+	return filepath.Join(filepath.Dir(copied), filepath.Base(cfg.NATS.Include)), cfg.NATS.Include
+}

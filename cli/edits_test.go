@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"math/big"
 	"math/rand/v2"
@@ -16,6 +17,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,9 +26,11 @@ import (
 
 	"holdfast/cli/internal/site"
 	"holdfast/internal/host/unit"
+	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
+	"holdfast/test/wait"
 )
 
 // edited is a running node whose files a test edits.
@@ -110,11 +114,12 @@ func TestEditsOfTheStoreThatLoseDataNeedConsent(t *testing.T) {
 		t.Fatal(err)
 	}
 	for keys, refusal := range map[string]string{
-		"store = 'link'\n":       "",
-		"store_limit_mb = 900\n": "",
-		"store = 'typo'\n":       "n1 no longer uses the messages in " + e.path("data"),
-		"store_limit_mb = 16\n":  "the data is larger than the 16 MB of store_limit_mb or max_file_store",
-		"stan.max_msgs = 99\n":   "a lower limit in [stan]",
+		"store = 'link'\n":                 "",
+		"store_limit_mb = 900\n":           "",
+		"store = 'typo'\n":                 "n1 no longer uses the messages in " + e.path("data"),
+		"store_limit_mb = 16\n":            "the data is larger than the 16 MB of store_limit_mb or max_file_store",
+		"stan.max_msgs = 99\n":             "", // there is no channel
+		"http.listen = '192.0.2.1:8443'\n": "cannot listen on 192.0.2.1:8443 (http.listen): this machine does not have that address",
 	} {
 		e.configure(keys)
 		if refusal == "" {
@@ -219,15 +224,17 @@ func TestNewKeysOfABucketAreTried(t *testing.T) {
 
 // issuer is an authority with a name of its own.
 type issuer struct {
-	certificate *x509.Certificate
-	key         *ecdsa.PrivateKey
+	certificate    *x509.Certificate
+	key            *ecdsa.PrivateKey
+	coversLoopback bool // as the certificates of init do
 }
 
 func newIssuer(name string) *issuer {
 	key := sure(ecdsa.GenerateKey(elliptic.P256(), cryptorand.Reader))
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().AddDate(9, 0, 0),
 		IsCA: true, BasicConstraintsValid: true}
-	return &issuer{sure(x509.ParseCertificate(sure(x509.CreateCertificate(cryptorand.Reader, template, template, key.Public(), key)))), key}
+	der := sure(x509.CreateCertificate(cryptorand.Reader, template, template, key.Public(), key))
+	return &issuer{certificate: sure(x509.ParseCertificate(der)), key: key}
 }
 
 func asPEM(kind string, der []byte) string {
@@ -241,6 +248,10 @@ func (i *issuer) issue(t *testing.T, dir, host string, days int, usage x509.ExtK
 	key := sure(ecdsa.GenerateKey(elliptic.P256(), cryptorand.Reader))
 	template := &x509.Certificate{SerialNumber: big.NewInt(2), IPAddresses: []net.IP{net.ParseIP(host)},
 		NotBefore: time.Now().AddDate(-1, 0, 0), NotAfter: time.Now().AddDate(0, 0, days), ExtKeyUsage: []x509.ExtKeyUsage{usage}}
+	if i.coversLoopback {
+		template.DNSNames = []string{"localhost"}
+		template.IPAddresses = append(template.IPAddresses, net.IPv4(127, 0, 0, 1), net.IPv6loopback)
+	}
 	der := sure(x509.CreateCertificate(cryptorand.Reader, template, i.certificate, key.Public(), i.key))
 	writeFile(t, filepath.Join(dir, site.CertFile), asPEM("CERTIFICATE", der))
 	writeFile(t, filepath.Join(dir, site.KeyFile), asPEM("PRIVATE KEY", sure(x509.MarshalPKCS8PrivateKey(key))))
@@ -314,6 +325,7 @@ func TestAHubKeepsItsCertificateAndItsPortUntilItsSitesAreReady(t *testing.T) {
 	writeFile(t, hub.shared(), shared)
 
 	office := newIssuer("office")
+	office.coversLoopback = true
 	hub.append(filepath.Join(hub.dir, site.AuthorityFile), office.pem())
 	expect(t, reload, 0)
 	expect(t, "invite north --dir "+hub.dir, 0)
@@ -321,8 +333,8 @@ func TestAHubKeepsItsCertificateAndItsPortUntilItsSitesAreReady(t *testing.T) {
 	expect(t, reload, exitFailed, `site north: no report shows that it trusts the authority "office"`)
 
 	invitation := filepath.Join(north.dir, site.HubFile)
-	writeFile(t, invitation, strings.Replace(contentOf(invitation), sure(config.PeekHub(invitation)).Hub.Addresses[0], "127.0.0.1:9", 1))
-	expect(t, "reload -c "+north.config(1), exitFailed, "keeps none of the addresses")
+	writeFile(t, invitation, strings.Replace(contentOf(invitation), sure(config.PeekHub(invitation)).Hub.Addresses[0], servers.Address(t), 1))
+	expect(t, "reload -c "+north.config(1), exitFailed, "nothing accepts a connection")
 	writeFile(t, invitation, contentOf(hub.invitation("north")))
 	expect(t, "reload -c "+north.config(1), 0)
 	awaitText(t, outputOf(reload), "reloaded")
@@ -348,6 +360,9 @@ func TestACopyIsCheckedInThePlaceOfItsOriginal(t *testing.T) {
 	check("accounts { A { jetstream: enabled } }", " --in-place-of "+e.path("nats.conf"), exitFailed, "no client can reach")
 	e.write("limits.conf", "max_connections: 9\n")
 	check("include 'limits.conf'\n", " --in-place-of "+e.path("nats.conf"), 0, "source is valid")
+	e.write("nats.conf", "include 'limits.conf'\n")
+	check("max_connections: 8\n", " --in-place-of "+e.path("limits.conf"), 0, "source is valid")
+	check("max_conections: 8\n", " --in-place-of "+e.path("limits.conf"), exitFailed, "max_conections")
 	expect(t, "check -c "+e.file+" --store "+e.path("restored"), 0, "is valid")
 	check("", " --in-place-of "+e.path("unknown.conf"), exitFailed, "no TOML file of the configuration names that file")
 
@@ -361,13 +376,42 @@ func TestACopyIsCheckedInThePlaceOfItsOriginal(t *testing.T) {
 func TestOnlyOneMemberAtATimeLeavesItsStore(t *testing.T) {
 	t.Parallel()
 	s := newSecureSite(t, 3)
-	s.start()
+	s.append(s.shared(), "\n[[stream]]\nname = 'S'\n")
+	s.start("S")
 	for i := 1; i <= 3; i++ {
-		awaitText(t, outputOf("status -c "+s.config(i)), "Healthy")
+		wait.Until(t, generous, "all members vote", func() bool {
+			status := s.nodes[i-1].Status()
+			return status.Streams > 0 && !slices.ContainsFunc(status.Members, func(m node.MemberStatus) bool { return !m.Votes || !m.Connected })
+		})
 		store := sure(config.Peek(s.config(i))).Store
 		writeFile(t, s.config(i), regexp.MustCompile(`(?m)^store = .*`).ReplaceAllString(contentOf(s.config(i)), fmt.Sprintf("store = %q", store+"-typo")))
 	}
 	expect(t, "reload -c "+s.config(1), 0, "restart of this node: store")
 	awaitText(t, outputOf("check -c "+s.config(2)), "n2 no longer uses the messages")
 	expect(t, "reload -c "+s.config(2), exitFailed, "n2 no longer uses the messages")
+}
+
+func TestAStoreMustStayTheDirectoryThatTheNodeServes(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t)
+	point := func(target string) {
+		t.Helper()
+		os.Remove(e.path("data"))
+		if err := errors.Join(os.MkdirAll(e.path(target), 0o700), os.Symlink(target, e.path("data"))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	point("real")
+	e.start()
+	e.fill(0)
+	point("other")
+	e.refuses("no longer uses the messages in the directory that was at " + e.path("data"))
+	point("real")
+	e.accepts()
+
+	e.node.Shutdown()
+	e.configure("store = 'typo'\n")
+	e.node = inprocess.StartFile(t, e.file) // it waits for its data
+	e.configure("")
+	e.accepts()
 }

@@ -38,7 +38,10 @@ var (
 	certifiedNode = loneNodeWith("nats.tls = {cert = '$cert_100', key = '$key_100'}\ncluster.tls = {cert = '$cert_100', key = '$key_100', ca = '$ca_100'}")
 )
 
-const lowersChannels = "applies to the existing channels too"
+const (
+	lowersChannels = "applies to the existing channels too"
+	hidesChannels  = "no longer find their channels"
+)
 
 var keyCases = []keyCase{
 	{base: loneNode, edit: "name = 'n2'", isInvalid: true},
@@ -83,9 +86,9 @@ var keyCases = []keyCase{
 	{base: twoMembers(false), edit: "cluster.member.routes = '$address_new'", pending: "nats.routes", shows: listensOnTheNewAddress},
 	{base: listedNode, edit: "cluster.member.host = '$host_new'", shows: func(k *keyTrial) bool { return isOpen(k.value("host_new") + ":7422") }},
 
-	{base: streamingNode, edit: "stan.cluster_id = 'other'", shows: servesStreaming("A", "other", stan.DefaultDiscoverPrefix)},
-	{base: streamingNode, edit: "stan.discover_prefix = 'find'", shows: servesStreaming("A", "test-cluster", "find")},
-	{base: streamingNode, edit: "stan.account = 'B'", shows: servesStreaming("B", "test-cluster", stan.DefaultDiscoverPrefix)},
+	{base: streamingNode, edit: "stan.cluster_id = 'other'", loss: hidesChannels, shows: servesStreaming("A", "other", stan.DefaultDiscoverPrefix)},
+	{base: streamingNode, edit: "stan.discover_prefix = 'find'", loss: hidesChannels, shows: servesStreaming("A", "test-cluster", "find")},
+	{base: streamingNode, edit: "stan.account = 'B'", loss: hidesChannels, shows: servesStreaming("B", "test-cluster", stan.DefaultDiscoverPrefix)},
 	{base: streamingNode, edit: "stan.replace_durable = true"},
 	{base: streamingNode, edit: "stan.private_channels = true"},
 	{base: streamingNode, edit: "stan.hb_interval = '7s'"},

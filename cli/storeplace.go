@@ -75,9 +75,10 @@ func checkPlaces(file string) func(*config.Config) {
 // at each boot, as systemd does with credentials.
 func checkNamedFiles(cfg *config.Config, file string) {
 	own, _ := mounts.FateOf(file)
+	_, overrides := cfg.Origin()
 	for _, path := range slices.Sorted(maps.Values(cfg.NamedFiles())) {
 		found, reason := mounts.FateOf(path)
-		if found != fate.Lasts && found != own && !sitepath.IsWithin(path, unit.CredentialsDirectory) {
+		if found != fate.Lasts && found != own && path != overrides.Copy && !sitepath.IsWithin(path, unit.CredentialsDirectory) {
 			cfg.Warn("", "the file %s %s; move it to %s, unless something provides it before each start", path, reason, unit.ConfigDirectory())
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/forecast"
 	"holdfast/internal/sites/fleet"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/internal/sites/sitereport"
@@ -60,6 +61,9 @@ func (n *Node) prepareJudge(next *config.Config) (reload.Change, error) {
 		n.observer.SetBoot(n.judge.NextBoot())
 		return nil
 	}}
+	if verdict.HasNewMeshAuthority {
+		change.RestartKeys = []string{"cluster.tls.ca"}
+	}
 	for _, h := range others {
 		change.Warnings = append(change.Warnings, h.String())
 	}
@@ -100,6 +104,7 @@ func (n reloadPages) Compare(ctx context.Context, proposal *impact.Proposal) (im
 	err := n.callWithin(ctx, func() {
 		srv = n.server
 		_, running.Mesh = n.peers.Credentials()
+		running.IsEmpty, running.Channels = n.member.Machine().StreamCount() == 0, n.channels()
 		if n.config.IsHub() {
 			reports = n.siteReports()
 		}
@@ -123,6 +128,19 @@ func (n reloadPages) Compare(ctx context.Context, proposal *impact.Proposal) (im
 		}
 	}
 	return n.judge.Compare(proposal, running), nil
+}
+
+// channels returns those of NATS Streaming. It runs on the loop.
+func (n *Node) channels() (all []forecast.Channel) {
+	if n.config.Stan == nil {
+		return nil
+	}
+	account, _ := n.links.StreamingAccount(n.config.Stan) // the start has checked it
+	for _, channel := range n.member.Machine().Account(account).Streaming().Channels() {
+		extent := channel.Extent()
+		all = append(all, forecast.Channel{Name: channel.Name, Messages: int64(extent.Msgs), Bytes: int64(extent.Bytes)})
+	}
+	return all
 }
 
 // siteReport is the last report of one member of a site.

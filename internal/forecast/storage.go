@@ -3,6 +3,7 @@ package forecast
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"holdfast/internal/host/mounts/fate"
@@ -65,8 +66,18 @@ type Edit struct {
 	Running bool
 	// StoreBytes is the size of the running node's files, and DataBytes that of the data in them. Both are 0 if it does not say.
 	StoreBytes, DataBytes int64
+	// IsEmpty is true if the running node is known to have no streams.
+	IsEmpty bool
+	// Channels are those of NATS Streaming. It is nil if they are unknown.
+	Channels []Channel
 	// OthersHaveData is true if the member can copy the data from the other members, should it start empty.
 	OthersHaveData bool
+}
+
+// Channel is a channel of NATS Streaming, with what it stores.
+type Channel struct {
+	Name            string
+	Messages, Bytes int64
 }
 
 // MovesStore reports whether the member gets another directory for its store.
@@ -80,7 +91,7 @@ func (e *Edit) harm(kind Kind, format string, args ...any) Harm {
 }
 
 func (e *Edit) harmsOfMove() (harms []Harm) {
-	if !e.MovesStore() {
+	if !e.MovesStore() || e.IsEmpty { // the move may be the way back to the data
 		return nil
 	}
 	from, to := e.Old.Store, e.Next.Store
@@ -157,21 +168,29 @@ func (e *Edit) HarmsOfLimits() (harms []Harm) {
 	}
 	check("ram_disk_mb", int64(e.Old.RAMDiskMB)<<20, int64(e.Next.RAMDiskMB)<<20, e.StoreBytes)
 	check("store_limit_mb or max_file_store", e.Old.LimitBytes, e.Next.LimitBytes, e.DataBytes) // the files shrink to a limit
-	if lowersChannelLimit(e.Old.Streaming, e.Next.Streaming) {
+	if e.shrinksChannel() {
 		harms = append(harms, NewHarm(Loss, "a lower limit in [stan] applies to the existing channels too"))
 	}
 	return harms
 }
 
-func lowersChannelLimit(old, next *stanmap.Settings) bool {
+// shrinksChannel reports whether a new limit removes messages from a channel, at once or earlier than now.
+func (e *Edit) shrinksChannel() bool {
+	old, next := e.Old.Streaming, e.Next.Streaming
 	if old == nil || next == nil {
 		return false
 	}
-	patterns := slices.AppendSeq(slices.AppendSeq([]string{""}, maps.Keys(old.Channels)), maps.Keys(next.Channels))
-	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		from, to := old.LimitsOf(pattern), next.LimitsOf(pattern)
-		lowersSize := lowers(from.MaxMsgs, to.MaxMsgs) || lowers(from.MaxBytes, to.MaxBytes)
-		return lowersSize || lowers(from.MaxAge, to.MaxAge) || lowers(from.MaxInactivity, to.MaxInactivity)
+	channels := e.Channels
+	if channels == nil { // each pattern may have a full channel
+		for _, pattern := range slices.AppendSeq(slices.AppendSeq([]string{""}, maps.Keys(old.Channels)), maps.Keys(next.Channels)) {
+			channels = append(channels, Channel{Name: pattern, Messages: math.MaxInt64, Bytes: math.MaxInt64})
+		}
+	}
+	return slices.ContainsFunc(channels, func(c Channel) bool {
+		from, to := old.LimitsOf(c.Name), next.LimitsOf(c.Name)
+		isTooLarge := (lowers(from.MaxMsgs, to.MaxMsgs) && c.Messages > to.MaxMsgs) || (lowers(from.MaxBytes, to.MaxBytes) && c.Bytes > to.MaxBytes)
+		endsEarlier := lowers(from.MaxAge, to.MaxAge) || lowers(from.MaxInactivity, to.MaxInactivity)
+		return isTooLarge || (endsEarlier && c.Messages > 0)
 	})
 }
 

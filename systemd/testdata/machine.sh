@@ -78,7 +78,7 @@ n2)
 	sed -i '/^\[cluster\]/d; 1i cluster.listen = "0.0.0.0:7999"' /etc/holdfast/holdfast.toml
 	holdfast check --allow-loss
 	if systemctl reload holdfast; then exit 1; fi
-	until journalctl --unit=holdfast | grep 'holdfast: n2: cluster.listen has the port 7999'; do sleep 0.1; done
+	until journalctl --unit=holdfast | grep 'holdfast: n2: cluster.listen is 0.0.0.0:7999'; do sleep 0.1; done
 	cat valid.toml >/etc/holdfast/holdfast.toml
 	sed -i '1i stoer = 1' /etc/holdfast/holdfast.toml
 	if systemctl reload holdfast; then exit 1; fi

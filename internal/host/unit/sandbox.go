@@ -24,12 +24,8 @@ func Runs(file string) bool {
 func HiddenParent(path string) string { return hiddenParent(path, dropIns) }
 
 func hiddenParent(path, dropIns string) string {
-	files, _ := filepath.Glob(dropIns) // the pattern is valid
-	for _, file := range files {
-		text, _ := os.ReadFile(file) // one that cannot be read opens nothing
-		if opensSandbox.Match(text) {
-			return ""
-		}
+	if opensSandbox.MatchString(readAll(dropIns)) {
+		return ""
 	}
 	for _, dir := range []string{"/home", "/root", "/run/user", "/boot", "/etc/ssh"} {
 		if strings.HasPrefix(path+"/", dir+"/") {
@@ -37,4 +33,37 @@ func hiddenParent(path, dropIns string) string {
 		}
 	}
 	return ""
+}
+
+// allowsWrites matches the settings with which a drop-in lets the service write further directories.
+var allowsWrites = regexp.MustCompile(`(?m)^\s*(ReadWritePaths|BindPaths|StateDirectory|ProtectSystem)\s*=(.*)`)
+
+// MayWrite reports whether a drop-in may let the service write below an absolute path.
+func MayWrite(path string) bool { return mayWrite(path, dropIns) }
+
+func mayWrite(path, dropIns string) bool {
+	for _, setting := range allowsWrites.FindAllStringSubmatch(readAll(dropIns), -1) {
+		if setting[1] != "ReadWritePaths" {
+			return true
+		}
+		for _, word := range listedPath.FindAllString(setting[2], -1) {
+			if dir := strings.TrimLeft(strings.Trim(word, `"`), "-+"); strings.HasPrefix(path+"/", strings.TrimSuffix(dir, "/")+"/") {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+var listedPath = regexp.MustCompile(`"[^"]*"|\S+`)
+
+// readAll joins the files that match a valid pattern. It leaves out those that it cannot read.
+func readAll(pattern string) string {
+	var all strings.Builder
+	files, _ := filepath.Glob(pattern)
+	for _, file := range files {
+		text, _ := os.ReadFile(file)
+		all.WriteString(string(text) + "\n")
+	}
+	return all.String()
 }

@@ -27,3 +27,15 @@ func TestWhatTheUnitHidesIsKnownUnlessADropInChangesIt(t *testing.T) {
 		t.Errorf("%s counts as hidden with the drop-in", dir)
 	}
 }
+
+func TestADropInMakesDirectoriesWritable(t *testing.T) {
+	dropIn := filepath.Join(t.TempDir(), "own.conf")
+	if err := os.WriteFile(dropIn, []byte("[Service]\nReadWritePaths=-/srv/a \"-/srv/my disk/\"\n#ReadWritePaths=/srv/b\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]bool{"/srv/a": true, "/srv/a/store": true, "/srv/my disk/store": true, "/srv/ab": false, "/srv/b": false} {
+		if mayWrite(path, dropIn) != want {
+			t.Errorf("%s: want %v", path, want)
+		}
+	}
+}

@@ -24,10 +24,14 @@ const (
 // Entrances describes the ways into the server of a configuration.
 type Entrances struct {
 	Ports map[string]Port // the open ones, by name
-	Hosts []string        // under which clients are told to reach this node
+	// Hubs has the HOST:PORT of all remotes.
+	Hubs  []string
+	Hosts []string // under which clients are told to reach this node
 	// Logins has a digest of each user's password, by the name that its connections show. The name "" is there if a
 	// client needs no login. The users of JWTs and of a callout are missing.
 	Logins map[string]string
+	// MaxConnections bounds the clients. 0: the server's default.
+	MaxConnections int
 }
 
 // Port is one listener.
@@ -37,6 +41,8 @@ type Port struct {
 	Chain  [][]byte // DER; empty without TLS
 	// SharesCertificate is true if the chain is that of the client port.
 	SharesCertificate bool
+	// Demands names what the port asks of a client beyond TLS and a login, by the keys of nats.include.
+	Demands []string
 }
 
 // EntrancesOf reads the files of a configuration. It opens no port.
@@ -46,11 +52,17 @@ func EntrancesOf(cfg *config.Config) (Entrances, error) {
 		return Entrances{}, err
 	}
 	opts := in.options
-	e := Entrances{Ports: map[string]Port{}, Hosts: slices.Clone(in.givenHosts), Logins: loginsOf(opts)}
+	e := Entrances{Ports: map[string]Port{}, Hosts: slices.Clone(in.givenHosts), Logins: loginsOf(opts), MaxConnections: opts.MaxConn}
 	add := func(name, host string, number int, security *tls.Config) {
 		port := Port{Host: host, Number: number, SharesCertificate: name == LeafPort && in.hasSitePort}
 		if security != nil && len(security.Certificates) > 0 {
 			port.Chain = security.Certificates[0].Certificate
+		}
+		if security != nil && security.ClientAuth == tls.RequireAndVerifyClientCert {
+			port.Demands = append(port.Demands, "verify")
+		}
+		if name == ClientPort && opts.TLSHandshakeFirst && opts.TLSHandshakeFirstFallback == 0 {
+			port.Demands = append(port.Demands, "handshake_first")
 		}
 		if number != 0 {
 			e.Ports[name] = port
@@ -61,6 +73,11 @@ func EntrancesOf(cfg *config.Config) (Entrances, error) {
 	add(MQTTPort, opts.MQTT.Host, opts.MQTT.Port, opts.MQTT.TLSConfig)
 	add(WebSocketPort, opts.Websocket.Host, opts.Websocket.Port, opts.Websocket.TLSConfig)
 	add(LeafPort, opts.LeafNode.Host, opts.LeafNode.Port, opts.LeafNode.TLSConfig)
+	for _, remote := range in.remotes {
+		for _, url := range remote.URLs {
+			e.Hubs = append(e.Hubs, url.Host)
+		}
+	}
 	if known, _, err := net.SplitHostPort(cfg.ClientAddress()); err == nil && !slices.Contains(e.Hosts, known) {
 		e.Hosts = append(e.Hosts, known)
 	}

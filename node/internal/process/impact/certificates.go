@@ -24,6 +24,11 @@ func parseChain(ders [][]byte) chain {
 	return parsed
 }
 
+// end returns when the certificate or its issuer expires. Clients may do without the later links, which can be cross-signed.
+func (c chain) end() time.Time {
+	return slices.MinFunc(c[:min(len(c), 2)], func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
+}
+
 // CheckDates returns a notice for each certificate that has expired by the clock. It needs no running node.
 func CheckDates(member string, p *Proposal, now time.Time) []forecast.Harm {
 	c := comparison{member: member, started: p, applied: p, next: p, Running: Running{Now: now}}
@@ -38,8 +43,10 @@ func (c *comparison) harmsOfCertificates() (harms []forecast.Harm) {
 			continue
 		}
 		r := renewal{comparison: c, port: name, old: old, next: next}
-		harms = append(harms, r.harmsOfDates()...)
-		if len(old) > 0 && !slices.EqualFunc(old, next, (*x509.Certificate).Equal) {
+		ofDates := r.harmsOfDates()
+		harms = append(harms, ofDates...)
+		isRefused := slices.ContainsFunc(ofDates, forecast.Harm.NeedsConsent) // an expired chain has no authority either
+		if len(old) > 0 && !isRefused && !slices.EqualFunc(old, next, (*x509.Certificate).Equal) {
 			harms = slices.Concat(harms, r.harmsOfNames(), r.harmsOfIssuer())
 		}
 	}
@@ -58,18 +65,18 @@ func (r renewal) harms(kind forecast.Kind, format string, args ...any) []forecas
 }
 
 func (r renewal) harmsOfDates() []forecast.Harm {
-	next, date := r.next[0], r.Now
+	next, date, end := r.next[0], r.Now, r.next.end()
 	if len(r.old) > 0 && r.old[0].NotBefore.After(date) { // it has been issued, so the clock is behind
 		date = r.old[0].NotBefore
 	}
-	isOldValid := len(r.old) == 0 || !r.old[0].NotAfter.Before(date)
+	isOldValid := len(r.old) == 0 || !r.old.end().Before(date)
 	isNew := len(r.old) == 0 || !r.old[0].Equal(next)
 	const expired = "has expired on %s, so they refuse it; install a valid one, or correct this machine's clock"
 	switch {
-	case next.NotAfter.Before(date) && isOldValid:
-		return r.harms(forecast.CutsOffClients, expired, next.NotAfter.UTC().Format(time.DateOnly))
-	case next.NotAfter.Before(date):
-		return r.harms(forecast.Notice, expired, next.NotAfter.UTC().Format(time.DateOnly))
+	case end.Before(date) && isOldValid:
+		return r.harms(forecast.CutsOffClients, expired, end.UTC().Format(time.DateOnly))
+	case end.Before(date):
+		return r.harms(forecast.Notice, expired, end.UTC().Format(time.DateOnly))
 	case next.NotBefore.After(date) && isNew:
 		return r.harms(forecast.Notice, "is valid only from %s, so they refuse it until then, unless this machine's clock is behind",
 			next.NotBefore.UTC().Format(time.DateTime+" MST"))
@@ -77,7 +84,8 @@ func (r renewal) harmsOfDates() []forecast.Harm {
 	return nil
 }
 
-// harmsOfNames refuses the loss of an address that the configuration gives to clients, and that of all names.
+// harmsOfNames refuses the loss of an address that the configuration gives to clients, that a connection may have dialled,
+// or that was the last one.
 func (r renewal) harmsOfNames() []forecast.Harm {
 	old, next := r.old[0], r.next[0]
 	lost := func(hosts []string) []string {
@@ -92,11 +100,18 @@ func (r renewal) harmsOfNames() []forecast.Harm {
 		return r.harms(forecast.CutsOffClients, format, strings.Join(given, " and "), namesOf(next))
 	case len(dropped) == 0:
 		return nil
-	case len(dropped) == len(names):
+	case len(dropped) == len(names) || r.mayBeDialled(dropped):
 		return r.harms(forecast.CutsOffClients, format, strings.Join(dropped, " and "), namesOf(next))
 	default:
 		return r.harms(forecast.Notice, format, strings.Join(dropped, " and "), namesOf(next))
 	}
+}
+
+func (r renewal) mayBeDialled(hosts []string) bool {
+	return slices.ContainsFunc(r.Connections, func(conn natsembed.Connection) bool {
+		onSameSide := func(host string) bool { return isLoopback(host) == isLoopback(conn.From) }
+		return conn.Port == r.port && conn.HasTLS && slices.ContainsFunc(hosts, onSameSide)
+	})
 }
 
 func namesOf(certificate *x509.Certificate) []string {
@@ -121,6 +136,9 @@ func (r renewal) harmsOfIssuer() []forecast.Harm {
 		return nil
 	case r.next.servesUnder(proposed) && r.old.servesUnder(proposed):
 		return r.harms(forecast.Notice, "comes from %q, so they need the new %s to connect again", issuer, authorityFile)
+	case r.old.servesUnder(given) && r.next.servesUnder(proposed):
+		return r.harms(forecast.CutsOffClients, "comes from %q, and the %s that they have now lacks it; "+
+			"keep the old authority in that file too, until all of them have the new file", issuer, authorityFile)
 	case r.old.servesUnder(given) || r.old.servesUnder(proposed):
 		return r.harms(forecast.CutsOffClients, "comes from %q, which their %s lacks, so they refuse it; %s", issuer, authorityFile, order)
 	case r.old.servesUnder(nil) && r.next.servesUnder(nil):

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/internal/forecast"
+	"holdfast/internal/host/mounts/fate"
 	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 	"holdfast/internal/sites/fleet"
@@ -23,6 +24,8 @@ type Running struct {
 	Now         time.Time
 	StoreBytes  int64
 	DataBytes   int64
+	IsEmpty     bool               // it has no streams
+	Channels    []forecast.Channel // of NATS Streaming
 	Peers       []Peer
 	Mesh        *tls.Config // nil without [cluster.tls]
 	Connections []natsembed.Connection
@@ -45,6 +48,8 @@ type Verdict struct {
 	Allowed []string
 	// HasNewBucket is true if the way to archive.url differs. Only the proposer can try it, because it has the keys.
 	HasNewBucket bool
+	// HasNewMeshAuthority is true if cluster.tls.ca differs from what the node trusts. Only a restart applies it.
+	HasNewMeshAuthority bool
 }
 
 // Refused returns the harms that stop a reload, and the others.
@@ -89,7 +94,8 @@ func (j *Judge) Compare(next *Proposal, running Running) Verdict {
 			}
 		}
 	}
-	return Verdict{Harms: harms, Allowed: allowed, HasNewBucket: next.Bucket != "" && next.Bucket != applied.Bucket}
+	return Verdict{Harms: harms, Allowed: allowed, HasNewBucket: next.Bucket != "" && next.Bucket != applied.Bucket,
+		HasNewMeshAuthority: hasNewMeshAuthority(next, running)}
 }
 
 func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Harm {
@@ -99,7 +105,8 @@ func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Har
 	for i := range harms {
 		harms[i].IsPlanned = true
 	}
-	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToClients(), c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
+	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsOfKey(), c.harmsOfListeners(),
+		c.harmsToClients(), c.harmsToStreaming(), c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
 }
 
 // Allow notes the consent to harms. It holds until a reload succeeds.
@@ -131,14 +138,27 @@ func (j *Judge) NextBoot() forecast.Boot {
 func (j *Judge) editOf(applied, next *Proposal, running Running) *forecast.Edit {
 	old, storage := j.started.Storage, next.Storage
 	old.LimitBytes, old.OutsideFiles = applied.Storage.LimitBytes, applied.Storage.OutsideFiles
-	if sitepath.Same(old.Store, storage.Store) { // another name for the same directory
-		old.Store = storage.Store
-	}
-	if sitepath.Same(old.ArchiveDir, storage.ArchiveDir) {
+	if sitepath.Same(old.ArchiveDir, storage.ArchiveDir) { // another name for the same directory
 		old.ArchiveDir = storage.ArchiveDir
 	}
-	places := Places(forecast.Storage{Store: old.Store, ArchiveDir: old.ArchiveDir}.Paths(), unit.Runs(j.file))
+	isService := unit.Runs(j.file)
+	places := Places(forecast.Storage{Store: old.Store, ArchiveDir: old.ArchiveDir}.Paths(), isService)
+	switch {
+	case next.StoreIdentity == j.started.StoreIdentity:
+		places[storage.Store], old.Store = places[old.Store], storage.Store
+	case old.Store == storage.Store: // a link or a mount has changed
+		name := "the directory that was at " + old.Store + " when it started"
+		places[name], old.Store = forecast.Place{}, name
+	}
 	maps.Copy(places, next.Places)
+	for _, dir := range []string{storage.Store, storage.ArchiveDir} {
+		if dir == old.Store || dir == old.ArchiveDir || dir == "" || places[dir].Fate == fate.Private || places[dir].Fate == fate.Hidden {
+			continue
+		}
+		if reason := whyUnwritable(dir, isService); reason != "" {
+			places[dir] = forecast.Place{Fate: fate.Hidden, Reason: reason}
+		}
+	}
 	copies := slices.DeleteFunc(slices.Clone(running.Peers), func(p Peer) bool {
 		leavesStore := p.Boot != nil && p.Boot.LeavesStore
 		return !p.HasData || leavesStore || !slices.Contains(next.Members, p.Name)
@@ -146,6 +166,7 @@ func (j *Judge) editOf(applied, next *Proposal, running Running) *forecast.Edit 
 	return &forecast.Edit{
 		Member: j.member, Old: old, Next: storage, Places: places,
 		StoreHasFiles: next.StoreHasFiles, StoreHasData: next.StoreHasData, ArchiveHasData: next.ArchiveHasData,
+		IsEmpty: running.IsEmpty, Channels: append([]forecast.Channel{}, running.Channels...),
 		Running: true, StoreBytes: running.StoreBytes, DataBytes: running.DataBytes, OthersHaveData: len(copies) >= smallestRedundant-1,
 	}
 }
@@ -185,8 +206,10 @@ func (c *comparison) harmsOfBoot(edit *forecast.Edit) []forecast.Harm {
 }
 
 // harmsToStreams only names a definition that removes messages, because its allow_shrink is the operator's consent.
+// A definition that the cluster refuses changes nothing.
 func (c *comparison) harmsToStreams() (harms []forecast.Harm) {
 	add := func(kind forecast.Kind, entry forecast.Entry) {
+		entry.Text = strings.ReplaceAll(entry.Text, "\n  ", "; ")
 		entry.Amount = strings.ReplaceAll(entry.Amount, "\n  ", "; ")
 		harms = append(harms, forecast.Harm{Kind: kind, Entry: entry})
 	}
@@ -195,7 +218,7 @@ func (c *comparison) harmsToStreams() (harms []forecast.Harm) {
 			add(forecast.Loss, entry)
 		}
 	}
-	for _, entry := range c.Streams.Removing {
+	for _, entry := range slices.Concat(c.Streams.Removing, c.Streams.Refused) {
 		add(forecast.Notice, entry)
 	}
 	return harms

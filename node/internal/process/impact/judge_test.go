@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,15 +19,16 @@ import (
 // box is the model of one member's files.
 type box struct{ inRAM, archives, continues bool }
 
-func (b box) proposal(members []string) *Proposal {
-	p := &Proposal{Members: members, Storage: forecast.Storage{Store: "/nowhere/disk", ContinuesAlone: b.continues}}
+func (b box) proposal(dir string, members []string) *Proposal {
+	p := &Proposal{Members: members, Storage: forecast.Storage{Store: dir + "/disk", ContinuesAlone: b.continues}}
 	if b.inRAM {
-		p.Storage.Store = "/nowhere/ram"
+		p.Storage.Store = dir + "/ram"
 	}
 	if b.archives {
-		p.Storage.ArchiveDir = "/nowhere/archive"
+		p.Storage.ArchiveDir = dir + "/archive"
 	}
-	p.Places = map[string]forecast.Place{"/nowhere/ram": {Fate: fate.InMemory}}
+	p.StoreIdentity = p.Storage.Store
+	p.Places = map[string]forecast.Place{dir + "/ram": {Fate: fate.InMemory}, dir + "/disk": {}, dir + "/archive": {}}
 	return p
 }
 
@@ -50,20 +52,20 @@ func returns(boxes []box) bool {
 // The rule: an operator who edits one machine after the other is stopped at the edit after which the site would not return.
 func TestEditsOfOneMemberAfterTheOtherKeepASiteThatReturns(t *testing.T) {
 	members := []string{"n1", "n2", "n3"}
-	random := rand.New(rand.NewPCG(1, 0))
+	random, dir := rand.New(rand.NewPCG(1, 0)), t.TempDir()
 	boxes, refusals := make([]box, len(members)), 0
 	for range 2000 {
 		i := random.IntN(len(boxes))
 		var running Running
 		for j, other := range boxes {
-			if p := other.proposal(members); j != i {
+			if p := other.proposal(dir, members); j != i {
 				boot := (&forecast.Edit{Old: p.Storage, Next: p.Storage, Places: p.Places}).After()
 				running.Peers = append(running.Peers, Peer{Name: members[j], HasData: true, Boot: &boot})
 			}
 		}
 		next := slices.Clone(boxes)
 		next[i] = box{inRAM: random.IntN(3) > 0, archives: random.IntN(3) == 0, continues: random.IntN(2) == 0}
-		refused, _ := NewJudge(members[i], "", boxes[i].proposal(members)).Compare(next[i].proposal(members), running).Refused()
+		refused, _ := NewJudge(members[i], "", boxes[i].proposal(dir, members)).Compare(next[i].proposal(dir, members), running).Refused()
 		if (len(refused) == 0) != returns(next) {
 			t.Fatalf("from %+v to %+v: %v", boxes, next, refused)
 		}
@@ -114,6 +116,39 @@ func TestMembersChangeTheirAuthorityOnlyInTheOrderOfTheManual(t *testing.T) {
 			if isRefused := strings.Contains(fmt.Sprint(verdict.Harms), "refuse each other"); isRefused != (to > from+1) {
 				t.Errorf("from step %d to step %d: %v", from, to, verdict.Harms)
 			}
+		}
+	}
+}
+
+func TestMembersMustStillReachEachOther(t *testing.T) {
+	proposalOf := func(listen, listed string) *Proposal {
+		return &Proposal{Listeners: map[string]string{"cluster.listen": listen}, Mesh: Mesh{Listed: map[string]string{"cluster.listen": listed}}}
+	}
+	const own = "192.0.2.1:7422"
+	for _, c := range []struct{ listen, listed, refusal string }{
+		{"0.0.0.0:7500", "192.0.2.1:7500", ""},
+		{"0.0.0.0:7422", "box.example:7422", ""},
+		{"0.0.0.0:7500", own, "the other members dial"},
+		{"127.0.0.1:7422", own, "the other members dial"},
+		{"127.0.0.1:7422", "box.example:7422", "the other members dial"},
+		{"127.0.0.1:0", "127.0.0.1:0", "keep the member list"},
+	} {
+		verdict := NewJudge("n1", "", proposalOf("0.0.0.0:7422", own)).Compare(proposalOf(c.listen, c.listed), Running{Peers: []Peer{{Name: "n2"}}})
+		if (c.refusal == "") != (len(verdict.Harms) == 0) || !strings.Contains(fmt.Sprint(verdict.Harms), c.refusal) {
+			t.Errorf("%+v: %v", c, verdict.Harms)
+		}
+	}
+}
+
+func TestANewArchiveMustBeWritableForTheNode(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file") // not even root can write below it
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for dir, want := range map[string]string{filepath.Join(t.TempDir(), "new", "archive"): "[]", filepath.Join(file, "archive"): "cannot be written"} {
+		verdict := NewJudge("n1", "", &Proposal{}).Compare(&Proposal{Storage: forecast.Storage{ArchiveDir: dir}}, Running{})
+		if !strings.Contains(fmt.Sprint(verdict.Harms), want) {
+			t.Errorf("%s: %v", dir, verdict.Harms)
 		}
 	}
 }

@@ -30,14 +30,22 @@ func (c *comparison) harmsToClients() (harms []forecast.Harm) {
 		hasTLS := len(c.applied.Entrances.Ports[conn.Port].Chain) > 0
 		switch {
 		case next.Number == 0:
-			add(forecast.CutsOffClients, "after a restart, nothing listens for the %s that connect to %s; move them away first", conn.Port, addressOf(old))
+			add(forecast.CutsOffClients, "after a restart, nothing listens for the %s that connect to %s; keep the port, or disconnect them first", conn.Port, addressOf(old))
 		case !stillAccepts(old, next, conn):
-			add(forecast.CutsOffClients, "after a restart, the %s that connect to %s must connect to %s; give them both addresses first",
+			add(forecast.CutsOffClients, "after a restart, the %s that connect to %s must connect to %s; correct the address, or disconnect them first",
 				conn.Port, addressOf(old), addressOf(next))
 		case conn.HasTLS && len(next.Chain) == 0:
 			add(forecast.CutsOffClients, "the %s that demand TLS cannot connect again, because their port has no certificate any more", conn.Port)
 		case !hasTLS && len(next.Chain) > 0:
 			add(forecast.Notice, "the %s that connect without TLS must trust the new certificate to connect again", conn.Port)
+		}
+		for _, key := range next.Demands {
+			if !slices.Contains(c.applied.Entrances.Ports[conn.Port].Demands, key) {
+				add(forecast.Notice, "with tls.%s, the %s that are not set up for it cannot connect again", key, conn.Port)
+			}
+		}
+		if limit := c.next.Entrances.MaxConnections; limit != c.applied.Entrances.MaxConnections && limit > 0 && limit < len(c.Connections) {
+			add(forecast.Notice, "max_connections = %d closes some of the connections", limit)
 		}
 		login, hadLogin := c.applied.Entrances.Logins[conn.User]
 		switch now, hasLogin := c.next.Entrances.Logins[conn.User]; {

@@ -29,9 +29,14 @@ type Origin struct {
 // Proposal is what a configuration and its files amount to. Its JSON crosses the monitor, and has no secret in plain text.
 type Proposal struct {
 	Storage forecast.Storage
-	// Places has the paths of Storage. The other three describe its directories as the proposer sees them.
+	// Places has the paths of Storage. The next fields describe its directories as the proposer sees them.
 	Places                                      map[string]forecast.Place
 	StoreHasFiles, StoreHasData, ArchiveHasData bool
+	StoreIdentity                               string // see identityOf
+	StoreKeyFile                                string // may be ""
+
+	Listeners         map[string]string // see listenersOf
+	StreamingEntrance string            // see streamingEntranceOf
 
 	Members     []string // the names of those that stay
 	Mesh        Mesh
@@ -44,7 +49,7 @@ type Proposal struct {
 	Definitions *definition.Candidate // may be nil
 }
 
-// Describe reads the files of a checked configuration. It leaves out the definitions, and looks at no disk of the data.
+// Describe reads the files of a checked configuration. It leaves out the definitions, and looks at no disk but that of the store.
 func Describe(cfg *config.Config) (*Proposal, error) {
 	entrances, err := natsembed.EntrancesOf(cfg)
 	if err != nil {
@@ -54,7 +59,11 @@ func Describe(cfg *config.Config) (*Proposal, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Proposal{Mesh: meshOf(cfg), Entrances: entrances, Hub: hubOf(cfg), Uplink: uplinkOf(cfg), Bucket: bucketDigest(cfg)}
+	p := &Proposal{Mesh: meshOf(cfg), Entrances: entrances, Hub: hubOf(cfg), Uplink: uplinkOf(cfg), Bucket: bucketDigest(cfg),
+		Listeners: listenersOf(cfg), StreamingEntrance: streamingEntranceOf(cfg), StoreIdentity: identityOf(cfg.Store)}
+	if cfg.StoreKeyFile != "" {
+		p.StoreKeyFile = absolute(cfg.StoreKeyFile)
+	}
 	// ram_disk_mb is left out. Only deploy mounts that disk, and the places show one that is mounted.
 	p.Storage = forecast.Storage{Store: absolute(cfg.Store), LimitBytes: limit, Streaming: cfg.Stan.Settings(),
 		ContinuesAlone: cfg.Cluster.WhenMajorityLost == config.Continue}

@@ -5,6 +5,8 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"holdfast/internal/forecast"
 	"holdfast/internal/sites/fleet"
@@ -85,15 +87,15 @@ func (c *comparison) endpointOf(address, certificate *Proposal) hubtrust.Endpoin
 
 // Uplink is the way from an invited site to its hub.
 type Uplink struct {
-	Login                  string // a digest
-	Addresses, Authorities []string
+	Login       string // a digest
+	Authorities []string
 }
 
 func uplinkOf(cfg *config.Config) *Uplink {
 	if cfg.Hub == nil {
 		return nil
 	}
-	uplink := &Uplink{Login: digest(cfg.Hub.Site, cfg.Hub.Password), Addresses: cfg.Hub.Addresses}
+	uplink := &Uplink{Login: digest(cfg.Hub.Site, cfg.Hub.Password)}
 	for _, authority := range hubtrust.ParseCertificates([]byte(cfg.Hub.Authority)) {
 		uplink.Authorities = append(uplink.Authorities, sitelink.AuthorityID(authority.RawSubjectPublicKeyInfo))
 	}
@@ -103,15 +105,18 @@ func uplinkOf(cfg *config.Config) *Uplink {
 // harmsToUplink protects a working uplink, which may be the only way to the site.
 func (c *comparison) harmsToUplink() []forecast.Harm {
 	old, next := c.applied.Uplink, c.next.Uplink
-	const remedy = "; get an invitation from the hub that has the old and the new one"
+	oldHubs, hubs := c.applied.Entrances.Hubs, c.next.Entrances.Hubs
 	switch {
-	case old == nil || !c.HasUplink:
-	case next == nil:
-		return []forecast.Harm{c.harm(forecast.Notice, "without [hub], the site's uplink closes")}
-	case !overlap(old.Addresses, next.Addresses):
-		return []forecast.Harm{c.harm(forecast.CutsOffHub, "[hub] keeps none of the addresses with which the uplink works now"+remedy)}
+	case !c.HasUplink || len(oldHubs) == 0:
+	case len(hubs) == 0:
+		return []forecast.Harm{c.harm(forecast.Notice, "the files have no hub any more, so the uplink closes")}
+	case !overlap(oldHubs, hubs) && !anyAccepts(hubs):
+		return []forecast.Harm{c.harm(forecast.CutsOffHub, "the uplink works now, but nothing accepts a connection at its new address %s; "+
+			"correct it, or list the old one too", strings.Join(hubs, " or "))}
+	case old == nil || next == nil:
 	case !overlap(old.Authorities, next.Authorities):
-		return []forecast.Harm{c.harm(forecast.CutsOffHub, "[hub] keeps none of the authorities with which the uplink works now"+remedy)}
+		return []forecast.Harm{c.harm(forecast.CutsOffHub, "[hub] keeps none of the authorities with which the uplink works now; "+
+			"get an invitation from the hub that has the old and the new one")}
 	case old.Login != next.Login:
 		return []forecast.Harm{c.harm(forecast.Notice, "[hub] has a new name or password, so the uplink closes until the hub has it too")}
 	}
@@ -120,4 +125,28 @@ func (c *comparison) harmsToUplink() []forecast.Harm {
 
 func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(item string) bool { return slices.Contains(b, item) })
+}
+
+// dialTimeout leaves time for a slow mobile line.
+const dialTimeout = 10 * time.Second
+
+// anyAccepts dials all addresses at once. One without a port counts as open, because the server has its own defaults.
+func anyAccepts(addresses []string) bool {
+	results := make(chan bool, len(addresses))
+	for _, address := range addresses {
+		go func() {
+			conn, err := net.DialTimeout("tcp", address, dialTimeout)
+			if err == nil {
+				conn.Close()
+			}
+			_, _, noPort := net.SplitHostPort(address)
+			results <- err == nil || noPort != nil
+		}()
+	}
+	for range addresses {
+		if <-results {
+			return true
+		}
+	}
+	return false
 }

@@ -1,0 +1,109 @@
+package impact
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"holdfast/internal/forecast"
+	"holdfast/internal/host/unit"
+	"holdfast/node/config"
+)
+
+// The node tries what its next start would do, as far as that changes nothing. It does so itself, because the proposer may
+// be root, or outside the sandbox.
+
+// firstUnprivilegedPort is Linux's default.
+const firstUnprivilegedPort = 1024
+
+// listenersOf returns the addresses of the TOML files on which a start listens, by key.
+func listenersOf(cfg *config.Config) map[string]string {
+	return map[string]string{"monitor.listen": cfg.Monitor.Listen, "http.listen": cfg.HTTP.Listen,
+		"cluster.listen": cfg.Cluster.Listen, "nats.routes": cfg.NATS.Routes}
+}
+
+// harmsOfListeners finds the new addresses with which a start fails. It cannot know whether a port is free then.
+func (c *comparison) harmsOfListeners() (harms []forecast.Harm) {
+	try := func(name, old, next string) {
+		if err := tryListening(next); next != old && err != nil {
+			harms = append(harms, c.harm(forecast.CutsOffClients, "the node does not start again, because it cannot listen on %s (%s): %v", next, name, err))
+		}
+	}
+	for _, key := range sortedKeys(c.next.Listeners) {
+		try(key, c.started.Listeners[key], c.next.Listeners[key])
+	}
+	for _, name := range sortedKeys(c.next.Entrances.Ports) {
+		try("for "+name, addressOf(c.started.Entrances.Ports[name]), addressOf(c.next.Entrances.Ports[name]))
+	}
+	return harms
+}
+
+// tryListening takes another port if it can, so that it keeps the port from nobody. It resolves no name.
+func tryListening(address string) error {
+	host, port, err := net.SplitHostPort(address)
+	if _, notIP := netip.ParseAddr(host); err != nil || (notIP != nil && host != "") {
+		return nil
+	}
+	if number, _ := strconv.Atoi(port); number >= firstUnprivilegedPort {
+		port = "0"
+	}
+	listener, err := net.Listen("tcp", net.JoinHostPort(host, port))
+	switch {
+	case err == nil:
+		return listener.Close()
+	case errors.Is(err, syscall.EADDRNOTAVAIL):
+		return errors.New("this machine does not have that address")
+	case errors.Is(err, syscall.EACCES):
+		return fmt.Errorf("its account may use only the ports from %d", firstUnprivilegedPort)
+	}
+	return nil
+}
+
+// whyUnwritable says why the node's next start could not keep files in a directory, or returns "". The reason continues a
+// sentence that begins with the path.
+func whyUnwritable(dir string, isService bool) string {
+	err := unix.Access(dir, unix.W_OK|unix.X_OK)
+	for existing := dir; errors.Is(err, fs.ErrNotExist) && existing != filepath.Dir(existing); {
+		existing = filepath.Dir(existing)
+		err = unix.Access(existing, unix.W_OK|unix.X_OK)
+	}
+	switch {
+	case err == nil:
+		return ""
+	case !errors.Is(err, unix.EROFS):
+		return fmt.Sprintf("cannot be written by the node's account (%v), so give it to that account", err)
+	case !isService:
+		return "is on a read-only file system"
+	case !unit.MayWrite(dir): // this process has the sandbox of its own start
+		return "is read-only for the service, so name it with ReadWritePaths=-PATH in a drop-in"
+	}
+	return ""
+}
+
+// identityOf tells a directory from another one that has come to lie at its path. It is "" for a missing one.
+func identityOf(dir string) string {
+	var info syscall.Stat_t
+	if syscall.Stat(dir, &info) != nil {
+		return ""
+	}
+	return fmt.Sprint(info.Dev, ":", info.Ino)
+}
+
+// harmsOfKey only warns, because the operator may have taken the key away on purpose.
+func (c *comparison) harmsOfKey() []forecast.Harm {
+	file := c.next.StoreKeyFile
+	if file == "" || file != c.started.StoreKeyFile {
+		return nil // a reload reads a new key
+	}
+	if err := unix.Access(file, unix.R_OK); err != nil {
+		return []forecast.Harm{c.harm(forecast.Notice, "the node cannot read its store's key %s (%v), and DOES NOT START AGAIN without it", file, err)}
+	}
+	return nil
+}
