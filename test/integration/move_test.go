@@ -68,12 +68,12 @@ func TestStreamsMoveIntoAnAccountAsTheManualSays(t *testing.T) {
 	c.include = manual.block("accounts {")
 	for _, n := range c.nodes {
 		n.configure(t, c)
-		wantWords(t, n.check(t), "warning:", "3 streams", command)
+		wantWords(t, n.command(t, 1, "check"), "3 streams", command, "holdfast reload --allow-loss")
 		wantWords(t, n.run(t, 0, "definitions", "--diff"), "warning:", command)
 		wantWords(t, n.run(t, 0, "definitions", "--diff", "--config", n.path("holdfast.toml")), "warning:", command)
 	}
 	for _, n := range c.nodes {
-		n.reload(t)
+		n.run(t, 0, "reload", "--allow-loss")
 	}
 	for _, n := range c.nodes {
 		n.wantStatusText(t, command, true)
