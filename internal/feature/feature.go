@@ -75,6 +75,8 @@ const (
 	Records        = 8 // frame: a blank member sends its record, and the term of its archive
 	Outcomes       = 8 // command: a ledger counts what nobody was told of, and nothing else; checkpoint values get version 10
 	LastingWorkers = 8 // command: ledgers and late acks also cover workers without a durable name
+
+	AcksInPublishes = 8 // command: a publish acknowledges the job whose result it is
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -124,6 +126,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"stores and backups get the formats of release 0.8",
 		"a source keeps its position when its filters or transforms change, and names a gap before its first message",
 		"the losses of a worker without a durable name outlast its consumer, and its late ack takes a loss back",
+		"consumers with the metadata holdfast.ack_in_publish let a worker publish its result and acknowledge in one step",
 		"a refusal that reaches its publisher is no longer counted, and schedules that are lost or refused are counted",
 	},
 }

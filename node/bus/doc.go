@@ -111,7 +111,7 @@
 // A message does not say who has sent it. [Link.NameCallers] has the link find that out for the commands of
 // restricted users, from the server's own record of the connection (callers.go). Such a command always enters the cluster at its
 // own server, so it can overtake an earlier publish of its connection to a Central subject. [Link.NameOwner] marks the
-// schedules of these users (schedules.go).
+// schedules of these users (schedules.go). A publish may acknowledge a job only if [Link.NameJobSender] has labelled it (jobs.go).
 //
 // # Bounds
 //

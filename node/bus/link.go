@@ -79,9 +79,10 @@ type Link struct {
 	// from before the connection was in use. The mutex of the root's locals guards both.
 	answered, missedFences uint64
 
-	devices devices                            // of the root
-	callers callers                            // of the root
-	target  atomic.Pointer[natsprivate.Target] // serverSide, for callers
+	devices    devices                            // of the root
+	callers    callers                            // of the root
+	checksAcks func()                             // see OnChecksAcks
+	target     atomic.Pointer[natsprivate.Target] // serverSide, for callers
 
 	unread atomic.Int64  // bytes in chunks that were handed out and not released
 	times  atomic.Uint64 // that the link was attached

@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/serving/rights"
 )
 
 // GroupPrefix begins the name of every queue group that stands for streams. On nats-server a
@@ -178,6 +180,9 @@ func (l *Link) Remotes() []*server.RemoteLeafOpts {
 // if it matches one of Subscribe. Without Options.Local the call has no effect. Otherwise it is like
 // Subscribe, but only a Fence orders it with the link's other output. Owner's goroutine only.
 func (l *Link) SubscribeLocal(subject, queue string) {
+	if subject == rights.CheckAcksSubject && l.checksAcks != nil {
+		l.checksAcks()
+	}
 	if l.locals.wanted != nil {
 		l.locals.wanted[subscription{subject, queue}] = true
 		l.devices.watch(subscription{subject, queue})

@@ -1,9 +1,6 @@
 package bus
 
 import (
-	"bytes"
-	"slices"
-
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/embedding/natsprivate"
@@ -16,22 +13,25 @@ const ownerLabel = "owner:"
 // NameOwner makes the link mark a schedule, which the server is routing, with the name of its user. It is for the embedded server's
 // inspector. It changes no message's path, so a schedule stays unmarked if its subject is Central at another member.
 func (l *Link) NameOwner(from natsprivate.Sender, account *server.Account, subject, user string) {
+	l.label(from, account, subject, ownerLabel+user+" ")
+}
+
+// label adds names, each of which ends with a space, to the queue groups of a client's message that the link gets.
+func (l *Link) label(from natsprivate.Sender, account *server.Account, subject, names string) {
 	connection := l.callers.connection.Load()
 	if connection == nil || isCommand(subject) { // a label would take a command past the group member that names its caller
 		return
 	}
 	if target := connection.target.Load(); target != nil {
-		from.Label(account, subject, target, []byte(ownerLabel+user+" "))
+		from.Label(account, subject, target, []byte(names))
 	}
 }
 
 // markOwner moves the label of a schedule into its header, and returns the real queue groups.
 func markOwner(m *Message, queues []byte) []byte {
-	before, labelled, found := bytes.Cut(queues, []byte(ownerLabel))
-	if !found {
-		return queues
+	rest, name, found := cutLabel(queues, ownerLabel)
+	if found {
+		m.Header = rights.MarkSchedule(m.Header, name)
 	}
-	name, after, _ := bytes.Cut(labelled, []byte(" "))
-	m.Header = rights.MarkSchedule(m.Header, name)
-	return slices.Concat(before, after)
+	return rest
 }

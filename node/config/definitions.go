@@ -142,7 +142,7 @@ func (r *definitionReader) consumer(stream machine.ObjectName, path string, tabl
 	}
 	// The checks against the real stream need its account; see definition.Rehearsal.
 	_, refusal := machine.NormalizeConsumer(&config, &server.StreamConfig{Replicas: math.MaxInt}, machine.Limits{}, false)
-	if r.accepts(&d, table, cmp.Or(refusal, machine.CheckKeyOrder(&config, protocol.MaxLevel)), before) {
+	if r.accepts(&d, table, cmp.Or(refusal, machine.CheckKeyOrder(&config, protocol.MaxLevel), machine.CheckAckInPublish(&config, protocol.MaxLevel)), before) {
 		addDefinition(r, d, &config)
 	}
 }

@@ -16,7 +16,7 @@ import (
 // key leaves the feature off in silence.
 var (
 	streamFeatures   = []string{machine.AtomicGroupKey, machine.FollowDeletesKey, losscause.IntendedKey}
-	consumerFeatures = []string{machine.OrderedByKey, machine.DeadLetterKey, losscause.IntendedKey}
+	consumerFeatures = []string{machine.OrderedByKey, machine.DeadLetterKey, machine.AckInPublishKey, losscause.IntendedKey}
 )
 
 // ownMetadata matches the keys that seem to be meant for Holdfast.

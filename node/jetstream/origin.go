@@ -30,6 +30,9 @@ func (o *origin) Serve(m *Message) bool {
 	if m == nil {
 		return true
 	}
+	if o.refusesJob(m) {
+		return true
+	}
 	if hasPrefix(m, wire.NextPrefix) {
 		return o.env.Account.Match(m.Subject) == nil && o.readers.ServeNext(withoutReservedReply(m))
 	}
@@ -38,6 +41,24 @@ func (o *origin) Serve(m *Message) bool {
 		o.direct.Handle(withoutReservedReply(m))
 	}
 	return takes
+}
+
+// refusesJob refuses a publish that names a job below the level for that. A leader of an earlier release would store it.
+// A publisher that waits for no response is left to the leader, which can count the refusal.
+func (o *origin) refusesJob(m *Message) bool {
+	if len(m.Header) == 0 {
+		return false
+	}
+	apiErr := o.publisher.CheckJobLevel(m.Header)
+	if apiErr == nil || o.isCommand(m) || len(withoutReservedReply(m).Reply) == 0 {
+		return false
+	}
+	name := ""
+	if s := o.env.Account.Match(m.Subject); s != nil {
+		name = s.Name()
+	}
+	o.env.Bus.Publish(m.Reply, nil, nil, publish.Refusal(name, apiErr))
+	return true
 }
 
 // Returned takes a request for a reader, which the leader has handed back.

@@ -10,6 +10,7 @@ import (
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/api"
 	"holdfast/node/jetstream/internal/deadletter"
+	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/wire"
 )
 
@@ -93,6 +94,9 @@ func (d *Door) serve(m *Message) {
 	switch {
 	case len(m.Subject) == 0 || m.Subject[0] != '$' || !d.serveOwnSubject(checked):
 		if d.isForwarded() || !d.sources.Handle(m) { // a fetcher needs the original reply subject
+			if bytes.HasPrefix(m.Reply, []byte(wire.AckPrefix)) { // a delivery has the header of its stored message
+				checked = publish.WithoutJob(checked)
+			}
 			d.publisher.PublishAs(checked, deliveredSubject(m))
 		}
 	case d.publisher.StoresReserved(m.Subject):

@@ -23,8 +23,7 @@ func (m *Machine) acks(body *protocol.Reader, reason []byte, result *Result) {
 		changed := false
 		switch a.Kind {
 		case AckDone:
-			c.revokeAcknowledged(&a)
-			c.ack(&a)
+			c.acknowledge(&a)
 		case AckTerm:
 			switch {
 			case !c.hasLetters():
@@ -48,6 +47,12 @@ func (m *Machine) acks(body *protocol.Reader, reason []byte, result *Result) {
 			c.touch()
 		}
 	}
+}
+
+// acknowledge applies an AckDone.
+func (c *Consumer) acknowledge(a *Ack) {
+	c.revokeAcknowledged(a)
+	c.ack(a)
 }
 
 // ack applies a positive ack or a termination (consumer.processAckMsg of the NATS server).

@@ -25,18 +25,31 @@ func (s *Stream) AtomicGroup() string { return admission.AtomicGroup(s.config) }
 type atomicBatch struct {
 	slots int // remaining, including the current one
 	admission.Verdict
+	acked bool // the batch has acknowledged its job
 }
 
 // beginBatch applies an OpAtomic. It checks the batch's publishes, which follow in rest.
 func (m *Machine) beginBatch(body *protocol.Reader, rest []byte, result *Result) {
 	m.hasPrecondition = false
+	hasJob := m.job.set
+	m.job.set = false
 	inc, slots := command.ReadIncarnation(body), int(min(body.Uint32(), MaxSlots+1))
 	if body.Failed() || m.batch != nil || m.run.left > 0 || slots > MaxSlots {
 		body.Fail()
 		return
 	}
 	batch := admission.AtomicCommand{Stream: inc, Slot: m.slot, Slots: slots, Rest: rest}
-	m.batch = &atomicBatch{slots + 1, admission.CheckAtomic(batch, m.Level(), &m.headers, m.checkerOf)}
+	m.batch = &atomicBatch{slots: slots + 1}
+	if hasJob {
+		m.batch.Err = m.checkJob()
+	}
+	if m.batch.Err == nil {
+		m.batch.Verdict = admission.CheckAtomic(batch, m.Level(), &m.headers, m.checkerOf)
+	}
+	if hasJob && m.batch.Err == nil && !m.batch.Unmet {
+		m.ackJob()
+		m.batch.acked = true
+	}
 	result.Stream, result.Err, result.Unmet = m.byID[inc], m.batch.Err, m.batch.Unmet
 }
 
@@ -52,6 +65,7 @@ func (m *Machine) checkerOf(inc Incarnation) *admission.Checker {
 func (m *Machine) publishOfBatch(s *Stream, message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, result *Result) {
 	if result.Err, result.Unmet = m.batch.Err, m.batch.Unmet; result.Err == nil && !result.Unmet {
 		result.Seq = s.accept(message, h, p, r)
+		result.Acked = m.batch.acked
 	} else if refuser := m.byID[m.batch.Refuser]; refuser != nil {
 		result.Stream = refuser
 	}

@@ -87,6 +87,7 @@ type Machine struct {
 	nextOrigin      command.OriginCommand
 	declaring       nextDeclaration
 	senders         declaredSenders
+	job             nextJob
 	batch           *atomicBatch // nil outside an atomic batch
 	run             fastRun      // valid while run.left is above 0
 
@@ -155,6 +156,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	out.reset(index, m.now, m.Date(m.now))
 	m.nextOrigin.Set = false
 	m.senders = declaredSenders{}
+	m.job.set = false
 	m.budget.Reset()
 	m.cleanUp()
 	m.expire()
@@ -304,7 +306,7 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 	default:
 		return m.dateCommand(body, op, result) || m.letterCommand(body, op, result) || m.lossCommand(body, op, result) ||
 			m.identityCommand(body, op, result) || m.branchCommand(body, op, result) || m.gapCommand(body, op) || m.ledgerCommand(body, op, result) ||
-			m.contactCommand(body, op, result) ||
+			m.contactCommand(body, op, result) || m.jobCommand(body, op) ||
 			m.dropCommand(body, op, result) || m.declareCommand(body, op) || m.reassignCommand(body, op, result) || m.applyStreaming(body, op, result)
 	}
 	return true

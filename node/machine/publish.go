@@ -21,6 +21,8 @@ import (
 func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size uint32, result *Result) {
 	encoded := len(body.Rest)
 	sender := m.takeSender()
+	hasJob := m.job.set
+	m.job.set = false
 	s := m.namedStream(body, result)
 	message := command.ReadContent(body, op)
 	content := command.ContentOf(&message, op)
@@ -59,7 +61,7 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	case m.run.left > 0:
 		s.publishOfRun(&message, h, &p, &r, result)
 	default:
-		s.publishAlone(&message, h, &p, &r, result)
+		s.publishAlone(&message, h, &p, &r, hasJob, result)
 	}
 	if result.Err != nil {
 		result.Stream.concludeRefusal(senderOf(sender, &p), result.Err)
@@ -75,11 +77,22 @@ func (s *Stream) awaitsReturn(id []byte) bool {
 }
 
 // publishAlone applies a publish that is part of no batch.
-func (s *Stream) publishAlone(message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, result *Result) {
+func (s *Stream) publishAlone(message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, hasJob bool, result *Result) {
+	if hasJob {
+		result.Err = s.machine.checkJob()
+		if result.Err != nil {
+			return
+		}
+	}
 	if result.Unmet = !s.admission.Holds(p, message, nil); result.Unmet {
 		return
 	}
-	if seq, err := s.admission.CheckAlone(message, h, p, r.Content); err != nil || seq > 0 {
+	seq, err := s.admission.CheckAlone(message, h, p, r.Content)
+	if hasJob && err == nil { // also for a duplicate: its result is stored, and the job would come back for ever
+		s.machine.ackJob()
+		result.Acked = true
+	}
+	if err != nil || seq > 0 {
 		result.Seq, result.Duplicate, result.Err = seq, seq > 0, err
 		s.refused(h, p)
 		return

@@ -24,6 +24,7 @@ type Result struct {
 	Duplicate bool   // publish: Seq is that of the earlier message with this ID
 	Unmet     bool   // nothing happened: the precondition of a publish does not hold, or a purge with Keep met an unfinished rollup
 	Over      bool   // nothing happened: the fast-ingest batch of the publish has ended
+	Acked     bool   // publish: it has acknowledged its job; see Batch.AckJob
 	Created   bool   // create: it did not exist before
 
 	Refusal    StanRefusal // of a command of NATS Streaming

@@ -2,6 +2,7 @@ package natsembed
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,7 +19,8 @@ const refusalPause = 5 * time.Second
 
 // inspector checks the reply subject, the schedule and the rollup of each message that a restricted user of one account sends.
 // The server is already routing the message, so the inspector overwrites a refused value. A response then goes to a subject
-// of underscores, and a stream refuses the header as invalid.
+// of underscores, and a stream refuses the header as invalid. It also tells the link whether a client may acknowledge the
+// job that its publish names.
 type inspector struct {
 	account string
 	opts    Options
@@ -26,7 +28,12 @@ type inspector struct {
 	users    atomic.Pointer[restricted]
 	received receivedReplies
 	loggedAt atomic.Pointer[time.Time]
-	started  bool // the keeper owns it
+
+	mu         sync.Mutex // the keeper and the loop both start the inspection
+	server     *server.Server
+	link       *bus.Link
+	checksJobs bool
+	started    bool
 }
 
 // inspected is a message that the server is routing. Reply and header alias the server's buffer.
@@ -37,12 +44,33 @@ type inspected struct {
 	reply, header []byte
 }
 
-// follow takes the users of a configuration. An account pays for the inspection only once it has a restricted user.
+// follow takes the users of a configuration. An account pays for the inspection only once it has a restricted user, or a
+// consumer that lets a publish acknowledge its jobs.
 func (in *inspector) follow(srv *server.Server, link *bus.Link, users restricted) {
 	in.received.follow(users.table)
 	in.users.Store(&users)
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.server, in.link = srv, link
+	in.startIfNeeded()
+}
+
+// checkJobs is called when the account has a consumer that lets a publish acknowledge its jobs.
+func (in *inspector) checkJobs() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.checksJobs = true
+	in.startIfNeeded()
+}
+
+// startIfNeeded needs the lock.
+func (in *inspector) startIfNeeded() {
+	if in.started || in.server == nil {
+		return
+	}
+	srv, link, users := in.server, in.link, in.users.Load()
 	account := natsprivate.Loaded(srv, in.account)
-	if in.started || account == nil || len(users.byUser)+len(users.byNkey) == 0 {
+	if account == nil || (!in.checksJobs && len(users.byUser)+len(users.byNkey) == 0) {
 		return
 	}
 	in.started = true
@@ -52,18 +80,28 @@ func (in *inspector) follow(srv *server.Server, link *bus.Link, users restricted
 }
 
 func (in *inspector) inspect(link *bus.Link, from natsprivate.Sender, m inspected) {
-	u := in.users.Load().userOf(from.Login())
+	users, namesJob := in.users.Load(), natsheader.HasAck(m.header)
+	if !namesJob && len(users.byUser)+len(users.byNkey) == 0 {
+		return
+	}
+	u := users.userOf(from.Login())
 	if reply := string(m.reply); !rights.IsOpenReply(reply) && in.admitReply(u, m) {
 		in.received.add(m.subject, string(m.reply), u, time.Now())
 	}
-	if u == nil || len(m.header) == 0 {
-		return
-	}
-	if !u.WritesEverywhere() {
+	if u != nil && len(m.header) > 0 && !u.WritesEverywhere() {
 		in.checkHeader(u, m)
 	}
-	// A label would keep a message from the queue groups behind a service import.
-	if natsheader.Value(m.header, server.JSSchedulePattern) != nil && !isImportedService(m.account, m.subject) {
+	ownsSchedule := u != nil && natsheader.Value(m.header, server.JSSchedulePattern) != nil
+	switch {
+	case !namesJob && !ownsSchedule:
+	case isImportedService(m.account, m.subject): // a label would keep the message from the queue groups behind the import
+	case namesJob && from.IsClientOf(m.account):
+		sender := bus.JobSender{MayAck: from.MayPublish(string(natsheader.Value(m.header, natsheader.Ack))), OwnsSchedule: ownsSchedule}
+		if u != nil {
+			sender.User = u.Name
+		}
+		link.NameJobSender(from, m.account, m.subject, sender)
+	case ownsSchedule:
 		link.NameOwner(from, m.account, m.subject, u.Name)
 	}
 }

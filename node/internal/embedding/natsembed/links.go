@@ -144,6 +144,7 @@ func (ls *Links) listen(account string, y layout, opts Options) (*accountLink, e
 	if l.Link, err = bus.Listen(options); err != nil {
 		return nil, err
 	}
+	l.OnChecksAcks(l.inspector.checkJobs)
 	ls.open[l] = true
 	return l, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	natsheader "holdfast/internal/header"
 	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/machine"
 )
@@ -28,8 +29,16 @@ func publish(r *request) (any, error) {
 	return r.withBody(r.MaxPayload(), func(body []byte) (any, error) {
 		m.Data = body
 		markRepeatable(r, m)
-		return store(r, m)
+		ack, err := store(r, m)
+		// The jetstream package drops the field. A publish that names a job succeeds only if it acknowledges the job.
+		return pubAck{PubAck: ack, Acked: m.Header.Get(natsheader.Ack) != ""}, err
 	})
+}
+
+// pubAck is the response to a publish.
+type pubAck struct {
+	*jetstream.PubAck
+	Acked bool `json:"acked,omitempty"`
 }
 
 // store publishes a message, and returns its acknowledgement.

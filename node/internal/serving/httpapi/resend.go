@@ -105,6 +105,7 @@ func copyOf(letter *message, to destination, id string) *nats.Msg {
 			m.Header[name] = values
 		}
 	}
+	m.Header.Del(natsheader.Ack) // a letter of an earlier release may have it
 	m.Header.Set(jetstream.MsgIDHeader, id)
 	// After a transform, or in a copy of another stream, the stored subject may belong to a different stream.
 	m.Header.Set(jetstream.ExpectedStreamHeader, to.stream)

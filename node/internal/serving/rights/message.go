@@ -13,6 +13,11 @@ import (
 // A message can name other subjects than its own, and the permissions see none of them. Whoever responds, and a stream that
 // fires a schedule, would use them with rights of its own.
 
+// CheckAcksSubject gets no messages. Every member subscribes to it while a consumer of the account lets a publish
+// acknowledge its jobs, and only then begins to check the senders of such publishes. So no other account pays for that,
+// and the consumer can wait for the members as it does for the subjects of its acks.
+const CheckAcksSubject = "$JS.ACK.holdfast-in-publish"
+
 // responsePrefixes begin the subjects that exist for responses. The server keeps its clients from the last three, and they are
 // here for leaf nodes.
 var responsePrefixes = []string{SharedInboxPrefix, PrivateInboxPrefix, "$JSC.R.", "$JS.", "_R_.", "_GR_."}

@@ -218,7 +218,7 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 	if keepsReplicas {
 		normal.Replicas = existing.Config().Replicas // the machine compares the request with the stored configuration
 	}
-	return normal, cmp.Or(a.checkKeyOrder(existing, normal), deadletter.Check(s, normal, a.Machine.Level()))
+	return normal, cmp.Or(a.checkKeyOrder(existing, normal), a.checkAckInPublish(existing, normal), deadletter.Check(s, normal, a.Machine.Level()))
 }
 
 // checkKeyOrder validates the order per key. It accepts the value that the consumer has already, because
@@ -230,6 +230,16 @@ func (a *Service) checkKeyOrder(existing *machine.Consumer, config *server.Consu
 		}
 	}
 	return machine.CheckKeyOrder(config, a.Machine.Level())
+}
+
+// checkAckInPublish is checkKeyOrder for the metadata that lets a publish acknowledge a job.
+func (a *Service) checkAckInPublish(existing *machine.Consumer, config *server.ConsumerConfig) *server.ApiError {
+	if existing != nil {
+		if old, had := existing.Config().Metadata[machine.AckInPublishKey]; had && old == config.Metadata[machine.AckInPublishKey] {
+			return nil
+		}
+	}
+	return machine.CheckAckInPublish(config, a.Machine.Level())
 }
 
 // takesWholeQueue reports whether a consumer without a filter would share a work queue with another. The

@@ -88,16 +88,21 @@ func (c *consumer) takesAcks() bool {
 
 // sampleAck reports how long a message took to be acknowledged, if the ack is in the sample.
 func (c *consumer) sampleAck(a *wire.AckSubject) {
-	const always = 100
-	if c.sample <= 0 || c.config().AckPolicy != server.AckExplicit {
-		return
-	}
-	if c.sample < always && c.set.Random.IntN(always) > c.sample {
+	if !c.drawsSample() {
 		return
 	}
 	if given, pending := c.machine.Unanswered(a.StreamSeq); pending {
 		c.set.advisor.AckSample(c.machine, a, given)
 	}
+}
+
+// drawsSample decides whether an ack is in the sample.
+func (c *consumer) drawsSample() bool {
+	const always = 100
+	if c.sample <= 0 || c.config().AckPolicy != server.AckExplicit {
+		return false
+	}
+	return c.sample >= always || c.set.Random.IntN(always) <= c.sample
 }
 
 func (cs *Set) dropStale(m *frontend.Message) {

@@ -59,7 +59,7 @@ func (c *consumer) claim() {
 		return // see listenForFlow
 	}
 	unclaimed := c.replaceable() && !c.push.active && !c.push.requested && !c.subscribed.flow
-	c.subscribe(responseSubjects{acks: c.takesAcks(), flow: c.config().FlowControl && !unclaimed})
+	c.subscribe(responseSubjects{acks: c.takesAcks(), flow: c.config().FlowControl && !unclaimed, acksInPublishes: machine.AllowsAckInPublish(c.config())})
 }
 
 // awaitsWatch reports whether the NATS server has just lost the subscriber, while the watch has yet to say so.

@@ -1,6 +1,9 @@
 package consume
 
-import "holdfast/node/jetstream/internal/wire"
+import (
+	"holdfast/node/internal/serving/rights"
+	"holdfast/node/jetstream/internal/wire"
+)
 
 // Clients respond to a consumer on the reply subjects of its deliveries and of its flow control
 // requests. Each has two forms. The long form has the Set's scope before the stream's name, so that
@@ -20,7 +23,7 @@ func (c *consumer) replyName() string {
 }
 
 // responseSubjects are the kinds of subjects that a consumer subscribes to.
-type responseSubjects struct{ acks, flow bool }
+type responseSubjects struct{ acks, flow, acksInPublishes bool }
 
 // subscribed is the state of a consumer's subscriptions.
 type subscribed struct {
@@ -46,6 +49,13 @@ func (c *consumer) subscribe(wanted responseSubjects) {
 	follow(c.subscribed.acks, wanted.acks, wire.AckPrefix, ".*.*.*.*.*", ".*.*.*.*.>")
 	follow(c.subscribed.flow, wanted.flow, wire.FlowPrefix, ".*", ".*")
 	grows := wanted.acks && !c.subscribed.acks || wanted.flow && !c.subscribed.flow
+	switch {
+	case wanted.acksInPublishes && !c.subscribed.acksInPublishes:
+		c.set.Subscriptions.Add(rights.CheckAcksSubject)
+		grows = true
+	case !wanted.acksInPublishes && c.subscribed.acksInPublishes:
+		c.set.Subscriptions.Remove(rights.CheckAcksSubject)
+	}
 	c.subscribed.responseSubjects = wanted
 	confirmed := func() {
 		c.subscribed.unconfirmed--

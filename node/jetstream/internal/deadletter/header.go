@@ -19,7 +19,7 @@ const prefix = "Holdfast-Dead-Letter-"
 var dropped = []string{
 	prefix, server.JSMsgId + ":", "Nats-Expected-", server.JSMsgRollup + ":", server.JSMessageTTL + ":", "Nats-Batch-",
 	"Nats-Schedule", server.JSMessageIncr + ":", server.JSMessageCounterSources + ":", server.JSStreamSource + ":",
-	server.JSMarkerReason + ":", server.JSRequiredApiLevel + ":", natsheader.RequestDigest + ":",
+	server.JSMarkerReason + ":", server.JSRequiredApiLevel + ":", natsheader.RequestDigest + ":", wire.JobPrefix,
 }
 
 // appendHeader appends the header of the copy of a message that a consumer has given up.

@@ -49,6 +49,7 @@ type atomicBatch struct {
 	deadline int64
 	place    *list.Element
 	end      *frontend.Message // the message that committed the batch without being stored, or nil
+	job      *job              // that the commit acknowledges, or nil
 }
 
 type stagedMessage struct {
@@ -128,6 +129,9 @@ func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, h
 		return
 	}
 	header, reason, apiErr := ab.check(b, header, len(m.Subject)+len(m.Payload), seq, count, commit)
+	if apiErr == nil {
+		b.job, header, apiErr = ab.publisher.takeJob(header)
+	}
 	if apiErr != nil {
 		ab.remove(b)
 		if reason != "" {
@@ -209,6 +213,9 @@ func (ab *atomicBatches) check(b *atomicBatch, header []byte, size int, seq, cou
 	limits := &ab.batchLimits
 	if commit == commitUnknown {
 		return nil, "", server.NewJSAtomicPublishInvalidBatchCommitError()
+	}
+	if commit == commitNot && natsheader.HasAck(header) {
+		return nil, "", misplacedJob()
 	}
 	header, met := wire.StripAPILevel(header)
 	if !met {

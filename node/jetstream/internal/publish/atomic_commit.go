@@ -96,7 +96,8 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 	case waits != nil:
 		return waits
 	}
-	ab.Batcher.MakeRoom(size)
+	ab.Batcher.MakeRoom(size + b.job.overhead())
+	b.job.declare()
 	ab.Admission.ChargeMemory(memory)
 	ab.publisher.declareSender(len(reply) > 0, len(members))
 	ab.Batcher.Builder().BeginAtomic(b.messages[0].stream.Incarnation())
@@ -124,6 +125,7 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 			ab.scratch = appendBatchAck(ab.scratch[:0], b.messages[b.last()-1].of.pubAck, result, b.id, b.last())
 			ab.Bus.Publish(reply, nil, nil, ab.scratch)
 		}
+		b.job.applied(result)
 	})
 	return nil
 }

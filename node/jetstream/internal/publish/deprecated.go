@@ -71,6 +71,9 @@ func (ab *atomicBatches) hold(b *atomicBatch, reply []byte) {
 		m := frontend.Message{Subject: subject, Header: header, Payload: payload}
 		if i == len(b.messages)-1 && b.end == nil {
 			m.Reply = reply
+			if b.job != nil {
+				m.Header = b.job.header
+			}
 		}
 		ab.Handoff.Hold(m)
 	}

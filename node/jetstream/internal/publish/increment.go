@@ -6,7 +6,7 @@ import (
 )
 
 // increment proposes a client's message for a counter stream.
-func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, header, reply []byte) {
+func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, header, reply []byte, j *job) {
 	sum, apiErr := p.counters.Add(s, subject, header, m.Payload)
 	if apiErr != nil {
 		p.reject(reply, m.Header, s, apiErr)
@@ -18,7 +18,8 @@ func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, h
 		total.RunLater(p.keepIncrement(&kept))
 		return
 	}
-	p.Batcher.MakeRoom(sum.Size() + len(subject) + 2*frontend.CommandOverhead)
+	p.Batcher.MakeRoom(sum.Size() + len(subject) + 2*frontend.CommandOverhead + j.overhead())
+	j.declare()
 	p.declareSender(hearsErrors(reply, m.Header), 1)
 	p.counters.AddToBatch(s, subject, &sum)
 	p.waitForResult(total, reply, func(result *machine.Result) {
@@ -27,6 +28,7 @@ func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, h
 		} else if len(kept.Reply) > 0 {
 			p.sendPubAck(kept.Reply, result, value)
 		}
+		j.applied(result)
 	})
 	p.NoteWrite(s)
 }

@@ -43,7 +43,7 @@ func (p *Publisher) Outcome(m *frontend.Message, result *machine.Result) fronten
 		if counts {
 			value = p.counterValue(s, result.Seq)
 		}
-		p.scratch = appendPubAck(p.scratch[:0], p.recentPubAck(s), result.Seq, result.Duplicate, value)
+		p.scratch = appendPubAck(p.scratch[:0], p.recentPubAck(s), result, value)
 		outcome.Payload = p.scratch
 	}
 	return outcome

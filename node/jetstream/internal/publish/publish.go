@@ -39,6 +39,7 @@ func (p *Publisher) PublishAs(m *frontend.Message, subject []byte) {
 
 // PublishOwn is Publish for a message that the front end produced itself.
 func (p *Publisher) PublishOwn(m *frontend.Message) {
+	m = WithoutJob(m)
 	if !p.handsOver(m) {
 		p.Requests.Resume(frontend.Ticket{}, nil, func() { p.Publish(m) })
 	}
@@ -77,6 +78,10 @@ func (p *Publisher) admit(s *machine.Stream, diskBytes int64, reply, header []by
 // addAdmitted adds a message to the open batch, with the header that it is stored with.
 func (p *Publisher) addAdmitted(s *machine.Stream, m *frontend.Message, reply, header []byte) {
 	if encoded := fastReplySubject(m); encoded != nil {
+		if natsheader.HasAck(header) {
+			p.reject(reply, m.Header, s, misplacedJob())
+			return
+		}
 		p.fast.handle(s, m, encoded, reply, header)
 		return
 	}
@@ -86,21 +91,35 @@ func (p *Publisher) addAdmitted(s *machine.Stream, m *frontend.Message, reply, h
 	}
 	subject := p.StoredSubject(s, m.Subject)
 	var preface frontend.Preface
+	var j *job
+	if len(header) > 0 {
+		var apiErr *server.ApiError
+		j, header, apiErr = p.takeJob(header)
+		if apiErr != nil {
+			p.reject(reply, m.Header, s, apiErr)
+			return
+		}
+	}
 	if len(header) > 0 {
 		header = withLeastTTL(s, header)
 		switch config := s.Config(); {
 		case config.AllowMsgCounter:
-			p.increment(s, m, subject, header, reply)
+			p.increment(s, m, subject, header, reply, j)
 			return
 		case config.AllowMsgSchedules:
 			header, preface = p.prepareSchedule(subject, header)
 		}
 	}
-	p.Batcher.MakeRoom(len(header) + len(m.Payload) + len(subject) + 2*frontend.CommandOverhead)
+	p.Batcher.MakeRoom(len(header) + len(m.Payload) + len(subject) + 2*frontend.CommandOverhead + j.overhead())
+	j.declare()
 	p.declareSender(hearsErrors(reply, m.Header), 1)
 	p.Batcher.AddPreface(preface)
 	p.Batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
 	p.NoteWrite(s)
+	if j != nil {
+		p.waitForJob(j, reply)
+		return
+	}
 	if len(reply) == 0 {
 		p.Batcher.Attach()
 		return
@@ -150,16 +169,19 @@ func (p *Publisher) sendPubAck(reply []byte, result *machine.Result, value strin
 	} else {
 		begins = p.pubAckOf(result.Stream)
 	}
-	p.scratch = appendPubAck(p.scratch[:0], begins, result.Seq, result.Duplicate, value)
+	p.scratch = appendPubAck(p.scratch[:0], begins, result, value)
 	p.Bus.Publish(reply, nil, nil, p.scratch)
 }
 
-// appendPubAck appends the JSON encoding of server.PubAck.
-func appendPubAck(dst, prefix []byte, seq uint64, duplicate bool, value string) []byte {
+// appendPubAck appends the JSON encoding of server.PubAck, and says if the publish has acknowledged a job.
+func appendPubAck(dst, prefix []byte, result *machine.Result, value string) []byte {
 	dst = append(dst, prefix...)
-	dst = strconv.AppendUint(dst, seq, 10)
+	dst = strconv.AppendUint(dst, result.Seq, 10)
+	if result.Acked {
+		dst = append(dst, `,"acked":true`...)
+	}
 	switch {
-	case duplicate:
+	case result.Duplicate:
 		dst = append(dst, `,"duplicate": true`...)
 	case value != "":
 		dst = append(append(append(dst, `,"val":"`...), value...), '"')
@@ -185,7 +207,7 @@ func (p *Publisher) refusePublish(reply []byte, s *machine.Stream, header []byte
 
 // appendBatchAck appends the PubAck of a batch of count messages.
 func appendBatchAck(dst, prefix []byte, result *machine.Result, id string, count uint64) []byte {
-	dst = appendPubAck(dst, prefix, result.Seq, result.Duplicate, "")
+	dst = appendPubAck(dst, prefix, result, "")
 	dst = append(dst[:len(dst)-1], `,"batch":`...)
 	dst = strconv.AppendQuote(dst, id)
 	dst = append(dst, `,"count":`...)

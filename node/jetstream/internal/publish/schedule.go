@@ -160,7 +160,7 @@ func (p *Publisher) scheduledMessage(
 			return nil, nil, nil, false
 		}
 	}
-	without := []string{"Nats-Schedule", "Nats-Expected-", server.JSMsgId + ":", server.JSMessageTTL + ":", server.JSMsgRollup + ":"}
+	without := []string{"Nats-Schedule", "Nats-Expected-", server.JSMsgId + ":", server.JSMessageTTL + ":", server.JSMsgRollup + ":", wire.JobPrefix}
 	if !s.Config().AllowAtomicPublish { // the stream would refuse a message with the headers of a batch
 		without = append(without, "Nats-Batch-")
 	}

@@ -4,13 +4,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
 // PublishVerbatim adds a message for a stream that need not listen on its subject. No transform changes that subject. It
 // is for a message that the stream has held before, and always sends a PubAck.
 func (p *Publisher) PublishVerbatim(s *machine.Stream, m *frontend.Message) {
-	header := p.storedHeader(m.Header)
+	header := p.storedHeader(wire.WithoutJob(m.Header))
 	size := len(header) + len(m.Payload)
 	if !p.Admission.TakeMessageMemory(s, m.Subject, header) {
 		p.Admission.Refused(frontend.OfMemory)

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
+
+	"github.com/nats-io/nats-server/v2/server"
 )
 
 // AckSubject is the parsed subject of an ack.
@@ -57,6 +59,11 @@ func ParseAck(subject []byte) (AckSubject, bool) {
 	timestamp, ok[3] = number(name + 5)
 	a.Timestamp = int64(timestamp)
 	return a, ok == [4]bool{true, true, true, true} && a.StreamSeq > 0
+}
+
+// IsAckSubject reports whether a text that has not come as a subject is one that a client could send an ack to.
+func IsAckSubject(text []byte) bool {
+	return bytes.HasPrefix(text, []byte(AckPrefix)) && server.IsValidPublishSubject(string(text)) && !bytes.ContainsAny(text, " \t\r\n")
 }
 
 // Scope returns the two tokens by which the long form of a subject names a domain and an account:

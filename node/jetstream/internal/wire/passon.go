@@ -13,6 +13,8 @@ const (
 	// ExpectedPrefix and BatchPrefix begin the conditions of a publish. They were met when the first stream stored it.
 	ExpectedPrefix = "Nats-Expected-"
 	BatchPrefix    = "Nats-Batch-"
+	// JobPrefix begins the line of the job that a publish acknowledges. Only a copy, or an earlier release, has stored it.
+	JobPrefix = natsheader.Ack + ":"
 	// schedulePrefix begins the headers of a schedule, and those of a message that a schedule has published.
 	schedulePrefix = "Nats-Schedule"
 )
@@ -22,7 +24,15 @@ func WithoutConditions(header []byte) []byte {
 	if len(header) == 0 {
 		return header
 	}
-	return AppendWithout(nil, header, ExpectedPrefix, BatchPrefix)
+	return AppendWithout(nil, header, ExpectedPrefix, BatchPrefix, JobPrefix)
+}
+
+// WithoutJob returns a header that acknowledges no job.
+func WithoutJob(header []byte) []byte {
+	if !natsheader.HasAck(header) {
+		return header
+	}
+	return AppendWithout(nil, header, JobPrefix)
 }
 
 // RepublishedBy reports whether a message has come through a stream. Each stream that republishes it adds its own name.
@@ -42,7 +52,7 @@ func ForStream(header []byte, into *server.StreamConfig) []byte {
 	if len(header) == 0 {
 		return header
 	}
-	without := []string{ExpectedPrefix, BatchPrefix, schedulePrefix, server.JSStreamSource + ":"}
+	without := []string{ExpectedPrefix, BatchPrefix, JobPrefix, schedulePrefix, server.JSStreamSource + ":"}
 	if !into.AllowRollup || into.DenyPurge {
 		without = append(without, server.JSMsgRollup+":")
 	}

@@ -38,6 +38,9 @@ func (s *Subscriptions) Remove(subject string) {
 	}
 }
 
+// Has reports whether the set has a subject.
+func (s *Subscriptions) Has(subject string) bool { return s.users[subject] > 0 }
+
 // Each calls each with the subjects in sorted order.
 func (s *Subscriptions) Each(each func(subject, queue string)) {
 	for _, subject := range slices.Sorted(maps.Keys(s.users)) {

@@ -1,0 +1,32 @@
+package natsprivate
+
+import (
+	"reflect"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// IsClientOf reports whether the sender is a client of an account. A service import shows its account the clients of others.
+func (s Sender) IsClientOf(a *server.Account) bool {
+	client := reflect.NewAt(layout().client, s.client)
+	defer readLock(client)()
+	own := *field[*server.Account](client, "acc")
+	return *field[int](client, "kind") == server.CLIENT && own != nil && own.Name == a.Name
+}
+
+// MayPublish reports whether the permissions of a client allow a subject. It ignores allow_responses, whose grants a
+// check would have to use up.
+func (s Sender) MayPublish(subject string) bool {
+	client := reflect.NewAt(layout().client, s.client)
+	defer readLock(client)()
+	if open(client, "perms").IsNil() {
+		return true
+	}
+	matches := func(list *server.Sublist) bool {
+		plain, _ := list.NumInterest(subject)
+		return plain > 0
+	}
+	allow := *field[*server.Sublist](client, "perms", "pub", "allow")
+	deny := *field[*server.Sublist](client, "perms", "pub", "deny")
+	return (allow == nil || matches(allow)) && (deny == nil || !matches(deny))
+}
