@@ -133,6 +133,9 @@ func (c *checks) atEnd() {
 		if c.world.clients.jobs != nil {
 			c.lettersStored(h.process)
 		}
+		if c.world.clients.stage != nil {
+			c.resultsStored(h.process)
+		}
 		if c.world.clients.diary != nil {
 			c.fired(h.process)
 		}

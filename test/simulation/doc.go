@@ -124,6 +124,8 @@
 //     its stream. One in seven runs has such a work queue, whose target is full or gone at times (jobs.go);
 //   - check_keys.go: with order per key, only the oldest message of a key is in flight, and a stuck key stops no
 //     other. One in seven runs has such a work queue (orders.go);
+//   - stage.go: a task whose workers acknowledge it in a publish has exactly one result, in the order of its key. One in
+//     eleven runs has such workers;
 //   - watchers.go: an ordered consumer delivers exactly the messages that its client has asked for, in order, or
 //     the client gets an error. It begins with all that was acknowledged, and counts its pending messages exactly. The
 //     clients replace their consumers as nats.go and nats.js do. One in seven runs without disasters has them

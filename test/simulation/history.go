@@ -191,6 +191,7 @@ func (p *process) applied(entry *protocol.Entry) {
 	w.checks.followDates(p)
 	w.checks.lettersCounted(p)
 	w.checks.keysHeld(p)
+	w.checks.resultsCounted(p)
 	for _, t := range w.clients.topics {
 		h.follow(p, t, at, entry)
 	}

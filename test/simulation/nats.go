@@ -92,7 +92,7 @@ func (p *port) Deliver(to, reply, header, payload []byte) {
 		return
 	}
 	switch stream, _, _ := strings.Cut(strings.TrimPrefix(ack, "$JS.ACK."), "."); stream {
-	case datedName, jobsName, ordersName: // the history follows none of them
+	case datedName, jobsName, ordersName, tasksName: // the history follows none of them
 	case watchedName:
 		p.host.world.clients.watchers.checkPending(p.host, string(to), ack)
 	default:

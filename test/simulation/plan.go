@@ -29,6 +29,7 @@ type plan struct {
 	streaming             bool        // there are clients of NATS Streaming
 	pair                  bool        // there are atomic batches across streams
 	jobs                  bool        // there is a work queue with dead letters
+	stage                 bool        // there are workers that acknowledge in a publish
 	orders                bool        // there is a work queue with order per key
 	watchers              bool        // there are ordered consumers
 	scrubs                bool        // the members scrub their stores
@@ -74,6 +75,7 @@ func (w *world) draw() plan {
 	p.streaming = hasStreaming(w.options.Seed)
 	p.pair = hasPair(w.options.Seed)
 	p.jobs = hasJobs(w.options.Seed)
+	p.stage = hasStage(w.options.Seed)
 	p.orders = hasOrders(w.options.Seed)
 	p.watchers = hasWatchers(w.options.Seed) && !p.disaster
 	p.delay = []int64{millisecond, 5 * millisecond, 60 * millisecond}[r.IntN(3)]

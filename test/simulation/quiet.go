@@ -180,6 +180,11 @@ func (c *workload) missing(leader *process) string {
 			return text
 		}
 	}
+	if s := c.stage; s != nil {
+		if text := s.missing(leader.member.Machine()); text != "" {
+			return text
+		}
+	}
 	if o := c.orders; o != nil {
 		if text := o.missing(leader.member.Machine()); text != "" {
 			return text

@@ -100,6 +100,9 @@ func (w *world) build() {
 	if w.plan.jobs && !w.plan.operated {
 		w.clients.jobs = newJobs(w)
 	}
+	if w.plan.stage && !w.plan.operated {
+		w.clients.stage = newStage(w)
+	}
 	if w.plan.orders && !w.plan.operated {
 		w.clients.orders = newOrders(w)
 	}

@@ -16,6 +16,7 @@ type workload struct {
 	hoard    *hoarder   // nil: there is none in this run
 	stan     *streaming // nil: there is none in this run
 	pair     *pair      // nil: there is none in this run
+	stage    *stage     // nil: there is none in this run
 	jobs     *jobs      // nil: there is none in this run
 	orders   *orders    // nil: there is none in this run
 	watchers *watchers  // nil: there are none in this run
