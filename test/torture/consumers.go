@@ -196,6 +196,11 @@ func (l *load) drained(ctx context.Context, js jetstream.JetStream) error {
 			return fmt.Errorf("reader %s got messages up to %d of %d", r.name, r.last(), last)
 		}
 	}
+	if l.pipeline != nil {
+		if err := l.pipeline.drained(call, js); err != nil {
+			return err
+		}
+	}
 	for _, one := range []struct{ stream, consumer string }{{ledgerStream, pullName}, {ledgerStream, pushName}, {workStream, workName}, {singlesStream, singlesName}} {
 		var info *jetstream.ConsumerInfo
 		if one.consumer == pushName {

@@ -33,6 +33,7 @@ type load struct {
 
 	ledger, work, singles, channel history
 	registry                       *registry
+	pipeline                       *pipeline // nil unless all nodes run this release of Holdfast
 
 	conns []*nats.Conn // two for each node, see newLoad
 	// publishing and reading end those who do; reading goes on after publishing.
@@ -116,6 +117,9 @@ func (l *load) start(ctx context.Context) error {
 		l.pull(readJS, l.reader(&l.ledger, pullName), ledgerStream, pullName)
 		l.pull(readJS, l.reader(&l.work, workName), workStream, workName)
 		l.startSingles(js, n)
+		if l.pipeline != nil {
+			l.pipeline.start(js, n)
+		}
 		if err := l.push(in, l.reader(&l.ledger, pushName)); err != nil {
 			return err
 		}
@@ -182,6 +186,11 @@ func (l *load) create(ctx context.Context) error {
 		AckWait: ackWait, MaxAckPending: 500, DeliverSubject: pushSubject, DeliverGroup: pushGroup})
 	if err != nil {
 		return fmt.Errorf("create consumer %s: %w", pushName, err)
+	}
+	if l.pipeline != nil {
+		if err := l.pipeline.create(ctx, js); err != nil {
+			return err
+		}
 	}
 	l.registry, err = newRegistry(ctx, js, replicas)
 	return err

@@ -98,6 +98,9 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 		return nil, err
 	}
 	defer l.close()
+	if c.isHoldfast() && !t.mixed {
+		l.pipeline = &pipeline{load: l}
+	}
 	if err := l.start(ctx); err != nil {
 		return nil, err
 	}
@@ -212,6 +215,9 @@ func (r *result) judge(ctx context.Context, c *cluster, l *load) error {
 	r.judgeStreaming(ctx, l, js)
 	l.endRead()
 	l.consumers.Wait()
+	if l.pipeline != nil {
+		r.judgePipeline(ctx, js, l.pipeline)
+	}
 	operations := l.registry.all()
 	r.operations = len(operations)
 	r.say("          every stream is read with each node leading")
