@@ -42,6 +42,7 @@ var programLayers = map[string]layer{
 	"node/explore":    {imports: []string{"test/explore"}}, // released names
 	"node/simulation": {imports: []string{"test/simulation"}},
 
+	"examples/pipeline":       {},
 	"examples/atomic":         {},
 	"examples/steady":         {},
 	"systemd":                 {},
