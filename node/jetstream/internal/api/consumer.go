@@ -141,6 +141,9 @@ func (a *Service) proposeConsumer(r *call, s *machine.Stream, config *server.Con
 			return apiErr
 		}
 	}
+	if r.receiver != nil && r.receiver.refilters {
+		a.acceptReceipt(r.Header, r.receiver.earlier)
+	}
 	a.Batcher.MakeRoom(len(r.Payload) + 2*frontend.CommandOverhead)
 	if !a.takeConsumer(s, config) {
 		return server.NewJSMemoryResourcesExceededError()
@@ -307,6 +310,7 @@ func (a *Service) consumerDelete(r *call) *server.ApiError {
 	if apiErr != nil {
 		return apiErr
 	}
+	a.acceptReceipt(r.Header, c)
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
 	a.Batcher.Builder().DeleteConsumer(c.Incarnation())
 	a.propose(r)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"strconv"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -9,6 +10,23 @@ import (
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
+
+// refilteredKey is in the metadata of a durable consumer whose source has changed its filters. Its value is the sequence up
+// to which the stream had removed all messages then. The former filters have decided which of these were wanted.
+const refilteredKey = "_holdfast.refiltered"
+
+// keepRefiltering sets refilteredKey in the new configuration of the receiver's durable consumer. A receiver that is behind
+// its own acks was restored, and may lack any removed message.
+func (rc *receiver) keepRefiltering(s *machine.Stream, config *server.ConsumerConfig) {
+	if rc.earlier == nil || config.Metadata == nil || max(rc.last, rc.ahead) < rc.earlier.Confirmed() {
+		return
+	}
+	if rc.refilters && rc.holdfast {
+		config.Metadata[refilteredKey] = strconv.FormatUint(wire.RemovedUpTo(s), 10)
+	} else if upTo := rc.earlier.Config().Metadata[refilteredKey]; upTo != "" {
+		config.Metadata[refilteredKey] = upTo
+	}
+}
 
 // firstWanted returns the first sequence that the receiver wants, or 0 if its request does not say.
 func (rc *receiver) firstWanted(s *machine.Stream) uint64 {
@@ -26,7 +44,9 @@ func (rc *receiver) missing(c *machine.Consumer, resetTo uint64) (first, last ui
 	// A new receiver does not miss what was removed before its time. With a filter, it may not have wanted
 	// any of the removed messages.
 	next, returns := rc.firstWanted(s), rc.next > 1 || rc.contact.Next > 0
-	if rc.startsOver || (returns && wire.CoversStream(consumerfilter.Of(c.Config()), s)) {
+	refiltered, _ := wire.ParseNumber([]byte(c.Config().Metadata[refilteredKey]))
+	wantedAll := wire.CoversStream(consumerfilter.Of(c.Config()), s) && wire.RemovedUpTo(s) > refiltered
+	if rc.startsOver || (returns && wantedAll) {
 		last = max(last, wire.RemovedUpTo(s))
 	}
 	first = max(next, s.Config().FirstSeq)

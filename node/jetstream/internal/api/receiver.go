@@ -42,6 +42,7 @@ type receiver struct {
 	// identifies says that the response has the stream's identity.
 	identifies bool
 
+	refilters  bool // its request gives its durable consumer other filters
 	startsOver bool // it has copied another history of the stream, and wants all of this one
 	resumes    bool // it shares a part of the history, up to the sequence shared
 	shared     uint64

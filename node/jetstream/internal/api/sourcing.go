@@ -52,8 +52,25 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 	a.warnOfSkipped(s, config)
 	if config.Sourcing && config.Durable != "" {
 		wire.KeepStart(s, config)
+		rc.refilters = earlier != nil && !slices.Equal(consumerfilter.Of(earlier.Config()), consumerfilter.Of(config))
+		rc.keepRefiltering(s, config)
 	}
 	return nil
+}
+
+// acceptReceipt proposes the last ack of a source, ahead of the command that changes or deletes its consumer.
+func (a *Service) acceptReceipt(header []byte, c *machine.Consumer) {
+	receipt, ok := wire.ReceiptIn(header)
+	config := c.Config()
+	if !ok || !config.Sourcing || config.AckPolicy != server.AckFlowControl || receipt.Filters != wire.FilterHash(consumerfilter.Of(config)) {
+		return
+	}
+	for _, d := range c.Unacked(receipt.Seq, 1) {
+		if d.Seq == receipt.Seq && d.Stamp == receipt.Date {
+			a.Batcher.MakeRoom(2 * frontend.CommandOverhead)
+			a.Batcher.Builder().Acks(c.Incarnation(), []machine.Ack{{Kind: machine.AckDone, StreamSeq: d.Seq, ConsumerSeq: d.ConsumerSeq, Deliveries: 1}})
+		}
+	}
 }
 
 // startOf returns the sequence at which a consumer is to begin, or 0 if its policy names none.
@@ -74,9 +91,8 @@ func (a *Service) resetSourcing(r *call, s *machine.Stream, config *server.Consu
 	}
 	a.Batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) { created.Err = result.Err })}, nil)
 	// Under other filters, the acks say nothing about the messages that the receiver has.
-	refiltered := !slices.Equal(consumerfilter.Of(existing.Config()), consumerfilter.Of(config))
 	next := r.receiver.firstWanted(s)
-	if refiltered && r.receiver.holdfast && next > 0 && existing.MayResetTo(next) {
+	if r.receiver.refilters && r.receiver.holdfast && next > 0 && existing.MayResetTo(next) {
 		a.Batcher.Builder().ResetConsumer(existing.Incarnation(), next)
 		return
 	}

@@ -20,7 +20,7 @@ func (c *storeCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.
 func (c *storeCompletion) Refused(w *frontend.Waiter) {
 	c.inFlight--
 	c.bytes -= int(w.Number)
-	c.broken = true
+	c.broken, c.proposed = true, nil
 	(*fetcher)(c).schedule()
 	c.set.counters.Lost(w.Ref.(*counter.Total))
 }

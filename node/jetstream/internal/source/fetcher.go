@@ -61,6 +61,11 @@ type fetcher struct {
 	retryAt  int64  // nothing is proposed before this time
 	limited  int64  // time of the last log line about a refused message
 
+	proposed   []wire.Receipt // for the proposals in flight, oldest first; empty once the node has refused one
+	receipt    wire.Receipt   // for the last stored message
+	filterHash string
+	former     *fetcher // whose consumer this one takes over; nil once the origin has granted it
+
 	adopted     string // the identity that a mirror has recorded or proposed
 	stopped     error  // why a mirror cannot continue
 	comparison  comparison
@@ -148,6 +153,7 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	if f.pruner != nil {
 		f.pruner.copied(o, f.set.Node.Now())
 	}
+	f.proposed = append(f.proposed, wire.Receipt{Seq: o.Seq, Date: o.Stamp, Filters: f.filterHash})
 	f.previous = o.Seq
 	f.inFlight++
 	f.bytes += size
@@ -216,10 +222,16 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 	f.inFlight--
 	f.bytes -= size
 	f.set.counters.Applied(total, result)
+	stored := result.Err == nil && !result.Unmet
+	if len(f.proposed) > 0 {
+		if stored {
+			f.receipt = f.proposed[0]
+		}
+		f.proposed = f.proposed[1:]
+	}
 	if f.gone {
 		return
 	}
-	stored := result.Err == nil && !result.Unmet
 	if f.remote != nil {
 		f.remote.settled(stored)
 	}

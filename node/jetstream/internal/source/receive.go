@@ -71,6 +71,7 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	f.reportGap(m.Header, info, wanted)
 	f.noteContact(info.Delivered.Stream + 1)
 	f.err, f.heard, r.fails = nil, now, 0
+	f.former = nil
 	r.state, r.consumer, r.silent = remoteFollowing, info.Name, true
 	r.heartbeat = min(int64(info.Config.Heartbeat), maxSilence)
 	f.receiveOn(r.deliver) // the origin starts to deliver once this subscription exists

@@ -213,7 +213,7 @@ func (f *fetcher) requestConsumer(now int64) {
 		r.deliver = c.DeliverSubject
 		f.requestOrigin("CONSUMER.RESET."+f.source.Name+"."+c.Name, c.Name, f.requestHeader(), f.resetBody())
 	} else {
-		f.requestCreation(f.requestHeader(), f.sourcingRequest())
+		f.requestCreation(f.withReceipt(f.requestHeader()), f.sourcingRequest())
 	}
 }
 
@@ -342,12 +342,12 @@ func (fs *Set) deleteOrphans(s *machine.Stream) {
 	if len(fs.left) == 0 {
 		return
 	}
-	taken, asking := make(map[string]bool), make(map[string]bool)
+	taken, asking := make(map[string]*fetcher), make(map[string]bool)
 	for _, f := range fs.of[s.Incarnation()] {
 		if f.remote == nil {
 			continue
 		}
-		taken[f.deletion()] = true
+		taken[f.deletion()] = f
 		if f.remote.state != remoteFollowing {
 			asking[originSubject(f.source, f.source.Name)] = true
 		}
@@ -357,7 +357,8 @@ func (fs *Set) deleteOrphans(s *machine.Stream) {
 		switch {
 		case old.stream != s:
 			return false
-		case taken[subject]:
+		case taken[subject] != nil:
+			taken[subject].takeOver(old)
 			return true
 		case asking[originSubject(old.source, old.source.Name)]:
 			return false
@@ -371,7 +372,7 @@ func (fs *Set) deleteOrphans(s *machine.Stream) {
 			// request for a response, and does not pass it to an imported API.
 			reply = old.replySubject(old.remote.name)
 		}
-		old.sendToOrigin(subject, reply, nil, nil)
+		old.sendToOrigin(subject, reply, old.withReceipt(nil), nil)
 		return true
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"holdfast/node/jetstream/internal/counter"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/publish"
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -105,6 +106,8 @@ func (fs *Set) open(s *machine.Stream, source *server.StreamSource, name string)
 	}
 	wants, looks := machine.Covering(f.filters)
 	f.wants, f.steps = wants, maxScanSteps/(1+looks/8)
+	f.filterHash = wire.FilterHash(f.filters)
+	f.renewReceipt()
 	f.joinSite()
 	fs.all = append(fs.all, f)
 	fs.of[s.Incarnation()] = append(fs.of[s.Incarnation()], f)
@@ -222,15 +225,32 @@ func (fs *Set) updateStream(s *machine.Stream) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		fs.open(s, wanted[name], name)
+		fs.warnOfIgnoredStart(s, wanted[name], name)
 	}
 	fs.sweep(s)
 }
 
-func sameSource(a, b *server.StreamSource) bool {
+// warnOfIgnoredStart logs that an edited source continues beyond a start that none of the replaced sources had.
+func (fs *Set) warnOfIgnoredStart(s *machine.Stream, source *server.StreamSource, name string) {
+	seq, date := s.LastCopied(name)
+	passed := source.OptStartSeq > 0 && source.OptStartSeq <= seq || source.OptStartTime != nil && source.OptStartTime.UnixNano() <= date
+	hadIt := func(f *fetcher) bool { return f.gone && f.source.Name == source.Name && sameStart(f.source, source) }
+	replaced := func(f *fetcher) bool { return f.gone }
+	if of := fs.of[s.Incarnation()]; passed && slices.ContainsFunc(of, replaced) && !slices.ContainsFunc(of, hadIt) {
+		fs.Logger.Warn("an edited source keeps its position, and ignores its new start; to copy from that start, remove the source, and then add it with a start that it has not had, such as an early opt_start_time",
+			"stream", s.Name(), "source", source.Name, "filter", source.FilterSubject, "continues_at", seq+1)
+	}
+}
+
+func sameStart(a, b *server.StreamSource) bool {
 	sameTime := a.OptStartTime == nil && b.OptStartTime == nil ||
 		a.OptStartTime != nil && b.OptStartTime != nil && a.OptStartTime.Equal(*b.OptStartTime)
+	return a.OptStartSeq == b.OptStartSeq && sameTime
+}
+
+func sameSource(a, b *server.StreamSource) bool {
 	sameConsumer := a.Consumer == nil && b.Consumer == nil || a.Consumer != nil && b.Consumer != nil && *a.Consumer == *b.Consumer
-	return a.OptStartSeq == b.OptStartSeq && sameTime && sameConsumer && machine.SourceName(a) == machine.SourceName(b)
+	return sameStart(a, b) && sameConsumer && machine.SourceName(a) == machine.SourceName(b)
 }
 
 // FollowStream updates the fetchers of a stream that was created, updated or deleted, and the fetchers
