@@ -48,6 +48,7 @@ func (s *session) linked(name string, encoded []byte) {
 		return
 	}
 	s.logLink("member connected", "member", name, "store", status.Store, "lineage", status.Lineage, "epoch", status.Epoch, "boot", status.Boot)
+	s.space.Linked(name)
 	s.replica.Linked(name, status)
 	s.clock.Linked(name)
 	s.accounts.Linked(name)

@@ -30,6 +30,7 @@ func (s *session) startServing(term uint64) {
 	s.leadSince = time.Unix(0, s.machine.Date(s.clock.Now())).UTC()
 	s.logger.Info("serving as leader", "term", term, "epoch", s.replica.Local().Epoch, "lineage", s.identity.Lineage, "applied", s.machine.Applied())
 	s.leader.Lead(forward.Tenure{ID: s.options.Random(), Lineage: s.identity.Lineage, Term: term, Start: s.lastIndex()})
+	s.space.Lead()
 	s.frontends.Lead()
 	s.definitions.Lead()
 }

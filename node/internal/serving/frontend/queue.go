@@ -19,6 +19,7 @@ type Queue struct {
 	lastTimestamp int64                      // of the batch that closed last, plus its slots
 	freeDisk      int64                      // bytes that new messages may take until the next Admit
 	turnoverDisk  int64                      // the same for streams that turn over
+	diskLimited   bool                       // Admit was called
 	memory        memoryGate
 	requests      Requests
 	refusals      RefusalCounter
@@ -44,11 +45,18 @@ func (q *Queue) SetOwner(account *machine.Account, owner Owner) {
 // OwnerOf returns what SetOwner has recorded, or nil.
 func (q *Queue) OwnerOf(account *machine.Account) Owner { return q.owners[account] }
 
-// join adds a Batcher. timestamp is the machine's.
+// join adds a Batcher. timestamp is the machine's. The budgets stay, because the disks and the memory are as full as before.
 func (q *Queue) join(b *Batcher, timestamp int64) {
 	if len(q.batchers) == 0 {
-		*q = Queue{batchers: q.batchers, owners: q.owners, waiting: q.waiting[:0], lastTimestamp: timestamp, freeDisk: math.MaxInt64, memory: q.memory, requests: q.requests, refusals: q.refusals}
+		*q = Queue{
+			batchers: q.batchers, owners: q.owners, waiting: q.waiting[:0], lastTimestamp: timestamp,
+			freeDisk: q.freeDisk, turnoverDisk: q.turnoverDisk, diskLimited: q.diskLimited,
+			memory: q.memory, requests: q.requests, refusals: q.refusals,
+		}
 		q.memory.counted = 0
+		if !q.diskLimited {
+			q.freeDisk = math.MaxInt64
+		}
 	}
 	q.batchers = append(q.batchers, b)
 }
@@ -84,8 +92,11 @@ func (q *Queue) Pause(paused bool) { q.paused = paused }
 
 // Admit sets the free space of the disks in bytes, until the next call. Publishes beyond it and
 // new streams are refused, as JetStream refuses them when its storage is used up. All other
-// commands go on. There is no bound between the start of leadership and the first call.
-func (q *Queue) Admit(bytes int64) { q.freeDisk = q.lessUnwritten(bytes) }
+// commands go on. There is no bound before the first call, so that call must come before a front end leads.
+func (q *Queue) Admit(bytes int64) {
+	q.freeDisk = q.lessUnwritten(bytes)
+	q.diskLimited = true
+}
 
 // AdmitTurnover is Admit for the streams that discard as much as they take (machine.Stream.TurnsOver).
 // They may use either space. This one is empty before the first call.

@@ -6,7 +6,7 @@
 // to the others, and the leader subtracts the bytes that it has proposed since each report.
 //
 // The owner of a [Monitor] calls Measure on every tick. After each measurement it calls Admit if
-// the member serves, and StopAdmitting if it does not.
+// the member serves, and StopAdmitting if it does not. It calls Lead before the member begins to serve.
 package space
 
 import (
@@ -141,14 +141,25 @@ func (m *Monitor) Measure(idle bool) bool {
 		return false
 	}
 	if !idle || m.spare <= m.reserve || m.cfg.Ticks.Every(tick.PerSecond) {
-		m.reserve, m.measured = m.cfg.Store.Reserve(), true
-		m.spare = m.cfg.Store.Room() - m.reserve
+		m.measureStore()
 	}
 	m.low = m.spare < m.reserve/2 || m.low && m.spare <= m.reserve
 	if m.cfg.Ticks.Every(reportTicks) {
 		m.cfg.Peers.Broadcast(frame.Space, encodeReport(m.spare))
 	}
 	return true
+}
+
+func (m *Monitor) measureStore() {
+	m.reserve, m.measured = m.cfg.Store.Reserve(), true
+	m.spare = m.cfg.Store.Room() - m.reserve
+}
+
+// Lead gives the front ends their budget before they lead. Sources and the outbox propose at once, and
+// could use up the reserve before the next measurement is due.
+func (m *Monitor) Lead() {
+	m.measureStore()
+	m.Admit()
 }
 
 // StopAdmitting ends any refusal, because only a member that serves refuses messages.
@@ -257,6 +268,14 @@ func (m *Monitor) Receive(from string, body []byte) error {
 	}
 	m.reported[from] = report{spare: spare, proposed: m.proposed}
 	return nil
+}
+
+// Linked reports to a member whose link has come up, so that it knows this disk before it can lead with this member's vote.
+func (m *Monitor) Linked(name string) {
+	if !m.measured {
+		m.measureStore()
+	}
+	m.cfg.Peers.Send(name, frame.Space, encodeReport(m.spare))
 }
 
 // Unlinked forgets the report of a member whose link is lost.

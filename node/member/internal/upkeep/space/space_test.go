@@ -24,6 +24,33 @@ func TestWhoseRoomCounts(t *testing.T) {
 	}
 }
 
+type fullStore struct{}
+
+func (fullStore) Room() int64    { return 3 << 20 }
+func (fullStore) Reserve() int64 { return 4 << 20 }
+
+type lastFrame struct {
+	frame.Transport
+	body []byte
+}
+
+func (l *lastFrame) Send(_ string, _ byte, body []byte, _ ...[]byte) bool {
+	l.body = body
+	return true
+}
+
+func TestAMemberKnowsAFullDiskAsSoonAsItIsLinked(t *testing.T) {
+	leader := New(Config{Peers: &frame.Peers{Self: "n1"}})
+	link := &lastFrame{}
+	New(Config{Peers: &frame.Peers{Self: "n2", Transport: link}, Store: fullStore{}}).Linked("n1")
+	if err := leader.Receive("n2", link.body); err != nil {
+		t.Fatal(err)
+	}
+	if spare := leader.spareOf("n2"); spare != -1<<20 {
+		t.Errorf("the other member has %d spare bytes", spare)
+	}
+}
+
 func FuzzDecodeRoom(f *testing.F) {
 	f.Add(encodeReport(1 << 20))
 	f.Add(encodeReport(-7))
