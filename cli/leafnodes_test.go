@@ -85,7 +85,10 @@ func TestAReloadRenewsTheCertificatesAndTheAddressOfAnUplink(t *testing.T) {
 		site.reloadWith(dial(first, ""))
 		awaitText(t, hub.response("$JS.north.API.INFO"), `"domain":"north"`)
 
-		site.reloadWith(dial(second, ""))
+		writeFile(t, site.include, dial(second, ""))
+		equal(t, "the refusal", strings.Contains(fmt.Sprint(site.reload()), "nothing accepts a connection at its new address "+second), true)
+		site.must(site.node.AllowLoss())
+		site.must(site.reload())
 		awaitText(t, site.status, "0 of 1 connected ("+second+")", "!need a restart")
 		awaitText(t, hub.response("$JS.north.API.INFO"), "no responders")
 		certificate = newCertificate(t)

@@ -103,6 +103,7 @@ func (e *estate) reload(settings string, nodes ...int) {
 	e.t.Helper()
 	for _, i := range nodes {
 		e.write(i, settings)
+		e.must(e.hosts[i].node.AllowLoss()) // nats-server removes an account without asking
 		e.must(e.hosts[i].node.Reload())
 	}
 }
