@@ -22,6 +22,7 @@ type copyModel struct {
 	random  *rand.Rand
 	choices [][][]string // lists of sources, each with its filters; nil for a mirror
 	inexact bool         // a gap may have messages that have arrived
+	steady  bool         // an origin elsewhere keeps its leader, which alone knows what it has removed during an outage
 	config  server.StreamConfig
 	filters []string // of all configured sources
 	owed    []uint64 // sequences of the origin
@@ -49,9 +50,12 @@ func TestASourceNeitherSkipsNorRepeats(t *testing.T) {
 		origin  server.StreamConfig
 		choices [][][]string
 		inexact bool
+		steady  bool
 	}{
 		"an origin that keeps all": {choices: someSubjects},
 		"an origin with limits":    {origin: limited, choices: oneFilter},
+		"a limit per subject":      {origin: server.StreamConfig{MaxMsgsPer: 2}, choices: oneFilter[1:], steady: true},
+		"limits and a filter":      {origin: limited, choices: [][][]string{{{"r.a"}}, {{"r.a x.a"}}}, steady: true},
 		"a mirror":                 {origin: limited},
 		"limits and wider filters": {origin: limited, choices: allSubjects, inexact: true},
 		"an interest stream":       {origin: server.StreamConfig{Retention: server.InterestPolicy}, choices: oneFilter[1:]},
@@ -60,7 +64,7 @@ func TestASourceNeitherSkipsNorRepeats(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			atBothDistances(t, func(t *testing.T, remote bool) {
 				for seed := range uint64(modelSeeds) {
-					m := &copyModel{sites: newSites(t, remote, c.origin), t: t, choices: c.choices, inexact: c.inexact}
+					m := &copyModel{sites: newSites(t, remote, c.origin), t: t, choices: c.choices, inexact: c.inexact, steady: c.steady}
 					m.random, m.arrived = rand.New(rand.NewPCG(seed, 0)), make(map[uint64]bool)
 					m.note("seed %d", seed)
 					m.run()
@@ -106,7 +110,7 @@ func (m *copyModel) run() {
 			m.fail("message %d is skipped", seq)
 		}
 	}
-	if m.origin.machine.Stream("O").Config().MaxMsgs <= 0 && len(m.gaps) > 0 {
+	if origin := m.origin.machine.Stream("O").Config(); origin.MaxMsgs <= 0 && origin.MaxMsgsPer <= 0 && len(m.gaps) > 0 {
 		m.fail("the origin has dropped nothing, but the gaps are %v", m.gaps)
 	}
 	for _, g := range m.gaps {
@@ -141,6 +145,9 @@ func (m *copyModel) act() {
 		m.copy.publishWith("own", "", "0")
 	case 8:
 		side := m.random.IntN(2)
+		if m.steady && side == 1 && m.copy != m.origin {
+			return
+		}
 		m.note("a new leader on side %d", side)
 		[]*fixture{m.copy, m.origin}[side].replaceLeader()
 	default:

@@ -19,7 +19,7 @@ func (s *Stream) remove(seq uint64, cause losscause.Cause) (wanted int) {
 	r, claimed := consumerloss.Removal{Seq: seq, Cause: cause}, false
 	registry := s.countingRegistry()
 	mayBeSchedule := s.schedules.Len() > 0 && s.machine.KnowsSenders()
-	if len(s.consumers.all) > 0 || registry != nil || mayBeSchedule {
+	if len(s.consumers.all) > 0 || len(s.watches) > 0 || registry != nil || mayBeSchedule {
 		r = s.describeRemoval(seq, cause)
 	}
 	id, subject, released := s.messages.Remove(seq)
@@ -27,6 +27,7 @@ func (s *Stream) remove(seq uint64, cause losscause.Cause) (wanted int) {
 		s.machine.channelRemovals.Add(registry, s.incarnation, subject, r)
 	}
 	s.touch()
+	s.tellWatches(r, subject)
 	isLetter := s.forgetLetter(seq)
 	if s.endRemovedSchedule(r, id) && s.machine.KnowsSenders() {
 		claimed = true // it was no job

@@ -46,6 +46,7 @@ type Stream struct {
 	admission admission.Checker
 	consumers consumerSet
 	cursors   *streamCursors   // nil without cursors; not part of the replicated state
+	watches   []*LossWatch     // not part of the replicated state
 	ledger    *ledger.Ledger   // nil until the stream has counted something; see ledger.go
 	pushback  *ledger.Pushback // nil unless the stream has refused a publisher since it took a message; not replicated
 	review    review

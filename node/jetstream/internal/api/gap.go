@@ -69,6 +69,25 @@ func (rc *receiver) lost(c *machine.Consumer, resetTo uint64) (first, last uint6
 	return wire.LostBy(cmp.Or(rc.earlier, c)).Between(next-1, max(resetTo, c.Stream().State().FirstSeq), false)
 }
 
+// lostBefore returns the sequences that the receiver wants, and that were lost before its new direct consumer existed, or 0
+// twice. No delivery tells of them. It also renews the watch that finds them at the receiver's next request.
+func (rc *receiver) lostBefore(c *machine.Consumer) (first, last uint64) {
+	if rc.consumer == "" {
+		return 0, 0
+	}
+	s, returns := c.Stream(), rc.returns && !rc.startsOver
+	wants, _ := machine.Covering(consumerfilter.Of(c.Config()))
+	watch, next := s.RenewWatch(rc.consumer, wants, returns), rc.firstWanted(s)
+	if next == 0 || !returns {
+		return 0, 0
+	}
+	if rc.earlier != nil { // its count is replicated, and covers the time of other leaders
+		first, last = wire.LostBy(rc.earlier).Between(next-1, s.LastSeq()+1, false)
+	}
+	from, to := watch.From(next)
+	return wire.JoinRanges(first, last, from, to)
+}
+
 func (a *Service) reportGap(rc *receiver, s *machine.Stream, first, last uint64) {
 	a.ReportGap(machine.Gap{Stream: s.Name(), AtOrigin: true, Peer: rc.name, Identity: rc.identity, First: first, Last: last})
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"strconv"
 	"strings"
 
@@ -27,6 +26,7 @@ const (
 // receiver is a source or mirror, as its request for a consumer describes it.
 type receiver struct {
 	name     string // for the operator
+	consumer string // the name that it gives each of its direct consumers, or ""
 	identity string // that the request names, and after identify that of the response
 	// next is the first sequence that it wants, or 0 if the request does not say.
 	next uint64
@@ -39,6 +39,8 @@ type receiver struct {
 	ahead uint64
 	// holdfast says that the request has wire.LastCopied, wire.FirstContact or wire.CopiedAhead.
 	holdfast bool
+	// returns says that it has reached this stream before.
+	returns bool
 	// identifies says that the response has the stream's identity.
 	identifies bool
 
@@ -64,6 +66,7 @@ func newReceiver(header []byte, name string, start uint64) *receiver {
 	if next, ok := wire.ParseNumber([]byte(seq)); ok {
 		rc.contact, rc.holdfast = machine.Contact{Next: next, Identity: trunkOf(identity)}, true
 	}
+	rc.returns = rc.identity != "" || rc.contact.Next > 0
 	return rc
 }
 
@@ -186,7 +189,7 @@ func (rc *receiver) branch() string {
 
 // newestDirect returns the newest direct consumer that the receiver has got for a name and its branch, or nil.
 func (rc *receiver) newestDirect(s *machine.Stream, name string) (newest *machine.Consumer) {
-	if rc.identity == "" && rc.contact.Next == 0 {
+	if !rc.returns {
 		return nil
 	}
 	prefix, branch := name+"-", rc.branch()
@@ -228,10 +231,11 @@ func (a *Service) grant(r *call, result *machine.Result) {
 		a.Batcher.Builder().NoteBranch(c.Incarnation(), rc.newBranch)
 	}
 	first, last := rc.missing(c, result.Seq)
-	if from, to := rc.lost(c, result.Seq); to > 0 {
-		first, last = min(cmp.Or(first, from), from), max(last, to)
-	}
+	from, to := rc.lost(c, result.Seq)
+	first, last = wire.JoinRanges(first, last, from, to)
 	a.consumers.Requested(c, max(rc.next, result.Seq, last+1)-1)
+	from, to = rc.lostBefore(c)
+	first, last = wire.JoinRanges(first, last, from, to)
 	a.reportGap(rc, c.Stream(), first, last)
 	if !rc.identifies {
 		return

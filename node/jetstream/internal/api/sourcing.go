@@ -26,6 +26,7 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 	earlier := s.Consumer(config.Name)
 	if config.Direct && config.Sourcing && config.Name != "" {
 		if s.Config().Retention == server.LimitsPolicy {
+			rc.consumer = config.Name
 			earlier = rc.newestDirect(s, config.Name)
 			config.Name += "-" + wire.RandomName(a.Random, 8)
 		} else {

@@ -50,6 +50,7 @@ type fetcher struct {
 	wants      func(subject string) bool // reports whether one of the filters matches
 	steps      int                       // the most messages to examine at a stretch
 
+	began    uint64 // next when the fetcher last started from the stream's state; 0 before that, and with a consumer
 	next     uint64 // sequence at the origin to continue with
 	previous uint64 // machine.Origin.Previous of the next proposal
 	identity string // of the origin
@@ -72,6 +73,9 @@ type fetcher struct {
 	skipLogged  bool // see warnOfSkipped
 	gaps        env.GapSeries
 	lastRefusal refusal
+	behindLast  uint64             // messages of the origin behind that of the last proposal
+	watch       *machine.LossWatch // nil unless the origin is read directly
+	reported    machine.Gap        // the last gap of that origin
 
 	site    *site // nil unless the stream collects from an invited site
 	atLimit bool  // the last result of waitsForNextDay
@@ -154,7 +158,7 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 		f.pruner.copied(o, f.set.Node.Now())
 	}
 	f.proposed = append(f.proposed, wire.Receipt{Seq: o.Seq, Date: o.Stamp, Filters: f.filterHash})
-	f.previous = o.Seq
+	f.previous, f.behindLast = o.Seq, o.Pending
 	f.inFlight++
 	f.bytes += size
 	return true
@@ -237,7 +241,9 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 	}
 	refused := result.Err != nil && result.Err.ErrCode != uint16(server.JSStreamSequenceNotMatchErr)
 	if refused && f.inFlight == 0 { // this was the last proposal, as it is at every retry
-		f.lastRefusal = refusal{f.identity, f.previous}
+		f.lastRefusal = refusal{identity: f.identity, seq: f.previous, end: f.previous + f.behindLast}
+	} else if stored {
+		f.lastRefusal = refusal{}
 	}
 	switch {
 	case stored:

@@ -34,6 +34,7 @@ func (f *fetcher) reportGap(header []byte, info *server.ConsumerInfo, wanted uin
 type refusal struct {
 	identity string
 	seq      uint64
+	end      uint64 // the origin had messages for the fetcher at least up to this sequence
 }
 
 // refusedSeq returns the origin's sequence of the message that waits because the stream has refused it, or 0.
@@ -70,19 +71,87 @@ func (f *fetcher) takeAnnouncedGap(header []byte) {
 	}
 }
 
-// reportLocalGap reports the messages that an origin which is read directly has removed ahead of the fetcher. Nothing
-// tells their subjects, so a fetcher that copies only some subjects reports a gap only from a refused message on.
+// watchOrigin lets an origin that is read directly record the removed messages that the fetcher wants. Nil ends that.
+func (f *fetcher) watchOrigin(origin *machine.Stream) {
+	if f.watch != nil && f.watch.Stream() != origin {
+		f.watch.Stop()
+		f.watch, f.reported, f.began = nil, machine.Gap{}, 0
+	}
+	if f.watch == nil && origin != nil {
+		f.watch = origin.WatchLosses(f.wants)
+	}
+}
+
+// reportLocalGap reports the messages that an origin which is read directly has removed ahead of the fetcher.
 func (f *fetcher) reportLocalGap(origin *machine.Stream) {
-	first := f.next
+	first, last := f.removedFromStart(origin)
+	if f.watch != nil {
+		from, to := f.watch.From(f.next)
+		first, last = wire.JoinRanges(first, last, from, to)
+	}
+	f.reportGrowing(first, last)
+}
+
+// reportWhileWaiting reports the losses of a fetcher that cannot go on now. Its watch ends with an edit or a new leader.
+func (f *fetcher) reportWhileWaiting() {
+	if f.began == 0 || f.stopped != nil || f.inFlight > 0 {
+		return
+	}
+	next := f.next
+	if f.broken { // it will go back to the message after the last stored one
+		next = min(next, max(f.began, f.receipt.Seq+1))
+	}
+	first, last := f.watch.From(next)
+	if last == 0 {
+		return
+	}
+	if origin := f.watch.Stream(); last > wire.RemovedUpTo(origin) || !wire.CoversStream(f.filters, origin) {
+		f.reportGrowing(first, last) // removedFromStart finds the others at any time, and in one piece
+	}
+}
+
+// reportGrowing reports a range, which may be empty, or extends the last gap if the range begins there.
+func (f *fetcher) reportGrowing(first, last uint64) {
+	if known := f.reported; known.First <= first && first <= known.Last {
+		if last <= known.Last {
+			return
+		}
+		first = known.First
+	}
+	if last > 0 {
+		f.reported = f.gap(first, last)
+		f.set.ReportInSeries(&f.gaps, f.reported)
+	}
+}
+
+// removedFromStart returns the wanted sequences before the origin's first message, or 0 twice. It needs no watch, and so covers
+// the time of other leaders. But nothing tells the subjects, so a fetcher of only some subjects needs a refused message.
+func (f *fetcher) removedFromStart(origin *machine.Stream) (first, last uint64) {
+	first = f.next
 	switch {
 	case !wire.CoversStream(f.filters, origin):
 		first = f.refusedSeq()
 	case f.previous == 0:
 		first = wire.FirstWanted(origin, f.stream.FirstContact(f.name))
 	}
-	if first > 0 && first < origin.State().FirstSeq && f.set.Machine.CountsLosses() {
-		f.set.ReportInSeries(&f.gaps, f.gap(max(first, f.source.OptStartSeq, origin.Config().FirstSeq), wire.RemovedUpTo(origin)))
+	if first == 0 || first >= origin.State().FirstSeq || !f.set.Machine.CountsLosses() {
+		return 0, 0
 	}
+	first, last = max(first, f.source.OptStartSeq, origin.Config().FirstSeq), wire.RemovedUpTo(origin)
+	if first > last {
+		return 0, 0
+	}
+	return first, last
+}
+
+// reportAbandoned reports the messages that were waiting for the stream when their origin was deleted.
+func (f *fetcher) reportAbandoned() {
+	if waiting := f.lastRefusal; waiting.seq > 0 {
+		g := f.gap(waiting.seq, waiting.end)
+		g.Identity = waiting.identity
+		f.set.ReportGap(g)
+	}
+	f.lastRefusal = refusal{}
 }
 
 // firstWantedRemote returns the first sequence that the fetcher needs from the consumer that a response grants.

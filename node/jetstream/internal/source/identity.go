@@ -104,6 +104,7 @@ func (f *fetcher) identifyRemote(header []byte, now int64) bool {
 func (f *fetcher) logNewIdentity(shared uint64, former bool) {
 	if !former {
 		f.warnOfRestart()
+		f.reportAbandoned()
 	} else if shared < f.previous {
 		f.set.Logger.Warn("the origin stream has lost messages that were sourced; continuing with its new messages",
 			"stream", f.stream.Name(), "source", f.source.Name, "sourced_up_to", f.previous, "kept_up_to", shared)

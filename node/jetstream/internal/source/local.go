@@ -12,11 +12,16 @@ import (
 // advanceLocal proposes the next messages of an origin that the fetcher reads directly.
 func (f *fetcher) advanceLocal(now int64) {
 	origin := f.set.Account.Stream(f.source.Name)
+	if f.watch != nil && f.watch.Stream() != origin && f.name != "" {
+		f.reportAbandoned()
+	}
+	f.watchOrigin(origin)
 	if origin == nil {
 		f.err = server.NewJSStreamNotFoundError()
 		return
 	}
 	if !f.mayPropose(now) {
+		f.reportWhileWaiting()
 		return
 	}
 	if f.broken {
@@ -26,6 +31,7 @@ func (f *fetcher) advanceLocal(now int64) {
 		if f.beginLocal(origin); f.stopped != nil {
 			return
 		}
+		f.began = f.next
 	}
 	f.err, f.heard = nil, now
 	f.reportLocalGap(origin)

@@ -102,6 +102,7 @@ func (f *fetcher) handleRefusal(refusal *server.ApiError, now int64) {
 			return
 		}
 		f.warnOfRestart()
+		f.reportAbandoned()
 		f.again, f.identity = true, ""
 		f.endRemote()
 		f.requestConsumer(now)

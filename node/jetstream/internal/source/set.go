@@ -47,6 +47,9 @@ func (fs *Set) Init(
 
 // Reset forgets all fetchers without closing them.
 func (fs *Set) Reset() {
+	for _, f := range fs.all {
+		f.watchOrigin(nil)
+	}
 	fs.of = make(map[machine.Incarnation][]*fetcher)
 	fs.local = make(map[string][]*fetcher)
 	fs.inboxes = make(map[string]*fetcher)
@@ -177,6 +180,7 @@ func (f *fetcher) close() {
 		}
 		return
 	}
+	f.watchOrigin(nil)
 	list := slices.DeleteFunc(f.set.local[f.source.Name], func(o *fetcher) bool { return o == f })
 	f.set.local[f.source.Name] = list
 	if len(list) == 0 {
@@ -317,6 +321,7 @@ func (fs *Set) Tick(now int64) {
 	for _, f := range fs.all {
 		f.adopt()
 		f.watchLine(now)
+		f.reportWhileWaiting()
 		fs.ProposeGrowth(&f.gaps, now)
 		f.followConfig()
 		if f.pruner != nil {

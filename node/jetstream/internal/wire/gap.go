@@ -97,3 +97,11 @@ func (l Lost) Between(after, before uint64, spanning bool) (first, last uint64) 
 	}
 	return first, last
 }
+
+// JoinRanges returns the range that covers two ranges of sequences. An empty range is 0 twice.
+func JoinRanges(first, last, from, to uint64) (uint64, uint64) {
+	if to == 0 {
+		return first, last
+	}
+	return min(cmp.Or(first, from), from), max(last, to)
+}
