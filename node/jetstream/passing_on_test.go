@@ -98,6 +98,42 @@ func TestTheNextStreamFollowsTheInstructionsThatItAllows(t *testing.T) {
 	}
 }
 
+func TestARollupOfTheFirstStreamSparesAStreamThatOnlyImpliesRollups(t *testing.T) {
+	for name, imply := range map[string]func(*server.StreamConfig){
+		"schedules":      func(c *server.StreamConfig) { c.AllowMsgSchedules = true },
+		"delete markers": func(c *server.StreamConfig) { c.SubjectDeleteMarkerTTL = time.Hour },
+	} {
+		for _, path := range []string{"republish", "push consumer"} {
+			f := newFixture(t)
+			f.raiseLevel()
+			first, sink := firstAndSink()
+			first.AllowRollup = true
+			imply(&sink)
+			passingOn[path](f, first, sink)
+			f.publish("sink.own", "own")
+			for _, rollup := range []string{"sub", "sub", "all"} {
+				f.publishWith("first.a", headerOf("Nats-Rollup: "+rollup), rollup)
+				f.wait(100 * time.Millisecond)
+			}
+			if got := f.collected(payloadOf); got != "own sub sub all" {
+				t.Errorf("%s by %s: the stream has %q", name, path, got)
+			}
+		}
+	}
+}
+
+func TestABucketWithDeleteMarkersFollowsARepublishedPurge(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	first, bucket := firstAndSink()
+	first.AllowRollup = true
+	bucket.Name, bucket.AllowRollup, bucket.SubjectDeleteMarkerTTL = "KV_b", true, time.Hour
+	passingOn["republish"](f, first, bucket)
+	f.publish("first.a", "value")
+	f.publishWith("first.a", headerOf("Nats-Rollup: sub"), "purge")
+	f.wantStored("KV_b", "2:sink.a=purge")
+}
+
 // A stream in another account or cluster is such a subscriber.
 func TestSubscribersGetNoConditionsOfARepublishedMessage(t *testing.T) {
 	f := newFixture(t)

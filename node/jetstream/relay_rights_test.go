@@ -102,14 +102,12 @@ func TestARelayWaitsBeforeASubjectOfOthers(t *testing.T) {
 func TestARelayedRollupErasesNoMessagesOfOthers(t *testing.T) {
 	f := withNotes(t, true)
 	f.createStream(server.StreamConfig{Name: "OWN", Subjects: []string{"own"}, AllowRollup: true})
-	f.createStream(server.StreamConfig{Name: "SINK", Subjects: []string{"in", "sink.*"}, AllowMsgSchedules: true})
+	f.createStream(server.StreamConfig{Name: "KV_sink", Subjects: []string{"in", "sink.*"}, AllowRollup: true})
 	f.publish("sink.other", "kept")
 	f.publishWith("own", wire.HeaderLine+"Nats-Rollup: all\r\n\r\n", "relayed")
 	f.createConsumer("OWN", relayTo("in", "narrow"))
 	f.wait(time.Second)
-	if got := f.collected(payloadOf); got != "kept relayed" {
-		t.Errorf("the stream has %q", got)
-	}
+	f.wantStored("KV_sink", "1:sink.other=kept 2:own=relayed")
 }
 
 func TestDeletingARelayDoesNotHideItsOwner(t *testing.T) {

@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"strings"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	natsheader "holdfast/internal/header"
@@ -53,7 +55,7 @@ func ForStream(header []byte, into *server.StreamConfig) []byte {
 		return header
 	}
 	without := []string{ExpectedPrefix, BatchPrefix, JobPrefix, schedulePrefix, server.JSStreamSource + ":"}
-	if !into.AllowRollup || into.DenyPurge {
+	if !hasChosenRollups(into) {
 		without = append(without, server.JSMsgRollup+":")
 	}
 	if !into.AllowMsgTTL {
@@ -63,4 +65,13 @@ func ForStream(header []byte, into *server.StreamConfig) []byte {
 		without = append(without, server.JSMessageIncr+":")
 	}
 	return AppendWithout(nil, header, without...)
+}
+
+// hasChosenRollups reports whether a stream is known to want the rollups of others. Schedules and delete markers turn
+// rollups on for their own use, and the configuration does not show whether its author has asked for them too. A bucket
+// always has.
+func hasChosenRollups(config *server.StreamConfig) bool {
+	isBucket := strings.HasPrefix(config.Name, "KV_")
+	isImplied := config.AllowMsgSchedules || config.SubjectDeleteMarkerTTL > 0
+	return config.AllowRollup && !config.DenyPurge && (isBucket || !isImplied)
 }
