@@ -22,7 +22,8 @@ const (
 	Filter   // the consumer's filters no longer cover the message
 	Inactive // the consumer was removed at its inactive_threshold
 
-	// These causes occur only as reasons for which a stream refuses a message. So do the first three limits.
+	// These causes are reasons for which a stream refuses a message. So are the first three limits. Only Sealed is also
+	// the cause of a loss, that of a schedule.
 	MaxMsgSize
 	Sealed
 	AccountLimit

@@ -28,6 +28,11 @@ func (f *fixture) wantCounted(stream, want string) {
 
 func TestADelayedJobRunsOrIsCounted(t *testing.T) {
 	const once, repeating = "@at 2026-01-02T03:04:20Z", "@every 2s"
+	seal := func(f *fixture) {
+		config := *f.machine.Stream("S").Config()
+		config.Sealed = true
+		f.updateStream(config)
+	}
 	for name, test := range map[string]struct {
 		config        server.StreamConfig
 		pattern, line string
@@ -46,7 +51,9 @@ func TestADelayedJobRunsOrIsCounted(t *testing.T) {
 		"a repeating one in a work queue ends by its TTL": {
 			config: server.StreamConfig{Retention: server.WorkQueuePolicy}, pattern: repeating, line: "Nats-TTL: 5s",
 		},
-		"it is purged": {pattern: once, then: func(f *fixture) { call[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.S", nil) }},
+		"it is purged":                            {pattern: once, then: func(f *fixture) { call[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.S", nil) }},
+		"the stream is sealed":                    {pattern: once, then: seal, want: "sealed 10"},
+		"the stream of a repeating one is sealed": {pattern: repeating, then: seal, want: "sealed 10"},
 		"its message is refused": {pattern: once, want: "max_msg_size 10", then: func(f *fixture) {
 			config := *f.machine.Stream("S").Config()
 			config.MaxMsgSize = 10
@@ -84,6 +91,43 @@ func TestAScheduleThatAnInterestStreamReleasesIsCounted(t *testing.T) {
 	f.wantCounted("S", "retention 1")
 	call[server.JSApiConsumerDeleteResponse](f, "CONSUMER.DELETE.S.work", nil)
 	f.wantCounted("S", "retention 2")
+}
+
+func TestTheWaitingLettersOfADeletedConsumerAreCounted(t *testing.T) {
+	for _, test := range []struct {
+		retention server.RetentionPolicy
+		ack, want string
+	}{
+		{server.LimitsPolicy, "+TERM", "term 1"},
+		{server.LimitsPolicy, "-NAK", "max_deliver 1"},
+		{server.InterestPolicy, "+TERM", "consumer_deleted 1"},
+		{server.WorkQueuePolicy, "+TERM", "max_age 1"},
+	} {
+		t.Run(test.want, func(t *testing.T) {
+			f := newFixture(t)
+			f.raiseLevel()
+			stream, consumer := jobs(), lettersTo("dead.jobs")
+			stream.Retention, stream.MaxAge, consumer.MaxDeliver = test.retention, 10*time.Second, 1
+			f.createStream(stream)
+			f.createStream(sink(func(c *server.StreamConfig) { c.MaxMsgSize = 10 }))
+			f.createConsumer("JOBS", consumer)
+			f.publish("jobs.a", "x")
+			f.ack(f.take(f.pull("JOBS", "work", "1"))[0], test.ack)
+			f.wait(letterRetry)
+			f.wantLetters("", 1, "too large")
+			call[server.JSApiConsumerDeleteResponse](f, "CONSUMER.DELETE.JOBS.work", nil)
+			f.wait(15 * time.Second)
+			var got []string
+			for _, owner := range []string{"work", ""} {
+				for _, l := range f.machine.Stream("JOBS").LossesOf(owner, f.node.now) {
+					got = append(got, fmt.Sprint(l.Cause, " ", l.Count))
+				}
+			}
+			if !slices.Equal(got, []string{test.want}) {
+				t.Errorf("the losses are %q", got)
+			}
+		})
+	}
 }
 
 func TestOnlyARefusalThatReachesNobodyIsCounted(t *testing.T) {

@@ -349,11 +349,16 @@ func (c *Consumer) removeInactive() {
 }
 
 // removeByRequest deletes a consumer. An interest stream then drops its open messages. Some clients send that request
-// when a subscription ends, so the ledger lists these messages.
+// when a subscription ends, so the ledger lists these messages. The waiting letters get no copy any more. A work queue
+// keeps them for the next consumer, and counts those that it removes.
 func (c *Consumer) removeByRequest() {
 	s := c.stream
-	if s.machine.KnowsSenders() && s.config.Retention == server.InterestPolicy && c.leavesLosses() {
+	switch {
+	case !s.machine.KnowsSenders() || !c.leavesLosses():
+	case s.config.Retention == server.InterestPolicy:
 		c.countLoss(losscause.ConsumerDeleted, c.position.Open())
+	case s.config.Retention == server.LimitsPolicy:
+		c.abandonLetters()
 	}
 	s.machine.deleteConsumer(c)
 }

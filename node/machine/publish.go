@@ -87,6 +87,11 @@ func (s *Stream) publishAlone(message *Message, h *pubheader.Headers, p *command
 	if result.Unmet = !s.admission.Holds(p, message, nil); result.Unmet {
 		return
 	}
+	if p.Kind == command.PrefaceFire && s.config.Sealed && s.machine.KnowsSenders() {
+		s.endSealedSchedule(p.A)
+		result.Unmet = true
+		return
+	}
 	seq, err := s.admission.CheckAlone(message, h, p, r.Content)
 	if hasJob && err == nil { // also for a duplicate: its result is stored, and the job would come back for ever
 		s.machine.ackJob()

@@ -67,6 +67,15 @@ func (s *Stream) loseSchedule(seq uint64, cause losscause.Cause) {
 	}
 }
 
+// endSealedSchedule ends a due schedule of a sealed stream. A repeating one ends too, because a seal lasts for ever, and
+// nobody could delete the schedule.
+func (s *Stream) endSealedSchedule(seq uint64) {
+	id, _ := s.messages.Index().SubjectOf(seq)
+	s.schedules.End(id)
+	s.touch()
+	s.loseSchedule(seq, losscause.Sealed)
+}
+
 // loseSchedules ends all schedules, when the stream removes all its messages.
 func (s *Stream) loseSchedules(cause losscause.Cause) {
 	if cause == causeUnneeded { // the other causes are intended

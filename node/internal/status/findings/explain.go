@@ -32,6 +32,10 @@ func (c *Consumer) title() string {
 // complete sets the cause and the remedy of a finding.
 func (t *track) complete(f *Finding, c *Consumer) {
 	cause, remedy := t.explain(c, f.Kind)
+	lacksAcks := f.Kind == Redelivering || f.Kind == MaxAckPending
+	if lacksAcks && c.RelaysWithAcks {
+		remedy = relayRemedy
+	}
 	f.Cause, f.Remedy = c.title()+" "+cause, remedy
 }
 

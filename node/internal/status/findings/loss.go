@@ -74,6 +74,8 @@ type ConsumerLosses struct {
 	Losses   []Loss `json:"losses"`
 	// Refusing has the refusals that have reached their publishers, and still go on. They are no losses.
 	Refusing []Loss `json:"-"`
+	// HasCounters is true if the stream has allow_msg_counter.
+	HasCounters bool `json:"-"`
 }
 
 func (l *ConsumerLosses) owner() *Consumer {
@@ -97,7 +99,7 @@ func (l *ConsumerLosses) observe(after time.Duration, add report) {
 	switch {
 	case len(losses) == 0 && len(lasting) == 0:
 	case l.Refused:
-		add(c.refusalFinding(losses, lasting), 0)
+		add(l.refusalFinding(losses, lasting), 0)
 	default:
 		add(c.lossFinding(losses), 0)
 	}

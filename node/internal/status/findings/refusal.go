@@ -8,8 +8,9 @@ import (
 )
 
 // refusalFinding returns the finding about a stream's refusals: the counted ones, of which nobody was told, and the
-// lasting ones, which reach their publishers. There is at least one. c has no name.
-func (c *Consumer) refusalFinding(untold, lasting []Loss) Finding {
+// lasting ones, which reach their publishers. There is at least one.
+func (l *ConsumerLosses) refusalFinding(untold, lasting []Loss) Finding {
+	c := l.owner()
 	var causes, remedies []string
 	end := "when the stream takes a message, or a minute after the last attempt"
 	if len(untold) > 0 {
@@ -21,8 +22,8 @@ func (c *Consumer) refusalFinding(untold, lasting []Loss) Finding {
 	}
 	all := slices.Concat(untold, lasting)
 	for _, r := range all {
-		if !slices.Contains(remedies, refusalRemedies[r.Kind]) {
-			remedies = append(remedies, refusalRemedies[r.Kind])
+		if remedy := l.refusalRemedy(r.Kind); !slices.Contains(remedies, remedy) {
+			remedies = append(remedies, remedy)
 		}
 	}
 	f := c.finding(RefusedMessages)

@@ -17,6 +17,7 @@ var lossRemedies = map[losscause.Cause]func(*Consumer, *Loss) string{
 	losscause.MaxDeliver:    givenUpRemedy,
 	losscause.Inactive:      inactiveRemedy,
 	losscause.Corruption:    fixed("publish the messages again"),
+	losscause.Sealed:        fixed("a sealed stream fires no schedule; publish the schedules again in another stream"),
 	losscause.Retention: fixed("publish the schedules again in a stream with retention limits; a work queue keeps a schedule only while " +
 		"no worker acknowledges it, and an interest stream only while a consumer has it open"),
 	losscause.Outbox: fixed("these messages were stored, but not republished, because too many others waited for that; " +
@@ -39,6 +40,14 @@ var refusalRemedies = map[losscause.Cause]string{
 	losscause.NoMemory: "limit or purge streams, or give the smallest member more memory",
 	losscause.Rights:   "the leader's log names the schedule or consumer; delete it, or add the subjects to the publish of its owner",
 	losscause.Overload: "let the publishers wait for their acknowledgements",
+}
+
+func (l *ConsumerLosses) refusalRemedy(cause losscause.Cause) string {
+	if cause == losscause.Headers && l.HasCounters {
+		return "send this stream of counters only messages with a valid Nats-Incr and no payload; it refuses a counter that " +
+			"another stream republishes or delivers, so give it that stream as a source instead"
+	}
+	return refusalRemedies[cause]
 }
 
 func (c *Consumer) lossRemedy(l *Loss) string { return lossRemedies[l.Kind](c, l) }
@@ -64,8 +73,13 @@ func limitRemedy(c *Consumer, l *Loss) string {
 	return c.keepUp()
 }
 
+const relayRemedy = "a stream stores each delivery of this consumer, also a repeated one, and acknowledges none; " +
+	`create the consumer anew with ack_policy = "none", and let it start after the messages that it has delivered`
+
 func givenUpRemedy(c *Consumer, _ *Loss) string {
 	switch {
+	case c.RelaysWithAcks:
+		return relayRemedy
 	case c.Name == "" || c.Removed:
 		return unclaimedRemedy
 	case c.ResetTo == 0:

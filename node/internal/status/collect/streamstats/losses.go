@@ -77,7 +77,9 @@ func readLedger(s *machine.Stream, clock Clock) (rows []findings.ConsumerLosses)
 	for i := range schedules {
 		schedules[i].Schedules = schedules[i].Messages
 	}
-	add(findings.ConsumerLosses{Refused: true, Losses: refused, Refusing: DescribeLosses(ledger.Refusing, clock)})
+	add(findings.ConsumerLosses{
+		Refused: true, Losses: refused, Refusing: DescribeLosses(ledger.Refusing, clock), HasCounters: s.Config().AllowMsgCounter,
+	})
 	add(findings.ConsumerLosses{Losses: slices.Concat(schedules, unclaimed, DescribeLosses(ledger.Former[""], clock))})
 	for name, losses := range ledger.Former {
 		if name != "" {

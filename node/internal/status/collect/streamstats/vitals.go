@@ -39,6 +39,7 @@ func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
 		Deliveries: c.NextSeq() - 1, LastGiven: c.LastGiven(), LastAck: vitals.LastAck,
 	}
 	row.WaitingLetters = uint64(c.DeadLetters().Waiting)
+	row.RelaysWithAcks = config.AckPolicy != server.AckNone && !row.FeedsCopy && c.RelaysInto() != nil
 	switch {
 	case row.Looks:
 	case r.counted && !c.Direct():
