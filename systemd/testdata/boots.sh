@@ -43,7 +43,12 @@ step_1() {
 
 	: The store gets another path with an editor.
 	configure 'store = "/var/data/other"'
-	holdfast check | grep 'warning: .*its data was in /var/lib/holdfast'
+	fails holdfast check
+	holdfast check --allow-loss | grep 'warning: .*its data was in /var/lib/holdfast'
+	fails systemctl reload holdfast
+	await eval "journalctl --unit=holdfast | grep 'holdfast: n1 no longer uses the messages in /var/lib/holdfast'"
+	holdfast reload --allow-loss
+	systemctl reload holdfast
 	systemctl restart --no-block holdfast
 	waits_for 'and store is /var/data/other now'
 	configure

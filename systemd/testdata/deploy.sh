@@ -121,7 +121,9 @@ before=$(installed)
 cp -a . ~/good
 sed -i --follow-symlinks 's/:8443"/:443"/' site.toml n?/holdfast.toml
 echo text >n1/new.txt
-refused
+refused --dry-run
+said 'cannot listen on 0.0.0.0:443'
+refused --allow-loss
 said ':443: bind: permission denied'
 said 'all machines have their old files'
 [ "$(installed)" = "$before" ]

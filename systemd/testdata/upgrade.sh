@@ -68,7 +68,7 @@ unharmed
 
 # A higher limit outlasts a rollback, and blocks no deployment of the old files.
 sed -i 's/"1d"/"2d"/; $a [http]\nlisten = "127.0.0.1:443"' n?/holdfast.toml
-refused
+refused --allow-loss
 said 'these changes stay too'
 sed -i 's/"2d"/"1d"/; /^\[http]$/,$d' n?/holdfast.toml
 deploy

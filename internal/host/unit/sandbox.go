@@ -8,7 +8,7 @@ import (
 )
 
 // dropIns are the operator's additions to the unit.
-const dropIns = "/etc/systemd/system/holdfast.service.d/*.conf"
+var dropIns = []string{"/etc/systemd/system/holdfast.service.d/*.conf", "/run/systemd/system/holdfast.service.d/*.conf"}
 
 // opensSandbox matches the settings with which a drop-in may show the service more.
 var opensSandbox = regexp.MustCompile(`(?m)^\s*(ProtectHome|InaccessiblePaths)\s*=`)
@@ -21,9 +21,9 @@ func Runs(file string) bool {
 
 // HiddenParent returns the directory above a resolved path that the unit hides from the service, or "". It returns ""
 // too if a drop-in changes what is hidden.
-func HiddenParent(path string) string { return hiddenParent(path, dropIns) }
+func HiddenParent(path string) string { return hiddenParent(path, dropIns...) }
 
-func hiddenParent(path, dropIns string) string {
+func hiddenParent(path string, dropIns ...string) string {
 	if opensSandbox.MatchString(readAll(dropIns)) {
 		return ""
 	}
@@ -39,9 +39,9 @@ func hiddenParent(path, dropIns string) string {
 var allowsWrites = regexp.MustCompile(`(?m)^\s*(ReadWritePaths|BindPaths|StateDirectory|ProtectSystem)\s*=(.*)`)
 
 // MayWrite reports whether a drop-in may let the service write below an absolute path.
-func MayWrite(path string) bool { return mayWrite(path, dropIns) }
+func MayWrite(path string) bool { return mayWrite(path, dropIns...) }
 
-func mayWrite(path, dropIns string) bool {
+func mayWrite(path string, dropIns ...string) bool {
 	for _, setting := range allowsWrites.FindAllStringSubmatch(readAll(dropIns), -1) {
 		if setting[1] != "ReadWritePaths" {
 			return true
@@ -57,13 +57,15 @@ func mayWrite(path, dropIns string) bool {
 
 var listedPath = regexp.MustCompile(`"[^"]*"|\S+`)
 
-// readAll joins the files that match a valid pattern. It leaves out those that it cannot read.
-func readAll(pattern string) string {
+// readAll joins the files that match valid patterns. It leaves out those that it cannot read.
+func readAll(patterns []string) string {
 	var all strings.Builder
-	files, _ := filepath.Glob(pattern)
-	for _, file := range files {
-		text, _ := os.ReadFile(file)
-		all.WriteString(string(text) + "\n")
+	for _, pattern := range patterns {
+		files, _ := filepath.Glob(pattern)
+		for _, file := range files {
+			text, _ := os.ReadFile(file)
+			all.WriteString(string(text) + "\n")
+		}
 	}
 	return all.String()
 }
