@@ -84,6 +84,12 @@ func (c *checks) newLosses(m *machine.Machine, consumer *machine.Consumer, befor
 			continue
 		}
 		delete(kept, cause)
+		// A consumer's first delivery gives the cause before_start to what limits have removed until then.
+		const beforeStart = "before_start"
+		if old.Cause.IsLimit() && !old.New && after.losses[beforeStart].Count >= before.losses[beforeStart].Count+old.Count {
+			counted -= int64(old.Count)
+			continue
+		}
 		revoked := old.Count == old.Delivered && int64(old.Count) <= late
 		if !revoked && m.Stamp() < old.Latest+int64(24*time.Hour) {
 			c.world.fail("wrong count of losses: %s of %s has forgotten %+v", consumer.Name(), consumer.Stream().Name(), old)
