@@ -280,7 +280,7 @@ func TestAcksAreGathered(t *testing.T) {
 	for _, delivery := range got {
 		f.send(delivery.reply, "", "", "")
 	}
-	f.wait(frontend.AckLinger)
+	f.wait(frontend.LazyDelay)
 	if n := len(f.node.entries) - entries; n != 1 || len(f.node.entries[entries]) > 100*frontend.AckBytes {
 		t.Errorf("%d entries, %d bytes", n, len(f.node.entries[entries]))
 	}
@@ -302,10 +302,10 @@ func TestAcksWaitForWhatTheirClientDoesNext(t *testing.T) {
 	}
 	f.send(got[0].reply, "", "", "")
 	f.run()
-	if due := f.door.Wake(); due != f.node.now+int64(frontend.AckLinger) {
+	if due := f.door.Wake(); due != f.node.now+int64(frontend.LazyDelay) {
 		t.Errorf("the last ack is due in %v", time.Duration(due-f.node.now))
 	}
-	f.node.now += int64(frontend.AckLinger)
+	f.node.now += int64(frontend.LazyDelay)
 	f.run()
 	if state := f.machine.Consumer("ORDERS", "work").State(); state.NumAckPending != 0 || f.door.Wake() != 0 {
 		t.Errorf("%+v", state)

@@ -69,7 +69,7 @@ func BenchmarkDeliverAndAck(b *testing.B) {
 		f.node.now += 1000
 	}
 	b.StopTimer()
-	f.wait(frontend.AckLinger) // the last acks wait for company
+	f.wait(frontend.LazyDelay) // the last acks wait for company
 	if state := f.machine.Consumer("ORDERS", "work").State(); state.AckFloor.Stream != uint64(b.N) {
 		b.Fatalf("%d of %d acknowledged", state.AckFloor.Stream, b.N)
 	}

@@ -72,6 +72,9 @@ func (h *hooks) BeforeClose() {
 	h.consumers.BeforeClose()
 }
 
+// WriteDeferred implements frontend.DeferredWriter, so that a purge or a reset overtakes no waiting ack.
+func (h *hooks) WriteDeferred() { h.consumers.WriteAcks() }
+
 func (d *Door) peer() report.Peer {
 	return report.Peer{Account: d.env.Account, Allowed: d.options.Allowed, Describer: &d.describer, API: &d.api}
 }

@@ -508,8 +508,10 @@ func (f *fixture) want(to, wanted string) []sent {
 	return got
 }
 
-// ack answers a delivery, and waits until that is in the log.
+// ack answers a delivery, and waits until that is in the log. It ends the delay of the ack, so that little time passes.
 func (f *fixture) ack(delivery sent, word string) {
 	f.send(delivery.reply, "", "", word)
+	f.flush()
+	f.door.env.Batcher.Hurry()
 	f.wait(frontend.AckLinger)
 }

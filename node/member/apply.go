@@ -43,6 +43,7 @@ func (s *session) Propose(data []byte) (uint64, error) {
 func (s *session) settle() {
 	applied, until := 0, s.options.Elapsed()+settleTime
 	s.hastenUpkeep()
+	s.queue.SetEager(s.handoff.AnyStopping())
 	for s.behind = false; s.Running() && !s.behind; {
 		s.leader.Resume()
 		s.definitions.Continue()

@@ -57,6 +57,9 @@ func (s *session) lastIndex() uint64 {
 // Tenure implements handoff.Host.
 func (s *session) Tenure() handoff.Tenure { return s.tenure }
 
+// ProposeDeferred implements handoff.Host.
+func (s *session) ProposeDeferred() { s.queue.ProposeDeferred() }
+
 // Pause implements handoff.Host.
 func (s *session) Pause(paused bool) {
 	s.queue.Pause(paused)

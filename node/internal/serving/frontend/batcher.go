@@ -3,6 +3,7 @@ package frontend
 import (
 	"bytes"
 	"log/slog"
+	"time"
 
 	"holdfast/internal/sites/line"
 	"holdfast/node/machine"
@@ -24,7 +25,7 @@ const (
 // Owner is the front end that fills a Batcher.
 type Owner interface {
 	// BeforeClose lets the front end add its last commands to the open batch. It has to write
-	// all acks that it announced with [Batcher.DeferAck], and must not call MakeRoom.
+	// all acks that it announced with [Batcher.Defer], and must not call MakeRoom.
 	BeforeClose()
 }
 
@@ -98,11 +99,12 @@ type proposal struct {
 	memory    int64  // bytes charged for its commands; see memoryGate
 	onlyAcks  bool
 	hasReply  bool // a client waits for a response from it
-	// ackDeadline is the log's time until which the batch may stay open if it has only acks.
-	ackDeadline int64
-	waiters     []Waiter // in the order of their slots
-	data        []byte   // of the waiters
-	receipts    []machine.Receipt
+	// deadline is the log's time until which the batch may stay open if it has only deferred writes, or 0.
+	deadline int64
+	delay    time.Duration // the shortest of those writes
+	waiters  []Waiter      // in the order of their slots
+	data     []byte        // of the waiters
+	receipts []machine.Receipt
 }
 
 // NewBatcher returns a Batcher for a front end that does not lead yet.
@@ -162,8 +164,19 @@ func (b *Batcher) empty() bool { return b.builder.Slots() == 0 && b.deferredAcks
 // OpenBytes returns about how many bytes the open batch has, including its deferred acks.
 func (b *Batcher) OpenBytes() int { return b.builder.Len() + b.deferredAcks*AckBytes }
 
-// MakeRoom closes the open batch unless a command of size bytes fits into it.
+// MakeRoom closes the open batch unless a command of size bytes fits into it. The deferred writes that have
+// waited for this command go before it.
 func (b *Batcher) MakeRoom(size int) {
+	b.closeUnlessFits(size)
+	if b.deferredAcks == 0 || !b.onlyDeferred() {
+		return
+	}
+	if writer, ok := b.options.Owner.(DeferredWriter); ok {
+		writer.WriteDeferred()
+	}
+}
+
+func (b *Batcher) closeUnlessFits(size int) {
 	if !b.empty() && (b.OpenBytes()+size > MaxBatchBytes || b.builder.Slots()+b.deferredSlots >= maxBatchSlots) {
 		b.CloseBatch()
 	}
@@ -239,27 +252,6 @@ func (b *Batcher) AddPreface(p Preface) {
 	}
 }
 
-// DeferAck announces an ack that the Owner writes later, together with others, into the open
-// batch. newSlot says that the ack starts a new command. hasReply says that its client waits for
-// a response. A batch of acks stays open for up to AckLinger, unless an ack is urgent or has a reply.
-func (b *Batcher) DeferAck(newSlot, hasReply, urgent bool) {
-	if newSlot {
-		b.deferredSlots++
-	}
-	if b.deferredAcks++; b.deferredAcks == 1 {
-		b.open.ackDeadline = b.node.Now() + int64(AckLinger)
-	}
-	if hasReply {
-		b.open.hasReply = true
-	}
-	if hasReply || urgent {
-		b.open.ackDeadline = 0
-	}
-}
-
-// ResolveAcks reports that the Owner has written or dropped count deferred acks.
-func (b *Batcher) ResolveAcks(count int) { b.deferredAcks -= count }
-
 // Position names a slot of a batch that is not decided yet. The zero value names no slot.
 type Position struct {
 	batch *proposal
@@ -280,7 +272,7 @@ func (b *Batcher) Base(p Position) (value, kind uint64) {
 // CloseBatch queues the open batch behind the closed ones, and opens a new batch.
 func (b *Batcher) CloseBatch() {
 	p := b.open
-	p.onlyAcks = b.builder.Slots() == 0
+	p.onlyAcks = b.onlyDeferred()
 	b.filling.end(b.OpenBytes(), b.node.Now())
 	b.options.Owner.BeforeClose()
 	b.deferredSlots = 0

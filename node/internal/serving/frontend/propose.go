@@ -15,10 +15,6 @@ const (
 	maxLinger         = 20 * time.Millisecond
 )
 
-// AckLinger bounds how long a batch of acks waits for the client's next step. The client usually
-// asks for more messages or publishes its results, and one commit then carries all of it.
-const AckLinger = 5 * time.Millisecond
-
 // linger keeps the open batch open for a moment after the previous batch was applied.
 //
 // Without it, publishers that wait for each acknowledgement split into two groups: one is in the
@@ -59,7 +55,7 @@ func (b *Batcher) staysOpen(readsWait bool) bool {
 	commands := b.builder.Slots()
 	return b.waitsForInFlight() ||
 		b.open.hasReply && b.linger.waits(commands, b.node.Now()) ||
-		commands == 0 && !readsWait && b.node.Now() < b.open.ackDeadline ||
+		b.onlyDeferred() && !readsWait && b.delays() ||
 		(commands > 0 && !readsWait && len(b.inFlight) == 0 && b.filling.waits(b.OpenBytes(), b.node.Now()))
 }
 
@@ -68,16 +64,16 @@ func (b *Batcher) staysOpen(readsWait bool) bool {
 // A publish does wait: otherwise the first of many would go alone, and the rest would wait for it.
 func (b *Batcher) waitsForInFlight() bool {
 	last := len(b.inFlight) - 1
-	return last >= 0 && (b.builder.Slots() == 0 || b.open.hasReply || !b.inFlight[last].onlyAcks)
+	return last >= 0 && (b.onlyDeferred() || b.open.hasReply || !b.inFlight[last].onlyAcks)
 }
 
 // Wake returns the log's time at which Flush stops waiting for more commands, or 0 if it does not wait.
 func (b *Batcher) Wake() int64 {
 	switch {
-	case len(b.inFlight) > 0 || !b.queue.isNext(b):
+	case len(b.inFlight) > 0 || !b.queue.isNext(b) || b.empty():
 		return 0
-	case b.builder.Slots() == 0:
-		return b.open.ackDeadline
+	case b.onlyDeferred():
+		return b.open.deadline
 	}
 	return max(b.linger.until, b.filling.deadline())
 }
@@ -89,7 +85,7 @@ func (b *Batcher) Tick(now int64) {
 		return
 	}
 	due := b.options.Machine.NextExpiry()
-	if due != 0 && due <= b.NextTimestamp(now) && len(b.inFlight) == 0 && len(b.closed) == 0 && b.empty() {
+	if due != 0 && due <= b.NextTimestamp(now) && len(b.inFlight) == 0 && len(b.closed) == 0 && b.onlyDeferred() {
 		b.tick = true
 	}
 }

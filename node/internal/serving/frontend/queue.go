@@ -24,6 +24,7 @@ type Queue struct {
 	requests      Requests
 	refusals      RefusalCounter
 	paused        bool
+	eager         bool // see SetEager
 	lines         line.Lines
 }
 

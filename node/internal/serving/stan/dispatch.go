@@ -108,10 +108,14 @@ func (d *dispatcher) ack(m *frontend.Message) {
 	if from == nil || !ok {
 		return
 	}
-	d.batcher.MakeRoom(frontend.AckBytes)
+	d.batcher.MakeRoomToDefer()
 	state := d.stateOf(from.Group.Channel)
 	state.acks++
-	d.batcher.DeferAck(len(d.acks) == 0, false, from.Group.HasUndelivered() && runsLow(from.Pending, state.acks))
+	delay := frontend.AckLinger
+	if from.Group.HasUndelivered() && runsLow(from.Pending, state.acks) {
+		delay = 0
+	}
+	d.batcher.Defer(len(d.acks) == 0, false, delay)
 	d.batcher.Attach()
 	d.deferred++
 	d.acks = append(d.acks, machine.StanAck{Serial: from.Serial, Seq: seq})
@@ -137,7 +141,7 @@ func (d *dispatcher) announce() {
 	if d.urgent && !d.announced && !d.congested() {
 		d.announced = true
 		d.deferred++
-		d.batcher.DeferAck(true, false, true)
+		d.batcher.Defer(true, false, 0)
 	}
 }
 

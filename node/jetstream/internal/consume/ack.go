@@ -139,7 +139,7 @@ func (c *consumer) parseNakDelay(argument []byte) int64 {
 // addAck collects an ack for the consumer's next Acks command. A reply subject gets its response when
 // the command is applied.
 func (c *consumer) addAck(ack machine.Ack, reply []byte) {
-	c.set.Batcher.MakeRoom(frontend.AckBytes)
+	c.set.Batcher.MakeRoomToDefer()
 	first := !c.gathered
 	if first {
 		c.gathered = true
@@ -155,17 +155,24 @@ func (c *consumer) addAck(ack machine.Ack, reply []byte) {
 	if ticket := c.set.Batcher.Attach(); len(reply) > 0 {
 		c.replies = appendReply(c.replies, ticket, reply)
 	}
-	c.set.Batcher.DeferAck(first, len(reply) > 0, ack.Kind != machine.AckDone || c.needsAcks())
+	delay := frontend.LazyDelay
+	if ack.Kind != machine.AckDone || c.needsAcks() {
+		delay = 0
+	}
+	c.set.Batcher.Defer(first, len(reply) > 0, delay)
 	if c.machine.HasKeys() {
 		c.schedule() // see hurryAcks
 	}
 }
 
 // hurryAcks is for a consumer that has nothing for its clients. Its collected acks must not linger if they
-// may free a key. Otherwise they go with the next Deliver.
+// may free a key, or a place below MaxAckPending. Otherwise they go with the next Deliver.
 func (c *consumer) hurryAcks() {
 	if c.machine.WaitingForKeys() > 0 {
 		c.writeAcks("")
+	}
+	if len(c.acks) > 0 && c.full() {
+		c.set.Batcher.Hurry()
 	}
 }
 
@@ -195,10 +202,12 @@ func letterReason(text []byte) string {
 	return strings.TrimSpace(strings.Map(oneLine, cut))
 }
 
-// needsAcks reports whether an ack does more than prevent a redelivery: it may decide whether the
-// stream keeps the message, or which client gets the next one.
+// needsAcks reports whether an ack does more than prevent a redelivery: it may free the place or
+// the memory for the next delivery, or decide whether the stream keeps the message, or which client gets the next one.
 func (c *consumer) needsAcks() bool {
-	return c.full() || c.machine.Stream().Config().Retention != server.LimitsPolicy || c.config().PriorityPolicy == server.PriorityOverflow
+	lacksMemory := c.set.Admission.FreeMemory(frontend.ForDelivering) < c.machine.DeliveryMemory()
+	removes := c.machine.Stream().Config().Retention != server.LimitsPolicy
+	return c.full() || lacksMemory || removes || c.config().PriorityPolicy == server.PriorityOverflow
 }
 
 // writeAcks writes the collected acks of the consumer as one command, with the reason of the last ack or "".

@@ -88,6 +88,13 @@ func (cs *Set) Flush() {
 // HasWork reports whether Flush has scheduled consumers left.
 func (cs *Set) HasWork() bool { return len(cs.work) > 0 }
 
+// WriteAcks adds the collected acks to the open batch.
+func (cs *Set) WriteAcks() {
+	for _, c := range cs.acked {
+		c.writeAcks("")
+	}
+}
+
 // BeforeClose adds the collected acks and the guessed deliveries to the batch that is closing.
 func (cs *Set) BeforeClose() {
 	for _, c := range cs.acked {

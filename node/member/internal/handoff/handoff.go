@@ -36,6 +36,8 @@ type Tenure struct {
 // Host is the session, which owns the leadership.
 type Host interface {
 	Tenure() Tenure
+	// ProposeDeferred proposes the writes that wait for the next commit.
+	ProposeDeferred()
 	// Pause stops or continues taking messages and proposing.
 	Pause(paused bool)
 	// HandedOff ends a handoff after which this member does not lead in the same term.
@@ -88,6 +90,9 @@ func (c *Coordinator) Active() bool { return c.active }
 
 // Departing reports whether this member has begun a planned stop.
 func (c *Coordinator) Departing() bool { return c.departing }
+
+// AnyStopping reports whether this member or a linked one has begun a planned stop.
+func (c *Coordinator) AnyStopping() bool { return c.departing || len(c.stopping) > 0 }
 
 // BeginStop begins a planned stop. It announces the stop, and asks the best prepared voter that is
 // not stopping to lead. It returns false if this member does not serve or there is no such voter.
@@ -225,6 +230,7 @@ func (c *Coordinator) transfer(suits func(name string) bool) bool {
 
 // begin starts a handoff to a voter that suits. It returns false if there is none.
 func (c *Coordinator) begin(suits func(name string) bool) bool {
+	c.cfg.Host.ProposeDeferred()
 	if !c.transfer(suits) {
 		return false
 	}
