@@ -152,7 +152,7 @@ func TestReadersAndTheSteadyLoadGiveTheirFigures(t *testing.T) {
 		if err := single.run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		for _, l := range singleLoads {
+		for _, l := range slices.Concat(jobLoads[1:], singleLoads) { // wear10 has no rate
 			rates := single.results.values[figure{l.title, "", perSecond}][target]
 			if len(rates) != 1 || rates[0] <= 0 || len(single.cluster.nodes) != 1 {
 				t.Errorf("%s on %d nodes: %v", l.name, len(single.cluster.nodes), rates)

@@ -7,7 +7,7 @@
 // (A B C A B C …), each time from an empty store, and a figure is the median of its rounds. Each
 // directory of -dir gets a table: by default the temporary directory, /dev/shm, which is a tmpfs, and
 // /dev/shm+10ms. There every node has a disk of its own that takes 10 ms for a sync, and only the loads
-// latency, list, sync64, spread, steady and get4k run.
+// latency, list, fetch1, fetch10, confirm, sync64, spread, steady and get4k run.
 //
 // Streams, buckets and consumers have a replica on each node, and file storage. Holdfast's nodes have a
 // cluster secret and so encrypt their traffic. The NATS servers do not.
@@ -26,6 +26,10 @@
 //	wear       bytes that a node writes for each of these messages, at one a second
 //	latency    median time from a publish to its acknowledgement and its delivery, at ten a second
 //	list       a reader lists the 30 keys of a bucket; also the bytes that a node writes for one listing
+//	wear10     bytes that a node writes for a message and its ack, at ten a second
+//	fetch1     one worker fetches a message of a backlog and acknowledges it; with delayed syncs, also their number
+//	fetch10    the same with ten messages at a time
+//	confirm    fetch1 with an ack whose confirmation the worker waits for
 //	async128   128 B, 2,000 publishes outstanding
 //	async1k    1 KiB, 2,000 outstanding
 //	async16k   16 KiB, 200 outstanding
@@ -54,7 +58,7 @@
 //	failover   time from a SIGKILL of the leader until 8 synchronous publishers on the other nodes are all
 //	           acknowledged again; each sends its message again after an error or 100 ms without a response
 //
-// The loads idle, memory and wear take ten times as long as the others, run only in the first round,
+// The loads idle, memory, wear and wear10 take ten times as long as the others, run only in the first round,
 // and give the mean of the three nodes.
 //
 // A reader is one client that repeats its read at each node in turn, for a third of the time each. It checks
@@ -71,8 +75,9 @@
 //
 //	go run ./test/bench -dir /tmp -seconds 4 -only holdfast,default,list,steady,get4k,get32m,replay
 //
-// A single node gets a table of its own for each directory without delayed syncs. Its loads use nats.go as
-// the commands of `nats bench` do, with their default sizes. The name "single" stands for all of them:
+// A single node gets a table of its own for each directory. It runs wear10, fetch1, fetch10 and confirm. Without
+// delayed syncs it also runs the loads below, which use nats.go as the commands of `nats bench` do, with their default
+// sizes. The name "single" stands for these:
 //
 //	single-sync1    js pub sync
 //	single-sync32   js pub sync --clients 32

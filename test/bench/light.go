@@ -116,19 +116,18 @@ func (t *turn) memory(ctx context.Context) error {
 		return err
 	}
 	t.addFootprint(before, after)
-	if t.countsWrites() {
-		t.add("written for each", kibibytes, float64(after.written-before.written)/float64(messages*replicas))
-	}
 	if t.target == archived {
 		t.add("added to the archive for each", kibibytes, float64(archiveAfter-archiveBefore)/float64(messages*replicas))
 	}
 	return nil
 }
 
-func (t *turn) wear(ctx context.Context) error {
-	before, after, messages, err := t.lightLoad(ctx, time.Second)
+func (t *turn) wear(ctx context.Context) error { return t.wearEvery(ctx, time.Second) }
+
+func (t *turn) wearEvery(ctx context.Context, interval time.Duration) error {
+	before, after, messages, err := t.lightLoad(ctx, interval)
 	if err == nil {
-		t.add("written for each", kibibytes, float64(after.written-before.written)/float64(messages*replicas))
+		t.add("written for each", kibibytes, float64(after.written-before.written)/float64(messages*t.nodes()))
 	}
 	return err
 }

@@ -40,13 +40,14 @@ func onceOnDisk(t *turn) bool    { return once(t) && t.countsWrites() }
 
 // loads are in the order in which they run. Failover leaves two nodes, so it comes last.
 // The load "list" comes early, because background work after a large load would count as its writes.
-var loads = []load{
+var loads = slices.Concat([]load{
 	{"start", "start to first stream", (*turn).start, storing},
 	{"idle", "an idle node", (*turn).idle, once},
 	{"memory", "a node at ten messages a second", (*turn).memory, once},
 	{"wear", "a node at one message a second", (*turn).wear, onceOnDisk},
 	{"latency", "a single message", (*turn).latency, anyDisk},
 	{"list", "list a bucket's 30 keys", (*turn).listKeys, anyDisk},
+}, jobLoads, []load{
 	{"async128", "async 128 B, 2,000 outstanding", async(small), everySystem},
 	{"async1k", "async 1 KiB, 2,000 outstanding", async(medium), everySystem},
 	{"async16k", "async 16 KiB, 200 outstanding", async(large), everySystem},
@@ -70,7 +71,7 @@ var loads = []load{
 	{"restart", "restart of a follower", recovery(false), onlyHoldfast},
 	{"join", "join of a wiped follower", recovery(true), onlyHoldfast},
 	{"failover", "leader killed, 8 publishers", (*turn).failover, storing},
-}
+})
 
 var (
 	small  = traffic{"small", 128, 2000}

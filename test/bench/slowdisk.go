@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -19,6 +20,7 @@ type slowDisks struct {
 	listener int // the filter's file descriptor
 	serving  sync.WaitGroup
 	ending   chan struct{}
+	syncs    atomic.Int64 // that have begun
 }
 
 // syncRequest is struct seccomp_notif, and syncResponse is struct seccomp_notif_resp.
@@ -82,6 +84,7 @@ func (d *slowDisks) serve(syncTime time.Duration) {
 			!d.control(unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(&request)) {
 			continue
 		}
+		d.syncs.Add(1)
 		end := time.Now().Add(syncTime)
 		d.serving.Go(func() {
 			sleepUntil(end)

@@ -32,12 +32,13 @@ type turn struct {
 	target  *servers.Target
 	program string
 	disks   disks
-	single  bool // one node runs singleLoads
+	single  bool // one node runs jobLoads and singleLoads
 	round   int  // from 0
 	results *results
 	script  []load // runs instead of the chosen loads, unless it is nil
 
 	cluster     *cluster
+	slow        *slowDisks // nil unless syncs are delayed
 	startedIn   time.Duration
 	load        load         // the one that runs
 	connections []*nats.Conn // of that load
@@ -64,6 +65,7 @@ func (t *turn) run(ctx context.Context) (err error) {
 			return err
 		}
 		defer slow.close()
+		t.slow = slow
 		place = slow.place
 	}
 	if t.cluster, err = newCluster(t.target, t.program, t.disks.dir, t.secret, t.nodes()); err != nil {
@@ -114,7 +116,7 @@ func (t *turn) nodes() int {
 func (t *turn) chosenLoads() []load {
 	all := loads
 	if t.single {
-		all = singleLoads
+		all = slices.Concat(jobLoads, singleLoads)
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(l load) bool { return !slices.Contains(t.loads, l.name) || !l.suits(t) })
 }
