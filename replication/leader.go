@@ -20,6 +20,8 @@ type leadership struct {
 	blocked uint64
 	// awaited is the release index that the peers learn without waiting for a tick; see SpreadRelease.
 	awaited uint64
+	// receipt is the index whose receipt the peers report without waiting for their disks; see AskReceipt.
+	receipt uint64
 
 	// transferTo is the target of a transfer. It began, or the target last stored
 	// more, at tick transferSince; asked when it was told to stand for election.
@@ -201,6 +203,7 @@ func (c *Core) stepProgress(m *Message) {
 
 // stepHeartbeatReply notices lost appends and finished copies.
 func (c *Core) stepHeartbeatReply(p *peer, m *Message) {
+	isReceipt := p.noteReceipt(m.Index)
 	switch p.mode {
 	case modeProbe:
 		p.paused = false // the one append, or its answer, may be lost
@@ -212,6 +215,7 @@ func (c *Core) stepHeartbeatReply(p *peer, m *Message) {
 		case p.match == p.next-1: // all is acknowledged
 		case m.Reject:
 			p.probe(max(p.match, m.Index) + 1)
+		case isReceipt: // it comes long before the acknowledgement is due
 		case p.match == p.beaten:
 			c.nudge(p)
 		}

@@ -39,6 +39,9 @@ type peer struct {
 	// beaten is match as it was at the last answer to a heartbeat.
 	beaten uint64
 
+	// asked is the last index whose receipt it was asked for, and received the last of those that it has reported.
+	asked, received uint64
+
 	// heard is the tick of its last message; 0 for never.
 	heard uint64
 	// round is the last read round that it has confirmed.

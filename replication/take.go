@@ -9,6 +9,7 @@ func (c *Core) Take(e *Effects) {
 	}
 	if c.role == Leader { // an entry that feedPeers cannot read ends the leadership
 		c.tellAwaited()
+		c.askReceipts()
 	}
 	e.reset()
 	*e, c.out = c.out, *e

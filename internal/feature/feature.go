@@ -77,6 +77,7 @@ const (
 	LastingWorkers = 8 // command: ledgers and late acks also cover workers without a durable name
 
 	AcksInPublishes = 8 // command: a publish acknowledges the job whose result it is
+	EarlyDeliveries = 8 // command: first deliveries are sent before their commit, and a batch says that nobody waits for it
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -124,6 +125,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	},
 	8: {
 		"stores and backups get the formats of release 0.8",
+		"the first delivery of a stored message to a worker waits for no disk",
 		"a source keeps its position when its filters or transforms change, and names a gap before its first message",
 		"the losses of a worker without a durable name outlast its consumer, and its late ack takes a loss back",
 		"consumers with the metadata holdfast.ack_in_publish let a worker publish its result and acknowledge in one step",

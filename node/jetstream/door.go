@@ -64,6 +64,7 @@ func (d *Door) Flush() {
 	d.api.Flush()
 	d.consumers.Flush()
 	d.env.Batcher.Flush(d.api.ReadsWait() || d.direct.ReadsWait())
+	d.consumers.SendEarly()
 }
 
 // Wake returns the log's time, in nanoseconds, at which Flush has work even if nothing else

@@ -257,6 +257,8 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		if c != nil && !body.Failed() {
 			c.deliver(int(min(messages, MaxSlots)), int64(min(size, 1<<62)), onlyNew, result)
 		}
+	case command.OpUnawaited:
+		return m.Level() >= feature.EarlyDeliveries
 	case command.OpAcks:
 		m.acks(body, nil, result)
 	case command.OpReceipts:

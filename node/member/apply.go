@@ -53,11 +53,7 @@ func (s *session) settle() {
 		e := &s.effects
 		s.replica.Take(e)
 		s.announce()
-		for _, w := range e.Writes {
-			s.level.Fence(w.Write)
-			s.commits.queued(w.Write)
-			s.environment.Write(w.ID, w.Write)
-		}
+		s.write(e.Writes)
 		s.sendFrames(e.Frames)
 		for _, event := range e.Events {
 			s.logEvent(event)

@@ -176,6 +176,14 @@ func (n *frontendNode) Return(t frontend.Ticket, note func() []byte) (member str
 	return n.session.leader.Return(t, note)
 }
 
+var _ frontend.Receiver = (*frontendNode)(nil)
+
+func (n *frontendNode) AskReceipt() { n.session.replica.AskReceipt() }
+
+func (n *frontendNode) Received() uint64 { return n.session.replica.Received() }
+
+func (n *frontendNode) LastIndex() uint64 { return n.session.lastIndex() }
+
 func (n *frontendNode) SpreadApplied() { n.session.replica.SpreadRelease() }
 
 func (n *frontendNode) CountDeliveries(count int) {

@@ -267,7 +267,11 @@ func (m *Member) Wake() (time.Duration, bool) {
 	if sends := m.origin.Wake(); sends != 0 && (at == 0 || sends < at) {
 		at = sends
 	}
-	return time.Duration(at - m.clock.Now()), at != 0
+	wait := time.Duration(at - m.clock.Now())
+	if held, ok := m.session.heldFor(); ok && (at == 0 || held < wait) {
+		return held, true
+	}
+	return wait, at != 0
 }
 
 // HasTimedWork reports whether work within that time needs each Tick on time. Otherwise the owner

@@ -71,6 +71,7 @@ type session struct {
 	released []protocol.Entry // wait to be applied
 	results  machine.Results
 	commits  commitSaver
+	held     heldWrites
 	behind   bool // settle ran out of time
 	grown    int  // bytes applied since the last step of compaction and checkpoints
 
@@ -307,6 +308,7 @@ func (s *session) close() (fate, error) {
 	s.frontends.EachReader(frontend.FollowerReader.CloseDirect)
 	s.frontends.EachReporter(frontend.Reporter.Silence)
 	s.reading.interrupt()
+	s.writeHeld()
 	s.environment.End()
 	s.reading.close()
 	s.receiver.Close()

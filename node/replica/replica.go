@@ -335,6 +335,21 @@ func (r *Replica) SpreadRelease() {
 	}
 }
 
+// AskReceipt makes the other members report at once that they have received this leader's log so far.
+func (r *Replica) AskReceipt() {
+	if r.raft != nil {
+		r.raft.AskReceipt()
+	}
+}
+
+// Received returns the index up to which a majority has received this leader's log, or 0. That is no commitment.
+func (r *Replica) Received() uint64 {
+	if r.stopped || r.raft == nil {
+		return 0
+	}
+	return r.raft.Received()
+}
+
 // EndTransfer gives a transfer up, if one is under way: proposals are taken again.
 func (r *Replica) EndTransfer() {
 	if r.raft != nil {

@@ -135,7 +135,7 @@ func (c *checks) delivered(h *host, to, reply, subject string, header, payload [
 	policy := consumer.Config().AckPolicy
 	t := c.consumerTruth(k)
 	generation := t.generation
-	if !t.reset.at.before(p.position()) {
+	if number < consumer.NextSeq() && !t.reset.at.before(p.position()) {
 		generation = -1 // made before the reset, perhaps in the same entry
 	}
 	c.replies[reply] = delivery{k, seq, policy == server.AckAll, generation}
@@ -145,7 +145,9 @@ func (c *checks) delivered(h *host, to, reply, subject string, header, payload [
 	if stream, _, _ := strings.Cut(subject, "."); !marker && !strings.HasPrefix(text, stream+"/") {
 		c.world.fail("wrong message: %s delivers %q with the subject %q", h.name, text, subject)
 	}
-	if i := sort.Search(len(t.handed), func(i int) bool { return t.handed[i].count >= number }); generation >= 0 && i < len(t.handed) {
+	if number >= consumer.NextSeq() {
+		c.sentEarly(p, t, consumer, to, seq, text)
+	} else if i := sort.Search(len(t.handed), func(i int) bool { return t.handed[i].count >= number }); generation >= 0 && i < len(t.handed) {
 		handed := &t.handed[i]
 		c.nothingWhilePaused(p, k, t, handed, seq)
 		t.deliveredAfter(handed, seq)
@@ -159,6 +161,23 @@ func (c *checks) delivered(h *host, to, reply, subject string, header, payload [
 			c.world.fail("%s delivers with the reply %q", h.name, reply)
 		}
 		c.grouped(p, k, consumer.Config(), try, &handedTo{to: to, number: number, pending: pending, header: header})
+	}
+}
+
+// sentEarly checks a delivery whose entry the member has not applied. The message must be a stored one that the consumer
+// has not delivered, and the consumer must bear the loss of the entry.
+func (c *checks) sentEarly(p *process, t *consumerTruth, consumer *machine.Consumer, to string, seq uint64, text string) {
+	c.saw("message was sent before the commit of its delivery")
+	config := consumer.Config()
+	_, stored := consumer.Stream().Message(seq)
+	if !stored || seq <= consumer.LastGiven() || config.AckPolicy != server.AckExplicit || consumer.HasKeys() {
+		c.world.fail("sent too early: %s delivers %q to %s before the commit", p.host.name, text, consumer.Name())
+	}
+	if _, unacked := consumer.Backlog(); config.MaxAckPending > 0 && unacked >= config.MaxAckPending {
+		c.world.fail("sent too early: %s delivers %q to %s, which is full", p.host.name, text, consumer.Name())
+	}
+	if t.reset.at.before(p.position()) || t.reset.at == p.position() {
+		t.notToALaterPull(c, to, seq, text)
 	}
 }
 

@@ -71,6 +71,8 @@ func (w *world) observe(p *process) {
 // heard takes note of a log line.
 func (c *checks) heard(p *process, line string) {
 	switch {
+	case strings.Contains(line, "other deliveries than were sent"):
+		c.world.fail("wrong foresight: %s says %q", p.host.name, line)
 	case c.world.plan.operated:
 	case strings.Contains(line, " founded from "):
 		c.account[p.host.name] = line

@@ -56,12 +56,13 @@ const (
 // while it waits for its turn, then in flight, and finally decided: applied or lost. Batches are
 // numbered in that order.
 type Batcher struct {
-	options BatcherOptions
-	queue   *Queue
-	node    Node
-	role    Role
-	builder machine.Batch
-	number  uint64 // of the open batch
+	options  BatcherOptions
+	queue    *Queue
+	node     Node
+	receiver Receiver // node, or nil if it is none
+	role     Role
+	builder  machine.Batch
+	number   uint64 // of the open batch
 	pipeline
 }
 
@@ -73,6 +74,7 @@ type pipeline struct {
 	orphans  []*proposal // were in flight when this node stopped leading; see LateCompletion
 	free     []*proposal
 
+	earlyInFlight  int // batches with an early command
 	queuedBytes    int // in closed
 	queuedCommands int // in closed
 	deferredAcks   int // that the Owner will write before the open batch closes
@@ -98,6 +100,9 @@ type proposal struct {
 	entry     []byte // set while the batch is closed
 	memory    int64  // bytes charged for its commands; see memoryGate
 	onlyAcks  bool
+	early     int  // commands; see early.go
+	unawaited bool // the members delay its sync
+	footprint machine.Footprint
 	hasReply  bool // a client waits for a response from it
 	// deadline is the log's time until which the batch may stay open if it has only deferred writes, or 0.
 	deadline int64
@@ -110,6 +115,7 @@ type proposal struct {
 // NewBatcher returns a Batcher for a front end that does not lead yet.
 func NewBatcher(options BatcherOptions) *Batcher {
 	b := &Batcher{options: options, queue: options.Queue, node: options.Node}
+	b.receiver, _ = options.Node.(Receiver)
 	b.builder.SetAccount(options.Account)
 	b.reset()
 	return b
@@ -276,6 +282,11 @@ func (b *Batcher) CloseBatch() {
 	b.filling.end(b.OpenBytes(), b.node.Now())
 	b.options.Owner.BeforeClose()
 	b.deferredSlots = 0
+	p.unawaited = b.nobodyWaits()
+	if p.unawaited {
+		b.builder.MarkUnawaited()
+	}
+	p.footprint = *b.builder.Footprint()
 	if len(p.receipts) > 0 {
 		b.builder.Receipts(p.receipts)
 	}

@@ -46,9 +46,11 @@ func (b *Batcher) Defer(newSlot, hasReply bool, delay time.Duration) {
 // ResolveAcks reports that the Owner has written or dropped count deferred writes.
 func (b *Batcher) ResolveAcks(count int) { b.deferredAcks -= count }
 
-// Hurry ends the delay of the deferred writes, because somebody has begun to wait for them.
+// Hurry ends the delay of the writes so far, because somebody has begun to wait for them.
 func (b *Batcher) Hurry() {
-	if !b.empty() {
+	if b.empty() {
+		b.awaitInFlight()
+	} else {
 		b.closeWithin(0)
 	}
 }

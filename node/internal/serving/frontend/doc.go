@@ -30,7 +30,8 @@
 //  4. calls [Batcher.WaitFor] or [Batcher.Wait], if it needs the result of the command.
 //
 // For a write that nobody waits for, it calls [Batcher.MakeRoomToDefer] and [Batcher.Defer] instead, and adds the
-// command when the batch closes. Such a write starts no sync of its own (deferred.go).
+// command when the batch closes. Such a write starts no sync of its own (deferred.go). A front end may
+// act on a command before its commit, if it can foresee the result (early.go).
 //
 // None of these steps allocates once the buffers have grown.
 package frontend

@@ -36,7 +36,10 @@ func (l *linger) waits(commands int, now int64) bool {
 // Flush proposes as many batches as may be in flight. A small open batch may stay open for more
 // commands. readsWait says that a read waits for its barrier, so that acks must not linger.
 func (b *Batcher) Flush(readsWait bool) {
-	for len(b.inFlight) < b.options.MaxInFlight && b.queue.isNext(b) {
+	if readsWait {
+		b.awaitInFlight()
+	}
+	for b.mayPropose() {
 		if len(b.closed) == 0 {
 			if b.empty() && !b.tick || b.OpenBytes() < MinBatchBytes && b.staysOpen(readsWait) {
 				return
@@ -50,8 +53,15 @@ func (b *Batcher) Flush(readsWait bool) {
 	}
 }
 
+func (b *Batcher) mayPropose() bool {
+	return len(b.inFlight)-b.earlyInFlight < b.options.MaxInFlight && b.queue.isNext(b)
+}
+
 // staysOpen reports whether a small open batch waits for more commands.
 func (b *Batcher) staysOpen(readsWait bool) bool {
+	if b.open.early > 0 {
+		return false
+	}
 	commands := b.builder.Slots()
 	return b.waitsForInFlight() ||
 		b.open.hasReply && b.linger.waits(commands, b.node.Now()) ||
@@ -63,14 +73,14 @@ func (b *Batcher) staysOpen(readsWait bool) bool {
 // does not wait for a batch of acks, because a client sends acks and asks for more right after.
 // A publish does wait: otherwise the first of many would go alone, and the rest would wait for it.
 func (b *Batcher) waitsForInFlight() bool {
-	last := len(b.inFlight) - 1
-	return last >= 0 && (b.onlyDeferred() || b.open.hasReply || !b.inFlight[last].onlyAcks)
+	last := b.lastAwaited()
+	return last != nil && (b.onlyDeferred() || b.open.hasReply || !last.onlyAcks)
 }
 
 // Wake returns the log's time at which Flush stops waiting for more commands, or 0 if it does not wait.
 func (b *Batcher) Wake() int64 {
 	switch {
-	case len(b.inFlight) > 0 || !b.queue.isNext(b) || b.empty():
+	case b.lastAwaited() != nil || !b.queue.isNext(b) || b.empty():
 		return 0
 	case b.onlyDeferred():
 		return b.open.deadline
@@ -113,6 +123,10 @@ func (b *Batcher) proposeNext() bool {
 	}
 	p.index = index
 	b.inFlight = append(b.inFlight, p)
+	if p.early > 0 {
+		b.earlyInFlight++
+		b.receiver.AskReceipt()
+	}
 	return true
 }
 
@@ -122,6 +136,9 @@ func (b *Batcher) Applied(index uint64, results *machine.Results) {
 	for len(b.inFlight) > 0 && b.inFlight[0].index <= index {
 		p := b.inFlight[0]
 		b.inFlight = append(b.inFlight[:0], b.inFlight[1:]...)
+		if p.early > 0 {
+			b.earlyInFlight--
+		}
 		if p.became(index, results) {
 			b.complete(p, results)
 		}
@@ -151,7 +168,7 @@ func (b *Batcher) complete(p *proposal, results *machine.Results) {
 			requests.origins.Settle(Ticket{r.Origin, r.Seq}, r.Count)
 		}
 	}
-	if len(b.inFlight) == 0 {
+	if !p.unawaited && b.lastAwaited() == nil {
 		now := b.node.Now()
 		wait := min((now-p.timestamp)/2, int64(baseLinger+time.Duration(answered)*lingerPerResponse), int64(maxLinger))
 		b.linger = linger{want: answered + b.builder.Slots(), until: now + wait}

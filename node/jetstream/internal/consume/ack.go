@@ -50,7 +50,7 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 	case bytes.HasPrefix(kind, server.AckNak):
 		ack.Kind = machine.AckNak
 		ack.Delay = c.parseNakDelay(kind[len(server.AckNak):])
-		ack.ConsumerSeq = cmp.Or(ack.ConsumerSeq, c.machine.NextSeq()-1) // it only has to lie above the ack floor
+		ack.ConsumerSeq = cmp.Or(ack.ConsumerSeq, c.machine.NextSeq()-1+c.ahead()) // it only has to lie above the ack floor
 	case bytes.Equal(kind, server.AckProgress):
 		ack.Kind = machine.AckProgress
 	case bytes.HasPrefix(kind, server.AckTerm):
@@ -62,8 +62,8 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 		}
 		return
 	}
-	if (ack.Kind == machine.AckDone || ack.Kind == machine.AckTerm) && a.StreamSeq > c.machine.LastGiven() {
-		cs.dropStale(m) // the message was delivered before a reset
+	if (ack.Kind == machine.AckDone || ack.Kind == machine.AckTerm) && a.StreamSeq > c.lastGiven() {
+		cs.dropStale(m) // the message was delivered before a reset, or its delivery was lost with a leader
 		return
 	}
 	c.addAck(ack, m.Reply)
@@ -73,7 +73,7 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 		c.keepReason(reason)
 		cs.advisor.Terminated(c.machine, &a, string(reason))
 	case machine.AckNak:
-		if _, pending := c.machine.Unanswered(a.StreamSeq); pending {
+		if _, pending := c.machine.Unanswered(a.StreamSeq); pending || c.isAhead(a.StreamSeq) {
 			cs.advisor.Nak(c.machine, &a)
 		}
 	}
@@ -150,6 +150,9 @@ func (c *consumer) addAck(ack machine.Ack, reply []byte) {
 	}
 	if ack.Kind == machine.AckDone || ack.Kind == machine.AckTerm {
 		ack.ConsumerSeq = c.machine.FloorFor(ack)
+	}
+	if ack.Kind == machine.AckNak || ack.Kind == machine.AckReturn {
+		c.early.returnedIn = c.set.Batcher.OpenNumber()
 	}
 	c.acks = append(c.acks, ack)
 	if ticket := c.set.Batcher.Attach(); len(reply) > 0 {

@@ -75,6 +75,7 @@ type consumer struct {
 		at      int64
 	}
 
+	early    early
 	prefetch *prefetch   // for the Deliver in flight, or nil
 	repair   *repairWait // nil unless the consumer waits for an unreadable message
 

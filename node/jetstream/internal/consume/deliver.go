@@ -56,10 +56,14 @@ func (c *consumer) advance(now int64) {
 		c.runDue(now)
 		return
 	}
-	if c.holdBack(now) {
+	if c.holdBack(now) || c.deliverEarly(now) {
 		return
 	}
 	timestamp := c.dueBy(now)
+	if c.early.undecided > 0 { // the state does not show the next messages yet
+		c.awaitEarly(timestamp)
+		return
+	}
 	if c.machine.Ready(timestamp) == 0 {
 		c.repeatLast(timestamp)
 		c.pace.caughtUp(c)

@@ -13,7 +13,7 @@ import (
 
 // cameTooLate reports whether a request arrived after the batch with the present Deliver had closed. An
 // ack that was confirmed before an earlier request was sent precedes the Deliver in the log. The rule
-// relies on a consumer having only one Deliver undecided.
+// relies on a consumer having only one Deliver unsent.
 func (c *consumer) cameTooLate(p *pull) bool { return p.batch > c.deliverBatch && c.returns() }
 
 // electionTime is how long a leader is silent at least before the others replace it.

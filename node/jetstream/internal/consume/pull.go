@@ -125,6 +125,7 @@ func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
 func (c *consumer) deferPull(r *pullRequest, reply, header, payload []byte) bool {
 	after := c.set.peers.LastBatchFor(c.machine.Stream())
 	pending, _ := c.machine.Backlog()
+	pending -= min(pending, c.ahead())
 	if c.machine.HasKeys() && c.stream != nil { // the pending messages may wait for earlier acks
 		after, pending = max(after, c.stream.lastAckBatch), 0
 	}

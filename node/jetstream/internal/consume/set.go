@@ -26,15 +26,16 @@ type Set struct {
 	listeners     map[listener][]*consumer                  // push consumers by destination; shared with the local Set
 	onInterest    func(subject, queue string, listens bool) // interestChanged, bound once so that Flush does not allocate
 
-	work      []*consumer // scheduled for the next Flush
-	acked     []*consumer // have acks for the open batch
-	stalled   []*consumer // wait for the bus to drain
-	touched   []*Stream   // have waiting consumers, and messages in the open batch
-	deadlines deadlines
-	waits     waits
-	expected  int    // bytes that the deliveries in flight will give to the bus
-	ticked    int64  // when deadlines were last served
-	burst     uint64 // counts bursts of deliveries; see pull.checked
+	work       []*consumer  // scheduled for the next Flush
+	acked      []*consumer  // have acks for the open batch
+	stalled    []*consumer  // wait for the bus to drain
+	touched    []*Stream    // have waiting consumers, and messages in the open batch
+	unreceived []unreceived // early deliveries that wait for a majority
+	deadlines  deadlines
+	waits      waits
+	expected   int    // bytes that the deliveries in flight will give to the bus
+	ticked     int64  // when deadlines were last served
+	burst      uint64 // counts bursts of deliveries; see pull.checked
 
 	prefetches prefetchPool
 	sendsLarge bool // a large message has been due on a line; see outbound_beat.go
@@ -71,6 +72,7 @@ func (cs *Set) Reset() {
 	cs.work, cs.acked, cs.stalled, cs.touched = nil, nil, nil, nil
 	cs.deadlines, cs.waits, cs.expected = nil, waits{}, 0
 	cs.prefetches = prefetchPool{}
+	cs.unreceived = nil
 }
 
 // Flush follows the subscribers of push consumers, serves the deadlines that fall between two ticks, and

@@ -26,7 +26,7 @@ func (st *Stream) NoteWrite() {
 	}
 }
 
-// LastAckBatch returns the number of the last batch with an ack for one of the stream's consumers.
+// LastAckBatch returns the number of the last batch with an ack or an early delivery for one of the stream's consumers.
 func (st *Stream) LastAckBatch() uint64 { return st.lastAckBatch }
 
 // OpenStream prepares for the consumers of a stream. It comes before Open for any of them.

@@ -31,6 +31,7 @@ type Batch struct {
 	atomicAt, atomicSlots int // offset and slot at which the open atomic batch begins
 	run                   runBuilder
 	senders               senderRun
+	footprint             Footprint
 	publishes             int       // commands that Publish has added
 	move                  MovedFrom // of the message that Move added last
 	body                  []byte    // of the command being built
@@ -50,6 +51,7 @@ func (b *Batch) Reset(timestamp int64) {
 	b.slots = 0
 	b.run.slot = -1
 	b.senders = senderRun{}
+	b.footprint = Footprint{}
 }
 
 // SetStamp replaces the timestamp that Reset set. It is for a caller that learns the time of a
@@ -88,6 +90,7 @@ func (b *Batch) Publish(stream Incarnation, subject, header, payload []byte) int
 		b.data = append(b.data, header...)
 	}
 	b.data = append(b.data, payload...)
+	b.footprint.notePublish(stream)
 	b.publishes++
 	b.slots++
 	return b.slots - 1
@@ -174,7 +177,7 @@ func (b *Batch) Deliver(consumer Incarnation, maxMessages int, maxBytes int64) i
 	return b.deliver(OpDeliver, consumer, maxMessages, maxBytes)
 }
 
-// DeliverNew is Deliver without the redeliveries, which stay due. Only a consumer that TakesTurns may get it.
+// DeliverNew is Deliver without the redeliveries, which stay due. It needs cluster level 5.
 func (b *Batch) DeliverNew(consumer Incarnation, maxMessages int, maxBytes int64) int {
 	return b.deliver(OpDeliverNew, consumer, maxMessages, maxBytes)
 }
@@ -233,6 +236,7 @@ func (b *Batch) add(op Opcode, body []byte) int {
 	b.data = append(b.data, byte(op))
 	b.data = binary.AppendUvarint(b.data, uint64(len(body)))
 	b.data = append(b.data, body...)
+	b.footprint.note(op)
 	b.slots++
 	return b.slots - 1
 }

@@ -74,6 +74,25 @@ func (p *Position) EachNew(visit func(seq uint64) bool) {
 	}
 }
 
+// FollowsStream reports whether the new messages are the wanted ones from the cursor on, in the stream's order.
+func (p *Position) FollowsStream() bool { return p.keys == nil && len(p.skips) == 0 }
+
+// EachNewAfter is EachNew without the first messages, if the position FollowsStream. passed is their number,
+// and last is the sequence of the last of them.
+func (p *Position) EachNewAfter(last, passed uint64, visit func(seq uint64) bool) {
+	for deliverable := p.Deliverable(); passed < deliverable; passed++ {
+		var found bool
+		if passed == 0 {
+			last, found = p.nextAhead()
+		} else {
+			last, found = p.search(last + 1)
+		}
+		if !found || !visit(last) {
+			return
+		}
+	}
+}
+
 // eachAhead visits at most left messages from nextAhead on, until visit returns false.
 func (p *Position) eachAhead(left uint64, visit func(seq uint64) bool) {
 	for _, seq := range p.skips {
