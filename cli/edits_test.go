@@ -19,6 +19,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -214,6 +216,8 @@ func TestNewKeysOfABucketAreTried(t *testing.T) {
 	e.start()
 	setKey("wrong")
 	e.refuses("s3://backups refuses the new settings or keys", "InvalidAccessKeyId")
+	e.write("s3.credentials", "")
+	e.refuses("are unusable")
 	setKey("unlucky")
 	e.accepts("could not be tried")
 	setKey("writer")
@@ -333,8 +337,10 @@ func TestAHubKeepsItsCertificateAndItsPortUntilItsSitesAreReady(t *testing.T) {
 	expect(t, reload, exitFailed, `site north: no report shows that it trusts the authority "office"`)
 
 	invitation := filepath.Join(north.dir, site.HubFile)
-	writeFile(t, invitation, strings.Replace(contentOf(invitation), sure(config.PeekHub(invitation)).Hub.Addresses[0], servers.Address(t), 1))
-	expect(t, "reload -c "+north.config(1), exitFailed, "nothing accepts a connection")
+	for _, typo := range []string{servers.Address(t), hub.nodes[0].ClientAddr().String()} {
+		writeFile(t, invitation, strings.Replace(contentOf(invitation), sure(config.PeekHub(invitation)).Hub.Addresses[0], typo, 1))
+		expect(t, "reload -c "+north.config(1), exitFailed, "nothing accepts leaf nodes at its new address "+typo)
+	}
 	writeFile(t, invitation, contentOf(hub.invitation("north")))
 	expect(t, "reload -c "+north.config(1), 0)
 	awaitText(t, outputOf(reload), "reloaded")
@@ -386,9 +392,26 @@ func TestOnlyOneMemberAtATimeLeavesItsStore(t *testing.T) {
 		store := sure(config.Peek(s.config(i))).Store
 		writeFile(t, s.config(i), regexp.MustCompile(`(?m)^store = .*`).ReplaceAllString(contentOf(s.config(i)), fmt.Sprintf("store = %q", store+"-typo")))
 	}
-	expect(t, "reload -c "+s.config(1), 0, "restart of this node: store")
-	awaitText(t, outputOf("check -c "+s.config(2)), "n2 no longer uses the messages")
-	expect(t, "reload -c "+s.config(2), exitFailed, "n2 no longer uses the messages")
+	var accepted atomic.Int32
+	var reloads sync.WaitGroup
+	for i := 1; i <= 3; i++ { // at once, as Ansible does
+		reloads.Go(func() {
+			code, out := holdfast("reload", "-c", s.config(i))
+			if code == 0 {
+				accepted.Add(1)
+			} else if !strings.Contains(out, "no longer uses the messages") {
+				t.Error(out)
+			}
+		})
+	}
+	reloads.Wait()
+	if accepted.Load() > 1 {
+		t.Fatalf("%d members have accepted the typo", accepted.Load())
+	}
+	if accepted.Load() == 0 { // each has seen another's intent, and has withdrawn its own
+		awaitText(t, outputOf("reload -c "+s.config(1)), "restart of this node: store")
+		expect(t, "reload -c "+s.config(2), exitFailed, "n2 no longer uses the messages")
+	}
 }
 
 func TestAStoreMustStayTheDirectoryThatTheNodeServes(t *testing.T) {
@@ -413,5 +436,33 @@ func TestAStoreMustStayTheDirectoryThatTheNodeServes(t *testing.T) {
 	e.configure("store = 'typo'\n")
 	e.node = inprocess.StartFile(t, e.file) // it waits for its data
 	e.configure("")
+	e.accepts()
+}
+
+func TestAReloadWarnsOfAKeyWithWhichTheNextStartFails(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t)
+	e.write("store.key", strings.Repeat("key", 16))
+	e.configure("store_key_file = 'store.key'\n")
+	e.start()
+	e.write("store.key", "")
+	expect(t, "reload -c "+e.file, 0, "DOES NOT START AGAIN", "store.key", "reloaded "+e.file)
+}
+
+func TestARenewalKeepsItsIntermediateCertificate(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t)
+	root, between := newIssuer("root"), newIssuer("intermediate")
+	der := sure(x509.CreateCertificate(cryptorand.Reader, between.certificate, root.certificate, between.key.Public(), root.key))
+	renew := func(rest string) {
+		between.issue(t, e.path(""), "127.0.0.1", 30, x509.ExtKeyUsageServerAuth)
+		e.write(site.CertFile, contentOf(e.path(site.CertFile))+rest)
+	}
+	renew(asPEM("CERTIFICATE", der))
+	e.configure("nats.tls = { cert = 'nats.pem', key = 'nats.key' }\n")
+	e.start()
+	renew("")
+	e.refuses("lacks the intermediate certificate")
+	renew(asPEM("CERTIFICATE", der))
 	e.accepts()
 }

@@ -86,7 +86,7 @@ func TestAReloadRenewsTheCertificatesAndTheAddressOfAnUplink(t *testing.T) {
 		awaitText(t, hub.response("$JS.north.API.INFO"), `"domain":"north"`)
 
 		writeFile(t, site.include, dial(second, ""))
-		equal(t, "the refusal", strings.Contains(fmt.Sprint(site.reload()), "nothing accepts a connection at its new address "+second), true)
+		equal(t, "the refusal", strings.Contains(fmt.Sprint(site.reload()), "nothing accepts leaf nodes at its new address "+second), true)
 		site.must(site.node.AllowLoss())
 		site.must(site.reload())
 		awaitText(t, site.status, "0 of 1 connected ("+second+")", "!need a restart")

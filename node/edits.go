@@ -62,7 +62,7 @@ func weigh(cfg *config.Config, compare func(*impact.Proposal) (impact.Verdict, e
 	}
 	verdict, err := compare(proposal)
 	if verdict.HasNewBucket {
-		verdict.Harms = append(verdict.Harms, impact.TryBucket(cfg)...)
+		verdict.Harms = append(verdict.Harms, impact.TryBucket(cfg, !verdict.HadBucket)...)
 	}
 	proposal.Definitions = nil // the node keeps the proposal
 	return proposal, verdict, err

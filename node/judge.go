@@ -21,6 +21,9 @@ import (
 
 // This file gives package impact the state of the running node. edits.go has the side of the commands.
 
+// announceTimeout keeps a member that hangs from blocking the reloads of the others.
+const announceTimeout = 15 * time.Second
+
 func (n *Node) openJudge() error {
 	started, err := impact.Describe(n.config)
 	if err != nil {
@@ -48,13 +51,17 @@ func (n *Node) AllowLoss() error {
 
 // prepareJudge is the step of a reload that refuses harmful files.
 func (n *Node) prepareJudge(next *config.Config) (reload.Change, error) {
-	proposal, verdict, err := weigh(next, n.compareHere)
-	if err != nil {
-		return reload.Change{}, err
-	}
+	proposal, verdict, err := weigh(next, func(proposal *impact.Proposal) (impact.Verdict, error) {
+		n.announceBoot(proposal)
+		return n.compareHere(proposal)
+	})
 	refused, others := verdict.Refused()
-	if len(refused) > 0 {
-		return reload.Change{}, HarmError(refused)
+	if err == nil && len(refused) > 0 {
+		err = HarmError(refused)
+	}
+	if err != nil {
+		n.observer.SetBoot(n.judge.NextBoot())
+		return reload.Change{}, err
 	}
 	change := reload.Change{Apply: func() error {
 		n.judge.Applied(proposal)
@@ -68,6 +75,26 @@ func (n *Node) prepareJudge(next *config.Config) (reload.Change, error) {
 		change.Warnings = append(change.Warnings, h.String())
 	}
 	return change, nil
+}
+
+// announceBoot tells the other members of files with which a boot leaves this one less, and waits until they have heard.
+// So of two members that reload at once, at least one knows of the other's files.
+func (n *Node) announceBoot(proposal *impact.Proposal) {
+	present := n.judge.NextBoot()
+	boot := present.Worst(n.judge.BootWith(proposal))
+	if boot == present {
+		return
+	}
+	n.observer.SetBoot(boot)
+	hasNotHeard := func(m MemberStatus) bool {
+		report, _ := n.observer.Beacon().Of(m.Name)
+		heard, isKnown := report.HeardBoots[n.config.Name]
+		return report.Boot != nil && (!isKnown || heard != boot) // a member that is down, or runs 0.7, has no Boot
+	}
+	deadline := time.Now().Add(announceTimeout)
+	for slices.ContainsFunc(n.board.Status().Members, hasNotHeard) && time.Now().Before(deadline) {
+		time.Sleep(orderPause)
+	}
 }
 
 func (n *Node) compareHere(proposal *impact.Proposal) (impact.Verdict, error) {
@@ -94,11 +121,13 @@ func (n reloadPages) Reload() (string, error) {
 	if len(outcome.RestartKeys) > 0 {
 		fmt.Fprintln(&text, "these keys take effect only with a restart of this node:", strings.Join(outcome.RestartKeys, ", "))
 	}
-	return text.String() + "reloaded\n", nil
+	fmt.Fprintln(&text, "reloaded", n.Origin().File)
+	return text.String(), nil
 }
 
 func (n reloadPages) Compare(ctx context.Context, proposal *impact.Proposal) (impact.Verdict, error) {
 	running := impact.Running{Now: time.Now()}
+	_, _, running.KeyError = n.config.StoreKeys()
 	var srv *natsembed.Server
 	var reports []siteReport
 	err := n.callWithin(ctx, func() {

@@ -40,6 +40,7 @@ func (n *Node) newReloader() *reload.Reloader {
 func (n *Node) checkReload(next *config.Config) {
 	certs.Check(next)
 	natsembed.CheckReload(next)
+	checkBackupRecipients(next)
 	if n.opensStoreDifferently(next) {
 		CheckStore(next)
 	}

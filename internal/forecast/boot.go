@@ -97,3 +97,9 @@ func (e *Edit) reliesOnArchiveAnew() bool {
 	entersRAM := e.Old.Store != "" && !e.hadRAMStore() && e.HasRAMStore()
 	return entersRAM || e.Next.ArchiveDir != e.Old.ArchiveDir
 }
+
+// Worst returns what is sure if either of two outcomes may come.
+func (b Boot) Worst(other Boot) Boot {
+	return Boot{KeepsData: b.KeepsData && other.KeepsData, OnDisk: b.OnDisk && other.OnDisk,
+		ContinuesAlone: b.ContinuesAlone && other.ContinuesAlone, LeavesStore: b.LeavesStore || other.LeavesStore}
+}

@@ -33,12 +33,13 @@ func digest(parts ...string) string {
 	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))
 }
 
-// TryBucket sends one request to archive.url, which changes nothing there. Only the server's refusal stops an edit,
-// because the line may be down, and an agent may provide the keys later.
-func TryBucket(cfg *config.Config) []forecast.Harm {
+// TryBucket sends one request to archive.url, which changes nothing there. A failure of the line stops no edit.
+// Nor do missing keys for a first bucket, which an agent may provide later.
+func TryBucket(cfg *config.Config, isFirst bool) []forecast.Harm {
 	ctx, cancel := context.WithTimeout(context.Background(), bucketTimeout)
 	defer cancel()
 	bucket, err := objects.Open(cfg.Archive.URL, archive.AccessOf(cfg.Archive))
+	isUnusable := err != nil && !isFirst
 	if err == nil {
 		_, err = bucket.List(ctx, "no-such-prefix/")
 	}
@@ -48,6 +49,9 @@ func TryBucket(cfg *config.Config) []forecast.Harm {
 	harm := forecast.NewHarm(forecast.Notice, "%s: the new settings or keys of archive.url could not be tried", cfg.Name)
 	if errors.Is(err, objects.ErrRefused) && !errors.Is(err, fs.ErrPermission) { // an archive also works with keys that may only write
 		harm = forecast.NewHarm(forecast.Loss, "%s: %s refuses the new settings or keys, so nothing more is archived there", cfg.Name, cfg.Archive.URL)
+	}
+	if isUnusable {
+		harm = forecast.NewHarm(forecast.Loss, "%s: the new settings or keys of archive.url are unusable, so nothing more is archived there", cfg.Name)
 	}
 	harm.Amount = ": " + err.Error()
 	return []forecast.Harm{harm}

@@ -145,6 +145,8 @@ func (r renewal) harmsOfIssuer() []forecast.Harm {
 		return nil
 	case r.old.servesUnder(nil):
 		return r.harms(forecast.CutsOffClients, "comes from %q, which the system does not trust; add its intermediate certificates to the file, or %s", issuer, order)
+	case len(r.next) == 1 && len(r.old) > 1 && !isSelfSigned(r.old[1]) && r.next[0].CheckSignatureFrom(r.old[1]) == nil:
+		return r.harms(forecast.CutsOffClients, "lacks the intermediate certificate %q, which the present file has; append it", issuer)
 	case r.old.hasIssuerOf(r.next):
 		return nil
 	}
@@ -184,11 +186,15 @@ func (c chain) isValidUnder(authorities *x509.CertPool, usage x509.ExtKeyUsage) 
 // hasIssuerOf reports whether one authority has signed both. A certificate that signs itself is its own authority.
 func (c chain) hasIssuerOf(other chain) bool {
 	a, b := c[len(c)-1], other[len(other)-1]
-	if a.CheckSignature(a.SignatureAlgorithm, a.RawTBSCertificate, a.Signature) == nil {
+	if isSelfSigned(a) {
 		return bytes.Equal(a.RawSubjectPublicKeyInfo, b.RawSubjectPublicKeyInfo) || b.CheckSignatureFrom(a) == nil
 	}
 	isSame := func(a, b *x509.Certificate) bool {
 		return bytes.Equal(a.RawIssuer, b.RawIssuer) && bytes.Equal(a.AuthorityKeyId, b.AuthorityKeyId)
 	}
 	return isSame(a, b) || isSame(c[0], other[0])
+}
+
+func isSelfSigned(c *x509.Certificate) bool {
+	return c.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
 }

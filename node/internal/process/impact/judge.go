@@ -26,6 +26,7 @@ type Running struct {
 	DataBytes   int64
 	IsEmpty     bool               // it has no streams
 	Channels    []forecast.Channel // of NATS Streaming
+	KeyError    error              // of reading the files of the store's keys again
 	Peers       []Peer
 	Mesh        *tls.Config // nil without [cluster.tls]
 	Connections []natsembed.Connection
@@ -47,7 +48,7 @@ type Verdict struct {
 	// Allowed has the texts of the harms to which the operator has consented.
 	Allowed []string
 	// HasNewBucket is true if the way to archive.url differs. Only the proposer can try it, because it has the keys.
-	HasNewBucket bool
+	HasNewBucket, HadBucket bool
 	// HasNewMeshAuthority is true if cluster.tls.ca differs from what the node trusts. Only a restart applies it.
 	HasNewMeshAuthority bool
 }
@@ -95,7 +96,7 @@ func (j *Judge) Compare(next *Proposal, running Running) Verdict {
 		}
 	}
 	return Verdict{Harms: harms, Allowed: allowed, HasNewBucket: next.Bucket != "" && next.Bucket != applied.Bucket,
-		HasNewMeshAuthority: hasNewMeshAuthority(next, running)}
+		HadBucket: applied.Bucket != "", HasNewMeshAuthority: hasNewMeshAuthority(next, running)}
 }
 
 func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Harm {
@@ -105,7 +106,7 @@ func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Har
 	for i := range harms {
 		harms[i].IsPlanned = true
 	}
-	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsOfKey(), c.harmsOfListeners(),
+	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsOfFiles(), c.harmsOfListeners(),
 		c.harmsToClients(), c.harmsToStreaming(), c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
 }
 
@@ -132,7 +133,12 @@ func (j *Judge) NextBoot() forecast.Boot {
 	j.mu.Lock()
 	applied := j.applied
 	j.mu.Unlock()
-	return j.editOf(applied, applied, Running{}).After()
+	return j.BootWith(applied)
+}
+
+// BootWith is NextBoot for other files.
+func (j *Judge) BootWith(next *Proposal) forecast.Boot {
+	return j.editOf(next, next, Running{}).After()
 }
 
 func (j *Judge) editOf(applied, next *Proposal, running Running) *forecast.Edit {

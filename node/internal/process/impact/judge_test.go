@@ -152,3 +152,17 @@ func TestANewArchiveMustBeWritableForTheNode(t *testing.T) {
 		}
 	}
 }
+
+func TestAStoreMovesOnlyWhileItsNodeIsStopped(t *testing.T) {
+	store := t.TempDir()
+	proposalOf := func(dir string) *Proposal {
+		return &Proposal{Storage: forecast.Storage{Store: dir}, StoreIdentity: identityOf(dir)}
+	}
+	judge, moved := NewJudge("n1", "", proposalOf(store)), filepath.Join(t.TempDir(), "moved")
+	if err := os.Rename(store, moved); err != nil {
+		t.Fatal(err)
+	}
+	if refused, _ := judge.Compare(proposalOf(moved), Running{}).Refused(); !strings.Contains(fmt.Sprint(refused), "was moved while the node runs") {
+		t.Errorf("the refusals: %v", refused)
+	}
+}

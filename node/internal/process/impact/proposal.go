@@ -35,6 +35,7 @@ type Proposal struct {
 	StoreIdentity                               string // see identityOf
 	StoreKeyFile                                string // may be ""
 
+	Files             []string          // the installed ones that the TOML files name, and those themselves
 	Listeners         map[string]string // see listenersOf
 	StreamingEntrance string            // see streamingEntranceOf
 
@@ -75,6 +76,13 @@ func Describe(cfg *config.Config) (*Proposal, error) {
 			p.Storage.OutsideFiles = append(p.Storage.OutsideFiles, name)
 		}
 	}
+	_, overrides := cfg.Origin()
+	for _, file := range slices.AppendSeq(cfg.Files(), maps.Values(cfg.NamedFiles())) {
+		if overrides.Copy == "" || !sitepath.IsWithin(file, filepath.Dir(overrides.Copy)) {
+			p.Files = append(p.Files, absolute(file))
+		}
+	}
+	p.Files = slices.Compact(slices.Sorted(slices.Values(p.Files)))
 	p.Authorities = readAuthorities(cfg)
 	for _, m := range cfg.Cluster.Members {
 		if !m.Leaving {

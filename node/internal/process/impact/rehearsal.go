@@ -96,14 +96,26 @@ func identityOf(dir string) string {
 	return fmt.Sprint(info.Dev, ":", info.Ino)
 }
 
-// harmsOfKey only warns, because the operator may have taken the key away on purpose.
-func (c *comparison) harmsOfKey() []forecast.Harm {
-	file := c.next.StoreKeyFile
-	if file == "" || file != c.started.StoreKeyFile {
-		return nil // a reload reads a new key
+// harmsOfFiles mostly warns. The operator may have taken the key away on purpose, and the unit mends the owners of the
+// usual files.
+func (c *comparison) harmsOfFiles() (harms []forecast.Harm) {
+	const format = "THE NODE DOES NOT START AGAIN while "
+	if c.KeyError != nil && c.next.StoreKeyFile != "" && c.next.StoreKeyFile == c.started.StoreKeyFile { // a reload reads a new key
+		harms = append(harms, c.harm(forecast.Notice, format+"it cannot use its store's key: %v", c.KeyError))
 	}
-	if err := unix.Access(file, unix.R_OK); err != nil {
-		return []forecast.Harm{c.harm(forecast.Notice, "the node cannot read its store's key %s (%v), and DOES NOT START AGAIN without it", file, err)}
+	for _, file := range c.next.Files {
+		if unix.Access(file, unix.R_OK) == unix.EACCES {
+			harms = append(harms, c.harm(forecast.Notice, format+"its account cannot read %s", file))
+		}
 	}
-	return nil
+	store := c.started.Storage.Store
+	switch {
+	case c.next.StoreIdentity == "" || c.next.StoreIdentity != c.started.StoreIdentity:
+	case c.next.Storage.Store != c.applied.Storage.Store && identityOf(store) != c.started.StoreIdentity:
+		harms = append(harms, c.harm(forecast.Loss, "the store was moved while the node runs, and the node goes on writing to %s; "+
+			"stop the node, and keep both directories, because each may have messages that the other lacks", store))
+	case unix.Access(store, unix.W_OK|unix.X_OK) == unix.EACCES:
+		harms = append(harms, c.harm(forecast.Notice, format+"its account cannot write %s", store))
+	}
+	return harms
 }

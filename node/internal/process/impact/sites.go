@@ -1,7 +1,9 @@
 package impact
 
 import (
+	"bufio"
 	"cmp"
+	"io"
 	"net"
 	"slices"
 	"strconv"
@@ -111,7 +113,7 @@ func (c *comparison) harmsToUplink() []forecast.Harm {
 	case len(hubs) == 0:
 		return []forecast.Harm{c.harm(forecast.Notice, "the files have no hub any more, so the uplink closes")}
 	case !overlap(oldHubs, hubs) && !anyAccepts(hubs):
-		return []forecast.Harm{c.harm(forecast.CutsOffHub, "the uplink works now, but nothing accepts a connection at its new address %s; "+
+		return []forecast.Harm{c.harm(forecast.CutsOffHub, "the uplink works now, but nothing accepts leaf nodes at its new address %s; "+
 			"correct it, or list the old one too", strings.Join(hubs, " or "))}
 	case old == nil || next == nil:
 	case !overlap(old.Authorities, next.Authorities):
@@ -127,20 +129,19 @@ func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(item string) bool { return slices.Contains(b, item) })
 }
 
-// dialTimeout leaves time for a slow mobile line.
-const dialTimeout = 10 * time.Second
+// These leave time for a slow mobile line.
+const (
+	dialTimeout     = 10 * time.Second
+	greetingTimeout = 3 * time.Second
+)
 
 // anyAccepts dials all addresses at once. One without a port counts as open, because the server has its own defaults.
 func anyAccepts(addresses []string) bool {
 	results := make(chan bool, len(addresses))
 	for _, address := range addresses {
 		go func() {
-			conn, err := net.DialTimeout("tcp", address, dialTimeout)
-			if err == nil {
-				conn.Close()
-			}
 			_, _, noPort := net.SplitHostPort(address)
-			results <- err == nil || noPort != nil
+			results <- noPort != nil || mayAcceptLeafs(address)
 		}()
 	}
 	for range addresses {
@@ -149,4 +150,16 @@ func anyAccepts(addresses []string) bool {
 		}
 	}
 	return false
+}
+
+// mayAcceptLeafs sends nothing. A port for WebSocket, or one that begins with TLS, stays silent.
+func mayAcceptLeafs(address string) bool {
+	conn, err := net.DialTimeout("tcp", address, dialTimeout)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	conn.SetReadDeadline(time.Now().Add(greetingTimeout))
+	greeting, _ := bufio.NewReader(io.LimitReader(conn, 1<<16)).ReadString('\n')
+	return !strings.Contains(greeting, `"client_ip"`) // only the port for clients says that
 }

@@ -41,6 +41,8 @@ type Report struct {
 	Volatile bool `json:"volatile,omitempty"`
 	// Boot is what its next boot does to it, with the files that it has accepted last. Release 0.7 does not say.
 	Boot *forecast.Boot `json:"boot,omitempty"`
+	// HeardBoots has the Boot of the other members, as far as it had heard them when it read its own.
+	HeardBoots map[string]forecast.Boot `json:"heard_boots,omitempty"`
 	// OrdersEmpty is true while its store is blank, if an operator has run `holdfast found --empty` on it.
 	OrdersEmpty bool `json:"orders_empty,omitempty"`
 	// Sources sums up the sources and mirrors. Only a leader sets it.

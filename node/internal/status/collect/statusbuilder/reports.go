@@ -30,7 +30,9 @@ func (o *Observer) shareReport(s *nodestatus.Status, members []mesh.MemberView) 
 	}
 	p.ticks = 0
 	p.own = peerreport.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: o.work, Uplinks: o.uplinks.count,
-		AvoidsLeading: o.config.Cluster.AvoidLeading, Findings: o.findings.shared, OrdersEmpty: o.record.ordersEmpty, Boot: p.boot.Load()}
+		AvoidsLeading: o.config.Cluster.AvoidLeading, Findings: o.findings.shared, OrdersEmpty: o.record.ordersEmpty}
+	p.own.HeardBoots = p.heardBoots(members)
+	p.own.Boot = p.boot.Load() // after those of the others; see Report.HeardBoots
 	o.mergeFindings(s)
 	if r := s.Repairs; r.Entries > 0 || r.Waiting > 0 || r.DiskFailing {
 		p.own.Repairs = &r
@@ -41,6 +43,16 @@ func (o *Observer) shareReport(s *nodestatus.Status, members []mesh.MemberView) 
 		p.own.Lags = p.measureLags(s, members, o.member.Progress())
 	}
 	p.exchange.Send(&p.own, func(to string, body []byte) bool { return o.peers.Send(to, peerreport.FrameKind, body) })
+}
+
+func (p *memberReports) heardBoots(members []mesh.MemberView) map[string]forecast.Boot {
+	heard := map[string]forecast.Boot{}
+	for i := range members {
+		if report, _ := p.exchange.Of(members[i].Name); report.Boot != nil {
+			heard[members[i].Name] = *report.Boot
+		}
+	}
+	return heard
 }
 
 // SetBoot sets peerreport.Report.Boot. Any goroutine may call it.
