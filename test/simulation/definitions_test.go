@@ -147,6 +147,7 @@ func TestDefinitionsWaitForTheirLevel(t *testing.T) {
 	w.runUntil(w.now+second, nil)
 	w.awaitDeclared(t, 0, "holdfast upgrade --finalize")
 	leader := w.leader()
+	w.plan.upgrades = false // otherwise the finalization often races with a power cut, or with an operator who goes back
 	w.finalizing = true
 	leader.put(mailCall, func() {
 		if err := leader.member.Finalize(); err != nil {
