@@ -336,3 +336,29 @@ func TestImportOfAMirrorThatBeganLater(t *testing.T) {
 		t.Errorf("import: %v\n%s", err, &out)
 	}
 }
+
+// Release 0.7 has stored the header with which a publish now acknowledges a job.
+func TestImportAcknowledgesNoJob(t *testing.T) {
+	const stored = "NATS/1.0\r\nHoldfast-Ack: $JS.ACK.JOBS.work.1.1.1.1.0\r\nOwn: kept\r\n\r\n"
+	connect := startServer(t)
+	o := &orders{config: `"subjects":["orders.>"]`}
+	o.messages = []server.StoredMsg{{Sequence: 1, Subject: "orders.a", Header: []byte(stored), Time: time.Unix(1, 0)}} // from an import by 0.7
+	o.serve(t, connect())
+	export := func(fn func(line *Line) error) error {
+		return exportOf("a", "b")(func(line *Line) error {
+			line.Header = []byte(stored)
+			return fn(line)
+		})
+	}
+	for range 2 {
+		if err := Import(t.Context(), &strings.Builder{}, export, connect(), Choice{Stream: "*"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	o.wants(t, "a", "b")
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if got := string(o.messages[1].Header); got != "NATS/1.0\r\nOwn: kept\r\n\r\n" {
+		t.Errorf("the header is %q", got)
+	}
+}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/header"
 )
 
 // otherMessages is why nothing is imported into a stream.
@@ -144,11 +146,12 @@ func (t *target) matches(stored *server.StoredMsg, m *nats.Msg) bool {
 	if t.config.AllowMsgCounter {
 		return true // the total is the same, its increment need not be
 	}
-	var header nats.Header
+	var fields nats.Header
 	if len(stored.Header) > 0 {
-		header, _ = decodeHeader(stored.Header)
+		fields, _ = decodeHeader(stored.Header)
 	}
-	return maps.EqualFunc(header, m.Header, slices.Equal[[]string])
+	delete(fields, header.Ack) // release 0.7 has stored it
+	return maps.EqualFunc(fields, m.Header, slices.Equal[[]string])
 }
 
 // compared names the messages that an earlier import may or may not have stored.

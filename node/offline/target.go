@@ -15,6 +15,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/header"
 )
 
 // target is a stream that messages are imported into.
@@ -234,7 +236,7 @@ func (t *target) prepare(m *nats.Msg, numbered bool) {
 			delete(m.Header, name)
 		}
 	}
-	for _, name := range []string{server.JSStreamSource, server.JSScheduler, server.JSScheduleNext} {
+	for _, name := range []string{server.JSStreamSource, server.JSScheduler, server.JSScheduleNext, header.Ack} {
 		delete(m.Header, name)
 	}
 	if m.Header.Get(server.JSMarkerReason) != "" && !server.IsValidLiteralSubject(m.Subject) {
