@@ -165,7 +165,7 @@ func (r *reader) cut() error {
 		case opMessage:
 			if in := r.link.intake; in != nil {
 				op.queues = markOwner(&op.message, op.queues)
-				op.queues = markJob(&op.message, op.queues)
+				op.queues = in.markJob(&op.message, op.queues)
 				if !in.admit(&op.message, op.queues) || in.mayBeRouted(&op.message, op.queues, hasRoutes) {
 					continue
 				}

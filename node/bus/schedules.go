@@ -16,15 +16,22 @@ func (l *Link) NameOwner(from natsprivate.Sender, account *server.Account, subje
 	l.label(from, account, subject, ownerLabel+user+" ")
 }
 
-// label adds names, each of which ends with a space, to the queue groups of a client's message that the link gets.
-func (l *Link) label(from natsprivate.Sender, account *server.Account, subject, names string) {
+// label adds names, each of which ends with a space, to the queue groups of a client's message that the link gets. It reports
+// whether the link gets the message.
+func (l *Link) label(from natsprivate.Sender, account *server.Account, subject, names string) bool {
 	connection := l.callers.connection.Load()
 	if connection == nil || isCommand(subject) { // a label would take a command past the group member that names its caller
-		return
+		return false
 	}
-	if target := connection.target.Load(); target != nil {
-		from.Label(account, subject, target, []byte(names))
+	labelFor := func(c *Link) bool {
+		target := c.target.Load()
+		return target != nil && from.Label(account, subject, target, []byte(names))
 	}
+	if labelFor(connection) {
+		return true
+	}
+	entry := connection.intake.entry // only it subscribes to a Central subject
+	return entry != nil && entry != connection && labelFor(entry)
 }
 
 // markOwner moves the label of a schedule into its header, and returns the real queue groups.

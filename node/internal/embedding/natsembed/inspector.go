@@ -96,11 +96,12 @@ func (in *inspector) inspect(link *bus.Link, from natsprivate.Sender, m inspecte
 	case !namesJob && !ownsSchedule:
 	case isImportedService(m.account, m.subject): // a label would keep the message from the queue groups behind the import
 	case namesJob && from.IsClientOf(m.account):
-		sender := bus.JobSender{MayAck: from.MayPublish(string(natsheader.Value(m.header, natsheader.Ack))), OwnsSchedule: ownsSchedule}
+		job := natsheader.Value(m.header, natsheader.Ack)
+		sender := bus.JobSender{MayAck: from.MayPublish(string(job)), OwnsSchedule: ownsSchedule}
 		if u != nil {
 			sender.User = u.Name
 		}
-		link.NameJobSender(from, m.account, m.subject, sender)
+		link.NameJobSender(from, m.account, m.subject, job, sender)
 	case ownsSchedule:
 		link.NameOwner(from, m.account, m.subject, u.Name)
 	}

@@ -40,14 +40,14 @@ func ReachesOnlyClients(s *server.Server, a *server.Account, subject string) boo
 	return s.NumOutboundGateways() == 0 && !slices.ContainsFunc(subscriptionsTo(a, subject), leadsFurther)
 }
 
-// Label is RouteTo for a client's message to which the target subscribes. It does nothing for any other message. The target's
+// Label is RouteTo for a client's message to which the target subscribes. It returns false for any other message. The target's
 // copy stands for that of its queue group, so no other member of the group gets one. Only an inspector may call it.
-func (s Sender) Label(a *server.Account, subject string, to *Target, label []byte) {
+func (s Sender) Label(a *server.Account, subject string, to *Target, label []byte) bool {
 	l := layout()
 	subs := subscriptionsTo(a, subject)
 	own := slices.IndexFunc(subs, func(sub reflect.Value) bool { return open(sub, "client").UnsafePointer() == to.connection })
 	if own < 0 || *at[int](s.client, l.kind) != server.CLIENT {
-		return
+		return false
 	}
 	s.RouteTo(to, label)
 
@@ -59,7 +59,7 @@ func (s Sender) Label(a *server.Account, subject string, to *Target, label []byt
 		}
 	}
 	if len(taken) == 0 {
-		return
+		return true
 	}
 	remaining := slices.Clone(noGroup)
 	for _, sub := range subs {
@@ -68,4 +68,5 @@ func (s Sender) Label(a *server.Account, subject string, to *Target, label []byt
 		}
 	}
 	*at[[][]byte](s.client, l.queues) = remaining
+	return true
 }

@@ -24,7 +24,8 @@ type job struct {
 var (
 	errAckForbidden = errors.New(natsheader.Ack + ": the sender may not publish to the job's reply subject; let its user consume from the job's consumer")
 	errAckUnchecked = errors.New(natsheader.Ack + ": the rights of the sender cannot be checked, because the message has come through a " +
-		"leaf node, a gateway, an import or another member's server; connect to a member in the job's account, or send an ordinary ack")
+		"leaf node, a gateway, an import or another member's server; connect to a member in the job's account, or send an ordinary ack; " +
+		"if the cluster has a hub, and also a port for leaf nodes, a mapping or an exported service, that member may have to be the leader")
 )
 
 // CheckJobLevel returns an error if a header names a job, and the cluster's level does not allow that.
