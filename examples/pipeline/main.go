@@ -7,7 +7,7 @@ package main
 
 import (
 	"context"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"log"
 	"os"
@@ -76,9 +76,22 @@ func bill(ctx context.Context, js jetstream.JetStream, job jetstream.Msg) error 
 	invoice := nats.NewMsg("invoices.new")
 	invoice.Data = fmt.Appendf(nil, "invoice for %s", job.Data())
 	invoice.Header.Set("Holdfast-Ack", job.Reply())
-	_, err := js.PublishMsg(ctx, invoice) // and no job.Ack()
-	if refusal, ok := errors.AsType[*jetstream.APIError](err); ok && refusal.ErrorCode == jobNotOpen {
+	response, err := js.Conn().RequestMsgWithContext(ctx, invoice) // and no job.Ack()
+	if err != nil {
+		return err
+	}
+	var ack struct { // the PubAck of js.PublishMsg lacks the field acked
+		Acked bool
+		Error *jetstream.APIError
+	}
+	if err := json.Unmarshal(response.Data, &ack); err != nil {
+		return err
+	}
+	if ack.Error != nil && ack.Error.ErrorCode == jobNotOpen {
 		return nil // another worker, or an earlier attempt, was first
 	}
-	return err
+	if !ack.Acked {
+		return fmt.Errorf("the job is not acknowledged: %s", response.Data)
+	}
+	return nil
 }

@@ -5,11 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
+	"holdfast/test/servers/natsserver"
 )
 
 func must(t *testing.T, err error) {
@@ -59,5 +61,25 @@ func TestTheManualShowsThisWorker(t *testing.T) {
 	_, worker, _ := strings.Cut(string(source), "\nfunc bill(")
 	if !strings.Contains(string(page), "```go\nfunc bill("+worker+"```") {
 		t.Error("extensions.md does not show the function bill as it is")
+	}
+}
+
+// A stream of nats-server stores the header like any other, as release 0.7 does.
+func TestAResultThatAcknowledgesNothingIsAnError(t *testing.T) {
+	ctx := t.Context()
+	s := natsserver.StartOptions(t, &server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir()})
+	nc, err := nats.Connect("", nats.InProcessServer(s))
+	must(t, err)
+	defer nc.Close()
+	js, err := jetstream.New(nc)
+	must(t, err)
+	consumer, err := setUp(ctx, js)
+	must(t, err)
+	_, err = js.Publish(ctx, "orders.new", []byte("order 1"))
+	must(t, err)
+	job, err := consumer.Next()
+	must(t, err)
+	if err := bill(ctx, js, job); err == nil || !strings.Contains(err.Error(), "not acknowledged") {
+		t.Errorf("the worker gets the error %v", err)
 	}
 }
