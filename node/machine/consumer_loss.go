@@ -55,12 +55,12 @@ const pagerPrefix = "stream_pager_"
 const reconnectThreshold = 5 * time.Second
 
 // IsWorker reports whether somebody relies on the consumer to get all its messages. One that is not meant to last
-// only looks, unless its acks remove jobs, it has dead letters, or it feeds a copy.
+// only looks, unless its acks remove jobs, it has dead letters, it feeds a copy, or a stream stores its deliveries.
 //
 // It holds at every level, because all consumers count their losses. The replicated state uses isLedgerWorker.
 func (c *Consumer) IsWorker() bool {
 	outlivesClient := c.config.InactiveThreshold > reconnectThreshold && !strings.HasPrefix(c.name, pagerPrefix)
-	return c.isWorkerAtLevel7() || (outlivesClient && c.config.AckPolicy != server.AckNone)
+	return c.isWorkerAtLevel7() || (outlivesClient && c.config.AckPolicy != server.AckNone) || c.RelaysInto() != nil
 }
 
 // isLedgerWorker is IsWorker as far as all members at the cluster's level agree on it.

@@ -235,3 +235,15 @@ func TestARestoredOrMigratedWorkerIsNoNewcomer(t *testing.T) {
 		})
 	}
 }
+
+func TestTheLossesOfARelayWithoutADurableNameOutlastIt(t *testing.T) {
+	atBothLevels(t, "the ledger", "", `"relay": max_msgs 1-2:2; `, func(w *world) string {
+		w.stream("SINK")
+		s := w.stream("S", func(c *server.StreamConfig) { c.MaxMsgs = 1 })
+		c := w.consumer(s, server.ConsumerConfig{Name: "relay", DeliverSubject: "sink.in", AckPolicy: server.AckNone})
+		w.publishAll(s, "s.a", "s.a", "s.a")
+		expect(t, "it is a worker", c.IsWorker(), true)
+		w.removeInactive(c)
+		return w.ledgerOf(s)
+	})
+}
