@@ -51,6 +51,11 @@ func (m *Machine) acks(body *protocol.Reader, reason []byte, result *Result) {
 
 // acknowledge applies an AckDone.
 func (c *Consumer) acknowledge(a *Ack) {
+	if c.confirmsCopies() {
+		c.ack(a)
+		c.revokeCopied(a)
+		return
+	}
 	c.revokeAcknowledged(a)
 	c.ack(a)
 }

@@ -151,7 +151,8 @@ func (c *Consumer) countLoss(cause losscause.Cause, lost consumerloss.Messages) 
 // loseDelivered counts a message that was delivered.
 func (c *Consumer) loseDelivered(cause losscause.Cause, seq uint64) {
 	c.countLoss(cause, consumerloss.Messages{Range: consumerloss.One(seq), Delivered: 1})
-	if !cause.Intended() && c.stream.keepsLedger() && c.isLedgerWorker() && !c.feedsStream() {
+	hasLateAcks := c.confirmsCopies() || (c.isLedgerWorker() && !c.feedsStream())
+	if !cause.Intended() && c.stream.keepsLedger() && hasLateAcks {
 		c.losses.AllowRevoking(cause, seq)
 	}
 }
@@ -180,6 +181,23 @@ func (c *Consumer) revokeAcknowledged(a *Ack) {
 	}
 	c.revoke(first, a.StreamSeq, func(cause losscause.Cause, seq uint64) bool {
 		return seq >= firstGivenUp || cause != losscause.MaxDeliver
+	})
+}
+
+// confirmsCopies reports whether the consumer's acks come from a copy, and take losses back.
+func (c *Consumer) confirmsCopies() bool {
+	return c.config.AckPolicy == server.AckFlowControl && c.stream.machine.KnowsSenders()
+}
+
+// revokeCopied takes back the losses that the ack of a copy covers. A copy that misses a delivery has its consumer reset
+// before it goes on. So it has every message that was delivered between the last reset and the acknowledged one.
+func (c *Consumer) revokeCopied(a *Ack) {
+	if a.StreamSeq > c.position.LastGiven() {
+		return
+	}
+	c.revoke(0, a.StreamSeq, func(_ losscause.Cause, seq uint64) bool {
+		c.confirm(max(seq, c.Confirmed())) // names the gap if the copy is restored from a backup
+		return true
 	})
 }
 

@@ -43,6 +43,10 @@ func (c *Consumer) restart(seq uint64, result *Result) {
 		result.Seq = c.position.Restart(seq)
 	}
 	c.revokeRedelivered(result.Seq)
+	if c.confirmsCopies() && c.losses.HasRevocable() { // later acks say nothing about the earlier deliveries
+		c.losses.EndRevoking()
+		c.touchCount()
+	}
 	c.stream.consumers.index(c)
 	c.touch()
 	if s := c.stream; s.config.Retention == server.InterestPolicy {

@@ -24,6 +24,13 @@ func (r *Record) AllowRevoking(cause Cause, seq uint64) {
 	l.revocable = l.revocable[max(len(l.revocable)-maxRevocable, 0):]
 }
 
+// EndRevoking makes the present losses final.
+func (r *Record) EndRevoking() {
+	for i := range r.losses {
+		r.losses[i].revocable = nil
+	}
+}
+
 // Revoke takes back the losses between two sequences, both included, for which applies holds. It reports whether
 // there were any.
 func (r *Record) Revoke(first, last uint64, applies func(cause Cause, seq uint64) bool) (revoked bool) {
