@@ -38,9 +38,15 @@ func (c *Consumer) Losses(now int64) []ConsumerLoss {
 	return c.savedLosses().Open(c.stream.machine.momentAt(now).Declaring(c.IntendedLosses()))
 }
 
-// IntendedLosses returns the causes that the metadata of the consumer or of its stream declares as intended.
+// IntendedLosses returns the causes that the metadata of the consumer or of its stream declares as intended. A key
+// of a bucket or an object is meant to expire, so a copy does not miss it.
 func (c *Consumer) IntendedLosses() losscause.Set {
-	return c.intended | c.stream.intended
+	intended := c.intended | c.stream.intended
+	isBucket := strings.HasPrefix(c.stream.Name(), "KV_") || strings.HasPrefix(c.stream.Name(), "OBJ_")
+	if isBucket && c.config.AckPolicy == server.AckFlowControl {
+		intended |= 1<<losscause.MaxAge | 1<<losscause.TTL
+	}
+	return intended
 }
 
 // lossMoment returns the present moment for a change of the consumer's losses.

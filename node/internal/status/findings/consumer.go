@@ -19,6 +19,8 @@ type Consumer struct {
 	// the consumer, for the time of its connection.
 	FeedsCopy bool
 	Copy      *Copy
+	// Site is "" unless Holdfast derives the consumer from the [[site]] table with that name.
+	Site string
 	// RelaysWithAcks is true if a stream stores the consumer's deliveries, and the consumer waits for acks. A stream sends none.
 	RelaysWithAcks bool
 	// Forbidden is nil unless the rights of a user keep the consumer from delivering. Its text ends with "; " and a remedy.

@@ -59,6 +59,10 @@ func (t *track) explain(c *Consumer, kind string) (cause, remedy string) {
 			reason, remedy, _ := strings.CutLast(c.Forbidden.Error(), "; ")
 			return backlog + " and delivers nothing, because " + reason, remedy
 		}
+		if c.Site != "" {
+			return backlog + " and no worker", copyRemedy + "; if this copy is no longer wanted, take it out of the hub's [[site]] table of " +
+				c.Site + ", and give the site a new invitation"
+		}
 		if c.NoPuller != nil {
 			reason, remedy, _ := strings.CutLast(c.NoPuller.Error(), "; ")
 			return backlog + " and no worker, and " + reason, remedy + "; or start a worker as an administrator, or pause or delete the consumer"
@@ -88,13 +92,15 @@ func (c *Consumer) keepUp() string {
 	return c.revive("start or add workers") + ", or raise the stream's limits"
 }
 
+const copyRemedy = "check the uplink and the receiving stream"
+
 // revive returns the advice about workers, unless rights stop the consumer, or a source or mirror reads it.
 func (c *Consumer) revive(advice string) string {
 	if c.Forbidden != nil {
 		return fmt.Sprintf("let it deliver again (%v)", c.Forbidden)
 	}
 	if c.FeedsCopy {
-		return "check the uplink and the receiving stream"
+		return copyRemedy
 	}
 	return advice
 }

@@ -111,7 +111,7 @@ func (c *Consumer) howToDeclare(losses []Loss) string {
 		return ""
 	}
 	owner := "the consumer or the stream"
-	if c.Name == "" || c.Removed {
+	if c.Name == "" || c.Removed || c.Site != "" {
 		owner = "the stream"
 	}
 	return fmt.Sprintf("; if this is intended, add %q to the metadata %q in the definition of %s", causes, losscause.IntendedKey, owner)

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/internal/consumerfilter"
 	"holdfast/internal/losscause"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/machine"
 )
@@ -37,6 +38,9 @@ func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
 		FeedsCopy:      c.Direct() || config.AckPolicy == server.AckFlowControl,
 		MostDeliveries: vitals.MostDeliveries, DeadLetters: uint64(c.DeadLetters().Waiting) + c.StoredLetters(),
 		Deliveries: c.NextSeq() - 1, LastGiven: c.LastGiven(), LastAck: vitals.LastAck,
+	}
+	if link, derived := sitelink.CopyOf(stream.Name(), c.Name(), config.DeliverSubject); derived {
+		row.Site = link.Site
 	}
 	row.WaitingLetters = uint64(c.DeadLetters().Waiting)
 	row.RelaysWithAcks = config.AckPolicy != server.AckNone && !row.FeedsCopy && c.RelaysInto() != nil
