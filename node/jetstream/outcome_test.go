@@ -256,3 +256,33 @@ func TestARefusalBeforeTheLogIsCountedForADevice(t *testing.T) {
 		f.wantCounted("S", want)
 	}
 }
+
+func TestAScheduleThatHasExpiredInItsBackupIsCounted(t *testing.T) {
+	const once = "@at 2026-01-02T03:04:20Z"
+	for _, test := range []struct {
+		maxAge  time.Duration
+		pattern string
+		lines   []string
+		want    string
+	}{
+		{pattern: once},
+		{pattern: once, maxAge: time.Minute, want: "max_age 3"},
+		{pattern: once, lines: []string{"Nats-TTL: 1m"}, want: "ttl 3"},
+		{pattern: "@every 30s", lines: []string{"Nats-TTL: 1m"}},
+	} {
+		f := newFixture(t)
+		f.raiseLevel()
+		f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s.>"}, AllowMsgSchedules: true, AllowMsgTTL: true, MaxAge: test.maxAge})
+		for i := range 3 {
+			f.schedule(fmt.Sprint("s.later.", i), test.pattern, "job", test.lines...)
+		}
+		whole, described := f.backUp("S", "")
+		f.deleteStream("S")
+		f.wait(61 * time.Second)
+		if r := f.restore(described.Config, described.State, whole, 4096); r.Error != nil {
+			t.Fatal(r.Error)
+		}
+		f.wait(time.Second)
+		f.wantCounted("S", test.want)
+	}
+}

@@ -54,9 +54,9 @@ func (s *Stream) conclude(o outcome) {
 		s.pushback.Add(m.now, o.cause, o.refused)
 	case o.refused > 0:
 		s.countRefused(o)
-	case s.copying(): // the backup or the source of the migration still has the message
-	case o.sender == command.SenderSchedule:
+	case o.sender == command.SenderSchedule && (s.intake || !s.copying()): // a schedule never fires in its backup
 		s.editLedger().Schedules.Add(s.ledgerMoment(), o.cause, consumerloss.Messages{Range: consumerloss.One(o.seq)})
+	case s.copying(): // the backup or the source of the migration still has the message
 	default:
 		s.editLedger().Unclaimed.Add(s.ledgerMoment(), o.cause, consumerloss.Messages{Range: consumerloss.One(o.seq)})
 	}
