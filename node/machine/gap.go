@@ -27,6 +27,9 @@ func (m *Machine) RecordsGaps() bool { return m.Level() >= feature.CopyGaps }
 // keep them beyond the next Apply.
 func (m *Machine) Gaps() []NotedGap { return m.gaps.Open() }
 
+// JoinedGaps is Gaps as the operator sees them: those of a copy that overlap are one.
+func (m *Machine) JoinedGaps() []NotedGap { return m.gaps.Joined() }
+
 // HasGap reports whether a gap was recorded already. The operator may have cleared it since.
 func (m *Machine) HasGap(g Gap) bool { return m.gaps.Has(g) }
 

@@ -103,3 +103,20 @@ func everyDailyCount(t *testing.T) []byte {
 	s, _ := w.copyOne()
 	return s.appendState(nil)
 }
+
+func TestOverlappingGapsOfACopyShowAsOne(t *testing.T) {
+	w := newWorld(t)
+	w.reachLevel(feature.CopyGaps)
+	for _, g := range [][2]uint64{{5, 9}, {20, 21}, {6, 9}, {11, 12}, {9, 11}} {
+		w.noteGap(g[0], g[1])
+	}
+	ranges := ""
+	for _, g := range w.machine.JoinedGaps() {
+		ranges += fmt.Sprintf("%d-%d ", g.First, g.Last)
+	}
+	expect(t, "gaps", ranges, "20-21 5-12 ")
+	w.batch.ClearLosses(w.machine.LatestLoss())
+	w.apply()
+	w.noteGap(6, 9)
+	expect(t, "gaps after a cleared part was found again", len(w.machine.Gaps()), 0)
+}

@@ -65,6 +65,29 @@ func (r *Record) Open() []Noted {
 	return r.all[at:]
 }
 
+// Joined is Open with one gap in place of those of a copy that overlap. That gap has the index of the newest. The record
+// keeps them apart, so that it knows each one when the copy finds it again.
+func (r *Record) Joined() (joined []Noted) {
+	for _, n := range r.Open() {
+		for at := n.firstOverlap(joined); at >= 0; at = n.firstOverlap(joined) {
+			n.First = min(n.First, joined[at].First)
+			n.Last = max(n.Last, joined[at].Last)
+			joined = slices.Delete(joined, at, at+1)
+		}
+		joined = append(joined, n)
+	}
+	return joined
+}
+
+// firstOverlap returns the place of the first gap of the same copy that shares a sequence with n, or -1.
+func (n Noted) firstOverlap(others []Noted) int {
+	return slices.IndexFunc(others, func(other Noted) bool {
+		overlaps := other.First <= n.Last && n.First <= other.Last
+		other.First, other.Last = n.First, n.Last
+		return overlaps && other.Gap == n.Gap
+	})
+}
+
 // Clear closes the gaps that were recorded up to the entry at index.
 func (r *Record) Clear(index uint64) {
 	if open := r.Open(); len(open) > 0 && open[0].Index <= index {

@@ -55,7 +55,7 @@ func AllLosses(m *member.Member) nodestatus.Losses {
 
 // Gaps returns the gaps of sources and mirrors that the operator has not cleared. It must run on the loop.
 func Gaps(m *member.Member) (gaps []nodestatus.Gap) {
-	for _, g := range m.Machine().Gaps() {
+	for _, g := range m.Machine().JoinedGaps() {
 		gaps = append(gaps, nodestatus.Gap{
 			Index: g.Index, Account: g.Account, Stream: g.Stream, AtOrigin: g.AtOrigin, Peer: g.Peer,
 			SequenceRange: nodestatus.SequenceRange{First: g.First, Last: g.Last},
