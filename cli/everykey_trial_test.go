@@ -74,6 +74,7 @@ func (k *keyTrial) value(name string) string {
 	case "hash":
 		value = string(sure(bcrypt.GenerateFromPassword([]byte(rest), bcrypt.MinCost)))
 	case "recipients":
+		//lint:ignore SA1019 sites have such keys
 		value = file(sure(age.GenerateX25519Identity()).Recipient().String())
 	case "include":
 		value = file(keyAccounts + "max_payload: " + rest)
