@@ -30,11 +30,16 @@ func Definitions(include string, written []definition.Written) (all []definition
 }
 
 // Candidate returns what a node needs to predict the effect of a configuration. The node's own accounts must do if
-// the included file cannot be read. Operator is true if JWTs decide which accounts are served.
+// the included file cannot be read. Operator is true if JWTs outside the files decide which accounts are served.
 func Candidate(cfg *config.Config) (c *definition.Candidate, operator bool, err error) {
 	in, _, err := parseFor(cfg, false)
-	if err != nil || in.hasOperator() {
-		return &definition.Candidate{Definitions: cfg.Definitions(), Users: Users(cfg)}, err == nil, nil
+	if err != nil {
+		return &definition.Candidate{Definitions: cfg.Definitions(), Users: Users(cfg)}, false, nil
+	}
+	if in.hasOperator() {
+		c = &definition.Candidate{Definitions: cfg.Definitions(), Users: Users(cfg)}
+		c.Accounts, c.HasAccounts = in.onlyAccounts()
+		return c, !c.HasAccounts, nil
 	}
 	c = &definition.Candidate{HasAccounts: true, Limits: map[string]definition.AccountLimits{}, Users: Users(cfg)}
 	for _, a := range in.served() {

@@ -19,14 +19,20 @@ const (
 	MQTTPort      = "MQTT devices"
 	WebSocketPort = "WebSocket clients"
 	LeafPort      = "leaf nodes"
+	GatewayPort   = "gateways"
 )
+
+// TokenLogin is the name that the server shows for a connection with a token.
+const TokenLogin = "[REDACTED]"
 
 // Entrances describes the ways into the server of a configuration.
 type Entrances struct {
 	Ports map[string]Port // the open ones, by name
 	// Hubs has the HOST:PORT of all remotes.
-	Hubs  []string
-	Hosts []string // under which clients are told to reach this node
+	Hubs []string
+	// HubsDemandTLS is true if every remote has a tls block.
+	HubsDemandTLS bool
+	Hosts         []string // under which clients are told to reach this node
 	// Logins has a digest of each user's password, by the name that its connections show. The name "" is there if a
 	// client needs no login. The users of JWTs and of a callout are missing.
 	Logins map[string]string
@@ -41,6 +47,8 @@ type Port struct {
 	Chain  [][]byte // DER; empty without TLS
 	// SharesCertificate is true if the chain is that of the client port.
 	SharesCertificate bool
+	// AllowsPlain is the key allow_non_tls.
+	AllowsPlain bool
 	// Demands names what the port asks of a client beyond TLS and a login, by the keys of nats.include.
 	Demands []string
 }
@@ -55,6 +63,7 @@ func EntrancesOf(cfg *config.Config) (Entrances, error) {
 	e := Entrances{Ports: map[string]Port{}, Hosts: slices.Clone(in.givenHosts), Logins: loginsOf(opts), MaxConnections: opts.MaxConn}
 	add := func(name, host string, number int, security *tls.Config) {
 		port := Port{Host: host, Number: number, SharesCertificate: name == LeafPort && in.hasSitePort}
+		port.AllowsPlain = name == ClientPort && opts.AllowNonTLS
 		if security != nil && len(security.Certificates) > 0 {
 			port.Chain = security.Certificates[0].Certificate
 		}
@@ -73,6 +82,8 @@ func EntrancesOf(cfg *config.Config) (Entrances, error) {
 	add(MQTTPort, opts.MQTT.Host, opts.MQTT.Port, opts.MQTT.TLSConfig)
 	add(WebSocketPort, opts.Websocket.Host, opts.Websocket.Port, opts.Websocket.TLSConfig)
 	add(LeafPort, opts.LeafNode.Host, opts.LeafNode.Port, opts.LeafNode.TLSConfig)
+	add(GatewayPort, opts.Gateway.Host, opts.Gateway.Port, nil)
+	e.HubsDemandTLS = !slices.ContainsFunc(in.remotes, func(remote *server.RemoteLeafOpts) bool { return !remote.TLS && remote.TLSConfig == nil })
 	for _, remote := range in.remotes {
 		for _, url := range remote.URLs {
 			e.Hubs = append(e.Hubs, url.Host)
@@ -95,13 +106,16 @@ func loginsOf(opts *server.Options) map[string]string {
 	if opts.Username != "" {
 		logins[opts.Username] = digest(opts.Password)
 	}
+	if opts.Authorization != "" {
+		logins[TokenLogin] = digest(opts.Authorization)
+	}
 	if !hasLogins(opts) {
 		logins[""] = ""
 	}
 	return logins
 }
 
-// Connection is a client or a leaf node that has dialled this node.
+// Connection is a client, a leaf node or a gateway that has dialled this node.
 type Connection struct {
 	Port   string // its name
 	From   string // an IP address
@@ -123,6 +137,13 @@ func (s *Server) Connections() (all []Connection) {
 	for _, leaf := range s.foreignLeafs() {
 		if !leaf.IsSpoke && s.links.ways.leafPort {
 			all = append(all, Connection{Port: LeafPort, From: leaf.IP, HasTLS: hasTLS})
+		}
+	}
+	if gateways, err := s.nats.Gatewayz(nil); err == nil {
+		for _, inbound := range gateways.InboundGateways {
+			for _, gateway := range inbound {
+				all = append(all, Connection{Port: GatewayPort, From: gateway.Connection.IP})
+			}
 		}
 	}
 	return all

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/nats-io/jwt/v2"
@@ -42,6 +43,16 @@ func preloadsOf(block any) map[string]string {
 		preloads[account], _ = token.(string)
 	}
 	return preloads
+}
+
+// onlyAccounts returns the accounts of resolver_preload, if the resolver can get no others.
+func (in *included) onlyAccounts() (accounts []string, isComplete bool) {
+	switch in.options.AccountResolver.(type) {
+	case *memoryResolver, *server.MemAccResolver:
+		accounts = slices.Sorted(maps.Keys(in.preloads))
+		return slices.DeleteFunc(accounts, func(name string) bool { return name == in.options.SystemAccount }), true
+	}
+	return nil, false
 }
 
 // unverifiedClaims returns what a JWT says, or nil if it is none. The server checks its signature.

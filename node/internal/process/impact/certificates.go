@@ -3,6 +3,7 @@ package impact
 import (
 	"bytes"
 	"crypto/x509"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -108,6 +109,13 @@ func (r renewal) harmsOfNames() []forecast.Harm {
 }
 
 func (r renewal) mayBeDialled(hosts []string) bool {
+	// A router may translate other addresses, but none of loopback.
+	if listening := net.ParseIP(r.started.Entrances.Ports[r.port].Host); listening != nil && !listening.IsUnspecified() {
+		hosts = slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
+			ip := net.ParseIP(host)
+			return ip.IsLoopback() && !ip.Equal(listening)
+		})
+	}
 	return slices.ContainsFunc(r.Connections, func(conn natsembed.Connection) bool {
 		onSameSide := func(host string) bool { return isLoopback(host) == isLoopback(conn.From) }
 		return conn.Port == r.port && conn.HasTLS && slices.ContainsFunc(hosts, onSameSide)

@@ -1,10 +1,12 @@
 package impact
 
 import (
+	"context"
 	"maps"
 	"net"
 	"slices"
 	"strconv"
+	"time"
 
 	"holdfast/internal/forecast"
 	"holdfast/mesh/transport"
@@ -22,6 +24,7 @@ func (c *comparison) harmsToClients() (harms []forecast.Harm) {
 		}
 		counts[h.Text]++
 	}
+	bound := boundHosts{}
 	for _, conn := range c.Connections {
 		if c.applied.Hub != nil && conn.Port == natsembed.LeafPort {
 			continue // harmsToSites also covers the sites that are offline
@@ -31,13 +34,19 @@ func (c *comparison) harmsToClients() (harms []forecast.Harm) {
 		switch {
 		case next.Number == 0:
 			add(forecast.CutsOffClients, "after a restart, nothing listens for the %s that connect to %s; keep the port, or disconnect them first", conn.Port, addressOf(old))
-		case !stillAccepts(old, next, conn):
+		case !bound.stillAccepts(old, next, conn):
 			add(forecast.CutsOffClients, "after a restart, the %s that connect to %s must connect to %s; correct the address, or disconnect them first",
 				conn.Port, addressOf(old), addressOf(next))
 		case conn.HasTLS && len(next.Chain) == 0:
 			add(forecast.CutsOffClients, "the %s that demand TLS cannot connect again, because their port has no certificate any more", conn.Port)
-		case !hasTLS && len(next.Chain) > 0:
+		case conn.HasTLS || len(next.Chain) == 0 || (old.AllowsPlain && next.AllowsPlain):
+		case next.AllowsPlain:
+			add(forecast.Notice, "the %s without TLS cannot connect again until a restart, because only that applies allow_non_tls", conn.Port)
+		case !hasTLS || old.AllowsPlain:
 			add(forecast.Notice, "the %s that connect without TLS must trust the new certificate to connect again", conn.Port)
+		}
+		if conn.Port == natsembed.GatewayPort {
+			continue // the logins and the limit are for the others
 		}
 		for _, key := range next.Demands {
 			if !slices.Contains(c.applied.Entrances.Ports[conn.Port].Demands, key) {
@@ -52,6 +61,8 @@ func (c *comparison) harmsToClients() (harms []forecast.Harm) {
 		case !hadLogin || (hasLogin && now == login):
 		case conn.User == "":
 			add(forecast.Notice, "the connections without a user need a login from now on")
+		case conn.User == natsembed.TokenLogin:
+			add(forecast.Notice, "the connections with the present token can no longer log in")
 		default:
 			add(forecast.Notice, "the user %q can no longer log in as it does now", conn.User)
 		}
@@ -62,18 +73,38 @@ func (c *comparison) harmsToClients() (harms []forecast.Harm) {
 	return harms
 }
 
+// lookupTimeout bounds the resolution of one host name.
+const lookupTimeout = 3 * time.Second
+
+// boundHosts remembers the address on which the server would listen, by the host of a listen address.
+type boundHosts map[string]string
+
+// of prefers IPv4, as net.Listen does. A name that does not resolve stands for itself.
+func (b boundHosts) of(host string) string {
+	if b[host] == "" {
+		ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+		defer cancel()
+		b[host] = host
+		if ips, err := net.DefaultResolver.LookupIP(ctx, "ip", host); err == nil && len(ips) > 0 {
+			firstIPv4 := slices.IndexFunc(ips, func(ip net.IP) bool { return ip.To4() != nil })
+			b[host] = ips[max(firstIPv4, 0)].String()
+		}
+	}
+	return b[host]
+}
+
 // stillAccepts reports whether the address that a connection has dialled leads to the next port too. That address is
 // unknown for a port on every interface, but a client on loopback has dialled loopback.
-func stillAccepts(old, next natsembed.Port, conn natsembed.Connection) bool {
+func (b boundHosts) stillAccepts(old, next natsembed.Port, conn natsembed.Connection) bool {
 	switch {
 	case old.Number != next.Number:
 		return false
 	case old.Host == next.Host || isEveryInterface(next.Host):
 		return true
 	case isEveryInterface(old.Host):
-		return isLoopback(conn.From) == isLoopback(next.Host)
+		return isLoopback(conn.From) == isLoopback(b.of(next.Host))
 	}
-	return isLoopback(old.Host) && isLoopback(next.Host) && (old.Host == "localhost" || next.Host == "localhost")
+	return b.of(old.Host) == b.of(next.Host)
 }
 
 func isEveryInterface(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }

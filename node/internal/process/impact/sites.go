@@ -112,9 +112,12 @@ func (c *comparison) harmsToUplink() []forecast.Harm {
 	case !c.HasUplink || len(oldHubs) == 0:
 	case len(hubs) == 0:
 		return []forecast.Harm{c.harm(forecast.Notice, "the files have no hub any more, so the uplink closes")}
-	case !overlap(oldHubs, hubs) && !anyAccepts(hubs):
+	case !overlap(oldHubs, hubs) && !anyAccepts(hubs, isForLeafs):
 		return []forecast.Harm{c.harm(forecast.CutsOffHub, "the uplink works now, but nothing accepts leaf nodes at its new address %s; "+
 			"correct it, or list the old one too", strings.Join(hubs, " or "))}
+	case c.next.Entrances.HubsDemandTLS && !c.started.Entrances.HubsDemandTLS && !anyAccepts(hubs, mayOfferTLS):
+		return []forecast.Harm{c.harm(forecast.CutsOffHub, "the uplink works now, but %s offers no TLS; give the hub its certificate first",
+			strings.Join(hubs, " or "))}
 	case old == nil || next == nil:
 	case !overlap(old.Authorities, next.Authorities):
 		return []forecast.Harm{c.harm(forecast.CutsOffHub, "[hub] keeps none of the authorities with which the uplink works now; "+
@@ -135,13 +138,18 @@ const (
 	greetingTimeout = 3 * time.Second
 )
 
-// anyAccepts dials all addresses at once. One without a port counts as open, because the server has its own defaults.
-func anyAccepts(addresses []string) bool {
+// anyAccepts dials all addresses at once, and looks for a greeting that fits. An address without a port counts as open,
+// because the server has its own defaults. It cannot add them to an IPv6 address.
+func anyAccepts(addresses []string, fits func(greeting string) bool) bool {
 	results := make(chan bool, len(addresses))
 	for _, address := range addresses {
 		go func() {
-			_, _, noPort := net.SplitHostPort(address)
-			results <- noPort != nil || mayAcceptLeafs(address)
+			if _, _, noPort := net.SplitHostPort(address); noPort != nil {
+				results <- !strings.HasPrefix(address, "[")
+				return
+			}
+			greeting, err := greetingOf(address)
+			results <- err == nil && fits(greeting)
 		}()
 	}
 	for range addresses {
@@ -152,14 +160,22 @@ func anyAccepts(addresses []string) bool {
 	return false
 }
 
-// mayAcceptLeafs sends nothing. A port for WebSocket, or one that begins with TLS, stays silent.
-func mayAcceptLeafs(address string) bool {
+// greetingOf sends nothing. A port for WebSocket, or one that begins with TLS, stays silent.
+func greetingOf(address string) (string, error) {
 	conn, err := net.DialTimeout("tcp", address, dialTimeout)
 	if err != nil {
-		return false
+		return "", err
 	}
 	defer conn.Close()
 	conn.SetReadDeadline(time.Now().Add(greetingTimeout))
 	greeting, _ := bufio.NewReader(io.LimitReader(conn, 1<<16)).ReadString('\n')
+	return greeting, nil
+}
+
+func isForLeafs(greeting string) bool {
 	return !strings.Contains(greeting, `"client_ip"`) // only the port for clients says that
+}
+
+func mayOfferTLS(greeting string) bool {
+	return greeting == "" || strings.Contains(greeting, `"tls_required":true`) || strings.Contains(greeting, `"tls_available":true`)
 }
