@@ -134,6 +134,7 @@ func (n reloadPages) Compare(ctx context.Context, proposal *impact.Proposal) (im
 		srv = n.server
 		_, running.Mesh = n.peers.Credentials()
 		running.IsEmpty, running.Channels = n.member.Machine().StreamCount() == 0, n.channels()
+		running.DataBytes = n.member.Machine().LiveBytes() // the status may be older than a purge
 		if n.config.IsHub() {
 			reports = n.siteReports()
 		}
@@ -149,7 +150,8 @@ func (n reloadPages) Compare(ctx context.Context, proposal *impact.Proposal) (im
 	}
 	running.Connections, running.HasUplink, running.Sites = srv.Connections(), srv.Uplinks() > 0, sitesOf(reports)
 	status := n.board.Status()
-	running.StoreBytes, running.DataBytes = status.StoreBytes, status.DataBytes
+	running.StoreBytes = status.StoreBytes
+	running.DataBytes = min(running.DataBytes, status.StoreBytes) // the files may be compressed
 	for _, m := range status.Members {
 		if m.Name != n.config.Name {
 			report, _ := n.observer.Beacon().Of(m.Name)
