@@ -259,6 +259,12 @@ step("a full store raises an alarm with its command", async () => {
   await shows(desk, ".alarm code", "nats stream purge");
   await reaches("7-alarm", "Needs attention");
   await client.request("$JS.API.STREAM.PURGE.IMAGES", "");
+  // A follower's page can be healthy before the leader has heard of the free space.
+  const limit = Date.now() + 40_000;
+  while ((await client.request("images", "x")).error) {
+    assert.ok(Date.now() < limit, "publishes are still refused after the purge");
+    await sleep(20);
+  }
 });
 
 step("a stalled mirror raises a warning", async () => {
