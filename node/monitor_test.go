@@ -66,6 +66,8 @@ func useStream(t *testing.T, js nats.JetStreamContext) {
 	check(fetch().Nak(nats.AckWait(servers.Timeout)))
 	fetch()
 	fetch()
+	_, err = sub.ConsumerInfo() // a first delivery arrives before its entry is applied, and a read waits for that
+	check(err)
 }
 
 // sendInvalidPublishes sends four publishes that the front end refuses, and one that the log does.
