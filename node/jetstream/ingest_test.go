@@ -189,3 +189,23 @@ func TestIngestDoesNotAllocate(t *testing.T) {
 		t.Errorf("%v allocations for 1000 messages", n)
 	}
 }
+
+// A publisher that has read the stream after the end of its batch finds that batch closed.
+func TestAReadWaitsForTheEndOfABatchThatStoresNoMessage(t *testing.T) {
+	f := withIngest(t)
+	f.ingest("b fail", 1, server.FastBatchOpStart)
+	f.run()
+	f.told()
+	f.ingest("b fail", 2, server.FastBatchOpCommitEob)
+	f.send("$JS.API.STREAM.INFO.ORDERS", "in.info", "", "")
+	f.flush()
+	for _, context := range f.node.barriers { // a barrier needs no disk, so it can overtake the commit
+		f.door.Barriered(context, true)
+	}
+	f.node.barriers = nil
+	f.flush()
+	f.run()
+	if told := f.told(); !strings.HasPrefix(told, `{"stream":"ORDERS","seq":1,"batch":"b","count":1} {"type":`) {
+		t.Errorf("told %s", told)
+	}
+}

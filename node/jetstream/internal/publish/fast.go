@@ -315,6 +315,7 @@ func (fb *fastBatches) end(b *fastBatch, m *frontend.Message) {
 	reply := bytes.Clone(m.Reply)
 	fb.Batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
 	fb.Batcher.Builder().EndFast(b.stream, b.id)
+	b.of.lastBatch = fb.Batcher.OpenNumber() // a later read waits for the end, as it does for a last message
 	fb.publisher.waitForResult(nil, reply, func(*machine.Result) {
 		switch {
 		case fb.Batcher.Follows(): // a former leader does not know which messages were stored

@@ -13,7 +13,7 @@ type stream struct {
 	subjects  []string // that the stream subscribes to
 	pubAck    []byte   // the start of every PubAck: {"stream":"NAME","seq":
 	consumers *consume.Stream
-	lastBatch uint64 // number of the last batch with a message for the stream
+	lastBatch uint64 // number of the last batch with a message for the stream, or with the end of a fast-ingest batch
 
 	transforms transforms
 	endAt      int64  // no round of expiry starts before this time; see marker.go
