@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"math/big"
 	"math/rand/v2"
@@ -414,24 +413,11 @@ func TestOnlyOneMemberAtATimeLeavesItsStore(t *testing.T) {
 	}
 }
 
-func TestAStoreMustStayTheDirectoryThatTheNodeServes(t *testing.T) {
+func TestTheWayBackFromAMistypedStoreNeedsNoConsent(t *testing.T) {
 	t.Parallel()
 	e := newEdited(t)
-	point := func(target string) {
-		t.Helper()
-		os.Remove(e.path("data"))
-		if err := errors.Join(os.MkdirAll(e.path(target), 0o700), os.Symlink(target, e.path("data"))); err != nil {
-			t.Fatal(err)
-		}
-	}
-	point("real")
 	e.start()
 	e.fill(0)
-	point("other")
-	e.refuses("no longer uses the messages in the directory that was at " + e.path("data"))
-	point("real")
-	e.accepts()
-
 	e.node.Shutdown()
 	e.configure("store = 'typo'\n")
 	e.node = inprocess.StartFile(t, e.file) // it waits for its data

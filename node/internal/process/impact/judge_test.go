@@ -2,6 +2,7 @@ package impact
 
 import (
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -164,5 +165,24 @@ func TestAStoreMovesOnlyWhileItsNodeIsStopped(t *testing.T) {
 	}
 	if refused, _ := judge.Compare(proposalOf(moved), Running{}).Refused(); !strings.Contains(fmt.Sprint(refused), "was moved while the node runs") {
 		t.Errorf("the refusals: %v", refused)
+	}
+}
+
+// This test has no running node, because that would notice the change by itself, at any moment.
+func TestAStoreMustStayTheDirectoryThatTheNodeServes(t *testing.T) {
+	link, served, other := filepath.Join(t.TempDir(), "data"), t.TempDir(), t.TempDir()
+	pointTo := func(target string) *Proposal {
+		if err := errors.Join(os.RemoveAll(link), os.Symlink(target, link)); err != nil {
+			t.Fatal(err)
+		}
+		return &Proposal{Storage: forecast.Storage{Store: link}, StoreIdentity: identityOf(link)}
+	}
+	judge := NewJudge("n1", "", pointTo(served))
+	refused, _ := judge.Compare(pointTo(other), Running{}).Refused()
+	if !strings.Contains(fmt.Sprint(refused), "no longer uses the messages in the directory that was at "+link) {
+		t.Errorf("with another directory, the refusals are %v", refused)
+	}
+	if refused, _ = judge.Compare(pointTo(served), Running{}).Refused(); len(refused) > 0 {
+		t.Errorf("with the old directory, the refusals are %v", refused)
 	}
 }
