@@ -23,18 +23,25 @@ func must(t *testing.T, err error) {
 
 func TestMain(m *testing.M) { os.Exit(servers.RunTests(m)) }
 
+// withOneOrder sets the streams up, and publishes an order.
+func withOneOrder(t *testing.T, nc *nats.Conn) (jetstream.JetStream, jetstream.Consumer) {
+	t.Helper()
+	js, err := jetstream.New(nc)
+	must(t, err)
+	consumer, err := setUp(t.Context(), js)
+	must(t, err)
+	_, err = js.Publish(t.Context(), "orders.new", []byte("order 1"))
+	must(t, err)
+	return js, consumer
+}
+
 func TestAnOrderThatTwoWorkersGetHasOneInvoice(t *testing.T) {
 	ctx := t.Context()
 	n := inprocess.Start(t, servers.Cluster{})
 	nc, err := nats.Connect(n.ClientURL())
 	must(t, err)
 	defer nc.Close()
-	js, err := jetstream.New(nc)
-	must(t, err)
-	consumer, err := setUp(ctx, js)
-	must(t, err)
-	_, err = js.Publish(ctx, "orders.new", []byte("order 1"))
-	must(t, err)
+	js, consumer := withOneOrder(t, nc)
 
 	slow, err := consumer.Next()
 	must(t, err)
@@ -71,12 +78,7 @@ func TestAResultThatAcknowledgesNothingIsAnError(t *testing.T) {
 	nc, err := nats.Connect("", nats.InProcessServer(s))
 	must(t, err)
 	defer nc.Close()
-	js, err := jetstream.New(nc)
-	must(t, err)
-	consumer, err := setUp(ctx, js)
-	must(t, err)
-	_, err = js.Publish(ctx, "orders.new", []byte("order 1"))
-	must(t, err)
+	js, consumer := withOneOrder(t, nc)
 	job, err := consumer.Next()
 	must(t, err)
 	if err := bill(ctx, js, job); err == nil || !strings.Contains(err.Error(), "not acknowledged") {

@@ -64,7 +64,8 @@ func (s *stage) publish() {
 		s.next++
 		s.flying++
 		w.insist(s.client, fmt.Sprint(tasksName, ".", s.next%stageKeys), fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", s.next), nil, func() {
-			if s.flying--; w.clients.quiet {
+			s.flying--
+			if w.clients.quiet {
 				s.done++
 			}
 		})
