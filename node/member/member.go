@@ -8,7 +8,7 @@ import (
 	"holdfast/mesh"
 	"holdfast/node/internal/serving/forward"
 	"holdfast/node/internal/serving/frontend"
-	"holdfast/node/internal/serving/mqtt"
+	"holdfast/node/internal/serving/mqttgateway"
 	"holdfast/node/member/internal/declare"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/logclock"
@@ -29,7 +29,7 @@ type Member struct {
 	peers      frame.Peers
 	clock      *logclock.Clock
 	origin     *forward.Origin
-	mqtt       *mqtt.Gate
+	mqtt       *mqttgateway.Gate
 	quarantine *quarantine.Registry
 	memory     *memory.Admission
 	file       declare.File
@@ -64,7 +64,7 @@ func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 	m.peers = frame.Peers{Transport: o.Environment, Self: o.Name}
 	m.clock = logclock.New(&m.peers, o.Now, o.Elapsed, o.Logger)
 	originID := o.Random() | 1
-	m.mqtt = mqtt.NewGate((*mqttMember)(m), originID)
+	m.mqtt = mqttgateway.NewGate((*mqttMember)(m), originID)
 	m.origin = forward.NewOrigin(forward.OriginConfig{
 		Peers: forwardPeers{&m.peers}, Logger: o.Logger, ID: originID, MaxQueued: cmp.Or(o.MaxQueued, frontend.DefaultMaxQueued),
 		Now: m.clock.Now, Follows: m.follows, Intercept: m.mqtt.Intercept,

@@ -9,7 +9,7 @@ import (
 	"holdfast/mesh"
 	"holdfast/node/internal/serving/forward"
 	"holdfast/node/internal/serving/frontend"
-	"holdfast/node/internal/serving/mqtt"
+	"holdfast/node/internal/serving/mqttgateway"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/declare"
 	"holdfast/node/member/internal/digest"
@@ -50,7 +50,7 @@ type session struct {
 	peers       *frame.Peers
 	clock       *logclock.Clock
 	origin      *forward.Origin
-	mqtt        *mqtt.Gate
+	mqtt        *mqttgateway.Gate
 	repairs     *repair.Totals
 
 	store    *wal.Store

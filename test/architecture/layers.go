@@ -43,7 +43,7 @@ const cronPatterns = "github.com/robfig/cron/v3"
 
 // layers is the map of the house. A package that is not in it fails the test:
 // a new one needs a decision about where it stands.
-var layers = union(coreLayers, walLayers, machineLayers, frontendLayers, memberLayers, nodeLayers, programLayers)
+var layers = union(coreLayers, walLayers, machineLayers, frontendLayers, memberLayers, mqttLayers, nodeLayers, programLayers)
 
 func union(parts ...map[string]layer) map[string]layer {
 	all := make(map[string]layer)

@@ -16,7 +16,7 @@ func memberComponent(imports ...string) layer {
 // A component reaches another through an interface that it declares, and not through an import.
 var memberLayers = map[string]layer{
 	"node/member": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
-		"internal/feature", "internal/stan/stanmap", "node/internal/serving/stan", "node/internal/serving/definition", serving + "rights", serving + "mqtt", memberInternal + "declare",
+		"internal/feature", "internal/stan/stanmap", "node/internal/serving/stan", "node/internal/serving/definition", serving + "rights", serving + "mqttgateway", memberInternal + "declare",
 		"protocol", "replication", "mesh", "wal", "node/machine", "node/replica", "node/internal/serving/frontend", "node/jetstream",
 		memberTick, memberFrame, memberInternal + "digest", memberInternal + "fitness", memberInternal + "frontends", memberInternal + "handoff",
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",
@@ -30,7 +30,7 @@ var memberLayers = map[string]layer{
 
 	// Outside node/member, so that the tests of a front end can run it.
 	"node/internal/serving/forward": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/serving/frontend"}, external: []string{handedLogger}},
-	"node/internal/serving/mqtt": {pure: true, external: []string{natsSchema, natsSchema + "/gsl"}, imports: []string{
+	"node/internal/serving/mqttgateway": {pure: true, external: []string{natsSchema, natsSchema + "/gsl"}, imports: []string{
 		"node/internal/serving/frontend", "internal/header", "node/internal/serving/reserved"}},
 
 	memberInternal + "declare": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/serving/definition", memberTick, memberFrame},

@@ -1,4 +1,4 @@
-package mqtt
+package mqttgateway
 
 // recent is a map that forgets its old entries. A message may be lost on any of its ways, so no entry
 // can rely on the message that would remove it.

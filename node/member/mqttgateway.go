@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"holdfast/node/internal/serving/frontend"
-	"holdfast/node/internal/serving/mqtt"
+	"holdfast/node/internal/serving/mqttgateway"
 )
 
-// mqttMember is the Member as its mqtt.Gate sees it.
+// mqttMember is the Member as its mqttgateway.Gate sees it.
 type mqttMember Member
 
 func (m *mqttMember) Forward(account int, message *frontend.Message) {
@@ -20,7 +20,7 @@ type deviceBus interface {
 	DeviceOf(subject, payload []byte) (client string, connection uint64, packet uint16, repeats bool)
 }
 
-func (m *mqttMember) Sender(account int, message *frontend.Message) (d mqtt.Device, known bool) {
+func (m *mqttMember) Sender(account int, message *frontend.Message) (d mqttgateway.Device, known bool) {
 	if bus, ok := m.options.Accounts[account].Bus.(deviceBus); ok {
 		d.Client, d.Connection, d.Packet, d.Repeats = bus.DeviceOf(message.Subject, message.Payload)
 	}

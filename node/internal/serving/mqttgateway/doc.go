@@ -1,4 +1,4 @@
-// Package mqtt makes the acknowledgement of an MQTT message depend on the stream for its subject.
+// Package mqttgateway makes the acknowledgement of an MQTT message depend on the stream for its subject.
 //
 // The rule: a device gets a PUBACK (QoS 1) or a PUBCOMP (QoS 2) only if that stream has stored the message.
 //
@@ -24,4 +24,4 @@
 // The readings behind a refused one are stored once, however often their device repeats them; see device.go.
 //
 // One goroutine makes all calls. A Gate belongs to the process, like the origin that it feeds.
-package mqtt
+package mqttgateway

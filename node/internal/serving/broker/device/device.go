@@ -1,0 +1,114 @@
+// Package device is the contract between the MQTT broker and the code that has sockets and the NATS server.
+//
+//	socket ── Input ──► broker ── Link.Send ──► socket
+//	NATS   ── Input ──►        ── Link.Route, Router.Route ──► NATS
+//
+// The broker runs on the node's loop. So no method of a [Link] or a [Router] may wait for a socket, for a slow NATS
+// client or for the loop, and none may call the broker.
+package device
+
+import "holdfast/internal/mqtt/packet"
+
+// Link is the connection of a device that has logged in. It must be comparable.
+type Link interface {
+	// Login describes the connection. The result does not change.
+	Login() *Login
+
+	// Resolve returns the subject that a publish has after the mappings of the account, and whether the user may
+	// publish it. A true result may use up a response that the user was allowed.
+	Resolve(subject string) (mapped string, allowed bool)
+	// MaySubscribe reports whether the user may subscribe to a NATS pattern. A last token > does not need its parent.
+	// Group is the name of a shared subscription, or "".
+	MaySubscribe(pattern, group string) bool
+	// MayReceive reports whether the user may get a message now. It lets the user respond to a reply subject that is
+	// not "", if the user's permissions allow responses.
+	MayReceive(subject, group, reply string) bool
+
+	// Send queues encoded packets, and does not keep the slice. If it returns true, the socket is far behind. The broker
+	// then sends no more messages until an Input of kind Drained.
+	Send(packets []byte) (full bool)
+	// Route publishes a message in NATS as this user, behind the earlier ones of the Link. Then it releases the cost.
+	Route(m *Message, cost int)
+	// Release reports that the broker has finished with packets of that cost; see [Input.Cost].
+	Release(cost int)
+	// Close finishes the queued routing and tries to send the queued packets. Then it closes the socket and logs the
+	// user out. It is the last call. Inputs of the Link may still arrive.
+	Close()
+}
+
+// Login is what the port knows about a connection.
+type Login struct {
+	Account string // as the state machine knows it
+	User    string // for operators; never a secret
+	Address string // of the device
+	// MaxPacketBytes is the largest packet that the port reads.
+	MaxPacketBytes int
+	// MaxSubscriptions is the limit of the user or its account, or 0 for none.
+	MaxSubscriptions int
+	// MaxInFlight is mqtt.max_ack_pending, or 0 if it is not set.
+	MaxInFlight int
+}
+
+// Message is a message in NATS form. Nobody changes it after it was handed over.
+type Message struct {
+	Subject, Reply  string
+	Header, Payload []byte // Header is a whole header block, or empty
+	// Logged is for routing. The log has the message already, so this account's streams and brokers must not take it again.
+	Logged bool
+}
+
+// Router is the attachment of one account's broker to the NATS server of its node.
+type Router interface {
+	// Listen begins or ends the interest in a NATS pattern, whose last token > also matches its parent. The interest is
+	// in force at this server when Listen returns. The caller begins each pair of pattern and group at most once.
+	//
+	// With the group "", a message arrives as one Input, however many patterns match it. These messages do not arrive:
+	// those that a Link of this node and account has routed, Logged ones of this cluster and account, and the deliveries
+	// of JetStream consumers.
+	//
+	// With another group, a message arrives at one member of those that listen to the same pattern and group. That
+	// includes the messages of this node's Links, unless they are Logged.
+	Listen(pattern, group string, listens bool)
+	// Route publishes a message without a check of permissions or mappings, behind the earlier ones of the Router.
+	Route(m *Message)
+	// Inbox returns a subject prefix below _INBOX that no other Router has. It ends with a dot.
+	Inbox() string
+}
+
+// Kind says what an Input reports.
+type Kind uint8
+
+// The kinds of Input. A Link's first Input is the Received one with its CONNECT.
+const (
+	Received Kind = iota + 1 // Packet has arrived on Link
+	Drained                  // Link can take messages again
+	Ended                    // nothing more is read from Link; the broker must still call Close
+	Heard                    // Message has matched an interest of the Router
+)
+
+// Input is one event for the broker of an account. The broker keeps its slices.
+type Input struct {
+	Kind Kind
+	Link Link
+
+	Packet packet.Packet
+	// Cost is what the Packet counts against the read-ahead of its Link. The port stops reading while too much is not released.
+	Cost int
+
+	// Why says why a Link has Ended. A Reason other than Success is sent to a client of MQTT 5.
+	Why packet.Error
+
+	Message *Message
+	// Pattern and Group name the interest of a Heard message, if it has a group.
+	Pattern, Group string
+}
+
+// Service says who serves new MQTT connections.
+type Service uint8
+
+// The values of Service.
+const (
+	Undecided Service = iota // the node does not know the cluster's state yet
+	Gateway                  // the NATS server's own MQTT gateway
+	Broker
+)
