@@ -34,10 +34,13 @@ func hasWildcard[T string | []byte](text T) bool {
 // isName is IsString for a topic, a filter or a client ID. It also refuses the control characters and the
 // non-characters, which section 1.5.4 leaves to the receiver.
 func isName(text []byte) bool {
-	for _, r := range string(text) {
-		if ' ' <= r && r <= '~' {
+	for i := 0; i < len(text); {
+		if ' ' <= text[i] && text[i] <= '~' {
+			i++
 			continue
 		}
+		r, size := utf8.DecodeRune(text[i:])
+		i += size
 		nonCharacter := 0xfdd0 <= r && r <= 0xfdef || r&0xfffe == 0xfffe
 		if nonCharacter || unicode.IsControl(r) {
 			return false
