@@ -164,7 +164,7 @@ func (e *environment) Transport() *transport.Transport {
 }
 
 func (e *environment) Member() *member.Member    { return e.node.member }
-func (e *environment) Router() *natsembed.Router { return e.node.links.Router() }
+func (e *environment) Router() *natsembed.Router { return e.node.links.ServerRouter() }
 func (e *environment) Done() <-chan struct{}     { return e.node.done }
 func (e *environment) Post(f func())             { e.node.mail.call(f) }
 func (e *environment) Call(f func()) error       { return e.node.call(f) }

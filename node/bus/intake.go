@@ -42,6 +42,7 @@ type intake struct {
 	Intake
 	local   *Local
 	callers *callers
+	logged  *LoggedMark
 	// private begins the queue groups of this intake. It is empty in the link's own account, where
 	// the groups keep their names.
 	private string
@@ -60,7 +61,7 @@ type intake struct {
 }
 
 func newIntake(local *Local, place Intake, index int) *intake {
-	in := &intake{Intake: place, local: local, role: NormalEntry, wanted: subscriptions{}, queues: map[string]int{}}
+	in := &intake{Intake: place, local: local, logged: NewLoggedMark(local.Group), role: NormalEntry, wanted: subscriptions{}, queues: map[string]int{}}
 	in.plain.subjects, in.plain.routed = map[string]map[string]bool{}, map[string]time.Time{}
 	switch {
 	case place.Imported: // every copy of a message needs a group of its own

@@ -164,6 +164,9 @@ func (r *reader) cut() error {
 		switch op.kind {
 		case opMessage:
 			if in := r.link.intake; in != nil {
+				if in.isLogged(&op.message, r.link.host) {
+					continue
+				}
 				op.queues = markOwner(&op.message, op.queues)
 				op.queues = in.markJob(&op.message, op.queues)
 				if !in.admit(&op.message, op.queues) || in.mayBeRouted(&op.message, op.queues, hasRoutes) {

@@ -33,9 +33,11 @@ var nodeLayers = map[string]layer{
 	embedding + "natsembed": {imports: []string{
 		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsfile", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		"internal/sites/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
+		embedding + "mqttport", serving + "broker/device",
 		"internal/header",
 	}},
 	embedding + "natsprivate": {},
+	embedding + "mqttport":    {imports: []string{"internal/mqtt/packet", "node/bus", embedding + "natsprivate", serving + "broker/device"}},
 	embedding + "sitegate":    {imports: []string{"internal/header", "internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
 
 	process + "certs": {imports: []string{"node/config"}},

@@ -16,6 +16,7 @@ const lameDuckGrace = time.Hour
 // stay open until DisconnectClients or Shutdown.
 func (s *Server) AnnounceStop() {
 	s.closeGate()
+	s.StopDevices()
 	go s.nats.LameDuckShutdown()
 }
 

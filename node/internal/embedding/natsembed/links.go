@@ -15,8 +15,10 @@ import (
 	"holdfast/mesh/transport"
 	"holdfast/node/bus"
 	"holdfast/node/config"
+	"holdfast/node/internal/embedding/mqttport"
 	"holdfast/node/internal/embedding/natsfile"
 	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/jetstream"
 	"holdfast/node/member"
 )
@@ -32,6 +34,12 @@ type Options struct {
 	// called there. Both are used only if the accounts change, with an operator, restricted users or leaf nodes.
 	OnLoop func(func()) error
 	Member func() *member.Member
+	// DeviceService says who serves a new MQTT connection. Any goroutine calls it. Nil stands for the gateway.
+	DeviceService func() device.Service
+	// DeviceInputs adds to the mailbox of an account's MQTT broker. It must neither block nor keep the slice. The reader
+	// of a socket then calls ServeDevices, which may run the loop. Any other caller calls WakeLoop, which must not block.
+	DeviceInputs           func(account string, inputs []device.Input)
+	ServeDevices, WakeLoop func()
 	// MaxUnreadBytes is bus.Options.MaxUnread for each link.
 	MaxUnreadBytes int
 	Logger         *slog.Logger
@@ -47,6 +55,7 @@ type Links struct {
 	options  *server.Options // as of the start
 	first    Settings
 	router   *Router
+	devices  *mqttport.Port
 	keeper   *keeper
 	watcher  *watcher // nil without an operator
 	cluster  string
@@ -85,6 +94,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	}
 	ls := &Links{included: in, cluster: cfg.Cluster.Name, logger: opts.Logger, open: map[*accountLink]bool{}}
 	ls.router = newRouter(cfg, opts)
+	ls.devices = ls.newDevicePort(opts)
 	if len(cfg.Cluster.Members) == 1 {
 		// Members know each other's servers by the members' names, so a renamed server stays alone.
 		ls.router.fixed = hasOwnCluster(in.options, cfg) || in.serverName != "" && in.serverName != cfg.Name
@@ -195,8 +205,8 @@ type Settings struct {
 // Settings returns the settings with which the member starts. It is told of changes through Options.Member.
 func (ls *Links) Settings() Settings { return ls.first }
 
-// Router returns the router of the server that dials these links.
-func (ls *Links) Router() *Router { return ls.router }
+// ServerRouter returns the router of the server that dials these links.
+func (ls *Links) ServerRouter() *Router { return ls.router }
 
 // Flush sends the buffered output of every link.
 func (ls *Links) Flush() {

@@ -93,6 +93,7 @@ func (r *Reload) Apply() (err error) {
 		if r.server.applied = r.next.files; err != nil {
 			r.server.applied = fingerprint{} // the next reload tries again
 		}
+		r.server.links.devices.Reloaded()
 		for _, l := range k.places[before:] {
 			added = append(added, machineName(l.name))
 		}

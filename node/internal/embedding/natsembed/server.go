@@ -64,10 +64,18 @@ func Start(links *Links) (*Server, error) {
 	s := &Server{nats: srv, log: log, links: links, admitsLate: late, applied: links.included.files}
 	s.followUsers(links.included)
 	serveSites, err := s.openGate()
+	var takeOverMQTT func(*server.Server) error
+	if err == nil {
+		takeOverMQTT, err = s.openDevicePort()
+	}
 	if err == nil {
 		err = startNATS(srv, links.options, log)
 	}
+	if err == nil {
+		err = takeOverMQTT(srv)
+	}
 	if err != nil {
+		s.StopDevices()
 		s.closeGate()
 		srv.Shutdown()
 		return nil, err
@@ -91,6 +99,9 @@ func (s *Server) Attach() error {
 		if err := admitClients(s.nats, s.log); err != nil {
 			return err
 		}
+	}
+	if natsprivate.Verified {
+		s.links.devices.Serve(s.nats)
 	}
 	go s.links.router.run(s)
 	if s.links.ways.leafPort {
@@ -133,6 +144,7 @@ func (s *Server) MonitorBasePath() string { return s.links.options.HTTPBasePath 
 // most mqttGrace, and the server then finishes in the background.
 func (s *Server) Shutdown() {
 	s.closeGate()
+	s.links.devices.Close()
 	s.links.leave()
 	stop := func() {
 		s.nats.Shutdown()

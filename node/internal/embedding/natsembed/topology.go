@@ -122,11 +122,16 @@ type layout struct {
 	intakes [][]streamImport // of each of local.Intakes
 }
 
-func (t *topology) layout(account string) layout {
+// group returns bus.Local.Group for an account.
+func (t *topology) group(account string) string {
 	mac := hmac.New(sha256.New, t.secret)
 	fmt.Fprintf(mac, "queue group %q %q", t.cluster, account)
+	return fmt.Sprintf("%s%x", bus.GroupPrefix, mac.Sum(nil)[:8])
+}
+
+func (t *topology) layout(account string) layout {
 	y := layout{imports: t.imports[account], intakes: t.intakes(account), local: &bus.Local{
-		Group:  fmt.Sprintf("%s%x", bus.GroupPrefix, mac.Sum(nil)[:8]),
+		Group:  t.group(account),
 		Routes: t.routes, Outside: t.uplinks || t.gateways, LeafPort: t.leafPort,
 	}}
 	if t.uplinks || t.leafPort {

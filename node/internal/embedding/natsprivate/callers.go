@@ -36,21 +36,23 @@ type clientLayout struct {
 	groups                  uintptr // in a SublistResult
 }
 
+// find returns the offset and the type of a declared field.
+func find(t reflect.Type, path ...string) (offset uintptr, found reflect.Type) {
+	for _, name := range path {
+		if declared[t.Name()][name] == "" {
+			panic(fmt.Sprintf("natsprivate: the field %s of %s is not declared", name, t))
+		}
+		f, _ := t.FieldByName(name)
+		for _, index := range f.Index { // a field of an embedded struct has several steps
+			step := t.Field(index)
+			offset, t = offset+step.Offset, step.Type
+		}
+	}
+	return offset, t
+}
+
 // layout must be called only after the declared fields were checked.
 var layout = sync.OnceValue(func() (l clientLayout) {
-	find := func(t reflect.Type, path ...string) (offset uintptr, found reflect.Type) {
-		for _, name := range path {
-			if declared[t.Name()][name] == "" {
-				panic(fmt.Sprintf("natsprivate: the field %s of %s is not declared", name, t))
-			}
-			f, _ := t.FieldByName(name)
-			for _, index := range f.Index { // a field of an embedded struct has several steps
-				step := t.Field(index)
-				offset, t = offset+step.Offset, step.Type
-			}
-		}
-		return offset, t
-	}
 	_, leafs := find(reflect.TypeFor[server.Server](), "leafs")
 	l.client = leafs.Elem().Elem()
 	_, subs := find(l.client, "subs")

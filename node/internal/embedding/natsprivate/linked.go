@@ -2,7 +2,9 @@ package natsprivate
 
 import (
 	"net"
+	"net/http"
 	"net/url"
+	"time"
 	_ "unsafe" // for go:linkname
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -26,10 +28,66 @@ func solicitRoutes(s *server.Server, routes []*url.URL, accounts []string)
 
 // These stand for private types of the server. Only pointers to them are passed.
 type (
-	leafNodeCfg struct{}
-	websocket   struct{}
-	client      struct{}
+	leafNodeCfg  struct{}
+	websocket    struct{}
+	client       struct{}
+	subscription struct{}
 )
 
 //go:linkname createLeafNode github.com/nats-io/nats-server/v2/server.(*Server).createLeafNode
 func createLeafNode(s *server.Server, conn net.Conn, rURL *url.URL, remote *leafNodeCfg, ws *websocket) *client
+
+// These repeat private types of the server.
+type (
+	msgHandler      func(sub *subscription, client *client, acc *server.Account, subject, reply string, rmsg []byte)
+	wsUpgradeResult struct {
+		conn net.Conn
+		ws   *websocket
+		kind int
+	}
+)
+
+// The rest serves MQTT devices.
+
+//go:linkname createMQTTClient github.com/nats-io/nats-server/v2/server.(*Server).createMQTTClient
+func createMQTTClient(s *server.Server, conn net.Conn, ws *websocket) *client
+
+//go:linkname wsUpgrade github.com/nats-io/nats-server/v2/server.(*Server).wsUpgrade
+func wsUpgrade(s *server.Server, w http.ResponseWriter, r *http.Request) (*wsUpgradeResult, error)
+
+//go:linkname initClient github.com/nats-io/nats-server/v2/server.(*client).initClient
+func initClient(c *client)
+
+//go:linkname isClientAuthorized github.com/nats-io/nats-server/v2/server.(*Server).isClientAuthorized
+func isClientAuthorized(s *server.Server, c *client) bool
+
+//go:linkname authViolation github.com/nats-io/nats-server/v2/server.(*client).authViolation
+func authViolation(c *client)
+
+//go:linkname closeConnection github.com/nats-io/nats-server/v2/server.(*client).closeConnection
+func closeConnection(c *client, reason server.ClosedState)
+
+// The caller holds the client's lock.
+//
+//go:linkname pubAllowedFullCheck github.com/nats-io/nats-server/v2/server.(*client).pubAllowedFullCheck
+func pubAllowedFullCheck(c *client, subject string, fullCheck, hasLock bool) bool
+
+// The caller holds the client's lock.
+//
+//go:linkname canSubscribeInternal github.com/nats-io/nats-server/v2/server.(*client).canSubscribeInternal
+func canSubscribeInternal(c *client, subject string, filter bool, optQueue ...string) bool
+
+//go:linkname selectMappedSubject github.com/nats-io/nats-server/v2/server.(*Account).selectMappedSubject
+func selectMappedSubject(a *server.Account, dest string) (string, bool)
+
+//go:linkname processInboundClientMsg github.com/nats-io/nats-server/v2/server.(*client).processInboundClientMsg
+func processInboundClientMsg(c *client, msg []byte) (bool, bool)
+
+//go:linkname flushClients github.com/nats-io/nats-server/v2/server.(*client).flushClients
+func flushClients(c *client, budget time.Duration) time.Time
+
+//go:linkname processSub github.com/nats-io/nats-server/v2/server.(*client).processSub
+func processSub(c *client, subject, queue, bsid []byte, cb msgHandler, noForward bool) (*subscription, error)
+
+//go:linkname processUnsub github.com/nats-io/nats-server/v2/server.(*client).processUnsub
+func processUnsub(c *client, arg []byte) error

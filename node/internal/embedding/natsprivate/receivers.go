@@ -30,7 +30,7 @@ func subscriptionsTo(a *server.Account, subject string) (subs []reflect.Value) {
 func ReachesOnlyClients(s *server.Server, a *server.Account, subject string) bool {
 	leadsFurther := func(sub reflect.Value) bool {
 		switch kindOf(open(sub, "client")) {
-		case server.CLIENT:
+		case server.CLIENT, subscriberKind:
 			return false
 		case server.ROUTER:
 			return *field[bool](sub, "leaf") || text(sub, "origin") != ""

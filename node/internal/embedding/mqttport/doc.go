@@ -1,0 +1,22 @@
+// Package mqttport has the sockets of MQTT devices, and joins the broker to the embedded NATS server. It implements the
+// contract of package device.
+//
+//	MQTT port ──┐           ┌─ gateway: the untouched socket goes to the NATS server
+//	            ├─ Service ─┤
+//	/mqtt ──────┘           └─ broker: TLS, CONNECT, login ──► link ◄──► broker ◄──► router ◄──► NATS
+//
+// # Goroutines
+//
+// An idle link has one goroutine, its reader, with a small stack and no buffer (read.go). With TLS, a second one waits
+// for the server to drop the login. A writer exists only while the socket is behind (write.go), and a goroutine for
+// routing only while messages wait for it (outbox.go).
+//
+// # Locks
+//
+// The server calls this package while it holds the lock of a client. So nothing calls the server while it holds the
+// lock of a link, or a lock that a subscription's function takes.
+//
+// # Bounds
+//
+// See [limits].
+package mqttport

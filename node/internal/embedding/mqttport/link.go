@@ -1,0 +1,185 @@
+package mqttport
+
+import (
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/broker/device"
+)
+
+// The causes for which the port ends a link.
+var (
+	errDropped = &packet.Error{Reason: packet.NotAuthorized,
+		Text: "the NATS server has ended the login: the user was changed, has expired or was disconnected by an administrator"}
+	errNarrowed     = &packet.Error{Reason: packet.NotAuthorized, Text: "a reload has taken the permission for a subscription from the user"}
+	errShuttingDown = &packet.Error{Reason: packet.ServerShuttingDown, Text: "the node is stopping"}
+	errSilent       = &packet.Error{Reason: packet.KeepAliveTimeout, Text: "nothing has arrived within 1.5 times the keep-alive"}
+	errNotReading   = &packet.Error{Text: "the device does not read from its connection"}
+)
+
+// maxGrants bounds the subscriptions that a link remembers for reloads. MayReceive guards the others too.
+const maxGrants = 256
+
+// grant is a subscription that a user was allowed.
+type grant struct{ pattern, group string }
+
+// link implements device.Link.
+type link struct {
+	port *Port
+	conn net.Conn
+	tcp  *plainSocket // nil with TLS
+	// frames is nil unless the connection is a WebSocket.
+	frames *frameReader
+
+	// The login sets these fields.
+	version   packet.Version
+	keepAlive time.Duration // with its allowance; 0 for none
+	login     device.Login
+	record    natsprivate.Record
+	router    *router
+
+	reader // the reading goroutine owns it
+	outbox outbox
+
+	mu        sync.Mutex
+	changed   sync.Cond     // of readAhead, the writer, why or closed
+	readAhead int           // the cost that the broker has not released
+	why       *packet.Error // non-nil once the reading must end
+	closed    bool
+	grants    []grant
+	writer
+}
+
+func newLink(p *Port, conn net.Conn, isWebSocket bool) *link {
+	l := &link{port: p, conn: conn, tcp: newPlainSocket(conn)}
+	l.changed.L = &l.mu
+	if isWebSocket {
+		l.frames = &frameReader{}
+	}
+	return l
+}
+
+func (l *link) Login() *device.Login { return &l.login }
+
+func (l *link) Resolve(subject string) (mapped string, allowed bool) {
+	return l.record.Resolve(subject)
+}
+
+func (l *link) MayReceive(subject, group, reply string) bool {
+	return l.record.MayReceive(subject, group, reply)
+}
+
+func (l *link) MaySubscribe(pattern, group string) bool {
+	if !l.record.MaySubscribe(pattern, group) {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if g := (grant{pattern, group}); len(l.grants) < maxGrants && !slices.Contains(l.grants, g) {
+		l.grants = append(l.grants, g)
+	}
+	return true
+}
+
+// checkSubscriptions ends the link if it has lost a subscription. MQTT has no other way to report that to a device.
+func (l *link) checkSubscriptions() {
+	l.mu.Lock()
+	grants := l.grants
+	l.mu.Unlock()
+	if slices.ContainsFunc(grants, func(g grant) bool { return !l.record.MaySubscribe(g.pattern, g.group) }) {
+		l.end(errNarrowed)
+	}
+}
+
+func (l *link) Route(m *device.Message, cost int) {
+	l.outbox.add(l.router, l, m, cost)
+}
+
+func (l *link) Release(cost int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	wasFull := l.readAhead >= maxReadAhead
+	l.readAhead -= cost
+	if wasFull {
+		l.changed.Broadcast()
+	}
+}
+
+// dropped is called by the server when it has ended the login.
+func (l *link) dropped() {
+	if isDone(l.port.stopping) {
+		l.end(errShuttingDown)
+	} else {
+		l.end(errDropped)
+	}
+}
+
+// end makes the reader report Ended. The first cause counts.
+func (l *link) end(why *packet.Error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.why == nil && !l.closed {
+		l.why = why
+		l.interruptReader()
+	}
+}
+
+// interruptReader needs the lock, under which the reader sets its own deadlines.
+func (l *link) interruptReader() {
+	_ = l.conn.SetReadDeadline(time.Unix(1, 0)) // a closed socket has no reader
+	l.changed.Broadcast()
+}
+
+func (l *link) Close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return
+	}
+	l.closed = true
+	l.interruptReader()
+	go func() {
+		l.outbox.wait()
+		l.record.LogOut()
+		l.hangUp()
+		l.port.remove(l)
+	}()
+}
+
+// hangUp writes the queued packets and closes the socket, within closeWait.
+func (l *link) hangUp() {
+	socket := socketOf(l.conn)
+	timeout := time.AfterFunc(l.port.limits.closeWait, func() { _ = socket.Close() })
+	defer timeout.Stop()
+	defer socket.Close()
+	if l.frames != nil {
+		l.sendFrame(closeFrame, normalClosure)
+	}
+	l.mu.Lock()
+	l.closed = true
+	for l.writing {
+		l.changed.Wait()
+	}
+	l.mu.Unlock()
+	// Closing a socket with unread bytes resets the connection, and the device might then miss the last packets.
+	for _, layer := range []net.Conn{l.conn, socket} {
+		if half, can := layer.(interface{ CloseWrite() error }); can {
+			_ = half.CloseWrite() // the reading fails too then
+		}
+	}
+	_ = socket.SetReadDeadline(time.Time{})
+	_, _ = io.Copy(io.Discard, socket)
+}
+
+// isBusy reports whether the link still has something to route or to write.
+func (l *link) isBusy() bool {
+	l.mu.Lock()
+	writing := l.writing
+	l.mu.Unlock()
+	return writing || l.outbox.isBusy()
+}

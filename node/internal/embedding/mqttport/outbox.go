@@ -1,0 +1,185 @@
+package mqttport
+
+import (
+	"bytes"
+	"sync"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/broker/device"
+)
+
+const (
+	// qosHeader begins the header of a device's message. The digit of the QoS follows.
+	qosHeader = "NATS/1.0\r\nNmqtt-Pub:"
+	// A gateway gives its subscribers with QoS 1 or 2 only the copies that its stream stores below copyPrefix.
+	copyPrefix = "$MQTT.msgs."
+	// maxIdleInjectors bounds the injectors that a router keeps for its links.
+	maxIdleInjectors = 32
+)
+
+// outbox publishes the messages of a link or a router in order. It does so off the loop, because the server may wait for
+// a slow subscriber, and an inspector waits for the loop.
+type outbox struct {
+	mu      sync.Mutex
+	waiting []*device.Message
+	cost    int           // of the waiting messages
+	done    chan struct{} // nil unless a goroutine is publishing
+}
+
+// add queues a message. The link is nil for the router's own.
+func (o *outbox) add(r *router, from *link, m *device.Message, cost int) {
+	if !o.isBusy() && !r.hasAudience(m, from != nil) {
+		if from != nil {
+			from.Release(cost)
+		}
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.waiting = append(o.waiting, m)
+	o.cost += cost
+	if o.done == nil {
+		o.done = make(chan struct{})
+		go o.run(r, from)
+	}
+}
+
+func (o *outbox) run(r *router, from *link) {
+	for messages, cost := o.take(); messages != nil; messages, cost = o.take() {
+		if a := r.attached.Load(); a != nil {
+			r.publish(a, from, messages)
+		}
+		if from != nil {
+			from.Release(cost)
+		}
+	}
+}
+
+// take returns nil if nothing waits. The goroutine must end then.
+func (o *outbox) take() (messages []*device.Message, cost int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	messages, cost = o.waiting, o.cost
+	o.waiting, o.cost = nil, 0
+	if messages == nil {
+		close(o.done)
+		o.done = nil
+	}
+	return messages, cost
+}
+
+func (o *outbox) isBusy() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.done != nil
+}
+
+// wait returns when all messages are published.
+func (o *outbox) wait() {
+	o.mu.Lock()
+	done := o.done
+	o.mu.Unlock()
+	if done != nil {
+		<-done
+	}
+}
+
+// hasAudience reports whether publishing a message could have an effect.
+func (r *router) hasAudience(m *device.Message, isFromLink bool) bool {
+	a := r.attachment()
+	if a == nil {
+		return false
+	}
+	var who natsprivate.Audience
+	if isFromLink || m.Logged {
+		who.Ignored = a.subscriber
+	}
+	if m.Logged {
+		who.IgnoredCluster = r.account.LinkCluster
+	}
+	return a.hasGateways || natsprivate.HasAudience(a.account, m.Subject, who) || a.needsCopy(m)
+}
+
+// needsCopy reports whether a foreign MQTT gateway may wait for the copy of a message. A subscriber to > is no gateway.
+func (a *attachment) needsCopy(m *device.Message) bool {
+	qos, isFromDevice := bytes.CutPrefix(m.Header, []byte(qosHeader))
+	if !isFromDevice || len(qos) == 0 || qos[0] == '0' {
+		return false
+	}
+	return a.hasGateways || natsprivate.HasAudience(a.account, copyPrefix+"any", natsprivate.Audience{Prefix: copyPrefix})
+}
+
+func (r *router) publish(a *attachment, from *link, messages []*device.Message) {
+	injector := a.borrow(from)
+	defer a.giveBack(injector)
+	limit := int(natsprivate.CurrentOptions(a.server).MaxPayload)
+	var marked []byte
+	for _, m := range messages {
+		header := m.Header
+		if m.Logged {
+			marked = r.mark.Append(marked[:0], a.server, m.Subject, m.Reply != "", m.Header)
+			header = marked
+		}
+		if size := len(header) + len(m.Payload); size > limit { // a hub would close its connection
+			r.port.log.warn("NATS subscribers miss the message of an MQTT device, because its headers make it exceed max_payload",
+				"subject", m.Subject, "bytes", size, "max_payload", limit)
+			continue
+		}
+		injector.Publish(m.Subject, m.Reply, header, m.Payload)
+		if a.needsCopy(m) {
+			injector.Publish(copyPrefix+m.Subject, "", m.Header, m.Payload)
+		}
+	}
+	injector.Flush()
+}
+
+// injectors are those of one account.
+type injectors struct {
+	server  *server.Server
+	account *server.Account
+
+	mu      sync.Mutex
+	own     *natsprivate.Injector // of the router's outbox
+	idle    []*natsprivate.Injector
+	ofLinks map[natsprivate.Sender]bool
+}
+
+// borrow returns an injector that acts for a link, or the router's own for nil.
+func (is *injectors) borrow(from *link) (injector *natsprivate.Injector) {
+	if from == nil {
+		return is.own
+	}
+	is.mu.Lock()
+	if last := len(is.idle) - 1; last >= 0 {
+		injector, is.idle = is.idle[last], is.idle[:last]
+	}
+	is.mu.Unlock()
+	if injector == nil {
+		injector = natsprivate.NewInjector(is.server, is.account)
+		is.mu.Lock()
+		is.ofLinks[injector.Sender()] = true
+		is.mu.Unlock()
+	}
+	injector.ActFor(from.record)
+	return injector
+}
+
+func (is *injectors) giveBack(injector *natsprivate.Injector) {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	switch {
+	case injector == is.own:
+	case len(is.idle) < maxIdleInjectors:
+		is.idle = append(is.idle, injector)
+	default:
+		delete(is.ofLinks, injector.Sender())
+	}
+}
+
+func (is *injectors) isOfLink(sender natsprivate.Sender) bool {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	return is.ofLinks[sender]
+}

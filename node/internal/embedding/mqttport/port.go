@@ -1,0 +1,322 @@
+package mqttport
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/broker/device"
+)
+
+// Options join a Port to the node. The functions are safe for concurrent use, and only Serve may block.
+type Options struct {
+	// Service says who serves a new connection.
+	Service func() device.Service
+	// Inputs adds to the mailbox of an account's broker. It does not keep the slice.
+	Inputs func(account string, inputs []device.Input)
+	// Serve follows the Inputs of a socket's reader, and may run the loop. Wake follows all other Inputs.
+	Serve, Wake func()
+	// MachineName turns the server's name of an account into that of the state machine.
+	MachineName func(account string) string
+	// Describe takes the server's name of an account.
+	Describe func(account string) Account
+	Logger   *slog.Logger
+}
+
+// limits bound what devices can cost. Tests shrink them.
+type limits struct {
+	arrivals      int           // connections before their login; a new one displaces the oldest
+	connectBytes  int           // of a CONNECT
+	connectWait   time.Duration // for a CONNECT, unless the configuration has a timeout for MQTT or a longer one for all
+	undecidedWait time.Duration // for the node to know who serves devices
+	writeWait     time.Duration // for a device to take writeStepBytes
+	closeWait     time.Duration // for a closed connection to take its last packets
+	heardBytes    int64         // of NATS messages that the loop has not taken
+}
+
+var defaultLimits = limits{
+	arrivals: 2048, connectBytes: 96 << 10, connectWait: 10 * time.Second, undecidedWait: 5 * time.Second,
+	writeWait: time.Minute, closeWait: 2 * time.Second, heardBytes: 32 << 20,
+}
+
+const (
+	// retryPause is the time between two attempts to accept a connection, or to learn who serves it.
+	retryPause = 20 * time.Millisecond
+	// shutdownWait is how long Close lets the links finish.
+	shutdownWait = 250 * time.Millisecond
+)
+
+// Port owns the MQTT listener of a node, the links of its devices and the routers of its accounts. Its methods are
+// safe for concurrent use.
+type Port struct {
+	opts   Options
+	limits limits
+	log    *limitedLog
+
+	nats     atomic.Pointer[server.Server] // nil before Serve
+	serving  chan struct{}                 // closed by Serve
+	stopping chan struct{}                 // closed by StopAccepting
+	heard    atomic.Int64                  // bytes since HeardTaken
+	routers  sync.Map                      // of *router, by the server's name of the account
+
+	mu       sync.Mutex
+	listener net.Listener
+	arrivals list.List // of net.Conn, the oldest first
+	links    map[*link]struct{}
+}
+
+// New returns a Port without a listener.
+func New(opts Options) *Port {
+	return &Port{
+		opts: opts, limits: defaultLimits, log: &limitedLog{logger: opts.Logger},
+		serving: make(chan struct{}), stopping: make(chan struct{}),
+		links: map[*link]struct{}{},
+	}
+}
+
+// Listen takes the MQTT port from the options of a server that has not started. The caller calls takeOver once the
+// server runs. Connections wait until Serve.
+//
+// The gateway keeps a listener, because without an MQTT port the server would admit the users of MQTT certificates at the
+// NATS port without one. It gets a free port on loopback, which takeOver seals.
+func (p *Port) Listen(opts *server.Options) (takeOver func(*server.Server) error, err error) {
+	config := net.ListenConfig{KeepAlive: -1} // MQTT has its own, and the line may be metered
+	listener, err := config.Listen(context.Background(), "tcp", net.JoinHostPort(opts.MQTT.Host, strconv.Itoa(max(opts.MQTT.Port, 0))))
+	if err != nil {
+		return nil, fmt.Errorf("listen for MQTT connections: %w", err)
+	}
+	p.mu.Lock()
+	p.listener = listener
+	p.mu.Unlock()
+	host, port := opts.MQTT.Host, listener.Addr().(*net.TCPAddr).Port
+	opts.MQTT.Host, opts.MQTT.Port = "127.0.0.1", server.RANDOM_PORT
+	return func(s *server.Server) error {
+		natsprivate.EditOptions(s, func(o *server.Options) { o.MQTT.Host, o.MQTT.Port = host, port })
+		opts.MQTT.Host, opts.MQTT.Port = host, port
+		if err := seal(natsprivate.GatewayListener(s)); err != nil {
+			return fmt.Errorf("seal the listener of the NATS server's MQTT gateway: %w", err)
+		}
+		natsprivate.DivertMQTTUpgrades(s, p.upgrade)
+		return disconnectGateway(s)
+	}, nil
+}
+
+// disconnectGateway closes the connections that have reached the gateway while the server was starting. They have no
+// session yet, because JetStream is attached later.
+func disconnectGateway(s *server.Server) error {
+	connections, err := s.Connz(&server.ConnzOptions{Limit: max(s.NumClients(), 1)})
+	if err != nil {
+		return err
+	}
+	for _, c := range connections.Conns {
+		if c.Type == "mqtt" {
+			_ = s.DisconnectClientByID(c.Cid) // it fails only if the client has left
+		}
+	}
+	return nil
+}
+
+// Serve attaches the routers to a running server, and begins to accept connections. The caller calls it once.
+func (p *Port) Serve(s *server.Server) {
+	p.nats.Store(s)
+	p.refreshRouters()
+	close(p.serving)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.listener != nil {
+		go p.accept(p.listener)
+	}
+}
+
+func (p *Port) accept(listener net.Listener) {
+	for {
+		conn, err := listener.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil {
+			p.log.warn("cannot accept an MQTT connection", "error", err)
+			time.Sleep(retryPause)
+			continue
+		}
+		go p.welcome(conn, p.arrive(conn))
+	}
+}
+
+// welcome serves a connection of the MQTT port until its login.
+func (p *Port) welcome(conn net.Conn, arrived func()) {
+	switch p.awaitService() {
+	case device.Gateway:
+		arrived()
+		natsprivate.AcceptMQTT(p.nats.Load(), conn)
+	case device.Broker:
+		p.admit(conn, nil, arrived)
+	default:
+		arrived()
+		_ = conn.Close()
+	}
+}
+
+// upgrade serves a request for MQTT at the WebSocket port.
+func (p *Port) upgrade(w http.ResponseWriter, r *http.Request, gateway http.Handler) {
+	switch p.awaitService() {
+	case device.Gateway:
+		gateway.ServeHTTP(w, r)
+	case device.Broker:
+		conn, webSocket, err := natsprivate.UpgradeMQTT(p.nats.Load(), w, r)
+		if err != nil {
+			p.log.warn("refused an MQTT connection", "address", r.RemoteAddr, "error", err)
+			return
+		}
+		go p.admit(conn, webSocket, p.arrive(conn))
+	default:
+		http.Error(w, "this node does not serve MQTT now", http.StatusServiceUnavailable)
+	}
+}
+
+// awaitService returns Undecided if the node is stopping, or does not decide in time.
+func (p *Port) awaitService() device.Service {
+	for deadline := time.Now().Add(p.limits.undecidedWait); !isDone(p.stopping); time.Sleep(retryPause) {
+		if isDone(p.serving) {
+			if service := p.opts.Service(); service != device.Undecided {
+				return service
+			}
+		}
+		if time.Now().After(deadline) {
+			p.log.warn("closed an MQTT connection, because this node does not know the state of its cluster yet")
+			break
+		}
+	}
+	return device.Undecided
+}
+
+func isDone(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// arrive counts a connection among those without a login, until the result is called.
+func (p *Port) arrive(conn net.Conn) (arrived func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.arrivals.Len() >= p.limits.arrivals {
+		oldest := p.arrivals.Remove(p.arrivals.Front()).(net.Conn)
+		p.log.warn("too many MQTT connections have not logged in; closed the oldest", "address", oldest.RemoteAddr().String(), "limit", p.limits.arrivals)
+		_ = socketOf(oldest).Close()
+	}
+	entry := p.arrivals.PushBack(conn)
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.arrivals.Remove(entry)
+	}
+}
+
+// add returns false if the port is stopping.
+func (p *Port) add(l *link) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if isDone(p.stopping) {
+		return false
+	}
+	p.links[l] = struct{}{}
+	return true
+}
+
+func (p *Port) remove(l *link) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.links, l)
+}
+
+func (p *Port) allLinks() []*link {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Collect(maps.Keys(p.links))
+}
+
+// Reloaded follows a reload of the server. It ends the links whose users have lost a subscription.
+func (p *Port) Reloaded() {
+	p.refreshRouters()
+	for _, l := range p.allLinks() {
+		l.checkSubscriptions()
+	}
+}
+
+// HeardTaken reports that the loop has taken all Heard inputs.
+func (p *Port) HeardTaken() { p.heard.Store(0) }
+
+// StopAccepting closes the listener and the connections that have not logged in.
+func (p *Port) StopAccepting() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if isDone(p.stopping) {
+		return
+	}
+	close(p.stopping)
+	if p.listener != nil {
+		_ = p.listener.Close()
+	}
+	for entry := p.arrivals.Front(); entry != nil; entry = entry.Next() {
+		_ = socketOf(entry.Value.(net.Conn)).Close()
+	}
+}
+
+// Close closes all sockets. The links get a moment to route their messages and to write their packets.
+func (p *Port) Close() {
+	p.StopAccepting()
+	links, deadline := p.allLinks(), time.Now().Add(shutdownWait)
+	for _, l := range links {
+		l.end(errShuttingDown)
+	}
+	for _, l := range links {
+		for l.isBusy() && time.Now().Before(deadline) {
+			time.Sleep(time.Millisecond)
+		}
+		_ = socketOf(l.conn).Close()
+	}
+}
+
+// limitedLog writes a bounded number of lines of each kind, because a device may fail in a loop.
+type limitedLog struct {
+	logger *slog.Logger
+
+	mu     sync.Mutex
+	since  time.Time
+	counts map[string]int // by message
+}
+
+const (
+	logWindow       = time.Minute
+	maxLinesPerKind = 20 // in a window
+)
+
+func (l *limitedLog) warn(message string, args ...any) {
+	l.mu.Lock()
+	if time.Since(l.since) >= logWindow {
+		l.since, l.counts = time.Now(), map[string]int{}
+	}
+	l.counts[message]++
+	count := l.counts[message]
+	l.mu.Unlock()
+	if count <= maxLinesPerKind {
+		l.logger.Warn(message, args...)
+	}
+}

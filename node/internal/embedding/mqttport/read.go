@@ -1,0 +1,246 @@
+package mqttport
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+	"time"
+
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
+)
+
+const (
+	// maxReadAhead is the unreleased cost at which a link stops reading. With minCost, that is at most 1,024 packets.
+	maxReadAhead = 1 << 20
+	minCost      = 1 << 10
+
+	// A turn of the loop grows the stack of the reader that runs it. So a new goroutine takes over after each read. Only a
+	// link with busyReads in a row, each within restAfter of the one before, keeps its goroutine until it rests.
+	busyReads = 4
+	restAfter = 100 * time.Millisecond
+
+	// idleBufferBytes is the size of the buffer with which a link with TLS waits.
+	idleBufferBytes = 512
+)
+
+func costOf(packetBytes int) int { return max(packetBytes, minCost) }
+
+// reader is the state of a link's reading side.
+type reader struct {
+	// unread has arrived and is not decoded. It only grows at its end, because the broker keeps the bytes before it.
+	unread []byte
+	// failure is the error that follows the unread bytes.
+	failure error
+	heardAt time.Time // of the last bytes, or of the end of a pause
+	streak  int       // of reads without a rest
+	idle    *[idleBufferBytes]byte
+}
+
+var batches = sync.Pool{New: func() any { return new([]device.Input) }}
+
+// read passes packets to the broker, until the link ends or another goroutine takes over.
+func (l *link) read() {
+	for isBusy := false; ; {
+		budget, proceeds := l.awaitBudget()
+		if !proceeds {
+			l.reportEnd()
+			return
+		}
+		if l.hasPacket() {
+			l.pass(budget)
+			if isBusy = l.streak >= busyReads; !isBusy {
+				go l.read()
+				return
+			}
+		} else if rests := l.awaitBytes(isBusy); rests {
+			go l.read()
+			return
+		}
+	}
+}
+
+// awaitBudget waits while the broker or the device is far behind. It returns the cost that the link may pass on.
+func (l *link) awaitBudget() (budget int, proceeds bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for l.why == nil && !l.closed {
+		if l.readAhead < maxReadAhead && l.unsent <= maxUnsentBytes {
+			return maxReadAhead - l.readAhead, true
+		}
+		l.changed.Wait()
+		l.heardAt = time.Now() // the silence was ours
+	}
+	return 0, false
+}
+
+// hasPacket reports whether the unread bytes suffice for a packet or an error.
+func (l *link) hasPacket() bool {
+	size, err := packet.Length(l.unread)
+	return err != nil || size > l.login.MaxPacketBytes || size > 0 && size <= len(l.unread)
+}
+
+// awaitBytes reads once, or ends the link. It returns true if a busy link has come to rest instead.
+func (l *link) awaitBytes(isBusy bool) (rests bool) {
+	var deadline time.Time
+	if isBusy {
+		deadline = l.heardAt.Add(restAfter)
+	} else if l.keepAlive > 0 {
+		// A turn of the loop may have kept the reader from bytes that have arrived in time.
+		deadline = time.Now().Add(max(l.keepAlive-time.Since(l.heardAt), restAfter))
+	}
+	l.mu.Lock()
+	isInterrupted := l.why != nil || l.closed
+	if !isInterrupted {
+		_ = l.conn.SetReadDeadline(deadline) // a closed socket fails below
+	}
+	l.mu.Unlock()
+	if isInterrupted {
+		return false
+	}
+	err := l.fill(isBusy)
+	switch {
+	case err == nil:
+	case !errors.Is(err, os.ErrDeadlineExceeded):
+		l.end(causeOf(err))
+	case isBusy:
+		return true
+	default:
+		l.end(errSilent)
+	}
+	return false
+}
+
+func causeOf(err error) *packet.Error {
+	if violation, is := errors.AsType[*packet.Error](err); is {
+		return violation
+	}
+	if errors.Is(err, io.EOF) {
+		return &packet.Error{Text: "the device has closed the connection"}
+	}
+	return &packet.Error{Text: err.Error()}
+}
+
+// fill reads once, and adds to the unread bytes.
+func (l *link) fill(isBusy bool) error {
+	if l.failure != nil {
+		return l.failure
+	}
+	var buffer *[readBufferBytes]byte
+	var arrived []byte
+	var count int
+	var err error
+	switch {
+	case l.tcp != nil:
+		if buffer, count, err = l.tcp.read(); err != nil {
+			return err
+		}
+		arrived = buffer[:count]
+	case isBusy || len(l.unread) >= idleBufferBytes:
+		buffer = readBuffers.Get().(*[readBufferBytes]byte)
+		count, err = l.conn.Read(buffer[:])
+		arrived = buffer[:count]
+	default:
+		if l.idle == nil {
+			l.idle = new([idleBufferBytes]byte)
+		}
+		count, err = l.conn.Read(l.idle[:])
+		arrived = l.idle[:count]
+	}
+	if buffer != nil {
+		defer readBuffers.Put(buffer)
+	}
+	if count == 0 {
+		return err
+	}
+	l.keep(arrived) // TLS repeats an error that has come with bytes
+	return nil
+}
+
+// keep copies bytes that have arrived.
+func (l *link) keep(arrived []byte) {
+	now := time.Now()
+	l.streak++
+	if now.Sub(l.heardAt) > restAfter {
+		l.streak = 0
+	}
+	l.heardAt = now
+	if l.frames != nil {
+		arrived, l.failure = l.frames.unwrap(arrived, func(ping []byte) { l.sendFrame(pongFrame, ping) })
+	}
+	l.unread = append(l.unread, arrived...)
+}
+
+// take removes a packet from the unread bytes.
+func (l *link) take(size int) []byte {
+	raw := l.unread[:size:size]
+	l.unread = l.unread[size:]
+	if len(l.unread) == 0 {
+		l.unread = nil
+	}
+	return raw
+}
+
+// pass gives the broker the complete packets, as far as the budget allows.
+func (l *link) pass(budget int) {
+	batch := batches.Get().(*[]device.Input)
+	inputs := (*batch)[:0]
+	var cost, messages, bytes int
+	var err error
+	for cost < budget && l.hasPacket() {
+		inputs = append(inputs, device.Input{Kind: device.Received, Link: l})
+		in := &inputs[len(inputs)-1]
+		if err = l.decode(in); err != nil {
+			*in = device.Input{}
+			inputs = inputs[:len(inputs)-1]
+			break
+		}
+		cost += in.Cost
+		if in.Packet.Type == packet.Publish {
+			messages++
+			bytes += len(in.Packet.Payload)
+		}
+	}
+	l.mu.Lock()
+	l.readAhead += cost
+	l.mu.Unlock()
+	if messages > 0 {
+		l.record.Count(messages, bytes, l.heardAt)
+	}
+	if len(inputs) > 0 {
+		l.port.opts.Inputs(l.login.Account, inputs)
+	}
+	clear(inputs)
+	*batch = inputs
+	batches.Put(batch)
+	if err != nil {
+		l.end(causeOf(err))
+	}
+	l.port.opts.Serve()
+}
+
+func (l *link) decode(in *device.Input) error {
+	size, err := packet.Length(l.unread)
+	if err != nil {
+		return err
+	}
+	if limit := l.login.MaxPacketBytes; size > limit {
+		return &packet.Error{Reason: packet.PacketTooLarge, Text: fmt.Sprintf("a packet has %d bytes, and max_payload is %d", size, limit)}
+	}
+	in.Cost = costOf(size)
+	return packet.Decode(l.version, l.take(size), &in.Packet)
+}
+
+// reportEnd is the last act of a link's last reader.
+func (l *link) reportEnd() {
+	l.unread = nil
+	l.mu.Lock()
+	why, closed := l.why, l.closed
+	l.mu.Unlock()
+	if !closed {
+		l.port.opts.Inputs(l.login.Account, []device.Input{{Kind: device.Ended, Link: l, Why: *why}})
+		l.port.opts.Serve()
+	}
+}

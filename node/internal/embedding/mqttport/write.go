@@ -1,0 +1,137 @@
+package mqttport
+
+import (
+	"errors"
+	"os"
+	"sync"
+	"time"
+
+	"holdfast/node/internal/serving/broker/device"
+)
+
+// These are amounts of unsent bytes.
+const (
+	fullBytes      = 128 << 10 // Send reports that the link is full
+	drainedBytes   = 32 << 10  // a full link is Drained
+	maxUnsentBytes = 1 << 20   // the link stops reading, because each packet may need a response
+)
+
+// writeStepBytes is the most that one write must achieve within limits.writeWait.
+const writeStepBytes = 32 << 10
+
+// writer is the state of a link's writing side. The link's lock guards it.
+type writer struct {
+	queue   *[]byte // from writeBuffers; nil if nothing waits
+	unsent  int     // in the queue, and with the goroutine
+	writing bool    // a goroutine owns the socket's writing side
+	isFull  bool    // the broker waits for Drained
+	broken  bool    // a write has failed
+}
+
+var writeBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+func (l *link) Send(packets []byte) (full bool) {
+	if l.frames != nil {
+		return l.sendFrame(binaryFrame, packets)
+	}
+	return l.send(packets)
+}
+
+func (l *link) sendFrame(kind byte, payload []byte) (full bool) {
+	buffer := writeBuffers.Get().(*[]byte)
+	defer recycle(buffer)
+	*buffer = appendFrame(*buffer, kind, payload)
+	return l.send(*buffer)
+}
+
+func recycle(buffer *[]byte) {
+	if cap(*buffer) <= 2*fullBytes {
+		*buffer = (*buffer)[:0]
+		writeBuffers.Put(buffer)
+	}
+}
+
+func (l *link) send(b []byte) (full bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.broken {
+		return true // Ended follows
+	}
+	if !l.writing && l.tcp != nil {
+		b = l.tcp.write(b)
+	}
+	if len(b) == 0 {
+		return l.isFull
+	}
+	if l.queue == nil {
+		l.queue = writeBuffers.Get().(*[]byte)
+	}
+	*l.queue = append(*l.queue, b...)
+	l.unsent += len(b)
+	l.isFull = l.isFull || l.unsent >= fullBytes
+	if !l.writing {
+		l.writing = true
+		go l.write()
+	}
+	return l.isFull
+}
+
+// write runs until the queue is empty.
+func (l *link) write() {
+	for buffer := l.takeQueue(); buffer != nil; buffer = l.takeQueue() {
+		for rest := *buffer; len(rest) > 0; {
+			step := min(len(rest), writeStepBytes)
+			_ = l.conn.SetWriteDeadline(time.Now().Add(l.port.limits.writeWait)) // a closed socket fails below
+			if _, err := l.conn.Write(rest[:step]); err != nil {
+				l.failWriting(err)
+				return
+			}
+			rest = rest[step:]
+			l.noteWritten(step)
+		}
+		recycle(buffer)
+	}
+}
+
+// takeQueue returns nil if nothing waits. The goroutine must end then.
+func (l *link) takeQueue() (buffer *[]byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	buffer, l.queue = l.queue, nil
+	if buffer == nil {
+		_ = l.conn.SetWriteDeadline(time.Time{}) // for the writes of send
+		l.writing = false
+		if l.closed {
+			l.changed.Broadcast()
+		}
+	}
+	return buffer
+}
+
+func (l *link) noteWritten(count int) {
+	l.mu.Lock()
+	if l.unsent > maxUnsentBytes {
+		l.changed.Broadcast()
+	}
+	l.unsent -= count
+	isDrained := l.isFull && l.unsent <= drainedBytes && !l.closed
+	if isDrained {
+		l.isFull = false
+	}
+	l.mu.Unlock()
+	if isDrained {
+		l.port.opts.Inputs(l.login.Account, []device.Input{{Kind: device.Drained, Link: l}})
+		l.port.opts.Wake()
+	}
+}
+
+// failWriting leaves a broken connection to the reader. A device may have sent packets before it went away.
+func (l *link) failWriting(err error) {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		l.end(errNotReading)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.writer = writer{broken: true}
+	l.changed.Broadcast()
+}

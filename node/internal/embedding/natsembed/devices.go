@@ -1,0 +1,57 @@
+package natsembed
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/embedding/mqttport"
+	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/machine"
+)
+
+// newDevicePort returns the port of the node's own MQTT broker. It does not listen yet.
+func (ls *Links) newDevicePort(opts Options) *mqttport.Port {
+	service := opts.DeviceService
+	if service == nil {
+		service = func() device.Service { return device.Gateway }
+	}
+	return mqttport.New(mqttport.Options{
+		Service: service, Inputs: opts.DeviceInputs, Serve: opts.ServeDevices, Wake: opts.WakeLoop,
+		MachineName: machineName, Logger: opts.Logger,
+		Describe: func(account string) mqttport.Account {
+			return mqttport.Account{Group: ls.ways.group(account), LinkCluster: leafCluster(ls.cluster, account)}
+		},
+	})
+}
+
+// KeepsGateway reports whether the NATS server's gateway serves this node's MQTT port, whatever Options.DeviceService says.
+// It does so if its sessions are in the domain of another cluster, and in an untested version of the server.
+func (ls *Links) KeepsGateway() bool {
+	domain := ls.written.options.MQTT.JsDomain
+	return !natsprivate.Verified || domain != "" && domain != ls.included.domain
+}
+
+// Router returns the attachment of an account's MQTT broker to NATS. The account has the state machine's name.
+// It may be missing, and the server need not run yet.
+func (ls *Links) Router(account string) device.Router {
+	if account == machine.DefaultAccount {
+		account = server.DEFAULT_GLOBAL_ACCOUNT
+	}
+	return ls.devices.Router(account)
+}
+
+// HeardTaken reports that the loop has taken the inputs of Options.DeviceInputs. NATS messages for devices are dropped
+// while too many have arrived since the last call.
+func (ls *Links) HeardTaken() { ls.devices.HeardTaken() }
+
+// openDevicePort takes the MQTT port from a server that has not started. The caller calls takeOver once the server runs.
+func (s *Server) openDevicePort() (takeOver func(*server.Server) error, err error) {
+	if !s.hasMQTT() || s.links.KeepsGateway() {
+		return func(*server.Server) error { return nil }, nil
+	}
+	s.log.hasBroker = true
+	return s.links.devices.Listen(s.links.options)
+}
+
+// StopDevices stops accepting MQTT connections. The connected devices stay until Shutdown.
+func (s *Server) StopDevices() { s.links.devices.StopAccepting() }

@@ -1,0 +1,82 @@
+package natsprivate
+
+import (
+	"net"
+	"reflect"
+	"strconv"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// maxKeptBytes is the largest buffer that an Injector keeps between messages.
+const maxKeptBytes = 64 << 10
+
+// Injector publishes in an account like a client, but without mappings and permissions. One goroutine uses it at a time.
+//
+// A Record cannot do that. The server would check its permissions a second time, and keep a cache in each record.
+type Injector struct {
+	client  unsafe.Pointer
+	routing reflect.Value // the client's state for one message
+	buffer  []byte
+}
+
+// NewInjector returns an Injector without a user.
+func NewInjector(s *server.Server, a *server.Account) *Injector {
+	c := newClient(s, server.CLIENT, func(c reflect.Value) {
+		*field[*server.Account](c, "acc") = a
+		*field[net.Conn](c, "nc") = &standIn{}
+	})
+	return &Injector{client: c.UnsafePointer(), routing: open(c, "pa")}
+}
+
+// Sender identifies the Injector to subscribers.
+func (in *Injector) Sender() Sender { return Sender{in.client} }
+
+// ActFor makes the following messages those of a device, for inspectors and service imports.
+func (in *Injector) ActFor(r Record) {
+	l, d := layout(), deviceFields()
+	r.mutex().RLock()
+	defer r.mutex().RUnlock()
+	from, to := at[server.ClientOpts](r.client, l.opts), at[server.ClientOpts](in.client, l.opts)
+	to.Username, to.Nkey = from.Username, from.Nkey
+	*at[string](in.client, d.host) = *at[string](r.client, d.host)
+	*at[string](in.client, d.publicKey) = *at[string](r.client, d.publicKey)
+}
+
+// Publish routes a message. It may wait briefly for a slow subscriber, and for an inspector. Header is a whole block, or empty.
+func (in *Injector) Publish(subject, reply string, header, payload []byte) {
+	l, d, c := layout(), deviceFields(), in.client
+	b := in.buffer[:0]
+	cut := func(extended []byte) (added []byte) {
+		added, b = extended[len(b):len(extended):len(extended)], extended
+		return added
+	}
+	size := len(header) + len(payload)
+	*at[[]byte](c, d.subject) = cut(append(b, subject...))
+	if reply != "" {
+		*at[[]byte](c, l.reply) = cut(append(b, reply...))
+	}
+	*at[int](c, d.size) = size
+	*at[[]byte](c, d.sizeText) = cut(strconv.AppendInt(b, int64(size), 10))
+	*at[int](c, l.headerBytes) = -1
+	if len(header) > 0 {
+		*at[int](c, l.headerBytes) = len(header)
+		*at[[]byte](c, d.headerText) = cut(strconv.AppendInt(b, int64(len(header)), 10))
+	}
+	message := cut(append(append(append(b, header...), payload...), "\r\n"...))
+	if Verified {
+		processInboundClientMsg((*client)(c), message)
+	}
+	in.routing.SetZero()
+	if cap(b) <= maxKeptBytes {
+		in.buffer = b
+	}
+}
+
+// Flush makes the subscribers' connections write what was published.
+func (in *Injector) Flush() {
+	if Verified {
+		flushClients((*client)(in.client), 0)
+	}
+}

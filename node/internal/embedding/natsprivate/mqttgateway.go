@@ -1,0 +1,69 @@
+package natsprivate
+
+import (
+	"errors"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+var errUnverified = errors.New("this program was built with an untested version of the NATS server")
+
+// GatewayListener returns the listener of a running server's own MQTT gateway, or nil.
+func GatewayListener(s *server.Server) net.Listener {
+	defer readLock(s)()
+	return *field[net.Listener](s, "mqtt", "listener")
+}
+
+// AcceptMQTT gives the gateway a connection as if its own listener had accepted it. It waits for the TLS handshake.
+func AcceptMQTT(s *server.Server, conn net.Conn) {
+	reloading := field[sync.RWMutex](s, "reloadMu")
+	reloading.RLock()
+	defer reloading.RUnlock()
+	if Verified {
+		createMQTTClient(s, conn, nil)
+	}
+}
+
+// DivertMQTTUpgrades gives a function the requests for MQTT that arrive at the WebSocket port of a running server. The
+// function also gets the server's own handler. The caller calls it once. Without that port it has no effect.
+func DivertMQTTUpgrades(s *server.Server, serve func(w http.ResponseWriter, r *http.Request, gateway http.Handler)) {
+	unlock := readLock(open(s, "websocket"))
+	web := *field[*http.Server](s, "websocket", "server")
+	unlock()
+	if web == nil {
+		return
+	}
+	// The handler cannot be replaced while it serves. But this pattern is more specific than the server's, which is "/".
+	mux := web.Handler.(*http.ServeMux)
+	own, _ := mux.Handler(&http.Request{Method: http.MethodGet, URL: &url.URL{Path: "/"}})
+	mux.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.EscapedPath(), "/mqtt") {
+			serve(w, r, own)
+		} else {
+			own.ServeHTTP(w, r)
+		}
+	})
+}
+
+// WebSocket is what the server has learnt from the request that began a WebSocket connection.
+type WebSocket struct{ state *websocket }
+
+// UpgradeMQTT responds to a request for a WebSocket connection by the server's rules, also if it refuses the request.
+// The frames of the connection are masked and not compressed.
+func UpgradeMQTT(s *server.Server, w http.ResponseWriter, r *http.Request) (net.Conn, *WebSocket, error) {
+	r.Header.Del("Sec-Websocket-Extensions")
+	r.Header.Del("Nats-No-Masking")
+	if Verified {
+		result, err := wsUpgrade(s, w, r)
+		if err != nil {
+			return nil, nil, err
+		}
+		return result.conn, &WebSocket{result.ws}, nil
+	}
+	return nil, nil, errUnverified
+}

@@ -1,0 +1,121 @@
+package natsprivate
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// subscriberKind is free for Subscribers, because the server's own JetStream is off. The server exempts this kind from
+// all limits, announces its subscriptions to other servers, and renews them when imports change.
+const subscriberKind = server.JETSTREAM
+
+// Subscriber is an internal client of an account, whose subscriptions call functions. Its methods never wait for the network.
+type Subscriber struct{ client unsafe.Pointer }
+
+// NewSubscriber registers a Subscriber, which the caller closes.
+func NewSubscriber(s *server.Server, a *server.Account) Subscriber {
+	c := newClient(s, subscriberKind, func(reflect.Value) {})
+	c.Interface().(server.ClientAuthentication).RegisterUser(&server.User{Account: a})
+	return Subscriber{c.UnsafePointer()}
+}
+
+// Receiver is the function of any number of subscriptions.
+type Receiver struct{ call msgHandler }
+
+// NewReceiver wraps a function, which runs on the sender's goroutine. It must neither block nor keep the slices.
+func NewReceiver(receive func(from Sender, subject, reply string, header, payload []byte)) Receiver {
+	l := layout()
+	return Receiver{func(_ *subscription, from *client, _ *server.Account, subject, reply string, message []byte) {
+		headerBytes := min(max(*at[int](unsafe.Pointer(from), l.headerBytes), 0), len(message))
+		receive(Sender{unsafe.Pointer(from)}, subject, reply, message[:headerBytes], message[headerBytes:])
+	}}
+}
+
+// Subscribe adds a subscription under an ID without spaces. The queue may be "".
+func (s Subscriber) Subscribe(id, pattern, queue string, to Receiver) error {
+	var group []byte
+	if queue != "" {
+		group = []byte(queue)
+	}
+	if Verified {
+		_, err := processSub((*client)(s.client), []byte(pattern), group, []byte(id), to.call, false)
+		return err
+	}
+	return errUnverified
+}
+
+// Unsubscribe ignores an unknown ID.
+func (s Subscriber) Unsubscribe(id string) {
+	if Verified {
+		_ = processUnsub((*client)(s.client), []byte(id)) // it fails only for an ID with spaces
+	}
+}
+
+// IsClosed reports whether the server has dropped the Subscriber, as it does when an account expires.
+func (s Subscriber) IsClosed() bool {
+	r := Record{client: s.client}
+	r.mutex().RLock()
+	defer r.mutex().RUnlock()
+	return *at[uint16](s.client, deviceFields().flags)&connMarkedClosed != 0
+}
+
+// Close ends all subscriptions.
+func (s Subscriber) Close() { Record{client: s.client}.close(server.ClientClosed) }
+
+// Serial is the same in all calls for one message, and differs for any other message of any sender.
+type Serial struct{ Connection, Message uint64 }
+
+// Serial identifies the message that the server is routing.
+func (s Sender) Serial() Serial {
+	d := deviceFields()
+	earlierReads := atomic.LoadInt64(at[int64](s.client, d.inMessages))
+	return Serial{*at[uint64](s.client, layout().number), uint64(earlierReads + int64(*at[int32](s.client, d.readMessages)))}
+}
+
+// Audience says which subscriptions count for HasAudience. Those of inspectors never do.
+type Audience struct {
+	// Ignored is a Subscriber whose subscriptions outside queue groups do not count. It may be zero.
+	Ignored Subscriber
+	// IgnoredCluster is the cluster name of leaf nodes whose subscriptions do not count, or "".
+	IgnoredCluster string
+	// Prefix begins the pattern of each subscription that counts.
+	Prefix string
+}
+
+// HasAudience reports whether this server knows a subscription to a subject. It knows none behind a gateway.
+func HasAudience(a *server.Account, subject string, who Audience) bool {
+	l, d := layout(), deviceFields()
+	list := sublistOf(a)
+	if list == nil || !list.HasInterest(subject) {
+		return false
+	}
+	counts := func(sub unsafe.Pointer) bool {
+		owner := *at[unsafe.Pointer](sub, l.owner)
+		switch {
+		case owner == who.Ignored.client && len(*at[[]byte](sub, l.queue)) == 0:
+			return false
+		case *at[bool](sub, d.isImport) && *at[uint64](owner, l.number) == 0: // only intercept makes a client without a number
+			return false
+		case who.IgnoredCluster != "" && string(*at[[]byte](sub, d.origin)) == who.IgnoredCluster:
+			return false
+		}
+		return bytes.HasPrefix(*at[[]byte](sub, d.pattern), []byte(who.Prefix))
+	}
+	result := unsafe.Pointer(list.Match(subject))
+	return slices.ContainsFunc(*at[[]unsafe.Pointer](result, d.plain), counts) ||
+		slices.ContainsFunc(*at[[][]unsafe.Pointer](result, l.groups), func(group []unsafe.Pointer) bool { return slices.ContainsFunc(group, counts) })
+}
+
+// RoutedServers returns the IDs of the servers to which a server has a route.
+func RoutedServers(s *server.Server) (ids []string) {
+	defer readLock(s)()
+	for id := range open(s, "routes").Seq2() {
+		ids = append(ids, id.String())
+	}
+	return ids
+}
