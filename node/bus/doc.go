@@ -106,6 +106,8 @@
 // Nothing orders the connections but a Fence. A request may arrive before the link is told
 // of its inbox, but its own server knows the inbox, so a response reaches the client.
 //
+// A local subscription does not get the messages of MQTT devices that the log has already ([LoggedMark]).
+//
 // # Callers
 //
 // A message does not say who has sent it. [Link.NameCallers] has the link find that out for the commands of

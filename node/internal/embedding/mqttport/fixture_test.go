@@ -173,7 +173,8 @@ func subscribe(nc *nats.Conn, subject string) *nats.Subscription {
 type peer struct {
 	t testing.TB
 	net.Conn
-	version packet.Version
+	version  packet.Version
+	clientID string
 }
 
 func (s *site) dial() *peer { return s.dialPort(s.options().MQTT.Port) }
@@ -182,7 +183,7 @@ func (s *site) dialPort(port int) *peer {
 	conn := must(net.Dial("tcp", loopback(port)))
 	s.t.Cleanup(func() { _ = conn.Close() })
 	_ = conn.SetDeadline(time.Now().Add(timeout))
-	return &peer{t: s.t, Conn: conn, version: packet.V311}
+	return &peer{t: s.t, Conn: conn, version: packet.V311, clientID: "pump"}
 }
 
 // connect logs a device in with MQTT 5.
@@ -203,7 +204,7 @@ func (s *site) logIn(p *peer, user string) device.Link {
 
 func (p *peer) sendConnect(user, password string) {
 	p.send(&packet.Packet{Type: packet.Connect, Login: &packet.Login{
-		Version: p.version, ClientID: "pump", CleanStart: true,
+		Version: p.version, ClientID: p.clientID, CleanStart: true,
 		HasUser: user != "", User: user, HasPassword: user != "", Password: []byte(password),
 	}})
 }

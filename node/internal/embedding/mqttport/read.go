@@ -168,7 +168,7 @@ func (l *link) keep(arrived []byte) {
 	}
 	l.heardAt = now
 	if l.frames != nil {
-		arrived, l.failure = l.frames.unwrap(arrived, func(ping []byte) { l.sendFrame(pongFrame, ping) })
+		arrived, l.failure = l.frames.unwrap(arrived, l.pong)
 	}
 	l.unread = append(l.unread, arrived...)
 }

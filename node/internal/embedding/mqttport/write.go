@@ -44,6 +44,16 @@ func (l *link) sendFrame(kind byte, payload []byte) (full bool) {
 	return l.send(*buffer)
 }
 
+// pong ignores the pings of a device that does not read, because nothing else bounds the responses before its login.
+func (l *link) pong(ping []byte) {
+	l.mu.Lock()
+	isBehind := l.unsent > drainedBytes
+	l.mu.Unlock()
+	if !isBehind {
+		l.sendFrame(pongFrame, ping)
+	}
+}
+
 func recycle(buffer *[]byte) {
 	if cap(*buffer) <= 2*fullBytes {
 		*buffer = (*buffer)[:0]

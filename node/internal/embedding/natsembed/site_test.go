@@ -51,6 +51,12 @@ func writeConf(t *testing.T, text string) string {
 // startSite starts one member for each included configuration.
 func startSite(t *testing.T, includes ...string) *site {
 	t.Helper()
+	return startSiteWith(t, Options{Logger: slog.New(slog.DiscardHandler)}, includes...)
+}
+
+// startSiteWith completes the options for each member.
+func startSiteWith(t *testing.T, opts Options, includes ...string) *site {
+	t.Helper()
 	s := &site{t: t}
 	var members []config.Member
 	for i := range includes {
@@ -61,8 +67,8 @@ func startSite(t *testing.T, includes ...string) *site {
 		cfg.Cluster.Name, cfg.Cluster.Members = "site", members
 		cfg.NATS.Listen, cfg.NATS.Routes, cfg.NATS.Include = "127.0.0.1:0", members[i].Routes, writeConf(t, include)
 		var links *Links
-		noLoop := func(func()) error { return bus.ErrClosed }
-		links, err := OpenLinks(cfg, Options{Logger: slog.New(slog.DiscardHandler), OnLoop: noLoop, Deliver: func(index int, chunk *bus.Chunk) {
+		opts.OnLoop = func(func()) error { return bus.ErrClosed }
+		opts.Deliver = func(index int, chunk *bus.Chunk) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			for _, m := range chunk.Messages {
@@ -72,7 +78,8 @@ func startSite(t *testing.T, includes ...string) *site {
 			}
 			links.NoteFence(index, chunk.Fence)
 			chunk.Release()
-		}})
+		}
+		links, err := OpenLinks(cfg, opts)
 		if err != nil {
 			t.Fatal(err)
 		}

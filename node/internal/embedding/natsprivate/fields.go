@@ -56,7 +56,6 @@ var declared = structs{
 		"start": "time.Time", "last": "time.Time", "host": "string", "pubKey": "string", "authErr": "error",
 		"inMsgs": "int64", "inBytes": "int64", "replies": "map[string]*server.resp"},
 	"outbound":    {"sg": "*sync.Cond"},
-	"resp":        {"t": "time.Time", "n": "int"},
 	"permissions": {"sub": "server.perm", "pub": "server.perm", "resp": "*server.ResponsePermission"},
 	"perm":        {"allow": "*server.Sublist", "deny": "*server.Sublist"},
 	"mqtt":        {"cid": "string", "pp": "*server.mqttPublish"},

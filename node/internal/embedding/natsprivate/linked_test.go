@@ -13,8 +13,8 @@ import (
 
 const serverPackage = "github.com/nats-io/nats-server/v2/server"
 
-// functionsOf parses the functions of a package, without its tests.
-func functionsOf(t *testing.T, pkg string) (functions []*ast.FuncDecl) {
+// parse returns the declarations of a package, without its tests.
+func parse(t *testing.T, pkg string) (declarations []ast.Decl) {
 	t.Helper()
 	paths, err := exec.Command("go", "list", "-f", `{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}`, pkg).Output()
 	if err != nil {
@@ -25,10 +25,15 @@ func functionsOf(t *testing.T, pkg string) (functions []*ast.FuncDecl) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, declaration := range file.Decls {
-			if function, is := declaration.(*ast.FuncDecl); is {
-				functions = append(functions, function)
-			}
+		declarations = append(declarations, file.Decls...)
+	}
+	return declarations
+}
+
+func functionsOf(t *testing.T, pkg string) (functions []*ast.FuncDecl) {
+	for _, declaration := range parse(t, pkg) {
+		if function, is := declaration.(*ast.FuncDecl); is {
+			functions = append(functions, function)
 		}
 	}
 	return functions
@@ -72,6 +77,42 @@ func TestLinkedFunctionsHaveTheSignaturesOfTheServer(t *testing.T) {
 			t.Errorf("%s is declared as %q, and the server has %q", f.Name, got, want)
 		}
 	}
+}
+
+func TestRepeatedDeclarationsAreThoseOfTheServer(t *testing.T) {
+	own, theirs := declarationsOf(t, "."), declarationsOf(t, serverPackage)
+	for _, name := range []string{
+		"msgHandler", "wsUpgradeResult", "resp",
+		"connectReceived", "handshakeComplete", "noReconnect", "connMarkedClosed", "writeLoopStarted", "skipFlushOnClose",
+	} {
+		if own[name] == "" || own[name] != theirs[name] {
+			t.Errorf("%s is declared as %q, and the server has %q", name, own[name], theirs[name])
+		}
+	}
+}
+
+// declarationsOf prints the types and constants of a package. A constant without a value counts as a bit of 1 << iota.
+func declarationsOf(t *testing.T, pkg string) map[string]string {
+	all := map[string]string{}
+	for _, declaration := range parse(t, pkg) {
+		group, is := declaration.(*ast.GenDecl)
+		if !is {
+			continue
+		}
+		for index, spec := range group.Specs {
+			switch spec := spec.(type) {
+			case *ast.TypeSpec:
+				all[spec.Name.Name] = strings.ReplaceAll(types.ExprString(spec.Type), "server.", "")
+			case *ast.ValueSpec:
+				value := "1 << iota"
+				if len(spec.Values) > 0 {
+					value = types.ExprString(spec.Values[0])
+				}
+				all[spec.Names[0].Name] = strings.Replace(value, "iota", fmt.Sprint(index), 1)
+			}
+		}
+	}
+	return all
 }
 
 func TestLinkedFunctionsAreCalledOnlyInAVerifiedServer(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// The bits of a client's flags. TestClientFlagsAreThoseOfTheServer compares them with the server's source.
+// The bits of a client's flags. TestRepeatedDeclarationsAreThoseOfTheServer compares them with the server's source.
 const (
 	connectReceived   = 1 << 0
 	handshakeComplete = 1 << 3
@@ -311,10 +311,10 @@ func (r Record) mayRead(subject, queue string, isPattern bool) bool {
 	return false
 }
 
-// response repeats the server's type resp.
-type response struct {
-	allowedAt time.Time
-	sent      int
+// resp repeats the server's record of an allowed response.
+type resp struct {
+	t time.Time // when it was allowed
+	n int       // messages sent
 }
 
 // pruneStep is the number of new allowed responses after which the used and expired ones are removed.
@@ -331,12 +331,12 @@ func (r Record) allowResponse(reply string) {
 	if limits == nil {
 		return
 	}
-	now, allowed := time.Now(), *at[map[string]*response](r.client, d.replies)
-	allowed[strings.Clone(reply)] = &response{allowedAt: now}
+	now, allowed := time.Now(), *at[map[string]*resp](r.client, d.replies)
+	allowed[strings.Clone(reply)] = &resp{t: now}
 	if len(allowed)%pruneStep == 0 {
-		maps.DeleteFunc(allowed, func(_ string, one *response) bool {
-			isUsed := limits.MaxMsgs > 0 && one.sent >= limits.MaxMsgs
-			return isUsed || limits.Expires > 0 && now.Sub(one.allowedAt) > limits.Expires
+		maps.DeleteFunc(allowed, func(_ string, one *resp) bool {
+			isUsed := limits.MaxMsgs > 0 && one.n >= limits.MaxMsgs
+			return isUsed || limits.Expires > 0 && now.Sub(one.t) > limits.Expires
 		})
 	}
 }
