@@ -87,6 +87,7 @@ func TestLinkEndsOnceForEachCause(t *testing.T) {
 }
 
 func TestReadingPausesWithoutATimeoutUntilTheBrokerReleases(t *testing.T) {
+	t.Parallel()
 	s := startSite(t, plainPort)
 	p := s.dial()
 	packets := []*packet.Packet{{Type: packet.Connect, Login: &packet.Login{Version: p.version, CleanStart: true, KeepAlive: 1}}}

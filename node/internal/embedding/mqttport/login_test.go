@@ -305,6 +305,7 @@ func TestServerEndsALoginButLeavesTheSocketToTheBroker(t *testing.T) {
 }
 
 func TestJWTHasLimitsAndEnds(t *testing.T) {
+	t.Parallel()
 	op := newOperator()
 	s := startSite(t, op.config())
 	logIn := func(edit func(*jwt.UserClaims)) *device.Login {

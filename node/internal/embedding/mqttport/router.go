@@ -17,7 +17,7 @@ import (
 )
 
 // refreshInterval is how often a router that is in use looks for changes of which the server gives no notice: an
-// account that comes or expires with a JWT, or a cluster name that the members negotiate.
+// account that comes with a JWT, or a cluster name that the members negotiate.
 const refreshInterval = time.Second
 
 // Account is what a router must know about the node's link to its account.
@@ -154,7 +154,7 @@ func (r *router) refresh() {
 	}
 	account, cluster := natsprivate.Loaded(s, r.name), s.ClusterName()
 	if old := r.attached.Load(); old != nil {
-		if old.account == account && old.cluster == cluster && !old.subscriber.IsClosed() {
+		if old.account == account && old.cluster == cluster {
 			return
 		}
 		old.subscriber.Close()

@@ -56,14 +56,6 @@ func (s Subscriber) Unsubscribe(id string) {
 	}
 }
 
-// IsClosed reports whether the server has dropped the Subscriber, as it does when an account expires.
-func (s Subscriber) IsClosed() bool {
-	r := Record{client: s.client}
-	r.mutex().RLock()
-	defer r.mutex().RUnlock()
-	return *at[uint16](s.client, deviceFields().flags)&connMarkedClosed != 0
-}
-
 // Close ends all subscriptions.
 func (s Subscriber) Close() { Record{client: s.client}.close(server.ClientClosed) }
 
