@@ -180,6 +180,9 @@ func (n *Node) handle(m *mail) {
 	}
 	n.chunks = append(n.chunks, m.chunks...)
 	n.handleChunks()
+	if len(m.devices)+len(n.devices) > 0 {
+		n.handleDevices(m.devices)
+	}
 }
 
 // chunksSlice bounds the time that one turn spends on client messages. Some messages are

@@ -11,6 +11,9 @@ import (
 // Beyond it the member's frames are dropped, which the protocols survive.
 const maxQueuedFrameBytes = 256 << 20
 
+// maxKeptInputs bounds the list of device inputs that the mail keeps for reuse.
+const maxKeptInputs = 4096
+
 // mailbox is how the goroutines at the edges hand work to the loop. Everything
 // that arrived while the loop worked is taken together.
 type mailbox struct {
@@ -22,6 +25,7 @@ type mailbox struct {
 // mail is what arrived since the loop last looked.
 type mail struct {
 	chunks     []arrived
+	devices    []deviceInput
 	frames     []frame
 	frameBytes map[string]int // queued frame bytes of each member
 	written    []written
@@ -103,7 +107,7 @@ func (m *mailbox) putFrame(f frame) {
 func (m *mailbox) waits() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.next.chunks)+len(m.next.frames)+len(m.next.written) > 0
+	return len(m.next.chunks)+len(m.next.devices)+len(m.next.frames)+len(m.next.written) > 0
 }
 
 // take swaps what arrived against the empty mail.
@@ -127,6 +131,11 @@ func (m *mailbox) takeIf(empty *mail, test func(*mail) bool) bool {
 // reset empties the mail and keeps its memory.
 func (m *mail) reset() {
 	clear(m.chunks)
+	clear(m.devices)
+	m.devices = m.devices[:0]
+	if cap(m.devices) > maxKeptInputs {
+		m.devices = nil
+	}
 	clear(m.frames)
 	clear(m.written)
 	clear(m.calls)

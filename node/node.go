@@ -61,6 +61,7 @@ type Node struct {
 	listens     bool              // the server accepts clients
 	copyRate    int               // nats.copy_kbit_per_s in bytes per second
 	chunks      []arrived         // client messages that are not handled yet
+	devices     []deviceInput     // the same for MQTT
 	peers       *peering.Peers
 	observer    *statusbuilder.Observer
 	uptime      host.Uptime
@@ -168,7 +169,7 @@ func (n *Node) openMember() (err error) {
 		ReturnMemory:        host.ReturnMemory,
 		Dir:                 n.dir, Environment: n.environment, Levels: n.environment, Flush: n.environment.Flush,
 		Accounts: settings.Accounts, LacksAccount: n.links.LookUp, Definitions: definitions,
-		Streaming: streaming, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
+		Streaming: streaming, MQTT: n.mqttSetup(), Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
 		CopyRate: func() int { return n.copyRate },
 		Zone:     time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Reload: n.reloader.Force, Storage: n.storage(settings.Strict),
 		Memory: func(storeBytes int64) member.Memory {

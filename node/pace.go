@@ -64,11 +64,11 @@ func (p *pace) isBrief(m *mail) bool {
 		return false
 	}
 	needsTicks := func(f frame) bool { return f.link != nil || f.from == p.leader }
-	return !p.resting() || (len(m.chunks)+len(m.written) == 0 && !slices.ContainsFunc(m.frames, needsTicks))
+	return !p.resting() || (len(m.chunks)+len(m.devices)+len(m.written) == 0 && !slices.ContainsFunc(m.frames, needsTicks))
 }
 
 func (p *pace) note(now time.Time, m *mail) (fromLeader bool) {
-	work := len(m.chunks) > 0 || len(m.written) > 0
+	work := len(m.chunks)+len(m.devices)+len(m.written) > 0
 	for i := range m.frames {
 		f := &m.frames[i]
 		if work = work || f.link != nil; f.from == p.leader {

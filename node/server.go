@@ -20,6 +20,7 @@ func (n *Node) openLinks() (err error) {
 			n.mail.put(func(next *mail) { next.chunks = append(next.chunks, arrived{index, chunk}) })
 			n.loop.serve()
 		},
+		DeviceService: n.deviceService, DeviceInputs: n.putDeviceInputs, ServeDevices: n.loop.serve, WakeLoop: n.mail.wake,
 		OnLoop: n.call, Member: n.environment.Member,
 		MaxUnreadBytes: host.BufferBytes(bus.DefaultMaxUnread, 2*host.UsableMemory()),
 		Logger:         n.logger,

@@ -30,7 +30,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.logger.Info("stopping", "member", n.config.Name)
 	n.archives.prepareStop(ctx)
 	n.http.drain(ctx)
-	n.server.DisconnectMQTT()
+	n.stopDevices(ctx)
 	n.server.AnnounceStop()
 	n.handOver(ctx)
 	n.drain(ctx)
@@ -52,6 +52,16 @@ func (n *Node) Stop(ctx context.Context) error {
 func (n *Node) Kill() {
 	n.mail.call(func() { n.member.Stop(nil) })
 	<-n.done
+}
+
+// stopDevices ends the MQTT connections while the cluster still takes their last messages and their wills.
+func (n *Node) stopDevices(ctx context.Context) {
+	n.server.StopDevices()
+	if n.callWithin(ctx, n.member.StopDevices) != nil {
+		return
+	}
+	n.await(ctx, time.Now().Add(drainTimeout), func() bool { return !n.member.ServesDevices() })
+	n.server.DisconnectMQTT()
 }
 
 // handOver makes another member the leader, if this one leads and there is one.

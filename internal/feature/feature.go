@@ -78,6 +78,7 @@ const (
 
 	AcksInPublishes = 8 // command: a publish acknowledges the job whose result it is
 	EarlyDeliveries = 8 // command: first deliveries are sent before their commit, and a batch says that nobody waits for it
+	MQTTBroker      = 8 // command and frame: MQTT sessions are in the state machine
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -125,6 +126,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	},
 	8: {
 		"stores and backups get the formats of release 0.8",
+		"Holdfast's own broker serves MQTT, with MQTT 5, and keeps sessions, wills and packet IDs in the log",
 		"the first delivery of a stored message to a worker waits for no disk",
 		"a source keeps its position when its filters or transforms change, and names a gap before its first message",
 		"the losses of a worker without a durable name outlast its consumer, and its late ack takes a loss back",

@@ -194,6 +194,7 @@ func (m *Machine) checkpointChanges() {
 	}
 	m.outboxes.Checkpoint(m.saved(0), m.eachOutbox)
 	m.streaming.Checkpoint()
+	m.mqtt.Checkpoint()
 	m.calendar.Checkpoint(m.saved(0))
 	m.losses.Checkpoint(m.saved(0))
 	m.gaps.Checkpoint(m.saved(0))

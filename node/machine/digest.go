@@ -73,6 +73,7 @@ func (m *Machine) Digest() uint64 {
 		}
 	}
 	m.streaming.Digest(d.text)
+	m.mqtt.Digest(d.text)
 	d.flush(1)
 	return d.Sum64()
 }

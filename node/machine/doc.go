@@ -68,6 +68,7 @@
 //	consumerloss                   the messages that a consumer has lost, by cause
 //	ledger                         the refusals of a stream, and the losses that no present consumer has
 //	streaming                      the clients, channels and subscriptions of NATS Streaming
+//	mqtt                           the sessions, queues, wills and retained messages of MQTT
 //	checkpoint                     the keys and values of the durable state
 //	workbudget                     the bounds on the work of one entry
 //	wildcard, schema               subject matching, and the JSON formats

@@ -19,6 +19,7 @@ import (
 	"holdfast/node/machine/internal/declaredloss"
 	"holdfast/node/machine/internal/gaps"
 	"holdfast/node/machine/internal/logspace"
+	"holdfast/node/machine/internal/mqtt"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/msgstore"
 	"holdfast/node/machine/internal/pubheader"
@@ -56,6 +57,7 @@ type Machine struct {
 	memory    memoryEstimate
 	outboxes  outboxes
 	streaming streaming.Accounts
+	mqtt      *mqtt.Accounts
 	calendar  calendar.Calendar
 	losses    declaredloss.Record
 	gaps      gaps.Record
@@ -88,6 +90,7 @@ type Machine struct {
 	declaring       nextDeclaration
 	senders         declaredSenders
 	job             nextJob
+	device          devicePublish
 	batch           *atomicBatch // nil outside an atomic batch
 	run             fastRun      // valid while run.left is above 0
 
@@ -113,6 +116,7 @@ func New(opt Options) *Machine {
 		checkpoints:  checkpoint.NewWriter(4 * size * size),
 	}
 	m.shared = msgstore.Shared{Space: &m.space, Calendar: &m.calendar, Packer: msgindex.NewPacker(size), Prefixes: subjecttable.NewPrefixCache(&m.memory)}
+	m.mqtt = mqtt.NewAccounts((*mqttStreams)(m), m.checkpoints, &m.memory.total)
 	return m
 }
 
@@ -157,6 +161,8 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	m.nextOrigin.Set = false
 	m.senders = declaredSenders{}
 	m.job.set = false
+	m.device.copies = 0
+	m.atSlot()
 	m.budget.Reset()
 	m.cleanUp()
 	m.expire()
@@ -308,7 +314,7 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 	default:
 		return m.dateCommand(body, op, result) || m.letterCommand(body, op, result) || m.lossCommand(body, op, result) ||
 			m.identityCommand(body, op, result) || m.branchCommand(body, op, result) || m.gapCommand(body, op) || m.ledgerCommand(body, op, result) ||
-			m.contactCommand(body, op, result) || m.jobCommand(body, op) ||
+			m.contactCommand(body, op, result) || m.jobCommand(body, op) || m.mqttCommand(body, op) ||
 			m.dropCommand(body, op, result) || m.declareCommand(body, op) || m.reassignCommand(body, op, result) || m.applyStreaming(body, op, result)
 	}
 	return true

@@ -31,12 +31,16 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	if s != nil && (encoded > math.MaxInt32 || !canonical || m.run.left > 0 && s.incarnation != m.run.stream) {
 		body.Fail()
 	}
+	r := msgindex.Record{Entry: m.index, Timestamp: m.now, Offset: offset, Content: content, Slot: uint16(m.slot)}
+	if m.device.copies != 0 && !body.Failed() {
+		m.publishOfDevice(s, &message, &r, size, result)
+		return
+	}
 	if s == nil || body.Failed() {
 		m.nextOrigin.Set, m.hasPrecondition = false, false
 		m.run.left = max(m.run.left-1, 0)
 		return
 	}
-	r := msgindex.Record{Entry: m.index, Timestamp: m.now, Offset: offset, Content: content, Slot: uint16(m.slot)}
 	h := m.readHeaders(&message)
 	if sender == SenderRepublisher && h.ID != nil && !s.awaitsReturn(h.ID) {
 		h.ID = nil
@@ -102,7 +106,7 @@ func (s *Stream) publishAlone(message *Message, h *pubheader.Headers, p *command
 		s.refused(h, p)
 		return
 	}
-	result.Seq = s.accept(message, h, p, r)
+	result.Seq = s.acceptPublished(message, h, p, r)
 }
 
 // accept gives an admitted message its sequence, stores it unless no consumer of an interest stream

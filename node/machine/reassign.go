@@ -60,7 +60,7 @@ func (m *Machine) CheckReassignment(r *Reassignment) error {
 			return fmt.Errorf("stream %q cannot move: %w", s.Name(), err)
 		}
 	}
-	return to.checkCapacity(moving, replaced)
+	return cmp.Or(checkMQTTMove(m.Account(r.From), to, moving), to.checkCapacity(moving, replaced))
 }
 
 // checkName checks that a stream of that name can come from another account.
@@ -152,6 +152,9 @@ func (m *Machine) reassignCommand(body *protocol.Reader, op command.Opcode, resu
 		if namesake := to.streams[m.byID[inc].Name()]; namesake != nil {
 			m.deleteStream(namesake)
 		}
+	}
+	if slices.ContainsFunc(r.Streams, from.MQTT().Owns) {
+		m.mqtt.Move(from.name, to.name)
 	}
 	for _, inc := range r.Streams {
 		m.byID[inc].leaveAccount()

@@ -9,6 +9,7 @@ import (
 	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/consumerloss"
+	"holdfast/node/machine/internal/mqtt"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/node/machine/internal/wildcard"
 )
@@ -19,12 +20,16 @@ func (s *Stream) remove(seq uint64, cause losscause.Cause) (wanted int) {
 	r, claimed := consumerloss.Removal{Seq: seq, Cause: cause}, false
 	registry := s.countingRegistry()
 	mayBeSchedule := s.schedules.Len() > 0 && s.machine.KnowsSenders()
-	if len(s.consumers.all) > 0 || len(s.watches) > 0 || registry != nil || mayBeSchedule {
+	hasMQTT := s.machine.mqtt.Len() > 0
+	if hasMQTT || len(s.consumers.all) > 0 || len(s.watches) > 0 || registry != nil || mayBeSchedule {
 		r = s.describeRemoval(seq, cause)
 	}
 	id, subject, released := s.messages.Remove(seq)
 	if registry != nil {
 		s.machine.channelRemovals.Add(registry, s.incarnation, subject, r)
+	}
+	if hasMQTT {
+		s.machine.mqtt.Removed(s.account.name, mqtt.Place{Stream: s.incarnation, Seq: seq}, subject, r.Cause)
 	}
 	s.touch()
 	s.tellWatches(r, subject)
@@ -62,6 +67,7 @@ func (s *Stream) clear(next uint64, cause losscause.Cause) {
 	s.loseAll(cause)
 	s.forgetLetters()
 	s.messages.Clear(next)
+	s.machine.mqtt.Cleared(s.account.name, s.incarnation, cause)
 	s.loseSchedules(cause)
 	for _, c := range s.consumers.all {
 		c.loseLetters()

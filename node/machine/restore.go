@@ -11,6 +11,7 @@ import (
 
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/mqtt"
 	"holdfast/node/machine/internal/position"
 	"holdfast/node/machine/internal/ram"
 	"holdfast/node/machine/internal/streaming"
@@ -61,6 +62,7 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 		return nil, err
 	}
 	all, streamingPairs := streaming.Cut(all)
+	all, mqttPairs := mqtt.Cut(all)
 	if all, err = m.outboxes.Restore(all, m.applied, m.namedOutbox); err != nil {
 		return nil, fmt.Errorf("restore the outboxes: %w", err)
 	}
@@ -109,6 +111,9 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 		left = left[1+parts:]
 	}
 	if err := streaming.Restore(streamingPairs, m.streamingOf); err != nil {
+		return nil, err
+	}
+	if err := m.mqtt.Restore(mqttPairs); err != nil {
 		return nil, err
 	}
 	m.space.FinishRestore(func(chunk uint64) { m.checkpoints.Object(chunk).Delete(checkpoint.KeyEntries) })

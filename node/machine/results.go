@@ -1,6 +1,10 @@
 package machine
 
-import "github.com/nats-io/nats-server/v2/server"
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/mqtt"
+)
 
 // Delivery is one delivery of a message to a consumer.
 type Delivery struct {
@@ -110,6 +114,8 @@ func (e *Event) Account() *Account {
 type Results struct {
 	// StanDeliveries are the messages that the entry has handed to subscriptions of NATS Streaming.
 	StanDeliveries StanDeliveries
+	// MQTT has the effects on the sessions of MQTT, in order.
+	MQTT []mqtt.Event
 
 	Index  uint64
 	Stamp  int64    // of the entry, after Apply raised it if necessary
@@ -130,5 +136,6 @@ func (r *Results) reset(index uint64, timestamp, date int64) {
 	r.Index, r.Stamp, r.date, r.DateCorrected = index, timestamp, date, false
 	r.Slots, r.Events, r.deliveries = r.Slots[:0], r.Events[:0], r.deliveries[:0]
 	r.Receipts = r.Receipts[:0]
+	r.MQTT = r.MQTT[:0]
 	r.Tally = Tally{Refusals: r.Tally.Refusals[:0]}
 }

@@ -111,6 +111,9 @@ func (a *Account) updateStream(encoded []byte, result *Result) *server.ApiError 
 		return server.NewJSStreamNotFoundError()
 	}
 	result.Stream = s
+	if s.ServesMQTT() {
+		return validate.InvalidStream("the stream belongs to the MQTT broker, and cannot be changed")
+	}
 	if err := a.checkOrigins(config, false, a.machine.version); err != nil {
 		return err
 	}
@@ -220,6 +223,7 @@ func (m *Machine) deleteStream(s *Stream) {
 	m.settleChannels()
 	m.streaming.Unbind(s.account.name, s.incarnation)
 	s.clear(0, causeUnneeded)
+	m.mqtt.Unbind(s.account.name, s.incarnation)
 	s.account.unregister(s)
 	delete(m.byID, s.incarnation)
 	m.expiry.Remove(&s.expiry)

@@ -37,7 +37,7 @@ func (m *Machine) Summary() uint64 {
 			sum += mix(numbers...)
 		}
 	}
-	return sum + m.declared.Sum() + m.streaming.Summary(mix)
+	return sum + m.declared.Sum() + m.streaming.Summary(mix) + m.mqtt.Summary(mix)
 }
 
 // mix hashes a list of numbers. Each step is a bijection, so two lists that differ in one

@@ -73,6 +73,7 @@ func (s *session) closeAccount(account int) {
 		s.leader.RemovePort(place)
 	}
 	s.served[account].sharers = nil
+	s.brokers.remove(s.options.Accounts[account].Name)
 }
 
 // reachedAccounts describes the accounts that are not removed.

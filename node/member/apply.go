@@ -48,6 +48,7 @@ func (s *session) settle() {
 		s.leader.Resume()
 		s.definitions.Continue()
 		s.mqtt.Flush()
+		s.brokers.pump()
 		s.origin.Flush()
 		s.frontends.Flush()
 		e := &s.effects

@@ -8,6 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/forward"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
@@ -32,6 +34,8 @@ type frontendBuilder struct {
 	foundings func() []protocol.Founding
 	// incomplete reports whether a stream still lacks a declared consumer.
 	incomplete func(*machine.Stream) bool
+	// mqttLimits returns the bounds of the MQTT queues of the account with that index.
+	mqttLimits func(account int) mqttlog.Limits
 	// add builds one front end on the bus of the account with that index in Options.Accounts. The first
 	// one of an account gets its messages, except those that a later one wants as a
 	// frontend.Sharer. A name must be unique, and the same on every member.
@@ -68,6 +72,7 @@ func (s *session) frontendBuilder() *frontendBuilder {
 	}
 	b.add, b.served = s.addFrontend, s.options.servedAccounts()
 	b.incomplete = s.definitions.Incomplete
+	b.mqttLimits = s.mqttLimits
 	b.titles = map[string]string{}
 	for _, a := range s.options.Accounts {
 		b.titles[a.Name] = a.Title
@@ -109,6 +114,9 @@ func (s *session) addFrontend(name string, account int, build func(frontend.Node
 	s.frontends.Add(name, f)
 	if shares, ok := f.(frontend.Sharer); ok {
 		s.served[account].sharers = append(s.served[account].sharers, sharer{shares, place})
+	}
+	if b, ok := f.(*broker.Broker); ok {
+		s.brokers.add(s.options.Accounts[account].Name, b)
 	}
 	port := forward.Port{Name: name, Frontend: f}
 	if forwardable, ok := f.(frontend.Forwardable); ok && s.options.forwards() {

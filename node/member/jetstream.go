@@ -6,7 +6,7 @@ import (
 	"holdfast/node/member/internal/declare"
 )
 
-// This, mqtt.go and streaming.go are the only files of the member that know a client protocol.
+// This, mqtt.go, mqttgateway.go and streaming.go are the only files of the member that know a client protocol.
 
 // Bus is an account's attachment to the NATS server. The sessions of a member use it in turn.
 type Bus interface {
@@ -42,7 +42,7 @@ func buildFrontends(b *frontendBuilder) {
 	}
 }
 
-// buildAccount builds the JetStream server of an account, and its front end for NATS Streaming.
+// buildAccount builds the JetStream server of an account, and its front ends for NATS Streaming and MQTT.
 func buildAccount(b *frontendBuilder, index int) {
 	b.add(b.options.Accounts[index].Name, index, func(node frontend.Node) frontend.Frontend {
 		options := jetStreamOptions(b, index)
@@ -50,6 +50,7 @@ func buildAccount(b *frontendBuilder, index int) {
 		return jetstream.New(options)
 	})
 	buildStreaming(b, index)
+	buildBroker(b, index)
 }
 
 // reconfigureJetStream gives the JetStream server of an account the present options.

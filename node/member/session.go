@@ -51,6 +51,7 @@ type session struct {
 	clock       *logclock.Clock
 	origin      *forward.Origin
 	mqtt        *mqttgateway.Gate
+	brokers     brokers
 	repairs     *repair.Totals
 
 	store    *wal.Store

@@ -10,7 +10,7 @@ var machineLayers = map[string]layer{
 	"internal/consumerfilter": {pure: true, external: []string{natsSchema}},
 	"internal/stan/stanmap":   {pure: true},
 
-	"node/machine": {pure: true, external: []string{natsSchema}, imports: []string{
+	"node/machine": {imports: []string{machinePart + "mqtt", "internal/mqtt/mqttlog", "internal/mqtt/natsmap"}, pure: true, external: []string{natsSchema}, imports: []string{
 		"internal/consumerfilter", "internal/heap", machinePart + "admission", machinePart + "checkpoint", machinePart + "command", machinePart + "dedup",
 		machinePart + "fastbatch", machinePart + "idset", machinePart + "inflight", machinePart + "logspace", machinePart + "msgindex",
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
@@ -27,7 +27,7 @@ var machineLayers = map[string]layer{
 	machinePart + "calendar":   {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "nanos", "protocol"}},
 	machinePart + "checkpoint": {pure: true, imports: []string{"protocol"}},
 	machinePart + "command": {pure: true, external: []string{natsSchema}, imports: []string{
-		machinePart + "nanos", machinePart + "schema", "protocol",
+		machinePart + "nanos", machinePart + "schema", "internal/mqtt/mqttlog", "protocol",
 	}},
 	machinePart + "deadletter": {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "ram", "protocol"}},
 	machinePart + "declared": {pure: true, imports: []string{

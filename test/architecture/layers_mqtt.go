@@ -6,5 +6,16 @@ var mqttLayers = map[string]layer{
 	"internal/mqtt/natsmap":   {pure: true, imports: []string{"internal/header", "internal/mqtt/packet"}},
 	"internal/mqtt/sparkplug": {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
 
+	"internal/mqtt/topictree": {pure: true},
+	"internal/mqtt/mqttlog":   {pure: true, imports: []string{"protocol"}},
+
+	machinePart + "mqtt": {pure: true, imports: []string{
+		"internal/losscause", "internal/mqtt/mqttlog", "internal/mqtt/packet", "internal/mqtt/topictree", "protocol",
+		machinePart + "checkpoint", machinePart + "command", machinePart + "msgindex", machinePart + "msgstore", machinePart + "ram",
+	}},
+	serving + "broker": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
+		"internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
+		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "reserved",
+	}},
 	serving + "broker/device": {pure: true, imports: []string{"internal/mqtt/packet"}},
 }

@@ -27,6 +27,7 @@
 //	Mqtt-Response-Topic: replies/pump 7    an MQTT topic, not a subject
 //	Mqtt-Correlation-Data: %00%01id
 //	Mqtt-User-unit: %C2%B0C                one line for each user property, in order
+//	Mqtt-Retain: 1                         only with QoS 0
 //
 // In a value, and in the name of a user property, these bytes are written as "%" and two hex digits:
 //

@@ -149,6 +149,17 @@ func QoS(header []byte) (qos byte, fromDevice bool) {
 	return value[0] - '0', true
 }
 
+// retainedLine says that a device has set the flag RETAIN.
+const retainedLine = "Mqtt-Retain: 1" + crlf
+
+// MarkRetained adds the flag RETAIN to a result of [AppendHeader], which it may overwrite.
+func MarkRetained(header []byte) []byte {
+	return append(header[:len(header)-len(crlf)], retainedLine+crlf...)
+}
+
+// IsRetained reports whether a header block has the mark of [MarkRetained].
+func IsRetained(header []byte) bool { return bytes.Contains(header, []byte(crlf+retainedLine)) }
+
 // MessageExpiry returns the message expiry interval that [ReadHeader] would return, without allocating.
 func MessageExpiry(header []byte) (seconds uint32, ok bool) {
 	for s := natsheader.Scan(header); !ok && s.Next(); {

@@ -44,7 +44,7 @@ func IsCertificate(topic string) bool {
 // for wills, ordinary messages and messages from NATS alike. It does not change what NATS subscribers and streams get, nor
 // a retained message that it sends to a new subscription.
 func StampDeath(topic string, payload []byte, unixMilli int64) []byte {
-	if kind := messageType(topic); kind != "NDEATH" && kind != "DDEATH" {
+	if !IsDeath(topic) {
 		return payload
 	}
 	start, end, ok := findTimestamp(payload)
@@ -75,6 +75,12 @@ func findTimestamp(payload []byte) (start, end int, ok bool) {
 		start = end
 	}
 	return start, end, true
+}
+
+// IsDeath reports whether a topic is that of a death message.
+func IsDeath(topic string) bool {
+	kind := messageType(topic)
+	return kind == "NDEATH" || kind == "DDEATH"
 }
 
 func isBirth(topic string) bool {

@@ -108,6 +108,12 @@ func (o *Origin) End() { o.local, o.ports = nil, nil }
 // Listens reports whether the clients of this member reach a leader.
 func (o *Origin) Listens() bool { return o.route != nil && o.route.listened }
 
+// CaughtUp reports whether the clients of this member reach a leader, and the member has applied all that earlier leaders
+// have committed.
+func (o *Origin) CaughtUp() bool {
+	return o.Listens() && o.route.tenure.Lineage == o.lineage && o.applied >= o.route.tenure.Start
+}
+
 // Holds reports whether a message waits for its outcome.
 func (o *Origin) Holds() bool { return !o.window.empty() || !o.backlog.empty() }
 

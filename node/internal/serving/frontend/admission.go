@@ -195,6 +195,14 @@ func (a Admission) ChargeReaders(bytes int64) {
 	a.queue.memory.free -= bytes
 }
 
+// MemoryLimit returns MemoryBudget.Limit, or math.MaxInt64 without a budget.
+func (q *Queue) MemoryLimit() int64 {
+	if !q.memory.limited {
+		return math.MaxInt64
+	}
+	return q.memory.budget.Limit
+}
+
 // ReaderMemory returns the sum of [Admission.ChargeReaders] over all front ends.
 func (q *Queue) ReaderMemory() int64 { return q.memory.readers }
 

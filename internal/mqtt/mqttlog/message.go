@@ -1,0 +1,58 @@
+package mqttlog
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Terms are how a client gets a message that matches one or more of its subscriptions.
+type Terms struct {
+	QoS    byte
+	Retain bool
+	IDs    []uint32
+}
+
+// Add takes one more subscription into account. The client gets one copy, with the highest QoS (MQTT-3.3.4-2) and all
+// identifiers (MQTT-3.3.4-4).
+func (t *Terms) Add(sub *Subscription, qos byte, retain bool) {
+	t.QoS = max(t.QoS, min(qos, sub.QoS))
+	t.Retain = t.Retain || (retain && sub.RetainAsPublished)
+	if sub.ID != 0 && !slices.Contains(t.IDs, sub.ID) {
+		t.IDs = append(t.IDs, sub.ID)
+	}
+}
+
+// CompareFilters orders subscriptions by pattern and group.
+func CompareFilters(a, b *Subscription) int {
+	return cmp.Or(cmp.Compare(a.Pattern, b.Pattern), cmp.Compare(a.Group, b.Group))
+}
+
+// RetainedPrefix is the length of the token for the QoS, with its dot.
+const RetainedPrefix = 2
+
+// RetainedSubject appends the subject under which a retained message is stored.
+func RetainedSubject(dst []byte, qos byte, subject []byte) []byte {
+	return append(append(dst, '0'+qos, '.'), subject...)
+}
+
+// IsRetainedSubject reports whether a subject is a result of RetainedSubject.
+func IsRetainedSubject[T string | []byte](stored T) bool {
+	return len(stored) > RetainedPrefix && '0' <= stored[0] && stored[0] <= '2' && stored[1] == '.'
+}
+
+// Estimates of the RAM of the replicated state, in bytes and without texts.
+const (
+	SessionMemory      = 640
+	SubscriptionMemory = 480 // with its nodes in the tree
+	RetainedMemory     = 240 // a topic in the tree
+	// DeliveryMemory is a message in one queue, with the slack of the queue's list.
+	DeliveryMemory = 72
+	// MessageMemory is a message that any number of queues refer to, without its row in the index of its stream.
+	MessageMemory = 128
+)
+
+// Retained is the retained message of a topic.
+type Retained struct {
+	Seq uint64
+	QoS byte
+}

@@ -1,0 +1,70 @@
+package mqttlog
+
+import "holdfast/protocol"
+
+// EventKind says what has happened.
+type EventKind uint8
+
+// The kinds of events.
+const (
+	Responded      EventKind = iota + 1 // the Request of From has its Outcome
+	Connected                           // From holds Session
+	Detached                            // From no longer holds Session
+	Ended                               // Session is gone
+	Rescheduled                         // Session has no connection, and its Due has changed
+	Ready                               // the window of Session has changed; once for a session and an entry
+	Published                           // a publish has its Outcome
+	PatternAdded                        // the Registry queues messages for Pattern
+	PatternRemoved                      // it no longer does
+)
+
+// Outcome is the result of a command.
+type Outcome uint8
+
+// The outcomes.
+const (
+	Done      Outcome = iota
+	Resumed           // a connect has found its session
+	Duplicate         // a publish has repeated an unreleased packet ID, and has stored nothing
+	NotFound          // a release has named an unknown packet ID
+	Stale             // the connection holds no session, or the will is gone
+	Stopped           // an earlier publish of the connection was refused
+	Refused           // by a stream
+)
+
+// Cause says why a client has lost a message, or why its message was refused. Checkpoints store its number.
+type Cause byte
+
+// The causes.
+const (
+	FullQueue  Cause = iota + 1 // the queue of the session, or all queues together, had reached a limit
+	Removed                     // the message left its stream before the client had it
+	TooLarge                    // for the client's maximum packet size
+	SlowClient                  // a connection without a stored session did not take its messages
+
+	Forbidden     // the user may not publish the topic
+	StreamRefused // by the stream that listens to the topic
+	NoSpace
+	NoMemory
+	Overload
+	RetainedLimit
+	ForbiddenFilter // the user may not subscribe to it
+	SubscriptionLimit
+
+	lastCause = SubscriptionLimit
+)
+
+var causeNames = [...]string{
+	FullQueue: "full_queue", Removed: "removed_from_stream", TooLarge: "maximum_packet_size", SlowClient: "slow_client",
+	Forbidden: "forbidden", StreamRefused: "stream_refused", NoSpace: "no_space", NoMemory: "no_memory", Overload: "overload",
+	RetainedLimit: "retained_limit", ForbiddenFilter: "forbidden_filter", SubscriptionLimit: "subscription_limit",
+}
+
+// String returns the name that operators see.
+func (c Cause) String() string { return causeNames[c] }
+
+// IsRefusal reports whether the cause is about something that the client has asked for.
+func (c Cause) IsRefusal() bool { return c >= Forbidden }
+
+// ReadCause decodes a cause, or 0 for none.
+func ReadCause(r *protocol.Reader) Cause { return Cause(ReadAtMost(r, uint64(lastCause))) }

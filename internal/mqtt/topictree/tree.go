@@ -1,0 +1,202 @@
+// Package topictree matches MQTT topics with filters. Both are in their NATS form: tokens between dots, with * for one
+// token and > for the rest. Two rules come from MQTT:
+//
+//   - A last token > also matches its parent (MQTT-4.7.1-2).
+//   - A pattern that begins with a wildcard matches no subject that begins with $ (MQTT-4.7.2-1).
+//
+// A tree holds either patterns, and is searched with Match, or subjects, and is searched with Covered.
+package topictree
+
+import "strings"
+
+const (
+	anyToken = "*"
+	anyTail  = ">"
+)
+
+// Tree has a value for each of its keys. The zero Tree is empty.
+type Tree[T any] struct {
+	root node[T]
+	keys int
+}
+
+// node keeps a single child without a map, because most nodes have at most one.
+type node[T any] struct {
+	token    string
+	only     *node[T]
+	children map[string]*node[T]
+	value    T
+	hasValue bool
+}
+
+func (n *node[T]) child(token string) *node[T] {
+	if n.only != nil && n.only.token == token {
+		return n.only
+	}
+	return n.children[token]
+}
+
+func (n *node[T]) addChild(token string) *node[T] {
+	child := &node[T]{token: strings.Clone(token)}
+	switch {
+	case n.children != nil:
+		n.children[child.token] = child
+	case n.only == nil:
+		n.only = child
+	default:
+		n.children = map[string]*node[T]{n.only.token: n.only, child.token: child}
+		n.only = nil
+	}
+	return child
+}
+
+func (n *node[T]) removeChild(token string) {
+	n.only = nil
+	delete(n.children, token)
+	if len(n.children) == 0 {
+		n.children = nil
+	}
+}
+
+func (n *node[T]) eachChild(visit func(*node[T])) {
+	if n.only != nil {
+		visit(n.only)
+	}
+	for _, child := range n.children {
+		visit(child)
+	}
+}
+
+// Len returns the number of keys.
+func (t *Tree[T]) Len() int { return t.keys }
+
+// Get returns the value of a key, or nil. The pointer is valid until the key is deleted.
+func (t *Tree[T]) Get(key string) *T {
+	n := &t.root
+	for token := range strings.SplitSeq(key, ".") {
+		n = n.child(token)
+		if n == nil {
+			return nil
+		}
+	}
+	if !n.hasValue {
+		return nil
+	}
+	return &n.value
+}
+
+// Put is like Get, but adds a missing key with the zero value.
+func (t *Tree[T]) Put(key string) (value *T, added bool) {
+	n := &t.root
+	for token := range strings.SplitSeq(key, ".") {
+		child := n.child(token)
+		if child == nil {
+			child = n.addChild(token)
+		}
+		n = child
+	}
+	if n.hasValue {
+		return &n.value, false
+	}
+	n.hasValue = true
+	t.keys++
+	return &n.value, true
+}
+
+// Delete removes a key, if the tree has it.
+func (t *Tree[T]) Delete(key string) {
+	if t.root.delete(key) {
+		t.keys--
+	}
+}
+
+func (n *node[T]) delete(key string) (found bool) {
+	token, rest, more := strings.Cut(key, ".")
+	child := n.child(token)
+	if child == nil {
+		return false
+	}
+	if more {
+		found = child.delete(rest)
+	} else {
+		var zero T
+		found = child.hasValue
+		child.value = zero
+		child.hasValue = false
+	}
+	if !child.hasValue && child.only == nil && child.children == nil {
+		n.removeChild(token)
+	}
+	return found
+}
+
+// Match appends the values of the patterns that match a subject. Their order depends only on the patterns.
+func (t *Tree[T]) Match(dst []*T, subject string) []*T {
+	if t.keys == 0 {
+		return dst
+	}
+	return t.root.match(dst, subject, !strings.HasPrefix(subject, "$"))
+}
+
+func (n *node[T]) match(dst []*T, subject string, wildcards bool) []*T {
+	token, rest, more := strings.Cut(subject, ".")
+	var children [2]*node[T]
+	if token != anyToken && token != anyTail { // a NATS client can publish to such a subject
+		children[0] = n.child(token)
+	}
+	if wildcards {
+		dst = n.child(anyTail).appendValue(dst)
+		children[1] = n.child(anyToken)
+	}
+	for _, child := range children {
+		switch {
+		case child == nil:
+		case more:
+			dst = child.match(dst, rest, true)
+		default:
+			dst = child.appendValue(dst)
+			dst = child.child(anyTail).appendValue(dst)
+		}
+	}
+	return dst
+}
+
+func (n *node[T]) appendValue(dst []*T) []*T {
+	if n == nil || !n.hasValue {
+		return dst
+	}
+	return append(dst, &n.value)
+}
+
+// Covered calls visit with the value of each subject that a pattern matches, in no particular order.
+func (t *Tree[T]) Covered(pattern string, visit func(*T)) { t.root.covered(pattern, true, visit) }
+
+func (n *node[T]) covered(pattern string, isRoot bool, visit func(*T)) {
+	token, rest, more := strings.Cut(pattern, ".")
+	if token == anyTail {
+		rest = anyTail
+		more = true
+		if n.hasValue {
+			visit(&n.value)
+		}
+	}
+	descend := func(child *node[T]) {
+		switch {
+		case more:
+			child.covered(rest, false, visit)
+		case child.hasValue:
+			visit(&child.value)
+		}
+	}
+	if token != anyToken && token != anyTail {
+		if child := n.child(token); child != nil {
+			descend(child)
+		}
+		return
+	}
+	n.eachChild(func(child *node[T]) {
+		if !isRoot || !strings.HasPrefix(child.token, "$") {
+			descend(child)
+		}
+	})
+}

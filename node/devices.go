@@ -1,0 +1,64 @@
+package node
+
+import (
+	"slices"
+	"time"
+
+	"holdfast/node/internal/serving/broker"
+	"holdfast/node/internal/serving/broker/device"
+)
+
+// deviceInput is an event of the MQTT port, or a NATS message for the devices of an account.
+type deviceInput struct {
+	account string
+	device.Input
+}
+
+// mqttSetup connects the member's brokers to the embedded server.
+func (n *Node) mqttSetup() *broker.Setup { return &broker.Setup{Router: n.links.Router} }
+
+// deviceService asks the loop who serves a new MQTT connection.
+func (n *Node) deviceService() device.Service {
+	result := make(chan device.Service, 1)
+	if n.call(func() { result <- n.member.DeviceService() }) != nil {
+		return device.Undecided
+	}
+	return <-result
+}
+
+func (n *Node) putDeviceInputs(account string, inputs []device.Input) {
+	n.mail.put(func(next *mail) {
+		for i := range inputs {
+			next.devices = append(next.devices, deviceInput{account, inputs[i]})
+		}
+	})
+}
+
+// handleDevices passes inputs to the member for up to chunksSlice. The rest waits for the next turn.
+func (n *Node) handleDevices(arrived []deviceInput) {
+	if len(n.devices) == 0 {
+		n.devices = append(n.devices, arrived[n.takeDevices(arrived):]...)
+	} else {
+		n.devices = append(n.devices, arrived...)
+		n.devices = slices.Delete(n.devices, 0, n.takeDevices(n.devices))
+	}
+	if len(n.devices) > 0 {
+		n.mail.wake()
+		return
+	}
+	n.devices = nil
+	n.links.HeardTaken()
+}
+
+// takeDevices returns how many of the inputs the member has taken.
+func (n *Node) takeDevices(inputs []deviceInput) (taken int) {
+	const betweenLooks = 64 // at the clock
+	for begin := time.Now(); taken < len(inputs); {
+		n.member.HandleDevice(inputs[taken].account, &inputs[taken].Input)
+		taken++
+		if taken%betweenLooks == 0 && time.Since(begin) >= chunksSlice {
+			break
+		}
+	}
+	return taken
+}

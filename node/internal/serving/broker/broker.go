@@ -1,0 +1,233 @@
+package broker
+
+import (
+	"cmp"
+	"log/slog"
+	"time"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
+)
+
+// Node is the part of a member that a Broker uses.
+type Node interface {
+	frontend.Node
+	frontend.Messenger
+}
+
+// Setup is what a member needs to build the brokers of its accounts.
+type Setup struct {
+	// Router returns the attachment of an account.
+	Router   func(account string) device.Router
+	Settings Settings
+}
+
+// Options configure a Broker. All fields but MaxQueued are required.
+type Options struct {
+	Machine *machine.Machine
+	Node    Node
+	Queue   *frontend.Queue
+	Router  device.Router
+	Logger  *slog.Logger
+	Account string
+	// Host is a random number other than 0. It identifies the connections of this Broker.
+	Host uint64
+	// Limits returns the bounds of the queues, for a leader to put into the log.
+	Limits func() mqttlog.Limits
+	// Incomplete reports whether a stream still lacks a declared consumer, and must take no message.
+	Incomplete func(*machine.Stream) bool
+	MaxQueued  int // see frontend.BatcherOptions
+}
+
+const ticksPerSecond = uint64(time.Second / frontend.TickInterval)
+
+// shared is what the host and the leader both use.
+type shared struct {
+	Options
+	account   *machine.Account
+	batcher   *frontend.Batcher
+	admission frontend.Admission
+	interest  interest
+	ticks     uint64
+}
+
+// registry returns the replicated state, or nil if no device has ever connected to the account.
+func (s *shared) registry() *machine.MQTTRegistry { return s.account.MQTT() }
+
+// Broker is the MQTT front end of one account on one member.
+type Broker struct {
+	shared
+	host   *host
+	active bool
+	leads  bool
+	leader *leader // nil until a leading member has work for MQTT, so that an account without devices costs nothing
+}
+
+// The member finds the optional interfaces at run time, so a changed signature must fail here.
+var _ interface {
+	frontend.Frontend
+	frontend.Observer
+	frontend.Forwardable
+	frontend.Correspondent
+	frontend.Sharer
+} = (*Broker)(nil)
+
+// New returns a Broker that follows.
+func New(options Options) *Broker {
+	const maxInFlight = 4 // batches
+	b := &Broker{shared: shared{Options: options, account: options.Machine.Account(options.Account), interest: interest{router: options.Router}}}
+	b.batcher = frontend.NewBatcher(frontend.BatcherOptions{
+		Owner: b, Queue: options.Queue, Node: options.Node, Machine: options.Machine, Account: options.Account,
+		Logger: options.Logger, MaxInFlight: maxInFlight, MaxQueued: cmp.Or(options.MaxQueued, frontend.DefaultMaxQueued),
+	})
+	b.admission = b.batcher.Admission()
+	b.host = newHost(&b.shared)
+	return b
+}
+
+// Activate reports true on its first call. The member calls Pump only after that, so an account without devices costs nothing.
+func (b *Broker) Activate() (isFirst bool) {
+	isFirst = !b.active
+	b.active = true
+	return isFirst
+}
+
+// Take passes on an event of a device's socket or of the NATS server.
+func (b *Broker) Take(in *device.Input) {
+	if in.Kind == device.Heard {
+		b.host.hear(in, b.leader != nil)
+	} else {
+		b.host.take(in)
+	}
+}
+
+// Pump sends what the connections are owed, and forwards their requests. The member calls it in each round of its
+// loop, before its origin flushes.
+func (b *Broker) Pump() { b.host.pump() }
+
+// Stop ends all connections, and refuses new ones. It begins a planned stop.
+func (b *Broker) Stop() { b.host.stop() }
+
+// Busy reports whether a connection still waits for its end, or this leader for a will.
+func (b *Broker) Busy() bool { return b.host.busy() || (b.leader != nil && b.leader.busy()) }
+
+// Lead starts to serve the requests of all hosts.
+func (b *Broker) Lead() {
+	b.leads = true
+	if b.registry() != nil {
+		b.needLeader()
+	}
+}
+
+func (b *Broker) needLeader() *leader {
+	if b.leader == nil {
+		b.leader = newLeader(&b.shared, b.host.takeResponse)
+	}
+	return b.leader
+}
+
+// Follow stops that. The connections of this member stay.
+func (b *Broker) Follow() {
+	b.leads = false
+	if b.leader != nil {
+		b.leader.resign()
+		b.leader = nil
+	}
+}
+
+// Wants returns false, because no request of a host comes through the bus.
+func (b *Broker) Wants([]byte) bool { return false }
+
+// Handle takes the request of a host.
+func (b *Broker) Handle(m *frontend.Message) {
+	if b.leads {
+		b.needLeader().handle(m)
+	}
+}
+
+// BeforeClose adds the deferred commands to the batch that is closing.
+func (b *Broker) BeforeClose() { b.leader.writeDeferred() }
+
+// Tick counts time for the timeouts. They do not use the log's clock, which jumps when a member finds its leader.
+func (b *Broker) Tick(int64) {
+	b.ticks++
+	b.host.tick()
+	if b.leader != nil {
+		b.leader.tick()
+	}
+}
+
+// Flush proposes what the leader has collected.
+func (b *Broker) Flush() {
+	if b.leader != nil {
+		b.leader.flush()
+	}
+}
+
+// Wake returns the log's time at which Pump or Flush has work, or 0.
+func (b *Broker) Wake() int64 {
+	switch {
+	case b.host.hasWork():
+		return b.Node.Now()
+	case b.leader != nil:
+		return b.leader.wake()
+	}
+	return 0
+}
+
+// Applied completes the leader's batches.
+func (b *Broker) Applied(index uint64, results *machine.Results) {
+	if b.leader != nil {
+		b.leader.applied(index, results)
+	}
+}
+
+// Observe follows the events of any entry.
+func (b *Broker) Observe(results *machine.Results) {
+	for i := range results.MQTT {
+		e := &results.MQTT[i]
+		if e.Account != b.Account {
+			continue
+		}
+		b.host.observe(e, results.Stamp)
+		if b.leader != nil {
+			b.leader.observe(e)
+		}
+	}
+	if b.leads && b.leader == nil && len(results.Events) > 0 && b.registry() != nil { // the sessions have moved here
+		b.needLeader()
+	}
+}
+
+// Barriered is never called, because this front end requests no barrier.
+func (b *Broker) Barriered(uint64, bool) {}
+
+// Origin implements frontend.Forwardable.
+func (b *Broker) Origin() frontend.Origin { return &b.host.outbox }
+
+// MemberLinked repeats the claims that the member may have missed.
+func (b *Broker) MemberLinked(name string) { b.host.repeatClaims(name) }
+
+// MemberUnlinked does nothing, because a host counts as gone only after a silence.
+func (b *Broker) MemberUnlinked(string) {}
+
+// Receive takes a frame of another member's Broker.
+func (b *Broker) Receive(from string, body []byte) error {
+	f, err := readFrame(body)
+	if err != nil {
+		return err
+	}
+	if b.leader != nil {
+		b.leader.heardFrom(f.host)
+	}
+	b.host.takeClaims(from, f.claims)
+	return nil
+}
+
+// Retire closes all connections at once. The leader ends their sessions when it misses this host.
+func (b *Broker) Retire() {
+	b.Follow()
+	b.host.retire()
+}

@@ -1,0 +1,183 @@
+package broker
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
+)
+
+// greeting is the state of a connection before its CONNACK.
+type greeting struct {
+	early []device.Input // a client need not wait for the CONNACK (MQTT 5, section 3.1.4)
+	cost  int            // of the CONNECT
+}
+
+// connect begins a connection, and asks the leader for its session.
+func (h *host) connect(in *device.Input) {
+	if h.byLink == nil {
+		h.byLink, h.byNumber, h.byID = map[device.Link]*conn{}, map[uint64]*conn{}, map[string]*conn{}
+	}
+	login := in.Packet.Login
+	h.numbered++
+	c := &conn{
+		link: in.Link, id: mqttlog.Connection{Host: h.Host, Number: h.numbered}, clientID: login.ClientID, version: login.Version,
+		terms: termsOf(&in.Packet, in.Link.Login()), greeting: &greeting{cost: in.Cost},
+	}
+	if c.clientID == "" { // MQTT-3.1.3-6
+		c.clientID = fmt.Sprintf("auto-%016x-%d", h.Host, c.id.Number)
+		c.terms.isNamedByHost = true
+	}
+	c.pipeline.progressAt = h.ticks
+	h.byLink[c.link] = c
+	h.byNumber[c.id.Number] = c
+	h.admission.ChargeReaders(connectionMemory)
+
+	command := c.connectCommand()
+	if login.CleanStart {
+		command.Flags = mqttlog.Clean
+	}
+	refusal := h.checkConnect(c)
+	if refusal == nil && login.Will != nil {
+		command.Will, refusal = h.willOf(c, login.Will)
+	}
+	if refusal != nil {
+		h.end(c, *refusal, false)
+		return
+	}
+	if old := h.byID[c.clientID]; old != nil {
+		h.end(old, takenOver, true)
+	}
+	h.byID[c.clientID] = c
+	h.outbox.add(&command, nil)
+}
+
+var takenOver = packet.Error{Reason: packet.SessionTakenOver, Text: "another connection has the same client ID"}
+
+func termsOf(p *packet.Packet, login *device.Login) terms {
+	properties := cmp.Or(p.Properties, &packet.Properties{})
+	t := terms{
+		isBridge: p.Login.Bridge, maxPacketBytes: properties.MaximumPacketSize,
+		window:       uint16(min(cmp.Or(login.MaxInFlight, defaultWindow), math.MaxUint16)),
+		wantsReasons: properties.RequestProblemInfo == nil || *properties.RequestProblemInfo,
+	}
+	t.receiveMaximum = min(cmp.Or(properties.ReceiveMaximum, math.MaxUint16), t.window)
+	switch {
+	case p.Login.Version < packet.V5 && !p.Login.CleanStart:
+		t.expiry = mqttlog.NeverExpires
+	case properties.SessionExpiry != nil:
+		t.expiry = *properties.SessionExpiry
+	}
+	return t
+}
+
+func (c *conn) connectCommand() mqttlog.Command {
+	return mqttlog.Command{
+		Kind: mqttlog.Connect, From: c.id, ClientID: c.clientID, User: c.link.Login().User,
+		Expiry: c.terms.expiry, Window: c.terms.window, SharedWindow: min(c.terms.receiveMaximum, sharedWindow),
+	}
+}
+
+func (h *host) checkConnect(c *conn) *packet.Error {
+	switch {
+	case len(c.clientID) > maxClientIDBytes:
+		c.clientID = c.clientID[:maxClientIDBytes] // for the log
+		return &packet.Error{Reason: packet.ClientIDNotValid, Text: fmt.Sprintf("the client ID is longer than %d bytes", maxClientIDBytes)}
+	case h.stopping:
+		return &packet.Error{Reason: packet.ServerUnavailable, Text: "the node is stopping"}
+	case h.admission.FreeMemory(frontend.ForDelivering) < 0:
+		h.count(c, mqttlog.NoMemory, "a connection")
+		return &packet.Error{Reason: packet.QuotaExceeded, Text: "the node's memory budget has no space for another connection"}
+	}
+	return nil
+}
+
+// willOf checks a will, and translates it. The permission counts now, because the login is gone when the will is due.
+func (h *host) willOf(c *conn, will *packet.Will) (*mqttlog.Will, *packet.Error) {
+	subject, err := natsmap.Subject(will.Topic)
+	if err != nil {
+		return nil, &packet.Error{Reason: packet.TopicNameInvalid, Text: "the topic of the will: " + err.Error()}
+	}
+	subject, allowed := h.permit(c, will.Topic, subject)
+	switch {
+	case !allowed && c.version == packet.V5:
+		return nil, &packet.Error{Reason: packet.NotAuthorized, Text: "the user may not publish the topic of the will"}
+	case !allowed: // such a device has always been let in
+		return nil, nil
+	}
+	w := &mqttlog.Will{Subject: subject, Header: headerOf(will.QoS, will.Retain, will.Properties), Payload: will.Payload, QoS: will.QoS, Retain: will.Retain}
+	if len(w.Header)+len(w.Payload) > c.link.Login().MaxPacketBytes {
+		return nil, &packet.Error{Reason: packet.PacketTooLarge, Text: "the will with its properties is larger than max_payload"}
+	}
+	if will.Properties != nil {
+		w.Delay = will.Properties.WillDelay
+	}
+	return w, nil
+}
+
+// answeredConnect takes the response to a connect that is not in the log.
+func (h *host) answeredConnect(c *conn, r *response) {
+	switch r.failure {
+	case noFailure:
+		c.serial = r.serial
+		if !c.terms.isNamedByHost {
+			h.claims = append(h.claims, claim{c.clientID, c.serial})
+		}
+		// This member may have applied more than the leader had, and so a later connect of the same client ID.
+		if registry := h.registry(); registry != nil && registry.Session(c.clientID) != nil {
+			h.end(c, takenOver, false)
+			return
+		}
+		h.accept(c, false)
+	case refused:
+		h.count(c, r.cause, "a new session")
+		h.end(c, packet.Error{Reason: packet.QuotaExceeded, Text: "the memory budget has no space for another session"}, false)
+	case superseded:
+		h.end(c, takenOver, false)
+	default:
+		h.end(c, noLeader, false)
+	}
+}
+
+// connected takes the session that the machine has given to a connection of this host. c is nil if it has closed meanwhile.
+func (h *host) connected(c *conn, e *machine.MQTTEvent) {
+	if c == nil || c.state >= ending {
+		h.leaveOrphan(e)
+		return
+	}
+	c.session = e.Session
+	c.logged = true
+	if c.state != connecting {
+		return
+	}
+	c.durable = e.Session.Durable
+	for _, sub := range e.Session.Subscriptions {
+		h.setSubscription(c, &sub.Subscription).confirmed = true
+	}
+	h.accept(c, e.Outcome == mqttlog.Resumed)
+}
+
+// accept sends the CONNACK, and takes the packets that have waited for it.
+func (h *host) accept(c *conn, resumed bool) {
+	properties := packet.Properties{TopicAliasMaximum: maxTopicAliases, MaximumPacketSize: uint32(c.link.Login().MaxPacketBytes)}
+	if c.terms.isNamedByHost {
+		properties.AssignedClientID = c.clientID // MQTT-3.2.2-16
+	}
+	h.send(c, &packet.Packet{Type: packet.ConnAck, SessionPresent: resumed && c.version > packet.V31, Properties: &properties})
+	greeting := c.greeting
+	c.state = open
+	c.greeting = nil
+	c.link.Release(greeting.cost)
+	if len(greeting.early) > 0 {
+		h.deliver(c) // as if the client had waited
+	}
+	for i := range greeting.early {
+		h.take(&greeting.early[i])
+	}
+}

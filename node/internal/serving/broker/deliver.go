@@ -1,0 +1,260 @@
+package broker
+
+import (
+	"time"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/internal/mqtt/sparkplug"
+	"holdfast/node/machine"
+)
+
+const (
+	// sliceBytes and sliceMessages are the most that one connection gets before the others have their turn.
+	sliceBytes    = 64 << 10
+	sliceMessages = 2048
+	// outgoingBytes is about the RAM of a place in a connection's queue.
+	outgoingBytes = 80
+)
+
+// outbound has the messages for one connection.
+type outbound struct {
+	queue       []outgoing // those that the machine does not keep for it
+	queueBytes  int
+	sent        uint64   // the number of the last delivery of the session's window that was dealt with
+	flights     []flight // in the order in which they were sent
+	uncommitted int      // flights in the step awaitsCommit
+	lastID      uint16   // unless the connection is durable
+	wrapped     bool     // lastID has overflowed since there was no flight
+
+	full       bool // the socket is far behind
+	unreadable bool // the next message waits for its repair
+	receiver   int  // the place in matcher.receivers plus one, during a match
+}
+
+// outgoing is a message in the queue of a connection, or the retained messages of a new subscription.
+type outgoing struct {
+	message *message
+	replay  *replay
+	group   string
+	mqttlog.Terms
+}
+
+// queue adds a message to the queue of a connection. A client that does not read loses its own messages, and no others.
+func (h *host) queue(c *conn, out outgoing) {
+	o, m := &c.outbound, out.message
+	limit := maxLiveBytes
+	if h.liveBytes > maxAllLiveBytes {
+		limit = fairLiveBytes
+	}
+	if o.queueBytes > limit {
+		if out.QoS > 0 {
+			h.count(c, mqttlog.SlowClient, "")
+		}
+		return
+	}
+	if m.queues == 0 {
+		h.liveBytes += m.size()
+	}
+	m.queues++
+	h.liveBytes += outgoingBytes
+	o.queueBytes += m.size()
+	o.queue = append(o.queue, out)
+	h.markDirty(c)
+}
+
+// unqueue removes the first element of a connection's queue.
+func (h *host) unqueue(c *conn) {
+	const keptElements = 2
+	o := &c.outbound
+	if m := o.queue[0].message; m != nil {
+		o.queueBytes -= m.size()
+		h.liveBytes -= outgoingBytes
+		m.queues--
+		if m.queues == 0 {
+			h.liveBytes -= m.size()
+		}
+	}
+	o.queue[0] = outgoing{}
+	switch {
+	case len(o.queue) > 1:
+		o.queue = o.queue[1:]
+	case cap(o.queue) > keptElements:
+		o.queue = nil
+	default:
+		o.queue = o.queue[:0]
+	}
+}
+
+func (h *host) dropLive(c *conn) {
+	for len(c.outbound.queue) > 0 {
+		h.unqueue(c)
+	}
+}
+
+// deliver encodes the next messages of a connection. It reports whether it has stopped only to let others have their turn.
+func (h *host) deliver(c *conn) (hasMore bool) {
+	if c.state != open || c.outbound.full {
+		return false
+	}
+	h.releaseCommitted(c)
+	for range sliceMessages {
+		if len(c.out) >= sliceBytes {
+			break
+		}
+		if !h.deliverFromWindow(c) && !h.deliverFromQueue(c) {
+			return false
+		}
+	}
+	return true
+}
+
+// holdsSession reports whether the machine's session is still that of the connection. The entry being applied may have
+// given it to another, before the host has seen that event.
+func (c *conn) holdsSession() bool {
+	return c.session != nil && c.session.Connected && c.session.Holder == c.id
+}
+
+// mayFly reports whether the client takes another message with that QoS (MQTT-3.3.4-9).
+func (c *conn) mayFly(qos byte) bool {
+	return qos == 0 || len(c.outbound.flights) < int(c.terms.receiveMaximum)
+}
+
+// deliverFromWindow deals with the next delivery of the session's window, and reports whether there was one.
+func (h *host) deliverFromWindow(c *conn) bool {
+	o := &c.outbound
+	if !c.holdsSession() || o.unreadable {
+		return false
+	}
+	window := c.session.Window(o.sent)
+	if len(window) == 0 || !c.mayFly(window[0].QoS) {
+		return false
+	}
+	d := &window[0]
+	var m *message
+	if d.HasMessage() {
+		var readable bool
+		m, readable = h.store.read(place{d.Place().Stream, d.Place().Seq})
+		o.unreadable = !readable
+	}
+	switch {
+	case o.unreadable:
+		return false
+	case d.Released: // MQTT-4.4.0-1
+		h.fly(c, d, awaitsCommit)
+		o.sent = d.Number
+		h.releaseCommitted(c)
+	case m == nil:
+		h.skip(c, d, mqttlog.AckMissing)
+	default:
+		h.sendDelivery(c, d, m)
+	}
+	o.sent = d.Number
+	return true
+}
+
+func (h *host) sendDelivery(c *conn, d *machine.MQTTDelivery, m *message) {
+	isRepeated := d.Number <= c.session.Resend
+	out := outgoing{message: m, group: d.Group(), Terms: mqttlog.Terms{QoS: d.QoS, Retain: d.Retain, IDs: d.SubscriptionIDs()}}
+	var properties packet.Properties
+	p, verdict := h.render(c, &out, &properties)
+	switch {
+	case verdict == tooLarge:
+		h.skip(c, d, mqttlog.AckTooLarge)
+	case verdict == withheld, verdict == expired && !isRepeated, d.QoS == 0 && isRepeated:
+		h.skip(c, d, mqttlog.AckMissing)
+	case d.QoS == 0:
+		h.send(c, &p)
+		h.acknowledge(c, d.Number, mqttlog.AckDone)
+	default:
+		p.ID = h.fly(c, d, firstStep[d.QoS])
+		p.Duplicate = isRepeated // MQTT-3.3.1-1
+		h.send(c, &p)
+	}
+}
+
+// skip tells the machine that a delivery is not sent. If the client may hold its packet ID, the machine keeps it for a PUBREL.
+func (h *host) skip(c *conn, d *machine.MQTTDelivery, why mqttlog.AckKind) {
+	if d.QoS == 2 && d.Number <= c.session.Resend {
+		h.fly(c, d, awaitsCommit)
+	}
+	h.outbox.acknowledge(mqttlog.Ack{Connection: c.id.Number, Delivery: d.Number, Kind: why}, true)
+}
+
+// deliverFromQueue deals with the next element of the queue, and reports whether there was one.
+func (h *host) deliverFromQueue(c *conn) bool {
+	o := &c.outbound
+	if len(o.queue) == 0 {
+		return false
+	}
+	out := &o.queue[0]
+	if out.replay != nil {
+		return h.deliverRetained(c, out.replay)
+	}
+	if !c.mayFly(out.QoS) {
+		return false
+	}
+	h.sendLive(c, out)
+	h.unqueue(c)
+	return true
+}
+
+// sendLive sends a message that the machine does not keep for the connection.
+func (h *host) sendLive(c *conn, out *outgoing) {
+	var properties packet.Properties
+	p, verdict := h.render(c, out, &properties)
+	if verdict == tooLarge && out.QoS > 0 {
+		h.count(c, mqttlog.TooLarge, p.Topic)
+	}
+	if verdict != sendable {
+		return
+	}
+	if out.QoS > 0 {
+		p.ID = h.fly(c, nil, firstStep[out.QoS])
+	}
+	h.send(c, &p)
+}
+
+// verdict says whether a client gets a message.
+type verdict uint8
+
+const (
+	sendable verdict = iota
+	withheld         // the user may not get it, or its subject has no topic
+	expired          // MQTT-3.3.2-5
+	tooLarge         // MQTT-3.1.2-25
+)
+
+// render returns the PUBLISH for a message, without its packet ID. It may use the properties for it.
+func (h *host) render(c *conn, out *outgoing, properties *packet.Properties) (packet.Packet, verdict) {
+	m := out.message
+	m.translate()
+	p := packet.Packet{Type: packet.Publish, Topic: m.topic, Payload: m.payload, QoS: out.QoS, Retain: out.Retain}
+	reply := m.reply
+	if c.version < packet.V5 {
+		reply = "" // the client cannot learn it
+	}
+	if m.topic == "" || !c.link.MayReceive(m.subject, out.group, reply) {
+		return p, withheld
+	}
+	p.Retain = p.Retain || (p.QoS == 0 && sparkplug.IsCertificate(m.topic))
+	if !out.Retain && sparkplug.IsDeath(m.topic) {
+		p.Payload = sparkplug.StampDeath(m.topic, m.payload, h.Machine.Date(h.Node.Now())/int64(time.Millisecond))
+	}
+	seconds, isExpired := m.timeLeft(h.Node.Now)
+	if c.version == packet.V5 && (m.properties != nil || len(out.IDs) > 0) {
+		if m.properties != nil {
+			*properties = *m.properties
+		}
+		properties.MessageExpiry = seconds
+		properties.SubscriptionIDs = out.IDs
+		p.Properties = properties
+	}
+	switch {
+	case c.terms.maxPacketBytes > 0 && packet.Size(c.version, &p) > int(c.terms.maxPacketBytes):
+		return p, tooLarge
+	case isExpired:
+		return p, expired
+	}
+	return p, sendable
+}

@@ -1,0 +1,49 @@
+// Package broker is the front end for MQTT 5, 3.1.1 and 3.1. It implements frontend.Frontend for one account, and is
+// pure: one goroutine makes all calls, and package device has its ports.
+//
+// The rule: a device gets a PUBACK or a PUBREC only for a message that is committed, and so on the disks of a majority. That
+// one commit stores it in the stream for its subject, retains it, and queues it for every session that outlasts its connection.
+//
+//	device ── host ══ forward ══ leader ── log ── every member's machine
+//	           ▲                                          │
+//	           └───────────────── events ─────────────────┘
+//
+// # The host
+//
+// Each member has a host, which serves that member's connections in any role. It turns packets into commands, and package
+// forward applies each of them once and in order, also when the leader changes. The host learns the results from the events of
+// its own machine. So its state is never behind a response that it has sent.
+//
+//	connect.go    a connection begins: the CONNECT, takeovers
+//	leave.go      it ends: the DISCONNECT, the will, timeouts
+//	pipeline.go   responses go out in the order of the requests
+//	publish.go    a device's PUBLISH and PUBREL
+//	subscribe.go  SUBSCRIBE and UNSUBSCRIBE
+//	match.go      which local connections get a message
+//	deliver.go    sends a connection its messages, within its limits
+//	acks.go       the responses to those messages
+//	retained.go   the retained messages for a new subscription
+//	replies.go    the responses of NATS clients to a device's request
+//	claims.go     one connection for each client ID, without the log
+//	reports.go    the losses and refusals that only this member has seen
+//	outbox.go     the requests to the leader
+//
+// A message reaches a connection on exactly one of three paths:
+//
+//	the window   QoS 1 or 2 for a durable session, and every committed message for a shared subscription. The machine
+//	             queues it, and the host sends the session's window.
+//	the log      any other message that a device has published with QoS 1 or 2, and every will. Each host reads it from the
+//	             entry that it applies, and queues it in RAM.
+//	NATS         QoS 0, and the messages of NATS clients that no stream feeds to the machine.
+//
+// # The leader
+//
+// The leader admits commands, adds the copies of a message, and decides which connections need the log at all (leader*.go).
+// It also has the clocks: it publishes the wills that are due, ends the sessions that have expired, and ends the connections of
+// a host that has fallen silent.
+//
+// # What writes nothing
+//
+// Keep-alives, QoS 0 that is not retained, a connection without a will or a stored session, and the subscriptions and acks of
+// such a connection. Subscribers' acks and retained QoS 0 wait for a later commit.
+package broker

@@ -1,0 +1,263 @@
+package broker
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/machine"
+)
+
+// One call of pump writes to at most so many sockets, or so many bytes. The rest waits for the next turn of the loop.
+const (
+	maxPumpConnections = 512
+	maxPumpBytes       = 4 << 20
+)
+
+// host serves the connections of this member.
+type host struct {
+	*shared
+	byLink   map[device.Link]*conn
+	byNumber map[uint64]*conn
+	byID     map[string]*conn // those that are not ending
+	numbered uint64           // connections so far
+	stopping bool
+
+	outbox    outbox
+	responses []response // that wait for pump, or for this member to apply their index
+	dirty     []*conn    // have something to send, or to finish
+	buffers   [][]byte   // for conn.out
+	matcher   matcher
+	store     storeReader
+	leaving   leaving
+	claims    []claim // for the other members
+	reports   reports
+	inbox     string // see replies.go; "" until a device makes a request
+	logQuota  logQuota
+	liveBytes int    // in the queues of all connections
+	leaderAt  uint64 // the last tick at which this member knew a leader
+}
+
+func newHost(s *shared) *host {
+	h := &host{shared: s}
+	h.outbox.host = h
+	h.store.shared = s
+	return h
+}
+
+// state is how far a connection has come.
+type state uint8
+
+const (
+	connecting state = iota // it waits for its CONNACK
+	open
+	ending // it waits for the outcomes of its last requests
+	closed
+)
+
+// conn is one network connection.
+type conn struct {
+	link     device.Link
+	id       mqttlog.Connection
+	clientID string
+	version  packet.Version
+	state    state
+	dirty    bool
+	out      []byte // packets for the next pump
+
+	terms    terms
+	greeting *greeting // while it is connecting
+	// session is nil unless the machine has one for this connection. logged is true as soon as it may have one.
+	session  *machine.MQTTSession
+	logged   bool
+	durable  bool
+	serial   uint64        // of a connection that the leader has not logged; see claims.go
+	farewell *packet.Error // why it is ending
+
+	pipeline      pipeline
+	aliases       []string
+	unreleased    packet.IDSet    // unless it is durable
+	subscriptions []*subscription // sorted by filter
+	outbound      outbound
+	replies       *replyTable
+}
+
+// terms are what a client has asked for in its CONNECT.
+type terms struct {
+	expiry         uint32
+	maxPacketBytes uint32 // 0 for no limit
+	window         uint16 // messages with QoS 1 or 2 that the machine keeps ready
+	receiveMaximum uint16 // those that may be in flight
+	isBridge       bool
+	wantsReasons   bool
+	isNamedByHost  bool // the client ID is assigned, and so unique
+}
+
+// take handles the event of a socket.
+func (h *host) take(in *device.Input) {
+	c := h.byLink[in.Link]
+	switch {
+	case c == nil && in.Kind == device.Received && in.Packet.Type == packet.Connect:
+		h.connect(in)
+	case c == nil:
+	case c.state == connecting:
+		c.greeting.early = append(c.greeting.early, *in)
+	case in.Kind == device.Drained:
+		c.outbound.full = false
+		h.markDirty(c)
+	case c.state != open:
+	case in.Kind == device.Ended:
+		h.end(c, in.Why, true)
+	default:
+		h.receive(c, &in.Packet, in.Cost)
+	}
+}
+
+func (h *host) receive(c *conn, p *packet.Packet, cost int) {
+	switch p.Type {
+	case packet.Publish:
+		h.publish(c, p, cost)
+	case packet.PubRel:
+		h.release(c, p.ID, cost)
+	case packet.PubAck, packet.PubRec, packet.PubComp:
+		h.acknowledged(c, p, cost)
+	case packet.Subscribe:
+		h.subscribe(c, p, cost)
+	case packet.Unsubscribe:
+		h.unsubscribe(c, p, cost)
+	case packet.PingReq:
+		h.push(c, request{response: packet.PingResp, cost: cost, done: true})
+	case packet.Disconnect:
+		h.disconnect(c, p)
+	default:
+		h.violate(c, packet.ProtocolError, "the client has sent a "+p.Type.String()+", which is not allowed here")
+	}
+}
+
+// observe follows an event of an entry with that timestamp.
+func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
+	if e.Kind == mqttlog.Published {
+		h.published(e, timestamp)
+	}
+	if e.Kind == mqttlog.Connected && !e.Has(mqttlog.Late) {
+		h.yieldToLogged(e.Session.ClientID)
+	}
+	if e.From.Host != h.Host {
+		return
+	}
+	c := h.byNumber[e.From.Number]
+	switch {
+	case e.Kind == mqttlog.Connected:
+		h.connected(c, e)
+	case e.Kind == mqttlog.Detached:
+		h.detached(c, e)
+	case c == nil:
+	case e.Kind == mqttlog.Ready:
+		h.markDirty(c)
+	case e.Kind == mqttlog.Responded, e.Kind == mqttlog.Published && !e.Has(mqttlog.WithWill):
+		h.applied(c, e)
+	}
+}
+
+func (h *host) takeResponse(r response) { h.responses = append(h.responses, r) }
+
+// isDue reports whether this member can act on a response.
+func (h *host) isDue(r *response) bool {
+	return r.failure != noFailure || r.index <= h.Machine.Applied()
+}
+
+func (h *host) actOnResponses() {
+	waiting := h.responses[:0]
+	for _, r := range h.responses {
+		c := h.byNumber[r.from.Number]
+		switch {
+		case r.from == mqttlog.Connection{Host: h.Host} && r.failure == refused:
+			h.report(mqttlog.Reported{Cause: r.cause, Detail: "a message from another account or cluster", Messages: 1})
+		case c == nil:
+		case !h.isDue(&r):
+			waiting = append(waiting, r)
+		case c.state == connecting:
+			h.answeredConnect(c, &r)
+		default:
+			h.answered(c, &r)
+		}
+	}
+	h.responses = waiting
+}
+
+func (h *host) hasWork() bool {
+	return len(h.dirty)+len(h.claims) > 0 || !h.outbox.empty() || slices.ContainsFunc(h.responses, func(r response) bool { return h.isDue(&r) })
+}
+
+// pump sends the output of the dirty connections, and then the requests. A leader on this member may respond to those at once.
+func (h *host) pump() {
+	if !h.hasWork() {
+		return
+	}
+	h.outbox.forward()
+	h.actOnResponses()
+	done, bytes := 0, 0
+	for count := min(len(h.dirty), maxPumpConnections); done < count && bytes < maxPumpBytes; done++ {
+		bytes += h.flush(h.dirty[done])
+	}
+	h.dirty = slices.Delete(h.dirty, 0, done)
+	h.store.forget()
+	h.outbox.forward()
+	h.announceClaims()
+}
+
+func (h *host) markDirty(c *conn) {
+	if !c.dirty {
+		c.dirty = true
+		h.dirty = append(h.dirty, c)
+	}
+}
+
+// send queues a packet for the next pump.
+func (h *host) send(c *conn, p *packet.Packet) {
+	if last := len(h.buffers) - 1; c.out == nil && last >= 0 {
+		c.out = h.buffers[last]
+		h.buffers = h.buffers[:last]
+	}
+	c.out = packet.Append(c.out, c.version, p)
+	h.markDirty(c)
+}
+
+// flush hands the packets of a connection to its socket, and returns their size.
+func (h *host) flush(c *conn) (bytes int) {
+	hasMore := h.deliver(c)
+	if c.state == ending && c.pipeline.empty() {
+		h.close(c)
+	}
+	bytes = len(c.out)
+	h.write(c)
+	c.dirty = false
+	if hasMore && !c.outbound.full {
+		h.markDirty(c)
+	}
+	return bytes
+}
+
+func (h *host) write(c *conn) {
+	const maxBuffers, maxBufferBytes = 256, 128 << 10
+	if len(c.out) == 0 {
+		return
+	}
+	if c.state != closed && c.link.Send(c.out) {
+		c.outbound.full = true
+	}
+	if len(h.buffers) < maxBuffers && cap(c.out) <= maxBufferBytes {
+		h.buffers = append(h.buffers, c.out[:0])
+	}
+	c.out = nil
+}
+
+// connections returns all connections, the oldest first.
+func (h *host) connections() []*conn {
+	return slices.SortedFunc(maps.Values(h.byNumber), byAge)
+}
+
+func byAge(a, b *conn) int { return cmp.Compare(a.id.Number, b.id.Number) }

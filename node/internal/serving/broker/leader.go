@@ -1,0 +1,268 @@
+package broker
+
+import (
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
+)
+
+// maxDeferredBytes bounds the commands that wait for a later commit.
+const maxDeferredBytes = 128 << 10
+
+// leader puts the requests of all hosts into the log. It exists for one tenure.
+type leader struct {
+	*shared
+	requests     *frontend.Requests
+	respondHere  func(response)
+	limits       mqttlog.Limits
+	publishing   publishing
+	connects     connects
+	clocks       clocks
+	foreign      foreignInterest
+	state        *machine.MQTTRegistry // that clocks and foreign follow
+	command      mqttlog.Command       // being handled
+	deferred     []frontend.Message
+	deferredSize int
+	syncs        []waitingSync
+
+	// The numbers of the last batches with such a command.
+	openIn, subscribeIn, retainedIn uint64
+}
+
+// waitingSync is the request of a subscriber who has to see the retained messages of a batch.
+type waitingSync struct {
+	response
+	ticket frontend.Ticket
+	batch  uint64
+}
+
+func newLeader(s *shared, respondHere func(response)) *leader {
+	s.batcher.Join()
+	l := &leader{shared: s, requests: s.batcher.Requests(), respondHere: respondHere, limits: s.Limits()}
+	l.followRegistry()
+	return l
+}
+
+func (l *leader) resign() {
+	l.batcher.Leave()
+	l.foreign.clear(&l.interest)
+}
+
+// followRegistry starts anew when the account gets its sessions, by the first connect or by a move.
+func (l *leader) followRegistry() {
+	r := l.registry()
+	if r == l.state {
+		return
+	}
+	l.state = r
+	l.clocks = clocks{}
+	l.foreign.clear(&l.interest)
+	if r == nil {
+		return
+	}
+	for _, s := range r.Sessions() {
+		l.clocks.follow(s)
+	}
+	l.foreign.missing = r.Patterns()
+}
+
+func (l *leader) handle(m *frontend.Message) {
+	c := &l.command
+	if err := readCommand(c, m.Reply); err != nil {
+		l.Logger.Error("internal error: the MQTT request of a member cannot be decoded; please report this bug", "error", err)
+		return
+	}
+	switch c.Kind {
+	case mqttlog.Publish:
+		l.publish(c, m)
+	case mqttlog.Connect:
+		l.connect(c, m)
+	case mqttlog.Subscribe:
+		l.subscribe(c, m)
+	case mqttlog.Sync:
+		l.sync(c)
+	case mqttlog.Acks:
+		if c.Has(mqttlog.Awaited) {
+			l.write(c, len(m.Reply))
+		} else {
+			l.deferCommand(m)
+		}
+	default:
+		l.write(c, len(m.Reply))
+	}
+}
+
+// makeRoom prepares the open batch for a command of that size. The deferred commands go first, because they came first.
+func (l *leader) makeRoom(size int) {
+	l.batcher.MakeRoom(size + frontend.CommandOverhead)
+	l.writeDeferred()
+}
+
+// write adds a command to the open batch, which then carries out the current request.
+func (l *leader) write(c *mqttlog.Command, size int) {
+	l.makeRoom(size)
+	l.admission.ChargeDisk(int64(size))
+	l.batcher.Builder().MQTT(c)
+	l.batcher.Attach()
+}
+
+// writeOwn is write for a command that no host has asked for.
+func (l *leader) writeOwn(c *mqttlog.Command) {
+	l.makeRoom(len(c.ClientID))
+	l.batcher.Builder().MQTT(c)
+}
+
+// deferCommand keeps a request that nobody waits for, so that it starts no sync of its own.
+func (l *leader) deferCommand(m *frontend.Message) {
+	l.batcher.MakeRoomToDefer()
+	l.deferred = append(l.deferred, frontend.CloneMessage(m))
+	l.deferredSize += len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
+	l.batcher.Defer(true, false, frontend.LazyDelay)
+	l.batcher.Attach()
+	if l.deferredSize > maxDeferredBytes {
+		l.writeDeferred()
+	}
+}
+
+func (l *leader) writeDeferred() {
+	var c mqttlog.Command
+	for i := range l.deferred {
+		m := &l.deferred[i]
+		_ = readCommand(&c, m.Reply) // handle has read it before
+		if c.Kind == mqttlog.Publish {
+			l.writePublish(&c, m, nil)
+		} else {
+			l.batcher.Builder().MQTT(&c)
+		}
+	}
+	l.batcher.ResolveAcks(len(l.deferred))
+	clear(l.deferred)
+	l.deferred = l.deferred[:0]
+	l.deferredSize = 0
+}
+
+// respond settles the current request with a response to its host.
+func (l *leader) respond(r response) {
+	r.index = l.Machine.Applied()
+	if r.from.Host == l.Host {
+		l.respondHere(r)
+		return
+	}
+	// If the way back is blocked, the connection ends by its timeout.
+	if _, returned := l.Node.Return(l.requests.Current(), func() []byte { return r.append(nil) }); returned {
+		l.requests.Claim()
+		l.Node.SpreadApplied()
+	}
+}
+
+func (l *leader) refuse(c *mqttlog.Command, cause mqttlog.Cause, detail string) {
+	filter := filterKey{c.Subscription.Pattern, c.Subscription.Group}
+	l.respond(response{from: c.From, request: c.Request, failure: refused, cause: cause, detail: detail, filter: filter})
+}
+
+// open makes sure that the account has its streams and this leader's limits. It reports whether it has the streams now.
+func (l *leader) open() bool {
+	r := l.registry()
+	if l.batcher.Decided(l.openIn) && (!r.IsOpen() || r.Limits != l.limits) {
+		for range 2 { // each creates one stream
+			l.writeOwn(&mqttlog.Command{Kind: mqttlog.Open, Limits: l.limits})
+		}
+		l.openIn = l.batcher.OpenNumber()
+	}
+	return r.IsOpen()
+}
+
+func (l *leader) subscribe(c *mqttlog.Command, m *frontend.Message) {
+	bytes := int64(mqttlog.SubscriptionMemory + 2*len(m.Reply))
+	if !l.admission.TakeMemory(bytes, frontend.ForReplacing) {
+		l.refuse(c, mqttlog.NoMemory, "")
+		return
+	}
+	l.write(c, len(m.Reply))
+	l.subscribeIn = l.batcher.OpenNumber()
+}
+
+// sync responds when the retained messages so far are applied, also those that nobody has waited for.
+func (l *leader) sync(c *mqttlog.Command) {
+	r := response{from: c.From, request: c.Request}
+	if l.batcher.Decided(l.retainedIn) {
+		l.respond(r)
+		return
+	}
+	l.batcher.Hurry()
+	l.syncs = append(l.syncs, waitingSync{response: r, ticket: l.requests.Keep(), batch: l.retainedIn})
+}
+
+func (l *leader) applied(index uint64, results *machine.Results) {
+	l.batcher.Applied(index, results)
+	done := 0
+	for ; done < len(l.syncs) && l.batcher.Decided(l.syncs[done].batch); done++ {
+		s := &l.syncs[done]
+		l.requests.Resume(s.ticket, nil, func() { l.respond(s.response) })
+	}
+	l.syncs = slices.Delete(l.syncs, 0, done)
+	l.connects.mayProceed = true
+	if len(results.Events) > 0 {
+		l.followRegistry()
+	}
+	if slices.ContainsFunc(results.MQTT, func(e machine.MQTTEvent) bool { return e.Account == l.Account }) {
+		l.Node.SpreadApplied() // the other hosts respond and deliver only when they have applied the entry
+	}
+}
+
+func (l *leader) observe(e *machine.MQTTEvent) {
+	switch e.Kind {
+	case mqttlog.Connected, mqttlog.Rescheduled, mqttlog.Ended:
+		l.clocks.follow(e.Session)
+	case mqttlog.PatternAdded, mqttlog.PatternRemoved:
+		l.foreign.set(&l.interest, e.Pattern, e.Kind == mqttlog.PatternAdded)
+	}
+}
+
+func (l *leader) tick() {
+	l.connects.mayProceed = true
+	if l.ticks%ticksPerSecond != 0 || l.state == nil {
+		return
+	}
+	l.followLimits()
+	if l.state.SessionCount() > 0 {
+		l.open()
+	}
+	l.endSilentHosts()
+	l.connects.forgetOld(l.batcher, l.ticks)
+	l.publishing.forgetOld(l.ticks)
+}
+
+// followLimits takes the present limits, unless they differ only by the drift of a measured size.
+func (l *leader) followLimits() {
+	differs := func(a, b uint64) bool { return max(a, b)-min(a, b) > max(a, b)/8 }
+	now, old := l.Limits(), l.limits
+	if differs(now.Messages, old.Messages) || differs(now.Bytes, old.Bytes) || differs(now.SessionMessages, old.SessionMessages) {
+		l.limits = now
+	}
+}
+
+func (l *leader) flush() {
+	l.resumeConnects()
+	l.runClocks()
+	l.foreign.catchUp(&l.interest, l.state)
+	l.batcher.Flush(false)
+}
+
+func (l *leader) wake() int64 {
+	if len(l.foreign.missing) > 0 {
+		return l.Node.Now()
+	}
+	at := l.batcher.Wake()
+	if due := l.nextDue(); due != 0 && (at == 0 || due < at) {
+		return due
+	}
+	return at
+}
+
+func (l *leader) busy() bool {
+	due := l.nextDue()
+	return !l.batcher.Decided(l.batcher.Newest()) || (due != 0 && due <= l.Node.Now())
+}

@@ -1,0 +1,105 @@
+package broker
+
+import (
+	"holdfast/internal/heap"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/machine"
+)
+
+const (
+	// hostTimeout is the silence after which the leader ends the connections of a host. An election takes up to two
+	// seconds more, so the will of a device that dies with its node is out within 15 s.
+	hostTimeout = 10 * ticksPerSecond
+	// maxDue bounds the wills and expiries of one batch.
+	maxDue = 512
+)
+
+// clocks has the times at which the leader must act by itself.
+type clocks struct {
+	due       heap.Heap[*timer]
+	bySession map[*machine.MQTTSession]*timer
+	batch     uint64            // has the last wills and expiries
+	heard     map[uint64]uint64 // the tick of each host's last sign of life
+}
+
+type timer struct {
+	session  *machine.MQTTSession
+	at       int64
+	position heap.Position
+}
+
+func (t *timer) Before(other *timer) bool { return t.at < other.at }
+func (t *timer) Position() *heap.Position { return &t.position }
+
+// follow sets, moves or removes the timer of a session.
+func (cs *clocks) follow(s *machine.MQTTSession) {
+	t := cs.bySession[s]
+	at, isDue := s.Due()
+	switch {
+	case isDue && t == nil:
+		if cs.bySession == nil {
+			cs.bySession = map[*machine.MQTTSession]*timer{}
+		}
+		t = &timer{session: s, at: at}
+		cs.bySession[s] = t
+		cs.due.Put(t)
+	case isDue:
+		t.at = at
+		cs.due.Put(t)
+	case t != nil:
+		cs.due.Remove(t)
+		delete(cs.bySession, s)
+	}
+}
+
+// nextDue returns the log's time at which runClocks has work, or 0.
+func (l *leader) nextDue() int64 {
+	if len(l.clocks.due) == 0 || !l.batcher.Decided(l.clocks.batch) || !l.registry().IsOpen() {
+		return 0
+	}
+	return l.clocks.due[0].at
+}
+
+// runClocks publishes the wills that are due, and ends the sessions that have expired. Each command is conditional, and
+// its event sets the session's next timer.
+func (l *leader) runClocks() {
+	cs := &l.clocks
+	if due := l.nextDue(); due == 0 || due > l.Node.Now() {
+		return
+	}
+	now := l.Node.Now()
+	for n := 0; n < maxDue && len(cs.due) > 0 && cs.due[0].at <= now; n++ {
+		s := cs.due.Pop().session
+		delete(cs.bySession, s)
+		if s.Will != nil {
+			l.publishWill(s)
+		} else {
+			l.writeOwn(&mqttlog.Command{Kind: mqttlog.EndSession, Flags: mqttlog.Expired, ClientID: s.ClientID})
+		}
+	}
+	cs.batch = l.batcher.OpenNumber()
+}
+
+func (l *leader) heardFrom(host uint64) {
+	if _, isWatched := l.clocks.heard[host]; isWatched {
+		l.clocks.heard[host] = l.ticks
+	}
+}
+
+// endSilentHosts ends the connections of the members that have died or restarted. A member that is only cut off has
+// closed them before; see leaderTimeout.
+func (l *leader) endSilentHosts() {
+	heard := map[uint64]uint64{}
+	for _, host := range l.state.Hosts() {
+		at, isWatched := l.clocks.heard[host]
+		switch {
+		case !isWatched, host == l.Host:
+			heard[host] = l.ticks
+		case l.ticks-at >= hostTimeout:
+			l.writeOwn(&mqttlog.Command{Kind: mqttlog.EndHost, From: mqttlog.Connection{Host: host}})
+		default:
+			heard[host] = at
+		}
+	}
+	l.clocks.heard = heard
+}

@@ -1,0 +1,227 @@
+package broker
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/machine"
+)
+
+const (
+	// leaderTimeout is how long a member without a leader keeps its connections. Their devices can then find a member that has
+	// one. It is below hostTimeout, so that no will is published for a device that is still connected here.
+	leaderTimeout = 7 * ticksPerSecond
+	// requestTimeout ends a connection whose oldest request has got no outcome.
+	requestTimeout = 30 * ticksPerSecond
+	// detachPause is the time between two attempts to report the end of a connection.
+	detachPause = 2 * ticksPerSecond
+)
+
+var noLeader = packet.Error{Reason: packet.ServerUnavailable, Text: "the node cannot reach a leader"}
+
+// leaving has the commands that report the ends of connections, by their number, until this member has applied them.
+// Without such a command, the session would look connected for as long as this host lives.
+type leaving map[uint64]*departure
+
+type departure struct {
+	command mqttlog.Command
+	sentAt  uint64
+}
+
+func (h *host) disconnect(c *conn, p *packet.Packet) {
+	if p.Properties != nil && p.Properties.SessionExpiry != nil {
+		if c.terms.expiry == 0 && *p.Properties.SessionExpiry != 0 { // MQTT 5, section 3.14.2.2.2
+			h.violate(c, packet.ProtocolError, "a DISCONNECT sets a session expiry, but the CONNECT had none")
+			return
+		}
+		c.terms.expiry = *p.Properties.SessionExpiry
+	}
+	h.end(c, packet.Error{Text: "the client has disconnected"}, p.Reason != packet.Success) // MQTT-3.14.4-3
+}
+
+// violate ends a connection that has broken a rule or a limit.
+func (h *host) violate(c *conn, reason packet.Reason, text string) {
+	h.end(c, packet.Error{Reason: reason, Text: text}, true)
+}
+
+// end takes no more packets from a connection, and sends it no more messages. It closes when its requests have their
+// outcomes, because the committed messages still have to be routed in its name.
+func (h *host) end(c *conn, why packet.Error, publishesWill bool) {
+	if c.state >= ending {
+		return
+	}
+	if c.state == connecting {
+		h.send(c, &packet.Packet{Type: packet.ConnAck, Reason: connAckReason(why.Reason)})
+		c.pipeline.muted = true
+	}
+	c.state = ending
+	c.farewell = &why
+	if h.byID[c.clientID] == c {
+		delete(h.byID, c.clientID)
+	}
+	for len(c.subscriptions) > 0 {
+		h.removeSubscription(c, &c.subscriptions[len(c.subscriptions)-1].Subscription)
+	}
+	h.dropLive(c)
+	if c.logged {
+		detach := mqttlog.Command{Kind: mqttlog.Detach, From: c.id, Expiry: c.terms.expiry, Sent: c.outbound.sent}
+		if publishesWill {
+			detach.Flags = mqttlog.WithWill
+		}
+		h.leave(detach)
+	}
+	h.markDirty(c)
+	h.logEnd(c)
+}
+
+// connAckReason returns a reason that a CONNACK may have.
+func connAckReason(reason packet.Reason) packet.Reason {
+	if reason == packet.SessionTakenOver || reason == packet.ServerShuttingDown || reason == packet.AdministrativeAction {
+		return packet.ServerUnavailable
+	}
+	return reason
+}
+
+func (h *host) logEnd(c *conn) {
+	level := slog.LevelWarn
+	switch c.farewell.Reason {
+	case packet.Success, packet.ServerShuttingDown, packet.ServerUnavailable:
+		level = slog.LevelDebug // the cause is no device, or nothing is wrong
+	case packet.SessionTakenOver, packet.KeepAliveTimeout, packet.AdministrativeAction:
+		level = slog.LevelInfo
+	}
+	login := c.link.Login()
+	h.log(level, "MQTT connection closed", "client", c.clientID, "user", login.User, "address", login.Address, "reason", c.farewell.Text)
+}
+
+// close finishes an ending connection.
+func (h *host) close(c *conn) {
+	if c.greeting == nil && c.version == packet.V5 && c.farewell.Reason != packet.Success {
+		h.send(c, &packet.Packet{Type: packet.Disconnect, Reason: c.farewell.Reason})
+	}
+	h.write(c)
+	c.state = closed
+	c.link.Close()
+	delete(h.byLink, c.link)
+	delete(h.byNumber, c.id.Number)
+	h.admission.ChargeReaders(-connectionMemory)
+}
+
+func (h *host) leave(detach mqttlog.Command) {
+	if h.leaving == nil {
+		h.leaving = leaving{}
+	}
+	h.leaving[detach.From.Number] = &departure{command: detach, sentAt: h.ticks}
+	h.outbox.closeAcks() // they count only while the connection holds its session
+	h.outbox.add(&detach, nil)
+}
+
+// leaveOrphan gives back a session whose connection has ended before it got it.
+func (h *host) leaveOrphan(e *machine.MQTTEvent) {
+	if h.leaving[e.From.Number] == nil {
+		h.leave(mqttlog.Command{Kind: mqttlog.Detach, Flags: mqttlog.WithWill, From: e.From, Expiry: e.Session.Expiry})
+	}
+}
+
+// detached follows the end of a connection in the machine. If c is still open, the cause lies elsewhere.
+func (h *host) detached(c *conn, e *machine.MQTTEvent) {
+	delete(h.leaving, e.From.Number)
+	if c == nil {
+		return
+	}
+	c.logged = false
+	c.session = nil
+	var successor *machine.MQTTSession
+	if r := h.registry(); r != nil {
+		successor = r.Session(c.clientID)
+	}
+	switch {
+	case successor != nil && successor.Connected:
+		h.end(c, takenOver, false)
+	case e.Has(mqttlog.Deleted):
+		h.end(c, packet.Error{Reason: packet.AdministrativeAction, Text: "an administrator has deleted the session"}, false)
+	default:
+		h.end(c, packet.Error{Reason: packet.ServerUnavailable, Text: "the leader has ended the connection"}, false)
+	}
+}
+
+// tick checks the timeouts once a second, and tells the leader that this host lives.
+func (h *host) tick() {
+	if h.ticks%ticksPerSecond != 0 {
+		return
+	}
+	if len(h.byNumber)+len(h.leaving) == 0 {
+		h.leaderAt = h.ticks
+		h.reports.send(h)
+		return
+	}
+	if leader := h.Node.Leader(); leader != "" {
+		h.leaderAt = h.ticks
+		if h.registry().HasHost(h.Host) && slices.Contains(h.Node.Linked(), leader) {
+			h.Node.Send(leader, (&frame{host: h.Host}).encode())
+		}
+	}
+	h.reports.send(h)
+	h.repeatDepartures()
+	var due []*conn
+	for _, c := range h.byNumber {
+		if h.isCutOff(c) || c.outbound.unreadable {
+			due = append(due, c)
+		}
+	}
+	slices.SortFunc(due, byAge)
+	for _, c := range due {
+		c.outbound.unreadable = false
+		h.markDirty(c)
+		if h.isCutOff(c) {
+			h.abort(c, noLeader)
+		}
+	}
+}
+
+func (h *host) isCutOff(c *conn) bool {
+	waits := c.state == connecting || !c.pipeline.empty() || len(c.pipeline.unconfirmed) > 0
+	return h.ticks-h.leaderAt >= leaderTimeout || (waits && h.ticks-c.pipeline.progressAt >= requestTimeout)
+}
+
+// abort ends a connection without waiting for the outcomes of its requests.
+func (h *host) abort(c *conn, why packet.Error) {
+	h.end(c, why, true)
+	h.abandon(c)
+	h.markDirty(c)
+}
+
+func (h *host) repeatDepartures() {
+	for _, number := range slices.Sorted(maps.Keys(h.leaving)) {
+		switch d := h.leaving[number]; {
+		case h.ticks-d.sentAt < detachPause:
+		case h.registry().HeldBy(d.command.From) == nil:
+			delete(h.leaving, number)
+		default:
+			h.leave(d.command)
+		}
+	}
+}
+
+func (h *host) stop() {
+	h.stopping = true
+	for _, c := range h.connections() {
+		h.end(c, packet.Error{Reason: packet.ServerShuttingDown, Text: "the node is stopping"}, true)
+	}
+	h.reports.sendNow(h)
+}
+
+func (h *host) busy() bool { return len(h.byNumber)+len(h.leaving) > 0 }
+
+func (h *host) retire() {
+	for _, c := range h.connections() {
+		h.abort(c, packet.Error{Reason: packet.ServerUnavailable, Text: "the node has closed its store"})
+		h.close(c)
+	}
+	if h.inbox != "" {
+		h.interest.remove(filterKey{pattern: h.inbox + ">"})
+	}
+}

@@ -1,0 +1,61 @@
+package broker
+
+import (
+	"cmp"
+
+	"holdfast/internal/mqtt/mqttlog"
+)
+
+// The limits of one connection. docs/reference/limits.md lists them.
+const (
+	maxClientIDBytes = 1024
+	maxSubscriptions = 20_000
+	maxTopicAliases  = 64
+	// defaultWindow is how many messages with QoS 1 or 2 may be in flight to a client, as in nats-server.
+	defaultWindow = 1024
+	// sharedWindow is less, so that one member of a shared subscription does not take the whole backlog.
+	sharedWindow = 32
+
+	// maxLiveBytes bounds the messages that wait in RAM for one connection. Beyond maxAllLiveBytes for all connections of
+	// an account together, each has only fairLiveBytes.
+	maxLiveBytes    = 16 << 20
+	maxAllLiveBytes = 64 << 20
+	fairLiveBytes   = 64 << 10
+
+	// connectionMemory estimates the RAM of an idle connection, with its socket and its login.
+	connectionMemory = 20 << 10
+)
+
+// The largest limits that a cluster chooses by itself.
+const (
+	defaultSessionMessages = 100_000
+	defaultMessages        = 1_000_000
+	defaultBytes           = 1 << 30
+)
+
+// Settings are the limits that an operator has set. Zero stands for the default.
+type Settings struct {
+	SessionMessages uint64 // in the queue of one session
+	QueueBytes      uint64 // of all queues of an account
+}
+
+// LimitsWithin returns the limits of an account whose cluster has a store and a memory budget of these sizes in bytes.
+// By default the queues get an eighth of each, so that absent devices never make the streams refuse messages.
+func (s Settings) LimitsWithin(storeBytes, memoryBytes int64) mqttlog.Limits {
+	const share = 8
+	const perMessage = mqttlog.DeliveryMemory + mqttlog.MessageMemory
+	const leastMessages, leastBytes = 2048, 1 << 20
+	messages := max(uint64(max(memoryBytes, 0))/share/perMessage, leastMessages)
+	limits := mqttlog.Limits{
+		Messages: min(messages, max(defaultMessages, 2*s.SessionMessages)),
+		Bytes:    cmp.Or(s.QueueBytes, min(max(uint64(max(storeBytes, 0))/share, leastBytes), defaultBytes)),
+	}
+	limits.SessionMessages = min(cmp.Or(s.SessionMessages, defaultSessionMessages), limits.Messages/2)
+	limits.SessionBytes = limits.Bytes / 2
+	return limits
+}
+
+// maxRetained returns the bounds of an account's retained messages. They follow from those of its queues.
+func maxRetained(limits mqttlog.Limits) (topics, bytes uint64) {
+	return limits.Messages / 2, limits.Bytes
+}

@@ -1,0 +1,193 @@
+package broker
+
+import (
+	"strings"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/topictree"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/machine"
+)
+
+// matcher finds the local subscriptions of a message.
+type matcher struct {
+	filters topictree.Tree[[]*subscription]
+	shared  map[filterKey]*sharers
+
+	// Reused by each message.
+	matches   []*[]*subscription
+	receivers []receiver
+	subject   []byte
+}
+
+// sharers are the local members of a shared subscription.
+type sharers struct {
+	members []*subscription
+	turn    int
+}
+
+type receiver struct {
+	conn *conn
+	mqttlog.Terms
+}
+
+func (m *matcher) add(sub *subscription) {
+	var list *[]*subscription
+	if key := (filterKey{sub.Pattern, sub.Group}); sub.Group == "" {
+		list, _ = m.filters.Put(sub.Pattern)
+	} else {
+		if m.shared == nil {
+			m.shared = map[filterKey]*sharers{}
+		}
+		if m.shared[key] == nil {
+			m.shared[key] = &sharers{}
+		}
+		list = &m.shared[key].members
+	}
+	sub.place = len(*list)
+	*list = append(*list, sub)
+}
+
+func (m *matcher) remove(sub *subscription) {
+	key := filterKey{sub.Pattern, sub.Group}
+	if sub.Group == "" {
+		if removeFrom(m.filters.Get(sub.Pattern), sub) {
+			m.filters.Delete(sub.Pattern)
+		}
+	} else if removeFrom(&m.shared[key].members, sub) {
+		delete(m.shared, key)
+	}
+}
+
+func removeFrom(list *[]*subscription, sub *subscription) (isEmpty bool) {
+	last := len(*list) - 1
+	moved := (*list)[last]
+	moved.place = sub.place
+	(*list)[sub.place] = moved
+	(*list)[last] = nil
+	*list = (*list)[:last]
+	return last == 0
+}
+
+// arrival says how a message has reached this host.
+type arrival struct {
+	qos    byte // as published
+	retain bool
+	// queuedQoS is the highest QoS with which the machine queues the message for durable sessions, or 0 if it does not.
+	queuedQoS byte
+	publisher *conn // nil unless it is local
+}
+
+// match returns the connections that get a message from this host, each once. The list is valid until the next call.
+func (m *matcher) match(subject string, a arrival) []receiver {
+	m.matches = m.filters.Match(m.matches[:0], subject)
+	m.receivers = m.receivers[:0]
+	for _, list := range m.matches {
+		for _, sub := range *list {
+			c, qos := sub.conn, a.qos
+			if c.durable && a.queuedQoS > 0 {
+				qos = a.queuedQoS
+				if !sub.confirmed {
+					continue
+				}
+			}
+			if sub.NoLocal && c == a.publisher { // MQTT-3.8.3-3
+				continue
+			}
+			if c.outbound.receiver == 0 {
+				m.receivers = append(m.receivers, receiver{conn: c})
+				c.outbound.receiver = len(m.receivers)
+			}
+			m.receivers[c.outbound.receiver-1].Add(&sub.Subscription, qos, a.retain)
+		}
+	}
+	kept := m.receivers[:0]
+	for _, r := range m.receivers {
+		r.conn.outbound.receiver = 0
+		if !r.conn.durable || r.QoS == 0 { // the machine has queued it otherwise
+			kept = append(kept, r)
+		}
+	}
+	m.receivers = kept
+	return kept
+}
+
+// deliverLocally gives a message with QoS 0 to the subscribers on its own member, without the way through NATS.
+func (h *host) deliverLocally(publisher *conn, m *device.Message, retain bool) {
+	if receivers := h.matcher.match(m.Subject, arrival{retain: retain, publisher: publisher}); len(receivers) > 0 {
+		h.queueFor(receivers, &message{subject: m.Subject, header: m.Header, payload: m.Payload, born: h.Node.Now()})
+	}
+}
+
+// published gives a committed message to the connections for which the machine does not queue it.
+func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
+	routesWill := e.Has(mqttlog.WithWill) && h.batcher.Leads()
+	if e.Outcome != mqttlog.Done || !e.Has(mqttlog.Live) || (h.matcher.filters.Len() == 0 && !routesWill) {
+		return
+	}
+	m := h.store.readCommitted(e, timestamp)
+	if m == nil {
+		return
+	}
+	a := arrival{qos: e.QoS, queuedQoS: e.QoS, retain: e.Has(mqttlog.Retain)}
+	if e.From.Host == h.Host && !e.Has(mqttlog.WithWill) {
+		a.publisher = h.byNumber[e.From.Number]
+	}
+	receivers := h.matcher.match(m.subject, a)
+	if len(receivers) == 0 && !routesWill {
+		return
+	}
+	m = m.clone()
+	h.queueFor(receivers, m)
+	if routesWill { // its own connection is gone
+		h.Router.Route(&device.Message{Subject: m.subject, Header: m.header, Payload: m.payload, Logged: true})
+	}
+}
+
+// hear takes a message that has come through NATS. The leader also logs those of foreign devices.
+func (h *host) hear(in *device.Input, leads bool) {
+	m := in.Message
+	if h.inbox != "" && in.Group == "" && strings.HasPrefix(m.Subject, h.inbox) {
+		h.hearResponse(m)
+		return
+	}
+	qos, fromDevice := natsmap.QoS(m.Header)
+	a := arrival{qos: qos, queuedQoS: qos, retain: natsmap.IsRetained(m.Header)}
+	h.matcher.subject = append(h.matcher.subject[:0], m.Subject...)
+	isStored := h.account.Match(h.matcher.subject).FeedsSessions()
+	if isStored && !fromDevice {
+		a.queuedQoS = 2
+	}
+	live := &message{subject: m.Subject, reply: m.Reply, header: m.Header, payload: m.Payload, born: h.Node.Now()}
+	if in.Group != "" {
+		if a.queuedQoS == 0 {
+			h.share(filterKey{in.Pattern, in.Group}, live, a.retain)
+		}
+		return
+	}
+	if r := h.registry(); leads && qos > 0 && !isStored && r != nil && r.Queues(m.Subject) {
+		h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.QueueCopy, From: mqttlog.Connection{Host: h.Host}, QoS: qos}, m)
+	}
+	h.queueFor(h.matcher.match(m.Subject, a), live)
+}
+
+// share gives a message with QoS 0 to the next local member of a shared subscription.
+func (h *host) share(key filterKey, m *message, retain bool) {
+	group := h.matcher.shared[key]
+	if group == nil || (m.subject[0] == '$' && key.pattern[0] != '$') { // MQTT-4.7.2-1
+		return
+	}
+	group.turn %= len(group.members)
+	sub := group.members[group.turn]
+	group.turn++
+	out := outgoing{message: m, group: key.group}
+	out.Add(&sub.Subscription, 0, retain)
+	h.queue(sub.conn, out)
+}
+
+func (h *host) queueFor(receivers []receiver, m *message) {
+	for i := range receivers {
+		h.queue(receivers[i].conn, outgoing{message: m, Terms: receivers[i].Terms})
+	}
+}

@@ -1,0 +1,119 @@
+package broker
+
+import (
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
+)
+
+// outbox collects a host's requests until its next pump. It is also the front end's part in the member's origin.
+// A request is never forwarded while an entry is being applied, and no call of the origin forwards one.
+type outbox struct {
+	host     *host
+	messages []frontend.Message
+	space    []byte // for the encoded commands; the node may keep them
+	acks     mqttlog.Command
+}
+
+var _ frontend.Returnee = (*outbox)(nil)
+
+func (o *outbox) empty() bool { return len(o.messages)+len(o.acks.Acks) == 0 }
+
+// add queues a command. The message is that of a publish, or nil.
+func (o *outbox) add(c *mqttlog.Command, m *device.Message) {
+	const chunkBytes, usualBytes = 8 << 10, 256
+	if cap(o.space) < usualBytes {
+		o.space = make([]byte, 0, chunkBytes)
+	}
+	encoded := c.Append(o.space)
+	request := frontend.Message{Reply: encoded}
+	if m != nil {
+		encoded = append(encoded, m.Subject...)
+		request = frontend.Message{Reply: request.Reply, Subject: encoded[len(request.Reply):], Header: m.Header, Payload: m.Payload}
+	}
+	o.space = encoded[len(encoded):]
+	o.messages = append(o.messages, request)
+}
+
+// acknowledge queues the response to a delivery. The acks of all connections share one command.
+func (o *outbox) acknowledge(ack mqttlog.Ack, awaited bool) {
+	const maxAcks = 4096
+	o.acks.Acks = append(o.acks.Acks, ack)
+	if awaited {
+		o.acks.Flags = mqttlog.Awaited
+	}
+	if len(o.acks.Acks) >= maxAcks {
+		o.closeAcks()
+	}
+}
+
+// closeAcks queues the acks so far, ahead of the next command.
+func (o *outbox) closeAcks() {
+	if len(o.acks.Acks) == 0 {
+		return
+	}
+	o.acks.Kind = mqttlog.Acks
+	o.acks.From.Host = o.host.Host
+	o.add(&o.acks, nil)
+	o.acks = mqttlog.Command{Acks: o.acks.Acks[:0]}
+}
+
+func (o *outbox) forward() {
+	o.closeAcks()
+	if len(o.messages) == 0 {
+		return
+	}
+	taken := o.host.Node.Forward(o.messages)
+	for i := range o.messages[taken:] {
+		o.Refuse(&o.messages[taken+i], frontend.NoLeader)
+	}
+	clear(o.messages)
+	o.messages = o.messages[:0]
+}
+
+// Serve returns false, because the leader serves every request.
+func (o *outbox) Serve(*frontend.Message) bool { return false }
+
+// Lane keeps all requests in one order. Each connection has a bounded share of it, because its socket reads only so far ahead.
+func (o *outbox) Lane(*frontend.Message) string { return "mqtt.requests" } // no stream has a dot in its name
+
+// Outcome only settles a request. The host has seen its events.
+func (o *outbox) Outcome(*frontend.Message, *machine.Result) frontend.Outcome {
+	return frontend.Outcome{}
+}
+
+// Returned takes the leader's response.
+func (o *outbox) Returned(_ *frontend.Message, note []byte, sameLog bool) {
+	r, err := readResponse(note)
+	if err != nil || r.from.Host != o.host.Host {
+		return
+	}
+	if !sameLog { // this member could not deliver from its state
+		r.failure = unavailable
+	}
+	o.host.takeResponse(r)
+}
+
+// Refuse ends the connections whose request has not reached a leader. Their clients repeat what is not acknowledged.
+func (o *outbox) Refuse(m *frontend.Message, why frontend.Refusal) bool {
+	var c mqttlog.Command
+	if readCommand(&c, m.Reply) != nil || c.From.Host != o.host.Host { // an earlier store's host has made it
+		return why != frontend.Busy && why != frontend.Stopping
+	}
+	// A publish that the leader has passed over was refused, and must not come behind its successors.
+	isOutOfOrder := why == frontend.Overtaken && c.Kind == mqttlog.Publish
+	if !isOutOfOrder && why != frontend.NoLeader && why != frontend.InDoubt {
+		return false
+	}
+	for _, ack := range c.Acks {
+		o.host.takeResponse(response{from: mqttlog.Connection{Host: c.From.Host, Number: ack.Connection}, failure: unavailable})
+	}
+	if why == frontend.NoLeader {
+		o.host.reports.restore(c.Counts)
+	}
+	if c.Kind != mqttlog.Detach { // see leaving
+		o.host.takeResponse(response{from: c.From, request: c.Request, failure: unavailable})
+	}
+	return true
+}

@@ -1,0 +1,251 @@
+package broker
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/internal/mqtt/sparkplug"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/reserved"
+	"holdfast/node/machine"
+)
+
+// publishRequest is the part of a request that belongs to a PUBLISH.
+type publishRequest struct {
+	message *device.Message // to route; nil if it was refused, or routed before
+	retain  bool
+	// refusal is why a client of MQTT 3 has to be disconnected, or the reason string for one of MQTT 5.
+	refusal string
+}
+
+// withdraw finishes a publish that has had no effect, because an earlier one ends the connection.
+func (r *request) withdraw() { *r = request{done: true, cost: r.cost} }
+
+// reservedPrefixes begin the subjects on which NATS and Holdfast take requests, or publish in their own name.
+var reservedPrefixes = [...]string{"$JS.", "$JSC.", "$NRG.", "$SYS.", "$MQTT.", "$HOLDFAST.", "_STAN.", "$share."}
+
+// bridgeNotices begins the subjects on which a Mosquitto bridge reports its state, whether or not its user may.
+const bridgeNotices = "$SYS.broker.connection."
+
+func isReserved(subject string) bool {
+	if subject[0] != '$' && subject[0] != '_' {
+		return false
+	}
+	for _, prefix := range reservedPrefixes {
+		if strings.HasPrefix(subject, prefix) {
+			return !strings.HasPrefix(subject, bridgeNotices)
+		}
+	}
+	return reserved.Reply([]byte(subject))
+}
+
+// permit returns the subject of a publish after the account's mappings. It counts a publish that is not allowed.
+func (h *host) permit(c *conn, topic, subject string) (mapped string, allowed bool) {
+	if !isReserved(subject) {
+		mapped, allowed = c.link.Resolve(subject)
+	}
+	if allowed && mapped != "" && !isReserved(mapped) {
+		return mapped, true
+	}
+	if !strings.HasPrefix(subject, bridgeNotices) {
+		h.count(c, mqttlog.Forbidden, topic)
+	}
+	return "", false
+}
+
+// plainHeaders are the headers of messages without properties, by QoS.
+var plainHeaders = [...][]byte{natsmap.AppendHeader(nil, 0, nil), natsmap.AppendHeader(nil, 1, nil), natsmap.AppendHeader(nil, 2, nil)}
+
+func headerOf(qos byte, retain bool, properties *packet.Properties) []byte {
+	// The log has the flag of any other message, but not of one that only NATS carries to the other members.
+	if retain && qos == 0 {
+		return natsmap.MarkRetained(natsmap.AppendHeader(nil, qos, properties))
+	}
+	if properties == nil {
+		return plainHeaders[qos]
+	}
+	return natsmap.AppendHeader(nil, qos, properties)
+}
+
+// topicOf applies and records topic aliases (MQTT 5, section 3.3.2.3.4).
+func (c *conn) topicOf(p *packet.Packet) (string, *packet.Error) {
+	if p.Properties == nil {
+		return p.Topic, nil
+	}
+	alias := int(p.Properties.TopicAlias)
+	switch {
+	case len(p.Properties.SubscriptionIDs) > 0: // MQTT-3.3.4-6
+		return "", &packet.Error{Reason: packet.ProtocolError, Text: "a client's PUBLISH has a subscription identifier"}
+	case alias == 0:
+		return p.Topic, nil
+	case alias > maxTopicAliases:
+		return "", &packet.Error{Reason: packet.TopicAliasInvalid, Text: fmt.Sprintf("a topic alias is above the maximum of %d", maxTopicAliases)}
+	}
+	for len(c.aliases) < alias {
+		c.aliases = append(c.aliases, "")
+	}
+	c.aliases[alias-1] = cmp.Or(p.Topic, c.aliases[alias-1])
+	if c.aliases[alias-1] == "" {
+		return "", &packet.Error{Reason: packet.ProtocolError, Text: "a PUBLISH without a topic has an unknown topic alias"}
+	}
+	return c.aliases[alias-1], nil
+}
+
+// responseTo has the response to a PUBLISH of each QoS.
+var responseTo = [...]packet.Type{0, packet.PubAck, packet.PubRec}
+
+func (h *host) publish(c *conn, p *packet.Packet, cost int) {
+	topic, violation := c.topicOf(p)
+	if violation != nil {
+		h.end(c, *violation, true)
+		return
+	}
+	subject, err := natsmap.Subject(topic)
+	if err != nil {
+		h.violate(c, packet.TopicNameInvalid, err.Error())
+		return
+	}
+	r := request{response: responseTo[p.QoS], id: p.ID, cost: cost, done: true}
+	// A repetition must not be refused, or the client would reuse a packet ID that still counts as received.
+	if p.QoS == 2 && c.isUnreleased(p.ID) {
+		h.push(c, r)
+		return
+	}
+	subject, allowed := h.permit(c, topic, subject)
+	if !allowed {
+		r.reason = packet.NotAuthorized // older versions have no reason code, so their message is acknowledged
+		h.push(c, r)
+		return
+	}
+	m := &device.Message{Subject: subject, Header: headerOf(p.QoS, p.Retain, p.Properties), Payload: p.Payload, Logged: p.QoS > 0}
+	if len(m.Header)+len(m.Payload) > c.link.Login().MaxPacketBytes {
+		h.violate(c, packet.PacketTooLarge, "a message with its properties is larger than max_payload")
+		return
+	}
+	if p.Properties != nil && p.Properties.ResponseTopic != "" {
+		m.Reply = h.expectResponse(c, m, p.Properties)
+	}
+	r.publish = publishRequest{message: m, retain: p.Retain}
+	switch {
+	case p.QoS > 0:
+		r.done = false
+		h.logPublish(c, p, m)
+	case p.Retain:
+		h.retainLater(c, m, 0, cost)
+		r.cost = 0
+	}
+	h.push(c, r)
+	if certificate, isBirth := sparkplug.Certificate(topic); isBirth && !p.Retain {
+		h.certify(c, certificate, p)
+	}
+}
+
+func (c *conn) isUnreleased(id uint16) bool {
+	if c.durable {
+		return c.session.IsUnreleased(id)
+	}
+	return c.unreleased.Has(id)
+}
+
+func (h *host) logPublish(c *conn, p *packet.Packet, m *device.Message) {
+	command := mqttlog.Command{Kind: mqttlog.Publish, Flags: flagsOfPublish(p.Retain), From: c.id, Request: c.pipeline.next(), QoS: p.QoS}
+	if c.version < packet.V5 {
+		command.Flags |= mqttlog.Stops
+	}
+	switch {
+	case c.durable:
+		command.Flags |= mqttlog.FromSession
+		command.PacketID = p.ID
+	case p.QoS == 2:
+		c.unreleased.Add(p.ID)
+	}
+	h.outbox.add(&command, m)
+}
+
+// retainLater stores a retained message whose subscribers get it through NATS.
+func (h *host) retainLater(c *conn, m *device.Message, qos byte, cost int) {
+	p := &c.pipeline
+	if p.empty() && len(p.unconfirmed) == 0 {
+		p.progressAt = h.ticks
+	}
+	p.unconfirmed = append(p.unconfirmed, cost)
+	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Retain | mqttlog.RetainedCopy, From: c.id, QoS: qos}, m)
+}
+
+// certify keeps the birth message of Sparkplug under the topic of its certificate, and sends it there.
+func (h *host) certify(c *conn, topic string, birth *packet.Packet) {
+	subject, err := natsmap.Subject(topic)
+	if err != nil || c.state != open {
+		return
+	}
+	m := &device.Message{Subject: subject, Header: headerOf(0, true, birth.Properties), Payload: birth.Payload}
+	h.retainLater(c, m, birth.QoS, 0)
+	if len(m.Payload) > 0 {
+		h.Router.Route(m)
+	}
+}
+
+func (h *host) publishApplied(c *conn, r *request, e *machine.MQTTEvent) {
+	switch e.Outcome {
+	case mqttlog.Done:
+		r.done = true
+	case mqttlog.Duplicate:
+		r.done = true
+		r.publish.message = nil
+	case mqttlog.Refused:
+		h.refusePublish(c, r, mqttlog.StreamRefused, fmt.Sprintf("stream %s: %s", e.Stream, e.Refusal))
+	default:
+		r.withdraw()
+	}
+}
+
+func (h *host) refusePublish(c *conn, r *request, cause mqttlog.Cause, detail string) {
+	topic, _ := natsmap.AppendTopic(nil, r.publish.message.Subject)
+	r.done = true
+	r.reason = packet.QuotaExceeded
+	r.publish = publishRequest{refusal: cause.String()}
+	if detail != "" {
+		r.publish.refusal += ": " + detail
+		topic = fmt.Appendf(topic, " (%s)", detail)
+	}
+	if r.response == packet.PubRec {
+		c.unreleased.Remove(r.id) // MQTT-4.3.3-9
+	}
+	h.count(c, cause, string(topic))
+}
+
+// finishPublish passes a message on to NATS, and completes its response.
+func (h *host) finishPublish(c *conn, r *request, response *packet.Packet) {
+	switch p := &r.publish; {
+	case p.message != nil:
+		if !p.message.Logged {
+			h.deliverLocally(c, p.message, p.retain)
+		}
+		c.link.Route(p.message, r.cost)
+		r.cost = 0
+	case p.refusal == "":
+	case c.version < packet.V5: // only the end of the connection can tell the client
+		c.pipeline.muted = true
+		h.violate(c, packet.QuotaExceeded, "a message was refused: "+p.refusal)
+	case c.terms.wantsReasons && c.terms.maxPacketBytes == 0: // MQTT-3.1.2-29, MQTT-3.4.2-2
+		response.Properties = &packet.Properties{ReasonString: p.refusal}
+	}
+}
+
+// release takes a PUBREL. A durable session forgets the packet ID in the log first, or a later message with that ID could count as
+// a repetition after a failover.
+func (h *host) release(c *conn, id uint16, cost int) {
+	r := request{response: packet.PubComp, id: id, cost: cost, done: true}
+	switch {
+	case c.durable && (c.session.IsUnreleased(id) || !c.pipeline.empty()):
+		r.done = false
+		h.outbox.add(&mqttlog.Command{Kind: mqttlog.Release, From: c.id, Request: c.pipeline.next(), PacketID: id}, nil)
+	case !c.unreleased.Remove(id):
+		r.reason = packet.PacketIDNotFound
+	}
+	h.push(c, r)
+}

@@ -1,0 +1,235 @@
+package broker
+
+import (
+	"cmp"
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
+)
+
+// subscription is a filter of a local connection.
+type subscription struct {
+	mqttlog.Subscription
+	conn  *conn
+	place int // in the list of its filter
+	// confirmed says that the machine has these options, if the connection is durable. The host changes such a subscription
+	// when it applies the command. So it knows exactly which messages the machine has queued.
+	confirmed bool
+}
+
+// filterRequest is the part of a request that belongs to a SUBSCRIBE or an UNSUBSCRIBE.
+type filterRequest struct {
+	reasons []packet.Reason
+	logged  []loggedFilter // wait for their outcomes, in order
+	replays []*replay
+	synced  bool // this member has the retained messages that the leader had at the request
+}
+
+type loggedFilter struct {
+	options mqttlog.Subscription
+	at      int // in reasons
+	replay  *replay
+}
+
+func (f *filterRequest) isDone() bool { return len(f.logged) == 0 && f.synced }
+
+func (f *filterRequest) startReplays(r *machine.MQTTRegistry) {
+	for _, replay := range f.replays {
+		replay.start(r)
+	}
+}
+
+func (c *conn) findSubscription(filter *mqttlog.Subscription) (at int, found bool) {
+	return slices.BinarySearchFunc(c.subscriptions, filter, func(s *subscription, filter *mqttlog.Subscription) int {
+		return mqttlog.CompareFilters(&s.Subscription, filter)
+	})
+}
+
+// setSubscription adds a subscription, or replaces its options.
+func (h *host) setSubscription(c *conn, options *mqttlog.Subscription) *subscription {
+	at, exists := c.findSubscription(options)
+	if exists {
+		c.subscriptions[at].Subscription = *options
+		return c.subscriptions[at]
+	}
+	sub := &subscription{Subscription: *options, conn: c}
+	c.subscriptions = slices.Insert(c.subscriptions, at, sub)
+	h.matcher.add(sub)
+	h.interest.add(filterKey{sub.Pattern, sub.Group})
+	h.admission.ChargeReaders(sub.memory())
+	return sub
+}
+
+// memory estimates the RAM of a subscription, with its interest in the NATS server.
+func (s *subscription) memory() int64 { return int64(2*mqttlog.SubscriptionMemory + 4*len(s.Pattern)) }
+
+func (h *host) removeSubscription(c *conn, filter *mqttlog.Subscription) {
+	at, exists := c.findSubscription(filter)
+	if !exists {
+		return
+	}
+	sub := c.subscriptions[at]
+	c.subscriptions = slices.Delete(c.subscriptions, at, at+1)
+	h.matcher.remove(sub)
+	h.interest.remove(filterKey{sub.Pattern, sub.Group})
+	h.admission.ChargeReaders(-sub.memory())
+}
+
+// parseFilters translates the filters of a packet. An invalid one ends the connection.
+func (h *host) parseFilters(c *conn, p *packet.Packet) ([]mqttlog.Subscription, bool) {
+	all := make([]mqttlog.Subscription, len(p.Filters))
+	for i, f := range p.Filters {
+		parsed, err := natsmap.ParseFilter(f.Filter)
+		if err != nil {
+			h.violate(c, packet.MalformedPacket, err.Error())
+			return nil, false
+		}
+		// A bridge gets no echo, and needs the retain flag to pass it on.
+		all[i] = mqttlog.Subscription{
+			Pattern: parsed.Pattern, Group: parsed.Group, QoS: f.QoS,
+			NoLocal: f.NoLocal || (c.terms.isBridge && parsed.Group == ""), RetainAsPublished: f.RetainAsPublished || c.terms.isBridge,
+		}
+		if p.Properties != nil && len(p.Properties.SubscriptionIDs) > 0 {
+			all[i].ID = p.Properties.SubscriptionIDs[0]
+		}
+	}
+	return all, true
+}
+
+func (h *host) subscribe(c *conn, p *packet.Packet, cost int) {
+	filters, ok := h.parseFilters(c, p)
+	if !ok {
+		return
+	}
+	f := &filterRequest{reasons: make([]packet.Reason, len(filters))}
+	for i := range filters {
+		f.reasons[i] = h.subscribeTo(c, f, &filters[i], i, p.Filters[i].RetainHandling)
+	}
+	// A logged command comes behind all earlier retained messages anyway.
+	f.synced = len(f.replays) == 0 || c.durable
+	if !f.synced {
+		h.outbox.add(&mqttlog.Command{Kind: mqttlog.Sync, From: c.id, Request: c.pipeline.next()}, nil)
+	}
+	h.push(c, request{response: packet.SubAck, id: p.ID, cost: cost, filters: f, done: f.isDone()})
+}
+
+// subscribeTo begins one subscription of a request, and returns its code for the SUBACK.
+func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscription, at int, handling packet.RetainHandling) packet.Reason {
+	_, exists := c.findSubscription(options)
+	if reason := h.checkSubscription(c, options, exists); reason.Failed() {
+		return reason
+	}
+	command := mqttlog.Command{Kind: mqttlog.Subscribe, From: c.id, Request: c.pipeline.next(), Subscription: *options}
+	var retained *replay
+	// MQTT-3.3.1-9 to MQTT-3.3.1-11; a shared subscription gets no retained messages.
+	if options.Group == "" && (handling == packet.SendRetained || (handling == packet.SendRetainedIfNew && !exists)) {
+		retained = &replay{options: *options}
+		f.replays = append(f.replays, retained)
+		c.outbound.queue = append(c.outbound.queue, outgoing{replay: retained})
+		command.Flags = mqttlog.Replay
+	}
+	isLogged := c.durable || options.Group != ""
+	if !exists || !isLogged {
+		h.setSubscription(c, options) // at once, so that no message with QoS 0 falls between the retained ones and the live ones
+	}
+	if isLogged {
+		h.needSession(c)
+		f.logged = append(f.logged, loggedFilter{options: *options, at: at, replay: retained})
+		h.outbox.add(&command, nil)
+	}
+	return packet.Reason(options.QoS)
+}
+
+func (h *host) checkSubscription(c *conn, options *mqttlog.Subscription, exists bool) packet.Reason {
+	filter := natsmap.Filter{Pattern: options.Pattern, Group: options.Group}
+	limit := min(cmp.Or(c.link.Login().MaxSubscriptions, maxSubscriptions), maxSubscriptions)
+	switch {
+	case !c.link.MaySubscribe(options.Pattern, options.Group):
+		h.count(c, mqttlog.ForbiddenFilter, filter.String())
+		return packet.NotAuthorized
+	case exists:
+	case len(c.subscriptions) >= limit:
+		h.count(c, mqttlog.SubscriptionLimit, filter.String())
+		return packet.QuotaExceeded
+	case h.admission.FreeMemory(frontend.ForDelivering) < 0:
+		h.count(c, mqttlog.NoMemory, "a subscription")
+		return packet.QuotaExceeded
+	}
+	return packet.Success
+}
+
+// needSession gives a connection a session in the machine, which chooses among the members of a shared subscription.
+func (h *host) needSession(c *conn) {
+	if !c.logged {
+		command := c.connectCommand()
+		command.Flags = mqttlog.Late
+		h.outbox.add(&command, nil)
+		c.logged = true
+	}
+}
+
+func (h *host) unsubscribe(c *conn, p *packet.Packet, cost int) {
+	filters, ok := h.parseFilters(c, p)
+	if !ok {
+		return
+	}
+	f := &filterRequest{reasons: make([]packet.Reason, len(filters)), synced: true}
+	for i := range filters {
+		_, exists := c.findSubscription(&filters[i])
+		switch {
+		case !exists:
+			f.reasons[i] = packet.NoSubscriptionExisted
+		case c.durable || filters[i].Group != "":
+			f.logged = append(f.logged, loggedFilter{options: filters[i], at: i})
+			h.outbox.add(&mqttlog.Command{Kind: mqttlog.Unsubscribe, From: c.id, Request: c.pipeline.next(), Subscription: filters[i]}, nil)
+		default:
+			h.removeSubscription(c, &filters[i])
+		}
+	}
+	h.push(c, request{response: packet.UnsubAck, id: p.ID, cost: cost, filters: f, done: f.isDone()})
+}
+
+// filterApplied follows the command for a filter of a request.
+func (h *host) filterApplied(c *conn, r *request, pattern, group string) {
+	one := r.takeLogged(pattern, group)
+	switch {
+	case one == nil || c.state != open:
+	case r.response == packet.SubAck:
+		h.setSubscription(c, &one.options).confirmed = true
+	default:
+		h.removeSubscription(c, &one.options)
+	}
+}
+
+// filterRefused takes back a subscription for which the leader has no memory.
+func (h *host) filterRefused(c *conn, r *request, pattern, group string) {
+	one := r.takeLogged(pattern, group)
+	if one == nil {
+		return
+	}
+	r.filters.reasons[one.at] = packet.QuotaExceeded
+	if one.replay != nil {
+		one.replay.cancelled = true
+	}
+	if at, exists := c.findSubscription(&one.options); exists && !c.subscriptions[at].confirmed {
+		h.removeSubscription(c, &one.options)
+	}
+}
+
+// takeLogged removes the first waiting command for a filter. A refusal can overtake the outcomes of earlier commands.
+func (r *request) takeLogged(pattern, group string) *loggedFilter {
+	f := r.filters
+	at := slices.IndexFunc(f.logged, func(one loggedFilter) bool { return one.options.Pattern == pattern && one.options.Group == group })
+	if at < 0 {
+		return nil
+	}
+	one := f.logged[at]
+	copy(f.logged[1:], f.logged[:at])
+	f.logged = f.logged[1:]
+	r.done = f.isDone()
+	return &one
+}

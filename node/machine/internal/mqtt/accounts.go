@@ -1,0 +1,159 @@
+package mqtt
+
+import (
+	"maps"
+	"slices"
+
+	"holdfast/internal/losscause"
+	"holdfast/node/machine/internal/checkpoint"
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/msgstore"
+)
+
+// Streams are the streams of the machine.
+type Streams interface {
+	// Messages returns the messages of a stream, or nil if it is gone.
+	Messages(command.Incarnation) *msgstore.Store
+	// Remove removes a message that no queue needs any more, and calls Accounts.Removed.
+	Remove(Place)
+}
+
+// Place names a message of a stream.
+type Place struct {
+	Stream command.Incarnation
+	Seq    uint64
+}
+
+// Accounts has the registries of a machine, and what they share.
+type Accounts struct {
+	streams     Streams
+	checkpoints *checkpoint.Writer
+	memory      *int64 // the machine's estimate
+
+	byName map[string]*Registry
+	// held has the messages that queues refer to, by stream and sequence. A stream may have moved to another account.
+	held    map[command.Incarnation]*heldOfStream
+	changed []object // since the last checkpoint
+
+	// The command being applied.
+	now    int64  // its time, which no other command has
+	index  uint64 // of its entry
+	events *[]Event
+}
+
+// NewAccounts returns the state of an empty log.
+func NewAccounts(streams Streams, checkpoints *checkpoint.Writer, memory *int64) *Accounts {
+	return &Accounts{
+		streams: streams, checkpoints: checkpoints, memory: memory,
+		byName: map[string]*Registry{}, held: map[command.Incarnation]*heldOfStream{},
+	}
+}
+
+// At sets the entry and the time of the following calls, and the list for their events.
+func (all *Accounts) At(index uint64, now int64, events *[]Event) {
+	all.index = index
+	all.now = now
+	all.events = events
+}
+
+// Of returns the Registry of an account, or nil if no device has ever connected to it.
+func (all *Accounts) Of(account string) *Registry { return all.byName[account] }
+
+// Len returns the number of registries.
+func (all *Accounts) Len() int { return len(all.byName) }
+
+// Sorted returns the registries in the order of their accounts.
+func (all *Accounts) Sorted() (sorted []*Registry) {
+	for _, name := range slices.Sorted(maps.Keys(all.byName)) {
+		sorted = append(sorted, all.byName[name])
+	}
+	return sorted
+}
+
+// Open returns the Registry of an account, and creates it if necessary.
+func (all *Accounts) Open(account string) *Registry {
+	r := all.byName[account]
+	if r == nil {
+		r = all.newRegistry(account, uint64(all.now))
+		all.touch(r)
+	}
+	return r
+}
+
+// Removed follows the removal of a message from any stream.
+func (all *Accounts) Removed(account string, at Place, subject string, cause losscause.Cause) {
+	r := all.byName[account]
+	if r != nil && at.Stream == r.RetainedStream {
+		r.forgetRetained(subject, at.Seq)
+	}
+	if of := all.held[at.Stream]; of != nil && of.bySeq[at.Seq] != nil {
+		all.lose(of.bySeq[at.Seq], isLoss(r, at.Stream, cause))
+	}
+}
+
+// Cleared follows the removal of all messages of a stream.
+func (all *Accounts) Cleared(account string, stream command.Incarnation, cause losscause.Cause) {
+	r := all.byName[account]
+	if r != nil && stream == r.RetainedStream {
+		r.clearRetained()
+	}
+	if of := all.held[stream]; of != nil {
+		for _, m := range of.bySeq {
+			all.lose(m, isLoss(r, stream, cause))
+		}
+	}
+}
+
+// isLoss reports whether a session loses a message that leaves its stream. An operator may purge the queue stream to
+// free space, but no device has asked for that.
+func isLoss(r *Registry, stream command.Incarnation, cause losscause.Cause) bool {
+	isOwn := r != nil && (stream == r.QueueStream || stream == r.RetainedStream)
+	if isOwn {
+		return cause != losscause.TTL && cause != losscause.Replaced
+	}
+	return cause != losscause.TTL && !cause.Intended()
+}
+
+// Unbind follows the deletion of a stream, after Cleared.
+func (all *Accounts) Unbind(account string, stream command.Incarnation) {
+	delete(all.held, stream)
+	switch r := all.byName[account]; {
+	case r == nil:
+	case stream == r.QueueStream:
+		r.QueueStream = 0
+		all.touch(r)
+	case stream == r.RetainedStream:
+		r.RetainedStream = 0
+		all.touch(r)
+	}
+}
+
+// Move gives an account the Registry of another, whose streams have moved to it. The connections of both end. The
+// sessions of the new account end too, so the caller checks with Registry.Uncovered first.
+func (all *Accounts) Move(from, to string) {
+	if old := all.byName[to]; old != nil {
+		for _, s := range old.Sessions() {
+			old.end(s)
+		}
+		old.clearRetained()
+		all.forget(old)
+	}
+	r := all.byName[from]
+	for _, s := range r.Sessions() {
+		if s.Connected {
+			r.detach(s, s.lastNumber)
+		}
+	}
+	delete(all.byName, from)
+	r.Account = to
+	all.byName[to] = r
+	all.touch(r)
+}
+
+// Summary returns the sum of a hash over the counters of all registries.
+func (all *Accounts) Summary(hash func(numbers ...uint64) uint64) (sum uint64) {
+	for _, r := range all.byName {
+		sum += hash(r.serial, uint64(len(r.sessions)), uint64(len(r.connected)), uint64(r.filters.Len()), uint64(r.retained.Len()), r.queued)
+	}
+	return sum
+}

@@ -1,0 +1,25 @@
+// Package mqtt holds the replicated state of the MQTT broker: sessions, their queues, wills, and the index of
+// the retained messages.
+//
+//	Accounts ── Registry ─┬─ Session ─┬─ Subscription ── Group (of a shared subscription)
+//	                      │           ├─ window ─┐           │
+//	                      │           └─ waiting ┼─ message ─┴ waiting
+//	                      └─ retained            │
+//	                                      a stream's message
+//
+// The rule: a message that matches a subscription with QoS 1 or 2 stays in the session's queue until the client has
+// acknowledged it, or it is counted as lost. Only the end of the session and the message's own expiry are no loss.
+//
+// A session is here if it outlasts its connection, or has a will or a shared subscription. Only one that outlasts its
+// connection has its other subscriptions here. A command names the connection that it comes from, and has no effect on
+// a session that another connection has taken over.
+//
+// A queue holds no bytes. It refers to a message of the account's queue stream, of its stream of retained messages, or of
+// a user's stream. So repair, encryption and backups cover the payloads, and all sessions share one copy.
+//
+// While a session has a connection, its oldest messages move into its window, where each gets a number. The packet ID
+// follows from that number, so it is committed before any member can send it. Every member applies the same commands, and
+// the one with the connection sends the window.
+//
+// No result depends on the order of a map, or on state that a checkpoint lacks.
+package mqtt

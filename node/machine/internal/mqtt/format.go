@@ -1,0 +1,215 @@
+package mqtt
+
+import (
+	"encoding/binary"
+	"math"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/machine/internal/command"
+	"holdfast/protocol"
+)
+
+// This file has the values of a checkpoint. Each encode function has its restore function below it.
+
+func (r *Registry) encode() []byte {
+	dst := appendNumbers(appendTexts(nil, r.Account), uint64(r.QueueStream), uint64(r.RetainedStream))
+	dst = appendNumbers(r.Limits.Append(dst), uint64(len(r.stopped)))
+	for _, c := range r.stopped {
+		dst = c.Append(dst)
+	}
+	dst = appendNumbers(dst, uint64(len(r.ledger.counts)))
+	for _, c := range r.ledger.counts {
+		dst = appendTexts(c.Loss.append(dst), c.ClientID, c.User, c.Group, c.Pattern, c.Detail)
+	}
+	return dst
+}
+
+func (all *Accounts) restoreRegistry(serial uint64, in *protocol.Reader) *Registry {
+	r := all.newRegistry(command.ReadText(in), serial)
+	r.QueueStream = command.Incarnation(in.Uvarint())
+	r.RetainedStream = command.Incarnation(in.Uvarint())
+	r.Limits.Read(in)
+	each(in, func() {
+		var c mqttlog.Connection
+		c.Read(in)
+		r.stopped = append(r.stopped, c)
+	})
+	each(in, func() {
+		c := Count{Loss: readLoss(in), ClientID: command.ReadText(in), User: command.ReadText(in)}
+		c.Group, c.Pattern = command.ReadText(in), command.ReadText(in)
+		c.Detail = command.ReadText(in)
+		r.ledger.counts = append(r.ledger.counts, c)
+	})
+	r.restoreRetained()
+	return r
+}
+
+func (l *Loss) append(dst []byte) []byte {
+	return appendNumbers(dst, uint64(l.Cause), l.Messages, uint64(l.First), uint64(l.Last), l.Index)
+}
+
+func readLoss(in *protocol.Reader) Loss {
+	return Loss{Cause: mqttlog.ReadCause(in), Messages: in.Uvarint(), First: int64(in.Uvarint()), Last: int64(in.Uvarint()), Index: in.Uvarint()}
+}
+
+func (g *Group) encode() []byte {
+	dst := appendTexts(appendNumbers(nil, g.registry.serial), g.Pattern, g.Name)
+	return g.queue.append(appendNumbers(dst, uint64(g.turn)))
+}
+
+func (r *Registry) restoreGroup(serial uint64, in *protocol.Reader) *Group {
+	g := r.openGroup(command.ReadText(in), command.ReadText(in), serial)
+	g.turn = int(mqttlog.ReadAtMost(in, math.MaxInt32))
+	g.queue.restore(in)
+	return g
+}
+
+func (s *Session) encode() []byte {
+	dst := appendTexts(appendNumbers(nil, s.registry.serial), s.ClientID, s.User)
+	dst = command.AppendFlag(s.Holder.Append(dst), s.Connected)
+	dst = command.AppendFlag(dst, s.Durable)
+	dst = appendNumbers(dst, uint64(s.Expiry), uint64(s.Since), s.Resend, s.lastNumber, uint64(s.windowLimit), uint64(s.sharedWindow))
+	dst = appendNumbers(s.Will.Append(dst), uint64(s.unreleased.Len()))
+	for _, id := range s.unreleased.All() {
+		dst = appendNumbers(dst, uint64(id))
+	}
+	dst = appendNumbers(dst, uint64(len(s.Subscriptions)))
+	for _, sub := range s.Subscriptions {
+		dst = sub.Subscription.Append(dst)
+	}
+	return s.queue.append(dst)
+}
+
+func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
+	s := r.newSession(command.ReadText(in), serial)
+	s.User = command.ReadText(in)
+	s.Holder.Read(in)
+	if in.Byte() != 0 {
+		r.attach(s)
+	}
+	s.Durable = in.Byte() != 0
+	s.Expiry = uint32(mqttlog.ReadAtMost(in, math.MaxUint32))
+	s.Since = int64(in.Uvarint())
+	s.Resend = in.Uvarint()
+	s.lastNumber = in.Uvarint()
+	s.windowLimit = int(mqttlog.ReadAtMost(in, maxWindow))
+	s.sharedWindow = int(mqttlog.ReadAtMost(in, maxWindow))
+	s.Will = mqttlog.ReadWill(in)
+	each(in, func() { s.unreleased.Add(uint16(mqttlog.ReadAtMost(in, math.MaxUint16))) })
+	each(in, func() {
+		var options mqttlog.Subscription
+		options.Read(in)
+		r.addSubscription(s, &options, 0)
+	})
+	s.queue.restore(in)
+	s.measure()
+	if r.groups[0] != nil { // a subscription has named a group that the checkpoint lacks
+		in.Fail()
+	}
+	return s
+}
+
+// The bits of a delivery's first number. Its two lowest bits are the QoS, and the next two are the published QoS.
+const (
+	bitRetain = 1 << (iota + 4)
+	bitMessage
+	bitOtherStream // than that of the previous delivery
+	bitOrigin
+	bitReleased
+	bitPublishedRetain
+	bitLost
+)
+
+func (q *queue) append(dst []byte) []byte {
+	dst = appendNumbers(dst, uint64(len(q.losses)))
+	for i := range q.losses {
+		dst = q.losses[i].append(dst)
+	}
+	var previous Place
+	dst = appendNumbers(dst, uint64(len(q.window)))
+	for i := range q.window {
+		dst = q.window[i].append(appendNumbers(dst, q.window[i].Number), &previous)
+	}
+	for i := range q.waiting {
+		if q.waiting[i].HasMessage() {
+			dst = q.waiting[i].append(dst, &previous)
+		}
+	}
+	return dst
+}
+
+func (q *queue) restore(in *protocol.Reader) {
+	each(in, func() { q.losses = append(q.losses, readLoss(in)) })
+	var previous Place
+	each(in, func() {
+		number := in.Uvarint()
+		d := q.readDelivery(in, &previous)
+		d.Number = number
+		q.window = append(q.window, d)
+	})
+	for len(in.Rest) > 0 {
+		q.waiting = append(q.waiting, q.readDelivery(in, &previous))
+	}
+}
+
+func (d *Delivery) append(dst []byte, previous *Place) []byte {
+	var group uint64
+	if d.Group() != "" {
+		group = d.origin.group.serial
+	}
+	ids := d.SubscriptionIDs()
+	bits := uint64(d.QoS|d.published.qos<<2) | bitIf(d.Retain, bitRetain) | bitIf(d.HasMessage(), bitMessage) |
+		bitIf(d.HasMessage() && d.message.at.Stream != previous.Stream, bitOtherStream) | bitIf(group != 0 || len(ids) > 0, bitOrigin) |
+		bitIf(d.Released, bitReleased) | bitIf(d.published.retain, bitPublishedRetain) | bitIf(d.lostBy != 0, bitLost)
+	dst = appendNumbers(dst, bits)
+	if bits&bitOtherStream != 0 {
+		dst = appendNumbers(dst, uint64(d.message.at.Stream))
+	}
+	if bits&bitMessage != 0 {
+		dst = binary.AppendVarint(dst, int64(d.message.at.Seq-previous.Seq))
+		*previous = d.message.at
+	}
+	if bits&bitOrigin != 0 {
+		dst = appendNumbers(dst, group, uint64(len(ids)))
+		for _, id := range ids {
+			dst = appendNumbers(dst, uint64(id))
+		}
+	}
+	if bits&bitLost != 0 {
+		dst = appendNumbers(dst, uint64(d.lostBy))
+	}
+	return dst
+}
+
+func bitIf(set bool, bit uint64) uint64 {
+	if set {
+		return bit
+	}
+	return 0
+}
+
+func (q *queue) readDelivery(in *protocol.Reader, previous *Place) Delivery {
+	bits := in.Uvarint()
+	d := Delivery{QoS: byte(bits & 3), Retain: bits&bitRetain != 0, Released: bits&bitReleased != 0}
+	d.published = published{qos: byte(bits >> 2 & 3), retain: bits&bitPublishedRetain != 0}
+	if bits&bitOtherStream != 0 {
+		previous.Stream = command.Incarnation(in.Uvarint())
+	}
+	if bits&bitMessage != 0 {
+		zigzag := in.Uvarint()
+		previous.Seq += zigzag>>1 ^ -(zigzag & 1)
+		if m := q.registry.hold(*previous); m != nil {
+			q.refer(&d, m)
+		} else {
+			in.Fail()
+		}
+	}
+	if bits&bitOrigin != 0 {
+		d.origin = &origin{group: q.registry.groups[in.Uvarint()]}
+		each(in, func() { d.origin.ids = append(d.origin.ids, uint32(mqttlog.ReadAtMost(in, math.MaxUint32))) })
+	}
+	if bits&bitLost != 0 {
+		d.lostBy = mqttlog.ReadCause(in)
+	}
+	return d
+}

@@ -1,0 +1,134 @@
+package mqtt
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"holdfast/internal/mqtt/mqttlog"
+)
+
+// Loss counts the messages of one cause.
+type Loss struct {
+	Cause       mqttlog.Cause
+	Messages    uint64
+	First, Last int64  // times of the log
+	Index       uint64 // of the entry that has counted last
+}
+
+func (l *Loss) add(more Loss) {
+	if l.Messages == 0 || more.First < l.First {
+		l.First = more.First
+	}
+	l.Cause = more.Cause
+	l.Messages += more.Messages
+	l.Last = max(l.Last, more.Last)
+	l.Index = max(l.Index, more.Index)
+}
+
+// Count is a Loss with its client. A Count without a ClientID or a Group stands for the clients that the ledger had no place for.
+type Count struct {
+	Loss
+	ClientID, User string
+	Group, Pattern string // of a shared subscription, instead of a client
+	Detail         string // of the last refusal: the topic, or the stream and its reason
+	HasSession     bool   // the losses are those of a present session or shared subscription
+}
+
+const (
+	// maxCounts bounds the ledger, because a device may use a new client ID for each connection.
+	maxCounts = 256
+	// countLifetime is how long a Count keeps its place in a full ledger.
+	countLifetime = int64(24 * time.Hour)
+)
+
+// ledger has the counts that no present queue has.
+type ledger struct{ counts []Count }
+
+func (q *queue) countLoss(cause mqttlog.Cause) {
+	all := q.registry.all
+	at, found := slices.BinarySearchFunc(q.losses, cause, func(l Loss, cause mqttlog.Cause) int { return cmp.Compare(l.Cause, cause) })
+	if !found {
+		q.losses = slices.Insert(q.losses, at, Loss{})
+	}
+	q.losses[at].add(Loss{Cause: cause, Messages: 1, First: all.now, Last: all.now, Index: all.index})
+	q.touch()
+}
+
+// Losses returns the losses of the queue, by cause. The caller must not change them.
+func (q *queue) Losses() []Loss { return q.losses }
+
+func (q *queue) appendCounts(counts []Count) []Count {
+	for _, loss := range q.losses {
+		c := Count{Loss: loss, HasSession: true}
+		if q.session != nil {
+			c.ClientID, c.User = q.session.ClientID, q.session.User
+		} else {
+			c.Group, c.Pattern = q.group.Name, q.group.Pattern
+		}
+		counts = append(counts, c)
+	}
+	return counts
+}
+
+// Counts returns all losses and refusals, the latest first. It visits every session.
+func (r *Registry) Counts() []Count {
+	counts := slices.Clone(r.ledger.counts)
+	for _, s := range r.sessions {
+		counts = s.appendCounts(counts)
+	}
+	for _, g := range r.groups {
+		counts = g.appendCounts(counts)
+	}
+	slices.SortFunc(counts, func(a, b Count) int {
+		return cmp.Or(cmp.Compare(b.Last, a.Last), cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Cause, b.Cause))
+	})
+	return counts
+}
+
+// inherit keeps the losses of a queue that ends.
+func (l *ledger) inherit(q *queue) {
+	for _, c := range q.appendCounts(nil) {
+		c.HasSession = false
+		l.add(q.registry, c)
+	}
+}
+
+// forget drops the losses of a session that an administrator has deleted.
+func (l *ledger) forget(r *Registry, clientID string) {
+	l.counts = slices.DeleteFunc(l.counts, func(c Count) bool { return c.ClientID == clientID && !c.Cause.IsRefusal() })
+	r.all.touch(r)
+}
+
+func (r *Registry) countReported(reported []mqttlog.Reported) {
+	for _, n := range reported {
+		if n.Cause != 0 {
+			loss := Loss{Cause: n.Cause, Messages: n.Messages, First: r.all.now, Last: r.all.now, Index: r.all.index}
+			r.ledger.add(r, Count{Loss: loss, ClientID: n.ClientID, User: n.User, Detail: n.Detail})
+		}
+	}
+}
+
+func (l *ledger) add(r *Registry, more Count) {
+	r.all.touch(r)
+	find := func() int {
+		return slices.IndexFunc(l.counts, func(c Count) bool {
+			return c.Cause == more.Cause && c.ClientID == more.ClientID && c.Group == more.Group && c.Pattern == more.Pattern
+		})
+	}
+	if find() < 0 && len(l.counts) >= maxCounts {
+		l.counts = slices.DeleteFunc(l.counts, func(c Count) bool { return r.all.now-c.Last > countLifetime })
+		if len(l.counts) >= maxCounts {
+			more = Count{Loss: more.Loss, Detail: more.Detail}
+		}
+	}
+	at := find()
+	if at < 0 {
+		l.counts = append(l.counts, more)
+		return
+	}
+	c := &l.counts[at]
+	c.Loss.add(more.Loss)
+	c.User = more.User
+	c.Detail = more.Detail
+}

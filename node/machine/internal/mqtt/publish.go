@@ -1,0 +1,174 @@
+package mqtt
+
+import (
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
+)
+
+// target is a session that gets the message being published.
+type target struct {
+	mqttlog.Terms
+	first *Subscription
+}
+
+// Admit decides whether the copies of a publish are stored. It returns Done, or the reason why they are not.
+func (r *Registry) Admit(c *mqttlog.Command) mqttlog.Outcome {
+	if c.Has(mqttlog.WithWill) {
+		s := r.sessions[c.ClientID]
+		if s == nil || s.Holder != c.From || s.Will == nil {
+			return mqttlog.Stale
+		}
+		return mqttlog.Done
+	}
+	if c.Has(mqttlog.Stops) && slices.Contains(r.stopped, c.From) {
+		return mqttlog.Stopped
+	}
+	if !c.Has(mqttlog.FromSession) {
+		return mqttlog.Done
+	}
+	s := r.connected[c.From]
+	switch {
+	case s == nil:
+		return mqttlog.Stale
+	case c.QoS == 2 && s.unreleased.Has(c.PacketID):
+		return mqttlog.Duplicate // MQTT-4.3.3-10
+	}
+	return mqttlog.Done
+}
+
+// Conclude ends a publish whose copies were stored or refused. The event has its outcome and its location. Store puts
+// the copy into the queue stream, and is called only if a queue needs it. It is nil without such a copy.
+func (r *Registry) Conclude(c *mqttlog.Command, e Event, subject []byte, store func() Place) {
+	e.Kind = mqttlog.Published
+	e.Flags = c.Flags
+	e.From = c.From
+	e.Request = c.Request
+	e.QoS = c.QoS
+	publisher := r.connected[c.From]
+	switch {
+	case e.Outcome == mqttlog.Refused && c.Has(mqttlog.Stops):
+		r.stop(c.From)
+	case e.Outcome != mqttlog.Done:
+	case c.Has(mqttlog.WithWill):
+		publisher = nil
+		r.forgetWill(r.sessions[c.ClientID])
+	case c.QoS == 2 && c.Has(mqttlog.FromSession):
+		publisher.unreleased.Add(c.PacketID)
+		publisher.measure()
+		r.all.touch(publisher)
+	}
+	if e.Outcome == mqttlog.Done && store != nil {
+		r.offer(string(subject), published{c.QoS, c.Has(mqttlog.Retain)}, publisher, store)
+	}
+	r.emit(e)
+}
+
+// stop refuses the later publishes of a connection. Its client repeats them behind the refused one, in order.
+func (r *Registry) stop(c mqttlog.Connection) {
+	if len(r.stopped) == maxStopped {
+		r.stopped = slices.Delete(r.stopped, 0, 1)
+	}
+	r.stopped = append(r.stopped, c)
+	r.all.touch(r)
+}
+
+func (r *Registry) forgetWill(s *Session) {
+	s.Will = nil
+	s.measure()
+	r.all.touch(s)
+	switch {
+	case s.Connected:
+	case s.ExpiresAt() <= r.all.now:
+		r.end(s)
+	default:
+		r.emit(Event{Kind: mqttlog.Rescheduled, Session: s})
+	}
+}
+
+// Offer queues a message that a user's stream has stored. It goes out with the QoS of each subscription, up to qos.
+func (r *Registry) Offer(subject []byte, qos byte, at Place) {
+	if r.filters.Len() > 0 {
+		r.offer(string(subject), published{qos: qos}, nil, func() Place { return at })
+	}
+}
+
+// offer queues a message for its subscribers.
+func (r *Registry) offer(subject string, p published, publisher *Session, store func() Place) {
+	r.matches = r.filters.Match(r.matches[:0], subject)
+	groups := r.findTargets(p, publisher)
+	if len(r.targets)+groups == 0 {
+		return
+	}
+	m := r.hold(store())
+	if m == nil {
+		return
+	}
+	// All queues refer to the message before the first may drop it.
+	m.holders = slices.Grow(m.holders, len(r.targets)+groups)
+	for i := range r.targets {
+		t := &r.targets[i]
+		d := Delivery{origin: t.first.origin, QoS: t.QoS, Retain: t.Retain}
+		if !slices.Equal(t.IDs, d.SubscriptionIDs()) {
+			d.origin = &origin{ids: slices.Clone(t.IDs)}
+		}
+		t.first.session.push(d, m)
+	}
+	r.eachMatchedGroup(func(g *Group) { g.push(Delivery{published: p}, m) })
+	for i := range r.targets {
+		s := r.targets[i].first.session
+		r.fill(s)
+		s.shrink(r.Limits.SessionMessages, r.Limits.SessionBytes)
+	}
+	r.eachMatchedGroup(func(g *Group) {
+		r.distribute(g)
+		g.shrink(r.Limits.SessionMessages, r.Limits.SessionBytes)
+	})
+	r.enforceTotals()
+}
+
+// findTargets lists the sessions of the matches that get a message with QoS 1 or 2, and counts the groups.
+func (r *Registry) findTargets(p published, publisher *Session) (groups int) {
+	r.targets = r.targets[:0]
+	for _, of := range r.matches {
+		groups += len(of.groups)
+		if p.qos == 0 {
+			continue
+		}
+		for _, sub := range of.direct {
+			s := sub.session
+			if sub.NoLocal && s == publisher { // MQTT-3.8.3-3
+				continue
+			}
+			if s.target == 0 {
+				r.addTarget(sub)
+				s.target = len(r.targets)
+			}
+			r.targets[s.target-1].Add(&sub.Subscription, p.qos, p.retain)
+		}
+	}
+	for i := range r.targets {
+		r.targets[i].first.session.target = 0
+	}
+	return groups
+}
+
+// addTarget reuses the list of identifiers of an earlier publish.
+func (r *Registry) addTarget(first *Subscription) {
+	r.targets = slices.Grow(r.targets, 1)[:len(r.targets)+1]
+	t := &r.targets[len(r.targets)-1]
+	*t = target{first: first, Terms: mqttlog.Terms{IDs: t.IDs[:0]}}
+}
+
+func (r *Registry) eachMatchedGroup(visit func(*Group)) {
+	for _, of := range r.matches {
+		for _, g := range of.groups {
+			visit(g)
+		}
+	}
+}
+
+func (q *queue) push(d Delivery, m *message) {
+	q.refer(&d, m)
+	q.waiting = append(q.waiting, d)
+}

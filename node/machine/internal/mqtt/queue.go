@@ -1,0 +1,324 @@
+package mqtt
+
+import (
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/machine/internal/ram"
+)
+
+// message is a stored message that queues refer to.
+type message struct {
+	at      Place
+	bytes   uint32   // that it takes in the queue stream; 0 in any other
+	refs    int32    // the holders that are not nil
+	gone    bool     // it has left its stream
+	holders []*queue // each delivery knows its slot
+}
+
+// heldOfStream has the messages of one stream that queues refer to.
+type heldOfStream struct {
+	bySeq map[uint64]*message
+	peak  int // see ram.Shrunk
+}
+
+// origin describes the subscriptions that have caused a delivery. It does not change.
+type origin struct {
+	ids   []uint32
+	group *Group
+}
+
+// newOrigin returns nil for the usual subscription, which has neither an identifier nor a group.
+func newOrigin(id uint32, g *Group) *origin {
+	switch {
+	case id != 0:
+		return &origin{ids: []uint32{id}, group: g}
+	case g != nil:
+		return &origin{group: g}
+	}
+	return nil
+}
+
+// published is the QoS and the flag RETAIN of a message as its publisher has sent it.
+type published struct {
+	qos    byte
+	retain bool
+}
+
+// Delivery is a message in a queue.
+type Delivery struct {
+	message *message // nil once the queue has let go of it
+	origin  *origin
+	Number  uint64 // in the window; 0 before
+	slot    int32  // in message.holders
+	QoS     byte
+	Retain  bool
+	// Released says that the client has responded with PUBREC, so it is owed a PUBREL.
+	Released  bool
+	lostBy    mqttlog.Cause // why a delivery in the window lacks its message; 0 if that is no loss
+	published published     // only for shared subscriptions
+}
+
+// HasMessage reports whether the message can still be sent.
+func (d *Delivery) HasMessage() bool { return d.message != nil && !d.message.gone }
+
+// Place returns the place of the message, which the delivery must have.
+func (d *Delivery) Place() Place { return d.message.at }
+
+// SubscriptionIDs returns the identifiers that the client gets with the message. The caller must not change them.
+func (d *Delivery) SubscriptionIDs() []uint32 {
+	if d.origin == nil {
+		return nil
+	}
+	return d.origin.ids
+}
+
+// Group returns the name of the shared subscription that the message has come through, or "".
+func (d *Delivery) Group() string {
+	if d.origin == nil || d.origin.group == nil || d.origin.group.deleted {
+		return ""
+	}
+	return d.origin.group.Name
+}
+
+// queue has the messages of a session or of a group.
+type queue struct {
+	saved
+	registry *Registry
+	session  *Session // one of these two is nil
+	group    *Group
+
+	window []Delivery // by number; a group has none
+	// waiting may have deliveries whose message is gone. They count nowhere, and a checkpoint lacks them.
+	waiting      []Delivery
+	count, bytes uint64 // of the deliveries that have their message
+	losses       []Loss
+}
+
+// Messages returns the number of messages in the queue.
+func (q *queue) Messages() uint64 { return q.count }
+
+func (q *queue) touch() {
+	if q.session != nil {
+		q.registry.all.touch(q.session)
+	} else {
+		q.registry.all.touch(q.group)
+	}
+}
+
+// hold returns the record of a stored message, which the caller must add to a queue. It returns nil if the message is gone.
+func (r *Registry) hold(at Place) *message {
+	of := r.all.held[at.Stream]
+	if of != nil && of.bySeq[at.Seq] != nil {
+		return of.bySeq[at.Seq]
+	}
+	messages := r.all.streams.Messages(at.Stream)
+	if messages == nil {
+		return nil
+	}
+	record, exists := messages.Index().Get(at.Seq)
+	if !exists {
+		return nil
+	}
+	m := &message{at: at}
+	if at.Stream == r.QueueStream {
+		m.bytes = uint32(messages.Size(len(messages.Subjects().Name(record.Subject)), record.Content))
+	}
+	if of == nil {
+		of = &heldOfStream{bySeq: map[uint64]*message{}}
+		r.all.held[at.Stream] = of
+	}
+	of.bySeq[at.Seq] = m
+	*r.all.memory += mqttlog.MessageMemory
+	return m
+}
+
+func (all *Accounts) unhold(m *message) {
+	of := all.held[m.at.Stream]
+	delete(of.bySeq, m.at.Seq)
+	of.bySeq = ram.Shrunk(of.bySeq, &of.peak)
+	*all.memory -= mqttlog.MessageMemory
+}
+
+// refer makes a delivery of this queue refer to a message.
+func (q *queue) refer(d *Delivery, m *message) {
+	if len(m.holders) > 2*int(m.refs) { // a retained message can outlive many deliveries
+		d.slot = int32(slices.Index(m.holders, nil))
+	} else {
+		d.slot = int32(len(m.holders))
+		m.holders = append(m.holders, nil)
+	}
+	d.message = m
+	m.holders[d.slot] = q
+	m.refs++
+	q.add(m)
+}
+
+func (q *queue) add(m *message) {
+	q.count++
+	q.bytes += uint64(m.bytes)
+	q.registry.queued++
+	*q.registry.all.memory += mqttlog.DeliveryMemory
+	q.touch()
+}
+
+func (q *queue) subtract(m *message) {
+	q.count--
+	q.bytes -= uint64(m.bytes)
+	q.registry.queued--
+	*q.registry.all.memory -= mqttlog.DeliveryMemory
+	q.touch()
+}
+
+// transfer lets another queue hold the message of a delivery. The caller moves the delivery.
+func (q *queue) transfer(d *Delivery, to *queue) {
+	q.subtract(d.message)
+	to.add(d.message)
+	d.message.holders[d.slot] = to
+}
+
+// letGo ends the reference of a delivery. The queue stream keeps only the messages that a queue refers to.
+func (q *queue) letGo(d *Delivery) {
+	if !d.HasMessage() {
+		return
+	}
+	m, r := d.message, q.registry
+	d.message = nil
+	q.subtract(m)
+	m.holders[d.slot] = nil
+	m.refs--
+	if m.refs > 0 {
+		return
+	}
+	r.all.unhold(m)
+	if m.at.Stream == r.QueueStream {
+		r.all.streams.Remove(m.at)
+	}
+}
+
+// lose takes a message that has left its stream out of all queues. The client may already have a delivery of its window,
+// so that counts only when a connection reports it as missing.
+func (all *Accounts) lose(m *message, isLoss bool) {
+	all.unhold(m)
+	m.gone = true
+	for slot, q := range m.holders {
+		if q == nil {
+			continue
+		}
+		q.subtract(m)
+		at := slices.IndexFunc(q.window, func(d Delivery) bool { return d.message == m && int(d.slot) == slot })
+		switch {
+		case at >= 0 && isLoss:
+			q.window[at].lostBy = mqttlog.Removed
+		case isLoss:
+			q.countLoss(mqttlog.Removed)
+		}
+		const slack = 16
+		if len(q.waiting) > 2*int(q.count)+slack {
+			q.waiting = slices.Clone(slices.DeleteFunc(q.waiting, func(d Delivery) bool { return !d.HasMessage() }))
+		}
+	}
+}
+
+// skipGone drops the first waiting deliveries if their messages are gone, and reports whether one is left.
+func (q *queue) skipGone() bool {
+	for len(q.waiting) > 0 && !q.waiting[0].HasMessage() {
+		q.waiting = dropFirst(q.waiting)
+	}
+	return len(q.waiting) > 0
+}
+
+// pop removes the oldest waiting delivery, which must exist. It still refers to its message.
+func (q *queue) pop() Delivery {
+	q.skipGone()
+	d := q.waiting[0]
+	q.waiting = dropFirst(q.waiting)
+	return d
+}
+
+func dropFirst(list []Delivery) []Delivery {
+	const keptCapacity = 4
+	list[0] = Delivery{}
+	switch {
+	case len(list) > 1:
+		return list[1:]
+	case cap(list) > keptCapacity:
+		return nil
+	}
+	return list[:0]
+}
+
+// clear discards all deliveries.
+func (q *queue) clear() {
+	for _, list := range [...][]Delivery{q.window, q.waiting} {
+		for i := range list {
+			q.letGo(&list[i])
+		}
+	}
+	q.window = nil
+	q.waiting = nil
+}
+
+// shrink drops messages until the queue is within the bounds. The oldest go first, because a device needs the latest
+// command more than the first. The window comes last, because its client may have those messages already.
+func (q *queue) shrink(count, bytes uint64) {
+	isOver := func() bool { return q.count > count || q.bytes > bytes }
+	for isOver() && q.skipGone() {
+		d := q.pop()
+		q.letGo(&d)
+		q.countLoss(mqttlog.FullQueue)
+	}
+	for i := len(q.window) - 1; isOver(); i-- {
+		if d := &q.window[i]; d.HasMessage() {
+			q.letGo(d)
+			d.lostBy = mqttlog.FullQueue
+		}
+	}
+}
+
+// enforceTotals shortens the longest queues while all queues together exceed a limit. So an absent device cannot push
+// out the few messages of another. Each pass visits all queues, so it frees more than it must.
+func (r *Registry) enforceTotals() {
+	storedBytes := func() uint64 {
+		if messages := r.all.streams.Messages(r.QueueStream); messages != nil {
+			return messages.Bytes()
+		}
+		return 0
+	}
+	if r.queued <= r.Limits.Messages && storedBytes() <= r.Limits.Bytes {
+		return
+	}
+	queues := r.queues()
+	for r.queued > reduced(r.Limits.Messages) || storedBytes() > reduced(r.Limits.Bytes) {
+		var most mqttlog.Limits
+		for _, q := range queues {
+			most.Messages = max(most.Messages, q.count)
+			most.Bytes = max(most.Bytes, q.bytes)
+		}
+		switch {
+		case r.queued > reduced(r.Limits.Messages):
+			most.Messages = reduced(most.Messages)
+		case most.Bytes == 0:
+			return // no queue refers to the rest of the stream
+		default:
+			most.Bytes = reduced(most.Bytes)
+		}
+		for _, q := range queues {
+			q.shrink(most.Messages, most.Bytes)
+		}
+	}
+}
+
+// reduced takes a thirty-second off a number, and at least 1 unless it is 0.
+func reduced(n uint64) uint64 { return n - (n+31)/32 }
+
+// queues returns the queues that have messages.
+func (r *Registry) queues() (queues []*queue) {
+	for _, s := range r.Sessions() {
+		queues = append(queues, &s.queue)
+	}
+	for _, g := range r.Groups() {
+		queues = append(queues, &g.queue)
+	}
+	return slices.DeleteFunc(queues, func(q *queue) bool { return q.count == 0 })
+}

@@ -1,0 +1,150 @@
+package mqtt
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/topictree"
+	"holdfast/node/machine/internal/command"
+)
+
+// maxStopped bounds the connections that a Registry remembers after a refusal. Each needs its place only until
+// its member has applied the refusal and closed it.
+const maxStopped = 1024
+
+// Registry is the state of one account. Callers outside the machine only read it.
+type Registry struct {
+	saved
+	all     *Accounts
+	Account string
+	// QueueStream and RetainedStream are 0 after their deletion, until the next mqttlog.Open.
+	QueueStream, RetainedStream command.Incarnation
+	Limits                      mqttlog.Limits
+
+	sessions  map[string]*Session // by client ID
+	connected map[mqttlog.Connection]*Session
+	hosts     map[uint64]int // counts the connected sessions
+	groups    map[uint64]*Group
+	filters   topictree.Tree[subscribers]
+	retained  topictree.Tree[mqttlog.Retained]
+	stopped   []mqttlog.Connection // oldest first
+	ledger    ledger
+
+	queued         uint64 // messages, counted once for each queue
+	retainedMemory int64
+
+	// Reused by each publish.
+	matches []*subscribers
+	targets []target
+}
+
+func (all *Accounts) newRegistry(account string, serial uint64) *Registry {
+	r := &Registry{
+		saved: saved{serial: serial}, all: all, Account: account,
+		sessions: map[string]*Session{}, connected: map[mqttlog.Connection]*Session{},
+		hosts: map[uint64]int{}, groups: map[uint64]*Group{},
+	}
+	all.byName[account] = r
+	return r
+}
+
+// Configure sets the streams and the limits.
+func (r *Registry) Configure(queue, retained command.Incarnation, limits mqttlog.Limits) {
+	r.QueueStream = queue
+	r.RetainedStream = retained
+	r.Limits = limits
+	r.all.touch(r)
+}
+
+// IsOpen reports whether the account has both streams. r may be nil.
+func (r *Registry) IsOpen() bool { return r != nil && r.QueueStream != 0 && r.RetainedStream != 0 }
+
+// Owns reports whether a stream is one of the two. r may be nil.
+func (r *Registry) Owns(stream command.Incarnation) bool {
+	return r != nil && (stream == r.QueueStream || stream == r.RetainedStream)
+}
+
+// Session returns the session of a client ID, or nil.
+func (r *Registry) Session(clientID string) *Session { return r.sessions[clientID] }
+
+// HeldBy returns the session of a connection, or nil. r may be nil.
+func (r *Registry) HeldBy(c mqttlog.Connection) *Session {
+	if r == nil {
+		return nil
+	}
+	return r.connected[c]
+}
+
+// SessionCount returns the number of sessions.
+func (r *Registry) SessionCount() int { return len(r.sessions) }
+
+// Sessions returns the sessions, the oldest first.
+func (r *Registry) Sessions() []*Session {
+	return slices.SortedFunc(maps.Values(r.sessions), func(a, b *Session) int { return cmp.Compare(a.serial, b.serial) })
+}
+
+// Groups returns the shared subscriptions, the oldest first.
+func (r *Registry) Groups() []*Group {
+	return slices.SortedFunc(maps.Values(r.groups), func(a, b *Group) int { return cmp.Compare(a.serial, b.serial) })
+}
+
+// Hosts returns the brokers whose connections hold sessions, in ascending order.
+func (r *Registry) Hosts() []uint64 { return slices.Sorted(maps.Keys(r.hosts)) }
+
+// HasHost reports whether a connection of a broker holds a session. r may be nil.
+func (r *Registry) HasHost(host uint64) bool { return r != nil && r.hosts[host] > 0 }
+
+// Queued returns the number of messages in all queues.
+func (r *Registry) Queued() uint64 { return r.queued }
+
+// Uncovered returns the oldest session that outlasts its connection and has no namesake in another Registry, or nil.
+func (r *Registry) Uncovered(other *Registry) *Session {
+	for _, s := range r.Sessions() {
+		if s.Durable && other.sessions[s.ClientID] == nil {
+			return s
+		}
+	}
+	return nil
+}
+
+// Apply applies a command of any kind but mqttlog.Open and mqttlog.Publish.
+func (r *Registry) Apply(c *mqttlog.Command) {
+	switch c.Kind {
+	case mqttlog.Connect:
+		r.connect(c)
+	case mqttlog.EndHost:
+		r.endHost(c.From.Host)
+	case mqttlog.EndSession:
+		r.endSession(c)
+	case mqttlog.Acks:
+		r.acknowledge(c.From.Host, c.Acks)
+	case mqttlog.Report:
+		r.countReported(c.Counts)
+	default:
+		r.respond(c, r.applyToSession(c))
+	}
+}
+
+func (r *Registry) applyToSession(c *mqttlog.Command) mqttlog.Outcome {
+	s := r.connected[c.From]
+	if s == nil {
+		return mqttlog.Stale
+	}
+	r.all.touch(s)
+	switch c.Kind {
+	case mqttlog.Detach:
+		r.disconnect(s, c)
+	case mqttlog.Subscribe:
+		r.subscribe(s, &c.Subscription, c.Has(mqttlog.Replay))
+	case mqttlog.Unsubscribe:
+		r.unsubscribe(s, &c.Subscription)
+	case mqttlog.Release:
+		if !s.unreleased.Remove(c.PacketID) {
+			return mqttlog.NotFound
+		}
+		s.measure()
+	}
+	return mqttlog.Done
+}

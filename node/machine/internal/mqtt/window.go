@@ -1,0 +1,144 @@
+package mqtt
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
+)
+
+// maxWindow leaves most packet IDs free, so that the search for the next one is short.
+const maxWindow = 16_384
+
+// PacketID returns the packet ID of a delivery in the window.
+func (d *Delivery) PacketID() uint16 { return packetID(d.Number) }
+
+func packetID(number uint64) uint16 { return uint16((number-1)%math.MaxUint16 + 1) }
+
+// Window returns the deliveries with a number above after, in ascending order. The list is valid until the next entry
+// is applied, and the caller must not change it.
+func (s *Session) Window(after uint64) []Delivery {
+	at, _ := s.find(after + 1)
+	return s.window[at:]
+}
+
+func (s *Session) find(number uint64) (at int, found bool) {
+	switch last := len(s.window) - 1; {
+	case last < 0 || number <= s.window[0].Number:
+		return 0, last >= 0 && number == s.window[0].Number
+	case number > s.window[last].Number:
+		return last + 1, false
+	}
+	return slices.BinarySearchFunc(s.window, number, func(d Delivery, number uint64) int { return cmp.Compare(d.Number, number) })
+}
+
+// HasPacketID reports whether a delivery in the window has that packet ID.
+func (s *Session) HasPacketID(id uint16) bool {
+	return slices.ContainsFunc(s.window, func(d Delivery) bool { return d.PacketID() == id })
+}
+
+// AwaitsAcks reports whether an ack would let the session take another message.
+func (s *Session) AwaitsAcks() bool {
+	return len(s.waiting) > 0 || slices.ContainsFunc(s.groups, func(sub *Subscription) bool { return sub.origin.group.count > 0 })
+}
+
+// fill moves messages into the window of a connected session: first its own, then those of its groups.
+func (r *Registry) fill(s *Session) {
+	for s.Connected && len(s.window) < s.windowLimit && s.skipGone() {
+		r.addToWindow(s, s.pop())
+	}
+	for took := true; took; {
+		took = false
+		for _, sub := range s.groups {
+			if sub.origin.group.count > 0 && s.takesShared() {
+				r.handOver(sub)
+				took = true
+			}
+		}
+	}
+}
+
+func (r *Registry) addToWindow(s *Session, d Delivery) {
+	s.lastNumber++
+	// A client that leaves one delivery open must not get its packet ID again (MQTT-2.2.1-4).
+	for len(s.window) > 0 && s.lastNumber-s.window[0].Number >= math.MaxUint16 && s.isTaken(s.lastNumber) {
+		s.lastNumber++
+	}
+	d.Number = s.lastNumber
+	s.window = append(s.window, d)
+	r.all.touch(s)
+	r.announceReady(s)
+}
+
+// isTaken reports whether the packet ID of a new number is in use. Only much older deliveries can have it.
+func (s *Session) isTaken(number uint64) bool {
+	for i := 0; i < len(s.window) && number-s.window[i].Number >= math.MaxUint16; i++ {
+		if s.window[i].PacketID() == packetID(number) {
+			return true
+		}
+	}
+	return false
+}
+
+// takeBack returns the deliveries that no connection has sent to their queues, so that their numbers are free again.
+func (r *Registry) takeBack(s *Session, sent uint64) {
+	at, _ := s.find(sent + 1)
+	unsent := slices.Clone(s.window[at:])
+	clear(s.window[at:])
+	s.window = s.window[:at]
+	s.Resend = sent
+	s.lastNumber = sent
+	for i := range unsent {
+		unsent[i].Number = 0
+		if cause := unsent[i].lostBy; cause != 0 {
+			s.countLoss(cause)
+		}
+	}
+	r.returnShared(unsent, func(*Delivery) bool { return true })
+	unsent = slices.DeleteFunc(unsent, func(d Delivery) bool { return !d.HasMessage() })
+	if len(unsent) > 0 {
+		s.waiting = append(unsent, s.waiting...)
+	}
+}
+
+// acknowledge applies the responses that the connections of one broker have got.
+func (r *Registry) acknowledge(host uint64, acks []mqttlog.Ack) {
+	var s *Session
+	for i, ack := range acks {
+		if i == 0 || ack.Connection != acks[i-1].Connection {
+			s = r.connected[mqttlog.Connection{Host: host, Number: ack.Connection}]
+		}
+		if s != nil {
+			r.settle(s, ack)
+			r.fill(s)
+		}
+	}
+}
+
+func (r *Registry) settle(s *Session, ack mqttlog.Ack) {
+	at, found := s.find(ack.Delivery)
+	if !found {
+		return
+	}
+	d := &s.window[at]
+	switch {
+	case ack.Kind == mqttlog.AckTooLarge:
+		s.countLoss(mqttlog.TooLarge)
+	case ack.Kind == mqttlog.AckMissing && d.lostBy != 0:
+		s.countLoss(d.lostBy)
+	}
+	s.letGo(d)
+	r.all.touch(s)
+	// A client that may have the packet ID keeps it until a PUBREL, and would take a later message for a duplicate.
+	mayHoldID := d.QoS == 2 && d.Number <= s.Resend && ack.Kind != mqttlog.AckDone
+	switch {
+	case ack.Kind == mqttlog.AckReceived || mayHoldID:
+		*d = Delivery{Number: d.Number, QoS: d.QoS, Released: true}
+		r.announceReady(s)
+	case at == 0:
+		s.window = dropFirst(s.window)
+	default:
+		s.window = slices.Delete(s.window, at, at+1)
+	}
+}

@@ -1,0 +1,148 @@
+package machine
+
+import (
+	"strconv"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/losscause"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/mqtt"
+	"holdfast/node/machine/internal/msgindex"
+	"holdfast/node/machine/internal/pubheader"
+)
+
+// A device's publish is an mqttlog.Publish and up to three copies of its message, in the following slots. Only the first copy,
+// that for the user's stream, can be refused. So the packet ID, the stream, the retained message and the queues all get the
+// message, or none does.
+
+// devicePublish is the MQTT command that is being applied.
+type devicePublish struct {
+	command mqttlog.Command
+	account *Account
+	copies  mqttlog.Flags // that are still to come
+	event   mqtt.Event
+}
+
+const allCopies = mqttlog.StreamCopy | mqttlog.RetainedCopy | mqttlog.QueueCopy
+
+func (m *Machine) beginDevicePublish(a *Account) {
+	d := &m.device
+	d.account = a
+	d.copies = d.command.Flags & allCopies
+	d.event = mqtt.Event{Outcome: mqttlog.Stale}
+	r := a.MQTT()
+	if r != nil {
+		d.event.Outcome = r.Admit(&d.command)
+	}
+	// Sessions would miss the message while a stream of theirs is deleted. A will gets no second chance.
+	if d.event.Outcome == mqttlog.Done && !r.IsOpen() && !d.command.Has(mqttlog.WithWill) {
+		d.event = mqtt.Event{Outcome: mqttlog.Refused, Stream: mqttQueueName, Refusal: "a stream of the MQTT broker was deleted"}
+	}
+}
+
+// publishOfDevice applies the next copy. s is nil if its stream is gone.
+func (m *Machine) publishOfDevice(s *Stream, message *Message, record *msgindex.Record, size uint32, result *Result) {
+	d := &m.device
+	kind := d.copies & -d.copies
+	d.copies &^= kind
+	r := d.account.MQTT()
+	if r == nil {
+		return
+	}
+	var store func() mqtt.Place
+	switch {
+	case d.event.Outcome != mqttlog.Done:
+	case kind == mqttlog.StreamCopy:
+		m.storeForDevice(s, message, record, result)
+	case s == nil:
+	case kind == mqttlog.RetainedCopy && s.incarnation == r.RetainedStream:
+		s.retain(r, message, record)
+	case kind == mqttlog.QueueCopy && s.incarnation == r.QueueStream:
+		store = func() mqtt.Place { return mqtt.Place{Stream: s.incarnation, Seq: s.acceptForMQTT(message, record)} }
+	}
+	if d.copies != 0 {
+		return
+	}
+	d.event.Location = Location{Index: m.index, Offset: record.Offset, Size: size}
+	if kind == mqttlog.RetainedCopy {
+		d.event.SubjectAt = mqttlog.RetainedPrefix
+	}
+	r.Conclude(&d.command, d.event, message.Subject, store)
+}
+
+// storeForDevice applies the copy for a user's stream. A will goes on to its subscribers even if the stream refuses it.
+func (m *Machine) storeForDevice(s *Stream, message *Message, record *msgindex.Record, result *Result) {
+	d := &m.device
+	isWill := d.command.Has(mqttlog.WithWill)
+	if s == nil {
+		if !isWill {
+			d.event = mqtt.Event{Outcome: mqttlog.Refused, Refusal: "the stream was deleted"}
+		}
+		return
+	}
+	h := m.readHeaders(message)
+	_, result.Err = s.admission.CheckAlone(message, h, &command.NoPrecondition, record.Content)
+	switch {
+	case result.Err == nil:
+		result.Seq = s.accept(message, h, &command.NoPrecondition, record)
+	case isWill:
+		s.concludeRefusal(SenderUnheard, result.Err)
+	default:
+		s.concludeRefusal(command.SenderClient, result.Err)
+		d.event = mqtt.Event{Outcome: mqttlog.Refused, Stream: s.Name(), Refusal: result.Err.Description}
+	}
+	m.out.Tally.countPublish(message, result)
+}
+
+// retain replaces the retained message of a topic. An empty payload only removes it (MQTT-3.3.1-6).
+func (s *Stream) retain(r *mqtt.Registry, message *Message, record *msgindex.Record) {
+	if !mqttlog.IsRetainedSubject(message.Subject) {
+		return
+	}
+	stored := string(message.Subject)
+	if old := r.RetainedOf(stored[mqttlog.RetainedPrefix:]); old != 0 {
+		s.remove(old, losscause.Replaced)
+	}
+	if len(message.Payload) > 0 {
+		r.Retain(stored, s.acceptForMQTT(message, record))
+	}
+}
+
+// acceptForMQTT stores a message in a stream of the broker, until its expiry (MQTT-3.3.2-5).
+func (s *Stream) acceptForMQTT(message *Message, record *msgindex.Record) uint64 {
+	h := &pubheader.None
+	if seconds, expires := natsmap.MessageExpiry(message.Header); expires {
+		h = &pubheader.Headers{TTL: strconv.AppendUint(nil, uint64(max(seconds, 1)), 10)}
+	}
+	return s.accept(message, h, &command.NoPrecondition, record)
+}
+
+// FeedsSessions reports whether MQTT sessions get the messages that NATS clients publish to this stream from the machine.
+// Any other stream may drop a message at once, or stores it under another subject. s may be nil.
+func (s *Stream) FeedsSessions() bool {
+	return s != nil && s.config.Retention == server.LimitsPolicy && s.config.SubjectTransform == nil
+}
+
+// acceptPublished is accept for a message that has come through NATS. It queues the message for the MQTT sessions whose
+// subscriptions match, so that an absent device gets it later.
+func (s *Stream) acceptPublished(message *Message, h *pubheader.Headers, p *command.Precondition, record *msgindex.Record) uint64 {
+	seq := s.accept(message, h, p, record)
+	if s.machine.mqtt.Len() == 0 {
+		return seq
+	}
+	r := s.account.MQTT()
+	if r == nil || !s.FeedsSessions() || s.copying() || p.Kind == PrefaceMarker || s.account.Match(message.Subject) != s {
+		return seq
+	}
+	qos, fromDevice := natsmap.QoS(message.Header)
+	if !fromDevice {
+		qos = 2
+	}
+	if qos > 0 {
+		r.Offer(message.Subject, qos, mqtt.Place{Stream: s.incarnation, Seq: seq})
+	}
+	return seq
+}

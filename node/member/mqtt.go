@@ -1,0 +1,131 @@
+package member
+
+import (
+	"math"
+	"slices"
+
+	"holdfast/internal/feature"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
+)
+
+// mqttOptions is the type of Options.MQTT.
+type mqttOptions = broker.Setup
+
+// gatewaySessions is the stream in which the MQTT gateway of nats-server keeps its sessions.
+const gatewaySessions = "$MQTT_sess"
+
+// buildBroker adds the MQTT broker of an account. A member needs it even without a port for MQTT, because it may lead.
+func buildBroker(b *frontendBuilder, index int) {
+	o, account := b.options, b.options.Accounts[index]
+	if o.MQTT == nil || account.System {
+		return
+	}
+	b.add("MQTT "+account.Name, index, func(node frontend.Node) frontend.Frontend { // no account has a space in its name
+		return broker.New(broker.Options{
+			Machine: b.machine, Node: node.(broker.Node), Queue: b.queue, Router: o.MQTT.Router(account.Name), Logger: o.Logger,
+			Account: account.Name, Host: o.Random() | 1, Incomplete: b.incomplete, MaxQueued: o.MaxQueued,
+			Limits: func() mqttlog.Limits { return b.mqttLimits(index) },
+		})
+	})
+}
+
+// mqttLimits returns the bounds of an account's queues, as they follow from this member's store and memory.
+func (s *session) mqttLimits(account int) mqttlog.Limits {
+	spare, reserve := s.space.Local()
+	storeBytes := s.store.Used() + min(spare+reserve, math.MaxInt64/2)
+	if allowed := s.options.Accounts[account].Allowed; allowed != nil && allowed.MaxStore > 0 {
+		storeBytes = min(storeBytes, allowed.MaxStore)
+	}
+	return s.options.MQTT.Settings.LimitsWithin(storeBytes, s.queue.MemoryLimit())
+}
+
+// brokers are the MQTT brokers of a session.
+type brokers struct {
+	byAccount map[string]*broker.Broker
+	active    []*broker.Broker // have got an input; only these have connections
+}
+
+func (bs *brokers) add(account string, b *broker.Broker) {
+	if bs.byAccount == nil {
+		bs.byAccount = map[string]*broker.Broker{}
+	}
+	bs.byAccount[account] = b
+}
+
+func (bs *brokers) remove(account string) {
+	old := bs.byAccount[account]
+	delete(bs.byAccount, account)
+	bs.active = slices.DeleteFunc(bs.active, func(b *broker.Broker) bool { return b == old })
+}
+
+func (bs *brokers) pump() {
+	for _, b := range bs.active {
+		b.Pump()
+	}
+}
+
+// DeviceService says who serves new MQTT connections. A cluster that has the sessions of the gateway keeps the gateway.
+func (m *Member) DeviceService() device.Service {
+	s := m.session
+	switch {
+	case m.options.MQTT == nil:
+		return device.Gateway
+	case !s.Running():
+		return device.Undecided
+	case s.machine.HasMQTT():
+		return device.Broker
+	case !s.origin.CaughtUp(): // this member may lack the entries that decide it
+		return device.Undecided
+	case s.machine.Level() < feature.MQTTBroker, slices.ContainsFunc(s.machine.AccountsWithStreams(), hasGatewaySessions):
+		return device.Gateway
+	}
+	return device.Broker
+}
+
+func hasGatewaySessions(a *machine.Account) bool { return a.Stream(gatewaySessions) != nil }
+
+// HandleDevice takes an event of the MQTT port, or a message for the devices of an account.
+func (m *Member) HandleDevice(account string, in *device.Input) {
+	s := m.session
+	b := s.brokers.byAccount[account]
+	if b == nil || !s.Running() || s.machine.Level() < feature.MQTTBroker {
+		m.turnAway(account, in)
+		return
+	}
+	if b.Activate() {
+		s.brokers.active = append(s.brokers.active, b)
+	}
+	b.Take(in)
+}
+
+// turnAway responds to a CONNECT that no broker can take.
+func (m *Member) turnAway(account string, in *device.Input) {
+	if in.Kind != device.Received || in.Packet.Type != packet.Connect {
+		return
+	}
+	if m.options.servedIndex(account) < 0 {
+		m.options.Logger.Warn("MQTT connection refused: its account has no JetStream; enable JetStream for the account",
+			"account", account, "user", in.Link.Login().User, "address", in.Link.Login().Address)
+	}
+	in.Link.Send(packet.Append(nil, in.Packet.Login.Version, &packet.Packet{Type: packet.ConnAck, Reason: packet.ServerUnavailable}))
+	in.Link.Close()
+}
+
+// StopDevices ends the connections of the MQTT broker, so that their sessions and wills need not wait for a timeout.
+func (m *Member) StopDevices() {
+	if m.session.Running() {
+		for _, b := range m.session.brokers.active {
+			b.Stop()
+		}
+	}
+}
+
+// ServesDevices reports whether a connection or a will is still unfinished after StopDevices.
+func (m *Member) ServesDevices() bool {
+	return m.session.Running() && slices.ContainsFunc(m.session.brokers.active, (*broker.Broker).Busy)
+}
