@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"errors"
 	"strconv"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -26,6 +27,8 @@ type devicePublish struct {
 	event   mqtt.Event
 }
 
+var errDeleted = errors.New("the stream was deleted")
+
 const allCopies = mqttlog.StreamCopy | mqttlog.RetainedCopy | mqttlog.QueueCopy
 
 func (m *Machine) beginDevicePublish(a *Account) {
@@ -39,7 +42,7 @@ func (m *Machine) beginDevicePublish(a *Account) {
 	}
 	// Sessions would miss the message while a stream of theirs is deleted. A will gets no second chance.
 	if d.event.Outcome == mqttlog.Done && !r.IsOpen() && !d.command.Has(mqttlog.WithWill) {
-		d.event = mqtt.Event{Outcome: mqttlog.Refused, Stream: mqttQueueName, Refusal: "a stream of the MQTT broker was deleted"}
+		d.event = mqtt.Event{Outcome: mqttlog.Refused, Stream: mqttQueueName, Refusal: errDeleted}
 	}
 }
 
@@ -79,7 +82,7 @@ func (m *Machine) storeForDevice(s *Stream, message *Message, record *msgindex.R
 	isWill := d.command.Has(mqttlog.WithWill)
 	if s == nil {
 		if !isWill {
-			d.event = mqtt.Event{Outcome: mqttlog.Refused, Refusal: "the stream was deleted"}
+			d.event = mqtt.Event{Outcome: mqttlog.Refused, Refusal: errDeleted}
 		}
 		return
 	}
@@ -92,7 +95,7 @@ func (m *Machine) storeForDevice(s *Stream, message *Message, record *msgindex.R
 		s.concludeRefusal(SenderUnheard, result.Err)
 	default:
 		s.concludeRefusal(command.SenderClient, result.Err)
-		d.event = mqtt.Event{Outcome: mqttlog.Refused, Stream: s.Name(), Refusal: result.Err.Description}
+		d.event = mqtt.Event{Outcome: mqttlog.Refused, Stream: s.Name(), Refusal: result.Err}
 	}
 	m.out.Tally.countPublish(message, result)
 }

@@ -10,13 +10,14 @@ var machineLayers = map[string]layer{
 	"internal/consumerfilter": {pure: true, external: []string{natsSchema}},
 	"internal/stan/stanmap":   {pure: true},
 
-	"node/machine": {imports: []string{machinePart + "mqtt", "internal/mqtt/mqttlog", "internal/mqtt/natsmap"}, pure: true, external: []string{natsSchema}, imports: []string{
+	"node/machine": {pure: true, external: []string{natsSchema}, imports: []string{
 		"internal/consumerfilter", "internal/heap", machinePart + "admission", machinePart + "checkpoint", machinePart + "command", machinePart + "dedup",
 		machinePart + "fastbatch", machinePart + "idset", machinePart + "inflight", machinePart + "logspace", machinePart + "msgindex",
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
 		machinePart + "gaps", machinePart + "ledger", machinePart + "declaredloss", machinePart + "consumerloss", machinePart + "declared", machinePart + "keyorder",
+		"internal/mqtt/mqttlog", "internal/mqtt/natsmap", machinePart + "mqtt",
 		machinePart + "calendar", machinePart + "outbox", machinePart + "position", machinePart + "deadletter", machinePart + "streaming", "internal/stan/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{

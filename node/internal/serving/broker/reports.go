@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"log/slog"
 	"slices"
 	"strings"
@@ -119,16 +118,17 @@ type logQuota struct {
 }
 
 func (h *host) log(level slog.Level, text string, args ...any) {
-	q, ctx := &h.logQuota, context.Background()
-	if !h.Logger.Enabled(ctx, level) {
+	if level == slog.LevelDebug {
+		h.Logger.Debug(text, args...)
 		return
 	}
+	q := &h.logQuota
 	if second := h.ticks / ticksPerSecond; second != q.second {
 		q.second = second
 		q.lines = 0
 	}
 	q.lines++
-	if q.lines > maxLogLines && level > slog.LevelDebug {
+	if q.lines > maxLogLines {
 		q.dropped++
 		return
 	}
@@ -136,5 +136,9 @@ func (h *host) log(level slog.Level, text string, args ...any) {
 		args = append(args, "lines_dropped", q.dropped)
 		q.dropped = 0
 	}
-	h.Logger.Log(ctx, level, text, args...)
+	if level == slog.LevelInfo {
+		h.Logger.Info(text, args...)
+	} else {
+		h.Logger.Warn(text, args...)
+	}
 }

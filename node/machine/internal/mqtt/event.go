@@ -23,7 +23,8 @@ type Event struct {
 	Location  command.Location
 	SubjectAt int
 	// Stream and Refusal name the stream that has refused the message, and give its reason.
-	Stream, Refusal string
+	Stream  string
+	Refusal error
 }
 
 // Has reports whether the event has any of the flags.
