@@ -92,7 +92,7 @@ func TestTheAuthorityIsReplacedAsTheManualSays(t *testing.T) {
 	handOut()
 	collects("finished")
 	equal(t, "the authorities of the site", sure(config.PeekHub(hub.invitation("north"))).Hub.Authority+"\n", fresh.authorities)
-	if err := errors.Join(steady.FlushTimeout(generous), steadyDevice.retain("readings/mqtt")); err != nil {
+	if err := errors.Join(steady.FlushTimeout(generous), retain(steadyDevice, "readings/mqtt")); err != nil {
 		t.Errorf("a connection has ended: %v", err)
 	}
 	equal(t, "the reconnects of a context", office.Stats().Reconnects, 0)

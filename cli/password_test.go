@@ -3,23 +3,23 @@ package cli
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/cli/internal/site"
 	"holdfast/node/config"
+	"holdfast/test/servers/mqttclient"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
@@ -78,37 +78,18 @@ func (p ports) post(v visitor) error {
 	return nil
 }
 
-type device struct{ *tls.Conn }
-
-func mqttText(s string) string { return string(binary.BigEndian.AppendUint16(nil, uint16(len(s)))) + s }
-
-// exchange sends a short packet, and expects a response.
-func (c device) exchange(kind byte, body, want string) error {
-	_ = c.SetDeadline(time.Now().Add(generous)) // the write reports a closed connection
-	if _, err := c.Write(append([]byte{kind, byte(len(body))}, body...)); err != nil {
-		return err
-	}
-	response := make([]byte, len(want))
-	_, err := io.ReadFull(c, response)
-	if err == nil && string(response) != want {
-		err = fmt.Errorf("the MQTT response is %q", response)
-	}
-	return err
+func retain(c *mqttclient.Conn, topic string) error {
+	return c.Publish(mqttclient.Retained(1, topic, "retained"))
 }
 
-func (c device) retain(topic string) error {
-	return c.exchange(0x33, mqttText(topic)+"\x00\x01retained", "\x40\x02\x00\x01")
-}
-
-func (p ports) dialMQTT(v visitor) (device, error) {
-	conn, err := tls.Dial("tcp", p.mqtt, v.security())
-	if err != nil {
-		return device{}, err
+func (p ports) dialMQTT(v visitor) (*mqttclient.Conn, error) {
+	c, err := mqttclient.Dial(p.mqtt, mqttclient.Options{User: v.login, Password: v.password, Dial: func(address string) (net.Conn, error) {
+		return tls.Dial("tcp", address, v.security())
+	}})
+	if err == nil {
+		p.t.Cleanup(c.Close)
 	}
-	p.t.Cleanup(func() { conn.Close() })
-	const cleanSessionWithLogin = "\x04\xc2\x00\x00"
-	c := device{conn}
-	return c, c.exchange(0x10, mqttText("MQTT")+cleanSessionWithLogin+mqttText("")+mqttText(v.login)+mqttText(v.password), "\x20\x02\x00\x00")
+	return c, err
 }
 
 // tryAll connects to each port anew.
@@ -183,7 +164,7 @@ func TestAPasswordChangesAsTheManualSays(t *testing.T) {
 	admin := p.connect("admin")
 	sure(p.connect("billing").js.CreateConsumer(t.Context(), "READINGS", jetstream.ConsumerConfig{Durable: "own"}))
 	sure(p.connect("other").js.CreateConsumer(t.Context(), "READINGS", jetstream.ConsumerConfig{Durable: "foreign"}))
-	wrongLogin := []string{"Authorization Violation", "401", `\x02\x00\x05`}
+	wrongLogin := []string{"Authorization Violation", "401", "reason code 0x87"}
 
 	old := p.visitor("billing", "billing")
 	for _, login := range []string{"billing.2", "billing.3"} {
@@ -194,7 +175,7 @@ func TestAPasswordChangesAsTheManualSays(t *testing.T) {
 		equal(t, "the login and the password are printed", strings.Contains(printed, login+"\n") && strings.Contains(printed, fresh.password), true)
 		p.admit("with two passwords", old, fresh)
 		p.refuse("with two passwords", visitor{login, old.password, old.authorities}, wrongLogin...)
-		if err := errors.Join(oldConn.FlushTimeout(generous), oldDevice.retain("readings/"+login[len(login)-1:])); err != nil {
+		if err := errors.Join(oldConn.FlushTimeout(generous), retain(oldDevice, "readings/"+login[len(login)-1:])); err != nil {
 			t.Fatalf("a connection with the old password has ended early: %v", err)
 		}
 
@@ -214,19 +195,22 @@ func TestAPasswordChangesAsTheManualSays(t *testing.T) {
 			}
 			return nil
 		})
-		if err := oldDevice.retain("readings/late"); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		if err := retain(oldDevice, "readings/late"); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("the MQTT connection with the old password is still open: %v", err)
 		}
 		p.refuse("at the end", old, wrongLogin...)
 		p.admit("at the end", fresh, p.visitor("billing", "billing"))
 		changed.store("readings.new", "still connected")
-		if err := freshDevice.retain("readings/marker"); err != nil {
+		if err := retain(freshDevice, "readings/marker"); err != nil {
 			t.Fatal(err)
 		}
 		old = fresh
 	}
-	awaitText(t, messagesOf(t, admin.js, "$MQTT_rmsgs"), "readings.marker=retained")
-	awaitText(t, messagesOf(t, admin.js, "$MQTT_rmsgs"), "readings.2=retained", "readings.3=retained")
+	reader := sure(p.dialMQTT(p.visitor("admin", "admin")))
+	for _, topic := range []string{"readings/marker", "readings/2", "readings/3"} {
+		equal(t, "subscribing", reader.Subscribe(1, topic), nil)
+		equal(t, "the retained message", mqttclient.Text(sure(reader.Receive())), topic+" retained")
+	}
 	equal(t, "the messages with one Idempotency-Key", strings.Count(messagesOf(t, admin.js, "READINGS")(), "posted"), 1)
 }
 

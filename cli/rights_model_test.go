@@ -22,6 +22,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"holdfast/cli/internal/site"
+	"holdfast/test/servers/mqttclient"
 	"holdfast/test/tier"
 )
 
@@ -139,8 +140,8 @@ type modelUser struct {
 	client   client
 	admin    client // at the same member, so that its requests wait for the user's
 	received chan *nats.Msg
-	tables   []table // by epoch
-	device   device  // subscribes over MQTT with QoS 1
+	tables   []table          // by epoch
+	device   *mqttclient.Conn // subscribes over MQTT with QoS 1
 }
 
 func (u *modelUser) table() table { return u.tables[len(u.tables)-1] }

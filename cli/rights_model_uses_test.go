@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"time"
@@ -12,6 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/test/servers/mqttclient"
 )
 
 // This file has the parts of TestUsersStayWithinTheirTables that are no random requests.
@@ -111,31 +111,27 @@ func (w *rightsWorld) useRights(u *modelUser) {
 // checkDevices publishes an alarm after a reload. It must reach exactly the devices whose users may subscribe to it now.
 func (w *rightsWorld) checkDevices() {
 	for _, u := range w.users {
-		if len(u.table().subscribe) > 0 && u.device.Conn == nil {
+		if len(u.table().subscribe) > 0 && u.device == nil {
 			u.device = sure(w.ports.dialMQTT(visitor{u.name, "password", w.site.visitor("admin", "admin").authorities}))
-			equal(w.t, "subscribing over MQTT", u.device.exchange(0x82, "\x00\x01"+mqttText("alarms/a")+"\x01", "\x90\x03\x00\x01\x01"), nil)
+			equal(w.t, "subscribing over MQTT", u.device.Subscribe(1, "alarms/a"), nil)
 		}
 	}
 	alarm := fmt.Sprintf("alarm %03d", len(w.users[0].tables))
 	sender := sure(w.ports.dialMQTT(w.site.visitor("admin", "admin")))
-	equal(w.t, "an alarm", sender.exchange(0x32, mqttText("alarms/a")+"\x00\x01"+alarm, "\x40\x02\x00\x01"), nil)
+	equal(w.t, "an alarm", sender.Publish(mqttclient.Message(1, "alarms/a", alarm)), nil)
 	for _, u := range w.users {
-		if u.device.Conn == nil {
+		if u.device == nil {
 			continue
 		}
-		packet := make([]byte, len("\x32\x00"+mqttText("alarms/a")+"\x00\x01"+alarm))
-		_ = u.device.SetDeadline(time.Now().Add(generous)) // the read reports a closed connection
-		_, err := io.ReadFull(u.device, packet)
+		got, err := u.device.Receive()
 		allowed := len(u.table().subscribe) > 0
 		w.allow(u, err == nil, "received over MQTT", alarm, allowed)
 		if !allowed {
-			u.device = device{}
+			u.device = nil
 			continue
 		}
-		if !bytes.HasSuffix(packet, []byte(alarm)) {
-			w.t.Fatalf("the device of %s got %q and %v", u.name, packet, err)
+		if err != nil || got.QoS != 1 || string(got.Payload) != alarm {
+			w.t.Fatalf("the device of %s got %+v and %v", u.name, got, err)
 		}
-		id := string(packet[len(packet)-len(alarm)-2:][:2])
-		equal(w.t, "acknowledging the alarm", u.device.exchange(0x40, id, ""), nil)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/cli/internal/site"
+	"holdfast/test/servers/mqttclient"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
@@ -294,19 +295,16 @@ func TestAResponseReachesNoStreamThroughMappingsOrImports(t *testing.T) {
 }
 
 func testNarrowedDevice(t *testing.T, p ports) {
-	subscribe := func(user string) device {
+	subscribe := func(user string) *mqttclient.Conn {
 		c := sure(p.dialMQTT(p.visitor(user, user)))
-		equal(t, "subscribing with QoS 1", c.exchange(0x82, "\x00\x01"+mqttText("alarms/fire")+"\x01", "\x90\x03\x00\x01\x01"), nil)
+		equal(t, "subscribing with QoS 1", c.Subscribe(1, "alarms/fire"), nil)
 		return c
 	}
 	narrowed, steady := subscribe("device"), subscribe("steady")
 	p.replace(p.shared(), `subscribe = ["alarms.>"]`, `subscribe = ["other"]`)
 	p.reload()
-	equal(t, "publishing", sure(p.dialMQTT(p.visitor("admin", "admin"))).retain("alarms/fire"), nil)
-	const publishWithQoS1 = 0x32
-	kind := make([]byte, 1)
-	sure(steady.Read(kind))
-	equal(t, "the packet for a device that has kept its right", kind[0]&^1, publishWithQoS1)
-	_, err := narrowed.Read(kind)
+	equal(t, "publishing", retain(sure(p.dialMQTT(p.visitor("admin", "admin"))), "alarms/fire"), nil)
+	equal(t, "the QoS for a device that has kept its right", sure(steady.Receive()).QoS, 1)
+	_, err := narrowed.Receive()
 	equal(t, "what a device without the right reads", err, io.EOF)
 }

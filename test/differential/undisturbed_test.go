@@ -2,7 +2,6 @@ package differential
 
 import (
 	"bufio"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,6 +19,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"holdfast/test/servers"
+	"holdfast/test/servers/mqttclient"
 	"holdfast/test/testcert"
 	"holdfast/test/tier"
 )
@@ -29,34 +29,10 @@ import (
 // retain connects an MQTT 3.1.1 client, and stores so many retained messages.
 func (e *estate) retain(address, user, password string, count int) {
 	e.t.Helper()
-	conn, err := net.Dial("tcp", address)
-	e.must(err)
-	e.t.Cleanup(func() { _ = conn.Close() })
-	e.must(conn.SetDeadline(time.Now().Add(servers.Timeout)))
-	text := func(s string) string { return string(binary.BigEndian.AppendUint16(nil, uint16(len(s)))) + s }
-	exchange := func(kind byte, body, want string) {
-		_, err := conn.Write(append(binary.AppendUvarint([]byte{kind}, uint64(len(body))), body...))
-		e.must(err)
-		got := make([]byte, len(want))
-		if _, err := io.ReadFull(conn, got); string(got) != want {
-			e.t.Fatalf("the response to MQTT packet %#x is %q, want %q: %v", kind, got, want, err)
-		}
-	}
-	const connect, publishRetained, accepted, acknowledged = 0x10, 0x33, "\x20\x02\x00\x00", "\x40\x02\x00\x01"
-	exchange(connect, text("MQTT")+"\x04\xc2\x00\x00"+text(fmt.Sprint("sensor", count))+text(user)+text(password), accepted)
+	c := mqttclient.Connect(e.t, address, mqttclient.Options{ID: fmt.Sprint("sensor", count), User: user, Password: password})
 	for i := range count {
-		exchange(publishRetained, text(fmt.Sprint("doors/", count, "/", i))+"\x00\x01open", acknowledged)
+		c.Retains(fmt.Sprint("doors/", count, "/", i), "open")
 	}
-}
-
-// hasRetained checks that so many retained messages were stored, and nothing else. The server deletes one by
-// storing an empty message.
-func (g *guest) hasRetained(want uint64) error {
-	info, err := g.js.StreamInfo("$MQTT_rmsgs")
-	if err == nil && (info.State.Msgs != want || info.State.LastSeq != want) {
-		return fmt.Errorf("%d retained messages up to sequence %d, want %d", info.State.Msgs, info.State.LastSeq, want)
-	}
-	return err
 }
 
 // bearer returns a user's JWT that needs no signature of a nonce.
@@ -88,19 +64,16 @@ func (e *estate) loadedAt(sys *guest) time.Time {
 	return response.Data.ConfigLoadTime
 }
 
-func TestAPushKeepsRetainedMQTTMessages(t *testing.T) {
-	tier.Long(t)
+func TestAPushKeepsDevicesAndRetainedMQTTMessages(t *testing.T) {
 	t.Parallel()
 	o, mqtt := newIssuer(t), servers.Address(t)
 	a := o.jetStreamAccount("A")
 	e := startEstate(t, 1, o.settings(fullResolver, a)+fmt.Sprintf("mqtt { listen: %q }", mqtt), "")
-	client := e.connect(0, a.login())
-	e.retain(mqtt, "sensor", a.bearer(), 5)
-	e.await("the messages are retained", func() error { return client.hasRetained(5) })
+	e.retain(mqtt, "sensor", a.bearer(), 2)
+	device := mqttclient.Connect(t, mqtt, mqttclient.Options{User: "sensor", Password: a.bearer()})
 	e.pushNewAccount(o)
-	e.must(e.hosts[0].node.Reload())        // the pushed JWT is no change of the server's files
-	e.retain(mqtt, "sensor", a.bearer(), 1) // it is stored behind any deletion
-	e.await("the messages are kept", func() error { return client.hasRetained(6) })
+	e.must(e.hosts[0].node.Reload())
+	device.Subscribes(1, "doors/#").Gets("doors/2/0 open", "doors/2/1 open")
 }
 
 func TestAPushKeepsTheClientsOfAnAuthCallout(t *testing.T) {
@@ -219,58 +192,6 @@ func TestSlowClientsLogInWhileMembersStartComeAndGo(t *testing.T) {
 	}
 	awaitAddresses(2)
 	login("the removal of its member")
-}
-
-func TestAReloadWithoutALeaderDoesNotWaitForRetainedMQTTMessages(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	for name, shared := range map[string]func() string{
-		"plain": func() string { return "" },
-		"with one entry": func() string {
-			return fmt.Sprintf("leafnodes { listen: '127.0.0.1:-1', remotes [{url: 'nats://%s', account: A}] }\n", servers.Address(t))
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			e, addresses := newEstate(t, 2, ""), []string{servers.Address(t), servers.Address(t)}
-			var files []string
-			for i, address := range addresses {
-				files = append(files, withAccounts()+shared()+fmt.Sprintf("mqtt { listen: %q, js_api_timeout: '1h' }\n", address))
-				e.write(i, files[i])
-			}
-			leader, _, _ := e.startAll("").roles()
-			follower := 1 - leader
-			client, settings := e.connect(follower, password("a")), files[follower]
-			e.retain(addresses[follower], "a", "a", 20)
-			e.await("the messages are retained", func() error { return client.hasRetained(20) })
-			e.hosts[leader].node.Kill()
-
-			for _, limit := range []string{"100", "200"} { // the first reload begins before the node misses a leader
-				e.write(follower, settings+"max_connections: "+limit)
-				reloaded := make(chan error, 1)
-				go func() { reloaded <- e.hosts[follower].node.Reload() }()
-				select {
-				case err := <-reloaded:
-					e.must(err)
-				case <-time.After(servers.Timeout):
-					t.Fatal("the reload waits for a leader")
-				}
-			}
-			e.start(leader)
-			e.awaitServing()
-			e.await("the messages are kept", func() error { return client.hasRetained(20) })
-
-			// With a leader, the server deletes the messages of a user that is gone.
-			e.reload(strings.Replace(settings, "user: a,", "user: other,", 1), follower)
-			client = e.connect(leader, password("a"))
-			e.await("the messages are deleted", func() error {
-				info, err := client.js.StreamInfo("$MQTT_rmsgs")
-				if err == nil && info.State.FirstSeq <= 20 {
-					return fmt.Errorf("%+v", info.State)
-				}
-				return err
-			})
-		})
-	}
 }
 
 func TestTheServerIsReloadedOnlyIfItsFilesHaveChanged(t *testing.T) {

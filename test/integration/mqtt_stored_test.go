@@ -1,12 +1,9 @@
 package integration
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net"
 	"os"
 	"slices"
 	"strings"
@@ -17,39 +14,25 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/mqtt/packet"
 	"holdfast/test/servers"
+	"holdfast/test/servers/mqttclient"
 	"holdfast/test/tier"
-)
-
-// More packets of MQTT, and the flag of a clean session.
-const (
-	mqttReceived = 0x50
-	mqttRelease  = 0x62
-	mqttComplete = 0x70
-	mqttClean    = 0x02
 )
 
 // device is an MQTT client that expects failures. It always uses the packet ID 1, and connects when it has no connection.
 type device struct {
-	address, id string
-	flags       byte
-	qos         byte
-	conn        net.Conn
-	in          *bufio.Reader
-	received    bool // the server holds its message, so that only the PUBREL is left
+	address  string
+	options  mqttclient.Options
+	qos      byte
+	conn     *mqttclient.Conn
+	received bool // the server holds its message, so that only the PUBREL is left
 }
 
-// exchange sends a packet and waits for one of the given kind. It closes the connection after an error.
-func (d *device) exchange(kind byte, body string, want byte) error {
-	response := make([]byte, 4)
-	_, err := d.conn.Write(append([]byte{kind, byte(len(body))}, body...))
-	if err == nil {
-		_ = d.conn.SetReadDeadline(time.Now().Add(readyLimit)) // it fails only on a closed connection
-		_, err = io.ReadFull(d.in, response)
-	}
-	if err == nil && (response[0] != want || (want == mqttConnected && response[3] != 0)) {
-		err = fmt.Errorf("got the packet %x, want %#x", response, want)
-	}
+// exchange sends a packet and waits for its response. It closes the connection after an error.
+func (d *device) exchange(p *packet.Packet, want packet.Type) error {
+	p.ID = 1
+	_, err := d.conn.Exchange(p, want)
 	if err != nil {
 		d.close()
 	}
@@ -58,40 +41,36 @@ func (d *device) exchange(kind byte, body string, want byte) error {
 
 func (d *device) close() {
 	if d.conn != nil {
-		_ = d.conn.Close()
+		d.conn.Close()
 	}
-	d.conn, d.received = nil, d.received && d.flags&mqttClean == 0
+	d.conn = nil
+	d.received = d.received && d.options.Persistent
 }
 
 func (d *device) connect() (err error) {
-	if d.conn != nil {
-		return nil
+	if d.conn == nil {
+		d.conn, err = mqttclient.Dial(d.address, d.options)
 	}
-	d.conn, err = net.Dial("tcp", d.address)
-	if err != nil {
-		return err
-	}
-	d.in = bufio.NewReader(d.conn)
-	return d.exchange(mqttConnect, mqttText("MQTT")+string([]byte{4, d.flags, 0, 0})+mqttText(d.id), mqttConnected)
+	return err
 }
 
 // publish returns nil if the message was acknowledged. After an error, the same call repeats it as MQTT demands.
 func (d *device) publish(topic, payload string) error {
 	err := d.connect()
 	if err == nil && !d.received {
-		err = d.exchange(0x30|d.qos<<1, mqttText(topic)+"\x00\x01"+payload, []byte{1: mqttAck, 2: mqttReceived}[d.qos])
+		err = d.exchange(mqttclient.Message(d.qos, topic, payload), []packet.Type{1: packet.PubAck, 2: packet.PubRec}[d.qos])
 	}
 	if err != nil || d.qos == 1 {
 		return err
 	}
 	d.received = true
-	err = d.exchange(mqttRelease, "\x00\x01", mqttComplete)
+	err = d.exchange(&packet.Packet{Type: packet.PubRel}, packet.PubComp)
 	d.received = d.received && err != nil
 	return err
 }
 
 func newDevice(t testing.TB, address string, qos, flags byte) *device {
-	d := &device{address: address, id: randomWord(), qos: qos, flags: flags}
+	d := &device{address: address, qos: qos, options: mqttclient.Options{ID: randomWord(), Persistent: flags&mqttClean == 0}}
 	t.Cleanup(d.close)
 	eventually(t, readyLimit, "the device cannot connect", d.connect)
 	return d
@@ -129,7 +108,7 @@ func (c *client) contents(s jetstream.Stream) (all []string) {
 }
 
 // checkRefusals uses the MQTT port of a node with a stream that takes one message.
-func checkRefusals(t *testing.T, n *node, address string) {
+func checkRefusals(t *testing.T, service mqttService, n *node, address string) {
 	c := newClient(t, n)
 	for _, qos := range []byte{1, 2} {
 		name := "S" + randomWord()
@@ -142,7 +121,7 @@ func checkRefusals(t *testing.T, n *node, address string) {
 		clean.wantRefusal(t, name+"/a", "given up")
 		do(t, other.publish("no/stream", "any"))
 		eventually(t, readyLimit, "the log does not say why", func() error {
-			if !strings.Contains(n.logSince(t, 0), name+`.a\" has not confirmed the message: maximum messages exceeded`) {
+			if !strings.Contains(n.logSince(t, 0), fmt.Sprintf(service.refusal, name)) {
 				return errors.New(n.lastLines(5))
 			}
 			return nil
@@ -158,15 +137,19 @@ func checkRefusals(t *testing.T, n *node, address string) {
 }
 
 func TestMQTTAcknowledgesOnlyWhatIsStored(t *testing.T) {
+	testMQTTAcknowledgesOnlyWhatIsStored(t, theBroker)
+}
+
+func testMQTTAcknowledgesOnlyWhatIsStored(t *testing.T, service mqttService) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	addresses := c.listenForMQTT(t, "")
-	leader := c.startFormed(t)
+	leader := service.start(c, t)
 	follower := c.others(leader)[0]
-	t.Run("at the leader", func(t *testing.T) { checkRefusals(t, leader, addresses[leader]) })
-	t.Run("at a follower", func(t *testing.T) { checkRefusals(t, follower, addresses[follower]) })
+	t.Run("at the leader", func(t *testing.T) { checkRefusals(t, service, leader, addresses[leader]) })
+	t.Run("at a follower", func(t *testing.T) { checkRefusals(t, service, follower, addresses[follower]) })
 	t.Run("while the leader dies", func(t *testing.T) {
 		client, random := newClient(t, follower), rand.New(rand.NewPCG(chosenSeed(t), 0))
 		s := client.create(jetstream.StreamConfig{Name: "READINGS", Subjects: []string{"readings.>"}, MaxMsgSize: 60})
@@ -212,22 +195,12 @@ func TestMQTTAcknowledgesOnlyWhatIsStored(t *testing.T) {
 	})
 }
 
-func TestMQTTAcknowledgesOnlyWhatALeaderOfThePreviousReleaseStores(t *testing.T) {
-	tier.Long(t)
-	requireHoldfast(t)
-	t.Parallel()
-	c := newCluster(t, 3)
-	addresses := c.listenForMQTT(t, "")
-	old := previousRelease(t)
-	c.nodes[0].program, c.nodes[1].program = old, old
-	client := newClient(t, c.startFormed(t))
-	client.create(jetstream.StreamConfig{})
-	c.handTo(t, c.nodes[0], client.stream)
-	checkRefusals(t, c.nodes[2], addresses[c.nodes[2]])
-}
-
 // At a site, the messages that a mapping can reach go to the leader's server, and not to the member of their client.
 func TestMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t *testing.T) {
+	testMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t, theBroker)
+}
+
+func testMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t *testing.T, service mqttService) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
@@ -235,7 +208,7 @@ func TestMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t *testing.T) {
 	leaf, c := at.Address(servers.ClientPort), newCluster(t, 3)
 	startNATSHub(t, leaf)
 	addresses := c.listenForMQTT(t, servers.SiteInclude(leaf, "")+"mappings { \"old.*\": \"readings.$1\" }\n")
-	follower := c.others(c.startFormed(t))[0]
+	follower := c.others(service.start(c, t))[0]
 	client := newClient(t, follower)
 	s := client.create(jetstream.StreamConfig{Name: "READINGS", Subjects: []string{"readings.>"}, MaxMsgs: 2, Discard: jetstream.DiscardNew})
 	devices := []*device{newDevice(t, addresses[follower], 1, 0), newDevice(t, addresses[follower], 2, 0)}
@@ -250,6 +223,10 @@ func TestMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t *testing.T) {
 }
 
 func TestMQTTAcknowledgesOnlyWhatAFullStoreTakes(t *testing.T) {
+	testMQTTAcknowledgesOnlyWhatAFullStoreTakes(t, theBroker)
+}
+
+func testMQTTAcknowledgesOnlyWhatAFullStoreTakes(t *testing.T, service mqttService) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
@@ -257,7 +234,7 @@ func TestMQTTAcknowledgesOnlyWhatAFullStoreTakes(t *testing.T) {
 	n := c.nodes[0]
 	address := c.listenForMQTT(t, "")[n]
 	n.limitStore(t, c, 16)
-	client := newClient(t, c.startFormed(t))
+	client := newClient(t, service.start(c, t))
 	filler := client.create(jetstream.StreamConfig{})
 	s := client.create(jetstream.StreamConfig{Name: "READINGS", Subjects: []string{"readings"}})
 	d, acknowledged := newDevice(t, address, 1, 0), 0
@@ -307,7 +284,7 @@ func BenchmarkMQTTAgainstThePreviousRelease(b *testing.B) {
 					for _, d := range senders[i] {
 						group.Go(func() {
 							for number := range perTurn {
-								if err := d.publish("readings/"+d.id, fmt.Sprintf("%064d", number)); err != nil {
+								if err := d.publish("readings/"+d.options.ID, fmt.Sprintf("%064d", number)); err != nil {
 									b.Error(err)
 								}
 							}

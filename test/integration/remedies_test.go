@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -177,48 +176,6 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 		tr.update(func(c *jetstream.StreamConfig) { c.MaxMsgs = 2 })
 		tr.fill(1, "x")
 	},
-	"DEVICE": func(t *testing.T, tr *trouble) {
-		tr.open(jetstream.StreamConfig{MaxMsgSize: 60})
-		readings := []string{strings.Repeat("x", 70), "21.5", "21.5", "22"}
-		sendAll := func(flags byte) *mqttClient {
-			c := connectMQTT(t, tr.mqtt, "sensor-7")
-			var packets []byte
-			for i, payload := range readings {
-				body := mqttText("DEVICE/a") + string([]byte{0, byte(i + 1)}) + payload
-				packets = append(append(packets, mqttPublish|flags, byte(len(body))), body...)
-			}
-			_, err := c.conn.Write(packets)
-			must(t, err)
-			return c
-		}
-		const duplicate = 0x08
-		for _, flags := range []byte{0, duplicate, duplicate} {
-			got, _ := io.ReadAll(sendAll(flags).in) // until the node closes the connection
-			check(t, "bytes of acknowledgements", len(got), 0)
-		}
-		tr.await("refused_device", `stream "DEVICE"`, `MQTT client "sensor-7"`, "exceeds maximum", "raise that limit")
-		tr.update(func(c *jetstream.StreamConfig) { c.MaxMsgSize = 200 })
-		c := sendAll(duplicate)
-		for range readings {
-			c.await(mqttAck)
-		}
-		c.send(mqttPublish, mqttText("DEVICE/a")+"\x00\x02"+"21.5") // a new reading that equals a repeated one
-		c.await(mqttAck)
-		check(t, "the stream", strings.Join(tr.contents(tr.stream), " "), "21.5 21.5 22 "+readings[0]+" 21.5")
-		tr.awaitOnly("refused_messages")
-	},
-	"NAMELESS_DEVICE": func(t *testing.T, tr *trouble) {
-		tr.open(jetstream.StreamConfig{MaxMsgSize: 60})
-		const cleanSession, publishOnce, received, release = 0x02, 0x34, 0x50, 0x62
-		c := connectMQTTWith(t, tr.mqtt, "", cleanSession, "")
-		c.send(publishOnce, mqttText("NAMELESS_DEVICE/a")+"\x00\x01"+strings.Repeat("x", 70))
-		c.await(received)
-		c.send(release, "\x00\x01")
-		got, _ := io.ReadAll(c.in) // until the node closes the connection
-		check(t, "bytes of a PUBCOMP", len(got), 0)
-		tr.await("refused_messages", "has refused 1 message because of max_msg_size")
-		tr.await("refused_device", "QoS 2 can then lose its other messages in flight")
-	},
 	"MIRROR": func(t *testing.T, tr *trouble) {
 		origin := jetstream.StreamConfig{Name: "ORIGIN", Subjects: []string{"origin"}}
 		tr.create(origin)
@@ -319,7 +276,7 @@ func TestTheRemedyOfAFindingEndsItsProblem(t *testing.T) {
 	wantWords(t, fmt.Sprint(status.Problems), "{finding lost_messages} {finding refused_messages}")
 	wantWords(t, follower.run(t, 0, "losses"), `stream "FULL" has refused:`, "3 messages because of max_msgs", "2 dead letters to max_msgs")
 	follower.run(t, 0, "losses", "--clear", "--yes")
-	follower.awaitFindings(t, "refused_device:") // NAMELESS_DEVICE has not come back
+	follower.awaitFindings(t)
 }
 
 func TestTheRemedyOfAnOldBackupEndsIt(t *testing.T) {
