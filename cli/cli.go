@@ -81,7 +81,7 @@ func newRoot(version string) *cobra.Command {
 		inviteCommand(), userCommand())
 	addGroup("running", "Work with a running node:",
 		backupCommand(), definitionsCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(), lossesCommand(),
-		moveCommand(), reloadCommand(), reportCommand(), statusCommand(), tunnelCommand(), upgradeCommand())
+		moveCommand(), reloadCommand(), reportCommand(), sessionsCommand(), statusCommand(), tunnelCommand(), upgradeCommand())
 	addGroup("data", "Work with stores and data:",
 		compactCommand(), importCommand(), inspectCommand(), migrateCommand(), renameCommand(), restoreCommand(), pruneCommand(), verifyCommand())
 	addGroup("other", "Other commands:", demoCommand(), versionCommand())

@@ -15,8 +15,9 @@ and those that a source or mirror could not copy. Their alarm or warning stays u
 clear it with --clear.
 
 Also list the messages that each consumer has lost before their acknowledgement, by cause,
-the lost schedules, and the refused messages of which nobody was told. These stay until you
-clear them, or until a day has passed without another loss.
+the lost schedules, the refused messages of which nobody was told, and the losses and
+refusals of MQTT clients. These stay until you clear them, or until a day has passed
+without another loss.
 
 While a member that may have a good copy is absent, nothing is given up, and readers
 wait. --give-up ends that wait. Both flags describe the effect and ask before they act.

@@ -37,6 +37,7 @@ func (n *Node) addRoutes(monitor *monitor.Monitor) {
 	n.observer.AddRoutes(monitor)
 	monitor.ServeDefinitions(definitionPages{n})
 	monitor.ServeStreams(streamPages{n})
+	monitor.ServeSessions(n.sessionPages())
 	monitor.ServeReloads(reloadPages{n})
 	var backups http.Handler = backup.NewHandler(n.beginBackup, n.logger)
 	if n.keys.Current != nil {

@@ -120,6 +120,8 @@ func (o operator) ClearLosses(index uint64) error {
 		return errors.New("the alarm stays, because the list of losses has changed; run the command again")
 	case len(left.Consumers) > 0 && findings.Unintended(left.Consumers[0].Losses):
 		return fmt.Errorf("%s more messages meanwhile, and keeps their count; remove the cause, and run the command again", left.Consumers[0].Title())
+	case len(left.MQTT) > 0:
+		return fmt.Errorf("the count of %s has grown meanwhile, and stays; remove the cause, and run the command again", left.MQTT[0].Title())
 	}
 	return nil
 }

@@ -64,9 +64,12 @@ type FindingKind struct{ Name, Title string }
 // FindingKinds has the most urgent kind first.
 var FindingKinds = []FindingKind{
 	{"lost_messages", "a consumer has lost messages"},
+	{"mqtt_lost_messages", "an MQTT client has lost messages"},
 	{"refused_messages", "a stream has refused messages"},
+	{"mqtt_refused", "an MQTT client was refused"},
 	{"refused_device", "a refused message holds an MQTT client up"},
 	{"will_lose_messages", "a consumer will lose unread messages"},
+	{"mqtt_queue_filling", "the queue of an absent MQTT client is more than half full"},
 	{"disk_filling", "a disk will be full soon"},
 	{"memory_filling", "the memory budget will be full soon"},
 	{"max_ack_pending", "a consumer is stuck at its max_ack_pending"},

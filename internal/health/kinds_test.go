@@ -44,6 +44,9 @@ var remedyTests = map[string][2]string{
 	"stopped_mirror":     {stories, `await("stopped_mirror"`},
 	"archive_behind":     {stories, `awaitFindings(t, "archive_behind:")`},
 	"old_backup":         {stories, `awaitFindings(t, "old_backup:")`},
+	"mqtt_lost_messages": {devices, `"mqtt_lost_messages"`},
+	"mqtt_refused":       {devices, `"mqtt_refused"`},
+	"mqtt_queue_filling": {devices, `"mqtt_queue_filling"`},
 	"disk_filling":       {"node/filling_test.go", "findings.DiskFilling"},
 	"memory_filling":     {"node/filling_test.go", "findings.MemoryFilling"},
 	"refused_inbox":      {"cli/rights_test.go", "their requests time out"},
@@ -51,7 +54,10 @@ var remedyTests = map[string][2]string{
 	"failed_backup":      {"systemd/testdata/deploy.sh", "remove the cause, and run `systemctl start"},
 }
 
-const stories = "test/integration/remedies_test.go"
+const (
+	stories = "test/integration/remedies_test.go"
+	devices = "cli/sessions_test.go"
+)
 
 func TestEveryKindOfFindingHasATestOfItsRemedy(t *testing.T) {
 	for _, kind := range FindingKinds {

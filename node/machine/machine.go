@@ -117,6 +117,7 @@ func New(opt Options) *Machine {
 	}
 	m.shared = msgstore.Shared{Space: &m.space, Calendar: &m.calendar, Packer: msgindex.NewPacker(size), Prefixes: subjecttable.NewPrefixCache(&m.memory)}
 	m.mqtt = mqtt.NewAccounts((*mqttStreams)(m), m.checkpoints, &m.memory.total)
+	m.mqtt.LossesCleared = m.cleared.Index
 	return m
 }
 

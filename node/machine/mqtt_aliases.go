@@ -8,6 +8,10 @@ type (
 	MQTTRegistry = mqtt.Registry
 	// MQTTSession is the state of one client ID.
 	MQTTSession = mqtt.Session
+	// MQTTGroup is a shared subscription.
+	MQTTGroup = mqtt.Group
+	// MQTTCount is the losses or the refusals of one client, by one cause.
+	MQTTCount = mqtt.Count
 	// MQTTDelivery is a message in the window of a session.
 	MQTTDelivery = mqtt.Delivery
 	// MQTTEvent is an effect of an entry on the sessions.

@@ -18,6 +18,7 @@ var nodeLayers = map[string]layer{
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
 		"node/member", "protocol", "replication", "wal", serving + "streamcheck", "node/machine", "node/offline",
 		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", recovery + "archive", recovery + "archive/objects",
+		serving + "broker", status + "collect/streamstats",
 	}},
 
 	serving + "httpapi": {imports: []string{"internal/host/timetext",
@@ -66,10 +67,10 @@ var nodeLayers = map[string]layer{
 		process + "reload", serving + "definition", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
 		serving + "streamcheck", status + "findings",
 	}},
-	status + "collect/streamstats": {imports: []string{"internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
-	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/sites/sitelink", "internal/sites/sitereport"}},
+	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
+	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mqtt/mqttlog", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
-	status + "monitor":             {imports: []string{process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
+	status + "monitor":             {imports: []string{"internal/host/shell", process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	status + "monitor/metrics": {imports: []string{
 		"internal/health", status + "collect/streamstats", status + "collect/workmeter", status + "findings", status + "nodestatus", "node/machine",
 	}},
@@ -80,5 +81,5 @@ var nodeLayers = map[string]layer{
 		status + "nodestatus",
 	}},
 	status + "monitorclient": {imports: []string{process + "impact", "internal/forecast", "mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
-	status + "nodestatus":    {imports: []string{"internal/health", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},
+	status + "nodestatus":    {imports: []string{"internal/health", "internal/host/shell", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},
 }

@@ -68,3 +68,11 @@ func (c Cause) IsRefusal() bool { return c >= Forbidden }
 
 // ReadCause decodes a cause, or 0 for none.
 func ReadCause(r *protocol.Reader) Cause { return Cause(ReadAtMost(r, uint64(lastCause))) }
+
+// Causes returns all causes.
+func Causes() (all []Cause) {
+	for c := FullQueue; c <= lastCause; c++ {
+		all = append(all, c)
+	}
+	return all
+}

@@ -8,9 +8,12 @@ import { count, duration, sentence } from "./format.js";
 /** @type {Record<string, string>} */
 const titles = {
   lost_messages: "Consumers have lost messages",
+  mqtt_lost_messages: "MQTT clients have lost messages",
   refused_messages: "Streams have refused messages",
+  mqtt_refused: "MQTT clients were refused",
   refused_device: "MQTT clients are held up",
   will_lose_messages: "Unread messages will be lost",
+  mqtt_queue_filling: "Queues of absent MQTT clients are filling up",
   disk_filling: "A disk is filling up",
   memory_filling: "The memory budget is filling up",
   max_ack_pending: "Stuck at max_ack_pending",
@@ -46,7 +49,7 @@ export function showFindings(status, now) {
     const shown = status.findings.filter((finding) => finding.kind === kind).slice(0, shownOfKind);
     const more = (status.finding_counts?.[kind] ?? 0) - shown.length;
     const remedies = new Set(shown.map((finding) => finding.remedy));
-    return shown.length > 0 && h("article", `card alarm ${kind === "lost_messages" || kind === "refused_messages" ? "bad" : "warn"}`,
+    return shown.length > 0 && h("article", `card alarm ${kind.endsWith("lost_messages") || kind === "refused_messages" ? "bad" : "warn"}`,
       h("h3", "", title),
       h("ul", "", ...shown.map((finding) => item(finding, now)), more > 0 && h("li", "muted", `And ${count(more)} more.`)),
       ...[...remedies].map((remedy) => h("p", "", "→ ", ...prose(sentence(remedy)))));

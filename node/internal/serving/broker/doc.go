@@ -26,6 +26,7 @@
 //	replies.go    the responses of NATS clients to a device's request
 //	claims.go     one connection for each client ID, without the log
 //	reports.go    the losses and refusals that only this member has seen
+//	orders.go     an administrator deletes a session
 //	outbox.go     the requests to the leader
 //
 // A message reaches a connection on exactly one of three paths:

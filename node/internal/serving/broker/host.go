@@ -35,6 +35,7 @@ type host struct {
 	leaving   leaving
 	claims    []claim // for the other members
 	reports   reports
+	orders    orders
 	inbox     string // see replies.go; "" until a device makes a request
 	logQuota  logQuota
 	liveBytes int    // in the queues of all connections
@@ -150,6 +151,8 @@ func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
 	}
 	c := h.byNumber[e.From.Number]
 	switch {
+	case e.Kind == mqttlog.Responded && e.From.Number == 0:
+		h.orders.applied(e)
 	case e.Kind == mqttlog.Connected:
 		h.connected(c, e)
 	case e.Kind == mqttlog.Detached:
@@ -176,6 +179,8 @@ func (h *host) actOnResponses() {
 		switch {
 		case r.from == mqttlog.Connection{Host: h.Host} && r.failure == refused:
 			h.report(mqttlog.Reported{Cause: r.cause, Detail: "a message from another account or cluster", Messages: 1})
+		case r.from.Number == 0:
+			h.orders.finish(r.request, ErrUnconfirmed)
 		case c == nil:
 		case !h.isDue(&r):
 			waiting = append(waiting, r)

@@ -27,6 +27,10 @@ const (
 	ArchiveBehind   = "archive_behind"
 	FailedBackup    = "failed_backup"
 	OldBackup       = "old_backup"
+
+	MQTTLost         = "mqtt_lost_messages"
+	MQTTRefused      = "mqtt_refused"
+	MQTTQueueFilling = "mqtt_queue_filling"
 )
 
 // Kinds has the most urgent kind first.
@@ -54,6 +58,8 @@ type Finding struct {
 	Member string `json:"member,omitempty"`
 	// Site is "" unless the finding is about a site of this hub. Account is then that of the site.
 	Site string `json:"site,omitempty"`
+	// Reason is "" unless the finding is about the MQTT clients of Account with that cause of losses or refusals.
+	Reason string `json:"reason,omitempty"`
 	// Cause is a sentence that stands alone, with the names in it.
 	Cause  string `json:"cause"`
 	Remedy string `json:"remedy"`
@@ -101,7 +107,7 @@ func (l *listing) add(f Finding) *Finding {
 
 func compareAge(a, b Finding) int {
 	return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream),
-		cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Member, b.Member), cmp.Compare(a.Site, b.Site))
+		cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Member, b.Member), cmp.Compare(a.Site, b.Site), cmp.Compare(a.Reason, b.Reason))
 }
 
 func (l *listing) list() List {
@@ -127,11 +133,11 @@ func (l List) Shortened(most int) List {
 // Merge returns the findings of several members. Of two findings about the same thing it keeps the one that
 // began first, because that member has seen more. It drops the kinds of later releases.
 func Merge(lists ...List) List {
-	type identity struct{ kind, account, stream, consumer, member, site string }
+	type identity struct{ kind, account, stream, consumer, member, site, reason string }
 	first := map[identity]Finding{}
 	for _, l := range lists {
 		for _, f := range l.Findings {
-			id := identity{f.Kind, f.Account, f.Stream, f.Consumer, f.Member, f.Site}
+			id := identity{f.Kind, f.Account, f.Stream, f.Consumer, f.Member, f.Site, f.Reason}
 			other, known := first[id]
 			if slices.Contains(Kinds, f.Kind) && (!known || f.Since.Before(other.Since)) {
 				first[id] = f

@@ -16,6 +16,7 @@ type Sample struct {
 	Consumers  []Consumer
 	Ledgers    []ConsumerLosses // the losses that no present consumer has
 	Devices    []Device         // by account and stream
+	MQTT       []*MQTT
 	Sites      []SiteUse
 	Space      Space
 	LastBackup time.Time // zero if none is known
@@ -83,6 +84,9 @@ func (w *Watcher) Observe(s *Sample) List {
 		s.Ledgers[i].observe(w.after, add)
 	}
 	w.observeDevices(s, add)
+	for _, account := range s.MQTT {
+		account.observe(add)
+	}
 	w.space.observe(s.Space, s.Elapsed, w.member, add)
 	w.backups.observe(s, w.member, add)
 	w.observeArchives(s, add)

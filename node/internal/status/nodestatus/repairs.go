@@ -37,6 +37,9 @@ type Losses struct {
 	Consumers      []findings.ConsumerLosses `json:"consumers,omitempty"`
 	MoreConsumers  int                       `json:"more_consumers,omitempty"`
 	ConsumersIndex uint64                    `json:"consumers_index,omitempty"`
+	// MQTT and MoreMQTT are the same for the losses and refusals of MQTT clients. ConsumersIndex covers them too.
+	MQTT     []findings.MQTTLoss `json:"mqtt,omitempty"`
+	MoreMQTT int                 `json:"more_mqtt,omitempty"`
 }
 
 // Latest returns the log index of the latest loss or gap, or 0 if there is none.

@@ -62,7 +62,8 @@ func (s *StreamLosses) describe(maxRanges int) string {
 func (l *Losses) String() string {
 	var b strings.Builder
 	l.describeConsumers(&b)
-	if l.Index == 0 && len(l.Gaps) == 0 && len(l.Consumers) == 0 {
+	l.describeMQTT(&b)
+	if l.Index == 0 && len(l.Gaps)+len(l.Consumers)+len(l.MQTT) == 0 {
 		b.WriteString("no messages were declared lost\n")
 	}
 	for i := range l.Gaps {

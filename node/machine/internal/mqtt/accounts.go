@@ -29,6 +29,8 @@ type Accounts struct {
 	streams     Streams
 	checkpoints *checkpoint.Writer
 	memory      *int64 // the machine's estimate
+	// LossesCleared returns the log index up to which the operator has cleared all losses. It may be nil.
+	LossesCleared func() uint64
 
 	byName map[string]*Registry
 	// held has the messages that queues refer to, by stream and sequence. A stream may have moved to another account.

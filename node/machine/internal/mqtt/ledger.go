@@ -26,6 +26,20 @@ func (l *Loss) add(more Loss) {
 	l.Index = max(l.Index, more.Index)
 }
 
+// hasEnded reports whether a loss is cleared or old at a time of the log, as that of a consumer would be.
+func (all *Accounts) hasEnded(l *Loss, now int64) bool {
+	isCleared := all.LossesCleared != nil && l.Index <= all.LossesCleared()
+	return isCleared || now-l.Last >= countLifetime
+}
+
+// count adds to a loss, which begins anew if it has ended.
+func (all *Accounts) count(l *Loss, more Loss) {
+	if all.hasEnded(l, all.now) {
+		*l = Loss{}
+	}
+	l.add(more)
+}
+
 // Count is a Loss with its client. A Count without a ClientID or a Group stands for the clients that the ledger had no place for.
 type Count struct {
 	Loss
@@ -38,7 +52,7 @@ type Count struct {
 const (
 	// maxCounts bounds the ledger, because a device may use a new client ID for each connection.
 	maxCounts = 256
-	// countLifetime is how long a Count keeps its place in a full ledger.
+	// countLifetime is how long a Loss lasts without another.
 	countLifetime = int64(24 * time.Hour)
 )
 
@@ -51,7 +65,7 @@ func (q *queue) countLoss(cause mqttlog.Cause) {
 	if !found {
 		q.losses = slices.Insert(q.losses, at, Loss{})
 	}
-	q.losses[at].add(Loss{Cause: cause, Messages: 1, First: all.now, Last: all.now, Index: all.index})
+	all.count(&q.losses[at], Loss{Cause: cause, Messages: 1, First: all.now, Last: all.now, Index: all.index})
 	q.touch()
 }
 
@@ -88,7 +102,7 @@ func (r *Registry) Counts() []Count {
 
 // inherit keeps the losses of a queue that ends.
 func (l *ledger) inherit(q *queue) {
-	for _, c := range q.appendCounts(nil) {
+	for _, c := range q.OpenCounts(q.registry.all.now) {
 		c.HasSession = false
 		l.add(q.registry, c)
 	}
@@ -117,7 +131,7 @@ func (l *ledger) add(r *Registry, more Count) {
 		})
 	}
 	if find() < 0 && len(l.counts) >= maxCounts {
-		l.counts = slices.DeleteFunc(l.counts, func(c Count) bool { return r.all.now-c.Last > countLifetime })
+		l.counts = r.all.open(l.counts, r.all.now)
 		if len(l.counts) >= maxCounts {
 			more = Count{Loss: more.Loss, Detail: more.Detail}
 		}
@@ -128,7 +142,7 @@ func (l *ledger) add(r *Registry, more Count) {
 		return
 	}
 	c := &l.counts[at]
-	c.Loss.add(more.Loss)
+	r.all.count(&c.Loss, more.Loss)
 	c.User = more.User
 	c.Detail = more.Detail
 }

@@ -279,17 +279,11 @@ func (q *queue) shrink(count, bytes uint64) {
 // enforceTotals shortens the longest queues while all queues together exceed a limit. So an absent device cannot push
 // out the few messages of another. Each pass visits all queues, so it frees more than it must.
 func (r *Registry) enforceTotals() {
-	storedBytes := func() uint64 {
-		if messages := r.all.streams.Messages(r.QueueStream); messages != nil {
-			return messages.Bytes()
-		}
-		return 0
-	}
-	if r.queued <= r.Limits.Messages && storedBytes() <= r.Limits.Bytes {
+	if r.queued <= r.Limits.Messages && r.QueuedBytes() <= r.Limits.Bytes {
 		return
 	}
 	queues := r.queues()
-	for r.queued > reduced(r.Limits.Messages) || storedBytes() > reduced(r.Limits.Bytes) {
+	for r.queued > reduced(r.Limits.Messages) || r.QueuedBytes() > reduced(r.Limits.Bytes) {
 		var most mqttlog.Limits
 		for _, q := range queues {
 			most.Messages = max(most.Messages, q.count)

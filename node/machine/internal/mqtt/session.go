@@ -191,6 +191,7 @@ func (r *Registry) endSession(c *mqttlog.Command) {
 		if s.Connected {
 			r.unlink(s, mqttlog.Deleted)
 		}
+		s.losses = nil // a full ledger would keep them without their client ID
 		r.end(s)
 		r.ledger.forget(r, c.ClientID)
 		r.respond(c, mqttlog.Done)

@@ -115,6 +115,11 @@ func (o *Observer) Rates() (last workmeter.Sample) {
 	return last
 }
 
+// Sessions reads the MQTT sessions. Any goroutine may use it.
+func (o *Observer) Sessions() streamstats.Sessions {
+	return streamstats.Sessions{Loop: o.visitState, Clock: o.LogClock}
+}
+
 // visitState is a streamstats.Loop.
 func (o *Observer) visitState(ctx context.Context, visit func(*machine.Machine)) error {
 	return o.loop.CallWithin(ctx, func() { visit(o.member.Machine()) })

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/status/collect/streamstats"
+	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/member"
 )
@@ -50,7 +51,20 @@ func AllLosses(m *member.Member) nodestatus.Losses {
 		losses.Consumers = append(losses.Consumers, *c)
 	}
 	losses.MoreConsumers = total - len(listed)
+	addMQTTLosses(&losses, m)
 	return losses
+}
+
+func addMQTTLosses(losses *nodestatus.Losses, m *member.Member) {
+	all := streamstats.ListMQTTLosses(m.Machine(), func() (now, date int64) { return logClockOf(m) })
+	for i := range all {
+		losses.ConsumersIndex = max(losses.ConsumersIndex, all[i].Index)
+	}
+	listed, total := streamstats.First(all, listedLosers, nil, findings.CompareMQTTLosses)
+	for _, l := range listed {
+		losses.MQTT = append(losses.MQTT, *l)
+	}
+	losses.MoreMQTT = total - len(listed)
 }
 
 // Gaps returns the gaps of sources and mirrors that the operator has not cleared. It must run on the loop.

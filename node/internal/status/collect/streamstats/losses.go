@@ -90,7 +90,8 @@ func readLedger(s *machine.Stream, clock Clock) (rows []findings.ConsumerLosses)
 }
 
 // isOfMQTT reports whether the NATS server keeps its MQTT sessions in a stream. Their consumers wait for devices that may
-// be off for good, and the server provokes refusals to find repeated messages.
+// be off for good, and the server provokes refusals to find repeated messages. The streams of the broker have such
+// names too, and their losses are counted for the clients.
 func isOfMQTT(stream string) bool { return strings.HasPrefix(stream, "$MQTT_") }
 
 // DescribeLosses converts the losses of the log.

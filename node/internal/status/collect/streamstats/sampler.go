@@ -35,7 +35,7 @@ func NewSampler(loop Loop, clock Clock, check DeliveryCheck) *Sampler {
 	return &Sampler{loop: loop, clock: clock, check: check}
 }
 
-// Fill adds the consumers and the sizes of the streams to a sample. outage says that an uplink is down.
+// Fill adds the consumers, the MQTT clients and the sizes of the streams to a sample. outage says that an uplink is down.
 // It fails if the loop is blocked or has ended.
 func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 	sizes, err := gather(s.loop, (*machine.Machine).EachStream, s.streamSize, s.streams)
@@ -52,6 +52,10 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 		} else {
 			sample.Space.Headroom += size.headroom
 		}
+	}
+	sample.MQTT, err = ReadMQTT(s.loop, s.clock)
+	if err != nil {
+		return err
 	}
 	reader := &consumerReader{clock: s.clock, check: s.check, budget: searchRows}
 	rows, err := gather(s.loop, reader.each, reader.read, s.consumers)
@@ -115,6 +119,10 @@ func (s *Sampler) streamSize(stream *machine.Stream) streamSize {
 	}
 	if config.MaxMsgs > 0 {
 		full = min(full, float64(bytes)*float64(config.MaxMsgs)/float64(max(messages, 1)))
+	}
+	if stream.ServesMQTT() { // the broker bounds its streams
+		limit := stream.Account().MQTT().Limits.Bytes
+		full = min(full, float64(limit))
 	}
 	if config.MaxAge > 0 {
 		age := int64(1)

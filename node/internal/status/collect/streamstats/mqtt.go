@@ -1,0 +1,143 @@
+package streamstats
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/node/internal/status/findings"
+	"holdfast/node/machine"
+)
+
+// moment is a reading of a Clock.
+type moment struct{ now, today int64 }
+
+func momentOf(clock Clock) (at moment) {
+	at.now, at.today = clock()
+	return at
+}
+
+// date converts a time of the log.
+func (at moment) date(timestamp int64) time.Time {
+	return time.Unix(0, timestamp+at.today-at.now).UTC()
+}
+
+func accountOf(r *machine.MQTTRegistry) string {
+	return cmp.Or(r.Account, server.DEFAULT_GLOBAL_ACCOUNT)
+}
+
+func describeCounts(r *machine.MQTTRegistry, counts []machine.MQTTCount, at moment) (losses []findings.MQTTLoss) {
+	for _, c := range counts {
+		loss := findings.MQTTLoss{
+			MQTTClient: findings.MQTTClient{Account: accountOf(r), Client: c.ClientID, User: c.User},
+			Cause:      c.Cause.String(), Kind: c.Cause, Refused: c.Cause.IsRefusal(), Messages: c.Messages, Detail: c.Detail,
+			Since: at.date(c.First), Latest: at.date(c.Last), Index: c.Index, HasSession: c.HasSession,
+		}
+		if c.Group != "" {
+			loss.Shared = natsmap.Filter{Pattern: c.Pattern, Group: c.Group}.String()
+		}
+		losses = append(losses, loss)
+	}
+	return losses
+}
+
+// mqttReader finds the losses and the filling queues of all accounts.
+type mqttReader struct {
+	clock    Clock
+	accounts []*findings.MQTT
+}
+
+// queuesPerStep makes a slice of gather take about as long as one of consumers.
+const queuesPerStep = 8
+
+// steps reads the state. It yields after every few queues, so that the caller can let the loop go on.
+func (reader *mqttReader) steps(m *machine.Machine) iter.Seq[struct{}] {
+	return func(yield func(struct{}) bool) {
+		at, queues := momentOf(reader.clock), 0
+		goesOn := func() bool {
+			queues++
+			return queues%queuesPerStep != 0 || yield(struct{}{})
+		}
+		registries := m.MQTTRegistries()
+		for _, r := range registries {
+			found := &findings.MQTT{Account: accountOf(r), HasOthers: len(registries) > 1}
+			reader.accounts = append(reader.accounts, found)
+			for s := range r.EachSession() {
+				if readSession(found, s, at); !goesOn() {
+					return
+				}
+			}
+			for g := range r.EachGroup() {
+				if readGroup(found, g, at); !goesOn() {
+					return
+				}
+			}
+			// The ledger comes last, because it inherits the losses of a session that ends during the walk.
+			found.Losses = append(found.Losses, describeCounts(r, r.OpenLedger(at.now), at)...)
+		}
+	}
+}
+
+func readSession(found *findings.MQTT, s *machine.MQTTSession, at moment) {
+	counts := s.OpenCounts(at.now)
+	found.Losses = append(found.Losses, describeCounts(s.Registry(), counts, at)...)
+	if !s.Connected && s.IsHalfFull() && !hasOverflowed(counts) {
+		client := findings.MQTTClient{Account: found.Account, Client: s.ClientID, User: s.User}
+		found.Filling = append(found.Filling, findings.MQTTQueue{MQTTClient: client, Messages: s.Messages(), AbsentSince: at.date(s.Since)})
+	}
+}
+
+func readGroup(found *findings.MQTT, g *machine.MQTTGroup, at moment) {
+	counts := g.OpenCounts(at.now)
+	found.Losses = append(found.Losses, describeCounts(g.Registry(), counts, at)...)
+	if !g.IsHalfFull() || hasOverflowed(counts) {
+		return
+	}
+	if since, absent := g.AbsentSince(); absent {
+		client := findings.MQTTClient{Account: found.Account, Shared: natsmap.Filter{Pattern: g.Pattern, Group: g.Name}.String()}
+		found.Filling = append(found.Filling, findings.MQTTQueue{MQTTClient: client, Messages: g.Messages(), AbsentSince: at.date(since)})
+	}
+}
+
+// hasOverflowed reports whether a queue has the finding that the warning of a filling queue foretells.
+func hasOverflowed(counts []machine.MQTTCount) bool {
+	return slices.ContainsFunc(counts, func(c machine.MQTTCount) bool { return c.Cause == mqttlog.FullQueue })
+}
+
+// ReadMQTT returns the losses and the filling queues of each account that has had an MQTT client. It visits the sessions
+// in many short turns of the loop. It fails if the loop is blocked or has ended.
+func ReadMQTT(loop Loop, clock Clock) ([]*findings.MQTT, error) {
+	reader := &mqttReader{clock: clock}
+	if _, err := gather(loop, reader.steps, func(step struct{}) struct{} { return step }, 0); err != nil {
+		return nil, err
+	}
+	return reader.accounts, nil
+}
+
+// ListMQTTLosses returns the losses and refusals of all MQTT clients, in no order. It must run on the loop.
+func ListMQTTLosses(m *machine.Machine, clock Clock) (all []findings.MQTTLoss) {
+	reader := &mqttReader{clock: clock}
+	for range reader.steps(m) {
+	}
+	for _, account := range reader.accounts {
+		all = append(all, account.Losses...)
+	}
+	return all
+}
+
+// visitOnce runs read in one turn of the loop.
+func visitOnce[T any](loop Loop, read func(*machine.Machine) T) (value T, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), sliceTimeout)
+	defer cancel()
+	var found T // after an error, the loop may still set it
+	if err := loop(ctx, func(m *machine.Machine) { found = read(m) }); err != nil {
+		return value, err
+	}
+	return found, nil
+}

@@ -1,0 +1,86 @@
+package findings
+
+import (
+	"fmt"
+	"strings"
+
+	"holdfast/internal/host/shell"
+	"holdfast/internal/losscause"
+	"holdfast/internal/mqtt/mqttlog"
+)
+
+const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the table [mqtt] of holdfast.toml"
+
+// mqttRemedies has the remedy for each cause. It gets the client with the largest count.
+var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
+	mqttlog.FullQueue: func(m *MQTT, l *MQTTLoss) string {
+		return "keep the client connected and let it acknowledge faster, or " + raiseQueueLimits + m.howToDeleteLoser(l)
+	},
+	mqttlog.Removed: func(m *MQTT, l *MQTTLoss) string {
+		return "raise the limits of the stream that stores these topics, so that it keeps a message until the client is back, " +
+			"and do not purge the streams of MQTT" + m.howToDeleteLoser(l)
+	},
+	mqttlog.TooLarge: always("raise the maximum packet size in the client, or publish smaller messages on its topics"),
+	mqttlog.SlowClient: always("let the client read faster or subscribe to fewer topics, or give it a client ID and a persistent session, " +
+		"whose queue is on disk"),
+
+	mqttlog.Forbidden: func(_ *MQTT, l *MQTTLoss) string {
+		return fmt.Sprintf("add the subject of the topic %q to the publish of %s, or correct the topic in the client; "+
+			"no user may publish to the subjects of an API with MQTT", l.Detail, l.userTitle())
+	},
+	mqttlog.ForbiddenFilter: func(_ *MQTT, l *MQTTLoss) string {
+		return fmt.Sprintf("add the subjects of the filter %q to the subscribe of %s, or narrow the filter in the client", l.Detail, l.userTitle())
+	},
+	mqttlog.StreamRefused: func(_ *MQTT, l *MQTTLoss) string {
+		return "raise the limit of the stream or remove messages from it, or correct the client's messages" + l.lastRefusal()
+	},
+	mqttlog.NoSpace:  always(refusalRemedies[losscause.NoSpace]),
+	mqttlog.NoMemory: always("delete the sessions that `holdfast sessions` shows as long absent, " + refusalRemedies[losscause.NoMemory]),
+	mqttlog.Overload: always("let the clients keep fewer messages in flight, or give the members faster disks"),
+	mqttlog.RetainedLimit: always("remove retained messages by publishing an empty retained message to their topics, or " + raiseQueueLimits +
+		", from which the limits of retained messages follow"),
+	mqttlog.SubscriptionLimit: always("let the client use wildcards instead of many filters, or raise max_subscriptions if it is set"),
+}
+
+func always(remedy string) func(*MQTT, *MQTTLoss) string {
+	return func(*MQTT, *MQTTLoss) string { return remedy }
+}
+
+func (l *MQTTLoss) userTitle() string {
+	if l.User == "" {
+		return "the client's user"
+	}
+	return fmt.Sprintf("the user %.100q", l.User)
+}
+
+// lastRefusal quotes the stream's reason. It leaves the topic out, because anybody may read a finding.
+func (l *MQTTLoss) lastRefusal() string {
+	at := strings.LastIndex(l.Detail, " (stream ")
+	if at < 0 {
+		return "; `holdfast losses` has the details"
+	}
+	return fmt.Sprintf("; the last refusal was %q", strings.TrimSuffix(l.Detail[at+len(" ("):], ")"))
+}
+
+func (m *MQTT) howToDeleteLoser(l *MQTTLoss) string {
+	if !l.HasSession {
+		return ""
+	}
+	return m.howToDelete(&l.MQTTClient)
+}
+
+// howToDelete returns the part of a remedy that is for a client that will not come back.
+func (m *MQTT) howToDelete(c *MQTTClient) string {
+	const maxQuotedBytes = 100
+	if c.Client == "" || len(c.Client) > maxQuotedBytes {
+		return "; if it is gone for good, delete its sessions, which `holdfast sessions` lists"
+	}
+	command := "holdfast sessions delete "
+	if m.HasOthers {
+		command += "--account " + shell.Quote(m.Account) + " "
+	}
+	if strings.HasPrefix(c.Client, "-") {
+		command += "-- "
+	}
+	return fmt.Sprintf("; if %q is gone for good, run `%s%s`", c.Client, command, shell.Quote(c.Client))
+}

@@ -1,0 +1,64 @@
+package mqtt
+
+import (
+	"iter"
+	"maps"
+	"slices"
+)
+
+// This file has the reads for operators. The caller of an iterator may apply entries between two steps.
+
+// EachSession yields the sessions in no particular order.
+func (r *Registry) EachSession() iter.Seq[*Session] { return maps.Values(r.sessions) }
+
+// EachGroup yields the shared subscriptions in no particular order.
+func (r *Registry) EachGroup() iter.Seq[*Group] { return maps.Values(r.groups) }
+
+// Registry returns the state of the queue's account.
+func (q *queue) Registry() *Registry { return q.registry }
+
+// Bytes returns what the messages of the queue take in the queue stream.
+func (q *queue) Bytes() uint64 { return q.bytes }
+
+// QueuedBytes returns the size of the queue stream.
+func (r *Registry) QueuedBytes() uint64 {
+	if messages := r.all.streams.Messages(r.QueueStream); messages != nil {
+		return messages.Bytes()
+	}
+	return 0
+}
+
+// IsHalfFull reports whether the queue has reached half of the size at which it loses messages. When all queues together
+// reach their limit, the longest lose first, so a queue of at least the average length counts then.
+func (q *queue) IsHalfFull() bool {
+	r := q.registry
+	queues := uint64(len(r.sessions) + len(r.groups))
+	exceeds := func(own, ownLimit, total, totalLimit uint64) bool {
+		return own > ownLimit/2 || (total > totalLimit/2 && own*queues >= total)
+	}
+	return q.count > 0 && (exceeds(q.count, r.Limits.SessionMessages, r.queued, r.Limits.Messages) ||
+		exceeds(q.bytes, r.Limits.SessionBytes, r.QueuedBytes(), r.Limits.Bytes))
+}
+
+// AbsentSince returns the log's time at which the last member has disconnected, or false if one is connected.
+func (g *Group) AbsentSince() (at int64, absent bool) {
+	for _, sub := range g.members {
+		if sub.session.Connected {
+			return 0, false
+		}
+		at = max(at, sub.session.Since)
+	}
+	return at, true
+}
+
+// OpenCounts returns the losses of the queue that have not ended at a time of the log.
+func (q *queue) OpenCounts(now int64) []Count { return q.registry.all.open(q.appendCounts(nil), now) }
+
+// OpenLedger is like OpenCounts, for the refusals and for the losses that no present queue has.
+func (r *Registry) OpenLedger(now int64) []Count {
+	return r.all.open(slices.Clone(r.ledger.counts), now)
+}
+
+func (all *Accounts) open(counts []Count, now int64) []Count {
+	return slices.DeleteFunc(counts, func(c Count) bool { return all.hasEnded(&c.Loss, now) })
+}
