@@ -27,12 +27,14 @@ func runCommand() *cobra.Command {
 		Long: `Run a node until SIGTERM, SIGINT or SIGUSR2. Without a configuration, the node is a durable
 one-node cluster on loopback. Flags override the configuration. SIGHUP reloads it.`,
 		Example: `  holdfast run
+  holdfast run --mqtt 127.0.0.1:1883
   holdfast run -c /etc/holdfast/holdfast.toml`,
 	}
 	file := configFlag(cmd, "the configuration `FILE`")
 	var overrides config.Overrides
 	cmd.Flags().StringVar(&overrides.Store, "store", "", "the store `DIR`")
 	cmd.Flags().StringVar(&overrides.Listen, "listen", "", "`HOST:PORT` for clients; port 0 picks a free port")
+	cmd.Flags().StringVar(&overrides.MQTT, "mqtt", "", "`HOST:PORT` for MQTT devices; port 0 picks a free port")
 	cmd.Flags().StringVar(&overrides.Monitor, "monitor", "", "`HOST:PORT` of the monitor; port 0 picks a free port")
 	verbose := cmd.Flags().Bool("debug", false, "also log debug messages")
 	cmd.Flags().StringVar(&overrides.LogFormat, "log-format", "", "the log's `FORMAT`: text or json")

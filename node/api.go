@@ -75,6 +75,9 @@ func (n *Node) ClientAddr() net.Addr { return n.server.NATS().Addr() }
 // ClientURL returns a URL for nats.Connect. It names a loopback address if the node listens on all.
 func (n *Node) ClientURL() string { return n.server.NATS().ClientURL() }
 
+// MQTTAddr is like ClientAddr for MQTT devices. It is nil if the node has no MQTT port.
+func (n *Node) MQTTAddr() net.Addr { return n.server.MQTTAddr() }
+
 // MonitorAddr is like ClientAddr for the HTTP monitor.
 func (n *Node) MonitorAddr() net.Addr { return n.monitor.Addr() }
 

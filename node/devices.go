@@ -4,6 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/node/config"
+	"holdfast/node/internal/process/impact"
+	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/broker/device"
 )
@@ -15,7 +18,18 @@ type deviceInput struct {
 }
 
 // mqttSetup connects the member's brokers to the embedded server.
-func (n *Node) mqttSetup() *broker.Setup { return &broker.Setup{Router: n.links.Router} }
+func (n *Node) mqttSetup() *broker.Setup {
+	return &broker.Setup{Router: n.links.Router, Settings: brokerSettings(impact.QueueLimitsOf(n.config))}
+}
+
+func brokerSettings(limits impact.QueueLimits) broker.Settings {
+	return broker.Settings{SessionMessages: uint64(limits.Messages), QueueBytes: uint64(limits.MB) << 20}
+}
+
+func (n *Node) prepareQueueLimits(next *config.Config) (reload.Change, error) {
+	settings := brokerSettings(impact.QueueLimitsOf(next))
+	return reload.Change{Apply: func() error { return n.call(func() { n.member.SetMQTTSettings(settings) }) }}, nil
+}
 
 // deviceService asks the loop who serves a new MQTT connection.
 func (n *Node) deviceService() device.Service {

@@ -135,6 +135,7 @@ func (n reloadPages) Compare(ctx context.Context, proposal *impact.Proposal) (im
 		_, running.Mesh = n.peers.Credentials()
 		running.IsEmpty, running.Channels = n.member.Machine().StreamCount() == 0, n.channels()
 		running.DataBytes = n.member.Machine().LiveBytes() // the status may be older than a purge
+		running.ExcessQueued = n.member.QueuedAtRisk(brokerSettings(proposal.Queues))
 		if n.config.IsHub() {
 			reports = n.siteReports()
 		}

@@ -97,8 +97,12 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		n.Kill()
 		return nil, cmp.Or(n.err, refusal(err)) // if the node ended by itself, its error is the cause
 	}
-	logger.Info("started", "member", cfg.Name, "cluster", cfg.Cluster.Name, "store", identity.Store, "lineage", identity.Lineage,
-		"clients", n.ClientAddr(), "monitor", n.MonitorAddr(), "mesh", meshAddress, "directory", cfg.Store)
+	facts := []any{"member", cfg.Name, "cluster", cfg.Cluster.Name, "store", identity.Store, "lineage", identity.Lineage,
+		"clients", n.ClientAddr(), "monitor", n.MonitorAddr(), "mesh", meshAddress, "directory", cfg.Store}
+	if address := n.MQTTAddr(); address != nil {
+		facts = append(facts, "mqtt", address)
+	}
+	logger.Info("started", facts...)
 	return n, nil
 }
 

@@ -39,6 +39,7 @@ func (c *Config) check(further []func(*Config)) {
 	c.checkArchive()
 	c.checkRecord()
 	c.checkHTTP()
+	c.checkMQTT()
 	c.warnOfHub()
 	c.checkCopyRate()
 	c.checkCredentials()

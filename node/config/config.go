@@ -66,6 +66,7 @@ type Config struct {
 	FindingsAfter time.Duration `toml:"findings_after"`
 
 	NATS    NATS    `toml:"nats"`
+	MQTT    MQTT    `toml:"mqtt"`
 	Monitor Monitor `toml:"monitor"`
 	HTTP    HTTP    `toml:"http"`
 	Log     Log     `toml:"log"`
@@ -164,6 +165,7 @@ type Member struct {
 type Overrides struct {
 	Store     string
 	Listen    string
+	MQTT      string
 	Monitor   string
 	LogLevel  string
 	LogFormat string
@@ -271,6 +273,7 @@ func (c *Config) override(o Overrides) {
 		{"--store", "store", o.Store, &c.Store},
 		{"--key-file", "store_key_file", o.StoreKeyFile, &c.StoreKeyFile},
 		{"--listen", "nats.listen", o.Listen, &c.NATS.Listen},
+		{"--mqtt", "mqtt.listen", o.MQTT, &c.MQTT.Listen},
 		{"--monitor", "monitor.listen", o.Monitor, &c.Monitor.Listen},
 		{"--debug", "log.level", o.LogLevel, &c.Log.Level},
 		{"--log-format", "log.format", o.LogFormat, &c.Log.Format},

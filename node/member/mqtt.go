@@ -36,12 +36,43 @@ func buildBroker(b *frontendBuilder, index int) {
 
 // mqttLimits returns the bounds of an account's queues, as they follow from this member's store and memory.
 func (s *session) mqttLimits(account int) mqttlog.Limits {
+	return s.mqttLimitsWith(s.options.MQTT.Settings, account)
+}
+
+func (s *session) mqttLimitsWith(settings broker.Settings, account int) mqttlog.Limits {
 	spare, reserve := s.space.Local()
 	storeBytes := s.store.Used() + min(spare+reserve, math.MaxInt64/2)
 	if allowed := s.options.Accounts[account].Allowed; allowed != nil && allowed.MaxStore > 0 {
 		storeBytes = min(storeBytes, allowed.MaxStore)
 	}
-	return s.options.MQTT.Settings.LimitsWithin(storeBytes, s.queue.MemoryLimit())
+	return settings.LimitsWithin(storeBytes, s.queue.MemoryLimit())
+}
+
+// SetMQTTSettings changes the limits of the MQTT queues. They apply while this member leads.
+func (m *Member) SetMQTTSettings(settings broker.Settings) {
+	if settings == m.options.MQTT.Settings {
+		return
+	}
+	m.options.MQTT.Settings = settings
+	if m.session.Running() {
+		for _, b := range m.session.brokers.byAccount {
+			b.SettingsChanged()
+		}
+	}
+}
+
+// QueuedAtRisk counts the messages of the MQTT queues that other settings would shorten.
+func (m *Member) QueuedAtRisk(settings broker.Settings) (messages uint64) {
+	s := m.session
+	if !s.Running() || settings == m.options.MQTT.Settings {
+		return 0
+	}
+	for _, registry := range s.machine.MQTTRegistries() {
+		if index := m.options.servedIndex(registry.Account); index >= 0 {
+			messages += registry.AtRisk(s.mqttLimitsWith(settings, index))
+		}
+	}
+	return messages
 }
 
 // brokers are the MQTT brokers of a session.

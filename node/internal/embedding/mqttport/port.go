@@ -114,6 +114,16 @@ func (p *Port) Listen(opts *server.Options) (takeOver func(*server.Server) error
 	}, nil
 }
 
+// Addr returns the address of the listener, or nil before Listen.
+func (p *Port) Addr() net.Addr {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.listener == nil {
+		return nil
+	}
+	return p.listener.Addr()
+}
+
 // disconnectGateway closes the connections that have reached the gateway while the server was starting. They have no
 // session yet, because JetStream is attached later.
 func disconnectGateway(s *server.Server) error {

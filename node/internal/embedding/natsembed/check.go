@@ -54,6 +54,8 @@ func check(cfg *config.Config) *included {
 		return nil
 	}
 	in.addClientPort(cfg, true, cfg.Complain)
+	in.addMQTTPort(cfg, cfg.Complain)
+	in.warnOfPlainMQTT(cfg)
 	in.addHTTP(cfg, cfg.Complain)
 	in.addUsers(cfg, cfg.Complain)
 	in.addSiteLinks(cfg, cfg.Complain)

@@ -62,7 +62,8 @@ func EntrancesOf(cfg *config.Config) (Entrances, error) {
 	opts := in.options
 	e := Entrances{Ports: map[string]Port{}, Hosts: slices.Clone(in.givenHosts), Logins: loginsOf(opts), MaxConnections: opts.MaxConn}
 	add := func(name, host string, number int, security *tls.Config) {
-		port := Port{Host: host, Number: number, SharesCertificate: name == LeafPort && in.hasSitePort}
+		port := Port{Host: host, Number: number}
+		port.SharesCertificate = name == LeafPort && in.hasSitePort || name == MQTTPort && in.mqttSharesCertificate
 		port.AllowsPlain = name == ClientPort && opts.AllowNonTLS
 		if security != nil && len(security.Certificates) > 0 {
 			port.Chain = security.Certificates[0].Certificate

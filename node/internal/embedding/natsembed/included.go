@@ -53,6 +53,9 @@ type included struct {
 
 	siteTables map[string]*sitegate.Table // by login; nil unless the node is a hub
 
+	hasMQTTTable          bool // the MQTT port comes from the node's own configuration
+	mqttSharesCertificate bool // that port has the certificate of nats.tls
+
 	hasSitePort   bool   // the port for leaf nodes comes from the node's own configuration
 	uplinkAccount string // of the [hub] table; "" without one
 }
@@ -86,6 +89,7 @@ func readConfigured(cfg *config.Config, live bool) (*included, error) {
 	}
 	complain := func(_, format string, args ...any) { err = cmp.Or(err, fmt.Errorf(format, args...)) }
 	in.addClientPort(cfg, false, complain)
+	in.addMQTTPort(cfg, complain)
 	in.addHTTP(cfg, complain)
 	in.addUsers(cfg, complain)
 	in.addSiteLinks(cfg, complain)

@@ -43,7 +43,9 @@ func checkListeners(cfg *config.Config, opts *server.Options, ownCluster, hasSit
 		{"prof_port", opts.Host, opts.ProfPort, ""},
 		{"gateway", opts.Gateway.Host, opts.Gateway.Port, opts.Gateway.Advertise},
 		{"websocket", opts.Websocket.Host, opts.Websocket.Port, opts.Websocket.Advertise},
-		{"mqtt", opts.MQTT.Host, opts.MQTT.Port, ""},
+	}
+	if cfg.MQTT.Listen == "" {
+		listeners = append(listeners, includedListener{"mqtt", opts.MQTT.Host, opts.MQTT.Port, ""})
 	}
 	if hasSitePort {
 		cfg.CheckPort(sitePortKey(cfg), "the port for sites", cfg.SiteAddress())
@@ -104,6 +106,7 @@ func isBasePath(base string) (valid bool) {
 // warnOfForeignAddresses warns of the addresses of the TOML file that this machine does not have.
 func warnOfForeignAddresses(cfg *config.Config) {
 	warnOfForeignAddress(cfg, "nats.listen", "nats.listen", cfg.NATS.Listen)
+	warnOfForeignAddress(cfg, "mqtt.listen", "mqtt.listen", cfg.MQTT.Listen)
 	warnOfForeignAddress(cfg, "monitor.listen", "monitor.listen", cfg.Monitor.Listen)
 	warnOfForeignAddress(cfg, "http.listen", "http.listen", cfg.HTTP.Listen)
 	warnOfForeignAddress(cfg, "cluster.listen", "the mesh address", cfg.Cluster.Listen)

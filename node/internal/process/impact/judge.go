@@ -33,6 +33,8 @@ type Running struct {
 	HasUplink   bool
 	Sites       []fleet.Site    // as a hub's last reports show them
 	Streams     forecast.Report // for the proposal's definitions and accounts
+	// ExcessQueued counts the messages of the MQTT queues that exceed the proposal's limits.
+	ExcessQueued uint64
 }
 
 // Peer is another member.
@@ -106,7 +108,7 @@ func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Har
 	for i := range harms {
 		harms[i].IsPlanned = true
 	}
-	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsOfFiles(), c.harmsOfListeners(),
+	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToQueues(), c.harmsOfFiles(), c.harmsOfListeners(),
 		c.harmsToClients(), c.harmsToStreaming(), c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
 }
 

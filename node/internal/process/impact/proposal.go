@@ -38,6 +38,7 @@ type Proposal struct {
 	Files             []string          // the installed ones that the TOML files name, and those themselves
 	Listeners         map[string]string // see listenersOf
 	StreamingEntrance string            // see streamingEntranceOf
+	Queues            QueueLimits
 
 	Members     []string // the names of those that stay
 	Mesh        Mesh
@@ -61,7 +62,8 @@ func Describe(cfg *config.Config) (*Proposal, error) {
 		return nil, err
 	}
 	p := &Proposal{Mesh: meshOf(cfg), Entrances: entrances, Hub: hubOf(cfg), Uplink: uplinkOf(cfg), Bucket: bucketDigest(cfg),
-		Listeners: listenersOf(cfg), StreamingEntrance: streamingEntranceOf(cfg), StoreIdentity: identityOf(cfg.Store)}
+		Listeners: listenersOf(cfg), StreamingEntrance: streamingEntranceOf(cfg), StoreIdentity: identityOf(cfg.Store),
+		Queues: QueueLimitsOf(cfg)}
 	if cfg.StoreKeyFile != "" {
 		p.StoreKeyFile = absolute(cfg.StoreKeyFile)
 	}

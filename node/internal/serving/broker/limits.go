@@ -55,6 +55,14 @@ func (s Settings) LimitsWithin(storeBytes, memoryBytes int64) mqttlog.Limits {
 	return limits
 }
 
+// SettingsChanged makes a leader take Options.Limits as they are now. Otherwise it takes a small change for the drift of
+// a measured size, and ignores it.
+func (b *Broker) SettingsChanged() {
+	if b.leader != nil {
+		b.leader.limits = b.Limits()
+	}
+}
+
 // maxRetained returns the bounds of an account's retained messages. They follow from those of its queues.
 func maxRetained(limits mqttlog.Limits) (topics, bytes uint64) {
 	return limits.Messages / 2, limits.Bytes

@@ -1,0 +1,26 @@
+package config
+
+// MQTT configures the MQTT broker. The block mqtt of NATS.Include has further settings.
+type MQTT struct {
+	// Listen is host:port; port 0: a free one. Empty: no port, unless NATS.Include has one.
+	Listen string `toml:"listen" kind:"address"`
+	// NoTLS keeps Listen unencrypted although NATS.TLS is set.
+	NoTLS bool `toml:"no_tls"`
+	// MaxQueuedMessages bounds the queue of one session. Zero: the node chooses.
+	MaxQueuedMessages int `toml:"max_queued_messages"`
+	// MaxQueuedMB bounds all queues of an account together; 1 MB: 2^20 bytes. Zero: the node chooses.
+	MaxQueuedMB int `toml:"max_queued_mb" kind:"mb"`
+}
+
+func (c *Config) checkMQTT() {
+	_, _, why := splitAddress(c.MQTT.Listen)
+	switch {
+	case c.MQTT.Listen == "" && c.MQTT.NoTLS:
+		c.source.note("mqtt.no_tls", "mqtt.no_tls has no effect without mqtt.listen")
+	case c.MQTT.Listen == "":
+	case why != "":
+		c.checkListen("mqtt.listen", c.MQTT.Listen)
+	default:
+		c.CheckPort("mqtt.listen", "mqtt.listen", c.MQTT.Listen)
+	}
+}

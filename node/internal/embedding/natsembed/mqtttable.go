@@ -1,0 +1,51 @@
+package natsembed
+
+import (
+	"net"
+
+	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsprivate"
+)
+
+// addMQTTPort adds the table [mqtt] to the options, so that the port is like one of nats.include from here on.
+// It follows addClientPort, whose certificate it takes.
+func (in *included) addMQTTPort(cfg *config.Config, complain complainer) {
+	host, port, err := splitAddress(cfg.MQTT.Listen)
+	if err != nil {
+		return // there is no address, or config.Load reports the error
+	}
+	block := &in.options.MQTT
+	if block.Port != 0 || block.Host != "" {
+		complain("mqtt.listen", "mqtt.listen (%s) and the address in the block mqtt of %s both set the MQTT port: remove one",
+			cfg.MQTT.Listen, cfg.NATS.Include)
+	}
+	block.Host = host
+	block.Port = port
+	in.hasMQTTTable = true
+	switch {
+	case cfg.MQTT.NoTLS && block.TLSConfig != nil:
+		complain("mqtt.no_tls", "mqtt.no_tls and the block mqtt.tls in %s are mutually exclusive: remove one", cfg.NATS.Include)
+	case !cfg.MQTT.NoTLS && block.TLSConfig == nil && cfg.NATS.TLS != (config.ClientTLS{}):
+		block.TLSConfig = in.options.TLSConfig.Clone()
+		in.mqttSharesCertificate = true
+	}
+}
+
+// warnOfPlainMQTT warns the operator who may expect the tls block of nats.include to cover mqtt.listen.
+func (in *included) warnOfPlainMQTT(cfg *config.Config) {
+	if in.hasMQTTTable && !cfg.MQTT.NoTLS && in.options.MQTT.TLSConfig == nil && in.options.TLSConfig != nil {
+		cfg.Warn("mqtt.listen", "mqtt.listen has no TLS, because the tls block in %s is only for NATS clients; "+
+			"add a tls block to the block mqtt there, or set mqtt.no_tls = true", cfg.NATS.Include)
+	}
+}
+
+// MQTTAddr returns the address at which the node accepts MQTT devices, or nil.
+func (s *Server) MQTTAddr() net.Addr {
+	if address := s.links.devices.Addr(); address != nil {
+		return address
+	}
+	if gateway := natsprivate.GatewayListener(s.nats); gateway != nil {
+		return gateway.Addr()
+	}
+	return nil
+}
