@@ -250,6 +250,9 @@ bench-uplink: ## a site and its hub on slow lines, seven minutes; BENCH="-only f
 bench-streaming: ## three nodes of ours beside three of nats-streaming-server; BENCH="-rounds 1": under a minute
 	$(GO) run ./test/stanbench $(BENCH)
 
+bench-mqtt: ## one node and three beside Debian's Mosquitto, five minutes; BENCH="-only qos1 -rounds 1": a part
+	$(GO) run ./test/mqttbench $(BENCH)
+
 demo: ## three nodes in one process: publish, kill, wipe, heal, verify
 	$(GO) run . demo
 

@@ -46,7 +46,9 @@ var programLayers = map[string]layer{
 	"examples/atomic":         {},
 	"examples/steady":         {},
 	"systemd":                 {},
-	"test/bench":              {imports: []string{"test/servers"}}, // starts the binaries, as a user would
+	"test/slowdisk":           {imports: []string{"test/servers"}},
+	"test/mqttbench":          {imports: []string{"internal/mqtt/packet", "test/servers", "test/slowdisk"}},
+	"test/bench":              {imports: []string{"test/servers", "test/slowdisk"}}, // starts the binaries, as a user would
 	"test/stanbench":          {imports: []string{"test/servers"}},
 	"test/slowline":           {},
 	"test/uplinkbench":        {imports: []string{"test/servers", "test/slowline"}},

@@ -16,6 +16,7 @@ import (
 
 	"holdfast/test/servers"
 	"holdfast/test/servers/natsserver"
+	"holdfast/test/slowdisk"
 	"holdfast/test/tier"
 )
 
@@ -220,13 +221,13 @@ func TestNothingOfATurnIsLeft(t *testing.T) {
 // TestSyncsOfASlowDiskWait checks only the lower bound, which a busy machine cannot break.
 func TestSyncsOfASlowDiskWait(t *testing.T) {
 	const syncTime = 100 * time.Millisecond
-	slow, err := newSlowDisks(syncTime)
+	slow, err := slowdisk.New(syncTime)
 	if err != nil {
 		t.Skip(err)
 	}
-	defer slow.close()
+	defer slow.Close()
 	dir, began := t.TempDir(), time.Now()
-	p, err := slow.place.Start(dir, dir+"/log", "/bin/sh", "-c", "sync log && sync -d log")
+	p, err := slow.Place.Start(dir, dir+"/log", "/bin/sh", "-c", "sync log && sync -d log")
 	if err != nil {
 		t.Fatal(err)
 	}

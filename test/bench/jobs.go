@@ -116,5 +116,5 @@ func (t *turn) syncs() int64 {
 	if t.slow == nil {
 		return 0
 	}
-	return t.slow.syncs.Load()
+	return t.slow.Syncs.Load()
 }

@@ -40,7 +40,7 @@ type options struct {
 // disks are where the nodes have their stores.
 type disks struct {
 	dir      string
-	syncTime time.Duration // added to each sync; see slowDisks
+	syncTime time.Duration // added to each sync; see package slowdisk
 }
 
 // parseDisks reads DIRECTORY or DIRECTORY+DURATION.

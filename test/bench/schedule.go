@@ -3,13 +3,12 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"holdfast/test/slowdisk"
 )
 
 // pacedInbox and a message's number are its reply subject.
@@ -36,7 +35,7 @@ func (s schedule) publish(ctx context.Context, w *wire, stream string) (latencie
 	writing.Go(func() {
 		for i := range s.messages {
 			out := fmt.Appendf(nil, "PUB %s.load %s%d %d\r\n%s\r\n", stream, pacedInbox, i, readingBytes, reading())
-			sleepUntil(s.due(i))
+			slowdisk.SleepUntil(s.due(i))
 			if _, err := w.Write(out); err != nil {
 				stop(err)
 				return
@@ -60,11 +59,4 @@ func (s schedule) publish(ctx context.Context, w *wire, stream string) (latencie
 		return nil, fmt.Errorf("%d of %d publishes were acknowledged: %w", len(latencies), s.messages, context.Cause(ctx))
 	}
 	return latencies, nil
-}
-
-// sleepUntil is more exact than time.Sleep, which may be a millisecond late.
-func sleepUntil(end time.Time) {
-	left := unix.NsecToTimespec(int64(max(0, time.Until(end))))
-	for errors.Is(unix.Nanosleep(&left, &left), unix.EINTR) {
-	}
 }

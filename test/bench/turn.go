@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/test/servers"
+	"holdfast/test/slowdisk"
 )
 
 const (
@@ -38,7 +39,7 @@ type turn struct {
 	script  []load // runs instead of the chosen loads, unless it is nil
 
 	cluster     *cluster
-	slow        *slowDisks // nil unless syncs are delayed
+	slow        *slowdisk.Disks // nil unless syncs are delayed
 	startedIn   time.Duration
 	load        load         // the one that runs
 	connections []*nats.Conn // of that load
@@ -60,13 +61,13 @@ func (t *turn) add(detail string, u *unit, value float64) {
 func (t *turn) run(ctx context.Context) (err error) {
 	place := servers.Here()
 	if t.disks.syncTime > 0 {
-		slow, err := newSlowDisks(t.disks.syncTime)
+		slow, err := slowdisk.New(t.disks.syncTime)
 		if err != nil {
 			return err
 		}
-		defer slow.close()
+		defer slow.Close()
 		t.slow = slow
-		place = slow.place
+		place = slow.Place
 	}
 	if t.cluster, err = newCluster(t.target, t.program, t.disks.dir, t.secret, t.nodes()); err != nil {
 		return err

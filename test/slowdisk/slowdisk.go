@@ -1,6 +1,8 @@
-package main
+// Package slowdisk gives the processes of a benchmark a slow disk.
+package slowdisk
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -12,15 +14,15 @@ import (
 	"holdfast/test/servers"
 )
 
-// slowDisks starts processes whose calls of fsync and fdatasync take longer. Each call waits on its
+// Disks starts processes whose calls of fsync and fdatasync take longer. Each call waits on its
 // own, so no node waits for another's sync. A seccomp filter reports the calls to this process, which
 // needs Linux 5.19 and no privileges. Writes to a file that was opened with O_SYNC are not delayed.
-type slowDisks struct {
-	place    *servers.Place
+type Disks struct {
+	Place    *servers.Place
 	listener int // the filter's file descriptor
 	serving  sync.WaitGroup
 	ending   chan struct{}
-	syncs    atomic.Int64 // that have begun
+	Syncs    atomic.Int64 // that have begun
 }
 
 // syncRequest is struct seccomp_notif, and syncResponse is struct seccomp_notif_resp.
@@ -36,11 +38,12 @@ type (
 	}
 )
 
-func newSlowDisks(syncTime time.Duration) (*slowDisks, error) {
-	d := &slowDisks{ending: make(chan struct{})}
+// New delays each sync by syncTime.
+func New(syncTime time.Duration) (*Disks, error) {
+	d := &Disks{ending: make(chan struct{})}
 	var err error
-	if d.place, err = servers.NewPlace(d.filterThread); err != nil {
-		d.place.End()
+	if d.Place, err = servers.NewPlace(d.filterThread); err != nil {
+		d.Place.End()
 		return nil, fmt.Errorf("delay syncs with a seccomp filter, which needs Linux 5.19: %w", err)
 	}
 	d.serving.Go(func() { d.serve(syncTime) })
@@ -48,7 +51,7 @@ func newSlowDisks(syncTime time.Duration) (*slowDisks, error) {
 }
 
 // filterThread installs the filter for the calling thread and the processes that it starts.
-func (d *slowDisks) filterThread() error {
+func (d *Disks) filterThread() error {
 	program := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call
 		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_FSYNC, Jt: 2},
@@ -70,8 +73,8 @@ func (d *slowDisks) filterThread() error {
 	return nil
 }
 
-// serve lets each sync go on after syncTime, until close is called.
-func (d *slowDisks) serve(syncTime time.Duration) {
+// serve lets each sync go on after syncTime, until Close is called.
+func (d *Disks) serve(syncTime time.Duration) {
 	for {
 		select {
 		case <-d.ending:
@@ -84,17 +87,17 @@ func (d *slowDisks) serve(syncTime time.Duration) {
 			!d.control(unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(&request)) {
 			continue
 		}
-		d.syncs.Add(1)
+		d.Syncs.Add(1)
 		end := time.Now().Add(syncTime)
 		d.serving.Go(func() {
-			sleepUntil(end)
+			SleepUntil(end)
 			d.control(unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&syncResponse{id: request.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}))
 		})
 	}
 }
 
 // control makes an ioctl on the filter. It fails if the caller of the sync has given up or is gone.
-func (d *slowDisks) control(request uintptr, argument unsafe.Pointer) (ok bool) {
+func (d *Disks) control(request uintptr, argument unsafe.Pointer) (ok bool) {
 	for {
 		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(d.listener), request, uintptr(argument)); errno != unix.EINTR {
 			return errno == 0
@@ -102,10 +105,17 @@ func (d *slowDisks) control(request uintptr, argument unsafe.Pointer) (ok bool) 
 	}
 }
 
-// close ends the processes that still run.
-func (d *slowDisks) close() {
+// Close ends the processes that still run.
+func (d *Disks) Close() {
 	close(d.ending)
 	d.serving.Wait()
-	d.place.End()
+	d.Place.End()
 	_ = unix.Close(d.listener)
+}
+
+// SleepUntil is more exact than time.Sleep, which may be a millisecond late.
+func SleepUntil(end time.Time) {
+	left := unix.NsecToTimespec(int64(max(0, time.Until(end))))
+	for errors.Is(unix.Nanosleep(&left, &left), unix.EINTR) {
+	}
 }

@@ -1,0 +1,143 @@
+package main
+
+import (
+	"fmt"
+	"net"
+	"sync"
+
+	"holdfast/internal/mqtt/packet"
+)
+
+const version = packet.V311
+
+// client is a connection that costs little, because it shares the processors with the server. It writes when it has read all
+// that has arrived. One goroutine uses it at a time.
+type client struct {
+	conn     net.Conn
+	in, rest []byte
+	out      []byte
+	last     packet.Packet
+}
+
+// connect returns a client that has its CONNACK.
+func (t *turn) connect(address, id string, persistent bool) (*client, error) {
+	conn, err := new(net.Dialer).DialContext(t.ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	c := &client{conn: conn}
+	t.mu.Lock()
+	t.clients = append(t.clients, c)
+	t.mu.Unlock()
+	c.send(&packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: version, ClientID: id, CleanStart: !persistent}})
+	p, err := c.expect(packet.ConnAck)
+	if err == nil && p.Reason.Failed() {
+		err = fmt.Errorf("connect: %v", p.Reason)
+	}
+	return c, err
+}
+
+func (c *client) send(p *packet.Packet) { c.out = packet.Append(c.out, version, p) }
+
+func (c *client) flush() (err error) {
+	if len(c.out) > 0 {
+		_, err = c.conn.Write(c.out)
+		c.out = c.out[:0]
+	}
+	return err
+}
+
+// next returns the next packet, which is valid until the next call.
+func (c *client) next() (*packet.Packet, error) {
+	for {
+		total, err := packet.Length(c.rest)
+		if err != nil {
+			return nil, err
+		}
+		if total > 0 && total <= len(c.rest) {
+			raw := c.rest[:total]
+			c.rest = c.rest[total:]
+			return &c.last, packet.Decode(version, raw, &c.last)
+		}
+		if err := c.fill(); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (c *client) fill() error {
+	const firstBytes, mostBytes = 256, 64 << 10
+	if err := c.flush(); err != nil {
+		return err
+	}
+	if len(c.in) == cap(c.in) && cap(c.in) < mostBytes {
+		c.in = make([]byte, 0, max(4*cap(c.in), firstBytes))
+	}
+	kept := copy(c.in[:cap(c.in)], c.rest)
+	n, err := c.conn.Read(c.in[kept:cap(c.in)])
+	c.in = c.in[:kept+n]
+	c.rest = c.in
+	return err
+}
+
+func (c *client) expect(want packet.Type) (*packet.Packet, error) {
+	p, err := c.next()
+	if err == nil && p.Type != want {
+		err = fmt.Errorf("got a %v instead of a %v", p.Type, want)
+	}
+	return p, err
+}
+
+func (c *client) subscribe(filter string, qos byte) error {
+	c.send(&packet.Packet{Type: packet.Subscribe, ID: 1, Filters: []packet.Filter{{Filter: filter, QoS: qos}}})
+	p, err := c.expect(packet.SubAck)
+	if err == nil && p.Reasons[0] != packet.Reason(qos) {
+		err = fmt.Errorf("subscribe: %v", p.Reasons[0])
+	}
+	return err
+}
+
+// receive returns when a message has arrived. It responds to the packets on the way.
+func (c *client) receive() error {
+	for {
+		p, err := c.next()
+		switch {
+		case err != nil:
+			return err
+		case p.Type == packet.PubRel:
+			c.send(&packet.Packet{Type: packet.PubComp, ID: p.ID})
+			continue
+		case p.QoS == 1:
+			c.send(&packet.Packet{Type: packet.PubAck, ID: p.ID})
+		case p.QoS == 2:
+			c.send(&packet.Packet{Type: packet.PubRec, ID: p.ID})
+		}
+		return nil
+	}
+}
+
+// awaitAck returns when one publish is complete.
+func (c *client) awaitAck() error {
+	for {
+		p, err := c.next()
+		if err != nil || p.Type != packet.PubRec {
+			return err
+		}
+		c.send(&packet.Packet{Type: packet.PubRel, ID: p.ID})
+	}
+}
+
+// inParallel calls job for each number below count, on so many goroutines. An error ends the turn.
+func (t *turn) inParallel(count, goroutines int, job func(i int) error) {
+	var running sync.WaitGroup
+	for first := range min(goroutines, count) {
+		running.Go(func() {
+			for i := first; i < count && t.ctx.Err() == nil; i += goroutines {
+				if err := job(i); err != nil {
+					t.fail(err)
+				}
+			}
+		})
+	}
+	running.Wait()
+}
