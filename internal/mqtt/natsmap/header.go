@@ -69,6 +69,9 @@ func appendProperties(dst []byte, p *packet.Properties) []byte {
 // A NATS client may have written the block. So a field that MQTT cannot carry is skipped, and the first valid field counts
 // where only one is allowed. Every field without a reserved prefix becomes a user property as it stands.
 func ReadHeader(header []byte) *packet.Properties {
+	if isPlain(header) {
+		return nil
+	}
 	var p packet.Properties
 	found := false
 	for s := natsheader.Scan(header); s.Next(); {
@@ -80,6 +83,11 @@ func ReadHeader(header []byte) *packet.Properties {
 		return nil
 	}
 	return new(p)
+}
+
+// isPlain reports whether a block has only the QoS, as most have.
+func isPlain(header []byte) bool {
+	return len(header) == len(blockStart)+len("0")+2*len(crlf) && bytes.HasPrefix(header, []byte(blockStart))
 }
 
 // readField reports whether it has added a field to p.
@@ -162,6 +170,9 @@ func IsRetained(header []byte) bool { return bytes.Contains(header, []byte(crlf+
 
 // MessageExpiry returns the message expiry interval that [ReadHeader] would return, without allocating.
 func MessageExpiry(header []byte) (seconds uint32, ok bool) {
+	if isPlain(header) {
+		return 0, false
+	}
 	for s := natsheader.Scan(header); !ok && s.Next(); {
 		if string(s.Name()) == fieldMessageExpiry {
 			seconds, ok = decimal(trimmed(s.Value()))

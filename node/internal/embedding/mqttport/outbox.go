@@ -26,11 +26,35 @@ type outbox struct {
 	waiting []*device.Message
 	cost    int           // of the waiting messages
 	done    chan struct{} // nil unless a goroutine is publishing
+	// unheard is the last message that had no audience. A device mostly repeats its topic. Only the loop uses the field.
+	unheard audienceQuery
+}
+
+// audienceQuery has all that decides whether a message has an audience.
+type audienceQuery struct {
+	subject  string
+	isLogged bool
+	hasCopy  bool
+	interest natsprivate.InterestVersion
+}
+
+// isUnheard is the opposite of router.hasAudience, and remembers its last true result.
+func (o *outbox) isUnheard(r *router, m *device.Message, isFromLink bool) bool {
+	a := r.attachment()
+	if a == nil {
+		return true
+	}
+	query := audienceQuery{subject: m.Subject, isLogged: m.Logged, hasCopy: mayNeedCopy(m), interest: natsprivate.InterestVersionOf(a.account)}
+	if query != o.unheard && r.hasAudience(a, m, isFromLink) {
+		return false
+	}
+	o.unheard = query
+	return true
 }
 
 // add queues a message. The link is nil for the router's own.
 func (o *outbox) add(r *router, from *link, m *device.Message, cost int) {
-	if !o.isBusy() && !r.hasAudience(m, from != nil) {
+	if !o.isBusy() && o.isUnheard(r, m, from != nil) {
 		if from != nil {
 			from.Release(cost)
 		}
@@ -87,11 +111,7 @@ func (o *outbox) wait() {
 }
 
 // hasAudience reports whether publishing a message could have an effect.
-func (r *router) hasAudience(m *device.Message, isFromLink bool) bool {
-	a := r.attachment()
-	if a == nil {
-		return false
-	}
+func (r *router) hasAudience(a *attachment, m *device.Message, isFromLink bool) bool {
 	var who natsprivate.Audience
 	if isFromLink || m.Logged {
 		who.Ignored = a.subscriber
@@ -104,11 +124,13 @@ func (r *router) hasAudience(m *device.Message, isFromLink bool) bool {
 
 // needsCopy reports whether a foreign MQTT gateway may wait for the copy of a message. A subscriber to > is no gateway.
 func (a *attachment) needsCopy(m *device.Message) bool {
+	return mayNeedCopy(m) && (a.hasGateways || natsprivate.HasAudience(a.account, copyPrefix+"any", natsprivate.Audience{Prefix: copyPrefix}))
+}
+
+// mayNeedCopy reports whether a device has published a message with QoS 1 or 2.
+func mayNeedCopy(m *device.Message) bool {
 	qos, isFromDevice := bytes.CutPrefix(m.Header, []byte(qosHeader))
-	if !isFromDevice || len(qos) == 0 || qos[0] == '0' {
-		return false
-	}
-	return a.hasGateways || natsprivate.HasAudience(a.account, copyPrefix+"any", natsprivate.Audience{Prefix: copyPrefix})
+	return isFromDevice && len(qos) > 0 && qos[0] != '0'
 }
 
 func (r *router) publish(a *attachment, from *link, messages []*device.Message) {

@@ -31,6 +31,7 @@ var declared = structs{
 	"":              {"dialer": "server.netDialer"}, // the type of leafNodeOpts has no name
 	"srvMQTT":       {"listener": "net.Listener"},
 	"srvWebsocket":  {"mu": "sync.RWMutex", "server": "*http.Server"},
+	"Sublist":       {"genid": "uint64"},
 	"SublistResult": {"psubs": "[]*server.subscription", "qsubs": "[][]*server.subscription"},
 	"Options":       {"resolverPreloads": "map[string]string"},
 	"DirJWTStore":   {"changed": "server.JWTChanged"},

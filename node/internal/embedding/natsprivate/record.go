@@ -28,6 +28,7 @@ const (
 
 // deviceLayout has the offsets that each message of a device needs, besides those of clientLayout.
 type deviceLayout struct {
+	generation                                                      uintptr // of a Sublist
 	account, flags, permissions, replies, last, inMessages, inBytes uintptr // in a client
 	host, publicKey, readMessages                                   uintptr // in a client
 	subject, size, sizeText, headerText                             uintptr // in a client
@@ -57,6 +58,7 @@ var deviceFields = sync.OnceValue(func() (d deviceLayout) {
 	d.responses, _ = find(permissions.Elem(), "resp")
 	d.serverMessages, _ = find(reflect.TypeFor[server.Server](), "inMsgs")
 	d.serverBytes, _ = find(reflect.TypeFor[server.Server](), "inBytes")
+	d.generation, _ = find(reflect.TypeFor[server.Sublist](), "genid")
 	d.plain, _ = find(reflect.TypeFor[server.SublistResult](), "psubs")
 	d.pattern, _ = find(l.subscription, "subject")
 	d.origin, _ = find(l.subscription, "origin")

@@ -79,6 +79,21 @@ type Audience struct {
 	Prefix string
 }
 
+// InterestVersion is a state of an account's subscriptions. Two are equal only if no subscription has come or gone between them.
+type InterestVersion struct {
+	list       *server.Sublist
+	generation uint64
+}
+
+// InterestVersionOf returns the present InterestVersion.
+func InterestVersionOf(a *server.Account) (v InterestVersion) {
+	v.list = sublistOf(a)
+	if v.list != nil {
+		v.generation = atomic.LoadUint64(at[uint64](unsafe.Pointer(v.list), deviceFields().generation))
+	}
+	return v
+}
+
 // HasAudience reports whether this server knows a subscription to a subject. It knows none behind a gateway.
 func HasAudience(a *server.Account, subject string, who Audience) bool {
 	l, d := layout(), deviceFields()

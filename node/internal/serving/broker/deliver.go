@@ -40,6 +40,20 @@ type outgoing struct {
 	mqttlog.Terms
 }
 
+// sendOrQueue sends a message at once if nothing waits before it. Otherwise it queues the message, and returns the
+// copy that the queue has. So a message that nobody has to wait for needs no allocation.
+func (h *host) sendOrQueue(c *conn, out outgoing) *message {
+	o := &c.outbound
+	isFirst := len(o.queue) == 0 && (c.session == nil || len(c.session.Window(o.sent)) == 0)
+	if isFirst && !o.full && c.mayFly(out.QoS) && len(c.out) < 2*sliceBytes && h.unsentBytes < maxPumpBytes {
+		h.sendLive(c, &out)
+		return out.message
+	}
+	out.message = out.message.kept()
+	h.queue(c, out)
+	return out.message
+}
+
 // queue adds a message to the queue of a connection. A client that does not read loses its own messages, and no others.
 func (h *host) queue(c *conn, out outgoing) {
 	o, m := &c.outbound, out.message

@@ -26,20 +26,22 @@ type host struct {
 	numbered uint64           // connections so far
 	stopping bool
 
-	outbox    outbox
-	responses []response // that wait for pump, or for this member to apply their index
-	dirty     []*conn    // have something to send, or to finish
-	buffers   [][]byte   // for conn.out
-	matcher   matcher
-	store     storeReader
-	leaving   leaving
-	claims    []claim // for the other members
-	reports   reports
-	orders    orders
-	inbox     string // see replies.go; "" until a device makes a request
-	logQuota  logQuota
-	liveBytes int    // in the queues of all connections
-	leaderAt  uint64 // the last tick at which this member knew a leader
+	outbox      outbox
+	responses   []response // that wait for pump, or for this member to apply their index
+	dirty       []*conn    // have something to send, or to finish
+	buffers     [][]byte   // for conn.out
+	unsentBytes int        // in all conn.out
+	passing     message    // see message.isPassing
+	matcher     matcher
+	store       storeReader
+	leaving     leaving
+	claims      []claim // for the other members
+	reports     reports
+	orders      orders
+	inbox       string // see replies.go; "" until a device makes a request
+	logQuota    logQuota
+	liveBytes   int    // in the queues of all connections
+	leaderAt    uint64 // the last tick at which this member knew a leader
 }
 
 func newHost(s *shared) *host {
@@ -78,12 +80,13 @@ type conn struct {
 	serial   uint64        // of a connection that the leader has not logged; see claims.go
 	farewell *packet.Error // why it is ending
 
-	pipeline      pipeline
-	aliases       []string
-	unreleased    packet.IDSet    // unless it is durable
-	subscriptions []*subscription // sorted by filter
-	outbound      outbound
-	replies       *replyTable
+	pipeline               pipeline
+	lastTopic, lastSubject string // of a publish
+	aliases                []string
+	unreleased             packet.IDSet    // unless it is durable
+	subscriptions          []*subscription // sorted by filter
+	outbound               outbound
+	replies                *replyTable
 }
 
 // terms are what a client has asked for in its CONNECT.
@@ -227,7 +230,9 @@ func (h *host) send(c *conn, p *packet.Packet) {
 		c.out = h.buffers[last]
 		h.buffers = h.buffers[:last]
 	}
+	h.unsentBytes -= len(c.out)
 	c.out = packet.Append(c.out, c.version, p)
+	h.unsentBytes += len(c.out)
 	h.markDirty(c)
 }
 
@@ -247,13 +252,14 @@ func (h *host) flush(c *conn) (bytes int) {
 }
 
 func (h *host) write(c *conn) {
-	const maxBuffers, maxBufferBytes = 256, 128 << 10
+	const maxBuffers, maxBufferBytes = 256, 4 * sliceBytes
 	if len(c.out) == 0 {
 		return
 	}
 	if c.state != closed && c.link.Send(c.out) {
 		c.outbound.full = true
 	}
+	h.unsentBytes -= len(c.out)
 	if len(h.buffers) < maxBuffers && cap(c.out) <= maxBufferBytes {
 		h.buffers = append(h.buffers, c.out[:0])
 	}

@@ -71,9 +71,11 @@ func (l *leader) publish(c *mqttlog.Command, m *frontend.Message) {
 		l.deferCommand(m)
 	} else {
 		l.makeRoom(copiesSize(c, m))
+		before := l.batcher.Builder().Slots()
 		l.writePublish(c, m, stream)
+		copies := l.batcher.Builder().Slots() - before - 1
 		l.batcher.Attach()
-		l.batcher.Wait(frontend.Waiter{Completion: publisherAnswered{}}, awaited)
+		l.batcher.Wait(frontend.Waiter{Completion: publisherAnswered{}, ExtraSlots: uint8(copies)}, awaited)
 	}
 	if c.Has(mqttlog.RetainedCopy) {
 		l.retainedIn = l.batcher.OpenNumber()

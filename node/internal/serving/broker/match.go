@@ -114,10 +114,20 @@ func (m *matcher) match(subject string, a arrival) []receiver {
 }
 
 // deliverLocally gives a message with QoS 0 to the subscribers on its own member, without the way through NATS.
-func (h *host) deliverLocally(publisher *conn, m *device.Message, retain bool) {
-	if receivers := h.matcher.match(m.Subject, arrival{retain: retain, publisher: publisher}); len(receivers) > 0 {
-		h.queueFor(receivers, &message{subject: m.Subject, header: m.Header, payload: m.Payload, born: h.Node.Now()})
+func (h *host) deliverLocally(publisher *conn, p *publishRequest) {
+	m := p.message
+	if receivers := h.matcher.match(m.Subject, arrival{retain: p.retain, publisher: publisher}); len(receivers) > 0 {
+		h.queueFor(receivers, h.pass(m, "", p.topic))
 	}
+}
+
+// pass returns a message that is valid until the next call. The topic is "" if it is not known yet.
+func (h *host) pass(m *device.Message, reply, topic string) *message {
+	h.passing = message{subject: m.Subject, reply: reply, topic: topic, header: m.Header, payload: m.Payload, isPassing: true}
+	if _, expires := natsmap.MessageExpiry(m.Header); expires {
+		h.passing.born = h.Node.Now()
+	}
+	return &h.passing
 }
 
 // published gives a committed message to the connections for which the machine does not queue it.
@@ -138,7 +148,9 @@ func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 	if len(receivers) == 0 && !routesWill {
 		return
 	}
-	m = m.clone()
+	if routesWill {
+		m = m.kept()
+	}
 	h.queueFor(receivers, m)
 	if routesWill { // its own connection is gone
 		h.Router.Route(&device.Message{Subject: m.subject, Header: m.header, Payload: m.payload, Logged: true})
@@ -159,7 +171,7 @@ func (h *host) hear(in *device.Input, leads bool) {
 	if isStored && !fromDevice {
 		a.queuedQoS = 2
 	}
-	live := &message{subject: m.Subject, reply: m.Reply, header: m.Header, payload: m.Payload, born: h.Node.Now()}
+	live := h.pass(m, m.Reply, "")
 	if in.Group != "" {
 		if a.queuedQoS == 0 {
 			h.share(filterKey{in.Pattern, in.Group}, live, a.retain)
@@ -183,11 +195,11 @@ func (h *host) share(key filterKey, m *message, retain bool) {
 	group.turn++
 	out := outgoing{message: m, group: key.group}
 	out.Add(&sub.Subscription, 0, retain)
-	h.queue(sub.conn, out)
+	h.sendOrQueue(sub.conn, out)
 }
 
 func (h *host) queueFor(receivers []receiver, m *message) {
 	for i := range receivers {
-		h.queue(receivers[i].conn, outgoing{message: m, Terms: receivers[i].Terms})
+		m = h.sendOrQueue(receivers[i].conn, outgoing{message: m, Terms: receivers[i].Terms})
 	}
 }

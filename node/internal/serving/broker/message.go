@@ -17,6 +17,8 @@ type message struct {
 	header, payload []byte
 	born            int64 // the log's time from which its expiry counts
 	queues          int   // the connections that have it in their queue
+	// isPassing says that the next message will overwrite this one. isBorrowed says the same of its bytes.
+	isPassing, isBorrowed bool
 
 	// translate sets these for the first delivery.
 	translated bool
@@ -31,10 +33,18 @@ func (m *message) size() int {
 	return len(m.subject) + len(m.header) + len(m.payload) + messageOverhead
 }
 
-// clone returns a message with bytes of its own.
-func (m *message) clone() *message {
-	bytes := slices.Concat(m.header, m.payload)
-	return &message{subject: m.subject, header: bytes[:len(m.header)], payload: bytes[len(m.header):], born: m.born}
+// kept returns the message in a form that outlasts the present call.
+func (m *message) kept() *message {
+	if !m.isPassing {
+		return m
+	}
+	own := *m
+	own.isPassing = false
+	if m.isBorrowed {
+		bytes := slices.Concat(m.header, m.payload)
+		own.header, own.payload = bytes[:len(m.header)], bytes[len(m.header):]
+	}
+	return &own
 }
 
 func (m *message) translate() {
@@ -43,8 +53,10 @@ func (m *message) translate() {
 	}
 	m.translated = true
 	var space [128]byte
-	topic, _ := natsmap.AppendTopic(space[:0], m.subject)
-	m.topic = string(topic)
+	if m.topic == "" {
+		topic, _ := natsmap.AppendTopic(space[:0], m.subject)
+		m.topic = string(topic)
+	}
 	m.properties = natsmap.ReadHeader(m.header)
 	if m.reply == "" || (m.properties != nil && m.properties.ResponseTopic != "") {
 		return
@@ -114,7 +126,7 @@ func (s *storeReader) readCommitted(e *machine.MQTTEvent, timestamp int64) *mess
 	if !ok {
 		return nil
 	}
-	s.last = message{subject: string(raw.Subject[e.SubjectAt:]), header: raw.Header, payload: raw.Payload, born: timestamp}
+	s.last = message{subject: string(raw.Subject[e.SubjectAt:]), header: raw.Header, payload: raw.Payload, born: timestamp, isPassing: true, isBorrowed: true}
 	return &s.last
 }
 

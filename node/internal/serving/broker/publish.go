@@ -17,6 +17,7 @@ import (
 // publishRequest is the part of a request that belongs to a PUBLISH.
 type publishRequest struct {
 	message *device.Message // to route; nil if it was refused, or routed before
+	topic   string          // of the message, unless a mapping has changed its subject
 	retain  bool
 	// refusal is why a client of MQTT 3 has to be disconnected, or the reason string for one of MQTT 5.
 	refusal string
@@ -95,6 +96,18 @@ func (c *conn) topicOf(p *packet.Packet) (string, *packet.Error) {
 	return c.aliases[alias-1], nil
 }
 
+// subjectOf is natsmap.Subject. It remembers the last result, because a device mostly repeats its topic.
+func (c *conn) subjectOf(topic string) (string, error) {
+	if topic != c.lastTopic || topic == "" {
+		subject, err := natsmap.Subject(topic)
+		if err != nil {
+			return "", err
+		}
+		c.lastTopic, c.lastSubject = topic, subject
+	}
+	return c.lastSubject, nil
+}
+
 // responseTo has the response to a PUBLISH of each QoS.
 var responseTo = [...]packet.Type{0, packet.PubAck, packet.PubRec}
 
@@ -104,7 +117,7 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		h.end(c, *violation, true)
 		return
 	}
-	subject, err := natsmap.Subject(topic)
+	subject, err := c.subjectOf(topic)
 	if err != nil {
 		h.violate(c, packet.TopicNameInvalid, err.Error())
 		return
@@ -130,6 +143,9 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		m.Reply = h.expectResponse(c, m, p.Properties)
 	}
 	r.publish = publishRequest{message: m, retain: p.Retain}
+	if subject == c.lastSubject {
+		r.publish.topic = topic
+	}
 	switch {
 	case p.QoS > 0:
 		r.done = false
@@ -223,7 +239,7 @@ func (h *host) finishPublish(c *conn, r *request, response *packet.Packet) {
 	switch p := &r.publish; {
 	case p.message != nil:
 		if !p.message.Logged {
-			h.deliverLocally(c, p.message, p.retain)
+			h.deliverLocally(c, p)
 		}
 		c.link.Route(p.message, r.cost)
 		r.cost = 0

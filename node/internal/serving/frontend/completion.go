@@ -22,6 +22,8 @@ type Waiter struct {
 	Ref    any
 	Number uint64
 	Flag   bool
+	// ExtraSlots are the slots that the command has besides its last. Its publisher will probably fill as many again.
+	ExtraSlots uint8
 
 	slot       int32
 	ticket     Ticket

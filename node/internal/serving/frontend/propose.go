@@ -153,13 +153,15 @@ func (p *proposal) became(index uint64, results *machine.Results) bool {
 }
 
 func (b *Batcher) complete(p *proposal, results *machine.Results) {
-	answered, requests := 0, b.Requests()
+	var answered, extraSlots int
+	requests := b.Requests()
 	for i := range p.waiters {
 		w := &p.waiters[i]
 		data := p.data[w.start:w.end]
 		outer := requests.Enter(w.ticket, data)
 		if w.Completion.Applied(w, data, &results.Slots[w.slot]) {
 			answered++
+			extraSlots += int(w.ExtraSlots)
 		}
 		requests.Leave(outer)
 	}
@@ -171,6 +173,6 @@ func (b *Batcher) complete(p *proposal, results *machine.Results) {
 	if !p.unawaited && b.lastAwaited() == nil {
 		now := b.node.Now()
 		wait := min((now-p.timestamp)/2, int64(baseLinger+time.Duration(answered)*lingerPerResponse), int64(maxLinger))
-		b.linger = linger{want: answered + b.builder.Slots(), until: now + wait}
+		b.linger = linger{want: answered + extraSlots + b.builder.Slots(), until: now + wait}
 	}
 }
