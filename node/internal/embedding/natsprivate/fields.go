@@ -127,13 +127,29 @@ func open(holder any, path ...string) reflect.Value {
 	}
 	for _, name := range path {
 		value = reflect.Indirect(value)
-		if declared[value.Type().Name()][name] == "" {
-			panic(fmt.Sprintf("natsprivate: the field %s of %s is not declared", name, value.Type()))
-		}
-		f := value.FieldByName(name)
+		f := value.FieldByIndex(fieldIndex(value.Type(), name))
 		value = reflect.NewAt(f.Type(), unsafe.Pointer(f.UnsafeAddr())).Elem()
 	}
 	return value
+}
+
+// fieldIndexes caches fieldIndex, because a search by name takes a tenth of a device's login.
+var fieldIndexes sync.Map
+
+func fieldIndex(holder reflect.Type, name string) []int {
+	type key struct {
+		holder reflect.Type
+		name   string
+	}
+	if index, known := fieldIndexes.Load(key{holder, name}); known {
+		return index.([]int)
+	}
+	f, exists := holder.FieldByName(name)
+	if !exists || declared[holder.Name()][name] == "" {
+		panic(fmt.Sprintf("natsprivate: the field %s of %s is not declared", name, holder))
+	}
+	fieldIndexes.Store(key{holder, name}, f.Index)
+	return f.Index
 }
 
 // field is open for a field whose type has a public name.
