@@ -38,6 +38,7 @@ type link struct {
 
 	// The login sets these fields.
 	version   packet.Version
+	clientID  string
 	keepAlive time.Duration // with its allowance; 0 for none
 	login     device.Login
 	record    natsprivate.Record
@@ -51,6 +52,8 @@ type link struct {
 	readAhead int           // the cost that the broker has not released
 	why       *packet.Error // non-nil once the reading must end
 	closed    bool
+	hasEnded  bool          // the reader has passed on its last input
+	caughtUp  chan struct{} // non-nil while a later connection waits for the reader; see takeover.go
 	grants    []grant
 	writer
 }
@@ -129,9 +132,12 @@ func (l *link) end(why *packet.Error) {
 	}
 }
 
+// longAgo is a deadline that has passed.
+var longAgo = time.Unix(1, 0)
+
 // interruptReader needs the lock, under which the reader sets its own deadlines.
 func (l *link) interruptReader() {
-	_ = l.conn.SetReadDeadline(time.Unix(1, 0)) // a closed socket has no reader
+	_ = l.conn.SetReadDeadline(longAgo) // a closed socket has no reader
 	l.changed.Broadcast()
 }
 

@@ -28,6 +28,7 @@ func TestPortRefusesWhatTheBrokerCannotTake(t *testing.T) {
 		{[]byte{0x10, 0xff, 0xff, 0xff, 0x7f}, nil},
 		{[]byte{0x10, 0xff, 0xff, 0xff, 0xff, 0xff}, nil},
 		{changed(connect(packet.V311, nil), flagsPlace, 1), nil},
+		{packet.Append(nil, 0, &packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V311, ClientID: "pump", Will: &packet.Will{Topic: "#"}}}), nil},
 		{changed(connect(packet.V5, nil), flagsPlace, 1), []byte{0x20, 3, 0, byte(packet.MalformedPacket), 0}},
 		{changed(connect(packet.V311, nil), levelPlace, 2), []byte{0x20, 2, 0, 1}},
 		{connect(packet.V5, &packet.Properties{AuthMethod: new("SCRAM")}), []byte{0x20, 3, 0, byte(packet.BadAuthMethod), 0}},

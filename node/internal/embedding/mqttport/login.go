@@ -44,6 +44,7 @@ func (p *Port) admit(conn net.Conn, webSocket *natsprivate.WebSocket, arrived fu
 		return
 	}
 	arrived()
+	p.awaitPredecessor(l, connect.Packet.Login.ClientID)
 	p.opts.Inputs(l.login.Account, []device.Input{connect})
 	go l.read()
 	p.opts.Serve()
@@ -162,7 +163,8 @@ func (l *link) refuse(err error) {
 		reason = packet.NotAuthorized
 	}
 	// Before MQTT 5, a CONNECT that breaks the format gets no response (MQTT-3.1.4-1).
-	hasCode := l.version == packet.V5 || reason != packet.MalformedPacket && reason != packet.ProtocolError
+	breaksFormat := reason == packet.MalformedPacket || reason == packet.ProtocolError || reason == packet.TopicNameInvalid
+	hasCode := l.version == packet.V5 || !breaksFormat
 	if l.version != 0 && hasCode {
 		l.Send(packet.Append(nil, l.version, &packet.Packet{Type: packet.ConnAck, Reason: reason}))
 	}

@@ -44,12 +44,13 @@ type limits struct {
 	undecidedWait time.Duration // for the node to know who serves devices
 	writeWait     time.Duration // for a device to take writeStepBytes
 	closeWait     time.Duration // for a closed connection to take its last packets
+	catchUpWait   time.Duration // for the reader of a connection that is being taken over
 	heardBytes    int64         // of NATS messages that the loop has not taken
 }
 
 var defaultLimits = limits{
 	arrivals: 2048, connectBytes: 96 << 10, connectWait: 10 * time.Second, undecidedWait: 5 * time.Second,
-	writeWait: time.Minute, closeWait: 2 * time.Second, heardBytes: 32 << 20,
+	writeWait: time.Minute, closeWait: 2 * time.Second, catchUpWait: time.Second, heardBytes: 32 << 20,
 }
 
 const (
@@ -76,6 +77,7 @@ type Port struct {
 	listener net.Listener
 	arrivals list.List // of net.Conn, the oldest first
 	links    map[*link]struct{}
+	latest   map[clientKey]*link // see takeover.go
 }
 
 // New returns a Port without a listener.
@@ -83,7 +85,7 @@ func New(opts Options) *Port {
 	return &Port{
 		opts: opts, limits: defaultLimits, log: &limitedLog{logger: opts.Logger},
 		serving: make(chan struct{}), stopping: make(chan struct{}),
-		links: map[*link]struct{}{},
+		links: map[*link]struct{}{}, latest: map[clientKey]*link{},
 	}
 }
 
@@ -254,6 +256,9 @@ func (p *Port) remove(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.links, l)
+	if key := l.key(); p.latest[key] == l {
+		delete(p.latest, key)
+	}
 }
 
 func (p *Port) allLinks() []*link {

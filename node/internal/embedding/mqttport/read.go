@@ -93,6 +93,9 @@ func (l *link) awaitBytes(isBusy bool) (rests bool) {
 	}
 	l.mu.Lock()
 	isInterrupted := l.why != nil || l.closed
+	if l.caughtUp != nil && !hasBytes(l.conn) {
+		deadline = longAgo // TLS may still hold bytes
+	}
 	if !isInterrupted {
 		_ = l.conn.SetReadDeadline(deadline) // a closed socket fails below
 	}
@@ -105,6 +108,7 @@ func (l *link) awaitBytes(isBusy bool) (rests bool) {
 	case err == nil:
 	case !errors.Is(err, os.ErrDeadlineExceeded):
 		l.end(causeOf(err))
+	case l.confirmCaughtUp():
 	case isBusy:
 		return true
 	default:
@@ -241,6 +245,12 @@ func (l *link) reportEnd() {
 	l.mu.Unlock()
 	if !closed {
 		l.port.opts.Inputs(l.login.Account, []device.Input{{Kind: device.Ended, Link: l, Why: *why}})
+	}
+	l.mu.Lock()
+	l.hasEnded = true
+	l.releaseSuccessors()
+	l.mu.Unlock()
+	if !closed {
 		l.port.opts.Serve()
 	}
 }
