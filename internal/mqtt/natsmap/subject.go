@@ -9,7 +9,8 @@ import (
 
 const (
 	// MaxLevels is the most levels that a topic or a filter may have. It bounds the depth of the trees that match them.
-	MaxLevels = 200
+	// Mosquitto allows 200 separators, and a bridge may bring any of its topics.
+	MaxLevels = 201
 
 	// MaxSubjectBytes is the limit of the subject of a topic, and of the pattern of a filter. A NATS server closes a
 	// connection whose control line exceeds max_control_line. By default that is 4,096 bytes for a client, such as a link,

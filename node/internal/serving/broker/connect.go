@@ -89,6 +89,8 @@ func (h *host) checkConnect(c *conn) *packet.Error {
 	case len(c.clientID) > maxClientIDBytes:
 		c.clientID = c.clientID[:maxClientIDBytes] // for the log
 		return &packet.Error{Reason: packet.ClientIDNotValid, Text: fmt.Sprintf("the client ID is longer than %d bytes", maxClientIDBytes)}
+	case !c.takes(c.connAck(false)):
+		return &packet.Error{Reason: packet.PacketTooLarge, Text: "the CONNACK is larger than the client's maximum packet size"}
 	case h.stopping:
 		return &packet.Error{Reason: packet.ServerUnavailable, Text: "the node is stopping"}
 	case h.admission.FreeMemory(frontend.ForDelivering) < 0:
@@ -163,13 +165,17 @@ func (h *host) connected(c *conn, e *machine.MQTTEvent) {
 	h.accept(c, e.Outcome == mqttlog.Resumed)
 }
 
-// accept sends the CONNACK, and takes the packets that have waited for it.
-func (h *host) accept(c *conn, resumed bool) {
+func (c *conn) connAck(resumed bool) *packet.Packet {
 	properties := packet.Properties{TopicAliasMaximum: maxTopicAliases, MaximumPacketSize: uint32(c.link.Login().MaxPacketBytes)}
 	if c.terms.isNamedByHost {
 		properties.AssignedClientID = c.clientID // MQTT-3.2.2-16
 	}
-	h.send(c, &packet.Packet{Type: packet.ConnAck, SessionPresent: resumed && c.version > packet.V31, Properties: &properties})
+	return &packet.Packet{Type: packet.ConnAck, SessionPresent: resumed && c.version > packet.V31, Properties: &properties}
+}
+
+// accept sends the CONNACK, and takes the packets that have waited for it.
+func (h *host) accept(c *conn, resumed bool) {
+	h.send(c, c.connAck(resumed))
 	greeting := c.greeting
 	c.state = open
 	c.greeting = nil

@@ -21,6 +21,7 @@ const (
 type outbound struct {
 	queue       []outgoing // those that the machine does not keep for it
 	queueBytes  int
+	replays     int      // in the queue
 	sent        uint64   // the number of the last delivery of the session's window that was dealt with
 	flights     []flight // in the order in which they were sent
 	uncommitted int      // flights in the step awaitsCommit
@@ -88,6 +89,8 @@ func (h *host) unqueue(c *conn) {
 		if m.queues == 0 {
 			h.liveBytes -= m.size()
 		}
+	} else {
+		o.replays--
 	}
 	o.queue[0] = outgoing{}
 	switch {
@@ -265,7 +268,7 @@ func (h *host) render(c *conn, out *outgoing, properties *packet.Properties) (pa
 		p.Properties = properties
 	}
 	switch {
-	case c.terms.maxPacketBytes > 0 && packet.Size(c.version, &p) > int(c.terms.maxPacketBytes):
+	case !c.takes(&p):
 		return p, tooLarge
 	case isExpired:
 		return p, expired

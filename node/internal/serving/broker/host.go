@@ -224,8 +224,18 @@ func (h *host) markDirty(c *conn) {
 	}
 }
 
-// send queues a packet for the next pump.
+// takes reports whether a packet is within the client's maximum size (MQTT-3.1.2-24).
+func (c *conn) takes(p *packet.Packet) bool {
+	return c.terms.maxPacketBytes == 0 || packet.Size(c.version, p) <= int(c.terms.maxPacketBytes)
+}
+
+// send queues a packet for the next pump. A client would wait for ever for a response that it cannot take, so that ends
+// its connection.
 func (h *host) send(c *conn, p *packet.Packet) {
+	if !c.takes(p) {
+		h.violate(c, packet.PacketTooLarge, "a "+p.Type.String()+" is larger than the client's maximum packet size")
+		return
+	}
 	if last := len(h.buffers) - 1; c.out == nil && last >= 0 {
 		c.out = h.buffers[last]
 		h.buffers = h.buffers[:last]

@@ -53,11 +53,11 @@ func (h *host) end(c *conn, why packet.Error, publishesWill bool) {
 	if c.state >= ending {
 		return
 	}
-	if c.state == connecting {
+	c.state = ending
+	if c.greeting != nil {
 		h.send(c, &packet.Packet{Type: packet.ConnAck, Reason: connAckReason(why.Reason)})
 		c.pipeline.muted = true
 	}
-	c.state = ending
 	c.farewell = &why
 	if h.byID[c.clientID] == c {
 		delete(h.byID, c.clientID)

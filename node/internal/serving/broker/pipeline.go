@@ -16,6 +16,7 @@ type pipeline struct {
 	unconfirmed []int
 	progressAt  uint64 // the tick since which the connection has waited for the next outcome
 	muted       bool   // it gets no more responses
+	stopped     bool   // a message was refused, and those behind it have no effect
 }
 
 // request is a packet of the client.
@@ -127,9 +128,6 @@ func (h *host) applied(c *conn, e *machine.MQTTEvent) {
 		h.publishApplied(c, r, e)
 	default:
 		r.done = true
-		if e.Outcome == mqttlog.NotFound {
-			r.reason = packet.PacketIDNotFound
-		}
 	}
 	h.advance(c)
 }
@@ -141,7 +139,9 @@ func (h *host) answered(c *conn, outcome *response) {
 	case outcome.failure == unavailable:
 		h.abort(c, noLeader)
 	case outcome.request == 0:
-		h.count(c, outcome.cause, "a retained message with QoS 0")
+		if outcome.failure == refused {
+			h.count(c, outcome.cause, "a retained message with QoS 0")
+		}
 		h.confirmRetained(c)
 	case r == nil:
 	case r.filters != nil && outcome.failure == refused:

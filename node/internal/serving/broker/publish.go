@@ -29,8 +29,10 @@ func (r *request) withdraw() { *r = request{done: true, cost: r.cost} }
 // reservedPrefixes begin the subjects on which NATS and Holdfast take requests, or publish in their own name.
 var reservedPrefixes = [...]string{"$JS.", "$JSC.", "$NRG.", "$SYS.", "$MQTT.", "$HOLDFAST.", "_STAN.", "$share."}
 
-// bridgeNotices begins the subjects on which a Mosquitto bridge reports its state, whether or not its user may.
-const bridgeNotices = "$SYS.broker.connection."
+// isBridgeNotice reports whether a Mosquitto bridge reports its state on a subject. It does so whether or not its user may.
+func isBridgeNotice(subject string) bool {
+	return strings.HasPrefix(subject, "$SYS.broker.connection.") && strings.HasSuffix(subject, ".state")
+}
 
 func isReserved(subject string) bool {
 	if subject[0] != '$' && subject[0] != '_' {
@@ -38,7 +40,7 @@ func isReserved(subject string) bool {
 	}
 	for _, prefix := range reservedPrefixes {
 		if strings.HasPrefix(subject, prefix) {
-			return !strings.HasPrefix(subject, bridgeNotices)
+			return !isBridgeNotice(subject)
 		}
 	}
 	return reserved.Reply([]byte(subject))
@@ -52,7 +54,7 @@ func (h *host) permit(c *conn, topic, subject string) (mapped string, allowed bo
 	if allowed && mapped != "" && !isReserved(mapped) {
 		return mapped, true
 	}
-	if !strings.HasPrefix(subject, bridgeNotices) {
+	if !isBridgeNotice(subject) {
 		h.count(c, mqttlog.Forbidden, topic)
 	}
 	return "", false
@@ -167,11 +169,16 @@ func (c *conn) isUnreleased(id uint16) bool {
 	return c.unreleased.Has(id)
 }
 
-func (h *host) logPublish(c *conn, p *packet.Packet, m *device.Message) {
-	command := mqttlog.Command{Kind: mqttlog.Publish, Flags: flagsOfPublish(p.Retain), From: c.id, Request: c.pipeline.next(), QoS: p.QoS}
+// stopFlag marks the publishes of a client that cannot learn of a refusal, and so must not get past one.
+func (c *conn) stopFlag() mqttlog.Flags {
 	if c.version < packet.V5 {
-		command.Flags |= mqttlog.Stops
+		return mqttlog.Stops
 	}
+	return 0
+}
+
+func (h *host) logPublish(c *conn, p *packet.Packet, m *device.Message) {
+	command := mqttlog.Command{Kind: mqttlog.Publish, Flags: flagsOfPublish(p.Retain) | c.stopFlag(), From: c.id, Request: c.pipeline.next(), QoS: p.QoS}
 	switch {
 	case c.durable:
 		command.Flags |= mqttlog.FromSession
@@ -189,7 +196,7 @@ func (h *host) retainLater(c *conn, m *device.Message, qos byte, cost int) {
 		p.progressAt = h.ticks
 	}
 	p.unconfirmed = append(p.unconfirmed, cost)
-	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Retain | mqttlog.RetainedCopy, From: c.id, QoS: qos}, m)
+	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Retain | mqttlog.RetainedCopy | c.stopFlag(), From: c.id, QoS: qos}, m)
 }
 
 // certify keeps the birth message of Sparkplug under the topic of its certificate, and sends it there.
@@ -237,6 +244,7 @@ func (h *host) refusePublish(c *conn, r *request, cause mqttlog.Cause, detail st
 // finishPublish passes a message on to NATS, and completes its response.
 func (h *host) finishPublish(c *conn, r *request, response *packet.Packet) {
 	switch p := &r.publish; {
+	case c.pipeline.stopped && p.message != nil && !p.message.Logged:
 	case p.message != nil:
 		if !p.message.Logged {
 			h.deliverLocally(c, p)
@@ -246,6 +254,7 @@ func (h *host) finishPublish(c *conn, r *request, response *packet.Packet) {
 	case p.refusal == "":
 	case c.version < packet.V5: // only the end of the connection can tell the client
 		c.pipeline.muted = true
+		c.pipeline.stopped = true
 		h.violate(c, packet.QuotaExceeded, "a message was refused: "+p.refusal)
 	case c.terms.wantsReasons && c.terms.maxPacketBytes == 0: // MQTT-3.1.2-29, MQTT-3.4.2-2
 		response.Properties = &packet.Properties{ReasonString: p.refusal}
@@ -254,14 +263,17 @@ func (h *host) finishPublish(c *conn, r *request, response *packet.Packet) {
 
 // release takes a PUBREL. A durable session forgets the packet ID in the log first, or a later message with that ID could count as
 // a repetition after a failover.
+//
+// An unknown packet ID gets a success too. The client repeats a PUBREL whose PUBCOMP was lost, and after a failure its
+// application might publish the message a second time.
 func (h *host) release(c *conn, id uint16, cost int) {
 	r := request{response: packet.PubComp, id: id, cost: cost, done: true}
 	switch {
 	case c.durable && (c.session.IsUnreleased(id) || !c.pipeline.empty()):
 		r.done = false
 		h.outbox.add(&mqttlog.Command{Kind: mqttlog.Release, From: c.id, Request: c.pipeline.next(), PacketID: id}, nil)
-	case !c.unreleased.Remove(id):
-		r.reason = packet.PacketIDNotFound
+	default:
+		c.unreleased.Remove(id)
 	}
 	h.push(c, r)
 }

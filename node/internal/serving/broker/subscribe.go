@@ -130,6 +130,7 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 		retained = &replay{options: *options}
 		f.replays = append(f.replays, retained)
 		c.outbound.queue = append(c.outbound.queue, outgoing{replay: retained})
+		c.outbound.replays++
 		command.Flags = mqttlog.Replay
 	}
 	isLogged := c.durable || options.Group != ""
@@ -151,6 +152,9 @@ func (h *host) checkSubscription(c *conn, options *mqttlog.Subscription, exists 
 	case !c.link.MaySubscribe(options.Pattern, options.Group):
 		h.count(c, mqttlog.ForbiddenFilter, filter.String())
 		return packet.NotAuthorized
+	case c.outbound.replays >= maxSubscriptions: // the client repeats its subscriptions, and takes no messages
+		h.count(c, mqttlog.SubscriptionLimit, filter.String())
+		return packet.QuotaExceeded
 	case exists:
 	case len(c.subscriptions) >= limit:
 		h.count(c, mqttlog.SubscriptionLimit, filter.String())

@@ -47,12 +47,12 @@ func (r *Registry) Conclude(c *mqttlog.Command, e Event, subject []byte, store f
 	e.QoS = c.QoS
 	publisher := r.connected[c.From]
 	switch {
-	case e.Outcome == mqttlog.Refused && c.Has(mqttlog.Stops):
+	case e.Outcome == mqttlog.Refused && c.Has(mqttlog.Stops) && c.Request != 0: // no client repeats a message with QoS 0
 		r.stop(c.From)
 	case e.Outcome != mqttlog.Done:
 	case c.Has(mqttlog.WithWill):
-		publisher = nil
-		r.forgetWill(r.sessions[c.ClientID])
+		publisher = r.sessions[c.ClientID]
+		r.forgetWill(publisher)
 	case c.QoS == 2 && c.Has(mqttlog.FromSession):
 		publisher.unreleased.Add(c.PacketID)
 		publisher.measure()
@@ -150,6 +150,7 @@ func (r *Registry) findTargets(p published, publisher *Session) (groups int) {
 	for i := range r.targets {
 		r.targets[i].first.session.target = 0
 	}
+	r.targets = slices.DeleteFunc(r.targets, func(t target) bool { return t.QoS == 0 })
 	return groups
 }
 

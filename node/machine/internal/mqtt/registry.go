@@ -141,9 +141,7 @@ func (r *Registry) applyToSession(c *mqttlog.Command) mqttlog.Outcome {
 	case mqttlog.Unsubscribe:
 		r.unsubscribe(s, &c.Subscription)
 	case mqttlog.Release:
-		if !s.unreleased.Remove(c.PacketID) {
-			return mqttlog.NotFound
-		}
+		s.unreleased.Remove(c.PacketID)
 		s.measure()
 	}
 	return mqttlog.Done

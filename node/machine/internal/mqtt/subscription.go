@@ -28,7 +28,7 @@ func findSession(list []*Subscription, s *Session) (at int) {
 // subscribers are those for whom the messages of one pattern are queued.
 type subscribers struct {
 	pattern string
-	direct  []*Subscription // with QoS 1 or 2, by the age of their sessions
+	direct  []*Subscription // see isQueued; by the age of their sessions
 	groups  []*Group        // by name
 }
 
@@ -58,7 +58,9 @@ func (r *Registry) Patterns() (patterns []string) {
 	return slices.Compact(patterns)
 }
 
-func (sub *Subscription) isQueued() bool { return sub.QoS > 0 || sub.Group != "" }
+// isQueued reports whether a subscription can affect a queue. With QoS 0, it still adds its identifier to a message that
+// another subscription has queued (MQTT-3.3.4-4).
+func (sub *Subscription) isQueued() bool { return sub.QoS > 0 || sub.Group != "" || sub.ID != 0 }
 
 func (sub *Subscription) memory() int64 {
 	return int64(mqttlog.SubscriptionMemory + 2*len(sub.Pattern) + len(sub.Group))
@@ -97,7 +99,7 @@ func (r *Registry) addSubscription(s *Session, options *mqttlog.Subscription, se
 		g.members = slices.Insert(g.members, findSession(g.members, s), sub)
 		at, _ = findFilter(s.groups, options)
 		s.groups = slices.Insert(s.groups, at, sub)
-	case options.QoS > 0:
+	case sub.isQueued():
 		of := r.subscribersOf(options.Pattern)
 		of.direct = slices.Insert(of.direct, findSession(of.direct, s), sub)
 	}

@@ -1,0 +1,151 @@
+package broker
+
+import (
+	"bytes"
+	"encoding/binary"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/mqtt/packet"
+)
+
+func TestATopicAliasLastsAsLongAsItsConnection(t *testing.T) {
+	r := newRig(t)
+	subscriber, c := r.connect("s", nil).listen("#", 0), r.connect("c", expiresAfter(60))
+	alias := &packet.Properties{TopicAlias: maxTopicAliases}
+	c.send(publishPacket("a", "1", 0, alias), publishPacket("", "2", 1, alias), publishPacket("b", "3", 0, alias), publishPacket("", "4", 0, alias))
+	for _, p := range subscriber.received {
+		expect(t, "the properties that the subscriber gets", p.Properties, nil)
+	}
+	subscriber.expect("a=1, a=2, b=3, b=4")
+	c = r.connect("c", expiresAfter(60))
+	c.send(publishPacket("", "5", 0, alias))
+	c.expect("DISCONNECT 0x82, closed")
+}
+
+func TestNoDeviceReachesAReservedSubject(t *testing.T) {
+	r := newRig(t)
+	r.mappings = map[string]string{"mapped": "$JS.API.STREAM.PURGE.S"}
+	c, old := r.connect("c", nil), r.connectAs(packet.Login{Version: packet.V311, ClientID: "old"}, nil)
+	for _, topic := range []string{
+		"$JS/API/STREAM/DELETE/S", "$JS/hub/API/INFO", "$JS/ACK/S/C/1", "$JSC/x", "$NRG/x", "$SYS/REQ/SERVER/PING", "$MQTT/x", "$HOLDFAST/x",
+		"_STAN/pub/x", "$share/g/a", "_GR_/123456/123456/$JS/API/INFO", "$SYS/broker/connection/b", "mapped",
+	} {
+		c.send(publishPacket(topic, "x", 0, nil), withRetain(publishPacket(topic, "x", 1, nil)), publishPacket(topic, "x", 2, nil))
+		c.expect("PUBACK 0x87, PUBREC 0x87")
+		old.send(publishPacket(topic, "x", 1, nil))
+		old.expect("PUBACK")
+		r.dial(packet.Login{Version: packet.V5, Will: &packet.Will{Topic: topic}}, nil).expect("CONNACK 0x87, closed")
+		r.connectAs(packet.Login{Version: packet.V311, CleanStart: true, Will: &packet.Will{Topic: topic}}, nil).drop(packet.Error{})
+	}
+	r.pass(time.Second)
+	expect(t, "routed", r.routedSubjects(), "")
+	expect(t, "retained", r.broker.registry().RetainedCount(), 0)
+
+	c.send(publishPacket("$SYS/broker/connection/b/state", "1", 0, nil), publishPacket("$JS.API.INFO", "", 0, nil))
+	expect(t, "routed", r.routedSubjects(), "$SYS.broker.connection.b.state $JS//API//INFO")
+}
+
+func TestNoPropertyBecomesAHeaderOfNATSOrAReplySubject(t *testing.T) {
+	r := newRig(t)
+	user := []packet.UserProperty{{Name: "Nats-Rollup", Value: "all"}, {Name: "a", Value: "b\r\nNats-Msg-Id: 1"}}
+	r.connect("c", nil).send(publishPacket("a", "", 1, &packet.Properties{User: user, ResponseTopic: "$JS/API/STREAM/PURGE/S"}))
+	if m := r.routed[0]; bytes.Contains(m.Header, []byte("\nNats-")) || !strings.HasPrefix(m.Reply, r.Inbox()) {
+		t.Errorf("NATS gets the header %q and the reply subject %q", m.Header, m.Reply)
+	}
+}
+
+func TestAStreamRefusesAMessage(t *testing.T) {
+	for name, test := range map[string]struct {
+		login                       packet.Login
+		responses, messages, retain string
+		stored                      uint64
+	}{
+		"MQTT 3.1":                 {packet.Login{Version: packet.V31, CleanStart: true}, "PUBACK, closed", "s/a=before", "", 1},
+		"MQTT 3.1.1, with session": {packet.Login{Version: packet.V311}, "PUBACK, closed", "s/a=before", "", 1},
+		"MQTT 5": {packet.Login{Version: packet.V5}, "PUBACK, PUBACK 0x97, PUBACK, PUBREC, PINGRESP",
+			"s/a=before, s/a=behind, other=2, other=0", "other=0 retained", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			stream := r.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s.>"}, MaxMsgSize: 100})
+			subscriber := r.connect("s", nil).listen("#", 0)
+			test.login.ClientID = "c"
+			c := r.connectAs(test.login, nil)
+			c.send(publishPacket("s/a", "before", 1, nil), withID(2, publishPacket("s/a", strings.Repeat("x", 200), 1, nil)),
+				withID(3, publishPacket("s/a", "behind", 1, nil)), withID(4, publishPacket("other", "2", 2, nil)),
+				withRetain(publishPacket("other", "0", 0, nil)), packet.Packet{Type: packet.PingReq})
+			r.pass(time.Second)
+			c.expect(test.responses)
+			subscriber.expect(test.messages)
+			expect(t, "routed", len(r.routed), strings.Count(test.messages, "="))
+			expect(t, "stored", stream.State().Msgs, test.stored)
+			r.connect("late", nil).listen("#", 0).expect(test.retain)
+		})
+	}
+}
+
+// A retained message with QoS 0 has no acknowledgement to withhold.
+func TestARefusedMessageWithQoS0DoesNotStopAnOldClient(t *testing.T) {
+	r := newRig(t)
+	c := r.connectAs(packet.Login{Version: packet.V311, ClientID: "c"}, nil)
+	r.queue.Admit(0)
+	c.send(withRetain(publishPacket("a", "1", 0, nil)))
+	r.queue.Admit(1 << 30)
+	c.send(publishPacket("a", "2", 1, nil))
+	c.expect("PUBACK")
+	expect(t, "retained", r.broker.registry().RetainedCount(), 0)
+}
+
+func TestARepeatedPubRelSucceeds(t *testing.T) {
+	r := newRig(t)
+	release := packet.Packet{Type: packet.PubRel, ID: 1}
+	for _, c := range []*client{r.connect("clean", nil), r.connect("durable", expiresAfter(60))} {
+		c.send(publishPacket("a", "1", 2, nil), release, release)
+		c.send(release)
+		c.expect("PUBREC, PUBCOMP, PUBCOMP, PUBCOMP")
+	}
+}
+
+func TestABridgeGetsNoEchoAndKeepsTheRetainFlag(t *testing.T) {
+	for _, clean := range []bool{true, false} {
+		r := newRig(t)
+		bridge := r.connectAs(packet.Login{Version: packet.V311, Bridge: true, ClientID: "bridge", CleanStart: clean}, nil).listen("#", 1)
+		c := r.connect("c", nil).listen("in", 0)
+		bridge.send(publishPacket("in", "0", 0, nil), publishPacket("in", "1", 1, nil))
+		bridge.expect("PUBACK")
+		c.expect("in=0, in=1")
+		c.send(withRetain(publishPacket("out", "0", 0, nil)))
+		c.send(withRetain(publishPacket("out", "1", 1, nil)))
+		bridge.expect("out=0 retained, out=1 retained")
+	}
+}
+
+func TestASparkplugBirthIsKeptAsACertificate(t *testing.T) {
+	r := newRig(t)
+	const topic = "spBv1.0/plant/NBIRTH/edge"
+	early, all := r.connect("early", nil).listen("$sparkplug/#", 0), r.connect("all", nil).listen("#", 0)
+	r.connect("edge", nil).send(publishPacket(topic, "born", 0, nil))
+	r.pass(time.Second)
+	early.expect("$sparkplug/certificates/" + topic + "=born retained")
+	all.expect(topic + "=born")
+	r.connect("late", nil).listen("#", 0).listen("$sparkplug/#", 0).expect("$sparkplug/certificates/" + topic + "=born retained")
+}
+
+func TestASparkplugDeathGetsTheTimeOfItsDelivery(t *testing.T) {
+	r := newRig(t)
+	host := r.connect("host", nil).listen("spBv1.0/#", 1)
+	will := &packet.Will{Topic: "spBv1.0/plant/NDEATH/edge", Payload: []byte{0x08, 1}, QoS: 1}
+	edge := r.connectAs(packet.Login{Version: packet.V311, ClientID: "edge", CleanStart: true, Will: will}, nil)
+	r.pass(time.Second)
+	before := r.now / 1e6
+	edge.drop(packet.Error{})
+	r.pass(time.Second)
+	if timestamp, _ := binary.Uvarint(host.received[0].Payload[1:]); int64(timestamp) < before || int64(timestamp) > r.now/1e6 {
+		t.Errorf("the timestamp is %d, but the device has died at %d", timestamp, before)
+	}
+	expect(t, "the payload for NATS", string(r.routed[0].Payload), string(will.Payload))
+}
