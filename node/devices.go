@@ -7,6 +7,7 @@ import (
 	"holdfast/node/config"
 	"holdfast/node/internal/process/impact"
 	"holdfast/node/internal/process/reload"
+	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/broker/device"
 )
@@ -19,7 +20,10 @@ type deviceInput struct {
 
 // mqttSetup connects the member's brokers to the embedded server.
 func (n *Node) mqttSetup() *broker.Setup {
-	return &broker.Setup{Router: n.links.Router, Settings: brokerSettings(impact.QueueLimitsOf(n.config))}
+	if !natsembed.HasBroker {
+		return nil
+	}
+	return &broker.Setup{Router: n.links.Router, MayHostOthers: n.links.AcceptsClusters, Settings: brokerSettings(impact.QueueLimitsOf(n.config))}
 }
 
 func brokerSettings(limits impact.QueueLimits) broker.Settings {

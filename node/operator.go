@@ -56,7 +56,7 @@ func (o operator) PlanFinalize() (plan string, err error) {
 	n := o.node
 	ended := n.call(func() {
 		level := n.member.Machine().Level()
-		if plan = nodestatus.FinalizePlan(level); level < protocol.MaxLevel {
+		if plan = nodestatus.FinalizePlan(level, n.observer.FinalizeNotes()...); level < protocol.MaxLevel {
 			err = n.member.UpgradeObstacle()
 		}
 	})

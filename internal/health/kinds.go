@@ -42,6 +42,7 @@ const (
 	RAMDisk          = "ram_disk"
 	NoRecord         = "no_record"
 	FleetAccount     = "fleet_account"
+	MQTTConversion   = "mqtt_conversion"
 
 	// Other stands for the kind of a problem that an earlier or a later release has reported.
 	Other = "other"
@@ -54,7 +55,7 @@ var (
 	QuotedKinds = []string{
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
-		MissingData, Overlay, NoRecord, RAMDisk,
+		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion,
 	}
 )
 

@@ -126,6 +126,8 @@ type Options struct {
 	CopyRate func() int
 	// Incomplete reports whether a stream still lacks a declared consumer, and must take no message. It may be nil.
 	Incomplete func(*machine.Stream) bool
+	// Fenced reports whether a request of an MQTT gateway must be refused. It gets the reply subject, and may be nil.
+	Fenced func(reply []byte) bool
 }
 
 func (o *Options) setDefaults() {

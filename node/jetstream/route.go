@@ -74,6 +74,8 @@ func (d *Door) route(m *Message) {
 	m = d.authorize(m)
 	switch {
 	case m == nil:
+	case d.isFenced(m):
+		d.env.Bus.Publish(m.Reply, nil, nil, gatewayFenced)
 	case sitelink.IsTunnel(m.Subject): // not even a stream of all subjects records a tunnel
 	case bytes.HasPrefix(m.Subject, []byte(wire.DirectPrefix)):
 		checked := withoutReservedReply(m)

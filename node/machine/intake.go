@@ -124,6 +124,7 @@ func (s *Stream) endIntake(last uint64) *server.ApiError {
 	delete(a.intakes, s.config.Name)
 	a.register(s)
 	s.touch()
+	s.noticeGatewayStream()
 	s.machine.event(Event{Kind: EventStreamCreated, Stream: s})
 	for _, c := range s.consumers.all {
 		s.machine.event(Event{Kind: EventConsumerCreated, Stream: s, Consumer: c})

@@ -133,6 +133,9 @@ func (m *Machine) raiseLevel(level int) {
 		if before < feature.Ledgers && m.KeepsLedgers() {
 			m.adoptLetters()
 		}
+		if before < feature.MQTTBroker && m.Level() >= feature.MQTTBroker {
+			m.awaitGateway()
+		}
 	}
 }
 

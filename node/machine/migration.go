@@ -241,6 +241,7 @@ func (s migrator) endMigration(encoded []byte, positions []uint64) *server.ApiEr
 	s.sources.Resume(config.Sources, positions)
 	s.migration.Open, s.mirrorReady = false, config.Mirror != nil
 	s.replaceConfig(config)
+	s.noticeGatewayStream()
 	return nil
 }
 

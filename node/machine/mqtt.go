@@ -56,6 +56,8 @@ func (m *Machine) mqttCommand(body *protocol.Reader, op command.Opcode) bool {
 		a.openMQTT(c.Limits)
 	case c.Kind == mqttlog.Publish:
 		m.beginDevicePublish(a)
+	case r != nil && c.Kind == mqttlog.Convert:
+		a.convertGateway(r, c)
 	case r != nil:
 		r.Apply(c)
 	}

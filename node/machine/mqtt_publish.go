@@ -55,6 +55,10 @@ func (m *Machine) publishOfDevice(s *Stream, message *Message, record *msgindex.
 	if r == nil {
 		return
 	}
+	if d.command.Kind == mqttlog.Convert {
+		d.account.publishOfGateway(d.command.Step, s, message, record)
+		return
+	}
 	var store func() mqtt.Place
 	switch {
 	case d.event.Outcome != mqttlog.Done:

@@ -82,6 +82,10 @@ func (s *Stream) awaitsReturn(id []byte) bool {
 
 // publishAlone applies a publish that is part of no batch.
 func (s *Stream) publishAlone(message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, hasJob bool, result *Result) {
+	result.Err = s.checkNotConverting()
+	if result.Err != nil {
+		return
+	}
 	if hasJob {
 		result.Err = s.machine.checkJob()
 		if result.Err != nil {

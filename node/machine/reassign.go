@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/admission"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/fastbatch"
@@ -153,12 +154,16 @@ func (m *Machine) reassignCommand(body *protocol.Reader, op command.Opcode, resu
 			m.deleteStream(namesake)
 		}
 	}
+	isUnconverted := from.MQTT().GatewayStage() != mqttlog.StageIdle
 	if slices.ContainsFunc(r.Streams, from.MQTT().Owns) {
 		m.mqtt.Move(from.name, to.name)
 	}
 	for _, inc := range r.Streams {
 		m.byID[inc].leaveAccount()
 		m.byID[inc].joinAccount(to)
+		if isUnconverted {
+			m.byID[inc].noticeGatewayStream()
+		}
 	}
 	if len(from.streams) == 0 {
 		from.handOverNotices(to)

@@ -6,7 +6,7 @@ import (
 	"holdfast/node/member/internal/declare"
 )
 
-// This, mqtt.go, mqttgateway.go and streaming.go are the only files of the member that know a client protocol.
+// This, mqtt*.go and streaming.go are the only files of the member that know a client protocol.
 
 // Bus is an account's attachment to the NATS server. The sessions of a member use it in turn.
 type Bus interface {
@@ -67,7 +67,7 @@ func jetStreamOptions(b *frontendBuilder, index int) jetstream.Options {
 		Name: o.Name, CountMembers: b.members, Served: b.served, Titles: b.titles, Domain: o.Domain, ScopedRequests: account.ScopedRequests,
 		Server: o.Server, Inspect: o.Inspect, Reload: o.Reload, Storage: o.Storage, Zone: o.Zone,
 		MaxPayload: o.MaxPayload, MaxQueued: o.MaxQueued, Batches: o.Batches, CopyRate: o.CopyRate,
-		Incomplete: b.incomplete,
+		Incomplete: b.incomplete, Fenced: func(reply []byte) bool { return b.isFenced(account.Name, reply) },
 	}
 }
 

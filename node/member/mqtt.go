@@ -10,14 +10,10 @@ import (
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/frontend"
-	"holdfast/node/machine"
 )
 
 // mqttOptions is the type of Options.MQTT.
 type mqttOptions = broker.Setup
-
-// gatewaySessions is the stream in which the MQTT gateway of nats-server keeps its sessions.
-const gatewaySessions = "$MQTT_sess"
 
 // buildBroker adds the MQTT broker of an account. A member needs it even without a port for MQTT, because it may lead.
 func buildBroker(b *frontendBuilder, index int) {
@@ -29,7 +25,8 @@ func buildBroker(b *frontendBuilder, index int) {
 		return broker.New(broker.Options{
 			Machine: b.machine, Node: node.(broker.Node), Queue: b.queue, Router: o.MQTT.Router(account.Name), Logger: o.Logger,
 			Account: account.Name, Host: o.Random() | 1, Incomplete: b.incomplete, MaxQueued: o.MaxQueued,
-			Limits: func() mqttlog.Limits { return b.mqttLimits(index) },
+			Limits:   func() mqttlog.Limits { return b.mqttLimits(index) },
+			Gateways: broker.Gateways{Servers: o.serverNames, MayHostOthers: func() bool { return o.MQTT.MayHostOthers != nil && o.MQTT.MayHostOthers() }},
 		})
 	})
 }
@@ -100,7 +97,7 @@ func (bs *brokers) pump() {
 	}
 }
 
-// DeviceService says who serves new MQTT connections. A cluster that has the sessions of the gateway keeps the gateway.
+// DeviceService says who serves new MQTT connections.
 func (m *Member) DeviceService() device.Service {
 	s := m.session
 	switch {
@@ -108,17 +105,17 @@ func (m *Member) DeviceService() device.Service {
 		return device.Gateway
 	case !s.Running():
 		return device.Undecided
+	case slices.ContainsFunc(s.servedMQTT(), isConverting):
+		return device.Converting
 	case s.machine.HasMQTT():
 		return device.Broker
 	case !s.origin.CaughtUp(): // this member may lack the entries that decide it
 		return device.Undecided
-	case s.machine.Level() < feature.MQTTBroker, slices.ContainsFunc(s.machine.AccountsWithStreams(), hasGatewaySessions):
+	case s.machine.Level() < feature.MQTTBroker:
 		return device.Gateway
 	}
 	return device.Broker
 }
-
-func hasGatewaySessions(a *machine.Account) bool { return a.Stream(gatewaySessions) != nil }
 
 // HandleDevice takes an event of the MQTT port, or a message for the devices of an account.
 func (m *Member) HandleDevice(account string, in *device.Input) {

@@ -44,13 +44,17 @@ func (m *mqttMember) IsSilent(account int, subject []byte) bool {
 	return s != nil && s.Config().NoAck
 }
 
-// Servers includes the name of this member's server, which may differ from that of a single member.
-func (m *mqttMember) Servers() []string {
-	names := append([]string{m.options.Name}, m.options.Members...)
-	if m.options.Server == nil {
+func (m *mqttMember) Servers() []string { return m.options.serverNames() }
+
+func (m *mqttMember) HasBroker() bool { return m.session.Running() && m.session.machine.HasBroker() }
+
+// serverNames includes the name of this member's server, which may differ from that of a single member.
+func (o *Options) serverNames() []string {
+	names := append([]string{o.Name}, o.Members...)
+	if o.Server == nil {
 		return names
 	}
-	if info := m.options.Server(); info != nil {
+	if info := o.Server(); info != nil {
 		names = append(names, info.Name)
 	}
 	return names

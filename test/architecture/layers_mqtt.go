@@ -14,8 +14,8 @@ var mqttLayers = map[string]layer{
 		machinePart + "checkpoint", machinePart + "command", machinePart + "msgindex", machinePart + "msgstore", machinePart + "ram",
 	}},
 	serving + "broker": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
-		"internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
-		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "reserved",
+		"internal/header", "internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
+		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "mqttgateway", serving + "reserved",
 	}},
 	serving + "broker/device": {pure: true, imports: []string{"internal/mqtt/packet"}},
 }

@@ -129,6 +129,7 @@ type Command struct {
 	Limits               Limits
 	Acks                 []Ack
 	Counts               []Reported
+	Step                 *Step // of Convert
 }
 
 // Has reports whether the command has any of the flags.
@@ -156,6 +157,8 @@ func (c *Command) Append(dst []byte) []byte {
 		for _, a := range c.Acks {
 			f = f.number(a.Connection).number(a.Delivery).number(uint64(a.Kind))
 		}
+	case Convert:
+		f = c.appendStep(f)
 	case Report:
 		for _, n := range c.Counts {
 			f = f.texts(n.ClientID, n.User, n.Detail).number(uint64(n.Cause)).number(n.Messages)
@@ -195,6 +198,8 @@ func (c *Command) Read(r *protocol.Reader) {
 		for len(r.Rest) > 0 {
 			c.Acks = append(c.Acks, Ack{Connection: r.Uvarint(), Delivery: r.Uvarint(), Kind: AckKind(ReadAtMost(r, uint64(AckTooLarge)))})
 		}
+	case Convert:
+		c.readStep(r)
 	case Report:
 		for len(r.Rest) > 0 {
 			n := Reported{ClientID: ReadText(r), User: ReadText(r), Detail: ReadText(r)}

@@ -71,7 +71,8 @@ type Port struct {
 	serving  chan struct{}                 // closed by Serve
 	stopping chan struct{}                 // closed by StopAccepting
 	heard    atomic.Int64                  // bytes since HeardTaken
-	routers  sync.Map                      // of *router, by the server's name of the account
+	gateway  gatewayUse
+	routers  sync.Map // of *router, by the server's name of the account
 
 	mu       sync.Mutex
 	listener net.Listener
@@ -173,7 +174,9 @@ func (p *Port) welcome(conn net.Conn, arrived func()) {
 	switch p.awaitService() {
 	case device.Gateway:
 		arrived()
-		natsprivate.AcceptMQTT(p.nats.Load(), conn)
+		if !p.useGateway(func() { natsprivate.AcceptMQTT(p.nats.Load(), conn) }) {
+			_ = conn.Close()
+		}
 	case device.Broker:
 		p.admit(conn, nil, arrived)
 	default:
@@ -186,7 +189,9 @@ func (p *Port) welcome(conn net.Conn, arrived func()) {
 func (p *Port) upgrade(w http.ResponseWriter, r *http.Request, gateway http.Handler) {
 	switch p.awaitService() {
 	case device.Gateway:
-		gateway.ServeHTTP(w, r)
+		if !p.useGateway(func() { gateway.ServeHTTP(w, r) }) {
+			http.Error(w, "this node does not serve MQTT now", http.StatusServiceUnavailable)
+		}
 	case device.Broker:
 		conn, webSocket, err := natsprivate.UpgradeMQTT(p.nats.Load(), w, r)
 		if err != nil {
@@ -201,14 +206,21 @@ func (p *Port) upgrade(w http.ResponseWriter, r *http.Request, gateway http.Hand
 
 // awaitService returns Undecided if the node is stopping, or does not decide in time.
 func (p *Port) awaitService() device.Service {
+	reason := "this node does not know the state of its cluster yet"
 	for deadline := time.Now().Add(p.limits.undecidedWait); !isDone(p.stopping); time.Sleep(retryPause) {
 		if isDone(p.serving) {
-			if service := p.opts.Service(); service != device.Undecided {
+			switch service := p.opts.Service(); service {
+			case device.Gateway:
 				return service
+			case device.Broker:
+				p.retireGateway()
+				return service
+			case device.Converting:
+				reason = "the MQTT sessions are being converted; see `holdfast status`"
 			}
 		}
 		if time.Now().After(deadline) {
-			p.log.warn("closed an MQTT connection, because this node does not know the state of its cluster yet")
+			p.log.warn("closed an MQTT connection, because " + reason)
 			break
 		}
 	}

@@ -55,3 +55,12 @@ func (s *Server) openDevicePort() (takeOver func(*server.Server) error, err erro
 
 // StopDevices stops accepting MQTT connections. The connected devices stay until Shutdown.
 func (s *Server) StopDevices() { s.links.devices.StopAccepting() }
+
+// HasBroker is false in an untested version of the server. Its gateway then serves all devices, and keeps its sessions.
+var HasBroker = natsprivate.Verified
+
+// AcceptsClusters reports whether leaf nodes or other NATS clusters can connect to this node.
+func (ls *Links) AcceptsClusters() bool {
+	opts := ls.written.options
+	return opts.LeafNode.Port != 0 || opts.Gateway.Name != "" || ls.included.siteTables != nil
+}

@@ -22,6 +22,8 @@ type Setup struct {
 	// Router returns the attachment of an account.
 	Router   func(account string) device.Router
 	Settings Settings
+	// MayHostOthers is for Gateways. Nil stands for false.
+	MayHostOthers func() bool
 }
 
 // Options configure a Broker. All fields but MaxQueued are required.
@@ -38,6 +40,7 @@ type Options struct {
 	Limits func() mqttlog.Limits
 	// Incomplete reports whether a stream still lacks a declared consumer, and must take no message.
 	Incomplete func(*machine.Stream) bool
+	Gateways   Gateways
 	MaxQueued  int // see frontend.BatcherOptions
 }
 
@@ -154,6 +157,9 @@ func (b *Broker) BeforeClose() { b.leader.writeDeferred() }
 func (b *Broker) Tick(int64) {
 	b.ticks++
 	b.host.tick()
+	if b.leads && b.leader == nil && b.hasGatewayWork() {
+		b.needLeader()
+	}
 	if b.leader != nil {
 		b.leader.tick()
 	}

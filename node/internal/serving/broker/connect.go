@@ -55,6 +55,7 @@ func (h *host) connect(in *device.Input) {
 		h.end(old, takenOver, true)
 	}
 	h.byID[c.clientID] = c
+	h.claimGatewayState(c)
 	h.outbox.add(&command, nil)
 }
 

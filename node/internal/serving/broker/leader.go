@@ -20,6 +20,7 @@ type leader struct {
 	publishing   publishing
 	connects     connects
 	clocks       clocks
+	converter    *converter
 	foreign      foreignInterest
 	state        *machine.MQTTRegistry // that clocks and foreign follow
 	command      mqttlog.Command       // being handled
@@ -41,6 +42,7 @@ type waitingSync struct {
 func newLeader(s *shared, respondHere func(response)) *leader {
 	s.batcher.Join()
 	l := &leader{shared: s, requests: s.batcher.Requests(), respondHere: respondHere, limits: s.Limits()}
+	l.converter = newConverter(l)
 	l.followRegistry()
 	return l
 }
@@ -81,6 +83,8 @@ func (l *leader) handle(m *frontend.Message) {
 		l.connect(c, m)
 	case mqttlog.Subscribe:
 		l.subscribe(c, m)
+	case mqttlog.Convert:
+		l.converter.handle(c, len(m.Reply))
 	case mqttlog.Sync:
 		l.sync(c)
 	case mqttlog.Acks:
@@ -222,6 +226,7 @@ func (l *leader) observe(e *machine.MQTTEvent) {
 }
 
 func (l *leader) tick() {
+	l.converter.tick()
 	l.connects.mayProceed = true
 	if l.ticks%ticksPerSecond != 0 || l.state == nil {
 		return
@@ -245,6 +250,7 @@ func (l *leader) followLimits() {
 }
 
 func (l *leader) flush() {
+	l.converter.flush()
 	l.resumeConnects()
 	l.runClocks()
 	l.foreign.catchUp(&l.interest, l.state)
@@ -252,7 +258,7 @@ func (l *leader) flush() {
 }
 
 func (l *leader) wake() int64 {
-	if len(l.foreign.missing) > 0 {
+	if len(l.foreign.missing) > 0 || l.converter.hasWork() {
 		return l.Node.Now()
 	}
 	at := l.batcher.Wake()

@@ -225,3 +225,13 @@ func (a Admission) TakeMessageMemory(s *machine.Stream, subject, header []byte) 
 	bytes := MessageMemory(s, subject, header)
 	return a.TakeMemory(bytes, ForGrowth) || machine.Replaces(s, subject, header) && a.TakeMemory(bytes, ForReplacing)
 }
+
+// TakeDiskToCopy charges the bytes of a copy if they fit, and reports whether they do. A copy that frees its original may use
+// the space of [Queue.AdmitTurnover].
+func (a Admission) TakeDiskToCopy(bytes int64, frees bool) bool {
+	if bytes > a.queue.freeDisk && (!frees || bytes > a.queue.turnoverDisk) {
+		return false
+	}
+	a.ChargeDisk(bytes)
+	return true
+}

@@ -1,6 +1,7 @@
 package mqttgateway
 
 import (
+	"bytes"
 	"fmt"
 	"iter"
 	"slices"
@@ -32,6 +33,8 @@ type Member interface {
 	Sender(account int, m *frontend.Message) (Device, bool)
 	// Servers returns the names of the NATS servers of this cluster.
 	Servers() []string
+	// HasBroker reports whether this member has applied the level that ends the time of its own gateway.
+	HasBroker() bool
 }
 
 // Gate stands between a member's NATS server and its way to the leader. See the package documentation.
@@ -99,7 +102,11 @@ func awaitsResponse(m *frontend.Message) bool { return len(m.Reply) > 0 && !rese
 func (g *Gate) await(dst []byte, respond func(header, payload []byte)) []byte {
 	g.requests++
 	g.awaited.put(g.requests, respond)
-	return strconv.AppendUint(append(dst, g.inbox...), g.requests, 36)
+	dst = strconv.AppendUint(append(dst, g.inbox...), g.requests, 36)
+	if !g.member.HasBroker() {
+		dst = append(dst, ownMark...)
+	}
+	return dst
 }
 
 func ignore(_, _ []byte) {}
@@ -107,6 +114,9 @@ func ignore(_, _ []byte) {}
 // ask forwards a message with a reply subject of the Gate. respond may be called before ask returns.
 func (g *Gate) ask(account int, m *frontend.Message, respond func(header, payload []byte)) {
 	g.request = frontend.Message{Subject: m.Subject, Reply: g.await(g.request.Reply[:0], respond), Header: m.Header, Payload: m.Payload}
+	if g.member.HasBroker() && len(m.Reply) > 0 && g.isFromCluster(m) {
+		g.request.Reply = append(g.request.Reply, ownMark...)
+	}
 	g.member.Forward(account, &g.request)
 	g.request = frontend.Message{Reply: g.request.Reply}
 }
@@ -116,7 +126,8 @@ func (g *Gate) Intercept(subject, header, payload []byte) bool {
 	if !hasPrefix(subject, g.inbox) {
 		return false
 	}
-	number, _ := strconv.ParseUint(string(subject[len(g.inbox):]), 36, 64) // no request has the number 0
+	digits := bytes.TrimSuffix(subject[len(g.inbox):], []byte(ownMark))
+	number, _ := strconv.ParseUint(string(digits), 36, 64) // no request has the number 0
 	if respond := g.awaited.take(number); respond != nil {
 		respond(header, payload)
 	}

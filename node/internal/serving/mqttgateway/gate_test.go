@@ -62,6 +62,7 @@ func (*model) Subscriptions(int) iter.Seq[string] {
 }
 func (*model) SubscriptionChanges() uint64         { return 1 }
 func (*model) IsSilent(_ int, subject []byte) bool { return hasPrefix(subject, "silent.") }
+func (*model) HasBroker() bool                     { return false }
 func (*model) Servers() []string                   { return []string{"n1"} }
 
 func (m *model) Sender(int, *frontend.Message) (from Device, known bool) {
@@ -364,5 +365,17 @@ func TestADeviceIsHeldUpForAMinuteAfterItsLastRefusal(t *testing.T) {
 	}
 	if held := m.gate.HeldUp(); len(held) != 0 {
 		t.Errorf("a minute later, held up are %+v", held)
+	}
+}
+
+func TestTheLeaderRecognisesTheRequestsOfAMembersGateway(t *testing.T) {
+	m := newModel(t, 1)
+	m.gate.Takes(0, &frontend.Message{Subject: []byte("good.a"), Header: []byte(qosHeader + "1\r\n\r\n")})
+	for reply, want := range map[string]bool{
+		string(m.waiting[0].Reply): true, repliesOf("n1") + "MS.1": true, repliesOf("leaf") + "MS.1": false, "_INBOX.own": false,
+	} {
+		if IsOwnRequest([]byte(reply), m.Servers) != want {
+			t.Errorf("IsOwnRequest(%q) is not %v", reply, want)
+		}
 	}
 }

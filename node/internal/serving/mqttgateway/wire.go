@@ -55,14 +55,17 @@ func releasedSequence(payload []byte) uint64 {
 }
 
 // repliesOf returns the start of the reply subjects of the named server's MQTT requests.
-func repliesOf(name string) string {
+func repliesOf(name string) string { return repliesPrefix + Hash(name) + "." }
+
+// Hash returns the gateway's short form of a server's name or a client ID.
+func Hash(name string) string {
 	const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	sum := sha256.Sum256([]byte(name))
 	hash := sum[:8]
 	for i, b := range hash {
 		hash[i] = digits[int(b)%len(digits)]
 	}
-	return repliesPrefix + string(hash) + "."
+	return string(hash)
 }
 
 // refusalOf returns the reason why the response to a publish is no PubAck, or nil.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/health"
 	"holdfast/protocol"
 )
 
@@ -17,10 +18,10 @@ func (u *UpgradeStatus) String() string {
 	return "the upgrade cannot be finalized yet: " + u.Obstacle
 }
 
-// FinalizePlan describes the effect and the risk of a finalization in a cluster of that level.
-func FinalizePlan(level int) string {
+// FinalizePlan describes the effect and the risk of a finalization in a cluster of that level. The notes are its further effects.
+func FinalizePlan(level int, notes ...string) string {
 	return fmt.Sprintf("The cluster will go to level %d:\n%sTHERE IS NO WAY BACK: older releases will refuse the stores and new backups, and the cluster will refuse their nodes.\n",
-		protocol.MaxLevel, bullets(feature.Above(level)))
+		protocol.MaxLevel, bullets(append(feature.Above(level), notes...)))
 }
 
 func bullets(lines []string) string {
@@ -52,6 +53,11 @@ func UpgradeText(s *Status) string {
 		fmt.Fprintf(&b, "finalizing raises the level to %d:\n%s%s\n", s.MaxLevel, bullets(s.Upgrade.Features), s.Upgrade)
 	case s.Level == s.MaxLevel:
 		b.WriteString("nothing to finalize: this is the highest level of this release\n")
+		for _, p := range s.Problems {
+			if p.Kind == health.MQTTConversion {
+				b.WriteString(p.Text + "\n")
+			}
+		}
 	case s.Level > 0:
 		fmt.Fprintf(&b, "the finalization has begun, and %s can no longer go back; it completes once all members run this release\n", s.Name)
 	}

@@ -13,7 +13,7 @@ import (
 
 func (r *Registry) encode() []byte {
 	dst := appendNumbers(appendTexts(nil, r.Account), uint64(r.QueueStream), uint64(r.RetainedStream))
-	dst = appendNumbers(r.Limits.Append(dst), uint64(len(r.stopped)))
+	dst = appendNumbers(r.Gateway.Append(r.Limits.Append(dst)), uint64(len(r.stopped)))
 	for _, c := range r.stopped {
 		dst = c.Append(dst)
 	}
@@ -29,6 +29,7 @@ func (all *Accounts) restoreRegistry(serial uint64, in *protocol.Reader) *Regist
 	r.QueueStream = command.Incarnation(in.Uvarint())
 	r.RetainedStream = command.Incarnation(in.Uvarint())
 	r.Limits.Read(in)
+	r.Gateway.Read(in)
 	each(in, func() {
 		var c mqttlog.Connection
 		c.Read(in)

@@ -59,13 +59,15 @@ const (
 // ledger has the counts that no present queue has.
 type ledger struct{ counts []Count }
 
-func (q *queue) countLoss(cause mqttlog.Cause) {
+func (q *queue) countLoss(cause mqttlog.Cause) { q.countLosses(cause, 1) }
+
+func (q *queue) countLosses(cause mqttlog.Cause, messages uint64) {
 	all := q.registry.all
 	at, found := slices.BinarySearchFunc(q.losses, cause, func(l Loss, cause mqttlog.Cause) int { return cmp.Compare(l.Cause, cause) })
 	if !found {
 		q.losses = slices.Insert(q.losses, at, Loss{})
 	}
-	all.count(&q.losses[at], Loss{Cause: cause, Messages: 1, First: all.now, Last: all.now, Index: all.index})
+	all.count(&q.losses[at], Loss{Cause: cause, Messages: messages, First: all.now, Last: all.now, Index: all.index})
 	q.touch()
 }
 

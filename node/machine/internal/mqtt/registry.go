@@ -22,6 +22,7 @@ type Registry struct {
 	// QueueStream and RetainedStream are 0 after their deletion, until the next mqttlog.Open.
 	QueueStream, RetainedStream command.Incarnation
 	Limits                      mqttlog.Limits
+	Gateway                     mqttlog.Conversion
 
 	sessions  map[string]*Session // by client ID
 	connected map[mqttlog.Connection]*Session

@@ -111,4 +111,5 @@ const (
 	Undecided Service = iota // the node does not know the cluster's state yet
 	Gateway                  // the NATS server's own MQTT gateway
 	Broker
+	Converting // the gateway's time is over, and new connections wait for the conversion of its sessions
 )

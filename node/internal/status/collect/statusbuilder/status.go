@@ -61,6 +61,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	}
 	o.describeLosses(s, local.Foundings)
 	o.describeUpgrade(s)
+	o.describeConversions(s)
 	for _, q := range m.Quarantine() {
 		if q.Exposed {
 			nodestatus.AddWarnings(s, health.Unencrypted, q.ExposedWarning())
@@ -139,7 +140,7 @@ func (o *Observer) describeUpgrade(s *nodestatus.Status) {
 	}
 	// A store's level is ahead of the state's while a finalization is in progress, and after a start.
 	if s.Level = o.member.Machine().Level(); max(s.Level, o.member.Store().Level()) < s.MaxLevel {
-		s.Upgrade = &nodestatus.UpgradeStatus{Ready: true, Features: feature.Above(s.Level)}
+		s.Upgrade = &nodestatus.UpgradeStatus{Ready: true, Features: append(feature.Above(s.Level), o.FinalizeNotes()...)}
 		if err := o.member.UpgradeObstacle(); err != nil {
 			s.Upgrade.Ready, s.Upgrade.Obstacle = false, err.Error()
 		}

@@ -1,0 +1,156 @@
+package mqttlog
+
+import (
+	"math"
+
+	"holdfast/protocol"
+)
+
+// This file has the command that converts the state of the NATS server's MQTT gateway, which served devices below level 8.
+
+// Convert is the kind of a command with a Step.
+const Convert Kind = 64
+
+// The streams of the gateway.
+const (
+	GatewaySessions = "$MQTT_sess"
+	GatewayMessages = "$MQTT_msgs"
+	GatewayHeld     = "$MQTT_qos2in" // messages with QoS 2 between PUBREC and PUBREL
+	GatewayReleases = "$MQTT_out"    // the PUBRELs that await their PUBCOMP
+	GatewayRetained = "$MQTT_rmsgs"
+)
+
+// GatewayStreams has the four streams with the state of sessions first.
+var GatewayStreams = [...]string{GatewaySessions, GatewayMessages, GatewayHeld, GatewayReleases, GatewayRetained}
+
+// Stage is a part of the conversion.
+type Stage byte
+
+// The stages, in their order. After StageDue, the gateway's streams take no message.
+const (
+	StageIdle          Stage = iota // before and after a conversion
+	StageDue                        // the members close their gateways' connections
+	StageHeld                       // removes the held messages that the gateway has published
+	StageSessions                   // creates the sessions, with their packet IDs
+	StageQueues                     // fills their queues
+	StageRetained                   // copies the retained messages
+	StageSubscriptions              // follows the queues, so that no new message overtakes them
+	StageCleanup                    // deletes the originals
+)
+
+// Obstacle says why a conversion waits.
+type Obstacle byte
+
+// The obstacles.
+const (
+	LacksDisk Obstacle = iota + 1
+	LacksMemory
+	AwaitsRepair
+)
+
+// Conversion is the replicated progress of an account. A new leader continues from it.
+type Conversion struct {
+	Stage    Stage
+	Obstacle Obstacle
+	Next     uint64 // the first sequence that the stage has not dealt with
+	// The retained messages are copied up to NextRetained, from the stream with that incarnation. That goes on after
+	// the conversion, for another gateway or an import.
+	RetainedStream, NextRetained uint64
+	Unconverted                  uint64 // records that could not be converted, and stay in their streams
+	Ended                        int64  // the log's time at which the last conversion has ended
+}
+
+// Action says what a Step does.
+type Action byte
+
+// The actions, each with the fields of the Command and the Step that it uses.
+const (
+	Advance      Action = iota + 1 // From, To; only if the stage is still From
+	Adopt                          // ClientID, PacketID as the last one used, Numbers as the packet IDs that await a PUBCOMP
+	AdoptFilters                   // ClientID, Subscriptions
+	Enqueue                        // Targets; a publish to the queue stream follows
+	CountDropped                   // ClientID, Numbers with the one count
+	CopyRetained                   // Numbers with the sequence of the original; a publish to the retained stream follows
+	KeepID                         // ClientID, PacketID; the client has yet to release it
+	Claim                          // ClientID, Numbers as its held messages; only a request to the leader
+	Disown                         // ClientID; ends the session unless it has had a connection
+	Remove                         // Stream, Numbers as ascending sequences
+	RemoveStored                   // like Remove, unless a stream has refused the publish before this command
+)
+
+// Target is a session that gets a message.
+type Target struct {
+	ClientID string
+	QoS      byte
+}
+
+// Step is the content of a command of the kind Convert.
+type Step struct {
+	Action        Action
+	From          Stage
+	To            Conversion
+	Stream        string
+	Numbers       []uint64
+	Targets       []Target
+	Subscriptions []Subscription
+}
+
+// Append encodes the progress.
+func (c *Conversion) Append(dst []byte) []byte {
+	f := fields(dst).number(uint64(c.Stage)).number(uint64(c.Obstacle)).number(c.Next)
+	return f.number(c.RetainedStream).number(c.NextRetained).number(c.Unconverted).number(uint64(c.Ended))
+}
+
+// Read decodes the result of Append.
+func (c *Conversion) Read(r *protocol.Reader) {
+	*c = Conversion{
+		Stage: Stage(ReadAtMost(r, uint64(StageCleanup))), Obstacle: Obstacle(ReadAtMost(r, uint64(AwaitsRepair))), Next: r.Uvarint(),
+		RetainedStream: r.Uvarint(), NextRetained: r.Uvarint(), Unconverted: r.Uvarint(), Ended: int64(r.Uvarint()),
+	}
+}
+
+func (c *Command) appendStep(f fields) fields {
+	s := c.Step
+	f = f.number(uint64(s.Action)).texts(c.ClientID, s.Stream).number(uint64(c.PacketID))
+	if s.Action == Advance {
+		f = s.To.Append(f.number(uint64(s.From)))
+	}
+	f = f.number(uint64(len(s.Numbers)))
+	previous := uint64(0)
+	for _, n := range s.Numbers {
+		f = f.number(n - previous) // it wraps if the numbers fall
+		previous = n
+	}
+	f = f.number(uint64(len(s.Targets)))
+	for _, t := range s.Targets {
+		f = f.texts(t.ClientID).number(uint64(t.QoS))
+	}
+	for i := range s.Subscriptions {
+		f = s.Subscriptions[i].Append(f)
+	}
+	return f
+}
+
+func (c *Command) readStep(r *protocol.Reader) {
+	s := &Step{Action: Action(ReadAtMost(r, uint64(RemoveStored)))}
+	c.Step = s
+	c.ClientID, s.Stream = ReadText(r), ReadText(r)
+	c.PacketID = uint16(ReadAtMost(r, math.MaxUint16))
+	if s.Action == Advance {
+		s.From = Stage(ReadAtMost(r, uint64(StageCleanup)))
+		s.To.Read(r)
+	}
+	previous := uint64(0)
+	for left := r.Uvarint(); left > 0 && !r.Failed(); left-- {
+		previous += r.Uvarint()
+		s.Numbers = append(s.Numbers, previous)
+	}
+	for left := r.Uvarint(); left > 0 && !r.Failed(); left-- {
+		s.Targets = append(s.Targets, Target{ClientID: ReadText(r), QoS: ReadQoS(r)})
+	}
+	for len(r.Rest) > 0 {
+		var sub Subscription
+		sub.Read(r)
+		s.Subscriptions = append(s.Subscriptions, sub)
+	}
+}

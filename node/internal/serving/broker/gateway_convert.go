@@ -1,0 +1,289 @@
+package broker
+
+import (
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
+)
+
+// The files gateway_*.go convert the state of the NATS server's MQTT gateway, which serves devices below level 8.
+//
+// The rule: a step is one batch. It has the copies, the removal of their originals, and the progress. So a power failure or
+// a new leader neither repeats nor skips anything. The machine refuses messages for the gateway's streams meanwhile.
+//
+// A session's record names the server that its client has used last. If that is a member, the session is moved. Otherwise the
+// gateway of a leaf node may serve it, or the streams have come from a backup. Such a session is copied, and both versions stay
+// until its client shows which one it uses (gateway_claim.go).
+
+const (
+	// stepWork and stepBytes bound a step. A unit of work is a message, or one of its consumers.
+	stepWork  = 4096
+	stepBytes = 256 << 10
+	// The members close their gateways' connections when they apply level 8. The conversion begins when the wills have stopped
+	// arriving. Safety does not depend on these times.
+	quietTicks    = ticksPerSecond
+	maxQuietTicks = 5 * ticksPerSecond
+	// An obstacle is reported after obstacleTicks, because compaction lags behind the steps.
+	obstacleTicks = ticksPerSecond
+	// After spaceTicks without free space, the copy of a kept session goes without a message. Its original keeps it.
+	spaceTicks = 30 * ticksPerSecond
+)
+
+// Gateways is what a conversion has to know about the node. Both functions are required.
+type Gateways struct {
+	// Servers returns the names of the NATS servers of this cluster.
+	Servers func() []string
+	// MayHostOthers reports whether the node accepts connections of other NATS clusters. Their gateways may then use the
+	// streams without having a session just now, and would not create them again.
+	MayHostOthers func() bool
+}
+
+// converter is the leader's part in a conversion.
+type converter struct {
+	*leader
+	reader    *frontend.Reader
+	inventory *inventory // nil between conversions
+	claims    []claimedMessage
+
+	ready     bool   // the next flush tries a step
+	stepIn    uint64 // the batch of the last step
+	leadsFrom uint64 // a tick, like the next three
+	dueFrom   uint64
+	quietFrom uint64
+	stuckFrom uint64
+	lastSeqs  uint64 // their sum at quietFrom
+
+	// The step being written.
+	to          mqttlog.Conversion
+	work, bytes int
+	isWritten   bool
+	obstacle    mqttlog.Obstacle
+	needing     []*machine.Consumer
+}
+
+func newConverter(l *leader) *converter {
+	return &converter{leader: l, reader: frontend.NewReader(l.Node, l.Logger), leadsFrom: l.ticks}
+}
+
+// hasGatewayWork reports whether an account needs its leader, although no device has connected.
+func (s *shared) hasGatewayWork() bool {
+	return s.registry().GatewayStage() != mqttlog.StageIdle || s.hasNewRetained()
+}
+
+// hasNewRetained reports whether the gateway's stream has a retained message that the broker has not copied.
+func (s *shared) hasNewRetained() bool {
+	from := s.account.Stream(mqttlog.GatewayRetained)
+	if from == nil || !s.Machine.HasBroker() {
+		return false
+	}
+	next := uint64(0)
+	if r := s.registry(); r != nil && r.Gateway.RetainedStream == uint64(from.Incarnation()) {
+		next = r.Gateway.NextRetained
+	}
+	_, found := from.Next(next, "")
+	return found
+}
+
+func (v *converter) tick() {
+	v.ready = v.hasGatewayWork()
+	if v.ticks%(10*ticksPerSecond) == 0 {
+		v.dropUnusedCopies()
+	}
+}
+
+func (v *converter) hasWork() bool { return v.ready && v.batcher.Decided(v.stepIn) }
+
+// flush does the next step, once the last one is applied.
+func (v *converter) flush() {
+	v.routeClaimed()
+	if !v.hasWork() {
+		return
+	}
+	v.ready = false
+	// The limits decide which messages are dropped, and a node that has just started has yet to measure its disk.
+	if !v.hasGatewayWork() || !v.open() || v.ticks-v.leadsFrom <= ticksPerSecond || v.registry().Limits != v.limits {
+		v.isQuiet()
+		return
+	}
+	from := v.registry().Gateway
+	v.to = from
+	v.work = 0
+	v.bytes = 0
+	v.isWritten = false
+	v.obstacle = 0
+	v.runStage()
+	v.reader.Trim()
+	v.noteObstacle(from)
+	if v.to != from {
+		v.writeStep(&mqttlog.Command{Step: &mqttlog.Step{Action: mqttlog.Advance, From: from.Stage, To: v.to}})
+	}
+	v.ready = v.isWritten || (v.work > 0 && v.obstacle == 0)
+}
+
+func (v *converter) noteObstacle(from mqttlog.Conversion) {
+	hasProgressed := v.to != from || v.isWritten
+	switch {
+	case v.obstacle == 0 || from.Stage == mqttlog.StageIdle:
+		v.stuckFrom = 0
+		v.to.Obstacle = 0
+	case v.stuckFrom == 0 || hasProgressed && v.bytes > 0:
+		v.stuckFrom = v.ticks
+	case v.ticks-v.stuckFrom >= obstacleTicks:
+		v.to.Obstacle = v.obstacle
+	}
+}
+
+func (v *converter) runStage() {
+	switch v.to.Stage {
+	case mqttlog.StageIdle:
+		v.inventory = nil
+		v.copyRetained(false)
+		return
+	case mqttlog.StageDue:
+		v.begin()
+		return
+	}
+	if !v.takeInventory() {
+		return
+	}
+	var isDone bool
+	switch v.to.Stage {
+	case mqttlog.StageHeld:
+		isDone = v.removePublished()
+	case mqttlog.StageSessions:
+		isDone = v.eachSession(v.adopt)
+	case mqttlog.StageQueues:
+		isDone = v.countBacklogs() && v.fillQueues()
+	case mqttlog.StageRetained:
+		isDone = v.copyRetained(!v.keepsStreams())
+	case mqttlog.StageSubscriptions:
+		isDone = v.eachSession(v.adoptFilters)
+	case mqttlog.StageCleanup:
+		v.cleanUp()
+	}
+	if isDone {
+		v.to.Stage++
+		v.to.Next = 0
+	}
+}
+
+// isQuiet reports whether the gateways have had the time to store their wills.
+func (v *converter) isQuiet() bool {
+	if v.registry().GatewayStage() != mqttlog.StageDue {
+		return false
+	}
+	sum := uint64(0)
+	for _, name := range mqttlog.GatewayStreams {
+		if s := v.account.Stream(name); s != nil {
+			sum += s.LastSeq()
+		}
+	}
+	if v.dueFrom == 0 || sum != v.lastSeqs {
+		v.lastSeqs = sum
+		v.quietFrom = v.ticks
+	}
+	if v.dueFrom == 0 {
+		v.dueFrom = v.ticks
+	}
+	return v.ticks-v.quietFrom >= quietTicks || v.ticks-v.dueFrom >= maxQuietTicks
+}
+
+func (v *converter) begin() {
+	if !v.isQuiet() {
+		return
+	}
+	v.Logger.Info("converting the MQTT sessions and retained messages of the gateway; devices wait meanwhile", "account", v.Account)
+	v.dueFrom = 0
+	v.inventory = nil
+	v.to.Stage++
+	v.to.Next = 0
+}
+
+func (v *converter) isStepFull() bool {
+	return v.work >= stepWork || v.bytes >= stepBytes || v.obstacle != 0
+}
+
+// builder returns the batch of the step, which has no earlier command. So nothing can split the step.
+func (v *converter) builder() *machine.Batch {
+	if !v.isWritten {
+		v.makeRoom(frontend.MaxBatchBytes)
+		v.isWritten = true
+		v.stepIn = v.batcher.OpenNumber()
+	}
+	return v.batcher.Builder()
+}
+
+func (v *converter) writeStep(c *mqttlog.Command) {
+	c.Kind = mqttlog.Convert
+	v.builder().MQTT(c)
+}
+
+func (v *converter) remove(stream string, seqs []uint64) {
+	if len(seqs) > 0 {
+		v.writeStep(&mqttlog.Command{Step: &mqttlog.Step{Action: mqttlog.Remove, Stream: stream, Numbers: seqs}})
+	}
+}
+
+// walk visits the messages of a stream from next on, and advances next. It stops when the step is full, or visit has met an
+// obstacle. It reports whether it has reached the end.
+func (v *converter) walk(stream string, next *uint64, visit func(*machine.Stream, machine.Stored)) (isDone bool) {
+	s := v.account.Stream(stream)
+	for s != nil && !v.isStepFull() {
+		stored, found := s.Next(*next, "")
+		if !found {
+			return true
+		}
+		visit(s, stored)
+		if v.obstacle == 0 {
+			v.work++
+			*next = stored.Seq + 1
+		}
+	}
+	return s == nil
+}
+
+// read returns a message that is valid until the next call.
+func (v *converter) read(stored machine.Stored) (m machine.Message, ok bool) {
+	m, ok = v.reader.Read(stored.Location)
+	if ok {
+		v.bytes += int(stored.Size)
+	} else {
+		v.obstacle = mqttlog.AwaitsRepair
+	}
+	return m, ok
+}
+
+// takeSpace admits a part of the step. frees says that the step removes its original. That may use the space that a full
+// store reserves for streams that discard their old messages.
+func (v *converter) takeSpace(diskBytes, memoryBytes int64, frees bool) bool {
+	purpose := frontend.ForReplacing
+	if v.to.Stage == mqttlog.StageIdle {
+		purpose = frontend.ForGrowth
+	}
+	switch {
+	case !v.admission.TakeDiskToCopy(diskBytes, frees):
+		v.obstacle = mqttlog.LacksDisk
+	case !v.admission.TakeMemory(memoryBytes, purpose):
+		v.obstacle = mqttlog.LacksMemory
+	}
+	return v.obstacle == 0
+}
+
+// takeInventory reports whether an earlier step has read the last session.
+func (v *converter) takeInventory() bool {
+	if v.inventory == nil {
+		v.inventory = newInventory()
+	}
+	in := v.inventory
+	if in.complete {
+		return true
+	}
+	servers := v.Gateways.Servers()
+	in.complete = v.walk(mqttlog.GatewaySessions, &in.next, func(_ *machine.Stream, stored machine.Stored) {
+		if m, ok := v.read(stored); ok {
+			in.add(stored.Seq, &m, servers)
+		}
+	})
+	v.work++
+	return false
+}

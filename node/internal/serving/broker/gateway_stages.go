@@ -1,0 +1,298 @@
+package broker
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
+)
+
+// Each function for a stage does one step, and reports whether the stage is done.
+
+// removePublished removes the held messages that the gateway has published, and was about to delete. That needs its copy for
+// the subscribers, whose ID names the held message, and no sign that the stream for its subject has refused it.
+func (v *converter) removePublished() bool {
+	copies := v.account.Stream(mqttlog.GatewayMessages)
+	var published []uint64
+	isDone := v.walk(mqttlog.GatewayHeld, &v.to.Next, func(_ *machine.Stream, stored machine.Stored) {
+		if copies == nil || !copies.KnowsID("q2-"+strconv.FormatUint(stored.Seq, 10)) {
+			return
+		}
+		m, ok := v.read(stored)
+		if !ok {
+			return
+		}
+		held, _, ok := readGatewayHeld(&m)
+		if s := v.account.Match([]byte(held.subject)); ok && (s == nil || v.mayHaveStored(s, held.subject, stored.Stamp)) {
+			published = append(published, stored.Seq)
+		}
+	})
+	v.remove(mqttlog.GatewayHeld, published)
+	return isDone
+}
+
+func (v *converter) mayHaveStored(s *machine.Stream, subject string, since int64) bool {
+	last, found := s.LastOfLiteral(string(v.publishing.storedSubject(s, []byte(subject))))
+	return found && last.Stamp > since
+}
+
+func (v *converter) eachSession(visit func(*oldSession)) bool {
+	sessions := v.inventory.sessions
+	at, _ := slices.BinarySearchFunc(sessions, v.to.Next, func(s *oldSession, seq uint64) int { return cmp.Compare(s.seq, seq) })
+	for _, s := range sessions[at:] {
+		if v.isStepFull() {
+			return false
+		}
+		visit(s)
+		if v.obstacle != 0 {
+			return false
+		}
+		v.work += 1 + len(s.Subs)
+		v.to.Next = s.seq + 1
+	}
+	return true
+}
+
+// adopt creates a session with the PUBRELs that its client is owed.
+func (v *converter) adopt(s *oldSession) {
+	var ids []uint64
+	var unparsed uint64
+	releases := v.account.Stream(mqttlog.GatewayReleases)
+	for next := uint64(0); releases != nil; {
+		stored, found := releases.Next(next, gatewayReleasePrefix+s.hash)
+		if !found {
+			break
+		}
+		m, ok := v.read(stored)
+		if !ok {
+			return
+		}
+		switch id := readGatewayRelease(&m); {
+		case id == 0:
+			unparsed++
+		case !slices.Contains(ids, id):
+			ids = append(ids, id)
+		}
+		next = stored.Seq + 1
+	}
+	if !v.takeSpace(int64(frontend.CommandOverhead+len(s.ID)), int64(mqttlog.SessionMemory+len(s.ID)), true) {
+		return
+	}
+	v.to.Unconverted += unparsed
+	step := &mqttlog.Step{Action: mqttlog.Adopt, Numbers: ids}
+	v.writeStep(&mqttlog.Command{ClientID: s.ID, PacketID: s.lastPacketID(v.account), Step: step})
+}
+
+func (v *converter) adoptFilters(s *oldSession) {
+	subscriptions, size := s.subscriptions(), 0
+	for i := range subscriptions {
+		size += len(subscriptions[i].Pattern)
+	}
+	if len(subscriptions) > 0 && v.takeSpace(int64(size), int64(len(subscriptions)*mqttlog.SubscriptionMemory+2*size), true) {
+		v.bytes += size
+		v.writeStep(&mqttlog.Command{ClientID: s.ID, Step: &mqttlog.Step{Action: mqttlog.AdoptFilters, Subscriptions: subscriptions}})
+	}
+}
+
+// queuedBytes is at least what a message counts against the limits of a queue.
+func queuedBytes(stored machine.Stored) uint64 { return uint64(stored.Size) + 16 }
+
+func (v *converter) recipients(s *machine.Stream, seq uint64) (all []*backlog, isKept bool) {
+	v.needing = s.AppendNeeding(v.needing[:0], seq)
+	v.work += len(v.needing)
+	return v.inventory.recipients(s, seq, v.needing)
+}
+
+// countBacklogs reads only the index. It shows which messages no queue has space for, so that these are never copied.
+func (v *converter) countBacklogs() bool {
+	in := v.inventory
+	in.counted = max(in.counted, v.to.Next)
+	return v.walk(mqttlog.GatewayMessages, &in.counted, func(s *machine.Stream, stored machine.Stored) {
+		recipients, _ := v.recipients(s, stored.Seq)
+		for _, b := range recipients {
+			b.messages++
+			b.bytes += queuedBytes(stored)
+		}
+	})
+}
+
+// fillQueues goes through the messages in their order. Like any full queue, a session loses its oldest, and counts them.
+func (v *converter) fillQueues() bool {
+	var removed []uint64
+	var losers []*backlog
+	dropped := map[*backlog]uint64{}
+	isDone := v.walk(mqttlog.GatewayMessages, &v.to.Next, func(s *machine.Stream, stored machine.Stored) {
+		recipients, isKept := v.recipients(s, stored.Seq)
+		takers := v.enqueue(stored, recipients)
+		if v.obstacle != 0 {
+			return
+		}
+		for _, b := range recipients {
+			b.messages -= min(b.messages, 1)
+			b.bytes -= min(b.bytes, queuedBytes(stored))
+			if len(takers) > 0 && takers[0] == b {
+				takers = takers[1:]
+				continue
+			}
+			if dropped[b] == 0 {
+				losers = append(losers, b)
+			}
+			dropped[b]++
+		}
+		if !isKept {
+			removed = append(removed, stored.Seq)
+		}
+	})
+	for _, b := range losers {
+		v.writeStep(&mqttlog.Command{ClientID: b.clientID, Step: &mqttlog.Step{Action: mqttlog.CountDropped, Numbers: []uint64{dropped[b]}}})
+	}
+	v.remove(mqttlog.GatewayMessages, removed)
+	return isDone
+}
+
+// enqueue copies a message for those recipients whose queues have space for it and all later ones. It returns these.
+func (v *converter) enqueue(stored machine.Stored, recipients []*backlog) (takers []*backlog) {
+	isMoved := false
+	for _, b := range recipients {
+		if b.messages <= v.limits.SessionMessages && b.bytes <= v.limits.SessionBytes {
+			takers = append(takers, b)
+			isMoved = isMoved || !b.isKept
+		}
+	}
+	disk := frontend.DiskBytes(int(stored.Size), 0)
+	givesUp := !isMoved && v.stuckFrom != 0 && v.ticks-v.stuckFrom >= spaceTicks && v.admission.FreeDisk() < disk
+	if len(takers) == 0 || givesUp {
+		return nil
+	}
+	if !v.takeSpace(disk, int64(mqttlog.MessageMemory+len(takers)*mqttlog.DeliveryMemory), isMoved) {
+		return nil
+	}
+	m, ok := v.read(stored)
+	if !ok {
+		return nil
+	}
+	qos, _ := natsmap.QoS(m.Header)
+	qos = max(qos, 1)
+	step := &mqttlog.Step{Action: mqttlog.Enqueue}
+	for _, b := range takers {
+		step.Targets = append(step.Targets, mqttlog.Target{ClientID: b.clientID, QoS: min(qos, b.qos)})
+		v.bytes += len(b.clientID)
+	}
+	v.writeStep(&mqttlog.Command{Step: step})
+	subject := brokerSubject(strings.TrimPrefix(string(m.Subject), gatewayCopyPrefix))
+	v.builder().Publish(v.registry().QueueStream, []byte(subject), natsmap.AppendHeader(nil, qos, natsmap.ReadHeader(m.Header)), m.Payload)
+	return takers
+}
+
+// copyRetained also runs between conversions. With moves, it removes the originals that a member has stored.
+func (v *converter) copyRetained(moves bool) bool {
+	if s := v.account.Stream(mqttlog.GatewayRetained); s != nil && uint64(s.Incarnation()) != v.to.RetainedStream {
+		v.to.RetainedStream = uint64(s.Incarnation())
+		v.to.NextRetained = 0
+	}
+	servers := v.Gateways.Servers()
+	var removed []uint64
+	isDone := v.walk(mqttlog.GatewayRetained, &v.to.NextRetained, func(_ *machine.Stream, stored machine.Stored) {
+		m, ok := v.read(stored)
+		if !ok {
+			return
+		}
+		g, ok := readGatewayRetained(&m)
+		if !ok {
+			v.to.Unconverted++
+			return
+		}
+		isMoved := moves && isOneOf(g.origin, servers)
+		memory := mqttlog.RetainedMemory + machine.MessageMemory(len(g.subject), 0, 0)
+		if !v.takeSpace(frontend.DiskBytes(len(g.payload), len(g.subject)), memory, v.to.Stage != mqttlog.StageIdle) {
+			return
+		}
+		v.writeStep(&mqttlog.Command{Step: &mqttlog.Step{Action: mqttlog.CopyRetained, Numbers: []uint64{stored.Seq}}})
+		subject := mqttlog.RetainedSubject(nil, g.qos, []byte(g.subject))
+		v.builder().Publish(v.registry().RetainedStream, subject, natsmap.AppendHeader(nil, g.qos, nil), g.payload)
+		v.retainedIn = v.stepIn
+		if isMoved {
+			removed = append(removed, stored.Seq)
+		}
+	})
+	v.remove(mqttlog.GatewayRetained, removed)
+	return isDone
+}
+
+// keepsStreams reports whether somebody else may use the gateway's streams.
+func (v *converter) keepsStreams() bool {
+	if v.Gateways.MayHostOthers() || len(v.inventory.kept) > 0 {
+		return true
+	}
+	for _, name := range mqttlog.GatewayStreams {
+		if s := v.account.Stream(name); s != nil && (s.Migration().Open || slices.ContainsFunc(s.Consumers(), v.inventory.keeps)) {
+			return true
+		}
+	}
+	return false
+}
+
+// cleanUp deletes the originals. The streams stay while they have anything that was not moved.
+func (v *converter) cleanUp() {
+	in := v.inventory
+	if at, _ := slices.BinarySearch(in.own, v.to.Next); at < len(in.own) {
+		records := in.own[at:min(at+stepWork, len(in.own))]
+		v.remove(mqttlog.GatewaySessions, records)
+		v.to.Next = records[len(records)-1] + 1
+		return
+	}
+	keeps := v.keepsStreams() || v.to.Unconverted > 0 || v.count(mqttlog.GatewayRetained) > 0
+	if keeps && !v.deleteOwnConsumers() {
+		return
+	}
+	for _, name := range mqttlog.GatewayStreams {
+		awaitsDevices := name == mqttlog.GatewayHeld && v.count(name) > 0
+		if s := v.account.Stream(name); s != nil && !keeps && !awaitsDevices {
+			v.builder().DeleteStream(s.Incarnation())
+		}
+	}
+	v.to.Stage = mqttlog.StageIdle
+	v.to.Next = 0
+	v.to.Unconverted += in.unparsed
+	v.to.Ended = v.Node.Now()
+	v.Logger.Info("converted the MQTT sessions and retained messages of the gateway", "account", v.Account, "sessions", v.registry().SessionCount())
+	if keeps {
+		v.Logger.Info("kept the streams of the MQTT gateway, because another server may use them or has written to them",
+			"account", v.Account, "sessions_of_unknown_origin", len(in.kept), "unreadable_records", v.to.Unconverted)
+	}
+}
+
+func (v *converter) count(stream string) (messages uint64) {
+	if s := v.account.Stream(stream); s != nil {
+		messages, _ = s.Size()
+	}
+	return messages
+}
+
+// deleteOwnConsumers reports whether none was left. They would go on collecting the messages for other gateways.
+func (v *converter) deleteOwnConsumers() (isDone bool) {
+	const workPerConsumer = 16
+	for _, c := range v.sessionConsumers() {
+		mayHoldUnparsed := v.to.Unconverted > 0 && c.Stream().Name() == mqttlog.GatewayReleases // and it collects nothing
+		if !v.inventory.keeps(c) && !mayHoldUnparsed && !v.isStepFull() {
+			v.builder().DeleteConsumer(c.Incarnation())
+			v.work += workPerConsumer
+		}
+	}
+	return !v.isWritten
+}
+
+// sessionConsumers returns the consumers of the two streams in which the gateway's sessions have theirs.
+func (s *shared) sessionConsumers() (all []*machine.Consumer) {
+	for _, name := range [...]string{mqttlog.GatewayMessages, mqttlog.GatewayReleases} {
+		if stream := s.account.Stream(name); stream != nil {
+			all = append(all, stream.Consumers()...)
+		}
+	}
+	return all
+}

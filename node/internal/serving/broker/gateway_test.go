@@ -1,0 +1,461 @@
+package broker
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/mqttgateway"
+	"holdfast/node/machine"
+)
+
+// gatewaySite is a leader with the streams of a gateway, whose power can fail after any entry.
+type gatewaySite struct {
+	Node          // the methods that a conversion does not call
+	device.Router // likewise
+	t             *testing.T
+	machine       *machine.Machine
+	queue         *frontend.Queue
+	broker        *Broker
+	level         byte
+	now           int64
+	log, proposed [][]byte
+	checkpoint    map[string][]byte
+
+	limits                 mqttlog.Limits
+	freeDisk, turnoverDisk int64
+	hostsOthers, corrupt   bool
+}
+
+func (g *gatewaySite) Now() int64                  { return g.now }
+func (g *gatewaySite) SpreadApplied()              {}
+func (g *gatewaySite) Linked() []string            { return nil }
+func (g *gatewaySite) Leader() string              { return "n1" }
+func (g *gatewaySite) Listen(string, string, bool) {}
+func (g *gatewaySite) Inbox() string               { return "_INBOX.test." }
+
+func (g *gatewaySite) Propose(data []byte) (uint64, error) {
+	g.proposed = append(g.proposed, data)
+	return uint64(len(g.log) + len(g.proposed)), nil
+}
+
+func (g *gatewaySite) Read(dst []byte, at machine.Location) ([]byte, error) {
+	if g.corrupt {
+		return dst, frontend.ErrAwaitsRepair
+	}
+	return append(dst, g.log[at.Index-1][at.Offset:][:at.Size]...), nil
+}
+
+func (g *gatewaySite) account() *machine.Account { return g.machine.Account(machine.DefaultAccount) }
+
+func (g *gatewaySite) apply(data []byte) *machine.Results {
+	g.t.Helper()
+	data[0] = g.level
+	g.log = append(g.log, data)
+	results := new(machine.Results)
+	if err := g.machine.Apply(uint64(len(g.log)), data, results); err != nil {
+		g.t.Fatal(err)
+	}
+	g.now = max(g.now, g.machine.Stamp())
+	return results
+}
+
+// write applies commands of somebody else, and returns the first refusal.
+func (g *gatewaySite) write(build func(*machine.Batch)) *server.ApiError {
+	var b machine.Batch
+	b.Reset(g.now)
+	build(&b)
+	for _, result := range g.apply(bytes.Clone(b.Bytes())).Slots {
+		if result.Err != nil {
+			return result.Err
+		}
+	}
+	return nil
+}
+
+func (g *gatewaySite) must(build func(*machine.Batch)) {
+	g.t.Helper()
+	if err := g.write(build); err != nil {
+		g.t.Fatal(err)
+	}
+}
+
+func (g *gatewaySite) store(subject, header, payload string) *server.ApiError {
+	if header != "" {
+		header = "NATS/1.0\r\n" + header + "\r\n\r\n"
+	}
+	return g.write(func(b *machine.Batch) {
+		b.Publish(g.account().Match([]byte(subject)).Incarnation(), []byte(subject), []byte(header), []byte(payload))
+	})
+}
+
+func gatewayStreamConfig(name string) *server.StreamConfig {
+	subjects := map[string]string{
+		mqttlog.GatewaySessions: "$MQTT.sess.>", mqttlog.GatewayMessages: "$MQTT.msgs.>", mqttlog.GatewayHeld: "$MQTT.qos2.in.>",
+		mqttlog.GatewayReleases: "$MQTT.out.>", mqttlog.GatewayRetained: "$MQTT.rmsgs.>",
+	}
+	config := &server.StreamConfig{
+		Name: name, Subjects: []string{subjects[name]}, Storage: server.FileStorage, Replicas: 1, Duplicates: 2 * time.Minute,
+		MaxConsumers: -1, MaxMsgs: -1, MaxBytes: -1, MaxMsgsPer: 1, MaxMsgSize: -1,
+	}
+	if name == mqttlog.GatewayMessages || name == mqttlog.GatewayReleases {
+		config.Retention, config.MaxMsgsPer = server.InterestPolicy, -1
+	}
+	return config
+}
+
+func newEmptyGatewaySite(t *testing.T, level byte) *gatewaySite {
+	return &gatewaySite{
+		t: t, machine: machine.New(machine.Options{}), level: level, now: 1e18, checkpoint: map[string][]byte{},
+		limits: Settings{}.LimitsWithin(1<<30, 1<<30), freeDisk: 1 << 30,
+	}
+}
+
+func newGatewaySite(t *testing.T, level byte) *gatewaySite {
+	g := newEmptyGatewaySite(t, level)
+	for _, name := range mqttlog.GatewayStreams {
+		g.must(func(b *machine.Batch) { b.CreateStream(gatewayStreamConfig(name)) })
+	}
+	return g
+}
+
+func (g *gatewaySite) addConsumer(stream, name, filter string) {
+	g.must(func(b *machine.Batch) {
+		b.CreateConsumer(g.account().Stream(stream).Incarnation(), &server.ConsumerConfig{
+			Durable: name, Name: name, DeliverSubject: "$MQTT.sub." + name, FilterSubject: filter, DeliverPolicy: server.DeliverNew,
+			AckPolicy: server.AckExplicit, AckWait: time.Hour, MaxDeliver: -1, MaxAckPending: 1024,
+		}, server.ActionCreateOrUpdate)
+	})
+}
+
+// addSession returns the consumer of the first pattern.
+func (g *gatewaySite) addSession(origin, id string, clean bool, subs map[string]byte) machine.Incarnation {
+	hash, consumers := mqttgateway.Hash(id), map[string]any{}
+	add := func(key, pattern string) {
+		name := fmt.Sprint(hash, "_", len(consumers))
+		consumers[key] = map[string]string{"durable_name": name}
+		g.addConsumer(mqttlog.GatewayMessages, name, "$MQTT.msgs."+pattern)
+	}
+	for _, pattern := range slices.Sorted(maps.Keys(subs)) {
+		if subs[pattern] > 0 {
+			add(pattern, pattern)
+		}
+		if parent, found := strings.CutSuffix(pattern, ".>"); found {
+			add(parent+" fwc", parent)
+		}
+	}
+	g.addConsumer(mqttlog.GatewayReleases, "$MQTT_PUBREL_"+hash, "$MQTT.out.pubrel."+hash)
+	record, _ := json.Marshal(map[string]any{"origin": mqttgateway.Hash(origin), "id": id, "clean": clean, "subs": subs, "cons": consumers})
+	g.store("$MQTT.sess."+hash, "", string(record))
+	return g.account().Consumer(mqttlog.GatewayMessages, hash+"_0").Incarnation()
+}
+
+func (g *gatewaySite) publish(qos int, subject, payload string) {
+	g.t.Helper()
+	if err := g.store("$MQTT.msgs."+subject, fmt.Sprint("Nmqtt-Pub:", qos), payload); err != nil {
+		g.t.Fatal(err)
+	}
+}
+
+func (g *gatewaySite) deliver(consumer machine.Incarnation, messages int, acked ...uint64) {
+	g.must(func(b *machine.Batch) {
+		b.Deliver(consumer, messages, 1<<20)
+		for _, seq := range acked {
+			b.Acks(consumer, []machine.Ack{{Kind: machine.AckDone, StreamSeq: seq, ConsumerSeq: seq, Deliveries: 1}})
+		}
+	})
+}
+
+func (g *gatewaySite) finalize() {
+	g.level = 8
+	g.must(func(*machine.Batch) {})
+	g.restart()
+}
+
+// restart loses the entries in flight and the leader's RAM, and restores the machine from a checkpoint.
+func (g *gatewaySite) restart() {
+	g.t.Helper()
+	puts, deletes := g.machine.Checkpoint()
+	for _, key := range deletes {
+		delete(g.checkpoint, string(key))
+	}
+	for _, p := range puts {
+		g.checkpoint[string(p.Key)] = bytes.Clone(p.Value)
+	}
+	restored, err := machine.Restore(machine.Options{}, g.machine.Applied(), 0, g.machine.Stamp(), func(yield func(key, value []byte) error) error {
+		for _, key := range slices.Sorted(maps.Keys(g.checkpoint)) {
+			if err := yield([]byte(key), g.checkpoint[key]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil || restored.Digest() != g.machine.Digest() {
+		g.t.Fatalf("the checkpoint differs from the machine: %v", err)
+	}
+	g.machine, g.proposed, g.queue = restored, nil, new(frontend.Queue)
+	g.broker = New(Options{
+		Machine: g.machine, Node: g, Queue: g.queue, Router: g, Logger: slog.New(slog.DiscardHandler), Host: 1,
+		Limits: func() mqttlog.Limits { return g.limits }, Incomplete: func(*machine.Stream) bool { return false },
+		Gateways: Gateways{Servers: func() []string { return []string{"n1", "n2"} }, MayHostOthers: func() bool { return g.hostsOthers }},
+	})
+	g.broker.Lead()
+}
+
+// run lets time pass. It calls between after each entry, when the leader has proposed the next.
+func (g *gatewaySite) run(d time.Duration, between func()) {
+	for range d / frontend.TickInterval {
+		g.now += int64(frontend.TickInterval)
+		g.queue.Admit(g.freeDisk)
+		g.queue.AdmitTurnover(g.turnoverDisk)
+		g.broker.Tick(g.now)
+		g.broker.Flush()
+		for len(g.proposed) > 0 {
+			data := g.proposed[0]
+			g.proposed = g.proposed[1:]
+			results := g.apply(data)
+			g.broker.Applied(g.machine.Applied(), results)
+			g.broker.Observe(results)
+			g.broker.Flush()
+			if between != nil {
+				between()
+			}
+		}
+	}
+}
+
+func (g *gatewaySite) text(stream machine.Incarnation, seq uint64) string {
+	stored, _ := g.machine.StreamOf(stream).Message(seq)
+	raw, _ := g.Read(nil, stored.Location)
+	m, _ := machine.DecodeMessage(raw)
+	return fmt.Sprintf("%s=%.8s", m.Subject, m.Payload)
+}
+
+// sessions connects each client, and describes what it would get.
+func (g *gatewaySite) sessions() (lines []string) {
+	for i, s := range g.account().MQTT().Sessions() {
+		g.must(func(b *machine.Batch) {
+			from := mqttlog.Connection{Host: 9, Number: uint64(i)}
+			b.MQTT(&mqttlog.Command{Kind: mqttlog.Connect, From: from, ClientID: s.ClientID, Expiry: mqttlog.NeverExpires, Window: 1000})
+		})
+		line := s.ClientID + ":"
+		for _, sub := range s.Subscriptions {
+			line += fmt.Sprintf(" %s/%d", sub.Pattern, sub.QoS)
+		}
+		for _, d := range s.Window(0) {
+			if d.Released {
+				line += fmt.Sprintf(" #%d:PUBREL", d.PacketID())
+			} else {
+				line += fmt.Sprintf(" #%d:%s/%d", d.PacketID(), g.text(d.Place().Stream, d.Place().Seq), d.QoS)
+			}
+		}
+		for _, loss := range s.Losses() {
+			line += fmt.Sprintf(" %s*%d", loss.Cause, loss.Messages)
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+func (g *gatewaySite) retained() (all []string) {
+	r := g.account().MQTT()
+	for _, one := range r.RetainedMatching(">") {
+		all = append(all, g.text(r.RetainedStream, one.Seq))
+	}
+	return all
+}
+
+// originals gives the numbers of messages and consumers in each stream of the gateway.
+func (g *gatewaySite) originals() (all []string) {
+	for _, name := range mqttlog.GatewayStreams {
+		if s := g.account().Stream(name); s != nil {
+			all = append(all, fmt.Sprint(name, " ", s.State().Msgs, " ", s.ConsumerCount()))
+		}
+	}
+	return all
+}
+
+func (g *gatewaySite) want(what string, got []string, want ...string) {
+	g.t.Helper()
+	if !slices.Equal(got, want) {
+		g.t.Errorf("%s:\n%s\nwant:\n%s", what, strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+func (g *gatewaySite) wantProgress(stage mqttlog.Stage, obstacle mqttlog.Obstacle) {
+	g.t.Helper()
+	if got := g.account().MQTT().Gateway; got.Stage != stage || got.Obstacle != obstacle {
+		g.t.Fatalf("the conversion is at %+v; want stage %d with obstacle %d", got, stage, obstacle)
+	}
+}
+
+func (g *gatewaySite) retain(origin, subject, flags, payload string) {
+	g.store("$MQTT.rmsgs."+subject, "Nmqtt-RFlags:"+flags+"\r\nNmqtt-ROrigin:"+mqttgateway.Hash(origin), payload)
+}
+
+func TestConversionResumesAfterAPowerFailureAtEveryStep(t *testing.T) {
+	for cut := 0; ; cut++ {
+		g := newGatewaySite(t, 7)
+		g.limits.SessionMessages = 8
+		doors := g.addSession("n1", "doors", false, map[string]byte{"doors.*": 1})
+		overlap := g.addSession("n2", "overlap", false, map[string]byte{"a.*": 2, "a.>": 1, "zero": 0})
+		g.addSession("n1", "crashed", true, map[string]byte{">": 1})
+		g.addSession("n1", "abandoned", false, map[string]byte{"*.x.y": 1})
+		g.addConsumer(mqttlog.GatewayMessages, "orphan_1", "$MQTT.msgs.>")
+		large := strings.Repeat(".", stepBytes)
+		for _, payload := range []string{"acked", "unacked", "acked", "waiting" + large} {
+			g.publish(1, "doors.1", payload)
+		}
+		g.deliver(doors, 3, 1, 3)
+		g.publish(2, "a.b", "both"+large)
+		g.publish(2, "a", "parent")
+		g.publish(1, "a.*", "star")
+		g.deliver(overlap, 1)
+		for i := range stepWork / 2 {
+			g.publish(1, "p.x.y", fmt.Sprint(i))
+		}
+		g.publish(1, "$hidden.x.y", "never")
+		for _, id := range []string{"9", "3", "9"} {
+			g.store("$MQTT.out.pubrel."+mqttgateway.Hash("overlap"), "Nmqtt-PubRel:"+id, "")
+		}
+		g.retain("n1", "w.1", "3", "open"+large)
+		g.retain("n2", "w.>", "1", "sign")
+		g.retain("n1", "w.2", "-1", "")
+		g.store("$MQTT.rmsgs.w.3", "", `{"origin":"`+mqttgateway.Hash("n1")+`","subject":"w.3","msg":"b2xk","flags":5}`)
+		g.store("$MQTT.qos2.in.sender.7", "Nmqtt-Pub:24\r\nNmqtt-Subject:other", "published")
+		g.store("$MQTT.msgs.other", "Nmqtt-Pub:2\r\nNats-Msg-Id:q2-1", "published")
+		g.finalize()
+
+		entries := 0
+		g.run(6*time.Second, func() {
+			entries++
+			if entries == cut || cut == 0 {
+				g.restart()
+			}
+			if stage := g.account().MQTT().GatewayStage(); stage > mqttlog.StageDue && entries == cut {
+				if g.store("$MQTT.msgs.doors.1", "Nmqtt-Pub:1", "late") == nil {
+					t.Errorf("a gateway has stored a message in stage %d", stage)
+				}
+			}
+		})
+		if cut == 0 { // each entry has a new leader
+			g.run(30*time.Second, g.restart)
+		}
+		g.wantProgress(mqttlog.StageIdle, 0)
+		g.want("the originals", g.originals())
+		g.want("the retained messages", g.retained(), "1.w.1=open....", "0.w.+3E=sign", "2.w.3=old")
+		abandoned := "abandoned: *.x.y/1"
+		for i := range 8 {
+			abandoned += fmt.Sprintf(" #%d:p.x.y=%d/1", i+1, stepWork/2-8+i)
+		}
+		g.want("the sessions", g.sessions(),
+			"doors: doors.*/1 #1:doors.1=unacked/1 #2:doors.1=waiting./1",
+			"overlap: a.*/2 a.>/1 zero/0 #9:PUBREL #3:PUBREL #6:a.b=both..../2 #7:a=parent/1 #8:a.+2A=star/1",
+			abandoned+fmt.Sprint(" full_queue*", stepWork/2-8))
+		if t.Failed() {
+			t.Fatalf("the power failed after entry %d", cut)
+		}
+		if cut > entries {
+			return
+		}
+	}
+}
+
+func TestConversionWaitsForSpaceAndRepair(t *testing.T) {
+	g := newGatewaySite(t, 7)
+	g.addSession("n1", "doors", false, map[string]byte{"doors.*": 1})
+	g.publish(1, "doors.1", "open")
+	g.corrupt, g.freeDisk = true, 0
+	g.finalize()
+	g.run(time.Minute, nil)
+	g.wantProgress(mqttlog.StageHeld, mqttlog.AwaitsRepair)
+	g.corrupt = false
+	g.run(time.Minute, nil)
+	g.wantProgress(mqttlog.StageSessions, mqttlog.LacksDisk)
+	g.turnoverDisk = 1 << 20 // the store is still full for anything that frees no space
+	g.run(time.Second, nil)
+	g.wantProgress(mqttlog.StageIdle, 0)
+	g.want("the sessions", g.sessions(), "doors: doors.*/1 #1:doors.1=open/1")
+}
+
+func TestConversionKeepsWhatMayBelongToAnotherGateway(t *testing.T) {
+	g := newGatewaySite(t, 7)
+	leaf := g.addSession("leaf", "at-leaf", false, map[string]byte{"a": 1})
+	g.addSession("former", "restored", false, map[string]byte{"a": 1})
+	g.addSession("n1", "own", false, map[string]byte{"*": 1})
+	g.store("$MQTT.sess.broken", "", "{")
+	g.addConsumer(mqttlog.GatewayMessages, "broken_1", "$MQTT.msgs.c")
+	for _, subject := range []string{"a", "b", "c"} {
+		g.publish(1, subject, "old")
+	}
+	g.retain("n1", "w", "1", "old")
+	g.finalize()
+	g.run(3*time.Second, nil)
+	g.want("the originals", g.originals(), "$MQTT_sess 3 0", "$MQTT_msgs 2 3", "$MQTT_qos2in 0 0", "$MQTT_out 0 2", "$MQTT_rmsgs 1 0")
+	if got := LeftoversOf(g.account()); got != (Leftovers{Collecting: 3, Unconverted: 1}) {
+		t.Errorf("the leftovers are %+v", got)
+	}
+
+	g.deliver(leaf, 1, 1)
+	g.retain("leaf", "w", "1", "new")
+	claim := mqttlog.Command{Kind: mqttlog.Convert, ClientID: "restored", Step: &mqttlog.Step{Action: mqttlog.Claim}}
+	g.broker.Handle(&frontend.Message{Reply: claim.Append(nil)})
+	g.run(11*time.Second, func() { g.wantProgress(mqttlog.StageIdle, 0) })
+	g.want("the originals", g.originals(), "$MQTT_sess 2 0", "$MQTT_msgs 1 2", "$MQTT_qos2in 0 0", "$MQTT_out 0 1", "$MQTT_rmsgs 1 0")
+	g.want("the retained messages", g.retained(), "0.w=new")
+	g.want("the sessions", g.sessions(), "restored: a/1 #1:a=old/1", "own: */1 #1:a=old/1 #2:b=old/1 #3:c=old/1")
+}
+
+func TestAFullStoreDoesNotWaitForTheCopyOfAForeignSession(t *testing.T) {
+	g := newGatewaySite(t, 7)
+	g.addSession("leaf", "at-leaf", false, map[string]byte{"a": 1})
+	g.publish(1, "a", "old")
+	g.freeDisk, g.turnoverDisk = 0, 1<<20
+	g.finalize()
+	g.run(40*time.Second, nil)
+	g.wantProgress(mqttlog.StageIdle, 0)
+	g.want("the originals", g.originals()[:2], "$MQTT_sess 1 0", "$MQTT_msgs 1 1")
+	g.want("the sessions", g.sessions(), "at-leaf: a/1 full_queue*1")
+}
+
+func TestAHubKeepsTheEmptyStreamsForItsLeafNodes(t *testing.T) {
+	g := newGatewaySite(t, 7)
+	g.hostsOthers = true
+	g.addSession("n1", "own", false, map[string]byte{"a": 1})
+	g.publish(1, "a", "old")
+	g.finalize()
+	g.run(3*time.Second, nil)
+	g.publish(1, "a", "the copy of a new one")
+	g.want("the originals", g.originals(), "$MQTT_sess 0 0", "$MQTT_msgs 0 0", "$MQTT_qos2in 0 0", "$MQTT_out 0 0", "$MQTT_rmsgs 0 0")
+}
+
+func TestOnlyRestoredStreamsAreConvertedAtLevel8(t *testing.T) {
+	g := newGatewaySite(t, 8)
+	g.addSession("leaf", "at-leaf", false, map[string]byte{"a": 1})
+	g.retain("leaf", "w", "1", "imported")
+	g.restart()
+	g.run(3*time.Second, func() { g.wantProgress(mqttlog.StageIdle, 0) })
+	g.want("the sessions", g.sessions())
+	g.want("the retained messages", g.retained(), "0.w=imported")
+
+	g = newEmptyGatewaySite(t, 8)
+	for i, name := range mqttlog.GatewayStreams[:4] {
+		if stage := g.account().MQTT().GatewayStage(); stage != mqttlog.StageIdle {
+			t.Fatalf("the stage is %d after %d streams", stage, i)
+		}
+		g.must(func(b *machine.Batch) { b.BeginIntake(gatewayStreamConfig(name), 1) })
+		g.must(func(b *machine.Batch) { b.EndIntake(g.account().Intakes()[0].Incarnation(), 0) })
+	}
+	g.wantProgress(mqttlog.StageDue, 0)
+}

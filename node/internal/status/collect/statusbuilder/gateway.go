@@ -1,0 +1,63 @@
+package statusbuilder
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/health"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/status/nodestatus"
+)
+
+var conversionObstacles = map[mqttlog.Obstacle]string{
+	mqttlog.LacksDisk:    "the store lacks free space; purge a stream, or enlarge the disk",
+	mqttlog.LacksMemory:  "the memory budget is used up; purge a stream, or raise the budget",
+	mqttlog.AwaitsRepair: "one of its messages is corrupt on the leader and awaits its repair, as this status shows",
+}
+
+func accountTitle(name string) string { return cmp.Or(name, server.DEFAULT_GLOBAL_ACCOUNT) }
+
+// describeConversions adds the state of the conversions from the MQTT gateway.
+func (o *Observer) describeConversions(s *nodestatus.Status) {
+	for _, c := range o.member.GatewayConversions() {
+		warn := func(format string, args ...any) {
+			nodestatus.AddWarnings(s, health.MQTTConversion, fmt.Sprintf("account %s: ", accountTitle(c.Account))+fmt.Sprintf(format, args...))
+		}
+		if c.Obstacle != 0 {
+			nodestatus.Alarm(s, health.MQTTConversion, fmt.Sprintf("account %s: MQTT devices cannot connect, because the conversion of their sessions waits: %s",
+				accountTitle(c.Account), conversionObstacles[c.Obstacle]))
+		} else if c.Running {
+			warn("the MQTT sessions are being converted; new MQTT connections wait until that is done")
+		}
+		if c.Collecting > 0 {
+			warn("%d MQTT sessions of another server were copied and kept, and the originals collect messages in %s; "+
+				"if no leaf node keeps its MQTT sessions here, delete that stream and %s",
+				c.Collecting, mqttlog.GatewayMessages, mqttlog.GatewaySessions)
+		}
+		if c.Held > 0 {
+			warn("%d messages with QoS 2 from before the conversion are published when their MQTT clients connect again; "+
+				"if those are gone, purge the stream %s", c.Held, mqttlog.GatewayHeld)
+		}
+		if c.Unconverted > 0 {
+			warn("%d records of the MQTT gateway cannot be parsed, and were not converted; look at the streams %s and %s, and then delete them",
+				c.Unconverted, mqttlog.GatewaySessions, mqttlog.GatewayRetained)
+		}
+	}
+}
+
+// FinalizeNotes says what a finalization does to MQTT devices. Only the loop may call it.
+func (o *Observer) FinalizeNotes() (notes []string) {
+	for _, b := range o.member.GatewayBacklogs() {
+		if notes == nil {
+			notes = append(notes, "the MQTT sessions, queues and retained messages are converted; devices reconnect once, and wait until that is done")
+		}
+		if b.Messages > b.Limits.SessionMessages || b.Bytes > b.Limits.SessionBytes {
+			notes = append(notes, fmt.Sprintf("account %s has %d messages with %d bytes for absent MQTT devices; a session keeps at most its newest %d messages "+
+				"and %d bytes, and LOSES THE REST; let the devices connect first if they need them",
+				accountTitle(b.Account), b.Messages, b.Bytes, b.Limits.SessionMessages, b.Limits.SessionBytes))
+		}
+	}
+	return notes
+}

@@ -1,0 +1,113 @@
+package mqtt
+
+import (
+	"math"
+
+	"holdfast/internal/mqtt/mqttlog"
+)
+
+// This file gives the sessions of the NATS server's gateway their state. A client may have connected to the broker before its
+// old session is restored from a backup. It then gets only the old messages, because the rest of its state is newer.
+
+// AwaitGateway makes a conversion due. A new Registry gets the serial, which no other may have.
+func (all *Accounts) AwaitGateway(account string, serial uint64) {
+	r := all.byName[account]
+	if r == nil {
+		r = all.newRegistry(account, serial)
+	}
+	if r.Gateway.Stage == mqttlog.StageIdle {
+		r.Gateway.Stage = mqttlog.StageDue
+		r.Gateway.Unconverted = 0
+		all.touch(r)
+	}
+}
+
+// GatewayStage returns the stage of the conversion. r may be nil.
+func (r *Registry) GatewayStage() mqttlog.Stage {
+	if r == nil {
+		return mqttlog.StageIdle
+	}
+	return r.Gateway.Stage
+}
+
+// IsInherited reports whether the session has come from the gateway, and has had no connection since.
+func (s *Session) IsInherited() bool { return s.Holder == mqttlog.Connection{} }
+
+// Convert applies a step that involves no stream.
+func (r *Registry) Convert(c *mqttlog.Command) {
+	step, s := c.Step, r.sessions[c.ClientID]
+	switch {
+	case step.Action == mqttlog.Advance && r.Gateway.Stage == step.From:
+		r.Gateway = step.To
+		r.all.touch(r)
+	case step.Action == mqttlog.Adopt && s == nil:
+		r.adopt(c.ClientID, step.Numbers, c.PacketID)
+	case s == nil || !s.Durable:
+	case step.Action == mqttlog.CountDropped && len(step.Numbers) == 1 && step.Numbers[0] > 0:
+		s.countLosses(mqttlog.FullQueue, step.Numbers[0])
+	case !s.IsInherited():
+	case step.Action == mqttlog.AdoptFilters:
+		for i := range step.Subscriptions {
+			if sub := &step.Subscriptions[i]; sub.Group == "" && sub.Pattern != "" {
+				r.subscribe(s, sub, false)
+			}
+		}
+		r.all.touch(s)
+	case step.Action == mqttlog.Disown:
+		s.losses = nil // its original has lost nothing
+		r.end(s)
+	case step.Action == mqttlog.KeepID:
+		s.unreleased.Add(c.PacketID)
+		s.measure()
+		r.all.touch(s)
+	}
+}
+
+// adopt creates a session whose client is owed a PUBREL for each of the packet IDs. Its next delivery follows lastID.
+func (r *Registry) adopt(clientID string, released []uint64, lastID uint16) {
+	s := r.newSession(clientID, uint64(r.all.now))
+	s.Durable = true
+	s.Expiry = mqttlog.NeverExpires
+	s.Since = r.all.now
+	for _, id := range released {
+		s.skipToID(uint16(id))
+		s.window = append(s.window, Delivery{Number: s.lastNumber, QoS: 2, Released: true})
+	}
+	if lastID != 0 {
+		s.skipToID(lastID)
+	}
+	s.Resend = s.lastNumber
+	s.measure()
+	r.all.touch(s)
+}
+
+// skipToID advances to the next number with that packet ID.
+func (s *Session) skipToID(id uint16) {
+	s.lastNumber++
+	s.lastNumber += (uint64(id) + math.MaxUint16 - uint64(packetID(s.lastNumber))) % math.MaxUint16
+}
+
+// Enqueue appends a message to the queues of sessions. Store puts it into the queue stream, if any of them exists.
+func (r *Registry) Enqueue(targets []mqttlog.Target, store func() Place) {
+	var m *message
+	var sessions []*Session
+	for _, t := range targets {
+		s := r.sessions[t.ClientID]
+		if s == nil || !s.Durable {
+			continue
+		}
+		if m == nil {
+			m = r.hold(store())
+		}
+		if m == nil {
+			return
+		}
+		s.push(Delivery{QoS: t.QoS}, m)
+		sessions = append(sessions, s)
+	}
+	for _, s := range sessions {
+		r.fill(s)
+		s.shrink(r.Limits.SessionMessages, r.Limits.SessionBytes)
+	}
+	r.enforceTotals()
+}

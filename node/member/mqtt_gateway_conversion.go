@@ -1,0 +1,70 @@
+package member
+
+import (
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/broker"
+	"holdfast/node/internal/serving/mqttgateway"
+	"holdfast/node/machine"
+)
+
+// isFenced reports whether a request comes from the MQTT gateway of a member, although its time is over. That member may lag or
+// be cut off, so the leader decides. The broker would miss whatever the gateway acknowledged now.
+func (b *frontendBuilder) isFenced(account string, reply []byte) bool {
+	isOver := b.options.MQTT != nil && b.machine.HasBroker() && b.machine.Account(account).MQTT().GatewayStage() != mqttlog.StageDue
+	return isOver && mqttgateway.IsOwnRequest(reply, b.options.serverNames)
+}
+
+// servedMQTT returns the MQTT state of the accounts that have a broker. Only these are converted.
+func (s *session) servedMQTT() (all []*machine.MQTTRegistry) {
+	for _, r := range s.machine.MQTTRegistries() {
+		if s.brokers.byAccount[r.Account] != nil {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+func isConverting(r *machine.MQTTRegistry) bool { return r.Gateway.Stage != mqttlog.StageIdle }
+
+// gatewayConversion describes how the state of the MQTT gateway of an account becomes that of the broker.
+type gatewayConversion struct {
+	Account string
+	Running bool
+	// Obstacle is valid while it runs, and Leftovers afterwards.
+	Obstacle mqttlog.Obstacle
+	broker.Leftovers
+}
+
+// GatewayConversions returns the conversions that run or have ended. The status uses it.
+func (m *Member) GatewayConversions() (all []gatewayConversion) {
+	for _, r := range m.session.servedMQTT() {
+		switch {
+		case isConverting(r):
+			all = append(all, gatewayConversion{Account: r.Account, Running: true, Obstacle: r.Gateway.Obstacle})
+		case r.Gateway.Ended != 0:
+			all = append(all, gatewayConversion{Account: r.Account, Leftovers: broker.LeftoversOf(m.session.machine.Account(r.Account))})
+		}
+	}
+	return all
+}
+
+// gatewayBacklog describes the messages that wait for the gateway's sessions in an account, and the limits that they will meet.
+type gatewayBacklog struct {
+	Account         string
+	Messages, Bytes uint64
+	Limits          mqttlog.Limits
+}
+
+// GatewayBacklogs returns an element for each account in which a finalization would convert sessions.
+func (m *Member) GatewayBacklogs() (all []gatewayBacklog) {
+	s := m.session
+	for index, account := range m.options.Accounts {
+		stream := s.machine.Account(account.Name).Stream(mqttlog.GatewayMessages)
+		if stream == nil || s.machine.HasBroker() || s.brokers.byAccount[account.Name] == nil {
+			continue
+		}
+		messages, bytes := stream.Size()
+		all = append(all, gatewayBacklog{Account: account.Name, Messages: messages, Bytes: bytes, Limits: s.mqttLimits(index)})
+	}
+	return all
+}
