@@ -52,6 +52,7 @@ func TestMQTTSessionsOfEveryReleaseGoOn(t *testing.T) {
 				app := newClientOf(t, n)
 				if finalizes {
 					n.run(t, 0, "upgrade", "--finalize", "--yes")
+					awaitConverted(t, app, "$MQTT_qos2in") // it has the message without a PUBREL
 				}
 				verifyMQTT(t, app, address)
 				awaitKeptRetained(t, address)

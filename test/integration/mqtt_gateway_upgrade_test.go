@@ -1,0 +1,157 @@
+package integration
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/mqtt/packet"
+	"holdfast/test/servers/mqttclient"
+	"holdfast/test/tier"
+)
+
+func wantText(t *testing.T, text, part string) {
+	t.Helper()
+	if !strings.Contains(text, part) {
+		t.Errorf("%q is missing in:\n%s", part, text)
+	}
+}
+
+// awaitConverted waits until the streams of the gateway are gone, but for those that are named.
+func awaitConverted(t *testing.T, app *client, left ...string) {
+	t.Helper()
+	eventually(t, readyLimit, "the conversion has not ended", func() error {
+		var names []string
+		for name := range app.legacy.StreamNames() {
+			if strings.HasPrefix(name, "$MQTT_") {
+				names = append(names, name)
+			}
+		}
+		want := append([]string{"$MQTT_queue", "$MQTT_retained"}, left...)
+		if !slices.Equal(slices.Sorted(slices.Values(names)), slices.Sorted(slices.Values(want))) {
+			return fmt.Errorf("the streams are %q", names)
+		}
+		return nil
+	})
+}
+
+func TestMQTTDevicesLoseNothingInAnUpgrade(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 3)
+	addresses, old := c.listenForMQTT(t, ""), previousRelease(t)
+	for _, n := range c.nodes {
+		n.program = old
+	}
+	c.startFormed(t)
+	persistent(t, addresses[c.nodes[0]], "absent").Subscribes(1, "doors/#", "+/1").Leaves()
+	var acknowledged []string
+	publish := func(device *mqttclient.Conn) error {
+		payload := fmt.Sprint(len(acknowledged))
+		err := device.Publish(mqttclient.Retained(1, "doors/1", payload))
+		if err == nil {
+			acknowledged = append(acknowledged, "doors/1 "+payload)
+		}
+		return err
+	}
+	runs := func(n *node, binary string) {
+		n.stop(t)
+		n.program = binary
+		n.start(t)
+		c.waitFormed(t)
+		eventually(t, readyLimit, n.name+" does not answer", n.answers)
+		device := persistent(t, addresses[n], "door")
+		must(t, publish(device.Conn))
+		device.Leaves()
+	}
+	runs(c.nodes[0], program)
+	runs(c.nodes[0], old)
+	for _, n := range c.nodes {
+		runs(n, program)
+	}
+
+	leader := c.waitFormed(t)
+	follower := c.others(leader)[0]
+	if _, err := mqttclient.Dial(addresses[follower], mqttclient.Options{Version: packet.V5}); err == nil {
+		t.Error("MQTT 5 works before the upgrade is finalized")
+	}
+	follower.says(t, readyLimit, "MQTT 5", "holdfast upgrade")
+	wantText(t, follower.run(t, 0, "upgrade"), "devices reconnect once")
+
+	// The device publishes until the finalization closes its connection.
+	will := &packet.Will{Topic: "state/door", Payload: []byte("offline"), QoS: 1, Retain: true}
+	device := mqttclient.Connect(t, addresses[follower], mqttclient.Options{ID: "door", Persistent: true, Will: will})
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		for publish(device.Conn) == nil {
+		}
+	}()
+	wantText(t, follower.run(t, 0, "upgrade", "--finalize", "--yes"), "devices reconnect once")
+	<-closed
+	leader.says(t, readyLimit, "converting the MQTT sessions")
+	for _, n := range c.nodes {
+		n.kill(t)
+	}
+	for _, n := range c.nodes {
+		n.start(t)
+	}
+	awaitConverted(t, newClient(t, c.waitReady(t)))
+
+	absent := mqttclient.Connect(t, addresses[follower], mqttclient.Options{Version: packet.V5, ID: "absent", Persistent: true})
+	check(t, "the session is present", absent.SessionPresent, true)
+	absent.Gets(acknowledged...)
+	persistent(t, addresses[leader], "door").Publishes(1, "doors/2", "new")
+	next := mqttclient.Text(absent.Take())
+	if next == fmt.Sprint("doors/1 ", len(acknowledged)) { // it was stored, and its PUBACK was lost
+		next = mqttclient.Text(absent.Take())
+	}
+	check(t, "the message behind the converted ones", next, "doors/2 new")
+	absent.Subscribes(1, "state/+").Gets("state/door offline")
+}
+
+// The gateway checks the permission of a message with QoS 2 only at its PUBREL.
+func TestConversionPublishesOnlyThePermittedHeldMessages(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	n := c.nodes[0]
+	address := c.listenForMQTT(t, `no_auth_user: app
+authorization { users: [{user: app, password: a}, {user: meter, password: m, permissions: {publish: {deny: "meters.other"}}}] }
+`)[n]
+	app := newClient(t, c.startAtLevel7(t))
+	stream := app.create(jetstream.StreamConfig{Name: "METERS", Subjects: []string{"meters.>"}})
+	login := mqttclient.Options{ID: "meter", Persistent: true, User: "meter", Password: "m"}
+	sendAll := func(meter *mqttclient.Client, topics ...string) {
+		for i, topic := range topics {
+			p := mqttclient.Message(2, topic, topic)
+			p.ID = uint16(i + 1)
+			_, err := meter.Exchange(p, packet.PubRec)
+			must(t, err)
+		}
+	}
+	sendAll(mqttclient.Connect(t, address, login), "meters/own", "meters/other")
+	n.run(t, 0, "upgrade", "--finalize", "--yes")
+	awaitConverted(t, app, "$MQTT_qos2in")
+	eventually(t, readyLimit, "the status does not name the held messages", func() error {
+		if text := n.run(t, 0, "upgrade"); !strings.Contains(text, "2 messages with QoS 2") {
+			return fmt.Errorf("it says %s", text)
+		}
+		return nil
+	})
+
+	heard, err := app.nc.SubscribeSync("meters.>")
+	do(t, err, app.nc.Flush())
+	meter := mqttclient.Connect(t, address, login)
+	sendAll(meter, "meters/own") // as if the PUBREC had been lost
+	_, err = meter.Exchange(&packet.Packet{Type: packet.PubRel, ID: 1}, packet.PubComp)
+	must(t, err)
+	check(t, "the stored messages", strings.Join(app.contents(stream), " "), "meters/own")
+	m, err := heard.NextMsg(readyLimit)
+	must(t, err)
+	check(t, "the subject of the NATS message", m.Subject, "meters.own")
+}
