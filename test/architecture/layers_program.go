@@ -58,6 +58,7 @@ var programLayers = map[string]layer{
 	"test/differential":       {}, // tests only, which start whole nodes
 	"test/regression":         {}, // tests only
 	"test/clients":            {}, // tests only
+	"test/mosquitto":          {}, // tests only
 	"test/architecture":       {},
 	"test/compat":             {}, // tests only
 	"test/tier":               {},
