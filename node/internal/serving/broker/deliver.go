@@ -46,6 +46,7 @@ type outgoing struct {
 func (h *host) sendOrQueue(c *conn, out outgoing) *message {
 	o := &c.outbound
 	isFirst := len(o.queue) == 0 && (c.session == nil || len(c.session.Window(o.sent)) == 0)
+	isFirst = isFirst && c.pipeline.empty() // clients expect the PUBACK or PUBREC before their own message
 	if isFirst && !o.full && c.mayFly(out.QoS) && len(c.out) < 2*sliceBytes && h.unsentBytes < maxPumpBytes {
 		h.sendLive(c, &out)
 		return out.message

@@ -159,3 +159,11 @@ func TestNoLocalWithholdsTheClientsOwnWill(t *testing.T) {
 	other.expect("a=")
 	r.connect("c", expiresAfter(60)).expect("")
 }
+
+func TestAClientGetsItsAcknowledgementBeforeItsOwnMessage(t *testing.T) {
+	withAndWithoutSession(t, func(t *testing.T, r *rig, properties *packet.Properties) {
+		c := r.connect("c", properties).listen("a", 2)
+		c.send(publishPacket("a", "1", 2, nil))
+		c.expect("PUBREC, a=1")
+	})
+}
