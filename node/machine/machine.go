@@ -190,6 +190,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 			m.beginRun(&body)
 		default:
 			m.hasPrecondition = false
+			m.device.copies = 0 // the state that has admitted a publish must last until its last copy
 			if !m.command(&body, op, result) {
 				return fmt.Errorf("apply entry %d: command %d is of the unknown kind %d: %w", index, m.slot, op, protocol.ErrMalformed)
 			}

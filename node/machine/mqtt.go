@@ -46,7 +46,6 @@ func (m *Machine) mqttCommand(body *protocol.Reader, op command.Opcode) bool {
 	}
 	a, c := m.namedAccount(body), &m.device.command
 	c.Read(body)
-	m.device.copies = 0
 	if body.Failed() {
 		return true
 	}

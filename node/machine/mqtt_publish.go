@@ -84,7 +84,7 @@ func (m *Machine) publishOfDevice(s *Stream, message *Message, record *msgindex.
 func (m *Machine) storeForDevice(s *Stream, message *Message, record *msgindex.Record, result *Result) {
 	d := &m.device
 	isWill := d.command.Has(mqttlog.WithWill)
-	if s == nil {
+	if s == nil || s.ServesMQTT() {
 		if !isWill {
 			d.event = mqtt.Event{Outcome: mqttlog.Refused, Refusal: errDeleted}
 		}

@@ -36,6 +36,10 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 		m.publishOfDevice(s, &message, &r, size, result)
 		return
 	}
+	m.device.copies = 0                            // a malformed copy ends its publish
+	if s != nil && m.HasMQTT() && s.ServesMQTT() { // only the broker may fill its streams
+		body.Fail()
+	}
 	if s == nil || body.Failed() {
 		m.nextOrigin.Set, m.hasPrecondition = false, false
 		m.run.left = max(m.run.left-1, 0)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/protocol"
 )
 
@@ -69,8 +70,13 @@ func EachCreate(index uint64, data []byte, yield func(stream Incarnation, accoun
 // itself, and that the next leader would propose again. No client relies on such a batch. A move of log
 // compaction is one, because its messages were published in earlier entries.
 func IsBookkeeping(data []byte) bool {
-	return eachCommand(0, data, func(_ int, op Opcode, _ protocol.Reader) error {
+	return eachCommand(0, data, func(_ int, op Opcode, body protocol.Reader) error {
 		switch op {
+		case OpMQTT:
+			c := readMQTT(&body)
+			if c.Kind == mqttlog.Open || c.Kind == mqttlog.EndHost || (c.Kind == mqttlog.EndSession && c.Has(mqttlog.Expired)) {
+				return nil
+			}
 		case OpSettleNotices, OpLimitAccount, OpCorrectDate, OpReschedule, OpNoteOffset, OpAdoptOrigin, OpNoteContact, OpStanLimit, OpStanResend, OpLoseMessage, OpLoseNotice:
 			return nil
 		}
@@ -82,8 +88,8 @@ func IsBookkeeping(data []byte) bool {
 // changes the state.
 func OnlyAcks(batch []byte) bool {
 	acks := false
-	err := eachCommand(0, batch, func(_ int, op Opcode, _ protocol.Reader) error {
-		if op == OpAcks || op == OpStanAcks {
+	err := eachCommand(0, batch, func(_ int, op Opcode, body protocol.Reader) error {
+		if op == OpAcks || op == OpStanAcks || (op == OpMQTT && readMQTT(&body).Kind == mqttlog.Acks) {
 			acks = true
 		} else if op != OpReceipts {
 			return errOtherCommand

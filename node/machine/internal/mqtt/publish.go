@@ -53,7 +53,7 @@ func (r *Registry) Conclude(c *mqttlog.Command, e Event, subject []byte, store f
 	case c.Has(mqttlog.WithWill):
 		publisher = r.sessions[c.ClientID]
 		r.forgetWill(publisher)
-	case c.QoS == 2 && c.Has(mqttlog.FromSession):
+	case c.QoS == 2 && c.Has(mqttlog.FromSession) && publisher.Durable:
 		publisher.unreleased.Add(c.PacketID)
 		publisher.measure()
 		r.all.touch(publisher)

@@ -1,0 +1,427 @@
+package machine
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/machine/internal/mqtt"
+)
+
+// mqttModel applies random commands. It follows the queues of the clients that share no subscription, and the retained messages.
+// A twin is restored now and then, and must stay equal.
+type mqttModel struct {
+	*mqttWorld
+	r      *rand.Rand
+	limits mqttlog.Limits
+	twin   *Machine
+	saved  savedPairs
+
+	clients  map[string]*modelClient
+	retained map[string]modelMessage // by subject
+	messages int
+	// excused says that the entry may take messages out of queues, or losses out of their count.
+	excused bool
+}
+
+type modelClient struct {
+	session    *MQTTSession
+	filters    map[string]byte // QoS by pattern
+	unreleased map[uint16]bool
+	queue      []modelMessage
+	losses     int
+}
+
+type modelMessage struct {
+	payload  string
+	qos      byte
+	mortal   bool // it may expire, or be replaced
+	replayed bool
+}
+
+var (
+	modelSubjects = []string{"s.a", "s.b", "t.a", "t.b"}
+	modelPatterns = []string{"s.a", "s.*", "*.b", ">", "t.>"}
+	modelIDs      = []string{"a", "b", "c", "sharer1", "sharer2", "sharer3"}
+)
+
+func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+func TestMQTTSessionsAgainstAModel(t *testing.T) {
+	seeds := uint64(60)
+	if testing.Short() {
+		seeds = 15
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			r := rand.New(rand.NewPCG(seed, 92))
+			limits := mqttlog.Limits{
+				Messages: oneOf[uint64](r, 9, 40, 1000), Bytes: oneOf[uint64](r, 900, 1<<20),
+				SessionMessages: oneOf[uint64](r, 2, 8, 1000), SessionBytes: oneOf[uint64](r, 400, 1<<20),
+			}
+			m := &mqttModel{mqttWorld: newMQTTWorld(t, limits), r: r, limits: limits, saved: savedPairs{}}
+			m.clients = map[string]*modelClient{}
+			m.retained = map[string]modelMessage{}
+			m.twin = m.saved.restart(m.world)
+			for range 400 {
+				m.step()
+			}
+			m.checkMemoryReturns()
+		})
+	}
+}
+
+func (m *mqttModel) step() {
+	m.excused = false
+	id := oneOf(m.r, modelIDs...)
+	s := m.registry().Session(id)
+	switch n := m.r.IntN(100); {
+	case !m.registry().IsOpen():
+		m.open(m.limits)
+		m.commit()
+	case n < 8:
+		m.disturbStreams()
+	case n < 12:
+		m.endSomething(id)
+	case n < 18 && s != nil && s.Will != nil:
+		m.publish(mqttlog.Command{Flags: mqttlog.WithWill, From: s.Holder, ClientID: id}, nil)
+	case n < 40:
+		m.publish(mqttlog.Command{}, nil)
+	case n < 46:
+		m.publishFromNATS()
+	case n < 50, s == nil || !s.Connected:
+		m.connectClient(id)
+	default:
+		m.actAs(s)
+	}
+	m.compare()
+	if m.r.IntN(10) == 0 {
+		m.twin = m.saved.restart(m.world)
+	}
+}
+
+// commit applies the batch to the machine and its twin.
+func (m *mqttModel) commit() {
+	m.apply()
+	m.followInTwin()
+}
+
+func (m *mqttModel) followInTwin() {
+	var results Results
+	if err := m.twin.Apply(m.index, m.entries[m.index], &results); err != nil {
+		m.t.Fatal(err)
+	}
+	expect(m.t, "the digest of the twin", m.twin.Digest(), m.machine.Digest())
+	expect(m.t, "the summary of the twin", m.twin.Summary(), m.machine.Summary())
+	expect(m.t, "the events of the twin", len(results.MQTT), len(m.results.MQTT))
+}
+
+func (m *mqttModel) connectClient(id string) {
+	c := mqttlog.Command{ClientID: id, Expiry: oneOf[uint32](m.r, 0, 3, mqttlog.NeverExpires, mqttlog.NeverExpires), Window: oneOf[uint16](m.r, 1, 4), SharedWindow: 2}
+	c.Flags = oneOf(m.r, 0, 0, 0, 0, mqttlog.Clean)
+	if m.r.IntN(2) == 0 {
+		c.Will = &mqttlog.Will{Subject: "t.a", Payload: []byte("gone")}
+	}
+	old := m.registry().Session(id)
+	mustResume := old != nil && old.Expiry == mqttlog.NeverExpires && c.Flags == 0
+	m.connect(c)
+	m.commit()
+	s := m.registry().Session(id)
+	if (mustResume && s != old) || (c.Flags != 0 && s == old) {
+		m.t.Fatalf("the connect %+v has resumed: %v", c, s == old)
+	}
+	if s != old && s.Durable && !strings.HasPrefix(id, "sharer") {
+		m.clients[id] = &modelClient{session: s, filters: map[string]byte{}, unreleased: map[uint16]bool{}}
+	}
+}
+
+// modelOf returns the model of a session, or one that nobody compares.
+func (m *mqttModel) modelOf(s *MQTTSession) *modelClient {
+	if c := m.clients[s.ClientID]; c != nil {
+		return c
+	}
+	return &modelClient{filters: map[string]byte{}, unreleased: map[uint16]bool{}}
+}
+
+func (m *mqttModel) actAs(s *MQTTSession) {
+	client := m.modelOf(s)
+	c := mqttlog.Command{From: s.Holder, PacketID: uint16(m.r.IntN(3)), Expiry: oneOf(m.r, s.Expiry, s.Expiry, s.Expiry, 0)}
+	c.Subscription = mqttlog.Subscription{Pattern: oneOf(m.r, modelPatterns...), QoS: byte(m.r.IntN(3)), ID: uint32(m.r.IntN(2))}
+	if strings.HasPrefix(s.ClientID, "sharer") {
+		c.Subscription.Group = oneOf(m.r, "", "g", "g", "h")
+	}
+	switch n := m.r.IntN(20); {
+	case n < 5:
+		c.Kind = mqttlog.Subscribe
+		c.Flags = oneOf(m.r, 0, mqttlog.Replay)
+		client.filters[c.Subscription.Pattern] = c.Subscription.QoS
+		if c.Flags != 0 {
+			m.replay(client, &c.Subscription)
+		}
+	case n < 7:
+		c.Kind = mqttlog.Unsubscribe
+		delete(client.filters, c.Subscription.Pattern)
+	case n < 9:
+		c.Kind = mqttlog.Release
+		delete(client.unreleased, c.PacketID)
+	case n < 11:
+		c.Kind = mqttlog.Detach
+		c.Flags = oneOf(m.r, 0, mqttlog.WithWill)
+		c.Sent = s.Resend + uint64(m.r.IntN(4))
+	case n < 14:
+		c.Flags = mqttlog.FromSession
+		m.publish(c, m.clients[s.ClientID])
+		return
+	default:
+		c.Kind = mqttlog.Acks
+		c.Acks = m.ackOne(s, client)
+	}
+	m.batch.MQTT(&c)
+	m.commit()
+}
+
+func (m *mqttModel) ackOne(s *MQTTSession, client *modelClient) []mqttlog.Ack {
+	window := s.Window(0)
+	if len(window) == 0 {
+		return nil
+	}
+	at := m.r.IntN(len(window))
+	ack := mqttlog.Ack{Connection: s.Holder.Number, Delivery: window[at].Number, Kind: mqttlog.AckMissing}
+	switch {
+	case window[at].Released:
+		ack.Kind = mqttlog.AckDone
+	case window[at].HasMessage():
+		ack.Kind = oneOf(m.r, mqttlog.AckDone, mqttlog.AckReceived)
+		if client.session != nil {
+			place := len(slices.DeleteFunc(slices.Clone(window[:at]), func(d MQTTDelivery) bool { return !d.HasMessage() }))
+			client.queue = slices.Delete(client.queue, place, place+1)
+		}
+	}
+	return []mqttlog.Ack{ack}
+}
+
+func matchesPattern(pattern, subject string) bool { return server.SubjectsCollide(pattern, subject) }
+
+func (m *mqttModel) replay(client *modelClient, sub *mqttlog.Subscription) {
+	var matching []modelMessage
+	for subject, one := range m.retained {
+		if qos := min(one.qos, sub.QoS); qos > 0 && matchesPattern(sub.Pattern, subject) {
+			matching = append(matching, modelMessage{payload: one.payload, qos: qos, mortal: true, replayed: true})
+		}
+	}
+	slices.SortFunc(matching, func(a, b modelMessage) int { return strings.Compare(a.payload, b.payload) })
+	client.queue = append(client.queue, matching...)
+}
+
+func (m *mqttModel) offer(subject string, message modelMessage) {
+	for _, client := range m.clients {
+		queued := message
+		queued.qos = 0
+		for pattern, qos := range client.filters {
+			if matchesPattern(pattern, subject) {
+				queued.qos = max(queued.qos, min(qos, message.qos))
+			}
+		}
+		if queued.qos > 0 {
+			client.queue = append(client.queue, queued)
+		}
+	}
+}
+
+func (m *mqttModel) nextPayload() string {
+	m.messages++
+	return fmt.Sprintf("%04d", m.messages)
+}
+
+// publish takes the model of the publisher, if there is one.
+func (m *mqttModel) publish(c mqttlog.Command, client *modelClient) {
+	subject, seconds := oneOf(m.r, modelSubjects...), oneOf[uint32](m.r, 0, 0, 0, 2)
+	c.QoS = byte(m.r.IntN(3))
+	c.Flags |= oneOf(m.r, 0, 0, mqttlog.Retain)
+	message := modelMessage{payload: m.nextPayload(), qos: c.QoS, mortal: seconds > 0}
+	m.devicePublish(c, subject, message.payload, seconds)
+	m.commit()
+	outcome := m.results.MQTT[len(m.results.MQTT)-1].Outcome
+	if client != nil && c.QoS == 2 {
+		expect(m.t, "the publish is a duplicate", outcome == mqttlog.Duplicate, client.unreleased[c.PacketID])
+		client.unreleased[c.PacketID] = outcome != mqttlog.Refused
+	}
+	if outcome != mqttlog.Done {
+		return
+	}
+	m.offer(subject, message)
+	if c.Has(mqttlog.Retain) {
+		m.retained[subject] = message
+	}
+}
+
+func (m *mqttModel) publishFromNATS() {
+	s := m.machine.Account(m.account).Stream("S")
+	if s == nil {
+		m.batch.CreateStream(normalized("S", func(c *server.StreamConfig) {
+			c.MaxMsgs = oneOf[int64](m.r, 3, 50)
+			c.MaxAge = oneOf(m.r, 0, 3*time.Second)
+			c.Discard = oneOf[server.DiscardPolicy](m.r, server.DiscardOld, server.DiscardOld, server.DiscardNew)
+		}))
+		m.commit()
+		return
+	}
+	subject, payload := oneOf(m.r, "s.a", "s.b"), m.nextPayload()
+	m.batch.Publish(s.Incarnation(), []byte(subject), nil, []byte(payload))
+	m.commit()
+	if m.results.Slots[0].Err == nil {
+		m.offer(subject, modelMessage{payload: payload, qos: 2})
+	}
+}
+
+func (m *mqttModel) endSomething(id string) {
+	m.batch.MQTT(oneOf(m.r,
+		&mqttlog.Command{Kind: mqttlog.EndHost, From: mqttlog.Connection{Host: 1 + m.r.Uint64N(3)}},
+		&mqttlog.Command{Kind: mqttlog.EndSession, Flags: mqttlog.Expired, ClientID: id},
+		&mqttlog.Command{Kind: mqttlog.EndSession, ClientID: id},
+		&mqttlog.Command{Kind: mqttlog.Report, Counts: []mqttlog.Reported{{ClientID: id, Cause: mqttlog.Forbidden, Messages: 1}}},
+	))
+	m.commit()
+}
+
+// disturbStreams does what operators, time and compaction do.
+func (m *mqttModel) disturbStreams() {
+	var streams []*Stream
+	for _, s := range m.machine.Streams() {
+		if s.Account().Name() == m.account {
+			streams = append(streams, s)
+		}
+	}
+	s := oneOf(m.r, streams...)
+	m.excused = !s.ServesMQTT()
+	switch m.r.IntN(8) {
+	case 0:
+		m.batch.PurgeStream(s.Incarnation(), oneOf(m.r, server.JSApiStreamPurgeRequest{}, server.JSApiStreamPurgeRequest{Keep: 1}, server.JSApiStreamPurgeRequest{Subject: "*.a"}))
+	case 1:
+		m.batch.DeleteMessage(s.Incarnation(), s.LastSeq(), false)
+	case 2:
+		m.batch.DeleteStream(s.Incarnation())
+	case 3:
+		m.applyMove(m.move(func(*Moved) bool { return m.r.IntN(2) == 0 }))
+		m.followInTwin()
+	case 4:
+		m.moveToAnotherAccount(streams)
+	default:
+		m.excused = false
+		m.pass(time.Second)
+	}
+	m.commit()
+	if s.ServesMQTT() || m.registry().RetainedStream == 0 {
+		maps.DeleteFunc(m.retained, func(subject string, _ modelMessage) bool { return m.registry().RetainedOf(subject) == 0 })
+	}
+}
+
+func (m *mqttModel) moveToAnotherAccount(streams []*Stream) {
+	move := toApp(streams...)
+	move.From = m.account
+	move.To = oneOf(m.r, m.account+"A", m.account+"B")
+	m.batch.SetAccount(move.To)
+	if m.r.IntN(2) == 0 { // a device was quicker than the operator
+		m.open(m.limits)
+		m.connect(mqttlog.Command{ClientID: "early", Will: &mqttlog.Will{Subject: "t.a"}})
+	}
+	slot := m.batch.Reassign(move)
+	m.commit()
+	expectRefusal(m.t, "the move", m.results.Slots[slot].Err, 0)
+	m.account = move.To
+}
+
+func (m *mqttModel) compare() {
+	r := m.registry()
+	for id, client := range m.clients {
+		if s := r.Session(id); s != client.session || (!s.Connected && s.Expiry == 0) {
+			delete(m.clients, id)
+		} else {
+			m.compareQueue(client)
+		}
+	}
+	maps.DeleteFunc(m.retained, func(subject string, one modelMessage) bool { return one.mortal && r.RetainedOf(subject) == 0 })
+	expect(m.t, "the number of retained messages", r.RetainedCount(), len(m.retained))
+	for subject, one := range m.retained {
+		expect(m.t, "the retained message", m.payloadAt(mqtt.Place{Stream: r.RetainedStream, Seq: r.RetainedOf(subject)}), one.payload)
+	}
+	m.checkQueueStream()
+}
+
+// compareQueue: a queue has the messages of its subscriptions once and in order, and each missing one is counted.
+func (m *mqttModel) compareQueue(client *modelClient) {
+	s, left := client.session, deliveriesOf(client.session)
+	missing, mustCount := 0, 0
+	client.queue = slices.DeleteFunc(client.queue, func(one modelMessage) bool {
+		if len(left) > 0 && m.payloadAt(left[0].Place()) == one.payload && left[0].QoS == one.qos && left[0].Retain == one.replayed {
+			left = left[1:]
+			return false
+		}
+		missing++
+		if !one.mortal && !m.excused {
+			mustCount++
+		}
+		return true
+	})
+	expect(m.t, "messages that do not belong into the queue of "+s.ClientID, len(left), 0)
+	losses := 0
+	for _, loss := range s.Losses() {
+		losses += int(loss.Messages)
+	}
+	for _, d := range s.Window(0) {
+		if peek(&d, "lostBy").Uint() != 0 { // it is counted when the connection misses it
+			losses++
+		}
+	}
+	if counted := losses - client.losses; counted < mustCount || counted > missing {
+		m.t.Fatalf("entry %d: %s lacks %d messages, of which %d are lost, and counts %d", m.index, s.ClientID, missing, mustCount, counted)
+	}
+	client.losses = losses
+	if s.Messages() > m.limits.SessionMessages || (s.Connected && len(s.Window(0)) == 0 && s.Messages() > 0) {
+		m.t.Fatalf("entry %d: %s has %d messages, and %d in its window", m.index, s.ClientID, s.Messages(), len(s.Window(0)))
+	}
+}
+
+// checkQueueStream: the stream holds exactly the messages that queues refer to, within the totals.
+func (m *mqttModel) checkQueueStream() {
+	r := m.registry()
+	var all []MQTTDelivery
+	for _, s := range r.Sessions() {
+		all = append(all, deliveriesOf(s)...)
+	}
+	for _, g := range r.Groups() {
+		all = append(all, deliveriesOf(g)...)
+	}
+	expect(m.t, "the queued messages", r.Queued(), uint64(len(all)))
+	held := map[uint64]bool{}
+	for _, d := range all {
+		m.payloadAt(d.Place())
+		if d.Place().Stream == r.QueueStream {
+			held[d.Place().Seq] = true
+		}
+	}
+	if s := m.machine.StreamOf(r.QueueStream); s != nil {
+		expect(m.t, "the messages of the queue stream", s.State().Msgs, uint64(len(held)))
+		expect(m.t, "the totals are kept", r.Queued() <= m.limits.Messages && s.State().Bytes <= m.limits.Bytes, true)
+	}
+}
+
+func (m *mqttModel) checkMemoryReturns() {
+	for _, id := range modelIDs {
+		m.batch.MQTT(&mqttlog.Command{Kind: mqttlog.EndSession, ClientID: id})
+	}
+	for _, s := range m.machine.Streams() {
+		m.batch.DeleteStream(s.Incarnation())
+	}
+	m.commit()
+	for _, one := range []*Machine{m.machine, m.twin} {
+		expect(m.t, "the memory without sessions and streams", one.Memory()-one.memory.entries, 0)
+	}
+}

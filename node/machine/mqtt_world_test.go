@@ -1,0 +1,145 @@
+package machine
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"holdfast/internal/feature"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/machine/internal/mqtt"
+	"holdfast/protocol"
+)
+
+// mqttWorld builds the commands of MQTT devices as a leader does.
+type mqttWorld struct {
+	*world
+	account     string
+	connections uint64
+}
+
+var wideLimits = mqttlog.Limits{Messages: 1000, Bytes: 1 << 20, SessionMessages: 1000, SessionBytes: 1 << 20}
+
+func newMQTTWorld(t testing.TB, limits mqttlog.Limits) *mqttWorld {
+	w := &mqttWorld{world: newWorld(t)}
+	w.reachLevel(feature.MQTTBroker)
+	w.open(limits)
+	w.apply()
+	return w
+}
+
+func (w *mqttWorld) registry() *MQTTRegistry { return w.machine.Account(w.account).MQTT() }
+
+func (w *mqttWorld) open(limits mqttlog.Limits) {
+	for range 2 {
+		w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Open, Limits: limits})
+	}
+}
+
+// connect adds a connect to the batch, with a new connection.
+func (w *mqttWorld) connect(c mqttlog.Command) mqttlog.Connection {
+	w.connections++
+	c.Kind = mqttlog.Connect
+	c.From = mqttlog.Connection{Host: 1 + w.connections%3, Number: w.connections}
+	w.batch.MQTT(&c)
+	return c.From
+}
+
+// absent creates a persistent session with a subscription, and ends its connection.
+func (w *mqttWorld) absent(clientID, pattern string) *MQTTSession {
+	from := w.connect(mqttlog.Command{ClientID: clientID, Expiry: mqttlog.NeverExpires, Window: 4})
+	w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Subscribe, From: from, Subscription: mqttlog.Subscription{Pattern: pattern, QoS: 2}})
+	w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Detach, From: from, Expiry: mqttlog.NeverExpires})
+	w.apply()
+	return w.registry().Session(clientID)
+}
+
+// devicePublish adds a publish with its copies. The message expires after seconds, unless that is 0.
+func (w *mqttWorld) devicePublish(c mqttlog.Command, subject, payload string, seconds uint32) {
+	var properties *packet.Properties
+	if seconds > 0 {
+		properties = &packet.Properties{MessageExpiry: &seconds}
+	}
+	header, r := natsmap.AppendHeader(nil, c.QoS, properties), w.registry()
+	stream := w.machine.Account(w.account).Match([]byte(subject))
+	c.Kind = mqttlog.Publish
+	c.Flags |= mqttlog.Live | mqttlog.QueueCopy
+	if stream != nil {
+		c.Flags |= mqttlog.StreamCopy
+	}
+	if c.Has(mqttlog.Retain) {
+		c.Flags |= mqttlog.RetainedCopy
+	}
+	w.batch.MQTT(&c)
+	if stream != nil {
+		w.batch.Publish(stream.Incarnation(), []byte(subject), header, []byte(payload))
+	}
+	if c.Has(mqttlog.Retain) {
+		w.batch.Publish(r.RetainedStream, mqttlog.RetainedSubject(nil, c.QoS, []byte(subject)), header, []byte(payload))
+	}
+	w.batch.Publish(r.QueueStream, []byte(subject), header, []byte(payload))
+}
+
+// deliveriesOf returns the deliveries of a session or a group that have their message, the oldest first.
+func deliveriesOf(queue any) []MQTTDelivery {
+	all := slices.Concat(peek(queue, "window").Interface().([]MQTTDelivery), peek(queue, "waiting").Interface().([]MQTTDelivery))
+	return slices.DeleteFunc(all, func(d MQTTDelivery) bool { return !d.HasMessage() })
+}
+
+func (w *mqttWorld) payloadAt(at mqtt.Place) string {
+	stored, exists := w.machine.StreamOf(at.Stream).Message(at.Seq)
+	if !exists {
+		w.t.Fatalf("a queue refers to the missing message %+v", at)
+	}
+	return string(w.read(stored.Location).Payload)
+}
+
+// addEveryMQTTCommand fills the batch for a world with the stream S.
+func (w *mqttWorld) addEveryMQTTCommand() {
+	will := &mqttlog.Will{Subject: "s.will", Header: header("a", "b"), Payload: []byte("gone"), QoS: 1, Retain: true, Delay: 5}
+	from := w.connect(mqttlog.Command{Request: 1, ClientID: "a", User: "user", Expiry: 60, Window: 2, SharedWindow: 1, Will: will})
+	other := w.connect(mqttlog.Command{Flags: mqttlog.Clean, ClientID: "b", Expiry: 9, Window: 2, Will: will})
+	w.devicePublish(mqttlog.Command{Flags: mqttlog.Retain, QoS: 1}, "s.r", "retained", 100)
+	for _, sub := range []mqttlog.Subscription{{Pattern: "s.*", QoS: 2, ID: 7, RetainAsPublished: true}, {Pattern: ">", Group: "g", QoS: 1}, {Pattern: "x", NoLocal: true}} {
+		w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Subscribe, Flags: mqttlog.Replay, From: from, Subscription: sub})
+	}
+	for id := range uint16(6) {
+		w.devicePublish(mqttlog.Command{Flags: mqttlog.FromSession | mqttlog.Stops, From: from, QoS: 2, PacketID: id}, "s.a", fmt.Sprint(id), 0)
+	}
+	w.batch.Publish(w.machine.Stream("S").Incarnation(), []byte("s.n"), nil, []byte("from NATS"))
+	w.devicePublish(mqttlog.Command{Flags: mqttlog.WithWill, From: other, ClientID: "b", QoS: 1}, will.Subject, "gone", 0)
+	for _, c := range []mqttlog.Command{
+		{Kind: mqttlog.Release, From: from, PacketID: 1},
+		{Kind: mqttlog.Acks, From: from, Acks: []mqttlog.Ack{{Connection: from.Number, Delivery: 1}, {Connection: from.Number, Delivery: 2, Kind: mqttlog.AckReceived}}},
+		{Kind: mqttlog.Unsubscribe, From: from, Subscription: mqttlog.Subscription{Pattern: "x"}},
+		{Kind: mqttlog.Report, Counts: []mqttlog.Reported{{ClientID: "c", User: "user", Cause: mqttlog.Forbidden, Detail: "topic", Messages: 3}}},
+		{Kind: mqttlog.Detach, Flags: mqttlog.WithWill, From: from, Expiry: 70, Sent: 3},
+		{Kind: mqttlog.EndHost, From: other},
+		{Kind: mqttlog.EndSession, Flags: mqttlog.Expired, ClientID: "b"},
+	} {
+		w.batch.MQTT(&c)
+	}
+}
+
+func newSmallMQTTWorld(t testing.TB) *mqttWorld {
+	w := newMQTTWorld(t, mqttlog.Limits{Messages: 12, Bytes: 1 << 20, SessionMessages: 6, SessionBytes: 1 << 20})
+	w.stream("S")
+	return w
+}
+
+// everyMQTTFormat is the commands, the values of the checkpoint after them, and the digest.
+func everyMQTTFormat(t *testing.T) []byte {
+	w := newSmallMQTTWorld(t)
+	w.addEveryMQTTCommand()
+	w.apply()
+	written := slices.Concat(w.entries[w.index-2], w.entries[w.index])
+	puts, _ := w.machine.Checkpoint()
+	for _, put := range puts {
+		if 35 <= put.Key[0] && put.Key[0] <= 37 {
+			written = slices.Concat(written, put.Key, put.Value)
+		}
+	}
+	return protocol.AppendText(written, fmt.Sprint(w.machine.Digest()))
+}
