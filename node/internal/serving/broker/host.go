@@ -168,7 +168,10 @@ func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
 	}
 }
 
-func (h *host) takeResponse(r response) { h.responses = append(h.responses, r) }
+func (h *host) takeResponse(r response) {
+	h.outbox.noteGap(&r)
+	h.responses = append(h.responses, r)
+}
 
 // isDue reports whether this member can act on a response.
 func (h *host) isDue(r *response) bool {

@@ -85,6 +85,14 @@ func connAckReason(reason packet.Reason) packet.Reason {
 	return reason
 }
 
+// disconnectReason returns a reason that a DISCONNECT may have (MQTT-3.14.2-1).
+func disconnectReason(reason packet.Reason) packet.Reason {
+	if reason == packet.ServerUnavailable {
+		return packet.ServerBusy
+	}
+	return reason
+}
+
 func (h *host) logEnd(c *conn) {
 	level := slog.LevelWarn
 	switch c.farewell.Reason {
@@ -100,7 +108,7 @@ func (h *host) logEnd(c *conn) {
 // close finishes an ending connection.
 func (h *host) close(c *conn) {
 	if c.greeting == nil && c.version == packet.V5 && c.farewell.Reason != packet.Success {
-		h.send(c, &packet.Packet{Type: packet.Disconnect, Reason: c.farewell.Reason})
+		h.send(c, &packet.Packet{Type: packet.Disconnect, Reason: disconnectReason(c.farewell.Reason)})
 	}
 	h.write(c)
 	c.state = closed

@@ -1,7 +1,10 @@
 package broker
 
 import (
+	"slices"
+
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
@@ -14,9 +17,13 @@ type outbox struct {
 	messages []frontend.Message
 	space    []byte // for the encoded commands; the node may keep them
 	acks     mqttlog.Command
+	newGap   bool // a connection has got a gap since the last forward
 }
 
-var _ frontend.Returnee = (*outbox)(nil)
+var _ interface {
+	frontend.Returnee
+	frontend.Withdrawer
+} = (*outbox)(nil)
 
 func (o *outbox) empty() bool { return len(o.messages)+len(o.acks.Acks) == 0 }
 
@@ -61,6 +68,10 @@ func (o *outbox) closeAcks() {
 
 func (o *outbox) forward() {
 	o.closeAcks()
+	if o.newGap {
+		o.messages = slices.DeleteFunc(o.messages, func(m frontend.Message) bool { return o.Withdraws(&m) })
+		o.newGap = false
+	}
 	if len(o.messages) == 0 {
 		return
 	}
@@ -70,6 +81,41 @@ func (o *outbox) forward() {
 	}
 	clear(o.messages)
 	o.messages = o.messages[:0]
+}
+
+// noteGap marks a connection whose client will repeat a publish that the log may lack. A client of MQTT 3 cannot learn of a
+// refusal, so it repeats a refused publish too.
+func (o *outbox) noteGap(r *response) {
+	if r.failure == noFailure {
+		return
+	}
+	c := o.host.byNumber[r.from.Number]
+	if c == nil {
+		return
+	}
+	request := c.pipeline.find(r.request)
+	isPublish := request != nil && request.publish.message != nil
+	if r.failure == unavailable || (isPublish && c.version < packet.V5) {
+		c.pipeline.hasGap = true
+		o.newGap = true
+	}
+}
+
+// Withdraws takes back a publish behind a gap, which would be stored before the publish that the client repeats. A connection
+// that has closed without the outcome of a publish counts as having a gap.
+func (o *outbox) Withdraws(m *frontend.Message) bool {
+	var c mqttlog.Command
+	if len(m.Subject) == 0 || readCommand(&c, m.Reply) != nil || c.Request == 0 {
+		return false
+	}
+	from := o.host.byNumber[c.From.Number]
+	if from == nil || from.id != c.From {
+		return true
+	}
+	if from.pipeline.hasGap {
+		o.host.takeResponse(response{from: c.From, request: c.Request, failure: superseded})
+	}
+	return from.pipeline.hasGap
 }
 
 // Serve returns false, because the leader serves every request.
@@ -101,9 +147,12 @@ func (o *outbox) Refuse(m *frontend.Message, why frontend.Refusal) bool {
 	if readCommand(&c, m.Reply) != nil || c.From.Host != o.host.Host { // an earlier store's host has made it
 		return why != frontend.Busy && why != frontend.Stopping
 	}
-	// A publish that the leader has passed over was refused, and must not come behind its successors.
-	isOutOfOrder := why == frontend.Overtaken && c.Kind == mqttlog.Publish
-	if !isOutOfOrder && why != frontend.NoLeader && why != frontend.InDoubt {
+	// A publish that the leader has passed over was refused. Neither this host nor the client may repeat it behind its successors.
+	if why == frontend.Overtaken && c.Kind == mqttlog.Publish {
+		o.host.takeResponse(response{from: c.From, request: c.Request, failure: refused, cause: mqttlog.Overload})
+		return true
+	}
+	if why != frontend.NoLeader && why != frontend.InDoubt {
 		return false
 	}
 	for _, ack := range c.Acks {

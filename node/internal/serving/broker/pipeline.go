@@ -17,6 +17,7 @@ type pipeline struct {
 	progressAt  uint64 // the tick since which the connection has waited for the next outcome
 	muted       bool   // it gets no more responses
 	stopped     bool   // a message was refused, and those behind it have no effect
+	hasGap      bool   // the log may lack a publish that the client will repeat; see outbox.Withdraws
 }
 
 // request is a packet of the client.

@@ -178,15 +178,22 @@ func (c *conn) stopFlag() mqttlog.Flags {
 }
 
 func (h *host) logPublish(c *conn, p *packet.Packet, m *device.Message) {
-	command := mqttlog.Command{Kind: mqttlog.Publish, Flags: flagsOfPublish(p.Retain) | c.stopFlag(), From: c.id, Request: c.pipeline.next(), QoS: p.QoS}
+	command := mqttlog.Command{Kind: mqttlog.Publish, Flags: flagsOfPublish(p.Retain) | c.stopFlag() | c.fence(), From: c.id, Request: c.pipeline.next(), QoS: p.QoS}
 	switch {
 	case c.durable:
-		command.Flags |= mqttlog.FromSession
 		command.PacketID = p.ID
 	case p.QoS == 2:
 		c.unreleased.Add(p.ID)
 	}
 	h.outbox.add(&command, m)
+}
+
+// fence keeps a delayed publish from following the will of its connection, or the messages of a later connection.
+func (c *conn) fence() mqttlog.Flags {
+	if c.logged {
+		return mqttlog.FromSession
+	}
+	return 0
 }
 
 // retainLater stores a retained message whose subscribers get it through NATS.
@@ -196,7 +203,7 @@ func (h *host) retainLater(c *conn, m *device.Message, qos byte, cost int) {
 		p.progressAt = h.ticks
 	}
 	p.unconfirmed = append(p.unconfirmed, cost)
-	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Retain | mqttlog.RetainedCopy | c.stopFlag(), From: c.id, QoS: qos}, m)
+	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Retain | mqttlog.RetainedCopy | c.stopFlag() | c.fence(), From: c.id, QoS: qos}, m)
 }
 
 // certify keeps the birth message of Sparkplug under the topic of its certificate, and sends it there.

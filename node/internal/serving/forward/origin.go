@@ -248,7 +248,11 @@ func (o *Origin) Flush() {
 		return
 	}
 	for l := o.nextLane(); l != nil; l = o.nextLane() {
-		o.window.add(o.backlog.take(l))
+		if m := o.backlog.take(l); o.isWithdrawn(&m) {
+			o.drop(&m)
+		} else {
+			o.window.add(m)
+		}
 	}
 	if o.next == nil {
 		r.listens = o.listener.confirmed
@@ -259,6 +263,11 @@ func (o *Origin) Flush() {
 	} else if !r.over && o.next == nil && !r.lingers(o) {
 		r.transmit(o)
 	}
+}
+
+func (o *Origin) isWithdrawn(m *message) bool {
+	port, ok := o.ports[m.place].Origin.(frontend.Withdrawer)
+	return ok && port.Withdraws(m.view(&o.view))
 }
 
 // deliverLocally hands the new messages of the window to this member's own front ends, if they lead.

@@ -32,6 +32,12 @@ type Origin interface {
 	Refuse(m *Message, why Refusal) bool
 }
 
+// Withdrawer is an Origin whose messages depend on earlier ones, which may have been refused while they waited.
+type Withdrawer interface {
+	// Withdraws is called when a message leaves its lane. If it returns true, the message is dropped.
+	Withdraws(m *Message) bool
+}
+
 // SharedLanePrefix begins the name of a lane that several streams share. No stream's name begins with it.
 const SharedLanePrefix = "*"
 
