@@ -12,9 +12,6 @@ import (
 	"holdfast/node/internal/serving/frontend"
 )
 
-// mqttOptions is the type of Options.MQTT.
-type mqttOptions = broker.Setup
-
 // buildBroker adds the MQTT broker of an account. A member needs it even without a port for MQTT, because it may lead.
 func buildBroker(b *frontendBuilder, index int) {
 	o, account := b.options, b.options.Accounts[index]

@@ -67,6 +67,6 @@ var memberLayers = map[string]layer{
 
 	// Real stores in a temporary directory, everything else virtual.
 	"test/simulation": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
-		"node/machine", "node/replica", "node/jetstream", "node/member", "internal/heap", "internal/stan/stanmap"},
+		"node/machine", "node/replica", "node/jetstream", "node/member", "internal/heap", "internal/stan/stanmap", "internal/mqtt/packet"},
 		external: []string{natsSchema, handedLogger, "context", "os", "path/filepath", "runtime/debug", "github.com/nats-io/stan.go/pb"}},
 }

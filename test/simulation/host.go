@@ -110,6 +110,7 @@ func (h *host) elapsed() int64 {
 // room is what the disk can still take, and what the store keeps of it in reserve.
 func (h *host) room() (room, reserve int64) {
 	if h.full {
+		h.world.fullAt = h.world.now
 		return 0, 4 << 20
 	}
 	if h.tight {
@@ -175,6 +176,7 @@ func (h *host) stop() {
 	}
 	h.note("process is asked to stop")
 	p.put(mailCall, func() {
+		p.member.StopDevices()
 		if p.handover = p.member.BeginHandover(); !p.handover {
 			p.member.Finish()
 		}

@@ -290,6 +290,7 @@ func (n *nats) send(c *client, subject, reply string, header, payload []byte) {
 
 // gone cuts off the clients of a host whose process ended.
 func (n *nats) gone(h *host) {
+	n.world.dropDevices(h)
 	for _, c := range n.clients {
 		if c.host == h {
 			c.host = nil

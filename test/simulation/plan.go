@@ -32,6 +32,7 @@ type plan struct {
 	stage                 bool        // there are workers that acknowledge in a publish
 	orders                bool        // there is a work queue with order per key
 	watchers              bool        // there are ordered consumers
+	devices               bool        // the members serve MQTT
 	scrubs                bool        // the members scrub their stores
 	busy                  bool        // the load goes on until the cluster is whole again
 	largest               int         // bytes of a large message
@@ -87,5 +88,18 @@ func (w *world) draw() plan {
 	for range r.IntN(4) {
 		p.kinds = append(p.kinds, topicKind(1+r.IntN(int(topicKinds)-1)))
 	}
+	p.devices = hasDevices(w.options.Seed) && !p.disaster && !p.upgrades
+	if w.options.OnlyDevices {
+		p.leaveOnlyDevices()
+	}
 	return p
+}
+
+// leaveOnlyDevices keeps the faults of a plan, except disasters and upgrades, and replaces its clients with MQTT devices.
+func (p *plan) leaveOnlyDevices() {
+	p.devices = true
+	p.kinds = nil
+	for _, off := range []*bool{&p.disaster, &p.wait, &p.upgrades, &p.senders, &p.streaming, &p.pair, &p.jobs, &p.stage, &p.orders, &p.watchers} {
+		*off = false
+	}
 }

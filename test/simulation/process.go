@@ -86,6 +86,7 @@ func (p *process) open() (err error) {
 		LocalArchive:    p.localArchive(),
 		Record:          p.record,
 		Streaming:       w.streamingOptions(),
+		MQTT:            w.mqttOptions(),
 		HoldBytes:       w.plan.holdBytes,
 		CheckpointBytes: w.plan.checkpointBytes, CheckpointInterval: w.plan.checkpointInterval, CaptureWork: w.plan.captureWork,
 		SettleWork: w.plan.settleWork, ScrubBytesPerSecond: scrubRate,

@@ -195,6 +195,11 @@ func (c *workload) missing(leader *process) string {
 			return text
 		}
 	}
+	if p := c.plant; p != nil {
+		if text := p.missing(leader.member.Machine()); text != "" {
+			return text
+		}
+	}
 	if h := c.hoard; h != nil {
 		if text := h.missing(leader.member.Machine()); text != "" {
 			return text

@@ -16,6 +16,8 @@ type Options struct {
 	Out    io.Writer // gets a readable trace; nil: nobody reads
 	// Mutation breaks something on purpose, to prove that a checker sees it.
 	Mutation Mutation
+	// OnlyDevices gives the run MQTT devices instead of the clients that its seed draws.
+	OnlyDevices bool
 }
 
 // Result is what came of a run.
@@ -71,6 +73,9 @@ func Run(o Options) (result Result) {
 		w.fail("not live %d ticks after the last fault: %s", quietTicks, w.missing()+"\n"+w.standing())
 	}
 	result.QuietTicks = int((w.now - began) / tick)
+	if p := w.clients.plant; p != nil {
+		p.check(w.leader().member.Machine())
+	}
 	w.checks.atEnd()
 	w.checks.leadSettles()
 	return result
@@ -113,6 +118,9 @@ func (w *world) build() {
 			w.clients.watchers.addLatecomers(w.hosts[0])
 			w.clients.watchers.addRewinder()
 		}
+	}
+	if w.plan.devices && !w.plan.operated {
+		w.clients.plant = newPlant(w)
 	}
 	if w.plan.streaming {
 		w.clients.stan = newStreaming(w)

@@ -20,6 +20,7 @@ type workload struct {
 	jobs     *jobs      // nil: there is none in this run
 	orders   *orders    // nil: there is none in this run
 	watchers *watchers  // nil: there are none in this run
+	plant    *plant     // nil: there is none in this run
 	quiet    bool       // no new work is begun
 }
 

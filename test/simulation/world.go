@@ -33,6 +33,8 @@ type world struct {
 	nats    *nats
 	checks  *checks
 	clients workload
+	devices []*device
+	fullAt  int64                  // when a member last saw its disk full
 	allowed *machine.AccountLimits // that every node's configuration has; nil: none
 
 	// listen, if set, hears every line that a member logs.

@@ -1,0 +1,27 @@
+package member
+
+import (
+	"holdfast/node/internal/serving/broker"
+	"holdfast/node/internal/serving/broker/device"
+)
+
+// The types with which a caller of HandleDevice attaches devices. Package device has their contract.
+type (
+	// MQTTOptions is the type of Options.MQTT.
+	MQTTOptions = broker.Setup
+	// DeviceInput is an event of a device's connection.
+	DeviceInput = device.Input
+	// DeviceLogin describes a connection.
+	DeviceLogin = device.Login
+	// DeviceMessage is a device's message in NATS form.
+	DeviceMessage = device.Message
+	// DeviceRouter attaches the devices of an account to NATS.
+	DeviceRouter = device.Router
+)
+
+// The kinds of a DeviceInput that come from a connection.
+const (
+	DeviceReceived = device.Received
+	DeviceDrained  = device.Drained
+	DeviceEnded    = device.Ended
+)

@@ -1,0 +1,103 @@
+package simulation
+
+import (
+	"slices"
+
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/member"
+)
+
+// socket is the TCP connection of an MQTT device to one process. For the broker it is a device.Link.
+type socket struct {
+	device  *device
+	process *process
+	number  int // among the connections of its device, from 1
+	login   member.DeviceLogin
+
+	toBroker, toDevice int64 // when the last packet arrives
+	cost               int   // of the packets that the broker has not released
+	accepted           bool  // the device has got its CONNACK
+	closed             bool  // by the broker
+}
+
+// isOpen reports whether the broker still has the connection.
+func (s *socket) isOpen() bool { return !s.closed && s.process.host.process == s.process }
+
+// input passes an event to the broker, behind the earlier ones.
+func (s *socket) input(in member.DeviceInput) {
+	w := s.device.world
+	in.Link = s
+	s.toBroker = max(s.toBroker, w.now+w.often(20*microsecond, 2*millisecond))
+	w.at(s.toBroker, func() {
+		s.process.put(mailMessage, func() {
+			s.cost += in.Cost
+			s.process.member.HandleDevice("", &in)
+		})
+	})
+}
+
+func (s *socket) write(p packet.Packet) {
+	s.input(member.DeviceInput{Kind: member.DeviceReceived, Packet: p, Cost: 1})
+}
+
+// output lets something reach the device, unless that has given up the connection.
+func (s *socket) output(arrive func()) {
+	w := s.device.world
+	s.toDevice = max(s.toDevice, w.now+w.often(20*microsecond, 5*millisecond))
+	w.at(s.toDevice, func() {
+		if s.device.socket == s {
+			arrive()
+		}
+	})
+}
+
+func (s *socket) Send(packets []byte) (full bool) {
+	w := s.device.world
+	if s.closed {
+		w.fail("the broker sends to a connection of %s that it has closed", s.device.id)
+	}
+	w.trace.bytes(w.now, packets)
+	for rest := slices.Clone(packets); len(rest) > 0; {
+		var p packet.Packet
+		size, err := packet.Length(rest)
+		if err == nil {
+			err = packet.Decode(s.device.version, rest[:size], &p)
+		}
+		if err != nil {
+			w.fail("%s cannot decode %x: %v", s.device.id, rest, err)
+		}
+		rest = rest[size:]
+		s.output(func() { s.device.receive(&p) })
+	}
+	full = s.device.restless && w.chance(0.02)
+	if full {
+		w.after(w.often(millisecond, 300*millisecond), func() { s.input(member.DeviceInput{Kind: member.DeviceDrained}) })
+	}
+	return full
+}
+
+func (s *socket) Close() {
+	s.closed = true
+	s.output(s.device.reconnect)
+}
+
+func (s *socket) Login() *member.DeviceLogin              { return &s.login }
+func (s *socket) Resolve(subject string) (string, bool)   { return subject, true }
+func (s *socket) MaySubscribe(_, _ string) bool           { return true }
+func (s *socket) MayReceive(_, _, _ string) bool          { return true }
+func (s *socket) Route(_ *member.DeviceMessage, cost int) { s.Release(cost) }
+func (s *socket) Release(cost int)                        { s.cost -= cost }
+
+// noRouter leaves out the way through NATS, on which nothing is promised.
+type noRouter struct{}
+
+func (noRouter) Listen(_, _ string, _ bool)  {}
+func (noRouter) Route(*member.DeviceMessage) {}
+func (noRouter) Inbox() string               { return "_INBOX.devices." }
+
+func (w *world) mqttOptions() *member.MQTTOptions {
+	if !w.plan.devices {
+		return nil
+	}
+	return &member.MQTTOptions{Router: func(string) member.DeviceRouter { return noRouter{} }}
+}
