@@ -38,8 +38,10 @@ var nodeLayers = map[string]layer{
 		"internal/header",
 	}},
 	embedding + "natsprivate": {},
-	embedding + "mqttport":    {imports: []string{"internal/mqtt/packet", "node/bus", embedding + "natsprivate", serving + "broker/device"}},
-	embedding + "sitegate":    {imports: []string{"internal/header", "internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
+	embedding + "mqttport": {imports: []string{
+		"internal/header", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/bus", embedding + "natsprivate", serving + "broker/device",
+	}},
+	embedding + "sitegate": {imports: []string{"internal/header", "internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
 
 	process + "certs": {imports: []string{"node/config"}},
 	process + "impact": {imports: []string{

@@ -183,3 +183,7 @@ func refuseNamelessDevice(t *testing.T, tr *trouble) {
 	tr.await("refused_messages", "has refused 1 message because of max_msg_size")
 	tr.await("refused_device", "QoS 2 can then lose its other messages in flight")
 }
+
+func TestGatewayAndBrokerReachEachOtherOverALink(t *testing.T) {
+	linkEnds(t, holdfastEnd(1, (*cluster).startAtLevel7), brokerEnd)
+}

@@ -27,7 +27,10 @@ type Account struct {
 }
 
 // interest is a pattern and a group of Listen.
-type interest struct{ pattern, group string }
+type interest struct {
+	pattern, group string
+	isOfPeers      bool // see peers.go
+}
 
 // router implements device.Router.
 type router struct {
@@ -87,10 +90,14 @@ func (r *router) Inbox() string { return r.inbox }
 func (r *router) Route(m *device.Message) { r.outbox.add(r, nil, m, 0) }
 
 func (r *router) Listen(pattern, group string, listens bool) {
+	r.listen(interest{pattern: pattern, group: group}, listens)
+}
+
+func (r *router) listen(key interest, listens bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.use()
-	key, a := interest{pattern, group}, r.attached.Load()
+	a := r.attached.Load()
 	id, exists := r.interests[key]
 	switch {
 	case listens && !exists:
@@ -102,7 +109,7 @@ func (r *router) Listen(pattern, group string, listens bool) {
 	case !listens && exists:
 		delete(r.interests, key)
 		if a != nil {
-			for index := range subjectsOf(pattern) {
+			for index := range subjectsOf(key.pattern) {
 				a.subscriber.Unsubscribe(subscriptionID(id, index))
 			}
 		}
@@ -180,9 +187,12 @@ func (r *router) refresh() {
 func (r *router) subscribe(a *attachment, key interest, id uint64) {
 	isWild := key.pattern == ">" || key.pattern == "*" || strings.HasPrefix(key.pattern, "*.")
 	receiver, queue := a.literal, ""
-	if key.group != "" {
+	switch {
+	case key.isOfPeers:
+		receiver = r.peersReceiver(a)
+	case key.group != "":
 		receiver, queue = r.receiver(a, key, isWild), r.queueOf(a, key)
-	} else if isWild {
+	case isWild:
 		receiver = a.wild
 	}
 	for index, subject := range subjectsOf(key.pattern) {
@@ -222,7 +232,7 @@ func (r *router) receiver(a *attachment, key interest, isWild bool) natsprivate.
 		case r.mark.IsIn(header, a.server, subject, reply != ""):
 		case key.group == "" && (a.isOfLink(from) || r.recent.repeats(from.Serial(), subject)):
 		default:
-			r.hear(key, subject, reply, header, payload)
+			r.hear(device.Input{Kind: device.Heard, Pattern: key.pattern, Group: key.group}, subject, reply, header, payload)
 		}
 	})
 }
@@ -230,7 +240,8 @@ func (r *router) receiver(a *attachment, key interest, isWild bool) natsprivate.
 // heardOverheadBytes is about what an Input and its Message take.
 const heardOverheadBytes = 384
 
-func (r *router) hear(key interest, subject, reply string, header, payload []byte) {
+// hear gives the broker an input with a copy of a message.
+func (r *router) hear(in device.Input, subject, reply string, header, payload []byte) {
 	p, size := r.port, len(header)+len(payload)
 	if p.heard.Load() > p.limits.heardBytes {
 		p.log.warn("MQTT devices miss NATS messages, because those arrive faster than this node can deliver them", "subject", subject)
@@ -238,8 +249,8 @@ func (r *router) hear(key interest, subject, reply string, header, payload []byt
 	}
 	p.heard.Add(int64(size + len(subject) + heardOverheadBytes))
 	content := append(append(make([]byte, 0, size), header...), payload...)
-	m := &device.Message{Subject: subject, Reply: reply, Header: content[:len(header):len(header)], Payload: content[len(header):]}
-	p.opts.Inputs(r.machineName, []device.Input{{Kind: device.Heard, Message: m, Pattern: key.pattern, Group: key.group}})
+	in.Message = &device.Message{Subject: subject, Reply: reply, Header: content[:len(header):len(header)], Payload: content[len(header):]}
+	p.opts.Inputs(r.machineName, []device.Input{in})
 	p.opts.Wake()
 }
 

@@ -99,9 +99,12 @@ func (b *Broker) Activate() (isFirst bool) {
 
 // Take passes on an event of a device's socket or of the NATS server.
 func (b *Broker) Take(in *device.Input) {
-	if in.Kind == device.Heard {
+	switch in.Kind {
+	case device.Heard:
 		b.host.hear(in, b.leader != nil)
-	} else {
+	case device.RetainedByPeer:
+		b.host.retainForPeer(in.Message)
+	default:
 		b.host.take(in)
 	}
 }

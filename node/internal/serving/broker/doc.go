@@ -24,6 +24,7 @@
 //	acks.go       the responses to those messages
 //	retained.go   the retained messages for a new subscription
 //	replies.go    the responses of NATS clients to a device's request
+//	peers.go      the retained messages of other clusters
 //	claims.go     one connection for each client ID, without the log
 //	reports.go    the losses and refusals that only this member has seen
 //	orders.go     an administrator deletes a session

@@ -145,6 +145,7 @@ func (h *host) receive(c *conn, p *packet.Packet, cost int) {
 func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
 	if e.Kind == mqttlog.Published {
 		h.published(e, timestamp)
+		h.retainAtPeers(e, timestamp)
 	}
 	if e.Kind == mqttlog.Connected && !e.Has(mqttlog.Late) {
 		h.yieldToLogged(e.Session.ClientID)

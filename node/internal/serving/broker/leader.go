@@ -49,6 +49,7 @@ func newLeader(s *shared, respondHere func(response)) *leader {
 
 func (l *leader) resign() {
 	l.batcher.Leave()
+	l.listenToPeers(false)
 	l.foreign.clear(&l.interest)
 }
 
@@ -60,6 +61,7 @@ func (l *leader) followRegistry() {
 	}
 	l.state = r
 	l.clocks = clocks{}
+	l.listenToPeers(r != nil)
 	l.foreign.clear(&l.interest)
 	if r == nil {
 		return

@@ -75,15 +75,26 @@ type Router interface {
 	Inbox() string
 }
 
+// Peers is an optional part of a [Router]. It exchanges retained messages with the brokers and gateways of other clusters.
+type Peers interface {
+	// ListenToPeers begins or ends the Inputs of kind RetainedByPeer. It may be repeated.
+	ListenToPeers(listens bool)
+	// HasPeers reports whether anybody else listens.
+	HasPeers() bool
+	// RetainAtPeers sends a retained message, behind the earlier ones. An empty payload removes it.
+	RetainAtPeers(m *Message, qos byte)
+}
+
 // Kind says what an Input reports.
 type Kind uint8
 
 // The kinds of Input. A Link's first Input is the Received one with its CONNECT.
 const (
-	Received Kind = iota + 1 // Packet has arrived on Link
-	Drained                  // Link can take messages again
-	Ended                    // nothing more is read from Link; the broker must still call Close
-	Heard                    // Message has matched an interest of the Router
+	Received       Kind = iota + 1 // Packet has arrived on Link
+	Drained                        // Link can take messages again
+	Ended                          // nothing more is read from Link; the broker must still call Close
+	Heard                          // Message has matched an interest of the Router
+	RetainedByPeer                 // another cluster has retained Message, whose header has its QoS
 )
 
 // Input is one event for the broker of an account. The broker keeps its slices.
