@@ -52,17 +52,9 @@ func TestMosquittoBridgesAsTheManualSays(t *testing.T) {
 	must(t, os.WriteFile(file, []byte(settings), 0o600))
 
 	running := start(t, nil, broker, "-c", file)
-	awaitLog := func(text string) {
-		running.await(text, func() error {
-			if !strings.Contains(running.output.String(), text) {
-				return fmt.Errorf("the broker's log is\n%s", &running.output)
-			}
-			return nil
-		})
-	}
-	awaitLog("Received CONNACK")
+	running.awaitOutput("Received CONNACK")
 	start(t, nil, publisher, "-h", host, "-p", port, "-q", "1", "-t", "orders/new", "-m", "eggs").succeeds()
-	awaitLog("Received PUBACK")
+	running.awaitOutput("Received PUBACK")
 	wantMessages(t, stream, "orders.new eggs")
 }
 
