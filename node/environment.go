@@ -10,6 +10,7 @@ import (
 	"holdfast/mesh/transport"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/peering"
+	"holdfast/node/internal/status/collect/clients"
 	"holdfast/node/internal/status/collect/peerreport"
 	"holdfast/node/member"
 	"holdfast/protocol"
@@ -199,6 +200,10 @@ func (h linkHandler) Frame(name string, kind byte, body []byte) {
 	switch kind {
 	case peerreport.FrameKind:
 		h.node.observer.Beacon().Receive(name, body)
+	case clients.FrameKind:
+		if directory := h.node.clients.Load(); directory != nil {
+			directory.Receive(name, body)
+		}
 	case peering.FrameKind:
 		h.onLoop(func() { h.node.peers.ReceiveRoster(name, body) })
 	default:

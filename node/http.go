@@ -9,7 +9,7 @@ import (
 	"holdfast/node/internal/serving/httpapi"
 	"holdfast/node/internal/serving/httpapi/listener"
 	"holdfast/node/internal/serving/httpapi/logins"
-	"holdfast/node/machine"
+	"holdfast/node/internal/status/collect/topics"
 )
 
 // httpDrainTimeout bounds how long a planned stop waits for the HTTP requests in flight.
@@ -46,13 +46,13 @@ func (n *Node) serveHTTP(srv *natsembed.Server) {
 	if n.http == nil {
 		return
 	}
-	inspect := func(ctx context.Context, read func(*machine.Machine)) error {
-		return n.callWithin(ctx, func() { read(n.member.Machine()) })
-	}
 	n.http.logins.Attach(srv)
 	api := httpapi.New(httpapi.Options{
-		Logins: n.http.logins, Status: n.board.Status, Rates: n.observer.Rates, Inspect: inspect,
+		Logins: n.http.logins, Status: n.board.Status, Rates: n.observer.Rates, Inspect: n.inspect,
 		Clock: n.observer.LogClock, ClearLosses: n.member.ClearLossesOf, BareETags: n.config.HTTP.BareETags,
+		Inventory: n.observer.Inventory, StreamRate: n.observer.StreamRate,
+		Clients: n.clients.Load(), DeleteSession: n.sessionPages().Delete,
+		Topics: topics.Tree{Loop: n.inspect, Clock: n.observer.LogClock, Broker: n.brokerOf},
 	})
 	n.http.listener.Serve(api, listener.Options{TLS: srv.ClientTLS, Hosts: n.config.HTTPHosts()})
 	scheme := "http://"

@@ -18,6 +18,7 @@ import (
 	"holdfast/node/internal/process/impact"
 	"holdfast/node/internal/process/peering"
 	"holdfast/node/internal/process/reload"
+	"holdfast/node/internal/status/collect/clients"
 	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/monitor"
@@ -37,8 +38,9 @@ type Node struct {
 	dir      *wal.Dir
 	links    *natsembed.Links
 	monitor  *monitor.Monitor
-	beacon   *beacon.Beacon // nil if the node could not announce its monitor
-	http     *httpServer    // nil without http.listen
+	clients  atomic.Pointer[clients.Directory] // nil until the NATS server runs
+	beacon   *beacon.Beacon                    // nil if the node could not announce its monitor
+	http     *httpServer                       // nil without http.listen
 	board    *nodestatus.Board
 	mail     *mailbox
 	loop     *loop

@@ -64,6 +64,7 @@ func (n *Node) startServer() error {
 		return err
 	}
 	n.serveTunnels(srv)
+	n.serveClients(srv)
 	if n.call(func() { n.listens = true }) != nil {
 		return n.err
 	}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,17 +37,17 @@ func (p sessionPages) Delete(ctx context.Context, account, clientID string) erro
 	defer cancel()
 	outcome := make(chan error, 1)
 	done := func(err error) { outcome <- err }
-	err := p.node.callWithin(ctx, func() {
+	blocked := p.node.callWithin(ctx, func() {
 		if err := p.node.member.DeleteMQTTSession(streamcheck.MachineName(account), clientID, done); err != nil {
 			done(err)
 		}
 	})
 	select {
-	case err = <-outcome:
+	case err := <-outcome:
 		if !errors.Is(err, broker.ErrUnconfirmed) {
 			return err
 		}
 	case <-ctx.Done():
 	}
-	return fmt.Errorf("the session may or may not be deleted; see `holdfast sessions`: %w", cmp.Or(err, broker.ErrUnconfirmed))
+	return fmt.Errorf("the session may or may not be deleted; see `holdfast sessions`: %w", errors.Join(broker.ErrUnconfirmed, blocked))
 }

@@ -34,7 +34,7 @@ func TestTheManualDescribesEveryKind(t *testing.T) {
 var remedyTests = map[string][2]string{
 	"lost_messages":      {stories, `await("lost_messages"`},
 	"refused_messages":   {stories, `await("refused_messages"`},
-	"refused_device":     {stories, `await("refused_device"`},
+	"refused_device":     {"test/integration/mqtt_gateway_test.go", `await("refused_device"`},
 	"will_lose_messages": {stories, `await("will_lose_messages"`},
 	"max_ack_pending":    {stories, `await("max_ack_pending"`},
 	"small_pulls":        {stories, `await("small_pulls"`},

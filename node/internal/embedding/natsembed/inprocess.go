@@ -111,10 +111,16 @@ func (s *Server) UserOf(login string) string {
 // that the configuration does not show, so their users do not count.
 func (s *Server) IsAdmin(name string) bool {
 	o := natsprivate.CurrentOptions(s.nats)
-	calledOut := o.AuthCallout != nil && !slices.Contains(o.AuthCallout.AuthUsers, name)
 	permissions, listed := s.Permissions(name)
 	removed := !listed && (len(o.Users) > 0 || len(o.Nkeys) > 0) // by a reload since the login
-	return permissions == nil && !removed && !calledOut && len(o.TrustedKeys) == 0
+	return permissions == nil && !removed && !s.GrantsElsewhere(name)
+}
+
+// GrantsElsewhere reports whether an operator or an auth callout decides on a user's permissions.
+func (s *Server) GrantsElsewhere(name string) bool {
+	o := natsprivate.CurrentOptions(s.nats)
+	calledOut := o.AuthCallout != nil && !slices.Contains(o.AuthCallout.AuthUsers, name)
+	return calledOut || len(o.TrustedKeys) > 0
 }
 
 // HasOtherAccounts reports whether the configuration has an account beside that one and those of every server.

@@ -34,6 +34,7 @@ func (h *host) connect(in *device.Input) {
 		c.clientID = fmt.Sprintf("auto-%016x-%d", h.Host, c.id.Number)
 		c.terms.isNamedByHost = true
 	}
+	c.since = h.Node.Now()
 	c.pipeline.progressAt = h.ticks
 	h.byLink[c.link] = c
 	h.byNumber[c.id.Number] = c

@@ -27,7 +27,8 @@
 //	peers.go      the retained messages of other clusters
 //	claims.go     one connection for each client ID, without the log
 //	reports.go    the losses and refusals that only this member has seen
-//	orders.go     an administrator deletes a session
+//	orders.go     an administrator deletes a session, or disconnects a client
+//	view.go       what operators see: connections, why they have ended, retained messages
 //	outbox.go     the requests to the leader
 //
 // A message reaches a connection on exactly one of three paths:

@@ -38,10 +38,13 @@ type host struct {
 	claims      []claim // for the other members
 	reports     reports
 	orders      orders
+	endings     endings
 	inbox       string // see replies.go; "" until a device makes a request
 	logQuota    logQuota
 	liveBytes   int    // in the queues of all connections
 	leaderAt    uint64 // the last tick at which this member knew a leader
+
+	publishes, deliveries uint64 // see Totals
 }
 
 func newHost(s *shared) *host {
@@ -66,6 +69,7 @@ type conn struct {
 	link     device.Link
 	id       mqttlog.Connection
 	clientID string
+	since    int64 // the log's time of its CONNECT
 	version  packet.Version
 	state    state
 	dirty    bool
@@ -123,6 +127,7 @@ func (h *host) take(in *device.Input) {
 func (h *host) receive(c *conn, p *packet.Packet, cost int) {
 	switch p.Type {
 	case packet.Publish:
+		h.publishes++
 		h.publish(c, p, cost)
 	case packet.PubRel:
 		h.release(c, p.ID, cost)
@@ -243,6 +248,9 @@ func (h *host) send(c *conn, p *packet.Packet) {
 	if last := len(h.buffers) - 1; c.out == nil && last >= 0 {
 		c.out = h.buffers[last]
 		h.buffers = h.buffers[:last]
+	}
+	if p.Type == packet.Publish {
+		h.deliveries++
 	}
 	h.unsentBytes -= len(c.out)
 	c.out = packet.Append(c.out, c.version, p)

@@ -74,6 +74,7 @@ func (h *host) end(c *conn, why packet.Error, publishesWill bool) {
 		h.leave(detach)
 	}
 	h.markDirty(c)
+	h.noteEnding(c)
 	h.logEnd(c)
 }
 

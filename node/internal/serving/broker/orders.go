@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
 	"holdfast/node/machine"
 )
 
@@ -46,4 +47,14 @@ func (o *orders) finish(request uint64, err error) {
 		delete(o.waiting, request)
 		done(err)
 	}
+}
+
+// Disconnect ends the connection of a client ID at this member, and reports whether there was one. Its will is published,
+// and its session stays.
+func (b *Broker) Disconnect(clientID string) bool {
+	c := b.host.byID[clientID]
+	if c != nil {
+		b.host.violate(c, packet.AdministrativeAction, "an administrator has disconnected the client")
+	}
+	return c != nil
 }

@@ -10,7 +10,9 @@ import (
 	"holdfast/internal/webpage"
 	"holdfast/node/internal/serving/httpapi/listener"
 	"holdfast/node/internal/serving/httpapi/logins"
+	"holdfast/node/internal/status/collect/clients"
 	"holdfast/node/internal/status/collect/streamstats"
+	"holdfast/node/internal/status/collect/topics"
 	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
@@ -28,6 +30,13 @@ type Options struct {
 	// Clock and ClearLosses may be called only within Inspect. The second is member.Member.ClearLossesOf.
 	Clock       streamstats.Clock
 	ClearLosses func(s *machine.Stream, consumer string, index uint64) error
+	// Inventory and StreamRate are streamstats.Taker.Take and streamstats.Sampler.Rate.
+	Inventory  func(context.Context) (*streamstats.Inventory, error)
+	StreamRate func(machine.Incarnation) (perSecond float64, known bool)
+	Clients    *clients.Directory
+	Topics     topics.Tree
+	// DeleteSession returns when an MQTT session is gone. Its errors may wrap those of broker.Broker.DeleteSession.
+	DeleteSession func(ctx context.Context, account, clientID string) error
 	// BareETags leaves the generation out of the tags that responses have.
 	BareETags bool
 }
@@ -36,7 +45,7 @@ type api struct {
 	Options
 	requests, bodies, responses budget
 	reads                       *turns
-	listings                    *turns // of subjects; each is also a read
+	listings                    *turns // of subjects, clients and topics; each is also a read
 }
 
 // handler returns the value of a JSON response, or nil if it has responded itself.
@@ -70,6 +79,13 @@ func New(opts Options) http.Handler {
 		"GET /v1/history/{bucket}/{key...}":             getHistory,
 		"GET /v1/objects/{bucket}":                      listObjects,
 		"GET /v1/objects/{bucket}/{object...}":          getObject,
+
+		"GET /v1/topics":                       listTopics,
+		"GET /v1/retained":                     getRetained,
+		"GET /v1/clients":                      listClients,
+		"GET /v1/clients/{client}":             getClient,
+		"POST /v1/clients/{client}/disconnect": forAdmins(disconnectClient),
+		"DELETE /v1/clients/{client}/session":  forAdmins(deleteSession),
 
 		"GET /v1/overview": forAdmins(getOverview),
 		"GET /v1/sites":    forAdmins(listSites),

@@ -8,6 +8,9 @@
 // the info of the stream or consumer that it is about. The overview (overview.go) and the actions at a stuck consumer
 // (unstick.go, pause.go) are only for administrators.
 //
+// Clients and MQTT topics have no request either. A user sees its own clients and an administrator all (clients.go). Topics
+// follow the subscribe permissions in the configuration (topics.go).
+//
 // The package owns only the bounds on the requests in flight, which users share fairly (bounds.go). It is safe for
 // concurrent use.
 package httpapi

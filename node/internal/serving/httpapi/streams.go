@@ -33,7 +33,11 @@ func listStreams(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fill(r, readable(r, all, w, streamInfoSubject), streamInfo)
+	infos, err := fill(r, readable(r, all, w, streamInfoSubject), streamInfo)
+	if err != nil || r.query("activity") != "true" {
+		return infos, err
+	}
+	return withActivity(r, infos)
 }
 
 func streamsOfKind(r *request, kind string) ([]string, error) {

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"maps"
 	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
 )
 
 // This file has the reads for operators. The caller of an iterator may apply entries between two steps.
@@ -62,3 +64,19 @@ func (r *Registry) OpenLedger(now int64) []Count {
 func (all *Accounts) open(counts []Count, now int64) []Count {
 	return slices.DeleteFunc(counts, func(c Count) bool { return all.hasEnded(&c.Loss, now) })
 }
+
+// RetainedAt returns the retained message of a subject.
+func (r *Registry) RetainedAt(subject string) (one mqttlog.Retained, exists bool) {
+	if found := r.retained.Get(subject); found != nil {
+		return *found, true
+	}
+	return one, false
+}
+
+// RetainedChildren is topictree.Tree.Children for the subjects of the retained messages.
+func (r *Registry) RetainedChildren(prefix string) iter.Seq[string] {
+	return r.retained.Children(prefix)
+}
+
+// RetainedBelow is topictree.Tree.Below for the same.
+func (r *Registry) RetainedBelow(prefix string) iter.Seq[[]byte] { return r.retained.Below(prefix) }

@@ -9,10 +9,13 @@ import (
 
 // Permissions predict what the server will refuse, so that a list need not try each of its items. They grant nothing:
 // the permissions of a user whom the configuration does not list allow everything.
-type Permissions struct{ publish *server.SubjectPermission }
+type Permissions struct{ publish, subscribe *server.SubjectPermission }
 
 // MayPublish reports whether the user may publish to a literal subject.
 func (p Permissions) MayPublish(subject string) bool { return allows(p.publish, subject) }
+
+// MayReceive reports whether a plain subscription of the user may get a message with that subject.
+func (p Permissions) MayReceive(subject string) bool { return allows(p.subscribe, subject) }
 
 func allows(permission *server.SubjectPermission, subject string) bool {
 	if permission == nil {

@@ -45,6 +45,8 @@ type Server interface {
 	Permissions(user string) (permissions *server.Permissions, listed bool)
 	// IsAdmin reports whether a user who has logged in is known to have no permissions.
 	IsAdmin(user string) bool
+	// GrantsElsewhere reports whether an operator or an auth callout decides on a user's permissions.
+	GrantsElsewhere(user string) bool
 	HasOtherAccounts(account string) bool
 	AccountOf(clientID uint64) (string, error)
 }

@@ -37,6 +37,7 @@ func (s *openServer) InProcessConn() (net.Conn, error) {
 func (*openServer) CheckHTTP() error                               { return nil }
 func (*openServer) NeedsLogin() bool                               { return false }
 func (*openServer) Permissions(string) (*server.Permissions, bool) { return nil, false }
+func (*openServer) GrantsElsewhere(string) bool                    { return false }
 func (*openServer) IsAdmin(string) bool                            { return true }
 func (*openServer) UserOf(login string) string                     { return login }
 func (*openServer) HasOtherAccounts(string) bool                   { return false }

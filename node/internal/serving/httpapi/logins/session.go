@@ -115,7 +115,17 @@ func (s *Session) Permissions() Permissions {
 	if permissions == nil {
 		return Permissions{}
 	}
-	return Permissions{permissions.Publish}
+	return Permissions{permissions.Publish, permissions.Subscribe}
+}
+
+// KnownPermissions returns the permissions of a restricted user, if they are those that the server applies. Such permissions
+// may grant a read.
+func (s *Session) KnownPermissions() (p Permissions, known bool) {
+	permissions, _ := s.server.Permissions(s.User)
+	if permissions == nil || s.server.GrantsElsewhere(s.User) {
+		return p, false
+	}
+	return Permissions{permissions.Publish, permissions.Subscribe}, true
 }
 
 // IsAdmin reports whether the user may do everything in its account, as of now.

@@ -59,6 +59,7 @@ type Observer struct {
 	peers   *peering.Peers
 	member  *member.Member
 	links   *natsembed.Links
+	taker   *streamstats.Taker
 
 	reports   memberReports
 	upkeep    upkeep
@@ -90,6 +91,7 @@ func New(options Options) *Observer {
 	o.record = watchRecord(o.config, options.Record)
 	o.SetFleet(o.config.Fleet, o.config.Hub)
 	o.watchFindings()
+	o.taker = streamstats.NewTaker(o.visitState, o.LogClock)
 	return o
 }
 
@@ -98,12 +100,12 @@ func (o *Observer) Watch(m *member.Member, links *natsembed.Links) { o.member, o
 
 // AddRoutes adds the metrics and the status page to the monitor.
 func (o *Observer) AddRoutes(monitor *monitor.Monitor) {
-	taker := streamstats.NewTaker(o.visitState, o.LogClock)
 	monitor.Handle("GET /metrics", metrics.Handler(metrics.Sources{
-		Version: o.version, Status: o.board.Status, Totals: o.meter.Totals, Inventory: taker.Take, Copies: o.upkeep.listedSources,
+		Version: o.version, Status: o.board.Status, Totals: o.meter.Totals, Inventory: o.Inventory, Copies: o.upkeep.listedSources,
+		MQTT: o.measureMQTT,
 	}))
 	statuspage.Register(monitor.Handle, statuspage.Sources{
-		Status: o.board.Status, StartState: o.board.StartState, History: o.history.Points, Day: o.history.Day, Inventory: taker.Take,
+		Status: o.board.Status, StartState: o.board.StartState, History: o.history.Points, Day: o.history.Day, Inventory: o.Inventory,
 	})
 }
 
@@ -115,9 +117,14 @@ func (o *Observer) Rates() (last workmeter.Sample) {
 	return last
 }
 
-// Sessions reads the MQTT sessions. Any goroutine may use it.
-func (o *Observer) Sessions() streamstats.Sessions {
-	return streamstats.Sessions{Loop: o.visitState, Clock: o.LogClock}
+// Inventory is streamstats.Taker.Take.
+func (o *Observer) Inventory(ctx context.Context) (*streamstats.Inventory, error) {
+	return o.taker.Take(ctx)
+}
+
+// StreamRate is streamstats.Sampler.Rate.
+func (o *Observer) StreamRate(stream machine.Incarnation) (perSecond float64, known bool) {
+	return o.findings.sampler.Rate(stream)
 }
 
 // visitState is a streamstats.Loop.

@@ -2,7 +2,6 @@ package streamstats
 
 import (
 	"cmp"
-	"context"
 	"iter"
 	"slices"
 	"time"
@@ -15,16 +14,17 @@ import (
 	"holdfast/node/machine"
 )
 
-// moment is a reading of a Clock.
-type moment struct{ now, today int64 }
+// Moment is a reading of a Clock.
+type Moment struct{ now, today int64 }
 
-func momentOf(clock Clock) (at moment) {
+// MomentOf reads a clock. Only the loop may call it.
+func MomentOf(clock Clock) (at Moment) {
 	at.now, at.today = clock()
 	return at
 }
 
-// date converts a time of the log.
-func (at moment) date(timestamp int64) time.Time {
+// Date converts a time of the log.
+func (at Moment) Date(timestamp int64) time.Time {
 	return time.Unix(0, timestamp+at.today-at.now).UTC()
 }
 
@@ -32,12 +32,12 @@ func accountOf(r *machine.MQTTRegistry) string {
 	return cmp.Or(r.Account, server.DEFAULT_GLOBAL_ACCOUNT)
 }
 
-func describeCounts(r *machine.MQTTRegistry, counts []machine.MQTTCount, at moment) (losses []findings.MQTTLoss) {
+func describeCounts(r *machine.MQTTRegistry, counts []machine.MQTTCount, at Moment) (losses []findings.MQTTLoss) {
 	for _, c := range counts {
 		loss := findings.MQTTLoss{
 			MQTTClient: findings.MQTTClient{Account: accountOf(r), Client: c.ClientID, User: c.User},
 			Cause:      c.Cause.String(), Kind: c.Cause, Refused: c.Cause.IsRefusal(), Messages: c.Messages, Detail: c.Detail,
-			Since: at.date(c.First), Latest: at.date(c.Last), Index: c.Index, HasSession: c.HasSession,
+			Since: at.Date(c.First), Latest: at.Date(c.Last), Index: c.Index, HasSession: c.HasSession,
 		}
 		if c.Group != "" {
 			loss.Shared = natsmap.Filter{Pattern: c.Pattern, Group: c.Group}.String()
@@ -59,7 +59,7 @@ const queuesPerStep = 8
 // steps reads the state. It yields after every few queues, so that the caller can let the loop go on.
 func (reader *mqttReader) steps(m *machine.Machine) iter.Seq[struct{}] {
 	return func(yield func(struct{}) bool) {
-		at, queues := momentOf(reader.clock), 0
+		at, queues := MomentOf(reader.clock), 0
 		goesOn := func() bool {
 			queues++
 			return queues%queuesPerStep != 0 || yield(struct{}{})
@@ -84,16 +84,16 @@ func (reader *mqttReader) steps(m *machine.Machine) iter.Seq[struct{}] {
 	}
 }
 
-func readSession(found *findings.MQTT, s *machine.MQTTSession, at moment) {
+func readSession(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
 	counts := s.OpenCounts(at.now)
 	found.Losses = append(found.Losses, describeCounts(s.Registry(), counts, at)...)
 	if !s.Connected && s.IsHalfFull() && !hasOverflowed(counts) {
 		client := findings.MQTTClient{Account: found.Account, Client: s.ClientID, User: s.User}
-		found.Filling = append(found.Filling, findings.MQTTQueue{MQTTClient: client, Messages: s.Messages(), AbsentSince: at.date(s.Since)})
+		found.Filling = append(found.Filling, findings.MQTTQueue{MQTTClient: client, Messages: s.Messages(), AbsentSince: at.Date(s.Since)})
 	}
 }
 
-func readGroup(found *findings.MQTT, g *machine.MQTTGroup, at moment) {
+func readGroup(found *findings.MQTT, g *machine.MQTTGroup, at Moment) {
 	counts := g.OpenCounts(at.now)
 	found.Losses = append(found.Losses, describeCounts(g.Registry(), counts, at)...)
 	if !g.IsHalfFull() || hasOverflowed(counts) {
@@ -101,7 +101,7 @@ func readGroup(found *findings.MQTT, g *machine.MQTTGroup, at moment) {
 	}
 	if since, absent := g.AbsentSince(); absent {
 		client := findings.MQTTClient{Account: found.Account, Shared: natsmap.Filter{Pattern: g.Pattern, Group: g.Name}.String()}
-		found.Filling = append(found.Filling, findings.MQTTQueue{MQTTClient: client, Messages: g.Messages(), AbsentSince: at.date(since)})
+		found.Filling = append(found.Filling, findings.MQTTQueue{MQTTClient: client, Messages: g.Messages(), AbsentSince: at.Date(since)})
 	}
 }
 
@@ -129,15 +129,4 @@ func ListMQTTLosses(m *machine.Machine, clock Clock) (all []findings.MQTTLoss) {
 		all = append(all, account.Losses...)
 	}
 	return all
-}
-
-// visitOnce runs read in one turn of the loop.
-func visitOnce[T any](loop Loop, read func(*machine.Machine) T) (value T, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), sliceTimeout)
-	defer cancel()
-	var found T // after an error, the loop may still set it
-	if err := loop(ctx, func(m *machine.Machine) { found = read(m) }); err != nil {
-		return value, err
-	}
-	return found, nil
 }

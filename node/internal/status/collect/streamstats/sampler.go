@@ -20,6 +20,7 @@ type Sampler struct {
 	check DeliveryCheck
 
 	copies             findings.Copies
+	rates              rates
 	streams, consumers int // in the last sample
 }
 
@@ -42,6 +43,7 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 	if err != nil {
 		return err
 	}
+	s.rates.observe(sample.Elapsed, sizes)
 	var removed []findings.Consumer
 	for _, size := range sizes {
 		sample.Ledgers, removed = append(sample.Ledgers, size.ledger...), append(removed, size.removed...)
@@ -103,6 +105,8 @@ func (s *Sampler) absentCopies(present []findings.Consumer, elapsed time.Duratio
 
 // streamSize is the size of a stream, and how much it can still grow. Without a limit, that is infinite.
 type streamSize struct {
+	id       machine.Incarnation
+	lastSeq  uint64
 	bytes    int64
 	headroom float64
 	sites    []findings.SiteUse
@@ -133,6 +137,7 @@ func (s *Sampler) streamSize(stream *machine.Stream) streamSize {
 		full = min(full, float64(bytes)*float64(config.MaxAge)/float64(age))
 	}
 	size := streamSize{bytes: int64(bytes), headroom: max(full-float64(bytes), 0), sites: s.siteUses(stream), ledger: readLedger(stream, s.clock)}
+	size.id, size.lastSeq = stream.Incarnation(), stream.LastSeq()
 	for names, count := range stream.OrphanedLetters() {
 		size.removed = append(size.removed, findings.Consumer{
 			Account: accountName(stream), Stream: names[0], Name: names[1], StreamID: uint64(stream.Incarnation()), Removed: true, DeadLetters: count,

@@ -22,18 +22,19 @@ type Sessions struct {
 	Clock Clock
 }
 
-func registriesOf(m *machine.Machine, account string) []*machine.MQTTRegistry {
+// RegistriesOf returns the MQTT state of an account as the NATS server names it, or with "" of all.
+func RegistriesOf(m *machine.Machine, account string) []*machine.MQTTRegistry {
 	return slices.DeleteFunc(m.MQTTRegistries(), func(r *machine.MQTTRegistry) bool { return account != "" && accountOf(r) != account })
 }
 
 // List returns the sessions by account and client ID, each with its first subscriptions.
 func (v Sessions) List(account string) ([]nodestatus.Session, error) {
-	var at moment
+	var at Moment
 	var ledger []findings.MQTTLoss
 	each := func(m *machine.Machine) iter.Seq[*machine.MQTTSession] {
 		return func(yield func(*machine.MQTTSession) bool) {
-			at = momentOf(v.Clock)
-			for _, r := range registriesOf(m, account) {
+			at = MomentOf(v.Clock)
+			for _, r := range RegistriesOf(m, account) {
 				ledger = append(ledger, describeCounts(r, r.OpenLedger(at.now), at)...)
 				for s := range r.EachSession() {
 					if !yield(s) {
@@ -54,9 +55,9 @@ func (v Sessions) List(account string) ([]nodestatus.Session, error) {
 
 // Find returns the sessions of a client ID with all their subscriptions. Each account has at most one.
 func (v Sessions) Find(account, clientID string) ([]nodestatus.Session, error) {
-	return visitOnce(v.Loop, func(m *machine.Machine) (rows []nodestatus.Session) {
-		at := momentOf(v.Clock)
-		for _, r := range registriesOf(m, account) {
+	return VisitOnce(v.Loop, func(m *machine.Machine) (rows []nodestatus.Session) {
+		at := MomentOf(v.Clock)
+		for _, r := range RegistriesOf(m, account) {
 			if s := r.Session(clientID); s != nil {
 				rows = append(rows, describeSession(s, len(s.Subscriptions), at))
 				addLedger(rows[len(rows)-1:], describeCounts(r, r.OpenLedger(at.now), at))
@@ -79,17 +80,17 @@ func addLedger(rows []nodestatus.Session, ledger []findings.MQTTLoss) {
 	}
 }
 
-func describeSession(s *machine.MQTTSession, subscriptions int, at moment) nodestatus.Session {
+func describeSession(s *machine.MQTTSession, subscriptions int, at Moment) nodestatus.Session {
 	r := s.Registry()
 	row := nodestatus.Session{
-		Account: accountOf(r), ClientID: s.ClientID, User: s.User, Connected: s.Connected, Since: at.date(s.Since),
+		Account: accountOf(r), ClientID: s.ClientID, User: s.User, Connected: s.Connected, Since: at.Date(s.Since),
 		Persistent: s.Durable, ExpirySeconds: s.Expiry, HasWill: s.Will != nil,
 		SubscriptionCount: len(s.Subscriptions), Subscriptions: []nodestatus.Subscription{},
 		Queue:  nodestatus.Queue{Messages: s.Messages(), Bytes: s.Bytes(), MaxMessages: r.Limits.SessionMessages, MaxBytes: r.Limits.SessionBytes},
 		Losses: describeCounts(r, s.OpenCounts(at.now), at),
 	}
 	if !s.Connected && s.Expiry != mqttlog.NeverExpires {
-		row.Expires = at.date(s.ExpiresAt())
+		row.Expires = at.Date(s.ExpiresAt())
 	}
 	for _, sub := range s.Subscriptions[:min(len(s.Subscriptions), subscriptions)] {
 		filter := natsmap.Filter{Pattern: sub.Pattern, Group: sub.Group}

@@ -120,6 +120,22 @@ func accountName(s *machine.Stream) string {
 	return cmp.Or(s.Account().Name(), server.DEFAULT_GLOBAL_ACCOUNT)
 }
 
+// VisitOnce runs read in one turn of the loop.
+func VisitOnce[T any](loop Loop, read func(*machine.Machine) T) (value T, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), sliceTimeout)
+	defer cancel()
+	var found T // after an error, the loop may still set it
+	if err := loop(ctx, func(m *machine.Machine) { found = read(m) }); err != nil {
+		return value, err
+	}
+	return found, nil
+}
+
+// Gather returns a row for each item, and takes many short turns of the loop for that. The state may change between two items.
+func Gather[Item, Row any](loop Loop, each func(*machine.Machine) iter.Seq[Item], row func(Item) Row) ([]Row, error) {
+	return gather(loop, each, row, 0)
+}
+
 // gather returns a row for each item, and copies one slice of rows in each turn of the loop. The
 // list grows between the turns, so the loop allocates next to nothing. It begins with space for the
 // expected number of rows, because collecting garbage delays the loop too.

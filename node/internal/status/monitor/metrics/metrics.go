@@ -22,6 +22,7 @@ type Sources struct {
 	Totals    func() workmeter.Totals
 	Copies    func() []nodestatus.SourceStatus // the sources and mirrors that get series of their own
 	Inventory func(context.Context) (*streamstats.Inventory, error)
+	MQTT      func() (*MQTT, error) // nil while no device has ever connected
 }
 
 // Handler returns the handler of /metrics.
@@ -58,8 +59,13 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	collectActivity(to, &totals)
 	ctx, cancel := context.WithTimeout(context.Background(), inventoryTimeout)
 	defer cancel()
-	if v, err := c.Inventory(ctx); err == nil {
-		collectInventory(to, v)
+	v, err := c.Inventory(ctx)
+	if err != nil {
+		return // the loop is blocked
+	}
+	collectInventory(to, v)
+	if m, err := c.MQTT(); m != nil && err == nil {
+		collectMQTT(to, m)
 	}
 }
 

@@ -22,6 +22,7 @@ func scrape(status *nodestatus.Status, v *streamstats.Inventory) string {
 	Handler(Sources{
 		Version: "v1", Status: func() *nodestatus.Status { return status }, Totals: func() workmeter.Totals { return workmeter.Totals{} },
 		Copies: func() []nodestatus.SourceStatus { return status.Sources.Worst },
+		MQTT:   func() (*MQTT, error) { return &MQTT{}, nil },
 		Inventory: func(context.Context) (*streamstats.Inventory, error) {
 			if v == nil {
 				return nil, errors.New("blocked")

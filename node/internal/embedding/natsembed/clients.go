@@ -1,0 +1,41 @@
+package natsembed
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// ClientsOf returns the open and the last closed connections of an account, without the node's own clients and links. A
+// failed login has no account, so it is listed only if the server has just one.
+func (s *Server) ClientsOf(account string) []*server.ConnInfo {
+	report, err := s.nats.Connz(&server.ConnzOptions{State: server.ConnAll, Limit: math.MaxInt32, Username: true})
+	if err != nil { // it fails only for bad options
+		return nil
+	}
+	isOnlyAccount := !s.HasOtherAccounts(account)
+	return slices.DeleteFunc(report.Conns, func(c *server.ConnInfo) bool {
+		switch {
+		case c.Kind != "Client" || c.IP == "":
+			return true
+		case c.Reason == server.AuthenticationViolation.String() && c.Account == "":
+			return !isOnlyAccount
+		}
+		return cmp.Or(c.Account, server.DEFAULT_GLOBAL_ACCOUNT) != account
+	})
+}
+
+// SubscriptionsOf returns the subjects of a connected client, in ascending order.
+func (s *Server) SubscriptionsOf(id uint64) []string {
+	report, err := s.nats.Connz(&server.ConnzOptions{CID: id, Subscriptions: true})
+	if err != nil || len(report.Conns) == 0 {
+		return nil
+	}
+	slices.Sort(report.Conns[0].Subs)
+	return report.Conns[0].Subs
+}
+
+// DisconnectClient closes a connection, and reports whether it was open.
+func (s *Server) DisconnectClient(id uint64) bool { return s.nats.DisconnectClientByID(id) == nil }

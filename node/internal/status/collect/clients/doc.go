@@ -1,0 +1,10 @@
+// Package clients lists the NATS and MQTT clients of all members, and disconnects them.
+//
+// Only its own member knows a connection, so a [Directory] asks the others through the mesh when somebody looks. Nothing is sent
+// otherwise, and no rule of the protocol depends on these frames. Each member returns the first clients of a page, and the
+// one that has asked merges them with the MQTT sessions of its own state.
+//
+//	client.go     what a client is, and how the parts of one are merged
+//	local.go      the connections of this member
+//	directory.go  the questions to the other members
+package clients

@@ -1,0 +1,43 @@
+package statusbuilder
+
+import (
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/status/collect/streamstats"
+	"holdfast/node/internal/status/monitor/metrics"
+	"holdfast/node/machine"
+)
+
+// Sessions reads the MQTT sessions. Any goroutine may use it.
+func (o *Observer) Sessions() streamstats.Sessions {
+	return streamstats.Sessions{Loop: o.visitState, Clock: o.LogClock}
+}
+
+// measureMQTT returns nil if no device has ever connected to the broker.
+func (o *Observer) measureMQTT() (*metrics.MQTT, error) {
+	sum, err := streamstats.VisitOnce(o.visitState, o.mqttSizes)
+	if sum == nil {
+		return nil, err
+	}
+	accounts, err := streamstats.ReadMQTT(o.visitState, o.LogClock)
+	for _, account := range accounts {
+		for _, l := range account.Losses {
+			sum.Counts[l.Kind] += l.Messages
+		}
+	}
+	return sum, err
+}
+
+func (o *Observer) mqttSizes(m *machine.Machine) *metrics.MQTT {
+	if !m.HasMQTT() {
+		return nil
+	}
+	own := o.member.MQTTTotals()
+	sum := &metrics.MQTT{Connections: own.Connections, Publishes: own.Publishes, Deliveries: own.Deliveries, Counts: map[mqttlog.Cause]uint64{}}
+	for _, r := range m.MQTTRegistries() {
+		sum.Sessions += r.SessionCount()
+		sum.Retained += r.RetainedCount()
+		sum.Queued += r.Queued()
+		sum.QueuedBytes += r.QueuedBytes()
+	}
+	return sum
+}
