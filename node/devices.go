@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/impact"
 	"holdfast/node/internal/process/reload"
-	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/broker/device"
 )

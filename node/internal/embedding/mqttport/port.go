@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"net"
 	"net/http"
 	"slices"
@@ -127,10 +128,10 @@ func (p *Port) Addr() net.Addr {
 	return p.listener.Addr()
 }
 
-// disconnectGateway closes the connections that have reached the gateway while the server was starting. They have no
-// session yet, because JetStream is attached later.
+// disconnectGateway closes all MQTT connections of the server. Those that have reached the gateway while the server was
+// starting have no session yet, because JetStream is attached later.
 func disconnectGateway(s *server.Server) error {
-	connections, err := s.Connz(&server.ConnzOptions{Limit: max(s.NumClients(), 1)})
+	connections, err := s.Connz(&server.ConnzOptions{Limit: math.MaxInt32}) // the list has leaf nodes too
 	if err != nil {
 		return err
 	}
