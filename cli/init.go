@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"io"
+	"net"
 	"path/filepath"
 	"strings"
 	"time"
@@ -30,6 +31,7 @@ then stand once, in site.toml. The command also writes an authority, a certifica
 for each member, and a context of the nats command for each of the users app,
 admin and sys. The directories authority and clients stay on this machine.
 Each member serves the console on port 8443.
+With --mqtt, each member also serves MQTT over TLS on port 8883.
 With --hub, the cluster also joins the hub that wrote the file, and gets the
 site's name unless --cluster gives another.
 
@@ -46,6 +48,7 @@ command prints each member's ports, and refuses to move one below 1024.
 If all addresses are loopback addresses, each store is in its member's
 directory, so that you can try the cluster on one machine.`,
 		Example: `  holdfast init --secure --cluster edge-1 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+  holdfast init --secure --mqtt n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
   holdfast init --secure --hub north.toml n1=10.1.0.1
   holdfast init --secure --ram-disk 1GB --archive s3://backups/edge-1 --s3-keys keys.txt n1=10.0.0.1
   holdfast init --avoid-leading n3 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
@@ -59,6 +62,7 @@ directory, so that you can try the cluster on one machine.`,
 	avoiding := cmd.Flags().StringSlice("avoid-leading", nil, "comma-separated `NAMES` of the members that lead only while no other can")
 	secure := cmd.Flags().Bool("secure", false, "also write site.toml, certificates and users")
 	hub := cmd.Flags().String("hub", "", "join a hub with the `FILE` that holdfast invite has written; it needs --secure")
+	mqtt := cmd.Flags().Bool("mqtt", false, "serve MQTT devices over TLS; it needs --secure")
 	storage := storageFlags(cmd)
 	tunnel := cmd.Flags().Bool("tunnel", false, "let the hub's administrators reach the members' ssh ports; it needs --hub")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -75,6 +79,10 @@ directory, so that you can try the cluster on one machine.`,
 		if *tunnel && *hub == "" {
 			return usagef("--tunnel needs --hub, because the tunnel leads through the uplink")
 		}
+		if *mqtt && !*secure {
+			return usagef("--mqtt needs --secure, which writes the certificates; for MQTT without TLS, set listen in the table [mqtt] of each member")
+		}
+		layout.MQTT = *mqtt
 		layout.Tunnel, layout.SecretFile = *tunnel, *secretFile
 		if *hub != "" {
 			if !*secure {
@@ -138,6 +146,9 @@ func printNextSteps(out io.Writer, dir string, l *site.Layout) {
 		fmt.Fprintf(out, "wrote %s: the members, users and streams; edit this file\n", filepath.Join(dir, site.SharedFile))
 		fmt.Fprintf(out, "wrote %s and %s: the authority's key and the passwords; keep them safe\n",
 			filepath.Join(dir, site.AuthorityDir), filepath.Join(dir, site.ClientsDir))
+		if l.MQTT {
+			defer printMQTTSteps(out, dir, l)
+		}
 		if first := l.Members[0]; first.Console() != "" {
 			defer fmt.Fprintf(out, "The console is at %s; log in as admin, with the password in %s.\n",
 				first.ConsoleURL(), filepath.Join(dir, site.ClientsDir, "admin.password"))
@@ -170,6 +181,28 @@ func printNextSteps(out io.Writer, dir string, l *site.Layout) {
 		fmt.Fprintf(out, "  %s && scp %s/* %s\n", unused, shell.Path(own), shell.Quote("root@"+m.BracketedHost()+":"+unit.ConfigDirectory()+"/"))
 	}
 	fmt.Fprintln(out, "Then run on each machine:\n  systemctl enable --now holdfast")
+}
+
+func printMQTTSteps(out io.Writer, dir string, l *site.Layout) {
+	var addresses []string
+	for _, m := range l.Members {
+		addresses = append(addresses, m.MQTTAddress())
+	}
+	fmt.Fprintf(out, "\nMQTT devices connect with TLS to %s.", strings.Join(addresses, " or "))
+	if !l.Local {
+		fmt.Fprint(out, " Open that port in the firewall.")
+	}
+	fmt.Fprintf(out, "\nAdd a user for a device, and publish:\n  holdfast user add device --publish 'sensors.>' --subscribe 'sensors.>'%s\n", dirFlag(dir))
+	if l.Local {
+		for _, m := range l.Members {
+			fmt.Fprintf(out, "  holdfast reload -c %s\n", shell.Path(filepath.Join(dir, m.Name, site.ConfigFile)))
+		}
+	} else {
+		fmt.Fprintf(out, "  holdfast deploy%s\n", dirFlag(dir))
+	}
+	host, port, _ := net.SplitHostPort(addresses[0])
+	fmt.Fprintf(out, "  mosquitto_pub -h %s -p %s --cafile %s -u device -P \"$(cat %s)\" -q 1 -t sensors/door -m open\n", host, port,
+		shell.Path(filepath.Join(dir, site.AuthorityFile)), shell.Path(filepath.Join(dir, site.ClientsDir, "device.password")))
 }
 
 // dirFlag returns what a suggested command needs to find a site's directory.

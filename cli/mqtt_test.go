@@ -95,13 +95,13 @@ func TestTheFlagMQTTGivesADurableBrokerWithoutAFile(t *testing.T) {
 
 func TestAReloadChangesTheLimitOfTheMQTTQueues(t *testing.T) {
 	k := newKeyTrial(t)
-	loneNodeWith("mqtt = {listen = '$address_mqtt', max_queued_messages = 20}")(k)
+	loneNodeWith("mqtt = {listen = '$address_mqtt', max_queued_messages = 20, max_queued_mb = 16}")(k)
 	address, file := k.value("address_mqtt"), " -c "+k.node.File
 	queueFor(t, address, 20, 30<<10)
 
 	k.edit(k.node, "mqtt.max_queued_mb = 1") // one session gets half
 	expect(t, "reload"+file, exitFailed, dropsQueued, "now: 20")
-	k.edit(k.node, "mqtt.max_queued_mb = 2")
+	k.edit(k.node, "mqtt.max_queued_mb = 15")
 	expect(t, "reload"+file, 0)
 	k.edit(k.node, "mqtt.max_queued_messages = 19") // it differs by less than measured sizes may drift
 	expect(t, "reload"+file, exitFailed, dropsQueued)
@@ -160,6 +160,8 @@ func TestCheckComparesTheMQTTTableWithTheIncludedFile(t *testing.T) {
 		{"listen = '127.0.0.1:4222'", "", exitFailed, "are the same port"},
 		{"listen = '0.0.0.0:1883'", "", 0, "0.0.0.0:1883 (MQTT) without authentication"},
 		{"no_tls = true", "", 0, "no effect without mqtt.listen"},
+		{listen + "hosts = ['10.0.0.10/24']", "", exitFailed, "must be an IP address or a host name"},
+		{listen + "hosts = ['n1', '10.0.0.10']", "mqtt { " + block + " }", 0, "does not cover 10.0.0.10"},
 		{"max_queued_messages = -1", "", exitFailed, "must be a whole number"},
 	} {
 		dir := t.TempDir()
@@ -167,4 +169,31 @@ func TestCheckComparesTheMQTTTableWithTheIncludedFile(t *testing.T) {
 		head := fmt.Sprintf("store = 'data'\nnats.include = 'nats.conf'\nmonitor.listen = %q\n[mqtt]\n", servers.Address(t))
 		expect(t, "check -c "+writeFile(t, filepath.Join(dir, "holdfast.toml"), head+c.table), c.code, c.says)
 	}
+}
+
+func TestInitGivesEveryMemberAnMQTTPortAndACertificateForItsHosts(t *testing.T) {
+	for _, c := range []struct{ first, second, listen string }{
+		{"10.0.0.1", `host = "10.0.0.2"`, "0.0.0.0:8883"},
+		{"127.0.0.1", `mesh = "127.0.0.1:7423", routes = "127.0.0.1:6223"`, "127.0.0.1:8884"},
+	} {
+		dir := t.TempDir()
+		expect(t, "init --secure --mqtt --dir "+dir+" n1="+c.first, 0, "MQTT devices connect with TLS to "+c.first+":8883")
+		shared := filepath.Join(dir, "site.toml")
+		text := strings.Replace(contentOf(shared), "member = [\n", "member = [\n{ name = \"n2\", "+c.second+" },\n", 1)
+		if !strings.Contains(text, "[mqtt]\n") {
+			text += "[mqtt]\n"
+		}
+		writeFile(t, shared, strings.Replace(text, "[mqtt]\n", "[mqtt]\nhosts = ['10.0.0.10', 'mqtt.example.org']\n", 1))
+		expect(t, "prepare --dir "+dir, 0, "does not cover 10.0.0.10")
+		for name, listen := range map[string]string{"n1": strings.Replace(c.listen, "8884", "8883", 1), "n2": c.listen} {
+			cfg := sure(config.Load(filepath.Join(dir, name, "holdfast.toml"), config.Overrides{OtherMachine: true}, node.Check))
+			equal(t, "mqtt.listen of "+name, cfg.MQTT.Listen, listen)
+			for _, host := range []string{"10.0.0.10", "mqtt.example.org"} {
+				if err := sure(cfg.ClientCertificate()).Leaf.VerifyHostname(host); err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+			}
+		}
+	}
+	expect(t, "init --mqtt --dir "+t.TempDir()+" n1=10.0.0.1", exitUsage, "--mqtt needs --secure")
 }

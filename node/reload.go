@@ -25,7 +25,7 @@ func (n *Node) newReloader() *reload.Reloader {
 	steps := append(logLevelSteps(n.logger),
 		reload.Step{Keys: []string{"store_limit_mb"}, Prepare: n.prepareStoreLimit},
 		reload.Step{Keys: peering.ReloadedKeys, Prepare: n.preparePeers},
-		reload.Step{Keys: []string{"nats.include", "nats.tls.cert", "nats.tls.key", "user", "site", "site_port", "hub"}, Prepare: n.prepareServer},
+		reload.Step{Keys: []string{"nats.include", "nats.tls.cert", "nats.tls.key", "mqtt.hosts", "user", "site", "site_port", "hub"}, Prepare: n.prepareServer},
 		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},
 		reload.Step{Keys: []string{"nats.copy_kbit_per_s"}, Prepare: n.prepareCopyRate},
 		reload.Step{Keys: []string{"mqtt.max_queued_messages", "mqtt.max_queued_mb"}, Prepare: n.prepareQueueLimits},

@@ -1,11 +1,15 @@
 package config
 
+import "net/netip"
+
 // MQTT configures the MQTT broker. The block mqtt of NATS.Include has further settings.
 type MQTT struct {
 	// Listen is host:port; port 0: a free one. Empty: no port, unless NATS.Include has one.
 	Listen string `toml:"listen" kind:"address"`
 	// NoTLS keeps Listen unencrypted although NATS.TLS is set.
 	NoTLS bool `toml:"no_tls"`
+	// Hosts are further names or IP addresses under which devices reach the node. Its certificate must cover them.
+	Hosts []string `toml:"hosts"`
 	// MaxQueuedMessages bounds the queue of one session. Zero: the node chooses.
 	MaxQueuedMessages int `toml:"max_queued_messages"`
 	// MaxQueuedMB bounds all queues of an account together; 1 MB: 2^20 bytes. Zero: the node chooses.
@@ -13,6 +17,11 @@ type MQTT struct {
 }
 
 func (c *Config) checkMQTT() {
+	for i, host := range c.MQTT.Hosts {
+		if ip, err := netip.ParseAddr(host); (err != nil || ip.Zone() != "") && !isHostName(host) {
+			c.source.complain(element("mqtt.hosts", i), `mqtt.hosts: %q must be an IP address or a host name without a port, such as "10.0.0.10"`, host)
+		}
+	}
 	_, _, why := splitAddress(c.MQTT.Listen)
 	switch {
 	case c.MQTT.Listen == "" && c.MQTT.NoTLS:

@@ -102,6 +102,7 @@ func (s *Site) writeSecure(l *Layout, secret []byte, now time.Time) error {
 	files = append(files, l.storage.filesIn(s.Dir)...)
 	for _, m := range l.Members {
 		own := append(secureConfiguration(m, transport.Loopback(m.Mesh())), l.ownArchive(m)...)
+		own = append(own, l.ownMQTT(m)...)
 		files = append(files, file{path: s.path(m.Name, ConfigFile), content: own, mode: public})
 	}
 	if err := writeAll(files); err != nil {

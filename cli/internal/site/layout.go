@@ -22,6 +22,7 @@ const (
 	meshPort    = config.DefaultMeshPort
 	MonitorPort = 8222
 	consolePort = 8443
+	mqttPort    = 8883
 )
 
 // Layout is the cluster for which init writes configurations.
@@ -31,6 +32,8 @@ type Layout struct {
 	Local   bool // all members are on loopback
 	Secure  bool // the site gets site.toml, an authority and users
 
+	// MQTT gives the members of a secure site a port for devices.
+	MQTT bool
 	// Tunnel lets the administrators of the hub reach the members' ssh ports.
 	Tunnel bool
 	// SecretFile is the operator's file with the cluster secret, or "".

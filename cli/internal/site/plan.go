@@ -90,18 +90,20 @@ type settings struct {
 	avoids       bool   // it avoids leading, so clients should not use it
 	certFile     string // nats.tls.cert, or ""
 	ownsCertFile bool   // nats.tls.cert is the file that this package issues
+	mqttHosts    []string
 }
 
 // settingsOf reads a member's configuration, or predicts that of a directory which the plan has yet to complete.
 func (s *Site) settingsOf(m Member) (settings, error) {
 	cfg, err := config.Peek(m.ConfigFile(), "nats.listen")
 	if err != nil && s.unfinished(m) {
-		return settings{clients: plannedFor(m).address(m.Host, clientPort), ownsCertFile: true}, nil
+		return settings{clients: plannedFor(m).address(m.Host, clientPort), ownsCertFile: true, mqttHosts: s.sharedMQTTHosts()}, nil
 	}
 	if err != nil {
 		return settings{}, err
 	}
-	return settings{clients: cfg.ClientAddress(), avoids: cfg.Cluster.AvoidLeading, certFile: cfg.NATS.TLS.Cert, ownsCertFile: cfg.NATS.TLS.Cert == m.path(CertFile)}, nil
+	return settings{clients: cfg.ClientAddress(), avoids: cfg.Cluster.AvoidLeading, certFile: cfg.NATS.TLS.Cert,
+		ownsCertFile: cfg.NATS.TLS.Cert == m.path(CertFile), mqttHosts: cfg.MQTT.Hosts}, nil
 }
 
 // Complete returns the members that have all their files, so that their configurations can be checked before a plan is performed.
@@ -120,6 +122,7 @@ func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
 	if !sitepath.Exists(m.ConfigFile()) {
 		// holdfast.toml comes last, because it marks the directory as complete.
 		own := file{path: m.ConfigFile(), content: secureConfiguration(plannedFor(m), transport.Loopback(m.mesh)), mode: public}
+		own.content = append(own.content, s.mqttOfNewMember(m)...)
 		steps = append(steps, Step{Member: m.Name, Text: "write the directory " + m.Dir + " for the new member " + m.Name, files: append(s.commonLinks(m), own)})
 	}
 	own, err := s.settingsOf(m)
@@ -130,6 +133,7 @@ func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
 	if host, _, err := net.SplitHostPort(own.clients); err == nil && host != m.Host {
 		hosts = append(hosts, host)
 	}
+	hosts = append(hosts, own.mqttHosts...)
 	reason, err := s.renewalReason(m, hosts, now)
 	if err != nil || reason == "" {
 		return steps, err

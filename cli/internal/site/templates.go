@@ -107,7 +107,7 @@ member = [
 	if l.Tunnel {
 		text += "\n# The hub's administrators can reach the members' ssh ports. Remove the table to end that.\n[tunnel]\nssh_port = 22\n"
 	}
-	return text + l.sharedArchive()
+	return text + l.sharedMQTT() + l.sharedArchive()
 }
 
 // The accounts have names from the start, so that a later hub moves no streams.

@@ -93,6 +93,9 @@ func EntrancesOf(cfg *config.Config) (Entrances, error) {
 	if known, _, err := net.SplitHostPort(cfg.ClientAddress()); err == nil && !slices.Contains(e.Hosts, known) {
 		e.Hosts = append(e.Hosts, known)
 	}
+	if in.mqttSharesCertificate {
+		e.Hosts = append(e.Hosts, cfg.MQTT.Hosts...)
+	}
 	return e, nil
 }
 

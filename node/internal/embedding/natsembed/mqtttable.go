@@ -1,7 +1,10 @@
 package natsembed
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"net"
+	"slices"
 
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsprivate"
@@ -36,6 +39,25 @@ func (in *included) warnOfPlainMQTT(cfg *config.Config) {
 	if in.hasMQTTTable && !cfg.MQTT.NoTLS && in.options.MQTT.TLSConfig == nil && in.options.TLSConfig != nil {
 		cfg.Warn("mqtt.listen", "mqtt.listen has no TLS, because the tls block in %s is only for NATS clients; "+
 			"add a tls block to the block mqtt there, or set mqtt.no_tls = true", cfg.NATS.Include)
+	}
+}
+
+// warnOfUncoveredMQTTHosts finds the hosts under which devices would refuse the certificate. They may find out only
+// in a failover.
+func (in *included) warnOfUncoveredMQTTHosts(cfg *config.Config) {
+	security := in.options.MQTT.TLSConfig
+	if security == nil || len(security.Certificates) == 0 {
+		return
+	}
+	for _, host := range cfg.MQTT.Hosts {
+		covers := func(chain tls.Certificate) bool {
+			leaf, err := x509.ParseCertificate(chain.Certificate[0])
+			return err != nil || isStandIn(chain) || leaf.VerifyHostname(host) == nil
+		}
+		if !slices.ContainsFunc(security.Certificates, covers) {
+			cfg.Warn("mqtt.hosts", "the certificate for MQTT devices does not cover %s, so they refuse it at that address; "+
+				"`holdfast deploy` renews a site's certificate, and you must replace one of your own", host)
+		}
 	}
 }
 
