@@ -3,5 +3,5 @@
 //
 // The tests share one site of three nodes from `holdfast init --secure`. The manual's samples name their stream and
 // their bucket, so the tests run one after the other, and each deletes what it has created. The scripts in
-// internal/webpage/browser that kill and wipe nodes start clusters of their own.
+// internal/webpage/browser that kill and wipe nodes start clusters of their own, and so do the tests in devices_test.go.
 package clients
