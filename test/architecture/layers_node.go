@@ -71,7 +71,8 @@ var nodeLayers = map[string]layer{
 		serving + "streamcheck", status + "findings", "internal/mqtt/mqttlog",
 	}},
 	status + "collect/clients": {imports: []string{
-		"internal/feature", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "broker", status + "collect/streamstats", status + "nodestatus",
+		"internal/feature", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "broker",
+		status + "collect/streamstats", status + "findings", status + "nodestatus",
 	}},
 	status + "collect/topics":      {imports: []string{"internal/mqtt/natsmap", "node/machine", serving + "broker", status + "collect/streamstats"}},
 	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},

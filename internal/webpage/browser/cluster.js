@@ -1,6 +1,6 @@
 // Three real nodes on loopback, and a client for them.
 
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { randomBytes, randomInt } from "node:crypto";
 import { once } from "node:events";
 import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
@@ -8,6 +8,7 @@ import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 
 /** @import { ChildProcess } from "node:child_process" */
 /** @import { AddressInfo, Server } from "node:net" */
@@ -25,7 +26,7 @@ async function listen(server) {
 class Member {
   /** @type {ChildProcess | undefined} */
   #process;
-  ports = { clients: 0, monitor: 0, routes: 0, mesh: 0, relay: 0 };
+  ports = { clients: 0, mqtt: 0, monitor: 0, routes: 0, mesh: 0, relay: 0 };
 
   /**
    * @param {string} name
@@ -79,11 +80,12 @@ export class Cluster {
     this.program = program;
   }
 
-  async start() {
+  /** @param {(member: Member) => void} [configure] adds to a member's file before its start */
+  async start(configure) {
     const reserved = [];
     for (const { ports, relay } of this.members) {
       ports.relay = await listen(relay);
-      for (const use of /** @type {const} */ (["clients", "monitor", "routes", "mesh"])) {
+      for (const use of /** @type {const} */ (["clients", "mqtt", "monitor", "routes", "mesh"])) {
         const server = createServer();
         reserved.push(server);
         ports[use] = await listen(server);
@@ -108,8 +110,13 @@ export class Cluster {
         when_majority_lost = "wait"
         secret_file = "secret"
         member = [${list.join(", ")}]`);
+      configure?.(member);
       member.start();
     }
+  }
+
+  async awaitHealth() {
+    for (const { ports } of this.members) await promisify(execFile)(this.program, ["health", "--wait", "1m", "--monitor", `${host}:${ports.monitor}`]);
   }
 
   /** @param {string} name */

@@ -4,122 +4,39 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
-import { launchChromium } from "./browsers.js";
+import { after, before } from "node:test";
 import { Shop, markup, markupName, until } from "./shop.js";
+import { Visit, firstRow, follow, press, shows } from "./visit.js";
 
-/** @import { Browser, BrowserContextOptions, Page } from "playwright-core" */
+/** @import { Page } from "playwright-core" */
 
-const shop = new Shop(process.env.HOLDFAST ?? "holdfast");
-/** Script errors, policy violations, dialogs, and requests to anywhere but the node. @type {string[]} */
-const complaints = [];
-/** @type {Browser} */
-let browser;
-/** The administrator on a desk in light mode, and on a phone in dark mode. @type {Page} */
+const shop = new Shop(process.env.HOLDFAST ?? "holdfast"), visit = new Visit();
+/** @type {Page} */
 let desk;
 /** @type {Page} */
 let phone;
 
-/**
- * Opens a link, and logs in with the keyboard.
- * @param {string} hash
- * @param {string} user
- * @param {BrowserContextOptions} options
- */
-async function open(hash, user, options = {}) {
-  const page = await browser.newPage({ timezoneId: "Asia/Kolkata", ...options });
-  page.setDefaultTimeout(40_000);
-  page.on("pageerror", (error) => complaints.push(error.message));
-  page.on("dialog", (dialog) => complaints.push(`a dialog: ${dialog.message()}`));
-  page.on("request", (request) => request.url().startsWith(shop.url) || complaints.push(`a request to ${request.url()}`));
-  page.on("console", (message) => message.text().startsWith("Failed to load resource") || complaints.push(message.text()));
-  await page.goto(`${shop.url}/#/${hash}`);
-  await page.locator("[name=user]:focus").waitFor();
-  for (const key of [...user, "Tab", "p", "Enter"]) await page.keyboard.press(key);
-  return page;
-}
-
-/**
- * Waits until an element shows a text.
- * @param {Page} page
- * @param {string} selector
- * @param {string | RegExp} hasText
- */
-const shows = (page, selector, hasText) => page.locator(selector, { hasText }).first().waitFor().catch(async (cause) => {
-  throw new Error(`${selector} does not show ${hasText}. The page says: ${await page.locator("body").innerText()}`, { cause });
-});
-
-/**
- * @param {Page} page
- * @param {string} name
- */
-const follow = (page, name) => page.getByRole("link", { name, exact: true }).first().click();
-
-/**
- * Presses a button of the topmost dialog, or else of the page.
- * @param {Page} page
- * @param {string} name
- */
-const press = (page, name) => page.getByRole("button", { name, exact: true }).last().click();
-
-const firstRow = "tbody tr:first-child";
-
-/**
- * Shows the desk's view on the phone too, checks that both fit and have no markup, and takes their pictures.
- * @param {string} picture
- * @param {string} selector
- * @param {string} text
- */
-async function both(picture, selector, text) {
-  await shows(desk, selector, text);
-  await phone.goto(desk.url());
-  await shows(phone, selector, text);
-  for (const [suffix, page] of Object.entries({ "": desk, "-phone": phone })) {
-    const width = page.viewportSize()?.width ?? 0;
-    const fits = (/** @type {number} */ most) => document.documentElement.scrollWidth <= most && [...document.querySelectorAll(".rows")].every((rows) => rows.scrollWidth <= most);
-    if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `console-${picture}${suffix}.png`) });
-    assert.ok(await page.evaluate(fits, width), `${picture}${suffix} is too wide`);
-    assert.equal(await page.locator("main :is(img, script, b)").count(), 0);
-  }
-}
-
 /** @param {string} stream */
 const messagesIn = async (stream) => JSON.parse(await shop.api("GET", `streams/${stream}`)).state.messages;
 
-let failed = false;
-
-/**
- * Declares a step, which is skipped once an earlier step has failed.
- * @param {string} title
- * @param {() => Promise<void>} run
- */
-const step = (title, run) => test(title, { timeout: 180_000 }, async (t) => {
-  if (failed) return t.skip("an earlier step failed");
-  failed = true;
-  await run();
-  assert.deepEqual(complaints, []);
-  failed = false;
-});
-
 before(async () => {
   await shop.open();
-  browser = await launchChromium();
-  desk = await open("", "operator", { viewport: { width: 1180, height: 690 } });
-  phone = await open("", "operator", { viewport: { width: 360, height: 740 }, colorScheme: "dark", hasTouch: true, isMobile: true });
-  await shows(phone, "#caller", "operator");
+  visit.url = shop.url;
+  await visit.begin();
+  ({ desk, phone } = visit);
 });
 
 after(async () => {
-  await browser?.close();
+  await visit.end();
   await shop.stop();
 });
 
-step("a stream's messages are found by page, subject, sequence and time", async () => {
+visit.step("a stream's messages are found by page, subject, sequence and time", async () => {
   await shows(desk, "h1", "Overview");
   await follow(desk, "Streams");
-  await both("streams", "tbody", "ORDERS");
+  await visit.both("streams", "tbody", "ORDERS");
   await follow(desk, "ORDERS");
-  await both("messages", firstRow, '"order":48319');
+  await visit.both("messages", firstRow, '"order":48319');
   await follow(desk, "Next page");
   await shows(desk, firstRow, '"order":48269');
   await desk.getByLabel("Order").selectOption("oldest");
@@ -138,42 +55,42 @@ step("a stream's messages are found by page, subject, sequence and time", async 
     await shows(desk, "main", text);
   }
   await follow(desk, "subjects");
-  await both("subjects", firstRow, "orders.harbour.paid");
+  await visit.both("subjects", firstRow, "orders.harbour.paid");
   await follow(desk, "configuration");
   await shows(desk, "pre", '"retention": "limits"');
 });
 
-step("a consumer shows its position, its findings and its blocked keys", async () => {
+visit.step("a consumer shows its position, its findings and its blocked keys", async () => {
   await follow(desk, "consumers");
-  await both("consumers", "tbody", "billing");
+  await visit.both("consumers", "tbody", "billing");
   await follow(desk, "shipping");
   await shows(desk, "dl", /Delivered up to\s*message 3/);
-  await both("consumer", "h2", "Blocked keys: 3");
+  await visit.both("consumer", "h2", "Blocked keys: 3");
   await shows(desk, firstRow, /north\s*message 1/);
   await desk.goto(`${shop.url}/#/streams/ORDERS/consumers/billing`);
-  await both("findings", ".alarm", "dead letters");
+  await visit.both("findings", ".alarm", "dead letters");
   await follow(desk, "Streams");
-  await both("home", ".alarm", "Open the consumer");
+  await visit.both("home", ".alarm", "Open the consumer");
 });
 
-step("an administrator sees the verdict, all findings and the sites", async () => {
+visit.step("an administrator sees the verdict, all findings and the sites", async () => {
   await shop.report("station", { verdict: "healthy" });
   await shop.report("north", { alarms: [markup], deployment: "2026-05-01T12:00:00Z-ABCDEFGHIJ" });
   await follow(desk, "Overview");
   await shows(desk, ".health", /Serving, with \d findings.*All 3 members vote/);
   await shows(desk, ".numbers", /Published\d.*Free space\d/);
   await shows(desk, firstRow, `northn1: ${markup}alarm–2026-05-01T12:00:00Z-ABCDEFGHIJ`);
-  await both("sites", "h2", "Sites: 1 alarm, 1 warning, 1 healthy"); // the shop reports to itself
+  await visit.both("sites", "h2", "Sites: 1 alarm, 1 warning, 1 healthy"); // the shop reports to itself
   await shop.report("north", { verdict: "healthy" });
   await follow(desk, "Open the consumer");
   await shows(desk, "h2", "Position");
 });
 
-step("dead letters are sent again and discarded, after a confirmation", async () => {
+visit.step("dead letters are sent again and discarded, after a confirmation", async () => {
   await follow(desk, "Dead letters");
   await follow(desk, "DEAD");
   for (const seq of [6, 3, 1]) await desk.getByLabel(`Select dead letter ${seq}`).check();
-  await both("letters", firstRow, "terminated: card declined");
+  await visit.both("letters", firstRow, "terminated: card declined");
   await press(desk, "Send again");
   await shows(desk, "dialog", "Send 3 dead letters again?");
   await desk.keyboard.press("Escape");
@@ -184,44 +101,44 @@ step("dead letters are sent again and discarded, after a confirmation", async ()
   await shows(desk, "#outcome", "3 dead letters sent again.");
   assert.deepEqual(JSON.parse(await shop.api("GET", "streams/ORDERS/messages/121")).headers["Trace-Id"], ["t9"]);
   await follow(desk, "2");
-  await both("letter", ".alarm", "unknown customer");
+  await visit.both("letter", ".alarm", "unknown customer");
   await press(desk, "Discard");
   await press(desk, "Discard");
   await shows(desk, "#outcome", "1 dead letter discarded.");
   assert.deepEqual([await messagesIn("ORDERS"), await messagesIn("DEAD")], [123, 2]);
 });
 
-step("markup stays text, JSON keeps its digits, and binary data is hex", async () => {
+visit.step("markup stays text, JSON keeps its digits, and binary data is hex", async () => {
   await follow(desk, "Streams");
   await follow(desk, markupName);
-  await both("markup", "tbody", markup);
+  await visit.both("markup", "tbody", markup);
   await follow(desk, "1152921504606846977");
-  await both("markup-message", "pre", markup);
+  await visit.both("markup-message", "pre", markup);
   await shows(desk, "tbody", `<b>name</b>${markup}`);
   await desk.goBack();
   await follow(desk, "1152921504606846978");
-  await both("json", "pre", "12345678901234567890");
+  await visit.both("json", "pre", "12345678901234567890");
   assert.equal(await desk.locator("pre").textContent(),
     `{\n  "id": 12345678901234567890,\n  "html": "${markup}",\n  "empty": {},\n  "list": [\n    1,\n    "a\\":"\n  ]\n}`);
   await desk.goBack();
   await follow(desk, "1152921504606846979");
-  await both("hex", "pre", "0010  10 11 12 13");
+  await visit.both("hex", "pre", "0010  10 11 12 13");
 
   await shop.work(markupName, markupName, [`+TERM ${markup}`]);
   await until(async () => (await messagesIn("DEAD")) === 3);
   await desk.goto(`${shop.url}/#/streams/DEAD/messages/7`);
-  await both("markup-letter", ".alarm", markup);
+  await visit.both("markup-letter", ".alarm", markup);
   await follow(desk, markupName);
-  await both("markup-consumer", "dl", "dead.markup in DEAD");
+  await visit.both("markup-consumer", "dl", "dead.markup in DEAD");
 });
 
-step("a stuck message is retried or given up, and a consumer is paused, after a confirmation", async () => {
+visit.step("a stuck message is retried or given up, and a consumer is paused, after a confirmation", async () => {
   const billing = async () => JSON.parse(await shop.api("GET", "streams/ORDERS/consumers/billing"));
   const pressAt = (/** @type {number} */ seq, /** @type {string} */ name) =>
     desk.locator("tr", { has: desk.getByRole("link", { name: String(seq), exact: true }) }).getByRole("button", { name }).click();
   await shop.work("ORDERS", "billing", ["", ""]);
   await desk.goto(`${shop.url}/#/streams/ORDERS/consumers/billing`);
-  await both("stuck", firstRow, "Retry now");
+  await visit.both("stuck", firstRow, "Retry now");
   await pressAt(98, "Retry now");
   await shows(desk, "dialog", /Retry message 98 now\?.*orders\./);
   await press(desk, "Retry now");
@@ -250,7 +167,7 @@ step("a stuck message is retried or given up, and a consumer is paused, after a 
   }
 });
 
-step("a consumer has one card, and an administrator clears its losses there", async () => {
+visit.step("a consumer has one card, and an administrator clears its losses there", async () => {
   await shop.js("STREAM.CREATE.RING", { name: "RING", subjects: ["ring"], max_msgs: 1 });
   await shop.js("CONSUMER.DURABLE.CREATE.RING.slow", { stream_name: "RING", config: { durable_name: "slow", ack_policy: "explicit" } });
   for (let i = 0; i < 3; i++) await shop.api("POST", "publish/ring");
@@ -265,7 +182,7 @@ step("a consumer has one card, and an administrator clears its losses there", as
   await shop.js("STREAM.DELETE.RING", {});
 });
 
-step("a consumer that has terminated messages says so", async () => {
+visit.step("a consumer that has terminated messages says so", async () => {
   await shop.js("STREAM.CREATE.JOBS", { name: "JOBS", subjects: ["job"] });
   await shop.js("CONSUMER.DURABLE.CREATE.JOBS.picky", { stream_name: "JOBS", config: { durable_name: "picky", ack_policy: "explicit" } });
   for (let i = 0; i < 3; i++) await shop.api("POST", "publish/job");
@@ -275,12 +192,12 @@ step("a consumer that has terminated messages says so", async () => {
   await shop.js("STREAM.DELETE.JOBS", {});
 });
 
-step("a key is changed and deleted, but not over somebody else's change", async () => {
+visit.step("a key is changed and deleted, but not over somebody else's change", async () => {
   await follow(desk, "Buckets");
   await follow(desk, "settings");
-  await both("keys", firstRow, markup);
+  await visit.both("keys", firstRow, markup);
   await follow(desk, "shops/north.opens");
-  await both("key", "tbody", "08:00");
+  await visit.both("key", "tbody", "08:00");
   await press(desk, "Put…");
   await desk.getByLabel("Data").fill("09:00");
   await press(desk, "Continue");
@@ -302,19 +219,19 @@ step("a key is changed and deleted, but not over somebody else's change", async 
   await shows(desk, firstRow, "deleted");
 });
 
-step("an object is downloaded, and not rendered", async () => {
+visit.step("an object is downloaded, and not rendered", async () => {
   await follow(desk, "Object stores");
   await follow(desk, "files");
-  await both("objects", firstRow, markup);
+  await visit.both("objects", firstRow, markup);
   const [download] = await Promise.all([desk.waitForEvent("download"), desk.getByRole("button", { name: "Download" }).click()]);
   assert.equal(readFileSync(await download.path(), "utf8"), markup);
   assert.deepEqual(await desk.context().cookies(), []);
 });
 
-step("a user who may see one stream gets a shared link, and nothing else", async () => {
-  const stranger = await open("streams/ORDERS/messages/7", "nobody");
+visit.step("a user who may see one stream gets a shared link, and nothing else", async () => {
+  const stranger = await visit.open("streams/ORDERS/messages/7", "nobody");
   await shows(stranger, ".problem", "The name or the password is wrong.");
-  const page = await open("streams/ORDERS/messages/7", "reader");
+  const page = await visit.open("streams/ORDERS/messages/7", "reader");
   await shows(page, "pre", '"order": 48206');
   await follow(page, "Streams");
   await shows(page, "tbody tr:only-child", "ORDERS");
@@ -341,7 +258,7 @@ step("a user who may see one stream gets a shared link, and nothing else", async
   await shows(page, "h1", "Log in");
 });
 
-step("the live view and a publish outlast the leader", async () => {
+visit.step("the live view and a publish outlast the leader", async () => {
   await desk.goto(`${shop.url}/#/streams/ORDERS`);
   await follow(desk, "Live");
   await phone.goto(desk.url());
@@ -359,7 +276,7 @@ step("the live view and a publish outlast the leader", async () => {
   await shop.api("POST", "publish/orders.north.new", "with the new leader");
   await shows(desk, firstRow, "with the new leader");
 
-  const watcher = await open("", "operator", { viewport: { width: 1180, height: 760 } });
+  const watcher = await visit.open("", "operator", { viewport: { width: 1180, height: 760 } });
   await shows(watcher, ".health", new RegExp(`Degraded.*${shop.leader.name} is not connected`));
   await shows(watcher, "h2", "Sites");
   if (process.env.SCREENSHOTS) await watcher.screenshot({ path: join(process.env.SCREENSHOTS, "console-overview.png"), fullPage: true });

@@ -1,14 +1,12 @@
 // The cluster of the console's test: a shop's streams, and others with markup wherever a client can put it.
 
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { appendFileSync, readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { promisify } from "node:util";
 import { Cluster, host } from "./cluster.js";
 
 export const markup = "<img src=x onerror=alert(1)><script>alert(2)</script>";
@@ -16,7 +14,7 @@ export const markup = "<img src=x onerror=alert(1)><script>alert(2)</script>";
 export const markupName = `<img\u00a0src=x\u00a0onerror=alert(1)&amp;"'#?%${"W".repeat(80)}`;
 
 // Both users have the password "p".
-const hash = "$2a$04$GTQifQrmxXYzH9kBDb1FxO4cv6A53sQrsCHiNMXqQ9ZB4V2hlJ6Om";
+export const hash = "$2a$04$GTQifQrmxXYzH9kBDb1FxO4cv6A53sQrsCHiNMXqQ9ZB4V2hlJ6Om";
 const tables = `
   [http]
   listen = "${host}:0"
@@ -83,7 +81,7 @@ export class Shop extends Cluster {
       appendFileSync(join(this.directory, `${member.name}.toml`), tables);
       member.start();
     }
-    for (const { ports } of this.members) await promisify(execFile)(this.program, ["health", "--wait", "1m", "--monitor", `${host}:${ports.monitor}`]);
+    await this.awaitHealth();
     this.leader = this.member((await (await fetch(`${this.leader.url}status`)).json()).leader);
     this.follower = this.members.find((member) => member !== this.leader) ?? assert.fail();
     const log = join(this.directory, `${this.follower.name}.log`);

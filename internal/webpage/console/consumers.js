@@ -12,7 +12,7 @@ import { ago, badge, figures, heading, pager, search, table, twoLines } from "./
 /** @import { Consumer, Finding, Page, Route, Seq, Stream, View } from "./types.js" */
 
 /** The kinds of findings that stay until their counts are cleared. */
-const countedKinds = ["lost_messages", "refused_messages"];
+const countedKinds = ["lost_messages", "refused_messages", "mqtt_lost_messages"];
 
 /**
  * Returns one card for each consumer or stream that has findings, and one for each other finding.

@@ -1,7 +1,7 @@
 // The first view of each section. Buckets and object stores are streams too.
 
-import { h, name } from "../static/dom.js";
-import { bytes, count } from "../static/format.js";
+import { bar, h, name } from "../static/dom.js";
+import { bytes, count, rate } from "../static/format.js";
 import { get } from "./api.js";
 import { findingCards } from "./consumers.js";
 import { link } from "./links.js";
@@ -30,6 +30,25 @@ export const sections = new Map([
 ]);
 
 /**
+ * Shows how near a stream is to max_msgs or max_bytes. Only a stream that refuses messages at its limit gets a warning colour.
+ * @param {Stream} stream
+ */
+function fullness({ config, state }) {
+  if (config.name.startsWith("$MQTT_")) return "–"; // the broker bounds its streams by itself
+  if (config.max_msgs <= 0 && config.max_bytes <= 0) return h("span", "muted", "no limit");
+  const part = (/** @type {number} */ used, /** @type {number} */ limit) => (limit > 0 ? used / limit : 0);
+  const fraction = Math.max(part(state.messages, config.max_msgs), part(state.bytes, config.max_bytes));
+  return h("div", "", `${Math.floor(100 * fraction)}%`, bar(fraction, config.discard === "new" && fraction >= 0.9 ? "warn" : "info"));
+}
+
+/** @param {Stream} stream */
+function largestBacklog({ config, backlog }) {
+  if (!backlog) return "–";
+  if (backlog.messages === 0) return "0";
+  return h("div", "backlog", twoLines(link(["streams", config.name, "consumers", backlog.consumer], {}, count(backlog.messages)), backlog.consumer));
+}
+
+/**
  * @param {Route} route
  * @param {Section} section
  * @returns {Promise<View>}
@@ -37,7 +56,8 @@ export const sections = new Map([
 export async function sectionView(route, { title, kind, prefix, opens, empty }) {
   const { match, offset } = route.query, isHome = kind === "stream";
   /** @type {[Page<Stream>, Page<Finding> | false]} */
-  const [page, findings] = await Promise.all([get(route, ["streams"], { kind, match, offset }), isHome && !match && !offset && get(route, ["findings"])]);
+  const [page, findings] = await Promise.all([get(route, ["streams"], { kind, match, offset, activity: isHome ? "true" : undefined }),
+    isHome && !match && !offset && get(route, ["findings"])]);
   const cards = findings ? findingCards(findings.items, { linked: true }) : [];
   const titleOf = (/** @type {Stream} */ { config }) => {
     const own = config.name.slice(prefix.length);
@@ -55,6 +75,9 @@ export async function sectionView(route, { title, kind, prefix, opens, empty }) 
         !prefix && ["Messages", "number", (s) => count(s.state.messages)],
         kind === "kv" && ["Keys", "number", (s) => count(s.state.num_subjects ?? 0)],
         ["Size", "number", (s) => bytes(s.state.bytes)],
+        isHome && ["Rate", "number optional", (s) => (s.rate === undefined ? "–" : rate(s.rate))],
+        isHome && ["Full", "number optional", fullness],
+        isHome && ["Largest backlog", "number optional", largestBacklog],
         !prefix && ["Consumers", "number optional", (s) => count(s.state.consumer_count)],
         ["Last write", "number optional", (s) => (s.state.messages ? ago(s.state.last_ts) : "")]),
       pager(route, page),

@@ -3,6 +3,7 @@
 import { find, h, update } from "../static/dom.js";
 import { Refusal, forgetLogin, get } from "./api.js";
 import { bucketView, keyView } from "./buckets.js";
+import { clientView, clientsView } from "./clients.js";
 import { consumerView } from "./consumers.js";
 import { announce, closeDialogs } from "./dialogs.js";
 import { currentRoute, link, reload } from "./links.js";
@@ -12,6 +13,7 @@ import { messageView } from "./messages.js";
 import { objectsView } from "./objects.js";
 import { overviewView } from "./overview.js";
 import { streamView } from "./stream.js";
+import { retainedView, topicsView } from "./topics.js";
 import { errorText, heading, tab } from "./widgets.js";
 
 /** @import { Route, User, View } from "./types.js" */
@@ -32,6 +34,8 @@ async function viewOf(route) {
   const [first = "", name, part, item] = route.names, section = sections.get(first);
   if (first === "login") return loginView(route);
   if (first === "overview") return overviewView(route);
+  if (first === "clients") return name ? clientView(route, name, caller?.admin ?? false) : clientsView(route, caller?.admin ?? false);
+  if (first === "topics") return name ? retainedView(route) : topicsView(route);
   if (!section) throw new Error("the console has no such page");
   if (!name) return sectionView(route, section);
   if (first === "buckets") return part ? keyView(route, name, route.names.slice(2).join("/")) : bucketView(route, name);
@@ -49,8 +53,10 @@ function logOut() {
 
 /** @param {Route} route */
 function showHeader(route) {
-  const links = [...sections].map(([key, { title }]) => tab(link([key], {}, title), key === route.names[0]));
-  if (caller?.admin) links.unshift(tab(link(["overview"], {}, "Overview"), route.names[0] === "overview"));
+  const tabOf = (/** @type {string} */ key, /** @type {string} */ title) => tab(link([key], {}, title), key === route.names[0]);
+  const links = [...sections].map(([key, { title }]) => tabOf(key, title));
+  links.splice(1, 0, tabOf("clients", "Clients"), tabOf("topics", "Topics"));
+  if (caller?.admin) links.unshift(tabOf("overview", "Overview"));
   update(find("#sections"), ...(caller ? links : []));
   update(find("#caller"), ...(caller ? callerLine(caller, logOut) : []));
 }

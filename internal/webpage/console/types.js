@@ -40,7 +40,10 @@
 
 /**
  * @typedef {object} Stream
- * @property {{name: string, description?: string, subjects?: string[], retention: string, max_msgs_per_subject: number}} config
+ * @property {{name: string, description?: string, subjects?: string[], retention: string, max_msgs_per_subject: number,
+ *   max_msgs: number, max_bytes: number, discard: string}} config
+ * @property {number} [rate] messages a second
+ * @property {{consumer: string, messages: number}} [backlog]
  * @property {{messages: number, bytes: number, first_seq: Seq, last_seq: Seq, last_ts: string, num_subjects?: number, consumer_count: number}} state
  */
 
@@ -64,5 +67,33 @@
  * @property {{subject: string, stream?: string, stored: number, waiting: number, obstacle?: string}} [dead_letters]
  * @property {{count: number, oldest: {key?: string, seq: Seq, time: string, waiting: number}[]}} [blocked_keys]
  */
+
+/** @typedef {{filter: string, qos: number}} Subscription */
+/**
+ * @typedef {{member: string, address: string, version?: string, since: string, ended?: string, reason?: string,
+ *   subscription_count?: number, subscriptions?: Subscription[]}} Connection
+ */
+
+/**
+ * @typedef {object} Session
+ * @property {boolean} connected
+ * @property {string} since
+ * @property {boolean} persistent
+ * @property {number} expiry_seconds
+ * @property {string} [expires]
+ * @property {boolean} has_will
+ * @property {number} subscription_count
+ * @property {Subscription[]} subscriptions
+ * @property {{messages: number, bytes: number, max_messages: number, max_bytes: number}} queue
+ * @property {{cause: string, refused?: boolean, messages: number, detail?: string, latest: string}[]} [losses]
+ */
+
+/**
+ * @typedef {{id: string, protocol: string, name: string, user: string, connection_count: number, connections: Connection[],
+ *   last_ended?: Connection, session?: Session}} Client
+ */
+
+/** @typedef {{time: string, qos: number, size: number, data: string}} Retained */
+/** @typedef {{topic: string, below: number, retained?: Retained}} Topic */
 
 export {};

@@ -34,13 +34,20 @@ export function latency(seconds) {
   return seconds >= 1e-3 ? `${threeDigits.format(seconds * 1e3)} ms` : `${threeDigits.format(seconds * 1e6)} µs`;
 }
 
-/** @param {number} seconds */
+/** @type {[string, number][]} */
+const timeUnits = [["day", 86_400], ["hour", 3600], ["minute", 60]];
+
+/**
+ * Rounds down to the largest unit that fits twice, so that "1 day" never stands for 47 hours.
+ * @param {number} seconds
+ */
 export function duration(seconds) {
-  const minutes = Math.floor(seconds / 60), hours = Math.floor(minutes / 60), days = Math.floor(hours / 24);
-  if (days > 0) return `${days} d ${hours % 24} h`;
-  if (hours > 0) return `${hours} h ${minutes % 60} min`;
-  return minutes > 0 ? `${minutes} min` : `${Math.floor(seconds)} s`;
+  const [unit, size] = timeUnits.find(([, each]) => seconds >= 2 * each) ?? ["second", 1];
+  return plural(Math.floor(seconds / size), unit);
 }
+
+/** @param {number} perSecond */
+export const rate = (perSecond) => `${perSecond > 0 && perSecond < 0.1 ? "<0.1" : compact(Math.round(10 * perSecond) / 10)} / s`;
 
 /**
  * Turns a sentence of the node into one that stands alone. A name at its start keeps its case.

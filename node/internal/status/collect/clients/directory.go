@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/status/collect/streamstats"
+	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
 )
 
@@ -90,8 +91,12 @@ func (d *Directory) List(ctx context.Context, q Query) (Page, error) {
 	responses, missing := d.askAll(ctx, frame{Query: &q})
 	l := newListing(q)
 	for i := range sessions {
-		sessions[i].User = d.Server.UserOf(sessions[i].User)
-		l.addSession(&sessions[i])
+		s := &sessions[i]
+		s.User = d.Server.UserOf(s.User)
+		if q.User != "" { // another user may have had the client ID, and a refusal names its topic
+			s.Losses = slices.DeleteFunc(s.Losses, func(loss findings.MQTTLoss) bool { return d.Server.UserOf(loss.User) != q.User })
+		}
+		l.addSession(s)
 	}
 	for _, response := range responses {
 		for _, part := range response.Clients {

@@ -1,0 +1,151 @@
+// Looks at the clients and the topics in the console, in headless Chromium on three real nodes. test/clients runs it, with the
+// variables of page.test.js. The steps build on each other.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { appendFileSync, readFileSync } from "node:fs";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { after, before } from "node:test";
+import { Cluster, host } from "./cluster.js";
+import { Device } from "./device.js";
+import { hash, markup, until } from "./shop.js";
+import { Visit, firstRow, follow, press, shows } from "./visit.js";
+
+const cluster = new Cluster(process.env.HOLDFAST ?? "holdfast"), visit = new Visit();
+const tables = `
+  [http]
+  listen = "${host}:0"
+  [[user]]
+  name = "operator"
+  password_hash = "${hash}"
+  admin = true
+  [[user]]
+  name = "sensor"
+  password_hash = "${hash}"
+  publish = ["plant.>"]
+  subscribe = ["plant.boiler.>"]
+  [[stream]]
+  name = "READINGS"
+  subjects = ["plant.*.temperature"]
+  max_msgs = 20
+  consumer = [{ name = "historian" }]
+`;
+const markupLevel = markup.replaceAll("/", "");
+
+/** @type {Device} */
+let boiler;
+/** @type {import("node:net").Socket} */
+let worker;
+
+before(async () => {
+  cluster.findingsAfter = "1s";
+  await cluster.start(({ name, ports }) => appendFileSync(join(cluster.directory, `${name}.toml`),
+    `${tables}[mqtt]\nlisten = "${host}:${ports.mqtt}"\nmax_queued_messages = 10`));
+  await cluster.awaitHealth();
+  visit.url = await until(() => /the HTTP API.*(http:\/\/[\d.:]+)/.exec(readFileSync(join(cluster.directory, "n1.log"), "utf8"))?.[1]);
+
+  const laptop = await Device.connect(cluster.member("n2"), "laptop", "operator", true);
+  await laptop.subscribe("plant/+/temperature");
+  await laptop.leave();
+  const scribbler = await Device.connect(cluster.member("n1"), markup, "operator", true);
+  await scribbler.subscribe(`nothing/${markupLevel}`);
+  await scribbler.retain(`notes/${markupLevel}`, markup);
+  await Promise.all(Array.from({ length: 120 }, (_, i) => scribbler.retain(`meters/m${String(i).padStart(3, "0")}`, String(230 + (i % 7)))));
+  boiler = await Device.connect(cluster.member("n3"), "boiler-1", "sensor", false);
+  await boiler.subscribe("plant/boiler/set/#");
+  for (let i = 0; i < 13; i++) await boiler.retain("plant/boiler/temperature", `{"celsius":${60 + i}}`);
+  await boiler.retain("plant/boiler", "online");
+  await boiler.retain("plant/Living room/lamp", "on");
+  worker = connect(cluster.member("n2").ports.clients, host).resume();
+  worker.write('CONNECT {"verbose":false,"name":"billing","user":"operator","pass":"p","lang":"go","version":"1.48"}\r\nSUB orders.> 1\r\n');
+  await visit.begin();
+});
+
+after(async () => {
+  await visit.end();
+  await cluster.stop();
+});
+
+visit.step("the list of streams has the rate, how full each is, and the backlog", async () => {
+  const { desk } = visit;
+  const headers = { Authorization: `Basic ${btoa("operator:p")}` };
+  await until(async () => (await (await fetch(`${visit.url}/v1/streams?activity=true&match=READINGS`, { headers })).text()).includes('"rate"'));
+  await follow(desk, "Streams");
+  await visit.both("activity", "tbody", "READINGS");
+  await shows(desk, "tr", /READINGS.*\d \/ s.*65%.*13historian/);
+});
+
+visit.step("the clients of all members are listed, and a session shows its queue and its losses", async () => {
+  const { desk } = visit;
+  await follow(desk, "Clients");
+  await visit.both("clients", "tbody", "boiler-1");
+  await shows(desk, firstRow, markup);
+  await shows(desk, "tr", /billingNATS · operatorconnected.*at n2/);
+  await shows(desk, "tr", /boiler-1MQTT · sensorconnected\d+ \w+ ago.*at n3/);
+  await shows(desk, "tr", /laptop.*absent.*103 lostthe client has disconnected/);
+  await follow(desk, markup);
+  await visit.both("client-markup", "tbody", `nothing/${markupLevel}`);
+  await follow(desk, "Clients");
+  await follow(desk, "laptop");
+  await visit.both("session", "tbody", "plant/+/temperature");
+  await shows(desk, "dl", /Queued messages10 of 10.*Expiresnever/);
+  await shows(desk, "tr", /full_queue3 lost/);
+  await follow(desk, "Overview");
+  await visit.both("mqtt-finding", ".alarm.bad", "holdfast sessions delete laptop");
+});
+
+visit.step("the tree of topics loads a level and a page at a time", async () => {
+  const { desk } = visit;
+  await follow(desk, "Topics");
+  for (const level of ["plant", "boiler", "Living room", "notes"]) await press(desk, level);
+  await shows(desk, ".topic", /^boiler1 topiconline/);
+  await shows(desk, ".topic", markupLevel + markup);
+  await visit.both("topics", ".topic", "meters120 topics");
+  await follow(desk, "temperature");
+  await visit.both("retained", "pre", '"celsius": 72');
+  await follow(desk, "Topics");
+  await shows(desk, ".topic", "lampon");
+  await press(desk, "meters");
+  await shows(desk, ".topic", "m049");
+  assert.equal(await desk.locator(".topic", { hasText: /^m\d/ }).count(), 50);
+  await press(desk, "Show more");
+  await shows(desk, ".topic", "m099");
+  await follow(desk, "Search this level");
+  await shows(desk, "h1", "meters");
+  await desk.getByLabel("Name on this level").fill("119");
+  await press(desk, "Find");
+  await shows(desk, ".tree", /^m119230/);
+});
+
+visit.step("a user sees its own clients and the topics of its rights, and cannot act", async () => {
+  const page = await visit.open("topics", "sensor");
+  await shows(page, ".tree", /^plant1 topic$/);
+  await follow(page, "Clients");
+  await shows(page, firstRow, "boiler-1");
+  assert.equal(await page.locator("tbody tr").count(), 1);
+  await follow(page, "boiler-1");
+  await shows(page, "tbody", "plant/boiler/set/#");
+  assert.equal(await page.locator("main button").count(), 0);
+});
+
+visit.step("an administrator disconnects clients and deletes a session", async () => {
+  const { desk } = visit;
+  for (const [name, socket] of Object.entries({ "billing": worker, "boiler-1": boiler.socket })) {
+    const closed = once(socket, "close");
+    await follow(desk, "Clients");
+    await follow(desk, name);
+    await press(desk, "Disconnect");
+    await press(desk, "Disconnect");
+    await shows(desk, "#outcome", "Closed 1 connection");
+    await closed;
+  }
+  await shows(desk, "tbody", "an administrator has disconnected the client");
+  await follow(desk, "Clients");
+  await follow(desk, "laptop");
+  await press(desk, "Delete session");
+  await shows(desk, "dialog", "its 10 queued messages");
+  await press(desk, "Delete session");
+  await shows(desk, "#outcome", "The session is deleted");
+  await shows(desk, "tr", /laptop.*gone/);
+});

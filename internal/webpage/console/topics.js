@@ -1,0 +1,130 @@
+// The retained messages of MQTT as a tree. A level is loaded when the user opens it, one page at a time.
+
+import { h, name } from "../static/dom.js";
+import { bytes, plural } from "../static/format.js";
+import { get } from "./api.js";
+import { announce } from "./dialogs.js";
+import { go, link, reload } from "./links.js";
+import { decode, payloadSection, preview } from "./payload.js";
+import { ago, button, errorText, field, figures, form, heading, set, when } from "./widgets.js";
+
+/** @import { Page, Retained, Route, Topic, View } from "./types.js" */
+
+const previewBytes = 200;
+
+/** The prefixes that the user has opened. They stay open while the tab does. @type {Set<string>} */
+const opened = new Set();
+
+/**
+ * Links to the levels above a topic.
+ * @param {string} topic
+ */
+function trail(topic) {
+  const levels = topic.split("/").slice(0, -1);
+  const above = levels.map((level, i) => link(["topics"], { prefix: `${levels.slice(0, i + 1).join("/")}/` }, levelName(level)));
+  return [link(["topics"], {}, "Topics"), ...above];
+}
+
+/** @param {string} level */
+const levelName = (level) => (level ? name(level) : h("i", "", "empty"));
+
+/**
+ * Runs a load that a control has asked for, unless one is running.
+ * @param {Route} route
+ * @param {HTMLElement} control
+ * @param {() => Promise<void>} load
+ */
+async function loading(route, control, load) {
+  if (control.ariaBusy) return;
+  control.ariaBusy = "true";
+  try {
+    await load();
+  } catch (error) {
+    if (!route.signal.aborted) announce(errorText(error), "bad");
+  }
+  control.ariaBusy = null;
+}
+
+/**
+ * Returns the items of one page of a level, with a button for the next.
+ * @param {Route} route
+ * @param {{prefix: string, match?: string, after?: string}} query
+ * @returns {Promise<HTMLElement[]>}
+ */
+async function loadLevel(route, query) {
+  /** @type {Page<Topic>} */
+  const page = await get(route, ["topics"], { ...query, preview: previewBytes });
+  const items = await Promise.all(page.items.map((topic) => item(route, query.prefix, topic)));
+  if (!page.next) return items;
+  const more = button("Show more", "", () => loading(route, more, async () => {
+    const next = await loadLevel(route, { ...query, after: String(page.next) });
+    last.replaceWith(...next);
+    next[0]?.querySelector(/** @type {"a"} */ ("button, a"))?.focus();
+  }));
+  const last = h("li", "more", more, link(["topics"], { prefix: query.prefix }, "Search this level"));
+  return [...items, last];
+}
+
+/**
+ * @param {Route} route
+ * @param {string} above the prefix of its level
+ * @param {Topic} topic
+ */
+async function item(route, above, { topic, below, retained }) {
+  const prefix = `${topic}/`, label = levelName(topic.slice(above.length)), children = h("ul", "");
+  /** @param {boolean} open */
+  const show = async (open) => {
+    children.replaceChildren(...(open ? await loadLevel(route, { prefix }) : []));
+    toggle.ariaExpanded = String(open);
+    if (open) opened.add(prefix);
+    else opened.delete(prefix);
+  };
+  const toggle = button("", "toggle", () => loading(route, toggle, () => show(toggle.ariaExpanded !== "true")));
+  toggle.append(h("span", "clipped", label));
+  if (below > 0) await show(opened.has(prefix));
+  const toValue = (/** @type {HTMLElement[]} */ ...content) => link(["topics", "retained"], { topic }, ...content);
+  return h("li", "",
+    h("div", "topic",
+      below > 0 ? toggle : set(toValue(h("span", "clipped", label)), { class: "leaf" }),
+      below > 0 && h("small", "", plural(below, "topic")),
+      retained && h("div", "value", below > 0 ? toValue(preview(retained)) : preview(retained)),
+      retained && h("small", "optional", ago(retained.time))),
+    children);
+}
+
+/**
+ * @param {Route} route
+ * @returns {Promise<View>}
+ */
+export async function topicsView(route) {
+  const { prefix = "", match } = route.query, topic = prefix.slice(0, -1);
+  const items = await loadLevel(route, { prefix, match });
+  const empty = match ? "Nothing on this level matches." : "There is no retained MQTT message that you may see.";
+  return {
+    title: "Topics",
+    content: [
+      heading(prefix ? trail(topic) : [], prefix ? levelName(topic.split("/").at(-1) ?? "") : "Topics", button("Refresh", "", reload)),
+      form("tools", (text) => go(["topics"], { prefix, match: text("match").trim() }),
+        field("Name on this level", { name: "match", type: "search", value: match }), set(h("button", "", "Find"), { name: "find" })),
+      items.length > 0 ? h("ul", "card tree", ...items) : h("p", "card note", empty),
+    ],
+  };
+}
+
+/**
+ * @param {Route} route
+ * @returns {Promise<View>}
+ */
+export async function retainedView(route) {
+  const { topic = "" } = route.query, last = topic.split("/").at(-1) ?? "";
+  /** @type {Retained} */
+  const retained = await get(route, ["retained"], { topic });
+  return {
+    title: topic,
+    content: [
+      heading(trail(topic), levelName(last), button("Refresh", "", reload)),
+      figures(["Published", when(retained.time)], ["QoS", String(retained.qos)], ["Size", bytes(retained.size)]),
+      ...payloadSection(route, "Retained message", decode(retained.data), last),
+    ],
+  };
+}
