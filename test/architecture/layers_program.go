@@ -52,7 +52,7 @@ var programLayers = map[string]layer{
 	"test/stanbench":          {imports: []string{"test/servers"}},
 	"test/slowline":           {},
 	"test/uplinkbench":        {imports: []string{"test/servers", "test/slowline"}},
-	"test/torture":            {imports: []string{"internal/host/bitrot", "test/servers", "test/servers/s3server", "test/slowline"}},
+	"test/torture":            {imports: []string{"internal/host/bitrot", "internal/mqtt/packet", "test/servers", "test/servers/mqttclient", "test/servers/s3server", "test/slowline"}},
 	"test/soak":               {imports: []string{"test/servers"}},
 	"test/integration":        {},
 	"test/differential":       {}, // tests only, which start whole nodes

@@ -33,6 +33,7 @@ type cluster struct {
 	nodes    []*node
 	network  *network // nil: on loopback
 	archives bool     // the nodes have an [archive]
+	mqtt     bool     // they have a port for MQTT
 
 	deaths noted[string] // processes that ended by themselves
 }
@@ -91,6 +92,9 @@ func newCluster(folder string, target *servers.Target, programs []string, size i
 func (c *cluster) configure() (err error) {
 	for _, n := range c.nodes {
 		n.Settings = `scrub_interval = "2s"`
+		if c.mqtt {
+			n.Include = fmt.Sprintf("mqtt { listen: %q }", n.mqttAddress())
+		}
 		if c.archives {
 			n.Tables = fmt.Sprintf("[archive]\ndir = %q\ninterval = \"1s\"\nkeep = \"10s\"", n.Path("archive"))
 		}

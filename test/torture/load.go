@@ -34,6 +34,7 @@ type load struct {
 	ledger, work, singles, channel history
 	registry                       *registry
 	pipeline                       *pipeline // nil unless all nodes run this release of Holdfast
+	meters                         *meters   // likewise
 
 	conns []*nats.Conn // two for each node, see newLoad
 	// publishing and reading end those who do; reading goes on after publishing.
@@ -132,7 +133,14 @@ func (l *load) start(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
+	if l.meters == nil {
+		return nil
+	}
+	js, err := jetstream.New(l.conns[0], jetstream.WithDefaultTimeout(callTime))
+	if err != nil {
+		return err
+	}
+	return l.meters.start(ctx, js)
 }
 
 const (

@@ -69,6 +69,7 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 	}
 	defer func() { err = errors.Join(err, c.end(), c.keepLogs(t.logs), os.RemoveAll(folder)) }()
 	c.Streaming, c.archives = t.streaming, c.isHoldfast() && !t.mixed
+	c.mqtt = c.isHoldfast() && !t.mixed
 	if err := c.configure(); err != nil {
 		return nil, err
 	}
@@ -100,6 +101,7 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 	defer l.close()
 	if c.isHoldfast() && !t.mixed {
 		l.pipeline = &pipeline{load: l}
+		l.meters = &meters{load: l}
 	}
 	if err := l.start(ctx); err != nil {
 		return nil, err
@@ -213,6 +215,9 @@ func (r *result) judge(ctx context.Context, c *cluster, l *load) error {
 		return err
 	}
 	r.judgeStreaming(ctx, l, js)
+	if l.meters != nil {
+		r.judgeMeters(ctx, js, l.meters)
+	}
 	l.endRead()
 	l.consumers.Wait()
 	if l.pipeline != nil {
