@@ -34,9 +34,9 @@ var ErrIncomplete = errors.New("messages are missing")
 // sessionStreams have the sessions of MQTT clients. Without its consumers, which no
 // export has, a session gets no messages, also if its client subscribes again. The
 // second one has what a client was sending with QoS 2: there it would take the place of
-// a later message with the same packet identifier. The last two have what waits for
-// these consumers.
-var sessionStreams = []string{"$MQTT_sess", "$MQTT_qos2in", "$MQTT_msgs", "$MQTT_out"}
+// a later message with the same packet identifier. The next two have what waits for
+// these consumers. The broker's own two streams follow, which no client can publish to.
+var sessionStreams = []string{"$MQTT_sess", "$MQTT_qos2in", "$MQTT_msgs", "$MQTT_out", "$MQTT_queue", "$MQTT_retained"}
 
 // Choice says what of an export is imported.
 type Choice struct {
@@ -280,7 +280,7 @@ func (i *importer) report() error {
 		}
 	}
 	if i.sessions {
-		if _, err := fmt.Fprintln(i.out, "MQTT sessions are not imported: a client is notified that its session is gone, and subscribes again"); err != nil {
+		if _, err := fmt.Fprintln(i.out, "MQTT sessions are not imported: a client is notified that its session is gone, and subscribes again; only a backup brings back the retained messages of the MQTT broker"); err != nil {
 			return err
 		}
 	}

@@ -249,6 +249,8 @@ func TestImportPassesOverSessionsOfMQTT(t *testing.T) {
 	export := `{"stream":"$MQTT_sess","config":{"name":"$MQTT_sess","subjects":["$MQTT.sess.>"]}}` +
 		`{"stream":"$MQTT_sess","sequence":1,"subject":"$MQTT.sess.c1"}` +
 		`{"stream":"$MQTT_qos2in","sequence":1,"subject":"$MQTT.qos2.in.c1.7"}` +
+		`{"stream":"$MQTT_queue","sequence":1,"subject":"orders.queued"}` +
+		`{"stream":"$MQTT_retained","sequence":1,"subject":"1.orders.a"}` +
 		`{"stream":"$MQTT_msgs","sequence":1,"subject":"$MQTT.msgs.a"}` +
 		`{"stream":"ORDERS","sequence":1,"subject":"orders.a"}`
 	var out strings.Builder
