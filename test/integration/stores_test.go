@@ -25,13 +25,13 @@ const storesFolder = "testdata/stores"
 // TestStoresOfEveryFormat opens stores that earlier builds left behind: two for each
 // set of formats that there has ever been since the first that is kept. The one was
 // killed, so that all of it is in the log; the other was stopped, so that all of it is
-// in a checkpoint. What is in them is always the same (see [fillStore], [hasExtensions], [hasKeys] and [hasLosses]).
+// in a checkpoint. What is in them is always the same (see [fillStore], [hasExtensions], [hasKeys], [hasLosses] and [hasDevices]).
 // The quick tier opens only the oldest format, and that of the previous release.
 func TestStoresOfEveryFormat(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
 	if *keepStore != "" {
-		n := storeOwner(t, *keepStore)
+		n, mqtt := storeOwnerWithMQTT(t, *keepStore)
 		n.start(t)
 		fillStore(newClientOf(t, n))
 		if hasExtensions(*keepStore) {
@@ -42,6 +42,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 		}
 		if hasLosses(*keepStore) {
 			fillLosses(t, n)
+		}
+		if hasDevices(*keepStore) {
+			fillDevices(t, mqtt)
 		}
 		n.kill(t)
 		packStore(t, n.store(), filepath.Join(storesFolder, *keepStore+".tar.gz"))
@@ -60,7 +63,7 @@ func TestStoresOfEveryFormat(t *testing.T) {
 	for _, archive := range archives {
 		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T) {
 			t.Parallel()
-			n := storeOwner(t, filepath.Base(archive))
+			n, mqtt := storeOwnerWithMQTT(t, filepath.Base(archive))
 			unpackStore(t, archive, n.store())
 			if e := runToEnd(t, nil, "verify", "-c", n.path("holdfast.toml")); e.code != 0 {
 				t.Fatalf("verify: exit code %d:\n%s", e.code, e.output)
@@ -79,6 +82,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 			if hasLosses(archive) {
 				verifyLosses(t, n)
 			}
+			if hasDevices(archive) {
+				verifyDevices(t, mqtt)
+			}
 			n.stop(t)
 		})
 	}
@@ -88,6 +94,13 @@ func TestStoresOfEveryFormat(t *testing.T) {
 // "encrypted" has the key in testdata/stores/encrypted.key.
 func storeOwner(t *testing.T, name string) *node {
 	t.Helper()
+	n, _ := storeOwnerWithMQTT(t, name)
+	return n
+}
+
+// storeOwnerWithMQTT also returns the node's address for MQTT, if the store has devices.
+func storeOwnerWithMQTT(t *testing.T, name string) (owner *node, mqtt string) {
+	t.Helper()
 	c := newCluster(t, 1)
 	c.name = "kept"
 	if n := c.nodes[0]; strings.HasPrefix(name, "encrypted") {
@@ -96,7 +109,10 @@ func storeOwner(t *testing.T, name string) *node {
 		n.settings = "store_key_file = \"key\"\n"
 	}
 	c.nodes[0].configure(t, c)
-	return c.nodes[0]
+	if hasDevices(name) {
+		mqtt = c.listenForMQTT(t, "")[c.nodes[0]]
+	}
+	return c.nodes[0], mqtt
 }
 
 // newClientOf is a client of a node that was just started.
