@@ -77,6 +77,21 @@ func TestMessagesDoNotOvertakeOneInDoubt(t *testing.T) {
 // A client of MQTT 3 repeats a refused message. The next leader knows nothing of the refusal, and must not get the later ones.
 func TestMessagesDoNotOvertakeARefusedOneAtTheNextLeader(t *testing.T) {
 	t.Parallel()
+	t.Run("arrives with the refusal", func(t *testing.T) {
+		refuseFirstMessage(t, func(w *world, follower *host) {
+			follower.pausedUntil = w.now + 50*millisecond
+			w.runUntil(w.now+40*millisecond, nil)
+		})
+	})
+	t.Run("is lost on its way to the leader", func(t *testing.T) {
+		refuseFirstMessage(t, func(w *world, follower *host) {
+			w.blockFor(follower, [][2]int{{follower.number, w.leader().host.number}}, second, func() {})
+		})
+	})
+}
+
+// refuseFirstMessage calls beforeSecond when the first message has reached the leader, which is about to refuse it.
+func refuseFirstMessage(t *testing.T, beforeSecond func(w *world, follower *host)) {
 	defer reportViolation(t)
 	w := deviceWorld(t, 3)
 	leader, follower := w.leader().host, w.follower()
@@ -87,12 +102,12 @@ func TestMessagesDoNotOvertakeARefusedOneAtTheNextLeader(t *testing.T) {
 	}
 	w.runUntil(w.now+2*second, nil)
 
-	leader.pausedUntil = w.now + 20*millisecond
+	leader.pausedUntil = w.now + 25*millisecond
 	sensor.publish("a", strings.Repeat("first", 200_000), 2, true)
 	w.runUntil(w.now+15*millisecond, nil)
-	follower.pausedUntil = w.now + 50*millisecond
-	w.runUntil(w.now+40*millisecond, nil)
+	beforeSecond(w, follower)
 	sensor.publish("a", "second", 2, false)
+	w.runUntil(max(w.now, leader.pausedUntil+10*millisecond), nil)
 	leader.crash()
 	for _, h := range w.hosts {
 		h.tight = false

@@ -132,7 +132,8 @@
 //     [a client that has got nothing is served from sequence 1];
 //   - check_devices.go: the stream and each persistent subscriber get a device's readings in order, with QoS 2 exactly once.
 //     A client ID has one connection, each ended connection has one will, and the last state is retained. About one in
-//     ten runs has MQTT devices (plant.go) [the message of an ended connection is stored after its will];
+//     fifteen runs has MQTT devices (plant.go) [the message of an ended connection is stored after its will; a PUBREL is
+//     sent before the PUBREC is committed; a takeover drops the will];
 //   - check_counters.go: a counter has the sum of what was added, each time once;
 //   - check_schedules.go: schedules fire in their time, once for each, and not after
 //     their end;

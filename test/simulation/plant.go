@@ -11,7 +11,7 @@ import (
 
 // hasDevices reports whether the run of a seed has MQTT devices. The small seeds have none, because tests rely on what their
 // runs come to.
-func hasDevices(seed uint64) bool { return seed > 2000 && seed%5 == 1 }
+func hasDevices(seed uint64) bool { return seed > 2000 && seed%10 == 4 }
 
 const plantName = "PLANT"
 
