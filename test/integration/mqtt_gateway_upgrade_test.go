@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -9,7 +10,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/test/servers"
 	"holdfast/test/servers/mqttclient"
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/tier"
 )
 
@@ -154,4 +157,64 @@ authorization { users: [{user: app, password: a}, {user: meter, password: m, per
 	m, err := heard.NextMsg(readyLimit)
 	must(t, err)
 	check(t, "the subject of the NATS message", m.Subject, "meters.own")
+}
+
+func TestTheGatewayOfALeafKeepsItsSessionsWhenTheHubIsFinalized(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	n, leaf, address := c.nodes[0], servers.Address(t), servers.Address(t)
+	hub := place{t: t, mqtt: c.listenForMQTT(t, servers.HubInclude(leaf, ""))[n]}
+	hub.nats = c.startAtLevel7(t).clientURL()
+	s := natsserver.Start(t, fmt.Sprintf("server_name: leaf\nleafnodes { remotes: [{url: 'nats://%s'}] }\nmqtt { listen: %q, js_domain: hub }\n", leaf, address))
+	site := place{t: t, mqtt: address, nats: s.ClientURL()}
+	awaitInterest(hub, site)
+	site.session("at-leaf").Subscribes(1, "a").Leaves()
+	hub.session("at-hub").Subscribes(1, "a").Leaves()
+	sender := site.session("sender")
+	sender.Publishes(1, "a", "before")
+	n.run(t, 0, "upgrade", "--finalize", "--yes")
+	n.says(t, readyLimit, "kept the streams of the MQTT gateway")
+
+	atHub := hub.device(mqttclient.Options{Version: packet.V5, ID: "at-hub", Persistent: true})
+	atHub.Gets("a before")
+	sender.Publishes(1, "a", "from the leaf")
+	atHub.Gets("a from the leaf")
+	hub.clean().Publishes(1, "a", "from the hub")
+	site.session("at-leaf").Gets("a before", "a from the leaf", "a from the hub")
+	stream, err := newClient(t, n).js.Stream(t.Context(), "$MQTT_msgs")
+	must(t, err)
+	check(t, "the consumers of the gateway's messages", stream.CachedInfo().State.Consumers, 1)
+}
+
+func TestMQTTSessionsAreMigratedFromNATSServerInTwoRuns(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	old, address := natsEnd(t, fmt.Sprintf("jetstream { store_dir: %q }\n", t.TempDir()), ""), c.listenForMQTT(t, "")[c.nodes[0]]
+	n := c.startFormed(t)
+	migrate := func(run int) {
+		if out, err := exec.Command(program, "migrate", "--from", old.nats, "--server", n.clientURL()).CombinedOutput(); err != nil {
+			t.Fatalf("run %d: %v\n%s", run, err, out)
+		}
+		eventually(t, readyLimit, "the sessions are not converted", func() error {
+			if got := strings.Count(n.logSince(t, 0), "converted the MQTT sessions"); got < run {
+				return fmt.Errorf("the log has %d conversions", got)
+			}
+			return nil
+		})
+	}
+	old.session("doors").Subscribes(1, "doors/+").Leaves()
+	sender := old.clean()
+	sender.Retains("doors/1", "first")
+	migrate(1)
+	sender.Retains("doors/1", "second")
+	migrate(2)
+
+	doors := persistent(t, address, "doors")
+	doors.Gets("doors/1 first", "doors/1 second")
+	persistent(t, address, "sender").Publishes(1, "doors/2", "new")
+	doors.Gets("doors/2 new")
+	doors.Subscribes(0, "+/1").Gets("doors/1 second")
 }

@@ -65,17 +65,18 @@ type Action byte
 
 // The actions, each with the fields of the Command and the Step that it uses.
 const (
-	Advance      Action = iota + 1 // From, To; only if the stage is still From
-	Adopt                          // ClientID, PacketID as the last one used, Numbers as the packet IDs that await a PUBCOMP
-	AdoptFilters                   // ClientID, Subscriptions
-	Enqueue                        // Targets; a publish to the queue stream follows
-	CountDropped                   // ClientID, Numbers with the one count
-	CopyRetained                   // Numbers with the sequence of the original; a publish to the retained stream follows
-	KeepID                         // ClientID, PacketID; the client has yet to release it
-	Claim                          // ClientID, Numbers as its held messages; only a request to the leader
-	Disown                         // ClientID; ends the session unless it has had a connection
-	Remove                         // Stream, Numbers as ascending sequences
-	RemoveStored                   // like Remove, unless a stream has refused the publish before this command
+	Advance Action = iota + 1 // From, To; only if the stage is still From
+	// From.Number of Adopt is the incarnation of the stream of sessions if that keeps the original, or 0.
+	Adopt        // ClientID, PacketID as the last one used, Numbers as the packet IDs that await a PUBCOMP
+	AdoptFilters // ClientID, Subscriptions
+	Enqueue      // Targets; a publish to the queue stream follows
+	CountDropped // ClientID, Numbers with the one count
+	CopyRetained // Numbers with the sequence of the original; a publish to the retained stream follows
+	KeepID       // ClientID, PacketID; the client has yet to release it
+	Claim        // ClientID, Numbers as its held messages; only a request to the leader
+	Disown       // ClientID; ends the session unless it has had a connection
+	Remove       // Stream, Numbers as ascending sequences
+	RemoveStored // like Remove, unless a stream has refused the publish before this command
 )
 
 // Target is a session that gets a message.

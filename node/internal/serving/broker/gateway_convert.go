@@ -85,7 +85,9 @@ func (s *shared) hasNewRetained() bool {
 }
 
 func (v *converter) tick() {
-	v.ready = v.hasGatewayWork()
+	// Between conversions, the retained messages of a second share one commit.
+	isConverting := v.registry().GatewayStage() != mqttlog.StageIdle
+	v.ready = v.ready || isConverting || (v.ticks%ticksPerSecond == 0 && v.hasNewRetained())
 	if v.ticks%(10*ticksPerSecond) == 0 {
 		v.dropUnusedCopies()
 	}
@@ -101,7 +103,8 @@ func (v *converter) flush() {
 	}
 	v.ready = false
 	// The limits decide which messages are dropped, and a node that has just started has yet to measure its disk.
-	if !v.hasGatewayWork() || !v.open() || v.ticks-v.leadsFrom <= ticksPerSecond || v.registry().Limits != v.limits {
+	needsLimits := v.registry().GatewayStage() != mqttlog.StageIdle
+	if !v.hasGatewayWork() || !v.open() || (needsLimits && (v.ticks-v.leadsFrom <= ticksPerSecond || v.registry().Limits != v.limits)) {
 		v.isQuiet()
 		return
 	}
@@ -117,7 +120,7 @@ func (v *converter) flush() {
 	if v.to != from {
 		v.writeStep(&mqttlog.Command{Step: &mqttlog.Step{Action: mqttlog.Advance, From: from.Stage, To: v.to}})
 	}
-	v.ready = v.isWritten || (v.work > 0 && v.obstacle == 0)
+	v.ready = v.obstacle == 0 && (v.isStepFull() || (from.Stage != mqttlog.StageIdle && (v.isWritten || v.work > 0)))
 }
 
 func (v *converter) noteObstacle(from mqttlog.Conversion) {

@@ -95,6 +95,7 @@ type gatewayMessage struct {
 	retain  bool
 	// origin is the hash of a server's name, for a retained message. For a held one, unmapped is the subject of its topic.
 	origin, unmapped string
+	isOfBroker       bool // a broker of Holdfast has sent the retained message for the gateways of other servers
 }
 
 // setFlags takes those of a PUBLISH, and reports whether they are valid.
@@ -113,6 +114,7 @@ func readGatewayRetained(m *machine.Message) (g gatewayMessage, ok bool) {
 	subject, hasPrefix := strings.CutPrefix(string(m.Subject), gatewayRetainedPrefix)
 	if text := headerText(m, "Nmqtt-RFlags"); text != "" {
 		g = gatewayMessage{subject: brokerSubject(subject), payload: m.Payload, origin: headerText(m, "Nmqtt-ROrigin")}
+		g.isOfBroker = g.origin == ""
 		flags, err := strconv.ParseUint(strings.TrimPrefix(text, "-"), 16, 8)
 		ok = g.setFlags(flags)
 		return g, ok && hasPrefix && err == nil

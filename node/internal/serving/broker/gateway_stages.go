@@ -84,8 +84,11 @@ func (v *converter) adopt(s *oldSession) {
 		return
 	}
 	v.to.Unconverted += unparsed
-	step := &mqttlog.Step{Action: mqttlog.Adopt, Numbers: ids}
-	v.writeStep(&mqttlog.Command{ClientID: s.ID, PacketID: s.lastPacketID(v.account), Step: step})
+	c := &mqttlog.Command{ClientID: s.ID, PacketID: s.lastPacketID(v.account), Step: &mqttlog.Step{Action: mqttlog.Adopt, Numbers: ids}}
+	if records := v.account.Stream(mqttlog.GatewaySessions); records != nil && v.inventory.kept[s.hash] {
+		c.From.Number = uint64(records.Incarnation())
+	}
+	v.writeStep(c)
 }
 
 func (v *converter) adoptFilters(s *oldSession) {
@@ -207,6 +210,9 @@ func (v *converter) copyRetained(moves bool) bool {
 			v.to.Unconverted++
 			return
 		}
+		if g.isOfBroker && v.to.Stage == mqttlog.StageIdle { // this broker has it already; see peers.go
+			return
+		}
 		isMoved := moves && isOneOf(g.origin, servers)
 		memory := mqttlog.RetainedMemory + machine.MessageMemory(len(g.subject), 0, 0)
 		if !v.takeSpace(frontend.DiskBytes(len(g.payload), len(g.subject)), memory, v.to.Stage != mqttlog.StageIdle) {
@@ -214,7 +220,7 @@ func (v *converter) copyRetained(moves bool) bool {
 		}
 		v.writeStep(&mqttlog.Command{Step: &mqttlog.Step{Action: mqttlog.CopyRetained, Numbers: []uint64{stored.Seq}}})
 		subject := mqttlog.RetainedSubject(nil, g.qos, []byte(g.subject))
-		v.builder().Publish(v.registry().RetainedStream, subject, natsmap.AppendHeader(nil, g.qos, nil), g.payload)
+		v.builder().Publish(v.registry().RetainedStream, subject, natsmap.AppendHeader(nil, g.qos, natsmap.ReadHeader(m.Header)), g.payload)
 		v.retainedIn = v.stepIn
 		if isMoved {
 			removed = append(removed, stored.Seq)

@@ -444,6 +444,7 @@ func TestOnlyRestoredStreamsAreConvertedAtLevel8(t *testing.T) {
 	g := newGatewaySite(t, 8)
 	g.addSession("leaf", "at-leaf", false, map[string]byte{"a": 1})
 	g.retain("leaf", "w", "1", "imported")
+	g.store("$MQTT.rmsgs.own", "Nmqtt-RFlags:1", "for another gateway")
 	g.restart()
 	g.run(3*time.Second, func() { g.wantProgress(mqttlog.StageIdle, 0) })
 	g.want("the sessions", g.sessions())

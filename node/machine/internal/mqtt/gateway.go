@@ -9,17 +9,16 @@ import (
 // This file gives the sessions of the NATS server's gateway their state. A client may have connected to the broker before its
 // old session is restored from a backup. It then gets only the old messages, because the rest of its state is newer.
 
-// AwaitGateway makes a conversion due. A new Registry gets the serial, which no other may have.
+// AwaitGateway makes a conversion due. One that runs begins again, because it may have missed a stream. A new
+// Registry gets the serial, which no other may have.
 func (all *Accounts) AwaitGateway(account string, serial uint64) {
 	r := all.byName[account]
 	if r == nil {
 		r = all.newRegistry(account, serial)
 	}
-	if r.Gateway.Stage == mqttlog.StageIdle {
-		r.Gateway.Stage = mqttlog.StageDue
-		r.Gateway.Unconverted = 0
-		all.touch(r)
-	}
+	r.Gateway.Stage = mqttlog.StageDue
+	r.Gateway.Unconverted = 0
+	all.touch(r)
 }
 
 // GatewayStage returns the stage of the conversion. r may be nil.
@@ -31,7 +30,12 @@ func (r *Registry) GatewayStage() mqttlog.Stage {
 }
 
 // IsInherited reports whether the session has come from the gateway, and has had no connection since.
-func (s *Session) IsInherited() bool { return s.Holder == mqttlog.Connection{} }
+func (s *Session) IsInherited() bool { return s.Holder.Host == 0 }
+
+// isCopyOf reports whether a session is the unused copy of one in a stream that still has the original.
+func (s *Session) isCopyOf(origin mqttlog.Connection) bool {
+	return origin.Number != 0 && s.IsInherited() && s.Holder == origin
+}
 
 // Convert applies a step that involves no stream.
 func (r *Registry) Convert(c *mqttlog.Command) {
@@ -41,7 +45,11 @@ func (r *Registry) Convert(c *mqttlog.Command) {
 		r.Gateway = step.To
 		r.all.touch(r)
 	case step.Action == mqttlog.Adopt && s == nil:
-		r.adopt(c.ClientID, step.Numbers, c.PacketID)
+		r.adopt(c)
+	case step.Action == mqttlog.Adopt && s.isCopyOf(c.From): // a second run of a migration has brought it up to date
+		s.losses = nil
+		r.end(s)
+		r.adopt(c)
 	case s == nil || !s.Durable:
 	case step.Action == mqttlog.CountDropped && len(step.Numbers) == 1 && step.Numbers[0] > 0:
 		s.countLosses(mqttlog.FullQueue, step.Numbers[0])
@@ -63,9 +71,11 @@ func (r *Registry) Convert(c *mqttlog.Command) {
 	}
 }
 
-// adopt creates a session whose client is owed a PUBREL for each of the packet IDs. Its next delivery follows lastID.
-func (r *Registry) adopt(clientID string, released []uint64, lastID uint16) {
-	s := r.newSession(clientID, uint64(r.all.now))
+// adopt creates a session with the PUBRELs that its client is owed.
+func (r *Registry) adopt(c *mqttlog.Command) {
+	released, lastID := c.Step.Numbers, c.PacketID
+	s := r.newSession(c.ClientID, uint64(r.all.now))
+	s.Holder.Number = c.From.Number
 	s.Durable = true
 	s.Expiry = mqttlog.NeverExpires
 	s.Since = r.all.now
