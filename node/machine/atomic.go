@@ -64,7 +64,7 @@ func (m *Machine) checkerOf(inc Incarnation) *admission.Checker {
 // publishOfBatch stores a message of a batch that was checked.
 func (m *Machine) publishOfBatch(s *Stream, message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, result *Result) {
 	if result.Err, result.Unmet = m.batch.Err, m.batch.Unmet; result.Err == nil && !result.Unmet {
-		result.Seq = s.acceptPublished(message, h, p, r)
+		result.Seq = s.acceptPublished(message, h, p, r, true)
 		result.Acked = m.batch.acked
 	} else if refuser := m.byID[m.batch.Refuser]; refuser != nil {
 		result.Stream = refuser

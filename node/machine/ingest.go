@@ -90,7 +90,7 @@ func (s *Stream) publishOfRun(message *Message, h *pubheader.Headers, p *command
 	case duplicate > 0:
 		result.Seq, result.Duplicate = duplicate, true
 	default:
-		result.Seq = s.acceptPublished(message, h, p, r)
+		result.Seq = s.acceptPublished(message, h, p, r, true)
 		batch.Stored = result.Seq
 	}
 	batch.Seq = seq

@@ -27,8 +27,6 @@ type mqttModel struct {
 	clients  map[string]*modelClient
 	retained map[string]modelMessage // by subject
 	messages int
-	// excused says that the entry may take messages out of queues, or losses out of their count.
-	excused bool
 }
 
 type modelClient struct {
@@ -42,7 +40,7 @@ type modelClient struct {
 type modelMessage struct {
 	payload  string
 	qos      byte
-	mortal   bool // it may expire, or be replaced
+	mortal   bool // it may expire
 	replayed bool
 }
 
@@ -79,7 +77,6 @@ func TestMQTTSessionsAgainstAModel(t *testing.T) {
 }
 
 func (m *mqttModel) step() {
-	m.excused = false
 	id := oneOf(m.r, modelIDs...)
 	s := m.registry().Session(id)
 	switch n := m.r.IntN(100); {
@@ -197,6 +194,8 @@ func (m *mqttModel) ackOne(s *MQTTSession, client *modelClient) []mqttlog.Ack {
 	switch {
 	case window[at].Released:
 		ack.Kind = mqttlog.AckDone
+	case client.session == nil && m.r.IntN(2) == 0: // the model follows no shared subscription
+		ack.Kind = oneOf(m.r, mqttlog.AckDeclined, mqttlog.AckParked)
 	case window[at].HasMessage():
 		ack.Kind = oneOf(m.r, mqttlog.AckDone, mqttlog.AckReceived)
 		if client.session != nil {
@@ -213,7 +212,7 @@ func (m *mqttModel) replay(client *modelClient, sub *mqttlog.Subscription) {
 	var matching []modelMessage
 	for subject, one := range m.retained {
 		if qos := min(one.qos, sub.QoS); qos > 0 && matchesPattern(sub.Pattern, subject) {
-			matching = append(matching, modelMessage{payload: one.payload, qos: qos, mortal: true, replayed: true})
+			matching = append(matching, modelMessage{payload: one.payload, qos: qos, mortal: one.mortal, replayed: true})
 		}
 	}
 	slices.SortFunc(matching, func(a, b modelMessage) int { return strings.Compare(a.payload, b.payload) })
@@ -300,7 +299,6 @@ func (m *mqttModel) disturbStreams() {
 		}
 	}
 	s := oneOf(m.r, streams...)
-	m.excused = !s.ServesMQTT()
 	switch m.r.IntN(8) {
 	case 0:
 		m.batch.PurgeStream(s.Incarnation(), oneOf(m.r, server.JSApiStreamPurgeRequest{}, server.JSApiStreamPurgeRequest{Keep: 1}, server.JSApiStreamPurgeRequest{Subject: "*.a"}))
@@ -314,7 +312,6 @@ func (m *mqttModel) disturbStreams() {
 	case 4:
 		m.moveToAnotherAccount(streams)
 	default:
-		m.excused = false
 		m.pass(time.Second)
 	}
 	m.commit()
@@ -365,7 +362,7 @@ func (m *mqttModel) compareQueue(client *modelClient) {
 			return false
 		}
 		missing++
-		if !one.mortal && !m.excused {
+		if !one.mortal {
 			mustCount++
 		}
 		return true

@@ -97,6 +97,7 @@ func (m *Machine) storeForDevice(s *Stream, message *Message, record *msgindex.R
 		result.Seq = s.accept(message, h, &command.NoPrecondition, record)
 	case isWill:
 		s.concludeRefusal(SenderUnheard, result.Err)
+		d.event.Stream, d.event.Refusal = s.Name(), result.Err
 	default:
 		s.concludeRefusal(command.SenderClient, result.Err)
 		d.event = mqtt.Event{Outcome: mqttlog.Refused, Stream: s.Name(), Refusal: result.Err}
@@ -135,7 +136,10 @@ func (s *Stream) FeedsSessions() bool {
 
 // acceptPublished is accept for a message that has come through NATS. It queues the message for the MQTT sessions whose
 // subscriptions match, so that an absent device gets it later.
-func (s *Stream) acceptPublished(message *Message, h *pubheader.Headers, p *command.Precondition, record *msgindex.Record) uint64 {
+//
+// A publisher that gets no response would not learn of a refusal. So connected clients get its message through NATS, whatever
+// the stream does, and only the others get it from here.
+func (s *Stream) acceptPublished(message *Message, h *pubheader.Headers, p *command.Precondition, record *msgindex.Record, isHeard bool) uint64 {
 	seq := s.accept(message, h, p, record)
 	if s.machine.mqtt.Len() == 0 {
 		return seq
@@ -148,8 +152,8 @@ func (s *Stream) acceptPublished(message *Message, h *pubheader.Headers, p *comm
 	if !fromDevice {
 		qos = 2
 	}
-	if qos > 0 {
-		r.Offer(message.Subject, qos, mqtt.Place{Stream: s.incarnation, Seq: seq})
+	if stored, exists := s.Message(seq); exists && qos > 0 {
+		r.Offer(message.Subject, qos, !isHeard && !fromDevice, mqtt.Place{Stream: s.incarnation, Seq: seq}, stored.Location)
 	}
 	return seq
 }

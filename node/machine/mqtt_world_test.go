@@ -84,7 +84,8 @@ func (w *mqttWorld) devicePublish(c mqttlog.Command, subject, payload string, se
 
 // deliveriesOf returns the deliveries of a session or a group that have their message, the oldest first.
 func deliveriesOf(queue any) []MQTTDelivery {
-	all := slices.Concat(peek(queue, "window").Interface().([]MQTTDelivery), peek(queue, "waiting").Interface().([]MQTTDelivery))
+	all := slices.Concat(peek(queue, "window").Interface().([]MQTTDelivery), peek(queue, "parked").Interface().([]MQTTDelivery),
+		peek(queue, "waiting").Interface().([]MQTTDelivery))
 	return slices.DeleteFunc(all, func(d MQTTDelivery) bool { return !d.HasMessage() })
 }
 

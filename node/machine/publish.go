@@ -69,7 +69,7 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	case m.run.left > 0:
 		s.publishOfRun(&message, h, &p, &r, result)
 	default:
-		s.publishAlone(&message, h, &p, &r, hasJob, result)
+		s.publishAlone(&message, h, &p, &r, hasJob, sender == command.SenderClient, result)
 	}
 	if result.Err != nil {
 		result.Stream.concludeRefusal(senderOf(sender, &p), result.Err)
@@ -85,7 +85,7 @@ func (s *Stream) awaitsReturn(id []byte) bool {
 }
 
 // publishAlone applies a publish that is part of no batch.
-func (s *Stream) publishAlone(message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, hasJob bool, result *Result) {
+func (s *Stream) publishAlone(message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, hasJob, isHeard bool, result *Result) {
 	result.Err = s.checkNotConverting()
 	if result.Err != nil {
 		return
@@ -114,7 +114,7 @@ func (s *Stream) publishAlone(message *Message, h *pubheader.Headers, p *command
 		s.refused(h, p)
 		return
 	}
-	result.Seq = s.acceptPublished(message, h, p, r)
+	result.Seq = s.acceptPublished(message, h, p, r, isHeard)
 }
 
 // accept gives an admitted message its sequence, stores it unless no consumer of an interest stream

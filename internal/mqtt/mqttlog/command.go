@@ -94,6 +94,10 @@ const (
 	AckReceived                // a PUBREC
 	AckMissing                 // it was not sent, because its message is gone
 	AckTooLarge                // it was not sent, because the client takes no packet of that size
+	// The user may not read the message. Another member of its shared subscription gets it. Without one, AckDeclined drops
+	// the message, and AckParked keeps it for the session's next connection.
+	AckDeclined
+	AckParked
 )
 
 // Ack is the response to one delivery.
@@ -196,7 +200,7 @@ func (c *Command) Read(r *protocol.Reader) {
 		c.ClientID = ReadText(r)
 	case Acks:
 		for len(r.Rest) > 0 {
-			c.Acks = append(c.Acks, Ack{Connection: r.Uvarint(), Delivery: r.Uvarint(), Kind: AckKind(ReadAtMost(r, uint64(AckTooLarge)))})
+			c.Acks = append(c.Acks, Ack{Connection: r.Uvarint(), Delivery: r.Uvarint(), Kind: AckKind(ReadAtMost(r, uint64(AckParked)))})
 		}
 	case Convert:
 		c.readStep(r)

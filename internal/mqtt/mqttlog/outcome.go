@@ -16,6 +16,7 @@ const (
 	Published                           // a publish has its Outcome
 	PatternAdded                        // the Registry queues messages for Pattern
 	PatternRemoved                      // it no longer does
+	Offered                             // a connection of From.Host has got a message of a user's stream, which may not keep it
 )
 
 // Outcome is the result of a command.
@@ -51,20 +52,27 @@ const (
 	ForbiddenFilter // the user may not subscribe to it
 	SubscriptionLimit
 
-	lastCause = SubscriptionLimit
+	Withdrawn // somebody has replaced or deleted the stored message before the client had it
+	OtherUser // another user has begun a clean session with the same client ID
+
+	lastCause = OtherUser
 )
 
 var causeNames = [...]string{
 	FullQueue: "full_queue", Removed: "removed_from_stream", TooLarge: "maximum_packet_size", SlowClient: "slow_client",
 	Forbidden: "forbidden", StreamRefused: "stream_refused", NoSpace: "no_space", NoMemory: "no_memory", Overload: "overload",
 	RetainedLimit: "retained_limit", ForbiddenFilter: "forbidden_filter", SubscriptionLimit: "subscription_limit",
+	Withdrawn: "replaced_or_deleted", OtherUser: "other_user",
 }
 
 // String returns the name that operators see.
 func (c Cause) String() string { return causeNames[c] }
 
 // IsRefusal reports whether the cause is about something that the client has asked for.
-func (c Cause) IsRefusal() bool { return c >= Forbidden }
+func (c Cause) IsRefusal() bool { return Forbidden <= c && c <= SubscriptionLimit }
+
+// IsIntended reports whether somebody has asked for the loss, so that it is listed and raises no alarm.
+func (c Cause) IsIntended() bool { return c == Withdrawn }
 
 // ReadCause decodes a cause, or 0 for none.
 func ReadCause(r *protocol.Reader) Cause { return Cause(ReadAtMost(r, uint64(lastCause))) }

@@ -163,6 +163,10 @@ func (h *host) connected(c *conn, e *machine.MQTTEvent) {
 	c.durable = e.Session.Durable
 	for _, sub := range e.Session.Subscriptions {
 		h.setSubscription(c, &sub.Subscription).confirmed = true
+		if !c.link.MaySubscribe(sub.Pattern, sub.Group) {
+			c.lacksRights = true
+			h.count(c, mqttlog.ForbiddenFilter, natsmap.Filter{Pattern: sub.Pattern, Group: sub.Group}.String())
+		}
 	}
 	h.accept(c, e.Outcome == mqttlog.Resumed)
 }

@@ -149,12 +149,8 @@ func (h *host) deliverFromWindow(c *conn) bool {
 		return false
 	}
 	d := &window[0]
-	var m *message
-	if d.HasMessage() {
-		var readable bool
-		m, readable = h.store.read(place{d.Place().Stream, d.Place().Seq})
-		o.unreadable = !readable
-	}
+	m, readable := h.store.read(place{d.Place().Stream, d.Place().Seq})
+	o.unreadable = !readable
 	switch {
 	case o.unreadable:
 		return false
@@ -179,7 +175,9 @@ func (h *host) sendDelivery(c *conn, d *machine.MQTTDelivery, m *message) {
 	switch {
 	case verdict == tooLarge:
 		h.skip(c, d, mqttlog.AckTooLarge)
-	case verdict == withheld, verdict == expired && !isRepeated, d.QoS == 0 && isRepeated:
+	case verdict == forbidden:
+		h.withhold(c, d)
+	case verdict == unnamed, verdict == expired && !isRepeated, d.QoS == 0 && isRepeated:
 		h.skip(c, d, mqttlog.AckMissing)
 	case d.QoS == 0:
 		h.send(c, &p)
@@ -197,6 +195,17 @@ func (h *host) skip(c *conn, d *machine.MQTTDelivery, why mqttlog.AckKind) {
 		h.fly(c, d, awaitsCommit)
 	}
 	h.outbox.acknowledge(mqttlog.Ack{Connection: c.id.Number, Delivery: d.Number, Kind: why}, true)
+}
+
+// withhold passes over a delivery that the user may not read. A denial within a permitted filter means that the message is not
+// for this client. But a session with a forbidden filter may be another user's, or its rights may be a mistake, so it keeps its messages.
+func (h *host) withhold(c *conn, d *machine.MQTTDelivery) {
+	switch mayHoldID := d.QoS == 2 && d.Number <= c.session.Resend; {
+	case !c.lacksRights:
+		h.skip(c, d, mqttlog.AckDeclined)
+	case !mayHoldID: // otherwise it has to keep its place in the window, and so its packet ID
+		h.skip(c, d, mqttlog.AckParked)
+	}
 }
 
 // deliverFromQueue deals with the next element of the queue, and reports whether there was one.
@@ -237,10 +246,11 @@ func (h *host) sendLive(c *conn, out *outgoing) {
 type verdict uint8
 
 const (
-	sendable verdict = iota
-	withheld         // the user may not get it, or its subject has no topic
-	expired          // MQTT-3.3.2-5
-	tooLarge         // MQTT-3.1.2-25
+	sendable  verdict = iota
+	unnamed           // its subject has no topic
+	forbidden         // the user may not read it
+	expired           // MQTT-3.3.2-5
+	tooLarge          // MQTT-3.1.2-25
 )
 
 // render returns the PUBLISH for a message, without its packet ID. It may use the properties for it.
@@ -252,8 +262,11 @@ func (h *host) render(c *conn, out *outgoing, properties *packet.Properties) (pa
 	if c.version < packet.V5 {
 		reply = "" // the client cannot learn it
 	}
-	if m.topic == "" || !c.link.MayReceive(m.subject, out.group, reply) {
-		return p, withheld
+	if m.topic == "" {
+		return p, unnamed
+	}
+	if !c.link.MayReceive(m.subject, out.group, reply) {
+		return p, forbidden
 	}
 	p.Retain = p.Retain || (p.QoS == 0 && sparkplug.IsCertificate(m.topic))
 	if !out.Retain && sparkplug.IsDeath(m.topic) {

@@ -78,11 +78,13 @@ type conn struct {
 	terms    terms
 	greeting *greeting // while it is connecting
 	// session is nil unless the machine has one for this connection. logged is true as soon as it may have one.
-	session  *machine.MQTTSession
-	logged   bool
-	durable  bool
-	serial   uint64        // of a connection that the leader has not logged; see claims.go
-	farewell *packet.Error // why it is ending
+	session *machine.MQTTSession
+	logged  bool
+	// lacksRights says that the user may not have all subscriptions of the session that it has resumed.
+	lacksRights bool
+	durable     bool
+	serial      uint64        // of a connection that the leader has not logged; see claims.go
+	farewell    *packet.Error // why it is ending
 
 	pipeline               pipeline
 	lastTopic, lastSubject string // of a publish
@@ -164,6 +166,8 @@ func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
 		h.orders.applied(e)
 	case e.Kind == mqttlog.Connected:
 		h.connected(c, e)
+	case e.Kind == mqttlog.Offered:
+		h.store.readOffered(e, timestamp)
 	case e.Kind == mqttlog.Detached:
 		h.detached(c, e)
 	case c == nil:
@@ -212,6 +216,7 @@ func (h *host) hasWork() bool {
 // pump sends the output of the dirty connections, and then the requests. A leader on this member may respond to those at once.
 func (h *host) pump() {
 	if !h.hasWork() {
+		h.store.forget()
 		return
 	}
 	h.outbox.forward()

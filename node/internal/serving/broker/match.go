@@ -3,6 +3,9 @@ package broker
 import (
 	"strings"
 
+	"github.com/nats-io/nats-server/v2/server"
+
+	natsheader "holdfast/internal/header"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/topictree"
@@ -167,8 +170,9 @@ func (h *host) hear(in *device.Input, leads bool) {
 	qos, fromDevice := natsmap.QoS(m.Header)
 	a := arrival{qos: qos, queuedQoS: qos, retain: natsmap.IsRetained(m.Header)}
 	h.matcher.subject = append(h.matcher.subject[:0], m.Subject...)
-	isStored := h.account.Match(h.matcher.subject).FeedsSessions()
-	if isStored && !fromDevice {
+	stream := h.account.Match(h.matcher.subject)
+	isStored := stream.FeedsSessions()
+	if isStored && !fromDevice && awaitsStream(m, stream) {
 		a.queuedQoS = 2
 	}
 	live := h.pass(m, m.Reply, "")
@@ -182,6 +186,12 @@ func (h *host) hear(in *device.Input, leads bool) {
 		h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.QueueCopy, From: mqttlog.Connection{Host: h.Host}, QoS: qos}, m)
 	}
 	h.queueFor(h.matcher.match(m.Subject, a), live)
+}
+
+// awaitsStream reports whether the publisher of a message learns whether the stream has stored it. Only then does the machine queue
+// it for connected sessions too.
+func awaitsStream(m *device.Message, s *machine.Stream) bool {
+	return (m.Reply != "" && !s.Config().NoAck) || len(natsheader.Value(m.Header, server.JSBatchId)) > 0
 }
 
 // share gives a message with QoS 0 to the next local member of a shared subscription.

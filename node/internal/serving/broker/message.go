@@ -119,6 +119,17 @@ func (s *storeReader) read(at place) (m *message, readable bool) {
 	return m, true
 }
 
+// readOffered keeps a message of the entry that is being applied until the next pump, even if its stream does not.
+func (s *storeReader) readOffered(e *machine.MQTTEvent, timestamp int64) {
+	s.needReader()
+	if len(s.bytes) >= maxPumpBytes {
+		return
+	}
+	if raw, ok := s.reader.ReadInto(&s.bytes, e.Location); ok {
+		s.cache[place{e.Place.Stream, e.Place.Seq}] = &message{subject: string(raw.Subject), header: raw.Header, payload: raw.Payload, born: timestamp}
+	}
+}
+
 // readCommitted returns the message of an entry that is being applied, and so is in RAM. It is valid until the next call.
 func (s *storeReader) readCommitted(e *machine.MQTTEvent, timestamp int64) *message {
 	s.needReader()

@@ -36,6 +36,7 @@ type rig struct {
 	listens   map[filterKey]bool
 	mappings  map[string]string
 	forbidden string // a subject or a pattern
+	user      string // of the next connections
 	clients   []*client
 }
 
@@ -169,14 +170,18 @@ type client struct {
 	version        packet.Version
 	maxPacketBytes uint32
 	received       []packet.Packet
+	unreadable     string // a subject
 	unreleased     int
 	full, closed   bool
 }
 
 func (c *client) Login() *device.Login                { return &c.login }
 func (c *client) MaySubscribe(pattern, _ string) bool { return pattern != c.rig.forbidden }
-func (c *client) MayReceive(_, _, _ string) bool      { return true }
 func (c *client) Release(cost int)                    { c.unreleased -= cost }
+
+func (c *client) MayReceive(subject, _, _ string) bool {
+	return subject != c.unreadable && subject != c.rig.forbidden
+}
 
 func (c *client) Resolve(subject string) (string, bool) {
 	if mapped, exists := c.rig.mappings[subject]; exists {
@@ -218,7 +223,7 @@ func (c *client) Send(packets []byte) bool {
 
 // dial sends a CONNECT.
 func (r *rig) dial(login packet.Login, properties *packet.Properties) *client {
-	c := &client{rig: r, version: login.Version, login: device.Login{MaxPacketBytes: rigPacketBytes}}
+	c := &client{rig: r, version: login.Version, login: device.Login{User: r.user, MaxPacketBytes: rigPacketBytes}}
 	if properties != nil {
 		c.maxPacketBytes = properties.MaximumPacketSize
 	}

@@ -93,7 +93,9 @@ func (m *MQTT) observe(add report) {
 		for end < len(left) && left[end].Kind == left[0].Kind {
 			end++
 		}
-		add(m.lossFinding(left[:end]), 0)
+		if !left[0].Kind.IsIntended() {
+			add(m.lossFinding(left[:end]), 0)
+		}
 		left = left[end:]
 	}
 	if len(m.Filling) > 0 {

@@ -12,7 +12,7 @@ import (
 func TestEachCauseOfMQTTMakesOneFindingWithARemedy(t *testing.T) {
 	account := &MQTT{Account: "$G"}
 	for _, cause := range mqttlog.Causes() {
-		if mqttRemedies[cause] == nil {
+		if (mqttRemedies[cause] == nil) != cause.IsIntended() {
 			t.Fatalf("%s has no remedy", cause)
 		}
 		for i := range 1000 {
@@ -24,7 +24,7 @@ func TestEachCauseOfMQTTMakesOneFindingWithARemedy(t *testing.T) {
 	}
 	own := NewWatcher("n1", time.Minute).Observe(&Sample{MQTT: []*MQTT{account}})
 	found := Merge(own, own.Shortened(5)).Findings
-	if len(found) != len(mqttlog.Causes()) {
+	if len(found) != len(mqttRemedies) {
 		t.Fatalf("%d findings for %d causes", len(found), len(mqttlog.Causes()))
 	}
 	for _, f := range found {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/internal/losscause"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/msgstore"
@@ -88,8 +89,8 @@ func (all *Accounts) Removed(account string, at Place, subject string, cause los
 	if r != nil && at.Stream == r.RetainedStream {
 		r.forgetRetained(subject, at.Seq)
 	}
-	if of := all.held[at.Stream]; of != nil && of.bySeq[at.Seq] != nil {
-		all.lose(of.bySeq[at.Seq], isLoss(r, at.Stream, cause))
+	if m := all.held[at.Stream].find(at.Seq); m != nil {
+		all.lose(m, lossOf(r, at.Stream, cause))
 	}
 }
 
@@ -101,19 +102,21 @@ func (all *Accounts) Cleared(account string, stream command.Incarnation, cause l
 	}
 	if of := all.held[stream]; of != nil {
 		for _, m := range of.bySeq {
-			all.lose(m, isLoss(r, stream, cause))
+			all.lose(m, lossOf(r, stream, cause))
 		}
 	}
 }
 
-// isLoss reports whether a session loses a message that leaves its stream. An operator may purge the queue stream to
-// free space, but no device has asked for that.
-func isLoss(r *Registry, stream command.Incarnation, cause losscause.Cause) bool {
-	isOwn := r != nil && (stream == r.QueueStream || stream == r.RetainedStream)
-	if isOwn {
-		return cause != losscause.TTL && cause != losscause.Replaced
+// lossOf returns what a session counts for a message that leaves its stream, or 0 for the message's own expiry. An operator
+// may purge the broker's streams to free space, but that is no decision about each message.
+func lossOf(r *Registry, stream command.Incarnation, cause losscause.Cause) mqttlog.Cause {
+	switch isOwn := r.Owns(stream); {
+	case isOwn && cause == losscause.TTL:
+		return 0
+	case cause == losscause.Replaced, !isOwn && cause.Intended():
+		return mqttlog.Withdrawn
 	}
-	return cause != losscause.TTL && !cause.Intended()
+	return mqttlog.Removed
 }
 
 // Unbind follows the deletion of a stream, after Cleared.

@@ -17,6 +17,8 @@ type Event struct {
 	// Pattern and Group are the filter of a subscription.
 	Pattern, Group string
 
+	Place Place // of an Offered message, which also has a Location
+
 	// The other fields belong to Published.
 	QoS byte
 	// Location is that of the message, even if no stream keeps it. Its subject begins after SubjectAt bytes.

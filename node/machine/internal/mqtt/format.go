@@ -119,6 +119,8 @@ const (
 	bitReleased
 	bitPublishedRetain
 	bitLost
+	bitDeclined
+	bitParked
 )
 
 func (q *queue) append(dst []byte) []byte {
@@ -129,11 +131,16 @@ func (q *queue) append(dst []byte) []byte {
 	var previous Place
 	dst = appendNumbers(dst, uint64(len(q.window)))
 	for i := range q.window {
-		dst = q.window[i].append(appendNumbers(dst, q.window[i].Number), &previous)
+		dst = q.window[i].append(appendNumbers(dst, q.window[i].Number), &previous, 0)
 	}
-	for i := range q.waiting {
-		if q.waiting[i].HasMessage() {
-			dst = q.waiting[i].append(dst, &previous)
+	dst = appendLive(dst, q.parked, &previous, bitParked)
+	return appendLive(dst, q.waiting, &previous, 0)
+}
+
+func appendLive(dst []byte, list []Delivery, previous *Place, bits uint64) []byte {
+	for i := range list {
+		if list[i].HasMessage() {
+			dst = list[i].append(dst, previous, bits)
 		}
 	}
 	return dst
@@ -144,24 +151,29 @@ func (q *queue) restore(in *protocol.Reader) {
 	var previous Place
 	each(in, func() {
 		number := in.Uvarint()
-		d := q.readDelivery(in, &previous)
+		d := q.readDelivery(in, in.Uvarint(), &previous)
 		d.Number = number
 		q.window = append(q.window, d)
 	})
 	for len(in.Rest) > 0 {
-		q.waiting = append(q.waiting, q.readDelivery(in, &previous))
+		list, bits := &q.waiting, in.Uvarint()
+		if bits&bitParked != 0 {
+			list = &q.parked
+		}
+		*list = append(*list, q.readDelivery(in, bits, &previous))
 	}
 }
 
-func (d *Delivery) append(dst []byte, previous *Place) []byte {
+func (d *Delivery) append(dst []byte, previous *Place, bits uint64) []byte {
 	var group uint64
 	if d.Group() != "" {
 		group = d.origin.group.serial
 	}
 	ids := d.SubscriptionIDs()
-	bits := uint64(d.QoS|d.published.qos<<2) | bitIf(d.Retain, bitRetain) | bitIf(d.HasMessage(), bitMessage) |
+	bits |= uint64(d.QoS|d.published.qos<<2) | bitIf(d.Retain, bitRetain) | bitIf(d.HasMessage(), bitMessage) |
 		bitIf(d.HasMessage() && d.message.at.Stream != previous.Stream, bitOtherStream) | bitIf(group != 0 || len(ids) > 0, bitOrigin) |
-		bitIf(d.Released, bitReleased) | bitIf(d.published.retain, bitPublishedRetain) | bitIf(d.lostBy != 0, bitLost)
+		bitIf(d.Released, bitReleased) | bitIf(d.published.retain, bitPublishedRetain) | bitIf(d.lostBy != 0, bitLost) |
+		bitIf(d.declined != 0, bitDeclined)
 	dst = appendNumbers(dst, bits)
 	if bits&bitOtherStream != 0 {
 		dst = appendNumbers(dst, uint64(d.message.at.Stream))
@@ -179,6 +191,9 @@ func (d *Delivery) append(dst []byte, previous *Place) []byte {
 	if bits&bitLost != 0 {
 		dst = appendNumbers(dst, uint64(d.lostBy))
 	}
+	if bits&bitDeclined != 0 {
+		dst = appendNumbers(dst, uint64(d.declined))
+	}
 	return dst
 }
 
@@ -189,8 +204,7 @@ func bitIf(set bool, bit uint64) uint64 {
 	return 0
 }
 
-func (q *queue) readDelivery(in *protocol.Reader, previous *Place) Delivery {
-	bits := in.Uvarint()
+func (q *queue) readDelivery(in *protocol.Reader, bits uint64, previous *Place) Delivery {
 	d := Delivery{QoS: byte(bits & 3), Retain: bits&bitRetain != 0, Released: bits&bitReleased != 0}
 	d.published = published{qos: byte(bits >> 2 & 3), retain: bits&bitPublishedRetain != 0}
 	if bits&bitOtherStream != 0 {
@@ -211,6 +225,9 @@ func (q *queue) readDelivery(in *protocol.Reader, previous *Place) Delivery {
 	}
 	if bits&bitLost != 0 {
 		d.lostBy = mqttlog.ReadCause(in)
+	}
+	if bits&bitDeclined != 0 {
+		d.declined = uint16(mqttlog.ReadAtMost(in, math.MaxUint16))
 	}
 	return d
 }

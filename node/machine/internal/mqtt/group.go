@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"math"
 	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
@@ -70,11 +71,43 @@ func (s *Session) takesShared() bool { return s.Connected && len(s.window) < s.s
 // handOver moves the oldest message of a group into the window of a member.
 func (r *Registry) handOver(sub *Subscription) {
 	d := sub.origin.group.pop()
+	d.assignTo(sub)
+	sub.origin.group.transfer(&d, &sub.session.queue)
+	r.addToWindow(sub.session, d)
+}
+
+// assignTo gives a delivery the terms of a member of its group.
+func (d *Delivery) assignTo(sub *Subscription) {
 	d.origin = sub.origin
 	d.QoS = min(d.published.qos, sub.QoS)
 	d.Retain = d.published.retain && sub.RetainAsPublished
-	sub.origin.group.transfer(&d, &sub.session.queue)
-	r.addToWindow(sub.session, d)
+}
+
+// nextMember returns the member that gets a shared delivery which a session has declined, or nil if all have had it.
+func (d *Delivery) nextMember(s *Session) *Subscription {
+	if d.Group() == "" || d.declined == math.MaxUint16 {
+		return nil
+	}
+	members := d.origin.group.members
+	at, others := findSession(members, s), len(members)
+	if at < len(members) && members[at].session == s {
+		at++
+		others--
+	}
+	if int(d.declined) >= others {
+		return nil
+	}
+	return members[at%len(members)]
+}
+
+// SoleGroups returns the shared subscriptions that would end with the session.
+func (s *Session) SoleGroups() (groups []*Group) {
+	for _, sub := range s.groups {
+		if g := sub.origin.group; len(g.members) == 1 {
+			groups = append(groups, g)
+		}
+	}
+	return groups
 }
 
 // returnShared gives the selected deliveries of a session without a connection back to their groups, ahead of the

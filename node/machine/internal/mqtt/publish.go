@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/machine/internal/command"
 )
 
 // target is a session that gets the message being published.
@@ -52,6 +53,11 @@ func (r *Registry) Conclude(c *mqttlog.Command, e Event, subject []byte, store f
 	case e.Outcome != mqttlog.Done:
 	case c.Has(mqttlog.WithWill):
 		publisher = r.sessions[c.ClientID]
+		if e.Refusal != nil {
+			refusal := mqttlog.Reported{ClientID: c.ClientID, User: publisher.User, Cause: mqttlog.StreamRefused, Messages: 1}
+			refusal.Detail = "its will (stream " + e.Stream + ")"
+			r.countReported([]mqttlog.Reported{refusal})
+		}
 		r.forgetWill(publisher)
 	case c.QoS == 2 && c.Has(mqttlog.FromSession) && publisher.Durable:
 		publisher.unreleased.Add(c.PacketID)
@@ -59,7 +65,7 @@ func (r *Registry) Conclude(c *mqttlog.Command, e Event, subject []byte, store f
 		r.all.touch(publisher)
 	}
 	if e.Outcome == mqttlog.Done && store != nil {
-		r.offer(string(subject), published{c.QoS, c.Has(mqttlog.Retain)}, publisher, store)
+		r.offer(string(subject), published{c.QoS, c.Has(mqttlog.Retain)}, audience{publisher: publisher}, store)
 	}
 	r.emit(e)
 }
@@ -86,17 +92,44 @@ func (r *Registry) forgetWill(s *Session) {
 	}
 }
 
+// audience narrows the subscribers of a message.
+type audience struct {
+	publisher  *Session // for No Local
+	onlyAbsent bool     // connected clients get the message through NATS
+}
+
+func (a audience) has(g *Group) bool {
+	return !a.onlyAbsent || !slices.ContainsFunc(g.members, func(sub *Subscription) bool { return sub.session.Connected })
+}
+
 // Offer queues a message that a user's stream has stored. It goes out with the QoS of each subscription, up to qos.
-func (r *Registry) Offer(subject []byte, qos byte, at Place) {
-	if r.filters.Len() > 0 {
-		r.offer(string(subject), published{qos: qos}, nil, func() Place { return at })
+func (r *Registry) Offer(subject []byte, qos byte, onlyAbsent bool, at Place, where command.Location) {
+	if r.filters.Len() == 0 {
+		return
+	}
+	r.offer(string(subject), published{qos: qos}, audience{onlyAbsent: onlyAbsent}, func() Place { return at })
+	if m := r.all.held[at.Stream].find(at.Seq); m != nil {
+		r.announceOffer(m, where)
+	}
+}
+
+// announceOffer lets the hosts of connected sessions read a message now. A later one of the same entry may replace it.
+func (r *Registry) announceOffer(m *message, where command.Location) {
+	var space [8]uint64
+	hosts := space[:0]
+	for _, q := range m.holders {
+		if q == nil || q.session == nil || !q.session.Connected || slices.Contains(hosts, q.session.Holder.Host) {
+			continue
+		}
+		hosts = append(hosts, q.session.Holder.Host)
+		r.emit(Event{Kind: mqttlog.Offered, From: mqttlog.Connection{Host: q.session.Holder.Host}, Place: m.at, Location: where})
 	}
 }
 
 // offer queues a message for its subscribers.
-func (r *Registry) offer(subject string, p published, publisher *Session, store func() Place) {
+func (r *Registry) offer(subject string, p published, to audience, store func() Place) {
 	r.matches = r.filters.Match(r.matches[:0], subject)
-	groups := r.findTargets(p, publisher)
+	groups := r.findTargets(p, to)
 	if len(r.targets)+groups == 0 {
 		return
 	}
@@ -114,13 +147,13 @@ func (r *Registry) offer(subject string, p published, publisher *Session, store 
 		}
 		t.first.session.push(d, m)
 	}
-	r.eachMatchedGroup(func(g *Group) { g.push(Delivery{published: p}, m) })
+	r.eachMatchedGroup(to, func(g *Group) { g.push(Delivery{published: p}, m) })
 	for i := range r.targets {
 		s := r.targets[i].first.session
 		r.fill(s)
 		s.shrink(r.Limits.SessionMessages, r.Limits.SessionBytes)
 	}
-	r.eachMatchedGroup(func(g *Group) {
+	r.eachMatchedGroup(to, func(g *Group) {
 		r.distribute(g)
 		g.shrink(r.Limits.SessionMessages, r.Limits.SessionBytes)
 	})
@@ -128,16 +161,16 @@ func (r *Registry) offer(subject string, p published, publisher *Session, store 
 }
 
 // findTargets lists the sessions of the matches that get a message with QoS 1 or 2, and counts the groups.
-func (r *Registry) findTargets(p published, publisher *Session) (groups int) {
+func (r *Registry) findTargets(p published, to audience) (groups int) {
 	r.targets = r.targets[:0]
+	r.eachMatchedGroup(to, func(*Group) { groups++ })
 	for _, of := range r.matches {
-		groups += len(of.groups)
 		if p.qos == 0 {
 			continue
 		}
 		for _, sub := range of.direct {
 			s := sub.session
-			if sub.NoLocal && s == publisher { // MQTT-3.8.3-3
+			if (sub.NoLocal && s == to.publisher) || (to.onlyAbsent && s.Connected) { // MQTT-3.8.3-3
 				continue
 			}
 			if s.target == 0 {
@@ -161,10 +194,12 @@ func (r *Registry) addTarget(first *Subscription) {
 	*t = target{first: first, Terms: mqttlog.Terms{IDs: t.IDs[:0]}}
 }
 
-func (r *Registry) eachMatchedGroup(visit func(*Group)) {
+func (r *Registry) eachMatchedGroup(to audience, visit func(*Group)) {
 	for _, of := range r.matches {
 		for _, g := range of.groups {
-			visit(g)
+			if to.has(g) {
+				visit(g)
+			}
 		}
 	}
 }

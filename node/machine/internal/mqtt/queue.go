@@ -22,6 +22,14 @@ type heldOfStream struct {
 	peak  int // see ram.Shrunk
 }
 
+// find returns nil if no queue refers to the message. of may be nil.
+func (of *heldOfStream) find(seq uint64) *message {
+	if of == nil {
+		return nil
+	}
+	return of.bySeq[seq]
+}
+
 // origin describes the subscriptions that have caused a delivery. It does not change.
 type origin struct {
 	ids   []uint32
@@ -54,16 +62,23 @@ type Delivery struct {
 	QoS     byte
 	Retain  bool
 	// Released says that the client has responded with PUBREC, so it is owed a PUBREL.
-	Released  bool
-	lostBy    mqttlog.Cause // why a delivery in the window lacks its message; 0 if that is no loss
-	published published     // only for shared subscriptions
+	Released bool
+	lostBy   mqttlog.Cause // why a delivery in the window lacks its message; 0 if that is no loss
+	// These two are only for shared subscriptions.
+	published published
+	declined  uint16 // counts the members that may not read the message
 }
 
 // HasMessage reports whether the message can still be sent.
 func (d *Delivery) HasMessage() bool { return d.message != nil && !d.message.gone }
 
-// Place returns the place of the message, which the delivery must have.
-func (d *Delivery) Place() Place { return d.message.at }
+// Place returns the place that the message has or had. It is zero once the queue has let go of the message.
+func (d *Delivery) Place() Place {
+	if d.message == nil {
+		return Place{}
+	}
+	return d.message.at
+}
 
 // SubscriptionIDs returns the identifiers that the client gets with the message. The caller must not change them.
 func (d *Delivery) SubscriptionIDs() []uint32 {
@@ -90,7 +105,9 @@ type queue struct {
 
 	window []Delivery // by number; a group has none
 	// waiting may have deliveries whose message is gone. They count nowhere, and a checkpoint lacks them.
-	waiting      []Delivery
+	waiting []Delivery
+	// parked is like waiting, for the messages that the user of the present connection may not read.
+	parked       []Delivery
 	count, bytes uint64 // of the deliveries that have their message
 	losses       []Loss
 }
@@ -109,8 +126,8 @@ func (q *queue) touch() {
 // hold returns the record of a stored message, which the caller must add to a queue. It returns nil if the message is gone.
 func (r *Registry) hold(at Place) *message {
 	of := r.all.held[at.Stream]
-	if of != nil && of.bySeq[at.Seq] != nil {
-		return of.bySeq[at.Seq]
+	if m := of.find(at.Seq); m != nil {
+		return m
 	}
 	messages := r.all.streams.Messages(at.Stream)
 	if messages == nil {
@@ -198,7 +215,7 @@ func (q *queue) letGo(d *Delivery) {
 
 // lose takes a message that has left its stream out of all queues. The client may already have a delivery of its window,
 // so that counts only when a connection reports it as missing.
-func (all *Accounts) lose(m *message, isLoss bool) {
+func (all *Accounts) lose(m *message, cause mqttlog.Cause) {
 	all.unhold(m)
 	m.gone = true
 	for slot, q := range m.holders {
@@ -208,16 +225,23 @@ func (all *Accounts) lose(m *message, isLoss bool) {
 		q.subtract(m)
 		at := slices.IndexFunc(q.window, func(d Delivery) bool { return d.message == m && int(d.slot) == slot })
 		switch {
-		case at >= 0 && isLoss:
-			q.window[at].lostBy = mqttlog.Removed
-		case isLoss:
-			q.countLoss(mqttlog.Removed)
+		case at >= 0:
+			q.window[at].lostBy = cause
+		case cause != 0:
+			q.countLoss(cause)
 		}
-		const slack = 16
-		if len(q.waiting) > 2*int(q.count)+slack {
-			q.waiting = slices.Clone(slices.DeleteFunc(q.waiting, func(d Delivery) bool { return !d.HasMessage() }))
-		}
+		q.waiting = q.withoutGone(q.waiting)
+		q.parked = q.withoutGone(q.parked)
 	}
+}
+
+// withoutGone drops the deliveries that lack their messages from a list, once they are most of it.
+func (q *queue) withoutGone(list []Delivery) []Delivery {
+	const slack = 16
+	if len(list) <= 2*int(q.count)+slack {
+		return list
+	}
+	return slices.Clone(slices.DeleteFunc(list, func(d Delivery) bool { return !d.HasMessage() }))
 }
 
 // skipGone drops the first waiting deliveries if their messages are gone, and reports whether one is left.
@@ -250,12 +274,13 @@ func dropFirst(list []Delivery) []Delivery {
 
 // clear discards all deliveries.
 func (q *queue) clear() {
-	for _, list := range [...][]Delivery{q.window, q.waiting} {
+	for _, list := range [...][]Delivery{q.window, q.parked, q.waiting} {
 		for i := range list {
 			q.letGo(&list[i])
 		}
 	}
 	q.window = nil
+	q.parked = nil
 	q.waiting = nil
 }
 
@@ -263,6 +288,12 @@ func (q *queue) clear() {
 // command more than the first. The window comes last, because its client may have those messages already.
 func (q *queue) shrink(count, bytes uint64) {
 	isOver := func() bool { return q.count > count || q.bytes > bytes }
+	for ; isOver() && len(q.parked) > 0; q.parked = dropFirst(q.parked) {
+		if q.parked[0].HasMessage() {
+			q.letGo(&q.parked[0])
+			q.countLoss(mqttlog.FullQueue)
+		}
+	}
 	for isOver() && q.skipGone() {
 		d := q.pop()
 		q.letGo(&d)

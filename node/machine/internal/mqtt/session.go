@@ -91,6 +91,9 @@ func (r *Registry) connect(c *mqttlog.Command) {
 	switch {
 	case s == nil:
 	case !s.Resumes(c, r.all.now):
+		if s.User != c.User && s.count > 0 && r.all.now < s.ExpiresAt() {
+			s.countLosses(mqttlog.OtherUser, s.count)
+		}
 		r.end(s) // MQTT-3.1.2-4
 	case s.Connected:
 		r.detach(s, s.lastNumber) // MQTT-3.1.4-3
@@ -218,6 +221,8 @@ func (r *Registry) end(s *Session) {
 
 // strip removes the messages and the subscriptions of a session without a connection.
 func (r *Registry) strip(s *Session) {
+	r.returnShared(s.waiting, func(*Delivery) bool { return true })
+	r.returnShared(s.parked, func(*Delivery) bool { return true })
 	// Another client must not get a message with QoS 2 that this one may have (MQTT-4.8.2-5).
 	r.returnShared(s.window, func(d *Delivery) bool { return d.QoS == 1 })
 	s.clear()

@@ -84,7 +84,8 @@ func (s *Session) isTaken(number uint64) bool {
 // takeBack returns the deliveries that no connection has sent to their queues, so that their numbers are free again.
 func (r *Registry) takeBack(s *Session, sent uint64) {
 	at, _ := s.find(sent + 1)
-	unsent := slices.Clone(s.window[at:])
+	unsent := slices.Concat(s.parked, s.window[at:])
+	s.parked = nil
 	clear(s.window[at:])
 	s.window = s.window[:at]
 	s.Resend = sent
@@ -122,23 +123,54 @@ func (r *Registry) settle(s *Session, ack mqttlog.Ack) {
 		return
 	}
 	d := &s.window[at]
+	mayHoldID := d.QoS == 2 && d.Number <= s.Resend
+	if isWithheld := ack.Kind == mqttlog.AckDeclined || ack.Kind == mqttlog.AckParked; isWithheld && d.HasMessage() && !mayHoldID {
+		r.withhold(s, s.takeFromWindow(at), ack.Kind == mqttlog.AckParked)
+		return
+	}
 	switch {
 	case ack.Kind == mqttlog.AckTooLarge:
 		s.countLoss(mqttlog.TooLarge)
-	case ack.Kind == mqttlog.AckMissing && d.lostBy != 0:
+	case ack.Kind != mqttlog.AckDone && ack.Kind != mqttlog.AckReceived && d.lostBy != 0:
 		s.countLoss(d.lostBy)
 	}
 	s.letGo(d)
 	r.all.touch(s)
 	// A client that may have the packet ID keeps it until a PUBREL, and would take a later message for a duplicate.
-	mayHoldID := d.QoS == 2 && d.Number <= s.Resend && ack.Kind != mqttlog.AckDone
-	switch {
-	case ack.Kind == mqttlog.AckReceived || mayHoldID:
+	if ack.Kind == mqttlog.AckReceived || (mayHoldID && ack.Kind != mqttlog.AckDone) {
 		*d = Delivery{Number: d.Number, QoS: d.QoS, Released: true}
 		r.announceReady(s)
-	case at == 0:
+		return
+	}
+	s.takeFromWindow(at)
+}
+
+func (s *Session) takeFromWindow(at int) Delivery {
+	d := s.window[at]
+	d.Number = 0
+	if at == 0 {
 		s.window = dropFirst(s.window)
-	default:
+	} else {
 		s.window = slices.Delete(s.window, at, at+1)
+	}
+	s.touch()
+	return d
+}
+
+// withhold deals with a message that the user of a session may not read. So the rights of one user destroy nothing that another
+// could get.
+func (r *Registry) withhold(s *Session, d Delivery, parks bool) {
+	switch next := d.nextMember(s); {
+	case next != nil:
+		d.declined++
+		d.assignTo(next)
+		s.transfer(&d, &next.session.queue)
+		next.session.waiting = append(next.session.waiting, d)
+		r.fill(next.session)
+		next.session.shrink(r.Limits.SessionMessages, r.Limits.SessionBytes)
+	case parks:
+		s.parked = append(s.parked, d)
+	default:
+		s.letGo(&d)
 	}
 }

@@ -89,6 +89,11 @@ func describeSession(s *machine.MQTTSession, subscriptions int, at Moment) nodes
 		Queue:  nodestatus.Queue{Messages: s.Messages(), Bytes: s.Bytes(), MaxMessages: r.Limits.SessionMessages, MaxBytes: r.Limits.SessionBytes},
 		Losses: describeCounts(r, s.OpenCounts(at.now), at),
 	}
+	for _, g := range s.SoleGroups() { // their messages end with the session
+		row.Queue.Messages += g.Messages()
+		row.Queue.Bytes += g.Bytes()
+		row.Losses = append(row.Losses, describeCounts(r, g.OpenCounts(at.now), at)...)
+	}
 	if !s.Connected && s.Expiry != mqttlog.NeverExpires {
 		row.Expires = at.Date(s.ExpiresAt())
 	}
