@@ -43,7 +43,10 @@ var loads = []load{
 	{name: "connect", title: "2,000 new sessions connect and subscribe", format: perSecond, run: connectSessions, sessions: 2000},
 	{name: "retained", title: "a subscription gets 10,000 retained messages with QoS 0", format: perSecond, run: readRetained},
 	{name: "memory-5k", title: "resident memory of an idle session, among 5,000", format: "%.1f KiB", run: idleSessions, sessions: 5000},
+	{name: "memory-18k", title: "resident memory of an idle session, among 18,000", format: "%.1f KiB", run: idleSessions, sessions: 18_000, alone: true},
 	{name: "memory-50k", title: "resident memory of an idle session, among 50,000", format: "%.1f KiB", run: idleSessions, sessions: 50_000, alone: true},
+	{name: "absent-5k", title: "resident memory of an absent session, among 5,000", format: "%.1f KiB", run: absentSessions(5000), alone: true},
+	{name: "absent-50k", title: "resident memory of an absent session, among 50,000", format: "%.1f KiB", run: absentSessions(50_000), alone: true},
 	{name: "three-many", title: "three nodes: QoS 1, 64 publishers", format: perSecond, run: manyPublishers.run, nodes: 3, alone: true},
 	{name: "three-qos2", title: "three nodes: QoS 2, 64 publishers", format: perSecond, run: manyWithQoS2.run, nodes: 3, alone: true},
 	{name: "three-fan", title: "three nodes: QoS 1 to 100 subscribers", format: perSecond, run: fanOut.run, nodes: 3, alone: true},
@@ -52,35 +55,47 @@ var loads = []load{
 	{name: "failover", title: "100 devices of a killed leader are served by another node", format: "%.2f s", run: failOver, nodes: 3, alone: true},
 }
 
-// openSessions connects the load's devices, each with a subscription of its own.
-func (t *turn) openSessions() int {
+// openSessions connects devices, each with a subscription of its own.
+func (t *turn) openSessions(count int, stay bool) {
 	const atOnce = 64
-	count := t.load.sessions / t.scale
 	t.inParallel(count, atOnce, func(i int) error {
 		c, err := t.connect(t.address(i), fmt.Sprint("device", i), true)
 		if err != nil {
 			return err
 		}
+		if !stay {
+			defer c.conn.Close()
+		}
 		return c.subscribe(fmt.Sprintf("cmd/%d/#", i), 1)
 	})
-	return count
 }
 
 func connectSessions(t *turn) (measurement, error) {
 	defer t.profile()()
-	stop := t.stopwatch()
-	return stop(t.openSessions()), nil
+	stop, count := t.stopwatch(), t.load.sessions/t.scale
+	t.openSessions(count, true)
+	return stop(count), nil
 }
 
-func idleSessions(t *turn) (measurement, error) {
+func idleSessions(t *turn) (measurement, error) { return t.weighSessions(t.load.sessions/t.scale, true) }
+
+func absentSessions(count int) func(*turn) (measurement, error) {
+	return func(t *turn) (measurement, error) { return t.weighSessions(count/t.scale, false) }
+}
+
+// weighSessions returns the resident memory that each session adds, and the processor time that opening it takes.
+func (t *turn) weighSessions(count int, stay bool) (measurement, error) {
 	before, err := t.residentBytes()
 	if err != nil {
 		return measurement{}, err
 	}
-	count := t.openSessions()
+	stop := t.stopwatch()
+	t.openSessions(count, stay)
+	m := stop(count)
 	servers.Wait(t.ctx, 2*t.length) // an idle node returns its buffers
 	after, err := t.residentBytes()
-	return measurement{figure: float64(after-before) / 1024 / float64(count)}, err
+	m.figure = float64(after-before) / 1024 / float64(count)
+	return m, err
 }
 
 func readRetained(t *turn) (measurement, error) {

@@ -80,12 +80,13 @@ var _ interface {
 // New returns a Broker that follows.
 func New(options Options) *Broker {
 	const maxInFlight = 4 // batches
-	b := &Broker{shared: shared{Options: options, account: options.Machine.Account(options.Account), interest: interest{router: options.Router}}}
+	b := &Broker{shared: shared{Options: options, account: options.Machine.Account(options.Account)}}
 	b.batcher = frontend.NewBatcher(frontend.BatcherOptions{
 		Owner: b, Queue: options.Queue, Node: options.Node, Machine: options.Machine, Account: options.Account,
 		Logger: options.Logger, MaxInFlight: maxInFlight, MaxQueued: cmp.Or(options.MaxQueued, frontend.DefaultMaxQueued),
 	})
 	b.admission = b.batcher.Admission()
+	b.interest = interest{router: options.Router, admission: b.admission}
 	b.host = newHost(&b.shared)
 	return b
 }

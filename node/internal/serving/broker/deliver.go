@@ -45,9 +45,12 @@ type outgoing struct {
 // copy that the queue has. So a message that nobody has to wait for needs no allocation.
 func (h *host) sendOrQueue(c *conn, out outgoing) *message {
 	o := &c.outbound
+	if len(c.out) >= sliceBytes {
+		h.write(c)
+	}
 	isFirst := len(o.queue) == 0 && (c.session == nil || len(c.session.Window(o.sent)) == 0)
 	isFirst = isFirst && c.pipeline.empty() // clients expect the PUBACK or PUBREC before their own message
-	if isFirst && !o.full && c.mayFly(out.QoS) && len(c.out) < 2*sliceBytes && h.unsentBytes < maxPumpBytes {
+	if isFirst && !o.full && c.mayFly(out.QoS) && h.unsentBytes < maxPumpBytes {
 		h.sendLive(c, &out)
 		return out.message
 	}

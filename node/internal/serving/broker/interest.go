@@ -1,14 +1,21 @@
 package broker
 
-import "holdfast/node/internal/serving/broker/device"
+import (
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/frontend"
+)
 
 // filterKey names a subscription: a pattern, and the group if it is shared.
 type filterKey struct{ pattern, group string }
 
+// memory estimates the RAM that the NATS server takes for the interest in a filter, in bytes.
+func (k filterKey) memory() int64 { return int64(2048 + 8*len(k.pattern)) }
+
 // interest tells the Router of each filter once, however many connections have it.
 type interest struct {
-	router device.Router
-	users  map[filterKey]int
+	router    device.Router
+	admission frontend.Admission
+	users     map[filterKey]int
 }
 
 func (in *interest) add(key filterKey) {
@@ -18,6 +25,7 @@ func (in *interest) add(key filterKey) {
 	in.users[key]++
 	if in.users[key] == 1 {
 		in.router.Listen(key.pattern, key.group, true)
+		in.admission.ChargeReaders(key.memory())
 	}
 }
 
@@ -26,5 +34,6 @@ func (in *interest) remove(key filterKey) {
 	if in.users[key] == 0 {
 		delete(in.users, key)
 		in.router.Listen(key.pattern, key.group, false)
+		in.admission.ChargeReaders(-key.memory())
 	}
 }

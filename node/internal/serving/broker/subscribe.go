@@ -64,8 +64,8 @@ func (h *host) setSubscription(c *conn, options *mqttlog.Subscription) *subscrip
 	return sub
 }
 
-// memory estimates the RAM of a subscription, with its interest in the NATS server.
-func (s *subscription) memory() int64 { return int64(2*mqttlog.SubscriptionMemory + 4*len(s.Pattern)) }
+// memory estimates the RAM of a subscription at its host.
+func (s *subscription) memory() int64 { return int64(mqttlog.SubscriptionMemory + 2*len(s.Pattern)) }
 
 func (h *host) removeSubscription(c *conn, filter *mqttlog.Subscription) {
 	at, exists := c.findSubscription(filter)
