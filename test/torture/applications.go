@@ -25,10 +25,12 @@ const (
 // applications are the clients of a site, each with the least rights that it needs.
 type applications struct {
 	*load
-	settings, readings history
-	workers            *reader
-	device             *device
-	watchers           []*watcher
+	settings, readings, gauges history
+	workers                    *reader
+	device                     *device
+	gauge                      *gauge
+	screen                     *screen
+	watchers                   []*watcher
 
 	admin, hubAdmin jetstream.JetStream
 	sensors         []jetstream.JetStream // one at each node
@@ -62,6 +64,9 @@ func startApplications(ctx context.Context, s *site, now func() time.Duration) (
 		return nil, err
 	}
 	a.readings.publishers = []*publisher{&a.device.publisher}
+	if err := a.addPlant(s); err != nil {
+		return nil, err
+	}
 	a.workers = a.reader(&a.work, workName)
 	for i, js := range workers {
 		a.pull(js, a.workers, workStream, workName)
@@ -69,6 +74,7 @@ func startApplications(ctx context.Context, s *site, now func() time.Duration) (
 	}
 	for _, config := range []jetstream.StreamConfig{
 		{Name: readingsStream, Subjects: []string{"readings.>"}},
+		{Name: gaugesStream, Subjects: []string{"gauges.>"}},
 		{Name: eventsStream, Subjects: []string{"events.>"}, Discard: jetstream.DiscardNew},
 		{Name: alertsStream, Subjects: []string{"alerts.>"}, MaxAge: 2 * day},
 	} {
@@ -80,7 +86,21 @@ func startApplications(ctx context.Context, s *site, now func() time.Duration) (
 			return nil, fmt.Errorf("create stream %s: %w", config.Name, err)
 		}
 	}
+	if err := patiently(ctx, func() error { return a.screen.subscribe(ctx) }); err != nil {
+		return nil, fmt.Errorf("subscribe the screen: %w", err)
+	}
 	return a, nil
+}
+
+// addPlant adds the gauge and the screen. They trust the same authority as the device.
+func (a *applications) addPlant(s *site) error {
+	password, err := s.password("plant")
+	network := &plantNetwork{nodes: s.nodes, password: password, tls: a.device.tls, now: a.now}
+	a.gauge = &gauge{plantNetwork: network, viaBroker: publisher{once: true}}
+	a.gauges = history{stream: gaugesStream, publishers: []*publisher{&a.gauge.viaBroker, &a.gauge.viaGateway}}
+	a.screen = &screen{plantNetwork: network, holding: map[uint16]int{}}
+	s.atClose(a.screen.turnOff)
+	return err
 }
 
 // publish runs the publishers until stopPublishing.
@@ -92,6 +112,12 @@ func (a *applications) publish(ctx context.Context) {
 		a.publishers.Go(func() { a.send(js, work, "work."+work.name) })
 	}
 	a.publishers.Go(func() { a.send(a.sensors[2], a.settings.publishers[0], "$KV.settings.") })
+	// The gateway keeps packet IDs and wills only in RAM. So its devices stay away from the event, and the setpoint and
+	// the will of its connection wait in the screen's session.
+	if a.gauge.hasBroker() {
+		a.publishers.Go(func() { a.gauge.run(a.publishing) })
+		a.screen.turnOn(ctx)
+	}
 	a.publishers.Go(func() {
 		for servers.Wait(a.publishing, 2*sitePace) {
 			if len(a.device.pending) < 10 {

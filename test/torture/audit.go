@@ -106,10 +106,15 @@ func idsOf(messages []stored) map[string]bool {
 
 // audit compares the site and the hub with the clients' ledger, while nobody publishes.
 func (y *year) audit(ctx context.Context) error {
+	y.screen.turnOn(ctx)
+	defer y.screen.turnOff()
 	for _, step := range []struct {
 		promise error
 		check   func(context.Context) error
-	}{{errWrongHealth, y.workIsDone}, {errUnaccounted, y.auditJobs}, {errUnaccounted, y.auditStreams}, {errWrongHealth, y.auditWatchers}, {errUnaccounted, y.auditHub}} {
+	}{
+		{errWrongHealth, y.workIsDone}, {errWrongHealth, y.gauge.flush}, {errUnaccounted, y.auditJobs}, {errUnaccounted, y.auditStreams},
+		{errUnaccounted, y.auditScreen}, {errWrongHealth, y.auditWatchers}, {errUnaccounted, y.auditHub},
+	} {
 		if err := patiently(ctx, func() error { return step.check(ctx) }); err != nil {
 			return failed(step.promise, err)
 		}
@@ -145,7 +150,7 @@ func (y *year) auditJobs(ctx context.Context) error {
 }
 
 func (y *year) auditStreams(ctx context.Context) error {
-	for _, h := range []*history{&y.ledger, &y.settings, &y.readings} {
+	for _, h := range []*history{&y.ledger, &y.settings, &y.readings, &y.gauges} {
 		contents, err := contentsOf(ctx, y.admin, h.stream, "")
 		if err != nil {
 			return err

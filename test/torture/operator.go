@@ -50,7 +50,7 @@ type remedy struct {
 
 // remedies is all that the operator can do. The operator knows nothing of the events.
 var remedies = []remedy{
-	{regexp.MustCompile(`raise (the stream's max_msg_size|that limit of the stream)`), func(ctx context.Context, y *year, _ *node, _ []string) error {
+	{regexp.MustCompile(`raise (the stream's max_msg_size|that limit of the stream|the limit of the stream .*"stream READINGS: )`), func(ctx context.Context, y *year, _ *node, _ []string) error {
 		return y.update(ctx, readingsStream, func(c *jetstream.StreamConfig) { c.MaxMsgSize = -1 })
 	}},
 	{regexp.MustCompile(`^stream "(\w+)".*raise the stream's max_msgs`), func(ctx context.Context, y *year, _ *node, groups []string) error {

@@ -59,6 +59,7 @@ var siteUsers = []string{
 	"worker --consume WORK/workers",
 	"display --read-buckets settings",
 	"device --publish readings.>",
+	"plant --publish gauges.>,state.> --subscribe gauges.>,state.>",
 }
 
 // site is a cluster as `holdfast init --secure` sets it up, with its hub and its bucket. It needs the sandbox.

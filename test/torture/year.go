@@ -132,6 +132,9 @@ func (o *options) liveYear(ctx context.Context, folder string) (code int, err er
 	if err != nil {
 		return 0, err
 	}
+	if o.from != "" || o.previous != "" {
+		y.gauge.brokerSince = never
+	}
 	err = y.operate(ctx)
 	for i, plan := range o.planYear() {
 		if err != nil {
@@ -143,7 +146,9 @@ func (o *options) liveYear(ctx context.Context, folder string) (code int, err er
 	isBroken := slices.ContainsFunc(promises, func(promise error) bool { return errors.Is(err, promise) })
 	switch {
 	case err == nil:
-		y.note("all promises are kept; %d messages were acknowledged", y.ledger.acknowledged()+y.work.acknowledged()+y.settings.acknowledged()+y.readings.acknowledged())
+		ofMQTT := y.readings.acknowledged() + y.gauges.acknowledged()
+		y.note("all promises are kept; %d messages of NATS, %d of MQTT and %d wills were acknowledged",
+			y.ledger.acknowledged()+y.work.acknowledged()+y.settings.acknowledged(), ofMQTT, len(y.gauge.wills.all()))
 	case ctx.Err() != nil:
 		return 0, ctx.Err()
 	case isBroken:
@@ -182,6 +187,9 @@ func (y *year) live(ctx context.Context, plan monthPlan) error {
 
 // endure lets the clients publish through the month's event, and ends its circumstances.
 func (y *year) endure(ctx context.Context, plan monthPlan) error {
+	if err := y.gauge.retainSetpoint(ctx); err != nil {
+		return failed(errWrongHealth, fmt.Errorf("the gauge cannot publish: %w", err))
+	}
 	var ends []func() error
 	for _, c := range plan.circumstances {
 		end, err := c.begin(y, ctx)
