@@ -16,6 +16,10 @@ func findClients(r *request, q clients.Query) (clients.Page, error) {
 		if r.User == "" {
 			return clients.Page{}, failf(http.StatusForbidden, "only an administrator or a user with a name sees clients; log in with a name")
 		}
+		// An auth callout may accept any name with a valid password, so the name in the request proves nothing.
+		if _, isListed := r.KnownPermissions(); !isListed {
+			return clients.Page{}, failf(http.StatusForbidden, "the configuration does not have this user, so it sees no clients; log in as an administrator")
+		}
 		q.User = r.User
 	}
 	endTurn, err := r.api.listings.take(r, r.User)

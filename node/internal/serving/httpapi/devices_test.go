@@ -8,8 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/nats-io/nkeys"
 
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/status/collect/clients"
@@ -132,6 +134,53 @@ func TestOneMemberShowsAndDisconnectsTheClientsOfAll(t *testing.T) {
 	wait.Until(t, timeout, "the loss of n3", func() bool { return !r.Status().Members[2].Connected })
 	equal(t, "the missing members", fmt.Sprint(get[clients.Page](admin, "/v1/clients").Missing), "[n3]")
 	admin.expect(http.StatusGatewayTimeout, "POST /v1/clients/"+ids["worker"]+"/disconnect", "")
+}
+
+func TestAUserOfAnAuthCalloutDoesNotSeeTheClientsOfTheNameThatItTypes(t *testing.T) {
+	t.Parallel()
+	issuer, err := nkeys.CreateAccount()
+	must(t, err)
+	key, err := issuer.PublicKey()
+	must(t, err)
+	r := start(t, listens, fmt.Sprintf(`accounts { AUTH { users: [{user: auth, password: p}] }, PLANT { jetstream: enabled } }
+authorization { timeout: 20, auth_callout { issuer: %s, account: AUTH, auth_users: [auth] } }`, key))
+	// This service takes the password as a token, and ignores the name.
+	service := r.connect("auth").Conn()
+	_, err = service.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
+		request, _ := jwt.DecodeAuthorizationRequestClaims(string(m.Data)) // after an error here, the login fails
+		user, response := jwt.NewUserClaims(request.UserNkey), jwt.NewAuthorizationResponseClaims(request.UserNkey)
+		user.Name = map[string]string{"p": "boss", "other": "guest"}[request.ConnectOptions.Password]
+		user.Audience = "PLANT"
+		response.Audience = request.Server.ID
+		response.Jwt, _ = user.Encode(issuer)
+		signed, _ := response.Encode(issuer)
+		_ = m.Respond([]byte(signed))
+	})
+	must(t, err)
+	must(t, service.Flush())
+	r.connect("boss", nats.Name("office"))
+
+	guest := r.as("boss").with("other")
+	contains(t, guest.expect(http.StatusForbidden, "GET /v1/clients", "").body, "administrator")
+	guest.expect(http.StatusForbidden, "GET /v1/topics", "")
+}
+
+func TestTheNamesOfAFailedLoginAreShortened(t *testing.T) {
+	t.Parallel()
+	address := servers.Address(t)
+	r := start(t, listens+admin, fmt.Sprintf("mqtt { listen: %q }\n", address))
+	_, err := mqttclient.Dial(address, mqttclient.Options{ID: strings.Repeat("i", 40_000), User: strings.Repeat("u", 40_000), Password: "wrong"})
+	if err == nil {
+		t.Fatal("the login is accepted")
+	}
+	var body string
+	wait.Until(t, timeout, "the failed login", func() bool {
+		body = r.as("admin").expect(http.StatusOK, "GET /v1/clients", "").body
+		return strings.Contains(body, "authentication")
+	})
+	if len(body) > 4000 {
+		t.Errorf("the list of one client has %d bytes", len(body))
+	}
 }
 
 // level describes a level of the tree, in pages of two.

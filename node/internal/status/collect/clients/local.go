@@ -16,7 +16,7 @@ import (
 	"holdfast/node/machine"
 )
 
-// maxNameBytes bounds the name of a NATS client, which is a part of its ID.
+// maxNameBytes bounds the name of a NATS client, and the names in a failed login. They are parts of a client's ID.
 const maxNameBytes = 200
 
 var versions = map[packet.Version]string{packet.V31: "3.1", packet.V311: "3.1.1", packet.V5: "5"}
@@ -45,11 +45,15 @@ func (d *Directory) collect(q Query) (*listing, error) {
 	}
 	for _, info := range d.Server.ClientsOf(q.Account) {
 		// The server also has a record of each connection of the broker. Only a failed login is news.
-		if info.Type != MQTT || hasGateway || info.Reason == server.AuthenticationViolation.String() {
+		if info.Type != MQTT || hasGateway || isFailedLogin(info) {
 			d.addServerConnection(l, info)
 		}
 	}
 	return l, nil
+}
+
+func isFailedLogin(info *server.ConnInfo) bool {
+	return info.Reason == server.AuthenticationViolation.String()
 }
 
 func (d *Directory) addServerConnection(l *listing, info *server.ConnInfo) {
@@ -60,8 +64,13 @@ func (d *Directory) addServerConnection(l *listing, info *server.ConnInfo) {
 	if info.Stop != nil {
 		c.Ended, c.Reason = info.Stop.UTC(), strings.ToLower(info.Reason)
 	}
+	clientID := info.MQTTClient
+	if isFailedLogin(info) { // nothing has checked these names
+		clientID = shorten(clientID)
+		c.User = shorten(c.User)
+	}
 	if info.Type == MQTT {
-		l.addConnection(MQTT, info.MQTTClient, c)
+		l.addConnection(MQTT, clientID, c)
 	} else {
 		l.addConnection(NATS, shorten(info.Name), c)
 	}
