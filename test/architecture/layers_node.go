@@ -88,6 +88,6 @@ var nodeLayers = map[string]layer{
 		"internal/webpage", status + "collect/streamstats", status + "collect/workmeter", status + "monitor",
 		status + "nodestatus",
 	}},
-	status + "monitorclient": {imports: []string{process + "impact", "internal/forecast", "mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
+	status + "monitorclient": {imports: []string{process + "impact", "internal/feature", "internal/forecast", "mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
 	status + "nodestatus":    {imports: []string{"internal/health", "internal/host/shell", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},
 }
