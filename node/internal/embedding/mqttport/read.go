@@ -51,7 +51,8 @@ func (l *link) read() {
 		}
 		if l.hasPacket() {
 			l.pass(budget)
-			if isBusy = l.streak >= busyReads; !isBusy {
+			isBusy = l.streak >= busyReads
+			if !isBusy {
 				go l.read()
 				return
 			}

@@ -111,7 +111,8 @@ func (f *frameReader) hasHead() bool {
 // begin checks a complete head.
 func (f *frameReader) begin() error {
 	f.offset = 0
-	switch f.remaining = uint64(f.head[1] &^ maskedBit); f.remaining {
+	f.remaining = uint64(f.head[1] &^ maskedBit)
+	switch f.remaining {
 	case length16:
 		f.remaining = uint64(binary.BigEndian.Uint16(f.head[2:]))
 	case length64:

@@ -69,12 +69,14 @@ func (reader *mqttReader) steps(m *machine.Machine) iter.Seq[struct{}] {
 			found := &findings.MQTT{Account: accountOf(r), HasOthers: len(registries) > 1}
 			reader.accounts = append(reader.accounts, found)
 			for s := range r.EachSession() {
-				if readSession(found, s, at); !goesOn() {
+				readSession(found, s, at)
+				if !goesOn() {
 					return
 				}
 			}
 			for g := range r.EachGroup() {
-				if readGroup(found, g, at); !goesOn() {
+				readGroup(found, g, at)
+				if !goesOn() {
 					return
 				}
 			}
