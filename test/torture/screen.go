@@ -104,29 +104,36 @@ func (s *screen) take(p *packet.Packet) packet.Type {
 	return packet.PubRec
 }
 
-// auditScreen: the screen has each message and each will of the gauge, and a new client gets the retained setpoint. The broker
-// repeats only a delivery whose record a blackout may have lost.
-func (y *year) auditScreen(ctx context.Context) error {
-	g, s := y.gauge, y.screen
-	if faults := slices.Concat(g.faults.all(), s.faults.all()); len(faults) > 0 {
-		return errors.New(faults[0])
-	}
+// messages returns the IDs that the screen has got. It fails if the server has repeated a delivery or reused its packet ID,
+// unless the server may have forgotten that delivery.
+func (s *screen) messages(mayBeForgotten func(delivery sent) bool) (present map[string]bool, err error) {
 	s.mu.Lock()
-	shown, displaced := slices.Clone(s.shown), slices.Clone(s.displaced)
-	s.mu.Unlock()
-	mayBeForgotten := func(delivery sent) bool { return delivery.began < g.brokerSince || y.wasAtRisk(delivery) }
-	for _, at := range displaced {
-		if !mayBeForgotten(shown[at]) {
-			return fmt.Errorf("the screen has got another message with the packet ID of %s before its release", shown[at].id)
+	defer s.mu.Unlock()
+	for _, at := range s.displaced {
+		if !mayBeForgotten(s.shown[at]) {
+			return nil, fmt.Errorf("the screen has got another message with the packet ID of %s before its release", s.shown[at].id)
 		}
 	}
 	latest, present := map[string]sent{}, map[string]bool{}
-	for _, delivery := range shown {
+	for _, delivery := range s.shown {
 		if present[delivery.id] && !mayBeForgotten(latest[delivery.id]) {
-			return fmt.Errorf("the screen has got %s again at %.1f s", delivery.id, delivery.began.Seconds())
+			return nil, fmt.Errorf("the screen has got %s again at %.1f s", delivery.id, delivery.began.Seconds())
 		}
 		latest[delivery.id] = delivery
 		present[delivery.id] = true
+	}
+	return present, nil
+}
+
+// auditScreen: the screen has each message and each will of the gauge, and a new client gets the retained setpoint.
+func (y *year) auditScreen(ctx context.Context) error {
+	g := y.gauge
+	if faults := slices.Concat(g.faults.all(), y.screen.faults.all()); len(faults) > 0 {
+		return errors.New(faults[0])
+	}
+	present, err := y.screen.messages(func(delivery sent) bool { return delivery.began < g.brokerSince || y.wasAtRisk(delivery) })
+	if err != nil {
+		return err
 	}
 	owed := &history{stream: "the screen", publishers: []*publisher{&g.viaBroker, &g.viaGateway, &g.wills}}
 	if err := y.account(owed, present, ""); err != nil {
