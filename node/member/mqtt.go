@@ -44,7 +44,7 @@ func (s *session) mqttLimitsWith(settings broker.Settings, account int) mqttlog.
 
 // SetMQTTSettings changes the limits of the MQTT queues. They apply while this member leads.
 func (m *Member) SetMQTTSettings(settings broker.Settings) {
-	if settings == m.options.MQTT.Settings {
+	if m.options.MQTT == nil || settings == m.options.MQTT.Settings {
 		return
 	}
 	m.options.MQTT.Settings = settings
@@ -58,7 +58,7 @@ func (m *Member) SetMQTTSettings(settings broker.Settings) {
 // QueuedAtRisk counts the messages of the MQTT queues that other settings would shorten.
 func (m *Member) QueuedAtRisk(settings broker.Settings) (messages uint64) {
 	s := m.session
-	if !s.Running() || settings == m.options.MQTT.Settings {
+	if m.options.MQTT == nil || !s.Running() || settings == m.options.MQTT.Settings {
 		return 0
 	}
 	for _, registry := range s.machine.MQTTRegistries() {
