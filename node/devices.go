@@ -23,7 +23,10 @@ func (n *Node) mqttSetup() *broker.Setup {
 	if !natsembed.HasBroker {
 		return nil
 	}
-	return &broker.Setup{Router: n.links.Router, MayHostOthers: n.links.AcceptsClusters, Settings: brokerSettings(impact.QueueLimitsOf(n.config))}
+	return &broker.Setup{
+		Router: n.links.Router, MayHostOthers: n.links.AcceptsClusters, IsGatewayOpen: n.links.IsGatewayOpen,
+		Settings: brokerSettings(impact.QueueLimitsOf(n.config)),
+	}
 }
 
 func brokerSettings(limits impact.QueueLimits) broker.Settings {

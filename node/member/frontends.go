@@ -36,6 +36,8 @@ type frontendBuilder struct {
 	incomplete func(*machine.Stream) bool
 	// mqttLimits returns the bounds of the MQTT queues of the account with that index.
 	mqttLimits func(account int) mqttlog.Limits
+	// openGateways returns the names of the servers whose MQTT gateways may have connections.
+	openGateways func(account string) []string
 	// add builds one front end on the bus of the account with that index in Options.Accounts. The first
 	// one of an account gets its messages, except those that a later one wants as a
 	// frontend.Sharer. A name must be unique, and the same on every member.
@@ -73,6 +75,7 @@ func (s *session) frontendBuilder() *frontendBuilder {
 	b.add, b.served = s.addFrontend, s.options.servedAccounts()
 	b.incomplete = s.definitions.Incomplete
 	b.mqttLimits = s.mqttLimits
+	b.openGateways = s.openGateways
 	b.titles = map[string]string{}
 	for _, a := range s.options.Accounts {
 		b.titles[a.Name] = a.Title

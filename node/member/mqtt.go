@@ -22,8 +22,12 @@ func buildBroker(b *frontendBuilder, index int) {
 		return broker.New(broker.Options{
 			Machine: b.machine, Node: node.(broker.Node), Queue: b.queue, Router: o.MQTT.Router(account.Name), Logger: o.Logger,
 			Account: account.Name, Host: o.Random() | 1, Incomplete: b.incomplete, MaxQueued: o.MaxQueued,
-			Limits:   func() mqttlog.Limits { return b.mqttLimits(index) },
-			Gateways: broker.Gateways{Servers: o.serverNames, MayHostOthers: func() bool { return o.MQTT.MayHostOthers != nil && o.MQTT.MayHostOthers() }},
+			Limits: func() mqttlog.Limits { return b.mqttLimits(index) },
+			Gateways: broker.Gateways{
+				Servers: o.serverNames, OwnNames: o.ownServerNames,
+				IsOpen:        func() bool { return o.MQTT.IsGatewayOpen != nil && o.MQTT.IsGatewayOpen() },
+				MayHostOthers: func() bool { return o.MQTT.MayHostOthers != nil && o.MQTT.MayHostOthers() },
+			},
 		})
 	})
 }

@@ -11,7 +11,15 @@ import (
 // be cut off, so the leader decides. The broker would miss whatever the gateway acknowledged now.
 func (b *frontendBuilder) isFenced(account string, reply []byte) bool {
 	isOver := b.options.MQTT != nil && b.machine.HasBroker() && b.machine.Account(account).MQTT().GatewayStage() != mqttlog.StageDue
-	return isOver && mqttgateway.IsOwnRequest(reply, b.options.serverNames)
+	return isOver && mqttgateway.IsOwnRequest(reply, func() []string { return b.openGateways(account) })
+}
+
+// openGateways returns the names of this cluster's servers whose gateways may have connections.
+func (s *session) openGateways(account string) []string {
+	if b := s.brokers.byAccount[account]; b != nil && s.Running() {
+		return b.OpenGateways()
+	}
+	return s.options.serverNames()
 }
 
 // servedMQTT returns the MQTT state of the accounts that have a broker. Only these are converted.

@@ -44,17 +44,21 @@ func (m *mqttMember) IsSilent(account int, subject []byte) bool {
 	return s != nil && s.Config().NoAck
 }
 
-func (m *mqttMember) Servers() []string { return m.options.serverNames() }
+func (m *mqttMember) OpenGateways(account int) []string {
+	return m.session.openGateways(m.options.Accounts[account].Name)
+}
 
 func (m *mqttMember) HasBroker() bool { return m.session.Running() && m.session.machine.HasBroker() }
 
-// serverNames includes the name of this member's server, which may differ from that of a single member.
-func (o *Options) serverNames() []string {
-	names := append([]string{o.Name}, o.Members...)
+func (o *Options) serverNames() []string { return append(o.ownServerNames(), o.Members...) }
+
+// ownServerNames includes the name of this member's server, which may differ from that of a single member.
+func (o *Options) ownServerNames() []string {
+	names := []string{o.Name}
 	if o.Server == nil {
 		return names
 	}
-	if info := o.Server(); info != nil {
+	if info := o.Server(); info != nil && info.Name != o.Name {
 		names = append(names, info.Name)
 	}
 	return names

@@ -162,11 +162,24 @@ authorization { users: [{user: app, password: a}, {user: meter, password: m, per
 func TestTheGatewayOfALeafKeepsItsSessionsWhenTheHubIsFinalized(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newCluster(t, 1)
-	n, leaf, address := c.nodes[0], servers.Address(t), servers.Address(t)
-	hub := place{t: t, mqtt: c.listenForMQTT(t, servers.HubInclude(leaf, ""))[n]}
-	hub.nats = c.startAtLevel7(t).clientURL()
-	s := natsserver.Start(t, fmt.Sprintf("server_name: leaf\nleafnodes { remotes: [{url: 'nats://%s'}] }\nmqtt { listen: %q, js_domain: hub }\n", leaf, address))
+	c := newCluster(t, 3)
+	leaf, address := servers.Address(t), servers.Address(t)
+	addresses := map[*node]string{}
+	for i, n := range c.nodes {
+		addresses[n] = servers.Address(t)
+		listen := leaf
+		if i > 0 {
+			listen = servers.Address(t)
+		}
+		c.include = fmt.Sprintf("%smqtt { listen: %q }\n", servers.HubInclude(listen, ""), addresses[n])
+		n.configure(t, c)
+	}
+	n := c.startAtLevel7(t)
+	// The leaf has the name of a follower, whose own gateway has had a connection.
+	namesake := c.others(c.waitFormed(t))[0]
+	hub := place{t: t, mqtt: addresses[namesake], nats: namesake.clientURL()}
+	s := natsserver.Start(t, fmt.Sprintf("server_name: %s\nleafnodes { remotes: [{url: 'nats://%s'}] }\nmqtt { listen: %q, js_domain: hub }\n",
+		namesake.name, leaf, address))
 	site := place{t: t, mqtt: address, nats: s.ClientURL()}
 	awaitInterest(hub, site)
 	site.session("at-leaf").Subscribes(1, "a").Leaves()
@@ -174,7 +187,7 @@ func TestTheGatewayOfALeafKeepsItsSessionsWhenTheHubIsFinalized(t *testing.T) {
 	sender := site.session("sender")
 	sender.Publishes(1, "a", "before")
 	n.run(t, 0, "upgrade", "--finalize", "--yes")
-	n.says(t, readyLimit, "kept the streams of the MQTT gateway")
+	c.waitFormed(t).says(t, readyLimit, "kept the streams of the MQTT gateway")
 
 	atHub := hub.device(mqttclient.Options{Version: packet.V5, ID: "at-hub", Persistent: true})
 	atHub.Gets("a before")

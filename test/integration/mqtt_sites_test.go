@@ -129,11 +129,6 @@ func TestASiteKeepsItsSessionsInTheDomainOfItsHub(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
 	leaf := servers.Address(t)
-	// The hub refuses the requests of a gateway that has the name of one of its own members.
-	site := holdfastEnd(1, func(c *cluster, t *testing.T) *node {
-		c.nodes[0].name = "site1"
-		c.nodes[0].configure(t, c)
-		return c.startFormed(t)
-	})
-	checkLink(t, brokerEnd(t, servers.HubInclude(leaf, ""), ""), site(t, servers.SiteInclude(leaf, ""), "js_domain: hub"))
+	// Both nodes have the name n1.
+	checkLink(t, brokerEnd(t, servers.HubInclude(leaf, ""), ""), brokerEnd(t, servers.SiteInclude(leaf, ""), "js_domain: hub"))
 }

@@ -77,6 +77,7 @@ const (
 	Disown       // ClientID; ends the session unless it has had a connection
 	Remove       // Stream, Numbers as ascending sequences
 	RemoveStored // like Remove, unless a stream has refused the publish before this command
+	CloseGateway // ClientID as the name of a member's server; Numbers is not empty if other clusters can connect to it
 )
 
 // Target is a session that gets a message.
@@ -133,7 +134,7 @@ func (c *Command) appendStep(f fields) fields {
 }
 
 func (c *Command) readStep(r *protocol.Reader) {
-	s := &Step{Action: Action(ReadAtMost(r, uint64(RemoveStored)))}
+	s := &Step{Action: Action(ReadAtMost(r, uint64(CloseGateway)))}
 	c.Step = s
 	c.ClientID, s.Stream = ReadText(r), ReadText(r)
 	c.PacketID = uint16(ReadAtMost(r, math.MaxUint16))

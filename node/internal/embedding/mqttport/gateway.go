@@ -57,3 +57,6 @@ func (p *Port) retireGateway() {
 	_ = disconnectGateway(p.nats.Load()) // it fails only for invalid options
 	g.isUsed.Store(false)
 }
+
+// IsGatewayOpen reports whether the gateway may have connections that this Port has given it.
+func (p *Port) IsGatewayOpen() bool { return p.gateway.isUsed.Load() }

@@ -64,3 +64,6 @@ func (ls *Links) AcceptsClusters() bool {
 	opts := ls.written.options
 	return opts.LeafNode.Port != 0 || opts.Gateway.Name != "" || ls.included.siteTables != nil
 }
+
+// IsGatewayOpen reports whether the NATS server's gateway may have connections that it must give up at level 8.
+func (ls *Links) IsGatewayOpen() bool { return ls.devices.IsGatewayOpen() }

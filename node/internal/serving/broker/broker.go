@@ -22,8 +22,8 @@ type Setup struct {
 	// Router returns the attachment of an account.
 	Router   func(account string) device.Router
 	Settings Settings
-	// MayHostOthers is for Gateways. Nil stands for false.
-	MayHostOthers func() bool
+	// MayHostOthers and IsGatewayOpen are for Gateways. Nil stands for false.
+	MayHostOthers, IsGatewayOpen func() bool
 }
 
 // Options configure a Broker. All fields but MaxQueued are required.

@@ -164,9 +164,12 @@ func (v *converter) dropUnusedCopies() {
 		v.makeRoom(0)
 		v.batcher.Builder().DeleteStream(held.Incarnation())
 	}
+	if slices.ContainsFunc(v.Gateways.Servers(), v.awaitsReport) { // an ack may come from the gateway of a member that lags
+		return
+	}
 	elsewhere := map[string]bool{}
 	for _, c := range v.sessionConsumers() {
-		if c.AckedSince(r.Gateway.Ended) {
+		if c.AckedSince(max(r.Gateway.Ended, r.Closed.At)) {
 			elsewhere[sessionOfConsumer(c)] = true
 		}
 	}

@@ -11,9 +11,10 @@ import (
 // The rule: a step is one batch. It has the copies, the removal of their originals, and the progress. So a power failure or
 // a new leader neither repeats nor skips anything. The machine refuses messages for the gateway's streams meanwhile.
 //
-// A session's record names the server that its client has used last. If that is a member, the session is moved. Otherwise the
-// gateway of a leaf node may serve it, or the streams have come from a backup. Such a session is copied, and both versions stay
-// until its client shows which one it uses (gateway_claim.go).
+// A session's record names the server that its client has used last. The session is moved if that is the name of a member, and
+// no other cluster can connect, whose server might have the same name. Otherwise the gateway of a leaf node may serve it, or the
+// streams have come from a backup. Such a session is copied, and both versions stay until its client shows which one it uses
+// (gateway_claim.go).
 
 const (
 	// stepWork and stepBytes bound a step. A unit of work is a message, or one of its consumers.
@@ -25,14 +26,16 @@ const (
 	maxQuietTicks = 5 * ticksPerSecond
 	// An obstacle is reported after obstacleTicks, because compaction lags behind the steps.
 	obstacleTicks = ticksPerSecond
-	// After spaceTicks without free space, the copy of a kept session goes without a message. Its original keeps it.
+	// After spaceTicks without free space, the copy of another server's session goes without a message. Its original keeps it.
 	spaceTicks = 30 * ticksPerSecond
 )
 
-// Gateways is what a conversion has to know about the node. Both functions are required.
+// Gateways is what a conversion has to know about the node. All functions are required.
 type Gateways struct {
-	// Servers returns the names of the NATS servers of this cluster.
-	Servers func() []string
+	// Servers returns the names of the NATS servers of this cluster, in a new slice. OwnNames returns those of this member.
+	Servers, OwnNames func() []string
+	// IsOpen reports whether this member's gateway may have connections.
+	IsOpen func() bool
 	// MayHostOthers reports whether the node accepts connections of other NATS clusters. Their gateways may then use the
 	// streams without having a session just now, and would not create them again.
 	MayHostOthers func() bool
@@ -284,7 +287,7 @@ func (v *converter) takeInventory() bool {
 	servers := v.Gateways.Servers()
 	in.complete = v.walk(mqttlog.GatewaySessions, &in.next, func(_ *machine.Stream, stored machine.Stored) {
 		if m, ok := v.read(stored); ok {
-			in.add(stored.Seq, &m, servers)
+			in.add(stored.Seq, &m, servers, v.mayHostOthers())
 		}
 	})
 	v.work++

@@ -43,6 +43,7 @@ type oldSubscription struct {
 type backlog struct {
 	clientID        string
 	isKept          bool
+	mayBeOwn        bool // its record has the name of a member
 	messages, bytes uint64
 
 	seq uint64 // of the last message that recipients has found for it
@@ -53,13 +54,14 @@ func newInventory() *inventory {
 	return &inventory{kept: map[string]bool{}, consumers: map[string]oldSubscription{}, backlogs: map[string]*backlog{}}
 }
 
-func (in *inventory) add(seq uint64, m *machine.Message, servers []string) {
+func (in *inventory) add(seq uint64, m *machine.Message, servers []string, hostsOthers bool) {
 	record, hash, ok := readGatewaySession(m)
+	mayBeOwn := isOneOf(record.Origin, servers)
 	switch {
 	case !ok:
 		in.unparsed++
 		in.kept[hash] = true
-	case isOneOf(record.Origin, servers):
+	case mayBeOwn && !hostsOthers:
 		in.own = append(in.own, seq)
 	default:
 		in.kept[hash] = true
@@ -74,6 +76,7 @@ func (in *inventory) add(seq uint64, m *machine.Message, servers []string) {
 		in.backlogs[record.ID] = b
 	}
 	b.isKept = in.kept[hash]
+	b.mayBeOwn = b.mayBeOwn || mayBeOwn
 	for pattern, consumer := range record.Cons {
 		isWild := pattern == ">" || pattern == "*" || strings.HasPrefix(pattern, "*.") || pattern == "*"+gatewayParentSuffix
 		in.consumers[consumer.Durable] = oldSubscription{backlog: b, qos: record.qosOfConsumer(pattern), isWild: isWild}

@@ -160,15 +160,16 @@ func (v *converter) fillQueues() bool {
 
 // enqueue copies a message for those recipients whose queues have space for it and all later ones. It returns these.
 func (v *converter) enqueue(stored machine.Stored, recipients []*backlog) (takers []*backlog) {
-	isMoved := false
+	isMoved, mayBeOwn := false, false
 	for _, b := range recipients {
 		if b.messages <= v.limits.SessionMessages && b.bytes <= v.limits.SessionBytes {
 			takers = append(takers, b)
 			isMoved = isMoved || !b.isKept
+			mayBeOwn = mayBeOwn || b.mayBeOwn
 		}
 	}
 	disk := frontend.DiskBytes(int(stored.Size), 0)
-	givesUp := !isMoved && v.stuckFrom != 0 && v.ticks-v.stuckFrom >= spaceTicks && v.admission.FreeDisk() < disk
+	givesUp := !mayBeOwn && v.stuckFrom != 0 && v.ticks-v.stuckFrom >= spaceTicks && v.admission.FreeDisk() < disk
 	if len(takers) == 0 || givesUp {
 		return nil
 	}
@@ -232,7 +233,7 @@ func (v *converter) copyRetained(moves bool) bool {
 
 // keepsStreams reports whether somebody else may use the gateway's streams.
 func (v *converter) keepsStreams() bool {
-	if v.Gateways.MayHostOthers() || len(v.inventory.kept) > 0 {
+	if v.mayHostOthers() || len(v.inventory.kept) > 0 {
 		return true
 	}
 	for _, name := range mqttlog.GatewayStreams {

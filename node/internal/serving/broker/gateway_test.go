@@ -36,6 +36,7 @@ type gatewaySite struct {
 	limits                 mqttlog.Limits
 	freeDisk, turnoverDisk int64
 	hostsOthers, corrupt   bool
+	isOpen                 bool // the gateway of n1
 }
 
 func (g *gatewaySite) Now() int64                  { return g.now }
@@ -183,6 +184,13 @@ func (g *gatewaySite) finalize() {
 	g.restart()
 }
 
+// closeGateway applies the report of a member.
+func (g *gatewaySite) closeGateway(server string, hostsOthers ...uint64) {
+	g.must(func(b *machine.Batch) {
+		b.MQTT(&mqttlog.Command{Kind: mqttlog.Convert, ClientID: server, Step: &mqttlog.Step{Action: mqttlog.CloseGateway, Numbers: hostsOthers}})
+	})
+}
+
 // restart loses the entries in flight and the leader's RAM, and restores the machine from a checkpoint.
 func (g *gatewaySite) restart() {
 	g.t.Helper()
@@ -208,7 +216,10 @@ func (g *gatewaySite) restart() {
 	g.broker = New(Options{
 		Machine: g.machine, Node: g, Queue: g.queue, Router: g, Logger: slog.New(slog.DiscardHandler), Host: 1,
 		Limits: func() mqttlog.Limits { return g.limits }, Incomplete: func(*machine.Stream) bool { return false },
-		Gateways: Gateways{Servers: func() []string { return []string{"n1", "n2"} }, MayHostOthers: func() bool { return g.hostsOthers }},
+		Gateways: Gateways{
+			Servers: func() []string { return []string{"n1", "n2"} }, OwnNames: func() []string { return []string{"n1"} },
+			IsOpen: func() bool { return g.isOpen }, MayHostOthers: func() bool { return g.hostsOthers },
+		},
 	})
 	g.broker.Lead()
 }
@@ -407,6 +418,8 @@ func TestConversionKeepsWhatMayBelongToAnotherGateway(t *testing.T) {
 		t.Errorf("the leftovers are %+v", got)
 	}
 
+	g.closeGateway("n1")
+	g.closeGateway("n2")
 	g.deliver(leaf, 1, 1)
 	g.retain("leaf", "w", "1", "new")
 	claim := mqttlog.Command{Kind: mqttlog.Convert, ClientID: "restored", Step: &mqttlog.Step{Action: mqttlog.Claim}}
@@ -432,12 +445,44 @@ func TestAFullStoreDoesNotWaitForTheCopyOfAForeignSession(t *testing.T) {
 func TestAHubKeepsTheEmptyStreamsForItsLeafNodes(t *testing.T) {
 	g := newGatewaySite(t, 7)
 	g.hostsOthers = true
-	g.addSession("n1", "own", false, map[string]byte{"a": 1})
-	g.publish(1, "a", "old")
 	g.finalize()
 	g.run(3*time.Second, nil)
 	g.publish(1, "a", "the copy of a new one")
 	g.want("the originals", g.originals(), "$MQTT_sess 0 0", "$MQTT_msgs 0 0", "$MQTT_qos2in 0 0", "$MQTT_out 0 0", "$MQTT_rmsgs 0 0")
+}
+
+func TestAHubKeepsASessionThatHasTheNameOfAMember(t *testing.T) {
+	g := newGatewaySite(t, 7)
+	consumer := g.addSession("n2", "whose", false, map[string]byte{"a": 1})
+	g.publish(1, "a", "old")
+	g.finalize()
+	g.closeGateway("n1", 1)
+	g.run(3*time.Second, nil)
+	g.want("the originals", g.originals()[:2], "$MQTT_sess 1 0", "$MQTT_msgs 1 1")
+
+	// The member n2 lags, so the ack does not show that the client uses another server.
+	g.deliver(consumer, 1, 1)
+	g.run(11*time.Second, nil)
+	g.closeGateway("n2")
+	g.run(11*time.Second, nil)
+	g.want("the sessions", g.sessions(), "whose: a/1 #1:a=old/1")
+}
+
+func TestAMembersNameIsFreeOnceItsGatewayIsClosed(t *testing.T) {
+	g := newEmptyGatewaySite(t, 8)
+	g.finalize()
+	g.want("the gateways of a new cluster", g.broker.OpenGateways())
+
+	g = newGatewaySite(t, 7)
+	g.isOpen = true
+	g.finalize()
+	g.run(3*time.Second, nil)
+	g.want("the gateways after the conversion", g.broker.OpenGateways(), "n1", "n2")
+	g.isOpen = false
+	g.want("the gateways of others", g.broker.OpenGateways(), "n2")
+	g.closeGateway("n2")
+	g.restart()
+	g.want("the gateways after the report", g.broker.OpenGateways())
 }
 
 func TestOnlyRestoredStreamsAreConvertedAtLevel8(t *testing.T) {

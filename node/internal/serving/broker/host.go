@@ -45,6 +45,8 @@ type host struct {
 	leaderAt    uint64 // the last tick at which this member knew a leader
 
 	publishes, deliveries uint64 // see Totals
+
+	nextGatewayReport uint64 // a tick
 }
 
 func newHost(s *shared) *host {

@@ -159,6 +159,7 @@ func (h *host) detached(c *conn, e *machine.MQTTEvent) {
 
 // tick checks the timeouts once a second, and tells the leader that this host lives.
 func (h *host) tick() {
+	h.reportClosedGateway()
 	if h.ticks%ticksPerSecond != 0 {
 		return
 	}

@@ -31,8 +31,8 @@ type Member interface {
 	IsSilent(account int, subject []byte) bool
 	// Sender returns the device that has published a reading at this member. Each call uses one publish up.
 	Sender(account int, m *frontend.Message) (Device, bool)
-	// Servers returns the names of the NATS servers of this cluster.
-	Servers() []string
+	// OpenGateways returns the names of this cluster's NATS servers whose gateways may have connections.
+	OpenGateways(account int) []string
 	// HasBroker reports whether this member has applied the level that ends the time of its own gateway.
 	HasBroker() bool
 }
@@ -114,7 +114,7 @@ func ignore(_, _ []byte) {}
 // ask forwards a message with a reply subject of the Gate. respond may be called before ask returns.
 func (g *Gate) ask(account int, m *frontend.Message, respond func(header, payload []byte)) {
 	g.request = frontend.Message{Subject: m.Subject, Reply: g.await(g.request.Reply[:0], respond), Header: m.Header, Payload: m.Payload}
-	if g.member.HasBroker() && len(m.Reply) > 0 && g.isFromCluster(m) {
+	if g.member.HasBroker() && len(m.Reply) > 0 && g.isFromCluster(account, m) {
 		g.request.Reply = append(g.request.Reply, ownMark...)
 	}
 	g.member.Forward(account, &g.request)
@@ -184,7 +184,7 @@ func (g *Gate) isListenedTo(account int, subject string) bool {
 	return list.HasInterest(subject)
 }
 
-// isFromCluster reports whether a server of this cluster has sent a request.
-func (g *Gate) isFromCluster(m *frontend.Message) bool {
-	return slices.ContainsFunc(g.member.Servers(), func(name string) bool { return hasPrefix(m.Reply, repliesOf(name)) })
+// isFromCluster reports whether a request may come from a gateway of this cluster.
+func (g *Gate) isFromCluster(account int, m *frontend.Message) bool {
+	return slices.ContainsFunc(g.member.OpenGateways(account), func(name string) bool { return hasPrefix(m.Reply, repliesOf(name)) })
 }

@@ -63,7 +63,7 @@ func (*model) Subscriptions(int) iter.Seq[string] {
 func (*model) SubscriptionChanges() uint64         { return 1 }
 func (*model) IsSilent(_ int, subject []byte) bool { return hasPrefix(subject, "silent.") }
 func (*model) HasBroker() bool                     { return false }
-func (*model) Servers() []string                   { return []string{"n1"} }
+func (*model) OpenGateways(int) []string           { return []string{"n1"} }
 
 func (m *model) Sender(int, *frontend.Message) (from Device, known bool) {
 	if len(m.senders) == 0 {
@@ -374,7 +374,7 @@ func TestTheLeaderRecognisesTheRequestsOfAMembersGateway(t *testing.T) {
 	for reply, want := range map[string]bool{
 		string(m.waiting[0].Reply): true, repliesOf("n1") + "MS.1": true, repliesOf("leaf") + "MS.1": false, "_INBOX.own": false,
 	} {
-		if IsOwnRequest([]byte(reply), m.Servers) != want {
+		if IsOwnRequest([]byte(reply), func() []string { return m.OpenGateways(0) }) != want {
 			t.Errorf("IsOwnRequest(%q) is not %v", reply, want)
 		}
 	}

@@ -131,7 +131,7 @@ func (g *Gate) takeCopy(account int, m *frontend.Message, qos byte) bool {
 // missesReading reports whether the reading of a copy should have arrived at this member. The two messages
 // may take different ways if they come from another cluster, or if JetStream keeps the subject from gateways.
 func (g *Gate) missesReading(c content, copied *frontend.Message) bool {
-	return !strings.HasPrefix(c.subject, "$") && g.isListenedTo(c.account, c.subject) && g.isFromCluster(copied)
+	return !strings.HasPrefix(c.subject, "$") && g.isListenedTo(c.account, c.subject) && g.isFromCluster(c.account, copied)
 }
 
 // takeRelease keeps the held message until its reading is stored. The device does not wait for the deletion then,

@@ -13,7 +13,10 @@ import (
 
 func (r *Registry) encode() []byte {
 	dst := appendNumbers(appendTexts(nil, r.Account), uint64(r.QueueStream), uint64(r.RetainedStream))
-	dst = appendNumbers(r.Gateway.Append(r.Limits.Append(dst)), uint64(len(r.stopped)))
+	dst = r.Gateway.Append(r.Limits.Append(dst))
+	dst = appendTexts(appendNumbers(dst, uint64(len(r.Closed.Servers))), r.Closed.Servers...)
+	dst = command.AppendFlag(appendNumbers(dst, uint64(r.Closed.At)), r.Closed.HostOthers)
+	dst = appendNumbers(dst, uint64(len(r.stopped)))
 	for _, c := range r.stopped {
 		dst = c.Append(dst)
 	}
@@ -30,6 +33,9 @@ func (all *Accounts) restoreRegistry(serial uint64, in *protocol.Reader) *Regist
 	r.RetainedStream = command.Incarnation(in.Uvarint())
 	r.Limits.Read(in)
 	r.Gateway.Read(in)
+	each(in, func() { r.Closed.Servers = append(r.Closed.Servers, command.ReadText(in)) })
+	r.Closed.At = int64(in.Uvarint())
+	r.Closed.HostOthers = in.Byte() != 0
 	each(in, func() {
 		var c mqttlog.Connection
 		c.Read(in)

@@ -2,12 +2,30 @@ package mqtt
 
 import (
 	"math"
+	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
 )
 
 // This file gives the sessions of the NATS server's gateway their state. A client may have connected to the broker before its
 // old session is restored from a backup. It then gets only the old messages, because the rest of its state is newer.
+
+// ClosedGateways is what the members have reported after closing the connections of their gateways.
+type ClosedGateways struct {
+	Servers    []string // their names
+	At         int64    // the log's time of the last report
+	HostOthers bool     // other clusters can connect to one of them
+}
+
+func (r *Registry) closeGateway(server string, hostsOthers bool) {
+	if slices.Contains(r.Closed.Servers, server) {
+		return
+	}
+	r.Closed.Servers = append(r.Closed.Servers, server)
+	r.Closed.At = r.all.now
+	r.Closed.HostOthers = r.Closed.HostOthers || hostsOthers
+	r.all.touch(r)
+}
 
 // AwaitGateway makes a conversion due. One that runs begins again, because it may have missed a stream. A new
 // Registry gets the serial, which no other may have.
@@ -44,6 +62,8 @@ func (r *Registry) Convert(c *mqttlog.Command) {
 	case step.Action == mqttlog.Advance && r.Gateway.Stage == step.From:
 		r.Gateway = step.To
 		r.all.touch(r)
+	case step.Action == mqttlog.CloseGateway:
+		r.closeGateway(c.ClientID, len(step.Numbers) > 0)
 	case step.Action == mqttlog.Adopt && s == nil:
 		r.adopt(c)
 	case step.Action == mqttlog.Adopt && s.isCopyOf(c.From): // a second run of a migration has brought it up to date

@@ -23,6 +23,7 @@ type Registry struct {
 	QueueStream, RetainedStream command.Incarnation
 	Limits                      mqttlog.Limits
 	Gateway                     mqttlog.Conversion
+	Closed                      ClosedGateways
 
 	sessions  map[string]*Session // by client ID
 	connected map[mqttlog.Connection]*Session

@@ -32,8 +32,8 @@ func (o *Observer) describeConversions(s *nodestatus.Status) {
 			warn("the MQTT sessions are being converted; new MQTT connections wait until that is done")
 		}
 		if c.Collecting > 0 {
-			warn("%d MQTT sessions of another server were copied and kept, and the originals collect messages in %s; "+
-				"if no leaf node keeps its MQTT sessions here, delete that stream and %s",
+			warn("%d MQTT sessions may belong to another server, so their originals were kept, and collect messages in %s; "+
+				"let their devices connect, or if no leaf node keeps its MQTT sessions here, delete that stream and %s",
 				c.Collecting, mqttlog.GatewayMessages, mqttlog.GatewaySessions)
 		}
 		if c.Held > 0 {
