@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"errors"
+
 	"github.com/spf13/cobra"
 
 	"holdfast/node"
@@ -15,15 +17,22 @@ Until an upgrade is finalized, every node can go back to the previous release.
 
 With --finalize, raise the level while the cluster serves. All members must be
 connected and run the new release. There is no way back, so the command asks before
-it acts. Only root and the node's account may use --finalize.`,
+it acts. It refuses if an MQTT session has more messages than its new queue takes.
+Only root and the node's account may use --finalize.`,
 		Example: `  holdfast upgrade
   sudo holdfast upgrade --finalize -c /etc/holdfast/holdfast.toml`,
 	}
 	finalize := cmd.Flags().Bool("finalize", false, "raise the cluster to the highest level of this release")
+	allowLoss := cmd.Flags().Bool("allow-loss", false, "with --finalize: let MQTT sessions lose the messages that their queues cannot take")
 	confirm := confirmFlag(cmd)
 	return onMonitor(cmd, func(address string) error {
-		if *finalize {
+		switch {
+		case *finalize && *allowLoss:
+			return node.RequestFinalizeWithLoss(cmd.OutOrStdout(), address, confirm)
+		case *finalize:
 			return node.RequestFinalize(cmd.OutOrStdout(), address, confirm)
+		case *allowLoss:
+			return errors.New("--allow-loss needs --finalize")
 		}
 		return node.PrintUpgrade(cmd.OutOrStdout(), address)
 	})

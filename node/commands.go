@@ -46,9 +46,14 @@ func RequestDiscard(w io.Writer, monitor, store string, confirm func(risk string
 func PrintUpgrade(w io.Writer, monitor string) error { return monitorclient.PrintUpgrade(w, monitor) }
 
 // RequestFinalize asks a node to raise its cluster to the highest level of its release, and waits
-// for that. confirm works as for RequestFound.
+// for that. confirm works as for RequestFound. The node refuses if MQTT sessions would lose messages.
 func RequestFinalize(w io.Writer, monitor string, confirm func(risk string) bool) error {
-	return monitorclient.RequestFinalize(w, monitor, confirm)
+	return monitorclient.RequestFinalize(w, monitor, false, confirm)
+}
+
+// RequestFinalizeWithLoss is like RequestFinalize, but lets MQTT sessions lose the messages that their queues cannot take.
+func RequestFinalizeWithLoss(w io.Writer, monitor string, confirm func(risk string) bool) error {
+	return monitorclient.RequestFinalize(w, monitor, true, confirm)
 }
 
 // WriteReport writes a compressed tar archive for a bug report, without messages and secrets. monitor is

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/mesh"
 	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/internal/status/findings"
@@ -52,15 +54,47 @@ const (
 	orderPause   = 100 * time.Millisecond
 )
 
-func (o operator) PlanFinalize() (plan string, err error) {
+// PlanFinalize refuses to lose messages without allowLoss.
+func (o operator) PlanFinalize(allowLoss bool) (plan string, err error) {
 	n := o.node
+	var level int
+	var notes, accounts []string
 	ended := n.call(func() {
-		level := n.member.Machine().Level()
-		if plan = nodestatus.FinalizePlan(level, n.observer.FinalizeNotes()...); level < protocol.MaxLevel {
+		level = n.member.Machine().Level()
+		notes = n.observer.FinalizeNotes()
+		accounts = n.member.AccountsToConvert()
+		if level < protocol.MaxLevel {
 			err = n.member.UpgradeObstacle()
 		}
 	})
-	return plan, cmp.Or(ended, err)
+	if err = cmp.Or(ended, err); err != nil {
+		return "", err
+	}
+	var losses []string
+	for _, account := range accounts {
+		loss, err := o.forecastConversion(account)
+		if err != nil {
+			return "", err
+		}
+		if loss != "" {
+			losses = append(losses, fmt.Sprintf("MQTT sessions of account %s LOSE THEIR OLDEST MESSAGES: %s", cmp.Or(account, server.DEFAULT_GLOBAL_ACCOUNT), loss))
+		}
+	}
+	if len(losses) > 0 && !allowLoss {
+		return "", nodestatus.FinalizeRefusal(losses)
+	}
+	return nodestatus.FinalizePlan(level, append(notes, losses...)...), nil
+}
+
+// forecastConversion lets the loop serve between its steps, because a backlog may have millions of messages.
+func (o operator) forecastConversion(account string) (loss string, err error) {
+	step := o.node.member.ForecastConversion(account)
+	for isDone := false; !isDone && err == nil; {
+		if ended := o.node.call(func() { loss, isDone, err = step() }); ended != nil {
+			return "", ended
+		}
+	}
+	return loss, err
 }
 
 // Finalize returns once this node has applied the new level.

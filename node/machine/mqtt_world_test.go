@@ -122,6 +122,30 @@ func (w *mqttWorld) addEveryMQTTCommand() {
 	} {
 		w.batch.MQTT(&c)
 	}
+	w.addEveryConvertStep()
+}
+
+// addEveryConvertStep adds the steps of a conversion. The gateway's streams are missing, so those that name them only decode.
+func (w *mqttWorld) addEveryConvertStep() {
+	step := func(clientID string, s mqttlog.Step) {
+		w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Convert, From: mqttlog.Connection{Number: 4}, ClientID: clientID, PacketID: 9, Step: &s})
+	}
+	progress := mqttlog.Conversion{Stage: mqttlog.StageQueues, Obstacle: mqttlog.LacksDisk, Next: 2, RetainedStream: 3, NextRetained: 4, Unconverted: 5, Ended: 6}
+	step("", mqttlog.Step{Action: mqttlog.Advance, To: progress})
+	step("n1", mqttlog.Step{Action: mqttlog.CloseGateway, Numbers: []uint64{1}})
+	step("old", mqttlog.Step{Action: mqttlog.Adopt, Numbers: []uint64{7, 3}})
+	step("", mqttlog.Step{Action: mqttlog.Enqueue, Targets: []mqttlog.Target{{ClientID: "old", QoS: 2}}})
+	w.batch.Publish(w.registry().QueueStream, []byte("o.a"), nil, []byte("queued"))
+	step("old", mqttlog.Step{Action: mqttlog.CountDropped, Numbers: []uint64{2}})
+	step("", mqttlog.Step{Action: mqttlog.CopyRetained, Numbers: []uint64{1}})
+	w.batch.Publish(w.registry().RetainedStream, []byte("1.o.r"), nil, []byte("retained"))
+	step("old", mqttlog.Step{Action: mqttlog.AdoptFilters, Subscriptions: []mqttlog.Subscription{{Pattern: "o.*", QoS: 2}}})
+	step("old", mqttlog.Step{Action: mqttlog.KeepID})
+	step("old", mqttlog.Step{Action: mqttlog.Claim, Numbers: []uint64{1}})
+	step("copy", mqttlog.Step{Action: mqttlog.Adopt})
+	step("copy", mqttlog.Step{Action: mqttlog.Disown})
+	step("", mqttlog.Step{Action: mqttlog.Remove, Stream: mqttlog.GatewayMessages, Numbers: []uint64{1, 5}})
+	step("", mqttlog.Step{Action: mqttlog.RemoveStored, Stream: mqttlog.GatewayHeld, Numbers: []uint64{1}})
 }
 
 func newSmallMQTTWorld(t testing.TB) *mqttWorld {

@@ -1,6 +1,8 @@
 package member
 
 import (
+	"errors"
+
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/mqttgateway"
@@ -56,23 +58,34 @@ func (m *Member) GatewayConversions() (all []gatewayConversion) {
 	return all
 }
 
-// gatewayBacklog describes the messages that wait for the gateway's sessions in an account, and the limits that they will meet.
-type gatewayBacklog struct {
-	Account         string
-	Messages, Bytes uint64
-	Limits          mqttlog.Limits
+// AccountsToConvert returns the accounts in which a finalization would convert sessions.
+func (m *Member) AccountsToConvert() (names []string) {
+	s := m.session
+	if !s.Running() || s.machine.HasBroker() {
+		return nil
+	}
+	for _, account := range m.options.Accounts {
+		if s.brokers.byAccount[account.Name] != nil && s.machine.Account(account.Name).Stream(mqttlog.GatewayMessages) != nil {
+			names = append(names, account.Name)
+		}
+	}
+	return names
 }
 
-// GatewayBacklogs returns an element for each account in which a finalization would convert sessions.
-func (m *Member) GatewayBacklogs() (all []gatewayBacklog) {
-	s := m.session
-	for index, account := range m.options.Accounts {
-		stream := s.machine.Account(account.Name).Stream(mqttlog.GatewayMessages)
-		if stream == nil || s.machine.HasBroker() || s.brokers.byAccount[account.Name] == nil {
-			continue
+// ForecastConversion returns a function that does the next step of a broker.Forecast. The last step returns the loss.
+func (m *Member) ForecastConversion(account string) (step func() (loss string, isDone bool, err error)) {
+	var forecast *broker.Forecast
+	return func() (string, bool, error) {
+		b := m.session.brokers.byAccount[account]
+		if b == nil || !m.session.Running() {
+			return "", false, errors.New("the node's store or its accounts have just changed; try again")
 		}
-		messages, bytes := stream.Size()
-		all = append(all, gatewayBacklog{Account: account.Name, Messages: messages, Bytes: bytes, Limits: s.mqttLimits(index)})
+		if forecast == nil || !forecast.IsOf(b) {
+			forecast = b.Forecast()
+		}
+		if isDone, err := forecast.Step(); !isDone {
+			return "", false, err
+		}
+		return forecast.Loss(), true, nil
 	}
-	return all
 }

@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -230,4 +231,67 @@ func TestMQTTSessionsAreMigratedFromNATSServerInTwoRuns(t *testing.T) {
 	persistent(t, address, "sender").Publishes(1, "doors/2", "new")
 	doors.Gets("doors/2 new")
 	doors.Subscribes(0, "+/1").Gets("doors/1 second")
+}
+
+func TestFinalizingRefusesToShortenAnMQTTQueue(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	n, address := c.nodes[0], c.listenForMQTT(t, "")[c.nodes[0]]
+	c.startAtLevel7(t)
+	persistent(t, address, "abandoned").Subscribes(1, "#").Leaves()
+	persistent(t, address, "absent").Subscribes(1, "a").Leaves()
+	persistent(t, address, "fits").Subscribes(1, "b").Leaves()
+	sender := persistent(t, address, "sender")
+	for _, payload := range []string{"1", "2", "3"} {
+		sender.Publishes(1, "a", payload)
+	}
+	sender.Publishes(1, "b", "4")
+	c.configureAll(t, c.include, "\n[mqtt]\nmax_queued_messages = 2\n")
+	n.run(t, 0, "reload")
+
+	wantWords(t, n.run(t, 1, "upgrade", "--finalize", "--yes"),
+		`"abandoned" has 4 messages`, `"absent" has 3 messages`, "let the devices connect", "max_queued_messages", "clean session", "--allow-loss")
+	wantText(t, n.run(t, 0, "upgrade"), "level 7")
+	mqttclient.Connect(t, address, mqttclient.Options{ID: "abandoned"}).Leaves()
+	plan := n.run(t, 0, "upgrade", "--finalize", "--yes", "--allow-loss")
+	wantText(t, plan, `"absent" has 3 messages`)
+	if strings.Contains(plan, "abandoned") || strings.Contains(plan, "fits") {
+		t.Errorf("the plan names a session that loses nothing:\n%s", plan)
+	}
+	awaitConverted(t, newClient(t, n))
+	persistent(t, address, "absent").Gets("a 2", "a 3")
+	persistent(t, address, "fits").Gets("b 4")
+}
+
+func TestMQTTSessionsOfAnOldBackupOrArchiveAreConverted(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	old := newCluster(t, 1)
+	old.stan = archiveTable
+	writer, address := old.nodes[0], old.listenForMQTT(t, "")[old.nodes[0]]
+	writer.program = previousRelease(t)
+	fillMQTT(t, newClient(t, old.startFormed(t)), address)
+	backup := filepath.Join(t.TempDir(), "backup")
+	if out, err := exec.Command(writer.program, "backup", "--monitor", writer.monitorAddress(), "--file", backup).CombinedOutput(); err != nil {
+		t.Fatalf("backup: %v\n%s", err, out)
+	}
+	writer.wantStatusText(t, "archive (dir): up to ", true)
+	writer.stop(t)
+
+	for flag, source := range map[string]string{"--file": backup, "--archive": writer.path("archive")} {
+		t.Run(flag, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, 1)
+			n, address := c.nodes[0], c.listenForMQTT(t, "")[c.nodes[0]]
+			mustPipe(t, "restore", flag, source, "-c", n.path("holdfast.toml"))
+			app := newClient(t, c.startFormed(t))
+			wantText(t, n.run(t, 0, "upgrade"), ": level 7")
+			n.run(t, 0, "upgrade", "--finalize", "--yes")
+			awaitConverted(t, app, "$MQTT_qos2in") // it has the message without a PUBREL
+			verifyMQTT(t, app, address)
+			awaitKeptRetained(t, address)
+		})
+	}
 }

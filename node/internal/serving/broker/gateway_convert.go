@@ -44,9 +44,8 @@ type Gateways struct {
 // converter is the leader's part in a conversion.
 type converter struct {
 	*leader
-	reader    *frontend.Reader
-	inventory *inventory // nil between conversions
-	claims    []claimedMessage
+	gatewayReader
+	claims []claimedMessage
 
 	ready     bool   // the next flush tries a step
 	stepIn    uint64 // the batch of the last step
@@ -57,15 +56,12 @@ type converter struct {
 	lastSeqs  uint64 // their sum at quietFrom
 
 	// The step being written.
-	to          mqttlog.Conversion
-	work, bytes int
-	isWritten   bool
-	obstacle    mqttlog.Obstacle
-	needing     []*machine.Consumer
+	to        mqttlog.Conversion
+	isWritten bool
 }
 
 func newConverter(l *leader) *converter {
-	return &converter{leader: l, reader: frontend.NewReader(l.Node, l.Logger), leadsFrom: l.ticks}
+	return &converter{leader: l, gatewayReader: newGatewayReader(l.shared), leadsFrom: l.ticks}
 }
 
 // hasGatewayWork reports whether an account needs its leader, although no device has connected.
@@ -113,10 +109,8 @@ func (v *converter) flush() {
 	}
 	from := v.registry().Gateway
 	v.to = from
-	v.work = 0
-	v.bytes = 0
 	v.isWritten = false
-	v.obstacle = 0
+	v.beginStep()
 	v.runStage()
 	v.reader.Trim()
 	v.noteObstacle(from)
@@ -159,7 +153,7 @@ func (v *converter) runStage() {
 	case mqttlog.StageSessions:
 		isDone = v.eachSession(v.adopt)
 	case mqttlog.StageQueues:
-		isDone = v.countBacklogs() && v.fillQueues()
+		isDone = v.countBacklogs(v.to.Next) && v.fillQueues()
 	case mqttlog.StageRetained:
 		isDone = v.copyRetained(!v.keepsStreams())
 	case mqttlog.StageSubscriptions:
@@ -205,10 +199,6 @@ func (v *converter) begin() {
 	v.to.Next = 0
 }
 
-func (v *converter) isStepFull() bool {
-	return v.work >= stepWork || v.bytes >= stepBytes || v.obstacle != 0
-}
-
 // builder returns the batch of the step, which has no earlier command. So nothing can split the step.
 func (v *converter) builder() *machine.Batch {
 	if !v.isWritten {
@@ -230,35 +220,6 @@ func (v *converter) remove(stream string, seqs []uint64) {
 	}
 }
 
-// walk visits the messages of a stream from next on, and advances next. It stops when the step is full, or visit has met an
-// obstacle. It reports whether it has reached the end.
-func (v *converter) walk(stream string, next *uint64, visit func(*machine.Stream, machine.Stored)) (isDone bool) {
-	s := v.account.Stream(stream)
-	for s != nil && !v.isStepFull() {
-		stored, found := s.Next(*next, "")
-		if !found {
-			return true
-		}
-		visit(s, stored)
-		if v.obstacle == 0 {
-			v.work++
-			*next = stored.Seq + 1
-		}
-	}
-	return s == nil
-}
-
-// read returns a message that is valid until the next call.
-func (v *converter) read(stored machine.Stored) (m machine.Message, ok bool) {
-	m, ok = v.reader.Read(stored.Location)
-	if ok {
-		v.bytes += int(stored.Size)
-	} else {
-		v.obstacle = mqttlog.AwaitsRepair
-	}
-	return m, ok
-}
-
 // takeSpace admits a part of the step. frees says that the step removes its original. That may use the space that a full
 // store reserves for streams that discard their old messages.
 func (v *converter) takeSpace(diskBytes, memoryBytes int64, frees bool) bool {
@@ -273,23 +234,4 @@ func (v *converter) takeSpace(diskBytes, memoryBytes int64, frees bool) bool {
 		v.obstacle = mqttlog.LacksMemory
 	}
 	return v.obstacle == 0
-}
-
-// takeInventory reports whether an earlier step has read the last session.
-func (v *converter) takeInventory() bool {
-	if v.inventory == nil {
-		v.inventory = newInventory()
-	}
-	in := v.inventory
-	if in.complete {
-		return true
-	}
-	servers := v.Gateways.Servers()
-	in.complete = v.walk(mqttlog.GatewaySessions, &in.next, func(_ *machine.Stream, stored machine.Stored) {
-		if m, ok := v.read(stored); ok {
-			in.add(stored.Seq, &m, servers, v.mayHostOthers())
-		}
-	})
-	v.work++
-	return false
 }

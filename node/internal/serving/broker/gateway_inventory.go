@@ -24,6 +24,7 @@ type inventory struct {
 	backlogs  map[string]*backlog        // by client ID, which may have a record for each JetStream domain
 
 	counted uint64 // the first sequence of the messages that the backlogs lack; 0 before the count begins
+	bytes   uint64 // of the counted messages, each once
 }
 
 type oldSession struct {

@@ -102,28 +102,6 @@ func (v *converter) adoptFilters(s *oldSession) {
 	}
 }
 
-// queuedBytes is at least what a message counts against the limits of a queue.
-func queuedBytes(stored machine.Stored) uint64 { return uint64(stored.Size) + 16 }
-
-func (v *converter) recipients(s *machine.Stream, seq uint64) (all []*backlog, isKept bool) {
-	v.needing = s.AppendNeeding(v.needing[:0], seq)
-	v.work += len(v.needing)
-	return v.inventory.recipients(s, seq, v.needing)
-}
-
-// countBacklogs reads only the index. It shows which messages no queue has space for, so that these are never copied.
-func (v *converter) countBacklogs() bool {
-	in := v.inventory
-	in.counted = max(in.counted, v.to.Next)
-	return v.walk(mqttlog.GatewayMessages, &in.counted, func(s *machine.Stream, stored machine.Stored) {
-		recipients, _ := v.recipients(s, stored.Seq)
-		for _, b := range recipients {
-			b.messages++
-			b.bytes += queuedBytes(stored)
-		}
-	})
-}
-
 // fillQueues goes through the messages in their order. Like any full queue, a session loses its oldest, and counts them.
 func (v *converter) fillQueues() bool {
 	var removed []uint64
@@ -162,7 +140,7 @@ func (v *converter) fillQueues() bool {
 func (v *converter) enqueue(stored machine.Stored, recipients []*backlog) (takers []*backlog) {
 	isMoved, mayBeOwn := false, false
 	for _, b := range recipients {
-		if b.messages <= v.limits.SessionMessages && b.bytes <= v.limits.SessionBytes {
+		if b.fits(v.limits) {
 			takers = append(takers, b)
 			isMoved = isMoved || !b.isKept
 			mayBeOwn = mayBeOwn || b.mayBeOwn

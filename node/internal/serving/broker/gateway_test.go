@@ -505,3 +505,41 @@ func TestOnlyRestoredStreamsAreConvertedAtLevel8(t *testing.T) {
 	}
 	g.wantProgress(mqttlog.StageDue, 0)
 }
+
+func TestTheForecastNamesALossExactlyIfTheConversionHasOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		limits mqttlog.Limits
+		want   string
+	}{
+		"each fits, but not their sum": {mqttlog.Limits{Messages: 7, Bytes: 1e6, SessionMessages: 4, SessionBytes: 1e6}, ""},
+		"one is too long":              {mqttlog.Limits{Messages: 7, Bytes: 1e6, SessionMessages: 3, SessionBytes: 1e6}, `but "long" has 4 messages`},
+		"one is too large":             {mqttlog.Limits{Messages: 7, Bytes: 1e6, SessionMessages: 4, SessionBytes: 4000}, `but "long" has 4 messages`},
+		"all are too long":             {mqttlog.Limits{Messages: 6, Bytes: 1e6, SessionMessages: 4, SessionBytes: 1e6}, `"short" has 3 messages`},
+		"all are too large":            {mqttlog.Limits{Messages: 7, Bytes: 7000, SessionMessages: 4, SessionBytes: 1e6}, "all queues together"},
+	} {
+		g := newGatewaySite(t, 7)
+		g.limits = c.limits
+		g.addSession("n1", "long", false, map[string]byte{"a": 1, "b": 1, "a.>": 1})
+		g.addSession("n1", "short", false, map[string]byte{"c": 1})
+		g.addSession("n1", "crashed", true, map[string]byte{"*": 1})
+		for _, subject := range strings.Split("aabbcccddddd", "") {
+			g.publish(1, subject, strings.Repeat(".", 1000))
+		}
+		g.restart()
+		forecast := g.broker.Forecast()
+		for isDone := false; !isDone; {
+			var err error
+			if isDone, err = forecast.Step(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		loss := forecast.Loss()
+		g.finalize()
+		g.run(3*time.Second, nil)
+		g.wantProgress(mqttlog.StageIdle, 0)
+		sessions := strings.Join(g.sessions(), "\n")
+		if !strings.Contains(loss, c.want) || (loss != "") != (c.want != "") || (loss != "") != strings.Contains(sessions, "full_queue") {
+			t.Errorf("%s: the forecast is %q, and the sessions are:\n%s", name, loss, sessions)
+		}
+	}
+}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"net/url"
+	"strconv"
 
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/protocol"
@@ -20,7 +22,7 @@ func PrintUpgrade(w io.Writer, monitor string) error {
 
 // RequestFinalize asks a node to finalize the upgrade, if confirm accepts the node's description of
 // the effect and the risk. It does nothing if the cluster has the node's highest level already.
-func RequestFinalize(w io.Writer, monitor string, confirm func(risk string) bool) error {
+func RequestFinalize(w io.Writer, monitor string, allowLoss bool, confirm func(risk string) bool) error {
 	s, err := fetchStatusFrom(monitor, protocol.MaxLevel)
 	if err != nil {
 		return err
@@ -29,7 +31,7 @@ func RequestFinalize(w io.Writer, monitor string, confirm func(risk string) bool
 		_, err = fmt.Fprintf(w, "nothing to finalize: the cluster has level %d, the highest of this release\n", s.Level)
 		return err
 	}
-	return runCommand(w, monitor, "/upgrade", nil, confirm)
+	return runCommand(w, monitor, "/upgrade", url.Values{"allow_loss": {strconv.FormatBool(allowLoss)}}, confirm)
 }
 
 // previousLevel is the highest level of the previous release.

@@ -24,6 +24,18 @@ func FinalizePlan(level int, notes ...string) string {
 		protocol.MaxLevel, bullets(append(feature.Above(level), notes...)))
 }
 
+// FinalizeRefusal is the error for a finalization that would cause these losses.
+func FinalizeRefusal(losses []string) error {
+	remedies := []string{
+		"let the devices connect, so that they take their messages",
+		"raise max_queued_messages or max_queued_mb in [mqtt] on every member, and reload",
+		"delete an abandoned session: connect once with its client ID and a clean session",
+		"pass --allow-loss",
+	}
+	return fmt.Errorf("nothing was changed, because finalizing would drop messages:\n%sDo one of these, and finalize again:\n%s",
+		bullets(losses), strings.TrimSuffix(bullets(remedies), "\n"))
+}
+
 func bullets(lines []string) string {
 	var b strings.Builder
 	for _, line := range lines {

@@ -48,16 +48,9 @@ func (o *Observer) describeConversions(s *nodestatus.Status) {
 }
 
 // FinalizeNotes says what a finalization does to MQTT devices. Only the loop may call it.
-func (o *Observer) FinalizeNotes() (notes []string) {
-	for _, b := range o.member.GatewayBacklogs() {
-		if notes == nil {
-			notes = append(notes, "the MQTT sessions, queues and retained messages are converted; devices reconnect once, and wait until that is done")
-		}
-		if b.Messages > b.Limits.SessionMessages || b.Bytes > b.Limits.SessionBytes {
-			notes = append(notes, fmt.Sprintf("account %s has %d messages with %d bytes for absent MQTT devices; a session keeps at most its newest %d messages "+
-				"and %d bytes, and LOSES THE REST; let the devices connect first if they need them",
-				accountTitle(b.Account), b.Messages, b.Bytes, b.Limits.SessionMessages, b.Limits.SessionBytes))
-		}
+func (o *Observer) FinalizeNotes() []string {
+	if len(o.member.AccountsToConvert()) == 0 {
+		return nil
 	}
-	return notes
+	return []string{"the MQTT sessions, queues and retained messages are converted; devices reconnect once, and wait until that is done"}
 }

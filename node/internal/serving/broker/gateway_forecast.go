@@ -1,0 +1,72 @@
+package broker
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"holdfast/internal/mqtt/mqttlog"
+)
+
+// Forecast finds the sessions that a conversion would shorten. It counts as the conversion does, and changes nothing.
+type Forecast struct{ gatewayReader }
+
+// Forecast begins one with this member's state and limits.
+func (b *Broker) Forecast() *Forecast { return &Forecast{newGatewayReader(&b.shared)} }
+
+// IsOf reports whether b has begun the Forecast. Step must not be called once that Broker has retired.
+func (f *Forecast) IsOf(b *Broker) bool { return b != nil && f.of == &b.shared }
+
+// Step does a bounded part of the work.
+func (f *Forecast) Step() (isDone bool, err error) {
+	f.beginStep()
+	isDone = f.takeInventory() && f.countBacklogs(0)
+	if f.obstacle != 0 {
+		return false, errors.New("an MQTT session is corrupt on this node; try again when `holdfast status` shows that it is repaired")
+	}
+	return isDone, nil
+}
+
+// Loss describes the sessions that would lose messages, or returns "". The last Step must have been done.
+func (f *Forecast) Loss() string {
+	limits := f.of.Limits()
+	longest := slices.SortedFunc(maps.Values(f.inventory.backlogs), func(a, b *backlog) int {
+		return cmp.Or(cmp.Compare(b.messages, a.messages), cmp.Compare(a.clientID, b.clientID))
+	})
+	longest = slices.DeleteFunc(longest, func(b *backlog) bool { return b.messages == 0 })
+	var messages uint64
+	var tooLong []*backlog
+	for _, b := range longest {
+		messages += b.messages
+		if !b.fits(limits) {
+			tooLong = append(tooLong, b)
+		}
+	}
+	switch {
+	case len(tooLong) > 0:
+		return fmt.Sprintf("a queue takes %d messages and %d bytes, but %s", limits.SessionMessages, limits.SessionBytes, describeBacklogs(tooLong))
+	case messages > limits.Messages || f.inventory.bytes > limits.Bytes:
+		return fmt.Sprintf("all queues together take %d messages and %d bytes, but the sessions have %d messages and %d bytes: %s",
+			limits.Messages, limits.Bytes, messages, f.inventory.bytes, describeBacklogs(longest))
+	}
+	return ""
+}
+
+func (b *backlog) fits(limits mqttlog.Limits) bool {
+	return b.messages <= limits.SessionMessages && b.bytes <= limits.SessionBytes
+}
+
+func describeBacklogs(all []*backlog) string {
+	const maxNamed = 10
+	var parts []string
+	for _, b := range all[:min(len(all), maxNamed)] {
+		parts = append(parts, fmt.Sprintf("%q has %d messages with %d bytes", b.clientID, b.messages, b.bytes))
+	}
+	if len(all) > maxNamed {
+		parts = append(parts, fmt.Sprintf("and so on for %d more sessions", len(all)-maxNamed))
+	}
+	return strings.Join(parts, ", ")
+}
