@@ -38,6 +38,7 @@ type frontendBuilder struct {
 	mqttLimits func(account int) mqttlog.Limits
 	// openGateways returns the names of the servers whose MQTT gateways may have connections.
 	openGateways func(account string) []string
+	brokers      *brokers
 	// add builds one front end on the bus of the account with that index in Options.Accounts. The first
 	// one of an account gets its messages, except those that a later one wants as a
 	// frontend.Sharer. A name must be unique, and the same on every member.
@@ -76,6 +77,7 @@ func (s *session) frontendBuilder() *frontendBuilder {
 	b.incomplete = s.definitions.Incomplete
 	b.mqttLimits = s.mqttLimits
 	b.openGateways = s.openGateways
+	b.brokers = &s.brokers
 	b.titles = map[string]string{}
 	for _, a := range s.options.Accounts {
 		b.titles[a.Name] = a.Title

@@ -24,7 +24,7 @@ func buildBroker(b *frontendBuilder, index int) {
 			Account: account.Name, Host: o.Random() | 1, Incomplete: b.incomplete, MaxQueued: o.MaxQueued,
 			Limits: func() mqttlog.Limits { return b.mqttLimits(index) },
 			Gateways: broker.Gateways{
-				Servers: o.serverNames, OwnNames: o.ownServerNames,
+				Servers: o.serverNames, OwnNames: o.ownServerNames, Activate: func() { b.brokers.activate(b.brokers.byAccount[account.Name]) },
 				IsOpen:        func() bool { return o.MQTT.IsGatewayOpen != nil && o.MQTT.IsGatewayOpen() },
 				MayHostOthers: func() bool { return o.MQTT.MayHostOthers != nil && o.MQTT.MayHostOthers() },
 			},
@@ -76,7 +76,7 @@ func (m *Member) QueuedAtRisk(settings broker.Settings) (messages uint64) {
 // brokers are the MQTT brokers of a session.
 type brokers struct {
 	byAccount map[string]*broker.Broker
-	active    []*broker.Broker // have got an input; only these have connections
+	active    []*broker.Broker // have got an input, or have had a report to send; only these have connections
 }
 
 func (bs *brokers) add(account string, b *broker.Broker) {
@@ -90,6 +90,12 @@ func (bs *brokers) remove(account string) {
 	old := bs.byAccount[account]
 	delete(bs.byAccount, account)
 	bs.active = slices.DeleteFunc(bs.active, func(b *broker.Broker) bool { return b == old })
+}
+
+func (bs *brokers) activate(b *broker.Broker) {
+	if b.Activate() {
+		bs.active = append(bs.active, b)
+	}
 }
 
 func (bs *brokers) pump() {
@@ -126,9 +132,7 @@ func (m *Member) HandleDevice(account string, in *device.Input) {
 		m.turnAway(account, in)
 		return
 	}
-	if b.Activate() {
-		s.brokers.active = append(s.brokers.active, b)
-	}
+	s.brokers.activate(b)
 	b.Take(in)
 }
 

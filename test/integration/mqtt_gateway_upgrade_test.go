@@ -190,10 +190,9 @@ func TestTheGatewayOfALeafKeepsItsSessionsWhenTheHubIsFinalized(t *testing.T) {
 	n.run(t, 0, "upgrade", "--finalize", "--yes")
 	c.waitFormed(t).says(t, readyLimit, "kept the streams of the MQTT gateway")
 
+	sender.Publishes(1, "a", "from the leaf") // before any device has connected to the broker
 	atHub := hub.device(mqttclient.Options{Version: packet.V5, ID: "at-hub", Persistent: true})
-	atHub.Gets("a before")
-	sender.Publishes(1, "a", "from the leaf")
-	atHub.Gets("a from the leaf")
+	atHub.Gets("a before", "a from the leaf")
 	hub.clean().Publishes(1, "a", "from the hub")
 	site.session("at-leaf").Gets("a before", "a from the leaf", "a from the hub")
 	stream, err := newClient(t, n).js.Stream(t.Context(), "$MQTT_msgs")

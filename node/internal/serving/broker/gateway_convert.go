@@ -36,6 +36,8 @@ type Gateways struct {
 	Servers, OwnNames func() []string
 	// IsOpen reports whether this member's gateway may have connections.
 	IsOpen func() bool
+	// Activate makes the member call Pump, although no device has connected.
+	Activate func()
 	// MayHostOthers reports whether the node accepts connections of other NATS clusters. Their gateways may then use the
 	// streams without having a session just now, and would not create them again.
 	MayHostOthers func() bool

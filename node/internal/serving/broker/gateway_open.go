@@ -50,6 +50,7 @@ func (h *host) reportClosedGateway() {
 			step.Numbers = []uint64{1}
 		}
 		h.outbox.add(&mqttlog.Command{Kind: mqttlog.Convert, From: mqttlog.Connection{Host: h.Host}, ClientID: name, Step: step}, nil)
+		h.Gateways.Activate()
 	}
 }
 

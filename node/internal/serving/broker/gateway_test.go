@@ -218,7 +218,8 @@ func (g *gatewaySite) restart() {
 		Limits: func() mqttlog.Limits { return g.limits }, Incomplete: func(*machine.Stream) bool { return false },
 		Gateways: Gateways{
 			Servers: func() []string { return []string{"n1", "n2"} }, OwnNames: func() []string { return []string{"n1"} },
-			IsOpen: func() bool { return g.isOpen }, MayHostOthers: func() bool { return g.hostsOthers },
+			Activate: func() {},
+			IsOpen:   func() bool { return g.isOpen }, MayHostOthers: func() bool { return g.hostsOthers },
 		},
 	})
 	g.broker.Lead()
