@@ -1,7 +1,7 @@
 package mqttport
 
 import (
-	"sync/atomic"
+	"slices"
 	"testing"
 	"time"
 
@@ -11,20 +11,19 @@ import (
 
 func TestAConnectDoesNotOvertakeThePreviousConnection(t *testing.T) {
 	// The reader of the first connection runs a long turn of the loop after its PUBLISH.
-	var isTurnDue atomic.Bool
+	isPublish := func(in device.Input) bool { return in.Kind == device.Received && in.Packet.Type == packet.Publish }
 	endTurn := make(chan struct{})
 	s := startSite(t, plainPort, func(p *Port) {
 		p.limits.catchUpWait = time.Hour
 		pass := p.opts.Inputs
 		p.opts.Inputs = func(account string, inputs []device.Input) {
 			pass(account, inputs)
-			if isTurnDue.Swap(false) {
+			if slices.ContainsFunc(inputs, isPublish) {
 				<-endTurn
 			}
 		}
 	})
 	first, old := s.connect("")
-	isTurnDue.Store(true)
 	first.send(&packet.Packet{Type: packet.Publish, Topic: "a"})
 	s.next(device.Received)
 	first.send(&packet.Packet{Type: packet.Disconnect})
