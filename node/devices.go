@@ -24,7 +24,7 @@ func (n *Node) mqttSetup() *broker.Setup {
 		return nil
 	}
 	return &broker.Setup{
-		Router: n.links.Router, MayHostOthers: n.links.AcceptsClusters, IsGatewayOpen: n.links.IsGatewayOpen,
+		Router: n.links.Router, MayHostOthers: n.links.LinksClusters, IsGatewayOpen: n.links.IsGatewayOpen,
 		Settings: brokerSettings(impact.QueueLimitsOf(n.config)),
 	}
 }

@@ -294,3 +294,21 @@ func TestMQTTSessionsOfAnOldBackupOrArchiveAreConverted(t *testing.T) {
 		})
 	}
 }
+
+func TestTheGatewayOfAHubKeepsItsSessionsWhenTheSiteIsFinalized(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	n, leaf, address := c.nodes[0], servers.Address(t), servers.Address(t)
+	s := natsserver.Start(t, fmt.Sprintf("server_name: %s\nleafnodes { listen: %q }\nmqtt { listen: %q, js_domain: site }\n", n.name, leaf, address))
+	hub := place{t: t, mqtt: address, nats: s.ClientURL()}
+	site := place{t: t, mqtt: c.listenForMQTT(t, servers.SiteInclude(leaf, ""))[n]}
+	site.nats = c.startAtLevel7(t).clientURL()
+	awaitInterest(hub, site)
+	hub.session("absent").Subscribes(1, "a").Leaves()
+	sender := hub.session("sender")
+	sender.Publishes(1, "a", "before")
+	n.run(t, 0, "upgrade", "--finalize", "--yes")
+	n.says(t, readyLimit, "converted the MQTT sessions")
+	hub.session("absent").Gets("a before")
+}

@@ -77,7 +77,7 @@ const (
 	Disown       // ClientID; ends the session unless it has had a connection
 	Remove       // Stream, Numbers as ascending sequences
 	RemoveStored // like Remove, unless a stream has refused the publish before this command
-	CloseGateway // ClientID as the name of a member's server; Numbers is not empty if other clusters can connect to it
+	CloseGateway // ClientID as the name of a member's server; Numbers is not empty if it can be linked to other clusters
 )
 
 // Target is a session that gets a message.

@@ -59,10 +59,11 @@ func (s *Server) StopDevices() { s.links.devices.StopAccepting() }
 // HasBroker is false in an untested version of the server. Its gateway then serves all devices, and keeps its sessions.
 var HasBroker = natsprivate.Verified
 
-// AcceptsClusters reports whether leaf nodes or other NATS clusters can connect to this node.
-func (ls *Links) AcceptsClusters() bool {
+// LinksClusters reports whether this node can be linked to other NATS clusters, in either direction.
+func (ls *Links) LinksClusters() bool {
 	opts := ls.written.options
-	return opts.LeafNode.Port != 0 || opts.Gateway.Name != "" || ls.included.siteTables != nil
+	hasUplink := len(opts.LeafNode.Remotes)+len(ls.included.remotes) > 0
+	return hasUplink || opts.LeafNode.Port != 0 || opts.Gateway.Name != "" || ls.included.siteTables != nil
 }
 
 // IsGatewayOpen reports whether the NATS server's gateway may have connections that it must give up at level 8.

@@ -12,7 +12,7 @@ import (
 // a new leader neither repeats nor skips anything. The machine refuses messages for the gateway's streams meanwhile.
 //
 // A session's record names the server that its client has used last. The session is moved if that is the name of a member, and
-// no other cluster can connect, whose server might have the same name. Otherwise the gateway of a leaf node may serve it, or the
+// no other cluster can be linked, whose server might have the same name. Otherwise the gateway of a leaf node may serve it, or the
 // streams have come from a backup. Such a session is copied, and both versions stay until its client shows which one it uses
 // (gateway_claim.go).
 
@@ -38,7 +38,7 @@ type Gateways struct {
 	IsOpen func() bool
 	// Activate makes the member call Pump, although no device has connected.
 	Activate func()
-	// MayHostOthers reports whether the node accepts connections of other NATS clusters. Their gateways may then use the
+	// MayHostOthers reports whether the node can be linked to other NATS clusters. Their gateways may then use the
 	// streams without having a session just now, and would not create them again.
 	MayHostOthers func() bool
 }

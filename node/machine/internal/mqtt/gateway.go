@@ -14,7 +14,7 @@ import (
 type ClosedGateways struct {
 	Servers    []string // their names
 	At         int64    // the log's time of the last report
-	HostOthers bool     // other clusters can connect to one of them
+	HostOthers bool     // one of them can be linked to other clusters
 }
 
 func (r *Registry) closeGateway(server string, hostsOthers bool) {
