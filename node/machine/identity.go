@@ -36,6 +36,7 @@ func (m *Machine) Pass(entry *protocol.Entry) {
 			}
 		}
 	}
+	m.mqtt.Founded()
 	m.memory.update()
 }
 

@@ -77,7 +77,9 @@ func connectSessions(t *turn) (measurement, error) {
 	return stop(count), nil
 }
 
-func idleSessions(t *turn) (measurement, error) { return t.weighSessions(t.load.sessions/t.scale, true) }
+func idleSessions(t *turn) (measurement, error) {
+	return t.weighSessions(t.load.sessions/t.scale, true)
+}
 
 func absentSessions(count int) func(*turn) (measurement, error) {
 	return func(t *turn) (measurement, error) { return t.weighSessions(count/t.scale, false) }

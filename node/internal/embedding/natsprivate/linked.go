@@ -43,6 +43,7 @@ type (
 	wsUpgradeResult struct {
 		conn net.Conn
 		ws   *websocket
+		//lint:ignore U1000 the server writes this field
 		kind int
 	}
 )

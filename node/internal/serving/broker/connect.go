@@ -164,7 +164,7 @@ func (h *host) connected(c *conn, e *machine.MQTTEvent) {
 	for _, sub := range e.Session.Subscriptions {
 		h.setSubscription(c, &sub.Subscription).confirmed = true
 		if !c.link.MaySubscribe(sub.Pattern, sub.Group) {
-			c.lacksRights = true
+			c.forbidden = append(c.forbidden, filterKey{sub.Pattern, sub.Group})
 			h.count(c, mqttlog.ForbiddenFilter, natsmap.Filter{Pattern: sub.Pattern, Group: sub.Group}.String())
 		}
 	}

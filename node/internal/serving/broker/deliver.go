@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"time"
 
 	"holdfast/internal/mqtt/mqttlog"
@@ -118,6 +119,10 @@ func (h *host) deliver(c *conn) (hasMore bool) {
 	if c.state != open || c.outbound.full {
 		return false
 	}
+	if c.hasRegainedRights() { // the next connection gets the parked messages, ahead of the newer ones
+		h.end(c, packet.Error{Reason: packet.AdministrativeAction, Text: "the user has got the right to a subscription of its session"}, true)
+		return false
+	}
 	h.releaseCommitted(c)
 	for range sliceMessages {
 		if len(c.out) >= sliceBytes {
@@ -128,6 +133,10 @@ func (h *host) deliver(c *conn) (hasMore bool) {
 		}
 	}
 	return true
+}
+
+func (c *conn) hasRegainedRights() bool {
+	return slices.ContainsFunc(c.forbidden, func(f filterKey) bool { return c.link.MaySubscribe(f.pattern, f.group) })
 }
 
 // holdsSession reports whether the machine's session is still that of the connection. The entry being applied may have
@@ -204,7 +213,7 @@ func (h *host) skip(c *conn, d *machine.MQTTDelivery, why mqttlog.AckKind) {
 // for this client. But a session with a forbidden filter may be another user's, or its rights may be a mistake, so it keeps its messages.
 func (h *host) withhold(c *conn, d *machine.MQTTDelivery) {
 	switch mayHoldID := d.QoS == 2 && d.Number <= c.session.Resend; {
-	case !c.lacksRights:
+	case len(c.forbidden) == 0:
 		h.skip(c, d, mqttlog.AckDeclined)
 	case !mayHoldID: // otherwise it has to keep its place in the window, and so its packet ID
 		h.skip(c, d, mqttlog.AckParked)

@@ -73,7 +73,11 @@ func (in *choices) packet(c *client) []byte {
 		}
 	}
 	raw := packet.Append(nil, c.version, &p)
-	if in.flag() && in.flag() && in.flag() && in.flag() && in.flag() && len(*in) > 1 {
+	isCorrupted := true
+	for range 5 { // one packet in 32
+		isCorrupted = isCorrupted && in.flag()
+	}
+	if isCorrupted && len(*in) > 1 {
 		raw[int((*in)[0])%len(raw)] ^= (*in)[1]
 	}
 	return raw

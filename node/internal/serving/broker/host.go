@@ -82,11 +82,11 @@ type conn struct {
 	// session is nil unless the machine has one for this connection. logged is true as soon as it may have one.
 	session *machine.MQTTSession
 	logged  bool
-	// lacksRights says that the user may not have all subscriptions of the session that it has resumed.
-	lacksRights bool
-	durable     bool
-	serial      uint64        // of a connection that the leader has not logged; see claims.go
-	farewell    *packet.Error // why it is ending
+	// forbidden has the subscriptions of the resumed session that the user may not have.
+	forbidden []filterKey
+	durable   bool
+	serial    uint64        // of a connection that the leader has not logged; see claims.go
+	farewell  *packet.Error // why it is ending
 
 	pipeline               pipeline
 	lastTopic, lastSubject string // of a publish

@@ -178,7 +178,7 @@ func (h *host) tick() {
 	h.repeatDepartures()
 	var due []*conn
 	for _, c := range h.byNumber {
-		if h.isCutOff(c) || c.outbound.unreadable {
+		if h.isCutOff(c) || c.outbound.unreadable || len(c.forbidden) > 0 {
 			due = append(due, c)
 		}
 	}

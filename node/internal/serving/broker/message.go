@@ -2,6 +2,7 @@ package broker
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/internal/mqtt/mqttlog"
@@ -47,6 +48,9 @@ func (m *message) kept() *message {
 	return &own
 }
 
+// importedReply begins the reply subject of a request that has passed a service import.
+const importedReply = "_R_."
+
 func (m *message) translate() {
 	if m.translated {
 		return
@@ -58,7 +62,9 @@ func (m *message) translate() {
 		m.topic = string(topic)
 	}
 	m.properties = natsmap.ReadHeader(m.header)
-	if m.reply == "" || (m.properties != nil && m.properties.ResponseTopic != "") {
+	// The response topic of another account means nothing here.
+	hasResponseTopic := m.properties != nil && m.properties.ResponseTopic != "" && !strings.HasPrefix(m.reply, importedReply)
+	if m.reply == "" || hasResponseTopic {
 		return
 	}
 	if topic, ok := natsmap.AppendTopic(space[:0], m.reply); ok { // the request of a NATS client

@@ -9,7 +9,11 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/protocol"
 )
 
 func TestATopicAliasLastsAsLongAsItsConnection(t *testing.T) {
@@ -148,4 +152,33 @@ func TestASparkplugDeathGetsTheTimeOfItsDelivery(t *testing.T) {
 		t.Errorf("the timestamp is %d, but the device has died at %d", timestamp, before)
 	}
 	expect(t, "the payload for NATS", string(r.routed[0].Payload), string(will.Payload))
+}
+
+func TestAPacketIDFromBeforeAFoundingSwallowsNoMessage(t *testing.T) {
+	r := newRig(t)
+	subscriber := r.connect("s", nil).listen("a", 1)
+	c := r.connect("c", expiresAfter(60))
+	c.send(publishPacket("a", "before", 2, nil))
+	r.entries = append(r.entries, nil)
+	r.machine.Pass(&protocol.Entry{Index: uint64(len(r.entries)), Kind: protocol.KindFound})
+	r.connect("c", expiresAfter(60)).send(publishPacket("a", "after", 2, nil))
+	subscriber.expect("a=before, a=after")
+}
+
+func TestAMessageThatFitsNoQueueDisplacesNoOther(t *testing.T) {
+	r := newRig(t)
+	r.broker.Limits = func() mqttlog.Limits { return Settings{QueueBytes: 1000}.LimitsWithin(1<<30, 1<<30) }
+	r.connect("c", expiresAfter(60)).listen("a", 1).leave()
+	r.connect("p", nil).send(publishPacket("a", "small", 1, nil), publishPacket("a", strings.Repeat("x", 600), 1, nil))
+	r.connect("c", expiresAfter(60)).expect("a=small")
+	expect(t, "the losses", r.lost(mqttlog.FullQueue), 1)
+}
+
+func TestARequestFromAnotherAccountIsAnsweredOnItsReplySubject(t *testing.T) {
+	r := newRig(t)
+	c := r.connect("c", nil).listen("a", 0)
+	header := natsmap.AppendHeader(nil, 0, &packet.Properties{ResponseTopic: "elsewhere"})
+	r.heard = append(r.heard, &device.Message{Subject: "a", Reply: "_R_.x.y", Header: header})
+	r.settle()
+	expect(t, "the response topic", c.received[0].Properties.ResponseTopic, "_R_/x/y")
 }

@@ -120,3 +120,29 @@ func TestAWillThatItsStreamRefusesNamesItsClient(t *testing.T) {
 		t.Fatalf("the counts are %+v", counts)
 	}
 }
+
+func TestAnotherUserNeitherUnsubscribesNorEndsASessionUnnoticed(t *testing.T) {
+	r := newRig(t)
+	r.user = "owner"
+	r.connect("c", expiresAfter(60)).listen("q", 1).leave()
+	r.connect("p", nil).send(publishPacket("q", "1", 1, nil))
+	r.user, r.forbidden = "stranger", "q"
+	stranger := r.connect("c", nil)
+	stranger.send(packet.Packet{Type: packet.Unsubscribe, ID: 1, Filters: []packet.Filter{{Filter: "q"}}})
+	stranger.expect("UNSUBACK 0x87")
+	stranger.leave()
+	expect(t, "the losses", r.lost(mqttlog.OtherUser), 1)
+}
+
+func TestAClientThatRegainsARightGetsItsBacklogInOrder(t *testing.T) {
+	r := newRig(t)
+	r.connect("c", expiresAfter(60)).listen("q", 1).leave()
+	publisher := r.connect("p", nil)
+	publisher.send(publishPacket("q", "1", 1, nil))
+	r.forbidden = "q"
+	c := r.connect("c", expiresAfter(60))
+	r.forbidden = ""
+	publisher.send(publishPacket("q", "2", 1, nil))
+	expect(t, "the connection is closed", c.closed, true)
+	r.connect("c", expiresAfter(60)).expect("q=1, q=2")
+}

@@ -187,6 +187,8 @@ func (h *host) unsubscribe(c *conn, p *packet.Packet, cost int) {
 		switch {
 		case !exists:
 			f.reasons[i] = packet.NoSubscriptionExisted
+		case slices.Contains(c.forbidden, filterKey{filters[i].Pattern, filters[i].Group}) && c.session.Owner != c.session.User:
+			f.reasons[i] = packet.NotAuthorized
 		case c.durable || filters[i].Group != "":
 			f.logged = append(f.logged, loggedFilter{options: filters[i], at: i})
 			h.outbox.add(&mqttlog.Command{Kind: mqttlog.Unsubscribe, From: c.id, Request: c.pipeline.next(), Subscription: filters[i]}, nil)

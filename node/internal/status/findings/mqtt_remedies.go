@@ -20,7 +20,7 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 		return "raise the limits of the stream that stores these topics, so that it keeps a message until the client is back, " +
 			"and do not purge the streams of MQTT" + m.howToDeleteLoser(l)
 	},
-	mqttlog.OtherUser: always("give each client an ID of its own; a clean session of another user has ended this one with its queue"),
+	mqttlog.OtherUser: always("give each client an ID of its own; another user has ended this session with its queue"),
 	mqttlog.TooLarge:  always("raise the maximum packet size in the client, or publish smaller messages on its topics"),
 	mqttlog.SlowClient: always("let the client read faster or subscribe to fewer topics, or give it a client ID and a persistent session, " +
 		"whose queue is on disk"),

@@ -71,10 +71,19 @@ func (r *Registry) restoreGroup(serial uint64, in *protocol.Reader) *Group {
 	return g
 }
 
+// The bits of a session.
+const (
+	bitDurable = 1 << iota
+	bitOwner   // it differs from the user, and follows
+)
+
 func (s *Session) encode() []byte {
 	dst := appendTexts(appendNumbers(nil, s.registry.serial), s.ClientID, s.User)
 	dst = command.AppendFlag(s.Holder.Append(dst), s.Connected)
-	dst = command.AppendFlag(dst, s.Durable)
+	dst = appendNumbers(dst, bitIf(s.Durable, bitDurable)|bitIf(s.Owner != s.User, bitOwner))
+	if s.Owner != s.User {
+		dst = appendTexts(dst, s.Owner)
+	}
 	dst = appendNumbers(dst, uint64(s.Expiry), uint64(s.Since), s.Resend, s.lastNumber, uint64(s.windowLimit), uint64(s.sharedWindow))
 	dst = appendNumbers(s.Will.Append(dst), uint64(s.unreleased.Len()))
 	for _, id := range s.unreleased.All() {
@@ -94,7 +103,12 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 	if in.Byte() != 0 {
 		r.attach(s)
 	}
-	s.Durable = in.Byte() != 0
+	bits := in.Uvarint()
+	s.Durable = bits&bitDurable != 0
+	s.Owner = s.User
+	if bits&bitOwner != 0 {
+		s.Owner = command.ReadText(in)
+	}
 	s.Expiry = uint32(mqttlog.ReadAtMost(in, math.MaxUint32))
 	s.Since = int64(in.Uvarint())
 	s.Resend = in.Uvarint()

@@ -137,6 +137,15 @@ func (r *Registry) offer(subject string, p published, to audience, store func() 
 	if m == nil {
 		return
 	}
+	if uint64(m.bytes) > r.Limits.SessionBytes { // it must not push out the others first
+		for i := range r.targets {
+			r.targets[i].first.session.countLoss(mqttlog.FullQueue)
+		}
+		r.eachMatchedGroup(to, func(g *Group) { g.countLoss(mqttlog.FullQueue) })
+		r.all.unhold(m)
+		r.all.streams.Remove(m.at)
+		return
+	}
 	// All queues refer to the message before the first may drop it.
 	m.holders = slices.Grow(m.holders, len(r.targets)+groups)
 	for i := range r.targets {

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -12,6 +13,8 @@ import (
 type Session struct {
 	queue
 	ClientID, User string
+	// Owner is the user whose messages the queue has: the one who has begun the session, or has last acknowledged a message.
+	Owner string
 	// Holder is the last connection, also after its end.
 	Holder    mqttlog.Connection
 	Connected bool
@@ -91,9 +94,11 @@ func (r *Registry) connect(c *mqttlog.Command) {
 	switch {
 	case s == nil:
 	case !s.Resumes(c, r.all.now):
-		if s.User != c.User && s.count > 0 && r.all.now < s.ExpiresAt() {
-			s.countLosses(mqttlog.OtherUser, s.count)
+		endedBy := c.User
+		if r.all.now >= s.ExpiresAt() {
+			endedBy = s.User // who has set the expiry
 		}
+		s.countUnlessOwner(endedBy)
 		r.end(s) // MQTT-3.1.2-4
 	case s.Connected:
 		r.detach(s, s.lastNumber) // MQTT-3.1.4-3
@@ -106,6 +111,7 @@ func (r *Registry) connect(c *mqttlog.Command) {
 		s.Durable = c.Expiry > 0
 	}
 	s.User = c.User
+	s.Owner = cmp.Or(s.Owner, c.User)
 	s.Expiry = c.Expiry
 	s.Will = c.Will
 	s.Since = r.all.now
@@ -117,6 +123,13 @@ func (r *Registry) connect(c *mqttlog.Command) {
 	r.all.touch(s)
 	r.emit(Event{Kind: mqttlog.Connected, Outcome: outcome, Flags: c.Flags, From: c.From, Request: c.Request, Session: s})
 	r.fill(s)
+}
+
+// countUnlessOwner counts the queue as lost if a user is about to end the session of another.
+func (s *Session) countUnlessOwner(user string) {
+	if s.Owner != "" && s.Owner != user && s.count > 0 {
+		s.countLosses(mqttlog.OtherUser, s.count)
+	}
 }
 
 func (r *Registry) newSession(clientID string, serial uint64) *Session {
@@ -161,6 +174,9 @@ func (r *Registry) endHost(host uint64) {
 func (r *Registry) detach(s *Session, sent uint64) {
 	r.unlink(s, 0)
 	r.takeBack(s, max(s.Resend, min(sent, s.lastNumber)))
+	if s.Expiry == 0 {
+		s.countUnlessOwner(s.User)
+	}
 	switch {
 	case s.Expiry > 0:
 	case s.Will == nil:
@@ -199,6 +215,7 @@ func (r *Registry) endSession(c *mqttlog.Command) {
 		r.ledger.forget(r, c.ClientID)
 		r.respond(c, mqttlog.Done)
 	case s.Will == nil && s.ExpiresAt() <= r.all.now:
+		s.countUnlessOwner(s.User)
 		r.end(s)
 	default:
 		r.emit(Event{Kind: mqttlog.Rescheduled, Session: s})
