@@ -55,7 +55,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"daily bytes of sources", feature.DailyBytes, everyDailyCount(t), "6 b7e757b4", raise},
 		{"ledgers of streams", checkpoint.LedgerVersion, everyLedgerFormat(t), "9 fc4beb07", raise},
 		{"senders, lost schedules and declared losses", checkpoint.Version, everyOutcomeFormat(t), "10 43296473", raise},
-		{"commands and values of MQTT", feature.MQTTBroker, everyMQTTFormat(t), "8 4d4d4881", raise},
+		{"commands and values of MQTT", feature.MQTTBroker, everyMQTTFormat(t), "8 02cb533b", raise},
 		{"losses of consumers", checkpoint.LossVersion, everyLossCount(t), "8 6801c022", raise},
 	} {
 		if sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written)); sum != format.want {

@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/losscause"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/mqtt"
 	"holdfast/node/machine/internal/msgindex"
@@ -24,20 +25,22 @@ func (s *Stream) isOfGateway() bool {
 // awaitGateway makes a conversion due in each account with a stream of the gateway. The cluster has just reached level 8.
 func (m *Machine) awaitGateway() {
 	for _, s := range m.Streams() {
-		if s.isOfGateway() && !s.account.migratesGateway() {
+		if s.isOfGateway() && !s.account.MigratesGateway() {
 			m.mqtt.AwaitGateway(s.account.name, uint64(s.incarnation))
 		}
 	}
 }
 
 // noticeGatewayStream follows a stream that has arrived with its consumers: from a backup, a migration or another account.
-// The streams arrive in any order, and a session needs all four.
+// The streams arrive in any order, and a session needs all four. Retained messages are copied at any time, but only a
+// conversion follows the removals that a migration brings.
 func (s *Stream) noticeGatewayStream() {
-	if s.machine.Level() < feature.MQTTBroker || !s.isOfGateway() || s.config.Name == mqttlog.GatewayRetained {
+	onlyAddsRetained := s.config.Name == mqttlog.GatewayRetained && !s.migration.Begun
+	if s.machine.Level() < feature.MQTTBroker || !s.isOfGateway() || onlyAddsRetained {
 		return
 	}
 	for _, name := range mqttlog.GatewayStreams[:4] {
-		if s.account.Stream(name) == nil || s.account.migratesGateway() {
+		if s.account.Stream(name) == nil || s.account.MigratesGateway() {
 			return
 		}
 	}
@@ -62,12 +65,18 @@ func (a *Account) convertGateway(r *mqtt.Registry, c *mqttlog.Command) {
 	case mqttlog.Remove, mqttlog.RemoveStored:
 		s := a.Stream(step.Stream)
 		wasRefused := step.Action == mqttlog.RemoveStored && d.event.Outcome != mqttlog.Done
-		if s == nil || !s.isOfGateway() || wasRefused {
+		if s == nil || wasRefused {
+			return
+		}
+		cause := causeUnneeded
+		if s.incarnation == r.RetainedStream {
+			cause = losscause.Replaced
+		} else if !s.isOfGateway() {
 			return
 		}
 		for _, seq := range step.Numbers {
 			if _, exists := s.Message(seq); exists {
-				s.remove(seq, causeUnneeded)
+				s.remove(seq, cause)
 			}
 		}
 	default:
@@ -129,9 +138,9 @@ func (s *Stream) Precedes(at int64) bool { return s.created < at }
 // HasBroker reports whether the cluster's level has the MQTT broker.
 func (m *Machine) HasBroker() bool { return m.Level() >= feature.MQTTBroker }
 
-// migratesGateway reports whether the state of the gateway's sessions is still arriving.
-func (a *Account) migratesGateway() bool {
-	return slices.ContainsFunc(mqttlog.GatewayStreams[:4], func(name string) bool {
+// MigratesGateway reports whether the state of the gateway is still arriving.
+func (a *Account) MigratesGateway() bool {
+	return slices.ContainsFunc(mqttlog.GatewayStreams[:], func(name string) bool {
 		s := a.Stream(name)
 		return s != nil && s.migration.Open
 	})

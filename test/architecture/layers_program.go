@@ -34,7 +34,7 @@ var programLayers = map[string]layer{
 	"internal/sites/tunnel":      {imports: []string{"internal/host/printable", "internal/sites/sitelink", "internal/sites/sitereport", "internal/sites/tunnel/pipe"}},
 	"internal/sites/tunnel/pipe": {pure: true, imports: []string{"internal/host/printable", "internal/sites/line"}},
 
-	"cli/internal/migrate":           {imports: []string{"internal/consumerfilter", "internal/header", "cli/internal/migrate/jsclient", "internal/migrateapi", "node/machine"}},
+	"cli/internal/migrate":           {imports: []string{"internal/consumerfilter", "internal/header", "cli/internal/migrate/jsclient", "internal/migrateapi", "internal/mqtt/mqttlog", "node/machine"}},
 	"cli/internal/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},
 	"cli/internal/migrate/natsstore": {imports: []string{"cli/internal/migrate/jsclient"}},
 	"cli/internal/migrate/streaming": {imports: []string{"cli/internal/migrate/jsclient", "internal/migrateapi", "internal/stan/stanmap", "internal/stan/stanpb"}},

@@ -200,36 +200,57 @@ func TestTheGatewayOfALeafKeepsItsSessionsWhenTheHubIsFinalized(t *testing.T) {
 	check(t, "the consumers of the gateway's messages", stream.CachedInfo().State.Consumers, 1)
 }
 
-func TestMQTTSessionsAreMigratedFromNATSServerInTwoRuns(t *testing.T) {
+func TestMQTTSessionsAreMigratedFromNATSServerInSeveralRuns(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)
 	old, address := natsEnd(t, fmt.Sprintf("jetstream { store_dir: %q }\n", t.TempDir()), ""), c.listenForMQTT(t, "")[c.nodes[0]]
 	n := c.startFormed(t)
-	migrate := func(run int) {
-		if out, err := exec.Command(program, "migrate", "--from", old.nats, "--server", n.clientURL()).CombinedOutput(); err != nil {
-			t.Fatalf("run %d: %v\n%s", run, err, out)
+	run := func() ([]byte, error) {
+		return exec.Command(program, "migrate", "--from", old.nats, "--server", n.clientURL()).CombinedOutput()
+	}
+	migrate := func(number int) {
+		if out, err := run(); err != nil {
+			t.Fatalf("run %d: %v\n%s", number, err, out)
 		}
 		eventually(t, readyLimit, "the sessions are not converted", func() error {
-			if got := strings.Count(n.logSince(t, 0), "converted the MQTT sessions"); got < run {
+			if got := strings.Count(n.logSince(t, 0), "converted the MQTT sessions"); got < number {
 				return fmt.Errorf("the log has %d conversions", got)
 			}
 			return nil
 		})
 	}
 	old.session("doors").Subscribes(1, "doors/+").Leaves()
+	old.session("cleaned").Subscribes(1, "doors/+").Leaves()
 	sender := old.clean()
 	sender.Retains("doors/1", "first")
+	sender.Retains("cleared/1", "stale")
+	sender.Retains("kept/1", "old")
 	migrate(1)
 	sender.Retains("doors/1", "second")
 	migrate(2)
+	sender.Retains("cleared/1", "")
+	migrate(3)
+
+	atTarget := persistent(t, address, "sender")
+	atTarget.Publishes(1, "doors/3", "between the runs")
+	old.device(mqttclient.Options{ID: "cleaned"}).Leaves()
+	if out, err := run(); err == nil || !strings.Contains(string(out), "delete the stream at the target") {
+		t.Fatalf("a run into a stream with its own message: %v\n%s", err, out)
+	}
+	must(t, newClient(t, n).js.DeleteStream(t.Context(), "$MQTT_msgs"))
+	migrate(4)
+	if list := n.run(t, 0, "sessions"); strings.Contains(list, "cleaned") {
+		t.Errorf("a session has outlived its original:\n%s", list)
+	}
 
 	doors := persistent(t, address, "doors")
-	doors.Gets("doors/1 first", "doors/1 second")
-	persistent(t, address, "sender").Publishes(1, "doors/2", "new")
+	doors.Gets("doors/3 between the runs", "doors/1 first", "doors/1 second")
+	atTarget.Publishes(1, "doors/2", "new")
 	doors.Gets("doors/2 new")
-	doors.Subscribes(0, "+/1").Gets("doors/1 second")
+	doors.Subscribes(0, "cleared/1").Subscribes(0, "kept/1").Gets("kept/1 old")
+	doors.Subscribes(0, "doors/1").Gets("doors/1 second")
 }
 
 func TestFinalizingRefusesToShortenAnMQTTQueue(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/internal/header"
 	"holdfast/internal/migrateapi"
+	"holdfast/internal/mqtt/mqttlog"
 )
 
 // action is what a run does with a stream.
@@ -224,6 +225,17 @@ func (j *job) followOrigins() {
 			j.err = refusal(fmt.Sprintf("its origin %q was not migrated", origin.name))
 		case j.action == keep && origin.action != keep:
 			j.action = update
+		}
+	}
+}
+
+// refuseMQTTTogether leaves all streams of the MQTT gateway out if one is. The target would convert a mix of two states.
+func refuseMQTTTogether(jobs []*job) {
+	mqtt := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !slices.Contains(mqttlog.GatewayStreams[:], j.name) })
+	failed := slices.IndexFunc(mqtt, func(j *job) bool { return j.err != nil })
+	for _, j := range mqtt {
+		if failed >= 0 && j.err == nil {
+			j.err = refusal(fmt.Sprintf("it belongs with %q, which was not migrated", mqtt[failed].name))
 		}
 	}
 }

@@ -41,6 +41,7 @@ func Run(ctx context.Context, o Options) error {
 		jobs[i] = &job{name: name, source: o.Source, target: to}
 	}
 	each(ctx, jobs, func(j *job) error { return j.plan(ctx, names) })
+	refuseMQTTTogether(jobs)
 	groups := stages(jobs)
 	for _, j := range slices.Concat(groups...) {
 		j.followOrigins()

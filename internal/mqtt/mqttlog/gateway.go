@@ -33,7 +33,7 @@ const (
 	StageHeld                       // removes the held messages that the gateway has published
 	StageSessions                   // creates the sessions, with their packet IDs
 	StageQueues                     // fills their queues
-	StageRetained                   // copies the retained messages
+	StageRetained                   // copies the retained messages, and removes the copies of those that a migration has removed
 	StageSubscriptions              // follows the queues, so that no new message overtakes them
 	StageCleanup                    // deletes the originals
 )
@@ -52,7 +52,7 @@ const (
 type Conversion struct {
 	Stage    Stage
 	Obstacle Obstacle
-	Next     uint64 // the first sequence that the stage has not dealt with
+	Next     uint64 // the first sequence that the stage has not dealt with; afterwards, the first of a later session record
 	// The retained messages are copied up to NextRetained, from the stream with that incarnation. That goes on after
 	// the conversion, for another gateway or an import.
 	RetainedStream, NextRetained uint64
@@ -73,7 +73,7 @@ const (
 	CountDropped // ClientID, Numbers with the one count
 	CopyRetained // Numbers with the sequence of the original; a publish to the retained stream follows
 	KeepID       // ClientID, PacketID; the client has yet to release it
-	Claim        // ClientID, Numbers as its held messages; only a request to the leader
+	Claim        // ClientID, Numbers as its held messages; a request to the leader, and in the log the end of its original
 	Disown       // ClientID; ends the session unless it has had a connection
 	Remove       // Stream, Numbers as ascending sequences
 	RemoveStored // like Remove, unless a stream has refused the publish before this command

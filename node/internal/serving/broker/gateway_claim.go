@@ -18,8 +18,8 @@ import (
 // The first is its messages with QoS 2 that await their PUBREL. The gateway checks the permission only then, and has stored no
 // user. So the client's next connection gives the permission, and the messages are published before that connection begins.
 //
-// The second is the choice between the versions of a copied session. A connection to the broker ends the original. An ack at
-// another gateway ends the copy.
+// The second is the choice between the versions of a copied session. A connection to the broker ends the original. An ack or a
+// change of the session at another gateway ends the copy.
 
 // claimGatewayState sends the leader a claim for a connecting client, if the gateway's streams may have state of it.
 func (h *host) claimGatewayState(c *conn) {
@@ -140,6 +140,7 @@ func (v *converter) deleteOriginal(clientID string) {
 	hash := mqttgateway.Hash(clientID)
 	v.makeRoom(frontend.CommandOverhead)
 	batch := v.batcher.Builder()
+	batch.MQTT(&mqttlog.Command{Kind: mqttlog.Convert, ClientID: clientID, Step: &mqttlog.Step{Action: mqttlog.Claim}})
 	for _, subject := range [...]string{"$MQTT.sess." + hash, "$MQTT.sess.*." + hash} { // the second has a JetStream domain
 		if stored, found := records.Last(subject); found {
 			step := &mqttlog.Step{Action: mqttlog.Remove, Stream: mqttlog.GatewaySessions, Numbers: []uint64{stored.Seq}}
@@ -153,7 +154,7 @@ func (v *converter) deleteOriginal(clientID string) {
 	}
 }
 
-// dropUnusedCopies ends the copied sessions whose clients have acknowledged a message at another gateway since. It also deletes the
+// dropUnusedCopies ends the copied sessions whose clients have used another gateway since. It also deletes the
 // stream of held messages, once it is empty and the last of the five.
 func (v *converter) dropUnusedCopies() {
 	r := v.registry()
@@ -163,6 +164,9 @@ func (v *converter) dropUnusedCopies() {
 	if held := v.account.Stream(mqttlog.GatewayHeld); held != nil && isLastAndEmpty(held, r.Gateway.Ended) {
 		v.makeRoom(0)
 		v.batcher.Builder().DeleteStream(held.Incarnation())
+	}
+	for _, id := range v.staleCopies(func(_ string, record uint64) bool { return record >= r.Gateway.Next }) {
+		v.writeOwn(&mqttlog.Command{Kind: mqttlog.Convert, ClientID: id, Step: &mqttlog.Step{Action: mqttlog.Disown}})
 	}
 	if slices.ContainsFunc(v.Gateways.Servers(), v.awaitsReport) { // an ack may come from the gateway of a member that lags
 		return

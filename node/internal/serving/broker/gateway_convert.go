@@ -157,7 +157,7 @@ func (v *converter) runStage() {
 	case mqttlog.StageQueues:
 		isDone = v.countBacklogs(v.to.Next) && v.fillQueues()
 	case mqttlog.StageRetained:
-		isDone = v.copyRetained(!v.keepsStreams())
+		isDone = v.copyRetained(!v.keepsStreams()) && v.removeClearedRetained()
 	case mqttlog.StageSubscriptions:
 		isDone = v.eachSession(v.adoptFilters)
 	case mqttlog.StageCleanup:

@@ -40,11 +40,12 @@ type gatewaySession struct {
 
 // readGatewaySession also returns the hash of the client ID, even if it cannot parse the record.
 func readGatewaySession(m *machine.Message) (s gatewaySession, hash string, ok bool) {
-	subject := string(m.Subject)
-	hash = subject[strings.LastIndexByte(subject, '.')+1:]
+	hash = hashOfRecord(string(m.Subject))
 	ok = json.Unmarshal(m.Payload, &s) == nil && mqttgateway.Hash(s.ID) == hash
 	return s, hash, ok
 }
+
+func hashOfRecord(subject string) string { return subject[strings.LastIndexByte(subject, '.')+1:] }
 
 // subscriptions returns them in order. The gateway has treated the levels * and > of a filter as wildcards, so they stay such.
 func (s *gatewaySession) subscriptions() (all []mqttlog.Subscription) {

@@ -179,7 +179,8 @@ func (v *converter) copyRetained(moves bool) bool {
 	}
 	servers := v.Gateways.Servers()
 	var removed []uint64
-	isDone := v.walk(mqttlog.GatewayRetained, &v.to.NextRetained, func(_ *machine.Stream, stored machine.Stored) {
+	isDone := v.walk(mqttlog.GatewayRetained, &v.to.NextRetained, func(from *machine.Stream, stored machine.Stored) {
+		outdated := v.earlierCopy(from, stored.Seq)
 		m, ok := v.read(stored)
 		if !ok {
 			return
@@ -197,9 +198,14 @@ func (v *converter) copyRetained(moves bool) bool {
 		if !v.takeSpace(frontend.DiskBytes(len(g.payload), len(g.subject)), memory, v.to.Stage != mqttlog.StageIdle) {
 			return
 		}
+		header := natsmap.AppendHeader(nil, g.qos, natsmap.ReadHeader(m.Header))
+		if from.Migration().Begun && !isMoved {
+			header = markAsCopy(header, from, stored.Seq)
+		}
+		v.remove(v.retainedStream().Name(), outdated) // whatever the clock of the source has said
 		v.writeStep(&mqttlog.Command{Step: &mqttlog.Step{Action: mqttlog.CopyRetained, Numbers: []uint64{stored.Seq}}})
 		subject := mqttlog.RetainedSubject(nil, g.qos, []byte(g.subject))
-		v.builder().Publish(v.registry().RetainedStream, subject, natsmap.AppendHeader(nil, g.qos, natsmap.ReadHeader(m.Header)), g.payload)
+		v.builder().Publish(v.registry().RetainedStream, subject, header, g.payload)
 		v.retainedIn = v.stepIn
 		if isMoved {
 			removed = append(removed, stored.Seq)
@@ -235,6 +241,9 @@ func (v *converter) cleanUp() {
 	if keeps && !v.deleteOwnConsumers() {
 		return
 	}
+	for _, id := range v.staleCopies(func(id string, _ uint64) bool { return in.backlogs[id] == nil }) {
+		v.writeStep(&mqttlog.Command{ClientID: id, Step: &mqttlog.Step{Action: mqttlog.Disown}})
+	}
 	for _, name := range mqttlog.GatewayStreams {
 		awaitsDevices := name == mqttlog.GatewayHeld && v.count(name) > 0
 		if s := v.account.Stream(name); s != nil && !keeps && !awaitsDevices {
@@ -242,7 +251,7 @@ func (v *converter) cleanUp() {
 		}
 	}
 	v.to.Stage = mqttlog.StageIdle
-	v.to.Next = 0
+	v.to.Next = in.next
 	v.to.Unconverted += in.unparsed
 	v.to.Ended = v.Node.Now()
 	v.Logger.Info("converted the MQTT sessions and retained messages of the gateway", "account", v.Account, "sessions", v.registry().SessionCount())

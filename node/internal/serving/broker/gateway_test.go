@@ -544,3 +544,36 @@ func TestTheForecastNamesALossExactlyIfTheConversionHasOne(t *testing.T) {
 		}
 	}
 }
+
+func (g *gatewaySite) removeRecord(id string) {
+	stored, _ := g.account().Stream(mqttlog.GatewaySessions).Last("$MQTT.sess." + mqttgateway.Hash(id))
+	g.must(func(b *machine.Batch) {
+		b.MQTT(&mqttlog.Command{Kind: mqttlog.Convert, Step: &mqttlog.Step{Action: mqttlog.Remove, Stream: mqttlog.GatewaySessions, Numbers: []uint64{stored.Seq}}})
+	})
+}
+
+func TestAnUnusedCopyEndsWhenItsOriginalIsDeletedOrChanged(t *testing.T) {
+	g := newGatewaySite(t, 7)
+	consumers := map[string]machine.Incarnation{}
+	for _, id := range []string{"cleaned", "unsubscribed", "absent", "purged", "claimed"} {
+		consumers[id] = g.addSession("leaf", id, false, map[string]byte{"a": 1})
+	}
+	g.publish(1, "a", "old")
+	g.finalize()
+	g.run(3*time.Second, nil)
+
+	g.removeRecord("cleaned")
+	g.must(func(b *machine.Batch) { b.DeleteConsumer(consumers["cleaned"]) })
+	g.store("$MQTT.sess."+mqttgateway.Hash("unsubscribed"), "", `{"id":"unsubscribed"}`)
+	g.removeRecord("purged")
+	claim := mqttlog.Command{Kind: mqttlog.Convert, ClientID: "claimed", Step: &mqttlog.Step{Action: mqttlog.Claim}}
+	g.broker.Handle(&frontend.Message{Reply: claim.Append(nil)}) // and its CONNECT never arrives
+	g.run(time.Second, nil)
+	g.restart()
+	g.run(11*time.Second, nil)
+	for _, name := range []string{mqttlog.GatewayMessages, mqttlog.GatewaySessions} {
+		g.must(func(b *machine.Batch) { b.DeleteStream(g.account().Stream(name).Incarnation()) })
+		g.run(11*time.Second, nil)
+	}
+	g.want("the sessions", g.sessions(), "absent: a/1 #1:a=old/1", "purged: a/1 #1:a=old/1", "claimed: a/1 #1:a=old/1")
+}

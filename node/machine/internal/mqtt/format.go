@@ -141,6 +141,7 @@ const (
 	bitLost
 	bitDeclined
 	bitParked
+	bitConverted
 )
 
 func (q *queue) append(dst []byte) []byte {
@@ -193,7 +194,7 @@ func (d *Delivery) append(dst []byte, previous *Place, bits uint64) []byte {
 	bits |= uint64(d.QoS|d.published.qos<<2) | bitIf(d.Retain, bitRetain) | bitIf(d.HasMessage(), bitMessage) |
 		bitIf(d.HasMessage() && d.message.at.Stream != previous.Stream, bitOtherStream) | bitIf(group != 0 || len(ids) > 0, bitOrigin) |
 		bitIf(d.Released, bitReleased) | bitIf(d.published.retain, bitPublishedRetain) | bitIf(d.lostBy != 0, bitLost) |
-		bitIf(d.declined != 0, bitDeclined)
+		bitIf(d.declined != 0, bitDeclined) | bitIf(d.converted, bitConverted)
 	dst = appendNumbers(dst, bits)
 	if bits&bitOtherStream != 0 {
 		dst = appendNumbers(dst, uint64(d.message.at.Stream))
@@ -225,7 +226,7 @@ func bitIf(set bool, bit uint64) uint64 {
 }
 
 func (q *queue) readDelivery(in *protocol.Reader, bits uint64, previous *Place) Delivery {
-	d := Delivery{QoS: byte(bits & 3), Retain: bits&bitRetain != 0, Released: bits&bitReleased != 0}
+	d := Delivery{QoS: byte(bits & 3), Retain: bits&bitRetain != 0, Released: bits&bitReleased != 0, converted: bits&bitConverted != 0}
 	d.published = published{qos: byte(bits >> 2 & 3), retain: bits&bitPublishedRetain != 0}
 	if bits&bitOtherStream != 0 {
 		previous.Stream = command.Incarnation(in.Uvarint())

@@ -50,9 +50,9 @@ func (r *Registry) GatewayStage() mqttlog.Stage {
 // IsInherited reports whether the session has come from the gateway, and has had no connection since.
 func (s *Session) IsInherited() bool { return s.Holder.Host == 0 }
 
-// isCopyOf reports whether a session is the unused copy of one in a stream that still has the original.
-func (s *Session) isCopyOf(origin mqttlog.Connection) bool {
-	return origin.Number != 0 && s.IsInherited() && s.Holder == origin
+// IsCopyOf reports whether a session is the unused copy of one in the stream of sessions with that incarnation.
+func (s *Session) IsCopyOf(records uint64) bool {
+	return records != 0 && s.IsInherited() && s.Holder.Number == records
 }
 
 // Convert applies a step that involves no stream.
@@ -65,11 +65,10 @@ func (r *Registry) Convert(c *mqttlog.Command) {
 	case step.Action == mqttlog.CloseGateway:
 		r.closeGateway(c.ClientID, len(step.Numbers) > 0)
 	case step.Action == mqttlog.Adopt && s == nil:
-		r.adopt(c)
-	case step.Action == mqttlog.Adopt && s.isCopyOf(c.From): // a second run of a migration has brought it up to date
-		s.losses = nil
-		r.end(s)
-		r.adopt(c)
+		r.adopt(r.newSession(c.ClientID, uint64(r.all.now)), c)
+	case step.Action == mqttlog.Adopt && s.IsCopyOf(c.From.Number): // a second run of a migration has brought it up to date
+		r.undoConversion(s)
+		r.adopt(s, c)
 	case s == nil || !s.Durable:
 	case step.Action == mqttlog.CountDropped && len(step.Numbers) == 1 && step.Numbers[0] > 0:
 		s.countLosses(mqttlog.FullQueue, step.Numbers[0])
@@ -81,6 +80,9 @@ func (r *Registry) Convert(c *mqttlog.Command) {
 			}
 		}
 		r.all.touch(s)
+	case step.Action == mqttlog.Claim: // it is no copy any more, even if the CONNECT fails
+		s.Holder.Number = 0
+		r.all.touch(s)
 	case step.Action == mqttlog.Disown:
 		s.losses = nil // its original has lost nothing
 		r.end(s)
@@ -91,10 +93,25 @@ func (r *Registry) Convert(c *mqttlog.Command) {
 	}
 }
 
-// adopt creates a session with the PUBRELs that its client is owed.
-func (r *Registry) adopt(c *mqttlog.Command) {
+// undoConversion takes from a copy what its original has given it. The messages that were published here stay, and so do
+// the losses, because the original may lack those messages.
+func (r *Registry) undoConversion(s *Session) {
+	var own []Delivery
+	for i := range s.waiting {
+		if d := &s.waiting[i]; d.converted {
+			s.letGo(d)
+		} else {
+			own = append(own, *d)
+		}
+	}
+	s.waiting = nil
+	r.strip(s)
+	s.waiting = own
+}
+
+// adopt gives a session the PUBRELs that its client is owed.
+func (r *Registry) adopt(s *Session, c *mqttlog.Command) {
 	released, lastID := c.Step.Numbers, c.PacketID
-	s := r.newSession(c.ClientID, uint64(r.all.now))
 	s.Holder.Number = c.From.Number
 	s.Durable = true
 	s.Expiry = mqttlog.NeverExpires
@@ -132,7 +149,7 @@ func (r *Registry) Enqueue(targets []mqttlog.Target, store func() Place) {
 		if m == nil {
 			return
 		}
-		s.push(Delivery{QoS: t.QoS}, m)
+		s.push(Delivery{QoS: t.QoS, converted: true}, m)
 		sessions = append(sessions, s)
 	}
 	for _, s := range sessions {

@@ -62,8 +62,9 @@ type Delivery struct {
 	QoS     byte
 	Retain  bool
 	// Released says that the client has responded with PUBREC, so it is owed a PUBREL.
-	Released bool
-	lostBy   mqttlog.Cause // why a delivery in the window lacks its message; 0 if that is no loss
+	Released  bool
+	lostBy    mqttlog.Cause // why a delivery in the window lacks its message; 0 if that is no loss
+	converted bool          // it has come from the gateway's stream
 	// These two are only for shared subscriptions.
 	published published
 	declined  uint16 // counts the members that may not read the message
