@@ -101,6 +101,8 @@ func TestAnAbsentSessionIsNamedBeforeAndAfterItsLosses(t *testing.T) {
 	t.Parallel()
 	s := startDeviceSite(t)
 	s.run(0, []string{"sessions"}, "there are no MQTT sessions")
+	s.run(0, []string{"sessions", "--account", "PLANT"}, "there are no MQTT sessions")
+	s.run(exitFailed, []string{"sessions", "--account", "NOPE"}, `no account "NOPE"`)
 	const laptop = "-Ann's laptop"
 	s.connect("plant", mqttclient.Options{ID: laptop, Persistent: true}).Subscribes(1, "plant/+").Leaves()
 	namesake := s.connect("shop", mqttclient.Options{ID: laptop, Persistent: true})

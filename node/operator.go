@@ -72,12 +72,12 @@ func (o operator) PlanFinalize(allowLoss bool) (plan string, err error) {
 	}
 	var losses []string
 	for _, account := range accounts {
-		loss, err := o.forecastConversion(account)
+		found, err := o.forecastConversion(account)
 		if err != nil {
 			return "", err
 		}
-		if loss != "" {
-			losses = append(losses, fmt.Sprintf("MQTT sessions of account %s LOSE THEIR OLDEST MESSAGES: %s", cmp.Or(account, server.DEFAULT_GLOBAL_ACCOUNT), loss))
+		for _, loss := range found {
+			losses = append(losses, fmt.Sprintf("MQTT in account %s: %s", cmp.Or(account, server.DEFAULT_GLOBAL_ACCOUNT), loss))
 		}
 	}
 	if len(losses) > 0 && !allowLoss {
@@ -87,14 +87,14 @@ func (o operator) PlanFinalize(allowLoss bool) (plan string, err error) {
 }
 
 // forecastConversion lets the loop serve between its steps, because a backlog may have millions of messages.
-func (o operator) forecastConversion(account string) (loss string, err error) {
+func (o operator) forecastConversion(account string) (losses []string, err error) {
 	step := o.node.member.ForecastConversion(account)
 	for isDone := false; !isDone && err == nil; {
-		if ended := o.node.call(func() { loss, isDone, err = step() }); ended != nil {
-			return "", ended
+		if ended := o.node.call(func() { losses, isDone, err = step() }); ended != nil {
+			return nil, ended
 		}
 	}
-	return loss, err
+	return losses, err
 }
 
 // Finalize returns once this node has applied the new level.

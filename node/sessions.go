@@ -10,6 +10,7 @@ import (
 	"holdfast/node/internal/serving/streamcheck"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/monitorclient"
+	"holdfast/node/internal/status/nodestatus"
 )
 
 // PrintSessions asks a node for the MQTT sessions of an account, or with the account "" of all, and prints them. With
@@ -31,6 +32,26 @@ type sessionPages struct {
 }
 
 func (n *Node) sessionPages() sessionPages { return sessionPages{n.observer.Sessions(), n} }
+
+// List fails if an empty list would mislead.
+func (p sessionPages) List(account string) ([]nodestatus.Session, error) {
+	sessions, err := p.Sessions.List(account)
+	if err != nil || len(sessions) > 0 {
+		return sessions, err
+	}
+	var isServed bool
+	if ended := p.node.call(func() { isServed = p.node.member.ServesAccount(streamcheck.MachineName(account)) }); ended != nil {
+		return nil, ended
+	}
+	switch {
+	case account != "" && !isServed:
+		return nil, fmt.Errorf("there is no account %q with JetStream; without --account, the command lists the sessions of all accounts", account)
+	case p.node.links.KeepsGateway():
+		return nil, errors.New("the MQTT gateway of nats-server serves this node's devices, and this command cannot read its sessions; " +
+			"with js_domain, they are in the stream $MQTT_sess of that domain")
+	}
+	return sessions, nil
+}
 
 func (p sessionPages) Delete(ctx context.Context, account, clientID string) error {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)

@@ -43,6 +43,7 @@ const (
 	NoRecord         = "no_record"
 	FleetAccount     = "fleet_account"
 	MQTTConversion   = "mqtt_conversion"
+	MQTTRetained     = "mqtt_retained_limit"
 
 	// Other stands for the kind of a problem that an earlier or a later release has reported.
 	Other = "other"
@@ -55,7 +56,7 @@ var (
 	QuotedKinds = []string{
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
-		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion,
+		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained,
 	}
 )
 

@@ -162,3 +162,24 @@ func (m *Member) StopDevices() {
 func (m *Member) ServesDevices() bool {
 	return m.session.Running() && slices.ContainsFunc(m.session.brokers.active, (*broker.Broker).Busy)
 }
+
+// RetainedWarning describes the retained messages of an account if they are near their limit, or returns "". Before the
+// upgrade is finalized, it takes those of the gateway.
+func (m *Member) RetainedWarning(account string) string {
+	s, index := m.session, m.options.servedIndex(account)
+	if m.options.MQTT == nil || !s.Running() || index < 0 {
+		return ""
+	}
+	state := s.machine.Account(account)
+	if !s.machine.HasBroker() {
+		return broker.RetainedWarning(state.Stream(mqttlog.GatewayRetained), s.mqttLimits(index))
+	}
+	r := state.MQTT()
+	if !r.IsOpen() {
+		return ""
+	}
+	return broker.RetainedWarning(s.machine.StreamOf(r.RetainedStream), r.Limits)
+}
+
+// ServesAccount reports whether an account exists and has JetStream.
+func (m *Member) ServesAccount(account string) bool { return m.options.servedIndex(account) >= 0 }

@@ -72,20 +72,20 @@ func (m *Member) AccountsToConvert() (names []string) {
 	return names
 }
 
-// ForecastConversion returns a function that does the next step of a broker.Forecast. The last step returns the loss.
-func (m *Member) ForecastConversion(account string) (step func() (loss string, isDone bool, err error)) {
+// ForecastConversion returns a function that does the next step of a broker.Forecast. The last step returns the losses.
+func (m *Member) ForecastConversion(account string) (step func() (losses []string, isDone bool, err error)) {
 	var forecast *broker.Forecast
-	return func() (string, bool, error) {
+	return func() ([]string, bool, error) {
 		b := m.session.brokers.byAccount[account]
 		if b == nil || !m.session.Running() {
-			return "", false, errors.New("the node's store or its accounts have just changed; try again")
+			return nil, false, errors.New("the node's store or its accounts have just changed; try again")
 		}
 		if forecast == nil || !forecast.IsOf(b) {
 			forecast = b.Forecast()
 		}
 		if isDone, err := forecast.Step(); !isDone {
-			return "", false, err
+			return nil, false, err
 		}
-		return forecast.Loss(), true, nil
+		return forecast.Losses(), true, nil
 	}
 }

@@ -333,3 +333,23 @@ func TestTheGatewayOfAHubKeepsItsSessionsWhenTheSiteIsFinalized(t *testing.T) {
 	n.says(t, readyLimit, "converted the MQTT sessions")
 	hub.session("absent").Gets("a before")
 }
+
+func TestTheLimitOfRetainedMessagesIsNamedBeforeAndAfterFinalizing(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	n, address := c.nodes[0], c.listenForMQTT(t, "")[c.nodes[0]]
+	c.startAtLevel7(t)
+	sender := mqttclient.Connect(t, address, mqttclient.Options{ID: "sender"})
+	for _, topic := range []string{"a", "b", "c"} {
+		sender.Retains(topic, strings.Repeat(".", 400_000))
+	}
+	c.configureAll(t, c.include, "\n[mqtt]\nmax_queued_mb = 1\n")
+	n.run(t, 0, "reload")
+	const warning = "there are 3 retained messages"
+	wantText(t, n.run(t, 0, "upgrade", "--finalize", "--yes"), warning)
+	awaitConverted(t, newClient(t, n))
+	n.wantStatusText(t, warning, true)
+	mqttclient.Connect(t, address, mqttclient.Options{ID: "sender"}).Retains("a", "")
+	n.wantStatusText(t, "refuses new retained topics", false)
+}

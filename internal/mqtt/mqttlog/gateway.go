@@ -70,7 +70,7 @@ const (
 	Adopt        // ClientID, PacketID as the last one used, Numbers as the packet IDs that await a PUBCOMP
 	AdoptFilters // ClientID, Subscriptions
 	Enqueue      // Targets; a publish to the queue stream follows
-	CountDropped // ClientID, Numbers with the one count
+	CountDropped // ClientID, Numbers with the count for a full queue, and perhaps that for invalid topics
 	CopyRetained // Numbers with the sequence of the original; a publish to the retained stream follows
 	KeepID       // ClientID, PacketID; the client has yet to release it
 	Claim        // ClientID, Numbers as its held messages; a request to the leader, and in the log the end of its original

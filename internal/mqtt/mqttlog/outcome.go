@@ -54,15 +54,16 @@ const (
 
 	Withdrawn // somebody has replaced or deleted the stored message before the client had it
 	OtherUser // another user has begun a clean session with the same client ID
+	NoTopic   // the gateway had queued a message whose topic the broker cannot send
 
-	lastCause = OtherUser
+	lastCause = NoTopic
 )
 
 var causeNames = [...]string{
 	FullQueue: "full_queue", Removed: "removed_from_stream", TooLarge: "maximum_packet_size", SlowClient: "slow_client",
 	Forbidden: "forbidden", StreamRefused: "stream_refused", NoSpace: "no_space", NoMemory: "no_memory", Overload: "overload",
 	RetainedLimit: "retained_limit", ForbiddenFilter: "forbidden_filter", SubscriptionLimit: "subscription_limit",
-	Withdrawn: "replaced_or_deleted", OtherUser: "other_user",
+	Withdrawn: "replaced_or_deleted", OtherUser: "other_user", NoTopic: "invalid_topic",
 }
 
 // String returns the name that operators see.

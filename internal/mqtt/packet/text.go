@@ -22,6 +22,9 @@ func IsString(text []byte) bool {
 // wildcard (MQTT-3.3.2-2), control character or non-character.
 func IsTopicName(text []byte) bool { return len(text) > 0 && isName(text) && !hasWildcard(text) }
 
+// IsClientID reports whether a CONNECT may have that client ID.
+func IsClientID(text []byte) bool { return isName(text) }
+
 func hasWildcard[T string | []byte](text T) bool {
 	for i := range len(text) {
 		if text[i] == '+' || text[i] == '#' {

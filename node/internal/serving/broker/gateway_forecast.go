@@ -9,13 +9,18 @@ import (
 	"strings"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/machine"
 )
 
-// Forecast finds the sessions that a conversion would shorten. It counts as the conversion does, and changes nothing.
-type Forecast struct{ gatewayReader }
+// Forecast finds what a conversion would lose. It counts as the conversion does, and changes nothing.
+type Forecast struct {
+	gatewayReader
+	nextRetained, retainedWithoutTopic uint64
+}
 
 // Forecast begins one with this member's state and limits.
-func (b *Broker) Forecast() *Forecast { return &Forecast{newGatewayReader(&b.shared)} }
+func (b *Broker) Forecast() *Forecast { return &Forecast{gatewayReader: newGatewayReader(&b.shared)} }
 
 // IsOf reports whether b has begun the Forecast. Step must not be called once that Broker has retired.
 func (f *Forecast) IsOf(b *Broker) bool { return b != nil && f.of == &b.shared }
@@ -23,15 +28,48 @@ func (f *Forecast) IsOf(b *Broker) bool { return b != nil && f.of == &b.shared }
 // Step does a bounded part of the work.
 func (f *Forecast) Step() (isDone bool, err error) {
 	f.beginStep()
-	isDone = f.takeInventory() && f.countBacklogs(0)
+	isDone = f.takeInventory() && f.countBacklogs(0) && f.countRetained()
 	if f.obstacle != 0 {
 		return false, errors.New("an MQTT session is corrupt on this node; try again when `holdfast status` shows that it is repaired")
 	}
 	return isDone, nil
 }
 
-// Loss describes the sessions that would lose messages, or returns "". The last Step must have been done.
-func (f *Forecast) Loss() string {
+func (f *Forecast) countRetained() (isDone bool) {
+	return f.walk(mqttlog.GatewayRetained, &f.nextRetained, func(s *machine.Stream, stored machine.Stored) {
+		if !hasTopic(s, stored.Seq, gatewayRetainedPrefix) {
+			f.retainedWithoutTopic++
+		}
+	})
+}
+
+// Losses describes each kind of loss. The last Step must have been done.
+func (f *Forecast) Losses() (all []string) {
+	if excess := f.excess(); excess != "" {
+		all = append(all, "sessions LOSE THEIR OLDEST MESSAGES: "+excess)
+	}
+	if queued := f.inventory.withoutTopic; queued+f.retainedWithoutTopic > 0 {
+		all = append(all, fmt.Sprintf("%d queued and %d retained messages CANNOT BE DELIVERED, because their topics have control characters",
+			queued, f.retainedWithoutTopic))
+	}
+	var refused []string
+	for _, id := range slices.Sorted(maps.Keys(f.inventory.backlogs)) {
+		if len(id) > maxClientIDBytes || !packet.IsClientID([]byte(id)) {
+			refused = append(refused, id)
+		}
+	}
+	if len(refused) > 0 {
+		all = append(all, fmt.Sprintf("%d clients CANNOT CONNECT AGAIN, because their IDs have control characters or over %d bytes, such as %.40q",
+			len(refused), maxClientIDBytes, refused[:min(len(refused), maxNamed)]))
+	}
+	return all
+}
+
+// maxNamed bounds the sessions in a description.
+const maxNamed = 10
+
+// excess describes the sessions that are too long for their queues, or returns "".
+func (f *Forecast) excess() string {
 	limits := f.of.Limits()
 	longest := slices.SortedFunc(maps.Values(f.inventory.backlogs), func(a, b *backlog) int {
 		return cmp.Or(cmp.Compare(b.messages, a.messages), cmp.Compare(a.clientID, b.clientID))
@@ -60,7 +98,6 @@ func (b *backlog) fits(limits mqttlog.Limits) bool {
 }
 
 func describeBacklogs(all []*backlog) string {
-	const maxNamed = 10
 	var parts []string
 	for _, b := range all[:min(len(all), maxNamed)] {
 		parts = append(parts, fmt.Sprintf("%q has %d messages with %d bytes", b.clientID, b.messages, b.bytes))

@@ -23,8 +23,9 @@ type inventory struct {
 	consumers map[string]oldSubscription // by name
 	backlogs  map[string]*backlog        // by client ID, which may have a record for each JetStream domain
 
-	counted uint64 // the first sequence of the messages that the backlogs lack; 0 before the count begins
-	bytes   uint64 // of the counted messages, each once
+	counted      uint64 // the first sequence of the messages that the backlogs lack; 0 before the count begins
+	bytes        uint64 // of the counted messages, each once
+	withoutTopic uint64 // the messages that the backlogs leave out, because the broker cannot send them
 }
 
 type oldSession struct {

@@ -95,6 +95,10 @@ func (g *gatewayReader) countBacklogs(from uint64) bool {
 	in.counted = max(in.counted, from)
 	return g.walk(mqttlog.GatewayMessages, &in.counted, func(s *machine.Stream, stored machine.Stored) {
 		recipients, _ := g.recipients(s, stored.Seq)
+		if len(recipients) > 0 && !hasTopic(s, stored.Seq, gatewayCopyPrefix) {
+			in.withoutTopic++
+			return
+		}
 		for _, b := range recipients {
 			b.messages++
 			b.bytes += queuedBytes(stored)

@@ -88,6 +88,13 @@ func brokerSubject(subject string) string {
 	return strings.Join(tokens, ".")
 }
 
+// hasTopic reports whether the broker can send a stored message. The gateway has also taken topics with control characters.
+func hasTopic(s *machine.Stream, seq uint64, prefix string) bool {
+	var space [128]byte
+	_, ok := natsmap.AppendTopic(space[:0], brokerSubject(strings.TrimPrefix(s.SubjectOf(seq), prefix)))
+	return ok
+}
+
 // gatewayMessage is a message of a device.
 type gatewayMessage struct {
 	subject string

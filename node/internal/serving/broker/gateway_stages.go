@@ -106,9 +106,23 @@ func (v *converter) adoptFilters(s *oldSession) {
 func (v *converter) fillQueues() bool {
 	var removed []uint64
 	var losers []*backlog
-	dropped := map[*backlog]uint64{}
+	type counts struct{ fullQueue, noTopic uint64 }
+	dropped := map[*backlog]*counts{}
+	countsOf := func(b *backlog) *counts {
+		if dropped[b] == nil {
+			dropped[b] = new(counts)
+			losers = append(losers, b)
+		}
+		return dropped[b]
+	}
 	isDone := v.walk(mqttlog.GatewayMessages, &v.to.Next, func(s *machine.Stream, stored machine.Stored) {
 		recipients, isKept := v.recipients(s, stored.Seq)
+		if !hasTopic(s, stored.Seq, gatewayCopyPrefix) {
+			for _, b := range recipients {
+				countsOf(b).noTopic++
+			}
+			recipients = nil
+		}
 		takers := v.enqueue(stored, recipients)
 		if v.obstacle != 0 {
 			return
@@ -120,17 +134,15 @@ func (v *converter) fillQueues() bool {
 				takers = takers[1:]
 				continue
 			}
-			if dropped[b] == 0 {
-				losers = append(losers, b)
-			}
-			dropped[b]++
+			countsOf(b).fullQueue++
 		}
 		if !isKept {
 			removed = append(removed, stored.Seq)
 		}
 	})
 	for _, b := range losers {
-		v.writeStep(&mqttlog.Command{ClientID: b.clientID, Step: &mqttlog.Step{Action: mqttlog.CountDropped, Numbers: []uint64{dropped[b]}}})
+		numbers := []uint64{dropped[b].fullQueue, dropped[b].noTopic}
+		v.writeStep(&mqttlog.Command{ClientID: b.clientID, Step: &mqttlog.Step{Action: mqttlog.CountDropped, Numbers: numbers}})
 	}
 	v.remove(mqttlog.GatewayMessages, removed)
 	return isDone
@@ -186,7 +198,7 @@ func (v *converter) copyRetained(moves bool) bool {
 			return
 		}
 		g, ok := readGatewayRetained(&m)
-		if !ok {
+		if !ok || !hasTopic(from, stored.Seq, gatewayRetainedPrefix) {
 			v.to.Unconverted++
 			return
 		}

@@ -526,15 +526,7 @@ func TestTheForecastNamesALossExactlyIfTheConversionHasOne(t *testing.T) {
 		for _, subject := range strings.Split("aabbcccddddd", "") {
 			g.publish(1, subject, strings.Repeat(".", 1000))
 		}
-		g.restart()
-		forecast := g.broker.Forecast()
-		for isDone := false; !isDone; {
-			var err error
-			if isDone, err = forecast.Step(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		loss := forecast.Loss()
+		loss := strings.Join(g.forecast(), "\n")
 		g.finalize()
 		g.run(3*time.Second, nil)
 		g.wantProgress(mqttlog.StageIdle, 0)
@@ -576,4 +568,35 @@ func TestAnUnusedCopyEndsWhenItsOriginalIsDeletedOrChanged(t *testing.T) {
 		g.run(11*time.Second, nil)
 	}
 	g.want("the sessions", g.sessions(), "absent: a/1 #1:a=old/1", "purged: a/1 #1:a=old/1", "claimed: a/1 #1:a=old/1")
+}
+
+func (g *gatewaySite) forecast() []string {
+	g.restart()
+	forecast := g.broker.Forecast()
+	for isDone := false; !isDone; {
+		var err error
+		if isDone, err = forecast.Step(); err != nil {
+			g.t.Fatal(err)
+		}
+	}
+	return forecast.Losses()
+}
+
+func TestWhatTheBrokerCannotServeIsForecastAndCounted(t *testing.T) {
+	g := newGatewaySite(t, 7)
+	g.addSession("n1", "good", false, map[string]byte{"*": 1})
+	g.addSession("n1", "bell\a", false, map[string]byte{"b": 1})
+	g.addSession("n1", strings.Repeat("x", maxClientIDBytes+1), false, map[string]byte{"b": 1})
+	g.publish(1, "a\x01", "odd")
+	g.publish(1, "a", "plain")
+	g.retain("n1", "w\x01", "1", "odd")
+	g.want("the forecast", g.forecast(),
+		"1 queued and 1 retained messages CANNOT BE DELIVERED, because their topics have control characters",
+		`2 clients CANNOT CONNECT AGAIN, because their IDs have control characters or over 1024 bytes, such as ["bell\a" "`+strings.Repeat("x", 40)+`"]`)
+	g.finalize()
+	g.run(3*time.Second, nil)
+	g.want("the session", g.sessions()[:1], "good: */1 #1:a=plain/1 invalid_topic*1")
+	if got := LeftoversOf(g.account()); got != (Leftovers{Unconverted: 1}) {
+		t.Errorf("the leftovers are %+v", got)
+	}
 }

@@ -2,8 +2,10 @@ package broker
 
 import (
 	"cmp"
+	"fmt"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/machine"
 )
 
 // The limits of one connection. docs/reference/limits.md lists them.
@@ -66,4 +68,18 @@ func (b *Broker) SettingsChanged() {
 // maxRetained returns the bounds of an account's retained messages. They follow from those of its queues.
 func maxRetained(limits mqttlog.Limits) (topics, bytes uint64) {
 	return limits.Messages / 2, limits.Bytes
+}
+
+// RetainedWarning describes a stream of retained messages that has nine tenths of a limit, or returns "". s may be nil.
+func RetainedWarning(s *machine.Stream, limits mqttlog.Limits) string {
+	if s == nil {
+		return ""
+	}
+	topics, bytes := s.Size()
+	maxTopics, maxBytes := maxRetained(limits)
+	if topics == 0 || (topics < maxTopics-maxTopics/10 && bytes < maxBytes-maxBytes/10) {
+		return ""
+	}
+	return fmt.Sprintf("there are %d retained messages with %d bytes, and the MQTT broker refuses new retained topics from %d messages or %d bytes on; "+
+		"clear some with empty retained messages, or raise max_queued_messages and max_queued_mb in [mqtt]", topics, bytes, maxTopics, maxBytes)
 }

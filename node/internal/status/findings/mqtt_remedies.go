@@ -21,6 +21,7 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 			"and do not purge the streams of MQTT" + m.howToDeleteLoser(l)
 	},
 	mqttlog.OtherUser: always("give each client an ID of its own; another user has ended this session with its queue"),
+	mqttlog.NoTopic:   always("let the publishers use topics without control characters; the gateway of nats-server had queued these messages"),
 	mqttlog.TooLarge:  always("raise the maximum packet size in the client, or publish smaller messages on its topics"),
 	mqttlog.SlowClient: always("let the client read faster or subscribe to fewer topics, or give it a client ID and a persistent session, " +
 		"whose queue is on disk"),

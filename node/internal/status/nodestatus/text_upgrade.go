@@ -30,6 +30,7 @@ func FinalizeRefusal(losses []string) error {
 		"let the devices connect, so that they take their messages",
 		"raise max_queued_messages or max_queued_mb in [mqtt] on every member, and reload",
 		"delete an abandoned session: connect once with its client ID and a clean session",
+		"clear a retained message with a control character in its topic: publish an empty retained message there",
 		"pass --allow-loss",
 	}
 	return fmt.Errorf("nothing was changed, because finalizing would drop messages:\n%sDo one of these, and finalize again:\n%s",

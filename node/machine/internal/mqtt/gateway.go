@@ -70,8 +70,12 @@ func (r *Registry) Convert(c *mqttlog.Command) {
 		r.undoConversion(s)
 		r.adopt(s, c)
 	case s == nil || !s.Durable:
-	case step.Action == mqttlog.CountDropped && len(step.Numbers) == 1 && step.Numbers[0] > 0:
-		s.countLosses(mqttlog.FullQueue, step.Numbers[0])
+	case step.Action == mqttlog.CountDropped:
+		for i, cause := range [...]mqttlog.Cause{mqttlog.FullQueue, mqttlog.NoTopic} {
+			if i < len(step.Numbers) && step.Numbers[i] > 0 {
+				s.countLosses(cause, step.Numbers[i])
+			}
+		}
 	case !s.IsInherited():
 	case step.Action == mqttlog.AdoptFilters:
 		for i := range step.Subscriptions {

@@ -3,6 +3,7 @@ package statusbuilder
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -33,15 +34,15 @@ func (o *Observer) describeConversions(s *nodestatus.Status) {
 		}
 		if c.Collecting > 0 {
 			warn("%d MQTT sessions may belong to another server, so their originals were kept, and collect messages in %s; "+
-				"let their devices connect, or if no leaf node keeps its MQTT sessions here, delete that stream and %s",
-				c.Collecting, mqttlog.GatewayMessages, mqttlog.GatewaySessions)
+				"let their devices connect, or if no leaf node keeps its MQTT sessions here, delete the streams %s",
+				c.Collecting, mqttlog.GatewayMessages, strings.Join(mqttlog.GatewayStreams[:], ", "))
 		}
 		if c.Held > 0 {
 			warn("%d messages with QoS 2 from before the conversion are published when their MQTT clients connect again; "+
 				"if those are gone, purge the stream %s", c.Held, mqttlog.GatewayHeld)
 		}
 		if c.Unconverted > 0 {
-			warn("%d records of the MQTT gateway cannot be parsed, and were not converted; look at the streams %s and %s, and then delete them",
+			warn("%d records of the MQTT gateway cannot be parsed or have invalid topics, and were not converted; look at the streams %s and %s, and then delete them",
 				c.Unconverted, mqttlog.GatewaySessions, mqttlog.GatewayRetained)
 		}
 	}
@@ -49,8 +50,16 @@ func (o *Observer) describeConversions(s *nodestatus.Status) {
 
 // FinalizeNotes says what a finalization does to MQTT devices. Only the loop may call it.
 func (o *Observer) FinalizeNotes() []string {
-	if len(o.member.AccountsToConvert()) == 0 {
+	accounts := o.member.AccountsToConvert()
+	if len(accounts) == 0 {
 		return nil
 	}
-	return []string{"the MQTT sessions, queues and retained messages are converted; devices reconnect once, and wait until that is done"}
+	notes := []string{"the MQTT sessions, queues and retained messages are converted; devices reconnect once, and wait until that is done",
+		"MQTT topics and client IDs with control characters, and client IDs over 1,024 bytes, are refused; --finalize stops if it finds any stored"}
+	for _, account := range accounts {
+		if warning := o.member.RetainedWarning(account); warning != "" {
+			notes = append(notes, fmt.Sprintf("account %s: %s", accountTitle(account), warning))
+		}
+	}
+	return notes
 }

@@ -1,9 +1,13 @@
 package statusbuilder
 
 import (
+	"fmt"
+
+	"holdfast/internal/health"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/monitor/metrics"
+	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
 )
 
@@ -40,4 +44,13 @@ func (o *Observer) mqttSizes(m *machine.Machine) *metrics.MQTT {
 		sum.QueuedBytes += r.QueuedBytes()
 	}
 	return sum
+}
+
+// describeRetained warns before the broker refuses a retained topic.
+func (o *Observer) describeRetained(s *nodestatus.Status) {
+	for _, r := range o.member.Machine().MQTTRegistries() {
+		if warning := o.member.RetainedWarning(r.Account); warning != "" {
+			nodestatus.AddWarnings(s, health.MQTTRetained, fmt.Sprintf("account %s: %s", accountTitle(r.Account), warning))
+		}
+	}
 }

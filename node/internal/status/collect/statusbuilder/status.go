@@ -62,6 +62,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	o.describeLosses(s, local.Foundings)
 	o.describeUpgrade(s)
 	o.describeConversions(s)
+	o.describeRetained(s)
 	for _, q := range m.Quarantine() {
 		if q.Exposed {
 			nodestatus.AddWarnings(s, health.Unencrypted, q.ExposedWarning())
