@@ -184,6 +184,7 @@ func TestTheGatewayOfALeafKeepsItsSessionsWhenTheHubIsFinalized(t *testing.T) {
 	site := place{t: t, mqtt: address, nats: s.ClientURL()}
 	awaitInterest(hub, site)
 	site.session("at-leaf").Subscribes(1, "a").Leaves()
+	site.session("cleaned").Subscribes(1, "a").Leaves()
 	hub.session("at-hub").Subscribes(1, "a").Leaves()
 	sender := site.session("sender")
 	sender.Publishes(1, "a", "before")
@@ -195,6 +196,13 @@ func TestTheGatewayOfALeafKeepsItsSessionsWhenTheHubIsFinalized(t *testing.T) {
 	atHub.Gets("a before", "a from the leaf")
 	hub.clean().Publishes(1, "a", "from the hub")
 	site.session("at-leaf").Gets("a before", "a from the leaf", "a from the hub")
+	site.device(mqttclient.Options{ID: "cleaned"}).Leaves()
+	eventually(t, readyLimit, "a copy outlives its original", func() error {
+		if list := n.run(t, 0, "sessions"); strings.Contains(list, "cleaned") {
+			return fmt.Errorf("the sessions are:\n%s", list)
+		}
+		return nil
+	})
 	stream, err := newClient(t, n).js.Stream(t.Context(), "$MQTT_msgs")
 	must(t, err)
 	check(t, "the consumers of the gateway's messages", stream.CachedInfo().State.Consumers, 1)
