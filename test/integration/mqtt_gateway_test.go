@@ -60,22 +60,27 @@ func awaitRetained(t *testing.T, n *node, want int) {
 }
 
 func TestGatewayClientsOfMQTTAndWebSocket(t *testing.T) {
+	tier.Long(t)
 	testClientsOfMQTTAndWebSocket(t, theGateway)
 }
 
 func TestGatewayStopWithAnMQTTWill(t *testing.T) {
+	tier.Long(t)
 	testStopWithAnMQTTWill(t, theGateway)
 }
 
 func TestGatewayAcknowledgesOnlyWhatIsStored(t *testing.T) {
+	tier.Long(t)
 	testMQTTAcknowledgesOnlyWhatIsStored(t, theGateway)
 }
 
 func TestGatewayAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t *testing.T) {
+	tier.Long(t)
 	testMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t, theGateway)
 }
 
 func TestGatewayAcknowledgesOnlyWhatAFullStoreTakes(t *testing.T) {
+	tier.Long(t)
 	testMQTTAcknowledgesOnlyWhatAFullStoreTakes(t, theGateway)
 }
 
@@ -185,5 +190,6 @@ func refuseNamelessDevice(t *testing.T, tr *trouble) {
 }
 
 func TestGatewayAndBrokerReachEachOtherOverALink(t *testing.T) {
+	tier.Long(t)
 	linkEnds(t, holdfastEnd(1, (*cluster).startAtLevel7), brokerEnd)
 }

@@ -167,7 +167,6 @@ func checkOutage(t *testing.T, before place, outage func() place) {
 
 // startBroker starts a cluster with further tables in its configuration. It returns the leader, and the place of each node.
 func startBroker(t *testing.T, size int, tables string) (*cluster, *node, map[*node]place) {
-	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, size)
@@ -180,6 +179,7 @@ func startBroker(t *testing.T, size int, tables string) (*cluster, *node, map[*n
 }
 
 func TestDevicesGoOnAfterAnOutage(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	t.Run("the only node crashes", func(t *testing.T) {
 		c, n, places := startBroker(t, 1, "")
@@ -204,6 +204,7 @@ func TestDevicesGoOnAfterAnOutage(t *testing.T) {
 }
 
 func TestDevicesGoOnAfterARestore(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	t.Run("of a backup", func(t *testing.T) {
 		c, n, places := startBroker(t, 1, "")
@@ -230,6 +231,7 @@ func TestDevicesGoOnAfterARestore(t *testing.T) {
 }
 
 func TestDevicesFollowTheirStreamsToAnotherAccount(t *testing.T) {
+	tier.Long(t)
 	c, n, places := startBroker(t, 1, "")
 	checkOutage(t, places[n], func() place {
 		n.kill(t)
@@ -271,6 +273,7 @@ func TestAnAbandonedSessionNeverFillsTheStore(t *testing.T) {
 
 // Home Assistant subscribes to 500 filters at once with a subscription identifier, and reads their retained messages.
 func TestAStartLikeThatOfHomeAssistantGetsEveryRetainedMessage(t *testing.T) {
+	tier.Long(t)
 	const filters, messages = 500, 10_000
 	c, leader, places := startBroker(t, 3, "")
 	publishAll(t, places[leader].clean(), messages, func(i int) *packet.Packet {

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/internal/mqtt/packet"
 	"holdfast/test/servers/mqttclient"
+	"holdfast/test/tier"
 )
 
 // userTable returns a [[user]] table whose password is its name.
@@ -21,6 +22,7 @@ func userTable(t *testing.T, name, rights string) string {
 }
 
 func TestDevicesStayWithinTheirTables(t *testing.T) {
+	tier.Long(t)
 	const wide, narrow = `subscribe = ["orders.>", "alarms.>"]`, `subscribe = ["orders.>"]`
 	c, n, places := startBroker(t, 1, userTable(t, "admin", "admin = true")+userTable(t, "till", wide)+
 		userTable(t, "app", "publish = ['orders.>']\nread = ['ORDERS']\nconsume = ['ORDERS/*']"))

@@ -95,7 +95,6 @@ func checkLink(t *testing.T, hub, site place) {
 
 // linkEnds starts a hub and a site, each with a JetStream domain of its own.
 func linkEnds(t *testing.T, hub, site startEnd) {
-	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	leaf := servers.Address(t)
@@ -103,6 +102,7 @@ func linkEnds(t *testing.T, hub, site startEnd) {
 }
 
 func TestDevicesOfAHubAndASiteReachEachOther(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	t.Run("two clusters", func(t *testing.T) { linkEnds(t, brokerOfThree, brokerOfThree) })
 	t.Run("a hub of nats-server", func(t *testing.T) { linkEnds(t, natsEnd, brokerEnd) })

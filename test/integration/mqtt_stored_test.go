@@ -137,11 +137,11 @@ func checkRefusals(t *testing.T, service mqttService, n *node, address string) {
 }
 
 func TestMQTTAcknowledgesOnlyWhatIsStored(t *testing.T) {
+	tier.Long(t)
 	testMQTTAcknowledgesOnlyWhatIsStored(t, theBroker)
 }
 
 func testMQTTAcknowledgesOnlyWhatIsStored(t *testing.T, service mqttService) {
-	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -197,11 +197,11 @@ func testMQTTAcknowledgesOnlyWhatIsStored(t *testing.T, service mqttService) {
 
 // At a site, the messages that a mapping can reach go to the leader's server, and not to the member of their client.
 func TestMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t *testing.T) {
+	tier.Long(t)
 	testMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t, theBroker)
 }
 
 func testMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t *testing.T, service mqttService) {
-	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	at := freeAddress(t)
@@ -223,11 +223,11 @@ func testMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t *testing.T, servi
 }
 
 func TestMQTTAcknowledgesOnlyWhatAFullStoreTakes(t *testing.T) {
+	tier.Long(t)
 	testMQTTAcknowledgesOnlyWhatAFullStoreTakes(t, theBroker)
 }
 
 func testMQTTAcknowledgesOnlyWhatAFullStoreTakes(t *testing.T, service mqttService) {
-	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)

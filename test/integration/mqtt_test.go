@@ -32,11 +32,13 @@ func persistent(t *testing.T, address, id string) *mqttclient.Client {
 	return mqttclient.Connect(t, address, mqttclient.Options{ID: id, Persistent: true})
 }
 
-func TestClientsOfMQTTAndWebSocket(t *testing.T) { testClientsOfMQTTAndWebSocket(t, theBroker) }
+func TestClientsOfMQTTAndWebSocket(t *testing.T) {
+	tier.Long(t)
+	testClientsOfMQTTAndWebSocket(t, theBroker)
+}
 
 // Every node listens for both, and a session goes on at another node.
 func testClientsOfMQTTAndWebSocket(t *testing.T, service mqttService) {
-	tier.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	var mqtt, web []string
@@ -67,12 +69,14 @@ func testClientsOfMQTTAndWebSocket(t *testing.T, service mqttService) {
 	reader.Subscribes(1, "windows/+").Gets("windows/1 kept")
 }
 
-func TestStopWithAnMQTTWill(t *testing.T) { testStopWithAnMQTTWill(t, theBroker) }
+func TestStopWithAnMQTTWill(t *testing.T) {
+	tier.Long(t)
+	testStopWithAnMQTTWill(t, theBroker)
+}
 
 // A node that stops stores the wills of its MQTT clients, and does not wait five seconds for a
 // JetStream that has gone.
 func testStopWithAnMQTTWill(t *testing.T, service mqttService) {
-	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)
