@@ -39,11 +39,12 @@ func (s *session) mqttLimits(account int) mqttlog.Limits {
 
 func (s *session) mqttLimitsWith(settings broker.Settings, account int) mqttlog.Limits {
 	spare, reserve := s.space.Local()
-	storeBytes := s.store.Used() + min(spare+reserve, math.MaxInt64/2)
-	if allowed := s.options.Accounts[account].Allowed; allowed != nil && allowed.MaxStore > 0 {
-		storeBytes = min(storeBytes, allowed.MaxStore)
+	sizes := broker.Sizes{Store: s.store.Used() + min(spare+reserve, math.MaxInt64/2), Allowed: math.MaxInt64, Memory: s.queue.MemoryLimit()}
+	served := &s.options.Accounts[account]
+	if served.Allowed != nil && served.Allowed.MaxStore > 0 {
+		sizes.Allowed = served.Allowed.MaxStore
 	}
-	return settings.LimitsWithin(storeBytes, s.queue.MemoryLimit())
+	return settings.LimitsOf(s.machine.Account(served.Name).MQTT(), sizes)
 }
 
 // SetMQTTSettings changes the limits of the MQTT queues. They apply while this member leads.

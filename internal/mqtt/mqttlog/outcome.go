@@ -54,23 +54,24 @@ const (
 
 	Withdrawn // somebody has replaced or deleted the stored message before the client had it
 	OtherUser // another user has begun a clean session with the same client ID
-	NoTopic   // the gateway had queued a message whose topic the broker cannot send
+	NoTopic   // the subject of the message is no valid topic
+	BadPacket // a refusal: the packet has broken a rule or a limit, and has ended its connection
 
-	lastCause = NoTopic
+	lastCause = BadPacket
 )
 
 var causeNames = [...]string{
 	FullQueue: "full_queue", Removed: "removed_from_stream", TooLarge: "maximum_packet_size", SlowClient: "slow_client",
 	Forbidden: "forbidden", StreamRefused: "stream_refused", NoSpace: "no_space", NoMemory: "no_memory", Overload: "overload",
 	RetainedLimit: "retained_limit", ForbiddenFilter: "forbidden_filter", SubscriptionLimit: "subscription_limit",
-	Withdrawn: "replaced_or_deleted", OtherUser: "other_user", NoTopic: "invalid_topic",
+	Withdrawn: "replaced_or_deleted", OtherUser: "other_user", NoTopic: "invalid_topic", BadPacket: "invalid_packet",
 }
 
 // String returns the name that operators see.
 func (c Cause) String() string { return causeNames[c] }
 
 // IsRefusal reports whether the cause is about something that the client has asked for.
-func (c Cause) IsRefusal() bool { return Forbidden <= c && c <= SubscriptionLimit }
+func (c Cause) IsRefusal() bool { return (Forbidden <= c && c <= SubscriptionLimit) || c == BadPacket }
 
 // IsIntended reports whether somebody has asked for the loss, so that it is listed and raises no alarm.
 func (c Cause) IsIntended() bool { return c == Withdrawn }

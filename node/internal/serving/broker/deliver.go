@@ -189,7 +189,10 @@ func (h *host) sendDelivery(c *conn, d *machine.MQTTDelivery, m *message) {
 		h.skip(c, d, mqttlog.AckTooLarge)
 	case verdict == forbidden:
 		h.withhold(c, d)
-	case verdict == unnamed, verdict == expired && !isRepeated, d.QoS == 0 && isRepeated:
+	case verdict == unnamed:
+		h.count(c, mqttlog.NoTopic, m.subject)
+		h.skip(c, d, mqttlog.AckMissing)
+	case verdict == expired && !isRepeated, d.QoS == 0 && isRepeated:
 		h.skip(c, d, mqttlog.AckMissing)
 	case d.QoS == 0:
 		h.send(c, &p)
@@ -242,8 +245,12 @@ func (h *host) deliverFromQueue(c *conn) bool {
 func (h *host) sendLive(c *conn, out *outgoing) {
 	var properties packet.Properties
 	p, verdict := h.render(c, out, &properties)
-	if verdict == tooLarge && out.QoS > 0 {
+	switch {
+	case out.QoS == 0:
+	case verdict == tooLarge:
 		h.count(c, mqttlog.TooLarge, p.Topic)
+	case verdict == unnamed:
+		h.count(c, mqttlog.NoTopic, out.message.subject)
 	}
 	if verdict != sendable {
 		return
@@ -274,11 +281,11 @@ func (h *host) render(c *conn, out *outgoing, properties *packet.Properties) (pa
 	if c.version < packet.V5 {
 		reply = "" // the client cannot learn it
 	}
-	if m.topic == "" {
-		return p, unnamed
-	}
 	if !c.link.MayReceive(m.subject, out.group, reply) {
 		return p, forbidden
+	}
+	if m.topic == "" {
+		return p, unnamed
 	}
 	p.Retain = p.Retain || (p.QoS == 0 && sparkplug.IsCertificate(m.topic))
 	if !out.Retain && sparkplug.IsDeath(m.topic) {

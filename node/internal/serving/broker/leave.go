@@ -76,6 +76,19 @@ func (h *host) end(c *conn, why packet.Error, publishesWill bool) {
 	h.markDirty(c)
 	h.noteEnding(c)
 	h.logEnd(c)
+	if blamesPacket(why.Reason) {
+		h.reports.add(c.reported(mqttlog.BadPacket, why.Text)) // logEnd has written its line
+	}
+}
+
+// blamesPacket reports whether a connection ends because of a packet that its client will probably send again.
+func blamesPacket(reason packet.Reason) bool {
+	switch reason {
+	case packet.MalformedPacket, packet.ProtocolError, packet.ClientIDNotValid, packet.TopicFilterInvalid, packet.TopicNameInvalid,
+		packet.TopicAliasInvalid, packet.PacketTooLarge, packet.PayloadFormatInvalid:
+		return true
+	}
+	return false
 }
 
 // connAckReason returns a reason that a CONNACK may have.

@@ -42,17 +42,41 @@ type Settings struct {
 }
 
 // LimitsWithin returns the limits of an account whose cluster has a store and a memory budget of these sizes in bytes.
-// By default the queues get an eighth of each, so that absent devices never make the streams refuse messages.
+// By default the queues get an eighth of each, so that absent devices never make the streams refuse messages. For the same
+// reason, no setting gives them more than half of the store.
 func (s Settings) LimitsWithin(storeBytes, memoryBytes int64) mqttlog.Limits {
 	const share = 8
 	const perMessage = mqttlog.DeliveryMemory + mqttlog.MessageMemory
 	const leastMessages, leastBytes = 2048, 1 << 20
 	messages := max(uint64(max(memoryBytes, 0))/share/perMessage, leastMessages)
+	store := uint64(max(storeBytes, 0))
+	bytes := cmp.Or(s.QueueBytes, min(max(store/share, leastBytes), defaultBytes))
 	limits := mqttlog.Limits{
 		Messages: min(messages, max(defaultMessages, 2*s.SessionMessages)),
-		Bytes:    cmp.Or(s.QueueBytes, min(max(uint64(max(storeBytes, 0))/share, leastBytes), defaultBytes)),
+		Bytes:    min(bytes, max(store/2, leastBytes)),
 	}
 	limits.SessionMessages = min(cmp.Or(s.SessionMessages, defaultSessionMessages), limits.Messages/2)
+	limits.SessionBytes = limits.Bytes / 2
+	return limits
+}
+
+// Sizes are the bytes from which the limits of an account follow.
+type Sizes struct {
+	Store   int64 // what the store has and can still take; another program may fill the disk for a while
+	Allowed int64 // to the account; math.MaxInt64 for no limit
+	Memory  int64
+}
+
+// LimitsOf is LimitsWithin for the present queues of an account. A lack of free space stops their growth, but takes no
+// message out of them. Only a setting does that. r may be nil.
+func (s Settings) LimitsOf(r *machine.MQTTRegistry, sizes Sizes) mqttlog.Limits {
+	limits := s.LimitsWithin(min(sizes.Store, sizes.Allowed), sizes.Memory)
+	if r == nil {
+		return limits
+	}
+	configured := s.LimitsWithin(sizes.Allowed, sizes.Memory)
+	needed := 2 * r.QueuedBytes() // all of it may be in one queue
+	limits.Bytes = max(limits.Bytes, min(needed, r.Limits.Bytes, configured.Bytes))
 	limits.SessionBytes = limits.Bytes / 2
 	return limits
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/machine"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/protocol"
 )
@@ -181,4 +183,70 @@ func TestARequestFromAnotherAccountIsAnsweredOnItsReplySubject(t *testing.T) {
 	r.heard = append(r.heard, &device.Message{Subject: "a", Reply: "_R_.x.y", Header: header})
 	r.settle()
 	expect(t, "the response topic", c.received[0].Properties.ResponseTopic, "_R_/x/y")
+}
+
+func TestNoSettingLetsTheQueuesFillTheStore(t *testing.T) {
+	const store = 64 << 20
+	for setting, want := range map[uint64]uint64{0: store / 8, store / 4: store / 4, 4 * store: store / 2} {
+		expect(t, "the bound of all queues", Settings{QueueBytes: setting}.LimitsWithin(store, 1<<30).Bytes, want)
+	}
+}
+
+func TestAClientThatIsClosedForItsPacketIsCounted(t *testing.T) {
+	for name, misbehave := range map[string]func(*client){
+		"a wildcard in a topic": func(c *client) { c.send(publishPacket("a/+", "x", 1, nil)) },
+		"an unknown alias":      func(c *client) { c.send(publishPacket("", "x", 1, &packet.Properties{TopicAlias: 1})) },
+		"a large packet":        func(c *client) { c.drop(packet.Error{Reason: packet.PacketTooLarge}) },
+		"a malformed packet":    func(c *client) { c.drop(packet.Error{Reason: packet.MalformedPacket}) },
+	} {
+		r := newRig(t)
+		misbehave(r.connect("c", nil))
+		r.connect("silent", nil).drop(packet.Error{Reason: packet.KeepAliveTimeout})
+		r.connect("cut off", nil).drop(packet.Error{})
+		r.pass(2 * time.Second)
+		expect(t, "the refusals after "+name, r.lost(mqttlog.BadPacket), 1)
+		expect(t, "the client", r.broker.registry().Counts()[0].ClientID, "c")
+	}
+}
+
+func TestAQueuedMessageWithoutATopicIsCounted(t *testing.T) {
+	r := newRig(t)
+	stream := r.createStream(server.StreamConfig{Name: "S", Subjects: []string{"sms.*"}, MaxMsgSize: -1}).Incarnation()
+	r.connect("c", expiresAfter(60)).listen("sms/#", 1).leave()
+	r.commit(func(b *machine.Batch) {
+		for _, subject := range []string{"sms.+49", "sms.secret+", "sms.bob"} {
+			b.Publish(stream, []byte(subject), nil, []byte("x"))
+		}
+	})
+	r.forbidden = "sms.secret+"
+	r.connect("c", expiresAfter(60)).expect("sms/bob=x")
+	r.pass(2 * time.Second)
+	expect(t, "the losses", r.lost(mqttlog.NoTopic), 1)
+}
+
+func TestADiskThatOthersFillTakesNoMessageOutOfAQueue(t *testing.T) {
+	r := newRig(t)
+	settings, sizes := Settings{}, Sizes{Store: 1 << 30, Allowed: math.MaxInt64, Memory: 1 << 30}
+	r.broker.Limits = func() mqttlog.Limits { return settings.LimitsOf(r.broker.registry(), sizes) }
+	r.connect("c", expiresAfter(60)).listen("a", 1).leave()
+	publisher := r.connect("p", nil)
+	publish := func(messages int) {
+		for range messages {
+			publisher.send(publishPacket("a", strings.Repeat("x", 500_000), 1, nil))
+		}
+		r.pass(2 * time.Second)
+	}
+	queued := r.broker.registry().Session("c").Messages
+	publish(8)
+	sizes.Store = 5 << 20
+	r.pass(2 * time.Second)
+	expect(t, "the queue on a full disk", queued(), 8)
+	publish(4)
+	expect(t, "the queue after further messages", queued(), 8)
+
+	settings.QueueBytes = 2 << 20
+	r.broker.SettingsChanged()
+	r.pass(2 * time.Second)
+	publish(1)
+	expect(t, "the queue under a lower setting", queued(), 2)
 }

@@ -36,17 +36,18 @@ type reportKey struct {
 
 // count notes a message that a connection has lost, or something that it was refused.
 func (h *host) count(c *conn, cause mqttlog.Cause, detail string) {
+	h.report(c.reported(cause, detail))
+}
+
+func (c *conn) reported(cause mqttlog.Cause, detail string) mqttlog.Reported {
 	clientID := c.clientID
 	if c.terms.isNamedByHost { // the next connection of the device has another
 		clientID = ""
 	}
-	h.report(mqttlog.Reported{ClientID: clientID, User: c.link.Login().User, Cause: cause, Detail: detail, Messages: 1})
+	return mqttlog.Reported{ClientID: clientID, User: c.link.Login().User, Cause: cause, Detail: detail, Messages: 1}
 }
 
 func (h *host) report(n mqttlog.Reported) {
-	if len(n.Detail) > maxDetailBytes {
-		n.Detail = strings.ToValidUTF8(n.Detail[:maxDetailBytes], "")
-	}
 	if !h.reports.add(n) {
 		return
 	}
@@ -54,11 +55,19 @@ func (h *host) report(n mqttlog.Reported) {
 	if n.Cause.IsRefusal() {
 		text = "MQTT client is refused"
 	}
-	h.log(slog.LevelWarn, text, "client", n.ClientID, "user", n.User, "cause", n.Cause.String(), "what", n.Detail)
+	h.log(slog.LevelWarn, text, "client", n.ClientID, "user", n.User, "cause", n.Cause.String(), "what", shortened(n.Detail))
+}
+
+func shortened(detail string) string {
+	if len(detail) <= maxDetailBytes {
+		return detail
+	}
+	return strings.ToValidUTF8(detail[:maxDetailBytes], "")
 }
 
 // add reports whether the client or the cause is new.
 func (r *reports) add(n mqttlog.Reported) (isNew bool) {
+	n.Detail = shortened(n.Detail)
 	key := reportKey{n.ClientID, n.Cause}
 	if _, listed := r.places[key]; !listed && len(r.pending) >= maxReported {
 		n.ClientID, key.clientID = "", ""

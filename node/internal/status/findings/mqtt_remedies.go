@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/mqtt/mqttlog"
 )
 
-const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the table [mqtt] of holdfast.toml"
+const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the table [mqtt] of holdfast.toml (the queues get at most half of the store)"
 
 // mqttRemedies has the remedy for each cause. It gets the client with the largest count.
 var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
@@ -21,7 +21,7 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 			"and do not purge the streams of MQTT" + m.howToDeleteLoser(l)
 	},
 	mqttlog.OtherUser: always("give each client an ID of its own; another user has ended this session with its queue"),
-	mqttlog.NoTopic:   always("let the publishers use topics without control characters; the gateway of nats-server had queued these messages"),
+	mqttlog.NoTopic:   always("let the publishers use subjects without +, # or control characters, which no MQTT topic may have"),
 	mqttlog.TooLarge:  always("raise the maximum packet size in the client, or publish smaller messages on its topics"),
 	mqttlog.SlowClient: always("let the client read faster or subscribe to fewer topics, or give it a client ID and a persistent session, " +
 		"whose queue is on disk"),
@@ -41,6 +41,8 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.Overload: always("let the clients keep fewer messages in flight, or give the members faster disks"),
 	mqttlog.RetainedLimit: always("remove retained messages by publishing an empty retained message to their topics, or " + raiseQueueLimits +
 		", from which the limits of retained messages follow"),
+	mqttlog.BadPacket: always("correct the client, or raise max_payload if its message is too large; a client repeats such a message " +
+		"at each connect, so nothing behind it arrives; `holdfast losses` names the fault"),
 	mqttlog.SubscriptionLimit: always("let the client use wildcards instead of many filters, or raise max_subscriptions if it is set"),
 }
 
