@@ -227,7 +227,7 @@ soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
 
 # The only targets that install packages. No other target depends on them.
 tools: ## the programs, clients, browsers and linters that the tests need; on Debian, as root, with npm and micromamba
-	@$(BIG_HEAP) sh .ci/tools-streaming & building=$$!; sh .ci/tools-conda & conda=$$!; sh .ci/tools-npm & npm=$$!; failed=0; \
+	@$(BIG_HEAP) sh .ci/tools-go & building=$$!; sh .ci/tools-conda & conda=$$!; sh .ci/tools-npm & npm=$$!; failed=0; \
 	for part in tools tools-ssh tools-mosquitto tools-keepalived tools-monitoring; do sh .ci/$$part || failed=1; done; \
 	for job in $$building $$conda $$npm; do wait $$job || failed=1; done; exit $$failed
 

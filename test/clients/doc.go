@@ -1,5 +1,5 @@
 // Package clients tests Holdfast with other people's clients and with browsers, as the manual tells their users.
-// It has only tests, and all are in the long tier. `make tools` gets the programs, except nats.py and the nats command.
+// It has only tests, and all are in the long tier. `make tools` gets the programs, except nats.py.
 //
 // The tests share one site of three nodes from `holdfast init --secure`. The manual's samples name their stream and
 // their bucket, so the tests run one after the other, and each deletes what it has created. The scripts in

@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"os/exec"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -9,14 +8,10 @@ import (
 	"holdfast/test/tier"
 )
 
-// `make tools` does not get the nats command. So this test is skipped even where tools are required.
 func TestStrayChunksAreRemovedAsTheManualSays(t *testing.T) {
 	tier.Long(t)
 	tier.Program(t, "jq")
-	_, err := exec.LookPath("nats")
-	if err != nil {
-		t.Skipf("NOT TESTED without the nats command: %v", err)
-	}
+	variables := tier.NATS(t)
 	s := secureSite()
 	store, err := s.js.CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: "files"})
 	must(t, err)
@@ -30,8 +25,8 @@ func TestStrayChunksAreRemovedAsTheManualSays(t *testing.T) {
 	_, err = s.js.Publish(t.Context(), stray, []byte("half"))
 	must(t, err)
 
-	script := command("sh", "-c", `cd "$TMPDIR"`+"\n"+sample(t, "stream purge"))
-	printed := script(t, s.login(t, "admin")).succeeds()
+	variables = append(variables, s.login(t, "admin").variables()...)
+	printed := start(t, variables, "sh", "-c", sample(t, "stream purge")).succeeds()
 
 	stream, err := s.js.Stream(t.Context(), "OBJ_files")
 	must(t, err)

@@ -1,9 +1,6 @@
 package integration
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -62,48 +59,15 @@ func (g guide) holdfast(words []string, wantCode int) string {
 	return string(out)
 }
 
-// nats does what the nats command does for the words, through the same API.
-func (g guide) nats(words []string, backup *streamBackup) {
+// shell runs commands that may use the nats command, in the guide's directory.
+func (g guide) shell(script string) {
 	g.t.Helper()
-	c := withConnection(g.t, connect(g.t, words[2]))
-	switch strings.Join(words[3:5], " ") {
-	case "backup stream":
-		*backup = streamBackup{}
-		chunks, err := c.nc.SubscribeSync(nats.NewInbox())
-		err = errors.Join(err, json.Unmarshal([]byte(c.api("STREAM.SNAPSHOT."+words[5], fmt.Sprintf(`{"deliver_subject":%q}`, chunks.Subject))), &backup.request))
-		for m := (&nats.Msg{Data: []byte{0}}); err == nil && len(m.Data) > 0; {
-			if m, err = chunks.NextMsg(callLimit); err == nil {
-				backup.data.Write(m.Data)
-			}
-		}
-		check(g.t, "backup", err, nil)
-	case "stream rm":
-		check(g.t, "removal", c.js.DeleteStream(c.ctx, words[6]), nil)
-	case "request --raw":
-		info := c.api(strings.TrimPrefix(strings.Trim(words[5], "'"), "$JS.API."), "")
-		check(g.t, "the response", os.WriteFile(filepath.Join(g.directory, words[len(words)-1]), []byte(info), 0o600), nil)
-	case "backup restore":
-		if words[len(words)-2] == "--config" {
-			text, err := os.ReadFile(filepath.Join(g.directory, words[len(words)-1]))
-			backup.request.Config = server.StreamConfig{}
-			check(g.t, "the configuration", errors.Join(err, json.Unmarshal(text, &backup.request.Config)), nil)
-		}
-		request, _ := json.Marshal(backup.request)
-		var response server.JSApiStreamRestoreResponse
-		err := json.Unmarshal([]byte(c.api("STREAM.RESTORE."+backup.request.Config.Name, string(request))), &response)
-		for _, chunk := range [][]byte{backup.data.Bytes(), nil} {
-			_, failed := c.nc.Request(response.DeliverSubject, chunk, callLimit)
-			err = errors.Join(err, failed)
-		}
-		check(g.t, "restore", err, nil)
-	default:
-		g.t.Fatalf("the test does not know the command %q", words)
+	command := exec.Command("sh", "-ec", script)
+	command.Dir, command.Env = g.directory, tier.NATS(g.t)
+	out, err := command.CombinedOutput()
+	if err != nil {
+		g.t.Fatalf("%s\n%v: %s", script, err, out)
 	}
-}
-
-type streamBackup struct {
-	request server.JSApiStreamRestoreRequest
-	data    bytes.Buffer
 }
 
 // newGuide writes the page's site, with the node as its only member, and the files of the old server.
@@ -185,10 +149,7 @@ func TestTheGuideToMovingWorks(t *testing.T) {
 		t.Errorf("a run after the switch prints\n%s", out)
 	}
 
-	var backup streamBackup
-	for _, words := range g.commands("orders-backup") {
-		g.nats(words, &backup)
-	}
+	g.shell(g.block("orders-backup"))
 	app = application(old)
 	check(t, "the worker goes on after the way back", app.metadata(app.fetch(worker(app), 1)[0]).Sequence.Stream, 5)
 	check(t, "the publisher goes on after the way back", app.publish("new", "back").Sequence, 1012)
@@ -254,25 +215,9 @@ func TestTheWayBackKeepsThePositionOfSources(t *testing.T) {
 	moveTo(n)
 	expect(map[string]uint64{"ALL": 8, "PLAIN": 8})
 
-	var backup streamBackup
-	moveBack := func(stream string) {
-		for _, words := range g.commands("orders-backup") {
-			g.nats(strings.Fields(strings.ReplaceAll(strings.Join(words, " "), "ORDERS", stream)), &backup)
-		}
-	}
-	for _, step := range regexp.MustCompile(`(?m)^\S.*(\n .*)*`).FindAllString(g.block("all-backup"), -1) {
-		switch words := strings.Fields(step); words[0] {
-		case "#":
-			moveBack("ORDERS")
-		case "nats":
-			g.nats(words, &backup)
-		default:
-			command := exec.Command("sh", "-c", step)
-			command.Dir, command.Stderr = g.directory, t.Output()
-			check(t, step, command.Run(), nil)
-		}
-	}
-	moveBack("PLAIN")
+	moveBack := g.block("orders-backup")
+	g.shell(regexp.MustCompile(`(?m)^# Move the origins.*\n`).ReplaceAllLiteralString(g.block("all-backup"), moveBack))
+	g.shell(strings.NewReplacer("ORDERS", "PLAIN", "orders-backup", "plain-backup").Replace(moveBack))
 	moveTo(old)
 	expect(map[string]uint64{"ALL": 12, "PLAIN": 20})
 }

@@ -192,9 +192,11 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 		tr.create(origin)
 		tr.mustPublish("origin", "new")
 		f := tr.await("stopped_mirror", `its origin "ORIGIN"`, "delete it and create it again")
-		var saved streamBackup
-		guide{t: t}.nats(append([]string{"nats", "-s", tr.node.clientAddress()}, commandIn(f.Remedy)[1:]...), &saved)
-		check(t, "saved messages", saved.request.State.Msgs, 1)
+		remedy, operator := commandIn(f.Remedy), guide{t: t, directory: t.TempDir()}
+		operator.shell("NATS_URL=" + tr.node.clientAddress() + " " + strings.Join(remedy, " "))
+		var saved struct{ State jetstream.StreamState }
+		must(t, json.Unmarshal([]byte(textOf(t, operator.path(remedy[len(remedy)-1]+"/backup.json"))), &saved))
+		check(t, "saved messages", saved.State.Msgs, 1)
 		do(t, tr.js.DeleteStream(tr.ctx, tr.config.Name))
 		createMirror()
 		tr.awaitMessages(1)

@@ -16,8 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"holdfast/test/tier"
 )
 
@@ -35,8 +33,7 @@ func openTerminal(t *testing.T, directory string) *terminal {
 	defer writer.Close()
 	bash := exec.Command("bash")
 	bash.Dir, bash.Stdout, bash.Stderr = directory, writer, writer
-	// Without the caller's variables, the nats command finds no context that names another server.
-	bash.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + directory, "GORACE=" + os.Getenv("GORACE")}
+	bash.Env = tier.NATS(t)
 	bash.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	input, err := bash.StdinPipe()
 	check(t, "pipe", err, nil)
@@ -70,40 +67,6 @@ func (term *terminal) run(line string) string {
 		}
 	}
 	term.t.Fatalf("%s: no end: %v\n%s", line, term.lines.Err(), &out)
-	return ""
-}
-
-// nats runs the nats command. Where that is not installed, it sends the same requests through nats.go.
-func (term *terminal) nats(line string) string {
-	t := term.t
-	t.Helper()
-	if _, err := exec.LookPath("nats"); err == nil {
-		return term.run(line)
-	}
-	// The output may also have bash's notice of a killed job.
-	nc := connect(t, regexp.MustCompile(`nats://\S+`).FindString(term.run("echo ${NATS_URL:?}")))
-	defer nc.Close()
-	c, words := withConnection(t, nc), strings.Fields(strings.ReplaceAll(line, "'", ""))
-	switch {
-	case strings.HasPrefix(line, "nats stream add "):
-		_, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: words[3], Subjects: words[5:6]})
-		check(t, line, err, nil)
-	case strings.HasPrefix(line, "nats consumer add "):
-		_, err := c.js.CreateConsumer(c.ctx, words[3], jetstream.ConsumerConfig{Durable: words[4]})
-		check(t, line, err, nil)
-	case strings.HasPrefix(line, "nats request "):
-		response, err := nc.Request(words[2], []byte(words[3]), callLimit)
-		check(t, line, err, nil)
-		return string(response.Data)
-	case strings.HasPrefix(line, "nats consumer next "):
-		consumer, err := c.js.Consumer(c.ctx, words[3], words[4])
-		check(t, line, err, nil)
-		message := c.fetch(consumer, 1)[0]
-		c.acknowledge(message)
-		return string(message.Data())
-	default:
-		t.Fatalf("the test does not know the command %q", line)
-	}
 	return ""
 }
 
@@ -164,11 +127,7 @@ func TestTheTutorialWorks(t *testing.T) {
 		}
 		for line := range strings.Lines(block) {
 			command, promise, promised := strings.Cut(strings.TrimSpace(line), "# shows: ")
-			run := term.run
-			if strings.HasPrefix(command, "nats ") {
-				run = term.nats
-			}
-			if out := run(command); !strings.Contains(out, promise) {
+			if out := term.run(command); !strings.Contains(out, promise) {
 				t.Fatalf("%s does not show %s:\n%s", command, promise, out)
 			}
 			if promised {
