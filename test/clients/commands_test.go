@@ -1,0 +1,169 @@
+package clients
+
+import (
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"holdfast/test/servers"
+	"holdfast/test/tier"
+)
+
+// laptop is a directory and a network of its own, where the manual's commands run with their default ports.
+type laptop struct {
+	*site
+	t         *testing.T
+	place     *servers.Place
+	variables []string
+}
+
+func newLaptop(t *testing.T) *laptop {
+	l := &laptop{site: newSite(t), t: t, variables: tier.NATS(t)}
+	l.place, _ = newNamespace(t)
+	ip(t, l.place, "link set lo up")
+	return l
+}
+
+// serve starts a node, and waits until it serves.
+func (l *laptop) serve(command string) *servers.Process {
+	node := l.startAt(l.t, l.place, "node.log", l.shell("exec "+command)...)
+	l.enter("holdfast health --wait 1m")
+	return node
+}
+
+// enter runs commands, which must succeed. Their output must have the texts in this order.
+func (l *laptop) enter(script string, texts ...string) string {
+	l.t.Helper()
+	words, log := l.shell(script), filepath.Join(l.t.TempDir(), "log")
+	command := exec.Command(words[0], words[1:]...)
+	command.Env = l.variables
+	process, err := l.place.StartCommand(command, log, nil)
+	must(l.t, err)
+	ended := process.Wait(2 * servers.Timeout)
+	process.Kill()
+	_, out, _ := strings.Cut(read(l.t, log), "\n") // the first line is the harness's
+	if !ended || !process.State().Success() {
+		l.t.Fatalf("%s\nends with %v, and prints\n%s", script, process.State(), out)
+	}
+	rest := out
+	for _, text := range texts {
+		var found bool
+		_, rest, found = strings.Cut(rest, text)
+		if !found {
+			l.t.Fatalf("%s\ndoes not print %q, but\n%s", script, texts, out)
+		}
+	}
+	return out
+}
+
+// await repeats a command until it prints a text.
+func (l *laptop) await(command, text string) {
+	l.t.Helper()
+	l.enter("until " + command + " 2>&1 | grep -F '" + text + "'; do sleep 0.1; done")
+}
+
+var (
+	promisedText = regexp.MustCompile(`# prints "(.*?)"`)
+	promisedAck  = regexp.MustCompile(`# prints the acknowledgement: stream (\w+), sequence (\d+)`)
+)
+
+// enterEach runs the lines of a block, and checks what their comments say that they print.
+func (l *laptop) enterEach(block string) {
+	l.t.Helper()
+	for line := range strings.Lines(block) {
+		var texts []string
+		if match := promisedText.FindStringSubmatch(line); match != nil {
+			texts = append(texts, match[1]+"\n")
+		} else if match := promisedAck.FindStringSubmatch(line); match != nil {
+			texts = append(texts, `"stream":"`+match[1]+`"`, `"seq":`+match[2]+"}")
+		} else if strings.Contains(line, "# prints") {
+			l.t.Fatalf("the test does not understand the comment of %s", line)
+		}
+		l.enter(line, texts...)
+	}
+}
+
+func TestTheREADMEWorks(t *testing.T) {
+	tier.Long(t)
+	tier.Program(t, "mosquitto_pub")
+	t.Parallel()
+	const page = "../../README.md"
+	l := newLaptop(t)
+	run := regexp.MustCompile(`holdfast run[^#\n]*`).FindString(recipe(t, page, "holdfast run"))
+	node := l.serve(run)
+	l.enterEach(recipe(t, page, "nats stream add"))
+	devices := recipe(t, page, "mosquitto_pub")
+	l.enterEach(devices)
+
+	node.Kill()
+	l.serve(run)
+	l.enterEach(regexp.MustCompile(`mosquitto_sub .*`).FindString(devices))
+	l.enter("test -d holdfast-data && nats stream get ORDERS 1", "hello")
+}
+
+func TestTheExtensionsWorkAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	tier.Program(t, "jq")
+	t.Parallel()
+	const page = "../develop/extensions.md"
+	l := newLaptop(t)
+	l.serve("holdfast run")
+
+	l.enter(recipe(t, page, "holdfast.ordered_by"), "events.17.created", "\na\n", "events.18.created", "\nc\n")
+	l.await("holdfast status", "blocked keys: 1")
+
+	giveUp, sendBack, _ := strings.Cut(recipe(t, page, "holdfast.dead_letter"), "\n\n")
+	l.enter(giveUp)
+	l.await("nats stream get DEAD 1", "hello")
+	l.enter(sendBack)
+	l.enter("nats consumer next ORDERS worker", "str seq: 2", "\nhello\n")
+	l.enter("nats stream info DEAD --json | jq -c '.state | [.messages, .last_seq]'", "[0,1]")
+
+	// The edit of a bucket asks a question, so the page has other commands for scripts.
+	setUp, batch, _ := strings.Cut(recipe(t, page, "Nats-Batch-Commit"), "\n\n")
+	l.enter(regexp.MustCompile(`nats stream edit .*`).ReplaceAllLiteralString(setUp, recipe(t, page, "STREAM.UPDATE")))
+	l.enter(batch, `"stream":"DEPOSITS"`, `"count":2`)
+	l.enter(strings.ReplaceAll(batch, ":first", ":second"), "wrong last sequence")
+	l.enter("nats kv get balances alice --raw", "10")
+	l.enter("nats stream info DEPOSITS --json | jq -c '[.state.messages]'", "[1]")
+}
+
+func TestASessionIsDeletedAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	tier.Program(t, "mosquitto_sub")
+	t.Parallel()
+	l := newLaptop(t)
+	l.serve("holdfast run --mqtt 127.0.0.1:1883")
+	l.enter("mosquitto_sub -c -i laptop -q 1 -t 'sensors/#' -E && mosquitto_pub -q 1 -t sensors/boiler -m 60")
+	commands := strings.ReplaceAll(recipe(t, "../concepts/status.md", "holdfast sessions"), "sudo ", "")
+	l.enter("echo yes | (\n"+commands+")", "laptop", "subscriptions: 1", `Type "yes"`)
+	if out := l.enter("holdfast sessions"); strings.Contains(out, "laptop") {
+		t.Errorf("the sessions are\n%s", out)
+	}
+}
+
+// The site gets its stream and its user before the node starts, which takes the place of `holdfast deploy`.
+func TestTheContextsOfUsersWorkAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	l := newLaptop(t)
+	l.enter("holdfast init --secure n1=127.0.0.1")
+	l.enter(strings.Replace(recipe(t, "install.md", "[[stream]]"), "END\nholdfast deploy", "allow_msg_schedules = true\nEND", 1))
+	addUser, shown, _ := strings.Cut(strings.TrimPrefix(recipe(t, "users.md", "$ holdfast user add"), "$ "), "\n")
+	l.enter(addUser, regexp.MustCompile(`[A-Z0-9]{20,}`).Split(shown, -1)...) // all but the password
+	l.serve("holdfast run -c n1/holdfast.toml --store n1/data")
+	const admin = "nats --context clients/admin.json "
+	l.await(admin+"stream ls --names", "ORDERS")
+
+	l.enter(recipe(t, "install.md", "clients/app.json"), `"stream":"ORDERS"`, `"seq":1}`)
+	l.enter(admin + "consumer add ORDERS worker --pull --defaults")
+	l.enter(recipe(t, "users.md", "consumer info"), "ORDERS > worker", "Unprocessed Messages: 1")
+
+	l.enter(admin + "pub -J orders.new other --count 15")
+	l.enter(admin+"request orders.north.daily report -H 'Nats-Schedule:@every 24h' -H Nats-Schedule-Target:orders.new", `"seq":17}`)
+	confirmed := strings.Replace(recipe(t, "users.md", "stream rmm"), "stream rmm", "stream rmm --force", 1)
+	l.enter(confirmed, "17", "Nats-Schedule: @every 24h")
+	l.enter(admin+"stream get ORDERS 17 || true", "no message found")
+}
