@@ -51,6 +51,13 @@ func TestInstall(t *testing.T) {
 			t.Errorf("the machine has booted %d times for %d steps", boots, steps)
 		}
 	})
+	// Two machines take backups, and restore each of them.
+	t.Run("Recipes", func(t *testing.T) {
+		t.Parallel()
+		tier.Program(t, "age")
+		tier.Program(t, "rsync")
+		runMachines(t, share(t, archive), "recipes.sh", "n1", "n2")
+	})
 	// A workstation deploys a site to empty machines, and then changes it while a client publishes.
 	t.Run("Deploy", func(t *testing.T) {
 		t.Parallel()
