@@ -126,6 +126,22 @@ func TestEveryAlertIsTestedAndDocumented(t *testing.T) {
 	promtool(t, "", "test", "rules", ruleTests)
 }
 
+func TestPrometheusAcceptsTheManualsConfiguration(t *testing.T) {
+	t.Parallel()
+	_, block, _ := strings.Cut(read(t, reference), "```yaml\n")
+	block, _, _ = strings.Cut(block, "```")
+	if !strings.Contains(block, "scrape_configs:") {
+		t.Fatalf("the page's configuration is %q", block)
+	}
+	directory := t.TempDir()
+	for name, content := range map[string]string{"prometheus.yml": block, "alerts.yml": read(t, rules)} {
+		if err := os.WriteFile(filepath.Join(directory, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	promtool(t, "", "check", "config", filepath.Join(directory, "prometheus.yml"))
+}
+
 // promtool parses queries only as part of rules, so each query becomes a recording rule.
 func TestDashboardQueriesParse(t *testing.T) {
 	t.Parallel()
