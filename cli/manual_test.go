@@ -166,7 +166,8 @@ func addSettings(t *testing.T, block string) string {
 func TestEverySettingOfTheManualPassesTheCheck(t *testing.T) {
 	t.Parallel()
 	for _, block := range manualBlocks() {
-		if block.language == "toml" {
+		// A container's file belongs to no site's directory.
+		if block.language == "toml" && filepath.Base(block.page) != "container.md" {
 			t.Run(filepath.Base(block.page), func(t *testing.T) { expect(t, "prepare --dir "+addSettings(t, block.text), 0, "is valid") })
 		}
 	}
