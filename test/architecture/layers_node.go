@@ -12,7 +12,7 @@ const (
 // nodeLayers are package node and the parts that it starts. frontendLayers has the packages below serving.
 var nodeLayers = map[string]layer{
 	"node": {imports: []string{
-		serving + "broker", serving + "broker/device", process + "impact", "internal/sites/fleet", "internal/sites/sitereport", recovery + "record", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
+		"internal/host/container", serving + "broker", serving + "broker/device", process + "impact", "internal/sites/fleet", "internal/sites/sitereport", recovery + "record", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
 		status + "bugreport", status + "collect/peerreport", status + "collect/statusbuilder", status + "collect/workmeter",
 		status + "findings", status + "monitor", status + "monitor/stanz", status + "monitorclient", status + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
@@ -78,7 +78,7 @@ var nodeLayers = map[string]layer{
 	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
 	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mqtt/mqttlog", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
-	status + "monitor":             {imports: []string{"internal/host/shell", process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
+	status + "monitor":             {imports: []string{"internal/host/container", "internal/host/shell", process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	status + "monitor/metrics": {imports: []string{
 		"internal/health", "internal/mqtt/mqttlog", status + "collect/streamstats", status + "collect/workmeter", status + "findings", status + "nodestatus", "node/machine",
 	}},

@@ -12,8 +12,9 @@ var programLayers = map[string]layer{
 		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",
 		"cli/internal/migrate", "cli/internal/migrate/jsclient", "cli/internal/migrate/natsstore", "cli/internal/migrate/streaming"}},
 
-	"internal/webpage":       {},
-	"internal/host/sitepath": {imports: []string{"internal/host/unit"}},
+	"internal/host/container": {},
+	"internal/webpage":        {},
+	"internal/host/sitepath":  {imports: []string{"internal/host/unit"}},
 
 	"cli/internal/site": {imports: []string{"internal/host/unit/unitpath", "cli/internal/deploy/plan", "internal/host/sitepath", "internal/tomltext", "internal/host/atomicfile", "internal/host/shell", "internal/sites/sitelink", "internal/host/unit", "mesh/transport", "node/config"}},
 

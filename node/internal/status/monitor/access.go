@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 
+	"holdfast/internal/host/container"
 	"holdfast/node/internal/status/monitor/peeruid"
 )
 
@@ -25,12 +26,23 @@ func withConn(ctx context.Context, conn net.Conn) context.Context {
 // account sent it from this machine. Both can already read and remove the store.
 func operatorOnly(next http.HandlerFunc) http.HandlerFunc {
 	return fromThisMachine(func(w http.ResponseWriter, r *http.Request) {
+		if container.IsInside() && !isFromThisContainer(r) {
+			http.Error(w, "allowed only inside the node's container; use `podman exec` or `docker exec`, without --user", http.StatusForbidden)
+			return
+		}
 		if err := checkAccount(r); err != nil {
 			http.Error(w, fmt.Sprintf("only root and the node's own account (uid %d) may do this; %v", os.Geteuid(), err), http.StatusForbidden)
 			return
 		}
 		next(w, r)
 	})
+}
+
+// isFromThisContainer tells a command in the container from the forwarder of a published port. The forwarder of a rootless
+// runtime connects from the container's own network namespace, as root or as the node's account. Only its process is outside.
+func isFromThisContainer(r *http.Request) bool {
+	conn, ok := r.Context().Value(connKey{}).(*net.TCPConn)
+	return ok && peeruid.IsVisible(conn)
 }
 
 // checkAccount returns nil for a request of root or of the node's own account, and

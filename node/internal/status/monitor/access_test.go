@@ -7,7 +7,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"syscall"
 	"testing"
+
+	"holdfast/internal/host/container"
 )
 
 func TestOnlyThisMachineGivesOrders(t *testing.T) {
@@ -97,5 +100,54 @@ func TestASenderThatHasGoneIsNoOperator(t *testing.T) {
 	close(closed)
 	if response := <-responses; response.Code != http.StatusForbidden || !strings.Contains(response.Body.String(), "keep the connection open") {
 		t.Errorf("%d %s", response.Code, response.Body)
+	}
+}
+
+// The forwarder of a published port has a local address and a permitted account, but the node cannot see its process.
+// A socket that is on its way between two processes is like that.
+func TestInAContainerOnlyAVisibleProcessGivesOrders(t *testing.T) {
+	for _, c := range []struct {
+		inContainer string
+		isHidden    bool
+		want        int
+	}{{"1", false, http.StatusOK}, {"1", true, http.StatusForbidden}, {"", true, http.StatusOK}} {
+		t.Setenv(container.Variable, c.inContainer)
+		ready, codes := make(chan struct{}), make(chan int, 1)
+		conn, err := net.Dial("tcp", serveGuarded(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			<-ready
+			response := httptest.NewRecorder()
+			operatorOnly(func(http.ResponseWriter, *http.Request) {})(response, r)
+			codes <- response.Code
+		})))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		io.WriteString(conn, "POST /found HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		if c.isHidden {
+			hide(t, conn.(*net.TCPConn))
+		}
+		close(ready)
+		if code := <-codes; code != c.want {
+			t.Errorf("%+v: got %d", c, code)
+		}
+	}
+}
+
+// hide keeps a connection open without a descriptor, in a message that nobody receives.
+func hide(t *testing.T, conn *net.TCPConn) {
+	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { syscall.Close(pair[0]); syscall.Close(pair[1]) })
+	file, err := conn.File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	defer conn.Close()
+	if err := syscall.Sendmsg(pair[0], []byte{0}, syscall.UnixRights(int(file.Fd())), nil, 0); err != nil {
+		t.Fatal(err)
 	}
 }

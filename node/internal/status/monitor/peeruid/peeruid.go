@@ -23,6 +23,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,22 +37,51 @@ var ErrUnmapped = errors.New("the account is outside this process's user namespa
 
 var errNoSocket = errors.New("no process on this machine has the other end of the connection open")
 
+// socket is a line of a socket table.
+type socket struct {
+	uid   uint32
+	inode string
+}
+
 // Of returns the uid of the account that created the other end of conn. A process must
 // still hold that end open; it may have shut down its sending side.
 func Of(conn *net.TCPConn) (uint32, error) {
-	uid, err := lookUp(endpoint(conn.RemoteAddr()), endpoint(conn.LocalAddr()))
+	peer, err := otherEnd(conn)
 	if err != nil {
 		return 0, err
+	}
+	if peer.uid == overflowUID() && !mapsEveryUID() {
+		return 0, ErrUnmapped
+	}
+	return peer.uid, nil
+}
+
+// IsVisible reports whether the other end of conn is open in a process whose descriptors this
+// one may read. Without privileges, that is a process of the same account and PID namespace.
+// It reads all those descriptors, so it is meant for a container with a few processes.
+func IsVisible(conn *net.TCPConn) bool {
+	peer, err := otherEnd(conn)
+	if err != nil {
+		return false
+	}
+	descriptors, _ := filepath.Glob("/proc/[0-9]*/fd/*") // it fails only for a bad pattern
+	return slices.ContainsFunc(descriptors, func(descriptor string) bool {
+		target, _ := os.Readlink(descriptor) // it may be closed by now
+		return target == "socket:["+peer.inode+"]"
+	})
+}
+
+func otherEnd(conn *net.TCPConn) (socket, error) {
+	peer, err := lookUp(endpoint(conn.RemoteAddr()), endpoint(conn.LocalAddr()))
+	if err != nil {
+		return socket{}, err
 	}
 	// After a reset, the same addresses and ports are free for a connection of another
 	// account. If conn is connected after the lookup, nobody else had them during it.
 	if err := checkConnected(conn); err != nil {
-		return 0, fmt.Errorf("the connection has ended: %w", err)
+		return socket{}, fmt.Errorf("the connection has ended: %w", err)
 	}
-	if uid == overflowUID() && !mapsEveryUID() {
-		return 0, ErrUnmapped
-	}
-	return uid, nil
+	return peer, nil
 }
 
 // endpoint returns an address in the form that isEndpoint compares: unmapped, without a zone.
@@ -61,24 +91,24 @@ func endpoint(address net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(both.Addr().Unmap().WithZone(""), both.Port())
 }
 
-// lookUp returns the owner of the socket with these endpoints. An IPv4 connection is in
+// lookUp returns the socket with these endpoints. An IPv4 connection is in
 // the IPv6 table if its socket uses IPv4-mapped addresses.
-func lookUp(local, remote netip.AddrPort) (uint32, error) {
+func lookUp(local, remote netip.AddrPort) (socket, error) {
 	for _, name := range []string{"tcp", "tcp6"} {
 		table, err := os.Open("/proc/thread-self/net/" + name)
 		if name == "tcp6" && errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6
 			break
 		}
 		if err != nil {
-			return 0, err
+			return socket{}, err
 		}
-		uid, err := search(table, local, remote)
+		found, err := search(table, local, remote)
 		_ = table.Close() // it was only read
 		if !errors.Is(err, errNoSocket) {
-			return uid, err
+			return found, err
 		}
 	}
-	return 0, errNoSocket
+	return socket{}, errNoSocket
 }
 
 // The columns of a socket table, counted from 0.
@@ -94,10 +124,10 @@ const (
 // other end is still open.
 var connectedStates = []string{"01", "04", "05"}
 
-// search returns the owner of the connected socket with these endpoints in one table. It
+// search returns the connected socket with these endpoints in one table. It
 // skips sockets with inode 0: no process has them open, and the kernel may show uid 0 for
 // them, whoever created them.
-func search(table io.Reader, local, remote netip.AddrPort) (uint32, error) {
+func search(table io.Reader, local, remote netip.AddrPort) (socket, error) {
 	lines := bufio.NewScanner(table)
 	for lines.Scan() {
 		columns := strings.Fields(lines.Text())
@@ -106,13 +136,13 @@ func search(table io.Reader, local, remote netip.AddrPort) (uint32, error) {
 		}
 		if isEndpoint(columns[localColumn], local) && isEndpoint(columns[remoteColumn], remote) {
 			uid, err := strconv.ParseUint(columns[uidColumn], 10, 32)
-			return uint32(uid), err
+			return socket{uid: uint32(uid), inode: columns[inodeColumn]}, err
 		}
 	}
 	if err := lines.Err(); err != nil {
-		return 0, err
+		return socket{}, err
 	}
-	return 0, errNoSocket
+	return socket{}, errNoSocket
 }
 
 // isEndpoint reports whether a column, ADDRESS:PORT in hexadecimal, names the endpoint.

@@ -127,7 +127,8 @@ func TestOnlyTheExactOpenSocketCounts(t *testing.T) {
 		line(client, server, "04", "0", 0) + // orphaned
 		line(client, server, "02", "0", 7) // SYN_SENT
 	find := func(table string) (uint32, error) {
-		return search(strings.NewReader(table), netip.MustParseAddrPort(client), netip.MustParseAddrPort(server))
+		found, err := search(strings.NewReader(table), netip.MustParseAddrPort(client), netip.MustParseAddrPort(server))
+		return found.uid, err
 	}
 	if uid, err := find(others); !errors.Is(err, errNoSocket) {
 		t.Errorf("among other sockets: uid %d, error %v", uid, err)

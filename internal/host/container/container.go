@@ -1,0 +1,11 @@
+// Package container tells whether the process runs in Holdfast's container image.
+package container
+
+import "os"
+
+// Variable is set in the environment of the image. The traces of a runtime would not do, because a container may also
+// be a whole machine with accounts and services.
+const Variable = "HOLDFAST_CONTAINER"
+
+// IsInside reports whether Variable is set.
+func IsInside() bool { return os.Getenv(Variable) != "" }
