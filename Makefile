@@ -29,7 +29,7 @@ SLOWEST = ./wal ./test/simulation ./node/machine ./test/explore ./test/architect
 slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))
 
 # `make test` runs the packages with -short, except these.
-NOT_QUICK = ./test/clients ./test/torture ./test/soak ./test/bench ./test/compat ./test/testdisk ./node/demo ./examples/atomic
+NOT_QUICK = ./test/clients ./test/container ./test/torture ./test/soak ./test/bench ./test/compat ./test/testdisk ./node/demo ./examples/atomic
 QUICK_TIMED = $(filter-out $(NOT_QUICK),$(TIMED))
 # `make test-long` runs all tests of these packages. Under -short, the store's tests are in RAM, and the differential
 # tests meet a recording. In the other packages, it runs the tests that -short skips or shortens.
@@ -68,11 +68,15 @@ package: build ## the same for other machines, where `tar -C / -xzf` installs it
 
 ARCHES ?= amd64 arm64 armv7
 
-dist: ## binaries, .tar.gz, .deb and .rpm packages and checksums in dist/: make dist ARCHES=arm64 VERSION=1.2.3
+dist: ## binaries, .tar.gz, .deb and .rpm packages, the container image and checksums in dist/: make dist ARCHES=arm64 VERSION=1.2.3
 	@GO='$(GO)' ARCHES='$(ARCHES)' VERSION='$(VERSION)' sh packaging/dist.sh
 
-test-dist: dist ## the packages under systemd; the demo and the store tests for ARM under qemu-user. Needs `make tools-dist`
+image: ## the container image for amd64 and arm64, ./holdfast-image.tar; ARCHES=arm64: for one of them
+	@GO='$(GO)' ARCHES='$(ARCHES)' VERSION='$(VERSION)' sh packaging/dist.sh image
+
+test-dist: dist ## the packages under systemd; the image under podman; the demo and the store tests for ARM under qemu-user. Needs `make tools-dist`
 	$(GO) test -count=1 -v -run '^TestPackages$$' ./systemd -dist '$(abspath dist)'
+	$(GO) test -count=1 -v ./test/container -dist '$(abspath dist)'
 	@GO='$(GO)' ARCHES='$(ARCHES)' sh packaging/emulate.sh
 
 test: ## unit tests, short simulations and the main process tests
@@ -231,7 +235,7 @@ tools: ## the programs, clients, browsers and linters that the tests need; on De
 	for part in tools tools-ssh tools-mosquitto tools-keepalived tools-monitoring; do sh .ci/$$part || failed=1; done; \
 	for job in $$building $$conda $$npm; do wait $$job || failed=1; done; exit $$failed
 
-tools-dist: tools ## also what test-dist needs: qemu-user and rpm
+tools-dist: tools ## also what test-dist needs: qemu-user, rpm, podman and skopeo
 	@sh .ci/tools-dist
 
 bench: ## three nodes and one node, each beside nats-server; BENCH="-only sync1 -rounds 1": a part
@@ -256,5 +260,5 @@ bench-mqtt: ## one node and three beside Debian's Mosquitto, five minutes; BENCH
 demo: ## three nodes in one process: publish, kill, wipe, heal, verify
 	$(GO) run . demo
 
-clean: ## removes what build, test, package, dist and tools have put here
-	rm -rf holdfast holdfast.tar.gz dist .tools .tests
+clean: ## removes what build, test, package, image, dist and tools have put here
+	rm -rf holdfast holdfast.tar.gz holdfast-image.tar dist .tools .tests

@@ -1,5 +1,6 @@
 #!/bin/sh
-# `make dist`: binaries, .tar.gz files, packages and checksums in dist/, for each of ARCHES.
+# `make dist`: binaries, .tar.gz files, packages, the container image and checksums in dist/, for each of ARCHES.
+# `make image` passes the operand "image", and gets only holdfast-image.tar.
 set -eu
 cd "$(dirname "$0")/.."
 source=$PWD dist=$PWD/dist go=${GO:-go}
@@ -23,7 +24,34 @@ for arch in $ARCHES; do
 	esac
 done
 
-# nfpm has a module of its own, so that its dependencies stay out of the program's go.mod.
+# build ARCH FILE
+build() {
+	GOOS=linux GOARCH=${1%v7} GOARM=7 $go build -pgo packaging/cpu.pprof -ldflags "-s -w -X main.version=$VERSION" -o "$2" .
+}
+
+# image FILE PREFIX: packs the binaries PREFIXamd64 and PREFIXarm64, as far as ARCHES has them.
+image() {
+	file=$1 prefix=$2
+	set --
+	for arch in $image_arches; do
+		set -- "$@" "$arch=$prefix$arch"
+	done
+	$go build -C packaging/tools -o "$work/image" ./image
+	"$work/image" "$file" "$VERSION" "$@"
+}
+
+image_arches=$(printf '%s\n' $ARCHES | sed /armv7/d | sort -u)
+if [ "${1-}" = image ]; then
+	[ -n "$image_arches" ] || { echo "ARCHES=$ARCHES, but the image is for amd64 and arm64" >&2 && exit 1; }
+	for arch in $image_arches; do
+		build "$arch" "$work/$arch"
+	done
+	image holdfast-image.tar "$work/"
+	echo holdfast-image.tar
+	exit
+fi
+
+# The tools have a module of their own, so that their dependencies stay out of the program's go.mod.
 $go build -C packaging/tools -o "$work/nfpm" github.com/goreleaser/nfpm/v2/cmd/nfpm
 $go build -o "$work/holdfast" .
 export VERSION HOST_BINARY="$work/holdfast"
@@ -31,7 +59,7 @@ rm -rf "$dist"
 mkdir "$dist"
 for arch in $ARCHES; do
 	binary=$dist/holdfast_${VERSION}_linux_$arch tree=$work/$arch
-	GOOS=linux GOARCH=${arch%v7} GOARM=7 $go build -pgo packaging/cpu.pprof -ldflags "-s -w -X main.version=$VERSION" -o "$binary" .
+	build "$arch" "$binary"
 	sh packaging/archive.sh "$binary" "$binary.tar.gz"
 	sh packaging/stage.sh "$binary" /usr "$tree"
 	ln -s "$source/packaging" "$tree/packaging"
@@ -39,6 +67,7 @@ for arch in $ARCHES; do
 		(cd "$tree" && ARCH=$(echo "$arch" | tr -d v) "$work/nfpm" package --config packaging/nfpm.yaml --packager $format --target "$dist" >/dev/null)
 	done
 done
+[ -z "$image_arches" ] || image "$dist/holdfast_${VERSION}_image.tar" "$dist/holdfast_${VERSION}_linux_"
 cd "$dist"
 sha256sum holdfast* >SHA256SUMS
 ls -1

@@ -18,6 +18,7 @@ var topDirectories = map[string][]string{
 	"replication": {"internal", "protocol"},
 	"wal":         {"internal", "protocol"},
 	"systemd":     {},
+	"packaging":   {},
 	"internal":    {"protocol"},
 	"protocol":    {},
 }

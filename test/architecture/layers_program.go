@@ -46,6 +46,8 @@ var programLayers = map[string]layer{
 	"examples/pipeline":       {},
 	"examples/atomic":         {},
 	"examples/steady":         {},
+	"packaging/tools/image":   {}, // in a module of its own
+	"test/container":          {}, // tests only
 	"systemd":                 {},
 	"test/slowdisk":           {imports: []string{"test/servers"}},
 	"test/mqttbench":          {imports: []string{"internal/mqtt/packet", "test/servers", "test/slowdisk"}},
