@@ -205,13 +205,16 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 			return nil
 		}
 	}
-	source := newCluster(t, 1).configureAll(t, "", streaming+archiveTable+"keep = \"2s\"\n").startFormed(t)
+	original := newCluster(t, 1).configureAll(t, "", streaming+archiveTable+"keep = \"2s\"\n")
+	mqtt := original.listenForMQTT(t, "")
+	source := original.startFormed(t)
 	fillStore(newClient(t, source))
+	fillDevices(t, mqtt[source])
 	brief := newClient(t, source) // a kept archive is far older than this max_age
 	_, err := brief.js.CreateStream(brief.ctx, jetstream.StreamConfig{Name: "BRIEF", Subjects: []string{"brief"}, MaxAge: 5 * time.Minute})
 	must(t, err)
 	brief.mustPublish("brief", "not expired")
-	fresh := filepath.Join(t.TempDir(), "fresh-extensions.backup")
+	fresh := filepath.Join(t.TempDir(), "fresh-extensions-devices.backup")
 	if *keepBackup != "" {
 		fresh = filepath.Join(dir, *keepBackup+".backup")
 	}
@@ -239,6 +242,10 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t, 1).configureAll(t, "", streaming)
 			n := c.nodes[0]
+			var mqtt string
+			if hasDevices(filepath.Base(file)) {
+				mqtt = c.listenForMQTT(t, "")[n]
+			}
 			n.restore(t, file, nil)
 			if e := runToEnd(t, nil, "verify", "--store", n.store()); e.code != 0 {
 				t.Fatalf("verify:\n%s", e.output)
@@ -247,6 +254,9 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 			verifyStore(newClient(t, n))
 			if hasExtensions(filepath.Base(file)) {
 				verifyExtensions(newClient(t, n), n)
+			}
+			if hasDevices(filepath.Base(file)) {
+				verifyDevices(t, mqtt)
 			}
 			if client := newClient(t, n); strings.Contains(filepath.Base(file), ".archive") {
 				check(t, "the next sequence", client.mustPublish("brief", "an entry, which expires what is due").Sequence, 2)

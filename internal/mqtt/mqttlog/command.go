@@ -50,6 +50,7 @@ const (
 	Replay      // subscribe: queue the retained messages
 	Deleted     // only in the event that detaches a connection: an administrator has ended its session
 	Awaited     // acks: somebody waits for their commit
+	Resent      // publish: the flag DUP, with QoS 2
 )
 
 // Connection identifies a network connection for all time.

@@ -225,7 +225,7 @@ step("names stay text, and the filter finds them", async () => {
 step("a backup shows its age, and a mirror shows that it copies", async () => {
   await shows(desk, "#upkeep", "Last backupnone known");
   await promisify(execFile)(cluster.program, ["backup", "--file", join(cluster.directory, "backup"), "--monitor", `${host}:${victim.ports.monitor}`]);
-  await shows(desk, "#upkeep", /Last backup\d+ s ago/);
+  await shows(desk, "#upkeep", /Last backup\d+ seconds? ago/);
   await client.api("STREAM.CREATE.ARCHIVE", { name: "ARCHIVE", mirror: { name: "SENSORS" } });
   await shows(desk, "#upkeep", "Sources and mirrors1 of 1 copying");
 });

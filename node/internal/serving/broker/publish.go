@@ -126,7 +126,7 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 	}
 	r := request{response: responseTo[p.QoS], id: p.ID, cost: cost, done: true}
 	// A repetition must not be refused, or the client would reuse a packet ID that still counts as received.
-	if p.QoS == 2 && c.isUnreleased(p.ID) {
+	if p.QoS == 2 && c.repeats(p) {
 		h.push(c, r)
 		return
 	}
@@ -162,11 +162,11 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 	}
 }
 
-func (c *conn) isUnreleased(id uint16) bool {
+func (c *conn) repeats(p *packet.Packet) bool {
 	if c.durable {
-		return c.session.IsUnreleased(id)
+		return c.session.Repeats(p.ID, p.Duplicate)
 	}
-	return c.unreleased.Has(id)
+	return c.unreleased.Has(p.ID)
 }
 
 // stopFlag marks the publishes of a client that cannot learn of a refusal, and so must not get past one.
@@ -184,6 +184,9 @@ func (h *host) logPublish(c *conn, p *packet.Packet, m *device.Message) {
 		command.PacketID = p.ID
 	case p.QoS == 2:
 		c.unreleased.Add(p.ID)
+	}
+	if p.QoS == 2 && p.Duplicate {
+		command.Flags |= mqttlog.Resent
 	}
 	h.outbox.add(&command, m)
 }

@@ -13,8 +13,8 @@ import (
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
-	"holdfast/node/machine"
 	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/machine"
 	"holdfast/protocol"
 )
 
@@ -163,7 +163,9 @@ func TestAPacketIDFromBeforeAFoundingSwallowsNoMessage(t *testing.T) {
 	c.send(publishPacket("a", "before", 2, nil))
 	r.entries = append(r.entries, nil)
 	r.machine.Pass(&protocol.Entry{Index: uint64(len(r.entries)), Kind: protocol.KindFound})
-	r.connect("c", expiresAfter(60)).send(publishPacket("a", "after", 2, nil))
+	repeated := publishPacket("a", "before", 2, nil)
+	repeated.Duplicate = true
+	r.connect("c", expiresAfter(60)).send(repeated, publishPacket("a", "after", 2, nil))
 	subscriber.expect("a=before, a=after")
 }
 

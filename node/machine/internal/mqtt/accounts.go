@@ -6,7 +6,6 @@ import (
 
 	"holdfast/internal/losscause"
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/internal/mqtt/packet"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/msgstore"
@@ -156,14 +155,13 @@ func (all *Accounts) Move(from, to string) {
 	all.touch(r)
 }
 
-// Founded follows a founding, which may have put the state back. A client may have released a packet ID since, and its next
-// message with that ID would be acknowledged and dropped. So all are forgotten, at the risk of one repetition for each.
+// Founded follows a founding, which may have put the state back. A client may have released a packet ID since, and may
+// use it for a new message.
 func (all *Accounts) Founded() {
 	for _, r := range all.byName {
 		for _, s := range r.sessions {
 			if s.unreleased.Len() > 0 {
-				s.unreleased = packet.IDSet{}
-				s.measure()
+				s.mayBeReleased = true
 				all.touch(s)
 			}
 		}

@@ -75,12 +75,13 @@ func (r *Registry) restoreGroup(serial uint64, in *protocol.Reader) *Group {
 const (
 	bitDurable = 1 << iota
 	bitOwner   // it differs from the user, and follows
+	bitMayBeReleased
 )
 
 func (s *Session) encode() []byte {
 	dst := appendTexts(appendNumbers(nil, s.registry.serial), s.ClientID, s.User)
 	dst = command.AppendFlag(s.Holder.Append(dst), s.Connected)
-	dst = appendNumbers(dst, bitIf(s.Durable, bitDurable)|bitIf(s.Owner != s.User, bitOwner))
+	dst = appendNumbers(dst, bitIf(s.Durable, bitDurable)|bitIf(s.Owner != s.User, bitOwner)|bitIf(s.mayBeReleased, bitMayBeReleased))
 	if s.Owner != s.User {
 		dst = appendTexts(dst, s.Owner)
 	}
@@ -105,6 +106,7 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 	}
 	bits := in.Uvarint()
 	s.Durable = bits&bitDurable != 0
+	s.mayBeReleased = bits&bitMayBeReleased != 0
 	s.Owner = s.User
 	if bits&bitOwner != 0 {
 		s.Owner = command.ReadText(in)

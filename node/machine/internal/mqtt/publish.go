@@ -32,8 +32,8 @@ func (r *Registry) Admit(c *mqttlog.Command) mqttlog.Outcome {
 	switch {
 	case s == nil:
 		return mqttlog.Stale
-	case c.QoS == 2 && s.unreleased.Has(c.PacketID):
-		return mqttlog.Duplicate // MQTT-4.3.3-10
+	case c.QoS == 2 && s.Repeats(c.PacketID, c.Has(mqttlog.Resent)):
+		return mqttlog.Duplicate
 	}
 	return mqttlog.Done
 }

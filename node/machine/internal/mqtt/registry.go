@@ -144,6 +144,7 @@ func (r *Registry) applyToSession(c *mqttlog.Command) mqttlog.Outcome {
 		r.unsubscribe(s, &c.Subscription)
 	case mqttlog.Release:
 		s.unreleased.Remove(c.PacketID)
+		s.mayBeReleased = s.mayBeReleased && s.unreleased.Len() > 0
 		s.measure()
 	}
 	return mqttlog.Done

@@ -31,6 +31,7 @@ type Session struct {
 
 	groups                    []*Subscription // the shared ones, in the same order
 	unreleased                packet.IDSet
+	mayBeReleased             bool // some of those IDs are from before a founding
 	windowLimit, sharedWindow int
 	lastNumber                uint64 // of a delivery
 
@@ -55,6 +56,12 @@ func (s *Session) measure() {
 
 // IsUnreleased reports whether the client has published a message with QoS 2 and that packet ID, and has not released it.
 func (s *Session) IsUnreleased(id uint16) bool { return s.unreleased.Has(id) }
+
+// Repeats reports whether a publish with QoS 2 is one that the session has received, and that the client has not released.
+// The packet ID alone decides that (MQTT-4.3.3-10), unless a founding may have undone its release. Then the flag DUP does.
+func (s *Session) Repeats(id uint16, hasDUP bool) bool {
+	return s.unreleased.Has(id) && (hasDUP || !s.mayBeReleased)
+}
 
 // never is the time of something that does not happen.
 const never = math.MaxInt64
