@@ -14,7 +14,7 @@ import (
 
 // eachKeptRelease runs a test for each release whose site directories are kept.
 func eachKeptRelease(t *testing.T, test func(t *testing.T, edge, north string)) {
-	for _, release := range []string{"0.5", "0.6", "0.7"} {
+	for _, release := range []string{"0.5", "0.6", "0.7", "0.8"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			edge, north := sitesOfRelease(t, release)
@@ -63,6 +63,9 @@ func joinTheHub(t *testing.T, dir, _ string) {
 	hub.replace(hub.config(1), "/var/lib/holdfast", t.TempDir())
 	for _, address := range []string{"0.0.0.0:4222", "0.0.0.0:8443", "127.0.0.1:8222"} {
 		hub.replace(hub.config(1), address, sure(servers.FreeAddress()))
+	}
+	if mqtt := "0.0.0.0:8883"; strings.Contains(contentOf(hub.shared()), mqtt) {
+		hub.replace(hub.shared(), mqtt, sure(servers.FreeAddress()))
 	}
 	hub.replace(hub.invitation("north"), `n1.test:7522", "n2.test:7522", "n3.test:7522`, sitePort)
 	expect(t, "prepare --dir "+dir, 0)

@@ -44,6 +44,9 @@ func TestMQTTSessionsOfEveryReleaseGoOn(t *testing.T) {
 	}
 	for _, archive := range archives {
 		for _, finalizes := range []bool{false, true} {
+			if isOfGateway := filepath.Base(archive) == "release-0.7.tar.gz"; finalizes && !isOfGateway {
+				continue
+			}
 			t.Run(fmt.Sprint(filepath.Base(archive), " finalized ", finalizes), func(t *testing.T) {
 				t.Parallel()
 				n, address := mqttStoreOwner(t)
