@@ -139,7 +139,7 @@ func OpenDir(path string, owner Owner, opt Options) (*Dir, error) {
 		err = d.settle(found)
 	}
 	if err != nil {
-		d.lock.Close() // the error is the one that counts
+		_ = fsys.CloseLocked(d.lock) // the error is the one that counts
 		return nil, fmt.Errorf("open store directory %s: %w", path, err)
 	}
 	return d, nil
@@ -272,7 +272,7 @@ func unheld(folder string, names []string) error {
 		for until := time.Now().Add(indexdb.LockTimeout); busy && time.Now().Before(until); busy = held() {
 			time.Sleep(indexdb.LockTimeout / 20)
 		}
-		f.Close()
+		_ = fsys.CloseLocked(f) // it was only read
 		if busy {
 			return fmt.Errorf("%w by a process that has %s open, although the directory's lock was removed; stop it first", ErrLocked, f.Name())
 		}
@@ -535,7 +535,7 @@ func (d *Dir) Close() error {
 	if d.stage != nil {
 		err = d.stage.Discard()
 	}
-	err = errors.Join(err, d.lock.Close())
+	err = errors.Join(err, fsys.CloseLocked(d.lock))
 	d.lock = nil
 	return err
 }

@@ -111,6 +111,30 @@ func TestFolderInUseIsRefused(t *testing.T) {
 	refused(t, path, owner, ErrLocked, fmt.Sprint("process ", os.Getpid()), "`holdfast verify`", "two processes")
 }
 
+// A program that embeds a node may be starting another program, which has copies of all descriptors until its exec.
+func TestCloseUnlocksADirectoryWhoseLockAChildHasInherited(t *testing.T) {
+	inherit := func(lock *os.File) {
+		copied, err := fsys.Watch(lock).Dup()
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { copied.Close() })
+	}
+	path := t.TempDir()
+	d := openDir(t, path, small)
+	inherit(d.lock)
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+	f, err := LookInto(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	inherit(f.lock)
+	f.Close()
+	openDir(t, path, small)
+}
+
 func TestFolderWithOtherFilesIsRefused(t *testing.T) {
 	path := t.TempDir()
 	if err := os.WriteFile(filepath.Join(path, "letter.txt"), []byte("dear"), 0o600); err != nil {

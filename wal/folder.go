@@ -91,6 +91,6 @@ func forbidden(err error) error {
 // Close lets a node use the folder again.
 func (f *Folder) Close() {
 	if f.lock != nil {
-		f.lock.Close()
+		_ = fsys.CloseLocked(f.lock) // it was only read
 	}
 }

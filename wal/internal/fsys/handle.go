@@ -88,6 +88,12 @@ func TryLock(file *os.File, how int) error {
 	return IgnoringInterrupts(func() error { return syscall.Flock(int(file.Fd()), how|syscall.LOCK_NB) })
 }
 
+// CloseLocked unlocks a file and closes it. Closing alone would leave the lock with a child process that has not
+// reached its exec yet.
+func CloseLocked(file *os.File) error {
+	return errors.Join(TryLock(file, syscall.LOCK_UN), file.Close())
+}
+
 // Map maps a whole file of at least so many bytes for reading. The caller reads it under Guard,
 // and unmaps it.
 func Map(path string, least int64) ([]byte, error) {
