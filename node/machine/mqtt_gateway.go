@@ -45,6 +45,9 @@ func (s *Stream) noticeGatewayStream() {
 		}
 	}
 	s.machine.mqtt.AwaitGateway(s.account.name, uint64(s.machine.now)+uint64(s.machine.slot))
+	if s.migration.Begun { // a further run needs the originals
+		s.account.MQTT().Closed.HostOthers = true
+	}
 }
 
 // checkNotConverting refuses a message that the conversion would miss. The gateway then acknowledges nothing.

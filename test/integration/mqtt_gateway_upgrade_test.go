@@ -186,6 +186,7 @@ func TestTheGatewayOfALeafKeepsItsSessionsWhenTheHubIsFinalized(t *testing.T) {
 	site.session("at-leaf").Subscribes(1, "a").Leaves()
 	site.session("cleaned").Subscribes(1, "a").Leaves()
 	hub.session("at-hub").Subscribes(1, "a").Leaves()
+	hub.session("abandoned").Subscribes(1, "a").Leaves()
 	sender := site.session("sender")
 	sender.Publishes(1, "a", "before")
 	n.run(t, 0, "upgrade", "--finalize", "--yes")
@@ -203,6 +204,7 @@ func TestTheGatewayOfALeafKeepsItsSessionsWhenTheHubIsFinalized(t *testing.T) {
 		}
 		return nil
 	})
+	n.run(t, 0, "sessions", "delete", "abandoned", "--yes")
 	stream, err := newClient(t, n).js.Stream(t.Context(), "$MQTT_msgs")
 	must(t, err)
 	check(t, "the consumers of the gateway's messages", stream.CachedInfo().State.Consumers, 1)
@@ -213,7 +215,9 @@ func TestMQTTSessionsAreMigratedFromNATSServerInSeveralRuns(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)
-	old, address := natsEnd(t, fmt.Sprintf("jetstream { store_dir: %q }\n", t.TempDir()), ""), c.listenForMQTT(t, "")[c.nodes[0]]
+	// The source has the name of the member, as on a machine that keeps its name.
+	old := natsEnd(t, fmt.Sprintf("server_name: %s\njetstream { store_dir: %q }\n", c.nodes[0].name, t.TempDir()), "")
+	address := c.listenForMQTT(t, "")[c.nodes[0]]
 	n := c.startFormed(t)
 	run := func() ([]byte, error) {
 		return exec.Command(program, "migrate", "--from", old.nats, "--server", n.clientURL()).CombinedOutput()

@@ -18,7 +18,8 @@ import (
 // The first is its messages with QoS 2 that await their PUBREL. The gateway checks the permission only then, and has stored no
 // user. So the client's next connection gives the permission, and the messages are published before that connection begins.
 //
-// The second is the choice between the versions of a copied session. A connection to the broker ends the original. An ack or a
+// The second is the choice between the versions of a copied session. A connection to the broker ends the original, and so
+// does an administrator who deletes the copy. An ack or a
 // change of the session at another gateway ends the copy.
 
 // claimGatewayState sends the leader a claim for a connecting client, if the gateway's streams may have state of it.
@@ -83,9 +84,7 @@ func (v *converter) handle(c *mqttlog.Command, size int) {
 	for _, seq := range c.Step.Numbers {
 		v.publishHeld(c.ClientID, seq)
 	}
-	if s := v.registry().Session(c.ClientID); s != nil && s.IsInherited() {
-		v.deleteOriginal(c.ClientID)
-	}
+	v.deleteOriginal(c.ClientID)
 	v.makeRoom(0)
 	v.batcher.Attach()
 }
@@ -131,10 +130,13 @@ func (v *converter) routeClaimed() {
 	}
 }
 
-// deleteOriginal deletes a client's record and consumers from the gateway's streams.
+// deleteOriginal deletes a client's record and consumers from the gateway's streams, if its session is an unused copy.
 func (v *converter) deleteOriginal(clientID string) {
-	records := v.account.Stream(mqttlog.GatewaySessions)
-	if records == nil {
+	records, r := v.account.Stream(mqttlog.GatewaySessions), v.registry()
+	if records == nil || r == nil {
+		return
+	}
+	if s := r.Session(clientID); s == nil || !s.IsInherited() {
 		return
 	}
 	hash := mqttgateway.Hash(clientID)

@@ -469,6 +469,15 @@ func TestAHubKeepsASessionThatHasTheNameOfAMember(t *testing.T) {
 	g.want("the sessions", g.sessions(), "whose: a/1 #1:a=old/1")
 }
 
+func TestARetainedMessageOfAClosingGatewayIsNoRefusal(t *testing.T) {
+	g := newGatewaySite(t, 7)
+	g.finalize()
+	g.broker.Take(&device.Input{Kind: device.RetainedByPeer, Message: &device.Message{Subject: "a", Payload: []byte("x")}})
+	if g.broker.host.hasWork() {
+		t.Error("the host sends the message to a broker that has no streams yet")
+	}
+}
+
 func TestAMembersNameIsFreeOnceItsGatewayIsClosed(t *testing.T) {
 	g := newEmptyGatewaySite(t, 8)
 	g.finalize()

@@ -87,6 +87,9 @@ func (l *leader) handle(m *frontend.Message) {
 		l.subscribe(c, m)
 	case mqttlog.Convert:
 		l.converter.handle(c, len(m.Reply))
+	case mqttlog.EndSession:
+		l.converter.deleteOriginal(c.ClientID)
+		l.write(c, len(m.Reply))
 	case mqttlog.Sync:
 		l.sync(c)
 	case mqttlog.Acks:

@@ -38,6 +38,10 @@ func (h *host) retainForPeer(m *device.Message) {
 	if _, hasTopic := natsmap.AppendTopic(nil, m.Subject); !hasTopic || isReserved(m.Subject) {
 		return
 	}
+	// The broker has no streams yet. The gateway's stream still takes the message, and the conversion copies it.
+	if r := h.registry(); r.GatewayStage() == mqttlog.StageDue && !r.IsOpen() {
+		return
+	}
 	qos, _ := natsmap.QoS(m.Header)
 	flags := mqttlog.Retain | mqttlog.RetainedCopy
 	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: flags, From: mqttlog.Connection{Host: h.Host}, QoS: qos}, m)

@@ -12,9 +12,11 @@ import (
 
 // ClosedGateways is what the members have reported after closing the connections of their gateways.
 type ClosedGateways struct {
-	Servers    []string // their names
-	At         int64    // the log's time of the last report
-	HostOthers bool     // one of them can be linked to other clusters
+	Servers []string // their names
+	At      int64    // the log's time of the last report
+	// HostOthers says that a session with the name of a member may be another server's. A member can be linked to other
+	// clusters, or a migration has brought the streams.
+	HostOthers bool
 }
 
 func (r *Registry) closeGateway(server string, hostsOthers bool) {
