@@ -17,7 +17,8 @@ Until an upgrade is finalized, every node can go back to the previous release.
 
 With --finalize, raise the level while the cluster serves. All members must be
 connected and run the new release. There is no way back, so the command asks before
-it acts. It refuses if an MQTT session has more messages than its new queue takes.
+it acts. It refuses if an MQTT session has more messages than its new queue takes,
+and returns when the MQTT sessions are converted.
 Only root and the node's account may use --finalize.`,
 		Example: `  holdfast upgrade
   sudo holdfast upgrade --finalize -c /etc/holdfast/holdfast.toml`,

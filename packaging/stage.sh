@@ -27,6 +27,6 @@ done
 
 # The manual, and the files that it links to.
 for file in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE config.example.toml test/differential/differences.md \
-	$(find docs systemd examples contrib -type f ! -name '*.go' ! -path '*/testdata/*'); do
+	node/example_test.go examples/*/main.go $(find docs systemd examples contrib -type f ! -name '*.go' ! -path '*/testdata/*'); do
 	put "$file" "$share/doc/holdfast/$file"
 done

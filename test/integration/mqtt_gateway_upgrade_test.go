@@ -95,7 +95,10 @@ func TestMQTTDevicesLoseNothingInAnUpgrade(t *testing.T) {
 		for publish(device.Conn) == nil {
 		}
 	}()
-	wantText(t, follower.run(t, 0, "upgrade", "--finalize", "--yes"), "devices reconnect once")
+	finalize := exec.Command(program, "upgrade", "--finalize", "--yes", "--monitor", follower.monitorAddress())
+	must(t, finalize.Start())
+	defer finalize.Wait() // the power fails while it waits for the conversion
+	defer finalize.Process.Kill()
 	<-closed
 	leader.says(t, readyLimit, "converting the MQTT sessions")
 	for _, n := range c.nodes {
@@ -284,7 +287,7 @@ func TestFinalizingRefusesToShortenAnMQTTQueue(t *testing.T) {
 
 	wantWords(t, n.run(t, 1, "upgrade", "--finalize", "--yes"),
 		`"abandoned" has 4 messages`, `"absent" has 3 messages`, "let the devices connect", "max_queued_messages", "clean session", "--allow-loss")
-	wantText(t, n.run(t, 0, "upgrade"), "level 7")
+	wantWords(t, n.run(t, 0, "upgrade"), "level 7", "cannot be finalized yet", `"absent" has 3 messages`)
 	mqttclient.Connect(t, address, mqttclient.Options{ID: "abandoned"}).Leaves()
 	plan := n.run(t, 0, "upgrade", "--finalize", "--yes", "--allow-loss")
 	wantText(t, plan, `"absent" has 3 messages`)
@@ -294,6 +297,25 @@ func TestFinalizingRefusesToShortenAnMQTTQueue(t *testing.T) {
 	awaitConverted(t, newClient(t, n))
 	persistent(t, address, "absent").Gets("a 2", "a 3")
 	persistent(t, address, "fits").Gets("b 4")
+}
+
+// The archive's interval is longer than the conversion.
+func TestAFinalizedUpgradeHasItsSessionsAndSurvivesABlackout(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newRAMDiskCluster(t, 1).configureAll(t, "", "\n[archive]\ndir = \"archive\"\ninterval = \"8s\"\n")
+	n, address := c.nodes[0], c.listenForMQTT(t, "")[c.nodes[0]]
+	c.startAtLevel7(t)
+	app := newClient(t, n)
+	app.create(streamOf("orders"))
+	persistent(t, address, "lamp").Subscribes(1, "orders/lamp").Leaves()
+	wantText(t, n.run(t, 0, "upgrade", "--finalize", "--yes"), "the upgrade is finalized")
+	app.mustPublish("orders.lamp", "first")
+	persistent(t, address, "lamp").Gets("orders/lamp first")
+
+	n.kill(t)
+	n.wipe(t)
+	wantText(t, c.startFormed(t).run(t, 0, "upgrade"), "level 8")
 }
 
 func TestMQTTSessionsOfAnOldBackupOrArchiveAreConverted(t *testing.T) {

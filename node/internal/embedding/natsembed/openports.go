@@ -43,7 +43,7 @@ func openPorts(o *server.Options) string {
 	if len(open) == 0 {
 		return ""
 	}
-	remedy := "add a user to the file that nats.include names"
+	remedy := "add a table [[user]] to the configuration, or a user to the file that nats.include names"
 	if hasUsers {
 		remedy = "in the file that nats.include names, remove no_auth_user, or add a user outside the system account"
 	}

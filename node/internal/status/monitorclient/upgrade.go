@@ -2,10 +2,15 @@ package monitorclient
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/protocol"
@@ -14,14 +19,24 @@ import (
 // PrintUpgrade asks a node's monitor for the cluster's level and the members' releases, and prints them.
 func PrintUpgrade(w io.Writer, monitor string) error {
 	s, err := fetchStatusFrom(monitor, protocol.MaxLevel)
-	if err == nil {
-		_, err = io.WriteString(w, nodestatus.UpgradeText(s))
+	if err != nil {
+		return err
 	}
+	if s.Upgrade != nil && s.Upgrade.Ready {
+		// Only the plan reads all MQTT sessions, and only an operator gets it.
+		var refused *refusal
+		if _, err := callMonitor(monitor, http.MethodGet, "/upgrade", nil); errors.As(err, &refused) && strings.HasPrefix(refused.text, nodestatus.FinalizeRefused) {
+			s.Upgrade.Ready = false
+			s.Upgrade.Obstacle = refused.text
+		}
+	}
+	_, err = io.WriteString(w, nodestatus.UpgradeText(s))
 	return err
 }
 
 // RequestFinalize asks a node to finalize the upgrade, if confirm accepts the node's description of
 // the effect and the risk. It does nothing if the cluster has the node's highest level already.
+// It returns when the MQTT sessions are converted, and the node's archive has the result.
 func RequestFinalize(w io.Writer, monitor string, allowLoss bool, confirm func(risk string) bool) error {
 	s, err := fetchStatusFrom(monitor, protocol.MaxLevel)
 	if err != nil {
@@ -31,7 +46,53 @@ func RequestFinalize(w io.Writer, monitor string, allowLoss bool, confirm func(r
 		_, err = fmt.Fprintf(w, "nothing to finalize: the cluster has level %d, the highest of this release\n", s.Level)
 		return err
 	}
-	return runCommand(w, monitor, "/upgrade", url.Values{"allow_loss": {strconv.FormatBool(allowLoss)}}, confirm)
+	var success strings.Builder
+	if err := runCommand(&success, monitor, "/upgrade", url.Values{"allow_loss": {strconv.FormatBool(allowLoss)}}, confirm); err != nil {
+		return err
+	}
+	if err := awaitFinalized(w, monitor); err != nil {
+		return fmt.Errorf("the cluster has its new level, and completes the upgrade by itself, but %w", err)
+	}
+	_, err = io.WriteString(w, success.String())
+	return err
+}
+
+const (
+	conversionTimeout = 10 * time.Minute
+	archiveTimeout    = time.Minute
+	statusPause       = 100 * time.Millisecond
+)
+
+// awaitFinalized waits for the steps that follow the new level. A lagging archive is no error, because the stores have it all.
+func awaitFinalized(w io.Writer, monitor string) error {
+	s, err := pollStatus(monitor, conversionTimeout, func(s *nodestatus.Status) bool {
+		return s.Level == s.MaxLevel && s.MQTTConversion != nodestatus.ConversionRuns
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("it is unknown how far it has come: %w", err)
+	case s.MQTTConversion != "":
+		return errors.New("it has not finished:\n" + strings.TrimSuffix(nodestatus.ConversionText(s), "\n"))
+	}
+	finalizedAt := s.Commit
+	lags := func(a nodestatus.ArchiveStatus) bool { return a.Target == "dir" && a.Index < finalizedAt }
+	s, err = pollStatus(monitor, archiveTimeout, func(s *nodestatus.Status) bool {
+		return !slices.ContainsFunc(s.Archives, func(a nodestatus.ArchiveStatus) bool { return lags(a) && a.Error == "" })
+	})
+	if err != nil || slices.ContainsFunc(s.Archives, lags) {
+		fmt.Fprintln(w, "warning: the archive may lack the new level; if the cluster has to return from it, finalize again")
+	}
+	return nil
+}
+
+// pollStatus returns the first status that is accepted, or the last one within the timeout.
+func pollStatus(monitor string, timeout time.Duration, accepts func(*nodestatus.Status) bool) (*nodestatus.Status, error) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(statusPause) {
+		s, err := fetchStatus(monitor)
+		if err != nil || accepts(s) || time.Now().After(deadline) {
+			return s, err
+		}
+	}
 }
 
 // previousLevel is the highest level of the previous release.

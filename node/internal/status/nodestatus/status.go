@@ -40,6 +40,8 @@ type Status struct {
 	Level    int            `json:"level"`
 	MaxLevel int            `json:"max_level"`
 	Upgrade  *UpgradeStatus `json:"upgrade,omitempty"`
+	// MQTTConversion is ConversionRuns or ConversionWaits while the sessions of the MQTT gateway are being converted.
+	MQTTConversion string `json:"mqtt_conversion,omitempty"`
 	// Problems has the alarms, shortages, findings and warnings of the other fields in one list, from which the verdict
 	// follows. It is nil in the status of release 0.6.
 	Problems []health.Problem `json:"problems"`

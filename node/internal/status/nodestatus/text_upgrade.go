@@ -24,6 +24,9 @@ func FinalizePlan(level int, notes ...string) string {
 		protocol.MaxLevel, bullets(append(feature.Above(level), notes...)))
 }
 
+// FinalizeRefused begins the text of a FinalizeRefusal.
+const FinalizeRefused = "finalizing is refused, because it would drop messages"
+
 // FinalizeRefusal is the error for a finalization that would cause these losses.
 func FinalizeRefusal(losses []string) error {
 	remedies := []string{
@@ -33,8 +36,7 @@ func FinalizeRefusal(losses []string) error {
 		"clear a retained message with a control character in its topic: publish an empty retained message there",
 		"pass --allow-loss",
 	}
-	return fmt.Errorf("nothing was changed, because finalizing would drop messages:\n%sDo one of these, and finalize again:\n%s",
-		bullets(losses), strings.TrimSuffix(bullets(remedies), "\n"))
+	return fmt.Errorf("%s:\n%sDo one of these first:\n%s", FinalizeRefused, bullets(losses), strings.TrimSuffix(bullets(remedies), "\n"))
 }
 
 func bullets(lines []string) string {
@@ -66,13 +68,20 @@ func UpgradeText(s *Status) string {
 		fmt.Fprintf(&b, "finalizing raises the level to %d:\n%s%s\n", s.MaxLevel, bullets(s.Upgrade.Features), s.Upgrade)
 	case s.Level == s.MaxLevel:
 		b.WriteString("nothing to finalize: this is the highest level of this release\n")
-		for _, p := range s.Problems {
-			if p.Kind == health.MQTTConversion {
-				b.WriteString(p.Text + "\n")
-			}
-		}
+		b.WriteString(ConversionText(s))
 	case s.Level > 0:
 		fmt.Fprintf(&b, "the finalization has begun, and %s can no longer go back; it completes once all members run this release\n", s.Name)
+	}
+	return b.String()
+}
+
+// ConversionText has a line for each problem of the conversion of MQTT sessions.
+func ConversionText(s *Status) string {
+	var b strings.Builder
+	for _, p := range s.Problems {
+		if p.Kind == health.MQTTConversion {
+			b.WriteString(p.Text + "\n")
+		}
 	}
 	return b.String()
 }

@@ -9,3 +9,9 @@ type UpgradeStatus struct {
 	// Features are what finalizing turns on.
 	Features []string `json:"features"`
 }
+
+// The values of Status.MQTTConversion. An alarm says why a conversion waits.
+const (
+	ConversionRuns  = "running"
+	ConversionWaits = "waiting"
+)

@@ -27,9 +27,11 @@ func (o *Observer) describeConversions(s *nodestatus.Status) {
 			nodestatus.AddWarnings(s, health.MQTTConversion, fmt.Sprintf("account %s: ", accountTitle(c.Account))+fmt.Sprintf(format, args...))
 		}
 		if c.Obstacle != 0 {
+			s.MQTTConversion = nodestatus.ConversionWaits
 			nodestatus.Alarm(s, health.MQTTConversion, fmt.Sprintf("account %s: MQTT devices cannot connect, because the conversion of their sessions waits: %s",
 				accountTitle(c.Account), conversionObstacles[c.Obstacle]))
 		} else if c.Running {
+			s.MQTTConversion = cmp.Or(s.MQTTConversion, nodestatus.ConversionRuns)
 			warn("the MQTT sessions are being converted; new MQTT connections wait until that is done")
 		}
 		if c.Collecting > 0 {
