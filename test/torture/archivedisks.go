@@ -85,6 +85,10 @@ func (y *year) tightArchive(ctx context.Context) (func() error, error) {
 	if err := y.sendBulk(ctx, ring, sentMB, bulkBytes); err != nil {
 		return nil, err
 	}
+	if y.bucket.refusal.Load() != 0 { // every store keeps the removed messages for the bucket, so a base may not fit
+		y.withoutArchive = n
+		return end, y.purge(ctx, ring.Name)
+	}
 	if _, err := y.awaitArchives(ctx, "dir"); err != nil {
 		return nil, err
 	}
