@@ -51,7 +51,7 @@ func RequestFinalize(w io.Writer, monitor string, allowLoss bool, confirm func(r
 		return err
 	}
 	if err := awaitFinalized(w, monitor); err != nil {
-		return fmt.Errorf("the cluster has its new level, and completes the upgrade by itself, but %w", err)
+		return fmt.Errorf("the level was raised, but %w; run `holdfast upgrade` later, and finalize again if it shows the old level", err)
 	}
 	_, err = io.WriteString(w, success.String())
 	return err
@@ -70,9 +70,9 @@ func awaitFinalized(w io.Writer, monitor string) error {
 	})
 	switch {
 	case err != nil:
-		return fmt.Errorf("it is unknown how far it has come: %w", err)
+		return fmt.Errorf("the node has stopped responding: %w", err)
 	case s.MQTTConversion != "":
-		return errors.New("it has not finished:\n" + strings.TrimSuffix(nodestatus.ConversionText(s), "\n"))
+		return errors.New("the MQTT sessions are not converted yet: " + strings.TrimSuffix(nodestatus.ConversionText(s), "\n"))
 	}
 	finalizedAt := s.Commit
 	lags := func(a nodestatus.ArchiveStatus) bool { return a.Target == "dir" && a.Index < finalizedAt }

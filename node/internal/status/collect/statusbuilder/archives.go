@@ -30,6 +30,7 @@ type archiveWatch struct {
 	notices     *notices
 	// inRAM is true for a store on a RAM disk, and ownInRAM for an archive.dir on one.
 	inRAM, ownInRAM bool
+	ownDir          string
 }
 
 // watchArchives leaves out the store of a trial, which has no archive and is in the system's scratch space.
@@ -39,11 +40,17 @@ func watchArchives(cfg *config.Config) archiveWatch {
 	dir := cfg.Store
 	if cfg.Archive != nil && cfg.Archive.Dir != "" {
 		dir = cfg.Archive.Dir
+		w.ownDir = dir
 		w.ownInRAM = mounts.IsInMemory(dir)
 	}
 	w.notices = newNotices(filepath.Join(dir, noticesFile))
 	w.notices.continues = cfg.ContinueWhenLost()
 	return w
+}
+
+// noticeLateDisk follows a disk that is mounted over a directory in RAM. It stops asking then, because a disk may hang.
+func (w *archiveWatch) noticeLateDisk() {
+	w.ownInRAM = w.ownInRAM && mounts.IsInMemory(w.ownDir)
 }
 
 // WatchArchives gives the Observer the writers of archive.dir and archive.url, before the first call of Publish.
@@ -111,7 +118,9 @@ func (w archiveWatch) describe(s *nodestatus.Status, leader peerreport.Report) {
 
 // describeLosses keeps a site from showing as healthy that has lost writes or times, or that a blackout would empty.
 func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Founding) {
-	w, volatile := &o.archives, o.archives.isVolatile()
+	w := &o.archives
+	w.noticeLateDisk()
+	volatile := w.isVolatile()
 	w.notices.pass(o.board.Uptime(), s.Serving) // the status gets its uptime only when it is published
 	for i := range s.Members {
 		if name := s.Members[i].Name; name != s.Name {
