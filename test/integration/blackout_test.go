@@ -119,6 +119,15 @@ func TestASiteOnRAMDisksSurvivesABlackout(t *testing.T) {
 	}
 }
 
+// awaitArchives waits until the archive of each node has all that was acknowledged before the call.
+func (c *cluster) awaitArchives(t *testing.T) {
+	t.Helper()
+	commit := c.waitReady(t).freshStatus(t).Commit
+	for _, n := range c.nodes {
+		n.awaitArchive(t, "the archive lacks entries", func(s archiveStatus) bool { return s.Index >= commit })
+	}
+}
+
 func archivedFiles(t *testing.T, nodes ...*node) (files []string) {
 	for _, n := range nodes {
 		found, err := filepath.Glob(n.path("archive/*/*/[^.]*"))
@@ -159,9 +168,7 @@ func TestSiteReturnsOnTheStoreThatItRanOn(t *testing.T) {
 		}
 	}
 	publish(280)
-	for _, n := range site.nodes {
-		eventually(t, readyLimit, "the archive lags", n.hasArchivedAll)
-	}
+	site.awaitArchives(t)
 	for _, n := range site.nodes { // an archive that was emptied gets a base of all messages
 		must(t, os.Rename(n.path("archive"), n.path("old")))
 	}
@@ -244,9 +251,7 @@ func TestSpareMachineBringsNoDataOfItsOwn(t *testing.T) {
 				for range 60 / len(c.nodes) { // the spare has the longer log
 					sensor.mustPublish("s", "reading")
 				}
-				for _, n := range c.nodes {
-					eventually(t, readyLimit, "the archive lags", n.hasArchivedAll)
-				}
+				c.awaitArchives(t)
 				for _, n := range c.nodes {
 					n.kill(t)
 					n.wipe(t)
@@ -292,7 +297,7 @@ func TestOrderlyStopWritesAnEmptiedArchiveAgain(t *testing.T) {
 	_, err := sensor.js.CreateStream(sensor.ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	must(t, err)
 	sensor.mustPublish("s", "reading")
-	eventually(t, readyLimit, "the archive lags", n.hasArchivedAll)
+	site.awaitArchives(t)
 	must(t, os.Rename(n.path("archive"), n.path("gone")))
 	n.stop(t)
 	n.wipe(t)

@@ -64,17 +64,17 @@ func awaitNames(t *testing.T, s *s3server.Server, what string, change func(), ho
 	})
 }
 
-type bucketStatus struct {
+type archiveStatus struct {
 	Index uint64
 	Lag   int `json:"lag_seconds"`
 	Error string
 }
 
-// awaitBucket waits until the node's status shows such an archive.
-func (n *node) awaitBucket(t *testing.T, what string, holds func(bucketStatus) bool) {
+// awaitArchive waits until the node's status shows such an archive.
+func (n *node) awaitArchive(t *testing.T, what string, holds func(archiveStatus) bool) {
 	t.Helper()
 	eventually(t, readyLimit, what, func() error {
-		var status struct{ Archives []bucketStatus }
+		var status struct{ Archives []archiveStatus }
 		if err := n.member().Get("/status", &status); err != nil || len(status.Archives) != 1 || !holds(status.Archives[0]) {
 			return fmt.Errorf("%s has %+v, %v", n.name, status, err)
 		}
@@ -85,8 +85,8 @@ func (n *node) awaitBucket(t *testing.T, what string, holds func(bucketStatus) b
 // awaitArchived waits until the bucket has all that the leader has applied.
 func (n *node) awaitArchived(t *testing.T) {
 	t.Helper()
-	applied := n.mustStatus(t).Applied
-	n.awaitBucket(t, "the archive lacks entries", func(s bucketStatus) bool { return s.Index >= applied && s.Error == "" })
+	applied := n.freshStatus(t).Applied
+	n.awaitArchive(t, "the archive lacks entries", func(s archiveStatus) bool { return s.Index >= applied && s.Error == "" })
 }
 
 // The site's keys have only s3:PutObject at first, and then the policy of docs/operate/archive.md.
@@ -150,7 +150,7 @@ func TestASiteReturnsFromItsBucket(t *testing.T) {
 	file("s3.credentials", textOf(t, server.KeysFor("manual", policy)))
 	server.Kill()
 	publish()
-	leader.awaitBucket(t, "the status shows no lag", func(s bucketStatus) bool { return s.Lag > 0 && strings.Contains(s.Error, "connection refused") })
+	leader.awaitArchive(t, "the status shows no lag", func(s archiveStatus) bool { return s.Lag > 0 && strings.Contains(s.Error, "connection refused") })
 	publish()
 	server.Start()
 	leader = old.waitFormed(t)

@@ -155,9 +155,7 @@ func TestAPurgeIsUndoneAsTheManualSays(t *testing.T) {
 	check(t, "the copy has a new timestamp", c.info(brief).State.LastTime.After(moment.Add(500*time.Millisecond)), true)
 }
 
-func (n *node) hasArchivedAll() error { return n.hasArchivedUpTo(time.Time{}) }
-
-// hasArchivedUpTo also waits for a moment, because a status may be older than the last acknowledgement.
+// hasArchivedUpTo takes a moment to wait for, because a status may be older than the last acknowledgement.
 func (n *node) hasArchivedUpTo(moment time.Time) error {
 	var status struct {
 		Commit   uint64

@@ -3,7 +3,6 @@ package integration
 import (
 	"crypto/rand"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -314,16 +313,7 @@ func TestTheRemediesOfAnArchiveThatIsBehindEndItsLag(t *testing.T) {
 	rand.Read(incompressible)
 	app.mustPublish("s", string(incompressible))
 	awaitCaughtUp := func() {
-		written, err := n.status()
-		must(t, err)
-		eventually(t, readyLimit, "the archive lacks changes", func() error {
-			var status struct{ Archives []struct{ Index uint64 } }
-			_, body, err := get(n.monitorURL("/status"))
-			if err = errors.Join(err, json.Unmarshal(body, &status)); err == nil && status.Archives[0].Index < written.Applied {
-				return fmt.Errorf("it ends at %d of %d", status.Archives[0].Index, written.Applied)
-			}
-			return err
-		})
+		c.awaitArchives(t)
 		n.awaitFindings(t)
 	}
 
