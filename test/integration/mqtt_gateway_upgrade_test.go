@@ -261,7 +261,7 @@ func TestMQTTSessionsAreMigratedFromNATSServerInSeveralRuns(t *testing.T) {
 	}
 
 	doors := persistent(t, address, "doors")
-	doors.Gets("doors/3 between the runs", "doors/1 first", "doors/1 second")
+	doors.Gets("doors/1 first", "doors/1 second", "doors/3 between the runs")
 	atTarget.Publishes(1, "doors/2", "new")
 	doors.Gets("doors/2 new")
 	doors.Subscribes(0, "cleared/1").Subscribes(0, "kept/1").Gets("kept/1 old")
@@ -386,4 +386,26 @@ func TestTheLimitOfRetainedMessagesIsNamedBeforeAndAfterFinalizing(t *testing.T)
 	n.wantStatusText(t, warning, true)
 	mqttclient.Connect(t, address, mqttclient.Options{ID: "sender"}).Retains("a", "")
 	n.wantStatusText(t, "refuses new retained topics", false)
+}
+
+func TestFinalizingAgainWaitsForTheConversion(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	n, address := c.nodes[0], c.listenForMQTT(t, "")[c.nodes[0]]
+	c.startAtLevel7(t)
+	persistent(t, address, "lamp").Subscribes(1, "a").Leaves()
+	interrupted := exec.Command(program, "upgrade", "--finalize", "--yes", "--monitor", n.monitorAddress())
+	must(t, interrupted.Start())
+	defer interrupted.Wait()
+	defer interrupted.Process.Kill()
+	eventually(t, readyLimit, "the level is not raised", func() error {
+		var status struct{ Level int }
+		if err := n.member().Get("/status", &status); err != nil || status.Level < 8 {
+			return fmt.Errorf("it is %d: %v", status.Level, err)
+		}
+		return nil
+	})
+	n.run(t, 0, "upgrade", "--finalize", "--yes")
+	wantText(t, n.logSince(t, 0), "converted the MQTT sessions")
 }

@@ -68,7 +68,7 @@ const (
 	Advance Action = iota + 1 // From, To; only if the stage is still From
 	// From.Number of Adopt is the incarnation of the stream of sessions if that keeps the original, or 0.
 	Adopt        // ClientID, PacketID as the last one used, Numbers as the packet IDs that await a PUBCOMP
-	AdoptFilters // ClientID, Subscriptions
+	AdoptFilters // ClientID, Subscriptions as all that the session has from now on
 	Enqueue      // Targets; a publish to the queue stream follows
 	CountDropped // ClientID, Numbers with the count for a full queue, and perhaps that for invalid topics
 	CopyRetained // Numbers with the sequence of the original; a publish to the retained stream follows

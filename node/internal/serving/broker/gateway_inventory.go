@@ -44,6 +44,7 @@ type oldSubscription struct {
 // backlog counts the messages that a session has yet to get from the conversion.
 type backlog struct {
 	clientID        string
+	records         []*oldSession
 	isKept          bool
 	mayBeOwn        bool // its record has the name of a member
 	messages, bytes uint64
@@ -71,12 +72,14 @@ func (in *inventory) add(seq uint64, m *machine.Message, servers []string, hosts
 	if !ok || record.Clean {
 		return
 	}
-	in.sessions = append(in.sessions, &oldSession{gatewaySession: record, seq: seq, hash: hash})
+	session := &oldSession{gatewaySession: record, seq: seq, hash: hash}
+	in.sessions = append(in.sessions, session)
 	b := in.backlogs[record.ID]
 	if b == nil {
 		b = &backlog{clientID: record.ID}
 		in.backlogs[record.ID] = b
 	}
+	b.records = append(b.records, session)
 	b.isKept = in.kept[hash]
 	b.mayBeOwn = b.mayBeOwn || mayBeOwn
 	for pattern, consumer := range record.Cons {

@@ -92,11 +92,15 @@ func (v *converter) adopt(s *oldSession) {
 }
 
 func (v *converter) adoptFilters(s *oldSession) {
-	subscriptions, size := s.subscriptions(), 0
+	var subscriptions []mqttlog.Subscription
+	for _, record := range v.inventory.backlogs[s.ID].records {
+		subscriptions = append(subscriptions, record.subscriptions()...)
+	}
+	size := len(s.ID)
 	for i := range subscriptions {
 		size += len(subscriptions[i].Pattern)
 	}
-	if len(subscriptions) > 0 && v.takeSpace(int64(size), int64(len(subscriptions)*mqttlog.SubscriptionMemory+2*size), true) {
+	if v.takeSpace(int64(size), int64(len(subscriptions)*mqttlog.SubscriptionMemory+2*size), true) {
 		v.bytes += size
 		v.writeStep(&mqttlog.Command{ClientID: s.ID, Step: &mqttlog.Step{Action: mqttlog.AdoptFilters, Subscriptions: subscriptions}})
 	}

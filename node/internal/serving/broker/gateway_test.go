@@ -609,3 +609,31 @@ func TestWhatTheBrokerCannotServeIsForecastAndCounted(t *testing.T) {
 		t.Errorf("the leftovers are %+v", got)
 	}
 }
+
+// convertAgain makes a further conversion due, as a further run of a migration does.
+func (g *gatewaySite) convertAgain(between func()) {
+	to := g.account().MQTT().Gateway
+	to.Stage = mqttlog.StageDue
+	g.must(func(b *machine.Batch) {
+		b.MQTT(&mqttlog.Command{Kind: mqttlog.Convert, Step: &mqttlog.Step{Action: mqttlog.Advance, From: mqttlog.StageIdle, To: to}})
+	})
+	g.run(3*time.Second, between)
+}
+
+func TestACopyKeepsItsSubscriptionsUntilAFurtherConversionReplacesThem(t *testing.T) {
+	g := newGatewaySite(t, 7)
+	g.addSession("old", "changed", false, map[string]byte{"a": 1, "b": 1})
+	g.addSession("old", "emptied", false, map[string]byte{"c": 1})
+	g.finalize()
+	g.run(3*time.Second, nil)
+	g.removeRecord("changed")
+	g.removeRecord("emptied")
+	g.addSession("old", "changed", false, map[string]byte{"a": 1, "d": 1})
+	g.addSession("old", "emptied", false, nil)
+	g.convertAgain(func() {
+		if r := g.account().MQTT(); !r.Queues("a") {
+			t.Errorf("a message would reach no queue at stage %d", r.GatewayStage())
+		}
+	})
+	g.want("the patterns", g.account().MQTT().Patterns(), "a", "d")
+}

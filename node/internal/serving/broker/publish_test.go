@@ -169,6 +169,19 @@ func TestAPacketIDFromBeforeAFoundingSwallowsNoMessage(t *testing.T) {
 	subscriber.expect("a=before, a=after")
 }
 
+func TestANewHandshakeEndsThoseFromBeforeAFounding(t *testing.T) {
+	r := newRig(t)
+	subscriber := r.connect("s", nil).listen("a", 1)
+	r.connect("c", expiresAfter(60)).send(publishPacket("a", "before", 2, nil)) // its PUBREL is in the lost history
+	r.entries = append(r.entries, nil)
+	r.machine.Pass(&protocol.Entry{Index: uint64(len(r.entries)), Kind: protocol.KindFound})
+	r.connect("c", expiresAfter(60)).send(withID(2, publishPacket("a", "other", 2, nil)), packet.Packet{Type: packet.PubRel, ID: 2})
+	resent := publishPacket("a", "after", 2, nil) // its first copy has not arrived
+	resent.Duplicate = true
+	r.connect("c", expiresAfter(60)).send(resent)
+	subscriber.expect("a=before, a=other, a=after")
+}
+
 func TestAMessageThatFitsNoQueueDisplacesNoOther(t *testing.T) {
 	r := newRig(t)
 	r.broker.Limits = func() mqttlog.Limits { return Settings{QueueBytes: 1000}.LimitsWithin(1<<30, 1<<30) }

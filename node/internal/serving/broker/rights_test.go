@@ -2,6 +2,7 @@ package broker
 
 import (
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -145,4 +146,21 @@ func TestAClientThatRegainsARightGetsItsBacklogInOrder(t *testing.T) {
 	publisher.send(publishPacket("q", "2", 1, nil))
 	expect(t, "the connection is closed", c.closed, true)
 	r.connect("c", expiresAfter(60)).expect("q=1, q=2")
+}
+
+func TestAUserWhoTakesOnlyAPartOfAQueueDoesNotOwnIt(t *testing.T) {
+	r := newRig(t)
+	r.user = "owner"
+	r.connect("c", expiresAfter(60)).listen("q", 1).leave()
+	p := r.connect("p", nil)
+	p.send(publishPacket("q", "1", 1, nil))
+	r.user, r.forbidden = "stranger", "q"
+	stranger := r.connect("c", expiresAfter(60)).listen("own", 1)
+	p.send(publishPacket("own", "x", 1, nil))
+	stranger.send(packet.Packet{Type: packet.PubAck, ID: stranger.received[0].ID})
+	r.pass(2 * time.Second)
+	stranger.leave()
+	r.connectAs(packet.Login{Version: packet.V5, ClientID: "c", CleanStart: true}, nil)
+	r.pass(2 * time.Second)
+	expect(t, "the losses", r.lost(mqttlog.OtherUser), 1)
 }

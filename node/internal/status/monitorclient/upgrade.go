@@ -35,19 +35,21 @@ func PrintUpgrade(w io.Writer, monitor string) error {
 }
 
 // RequestFinalize asks a node to finalize the upgrade, if confirm accepts the node's description of
-// the effect and the risk. It does nothing if the cluster has the node's highest level already.
-// It returns when the MQTT sessions are converted, and the node's archive has the result.
+// the effect and the risk. It changes nothing if the cluster has the node's highest level already.
+// It returns when the MQTT sessions are converted, and warns if the node's archive does not get the result soon.
 func RequestFinalize(w io.Writer, monitor string, allowLoss bool, confirm func(risk string) bool) error {
 	s, err := fetchStatusFrom(monitor, protocol.MaxLevel)
 	if err != nil {
 		return err
 	}
-	if s.Level == s.MaxLevel {
+	if s.Level == s.MaxLevel && s.MQTTConversion == "" {
 		_, err = fmt.Fprintf(w, "nothing to finalize: the cluster has level %d, the highest of this release\n", s.Level)
 		return err
 	}
 	var success strings.Builder
-	if err := runCommand(&success, monitor, "/upgrade", url.Values{"allow_loss": {strconv.FormatBool(allowLoss)}}, confirm); err != nil {
+	if s.Level == s.MaxLevel {
+		fmt.Fprintf(&success, "the cluster has level %d, and its MQTT sessions are converted now\n", s.Level)
+	} else if err := runCommand(&success, monitor, "/upgrade", url.Values{"allow_loss": {strconv.FormatBool(allowLoss)}}, confirm); err != nil {
 		return err
 	}
 	if err := awaitFinalized(w, monitor); err != nil {
@@ -71,6 +73,8 @@ func awaitFinalized(w io.Writer, monitor string) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("the node has stopped responding: %w", err)
+	case s.Level != s.MaxLevel:
+		return errors.New("the node does not have it yet")
 	case s.MQTTConversion != "":
 		return errors.New("the MQTT sessions are not converted yet: " + strings.TrimSuffix(nodestatus.ConversionText(s), "\n"))
 	}

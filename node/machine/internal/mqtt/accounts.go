@@ -160,8 +160,8 @@ func (all *Accounts) Move(from, to string) {
 func (all *Accounts) Founded() {
 	for _, r := range all.byName {
 		for _, s := range r.sessions {
-			if s.unreleased.Len() > 0 {
-				s.mayBeReleased = true
+			for _, id := range s.unreleased.All() {
+				s.doubted.Add(id)
 				all.touch(s)
 			}
 		}

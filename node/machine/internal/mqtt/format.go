@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
 	"holdfast/node/machine/internal/command"
 	"holdfast/protocol"
 )
@@ -75,20 +76,20 @@ func (r *Registry) restoreGroup(serial uint64, in *protocol.Reader) *Group {
 const (
 	bitDurable = 1 << iota
 	bitOwner   // it differs from the user, and follows
-	bitMayBeReleased
+	bitDoubted // such packet IDs follow the unreleased ones
 )
 
 func (s *Session) encode() []byte {
 	dst := appendTexts(appendNumbers(nil, s.registry.serial), s.ClientID, s.User)
 	dst = command.AppendFlag(s.Holder.Append(dst), s.Connected)
-	dst = appendNumbers(dst, bitIf(s.Durable, bitDurable)|bitIf(s.Owner != s.User, bitOwner)|bitIf(s.mayBeReleased, bitMayBeReleased))
+	dst = appendNumbers(dst, bitIf(s.Durable, bitDurable)|bitIf(s.Owner != s.User, bitOwner)|bitIf(s.doubted.Len() > 0, bitDoubted))
 	if s.Owner != s.User {
 		dst = appendTexts(dst, s.Owner)
 	}
 	dst = appendNumbers(dst, uint64(s.Expiry), uint64(s.Since), s.Resend, s.lastNumber, uint64(s.windowLimit), uint64(s.sharedWindow))
-	dst = appendNumbers(s.Will.Append(dst), uint64(s.unreleased.Len()))
-	for _, id := range s.unreleased.All() {
-		dst = appendNumbers(dst, uint64(id))
+	dst = appendIDs(s.Will.Append(dst), &s.unreleased)
+	if s.doubted.Len() > 0 {
+		dst = appendIDs(dst, &s.doubted)
 	}
 	dst = appendNumbers(dst, uint64(len(s.Subscriptions)))
 	for _, sub := range s.Subscriptions {
@@ -106,7 +107,6 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 	}
 	bits := in.Uvarint()
 	s.Durable = bits&bitDurable != 0
-	s.mayBeReleased = bits&bitMayBeReleased != 0
 	s.Owner = s.User
 	if bits&bitOwner != 0 {
 		s.Owner = command.ReadText(in)
@@ -118,7 +118,10 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 	s.windowLimit = int(mqttlog.ReadAtMost(in, maxWindow))
 	s.sharedWindow = int(mqttlog.ReadAtMost(in, maxWindow))
 	s.Will = mqttlog.ReadWill(in)
-	each(in, func() { s.unreleased.Add(uint16(mqttlog.ReadAtMost(in, math.MaxUint16))) })
+	s.unreleased = readIDs(in)
+	if bits&bitDoubted != 0 {
+		s.doubted = readIDs(in)
+	}
 	each(in, func() {
 		var options mqttlog.Subscription
 		options.Read(in)
@@ -130,6 +133,19 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 		in.Fail()
 	}
 	return s
+}
+
+func appendIDs(dst []byte, ids *packet.IDSet) []byte {
+	dst = appendNumbers(dst, uint64(ids.Len()))
+	for _, id := range ids.All() {
+		dst = appendNumbers(dst, uint64(id))
+	}
+	return dst
+}
+
+func readIDs(in *protocol.Reader) (ids packet.IDSet) {
+	each(in, func() { ids.Add(uint16(mqttlog.ReadAtMost(in, math.MaxUint16))) })
+	return ids
 }
 
 // The bits of a delivery's first number. Its two lowest bits are the QoS, and the next two are the published QoS.

@@ -1,10 +1,12 @@
 package mqtt
 
 import (
+	"maps"
 	"math"
 	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
 )
 
 // This file gives the sessions of the NATS server's gateway their state. A client may have connected to the broker before its
@@ -80,12 +82,7 @@ func (r *Registry) Convert(c *mqttlog.Command) {
 		}
 	case !s.IsInherited():
 	case step.Action == mqttlog.AdoptFilters:
-		for i := range step.Subscriptions {
-			if sub := &step.Subscriptions[i]; sub.Group == "" && sub.Pattern != "" {
-				r.subscribe(s, sub, false)
-			}
-		}
-		r.all.touch(s)
+		r.adoptFilters(s, step.Subscriptions)
 	case step.Action == mqttlog.Claim: // it is no copy any more, even if the CONNECT fails
 		s.Holder.Number = 0
 		r.all.touch(s)
@@ -99,8 +96,8 @@ func (r *Registry) Convert(c *mqttlog.Command) {
 	}
 }
 
-// undoConversion takes from a copy what its original has given it. The messages that were published here stay, and so do
-// the losses, because the original may lack those messages.
+// undoConversion takes from a copy the messages and the packet IDs that its original has given it. The messages that were
+// published here stay, and so do their losses. So do the subscriptions, because such messages go on arriving.
 func (r *Registry) undoConversion(s *Session) {
 	var own []Delivery
 	for i := range s.waiting {
@@ -111,8 +108,32 @@ func (r *Registry) undoConversion(s *Session) {
 		}
 	}
 	s.waiting = nil
-	r.strip(s)
+	s.clear()
 	s.waiting = own
+	s.unreleased = packet.IDSet{}
+	s.doubted = packet.IDSet{}
+}
+
+// adoptFilters completes a session. It replaces the subscriptions, and puts the original's messages before those that
+// were published here.
+func (r *Registry) adoptFilters(s *Session, subscriptions []mqttlog.Subscription) {
+	outdated := map[string]bool{}
+	for _, sub := range s.Subscriptions {
+		outdated[sub.Pattern] = true
+	}
+	for i := range subscriptions {
+		if sub := &subscriptions[i]; sub.Group == "" && sub.Pattern != "" {
+			r.subscribe(s, sub, false)
+			delete(outdated, sub.Pattern)
+		}
+	}
+	for _, pattern := range slices.Sorted(maps.Keys(outdated)) {
+		r.unsubscribe(s, &mqttlog.Subscription{Pattern: pattern})
+	}
+	own := slices.DeleteFunc(slices.Clone(s.waiting), func(d Delivery) bool { return d.converted })
+	converted := slices.DeleteFunc(s.waiting, func(d Delivery) bool { return !d.converted })
+	s.waiting = append(converted, own...)
+	r.all.touch(s)
 }
 
 // adopt gives a session the PUBRELs that its client is owed.

@@ -61,6 +61,7 @@ func (r *Registry) Conclude(c *mqttlog.Command, e Event, subject []byte, store f
 		r.forgetWill(publisher)
 	case c.QoS == 2 && c.Has(mqttlog.FromSession) && publisher.Durable:
 		publisher.unreleased.Add(c.PacketID)
+		publisher.doubted.Remove(c.PacketID)
 		publisher.measure()
 		r.all.touch(publisher)
 	}

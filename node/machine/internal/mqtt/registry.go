@@ -143,9 +143,7 @@ func (r *Registry) applyToSession(c *mqttlog.Command) mqttlog.Outcome {
 	case mqttlog.Unsubscribe:
 		r.unsubscribe(s, &c.Subscription)
 	case mqttlog.Release:
-		s.unreleased.Remove(c.PacketID)
-		s.mayBeReleased = s.mayBeReleased && s.unreleased.Len() > 0
-		s.measure()
+		s.release(c.PacketID)
 	}
 	return mqttlog.Done
 }

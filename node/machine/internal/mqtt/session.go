@@ -13,7 +13,7 @@ import (
 type Session struct {
 	queue
 	ClientID, User string
-	// Owner is the user whose messages the queue has: the one who has begun the session, or has last acknowledged a message.
+	// Owner is the user whose messages the queue has: the one who has begun the session, or has last emptied the queue.
 	Owner string
 	// Holder is the last connection, also after its end.
 	Holder    mqttlog.Connection
@@ -31,7 +31,7 @@ type Session struct {
 
 	groups                    []*Subscription // the shared ones, in the same order
 	unreleased                packet.IDSet
-	mayBeReleased             bool // some of those IDs are from before a founding
+	doubted                   packet.IDSet // those of the unreleased IDs that are from before a founding
 	windowLimit, sharedWindow int
 	lastNumber                uint64 // of a delivery
 
@@ -60,7 +60,21 @@ func (s *Session) IsUnreleased(id uint16) bool { return s.unreleased.Has(id) }
 // Repeats reports whether a publish with QoS 2 is one that the session has received, and that the client has not released.
 // The packet ID alone decides that (MQTT-4.3.3-10), unless a founding may have undone its release. Then the flag DUP does.
 func (s *Session) Repeats(id uint16, hasDUP bool) bool {
-	return s.unreleased.Has(id) && (hasDUP || !s.mayBeReleased)
+	return s.unreleased.Has(id) && (hasDUP || !s.doubted.Has(id))
+}
+
+// release applies a PUBREL. A client releases its packet IDs in order (MQTT-4.6.0-4). So once it releases an ID from after a
+// founding, the earlier ones that are left were released in the history that the founding has lost.
+func (s *Session) release(id uint16) {
+	wasUnreleased := s.unreleased.Remove(id)
+	wasDoubted := s.doubted.Remove(id)
+	if wasUnreleased && !wasDoubted {
+		for _, earlier := range s.doubted.All() {
+			s.unreleased.Remove(earlier)
+		}
+		s.doubted = packet.IDSet{}
+	}
+	s.measure()
 }
 
 // never is the time of something that does not happen.
@@ -254,5 +268,6 @@ func (r *Registry) strip(s *Session) {
 		r.unsubscribe(s, &s.Subscriptions[len(s.Subscriptions)-1].Subscription)
 	}
 	s.unreleased = packet.IDSet{}
+	s.doubted = packet.IDSet{}
 	s.measure()
 }

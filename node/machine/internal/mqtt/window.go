@@ -129,11 +129,13 @@ func (r *Registry) settle(s *Session, ack mqttlog.Ack) {
 		return
 	}
 	switch {
-	case ack.Kind == mqttlog.AckDone && d.HasMessage(), ack.Kind == mqttlog.AckReceived:
-		s.Owner = s.User
+	case ack.Kind == mqttlog.AckDone, ack.Kind == mqttlog.AckReceived:
+		if d.HasMessage() && s.count == 1 {
+			s.Owner = s.User
+		}
 	case ack.Kind == mqttlog.AckTooLarge:
 		s.countLoss(mqttlog.TooLarge)
-	case ack.Kind != mqttlog.AckDone && d.lostBy != 0:
+	case d.lostBy != 0:
 		s.countLoss(d.lostBy)
 	}
 	s.letGo(d)
