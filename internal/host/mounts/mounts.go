@@ -163,9 +163,19 @@ func ErasedParent(dir string) string {
 // IsInMemory reports whether a directory, or the place where it would be created, is on tmpfs or ramfs. It returns false
 // if that cannot be found out. A RAM disk that is a block device with its own file system cannot be told from a disk.
 func IsInMemory(dir string) bool {
-	const tmpfsMagic, ramfsMagic = 0x01021994, 0x858458f6
 	stat, _ := fileSystemOf(dir) // an unknown file system has no type
-	kind := uint32(stat.Type)    // its width and sign differ between architectures
+	return isInMemory(&stat)
+}
+
+// IsOnDisk is the opposite of IsInMemory, except that both are false if the file system is unknown.
+func IsOnDisk(dir string) bool {
+	stat, err := fileSystemOf(dir)
+	return err == nil && !isInMemory(&stat)
+}
+
+func isInMemory(stat *syscall.Statfs_t) bool {
+	const tmpfsMagic, ramfsMagic = 0x01021994, 0x858458f6
+	kind := uint32(stat.Type) // its width and sign differ between architectures
 	return kind == tmpfsMagic || kind == ramfsMagic
 }
 

@@ -50,7 +50,7 @@ func watchArchives(cfg *config.Config) archiveWatch {
 
 // noticeLateDisk follows a disk that is mounted over a directory in RAM. It stops asking then, because a disk may hang.
 func (w *archiveWatch) noticeLateDisk() {
-	w.ownInRAM = w.ownInRAM && mounts.IsInMemory(w.ownDir)
+	w.ownInRAM = w.ownInRAM && !mounts.IsOnDisk(w.ownDir)
 }
 
 // WatchArchives gives the Observer the writers of archive.dir and archive.url, before the first call of Publish.

@@ -25,6 +25,13 @@ func TestAnArchiveThatGetsItsDiskLateIsNoLongerInRAM(t *testing.T) {
 	if !w.ownInRAM {
 		t.Fatal("an archive on a RAM disk counts as lasting")
 	}
+	if err := errors.Join(os.Remove(link), os.Symlink(link, link)); err != nil {
+		t.Fatal(err)
+	}
+	w.noticeLateDisk()
+	if !w.ownInRAM {
+		t.Fatal("a directory that cannot be reached counts as a disk")
+	}
 	if err := errors.Join(os.Remove(link), os.Symlink(disk, link)); err != nil {
 		t.Fatal(err)
 	}
