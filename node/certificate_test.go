@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/node/internal/process/certs"
 	"holdfast/test/servers"
@@ -22,6 +23,31 @@ import (
 
 func clusterTLS(a *testcert.Authority) string {
 	return fmt.Sprintf("[cluster.tls]\ncert = %q\nkey = %q\nca = %q", a.Files.Cert, a.Files.Key, a.Files.CA)
+}
+
+func TestANodeStartsAndWarnsIfAListenerHasNoCertificate(t *testing.T) {
+	t.Parallel()
+	include := fmt.Sprintf("mqtt { listen: %q, tls { verify: true, ca_file: %q } }", servers.Address(t), testcert.NewAuthority(t).Files.CA)
+	n := inprocess.New(t, servers.Cluster{Include: include})
+	cfg, err := config.Load(n.File, n.Overrides) // as `holdfast run` does
+	if err == nil {
+		n.Node, err = node.Start(cfg, n.Logger)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(n.Kill)
+	n.AwaitServing()
+	const want = "the block mqtt.tls has no certificate"
+	wait.For(t, servers.Timeout, "the warning", func() error {
+		if s := n.Status(); s.Verdict.State == "healthy" || !strings.Contains(fmt.Sprint(s.Warnings), want) {
+			return fmt.Errorf("the node is %s, with the warnings %v", s.Verdict.State, s.Warnings)
+		}
+		return nil
+	})
+	if err := n.Reload(); !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("a reload ends with %v", err)
+	}
 }
 
 // A running node presents a renewed certificate to the mesh and to routes.

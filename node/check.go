@@ -15,7 +15,8 @@ import (
 )
 
 // Check finds errors that a start would meet and config.Load does not see: errors in
-// nats.include, a certificate that is not valid now, and the settings of archive.url. Pass it to config.Load.
+// nats.include, a certificate that is not valid now, and the settings of archive.url. It also refuses a listener's
+// tls block without a certificate, of which a start only warns. Pass it to config.Load.
 func Check(cfg *config.Config) {
 	certs.Check(cfg)
 	natsembed.Check(cfg)

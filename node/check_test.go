@@ -64,6 +64,38 @@ func TestCheckReadsTheInclude(t *testing.T) {
 	}
 }
 
+func TestCheckRefusesAListenerWithoutACertificate(t *testing.T) {
+	authority := testcert.NewAuthority(t)
+	authority.Issue(1, 30)
+	bare := fmt.Sprintf("tls { verify: true, ca_file: %q }", authority.Files.CA)
+	whole := fmt.Sprintf("tls { cert_file: %q, key_file: %q }", authority.Files.Cert, authority.Files.Key)
+	for _, c := range []struct{ block, conf, toml string }{
+		{"tls", "%s", ""},
+		{"mqtt.tls", "mqtt { port: 1883, %s }", ""},
+		{"mqtt.tls", "mqtt { %s }", "mqtt.listen = '127.0.0.1:1883'"},
+		{"websocket.tls", "websocket { port: 8080, %s }", ""},
+		{"leafnodes.tls", "leafnodes { port: 7423, %s }", ""},
+		{"gateway.tls", "gateway { name: a, port: 7222, %s }", ""},
+		{"cluster.tls", "cluster { name: a, port: 6333, %s }", ""},
+		{"", "leafnodes { %s }", ""},
+		{"", "leafnodes { remotes: [{ url: 'tls://127.0.0.1:7423', %s }] }", ""},
+	} {
+		for _, security := range []string{bare, whole} {
+			text, include := fmt.Sprintf(c.conf, security), filepath.Join(t.TempDir(), "nats.conf")
+			if err := os.WriteFile(include, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			err := checked(t, fmt.Sprintf("store = %q\nnats.include = %q\n%s", t.TempDir(), include, c.toml))
+			switch refuses := c.block != "" && security == bare; {
+			case !refuses && err != nil:
+				t.Errorf("%s: %v", text, err)
+			case refuses && !strings.Contains(fmt.Sprint(err), "the block "+c.block+" has no certificate"):
+				t.Errorf("%s: %v, want a problem with %s", text, err, c.block)
+			}
+		}
+	}
+}
+
 func TestCheckVerifiesTheCertificate(t *testing.T) {
 	good, other := testcert.NewAuthority(t), testcert.NewAuthority(t)
 	check := func() error {

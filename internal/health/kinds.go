@@ -34,6 +34,7 @@ const (
 	Drift            = "drift"
 	OpenPort         = "open_port"
 	CertificateNames = "certificate_names"
+	NoCertificate    = "no_certificate"
 	Volatile         = "volatile"
 	Blackout         = "blackout"
 	UnusedArchive    = "unused_archive"
@@ -56,7 +57,7 @@ var (
 	QuotedKinds = []string{
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
-		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained,
+		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate,
 	}
 )
 

@@ -95,6 +95,9 @@ func check(cfg *config.Config) *included {
 		cfg.Complain("nats.include", "nats.include %s: resolver_preload: %v", cfg.NATS.Include, err)
 	}
 	checkListeners(cfg, opts, ownCluster, in.hasSitePort)
+	for _, text := range in.missingCertificates(opts) { // a start only warns, because the node serves its other ports
+		cfg.Complain("nats.include", "%s", text)
+	}
 	if err != nil {
 		return nil
 	}

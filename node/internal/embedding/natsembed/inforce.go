@@ -20,7 +20,7 @@ type InForce struct {
 	Accounts AccountsDigest
 	// Certificates has the earliest expiry in each block that has certificates, by the block's key.
 	Certificates map[string]time.Time
-	// Warnings are about ports without authentication, and a certificate that clients may refuse.
+	// Warnings are about ports without authentication or without a certificate, and a certificate that clients may refuse.
 	Warnings []health.Problem
 }
 
@@ -33,6 +33,7 @@ func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, cert
 	uncovered := uncoveredAddress(opts, s.links.written.givenHosts) // the others keep giving the address of the start
 	warnings := health.Problems(health.Warning, health.OpenPort, openPorts(opts), exposedHTTP(opts, s.links.written.httpAddress))
 	warnings = append(warnings, health.Problems(health.Warning, health.CertificateNames, uncovered)...)
+	warnings = append(warnings, health.Problems(health.Warning, health.NoCertificate, s.links.written.missingCertificates(opts)...)...)
 	s.inForce.Store(&InForce{accounts, certificates, warnings})
 	for _, warning := range warnings {
 		s.links.logger.Warn(warning.Text)
