@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,7 +30,8 @@ type movedSite struct {
 	advice string
 }
 
-func newMovedSite(t *testing.T) *movedSite {
+// newMovedSite lets prepare write nats.conf, and starts the node.
+func newMovedSite(t *testing.T, prepare func(*movedSite)) *movedSite {
 	s := &movedSite{site: newSite(t)}
 	m := &servers.Member{Name: "n1"}
 	must(t, m.ChooseLoopback())
@@ -39,7 +41,7 @@ func newMovedSite(t *testing.T) *movedSite {
 	command, _, _ := strings.Cut(recipe(t, movePage, "holdfast init"), "n1=")
 	s.advice = s.run(t, command+"n1="+m.Address(servers.MeshPort))
 	s.run(t, recipe(t, movePage, "holdfast user add"))
-	must(t, os.WriteFile(s.path("nats.conf"), []byte(recipe(t, movePage, "no_auth_user")), 0o600))
+	prepare(s)
 	// Another test may have the monitor's port on 127.0.0.1.
 	s.replaceIn(t, "n1/holdfast.toml", "[monitor]\nlisten = \"127.0.0.1", "[monitor]\nlisten = \""+s.host)
 	s.startAt(t, servers.Here(), "n1.log", holdfast(), "run", "-c", "n1/holdfast.toml")
@@ -68,7 +70,19 @@ func TestASiteMovesFromMosquittoAsTheManualSays(t *testing.T) {
 	broker := tier.Program(t, "mosquitto", root+".tools/mosquitto/usr/sbin/mosquitto")
 	tier.Program(t, "mosquitto_sub")
 	t.Parallel()
-	s := newMovedSite(t)
+	webSocket := servers.Address(t)
+	s := newMovedSite(t, func(s *movedSite) {
+		conf := recipe(t, movePage, "no_auth_user") + fmt.Sprintf("\nwebsocket { listen: %q, no_tls: true }\n", webSocket)
+		must(t, os.WriteFile(s.path("nats.conf"), []byte(conf), 0o600))
+	})
+	t.Run("a device without a login may use WebSocket", func(t *testing.T) {
+		modules := filepath.Join(npmProject(t, "testdata/devices", "devices"), "node_modules")
+		const script = `require("mqtt").connectAsync(process.argv[1], { reconnectPeriod: 0 }).then((device) => device.end())`
+		start(t, []string{"NODE_PATH=" + modules}, tier.Program(t, "node"), "-e", script, "ws://"+webSocket+"/mqtt").succeeds()
+	})
+	t.Run("a short password stays", func(t *testing.T) {
+		s.run(t, s.client("mosquitto_pub", "", "-u pump -P secret -q 1 -m on -t sensors/pump/state"))
+	})
 	t.Run("the bridge copies the retained messages", func(t *testing.T) { s.checkBridge(t, broker) })
 	t.Run("the users have the rights of the ACL", s.checkRights)
 	t.Run("the commands that init prints work", func(t *testing.T) {
@@ -78,6 +92,68 @@ func TestASiteMovesFromMosquittoAsTheManualSays(t *testing.T) {
 			t.Errorf("received %q after:\n%s", got, commands)
 		}
 	})
+}
+
+// deviceCertificates makes an authority, and three certificates for one key.
+const deviceCertificates = `
+key="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+openssl req -x509 $key -keyout devices-ca.key -out devices-ca.pem -subj /CN=devices
+openssl req $key -keyout device.key -out device.csr -subj /CN=unused
+issue() {
+	echo "subjectAltName=DNS:$3" > names
+	openssl req -new -key device.key -subj "$2" |
+		openssl x509 -req -CA devices-ca.pem -CAkey devices-ca.key -set_serial 1 -extfile names -out "$1.pem"
+}
+issue subject /CN=boiler unused
+issue longer /O=Plant/CN=boiler unused
+issue named /CN=unused dashboard`
+
+func TestDevicesLogInWithCertificatesAsTheManualSays(t *testing.T) {
+	tier.Program(t, "mosquitto_pub")
+	tier.Program(t, "openssl")
+	t.Parallel()
+	type login struct {
+		certificate, user, topic string
+		isAdmitted               bool
+	}
+	for mode, logins := range map[string][]login{
+		"verify_and_map": {
+			{"subject", "", "sensors/boiler/heat", true},
+			{"longer", "", "sensors/boiler/heat", false},
+			{"named", "", "commands/a", false},
+			{"named", "dashboard", "commands/a", true},
+			{"", "boiler", "sensors/boiler/heat", false},
+		},
+		"verify": {
+			{"longer", "boiler", "sensors/boiler/heat", true},
+			{"subject", "", "sensors/boiler/heat", false},
+			{"", "boiler", "sensors/boiler/heat", false},
+		},
+	} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			s := newMovedSite(t, func(s *movedSite) {
+				s.run(t, deviceCertificates)
+				conf := strings.Replace(recipe(t, movePage, "verify_and_map"), "verify_and_map", mode, 1)
+				must(t, os.WriteFile(s.path("nats.conf"), []byte(conf), 0o600))
+				if out := s.run(t, "holdfast check"); strings.Contains(out, "not checked") {
+					t.Errorf("the site lacks a file of the page:\n%s", out)
+				}
+				installed := strings.NewReplacer("/etc/holdfast/nats.", s.path("n1/nats."), "/etc/holdfast", s.Folder)
+				must(t, os.WriteFile(s.path("nats.conf"), []byte(installed.Replace(conf)), 0o600))
+			})
+			for _, l := range logins {
+				words := "-V 5 -q 1 -m on -t " + l.topic
+				if l.certificate != "" {
+					words += " --key device.key --cert " + l.certificate + ".pem"
+				}
+				out := s.run(t, s.client("mosquitto_pub", l.user, words)+" || echo refused")
+				if (strings.TrimSpace(out) == "") != l.isAdmitted {
+					t.Errorf("%+v: %q", l, out)
+				}
+			}
+		})
+	}
 }
 
 func (s *movedSite) checkBridge(t *testing.T, broker string) {
