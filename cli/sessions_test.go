@@ -150,6 +150,32 @@ func TestAnAbsentSessionIsNamedBeforeAndAfterItsLosses(t *testing.T) {
 	}
 }
 
+func TestTheSessionsShowTheQueueAndTheLossesOfTheirGroup(t *testing.T) {
+	t.Parallel()
+	s := &deviceSite{t: t, mqtt: servers.Address(t)}
+	s.Node = inprocess.Start(t, servers.Cluster{
+		Settings: fmt.Sprintf("mqtt = { listen = %q, max_queued_messages = 10 }\n", s.mqtt), Include: siteAccounts("plant.>"),
+	})
+	for _, id := range []string{"w1", "w2"} {
+		s.connect("plant", mqttclient.Options{ID: id, Persistent: true}).Subscribes(1, "$share/g/plant/#").Leaves()
+	}
+	wait.Until(t, servers.Timeout, "both members are absent", func() bool { return strings.Count(s.run(0, []string{"sessions"}), "absent") == 2 })
+	sensor := s.connect("sensor", mqttclient.Options{ID: "sensor-7"})
+	for range 15 {
+		sensor.Publishes(1, "plant/a", "x")
+	}
+	const line = "the shared subscription '$share/g/plant/#' of account PLANT has 10 queued messages for all its members, and has lost 5\n"
+	if out := s.run(0, []string{"sessions"}); strings.Count(out, line) != 1 {
+		t.Errorf("want the group once:\n%s", out)
+	}
+	s.run(0, []string{"sessions", "show", "w1"}, line)
+
+	s.run(0, []string{"sessions", "delete", "w1", "--yes"})
+	if out := s.run(0, []string{"sessions", "show", "w2"}, "queue: 10 of", "has lost 5 messages"); strings.Contains(out, line) {
+		t.Errorf("the last member counts the queue twice:\n%s", out)
+	}
+}
+
 func TestRefusedClientsMakeOneFinding(t *testing.T) {
 	t.Parallel()
 	s := startDeviceSite(t)

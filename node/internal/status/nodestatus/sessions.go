@@ -3,6 +3,7 @@ package nodestatus
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -31,6 +32,32 @@ type Session struct {
 	Subscriptions     []Subscription      `json:"subscriptions"`
 	Queue             Queue               `json:"queue"`
 	Losses            []findings.MQTTLoss `json:"losses,omitempty"` // and refusals
+	// SharedQueues has those with messages or losses. The queue of a group without other members counts in Queue and Losses.
+	SharedQueues []SharedQueue `json:"shared_queues,omitempty"`
+}
+
+// SharedQueue has the messages of a shared subscription that wait for any of its members.
+type SharedQueue struct {
+	Filter   string `json:"filter"`
+	Messages uint64 `json:"messages"`
+	Lost     uint64 `json:"lost"`
+}
+
+func (q SharedQueue) describe(account string) string {
+	return fmt.Sprintf("the shared subscription %s of account %s has %s for all its members, and has lost %d\n",
+		word(q.Filter), word(account), counted(q.Messages, "queued message", "queued messages"), q.Lost)
+}
+
+// sharedQueueLines returns one line for each shared queue of the sessions.
+func sharedQueueLines(sessions ...Session) string {
+	lines := map[[2]string]string{} // the counts may have changed between two members
+	for i := range sessions {
+		s := &sessions[i]
+		for _, q := range s.SharedQueues {
+			lines[[2]string{s.Account, q.Filter}] = q.describe(s.Account)
+		}
+	}
+	return strings.Join(slices.Sorted(maps.Values(lines)), "")
 }
 
 // Subscription is a topic filter of an MQTT client.
@@ -76,7 +103,7 @@ func word(text string) string {
 	return shell.Quote(text)
 }
 
-// SessionTable returns a line for each session.
+// SessionTable returns a line for each session, and below them one for each queue that sessions share.
 func SessionTable(sessions []Session) string {
 	if len(sessions) == 0 {
 		return "there are no MQTT sessions\n"
@@ -112,7 +139,7 @@ func SessionTable(sessions []Session) string {
 			word(s.ClientID), word(s.User), s.state(), s.expiry(), s.Queue.Messages, lost, refused, cmp.Or(strings.Join(filters, " "), "-"))
 	}
 	table.Flush()
-	return b.String()
+	return b.String() + sharedQueueLines(sessions...)
 }
 
 // String describes the session in detail.
@@ -135,7 +162,7 @@ func (s *Session) String() string {
 	for i := range s.Losses {
 		fmt.Fprintf(&b, "it %s\n", describeMQTTLoss(&s.Losses[i]))
 	}
-	return b.String()
+	return b.String() + sharedQueueLines(*s)
 }
 
 // DeletionPlan describes the effect of deleting the session.

@@ -110,6 +110,16 @@ func (s *Session) SoleGroups() (groups []*Group) {
 	return groups
 }
 
+// SharedGroups returns the groups in which the session has other members beside it.
+func (s *Session) SharedGroups() (groups []*Group) {
+	for _, sub := range s.groups {
+		if g := sub.origin.group; len(g.members) > 1 {
+			groups = append(groups, g)
+		}
+	}
+	return groups
+}
+
 // returnShared gives the selected deliveries of a session without a connection back to their groups, ahead of the
 // messages that wait there. It leaves them without a message.
 func (r *Registry) returnShared(deliveries []Delivery, selected func(*Delivery) bool) {

@@ -94,6 +94,16 @@ func describeSession(s *machine.MQTTSession, subscriptions int, at Moment) nodes
 		row.Queue.Bytes += g.Bytes()
 		row.Losses = append(row.Losses, describeCounts(r, g.OpenCounts(at.now), at)...)
 	}
+	for _, g := range s.SharedGroups() {
+		filter := natsmap.Filter{Pattern: g.Pattern, Group: g.Name}
+		shared := nodestatus.SharedQueue{Filter: filter.String(), Messages: g.Messages()}
+		for _, c := range g.OpenCounts(at.now) {
+			shared.Lost += c.Messages
+		}
+		if shared.Messages > 0 || shared.Lost > 0 {
+			row.SharedQueues = append(row.SharedQueues, shared)
+		}
+	}
 	if !s.Connected && s.Expiry != mqttlog.NeverExpires {
 		row.Expires = at.Date(s.ExpiresAt())
 	}
