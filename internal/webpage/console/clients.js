@@ -54,7 +54,7 @@ const missingNote = (members) => !!members && h("p", "card alarm warn", `There i
  */
 export async function clientsView(route, isAdmin) {
   const { match, after } = route.query;
-  /** @type {Page<Client> & {missing?: string[]}} */
+  /** @type {Page<Client> & {missing?: string[], note?: string}} */
   const page = await get(route, ["clients"], { match, after });
   /** @param {Client} client */
   const place = (client) => {
@@ -66,6 +66,7 @@ export async function clientsView(route, isAdmin) {
     content: [
       heading([], "Clients"),
       missingNote(page.missing),
+      !!page.note && h("p", "card alarm warn", page.note),
       search(route, "Name or protocol"),
       table(page.items, match ? "No client matches." : "There is no client that you may see.",
         ["Name", "half", (c) => twoLines(link(["clients", c.id], {}, h("span", "clipped", titleOf(c))), [c.protocol.toUpperCase(), c.user].filter(Boolean).join(" · "))],

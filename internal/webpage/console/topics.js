@@ -46,23 +46,23 @@ async function loading(route, control, load) {
 }
 
 /**
- * Returns the items of one page of a level, with a button for the next.
+ * Returns the items of one page of a level, with a button for the next. The note says why the node cannot list the topics.
  * @param {Route} route
  * @param {{prefix: string, match?: string, after?: string}} query
- * @returns {Promise<HTMLElement[]>}
+ * @returns {Promise<{items: HTMLElement[], note?: string}>}
  */
 async function loadLevel(route, query) {
-  /** @type {Page<Topic>} */
+  /** @type {Page<Topic> & {note?: string}} */
   const page = await get(route, ["topics"], { ...query, preview: previewBytes });
   const items = await Promise.all(page.items.map((topic) => item(route, query.prefix, topic)));
-  if (!page.next) return items;
+  if (!page.next) return { items, note: page.note };
   const more = button("Show more", "", () => loading(route, more, async () => {
-    const next = await loadLevel(route, { ...query, after: String(page.next) });
+    const { items: next } = await loadLevel(route, { ...query, after: String(page.next) });
     last.replaceWith(...next);
     next[0]?.querySelector(/** @type {"a"} */ ("button, a"))?.focus();
   }));
   const last = h("li", "more", more, link(["topics"], { prefix: query.prefix }, "Search this level"));
-  return [...items, last];
+  return { items: [...items, last] };
 }
 
 /**
@@ -74,7 +74,7 @@ async function item(route, above, { topic, below, retained }) {
   const prefix = `${topic}/`, label = levelName(topic.slice(above.length)), children = h("ul", "");
   /** @param {boolean} open */
   const show = async (open) => {
-    children.replaceChildren(...(open ? await loadLevel(route, { prefix }) : []));
+    children.replaceChildren(...(open ? (await loadLevel(route, { prefix })).items : []));
     toggle.ariaExpanded = String(open);
     if (open) opened.add(prefix);
     else opened.delete(prefix);
@@ -98,7 +98,7 @@ async function item(route, above, { topic, below, retained }) {
  */
 export async function topicsView(route) {
   const { prefix = "", match } = route.query, topic = prefix.slice(0, -1);
-  const items = await loadLevel(route, { prefix, match });
+  const { items, note } = await loadLevel(route, { prefix, match });
   const empty = match ? "Nothing on this level matches." : "There is no retained MQTT message that you may see.";
   return {
     title: "Topics",
@@ -106,7 +106,7 @@ export async function topicsView(route) {
       heading(prefix ? trail(topic) : [], prefix ? levelName(topic.split("/").at(-1) ?? "") : "Topics", button("Refresh", "", reload)),
       form("tools", (text) => go(["topics"], { prefix, match: text("match").trim() }),
         field("Name on this level", { name: "match", type: "search", value: match }), set(h("button", "", "Find"), { name: "find" })),
-      items.length > 0 ? h("ul", "card tree", ...items) : h("p", "card note", empty),
+      items.length > 0 ? h("ul", "card tree", ...items) : h("p", "card note", note ?? empty),
     ],
   };
 }

@@ -37,6 +37,8 @@ type Options struct {
 	Topics     topics.Tree
 	// DeleteSession returns when an MQTT session is gone. Its errors may wrap those of broker.Broker.DeleteSession.
 	DeleteSession func(ctx context.Context, account, clientID string) error
+	// KeepsGateway is true if the NATS server's gateway serves the node's MQTT port at every level.
+	KeepsGateway bool
 	// BareETags leaves the generation out of the tags that responses have.
 	BareETags bool
 }

@@ -35,7 +35,11 @@ func listClients(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return findClients(r, clients.Query{After: r.query("after"), Match: w.match, Limit: w.limit})
+	page, err := findClients(r, clients.Query{After: r.query("after"), Match: w.match, Limit: w.limit})
+	return struct {
+		clients.Page
+		Note string `json:"note,omitempty"`
+	}{page, r.api.gatewayNote("the sessions of connected and absent devices")}, err
 }
 
 // client is one client in detail.

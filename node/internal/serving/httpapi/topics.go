@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 
@@ -9,6 +10,8 @@ import (
 
 // maxTopicPreviewBytes bounds a value in a list, so that a page has at most about maxPageBytes of them.
 const maxTopicPreviewBytes = maxPageBytes / maxRows
+
+const retainedMessages = "the retained messages"
 
 // topicReader gives the caller the topics to which it may subscribe. No request to the NATS server checks that here, so a user
 // whose permissions are not known sees none.
@@ -51,7 +54,10 @@ func listTopics(r *request) (any, error) {
 		Reader: reader, Prefix: r.query("prefix"), After: r.query("after"), Match: w.match, Limit: w.limit,
 		PreviewBytes: min(preview, maxTopicPreviewBytes),
 	})
-	return page, explainTopics(err)
+	return struct {
+		topics.Page
+		Note string `json:"note,omitempty"`
+	}{page, r.api.gatewayNote(retainedMessages)}, explainTopics(err)
 }
 
 func getRetained(r *request) (any, error) {
@@ -62,7 +68,7 @@ func getRetained(r *request) (any, error) {
 	}
 	value, err := r.api.Topics.Get(reader, r.query("topic"), preview)
 	if err == nil && value == nil {
-		return nil, failf(http.StatusNotFound, "the topic has no retained message that you may see")
+		return nil, failf(http.StatusNotFound, "%s", cmp.Or(r.api.gatewayNote(retainedMessages), "the topic has no retained message that you may see"))
 	}
 	return value, explainTopics(err)
 }
