@@ -92,4 +92,15 @@ type State struct {
 	Copied   uint64 `json:"copied"`    // the last sequence that a migration assigned
 	// Consumers has the names of the consumers that a migration created.
 	Consumers []string `json:"consumers,omitempty"`
+	// Conversion is set only for the MQTT gateway's stream of sessions.
+	Conversion Conversion `json:"conversion,omitzero"`
+}
+
+// Conversion describes how the sessions of the MQTT gateway become those of the target's broker.
+type Conversion struct {
+	Running bool `json:"running,omitempty"`
+	Waits   bool `json:"waits,omitempty"` // for space, memory or a repair
+	// Overflowed is the client ID of the unused session whose queue has last dropped a message, and OverflowIndex is that log entry.
+	Overflowed    string `json:"overflowed,omitempty"`
+	OverflowIndex uint64 `json:"overflow_index,omitempty"`
 }

@@ -55,7 +55,7 @@ var frontendLayers = map[string]layer{
 	jetStreamParts + "source":     jetStreamComponent(nil, "counter", "consume", "publish"),
 	jetStreamParts + "describe":   jetStreamComponent(nil, "consume", "readers", "source"),
 	jetStreamParts + "backup":     jetStreamComponent([]string{backupFormat, backupCompression}, "advisory", "publish", "describe"),
-	jetStreamParts + "migration":  jetStreamComponent(nil, "publish"),
+	jetStreamParts + "migration":  jetStreamComponent([]string{"internal/mqtt/mqttlog"}, "publish"),
 	jetStreamParts + "api":        jetStreamComponent(nil, "advisory", "consume", "publish", "source", "describe", "backup", "migration", "deadletter", "readers"),
 	jetStreamParts + "report":     jetStreamComponent([]string{backupCompression}, "describe"),
 

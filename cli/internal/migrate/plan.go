@@ -10,7 +10,6 @@ import (
 
 	"holdfast/internal/header"
 	"holdfast/internal/migrateapi"
-	"holdfast/internal/mqtt/mqttlog"
 )
 
 // action is what a run does with a stream.
@@ -79,7 +78,8 @@ func (j *job) plan(ctx context.Context, names []string) (err error) {
 		return err
 	}
 	j.expected = min(j.expected, j.reached-min(j.before.Stream.State.LastSeq, j.reached))
-	if j.before.Migrated && !j.before.Open && j.expected == 0 {
+	needsConversion := j.before.Conversion.OverflowIndex != 0 // the queues may take more now
+	if j.before.Migrated && !j.before.Open && j.expected == 0 && !needsConversion {
 		if j.comparison, err = j.compare(ctx); err == nil && len(j.comparison.differences) == 0 {
 			j.action = keep
 		}
@@ -225,17 +225,6 @@ func (j *job) followOrigins() {
 			j.err = refusal(fmt.Sprintf("its origin %q was not migrated", origin.name))
 		case j.action == keep && origin.action != keep:
 			j.action = update
-		}
-	}
-}
-
-// refuseMQTTTogether leaves all streams of the MQTT gateway out if one is. The target would convert a mix of two states.
-func refuseMQTTTogether(jobs []*job) {
-	mqtt := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !slices.Contains(mqttlog.GatewayStreams[:], j.name) })
-	failed := slices.IndexFunc(mqtt, func(j *job) bool { return j.err != nil })
-	for _, j := range mqtt {
-		if failed >= 0 && j.err == nil {
-			j.err = refusal(fmt.Sprintf("it belongs with %q, which was not migrated", mqtt[failed].name))
 		}
 	}
 }

@@ -73,7 +73,8 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	others, err := otherStreams(ctx, o.Source, to, names)
-	return errors.Join(printOutcome(o.Output, jobs, others, took), err)
+	outcome := printOutcome(o.Output, jobs, others, took)
+	return errors.Join(outcome, err, awaitConversion(ctx, jobs))
 }
 
 func interrupted(ctx context.Context) error {

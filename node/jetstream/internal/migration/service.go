@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/migrateapi"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/publish"
@@ -180,7 +181,26 @@ func (ms *Service) state(s *machine.Stream) *migrateapi.State {
 			state.Consumers = append(state.Consumers, c.Name())
 		}
 	}
+	if r := ms.Account.MQTT(); r != nil && s.Name() == mqttlog.GatewaySessions {
+		state.Conversion = describeConversion(r)
+	}
 	return state
+}
+
+func describeConversion(r *machine.MQTTRegistry) migrateapi.Conversion {
+	c := migrateapi.Conversion{Running: r.Gateway.Stage != mqttlog.StageIdle, Waits: r.Gateway.Obstacle != 0}
+	if c.Running {
+		return c
+	}
+	for _, s := range r.Sessions() {
+		for _, loss := range s.Losses() {
+			if s.IsInherited() && loss.Cause == mqttlog.FullQueue && loss.Index > c.OverflowIndex {
+				c.Overflowed = s.ClientID
+				c.OverflowIndex = loss.Index
+			}
+		}
+	}
+	return c
 }
 
 // holding returns the configuration that a stream has during a run. Under it, the stream takes,
