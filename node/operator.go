@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/mesh"
 	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/internal/status/findings"
@@ -58,11 +60,12 @@ const (
 func (o operator) PlanFinalize(allowLoss bool) (plan string, err error) {
 	n := o.node
 	var level int
-	var notes, accounts []string
+	var notes []string
+	var capacities map[string]mqttlog.Capacity
 	ended := n.call(func() {
 		level = n.member.Machine().Level()
 		notes = n.observer.FinalizeNotes()
-		accounts = n.member.AccountsToConvert()
+		capacities = n.observer.ConversionCapacities()
 		if level < protocol.MaxLevel {
 			err = n.member.UpgradeObstacle()
 		}
@@ -71,8 +74,8 @@ func (o operator) PlanFinalize(allowLoss bool) (plan string, err error) {
 		return "", err
 	}
 	var losses []string
-	for _, account := range accounts {
-		found, err := o.forecastConversion(account)
+	for _, account := range slices.Sorted(maps.Keys(capacities)) {
+		found, err := o.forecastConversion(account, capacities[account])
 		if err != nil {
 			return "", err
 		}
@@ -87,8 +90,8 @@ func (o operator) PlanFinalize(allowLoss bool) (plan string, err error) {
 }
 
 // forecastConversion lets the loop serve between its steps, because a backlog may have millions of messages.
-func (o operator) forecastConversion(account string) (losses []string, err error) {
-	step := o.node.member.ForecastConversion(account)
+func (o operator) forecastConversion(account string, capacity mqttlog.Capacity) (losses []string, err error) {
+	step := o.node.member.ForecastConversion(account, capacity)
 	for isDone := false; !isDone && err == nil; {
 		if ended := o.node.call(func() { losses, isDone, err = step() }); ended != nil {
 			return nil, ended

@@ -72,8 +72,21 @@ func (m *Member) AccountsToConvert() (names []string) {
 	return names
 }
 
+// ConversionCapacities returns this member's capacity for each of AccountsToConvert.
+func (m *Member) ConversionCapacities() (byAccount map[string]mqttlog.Capacity) {
+	for _, name := range m.AccountsToConvert() {
+		if byAccount == nil {
+			byAccount = map[string]mqttlog.Capacity{}
+		}
+		spare, _ := m.session.space.Local()
+		hostsOthers := m.options.MQTT.MayHostOthers != nil && m.options.MQTT.MayHostOthers()
+		byAccount[name] = mqttlog.Capacity{Limits: m.session.mqttLimits(m.options.servedIndex(name)), FreeBytes: spare, HostsOthers: hostsOthers}
+	}
+	return byAccount
+}
+
 // ForecastConversion returns a function that does the next step of a broker.Forecast. The last step returns the losses.
-func (m *Member) ForecastConversion(account string) (step func() (losses []string, isDone bool, err error)) {
+func (m *Member) ForecastConversion(account string, capacity mqttlog.Capacity) (step func() (losses []string, isDone bool, err error)) {
 	var forecast *broker.Forecast
 	return func() ([]string, bool, error) {
 		b := m.session.brokers.byAccount[account]
@@ -86,6 +99,6 @@ func (m *Member) ForecastConversion(account string) (step func() (losses []strin
 		if isDone, err := forecast.Step(); !isDone {
 			return nil, false, err
 		}
-		return forecast.Losses(), true, nil
+		return forecast.Losses(capacity), true, nil
 	}
 }

@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -408,4 +409,59 @@ func TestFinalizingAgainWaitsForTheConversion(t *testing.T) {
 	})
 	n.run(t, 0, "upgrade", "--finalize", "--yes")
 	wantText(t, n.logSince(t, 0), "converted the MQTT sessions")
+}
+
+// Any member may lead during the conversion.
+func TestFinalizingCountsWithTheLowestLimitOfAllMembers(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newCluster(t, 3)
+	address := c.listenForMQTT(t, "")[c.nodes[0]]
+	c.startAtLevel7(t)
+	persistent(t, address, "absent").Subscribes(1, "a").Leaves()
+	sender := persistent(t, address, "sender")
+	for _, payload := range []string{"1", "2", "3"} {
+		sender.Publishes(1, "a", payload)
+	}
+	asked, other := c.nodes[0], c.nodes[2]
+	c.stan = "\n[mqtt]\nmax_queued_messages = 2\n"
+	other.configure(t, c)
+	other.run(t, 0, "reload")
+	eventually(t, readyLimit, "the other member's limit does not count", func() error {
+		if out := asked.run(t, 0, "upgrade"); !strings.Contains(out, `"absent" has 3 messages`) {
+			return errors.New(out)
+		}
+		return nil
+	})
+	wantWords(t, asked.run(t, 1, "upgrade", "--finalize", "--yes"), "a queue takes 2 messages", "on every member")
+}
+
+func TestAMigrationFailsWhileItShortensAnMQTTQueue(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	old := natsEnd(t, fmt.Sprintf("jetstream { store_dir: %q }\n", t.TempDir()), "")
+	address := c.listenForMQTT(t, "")[c.nodes[0]]
+	n := c.configureAll(t, c.include, "\n[mqtt]\nmax_queued_messages = 2\n").startFormed(t)
+	old.session("absent").Subscribes(1, "a").Leaves()
+	sender := old.clean()
+	for _, payload := range []string{"1", "2", "3"} {
+		sender.Publishes(1, "a", payload)
+	}
+	migrate := func(wantCode int) string {
+		t.Helper()
+		e := runToEnd(t, nil, "migrate", "--from", old.nats, "--server", n.clientURL())
+		if e.code != wantCode {
+			t.Fatalf("exit code %d, want %d:\n%s", e.code, wantCode, e.output)
+		}
+		return e.output
+	}
+	for range 2 {
+		wantWords(t, migrate(1), `"absent"`, "max_queued_messages")
+	}
+	c.configureAll(t, c.include, "\n[mqtt]\nmax_queued_messages = 3\n")
+	n.run(t, 0, "reload")
+	migrate(0)
+	persistent(t, address, "absent").Gets("a 1", "a 2", "a 3")
 }

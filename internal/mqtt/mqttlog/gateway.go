@@ -60,6 +60,23 @@ type Conversion struct {
 	Ended                        int64  // the log's time at which the last conversion has ended
 }
 
+// Capacity is what a member could give a conversion. Members tell each other of it, because any of them may come to lead.
+type Capacity struct {
+	Limits      Limits `json:"limits"`
+	FreeBytes   int64  `json:"free_bytes"`
+	HostsOthers bool   `json:"hosts_others,omitempty"` // it can be linked to other clusters, so the originals would stay
+}
+
+// Least returns what both members could give.
+func (c Capacity) Least(other Capacity) Capacity {
+	a, b := c.Limits, other.Limits
+	limits := Limits{
+		Messages: min(a.Messages, b.Messages), Bytes: min(a.Bytes, b.Bytes),
+		SessionMessages: min(a.SessionMessages, b.SessionMessages), SessionBytes: min(a.SessionBytes, b.SessionBytes),
+	}
+	return Capacity{Limits: limits, FreeBytes: min(c.FreeBytes, other.FreeBytes), HostsOthers: c.HostsOthers || other.HostsOthers}
+}
+
 // Action says what a Step does.
 type Action byte
 

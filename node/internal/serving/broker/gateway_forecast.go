@@ -16,10 +16,10 @@ import (
 // Forecast finds what a conversion would lose. It counts as the conversion does, and changes nothing.
 type Forecast struct {
 	gatewayReader
-	nextRetained, retainedWithoutTopic uint64
+	nextRetained, retainedWithoutTopic, retainedBytes uint64
 }
 
-// Forecast begins one with this member's state and limits.
+// Forecast begins one with this member's state.
 func (b *Broker) Forecast() *Forecast { return &Forecast{gatewayReader: newGatewayReader(&b.shared)} }
 
 // IsOf reports whether b has begun the Forecast. Step must not be called once that Broker has retired.
@@ -40,13 +40,20 @@ func (f *Forecast) countRetained() (isDone bool) {
 		if !hasTopic(s, stored.Seq, gatewayRetainedPrefix) {
 			f.retainedWithoutTopic++
 		}
+		f.retainedBytes += queuedBytes(stored)
 	})
 }
 
 // Losses describes each kind of loss. The last Step must have been done.
-func (f *Forecast) Losses() (all []string) {
-	if excess := f.excess(); excess != "" {
+func (f *Forecast) Losses(capacity mqttlog.Capacity) (all []string) {
+	if excess := f.excess(capacity.Limits); excess != "" {
 		all = append(all, "sessions LOSE THEIR OLDEST MESSAGES: "+excess)
+	}
+	keepsOriginals := capacity.HostsOthers || len(f.inventory.kept) > 0
+	copied := int64(min(f.inventory.bytes, capacity.Limits.Bytes) + f.retainedBytes)
+	if needed := copied + copied/8; keepsOriginals && needed > max(capacity.FreeBytes, 0) { // see frontend.DiskBytes
+		all = append(all, fmt.Sprintf("devices CANNOT CONNECT UNTIL THERE IS SPACE: the copies of their messages need %d bytes, but a store has only %d free",
+			needed, max(capacity.FreeBytes, 0)))
 	}
 	if queued := f.inventory.withoutTopic; queued+f.retainedWithoutTopic > 0 {
 		all = append(all, fmt.Sprintf("%d queued and %d retained messages CANNOT BE DELIVERED, because their topics have control characters",
@@ -69,8 +76,7 @@ func (f *Forecast) Losses() (all []string) {
 const maxNamed = 10
 
 // excess describes the sessions that are too long for their queues, or returns "".
-func (f *Forecast) excess() string {
-	limits := f.of.Limits()
+func (f *Forecast) excess(limits mqttlog.Limits) string {
 	longest := slices.SortedFunc(maps.Values(f.inventory.backlogs), func(a, b *backlog) int {
 		return cmp.Or(cmp.Compare(b.messages, a.messages), cmp.Compare(a.clientID, b.clientID))
 	})

@@ -580,6 +580,10 @@ func TestAnUnusedCopyEndsWhenItsOriginalIsDeletedOrChanged(t *testing.T) {
 }
 
 func (g *gatewaySite) forecast() []string {
+	return g.forecastWith(mqttlog.Capacity{Limits: g.limits, FreeBytes: 1 << 30})
+}
+
+func (g *gatewaySite) forecastWith(capacity mqttlog.Capacity) []string {
 	g.restart()
 	forecast := g.broker.Forecast()
 	for isDone := false; !isDone; {
@@ -588,7 +592,23 @@ func (g *gatewaySite) forecast() []string {
 			g.t.Fatal(err)
 		}
 	}
-	return forecast.Losses()
+	return forecast.Losses(capacity)
+}
+
+func TestTheForecastNeedsSpaceOnlyForCopies(t *testing.T) {
+	g := newGatewaySite(t, 7)
+	g.addSession("n1", "absent", false, map[string]byte{"a": 1})
+	g.publish(1, "a", strings.Repeat(".", 4000))
+	g.retain("n1", "b", "1", strings.Repeat(".", 4000))
+	for capacity, lacksSpace := range map[mqttlog.Capacity]bool{
+		{Limits: g.limits, FreeBytes: 6000}:                      false,
+		{Limits: g.limits, FreeBytes: 6000, HostsOthers: true}:   true,
+		{Limits: g.limits, FreeBytes: 12_000, HostsOthers: true}: false,
+	} {
+		if losses := strings.Join(g.forecastWith(capacity), "\n"); strings.Contains(losses, "UNTIL THERE IS SPACE") != lacksSpace {
+			t.Errorf("with %+v the forecast is %q", capacity, losses)
+		}
+	}
 }
 
 func TestWhatTheBrokerCannotServeIsForecastAndCounted(t *testing.T) {

@@ -32,6 +32,7 @@ func FinalizeRefusal(losses []string) error {
 	remedies := []string{
 		"let the devices connect, so that they take their messages",
 		"raise max_queued_messages or max_queued_mb in [mqtt] on every member, and reload; the queues get at most half of the store",
+		"if space is short, purge a stream, or enlarge the disk or store_limit_mb",
 		"delete an abandoned session: connect once with its client ID and a clean session",
 		"clear a retained message with a control character in its topic: publish an empty retained message there",
 		"pass --allow-loss",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/internal/forecast"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/recovery/archive"
 	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/findings"
@@ -55,6 +56,8 @@ type Report struct {
 	Repairs *nodestatus.RepairStatus `json:"repairs,omitempty"`
 	// Findings has the first of the findings that it has seen itself, while its state is current.
 	Findings findings.List `json:"findings,omitzero"`
+	// Conversions has its capacity for the MQTT sessions of each account, until the upgrade to level 8 is finalized.
+	Conversions map[string]mqttlog.Capacity `json:"conversions,omitempty"`
 	// Work is the member's last second of work as leader.
 	Work workmeter.Sample `json:"work,omitzero"`
 }

@@ -65,3 +65,17 @@ func (o *Observer) FinalizeNotes() []string {
 	}
 	return notes
 }
+
+// ConversionCapacities returns what every member could give the conversion of each account. Only the loop may call it.
+func (o *Observer) ConversionCapacities() map[string]mqttlog.Capacity {
+	least := o.member.ConversionCapacities()
+	for _, m := range o.member.View().Members {
+		report, _ := o.reports.exchange.Of(m.Name)
+		for account, capacity := range least {
+			if other, isKnown := report.Conversions[account]; isKnown {
+				least[account] = capacity.Least(other)
+			}
+		}
+	}
+	return least
+}
