@@ -14,6 +14,10 @@ import (
 // stoppedTicks is how long the leader remembers a connection that it has refused. Its host closes it much sooner.
 const stoppedTicks = 60 * ticksPerSecond
 
+// smallRetainedBytes is the size up to which a retained message may always grow, so that no limit freezes the state of a
+// device whose values differ in length. The number of topics bounds what this adds.
+const smallRetainedBytes = 1 << 10
+
 // publishing is the leader's state for publishes.
 type publishing struct {
 	// stopped has the connections of MQTT 3 whose publish this leader has refused, with the tick. Their clients repeat
@@ -173,14 +177,14 @@ func (l *leader) admitToStream(stream *machine.Stream, m *frontend.Message, disk
 }
 
 func (l *leader) admitRetained(r *machine.MQTTRegistry, m *frontend.Message, disk int64) mqttlog.Cause {
-	isNew := r.RetainedOf(string(m.Subject)) == 0
+	stream, replaced := l.Machine.StreamOf(r.RetainedStream), r.RetainedOf(string(m.Subject))
+	isNew := replaced == 0
 	topics, bytes := maxRetained(r.Limits)
-	used := l.Machine.StreamOf(r.RetainedStream).State().Bytes
-	if !isNew { // a device can always update its topic, but not grow it without end
-		bytes *= 2
-	}
+	_, used := stream.Size()
 	switch {
-	case used >= bytes, isNew && uint64(r.RetainedCount()) >= topics:
+	case isNew && (used >= bytes || uint64(r.RetainedCount()) >= topics):
+		return mqttlog.RetainedLimit
+	case !isNew && used >= 2*bytes && len(m.Header)+len(m.Payload) > smallRetainedBytes && outgrows(m, stream, replaced):
 		return mqttlog.RetainedLimit
 	case isNew && !l.admission.TakeMemory(mqttlog.RetainedMemory+machine.MessageMemory(len(m.Subject), 0, 0), frontend.ForGrowth):
 		return mqttlog.NoMemory
@@ -188,6 +192,17 @@ func (l *leader) admitRetained(r *machine.MQTTRegistry, m *frontend.Message, dis
 		return mqttlog.NoSpace
 	}
 	return 0
+}
+
+// outgrows reports whether a message is larger than the retained message that it replaces. The index has only the size of
+// the whole command in the log, so this encodes the new message too.
+func outgrows(m *frontend.Message, retained *machine.Stream, replaced uint64) bool {
+	old, _ := retained.Message(replaced)
+	var batch machine.Batch
+	batch.Reset(0)
+	emptyLen := batch.Len()
+	batch.Publish(retained.Incarnation(), mqttlog.RetainedSubject(nil, 0, m.Subject), m.Header, m.Payload)
+	return batch.Len()-emptyLen > int(old.Size)
 }
 
 // writePublish adds a publish with its copies to the open batch.

@@ -265,3 +265,35 @@ func TestADiskThatOthersFillTakesNoMessageOutOfAQueue(t *testing.T) {
 	publish(1)
 	expect(t, "the queue under a lower setting", queued(), 2)
 }
+
+func TestATopicCanBeUpdatedFarAboveTheLimitOfRetainedMessages(t *testing.T) {
+	r := newRig(t)
+	c := r.connect("c", nil)
+	retain := func(topic string, size int, want string) {
+		t.Helper()
+		c.send(withRetain(publishPacket(topic, strings.Repeat("x", size), 1, nil)))
+		c.expect(want)
+	}
+	const accepted, refused = "PUBACK", "PUBACK 0x97"
+	retain("lamp", 2, accepted)
+	retain("camera", 50_000, accepted)
+	retain("other", 50_000, accepted)
+	r.broker.Limits = func() mqttlog.Limits { return Settings{QueueBytes: 10_000}.LimitsWithin(1<<30, 1<<30) }
+	r.broker.SettingsChanged()
+	r.pass(2 * time.Second)
+
+	c = r.connect("c", nil)
+	retain("new", 1, refused)
+	for _, size := range []int{2, 3, 1, 900} {
+		retain("lamp", size, accepted)
+	}
+	retain("lamp", 1025, refused)
+	retain("camera", 50_001, refused)
+	retain("camera", 50_000, accepted)
+	retain("camera", 40_000, accepted)
+	retain("camera", 40_001, refused)
+	retain("camera", 0, accepted)
+	retain("lamp", 3, accepted)
+	r.connect("late", nil).listen("lamp", 0).expect("lamp=xxx retained")
+	r.connect("late", nil).listen("camera", 0).expect("")
+}
