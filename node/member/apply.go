@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/mesh"
+	"holdfast/node/machine"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/replica"
 	"holdfast/protocol"
@@ -24,7 +25,21 @@ const (
 // server can be configured for fits.
 const maxProposal = 71 << 20
 
-// Propose appends a batch to the replicated log.
+// ProposeNow gives a batch of the member itself the present time, and appends it to the log. A restore to a moment could
+// not tell whether an entry without a timestamp came before or after that moment.
+func (s *session) ProposeNow(batch *machine.Batch) (uint64, error) {
+	if !s.tenure.Serving { // a new leader completes a finalization before it serves
+		floor := calendar{s}.floor()
+		if floor == 0 { // the log's time has not begun, so there is no earlier moment
+			return s.Propose(batch.Bytes())
+		}
+		s.clock.Lead(floor)
+	}
+	batch.SetStamp(s.queue.TakeTimestamp(s.clock.Now(), batch.Slots()))
+	return s.Propose(batch.Bytes())
+}
+
+// Propose appends a batch to the replicated log. A batch that changes what clients see must have a timestamp.
 func (s *session) Propose(data []byte) (uint64, error) {
 	if len(data) > maxProposal {
 		return 0, fmt.Errorf("cannot propose an entry of %d bytes: the limit between members is %d", len(data), maxProposal)

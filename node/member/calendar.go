@@ -40,7 +40,7 @@ func (c calendar) propose(add func(*machine.Batch)) bool {
 		return false
 	}
 	var batch machine.Batch
-	batch.Reset(0) // the front ends' batches may still wait with earlier timestamps
+	batch.Reset(0) // an entry that changes the dates has no date itself
 	add(&batch)
 	_, err := c.session.Propose(batch.Bytes())
 	return err == nil

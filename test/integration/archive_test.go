@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -79,4 +80,28 @@ func TestArchiveRestoresTheMomentBeforeAPurge(t *testing.T) {
 	wantFailure(t, "the latest time that still works is ", nil, "restore", "--archive", archive, "-c", n.path("holdfast.toml"))
 	wantFailure(t, "with a zone", nil, "restore", "--archive", archive, "--check", "--time", "2027-01-05 14:03")
 	wantFailure(t, "no archive at this place", nil, "prune", "--archive", n.path("none"), "--keep", "14d")
+}
+
+// No client writes between the moment and the finalization, so only the entry that raises the level can tell them apart.
+func TestArchiveRestoresTheLevelOfTheMoment(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newCluster(t, 1).configureAll(t, "", archiveTable)
+	n := c.startAtLevel7(t)
+	client := newClient(t, n)
+	s, err := client.js.CreateStream(client.ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
+	must(t, err)
+	n.wantStatusText(t, "archive (dir): up to ", true)
+	client.mustPublish("s", "last")
+	last, err := s.GetMsg(client.ctx, 1)
+	must(t, err)
+	moment := last.Time.Add(time.Microsecond).Format(time.RFC3339Nano)
+	n.run(t, 0, "upgrade", "--finalize", "--yes")
+	n.stop(t)
+
+	for level, flags := range map[string][]string{"7": {"--time", moment}, "8": nil} {
+		restored := newCluster(t, 1).configureAll(t, "", "")
+		restored.nodes[0].command(t, 0, append([]string{"restore", "--archive", n.path("archive")}, flags...)...)
+		restored.startFormed(t).wantMetric(t, "holdfast_cluster_level "+level)
+	}
 }

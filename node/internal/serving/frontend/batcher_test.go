@@ -168,3 +168,38 @@ func TestAHandoffForwardsInTheOriginalOrder(t *testing.T) {
 		t.Errorf("forwarded %q, want %q", p.log.forwarded, want)
 	}
 }
+
+// The machine would raise the timestamp of a batch that is too early, and its waiters would then get no response.
+func TestABatchOfTheMemberHasItsTimeAndDelaysNoOtherBatch(t *testing.T) {
+	p := newTestProtocol(t)
+	proposeOwn := func() (timestamp int64) {
+		var batch machine.Batch
+		batch.Reset(0)
+		for range 3 {
+			batch.LimitAccount(&machine.DefaultLimits)
+		}
+		timestamp = p.batcher.queue.TakeTimestamp(p.log.Now(), batch.Slots())
+		batch.SetStamp(timestamp)
+		p.log.entries = append(p.log.entries, batch.Bytes())
+		return timestamp
+	}
+	if timestamp := proposeOwn(); timestamp != p.log.Now() {
+		t.Errorf("the timestamp is %d at %d", timestamp, p.log.Now())
+	}
+	p.add([]byte("in the same nanosecond"))
+	p.batcher.Flush(true)
+	p.commit()
+	p.want("applied in the same nanosecond")
+
+	p.log.elapsed += time.Second
+	p.add([]byte("overtaken"))
+	p.batcher.CloseBatch()
+	closed := p.log.Now()
+	p.log.elapsed += time.Second
+	if timestamp := proposeOwn(); closed-timestamp > int64(time.Microsecond) {
+		t.Errorf("the timestamp is %d, long before the waiting batch at %d", timestamp, closed)
+	}
+	p.batcher.Flush(true)
+	p.commit()
+	p.want("applied overtaken")
+}

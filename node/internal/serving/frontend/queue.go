@@ -82,6 +82,20 @@ func (q *Queue) pop(p *proposal) {
 	q.queuedBytes -= p.size
 }
 
+// TakeTimestamp returns the timestamp for a batch with so many slots that no Batcher has built, and that the caller
+// proposes at once. That batch overtakes the closed batches, so it gets a time before theirs.
+func (q *Queue) TakeTimestamp(now int64, slots int) int64 {
+	if len(q.batchers) == 0 { // lastTimestamp belongs to an earlier tenure
+		return now
+	}
+	if len(q.waiting) > 0 {
+		return q.waiting[0].closed[0].timestamp - int64(slots)
+	}
+	timestamp := max(now, q.lastTimestamp+1)
+	q.lastTimestamp = timestamp + int64(slots)
+	return timestamp
+}
+
 // isNext reports whether b may propose, because no other Batcher has an older closed batch.
 func (q *Queue) isNext(b *Batcher) bool {
 	return !q.paused && (len(q.waiting) == 0 || q.waiting[0] == b)

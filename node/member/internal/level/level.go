@@ -33,7 +33,8 @@ func (BaseLinks) RequireLevel(int)   {}
 
 // Host is the session.
 type Host interface {
-	Propose(data []byte) (index uint64, err error)
+	// ProposeNow gives a batch the present time, and appends it to the log.
+	ProposeNow(batch *machine.Batch) (index uint64, err error)
 	// LeadTerm reports whether this member serves as the leader and is not handing over.
 	LeadTerm() (term uint64, steady bool)
 }
@@ -124,11 +125,11 @@ func (k *Keeper) Lead(term uint64) bool {
 	return false
 }
 
-// propose appends a batch without commands. Its timestamp of zero leaves the log's time as it is.
+// propose appends a batch without commands.
 func (k *Keeper) propose() error {
 	var batch machine.Batch
 	batch.Reset(0)
-	_, err := k.cfg.Host.Propose(batch.Bytes())
+	_, err := k.cfg.Host.ProposeNow(&batch)
 	return err
 }
 

@@ -20,7 +20,8 @@ import (
 type Host interface {
 	// LeadTerm reports as steady whether this member serves, and is not handing off the leadership.
 	LeadTerm() (term uint64, steady bool)
-	Propose(data []byte) (index uint64, err error)
+	// ProposeNow gives a batch the present time, and appends it to the log.
+	ProposeNow(batch *machine.Batch) (index uint64, err error)
 }
 
 // Mover has no state of its own.
@@ -127,7 +128,7 @@ func (m Mover) propose(order *machine.Reassignment) {
 	var batch machine.Batch
 	batch.Reset(0)
 	batch.Reassign(order)
-	if _, err := m.Host.Propose(batch.Bytes()); err == nil { // otherwise the order is repeated
+	if _, err := m.Host.ProposeNow(&batch); err == nil { // otherwise the order is repeated
 		m.Logger.Info("moving streams to another account, by the operator's order",
 			"from", streamcheck.DisplayName(order.From), "to", streamcheck.DisplayName(order.To), "streams", len(order.Streams))
 	}

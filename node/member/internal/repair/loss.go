@@ -102,11 +102,11 @@ func (j *judge) declare(q *inquiry) {
 		return
 	}
 	var batch machine.Batch
-	batch.Reset(0) // the front ends' batches may still wait with earlier timestamps
+	batch.Reset(0)
 	for i := range lost {
 		batch.Lose(&lost[i])
 	}
-	if index, err := j.cfg.Host.Propose(batch.Bytes()); err == nil { // otherwise the next pass tries again
+	if index, err := j.cfg.Host.ProposeNow(&batch); err == nil { // otherwise the next pass tries again
 		q.term, _ = j.cfg.Host.LeadTerm()
 		q.index = index
 		j.cfg.Logger.Error("declaring corrupt messages lost: no member has a good copy; `holdfast status` names them",

@@ -30,7 +30,7 @@ func (r *Repairer) clear(index uint64) {
 	var batch machine.Batch
 	batch.Reset(0)
 	batch.ClearLosses(index)
-	if _, err := r.cfg.Host.Propose(batch.Bytes()); err == nil { // otherwise the caller repeats the order
+	if _, err := r.cfg.Host.ProposeNow(&batch); err == nil { // otherwise the caller repeats the order
 		r.cfg.Logger.Info("clearing the alarm about lost messages, by the operator's order", "index", index)
 	}
 }
@@ -54,7 +54,7 @@ func (r *Repairer) clearOf(s *machine.Stream, consumer string, index uint64) {
 	var batch machine.Batch
 	batch.Reset(0)
 	batch.ClearLossesOf(s.Incarnation(), consumer, index)
-	if _, err := r.cfg.Host.Propose(batch.Bytes()); err == nil { // otherwise the caller repeats the order
+	if _, err := r.cfg.Host.ProposeNow(&batch); err == nil { // otherwise the caller repeats the order
 		r.cfg.Logger.Info("clearing losses, by an administrator's order", "stream", s.Name(), "consumer", consumer, "index", index)
 	}
 }

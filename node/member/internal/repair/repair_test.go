@@ -128,10 +128,10 @@ func (m *member) Background(work, done func()) {
 	m.cluster.after(1+m.slowTicks, func() { work(); done() })
 }
 
-func (m *member) Propose(data []byte) (uint64, error) {
+func (m *member) ProposeNow(batch *machine.Batch) (uint64, error) {
 	state := m.cluster.log.Machine
 	index := state.Applied() + 1
-	return index, state.Apply(index, data, &machine.Results{})
+	return index, state.Apply(index, batch.Bytes(), &machine.Results{})
 }
 
 func (m *member) Send(to string, _ byte, body []byte, _ ...[]byte) bool {

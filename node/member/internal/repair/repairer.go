@@ -18,7 +18,8 @@ const holesPerTick = 2000
 type Host interface {
 	// LeadTerm reports whether this member serves as the leader and is not handing over.
 	LeadTerm() (term uint64, steady bool)
-	Propose(data []byte) (index uint64, err error)
+	// ProposeNow gives a batch the present time, and appends it to the log.
+	ProposeNow(batch *machine.Batch) (index uint64, err error)
 	Background(work, done func())
 	StoreFailed(err error)
 }
