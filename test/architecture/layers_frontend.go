@@ -9,7 +9,7 @@ func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
 		"protocol", "node/machine", "node/internal/serving/frontend", "node/internal/serving/reserved", "internal/header", "internal/heap",
 		"internal/consumerfilter", "internal/feature", "internal/migrateapi", "internal/sites/sitelink", "internal/stan/stanmap", "internal/sites/line", "node/internal/serving/definition", serving + "streamcheck",
-		serving + "rights",
+		serving + "rights", "internal/mqtt/mqttlog",
 	}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)
@@ -55,7 +55,7 @@ var frontendLayers = map[string]layer{
 	jetStreamParts + "source":     jetStreamComponent(nil, "counter", "consume", "publish"),
 	jetStreamParts + "describe":   jetStreamComponent(nil, "consume", "readers", "source"),
 	jetStreamParts + "backup":     jetStreamComponent([]string{backupFormat, backupCompression}, "advisory", "publish", "describe"),
-	jetStreamParts + "migration":  jetStreamComponent([]string{"internal/mqtt/mqttlog"}, "publish"),
+	jetStreamParts + "migration":  jetStreamComponent(nil, "publish"),
 	jetStreamParts + "api":        jetStreamComponent(nil, "advisory", "consume", "publish", "source", "describe", "backup", "migration", "deadletter", "readers"),
 	jetStreamParts + "report":     jetStreamComponent([]string{backupCompression}, "describe"),
 
