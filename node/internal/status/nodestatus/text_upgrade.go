@@ -25,7 +25,7 @@ func FinalizePlan(level int, notes ...string) string {
 }
 
 // FinalizeRefused begins the text of a FinalizeRefusal.
-const FinalizeRefused = "finalizing is refused, because it would drop messages"
+const FinalizeRefused = "finalizing is refused, because it would drop messages or lock devices out"
 
 // FinalizeRefusal is the error for a finalization that would cause these losses.
 func FinalizeRefusal(losses []string) error {
