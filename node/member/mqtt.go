@@ -26,7 +26,7 @@ func buildBroker(b *frontendBuilder, index int) {
 			Gateways: broker.Gateways{
 				Servers: o.serverNames, OwnNames: o.ownServerNames, Activate: func() { b.brokers.activate(b.brokers.byAccount[account.Name]) },
 				IsOpen:        func() bool { return o.MQTT.IsGatewayOpen != nil && o.MQTT.IsGatewayOpen() },
-				MayHostOthers: func() bool { return o.MQTT.MayHostOthers != nil && o.MQTT.MayHostOthers() },
+				MayHostOthers: o.mayHostOthers,
 			},
 		})
 	})

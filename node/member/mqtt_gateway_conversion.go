@@ -24,6 +24,11 @@ func (s *session) openGateways(account string) []string {
 	return s.options.serverNames()
 }
 
+// mayHostOthers is broker.Gateways.MayHostOthers. The member must have MQTTOptions.
+func (o *Options) mayHostOthers() bool {
+	return o.MQTT.MayHostOthers != nil && o.MQTT.MayHostOthers()
+}
+
 // servedMQTT returns the MQTT state of the accounts that have a broker. Only these are converted.
 func (s *session) servedMQTT() (all []*machine.MQTTRegistry) {
 	for _, r := range s.machine.MQTTRegistries() {
@@ -79,8 +84,7 @@ func (m *Member) ConversionCapacities() (byAccount map[string]mqttlog.Capacity) 
 			byAccount = map[string]mqttlog.Capacity{}
 		}
 		spare, _ := m.session.space.Local()
-		hostsOthers := m.options.MQTT.MayHostOthers != nil && m.options.MQTT.MayHostOthers()
-		byAccount[name] = mqttlog.Capacity{Limits: m.session.mqttLimits(m.options.servedIndex(name)), FreeBytes: spare, HostsOthers: hostsOthers}
+		byAccount[name] = mqttlog.Capacity{Limits: m.session.mqttLimits(m.options.servedIndex(name)), FreeBytes: spare, HostsOthers: m.options.mayHostOthers()}
 	}
 	return byAccount
 }

@@ -19,8 +19,7 @@ import (
 // user. So the client's next connection gives the permission, and the messages are published before that connection begins.
 //
 // The second is the choice between the versions of a copied session. A connection to the broker ends the original, and so
-// does an administrator who deletes the copy. An ack or a
-// change of the session at another gateway ends the copy.
+// does an administrator who deletes the copy. An ack or a change of the session at another gateway ends the copy.
 
 // claimGatewayState sends the leader a claim for a connecting client, if the gateway's streams may have state of it.
 func (h *host) claimGatewayState(c *conn) {

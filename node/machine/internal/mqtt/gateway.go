@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/internal/mqtt/packet"
 )
 
 // This file gives the sessions of the NATS server's gateway their state. A client may have connected to the broker before its
@@ -110,8 +109,7 @@ func (r *Registry) undoConversion(s *Session) {
 	s.waiting = nil
 	s.clear()
 	s.waiting = own
-	s.unreleased = packet.IDSet{}
-	s.doubted = packet.IDSet{}
+	s.forgetUnreleased()
 }
 
 // adoptFilters completes a session. It replaces the subscriptions, and puts the original's messages before those that

@@ -77,6 +77,11 @@ func (s *Session) release(id uint16) {
 	s.measure()
 }
 
+func (s *Session) forgetUnreleased() {
+	s.unreleased = packet.IDSet{}
+	s.doubted = packet.IDSet{}
+}
+
 // never is the time of something that does not happen.
 const never = math.MaxInt64
 
@@ -267,7 +272,6 @@ func (r *Registry) strip(s *Session) {
 	for len(s.Subscriptions) > 0 {
 		r.unsubscribe(s, &s.Subscriptions[len(s.Subscriptions)-1].Subscription)
 	}
-	s.unreleased = packet.IDSet{}
-	s.doubted = packet.IDSet{}
+	s.forgetUnreleased()
 	s.measure()
 }
