@@ -9,7 +9,7 @@ func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
 		"protocol", "node/machine", "node/internal/serving/frontend", "node/internal/serving/reserved", "internal/header", "internal/heap",
 		"internal/consumerfilter", "internal/feature", "internal/migrateapi", "internal/sites/sitelink", "internal/stan/stanmap", "internal/sites/line", "node/internal/serving/definition", serving + "streamcheck",
-		serving + "rights", "internal/mqtt/mqttlog",
+		serving + "rights",
 	}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)
@@ -20,6 +20,11 @@ func jetStreamPart(external []string, parts ...string) layer {
 // jetStreamComponent is a jetStreamPart that may also import the packages that all components share.
 func jetStreamComponent(external []string, parts ...string) layer {
 	return jetStreamPart(external, append(parts, "wire", "request", "env")...)
+}
+
+func (l layer) alsoImporting(path string) layer {
+	l.imports = append(l.imports, path)
+	return l
 }
 
 // frontendLayers are the client protocols and what they share.
@@ -55,7 +60,7 @@ var frontendLayers = map[string]layer{
 	jetStreamParts + "source":     jetStreamComponent(nil, "counter", "consume", "publish"),
 	jetStreamParts + "describe":   jetStreamComponent(nil, "consume", "readers", "source"),
 	jetStreamParts + "backup":     jetStreamComponent([]string{backupFormat, backupCompression}, "advisory", "publish", "describe"),
-	jetStreamParts + "migration":  jetStreamComponent(nil, "publish"),
+	jetStreamParts + "migration":  jetStreamComponent(nil, "publish").alsoImporting("internal/mqtt/mqttlog"),
 	jetStreamParts + "api":        jetStreamComponent(nil, "advisory", "consume", "publish", "source", "describe", "backup", "migration", "deadletter", "readers"),
 	jetStreamParts + "report":     jetStreamComponent([]string{backupCompression}, "describe"),
 

@@ -36,7 +36,7 @@ func (s *archivedSite) begin(prepare func()) {
 	s.cluster = newRAMDiskCluster(s.t, 3).configureAll(s.t, "", archivedStream)
 	prepare()
 	s.returnWith(0)
-	s.awaitArchives(s.nodes) // an archive has no state from before its first base
+	s.awaitLastWrite(s.nodes) // an archive has no state from before its first base
 	s.publish(5, s.nodes...)
 }
 
@@ -68,10 +68,10 @@ func (s *archivedSite) publish(count int, archivers ...*node) {
 	stream, err := sensor.js.Stream(sensor.ctx, "S")
 	must(s.t, err)
 	s.lastWrite = stream.CachedInfo().State.LastTime
-	s.awaitArchives(archivers)
+	s.awaitLastWrite(archivers)
 }
 
-func (s *archivedSite) awaitArchives(archivers []*node) {
+func (s *archivedSite) awaitLastWrite(archivers []*node) {
 	for _, n := range archivers {
 		eventually(s.t, readyLimit, "the archive lags", func() error { return n.hasArchivedUpTo(s.lastWrite) })
 	}

@@ -43,6 +43,16 @@ func awaitConverted(t *testing.T, app *client, left ...string) {
 	})
 }
 
+// startFinalizing does not wait for the command, which is killed at the end of the test.
+func (n *node) startFinalizing(t *testing.T) {
+	finalize := exec.Command(program, "upgrade", "--finalize", "--yes", "--monitor", n.monitorAddress())
+	must(t, finalize.Start())
+	t.Cleanup(func() {
+		finalize.Process.Kill()
+		finalize.Wait()
+	})
+}
+
 func TestMQTTDevicesLoseNothingInAnUpgrade(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
@@ -96,10 +106,7 @@ func TestMQTTDevicesLoseNothingInAnUpgrade(t *testing.T) {
 		for publish(device.Conn) == nil {
 		}
 	}()
-	finalize := exec.Command(program, "upgrade", "--finalize", "--yes", "--monitor", follower.monitorAddress())
-	must(t, finalize.Start())
-	defer finalize.Wait() // the power fails while it waits for the conversion
-	defer finalize.Process.Kill()
+	follower.startFinalizing(t) // the power fails while it waits for the conversion
 	<-closed
 	leader.says(t, readyLimit, "converting the MQTT sessions")
 	for _, n := range c.nodes {
@@ -396,10 +403,7 @@ func TestFinalizingAgainWaitsForTheConversion(t *testing.T) {
 	n, address := c.nodes[0], c.listenForMQTT(t, "")[c.nodes[0]]
 	c.startAtLevel7(t)
 	persistent(t, address, "lamp").Subscribes(1, "a").Leaves()
-	interrupted := exec.Command(program, "upgrade", "--finalize", "--yes", "--monitor", n.monitorAddress())
-	must(t, interrupted.Start())
-	defer interrupted.Wait()
-	defer interrupted.Process.Kill()
+	n.startFinalizing(t)
 	eventually(t, readyLimit, "the level is not raised", func() error {
 		var status struct{ Level int }
 		if err := n.member().Get("/status", &status); err != nil || status.Level < 8 {
