@@ -98,6 +98,7 @@ func (l *loop) finishTurn(began time.Time) {
 		l.heavyUntil = began.Add(worked + longTurnMemory)
 	}
 	n.environment.Flush()
+	n.followLeader()
 	n.links.Flush()
 	if wait, ok := n.member.Wake(); ok {
 		l.alarm.Reset(wait)
@@ -149,7 +150,7 @@ func (n *Node) tick(count int) time.Duration {
 // publishStatus does the node's periodic work, and returns the new status. Ticks is the number of ticks
 // since the last call.
 func (n *Node) publishStatus(ticks int) *Status {
-	n.followLeader()
+	n.watchPreviousLeader()
 	n.peers.Tick()
 	n.followRecord()
 	n.followArchives()

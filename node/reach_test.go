@@ -1,9 +1,13 @@
 package node_test
 
 import (
+	"errors"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"holdfast/node"
 	"holdfast/test/servers"
@@ -36,5 +40,37 @@ func TestAnImportOfTheAPIIsNotTheAPI(t *testing.T) {
 	})
 	if err != nil || reaches {
 		t.Errorf("a member that is alone says that it reaches the API: %v, error %v", reaches, err)
+	}
+}
+
+// Between a hub and leaf nodes, all requests enter the cluster at the leader. It must take them once it says that it serves.
+func TestALeaderBetweenAHubAndLeafNodesRespondsOnceItServes(t *testing.T) {
+	t.Parallel()
+	include := servers.SiteInclude(servers.Address(t), `listen: "127.0.0.1:-1"`)
+	c := inprocess.StartCluster(t, servers.Cluster{Include: include}, 3)
+	for _, n := range c { // after a restart, a leader serves in the tick of its election
+		n.Kill()
+	}
+	var clients []*nats.Conn
+	for _, n := range c {
+		n.Start()
+		clients = append(clients, connect(t, n.ClientURL()))
+	}
+	leader := -1
+	leads := func(n *inprocess.Node) bool {
+		s := n.Status()
+		return s.Serving && s.Leader == s.Name
+	}
+	err := servers.Await(t.Context(), servers.Timeout, time.Millisecond, func() error {
+		if leader = slices.IndexFunc(c, leads); leader < 0 {
+			return errors.New("no leader serves")
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := clients[leader].Request(server.JSApiAccountInfo, nil, servers.Timeout); err != nil {
+		t.Errorf("the leader serves, but its client gets: %v", err)
 	}
 }

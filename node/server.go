@@ -90,13 +90,19 @@ func (n *Node) inspectServer(read func(*server.Server), done func()) {
 	}()
 }
 
-// followLeader tells the links which member leads, as of the last status. The loop calls it.
+// followLeader tells the links which member leads. The loop calls it.
 func (n *Node) followLeader() {
+	raft, _ := n.member.Raft()
+	n.links.FollowLeader(n.config.Name, raft.Leader.Name)
+}
+
+// watchPreviousLeader tells the links which members are connected, as of the last status. The loop calls it.
+func (n *Node) watchPreviousLeader() {
 	status := n.board.Status()
 	if status == nil {
 		return
 	}
-	n.links.FollowLeader(n.config.Name, status.Leader, func(name string) bool {
+	n.links.WatchPreviousLeader(func(name string) bool {
 		return slices.ContainsFunc(status.Members, func(m MemberStatus) bool { return m.Name == name && m.Connected })
 	})
 }

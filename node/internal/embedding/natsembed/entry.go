@@ -25,9 +25,8 @@ type entryChoice struct {
 	vanished         bool      // the previous leader's host is silent, and has not closed its connections
 }
 
-// update returns the role of the member self. leader is "" while there is none. connected and
-// routed report whether the mesh and the NATS server have a connection to another member.
-func (e *entryChoice) update(now time.Time, self, leader string, connected, routed func(string) bool) bus.Entry {
+// update returns the role of the member self. leader is "" while there is none.
+func (e *entryChoice) update(now time.Time, self, leader string) bus.Entry {
 	if leader == "" {
 		return e.role
 	}
@@ -41,23 +40,44 @@ func (e *entryChoice) update(now time.Time, self, leader string, connected, rout
 	case leader != self || e.previous == "":
 		e.role = bus.NormalEntry
 	case since < takeoverTime:
-		e.role, e.vanished = bus.PreferredEntry, !connected(e.previous) && routed(e.previous)
-	case !e.vanished || since >= staleUplinkTime || connected(e.previous):
+		e.role = bus.PreferredEntry
+	case !e.vanished || since >= staleUplinkTime:
 		e.role, e.vanished = bus.NormalEntry, false
 	}
 	return e.role
 }
 
-// FollowLeader chooses this member's role towards hubs and gateways. The event loop calls it at
-// every tick. leader is "" while there is none, and connected reports whether the mesh has a link
-// to a member.
-func (ls *Links) FollowLeader(self, leader string, connected func(member string) bool) {
-	if !ls.oneEntry || len(ls.list) == 0 {
+// watchPrevious notes whether the previous leader's host has vanished. connected and routed report whether
+// the mesh and the NATS server have a connection to another member.
+func (e *entryChoice) watchPrevious(now time.Time, connected, routed func(string) bool) {
+	switch {
+	case e.role != bus.PreferredEntry:
+	case connected(e.previous):
+		e.vanished = false
+	case now.Sub(e.changed) < takeoverTime:
+		e.vanished = routed(e.previous)
+	}
+}
+
+// FollowLeader chooses this member's role towards hubs and gateways. leader is "" while there is none.
+// The event loop calls it in every turn. So a leader is the entry before it serves, also for the
+// messages of its own clients, which may have no other way in.
+func (ls *Links) FollowLeader(self, leader string) {
+	if !ls.oneEntry {
 		return
 	}
-	routed := func(member string) bool { return len(ls.list[0].Unrouted(member)) == 0 }
-	role := ls.entry.update(time.Now(), self, leader, connected, routed)
+	role := ls.entry.update(time.Now(), self, leader)
 	for _, link := range ls.list {
 		link.SetEntry(role)
 	}
+}
+
+// WatchPreviousLeader finds out how long a new leader has to be the preferred entry. connected reports whether
+// the mesh has a link to a member. It takes the server's lock, so only the loop's own goroutine may call it.
+func (ls *Links) WatchPreviousLeader(connected func(member string) bool) {
+	if len(ls.list) == 0 {
+		return
+	}
+	routed := func(member string) bool { return len(ls.list[0].Unrouted(member)) == 0 }
+	ls.entry.watchPrevious(time.Now(), connected, routed)
 }

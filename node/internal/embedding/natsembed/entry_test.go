@@ -27,9 +27,14 @@ func TestTheLeaderIsTheEntry(t *testing.T) {
 		{"the leader's host vanished", 0, "a", false, true, bus.PreferredEntry},
 		{"the hub still has its uplink", time.Minute, "a", false, false, bus.PreferredEntry},
 		{"the hub has given it up", staleUplinkTime, "a", false, false, bus.NormalEntry},
+		{"another leader", entryOverlap, "b", true, true, bus.NormalEntry},
+		{"its host vanishes", 0, "a", false, true, bus.PreferredEntry},
+		{"the host comes back", time.Minute, "a", true, true, bus.PreferredEntry},
+		{"the next turn", 0, "a", true, true, bus.NormalEntry},
 	} {
 		now = now.Add(step.after)
-		got := choice.update(now, "a", step.leader, func(string) bool { return step.connected }, func(string) bool { return step.routed })
+		got := choice.update(now, "a", step.leader)
+		choice.watchPrevious(now, func(string) bool { return step.connected }, func(string) bool { return step.routed })
 		if got != step.want {
 			t.Fatalf("%s: role %d, want %d", step.what, got, step.want)
 		}
