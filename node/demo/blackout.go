@@ -20,8 +20,7 @@ func (s *story) blackout(ctx context.Context) error {
 			return err
 		}
 	}
-	returned := func() bool { return s.voters() == members && s.level(0) && s.level(1) && s.level(2) }
-	if err := s.await(ctx, "the cluster returns from its archives", returned); err != nil {
+	if err := s.await(ctx, "the cluster returns from its archives", s.whole); err != nil {
 		return err
 	}
 	foundings := s.nodes[0].Status().Foundings

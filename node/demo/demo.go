@@ -125,7 +125,7 @@ func (s *story) form(ctx context.Context) error {
 		}
 		urls = append(urls, "nats://"+cfg.NATS.Listen)
 	}
-	if err := s.await(ctx, "the cluster forms", func() bool { return s.voters() == members }); err != nil {
+	if err := s.await(ctx, "the cluster forms", s.whole); err != nil {
 		return err
 	}
 	leader, err := s.awaitLeader(ctx)
@@ -360,6 +360,17 @@ func (s *story) voters() int {
 		}
 	}
 	return count
+}
+
+// whole reports whether all nodes vote and serve. The client may connect to any of them, and the leader
+// can count a node as a voter before that node's clients get responses.
+func (s *story) whole() bool {
+	for i := range s.nodes {
+		if !s.level(i) {
+			return false
+		}
+	}
+	return s.voters() == members
 }
 
 // level tells whether a node has applied everything that is acknowledged.
