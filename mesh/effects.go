@@ -47,7 +47,8 @@ type Effects struct {
 	Members []string
 
 	// Regressed, if not empty, says why the store is an older state of itself: it
-	// must not be used any more. Nothing else is asked for then.
+	// must not be used any more, or be opened again if the core has Outlived that.
+	// Nothing else is asked for then.
 	Regressed string
 
 	// Events are for the log, one line each, in order.

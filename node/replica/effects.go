@@ -62,7 +62,8 @@ type Effects struct {
 	// and makes it the node's store.
 	ReadArchive bool
 	Restore     *mesh.Install
-	// Reopen: the store changed its identity in place (a founding); start over.
+	// Reopen: the store changed its identity in place (a founding), or needs a
+	// higher boot counter; start over.
 	Reopen bool
 	// Failed: the store is not what it should be (it lacks what it acknowledged,
 	// or cannot be read); quarantine it and go on blank.

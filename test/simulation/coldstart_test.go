@@ -4,6 +4,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast/test/tier"
 )
@@ -63,6 +64,46 @@ func TestColdStartAfterARollback(t *testing.T) {
 			w.checks.atEnd()
 		}()
 		w.shutDown()
+	}
+}
+
+// The process on a rolled-back disk repeats the boot counter of a forgotten process. A member that was cut off remembers
+// that one. It must not take the store from a cluster that has gone on with it.
+func TestAForgottenProcessCostsTheClusterNoVoter(t *testing.T) {
+	defer reportViolation(t)
+	w := calmWorld(t, 1, func(p *plan) {
+		p.publishers, p.window = 1, 1
+		p.checkpointBytes, p.checkpointInterval = 1<<30, time.Hour // a snapshot would raise the boot counter
+	})
+	w.awaitWhole(t)
+	witness := w.leader().host
+	back, third := w.besides(witness)[0], w.besides(witness)[1]
+	store := back.identity()
+	w.takeImage(back)
+	w.killProcess(back)
+	back.restart(millisecond)
+	acked := w.checks.acked
+	w.await(t, 60*second, "the forgotten process has counted many changes", func() bool { return w.checks.acked > acked+500 })
+
+	w.sever(witness, back)
+	w.runUntil(w.now+200*millisecond, nil) // the third member gets all that is acknowledged
+	w.sever(witness, third)
+	back.crash()
+	third.crash()
+	back.disk.restore(back.image.folder)
+	back.left, back.image = nil, nil
+	back.restart(millisecond)
+	third.restart(millisecond)
+	w.await(t, 60*second, "the two have a leader", func() bool {
+		return back.process != nil && back.process.member != nil && back.process.member.Serving()
+	})
+
+	// A new session forgets the boot counters, as after the quarantine of a store with lost messages.
+	p := witness.process
+	p.put(mailCall, p.member.Reopen)
+	w.finish(t)
+	if back.identity() != store {
+		t.Errorf("%s has given up its store", back.name)
 	}
 }
 
