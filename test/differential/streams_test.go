@@ -135,6 +135,8 @@ func TestStreamOfEverything(t *testing.T) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			compare(t, func(s *session) {
 				s.create(change)
+				// Such a stream also stores the server's own messages, perhaps before the server responds.
+				maps.DeleteFunc(s.told[len(s.told)-1].Fields, func(field, _ string) bool { return strings.HasPrefix(field, ".state.") })
 				s.delete()
 			})
 		})
