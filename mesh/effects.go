@@ -47,7 +47,7 @@ type Effects struct {
 	Members []string
 
 	// Regressed, if not empty, says why the store is an older state of itself: it
-	// must not be used any more, or be opened again if the core has Outlived that.
+	// must not be used any more. If Core.Outlived is true, opening it again is enough.
 	// Nothing else is asked for then.
 	Regressed string
 
