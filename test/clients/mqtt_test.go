@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -54,7 +55,16 @@ func TestMosquittoBridgesAsTheManualSays(t *testing.T) {
 	running := start(t, nil, broker, "-c", file)
 	running.awaitOutput("Received CONNACK")
 	start(t, nil, publisher, "-h", host, "-p", port, "-q", "1", "-t", "orders/new", "-m", "eggs").succeeds()
-	running.awaitOutput("Received PUBACK")
+	// The bridge also publishes its own state, so only the packet ID tells which PUBACK is that of the order.
+	forwarded := regexp.MustCompile(`Sending PUBLISH to (\S+) \(d0, q1, r0, m(\d+), 'orders/new'`)
+	var sent []string
+	running.await("the bridge forwards the order", func() error {
+		if sent = forwarded.FindStringSubmatch(running.output.String()); sent == nil {
+			return fmt.Errorf("it prints\n%s", &running.output)
+		}
+		return nil
+	})
+	running.awaitOutput(fmt.Sprintf("Received PUBACK from %s (Mid: %s, RC:0)", sent[1], sent[2]))
 	wantMessages(t, stream, "orders.new eggs")
 }
 
