@@ -18,7 +18,7 @@ export CGO_ENABLED = 0
 # the information for debuggers, and it takes a seventh of the compiler's time.
 export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off -gcflags=holdfast/...=-dwarf=false
 
-# A tier first computes, and then runs the tests that depend on real time. Nothing computes beside those.
+# A tier first computes, and then runs the tests that depend on real time. Nothing takes the processor from those.
 PACKAGES = $(patsubst holdfast%,.%,$(shell $(SHELL_GO) list ./...))
 # A package depends on real time if its tests start servers or wait for a state.
 TEST_IMPORTS = $(SHELL_GO) list -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./...
@@ -47,6 +47,7 @@ COMPILE_TESTS = $(BIG_HEAP) $(GO) list -test -export -f '{{""}}'
 
 MAKEFLAGS += --no-print-directory
 SIDE_BY_SIDE = --silent --jobs=2 --output-sync=line
+WHEN_IDLE = $(shell chrt --idle 0 true 2>/dev/null && echo chrt --idle 0 || echo nice -n 19)
 HAS_COMPILER := $(shell command -v $$($(SHELL_GO) env CC))
 
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
@@ -101,12 +102,16 @@ quick/%:
 test-long: ## the long tests, other people's clients, the race detector and the fuzz targets
 	@$(MAKE) $(SIDE_BY_SIDE) long-computed long-store schedules compile-long
 	@$(MAKE) $(SIDE_BY_SIDE) fuzz FUZZ_TIME=1000x FUZZ_WORKERS=1
-	@$(MAKE) --silent long-timed
+	@$(MAKE) --silent --jobs=2 long-timed long-simulation
 	@GO='$(GO)' sh .ci/not-tested long
 	@echo "make test-long passed"
 
 long-computed:
-	$(GO_TEST) $(ONLY_LONG) $(call slowest_first,$(filter $(COMPUTED),$(LONG)))
+	$(GO_TEST) $(ONLY_LONG) $(call slowest_first,$(filter-out ./test/simulation,$(filter $(COMPUTED),$(LONG))))
+
+# The simulation needs neither a clock nor a disk. It gets the processor only while the tests of long-timed wait.
+long-simulation:
+	$(WHEN_IDLE) $(GO_TEST) -timeout 60m $(ONLY_LONG) ./test/simulation
 
 long-store:
 	$(GO_TEST) $(filter $(COMPUTED),$(WHOLE))
