@@ -113,8 +113,9 @@ long-computed:
 long-simulation:
 	$(WHEN_IDLE) $(GO_TEST) -timeout 60m $(ONLY_LONG) ./test/simulation
 
+# The store's tests open millions of files. Go's test cache would take minutes to go through that list.
 long-store:
-	$(GO_TEST) $(filter $(COMPUTED),$(WHOLE))
+	$(GO_TEST) -count=1 $(filter $(COMPUTED),$(WHOLE))
 
 # The tests of long-timed build other programs. This fills the build cache, so that they only link.
 compile-long:
