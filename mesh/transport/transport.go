@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"holdfast/internal/host/ports"
 )
 
 // Transport connects this process with the other members.
@@ -64,7 +66,7 @@ func newTransport(options Options) (*Transport, error) {
 		diallingTLS:  dialling,
 		peers:        map[string]*peer{},
 	}
-	if t.listener, err = net.Listen("tcp", options.Listen); err != nil {
+	if t.listener, err = ports.Listen(options.Listen); err != nil {
 		return nil, err
 	}
 	t.requiredLevel.Store(int32(options.RequiredLevel))

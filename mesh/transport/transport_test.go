@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math/rand/v2"
+	"os"
 	"runtime"
 	"strings"
 	"sync"
@@ -249,6 +250,21 @@ func TestCloseLeavesNothingBehind(t *testing.T) {
 func stacks() string {
 	text := make([]byte, 1<<20)
 	return strings.ReplaceAll(string(text[:runtime.Stack(text, true)]), "testing.(*", "")
+}
+
+// A reload starts the transport anew. A child process has a copy of the listening socket until its exec.
+func TestTransportStartsAgainWhileItsProcessForks(t *testing.T) {
+	t.Parallel()
+	w := newTown(t, "a", "b")
+	a, b := w.start("a", 1), w.start("b", 1)
+	inherited, err := a.listener.(interface{ File() (*os.File, error) }).File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer inherited.Close()
+	a.Close()
+	w.start("a", 2)
+	b.awaitUp("a", 2)
 }
 
 // That a frame goes on arriving is seen before it is whole, and by its kind.

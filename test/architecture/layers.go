@@ -60,6 +60,7 @@ var coreLayers = map[string]layer{
 	"internal/forecast":           {imports: []string{"internal/host/mounts/fate", "internal/stan/stanmap"}, pure: true},
 	"internal/host/printable":     {pure: true},
 	"internal/host/unit/unitpath": {pure: true},
+	"internal/host/ports":         {},
 	"internal/host/beacon":        {},
 	"internal/host/unit":          {imports: []string{"internal/host/unit/unitpath"}},
 	"internal/host/mounts":        {imports: []string{"internal/host/mounts/fate", "internal/host/shell", "internal/host/sitepath"}},
@@ -71,7 +72,7 @@ var coreLayers = map[string]layer{
 	featureList:                   {pure: true, imports: []string{"protocol"}},
 	"replication":                 {pure: true, imports: []string{"protocol"}},
 	"mesh":                        {pure: true, imports: []string{"protocol"}},
-	"mesh/transport":              {imports: []string{"internal/host/printable", "protocol"}},
+	"mesh/transport":              {imports: []string{"internal/host/ports", "internal/host/printable", "protocol"}},
 	"node/replica":                {pure: true, imports: []string{"protocol", "replication", "mesh"}},
 	"test/explore":                {imports: []string{"protocol", "replication", "mesh", "node/replica"}},
 }

@@ -36,7 +36,7 @@ var nodeLayers = map[string]layer{
 		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsfile", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		"internal/sites/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 		embedding + "mqttport", serving + "broker/device",
-		"internal/header",
+		"internal/header", "internal/host/ports",
 	}},
 	embedding + "natsprivate": {},
 	embedding + "mqttport": {imports: []string{
@@ -53,7 +53,7 @@ var nodeLayers = map[string]layer{
 	process + "host": {},
 	process + "peering": {imports: []string{
 		"mesh", "mesh/transport", "node/config", embedding + "natsembed", process + "certs", process + "host",
-		process + "reload", "node/member", "protocol",
+		process + "reload", "node/member", "protocol", "internal/host/ports",
 	}},
 	process + "reload": {imports: []string{"node/config", process + "host"}},
 

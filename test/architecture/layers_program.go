@@ -66,12 +66,12 @@ var programLayers = map[string]layer{
 	"test/compat":             {}, // tests only
 	"test/tier":               {},
 	"test/wait":               {},
-	"test/servers":            {imports: []string{"test/ramdisk"}},
+	"test/servers":            {imports: []string{"internal/host/ports", "test/ramdisk"}},
 	"test/ramdisk":            {},
 	"test/servers/inprocess":  {imports: []string{"node", "node/config", "test/servers", "test/wait"}},
 	"test/servers/mqttclient": {imports: []string{"internal/mqtt/packet", "test/servers"}},
 	"test/servers/natsserver": {imports: []string{"test/servers", "test/wait"}},
-	"test/servers/s3server":   {imports: []string{"test/servers", "test/testcert", "test/tier", "test/wait"}},
+	"test/servers/s3server":   {imports: []string{"internal/host/ports", "test/servers", "test/testcert", "test/tier", "test/wait"}},
 	"test/testcert":           {imports: []string{"node/config"}}, // for tests only
 	"test/testdisk":           {},                                 // tests only; the product does not link it
 }

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"syscall"
 	"time"
+
+	"holdfast/internal/host/ports"
 )
 
 // A member listens on these ports, counted from its first.
@@ -127,16 +129,13 @@ func Address(owner Owner) string {
 }
 
 // freeLoopback draws an address with so many free ports, from the one returned on.
-func freeLoopback(ports int) (host string, first int, err error) {
+func freeLoopback(count int) (host string, first int, err error) {
 	for range 100 {
 		host = fmt.Sprintf("127.%d.%d.%d", 16+rand.IntN(200), rand.IntN(256), 1+rand.IntN(254))
 		first = 10_000 + rand.IntN(20_000)
 		free := true
-		for port := range ports {
-			listener, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(first+port)))
-			if free = free && err == nil; err == nil {
-				_ = listener.Close()
-			}
+		for port := range count {
+			free = free && ports.Try(net.JoinHostPort(host, strconv.Itoa(first+port))) == nil
 		}
 		if free {
 			return host, first, nil

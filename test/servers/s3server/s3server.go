@@ -18,6 +18,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"holdfast/internal/host/ports"
 	"holdfast/test/servers"
 	"holdfast/test/testcert"
 	"holdfast/test/tier"
@@ -121,7 +122,7 @@ func SeaweedFS(t *testing.T) *Server {
 		var listener net.Listener
 		wait.For(t, servers.Timeout, "a free port", func() (err error) {
 			_, port, _ := net.SplitHostPort(servers.Address(t))
-			listener, err = net.Listen("tcp", net.JoinHostPort(host, port))
+			listener, err = ports.Listen(net.JoinHostPort(host, port))
 			return err
 		})
 		taken = append(taken, listener)

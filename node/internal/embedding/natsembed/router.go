@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/host/ports"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsprivate"
@@ -83,11 +84,10 @@ func (r *Router) CheckGrowth(cfg *config.Config) error {
 }
 
 func tryListen(key, address string) error {
-	l, err := net.Listen("tcp", address)
-	if err != nil {
+	if err := ports.Try(address); err != nil {
 		return fmt.Errorf("%s: %w", key, err)
 	}
-	return l.Close()
+	return nil
 }
 
 // Configure sets the address and the credentials with which a server in standby opens its route port.

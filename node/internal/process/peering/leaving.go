@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 
+	"holdfast/internal/host/ports"
 	"holdfast/node/config"
 )
 
@@ -49,10 +50,10 @@ func chooseAddress(listen, peer string) (string, error) {
 	if !own.IP.Equal(theirs.IP) && !own.IP.IsLoopback() { // on one machine, the peer needs its port itself
 		wanted.Port = theirs.Port
 	}
-	l, err := net.ListenTCP("tcp", wanted)
+	l, err := ports.Listen(wanted.String())
 	if err != nil {
 		wanted.Port = 0
-		if l, err = net.ListenTCP("tcp", wanted); err != nil {
+		if l, err = ports.Listen(wanted.String()); err != nil {
 			return "", err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/host/ports"
 	"holdfast/node/config"
 	"holdfast/node/internal/process/reload"
 )
@@ -80,11 +81,9 @@ func (p *Peers) prepareGrowth(opened, next *config.Config) (change reload.Change
 		}
 	}
 	if _, port, _ := net.SplitHostPort(next.Cluster.Listen); !strings.HasSuffix(opened.Cluster.Listen, ":"+port) {
-		l, err := net.Listen("tcp", next.Cluster.Listen)
-		if err != nil {
+		if err := ports.Try(next.Cluster.Listen); err != nil {
 			return change, fmt.Errorf("cluster.listen: %w", err)
 		}
-		l.Close()
 	}
 	loaded, err := p.loadCredentials(next)
 	if err != nil {

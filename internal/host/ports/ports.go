@@ -1,0 +1,44 @@
+// Package ports opens the TCP ports that a process may open again right after it has closed them.
+//
+// A child process has a copy of each socket from its fork until its exec. A plain Close leaves the port with that copy.
+// A program that embeds a node may start child processes at any moment.
+package ports
+
+import (
+	"net"
+
+	"golang.org/x/sys/unix"
+)
+
+// Listen is like net.Listen for TCP. The port is free when the listener's Close returns.
+func Listen(address string) (net.Listener, error) {
+	socket, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	return listener{socket.(*net.TCPListener)}, nil
+}
+
+// Try returns the error that a listener on the address would get. It leaves the port free.
+func Try(address string) error {
+	l, err := Listen(address)
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+type listener struct{ *net.TCPListener }
+
+// Close also shuts the socket down, which ends the listening of all its copies. That comes last and needs
+// a descriptor of its own, because a waiting Accept must end with net.ErrClosed.
+func (l listener) Close() error {
+	duplicate, err := l.File()
+	if err != nil { // the listener is closed already, or the process has no descriptor left
+		return l.TCPListener.Close()
+	}
+	defer duplicate.Close()
+	err = l.TCPListener.Close()
+	_ = unix.Shutdown(int(duplicate.Fd()), unix.SHUT_RD) // if a sandbox refuses it, the port is still free after the child's exec
+	return err
+}
