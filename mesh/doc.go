@@ -86,5 +86,5 @@
 //     the Promise of the same effects.
 //   - DropStage removes a staged snapshot before anything else is written or sent.
 //   - Install and Activate are atomic, and nothing else is written to the store meanwhile. After
-//     either, the Core does nothing more, and the owner makes a new Core over the current store.
+//     either, and after Reopen, the Core does nothing more, and the owner makes a new Core over the current store.
 package mesh

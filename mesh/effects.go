@@ -47,9 +47,10 @@ type Effects struct {
 	Members []string
 
 	// Regressed, if not empty, says why the store is an older state of itself: it
-	// must not be used any more. If Core.Outlived is true, opening it again is enough.
-	// Nothing else is asked for then.
+	// must not be used any more. Nothing else is asked for then.
 	Regressed string
+	// Reopen: the store is to be opened again, which raises its boot counter. Nothing else is asked for then.
+	Reopen bool
 
 	// Events are for the log, one line each, in order.
 	Events []Event
@@ -59,7 +60,7 @@ type Effects struct {
 func (e *Effects) Empty() bool {
 	return !e.StepDown && !e.Freeze && !e.SkipTerms && !e.DropStage && e.WriteID == 0 && len(e.Messages) == 0 && len(e.AfterWrite) == 0 &&
 		e.Install == nil && !e.ReadArchive && e.Stage == nil && e.Activate == nil && !e.Relearn && e.Remove == nil && e.Add == nil && e.Bump == 0 &&
-		e.Members == nil && len(e.Events) == 0 && e.Regressed == ""
+		e.Members == nil && len(e.Events) == 0 && e.Regressed == "" && !e.Reopen
 }
 
 // reset empties e and keeps the memory of what Take does not hand out twice.

@@ -36,8 +36,12 @@ func (t *Trace) Exceeds(o *Trace) bool {
 	return t.Promise > o.Promise || cmp.Or(cmp.Compare(t.Term, o.Term), cmp.Compare(t.Index, o.Index)) > 0
 }
 
-// add raises each part of t to that of o, where o is higher.
+// add raises each part of t to that of o, where o is higher. It ignores an o with the same boot counter and a lower change
+// counter. A late status of the same process adds nothing, and the terms of another process must not enter the trace.
 func (t *Trace) add(o Trace) {
+	if o.Boot == t.Boot && o.Counter < t.Counter {
+		return
+	}
 	t.Store, t.Promise = o.Store, max(t.Promise, o.Promise)
 	if cmp.Or(cmp.Compare(o.Boot, t.Boot), cmp.Compare(o.Counter, t.Counter)) > 0 {
 		t.Boot, t.Counter = o.Boot, o.Counter
@@ -167,8 +171,16 @@ func (rb *rollbacks) reminded(p *peer, t *Trace) {
 	if rb.off.remember || t.Store != own.Store || !earlier && !same {
 		return
 	}
-	rb.effects.Regressed = "this store was rolled back to an older state: " + p.name + " has seen a newer state"
 	rb.finished = true
+	// A term never decreases. So a trace of an earlier term is not a later state of this session, but that of a forgotten
+	// process with the same boot counter. If the store lacks nothing of it, a higher boot counter tells the two apart.
+	if t.Term < rb.began.Term && !t.Exceeds(&rb.began) {
+		rb.effects.Reopen = true
+		rb.event(Info, "another member remembers a forgotten process with this boot counter; opening the store again", "by", p.name,
+			"store", own.Store, "boot", own.Boot, "term", own.Term, "heard_term", t.Term)
+		return
+	}
+	rb.effects.Regressed = "this store was rolled back to an older state: " + p.name + " has seen a newer state"
 	rb.event(Warning, "this store was rolled back: another member has seen a newer state of it", "by", p.name, "store", own.Store, "boot", own.Boot,
 		"term", rb.began.Term, "index", rb.began.Index, "promise", rb.began.Promise,
 		"heard_boot", t.Boot, "heard_term", t.Term, "heard_index", t.Index, "heard_promise", t.Promise)

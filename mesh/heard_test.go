@@ -117,20 +117,24 @@ func TestStoreThatWentBackIsNotHeeded(t *testing.T) {
 }
 
 func TestStoreThatWentBackGivesItselfUp(t *testing.T) {
+	const goesOn, givesUp, reopens = "goes on", "gives itself up", "is opened again"
 	tests := map[string]struct {
-		heard   Trace
-		givenUp bool
+		heard Trace
+		want  string
 	}{
-		"nothing is remembered":               {Trace{}, false},
-		"what it began with":                  {Trace{Store: 1, Boot: 4, Counter: 4 << 40, Term: 3, Index: 9}, false},
-		"less":                                {Trace{Store: 1, Boot: 4, Counter: 4 << 40, Term: 2, Index: 30}, false},
-		"more entries":                        {Trace{Store: 1, Boot: 4, Counter: 4 << 40, Term: 3, Index: 10}, true},
-		"a later term":                        {Trace{Store: 1, Boot: 4, Counter: 4 << 40, Term: 4}, true},
-		"a promise":                           {Trace{Store: 1, Boot: 4, Counter: 4 << 40, Promise: 8}, true},
-		"more, of another store":              {Trace{Store: 2, Boot: 4, Counter: 4 << 40, Term: 4}, false},
-		"what this process itself said":       {Trace{Store: 1, Boot: 5, Counter: 5<<40 + 2, Term: 4, Index: 11}, false},
-		"what this process has not said yet":  {Trace{Store: 1, Boot: 5, Counter: 5<<40 + 3, Term: 3, Index: 9}, true},
-		"more, of a process that comes later": {Trace{Store: 1, Boot: 6, Counter: 6 << 40, Term: 4, Index: 11}, false},
+		"nothing is remembered":                {Trace{}, goesOn},
+		"what it began with":                   {Trace{Store: 1, Boot: 4, Counter: 4 << 40, Term: 3, Index: 9}, goesOn},
+		"less":                                 {Trace{Store: 1, Boot: 4, Counter: 4 << 40, Term: 2, Index: 30}, goesOn},
+		"more entries":                         {Trace{Store: 1, Boot: 4, Counter: 4 << 40, Term: 3, Index: 10}, givesUp},
+		"a later term":                         {Trace{Store: 1, Boot: 4, Counter: 4 << 40, Term: 4}, givesUp},
+		"a promise":                            {Trace{Store: 1, Boot: 4, Counter: 4 << 40, Promise: 8}, givesUp},
+		"more, of another store":               {Trace{Store: 2, Boot: 4, Counter: 4 << 40, Term: 4}, goesOn},
+		"what this process itself said":        {Trace{Store: 1, Boot: 5, Counter: 5<<40 + 2, Term: 4, Index: 11}, goesOn},
+		"what this process has not said yet":   {Trace{Store: 1, Boot: 5, Counter: 5<<40 + 3, Term: 3, Index: 9}, givesUp},
+		"its lost future, which it has passed": {Trace{Store: 1, Boot: 5, Counter: 5<<40 + 9, Term: 4, Index: 10}, givesUp},
+		"a forgotten process of this boot":     {Trace{Store: 1, Boot: 5, Counter: 5<<40 + 9, Term: 2, Index: 30}, reopens},
+		"a promise of that process":            {Trace{Store: 1, Boot: 5, Counter: 5<<40 + 9, Promise: 8, Term: 2}, givesUp},
+		"more, of a process that comes later":  {Trace{Store: 1, Boot: 6, Counter: 6 << 40, Term: 4, Index: 11}, goesOn},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -145,8 +149,9 @@ func TestStoreThatWentBackGivesItselfUp(t *testing.T) {
 			c.Connected("n2", other)
 			c.Step("n2", Message{Type: TypeStatus, Status: other, Heard: test.heard})
 			var e Effects
-			if c.Take(&e); (e.Regressed != "") != test.givenUp {
-				t.Errorf("gives itself up: %q", e.Regressed)
+			c.Take(&e)
+			if (e.Regressed != "") != (test.want == givesUp) || e.Reopen != (test.want == reopens) {
+				t.Errorf("Regressed is %q and Reopen is %t; want a store that %s", e.Regressed, e.Reopen, test.want)
 			}
 		})
 	}

@@ -123,21 +123,14 @@ func (r *Replica) takeMesh() bool {
 	r.propose(e)
 	r.leave(e)
 	if e.Regressed != "" {
-		r.stopRolledBack(e.Regressed)
+		r.out.Failed = fmt.Errorf("%w: %s", replication.ErrRegressed, e.Regressed)
+		r.stopped = true
+	}
+	if e.Reopen {
+		r.out.Reopen = r.out.Failed == nil // a new session would forget why the store has failed
+		r.stopped = true
 	}
 	return true
-}
-
-// stopRolledBack gives up a store of which a member has seen a newer state. If the cluster has gone on with the
-// store, the member may only remember a forgotten process that had the same boot counter. The store is then opened
-// again, which raises that counter, and the next replica is judged by what the store holds now.
-func (r *Replica) stopRolledBack(reason string) {
-	r.stopped = true
-	if r.mesh.Outlived() {
-		r.out.Reopen = true
-		return
-	}
-	r.out.Failed = fmt.Errorf("%w: %s", replication.ErrRegressed, reason)
 }
 
 func (r *Replica) clockMillis() uint64 {

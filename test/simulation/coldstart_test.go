@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -70,6 +71,12 @@ func TestColdStartAfterARollback(t *testing.T) {
 // The process on a rolled-back disk repeats the boot counter of a forgotten process. A member that was cut off remembers
 // that one. It must not take the store from a cluster that has gone on with it.
 func TestAForgottenProcessCostsTheClusterNoVoter(t *testing.T) {
+	for forgotten := 1; forgotten <= 3; forgotten++ {
+		t.Run(fmt.Sprint(forgotten, " forgotten"), func(t *testing.T) { rollBackOverProcesses(t, forgotten) })
+	}
+}
+
+func rollBackOverProcesses(t *testing.T, forgotten int) {
 	defer reportViolation(t)
 	w := calmWorld(t, 1, func(p *plan) {
 		p.publishers, p.window = 1, 1
@@ -80,10 +87,12 @@ func TestAForgottenProcessCostsTheClusterNoVoter(t *testing.T) {
 	back, third := w.besides(witness)[0], w.besides(witness)[1]
 	store := back.identity()
 	w.takeImage(back)
-	w.killProcess(back)
-	back.restart(millisecond)
-	acked := w.checks.acked
-	w.await(t, 60*second, "the forgotten process has counted many changes", func() bool { return w.checks.acked > acked+500 })
+	for range forgotten {
+		w.killProcess(back)
+		back.restart(millisecond)
+		acked := w.checks.acked
+		w.await(t, 60*second, "the forgotten process has counted many changes", func() bool { return w.checks.acked > acked+500 })
+	}
 
 	w.sever(witness, back)
 	w.runUntil(w.now+200*millisecond, nil) // the third member gets all that is acknowledged
