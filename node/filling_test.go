@@ -65,13 +65,19 @@ func (f *fillingNode) freeSpace() (space findings.Space) {
 	return space
 }
 
-// after returns the findings once the present state has lasted for some time.
-func (f *fillingNode) after(length time.Duration) (found []findings.Finding) {
+// sample returns the present state. The node measures its disk by the real clock. So a second sample of the same state could
+// have less free space, which the test's clock would turn into growth.
+func (f *fillingNode) sample() findings.Sample {
 	sample := findings.Sample{Space: f.freeSpace()}
 	visit := func(_ context.Context, read func(*machine.Machine)) error {
 		return f.OnLoop(func(l node.Loop) { read(l.Member().Machine()) })
 	}
 	f.must(streamstats.NewSampler(visit, f.Observer().LogClock, nil).Fill(&sample, false))
+	return sample
+}
+
+// after returns the findings once a state has lasted for some time.
+func (f *fillingNode) after(length time.Duration, sample findings.Sample) (found []findings.Finding) {
 	for end := f.elapsed + length; f.elapsed < end; f.elapsed += time.Minute {
 		sample.Elapsed = f.elapsed
 		found = f.watcher.Observe(&sample).Findings
@@ -114,7 +120,7 @@ func TestTheRemediesEndTheForecastsOfAFullDiskAndAFullMemory(t *testing.T) {
 				wait.Until(t, servers.Timeout, "the disk is measured again", func() bool {
 					return f.freeSpace().FreeDisk < int64(limitBytes-f.keys*payloadBytes)
 				})
-				found = f.after(24 * time.Hour)
+				found = f.after(24*time.Hour, f.sample())
 			}
 			if len(found) != 2 || found[0].Kind != findings.DiskFilling || found[1].Kind != findings.MemoryFilling {
 				t.Fatalf("after five days, the findings are %+v", found)
@@ -127,10 +133,11 @@ func TestTheRemediesEndTheForecastsOfAFullDiskAndAFullMemory(t *testing.T) {
 
 			remedy(f)
 			for step := range 4 {
-				if found := f.after(20 * time.Minute); len(found) > 0 {
+				state := f.sample()
+				if found := f.after(20*time.Minute, state); len(found) > 0 {
 					t.Fatalf("after the remedy and %d more steps: %+v", step, found)
 				}
-				f.after(340 * time.Minute)
+				f.after(340*time.Minute, state)
 				f.grow(250)
 			}
 		})
