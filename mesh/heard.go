@@ -37,7 +37,7 @@ func (t *Trace) Exceeds(o *Trace) bool {
 }
 
 // add raises each part of t to that of o, where o is higher. It ignores an o with the same boot counter and a lower change
-// counter. A late status of the same process adds nothing, and the terms of another process must not enter the trace.
+// counter. That is a late status, which adds nothing, or one of another process, which must not get its own term back.
 func (t *Trace) add(o Trace) {
 	if o.Boot == t.Boot && o.Counter < t.Counter {
 		return
@@ -171,19 +171,27 @@ func (rb *rollbacks) reminded(p *peer, t *Trace) {
 	if rb.off.remember || t.Store != own.Store || !earlier && !same {
 		return
 	}
-	rb.finished = true
-	// A term never decreases. So a trace of an earlier term is not a later state of this session, but that of a forgotten
-	// process with the same boot counter. If the store lacks nothing of it, a higher boot counter tells the two apart.
 	if t.Term < rb.began.Term && !t.Exceeds(&rb.began) {
-		rb.effects.Reopen = true
-		rb.event(Info, "another member remembers a forgotten process with this boot counter; opening the store again", "by", p.name,
-			"store", own.Store, "boot", own.Boot, "term", own.Term, "heard_term", t.Term)
+		rb.leaveBootCounter(p, t)
 		return
 	}
+	rb.finished = true
 	rb.effects.Regressed = "this store was rolled back to an older state: " + p.name + " has seen a newer state"
 	rb.event(Warning, "this store was rolled back: another member has seen a newer state of it", "by", p.name, "store", own.Store, "boot", own.Boot,
 		"term", rb.began.Term, "index", rb.began.Index, "promise", rb.began.Promise,
 		"heard_boot", t.Boot, "heard_term", t.Term, "heard_index", t.Index, "heard_promise", t.Promise)
+}
+
+// leaveBootCounter responds to a trace that has this session's boot counter, but a term from before its start or its skip.
+// That trace would be harmless under an earlier boot counter, so the store only needs a higher one.
+func (rb *rollbacks) leaveBootCounter(p *peer, t *Trace) {
+	if rb.local.LeaderName == "" {
+		return // a new session would drop the wait of rule P8; the next announcement brings the trace again
+	}
+	rb.effects.Reopen = true
+	rb.finished = true
+	rb.event(Info, "another member remembers a forgotten process with this boot counter; opening the store again", "by", p.name,
+		"store", rb.local.Store, "boot", rb.local.Boot, "term", rb.local.Term, "heard_term", t.Term)
 }
 
 // Credible reports whether a status can be current. It cannot if an earlier process on the same store had

@@ -138,21 +138,34 @@ func TestStoreThatWentBackGivesItselfUp(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			config := protocol.NewConfiguration(protocol.Voter{Name: "n1", Store: 1}, protocol.Voter{Name: "n2", Store: 2})
-			local := Local{Status: Status{Member: "n1", Store: 1, Lineage: lineage1, Epoch: lineage1.Epoch, Term: 3, LastTerm: 3, LastIndex: 9,
-				Configuration: config, Counter: 5 << 40, Boot: 5}}
-			c := New(Options{Self: "n1", Members: []string{"n1", "n2"}, RetryTicks: 4, ReportTicks: 50, Random: newRandom()}, local)
-			// It has gone on meanwhile.
-			local.Term, local.LastTerm, local.LastIndex, local.Counter = 4, 4, 11, 5<<40+2
-			c.SetLocal(local)
-			other := Status{Member: "n2", Store: 2, Boot: 1, Counter: 1}
-			c.Connected("n2", other)
-			c.Step("n2", Message{Type: TypeStatus, Status: other, Heard: test.heard})
-			var e Effects
-			c.Take(&e)
+			e := remindOf(test.heard, "n2")
 			if (e.Regressed != "") != (test.want == givesUp) || e.Reopen != (test.want == reopens) {
 				t.Errorf("Regressed is %q and Reopen is %t; want a store that %s", e.Regressed, e.Reopen, test.want)
 			}
 		})
 	}
+}
+
+// The next session would vote without the wait of rule P8.
+func TestStoreIsNotOpenedAgainBeforeItKnowsALeader(t *testing.T) {
+	e := remindOf(Trace{Store: 1, Boot: 5, Counter: 5<<40 + 9, Term: 2, Index: 30}, "")
+	if e.Reopen || e.Regressed != "" {
+		t.Errorf("Regressed is %q and Reopen is %t", e.Regressed, e.Reopen)
+	}
+}
+
+// remindOf gives a trace to a session that began with boot 5, term 3 and index 9, and has gone on to term 4 and index 11.
+func remindOf(heard Trace, leader string) (e Effects) {
+	config := protocol.NewConfiguration(protocol.Voter{Name: "n1", Store: 1}, protocol.Voter{Name: "n2", Store: 2})
+	local := Local{Status: Status{Member: "n1", Store: 1, Lineage: lineage1, Epoch: lineage1.Epoch, Term: 3, LastTerm: 3, LastIndex: 9,
+		Configuration: config, Counter: 5 << 40, Boot: 5}}
+	c := New(Options{Self: "n1", Members: []string{"n1", "n2"}, RetryTicks: 4, ReportTicks: 50, Random: newRandom()}, local)
+	local.Term, local.LastTerm, local.LastIndex, local.Counter = 4, 4, 11, 5<<40+2
+	local.LeaderName = leader
+	c.SetLocal(local)
+	other := Status{Member: "n2", Store: 2, Boot: 1, Counter: 1}
+	c.Connected("n2", other)
+	c.Step("n2", Message{Type: TypeStatus, Status: other, Heard: heard})
+	c.Take(&e)
+	return e
 }
