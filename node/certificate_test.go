@@ -120,6 +120,7 @@ func TestASingleNodeReloadsItsAuthority(t *testing.T) {
 	n := inprocess.NewCluster(t, servers.Cluster{Tables: clusterTLS(ownFiles)}, 1)[0]
 	install(t, n, 2, old, old)
 	n.Start()
+	n.AwaitServing() // the founding starts the mesh anew, which breaks its connections
 	install(t, n, 3, fresh, fresh)
 	if err := n.Reload(); err != nil {
 		t.Fatal(err)
