@@ -27,7 +27,7 @@ var nodeLayers = map[string]layer{
 		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/streamstats", status + "collect/workmeter", status + "findings",
 		serving + "broker", status + "collect/clients", status + "collect/topics",
 	}},
-	serving + "httpapi/listener": {},
+	serving + "httpapi/listener": {imports: []string{"internal/host/ports"}},
 	serving + "httpapi/logins":   {},
 
 	embedding + "natsfile": {},
@@ -40,9 +40,9 @@ var nodeLayers = map[string]layer{
 	}},
 	embedding + "natsprivate": {},
 	embedding + "mqttport": {imports: []string{
-		"internal/header", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/bus", embedding + "natsprivate", serving + "broker/device",
+		"internal/header", "internal/host/ports", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/bus", embedding + "natsprivate", serving + "broker/device",
 	}},
-	embedding + "sitegate": {imports: []string{"internal/header", "internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
+	embedding + "sitegate": {imports: []string{"internal/header", "internal/host/ports", "internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
 
 	process + "certs": {imports: []string{"node/config"}},
 	process + "impact": {imports: []string{
@@ -78,7 +78,7 @@ var nodeLayers = map[string]layer{
 	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
 	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mqtt/mqttlog", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
-	status + "monitor":             {imports: []string{"internal/host/container", "internal/host/shell", process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
+	status + "monitor":             {imports: []string{"internal/host/container", "internal/host/ports", "internal/host/shell", process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	status + "monitor/metrics": {imports: []string{
 		"internal/health", "internal/mqtt/mqttlog", status + "collect/streamstats", status + "collect/workmeter", status + "findings", status + "nodestatus", "node/machine",
 	}},

@@ -1,4 +1,4 @@
-// Package ports opens the TCP ports that a process may open again right after it has closed them.
+// Package ports opens TCP ports that are free as soon as their listener is closed.
 //
 // A child process has a copy of each socket from its fork until its exec. A plain Close leaves the port with that copy.
 // A program that embeds a node may start child processes at any moment.
@@ -16,7 +16,15 @@ func Listen(address string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	return listener{socket.(*net.TCPListener)}, nil
+	return FreeOnClose(socket), nil
+}
+
+// FreeOnClose gives a plain TCP listener the Close of [Listen]. It returns any other listener unchanged.
+func FreeOnClose(socket net.Listener) net.Listener {
+	if plain, isPlain := socket.(*net.TCPListener); isPlain {
+		return listener{plain}
+	}
+	return socket
 }
 
 // Try returns the error that a listener on the address would get. It leaves the port free.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/host/ports"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
 )
@@ -103,7 +104,7 @@ func (p *Port) Listen(opts *server.Options) (takeOver func(*server.Server) error
 		return nil, fmt.Errorf("listen for MQTT connections: %w", err)
 	}
 	p.mu.Lock()
-	p.listener = listener
+	p.listener = ports.FreeOnClose(listener)
 	p.mu.Unlock()
 	host, port := opts.MQTT.Host, listener.Addr().(*net.TCPAddr).Port
 	opts.MQTT.Host, opts.MQTT.Port = "127.0.0.1", server.RANDOM_PORT

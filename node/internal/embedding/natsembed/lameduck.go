@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/host/ports"
+	"holdfast/node/internal/embedding/natsprivate"
 )
 
 // lameDuckGrace is how long the server would wait after the notice before it closes connections by
@@ -17,7 +20,10 @@ const lameDuckGrace = time.Hour
 func (s *Server) AnnounceStop() {
 	s.closeGate()
 	s.StopDevices()
-	go s.nats.LameDuckShutdown()
+	go func() {
+		natsprivate.WrapListeners(s.nats, ports.FreeOnClose)
+		s.nats.LameDuckShutdown()
+	}()
 }
 
 // HasClients reports whether a client is connected.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/host/ports"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/embedding/sitegate"
 	"holdfast/node/internal/serving/reserved"
@@ -147,6 +148,7 @@ func (s *Server) Shutdown() {
 	s.links.devices.Close()
 	s.links.leave()
 	stop := func() {
+		natsprivate.WrapListeners(s.nats, ports.FreeOnClose)
 		s.nats.Shutdown()
 		s.nats.WaitForShutdown()
 	}

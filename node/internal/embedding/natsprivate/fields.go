@@ -26,6 +26,7 @@ var declared = structs{
 		"leafNodeInfo": "server.Info", "users": "map[string]*server.User", "nkeys": "map[string]*server.NkeyUser",
 		"clients": "map[uint64]*server.client", "totalClients": "uint64", "running": "atomic.Bool", "ldm": "bool", "reloadMu": "sync.RWMutex",
 		"inMsgs": "int64", "inBytes": "int64", "mqtt": "server.srvMQTT", "websocket": "server.srvWebsocket",
+		"listener": "net.Listener", "leafNodeListener": "net.Listener",
 		"leafNodeOpts": "struct { resolver server.netResolver; dialTimeout time.Duration; dialer server.netDialer }",
 	},
 	"":              {"dialer": "server.netDialer"}, // the type of leafNodeOpts has no name

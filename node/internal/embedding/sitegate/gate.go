@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/host/ports"
 	"holdfast/node/internal/embedding/natsprivate"
 )
 
@@ -46,7 +47,7 @@ func Listen(address string, logger *slog.Logger) (*Gate, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &Gate{listener: listener, logger: logger, done: make(chan struct{}), claimants: map[*session]bool{}, contests: map[string]*contest{}}
+	g := &Gate{listener: ports.FreeOnClose(listener), logger: logger, done: make(chan struct{}), claimants: map[*session]bool{}, contests: map[string]*contest{}}
 	g.SetTables(nil)
 	return g, nil
 }

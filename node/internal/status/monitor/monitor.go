@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/host/ports"
 	"holdfast/node/internal/status/nodestatus"
 )
 
@@ -42,7 +43,7 @@ type Monitor struct {
 
 // Listen starts a monitor, which serves until Close.
 func Listen(opts Options) (*Monitor, error) {
-	listener, err := net.Listen("tcp", opts.Address)
+	listener, err := ports.Listen(opts.Address)
 	if err != nil {
 		return nil, fmt.Errorf("listen for the monitor (monitor.listen): %w", err)
 	}

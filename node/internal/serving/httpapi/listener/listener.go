@@ -9,6 +9,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"holdfast/internal/host/ports"
 )
 
 const (
@@ -38,7 +40,7 @@ type Listener struct {
 
 // Listen takes the port of an address.
 func Listen(address string, logger *slog.Logger) (*Listener, error) {
-	socket, err := net.Listen("tcp", address)
+	socket, err := ports.Listen(address)
 	if err != nil {
 		return nil, fmt.Errorf("listen for the console and the HTTP API (http.listen): %w", err)
 	}
