@@ -63,17 +63,20 @@ func TestDiallerHearsOfAnotherVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n1 := w.start("n1", 1, plain)
-	conn, err := listener.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	listener.Close()
-	if _, err := io.WriteString(conn, preamble+"\x00\x63 and more"); err != nil {
-		t.Fatal(err)
-	}
-	n1.awaitRefusal("n1", ReasonVersion)
+	defer listener.Close()
+	// The other version responds to every connection, because a dialler may give up its first attempt at its start.
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			_, _ = io.WriteString(conn, preamble+"\x00\x63 and more")
+			_, _ = io.Copy(io.Discard, conn) // until the dialler hangs up
+			conn.Close()
+		}
+	}()
+	w.start("n1", 1, plain).awaitRefusal("n1", ReasonVersion)
 }
 
 func TestGarbageIsDropped(t *testing.T) {
