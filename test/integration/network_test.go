@@ -79,6 +79,18 @@ func (w *network) set(n *node, cut bool) {
 	}
 }
 
+// delayRoutes holds back all that crosses a NATS route, while the mesh goes on. It arrives with the call of resume.
+func (w *network) delayRoutes() (resume func()) {
+	for _, wire := range w.wires {
+		wire.delayRoutes(true)
+	}
+	return func() {
+		for _, wire := range w.wires {
+			wire.delayRoutes(false)
+		}
+	}
+}
+
 // redirect makes new connections to a member reach another address, as they do
 // when a machine takes over the address of another.
 func (w *network) redirect(member string, to servers.Member) {
@@ -93,17 +105,19 @@ func (w *network) redirect(member string, to servers.Member) {
 
 // wire leads from one member to another, for the mesh and for routes.
 type wire struct {
-	host string // where the dialling member finds it
+	host       string // where the dialling member finds it
+	routesPort int    // of the member that is dialled
 
-	mu     sync.Mutex
-	change sync.Cond // cut or ended changed
-	target string    // host of the member that is dialled
-	cut    bool
-	ended  bool
-	left   int           // bytes until it is cut by itself; zero: it is not
-	full   chan struct{} // closed then
-	open   map[net.Conn]bool
-	tasks  sync.WaitGroup
+	mu            sync.Mutex
+	change        sync.Cond // cut, routesDelayed or ended changed
+	target        string    // host of the member that is dialled
+	cut           bool
+	routesDelayed bool
+	ended         bool
+	left          int           // bytes until it is cut by itself; zero: it is not
+	full          chan struct{} // closed then
+	open          map[net.Conn]bool
+	tasks         sync.WaitGroup
 }
 
 // newWire listens where nobody else does, on the ports of the member.
@@ -112,6 +126,7 @@ func newWire(t *testing.T, to *node) *wire {
 	w := &wire{target: to.at.Host, open: make(map[net.Conn]bool)}
 	w.change.L = &w.mu
 	mesh, routes := to.at.Port+servers.MeshPort, to.at.Port+servers.RoutePort
+	w.routesPort = routes
 	var listeners []net.Listener
 	for range 100 {
 		w.host = fmt.Sprintf("127.%d.%d.%d", 16+rand.IntN(200), rand.IntN(256), 1+rand.IntN(254))
@@ -152,6 +167,13 @@ func listenAll(host string, ports ...int) []net.Listener {
 func (w *wire) set(cut bool) {
 	w.mu.Lock()
 	w.cut = cut
+	w.mu.Unlock()
+	w.change.Broadcast()
+}
+
+func (w *wire) delayRoutes(delayed bool) {
+	w.mu.Lock()
+	w.routesDelayed = delayed
 	w.mu.Unlock()
 	w.change.Broadcast()
 }
@@ -200,12 +222,12 @@ func (w *wire) end() {
 	w.tasks.Wait()
 }
 
-// pass waits until the wire is not cut and returns where it leads; false when
+// pass waits until the wire carries what goes to a port, and returns where it leads; false when
 // the test is over.
-func (w *wire) pass() (host string, ok bool) {
+func (w *wire) pass(port int) (host string, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for w.cut && !w.ended {
+	for (w.cut || w.routesDelayed && port == w.routesPort) && !w.ended {
 		w.change.Wait()
 	}
 	return w.target, !w.ended
@@ -243,7 +265,7 @@ func (w *wire) serve(listener net.Listener, port int) {
 func (w *wire) connect(near net.Conn, port int) {
 	w.hold(near)
 	defer w.release(near)
-	host, ok := w.pass()
+	host, ok := w.pass(port)
 	if !ok {
 		return
 	}
@@ -254,19 +276,19 @@ func (w *wire) connect(near net.Conn, port int) {
 	w.hold(far)
 	defer w.release(far)
 	var ways sync.WaitGroup
-	ways.Go(func() { w.carry(far, near) })
-	ways.Go(func() { w.carry(near, far) })
+	ways.Go(func() { w.carry(far, near, port) })
+	ways.Go(func() { w.carry(near, far, port) })
 	ways.Wait()
 }
 
 // carry copies one way. While the wire is cut, what was read last waits, and the
 // rest waits with its sender.
-func (w *wire) carry(to, from net.Conn) {
+func (w *wire) carry(to, from net.Conn, port int) {
 	buffer := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buffer)
 		w.counted(n)
-		if _, ok := w.pass(); !ok {
+		if _, ok := w.pass(port); !ok {
 			return
 		}
 		if _, failed := to.Write(buffer[:n]); failed != nil {

@@ -123,15 +123,43 @@ func watchersEndWithARecreatedBucket(t *testing.T, c *cluster) {
 	}
 	do(t, owner.nc.PublishRequest("$JS.API.STREAM.DELETE."+watchedStream, nats.NewInbox(), nil))
 	owner.keyValue()
+	f.wantEnded()
+}
+
+func (f *follower) wantEnded() {
+	f.t.Helper()
 	for kind, revisions := range f.revisions {
 		for open := true; open; {
 			select {
 			case _, open = <-revisions:
 			case <-time.After(readyLimit):
-				t.Fatalf("%s stays open", kind)
+				f.t.Fatalf("%s stays open", kind)
 			}
 		}
 	}
+}
+
+// A watcher's request reaches the leader through the mesh, and its subscription through a route, which may be slower.
+func TestAWatcherEndsWithARecreatedBucketAlthoughItsRouteLags(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 3)
+	network := newNetwork(t, c)
+	c.startAll(t)
+	leader := c.waitFormed(t)
+	owner, client, f := newClient(t, leader), newClient(t, c.others(leader)[0]), newFollower(t)
+	owner.keyValue()
+	owner.putKeys(1, 3)
+
+	resume := network.delayRoutes()
+	f.watch(client, "the watcher")
+	f.want(1, 3)
+	do(t, owner.nc.PublishRequest("$JS.API.STREAM.DELETE."+watchedStream, nats.NewInbox(), nil))
+	owner.keyValue()
+	time.Sleep(time.Second) // the lag
+	resume()
+	f.wantEnded()
 }
 
 func idleWatchersCountFourKilobytes(t *testing.T, c *cluster) {

@@ -44,6 +44,7 @@ type lostReader struct {
 	listened   uint64 // ticks in a row in which its client has listened, and was not told
 	told       bool   // the client is not told again
 	advised    bool   // the advisory of its deletion was sent
+	orphan     bool   // it has ended with its stream
 
 	// See restart.go.
 	expectedUntil uint64 // the age until which its client's next request may come; the client unsubscribes first
@@ -60,12 +61,19 @@ func (rs *Service) lose(r *Reader, s *machine.Stream) *lostReader {
 	return &rs.lost.list[len(rs.lost.list)-1]
 }
 
-// loseWithStream is lose for a watcher whose stream is deleted. Its client is told at once, and its end has an advisory already.
+// loseWithStream is lose for a watcher whose stream is deleted. Its end has an advisory already.
+//
+// Only the leader tells its client, as soon as it sees the client's subscription. It must expect the client's next request
+// in order to refuse it (restart.go), and a new subscription may still be on its way through a route.
 func (rs *Service) loseWithStream(r *Reader, s *machine.Stream) {
 	l := rs.lose(r, s)
-	l.advised = true
-	if rs.Bus.Interest(l.inbox) {
-		l.expectedUntil = expectTicks
+	l.advised, l.orphan = true, true
+	if !rs.Bus.Interest(l.inbox) {
+		return
+	}
+	l.expectedUntil = expectTicks
+	if rs.Batcher.Leads() {
+		rs.consumers.DismissLost(l.inbox, true)
 	}
 }
 
@@ -112,7 +120,8 @@ func (rs *Service) sweepLost() {
 			l.advised = true
 			rs.advisor.ReaderAction(l.streamName, l.name, server.DeleteEvent)
 		}
-		tells := !l.told && (leads || l.host == rs.NodeName) // the leader may have stopped before such a reader began
+		hostTells := l.host == rs.NodeName && !l.orphan // the leader may have stopped before such a reader began
+		tells := !l.told && (leads || hostTells)
 		listens := l.inbox != "" && rs.Bus.Interest(l.inbox)
 		if listens {
 			l.expectedUntil = l.age + expectTicks

@@ -95,9 +95,6 @@ func (rs *Service) observeDeletion(c *machine.Consumer) {
 	}
 	r := &Reader{id: c.Incarnation(), stream: s.Incarnation(), push: true, inbox: c.Config().DeliverSubject}
 	rs.loseWithStream(r, s)
-	if rs.Batcher.Leads() {
-		rs.consumers.DismissLost(r.inbox, true)
-	}
 }
 
 // Restart is what the leader knows of the predecessor of a new consumer. The zero value stands for no predecessor.

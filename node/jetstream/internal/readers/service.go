@@ -138,12 +138,7 @@ func (rs *Service) Observe(e *machine.Event) {
 	case machine.EventConsumerDeleted:
 		rs.observeDeletion(e.Consumer)
 	case machine.EventStreamDeleted:
-		for _, r := range rs.List(e.Stream) {
-			if r.isWatcher() {
-				rs.loseWithStream(r, e.Stream)
-			}
-		}
-		rs.endAll(rs.List(e.Stream))
+		rs.endWithStream(e.Stream)
 	case machine.EventStreamUpdated:
 		if e.Stream.Config().Retention != server.LimitsPolicy {
 			rs.endAll(rs.List(e.Stream))
@@ -153,6 +148,20 @@ func (rs *Service) Observe(e *machine.Event) {
 			rs.endAll([]*Reader{r})
 		}
 	}
+}
+
+// endWithStream ends the readers of a deleted stream.
+func (rs *Service) endWithStream(s *machine.Stream) {
+	for _, r := range rs.List(s) {
+		if !r.isWatcher() {
+			continue
+		}
+		rs.loseWithStream(r, s)
+		if r.cursor != nil {
+			rs.close(r) // the leader tells the client
+		}
+	}
+	rs.endAll(rs.List(s))
 }
 
 // endAll ends readers for a reason that every member sees in its log.
