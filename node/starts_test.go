@@ -114,8 +114,8 @@ var edits = map[string]struct {
 }
 
 // Each edit is checked and reloaded while the node runs. Both must refuse it, or else the next start must serve.
+// The test is not parallel, because its many starts would keep the clusters of other tests from their heartbeats.
 func TestWhateverACheckOrAReloadAcceptsStarts(t *testing.T) {
-	t.Parallel()
 	var group sync.WaitGroup
 	slots := make(chan struct{}, 8) // a start mostly waits, so t.Parallel would run too few at once
 	for name, edit := range edits {
