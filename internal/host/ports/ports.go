@@ -27,15 +27,6 @@ func FreeOnClose(socket net.Listener) net.Listener {
 	return socket
 }
 
-// Try returns the error that a listener on the address would get. It leaves the port free.
-func Try(address string) error {
-	l, err := Listen(address)
-	if err != nil {
-		return err
-	}
-	return l.Close()
-}
-
 type listener struct{ *net.TCPListener }
 
 // Close also shuts the socket down, which ends the listening of all its copies. That comes last and needs

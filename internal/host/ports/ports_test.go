@@ -3,6 +3,8 @@ package ports
 import (
 	"errors"
 	"net"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 )
@@ -35,5 +37,56 @@ func TestCloseFreesAPortOfWhichACopyExists(t *testing.T) {
 	}
 	if err := Try(address); err != nil {
 		t.Errorf("trying the closed port ends with %v", err)
+	}
+}
+
+func TestTryAdmitsNoClient(t *testing.T) {
+	l, err := Listen("127.0.0.10:0") // no other test could take the closed port at this address
+	if err != nil {
+		t.Fatal(err)
+	}
+	address := l.Addr().String()
+	l.Close()
+	var done atomic.Bool
+	var trying sync.WaitGroup
+	defer trying.Wait()
+	defer done.Store(true)
+	trying.Go(func() {
+		for !done.Load() {
+			if err := Try(address); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	for range 2000 {
+		conn, err := net.Dial("tcp", address)
+		if err == nil {
+			conn.Close()
+		}
+		if !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Fatalf("connecting ends with %v", err)
+		}
+	}
+}
+
+// Nothing listens on the wildcard addresses here: Try only binds.
+func TestTryJudgesEveryFormOfAddress(t *testing.T) {
+	l, err := Listen("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	_, taken, _ := net.SplitHostPort(l.Addr().String())
+	for _, host := range []string{"127.0.0.1", "localhost", "", "0.0.0.0"} {
+		if err := Try(net.JoinHostPort(host, "0")); err != nil {
+			t.Errorf("a free port of %q: %v", host, err)
+		}
+		if err := Try(net.JoinHostPort(host, taken)); !errors.Is(err, syscall.EADDRINUSE) {
+			t.Errorf("a used port of %q: %v", host, err)
+		}
+	}
+	if err := Try("192.0.2.1:0"); !errors.Is(err, syscall.EADDRNOTAVAIL) {
+		t.Errorf("an address of another machine: %v", err)
 	}
 }
