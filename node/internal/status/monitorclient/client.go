@@ -84,7 +84,11 @@ func FetchClientAddress(monitor string) (string, error) {
 }
 
 // refusal is a response other than 200.
-type refusal struct{ monitor, text string }
+type refusal struct {
+	monitor string
+	status  int
+	text    string
+}
 
 func (r *refusal) Error() string { return fmt.Sprintf("the node at %s refused: %s", r.monitor, r.text) }
 
@@ -158,7 +162,7 @@ func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) 
 		return nil, notAMonitor(monitor, "it is another HTTP server")
 	}
 	if response.StatusCode != http.StatusOK {
-		return nil, &refusal{monitor, strings.TrimSpace(string(body))}
+		return nil, &refusal{monitor, response.StatusCode, strings.TrimSpace(string(body))}
 	}
 	return body, nil
 }

@@ -50,7 +50,7 @@ func fetchState(monitor, method, path string, body []byte) (content []byte, isJS
 	case response.StatusCode == http.StatusNotFound || !isKnown:
 		return nil, false, fmt.Errorf("%s knows no definitions: it is a node of an older release, or another HTTP server", monitor)
 	case response.StatusCode != http.StatusOK:
-		return nil, false, &refusal{monitor, strings.TrimSpace(string(content))}
+		return nil, false, &refusal{monitor, response.StatusCode, strings.TrimSpace(string(content))}
 	}
 	return content, isJSON, nil
 }

@@ -42,7 +42,7 @@ func startDownload(ctx context.Context, monitor, method, path string, body []byt
 	if response.StatusCode == http.StatusNotFound || response.StatusCode == http.StatusMethodNotAllowed {
 		return nil, fmt.Errorf("%s has no route %s %s: it runs an older release, or is not the monitor of a Holdfast node", monitor, method, path)
 	}
-	return nil, &refusal{monitor, strings.TrimSpace(string(text))}
+	return nil, &refusal{monitor, response.StatusCode, strings.TrimSpace(string(text))}
 }
 
 // download is a response body whose reads time out.

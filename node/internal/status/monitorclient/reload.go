@@ -55,7 +55,7 @@ func callReloads(monitor string, timeout time.Duration, method, path string, req
 	case response.StatusCode == http.StatusConflict:
 		return errors.New(strings.TrimSpace(string(content)))
 	case response.StatusCode != http.StatusOK:
-		return &refusal{monitor, strings.TrimSpace(string(content))}
+		return &refusal{monitor, response.StatusCode, strings.TrimSpace(string(content))}
 	}
 	if json.Unmarshal(content, result) != nil {
 		return notAMonitor(monitor, "it is another HTTP server")

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strings"
 
 	"holdfast/node/internal/serving/streamcheck"
 )
@@ -15,7 +14,7 @@ import (
 // FetchStreams asks a node's monitor for the streams of all accounts.
 func FetchStreams(monitor string) (listing streamcheck.Listing, err error) {
 	raw, err := callMonitor(monitor, http.MethodGet, "/check/streams", nil)
-	if refused, ok := errors.AsType[*refusal](err); ok && strings.HasPrefix(refused.text, "404 ") {
+	if refused, ok := errors.AsType[*refusal](err); ok && refused.status == http.StatusNotFound {
 		return listing, fmt.Errorf("the node at %s runs an older release, which does not list them; check again after its restart", monitor)
 	}
 	if err == nil && json.Unmarshal(raw, &listing) != nil {

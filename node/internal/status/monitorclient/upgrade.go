@@ -22,15 +22,20 @@ func PrintUpgrade(w io.Writer, monitor string) error {
 	if err != nil {
 		return err
 	}
+	var caveat string
 	if s.Upgrade != nil && s.Upgrade.Ready {
 		// Only the plan reads all MQTT sessions, and only an operator gets it.
-		var refused *refusal
-		if _, err := callMonitor(monitor, http.MethodGet, "/upgrade", nil); errors.As(err, &refused) && strings.HasPrefix(refused.text, nodestatus.FinalizeRefused) {
+		_, err := callMonitor(monitor, http.MethodGet, "/upgrade", nil)
+		refused, isRefusal := errors.AsType[*refusal](err)
+		switch {
+		case isRefusal && refused.status == http.StatusConflict:
 			s.Upgrade.Ready = false
 			s.Upgrade.Obstacle = refused.text
+		case err != nil:
+			caveat = fmt.Sprintf("finalizing may still refuse, because its checks did not run: %v\n", err)
 		}
 	}
-	_, err = io.WriteString(w, nodestatus.UpgradeText(s))
+	_, err = io.WriteString(w, nodestatus.UpgradeText(s)+caveat)
 	return err
 }
 

@@ -24,9 +24,6 @@ func FinalizePlan(level int, notes ...string) string {
 		protocol.MaxLevel, bullets(append(feature.Above(level), notes...)))
 }
 
-// FinalizeRefused begins the text of a FinalizeRefusal.
-const FinalizeRefused = "finalizing is refused, because it would drop messages or lock devices out"
-
 // FinalizeRefusal is the error for a finalization that would cause these losses.
 func FinalizeRefusal(losses []string) error {
 	remedies := []string{
@@ -37,7 +34,8 @@ func FinalizeRefusal(losses []string) error {
 		"clear a retained message with a control character in its topic: publish an empty retained message there",
 		"pass --allow-loss",
 	}
-	return fmt.Errorf("%s:\n%sDo one of these first:\n%s", FinalizeRefused, bullets(losses), strings.TrimSuffix(bullets(remedies), "\n"))
+	return fmt.Errorf("finalizing is refused, because it would drop messages or lock devices out:\n%sDo one of these first:\n%s",
+		bullets(losses), strings.TrimSuffix(bullets(remedies), "\n"))
 }
 
 func bullets(lines []string) string {
