@@ -3,7 +3,8 @@ package demo
 import (
 	"fmt"
 	"math/rand/v2"
-	"net"
+
+	"holdfast/internal/host/ports"
 )
 
 // The demo's ports lie below 32768. From there on, Linux gives ports to outgoing connections and to listeners on port 0.
@@ -18,10 +19,8 @@ func freeAddresses(count int) (addresses []string, err error) {
 	offset := rand.IntN(portCount)
 	for i := 0; i < portCount && len(addresses) < count; i++ {
 		address := fmt.Sprint("127.0.0.1:", firstPort+(offset+i)%portCount)
-		var listener net.Listener
-		listener, err = net.Listen("tcp", address)
+		err = ports.Try(address)
 		if err == nil {
-			listener.Close()
 			addresses = append(addresses, address)
 		}
 	}

@@ -46,7 +46,7 @@ var nodeLayers = map[string]layer{
 
 	process + "certs": {imports: []string{"node/config"}},
 	process + "impact": {imports: []string{
-		"internal/forecast", "internal/host/mounts", "internal/host/mounts/fate", "internal/host/sitepath", "internal/host/unit",
+		"internal/forecast", "internal/host/mounts", "internal/host/mounts/fate", "internal/host/ports", "internal/host/sitepath", "internal/host/unit",
 		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/sitelink", "mesh/transport", "node/config", "wal",
 		embedding + "natsembed", recovery + "archive", recovery + "archive/objects", serving + "definition",
 	}},

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"holdfast/internal/forecast"
+	"holdfast/internal/host/ports"
 	"holdfast/internal/host/unit"
 	"holdfast/node/config"
 )
@@ -54,10 +55,8 @@ func tryListening(address string) error {
 	if number, _ := strconv.Atoi(port); number >= firstUnprivilegedPort {
 		port = "0"
 	}
-	listener, err := net.Listen("tcp", net.JoinHostPort(host, port))
+	err = ports.Try(net.JoinHostPort(host, port))
 	switch {
-	case err == nil:
-		return listener.Close()
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return errors.New("this machine does not have that address")
 	case errors.Is(err, syscall.EACCES):
