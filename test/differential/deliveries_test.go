@@ -40,6 +40,19 @@ func (e *ear) get(count int) []*nats.Msg {
 	return got
 }
 
+// getAfterHeartbeats writes down the next delivery or status that is not a heartbeat.
+func (e *ear) getAfterHeartbeats() {
+	limit := timeout(answerLimit)
+	for {
+		m, err := e.sub.NextMsgWithContext(limit)
+		e.session.must(err)
+		if m.Header.Get("Description") != "Idle Heartbeat" {
+			e.session.told = append(e.session.told, telling{"delivery", delivered(m)})
+			return
+		}
+	}
+}
+
 func delivered(m *nats.Msg) fields {
 	all := fields{"payload": string(m.Data)}
 	for name, values := range m.Header {
@@ -520,7 +533,7 @@ func TestPriorityGroups(t *testing.T) {
 func TestPush(t *testing.T) {
 	for name, config := range map[string]object{
 		"plain": {}, "group": {"deliver_group": "workers"}, "none": {"ack_policy": "none"}, "headers": {"headers_only": true}, "few": {"max_ack_pending": 2},
-		"heartbeat": {"idle_heartbeat": 200 * millisecond}, "last": {"deliver_policy": "last"}, "replay": {"replay_policy": "original"},
+		"last": {"deliver_policy": "last"}, "replay": {"replay_policy": "original"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -545,7 +558,7 @@ func TestPush(t *testing.T) {
 				} else {
 					e = s.listen(to)
 				}
-				count := map[string]int{"few": 2, "last": 1, "heartbeat": 4}[name]
+				count := map[string]int{"few": 2, "last": 1}[name]
 				if count == 0 {
 					count = 3
 				}
@@ -555,15 +568,30 @@ func TestPush(t *testing.T) {
 					e.get(1)
 					s.answer(got[1], "") // lets the marker pass
 				}
-				if name != "heartbeat" {
-					s.ask(s.name+".a", "marker")
-					e.get(1)
-				}
+				s.ask(s.name+".a", "marker")
+				e.get(1)
 				everything.hearNoMore()
 				s.delete()
 			})
 		})
 	}
+}
+
+// The timer of heartbeats runs from the creation of the consumer, so either server may send some before a delivery.
+func TestAHeartbeatNamesTheLastPushedMessage(t *testing.T) {
+	t.Parallel()
+	compare(t, func(s *session) {
+		to := "push." + s.name
+		s.filled(3, object{"deliver_subject": to, "idle_heartbeat": 200 * millisecond})
+		everything := s.listen(to + ".>")
+		e := s.listen(to)
+		for range 3 {
+			e.getAfterHeartbeats()
+		}
+		e.get(1)
+		everything.hearNoMore()
+		s.delete()
+	})
 }
 
 func TestARefusedMessageComesBeforeANewOne(t *testing.T) {

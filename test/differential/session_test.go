@@ -189,8 +189,6 @@ func (s *session) request(subject string, payload []byte, headers []string) *ans
 	}
 	reply, err := s.nc.RequestMsg(message(subject, payload, headers), answerLimit)
 	if err != nil {
-		if !errors.Is(err, nats.ErrNoResponders) {
-		}
 		return &answer{err: err}
 	}
 	a := &answer{header: reply.Header, body: string(reply.Data)}
