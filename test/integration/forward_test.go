@@ -148,10 +148,10 @@ func (d distantClient) Read(buffer []byte) (int, error) {
 }
 
 // The publishers of a node that stops get the lame-duck notice, and go on at another node without an error.
+// That holds only for round trips within the node's grace of 150 ms, so no other test runs beside this one.
 func TestPublishersOfAStoppingNodeMoveWithoutAnError(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
-	t.Parallel()
 	c := startCluster(t, 3)
 	for _, leads := range []bool{true, false} {
 		stopping := c.waitFormed(t)
