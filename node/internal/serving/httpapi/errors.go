@@ -102,7 +102,7 @@ func (a *api) explain(err error, writes bool) *failure {
 	}
 	late := errors.Is(err, context.DeadlineExceeded)
 	if late {
-		text = fmt.Sprintf("no response within %s", logins.RequestTimeout)
+		text = "no response in time"
 	}
 	switch status := a.Status(); {
 	case writes && !noResponders(err):
