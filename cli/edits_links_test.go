@@ -88,3 +88,32 @@ func TestANewTokenAndTheFirstCertificateNameTheirClients(t *testing.T) {
 	e.write("nats.conf", fmt.Sprintf("authorization { token: old }\nallow_non_tls: true\ntls { cert_file: %q, key_file: %q }", authority.Files.Cert, authority.Files.Key))
 	expect(t, "check -c "+e.file, 0, "the clients without TLS cannot connect again until a restart")
 }
+
+// The accounts of such a resolver come by a push, so the files do not say which of them are served.
+func TestAResolverWithADirectoryHidesOnlyAccountsWithoutAKey(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t)
+	settings, account, user := newOperator(t)
+	settings = strings.Replace(settings, "resolver: MEMORY", fmt.Sprintf("resolver: {type: full, dir: %q}", e.path("jwt")), 1)
+
+	plain := newEdited(t)
+	plain.start()
+	plain.fill(0)
+	plain.write("nats.conf", settings)
+	expect(t, "check -c "+plain.file, exitFailed, "no client can reach", "of account $G")
+
+	e.write("nats.conf", settings)
+	e.start()
+	nc := sure(nats.Connect(e.clients, nats.UserCredentials(user())))
+	defer nc.Close()
+	js := sure(nc.JetStream(nats.MaxWait(generous)))
+	sure(js.AddStream(&nats.StreamConfig{Name: "S", MaxBytes: 1 << 20}))
+	sure(js.Publish("S", nil))
+	e.write("nats.conf", regexp.MustCompile(", "+account+`: "[^"]*"`).ReplaceAllString(settings, ""))
+	for _, command := range []string{"check", "reload"} {
+		if code, output := holdfast(command, "-c", e.file); code != 0 || strings.Contains(output, "no client can reach") {
+			t.Errorf("%s exits with %d:\n%s", command, code, output)
+		}
+	}
+	equal(t, "the next sequence", sure(js.Publish("S", nil)).Sequence, 2)
+}

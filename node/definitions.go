@@ -79,7 +79,7 @@ func (n definitionPages) Diff(ctx context.Context, candidate *definition.Candida
 		if err != nil {
 			return report, err
 		}
-		candidate, _, err = natsembed.Candidate(next)
+		candidate, err = natsembed.Candidate(next)
 		if err != nil {
 			return report, err
 		}

@@ -56,7 +56,7 @@ func weigh(cfg *config.Config, compare func(*impact.Proposal) (impact.Verdict, e
 	}
 	file, _ := cfg.Origin()
 	proposal.Locate(file)
-	proposal.Definitions, _, err = natsembed.Candidate(cfg)
+	proposal.Definitions, err = natsembed.Candidate(cfg)
 	if err != nil {
 		return nil, impact.Verdict{}, err
 	}

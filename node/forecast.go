@@ -19,14 +19,14 @@ import (
 // predictAtNode asks a running node. With nodesAccounts, the definitions belong to the node's accounts, as those of a
 // file without anything else do.
 func predictAtNode(cfg *config.Config, monitor string, nodesAccounts bool) (report forecast.Report, err error) {
-	candidate, operator, err := natsembed.Candidate(cfg)
+	candidate, err := natsembed.Candidate(cfg)
 	if nodesAccounts {
 		candidate.Definitions, candidate.Limits, err = cfg.Definitions(), nil, nil
 	}
 	if err != nil {
 		return report, err
 	}
-	if operator {
+	if candidate.HasOtherJWTs {
 		listing, _ := monitorclient.FetchStreams(monitor) // the forecast reports a node that does not respond
 		keepOnlyKeys(candidate, listing.Streams)
 	}
@@ -35,13 +35,9 @@ func predictAtNode(cfg *config.Config, monitor string, nodesAccounts bool) (repo
 
 // predictOnStore uses the state of a node that does not run.
 func predictOnStore(cfg *config.Config, m *machine.Machine) (forecast.Report, error) {
-	candidate, operator, err := natsembed.Candidate(cfg)
+	candidate, err := natsembed.Candidate(cfg)
 	if err != nil {
 		return forecast.Report{}, err
-	}
-	streams := streamcheck.List(m)
-	if operator {
-		keepOnlyKeys(candidate, streams)
 	}
 	state := servedState{machine: m, limitsOf: func(string) *machine.Limits { return &machine.Limits{} }}
 	for _, account := range m.AccountsWithStreams() {
@@ -50,8 +46,7 @@ func predictOnStore(cfg *config.Config, m *machine.Machine) (forecast.Report, er
 	return predict(candidate, cfg.NATS.Include, func(look func(servedState)) error { look(state); return nil })
 }
 
-// keepOnlyKeys tells a candidate in operator mode the one thing that is certain without JWTs: no account is served
-// whose name is not a public key.
+// keepOnlyKeys turns HasOtherJWTs into a list of accounts, because a node of 0.7 does not know that field.
 func keepOnlyKeys(candidate *definition.Candidate, streams []streamcheck.Stream) {
 	for _, s := range streams {
 		if nkeys.IsValidPublicAccountKey(s.Account) {
@@ -145,6 +140,8 @@ func (s servedState) predictHidden(candidate *definition.Candidate) (hidden []fo
 	served := s.accounts
 	if candidate.HasAccounts {
 		served = candidate.Accounts
+	} else if candidate.HasOtherJWTs {
+		served = slices.DeleteFunc(slices.Clone(served), func(name string) bool { return !nkeys.IsValidPublicAccountKey(name) })
 	}
 	streams := streamcheck.List(s.machine)
 	warnings, accounts := streamcheck.HiddenWarnings(streams, served), streamcheck.HiddenAccounts(s.machine, served)

@@ -103,7 +103,16 @@ func (e *estate) reload(settings string, nodes ...int) {
 	e.t.Helper()
 	for _, i := range nodes {
 		e.write(i, settings)
-		e.must(e.hosts[i].node.AllowLoss()) // nats-server removes an account without asking
+		e.must(e.hosts[i].node.Reload())
+	}
+}
+
+// reloadWithLoss is reload for settings that take JetStream from an account with messages.
+func (e *estate) reloadWithLoss(settings string, nodes ...int) {
+	e.t.Helper()
+	for _, i := range nodes {
+		e.write(i, settings)
+		e.must(e.hosts[i].node.AllowLoss())
 		e.must(e.hosts[i].node.Reload())
 	}
 }

@@ -291,7 +291,7 @@ func TestPushedAccountsOutlastRestartsAndWipes(t *testing.T) {
 	if _, err := e.connect(second, plain.login()).js.AccountInfo(); errorCode(err) != nats.JSErrCodeJetStreamNotEnabledForAccount {
 		t.Errorf("an account without JetStream: %v", err)
 	}
-	streaming, err := stan.Connect("test-cluster", "client", stan.NatsConn(e.connect(second, channels.login()).Conn))
+	streaming, err := stan.Connect("test-cluster", "client", stan.NatsConn(e.connect(second, channels.login()).Conn), stan.ConnectWait(servers.Timeout))
 	e.must(err)
 	e.must(errors.Join(streaming.Publish("channel", nil), streaming.Close()))
 	count := stop()
@@ -366,7 +366,11 @@ func TestTheMemoryResolverFollowsItsFile(t *testing.T) {
 	e.must(errors.Join(gb.create("news", 3), ga.Publish("news.x", nil)))
 	e.await("both copies", func() error { return gb.reads("news", 2) })
 
-	e.reload(o.settings(memoryResolver, a), late)
+	e.write(late, o.settings(memoryResolver, a))
+	if err := e.hosts[late].node.Reload(); !strings.Contains(fmt.Sprint(err), "no client can reach") {
+		t.Errorf("removing an account with messages ends with %v, want a refusal", err)
+	}
+	e.reloadWithLoss(o.settings(memoryResolver, a), late)
 	e.awaitDropped(gb)
 	e.reload(both, late)
 	gb = e.connect(late, b.login())

@@ -53,7 +53,7 @@ func TestAccountsComeAndGoInAnyOrder(t *testing.T) {
 	e.must(err)
 
 	// One node loses the account by mistake, and gets it back. Then the leader does, under load.
-	e.reload(withAccounts(), late)
+	e.reloadWithLoss(withAccounts(), late)
 	e.awaitDropped(lateB)
 	e.must(b.put("T.x"))
 	e.reload(withAccounts(accountB), late)
@@ -62,12 +62,12 @@ func TestAccountsComeAndGoInAnyOrder(t *testing.T) {
 	for range 3000 {
 		e.must(b.PublishRequest("FLOOD.x", "nobody", make([]byte, 1000)))
 	}
-	e.reload(withAccounts(), leader)
+	e.reloadWithLoss(withAccounts(), leader)
 	e.reload(withAccounts(accountB), leader)
 	e.await("the account is served again", func() error { return b.reads("T", 3) })
 
 	// Its streams outlast its removal from all nodes.
-	e.reload(withAccounts(), late, leader, early)
+	e.reloadWithLoss(withAccounts(), late, leader, early)
 	e.awaitDropped(b)
 	e.reload(withAccounts(accountB), leader, early, late)
 	e.must(e.connect(early, password("b")).reads("T", 3))
@@ -115,7 +115,7 @@ func TestAReloadAppliesUsersAndLimits(t *testing.T) {
 	e.must(b.create("U", 1))
 	_, err = b.Request("$JS.D.API.STREAM.INFO.U", nil, 10*time.Second)
 	e.must(err)
-	e.reload(withAccounts("B { users [{user: b, password: b}] }"), 0)
+	e.reloadWithLoss(withAccounts("B { users [{user: b, password: b}] }"), 0)
 	refused(b.create("V", 1), nats.JSErrCodeJetStreamNotEnabledForAccount)
 	e.must(a.reads("S", stop()))
 }
@@ -211,7 +211,7 @@ func TestAReloadIntroducesAccounts(t *testing.T) {
 	e := startEstate(t, 1, listeners, "")
 	anonymous := e.connect(0)
 	e.must(errors.Join(anonymous.create("S", 1), anonymous.put("S.x")))
-	e.reload(listeners+"accounts { "+accountB+" }", 0)
+	e.reloadWithLoss(listeners+"accounts { "+accountB+" }", 0)
 	e.awaitDropped(anonymous)
 	e.must(e.connect(0, password("b")).create("T", 1))
 	e.reload(listeners, 0)

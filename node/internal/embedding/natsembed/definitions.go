@@ -30,16 +30,17 @@ func Definitions(include string, written []definition.Written) (all []definition
 }
 
 // Candidate returns what a node needs to predict the effect of a configuration. The node's own accounts must do if
-// the included file cannot be read. Operator is true if JWTs outside the files decide which accounts are served.
-func Candidate(cfg *config.Config) (c *definition.Candidate, operator bool, err error) {
+// the included file cannot be read.
+func Candidate(cfg *config.Config) (c *definition.Candidate, err error) {
 	in, _, err := parseFor(cfg, false)
 	if err != nil {
-		return &definition.Candidate{Definitions: cfg.Definitions(), Users: Users(cfg)}, false, nil
+		return &definition.Candidate{Definitions: cfg.Definitions(), Users: Users(cfg)}, nil
 	}
 	if in.hasOperator() {
 		c = &definition.Candidate{Definitions: cfg.Definitions(), Users: Users(cfg)}
 		c.Accounts, c.HasAccounts = in.onlyAccounts()
-		return c, !c.HasAccounts, nil
+		c.HasOtherJWTs = !c.HasAccounts
+		return c, nil
 	}
 	c = &definition.Candidate{HasAccounts: true, Limits: map[string]definition.AccountLimits{}, Users: Users(cfg)}
 	for _, a := range in.served() {
@@ -51,7 +52,7 @@ func Candidate(cfg *config.Config) (c *definition.Candidate, operator bool, err 
 		d.Account = a.name
 		c.Definitions = append(c.Definitions, d)
 	})
-	return c, false, err
+	return c, err
 }
 
 // Users returns the restricted users of a configuration.

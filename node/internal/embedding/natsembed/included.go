@@ -42,6 +42,8 @@ type included struct {
 	resolver any               // as the file has it
 	preloads map[string]string // by account: the JWTs of resolver_preload
 	jwts     map[string]string // by account: those of resolver_preload and of the resolver's directory
+	// hasMemoryResolver describes the file. The options may have a memory resolver in the place of any other.
+	hasMemoryResolver bool
 
 	// The node adds to the options, so these keep what the file says.
 	serverName       string
@@ -124,12 +126,13 @@ func parseIncluded(path string, live bool) (*included, error) {
 		options: opts, files: files, domain: opts.JetStreamDomain, limits: opts.JetStreamLimits,
 		serverName: opts.ServerName, namesCluster: opts.Cluster.Name != "", remotes: slices.Clone(opts.LeafNode.Remotes),
 	}
-	in.read(file)
 	resolver := opts.AccountResolver
+	_, in.hasMemoryResolver = resolver.(*server.MemAccResolver)
+	in.read(file)
 	if err = in.check(path); err == nil {
 		in.jwts, err = in.knownJWTs()
 	}
-	if _, inMemory := resolver.(*server.MemAccResolver); resolver != nil && (inMemory || !live || err != nil) {
+	if resolver != nil && (in.hasMemoryResolver || !live || err != nil) {
 		resolver.Close()
 		opts.AccountResolver = resolverOf(in.jwts)
 	}

@@ -66,7 +66,7 @@ func (in *included) digestAccounts(file map[string]any) AccountsDigest {
 	}
 	full := map[string]any{"names": names, "system": in.options.SystemAccount, "anonymous": in.options.NoAuthUser}
 	full["accounts"], full["authorization"] = setting(file, "accounts"), setting(file, "authorization")
-	if _, inMemory := in.options.AccountResolver.(*server.MemAccResolver); inMemory { // another resolver only starts from them
+	if in.hasMemoryResolver { // another resolver only starts from them
 		full["jwts"] = setting(file, "resolver_preload")
 	}
 	return AccountsDigest{Names: digest(names), Full: digest(full)}

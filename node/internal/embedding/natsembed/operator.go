@@ -34,7 +34,7 @@ func (in *included) checkOperator() error {
 	case directoryOf(opts.AccountResolver) != nil && opts.SystemAccount == "":
 		return errors.New("this resolver needs a system account; set system_account, or name one in the operator's JWT")
 	}
-	if _, inMemory := opts.AccountResolver.(*server.MemAccResolver); inMemory && opts.SystemAccount != "" && in.preloads[opts.SystemAccount] == "" {
+	if in.hasMemoryResolver && opts.SystemAccount != "" && in.preloads[opts.SystemAccount] == "" {
 		return fmt.Errorf("the system account %s is missing from resolver_preload", opts.SystemAccount)
 	}
 	return nil

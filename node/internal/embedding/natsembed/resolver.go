@@ -47,12 +47,11 @@ func preloadsOf(block any) map[string]string {
 
 // onlyAccounts returns the accounts of resolver_preload, if the resolver can get no others.
 func (in *included) onlyAccounts() (accounts []string, isComplete bool) {
-	switch in.options.AccountResolver.(type) {
-	case *memoryResolver, *server.MemAccResolver:
-		accounts = slices.Sorted(maps.Keys(in.preloads))
-		return slices.DeleteFunc(accounts, func(name string) bool { return name == in.options.SystemAccount }), true
+	if !in.hasMemoryResolver {
+		return nil, false
 	}
-	return nil, false
+	accounts = slices.Sorted(maps.Keys(in.preloads))
+	return slices.DeleteFunc(accounts, func(name string) bool { return name == in.options.SystemAccount }), true
 }
 
 // unverifiedClaims returns what a JWT says, or nil if it is none. The server checks its signature.

@@ -143,6 +143,8 @@ type Candidate struct {
 	// Accounts are those with JetStream in the file's nats.include. HasAccounts is false if they are unknown.
 	Accounts    []string
 	HasAccounts bool
+	// HasOtherJWTs means that JWTs outside the files decide which accounts are served. Only a public key names such an account.
+	HasOtherJWTs bool
 	// Limits has those of each of the Accounts, if each definition names its account. Nil: the node's own count.
 	Limits map[string]AccountLimits
 	Users  Users
