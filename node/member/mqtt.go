@@ -52,10 +52,11 @@ func (m *Member) SetMQTTSettings(settings broker.Settings) {
 	if m.options.MQTT == nil || settings == m.options.MQTT.Settings {
 		return
 	}
+	ceilings := settings.Lowered(m.options.MQTT.Settings)
 	m.options.MQTT.Settings = settings
 	if m.session.Running() {
 		for _, b := range m.session.brokers.byAccount {
-			b.SettingsChanged()
+			b.SettingsChanged(ceilings)
 		}
 	}
 }
@@ -66,9 +67,10 @@ func (m *Member) QueuedAtRisk(settings broker.Settings) (messages uint64) {
 	if m.options.MQTT == nil || !s.Running() || settings == m.options.MQTT.Settings {
 		return 0
 	}
+	ceilings := settings.Lowered(m.options.MQTT.Settings)
 	for _, registry := range s.machine.MQTTRegistries() {
 		if index := m.options.servedIndex(registry.Account); index >= 0 {
-			messages += registry.AtRisk(s.mqttLimitsWith(settings, index))
+			messages += registry.AtRisk(s.mqttLimitsWith(settings, index).Least(ceilings))
 		}
 	}
 	return messages

@@ -68,6 +68,14 @@ type Limits struct {
 	SessionMessages, SessionBytes uint64 // of one queue
 }
 
+// Least returns the lower of each limit.
+func (l Limits) Least(other Limits) Limits {
+	return Limits{
+		Messages: min(l.Messages, other.Messages), Bytes: min(l.Bytes, other.Bytes),
+		SessionMessages: min(l.SessionMessages, other.SessionMessages), SessionBytes: min(l.SessionBytes, other.SessionBytes),
+	}
+}
+
 // Will is a will in NATS form.
 type Will struct {
 	Subject         string

@@ -69,11 +69,7 @@ type Capacity struct {
 
 // Least returns what both members could give.
 func (c Capacity) Least(other Capacity) Capacity {
-	a, b := c.Limits, other.Limits
-	limits := Limits{
-		Messages: min(a.Messages, b.Messages), Bytes: min(a.Bytes, b.Bytes),
-		SessionMessages: min(a.SessionMessages, b.SessionMessages), SessionBytes: min(a.SessionBytes, b.SessionBytes),
-	}
+	limits := c.Limits.Least(other.Limits)
 	return Capacity{Limits: limits, FreeBytes: min(c.FreeBytes, other.FreeBytes), HostsOthers: c.HostsOthers || other.HostsOthers}
 }
 

@@ -28,6 +28,9 @@ type leader struct {
 	deferredSize int
 	syncs        []waitingSync
 
+	// imposesLimits is true from a reload until the state has its limits.
+	imposesLimits bool
+
 	// The numbers of the last batches with such a command.
 	openIn, subscribeIn, retainedIn uint64
 }
@@ -247,9 +250,15 @@ func (l *leader) tick() {
 
 // followLimits takes the present limits, unless they differ only by the drift of a measured size.
 func (l *leader) followLimits() {
+	if l.imposesLimits && l.state.SessionCount() > 0 && l.state.Limits != l.limits {
+		return // Options.Limits would still keep the old ones
+	}
+	l.imposesLimits = false
 	differs := func(a, b uint64) bool { return max(a, b)-min(a, b) > max(a, b)/8 }
 	now, old := l.Limits(), l.limits
-	if differs(now.Messages, old.Messages) || differs(now.Bytes, old.Bytes) || differs(now.SessionMessages, old.SessionMessages) {
+	forAll := differs(now.Messages, old.Messages) || differs(now.Bytes, old.Bytes)
+	forOne := differs(now.SessionMessages, old.SessionMessages) || differs(now.SessionBytes, old.SessionBytes)
+	if forAll || forOne {
 		l.limits = now
 	}
 }

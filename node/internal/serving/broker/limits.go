@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"fmt"
+	"math"
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine"
@@ -67,25 +68,60 @@ type Sizes struct {
 	Memory  int64
 }
 
-// LimitsOf is LimitsWithin for the present queues of an account. A lack of free space stops their growth, but takes no
-// message out of them. Only a setting does that. r may be nil.
+// LimitsOf is LimitsWithin for the present queues of an account, and never takes a message out of them. Limits can fall without
+// anybody's consent: a disk fills, a quota changes, or a member with other settings is elected. So a lower limit waits until the
+// queues fit into half of it, where the status begins to warn. Meanwhile the old limit stays, as far as the store and the memory
+// can bear it. r may be nil.
 func (s Settings) LimitsOf(r *machine.MQTTRegistry, sizes Sizes) mqttlog.Limits {
-	limits := s.LimitsWithin(min(sizes.Store, sizes.Allowed), sizes.Memory)
-	if r == nil {
-		return limits
+	store := min(sizes.Store, sizes.Allowed)
+	wanted := s.LimitsWithin(store, sizes.Memory)
+	if r == nil || wanted.Least(r.Limits) == r.Limits { // no limit falls
+		return wanted
 	}
-	configured := s.LimitsWithin(sizes.Allowed, sizes.Memory)
-	needed := 2 * r.QueuedBytes() // all of it may be in one queue
-	limits.Bytes = max(limits.Bytes, min(needed, r.Limits.Bytes, configured.Bytes))
-	limits.SessionBytes = limits.Bytes / 2
-	return limits
+	choose := func(wanted, old, bearable, needed uint64) uint64 {
+		if needed <= wanted/2 {
+			return wanted
+		}
+		return max(wanted, min(old, max(bearable, needed)))
+	}
+	old := r.Limits
+	bearable := highestSettings.LimitsWithin(store, sizes.Memory)
+	needed := r.NeededLimits()
+	return mqttlog.Limits{
+		Messages:        choose(wanted.Messages, old.Messages, bearable.Messages, needed.Messages),
+		Bytes:           choose(wanted.Bytes, old.Bytes, bearable.Bytes, needed.Bytes),
+		SessionMessages: choose(wanted.SessionMessages, old.SessionMessages, bearable.SessionMessages, needed.SessionMessages),
+		SessionBytes:    choose(wanted.SessionBytes, old.SessionBytes, bearable.SessionBytes, needed.SessionBytes),
+	}
 }
 
-// SettingsChanged makes a leader take Options.Limits as they are now. Otherwise it takes a small change for the drift of
-// a measured size, and ignores it.
-func (b *Broker) SettingsChanged() {
+// highestSettings leave only the bounds that follow from the store and the memory.
+var highestSettings = Settings{SessionMessages: math.MaxInt64, QueueBytes: math.MaxInt64}
+
+// Lowered returns a ceiling for each limit that these settings make lower than the old ones. The others are math.MaxUint64.
+func (s Settings) Lowered(old Settings) (ceilings mqttlog.Limits) {
+	ifLower := func(next, before uint64) uint64 {
+		if next < before {
+			return next
+		}
+		return math.MaxUint64
+	}
+	next := s.LimitsWithin(math.MaxInt64, math.MaxInt64)
+	before := old.LimitsWithin(math.MaxInt64, math.MaxInt64)
+	return mqttlog.Limits{
+		Messages:        ifLower(next.Messages, before.Messages),
+		Bytes:           ifLower(next.Bytes, before.Bytes),
+		SessionMessages: ifLower(next.SessionMessages, before.SessionMessages),
+		SessionBytes:    ifLower(next.SessionBytes, before.SessionBytes),
+	}
+}
+
+// SettingsChanged makes a leader take Options.Limits at once, below the ceilings of Settings.Lowered. That may shorten a
+// queue, so the reload needs the operator's consent.
+func (b *Broker) SettingsChanged(ceilings mqttlog.Limits) {
 	if b.leader != nil {
-		b.leader.limits = b.Limits()
+		b.leader.limits = b.Limits().Least(ceilings)
+		b.leader.imposesLimits = true
 	}
 }
 

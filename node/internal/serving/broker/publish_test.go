@@ -260,7 +260,7 @@ func TestADiskThatOthersFillTakesNoMessageOutOfAQueue(t *testing.T) {
 	expect(t, "the queue after further messages", queued(), 8)
 
 	settings.QueueBytes = 2 << 20
-	r.broker.SettingsChanged()
+	r.broker.SettingsChanged(settings.Lowered(Settings{}))
 	r.pass(2 * time.Second)
 	publish(1)
 	expect(t, "the queue under a lower setting", queued(), 2)
@@ -279,7 +279,7 @@ func TestATopicCanBeUpdatedFarAboveTheLimitOfRetainedMessages(t *testing.T) {
 	retain("camera", 50_000, accepted)
 	retain("other", 50_000, accepted)
 	r.broker.Limits = func() mqttlog.Limits { return Settings{QueueBytes: 10_000}.LimitsWithin(1<<30, 1<<30) }
-	r.broker.SettingsChanged()
+	r.broker.SettingsChanged(r.broker.Limits())
 	r.pass(2 * time.Second)
 
 	c = r.connect("c", nil)

@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/mqtt/mqttlog"
 )
 
-const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the table [mqtt] of holdfast.toml (the queues get at most half of the store)"
+const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the table [mqtt] on every member (the queues get at most half of the store)"
 
 // mqttRemedies has the remedy for each cause. It gets the client with the largest count.
 var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{

@@ -1,0 +1,111 @@
+package broker
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+)
+
+// backlogRig has an absent session. A test changes the settings and the sizes without a reload, as an election does.
+type backlogRig struct {
+	*rig
+	settings Settings
+	sizes    Sizes
+	publish  func(messages, bytes int)
+}
+
+func newBacklogRig(t *testing.T) *backlogRig {
+	r := &backlogRig{rig: newRig(t), sizes: Sizes{Store: 1 << 30, Allowed: math.MaxInt64, Memory: 1 << 30}}
+	r.broker.Limits = func() mqttlog.Limits { return r.settings.LimitsOf(r.broker.registry(), r.sizes) }
+	r.connect("c", expiresAfter(3600)).listen("a", 1).leave()
+	publisher := r.connect("p", nil)
+	r.publish = func(messages, bytes int) {
+		r.pass(2 * time.Second) // the leader takes the limits
+		for range messages {
+			publisher.send(publishPacket("a", strings.Repeat("x", bytes), 1, nil))
+		}
+		r.pass(2 * time.Second)
+	}
+	return r
+}
+
+func (r *backlogRig) queued() uint64 { return r.broker.registry().Session("c").Messages() }
+
+func TestALowerLimitWaitsForALongQueue(t *testing.T) {
+	for name, lower := range map[string]func(*backlogRig){
+		"max_file":            func(r *backlogRig) { r.sizes.Allowed = 16 << 20 },
+		"store_limit_mb":      func(r *backlogRig) { r.sizes.Store = 16 << 20 },
+		"max_queued_messages": func(r *backlogRig) { r.settings.SessionMessages = 5 },
+		"max_queued_mb":       func(r *backlogRig) { r.settings.QueueBytes = 2 << 20 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newBacklogRig(t)
+			r.publish(20, 100_000)
+			lower(r)
+			r.publish(5, 100_000)
+			expect(t, "the queue", r.queued(), 25)
+
+			r.connectAs(packet.Login{Version: packet.V5, ClientID: "c", CleanStart: true}, nil)
+			r.pass(2 * time.Second)
+			expect(t, "the limits without the queue", r.broker.leader.limits, r.settings.LimitsOf(nil, r.sizes))
+		})
+	}
+}
+
+func TestOnlyAReloadShortensTheQueues(t *testing.T) {
+	for seed := range uint64(24) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		r := newBacklogRig(t)
+		if seed%2 == 1 { // the queues then refer to that stream
+			r.createStream(server.StreamConfig{Name: "S", Subjects: []string{"a"}, MaxMsgSize: -1})
+		}
+		for i := range seed % 3 {
+			r.connect(fmt.Sprint("other", i), expiresAfter(3600)).listen("a", 1).leave()
+		}
+		const backlog = 1100 // more than the smallest store and the smallest memory allow
+		r.publish(backlog, 1000)
+		for step := range 20 {
+			r.settings = Settings{SessionMessages: random.Uint64N(4) * 500, QueueBytes: random.Uint64N(4) << 20}
+			r.sizes = Sizes{Store: 1 << (20 + random.IntN(10)), Allowed: 1 << (20 + random.IntN(10)), Memory: 1 << (20 + random.IntN(10))}
+			r.publish(1+random.IntN(10), 1000)
+			if r.queued() < backlog {
+				t.Fatalf("seed %d, step %d: %+v and %+v cut the queue to %d messages", seed, step, r.settings, r.sizes, r.queued())
+			}
+		}
+	}
+}
+
+func TestQueuesBeyondHalfOfTheQuotaStopGrowing(t *testing.T) {
+	r := newBacklogRig(t)
+	r.publish(30, 100_000)
+	r.sizes.Allowed = 4 << 20
+	r.pass(2 * time.Second)
+	state := r.broker.registry()
+	if used := state.QueuedBytes(); state.Limits.Bytes > used+used/10 {
+		t.Errorf("the queues have %d bytes, and may grow to %d", used, state.Limits.Bytes)
+	}
+}
+
+func TestAReloadImposesOnlyTheSettingThatItLowers(t *testing.T) {
+	r := newBacklogRig(t)
+	r.publish(20, 100)
+	r.settings = Settings{SessionMessages: 5, QueueBytes: 2 << 20}
+	reload := func(next Settings) {
+		ceilings := next.Lowered(r.settings)
+		r.settings = next
+		r.broker.SettingsChanged(ceilings)
+		r.publish(1, 100)
+	}
+	reload(Settings{SessionMessages: 5, QueueBytes: 4 << 20})
+	expect(t, "the queue after a higher setting", r.queued(), 21)
+	reload(Settings{SessionMessages: 4, QueueBytes: 4 << 20})
+	expect(t, "the queue after a lower setting", r.queued(), 4)
+}
