@@ -193,6 +193,13 @@ on n5 systemctl --quiet is-active holdfast-backup-dir.timer
 members="n1 n2"
 [ "$(pids)" = "$(head -n 2 <<<"$before")" ]
 
+: A power failure has left the program and the unit empty.
+on n4 'systemctl stop holdfast && : >/usr/local/bin/holdfast && : >/etc/systemd/system/holdfast.service && systemctl daemon-reload'
+refused
+said 'pass --overwrite'
+deploy --overwrite
+greet n4 app
+
 : Nothing is left to do, and nothing is left behind.
 holdfast deploy </dev/null | tee ~/said
 [ "$(count 'up to date')" = 4 ]

@@ -15,7 +15,15 @@ uploads_gone=75 # an exit code
 
 fail() { printf '%s\n' "$1" >&2 && exit "${2-1}"; }
 hash_of() { sha256sum <"$1" | cut -d ' ' -f 1; }
-program() { for path in /usr/local/bin/holdfast /usr/bin/holdfast; do [ ! -x $path ] || { echo $path && break; }; done; }
+# A power failure can leave an empty file. That is no program, although the shell runs it with success.
+program() {
+	for path in /usr/local/bin/holdfast /usr/bin/holdfast; do
+		if [ -x $path ] && [ -s $path ]; then
+			echo $path
+			return
+		fi
+	done
+}
 
 # hold SESSION [again]: keeps other deployments out until the input ends or falls silent. It prints "locked". A session
 # that connects again gets "over" instead if anything else has happened on the machine meanwhile. The request has put
