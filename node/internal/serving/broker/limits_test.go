@@ -37,6 +37,19 @@ func newBacklogRig(t *testing.T) *backlogRig {
 	return r
 }
 
+// publishIntoStream makes the publisher a NATS client. The queues then refer to its stream, and keep no copy.
+func (r *backlogRig) publishIntoStream() {
+	stream := r.createStream(server.StreamConfig{Name: "S", Subjects: []string{"a"}, MaxMsgSize: -1}).Incarnation()
+	r.publish = func(messages, bytes int) {
+		r.pass(2 * time.Second)
+		for range messages {
+			r.publishFromNATS(stream, "_INBOX.1", strings.Repeat("x", bytes))
+		}
+		r.pass(2 * time.Second)
+		expect(r.t, "the bytes of the copies", r.broker.registry().QueuedBytes(), 0)
+	}
+}
+
 func (r *backlogRig) queued() uint64 { return r.broker.registry().Session("c").Messages() }
 
 func TestALowerLimitWaitsForALongQueue(t *testing.T) {
@@ -64,8 +77,8 @@ func TestOnlyAReloadShortensTheQueues(t *testing.T) {
 	for seed := range uint64(24) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		r := newBacklogRig(t)
-		if seed%2 == 1 { // the queues then refer to that stream
-			r.createStream(server.StreamConfig{Name: "S", Subjects: []string{"a"}, MaxMsgSize: -1})
+		if seed%2 == 1 {
+			r.publishIntoStream()
 		}
 		for i := range seed % 3 {
 			r.connect(fmt.Sprint("other", i), expiresAfter(3600)).listen("a", 1).leave()
