@@ -15,6 +15,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/test/tier"
 )
 
 // trouble is one stream of a node, at which a test causes a finding and carries its remedy out.
@@ -176,6 +178,7 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 		tr.fill(1, "x")
 	},
 	"MIRROR": func(t *testing.T, tr *trouble) {
+		tier.NATS(t) // a later skip would leave a stopped mirror on the shared cluster
 		origin := jetstream.StreamConfig{Name: "ORIGIN", Subjects: []string{"origin"}}
 		tr.create(origin)
 		tr.config.Mirror = &jetstream.StreamSource{Name: origin.Name}
