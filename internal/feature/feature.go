@@ -69,7 +69,7 @@ const (
 	NoticesFile = 7 // store: the file that counts for how long the losses of an archive have shown
 )
 
-// Level 8 comes with release 0.8.
+// Level 8 came with release 0.8.
 const (
 	SourceEdits    = 8 // command: a source keeps its position through an edit, and records its first contact
 	Records        = 8 // frame: a blank member sends its record, and the term of its archive
@@ -79,6 +79,11 @@ const (
 	AcksInPublishes = 8 // command: a publish acknowledges the job whose result it is
 	EarlyDeliveries = 8 // command: first deliveries are sent before their commit, and a batch says that nobody waits for it
 	MQTTBroker      = 8 // command and frame: MQTT sessions are in the state machine
+)
+
+// Level 9 comes with release 0.9.
+const (
+	UnkeptWills = 9 // command: a will that does not fit into a full store reaches only those who need no space for it
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -132,6 +137,9 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"the losses of a worker without a durable name outlast its consumer, and its late ack takes a loss back",
 		"consumers with the metadata holdfast.ack_in_publish let a worker publish its result and acknowledge in one step",
 		"a refusal that reaches its publisher is no longer counted, and schedules that are lost or refused are counted",
+	},
+	9: {
+		"stores and backups get the formats of release 0.9",
 	},
 }
 
