@@ -211,7 +211,7 @@ func TestLength(t *testing.T) {
 	const refused = -1
 	for start, want := range map[string]int{
 		"": 0, "30": 0, "30 80": 0, "30 ffffff": 0, "c0 00 c0": 2, "30 7f": 129, "30 8001": 131, "30 ffffff7f": 1<<28 + 4,
-		"00": refused, "30 8000": refused, "30 ff8000": refused, "30 ffffffff": refused,
+		"30 8000": 3, "30 ff8000": 131, "00": refused, "30 ffffffff": refused,
 	} {
 		got, err := Length(unhex(start))
 		if _, ok := errors.AsType[*Error](err); ok {

@@ -69,6 +69,7 @@ func Decode(version Version, raw []byte, p *Packet) error {
 	if p.Type == Connect {
 		p.Login = r.protocol()
 	}
+	r.refusePadding(raw[1:header], "remaining length")
 	r.flags(raw[0]&0x0f, p)
 	r.body(p)
 	if r.more() {

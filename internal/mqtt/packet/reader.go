@@ -68,8 +68,15 @@ func (r *reader) varint(field string) int {
 	if size == 0 {
 		size = len(r.rest) + 1
 	}
-	r.take(size, field)
+	r.refusePadding(r.take(size, field), field)
 	return value
+}
+
+// refusePadding checks the bytes of a variable byte integer. Only MQTT 5 demands the shortest form.
+func (r *reader) refusePadding(digits []byte, field string) {
+	if r.version == V5 && len(digits) > 1 && digits[len(digits)-1] == 0 {
+		r.fail(MalformedPacket, "the "+field+" is not in its shortest form (MQTT-1.5.5-1)")
+	}
 }
 
 func (r *reader) binary(field string) []byte { return r.take(int(r.uint16(field)), field) }
@@ -96,8 +103,6 @@ func varint(b []byte, field string) (value, size int, err *Error) {
 	for i, digit := range b {
 		value |= int(digit&0x7f) << (7 * i)
 		switch {
-		case digit == 0 && i > 0:
-			return 0, 0, &Error{Reason: MalformedPacket, Text: "the " + field + " is not in its shortest form (MQTT-1.5.5-1)"}
 		case digit < 0x80:
 			return value, i + 1, nil
 		case i+1 == maxSize:
