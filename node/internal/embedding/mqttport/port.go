@@ -281,7 +281,7 @@ func (p *Port) allLinks() []*link {
 	return slices.Collect(maps.Keys(p.links))
 }
 
-// Reloaded follows a reload of the server. It ends the links whose users have lost a subscription.
+// Reloaded follows a reload of the server. It applies the new imports, and ends the links whose users have lost a subscription.
 func (p *Port) Reloaded() {
 	p.refreshRouters()
 	for _, l := range p.allLinks() {

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -82,6 +83,7 @@ func (p *Port) refreshRouters() {
 		r.mu.Lock()
 		r.refresh()
 		r.mu.Unlock()
+		r.followImports()
 	}
 }
 
@@ -109,11 +111,42 @@ func (r *router) listen(key interest, listens bool) {
 	case !listens && exists:
 		delete(r.interests, key)
 		if a != nil {
-			for index := range subjectsOf(key.pattern) {
-				a.subscriber.Unsubscribe(subscriptionID(id, index))
-			}
+			a.unsubscribe(key, id)
 		}
 	}
+}
+
+// followImports renews the interests whose stream imports have changed. It takes the lock for one at a time, because the
+// loop needs it too.
+func (r *router) followImports() {
+	r.mu.Lock()
+	a, keys := r.attached.Load(), slices.Collect(maps.Keys(r.interests))
+	r.mu.Unlock()
+	if a == nil {
+		return
+	}
+	outdated := a.subscriber.Outdated()
+	for _, key := range keys {
+		if slices.ContainsFunc(subjectsOf(key.pattern), func(subject string) bool { return outdated[subject] }) {
+			r.renew(key)
+		}
+	}
+}
+
+// renew subscribes before it unsubscribes, so that other servers see no gap in the interest. Meanwhile recentMessages or
+// the queue group keeps a message from arriving twice.
+func (r *router) renew(key interest) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a := r.attached.Load()
+	oldID, exists := r.interests[key]
+	if a == nil || !exists {
+		return
+	}
+	r.lastID++
+	r.interests[key] = r.lastID
+	r.subscribe(a, key, r.lastID)
+	a.unsubscribe(key, oldID)
 }
 
 // attachment returns nil if the server does not run, or lacks the account.
@@ -199,6 +232,12 @@ func (r *router) subscribe(a *attachment, key interest, id uint64) {
 		if err := a.subscriber.Subscribe(subscriptionID(id, index), subject, queue, receiver); err != nil {
 			r.port.log.warn("MQTT devices miss NATS messages, because the NATS server has refused a subscription", "subject", subject, "error", err)
 		}
+	}
+}
+
+func (a *attachment) unsubscribe(key interest, id uint64) {
+	for index := range subjectsOf(key.pattern) {
+		a.subscriber.Unsubscribe(subscriptionID(id, index))
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // subscriberKind is free for Subscribers, because the server's own JetStream is off. The server exempts this kind from
-// all limits, announces its subscriptions to other servers, and renews them when imports change.
+// all limits, announces its subscriptions to other servers, and renews them when a JWT changes the imports.
 const subscriberKind = server.JETSTREAM
 
 // Subscriber is an internal client of an account, whose subscriptions call functions. Its methods never wait for the network.
@@ -54,6 +54,20 @@ func (s Subscriber) Unsubscribe(id string) {
 	if Verified {
 		_ = processUnsub((*client)(s.client), []byte(id)) // it fails only for an ID with spaces
 	}
+}
+
+// Outdated returns the patterns of the subscriptions that do not follow the present stream imports. The caller makes them
+// again after a reload. The reload skips the internal clients of an account that counts none, and Exempt lowers that count.
+func (s Subscriber) Outdated() map[string]bool {
+	const evenInvalid = false
+	patterns := map[string]bool{}
+	connection := reflect.NewAt(layout().client, s.client).Interface().(Connection)
+	for sub, follows := range FollowsImports(connection, evenInvalid) {
+		if !follows {
+			patterns[sub.Subject] = true
+		}
+	}
+	return patterns
 }
 
 // Close ends all subscriptions.
