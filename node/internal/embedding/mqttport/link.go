@@ -100,6 +100,13 @@ func (l *link) checkSubscriptions() {
 }
 
 func (l *link) Route(m *device.Message, cost int) {
+	// Only the read-ahead bounds the messages that wait for a slow subscriber. So each of them needs a cost.
+	if cost == 0 {
+		cost = costOf(len(m.Subject) + len(m.Header) + len(m.Payload))
+		l.mu.Lock()
+		l.readAhead += cost
+		l.mu.Unlock()
+	}
 	l.outbox.add(l.router, l, m, cost)
 }
 

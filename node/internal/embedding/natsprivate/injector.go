@@ -4,6 +4,7 @@ import (
 	"net"
 	"reflect"
 	"strconv"
+	"time"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -12,13 +13,19 @@ import (
 // maxKeptBytes is the largest buffer that an Injector keeps between messages.
 const maxKeptBytes = 64 << 10
 
+// flushBytes is the most that the server reads from a client at once. It lets the client wait for slow subscribers for 10 ms
+// in each read. So this amount sets the rate to which a device can be slowed.
+const flushBytes = 64 << 10
+
 // Injector publishes in an account like a client, but without mappings and permissions. One goroutine uses it at a time.
 //
 // A Record cannot do that. The server would check its permissions a second time, and keep a cache in each record.
 type Injector struct {
-	client  unsafe.Pointer
-	routing reflect.Value // the client's state for one message
-	buffer  []byte
+	client         unsafe.Pointer
+	routing        reflect.Value // the client's state for one message
+	buffer         []byte
+	device         Record // zero before ActFor
+	unflushedBytes int
 }
 
 // NewInjector returns an Injector without a user.
@@ -36,6 +43,7 @@ func (in *Injector) Sender() Sender { return Sender{in.client} }
 // ActFor makes the following messages those of a device, for inspectors and service imports.
 func (in *Injector) ActFor(r Record) {
 	l, d := layout(), deviceFields()
+	in.device = r
 	r.mutex().RLock()
 	defer r.mutex().RUnlock()
 	from, to := at[server.ClientOpts](r.client, l.opts), at[server.ClientOpts](in.client, l.opts)
@@ -72,11 +80,20 @@ func (in *Injector) Publish(subject, reply string, header, payload []byte) {
 	if cap(b) <= maxKeptBytes {
 		in.buffer = b
 	}
+	in.unflushedBytes += len(b)
+	if in.unflushedBytes >= flushBytes {
+		in.Flush()
+	}
 }
 
 // Flush makes the subscribers' connections write what was published.
 func (in *Injector) Flush() {
 	if Verified {
 		flushClients((*client)(in.client), 0)
+	}
+	in.unflushedBytes = 0
+	// Only a device may wait again. Without one there is no sender to slow down, so the wills of all devices would pile up.
+	if in.device.client != nil {
+		*at[time.Duration](in.client, deviceFields().stalled) = 0
 	}
 }

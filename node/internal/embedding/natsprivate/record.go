@@ -30,7 +30,7 @@ const (
 type deviceLayout struct {
 	generation                                                      uintptr // of a Sublist
 	account, flags, permissions, replies, last, inMessages, inBytes uintptr // in a client
-	host, publicKey, readMessages                                   uintptr // in a client
+	host, publicKey, readMessages, stalled                          uintptr // in a client
 	subject, size, sizeText, headerText                             uintptr // in a client
 	responses                                                       uintptr // in a permissions
 	serverMessages, serverBytes                                     uintptr // in a Server
@@ -51,6 +51,7 @@ var deviceFields = sync.OnceValue(func() (d deviceLayout) {
 	d.host, _ = find(l.client, "host")
 	d.publicKey, _ = find(l.client, "pubKey")
 	d.readMessages, _ = find(l.client, "in", "msgs")
+	d.stalled, _ = find(l.client, "in", "tst")
 	d.subject, _ = find(l.client, "pa", "subject")
 	d.size, _ = find(l.client, "pa", "size")
 	d.sizeText, _ = find(l.client, "pa", "szb")
