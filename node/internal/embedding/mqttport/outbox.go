@@ -149,7 +149,11 @@ func (r *router) publish(a *attachment, from *link, messages []*device.Message) 
 				"subject", m.Subject, "bytes", size, "max_payload", limit)
 			continue
 		}
-		injector.Publish(m.Subject, m.Reply, header, m.Payload)
+		if from != nil && from.record.IsResponse(m.Subject) {
+			injector.Respond(m.Subject, m.Reply, header, m.Payload)
+		} else {
+			injector.Publish(m.Subject, m.Reply, header, m.Payload)
+		}
 		if a.needsCopy(m) {
 			injector.Publish(copyPrefix+m.Subject, "", m.Header, m.Payload)
 		}

@@ -86,6 +86,23 @@ func (in *Injector) Publish(subject, reply string, header, payload []byte) {
 	}
 }
 
+// responder may publish nothing but responses.
+var responder = &server.User{Permissions: &server.Permissions{
+	Publish: &server.SubjectPermission{Allow: []string{}}, Response: &server.ResponsePermission{},
+}}
+
+// Respond is Publish for a message that only allow_responses permits. The requester has chosen its subject, so the server
+// keeps it from a JetStream API that is imported under an alias. The server recognises a response only in its own check
+// of permissions.
+func (in *Injector) Respond(subject, reply string, header, payload []byte) {
+	login := reflect.NewAt(layout().client, in.client).Interface().(server.ClientAuthentication)
+	login.RegisterUser(responder)
+	defer login.RegisterUser(&server.User{})
+	allowed := *at[map[string]*resp](in.client, deviceFields().replies)
+	allowed[subject] = &resp{}
+	in.Publish(subject, reply, header, payload)
+}
+
 // Flush makes the subscribers' connections write what was published.
 func (in *Injector) Flush() {
 	if Verified {

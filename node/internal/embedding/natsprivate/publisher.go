@@ -2,6 +2,8 @@ package natsprivate
 
 import (
 	"reflect"
+	"sync"
+	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -17,16 +19,18 @@ func (s Sender) IsClientOf(a *server.Account) bool {
 // MayPublish reports whether the permissions of a client allow a subject. It ignores allow_responses, whose grants a
 // check would have to use up.
 func (s Sender) MayPublish(subject string) bool {
-	client := reflect.NewAt(layout().client, s.client)
-	defer readLock(client)()
-	if open(client, "perms").IsNil() {
+	mu, d := at[sync.RWMutex](s.client, layout().mu), deviceFields()
+	mu.RLock()
+	defer mu.RUnlock()
+	permissions := *at[unsafe.Pointer](s.client, d.permissions)
+	if permissions == nil {
 		return true
 	}
 	matches := func(list *server.Sublist) bool {
 		plain, _ := list.NumInterest(subject)
 		return plain > 0
 	}
-	allow := *field[*server.Sublist](client, "perms", "pub", "allow")
-	deny := *field[*server.Sublist](client, "perms", "pub", "deny")
+	allow := *at[*server.Sublist](permissions, d.publishAllow)
+	deny := *at[*server.Sublist](permissions, d.publishDeny)
 	return (allow == nil || matches(allow)) && (deny == nil || !matches(deny))
 }

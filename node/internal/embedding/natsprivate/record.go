@@ -32,7 +32,7 @@ type deviceLayout struct {
 	account, flags, permissions, replies, last, inMessages, inBytes uintptr // in a client
 	host, publicKey, readMessages, stalled                          uintptr // in a client
 	subject, size, sizeText, headerText                             uintptr // in a client
-	responses                                                       uintptr // in a permissions
+	responses, publishAllow, publishDeny                            uintptr // in a permissions
 	serverMessages, serverBytes                                     uintptr // in a Server
 	plain                                                           uintptr // in a SublistResult
 	pattern, origin, isImport                                       uintptr // in a subscription
@@ -57,6 +57,8 @@ var deviceFields = sync.OnceValue(func() (d deviceLayout) {
 	d.sizeText, _ = find(l.client, "pa", "szb")
 	d.headerText, _ = find(l.client, "pa", "hdb")
 	d.responses, _ = find(permissions.Elem(), "resp")
+	d.publishAllow, _ = find(permissions.Elem(), "pub", "allow")
+	d.publishDeny, _ = find(permissions.Elem(), "pub", "deny")
 	d.serverMessages, _ = find(reflect.TypeFor[server.Server](), "inMsgs")
 	d.serverBytes, _ = find(reflect.TypeFor[server.Server](), "inBytes")
 	d.generation, _ = find(reflect.TypeFor[server.Sublist](), "genid")
@@ -268,6 +270,9 @@ func (r Record) Resolve(subject string) (mapped string, allowed bool) {
 	}
 	return mapped, allowed
 }
+
+// IsResponse reports whether a subject that Resolve has allowed lies outside the user's own permissions.
+func (r Record) IsResponse(mapped string) bool { return !Sender{r.client}.MayPublish(mapped) }
 
 // isServersOwn reports whether the server refuses a subject from every client.
 func isServersOwn(subject string) bool {
