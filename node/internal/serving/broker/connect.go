@@ -173,6 +173,9 @@ func (h *host) connected(c *conn, e *machine.MQTTEvent) {
 
 func (c *conn) connAck(resumed bool) *packet.Packet {
 	properties := packet.Properties{TopicAliasMaximum: maxTopicAliases, MaximumPacketSize: uint32(c.link.Login().MaxPacketBytes)}
+	if c.link.Login().RejectsQoS2 {
+		properties.MaximumQoS = new(byte(1)) // MQTT-3.2.2-9
+	}
 	if c.terms.isNamedByHost {
 		properties.AssignedClientID = c.clientID // MQTT-3.2.2-16
 	}

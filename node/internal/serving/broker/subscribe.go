@@ -7,6 +7,7 @@ import (
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
@@ -60,6 +61,9 @@ func (h *host) setSubscription(c *conn, options *mqttlog.Subscription) *subscrip
 	c.subscriptions = slices.Insert(c.subscriptions, at, sub)
 	h.matcher.add(sub)
 	h.interest.add(filterKey{sub.Pattern, sub.Group})
+	if reporter, is := c.link.(device.Reporter); is {
+		reporter.Subscribed(sub.Pattern, sub.Group)
+	}
 	h.admission.ChargeReaders(sub.memory())
 	return sub
 }
@@ -76,6 +80,9 @@ func (h *host) removeSubscription(c *conn, filter *mqttlog.Subscription) {
 	c.subscriptions = slices.Delete(c.subscriptions, at, at+1)
 	h.matcher.remove(sub)
 	h.interest.remove(filterKey{sub.Pattern, sub.Group})
+	if reporter, is := c.link.(device.Reporter); is {
+		reporter.Unsubscribed(sub.Pattern, sub.Group)
+	}
 	h.admission.ChargeReaders(-sub.memory())
 }
 

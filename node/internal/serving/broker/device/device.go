@@ -11,7 +11,7 @@ import "holdfast/internal/mqtt/packet"
 
 // Link is the connection of a device that has logged in. It must be comparable.
 type Link interface {
-	// Login describes the connection. The result does not change.
+	// Login describes the connection. The result does not change, but a later call may return other limits.
 	Login() *Login
 
 	// Resolve returns the subject that a publish has after the mappings of the account, and whether the user may
@@ -36,6 +36,12 @@ type Link interface {
 	Close()
 }
 
+// Reporter is an optional part of a [Link]. It lists the subscriptions of the connection in the reports of the NATS server.
+type Reporter interface {
+	Subscribed(pattern, group string)
+	Unsubscribed(pattern, group string)
+}
+
 // Login is what the port knows about a connection.
 type Login struct {
 	Account string // as the state machine knows it
@@ -47,6 +53,8 @@ type Login struct {
 	MaxSubscriptions int
 	// MaxInFlight is mqtt.max_ack_pending, or 0 if it is not set.
 	MaxInFlight int
+	// RejectsQoS2 is mqtt.reject_qos2_publish. The port enforces it, and the broker announces it.
+	RejectsQoS2 bool
 }
 
 // Message is a message in NATS form. Nobody changes it after it was handed over.
