@@ -74,7 +74,7 @@ var reasons = [256]struct {
 	AdministrativeAction:    {"administrative action", in(Disconnect)},
 	PayloadFormatInvalid:    {"payload format invalid", in(ConnAck, PubAck, PubRec, Disconnect)},
 	0x9a:                    {"retain not supported", in(ConnAck, Disconnect)},
-	0x9b:                    {"QoS not supported", in(ConnAck, Disconnect)},
+	QoSNotSupported:         {"QoS not supported", in(ConnAck, Disconnect)},
 	0x9c:                    {"use another server", in(ConnAck, Disconnect)},
 	0x9d:                    {"server moved", in(ConnAck, Disconnect)},
 	0x9e:                    {"shared subscriptions not supported", in(SubAck, Disconnect)},

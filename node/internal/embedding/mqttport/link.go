@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/internal/mqtt/packet"
@@ -39,8 +40,9 @@ type link struct {
 	// The login sets these fields.
 	version   packet.Version
 	clientID  string
-	keepAlive time.Duration // with its allowance; 0 for none
-	login     device.Login
+	keepAlive time.Duration                // with its allowance; 0 for none
+	login     atomic.Pointer[device.Login] // the reader replaces it when the limits change
+	qos2      natsprivate.QoS2Rules
 	record    natsprivate.Record
 	router    *router
 
@@ -67,7 +69,7 @@ func newLink(p *Port, conn net.Conn, isWebSocket bool) *link {
 	return l
 }
 
-func (l *link) Login() *device.Login { return &l.login }
+func (l *link) Login() *device.Login { return l.login.Load() }
 
 func (l *link) Resolve(subject string) (mapped string, allowed bool) {
 	return l.record.Resolve(subject)

@@ -34,7 +34,11 @@ func (p *Port) admit(conn net.Conn, webSocket *natsprivate.WebSocket, arrived fu
 		conn = secured
 	}
 	l := newLink(p, conn, webSocket != nil)
+	l.qos2 = natsprivate.QoS2RulesOf(&opts.MQTT)
 	connect, err := l.readConnect(opts)
+	if err == nil {
+		err = l.applyQoS2Rules(&connect.Packet)
+	}
 	if err == nil {
 		err = l.logIn(connect.Packet.Login, webSocket, opts)
 	}
@@ -45,7 +49,7 @@ func (p *Port) admit(conn net.Conn, webSocket *natsprivate.WebSocket, arrived fu
 	}
 	arrived()
 	p.awaitPredecessor(l, connect.Packet.Login.ClientID)
-	p.opts.Inputs(l.login.Account, []device.Input{connect})
+	p.opts.Inputs(l.Login().Account, []device.Input{connect})
 	go l.read()
 	p.opts.Serve()
 }
@@ -141,11 +145,11 @@ func (l *link) logIn(connect *packet.Login, webSocket *natsprivate.WebSocket, op
 	l.record = record
 	l.router = p.routerOf(who.Account)
 	l.keepAlive = time.Duration(connect.KeepAlive) * time.Second * 3 / 2 // MQTT-3.1.2-22
-	l.login = device.Login{
+	l.login.Store(&device.Login{
 		Account: p.opts.MachineName(who.Account), User: who.User, Address: l.conn.RemoteAddr().String(),
-		MaxPacketBytes:   cmp.Or(who.MaxPayloadBytes, int(opts.MaxPayload)),
-		MaxSubscriptions: who.MaxSubscriptions, MaxInFlight: int(opts.MQTT.MaxAckPending),
-	}
+		MaxPacketBytes: int(opts.MaxPayload), MaxInFlight: int(opts.MQTT.MaxAckPending), RejectsQoS2: l.qos2.RejectsPublish,
+	})
+	l.followLimits()
 	if !p.add(l) {
 		record.LogOut()
 		return natsprivate.ErrStopping

@@ -80,7 +80,7 @@ func (l *link) awaitBudget() (budget int, proceeds bool) {
 // hasPacket reports whether the unread bytes suffice for a packet or an error.
 func (l *link) hasPacket() bool {
 	size, err := packet.Length(l.unread)
-	return err != nil || size > l.login.MaxPacketBytes || size > 0 && size <= len(l.unread)
+	return err != nil || size > l.Login().MaxPacketBytes || size > 0 && size <= len(l.unread)
 }
 
 // awaitBytes reads once, or ends the link. It returns true if a busy link has come to rest instead.
@@ -107,6 +107,7 @@ func (l *link) awaitBytes(isBusy bool) (rests bool) {
 	err := l.fill(isBusy)
 	switch {
 	case err == nil:
+		l.followLimits()
 	case !errors.Is(err, os.ErrDeadlineExceeded):
 		l.end(causeOf(err))
 	case l.confirmCaughtUp():
@@ -215,7 +216,7 @@ func (l *link) pass(budget int) {
 		l.record.Count(messages, bytes, l.heardAt)
 	}
 	if len(inputs) > 0 {
-		l.port.opts.Inputs(l.login.Account, inputs)
+		l.port.opts.Inputs(l.Login().Account, inputs)
 	}
 	clear(inputs)
 	*batch = inputs
@@ -231,11 +232,15 @@ func (l *link) decode(in *device.Input) error {
 	if err != nil {
 		return err
 	}
-	if limit := l.login.MaxPacketBytes; size > limit {
+	if limit := l.Login().MaxPacketBytes; size > limit {
 		return &packet.Error{Reason: packet.PacketTooLarge, Text: fmt.Sprintf("a packet has %d bytes, and max_payload is %d", size, limit)}
 	}
 	in.Cost = costOf(size)
-	return packet.Decode(l.version, l.take(size), &in.Packet)
+	err = packet.Decode(l.version, l.take(size), &in.Packet)
+	if err != nil {
+		return err
+	}
+	return l.applyQoS2Rules(&in.Packet)
 }
 
 // reportEnd is the last act of a link's last reader.
@@ -245,7 +250,7 @@ func (l *link) reportEnd() {
 	why, closed := l.why, l.closed
 	l.mu.Unlock()
 	if !closed {
-		l.port.opts.Inputs(l.login.Account, []device.Input{{Kind: device.Ended, Link: l, Why: *why}})
+		l.port.opts.Inputs(l.Login().Account, []device.Input{{Kind: device.Ended, Link: l, Why: *why}})
 	}
 	l.mu.Lock()
 	l.hasEnded = true

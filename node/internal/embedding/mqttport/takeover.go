@@ -12,7 +12,7 @@ import (
 
 type clientKey struct{ account, clientID string }
 
-func (l *link) key() clientKey { return clientKey{l.login.Account, l.clientID} }
+func (l *link) key() clientKey { return clientKey{l.Login().Account, l.clientID} }
 
 // awaitPredecessor gives up after a timeout, because the previous link may be paused or never silent.
 func (p *Port) awaitPredecessor(l *link, clientID string) {

@@ -130,7 +130,7 @@ func (l *link) noteWritten(count int) {
 	}
 	l.mu.Unlock()
 	if isDrained {
-		l.port.opts.Inputs(l.login.Account, []device.Input{{Kind: device.Drained, Link: l}})
+		l.port.opts.Inputs(l.Login().Account, []device.Input{{Kind: device.Drained, Link: l}})
 		l.port.opts.Wake()
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/embedding/natsprivate"
 )
 
 // The server refuses a whole reload if one option that it cannot change differs. The node applies the
@@ -102,7 +104,7 @@ func option(opts *server.Options, field string) reflect.Value {
 	return reflect.ValueOf(opts).Elem().FieldByName(field)
 }
 
-// sameSetting compares two values of an option. It ignores certificates, private fields, and everything
+// sameSetting compares two values of an option. It ignores certificates, most private fields, and everything
 // of an account but its name.
 func sameSetting(a, b reflect.Value) bool {
 	switch a.Kind() {
@@ -118,6 +120,9 @@ func sameSetting(a, b reflect.Value) bool {
 		}
 		return sameSetting(a.Elem(), b.Elem())
 	case reflect.Struct:
+		if a.Type() == reflect.TypeFor[server.MQTTOpts]() && qos2RulesOf(a) != qos2RulesOf(b) {
+			return false
+		}
 		for field := range a.Type().Fields() {
 			if field.IsExported() && !sameSetting(a.FieldByIndex(field.Index), b.FieldByIndex(field.Index)) {
 				return false
@@ -132,4 +137,8 @@ func sameSetting(a, b reflect.Value) bool {
 		return same
 	}
 	return reflect.DeepEqual(a.Interface(), b.Interface())
+}
+
+func qos2RulesOf(block reflect.Value) natsprivate.QoS2Rules {
+	return natsprivate.QoS2RulesOf(new(block.Interface().(server.MQTTOpts)))
 }

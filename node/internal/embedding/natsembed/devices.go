@@ -27,8 +27,11 @@ func (ls *Links) newDevicePort(opts Options) *mqttport.Port {
 // KeepsGateway reports whether the NATS server's gateway serves this node's MQTT port, whatever Options.DeviceService says.
 // It does so if its sessions are in the domain of another cluster, and in an untested version of the server.
 func (ls *Links) KeepsGateway() bool {
-	domain := ls.written.options.MQTT.JsDomain
-	return !natsprivate.Verified || domain != "" && domain != ls.included.domain
+	return keepsGateway(ls.written.options.MQTT.JsDomain, ls.included.domain)
+}
+
+func keepsGateway(sessionDomain, ownDomain string) bool {
+	return !natsprivate.Verified || sessionDomain != "" && sessionDomain != ownDomain
 }
 
 // Router returns the attachment of an account's MQTT broker to NATS. The account has the state machine's name.

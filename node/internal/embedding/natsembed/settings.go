@@ -24,6 +24,9 @@ var ignoredSettings = []string{
 // debugSettings apply only while the node logs at the debug level.
 var debugSettings = []string{"debug", "trace", "trace_verbose", "trace_headers", "max_traced_msg_len"}
 
+// gatewayTimeouts are in the block mqtt. The broker repeats a message only after a reconnect, and uses no JetStream API.
+var gatewayTimeouts = []string{"ack_wait", "ackwait", "js_api_timeout", "api_timeout"}
+
 // honouredFeatureFlags are the flags that concern clients or leaf nodes. The others concern the
 // replication of nats-server.
 var honouredFeatureFlags = []string{server.FeatureFlagJsAckFormatV2, server.FeatureFlagJsAPIReplyFormatV2}
@@ -61,6 +64,11 @@ func (in *included) noteSetting(key string, value any) {
 		in.noteWithin(key+".limits", setting(value, "limits"), "max_ha_assets")
 	case name == "mqtt": // every member stores every stream and consumer on its disk
 		in.noteWithin(key, value, "stream_replicas", "consumer_replicas", "consumer_memory_storage")
+		for _, timeout := range gatewayTimeouts {
+			if setting(value, timeout) != nil && !keepsGateway(in.options.MQTT.JsDomain, in.domain) {
+				in.unused = append(in.unused, key+"."+timeout+" (without the MQTT gateway)")
+			}
+		}
 	case name == "accounts":
 		accounts, _ := value.(map[string]any)
 		for account, settings := range accounts {

@@ -34,7 +34,8 @@ var declared = structs{
 	"srvWebsocket":  {"mu": "sync.RWMutex", "server": "*http.Server"},
 	"Sublist":       {"genid": "uint64"},
 	"SublistResult": {"psubs": "[]*server.subscription", "qsubs": "[][]*server.subscription"},
-	"Options":       {"resolverPreloads": "map[string]string"},
+	"Options":       {"resolverPreloads": "map[string]string", "MQTT": "server.MQTTOpts"},
+	"MQTTOpts":      {"rejectQoS2Pub": "bool", "downgradeQoS2Sub": "bool"},
 	"DirJWTStore":   {"changed": "server.JWTChanged"},
 	"Account": {
 		"mu": "sync.RWMutex", "claimJWT": "string", "expired": "atomic.Bool", "incomplete": "bool", "sl": "*server.Sublist",

@@ -27,3 +27,11 @@ func EditOptions(s *server.Server, edit func(*server.Options)) {
 
 // AnnounceJetStream sets whether the INFO of a server says that it has JetStream. It comes before Start.
 func AnnounceJetStream(s *server.Server, has bool) { field[server.Info](s, "info").JetStream = has }
+
+// QoS2Rules are the settings reject_qos2_publish and downgrade_qos2_subscribe.
+type QoS2Rules struct{ RejectsPublish, DowngradesSubscribe bool }
+
+// QoS2RulesOf returns those of a block mqtt.
+func QoS2RulesOf(block *server.MQTTOpts) QoS2Rules {
+	return QoS2Rules{RejectsPublish: *field[bool](block, "rejectQoS2Pub"), DowngradesSubscribe: *field[bool](block, "downgradeQoS2Sub")}
+}

@@ -31,6 +31,7 @@ type deviceLayout struct {
 	generation                                                      uintptr // of a Sublist
 	account, flags, permissions, replies, last, inMessages, inBytes uintptr // in a client
 	host, publicKey, readMessages, stalled                          uintptr // in a client
+	maxPayload, maxSubscriptions                                    uintptr // in a client
 	subject, size, sizeText, headerText                             uintptr // in a client
 	responses, publishAllow, publishDeny                            uintptr // in a permissions
 	serverMessages, serverBytes                                     uintptr // in a Server
@@ -52,6 +53,8 @@ var deviceFields = sync.OnceValue(func() (d deviceLayout) {
 	d.publicKey, _ = find(l.client, "pubKey")
 	d.readMessages, _ = find(l.client, "in", "msgs")
 	d.stalled, _ = find(l.client, "in", "tst")
+	d.maxPayload, _ = find(l.client, "mpay")
+	d.maxSubscriptions, _ = find(l.client, "msubs")
 	d.subject, _ = find(l.client, "pa", "subject")
 	d.size, _ = find(l.client, "pa", "size")
 	d.sizeText, _ = find(l.client, "pa", "szb")
@@ -221,23 +224,26 @@ func (r Record) close(reason server.ClosedState) {
 	}
 }
 
-// Identity is the result of a login. A limit is 0 if there is none.
-type Identity struct {
-	Account, User                     string
-	MaxPayloadBytes, MaxSubscriptions int
-}
+// Identity is the result of a login.
+type Identity struct{ Account, User string }
 
-// Identity returns the account, the user and their limits.
+// Identity returns the account and the user.
 func (r Record) Identity() Identity {
 	c := reflect.NewAt(layout().client, r.client)
 	defer readLock(c)()
 	opts := field[server.ClientOpts](c, "opts")
 	return Identity{
-		Account:          (*field[*server.Account](c, "acc")).Name,
-		User:             cmp.Or(*field[string](c, "pubKey"), opts.Nkey, opts.Username),
-		MaxPayloadBytes:  max(int(atomic.LoadInt32(field[int32](c, "mpay"))), 0),
-		MaxSubscriptions: max(int(*field[int32](c, "msubs")), 0),
+		Account: (*field[*server.Account](c, "acc")).Name,
+		User:    cmp.Or(*field[string](c, "pubKey"), opts.Nkey, opts.Username),
 	}
+}
+
+// Limits returns the lowest limits of the server, the account and the user. A limit is 0 if there is none.
+func (r Record) Limits() (payloadBytes, subscriptions int) {
+	d := deviceFields()
+	r.mutex().RLock()
+	defer r.mutex().RUnlock()
+	return max(int(atomic.LoadInt32(at[int32](r.client, d.maxPayload))), 0), max(int(*at[int32](r.client, d.maxSubscriptions)), 0)
 }
 
 // Count adds received messages to the reports of the connection and the server.
