@@ -31,6 +31,7 @@ type writer struct {
 var writeBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 func (l *link) Send(packets []byte) (full bool) {
+	l.noteDeliveries(packets)
 	if l.frames != nil {
 		return l.sendFrame(binaryFrame, packets)
 	}

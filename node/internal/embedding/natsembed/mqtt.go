@@ -27,7 +27,8 @@ func (s *Server) DisconnectMQTT() {
 // has a consumer whose deliveries the server goes on passing. It checks them again when the client resumes its session.
 // The caller calls it before the reload, and the result afterwards.
 func (s *Server) disconnectNarrowedMQTT() (finish func()) {
-	if !s.hasMQTT() {
+	hasGateway := s.links.KeepsGateway() || s.links.IsGatewayOpen() // the port checks the broker's connections itself
+	if !s.hasMQTT() || !hasGateway {
 		return func() {}
 	}
 	before := s.mqttSubscriptions()

@@ -253,9 +253,14 @@ func (r Record) Count(messages, bytes int, now time.Time) {
 	atomic.AddInt64(at[int64](r.client, d.inBytes), int64(bytes))
 	atomic.AddInt64(at[int64](s, d.serverMessages), int64(messages))
 	atomic.AddInt64(at[int64](s, d.serverBytes), int64(bytes))
+	r.NoteActivity(now)
+}
+
+// NoteActivity sets the time from which the server reports the connection as idle.
+func (r Record) NoteActivity(now time.Time) {
 	r.mutex().Lock()
 	defer r.mutex().Unlock()
-	*at[time.Time](r.client, d.last) = now
+	*at[time.Time](r.client, deviceFields().last) = now
 }
 
 // Resolve maps a subject, and checks the permission to publish the result. It may use up an allowed response.
