@@ -4,5 +4,6 @@
 //
 // The compiler checks none of this. So fields.go declares the name and type of every field, and Check
 // compares them with the server. Call Check before anything else. It cannot see that a field has got another
-// meaning, so TestServerInternalsAreAsDeclared fails for another version of the server.
+// meaning, so TestServerInternalsAreAsDeclared fails for another version of the server. And testdata/reviewed.txt has a
+// hash of each function that the package links or imitates, so that an update names those to read again.
 package natsprivate

@@ -13,6 +13,9 @@ import (
 
 const serverPackage = "github.com/nats-io/nats-server/v2/server"
 
+// positions has the files that parse has read.
+var positions = token.NewFileSet()
+
 // parse returns the declarations of a package, without its tests.
 func parse(t *testing.T, pkg string) (declarations []ast.Decl) {
 	t.Helper()
@@ -21,7 +24,7 @@ func parse(t *testing.T, pkg string) (declarations []ast.Decl) {
 		t.Fatalf("find the source of %s: %v", pkg, err)
 	}
 	for path := range strings.Lines(string(paths)) {
-		file, err := parser.ParseFile(token.NewFileSet(), strings.TrimSpace(path), nil, parser.ParseComments|parser.SkipObjectResolution)
+		file, err := parser.ParseFile(positions, strings.TrimSpace(path), nil, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
