@@ -83,7 +83,7 @@ const (
 
 // Level 9 comes with release 0.9.
 const (
-	UnkeptWills = 9 // command: a will that does not fit into a full store reaches only those who need no space for it
+	OutageCauses = 9 // command: MQTT counts unstored wills, and messages that were not retained without a leader, under their own causes
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -140,6 +140,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	},
 	9: {
 		"stores and backups get the formats of release 0.9",
+		"the losses of MQTT clients get the causes unstored_will and no_leader",
 	},
 }
 

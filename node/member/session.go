@@ -191,6 +191,7 @@ func (s *session) buildComponents() {
 			s.queue.Admit(bytes)
 			s.queue.AdmitTurnover(turnover)
 		},
+		AdmitReserve: func(spare, reserve int64) { frontend.AdmitReserve(s.queue, spare, reserve) },
 	})
 	s.retention = retention.New(retention.Config{
 		Peers: peers, Ticks: ticks, Replica: s.replica, Space: s.space, Linked: s.links.Names,

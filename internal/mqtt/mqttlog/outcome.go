@@ -57,7 +57,11 @@ const (
 	NoTopic   // the subject of the message is no valid topic
 	BadPacket // a refusal: the packet has broken a rule or a limit, and has ended its connection
 
-	lastCause = BadPacket
+	// These need feature.OutageCauses.
+	UnstoredWill // a stream, a queue or the retained messages had no space for the client's will
+	NoLeader     // a refusal: the node could not retain a message, because it had no leader
+
+	lastCause = NoLeader
 )
 
 var causeNames = [...]string{
@@ -65,13 +69,16 @@ var causeNames = [...]string{
 	Forbidden: "forbidden", StreamRefused: "stream_refused", NoSpace: "no_space", NoMemory: "no_memory", Overload: "overload",
 	RetainedLimit: "retained_limit", ForbiddenFilter: "forbidden_filter", SubscriptionLimit: "subscription_limit",
 	Withdrawn: "replaced_or_deleted", OtherUser: "other_user", NoTopic: "invalid_topic", BadPacket: "invalid_packet",
+	UnstoredWill: "unstored_will", NoLeader: "no_leader",
 }
 
 // String returns the name that operators see.
 func (c Cause) String() string { return causeNames[c] }
 
 // IsRefusal reports whether the cause is about something that the client has asked for.
-func (c Cause) IsRefusal() bool { return (Forbidden <= c && c <= SubscriptionLimit) || c == BadPacket }
+func (c Cause) IsRefusal() bool {
+	return (Forbidden <= c && c <= SubscriptionLimit) || c == BadPacket || c == NoLeader
+}
 
 // IsIntended reports whether somebody has asked for the loss, so that it is listed and raises no alarm.
 func (c Cause) IsIntended() bool { return c == Withdrawn }

@@ -56,6 +56,9 @@ func (h *host) connect(in *device.Input) {
 		h.end(old, takenOver, true)
 	}
 	h.byID[c.clientID] = c
+	if command.Will != nil {
+		c.birth.subject = command.Will.Subject
+	}
 	h.claimGatewayState(c)
 	h.outbox.add(&command, nil)
 }
@@ -140,13 +143,21 @@ func (h *host) answeredConnect(c *conn, r *response) {
 		}
 		h.accept(c, false)
 	case refused:
-		h.count(c, r.cause, "a new session")
-		h.end(c, packet.Error{Reason: packet.QuotaExceeded, Text: "the memory budget has no space for another session"}, false)
+		h.refuseSession(c, r.cause)
 	case superseded:
 		h.end(c, takenOver, false)
 	default:
 		h.end(c, noLeader, false)
 	}
+}
+
+func (h *host) refuseSession(c *conn, cause mqttlog.Cause) {
+	why := packet.Error{Reason: packet.QuotaExceeded, Text: "the memory budget has no space for another session"}
+	if cause == mqttlog.NoSpace {
+		why.Text = "the store has no space for the session or its will"
+	}
+	h.count(c, cause, "a new session")
+	h.end(c, why, false)
 }
 
 // connected takes the session that the machine has given to a connection of this host. c is nil if it has closed meanwhile.

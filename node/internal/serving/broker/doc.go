@@ -18,6 +18,7 @@
 //	leave.go      it ends: the DISCONNECT, the will, timeouts
 //	pipeline.go   responses go out in the order of the requests
 //	publish.go    a device's PUBLISH and PUBREL
+//	birth.go      a connected device does not stay "offline"
 //	subscribe.go  SUBSCRIBE and UNSUBSCRIBE
 //	match.go      which local connections get a message
 //	deliver.go    sends a connection its messages, within its limits

@@ -95,6 +95,7 @@ type conn struct {
 	subscriptions          []*subscription // sorted by filter
 	outbound               outbound
 	replies                *replyTable
+	birth                  birth
 }
 
 // terms are what a client has asked for in its CONNECT.

@@ -20,6 +20,7 @@ type leader struct {
 	publishing   publishing
 	connects     connects
 	clocks       clocks
+	endedWills   endedWills
 	converter    *converter
 	foreign      foreignInterest
 	state        *machine.MQTTRegistry // that clocks and foreign follow
@@ -44,7 +45,7 @@ type waitingSync struct {
 
 func newLeader(s *shared, respondHere func(response)) *leader {
 	s.batcher.Join()
-	l := &leader{shared: s, requests: s.batcher.Requests(), respondHere: respondHere, limits: s.Limits()}
+	l := &leader{shared: s, requests: s.batcher.Requests(), respondHere: respondHere, limits: s.Limits(), endedWills: endedWills{}}
 	l.converter = newConverter(l)
 	l.followRegistry()
 	return l
@@ -93,6 +94,11 @@ func (l *leader) handle(m *frontend.Message) {
 	case mqttlog.EndSession:
 		l.converter.deleteOriginal(c.ClientID)
 		l.write(c, len(m.Reply))
+	case mqttlog.Detach:
+		l.write(c, len(m.Reply))
+		if !c.Has(mqttlog.WithWill) {
+			l.noteEndedWill(l.registry().HeldBy(c.From))
+		}
 	case mqttlog.Sync:
 		l.sync(c)
 	case mqttlog.Acks:
@@ -192,6 +198,14 @@ func (l *leader) subscribe(c *mqttlog.Command, m *frontend.Message) {
 		l.refuse(c, mqttlog.NoMemory, "")
 		return
 	}
+	use := frontend.ForState
+	if l.registry().HeldBy(c.From).HasFilter(&c.Subscription) { // most devices subscribe again at each connect
+		use = frontend.ForPassing
+	}
+	if !l.admission.TakeReserve(int64(len(m.Reply)), use) {
+		l.refuse(c, mqttlog.NoSpace, "")
+		return
+	}
 	l.write(c, len(m.Reply))
 	l.subscribeIn = l.batcher.OpenNumber()
 }
@@ -235,6 +249,8 @@ func (l *leader) observe(e *machine.MQTTEvent) {
 
 func (l *leader) tick() {
 	l.converter.tick()
+	l.publishing.pace.tick(l.admission)
+	l.connects.pace.tick(l.admission)
 	l.connects.mayProceed = true
 	if l.ticks%ticksPerSecond != 0 || l.state == nil {
 		return
@@ -246,6 +262,7 @@ func (l *leader) tick() {
 	l.endSilentHosts()
 	l.connects.forgetOld(l.batcher, l.ticks)
 	l.publishing.forgetOld(l.ticks)
+	l.endedWills.forgetOld(l.batcher)
 }
 
 // followLimits takes the present limits, unless they differ only by the drift of a measured size.

@@ -1,8 +1,11 @@
 package broker
 
 import (
+	"time"
+
 	"holdfast/internal/heap"
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 
@@ -12,6 +15,8 @@ const (
 	hostTimeout = 10 * ticksPerSecond
 	// maxDue bounds the wills and expiries of one batch.
 	maxDue = 512
+	// willPause is the time after which a will is tried again, if even the reserve had no space for it.
+	willPause = int64(500 * time.Millisecond)
 )
 
 // clocks has the times at which the leader must act by itself.
@@ -33,23 +38,26 @@ func (t *timer) Position() *heap.Position { return &t.position }
 
 // follow sets, moves or removes the timer of a session.
 func (cs *clocks) follow(s *machine.MQTTSession) {
-	t := cs.bySession[s]
 	at, isDue := s.Due()
-	switch {
-	case isDue && t == nil:
-		if cs.bySession == nil {
-			cs.bySession = map[*machine.MQTTSession]*timer{}
-		}
-		t = &timer{session: s, at: at}
-		cs.bySession[s] = t
-		cs.due.Put(t)
-	case isDue:
-		t.at = at
-		cs.due.Put(t)
-	case t != nil:
+	if isDue {
+		cs.set(s, at)
+	} else if t := cs.bySession[s]; t != nil {
 		cs.due.Remove(t)
 		delete(cs.bySession, s)
 	}
+}
+
+func (cs *clocks) set(s *machine.MQTTSession, at int64) {
+	if cs.bySession == nil {
+		cs.bySession = map[*machine.MQTTSession]*timer{}
+	}
+	t := cs.bySession[s]
+	if t == nil {
+		t = &timer{session: s}
+		cs.bySession[s] = t
+	}
+	t.at = at
+	cs.due.Put(t)
 }
 
 // nextDue returns the log's time at which runClocks has work, or 0.
@@ -71,13 +79,17 @@ func (l *leader) runClocks() {
 	for n := 0; n < maxDue && len(cs.due) > 0 && cs.due[0].at <= now; n++ {
 		s := cs.due.Pop().session
 		delete(cs.bySession, s)
-		if s.Will != nil {
-			l.publishWill(s)
-		} else {
+		switch {
+		case s.Will == nil:
 			l.writeOwn(&mqttlog.Command{Kind: mqttlog.EndSession, Flags: mqttlog.Expired, ClientID: s.ClientID})
+		case l.hasWill(s) && l.admission.TakeReserve(willBytes(s.Will), frontend.ForPassing):
+			l.publishWill(s)
+		default:
+			cs.set(s, now+willPause)
+			continue
 		}
+		cs.batch = l.batcher.OpenNumber()
 	}
-	cs.batch = l.batcher.OpenNumber()
 }
 
 func (l *leader) heardFrom(host uint64) {

@@ -23,6 +23,7 @@ type connects struct {
 	heldByID   map[string]*heldConnect
 	mayProceed bool // something has happened since the held connects were last tried
 	lastSerial uint64
+	pace       pace // of the connects with a will, in a full store
 }
 
 type recentConnects struct {
@@ -43,7 +44,7 @@ func (cs *connects) forgetOld(batcher *frontend.Batcher, now uint64) {
 func (l *leader) connect(c *mqttlog.Command, m *frontend.Message) {
 	cs := &l.connects
 	if c.Has(mqttlog.Late) { // its subscription follows at once, and it replaces nothing
-		l.write(c, len(m.Reply))
+		l.connectLate(c, len(m.Reply))
 		return
 	}
 	older := cs.heldByID[c.ClientID]
@@ -64,9 +65,22 @@ func (l *leader) connect(c *mqttlog.Command, m *frontend.Message) {
 	cs.held = append(cs.held, &held)
 }
 
+// connectLate gives a session to a connection that is open already. Only the end of that connection can refuse it.
+func (l *leader) connectLate(c *mqttlog.Command, size int) {
+	fits := l.admission.TakeReserve(int64(size), frontend.ForState)
+	if !fits {
+		l.respond(response{from: c.From, failure: unavailable, cause: mqttlog.NoSpace})
+		return
+	}
+	l.write(c, size)
+}
+
 func (l *leader) mayConnect(c *mqttlog.Command) bool {
 	recent := l.connects.recent[c.ClientID]
 	isPaced := recent.restedAt >= l.ticks+connectBurst*connectPause
+	if c.Will != nil && l.admission.FreeDisk() <= 0 && !l.connects.pace.allows(l.admission) {
+		return false
+	}
 	return l.open() && l.batcher.Decided(recent.batch) && !isPaced
 }
 
@@ -95,20 +109,42 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 		l.respond(response{from: c.From, serial: cs.lastSerial})
 		return
 	}
-	// A known device must get in even then, because only it can drain its queue.
-	if old == nil && !l.admission.TakeMemory(int64(mqttlog.SessionMemory+size), frontend.ForReplacing) {
-		l.refuse(c, mqttlog.NoMemory, "")
+	var dueWill *mqttlog.Will
+	if l.hasWill(old) && !cancelsWill(c, old, now) {
+		dueWill = old.Will
+	}
+	cause := l.admitConnect(c, size, old, dueWill)
+	if cause != 0 {
+		l.refuse(c, cause, "")
 		return
 	}
-	if old != nil && old.Will != nil && !cancelsWill(c, old, now) {
+	if dueWill != nil {
 		l.publishWill(old) // first, so that "offline" never follows the "online" of the new connection
 	}
 	l.write(c, size)
+	l.noteEndedWill(old)
 	if cs.recent == nil {
 		cs.recent = map[string]recentConnects{}
 	}
 	restedAt := max(cs.recent[c.ClientID].restedAt, l.ticks) + connectPause
 	cs.recent[c.ClientID] = recentConnects{batch: l.batcher.OpenNumber(), restedAt: restedAt}
+}
+
+// admitConnect charges a connect, and the will that it makes due. It returns why the connect is refused, or 0. A known device is
+// charged only for its wills, because nobody else can drain its queue. The session and the will may be nil.
+func (l *leader) admitConnect(c *mqttlog.Command, size int, old *machine.MQTTSession, dueWill *mqttlog.Will) mqttlog.Cause {
+	switch {
+	case old != nil && !l.admission.TakeReserve(willBytes(c.Will)+willBytes(dueWill), frontend.ForPassing):
+		return mqttlog.NoSpace
+	case old == nil && !l.admission.TakeMemory(int64(mqttlog.SessionMemory+size), frontend.ForReplacing):
+		return mqttlog.NoMemory
+	case old == nil && !l.admission.TakeReserve(frontend.DiskBytes(size, 0), frontend.ForState):
+		return mqttlog.NoSpace
+	}
+	if l.admission.FreeDisk() <= 0 {
+		l.connects.pace.debtBytes += 2 * willBytes(c.Will) // it is in the log now, and again when it is published
+	}
+	return 0
 }
 
 // cancelsWill reports whether a connect continues a session within the delay of its will (MQTT-3.1.3-9).

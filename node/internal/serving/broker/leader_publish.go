@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"fmt"
 	"maps"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -14,10 +13,6 @@ import (
 // stoppedTicks is how long the leader remembers a connection that it has refused. Its host closes it much sooner.
 const stoppedTicks = 60 * ticksPerSecond
 
-// smallRetainedBytes is the size up to which a retained message may always grow, so that no limit freezes the state of a
-// device whose values differ in length. The number of topics bounds what this adds.
-const smallRetainedBytes = 1 << 10
-
 // publishing is the leader's state for publishes.
 type publishing struct {
 	// stopped has the connections of MQTT 3 whose publish this leader has refused, with the tick. Their clients repeat
@@ -25,6 +20,7 @@ type publishing struct {
 	stopped    map[mqttlog.Connection]uint64
 	transforms map[*server.SubjectTransformConfig]server.SubjectTransformer
 	subject    []byte
+	pace       pace
 }
 
 func (p *publishing) forgetOld(now uint64) {
@@ -132,86 +128,18 @@ func copiesSize(c *mqttlog.Command, m *frontend.Message) (size int) {
 	return size
 }
 
-// admit charges the disks and the memory for a message. It returns why the message is refused, or 0.
-func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.Stream) (mqttlog.Cause, string) {
-	r, size := l.registry(), len(m.Header)+len(m.Payload)
-	disk := frontend.DiskBytes(size, len(m.Subject))
-	if l.admission.Overloaded() {
-		return mqttlog.Overload, ""
-	}
-	if stream != nil {
-		if cause := l.admitToStream(stream, m, disk); cause != 0 {
-			return cause, fmt.Sprintf("stream %s", stream.Name())
-		}
-	}
-	if c.Has(mqttlog.RetainedCopy) && len(m.Payload) > 0 { // a removal frees space
-		if cause := l.admitRetained(r, m, disk); cause != 0 {
-			return cause, ""
-		}
-	}
-	if !c.Has(mqttlog.QueueCopy) {
-		return 0, ""
-	}
-	switch {
-	case !l.admission.TakeMemory(mqttlog.MessageMemory+mqttlog.DeliveryMemory, frontend.ForReplacing):
-		return mqttlog.NoMemory, ""
-	case len(m.Payload) > 0 && !l.admission.TakeDisk(disk):
-		return mqttlog.NoSpace, ""
-	}
-	return 0, ""
-}
-
-func (l *leader) admitToStream(stream *machine.Stream, m *frontend.Message, disk int64) mqttlog.Cause {
-	switch {
-	case l.Incomplete(stream), l.account.Outbox().Behind() && stream.RepublishesIntoStream():
-		l.admission.Refused(frontend.OfQueue)
-		return mqttlog.Overload
-	case !l.admission.TakeMessageMemory(stream, l.publishing.storedSubject(stream, m.Subject), m.Header):
-		l.admission.Refused(frontend.OfMemory)
-		return mqttlog.NoMemory
-	case !l.admission.TakeDiskFor(stream, disk):
-		l.admission.Refused(frontend.OfDisk)
-		return mqttlog.NoSpace
-	}
-	return 0
-}
-
-func (l *leader) admitRetained(r *machine.MQTTRegistry, m *frontend.Message, disk int64) mqttlog.Cause {
-	stream, replaced := l.Machine.StreamOf(r.RetainedStream), r.RetainedOf(string(m.Subject))
-	isNew := replaced == 0
-	topics, bytes := maxRetained(r.Limits)
-	_, used := stream.Size()
-	switch {
-	case isNew && (used >= bytes || uint64(r.RetainedCount()) >= topics):
-		return mqttlog.RetainedLimit
-	case !isNew && used >= 2*bytes && len(m.Header)+len(m.Payload) > smallRetainedBytes && outgrows(m, stream, replaced):
-		return mqttlog.RetainedLimit
-	case isNew && !l.admission.TakeMemory(mqttlog.RetainedMemory+machine.MessageMemory(len(m.Subject), 0, 0), frontend.ForGrowth):
-		return mqttlog.NoMemory
-	case !l.admission.TakeDisk(disk):
-		return mqttlog.NoSpace
-	}
-	return 0
-}
-
-// outgrows reports whether a message is larger than the retained message that it replaces. The index has only the size of
-// the whole command in the log, so this encodes the new message too.
-func outgrows(m *frontend.Message, retained *machine.Stream, replaced uint64) bool {
-	old, _ := retained.Message(replaced)
-	var batch machine.Batch
-	batch.Reset(0)
-	emptyLen := batch.Len()
-	batch.Publish(retained.Incarnation(), mqttlog.RetainedSubject(nil, 0, m.Subject), m.Header, m.Payload)
-	return batch.Len()-emptyLen > int(old.Size)
-}
-
 // writePublish adds a publish with its copies to the open batch.
 func (l *leader) writePublish(c *mqttlog.Command, m *frontend.Message, stream *machine.Stream) {
-	batch := l.batcher.Builder()
 	var queue, retained machine.Incarnation
 	if r := l.registry(); r != nil { // the sessions may have moved since a deferred publish arrived
 		queue, retained = r.QueueStream, r.RetainedStream
 	}
+	l.writeCopies(c, m, stream, retained, queue)
+}
+
+// writeCopies is writePublish for the given streams. Nothing keeps a copy for the incarnation 0, but the hosts can read it.
+func (l *leader) writeCopies(c *mqttlog.Command, m *frontend.Message, stream *machine.Stream, retained, queue machine.Incarnation) {
+	batch := l.batcher.Builder()
 	batch.MQTT(c)
 	if c.Has(mqttlog.StreamCopy) {
 		batch.Publish(stream.Incarnation(), l.publishing.storedSubject(stream, m.Subject), m.Header, m.Payload)
@@ -223,19 +151,6 @@ func (l *leader) writePublish(c *mqttlog.Command, m *frontend.Message, stream *m
 	if c.Has(mqttlog.QueueCopy) {
 		batch.Publish(queue, m.Subject, m.Header, m.Payload)
 	}
-}
-
-// publishWill writes the one command that publishes a will and removes it. Nobody could repeat a will, so the limits of
-// the disks and the memory do not refuse it. The sessions bound what it can add.
-func (l *leader) publishWill(s *machine.MQTTSession) {
-	w := s.Will
-	c := &mqttlog.Command{Kind: mqttlog.Publish, From: s.Holder, ClientID: s.ClientID, QoS: w.QoS}
-	c.Flags = mqttlog.WithWill | flagsOfPublish(w.Retain)
-	m := &frontend.Message{Subject: []byte(w.Subject), Header: w.Header, Payload: w.Payload}
-	stream := l.chooseCopies(c, m)
-	l.makeRoom(copiesSize(c, m))
-	l.admission.ChargeDisk(int64(copiesSize(c, m)))
-	l.writePublish(c, m, stream)
 }
 
 // flagsOfPublish returns the flags of a message that reaches its subscribers through the log.

@@ -191,7 +191,7 @@ func (h *host) tick() {
 	h.repeatDepartures()
 	var due []*conn
 	for _, c := range h.byNumber {
-		if h.isCutOff(c) || c.outbound.unreadable || len(c.forbidden) > 0 {
+		if h.isCutOff(c) || c.outbound.unreadable || len(c.forbidden) > 0 || c.birth.isRefused {
 			due = append(due, c)
 		}
 	}
@@ -201,6 +201,9 @@ func (h *host) tick() {
 		h.markDirty(c)
 		if h.isCutOff(c) {
 			h.abort(c, noLeader)
+		}
+		if c.birth.isRefused && c.state == open {
+			h.repeatBirth(c)
 		}
 	}
 }

@@ -105,7 +105,7 @@ func (o *outbox) noteGap(r *response) {
 // that has closed without the outcome of a publish counts as having a gap.
 func (o *outbox) Withdraws(m *frontend.Message) bool {
 	var c mqttlog.Command
-	if len(m.Subject) == 0 || readCommand(&c, m.Reply) != nil || c.Request == 0 {
+	if len(m.Subject) == 0 || readCommand(&c, m.Reply) != nil || isUnawaited(c.Request) {
 		return false
 	}
 	from := o.host.byNumber[c.From.Number]

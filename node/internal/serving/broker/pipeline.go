@@ -120,7 +120,8 @@ func (h *host) applied(c *conn, e *machine.MQTTEvent) {
 	switch {
 	case e.Outcome == mqttlog.Stale:
 		h.abort(c, takenOver)
-	case e.Request == 0:
+	case isUnawaited(e.Request):
+		c.birth.settle(e.Request)
 		h.confirmRetained(c)
 	case r == nil:
 	case r.filters != nil:
@@ -137,11 +138,14 @@ func (h *host) applied(c *conn, e *machine.MQTTEvent) {
 func (h *host) answered(c *conn, outcome *response) {
 	r := c.pipeline.find(outcome.request)
 	switch {
+	case outcome.failure == unavailable && outcome.cause != 0: // see connectLate
+		h.refuseSession(c, outcome.cause)
+		h.abandon(c)
 	case outcome.failure == unavailable:
 		h.abort(c, noLeader)
-	case outcome.request == 0:
+	case isUnawaited(outcome.request):
 		if outcome.failure == refused {
-			h.count(c, outcome.cause, "a retained message with QoS 0")
+			h.refuseRetained(c, outcome)
 		}
 		h.confirmRetained(c)
 	case r == nil:
@@ -157,6 +161,14 @@ func (h *host) answered(c *conn, outcome *response) {
 		r.withdraw()
 	}
 	h.advance(c)
+}
+
+func (h *host) expectConfirmation(c *conn, cost int) {
+	p := &c.pipeline
+	if p.empty() && len(p.unconfirmed) == 0 {
+		p.progressAt = h.ticks
+	}
+	p.unconfirmed = append(p.unconfirmed, cost)
 }
 
 func (h *host) confirmRetained(c *conn) {

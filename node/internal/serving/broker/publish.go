@@ -148,16 +148,24 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 	if subject == c.lastSubject {
 		r.publish.topic = topic
 	}
+	isBirth := subject == c.birth.subject
 	switch {
 	case p.QoS > 0:
 		r.done = false
 		h.logPublish(c, p, m)
+		if isBirth {
+			c.birth.begin(c.pipeline.next(), headerOf(0, p.Retain, p.Properties), p.Payload)
+		}
+	case p.Retain && isBirth:
+		c.birth.begin(birthRequest|c.pipeline.next(), m.Header, m.Payload)
+		h.retainBirth(c, cost)
+		r.cost = 0
 	case p.Retain:
 		h.retainLater(c, m, 0, cost)
 		r.cost = 0
 	}
 	h.push(c, r)
-	if certificate, isBirth := sparkplug.Certificate(topic); isBirth && !p.Retain {
+	if certificate, hasOne := sparkplug.Certificate(topic); hasOne && !p.Retain {
 		h.certify(c, certificate, p)
 	}
 }
@@ -201,11 +209,7 @@ func (c *conn) fence() mqttlog.Flags {
 
 // retainLater stores a retained message whose subscribers get it through NATS.
 func (h *host) retainLater(c *conn, m *device.Message, qos byte, cost int) {
-	p := &c.pipeline
-	if p.empty() && len(p.unconfirmed) == 0 {
-		p.progressAt = h.ticks
-	}
-	p.unconfirmed = append(p.unconfirmed, cost)
+	h.expectConfirmation(c, cost)
 	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Retain | mqttlog.RetainedCopy | c.stopFlag() | c.fence(), From: c.id, QoS: qos}, m)
 }
 
@@ -240,7 +244,7 @@ func (h *host) refusePublish(c *conn, r *request, cause mqttlog.Cause, detail st
 	topic, _ := natsmap.AppendTopic(nil, r.publish.message.Subject)
 	r.done = true
 	r.reason = packet.QuotaExceeded
-	r.publish = publishRequest{refusal: cause.String()}
+	r.publish = publishRequest{refusal: cause.String(), retain: r.publish.retain}
 	if detail != "" {
 		r.publish.refusal += ": " + detail
 		topic = fmt.Appendf(topic, " (%s)", detail)
@@ -266,9 +270,13 @@ func (h *host) finishPublish(c *conn, r *request, response *packet.Packet) {
 		c.pipeline.muted = true
 		c.pipeline.stopped = true
 		h.violate(c, packet.QuotaExceeded, "a message was refused: "+p.refusal)
-	case c.terms.wantsReasons && c.terms.maxPacketBytes == 0: // MQTT-3.1.2-29, MQTT-3.4.2-2
-		response.Properties = &packet.Properties{ReasonString: p.refusal}
+	default:
+		h.rescueBirth(c, c.pipeline.finished, p)
+		if c.terms.wantsReasons && c.terms.maxPacketBytes == 0 { // MQTT-3.1.2-29, MQTT-3.4.2-2
+			response.Properties = &packet.Properties{ReasonString: p.refusal}
+		}
 	}
+	c.birth.settle(c.pipeline.finished)
 }
 
 // release takes a PUBREL. A durable session forgets the packet ID in the log first, or a later message with that ID could count as

@@ -218,7 +218,7 @@ func (h *host) filterApplied(c *conn, r *request, pattern, group string) {
 	}
 }
 
-// filterRefused takes back a subscription for which the leader has no memory.
+// filterRefused takes back a subscription for which the leader has no space.
 func (h *host) filterRefused(c *conn, r *request, pattern, group string) {
 	one := r.takeLogged(pattern, group)
 	if one == nil {

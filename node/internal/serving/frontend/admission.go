@@ -65,6 +65,7 @@ func (a Admission) HasDiskFor(s *machine.Stream) bool {
 func (a Admission) ChargeDisk(bytes int64) {
 	a.queue.freeDisk -= bytes
 	a.queue.turnoverDisk -= bytes
+	a.queue.reserve.spare -= bytes
 }
 
 // TakeDisk charges bytes, whether they fit or not, and reports whether they fit. Refused bytes leave the
@@ -88,7 +89,11 @@ func (a Admission) TakeDiskFor(s *machine.Stream, bytes int64) bool {
 		return false
 	}
 	a.queue.turnoverDisk -= bytes
-	return a.queue.turnoverDisk >= 0
+	if a.queue.turnoverDisk < 0 {
+		return false
+	}
+	a.queue.reserve.spare -= bytes
+	return true
 }
 
 // Stage counts messages that the front end has accepted but keeps outside any batch, by their

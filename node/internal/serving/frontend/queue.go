@@ -20,6 +20,7 @@ type Queue struct {
 	freeDisk      int64                      // bytes that new messages may take until the next Admit
 	turnoverDisk  int64                      // the same for streams that turn over
 	diskLimited   bool                       // Admit was called
+	reserve       reserveGate
 	memory        memoryGate
 	requests      Requests
 	refusals      RefusalCounter
@@ -52,7 +53,7 @@ func (q *Queue) join(b *Batcher, timestamp int64) {
 		*q = Queue{
 			batchers: q.batchers, owners: q.owners, waiting: q.waiting[:0], lastTimestamp: timestamp,
 			freeDisk: q.freeDisk, turnoverDisk: q.turnoverDisk, diskLimited: q.diskLimited,
-			memory: q.memory, requests: q.requests, refusals: q.refusals,
+			reserve: q.reserve, memory: q.memory, requests: q.requests, refusals: q.refusals,
 		}
 		q.memory.counted = 0
 		if !q.diskLimited {

@@ -61,14 +61,19 @@ func (c *clients) connect(m *frontend.Message) {
 
 // register proposes a connect request, which replaces the holder of its ID unless that is nil.
 func (c *clients) register(m *frontend.Message, command *machine.StanConnect, holder *machine.StanClient) {
-	purpose := frontend.ForGrowth
+	purpose, use := frontend.ForGrowth, frontend.ForState
 	if holder != nil {
+		use = frontend.ForPassing
 		command.Replaces, purpose = holder.Serial, frontend.ForReplacing
 	}
 	c.batcher.MakeRoom(len(m.Payload) + frontend.CommandOverhead)
 	// Consumers have to connect before they can drain a full cluster, so clients may use the reserve.
 	if !c.admission.TakeMemory(machine.StanObjectMemory+int64(len(m.Payload)), purpose+1) {
 		c.responder.refuse(kindConnect, m, errNoMemory)
+		return
+	}
+	if !c.admission.TakeReserve(frontend.DiskBytes(len(m.Payload), 0), use) {
+		c.responder.refuse(kindConnect, m, errNoDisk)
 		return
 	}
 	c.dispatcher.beforeChange(holder)

@@ -152,7 +152,8 @@ func (d *dispatcher) beforeClose() {
 	d.deferred, d.announced = 0, false
 	if count := min(len(d.queue), batchChannels); count > 0 && !d.congested() {
 		budget := machine.StanBudget{Messages: batchMessages / count, Bytes: batchBytes / count}
-		if d.admission.FreeMemory(frontend.ForDelivering) < maxInFlight*batchMessages*machine.DeliveryMemory {
+		lacksMemory := d.admission.FreeMemory(frontend.ForDelivering) < maxInFlight*batchMessages*machine.DeliveryMemory
+		if lacksMemory || d.admission.FreeDeliveries() < batchMessages/2 {
 			budget.Window = smallWindow
 		}
 		for _, state := range d.queue[:count] {

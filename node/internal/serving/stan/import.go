@@ -48,6 +48,9 @@ func (i *importer) handle(m *frontend.Message) *opening {
 	if !i.admission.TakeMemory(machine.StanObjectMemory+int64(len(request.Pending))*machine.DeliveryMemory, frontend.ForGrowth) {
 		return refused(errNoMemory)
 	}
+	if !i.admission.TakeReserve(frontend.DiskBytes(len(request.Pending)*binary.MaxVarintLen64, 0), frontend.ForState) {
+		return refused(errNoDisk)
+	}
 	i.batcher.Builder().StanImport(&machine.StanImport{
 		Channel: request.Channel, ClientID: request.ClientID, Durable: request.DurableName, Queue: request.QueueGroup,
 		MaxInFlight: request.MaxInflight, AckWait: time.Duration(min(request.AckWait, math.MaxInt32)) * time.Second,

@@ -57,6 +57,9 @@ func (s *subscriptions) subscribe(m *frontend.Message) *opening {
 	if !s.admission.TakeMemory(machine.StanObjectMemory+int64(len(m.Payload)), frontend.ForReplacing) {
 		return refused(errNoMemory)
 	}
+	if !s.admission.TakeReserve(frontend.DiskBytes(len(m.Payload), 0), frontend.ForState) {
+		return refused(errNoDisk)
+	}
 	s.dispatcher.beforeChange(nil)
 	s.batcher.Builder().StanSubscribe(&machine.StanSubscribe{
 		ClientID: request.ClientID, Channel: request.Subject, Durable: request.DurableName, Queue: request.QGroup, Inbox: request.Inbox,

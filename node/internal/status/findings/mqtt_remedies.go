@@ -25,6 +25,7 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.TooLarge:  always("raise the maximum packet size in the client, or publish smaller messages on its topics"),
 	mqttlog.SlowClient: always("let the client read faster or subscribe to fewer topics, or give it a client ID and a persistent session, " +
 		"whose queue is on disk"),
+	mqttlog.UnstoredWill: always("free up the space that was lacking, which `holdfast losses` names; connected subscribers have got these wills"),
 
 	mqttlog.Forbidden: func(_ *MQTT, l *MQTTLoss) string {
 		return fmt.Sprintf("add the subject of the topic %q to the publish of %s, or correct the topic in the client; "+
@@ -39,6 +40,7 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.NoSpace:  always(refusalRemedies[losscause.NoSpace]),
 	mqttlog.NoMemory: always("delete the sessions that `holdfast sessions` shows as long absent, " + refusalRemedies[losscause.NoMemory]),
 	mqttlog.Overload: always("let the clients keep fewer messages in flight, or give the members faster disks"),
+	mqttlog.NoLeader: always("keep a majority of the members running and connected, and let the clients publish their retained messages again"),
 	mqttlog.RetainedLimit: always("remove retained messages by publishing an empty retained message to their topics, or " + raiseQueueLimits +
 		", from which the limits of retained messages follow"),
 	mqttlog.BadPacket: always("correct the client, or raise max_payload if its message is too large; a client repeats such a message " +

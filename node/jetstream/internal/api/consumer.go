@@ -16,16 +16,36 @@ import (
 	"holdfast/node/machine"
 )
 
-// takeConsumer charges the memory of a consumer that is created or updated, if it fits. Two kinds of
-// new consumers may use the reserve: those that only read (ordered consumers, key watchers, object
+// takeConsumer charges the memory and the disks for a consumer that is created or updated, or refuses it. Two kinds of
+// new consumers may use the reserve of the memory: those that only read (ordered consumers, key watchers, object
 // downloads), and the first consumer of a work queue, which frees memory.
-func (a *Service) takeConsumer(s *machine.Stream, config *server.ConsumerConfig) bool {
+func (a *Service) takeConsumer(s *machine.Stream, config *server.ConsumerConfig, requestBytes int) *server.ApiError {
 	name, purpose := cmp.Or(config.Durable, config.Name), frontend.ForGrowth
 	reads := config.Durable == "" && config.AckPolicy == server.AckNone
 	if reads || s.Config().Retention == server.WorkQueuePolicy && s.ConsumerCount() == 0 || s.Consumer(name) != nil {
 		purpose = frontend.ForReplacing
 	}
-	return a.Admission.TakeMemory(machine.ConsumerMemory(s, name, config), purpose)
+	memory := machine.ConsumerMemory(s, name, config)
+	disk := configDiskBytes(memory, requestBytes)
+	if config.DeliverPolicy == server.DeliverLastPerSubject { // a checkpoint has its list of messages, in a packed form
+		disk = max(disk, memory/4)
+	}
+	switch {
+	case !a.Admission.TakeMemory(memory, purpose):
+		return server.NewJSMemoryResourcesExceededError()
+	case !a.Admission.TakeReserve(disk, frontend.ForState):
+		return server.NewJSStorageResourcesExceededError()
+	}
+	return nil
+}
+
+// configDiskBytes estimates the disk space of a configuration that adds so much memory. It is in the log and in a checkpoint at
+// once. An update that adds nothing is free, so that a limit can always be lowered.
+func configDiskBytes(addedMemory int64, requestBytes int) int64 {
+	if addedMemory <= 0 {
+		return 0
+	}
+	return 2 * frontend.DiskBytes(requestBytes, 0)
 }
 
 // consumerCreate creates or updates a consumer. The subject names the stream, the consumer and the
@@ -145,8 +165,9 @@ func (a *Service) proposeConsumer(r *call, s *machine.Stream, config *server.Con
 		a.acceptReceipt(r.Header, r.receiver.earlier)
 	}
 	a.Batcher.MakeRoom(len(r.Payload) + 2*frontend.CommandOverhead)
-	if !a.takeConsumer(s, config) {
-		return server.NewJSMemoryResourcesExceededError()
+	apiErr := a.takeConsumer(s, config, len(r.Payload))
+	if apiErr != nil {
+		return apiErr
 	}
 	a.declare(r)
 	a.Batcher.Builder().CreateConsumer(s.Incarnation(), config, action)

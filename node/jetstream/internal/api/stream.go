@@ -27,6 +27,7 @@ func (a *Service) streamCreate(r *call) *server.ApiError {
 		case !a.Admission.TakeMemory(machine.StreamMemory(config), frontend.ForGrowth):
 			return server.NewJSMemoryResourcesExceededError()
 		}
+		a.Admission.ChargeDisk(configDiskBytes(machine.StreamMemory(config), len(r.Payload)))
 	}
 	a.declare(r)
 	a.Batcher.Builder().CreateStream(config)
@@ -45,6 +46,8 @@ func (a *Service) streamUpdate(r *call) *server.ApiError {
 		return server.NewJSStreamNotFoundError()
 	case !a.Admission.TakeMemory(machine.StreamUpdateMemory(s, config), frontend.ForReplacing):
 		return server.NewJSMemoryResourcesExceededError()
+	case !a.Admission.TakeReserve(configDiskBytes(machine.StreamUpdateMemory(s, config), len(r.Payload)), frontend.ForState):
+		return server.NewJSStorageResourcesExceededError()
 	case config.Retention == server.InterestPolicy:
 		if apiErr := a.sources.KeepForFetchers(s, config); apiErr != nil {
 			return apiErr

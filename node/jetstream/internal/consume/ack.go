@@ -180,12 +180,15 @@ func (c *consumer) hurryAcks() {
 }
 
 // keepReason writes the termination that was collected last together with the client's text, if its dead
-// letter needs that. An ack is never refused, so only the text is left out when the memory is used up.
+// letter needs that. An ack is never refused, so only the text is left out when the memory or the disks are full.
 func (c *consumer) keepReason(text []byte) {
 	if len(text) == 0 || c.machine.DeadLetters().Subject == "" {
 		return
 	}
-	if reason := letterReason(text); c.set.Admission.TakeMemory(int64(len(reason)), frontend.ForDelivering) {
+	reason := letterReason(text)
+	bytes := int64(len(reason))
+	fits := c.set.Admission.TakeMemory(bytes, frontend.ForDelivering) && c.set.Admission.TakeReserve(2*bytes, frontend.ForState)
+	if fits {
 		c.writeAcks(reason)
 	}
 }
@@ -208,9 +211,9 @@ func letterReason(text []byte) string {
 // needsAcks reports whether an ack does more than prevent a redelivery: it may free the place or
 // the memory for the next delivery, or decide whether the stream keeps the message, or which client gets the next one.
 func (c *consumer) needsAcks() bool {
-	lacksMemory := c.set.Admission.FreeMemory(frontend.ForDelivering) < c.machine.DeliveryMemory()
+	lacksSpace := c.freeDeliveries() == 0
 	removes := c.machine.Stream().Config().Retention != server.LimitsPolicy
-	return c.full() || lacksMemory || removes || c.config().PriorityPolicy == server.PriorityOverflow
+	return c.full() || lacksSpace || removes || c.config().PriorityPolicy == server.PriorityOverflow
 }
 
 // writeAcks writes the collected acks of the consumer as one command, with the reason of the last ack or "".

@@ -9,17 +9,35 @@ import (
 	"holdfast/node/machine"
 )
 
-// takeDeliveries charges the memory of new deliveries if it fits, and reports whether it does.
+// takeDeliveries charges the memory and the disks for new deliveries if they fit, and reports whether they do.
 func (c *consumer) takeDeliveries(messages int) bool {
-	return c.config().AckPolicy == server.AckNone || c.set.Admission.TakeMemory(int64(messages)*c.machine.DeliveryMemory(), frontend.ForDelivering)
+	if c.config().AckPolicy == server.AckNone {
+		return true
+	}
+	if messages > c.freeDeliveries() {
+		return false
+	}
+	c.chargeDeliveries(messages)
+	return true
+}
+
+// freeDeliveries returns how many new deliveries the memory and the disks can take.
+func (c *consumer) freeDeliveries() int {
+	inMemory := max(c.set.Admission.FreeMemory(frontend.ForDelivering), 0) / c.machine.DeliveryMemory()
+	return int(min(inMemory, int64(c.set.Admission.FreeDeliveries())))
+}
+
+func (c *consumer) chargeDeliveries(messages int) {
+	c.set.Admission.ChargeMemory(int64(messages) * c.machine.DeliveryMemory())
+	c.set.Admission.ChargeDeliveries(messages)
 }
 
 // memoryRetry is the delay after which a consumer that lacked memory tries again, unless an ack comes
 // first.
 const memoryRetry = int64(time.Second)
 
-// deliveries returns how many of the wanted messages the consumer may deliver, and charges their
-// memory. When the reserve is used up, the consumer gets its redeliveries and a small window of new
+// deliveries returns how many of the wanted messages the consumer may deliver, and charges them.
+// When the reserve of the memory or the disks is used up, the consumer gets its redeliveries and a small window of new
 // messages. Messages that reach MaxDeliver would make the state grow without bound, so that window
 // closes far beyond the reserve.
 func (c *consumer) deliveries(wanted int, timestamp int64) int {
@@ -27,7 +45,8 @@ func (c *consumer) deliveries(wanted int, timestamp int64) int {
 		return wanted
 	}
 	again := c.machine.Redeliveries(timestamp)
-	fresh := min(max(wanted-again, 0), int(max(c.set.Admission.FreeMemory(frontend.ForDelivering), 0)/c.machine.DeliveryMemory()))
-	c.set.Admission.ChargeMemory(int64(fresh) * c.machine.DeliveryMemory())
-	return min(wanted, again+max(fresh, machine.SpareDeliveries(c.machine, c.set.Admission.FreeMemory(frontend.ForGivingUp) < 0)))
+	fresh := min(max(wanted-again, 0), c.freeDeliveries())
+	c.chargeDeliveries(fresh)
+	countsGivenUp := c.set.Admission.FreeMemory(frontend.ForGivingUp) < 0 || c.set.Admission.FreeReserve(frontend.ForPassing) < 0
+	return min(wanted, again+max(fresh, machine.SpareDeliveries(c.machine, countsGivenUp)))
 }

@@ -124,13 +124,19 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	case d.fullSince == 0:
 		d.fullSince = d.Node.Now()
 		return 0, false
-	case d.Node.Now()-d.fullSince < SpaceTimeout:
+	case d.Node.Now()-d.fullSince < SpaceTimeout && !d.outgrowsReserve():
 		return 0, false
 	default:
 		d.refused++
 		d.publisher.CountDropped(into, d.shortage(into, frontend.DiskBytes(size, len(m.Subject))))
 	}
 	return size, true
+}
+
+// outgrowsReserve reports whether the waiting notices endanger the next checkpoint, which writes all of them again. Clients can
+// cause advisories even in a full store.
+func (d *Drainer) outgrowsReserve() bool {
+	return d.outbox.Bytes() > max(d.Admission.FreeReserve(frontend.ForState), d.Admission.ReserveBytes()/16)
 }
 
 // senderOf returns the sender under which the message of a notice is stored. A republished message that returns to a

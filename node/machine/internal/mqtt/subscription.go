@@ -42,6 +42,40 @@ func (r *Registry) Queues(subject string) bool {
 	return len(r.matches) > 0
 }
 
+// Receivers reports whether any queue gets a message with that subject and QoS, and whether all of those keep up. A queue
+// keeps up if it has a connection, and at most so many bytes.
+func (r *Registry) Receivers(subject string, qos byte, backlogBytes uint64) (exist, keepUp bool) {
+	keepsUp := func(sub *Subscription) bool { return sub.session.Connected && sub.session.queue.bytes <= backlogBytes }
+	r.matches = r.filters.Match(r.matches[:0], subject)
+	for _, of := range r.matches {
+		for _, g := range of.groups {
+			exist = true
+			if g.count > 0 || !slices.ContainsFunc(g.members, keepsUp) {
+				return true, false
+			}
+		}
+		for _, sub := range of.direct {
+			if min(qos, sub.QoS) == 0 {
+				continue
+			}
+			exist = true
+			if !keepsUp(sub) {
+				return true, false
+			}
+		}
+	}
+	return exist, true
+}
+
+// HasFilter reports whether the session has a subscription with the same pattern and group. s may be nil.
+func (s *Session) HasFilter(filter *mqttlog.Subscription) bool {
+	if s == nil {
+		return false
+	}
+	_, found := findFilter(s.Subscriptions, filter)
+	return found
+}
+
 // HasPattern reports whether the Registry queues messages for exactly that pattern.
 func (r *Registry) HasPattern(pattern string) bool { return r.filters.Get(pattern) != nil }
 

@@ -29,6 +29,9 @@ func (o *Outbox[K]) After(number uint64) []Notice[K] {
 // Behind reports that so many notices wait that the leader should cause no more for now.
 func (o *Outbox[K]) Behind() bool { return o.bytes > MaxBytes/4 || o.messageBytes > maxPinnedBytes }
 
+// Bytes returns the RAM of the notices, which is more than a checkpoint needs for them.
+func (o *Outbox[K]) Bytes() int64 { return int64(o.bytes) }
+
 // Dropped returns how many notices have not fitted since the machine was created or restored.
 func (o *Outbox[K]) Dropped() uint64 { return o.dropped }
 

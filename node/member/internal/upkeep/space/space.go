@@ -58,6 +58,8 @@ type Config struct {
 	// Admit tells the front ends how many bytes of new messages they may take, and how many those
 	// streams may take that discard an old message for each new one.
 	Admit func(bytes, turnover int64)
+	// AdmitReserve tells them the cluster's space beyond the reserve, which may be negative, and the size of the reserve.
+	AdmitReserve func(spare, reserve int64)
 }
 
 // Monitor tracks the free space for one session. All sizes are in bytes.
@@ -168,6 +170,7 @@ func (m *Monitor) StopAdmitting() { m.refusal, m.quorumShort = "", false }
 // Admit tells the front ends how many bytes of new messages the cluster has space for.
 func (m *Monitor) Admit() {
 	spare, who := m.clusterSpare()
+	m.cfg.AdmitReserve(spare, m.reserve)
 	m.quorumShort = m.isShort(spare)
 	turnover := min(spare, maxReported) + m.reserve/turnoverShare
 	// A refusal ends when noticeably more is free, and not with every freed page.

@@ -1,0 +1,140 @@
+package broker
+
+import (
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
+)
+
+// This file decides whether the copies of a message fit. A full store refuses a copy that needs lasting space. Any other copy
+// passes through the store's reserve.
+
+// smallRetainedBytes is the size up to which a retained message may always grow, so that no limit freezes the state of a
+// device whose values differ in length. The number of topics bounds what this adds.
+const smallRetainedBytes = 1 << 10
+
+// passingBacklogBytes is the backlog up to which a connected session still gets messages in a full store.
+const passingBacklogBytes = 64 << 10
+
+// pace bounds the bytes that pass through a full store to a sixteenth of the reserve in a second. Checkpoints free them
+// within about three seconds. So they leave space for the streams that turn over, which share the first quarter of the reserve.
+type pace struct{ debtBytes int64 }
+
+func (p *pace) allows(a frontend.Admission) bool { return p.debtBytes <= a.ReserveBytes()/8 }
+
+func (p *pace) tick(a frontend.Admission) {
+	p.debtBytes = max(p.debtBytes-a.ReserveBytes()/16/int64(ticksPerSecond), 0)
+}
+
+// admit charges the disks and the memory for a message. It returns why the message is refused, or 0.
+func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.Stream) (cause mqttlog.Cause, detail string) {
+	if l.admission.Overloaded() {
+		return mqttlog.Overload, ""
+	}
+	switch {
+	case stream == nil:
+	case l.Incomplete(stream), l.account.Outbox().Behind() && stream.RepublishesIntoStream():
+		l.admission.Refused(frontend.OfQueue)
+		cause = mqttlog.Overload
+	default:
+		cause = l.admitToStream(stream, m)
+	}
+	if cause != 0 {
+		return cause, "stream " + stream.Name()
+	}
+	if c.Has(mqttlog.RetainedCopy) {
+		if l.isRemoval(m) { // like any delete, it always works
+			return 0, ""
+		}
+		cause = l.admitRetained(m)
+	}
+	if cause == 0 && c.Has(mqttlog.QueueCopy) {
+		cause = l.admitQueued(m, c.QoS)
+	}
+	return cause, ""
+}
+
+func diskBytesOf(m *frontend.Message) int64 {
+	return frontend.DiskBytes(len(m.Header)+len(m.Payload), len(m.Subject))
+}
+
+// isRemoval reports whether a retained message removes another, and carries little else.
+func (l *leader) isRemoval(m *frontend.Message) bool {
+	return len(m.Payload) == 0 && len(m.Header) <= smallRetainedBytes && l.registry().RetainedOf(string(m.Subject)) != 0
+}
+
+func (l *leader) admitToStream(stream *machine.Stream, m *frontend.Message) mqttlog.Cause {
+	switch {
+	case !l.admission.TakeMessageMemory(stream, l.publishing.storedSubject(stream, m.Subject), m.Header):
+		l.admission.Refused(frontend.OfMemory)
+		return mqttlog.NoMemory
+	case !l.admission.TakeDiskFor(stream, diskBytesOf(m)):
+		l.admission.Refused(frontend.OfDisk)
+		return mqttlog.NoSpace
+	}
+	return 0
+}
+
+func (l *leader) admitRetained(m *frontend.Message) mqttlog.Cause {
+	r := l.registry()
+	stream, replaced := l.Machine.StreamOf(r.RetainedStream), r.RetainedOf(string(m.Subject))
+	isKept := len(m.Payload) > 0
+	isNew := isKept && replaced == 0
+	grows := func() bool {
+		return isKept && len(m.Header)+len(m.Payload) > smallRetainedBytes && outgrows(m, stream, replaced)
+	}
+	topics, bytes := maxRetained(r.Limits)
+	_, used := stream.Size()
+	switch {
+	case isNew && (used >= bytes || uint64(r.RetainedCount()) >= topics):
+		return mqttlog.RetainedLimit
+	case !isNew && used >= 2*bytes && grows():
+		return mqttlog.RetainedLimit
+	case isNew && !l.admission.TakeMemory(mqttlog.RetainedMemory+machine.MessageMemory(len(m.Subject), 0, 0), frontend.ForGrowth):
+		return mqttlog.NoMemory
+	case l.admission.TakeDisk(diskBytesOf(m)):
+		return 0
+	case isNew || grows():
+		return mqttlog.NoSpace
+	}
+	return l.pass(m, frontend.ForPassing)
+}
+
+func (l *leader) admitQueued(m *frontend.Message, qos byte) mqttlog.Cause {
+	switch {
+	case !l.admission.TakeMemory(mqttlog.MessageMemory+mqttlog.DeliveryMemory, frontend.ForReplacing):
+		return mqttlog.NoMemory
+	case l.admission.TakeDisk(diskBytesOf(m)):
+		return 0
+	}
+	isQueued, keepUp := l.registry().Receivers(string(m.Subject), qos, passingBacklogBytes)
+	switch {
+	case !isQueued:
+		return l.pass(m, frontend.ForPassing)
+	case keepUp || len(m.Payload) == 0:
+		return l.pass(m, frontend.ForState) // it stays if a client does not acknowledge it
+	}
+	return mqttlog.NoSpace
+}
+
+// pass charges the reserve for a copy. It returns why the copy is refused, or 0.
+func (l *leader) pass(m *frontend.Message, use frontend.ReserveUse) mqttlog.Cause {
+	bytes := diskBytesOf(m)
+	fits := l.publishing.pace.allows(l.admission) && l.admission.TakeReserve(bytes, use)
+	if !fits {
+		return mqttlog.NoSpace
+	}
+	l.publishing.pace.debtBytes += bytes
+	return 0
+}
+
+// outgrows reports whether a message is larger than the retained message that it replaces. The index has only the size of
+// the whole command in the log, so this encodes the new message too.
+func outgrows(m *frontend.Message, retained *machine.Stream, replaced uint64) bool {
+	old, _ := retained.Message(replaced)
+	var batch machine.Batch
+	batch.Reset(0)
+	emptyLen := batch.Len()
+	batch.Publish(retained.Incarnation(), mqttlog.RetainedSubject(nil, 0, m.Subject), m.Header, m.Payload)
+	return batch.Len()-emptyLen > int(old.Size)
+}
