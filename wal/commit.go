@@ -162,7 +162,7 @@ func (s *Store) appendFrame(durable *state, f *layout.Frame) (done bool, err err
 		if cost.most > s.overlap.mostCost {
 			return false, nil
 		}
-	} else if fits, err := s.space.provide(cost.most+overhead+keptFree, 0); !fits {
+	} else if fits, err := s.space.provide(cost.most+overhead+s.space.keptBytes(), 0); !fits {
 		return false, err
 	}
 	if err = s.opt.disk.Ask("commit", s.path); err == nil {
@@ -265,5 +265,6 @@ func (s *Store) boot() error {
 	if errors.Is(err, ErrRemoved) { // the next commit or Attached reports it
 		err = nil
 	}
+	s.space.isRecovering = s.space.room() < 2*keptFree
 	return s.committed(err)
 }

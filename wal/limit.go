@@ -49,6 +49,17 @@ func (p *space) lowerFilesBound() {
 	p.bounds.files = max(p.bounds.data, min(p.bounds.files, p.allocated()))
 }
 
+// overdraw lets the files exceed the size limit for a checkpoint, and reports whether they may grow further now. A checkpoint
+// writes all changed state before it frees the old copy, and nothing else can free space. Trimming returns the blocks.
+func (p *space) overdraw() bool {
+	highest := p.opt.MaxBytes + largestReserve
+	if p.opt.MaxBytes == 0 || p.bounds.files >= highest || p.available() <= p.belowLimit() {
+		return false
+	}
+	p.bounds.files = min(p.bounds.files+2*smallestGrowth, highest)
+	return true
+}
+
 // belowLimit is how many more bytes the size limit allows the files.
 func (p *space) belowLimit() int64 { return max(0, p.bounds.files-p.allocated()) }
 

@@ -46,6 +46,47 @@ func TestStoreAboveItsLimit(t *testing.T) {
 	}
 }
 
+func TestAStoreWithoutAReserveTakesAPurgeAfterARestart(t *testing.T) {
+	d := openDir(t, ramFolder(t), Options{MaxBytes: 8 << 20})
+	s := openStoreIn(t, d)
+	commit(t, s, founded())
+	fill := func() (entries int) {
+		for s.Commit(&protocol.Write{Entries: grown(s.Last()+1, 1, 4000)}) == nil {
+			entries++
+		}
+		return entries
+	}
+	growFull(t, s, 4000)
+	fill()
+	must(t, s.Abandon())
+	s = openStoreIn(t, d)
+	if entries := fill(); entries < 50 {
+		t.Errorf("%d entries fit after the restart", entries)
+	}
+	purge(t, s, 1)
+	if s.Room() < s.Reserve() {
+		t.Errorf("%d bytes are free after the purge", s.Room())
+	}
+}
+
+func TestACheckpointThatExceedsTheLimitStillFreesTheStore(t *testing.T) {
+	const limit = 16 << 20
+	s := openStoreIn(t, openDir(t, ramFolder(t), Options{MaxBytes: limit}))
+	commit(t, s, founded())
+	var state []protocol.Pair
+	for i := range 4000 {
+		state = append(state, protocol.Pair{Key: []byte{1, byte(i >> 8), byte(i)}, Value: make([]byte, 1000)})
+	}
+	commit(t, s, checkpointAt(s.Last(), nil, state...))
+	growFull(t, s, 4000)
+	commit(t, s, checkpointAt(s.Last()-1, nil, state...))
+	purge(t, s, 1)
+	trim(t, s)
+	if s.Room() < s.Reserve() || s.Size() > limit+1<<20 {
+		t.Errorf("%d bytes are free after the purge, and the files take %d", s.Room(), s.Size())
+	}
+}
+
 func TestScatteredFreePagesAboveTheLimitAreReturned(t *testing.T) {
 	const limit = 16 << 20
 	path := ramFolder(t)

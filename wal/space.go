@@ -114,6 +114,8 @@ type space struct {
 	unsynced bool
 	trimming trimming
 	bounds   bounds
+	// isRecovering: the store was opened with almost no free space, and has yet to regain its reserve.
+	isRecovering bool
 
 	mu   sync.Mutex
 	last usage
@@ -174,6 +176,20 @@ func (p *space) room() int64 {
 		room += u.segmentSpare
 	}
 	return max(min(room, u.allowed)-p.refusedBytes.Load(), 0)
+}
+
+// keptBytes returns the free space that entries leave to checkpoints and drops.
+//
+// A store whose reserve is used up can take no purge, and not even the first entry of a leader. So after its next opening,
+// entries get half of keptFree. Further openings add nothing.
+func (p *space) keptBytes() int64 {
+	if p.isRecovering && p.room() >= p.usage().reserve {
+		p.isRecovering = false
+	}
+	if p.isRecovering {
+		return keptFree / 2
+	}
+	return keptFree
 }
 
 // available is the free space of the disk that the store's files may take.

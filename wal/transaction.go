@@ -126,7 +126,7 @@ func (t *transaction) checkpointIndex() (index uint64) {
 // take the last free space. Any other transaction may try, because it is the way to free space.
 func (s *Store) admit(t *transaction, byValue bool) error {
 	need, tail := s.estimate(t, byValue)
-	fits, err := s.space.provide(need+keptFree, tail)
+	fits, err := s.space.provide(need+s.space.keptBytes(), tail)
 	if err != nil {
 		return err
 	}
@@ -265,6 +265,8 @@ func (s *Store) updateIndex(t *transaction) (tail []layout.Entry, err error) {
 			t.dropKeys, again = min(t.dropKeys, len(t.dropped))/2, true
 		case list && errors.Is(err, indexdb.ErrTooShort):
 			list, again = false, true
+		case t.upkeep && t.checkpointIndex() != 0:
+			again = s.space.overdraw()
 		}
 	}
 	return nil, err

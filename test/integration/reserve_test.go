@@ -1,0 +1,153 @@
+package integration
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/mqtt/packet"
+	"holdfast/test/servers/mqttclient"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
+)
+
+// reserveIsUsedUp is what a node logs when even a purge would not fit.
+const reserveIsUsedUp = "the disk is full: nothing is acknowledged"
+
+// fullNode is a single node whose store is filled by a stream on tele.>.
+type fullNode struct {
+	*node
+	cluster *cluster
+	mqtt    string // the address
+}
+
+// startFullNode runs a program, or the one under test for "". Its reserve has about 5 MiB.
+func startFullNode(t *testing.T, program string) *fullNode {
+	c := newCluster(t, 1)
+	n := c.nodes[0]
+	n.program = program
+	n.settings = "store_limit_mb = 16"
+	f := &fullNode{node: n, cluster: c, mqtt: c.listenForMQTT(t, "")[n]}
+	c.startFormed(t)
+	app := newClient(t, n)
+	stream := app.create(jetstream.StreamConfig{Name: "TELE", Subjects: []string{"tele.>"}})
+	app.consumer(stream, jetstream.ConsumerConfig{Durable: "worker", AckPolicy: jetstream.AckExplicitPolicy})
+	payload := make([]byte, 60_000)
+	for stored := 1; stored > 0; {
+		rand.Read(payload)
+		stored = app.offer("tele.filler", payload, 1)
+	}
+	return f
+}
+
+// dialWithWill connects a device whose will has 32 KB.
+func (f *fullNode) dialWithWill(number int) (*mqttclient.Conn, error) {
+	will := &packet.Will{Topic: fmt.Sprintf("tele/%d/LWT", number), Payload: make([]byte, 32_000), QoS: 1, Retain: true}
+	rand.Read(will.Payload)
+	return mqttclient.Dial(f.mqtt, mqttclient.Options{ID: fmt.Sprint("device", number), Will: will})
+}
+
+// wantFreed acknowledges, deletes and purges, and waits until publishes work again.
+func (f *fullNode) wantFreed(t *testing.T) {
+	app := newClient(t, f.node)
+	stream, err := app.js.Stream(app.ctx, "TELE")
+	must(t, err)
+	worker, err := stream.Consumer(app.ctx, "worker")
+	must(t, err)
+	must(t, app.fetch(worker, 1)[0].DoubleAck(app.ctx))
+	must(t, stream.DeleteMsg(app.ctx, 2))
+	must(t, stream.Purge(app.ctx))
+	wait.Until(t, time.Minute, "a publish is stored", func() bool { return app.offer("tele.again", nil, 1) == 1 })
+}
+
+func TestNoClientUsesUpTheReserve(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	large := strings.Repeat("x", 32_000)
+	// A round of each abuse asks for about 32 KB of lasting space.
+	const rounds = 200
+	for name, abuse := range map[string]func(f *fullNode, app *client, round int) error{
+		"wills": func(f *fullNode, _ *client, round int) error {
+			if round >= rounds/2 { // a will has two copies
+				return nil
+			}
+			device, err := f.dialWithWill(round)
+			if err == nil {
+				device.Close()
+			}
+			return err
+		},
+		"sessions": func(f *fullNode, _ *client, round int) error {
+			device, err := mqttclient.Dial(f.mqtt, mqttclient.Options{ID: fmt.Sprint("random", round), Persistent: true})
+			if err != nil {
+				return err
+			}
+			defer device.Close()
+			var filters []string
+			for i := range 32 {
+				filters = append(filters, fmt.Sprint(i, "/", large[:1000]))
+			}
+			return device.Subscribe(1, filters...)
+		},
+		"consumers": func(_ *fullNode, app *client, round int) error {
+			config := jetstream.ConsumerConfig{Durable: fmt.Sprint("c", round), Metadata: map[string]string{"text": large}}
+			_, err := app.js.CreateConsumer(app.ctx, "TELE", config)
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := startFullNode(t, "")
+			app := newClient(t, f.node)
+			for round := range rounds {
+				err := abuse(f, app, round)
+				_, isRefusedDevice := errors.AsType[mqttclient.Refusal](err)
+				refusal, isRefusedRequest := errors.AsType[*jetstream.APIError](err)
+				if round == 0 || !(isRefusedDevice || (isRefusedRequest && refusal.ErrorCode == 10047)) {
+					must(t, err)
+				}
+			}
+			if name == "wills" {
+				wantWords(t, f.run(t, 0, "losses"), "unstored_will", `stream "TELE" has refused`)
+			}
+			f.wantFreed(t)
+			if strings.Contains(f.log(), reserveIsUsedUp) {
+				t.Error("the reserve was used up")
+			}
+		})
+	}
+}
+
+func TestAStoreThatTheWillsOfThePreviousReleaseHaveFilledComesBack(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	f := startFullNode(t, previousRelease(t))
+	ctx, stopDevices := context.WithCancel(t.Context())
+	defer stopDevices()
+	var devices sync.WaitGroup
+	devices.Go(func() {
+		for number := 0; ctx.Err() == nil; number++ {
+			device, err := f.dialWithWill(number)
+			if err == nil {
+				device.Close()
+			}
+		}
+	})
+	wait.Until(t, 2*time.Minute, "the node stands still", func() bool { return strings.Contains(f.log(), "which is full") })
+	stopDevices()
+	f.kill(t)
+	devices.Wait()
+
+	f.program = ""
+	f.cluster.startFormed(t)
+	f.wantFreed(t)
+}
