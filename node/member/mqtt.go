@@ -1,6 +1,7 @@
 package member
 
 import (
+	"maps"
 	"math"
 	"slices"
 
@@ -101,6 +102,11 @@ func (bs *brokers) activate(b *broker.Broker) {
 	}
 }
 
+// haveOutage reports whether a broker admits devices without a leader.
+func (bs *brokers) haveOutage() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(bs.byAccount)), (*broker.Broker).HasOutage)
+}
+
 func (bs *brokers) pump() {
 	for _, b := range bs.active {
 		b.Pump()
@@ -117,7 +123,7 @@ func (m *Member) DeviceService() device.Service {
 		return device.Undecided
 	case slices.ContainsFunc(s.servedMQTT(), isConverting):
 		return device.Converting
-	case s.machine.HasMQTT():
+	case s.machine.HasMQTT(), s.machine.HasBroker() && s.brokers.haveOutage():
 		return device.Broker
 	case !s.origin.CaughtUp(): // this member may lack the entries that decide it
 		return device.Undecided

@@ -18,6 +18,7 @@ type device struct {
 	will       func(connection int) *packet.Will // may be nil
 	online     func(connection int)              // is called at each CONNACK; may be nil
 	home       *host                             // the only one that it connects to; nil: any
+	addresses  []*host                           // instead of home; after each connection it tries them in their order, as Paho does
 	restless   bool                              // it drops its connections and reads slowly now and then
 	off        bool                              // it does not connect again
 
@@ -25,6 +26,7 @@ type device struct {
 	sockets    []*socket
 	hasSession bool // it has got a CONNACK for a persistent session
 	subscribed bool
+	attempts   int // since the last CONNACK
 
 	flying  []*reading // in the order in which they were sent
 	sent    []*reading
@@ -73,6 +75,10 @@ func (d *device) connect() {
 	w, h := d.world, d.home
 	if d.off {
 		return
+	}
+	if len(d.addresses) > 0 {
+		h = d.addresses[d.attempts%len(d.addresses)]
+		d.attempts++
 	}
 	if h == nil {
 		h = w.hosts[w.random.IntN(len(w.hosts))]
@@ -158,6 +164,7 @@ func (d *device) resume(sessionPresent bool) {
 	}
 	d.hasSession = d.persistent
 	d.socket.accepted = true
+	d.attempts = 0
 	for _, r := range d.flying {
 		if r.acknowledged {
 			d.socket.write(packet.Packet{Type: packet.PubRel, ID: r.ID})

@@ -56,6 +56,10 @@ func (h *host) connect(in *device.Input) {
 		h.end(old, takenOver, true)
 	}
 	h.byID[c.clientID] = c
+	if h.hasOutage() {
+		h.connectLocally(c, &command, login.Will)
+		return
+	}
 	if command.Will != nil {
 		c.birth.subject = command.Will.Subject
 	}
@@ -171,15 +175,19 @@ func (h *host) connected(c *conn, e *machine.MQTTEvent) {
 	if c.state != connecting {
 		return
 	}
-	c.durable = e.Session.Durable
-	for _, sub := range e.Session.Subscriptions {
+	h.takeSubscriptions(c, e.Session)
+	h.accept(c, e.Outcome == mqttlog.Resumed)
+}
+
+func (h *host) takeSubscriptions(c *conn, s *machine.MQTTSession) {
+	c.durable = s.Durable
+	for _, sub := range s.Subscriptions {
 		h.setSubscription(c, &sub.Subscription).confirmed = true
 		if !c.link.MaySubscribe(sub.Pattern, sub.Group) {
 			c.forbidden = append(c.forbidden, filterKey{sub.Pattern, sub.Group})
 			h.count(c, mqttlog.ForbiddenFilter, natsmap.Filter{Pattern: sub.Pattern, Group: sub.Group}.String())
 		}
 	}
-	h.accept(c, e.Outcome == mqttlog.Resumed)
 }
 
 func (c *conn) connAck(resumed bool) *packet.Packet {

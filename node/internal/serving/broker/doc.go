@@ -16,6 +16,7 @@
 //
 //	connect.go    a connection begins: the CONNECT, takeovers
 //	leave.go      it ends: the DISCONNECT, the will, timeouts
+//	outage.go     without a leader, connections carry only QoS 0
 //	pipeline.go   responses go out in the order of the requests
 //	publish.go    a device's PUBLISH and PUBREL
 //	birth.go      a connected device does not stay "offline"

@@ -35,6 +35,7 @@ type host struct {
 	matcher     matcher
 	store       storeReader
 	leaving     leaving
+	sentAway    sentAway
 	claims      []claim // for the other members
 	reports     reports
 	orders      orders
@@ -50,7 +51,7 @@ type host struct {
 }
 
 func newHost(s *shared) *host {
-	h := &host{shared: s}
+	h := &host{shared: s, sentAway: sentAway{}}
 	h.outbox.host = h
 	h.store.shared = s
 	return h
@@ -78,7 +79,8 @@ type conn struct {
 	out      []byte // packets for the next pump
 
 	terms    terms
-	greeting *greeting // while it is connecting
+	greeting *greeting   // while it is connecting
+	local    *localState // nil unless it was admitted without a leader
 	// session is nil unless the machine has one for this connection. logged is true as soon as it may have one.
 	session *machine.MQTTSession
 	logged  bool
@@ -130,6 +132,11 @@ func (h *host) take(in *device.Input) {
 }
 
 func (h *host) receive(c *conn, p *packet.Packet, cost int) {
+	needsSession := p.Type == packet.PubRel || p.Type == packet.PubRec || p.Type == packet.Unsubscribe
+	if c.local != nil && c.durable && needsSession {
+		h.withholdResponse(c, cost)
+		return
+	}
 	switch p.Type {
 	case packet.Publish:
 		h.publishes++

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// leaderTimeout is how long a member without a leader keeps its connections. Their devices can then find a member that has
-	// one. It is below hostTimeout, so that no will is published for a device that is still connected here.
+	// leaderTimeout is how long a member without a leader keeps its connections. See outage.go for what follows.
+	// It is below hostTimeout, so that no will is published for a device that is still connected here.
 	leaderTimeout = 7 * ticksPerSecond
 	// requestTimeout ends a connection whose oldest request has got no outcome.
 	requestTimeout = 30 * ticksPerSecond
@@ -54,7 +54,7 @@ func (h *host) end(c *conn, why packet.Error, publishesWill bool) {
 		return
 	}
 	c.state = ending
-	if c.greeting != nil {
+	if c.greeting != nil && !c.pipeline.muted {
 		h.send(c, &packet.Packet{Type: packet.ConnAck, Reason: connAckReason(why.Reason)})
 		c.pipeline.muted = true
 	}
@@ -66,6 +66,9 @@ func (h *host) end(c *conn, why packet.Error, publishesWill bool) {
 		h.removeSubscription(c, &c.subscriptions[len(c.subscriptions)-1].Subscription)
 	}
 	h.dropLive(c)
+	if c.local != nil && publishesWill {
+		h.publishLocalWill(c)
+	}
 	if c.logged {
 		detach := mqttlog.Command{Kind: mqttlog.Detach, From: c.id, Expiry: c.terms.expiry, Sent: c.outbound.sent}
 		if publishesWill {
@@ -176,19 +179,16 @@ func (h *host) tick() {
 	if h.ticks%ticksPerSecond != 0 {
 		return
 	}
-	if len(h.byNumber)+len(h.leaving) == 0 {
-		h.leaderAt = h.ticks
-		h.reports.send(h)
-		return
-	}
 	if leader := h.Node.Leader(); leader != "" {
 		h.leaderAt = h.ticks
-		if h.registry().HasHost(h.Host) && slices.Contains(h.Node.Linked(), leader) {
+		clear(h.sentAway)
+		if h.busy() && h.registry().HasHost(h.Host) && slices.Contains(h.Node.Linked(), leader) {
 			h.Node.Send(leader, (&frame{host: h.Host}).encode())
 		}
 	}
 	h.reports.send(h)
 	h.repeatDepartures()
+	h.sentAway.forgetOld(h.ticks)
 	var due []*conn
 	for _, c := range h.byNumber {
 		if h.isCutOff(c) || c.outbound.unreadable || len(c.forbidden) > 0 || c.birth.isRefused {
@@ -200,17 +200,12 @@ func (h *host) tick() {
 		c.outbound.unreadable = false
 		h.markDirty(c)
 		if h.isCutOff(c) {
-			h.abort(c, noLeader)
+			h.cutOff(c)
 		}
 		if c.birth.isRefused && c.state == open {
 			h.repeatBirth(c)
 		}
 	}
-}
-
-func (h *host) isCutOff(c *conn) bool {
-	waits := c.state == connecting || !c.pipeline.empty() || len(c.pipeline.unconfirmed) > 0
-	return h.ticks-h.leaderAt >= leaderTimeout || (waits && h.ticks-c.pipeline.progressAt >= requestTimeout)
 }
 
 // abort ends a connection without waiting for the outcomes of its requests.

@@ -124,6 +124,10 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		h.violate(c, packet.TopicNameInvalid, err.Error())
 		return
 	}
+	if c.local != nil && p.QoS > 0 {
+		h.withholdResponse(c, cost)
+		return
+	}
 	r := request{response: responseTo[p.QoS], id: p.ID, cost: cost, done: true}
 	// A repetition must not be refused, or the client would reuse a packet ID that still counts as received.
 	if p.QoS == 2 && c.repeats(p) {
@@ -209,6 +213,11 @@ func (c *conn) fence() mqttlog.Flags {
 
 // retainLater stores a retained message whose subscribers get it through NATS.
 func (h *host) retainLater(c *conn, m *device.Message, qos byte, cost int) {
+	if c.local != nil {
+		h.count(c, h.outageCause(mqttlog.NoLeader, mqttlog.Overload), "a retained message, while the node had no leader")
+		c.link.Release(cost)
+		return
+	}
 	h.expectConfirmation(c, cost)
 	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Retain | mqttlog.RetainedCopy | c.stopFlag() | c.fence(), From: c.id, QoS: qos}, m)
 }

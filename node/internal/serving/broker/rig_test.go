@@ -38,6 +38,8 @@ type rig struct {
 	forbidden string // a subject or a pattern
 	user      string // of the next connections
 	clients   []*client
+
+	isLeaderless bool
 }
 
 const rigPacketBytes = 1 << 20
@@ -56,10 +58,16 @@ func newRig(t testing.TB) *rig {
 
 func (r *rig) Now() int64          { return r.now }
 func (r *rig) Linked() []string    { return nil }
-func (r *rig) Leader() string      { return "n1" }
 func (r *rig) SpreadApplied()      {}
 func (r *rig) CountDeliveries(int) {}
 func (r *rig) Inbox() string       { return "_INBOX.rig." }
+
+func (r *rig) Leader() string {
+	if r.isLeaderless {
+		return ""
+	}
+	return "n1"
+}
 
 func (r *rig) Propose(data []byte) (uint64, error) {
 	data[0] = protocol.MaxLevel
@@ -72,6 +80,9 @@ func (r *rig) Read(dst []byte, at machine.Location) ([]byte, error) {
 }
 
 func (r *rig) Forward(messages []frontend.Message) int {
+	if r.isLeaderless {
+		return 0
+	}
 	for i := range messages {
 		r.broker.Handle(&messages[i])
 	}

@@ -112,12 +112,16 @@ func (h *host) subscribe(c *conn, p *packet.Packet, cost int) {
 	if !ok {
 		return
 	}
+	if c.local != nil && c.durable && c.changesSession(filters) {
+		h.withholdResponse(c, cost)
+		return
+	}
 	f := &filterRequest{reasons: make([]packet.Reason, len(filters))}
 	for i := range filters {
 		f.reasons[i] = h.subscribeTo(c, f, &filters[i], i, p.Filters[i].RetainHandling)
 	}
 	// A logged command comes behind all earlier retained messages anyway.
-	f.synced = len(f.replays) == 0 || c.durable
+	f.synced = len(f.replays) == 0 || c.durable || c.local != nil
 	if !f.synced {
 		h.outbox.add(&mqttlog.Command{Kind: mqttlog.Sync, From: c.id, Request: c.pipeline.next()}, nil)
 	}
@@ -140,7 +144,7 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 		c.outbound.replays++
 		command.Flags = mqttlog.Replay
 	}
-	isLogged := c.durable || options.Group != ""
+	isLogged := c.logs(options)
 	if !exists || !isLogged {
 		h.setSubscription(c, options) // at once, so that no message with QoS 0 falls between the retained ones and the live ones
 	}
@@ -150,6 +154,11 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 		h.outbox.add(&command, nil)
 	}
 	return packet.Reason(options.QoS)
+}
+
+// logs reports whether the changes of a subscription go through the log.
+func (c *conn) logs(filter *mqttlog.Subscription) bool {
+	return c.local == nil && (c.durable || filter.Group != "")
 }
 
 func (h *host) checkSubscription(c *conn, options *mqttlog.Subscription, exists bool) packet.Reason {
@@ -196,7 +205,7 @@ func (h *host) unsubscribe(c *conn, p *packet.Packet, cost int) {
 			f.reasons[i] = packet.NoSubscriptionExisted
 		case slices.Contains(c.forbidden, filterKey{filters[i].Pattern, filters[i].Group}) && c.session.Owner != c.session.User:
 			f.reasons[i] = packet.NotAuthorized
-		case c.durable || filters[i].Group != "":
+		case c.logs(&filters[i]):
 			f.logged = append(f.logged, loggedFilter{options: filters[i], at: i})
 			h.outbox.add(&mqttlog.Command{Kind: mqttlog.Unsubscribe, From: c.id, Request: c.pipeline.next(), Subscription: filters[i]}, nil)
 		default:

@@ -1,0 +1,57 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+)
+
+func (r *rig) beginOutage() {
+	r.isLeaderless = true
+	r.broker.Follow()
+	r.pass(8 * time.Second)
+}
+
+func (r *rig) endOutage() {
+	r.isLeaderless = false
+	r.broker.Lead()
+	r.pass(time.Minute) // until the next report
+}
+
+func TestLocalConnectionsCarryQoS0AndWills(t *testing.T) {
+	r := newRig(t)
+	r.connect("earlier", nil).send(withRetain(publishPacket("setting", "old", 1, nil)))
+	r.beginOutage()
+	viewer := r.connect("viewer", nil).listen("#", 1)
+	sensor := r.connectAs(loginWithWill("sensor", "state", "offline"), nil)
+	sensor.send(publishPacket("a", "1", 1, nil), withRetain(publishPacket("setting", "new", 0, nil)), packet.Packet{Type: packet.PingReq})
+	sensor.expect("PINGRESP")
+	expect(t, "packets that hold up the socket", sensor.unreleased, 0)
+	sensor.drop(packet.Error{})
+	viewer.expect("setting=old retained, setting=new, state=offline")
+
+	r.endOutage()
+	viewer.expect("DISCONNECT 0x89, closed")
+	expect(t, "messages that were not retained", r.countOf(mqttlog.NoLeader), 1)
+}
+
+func TestALocalConnectionConfirmsNoChangeOfAStoredSession(t *testing.T) {
+	r := newRig(t)
+	panel := r.connect("panel", expiresAfter(3600)).listen("a", 1)
+	r.beginOutage()
+	panel.expect("DISCONNECT 0x89, closed")
+	resume := packet.Login{Version: packet.V5, ClientID: "panel"}
+	r.dial(resume, expiresAfter(3600)).expect("closed") // so that it tries its other addresses
+	r.dial(packet.Login{Version: packet.V5, ClientID: "panel", CleanStart: true}, nil).expect("closed")
+	r.dial(packet.Login{Version: packet.V311, ClientID: "unknown"}, nil).expect("closed")
+
+	panel = r.dial(resume, expiresAfter(3600))
+	unsubscribe := packet.Packet{Type: packet.Unsubscribe, ID: 2, Filters: []packet.Filter{{Filter: "a"}}}
+	panel.send(subscribePacket(1, "a"), subscribePacket(1, "b"), unsubscribe)
+	panel.send(packet.Packet{Type: packet.PubRel, ID: 3}, packet.Packet{Type: packet.PubRec, ID: 4})
+	panel.expect("CONNACK resumed, SUBACK 0x01")
+	r.pass(31 * time.Second)
+	panel.expect("DISCONNECT 0x89, closed")
+}
