@@ -130,7 +130,7 @@ long-timed:
 	$(TIMED_TEST) -p 2 -parallel 4 $(filter-out ./test/clients,$(filter $(TIMED),$(WHOLE)))
 	$(TIMED_TEST) $(ONLY_LONG) -p 2 -parallel 4 $(filter-out ./test/integration,$(filter $(TIMED),$(LONG)))
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(TIMED_TEST) -race -short ./test/integration)
-	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(TIMED_TEST) -race -run '^(TestLeaderDiesDuringACopy|TestStoresOfEveryFormat)$$' ./test/integration)
+	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(TIMED_TEST) -race -run '^(TestLeaderDiesDuringACopy|TestStoresOfEveryFormat|TestTheRemedyOfAFindingEndsItsProblem)$$' ./test/integration)
 
 test-all: ## everything that has to pass before a change lands: lint, test and test-long
 	@$(MAKE) lint

@@ -17,6 +17,7 @@ import (
 )
 
 func TestTheManualGivesEachMemberOfASiteItsKeys(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	tier.Program(t, "openssl")
 	s := newSecureSite(t, 3)

@@ -10,13 +10,12 @@ import (
 	"testing"
 
 	"holdfast/cli/internal/site"
-	"holdfast/test/tier"
 )
 
 const bucketKeys = "aws_access_key_id = SECRET\naws_secret_access_key = SECRET\n"
 
 func git(t *testing.T, dir, line string) string {
-	return string(sure(exec.Command(tier.Program(t, "git"), append([]string{"-C", dir}, strings.Fields(line)...)...).Output()))
+	return string(sure(exec.Command("git", append([]string{"-C", dir}, strings.Fields(line)...)...).Output()))
 }
 
 // withAllCommands returns a directory in which every command has written its files. It is both a site and a hub.

@@ -10,7 +10,6 @@ import (
 
 	"holdfast/cli/internal/site"
 	"holdfast/node/config"
-	"holdfast/test/tier"
 )
 
 // travel copies a directory as scp and zip may do: links become files, and every file is readable.
@@ -51,13 +50,12 @@ func TestANewDirectoryHasNoLinksAndSurvivesACopy(t *testing.T) {
 
 func TestAGitCloneHasNoKeysAndMakesNone(t *testing.T) {
 	t.Parallel()
-	git := tier.Program(t, "git")
 	dir, clone := t.TempDir(), t.TempDir()
 	expect(t, "init --secure --dir "+dir+" n1=10.0.0.1", 0)
 	writeFile(t, filepath.Join(dir, site.HistoryFile), "# as deploy has written it\n")
 	writeFile(t, filepath.Join(dir, "n1", ".deployed"), "{}")
 	for _, line := range []string{"init", "add .", "checkout-index --all --prefix " + clone + "/"} {
-		sure(exec.Command(git, append([]string{"-C", dir}, strings.Fields(line)...)...).Output())
+		sure(exec.Command("git", append([]string{"-C", dir}, strings.Fields(line)...)...).Output())
 	}
 	expect(t, "prepare --dir "+clone, exitFailed, "deploy --fetch")
 	var names []string

@@ -13,6 +13,7 @@ import (
 )
 
 func TestSystemdAcceptsTheBackupUnits(t *testing.T) {
+	tier.Long(t)
 	arguments := []string{"verify", "--man=no"}
 	dir := t.TempDir() // systemd would also read the other units beside them
 	for _, name := range []string{"holdfast-backup.service", "holdfast-backup.timer", "holdfast-backup-dir.service", "holdfast-backup-dir.timer", "holdfast-backup-failed@.service"} {

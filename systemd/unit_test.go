@@ -46,6 +46,7 @@ func TestUnitSettings(t *testing.T) {
 
 // TestAnalyzeVerify has systemd itself read the unit: unknown keys, bad values.
 func TestAnalyzeVerify(t *testing.T) {
+	tier.Long(t)
 	analyze := tier.Program(t, "systemd-analyze")
 	// verify wants the program to exist; any executable stands in for it.
 	text, err := os.ReadFile(unitFile)
@@ -69,6 +70,7 @@ func TestAnalyzeVerify(t *testing.T) {
 
 // TestAnalyzeSecurity bounds what a taken-over process could reach.
 func TestAnalyzeSecurity(t *testing.T) {
+	tier.Long(t)
 	analyze := tier.Program(t, "systemd-analyze")
 	out, err := exec.Command(analyze, "security", "--offline=yes", "--no-pager", "--threshold="+maxExposure, unitFile).CombinedOutput()
 	if err != nil {

@@ -266,6 +266,9 @@ func TestTheRemedyOfAFindingEndsItsProblem(t *testing.T) {
 		for name, story := range remedies {
 			stories.Go(func() { // they mostly wait, so they need no slots of parallel tests
 				t.Run(name, func(t *testing.T) {
+					if name == "MIRROR" { // its remedy needs the nats command
+						tier.Long(t)
+					}
 					story(t, &trouble{client: newClient(t, follower), node: follower, mqtt: addresses[follower], config: jetstream.StreamConfig{Name: name}})
 				})
 			})

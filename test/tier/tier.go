@@ -2,6 +2,8 @@
 //
 // `make test` runs every package with -short. `make test-long` runs, without
 // -short, each test function that calls [Long] or [testing.Short].
+//
+// Only a long test may use a program of `make tools`. So `make test` does the same on a new machine as on any other.
 package tier
 
 import (
@@ -22,6 +24,7 @@ func Long(t testing.TB) {
 // HOLDFAST_REQUIRE_TOOLS is 1. A test that lacks root or a feature of the kernel skips itself instead.
 func Missing(t testing.TB, tool string) {
 	t.Helper()
+	requireLong(t, tool)
 	end := t.Skipf
 	if os.Getenv("HOLDFAST_REQUIRE_TOOLS") == "1" {
 		end = t.Fatalf
@@ -30,9 +33,11 @@ func Missing(t testing.TB, tool string) {
 }
 
 // Program returns the path of a program that `make tools` gets, or calls [Missing]. It looks for the name in PATH,
-// and then tries the alternatives, which are other names or paths.
+// and then tries the alternatives, which are other names or paths. Call it before the test changes anything that it
+// shares with other tests.
 func Program(t testing.TB, name string, alternatives ...string) string {
 	t.Helper()
+	requireLong(t, name)
 	for _, candidate := range append([]string{name}, alternatives...) {
 		path, err := exec.LookPath(candidate)
 		if err == nil {
@@ -41,4 +46,12 @@ func Program(t testing.TB, name string, alternatives ...string) string {
 	}
 	Missing(t, name)
 	return ""
+}
+
+// requireLong fails a quick test that asks for a tool. A skip would hide that the long tier does not run the test either.
+func requireLong(t testing.TB, tool string) {
+	t.Helper()
+	if testing.Short() {
+		t.Fatalf("this test needs %s, so it must begin with tier.Long(t)", tool)
+	}
 }

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"flag"
 	"os"
 	"testing"
 )
@@ -14,7 +15,26 @@ type recorder struct {
 func (r *recorder) Skipf(string, ...any)  { r.outcome = "skipped" }
 func (r *recorder) Fatalf(string, ...any) { r.outcome = "failed" }
 
+func setFlag(t *testing.T, name, value string) {
+	before := flag.Lookup(name).Value.String()
+	t.Cleanup(func() { _ = flag.Set(name, before) })
+	err := flag.Set(name, value)
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAQuickTestFailsIfItAsksForAnInstalledProgram(t *testing.T) {
+	setFlag(t, "test.short", "true")
+	r := &recorder{TB: t}
+	Program(r, os.Args[0])
+	if r.outcome != "failed" {
+		t.Errorf("outcome %q", r.outcome)
+	}
+}
+
 func TestAMissingProgramFailsOnlyWhereToolsAreRequired(t *testing.T) {
+	setFlag(t, "test.short", "false")
 	t.Setenv("PATH", t.TempDir())
 	for required, want := range map[string]string{"": "skipped", "0": "skipped", "1": "failed"} {
 		t.Setenv("HOLDFAST_REQUIRE_TOOLS", required)

@@ -99,6 +99,7 @@ func (c *stanClient) resume(channel, group, durable string, window int) (seqs []
 }
 
 func TestNATSStreamingIsMigrated(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	program, err := servers.StreamingServer()
 	if err != nil {

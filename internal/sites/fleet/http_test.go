@@ -68,6 +68,7 @@ func TestASilentSiteHasNoFigures(t *testing.T) {
 }
 
 func TestMetricsAndAlertsAreDocumentedAndPassPromtool(t *testing.T) {
+	tier.Long(t)
 	table := NewTable(1)
 	for i, trouble := range troubles {
 		table.Take(fmt.Sprint("t", i, ".n1"), report(trouble.change), at(0))

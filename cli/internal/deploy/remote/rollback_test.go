@@ -160,6 +160,7 @@ func TestAPowerCutAtAnyCommandLeavesTheOldFilesOrTheConfirmedOnes(t *testing.T) 
 }
 
 func TestNoWayBackLeadsToAnOlderStore(t *testing.T) {
+	tier.Long(t)
 	tier.Program(t, "flock")
 	use := func(d *disk) { d.write("new store/current", "") }
 	start := func(d *disk) { d.write("etc/holdfast/.rollback/moving", "") } // as note_start of machine.sh

@@ -61,6 +61,7 @@ func TestAnAccountWithoutSudoIsNoUnreachableMachine(t *testing.T) {
 }
 
 func TestAStepWithoutItsConnectionSaysSoInPlainWords(t *testing.T) {
+	tier.Long(t)
 	tier.Program(t, "ssh")
 	s := &Session{options: []string{"-F", "none"}, destination: []string{"--", "127.0.0.1"}}
 	_, err := s.call(t.Context(), &connection{socket: filepath.Join(t.TempDir(), "gone")}, nil, nil)

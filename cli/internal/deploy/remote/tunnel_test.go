@@ -18,6 +18,7 @@ import (
 )
 
 func TestOddPathsReachTheTunnelAndAnOfflineSiteIsRecognised(t *testing.T) {
+	tier.Long(t)
 	tier.Program(t, "ssh")
 	dir := filepath.Join(t.TempDir(), `it's 100%h "$odd"`)
 	tunnel := Tunnel{Program: dir + "/holdfast", Hub: dir, Site: "North", Member: "n1", KnownHosts: dir + "/known_hosts"}

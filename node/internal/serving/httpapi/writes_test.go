@@ -176,6 +176,7 @@ func loopbackCertificate(t *testing.T) (certificate, key string) {
 
 // The comments in the manual's examples are their output.
 func TestTheExamplesOfTheManualWork(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	tier.Program(t, "curl")
 	tier.Program(t, "jq")

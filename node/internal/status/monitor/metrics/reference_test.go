@@ -69,6 +69,7 @@ func promtool(t *testing.T, input string, arguments ...string) {
 }
 
 func TestMetricsPassPromtool(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	promtool(t, fullScrape(), "check", "metrics")
 }
@@ -111,6 +112,7 @@ func TestRulesAndDashboardUseOnlyMetricsThatExist(t *testing.T) {
 }
 
 func TestEveryAlertIsTestedAndDocumented(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	tests := read(t, ruleTests)
 	for _, rule := range strings.Split(read(t, rules), "- alert: ")[1:] {
@@ -127,6 +129,7 @@ func TestEveryAlertIsTestedAndDocumented(t *testing.T) {
 }
 
 func TestPrometheusAcceptsTheManualsConfiguration(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	_, block, _ := strings.Cut(read(t, reference), "```yaml\n")
 	block, _, _ = strings.Cut(block, "```")
@@ -144,6 +147,7 @@ func TestPrometheusAcceptsTheManualsConfiguration(t *testing.T) {
 
 // promtool parses queries only as part of rules, so each query becomes a recording rule.
 func TestDashboardQueriesParse(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	var board struct {
 		Panels []struct{ Targets []struct{ Expr string } }
