@@ -89,10 +89,7 @@ func (n *Node) drain(ctx context.Context) {
 	began := time.Now()
 	deadline := began.Add(drainTimeout)
 	n.await(ctx, deadline, func() bool { return !n.member.Forwarding() })
-	time.Sleep(member.TickInterval) // a publisher that has just got its response publishes once more
-	if n.server.HasClients() {
-		time.Sleep(publisherGrace - time.Since(began))
-	}
+	awaitPausedPublishers(began, n.server.HasClients)
 	var fences []uint64
 	var leads atomic.Bool
 	n.await(ctx, deadline, func() bool {
@@ -107,6 +104,15 @@ func (n *Node) drain(ctx context.Context) {
 		n.server.DisconnectClients()
 	}
 	n.await(ctx, deadline, func() bool { return !n.member.Forwarding() }) // messages without a reply subject
+}
+
+// awaitPausedPublishers returns when each publisher has been turned away, and has not yet tried again. Call it
+// after the last response.
+func awaitPausedPublishers(refusingSince time.Time, hasClients func() bool) {
+	time.Sleep(member.TickInterval) // a publisher that has just got its response publishes once more
+	if hasClients() {
+		time.Sleep(publisherGrace - time.Since(refusingSince))
+	}
 }
 
 // await calls done on the loop until it returns true, or until the deadline.
