@@ -147,8 +147,11 @@ func TestClientFetches(t *testing.T) {
 	}
 	check(t, got[0].InProgress())
 	check(t, got[0].DoubleAck(ctx))
-	if got = drain(t, must[jetstream.MessageBatch](t)(consumer.Fetch(9, jetstream.FetchMaxWait(time.Second)))); len(got) != 6 {
+	if got = drain(t, must[jetstream.MessageBatch](t)(consumer.Fetch(6))); len(got) != 6 {
 		t.Errorf("got %v", payloads(got))
+	}
+	if more := drain(t, must[jetstream.MessageBatch](t)(consumer.Fetch(3, jetstream.FetchMaxWait(time.Second)))); len(more) != 0 {
+		t.Errorf("got %v too", payloads(more))
 	}
 	for _, m := range got {
 		check(t, m.Ack())

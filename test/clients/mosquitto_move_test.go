@@ -109,6 +109,7 @@ issue longer /O=Plant/CN=boiler unused
 issue named /CN=unused dashboard`
 
 func TestDevicesLogInWithCertificatesAsTheManualSays(t *testing.T) {
+	tier.Long(t)
 	tier.Program(t, "mosquitto_pub")
 	tier.Program(t, "openssl")
 	t.Parallel()

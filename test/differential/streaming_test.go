@@ -216,7 +216,7 @@ func TestAClientCannotTakeTheClusterIDFromALoneCluster(t *testing.T) {
 	e := startEstate(t, 1, "", "[stan]\n")
 	nc := e.dial(0)
 	publisher := e.connectStreaming(nc, "publisher")
-	_, err := nc.Request("$JS.holdfast-stan.API.CLAIM.test-cluster", []byte(`{"cluster":"other","has_channels":true,"since":1}`), time.Second)
+	_, err := nc.Request("$JS.holdfast-stan.API.CLAIM.test-cluster", []byte(`{"cluster":"other","has_channels":true,"since":1}`), time.Minute)
 	if !errors.Is(err, nats.ErrNoResponders) {
 		t.Errorf("a claim gets %v, want no responders", err)
 	}

@@ -263,7 +263,7 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 				s, err := client.js.Stream(client.ctx, "BRIEF")
 				must(t, err)
 				check(t, "messages with a max_age", s.CachedInfo().State.Msgs, 2)
-				check(t, "dates are those of the present", time.Since(s.CachedInfo().State.LastTime) < time.Minute, true)
+				check(t, "dates are those of the present", client.isPresent(s.CachedInfo().State.LastTime), true)
 			}
 			check(t, "the durable's next message", string(nextMessage(t, connectStreaming(t, n.connect(t), "after")).Data), "two")
 		})

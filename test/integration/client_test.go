@@ -53,6 +53,13 @@ type client struct {
 	ctx    context.Context
 	stream string // name for the test's stream
 	root   string // its subjects are root.>
+	began  time.Time
+}
+
+// isPresent reports whether a node's date lies in the life of this client, however long that has been.
+func (c *client) isPresent(date time.Time) bool {
+	const clockError = time.Minute
+	return date.After(c.began.Add(-clockError)) && date.Before(time.Now().Add(clockError))
 }
 
 // newClient connects a test to a node.
@@ -63,7 +70,7 @@ func newClient(t testing.TB, n *node) *client {
 
 func withConnection(t testing.TB, nc *nats.Conn) *client {
 	t.Helper()
-	c := &client{t: t, nc: nc, ctx: t.Context()}
+	c := &client{t: t, nc: nc, ctx: t.Context(), began: time.Now()}
 	var err error
 	if c.js, err = jetstream.New(nc, jetstream.WithDefaultTimeout(callLimit)); err != nil {
 		t.Fatal(err)

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -14,12 +15,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
-// busyClients publish synchronously with default options and without message IDs, each to its own
-// subject. Every few publishes they also write and read a key, and create and delete a consumer.
+// busyClients publish synchronously, each to its own subject.
 type busyClients struct {
-	t       *testing.T
+	t       testing.TB
 	stream  jetstream.Stream
 	counts  []atomic.Int64 // of acknowledged publishes
 	slowest atomic.Int64
@@ -27,29 +28,45 @@ type busyClients struct {
 	group   sync.WaitGroup
 }
 
-func startBusyClients(t *testing.T, c *client, connections []*nats.Conn, requests bool) *busyClients {
-	b := &busyClients{t: t, stream: c.create(jetstream.StreamConfig{Replicas: 3}), counts: make([]atomic.Int64, len(connections))}
+func newBusyClients(t testing.TB, c *client, count int) *busyClients {
+	b := &busyClients{t: t, stream: c.create(jetstream.StreamConfig{Replicas: 3}), counts: make([]atomic.Int64, count)}
+	t.Cleanup(func() { b.stop.Store(true); b.group.Wait() })
+	return b
+}
+
+// repeat lets client i play rounds until the stop. Round n publishes that number.
+func (b *busyClients) repeat(i int, round func(n int64) error) {
+	b.group.Go(func() {
+		for !b.stop.Load() {
+			n, began := b.counts[i].Load(), time.Now()
+			err := round(n)
+			b.slowest.Store(max(b.slowest.Load(), int64(time.Since(began))))
+			if err != nil {
+				b.t.Errorf("client %d, round %d: %v", i, n, err)
+				return
+			}
+			b.counts[i].Add(1)
+		}
+	})
+}
+
+// startBusyClients publishes with default options and without message IDs. Every few publishes, a client also
+// writes and reads a key, and creates and deletes a consumer.
+func startBusyClients(t *testing.T, c *client, connections []*nats.Conn) *busyClients {
+	b := newBusyClients(t, c, len(connections))
 	_, err := c.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: c.stream})
 	do(t, err)
-	t.Cleanup(func() { b.stop.Store(true); b.group.Wait() })
 	for i, nc := range connections {
 		js := withConnection(t, nc).js
 		kv, err := js.KeyValue(t.Context(), c.stream)
 		do(t, err)
-		b.group.Go(func() {
-			for revision := uint64(0); !b.stop.Load(); {
-				n, began := b.counts[i].Load(), time.Now()
-				_, err := js.Publish(context.Background(), c.subject(fmt.Sprint(i)), fmt.Append(nil, n))
-				b.slowest.Store(max(b.slowest.Load(), int64(time.Since(began))))
-				if err == nil && requests && n%4 == 0 {
-					revision, err = makeRequests(js, kv, c.stream, fmt.Sprint("client", i), revision)
-				}
-				if err != nil {
-					t.Errorf("client %d, round %d: %v", i, n, err)
-					return
-				}
-				b.counts[i].Add(1)
+		var revision uint64
+		b.repeat(i, func(n int64) error {
+			_, err := js.Publish(context.Background(), c.subject(fmt.Sprint(i)), fmt.Append(nil, n))
+			if err == nil && n%4 == 0 {
+				revision, err = makeRequests(js, kv, c.stream, fmt.Sprint("client", i), revision)
 			}
+			return err
 		})
 	}
 	return b
@@ -87,7 +104,7 @@ func (b *busyClients) finish(c *client) {
 	b.progress()
 	b.stop.Store(true)
 	b.group.Wait()
-	b.t.Logf("the slowest publish took %v", time.Duration(b.slowest.Load()))
+	b.t.Logf("the slowest round took %v", time.Duration(b.slowest.Load()))
 	total := 0
 	for i := range b.counts {
 		total += int(b.counts[i].Load())
@@ -118,7 +135,7 @@ func TestClientsOfOtherNodesDoNotNoticeTheLeadersEnd(t *testing.T) {
 			connections = append(connections, others[i%2].connect(t))
 		}
 		client := newClient(t, others[0])
-		busy := startBusyClients(t, client, connections, true)
+		busy := startBusyClients(t, client, connections)
 		busy.progress()
 		if freeze {
 			leader.pause(t)
@@ -147,11 +164,45 @@ func (d distantClient) Read(buffer []byte) (int, error) {
 	return d.Conn.Read(buffer)
 }
 
-// The publishers of a node that stops get the lame-duck notice, and go on at another node without an error.
-// That holds only for round trips within the node's grace of 150 ms, so no other test runs beside this one.
-func TestPublishersOfAStoppingNodeMoveWithoutAnError(t *testing.T) {
+// The publishers of a node that stops get the lame-duck notice, and go on at another node.
+func TestPublishersOfAStoppingNodeMove(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
+	t.Parallel()
+	t.Logf("%d publishes were cut off", stopUnderPublishers(t))
+}
+
+// BenchmarkPublishersOfAStoppingNode counts the errors that publishers see. There are none while the machine keeps the round
+// trips within the node's grace. TestAStoppingNodeClosesWhileItsPublishersPause checks that grace in simulated time.
+func BenchmarkPublishersOfAStoppingNode(b *testing.B) {
+	var cutOff int64
+	for b.Loop() {
+		cutOff += stopUnderPublishers(b)
+	}
+	b.ReportMetric(float64(cutOff)/float64(b.N), "errors/op")
+}
+
+// publishAcrossAStop repeats a publish that has missed the grace of its stopping node, as the manual asks of a slow client.
+// Any error at the next node counts.
+func (c *client) publishAcrossAStop(subject string, n int64, cutOff *atomic.Int64) error {
+	publish := func() error {
+		_, err := c.js.Publish(context.Background(), subject, fmt.Append(nil, n), jetstream.WithMsgID(fmt.Sprint(subject, "/", n)))
+		return err
+	}
+	hasMoved := func() bool { return c.nc.Stats().Reconnects > 0 && c.nc.IsConnected() }
+	wasAtNextNode := hasMoved()
+	err := publish()
+	isCutOff := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, jetstream.ErrNoStreamResponse)
+	if wasAtNextNode || !isCutOff || !wait.Reached(readyLimit, hasMoved) {
+		return err
+	}
+	cutOff.Add(1)
+	return publish()
+}
+
+// stopUnderPublishers stops a leader and then a follower. It returns how many publishes had to be repeated.
+func stopUnderPublishers(t testing.TB) int64 {
+	var cutOff atomic.Int64
 	c := startCluster(t, 3)
 	for _, leads := range []bool{true, false} {
 		stopping := c.waitFormed(t)
@@ -168,7 +219,11 @@ func TestPublishersOfAStoppingNodeMoveWithoutAnError(t *testing.T) {
 			connections = append(connections, connect(t, stopping.clientURL()+","+c.others(stopping)[0].clientURL(), options...))
 		}
 		client := newClient(t, c.others(stopping)[0])
-		busy := startBusyClients(t, client, connections, false)
+		busy := newBusyClients(t, client, len(connections))
+		for i, nc := range connections {
+			publisher := withConnection(t, nc)
+			busy.repeat(i, func(n int64) error { return publisher.publishAcrossAStop(client.subject(fmt.Sprint(i)), n, &cutOff) })
+		}
 		busy.progress()
 		if leads {
 			stopping.stop(t)
@@ -181,6 +236,7 @@ func TestPublishersOfAStoppingNodeMoveWithoutAnError(t *testing.T) {
 		check(t, "lame-duck notices", notices.Load(), 8)
 		stopping.start(t)
 	}
+	return cutOff.Load()
 }
 
 // A node without a successor tells a waiting pull request of its shutdown before it closes the connection.

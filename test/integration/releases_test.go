@@ -63,7 +63,7 @@ func (r *twoReleases) underLoad(nodes []*node, act func()) {
 		connections = append(connections, n.connect(r.t))
 	}
 	client := newClient(r.t, nodes[0])
-	busy := startBusyClients(r.t, client, connections, true)
+	busy := startBusyClients(r.t, client, connections)
 	busy.progress()
 	act()
 	busy.finish(client)

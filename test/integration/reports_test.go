@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -32,7 +31,7 @@ func answers(nc *nats.Conn, nodes int, subject, payload string) ([]*nats.Msg, er
 			return nil, err
 		}
 		for range nodes {
-			m, err := sub.NextMsg(5 * time.Second)
+			m, err := sub.NextMsg(callLimit)
 			if err != nil || len(m.Data) == 0 {
 				return nil, errors.Join(fmt.Errorf("%d of %d nodes answer", len(responses[i]), nodes), err)
 			}

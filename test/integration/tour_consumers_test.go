@@ -51,7 +51,7 @@ func consumerCreate(c *client) {
 	check(c.t, "max waiting", config.MaxWaiting, 512)
 	check(c.t, "pending", info.NumPending, 2)
 	check(c.t, "inactive threshold", config.InactiveThreshold, 0)
-	if time.Since(info.Created).Abs() > time.Minute {
+	if !c.isPresent(info.Created) {
 		c.t.Errorf("created at %v, want about now", info.Created)
 	}
 	// The same again is no error.

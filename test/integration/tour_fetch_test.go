@@ -28,8 +28,7 @@ func fetchExpiry(c *client) {
 	consumer := c.consumer(s, jetstream.ConsumerConfig{Durable: "d"})
 	const wait = 500 * time.Millisecond
 	before := time.Now()
-	batch, err := consumer.Fetch(5, jetstream.FetchMaxWait(wait))
-	c.drain(batch, err, 1)
+	c.pull(consumer, fmt.Sprintf(`{"batch":5,"expires":%d}`, wait), 1) // Fetch would give up by a timer of its own
 	if took := time.Since(before); took < wait/2 {
 		c.t.Errorf("fetch of what is not there took %v, want about %v", took, wait)
 	}
@@ -70,7 +69,7 @@ func fetchMaxBytes(c *client) {
 		}
 	}
 	consumer := c.consumer(s, jetstream.ConsumerConfig{Durable: "d"})
-	batch, err := consumer.FetchBytes(1500, jetstream.FetchMaxWait(time.Second))
+	batch, err := consumer.FetchBytes(1500, jetstream.FetchMaxWait(callLimit))
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -41,7 +41,7 @@ func messageGet(c *client) {
 	check(c.t, "subject", m.Subject, c.subject("a"))
 	check(c.t, "sequence", m.Sequence, 2)
 	check(c.t, "payload", string(m.Data), "2")
-	if time.Since(m.Time).Abs() > time.Minute {
+	if !c.isPresent(m.Time) {
 		c.t.Errorf("stored at %v, want about now", m.Time)
 	}
 	if m, err = s.GetLastMsgForSubject(c.ctx, c.subject("a")); err != nil {

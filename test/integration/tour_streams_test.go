@@ -144,7 +144,7 @@ func streamInfo(c *client) {
 	check(c.t, "filtered subjects", len(info.State.Subjects), 2)
 	check(c.t, "messages of a", info.State.Subjects[c.subject("a")], 1)
 	check(c.t, "messages of b", info.State.Subjects[c.subject("b")], 1)
-	if info.State.Bytes == 0 || info.State.FirstTime.After(info.State.LastTime) || time.Since(info.State.LastTime).Abs() > time.Minute {
+	if info.State.Bytes == 0 || info.State.FirstTime.After(info.State.LastTime) || !c.isPresent(info.State.LastTime) {
 		c.t.Errorf("state %+v: bytes or times are wrong", info.State)
 	}
 	if info.TimeStamp.IsZero() {

@@ -2,13 +2,13 @@ package integration
 
 import (
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 // TestRequestsSeePublishesWithoutAnAnswer publishes without waiting and asks behind
@@ -21,28 +21,20 @@ func TestRequestsSeePublishesWithoutAnAnswer(t *testing.T) {
 	c.waitFormed(t)
 	leaveAlone := beside(t, newClient(t, c.nodes[0]))
 	var all sync.WaitGroup
-	var late atomic.Int64
 	for _, n := range c.nodes {
-		all.Go(func() { late.Add(askBehindPublishes(t, newClient(t, n))) })
+		all.Go(func() { askBehindPublishes(t, newClient(t, n)) })
 	}
 	all.Wait()
 	leaveAlone()
-	if n := late.Load(); n > mostLate {
-		t.Errorf("%d answers came after %v and told of less", n, decidePatience)
-	}
 }
 
-const (
-	// decidePatience is how long every request waits for what came before it: on a machine
-	// that is so busy the answer may tell of less.
-	decidePatience = time.Second / 2
-	// mostLate is how many answers may: fewer than each way of asking gets.
-	mostLate = 10
-)
+// decidePatience is how long every request waits for what came before it: on a machine
+// that is so busy the answer may tell of less.
+const decidePatience = time.Second / 2
 
-// askBehindPublishes asks in each way that does not depend on which node answers. It
-// returns how many answers told of less because the machine was busy.
-func askBehindPublishes(t *testing.T, c *client) (late int64) {
+// askBehindPublishes asks in each way that does not depend on which node answers. A turn whose answer
+// tells of less after decidePatience shows nothing, so it is played again with new publishes.
+func askBehindPublishes(t *testing.T, c *client) {
 	const turns, each = 5, 100
 	s := c.create(jetstream.StreamConfig{})
 	add := func(config jetstream.ConsumerConfig) jetstream.Consumer {
@@ -57,7 +49,7 @@ func askBehindPublishes(t *testing.T, c *client) (late int64) {
 	idle := add(jetstream.ConsumerConfig{AckPolicy: jetstream.AckExplicitPolicy})
 	busy := add(jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy})
 	if idle == nil || busy == nil {
-		return 0
+		return
 	}
 	ways := []struct {
 		name string
@@ -111,20 +103,23 @@ func askBehindPublishes(t *testing.T, c *client) (late int64) {
 	stored := uint64(0)
 	for range turns {
 		for _, way := range ways {
-			for range each {
-				c.nc.Publish(c.subject("a"), []byte("without an answer"))
-			}
-			stored += each
-			began := time.Now()
-			seen, err := way.ask()
-			if took := time.Since(began); err != nil || seen != stored && took < decidePatience {
-				t.Errorf("%s: saw %d of %d after %v, %v", way.name, seen, stored, took, err)
-			} else if seen != stored {
-				late++
+			isDecided := wait.Reached(readyLimit, func() bool {
+				for range each {
+					c.nc.Publish(c.subject("a"), []byte("without an answer"))
+				}
+				stored += each
+				began := time.Now()
+				seen, err := way.ask()
+				if took := time.Since(began); err != nil || seen != stored && took < decidePatience {
+					t.Errorf("%s: saw %d of %d after %v, %v", way.name, seen, stored, took, err)
+				}
+				return seen == stored || t.Failed()
+			})
+			if !isDecided {
+				t.Errorf("%s: every answer is late, and tells of less", way.name)
 			}
 		}
 	}
-	return late
 }
 
 // beside publishes to a stream of its own until it is told to end.

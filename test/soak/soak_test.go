@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -50,18 +51,20 @@ func TestForgottenThingsAreFound(t *testing.T) {
 
 // TestRoundsThatStopSucceedingAreFound: that some succeeded at first is not enough.
 func TestRoundsThatStopSucceedingAreFound(t *testing.T) {
-	const length = 400 * time.Millisecond
-	began := time.Now()
-	cakes := &job{name: "cakes", round: func(*churn, context.Context, *client) error {
-		if time.Since(began) > length/4 {
-			return errors.New("it is burnt")
+	synctest.Test(t, func(t *testing.T) {
+		const length = 400 * time.Millisecond
+		began := time.Now()
+		cakes := &job{name: "cakes", round: func(*churn, context.Context, *client) error {
+			if time.Since(began) > length/4 {
+				return errors.New("it is burnt")
+			}
+			return nil
+		}}
+		c := &churn{nodes: []*servers.Node{{}}, conns: []*nats.Conn{{}}, jobs: []*job{cakes}, lead: &job{}}
+		if err := c.goOn(t.Context(), length); err == nil {
+			t.Errorf("%s, and nothing is wrong", c.counts())
 		}
-		return nil
-	}}
-	c := &churn{nodes: []*servers.Node{{}}, conns: []*nats.Conn{{}}, jobs: []*job{cakes}, lead: &job{}}
-	if err := c.goOn(t.Context(), length); err == nil {
-		t.Errorf("%s, and nothing is wrong", c.counts())
-	}
+	})
 }
 
 // TestABusyNodeIsLookedAtAgain has a node at rest whose monitor refuses the first request.
