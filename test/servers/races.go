@@ -10,10 +10,16 @@ import (
 // racesFolder is where reports of races go, below the folder of a binary.
 const racesFolder = "races"
 
+// detectsRaces reports whether the binary of a package is built with the race detector.
+func detectsRaces(source string) bool { return RaceDetector && source == Targets[0].Source }
+
 // watchRaces has every process that this one starts from now on end at the first race
 // that it detects, with a report in a file near the binary. Whatever user it runs as
 // can write that.
-func watchRaces(program string) error {
+func watchRaces(program, source string) error {
+	if !detectsRaces(source) {
+		return nil
+	}
 	folder, err := filepath.Abs(filepath.Join(filepath.Dir(program), racesFolder))
 	if err != nil {
 		return err

@@ -27,6 +27,15 @@ func BuildRevision(ctx context.Context, revision, program string, flags ...strin
 	if !HasRevision(ctx, revision) {
 		return fmt.Errorf("%s: %w", revision, ErrNoRevision)
 	}
+	if err := watchRaces(program, Targets[0].Source); err != nil {
+		return err
+	}
+	return BuildOnce(fmt.Sprintf("%q %q", revision, flags), program, func() error {
+		return compileRevision(ctx, revision, program, flags)
+	})
+}
+
+func compileRevision(ctx context.Context, revision, program string, flags []string) error {
 	top, err := exec.CommandContext(ctx, "git", "rev-parse", "--show-toplevel").Output()
 	if err != nil {
 		return fmt.Errorf("find the repository: %w", err)
@@ -45,5 +54,5 @@ func BuildRevision(ctx context.Context, revision, program string, flags ...strin
 			return fmt.Errorf("%s: %w: %s", strings.Join(words, " "), err, out)
 		}
 	}
-	return Build(ctx, source, program, Targets[0].Source, flags...)
+	return compile(ctx, source, program, Targets[0].Source, flags)
 }

@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -51,11 +52,21 @@ func Names() []string {
 // module in a folder ("": the one around us). Flags are further ones of `go build`.
 // In a program with the race detector, Holdfast gets it too; see [Races].
 func Build(ctx context.Context, module, program, source string, flags ...string) error {
+	if err := watchRaces(program, source); err != nil {
+		return err
+	}
+	root, err := filepath.Abs(cmp.Or(module, ModuleRoot()))
+	if err != nil {
+		return err
+	}
+	return BuildOnce(fmt.Sprintf("%q %q %q", root, source, flags), program, func() error {
+		return compile(ctx, module, program, source, flags)
+	})
+}
+
+func compile(ctx context.Context, module, program, source string, flags []string) error {
 	arguments, cgo := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", program}, flags...), "CGO_ENABLED=0"
-	if RaceDetector && source == Targets[0].Source {
-		if err := watchRaces(program); err != nil {
-			return err
-		}
+	if detectsRaces(source) {
 		arguments, cgo = append(arguments, "-race"), "CGO_ENABLED=1"
 	}
 	command := exec.CommandContext(ctx, "go", append(arguments, source)...)

@@ -28,6 +28,10 @@ var clockSources embed.FS
 // An overlay adds two files to the package main. They replace the function through which the Go runtime reads the
 // kernel's clocks. So no source changes, an old revision works too, and the build cache serves every other package.
 func buildWithClock(ctx context.Context, revision, program string) error {
+	return servers.BuildOnce("movable clocks at "+revision, program, func() error { return buildWithOverlay(ctx, revision, program) })
+}
+
+func buildWithOverlay(ctx context.Context, revision, program string) error {
 	replace := map[string]string{}
 	for _, name := range []string{"clock.go", "clock.s"} {
 		text, err := clockSources.ReadFile("testdata/" + name + ".txt")
