@@ -1,4 +1,4 @@
-# Everything here needs Go, git and make, and nothing from the network beyond
+# Everything here needs Go, git, make and bash, and nothing from the network beyond
 # the modules in go.sum. A test that needs more is skipped; see `make tools`.
 
 GO ?= go
@@ -18,37 +18,17 @@ export CGO_ENABLED = 0
 # the information for debuggers, and it takes a seventh of the compiler's time.
 export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off -gcflags=holdfast/...=-dwarf=false
 
-# A tier first computes, and then runs the tests that depend on real time. Nothing takes the processor from those.
-PACKAGES = $(patsubst holdfast%,.%,$(shell $(SHELL_GO) list ./...))
-# A package depends on real time if its tests start servers or wait for a state.
-TEST_IMPORTS = $(SHELL_GO) list -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./...
-TIMED = $(shell $(TEST_IMPORTS) | awk 'NF > 1 && /holdfast\/test\/(servers|wait)/ { sub("holdfast", ".", $$1); print $$1 }')
-COMPUTED = $(filter-out $(TIMED),$(PACKAGES))
-# $(call slowest_first,PACKAGES) orders them so that no core is idle at the end.
-SLOWEST = ./wal ./test/simulation ./node/machine ./test/explore ./test/architecture ./test/integration ./cli/internal/deploy ./cli ./cli/internal/migrate ./node ./test/differential ./node/jetstream
-slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))
-
-# `make test` runs the packages with -short, except these.
-NOT_QUICK = ./test/clients ./test/container ./test/torture ./test/soak ./test/bench ./test/compat ./test/testdisk ./node/demo ./examples/atomic
-QUICK_TIMED = $(filter-out $(NOT_QUICK),$(TIMED))
-# `make test-long` runs all tests of these packages. Under -short, the store's tests are in RAM, and the differential
-# tests meet a recording. In the other packages, it runs the tests that -short skips or shortens.
-WHOLE = $(NOT_QUICK) ./wal ./test/differential
-LONG_FILES = $(shell grep -lE 'tier\.Long|testing\.Short' $(wildcard $(addsuffix /*_test.go,$(filter-out $(WHOLE),$(PACKAGES)))))
-LONG = $(patsubst %/,%,$(sort $(dir $(LONG_FILES))))
-ONLY_LONG = -run '$(or $(shell awk -f .ci/long-tests.awk $(LONG_FILES)),$(error cannot list the long tests))'
-
 # With an empty build cache, the compiler and the linters spend a fifth of their time on garbage
 # collection unless their heaps may grow. Tests must not get this setting: some measure their heap.
 BIG_HEAP = GOGC=400
-GO_TEST = $(GO) test -toolexec 'env $(BIG_HEAP)' -timeout 20m
-TIMED_TEST = $(GO_TEST) -count=1
-COMPILE_TESTS = $(BIG_HEAP) $(GO) list -test -export -f '{{""}}'
+
+# The tests that the stages name. They stand here because test/architecture checks the names in this file.
+# The race detector sees the quick integration tests, and the long form of these.
+RACED = ^(TestLeaderDiesDuringACopy|TestStoresOfEveryFormat|TestTheRemedyOfAFindingEndsItsProblem)$$
+QUICK_COMPAT = ^TestReleasedAPI$$
+STAGE = @GO='$(GO)' RACED='$(RACED)' QUICK_COMPAT='$(QUICK_COMPAT)' bash .ci/stages stage $@
 
 MAKEFLAGS += --no-print-directory
-SIDE_BY_SIDE = --silent --jobs=2 --output-sync=line
-WHEN_IDLE = $(shell chrt --idle 0 true 2>/dev/null && echo chrt --idle 0 || echo nice -n 19)
-HAS_COMPILER := $(shell command -v $$($(SHELL_GO) env CC))
 
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
 
@@ -81,63 +61,27 @@ test-dist: dist ## the packages under systemd; the image under podman; the demo 
 	@GO='$(GO)' ARCHES='$(ARCHES)' sh packaging/emulate.sh
 
 test: ## unit tests, short simulations and the main process tests
-	@$(MAKE) --silent quick-computed quick-binaries
-	@$(MAKE) --silent --jobs=6 --output-sync --keep-going $(addprefix quick/,$(call slowest_first,$(QUICK_TIMED)))
-	@sh .ci/not-tested quick
-	@echo "make test passed"
-
-quick-computed:
-	$(GO_TEST) -short -p 3 $(call slowest_first,$(filter-out $(NOT_QUICK),$(COMPUTED)))
-	$(GO_TEST) -run '^TestReleasedAPI$$' ./test/compat
-
-# `go test` would link each binary beside the clusters of other packages.
-quick-binaries:
-	$(GO_TEST) -c -ldflags='-s -w' -o .tests/ $(QUICK_TIMED)
-
-quick/%:
-	cd $* && began=$$(date +%s) && if out=$$('$(CURDIR)/.tests/$(notdir $*).test' -test.short -test.paniconexit0 -test.timeout=20m 2>&1); \
-	then printf 'ok  \t%s\t%ds\n' $(patsubst .%,holdfast%,$*) $$(($$(date +%s) - began)); \
-	else printf '%s\nFAIL\t%s\n' "$$out" $(patsubst .%,holdfast%,$*); exit 1; fi
+	$(STAGE)
 
 test-long: ## the long tests, other people's clients, the race detector and the fuzz targets
-	@$(MAKE) $(SIDE_BY_SIDE) long-computed long-store schedules compile-long
-	@$(MAKE) $(SIDE_BY_SIDE) fuzz FUZZ_TIME=1000x FUZZ_WORKERS=1
-	@$(MAKE) --silent --jobs=2 long-timed long-simulation
-	@GO='$(GO)' sh .ci/not-tested long
-	@echo "make test-long passed"
+	$(STAGE)
 
-long-computed:
-	$(GO_TEST) $(ONLY_LONG) $(call slowest_first,$(filter-out ./test/simulation,$(filter $(COMPUTED),$(LONG))))
+compile: ## compiles and links for both tiers, and runs no test
+	$(STAGE)
 
-# The simulation needs neither a clock nor a disk. It gets the processor only while the tests of long-timed wait.
-long-simulation:
-	$(WHEN_IDLE) $(GO_TEST) -timeout 60m $(ONLY_LONG) ./test/simulation
-
-# The store's tests open millions of files. Go's test cache would take minutes to go through that list.
-long-store:
-	$(GO_TEST) -count=1 $(filter $(COMPUTED),$(WHOLE))
-
-# The tests of long-timed build other programs. This fills the build cache, so that they only link.
-compile-long:
-	$(COMPILE_TESTS) $(TIMED)
-	GO='$(GO)' $(BIG_HEAP) sh .ci/compile-previous
-	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(COMPILE_TESTS) -race . ./test/integration)
-
-# Two cores carry the clusters or browsers of only one line at a time.
-long-timed:
-	$(TIMED_TEST) $(ONLY_LONG) ./test/integration
-	$(TIMED_TEST) ./test/clients
-	$(TIMED_TEST) -p 2 -parallel 4 $(filter-out ./test/clients,$(filter $(TIMED),$(WHOLE)))
-	$(TIMED_TEST) $(ONLY_LONG) -p 2 -parallel 4 $(filter-out ./test/integration,$(filter $(TIMED),$(LONG)))
-	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(TIMED_TEST) -race -short ./test/integration)
-	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(TIMED_TEST) -race -run '^(TestLeaderDiesDuringACopy|TestStoresOfEveryFormat|TestTheRemedyOfAFindingEndsItsProblem)$$' ./test/integration)
+# docs/internals/testing.md describes these.
+STAGES = ci quick-computed quick-timed long-computed long-fuzz long-patient long-integration long-browsers long-timed long-race
+.PHONY: $(STAGES)
+$(STAGES):
+	$(STAGE)
 
 test-all: ## everything that has to pass before a change lands: lint, test and test-long
 	@$(MAKE) lint
 	@$(MAKE) test
 	@$(MAKE) test-long
 
-lint: format tidy vet staticcheck scripts ## gofmt, go mod tidy, go vet, staticcheck, and the linters of `make scripts`
+lint: ## gofmt, go mod tidy, go vet, staticcheck, and the linters of `make scripts`
+	$(STAGE)
 
 scripts: ## eslint and tsc on all JavaScript, ruff and mypy on all Python, also on the manual's samples
 	@sh .ci/scripts
@@ -161,11 +105,14 @@ staticcheck:
 	checker=$$($(GO) tool -n staticcheck) && cd packaging/tools && "$$checker" ./...
 
 unit: ## the tests of `make test` that only compute, without the simulation and the explorer
-	@$(GO_TEST) -short -p 3 $(call slowest_first,$(filter-out ./test/simulation ./test/explore,$(COMPUTED)))
+	$(STAGE)
+
+# The tiers run the explorer's tests that need no build tag.
+SCHEDULES = $(shell sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $$(grep -l '^//go:build' test/explore/*_test.go) | paste -s -d '|')
 
 schedules: ## what broke weaker versions of the protocol, with each rule on and off
 	$(BIG_HEAP) $(GO) vet -tags explore ./mesh ./replication ./node/replica ./test/explore
-	$(GO_TEST) -tags explore -short ./test/explore
+	@$(GO) test -timeout 20m -tags explore -short -run '^($(SCHEDULES))$$' ./test/explore
 
 # Exhaustive searches of the real cores for half of MINUTES, random walks for the
 # other half. MEMORY_MB bounds the live heap of a search.
@@ -177,27 +124,16 @@ check-long: ## the explorer, further: make check-long MINUTES=60
 race: ## the process tests with the race detector, in the tests and in the nodes; needs a C compiler
 	CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 30m -p 1 ./test/integration ./test/torture ./test/soak
 
-# Each package's test binary is built once, and what a target finds worth keeping goes
-# where `go test -fuzz` keeps it. GUIDE=-fuzz=. builds it as `go test -fuzz` does, so that
-# the search follows the code that it reaches; for a thousand inputs that build, of every
-# dependency anew, takes longer than they do. Go gives up on an input after ten seconds by
-# the clock, so nothing else runs meanwhile, except that `make test-long` gives each core one package.
+# -fuzz=. builds a binary whose search follows the code that it reaches. That compiles every dependency anew,
+# so `make long-fuzz` takes the plain test binaries for its thousand inputs.
 FUZZ_TIME ?= 10s
-GUIDE ?= $(if $(filter %x,$(FUZZ_TIME)),,-fuzz=.)
-# The thousand inputs are the same each time, as far as the machine keeps pace.
-SEEDED = $(if $(filter %x,$(FUZZ_TIME)),GODEBUG=fuzzseed=1)
 FUZZED = $(addprefix fuzz/,$(shell git grep -l '^func Fuzz' -- '*_test.go' 2>/dev/null | xargs -r -n 1 dirname | sort -u))
 FUZZ_WORKERS ?= $(shell getconf _NPROCESSORS_ONLN)
 fuzz: $(FUZZED) ## every decoder of bytes from the network or the disk, and what clients send: make fuzz FUZZ_TIME=5m
 
 fuzz/%:
 	@work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; \
-	package=$$($(GO) list ./$*) && $(BIG_HEAP) $(GO) test -c $(GUIDE) -o "$$work/test" "$$package" || exit 1; \
-	for name in $$("$$work/test" -test.list '^Fuzz'); do \
-		(cd $* && $(SEEDED) "$$work/test" -test.run '^$$' -test.fuzz "^$$name\$$" -test.fuzztime $(FUZZ_TIME) -test.parallel $(FUZZ_WORKERS) \
-			-test.fuzzcachedir "$$($(GO) env GOCACHE)/fuzz/$$package") >"$$work/log" 2>&1 || { cat "$$work/log"; exit 1; }; \
-		echo "fuzzed $$package $$name"; \
-	done
+	$(BIG_HEAP) $(GO) test -c -fuzz=. -o "$$work/test" ./$* && GO='$(GO)' sh .ci/fuzz $* "$$work/test" $(FUZZ_TIME) $(FUZZ_WORKERS)
 
 # A run of the simulation is a function of its seed; a failure prints it.
 SEED ?= 1
@@ -237,7 +173,7 @@ year: ## months of a site's life, with an operator who follows the status: make 
 soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
 	$(GO) run ./test/soak -minutes $(MINUTES)
 
-# The only targets that install packages. No other target depends on them.
+# The only targets that install packages. Only `ci` depends on one of them.
 tools: ## the programs, clients, browsers and linters that the tests need; on Debian, as root, with npm and micromamba
 	@$(BIG_HEAP) sh .ci/tools-go & building=$$!; sh .ci/tools-conda & conda=$$!; sh .ci/tools-npm & npm=$$!; failed=0; \
 	for part in tools tools-ssh tools-mosquitto tools-keepalived tools-monitoring; do sh .ci/$$part || failed=1; done; \
