@@ -29,7 +29,7 @@ type Archive struct {
 	// End is the last entry that can be restored, and Date is its date in nanoseconds since 1970.
 	End  Position
 	Date int64
-	// Term is that of End. An archive without it counts only if every store is blank. It is 0 from a member below level 8.
+	// Term is that of End. An archive without it counts only if every store is blank.
 	Term uint64
 	// Stop is set if the member stopped in order, and has applied nothing since. The log up to Stop then
 	// has every write that the member has acknowledged.

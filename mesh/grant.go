@@ -158,7 +158,7 @@ func (g *granter) judge(m *Message) (Refusal, string) {
 		return RefusedStale, "it has an archive, so the cluster is not empty"
 	case m.Status.Blank() && !m.Archive.proven() && g.restorer.doubt() != "":
 		return RefusedUnbidden, g.restorer.doubt()
-	case m.Archive.usable() && !g.members.eligible(&m.Archive): // a founder below level 8 hears of no record
+	case m.Archive.usable() && !g.members.eligible(&m.Archive): // the founder may not have heard of the record
 		return RefusedUnbidden, g.members.describeLeftArchive(m.Status.Member, &m.Archive)
 	case m.Unbidden && g.members.isLeft(&m.Status):
 		return RefusedUnbidden, sentence(g.members.describeLeftStore(&m.Status))

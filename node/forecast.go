@@ -26,10 +26,6 @@ func predictAtNode(cfg *config.Config, monitor string, nodesAccounts bool) (repo
 	if err != nil {
 		return report, err
 	}
-	if candidate.HasOtherJWTs {
-		listing, _ := monitorclient.FetchStreams(monitor) // the forecast reports a node that does not respond
-		keepOnlyKeys(candidate, listing.Streams)
-	}
 	return monitorclient.FetchForecast(monitor, candidate)
 }
 
@@ -44,18 +40,6 @@ func predictOnStore(cfg *config.Config, m *machine.Machine) (forecast.Report, er
 		state.accounts = append(state.accounts, account.Name())
 	}
 	return predict(candidate, cfg.NATS.Include, func(look func(servedState)) error { look(state); return nil })
-}
-
-// keepOnlyKeys turns HasOtherJWTs into a list of accounts, because a node of 0.7 does not know that field.
-func keepOnlyKeys(candidate *definition.Candidate, streams []streamcheck.Stream) {
-	for _, s := range streams {
-		if nkeys.IsValidPublicAccountKey(s.Account) {
-			candidate.Accounts = append(candidate.Accounts, s.Account)
-		} else {
-			candidate.HasAccounts = true
-		}
-	}
-	candidate.Accounts = slices.Compact(candidate.Accounts)
 }
 
 // servedState is a state, with the accounts that are served now.

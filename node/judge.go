@@ -89,7 +89,7 @@ func (n *Node) announceBoot(proposal *impact.Proposal) {
 	hasNotHeard := func(m MemberStatus) bool {
 		report, _ := n.observer.Beacon().Of(m.Name)
 		heard, isKnown := report.HeardBoots[n.config.Name]
-		return report.Boot != nil && (!isKnown || heard != boot) // a member that is down, or runs 0.7, has no Boot
+		return report.Boot != nil && (!isKnown || heard != boot) // a member that is down has no Boot
 	}
 	deadline := time.Now().Add(announceTimeout)
 	for slices.ContainsFunc(n.board.Status().Members, hasNotHeard) && time.Now().Before(deadline) {

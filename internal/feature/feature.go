@@ -72,7 +72,6 @@ const (
 // Level 8 came with release 0.8.
 const (
 	SourceEdits    = 8 // command: a source keeps its position through an edit, and records its first contact
-	Records        = 8 // frame: a blank member sends its record, and the term of its archive
 	Outcomes       = 8 // command: a ledger counts what nobody was told of, and nothing else; checkpoint values get version 10
 	LastingWorkers = 8 // command: ledgers and late acks also cover workers without a durable name
 

@@ -49,7 +49,7 @@ func (p Place) isUnusable() bool { return p.Fate == fate.Private || p.Fate == fa
 // isAtRisk also covers a new path on a mount that no list has. Something else may mount it at each boot, so the
 // operator is asked only once.
 func (p Place) isAtRisk(isNew bool) bool {
-	return p.Fate == fate.Private || p.Fate == fate.InMemory || p.Fate == fate.Unlisted || (isNew && p.Fate != fate.Lasts)
+	return p.Fate == fate.Private || p.Fate == fate.InMemory || (isNew && p.Fate != fate.Lasts)
 }
 
 // Edit is a change of one member's files, with what its machine says.

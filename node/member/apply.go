@@ -159,9 +159,6 @@ func (s *session) sendFrames(frames []replica.Frame) {
 		if f.Channel == replica.Raft {
 			kind = frame.Raft
 		}
-		if f.Record > 0 && !s.readsRecords(f.To) {
-			f.Body = f.Body[:len(f.Body)-f.Record]
-		}
 		s.environment.Send(f.To, kind, f.Body, f.Rest...)
 	}
 	if len(frames) > 0 && s.options.Flush != nil {

@@ -3,7 +3,6 @@ package member
 import (
 	"fmt"
 
-	"holdfast/internal/feature"
 	"holdfast/mesh"
 	"holdfast/node/member/internal/tick"
 	"holdfast/wal"
@@ -54,11 +53,6 @@ func (s *session) record() mesh.Record {
 		return mesh.Record{}
 	}
 	return s.options.Record()
-}
-
-// readsRecords reports whether another member's release can decode a membership message with a record.
-func (s *session) readsRecords(name string) bool {
-	return s.options.Levels != nil && s.options.Levels.LevelOf(name) >= feature.Records
 }
 
 // doubtTicks is the pause between two looks at an archive that is in doubt.

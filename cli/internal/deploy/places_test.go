@@ -34,34 +34,32 @@ func (m *model) Places(_ context.Context, c *plan.Change) (map[string]forecast.P
 }
 
 func TestAPlaceThatNoBootKeepsIsRefusedOrNeedsTheFlag(t *testing.T) {
-	fates := map[string]fate.Fate{"/var/tmp/": fate.Private, "/home/": fate.Hidden, "/run/": fate.InMemory, "/hand/": fate.Unlisted, "/unsure/": "unknown"}
+	fates := map[string]fate.Fate{"/var/tmp/": fate.Private, "/home/": fate.Hidden, "/run/": fate.InMemory, "/unsure/": "unknown"}
 	const ram = "ram_disk_mb = 64\n"
 	const firstInstallation = "first"
 	for _, test := range []struct{ before, after, refusal string }{
 		{firstInstallation, "store = '/var/tmp/s'\n", "choose another directory"},
 		{firstInstallation, "store = '/home/pi/s'\n", "choose another directory"},
 		{"", "archive.dir = '/home/pi/a'\n", "choose another directory"},
-		{firstInstallation, "store = '/hand/s'\n", needsAllowLoss},
-		{firstInstallation, ram + "archive.dir = '/hand/a'\n", needsAllowLoss},
-		{firstInstallation, ram + "store = '/hand/s'\narchive.dir = '/srv/a'\n", ""},
+		{firstInstallation, "store = '/unsure/s'\n", needsAllowLoss},
+		{firstInstallation, ram + "archive.dir = '/run/a'\n", needsAllowLoss},
+		{firstInstallation, ram + "store = '/unsure/s'\narchive.dir = '/srv/a'\n", ""},
 		{firstInstallation, ram + "archive.dir = '/unsure/a'\n", needsAllowLoss},
 		{"", "store = '/unsure/s'\n", needsAllowLoss},
 		{"", "archive.dir = '/var/tmp/a'\n", "choose another directory"},
-		{"", "archive.dir = '/hand/a'\n", ""}, // the stores last
-		{"", "store = '/hand/s'\n", needsAllowLoss},
+		{"", "archive.dir = '/run/a'\n", ""}, // the stores last
 		{"", "store = '/run/s'\n", needsAllowLoss},
 		{"", "store = '/small/s'\n", "has 49 MiB free, and the present store takes 50 MiB"},
 		{firstInstallation, "store = '/small/s'\n", ""},
 		{"", "store = '/unmounted/s'\n", "may have an older store"},
 		{"", "store_key_file = '/run/store.secret'\n", needsAllowLoss},
-		{firstInstallation, "store_key_file = '/hand/store.secret'\n", needsAllowLoss},
+		{firstInstallation, "store_key_file = '/run/store.secret'\n", needsAllowLoss},
 		{firstInstallation, "store_key_file = '/run/credentials/holdfast.service/key'\n", ""},
 		{"", "store_limit_mb = 49\n", needsAllowLoss},
 		{"", "store_limit_mb = 50\n", ""},
 		{ramDiskKeys, strings.Replace(ramDiskKeys, "64", "49", 1), needsAllowLoss},
-		{"archive.dir = '/hand/a'\n", ram + "store = '/ram'\narchive.dir = '/hand/a'\n", needsAllowLoss},
+		{"archive.dir = '/run/a'\n", ram + "store = '/ram'\narchive.dir = '/run/a'\n", needsAllowLoss},
 		{ramDiskKeys, ram + "archive.dir = '/run/a'\n", needsAllowLoss},
-		{ramDiskKeys, ram + "archive.dir = '/hand/a'\n", needsAllowLoss},
 		{ramDiskKeys, ram, needsAllowLoss},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -84,19 +82,17 @@ func TestAPlaceThatNoBootKeepsIsRefusedOrNeedsTheFlag(t *testing.T) {
 }
 
 func TestAPlaceThatTheSiteHadBlocksNoChangeAndShowsUntilItsRemedy(t *testing.T) {
-	for _, its := range []fate.Fate{fate.Private, fate.Unlisted} {
-		deployed(t, func(w *world) {
-			w.fates = map[string]fate.Fate{"/var/lib/": its}
-			w.refused(Options{DryRun: true}, "n1: store /var/lib/holdfast is "+string(its))
-			w.setLimit("99")
-			w.failsWith("before this run too")
-			if len(w.did(remote.Confirm)) != len(memberNames) {
-				t.Errorf("the changes: %v", w.changes)
-			}
-			w.configure("store = '/mnt/new'\n")
-			w.must(w.deploy(Options{}))
-		})
-	}
+	deployed(t, func(w *world) {
+		w.fates = map[string]fate.Fate{"/var/lib/": fate.Private}
+		w.refused(Options{DryRun: true}, "n1: store /var/lib/holdfast is private")
+		w.setLimit("99")
+		w.failsWith("before this run too")
+		if len(w.did(remote.Confirm)) != len(memberNames) {
+			t.Errorf("the changes: %v", w.changes)
+		}
+		w.configure("store = '/mnt/new'\n")
+		w.must(w.deploy(Options{}))
+	})
 }
 
 func TestARestartThatErasesTheOnlyCopyNeedsTheFlag(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -200,17 +201,27 @@ func (s *Session) Forecast(ctx context.Context, c *plan.Change, monitor string) 
 	return reportOf(s.withUploads(ctx, c, s.ask, "forecast", append([]string{monitor}, c.Remove...)...))
 }
 
-// levelWithoutStep is the highest level of release 0.7, which prints its help for the step that it lacks.
-const levelWithoutStep = 7
-
 // MaxLevel returns the highest cluster level that the program supports which the machine has after the change.
-func (s *Session) MaxLevel(ctx context.Context, c *plan.Change) (int, error) {
-	output, err := s.withUploads(ctx, c, s.ask, "max_level")
-	level, noNumber := strconv.Atoi(strings.TrimSpace(output))
-	if noNumber != nil {
-		return levelWithoutStep, err
-	}
+func (s *Session) MaxLevel(ctx context.Context, c *plan.Change) (level int, err error) {
+	err = s.askUploaded(ctx, c, &level, "max_level")
 	return level, err
+}
+
+var errOldProgram = errors.New("it would run a release before 0.8, which this program cannot deploy; " +
+	"pass a later one with --package, or deploy with the program of that release")
+
+// askUploaded runs a step of the program that Check has uploaded, and decodes its response.
+func (s *Session) askUploaded(ctx context.Context, c *plan.Change, response any, step string, arguments ...string) error {
+	output, err := s.withUploads(ctx, c, s.ask, step, arguments...)
+	switch {
+	case hasExitCode(err, unknownStep):
+		return fmt.Errorf("%w: %w", errOldProgram, err)
+	case err != nil:
+		return err
+	case !json.Valid([]byte(output)): // a program prints its help for a step that it lacks
+		return errOldProgram
+	}
+	return json.Unmarshal([]byte(output), response)
 }
 
 // Outstanding is like Forecast, for the installed files.

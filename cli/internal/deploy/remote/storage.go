@@ -7,7 +7,6 @@ import (
 	_ "embed"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 
@@ -53,14 +52,7 @@ func (s *Session) Places(ctx context.Context, c *plan.Change) (places map[string
 	if c.Delivery == plan.Deferred && c.Machine.Version == "" { // no program runs there yet
 		return nil, nil
 	}
-	output, err := s.withUploads(ctx, c, s.ask, "places", c.Paths()...)
-	if hasExitCode(err, unknownStep) {
-		return nil, fmt.Errorf("it would run a release before 0.7, which this program cannot deploy; "+
-			"pass a later one with --package, or deploy with the program of that release: %w", err)
-	}
-	if err == nil {
-		err = json.Unmarshal([]byte(output), &places)
-	}
+	err = s.askUploaded(ctx, c, &places, "places", c.Paths()...)
 	return places, err
 }
 
@@ -126,12 +118,6 @@ func (s *Session) Restore(ctx context.Context, c plan.Config, write func(io.Writ
 
 // Harms returns what the node finds against the files that Check has uploaded, as it would in a reload.
 func (s *Session) Harms(ctx context.Context, c *plan.Change) (harms []forecast.Harm, err error) {
-	output, err := s.withUploads(ctx, c, s.ask, "harms", c.Remove...)
-	if hasExitCode(err, unknownStep) || (err == nil && !json.Valid([]byte(output))) { // release 0.7 prints its help
-		return nil, nil
-	}
-	if err == nil {
-		err = json.Unmarshal([]byte(output), &harms)
-	}
+	err = s.askUploaded(ctx, c, &harms, "harms", c.Remove...)
 	return harms, err
 }

@@ -8,9 +8,8 @@ type Fate string
 // The fates of a path. The root file system counts as lasting, whatever its type.
 const (
 	Lasts    Fate = ""
-	Private  Fate = "private"  // the unit's PrivateTmp erases it when the service stops
-	Hidden   Fate = "hidden"   // the node cannot use it, as when the unit's sandbox hides it
-	InMemory Fate = "memory"   // a boot erases it
-	Unknown  Fate = "unknown"  // the system's lists lack its mount, so a boot may not repeat it
-	Unlisted Fate = "unlisted" // it was mounted by hand; only release 0.7 says so, whose nodes would start empty without it
+	Private  Fate = "private" // the unit's PrivateTmp erases it when the service stops
+	Hidden   Fate = "hidden"  // the node cannot use it, as when the unit's sandbox hides it
+	InMemory Fate = "memory"  // a boot erases it
+	Unknown  Fate = "unknown" // the system's lists lack its mount, so a boot may not repeat it
 )

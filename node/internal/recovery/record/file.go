@@ -92,7 +92,7 @@ func readMarks(configuration string) (r Record) {
 	return r
 }
 
-// removeMarks keeps release 0.7 from believing outdated marks after a way back. A mark that stays is not read beside a record.
+// removeMarks keeps outdated marks from counting if the record is lost. A mark that stays is not read beside a record.
 func removeMarks(configuration string) {
 	os.Remove(configuration + archiveMark)
 	os.Remove(configuration + stopMark)

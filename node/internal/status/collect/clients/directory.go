@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/findings"
@@ -140,7 +139,7 @@ func (d *Directory) askAll(ctx context.Context, question frame) (responses []*fr
 	got := make([]*frame, len(others))
 	var asking sync.WaitGroup
 	for i, m := range others {
-		if m.Connected && m.MaxLevel >= feature.MQTTBroker { // an earlier release does not know the frame
+		if m.Connected {
 			asking.Go(func() { got[i] = d.ask(ctx, m.Name, question) })
 		}
 	}

@@ -40,7 +40,7 @@ type Report struct {
 	Notices map[string]Notice `json:"notices,omitempty"`
 	// Volatile is true if a blackout would take its store, and it writes no archive that would keep the data.
 	Volatile bool `json:"volatile,omitempty"`
-	// Boot is what its next boot does to it, with the files that it has accepted last. Release 0.7 does not say.
+	// Boot is what its next boot does to it, with the files that it has accepted last.
 	Boot *forecast.Boot `json:"boot,omitempty"`
 	// HeardBoots has the Boot of the other members, as far as it had heard them when it read its own.
 	HeardBoots map[string]forecast.Boot `json:"heard_boots,omitempty"`
