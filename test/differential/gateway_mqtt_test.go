@@ -1,45 +1,26 @@
 package differential
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"holdfast/cli"
 	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
 // Below level 8, the MQTT gateway of nats-server serves the devices. This file goes away with it.
 
-var buildPrevious = sync.OnceValues(func() (string, error) {
-	program := filepath.Join(servers.Shared.TempDir(), servers.PreviousRelease)
-	return program, servers.BuildRevision(context.Background(), servers.PreviousRelease, program)
-})
-
-// startAtLevel7 founds the cluster with the previous release, and then starts this one.
+// startAtLevel7 founds an empty cluster whose upgrade from 0.7 is not finalized.
 func (e *estate) startAtLevel7() *estate {
 	e.t.Helper()
-	program, err := buildPrevious()
-	if errors.Is(err, servers.ErrNoRevision) {
-		e.t.Skip(err)
-	}
-	e.must(err)
-	var founders []*servers.Process
-	for i, h := range e.hosts {
-		e.writeTables(i, "")
-		p, err := servers.Here().Start(h.Folder, h.Log(), program, "run", "--config", h.Path(servers.ConfigFile))
-		e.must(err)
-		e.t.Cleanup(p.Kill)
-		founders = append(founders, p)
-	}
-	e.must(e.description.WaitWhole(e.t.Context(), servers.Timeout))
-	for _, p := range founders {
-		p.Stop(servers.Timeout)
+	const backup = "../integration/testdata/mqtt/release-0.7-empty.backup"
+	e.writeTables(0, "")
+	code := cli.Main("", []string{"restore", "--file", backup, "--config", e.hosts[0].Path(servers.ConfigFile)})
+	if code != 0 {
+		e.t.Fatalf("restore: exit code %d", code)
 	}
 	return e.startAll("")
 }

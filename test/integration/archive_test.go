@@ -98,7 +98,7 @@ func TestArchiveRestoresTheLevelOfTheMoment(t *testing.T) {
 	n.run(t, 0, "upgrade", "--finalize", "--yes")
 	n.stop(t)
 
-	for level, flags := range map[string][]string{"7": {"--time", moment}, "8": nil} {
+	for level, flags := range map[string][]string{"7": {"--time", moment}, newLevel: nil} {
 		restored := newCluster(t, 1).configureAll(t, "", "")
 		restored.nodes[0].command(t, 0, append([]string{"restore", "--archive", n.path("archive")}, flags...)...)
 		restored.startFormed(t).wantMetric(t, "holdfast_cluster_level "+level)

@@ -22,22 +22,12 @@ var theGateway = mqttService{
 	refusal: `%s.a\" has not confirmed the message: maximum messages exceeded`,
 }
 
-// startAtLevel7 founds a cluster with the previous release, and restarts it with this one. It returns the leader.
+// startAtLevel7 founds an empty cluster whose upgrade from 0.7 is not finalized. It returns the leader.
 func (c *cluster) startAtLevel7(t *testing.T) *node {
 	t.Helper()
 	requireHoldfast(t)
-	for _, n := range c.nodes {
-		n.program = previousRelease(t)
-	}
-	c.startFormed(t)
-	for _, n := range c.nodes {
-		n.kill(t)
-		n.program = program
-	}
-	for _, n := range c.nodes {
-		n.start(t)
-	}
-	return c.waitReady(t)
+	c.nodes[0].restore(t, "testdata/mqtt/release-0.7-empty.backup", nil)
+	return c.startFormed(t)
 }
 
 // awaitRetained waits until want servers have been sent the one retained message. A server reads the
@@ -92,7 +82,7 @@ func TestMQTTAcknowledgesOnlyWhatALeaderOfThePreviousReleaseStores(t *testing.T)
 	addresses := c.listenForMQTT(t, "")
 	old := previousRelease(t)
 	c.nodes[0].program, c.nodes[1].program = old, old
-	client := newClient(t, c.startFormed(t))
+	client := newClient(t, c.startAtLevel7(t))
 	client.create(jetstream.StreamConfig{})
 	c.handTo(t, c.nodes[0], client.stream)
 	checkRefusals(t, theGateway, c.nodes[2], addresses[c.nodes[2]])

@@ -62,7 +62,7 @@ func TestMQTTDevicesLoseNothingInAnUpgrade(t *testing.T) {
 	for _, n := range c.nodes {
 		n.program = old
 	}
-	c.startFormed(t)
+	c.startAtLevel7(t)
 	persistent(t, addresses[c.nodes[0]], "absent").Subscribes(1, "doors/#", "+/1").Leaves()
 	var acknowledged []string
 	publish := func(device *mqttclient.Conn) error {
@@ -323,7 +323,7 @@ func TestAFinalizedUpgradeHasItsSessionsAndSurvivesABlackout(t *testing.T) {
 
 	n.kill(t)
 	n.wipe(t)
-	wantText(t, c.startFormed(t).run(t, 0, "upgrade"), "level 8")
+	wantText(t, c.startFormed(t).run(t, 0, "upgrade"), "level "+newLevel)
 }
 
 func TestMQTTSessionsOfAnOldBackupOrArchiveAreConverted(t *testing.T) {
@@ -334,7 +334,7 @@ func TestMQTTSessionsOfAnOldBackupOrArchiveAreConverted(t *testing.T) {
 	old.stan = archiveTable
 	writer, address := old.nodes[0], old.listenForMQTT(t, "")[old.nodes[0]]
 	writer.program = previousRelease(t)
-	fillMQTT(t, newClient(t, old.startFormed(t)), address)
+	fillMQTT(t, newClient(t, old.startAtLevel7(t)), address)
 	backup := filepath.Join(t.TempDir(), "backup")
 	if out, err := exec.Command(writer.program, "backup", "--monitor", writer.monitorAddress(), "--file", backup).CombinedOutput(); err != nil {
 		t.Fatalf("backup: %v\n%s", err, out)

@@ -14,9 +14,13 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/protocol"
 	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
+
+// These are the highest levels of the previous release and of this one.
+var previousLevel, newLevel = fmt.Sprint(protocol.MaxLevel - 1), fmt.Sprint(protocol.MaxLevel)
 
 // twoReleases is a cluster whose nodes run the previous release or this one.
 type twoReleases struct {
@@ -160,7 +164,7 @@ func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
 	r.restart(n1, program, false)
 	r.lead(n2)
 	r.restart(n1, program, true)
-	wantWords(t, n1.run(t, 0, "upgrade"), "level 7", "supports level 8", "n2 runs an older release")
+	wantWords(t, n1.run(t, 0, "upgrade"), "level "+previousLevel, "supports level "+newLevel, "n2 runs an older release")
 	wantWords(t, n1.run(t, 1, "upgrade", "--finalize", "--yes"), "n2 runs an older release")
 	wantWords(t, n2.run(t, 1, "upgrade"), "still runs an older release")
 
@@ -172,7 +176,7 @@ func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
 	s.step(3, "all are upgraded, and their backups stay readable")
 	r.restart(n2, program, false)
 	r.restart(n3, program, false)
-	n3.wantMetric(t, "holdfast_cluster_level 7")
+	n3.wantMetric(t, "holdfast_cluster_level "+previousLevel)
 	if out, err := r.previousChecks(n3); err != nil {
 		t.Errorf("the previous release refuses a backup: %v\n%s", err, out)
 	}
@@ -224,7 +228,7 @@ func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
 	asked.wantMetric(t, "holdfast_upgrade_ready 1")
 	wantWords(t, asked.run(t, 0, "status"), "ready to be finalized")
 	wantWords(t, asked.run(t, 1, "upgrade", "--finalize"), "NO WAY BACK") // nobody confirms
-	asked.wantMetric(t, "holdfast_cluster_level 7")
+	asked.wantMetric(t, "holdfast_cluster_level "+previousLevel)
 	r.underLoad(r.nodes, func() { wantWords(t, asked.run(t, 0, "upgrade", "--finalize", "--yes"), "is finalized") })
 	wantWords(t, other.run(t, 0, "upgrade", "--finalize", "--yes"), "nothing to finalize")
 	out, err := r.previousChecks(other)
@@ -256,7 +260,7 @@ func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
 
 	s.step(5, "it heals with this release")
 	r.restart(other, program, false)
-	other.wantMetric(t, "holdfast_cluster_level 8")
+	other.wantMetric(t, "holdfast_cluster_level "+newLevel)
 	r.wantEverything(other)
 }
 
@@ -266,7 +270,7 @@ func TestANewClusterStartsAtTheNewLevel(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		c := startCluster(t, size)
-		wantWords(t, c.waitFormed(t).run(t, 0, "upgrade"), ": level 8", "nothing to finalize")
+		wantWords(t, c.waitFormed(t).run(t, 0, "upgrade"), ": level "+newLevel, "nothing to finalize")
 	}
 }
 

@@ -43,10 +43,8 @@ func TestMQTTSessionsOfEveryReleaseGoOn(t *testing.T) {
 		t.Fatalf("no stores: %v", err)
 	}
 	for _, archive := range archives {
+		isOfGateway := filepath.Base(archive) == "release-0.7.tar.gz"
 		for _, finalizes := range []bool{false, true} {
-			if isOfGateway := filepath.Base(archive) == "release-0.7.tar.gz"; finalizes && !isOfGateway {
-				continue
-			}
 			t.Run(fmt.Sprint(filepath.Base(archive), " finalized ", finalizes), func(t *testing.T) {
 				t.Parallel()
 				n, address := mqttStoreOwner(t)
@@ -54,7 +52,10 @@ func TestMQTTSessionsOfEveryReleaseGoOn(t *testing.T) {
 				n.start(t)
 				app := newClientOf(t, n)
 				if finalizes {
-					n.run(t, 0, "upgrade", "--finalize", "--yes")
+					plan := n.run(t, 0, "upgrade", "--finalize", "--yes")
+					check(t, "the plan names a conversion", strings.Contains(plan, "converted"), isOfGateway)
+				}
+				if finalizes && isOfGateway {
 					awaitConverted(t, app, "$MQTT_qos2in") // it has the message without a PUBREL
 				}
 				verifyMQTT(t, app, address)
@@ -132,6 +133,7 @@ func verifyMQTT(t *testing.T, app *client, address string) {
 	check(t, "the stored messages", strings.Join(app.contents(stream), " "), "released unreleased new")
 
 	withoutPubRec := connectMQTT(t, address, "without-pubrec")
+	withoutPubRec.completeReleases()
 	withoutPubRec.complete(withoutPubRec.awaitPublish("valves/1", "in flight"))
 	withoutPubComp := connectMQTT(t, address, "without-pubcomp")
 	check(t, "the packet ID of PUBREL", withoutPubComp.await(mqttRelease), "\x00\x01")
@@ -197,6 +199,19 @@ func (c *mqttClient) awaitPublish(topic, payload string) (id string) {
 		c.t.Fatalf("got %q, want %s on %s", m, payload, topic)
 	}
 	return rest[:2]
+}
+
+// completeReleases responds to each PUBREL until another packet comes. A conversion releases the IDs that may be open.
+func (c *mqttClient) completeReleases() {
+	c.t.Helper()
+	for {
+		next, err := c.in.Peek(1)
+		must(c.t, err)
+		if next[0] != mqttRelease {
+			return
+		}
+		c.send(mqttComplete, c.await(mqttRelease))
+	}
 }
 
 // complete acknowledges a message with QoS 2.

@@ -96,8 +96,8 @@ func startApplications(ctx context.Context, s *site, now func() time.Duration) (
 func (a *applications) addPlant(s *site) error {
 	password, err := s.password("plant")
 	network := &plantNetwork{nodes: s.nodes, password: password, tls: a.device.tls, now: a.now}
-	a.gauge = &gauge{plantNetwork: network, viaBroker: publisher{once: true}}
-	a.gauges = history{stream: gaugesStream, publishers: []*publisher{&a.gauge.viaBroker, &a.gauge.viaGateway}}
+	a.gauge = &gauge{plantNetwork: network, messages: publisher{once: true}}
+	a.gauges = history{stream: gaugesStream, publishers: []*publisher{&a.gauge.messages}}
 	a.screen = &screen{plantNetwork: network, holding: map[uint16]int{}}
 	s.atClose(a.screen.turnOff)
 	return err
@@ -112,12 +112,8 @@ func (a *applications) publish(ctx context.Context) {
 		a.publishers.Go(func() { a.send(js, work, "work."+work.name) })
 	}
 	a.publishers.Go(func() { a.send(a.sensors[2], a.settings.publishers[0], "$KV.settings.") })
-	// The gateway keeps packet IDs and wills only in RAM. So its devices stay away from the event, and the setpoint and
-	// the will of its connection wait in the screen's session.
-	if a.gauge.hasBroker() {
-		a.publishers.Go(func() { a.gauge.run(a.publishing) })
-		a.screen.turnOn(ctx)
-	}
+	a.publishers.Go(func() { a.gauge.run(a.publishing) })
+	a.screen.turnOn(ctx)
 	a.publishers.Go(func() {
 		for servers.Wait(a.publishing, 2*sitePace) {
 			if len(a.device.pending) < 10 {

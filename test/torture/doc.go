@@ -19,7 +19,7 @@
 //	consumers.go  ordered readers, a durable pull consumer, a push consumer with a
 //	              queue group, the workers of the queue
 //	singles.go    workers that pull single messages with a short ack wait, and have each ack confirmed
-//	pipeline.go   three stages whose workers acknowledge in a publish, and are killed or too slow; for Holdfast without -previous
+//	pipeline.go   three stages whose workers acknowledge in a publish, and are killed or too slow; for Holdfast
 //	registry.go   reads and conditional writes of a key-value bucket
 //	streaming.go  publishers and subscribers of NATS Streaming, for Holdfast without -previous
 //	hub.go        a hub that copies a stream over a slow line that is often cut, for three such nodes

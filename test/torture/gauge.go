@@ -21,8 +21,6 @@ const (
 	levelTopic      = "gauges/level"
 	setpointTopic   = "gauges/setpoint"
 	gaugeStateTopic = "state/gauge"
-
-	never = time.Duration(math.MaxInt64)
 )
 
 // plantNetwork connects the gauge and the screen to any node of a site.
@@ -59,21 +57,16 @@ func (p *plantNetwork) dial(ctx context.Context, o mqttclient.Options) (conn *mq
 // sends a DISCONNECT, so each of its connections leaves a will. One goroutine at a time uses it.
 type gauge struct {
 	*plantNetwork
-	// The gateway of release 0.7 may repeat a message, so its messages have a ledger of their own.
-	viaBroker, viaGateway publisher
-	wills                 publisher // has one for each accepted connection
-	faults                noted[string]
+	messages publisher
+	wills    publisher // has one for each accepted connection
+	faults   noted[string]
 
-	// brokerSince is when the broker began to serve the site, or never.
-	brokerSince time.Duration
 	setpoint    string // the ID of the last retained message
 	count       int
 	connections int
 	flying      *packet.Packet // a PUBLISH or its PUBREL, or nil
 	began       time.Duration  // of that message
 }
-
-func (g *gauge) hasBroker() bool { return g.brokerSince != never }
 
 // prepare makes the next message, unless one is in flight.
 func (g *gauge) prepare(topic string) {
@@ -129,11 +122,7 @@ func (g *gauge) complete(conn *mqttclient.Conn) error {
 			g.flying.Duplicate = true
 			return err
 		}
-		ledger := &g.viaGateway
-		if g.hasBroker() {
-			ledger = &g.viaBroker
-		}
-		ledger.add(sent{id: idOf(g.flying.Payload), began: g.began, ended: g.now(), seq: 1})
+		g.messages.add(sent{id: idOf(g.flying.Payload), began: g.began, ended: g.now(), seq: 1})
 		g.flying = &packet.Packet{Type: packet.PubRel, ID: g.flying.ID}
 	}
 	if _, err := conn.Exchange(g.flying, packet.PubComp); err != nil {

@@ -69,7 +69,7 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 	}
 	defer func() { err = errors.Join(err, c.end(), c.keepLogs(t.logs), os.RemoveAll(folder)) }()
 	c.Streaming, c.archives = t.streaming, c.isHoldfast() && !t.mixed
-	c.mqtt = c.isHoldfast() && !t.mixed
+	c.mqtt = c.isHoldfast()
 	if err := c.configure(); err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 		return nil, err
 	}
 	defer l.close()
-	if c.isHoldfast() && !t.mixed {
+	if c.isHoldfast() {
 		l.pipeline = &pipeline{load: l}
 		l.meters = &meters{load: l}
 	}

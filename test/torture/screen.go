@@ -131,11 +131,11 @@ func (y *year) auditScreen(ctx context.Context) error {
 	if faults := slices.Concat(g.faults.all(), y.screen.faults.all()); len(faults) > 0 {
 		return errors.New(faults[0])
 	}
-	present, err := y.screen.messages(func(delivery sent) bool { return delivery.began < g.brokerSince || y.wasAtRisk(delivery) })
+	present, err := y.screen.messages(y.wasAtRisk)
 	if err != nil {
 		return err
 	}
-	owed := &history{stream: "the screen", publishers: []*publisher{&g.viaBroker, &g.viaGateway, &g.wills}}
+	owed := &history{stream: "the screen", publishers: []*publisher{&g.messages, &g.wills}}
 	if err := y.account(owed, present, ""); err != nil {
 		return err
 	}

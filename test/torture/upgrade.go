@@ -43,7 +43,6 @@ func (y *year) upgradeAndFinalize(ctx context.Context) error {
 		return err
 	}
 	y.programs = y.programs[:olderBuild] // later rolling restarts must not go back
-	y.gauge.brokerSince = y.now()
 	return failed(errNoReturn, y.onMachine(ctx, y.anyNode(), "upgrade --finalize"))
 }
 

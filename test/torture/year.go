@@ -132,9 +132,6 @@ func (o *options) liveYear(ctx context.Context, folder string) (code int, err er
 	if err != nil {
 		return 0, err
 	}
-	if o.from != "" || o.previous != "" {
-		y.gauge.brokerSince = never
-	}
 	err = y.operate(ctx)
 	for i, plan := range o.planYear() {
 		if err != nil {
