@@ -83,6 +83,8 @@ const (
 // Level 9 comes with release 0.9.
 const (
 	OutageCauses = 9 // command: MQTT counts unstored wills, and messages that were not retained without a leader, under their own causes
+	ReleasedIDs  = 9 // command: a converted MQTT session releases the packet IDs that the gateway may have left open
+
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.

@@ -82,6 +82,10 @@ func (a *Account) convertGateway(r *mqtt.Registry, c *mqttlog.Command) {
 				s.remove(seq, cause)
 			}
 		}
+	case mqttlog.ReleaseIDs:
+		if a.machine.Level() >= feature.ReleasedIDs {
+			r.Convert(c)
+		}
 	default:
 		r.Convert(c)
 	}

@@ -16,6 +16,7 @@ var mqttLayers = map[string]layer{
 	serving + "broker": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
 		"internal/header", "internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
 		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "mqttgateway", serving + "reserved",
+		"internal/feature",
 	}},
 	serving + "broker/device": {pure: true, imports: []string{"internal/mqtt/packet"}},
 }

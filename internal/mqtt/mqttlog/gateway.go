@@ -91,6 +91,7 @@ const (
 	Remove       // Stream, Numbers as ascending sequences
 	RemoveStored // like Remove, unless a stream has refused the publish before this command
 	CloseGateway // ClientID as the name of a member's server; Numbers is not empty if it can be linked to other clusters
+	ReleaseIDs   // ClientID; its client gets a PUBREL for every packet ID before any message. It needs level 9
 )
 
 // Target is a session that gets a message.
@@ -147,7 +148,7 @@ func (c *Command) appendStep(f fields) fields {
 }
 
 func (c *Command) readStep(r *protocol.Reader) {
-	s := &Step{Action: Action(ReadAtMost(r, uint64(CloseGateway)))}
+	s := &Step{Action: Action(ReadAtMost(r, uint64(ReleaseIDs)))}
 	c.Step = s
 	c.ClientID, s.Stream = ReadText(r), ReadText(r)
 	c.PacketID = uint16(ReadAtMost(r, math.MaxUint16))

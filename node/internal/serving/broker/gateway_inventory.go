@@ -122,10 +122,8 @@ func (in *inventory) recipients(s *machine.Stream, seq uint64, needing []*machin
 	return all, isKept
 }
 
-// lastPacketID returns a packet ID above those that the client may hold, or 0 if it can hold none.
-//
-// A client keeps the ID of a message with QoS 2 until its PUBREL, and takes another message with that ID for a repetition. The
-// gateway has stored the ID only with the PUBREC. But it counts from 1, once for each delivery and each retained message.
+// lastPacketID estimates the highest packet ID that the client may hold, or returns 0 if it can hold none. The gateway counts
+// from 1, once for each delivery and each retained message. Level 8 cannot release unknown IDs, so it goes on behind them.
 func (s *oldSession) lastPacketID(account *machine.Account) uint16 {
 	var used uint64
 	mayHoldID := false

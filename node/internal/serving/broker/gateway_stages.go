@@ -2,10 +2,13 @@ package broker
 
 import (
 	"cmp"
+	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/internal/serving/frontend"
@@ -80,15 +83,50 @@ func (v *converter) adopt(s *oldSession) {
 		}
 		next = stored.Seq + 1
 	}
+	canRelease := v.Machine.Level() >= feature.ReleasedIDs
+	releasesAll := canRelease && v.mayHoldUnknownID(s)
+	if v.obstacle != 0 {
+		return
+	}
 	if !v.takeSpace(int64(frontend.CommandOverhead+len(s.ID)), int64(mqttlog.SessionMemory+len(s.ID)), true) {
 		return
 	}
 	v.to.Unconverted += unparsed
-	c := &mqttlog.Command{ClientID: s.ID, PacketID: s.lastPacketID(v.account), Step: &mqttlog.Step{Action: mqttlog.Adopt, Numbers: ids}}
+	c := &mqttlog.Command{ClientID: s.ID, Step: &mqttlog.Step{Action: mqttlog.Adopt, Numbers: ids}}
+	if !canRelease {
+		c.PacketID = s.lastPacketID(v.account)
+	}
 	if records := v.account.Stream(mqttlog.GatewaySessions); records != nil && v.inventory.kept[s.hash] {
 		c.From.Number = uint64(records.Incarnation())
 	}
 	v.writeStep(c)
+	if releasesAll {
+		v.writeStep(&mqttlog.Command{ClientID: s.ID, Step: &mqttlog.Step{Action: mqttlog.ReleaseIDs}})
+	}
+}
+
+// mayHoldUnknownID reports whether the gateway has sent a session a message with QoS 2, and has not got its PUBREC.
+//
+// The client keeps that packet ID until a PUBREL, and discards any other message with it (MQTT-4.3.3-10). The gateway has had
+// the ID only in RAM. Its counter restarts with the server, and also counts messages that have left no trace. So it can be any ID.
+func (v *converter) mayHoldUnknownID(s *oldSession) bool {
+	for _, pattern := range slices.Sorted(maps.Keys(s.Cons)) {
+		c := v.account.Consumer(mqttlog.GatewayMessages, s.Cons[pattern].Durable)
+		if c == nil || s.qosOfConsumer(pattern) != 2 {
+			continue
+		}
+		for _, delivery := range c.Unacked(0, math.MaxInt) {
+			stored, exists := c.Stream().Message(delivery.Seq)
+			if !exists { // its QoS is unknown
+				return true
+			}
+			m, isRead := v.read(stored)
+			if qos, _ := natsmap.QoS(m.Header); !isRead || qos == 2 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (v *converter) adoptFilters(s *oldSession) {

@@ -74,15 +74,17 @@ func (r *Registry) restoreGroup(serial uint64, in *protocol.Reader) *Group {
 
 // The bits of a session.
 const (
-	bitDurable = 1 << iota
-	bitOwner   // it differs from the user, and follows
-	bitDoubted // such packet IDs follow the unreleased ones
+	bitDurable  = 1 << iota
+	bitOwner    // it differs from the user, and follows
+	bitDoubted  // such packet IDs follow the unreleased ones
+	bitReleases // releaseUpTo follows the packet IDs; from level 9 on
 )
 
 func (s *Session) encode() []byte {
 	dst := appendTexts(appendNumbers(nil, s.registry.serial), s.ClientID, s.User)
 	dst = command.AppendFlag(s.Holder.Append(dst), s.Connected)
-	dst = appendNumbers(dst, bitIf(s.Durable, bitDurable)|bitIf(s.Owner != s.User, bitOwner)|bitIf(s.doubted.Len() > 0, bitDoubted))
+	bits := bitIf(s.Durable, bitDurable) | bitIf(s.Owner != s.User, bitOwner) | bitIf(s.doubted.Len() > 0, bitDoubted)
+	dst = appendNumbers(dst, bits|bitIf(s.releaseUpTo > 0, bitReleases))
 	if s.Owner != s.User {
 		dst = appendTexts(dst, s.Owner)
 	}
@@ -90,6 +92,9 @@ func (s *Session) encode() []byte {
 	dst = appendIDs(s.Will.Append(dst), &s.unreleased)
 	if s.doubted.Len() > 0 {
 		dst = appendIDs(dst, &s.doubted)
+	}
+	if s.releaseUpTo > 0 {
+		dst = appendNumbers(dst, s.releaseUpTo)
 	}
 	dst = appendNumbers(dst, uint64(len(s.Subscriptions)))
 	for _, sub := range s.Subscriptions {
@@ -121,6 +126,9 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 	s.unreleased = readIDs(in)
 	if bits&bitDoubted != 0 {
 		s.doubted = readIDs(in)
+	}
+	if bits&bitReleases != 0 {
+		s.releaseUpTo = in.Uvarint()
 	}
 	each(in, func() {
 		var options mqttlog.Subscription

@@ -88,6 +88,9 @@ func (r *Registry) Convert(c *mqttlog.Command) {
 	case step.Action == mqttlog.Disown:
 		s.losses = nil // its original has lost nothing
 		r.end(s)
+	case step.Action == mqttlog.ReleaseIDs:
+		s.releaseUpTo = s.lastNumber + math.MaxUint16 // these numbers have each packet ID once
+		r.all.touch(s)
 	case step.Action == mqttlog.KeepID:
 		s.unreleased.Add(c.PacketID)
 		s.measure()
@@ -109,6 +112,7 @@ func (r *Registry) undoConversion(s *Session) {
 	s.waiting = nil
 	s.clear()
 	s.waiting = own
+	s.releaseUpTo = 0
 	s.forgetUnreleased()
 }
 

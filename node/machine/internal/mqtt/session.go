@@ -34,6 +34,9 @@ type Session struct {
 	doubted                   packet.IDSet // those of the unreleased IDs that are from before a founding
 	windowLimit, sharedWindow int
 	lastNumber                uint64 // of a delivery
+	// The deliveries up to the number releaseUpTo are only PUBRELs; see mqttlog.ReleaseIDs. It stays after they are
+	// numbered, because takeBack can lower lastNumber.
+	releaseUpTo uint64
 
 	// These are not part of the state.
 	readyIn uint64 // the last entry with a Ready event

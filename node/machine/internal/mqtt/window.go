@@ -40,11 +40,17 @@ func (s *Session) HasPacketID(id uint16) bool {
 
 // AwaitsAcks reports whether an ack would let the session take another message.
 func (s *Session) AwaitsAcks() bool {
-	return len(s.waiting) > 0 || slices.ContainsFunc(s.groups, func(sub *Subscription) bool { return sub.origin.group.count > 0 })
+	hasShared := func(sub *Subscription) bool { return sub.origin.group.count > 0 }
+	return len(s.waiting) > 0 || s.owesReleases() || slices.ContainsFunc(s.groups, hasShared)
 }
+
+func (s *Session) owesReleases() bool { return s.lastNumber < s.releaseUpTo }
 
 // fill moves messages into the window of a connected session: first its own, then those of its groups.
 func (r *Registry) fill(s *Session) {
+	for s.Connected && len(s.window) < s.windowLimit && s.owesReleases() {
+		r.addToWindow(s, Delivery{QoS: 2, Released: true})
+	}
 	for s.Connected && len(s.window) < s.windowLimit && s.skipGone() {
 		r.addToWindow(s, s.pop())
 	}
