@@ -12,23 +12,16 @@ import (
 type difference struct{ program, aspect, is, changelog string }
 
 const (
-	relayLine  = "A push consumer that delivers into a stream needs only the subjects that others can bring there"
-	routerLine = "A user may pass on a reply subject that it has received, and the headers of a schedule if no stream gets them"
-	rollupLine = "a user's `Nats-Rollup: all` needs all the stream's subjects"
+	willsLine    = "Wills no longer stop a cluster whose store is full"
+	majorityLine = "Without a majority, messages with QoS 0 keep flowing between the devices of a node"
+	importLine   = "MQTT devices follow a reloaded import"
 )
 
 // differences is the one list of the intended differences to the previous release. A new release begins with an empty list.
 var differences = []difference{
-	{"listener on >", "heard", "@.ask", "A reload no longer opens private inboxes"},
-	{"auditor", "received", `\$JS.EVENT.ADVISORY.@ @`, "such a user again receives the advisories that a stream has stored"},
-	{"relay .* beside a source", "stored in @-books", `@.order=\d+ @.refund=\d+`, relayLine},
-	{"relay .* beside a source", "findings", "", relayLine},
-	{"absent named worker", "findings", "lost_messages no_worker", "A consumer with acks is a worker if it outlives its client"},
-	{"router for _INBOX_own", "passed reply", "_INBOX_own.1", routerLine},
-	{"router .*", "passed header", "timer", routerLine},
-	{"rollup with allow_msg_schedules", "rollup of all", "nats: rollup value invalid.*", rollupLine},
-	{"rollup with allow_msg_schedules", "stored in @", `@.other=\d+ @.own=1`, rollupLine},
-	{"rollup with allow_msg_schedules", "findings", "refused_messages", rollupLine},
+	{"full store", "purge|QoS 1 after the purge", works, willsLine},
+	{"lost majority", "QoS 0 without a majority", works, majorityLine},
+	{"reloaded import", "the device hears after the reload", "added", importLine},
 }
 
 // findDifference returns the difference that explains a value, or nil.

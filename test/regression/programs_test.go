@@ -31,7 +31,8 @@ func programs() (all []program) {
 	} {
 		all = append(all, steadyWorker(kind), absentWorker(kind))
 	}
-	return append(all, failingWorker(), roller("allow_rollup_hdrs"), roller("allow_msg_schedules"), bucketUsers(), auditor())
+	all = append(all, failingWorker(), roller("allow_rollup_hdrs"), roller("allow_msg_schedules"), bucketUsers(), auditor())
+	return append(all, sensor(0), sensor(1), sensor(2), sleepingDevice(), failingDevice())
 }
 
 // listener has a user with a wide subscription, beside a client and its service.

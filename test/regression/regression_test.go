@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,13 +31,27 @@ func TestMain(m *testing.M) { os.Exit(servers.RunTests(m)) }
 func TestProgramsSeeWhatThePreviousReleaseShowed(t *testing.T) {
 	tier.Long(t)
 	older, newer := build(t, *previous), build(t, *next)
+	// The incidents mostly wait, so they run beside the seeds, however few tests may run in parallel.
+	var running sync.WaitGroup
+	was, is := make([]facts, len(incidents)), make([]facts, len(incidents))
+	for i, incident := range incidents {
+		running.Go(func() { t.Run(incident.name+" previous", func(t *testing.T) { was[i] = incident.observe(t, older) }) })
+		running.Go(func() { t.Run(incident.name+" next", func(t *testing.T) { is[i] = incident.observe(t, newer) }) })
+	}
 	seen := map[*difference]bool{}
 	for seed := range *seeds {
 		t.Run(fmt.Sprint("seed ", seed+1), func(t *testing.T) { compare(t, seed+1, older, newer, seen) })
 	}
+	running.Wait()
+	for i := range incidents {
+		for _, f := range unexplained(was[i], is[i]) {
+			t.Errorf("%s: %s: was %q, is %q", f.program, f.aspect, was[i][f], is[i][f])
+		}
+		noteExplained(was[i], is[i], seen)
+	}
 	for i, d := range differences {
 		if !seen[&differences[i]] && !t.Failed() {
-			t.Errorf("%s: %s: a difference is listed, but no seed shows it", d.program, d.aspect)
+			t.Errorf("%s: %s: a difference is listed, but no run shows it", d.program, d.aspect)
 		}
 	}
 }
@@ -78,6 +93,19 @@ func timeline(random *rand.Rand) []event {
 	return slices.Concat([]event{{"the start", (*site).start}, reload, {"the upgrade", (*site).upgrade}}, later, []event{reload})
 }
 
+// unexplained returns the facts that differ, although no difference is listed for them.
+func unexplained(was, is facts) []fact {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(was)), func(f fact) bool { return was[f] == is[f] || findDifference(f, is[f]) != nil })
+}
+
+func noteExplained(was, is facts, seen map[*difference]bool) {
+	for f := range was {
+		if was[f] != is[f] {
+			seen[findDifference(f, is[f])] = true
+		}
+	}
+}
+
 // compare adds the intended differences that it meets to seen.
 func compare(t *testing.T, seed uint64, older, newer string, seen map[*difference]bool) {
 	judge, judged := newSite(t, seed, older, older), newSite(t, seed, older, newer)
@@ -94,16 +122,10 @@ func compare(t *testing.T, seed uint64, older, newer string, seen map[*differenc
 		var differing []fact
 		wait.Reached(timeout, func() bool { // sources and relays store in the background
 			was, is = judge.observe(), judged.observe()
-			differing = slices.DeleteFunc(slices.Collect(maps.Keys(was)), func(f fact) bool {
-				return was[f] == is[f] || reported[f] || findDifference(f, is[f]) != nil
-			})
+			differing = slices.DeleteFunc(unexplained(was, is), func(f fact) bool { return reported[f] })
 			return len(differing) == 0
 		})
-		for f := range was {
-			if was[f] != is[f] {
-				seen[findDifference(f, is[f])] = true
-			}
-		}
+		noteExplained(was, is, seen)
 		for _, f := range differing {
 			reported[f] = true
 			t.Errorf("after %s: %s: %s: was %q, is %q", e.name, f.program, f.aspect, was[f], is[f])

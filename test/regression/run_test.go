@@ -28,6 +28,7 @@ type run struct {
 	id         string
 	random     *rand.Rand
 	node       *servers.Node
+	mqtt       string // the node's address for devices
 	firstRound int
 
 	clients map[string]*client
@@ -45,6 +46,7 @@ func newRun(s *site, p program, id string, random *rand.Rand) *run {
 	const latestStart = 3 // so some programs have state from before the upgrade, and others begin after it
 	r := &run{program: p, t: s.t, id: id, random: random, clients: map[string]*client{}, seen: facts{}}
 	r.node = s.nodes[random.IntN(len(s.nodes))]
+	r.mqtt = s.mqtt[r.node]
 	r.firstRound = random.IntN(latestStart + 1)
 	for _, role := range slices.Sorted(maps.Keys(p.users)) {
 		s.addUser(id+role, r.expand(p.users[role]))

@@ -30,7 +30,8 @@ type site struct {
 	t        *testing.T
 	cluster  *servers.Cluster
 	nodes    []*servers.Node
-	upgraded string // the binary after the upgrade
+	mqtt     map[*servers.Node]string // the addresses for devices
+	upgraded string                   // the binary after the upgrade
 	hash     []byte
 
 	runs    []*run
@@ -38,27 +39,38 @@ type site struct {
 	reloads int
 }
 
-func newSite(t *testing.T, seed uint64, binary, upgraded string) *site {
-	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
+// newEmptySite has neither users nor programs, and has not started.
+func newEmptySite(t *testing.T, binary string, size int) *site {
+	cluster := &servers.Cluster{Folder: t.TempDir(), Secret: strings.Repeat("secret", 8)}
+	nodes, err := cluster.OnLoopback(servers.Targets[0], binary, size)
 	check(t, err)
-	s := &site{t: t, upgraded: upgraded, hash: hash}
-	s.cluster = &servers.Cluster{Folder: t.TempDir(), Settings: `findings_after = "1s"`, Secret: strings.Repeat("secret", 8)}
-	// Like an invited site it has a hub, so its streams receive in queue groups. The line is down.
-	s.cluster.Include = servers.SiteInclude(servers.Address(t), "")
+	s := &site{t: t, cluster: cluster, nodes: nodes, mqtt: map[*servers.Node]string{}}
+	for _, n := range nodes {
+		s.mqtt[n] = servers.Address(t)
+		n.Include = fmt.Sprintf("mqtt { listen: %q }\n", s.mqtt[n])
+		t.Cleanup(func() {
+			if n.Process.Running() {
+				n.Process.Kill()
+			}
+		})
+	}
+	return s
+}
+
+func newSite(t *testing.T, seed uint64, binary, upgraded string) *site {
 	size := 1
 	if seed%2 == 0 {
 		size = 3
 	}
-	s.nodes, err = s.cluster.OnLoopback(servers.Targets[0], binary, size)
+	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
 	check(t, err)
-	t.Cleanup(func() {
-		s.disconnect()
-		for _, n := range s.nodes {
-			if n.Process.Running() {
-				n.Process.Kill()
-			}
-		}
-	})
+	s := newEmptySite(t, binary, size)
+	s.upgraded = upgraded
+	s.hash = hash
+	s.cluster.Settings = `findings_after = "1s"`
+	// Like an invited site it has a hub, so its streams receive in queue groups. The line is down.
+	s.cluster.Include = servers.SiteInclude(servers.Address(t), "")
+	t.Cleanup(s.disconnect)
 
 	s.addUser("admin", "admin = true")
 	s.canary = newRun(s, program{}, "canary", rand.New(rand.NewPCG(seed, 0)))
@@ -92,9 +104,10 @@ func (s *site) awaitWhole() {
 }
 
 func (s *site) disconnect() {
-	for _, r := range append(s.runs, s.canary) {
+	for _, r := range s.runs {
 		r.disconnect()
 	}
+	s.canary.disconnect()
 }
 
 // restart restarts one node after the other.
@@ -123,8 +136,13 @@ func (s *site) finalize() {
 
 // reload adds an unrelated user. The programs stay connected.
 func (s *site) reload() {
-	s.reloads++
 	s.addUser(fmt.Sprint("unrelated", s.reloads), `publish = ["unrelated"]`)
+	s.applyFiles()
+}
+
+// applyFiles lets each node reload the present settings.
+func (s *site) applyFiles() {
+	s.reloads++
 	for _, n := range s.nodes {
 		s.configure(n)
 		check(s.t, n.Process.Signal(syscall.SIGHUP))
