@@ -84,7 +84,7 @@ const (
 const (
 	OutageCauses = 9 // command: MQTT counts unstored wills, and messages that were not retained without a leader, under their own causes
 	ReleasedIDs  = 9 // command: a converted MQTT session releases the packet IDs that the gateway may have left open
-
+	EarlyPlaces  = 9 // delivery: an uncommitted ack frees its place below MaxAckPending for an early delivery
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -142,6 +142,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	9: {
 		"stores and backups get the formats of release 0.9",
 		"the losses of MQTT clients get the causes unstored_will and no_leader",
+		"a worker at its max_ack_pending gets the next messages before its acks are synced, unless that limit is 1",
 	},
 }
 

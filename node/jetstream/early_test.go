@@ -170,7 +170,7 @@ func TestTheLogRecordsWhatWasSentEarly(t *testing.T) {
 // runEarlyModel returns the number of messages that were sent early.
 func runEarlyModel(t *testing.T, stream server.StreamConfig, random *rand.Rand) (early int) {
 	config := work()
-	config.AckWait, config.MaxAckPending = time.Second, 5+random.IntN(40)
+	config.AckWait, config.MaxAckPending = time.Second, 2+random.IntN(2<<random.IntN(5))
 	f, node := withEarlyWork(t, stream, config, 15)
 	type numbers struct{ stream, consumer, deliveries uint64 }
 	unrecorded, recorded := map[numbers]bool{}, map[numbers]bool{}
@@ -207,7 +207,9 @@ func runEarlyModel(t *testing.T, stream server.StreamConfig, random *rand.Rand) 
 			f.send(wire.NextPrefix+"ORDERS.work", "worker", "", fmt.Sprintf(`{"batch":%d,"expires":300000000}`, 1+random.IntN(3)))
 		case draw < 45 && len(jobs) > 0:
 			f.send(jobs[0].reply, "", "", []string{"", "", "", "", "-NAK", "+TERM", "+WPI"}[random.IntN(7)])
-			jobs = jobs[1:]
+			if random.IntN(4) > 0 { // otherwise the worker responds twice
+				jobs = jobs[1:]
+			}
 		case draw < 60:
 			for range 5 {
 				f.send("orders."+string(rune('a'+random.IntN(2))), "", "", "job")
@@ -224,7 +226,7 @@ func runEarlyModel(t *testing.T, stream server.StreamConfig, random *rand.Rand) 
 		case draw < 66:
 			filter := []string{"orders.a", "orders.b", "orders.>"}[random.IntN(3)]
 			request("CONSUMER.CREATE.ORDERS.work", fmt.Sprintf(`{"stream_name":"ORDERS","config":{"durable_name":"work","ack_policy":"explicit",`+
-				`"ack_wait":1000000000,"max_ack_pending":%d,"filter_subject":%q}}`, 1+random.IntN(40), filter))
+				`"ack_wait":1000000000,"max_ack_pending":%d,"filter_subject":%q}}`, 1+random.IntN(2*config.MaxAckPending), filter))
 		case draw < 68:
 			node.cutOff = random.IntN(3) == 0
 		case draw < 73:

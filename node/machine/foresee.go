@@ -6,6 +6,7 @@ import (
 	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/nanos"
+	"holdfast/node/machine/internal/position"
 )
 
 // Footprint says how the commands of a batch could change which new messages a consumer gets next.
@@ -14,11 +15,9 @@ type Footprint = command.Footprint
 // IsUnawaited reports whether nobody waits for the commit of a batch.
 func IsUnawaited(batch []byte) bool { return command.IsUnawaited(batch) }
 
-// Ahead describes the first deliveries of a consumer that are in the log, and not applied yet. The zero
+// Ahead describes the first deliveries and acks of a consumer that are in the log, and not applied yet. The zero
 // value stands for none.
-type Ahead struct {
-	StreamSeq, ConsumerSeq uint64 // of the last one
-}
+type Ahead = position.Ahead
 
 // CountAhead returns the number of those deliveries.
 func (c *Consumer) CountAhead(ahead Ahead) uint64 {
@@ -52,7 +51,7 @@ func (s *Stream) publishMayRemove() bool {
 func (c *Consumer) Foresee(ahead Ahead, until int64, visit func(d Delivery, size int) bool) {
 	messages, passed := &c.stream.messages, c.CountAhead(ahead)
 	maxAge := nanos.Span(c.stream.config.MaxAge)
-	c.position.EachNewAfter(ahead.StreamSeq, passed, func(seq uint64) bool {
+	c.position.EachNewAfter(ahead, passed, func(seq uint64) bool {
 		r, _ := messages.Index().Get(seq)
 		expires := maxAge > 0 && messages.TimestampOf(seq) <= until-maxAge
 		if expires || messages.IsReplaced(seq, r.Subject) {

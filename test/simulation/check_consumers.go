@@ -33,6 +33,8 @@ type consumerTruth struct {
 
 	balance balance // see check_losses.go
 
+	early map[earlyDelivery]uint64 // their stream sequences; see check_places.go
+
 	pauses []*pauseTruth
 	reset  resetTruth // the newest one
 	// generation counts the resets. What was delivered before one is not compared
@@ -147,6 +149,7 @@ func (c *checks) delivered(h *host, to, reply, subject string, header, payload [
 	}
 	if number >= consumer.NextSeq() {
 		c.sentEarly(p, t, consumer, to, seq, text)
+		c.takesPlace(t, consumer, earlyDelivery{p, number}, seq)
 	} else if i := sort.Search(len(t.handed), func(i int) bool { return t.handed[i].count >= number }); generation >= 0 && i < len(t.handed) {
 		handed := &t.handed[i]
 		c.nothingWhilePaused(p, k, t, handed, seq)
@@ -172,9 +175,6 @@ func (c *checks) sentEarly(p *process, t *consumerTruth, consumer *machine.Consu
 	_, stored := consumer.Stream().Message(seq)
 	if !stored || seq <= consumer.LastGiven() || config.AckPolicy != server.AckExplicit || consumer.HasKeys() {
 		c.world.fail("sent too early: %s delivers %q to %s before the commit", p.host.name, text, consumer.Name())
-	}
-	if _, unacked := consumer.Backlog(); config.MaxAckPending > 0 && unacked >= config.MaxAckPending {
-		c.world.fail("sent too early: %s delivers %q to %s, which is full", p.host.name, text, consumer.Name())
 	}
 	if t.reset.at.before(p.position()) || t.reset.at == p.position() {
 		t.notToALaterPull(c, to, seq, text)

@@ -148,6 +148,7 @@
 //   - check_consumers.go: a consumer never skips, and does not deliver what is known to
 //     be acknowledged [a consumer's floor skips a message; a deposed leader serves a later pull
 //     request: order_test.go];
+//   - check_places.go: an early delivery keeps MaxAckPending, and only a committed ack frees a single place;
 //   - check_losses.go: each message that a consumer gets is acknowledged, open or counted as lost, and a count
 //     lasts for a day [a removed message that was delivered is not counted];
 //   - check_limits.go: an account has never more streams than it may have [the limits

@@ -150,6 +150,7 @@ func (c *consumer) addAck(ack machine.Ack, reply []byte) {
 	}
 	if ack.Kind == machine.AckDone || ack.Kind == machine.AckTerm {
 		ack.ConsumerSeq = c.machine.FloorFor(ack)
+		c.freePlace(ack.StreamSeq)
 	}
 	if ack.Kind == machine.AckNak || ack.Kind == machine.AckReturn {
 		c.early.returnedIn = c.set.Batcher.OpenNumber()
@@ -213,7 +214,10 @@ func letterReason(text []byte) string {
 func (c *consumer) needsAcks() bool {
 	lacksSpace := c.freeDeliveries() == 0
 	removes := c.machine.Stream().Config().Retention != server.LimitsPolicy
-	return c.full() || lacksSpace || removes || c.config().PriorityPolicy == server.PriorityOverflow
+	// A worker that has just got an early delivery will hardly need the commit. If it does, its request hurries the acks.
+	goesOnEarly := c.early.undecided > 0 && c.freesEarly()
+	lacksPlace := c.full() && !goesOnEarly
+	return lacksPlace || lacksSpace || removes || c.config().PriorityPolicy == server.PriorityOverflow
 }
 
 // writeAcks writes the collected acks of the consumer as one command, with the reason of the last ack or "".

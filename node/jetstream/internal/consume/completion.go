@@ -54,9 +54,11 @@ func (ac *acksCompletion) Applied(_ *frontend.Waiter, replies []byte, _ *machine
 		ac.set.Bus.Publish(reply, nil, nil, nil)
 		requests.Leave(outer)
 	}
-	(*consumer)(ac).schedule()
+	c := (*consumer)(ac)
+	c.forgetSettled()
+	c.schedule()
 	return false
 }
 
 // Refused drops the acks. Their messages are delivered again.
-func (*acksCompletion) Refused(*frontend.Waiter) {}
+func (ac *acksCompletion) Refused(*frontend.Waiter) { ac.places = places{} }

@@ -76,6 +76,7 @@ type consumer struct {
 	}
 
 	early    early
+	places   places
 	prefetch *prefetch   // for the Deliver in flight, or nil
 	repair   *repairWait // nil unless the consumer waits for an unreadable message
 

@@ -89,7 +89,9 @@ func (c *consumer) deliverEarly(now int64) bool {
 func (c *consumer) foresee(messages int, now, timestamp int64) {
 	e, p := &c.early, c.set.prefetches.take(now)
 	c.prefetch = p
-	c.machine.Foresee(e.sent, timestamp+foresight, func(d machine.Delivery, size int) bool {
+	ahead := e.sent
+	ahead.Freed = c.freedPlaces(messages)
+	c.machine.Foresee(ahead, timestamp+foresight, func(d machine.Delivery, size int) bool {
 		if len(p.data)+size > maxEarlyBytes || !p.add(c.set.Reader, d.Location) {
 			return false
 		}
@@ -151,6 +153,9 @@ func (c *consumer) sendEarly() {
 	result := machine.Result{Deliveries: e.unsent}
 	last := &e.unsent[len(e.unsent)-1]
 	e.sent = machine.Ahead{StreamSeq: last.StreamSeq, ConsumerSeq: last.ConsumerSeq}
+	for i := range e.unsent {
+		c.places.sent = append(c.places.sent, place{seq: e.unsent[i].StreamSeq})
+	}
 	c.releaseUnsent()
 	c.delivered(nil, false, &result)
 	c.dropPrefetch()
@@ -168,6 +173,7 @@ type earlyCompletion consumer
 // Applied sends the messages, unless that has happened.
 func (ec *earlyCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.Result) bool {
 	c := (*consumer)(ec)
+	c.places.noteApplied(w.Number)
 	if !ec.end() {
 		return (*deliverCompletion)(c).Applied(&frontend.Waiter{Ref: (*pull)(nil)}, nil, result)
 	}
@@ -184,6 +190,7 @@ func (ec *earlyCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine
 
 // Refused lets the consumer propose another delivery.
 func (ec *earlyCompletion) Refused(*frontend.Waiter) {
+	ec.places = places{}
 	if !ec.end() {
 		(*deliverCompletion)(ec).Refused(&frontend.Waiter{})
 	}

@@ -14,13 +14,16 @@ func (p *Position) Stalled() bool {
 
 // Deliverable returns how many new messages MaxAckPending lets the consumer deliver now. With keys, a result
 // above 1 is an upper bound.
-func (p *Position) Deliverable() uint64 {
+func (p *Position) Deliverable() uint64 { return p.deliverable(p.Unacked.Len()) }
+
+// deliverable is Deliverable if that many places are taken.
+func (p *Position) deliverable(taken int) uint64 {
 	count := p.Waiting()
 	if p.keys != nil {
 		count = p.mostByKey()
 	}
 	if limit := p.config.MaxAckPending; limit > 0 && p.config.AckPolicy != server.AckNone {
-		return min(count, uint64(max(limit-p.Unacked.Len(), 0)))
+		return min(count, uint64(max(limit-taken, 0)))
 	}
 	return count
 }
@@ -77,10 +80,17 @@ func (p *Position) EachNew(visit func(seq uint64) bool) {
 // FollowsStream reports whether the new messages are the wanted ones from the cursor on, in the stream's order.
 func (p *Position) FollowsStream() bool { return p.keys == nil && len(p.skips) == 0 }
 
-// EachNewAfter is EachNew without the first messages, if the position FollowsStream. passed is their number,
-// and last is the sequence of the last of them.
-func (p *Position) EachNewAfter(last, passed uint64, visit func(seq uint64) bool) {
-	for deliverable := p.Deliverable(); passed < deliverable; passed++ {
+// Ahead describes the first deliveries and acks that are in the log, and not applied yet.
+type Ahead struct {
+	StreamSeq, ConsumerSeq uint64 // of the last delivery
+	Freed                  int    // places below MaxAckPending that the acks free, including places of those deliveries
+}
+
+// EachNewAfter is EachNew behind the commands that are ahead, if the position FollowsStream. passed is the number of
+// their deliveries.
+func (p *Position) EachNewAfter(ahead Ahead, passed uint64, visit func(seq uint64) bool) {
+	last := ahead.StreamSeq
+	for deliverable := p.deliverable(p.Unacked.Len() - ahead.Freed); passed < deliverable; passed++ {
 		var found bool
 		if passed == 0 {
 			last, found = p.nextAhead()
