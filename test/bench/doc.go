@@ -28,7 +28,7 @@
 //	list       a reader lists the 30 keys of a bucket; also the bytes that a node writes for one listing
 //	wear10     bytes that a node writes for a message and its ack, at ten a second
 //	fetch1     one worker fetches a message of a backlog and acknowledges it; with delayed syncs, also their number
-//	fetch10    the same with ten messages at a time
+//	fetch10    the same with ten messages at a time and max_ack_pending 10, as `nats bench js fetch --batch 10`
 //	confirm    fetch1 with an ack whose confirmation the worker waits for
 //	async128   128 B, 2,000 publishes outstanding
 //	async1k    1 KiB, 2,000 outstanding

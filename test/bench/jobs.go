@@ -14,9 +14,9 @@ import (
 // jobLoads have one worker. They run on three nodes and on a single one.
 var jobLoads = []load{
 	{"wear10", "a message and its ack, at ten a second", (*turn).wearAtTen, onceOnDisk},
-	{"fetch1", "fetch 1 and ack", fetch(1, jetstream.Msg.Ack), fetches},
-	{"fetch10", "fetch 10 and ack", fetch(10, jetstream.Msg.Ack), fetches},
-	{"confirm", "fetch 1 and a confirmed ack", fetch(1, confirmAck), fetches},
+	{"fetch1", "fetch 1 and ack", fetch(worker{batch: 1, ack: jetstream.Msg.Ack}), fetches},
+	{"fetch10", "fetch 10 and ack, `max_ack_pending` 10", fetch(worker{batch: 10, maxAckPending: 10, ack: jetstream.Msg.Ack}), fetches},
+	{"confirm", "fetch 1 and a confirmed ack", fetch(worker{batch: 1, ack: confirmAck}), fetches},
 }
 
 // fetches leaves out `sync_interval: always`, which syncs no delivery and no ack, and would take minutes to store the jobs.
@@ -26,10 +26,19 @@ func confirmAck(m jetstream.Msg) error { return m.DoubleAck(context.Background()
 
 func (t *turn) wearAtTen(ctx context.Context) error { return t.wearEvery(ctx, time.Second/10) }
 
-// fetch works off a backlog as `nats bench js fetch` does.
-func fetch(batch int, ack func(jetstream.Msg) error) func(*turn, context.Context) error {
+// worker says how a load fetches its jobs.
+type worker struct {
+	batch         int
+	maxAckPending int // 0 for the default; `nats bench js fetch` sets it to its batch
+	ack           func(jetstream.Msg) error
+}
+
+// fetch works off a backlog.
+func fetch(w worker) func(*turn, context.Context) error {
+	batch, ack, config := w.batch, w.ack, plainConsumer
+	config.MaxAckPending = w.maxAckPending
 	return func(t *turn, ctx context.Context) error {
-		consumer, backlog, err := t.backlog(ctx)
+		consumer, backlog, err := t.backlog(ctx, config)
 		if err != nil {
 			return err
 		}
@@ -66,7 +75,7 @@ func fetch(batch int, ack func(jetstream.Msg) error) func(*turn, context.Context
 }
 
 // backlog fills a stream, and returns a new consumer and the number of its messages.
-func (t *turn) backlog(ctx context.Context) (jetstream.Consumer, int, error) {
+func (t *turn) backlog(ctx context.Context, config jetstream.ConsumerConfig) (jetstream.Consumer, int, error) {
 	load := small
 	load.stream = t.load.name
 	leader, err := t.stream(ctx, streamConfig(load.stream))
@@ -89,7 +98,7 @@ func (t *turn) backlog(ctx context.Context) (jetstream.Consumer, int, error) {
 		return nil, 0, err
 	}
 	servers.Wait(ctx, quietTime)
-	consumer, err := t.consumer(ctx, load.stream, plainConsumer)
+	consumer, err := t.consumer(ctx, load.stream, config)
 	return consumer, int(published), err
 }
 
