@@ -49,14 +49,24 @@ func (p *space) lowerFilesBound() {
 	p.bounds.files = max(p.bounds.data, min(p.bounds.files, p.allocated()))
 }
 
-// overdraw lets the files exceed the size limit for a checkpoint, and reports whether they may grow further now. A checkpoint
-// writes all changed state before it frees the old copy, and nothing else can free space. Trimming returns the blocks.
-func (p *space) overdraw() bool {
-	highest := p.opt.MaxBytes + largestReserve
+// The size limit yields where the store would otherwise stand still for good. Trimming returns the blocks.
+const (
+	// A checkpoint writes all changed state before it frees the old copy, and nothing else can free space.
+	checkpointOverdraft = largestReserve
+	// In a store that is recovering, a checkpoint may have taken the space for the entry of a purge.
+	recoveryOverdraft = largestReserve / 2
+	// recoveryCommitBytes bounds a commit that gets recoveryOverdraft, so that a follower does not use it to catch up.
+	recoveryCommitBytes = 32 << 10
+)
+
+// overdraw raises the bound of the files by one step, to at most so many bytes above the size limit. It reports whether they
+// can grow further now.
+func (p *space) overdraw(mostBytes int64) bool {
+	highest := p.opt.MaxBytes + mostBytes
 	if p.opt.MaxBytes == 0 || p.bounds.files >= highest || p.available() <= p.belowLimit() {
 		return false
 	}
-	p.bounds.files = min(p.bounds.files+2*smallestGrowth, highest)
+	p.bounds.files = min(p.bounds.files+smallestGrowth, highest)
 	return true
 }
 

@@ -50,19 +50,18 @@ func TestAStoreWithoutAReserveTakesAPurgeAfterARestart(t *testing.T) {
 	d := openDir(t, ramFolder(t), Options{MaxBytes: 8 << 20})
 	s := openStoreIn(t, d)
 	commit(t, s, founded())
-	fill := func() (entries int) {
-		for s.Commit(&protocol.Write{Entries: grown(s.Last()+1, 1, 4000)}) == nil {
-			entries++
-		}
-		return entries
-	}
 	growFull(t, s, 4000)
-	fill()
+	for err := error(nil); err == nil; {
+		err = s.Commit(&protocol.Write{Entries: grown(s.Last()+1, 1, 4000)})
+	}
 	must(t, s.Abandon())
 	s = openStoreIn(t, d)
-	if entries := fill(); entries < 50 {
-		t.Errorf("%d entries fit after the restart", entries)
+	if growFull(t, s, 4000) == 0 {
+		t.Error("no entry fits after the restart")
 	}
+	// A checkpoint takes the rest.
+	commit(t, s, checkpointAt(s.Last(), nil, protocol.Pair{Key: []byte("sessions"), Value: make([]byte, 300<<10)}))
+	commit(t, s, &protocol.Write{Entries: grown(s.Last()+1, 2, 4000)})
 	purge(t, s, 1)
 	if s.Room() < s.Reserve() {
 		t.Errorf("%d bytes are free after the purge", s.Room())

@@ -130,10 +130,21 @@ func (s *Store) admit(t *transaction, byValue bool) error {
 	if err != nil {
 		return err
 	}
+	if !fits && s.mayRecoverWith(t) {
+		hasGrown := s.space.overdraw(recoveryOverdraft)
+		if hasGrown {
+			return s.admit(t, byValue)
+		}
+	}
 	if t.refused = !fits && (len(t.frame.Entries) > 0 || !t.relocation.empty()); t.refused {
 		return s.refusal(need)
 	}
 	return s.space.coverHoles(need)
+}
+
+// mayRecoverWith reports whether the store is recovering, and the entries of a transaction are as small as those of a purge.
+func (s *Store) mayRecoverWith(t *transaction) bool {
+	return s.space.isRecovering && len(t.frame.Entries) > 0 && costOf(t.frame.Entries, true).bytes <= recoveryCommitBytes
 }
 
 func (s *Store) refusal(need int64) error {
@@ -266,7 +277,7 @@ func (s *Store) updateIndex(t *transaction) (tail []layout.Entry, err error) {
 		case list && errors.Is(err, indexdb.ErrTooShort):
 			list, again = false, true
 		case t.upkeep && t.checkpointIndex() != 0:
-			again = s.space.overdraw()
+			again = s.space.overdraw(checkpointOverdraft)
 		}
 	}
 	return nil, err

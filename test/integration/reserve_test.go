@@ -119,7 +119,7 @@ func TestNoClientUsesUpTheReserve(t *testing.T) {
 				wantWords(t, f.run(t, 0, "losses"), "unstored_will", `stream "TELE" has refused`)
 			}
 			f.wantFreed(t)
-			if strings.Contains(f.log(), reserveIsUsedUp) {
+			if strings.Contains(f.logSince(t, 0), reserveIsUsedUp) {
 				t.Error("the reserve was used up")
 			}
 		})
@@ -142,7 +142,7 @@ func TestAStoreThatTheWillsOfThePreviousReleaseHaveFilledComesBack(t *testing.T)
 			}
 		}
 	})
-	wait.Until(t, 2*time.Minute, "the node stands still", func() bool { return strings.Contains(f.log(), "which is full") })
+	wait.Until(t, 2*time.Minute, "the node stands still", func() bool { return strings.Contains(f.logSince(t, 0), "which is full") })
 	stopDevices()
 	f.kill(t)
 	devices.Wait()
