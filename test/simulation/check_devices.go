@@ -90,8 +90,8 @@ func (p *plant) checkViewer(stored []string) {
 	}
 }
 
-// checkWills: each connection that has ended has one will. No state of a connection follows its will, or a state of a later
-// connection. The last state is retained.
+// checkWills: each connection that has ended has one will, unless it was admitted without a leader.
+// No state of a connection follows its will, or a state of a later connection. The last state is retained.
 func (p *plant) checkWills(d *device) {
 	w, topic := p.world, "state/"+d.id
 	var states []string
@@ -117,7 +117,11 @@ func (p *plant) checkWills(d *device) {
 		states = append(states, a.payload)
 	}
 	for _, s := range d.sockets {
-		if hasWill := slices.Contains(states, fmt.Sprint("offline ", s.number)); s.accepted && hasWill == (s == d.socket) {
+		hasWill := slices.Contains(states, fmt.Sprint("offline ", s.number))
+		if s.isLocal && s == d.socket {
+			w.fail("%s still has the connection that it got without a leader", d.id)
+		}
+		if s.accepted && !s.isLocal && hasWill == (s == d.socket) {
 			w.fail("%s has connection %d now, and the will of connection %d is published: %v", d.id, d.socket.number, s.number, hasWill)
 		}
 	}

@@ -18,6 +18,7 @@ type socket struct {
 	cost               int   // of the packets that the broker has not released
 	accepted           bool  // the device has got its CONNACK
 	closed             bool  // by the broker
+	isLocal            bool  // its member had no leader at the CONNACK, so its will is not stored
 }
 
 // isOpen reports whether the broker still has the connection.
@@ -67,6 +68,10 @@ func (s *socket) Send(packets []byte) (full bool) {
 			w.fail("%s cannot decode %x: %v", s.device.id, rest, err)
 		}
 		rest = rest[size:]
+		if p.Type == packet.ConnAck {
+			status, _ := s.process.member.Raft()
+			s.isLocal = status.Leader.Name == ""
+		}
 		s.output(func() { s.device.receive(&p) })
 	}
 	full = s.device.restless && w.chance(0.02)
