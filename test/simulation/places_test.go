@@ -64,3 +64,23 @@ func TestAPowerFailureKeepsTheOrderOfASinglePlace(t *testing.T) {
 		w.shutDown()
 	}
 }
+
+func TestFreedPlacesOutliveTheirLeader(t *testing.T) {
+	const jobs = 100
+	defer reportViolation(t)
+	w, workers := limitedWorld(t, 3, jobs, 2)
+	for _, k := range workers {
+		k.fetch()
+	}
+	for range 3 {
+		before := len(workers[0].firsts)
+		w.runUntil(w.now+10*second, func() bool { return len(workers[0].firsts) >= before+20 && w.leader() != nil })
+		leader := w.leader().host
+		w.checks.disturbed()
+		leader.crash()
+		leader.restart(100 * millisecond)
+	}
+	if repeated := finishJobs(t, w, workers, jobs); repeated > 0 {
+		t.Errorf("%d deliveries were not counted", repeated)
+	}
+}
