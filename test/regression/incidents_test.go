@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -131,7 +132,7 @@ PLANT { users: [{user: plant, password: %[1]s}], jetstream: enabled,
 	s.note("the device hears after the reload", hear())
 }
 
-// fillStore lets a device return again and again to a full store. Each connection leaves a will for the stream that has filled it.
+// fillStore lets devices return again and again to a full store. Each connection leaves a will for the stream that has filled it.
 func fillStore(s *scene) {
 	const storeMB = 16
 	s.cluster.Settings = fmt.Sprint("store_limit_mb = ", storeMB)
@@ -147,22 +148,33 @@ func fillStore(s *scene) {
 		s.t.Fatal(err)
 	}
 
-	will := &packet.Will{Topic: "tele/plug/LWT", Payload: payload, QoS: 1, Retain: true}
-	for range storeMB << 20 / len(payload) { // the wills alone would fill the store, so they exceed any reserve
-		device, err := mqttclient.Dial(s.address, mqttclient.Options{Dial: dial, ID: "plug", Will: will})
-		if err != nil {
-			s.t.Logf("the device gives up: %v", err)
-			break
-		}
-		_ = device.Publish(mqttclient.Message(1, "tele/plug/SENSOR", string(payload))) // the first ones may still fit
-		device.Close()
+	// The wills take half of the store, which exceeds its reserve. More would only take longer, because a full store paces connects.
+	const devices = 16
+	rounds := storeMB<<20/2/len(payload)/devices + 1
+	var returning sync.WaitGroup
+	for i := range devices {
+		returning.Go(func() { s.leaveWills(fmt.Sprint("plug", i), payload, rounds) })
 	}
+	returning.Wait()
 	err = js.PurgeStream("TELE")
 	s.noteOutcome("purge", err)
 	if err == nil {
 		err = s.persist(s.storeReading)
 	}
 	s.noteOutcome("QoS 1 after the purge", err)
+}
+
+func (s *scene) leaveWills(id string, payload []byte, count int) {
+	will := &packet.Will{Topic: "tele/" + id + "/LWT", Payload: payload, QoS: 1, Retain: true}
+	for range count {
+		device, err := mqttclient.Dial(s.address, mqttclient.Options{Dial: dial, ID: id, Will: will})
+		if err != nil {
+			s.t.Logf("%s gives up: %v", id, err)
+			return
+		}
+		_ = device.Publish(mqttclient.Message(1, "tele/"+id+"/SENSOR", string(payload))) // the first ones may still fit
+		device.Close()
+	}
 }
 
 // loseMajority kills two of three nodes, and starts them again.
