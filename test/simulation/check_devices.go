@@ -103,6 +103,9 @@ func (p *plant) checkWills(d *device) {
 		var state string
 		var connection int
 		_, _ = fmt.Sscan(a.payload, &state, &connection) // addBeacon has written it
+		if state == "online" && a.qos == 0 {
+			continue // the broker could not store it, so the device may repeat it
+		}
 		if slices.Contains(states, a.payload) {
 			w.fail("%s is %q twice", d.id, a.payload)
 		}

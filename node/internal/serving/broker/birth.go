@@ -5,11 +5,12 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/machine"
 )
 
 // A birth is a message that a device publishes on the topic of its own will, such as "online". A will is never refused, so a
 // refused birth would leave a connected device "offline". Hence such a birth still reaches the connected subscribers, with QoS 0.
-// If it has the retain flag, the host also repeats it until it is retained.
+// If it has the retain flag, the host also repeats it until it is retained, or until another client has written that topic.
 
 // birthRequest marks the number of a request that retains a birth. No pipeline reaches such a number.
 const birthRequest = 1 << 62
@@ -48,7 +49,32 @@ func (h *host) refuseRetained(c *conn, r *response) {
 	}
 	if b.isOf(r.request) {
 		b.isRefused = true
-		b.isCounted = true
+		h.watchBirth(c)
+	}
+}
+
+// watchBirth notes a birth whose refusal is counted, and which is repeated from now on. It replaces another on the same topic.
+func (h *host) watchBirth(c *conn) {
+	h.cancelBirth(c.birth.subject, c.id)
+	c.birth.isCounted = true
+	h.repeatedBirths[c.birth.subject] = c
+}
+
+// cancelBirth ends the repetition of the birth on a subject, unless the writer is its own connection.
+func (h *host) cancelBirth(subject string, writer mqttlog.Connection) {
+	c := h.repeatedBirths[subject]
+	if c != nil && c.id != writer && c.birth.isCounted {
+		c.birth.settle(c.birth.awaited)
+	}
+}
+
+// supersedeBirth follows a committed publish, so that no repetition overwrites a newer retained message.
+func (h *host) supersedeBirth(e *machine.MQTTEvent, timestamp int64) {
+	if len(h.repeatedBirths) == 0 || e.Outcome != mqttlog.Done || !e.Has(mqttlog.RetainedCopy) {
+		return
+	}
+	if m := h.store.readCommitted(e, timestamp); m != nil {
+		h.cancelBirth(m.subject, e.From)
 	}
 }
 
@@ -64,7 +90,7 @@ func (h *host) rescueBirth(c *conn, request uint64, p *publishRequest) {
 		return
 	}
 	b.awaited |= birthRequest
-	b.isCounted = true
+	h.watchBirth(c)
 	h.repeatBirth(c)
 }
 

@@ -143,6 +143,18 @@ func TestABirthThatItsStreamRefusesStillEndsOffline(t *testing.T) {
 	expect(t, "retained", r.retainedAt("#"), "tele/a=online retained")
 }
 
+func TestARefusedBirthDoesNotOverwriteALaterRetainedMessage(t *testing.T) {
+	r := newRig(t)
+	other := r.connect("other", nil)
+	other.send(withRetain(publishPacket("a", "old", 1, nil)))
+	r.measure(0)
+	r.connectAs(loginWithWill("a", "a", "offline"), nil).send(withRetain(publishPacket("a", strings.Repeat("x", 2000), 1, nil)))
+	other.send(withRetain(publishPacket("a", "newer", 1, nil)))
+	r.measure(1 << 30)
+	r.pass(3 * time.Second)
+	expect(t, "retained", r.retainedAt("a"), "a=newer retained")
+}
+
 // The rule: whatever devices do in a full store, they keep within their part of the reserve. Once there is space again, exactly
 // the connected devices are "online".
 func TestRandomDevicesKeepWithinTheReserveAndEndInTheirTrueState(t *testing.T) {

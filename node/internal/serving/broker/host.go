@@ -45,13 +45,15 @@ type host struct {
 	liveBytes   int    // in the queues of all connections
 	leaderAt    uint64 // the last tick at which this member knew a leader
 
+	repeatedBirths map[string]*conn // by subject
+
 	publishes, deliveries uint64 // see Totals
 
 	nextGatewayReport uint64 // a tick
 }
 
 func newHost(s *shared) *host {
-	h := &host{shared: s, sentAway: sentAway{}}
+	h := &host{shared: s, sentAway: sentAway{}, repeatedBirths: map[string]*conn{}}
 	h.outbox.host = h
 	h.store.shared = s
 	return h
@@ -163,6 +165,7 @@ func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
 	if e.Kind == mqttlog.Published {
 		h.published(e, timestamp)
 		h.retainAtPeers(e, timestamp)
+		h.supersedeBirth(e, timestamp)
 	}
 	if e.Kind == mqttlog.Connected && !e.Has(mqttlog.Late) {
 		h.yieldToLogged(e.Session.ClientID)

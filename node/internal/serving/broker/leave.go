@@ -189,6 +189,7 @@ func (h *host) tick() {
 	h.reports.send(h)
 	h.repeatDepartures()
 	h.sentAway.forgetOld(h.ticks)
+	maps.DeleteFunc(h.repeatedBirths, func(_ string, c *conn) bool { return c.state != open || !c.birth.isCounted })
 	var due []*conn
 	for _, c := range h.byNumber {
 		if h.isCutOff(c) || c.outbound.unreadable || len(c.forbidden) > 0 || c.birth.isRefused {

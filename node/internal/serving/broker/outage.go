@@ -158,3 +158,22 @@ func (h *host) publishLocalWill(c *conn) {
 	h.deliverLocally(c, &publishRequest{message: m, retain: w.Retain})
 	c.link.Route(m, 0)
 }
+
+// announceLocalBirth gives a birth with QoS 1 or 2 to the connected subscribers with QoS 0, because they also get the wills.
+func (h *host) announceLocalBirth(c *conn, topic, subject string, p *packet.Packet) {
+	if c.local.will == nil {
+		return
+	}
+	subject, allowed := h.permit(c, topic, subject)
+	if !allowed || subject != c.local.will.Subject {
+		return
+	}
+	m := &device.Message{Subject: subject, Header: headerOf(0, p.Retain, p.Properties), Payload: p.Payload}
+	h.deliverLocally(c, &publishRequest{message: m, retain: p.Retain})
+	c.link.Route(m, 0)
+}
+
+// countUnstored counts a message with QoS 0 that a local connection can only deliver.
+func (h *host) countUnstored(c *conn, what string) {
+	h.count(c, h.outageCause(mqttlog.NoLeader, mqttlog.Overload), what+", while the node had no leader")
+}

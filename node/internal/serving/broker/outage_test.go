@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 )
@@ -17,24 +19,26 @@ func (r *rig) beginOutage() {
 func (r *rig) endOutage() {
 	r.isLeaderless = false
 	r.broker.Lead()
-	r.pass(time.Minute) // until the next report
+	r.pass(2 * time.Second)
 }
 
 func TestLocalConnectionsCarryQoS0AndWills(t *testing.T) {
 	r := newRig(t)
 	r.connect("earlier", nil).send(withRetain(publishPacket("setting", "old", 1, nil)))
+	r.createStream(server.StreamConfig{Name: "S", Subjects: []string{"reading"}})
 	r.beginOutage()
 	viewer := r.connect("viewer", nil).listen("#", 1)
 	sensor := r.connectAs(loginWithWill("sensor", "state", "offline"), nil)
 	sensor.send(publishPacket("a", "1", 1, nil), withRetain(publishPacket("setting", "new", 0, nil)), packet.Packet{Type: packet.PingReq})
+	sensor.send(publishPacket("state", "online", 1, nil), publishPacket("reading", "21", 0, nil))
 	sensor.expect("PINGRESP")
 	expect(t, "packets that hold up the socket", sensor.unreleased, 0)
 	sensor.drop(packet.Error{})
-	viewer.expect("setting=old retained, setting=new, state=offline")
+	viewer.expect("setting=new, state=online, reading=21, state=offline")
 
 	r.endOutage()
 	viewer.expect("DISCONNECT 0x89, closed")
-	expect(t, "messages that were not retained", r.countOf(mqttlog.NoLeader), 1)
+	expect(t, "messages that were not stored", r.countOf(mqttlog.NoLeader), 2)
 }
 
 func TestALocalConnectionConfirmsNoChangeOfAStoredSession(t *testing.T) {

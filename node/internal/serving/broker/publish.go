@@ -125,6 +125,7 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		return
 	}
 	if c.local != nil && p.QoS > 0 {
+		h.announceLocalBirth(c, topic, subject, p)
 		h.withholdResponse(c, cost)
 		return
 	}
@@ -151,6 +152,9 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 	r.publish = publishRequest{message: m, retain: p.Retain}
 	if subject == c.lastSubject {
 		r.publish.topic = topic
+	}
+	if c.local != nil && !p.Retain && h.account.Match([]byte(subject)) != nil {
+		h.countUnstored(c, "a message for a stream")
 	}
 	isBirth := subject == c.birth.subject
 	switch {
@@ -214,7 +218,7 @@ func (c *conn) fence() mqttlog.Flags {
 // retainLater stores a retained message whose subscribers get it through NATS.
 func (h *host) retainLater(c *conn, m *device.Message, qos byte, cost int) {
 	if c.local != nil {
-		h.count(c, h.outageCause(mqttlog.NoLeader, mqttlog.Overload), "a retained message, while the node had no leader")
+		h.countUnstored(c, "a retained message")
 		c.link.Release(cost)
 		return
 	}

@@ -105,6 +105,7 @@ func (r *reports) restore(counts []mqttlog.Reported) {
 // send is called once a second.
 func (r *reports) send(h *host) {
 	switch {
+	case h.hasOutage(): // the counts wait, and go to the next leader at once
 	case r.hasNews:
 		r.sendNow(h)
 	case h.ticks-r.sentAt < repeatPause:

@@ -121,7 +121,7 @@ func (h *host) subscribe(c *conn, p *packet.Packet, cost int) {
 		f.reasons[i] = h.subscribeTo(c, f, &filters[i], i, p.Filters[i].RetainHandling)
 	}
 	// A logged command comes behind all earlier retained messages anyway.
-	f.synced = len(f.replays) == 0 || c.durable || c.local != nil
+	f.synced = len(f.replays) == 0 || c.durable
 	if !f.synced {
 		h.outbox.add(&mqttlog.Command{Kind: mqttlog.Sync, From: c.id, Request: c.pipeline.next()}, nil)
 	}
@@ -137,7 +137,8 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 	command := mqttlog.Command{Kind: mqttlog.Subscribe, From: c.id, Request: c.pipeline.next(), Subscription: *options}
 	var retained *replay
 	// MQTT-3.3.1-9 to MQTT-3.3.1-11; a shared subscription gets no retained messages.
-	if options.Group == "" && (handling == packet.SendRetained || (handling == packet.SendRetainedIfNew && !exists)) {
+	// Nor does a local connection, because this member may lack the commit that has replaced a message.
+	if c.local == nil && options.Group == "" && (handling == packet.SendRetained || (handling == packet.SendRetainedIfNew && !exists)) {
 		retained = &replay{options: *options}
 		f.replays = append(f.replays, retained)
 		c.outbound.queue = append(c.outbound.queue, outgoing{replay: retained})
