@@ -56,11 +56,9 @@ func TestAStoreWithoutAReserveTakesAPurgeAfterARestart(t *testing.T) {
 	}
 	must(t, s.Abandon())
 	s = openStoreIn(t, d)
-	if growFull(t, s, 4000) == 0 {
-		t.Error("no entry fits after the restart")
-	}
+	commit(t, s, &protocol.Write{Entries: grown(s.Last()+1, 2*recoveryCommitBytes/4000, 4000)})
 	// A checkpoint takes the rest.
-	commit(t, s, checkpointAt(s.Last(), nil, protocol.Pair{Key: []byte("sessions"), Value: make([]byte, 300<<10)}))
+	commit(t, s, checkpointAt(1, nil, protocol.Pair{Key: []byte("sessions"), Value: make([]byte, 700<<10)}))
 	commit(t, s, &protocol.Write{Entries: grown(s.Last()+1, 2, 4000)})
 	purge(t, s, 1)
 	if s.Room() < s.Reserve() {
@@ -78,7 +76,7 @@ func TestACheckpointThatExceedsTheLimitStillFreesTheStore(t *testing.T) {
 	}
 	commit(t, s, checkpointAt(s.Last(), nil, state...))
 	growFull(t, s, 4000)
-	commit(t, s, checkpointAt(s.Last()-1, nil, state...))
+	commit(t, s, checkpointAt(2, nil, state...))
 	purge(t, s, 1)
 	trim(t, s)
 	if s.Room() < s.Reserve() || s.Size() > limit+1<<20 {

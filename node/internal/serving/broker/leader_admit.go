@@ -13,7 +13,8 @@ import (
 // device whose values differ in length. The number of topics bounds what this adds.
 const smallRetainedBytes = 1 << 10
 
-// passingBacklogBytes is the backlog up to which a connected session still gets messages in a full store.
+// passingBacklogBytes is the backlog up to which a connected session still gets messages in a full store. It also bounds
+// each of these messages.
 const passingBacklogBytes = 64 << 10
 
 // pace bounds the bytes that pass through a full store to a sixteenth of the reserve in a second. Checkpoints free them
@@ -111,7 +112,7 @@ func (l *leader) admitQueued(m *frontend.Message, qos byte) mqttlog.Cause {
 	switch {
 	case !isQueued:
 		return l.pass(m, frontend.ForPassing)
-	case keepUp || len(m.Payload) == 0:
+	case keepUp && len(m.Payload) <= passingBacklogBytes, len(m.Payload) == 0:
 		return l.pass(m, frontend.ForState) // it stays if a client does not acknowledge it
 	}
 	return mqttlog.NoSpace
