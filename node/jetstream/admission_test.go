@@ -47,6 +47,8 @@ func TestCopiesWaitForRoom(t *testing.T) {
 	whole, backup := f.backUp("O", "")
 	f.door.queue.Admit(100)
 	f.createStream(mirror(server.StreamSource{Name: "O"}))
+	f.wantStored("M", "") // its configuration has taken the space
+	f.door.queue.Admit(100)
 	f.wait(time.Second)
 	f.wantStored("M", "1:o.a=1")
 	f.door.queue.Admit(0)
