@@ -89,10 +89,10 @@ refused() {
 	holdfast deploy --yes "$@" 2>&1 | tee ~/said || status=$?
 	[ $status = 1 ]
 }
-# deploy_until PATTERN: starts a deployment in the background, and returns when it has printed that.
+# deploy_until PATTERN FLAG...: starts a deployment in the background, and returns when it has printed that.
 deploy_until() {
 	: >~/said
-	holdfast deploy --yes >~/said 2>&1 &
+	holdfast deploy --yes "${@:2}" >~/said 2>&1 &
 	await eval "said '$1' || ! kill -0 $!"
 }
 said() { grep -q -- "$1" ~/said; }

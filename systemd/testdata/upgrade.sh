@@ -27,7 +27,7 @@ said 'pass --allow-loss'
 # The workstation dies in an upgrade with which no node starts. Each machine takes it back by itself.
 old=$(installed)
 for member in $members; do printf '[http]\nlisten = "127.0.0.1:443"\n' >>$member/holdfast.toml; done
-deploy_until ': restarting'
+deploy_until ': restarting' --allow-loss # the running nodes foresee that failure
 kill -KILL $!
 wait $! || true
 first=$(sed -n 's/: restarting//p' ~/said)
