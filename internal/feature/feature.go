@@ -85,6 +85,10 @@ const (
 	OutageCauses = 9 // command: MQTT counts unstored wills, and messages that were not retained without a leader, under their own causes
 	ReleasedIDs  = 9 // command: a converted MQTT session releases the packet IDs that the gateway may have left open
 	EarlyPlaces  = 9 // delivery: an uncommitted ack frees its place below MaxAckPending for an early delivery
+
+	DeviceRules   = 9 // command and delivery: streams feed connected MQTT sessions too, and wills and QoS 0 keep their order
+	FeedingCopies = 9 // command: a source or mirror gives its messages to MQTT clients
+	SharedQueues  = 9 // command: MQTT sessions with one filter share its list of messages
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -143,6 +147,10 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"stores and backups get the formats of release 0.9",
 		"the losses of MQTT clients get the causes unstored_will and no_leader",
 		"a worker at its max_ack_pending gets the next messages before its acks are synced, unless that limit is 1",
+		"a persistent MQTT session gets all that a stream has stored, and an absent one draws no traffic from a hub",
+		"wills, retained messages and QoS 0 keep their order between the nodes",
+		"sources and mirrors with the metadata holdfast.mqtt_subjects give their messages to MQTT clients",
+		"MQTT sessions share their queued messages, so a forgotten session harms no other",
 	},
 }
 
