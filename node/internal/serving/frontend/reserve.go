@@ -17,7 +17,7 @@ import "math"
 type ReserveUse int64
 
 const (
-	// ForState adds something other than a stream or its messages, such as a consumer, a session or a subscription.
+	// ForState adds something other than a stream or its messages, such as a consumer, a session or the marker of a deletion.
 	// It gets less than half, because one checkpoint may have to write all of that again.
 	ForState ReserveUse = 7
 	// ForPassing has its size from a client, and takes its space only until the next checkpoints.

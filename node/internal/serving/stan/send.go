@@ -31,6 +31,7 @@ func (s *sender) send(results *machine.Results, toNew bool) {
 		if isNew := d.To.Serial > uint64(results.Stamp); isNew != toNew {
 			continue
 		}
+		s.admission.ChargeDeliveries(1)
 		if one := (delivery{d.To, d.Redeliveries}); s.backlogOf[d.To.Group] != nil || !s.sendOne(&d.Stored, one) {
 			s.hold(d.Seq, one)
 		}

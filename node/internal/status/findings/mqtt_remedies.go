@@ -40,7 +40,8 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.NoSpace:  always(refusalRemedies[losscause.NoSpace]),
 	mqttlog.NoMemory: always("delete the sessions that `holdfast sessions` shows as long absent, " + refusalRemedies[losscause.NoMemory]),
 	mqttlog.Overload: always("let the clients keep fewer messages in flight, or give the members faster disks"),
-	mqttlog.NoLeader: always("keep a majority of the members running and connected, and let the clients publish their retained messages again"),
+	mqttlog.NoLeader: always("keep a majority of the members running and connected, and let the clients publish their retained messages again; " +
+		"use QoS 1 for messages that a stream must not miss"),
 	mqttlog.RetainedLimit: always("remove retained messages by publishing an empty retained message to their topics, or " + raiseQueueLimits +
 		", from which the limits of retained messages follow"),
 	mqttlog.BadPacket: always("correct the client, or raise max_payload if its message is too large; a client repeats such a message " +

@@ -53,22 +53,23 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 		reply = nil
 	}
 	header := p.storedHeader(m.Header)
-	if p.admit(s, frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)), reply, m.Header) {
+	if p.admit(s, m, frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)), reply) {
 		p.addAdmitted(s, m, reply, header)
 	}
 }
 
 // admit charges the disk space for a message, and checks that the queue has a place for it. Otherwise it refuses
 // the message.
-func (p *Publisher) admit(s *machine.Stream, diskBytes int64, reply, header []byte) bool {
-	if !p.Admission.TakeDiskFor(s, diskBytes) {
-		p.countShortage(s, reply, header, frontend.OfDisk)
+func (p *Publisher) admit(s *machine.Stream, m *frontend.Message, diskBytes int64, reply []byte) bool {
+	fits := p.takeDisk(s, m, diskBytes)
+	if !fits {
+		p.countShortage(s, reply, m.Header, frontend.OfDisk)
 		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return false
 	}
 	awaitsOutbox := p.Account.Outbox().Behind() && s.RepublishesIntoStream()
 	if p.Admission.Overloaded() || awaitsOutbox {
-		p.countShortage(s, reply, header, frontend.OfQueue)
+		p.countShortage(s, reply, m.Header, frontend.OfQueue)
 		p.refusePublish(reply, s, []byte(wire.StatusTooManyRequests), server.NewJSStreamTooManyRequestsError())
 		return false
 	}

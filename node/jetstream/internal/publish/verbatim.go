@@ -18,7 +18,7 @@ func (p *Publisher) PublishVerbatim(s *machine.Stream, m *frontend.Message) {
 		p.refusePublish(m.Reply, s, nil, server.NewJSInsufficientResourcesError())
 		return
 	}
-	if !p.admit(s, frontend.DiskBytes(size, len(m.Subject)), m.Reply, nil) {
+	if !p.admit(s, &frontend.Message{Subject: m.Subject}, frontend.DiskBytes(size, len(m.Subject)), m.Reply) {
 		return
 	}
 	p.Batcher.MakeRoom(size + len(m.Subject) + frontend.CommandOverhead)

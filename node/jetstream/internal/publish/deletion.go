@@ -1,0 +1,42 @@
+package publish
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	natsheader "holdfast/internal/header"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// maxDeletionBytes bounds the header and payload of a deletion. That of an object repeats its description.
+const maxDeletionBytes = 16 << 10
+
+// takeDisk charges the space for a client's message. Clients delete a key or an object by a publish, which has to work in a full store.
+func (p *Publisher) takeDisk(s *machine.Stream, m *frontend.Message, diskBytes int64) bool {
+	if p.Admission.TakeDiskFor(s, diskBytes) {
+		return true
+	}
+	return isDeletion(s, m) && p.Admission.TakeReserve(diskBytes, frontend.ForState)
+}
+
+// isDeletion reports whether a message marks a key or an object of the stream as deleted.
+func isDeletion(s *machine.Stream, m *frontend.Message) bool {
+	var isMarker bool
+	switch {
+	case len(m.Header)+len(m.Payload) > maxDeletionBytes:
+	case strings.HasPrefix(s.Name(), "KV_"):
+		isMarker = len(m.Payload) == 0 && natsheader.Index(m.Header, wire.OperationHeader) >= 0
+	case strings.HasPrefix(s.Name(), "OBJ_"):
+		_, value, _ := bytes.Cut(m.Payload, []byte(`"deleted":`))
+		isMarker = natsheader.Index(m.Header, server.JSMsgRollup) >= 0 && bytes.HasPrefix(bytes.TrimSpace(value), []byte("true"))
+	}
+	if !isMarker {
+		return false
+	}
+	_, exists := s.LastOfLiteral(string(m.Subject))
+	return exists
+}
