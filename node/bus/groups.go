@@ -8,6 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/gsl"
+
+	"holdfast/internal/mqtt/natsmap"
 )
 
 // groups are the queue groups of other connections, as the server announces
@@ -28,6 +30,7 @@ type groups struct {
 	// Owner's goroutine only.
 	exact     map[string]map[string]struct{} // subject without wildcards → groups
 	patterns  *gsl.GenericSublist[string]    // subjects with wildcards → groups; nil before the first
+	ofDevices *gsl.GenericSublist[string]    // the same for the topic filters that begin with a wildcard
 	listeners listeners
 }
 
@@ -69,10 +72,13 @@ func (g *groups) match(subject, dst []byte) []byte {
 	for queue := range g.exact[string(subject)] {
 		dst = append(append(dst, queue...), ' ')
 	}
-	if g.patterns != nil { // it keeps nothing of the subject
-		g.patterns.Match(unsafe.String(unsafe.SliceData(subject), len(subject)), func(queue string) {
-			dst = append(append(dst, queue...), ' ')
-		})
+	name := unsafe.String(unsafe.SliceData(subject), len(subject)) // a list keeps nothing of it
+	add := func(queue string) { dst = append(append(dst, queue...), ' ') }
+	if g.patterns != nil {
+		g.patterns.Match(name, add)
+	}
+	if g.ofDevices != nil && !natsmap.IsHidden(name) {
+		g.ofDevices.Match(name, add)
 	}
 	return dst
 }
@@ -95,13 +101,15 @@ func (g *groups) apply() {
 	for _, c := range changes {
 		switch {
 		case c.subject == "":
-			g.exact, g.patterns = nil, nil
+			g.exact, g.patterns, g.ofDevices = nil, nil, nil
 			g.listeners.forget()
 		case c.queue == "":
 			g.listeners.note(c.subject, c.gone)
 		case g.ignored != "" && strings.HasPrefix(c.queue, g.ignored):
+		case natsmap.IsWild(c.subject) && natsmap.IsWildSubscription(c.subject, c.queue):
+			g.ofDevices = withChange(g.ofDevices, c)
 		case !server.IsValidLiteralSubject(c.subject):
-			g.applyPattern(c)
+			g.patterns = withChange(g.patterns, c)
 		default:
 			g.applyExact(c)
 			g.listeners.touch(listener{c.subject, c.queue})
@@ -127,13 +135,15 @@ func (g *groups) applyExact(c groupChange) {
 	}
 }
 
-func (g *groups) applyPattern(c groupChange) {
-	if g.patterns == nil {
-		g.patterns = gsl.NewSublist[string]()
+// withChange applies an announcement to a list, which may be nil.
+func withChange(list *gsl.GenericSublist[string], c groupChange) *gsl.GenericSublist[string] {
+	if list == nil {
+		list = gsl.NewSublist[string]()
 	}
 	if c.gone {
-		_ = g.patterns.Remove(c.subject, c.queue) // or it was not there
+		_ = list.Remove(c.subject, c.queue) // or it was not there
 	} else {
-		_ = g.patterns.Insert(c.subject, c.queue) // the server has checked the subject
+		_ = list.Insert(c.subject, c.queue) // the server has checked the subject
 	}
+	return list
 }

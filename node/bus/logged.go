@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/internal/embedding/natsprivate"
 )
 
@@ -24,11 +25,12 @@ import (
 // The server is the start of the ID of the server that has routed the message. It tells apart clusters that have the
 // same name, and so the same Local.Group. The hash covers that group, the subject, and whether there is a reply subject.
 // So the mark is void in another account, and if a client copies it to another subject or into a request.
+// The hash is no secret. The inspector voids the mark on every message of a NATS client.
 const (
 	headerStart  = "NATS/1.0\r\n"
 	qosStart     = headerStart + "Nmqtt-Pub:"
 	qosLineBytes = len(qosStart + "0\r\n")
-	loggedKey    = "Holdfast-Logged:"
+	loggedKey    = natsmap.FieldLogged + ":"
 
 	serverBytes = 12
 	hashBytes   = 16

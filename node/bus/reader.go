@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/internal/embedding/natsprivate"
 )
 
@@ -167,6 +168,7 @@ func (r *reader) cut() error {
 				if in.isLogged(&op.message, r.link.host) {
 					continue
 				}
+				op.message.Header = natsmap.CutOrder(op.message.Header) // no stream needs it
 				op.queues = markOwner(&op.message, op.queues)
 				op.queues = in.markJob(&op.message, op.queues)
 				if !in.admit(&op.message, op.queues) || in.mayBeRouted(&op.message, op.queues, hasRoutes) {

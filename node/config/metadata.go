@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holdfast/internal/losscause"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/definition"
 	"holdfast/node/machine"
 )
@@ -15,7 +16,7 @@ import (
 // The metadata keys that turn a feature on. JetStream takes any other key as plain text, so a misspelt
 // key leaves the feature off in silence.
 var (
-	streamFeatures   = []string{machine.AtomicGroupKey, machine.FollowDeletesKey, losscause.IntendedKey}
+	streamFeatures   = []string{machine.AtomicGroupKey, machine.FollowDeletesKey, mqttlog.FeedKey, losscause.IntendedKey}
 	consumerFeatures = []string{machine.OrderedByKey, machine.DeadLetterKey, machine.AckInPublishKey, losscause.IntendedKey}
 )
 

@@ -136,6 +136,9 @@ func (m *Machine) raiseLevel(level int) {
 		if before < feature.MQTTBroker && m.Level() >= feature.MQTTBroker {
 			m.awaitGateway()
 		}
+		if before < feature.FeedingCopies && m.Level() >= feature.FeedingCopies {
+			m.beginFeeds()
+		}
 	}
 }
 

@@ -118,6 +118,7 @@ func New(opt Options) *Machine {
 	m.shared = msgstore.Shared{Space: &m.space, Calendar: &m.calendar, Packer: msgindex.NewPacker(size), Prefixes: subjecttable.NewPrefixCache(&m.memory)}
 	m.mqtt = mqtt.NewAccounts((*mqttStreams)(m), m.checkpoints, &m.memory.total)
 	m.mqtt.LossesCleared = m.cleared.Index
+	m.mqtt.Level = m.Level
 	return m
 }
 
@@ -202,6 +203,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 		}
 		m.passSlot()
 	}
+	m.followFeeds()
 	m.settleChannels()
 	m.searchTouched()
 	m.fillOutboxes()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/losscause"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
@@ -37,6 +38,10 @@ func (m *Machine) beginDevicePublish(a *Account) {
 	d.copies = d.command.Flags & allCopies
 	d.event = mqtt.Event{Outcome: mqttlog.Stale}
 	r := a.MQTT()
+	if d.command.Has(mqttlog.Fed) {
+		m.beginFedPublish(r)
+		return
+	}
 	if r != nil {
 		d.event.Outcome = r.Admit(&d.command)
 	}
@@ -46,11 +51,25 @@ func (m *Machine) beginDevicePublish(a *Account) {
 	}
 }
 
+// takeNextCopy returns the lowest flag that is left, because the copies follow in the order of their flags.
+func (d *devicePublish) takeNextCopy() (kind mqttlog.Flags) {
+	kind = d.copies & -d.copies
+	d.copies &^= kind
+	return kind
+}
+
+// meetsCondition checks the flag mqttlog.IfRetained for the subject of a retained copy.
+func (d *devicePublish) meetsCondition(r *mqtt.Registry, stored []byte) bool {
+	if !d.command.Has(mqttlog.IfRetained) || !mqttlog.IsRetainedSubject(stored) {
+		return true
+	}
+	return r.RetainedOf(string(stored[mqttlog.RetainedPrefix:])) == d.command.Sent
+}
+
 // publishOfDevice applies the next copy. s is nil if its stream is gone.
 func (m *Machine) publishOfDevice(s *Stream, message *Message, record *msgindex.Record, size uint32, result *Result) {
 	d := &m.device
-	kind := d.copies & -d.copies
-	d.copies &^= kind
+	kind := d.takeNextCopy()
 	r := d.account.MQTT()
 	if r == nil {
 		return
@@ -65,6 +84,8 @@ func (m *Machine) publishOfDevice(s *Stream, message *Message, record *msgindex.
 	case kind == mqttlog.StreamCopy:
 		m.storeForDevice(s, message, record, result)
 	case s == nil:
+	case kind == mqttlog.RetainedCopy && !d.meetsCondition(r, message.Subject):
+		d.event.Outcome = mqttlog.Unmet
 	case kind == mqttlog.RetainedCopy && s.incarnation == r.RetainedStream:
 		s.retain(r, message, record)
 	case kind == mqttlog.QueueCopy && s.incarnation == r.QueueStream:
@@ -135,10 +156,9 @@ func (s *Stream) FeedsSessions() bool {
 }
 
 // acceptPublished is accept for a message that has come through NATS. It queues the message for the MQTT sessions whose
-// subscriptions match, so that an absent device gets it later.
+// subscriptions match.
 //
-// A publisher that gets no response would not learn of a refusal. So connected clients get its message through NATS, whatever
-// the stream does, and only the others get it from here.
+// Below feature.DeviceRules, connected clients get the message through NATS instead, unless its publisher awaits a response.
 func (s *Stream) acceptPublished(message *Message, h *pubheader.Headers, p *command.Precondition, record *msgindex.Record, isHeard bool) uint64 {
 	seq := s.accept(message, h, p, record)
 	if s.machine.mqtt.Len() == 0 {
@@ -152,8 +172,9 @@ func (s *Stream) acceptPublished(message *Message, h *pubheader.Headers, p *comm
 	if !fromDevice {
 		qos = 2
 	}
+	onlyAbsent := !isHeard && !fromDevice && s.machine.Level() < feature.DeviceRules
 	if stored, exists := s.Message(seq); exists && qos > 0 {
-		r.Offer(message.Subject, qos, !isHeard && !fromDevice, mqtt.Place{Stream: s.incarnation, Seq: seq}, stored.Location)
+		r.Offer(message.Subject, qos, onlyAbsent, mqtt.Place{Stream: s.incarnation, Seq: seq}, stored.Location)
 	}
 	return seq
 }

@@ -18,7 +18,7 @@ type Limits = normalize.Limits
 func NormalizeStream(requested *server.StreamConfig, limits Limits, pedantic bool) (*server.StreamConfig, *server.ApiError) {
 	config, err := normalize.Stream(requested, limits, pedantic)
 	if err == nil {
-		err = checkFollowDeletes(config)
+		err = cmp.Or(checkFollowDeletes(config), checkFeed(config))
 	}
 	if err != nil {
 		return nil, err

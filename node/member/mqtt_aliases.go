@@ -15,6 +15,8 @@ type (
 	DeviceLogin = device.Login
 	// DeviceMessage is a device's message in NATS form.
 	DeviceMessage = device.Message
+	// DeviceBorders describe how the messages of other accounts and clusters reach a DeviceRouter.
+	DeviceBorders = device.Borders
 	// DeviceRouter attaches the devices of an account to NATS.
 	DeviceRouter = device.Router
 )
@@ -25,3 +27,6 @@ const (
 	DeviceDrained  = device.Drained
 	DeviceEnded    = device.Ended
 )
+
+// DeviceHeard is the kind of a DeviceInput that comes from a DeviceRouter.
+const DeviceHeard = device.Heard

@@ -25,7 +25,7 @@ var admissions = map[string]string{
 		OpAdoptOrigin OpResumeConsumer OpNoteBranch OpCountRefusals OpNoteSmallPull OpStanPresence OpStanLimit OpStanResend
 		OpSkipCopied Open`,
 	"adds to a list that has a bound": `OpNoteGap Report`,
-	"changes no state":                `OpReceipts OpUnawaited OpNoteWaitingWorker OpStanPing Sync`,
+	"changes no state":                `OpReceipts OpUnawaited OpNoteWaitingWorker OpStanPing Sync Accepted`,
 	"comes from no client":            `OpLimitAccount OpDeclare OpDeclareNext OpReassign OpCorrectDate OpLoseMessage`,
 	"has kinds of its own":            `OpMQTT`,
 }

@@ -12,6 +12,7 @@ var mqttLayers = map[string]layer{
 	machinePart + "mqtt": {pure: true, imports: []string{
 		"internal/losscause", "internal/mqtt/mqttlog", "internal/mqtt/packet", "internal/mqtt/topictree", "protocol",
 		machinePart + "checkpoint", machinePart + "command", machinePart + "msgindex", machinePart + "msgstore", machinePart + "ram",
+		"internal/feature", "internal/mqtt/natsmap",
 	}},
 	serving + "broker": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
 		"internal/header", "internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",

@@ -41,6 +41,7 @@ var nodeLayers = map[string]layer{
 	embedding + "natsprivate": {},
 	embedding + "mqttport": {imports: []string{
 		"internal/header", "internal/host/ports", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/bus", embedding + "natsprivate", serving + "broker/device",
+		"internal/sites/sitelink",
 	}},
 	embedding + "sitegate": {imports: []string{"internal/header", "internal/host/ports", "internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
 

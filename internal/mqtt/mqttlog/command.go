@@ -29,8 +29,12 @@ const (
 	Sync                        // only a request to the leader, and never in the log
 )
 
+// Accepted has a ClientID. It tells the leader that the host has passed on the packets that came before the CONNACK of From.
+// It needs feature.DeviceRules, and is never in the log.
+const Accepted Kind = 32
+
 // Flags are the options of a command.
-type Flags uint16
+type Flags uint32
 
 // The flags, each with the kinds that have it.
 const (
@@ -51,6 +55,16 @@ const (
 	Deleted     // only in the event that detaches a connection: an administrator has ended its session
 	Awaited     // acks: somebody waits for their commit
 	Resent      // publish: the flag DUP, with QoS 2
+)
+
+// The flags of a publish from level 9 on.
+const (
+	// Fed is for the message that a source or mirror has stored in the previous slot. Without copies, the queues refer to that one.
+	// With EndsHistory, ClientID is the name of the source, none of whose later messages is history.
+	Fed Flags = 1 << (iota + 24)
+	EndsHistory
+	// IfRetained stores nothing unless Sent is the sequence of the topic's retained message, or 0 while there is none.
+	IfRetained
 )
 
 // Connection identifies a network connection for all time.
@@ -148,6 +162,9 @@ type Command struct {
 // Has reports whether the command has any of the flags.
 func (c *Command) Has(flags Flags) bool { return c.Flags&flags != 0 }
 
+// StopsIfRefused reports whether the client repeats a refused publish, and all behind it. None repeats a message with QoS 0.
+func (c *Command) StopsIfRefused() bool { return c.Has(Stops) && c.Request != 0 && c.QoS > 0 }
+
 // Append encodes the command.
 func (c *Command) Append(dst []byte) []byte {
 	f := fields(append(dst, byte(c.Kind))).number(uint64(c.Flags))
@@ -160,12 +177,15 @@ func (c *Command) Append(dst []byte) []byte {
 		f = c.Will.Append(f)
 	case Detach:
 		f = f.number(uint64(c.Expiry)).number(c.Sent)
-	case EndSession:
+	case EndSession, Accepted:
 		f = f.texts(c.ClientID)
 	case Subscribe, Unsubscribe:
 		f = c.Subscription.Append(f)
 	case Publish, Release:
 		f = f.number(uint64(c.QoS)).number(uint64(c.PacketID)).texts(c.ClientID)
+		if c.Has(IfRetained) {
+			f = f.number(c.Sent)
+		}
 	case Acks:
 		for _, a := range c.Acks {
 			f = f.number(a.Connection).number(a.Delivery).number(uint64(a.Kind))
@@ -184,7 +204,7 @@ func (c *Command) Append(dst []byte) []byte {
 func (c *Command) Read(r *protocol.Reader) {
 	*c = Command{Acks: c.Acks[:0], Counts: c.Counts[:0]}
 	c.Kind = Kind(r.Byte())
-	c.Flags = Flags(ReadAtMost(r, math.MaxUint16))
+	c.Flags = Flags(ReadAtMost(r, math.MaxUint32))
 	c.From.Read(r)
 	c.Request = r.Uvarint()
 	switch c.Kind {
@@ -199,7 +219,7 @@ func (c *Command) Read(r *protocol.Reader) {
 	case Detach:
 		c.Expiry = uint32(ReadAtMost(r, math.MaxUint32))
 		c.Sent = r.Uvarint()
-	case EndSession:
+	case EndSession, Accepted:
 		c.ClientID = ReadText(r)
 	case Subscribe, Unsubscribe:
 		c.Subscription.Read(r)
@@ -207,6 +227,9 @@ func (c *Command) Read(r *protocol.Reader) {
 		c.QoS = ReadQoS(r)
 		c.PacketID = uint16(ReadAtMost(r, math.MaxUint16))
 		c.ClientID = ReadText(r)
+		if c.Has(IfRetained) {
+			c.Sent = r.Uvarint()
+		}
 	case Acks:
 		for len(r.Rest) > 0 {
 			c.Acks = append(c.Acks, Ack{Connection: r.Uvarint(), Delivery: r.Uvarint(), Kind: AckKind(ReadAtMost(r, uint64(AckParked)))})

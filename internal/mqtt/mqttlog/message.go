@@ -17,8 +17,15 @@ type Terms struct {
 func (t *Terms) Add(sub *Subscription, qos byte, retain bool) {
 	t.QoS = max(t.QoS, min(qos, sub.QoS))
 	t.Retain = t.Retain || (retain && sub.RetainAsPublished)
-	if sub.ID != 0 && !slices.Contains(t.IDs, sub.ID) {
+	if sub.ID != 0 {
 		t.IDs = append(t.IDs, sub.ID)
+	}
+}
+
+// MergeLastID drops the last identifier if it repeats another, as the queues do below feature.DeviceRules.
+func (t *Terms) MergeLastID() {
+	if last := len(t.IDs) - 1; last > 0 && slices.Contains(t.IDs[:last], t.IDs[last]) {
+		t.IDs = t.IDs[:last]
 	}
 }
 
@@ -56,3 +63,10 @@ type Retained struct {
 	Seq uint64
 	QoS byte
 }
+
+// MaxRetained returns the bounds of an account's retained messages. They follow from those of its queues.
+func MaxRetained(limits Limits) (topics, bytes uint64) { return limits.Messages / 2, limits.Bytes }
+
+// FeedKey is the key in a stream's metadata that lists subjects, with spaces between them. MQTT clients get the messages that
+// the stream's sources or mirror copy on these subjects.
+const FeedKey = "holdfast.mqtt_subjects"

@@ -31,6 +31,7 @@ const (
 	Stale             // the connection holds no session, or the will is gone
 	Stopped           // an earlier publish of the connection was refused
 	Refused           // by a stream
+	Unmet             // the condition of IfRetained does not hold
 )
 
 // Cause says why a client has lost a message, or why its message was refused. Checkpoints store its number.
@@ -59,7 +60,7 @@ const (
 
 	// These need feature.OutageCauses.
 	UnstoredWill // a stream, a queue or the retained messages had no space for the client's will
-	NoLeader     // a refusal: the node could not retain a message, because it had no leader
+	NoLeader     // a refusal: the node could not store or retain a message, because it had no leader
 
 	lastCause = NoLeader
 )

@@ -21,13 +21,16 @@
 //
 //	NATS/1.0
 //	Nmqtt-Pub:1                            the QoS, without a space, as the gateway writes it
+//	Holdfast-Order:...                     only with QoS 0 in a cluster; see [Order]
 //	Mqtt-Payload-Format: 1                 0 for bytes, 1 for UTF-8
 //	Mqtt-Message-Expiry: 60                seconds
 //	Mqtt-Content-Type: application/json
 //	Mqtt-Response-Topic: replies/pump 7    an MQTT topic, not a subject
 //	Mqtt-Correlation-Data: %00%01id
 //	Mqtt-User-unit: %C2%B0C                one line for each user property, in order
-//	Mqtt-Retain: 1                         only with QoS 0
+//	Mqtt-Retain: 1                         the flag RETAIN
+//	Mqtt-Origin: 5f3a90c1                  only if a source could bring the message back; see [WithOrigin]
+//	Mqtt-Waited: 12                        a source adds it to a message that expires; see [Waited]
 //
 // In a value, and in the name of a user property, these bytes are written as "%" and two hex digits:
 //

@@ -79,8 +79,9 @@ func startSite(t testing.TB, config string, prepare ...func(*Port)) *site {
 			}
 		},
 		Serve: func() {}, Wake: func() {}, MachineName: func(account string) string { return account },
-		Describe: func(account string) Account { return Account{Group: "holdfast-" + account, LinkCluster: "links"} },
-		Logger:   slog.New(slog.NewTextHandler(&s.log, nil)),
+		LinksClusters: func() bool { return true },
+		Describe:      func(account string) Account { return Account{Group: "holdfast-" + account, LinkCluster: "links"} },
+		Logger:        slog.New(slog.NewTextHandler(&s.log, nil)),
 	})
 	for _, change := range prepare {
 		change(s.port)

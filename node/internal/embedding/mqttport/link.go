@@ -112,6 +112,24 @@ func (l *link) Route(m *device.Message, cost int) {
 	l.outbox.add(l.router, l, m, cost)
 }
 
+var _ device.Flusher = (*link)(nil)
+
+func (l *link) Flush() (waits bool) {
+	waits = l.outbox.isBusy()
+	if waits {
+		go func() {
+			l.outbox.wait()
+			l.reportDrained()
+		}()
+	}
+	return waits
+}
+
+func (l *link) reportDrained() {
+	l.port.opts.Inputs(l.Login().Account, []device.Input{{Kind: device.Drained, Link: l}})
+	l.port.opts.Wake()
+}
+
 func (l *link) Release(cost int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

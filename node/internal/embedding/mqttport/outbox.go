@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
 )
@@ -13,8 +14,6 @@ import (
 const (
 	// qosHeader begins the header of a device's message. The digit of the QoS follows.
 	qosHeader = "NATS/1.0\r\nNmqtt-Pub:"
-	// A gateway gives its subscribers with QoS 1 or 2 only the copies that its stream stores below copyPrefix.
-	copyPrefix = "$MQTT.msgs."
 	// maxIdleInjectors bounds the injectors that a router keeps for its links.
 	maxIdleInjectors = 32
 )
@@ -26,6 +25,7 @@ type outbox struct {
 	waiting []*device.Message
 	cost    int           // of the waiting messages
 	done    chan struct{} // nil unless a goroutine is publishing
+	first   sync.Once
 	// unheard is the last message that had no audience. A device mostly repeats its topic. Only the loop uses the field.
 	unheard audienceQuery
 }
@@ -71,6 +71,9 @@ func (o *outbox) add(r *router, from *link, m *device.Message, cost int) {
 }
 
 func (o *outbox) run(r *router, from *link) {
+	if from != nil {
+		o.first.Do(r.outbox.wait) // it may have the will of the device's last connection
+	}
 	for messages, cost := o.take(); messages != nil; messages, cost = o.take() {
 		if a := r.attached.Load(); a != nil {
 			r.publish(a, from, messages)
@@ -122,9 +125,10 @@ func (r *router) hasAudience(a *attachment, m *device.Message, isFromLink bool) 
 	return a.hasGateways || natsprivate.HasAudience(a.account, m.Subject, who) || a.needsCopy(m)
 }
 
-// needsCopy reports whether a foreign MQTT gateway may wait for the copy of a message. A subscriber to > is no gateway.
+// needsCopy reports whether a foreign broker or gateway may wait for the copy of a message. A subscriber to > is neither.
 func (a *attachment) needsCopy(m *device.Message) bool {
-	return mayNeedCopy(m) && (a.hasGateways || natsprivate.HasAudience(a.account, copyPrefix+"any", natsprivate.Audience{Prefix: copyPrefix}))
+	who := natsprivate.Audience{Prefix: natsmap.CopyPrefix, OnlyLeafs: true}
+	return mayNeedCopy(m) && (a.hasGateways || natsprivate.HasAudience(a.account, natsmap.CopyPrefix+m.Subject, who))
 }
 
 // mayNeedCopy reports whether a device has published a message with QoS 1 or 2.
@@ -154,8 +158,11 @@ func (r *router) publish(a *attachment, from *link, messages []*device.Message) 
 		} else {
 			injector.Publish(m.Subject, m.Reply, header, m.Payload)
 		}
-		if a.needsCopy(m) {
-			injector.Publish(copyPrefix+m.Subject, "", m.Header, m.Payload)
+		if a.needsCopy(m) && !covers(r.borders.Load().unsent, m.Subject) {
+			// The mark is for the subject without the prefix, as in RetainAtPeers.
+			const hasReply = false
+			marked = r.mark.Append(marked[:0], a.server, m.Subject, hasReply, m.Header)
+			injector.Publish(natsmap.CopyPrefix+m.Subject, "", marked, m.Payload)
 		}
 	}
 	injector.Flush()

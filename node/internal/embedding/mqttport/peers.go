@@ -49,7 +49,8 @@ func (r *router) peersReceiver(a *attachment) natsprivate.Receiver {
 		subject, hasTopic := strings.CutPrefix(subject, retainedPrefix)
 		qos, isRetained := retainedQoS(header)
 		if hasTopic && isRetained && !r.mark.IsIn(header, a.server, subject, false) {
-			r.hear(device.Input{Kind: device.RetainedByPeer}, subject, "", natsmap.AppendHeader(nil, qos, natsmap.ReadHeader(header)), payload)
+			m := device.Message{Subject: subject, Header: natsmap.AppendHeader(nil, qos, natsmap.ReadHeader(header)), Payload: payload}
+			r.hear(device.Input{Kind: device.RetainedByPeer}, m)
 		}
 	})
 }

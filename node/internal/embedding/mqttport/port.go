@@ -35,8 +35,15 @@ type Options struct {
 	MachineName func(account string) string
 	// Describe takes the server's name of an account.
 	Describe func(account string) Account
-	Logger   *slog.Logger
+	// Inspect shows the messages of that account to a function from now on, as natsprivate.Inspect does. It may be repeated.
+	Inspect func(account string, inspect Inspector)
+	// LinksClusters reports whether the node can be linked to other NATS clusters.
+	LinksClusters func() bool
+	Logger        *slog.Logger
 }
+
+// Inspector sees a message that the server is routing.
+type Inspector func(from natsprivate.Sender, account *server.Account, subject string, reply, header []byte)
 
 // limits bound what devices can cost. Tests shrink them.
 type limits struct {

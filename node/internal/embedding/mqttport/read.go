@@ -68,7 +68,7 @@ func (l *link) awaitBudget() (budget int, proceeds bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.why == nil && !l.closed {
-		if l.readAhead < maxReadAhead && l.unsent <= maxUnsentBytes {
+		if l.readAhead < maxReadAhead && l.responses <= maxResponseBytes {
 			return maxReadAhead - l.readAhead, true
 		}
 		l.changed.Wait()

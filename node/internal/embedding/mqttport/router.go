@@ -1,17 +1,18 @@
 package mqttport
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/bus"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
@@ -45,6 +46,7 @@ type router struct {
 	recent      recentMessages
 
 	attached atomic.Pointer[attachment] // nil until the router is used, and while the account is missing
+	borders  atomic.Pointer[borders]    // never nil
 
 	mu        sync.Mutex
 	isUsed    bool
@@ -58,8 +60,6 @@ type attachment struct {
 	subscriber  natsprivate.Subscriber
 	cluster     string // the name of the NATS cluster
 	hasGateways bool
-	// These receive the interests without a group. A pattern that begins with a wildcard matches no topic with $ (MQTT-4.7.2-1).
-	literal, wild natsprivate.Receiver
 }
 
 // Router returns the router of an account, which has the server's name here.
@@ -70,10 +70,12 @@ func (p *Port) routerOf(account string) *router {
 		return r.(*router)
 	}
 	described := p.opts.Describe(account)
-	r, _ := p.routers.LoadOrStore(account, &router{
+	fresh := &router{
 		port: p, name: account, machineName: p.opts.MachineName(account), account: described,
 		mark: bus.NewLoggedMark(described.Group), inbox: "_INBOX." + rand.Text() + ".", interests: map[interest]uint64{},
-	})
+	}
+	fresh.borders.Store(&borders{})
+	r, _ := p.routers.LoadOrStore(account, fresh)
 	return r.(*router)
 }
 
@@ -84,6 +86,9 @@ func (p *Port) refreshRouters() {
 		r.refresh()
 		r.mu.Unlock()
 		r.followImports()
+		if a := r.attached.Load(); a != nil {
+			r.followBorders(a, &borders{})
+		}
 	}
 }
 
@@ -127,7 +132,7 @@ func (r *router) followImports() {
 	}
 	outdated := a.subscriber.Outdated()
 	for _, key := range keys {
-		if slices.ContainsFunc(subjectsOf(key.pattern), func(subject string) bool { return outdated[subject] }) {
+		if slices.ContainsFunc(natsmap.Subscriptions(key.pattern), func(subject string) bool { return outdated[subject] }) {
 			r.renew(key)
 		}
 	}
@@ -182,6 +187,9 @@ func (r *router) watch() {
 			r.mu.Lock()
 			r.refresh()
 			r.mu.Unlock()
+			if a := r.attached.Load(); a != nil {
+				r.followBorders(a, r.borders.Load())
+			}
 		}
 	}
 }
@@ -210,7 +218,7 @@ func (r *router) refresh() {
 		subscriber: natsprivate.NewSubscriber(s, account), cluster: cluster,
 		hasGateways: natsprivate.CurrentOptions(s).Gateway.Name != "",
 	}
-	a.literal, a.wild = r.receiver(a, interest{}, false), r.receiver(a, interest{}, true)
+	r.followBorders(a, r.borders.Load())
 	for key, id := range r.interests {
 		r.subscribe(a, key, id)
 	}
@@ -218,115 +226,35 @@ func (r *router) refresh() {
 }
 
 func (r *router) subscribe(a *attachment, key interest, id uint64) {
-	isWild := key.pattern == ">" || key.pattern == "*" || strings.HasPrefix(key.pattern, "*.")
-	receiver, queue := a.literal, ""
-	switch {
-	case key.isOfPeers:
-		receiver = r.peersReceiver(a)
-	case key.group != "":
-		receiver, queue = r.receiver(a, key, isWild), r.queueOf(a, key)
-	case isWild:
-		receiver = a.wild
-	}
-	for index, subject := range subjectsOf(key.pattern) {
-		if err := a.subscriber.Subscribe(subscriptionID(id, index), subject, queue, receiver); err != nil {
+	for index, subject := range natsmap.Subscriptions(key.pattern) {
+		err := a.subscriber.Subscribe(subscriptionID(id, index), subject, r.queueOf(a, key), r.receiver(a, key, subject))
+		if err != nil {
 			r.port.log.warn("MQTT devices miss NATS messages, because the NATS server has refused a subscription", "subject", subject, "error", err)
 		}
 	}
 }
 
 func (a *attachment) unsubscribe(key interest, id uint64) {
-	for index := range subjectsOf(key.pattern) {
+	for index := range natsmap.Subscriptions(key.pattern) {
 		a.subscriber.Unsubscribe(subscriptionID(id, index))
 	}
 }
 
-// subjectsOf returns the NATS subscriptions for a pattern whose last token > also matches its parent.
-func subjectsOf(pattern string) []string {
-	if parent, found := strings.CutSuffix(pattern, ".>"); found {
-		return []string{pattern, parent}
-	}
-	return []string{pattern}
-}
-
 func subscriptionID(id uint64, index int) string { return strconv.FormatUint(2*id+uint64(index), 36) }
 
-// queueOf returns the queue group of a shared subscription. The server merges groups of one name, whatever their subjects.
+// queueOf returns the queue group of an interest, or "". The server merges groups of one name, whatever their subjects.
 // Clusters with the default name have the same Group, but connected NATS clusters have different names.
 func (r *router) queueOf(a *attachment, key interest) string {
-	cluster := a.cluster
-	if cluster == "" {
-		cluster = a.server.ID()
+	name := func(prefix, identity string) string {
+		return fmt.Sprintf("%s%x", prefix, sha256.Sum256([]byte(identity)))[:natsmap.GroupBytes]
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", cluster, r.account.Group, key.pattern, key.group))
-	return fmt.Sprintf("mqtt-%x", sum[:12])
-}
-
-// receiver returns the function for an interest with a group, or for all those without one.
-func (r *router) receiver(a *attachment, key interest, isWild bool) natsprivate.Receiver {
-	return natsprivate.NewReceiver(func(from natsprivate.Sender, subject, reply string, header, payload []byte) {
-		switch {
-		case isWild && strings.HasPrefix(subject, "$"):
-		case strings.HasPrefix(reply, "$JS.ACK.") || strings.HasPrefix(reply, "$JS.FC."):
-		case r.mark.IsIn(header, a.server, subject, reply != ""):
-		case key.group == "" && (a.isOfLink(from) || r.recent.repeats(from.Serial(), subject)):
-		default:
-			r.hear(device.Input{Kind: device.Heard, Pattern: key.pattern, Group: key.group}, subject, reply, header, payload)
-		}
-	})
-}
-
-// heardOverheadBytes is about what an Input and its Message take.
-const heardOverheadBytes = 384
-
-// hear gives the broker an input with a copy of a message.
-func (r *router) hear(in device.Input, subject, reply string, header, payload []byte) {
-	p, size := r.port, len(header)+len(payload)
-	if p.heard.Load() > p.limits.heardBytes {
-		p.log.warn("MQTT devices miss NATS messages, because those arrive faster than this node can deliver them", "subject", subject)
-		return
+	switch {
+	case key.group == device.ForQueues:
+		return name(natsmap.QueuesGroup, r.inbox)
+	case key.group != "":
+		return name(natsmap.SharedGroup, fmt.Sprintf("%q %q %q %q", cmp.Or(a.cluster, a.server.ID()), r.account.Group, key.pattern, key.group))
+	case natsmap.IsWild(key.pattern):
+		return name(natsmap.WildGroup, r.inbox)
 	}
-	p.heard.Add(int64(size + len(subject) + heardOverheadBytes))
-	content := append(append(make([]byte, 0, size), header...), payload...)
-	in.Message = &device.Message{Subject: subject, Reply: reply, Header: content[:len(header):len(header)], Payload: content[len(header):]}
-	p.opts.Inputs(r.machineName, []device.Input{in})
-	p.opts.Wake()
-}
-
-// maxRecentSenders is the number of senders in a generation of recentMessages.
-const maxRecentSenders = 4096
-
-// recentMessages has the last message of each sender. The server calls all matching subscriptions for one message
-// before it takes the sender's next.
-type recentMessages struct {
-	mu         sync.Mutex
-	young, old map[uint64]recentMessage // by connection
-}
-
-// recentMessage has several subjects if imports give a message more than one name.
-type recentMessage struct {
-	number   uint64
-	subjects []string
-}
-
-// repeats reports whether another subscription has just got the same message.
-func (rs *recentMessages) repeats(serial natsprivate.Serial, subject string) bool {
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	last, found := rs.young[serial.Connection]
-	if !found {
-		last = rs.old[serial.Connection]
-		if rs.young == nil || len(rs.young) >= maxRecentSenders {
-			rs.young, rs.old = map[uint64]recentMessage{}, rs.young
-		}
-	}
-	if last.number != serial.Message {
-		last = recentMessage{serial.Message, last.subjects[:0]}
-	}
-	isRepeated := slices.Contains(last.subjects, subject)
-	if !isRepeated {
-		last.subjects = append(last.subjects, subject)
-	}
-	rs.young[serial.Connection] = last
-	return isRepeated
+	return ""
 }

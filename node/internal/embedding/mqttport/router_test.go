@@ -213,7 +213,7 @@ func TestForeignGatewayAndRouterExchangeMessagesAcrossALeafConnection(t *testing
 	subscriber.send(subscribeTo("down", 1))
 	subscriber.expect([]byte{0x90, 3, 0, 1, 1})
 	eventually(t, "both servers know the interests", func() bool {
-		return leaf.nats.GlobalAccount().SubscriptionInterest("up") && s.nats.GlobalAccount().SubscriptionInterest(copyPrefix+"down")
+		return leaf.nats.GlobalAccount().SubscriptionInterest("up") && s.nats.GlobalAccount().SubscriptionInterest("$MQTT.msgs.down")
 	})
 	publish(leaf.client(), "up")
 	s.expectHeard("$G up n")

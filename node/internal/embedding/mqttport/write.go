@@ -5,15 +5,14 @@ import (
 	"os"
 	"sync"
 	"time"
-
-	"holdfast/node/internal/serving/broker/device"
 )
 
 // These are amounts of unsent bytes.
 const (
-	fullBytes      = 128 << 10 // Send reports that the link is full
-	drainedBytes   = 32 << 10  // a full link is Drained
-	maxUnsentBytes = 1 << 20   // the link stops reading, because each packet may need a response
+	fullBytes    = 128 << 10 // Send reports that the link is full
+	drainedBytes = 32 << 10  // a full link is Drained
+	// A full link gets only responses. Beyond so many, it stops reading. A large message does not stop that, or the keep-alive.
+	maxResponseBytes = 1 << 20
 )
 
 // writeStepBytes is the most that one write must achieve within limits.writeWait.
@@ -21,11 +20,12 @@ const writeStepBytes = 32 << 10
 
 // writer is the state of a link's writing side. The link's lock guards it.
 type writer struct {
-	queue   *[]byte // from writeBuffers; nil if nothing waits
-	unsent  int     // in the queue, and with the goroutine
-	writing bool    // a goroutine owns the socket's writing side
-	isFull  bool    // the broker waits for Drained
-	broken  bool    // a write has failed
+	queue     *[]byte // from writeBuffers; nil if nothing waits
+	unsent    int     // in the queue, and with the goroutine
+	responses int     // bytes that were queued while the link was full
+	writing   bool    // a goroutine owns the socket's writing side
+	isFull    bool    // the broker waits for Drained
+	broken    bool    // a write has failed
 }
 
 var writeBuffers = sync.Pool{New: func() any { return new([]byte) }}
@@ -79,6 +79,9 @@ func (l *link) send(b []byte) (full bool) {
 	}
 	*l.queue = append(*l.queue, b...)
 	l.unsent += len(b)
+	if l.isFull {
+		l.responses += len(b)
+	}
 	l.isFull = l.isFull || l.unsent >= fullBytes
 	if !l.writing {
 		l.writing = true
@@ -121,18 +124,16 @@ func (l *link) takeQueue() (buffer *[]byte) {
 
 func (l *link) noteWritten(count int) {
 	l.mu.Lock()
-	if l.unsent > maxUnsentBytes {
-		l.changed.Broadcast()
-	}
 	l.unsent -= count
 	isDrained := l.isFull && l.unsent <= drainedBytes && !l.closed
 	if isDrained {
 		l.isFull = false
+		l.responses = 0
+		l.changed.Broadcast()
 	}
 	l.mu.Unlock()
 	if isDrained {
-		l.port.opts.Inputs(l.Login().Account, []device.Input{{Kind: device.Drained, Link: l}})
-		l.port.opts.Wake()
+		l.reportDrained()
 	}
 }
 

@@ -1,6 +1,9 @@
 package natsembed
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/embedding/mqttport"
@@ -17,11 +20,22 @@ func (ls *Links) newDevicePort(opts Options) *mqttport.Port {
 	}
 	return mqttport.New(mqttport.Options{
 		Service: service, Inputs: opts.DeviceInputs, Serve: opts.ServeDevices, Wake: opts.WakeLoop,
-		MachineName: machineName, Logger: opts.Logger,
+		MachineName: machineName, Inspect: ls.inspectForDevices, LinksClusters: ls.LinksClusters, Logger: opts.Logger,
 		Describe: func(account string) mqttport.Account {
 			return mqttport.Account{Group: ls.ways.group(account), LinkCluster: leafCluster(ls.cluster, account)}
 		},
 	})
+}
+
+func (ls *Links) inspectForDevices(account string, inspect mqttport.Inspector) {
+	ls.mu.Lock()
+	open := slices.Collect(maps.Keys(ls.open))
+	ls.mu.Unlock()
+	for _, l := range open {
+		if l.name == account {
+			l.inspector.guardDevices(inspect)
+		}
+	}
 }
 
 // KeepsGateway reports whether the NATS server's gateway serves this node's MQTT port, whatever Options.DeviceService says.

@@ -10,6 +10,7 @@ import (
 
 	natsheader "holdfast/internal/header"
 	"holdfast/node/bus"
+	"holdfast/node/internal/embedding/mqttport"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/rights"
 )
@@ -20,12 +21,13 @@ const refusalPause = 5 * time.Second
 // inspector checks the reply subject, the schedule and the rollup of each message that a restricted user of one account sends.
 // The server is already routing the message, so the inspector overwrites a refused value. A response then goes to a subject
 // of underscores, and a stream refuses the header as invalid. It also tells the link whether a client may acknowledge the
-// job that its publish names.
+// job that its publish names, and shows each message to the MQTT port.
 type inspector struct {
 	account string
 	opts    Options
 
 	users    atomic.Pointer[restricted]
+	devices  atomic.Pointer[mqttport.Inspector]
 	received receivedReplies
 	loggedAt atomic.Pointer[time.Time]
 
@@ -45,7 +47,7 @@ type inspected struct {
 }
 
 // follow takes the users of a configuration. An account pays for the inspection only once it has a restricted user, or a
-// consumer that lets a publish acknowledge its jobs.
+// consumer that lets a publish acknowledge its jobs, or once the cluster has devices.
 func (in *inspector) follow(srv *server.Server, link *bus.Link, users restricted) {
 	in.received.follow(users.table)
 	in.users.Store(&users)
@@ -63,6 +65,14 @@ func (in *inspector) checkJobs() {
 	in.startIfNeeded()
 }
 
+// guardDevices is called when the cluster has had an MQTT client.
+func (in *inspector) guardDevices(inspect mqttport.Inspector) {
+	in.devices.Store(&inspect)
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.startIfNeeded()
+}
+
 // startIfNeeded needs the lock.
 func (in *inspector) startIfNeeded() {
 	if in.started || in.server == nil {
@@ -70,12 +80,15 @@ func (in *inspector) startIfNeeded() {
 	}
 	srv, link, users := in.server, in.link, in.users.Load()
 	account := natsprivate.Loaded(srv, in.account)
-	if account == nil || (!in.checksJobs && len(users.byUser)+len(users.byNkey) == 0) {
+	if account == nil || (!in.checksJobs && in.devices.Load() == nil && len(users.byUser)+len(users.byNkey) == 0) {
 		return
 	}
 	in.started = true
 	natsprivate.Inspect(srv, account, func(from natsprivate.Sender, subject string, reply, header []byte) {
 		in.inspect(link, from, inspected{server: srv, account: account, subject: subject, reply: reply, header: header})
+		if inspect := in.devices.Load(); inspect != nil {
+			(*inspect)(from, account, subject, reply, header)
+		}
 	})
 }
 

@@ -2,7 +2,9 @@ package natsprivate
 
 import (
 	"reflect"
+	"slices"
 	"strings"
+	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -30,14 +32,18 @@ func isInspector(sub reflect.Value) bool {
 	return strings.Trim(text(sub, "subject"), "_") == "" && *field[bool](sub, "si")
 }
 
-// HasInterest reports whether an account has a subscription to a subject, other than that of Inspect.
+// HasInterest reports whether an account has a subscription to a subject, other than that of Inspect and those of bystanders.
 func HasInterest(a *server.Account, subject string) bool {
-	count := a.Interest(subject)
-	if count != 1 {
-		return count > 1
-	}
 	list := sublistOf(a)
 	if list == nil {
+		return false
+	}
+	count, inGroups := list.NumInterest(subject)
+	listens := func(group []unsafe.Pointer) bool { return !isBystander(group[0]) }
+	if count > 1 || (inGroups > 0 && slices.ContainsFunc(groupsOf(list, subject), listens)) {
+		return true
+	}
+	if count == 0 {
 		return false
 	}
 	// Without any subscription to >, no reflection is needed.

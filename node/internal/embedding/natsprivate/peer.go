@@ -39,7 +39,7 @@ func LeafPeerOf(a *server.Account, subject, own string) (peer LeafPeer, found bo
 	var shared, addressed bool
 	for _, group := range groups {
 		for _, sub := range group.Seq2() {
-			if isInspector(sub) {
+			if isInspector(sub) || isBystander(sub.UnsafePointer()) {
 				continue
 			}
 			origin := string(*field[[]byte](sub, "origin"))

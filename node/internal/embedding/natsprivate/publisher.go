@@ -1,6 +1,7 @@
 package natsprivate
 
 import (
+	"net"
 	"reflect"
 	"sync"
 	"unsafe"
@@ -14,6 +15,31 @@ func (s Sender) IsClientOf(a *server.Account) bool {
 	defer readLock(client)()
 	own := *field[*server.Account](client, "acc")
 	return *field[int](client, "kind") == server.CLIENT && own != nil && own.Name == a.Name
+}
+
+// IsNATSClient reports whether the sender is a program's own connection. It is false for devices and for other servers.
+func (s Sender) IsNATSClient() bool {
+	l := layout()
+	mu := at[sync.RWMutex](s.client, l.mu)
+	mu.RLock()
+	defer mu.RUnlock()
+	_, isInjector := (*at[net.Conn](s.client, deviceFields().socket)).(*standIn)
+	return *at[int](s.client, l.kind) == server.CLIENT && *at[unsafe.Pointer](s.client, l.mqtt) == nil && !isInjector
+}
+
+// IsOutside reports whether the message has come from another cluster. The node's own links have the leaf cluster own.
+// A route names the leaf cluster from which it has a message, but not the gateway.
+func (s Sender) IsOutside(own string) bool {
+	switch *at[int](s.client, layout().kind) {
+	case server.GATEWAY:
+		return true
+	case server.LEAF:
+		return !isOwnLink(reflect.NewAt(layout().client, s.client))
+	case server.ROUTER:
+		origin := *at[[]byte](s.client, deviceFields().messageOrigin)
+		return len(origin) > 0 && string(origin) != own
+	}
+	return false
 }
 
 // MayPublish reports whether the permissions of a client allow a subject. It ignores allow_responses, whose grants a

@@ -36,7 +36,8 @@ type deviceLayout struct {
 	responses, publishAllow, publishDeny                            uintptr // in a permissions
 	serverMessages, serverBytes                                     uintptr // in a Server
 	plain                                                           uintptr // in a SublistResult
-	pattern, origin, isImport                                       uintptr // in a subscription
+	socket, messageOrigin                                           uintptr // in a client
+	isOfLeaf, pattern, origin, isImport                             uintptr // in a subscription
 }
 
 var deviceFields = sync.OnceValue(func() (d deviceLayout) {
@@ -68,6 +69,9 @@ var deviceFields = sync.OnceValue(func() (d deviceLayout) {
 	d.plain, _ = find(reflect.TypeFor[server.SublistResult](), "psubs")
 	d.pattern, _ = find(l.subscription, "subject")
 	d.origin, _ = find(l.subscription, "origin")
+	d.socket, _ = find(l.client, "nc")
+	d.messageOrigin, _ = find(l.client, "pa", "origin")
+	d.isOfLeaf, _ = find(l.subscription, "leaf")
 	d.isImport, _ = find(l.subscription, "si")
 	return d
 })

@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/mqtt/natsmap"
 )
 
 // subscriberKind is free for Subscribers, because the server's own JetStream is off. The server exempts this kind from
@@ -85,12 +87,14 @@ func (s Sender) Serial() Serial {
 
 // Audience says which subscriptions count for HasAudience. Those of inspectors never do.
 type Audience struct {
-	// Ignored is a Subscriber whose subscriptions outside queue groups do not count. It may be zero.
+	// Ignored is a Subscriber of which only the shared subscriptions count. It may be zero.
 	Ignored Subscriber
 	// IgnoredCluster is the cluster name of leaf nodes whose subscriptions do not count, or "".
 	IgnoredCluster string
 	// Prefix begins the pattern of each subscription that counts.
 	Prefix string
+	// OnlyLeafs counts only the subscriptions behind leaf connections, which include those of streams.
+	OnlyLeafs bool
 }
 
 // InterestVersion is a state of an account's subscriptions. Two are equal only if no subscription has come or gone between them.
@@ -117,8 +121,11 @@ func HasAudience(a *server.Account, subject string, who Audience) bool {
 	}
 	counts := func(sub unsafe.Pointer) bool {
 		owner := *at[unsafe.Pointer](sub, l.owner)
+		_, queue := namesOf(sub)
+		isShared := queue != "" && !natsmap.IsGroup(queue, natsmap.WildGroup) && !natsmap.IsGroup(queue, natsmap.QueuesGroup)
+		isOfLeaf := *at[int](owner, l.kind) == server.LEAF || *at[bool](sub, d.isOfLeaf) || len(*at[[]byte](sub, d.origin)) > 0
 		switch {
-		case owner == who.Ignored.client && len(*at[[]byte](sub, l.queue)) == 0:
+		case owner == who.Ignored.client && !isShared, who.OnlyLeafs && !isOfLeaf:
 			return false
 		case *at[bool](sub, d.isImport) && *at[uint64](owner, l.number) == 0: // only intercept makes a client without a number
 			return false

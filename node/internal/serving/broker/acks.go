@@ -96,6 +96,9 @@ func (h *host) advanceFlight(c *conn, at int, p *packet.Packet) bool {
 		f.step = awaitsCommit
 		c.outbound.uncommitted++
 		h.outbox.acknowledge(mqttlog.Ack{Connection: c.id.Number, Delivery: f.delivery, Kind: mqttlog.AckReceived}, true)
+	case p.Type == packet.PubRec && f.step == awaitsPubRec && c.outbound.uncommitted > 0: // its PUBREL must not overtake those
+		f.step = awaitsCommit
+		c.outbound.uncommitted++
 	case p.Type == packet.PubRec && (f.step == awaitsPubRec || f.step == awaitsPubComp):
 		f.step = awaitsPubComp
 		h.send(c, &packet.Packet{Type: packet.PubRel, ID: f.id})
@@ -137,13 +140,19 @@ func (h *host) releaseCommitted(c *conn) {
 	if !c.holdsSession() {
 		return
 	}
+	isFirst := true // no earlier flight awaits its commit
 	for i := 0; o.uncommitted > 0 && i < len(o.flights); i++ {
 		f := &o.flights[i]
 		if f.step != awaitsCommit {
 			continue
 		}
-		window := c.session.Window(f.delivery - 1)
-		if len(window) > 0 && window[0].Number == f.delivery && window[0].Released {
+		isDue := isFirst
+		if f.delivery != 0 {
+			window := c.session.Window(f.delivery - 1)
+			isDue = len(window) > 0 && window[0].Number == f.delivery && window[0].Released
+		}
+		isFirst = isFirst && isDue
+		if isDue {
 			f.step = awaitsPubComp
 			o.uncommitted--
 			h.send(c, &packet.Packet{Type: packet.PubRel, ID: f.id})

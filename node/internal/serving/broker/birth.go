@@ -26,10 +26,14 @@ type birth struct {
 	isCounted bool
 }
 
-// begin replaces the last birth, which must no longer be repeated.
-func (b *birth) begin(request uint64, header, payload []byte) {
-	m := &device.Message{Subject: b.subject, Header: header, Payload: slices.Clone(payload)}
-	*b = birth{subject: b.subject, awaited: request, message: m}
+func (c *conn) hasWill() bool { return c.birth.subject != "" }
+
+// beginBirth replaces the last birth on its topic, which must no longer be repeated.
+func (h *host) beginBirth(c *conn, request uint64, header, payload []byte) {
+	subject := c.birth.subject
+	h.cancelBirth(subject, c.id)
+	c.birth = birth{subject: subject, awaited: request, message: &device.Message{Subject: subject, Header: header, Payload: slices.Clone(payload)}}
+	h.unstoredBirths[subject] = c
 }
 
 // settle forgets the birth, if it is that of the request.
@@ -49,28 +53,21 @@ func (h *host) refuseRetained(c *conn, r *response) {
 	}
 	if b.isOf(r.request) {
 		b.isRefused = true
-		h.watchBirth(c)
+		b.isCounted = true
 	}
-}
-
-// watchBirth notes a birth whose refusal is counted, and which is repeated from now on. It replaces another on the same topic.
-func (h *host) watchBirth(c *conn) {
-	h.cancelBirth(c.birth.subject, c.id)
-	c.birth.isCounted = true
-	h.repeatedBirths[c.birth.subject] = c
 }
 
 // cancelBirth ends the repetition of the birth on a subject, unless the writer is its own connection.
 func (h *host) cancelBirth(subject string, writer mqttlog.Connection) {
-	c := h.repeatedBirths[subject]
-	if c != nil && c.id != writer && c.birth.isCounted {
+	c := h.unstoredBirths[subject]
+	if c != nil && c.id != writer {
 		c.birth.settle(c.birth.awaited)
 	}
 }
 
 // supersedeBirth follows a committed publish, so that no repetition overwrites a newer retained message.
 func (h *host) supersedeBirth(e *machine.MQTTEvent, timestamp int64) {
-	if len(h.repeatedBirths) == 0 || e.Outcome != mqttlog.Done || !e.Has(mqttlog.RetainedCopy) {
+	if len(h.unstoredBirths) == 0 || e.Outcome != mqttlog.Done || !e.Has(mqttlog.RetainedCopy) {
 		return
 	}
 	if m := h.store.readCommitted(e, timestamp); m != nil {
@@ -84,26 +81,33 @@ func (h *host) rescueBirth(c *conn, request uint64, p *publishRequest) {
 	if !b.isOf(request) || c.state != open {
 		return
 	}
-	h.deliverLocally(c, &publishRequest{message: b.message, retain: p.retain})
-	c.link.Route(b.message, 0)
+	h.spread(c, &publishRequest{message: b.message, retain: p.retain}, 0)
 	if !p.retain {
 		return
 	}
 	b.awaited |= birthRequest
-	h.watchBirth(c)
+	b.isCounted = true
 	h.repeatBirth(c)
 }
 
+// repeatBirth has a condition, because this member may not have applied the last write of another client yet.
 func (h *host) repeatBirth(c *conn) {
 	c.birth.isRefused = false
-	h.retainBirth(c, 0)
+	command := mqttlog.Command{Request: c.birth.awaited}
+	if r := h.registry(); r != nil && h.hasDeviceRules() {
+		command.Flags = mqttlog.IfRetained
+		command.Sent = r.RetainedOf(c.birth.subject)
+	}
+	h.retainLater(c, c.birth.message, command, 0)
 }
 
-// retainBirth is retainLater for the last birth. Its refusal stops no later publish.
-func (h *host) retainBirth(c *conn, cost int) {
-	h.expectConfirmation(c, cost)
-	flags := mqttlog.Retain | mqttlog.RetainedCopy | c.fence()
-	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: flags, From: c.id, Request: c.birth.awaited}, c.birth.message)
+// applied takes the outcome of a retained message with QoS 0. If another client has broken its condition, the birth is gone already.
+func (b *birth) applied(e *machine.MQTTEvent) {
+	if e.Outcome == mqttlog.Unmet && b.isOf(e.Request) {
+		b.isRefused = true
+		return
+	}
+	b.settle(e.Request)
 }
 
 // isUnawaited reports whether a request is that of a retained message with QoS 0, which has no place in the pipeline.

@@ -3,8 +3,12 @@ package broker
 import (
 	"cmp"
 	"log/slog"
+	"slices"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/frontend"
@@ -54,6 +58,33 @@ type shared struct {
 	admission frontend.Admission
 	interest  interest
 	ticks     uint64
+
+	fedSubjects []string // machine.Account.FedSubjects
+	isGuarded   bool     // see device.Guard
+}
+
+func (s *shared) hasDeviceRules() bool { return s.Machine.Level() >= feature.DeviceRules }
+
+// isFed reports whether a source brings the messages of other clusters on a subject. It replaces all other ways, or messages
+// would come twice, and a backlog would overwrite newer retained messages.
+func (s *shared) isFed(subject string) bool {
+	return slices.ContainsFunc(s.fedSubjects, func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) })
+}
+
+// followState is called whenever streams may have changed. An account without devices is guarded too, because it may export to one.
+func (s *shared) followState() {
+	s.fedSubjects = s.account.FedSubjects()
+	if guard, has := s.Router.(device.Guard); has && !s.isGuarded && s.Machine.HasMQTT() {
+		guard.GuardDevices()
+		s.isGuarded = true
+	}
+}
+
+func (s *shared) presentBorders() device.Borders {
+	if guard, has := s.Router.(device.Guard); has {
+		return guard.Borders()
+	}
+	return device.Borders{}
 }
 
 // registry returns the replicated state, or nil if no device has ever connected to the account.
@@ -88,6 +119,7 @@ func New(options Options) *Broker {
 	b.admission = b.batcher.Admission()
 	b.interest = interest{router: options.Router, admission: b.admission}
 	b.host = newHost(&b.shared)
+	b.followState()
 	return b
 }
 
@@ -100,10 +132,12 @@ func (b *Broker) Activate() (isFirst bool) {
 
 // Take passes on an event of a device's socket or of the NATS server.
 func (b *Broker) Take(in *device.Input) {
-	switch in.Kind {
-	case device.Heard:
-		b.host.hear(in, b.leader != nil)
-	case device.RetainedByPeer:
+	switch {
+	case in.Kind == device.Heard && in.Group != device.ForQueues:
+		b.host.hearInOrder(in.Message, filterKey{in.Pattern, in.Group})
+	case in.Kind == device.Heard && b.leader != nil:
+		b.host.queueForeign(b.leader.foreign.take(in.Message))
+	case in.Kind == device.RetainedByPeer:
 		b.host.retainForPeer(in.Message)
 	default:
 		b.host.take(in)
@@ -161,7 +195,10 @@ func (b *Broker) BeforeClose() { b.leader.writeDeferred() }
 func (b *Broker) Tick(int64) {
 	b.ticks++
 	b.host.tick()
-	if b.leads && b.leader == nil && b.hasGatewayWork() {
+	if b.ticks%ticksPerSecond == 0 { // a finalization has no event
+		b.followState()
+	}
+	if b.leads && b.leader == nil && (b.hasGatewayWork() || len(b.fedSubjects) > 0) {
 		b.needLeader()
 	}
 	if b.leader != nil {
@@ -196,6 +233,9 @@ func (b *Broker) Applied(index uint64, results *machine.Results) {
 
 // Observe follows the events of any entry.
 func (b *Broker) Observe(results *machine.Results) {
+	if slices.ContainsFunc(results.Events, changesStreams) {
+		b.followState()
+	}
 	for i := range results.MQTT {
 		e := &results.MQTT[i]
 		if e.Account != b.Account {
@@ -206,9 +246,14 @@ func (b *Broker) Observe(results *machine.Results) {
 			b.leader.observe(e)
 		}
 	}
+	b.host.releaseHeld()
 	if b.leads && b.leader == nil && len(results.Events) > 0 && b.registry() != nil { // the sessions have moved here
 		b.needLeader()
 	}
+}
+
+func changesStreams(e machine.Event) bool {
+	return e.Kind == machine.EventStreamCreated || e.Kind == machine.EventStreamUpdated || e.Kind == machine.EventStreamDeleted
 }
 
 // Barriered is never called, because this front end requests no barrier.
@@ -218,7 +263,10 @@ func (b *Broker) Barriered(uint64, bool) {}
 func (b *Broker) Origin() frontend.Origin { return &b.host.outbox }
 
 // MemberLinked repeats the claims that the member may have missed.
-func (b *Broker) MemberLinked(name string) { b.host.repeatClaims(name) }
+func (b *Broker) MemberLinked(name string) {
+	b.host.hasPeers = true
+	b.host.repeatClaims(name)
+}
 
 // MemberUnlinked does nothing, because a host counts as gone only after a silence.
 func (b *Broker) MemberUnlinked(string) {}

@@ -45,7 +45,7 @@ func (h *host) takeClaims(member string, claims []claim) {
 		case c == nil || c.state != open:
 		case c.serial == 0: // the log has decided for this connection, and the other host will apply that
 		case c.serial < other.serial:
-			h.end(c, takenOver, true)
+			h.end(c, takenOver, publishWill)
 		case c.serial > other.serial:
 			newer = append(newer, claim{c.clientID, c.serial})
 		}
@@ -57,6 +57,6 @@ func (h *host) takeClaims(member string, claims []claim) {
 // because a host opens a connection only when it has applied all that the leader had.
 func (h *host) yieldToLogged(clientID string) {
 	if c := h.byID[clientID]; c != nil && c.state == open && c.serial != 0 {
-		h.end(c, takenOver, true)
+		h.end(c, takenOver, publishWill)
 	}
 }

@@ -15,15 +15,18 @@ import (
 
 // greeting is the state of a connection before its CONNACK.
 type greeting struct {
-	early []device.Input // a client need not wait for the CONNACK (MQTT 5, section 3.1.4)
-	cost  int            // of the CONNECT
+	early   []device.Input // a client need not wait for the CONNACK (MQTT 5, section 3.1.4)
+	cost    int            // of the CONNECT
+	command mqttlog.Command
+	will    *packet.Will
 }
 
-// connect begins a connection, and asks the leader for its session.
+// connect begins a connection.
 func (h *host) connect(in *device.Input) {
 	if h.byLink == nil {
 		h.byLink, h.byNumber, h.byID = map[device.Link]*conn{}, map[uint64]*conn{}, map[string]*conn{}
 	}
+	h.hasPeers = h.hasPeers || len(h.Node.Linked()) > 0
 	login := in.Packet.Login
 	h.numbered++
 	c := &conn{
@@ -49,22 +52,31 @@ func (h *host) connect(in *device.Input) {
 		command.Will, refusal = h.willOf(c, login.Will)
 	}
 	if refusal != nil {
-		h.end(c, *refusal, false)
+		h.end(c, *refusal, dropWill)
 		return
 	}
+	c.greeting.command, c.greeting.will = command, login.Will
+	h.awaitTurn(c)
+}
+
+// requestSession ends the last connection of a client ID, and asks the leader for its session.
+func (h *host) requestSession(c *conn) {
+	command := &c.greeting.command
 	if old := h.byID[c.clientID]; old != nil {
-		h.end(old, takenOver, true)
+		h.end(old, takenOver, publishWill)
 	}
+	h.reportEnd(h.unreported[c.clientID])
+	c.pipeline.progressAt = h.ticks
 	h.byID[c.clientID] = c
 	if h.hasOutage() {
-		h.connectLocally(c, &command, login.Will)
+		h.connectLocally(c, command, c.greeting.will)
 		return
 	}
 	if command.Will != nil {
 		c.birth.subject = command.Will.Subject
 	}
 	h.claimGatewayState(c)
-	h.outbox.add(&command, nil)
+	h.outbox.add(command, nil)
 }
 
 var takenOver = packet.Error{Reason: packet.SessionTakenOver, Text: "another connection has the same client ID"}
@@ -122,7 +134,8 @@ func (h *host) willOf(c *conn, will *packet.Will) (*mqttlog.Will, *packet.Error)
 	case !allowed: // such a device has always been let in
 		return nil, nil
 	}
-	w := &mqttlog.Will{Subject: subject, Header: headerOf(will.QoS, will.Retain, will.Properties), Payload: will.Payload, QoS: will.QoS, Retain: will.Retain}
+	w := &mqttlog.Will{Subject: subject, Payload: will.Payload, QoS: will.QoS, Retain: will.Retain && mayRetain(subject, will.Payload)}
+	w.Header = h.withOrigin(headerOf(w.QoS, w.Retain, will.Properties), subject)
 	if len(w.Header)+len(w.Payload) > c.link.Login().MaxPacketBytes {
 		return nil, &packet.Error{Reason: packet.PacketTooLarge, Text: "the will with its properties is larger than max_payload"}
 	}
@@ -142,16 +155,16 @@ func (h *host) answeredConnect(c *conn, r *response) {
 		}
 		// This member may have applied more than the leader had, and so a later connect of the same client ID.
 		if registry := h.registry(); registry != nil && registry.Session(c.clientID) != nil {
-			h.end(c, takenOver, false)
+			h.end(c, takenOver, dropWill)
 			return
 		}
 		h.accept(c, false)
 	case refused:
 		h.refuseSession(c, r.cause)
 	case superseded:
-		h.end(c, takenOver, false)
+		h.end(c, takenOver, dropWill)
 	default:
-		h.end(c, noLeader, false)
+		h.end(c, noLeader, dropWill)
 	}
 }
 
@@ -161,13 +174,14 @@ func (h *host) refuseSession(c *conn, cause mqttlog.Cause) {
 		why.Text = "the store has no space for the session or its will"
 	}
 	h.count(c, cause, "a new session")
-	h.end(c, why, false)
+	h.end(c, why, dropWill)
 }
 
 // connected takes the session that the machine has given to a connection of this host. c is nil if it has closed meanwhile.
 func (h *host) connected(c *conn, e *machine.MQTTEvent) {
 	if c == nil || c.state >= ending {
 		h.leaveOrphan(e)
+		h.reportAccepted(e.From, e.Session.ClientID)
 		return
 	}
 	c.session = e.Session
@@ -208,10 +222,16 @@ func (h *host) accept(c *conn, resumed bool) {
 	c.state = open
 	c.greeting = nil
 	c.link.Release(greeting.cost)
+	h.beginOrder(c)
+	isLogged := c.logged
 	if len(greeting.early) > 0 {
 		h.deliver(c) // as if the client had waited
 	}
 	for i := range greeting.early {
 		h.take(&greeting.early[i])
 	}
+	if isLogged {
+		h.reportAccepted(c.id, c.clientID)
+	}
+	h.takeTurns(c.clientID)
 }

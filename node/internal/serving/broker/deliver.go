@@ -39,7 +39,21 @@ type outgoing struct {
 	message *message
 	replay  *replay
 	group   string
+	after   uint64 // the number of the session's delivery that it follows
 	mqttlog.Terms
+}
+
+// lastQueued returns the number that the last message in the session's queue will have. A connection gets the messages of
+// that queue and of its own in the order of their arrival. So neither a will nor a birth overtakes a message with another QoS.
+func (c *conn) lastQueued() uint64 {
+	last := c.outbound.sent
+	if !c.holdsSession() {
+		return last
+	}
+	if unsent := c.session.Window(last); len(unsent) > 0 {
+		last = unsent[len(unsent)-1].Number
+	}
+	return last + c.session.Waiting()
 }
 
 // sendOrQueue sends a message at once if nothing waits before it. Otherwise it queues the message, and returns the
@@ -49,7 +63,7 @@ func (h *host) sendOrQueue(c *conn, out outgoing) *message {
 	if len(c.out) >= sliceBytes {
 		h.write(c)
 	}
-	isFirst := len(o.queue) == 0 && (c.session == nil || len(c.session.Window(o.sent)) == 0)
+	isFirst := len(o.queue) == 0 && c.lastQueued() == o.sent
 	isFirst = isFirst && c.pipeline.empty() // clients expect the PUBACK or PUBREC before their own message
 	if isFirst && !o.full && c.mayFly(out.QoS) && h.unsentBytes < maxPumpBytes {
 		h.sendLive(c, &out)
@@ -79,6 +93,7 @@ func (h *host) queue(c *conn, out outgoing) {
 	m.queues++
 	h.liveBytes += outgoingBytes
 	o.queueBytes += m.size()
+	out.after = c.lastQueued()
 	o.queue = append(o.queue, out)
 	h.markDirty(c)
 }
@@ -120,7 +135,7 @@ func (h *host) deliver(c *conn) (hasMore bool) {
 		return false
 	}
 	if c.hasRegainedRights() { // the next connection gets the parked messages, ahead of the newer ones
-		h.end(c, packet.Error{Reason: packet.AdministrativeAction, Text: "the user has got the right to a subscription of its session"}, true)
+		h.end(c, packet.Error{Reason: packet.AdministrativeAction, Text: "the user has got the right to a subscription of its session"}, publishWill)
 		return false
 	}
 	h.releaseCommitted(c)
@@ -128,7 +143,8 @@ func (h *host) deliver(c *conn) (hasMore bool) {
 		if len(c.out) >= sliceBytes {
 			break
 		}
-		if !h.deliverFromWindow(c) && !h.deliverFromQueue(c) {
+		hasDelivered := h.deliverFromQueue(c) || h.deliverFromWindow(c)
+		if !hasDelivered {
 			return false
 		}
 	}
@@ -157,7 +173,7 @@ func (h *host) deliverFromWindow(c *conn) bool {
 		return false
 	}
 	window := c.session.Window(o.sent)
-	if len(window) == 0 || !c.mayFly(window[0].QoS) {
+	if len(window) == 0 || (!window[0].Released && !c.mayFly(window[0].QoS)) { // MQTT-3.3.4-10
 		return false
 	}
 	d := &window[0]
@@ -165,7 +181,7 @@ func (h *host) deliverFromWindow(c *conn) bool {
 	o.unreadable = !readable
 	switch {
 	case o.unreadable:
-		return false
+		return len(o.queue) > 0 // those need not wait for the repair
 	case d.Released: // MQTT-4.4.0-1
 		h.fly(c, d, awaitsCommit)
 		o.sent = d.Number
@@ -192,7 +208,7 @@ func (h *host) sendDelivery(c *conn, d *machine.MQTTDelivery, m *message) {
 	case verdict == unnamed:
 		h.count(c, mqttlog.NoTopic, m.subject)
 		h.skip(c, d, mqttlog.AckMissing)
-	case verdict == expired && !isRepeated, d.QoS == 0 && isRepeated:
+	case verdict == expired, d.QoS == 0 && isRepeated: // a repeated message may never have reached its client
 		h.skip(c, d, mqttlog.AckMissing)
 	case d.QoS == 0:
 		h.send(c, &p)
@@ -230,6 +246,9 @@ func (h *host) deliverFromQueue(c *conn) bool {
 		return false
 	}
 	out := &o.queue[0]
+	if o.sent < min(out.after, c.lastQueued()) && !o.unreadable {
+		return false
+	}
 	if out.replay != nil {
 		return h.deliverRetained(c, out.replay)
 	}
@@ -243,6 +262,12 @@ func (h *host) deliverFromQueue(c *conn) bool {
 
 // sendLive sends a message that the machine does not keep for the connection.
 func (h *host) sendLive(c *conn, out *outgoing) {
+	if out.group == "" {
+		if h.isOutdated(c, out.message) {
+			return
+		}
+		h.noteValue(c, out.message)
+	}
 	var properties packet.Properties
 	p, verdict := h.render(c, out, &properties)
 	switch {

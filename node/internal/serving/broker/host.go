@@ -25,6 +25,10 @@ type host struct {
 	byID     map[string]*conn // those that are not ending
 	numbered uint64           // connections so far
 	stopping bool
+	hasPeers bool               // another member has been linked
+	redials  map[string][]*conn // by client ID; see redial.go
+	// unreported has the ended connections whose Detach waits for their last messages, by client ID.
+	unreported map[string]*conn
 
 	outbox      outbox
 	responses   []response // that wait for pump, or for this member to apply their index
@@ -33,6 +37,7 @@ type host struct {
 	unsentBytes int        // in all conn.out
 	passing     message    // see message.isPassing
 	matcher     matcher
+	order       order
 	store       storeReader
 	leaving     leaving
 	sentAway    sentAway
@@ -45,7 +50,7 @@ type host struct {
 	liveBytes   int    // in the queues of all connections
 	leaderAt    uint64 // the last tick at which this member knew a leader
 
-	repeatedBirths map[string]*conn // by subject
+	unstoredBirths map[string]*conn // by subject
 
 	publishes, deliveries uint64 // see Totals
 
@@ -53,7 +58,8 @@ type host struct {
 }
 
 func newHost(s *shared) *host {
-	h := &host{shared: s, sentAway: sentAway{}, repeatedBirths: map[string]*conn{}}
+	h := &host{shared: s, sentAway: sentAway{}, unstoredBirths: map[string]*conn{}, redials: map[string][]*conn{}, unreported: map[string]*conn{}}
+	h.order.lastWill = s.Machine.Applied()
 	h.outbox.host = h
 	h.store.shared = s
 	return h
@@ -91,12 +97,15 @@ type conn struct {
 	durable   bool
 	serial    uint64        // of a connection that the leader has not logged; see claims.go
 	farewell  *packet.Error // why it is ending
+	isOrdered bool          // its messages with QoS 0 carry their order
+	follows   uint64        // the index in that order
 
 	pipeline               pipeline
 	lastTopic, lastSubject string // of a publish
 	aliases                []string
 	unreleased             packet.IDSet    // unless it is durable
 	subscriptions          []*subscription // sorted by filter
+	intents                map[filterKey]intent
 	outbound               outbound
 	replies                *replyTable
 	birth                  birth
@@ -127,7 +136,7 @@ func (h *host) take(in *device.Input) {
 		h.markDirty(c)
 	case c.state != open:
 	case in.Kind == device.Ended:
-		h.end(c, in.Why, true)
+		h.end(c, in.Why, publishWill)
 	default:
 		h.receive(c, &in.Packet, in.Cost)
 	}
@@ -163,6 +172,7 @@ func (h *host) receive(c *conn, p *packet.Packet, cost int) {
 // observe follows an event of an entry with that timestamp.
 func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
 	if e.Kind == mqttlog.Published {
+		h.noteWill(e)
 		h.published(e, timestamp)
 		h.retainAtPeers(e, timestamp)
 		h.supersedeBirth(e, timestamp)
@@ -280,7 +290,7 @@ func (h *host) send(c *conn, p *packet.Packet) {
 func (h *host) flush(c *conn) (bytes int) {
 	hasMore := h.deliver(c)
 	if c.state == ending && c.pipeline.empty() {
-		h.close(c)
+		h.closeOnceRouted(c)
 	}
 	bytes = len(c.out)
 	h.write(c)

@@ -1,12 +1,18 @@
 package broker
 
 import (
+	"cmp"
+
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/frontend"
 )
 
 // filterKey names a subscription: a pattern, and the group if it is shared.
 type filterKey struct{ pattern, group string }
+
+func compareFilters(a, b filterKey) int {
+	return cmp.Or(cmp.Compare(a.pattern, b.pattern), cmp.Compare(a.group, b.group))
+}
 
 // memory estimates the RAM that the NATS server takes for the interest in a filter, in bytes.
 func (k filterKey) memory() int64 { return int64(2048 + 8*len(k.pattern)) }

@@ -47,6 +47,8 @@ func newLeader(s *shared, respondHere func(response)) *leader {
 	s.batcher.Join()
 	l := &leader{shared: s, requests: s.batcher.Requests(), respondHere: respondHere, limits: s.Limits(), endedWills: endedWills{}}
 	l.converter = newConverter(l)
+	l.foreign.shared = s
+	l.foreign.stop()
 	l.followRegistry()
 	return l
 }
@@ -54,7 +56,7 @@ func newLeader(s *shared, respondHere func(response)) *leader {
 func (l *leader) resign() {
 	l.batcher.Leave()
 	l.listenToPeers(false)
-	l.foreign.clear(&l.interest)
+	l.foreign.stop()
 }
 
 // followRegistry starts anew when the account gets its sessions, by the first connect or by a move.
@@ -66,14 +68,13 @@ func (l *leader) followRegistry() {
 	l.state = r
 	l.clocks = clocks{}
 	l.listenToPeers(r != nil)
-	l.foreign.clear(&l.interest)
+	l.foreign.restart()
 	if r == nil {
 		return
 	}
 	for _, s := range r.Sessions() {
 		l.clocks.follow(s)
 	}
-	l.foreign.missing = r.Patterns()
 }
 
 func (l *leader) handle(m *frontend.Message) {
@@ -98,7 +99,10 @@ func (l *leader) handle(m *frontend.Message) {
 		l.write(c, len(m.Reply))
 		if !c.Has(mqttlog.WithWill) {
 			l.noteEndedWill(l.registry().HeldBy(c.From))
+			l.connects.forgive(l.registry().HeldBy(c.From))
 		}
+	case mqttlog.Accepted:
+		l.connects.noteAccepted(c)
 	case mqttlog.Sync:
 		l.sync(c)
 	case mqttlog.Acks:
@@ -242,9 +246,8 @@ func (l *leader) observe(e *machine.MQTTEvent) {
 	switch e.Kind {
 	case mqttlog.Connected, mqttlog.Rescheduled, mqttlog.Ended:
 		l.clocks.follow(e.Session)
-	case mqttlog.PatternAdded, mqttlog.PatternRemoved:
-		l.foreign.set(&l.interest, e.Pattern, e.Kind == mqttlog.PatternAdded)
 	}
+	l.foreign.observe(e)
 }
 
 func (l *leader) tick() {
@@ -252,7 +255,14 @@ func (l *leader) tick() {
 	l.publishing.pace.tick(l.admission)
 	l.connects.pace.tick(l.admission)
 	l.connects.mayProceed = true
-	if l.ticks%ticksPerSecond != 0 || l.state == nil {
+	if len(l.fedSubjects) > 0 && !l.registry().IsOpen() { // the sources wait for that
+		l.open()
+	}
+	if l.state == nil {
+		return
+	}
+	l.foreign.tick()
+	if l.ticks%ticksPerSecond != 0 {
 		return
 	}
 	l.followLimits()
@@ -284,12 +294,12 @@ func (l *leader) flush() {
 	l.converter.flush()
 	l.resumeConnects()
 	l.runClocks()
-	l.foreign.catchUp(&l.interest, l.state)
+	l.foreign.catchUp()
 	l.batcher.Flush(false)
 }
 
 func (l *leader) wake() int64 {
-	if len(l.foreign.missing) > 0 || l.converter.hasWork() {
+	if len(l.foreign.outdated) > 0 || l.converter.hasWork() {
 		return l.Node.Now()
 	}
 	at := l.batcher.Wake()

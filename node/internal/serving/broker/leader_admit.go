@@ -40,6 +40,9 @@ func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.
 	default:
 		cause = l.admitToStream(stream, m)
 	}
+	if cause == mqttlog.NoSpace && c.Has(mqttlog.RetainedCopy) && l.isRemoval(m) {
+		cause = l.pass(m, frontend.ForState)
+	}
 	if cause != 0 {
 		return cause, "stream " + stream.Name()
 	}
@@ -84,7 +87,7 @@ func (l *leader) admitRetained(m *frontend.Message) mqttlog.Cause {
 	grows := func() bool {
 		return isKept && len(m.Header)+len(m.Payload) > smallRetainedBytes && outgrows(m, stream, replaced)
 	}
-	topics, bytes := maxRetained(r.Limits)
+	topics, bytes := mqttlog.MaxRetained(r.Limits)
 	_, used := stream.Size()
 	switch {
 	case isNew && (used >= bytes || uint64(r.RetainedCount()) >= topics):

@@ -10,18 +10,21 @@ import (
 )
 
 // A client ID may connect through the log connectBurst times at once, and then once for each connectPause. So two
-// devices with one ID cannot wear out the flash.
+// devices with one ID cannot wear out the flash. A connection that ends with a DISCONNECT does not count.
 const (
 	connectBurst = 20
 	connectPause = ticksPerSecond
 )
 
+// acceptedTimeout is how long a connect waits for the mqttlog.Accepted of its predecessor, whose host may have died.
+const acceptedTimeout = 2 * ticksPerSecond
+
 // connects lets the connects of one client ID pass one at a time. The leader then knows the session that each one meets.
 type connects struct {
 	recent     map[string]recentConnects
-	held       []*heldConnect // oldest first
-	heldByID   map[string]*heldConnect
-	mayProceed bool // something has happened since the held connects were last tried
+	held       []*heldConnect            // oldest first
+	heldByID   map[string][]*heldConnect // the same, with at most one of each host
+	mayProceed bool                      // something has happened since the held connects were last tried
 	lastSerial uint64
 	pace       pace // of the connects with a will, in a full store
 }
@@ -29,6 +32,9 @@ type connects struct {
 type recentConnects struct {
 	batch    uint64 // has the last one
 	restedAt uint64 // the tick at which the whole burst is allowed again
+	// The host of the last connect may have its packets until the tick acceptedBy; see redial.go.
+	last       mqttlog.Connection
+	acceptedBy uint64
 }
 
 type heldConnect struct {
@@ -38,7 +44,28 @@ type heldConnect struct {
 }
 
 func (cs *connects) forgetOld(batcher *frontend.Batcher, now uint64) {
-	maps.DeleteFunc(cs.recent, func(_ string, r recentConnects) bool { return r.restedAt <= now && batcher.Decided(r.batch) })
+	maps.DeleteFunc(cs.recent, func(_ string, r recentConnects) bool {
+		return max(r.restedAt, r.acceptedBy) <= now && batcher.Decided(r.batch)
+	})
+}
+
+// forgive takes the last connect of a session off its pace. s may be nil.
+func (cs *connects) forgive(s *machine.MQTTSession) {
+	if s == nil {
+		return
+	}
+	if r, found := cs.recent[s.ClientID]; found {
+		r.restedAt -= min(r.restedAt, connectPause)
+		cs.recent[s.ClientID] = r
+	}
+}
+
+func (cs *connects) noteAccepted(c *mqttlog.Command) {
+	if r, found := cs.recent[c.ClientID]; found && r.last == c.From {
+		r.acceptedBy = 0
+		cs.recent[c.ClientID] = r
+		cs.mayProceed = true
+	}
 }
 
 func (l *leader) connect(c *mqttlog.Command, m *frontend.Message) {
@@ -47,22 +74,24 @@ func (l *leader) connect(c *mqttlog.Command, m *frontend.Message) {
 		l.connectLate(c, len(m.Reply))
 		return
 	}
-	older := cs.heldByID[c.ClientID]
-	if older == nil && l.mayConnect(c) {
+	earlier := cs.heldByID[c.ClientID]
+	if len(earlier) == 0 && l.mayConnect(c) {
 		l.decideConnect(c, len(m.Reply))
 		return
 	}
-	held := heldConnect{command: *c, size: len(m.Reply), ticket: l.requests.Keep()}
-	if older != nil {
-		l.requests.Resume(older.ticket, nil, func() { l.respond(response{from: older.command.From, failure: superseded}) })
-		*older = held
-		return
+	held := &heldConnect{command: *c, size: len(m.Reply), ticket: l.requests.Keep()}
+	// A host asks again only when it has ended its earlier connection.
+	if at := slices.IndexFunc(earlier, func(e *heldConnect) bool { return e.command.From.Host == c.From.Host }); at >= 0 {
+		ended := earlier[at]
+		l.requests.Resume(ended.ticket, nil, func() { l.respond(response{from: ended.command.From, failure: superseded}) })
+		earlier = slices.Delete(earlier, at, at+1)
+		cs.held = slices.DeleteFunc(cs.held, func(e *heldConnect) bool { return e == ended })
 	}
 	if cs.heldByID == nil {
-		cs.heldByID = map[string]*heldConnect{}
+		cs.heldByID = map[string][]*heldConnect{}
 	}
-	cs.heldByID[c.ClientID] = &held
-	cs.held = append(cs.held, &held)
+	cs.heldByID[held.command.ClientID] = append(earlier, held)
+	cs.held = append(cs.held, held)
 }
 
 // connectLate gives a session to a connection that is open already. Only the end of that connection can refuse it.
@@ -81,7 +110,8 @@ func (l *leader) mayConnect(c *mqttlog.Command) bool {
 	if c.Will != nil && l.admission.FreeDisk() <= 0 && !l.connects.pace.allows(l.admission) {
 		return false
 	}
-	return l.open() && l.batcher.Decided(recent.batch) && !isPaced
+	awaitsPackets := l.hasDeviceRules() && recent.last.Host != c.From.Host && l.ticks < recent.acceptedBy
+	return l.open() && l.batcher.Decided(recent.batch) && !isPaced && !awaitsPackets
 }
 
 func (l *leader) resumeConnects() {
@@ -91,10 +121,14 @@ func (l *leader) resumeConnects() {
 	}
 	cs.mayProceed = false
 	cs.held = slices.DeleteFunc(cs.held, func(held *heldConnect) bool {
-		if !l.mayConnect(&held.command) {
+		clientID := held.command.ClientID
+		if cs.heldByID[clientID][0] != held || !l.mayConnect(&held.command) {
 			return false
 		}
-		delete(cs.heldByID, held.command.ClientID)
+		cs.heldByID[clientID] = cs.heldByID[clientID][1:]
+		if len(cs.heldByID[clientID]) == 0 {
+			delete(cs.heldByID, clientID)
+		}
 		l.requests.Resume(held.ticket, nil, func() { l.decideConnect(&held.command, held.size) })
 		return true
 	})
@@ -127,7 +161,7 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 		cs.recent = map[string]recentConnects{}
 	}
 	restedAt := max(cs.recent[c.ClientID].restedAt, l.ticks) + connectPause
-	cs.recent[c.ClientID] = recentConnects{batch: l.batcher.OpenNumber(), restedAt: restedAt}
+	cs.recent[c.ClientID] = recentConnects{batch: l.batcher.OpenNumber(), restedAt: restedAt, last: c.From, acceptedBy: l.ticks + acceptedTimeout}
 }
 
 // admitConnect charges a connect, and the will that it makes due. It returns why the connect is refused, or 0. A known device is

@@ -1,48 +1,190 @@
 package broker
 
 import (
+	"hash/crc32"
 	"maps"
 	"slices"
+	"strings"
 
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/machine"
 )
+
+// A device of another account or cluster may publish with QoS 1 or 2 to the pattern of a queue, and the leader has to put that
+// message into the log. But an absent session must draw no other message, and must not look like a subscriber. So the leader
+// listens to the pattern itself only while one of its sessions is connected. Otherwise it takes the copies that brokers and
+// gateways send each other, and the few subjects that come without a copy.
 
 // patternsPerFlush keeps a new leader with many sessions from stalling its loop.
 const patternsPerFlush = 256
 
-// foreignInterest makes the leader listen to the patterns of all queues. A device of another account or cluster may
-// publish to them with QoS 1 or 2, and one member has to put that message into the log.
 type foreignInterest struct {
-	listening map[string]bool
-	missing   []string // the patterns that the sessions had when this member began to lead
+	*shared
+	borders   device.Borders
+	hasRules  bool                // feature.DeviceRules, as of borders
+	listening map[string][]string // what the leader listens to for each pattern
+	outdated  []string            // patterns that still need an update
+
+	filtersOf map[mqttlog.Connection]map[filterKey]bool // of the connected sessions
+	watchers  map[string]int                            // counts those filters by pattern
+
+	// unpaired counts the logged messages whose copies may still follow. A sender publishes the copy behind its message.
+	unpaired recent[fingerprint, int]
 }
 
-func (f *foreignInterest) set(in *interest, pattern string, listens bool) {
-	switch {
-	case listens == f.listening[pattern]:
-	case listens:
-		if f.listening == nil {
-			f.listening = map[string]bool{}
+type fingerprint struct {
+	subject  string
+	bytes    int
+	checksum uint32
+}
+
+// restart follows the present sessions from now on.
+func (f *foreignInterest) restart() {
+	f.stop()
+	r := f.registry()
+	if r == nil {
+		return
+	}
+	f.followBorders()
+	f.outdated = r.Patterns()
+	for s := range r.EachSession() {
+		if !s.Connected {
+			continue
 		}
-		f.listening[pattern] = true
-		in.add(filterKey{pattern: pattern})
-	default:
-		delete(f.listening, pattern)
-		in.remove(filterKey{pattern: pattern})
+		for _, sub := range s.Subscriptions {
+			f.watch(s.Holder, filterKey{sub.Pattern, sub.Group})
+		}
 	}
 }
 
-func (f *foreignInterest) catchUp(in *interest, r *machine.MQTTRegistry) {
-	count := min(len(f.missing), patternsPerFlush)
-	for _, pattern := range f.missing[:count] {
-		f.set(in, pattern, r.HasPattern(pattern))
-	}
-	f.missing = f.missing[count:]
-}
-
-func (f *foreignInterest) clear(in *interest) {
+func (f *foreignInterest) stop() {
 	for _, pattern := range slices.Sorted(maps.Keys(f.listening)) {
-		f.set(in, pattern, false)
+		f.listen(pattern, nil)
 	}
-	f.missing = nil
+	*f = foreignInterest{
+		shared: f.shared, listening: map[string][]string{},
+		filtersOf: map[mqttlog.Connection]map[filterKey]bool{}, watchers: map[string]int{},
+	}
+}
+
+// followBorders reports whether the patterns need other interests now.
+func (f *foreignInterest) followBorders() (haveChanged bool) {
+	old, hadRules := f.borders, f.hasRules
+	f.borders, f.hasRules = f.presentBorders(), f.hasDeviceRules()
+	return f.hasRules != hadRules || f.borders.HasCopies != old.HasCopies || !slices.Equal(f.borders.Uncopied, old.Uncopied)
+}
+
+func (f *foreignInterest) tick() {
+	haveChanged := f.followBorders()
+	if haveChanged {
+		f.outdated = f.registry().Patterns()
+	}
+	if f.ticks%recentTicks == 0 {
+		f.unpaired.age()
+	}
+}
+
+func (f *foreignInterest) catchUp() {
+	count := min(len(f.outdated), patternsPerFlush)
+	for _, pattern := range f.outdated[:count] {
+		f.update(pattern)
+	}
+	f.outdated = f.outdated[count:]
+}
+
+func (f *foreignInterest) observe(e *machine.MQTTEvent) {
+	switch e.Kind {
+	case mqttlog.PatternAdded, mqttlog.PatternRemoved:
+		f.update(e.Pattern)
+	case mqttlog.Connected:
+		for _, sub := range e.Session.Subscriptions {
+			f.followFilter(e.From, filterKey{sub.Pattern, sub.Group})
+		}
+	case mqttlog.Responded:
+		f.followFilter(e.From, filterKey{e.Pattern, e.Group})
+	case mqttlog.Detached:
+		for _, filter := range slices.SortedFunc(maps.Keys(f.filtersOf[e.From]), compareFilters) {
+			f.followFilter(e.From, filter)
+		}
+		delete(f.filtersOf, e.From)
+	}
+}
+
+// followFilter looks whether a connection has a filter now.
+func (f *foreignInterest) followFilter(c mqttlog.Connection, filter filterKey) {
+	switch has := f.registry().HeldBy(c).HasFilter(&mqttlog.Subscription{Pattern: filter.pattern, Group: filter.group}); {
+	case has == f.filtersOf[c][filter]:
+		return
+	case has:
+		f.watch(c, filter)
+	default:
+		delete(f.filtersOf[c], filter)
+		f.watchers[filter.pattern]--
+		if f.watchers[filter.pattern] == 0 {
+			delete(f.watchers, filter.pattern)
+		}
+	}
+	f.update(filter.pattern)
+}
+
+func (f *foreignInterest) watch(c mqttlog.Connection, filter filterKey) {
+	if f.filtersOf[c] == nil {
+		f.filtersOf[c] = map[filterKey]bool{}
+	}
+	f.filtersOf[c][filter] = true
+	f.watchers[filter.pattern]++
+}
+
+func (f *foreignInterest) update(pattern string) {
+	if r := f.registry(); r == nil || !r.HasPattern(pattern) {
+		f.listen(pattern, nil)
+		return
+	}
+	wanted := []string{pattern}
+	if f.hasRules && f.watchers[pattern] == 0 {
+		wanted = natsmap.Narrow(pattern, f.borders.Uncopied)
+	}
+	if f.takesCopies() {
+		wanted = append(wanted, natsmap.CopyPrefix+pattern, natsmap.AnyCopy)
+	}
+	f.listen(pattern, wanted)
+}
+
+// takesCopies is false below feature.DeviceRules, because members of 0.8 do not mark their own copies.
+func (f *foreignInterest) takesCopies() bool { return f.hasRules && f.borders.HasCopies }
+
+// listen begins the new interests before it ends the old ones, so that no message falls between them.
+func (f *foreignInterest) listen(pattern string, wanted []string) {
+	for _, one := range wanted {
+		f.interest.add(filterKey{one, device.ForQueues})
+	}
+	for _, one := range f.listening[pattern] {
+		f.interest.remove(filterKey{one, device.ForQueues})
+	}
+	if len(wanted) == 0 {
+		delete(f.listening, pattern)
+	} else {
+		f.listening[pattern] = wanted
+	}
+}
+
+// take returns the message that the log needs for one that was heard, or nil.
+func (f *foreignInterest) take(m *device.Message) *device.Message {
+	subject, isCopy := strings.CutPrefix(m.Subject, natsmap.CopyPrefix)
+	r := f.registry()
+	hasOtherWay := f.account.Match([]byte(subject)).FeedsSessions() || (m.IsOutside && f.isFed(subject))
+	if r == nil || hasOtherWay || !r.Queues(subject) || (isCopy && !f.takesCopies()) {
+		return nil
+	}
+	key := fingerprint{subject: subject, bytes: len(m.Payload), checksum: crc32.ChecksumIEEE(m.Payload)}
+	switch awaited := f.unpaired.get(key); {
+	case isCopy && awaited > 0:
+		f.unpaired.put(key, awaited-1)
+		return nil
+	case !isCopy && f.takesCopies():
+		f.unpaired.put(key, awaited+1)
+	}
+	return &device.Message{Subject: subject, Header: m.Header, Payload: m.Payload}
 }

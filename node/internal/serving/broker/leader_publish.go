@@ -92,7 +92,7 @@ func (publisherAnswered) Applied(*frontend.Waiter, []byte, *machine.Result) bool
 func (publisherAnswered) Refused(*frontend.Waiter)                               {}
 
 func (l *leader) refusePublish(c *mqttlog.Command, cause mqttlog.Cause, detail string) {
-	if c.Has(mqttlog.Stops) && c.Request != 0 { // no client repeats a message with QoS 0
+	if c.StopsIfRefused() {
 		if l.publishing.stopped == nil {
 			l.publishing.stopped = map[mqttlog.Connection]uint64{}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/machine"
 )
 
@@ -39,17 +40,29 @@ func (h *host) disconnect(c *conn, p *packet.Packet) {
 		}
 		c.terms.expiry = *p.Properties.SessionExpiry
 	}
-	h.end(c, packet.Error{Text: "the client has disconnected"}, p.Reason != packet.Success) // MQTT-3.14.4-3
+	fate := publishWill
+	if p.Reason == packet.Success { // MQTT-3.14.4-3
+		fate = dropWill
+	}
+	h.end(c, packet.Error{Text: "the client has disconnected"}, fate)
 }
+
+// willFate says what becomes of the will of an ending connection.
+type willFate bool
+
+const (
+	publishWill willFate = true
+	dropWill    willFate = false
+)
 
 // violate ends a connection that has broken a rule or a limit.
 func (h *host) violate(c *conn, reason packet.Reason, text string) {
-	h.end(c, packet.Error{Reason: reason, Text: text}, true)
+	h.end(c, packet.Error{Reason: reason, Text: text}, publishWill)
 }
 
 // end takes no more packets from a connection, and sends it no more messages. It closes when its requests have their
 // outcomes, because the committed messages still have to be routed in its name.
-func (h *host) end(c *conn, why packet.Error, publishesWill bool) {
+func (h *host) end(c *conn, why packet.Error, fate willFate) {
 	if c.state >= ending {
 		return
 	}
@@ -66,15 +79,13 @@ func (h *host) end(c *conn, why packet.Error, publishesWill bool) {
 		h.removeSubscription(c, &c.subscriptions[len(c.subscriptions)-1].Subscription)
 	}
 	h.dropLive(c)
-	if c.local != nil && publishesWill {
+	if c.local != nil && fate == publishWill {
 		h.publishLocalWill(c)
 	}
-	if c.logged {
-		detach := mqttlog.Command{Kind: mqttlog.Detach, From: c.id, Expiry: c.terms.expiry, Sent: c.outbound.sent}
-		if publishesWill {
-			detach.Flags = mqttlog.WithWill
-		}
-		h.leave(detach)
+	if c.logged && c.hasWill() && fate == publishWill { // the will must follow the messages that still wait for their routing
+		h.unreported[c.clientID] = c
+	} else {
+		h.detach(c, fate)
 	}
 	h.markDirty(c)
 	h.noteEnding(c)
@@ -122,8 +133,39 @@ func (h *host) logEnd(c *conn) {
 	h.log(level, "MQTT connection closed", "client", c.clientID, "user", login.User, "address", login.Address, "reason", c.farewell.Text)
 }
 
+// detach reports the end of a connection that holds a session.
+func (h *host) detach(c *conn, fate willFate) {
+	if !c.logged {
+		return
+	}
+	command := mqttlog.Command{Kind: mqttlog.Detach, From: c.id, Expiry: c.terms.expiry, Sent: c.outbound.sent}
+	if fate == publishWill {
+		command.Flags = mqttlog.WithWill
+	}
+	h.leave(command)
+}
+
+// reportEnd detaches a connection if it is in host.unreported. c may be nil.
+func (h *host) reportEnd(c *conn) {
+	if c != nil && h.unreported[c.clientID] == c {
+		delete(h.unreported, c.clientID)
+		h.detach(c, publishWill)
+	}
+}
+
+func (h *host) closeOnceRouted(c *conn) {
+	waits := false
+	if flusher, is := c.link.(device.Flusher); is && h.unreported[c.clientID] == c {
+		waits = flusher.Flush()
+	}
+	if !waits {
+		h.close(c)
+	}
+}
+
 // close finishes an ending connection.
 func (h *host) close(c *conn) {
+	h.reportEnd(c)
 	if c.greeting == nil && c.version == packet.V5 && c.farewell.Reason != packet.Success {
 		h.send(c, &packet.Packet{Type: packet.Disconnect, Reason: disconnectReason(c.farewell.Reason)})
 	}
@@ -133,6 +175,7 @@ func (h *host) close(c *conn) {
 	delete(h.byLink, c.link)
 	delete(h.byNumber, c.id.Number)
 	h.admission.ChargeReaders(-connectionMemory)
+	h.takeTurns(c.clientID)
 }
 
 func (h *host) leave(detach mqttlog.Command) {
@@ -165,11 +208,11 @@ func (h *host) detached(c *conn, e *machine.MQTTEvent) {
 	}
 	switch {
 	case successor != nil && successor.Connected:
-		h.end(c, takenOver, false)
+		h.end(c, takenOver, dropWill)
 	case e.Has(mqttlog.Deleted):
-		h.end(c, packet.Error{Reason: packet.AdministrativeAction, Text: "an administrator has deleted the session"}, false)
+		h.end(c, packet.Error{Reason: packet.AdministrativeAction, Text: "an administrator has deleted the session"}, dropWill)
 	default:
-		h.end(c, packet.Error{Reason: packet.ServerUnavailable, Text: "the leader has ended the connection"}, false)
+		h.end(c, packet.Error{Reason: packet.ServerUnavailable, Text: "the leader has ended the connection"}, dropWill)
 	}
 }
 
@@ -189,10 +232,11 @@ func (h *host) tick() {
 	h.reports.send(h)
 	h.repeatDepartures()
 	h.sentAway.forgetOld(h.ticks)
-	maps.DeleteFunc(h.repeatedBirths, func(_ string, c *conn) bool { return c.state != open || !c.birth.isCounted })
+	h.tickOrder()
+	maps.DeleteFunc(h.unstoredBirths, func(_ string, c *conn) bool { return c.state != open || c.birth.message == nil })
 	var due []*conn
 	for _, c := range h.byNumber {
-		if h.isCutOff(c) || c.outbound.unreadable || len(c.forbidden) > 0 || c.birth.isRefused {
+		if h.isCutOff(c) || c.outbound.unreadable || len(c.outbound.queue)+len(c.forbidden) > 0 || c.birth.isRefused {
 			due = append(due, c)
 		}
 	}
@@ -211,7 +255,7 @@ func (h *host) tick() {
 
 // abort ends a connection without waiting for the outcomes of its requests.
 func (h *host) abort(c *conn, why packet.Error) {
-	h.end(c, why, true)
+	h.end(c, why, publishWill)
 	h.abandon(c)
 	h.markDirty(c)
 }
@@ -231,7 +275,7 @@ func (h *host) repeatDepartures() {
 func (h *host) stop() {
 	h.stopping = true
 	for _, c := range h.connections() {
-		h.end(c, packet.Error{Reason: packet.ServerShuttingDown, Text: "the node is stopping"}, true)
+		h.end(c, packet.Error{Reason: packet.ServerShuttingDown, Text: "the node is stopping"}, publishWill)
 	}
 	h.reports.sendNow(h)
 }
@@ -239,6 +283,7 @@ func (h *host) stop() {
 func (h *host) busy() bool { return len(h.byNumber)+len(h.leaving) > 0 }
 
 func (h *host) retire() {
+	clear(h.redials)
 	for _, c := range h.connections() {
 		h.abort(c, packet.Error{Reason: packet.ServerUnavailable, Text: "the node has closed its store"})
 		h.close(c)

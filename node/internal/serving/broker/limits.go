@@ -125,18 +125,13 @@ func (b *Broker) SettingsChanged(ceilings mqttlog.Limits) {
 	}
 }
 
-// maxRetained returns the bounds of an account's retained messages. They follow from those of its queues.
-func maxRetained(limits mqttlog.Limits) (topics, bytes uint64) {
-	return limits.Messages / 2, limits.Bytes
-}
-
 // RetainedWarning describes a stream of retained messages that has nine tenths of a limit, or returns "". s may be nil.
 func RetainedWarning(s *machine.Stream, limits mqttlog.Limits) string {
 	if s == nil {
 		return ""
 	}
 	topics, bytes := s.Size()
-	maxTopics, maxBytes := maxRetained(limits)
+	maxTopics, maxBytes := mqttlog.MaxRetained(limits)
 	if topics == 0 || (topics < maxTopics-maxTopics/10 && bytes < maxBytes-maxBytes/10) {
 		return ""
 	}

@@ -80,6 +80,8 @@ type arrival struct {
 	// queuedQoS is the highest QoS with which the machine queues the message for durable sessions, or 0 if it does not.
 	queuedQoS byte
 	publisher *conn // nil unless it is local
+	// isDelivery limits the message to the filters that name its subject, because only those make a push consumer deliver.
+	isDelivery bool
 }
 
 // match returns the connections that get a message from this host, each once. The list is valid until the next call.
@@ -87,6 +89,10 @@ func (m *matcher) match(subject string, a arrival) []receiver {
 	m.matches = m.filters.Match(m.matches[:0], subject)
 	m.receivers = m.receivers[:0]
 	for _, list := range m.matches {
+		pattern := (*list)[0].Pattern
+		if (natsmap.IsWild(pattern) && natsmap.IsHidden(subject)) || (a.isDelivery && strings.TrimSuffix(pattern, ".>") != subject) {
+			continue
+		}
 		for _, sub := range *list {
 			c, qos := sub.conn, a.qos
 			if c.durable && a.queuedQoS > 0 {
@@ -116,12 +122,19 @@ func (m *matcher) match(subject string, a arrival) []receiver {
 	return kept
 }
 
-// deliverLocally gives a message with QoS 0 to the subscribers on its own member, without the way through NATS.
-func (h *host) deliverLocally(publisher *conn, p *publishRequest) {
+// spread routes the message of a connection, and then releases the cost. The subscribers on this member get QoS 0 without NATS.
+func (h *host) spread(publisher *conn, p *publishRequest, cost int) {
 	m := p.message
-	if receivers := h.matcher.match(m.Subject, arrival{retain: p.retain, publisher: publisher}); len(receivers) > 0 {
-		h.queueFor(receivers, h.pass(m, "", p.topic))
+	var receivers []receiver
+	if !m.Logged {
+		receivers = h.matcher.match(m.Subject, arrival{retain: p.retain, publisher: publisher})
 	}
+	if len(receivers) > 0 {
+		live := h.pass(m, "", p.topic)
+		live.retain = p.retain
+		h.queueFor(receivers, live)
+	}
+	publisher.link.Route(m, cost)
 }
 
 // pass returns a message that is valid until the next call. The topic is "" if it is not known yet.
@@ -144,6 +157,7 @@ func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 		return
 	}
 	a := arrival{qos: e.QoS, queuedQoS: e.QoS, retain: e.Has(mqttlog.Retain)}
+	m.retain = a.retain
 	if e.From.Host == h.Host && !e.Has(mqttlog.WithWill) {
 		a.publisher = h.byNumber[e.From.Number]
 	}
@@ -160,36 +174,49 @@ func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 	}
 }
 
-// hear takes a message that has come through NATS. The leader also logs those of foreign devices.
-func (h *host) hear(in *device.Input, leads bool) {
-	m := in.Message
-	if h.inbox != "" && in.Group == "" && strings.HasPrefix(m.Subject, h.inbox) {
+// hear delivers a message that has come through NATS. The filter is that of a shared subscription, or zero.
+func (h *host) hear(m *device.Message, filter filterKey, at position) {
+	switch {
+	case m.IsDelivery:
+		h.queueFor(h.matcher.match(m.Subject, arrival{isDelivery: true}), h.pass(m, "", ""))
+		return
+	case h.inbox != "" && filter.group == "" && strings.HasPrefix(m.Subject, h.inbox):
 		h.hearResponse(m)
+		return
+	case h.order.wills.get(at.from), m.IsOutside && h.isFed(m.Subject):
 		return
 	}
 	qos, fromDevice := natsmap.QoS(m.Header)
 	a := arrival{qos: qos, queuedQoS: qos, retain: natsmap.IsRetained(m.Header)}
-	h.matcher.subject = append(h.matcher.subject[:0], m.Subject...)
-	stream := h.account.Match(h.matcher.subject)
-	isStored := stream.FeedsSessions()
-	if isStored && !fromDevice && awaitsStream(m, stream) {
+	if !fromDevice && h.isQueuedByStream(m) {
 		a.queuedQoS = 2
 	}
 	live := h.pass(m, m.Reply, "")
-	if in.Group != "" {
-		if a.queuedQoS == 0 {
-			h.share(filterKey{in.Pattern, in.Group}, live, a.retain)
-		}
-		return
+	live.retain, live.position = a.retain && fromDevice, at
+	switch {
+	case filter.group == "":
+		h.queueFor(h.matcher.match(m.Subject, a), live)
+	case a.queuedQoS == 0:
+		h.share(filter, live, a.retain)
 	}
-	if r := h.registry(); leads && qos > 0 && !isStored && r != nil && r.Queues(m.Subject) {
-		h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.QueueCopy, From: mqttlog.Connection{Host: h.Host}, QoS: qos}, m)
-	}
-	h.queueFor(h.matcher.match(m.Subject, a), live)
 }
 
-// awaitsStream reports whether the publisher of a message learns whether the stream has stored it. Only then does the machine queue
-// it for connected sessions too.
+// queueForeign logs the message of a device of another account or cluster. m may be nil.
+func (h *host) queueForeign(m *device.Message) {
+	if m != nil {
+		qos, _ := natsmap.QoS(m.Header)
+		h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.QueueCopy, From: mqttlog.Connection{Host: h.Host}, QoS: qos}, m)
+	}
+}
+
+// isQueuedByStream reports whether connected sessions get the message of a NATS client from the machine.
+func (h *host) isQueuedByStream(m *device.Message) bool {
+	h.matcher.subject = append(h.matcher.subject[:0], m.Subject...)
+	stream := h.account.Match(h.matcher.subject)
+	return stream.FeedsSessions() && ((h.hasDeviceRules() && !h.hasOutage()) || awaitsStream(m, stream))
+}
+
+// awaitsStream reports whether the publisher of a message learns whether the stream has stored it.
 func awaitsStream(m *device.Message, s *machine.Stream) bool {
 	return (m.Reply != "" && !s.Config().NoAck) || len(natsheader.Value(m.Header, server.JSBatchId)) > 0
 }
@@ -197,7 +224,7 @@ func awaitsStream(m *device.Message, s *machine.Stream) bool {
 // share gives a message with QoS 0 to the next local member of a shared subscription.
 func (h *host) share(key filterKey, m *message, retain bool) {
 	group := h.matcher.shared[key]
-	if group == nil || (m.subject[0] == '$' && key.pattern[0] != '$') { // MQTT-4.7.2-1
+	if group == nil || (natsmap.IsWild(key.pattern) && natsmap.IsHidden(m.subject)) {
 		return
 	}
 	group.turn %= len(group.members)

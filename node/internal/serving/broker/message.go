@@ -18,6 +18,8 @@ type message struct {
 	header, payload []byte
 	born            int64 // the log's time from which its expiry counts
 	queues          int   // the connections that have it in their queue
+	retain          bool  // it is the retained message of its topic, or is about to be
+	position        position
 	// isPassing says that the next message will overwrite this one. isBorrowed says the same of its bytes.
 	isPassing, isBorrowed bool
 

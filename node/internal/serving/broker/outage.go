@@ -30,8 +30,9 @@ var leaderIsBack = packet.Error{Reason: packet.ServerUnavailable, Text: "the nod
 
 // localState is the part of a connection that was admitted without a leader.
 type localState struct {
-	endsAt uint64        // a tick
-	will   *mqttlog.Will // may be nil
+	endsAt    uint64        // a tick
+	will      *mqttlog.Will // may be nil
+	willTopic string
 }
 
 // sentAway has the devices whose connections the host has closed for lack of a leader.
@@ -112,6 +113,7 @@ func (h *host) connectLocally(c *conn, command *mqttlog.Command, will *packet.Wi
 	}
 	c.local = &localState{endsAt: h.ticks + newcomerTicks, will: command.Will}
 	if command.Will != nil {
+		c.local.willTopic = will.Topic
 		command.Will.Header = headerOf(0, will.Retain, will.Properties)
 	}
 	if hasReturned {
@@ -126,7 +128,7 @@ func (h *host) connectLocally(c *conn, command *mqttlog.Command, will *packet.Wi
 // hangUp ends a connection without a CONNACK. Some clients, such as mosquitto_sub, give up for good after a refusal.
 func (h *host) hangUp(c *conn) {
 	c.pipeline.muted = true
-	h.end(c, noLeader, false)
+	h.end(c, noLeader, dropWill)
 }
 
 // withholdResponse passes over a packet of a local connection that needs the log. The client repeats it on its next connection.
@@ -155,22 +157,19 @@ func (h *host) publishLocalWill(c *conn) {
 		return
 	}
 	m := &device.Message{Subject: w.Subject, Header: w.Header, Payload: w.Payload}
-	h.deliverLocally(c, &publishRequest{message: m, retain: w.Retain})
-	c.link.Route(m, 0)
+	h.spread(c, &publishRequest{message: m, retain: w.Retain}, 0)
 }
 
 // announceLocalBirth gives a birth with QoS 1 or 2 to the connected subscribers with QoS 0, because they also get the wills.
-func (h *host) announceLocalBirth(c *conn, topic, subject string, p *packet.Packet) {
-	if c.local.will == nil {
+// The user's right to that topic was checked with the will.
+func (h *host) announceLocalBirth(c *conn, topic string, p *packet.Packet) {
+	if c.local.will == nil || topic != c.local.willTopic {
 		return
 	}
-	subject, allowed := h.permit(c, topic, subject)
-	if !allowed || subject != c.local.will.Subject {
-		return
+	m := &device.Message{Subject: c.local.will.Subject, Header: headerOf(0, p.Retain, p.Properties), Payload: p.Payload}
+	if len(m.Header)+len(m.Payload) <= c.link.Login().MaxPacketBytes {
+		h.spread(c, &publishRequest{message: m, retain: p.Retain}, 0)
 	}
-	m := &device.Message{Subject: subject, Header: headerOf(0, p.Retain, p.Properties), Payload: p.Payload}
-	h.deliverLocally(c, &publishRequest{message: m, retain: p.Retain})
-	c.link.Route(m, 0)
 }
 
 // countUnstored counts a message with QoS 0 that a local connection can only deliver.

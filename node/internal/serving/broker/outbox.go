@@ -147,6 +147,9 @@ func (o *outbox) Refuse(m *frontend.Message, why frontend.Refusal) bool {
 	if readCommand(&c, m.Reply) != nil || c.From.Host != o.host.Host { // an earlier store's host has made it
 		return why != frontend.Busy && why != frontend.Stopping
 	}
+	if c.Kind == mqttlog.Accepted { // only the leader of that moment has waited for it
+		return true
+	}
 	// A publish that the leader has passed over was refused. Neither this host nor the client may repeat it behind its successors.
 	if why == frontend.Overtaken && c.Kind == mqttlog.Publish {
 		o.host.takeResponse(response{from: c.From, request: c.Request, failure: refused, cause: mqttlog.Overload})

@@ -35,7 +35,7 @@ func (h *host) retainAtPeers(e *machine.MQTTEvent, timestamp int64) {
 
 // retainForPeer stores the retained message of another cluster. Its subscribers here get it through NATS.
 func (h *host) retainForPeer(m *device.Message) {
-	if _, hasTopic := natsmap.AppendTopic(nil, m.Subject); !hasTopic || isReserved(m.Subject) {
+	if _, hasTopic := natsmap.AppendTopic(nil, m.Subject); !hasTopic || isReserved(m.Subject) || !mayRetain(m.Subject, m.Payload) || h.isFed(m.Subject) {
 		return
 	}
 	// The broker has no streams yet. The gateway's stream still takes the message, and the conversion copies it.

@@ -88,7 +88,7 @@ func (h *host) finish(c *conn, r *request) {
 	switch {
 	case r.filters != nil:
 		response.Reasons = r.filters.reasons
-		r.filters.startReplays(h.registry())
+		h.startReplays(c, r.filters.replays)
 	case r.response == packet.PingResp:
 		h.deliver(c) // a client may ping to learn that it has all its messages
 	case r.response != packet.PubComp:
@@ -121,7 +121,7 @@ func (h *host) applied(c *conn, e *machine.MQTTEvent) {
 	case e.Outcome == mqttlog.Stale:
 		h.abort(c, takenOver)
 	case isUnawaited(e.Request):
-		c.birth.settle(e.Request)
+		c.birth.applied(e)
 		h.confirmRetained(c)
 	case r == nil:
 	case r.filters != nil:

@@ -64,14 +64,26 @@ func (h *host) permit(c *conn, topic, subject string) (mapped string, allowed bo
 var plainHeaders = [...][]byte{natsmap.AppendHeader(nil, 0, nil), natsmap.AppendHeader(nil, 1, nil), natsmap.AppendHeader(nil, 2, nil)}
 
 func headerOf(qos byte, retain bool, properties *packet.Properties) []byte {
-	// The log has the flag of any other message, but not of one that only NATS carries to the other members.
-	if retain && qos == 0 {
+	if retain {
 		return natsmap.MarkRetained(natsmap.AppendHeader(nil, qos, properties))
 	}
 	if properties == nil {
 		return plainHeaders[qos]
 	}
 	return natsmap.AppendHeader(nil, qos, properties)
+}
+
+// mayRetain is false for a response. Every user may publish to an inbox, and could use up the limit of retained messages there.
+func mayRetain(subject string, payload []byte) bool {
+	return !natsmap.IsInbox(subject) || len(payload) == 0
+}
+
+// withOrigin marks a message that a source of this account could bring back from another cluster.
+func (h *host) withOrigin(header []byte, subject string) []byte {
+	if !h.isFed(subject) {
+		return header
+	}
+	return natsmap.WithOrigin(header, h.registry().LogID(), subject)
 }
 
 // topicOf applies and records topic aliases (MQTT 5, section 3.3.2.3.4).
@@ -116,7 +128,7 @@ var responseTo = [...]packet.Type{0, packet.PubAck, packet.PubRec}
 func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 	topic, violation := c.topicOf(p)
 	if violation != nil {
-		h.end(c, *violation, true)
+		h.end(c, *violation, publishWill)
 		return
 	}
 	subject, err := c.subjectOf(topic)
@@ -125,8 +137,8 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		return
 	}
 	if c.local != nil && p.QoS > 0 {
-		h.announceLocalBirth(c, topic, subject, p)
 		h.withholdResponse(c, cost)
+		h.announceLocalBirth(c, topic, p)
 		return
 	}
 	r := request{response: responseTo[p.QoS], id: p.ID, cost: cost, done: true}
@@ -141,10 +153,16 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		h.push(c, r)
 		return
 	}
-	m := &device.Message{Subject: subject, Header: headerOf(p.QoS, p.Retain, p.Properties), Payload: p.Payload, Logged: p.QoS > 0}
+	p.Retain = p.Retain && mayRetain(subject, p.Payload)
+	m := &device.Message{Subject: subject, Payload: p.Payload, Logged: p.QoS > 0}
+	m.Header = h.withOrigin(headerOf(p.QoS, p.Retain, p.Properties), subject)
 	if len(m.Header)+len(m.Payload) > c.link.Login().MaxPacketBytes {
 		h.violate(c, packet.PacketTooLarge, "a message with its properties is larger than max_payload")
 		return
+	}
+	if p.QoS == 0 {
+		c.isOrdered = c.isOrdered || p.Retain
+		h.markOrder(c, m)
 	}
 	if p.Properties != nil && p.Properties.ResponseTopic != "" {
 		m.Reply = h.expectResponse(c, m, p.Properties)
@@ -162,14 +180,15 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		r.done = false
 		h.logPublish(c, p, m)
 		if isBirth {
-			c.birth.begin(c.pipeline.next(), headerOf(0, p.Retain, p.Properties), p.Payload)
+			h.beginBirth(c, c.pipeline.next(), headerOf(0, p.Retain, p.Properties), p.Payload)
+			h.markOrder(c, c.birth.message)
 		}
 	case p.Retain && isBirth:
-		c.birth.begin(birthRequest|c.pipeline.next(), m.Header, m.Payload)
-		h.retainBirth(c, cost)
+		h.beginBirth(c, birthRequest|c.pipeline.next(), m.Header, m.Payload)
+		h.retainLater(c, m, mqttlog.Command{Request: c.birth.awaited}, cost)
 		r.cost = 0
 	case p.Retain:
-		h.retainLater(c, m, 0, cost)
+		h.retainLater(c, m, mqttlog.Command{}, cost)
 		r.cost = 0
 	}
 	h.push(c, r)
@@ -215,15 +234,20 @@ func (c *conn) fence() mqttlog.Flags {
 	return 0
 }
 
-// retainLater stores a retained message whose subscribers get it through NATS.
-func (h *host) retainLater(c *conn, m *device.Message, qos byte, cost int) {
+// retainLater stores a retained message whose subscribers get it through NATS. It completes the command.
+func (h *host) retainLater(c *conn, m *device.Message, command mqttlog.Command, cost int) {
 	if c.local != nil {
 		h.countUnstored(c, "a retained message")
 		c.link.Release(cost)
 		return
 	}
 	h.expectConfirmation(c, cost)
-	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Retain | mqttlog.RetainedCopy | c.stopFlag() | c.fence(), From: c.id, QoS: qos}, m)
+	command.Kind, command.From = mqttlog.Publish, c.id
+	command.Flags |= mqttlog.Retain | mqttlog.RetainedCopy | c.fence()
+	if command.Request == 0 || h.hasDeviceRules() { // a leader of 0.8 stops a connection at the refusal of any numbered request
+		command.Flags |= c.stopFlag()
+	}
+	h.outbox.add(&command, m)
 }
 
 // certify keeps the birth message of Sparkplug under the topic of its certificate, and sends it there.
@@ -233,7 +257,7 @@ func (h *host) certify(c *conn, topic string, birth *packet.Packet) {
 		return
 	}
 	m := &device.Message{Subject: subject, Header: headerOf(0, true, birth.Properties), Payload: birth.Payload}
-	h.retainLater(c, m, birth.QoS, 0)
+	h.retainLater(c, m, mqttlog.Command{QoS: birth.QoS}, 0)
 	if len(m.Payload) > 0 {
 		h.Router.Route(m)
 	}
@@ -271,12 +295,9 @@ func (h *host) refusePublish(c *conn, r *request, cause mqttlog.Cause, detail st
 // finishPublish passes a message on to NATS, and completes its response.
 func (h *host) finishPublish(c *conn, r *request, response *packet.Packet) {
 	switch p := &r.publish; {
-	case c.pipeline.stopped && p.message != nil && !p.message.Logged:
+	case p.message != nil && !p.message.Logged && (c.pipeline.stopped || h.order.wills.get(c.id)):
 	case p.message != nil:
-		if !p.message.Logged {
-			h.deliverLocally(c, p)
-		}
-		c.link.Route(p.message, r.cost)
+		h.spread(c, p, r.cost)
 		r.cost = 0
 	case p.refusal == "":
 	case c.version < packet.V5: // only the end of the connection can tell the client

@@ -1,10 +1,10 @@
 package broker
 
 import (
+	"bytes"
 	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/node/machine"
 )
 
 // replay stands for the retained messages of a new subscription. It takes its place in the connection's queue at the
@@ -15,14 +15,34 @@ type replay struct {
 	cancelled bool
 	upTo      uint64 // the last retained message at the start; later ones arrive as live messages
 
+	// overtaken has the first value of each topic that was published as retained between the SUBSCRIBE and the start. It waits
+	// behind the replay, and so do the values up to the one that is retained now.
+	overtaken map[string][]byte
+
 	listed bool // only one replay of a connection has its list at a time
 	list   []mqttlog.Retained
 }
 
-func (r *replay) start(registry *machine.MQTTRegistry) {
-	r.started = true
-	if registry.IsOpen() {
-		r.upTo = registry.LastRetained()
+// startReplays follows the SUBACK of a request with these replays.
+func (h *host) startReplays(c *conn, replays []*replay) {
+	if len(replays) == 0 {
+		return
+	}
+	overtaken := map[string][]byte{}
+	for _, out := range slices.Backward(c.outbound.queue) {
+		if out.replay == replays[0] {
+			break
+		}
+		if m := out.message; m != nil && m.retain {
+			overtaken[m.subject] = m.payload
+		}
+	}
+	for _, r := range replays {
+		r.started = true
+		r.overtaken = overtaken
+		if h.registry().IsOpen() {
+			r.upTo = h.registry().LastRetained()
+		}
 	}
 }
 
@@ -55,9 +75,15 @@ func (h *host) deliverRetained(c *conn, r *replay) bool {
 		return false
 	}
 	r.list = r.list[1:]
-	if m != nil { // otherwise it has been replaced, and the newer message is behind the replay
-		out.message = m
-		h.sendLive(c, &out)
+	if m == nil { // it has been replaced, and the newer message is behind the replay
+		return true
 	}
+	if first, waits := r.overtaken[m.subject]; waits && !bytes.Equal(first, m.payload) {
+		return true
+	}
+	m.retain = true
+	m.position, _ = h.readOrder(m.header)
+	out.message = m
+	h.sendLive(c, &out)
 	return true
 }

@@ -9,7 +9,6 @@ import (
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/frontend"
-	"holdfast/node/machine"
 )
 
 // subscription is a filter of a local connection.
@@ -38,9 +37,41 @@ type loggedFilter struct {
 
 func (f *filterRequest) isDone() bool { return len(f.logged) == 0 && f.synced }
 
-func (f *filterRequest) startReplays(r *machine.MQTTRegistry) {
-	for _, replay := range f.replays {
-		replay.start(r)
+// intent is the state that a filter will have after its commands in flight. A client need not wait for their outcomes.
+type intent struct {
+	commands     int
+	isSubscribed bool
+}
+
+// subscribes reports whether a connection has a filter, after all its requests so far.
+func (c *conn) subscribes(filter *mqttlog.Subscription) bool {
+	if pending, found := c.intents[filterKey{filter.Pattern, filter.Group}]; found {
+		return pending.isSubscribed
+	}
+	_, exists := c.findSubscription(filter)
+	return exists
+}
+
+// logFilter sends a command of the kind Subscribe or Unsubscribe.
+func (h *host) logFilter(c *conn, command *mqttlog.Command) {
+	if c.intents == nil {
+		c.intents = map[filterKey]intent{}
+	}
+	key := filterKey{command.Subscription.Pattern, command.Subscription.Group}
+	c.intents[key] = intent{commands: c.intents[key].commands + 1, isSubscribed: command.Kind == mqttlog.Subscribe}
+	h.outbox.add(command, nil)
+}
+
+// settleIntent follows the outcome of such a command.
+func (c *conn) settleIntent(key filterKey) {
+	switch pending := c.intents[key]; {
+	case pending.commands > 1:
+		pending.commands--
+		c.intents[key] = pending
+	case len(c.intents) > 1:
+		delete(c.intents, key)
+	default:
+		c.intents = nil
 	}
 }
 
@@ -130,7 +161,7 @@ func (h *host) subscribe(c *conn, p *packet.Packet, cost int) {
 
 // subscribeTo begins one subscription of a request, and returns its code for the SUBACK.
 func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscription, at int, handling packet.RetainHandling) packet.Reason {
-	_, exists := c.findSubscription(options)
+	exists := c.subscribes(options)
 	if reason := h.checkSubscription(c, options, exists); reason.Failed() {
 		return reason
 	}
@@ -141,18 +172,18 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 	if c.local == nil && options.Group == "" && (handling == packet.SendRetained || (handling == packet.SendRetainedIfNew && !exists)) {
 		retained = &replay{options: *options}
 		f.replays = append(f.replays, retained)
-		c.outbound.queue = append(c.outbound.queue, outgoing{replay: retained})
+		c.outbound.queue = append(c.outbound.queue, outgoing{replay: retained, after: c.lastQueued()})
 		c.outbound.replays++
 		command.Flags = mqttlog.Replay
 	}
 	isLogged := c.logs(options)
-	if !exists || !isLogged {
+	if _, isInForce := c.findSubscription(options); !isInForce || !isLogged {
 		h.setSubscription(c, options) // at once, so that no message with QoS 0 falls between the retained ones and the live ones
 	}
 	if isLogged {
 		h.needSession(c)
 		f.logged = append(f.logged, loggedFilter{options: *options, at: at, replay: retained})
-		h.outbox.add(&command, nil)
+		h.logFilter(c, &command)
 	}
 	return packet.Reason(options.QoS)
 }
@@ -200,15 +231,14 @@ func (h *host) unsubscribe(c *conn, p *packet.Packet, cost int) {
 	}
 	f := &filterRequest{reasons: make([]packet.Reason, len(filters)), synced: true}
 	for i := range filters {
-		_, exists := c.findSubscription(&filters[i])
 		switch {
-		case !exists:
+		case !c.subscribes(&filters[i]):
 			f.reasons[i] = packet.NoSubscriptionExisted
 		case slices.Contains(c.forbidden, filterKey{filters[i].Pattern, filters[i].Group}) && c.session.Owner != c.session.User:
 			f.reasons[i] = packet.NotAuthorized
 		case c.logs(&filters[i]):
 			f.logged = append(f.logged, loggedFilter{options: filters[i], at: i})
-			h.outbox.add(&mqttlog.Command{Kind: mqttlog.Unsubscribe, From: c.id, Request: c.pipeline.next(), Subscription: filters[i]}, nil)
+			h.logFilter(c, &mqttlog.Command{Kind: mqttlog.Unsubscribe, From: c.id, Request: c.pipeline.next(), Subscription: filters[i]})
 		default:
 			h.removeSubscription(c, &filters[i])
 		}
@@ -218,11 +248,15 @@ func (h *host) unsubscribe(c *conn, p *packet.Packet, cost int) {
 
 // filterApplied follows the command for a filter of a request.
 func (h *host) filterApplied(c *conn, r *request, pattern, group string) {
-	one := r.takeLogged(pattern, group)
+	one := c.takeLogged(r, pattern, group)
 	switch {
 	case one == nil || c.state != open:
 	case r.response == packet.SubAck:
 		h.setSubscription(c, &one.options).confirmed = true
+	case c.intents[filterKey{pattern, group}].isSubscribed: // QoS 0 goes on, as for any new subscription
+		if at, exists := c.findSubscription(&one.options); exists {
+			c.subscriptions[at].confirmed = false
+		}
 	default:
 		h.removeSubscription(c, &one.options)
 	}
@@ -230,7 +264,7 @@ func (h *host) filterApplied(c *conn, r *request, pattern, group string) {
 
 // filterRefused takes back a subscription for which the leader has no space.
 func (h *host) filterRefused(c *conn, r *request, pattern, group string) {
-	one := r.takeLogged(pattern, group)
+	one := c.takeLogged(r, pattern, group)
 	if one == nil {
 		return
 	}
@@ -244,7 +278,7 @@ func (h *host) filterRefused(c *conn, r *request, pattern, group string) {
 }
 
 // takeLogged removes the first waiting command for a filter. A refusal can overtake the outcomes of earlier commands.
-func (r *request) takeLogged(pattern, group string) *loggedFilter {
+func (c *conn) takeLogged(r *request, pattern, group string) *loggedFilter {
 	f := r.filters
 	at := slices.IndexFunc(f.logged, func(one loggedFilter) bool { return one.options.Pattern == pattern && one.options.Group == group })
 	if at < 0 {
@@ -254,5 +288,6 @@ func (r *request) takeLogged(pattern, group string) *loggedFilter {
 	copy(f.logged[1:], f.logged[:at])
 	f.logged = f.logged[1:]
 	r.done = f.isDone()
+	c.settleIntent(filterKey{pattern, group})
 	return &one
 }

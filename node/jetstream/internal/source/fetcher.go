@@ -83,6 +83,7 @@ type fetcher struct {
 	err   *server.ApiError
 	lag   uint64
 	heard int64 // time of the last contact with the origin, 0 for never
+	clock originClock
 
 	remote    *remote // nil if the origin is a stream of this account that is read directly
 	pruner    *pruner // nil unless the fetcher's mirror follows deletes
@@ -114,7 +115,7 @@ func (f *fetcher) mayPropose(now int64) bool {
 // isBlocked reports that the disks or the memory are full, or that the messages which the stream
 // republishes are not stored fast enough, or that the stream waits for its declared consumers.
 func (f *fetcher) isBlocked() bool {
-	full := !f.set.Admission.HasDiskFor(f.stream) || f.set.Admission.MemoryFull()
+	full := !f.set.Admission.HasDiskFor(f.stream) || f.set.Admission.MemoryFull() || f.awaitsBroker()
 	behind := f.set.Account.Outbox().Behind() && f.stream.RepublishesIntoStream()
 	return full || behind || f.set.Incomplete(f.stream)
 }
@@ -130,7 +131,8 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	if f.name == "" {
 		*o = f.set.publisher.CopySchedule(*o, target, header)
 	}
-	header = f.takenHeader(o, subject, header)
+	fed := f.fedPublishOf(machine.Message{Subject: target, Header: header, Payload: payload}, o.Stamp)
+	header = f.takenHeader(o, subject, f.withWaited(header, o.Stamp))
 	var total *counter.Total
 	if f.stream.Config().AllowMsgCounter && f.name != "" {
 		sum, ok := f.set.counters.AddSourced(f.stream, target, header, payload)
@@ -142,7 +144,7 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	}
 	f.set.Admission.ChargeDisk(frontend.DiskBytes(len(header)+len(payload), len(target)+len(f.name)))
 	size := len(header) + len(payload) + len(target) + f.overhead()
-	f.set.Batcher.MakeRoom(size)
+	f.set.Batcher.MakeRoom(size + fed.size())
 	f.set.Admission.ChargeMemory(frontend.MessageMemory(f.stream, target, header))
 	if total != nil {
 		o.Said = machine.PrefaceCounter
@@ -150,6 +152,7 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	}
 	slot := f.set.Batcher.Builder().StoreFrom(f.stream.Incarnation(), o, target, header, payload)
 	f.set.Batcher.Wait(frontend.Waiter{Completion: (*storeCompletion)(f), Ref: total, Number: uint64(size)}, nil)
+	f.feed(fed)
 	if total != nil {
 		f.set.counters.Proposed(total, slot)
 	}

@@ -32,7 +32,7 @@ func (f *fetcher) handle(m *frontend.Message) {
 	case f.broken: // its position may cover messages that it lacks, and must acknowledge nothing
 	case isControl(m):
 		f.heard, r.silent = now, false
-		f.handleControl(m)
+		f.handleControl(m, now)
 	default:
 		f.heard, r.silent = now, false
 		f.receive(m, now)
@@ -76,6 +76,8 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	r.heartbeat = min(int64(info.Config.Heartbeat), maxSilence)
 	f.receiveOn(r.deliver) // the origin starts to deliver once this subscription exists
 	f.lag = info.NumPending
+	f.setClock(info.TimeStamp, now)
+	f.clock.notePending(info.NumPending+uint64(info.NumAckPending), now)
 	if f.pruner != nil {
 		f.pruner.connected(now)
 	}
@@ -132,7 +134,7 @@ func (f *fetcher) retryRemote() {
 
 // handleControl takes a heartbeat or a flow control request. Any client that may publish to the
 // deliver subject can send one. So the fetcher responds only to a subject that is for flow control.
-func (f *fetcher) handleControl(m *frontend.Message) {
+func (f *fetcher) handleControl(m *frontend.Message, now int64) {
 	r := f.remote
 	if len(m.Reply) > 0 {
 		if len(r.flowResponses) < maxFlowResponses && reserved.FlowControl(m.Reply) {
@@ -151,6 +153,7 @@ func (f *fetcher) handleControl(m *frontend.Message) {
 	f.takeAnnouncedGap(m.Header)
 	stalled := string(natsheader.Value(m.Header, server.JSConsumerStalled))
 	if stalled == "" {
+		f.clock.notePending(f.clock.pending, now)
 		f.clearStall()
 		return
 	}
@@ -240,6 +243,7 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 	f.clearStall()
 	from := machine.Origin{Seq: a.StreamSeq, Stamp: a.Timestamp, Pending: pending}
 	f.proposeFrom(&from, string(subject), header, m.Payload)
+	f.clock.notePending(pending, now)
 }
 
 // splitDelivery returns the reply subject of a delivery, and the subject that the message was

@@ -32,7 +32,10 @@ type Accounts struct {
 	memory      *int64 // the machine's estimate
 	// LossesCleared returns the log index up to which the operator has cleared all losses. It may be nil.
 	LossesCleared func() uint64
+	// Level returns the cluster's level.
+	Level func() int
 
+	feeds  map[command.Incarnation]*Feed
 	byName map[string]*Registry
 	// held has the messages that queues refer to, by stream and sequence. A stream may have moved to another account.
 	held    map[command.Incarnation]*heldOfStream
@@ -121,6 +124,7 @@ func lossOf(r *Registry, stream command.Incarnation, cause losscause.Cause) mqtt
 
 // Unbind follows the deletion of a stream, after Cleared.
 func (all *Accounts) Unbind(account string, stream command.Incarnation) {
+	all.EndFeed(stream)
 	delete(all.held, stream)
 	switch r := all.byName[account]; {
 	case r == nil:

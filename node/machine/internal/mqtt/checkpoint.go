@@ -28,7 +28,7 @@ type saved struct {
 
 func (s *saved) state() *saved { return s }
 
-// object is a Registry, a Group or a Session.
+// object is a Registry, a Group, a Session or a Feed.
 type object interface {
 	state() *saved
 	kind() byte
@@ -71,6 +71,9 @@ func (all *Accounts) Checkpoint() {
 // Digest passes the whole state to text, in an order that depends only on the state.
 func (all *Accounts) Digest(text func(string)) {
 	add := func(o object) { text(string(appendNumbers(o.encode(), o.state().serial))) }
+	for _, stream := range all.FeedingStreams() {
+		add(all.feeds[stream])
+	}
 	for _, r := range all.Sorted() {
 		add(r)
 		for _, g := range r.Groups() {
@@ -84,7 +87,7 @@ func (all *Accounts) Digest(text func(string)) {
 
 // Cut separates the pairs of this package from the other sorted pairs of a checkpoint.
 func Cut(all []protocol.Pair) (others, own []protocol.Pair) {
-	from, to := checkpoint.FindKind(all, keyRegistry), checkpoint.FindKind(all, keySession+1)
+	from, to := checkpoint.FindKind(all, keyRegistry), checkpoint.FindKind(all, keyFeed+1)
 	own = slices.Clone(all[from:to])
 	return slices.Delete(all, from, to), own
 }
@@ -114,6 +117,9 @@ func (all *Accounts) Restore(pairs []protocol.Pair) error {
 // restoreObject may return nil only after it has made in fail.
 func (all *Accounts) restoreObject(registries map[uint64]*Registry, key []byte, in *protocol.Reader) object {
 	serial := binary.BigEndian.Uint64(key[1:])
+	if key[0] == keyFeed {
+		return all.restoreFeed(serial, in)
+	}
 	if key[0] == keyRegistry {
 		registries[serial] = all.restoreRegistry(serial, in)
 		return registries[serial]

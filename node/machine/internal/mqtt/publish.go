@@ -48,11 +48,12 @@ func (r *Registry) Conclude(c *mqttlog.Command, e Event, subject []byte, store f
 	e.QoS = c.QoS
 	publisher := r.connected[c.From]
 	switch {
-	case e.Outcome == mqttlog.Refused && c.Has(mqttlog.Stops) && c.Request != 0: // no client repeats a message with QoS 0
+	case e.Outcome == mqttlog.Refused && c.StopsIfRefused():
 		r.stop(c.From)
 	case e.Outcome != mqttlog.Done:
 	case c.Has(mqttlog.WithWill):
 		publisher = r.sessions[c.ClientID]
+		e.Session = publisher
 		if e.Refusal != nil {
 			refusal := mqttlog.Reported{ClientID: c.ClientID, User: publisher.User, Cause: mqttlog.StreamRefused, Messages: 1}
 			refusal.Detail = "its will (stream " + e.Stream + ")"
@@ -129,7 +130,7 @@ func (r *Registry) announceOffer(m *message, where command.Location) {
 
 // offer queues a message for its subscribers.
 func (r *Registry) offer(subject string, p published, to audience, store func() Place) {
-	r.matches = r.filters.Match(r.matches[:0], subject)
+	r.match(subject)
 	groups := r.findTargets(p, to)
 	if len(r.targets)+groups == 0 {
 		return
@@ -188,6 +189,9 @@ func (r *Registry) findTargets(p published, to audience) (groups int) {
 				s.target = len(r.targets)
 			}
 			r.targets[s.target-1].Add(&sub.Subscription, p.qos, p.retain)
+			if sub.ID != 0 && !r.hasDeviceRules() {
+				r.targets[s.target-1].MergeLastID()
+			}
 		}
 	}
 	for i := range r.targets {

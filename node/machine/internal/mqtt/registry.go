@@ -60,6 +60,14 @@ func (r *Registry) Configure(queue, retained command.Incarnation, limits mqttlog
 	r.all.touch(r)
 }
 
+// LogID tells this account and cluster from others: it has the fastest bits of the time of its creation. r may be nil.
+func (r *Registry) LogID() uint32 {
+	if r == nil {
+		return 0
+	}
+	return uint32(r.serial)
+}
+
 // IsOpen reports whether the account has both streams. r may be nil.
 func (r *Registry) IsOpen() bool { return r != nil && r.QueueStream != 0 && r.RetainedStream != 0 }
 

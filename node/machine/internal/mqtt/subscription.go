@@ -38,7 +38,7 @@ func (of *subscribers) findGroup(name string) (at int, found bool) {
 
 // Queues reports whether a session or a shared subscription may get the messages of a subject from the machine.
 func (r *Registry) Queues(subject string) bool {
-	r.matches = r.filters.Match(r.matches[:0], subject)
+	r.match(subject)
 	return len(r.matches) > 0
 }
 
@@ -46,7 +46,7 @@ func (r *Registry) Queues(subject string) bool {
 // keeps up if it has a connection, and at most so many bytes.
 func (r *Registry) Receivers(subject string, qos byte, backlogBytes uint64) (exist, keepUp bool) {
 	keepsUp := func(sub *Subscription) bool { return sub.session.Connected && sub.session.queue.bytes <= backlogBytes }
-	r.matches = r.filters.Match(r.matches[:0], subject)
+	r.match(subject)
 	for _, of := range r.matches {
 		for _, g := range of.groups {
 			exist = true

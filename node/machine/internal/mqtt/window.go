@@ -38,6 +38,9 @@ func (s *Session) HasPacketID(id uint16) bool {
 	return slices.ContainsFunc(s.window, func(d Delivery) bool { return d.PacketID() == id })
 }
 
+// Waiting returns the number of the session's own messages that wait behind its window. Some of them may be gone.
+func (s *Session) Waiting() uint64 { return uint64(len(s.waiting)) }
+
 // AwaitsAcks reports whether an ack would let the session take another message.
 func (s *Session) AwaitsAcks() bool {
 	hasShared := func(sub *Subscription) bool { return sub.origin.group.count > 0 }

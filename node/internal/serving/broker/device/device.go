@@ -42,6 +42,12 @@ type Reporter interface {
 	Unsubscribed(pattern, group string)
 }
 
+// Flusher is an optional part of a [Link] that routes in the background.
+type Flusher interface {
+	// Flush reports whether messages still wait for their routing. If so, an Input of kind Drained follows when they are routed.
+	Flush() (waits bool)
+}
+
 // Login is what the port knows about a connection.
 type Login struct {
 	Account string // as the state machine knows it
@@ -63,7 +69,15 @@ type Message struct {
 	Header, Payload []byte // Header is a whole header block, or empty
 	// Logged is for routing. The log has the message already, so this account's streams and brokers must not take it again.
 	Logged bool
+	// IsOutside says that a Heard message has come from another cluster.
+	IsOutside bool
+	// IsDelivery says that a push consumer has sent a Heard message. The Subject is the consumer's deliver subject.
+	IsDelivery bool
 }
+
+// ForQueues is the group of [Router.Listen] in which a leader gets the messages with QoS 1 or 2 that its log lacks, and their copies
+// below natsmap.CopyPrefix. Such an interest counts as no responder. No shared subscription has this name.
+const ForQueues = "/"
 
 // Router is the attachment of one account's broker to the NATS server of its node.
 type Router interface {
@@ -72,7 +86,7 @@ type Router interface {
 	//
 	// With the group "", a message arrives as one Input, however many patterns match it. These messages do not arrive:
 	// those that a Link of this node and account has routed, Logged ones of this cluster and account, and the deliveries
-	// of JetStream consumers.
+	// of JetStream consumers, unless a pattern is their deliver subject.
 	//
 	// With another group, a message arrives at one member of those that listen to the same pattern and group. That
 	// includes the messages of this node's Links, unless they are Logged.
@@ -91,6 +105,22 @@ type Peers interface {
 	HasPeers() bool
 	// RetainAtPeers sends a retained message, behind the earlier ones. An empty payload removes it.
 	RetainAtPeers(m *Message, qos byte)
+}
+
+// Guard is an optional part of a [Router] whose NATS server has clients, or links to other servers.
+type Guard interface {
+	// GuardDevices keeps NATS clients from posing as devices, and filters from posing as responders. It may be repeated.
+	GuardDevices()
+	// Borders returns how the messages of other devices reach the account. The result may be a second old.
+	Borders() Borders
+}
+
+// Borders describe the ways from other accounts and clusters.
+type Borders struct {
+	// HasCopies says that other clusters may send their copies below natsmap.CopyPrefix.
+	HasCopies bool
+	// Uncopied are the filters of the messages that arrive without such a copy, in ascending order.
+	Uncopied []string
 }
 
 // Kind says what an Input reports.
@@ -118,7 +148,7 @@ type Input struct {
 	Why packet.Error
 
 	Message *Message
-	// Pattern and Group name the interest of a Heard message, if it has a group.
+	// Pattern and Group name the interest of a Heard message, if it has a group. ForQueues has no Pattern.
 	Pattern, Group string
 }
 

@@ -1,0 +1,153 @@
+package mqttport
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/sites/sitelink"
+	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/broker/device"
+)
+
+// An absent session gets the messages of other clusters' devices from their copies, which no NATS program notices. But imports,
+// mappings and the permissions of leaf links see only the subject of a message. This file finds the subjects that they concern.
+
+var _ device.Guard = (*router)(nil)
+
+// borders has lists of NATS filters. Nobody changes a stored value.
+type borders struct {
+	uncopied []string // see device.Borders
+	// A copy must not carry a message past a denial or a mapping. So these are neither taken nor sent as copies.
+	untaken, unsent []string
+	// hasBystanders says that the leader may subscribe to ordinary subjects for absent sessions.
+	hasBystanders bool
+}
+
+func covers(filters []string, subject string) bool {
+	return slices.ContainsFunc(filters, func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) })
+}
+
+func (r *router) GuardDevices() {
+	r.port.opts.Inspect(r.name, r.inspect)
+}
+
+func (r *router) Borders() device.Borders {
+	r.attachment() // only a router that is in use follows its borders
+	return device.Borders{HasCopies: r.port.opts.LinksClusters(), Uncopied: r.borders.Load().uncopied}
+}
+
+// inspect sees each message of the account that has a reply subject or a header, before any broker or stream does.
+func (r *router) inspect(from natsprivate.Sender, account *server.Account, subject string, reply, header []byte) {
+	// An import fills the gateway's streams through a client, and those messages have to keep their QoS.
+	if len(header) > 0 && !strings.HasPrefix(subject, "$MQTT.") {
+		natsmap.Void(header, from.IsNATSClient)
+	}
+	if len(reply) > 0 && (natsmap.IsHidden(subject) || r.borders.Load().hasBystanders) {
+		from.SkipBystanders(account, subject)
+	}
+}
+
+// followBorders adds the present filters to the known ones. So those of a leaf link are still known when it connects again.
+func (r *router) followBorders(a *attachment, known *borders) {
+	b := borders{uncopied: slices.Clone(known.uncopied), untaken: slices.Clone(known.untaken), unsent: slices.Clone(known.unsent)}
+	b.addImports(a)
+	if r.port.opts.LinksClusters() {
+		b.addLeafLinks(a)
+	}
+	for _, list := range [...]*[]string{&b.uncopied, &b.untaken, &b.unsent} {
+		slices.Sort(*list)
+		*list = slices.Compact(*list)
+	}
+	b.hasBystanders = slices.ContainsFunc(b.uncopied, func(filter string) bool { return !natsmap.IsHidden(filter) })
+	r.borders.Store(&b)
+}
+
+func (b *borders) addImports(a *attachment) {
+	streams, _ := natsprivate.Imports(a.account)
+	for _, one := range streams {
+		b.uncopied = append(b.uncopied, filterOf(one.Local))
+	}
+	for _, importer := range natsprivate.Accounts(a.server).Range {
+		_, services := natsprivate.Imports(importer.(*server.Account))
+		for _, one := range services {
+			if one.Exporter == a.account.Name {
+				b.uncopied = append(b.uncopied, filterOf(one.Subject))
+			}
+		}
+	}
+}
+
+// placeholder matches a token that a transform or a permission fills in.
+var placeholder = regexp.MustCompile(`\{\{.*?\}\}|\$[0-9]+`)
+
+func filterOf(destination string) string { return placeholder.ReplaceAllString(destination, "*") }
+
+// isOfSite reports whether a login is that of an invited site, whose link carries only sources.
+func isOfSite(login string) bool { return strings.HasPrefix(login, sitelink.Login("")) }
+
+func (b *borders) addLeafLinks(a *attachment) {
+	for source, destinations := range natsprivate.Mappings(a.account) {
+		b.untaken = append(b.untaken, source)
+		for _, destination := range destinations {
+			b.uncopied = append(b.uncopied, filterOf(destination))
+		}
+	}
+	for _, link := range natsprivate.LeafRightsOf(a.server, a.account, isOfSite) {
+		b.addInbound(&link.In)
+		if passesCopies(&link.Out) {
+			b.unsent = append(b.unsent, link.Out.Deny...)
+		}
+	}
+	// A leaf node may connect to another member, so the logins count too.
+	opts := natsprivate.CurrentOptions(a.server)
+	for _, u := range leafLogins(opts) {
+		isOfAccount := (u.Account == nil && a.account.Name == server.DEFAULT_GLOBAL_ACCOUNT) || (u.Account != nil && u.Account.Name == a.account.Name)
+		if isOfAccount && u.Permissions != nil && u.Permissions.Publish != nil {
+			b.addInbound(u.Permissions.Publish)
+		}
+	}
+}
+
+// leafLogins returns the users of the configuration that may connect to the leaf port.
+func leafLogins(opts *server.Options) []*server.User {
+	leaf := &opts.LeafNode
+	if leaf.Port == 0 || leaf.Username != "" || leaf.Nkey != "" || len(leaf.Users) > 0 {
+		return leaf.Users
+	}
+	users := slices.Clone(opts.Users)
+	for _, u := range opts.Nkeys {
+		users = append(users, &server.User{Account: u.Account, Permissions: u.Permissions, AllowedConnectionTypes: u.AllowedConnectionTypes})
+	}
+	return slices.DeleteFunc(users, func(u *server.User) bool {
+		_, plain := u.AllowedConnectionTypes[jwt.ConnectionTypeLeafnode]
+		_, overWebSocket := u.AllowedConnectionTypes[jwt.ConnectionTypeLeafnodeWS]
+		return isOfSite(u.Username) || (len(u.AllowedConnectionTypes) > 0 && !plain && !overWebSocket)
+	})
+}
+
+func passesCopies(p *server.SubjectPermission) bool {
+	return (p.Allow == nil || covers(p.Allow, natsmap.AnyCopy)) && !covers(p.Deny, natsmap.AnyCopy)
+}
+
+// addInbound takes the permission of one link. Other links may pass what this one denies.
+func (b *borders) addInbound(p *server.SubjectPermission) {
+	if passesCopies(p) {
+		b.untaken = append(b.untaken, p.Deny...)
+		b.uncopied = append(b.uncopied, p.Deny...)
+		return
+	}
+	allowed := p.Allow
+	if allowed == nil {
+		allowed = []string{">"}
+	}
+	for _, filter := range allowed {
+		if !covers(p.Deny, filter) {
+			b.uncopied = append(b.uncopied, filterOf(filter))
+		}
+	}
+}

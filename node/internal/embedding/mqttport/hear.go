@@ -1,0 +1,121 @@
+package mqttport
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/broker/device"
+)
+
+// This file passes the messages of a router's subscriptions on to its broker.
+
+// controlStatus begins the header of a push consumer's heartbeat or request for flow control.
+const controlStatus = "NATS/1.0 100"
+
+func isDelivery(reply string) bool { return strings.HasPrefix(reply, "$JS.ACK.") }
+
+// receiver returns the function for one subscription of an interest.
+func (r *router) receiver(a *attachment, key interest, subscribed string) natsprivate.Receiver {
+	switch {
+	case key.isOfPeers:
+		return r.peersReceiver(a)
+	case key.group == device.ForQueues:
+		return r.queuesReceiver(a)
+	}
+	if key.group == "" {
+		key.pattern = "" // one Input stands for all patterns that match
+	}
+	isWild := natsmap.IsWild(subscribed)
+	// Exactly such a subscription makes a push consumer deliver, so its devices have to get those messages.
+	isListener := key.group == "" && server.IsValidLiteralSubject(subscribed)
+	return natsprivate.NewReceiver(func(from natsprivate.Sender, subject, reply string, header, payload []byte) {
+		m := device.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, IsDelivery: isDelivery(reply)}
+		if m.IsDelivery {
+			m.Subject, m.Reply = subscribed, ""
+		}
+		switch {
+		case isWild && natsmap.IsHidden(subject), m.IsDelivery && !isListener:
+		case strings.HasPrefix(reply, "$JS.FC."), bytes.HasPrefix(header, []byte(controlStatus)):
+		case !m.IsDelivery && r.mark.IsIn(header, a.server, subject, reply != ""):
+		case key.group == "" && (a.isOfLink(from) || r.recent.repeats(from.Serial(), m.Subject)):
+		default:
+			m.IsOutside = from.IsOutside(r.account.LinkCluster)
+			r.hear(device.Input{Kind: device.Heard, Pattern: key.pattern, Group: key.group}, m)
+		}
+	})
+}
+
+func (r *router) queuesReceiver(a *attachment) natsprivate.Receiver {
+	return natsprivate.NewReceiver(func(from natsprivate.Sender, subject, reply string, header, payload []byte) {
+		original, isCopy := strings.CutPrefix(subject, natsmap.CopyPrefix)
+		switch qos, _ := natsmap.QoS(header); {
+		case qos == 0, isDelivery(reply), r.mark.IsIn(header, a.server, original, reply != ""):
+		case isCopy && (from.IsNATSClient() || covers(r.borders.Load().untaken, original)):
+		default:
+			m := device.Message{Subject: subject, Header: header, Payload: payload, IsOutside: isCopy || from.IsOutside(r.account.LinkCluster)}
+			r.hear(device.Input{Kind: device.Heard, Group: device.ForQueues}, m)
+		}
+	})
+}
+
+// heardOverheadBytes is about what an Input and its Message take.
+const heardOverheadBytes = 384
+
+// hear gives the broker an input with a copy of a message.
+func (r *router) hear(in device.Input, m device.Message) {
+	p, size := r.port, len(m.Header)+len(m.Payload)
+	if p.heard.Load() > p.limits.heardBytes {
+		p.log.warn("MQTT devices miss NATS messages, because those arrive faster than this node can deliver them", "subject", m.Subject)
+		return
+	}
+	p.heard.Add(int64(size + len(m.Subject) + heardOverheadBytes))
+	content := slices.Concat(m.Header, m.Payload)
+	m.Header, m.Payload = slices.Clip(content[:len(m.Header)]), content[len(m.Header):]
+	in.Message = &m
+	p.opts.Inputs(r.machineName, []device.Input{in})
+	p.opts.Wake()
+}
+
+// maxRecentSenders is the number of senders in a generation of recentMessages.
+const maxRecentSenders = 4096
+
+// recentMessages has the last message of each sender. The server calls all matching subscriptions for one message
+// before it takes the sender's next.
+type recentMessages struct {
+	mu         sync.Mutex
+	young, old map[uint64]recentMessage // by connection
+}
+
+// recentMessage has several subjects if imports give a message more than one name.
+type recentMessage struct {
+	number   uint64
+	subjects []string
+}
+
+// repeats reports whether another subscription has just got the same message.
+func (rs *recentMessages) repeats(serial natsprivate.Serial, subject string) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	last, found := rs.young[serial.Connection]
+	if !found {
+		last = rs.old[serial.Connection]
+		if rs.young == nil || len(rs.young) >= maxRecentSenders {
+			rs.young, rs.old = map[uint64]recentMessage{}, rs.young
+		}
+	}
+	if last.number != serial.Message {
+		last = recentMessage{serial.Message, last.subjects[:0]}
+	}
+	isRepeated := slices.Contains(last.subjects, subject)
+	if !isRepeated {
+		last.subjects = append(last.subjects, subject)
+	}
+	rs.young[serial.Connection] = last
+	return isRepeated
+}
