@@ -132,6 +132,9 @@ func OpenDir(path string, owner Owner, opt Options) (*Dir, error) {
 	if err == nil {
 		err = unheld(d.path, found.names)
 	}
+	if err == nil { // the directory may be a fresh copy, of which nothing is durable yet
+		err = fsys.SyncTree(d.path)
+	}
 	if err == nil {
 		err = d.syncNames(found)
 	}

@@ -173,6 +173,32 @@ func SyncPath(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
+// SyncTree flushes all that lies below a directory, and the names that lead to it. It skips what this process cannot
+// open, such as lost+found, because the process cannot rely on that either.
+func SyncTree(dir string) error {
+	dir = filepath.Clean(dir) + "/" // the slash follows a link
+	for below := dir; hasParent(below); below += "../" {
+		_ = SyncPath(below + "..") // it may be somebody else's, or on a file system that syncs nothing
+	}
+	return filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
+		if err != nil || !(entry.IsDir() || entry.Type().IsRegular()) {
+			return nil
+		}
+		f, err := os.Open(path)
+		if err != nil {
+			return nil
+		}
+		return AsDiskFull(errors.Join(f.Sync(), f.Close()))
+	})
+}
+
+// hasParent reports whether a directory, with a slash at its end, lies in another one of the same file system.
+func hasParent(dir string) bool {
+	var own, parent syscall.Stat_t
+	err := errors.Join(syscall.Stat(dir, &own), syscall.Stat(dir+"..", &parent))
+	return err == nil && own.Dev == parent.Dev && own.Ino != parent.Ino
+}
+
 // AsDiskFull marks the errors of the operating system that mean a lack of space.
 func AsDiskFull(err error) error {
 	if err == nil || errors.Is(err, ErrDiskFull) {
