@@ -218,10 +218,7 @@ func (t *task) choose(ctx context.Context, l listing, log ownLog, fresh chainNam
 		fresh.number = chains[0].number + 1
 	}
 	t.chain, t.isNew = fresh, true
-	// A member returns from the chain with the highest number. So a cluster that gets a former name back needs a new chain.
-	wasRenamed := false
 	for _, c := range chains {
-		wasRenamed = wasRenamed || c.isRenamed(&fresh)
 		end, ok := c.lastPoint(log.end(c.lineage), c.lineage == fresh.lineage)
 		if c.history != fresh.history || !ok || !log.has(end) {
 			continue
@@ -233,7 +230,9 @@ func (t *task) choose(ctx context.Context, l listing, log ownLog, fresh chainNam
 		if c.keys != fresh.keys {
 			return nil
 		}
-		if c.lineage == fresh.lineage && !wasRenamed {
+		// A member returns from the chain with the highest number. So a cluster that goes back to a former lineage or
+		// name needs a new chain.
+		if c.lineage == fresh.lineage && c == chains[0] {
 			t.chain, t.isNew = c.chainName, false
 		}
 		restorable, err := t.examine(ctx, l, c, end)
