@@ -20,7 +20,8 @@ func (c *Core) SwitchOff(clause string) error {
 		"visitors": &c.off.visitors, "halt": &c.off.halt, "leaving": &c.off.leaving, "spent-grant": &c.off.spentGrant,
 		"voters-as-members": &c.off.votersAsMembers, "followed-rival": &c.off.followedRival,
 		"secession": &c.off.secession, "disown": &c.off.disown, "departed": &c.off.departed,
-		"served-last": &c.off.servedLast, "left": &c.off.left, "recorded-epoch": &c.off.recordedEpoch,
+		"missed-return": &c.off.missedReturn,
+		"served-last":   &c.off.servedLast, "left": &c.off.left, "recorded-epoch": &c.off.recordedEpoch,
 		"archive-ahead": &c.off.archiveAhead, "archive-ancestry": &c.off.archiveAncestry, "archive-doubt": &c.off.archiveDoubt,
 	}
 	switch field := fields[clause]; {

@@ -29,15 +29,42 @@ func (l *memberList) leftBy(lineage protocol.Lineage) string {
 	if l.off.left {
 		return ""
 	}
-	if slices.Contains(l.record.Left, lineage) {
+	if l.vetoes(&l.record, lineage) {
 		return l.self
 	}
 	for _, p := range l.peers {
-		if l.lists(p.name) && slices.Contains(p.record.Left, lineage) {
+		if l.lists(p.name) && l.vetoes(&p.record, lineage) {
 			return p.name
 		}
 	}
 	return ""
+}
+
+func (l *memberList) vetoes(r *Record, lineage protocol.Lineage) bool {
+	return slices.Contains(r.Left, lineage) && !l.hasMissedReturn(r, lineage)
+}
+
+// hasMissedReturn reports whether the cluster has gone back to a lineage since a record was written, as when an operator
+// undoes a restore. A majority is then in that lineage, and one of them has left the record's lineage.
+func (l *memberList) hasMissedReturn(stale *Record, lineage protocol.Lineage) bool {
+	// A record that has left its own lineage tells of a restore that nobody has served, so the others cannot know better.
+	if slices.Contains(stale.Left, stale.Lineage) || l.off.missedReturn {
+		return false
+	}
+	returned, isRefuted := 0, false
+	count := func(s *Status, r *Record) {
+		if s.Lineage == lineage || r.Lineage == lineage { // only a blank member sends its record
+			returned++
+			isRefuted = isRefuted || slices.Contains(r.Left, stale.Lineage)
+		}
+	}
+	count(&l.local.Status, &l.record)
+	for _, p := range l.peers {
+		if p.connected && l.lists(p.name) {
+			count(&p.status, &p.record)
+		}
+	}
+	return isRefuted && returned > len(l.list())/2
 }
 
 // isLeft reports whether a store holds an abandoned state. A backup that is restored again has the same lineage as before.

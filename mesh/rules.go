@@ -44,6 +44,7 @@ type switches struct {
 	archiveDoubt      bool // P13: a member in doubt about its archive agrees to no empty cluster, and to no unproven archive
 	servedLast        bool // P13: of two unrelated archives, that of the lineage which a majority served last wins
 	left              bool // P13: a lineage that a record calls left never wins
+	missedReturn      bool // P13: a record that has missed the return to a lineage does not call it left
 	recordedEpoch     bool // P13: a founding's epoch is above those of the records
 	everyMember       bool // P5: a status from every member; off: a blank majority will do
 }

@@ -36,27 +36,38 @@ func (n *node) renewRecord() mesh.Record {
 		foundings, _ := n.store.foundings()
 		r.follow(foundings)
 	}
-	known := mesh.Record{Left: r.left}
-	if len(r.ancestry) > 0 {
-		known.Lineage = r.ancestry[len(r.ancestry)-1]
-	}
-	return known
+	return mesh.Record{Lineage: r.last(), Left: r.left}
 }
 
 func (r *record) follow(foundings []protocol.Founding) {
 	if len(foundings) == 0 {
 		return
 	}
-	var ancestry []protocol.Lineage
+	var ancestry, sinceRestore []protocol.Lineage
 	for _, f := range foundings {
 		lineage := protocol.Lineage(f.Attempt)
 		if f.Voter.IsBackup() && !slices.Contains(r.ancestry, lineage) {
 			r.left = slices.Concat(r.left, r.ancestry)
 		}
-		ancestry = append(ancestry, lineage)
+		if f.Voter.IsBackup() {
+			sinceRestore = nil
+		}
+		ancestry, sinceRestore = append(ancestry, lineage), append(sinceRestore, lineage)
+	}
+	isContinued := func(l protocol.Lineage) bool { return slices.Contains(sinceRestore, l) }
+	if slices.ContainsFunc(r.left, isContinued) { // the restore was undone
+		r.left = slices.Concat(r.left, r.ancestry)
 	}
 	r.ancestry = ancestry
-	r.left = slices.DeleteFunc(slices.Clone(r.left), func(l protocol.Lineage) bool { return l == ancestry[len(ancestry)-1] })
+	r.left = slices.DeleteFunc(slices.Clone(r.left), isContinued)
+}
+
+// last returns the lineage that the member has served last, or zero.
+func (r *record) last() protocol.Lineage {
+	if len(r.ancestry) == 0 {
+		return protocol.Lineage{}
+	}
+	return r.ancestry[len(r.ancestry)-1]
 }
 
 // Hide starts a member on a blank store at another place, as after a disk was mounted over its store. Return undoes it.
@@ -99,8 +110,21 @@ func (w *World) takesPart(m, i int) bool {
 func (w *World) isLeft(entries []protocol.Entry, i int) bool {
 	return len(entries) > 0 && slices.ContainsFunc(w.nodes, func(n *node) bool {
 		isHeard := w.takesPart(n.index, i) && n.store.identity.Lineage.Blank()
-		return isHeard && slices.Contains(n.record.left, entries[len(entries)-1].Lineage)
+		end := entries[len(entries)-1].Lineage
+		return isHeard && slices.Contains(n.record.left, end) && !w.hasReturned(n.record.last(), end)
 	})
+}
+
+// hasReturned reports whether a majority has gone from one lineage back to another, and one of them remembers that.
+func (w *World) hasReturned(from, to protocol.Lineage) bool {
+	count, isRemembered := 0, false
+	for _, n := range w.nodes {
+		if n.record.last() == to || n.store.identity.Lineage == to {
+			count++
+			isRemembered = isRemembered || slices.Contains(n.record.left, from)
+		}
+	}
+	return isRemembered && count > len(w.nodes)/2
 }
 
 // records checks that no founding is empty while a member's data may be elsewhere, and that only an operator brings

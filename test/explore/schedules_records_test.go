@@ -195,3 +195,63 @@ func TestA18ArchiveOfALaterLineageWins(t *testing.T) {
 	s.must(slices.ContainsFunc(foundings, func(f protocol.Founding) bool { return f.Attempt == later }), "the store has won")
 	s.spotless()
 }
+
+// drill restores a backup, lets that cluster serve, and stops it. Each member keeps its old store aside.
+func (s *script) drill() (before, during protocol.Entry) {
+	s.served()
+	s.Backup(s.index("a"))
+	before = s.served()
+	var old []store
+	s.each("abc", func(i int) { old = append(old, *s.nodes[i].store) })
+	s.restoreAt("a")
+	s.recoverInPlace()
+	during = s.served()
+	s.archive("abc")
+	s.each("abc", func(i int) {
+		s.loseStore(i)
+		s.nodes[i].aside = &old[i]
+	})
+	return before, during
+}
+
+// undoDrill puts the old stores back. The operator thereby breaks S1, which says that an older lineage never commits again.
+func (s *script) undoDrill(nodes string) {
+	s.each(nodes, func(i int) { s.Return(i) })
+	s.linkAgain()
+	s.idle()
+	s.must(s.acknowledges(nodes), "%s do not serve", nodes)
+}
+
+// The old stores return after a drill. One member stays off, so its record and its archive still have the drill.
+func TestA19MemberThatMissedTheUndoingHasNoVeto(t *testing.T) {
+	for _, present := range []string{"ab", "bc"} {
+		for _, off := range [][]string{nil, {"missed-return"}} {
+			s := newScript(t, recordedABC(off), off == nil)
+			before, during := s.drill()
+			s.undoDrill(present)
+			s.archive(present)
+			s.Blackout(false)
+			s.must(s.founds() == (off == nil), "%s: with %v switched off, the outcome is wrong", present, off)
+			if off == nil {
+				s.recoverInPlace()
+				s.must(s.keeps(before) && !s.keeps(during), "%s: the drill has won", present)
+				s.spotless("S1")
+			}
+		}
+	}
+}
+
+// As A19, but the power fails before any archive has the old lineage again.
+func TestA20UndoneRestoreNeverReturns(t *testing.T) {
+	for _, off := range [][]string{nil, {"left"}} {
+		s := newScript(t, recordedABC(off), off == nil)
+		s.drill()
+		s.undoDrill("ab")
+		s.Blackout(false)
+		s.must(s.founds() == (off != nil), "with %v switched off, the outcome is wrong", off)
+		if off == nil {
+			s.wantWaiting("a", "an operator has left")
+			s.spotless("S1")
+		}
+	}
+}
