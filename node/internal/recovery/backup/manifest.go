@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+
+	"holdfast/protocol"
 )
 
 // manifestVersion is the version of a manifest, and of the directory around it.
@@ -33,6 +35,10 @@ type history struct {
 
 // entryTerm is an entry's lineage, as epoch and ID, and its term.
 type entryTerm [3]uint64
+
+func (t entryTerm) lineage() protocol.Lineage {
+	return protocol.Lineage{Epoch: t[0], ID: protocol.AttemptID(t[1])}
+}
 
 // part describes a file with entries of one range of indexes.
 type part struct {
