@@ -111,13 +111,20 @@ func compareWithNode(out io.Writer, t checkTarget, cfg *config.Config, allowLoss
 	if allowLoss {
 		others, refused = harms, nil
 	}
+	var failures []error
 	for _, h := range others {
-		fmt.Fprintln(out, "warning:", h)
+		switch {
+		case h.StopsStart && os.Getenv(stagedVariable) != "": // the files get their owners when deploy installs them
+		case h.StopsStart && !allowLoss:
+			failures = append(failures, errors.New(h.String()))
+		default:
+			fmt.Fprintln(out, "warning:", h)
+		}
 	}
 	if len(refused) > 0 {
-		return refused
+		failures = append(failures, refused)
 	}
-	return nil
+	return errors.Join(failures...)
 }
 
 func printNotes(out io.Writer, notes []config.Problem) {

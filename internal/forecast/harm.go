@@ -14,6 +14,8 @@ type Harm struct {
 	Sites []string `json:"sites,omitempty"` // those that it is about
 	// IsPlanned is true if deploy makes its own finding instead, because it knows the new files of all members.
 	IsPlanned bool `json:"planned,omitempty"`
+	// StopsStart is true if the node's next start fails. `holdfast check` then fails, even if the harm stops no reload.
+	StopsStart bool `json:"stops_start,omitempty"`
 }
 
 // Kind says whom a harm hits, and so which consent it needs.
