@@ -9,14 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/host/mounts"
 	"holdfast/node/config"
 	"holdfast/node/internal/process/host"
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/recovery/archive"
 	"holdfast/node/internal/recovery/archive/objects"
 	"holdfast/node/internal/recovery/backup"
-	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/replication"
 	"holdfast/wal"
@@ -74,7 +72,9 @@ func (n *Node) openArchives() {
 	common.RecentBytes = host.BufferBytes(16<<20, host.UsableMemory())
 	if cfg.Dir != "" {
 		opt := common
-		local := n.newLocalArchive()
+		path, _ := filepath.Abs(cfg.Dir) // it fails only without a working directory
+		local := archive.NewLocal(n.config, path, n.record.Keeper, n.logger.With("archive", cfg.Dir))
+		local.Keys = n.keys
 		dir := objects.Dir{Path: cfg.Dir, Reserve: objects.ReserveFor(cfg.Dir, n.config.Store), Mounted: local.Mounted}
 		opt.Store, opt.Free, opt.Written, opt.TakeFault = dir, dir.Free, local.NotePlace, local.TakeFault
 		opt.Recipients, opt.Logger = archive.StoreRecipients(n.keys.Current), local.Logger
@@ -100,31 +100,10 @@ func (n *Node) openArchives() {
 	n.observer.WatchArchives(n.archives.own, n.archives.shared)
 }
 
-func (n *Node) newLocalArchive() *archive.Local {
-	cfg := n.config
-	secret, _ := cfg.Secret() // the mesh has read both
-	previous, _ := cfg.PreviousSecret()
-	dir, _ := filepath.Abs(cfg.Archive.Dir)
-	local := &archive.Local{Dir: dir, Keys: n.keys, Logger: n.logger.With("archive", cfg.Archive.Dir),
-		Cluster: cfg.Cluster.Name, Secrets: []string{archive.Fingerprint(secret), archive.Fingerprint(previous)}}
-	local.Record = n.record.Keeper
-	local.StoreInRAM = cfg.StoreInMemory()
-	local.MayRevert = !cfg.OverlayLasts && mounts.MayRevert(dir)
-	return local
-}
-
 // prepareArchives lets the member's own archive record a new secret.
 func (n *Node) prepareArchives(next *config.Config) (reload.Change, error) {
 	secret, _ := next.Secret() // preparePeers has read it
 	return reload.Change{Apply: func() error { return n.call(func() { n.archives.secret = archive.Fingerprint(secret) }) }}, nil
-}
-
-// localArchive returns what the member knows of its data when its store is blank.
-func (n *Node) localArchive() member.LocalArchive {
-	if n.archives.local != nil {
-		n.record.consent.LocalArchive = n.archives.local
-	}
-	return n.record.consent
 }
 
 // holds implements member.Options.Archives.

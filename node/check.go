@@ -37,7 +37,6 @@ func CheckStore(cfg *config.Config) {
 		return // config.Load reports these
 	}
 	checkBackupRecipients(cfg)
-	checkRecord(cfg)
 	owner := ownerOf(cfg)
 	err := wal.CheckDir(cfg.Store, owner)
 	encrypts, converts := checkStoreKeys(cfg, err == nil), wal.NeedsConversion(cfg.Store, owner)

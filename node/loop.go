@@ -152,7 +152,7 @@ func (n *Node) tick(count int) time.Duration {
 func (n *Node) publishStatus(ticks int) *Status {
 	n.watchPreviousLeader()
 	n.peers.Tick()
-	n.followRecord()
+	n.record.Follow(n.member)
 	n.followArchives()
 	return n.observer.Publish(ticks, n.server, n.listens)
 }

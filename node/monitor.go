@@ -62,7 +62,7 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: began, Index: index, Bytes: bytes, Level: export.Level()},
 			Next:   backup.AwaitRepairs(ctx, export, n.mayOmit(index)), LastIndex: n.member.Store().Last, Release: end,
 			Select: export.Select, Store: n.member.Store(), Split: export.Split, LogTime: n.member.LogTime(), DateOffset: n.dateOffset(),
-			Sent: func() { n.observer.NoteBackup(began) },
+			Sent: func() { n.observer.NoteBackup(began) }, Lacks: n.record.BackupWitness(n.member),
 		}
 	}
 	n.mail.call(func() { n.member.BeginBackup(request) })

@@ -18,6 +18,7 @@ import (
 	"holdfast/node/internal/process/impact"
 	"holdfast/node/internal/process/peering"
 	"holdfast/node/internal/process/reload"
+	"holdfast/node/internal/recovery/recorder"
 	"holdfast/node/internal/status/collect/clients"
 	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/internal/status/collect/workmeter"
@@ -48,7 +49,7 @@ type Node struct {
 	opening  *statusbuilder.Opening
 	meter    *workmeter.Meter
 	archives archives
-	record   recording
+	record   *recorder.Recorder
 	tunnels  tunnels
 	reloader *reload.Reloader
 	judge    *impact.Judge
@@ -88,12 +89,16 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		return nil, err
 	}
 	if err := n.open(); err != nil {
+		if n.record != nil {
+			n.record.Abandon()
+		}
 		n.release()
 		return nil, advised(refusal(err), cfg.Name)
 	}
 	identity, meshAddress := n.member.Identity(), n.environment.session.transport.Addr() // before the loop owns them
 	n.peers.WatchCertificate()
 	go n.run()
+	go n.record.Next.Watch(n.done)
 	n.awaitLead()
 	if err := n.startServer(); err != nil {
 		n.Kill()
@@ -123,9 +128,10 @@ func (n *Node) open() (err error) {
 	if n.dir, err = wal.OpenDir(cfg.Store, ownerOf(cfg), n.opening.StoreOptions(n.storeLimit, n.keys)); err != nil {
 		return err
 	}
-	n.openRecord()
+	n.record = recorder.Open(cfg, n.peerBoots, n.logger)
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
-		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper})
+		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper,
+		NextWait: n.record.Next.Warning})
 	if err = n.openJudge(); err != nil {
 		return err
 	}
@@ -184,7 +190,8 @@ func (n *Node) openMember() (err error) {
 		MaxQueued: jetstream.MaxQueuedWithin(memory), TailBytes: host.BufferBytes(32<<20, memory), FeedBytes: host.BufferBytes(16<<20, memory),
 		Now: func() int64 { return time.Now().UnixNano() }, Elapsed: n.uptime.Elapsed,
 		Random: randomNumber, Restoring: n.notify.ReceivingSnapshot, Alive: n.opening.Reading, Logger: n.logger, Meter: n.meter,
-		Archives: n.archives.holds, Applied: n.archives.offer, LocalArchive: n.localArchive(), Record: n.record.Lineages,
+		Archives: n.archives.holds, Applied: n.archives.offer,
+		LocalArchive: n.record.LocalArchive(n.archives.local), Record: n.record.Keeper.Lineages,
 	})
 	return err
 }

@@ -130,7 +130,7 @@ func (n *Node) run() {
 	n.notify.Stopping()
 	n.board.PublishStopping()
 	n.finishArchives()
-	n.finishRecord()
+	n.record.Finish(n.member)
 	n.tunnels.close()
 	time.Sleep(drainTime)
 	if err := n.member.Close(); err != nil && n.err == nil {

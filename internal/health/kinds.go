@@ -39,6 +39,7 @@ const (
 	Blackout         = "blackout"
 	UnusedArchive    = "unused_archive"
 	MissingData      = "missing_data"
+	BootWaits        = "boot_waits"
 	Overlay          = "overlay"
 	RAMDisk          = "ram_disk"
 	NoRecord         = "no_record"
@@ -56,7 +57,7 @@ var (
 	// QuotedKinds are the other warnings. A report has their texts.
 	QuotedKinds = []string{
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
-		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
+		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, BootWaits, FleetAccount,
 		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate,
 	}
 )

@@ -12,7 +12,7 @@ const (
 // nodeLayers are package node and the parts that it starts. frontendLayers has the packages below serving.
 var nodeLayers = map[string]layer{
 	"node": {imports: []string{
-		"internal/host/container", "internal/mqtt/mqttlog", serving + "broker", serving + "broker/device", process + "impact", "internal/sites/fleet", "internal/sites/sitereport", recovery + "record", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
+		"internal/host/container", "internal/mqtt/mqttlog", serving + "broker", serving + "broker/device", process + "impact", "internal/sites/fleet", "internal/sites/sitereport", recovery + "recorder", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
 		status + "bugreport", status + "collect/peerreport", status + "collect/statusbuilder", status + "collect/workmeter",
 		status + "findings", status + "monitor", status + "monitor/stanz", status + "monitorclient", status + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
@@ -64,6 +64,8 @@ var nodeLayers = map[string]layer{
 	recovery + "backup":           {imports: []string{"internal/host/atomicfile", "node/machine", "protocol", "wal"}},
 	status + "bugreport":          {imports: []string{"node/config", status + "monitorclient", "wal"}},
 	status + "collect/peerreport": {imports: []string{"internal/forecast", "internal/mqtt/mqttlog", recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus"}},
+	recovery + "recorder": {imports: []string{"internal/forecast", "internal/host/mounts", "mesh", "node/config", "node/machine",
+		"node/member", recovery + "archive", recovery + "backup", recovery + "record", "protocol", "replication", "wal"}},
 	status + "collect/statusbuilder": {imports: []string{"internal/forecast", recovery + "record", "internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
 		"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", embedding + "natsembed", status + "collect/peerreport",
 		recovery + "archive", status + "collect/streamstats", status + "collect/workmeter", status + "monitor", status + "monitor/metrics",

@@ -51,6 +51,7 @@ func TestASiteThatHasServedStartsEmptyOnlyByOrderOrWithAWarning(t *testing.T) {
 	leader := site.waitReady(t)
 	allShow(warning, false)
 	wantWords(t, newClient(t, leader).api("STREAM.INFO.S", ""), `"messages":0,`)
+	newClient(t, leader).mustPublish("s", "reading")
 
 	// A member that can copy the data does not wait.
 	restart(func(*node) { site.nodes[0].elsewhere = site.nodes[0].path("third") })

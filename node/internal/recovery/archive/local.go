@@ -15,7 +15,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/host/mounts"
 	"holdfast/mesh"
+	"holdfast/node/config"
 	"holdfast/node/internal/recovery/archive/objects"
 	"holdfast/node/internal/recovery/record"
 	"holdfast/protocol"
@@ -48,6 +50,15 @@ type Local struct {
 	foreign string                      // the last history that was reported
 	// A frozen file system can still be read, so a write that hangs must not stop the reads.
 	reads, writes objects.Guard
+}
+
+// NewLocal returns the archive in an absolute directory. It can describe the archive, but needs Keys to read it.
+func NewLocal(cfg *config.Config, dir string, keeper *record.Keeper, logger *slog.Logger) *Local {
+	secret, _ := cfg.Secret() // config.Load has read both
+	previous, _ := cfg.PreviousSecret()
+	return &Local{Dir: dir, Logger: logger, Record: keeper,
+		Cluster: cfg.Cluster.Name, Secrets: []string{Fingerprint(secret), Fingerprint(previous)},
+		StoreInRAM: cfg.StoreInMemory(), MayRevert: !cfg.OverlayLasts && mounts.MayRevert(dir)}
 }
 
 // Fingerprint identifies a secret in an archive. It is empty for no secret.

@@ -1,7 +1,10 @@
 package archive
 
 import (
+	"errors"
 	"os"
+
+	"golang.org/x/sys/unix"
 
 	"holdfast/internal/host/mounts"
 )
@@ -14,8 +17,22 @@ func (l *Local) NotePlace() {
 		return
 	}
 	l.noted = dir
-	l.Record.NoteArchive()
+	hasMoved := l.Record.NoteArchive()
+	if hasMoved {
+		l.syncDisk()
+	}
 	_ = l.Record.Save() // the node reports a failure, and tries again
+}
+
+// syncDisk makes the objects durable that an operator has copied here, because the new ones build on them.
+func (l *Local) syncDisk() {
+	dir, err := os.Open(l.Dir)
+	if err == nil {
+		err = errors.Join(unix.Syncfs(int(dir.Fd())), dir.Close())
+	}
+	if err != nil {
+		l.Logger.Warn("cannot sync the archive at its new place", "error", err)
+	}
 }
 
 // Mounted returns an error while the directory's disk is missing, so that the archive does not fill the disk below it. It

@@ -10,6 +10,7 @@ import (
 	"os"
 	"time"
 
+	"holdfast/protocol"
 	"holdfast/wal"
 )
 
@@ -43,6 +44,8 @@ type Snapshot struct {
 	Release func()
 	// Sent is called when the reader has been sent the whole backup. It may be nil.
 	Sent func()
+	// Lacks is called with an earlier backup of this history whose last entry the log does not have. It may be nil.
+	Lacks func(earlier Header, lineage protocol.Lineage)
 }
 
 // Source waits for a snapshot that holds everything acknowledged before the call. It calls abort if
@@ -94,7 +97,11 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s := &sending{ctx: ctx, out: out, snapshot: snapshot, encoder: newEncoder(), pace: h.pace, load: newLoad(snapshot.LastIndex, began)}
 	body := func() error { return s.chunks(func([]byte) {}) }
 	if r.Method == http.MethodPost {
-		body = (&increment{sending: s, plan: newPlan(snapshot, base, h.partBytes), next: 1}).send
+		plan := newPlan(snapshot, base, h.partBytes)
+		if plan.history.Diverged && plan.history.Origin == base.History.Origin && snapshot.Lacks != nil {
+			snapshot.Lacks(base.Header, base.History.End.lineage())
+		}
+		body = (&increment{sending: s, plan: plan, next: 1}).send
 	}
 	if err := s.enclose(body); err != nil {
 		h.logger.Warn("backup aborted", "index", index, "sent", out.sent, "error", err)

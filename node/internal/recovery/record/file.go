@@ -37,6 +37,9 @@ func read(file string) (Record, error) {
 	if json.Unmarshal(text, &e) != nil || crc32.ChecksumIEEE(e.Record) != e.CRC32 || json.Unmarshal(e.Record, &r) != nil {
 		return Record{}, fmt.Errorf("%s is corrupt", file)
 	}
+	if r.Version > version { // a later release may have tied these two to conditions that this one does not know
+		r.Unused, r.Accepted = false, Paths{}
+	}
 	return r, nil
 }
 
@@ -69,7 +72,8 @@ func Leave(file string, lineages ...protocol.Lineage) error {
 	r, _ := read(file) // a new record replaces a missing or corrupt one
 	r.leave(r.Ancestry)
 	r.leave(lineages)
-	r.Restored = true
+	r.Restored, r.Unused, r.Accepted = true, false, Paths{}
+	r.Version = version
 	return write(file, encode(&r))
 }
 

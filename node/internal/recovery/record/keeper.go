@@ -23,6 +23,10 @@ type Options struct {
 	Store, Archive string
 	Disks          Disks        // nil: those of this machine
 	Logger         *slog.Logger // nil: slog.Default()
+	// IsStoreFromFlag says that --store has named the store.
+	IsStoreFromFlag bool
+	// Forgets says that a boot may take the file back to an earlier content.
+	Forgets bool
 }
 
 // Keeper owns the record of a running member. It is safe for concurrent use.
@@ -30,10 +34,13 @@ type Keeper struct {
 	options Options
 	store   Place // as of the start, because the store keeps its files open
 
-	mu         sync.Mutex // never held while a disk is used
-	record     Record
-	mayBeEmpty bool
-	failure    error // of the last Save
+	mu            sync.Mutex // never held while a disk is used
+	record        Record
+	mayBeEmpty    bool
+	hasServed     bool
+	wasUnused     bool  // Begin has cleared Record.Unused, and the member has not served since
+	hasNewConsent bool  // Record.Accepted is meant for the next process
+	failure       error // of the last Save
 
 	saving sync.Mutex
 	saved  []byte
@@ -52,6 +59,7 @@ func Open(options Options) *Keeper {
 	if err != nil && options.Configuration != "" {
 		r = readMarks(options.Configuration)
 	}
+	r.Version = version
 	return &Keeper{options: options, store: locate(options.Disks, options.Store), record: r, saved: encode(&r)}
 }
 
@@ -61,7 +69,7 @@ func (k *Keeper) locked(use func(r *Record)) {
 	use(&k.record)
 }
 
-// Save writes the record if it has changed, and waits for the disk. No other method writes it.
+// Save writes the record if it has changed, and waits for the disk. Only Begin also writes it.
 func (k *Keeper) Save() (err error) {
 	k.saving.Lock()
 	defer k.saving.Unlock()
@@ -92,40 +100,31 @@ func (k *Keeper) Failure() (err error) {
 	return err
 }
 
-// Doubt is for a member that has found no data. It says where the data may be, or returns "" if the record has nothing
-// against an empty founding. It looks at the archive's disk.
-func (k *Keeper) Doubt() string {
-	var isRestored bool
-	k.locked(func(r *Record) { isRestored = r.Restored })
-	if isRestored {
-		return "its restored store has gone before the first start; bring that disk back, " +
-			"or stop all members, move their stores away, and repeat the restore"
-	}
-	var store, archive Place
-	k.locked(func(r *Record) { store, archive = r.Store, r.Archive })
-	disks := k.options.Disks
-	return cmp.Or(store.elsewhere("store", k.store, disks), archive.elsewhere("archive.dir", locate(disks, k.options.Archive), disks))
-}
-
 // AllowEmpty takes an operator's consent to an empty founding. It ends when the member serves, or with the process.
 func (k *Keeper) AllowEmpty() { k.locked(func(*Record) { k.mayBeEmpty = true }) }
-
-// AllowsEmpty reports whether that consent holds.
-func (k *Keeper) AllowsEmpty() (allows bool) {
-	k.locked(func(*Record) { allows = k.mayBeEmpty })
-	return allows
-}
 
 // Serve takes the log that the member has begun to serve. Call it once for each store that the process serves from.
 func (k *Keeper) Serve(log Log) {
 	k.locked(func(r *Record) {
+		switch isOtherHistory := lineageOf(log.Foundings[0]) != r.History; {
+		case k.wasUnused:
+			r.forgetUnused(log)
+		case isOtherHistory && k.options.IsStoreFromFlag && r.Store.hasOtherPath(k.store):
+			k.options.Logger.Warn("--store names another directory than at the last start; the data there is not used", "previous", r.Store.Path)
+			r.Reached, r.Loss = mesh.Position{}, Loss{}
+		}
+		// A consent that cannot be used up may be an old one, so it hides no loss.
+		isAccepted := r.accepts(k.paths()) && k.lasts()
+		if !k.hasNewConsent {
+			r.Accepted = Paths{}
+		}
 		before := r.Loss
-		r.serve(k.options.Cluster, log, k.store, k.mayBeEmpty)
+		r.serve(k.options.Cluster, log, k.store, k.mayBeEmpty || isAccepted)
 		if r.Loss != before && r.Loss != (Loss{}) {
 			k.options.Logger.Warn("the cluster lacks data that this member has served", "lineage", r.Loss.Missing.Lineage,
 				"index", r.Loss.Missing.Index, "places", r.Loss.Places)
 		}
-		k.mayBeEmpty = false
+		k.mayBeEmpty, k.wasUnused, k.hasServed = false, false, true
 		if k.options.Archive == "" { // otherwise the old archive counts until the new one has a base
 			r.Archive = Place{}
 		}
@@ -137,10 +136,26 @@ func (k *Keeper) Reach(index uint64) {
 	k.locked(func(r *Record) { r.Reached.Index = max(r.Reached.Index, index) })
 }
 
-// NoteArchive notes that the archive has data. It looks at the archive's disk.
-func (k *Keeper) NoteArchive() {
+// NoteArchive notes that the archive has data, and reports whether it had another place before. It looks at the archive's disk.
+func (k *Keeper) NoteArchive() (hasMoved bool) {
 	place := locate(k.options.Disks, k.options.Archive)
-	k.locked(func(r *Record) { r.Archive = place })
+	k.locked(func(r *Record) {
+		hasMoved = r.Archive.Path != "" && !r.Archive.IsSame(place.Location)
+		r.Archive = place
+	})
+	return hasMoved
+}
+
+// NoteMissing takes an entry that a backup has, and the log with these foundings lacks. The record cannot know of it
+// if it has gone back in time together with the store. place names the backup.
+func (k *Keeper) NoteMissing(missing mesh.Position, place string, all []protocol.Founding) {
+	lineage := Log{Foundings: all}.lineage()
+	k.locked(func(r *Record) {
+		isReported := foundings(all).has(r.Loss.In)
+		if !isReported && !slices.Contains(r.Left, missing.Lineage) && !foundings(all).explain(missing.Lineage) {
+			r.Loss = Loss{Missing: missing, In: lineage, Places: place}
+		}
+	})
 }
 
 // Left returns the lineages that an operator has left. A state that ends in one of them must not return by itself.

@@ -48,12 +48,12 @@ func TestMarksOfTheLastReleaseCountUntilThereIsARecord(t *testing.T) {
 	must(t, os.WriteFile(dir+"/holdfast.toml.archived", []byte(options.Archive+"\n/\n"), 0o600))
 	must(t, os.WriteFile(dir+"/holdfast.toml.archived-stop", []byte("1 00000000000000ab 20 12345678\n"), 0o600))
 	k := Open(options)
-	if !strings.Contains(k.Doubt(), options.Archive) || k.Refutes(at(20)) || !k.Refutes(at(30)) {
+	if !strings.Contains(k.Decide(Found{}).Reason, options.Archive) || k.Refutes(at(20)) || !k.Refutes(at(30)) {
 		t.Errorf("the marks give %+v", k.record)
 	}
 	k.Resume(at(20))
 	must(t, k.Save())
-	if files, _ := os.ReadDir(dir); len(files) != 1 || Open(options).Doubt() == "" {
+	if files, _ := os.ReadDir(dir); len(files) != 1 || Open(options).Decide(Found{}).Reason == "" {
 		t.Errorf("the record has not replaced the marks: %v", files)
 	}
 }
@@ -93,12 +93,13 @@ func TestASpareAndARepeatedRestoreReportNoLoss(t *testing.T) {
 }
 
 func TestAReleasedRecordIsReadWhole(t *testing.T) {
-	const file = "testdata/release-0.8"
-	r, err := read(file)
-	must(t, err)
-	text, err := os.ReadFile(file)
-	must(t, err)
-	if string(encode(&r)) != string(text) || r.Store.Path == "" || r.Loss.Places == "" {
-		t.Errorf("it is read as %s", encode(&r))
+	for _, file := range []string{"testdata/release-0.8", "testdata/version-2", "testdata/version-2-accepted"} {
+		r, err := read(file)
+		must(t, err)
+		text, err := os.ReadFile(file)
+		must(t, err)
+		if string(encode(&r)) != string(text) || r.Store.Path == "" {
+			t.Errorf("%s is read as %s", file, encode(&r))
+		}
 	}
 }

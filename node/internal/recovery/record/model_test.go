@@ -118,12 +118,12 @@ func (m *machine) boot() {
 		switch {
 		case !s.isBlank():
 			isChosen = m.random.IntN(4) == 0
-		case (k.Doubt() != "") != isOutOfSight && !m.mayWaitForRAM():
-			m.Fatalf("the data was in %v, the node looks at %v and %v, and its doubt is %q", m.servedIn, storeDir, archiveDir, k.Doubt())
-		case k.Doubt() != "" && m.random.IntN(2) == 0:
+		case (k.Decide(Found{}).Reason != "") != isOutOfSight && !m.mayWaitForRAM():
+			m.Fatalf("the data was in %v, the node looks at %v and %v, and its doubt is %q", m.servedIn, storeDir, archiveDir, k.Decide(Found{}).Reason)
+		case k.Decide(Found{}).Reason != "" && m.random.IntN(2) == 0:
 			m.counts["wait"]++
 			return
-		case k.Doubt() != "":
+		case k.Decide(Found{}).Reason != "":
 			m.counts["order"]++
 			k.AllowEmpty()
 			isChosen = true

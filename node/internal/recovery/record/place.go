@@ -33,13 +33,18 @@ func locate(disks Disks, path string) Place {
 	return Place{Path: path, Location: disks.Locate(path)}
 }
 
+// hasOtherPath reports whether a place has another path than a recorded one, and is no link to it.
+func (p Place) hasOtherPath(now Place) bool {
+	return p.Path != "" && p.Path != now.Path && !p.IsSame(now.Location)
+}
+
 // elsewhere says why the data of a recorded place may still exist, although the place that the key names now has none.
-// It returns "" if the data is gone.
-func (p Place) elsewhere(key string, now Place, disks Disks) string {
+// It returns "" if the data is gone. isEmpty says that the recorded path has no files.
+func (p Place) elsewhere(key string, now Place, isEmpty bool) string {
 	switch {
 	case p.Path == "":
 		return ""
-	case p.IsVolatile && (p.Path == now.Path || disks.IsEmpty(p.Path)):
+	case p.IsVolatile && (p.Path == now.Path || isEmpty):
 		return ""
 	case now.Path == "":
 		return fmt.Sprintf("its data was in %s, and %s is not set now; set it again, and restart the node", p, key)

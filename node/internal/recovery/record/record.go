@@ -10,8 +10,13 @@ import (
 // maxLineages bounds each list of lineages. A site on RAM disks founds one at every boot.
 const maxLineages = 64
 
+// version 2 has added Unused and Accepted. Release 0.8 writes no version. It reads every version, and drops the fields
+// that it does not know when it serves.
+const version = 2
+
 // Record is the content of the file. A later release may only add fields.
 type Record struct {
+	Version int    `json:"version,omitempty"`
 	Cluster string `json:"cluster,omitempty"`
 	// History is the first lineage of the log that the member has served. Ancestry has the lineages of all logs that it has
 	// served, so that an old restore does not pass for a new order. The most recent come last.
@@ -27,6 +32,11 @@ type Record struct {
 	Left []protocol.Lineage `json:"left,omitempty"`
 	// Restored says that a restore has made a store here, and that the member has not served since.
 	Restored bool `json:"restored,omitempty"`
+	// Unused says that the member has stopped in order with a log that has no data, and has not run since. There is no
+	// mark for the opposite, because a lost write must not make a used member look unused.
+	Unused bool `json:"unused,omitempty"`
+	// Accepted are the directories in which `holdfast reload --allow-loss` lets the member start empty once.
+	Accepted Paths `json:"accepted,omitzero"`
 
 	Store   Place `json:"store,omitzero"`
 	Archive Place `json:"archive,omitzero"`
@@ -73,7 +83,7 @@ func (l Log) lineage() protocol.Lineage { return lineageOf(l.Foundings[len(l.Fou
 
 // isKeptBy reports whether a log has everything that the record knows of.
 func (r *Record) isKeptBy(log Log, store Place) bool {
-	at := slices.IndexFunc(log.Foundings, func(f protocol.Founding) bool { return lineageOf(f) == r.Reached.Lineage })
+	at := foundings(log.Foundings).index(r.Reached.Lineage)
 	switch {
 	case at < 0:
 		return r.Reached.Lineage.Blank()
@@ -124,13 +134,17 @@ func (r *Record) serve(cluster string, log Log, store Place, mayBeEmpty bool) {
 			r.Forked = log.lineage()
 		}
 	}
+	continued := sinceRestore(log.Foundings)
+	if slices.ContainsFunc(r.Left, continued.has) { // an operator has put the old stores back, and so left all that came after them
+		r.leave(r.Ancestry)
+	}
+	r.Left = slices.DeleteFunc(r.Left, continued.has)
 	r.Cluster = cluster
 	r.History = history
 	r.Restored = false
 	for _, f := range newest(log.Foundings) {
 		r.Ancestry = withLast(r.Ancestry, lineageOf(f))
 	}
-	r.returnTo(log.Foundings)
 	r.Reached = mesh.Position{Lineage: log.lineage(), Index: log.Applied}
 	r.Opening = log.Opening
 	r.Store = store
@@ -148,13 +162,44 @@ func withLast(list []protocol.Lineage, last protocol.Lineage) []protocol.Lineage
 	return newest(append(list, last))
 }
 
-// returnTo takes a log's lineages since its last restore out of Left. An operator may have put the old stores back.
-func (r *Record) returnTo(foundings []protocol.Founding) {
-	for _, f := range slices.Backward(foundings) {
-		r.Left = slices.DeleteFunc(r.Left, func(left protocol.Lineage) bool { return left == lineageOf(f) })
+// foundings are oldest first.
+type foundings []protocol.Founding
+
+func (all foundings) index(lineage protocol.Lineage) int {
+	return slices.IndexFunc(all, func(f protocol.Founding) bool { return lineageOf(f) == lineage })
+}
+
+func (all foundings) has(lineage protocol.Lineage) bool { return all.index(lineage) >= 0 }
+
+// sinceRestore returns the last restore and the foundings after it, or all foundings if there is no restore.
+func sinceRestore(all foundings) foundings {
+	for i, f := range slices.Backward(all) {
 		if f.Voter.IsBackup() {
-			return
+			return all[i:]
 		}
+	}
+	return all
+}
+
+// explain reports whether a restore, or a founding that names its loss, accounts for missing entries of a lineage.
+func (all foundings) explain(lineage protocol.Lineage) bool {
+	return slices.ContainsFunc(all[all.index(lineage)+1:], func(f protocol.Founding) bool {
+		return f.Voter.IsBackup() || (f.Loss != protocol.Loss{} && f.Attempt.Epoch > lineage.Epoch)
+	})
+}
+
+func (r *Record) accepts(paths Paths) bool { return r.Accepted.Store != "" && r.Accepted == paths }
+
+// forgetUnused makes sure that nobody misses the unused log that the member has served last. A loss from before that log
+// stays, unless the next log has the lost history again. serve then judges how much of it has returned.
+func (r *Record) forgetUnused(next Log) {
+	r.Reached = mesh.Position{}
+	switch all := foundings(next.Foundings); {
+	case r.Loss == Loss{} || all.has(r.Loss.In):
+	case all.has(r.Loss.Missing.Lineage):
+		r.Reached, r.History, r.Loss = r.Loss.Missing, lineageOf(all[0]), Loss{}
+	default:
+		r.Loss.In = next.lineage()
 	}
 }
 

@@ -43,6 +43,7 @@ type Options struct {
 	Peers    *peering.Peers
 	Reloader *reload.Reloader
 	Record   *record.Keeper
+	NextWait func() string // why the next start would wait for its data, or ""
 	Logger   *slog.Logger
 
 	StoreLimitBytes int64 // 0 for none
@@ -88,7 +89,7 @@ func New(options Options) *Observer {
 	o.upkeep.deployment = watchDeployment(o.config)
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, ramDiskMB: o.config.RAMDiskMB, logger: options.Logger}
 	o.archives = watchArchives(o.config)
-	o.record = watchRecord(o.config, options.Record)
+	o.record = watchRecord(o.config, options.Record, options.NextWait)
 	o.SetFleet(o.config.Fleet, o.config.Hub)
 	o.watchFindings()
 	o.taker = streamstats.NewTaker(o.visitState, o.LogClock)

@@ -20,14 +20,15 @@ const missingPrefix = "missing-"
 // recordWatch shows what the member's record knows, and why it may not know it.
 type recordWatch struct {
 	keeper      *record.Keeper
+	nextWait    func() string
 	dir         string
 	overlay     string // the warning of data on an overlay, or ""
 	mayVanish   bool   // the record is new, and a boot may erase it
 	ordersEmpty bool   // an operator has run `holdfast found --empty` on this member
 }
 
-func watchRecord(cfg *config.Config, keeper *record.Keeper) recordWatch {
-	w := recordWatch{keeper: keeper, dir: filepath.Dir(cfg.RecordFile())}
+func watchRecord(cfg *config.Config, keeper *record.Keeper, nextWait func() string) recordWatch {
+	w := recordWatch{keeper: keeper, nextWait: nextWait, dir: filepath.Dir(cfg.RecordFile())}
 	if cfg.RecordFile() == "" {
 		return w
 	}
@@ -68,6 +69,9 @@ func (o *Observer) followEmptyOrder(s *nodestatus.Status) {
 
 func (w *recordWatch) describe(s *nodestatus.Status, n *notices, foundings []protocol.Founding) {
 	nodestatus.AddWarnings(s, health.Overlay, w.overlay)
+	if s.Serving { // a member that waits now says so
+		nodestatus.AddWarnings(s, health.BootWaits, w.nextWait())
+	}
 	if w.keeper.Failure() != nil {
 		nodestatus.AddWarnings(s, health.NoRecord, fmt.Sprintf("this member cannot write its record in %s, so it may start empty if its disk "+
 			"goes missing; the log has the error; install the unit of this release, or set record_dir to a directory that the node can write", w.dir))

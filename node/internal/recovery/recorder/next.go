@@ -1,0 +1,143 @@
+package recorder
+
+import (
+	"errors"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	"holdfast/internal/forecast"
+	"holdfast/internal/host/mounts"
+	"holdfast/node/config"
+	"holdfast/node/internal/recovery/archive"
+	"holdfast/node/internal/recovery/record"
+	"holdfast/wal"
+)
+
+// Peers returns what a boot does to each other member that has the data now.
+type Peers func() []forecast.Boot
+
+// NextStart says whether a member would wait for its data at its next start. It is safe for concurrent use. All methods
+// but Warning wait for the disks.
+type NextStart struct {
+	config   *config.Config
+	keeper   *record.Keeper
+	peers    Peers
+	isUnused func() bool
+
+	warning atomic.Value                 // a string
+	allowed atomic.Pointer[record.Paths] // by --allow-loss, for the coming reload
+
+	reading sync.Mutex
+	archive *archive.Local // it stays, because it knows of a read that still hangs
+}
+
+// Check is Harms for a member that does not run. Nothing is known of the other members then.
+func Check(cfg *config.Config) []forecast.Harm {
+	paths := pathsOf(cfg)
+	if cfg.ForOtherMachine() || isForbidden(paths.Store) || isForbidden(paths.Archive) {
+		return nil
+	}
+	options := optionsOf(cfg, slog.New(slog.DiscardHandler))
+	isReadOnly := errors.Is(unix.Access(filepath.Dir(options.File), unix.W_OK), unix.EROFS)
+	options.Forgets = options.Forgets || isReadOnly
+	n := &NextStart{config: cfg, keeper: record.Open(options), isUnused: func() bool { return false }}
+	text := n.whyWait(paths, nil)
+	if text == "" {
+		return nil
+	}
+	hopedFor := []forecast.Boot{{KeepsData: true}}
+	if len(cfg.Cluster.Members) > 1 && n.whyWait(paths, hopedFor) == "" {
+		return n.harm(forecast.Notice, "unless another member has the data, "+text)
+	}
+	return n.harm(forecast.Standing, text)
+}
+
+func isForbidden(dir string) bool { return errors.Is(unix.Access(dir, unix.R_OK), fs.ErrPermission) }
+
+// Harms returns a harm if the running member would wait after a restart or a boot with these directories.
+func (n *NextStart) Harms(next forecast.Storage) []forecast.Harm {
+	paths := record.Paths{Store: next.Store, Archive: next.ArchiveDir}
+	text := n.whyWait(paths, n.peers())
+	if paths == n.pathsInFile() {
+		n.warning.Store(text)
+	}
+	switch {
+	case text == "":
+		return nil
+	case paths == pathsOf(n.config): // the edit is not the cause, so it must not be refused
+		return n.harm(forecast.Standing, text)
+	}
+	return n.harm(forecast.Loss, text+"; after a reload with --allow-loss, it starts empty instead")
+}
+
+func (n *NextStart) harm(kind forecast.Kind, text string) []forecast.Harm {
+	harm := forecast.NewHarm(kind, "%s: %s", n.config.Name, text)
+	harm.StopsStart = kind != forecast.Notice
+	harm.IsPlanned = true // deploy restarts the members itself, and gives the order to start empty
+	return []forecast.Harm{harm}
+}
+
+// whyWait returns "" if the member would serve after a restart, and after a boot of all machines.
+func (n *NextStart) whyWait(paths record.Paths, peers []forecast.Boot) string {
+	start := record.Start{Paths: paths, IsUnused: n.isUnused()}
+	start.HasStore, _ = wal.Holds(paths.Store)
+	if start.HasStore && !isVolatile(paths.Store) {
+		return "" // without a look at the archive, whose disk may hang
+	}
+	n.readArchive(&start)
+	keepsStore := func(b forecast.Boot) bool { return !b.LeavesStore }
+	if decision := n.keeper.Predict(start); decision.Action == record.Wait && !slices.ContainsFunc(peers, keepsStore) {
+		return "the next start waits for its data: " + decision.Reason
+	}
+	// The members mostly share archive.dir, and do not tell each other of a new one. So their archives do not count then.
+	recorded := n.keeper.Recorded().Archive
+	movesArchive := recorded != "" && paths.Archive != "" && paths.Archive != recorded
+	keepsData := func(b forecast.Boot) bool { return b.KeepsData && keepsStore(b) && (b.OnDisk || !movesArchive) }
+	start.FollowsBoot = true
+	if decision := n.keeper.Predict(start); decision.Action == record.Wait && !slices.ContainsFunc(peers, keepsData) {
+		return "after the next boot, the site waits for its data: " + decision.Reason
+	}
+	return ""
+}
+
+func isVolatile(dir string) bool { return mounts.Machine{}.Locate(dir).IsVolatile }
+
+func (n *NextStart) readArchive(start *record.Start) {
+	if start.Archive == "" {
+		return
+	}
+	n.reading.Lock()
+	defer n.reading.Unlock()
+	if n.archive == nil || n.archive.Dir != start.Archive {
+		n.archive = archive.NewLocal(n.config, start.Archive, n.keeper, slog.New(slog.DiscardHandler))
+	}
+	found := n.archive.Describe()
+	start.ArchiveEnd, start.ArchiveFault = found.End.Lineage, found.Doubt
+	if found.Epoch > 0 && found.End.Index == 0 {
+		start.ArchiveFault = "no state can be restored from its archive; `holdfast restore --archive DIR --check` names the objects"
+	}
+}
+
+// AllowLoss takes the operator's consent to a configuration. It counts once Reloaded has got the same directories.
+func (n *NextStart) AllowLoss(next *config.Config) {
+	paths := pathsOf(next)
+	n.allowed.Store(&paths)
+}
+
+// Reloaded takes the configuration of a successful reload, and records or ends the consent to an empty start.
+func (n *NextStart) Reloaded(next *config.Config) {
+	paths, allowed := pathsOf(next), n.allowed.Swap(nil)
+	n.keeper.Configure(paths)
+	// The flag may be meant for another harm. It must not excuse a disk that goes missing later.
+	if allowed != nil && *allowed == paths && paths != pathsOf(n.config) && n.whyWait(paths, nil) != "" {
+		n.keeper.Accept(paths)
+		n.look()
+	}
+	within(startTimeout, func() { _ = n.keeper.Save() }) // the log and the status report a failure
+}
