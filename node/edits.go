@@ -9,6 +9,7 @@ import (
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/impact"
+	"holdfast/node/internal/recovery/recorder"
 	"holdfast/node/internal/status/monitorclient"
 )
 
@@ -40,7 +41,7 @@ func Origin(monitor string) (file string, overrides config.Overrides, err error)
 func Compare(monitor string, cfg *config.Config) (refused HarmError, others []forecast.Harm, err error) {
 	_, verdict, err := weigh(cfg, func(proposal *impact.Proposal) (impact.Verdict, error) {
 		if monitor == "" {
-			return impact.Verdict{Harms: impact.CheckDates(cfg.Name, proposal, time.Now())}, nil
+			return impact.Verdict{Harms: append(impact.CheckDates(cfg.Name, proposal, time.Now()), recorder.Check(cfg)...)}, nil
 		}
 		return monitorclient.FetchVerdict(monitor, proposal)
 	})

@@ -45,6 +45,7 @@ func (n *Node) AllowLoss() error {
 	_, verdict, err := weigh(next, n.compareHere)
 	if err == nil {
 		n.judge.Allow(verdict.Harms)
+		n.record.Next.AllowLoss(next)
 	}
 	return err
 }
@@ -65,6 +66,7 @@ func (n *Node) prepareJudge(next *config.Config) (reload.Change, error) {
 	}
 	change := reload.Change{Apply: func() error {
 		n.judge.Applied(proposal)
+		n.record.Next.Reloaded(next)
 		n.observer.SetBoot(n.judge.NextBoot())
 		return nil
 	}}
@@ -159,7 +161,9 @@ func (n reloadPages) Compare(ctx context.Context, proposal *impact.Proposal) (im
 			running.Peers = append(running.Peers, impact.Peer{Name: m.Name, HasData: m.Connected && m.Votes, Boot: report.Boot})
 		}
 	}
-	return n.judge.Compare(proposal, running), nil
+	verdict := n.judge.Compare(proposal, running)
+	verdict.Harms = append(verdict.Harms, n.record.Next.Harms(proposal.Storage)...)
+	return verdict, nil
 }
 
 // channels returns those of NATS Streaming. It runs on the loop.

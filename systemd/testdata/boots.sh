@@ -49,6 +49,9 @@ step_1() {
 	await eval "journalctl --unit=holdfast | grep 'holdfast: n1 no longer uses the messages in /var/lib/holdfast'"
 	holdfast reload --allow-loss
 	systemctl reload holdfast
+	configure
+	systemctl reload holdfast # which ends the consent
+	configure 'store = "/var/data/other"'
 	systemctl restart --no-block holdfast
 	waits_for 'and store is /var/data/other now'
 	configure
@@ -77,6 +80,7 @@ step_3() {
 	rm -r /var/lib/holdfast/*
 	systemctl start --no-block holdfast
 	await shows 'has lost all data'
+	next 1 # an unused node would wait for nothing
 
 	: The store moves to a disk that is mounted by hand.
 	disk /var/data/usb
