@@ -18,7 +18,8 @@ func (d *Dir) Choose(name string) (*Stored, error) {
 		return newest, nil
 	}
 	return nil, fmt.Errorf("the directory has backups of several histories, because the cluster has started empty or from an older "+
-		"store; the newest may lack your data, so choose one:\n%s\n%s", describeChoice(newest.run, newest.manifest), strings.Join(rivals, "\n"))
+		"store; the newest may lack your data, so choose one:\n%s\n%s",
+		describeChoice(newest.run, newest.manifest), strings.Join(rivals, "\n"))
 }
 
 // rivalsOf describes the last backup of each earlier chain that no founding has ended. A founding, as after a restore,

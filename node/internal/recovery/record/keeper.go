@@ -110,7 +110,8 @@ func (k *Keeper) Serve(log Log) {
 		case k.wasUnused:
 			r.forgetUnused(log)
 		case isOtherHistory && k.options.IsStoreFromFlag && r.Store.hasOtherPath(k.store):
-			k.options.Logger.Warn("--store names another directory than at the last start; the data there is not used", "previous", r.Store.Path)
+			k.options.Logger.Warn("--store names another directory than at the last start; the data there is not used",
+				"previous", r.Store.Path)
 			r.Reached, r.Loss = mesh.Position{}, Loss{}
 		}
 		// A consent that cannot be used up may be an old one, so it hides no loss.

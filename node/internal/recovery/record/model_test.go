@@ -119,7 +119,8 @@ func (m *machine) boot() {
 		case !s.isBlank():
 			isChosen = m.random.IntN(4) == 0
 		case (k.Decide(Found{}).Reason != "") != isOutOfSight && !m.mayWaitForRAM():
-			m.Fatalf("the data was in %v, the node looks at %v and %v, and its doubt is %q", m.servedIn, storeDir, archiveDir, k.Decide(Found{}).Reason)
+			m.Fatalf("the data was in %v, the node looks at %v and %v, and its doubt is %q",
+				m.servedIn, storeDir, archiveDir, k.Decide(Found{}).Reason)
 		case k.Decide(Found{}).Reason != "" && m.random.IntN(2) == 0:
 			m.counts["wait"]++
 			return
