@@ -244,7 +244,13 @@ func (p *product) exit(rest string) error {
 	return err
 }
 
+// config gives each file ports of its own, because the check would find any node of this machine by the default ones.
 func (p *product) config(statements string) error {
+	for _, key := range []string{"monitor.listen", "nats.listen"} {
+		if !strings.Contains(statements, key) {
+			statements = fmt.Sprintf("%s = %q; %s", key, must(servers.FreeAddress()), statements)
+		}
+	}
 	p.write("checked.toml", p.placeholders.Replace(statements))
 	_, err := p.run(0, "check", "--config", "checked.toml")
 	return err
