@@ -18,10 +18,15 @@ contents:
   - {src: usr/lib/systemd/system/holdfast-backup-dir.service, dst: /usr/lib/systemd/system/holdfast-backup-dir.service}
   - {src: usr/lib/systemd/system/holdfast-backup-dir.timer, dst: /usr/lib/systemd/system/holdfast-backup-dir.timer}
   - {src: usr/lib/systemd/system/holdfast-backup-failed@.service, dst: /usr/lib/systemd/system/holdfast-backup-failed@.service}
+  - {src: usr/lib/systemd/system/holdfast-retry.service, dst: /usr/lib/systemd/system/holdfast-retry.service}
   - {src: usr/lib/sysusers.d/holdfast.conf, dst: /usr/lib/sysusers.d/holdfast.conf}
   - {dst: /etc/holdfast, type: dir}
-  - {src: packaging/holdfast.toml, dst: /etc/holdfast/holdfast.toml, type: config|noreplace, file_info: {mode: 0644}}
-  - {src: etc/holdfast/holdfast.example.toml, dst: /etc/holdfast/holdfast.example.toml, type: config}
+  # dpkg would ask about an edited conffile whenever the default changes, so postinstall.sh copies the default instead.
+  # rpm never asks, and would move the file away if the package no longer had it.
+  - {src: packaging/holdfast.toml, dst: /usr/share/holdfast/holdfast.toml, file_info: {mode: 0644}, packager: deb}
+  - {src: packaging/holdfast.toml, dst: /etc/holdfast/holdfast.toml, type: config|noreplace, file_info: {mode: 0644}, packager: rpm}
+  - {src: etc/holdfast/holdfast.example.toml, dst: /etc/holdfast/holdfast.example.toml, packager: deb}
+  - {src: etc/holdfast/holdfast.example.toml, dst: /etc/holdfast/holdfast.example.toml, type: config, packager: rpm}
   - {src: usr/share/man/man1/holdfast.1.gz, dst: /usr/share/man/man1/holdfast.1.gz}
   - {src: usr/share/bash-completion/completions/holdfast, dst: /usr/share/bash-completion/completions/holdfast}
   - {src: usr/share/fish/vendor_completions.d/holdfast.fish, dst: /usr/share/fish/vendor_completions.d/holdfast.fish}

@@ -9,6 +9,12 @@ elif ! getent passwd holdfast >/dev/null; then
 fi
 # The unit creates this too, but the root may be read-only by then.
 install -d -o holdfast -g holdfast -m 700 /var/lib/holdfast-record
+# For a first installation, dpkg passes "configure" without an earlier version.
+config=/etc/holdfast/holdfast.toml
+if [ "$1" = configure ] && [ -z "${2-}" ] && [ ! -e $config ] && [ ! -L $config ]; then
+	install -m 644 /usr/share/holdfast/holdfast.toml $config
+	sync $config
+fi
 # holdfast.toml includes this file. The package does not own it, because it may exist already.
 if [ ! -e /etc/holdfast/nats.conf ]; then
 	echo "# Accounts, users and TLS for clients, in nats-server's syntax." |

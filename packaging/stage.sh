@@ -15,8 +15,8 @@ put() { install -D -m 644 "$@"; }
 install -D -m 755 "$binary" "$root$prefix/bin/holdfast"
 put config.example.toml "$root/etc/holdfast/holdfast.example.toml"
 put systemd/holdfast.sysusers.conf "$system/sysusers.d/holdfast.conf"
-for unit in holdfast.service holdfast-backup.service holdfast-backup.timer holdfast-backup-dir.service holdfast-backup-dir.timer holdfast-backup-failed@.service; do
-	sed "s|/usr/local|$prefix|g" "systemd/$unit" | put /dev/stdin "$system/systemd/system/$unit"
+for unit in systemd/*.service systemd/*.timer; do
+	sed "s|/usr/local|$prefix|g" "$unit" | put /dev/stdin "$system/systemd/system/${unit##*/}"
 done
 gzip -9nc packaging/holdfast.1 | put /dev/stdin "$share/man/man1/holdfast.1.gz"
 

@@ -24,6 +24,23 @@ if [ "$name" = n2 ]; then
 	rpm() { command rpm --nodeps "$@"; } # rpm does not know that Debian has /bin/sh
 fi
 
+# Up to 0.8, the .deb had its configuration as a conffile, with other defaults. An upgrade keeps it, edited or not.
+if [ "$name" = n1 ]; then
+	mkdir -p /run/old/{DEBIAN,etc/holdfast}
+	printf '%s\n' 'Package: holdfast' 'Version: 0.1' 'Architecture: all' 'Maintainer: -' 'Description: -' >/run/old/DEBIAN/control
+	printf '/etc/holdfast/%s\n' holdfast.toml holdfast.example.toml >/run/old/DEBIAN/conffiles
+	echo '# old' | tee /run/old/etc/holdfast/holdfast{,.example}.toml
+	dpkg-deb --build /run/old /run/old.deb
+	for content in '# old' 'store = "/srv/moved"'; do
+		dpkg -i /run/old.deb
+		echo "$content" | tee /etc/holdfast/holdfast{,.example}.toml
+		. ./install-deb </dev/null
+		. ./install-deb </dev/null
+		[ "$(cat /etc/holdfast/holdfast.toml)" = "$content" ]
+		dpkg --purge holdfast
+	done
+fi
+
 . ./install-$format
 id holdfast
 [ "$(property ActiveState)" = inactive ]

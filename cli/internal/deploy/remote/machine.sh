@@ -136,7 +136,8 @@ describe() {
 is_default() {
 	case $1 in
 	$config/holdfast.toml)
-		dpkg-query --show --showformat='${Conffiles}\n' holdfast 2>/dev/null | grep -qF "$1 $(md5sum <"$1" | cut -d ' ' -f 1)" ||
+		cmp -s "$1" /usr/share/holdfast/holdfast.toml ||
+			dpkg-query --show --showformat='${Conffiles}\n' holdfast 2>/dev/null | grep -qF "$1 $(md5sum <"$1" | cut -d ' ' -f 1)" ||
 			rpm --query --dump holdfast 2>/dev/null | grep -q "^$1 .* $2 "
 		;;
 	$config/nats.conf) [ "$(cat "$1")" = "# Accounts, users and TLS for clients, in nats-server's syntax." ] ;;
