@@ -36,7 +36,8 @@ It lists the included NATS settings that have no effect.
 
 While the node runs, the command also compares the files with it, as a reload does.
 It fails if the next boot would not open the data, if messages would be hidden or
-deleted, or if clients, members or sites could no longer connect.
+deleted, or if clients, members or sites could no longer connect. It also fails
+for a file that root can read, and the node's account cannot.
 
 It changes nothing. Without --config, it checks /etc/holdfast/holdfast.toml, or
 every member in the directory of init --secure. A copy of a node's configuration

@@ -55,7 +55,7 @@ func TestAWorkingUplinkGetsNoSettingsWithWhichItFails(t *testing.T) {
 	authority := testcert.NewAuthority(t)
 	authority.Issue(2, 30)
 	site.write("nats.conf", fmt.Sprintf(remote, leafs, fmt.Sprintf(", tls { ca_file: %q }", authority.Files.CA)))
-	site.awaitRefusal(leafs + " offers no TLS")
+	site.awaitRefusal(leafs + " fails: it offers no TLS")
 	site.write("nats.conf", fmt.Sprintf(remote, "[::1]", ""))
 	site.refuses("nothing accepts leaf nodes at its new address [::1]")
 }

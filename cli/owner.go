@@ -14,7 +14,7 @@ import (
 )
 
 // serviceAccount is the account of systemd/holdfast.service.
-const serviceAccount = "holdfast"
+const serviceAccount = unit.Account
 
 // giveToService gives the service's store to the service's account, if root has written it into a
 // directory of its own. In any other directory, new files already belong to the directory's owner.

@@ -27,7 +27,7 @@ Each step takes effect with a deploy or a reload.`,
 	cmd.MarkFlagsMutuallyExclusive("dir", "config")
 	finish := cmd.Flags().Bool("finish", false, "end the old password and its connections")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		target, err := openUserTarget(*dir, file())
+		target, err := openUserTarget(cmd, *dir, file())
 		if err != nil {
 			return err
 		}

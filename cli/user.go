@@ -4,13 +4,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"holdfast/cli/internal/site"
 	"holdfast/internal/host/shell"
+	"holdfast/internal/host/sitepath"
+	"holdfast/internal/host/unit"
+	"holdfast/internal/host/unit/unitpath"
 	"holdfast/node"
 	"holdfast/node/config"
 )
@@ -36,7 +43,8 @@ func userAddCommand() *cobra.Command {
 		Long: `Append a [[user]] table to site.toml, and print the new password. The table has
 only its hash. The command also writes a context for the nats command into the
 directory clients. In a directory from plain init, it appends the table to every
-member's file. It changes nothing if the result would be invalid.
+member's file. Outside a site's directory, it changes the service's configuration
+in /etc/holdfast. It changes nothing if the result would be invalid.
 
 The user can log in after a deploy or a reload. To change or remove a user, edit
 its table.`,
@@ -65,7 +73,7 @@ its table.`,
 		if err := config.CheckName(u.Name); err != nil {
 			return usagef("user name %q: %v", u.Name, err)
 		}
-		target, err := openUserTarget(*dir, file())
+		target, err := openUserTarget(cmd, *dir, file())
 		if err != nil {
 			return err
 		}
@@ -83,7 +91,7 @@ type userTarget struct {
 	apply string // tells the operator the next step
 }
 
-func openUserTarget(dir, file string) (*userTarget, error) {
+func openUserTarget(cmd *cobra.Command, dir, file string) (*userTarget, error) {
 	if file != "" {
 		check := func() error {
 			_, err := config.Load(file, config.Overrides{OtherMachine: awaitsItsMachine(file)}, node.Check)
@@ -93,6 +101,9 @@ func openUserTarget(dir, file string) (*userTarget, error) {
 		return &userTarget{files: []string{file}, check: check, flag: " --config " + shell.Path(file), apply: apply}, nil
 	}
 	s, err := site.Open(dir)
+	if !cmd.Flags().Changed("dir") && (errors.Is(err, site.ErrNoSite) || sitepath.Same(dir, unit.ConfigDirectory())) {
+		return openInstalledUsers()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -102,6 +113,35 @@ func openUserTarget(dir, file string) (*userTarget, error) {
 	}
 	check := func() error { return checkMembers(io.Discard, members) }
 	return &userTarget{site: s, files: s.UserFiles(), check: check, flag: dirFlag(s.Dir), apply: "To apply it, run:\n  holdfast deploy" + dirFlag(s.Dir)}, nil
+}
+
+// openInstalledUsers returns the users of this machine's service.
+func openInstalledUsers() (*userTarget, error) {
+	if _, err := os.Stat(unit.ConfigFile); errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("this is %w; for a single node, name its file with --config", site.ErrNoSite)
+	}
+	if sitepath.Exists(filepath.Join(unit.ConfigDirectory(), unitpath.RecordName)) {
+		return nil, errors.New("`holdfast deploy` manages this machine's files; run the command in the site's directory, and deploy")
+	}
+	if unix.Access(unit.ConfigFile, unix.W_OK) == unix.EACCES {
+		return nil, fmt.Errorf("this account cannot write %s; run the command again with sudo", unit.ConfigFile)
+	}
+	cfg, err := config.Peek(unit.ConfigFile)
+	if err != nil {
+		return nil, err
+	}
+	check := func() error {
+		_, err := config.Load(unit.ConfigFile, config.Overrides{}, node.Check)
+		return err
+	}
+	t := &userTarget{files: []string{unit.ConfigFile}, check: check, apply: "To apply it, run:\n  systemctl reload holdfast"}
+	if shared := filepath.Join(unit.ConfigDirectory(), site.SharedFile); slices.Contains(cfg.Files(), shared) {
+		t.files = []string{shared}
+	}
+	if len(cfg.Cluster.Members) > 1 {
+		t.apply = "Copy the user's table to the other members, and run this on each machine:\n  systemctl reload holdfast"
+	}
+	return t, nil
 }
 
 // accept checks the changed files, and saves a user's new password. It returns the path of the user's context, or "".

@@ -8,7 +8,7 @@
 //	                 and commands.go is the client of a running node's monitor.
 //	the event loop   loop.go, mailbox.go, pace.go and writer.go. environment.go connects the loop to the mesh,
 //	                 and server.go to the NATS server.
-//	reloading        reload.go lists the steps, and internal/process/reload runs them.
+//	reloading        reload.go lists the steps, and internal/process/reload runs them. internal/process/edits judges the files.
 //	operators        internal/status reports to them. monitor.go and operator.go bring their requests
 //	                 to the loop. tunnels.go lets the administrators of a hub reach ssh.
 //

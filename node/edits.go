@@ -7,7 +7,7 @@ import (
 
 	"holdfast/internal/forecast"
 	"holdfast/node/config"
-	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/process/edits"
 	"holdfast/node/internal/process/impact"
 	"holdfast/node/internal/recovery/recorder"
 	"holdfast/node/internal/status/monitorclient"
@@ -39,34 +39,15 @@ func Origin(monitor string) (file string, overrides config.Overrides, err error)
 // Compare returns the harms for which the node at a monitor's HOST:PORT would refuse to reload a checked configuration, and
 // the harms that it would only log. Without a monitor, it returns those that need no running node.
 func Compare(monitor string, cfg *config.Config) (refused HarmError, others []forecast.Harm, err error) {
-	_, verdict, err := weigh(cfg, func(proposal *impact.Proposal) (impact.Verdict, error) {
+	_, verdict, err := edits.Weigh(cfg, func(proposal *impact.Proposal) (impact.Verdict, error) {
 		if monitor == "" {
-			return impact.Verdict{Harms: append(impact.CheckDates(cfg.Name, proposal, time.Now()), recorder.Check(cfg)...)}, nil
+			harms := append(impact.CheckDates(cfg.Name, proposal, time.Now()), impact.CheckAccess(cfg, proposal)...)
+			return impact.Verdict{Harms: harms}, nil
 		}
 		return monitorclient.FetchVerdict(monitor, proposal)
 	})
 	refused, others = verdict.Refused()
 	return refused, others, err
-}
-
-// weigh describes the files of a configuration, and has a node compare them with itself.
-func weigh(cfg *config.Config, compare func(*impact.Proposal) (impact.Verdict, error)) (*impact.Proposal, impact.Verdict, error) {
-	proposal, err := impact.Describe(cfg)
-	if err != nil {
-		return nil, impact.Verdict{}, err
-	}
-	file, _ := cfg.Origin()
-	proposal.Locate(file)
-	proposal.Definitions, err = natsembed.Candidate(cfg)
-	if err != nil {
-		return nil, impact.Verdict{}, err
-	}
-	verdict, err := compare(proposal)
-	if verdict.HasNewBucket {
-		verdict.Harms = append(verdict.Harms, impact.TryBucket(cfg, !verdict.HadBucket)...)
-	}
-	proposal.Definitions = nil // the node keeps the proposal
-	return proposal, verdict, err
 }
 
 // DescribePlaces says whether the service can keep data at some paths of this machine.

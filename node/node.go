@@ -14,8 +14,8 @@ import (
 	"holdfast/mesh"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/process/edits"
 	"holdfast/node/internal/process/host"
-	"holdfast/node/internal/process/impact"
 	"holdfast/node/internal/process/peering"
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/recovery/recorder"
@@ -52,7 +52,7 @@ type Node struct {
 	record   *recorder.Recorder
 	tunnels  tunnels
 	reloader *reload.Reloader
-	judge    *impact.Judge
+	reviewer *edits.Reviewer
 
 	// announced is the content of this node's hello on the mesh. The loop writes it.
 	announced atomic.Pointer[mesh.Status]
@@ -97,6 +97,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 	}
 	identity, meshAddress := n.member.Identity(), n.environment.session.transport.Addr() // before the loop owns them
 	n.peers.WatchCertificate()
+	go n.reviewer.Watch(n.done)
 	go n.run()
 	go n.record.Next.Watch(n.done)
 	n.awaitLead()
@@ -130,9 +131,8 @@ func (n *Node) open() (err error) {
 	}
 	n.record = recorder.Open(cfg, n.peerBoots, n.logger)
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
-		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper,
-		NextWait: n.record.Next.Warning})
-	if err = n.openJudge(); err != nil {
+		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper})
+	if err = n.openReviewer(); err != nil {
 		return err
 	}
 	if err = n.listenMonitor(); err != nil {

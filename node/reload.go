@@ -32,7 +32,7 @@ func (n *Node) newReloader() *reload.Reloader {
 		reload.Step{Keys: []string{"tunnel"}, Prepare: n.prepareTunnels},
 		reload.Step{Prepare: n.prepareArchives},
 		reload.Step{Prepare: n.prepareDefinitions},
-		reload.Step{Prepare: n.prepareJudge},
+		reload.Step{Prepare: func(next *config.Config) (reload.Change, error) { return n.reviewer.Prepare(next) }},
 	)
 	return reload.New(reload.Options{Config: n.config, Check: n.checkReload, Steps: steps, Notify: n.notify, Logger: n.logger})
 }

@@ -102,3 +102,12 @@ func readUnit(t *testing.T, name string) map[string][]string {
 	}
 	return settings
 }
+
+func TestTheProgramKnowsWhichFilesTheUnitMends(t *testing.T) {
+	settings, loop := readUnit(t, unitFile), "for file in "+strings.Join(unit.MendedFiles, " ")+";"
+	for _, key := range []string{"ExecStartPre", "ExecReload"} {
+		if !strings.Contains(settings[key][0], loop) {
+			t.Errorf("the first %s lacks %q", key, loop)
+		}
+	}
+}

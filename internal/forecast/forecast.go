@@ -7,13 +7,14 @@ import "slices"
 
 // Report sorts the effects of a configuration.
 type Report struct {
-	Text      string  `json:"text"`       // the output of `holdfast definitions --diff`
-	Pending   []Entry `json:"pending"`    // objects that the cluster would create or update
-	Refused   []Entry `json:"refused"`    // definitions that the cluster would not apply
-	Differing []Entry `json:"differing"`  // objects that differ from their definitions for a reason outside the files
-	Removing  []Entry `json:"removing"`   // updates that remove messages
-	Hidden    []Entry `json:"hidden"`     // accounts whose streams no client could reach, also if that is so already
-	LockedOut []Entry `json:"locked_out"` // consumers that their definitions take from their users
+	Text      string  `json:"text"`               // the output of `holdfast definitions --diff`
+	Pending   []Entry `json:"pending"`            // objects that the cluster would create or update
+	Refused   []Entry `json:"refused"`            // definitions that the cluster would not apply
+	Differing []Entry `json:"differing"`          // objects that differ from their definitions for a reason outside the files
+	Removing  []Entry `json:"removing"`           // updates that remove messages
+	Hidden    []Entry `json:"hidden"`             // accounts whose streams no client could reach, also if that is so already
+	LockedOut []Entry `json:"locked_out"`         // consumers that their definitions take from their users
+	Unstored  []Entry `json:"unstored,omitempty"` // subjects in use that an update takes from their stream
 }
 
 // Entry is one effect.
@@ -37,7 +38,9 @@ const (
 	Update   Cause = "update"   // of Pending
 	Lowering Cause = "lowering" // of Refused: the definition only lacks allow_shrink
 	Drift    Cause = "drift"    // of Differing: a client has changed the object
-	Harmless Cause = "harmless" // of Hidden: the account has no messages, or a running node hides it already
+	// Harmless marks a Hidden account that has no messages, or that a running node hides already. It also marks an Unstored
+	// subject that another stream gets, or whose use is unknown.
+	Harmless Cause = "harmless"
 )
 
 func (e Entry) String() string { return e.Text + e.Amount }

@@ -131,12 +131,16 @@ func (e *Edit) harmsOfPlaces() (harms []Harm) {
 	store, isNewStore := e.Places[next.Store], next.Store != old.Store
 	switch {
 	case isNewStore && store.isUnusable():
-		harms = append(harms, e.harm(Unworkable, "store %s %s; choose another directory", next.Store, store.Reason))
+		harm := e.harm(Unworkable, "store %s %s; choose another directory", next.Store, store.Reason)
+		harm.StopsStart = store.Fate == fate.Hidden
+		harms = append(harms, harm)
 	case store.Fate == fate.Private || (store.isAtRisk(isNewStore) && !e.HasRAMStore()):
 		harms = append(harms, e.harm(lossOrStanding(isNewStore), "store %s %s", next.Store, store.Reason))
 	}
 	if e.StoreHasData && store.MissingDisk != "" && next.RAMDiskMB == 0 {
-		harms = append(harms, e.harm(lossOrStanding(isNewStore), hidden, "store", next.Store, store.MissingDisk))
+		harm := e.harm(lossOrStanding(isNewStore), hidden, "store", next.Store, store.MissingDisk)
+		harm.StopsStart = !e.IsEmpty && !e.OthersHaveData && !e.HasLastingArchive() // it waits for the hidden data
+		harms = append(harms, harm)
 	}
 	archive := e.Places[next.ArchiveDir]
 	if next.ArchiveDir != old.ArchiveDir && archive.isUnusable() {

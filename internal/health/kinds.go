@@ -35,6 +35,7 @@ const (
 	OpenPort         = "open_port"
 	CertificateNames = "certificate_names"
 	NoCertificate    = "no_certificate"
+	NextStart        = "next_start"
 	Volatile         = "volatile"
 	Blackout         = "blackout"
 	UnusedArchive    = "unused_archive"
@@ -57,8 +58,8 @@ var (
 	// QuotedKinds are the other warnings. A report has their texts.
 	QuotedKinds = []string{
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
-		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, BootWaits, FleetAccount,
-		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate,
+		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
+		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate, NextStart,
 	}
 )
 

@@ -15,7 +15,7 @@ var nodeLayers = map[string]layer{
 		"internal/host/container", "internal/mqtt/mqttlog", serving + "broker", serving + "broker/device", process + "impact", "internal/sites/fleet", "internal/sites/sitereport", recovery + "recorder", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
 		status + "bugreport", status + "collect/peerreport", status + "collect/statusbuilder", status + "collect/workmeter",
 		status + "findings", status + "monitor", status + "monitor/stanz", status + "monitorclient", status + "nodestatus", process + "certs",
-		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
+		process + "edits", process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
 		"node/member", "protocol", "replication", "wal", serving + "streamcheck", "node/machine", "node/offline",
 		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", recovery + "archive", recovery + "archive/objects",
 		serving + "broker", serving + "broker/device", status + "collect/clients", status + "collect/streamstats", status + "collect/topics",
@@ -46,6 +46,11 @@ var nodeLayers = map[string]layer{
 	embedding + "sitegate": {imports: []string{"internal/header", "internal/host/ports", "internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
 
 	process + "certs": {imports: []string{"node/config"}},
+	process + "edits": {imports: []string{
+		"internal/forecast", "internal/host/mounts", "internal/sites/fleet", "internal/sites/sitelink", "internal/sites/sitereport",
+		"node/config", "node/machine", "node/member", embedding + "natsembed", process + "impact", process + "reload",
+		serving + "definition", status + "collect/peerreport", status + "nodestatus",
+	}},
 	process + "impact": {imports: []string{
 		"internal/forecast", "internal/host/mounts", "internal/host/mounts/fate", "internal/host/ports", "internal/host/sitepath", "internal/host/unit",
 		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/sitelink", "mesh/transport", "node/config", "wal",

@@ -30,9 +30,9 @@ type Entrances struct {
 	Ports map[string]Port // the open ones, by name
 	// Hubs has the HOST:PORT of all remotes.
 	Hubs []string
-	// HubsDemandTLS is true if every remote has a tls block.
-	HubsDemandTLS bool
-	Hosts         []string // under which clients are told to reach this node
+	// Uplinks is a digest of their settings and files.
+	Uplinks string
+	Hosts   []string // under which clients are told to reach this node
 	// Logins has a digest of each user's password, by the name that its connections show. The name "" is there if a
 	// client needs no login. The users of JWTs and of a callout are missing.
 	Logins map[string]string
@@ -45,6 +45,8 @@ type Port struct {
 	Host   string
 	Number int      // negative: any free one
 	Chain  [][]byte // DER; empty without TLS
+	// Refusals has the error of a handshake, for each version of TLS with which it fails.
+	Refusals map[string]string
 	// SharesCertificate is true if the chain is that of the client port.
 	SharesCertificate bool
 	// AllowsPlain is the key allow_non_tls.
@@ -67,6 +69,7 @@ func EntrancesOf(cfg *config.Config) (Entrances, error) {
 		port.AllowsPlain = name == ClientPort && opts.AllowNonTLS
 		if security != nil && len(security.Certificates) > 0 {
 			port.Chain = security.Certificates[0].Certificate
+			port.Refusals = refusalsOf(security)
 		}
 		if security != nil && security.ClientAuth == tls.RequireAndVerifyClientCert {
 			port.Demands = append(port.Demands, "verify")
@@ -84,7 +87,7 @@ func EntrancesOf(cfg *config.Config) (Entrances, error) {
 	add(WebSocketPort, opts.Websocket.Host, opts.Websocket.Port, opts.Websocket.TLSConfig)
 	add(LeafPort, opts.LeafNode.Host, opts.LeafNode.Port, opts.LeafNode.TLSConfig)
 	add(GatewayPort, opts.Gateway.Host, opts.Gateway.Port, nil)
-	e.HubsDemandTLS = !slices.ContainsFunc(in.remotes, func(remote *server.RemoteLeafOpts) bool { return !remote.TLS && remote.TLSConfig == nil })
+	e.Uplinks = in.digestUplinks(cfg)
 	for _, remote := range in.remotes {
 		for _, url := range remote.URLs {
 			e.Hubs = append(e.Hubs, url.Host)

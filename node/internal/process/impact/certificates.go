@@ -48,7 +48,7 @@ func (c *comparison) harmsOfCertificates() (harms []forecast.Harm) {
 		harms = append(harms, ofDates...)
 		isRefused := slices.ContainsFunc(ofDates, forecast.Harm.NeedsConsent) // an expired chain has no authority either
 		if len(old) > 0 && !isRefused && !slices.EqualFunc(old, next, (*x509.Certificate).Equal) {
-			harms = slices.Concat(harms, r.harmsOfNames(), r.harmsOfIssuer())
+			harms = slices.Concat(harms, r.harmsOfHandshake(), r.harmsOfNames(), r.harmsOfIssuer())
 		}
 	}
 	return harms
@@ -81,6 +81,17 @@ func (r renewal) harmsOfDates() []forecast.Harm {
 	case next.NotBefore.After(date) && isNew:
 		return r.harms(forecast.Notice, "is valid only from %s, so they refuse it until then, unless this machine's clock is behind",
 			next.NotBefore.UTC().Format(time.DateTime+" MST"))
+	}
+	return nil
+}
+
+// harmsOfHandshake finds a certificate that the port's other settings cannot use, such as an ECDSA key with cipher suites for RSA.
+func (r renewal) harmsOfHandshake() []forecast.Harm {
+	old, next := r.applied.Entrances.Ports[r.port].Refusals, r.comparison.next.Entrances.Ports[r.port].Refusals
+	for _, version := range sortedKeys(next) {
+		if old[version] == "" {
+			return r.harms(forecast.CutsOffClients, "fails a handshake with %s, which works now: %s", version, next[version])
+		}
 	}
 	return nil
 }
@@ -144,6 +155,9 @@ func (r renewal) harmsOfIssuer() []forecast.Harm {
 		return nil
 	case r.next.servesUnder(proposed) && r.old.servesUnder(proposed):
 		return r.harms(forecast.Notice, "comes from %q, so they need the new %s to connect again", issuer, authorityFile)
+	case r.old.servesUnder(given) && r.changesOnlyIntermediate():
+		return r.harms(forecast.Notice, "comes from another intermediate certificate, %q, and %s has only the old one; "+
+			"those that trust the root accept it, so put the root into that file if any of them use it", issuer, authorityFile)
 	case r.old.servesUnder(given) && r.next.servesUnder(proposed):
 		return r.harms(forecast.CutsOffClients, "comes from %q, and the %s that they have now lacks it; "+
 			"keep the old authority in that file too, until all of them have the new file", issuer, authorityFile)
@@ -164,6 +178,25 @@ func (r renewal) harmsOfIssuer() []forecast.Harm {
 		kind = forecast.CutsOffClients
 	}
 	return r.harms(kind, "comes from another authority, %q, which they may not trust; give them that authority first", issuer)
+}
+
+// changesOnlyIntermediate reports whether both chains lead to a root that the authority file lacks. Such a file is no
+// evidence of what clients trust: issuers deliver their intermediate certificate under that name, and change it without notice.
+func (r renewal) changesOnlyIntermediate() bool {
+	given := hubtrust.ParseCertificates(r.applied.Authorities)
+	roots := slices.DeleteFunc(slices.Clone(given), func(c *x509.Certificate) bool { return !isSelfSigned(c) })
+	old := slices.Concat(r.old, given)
+	switch {
+	case old.servesUnder(poolOf(roots)):
+		return false
+	case old.servesUnder(nil):
+		return r.next.servesUnder(nil)
+	}
+	// The node does not have the root, so it can verify each chain only up to the last link.
+	last := r.next[len(r.next)-1:]
+	return r.next.servesUnder(poolOf(last)) && slices.ContainsFunc(old[1:], func(link *x509.Certificate) bool {
+		return old.servesUnder(poolOf(chain{link})) && last.hasIssuerOf(chain{link})
+	})
 }
 
 func poolOf(authorities []*x509.Certificate) *x509.CertPool {

@@ -51,6 +51,9 @@ type Verdict struct {
 	Allowed []string
 	// HasNewBucket is true if the way to archive.url differs. Only the proposer can try it, because it has the keys.
 	HasNewBucket, HadBucket bool
+	// HasNewUplink is the same for an uplink that works. Hubs has its present addresses.
+	HasNewUplink bool
+	Hubs         []string
 	// HasNewMeshAuthority is true if cluster.tls.ca differs from what the node trusts. Only a restart applies it.
 	HasNewMeshAuthority bool
 }
@@ -98,17 +101,18 @@ func (j *Judge) Compare(next *Proposal, running Running) Verdict {
 		}
 	}
 	return Verdict{Harms: harms, Allowed: allowed, HasNewBucket: next.Bucket != "" && next.Bucket != applied.Bucket,
-		HadBucket: applied.Bucket != "", HasNewMeshAuthority: hasNewMeshAuthority(next, running)}
+		HadBucket: applied.Bucket != "", HasNewMeshAuthority: hasNewMeshAuthority(next, running),
+		HasNewUplink: running.HasUplink && next.Entrances.Uplinks != applied.Entrances.Uplinks, Hubs: applied.Entrances.Hubs}
 }
 
 func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Harm {
-	c := comparison{member: j.member, started: j.started, applied: applied, next: next, Running: running}
+	c := comparison{member: j.member, file: j.file, started: j.started, applied: applied, next: next, Running: running}
 	edit := j.editOf(applied, next, running)
 	harms := slices.Concat(edit.HarmsOfDirectories(), c.harmsOfBoot(edit), c.harmsToStreams())
 	for i := range harms {
 		harms[i].IsPlanned = true
 	}
-	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToQueues(), c.harmsOfFiles(), c.harmsOfListeners(),
+	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToSubjects(), c.harmsToQueues(), c.harmsOfFiles(), c.harmsOfListeners(),
 		c.harmsToClients(), c.harmsToStreaming(), c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
 }
 
@@ -181,7 +185,7 @@ func (j *Judge) editOf(applied, next *Proposal, running Running) *forecast.Edit 
 
 // comparison is one call of Judge.Compare.
 type comparison struct {
-	member                 string
+	member, file           string
 	started, applied, next *Proposal
 	Running
 }
@@ -228,6 +232,19 @@ func (c *comparison) harmsToStreams() (harms []forecast.Harm) {
 	}
 	for _, entry := range slices.Concat(c.Streams.Removing, c.Streams.Refused) {
 		add(forecast.Notice, entry)
+	}
+	return harms
+}
+
+// harmsToSubjects needs consent for a subject that is known to be in use. Its publishers may notice nothing, because an
+// MQTT device gets its acknowledgement without a stream too.
+func (c *comparison) harmsToSubjects() (harms []forecast.Harm) {
+	for _, entry := range c.Streams.Unstored {
+		kind := forecast.Loss
+		if entry.Cause == forecast.Harmless {
+			kind = forecast.Notice
+		}
+		harms = append(harms, forecast.Harm{Kind: kind, Entry: entry})
 	}
 	return harms
 }

@@ -1,6 +1,7 @@
 package impact
 
 import (
+	"cmp"
 	"maps"
 	"os"
 	"path/filepath"
@@ -35,7 +36,7 @@ type Proposal struct {
 	StoreIdentity                               string // see identityOf
 	StoreKeyFile                                string // may be ""
 
-	Files             []string          // the installed ones that the TOML files name, and those themselves
+	Files             []string          // the installed ones that a start reads, apart from systemd's credentials
 	Listeners         map[string]string // see listenersOf
 	StreamingEntrance string            // see streamingEntranceOf
 	Queues            QueueLimits
@@ -79,8 +80,9 @@ func Describe(cfg *config.Config) (*Proposal, error) {
 		}
 	}
 	_, overrides := cfg.Origin()
-	for _, file := range slices.AppendSeq(cfg.Files(), maps.Values(cfg.NamedFiles())) {
-		if overrides.Copy == "" || !sitepath.IsWithin(file, filepath.Dir(overrides.Copy)) {
+	for _, file := range slices.AppendSeq(slices.Concat(cfg.Files(), natsembed.FilesOf(cfg)), maps.Values(cfg.NamedFiles())) {
+		isCopy := overrides.Copy != "" && sitepath.IsWithin(file, filepath.Dir(overrides.Copy))
+		if !isCopy && !isCredential(file) {
 			p.Files = append(p.Files, absolute(file))
 		}
 	}
@@ -92,6 +94,11 @@ func Describe(cfg *config.Config) (*Proposal, error) {
 		}
 	}
 	return p, nil
+}
+
+// isCredential reports whether systemd reads a file for the service. For a check by hand, the variable names the originals.
+func isCredential(file string) bool {
+	return sitepath.IsWithin(file, cmp.Or(os.Getenv("CREDENTIALS_DIRECTORY"), unit.CredentialsDirectory))
 }
 
 // readAuthorities looks beside a copy of the configuration first, and then beside the original. There may be no such file.

@@ -32,9 +32,10 @@ func listenersOf(cfg *config.Config) map[string]string {
 
 // harmsOfListeners finds the new addresses with which a start fails. It cannot know whether a port is free then.
 func (c *comparison) harmsOfListeners() (harms []forecast.Harm) {
+	const format = "the node does not start again, because it cannot listen on %s (%s): %v"
 	try := func(name, old, next string) {
 		if err := tryListening(next); next != old && err != nil {
-			harms = append(harms, c.harm(forecast.CutsOffClients, "the node does not start again, because it cannot listen on %s (%s): %v", next, name, err))
+			harms = append(harms, c.failedStart(forecast.CutsOffClients, format, next, name, err))
 		}
 	}
 	for _, key := range sortedKeys(c.next.Listeners) {
@@ -95,18 +96,22 @@ func identityOf(dir string) string {
 	return fmt.Sprint(info.Dev, ":", info.Ino)
 }
 
-// harmsOfFiles mostly warns. The operator may have taken the key away on purpose, and the unit mends the owners of the
-// usual files.
+// noStartWhile begins the text of a file or a directory that the node cannot use.
+const noStartWhile = "THE NODE DOES NOT START AGAIN while "
+
+func (c *comparison) failedStart(kind forecast.Kind, format string, args ...any) forecast.Harm {
+	harm := c.harm(kind, format, args...)
+	harm.StopsStart = true
+	return harm
+}
+
+// harmsOfFiles mostly stops no reload and no deployment. The operator may have taken the key away on purpose, and a deployment
+// may replace the file.
 func (c *comparison) harmsOfFiles() (harms []forecast.Harm) {
-	const format = "THE NODE DOES NOT START AGAIN while "
 	if c.KeyError != nil && c.next.StoreKeyFile != "" && c.next.StoreKeyFile == c.started.StoreKeyFile { // a reload reads a new key
-		harms = append(harms, c.harm(forecast.Notice, format+"it cannot use its store's key: %v", c.KeyError))
+		harms = append(harms, c.failedStart(forecast.Notice, noStartWhile+"it cannot use its store's key: %v", c.KeyError))
 	}
-	for _, file := range c.next.Files {
-		if unix.Access(file, unix.R_OK) == unix.EACCES {
-			harms = append(harms, c.harm(forecast.Notice, format+"its account cannot read %s", file))
-		}
-	}
+	harms = append(harms, c.harmsOfAccess()...)
 	store := c.started.Storage.Store
 	switch {
 	case c.next.StoreIdentity == "" || c.next.StoreIdentity != c.started.StoreIdentity:
@@ -114,7 +119,7 @@ func (c *comparison) harmsOfFiles() (harms []forecast.Harm) {
 		harms = append(harms, c.harm(forecast.Loss, "the store was moved while the node runs, and the node goes on writing to %s; "+
 			"stop the node, and keep both directories, because each may have messages that the other lacks", store))
 	case unix.Access(store, unix.W_OK|unix.X_OK) == unix.EACCES:
-		harms = append(harms, c.harm(forecast.Notice, format+"its account cannot write %s", store))
+		harms = append(harms, c.failedStart(forecast.Notice, noStartWhile+"its account cannot write %s", store))
 	}
 	return harms
 }

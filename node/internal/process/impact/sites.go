@@ -1,9 +1,10 @@
 package impact
 
 import (
-	"bufio"
 	"cmp"
-	"io"
+	"context"
+	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -89,8 +90,8 @@ func (c *comparison) endpointOf(address, certificate *Proposal) hubtrust.Endpoin
 
 // Uplink is the way from an invited site to its hub.
 type Uplink struct {
-	Login       string // a digest
-	Authorities []string
+	Login       string   // a digest
+	Authorities []string // only a node of 0.8 compares them
 }
 
 func uplinkOf(cfg *config.Config) *Uplink {
@@ -104,78 +105,54 @@ func uplinkOf(cfg *config.Config) *Uplink {
 	return uplink
 }
 
-// harmsToUplink protects a working uplink, which may be the only way to the site.
+// harmsToUplink names the edits that close a working uplink on purpose. TryUplink finds the mistakes.
 func (c *comparison) harmsToUplink() []forecast.Harm {
 	old, next := c.applied.Uplink, c.next.Uplink
-	oldHubs, hubs := c.applied.Entrances.Hubs, c.next.Entrances.Hubs
 	switch {
-	case !c.HasUplink || len(oldHubs) == 0:
-	case len(hubs) == 0:
+	case !c.HasUplink || len(c.applied.Entrances.Hubs) == 0:
+	case len(c.next.Entrances.Hubs) == 0:
 		return []forecast.Harm{c.harm(forecast.Notice, "the files have no hub any more, so the uplink closes")}
-	case !overlap(oldHubs, hubs) && !anyAccepts(hubs, isForLeafs):
-		return []forecast.Harm{c.harm(forecast.CutsOffHub, "the uplink works now, but nothing accepts leaf nodes at its new address %s; "+
-			"correct it, or list the old one too", strings.Join(hubs, " or "))}
-	case c.next.Entrances.HubsDemandTLS && !c.started.Entrances.HubsDemandTLS && !anyAccepts(hubs, mayOfferTLS):
-		return []forecast.Harm{c.harm(forecast.CutsOffHub, "the uplink works now, but %s offers no TLS; give the hub its certificate first",
-			strings.Join(hubs, " or "))}
-	case old == nil || next == nil:
-	case !overlap(old.Authorities, next.Authorities):
-		return []forecast.Harm{c.harm(forecast.CutsOffHub, "[hub] keeps none of the authorities with which the uplink works now; "+
-			"get an invitation from the hub that has the old and the new one")}
-	case old.Login != next.Login:
+	case old != nil && next != nil && old.Login != next.Login:
 		return []forecast.Harm{c.harm(forecast.Notice, "[hub] has a new name or password, so the uplink closes until the hub has it too")}
 	}
 	return nil
 }
 
-func overlap(a, b []string) bool {
-	return slices.ContainsFunc(a, func(item string) bool { return slices.Contains(b, item) })
-}
+// uplinkTimeout leaves time for a slow mobile line.
+const uplinkTimeout = 15 * time.Second
 
-// These leave time for a slow mobile line.
-const (
-	dialTimeout     = 10 * time.Second
-	greetingTimeout = 3 * time.Second
-)
-
-// anyAccepts dials all addresses at once, and looks for a greeting that fits. An address without a port counts as open,
-// because the server has its own defaults. It cannot add them to an IPv6 address.
-func anyAccepts(addresses []string, fits func(greeting string) bool) bool {
-	results := make(chan bool, len(addresses))
-	for _, address := range addresses {
-		go func() {
-			if _, _, noPort := net.SplitHostPort(address); noPort != nil {
-				results <- !strings.HasPrefix(address, "[")
-				return
-			}
-			greeting, err := greetingOf(address)
-			results <- err == nil && fits(greeting)
-		}()
+// TryUplink protects a working uplink, which may be the only way to the site. present has the addresses of the running files.
+// If only those are silent, the edit is not the cause: the uplink may use an address that the hub has announced.
+func TryUplink(cfg *config.Config, present []string) []forecast.Harm {
+	const untried = "%s: the new settings of the uplink could not be tried: %v"
+	ctx, cancel := context.WithTimeout(context.Background(), uplinkTimeout)
+	defer cancel()
+	failures, err := natsembed.TryHubs(ctx, cfg)
+	if err != nil {
+		return []forecast.Harm{forecast.NewHarm(forecast.Notice, untried, cfg.Name, err)}
 	}
-	for range addresses {
-		if <-results {
-			return true
+	if len(failures) == 0 {
+		return nil
+	}
+	var causes []string
+	reachesHub, dropped := false, slices.Clone(present)
+	for _, f := range failures {
+		dropped = slices.DeleteFunc(dropped, func(address string) bool { return address == f.Address })
+		switch {
+		case !errors.Is(f.Err, natsembed.ErrNoHub):
+			reachesHub = true
+			causes = append(causes, fmt.Sprintf("the handshake with %s fails: %v", f.Address, f.Err))
+		case slices.Contains(present, f.Address):
+			causes = append(causes, fmt.Sprintf("%v at %s", f.Err, f.Address))
+		default:
+			causes = append(causes, fmt.Sprintf("%v at its new address %s", f.Err, f.Address))
 		}
 	}
-	return false
-}
-
-// greetingOf sends nothing. A port for WebSocket, or one that begins with TLS, stays silent.
-func greetingOf(address string) (string, error) {
-	conn, err := net.DialTimeout("tcp", address, dialTimeout)
-	if err != nil {
-		return "", err
+	if !reachesHub && len(dropped) == 0 {
+		return []forecast.Harm{forecast.NewHarm(forecast.Notice, untried, cfg.Name, strings.Join(causes, "; "))}
 	}
-	defer conn.Close()
-	conn.SetReadDeadline(time.Now().Add(greetingTimeout))
-	greeting, _ := bufio.NewReader(io.LimitReader(conn, 1<<16)).ReadString('\n')
-	return greeting, nil
-}
-
-func isForLeafs(greeting string) bool {
-	return !strings.Contains(greeting, `"client_ip"`) // only the port for clients says that
-}
-
-func mayOfferTLS(greeting string) bool {
-	return greeting == "" || strings.Contains(greeting, `"tls_required":true`) || strings.Contains(greeting, `"tls_available":true`)
+	harm := forecast.NewHarm(forecast.CutsOffHub, "%s: the uplink works now, and could not connect with the new files; "+
+		"keep the old address and authority beside the new ones until the hub has changed", cfg.Name)
+	harm.Amount = " (" + strings.Join(causes, "; ") + ")" // an error may differ each time, and must not void a consent
+	return []forecast.Harm{harm}
 }

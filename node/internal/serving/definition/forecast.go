@@ -36,7 +36,9 @@ type entry struct {
 	cause             forecast.Cause
 	keys              []string // that change
 	overlaps          string   // the stream that has one of its subjects, or ""
-	pending           bool     // a reload would try to create or update the object
+	subjects          []string // of a pending stream
+	dropped           []droppedSubject
+	pending           bool // a reload would try to create or update the object
 	refused           bool
 	exists            bool
 }
@@ -96,6 +98,7 @@ func (e *entry) describe(m *machine.Machine, step Step, limits machine.Limits) {
 		e.stored = fmt.Sprintf("the stream has %s, the oldest from %s", streamcheck.Amount(state.Msgs, state.Bytes), state.FirstTime.UTC().Format(time.RFC3339))
 	}
 	if config, err := e.streamConfig(limits); err == nil && e.pending && e.Consumer == "" {
+		e.subjects, e.dropped = config.Subjects, droppedSubjects(account.Stream(e.Stream), config.Subjects)
 		if overlap, other := findOverlap(account, config); overlap != "" {
 			e.details += "\n  but not while " + overlap
 			e.overlaps = other
@@ -154,6 +157,10 @@ func (f *Forecast) Report() (r forecast.Report) {
 			loss := forecast.Entry{Text: fmt.Sprintf("the new %s of %s removes messages%s", e.removes, Title(e.ObjectName), whenRemoved(e.removes)), Amount: ": " + e.stored}
 			r.Removing = append(r.Removing, loss)
 			fmt.Fprintln(&text, "loss:", loss)
+		}
+		for _, unstored := range f.unstored(e) {
+			r.Unstored = append(r.Unstored, unstored)
+			fmt.Fprintln(&text, "warning:", unstored)
 		}
 		if e.pending && e.overlaps != "" && !f.changesStream(e.Account, e.overlaps) {
 			blocked = append(blocked, effect.Blocked())

@@ -33,6 +33,8 @@ type upkeep struct {
 	reloads *reload.Reloader
 	sample  atomic.Pointer[upkeepSample] // nil until the NATS server has been sampled
 
+	startWarning atomic.Pointer[string]
+
 	sampling   atomic.Bool
 	due        time.Time // of the next sample; the loop owns it
 	mesh       meshExpiry
@@ -131,7 +133,13 @@ func (u *upkeep) describe(s *nodestatus.Status) {
 	if reload := u.reloads.Outcome(); reload != nil {
 		s.Reloads, s.ReloadFailed, s.RestartKeys = reload.Number, reload.Failed, reload.RestartKeys
 	}
+	if text := u.startWarning.Load(); text != nil {
+		nodestatus.AddWarnings(s, health.NextStart, *text)
+	}
 }
+
+// SetStartWarning sets the warning about the node's next start, or ends it with "". Any goroutine may call it.
+func (o *Observer) SetStartWarning(text string) { o.upkeep.startWarning.Store(&text) }
 
 // listedSources returns the sources that have metrics of their own. Any goroutine may call it.
 func (u *upkeep) listedSources() []nodestatus.SourceStatus {
