@@ -58,6 +58,13 @@ func TestInstall(t *testing.T) {
 		tier.Program(t, "rsync")
 		runMachines(t, share(t, archive), "recipes.sh", "n1", "n2")
 	})
+	// One node gets a user, a certificate from certbot, a key that it cannot read, and a disk that comes late.
+	t.Run("OneNode", func(t *testing.T) {
+		t.Parallel()
+		tier.Program(t, "pebble")
+		tier.Program(t, "openssl")
+		runMachines(t, share(t, archive), "one-node.sh", "n1")
+	})
 	// A workstation deploys a site to empty machines, and then changes it while a client publishes.
 	t.Run("Deploy", func(t *testing.T) {
 		t.Parallel()
@@ -166,6 +173,7 @@ func runMachines(t *testing.T, folder, script string, names ...string) {
 		}
 	}
 	write(t, filepath.Join(folder, "machine.service"), read(t, "testdata/machine.service"))
+	write(t, filepath.Join(folder, "manual.sh"), read(t, "testdata/manual.sh"))
 	write(t, filepath.Join(folder, "ssh.sh"), read(t, "testdata/ssh.sh"))
 	write(t, filepath.Join(folder, "machines"), []byte(strings.Join(names, " ")))
 	write(t, filepath.Join(folder, "machine.sh"), read(t, filepath.Join("testdata", script)))

@@ -10,21 +10,7 @@ cd /shared
 mkdir "$name"
 cd "$name"
 
-# block PAGE TEXT: prints the first code block of a page that has the text.
-block() {
-	text=$2 perl -0777 -ne 'while (/^ *```\w*\n(.*?)^ *```$/gms) { print($1), exit if index($1, $ENV{text}) >= 0 } die "$ARGV has no block with $ENV{text}\n"' \
-		"/usr/local/share/doc/holdfast/docs/operate/$1"
-}
-# line PAGE TEXT: prints the one line of that block with the text.
-line() { block "$@" | grep -m 1 -F -- "$2"; }
-# follow: runs the commands of its input, and fails if any of them fails. The machine's only account is root.
-follow() {
-	local commands
-	commands=$(sed 's/sudo -u holdfast /setpriv --reuid=holdfast --regid=holdfast --clear-groups /; s/sudo //g')
-	[ -n "$commands" ]
-	bash -ec "$commands" </dev/null 2>&1 | tee said
-}
-said() { grep -q -- "$1" said; }
+. /shared/manual.sh
 # next SEQUENCE: publishes a message, which must get that sequence.
 next() {
 	holdfast health --wait 90s
