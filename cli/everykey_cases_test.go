@@ -325,7 +325,8 @@ func hasLostItsUplink(k *keyTrial) bool { return lacksUplink(k.node) }
 
 // failsToDialAgain restarts the hub, because a site judges a certificate only when it dials.
 func failsToDialAgain(k *keyTrial) bool {
-	hasFailed := func() bool { return strings.Contains(k.node.Log.String(), "does not fit the invitation") }
+	ofUplink := regexp.MustCompile(`does not fit the invitation.*part=nats`) // a reload logs the same error for its own handshake
+	hasFailed := func() bool { return ofUplink.MatchString(k.node.Log.String()) }
 	if !hasFailed() {
 		k.other.Kill()
 		k.run(k.other)
