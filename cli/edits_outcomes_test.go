@@ -136,11 +136,14 @@ func TestNewFilesOfAnUplinkMustPassAHandshakeWithTheHub(t *testing.T) {
 	filesOf := func(e *edited, usage x509.ExtKeyUsage) string {
 		root.issue(t, e.path(""), host, 30, usage)
 		e.write("trusted.pem", root.pem())
-		return fmt.Sprintf("cert_file: %q, key_file: %q, ca_file: %q, timeout: 60", e.path(site.CertFile), e.path(site.KeyFile), e.path("trusted.pem"))
+		return fmt.Sprintf("cert_file: %q, key_file: %q, ca_file: %q, timeout: 60",
+			e.path(site.CertFile), e.path(site.KeyFile), e.path("trusted.pem"))
 	}
-	hub.write("nats.conf", fmt.Sprintf("leafnodes { listen: %q, tls { %s, verify: true } }", address, filesOf(hub, x509.ExtKeyUsageServerAuth)))
+	hub.write("nats.conf", fmt.Sprintf("leafnodes { listen: %q, tls { %s, verify: true } }", address,
+		filesOf(hub, x509.ExtKeyUsageServerAuth)))
 	hub.start()
-	leaf.write("nats.conf", fmt.Sprintf("leafnodes { remotes: [{url: 'tls://%s', tls { %s }}] }", address, filesOf(leaf, x509.ExtKeyUsageClientAuth)))
+	leaf.write("nats.conf", fmt.Sprintf("leafnodes { remotes: [{url: 'tls://%s', tls { %s }}] }", address,
+		filesOf(leaf, x509.ExtKeyUsageClientAuth)))
 	leaf.start()
 	leaf.write("trusted.pem", stranger.pem())
 	leaf.awaitRefusal("certificate signed by unknown authority")
