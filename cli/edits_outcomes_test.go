@@ -30,7 +30,7 @@ func TestTheStatusWarnsOfTheNextStartWithoutAReload(t *testing.T) {
 	for keys, warning := range map[string]string{
 		"stoer = 1\n":                      "may not start again",
 		"http.listen = '192.0.2.1:8443'\n": "may not start again",
-		"store = 'typo'\n":                 "next start of this node would wait",
+		"store = 'typo'\n":                 "the next start waits for its data",
 	} {
 		e.configure(keys)
 		expect(t, "check -c "+e.file, exitFailed)

@@ -3,35 +3,24 @@ package node
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"strings"
 
 	"holdfast/internal/forecast"
-	"holdfast/node/config"
 	"holdfast/node/internal/process/edits"
 	"holdfast/node/internal/process/impact"
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/serving/definition"
-	"holdfast/wal"
 )
 
 // This file connects package edits to the running node. edits.go has the side of the commands.
 
 func (n *Node) openReviewer() (err error) {
 	n.reviewer, err = edits.New(edits.Options{
-		Config: n.config, Check: n.checkReload, WhyWait: whyStartWaits,
+		Config: n.config, Check: n.checkReload, Record: n.record.Next,
 		Refusal: func(harms []forecast.Harm) error { return HarmError(harms) },
 		Node:    reviewed{n}, Observer: n.observer, Board: n.board, Logger: n.logger,
 	})
 	return err
-}
-
-// whyStartWaits implements edits.Options.WhyWait.
-func whyStartWaits(cfg *config.Config) string {
-	if hasData, _ := wal.Holds(cfg.Store); hasData {
-		return ""
-	}
-	return readRecord(cfg, slog.New(slog.DiscardHandler)).Doubt()
 }
 
 // AllowLoss says that the consequences of the node's files, as they are now, are intended. The next reload then

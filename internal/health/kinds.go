@@ -40,7 +40,6 @@ const (
 	Blackout         = "blackout"
 	UnusedArchive    = "unused_archive"
 	MissingData      = "missing_data"
-	BootWaits        = "boot_waits"
 	Overlay          = "overlay"
 	RAMDisk          = "ram_disk"
 	NoRecord         = "no_record"

@@ -8,11 +8,10 @@ import (
 	"time"
 
 	"holdfast/internal/host/mounts"
-	"holdfast/node/config"
 	"holdfast/node/internal/process/impact"
 )
 
-// The rule: while the next start would fail or wait, the status says so. A program may replace a file without a reload, and the
+// The rule: while the next start would fail, the status says so. A program may replace a file without a reload, and the
 // unit's check may stop a reload before the node hears of it. So the node looks at its files by itself.
 
 // watchInterval is the pause between two looks at the files' versions.
@@ -22,7 +21,6 @@ const watchInterval = 30 * time.Second
 const (
 	remedy       = ": run `holdfast check` as root, or see this node's log"
 	failsWarning = "this node may not start again, because of a fault in its files or its disks" + remedy
-	waitsWarning = "the next start of this node would wait, because its files do not lead to its data" + remedy
 )
 
 // nextStart is the result of the last inspection of the installed files.
@@ -117,32 +115,23 @@ func (r *Reviewer) inspect() {
 		return
 	}
 	s.files = proposal.Files
-	r.report(r.obstacleOf(next, verdict))
+	r.report(obstacleOf(verdict))
 }
 
 // noteReload takes the files that a reload has applied.
-func (r *Reviewer) noteReload(next *config.Config, proposal *impact.Proposal, verdict impact.Verdict) {
+func (r *Reviewer) noteReload(proposal *impact.Proposal, verdict impact.Verdict) {
 	r.nextStart.mu.Lock()
 	defer r.nextStart.mu.Unlock()
 	r.nextStart.files = proposal.Files
 	r.nextStart.versions = nil // a file may have changed during the reload
-	r.report(r.obstacleOf(next, verdict))
+	r.report(obstacleOf(verdict))
 }
 
-func (r *Reviewer) obstacleOf(next *config.Config, verdict impact.Verdict) obstacle {
+func obstacleOf(verdict impact.Verdict) obstacle {
 	for _, h := range verdict.Harms {
-		if h.StopsStart {
+		if h.StopsStart && !h.IsPlanned { // the planned one is a wait, of which the Record warns
 			return obstacle{warning: failsWarning, cause: h.Line()}
 		}
-	}
-	keepsData := func(p impact.Peer) bool {
-		return p.HasData && (p.Boot == nil || (p.Boot.KeepsData && !p.Boot.LeavesStore))
-	}
-	if !r.options.Board.Status().Serving || slices.ContainsFunc(r.peers(), keepsData) {
-		return obstacle{} // the status explains a present wait already, and a member can copy the data from another
-	}
-	if cause := r.options.WhyWait(next); cause != "" {
-		return obstacle{warning: waitsWarning, cause: cause}
 	}
 	return obstacle{}
 }
@@ -150,7 +139,7 @@ func (r *Reviewer) obstacleOf(next *config.Config, verdict impact.Verdict) obsta
 // report needs the lock of nextStart.
 func (r *Reviewer) report(found obstacle) {
 	if found != r.nextStart.obstacle && found != (obstacle{}) {
-		r.options.Logger.Warn("the next start may fail or wait", "error", found.cause)
+		r.options.Logger.Warn("the next start may fail", "error", found.cause)
 	}
 	r.nextStart.obstacle = found
 	r.options.Observer.SetStartWarning(found.warning)

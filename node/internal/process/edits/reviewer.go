@@ -2,7 +2,7 @@
 // node's state (running.go), and acts on their verdict:
 //
 //   - It refuses a harmful reload, and responds to `holdfast check` (reviewer.go).
-//   - It warns in the status while the next start would fail or wait, also if nobody has reloaded (nextstart.go).
+//   - It warns in the status while the next start would fail, also if nobody has reloaded (nextstart.go).
 //
 // The Reviewer owns the operator's consent and that warning. Its caller runs [Reviewer.Watch], and calls no method on the event loop.
 package edits
@@ -44,12 +44,18 @@ type Observer interface {
 	SetStartWarning(text string)
 }
 
+// Record knows whether the next start would wait for its data, and says so in the status by itself.
+type Record interface {
+	Harms(next forecast.Storage) []forecast.Harm
+	AllowLoss(next *config.Config)
+	Reloaded(next *config.Config)
+}
+
 // Options are what a Reviewer needs.
 type Options struct {
 	Config *config.Config       // as of the start
 	Check  func(*config.Config) // the further checks of a reload
-	// WhyWait says why a start with a configuration would wait unless another member has the data, or returns "".
-	WhyWait func(*config.Config) string
+	Record Record
 	// Refusal makes the error of a refused reload.
 	Refusal  func([]forecast.Harm) error
 	Node     Node
@@ -121,7 +127,9 @@ func (r *Reviewer) Compare(ctx context.Context, proposal *impact.Proposal) (impa
 	if err != nil {
 		return impact.Verdict{}, err
 	}
-	return r.judge.Compare(proposal, running), nil
+	verdict := r.judge.Compare(proposal, running)
+	verdict.Harms = append(verdict.Harms, r.options.Record.Harms(proposal.Storage)...)
+	return verdict, nil
 }
 
 // AllowLoss consents to the harms that the node's files have now.
@@ -135,6 +143,7 @@ func (r *Reviewer) AllowLoss() error {
 	})
 	if err == nil {
 		r.judge.Allow(verdict.Harms)
+		r.options.Record.AllowLoss(next)
 	}
 	return err
 }
@@ -155,8 +164,9 @@ func (r *Reviewer) Prepare(next *config.Config) (reload.Change, error) {
 	}
 	change := reload.Change{Apply: func() error {
 		r.judge.Applied(proposal)
+		r.options.Record.Reloaded(next)
 		r.publishBoot()
-		r.noteReload(next, proposal, verdict)
+		r.noteReload(proposal, verdict)
 		return nil
 	}}
 	if verdict.HasNewMeshAuthority {

@@ -70,7 +70,7 @@ func (o *Observer) followEmptyOrder(s *nodestatus.Status) {
 func (w *recordWatch) describe(s *nodestatus.Status, n *notices, foundings []protocol.Founding) {
 	nodestatus.AddWarnings(s, health.Overlay, w.overlay)
 	if s.Serving { // a member that waits now says so
-		nodestatus.AddWarnings(s, health.BootWaits, w.nextWait())
+		nodestatus.AddWarnings(s, health.NextStart, w.nextWait())
 	}
 	if w.keeper.Failure() != nil {
 		nodestatus.AddWarnings(s, health.NoRecord, fmt.Sprintf("this member cannot write its record in %s, so it may start empty if its disk "+
