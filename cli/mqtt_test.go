@@ -69,7 +69,7 @@ func sendCommands(t *testing.T, address string, count, size int) {
 
 func nodeWithAQueue(k *keyTrial) {
 	loneNodeWith("mqtt.listen = '$address_mqtt'")(k)
-	queueFor(k.t, k.value("address_mqtt"), storedMessages, 200<<10)
+	queueFor(k.t, k.value("address_mqtt"), storedMessages, 400<<10)
 }
 
 func TestTheFlagMQTTGivesADurableBrokerWithoutAFile(t *testing.T) {
@@ -97,9 +97,9 @@ func TestAReloadChangesTheLimitOfTheMQTTQueues(t *testing.T) {
 	k := newKeyTrial(t)
 	loneNodeWith("mqtt = {listen = '$address_mqtt', max_queued_messages = 20, max_queued_mb = 16}")(k)
 	address, file := k.value("address_mqtt"), " -c "+k.node.File
-	queueFor(t, address, 20, 30<<10)
+	queueFor(t, address, 20, 60<<10)
 
-	k.edit(k.node, "mqtt.max_queued_mb = 1") // one session gets half
+	k.edit(k.node, "mqtt.max_queued_mb = 1")
 	expect(t, "reload"+file, exitFailed, dropsQueued, "now: 20")
 	k.edit(k.node, "mqtt.max_queued_mb = 15")
 	expect(t, "reload"+file, 0)

@@ -6,6 +6,11 @@ import (
 	"holdfast/node"
 )
 
+const (
+	accountOfSession = "the session's `ACCOUNT`, if several have that client ID"
+	emptyClientID    = "the client ID is empty; `holdfast sessions` lists the sessions"
+)
+
 func sessionsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sessions",
@@ -34,37 +39,49 @@ func sessionsShowCommand() *cobra.Command {
 		Use:     "show ID",
 		Short:   "Show the session of a client ID in detail",
 		Example: `  sudo holdfast sessions show laptop`,
+		Args:    cobra.ExactArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	asJSON := cmd.Flags().Bool("json", false, "print the session as JSON")
-	return onSession(cmd, func(address, account, clientID string) error {
-		return node.PrintSessions(cmd.OutOrStdout(), address, account, clientID, *asJSON)
+	account := cmd.Flags().String("account", "", accountOfSession)
+	return onMonitor(cmd, func(address string) error {
+		clientID := cmd.Flags().Arg(0)
+		if clientID == "" {
+			return usagef(emptyClientID)
+		}
+		return node.PrintSessions(cmd.OutOrStdout(), address, *account, clientID, *asJSON)
 	})
 }
 
 func sessionsDeleteCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "delete ID",
-		Short: "Delete the session of a client ID",
+		Use:   "delete [ID]",
+		Short: "Delete the session of a client ID, or many absent ones",
 		Long: `Delete an MQTT session with its subscriptions, its queued messages, its will and the
 count of its losses. A connected client is disconnected. The command describes the
-session, and asks before it acts. Run it on any one node.`,
-		Example: `  sudo holdfast sessions delete laptop`,
-	}
-	confirm := confirmFlag(cmd)
-	return onSession(cmd, func(address, account, clientID string) error {
-		return node.RequestDeleteSession(cmd.OutOrStdout(), address, account, clientID, confirm)
-	})
-}
+session, and asks before it acts. Run it on any one node.
 
-// onSession completes a command whose operand is a client ID.
-func onSession(cmd *cobra.Command, do func(address, account, clientID string) error) *cobra.Command {
-	account := cmd.Flags().String("account", "", "the session's `ACCOUNT`, if several have that client ID")
-	cmd.Args, cmd.ValidArgsFunction = cobra.ExactArgs(1), cobra.NoFileCompletions
+Instead of an ID, --match and --absent select sessions without a connection, in all
+accounts or in that of --account. The command lists them, and asks. It leaves a session
+alone whose client has connected since that list.`,
+		Example: `  sudo holdfast sessions delete laptop
+  sudo holdfast sessions delete --match 'mqttjs_*' --absent 168h`,
+		Args: cobra.MaximumNArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	confirm, flags := confirmFlag(cmd), cmd.Flags()
+	account := flags.String("account", "", accountOfSession)
+	pattern := flags.String("match", "*", "delete the absent sessions whose client IDs match this `PATTERN` with * and ?")
+	absence := flags.Duration("absent", 0, "delete the sessions that have been absent for at least this `DURATION`")
 	return onMonitor(cmd, func(address string) error {
-		clientID := cmd.Flags().Arg(0)
-		if clientID == "" {
-			return usagef("the client ID is empty; `holdfast sessions` lists the sessions")
+		switch selects := flags.Changed("match") || flags.Changed("absent"); {
+		case selects == (flags.NArg() == 1):
+			return usagef("give either a client ID, or --match or --absent")
+		case *absence < 0:
+			return usagef("--absent must not be negative")
+		case selects:
+			return node.RequestDeleteAbsentSessions(cmd.OutOrStdout(), address, *account, *pattern, *absence, confirm)
+		case flags.Arg(0) == "":
+			return usagef(emptyClientID)
 		}
-		return do(address, *account, clientID)
+		return node.RequestDeleteSession(cmd.OutOrStdout(), address, *account, flags.Arg(0), confirm)
 	})
 }

@@ -25,12 +25,33 @@ func (n *Node) mqttSetup() *broker.Setup {
 	}
 	return &broker.Setup{
 		Router: n.links.Router, MayHostOthers: n.links.LinksClusters, IsGatewayOpen: n.links.IsGatewayOpen,
-		Settings: brokerSettings(impact.QueueLimitsOf(n.config)),
+		Settings: brokerSettings(impact.QueueLimitsOf(n.config)), Users: n.deviceUsers,
 	}
 }
 
 func brokerSettings(limits impact.QueueLimits) broker.Settings {
-	return broker.Settings{SessionMessages: uint64(limits.Messages), QueueBytes: uint64(limits.MB) << 20}
+	return broker.Settings{
+		SessionMessages: uint64(limits.Messages), QueueBytes: uint64(limits.MB) << 20, AbsenceSeconds: limits.AbsenceSeconds,
+	}
+}
+
+func (n *Node) deviceUsers() broker.Users {
+	if users := n.links.DeviceUsers(); users != nil {
+		return users
+	}
+	return nil
+}
+
+// sessionsAbsentFor counts the MQTT sessions that a longest absence would end at once. It runs on the loop.
+func (n *Node) sessionsAbsentFor(seconds uint32) (sessions int) {
+	if seconds == 0 {
+		return 0
+	}
+	for _, r := range n.member.Machine().MQTTRegistries() {
+		now, _ := n.observer.LogClock()
+		sessions += r.AbsentFor(seconds, now)
+	}
+	return sessions
 }
 
 func (n *Node) prepareQueueLimits(next *config.Config) (reload.Change, error) {

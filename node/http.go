@@ -51,8 +51,9 @@ func (n *Node) serveHTTP(srv *natsembed.Server) {
 		Logins: n.http.logins, Status: n.board.Status, Rates: n.observer.Rates, Inspect: n.inspect,
 		Clock: n.observer.LogClock, ClearLosses: n.member.ClearLossesOf, BareETags: n.config.HTTP.BareETags,
 		Inventory: n.observer.Inventory, StreamRate: n.observer.StreamRate,
-		Clients: n.clients.Load(), DeleteSession: n.sessionPages().Delete, KeepsGateway: n.links.KeepsGateway(),
-		Topics: topics.Tree{Loop: n.inspect, Clock: n.observer.LogClock, Broker: n.brokerOf},
+		Clients: n.clients.Load(), DeleteSession: n.sessionPages().Delete, ClearRetained: n.clearRetained,
+		KeepsGateway: n.links.KeepsGateway(),
+		Topics:       topics.Tree{Loop: n.inspect, Clock: n.observer.LogClock, Broker: n.brokerOf},
 	})
 	n.http.listener.Serve(api, listener.Options{TLS: srv.ClientTLS, Hosts: n.config.HTTPHosts()})
 	scheme := "http://"

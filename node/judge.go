@@ -35,7 +35,9 @@ func (r reviewed) Visit(ctx context.Context, look func(edits.Parts)) error {
 	return n.callWithin(ctx, func() {
 		_, mesh := n.peers.Credentials()
 		excessQueued := func(limits impact.QueueLimits) uint64 { return n.member.QueuedAtRisk(brokerSettings(limits)) }
-		look(edits.Parts{Member: n.member, Links: n.links, Server: n.server, Mesh: mesh, ExcessQueued: excessQueued})
+		look(edits.Parts{
+			Member: n.member, Links: n.links, Server: n.server, Mesh: mesh, ExcessQueued: excessQueued, AbsentSessions: n.sessionsAbsentFor,
+		})
 	})
 }
 

@@ -28,7 +28,9 @@ func (n *Node) newReloader() *reload.Reloader {
 		reload.Step{Keys: []string{"nats.include", "nats.tls.cert", "nats.tls.key", "mqtt.hosts", "user", "site", "site_port", "hub"}, Prepare: n.prepareServer},
 		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},
 		reload.Step{Keys: []string{"nats.copy_kbit_per_s"}, Prepare: n.prepareCopyRate},
-		reload.Step{Keys: []string{"mqtt.max_queued_messages", "mqtt.max_queued_mb"}, Prepare: n.prepareQueueLimits},
+		reload.Step{
+			Keys: []string{"mqtt.max_queued_messages", "mqtt.max_queued_mb", "mqtt.max_session_absence"}, Prepare: n.prepareQueueLimits,
+		},
 		reload.Step{Keys: []string{"tunnel"}, Prepare: n.prepareTunnels},
 		reload.Step{Prepare: n.prepareArchives},
 		reload.Step{Prepare: n.prepareDefinitions},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/streamcheck"
@@ -23,6 +24,12 @@ func PrintSessions(w io.Writer, monitor, account, clientID string, asJSON bool) 
 // that client ID.
 func RequestDeleteSession(w io.Writer, monitor, account, clientID string, confirm func(risk string) bool) error {
 	return monitorclient.RequestDeleteSession(w, monitor, account, clientID, confirm)
+}
+
+// RequestDeleteAbsentSessions deletes the MQTT sessions that have been absent for at least that long, and whose client IDs
+// match a pattern with * and ?, if confirm accepts their list. The account "" stands for all.
+func RequestDeleteAbsentSessions(w io.Writer, monitor, account, pattern string, absence time.Duration, confirm func(string) bool) error {
+	return monitorclient.RequestDeleteAbsent(w, monitor, account, pattern, absence, confirm)
 }
 
 // sessionPages implements monitor.Sessions.
@@ -54,12 +61,29 @@ func (p sessionPages) List(account string) ([]nodestatus.Session, error) {
 }
 
 func (p sessionPages) Delete(ctx context.Context, account, clientID string) error {
+	return p.node.orderBroker(ctx, "the session may or may not be deleted; see `holdfast sessions`", func(done func(error)) error {
+		return p.node.member.DeleteMQTTSession(streamcheck.MachineName(account), clientID, done)
+	})
+}
+
+func (n *Node) clearRetained(ctx context.Context, account, topic string) error {
+	return n.orderBroker(ctx, "the message may or may not be cleared", func(done func(error)) error {
+		b := n.member.Broker(streamcheck.MachineName(account))
+		if b == nil {
+			return errors.New("this node does not serve the account now; try another node")
+		}
+		return b.ClearRetained(topic, done)
+	})
+}
+
+// orderBroker gives an order on the loop, and waits for its outcome. If that stays unknown, the error begins with the doubt.
+func (n *Node) orderBroker(ctx context.Context, doubt string, order func(done func(error)) error) error {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	outcome := make(chan error, 1)
 	done := func(err error) { outcome <- err }
-	blocked := p.node.callWithin(ctx, func() {
-		if err := p.node.member.DeleteMQTTSession(streamcheck.MachineName(account), clientID, done); err != nil {
+	blocked := n.callWithin(ctx, func() {
+		if err := order(done); err != nil {
 			done(err)
 		}
 	})
@@ -70,5 +94,5 @@ func (p sessionPages) Delete(ctx context.Context, account, clientID string) erro
 		}
 	case <-ctx.Done():
 	}
-	return fmt.Errorf("the session may or may not be deleted; see `holdfast sessions`: %w", errors.Join(broker.ErrUnconfirmed, blocked))
+	return fmt.Errorf("%s: %w", doubt, errors.Join(broker.ErrUnconfirmed, blocked))
 }

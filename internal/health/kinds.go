@@ -73,6 +73,7 @@ var FindingKinds = []FindingKind{
 	{"mqtt_refused", "an MQTT client was refused"},
 	{"refused_device", "a refused message holds an MQTT client up"},
 	{"will_lose_messages", "a consumer will lose unread messages"},
+	{"mqtt_stranded_messages", "an absent MQTT client holds messages of a shared subscription"},
 	{"mqtt_queue_filling", "the queue of an absent MQTT client is more than half full"},
 	{"disk_filling", "a disk will be full soon"},
 	{"memory_filling", "the memory budget will be full soon"},

@@ -1,6 +1,9 @@
 package config
 
-import "net/netip"
+import (
+	"net/netip"
+	"time"
+)
 
 // MQTT configures the MQTT broker. The block mqtt of NATS.Include has further settings.
 type MQTT struct {
@@ -14,6 +17,8 @@ type MQTT struct {
 	MaxQueuedMessages int `toml:"max_queued_messages"`
 	// MaxQueuedMB bounds all queues of an account together; 1 MB: 2^20 bytes. Zero: the node chooses.
 	MaxQueuedMB int `toml:"max_queued_mb" kind:"mb"`
+	// MaxSessionAbsence ends any session that has had no connection for so long. Zero: only its client's expiry does.
+	MaxSessionAbsence time.Duration `toml:"max_session_absence"`
 }
 
 func (c *Config) checkMQTT() {
@@ -21,6 +26,9 @@ func (c *Config) checkMQTT() {
 		if ip, err := netip.ParseAddr(host); (err != nil || ip.Zone() != "") && !isHostName(host) {
 			c.source.complain(element("mqtt.hosts", i), `mqtt.hosts: %q must be an IP address or a host name without a port, such as "10.0.0.10"`, host)
 		}
+	}
+	if absence := c.MQTT.MaxSessionAbsence; absence > 0 && absence < time.Second {
+		c.source.complain("mqtt.max_session_absence", `mqtt.max_session_absence must be at least a second, such as "720h"`)
 	}
 	_, _, why := splitAddress(c.MQTT.Listen)
 	switch {

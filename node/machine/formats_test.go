@@ -54,8 +54,9 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"edits and first contacts of sources", feature.SourceEdits, everyEditFormat(t), "8 9f18e8f2", raise},
 		{"daily bytes of sources", feature.DailyBytes, everyDailyCount(t), "6 b7e757b4", raise},
 		{"ledgers of streams", checkpoint.LedgerVersion, everyLedgerFormat(t), "9 fc4beb07", raise},
-		{"senders, lost schedules and declared losses", checkpoint.Version, everyOutcomeFormat(t), "10 43296473", raise},
+		{"senders, lost schedules and declared losses", checkpoint.OutcomeVersion, everyOutcomeFormat(t), "10 43296473", raise},
 		{"commands and values of MQTT", feature.MQTTBroker, everyMQTTFormat(t), "8 02cb533b", raise},
+		{"shared queues of MQTT", checkpoint.Version, everySharedQueueFormat(t), "11 5bb84d63", raise},
 		{"losses of consumers", checkpoint.LossVersion, everyLossCount(t), "8 6801c022", raise},
 	} {
 		if sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written)); sum != format.want {

@@ -207,6 +207,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	m.settleChannels()
 	m.searchTouched()
 	m.fillOutboxes()
+	m.mqtt.Settle()
 	m.applied = index
 	m.space.Applied(index, len(data))
 	m.timestamp = m.now + int64(m.slot+1)

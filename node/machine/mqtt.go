@@ -46,6 +46,9 @@ func (m *Machine) mqttCommand(body *protocol.Reader, op command.Opcode) bool {
 	}
 	a, c := m.namedAccount(body), &m.device.command
 	c.Read(body)
+	if m.Level() < feature.SharedQueues && c.NeedsSharedQueues() {
+		body.Fail()
+	}
 	if body.Failed() {
 		return true
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/mqtt"
 )
@@ -27,17 +28,26 @@ type mqttModel struct {
 	clients  map[string]*modelClient
 	retained map[string]modelMessage // by subject
 	messages int
+	// keepsMessages makes the backlogs long, because fewer commands end sessions and purge streams.
+	keepsMessages bool
 }
 
 type modelClient struct {
 	session    *MQTTSession
-	filters    map[string]byte // QoS by pattern
+	filters    map[string]modelFilter // by pattern
 	unreleased map[uint16]bool
 	queue      []modelMessage
 	losses     int
+	denied     string // a pattern
+}
+
+type modelFilter struct {
+	qos     byte
+	noLocal bool
 }
 
 type modelMessage struct {
+	anyQoS   bool // the subscriptions have changed while it was in a list
 	payload  string
 	qos      byte
 	mortal   bool // it may expire
@@ -46,16 +56,16 @@ type modelMessage struct {
 
 var (
 	modelSubjects = []string{"s.a", "s.b", "t.a", "t.b"}
-	modelPatterns = []string{"s.a", "s.*", "*.b", ">", "t.>"}
+	modelPatterns = []string{"s.a", "s.*", "*.b", ">", "t.>", "s.a.>"}
 	modelIDs      = []string{"a", "b", "c", "sharer1", "sharer2", "sharer3"}
 )
 
 func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
 func TestMQTTSessionsAgainstAModel(t *testing.T) {
-	seeds := uint64(60)
+	seeds := uint64(72)
 	if testing.Short() {
-		seeds = 15
+		seeds = 18
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -68,12 +78,49 @@ func TestMQTTSessionsAgainstAModel(t *testing.T) {
 			m.clients = map[string]*modelClient{}
 			m.retained = map[string]modelMessage{}
 			m.twin = m.saved.restart(m.world)
-			for range 400 {
+			m.keepsMessages = seed%2 == 1
+			finalizeAt := []int{-1, 0, 150}[seed%3]
+			for step := range 400 {
+				if step == finalizeAt {
+					m.finalize()
+				}
 				m.step()
 			}
 			m.checkMemoryReturns()
 		})
 	}
+}
+
+// finalize converts the queues, which must stay as they are.
+func (m *mqttModel) finalize() {
+	queued := m.registry().Queued()
+	m.batch.Bytes()[0] = feature.SharedQueues
+	m.limits.SessionBytes = m.limits.Bytes
+	m.limits.SessionMessages = max(m.limits.SessionMessages, oneOf[uint64](m.r, 0, 32))
+	m.limits.Memory = oneOf[uint64](m.r, 12_000, 1<<30, 1<<30)
+	m.open(m.limits)
+	m.commit()
+	expect(m.t, "the queued messages after the conversion", m.registry().Queued(), queued)
+}
+
+func (c *modelClient) rights() mqttlog.Rights {
+	if c.denied == "" {
+		return ""
+	}
+	return mqttlog.Rights("").Deny(c.denied)
+}
+
+func (c *modelClient) mayRead(subject string) bool {
+	return c.denied == "" || !matchesPattern(c.denied, subject)
+}
+
+func (m *mqttModel) restrict(s *MQTTSession) {
+	client := m.modelOf(s)
+	client.denied = oneOf(m.r, "", "s.a", "*.b")
+	for _, sub := range s.Subscriptions {
+		m.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Restrict, ClientID: s.ClientID, Subscription: sub.Subscription, Rights: client.rights()})
+	}
+	m.commit()
 }
 
 func (m *mqttModel) step() {
@@ -83,12 +130,16 @@ func (m *mqttModel) step() {
 	case !m.registry().IsOpen():
 		m.open(m.limits)
 		m.commit()
+	case n < 12 && m.keepsMessages && m.r.IntN(5) > 0:
+		m.publishFromNATS()
 	case n < 8:
 		m.disturbStreams()
 	case n < 12:
 		m.endSomething(id)
 	case n < 18 && s != nil && s.Will != nil:
 		m.publish(mqttlog.Command{Flags: mqttlog.WithWill, From: s.Holder, ClientID: id}, nil)
+	case n == 39 && s != nil && m.limits.AreShared():
+		m.restrict(s)
 	case n < 40:
 		m.publish(mqttlog.Command{}, nil)
 	case n < 46:
@@ -123,6 +174,13 @@ func (m *mqttModel) followInTwin() {
 func (m *mqttModel) connectClient(id string) {
 	c := mqttlog.Command{ClientID: id, Expiry: oneOf[uint32](m.r, 0, 3, mqttlog.NeverExpires, mqttlog.NeverExpires), Window: oneOf[uint16](m.r, 1, 4), SharedWindow: 2}
 	c.Flags = oneOf(m.r, 0, 0, 0, 0, mqttlog.Clean)
+	if strings.HasPrefix(id, "sharer") { // the model does not follow what other users remove
+		c.User = oneOf(m.r, "", "ann", "bob")
+	}
+	if m.keepsMessages {
+		c.Flags = 0
+		c.Expiry = mqttlog.NeverExpires
+	}
 	if m.r.IntN(2) == 0 {
 		c.Will = &mqttlog.Will{Subject: "t.a", Payload: []byte("gone")}
 	}
@@ -135,7 +193,7 @@ func (m *mqttModel) connectClient(id string) {
 		m.t.Fatalf("the connect %+v has resumed: %v", c, s == old)
 	}
 	if s != old && s.Durable && !strings.HasPrefix(id, "sharer") {
-		m.clients[id] = &modelClient{session: s, filters: map[string]byte{}, unreleased: map[uint16]bool{}}
+		m.clients[id] = &modelClient{session: s, filters: map[string]modelFilter{}, unreleased: map[uint16]bool{}}
 	}
 }
 
@@ -144,7 +202,7 @@ func (m *mqttModel) modelOf(s *MQTTSession) *modelClient {
 	if c := m.clients[s.ClientID]; c != nil {
 		return c
 	}
-	return &modelClient{filters: map[string]byte{}, unreleased: map[uint16]bool{}}
+	return &modelClient{filters: map[string]modelFilter{}, unreleased: map[uint16]bool{}}
 }
 
 func (m *mqttModel) actAs(s *MQTTSession) {
@@ -158,7 +216,9 @@ func (m *mqttModel) actAs(s *MQTTSession) {
 	case n < 5:
 		c.Kind = mqttlog.Subscribe
 		c.Flags = oneOf(m.r, 0, mqttlog.Replay)
-		client.filters[c.Subscription.Pattern] = c.Subscription.QoS
+		c.Rights = client.rights()
+		c.Subscription.NoLocal = m.r.IntN(4) == 0
+		client.filters[c.Subscription.Pattern] = modelFilter{c.Subscription.QoS, c.Subscription.NoLocal}
 		if c.Flags != 0 {
 			m.replay(client, &c.Subscription)
 		}
@@ -179,6 +239,11 @@ func (m *mqttModel) actAs(s *MQTTSession) {
 	default:
 		c.Kind = mqttlog.Acks
 		c.Acks = m.ackOne(s, client)
+	}
+	if c.Kind == mqttlog.Subscribe || c.Kind == mqttlog.Unsubscribe {
+		for i := range client.queue {
+			client.queue[i].anyQoS = m.limits.AreShared() && !client.queue[i].replayed
+		}
 	}
 	m.batch.MQTT(&c)
 	m.commit()
@@ -206,12 +271,14 @@ func (m *mqttModel) ackOne(s *MQTTSession, client *modelClient) []mqttlog.Ack {
 	return []mqttlog.Ack{ack}
 }
 
-func matchesPattern(pattern, subject string) bool { return server.SubjectsCollide(pattern, subject) }
+func matchesPattern(pattern, subject string) bool {
+	return pattern == subject+".>" || server.SubjectsCollide(pattern, subject)
+}
 
 func (m *mqttModel) replay(client *modelClient, sub *mqttlog.Subscription) {
 	var matching []modelMessage
 	for subject, one := range m.retained {
-		if qos := min(one.qos, sub.QoS); qos > 0 && matchesPattern(sub.Pattern, subject) {
+		if qos := min(one.qos, sub.QoS); qos > 0 && matchesPattern(sub.Pattern, subject) && client.mayRead(subject) {
 			matching = append(matching, modelMessage{payload: one.payload, qos: qos, mortal: one.mortal, replayed: true})
 		}
 	}
@@ -219,13 +286,14 @@ func (m *mqttModel) replay(client *modelClient, sub *mqttlog.Subscription) {
 	client.queue = append(client.queue, matching...)
 }
 
-func (m *mqttModel) offer(subject string, message modelMessage) {
+func (m *mqttModel) offer(subject string, message modelMessage, from mqttlog.Connection) {
 	for _, client := range m.clients {
 		queued := message
 		queued.qos = 0
-		for pattern, qos := range client.filters {
-			if matchesPattern(pattern, subject) {
-				queued.qos = max(queued.qos, min(qos, message.qos))
+		for pattern, filter := range client.filters {
+			isEcho := filter.noLocal && client.session.Holder == from
+			if matchesPattern(pattern, subject) && client.mayRead(subject) && !isEcho {
+				queued.qos = max(queued.qos, min(filter.qos, message.qos))
 			}
 		}
 		if queued.qos > 0 {
@@ -255,7 +323,7 @@ func (m *mqttModel) publish(c mqttlog.Command, client *modelClient) {
 	if outcome != mqttlog.Done {
 		return
 	}
-	m.offer(subject, message)
+	m.offer(subject, message, c.From)
 	if c.Has(mqttlog.Retain) {
 		m.retained[subject] = message
 	}
@@ -272,11 +340,17 @@ func (m *mqttModel) publishFromNATS() {
 		m.commit()
 		return
 	}
-	subject, payload := oneOf(m.r, "s.a", "s.b"), m.nextPayload()
-	m.batch.Publish(s.Incarnation(), []byte(subject), nil, []byte(payload))
+	var subjects, payloads []string
+	for i := range 1 + m.r.IntN(4) { // a later message of the entry may remove an earlier one
+		subjects = append(subjects, oneOf(m.r, "s.a", "s.b"))
+		payloads = append(payloads, m.nextPayload())
+		m.batch.Publish(s.Incarnation(), []byte(subjects[i]), nil, []byte(payloads[i]))
+	}
 	m.commit()
-	if m.results.Slots[0].Err == nil {
-		m.offer(subject, modelMessage{payload: payload, qos: 2})
+	for i, subject := range subjects {
+		if m.results.Slots[i].Err == nil {
+			m.offer(subject, modelMessage{payload: payloads[i], qos: 2}, mqttlog.Connection{})
+		}
 	}
 }
 
@@ -352,12 +426,24 @@ func (m *mqttModel) compare() {
 	m.checkQueueStream()
 }
 
+func (one modelMessage) hasTermsOf(queued queuedMessage) bool {
+	return queued.retain == one.replayed && (queued.isListed || queued.qos == one.qos || (one.anyQoS && queued.qos > 0))
+}
+
 // compareQueue: a queue has the messages of its subscriptions once and in order, and each missing one is counted.
 func (m *mqttModel) compareQueue(client *modelClient) {
 	s, left := client.session, deliveriesOf(client.session)
+	expect(m.t, "the messages of "+s.ClientID, s.Messages(), uint64(len(left)))
+	inWindow := slices.DeleteFunc(slices.Clone(s.Window(0)), func(d MQTTDelivery) bool { return !d.HasMessage() })
+	expect(m.t, "those behind the window", s.Waiting(), uint64(len(left)-len(inWindow)))
+	var bytes uint64
+	for _, one := range left {
+		bytes += m.queuedBytesAt(one.at)
+	}
+	expect(m.t, "their bytes", s.Bytes(), bytes)
 	missing, mustCount := 0, 0
 	client.queue = slices.DeleteFunc(client.queue, func(one modelMessage) bool {
-		if len(left) > 0 && m.payloadAt(left[0].Place()) == one.payload && left[0].QoS == one.qos && left[0].Retain == one.replayed {
+		if len(left) > 0 && m.payloadAt(left[0].at) == one.payload && one.hasTermsOf(left[0]) {
 			left = left[1:]
 			return false
 		}
@@ -389,7 +475,7 @@ func (m *mqttModel) compareQueue(client *modelClient) {
 // checkQueueStream: the stream holds exactly the messages that queues refer to, within the totals.
 func (m *mqttModel) checkQueueStream() {
 	r := m.registry()
-	var all []MQTTDelivery
+	var all []queuedMessage
 	for _, s := range r.Sessions() {
 		all = append(all, deliveriesOf(s)...)
 	}
@@ -399,14 +485,15 @@ func (m *mqttModel) checkQueueStream() {
 	expect(m.t, "the queued messages", r.Queued(), uint64(len(all)))
 	held := map[uint64]bool{}
 	for _, d := range all {
-		m.payloadAt(d.Place())
-		if d.Place().Stream == r.QueueStream {
-			held[d.Place().Seq] = true
+		m.payloadAt(d.at)
+		if d.at.Stream == r.QueueStream {
+			held[d.at.Seq] = true
 		}
 	}
 	if s := m.machine.StreamOf(r.QueueStream); s != nil {
 		expect(m.t, "the messages of the queue stream", s.State().Msgs, uint64(len(held)))
-		expect(m.t, "the totals are kept", r.Queued() <= m.limits.Messages && s.State().Bytes <= m.limits.Bytes, true)
+		areFew := m.limits.AreShared() || r.Queued() <= m.limits.Messages
+		expect(m.t, "the totals are kept", areFew && s.State().Bytes <= m.limits.Bytes, true)
 	}
 }
 

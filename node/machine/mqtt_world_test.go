@@ -1,7 +1,9 @@
 package machine
 
 import (
+	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -25,6 +27,9 @@ var wideLimits = mqttlog.Limits{Messages: 1000, Bytes: 1 << 20, SessionMessages:
 func newMQTTWorld(t testing.TB, limits mqttlog.Limits) *mqttWorld {
 	w := &mqttWorld{world: newWorld(t)}
 	w.reachLevel(feature.MQTTBroker)
+	if limits.AreShared() {
+		w.reachLevel(feature.SharedQueues)
+	}
 	w.open(limits)
 	w.apply()
 	return w
@@ -47,10 +52,16 @@ func (w *mqttWorld) connect(c mqttlog.Command) mqttlog.Connection {
 	return c.From
 }
 
-// absent creates a persistent session with a subscription, and ends its connection.
-func (w *mqttWorld) absent(clientID, pattern string) *MQTTSession {
+func (w *mqttWorld) subscribe(from mqttlog.Connection, patterns ...string) {
+	for _, pattern := range patterns {
+		w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Subscribe, From: from, Subscription: mqttlog.Subscription{Pattern: pattern, QoS: 2}})
+	}
+}
+
+// absent creates a persistent session with subscriptions, and ends its connection.
+func (w *mqttWorld) absent(clientID string, patterns ...string) *MQTTSession {
 	from := w.connect(mqttlog.Command{ClientID: clientID, Expiry: mqttlog.NeverExpires, Window: 4})
-	w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Subscribe, From: from, Subscription: mqttlog.Subscription{Pattern: pattern, QoS: 2}})
+	w.subscribe(from, patterns...)
 	w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Detach, From: from, Expiry: mqttlog.NeverExpires})
 	w.apply()
 	return w.registry().Session(clientID)
@@ -82,11 +93,52 @@ func (w *mqttWorld) devicePublish(c mqttlog.Command, subject, payload string, se
 	w.batch.Publish(r.QueueStream, []byte(subject), header, []byte(payload))
 }
 
-// deliveriesOf returns the deliveries of a session or a group that have their message, the oldest first.
-func deliveriesOf(queue any) []MQTTDelivery {
-	all := slices.Concat(peek(queue, "window").Interface().([]MQTTDelivery), peek(queue, "parked").Interface().([]MQTTDelivery),
-		peek(queue, "waiting").Interface().([]MQTTDelivery))
-	return slices.DeleteFunc(all, func(d MQTTDelivery) bool { return !d.HasMessage() })
+// queuedMessage is a delivery or an entry of a list. An entry has no terms yet.
+type queuedMessage struct {
+	at               mqtt.Place
+	order            uint64
+	qos              byte
+	retain, isListed bool
+}
+
+// deliveriesOf returns the messages of a session or a group, the oldest first.
+func deliveriesOf(queue any) (all []queuedMessage) {
+	for _, list := range []string{"window", "parked", "waiting"} {
+		for _, d := range peek(queue, list).Interface().([]MQTTDelivery) {
+			if d.HasMessage() {
+				all = append(all, queuedMessage{at: d.Place(), order: peek(&d, "order").Uint(), qos: d.QoS, retain: d.Retain})
+			}
+		}
+	}
+	for _, span := range peek(queue, "spans").Seq2() {
+		for _, track := range fieldOf(span, "list.tracks").Seq2() {
+			all = append(all, entriesOf(track, fieldOf(span, "next").Uint(), fieldOf(span, "end").Uint())...)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b queuedMessage) int { return cmp.Compare(a.order, b.order) })
+	return all
+}
+
+func entriesOf(track reflect.Value, from, to uint64) (all []queuedMessage) {
+	stream := Incarnation(fieldOf(track, "stream").Uint())
+	for _, block := range fieldOf(track, "blocks").Seq2() {
+		for _, entry := range fieldOf(block, "entries").Seq2() {
+			sum := func(field string) uint64 { return fieldOf(block, field).Uint() + fieldOf(entry, field).Uint() }
+			if order := sum("order"); from <= order && order < to {
+				all = append(all, queuedMessage{at: mqtt.Place{Stream: stream, Seq: sum("seq")}, order: order, isListed: true})
+			}
+		}
+	}
+	return all
+}
+
+func (w *mqttWorld) queuedBytesAt(at mqtt.Place) uint64 {
+	if at.Stream != w.registry().QueueStream {
+		return 0
+	}
+	messages := &w.machine.StreamOf(at.Stream).messages
+	record, _ := messages.Index().Get(at.Seq)
+	return messages.Size(len(messages.Subjects().Name(record.Subject)), record.Content)
 }
 
 func (w *mqttWorld) payloadAt(at mqtt.Place) string {
@@ -158,11 +210,15 @@ func newSmallMQTTWorld(t testing.TB) *mqttWorld {
 func everyMQTTFormat(t *testing.T) []byte {
 	w := newSmallMQTTWorld(t)
 	w.addEveryMQTTCommand()
+	return w.applyForFormats()
+}
+
+func (w *mqttWorld) applyForFormats() []byte {
 	w.apply()
 	written := slices.Concat(w.entries[w.index-2], w.entries[w.index])
 	puts, _ := w.machine.Checkpoint()
 	for _, put := range puts {
-		if 35 <= put.Key[0] && put.Key[0] <= 37 {
+		if 35 <= put.Key[0] && put.Key[0] <= 39 {
 			written = slices.Concat(written, put.Key, put.Value)
 		}
 	}

@@ -23,6 +23,7 @@ func buildBroker(b *frontendBuilder, index int) {
 		return broker.New(broker.Options{
 			Machine: b.machine, Node: node.(broker.Node), Queue: b.queue, Router: o.MQTT.Router(account.Name), Logger: o.Logger,
 			Account: account.Name, Host: o.Random() | 1, Incomplete: b.incomplete, MaxQueued: o.MaxQueued,
+			Users:  o.MQTT.Users,
 			Limits: func() mqttlog.Limits { return b.mqttLimits(index) },
 			Gateways: broker.Gateways{
 				Servers: o.serverNames, OwnNames: o.ownServerNames, Activate: func() { b.brokers.activate(b.brokers.byAccount[account.Name]) },
@@ -45,7 +46,12 @@ func (s *session) mqttLimitsWith(settings broker.Settings, account int) mqttlog.
 	if served.Allowed != nil && served.Allowed.MaxStore > 0 {
 		sizes.Allowed = served.Allowed.MaxStore
 	}
-	return settings.LimitsOf(s.machine.Account(served.Name).MQTT(), sizes)
+	registry := s.machine.Account(served.Name).MQTT()
+	if s.machine.Level() < feature.SharedQueues {
+		return settings.LimitsOf(registry, sizes)
+	}
+	sizes.UsedMemory = s.machine.Memory() + s.queue.ReaderMemory()
+	return settings.SharedLimitsOf(registry, sizes)
 }
 
 // SetMQTTSettings changes the limits of the MQTT queues. They apply while this member leads.

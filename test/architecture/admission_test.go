@@ -20,13 +20,13 @@ var admissions = map[string]string{
 		OpStanSubscribe OpStanDeliver OpStanImport OpAudit Connect Subscribe Publish Convert`,
 	"frees space": `OpDeleteStream OpPurgeStream OpPurgeStep OpDeleteMessage OpDeleteConsumer OpRemoveInactive OpAcks OpResetConsumer
 		OpEnd OpEndFast OpDropMessages OpSettleNotices OpClearLosses OpClearLossesOf OpLoseNotice OpStanClose OpStanExpire OpStanLeave
-		OpStanAcks OpRemoveRanges Detach EndHost EndSession Unsubscribe Release Acks`,
+		OpStanAcks OpRemoveRanges Detach EndHost EndSession Unsubscribe Release Acks ForgetWill`,
 	"changes only fields of a fixed size": `OpPauseConsumer OpSkipTo OpReschedule OpNoteOffset OpHoldLetters OpNumberNotices OpNoteContact
 		OpAdoptOrigin OpResumeConsumer OpNoteBranch OpCountRefusals OpNoteSmallPull OpStanPresence OpStanLimit OpStanResend
 		OpSkipCopied Open`,
 	"adds to a list that has a bound": `OpNoteGap Report`,
 	"changes no state":                `OpReceipts OpUnawaited OpNoteWaitingWorker OpStanPing Sync Accepted`,
-	"comes from no client":            `OpLimitAccount OpDeclare OpDeclareNext OpReassign OpCorrectDate OpLoseMessage`,
+	"comes from no client":            `OpLimitAccount OpDeclare OpDeclareNext OpReassign OpCorrectDate OpLoseMessage Restrict`,
 	"has kinds of its own":            `OpMQTT`,
 }
 

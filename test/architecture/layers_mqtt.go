@@ -10,7 +10,7 @@ var mqttLayers = map[string]layer{
 	"internal/mqtt/mqttlog":   {pure: true, imports: []string{"protocol"}},
 
 	machinePart + "mqtt": {pure: true, imports: []string{
-		"internal/losscause", "internal/mqtt/mqttlog", "internal/mqtt/packet", "internal/mqtt/topictree", "protocol",
+		"internal/heap", "internal/losscause", "internal/mqtt/mqttlog", "internal/mqtt/packet", "internal/mqtt/topictree", "protocol",
 		machinePart + "checkpoint", machinePart + "command", machinePart + "msgindex", machinePart + "msgstore", machinePart + "ram",
 		"internal/feature", "internal/mqtt/natsmap",
 	}},

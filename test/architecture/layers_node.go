@@ -35,7 +35,7 @@ var nodeLayers = map[string]layer{
 	embedding + "natsembed": {imports: []string{
 		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsfile", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		"internal/sites/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
-		embedding + "mqttport", serving + "broker/device",
+		embedding + "mqttport", serving + "broker/device", "internal/mqtt/mqttlog", "internal/mqtt/topictree",
 		"internal/header", "internal/host/ports",
 	}},
 	embedding + "natsprivate": {},

@@ -58,6 +58,12 @@ func TestMQTTSessionsOfEveryReleaseGoOn(t *testing.T) {
 				if finalizes && isOfGateway {
 					awaitConverted(t, app, "$MQTT_qos2in") // it has the message without a PUBREL
 				}
+				if finalizes && !isOfGateway {
+					connectMQTT(t, address, "probe").leave() // its commit follows the conversion of the queues
+					n.kill(t)
+					n.start(t)
+					app = newClientOf(t, n)
+				}
 				verifyMQTT(t, app, address)
 				awaitKeptRetained(t, address)
 			})

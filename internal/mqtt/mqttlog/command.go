@@ -80,10 +80,23 @@ const NeverExpires = math.MaxUint32
 type Limits struct {
 	Messages, Bytes               uint64 // of all queues; a message counts for each queue, and its bytes count once
 	SessionMessages, SessionBytes uint64 // of one queue
+
+	// These are 0 below feature.SharedQueues. From there on, Memory bounds the queues instead of Messages, which is left for the
+	// retained messages, and SessionBytes equals Bytes.
+	Memory         uint64 // bytes of RAM for all queues
+	GrantedBytes   uint64 // what Bytes is while the store is large enough
+	AbsenceSeconds uint32 // after which any session expires; 0 for never
 }
 
-// Least returns the lower of each limit.
+// Least returns the lower of each limit that a setting can lower.
 func (l Limits) Least(other Limits) Limits {
+	if l.AreShared() {
+		l.SessionMessages = min(l.SessionMessages, other.SessionMessages)
+		l.GrantedBytes = min(l.GrantedBytes, other.Bytes)
+		l.Bytes = min(l.Bytes, other.Bytes)
+		l.SessionBytes = l.Bytes
+		return l
+	}
 	return Limits{
 		Messages: min(l.Messages, other.Messages), Bytes: min(l.Bytes, other.Bytes),
 		SessionMessages: min(l.SessionMessages, other.SessionMessages), SessionBytes: min(l.SessionBytes, other.SessionBytes),
@@ -153,6 +166,7 @@ type Command struct {
 	Sent                 uint64 // the number of the last delivery that the connection has sent
 	Will                 *Will
 	Subscription         Subscription
+	Rights               Rights // of Subscribe and Restrict
 	Limits               Limits
 	Acks                 []Ack
 	Counts               []Reported
@@ -171,16 +185,18 @@ func (c *Command) Append(dst []byte) []byte {
 	f = fields(c.From.Append(f)).number(c.Request)
 	switch c.Kind {
 	case Open:
-		f = c.Limits.Append(f)
+		f = c.Limits.AppendShared(c.Limits.Append(f))
+	case Restrict:
+		f = c.Subscription.Append(f.texts(c.ClientID, c.User, string(c.Rights)))
 	case Connect:
 		f = f.texts(c.ClientID, c.User).number(uint64(c.Expiry)).number(uint64(c.Window)).number(uint64(c.SharedWindow))
 		f = c.Will.Append(f)
 	case Detach:
 		f = f.number(uint64(c.Expiry)).number(c.Sent)
-	case EndSession, Accepted:
+	case EndSession, Accepted, ForgetWill:
 		f = f.texts(c.ClientID)
 	case Subscribe, Unsubscribe:
-		f = c.Subscription.Append(f)
+		f = append(c.Subscription.Append(f), c.Rights...)
 	case Publish, Release:
 		f = f.number(uint64(c.QoS)).number(uint64(c.PacketID)).texts(c.ClientID)
 		if c.Has(IfRetained) {
@@ -210,6 +226,11 @@ func (c *Command) Read(r *protocol.Reader) {
 	switch c.Kind {
 	case Open:
 		c.Limits.Read(r)
+		c.Limits.ReadShared(r)
+	case Restrict:
+		c.ClientID, c.User = ReadText(r), ReadText(r)
+		c.Rights = Rights(ReadText(r))
+		c.Subscription.Read(r)
 	case Connect:
 		c.ClientID, c.User = ReadText(r), ReadText(r)
 		c.Expiry = uint32(ReadAtMost(r, math.MaxUint32))
@@ -219,10 +240,11 @@ func (c *Command) Read(r *protocol.Reader) {
 	case Detach:
 		c.Expiry = uint32(ReadAtMost(r, math.MaxUint32))
 		c.Sent = r.Uvarint()
-	case EndSession, Accepted:
+	case EndSession, Accepted, ForgetWill:
 		c.ClientID = ReadText(r)
 	case Subscribe, Unsubscribe:
 		c.Subscription.Read(r)
+		c.Rights = Rights(r.Bytes(uint64(len(r.Rest))))
 	case Publish, Release:
 		c.QoS = ReadQoS(r)
 		c.PacketID = uint16(ReadAtMost(r, math.MaxUint16))

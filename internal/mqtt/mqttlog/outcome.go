@@ -62,7 +62,12 @@ const (
 	UnstoredWill // a stream, a queue or the retained messages had no space for the client's will
 	NoLeader     // a refusal: the node could not store or retain a message, because it had no leader
 
-	lastCause = NoLeader
+	// These need feature.SharedQueues.
+	SessionExpired // with the message in its queue
+	RemovedFilter  // counts the subscriptions that another user has ended, and no messages
+	SessionLimit   // a refusal: the stored sessions or their subscriptions have used up their share of the memory budget
+
+	lastCause = SessionLimit
 )
 
 var causeNames = [...]string{
@@ -71,6 +76,7 @@ var causeNames = [...]string{
 	RetainedLimit: "retained_limit", ForbiddenFilter: "forbidden_filter", SubscriptionLimit: "subscription_limit",
 	Withdrawn: "replaced_or_deleted", OtherUser: "other_user", NoTopic: "invalid_topic", BadPacket: "invalid_packet",
 	UnstoredWill: "unstored_will", NoLeader: "no_leader",
+	SessionExpired: "session_expired", RemovedFilter: "other_user_unsubscribed", SessionLimit: "session_limit",
 }
 
 // String returns the name that operators see.
@@ -78,11 +84,11 @@ func (c Cause) String() string { return causeNames[c] }
 
 // IsRefusal reports whether the cause is about something that the client has asked for.
 func (c Cause) IsRefusal() bool {
-	return (Forbidden <= c && c <= SubscriptionLimit) || c == BadPacket || c == NoLeader
+	return (Forbidden <= c && c <= SubscriptionLimit) || c == BadPacket || c == NoLeader || c == SessionLimit
 }
 
 // IsIntended reports whether somebody has asked for the loss, so that it is listed and raises no alarm.
-func (c Cause) IsIntended() bool { return c == Withdrawn }
+func (c Cause) IsIntended() bool { return c == Withdrawn || c == SessionExpired }
 
 // ReadCause decodes a cause, or 0 for none.
 func ReadCause(r *protocol.Reader) Cause { return Cause(ReadAtMost(r, uint64(lastCause))) }

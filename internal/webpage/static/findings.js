@@ -13,6 +13,7 @@ const titles = {
   mqtt_refused: "MQTT clients were refused",
   refused_device: "MQTT clients are held up",
   will_lose_messages: "Unread messages will be lost",
+  mqtt_stranded_messages: "Absent MQTT clients hold messages of shared subscriptions",
   mqtt_queue_filling: "Queues of absent MQTT clients are filling up",
   disk_filling: "A disk is filling up",
   memory_filling: "The memory budget is filling up",

@@ -56,6 +56,7 @@ func check(cfg *config.Config) *included {
 	in.addClientPort(cfg, true, cfg.Complain)
 	in.addMQTTPort(cfg, cfg.Complain)
 	in.warnOfPlainMQTT(cfg)
+	in.warnOfInactiveThreshold(cfg)
 	in.warnOfUncoveredMQTTHosts(cfg)
 	in.addHTTP(cfg, cfg.Complain)
 	in.addUsers(cfg, cfg.Complain)

@@ -99,6 +99,7 @@ func (s *Server) Permissions(name string) (permissions *server.Permissions, list
 // followUsers takes the users of a configuration that the server has applied.
 func (s *Server) followUsers(in *included) {
 	s.log.inboxes.follow(in)
+	s.links.deviceUsers.CompareAndSwap(nil, newDeviceUsers(in, nil)) // a reload has set them before
 	s.userNames.Store(new(in.userNames))
 }
 

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -60,6 +61,8 @@ type Links struct {
 	watcher  *watcher // nil without an operator
 	cluster  string
 	logger   *slog.Logger
+
+	deviceUsers atomic.Pointer[DeviceUsers]
 
 	defaultName bool // the NATS cluster has the default name, with or without a suffix; see names.go
 

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"net"
 	"slices"
+	"time"
 
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsprivate"
@@ -39,6 +40,16 @@ func (in *included) warnOfPlainMQTT(cfg *config.Config) {
 	if in.hasMQTTTable && !cfg.MQTT.NoTLS && in.options.MQTT.TLSConfig == nil && in.options.TLSConfig != nil {
 		cfg.Warn("mqtt.listen", "mqtt.listen has no TLS, because the tls block in %s is only for NATS clients; "+
 			"add a tls block to the block mqtt there, or set mqtt.no_tls = true", cfg.NATS.Include)
+	}
+}
+
+// warnOfInactiveThreshold leads from the gateway's setting to the broker's. It is not taken over, because it ended only
+// the consumers of a session.
+func (in *included) warnOfInactiveThreshold(cfg *config.Config) {
+	block := &in.options.MQTT
+	if block.ConsumerInactiveThreshold > 0 && cfg.MQTT.MaxSessionAbsence == 0 && !keepsGateway(block.JsDomain, in.domain) {
+		cfg.Warn("nats.include", "mqtt.consumer_inactive_threshold in %s has no effect; to end the sessions of absent clients, "+
+			"set max_session_absence = %q in the table [mqtt]", cfg.NATS.Include, max(block.ConsumerInactiveThreshold, time.Second))
 	}
 }
 

@@ -125,7 +125,11 @@ func (r *Reload) applyAccounts() error {
 		l.addCallers(srv, in)
 	}
 	dormant := r.dormantAccounts()
+	// The server drops the devices of a deleted user during its reload, and the broker then decides on their wills.
+	users := r.server.links.DeviceUsers()
+	r.server.links.deviceUsers.Store(newDeviceUsers(in, users))
 	if err := r.reloadServer(); err != nil {
+		r.server.links.deviceUsers.Store(users)
 		return err
 	}
 	for _, l := range k.byName {

@@ -27,6 +27,8 @@ type Parts struct {
 	Mesh   *tls.Config       // nil without [cluster.tls]
 	// ExcessQueued counts the messages of the MQTT queues that exceed some limits.
 	ExcessQueued func(impact.QueueLimits) uint64
+	// AbsentSessions counts the MQTT sessions that have been absent for so long.
+	AbsentSessions func(seconds uint32) int
 }
 
 // running collects the state with which a proposal is compared.
@@ -40,6 +42,7 @@ func (r *Reviewer) running(ctx context.Context, proposal *impact.Proposal) (impa
 		running.IsEmpty, running.Channels = p.Member.Machine().StreamCount() == 0, p.channels(cfg)
 		running.DataBytes = p.Member.Machine().LiveBytes() // the status may be older than a purge
 		running.ExcessQueued = p.ExcessQueued(proposal.Queues)
+		running.ExpiringSessions = p.AbsentSessions(proposal.Queues.AbsenceSeconds)
 		if cfg.IsHub() {
 			reports = p.siteReports()
 		}

@@ -35,6 +35,8 @@ type Running struct {
 	Streams     forecast.Report // for the proposal's definitions and accounts
 	// ExcessQueued counts the messages of the MQTT queues that exceed the proposal's limits.
 	ExcessQueued uint64
+	// ExpiringSessions counts the MQTT sessions that are absent for longer than the proposal allows.
+	ExpiringSessions int
 }
 
 // Peer is another member.
@@ -112,8 +114,9 @@ func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Har
 	for i := range harms {
 		harms[i].IsPlanned = true
 	}
-	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToSubjects(), c.harmsToQueues(), c.harmsOfFiles(), c.harmsOfListeners(),
-		c.harmsToClients(), c.harmsToStreaming(), c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
+	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToSubjects(), c.harmsToQueues(), c.harmsToSessions(),
+		c.harmsOfFiles(), c.harmsOfListeners(), c.harmsToClients(), c.harmsToStreaming(),
+		c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
 }
 
 // Allow notes the consent to harms. It holds until a reload succeeds.

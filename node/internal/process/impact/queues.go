@@ -2,17 +2,23 @@ package impact
 
 import (
 	"fmt"
+	"math"
+	"time"
 
 	"holdfast/internal/forecast"
 	"holdfast/node/config"
 )
 
 // QueueLimits are the keys of [mqtt] that bound the queues. Zero stands for the default.
-type QueueLimits struct{ Messages, MB int }
+type QueueLimits struct {
+	Messages, MB   int
+	AbsenceSeconds uint32 `json:",omitempty"`
+}
 
 // QueueLimitsOf takes a checked configuration.
 func QueueLimitsOf(cfg *config.Config) QueueLimits {
-	return QueueLimits{Messages: cfg.MQTT.MaxQueuedMessages, MB: cfg.MQTT.MaxQueuedMB}
+	absence := uint32(min(cfg.MQTT.MaxSessionAbsence/time.Second, math.MaxUint32))
+	return QueueLimits{Messages: cfg.MQTT.MaxQueuedMessages, MB: cfg.MQTT.MaxQueuedMB, AbsenceSeconds: absence}
 }
 
 func (c *comparison) harmsToQueues() []forecast.Harm {
@@ -22,5 +28,15 @@ func (c *comparison) harmsToQueues() []forecast.Harm {
 	h := c.harm(forecast.Loss, "the new mqtt.max_queued_messages or mqtt.max_queued_mb would drop messages that wait for MQTT devices; "+
 		"keep the limit, or let the devices fetch their messages first")
 	h.Amount = fmt.Sprintf(" (messages in the affected queues now: %d)", c.ExcessQueued)
+	return []forecast.Harm{h}
+}
+
+func (c *comparison) harmsToSessions() []forecast.Harm {
+	if c.next.Queues.AbsenceSeconds == c.applied.Queues.AbsenceSeconds || c.ExpiringSessions == 0 {
+		return nil
+	}
+	h := c.harm(forecast.Loss, "the new mqtt.max_session_absence would end MQTT sessions with their subscriptions and queues; "+
+		"`holdfast sessions` shows since when each is absent")
+	h.Amount = fmt.Sprintf(" (such sessions now: %d)", c.ExpiringSessions)
 	return []forecast.Harm{h}
 }

@@ -26,11 +26,12 @@ type Setup struct {
 	// Router returns the attachment of an account.
 	Router   func(account string) device.Router
 	Settings Settings
+	Users    func() Users // see Options
 	// MayHostOthers and IsGatewayOpen are for Gateways. Nil stands for false.
 	MayHostOthers, IsGatewayOpen func() bool
 }
 
-// Options configure a Broker. All fields but MaxQueued are required.
+// Options configure a Broker. All fields but Users and MaxQueued are required.
 type Options struct {
 	Machine *machine.Machine
 	Node    Node
@@ -42,6 +43,8 @@ type Options struct {
 	Host uint64
 	// Limits returns the bounds of the queues, for a leader to put into the log.
 	Limits func() mqttlog.Limits
+	// Users returns those of the present configuration, or nil.
+	Users func() Users
 	// Incomplete reports whether a stream still lacks a declared consumer, and must take no message.
 	Incomplete func(*machine.Stream) bool
 	Gateways   Gateways

@@ -209,6 +209,9 @@ func (c *conn) connAck(resumed bool) *packet.Packet {
 	if c.link.Login().RejectsQoS2 {
 		properties.MaximumQoS = new(byte(1)) // MQTT-3.2.2-9
 	}
+	if c.session != nil && c.session.Lifetime() < c.terms.expiry {
+		properties.SessionExpiry = new(c.session.Lifetime()) // MQTT 5, section 3.2.2.3.2
+	}
 	if c.terms.isNamedByHost {
 		properties.AssignedClientID = c.clientID // MQTT-3.2.2-16
 	}

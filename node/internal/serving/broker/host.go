@@ -185,7 +185,7 @@ func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
 	}
 	c := h.byNumber[e.From.Number]
 	switch {
-	case e.Kind == mqttlog.Responded && e.From.Number == 0:
+	case e.Request != 0 && e.From.Number == 0:
 		h.orders.applied(e)
 	case e.Kind == mqttlog.Connected:
 		h.connected(c, e)
@@ -216,7 +216,7 @@ func (h *host) actOnResponses() {
 	for _, r := range h.responses {
 		c := h.byNumber[r.from.Number]
 		switch {
-		case r.from == mqttlog.Connection{Host: h.Host} && r.failure == refused:
+		case r.from == mqttlog.Connection{Host: h.Host} && r.request == 0 && r.failure == refused:
 			h.report(mqttlog.Reported{Cause: r.cause, Detail: "a message from another account or cluster", Messages: 1})
 		case r.from.Number == 0:
 			h.orders.finish(r.request, ErrUnconfirmed)

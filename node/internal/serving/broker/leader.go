@@ -17,6 +17,7 @@ type leader struct {
 	requests     *frontend.Requests
 	respondHere  func(response)
 	limits       mqttlog.Limits
+	level        int // for which it has taken the limits
 	publishing   publishing
 	connects     connects
 	clocks       clocks
@@ -29,8 +30,8 @@ type leader struct {
 	deferredSize int
 	syncs        []waitingSync
 
-	// imposesLimits is true from a reload until the state has its limits.
-	imposesLimits bool
+	rights                        rightsReview
+	newSessions, newSubscriptions share
 
 	// The numbers of the last batches with such a command.
 	openIn, subscribeIn, retainedIn uint64
@@ -46,6 +47,7 @@ type waitingSync struct {
 func newLeader(s *shared, respondHere func(response)) *leader {
 	s.batcher.Join()
 	l := &leader{shared: s, requests: s.batcher.Requests(), respondHere: respondHere, limits: s.Limits(), endedWills: endedWills{}}
+	l.level = s.Machine.Level()
 	l.converter = newConverter(l)
 	l.foreign.shared = s
 	l.foreign.stop()
@@ -67,6 +69,7 @@ func (l *leader) followRegistry() {
 	}
 	l.state = r
 	l.clocks = clocks{}
+	l.rights = rightsReview{}
 	l.listenToPeers(r != nil)
 	l.foreign.restart()
 	if r == nil {
@@ -188,29 +191,41 @@ func (l *leader) refuse(c *mqttlog.Command, cause mqttlog.Cause, detail string) 
 func (l *leader) open() bool {
 	r := l.registry()
 	if l.batcher.Decided(l.openIn) && (!r.IsOpen() || r.Limits != l.limits) {
-		for range 2 { // each creates one stream
-			l.writeOwn(&mqttlog.Command{Kind: mqttlog.Open, Limits: l.limits})
-		}
-		l.openIn = l.batcher.OpenNumber()
+		l.writeLimits()
 	}
 	return r.IsOpen()
 }
 
+func (l *leader) writeLimits() {
+	for range 2 { // each creates one stream
+		l.writeOwn(&mqttlog.Command{Kind: mqttlog.Open, Limits: l.limits})
+	}
+	l.openIn = l.batcher.OpenNumber()
+}
+
 func (l *leader) subscribe(c *mqttlog.Command, m *frontend.Message) {
-	bytes := int64(mqttlog.SubscriptionMemory + 2*len(m.Reply))
+	s := l.registry().HeldBy(c.From)
+	c.Rights = l.rightsOf(s, c.Subscription.Pattern)
+	size := len(m.Reply) + len(c.Rights)
+	bytes := int64(mqttlog.SubscriptionMemory + 2*size)
+	fits := l.takeSubscriptionShare(c, bytes, s)
+	if !fits {
+		l.refuse(c, mqttlog.SessionLimit, "")
+		return
+	}
 	if !l.admission.TakeMemory(bytes, frontend.ForReplacing) {
 		l.refuse(c, mqttlog.NoMemory, "")
 		return
 	}
 	use := frontend.ForState
-	if l.registry().HeldBy(c.From).HasFilter(&c.Subscription) { // most devices subscribe again at each connect
+	if s.HasFilter(&c.Subscription) { // most devices subscribe again at each connect
 		use = frontend.ForPassing
 	}
-	if !l.admission.TakeReserve(int64(len(m.Reply)), use) {
+	if !l.admission.TakeReserve(int64(size), use) {
 		l.refuse(c, mqttlog.NoSpace, "")
 		return
 	}
-	l.write(c, len(m.Reply))
+	l.write(c, size)
 	l.subscribeIn = l.batcher.OpenNumber()
 }
 
@@ -243,6 +258,9 @@ func (l *leader) applied(index uint64, results *machine.Results) {
 }
 
 func (l *leader) observe(e *machine.MQTTEvent) {
+	if e.Kind == mqttlog.Connected {
+		l.reviewSession(e.Session)
+	}
 	switch e.Kind {
 	case mqttlog.Connected, mqttlog.Rescheduled, mqttlog.Ended:
 		l.clocks.follow(e.Session)
@@ -277,29 +295,31 @@ func (l *leader) tick() {
 
 // followLimits takes the present limits, unless they differ only by the drift of a measured size.
 func (l *leader) followLimits() {
-	if l.imposesLimits && l.state.SessionCount() > 0 && l.state.Limits != l.limits {
+	if !l.batcher.Decided(l.openIn) {
 		return // Options.Limits would still keep the old ones
 	}
-	l.imposesLimits = false
 	differs := func(a, b uint64) bool { return max(a, b)-min(a, b) > max(a, b)/8 }
 	now, old := l.Limits(), l.limits
-	forAll := differs(now.Messages, old.Messages) || differs(now.Bytes, old.Bytes)
+	forAll := differs(now.Messages, old.Messages) || differs(now.Bytes, old.Bytes) || differs(now.Memory, old.Memory)
 	forOne := differs(now.SessionMessages, old.SessionMessages) || differs(now.SessionBytes, old.SessionBytes)
-	if forAll || forOne {
+	isOtherSetting := now.AreShared() && now.SessionMessages != old.SessionMessages
+	if forAll || forOne || isOtherSetting {
 		l.limits = now
 	}
 }
 
 func (l *leader) flush() {
+	l.followLevel()
 	l.converter.flush()
 	l.resumeConnects()
+	l.reviewRights()
 	l.runClocks()
 	l.foreign.catchUp()
 	l.batcher.Flush(false)
 }
 
 func (l *leader) wake() int64 {
-	if len(l.foreign.outdated) > 0 || l.converter.hasWork() {
+	if len(l.foreign.outdated) > 0 || l.converter.hasWork() || l.hasRightsToReview() {
 		return l.Node.Now()
 	}
 	at := l.batcher.Wake()

@@ -21,10 +21,11 @@ const (
 
 // clocks has the times at which the leader must act by itself.
 type clocks struct {
-	due       heap.Heap[*timer]
-	bySession map[*machine.MQTTSession]*timer
-	batch     uint64            // has the last wills and expiries
-	heard     map[uint64]uint64 // the tick of each host's last sign of life
+	due            heap.Heap[*timer]
+	bySession      map[*machine.MQTTSession]*timer
+	batch          uint64            // has the last wills and expiries
+	heard          map[uint64]uint64 // the tick of each host's last sign of life
+	absenceSeconds uint32            // the limit with which the timers were set
 }
 
 type timer struct {
@@ -72,8 +73,17 @@ func (l *leader) nextDue() int64 {
 // its event sets the session's next timer.
 func (l *leader) runClocks() {
 	cs := &l.clocks
+	if l.state != nil && l.state.Limits.AbsenceSeconds != cs.absenceSeconds {
+		cs.absenceSeconds = l.state.Limits.AbsenceSeconds
+		for _, s := range l.state.Sessions() {
+			cs.follow(s)
+		}
+	}
 	if due := l.nextDue(); due == 0 || due > l.Node.Now() {
 		return
+	}
+	if l.limits.AbsenceSeconds != cs.absenceSeconds { // a node that starts with a longer absence must not apply the old one
+		l.open()
 	}
 	now := l.Node.Now()
 	for n := 0; n < maxDue && len(cs.due) > 0 && cs.due[0].at <= now; n++ {

@@ -143,6 +143,7 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 		l.respond(response{from: c.From, serial: cs.lastSerial})
 		return
 	}
+	c.User = l.sessionUser(old, c.User)
 	var dueWill *mqttlog.Will
 	if l.hasWill(old) && !cancelsWill(c, old, now) {
 		dueWill = old.Will
@@ -167,7 +168,10 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 // admitConnect charges a connect, and the will that it makes due. It returns why the connect is refused, or 0. A known device is
 // charged only for its wills, because nobody else can drain its queue. The session and the will may be nil.
 func (l *leader) admitConnect(c *mqttlog.Command, size int, old *machine.MQTTSession, dueWill *mqttlog.Will) mqttlog.Cause {
+	fits := l.takeSessionShare(c, size, old)
 	switch {
+	case !fits:
+		return mqttlog.SessionLimit
 	case old != nil && !l.admission.TakeReserve(willBytes(c.Will)+willBytes(dueWill), frontend.ForPassing):
 		return mqttlog.NoSpace
 	case old == nil && !l.admission.TakeMemory(int64(mqttlog.SessionMemory+size), frontend.ForReplacing):

@@ -44,6 +44,10 @@ func willBytes(w *mqttlog.Will) int64 {
 // publishWill writes the one command that publishes a will and removes it. The hosts need one copy in any case, and the caller
 // has charged the reserve for that.
 func (l *leader) publishWill(s *machine.MQTTSession) {
+	if l.sharesQueues() && l.isDeleted(s.User) {
+		l.forgetWill(s)
+		return
+	}
 	r, w := l.registry(), s.Will
 	c := &mqttlog.Command{Kind: mqttlog.Publish, From: s.Holder, ClientID: s.ClientID, QoS: w.QoS}
 	c.Flags = mqttlog.WithWill | flagsOfPublish(w.Retain)

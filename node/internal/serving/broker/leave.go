@@ -79,6 +79,9 @@ func (h *host) end(c *conn, why packet.Error, fate willFate) {
 		h.removeSubscription(c, &c.subscriptions[len(c.subscriptions)-1].Subscription)
 	}
 	h.dropLive(c)
+	if h.isDeleted(c.link.Login().User) { // the leader may not have reloaded yet
+		fate = dropWill
+	}
 	if c.local != nil && fate == publishWill {
 		h.publishLocalWill(c)
 	}

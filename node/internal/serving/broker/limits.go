@@ -40,6 +40,7 @@ const (
 type Settings struct {
 	SessionMessages uint64 // in the queue of one session
 	QueueBytes      uint64 // of all queues of an account
+	AbsenceSeconds  uint32 // after which any session expires
 }
 
 // LimitsWithin returns the limits of an account whose cluster has a store and a memory budget of these sizes in bytes.
@@ -66,9 +67,55 @@ type Sizes struct {
 	Store   int64 // what the store has and can still take; another program may fill the disk for a while
 	Allowed int64 // to the account; math.MaxInt64 for no limit
 	Memory  int64
+	// UsedMemory is what the whole state takes of Memory.
+	UsedMemory int64
 }
 
-// LimitsOf is LimitsWithin for the present queues of an account, and never takes a message out of them. Limits can fall without
+// SharedLimitsOf is LimitsOf for feature.SharedQueues. The log records the two settings, and a lower one waits until the
+// queues fit into half of it. A lack of space in the store or in the memory only stops their growth, for as long as it lasts.
+func (s Settings) SharedLimitsOf(r *machine.MQTTRegistry, sizes Sizes) mqttlog.Limits {
+	store := min(sizes.Store, sizes.Allowed)
+	within := s.LimitsWithin(store, sizes.Memory)
+	bearable := highestSettings.LimitsWithin(store, sizes.Memory).Bytes
+	limits := mqttlog.Limits{
+		Messages: within.Messages, SessionMessages: cmp.Or(s.SessionMessages, defaultSessionMessages),
+		GrantedBytes: cmp.Or(s.QueueBytes, within.Bytes), Memory: queueMemory(r, sizes), AbsenceSeconds: s.AbsenceSeconds,
+	}
+	if r != nil {
+		old, needed := r.Limits, r.NeededTotals()
+		if limits.SessionMessages < old.SessionMessages && r.NeededLimits().SessionMessages > limits.SessionMessages/2 {
+			limits.SessionMessages = old.SessionMessages
+		}
+		if needed.Bytes > limits.GrantedBytes/2 {
+			limits.GrantedBytes = max(limits.GrantedBytes, old.GrantedBytes, old.Bytes)
+		}
+		bearable = max(bearable, min(old.Bytes, needed.Bytes))
+		// The queues of level 8 had no limit on their memory.
+		limits.Memory = max(limits.Memory, min(cmp.Or(old.Memory, math.MaxUint64), needed.Memory))
+	}
+	limits.Bytes = min(limits.GrantedBytes, bearable)
+	limits.SessionBytes = limits.Bytes
+	return limits
+}
+
+// queueMemory returns the RAM to which the queues of an account may grow. The sessions, subscriptions and queues of all accounts
+// together get half of the budget, and the queues leave its last eighth to the streams. But a sixteenth is theirs in any case,
+// divided among the accounts, or large streams would make every absent device lose its few messages.
+func queueMemory(r *machine.MQTTRegistry, sizes Sizes) uint64 {
+	const least, most = 512 << 10, 1 << 50
+	budget := min(sizes.Memory, most)
+	own, ofMQTT, accounts := int64(r.Usage().Queues), int64(0), 1
+	if r != nil {
+		all, count := r.UsageOfAll()
+		ofMQTT = int64(all.Sessions + all.Subscriptions + all.Queues)
+		accounts = count
+	}
+	growth := min(budget/2-ofMQTT, budget-budget/8-sizes.UsedMemory)
+	return uint64(max(own+growth, budget/16/int64(accounts), least))
+}
+
+// LimitsOf is for the levels below feature.SharedQueues.
+// It is LimitsWithin for the present queues of an account, and never takes a message out of them. Limits can fall without
 // anybody's consent: a disk fills, a quota changes, or a member with other settings is elected. So a lower limit waits until the
 // queues fit into half of it, where the status begins to warn. Meanwhile the old limit stays, as far as the store and the memory
 // can bear it. r may be nil.
@@ -116,12 +163,28 @@ func (s Settings) Lowered(old Settings) (ceilings mqttlog.Limits) {
 	}
 }
 
-// SettingsChanged makes a leader take Options.Limits at once, below the ceilings of Settings.Lowered. That may shorten a
+// followLevel converts the queues as soon as an upgrade is finalized.
+func (l *leader) followLevel() {
+	if l.level == l.Machine.Level() {
+		return
+	}
+	l.level = l.Machine.Level()
+	l.limits = l.Limits()
+	if l.registry().IsOpen() {
+		l.open()
+	}
+}
+
+// SettingsChanged makes a leader log Options.Limits at once, below the ceilings of Settings.Lowered. That may shorten a
 // queue, so the reload needs the operator's consent.
 func (b *Broker) SettingsChanged(ceilings mqttlog.Limits) {
-	if b.leader != nil {
-		b.leader.limits = b.Limits().Least(ceilings)
-		b.leader.imposesLimits = true
+	l := b.leader
+	if l == nil {
+		return
+	}
+	l.limits = b.Limits().Least(ceilings)
+	if l.registry().IsOpen() {
+		l.writeLimits()
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/machine"
 )
 
 // backlogRig has an absent session. A test changes the settings and the sizes without a reload, as an election does.
@@ -22,9 +23,11 @@ type backlogRig struct {
 	publish  func(messages, bytes int)
 }
 
-func newBacklogRig(t *testing.T) *backlogRig {
+func newBacklogRig(t *testing.T) *backlogRig { return newBacklogRigWith(t, Settings.SharedLimitsOf) }
+
+func newBacklogRigWith(t *testing.T, limitsOf func(Settings, *machine.MQTTRegistry, Sizes) mqttlog.Limits) *backlogRig {
 	r := &backlogRig{rig: newRig(t), sizes: Sizes{Store: 1 << 30, Allowed: math.MaxInt64, Memory: 1 << 30}}
-	r.broker.Limits = func() mqttlog.Limits { return r.settings.LimitsOf(r.broker.registry(), r.sizes) }
+	r.broker.Limits = func() mqttlog.Limits { return limitsOf(r.settings, r.broker.registry(), r.sizes) }
 	r.connect("c", expiresAfter(3600)).listen("a", 1).leave()
 	publisher := r.connect("p", nil)
 	r.publish = func(messages, bytes int) {
@@ -68,7 +71,9 @@ func TestALowerLimitWaitsForALongQueue(t *testing.T) {
 
 			r.connectAs(packet.Login{Version: packet.V5, ClientID: "c", CleanStart: true}, nil)
 			r.pass(2 * time.Second)
-			expect(t, "the limits without the queue", r.broker.leader.limits, r.settings.LimitsOf(nil, r.sizes))
+			got, want := r.broker.leader.limits, r.settings.SharedLimitsOf(nil, r.sizes)
+			expect(t, "the bytes without the queue", got.Bytes, want.Bytes)
+			expect(t, "the messages without the queue", got.SessionMessages, want.SessionMessages)
 		})
 	}
 }
@@ -76,7 +81,11 @@ func TestALowerLimitWaitsForALongQueue(t *testing.T) {
 func TestOnlyAReloadShortensTheQueues(t *testing.T) {
 	for seed := range uint64(24) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		r := newBacklogRig(t)
+		limitsOf := Settings.SharedLimitsOf
+		if seed < 12 {
+			limitsOf = Settings.LimitsOf
+		}
+		r := newBacklogRigWith(t, limitsOf)
 		if seed%2 == 1 {
 			r.publishIntoStream()
 		}

@@ -4,7 +4,9 @@ import (
 	"errors"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/machine"
 )
 
@@ -14,7 +16,7 @@ var (
 	ErrUnconfirmed = errors.New("the leader has not confirmed it")
 )
 
-// orders has the callers of DeleteSession that wait, by the numbers of their requests. No connection has the number 0,
+// orders has the administrators that wait, by the numbers of their requests. No connection has the number 0,
 // so a request from that number is an order.
 type orders struct {
 	waiting  map[uint64]func(error)
@@ -25,20 +27,42 @@ type orders struct {
 // when this member has applied that. The order is never repeated, because the client may already have a new session.
 // Done may never be called, so the caller needs a timeout.
 func (b *Broker) DeleteSession(clientID string, done func(error)) {
-	o := &b.host.orders
+	c := mqttlog.Command{Kind: mqttlog.EndSession, From: mqttlog.Connection{Host: b.Host}, ClientID: clientID}
+	c.Request = b.host.orders.add(done)
+	b.host.outbox.add(&c, nil)
+}
+
+// ClearRetained is like DeleteSession for the retained message of a topic. No subscriber, stream or other cluster gets a message.
+// After an error, nothing was ordered.
+func (b *Broker) ClearRetained(topic string, done func(error)) error {
+	subject, err := natsmap.Subject(topic)
+	if err != nil {
+		return err
+	}
+	b.Gateways.Activate() // this member may have no device
+	c := mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Retain | mqttlog.RetainedCopy, From: mqttlog.Connection{Host: b.Host}, QoS: 1}
+	c.Request = b.host.orders.add(done)
+	b.host.outbox.add(&c, &device.Message{Subject: subject})
+	return nil
+}
+
+func (o *orders) add(done func(error)) (request uint64) {
 	if o.waiting == nil {
 		o.waiting = map[uint64]func(error){}
 	}
 	o.numbered++
 	o.waiting[o.numbered] = done
-	b.host.outbox.add(&mqttlog.Command{Kind: mqttlog.EndSession, From: mqttlog.Connection{Host: b.Host}, Request: o.numbered, ClientID: clientID}, nil)
+	return o.numbered
 }
 
 func (o *orders) applied(e *machine.MQTTEvent) {
-	if e.Outcome == mqttlog.NotFound {
-		o.finish(e.Request, ErrNoSession)
-	} else {
+	switch e.Outcome {
+	case mqttlog.Done:
 		o.finish(e.Request, nil)
+	case mqttlog.NotFound:
+		o.finish(e.Request, ErrNoSession)
+	default:
+		o.finish(e.Request, ErrUnconfirmed)
 	}
 }
 

@@ -242,7 +242,7 @@ func TestAQueuedMessageWithoutATopicIsCounted(t *testing.T) {
 func TestADiskThatOthersFillTakesNoMessageOutOfAQueue(t *testing.T) {
 	r := newRig(t)
 	settings, sizes := Settings{}, Sizes{Store: 1 << 30, Allowed: math.MaxInt64, Memory: 1 << 30}
-	r.broker.Limits = func() mqttlog.Limits { return settings.LimitsOf(r.broker.registry(), sizes) }
+	r.broker.Limits = func() mqttlog.Limits { return settings.SharedLimitsOf(r.broker.registry(), sizes) }
 	r.connect("c", expiresAfter(60)).listen("a", 1).leave()
 	publisher := r.connect("p", nil)
 	publish := func(messages int) {
@@ -263,7 +263,7 @@ func TestADiskThatOthersFillTakesNoMessageOutOfAQueue(t *testing.T) {
 	r.broker.SettingsChanged(settings.Lowered(Settings{}))
 	r.pass(2 * time.Second)
 	publish(1)
-	expect(t, "the queue under a lower setting", queued(), 2)
+	expect(t, "the queue under a lower setting", queued(), 4)
 }
 
 func TestATopicCanBeUpdatedFarAboveTheLimitOfRetainedMessages(t *testing.T) {
@@ -278,8 +278,7 @@ func TestATopicCanBeUpdatedFarAboveTheLimitOfRetainedMessages(t *testing.T) {
 	retain("lamp", 2, accepted)
 	retain("camera", 50_000, accepted)
 	retain("other", 50_000, accepted)
-	r.broker.Limits = func() mqttlog.Limits { return Settings{QueueBytes: 10_000}.LimitsWithin(1<<30, 1<<30) }
-	r.broker.SettingsChanged(r.broker.Limits())
+	r.reloadSettings(Settings{QueueBytes: 10_000})
 	r.pass(2 * time.Second)
 
 	c = r.connect("c", nil)

@@ -48,7 +48,9 @@ func newRig(t testing.TB) *rig {
 	r := &rig{t: t, machine: machine.New(machine.Options{}), now: 1_700_000_000e9, listens: map[filterKey]bool{}}
 	r.broker = New(Options{
 		Machine: r.machine, Node: r, Queue: &r.queue, Router: r, Logger: slog.New(slog.NewTextHandler(&r.log, nil)), Host: 1,
-		Limits:     func() mqttlog.Limits { return Settings{}.LimitsWithin(1<<30, 1<<30) },
+		Limits: func() mqttlog.Limits {
+			return Settings{}.SharedLimitsOf(nil, Sizes{Store: 1 << 30, Allowed: 1 << 30, Memory: 1 << 30})
+		},
 		Incomplete: func(*machine.Stream) bool { return false },
 	})
 	r.commit(func(*machine.Batch) {})

@@ -37,6 +37,8 @@ type Options struct {
 	Topics     topics.Tree
 	// DeleteSession returns when an MQTT session is gone. Its errors may wrap those of broker.Broker.DeleteSession.
 	DeleteSession func(ctx context.Context, account, clientID string) error
+	// ClearRetained is the same for the retained message of a topic.
+	ClearRetained func(ctx context.Context, account, topic string) error
 	// KeepsGateway is true if the NATS server's gateway serves the node's MQTT port at every level.
 	KeepsGateway bool
 	// BareETags leaves the generation out of the tags that responses have.
@@ -84,6 +86,7 @@ func New(opts Options) http.Handler {
 
 		"GET /v1/topics":                       listTopics,
 		"GET /v1/retained":                     getRetained,
+		"DELETE /v1/retained":                  forAdmins(clearRetained),
 		"GET /v1/clients":                      listClients,
 		"GET /v1/clients/{client}":             getClient,
 		"POST /v1/clients/{client}/disconnect": forAdmins(disconnectClient),

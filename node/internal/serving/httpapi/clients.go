@@ -3,6 +3,7 @@ package httpapi
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"holdfast/node/internal/serving/broker"
@@ -35,7 +36,11 @@ func listClients(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page, err := findClients(r, clients.Query{After: r.query("after"), Match: w.match, Limit: w.limit})
+	state := r.query("state")
+	if !slices.Contains([]string{"", clients.Connected, clients.Absent, clients.Gone}, state) {
+		return nil, failf(http.StatusBadRequest, "state must be connected, absent or gone")
+	}
+	page, err := findClients(r, clients.Query{State: state, After: r.query("after"), Match: w.match, Limit: w.limit})
 	return struct {
 		clients.Page
 		Note string `json:"note,omitempty"`
@@ -83,7 +88,11 @@ func deleteSession(r *request) (any, error) {
 	if c.Session == nil {
 		return nil, failf(http.StatusNotFound, "the client has no session")
 	}
-	err = r.api.DeleteSession(r, r.Account, c.Name)
+	return orderResult(r.api.DeleteSession(r, r.Account, c.Name))
+}
+
+// orderResult returns the response to an order for the MQTT broker.
+func orderResult(err error) (any, error) {
 	switch {
 	case errors.Is(err, broker.ErrNoSession):
 		return nil, failf(http.StatusNotFound, "the client has no session")

@@ -252,6 +252,18 @@ func TestTheTreeHasTheTopicsThatAUserMayReceive(t *testing.T) {
 	admin.expect(http.StatusBadRequest, "GET /v1/topics?prefix=plant", "")
 }
 
+func TestOnlyAnAdministratorClearsARetainedMessage(t *testing.T) {
+	t.Parallel()
+	r, address := startWithMQTT(t)
+	device(t, address, "admin", "", false).Retains("plant/a", "on")
+	const request = "DELETE /v1/retained?topic=plant/a"
+	r.as("sensor").expect(http.StatusForbidden, request, "")
+	r.as("shop").expect(http.StatusNotFound, request, "")
+	r.as("admin").expect(http.StatusOK, request, "")
+	r.as("admin").expect(http.StatusNotFound, request, "")
+	r.as("admin").expect(http.StatusBadRequest, "DELETE /v1/retained?topic=plant/%23", "")
+}
+
 func BenchmarkAPageOf100000Topics(b *testing.B) {
 	r, address := startWithMQTT(b)
 	retainMany(b, address, 100_000)

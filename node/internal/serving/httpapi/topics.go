@@ -72,3 +72,15 @@ func getRetained(r *request) (any, error) {
 	}
 	return value, explainTopics(err)
 }
+
+func clearRetained(r *request) (any, error) {
+	value, err := r.api.Topics.Get(topics.Reader{Account: r.Account}, r.query("topic"), 0)
+	switch {
+	case errors.Is(err, topics.ErrUnreadable): // it can still be cleared
+	case err != nil:
+		return nil, explainTopics(err)
+	case value == nil:
+		return nil, failf(http.StatusNotFound, "%s", cmp.Or(r.api.gatewayNote(retainedMessages), "the topic has no retained message"))
+	}
+	return orderResult(r.api.ClearRetained(r, r.Account, r.query("topic")))
+}

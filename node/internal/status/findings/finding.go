@@ -31,6 +31,7 @@ const (
 	MQTTLost         = "mqtt_lost_messages"
 	MQTTRefused      = "mqtt_refused"
 	MQTTQueueFilling = "mqtt_queue_filling"
+	MQTTStranded     = "mqtt_stranded_messages"
 )
 
 // Kinds has the most urgent kind first.

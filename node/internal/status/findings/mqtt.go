@@ -57,6 +57,12 @@ func (l *MQTTLoss) effect(messages uint64, has, was string) string {
 	if l.Refused {
 		return fmt.Sprintf("%s refused %s because of %s", was, counted(messages, "time"), l.Cause)
 	}
+	switch l.Cause { // a loss from JSON has no Kind
+	case mqttlog.RemovedFilter.String():
+		return fmt.Sprintf("%s lost %s to %s", has, counted(messages, "subscription"), l.Cause)
+	case mqttlog.SessionExpired.String():
+		return fmt.Sprintf("%s expired as intended, with %s (%s)", has, counted(messages, "queued message"), l.Cause)
+	}
 	return fmt.Sprintf("%s lost %s to %s", has, counted(messages, "message"), l.Cause)
 }
 
@@ -69,7 +75,7 @@ func compareClients(a, b *MQTTClient) int {
 	return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Client, b.Client), cmp.Compare(a.Shared, b.Shared))
 }
 
-// MQTTQueue is a queue that is more than half full while its client is absent.
+// MQTTQueue has messages that wait for an absent client.
 type MQTTQueue struct {
 	MQTTClient
 	Messages    uint64
@@ -82,7 +88,35 @@ type MQTT struct {
 	// HasOthers is true if another account has MQTT sessions too, so that a command must name this one.
 	HasOthers bool
 	Losses    []MQTTLoss
-	Filling   []MQTTQueue
+	Filling   []MQTTQueue // more than half full
+	Stranded  []MQTTQueue // with the messages that they keep from the other members of a shared subscription
+	// LongestAbsent has a few sessions of any account, the longest absent first.
+	LongestAbsent []MQTTQueue
+}
+
+// CompareAbsences puts the longest absence first.
+func CompareAbsences(a, b MQTTQueue) int {
+	return cmp.Or(a.AbsentSince.Compare(b.AbsentSince), compareClients(&a.MQTTClient, &b.MQTTClient))
+}
+
+func (m *MQTT) strandedFinding() Finding {
+	slices.SortFunc(m.Stranded, CompareAbsences)
+	var total uint64
+	var clients distinctClients
+	for _, q := range m.Stranded {
+		total += q.Messages
+		clients.add(q.MQTTClient)
+	}
+	first := &m.Stranded[0]
+	f := Finding{Kind: MQTTStranded, Account: m.Account, Since: first.AbsentSince.Truncate(time.Second)}
+	f.Cause = first.Title() + m.where() + " is absent, and holds "
+	if len(clients.seen) > 1 {
+		f.Cause = clients.title() + m.where() + " are absent, and hold "
+	}
+	f.Cause += counted(total, "message") + " of a shared subscription with QoS 2, which MQTT forbids giving to another member"
+	f.Remedy = "start the client with the same ID, and let workers subscribe with QoS 1 if another may repeat a job" +
+		m.howToDelete(&first.MQTTClient) + "; that drops these messages"
+	return f
 }
 
 // observe raises one finding for each cause, however many clients it concerns. It sorts the lists.
@@ -97,6 +131,9 @@ func (m *MQTT) observe(add report) {
 			add(m.lossFinding(left[:end]), 0)
 		}
 		left = left[end:]
+	}
+	if len(m.Stranded) > 0 {
+		add(m.strandedFinding(), 0)
 	}
 	if len(m.Filling) > 0 {
 		add(m.fillingFinding(), 0)

@@ -3,13 +3,15 @@ package findings
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"holdfast/internal/host/shell"
 	"holdfast/internal/losscause"
 	"holdfast/internal/mqtt/mqttlog"
 )
 
-const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the table [mqtt] on every member (the queues get at most half of the store)"
+const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the table [mqtt] on every member " +
+	"(the queues get at most half of the store and of the memory budget)"
 
 // mqttRemedies has the remedy for each cause. It gets the client with the largest count.
 var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
@@ -21,8 +23,14 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 			"and do not purge the streams of MQTT" + m.howToDeleteLoser(l)
 	},
 	mqttlog.OtherUser: always("give each client an ID of its own; another user has ended this session with its queue"),
-	mqttlog.NoTopic:   always("let the publishers use subjects without +, # or control characters, which no MQTT topic may have"),
-	mqttlog.TooLarge:  always("raise the maximum packet size in the client, or publish smaller messages on its topics"),
+	mqttlog.RemovedFilter: always("give each client an ID of its own, and let this one subscribe again; " +
+		"another user has removed subscriptions from its session, which is harmless if you have renamed the user"),
+	mqttlog.SessionLimit: func(m *MQTT, _ *MQTTLoss) string {
+		return "stored sessions have used up their share of the memory budget" + m.nameLongestAbsent() + "; delete forgotten ones with " +
+			"`holdfast sessions delete --absent 24h`, set max_session_absence in the table [mqtt], or give the members more memory"
+	},
+	mqttlog.NoTopic:  always("let the publishers use subjects without +, # or control characters, which no MQTT topic may have"),
+	mqttlog.TooLarge: always("raise the maximum packet size in the client, or publish smaller messages on its topics"),
 	mqttlog.SlowClient: always("let the client read faster or subscribe to fewer topics, or give it a client ID and a persistent session, " +
 		"whose queue is on disk"),
 	mqttlog.UnstoredWill: always("free up the space that was lacking, which `holdfast losses` names; connected subscribers have got these wills"),
@@ -47,6 +55,21 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.BadPacket: always("correct the client, or raise max_payload if its message is too large; a client repeats such a message " +
 		"at each connect, so nothing behind it arrives; `holdfast losses` names the fault"),
 	mqttlog.SubscriptionLimit: always("let the client use wildcards instead of many filters, or raise max_subscriptions if it is set"),
+}
+
+func (m *MQTT) nameLongestAbsent() string {
+	var names []string
+	for _, q := range m.LongestAbsent {
+		name := fmt.Sprintf("%.100q", q.Client)
+		if m.HasOthers {
+			name += " in account " + q.Account
+		}
+		names = append(names, name+" since "+q.AbsentSince.Format(time.DateOnly))
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return " (absent longest: " + strings.Join(names, ", ") + ")"
 }
 
 func always(remedy string) func(*MQTT, *MQTTLoss) string {

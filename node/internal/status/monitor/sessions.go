@@ -22,6 +22,8 @@ type Sessions interface {
 func (m *Monitor) ServeSessions(source Sessions) {
 	m.serveState("GET /sessions", func(r *http.Request) (any, error) { return source.List(r.FormValue("account")) })
 	m.serveState("GET /sessions/one", func(r *http.Request) (any, error) { return namedSession(source, r) })
+	m.serveState("GET /sessions/absent", func(r *http.Request) (any, error) { return listAbsent(source, r) })
+	m.serveState("POST /sessions/absent", func(r *http.Request) (any, error) { return deleteAbsent(source, r) })
 	m.serveState("GET /sessions/delete", func(r *http.Request) (any, error) {
 		s, err := namedSession(source, r)
 		if err != nil {

@@ -21,6 +21,9 @@ type Session struct {
 	User      string    `json:"user"`
 	Connected bool      `json:"connected"`
 	Since     time.Time `json:"since"` // when the connection began or ended
+	// Revision is opaque, and changes whenever a connection begins or ends.
+	Revision string        `json:"revision"`
+	Absence  time.Duration `json:"-"` // by the log's clock
 	// Persistent is true if the session outlasts its connection. The log has only the shared subscriptions of any other.
 	Persistent bool `json:"persistent"`
 	// ExpirySeconds counts from the end of the connection, and 4294967295 means never. Expires is set while it counts.
@@ -177,6 +180,18 @@ func (s *Session) DeletionPlan() string {
 		plan += "Its will is not published.\n"
 	}
 	return plan
+}
+
+// DeletionPlanOfAll describes the effect of deleting absent sessions.
+func DeletionPlanOfAll(sessions []Session) string {
+	var subscriptions, messages uint64
+	for i := range sessions {
+		subscriptions += uint64(sessions[i].SubscriptionCount)
+		messages += sessions[i].Queue.Messages
+	}
+	return SessionTable(sessions) + fmt.Sprintf("%s will be deleted with %s, %s, any unpublished wills and the counts of losses.",
+		counted(uint64(len(sessions)), "session", "sessions"), counted(subscriptions, "subscription", "subscriptions"),
+		counted(messages, "queued message", "queued messages"))
 }
 
 func describeMQTTLoss(l *findings.MQTTLoss) string {

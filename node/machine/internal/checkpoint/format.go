@@ -32,20 +32,21 @@ const (
 	KeyClearedLosses = 28 // the log index up to which the losses of consumers are cleared, by 0; from level 6 on
 	KeyLedger        = 29 // of a stream; from level 7 on; continues in pages like KeyStreamState
 	KeyDeclared      = 30 // the digests of the applied definitions, by 0; from level 4 on; continues in pages like KeyStreamState
-	// Package streaming has the kinds from 32 to 34, and package mqtt those from 35 to 37.
+	// Package streaming has the kinds from 32 to 34, and package mqtt those from 35 to 39.
 	KeyLevel = 255 // the cluster's level, by 0; absent at protocol.BaseLevel
 )
 
 const (
 	// Version is the version of the values. Each version only adds to the one before, so one decoder
-	// reads all. Version is written from level 8 on, LedgerVersion at level 7, LossVersion at level 6, MiddleVersion
-	// at the levels 3 to 5, and BaseVersion at protocol.BaseLevel.
-	Version       = 10
-	LedgerVersion = 9
-	LossVersion   = 8
-	MiddleVersion = 7
-	BaseVersion   = 6
-	OldestVersion = 5
+	// reads all. Version is written from level 9 on, OutcomeVersion at level 8, LedgerVersion at level 7, LossVersion at level 6,
+	// MiddleVersion at the levels 3 to 5, and BaseVersion at protocol.BaseLevel.
+	Version        = 11
+	OutcomeVersion = 10
+	LedgerVersion  = 9
+	LossVersion    = 8
+	MiddleVersion  = 7
+	BaseVersion    = 6
+	OldestVersion  = 5
 	// TrailerSize is the length of the version and the checksum at the end of a value.
 	TrailerSize = 5
 )

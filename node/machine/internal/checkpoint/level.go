@@ -19,8 +19,10 @@ func (w *Writer) RaiseLevel(level int) {
 
 func (w *Writer) version() byte {
 	switch {
-	case w.level >= feature.Outcomes:
+	case w.level >= feature.SharedQueues:
 		return Version
+	case w.level >= feature.Outcomes:
+		return OutcomeVersion
 	case w.level >= feature.Ledgers:
 		return LedgerVersion
 	case w.level >= feature.LossCounts:

@@ -38,8 +38,14 @@ type Accounts struct {
 	feeds  map[command.Incarnation]*Feed
 	byName map[string]*Registry
 	// held has the messages that queues refer to, by stream and sequence. A stream may have moved to another account.
-	held    map[command.Incarnation]*heldOfStream
-	changed []object // since the last checkpoint
+	held      map[command.Incarnation]*heldOfStream
+	heldCount uint64
+	changed   []object // since the last checkpoint
+
+	tracks        map[command.Incarnation]*tracksOfStream
+	matchedTracks []*[]*track // reused
+	unsettled     []*list     // have entries that are gone
+	unneeded      Place       // the last message that was removed because nothing referred to it
 
 	// The command being applied.
 	now    int64  // its time, which no other command has
@@ -51,7 +57,7 @@ type Accounts struct {
 func NewAccounts(streams Streams, checkpoints *checkpoint.Writer, memory *int64) *Accounts {
 	return &Accounts{
 		streams: streams, checkpoints: checkpoints, memory: memory,
-		byName: map[string]*Registry{}, held: map[command.Incarnation]*heldOfStream{},
+		byName: map[string]*Registry{}, held: map[command.Incarnation]*heldOfStream{}, tracks: map[command.Incarnation]*tracksOfStream{},
 	}
 }
 
@@ -88,7 +94,11 @@ func (all *Accounts) Open(account string) *Registry {
 
 // Removed follows the removal of a message from any stream.
 func (all *Accounts) Removed(account string, at Place, subject string, cause losscause.Cause) {
+	if at == all.unneeded {
+		return
+	}
 	r := all.byName[account]
+	all.unlist(at, subject, lossOf(r, at.Stream, cause))
 	if r != nil && at.Stream == r.RetainedStream {
 		r.forgetRetained(subject, at.Seq)
 	}
@@ -103,6 +113,7 @@ func (all *Accounts) Cleared(account string, stream command.Incarnation, cause l
 	if r != nil && stream == r.RetainedStream {
 		r.clearRetained()
 	}
+	all.unlistAll(stream, lossOf(r, stream, cause))
 	if of := all.held[stream]; of != nil {
 		for _, m := range of.bySeq {
 			all.lose(m, lossOf(r, stream, cause))
@@ -140,6 +151,7 @@ func (all *Accounts) Unbind(account string, stream command.Incarnation) {
 // Move gives an account the Registry of another, whose streams have moved to it. The connections of both end. The
 // sessions of the new account end too, so the caller checks with Registry.Uncovered first.
 func (all *Accounts) Move(from, to string) {
+	all.Settle()
 	if old := all.byName[to]; old != nil {
 		for _, s := range old.Sessions() {
 			old.end(s)
@@ -176,6 +188,9 @@ func (all *Accounts) Founded() {
 func (all *Accounts) Summary(hash func(numbers ...uint64) uint64) (sum uint64) {
 	for _, r := range all.byName {
 		sum += hash(r.serial, uint64(len(r.sessions)), uint64(len(r.connected)), uint64(r.filters.Len()), uint64(r.retained.Len()), r.queued)
+		if r.shares() {
+			sum += hash(r.serial, r.spanned, r.nextOrder, r.lastID, r.inWindows, r.used().memory)
+		}
 	}
 	return sum
 }

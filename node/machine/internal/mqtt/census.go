@@ -20,7 +20,7 @@ func (r *Registry) EachGroup() iter.Seq[*Group] { return maps.Values(r.groups) }
 func (q *queue) Registry() *Registry { return q.registry }
 
 // Bytes returns what the messages of the queue take in the queue stream.
-func (q *queue) Bytes() uint64 { return q.bytes }
+func (q *queue) Bytes() uint64 { return q.bytes + q.spanned().bytes }
 
 // QueuedBytes returns the size of the queue stream.
 func (r *Registry) QueuedBytes() uint64 {
@@ -37,6 +37,13 @@ func (q *queue) IsHalfFull() bool {
 	queues := uint64(len(r.sessions) + len(r.groups))
 	exceeds := func(own, ownLimit, total, totalLimit uint64) bool {
 		return own > ownLimit/2 || (total > totalLimit/2 && own*queues >= total)
+	}
+	if r.shares() {
+		// The subjects belong to no backlog, so the lengths decide who counts when the memory fills.
+		used, messages := r.used(), q.Messages()
+		fillsMemory := used.memory > r.Limits.Memory/2 && messages*queues >= r.Queued()
+		fillsStore := exceeds(q.Bytes(), r.Limits.Bytes, used.bytes, r.Limits.Bytes)
+		return messages > 0 && (messages > r.Limits.SessionMessages/2 || fillsMemory || fillsStore)
 	}
 	return q.count > 0 && (exceeds(q.count, r.Limits.SessionMessages, r.queued, r.Limits.Messages) ||
 		exceeds(q.bytes, r.Limits.SessionBytes, r.QueuedBytes(), r.Limits.Bytes))

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"slices"
 
 	"holdfast/node/machine/internal/checkpoint"
@@ -14,6 +15,7 @@ const (
 	keyRegistry = 35
 	keyGroup    = 36
 	keySession  = 37
+	keyBlock    = 39 // has the serial of its Registry, and its ID as the page
 )
 
 // saved is what a checkpoint knows of an object.
@@ -28,7 +30,7 @@ type saved struct {
 
 func (s *saved) state() *saved { return s }
 
-// object is a Registry, a Group, a Session or a Feed.
+// object is a Registry, a Group, a Session, a Feed or a block.
 type object interface {
 	state() *saved
 	kind() byte
@@ -60,10 +62,15 @@ func (all *Accounts) Checkpoint() {
 	for _, o := range all.changed {
 		s := o.state()
 		s.listed = false
-		if !s.deleted {
-			s.parts = all.checkpoints.Object(s.serial).PutParts(o.kind(), o.encode(), s.parts)
-			s.written = true
+		if s.deleted {
+			continue
 		}
+		if b, isBlock := o.(*block); isBlock {
+			b.pages().PutPage(keyBlock, b.serial, b.encode())
+		} else {
+			s.parts = all.checkpoints.Object(s.serial).PutParts(o.kind(), o.encode(), s.parts)
+		}
+		s.written = true
 	}
 	all.changed = nil
 }
@@ -82,12 +89,16 @@ func (all *Accounts) Digest(text func(string)) {
 		for _, s := range r.Sessions() {
 			add(s)
 		}
+		blocks := r.blocks()
+		for _, id := range slices.Sorted(maps.Keys(blocks)) {
+			add(blocks[id])
+		}
 	}
 }
 
 // Cut separates the pairs of this package from the other sorted pairs of a checkpoint.
 func Cut(all []protocol.Pair) (others, own []protocol.Pair) {
-	from, to := checkpoint.FindKind(all, keyRegistry), checkpoint.FindKind(all, keyFeed+1)
+	from, to := checkpoint.FindKind(all, keyRegistry), checkpoint.FindKind(all, keyBlock+1)
 	own = slices.Clone(all[from:to])
 	return slices.Delete(all, from, to), own
 }
@@ -107,6 +118,12 @@ func (all *Accounts) Restore(pairs []protocol.Pair) error {
 		o.state().parts = parts
 		o.state().written = true
 	}
+	for _, r := range registries {
+		isWhole := r.finishLists()
+		if !isWhole {
+			return fmt.Errorf("restore the MQTT queues of account %q: a list lacks a message: %w", r.Account, protocol.ErrMalformed)
+		}
+	}
 	for _, o := range all.changed {
 		o.state().listed = false
 	}
@@ -123,6 +140,9 @@ func (all *Accounts) restoreObject(registries map[uint64]*Registry, key []byte, 
 	if key[0] == keyRegistry {
 		registries[serial] = all.restoreRegistry(serial, in)
 		return registries[serial]
+	}
+	if key[0] == keyBlock {
+		return registries[serial].restoreBlock(key, in)
 	}
 	r := registries[in.Uvarint()]
 	switch {

@@ -17,6 +17,15 @@
 // A queue holds no bytes. It refers to a message of the account's queue stream, of its stream of retained messages, or of
 // a user's stream. So repair, encryption and backups cover the payloads, and all sessions share one copy.
 //
+// From level 9 on, a message that has to wait is no delivery yet. It is one entry in the list of its filter, and each queue
+// has a span of that list:
+//
+//	Session ── span ─┐
+//	Session ── span ─┴─ list ── track (for each stream) ── block ── entry
+//
+// So a publish does not visit the absent sessions that share a filter (share.go). Retained messages, messages that have been in
+// a window, and the queues of level 8 stay private deliveries. A queue merges both kinds in the order of the log (span.go).
+//
 // While a session has a connection, its oldest messages move into its window, where each gets a number. The packet ID
 // follows from that number, so it is committed before any member can send it. Every member applies the same commands, and
 // the one with the connection sends the window.

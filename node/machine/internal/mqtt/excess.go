@@ -1,32 +1,41 @@
 package mqtt
 
-import "holdfast/internal/mqtt/mqttlog"
+import (
+	"time"
+
+	"holdfast/internal/mqtt/mqttlog"
+)
 
 // AtRisk counts the messages of the queues that other limits would shorten.
 func (r *Registry) AtRisk(limits mqttlog.Limits) (messages uint64) {
 	stored := r.all.streams.Messages(r.QueueStream)
-	if r.queued > limits.Messages || stored != nil && stored.Bytes() > limits.Bytes {
-		return r.queued
+	if (!limits.AreShared() && r.queued > limits.Messages) || (stored != nil && stored.Bytes() > limits.Bytes) {
+		return r.Queued()
 	}
 	for _, q := range r.queues() {
-		if q.count > limits.SessionMessages || q.bytes > limits.SessionBytes {
-			messages += q.count
+		if q.Messages() > limits.SessionMessages || q.Bytes() > limits.SessionBytes {
+			messages += q.Messages()
 		}
 	}
 	return messages
 }
 
+// NeededTotals is NeededLimits without the limits of one queue, and visits none.
+func (r *Registry) NeededTotals() mqttlog.Limits {
+	// enforceTotals aims a thirty-second below a limit, and its last pass may take as much again.
+	used := r.used()
+	return mqttlog.Limits{Messages: r.queued + r.queued/15, Bytes: used.bytes + used.bytes/15, Memory: used.memory + used.memory/15}
+}
+
 // NeededLimits returns limits under which the queues keep their present sizes. It visits every queue, unless all are empty.
 func (r *Registry) NeededLimits() (needed mqttlog.Limits) {
-	if r.queued == 0 {
+	if r.Queued() == 0 {
 		return needed
 	}
-	// enforceTotals aims a thirty-second below a limit, and its last pass may take as much again.
-	needed.Messages = r.queued + r.queued/15
-	needed.Bytes = r.QueuedBytes() + r.QueuedBytes()/15
+	needed = r.NeededTotals()
 	cover := func(q *queue) {
-		needed.SessionMessages = max(needed.SessionMessages, q.count)
-		needed.SessionBytes = max(needed.SessionBytes, q.bytes)
+		needed.SessionMessages = max(needed.SessionMessages, q.Messages())
+		needed.SessionBytes = max(needed.SessionBytes, q.Bytes())
 	}
 	for s := range r.EachSession() {
 		cover(&s.queue)
@@ -35,4 +44,14 @@ func (r *Registry) NeededLimits() (needed mqttlog.Limits) {
 		cover(&g.queue)
 	}
 	return needed
+}
+
+// AbsentFor counts the sessions that have been absent for that many seconds at a time of the log, and have not expired.
+func (r *Registry) AbsentFor(seconds uint32, now int64) (sessions int) {
+	for s := range r.EachSession() {
+		if !s.Connected && now-s.Since >= int64(seconds)*int64(time.Second) && now < s.ExpiresAt() {
+			sessions++
+		}
+	}
+	return sessions
 }

@@ -25,6 +25,9 @@ func (r *Registry) encode() []byte {
 	for _, c := range r.ledger.counts {
 		dst = appendTexts(c.Loss.append(dst), c.ClientID, c.User, c.Group, c.Pattern, c.Detail)
 	}
+	if r.shares() {
+		dst = appendNumbers(r.Limits.AppendShared(dst), r.nextOrder, r.lastID)
+	}
 	return dst
 }
 
@@ -48,6 +51,12 @@ func (all *Accounts) restoreRegistry(serial uint64, in *protocol.Reader) *Regist
 		c.Detail = command.ReadText(in)
 		r.ledger.counts = append(r.ledger.counts, c)
 	})
+	r.Limits.ReadShared(in)
+	if r.shares() {
+		r.nextOrder = in.Uvarint()
+		r.lastID = in.Uvarint()
+		r.restoredLists = map[uint64]*list{}
+	}
 	r.restoreRetained()
 	return r
 }
@@ -99,6 +108,9 @@ func (s *Session) encode() []byte {
 	dst = appendNumbers(dst, uint64(len(s.Subscriptions)))
 	for _, sub := range s.Subscriptions {
 		dst = sub.Subscription.Append(dst)
+		if s.registry.shares() {
+			dst = appendTexts(dst, sub.maker, string(sub.Rights))
+		}
 	}
 	return s.queue.append(dst)
 }
@@ -133,9 +145,20 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 	each(in, func() {
 		var options mqttlog.Subscription
 		options.Read(in)
-		r.addSubscription(s, &options, 0)
+		if s.HasFilter(&options) {
+			in.Fail()
+			return
+		}
+		sub := r.addSubscription(s, &options, 0)
+		if r.shares() {
+			sub.maker = command.ReadText(in)
+			sub.setRights(mqttlog.Rights(command.ReadText(in)))
+		}
 	})
 	s.queue.restore(in)
+	if s.Connected {
+		r.inWindows += uint64(len(s.window))
+	}
 	s.measure()
 	if r.groups[0] != nil { // a subscription has named a group that the checkpoint lacks
 		in.Fail()
@@ -168,9 +191,13 @@ const (
 	bitDeclined
 	bitParked
 	bitConverted
+	bitOrder
 )
 
 func (q *queue) append(dst []byte) []byte {
+	if q.registry.shares() {
+		dst = q.appendSpans(dst)
+	}
 	dst = appendNumbers(dst, uint64(len(q.losses)))
 	for i := range q.losses {
 		dst = q.losses[i].append(dst)
@@ -194,6 +221,9 @@ func appendLive(dst []byte, list []Delivery, previous *Place, bits uint64) []byt
 }
 
 func (q *queue) restore(in *protocol.Reader) {
+	if q.registry.shares() {
+		each(in, func() { q.restoreSpan(in) })
+	}
 	each(in, func() { q.losses = append(q.losses, readLoss(in)) })
 	var previous Place
 	each(in, func() {
@@ -220,7 +250,7 @@ func (d *Delivery) append(dst []byte, previous *Place, bits uint64) []byte {
 	bits |= uint64(d.QoS|d.published.qos<<2) | bitIf(d.Retain, bitRetain) | bitIf(d.HasMessage(), bitMessage) |
 		bitIf(d.HasMessage() && d.message.at.Stream != previous.Stream, bitOtherStream) | bitIf(group != 0 || len(ids) > 0, bitOrigin) |
 		bitIf(d.Released, bitReleased) | bitIf(d.published.retain, bitPublishedRetain) | bitIf(d.lostBy != 0, bitLost) |
-		bitIf(d.declined != 0, bitDeclined) | bitIf(d.converted, bitConverted)
+		bitIf(d.declined != 0, bitDeclined) | bitIf(d.converted, bitConverted) | bitIf(d.order != 0, bitOrder)
 	dst = appendNumbers(dst, bits)
 	if bits&bitOtherStream != 0 {
 		dst = appendNumbers(dst, uint64(d.message.at.Stream))
@@ -240,6 +270,9 @@ func (d *Delivery) append(dst []byte, previous *Place, bits uint64) []byte {
 	}
 	if bits&bitDeclined != 0 {
 		dst = appendNumbers(dst, uint64(d.declined))
+	}
+	if bits&bitOrder != 0 {
+		dst = appendNumbers(dst, d.order)
 	}
 	return dst
 }
@@ -275,6 +308,9 @@ func (q *queue) readDelivery(in *protocol.Reader, bits uint64, previous *Place) 
 	}
 	if bits&bitDeclined != 0 {
 		d.declined = uint16(mqttlog.ReadAtMost(in, math.MaxUint16))
+	}
+	if bits&bitOrder != 0 {
+		d.order = in.Uvarint()
 	}
 	return d
 }

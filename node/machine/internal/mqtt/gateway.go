@@ -110,7 +110,7 @@ func (r *Registry) undoConversion(s *Session) {
 		}
 	}
 	s.waiting = nil
-	s.clear()
+	s.clearDeliveries()
 	s.waiting = own
 	s.releaseUpTo = 0
 	s.forgetUnreleased()
@@ -125,7 +125,7 @@ func (r *Registry) adoptFilters(s *Session, subscriptions []mqttlog.Subscription
 	}
 	for i := range subscriptions {
 		if sub := &subscriptions[i]; sub.Group == "" && sub.Pattern != "" {
-			r.subscribe(s, sub, false)
+			r.subscribe(s, &mqttlog.Command{Subscription: *sub})
 			delete(outdated, sub.Pattern)
 		}
 	}
@@ -134,6 +134,9 @@ func (r *Registry) adoptFilters(s *Session, subscriptions []mqttlog.Subscription
 	}
 	own := slices.DeleteFunc(slices.Clone(s.waiting), func(d Delivery) bool { return d.converted })
 	converted := slices.DeleteFunc(s.waiting, func(d Delivery) bool { return !d.converted })
+	for i := range converted {
+		converted[i].order = 0
+	}
 	s.waiting = append(converted, own...)
 	r.all.touch(s)
 }
@@ -183,7 +186,7 @@ func (r *Registry) Enqueue(targets []mqttlog.Target, store func() Place) {
 	}
 	for _, s := range sessions {
 		r.fill(s)
-		s.shrink(r.Limits.SessionMessages, r.Limits.SessionBytes)
+		s.enforceLimit()
 	}
 	r.enforceTotals()
 }

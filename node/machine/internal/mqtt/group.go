@@ -30,7 +30,7 @@ func (r *Registry) openGroup(pattern, name string, serial uint64) *Group {
 	g.queue = queue{saved: saved{serial: serial}, registry: r, group: g}
 	of.groups = slices.Insert(of.groups, at, g)
 	r.groups[serial] = g
-	*r.all.memory += mqttlog.SessionMemory
+	r.chargeSubscriptions(mqttlog.SessionMemory)
 	r.all.touch(g)
 	return g
 }
@@ -48,13 +48,13 @@ func (r *Registry) leaveGroup(of *subscribers, sub *Subscription) {
 	at, _ = of.findGroup(g.Name)
 	of.groups = slices.Delete(of.groups, at, at+1)
 	delete(r.groups, g.serial)
-	*r.all.memory -= mqttlog.SessionMemory
+	r.chargeSubscriptions(-mqttlog.SessionMemory)
 	r.all.forget(g)
 }
 
 // distribute hands the waiting messages to the members that have space, in turn.
 func (r *Registry) distribute(g *Group) {
-	for passed := 0; g.count > 0 && passed < len(g.members); {
+	for passed := 0; g.hasWaiting() && passed < len(g.members); {
 		at := g.turn % len(g.members)
 		g.turn = at + 1
 		r.all.touch(g)

@@ -88,6 +88,10 @@ func (r *Registry) forgetWill(s *Session) {
 	switch {
 	case s.Connected:
 	case s.ExpiresAt() <= r.all.now:
+		if r.shares() {
+			r.all.Settle()
+			s.countExpiry()
+		}
 		r.end(s)
 	default:
 		r.emit(Event{Kind: mqttlog.Rescheduled, Session: s})
@@ -131,6 +135,10 @@ func (r *Registry) announceOffer(m *message, where command.Location) {
 // offer queues a message for its subscribers.
 func (r *Registry) offer(subject string, p published, to audience, store func() Place) {
 	r.match(subject)
+	if r.shares() {
+		r.share(subject, p, to.publisher, store)
+		return
+	}
 	groups := r.findTargets(p, to)
 	if len(r.targets)+groups == 0 {
 		return
@@ -162,11 +170,11 @@ func (r *Registry) offer(subject string, p published, to audience, store func() 
 	for i := range r.targets {
 		s := r.targets[i].first.session
 		r.fill(s)
-		s.shrink(r.Limits.SessionMessages, r.Limits.SessionBytes)
+		s.enforceLimit()
 	}
 	r.eachMatchedGroup(to, func(g *Group) {
 		r.distribute(g)
-		g.shrink(r.Limits.SessionMessages, r.Limits.SessionBytes)
+		g.enforceLimit()
 	})
 	r.enforceTotals()
 }
@@ -220,5 +228,6 @@ func (r *Registry) eachMatchedGroup(to audience, visit func(*Group)) {
 
 func (q *queue) push(d Delivery, m *message) {
 	q.refer(&d, m)
+	d.order = q.registry.nextOrder
 	q.waiting = append(q.waiting, d)
 }

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"slices"
 
+	"holdfast/internal/heap"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/ram"
 )
@@ -58,6 +59,7 @@ type Delivery struct {
 	message *message // nil once the queue has let go of it
 	origin  *origin
 	Number  uint64 // in the window; 0 before
+	order   uint64 // while it waits: it goes before the entries of spans from this order on
 	slot    int32  // in message.holders
 	QoS     byte
 	Retain  bool
@@ -111,10 +113,16 @@ type queue struct {
 	parked       []Delivery
 	count, bytes uint64 // of the deliveries that have their message
 	losses       []Loss
+
+	// The deliveries are private. The spans have the other waiting messages.
+	spans heap.Heap[*span]
+	// The sums over the spans.
+	counted tally
+	credit  uint64
 }
 
 // Messages returns the number of messages in the queue.
-func (q *queue) Messages() uint64 { return q.count }
+func (q *queue) Messages() uint64 { return q.count + q.spanned().messages }
 
 func (q *queue) touch() {
 	if q.session != nil {
@@ -130,28 +138,36 @@ func (r *Registry) hold(at Place) *message {
 	if m := of.find(at.Seq); m != nil {
 		return m
 	}
-	messages := r.all.streams.Messages(at.Stream)
-	if messages == nil {
-		return nil
-	}
-	record, exists := messages.Index().Get(at.Seq)
+	bytes, exists := r.sizeAt(at)
 	if !exists {
 		return nil
 	}
-	m := &message{at: at}
-	if at.Stream == r.QueueStream {
-		m.bytes = uint32(messages.Size(len(messages.Subjects().Name(record.Subject)), record.Content))
-	}
+	m := &message{at: at, bytes: bytes}
 	if of == nil {
 		of = &heldOfStream{bySeq: map[uint64]*message{}}
 		r.all.held[at.Stream] = of
 	}
 	of.bySeq[at.Seq] = m
+	r.all.heldCount++
 	*r.all.memory += mqttlog.MessageMemory
 	return m
 }
 
+// sizeAt returns the bytes that a message takes in the queue stream, or 0 in any other.
+func (r *Registry) sizeAt(at Place) (bytes uint32, exists bool) {
+	messages := r.all.streams.Messages(at.Stream)
+	if messages == nil {
+		return 0, false
+	}
+	record, exists := messages.Index().Get(at.Seq)
+	if !exists || at.Stream != r.QueueStream {
+		return 0, exists
+	}
+	return uint32(messages.Size(len(messages.Subjects().Name(record.Subject)), record.Content)), true
+}
+
 func (all *Accounts) unhold(m *message) {
+	all.heldCount--
 	of := all.held[m.at.Stream]
 	delete(of.bySeq, m.at.Seq)
 	of.bySeq = ram.Shrunk(of.bySeq, &of.peak)
@@ -210,7 +226,7 @@ func (q *queue) letGo(d *Delivery) {
 	}
 	r.all.unhold(m)
 	if m.at.Stream == r.QueueStream {
-		r.all.streams.Remove(m.at)
+		r.all.removeIfUnneeded(m.at)
 	}
 }
 
@@ -253,10 +269,13 @@ func (q *queue) skipGone() bool {
 	return len(q.waiting) > 0
 }
 
-// pop removes the oldest waiting delivery, which must exist. It still refers to its message.
+// pop removes the oldest waiting delivery, after hasWaiting. It still refers to its message.
 func (q *queue) pop() Delivery {
-	q.skipGone()
+	if q.isSpanNext() {
+		return q.spans[0].pop()
+	}
 	d := q.waiting[0]
+	d.order = 0
 	q.waiting = dropFirst(q.waiting)
 	return d
 }
@@ -273,8 +292,14 @@ func dropFirst(list []Delivery) []Delivery {
 	return list[:0]
 }
 
-// clear discards all deliveries.
+// clear discards all messages.
 func (q *queue) clear() {
+	q.registry.all.Settle()
+	q.advanceSpans(openEnd)
+	q.clearDeliveries()
+}
+
+func (q *queue) clearDeliveries() {
 	for _, list := range [...][]Delivery{q.window, q.parked, q.waiting} {
 		for i := range list {
 			q.letGo(&list[i])
@@ -288,14 +313,19 @@ func (q *queue) clear() {
 // shrink drops messages until the queue is within the bounds. The oldest go first, because a device needs the latest
 // command more than the first. The window comes last, because its client may have those messages already.
 func (q *queue) shrink(count, bytes uint64) {
-	isOver := func() bool { return q.count > count || q.bytes > bytes }
+	q.revokeCredit()
+	isOver := func() bool { return q.Messages() > count || q.bytes > bytes }
 	for ; isOver() && len(q.parked) > 0; q.parked = dropFirst(q.parked) {
 		if q.parked[0].HasMessage() {
 			q.letGo(&q.parked[0])
 			q.countLoss(mqttlog.FullQueue)
 		}
 	}
-	for isOver() && q.skipGone() {
+	for isOver() && q.hasWaiting() {
+		if q.isSpanNext() {
+			q.dropFromSpans(q.Messages() - count)
+			continue
+		}
 		d := q.pop()
 		q.letGo(&d)
 		q.countLoss(mqttlog.FullQueue)
@@ -311,6 +341,10 @@ func (q *queue) shrink(count, bytes uint64) {
 // enforceTotals shortens the longest queues while all queues together exceed a limit. So an absent device cannot push
 // out the few messages of another. Each pass visits all queues, so it frees more than it must.
 func (r *Registry) enforceTotals() {
+	if r.shares() {
+		r.freeSpace()
+		return
+	}
 	if r.queued <= r.Limits.Messages && r.QueuedBytes() <= r.Limits.Bytes {
 		return
 	}
@@ -346,5 +380,5 @@ func (r *Registry) queues() (queues []*queue) {
 	for _, g := range r.Groups() {
 		queues = append(queues, &g.queue)
 	}
-	return slices.DeleteFunc(queues, func(q *queue) bool { return q.count == 0 })
+	return slices.DeleteFunc(queues, func(q *queue) bool { return q.Messages() == 0 })
 }

@@ -34,12 +34,19 @@ type Registry struct {
 	stopped   []mqttlog.Connection // oldest first
 	ledger    ledger
 
-	queued         uint64 // messages, counted once for each queue
-	retainedMemory int64
+	queued        uint64           // deliveries that have their message
+	spanned       uint64           // entries of lists, counted once for each span
+	inWindows     uint64           // deliveries in the windows of connected sessions
+	nextOrder     uint64           // see list
+	lastID        uint64           // see takeID
+	restoredLists map[uint64]*list // during a restore
+
+	retainedMemory, listMemory, sessionMemory, subscriptionMemory int64
 
 	// Reused by each publish.
-	matches []*subscribers
-	targets []target
+	matches   []*subscribers
+	targets   []target
+	receivers receivers
 }
 
 func (all *Accounts) newRegistry(account string, serial uint64) *Registry {
@@ -56,8 +63,18 @@ func (all *Accounts) newRegistry(account string, serial uint64) *Registry {
 func (r *Registry) Configure(queue, retained command.Incarnation, limits mqttlog.Limits) {
 	r.QueueStream = queue
 	r.RetainedStream = retained
-	r.Limits = limits
 	r.all.touch(r)
+	switch {
+	case r.shares() && !limits.AreShared(): // no conversion goes back
+		return
+	case !r.shares() && limits.AreShared():
+		r.convert()
+	case limits.SessionMessages < r.Limits.SessionMessages:
+		for _, s := range r.sessions {
+			s.revokeCredit()
+		}
+	}
+	r.Limits = limits
 }
 
 // LogID tells this account and cluster from others: it has the fastest bits of the time of its creation. r may be nil.
@@ -107,7 +124,7 @@ func (r *Registry) Hosts() []uint64 { return slices.Sorted(maps.Keys(r.hosts)) }
 func (r *Registry) HasHost(host uint64) bool { return r != nil && r.hosts[host] > 0 }
 
 // Queued returns the number of messages in all queues.
-func (r *Registry) Queued() uint64 { return r.queued }
+func (r *Registry) Queued() uint64 { return r.queued + r.spanned }
 
 // Uncovered returns the oldest session that outlasts its connection and has no namesake in another Registry, or nil.
 func (r *Registry) Uncovered(other *Registry) *Session {
@@ -121,7 +138,12 @@ func (r *Registry) Uncovered(other *Registry) *Session {
 
 // Apply applies a command of any kind but mqttlog.Open and mqttlog.Publish.
 func (r *Registry) Apply(c *mqttlog.Command) {
+	r.all.Settle()
 	switch c.Kind {
+	case mqttlog.Restrict:
+		r.restrict(c)
+	case mqttlog.ForgetWill:
+		r.dropWill(c)
 	case mqttlog.Connect:
 		r.connect(c)
 	case mqttlog.EndHost:
@@ -147,8 +169,11 @@ func (r *Registry) applyToSession(c *mqttlog.Command) mqttlog.Outcome {
 	case mqttlog.Detach:
 		r.disconnect(s, c)
 	case mqttlog.Subscribe:
-		r.subscribe(s, &c.Subscription, c.Has(mqttlog.Replay))
+		r.subscribe(s, c)
 	case mqttlog.Unsubscribe:
+		if at, exists := findFilter(s.Subscriptions, &c.Subscription); exists {
+			s.countForeign(s.User, s.Subscriptions[at])
+		}
 		r.unsubscribe(s, &c.Subscription)
 	case mqttlog.Release:
 		s.release(c.PacketID)

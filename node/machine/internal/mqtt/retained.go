@@ -80,11 +80,12 @@ func (r *Registry) queueRetained(sub *Subscription) {
 	}
 	s := sub.session
 	for _, one := range r.RetainedMatching(sub.Pattern) {
-		if one.QoS > 0 {
-			s.push(Delivery{origin: sub.origin, QoS: min(one.QoS, sub.QoS), Retain: true}, r.hold(Place{r.RetainedStream, one.Seq}))
+		at := Place{r.RetainedStream, one.Seq}
+		if one.QoS > 0 && (sub.Rights == "" || sub.Rights.Permit(r.all.subjectAt(at)[mqttlog.RetainedPrefix:])) {
+			s.push(Delivery{origin: sub.origin, QoS: min(one.QoS, sub.QoS), Retain: true}, r.hold(at))
 		}
 	}
 	r.fill(s)
-	s.shrink(r.Limits.SessionMessages, r.Limits.SessionBytes)
+	s.enforceLimit()
 	r.enforceTotals()
 }

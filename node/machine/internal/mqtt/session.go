@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"math"
+	"slices"
 	"time"
 
 	"holdfast/internal/mqtt/mqttlog"
@@ -54,6 +55,7 @@ func (s *Session) measure() {
 		bytes += int64(len(w.Subject) + len(w.Header) + len(w.Payload))
 	}
 	*s.registry.all.memory += bytes - s.bytes
+	s.registry.sessionMemory += bytes - s.bytes
 	s.bytes = bytes
 }
 
@@ -90,10 +92,10 @@ const never = math.MaxInt64
 
 // ExpiresAt returns the log's time at which a session without a connection ends.
 func (s *Session) ExpiresAt() int64 {
-	if s.Connected || s.Expiry == mqttlog.NeverExpires {
+	if s.Connected || s.Lifetime() == mqttlog.NeverExpires {
 		return never
 	}
-	return s.Since + int64(s.Expiry)*int64(time.Second)
+	return s.Since + int64(s.Lifetime())*int64(time.Second)
 }
 
 // Due returns the log's time at which the leader has to publish the will or, without one, to end the session.
@@ -123,11 +125,11 @@ func (r *Registry) connect(c *mqttlog.Command) {
 	switch {
 	case s == nil:
 	case !s.Resumes(c, r.all.now):
-		endedBy := c.User
 		if r.all.now >= s.ExpiresAt() {
-			endedBy = s.User // who has set the expiry
+			s.countExpiry()
+		} else {
+			s.countUnlessOwner(c.User)
 		}
-		s.countUnlessOwner(endedBy)
 		r.end(s) // MQTT-3.1.2-4
 	case s.Connected:
 		r.detach(s, s.lastNumber) // MQTT-3.1.4-3
@@ -139,7 +141,7 @@ func (r *Registry) connect(c *mqttlog.Command) {
 		s = r.newSession(c.ClientID, uint64(r.all.now))
 		s.Durable = c.Expiry > 0
 	}
-	s.User = c.User
+	s.changeUser(c.User)
 	s.Owner = cmp.Or(s.Owner, c.User)
 	s.Expiry = c.Expiry
 	s.Will = c.Will
@@ -152,13 +154,17 @@ func (r *Registry) connect(c *mqttlog.Command) {
 	r.all.touch(s)
 	r.emit(Event{Kind: mqttlog.Connected, Outcome: outcome, Flags: c.Flags, From: c.From, Request: c.Request, Session: s})
 	r.fill(s)
+	for _, sub := range s.groups {
+		r.collectShared(sub)
+	}
 }
 
 // countUnlessOwner counts the queue as lost if a user is about to end the session of another.
 func (s *Session) countUnlessOwner(user string) {
-	if s.Owner != "" && s.Owner != user && s.count > 0 {
-		s.countLosses(mqttlog.OtherUser, s.count)
+	if s.Owner != "" && s.Owner != user && s.Messages() > 0 {
+		s.countLosses(mqttlog.OtherUser, s.Messages())
 	}
+	s.countForeign(user, s.Subscriptions...)
 }
 
 func (r *Registry) newSession(clientID string, serial uint64) *Session {
@@ -171,6 +177,8 @@ func (r *Registry) newSession(clientID string, serial uint64) *Session {
 func (r *Registry) attach(s *Session) {
 	s.Connected = true
 	s.readyIn = 0
+	s.revokeCredit()
+	r.inWindows += uint64(len(s.window))
 	r.connected[s.Holder] = s
 	r.hosts[s.Holder.Host]++
 }
@@ -185,6 +193,7 @@ func (r *Registry) disconnect(s *Session, c *mqttlog.Command) {
 	}
 	s.measure()
 	r.detach(s, c.Sent)
+	r.passOnShared(s)
 }
 
 // endHost ends the connections of a broker that is gone. Nobody knows which deliveries they have sent.
@@ -192,10 +201,12 @@ func (r *Registry) endHost(host uint64) {
 	if r.hosts[host] == 0 {
 		return
 	}
-	for _, s := range r.Sessions() {
-		if s.Connected && s.Holder.Host == host {
-			r.detach(s, s.lastNumber)
-		}
+	ended := slices.DeleteFunc(r.Sessions(), func(s *Session) bool { return !s.Connected || s.Holder.Host != host })
+	for _, s := range ended {
+		r.detach(s, s.lastNumber)
+	}
+	for _, s := range ended {
+		r.passOnShared(s)
 	}
 }
 
@@ -220,6 +231,7 @@ func (r *Registry) detach(s *Session, sent uint64) {
 
 func (r *Registry) unlink(s *Session, flags mqttlog.Flags) {
 	s.Connected = false
+	r.inWindows -= uint64(len(s.window))
 	s.Since = r.all.now
 	delete(r.connected, s.Holder)
 	r.hosts[s.Holder.Host]--
@@ -244,7 +256,7 @@ func (r *Registry) endSession(c *mqttlog.Command) {
 		r.ledger.forget(r, c.ClientID)
 		r.respond(c, mqttlog.Done)
 	case s.Will == nil && s.ExpiresAt() <= r.all.now:
-		s.countUnlessOwner(s.User)
+		s.countExpiry()
 		r.end(s)
 	default:
 		r.emit(Event{Kind: mqttlog.Rescheduled, Session: s})

@@ -12,6 +12,11 @@ type Subscription struct {
 	mqttlog.Subscription
 	session *Session
 	origin  *origin // for the deliveries that only this subscription causes
+
+	// These belong to feature.SharedQueues.
+	Rights mqttlog.Rights
+	maker  string // the user who has first subscribed; "" if unknown
+	span   *span  // the open one, or nil
 }
 
 func findFilter(list []*Subscription, filter *mqttlog.Subscription) (at int, found bool) {
@@ -30,6 +35,9 @@ type subscribers struct {
 	pattern string
 	direct  []*Subscription // see isQueued; by the age of their sessions
 	groups  []*Group        // by name
+	// A publish with feature.SharedQueues visits these two instead of direct.
+	idle  []*Subscription // those that fill a queue and have no open span, in the same order
+	lists []*list         // of the open spans
 }
 
 func (of *subscribers) findGroup(name string) (at int, found bool) {
@@ -45,17 +53,17 @@ func (r *Registry) Queues(subject string) bool {
 // Receivers reports whether any queue gets a message with that subject and QoS, and whether all of those keep up. A queue
 // keeps up if it has a connection, and at most so many bytes.
 func (r *Registry) Receivers(subject string, qos byte, backlogBytes uint64) (exist, keepUp bool) {
-	keepsUp := func(sub *Subscription) bool { return sub.session.Connected && sub.session.queue.bytes <= backlogBytes }
+	keepsUp := func(sub *Subscription) bool { return sub.session.Connected && sub.session.Bytes() <= backlogBytes }
 	r.match(subject)
 	for _, of := range r.matches {
 		for _, g := range of.groups {
 			exist = true
-			if g.count > 0 || !slices.ContainsFunc(g.members, keepsUp) {
+			if g.Messages() > 0 || !slices.ContainsFunc(g.members, keepsUp) {
 				return true, false
 			}
 		}
 		for _, sub := range of.direct {
-			if min(qos, sub.QoS) == 0 {
+			if min(qos, sub.QoS) == 0 || !sub.Rights.Permit(subject) {
 				continue
 			}
 			exist = true
@@ -97,35 +105,62 @@ func (r *Registry) Patterns() (patterns []string) {
 func (sub *Subscription) isQueued() bool { return sub.QoS > 0 || sub.Group != "" || sub.ID != 0 }
 
 func (sub *Subscription) memory() int64 {
-	return int64(mqttlog.SubscriptionMemory + 2*len(sub.Pattern) + len(sub.Group))
+	return int64(mqttlog.SubscriptionMemory + 2*len(sub.Pattern) + len(sub.Group) + len(sub.Rights))
 }
 
 // subscribe adds a subscription, or replaces the options of one with the same filter (MQTT-3.8.4-3).
-func (r *Registry) subscribe(s *Session, options *mqttlog.Subscription, replay bool) {
+func (r *Registry) subscribe(s *Session, c *mqttlog.Command) {
+	options := &c.Subscription
 	at, exists := findFilter(s.Subscriptions, options)
-	switch {
-	case !exists:
+	if exists {
+		r.replaceOptions(s.Subscriptions[at], options)
+	} else {
 		r.addSubscription(s, options, uint64(r.all.now))
-	case options.Group == "":
-		r.unsubscribe(s, options)
-		r.addSubscription(s, options, 0)
-	default: // the group must not lose its last member
-		sub := s.Subscriptions[at]
-		sub.Subscription = *options
-		sub.origin = newOrigin(options.ID, sub.origin.group)
 	}
-	if replay && options.Group == "" {
-		r.queueRetained(s.Subscriptions[at])
+	sub := s.Subscriptions[at]
+	if r.shares() {
+		sub.maker = cmp.Or(sub.maker, s.User)
+		if sub.IsNarrowedBy(s.User) {
+			sub.setRights(c.Rights)
+		}
+	}
+	switch {
+	case options.Group != "":
+		r.collectShared(sub)
+	case c.Has(mqttlog.Replay):
+		r.queueRetained(sub)
 	}
 	r.fill(s)
 }
 
+func (r *Registry) replaceOptions(sub *Subscription, options *mqttlog.Subscription) {
+	s := sub.session
+	if sub.QoS > 0 && options.QoS == 0 { // it keeps no messages any more
+		s.countForeign(s.User, sub)
+	}
+	switch {
+	case r.shares() && sub.Subscription == *options: // it keeps its span
+	case options.Group == "":
+		r.unsubscribe(s, options)
+		replacement := r.addSubscription(s, options, 0)
+		replacement.maker = sub.maker
+	default: // the group must not lose its last member
+		sub.Subscription = *options
+		sub.origin = newOrigin(options.ID, sub.origin.group)
+	}
+}
+
+func (r *Registry) chargeSubscriptions(bytes int64) {
+	r.subscriptionMemory += bytes
+	*r.all.memory += bytes
+}
+
 // addSubscription gives a new group the serial.
-func (r *Registry) addSubscription(s *Session, options *mqttlog.Subscription, serial uint64) {
+func (r *Registry) addSubscription(s *Session, options *mqttlog.Subscription, serial uint64) *Subscription {
 	sub := &Subscription{Subscription: *options, session: s}
 	at, _ := findFilter(s.Subscriptions, options)
 	s.Subscriptions = slices.Insert(s.Subscriptions, at, sub)
-	*r.all.memory += sub.memory()
+	r.chargeSubscriptions(sub.memory())
 	var g *Group
 	switch {
 	case options.Group != "":
@@ -136,8 +171,13 @@ func (r *Registry) addSubscription(s *Session, options *mqttlog.Subscription, se
 	case sub.isQueued():
 		of := r.subscribersOf(options.Pattern)
 		of.direct = slices.Insert(of.direct, findSession(of.direct, s), sub)
+		if sub.fillsQueue() {
+			of.addIdle(sub)
+			sub.closeAffected()
+		}
 	}
 	sub.origin = newOrigin(options.ID, g)
+	return sub
 }
 
 func (r *Registry) subscribersOf(pattern string) *subscribers {
@@ -157,11 +197,15 @@ func (r *Registry) unsubscribe(s *Session, filter *mqttlog.Subscription) {
 	}
 	sub := s.Subscriptions[at]
 	s.Subscriptions = slices.Delete(s.Subscriptions, at, at+1)
-	*r.all.memory -= sub.memory()
+	r.chargeSubscriptions(-sub.memory())
 	if !sub.isQueued() {
 		return
 	}
 	of := r.filters.Get(sub.Pattern)
+	if sub.fillsQueue() {
+		sub.closeAffected()
+		of.removeIdle(sub)
+	}
 	if sub.Group == "" {
 		at = findSession(of.direct, s)
 		of.direct = slices.Delete(of.direct, at, at+1)

@@ -38,13 +38,10 @@ func (s *Session) HasPacketID(id uint16) bool {
 	return slices.ContainsFunc(s.window, func(d Delivery) bool { return d.PacketID() == id })
 }
 
-// Waiting returns the number of the session's own messages that wait behind its window. Some of them may be gone.
-func (s *Session) Waiting() uint64 { return uint64(len(s.waiting)) }
-
 // AwaitsAcks reports whether an ack would let the session take another message.
 func (s *Session) AwaitsAcks() bool {
-	hasShared := func(sub *Subscription) bool { return sub.origin.group.count > 0 }
-	return len(s.waiting) > 0 || s.owesReleases() || slices.ContainsFunc(s.groups, hasShared)
+	hasShared := func(sub *Subscription) bool { return sub.origin.group.Messages() > 0 }
+	return len(s.waiting)+len(s.spans) > 0 || s.owesReleases() || slices.ContainsFunc(s.groups, hasShared)
 }
 
 func (s *Session) owesReleases() bool { return s.lastNumber < s.releaseUpTo }
@@ -54,13 +51,13 @@ func (r *Registry) fill(s *Session) {
 	for s.Connected && len(s.window) < s.windowLimit && s.owesReleases() {
 		r.addToWindow(s, Delivery{QoS: 2, Released: true})
 	}
-	for s.Connected && len(s.window) < s.windowLimit && s.skipGone() {
+	for s.hasSpace() && s.hasWaiting() {
 		r.addToWindow(s, s.pop())
 	}
 	for took := true; took; {
 		took = false
 		for _, sub := range s.groups {
-			if sub.origin.group.count > 0 && s.takesShared() {
+			if s.takesShared() && sub.origin.group.hasWaiting() {
 				r.handOver(sub)
 				took = true
 			}
@@ -76,6 +73,7 @@ func (r *Registry) addToWindow(s *Session, d Delivery) {
 	}
 	d.Number = s.lastNumber
 	s.window = append(s.window, d)
+	r.inWindows++
 	r.all.touch(s)
 	r.announceReady(s)
 }
@@ -139,7 +137,7 @@ func (r *Registry) settle(s *Session, ack mqttlog.Ack) {
 	}
 	switch {
 	case ack.Kind == mqttlog.AckDone, ack.Kind == mqttlog.AckReceived:
-		if d.HasMessage() && s.count == 1 {
+		if d.HasMessage() && s.Messages() == 1 {
 			s.Owner = s.User
 		}
 	case ack.Kind == mqttlog.AckTooLarge:
@@ -161,6 +159,7 @@ func (r *Registry) settle(s *Session, ack mqttlog.Ack) {
 func (s *Session) takeFromWindow(at int) Delivery {
 	d := s.window[at]
 	d.Number = 0
+	s.registry.inWindows--
 	if at == 0 {
 		s.window = dropFirst(s.window)
 	} else {
@@ -176,11 +175,12 @@ func (r *Registry) withhold(s *Session, d Delivery, parks bool) {
 	switch next := d.nextMember(s); {
 	case next != nil:
 		d.declined++
+		d.order = r.nextOrder
 		d.assignTo(next)
 		s.transfer(&d, &next.session.queue)
 		next.session.waiting = append(next.session.waiting, d)
 		r.fill(next.session)
-		next.session.shrink(r.Limits.SessionMessages, r.Limits.SessionBytes)
+		next.session.enforceLimit()
 	case parks:
 		s.parked = append(s.parked, d)
 	default:

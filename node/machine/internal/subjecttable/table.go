@@ -272,3 +272,6 @@ func (t *Table) Shrink() {
 func (t *Table) Memory() int64 {
 	return int64(len(t.list)*ram.SubjectBytes+t.peak*ram.SubjectKeyBytes+4*cap(t.free)) + t.nameBytes + t.peakNameBytes + t.inexactLast.Memory()
 }
+
+// NameBytes returns the RAM of the names of the live subjects. Unlike Memory, it depends only on those names.
+func (t *Table) NameBytes() int64 { return t.nameBytes }

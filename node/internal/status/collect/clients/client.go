@@ -17,6 +17,13 @@ const (
 	MQTT = "mqtt"
 )
 
+// The states of a client.
+const (
+	Connected = "connected"
+	Absent    = "absent" // it has a session
+	Gone      = "gone"
+)
+
 // These bound the response about one client.
 const (
 	maxConnections   = 20
@@ -61,6 +68,7 @@ type Query struct {
 	ID    string
 	After string // the last ID of the previous page
 	Match string // in lower case; a part of the name or the protocol, or of what else tells a client from others
+	State string `json:"-"` // "" for all
 	Limit int
 }
 
@@ -135,6 +143,16 @@ func (l *listing) merge(part *Client) {
 	if part.LastEnded != nil {
 		client.noteEnded(part.LastEnded)
 	}
+}
+
+func (c *Client) state() string {
+	switch {
+	case c.ConnectionCount > 0, c.Session != nil && c.Session.Connected:
+		return Connected
+	case c.Session != nil:
+		return Absent
+	}
+	return Gone
 }
 
 func (c *Client) noteEnded(ended *Connection) {

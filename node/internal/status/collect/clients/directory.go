@@ -87,6 +87,26 @@ func (d *Directory) List(ctx context.Context, q Query) (Page, error) {
 	if err != nil {
 		return Page{}, err
 	}
+	if q.State == "" {
+		return d.merge(ctx, q, sessions), nil
+	}
+	// No member knows the state of a client by itself, so this searches merged pages.
+	const searchedClients = 500
+	page, search := Page{Items: []*Client{}}, q
+	search.Limit = searchedClients
+	for {
+		part := d.merge(ctx, search, sessions)
+		page.Items = append(page.Items, slices.DeleteFunc(part.Items, func(c *Client) bool { return c.state() != q.State })...)
+		page.Missing = slices.Compact(slices.Sorted(slices.Values(append(page.Missing, part.Missing...))))
+		if part.Next == "" || len(page.Items) > q.Limit || ctx.Err() != nil {
+			return page.cut(q.Limit), ctx.Err()
+		}
+		search.After = part.Next
+	}
+}
+
+// merge returns a page of the sessions and of the connections at all members, in any state.
+func (d *Directory) merge(ctx context.Context, q Query, sessions []nodestatus.Session) Page {
 	responses, missing := d.askAll(ctx, frame{Query: &q})
 	l := newListing(q)
 	for i := range sessions {
@@ -102,12 +122,15 @@ func (d *Directory) List(ctx context.Context, q Query) (Page, error) {
 			l.merge(part)
 		}
 	}
-	page := Page{Items: l.first(), Missing: missing}
-	if len(page.Items) > q.Limit {
-		page.Items = page.Items[:q.Limit]
-		page.Next = page.Items[q.Limit-1].ID
+	return Page{Items: l.first(), Missing: missing}.cut(q.Limit)
+}
+
+func (p Page) cut(limit int) Page {
+	if len(p.Items) > limit {
+		p.Items = p.Items[:limit]
+		p.Next = p.Items[limit-1].ID
 	}
-	return page, nil
+	return p
 }
 
 func (d *Directory) sessionsOf(q Query) ([]nodestatus.Session, error) {

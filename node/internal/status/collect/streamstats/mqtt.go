@@ -49,8 +49,24 @@ func describeCounts(r *machine.MQTTRegistry, counts []machine.MQTTCount, at Mome
 
 // mqttReader finds the losses and the filling queues of all accounts.
 type mqttReader struct {
-	clock    Clock
-	accounts []*findings.MQTT
+	clock         Clock
+	accounts      []*findings.MQTT
+	longestAbsent []findings.MQTTQueue
+}
+
+func absentQueue(s *machine.MQTTSession, messages uint64, at Moment) findings.MQTTQueue {
+	client := findings.MQTTClient{Account: accountOf(s.Registry()), Client: s.ClientID, User: s.User}
+	return findings.MQTTQueue{MQTTClient: client, Messages: messages, AbsentSince: at.Date(s.Since)}
+}
+
+func (reader *mqttReader) rankAbsence(s *machine.MQTTSession, at Moment) {
+	const named = 3
+	if s.Connected {
+		return
+	}
+	ranked := append(reader.longestAbsent, absentQueue(s, 0, at))
+	slices.SortFunc(ranked, findings.CompareAbsences)
+	reader.longestAbsent = ranked[:min(len(ranked), named)]
 }
 
 // queuesPerStep makes a slice of gather take about as long as one of consumers.
@@ -70,6 +86,7 @@ func (reader *mqttReader) steps(m *machine.Machine) iter.Seq[struct{}] {
 			reader.accounts = append(reader.accounts, found)
 			for s := range r.EachSession() {
 				readSession(found, s, at)
+				reader.rankAbsence(s, at)
 				if !goesOn() {
 					return
 				}
@@ -90,8 +107,10 @@ func readSession(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
 	counts := s.OpenCounts(at.now)
 	found.Losses = append(found.Losses, describeCounts(s.Registry(), counts, at)...)
 	if !s.Connected && s.IsHalfFull() && !hasOverflowed(counts) {
-		client := findings.MQTTClient{Account: found.Account, Client: s.ClientID, User: s.User}
-		found.Filling = append(found.Filling, findings.MQTTQueue{MQTTClient: client, Messages: s.Messages(), AbsentSince: at.Date(s.Since)})
+		found.Filling = append(found.Filling, absentQueue(s, s.Messages(), at))
+	}
+	if stranded := s.StrandedShared(); stranded > 0 {
+		found.Stranded = append(found.Stranded, absentQueue(s, stranded, at))
 	}
 }
 
@@ -118,6 +137,9 @@ func ReadMQTT(loop Loop, clock Clock) ([]*findings.MQTT, error) {
 	reader := &mqttReader{clock: clock}
 	if _, err := gather(loop, reader.steps, func(step struct{}) struct{} { return step }, 0); err != nil {
 		return nil, err
+	}
+	for _, account := range reader.accounts { // they share the memory for sessions
+		account.LongestAbsent = reader.longestAbsent
 	}
 	return reader.accounts, nil
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"strconv"
+	"time"
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
@@ -84,7 +86,7 @@ func describeSession(s *machine.MQTTSession, subscriptions int, at Moment) nodes
 	r := s.Registry()
 	row := nodestatus.Session{
 		Account: accountOf(r), ClientID: s.ClientID, User: s.User, Connected: s.Connected, Since: at.Date(s.Since),
-		Persistent: s.Durable, ExpirySeconds: s.Expiry, HasWill: s.Will != nil,
+		Persistent: s.Durable, ExpirySeconds: s.Lifetime(), HasWill: s.Will != nil, Revision: strconv.FormatInt(s.Since, 36),
 		SubscriptionCount: len(s.Subscriptions), Subscriptions: []nodestatus.Subscription{},
 		Queue:  nodestatus.Queue{Messages: s.Messages(), Bytes: s.Bytes(), MaxMessages: r.Limits.SessionMessages, MaxBytes: r.Limits.SessionBytes},
 		Losses: describeCounts(r, s.OpenCounts(at.now), at),
@@ -104,7 +106,10 @@ func describeSession(s *machine.MQTTSession, subscriptions int, at Moment) nodes
 			row.SharedQueues = append(row.SharedQueues, shared)
 		}
 	}
-	if !s.Connected && s.Expiry != mqttlog.NeverExpires {
+	if !s.Connected {
+		row.Absence = time.Duration(max(at.now-s.Since, 0))
+	}
+	if !s.Connected && s.Lifetime() != mqttlog.NeverExpires {
 		row.Expires = at.Date(s.ExpiresAt())
 	}
 	for _, sub := range s.Subscriptions[:min(len(s.Subscriptions), subscriptions)] {

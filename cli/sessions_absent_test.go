@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"holdfast/internal/mqtt/packet"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
+	"holdfast/test/servers/mqttclient"
+	"holdfast/test/wait"
+)
+
+func startLoneDeviceSite(t *testing.T, include string) *deviceSite {
+	s := &deviceSite{t: t, mqtt: servers.Address(t)}
+	settings := fmt.Sprintf("findings_after = '1s'\nmqtt = { listen = %q, max_queued_messages = 2 }\n", s.mqtt)
+	s.cluster = inprocess.NewCluster(t, servers.Cluster{Settings: settings, Include: include}, 1)
+	s.cluster.Configure()
+	s.cluster.Start()
+	s.Node = s.cluster[0]
+	return s
+}
+
+func (s *deviceSite) awaitAbsent(sessions int) {
+	s.t.Helper()
+	wait.Until(s.t, servers.Timeout, "the absent sessions", func() bool {
+		return strings.Count(s.run(0, []string{"sessions"}), "absent since") == sessions
+	})
+}
+
+func TestAbsentSessionsAreDeletedByAPattern(t *testing.T) {
+	t.Parallel()
+	s := startLoneDeviceSite(t, siteAccounts("plant.>"))
+	for _, id := range []string{"tool.1", "tool.2/x", "toolbox"} {
+		s.connect("plant", mqttclient.Options{ID: id, Persistent: true}).Subscribes(1, "plant/+").Leaves()
+	}
+	s.connect("plant", mqttclient.Options{ID: "tool.3", Persistent: true})
+	s.awaitAbsent(3)
+	s.run(exitUsage, strings.Fields("sessions delete --yes"), "either a client ID")
+	s.run(exitUsage, strings.Fields("sessions delete toolbox --absent 1h --yes"), "either a client ID")
+	s.run(0, strings.Fields("sessions delete --absent 1h --yes"), "nothing was deleted")
+	s.run(0, strings.Fields("sessions delete --match * --account SHOP --yes"), "nothing was deleted")
+	s.run(0, strings.Fields("sessions delete --match tool.* --yes"), "tool.2/x", "with 2 subscriptions", "deleted sessions: 2")
+	s.run(0, []string{"sessions"}, "toolbox", "tool.3")
+	s.awaitAbsent(1)
+}
+
+func TestAnAbsentWorkerWithQoS2IsNamed(t *testing.T) {
+	t.Parallel()
+	s := startLoneDeviceSite(t, siteAccounts("plant.>"))
+	crashed := s.connect("plant", mqttclient.Options{ID: "crashed", Persistent: true}).Subscribes(2, "$share/g/plant/#")
+	s.connect("sensor", mqttclient.Options{ID: "sensor"}).Publishes(2, "plant/a", "job")
+	sure(crashed.Next(packet.Publish))
+	crashed.Close()
+	s.connect("plant", mqttclient.Options{ID: "live", Persistent: true}).Subscribes(2, "$share/g/plant/#")
+	s.awaitOnly("mqtt_stranded_messages", `"crashed"`, "1 message")
+	s.connect("plant", mqttclient.Options{ID: "crashed", Persistent: true}).Gets("plant/a job")
+	s.awaitNoFinding()
+}
+
+func TestAReloadOfTheUsersReachesQueuesAndWills(t *testing.T) {
+	t.Parallel()
+	const users = "authorization { users: [{user: plant, password: p}, %s] }\n"
+	const before = "{user: valve, password: p, permissions: {subscribe: {deny: t.busy}}}, {user: gone, password: p}"
+	s := startLoneDeviceSite(t, fmt.Sprintf(users, before))
+	s.connect("valve", mqttclient.Options{ID: "valve", Persistent: true}).Subscribes(1, "t/#").Leaves()
+	s.connect("gone", mqttclient.Options{ID: "gone", Persistent: true, Will: &packet.Will{Topic: "t/will", Payload: []byte("x"), QoS: 1}})
+	plant := s.connect("plant", mqttclient.Options{ID: "plant"})
+	plant.Publishes(1, "t/cmd", "open")
+	for range 3 {
+		plant.Publishes(1, "t/busy", "forbidden")
+	}
+	s.Description.Include = fmt.Sprintf(users, "{user: valve, password: p}")
+	s.cluster.Configure()
+	if err := s.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitAbsent(2)
+	plant.Publishes(1, "t/busy", "permitted")
+	s.connect("valve", mqttclient.Options{ID: "valve", Persistent: true}).Gets("t/cmd open", "t/busy permitted")
+}
+
+func TestALongestAbsenceNeedsConsentIfItEndsSessions(t *testing.T) {
+	k := newKeyTrial(t)
+	nodeWithAQueue(k)
+	file := " -c " + k.node.File
+	k.edit(k.node, "mqtt.max_session_absence = '1s'")
+	wait.Until(t, servers.Timeout, "the session to be absent for a second", func() bool {
+		_, out := holdfast("check", "-c", k.node.File)
+		return strings.Contains(out, "would end MQTT sessions")
+	})
+	expect(t, "reload"+file, exitFailed, "would end MQTT sessions")
+	expect(t, "reload --allow-loss"+file, 0)
+	wait.Until(t, servers.Timeout, "the ledger to list the session", func() bool {
+		_, out := holdfast("losses", "--monitor", k.node.MonitorAddr().String())
+		return strings.Contains(out, `"valve"`) && strings.Contains(out, "has expired as intended")
+	})
+}
+
+func TestTheGatewaysInactiveThresholdLeadsToTheLongestAbsence(t *testing.T) {
+	s := startLoneDeviceSite(t, "mqtt { consumer_inactive_threshold: '48h' }\n")
+	expect(t, "check -c "+s.File, 0, `set max_session_absence = "48h0m0s"`)
+}

@@ -1,0 +1,87 @@
+package natsembed
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/topictree"
+)
+
+// maxRightsBytes bounds the rules of one subscription. The check at the delivery applies the denials beyond it.
+const maxRightsBytes = 4 << 10
+
+// DeviceUsers implements broker.Users. It knows no user of an operator or of an auth callout.
+type DeviceUsers struct {
+	byLogin map[string]deviceUser
+}
+
+type deviceUser struct {
+	name        string
+	allow, deny []string // without those that are only for some queue groups
+	isDeleted   bool
+}
+
+// DeviceUsers returns the users as of the last reload, or nil before the server's start. Any goroutine may call it.
+func (ls *Links) DeviceUsers() *DeviceUsers { return ls.deviceUsers.Load() }
+
+// newDeviceUsers takes the users of the previous configuration, which may be nil.
+func newDeviceUsers(in *included, previous *DeviceUsers) *DeviceUsers {
+	users, o := &DeviceUsers{byLogin: map[string]deviceUser{}}, in.options
+	if o.AuthCallout != nil || in.hasOperator() || len(o.Users)+len(o.Nkeys) == 0 { // any name may be valid
+		return users
+	}
+	if previous != nil {
+		for login, u := range previous.byLogin {
+			users.byLogin[login] = deviceUser{name: u.name, isDeleted: true}
+		}
+	}
+	for _, listed := range o.Users {
+		u := deviceUser{name: cmp.Or(in.userNames[listed.Username], listed.Username)}
+		if p := listed.Permissions; p != nil && p.Subscribe != nil {
+			u.allow = plainSubjects(p.Subscribe.Allow)
+			u.deny = plainSubjects(p.Subscribe.Deny)
+		}
+		users.byLogin[listed.Username] = u
+	}
+	return users
+}
+
+// plainSubjects sorts its result, so that equal rights have one text at all members.
+func plainSubjects(permitted []string) []string {
+	hasQueue := func(subject string) bool { return strings.ContainsAny(subject, " \t") }
+	return slices.DeleteFunc(slices.Sorted(slices.Values(permitted)), hasQueue)
+}
+
+// Rights returns the denials within a filter. A filter that is forbidden as a whole gets none, because that may be a mistake.
+// Its session keeps the messages, and a finding names it.
+func (users *DeviceUsers) Rights(login, _, pattern string) (rights mqttlog.Rights) {
+	u := users.byLogin[login]
+	covers := func(subject string) bool { return server.SubjectMatchesFilter(pattern, subject) }
+	if len(u.deny) == 0 || slices.ContainsFunc(u.deny, covers) || (len(u.allow) > 0 && !slices.ContainsFunc(u.allow, covers)) {
+		return ""
+	}
+	isWide := strings.HasPrefix(pattern, "*") || strings.HasPrefix(pattern, ">")
+	for _, denied := range u.deny {
+		// A leading wildcard reaches none of these. They differ for each user, and would keep the sessions from sharing a list.
+		isOutOfReach := isWide && (strings.HasPrefix(denied, "$") || strings.HasPrefix(denied, "_INBOX"))
+		if !isOutOfReach && topictree.Overlap(denied, pattern) && len(rights)+len(denied) < maxRightsBytes {
+			rights = rights.Deny(denied)
+		}
+	}
+	return rights
+}
+
+// AreSame reports whether two logins belong to one user.
+func (users *DeviceUsers) AreSame(login, other string) bool {
+	u, isKnown := users.byLogin[login]
+	return isKnown && u.name == users.byLogin[other].name
+}
+
+// IsDeleted reports whether an earlier configuration of this process had the user, and this one has not.
+func (users *DeviceUsers) IsDeleted(login string) bool {
+	return users.byLogin[users.byLogin[login].name].isDeleted
+}

@@ -1,0 +1,180 @@
+package broker
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/frontend"
+)
+
+// testUsers denies a pattern to one user, and knows of one deleted user.
+type testUsers struct{ restricted, denied, deleted string }
+
+func (u testUsers) IsDeleted(login string) bool { return login != "" && login == u.deleted }
+
+func (testUsers) AreSame(login, other string) bool {
+	return strings.TrimSuffix(login, ".2") == strings.TrimSuffix(other, ".2")
+}
+
+func (u testUsers) Rights(login, _, _ string) (rights mqttlog.Rights) {
+	if login == u.restricted {
+		return rights.Deny(u.denied)
+	}
+	return ""
+}
+
+func (r *rig) reloadUsers(users testUsers) {
+	r.broker.Users = func() Users { return users }
+	r.settle()
+}
+
+func (r *rig) reloadSettings(settings Settings) {
+	r.broker.Limits = func() mqttlog.Limits {
+		return settings.SharedLimitsOf(r.broker.registry(), Sizes{Store: 1 << 30, Allowed: math.MaxInt64, Memory: 1 << 30})
+	}
+	r.broker.SettingsChanged(settings.Lowered(Settings{}))
+	r.settle()
+}
+
+func TestAForbiddenMessagePushesOutNoOther(t *testing.T) {
+	r := newRig(t)
+	r.user = "valve"
+	r.reloadSettings(Settings{SessionMessages: 2})
+	r.reloadUsers(testUsers{restricted: "valve", denied: "t.busy"})
+	r.connect("c", expiresAfter(60)).listen("t/#", 1).leave()
+	p := r.connect("p", nil)
+	p.send(publishPacket("t/cmd", "1", 1, nil), publishPacket("t/busy", "2", 1, nil), publishPacket("t/busy", "3", 1, nil))
+	r.reloadUsers(testUsers{}) // a wider right reaches the absent session
+	p.send(publishPacket("t/busy", "4", 1, nil))
+	r.connect("c", expiresAfter(60)).expect("t/cmd=1, t/busy=4")
+	expect(t, "the losses", r.lost(mqttlog.FullQueue), 0)
+}
+
+func TestTheRightsOfAStrangerDoNotNarrowAQueue(t *testing.T) {
+	r := newRig(t)
+	r.reloadUsers(testUsers{restricted: "stranger", denied: "t.a"})
+	for _, r.user = range []string{"owner", "stranger"} {
+		r.connect("c", expiresAfter(60)).listen("t/#", 1).leave()
+	}
+	r.user = "owner"
+	r.connect("p", nil).send(publishPacket("t/a", "1", 1, nil))
+	r.connect("c", expiresAfter(60)).expect("t/a=1")
+}
+
+func TestTheSubscriptionsThatAnotherUserRemovesAreCounted(t *testing.T) {
+	for name, remove := range map[string]func(*rig){
+		"unsubscribe": func(r *rig) {
+			c := r.connect("c", expiresAfter(60)).listen("q", 2)
+			c.send(packet.Packet{Type: packet.Unsubscribe, ID: 1, Filters: []packet.Filter{{Filter: "q"}}})
+		},
+		"QoS 0":       func(r *rig) { r.connect("c", expiresAfter(60)).listen("q", 0) },
+		"clean start": func(r *rig) { r.connectAs(packet.Login{Version: packet.V5, ClientID: "c", CleanStart: true}, nil) },
+		"no expiry":   func(r *rig) { r.connect("c", nil).leave() },
+	} {
+		for user, want := range map[string]uint64{"owner": 0, "owner.2": 0, "stranger": 1} {
+			r := newRig(t)
+			r.reloadUsers(testUsers{})
+			r.user = "owner"
+			r.connect("c", expiresAfter(60)).listen("q", 1).leave()
+			r.user = user
+			remove(r)
+			expect(t, name+" by "+user, r.lost(mqttlog.RemovedFilter), want)
+		}
+	}
+}
+
+func TestADeletedUserLeavesNoWill(t *testing.T) {
+	r := newRig(t)
+	watcher := r.connect("watcher", nil).listen("will", 0)
+	connect := func(user, id string, delay uint32) *client {
+		r.user = user
+		will := &packet.Will{Topic: "will", Payload: []byte(id), Properties: &packet.Properties{WillDelay: delay}}
+		return r.connectAs(packet.Login{Version: packet.V5, ClientID: id, Will: will}, expiresAfter(60))
+	}
+	connect("stays", "other", 2).drop(packet.Error{})
+	connect("goes", "delayed", 2).drop(packet.Error{})
+	connected := connect("goes", "connected", 0)
+	r.reloadUsers(testUsers{deleted: "goes"})
+	connected.drop(packet.Error{})
+	r.pass(4 * time.Second)
+	watcher.expect("will=other")
+	expect(t, "the delayed will", r.broker.registry().Session("delayed").Will, nil)
+}
+
+func TestAnAbsentMemberKeepsOnlyItsSharedMessagesWithQoS2(t *testing.T) {
+	for _, joinsLater := range []bool{false, true} {
+		r := newRig(t)
+		crashed := r.connect("crashed", expiresAfter(60)).listen("$share/g/q", 2)
+		r.connect("p", nil).send(publishPacket("q", "1", 1, nil), publishPacket("q", "2", 2, nil))
+		if joinsLater {
+			crashed.drop(packet.Error{})
+		}
+		r.connect("live", expiresAfter(60)).send(subscribePacket(2, "$share/g/q"))
+		if !joinsLater {
+			crashed.drop(packet.Error{})
+		}
+		expect(t, "the messages of the live member", r.broker.registry().Session("live").Messages(), 1)
+		expect(t, "the stranded ones", r.broker.registry().Session("crashed").StrandedShared(), 1)
+		r.connect("crashed", expiresAfter(60)).expect("q=2 again")
+	}
+}
+
+func TestTheLongestAbsenceEndsSessionsOfAnyVersion(t *testing.T) {
+	r := newRig(t)
+	r.connectAs(packet.Login{Version: packet.V311, ClientID: "old"}, nil).listen("q", 1).leave()
+	r.connect("new", expiresAfter(3600)).listen("q", 1).leave()
+	r.connect("connected", expiresAfter(3600)).send(publishPacket("q", "1", 1, nil))
+	r.reloadSettings(Settings{AbsenceSeconds: 5})
+	r.pass(3 * time.Second)
+	expect(t, "the sessions before that time", r.broker.registry().SessionCount(), 3)
+	r.pass(3 * time.Second)
+	expect(t, "the sessions after it", r.broker.registry().SessionCount(), 1)
+	expect(t, "the messages in the ledger", r.lost(mqttlog.SessionExpired), 2)
+	late := r.dial(packet.Login{Version: packet.V5, ClientID: "late"}, expiresAfter(3600))
+	expect(t, "the expiry in the CONNACK", *late.received[0].Properties.SessionExpiry, 5)
+}
+
+func TestForgottenSessionsLeaveHalfOfTheMemoryToTheStreams(t *testing.T) {
+	const budget = 1 << 20
+	r := newRig(t)
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: budget})
+	var filters []string
+	for i := range 50 {
+		filters = append(filters, fmt.Sprint("t/", i))
+	}
+	for i := range 250 {
+		if c := r.dial(packet.Login{Version: packet.V5, ClientID: fmt.Sprint(i)}, expiresAfter(3600)); !c.closed {
+			c.send(subscribePacket(1, filters[:max(50-i, 1)]...))
+			c.leave()
+		}
+	}
+	r.pass(2 * time.Second)
+	used := r.broker.registry().Usage()
+	if r.lost(mqttlog.SessionLimit) == 0 || used.Sessions > budget/sessionShare || used.Subscriptions > budget/subscriptionShare {
+		t.Errorf("%d refusals, and the sessions take %+v", r.lost(mqttlog.SessionLimit), used)
+	}
+	known, passing := r.connect("0", expiresAfter(3600)).listen("t/0", 1), r.connect("passing", nil).listen("t/0", 1)
+	r.connect("p", nil).send(publishPacket("t/0", "x", 1, nil))
+	known.expect("t/0=x")
+	passing.expect("t/0=x")
+}
+
+func TestQueuesGrowAgainWhenSpaceReturns(t *testing.T) {
+	r := newBacklogRig(t)
+	r.publish(30, 100_000)
+	ample, before := r.sizes, r.broker.registry().Limits
+	r.sizes.Store = 4 << 20
+	r.sizes.UsedMemory = r.sizes.Memory
+	r.pass(2 * time.Second)
+	expect(t, "the memory beside large streams", r.broker.registry().Limits.Memory, uint64(ample.Memory/16))
+	r.settings.QueueBytes = 1 << 20 // another member leads
+	r.sizes = ample
+	r.pass(2 * time.Second)
+	expect(t, "the bytes", r.broker.registry().Limits.Bytes, before.Bytes)
+	expect(t, "the memory is back", r.broker.registry().Limits.Memory > uint64(ample.Memory/3), true)
+}

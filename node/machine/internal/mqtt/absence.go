@@ -1,0 +1,81 @@
+package mqtt
+
+import (
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
+)
+
+// This file has what feature.SharedQueues does about clients that stay away.
+
+// Lifetime returns the seconds for which the session outlasts a connection, within the longest absence of its account.
+func (s *Session) Lifetime() uint32 {
+	if longest := s.registry.Limits.AbsenceSeconds; longest > 0 {
+		return min(s.Expiry, longest)
+	}
+	return s.Expiry
+}
+
+// countExpiry comes before the end of a session that has expired. An empty session is listed only if its client did not ask for that.
+func (s *Session) countExpiry() {
+	r := s.registry
+	isImposed := s.Lifetime() < s.Expiry
+	if !isImposed {
+		s.countUnlessOwner(s.User) // who has set the expiry
+	}
+	isOwn := s.Owner == "" || s.Owner == s.User
+	if !r.shares() || !(isImposed || (isOwn && s.Messages() > 0)) {
+		return
+	}
+	expired := mqttlog.Reported{Cause: mqttlog.SessionExpired, Messages: s.Messages()}
+	for _, g := range s.SoleGroups() {
+		expired.Messages += g.Messages()
+	}
+	r.ledger.counts = r.all.open(r.ledger.counts, r.all.now)
+	if len(r.ledger.counts) < maxCounts/2 { // the other places are for losses that nobody has asked for
+		expired.ClientID = s.ClientID
+		expired.User = s.User
+	}
+	r.countReported([]mqttlog.Reported{expired})
+}
+
+// passOnShared gives the unacknowledged messages with QoS 1 of an absent member to the groups that have a connected one.
+// A message with QoS 2 has to stay (MQTT-4.8.2-5).
+func (r *Registry) passOnShared(s *Session) {
+	isPassed := func(d Delivery) bool { return d.QoS == 1 && d.isAwaitedByGroup() }
+	if !r.shares() || s.Connected || !slices.ContainsFunc(s.window, isPassed) {
+		return
+	}
+	passed := slices.DeleteFunc(slices.Clone(s.window), func(d Delivery) bool { return !isPassed(d) })
+	s.window = slices.DeleteFunc(s.window, isPassed)
+	r.returnShared(passed, func(*Delivery) bool { return true })
+}
+
+func (d *Delivery) isAwaitedByGroup() bool {
+	return d.HasMessage() && d.Group() != "" && d.origin.group.isConnected()
+}
+
+// collectShared follows the arrival of a member. While another was connected, the absent ones have kept nothing.
+func (r *Registry) collectShared(arrived *Subscription) {
+	members := arrived.origin.group.members
+	isOtherConnected := func(sub *Subscription) bool { return sub != arrived && sub.session.Connected }
+	if !r.shares() || slices.ContainsFunc(members, isOtherConnected) {
+		return
+	}
+	for _, sub := range members {
+		r.passOnShared(sub.session)
+	}
+}
+
+// StrandedShared counts the messages with QoS 2 that an absent session keeps from the connected members of its groups.
+func (s *Session) StrandedShared() (messages uint64) {
+	if s.Connected || len(s.groups) == 0 {
+		return 0
+	}
+	for i := range s.window {
+		if s.window[i].QoS == 2 && s.window[i].isAwaitedByGroup() {
+			messages++
+		}
+	}
+	return messages
+}

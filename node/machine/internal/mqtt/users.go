@@ -1,0 +1,59 @@
+package mqtt
+
+import "holdfast/internal/mqtt/mqttlog"
+
+// This file has what the users of a session decide with feature.SharedQueues. A session belongs to its client ID, so it outlasts
+// a change of its user. But a stranger must not take anything from it unnoticed.
+
+// IsNarrowedBy reports whether the rights of a user apply to the messages that a subscription queues.
+func (sub *Subscription) IsNarrowedBy(user string) bool {
+	return sub.session.User == user && (sub.maker == user || sub.maker == "")
+}
+
+func (r *Registry) restrict(c *mqttlog.Command) {
+	s := r.sessions[c.ClientID]
+	if s == nil || !r.shares() {
+		return
+	}
+	if at, exists := findFilter(s.Subscriptions, &c.Subscription); exists && s.Subscriptions[at].IsNarrowedBy(c.User) {
+		s.Subscriptions[at].setRights(c.Rights)
+	}
+}
+
+func (sub *Subscription) setRights(rights mqttlog.Rights) {
+	if rights == sub.Rights {
+		return
+	}
+	if sub.span != nil {
+		sub.span.close()
+	}
+	sub.session.registry.chargeSubscriptions(int64(len(rights) - len(sub.Rights)))
+	sub.Rights = rights
+	sub.session.touch()
+}
+
+// changeUser drops the rights of the previous user, because the next one may read more.
+func (s *Session) changeUser(user string) {
+	if user == s.User {
+		return
+	}
+	s.User = user
+	for _, sub := range s.Subscriptions {
+		sub.setRights("")
+	}
+}
+
+// countForeign counts those of some subscriptions that another user than this one has made. They are about to end.
+func (s *Session) countForeign(user string, subscriptions ...*Subscription) {
+	for _, sub := range subscriptions {
+		if s.Durable && sub.maker != "" && sub.maker != user {
+			s.countLoss(mqttlog.RemovedFilter)
+		}
+	}
+}
+
+func (r *Registry) dropWill(c *mqttlog.Command) {
+	if s := r.sessions[c.ClientID]; s != nil && s.Holder == c.From && s.Will != nil {
+		r.forgetWill(s)
+	}
+}
