@@ -118,6 +118,23 @@ visit.step("the tree of topics loads a level and a page at a time", async () => 
   await shows(desk, ".tree", /^m119230/);
 });
 
+visit.step("the clients are filtered by state, a value ages, and a retained message is cleared", async () => {
+  const { desk } = visit;
+  await follow(desk, "Clients");
+  await follow(desk, "Absent");
+  await visit.both("absent-clients", firstRow, "laptop");
+  assert.equal(await desk.locator("tbody tr").count(), 1);
+  await boiler.retain("plant/stale", "old");
+  await follow(desk, "Topics");
+  const age = desk.locator(".topic", { hasText: "stale" }).locator("time"), first = await age.innerText();
+  await until(async () => (await age.innerText()) !== first);
+  await follow(desk, "stale");
+  await press(desk, "Clear");
+  await press(desk, "Clear message");
+  await shows(desk, ".tree", "boiler");
+  assert.equal(await age.count(), 0);
+});
+
 visit.step("the lists show the node's note about the gateway, as before an upgrade is finalized", async () => {
   const page = await visit.open("topics", "operator");
   await shows(page, ".tree", "plant");

@@ -5,7 +5,7 @@ import { bytes, count, duration, exact, plural } from "../static/format.js";
 import { get, json, send } from "./api.js";
 import { confirm } from "./dialogs.js";
 import { address, go, link, reload } from "./links.js";
-import { ago, badge, button, figures, heading, pager, search, table, twoLines } from "./widgets.js";
+import { ago, badge, button, figures, heading, pager, search, set, tab, table, twoLines } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
 /** @import { Client, Connection, Page, Route, Session, Subscription, View } from "./types.js" */
@@ -44,6 +44,13 @@ function queued({ session }) {
   return h("div", "", count(session.queue.messages), lost > 0 && h("small", "clipped problem", `${count(lost)} lost`));
 }
 
+/** @param {Route} route */
+function stateChoices({ names, query }) {
+  const choices = Object.entries({ All: "", Connected: "connected", Absent: "absent", Gone: "gone" }).map(([label, value]) =>
+    tab(link(names, { match: query.match, state: value }, label), value === (query.state ?? "")));
+  return h("div", "section", set(h("nav", "choices", ...choices), { "aria-label": "State" }));
+}
+
 /** @param {string[] | undefined} members */
 const missingNote = (members) => !!members && h("p", "card alarm warn", `There is no response from ${members.join(" and ")}, so the connections there are not shown.`);
 
@@ -53,9 +60,9 @@ const missingNote = (members) => !!members && h("p", "card alarm warn", `There i
  * @returns {Promise<View>}
  */
 export async function clientsView(route, isAdmin) {
-  const { match, after } = route.query;
+  const { match, after, state: chosen } = route.query;
   /** @type {Page<Client> & {missing?: string[], note?: string}} */
-  const page = await get(route, ["clients"], { match, after });
+  const page = await get(route, ["clients"], { match, after, state: chosen });
   /** @param {Client} client */
   const place = (client) => {
     const connection = client.connections[0] ?? client.last_ended;
@@ -68,7 +75,8 @@ export async function clientsView(route, isAdmin) {
       missingNote(page.missing),
       !!page.note && h("p", "card alarm warn", page.note),
       search(route, "Name or protocol"),
-      table(page.items, match ? "No client matches." : "There is no client that you may see.",
+      stateChoices(route),
+      table(page.items, match || chosen ? "No client matches." : "There is no client that you may see.",
         ["Name", "half", (c) => twoLines(link(["clients", c.id], {}, h("span", "clipped", titleOf(c))), [c.protocol.toUpperCase(), c.user].filter(Boolean).join(" · "))],
         ["State", "", state],
         ["Since", "optional", (c) => ago(since(c))],

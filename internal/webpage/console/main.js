@@ -14,7 +14,7 @@ import { objectsView } from "./objects.js";
 import { overviewView } from "./overview.js";
 import { streamView } from "./stream.js";
 import { retainedView, topicsView } from "./topics.js";
-import { errorText, heading, tab } from "./widgets.js";
+import { errorText, heading, tab, renewAges } from "./widgets.js";
 
 /** @import { Route, User, View } from "./types.js" */
 
@@ -35,7 +35,7 @@ async function viewOf(route) {
   if (first === "login") return loginView(route);
   if (first === "overview") return overviewView(route);
   if (first === "clients") return name ? clientView(route, name, caller?.admin ?? false) : clientsView(route, caller?.admin ?? false);
-  if (first === "topics") return name ? retainedView(route) : topicsView(route);
+  if (first === "topics") return name ? retainedView(route, caller?.admin ?? false) : topicsView(route);
   if (!section) throw new Error("the console has no such page");
   if (!name) return sectionView(route, section);
   if (first === "buckets") return part ? keyView(route, name, route.names.slice(2).join("/")) : bucketView(route, name);
@@ -126,5 +126,6 @@ async function follow() {
 /** Waits for the next renewal. A hidden tab gets no frames, so it makes no requests. */
 const pause = () => new Promise((resolve) => setTimeout(() => requestAnimationFrame(resolve), renewMs));
 
+setInterval(renewAges, renewMs);
 addEventListener("hashchange", follow);
 follow();

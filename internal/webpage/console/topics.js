@@ -2,11 +2,11 @@
 
 import { h, name } from "../static/dom.js";
 import { bytes, plural } from "../static/format.js";
-import { get } from "./api.js";
-import { announce } from "./dialogs.js";
-import { go, link, reload } from "./links.js";
+import { get, send } from "./api.js";
+import { announce, confirm } from "./dialogs.js";
+import { address, go, link, reload } from "./links.js";
 import { decode, payloadSection, preview } from "./payload.js";
-import { ago, button, errorText, field, figures, form, heading, set, when } from "./widgets.js";
+import { age, button, errorText, field, figures, form, heading, set, when } from "./widgets.js";
 
 /** @import { Page, Retained, Route, Topic, View } from "./types.js" */
 
@@ -88,7 +88,7 @@ async function item(route, above, { topic, below, retained }) {
       below > 0 ? toggle : set(toValue(h("span", "clipped", label)), { class: "leaf" }),
       below > 0 && h("small", "", plural(below, "topic")),
       retained && h("div", "value", below > 0 ? toValue(preview(retained)) : preview(retained)),
-      retained && h("small", "optional", ago(retained.time))),
+      retained && h("small", "optional", age(retained.time))),
     children);
 }
 
@@ -111,18 +111,32 @@ export async function topicsView(route) {
   };
 }
 
+/** @param {string} topic */
+const clearButton = (topic) => button("Clear", "", () => confirm({
+  question: "Clear this retained message?",
+  details: [h("p", "", "New subscribers of ", name(topic), " get no value until a client retains another. Present subscribers are not told.")],
+  action: "Clear message",
+  destroys: true,
+  async run() {
+    await send(address(["retained"], { topic }), { method: "DELETE" });
+    return "The retained message is cleared.";
+  },
+  after: () => go(["topics"]),
+}));
+
 /**
  * @param {Route} route
+ * @param {boolean} mayAct
  * @returns {Promise<View>}
  */
-export async function retainedView(route) {
+export async function retainedView(route, mayAct) {
   const { topic = "" } = route.query, last = topic.split("/").at(-1) ?? "";
   /** @type {Retained} */
   const retained = await get(route, ["retained"], { topic });
   return {
     title: topic,
     content: [
-      heading(trail(topic), levelName(last), button("Refresh", "", reload)),
+      heading(trail(topic), levelName(last), button("Refresh", "", reload), mayAct && clearButton(topic)),
       figures(["Published", when(retained.time)], ["QoS", String(retained.qos)], ["Size", bytes(retained.size)]),
       ...payloadSection(route, "Retained message", decode(retained.data), last),
     ],

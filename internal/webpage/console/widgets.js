@@ -59,7 +59,7 @@ export function form(classes, submit, ...children) {
  * @param {string} label
  */
 export const search = (route, label) =>
-  form("tools", (text) => go(route.names, { match: text("match").trim() }),
+  form("tools", (text) => go(route.names, { state: route.query.state, match: text("match").trim() }),
     field(label, { name: "match", type: "search", value: route.query.match }), set(h("button", "", "Find"), { name: "find" }));
 
 /**
@@ -126,6 +126,19 @@ export const when = (time) => set(h("time", "", localTime(time).replace("T", " "
 
 /** @param {string | undefined} time */
 export const ago = (time) => (time ? `${duration(Math.max(0, Date.now() - Date.parse(time)) / 1000)} ago` : "never");
+
+/**
+ * Is like ago for a view that is not loaded again; see renewAges.
+ * @param {string} time
+ */
+export const age = (time) => set(h("time", "age", ago(time)), { datetime: time });
+
+export function renewAges() {
+  for (const element of document.querySelectorAll("time.age")) {
+    const text = ago(element.getAttribute("datetime") ?? undefined);
+    if (element.textContent !== text) element.textContent = text;
+  }
+}
 
 /**
  * @param {string} tone
