@@ -15,9 +15,10 @@ type load struct {
 
 	nodes           int // of Holdfast; 0 stands for 1
 	syncTime        time.Duration
-	sessions        int  // that the load opens, if they are many
-	savesEachChange bool // Mosquitto
-	alone           bool // Mosquitto has nothing to compare
+	sessions        int    // that the load opens, if they are many
+	settings        string // of Holdfast
+	savesEachChange bool   // Mosquitto
+	alone           bool   // Mosquitto has nothing to compare
 }
 
 const (
@@ -47,6 +48,12 @@ var loads = []load{
 	{name: "memory-50k", title: "resident memory of an idle session, among 50,000", format: "%.1f KiB", run: idleSessions, sessions: 50_000, alone: true},
 	{name: "absent-5k", title: "resident memory of an absent session, among 5,000", format: "%.1f KiB", run: absentSessions(5000), alone: true},
 	{name: "absent-50k", title: "resident memory of an absent session, among 50,000", format: "%.1f KiB", run: absentSessions(50_000), alone: true},
+	{name: "backlog-one", title: "10,000 messages for one absent session", format: perSecond, run: backlog{1, 10_000}.rate, alone: true},
+	{name: "backlog-many", title: "the same for 10,000 sessions", format: perSecond, run: backlog{10_000, 10_000}.rate, alone: true},
+	{
+		name: "backlog-long", title: "heap of a waiting message, among 2 million", format: "%.1f B", run: backlog{1, 2_000_000}.memory,
+		settings: "mqtt = { max_queued_messages = 2000000, max_queued_mb = 1024 }\n", alone: true,
+	},
 	{name: "three-many", title: "three nodes: QoS 1, 64 publishers", format: perSecond, run: manyPublishers.run, nodes: 3, alone: true},
 	{name: "three-qos2", title: "three nodes: QoS 2, 64 publishers", format: perSecond, run: manyWithQoS2.run, nodes: 3, alone: true},
 	{name: "three-fan", title: "three nodes: QoS 1 to 100 subscribers", format: perSecond, run: fanOut.run, nodes: 3, alone: true},

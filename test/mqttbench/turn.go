@@ -103,7 +103,7 @@ func allowFiles(connections int) error {
 }
 
 func startHoldfast(t *turn) error {
-	c := &servers.Cluster{Name: "bench", Folder: t.folder}
+	c := &servers.Cluster{Name: "bench", Folder: t.folder, Settings: t.load.settings}
 	addresses := map[string]string{}
 	target := &servers.Target{Configure: func(c *servers.Cluster, m *servers.Member) (arguments []string, err error) {
 		addresses[m.Name], err = servers.FreeAddress()
