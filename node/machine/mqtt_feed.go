@@ -3,29 +3,15 @@ package machine
 import (
 	"strings"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/mqtt"
 	"holdfast/node/machine/internal/sources"
-	"holdfast/node/machine/internal/validate"
 )
 
 // A stream with the metadata mqttlog.FeedKey gives MQTT clients the messages that it copies. The leader puts an mqttlog.Publish
 // directly behind each of them, which takes effect only if the stream has stored the message. So the source's position and the
 // queues advance in one commit, and a session gets each message once.
-
-func checkFeed(config *server.StreamConfig) *server.ApiError {
-	for subject := range strings.FieldsSeq(config.Metadata[mqttlog.FeedKey]) {
-		isMistaken := strings.ContainsAny(subject, "#,") || strings.Contains(subject, "/+") || subject == "true" || subject == "false"
-		if isMistaken || !server.IsValidSubject(subject) {
-			return validate.InvalidStream(`metadata %s: %.100q is no subject; write subjects with spaces between them, as in "commands.> settings.>"`,
-				mqttlog.FeedKey, subject)
-		}
-	}
-	return nil
-}
 
 // followFeeds ends an entry that may have changed the configurations of streams.
 func (m *Machine) followFeeds() {

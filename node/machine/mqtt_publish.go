@@ -178,3 +178,22 @@ func (s *Stream) acceptPublished(message *Message, h *pubheader.Headers, p *comm
 	}
 	return seq
 }
+
+// OwesSessions reports whether connected MQTT sessions wait for the stream to store a message, although NATS has brought it to
+// their members. They need mqttlog.Unstored if the stream refuses it, and its publisher cannot learn of that.
+func (s *Stream) OwesSessions(subject, header []byte) bool {
+	r := s.account.MQTT()
+	if !r.IsOpen() || s.machine.Level() < feature.DeviceRules || !s.FeedsSessions() || s.account.Match(subject) != s {
+		return false
+	}
+	qos, fromDevice := natsmap.QoS(header)
+	return (qos > 0 || !fromDevice) && r.Queues(string(subject))
+}
+
+// passUnstored follows such a refusal. It changes no state.
+func (s *Stream) passUnstored(message *Message, where Location) {
+	if m := s.machine; m.batch == nil && s.OwesSessions(message.Subject, message.Header) {
+		e := mqtt.Event{Kind: mqttlog.Published, Flags: mqttlog.Live | mqttlog.Unstored, Account: s.account.name, Location: where}
+		m.out.MQTT = append(m.out.MQTT, e)
+	}
+}

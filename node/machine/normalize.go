@@ -2,9 +2,11 @@ package machine
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/normalize"
 	"holdfast/node/machine/internal/validate"
 )
@@ -34,6 +36,17 @@ func checkFollowDeletes(config *server.StreamConfig) *server.ApiError {
 		return validate.InvalidStream("metadata " + FollowDeletesKey + `: write "true" or "false"`)
 	case config.Mirror == nil:
 		return validate.InvalidStream("metadata " + FollowDeletesKey + ": only a mirror can follow deletes; remove the metadata")
+	}
+	return nil
+}
+
+func checkFeed(config *server.StreamConfig) *server.ApiError {
+	for subject := range strings.FieldsSeq(config.Metadata[mqttlog.FeedKey]) {
+		isMistaken := strings.ContainsAny(subject, "#,") || strings.Contains(subject, "/+") || subject == "true" || subject == "false"
+		if isMistaken || !server.IsValidSubject(subject) {
+			return validate.InvalidStream(`metadata %s: %.100q is no subject; write subjects with spaces between them, as in "commands.> settings.>"`,
+				mqttlog.FeedKey, subject)
+		}
 	}
 	return nil
 }

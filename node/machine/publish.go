@@ -71,6 +71,9 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	default:
 		s.publishAlone(&message, h, &p, &r, hasJob, sender == command.SenderClient, result)
 	}
+	if result.Err != nil && (sender == SenderUnheard || sender == SenderRepublisher) {
+		s.passUnstored(&message, Location{Index: m.index, Offset: offset, Size: size})
+	}
 	if result.Err != nil {
 		result.Stream.concludeRefusal(senderOf(sender, &p), result.Err)
 	}

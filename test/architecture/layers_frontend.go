@@ -53,7 +53,7 @@ var frontendLayers = map[string]layer{
 	jetStreamParts + "counter":    jetStreamComponent(nil),
 	jetStreamParts + "consume":    jetStreamComponent(nil, "advisory"),
 	jetStreamParts + "readers":    jetStreamComponent(nil, "advisory", "consume"),
-	jetStreamParts + "publish":    jetStreamComponent([]string{cronPatterns}, "advisory", "counter", "consume"),
+	jetStreamParts + "publish":    jetStreamComponent([]string{cronPatterns}, "advisory", "counter", "consume").alsoImporting("internal/mqtt/mqttlog"),
 	jetStreamParts + "outbox":     jetStreamComponent(nil, "advisory", "publish"),
 	jetStreamParts + "deadletter": jetStreamComponent(nil, "publish"),
 	jetStreamParts + "direct":     jetStreamComponent(nil, "publish"),

@@ -67,6 +67,7 @@ var memberLayers = map[string]layer{
 
 	// Real stores in a temporary directory, everything else virtual.
 	"test/simulation": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
-		"node/machine", "node/replica", "node/jetstream", "node/member", "internal/heap", "internal/stan/stanmap", "internal/mqtt/packet"},
+		"node/machine", "node/replica", "node/jetstream", "node/member", "internal/heap", "internal/stan/stanmap", "internal/mqtt/packet",
+		"internal/mqtt/natsmap"},
 		external: []string{natsSchema, handedLogger, "context", "os", "path/filepath", "runtime/debug", "github.com/nats-io/stan.go/pb"}},
 }

@@ -65,6 +65,9 @@ const (
 	EndsHistory
 	// IfRetained stores nothing unless Sent is the sequence of the topic's retained message, or 0 while there is none.
 	IfRetained
+	// Unstored is for a message that a stream has refused without telling its publisher. The connected sessions that would
+	// have got it from their queues get it with QoS 0.
+	Unstored
 )
 
 // Connection identifies a network connection for all time.

@@ -82,6 +82,7 @@ type arrival struct {
 	publisher *conn // nil unless it is local
 	// isDelivery limits the message to the filters that name its subject, because only those make a push consumer deliver.
 	isDelivery bool
+	isUnstored bool // see mqttlog.Unstored
 }
 
 // match returns the connections that get a message from this host, each once. The list is valid until the next call.
@@ -114,7 +115,11 @@ func (m *matcher) match(subject string, a arrival) []receiver {
 	kept := m.receivers[:0]
 	for _, r := range m.receivers {
 		r.conn.outbound.receiver = 0
-		if !r.conn.durable || r.QoS == 0 { // the machine has queued it otherwise
+		isOfMachine := r.conn.durable && r.QoS > 0
+		if a.isUnstored {
+			r.QoS = 0
+		}
+		if isOfMachine == a.isUnstored {
 			kept = append(kept, r)
 		}
 	}
@@ -157,6 +162,9 @@ func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 		return
 	}
 	a := arrival{qos: e.QoS, queuedQoS: e.QoS, retain: e.Has(mqttlog.Retain)}
+	if e.Has(mqttlog.Unstored) {
+		a = arrival{queuedQoS: 2, isUnstored: true}
+	}
 	m.retain = a.retain
 	if e.From.Host == h.Host && !e.Has(mqttlog.WithWill) {
 		a.publisher = h.byNumber[e.From.Number]

@@ -29,6 +29,7 @@ func (p *Publisher) PublishAs(m *frontend.Message, subject []byte) {
 	}
 	if !p.takePublish(s, m) {
 		p.countShortage(s, m.Reply, m.Header, frontend.OfMemory)
+		p.passUnstored(s, m)
 		if !s.Config().NoAck {
 			p.refusePublish(m.Reply, s, nil, server.NewJSInsufficientResourcesError())
 		}
@@ -55,6 +56,8 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 	header := p.storedHeader(m.Header)
 	if p.admit(s, m, frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)), reply) {
 		p.addAdmitted(s, m, reply, header)
+	} else {
+		p.passUnstored(s, m)
 	}
 }
 

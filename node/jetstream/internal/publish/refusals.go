@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	natsheader "holdfast/internal/header"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
@@ -132,4 +133,23 @@ func (p *Publisher) addRefusals() {
 	}
 	clear(u.counts)
 	u.ofOutbox = false
+}
+
+// passUnstored lets connected MQTT sessions have a message that a shortage keeps out of its stream, as NATS subscribers do.
+// A publisher that learns of the refusal repeats the message instead. The log carries it, and no stream keeps it.
+func (p *Publisher) passUnstored(s *machine.Stream, m *frontend.Message) {
+	learns := hearsErrors(m.Reply, m.Header) && !s.Config().NoAck
+	if learns || p.Admission.Overloaded() || !s.OwesSessions(m.Subject, m.Header) {
+		return
+	}
+	size := len(m.Subject) + len(m.Header) + len(m.Payload) + 2*frontend.CommandOverhead
+	fits := p.Admission.TakeReserve(int64(size), frontend.ForUnstored)
+	if !fits {
+		return
+	}
+	const noStream = 0
+	p.Batcher.MakeRoom(size)
+	p.Batcher.Builder().MQTT(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Live | mqttlog.Unstored | mqttlog.QueueCopy})
+	p.Batcher.Builder().Publish(noStream, m.Subject, m.Header, m.Payload)
+	p.Batcher.Attach()
 }
