@@ -15,6 +15,7 @@
 // its own machine. So its state is never behind a response that it has sent.
 //
 //	connect.go    a connection begins: the CONNECT, takeovers
+//	redial.go     a connect waits for the packets of its predecessor
 //	leave.go      it ends: the DISCONNECT, the will, timeouts
 //	outage.go     without a leader, connections carry only QoS 0
 //	pipeline.go   responses go out in the order of the requests
@@ -22,6 +23,7 @@
 //	birth.go      a connected device does not stay "offline"
 //	subscribe.go  SUBSCRIBE and UNSUBSCRIBE
 //	match.go      which local connections get a message
+//	order.go      QoS 0 keeps its order with wills and retained messages
 //	deliver.go    sends a connection its messages, within its limits
 //	acks.go       the responses to those messages
 //	retained.go   the retained messages for a new subscription
@@ -37,8 +39,8 @@
 //
 //	the window   QoS 1 or 2 for a durable session, and every committed message for a shared subscription. The machine
 //	             queues it, and the host sends the session's window.
-//	the log      any other message that a device has published with QoS 1 or 2, and every will. Each host reads it from the
-//	             entry that it applies, and queues it in RAM.
+//	the log      any other message that a device has published with QoS 1 or 2 or that a source feeds, and every will. Each host
+//	             reads it from the entry that it applies, and queues it in RAM.
 //	NATS         QoS 0, and the messages of NATS clients that no stream feeds to the machine.
 //
 // # The leader
