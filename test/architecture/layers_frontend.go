@@ -57,7 +57,7 @@ var frontendLayers = map[string]layer{
 	jetStreamParts + "outbox":     jetStreamComponent(nil, "advisory", "publish"),
 	jetStreamParts + "deadletter": jetStreamComponent(nil, "publish"),
 	jetStreamParts + "direct":     jetStreamComponent(nil, "publish"),
-	jetStreamParts + "source":     jetStreamComponent(nil, "counter", "consume", "publish").alsoImporting("internal/mqtt/mqttlog", "internal/mqtt/natsmap"),
+	jetStreamParts + "source":     jetStreamComponent(nil, "counter", "consume", "publish").alsoImporting("internal/mqtt/mqttlog").alsoImporting("internal/mqtt/natsmap"),
 	jetStreamParts + "describe":   jetStreamComponent(nil, "consume", "readers", "source"),
 	jetStreamParts + "backup":     jetStreamComponent([]string{backupFormat, backupCompression}, "advisory", "publish", "describe"),
 	jetStreamParts + "migration":  jetStreamComponent(nil, "publish").alsoImporting("internal/mqtt/mqttlog"),

@@ -17,6 +17,7 @@ type device struct {
 	filter     packet.Filter                     // that it subscribes to, if any
 	will       func(connection int) *packet.Will // may be nil
 	online     func(connection int)              // is called at each CONNACK; may be nil
+	hurry      func(connection int)              // is called directly behind each CONNECT; may be nil
 	home       *host                             // the only one that it connects to; nil: any
 	addresses  []*host                           // instead of home; after each connection it tries them in their order, as Paho does
 	restless   bool                              // it drops its connections and reads slowly now and then
@@ -101,6 +102,9 @@ func (d *device) connect() {
 		}
 	}
 	s.write(hello)
+	if d.hurry != nil {
+		d.hurry(s.number)
+	}
 	w.after(w.between(2*second, 5*second), func() {
 		if d.socket == s && !s.accepted {
 			d.hangUp()

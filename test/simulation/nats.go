@@ -228,6 +228,7 @@ const (
 	fromClient = 0
 	toClient   = 1
 	toServer   = 2 // from its own member
+	toBroker   = 3 // from the devices of another host
 )
 
 // arrival is when a message gets there, after the one before.

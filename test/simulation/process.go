@@ -16,6 +16,7 @@ import (
 
 // process is one run of the program on a host.
 type process struct {
+	router *router // nil without devices
 	host   *host
 	dir    *wal.Dir
 	member *member.Member
@@ -86,7 +87,7 @@ func (p *process) open() (err error) {
 		LocalArchive:    p.localArchive(),
 		Record:          p.record,
 		Streaming:       w.streamingOptions(),
-		MQTT:            w.mqttOptions(),
+		MQTT:            p.mqttOptions(),
 		HoldBytes:       w.plan.holdBytes,
 		CheckpointBytes: w.plan.checkpointBytes, CheckpointInterval: w.plan.checkpointInterval, CaptureWork: w.plan.captureWork,
 		SettleWork: w.plan.settleWork, ScrubBytesPerSecond: scrubRate,

@@ -19,10 +19,11 @@ import (
 // the site. Both declare their objects, so these return after a wipe. Each cluster is a world of its own, and
 // the two worlds advance together.
 type sites struct {
-	t         *testing.T
-	site, hub *cluster
-	down      bool // the leaf connection
-	breaks    int  // how often it has gone down
+	t          *testing.T
+	site, hub  *cluster
+	hasDevices bool
+	down       bool // the leaf connection
+	breaks     int  // how often it has gone down
 
 	published int
 	// history has the site's acknowledged messages by sequence. It goes back whenever the site's store does.
@@ -77,7 +78,7 @@ func hubConsumer(filter string) member.Definition {
 }
 
 func (s *sites) newCluster(seed uint64, members int, definitions []member.Definition) *cluster {
-	w := calmWorld(s.t, seed, func(p *plan) { p.hosts, p.operated, p.kinds = members, true, nil })
+	w := calmWorld(s.t, seed, func(p *plan) { p.hosts, p.operated, p.kinds, p.devices = members, true, nil, s.hasDevices })
 	c := &cluster{operated: &operated{world: w}, sites: s, client: w.newClient(nil), reported: map[string]bool{}}
 	w.nats.leaf, w.applied = c, func(*process, *protocol.Entry) {}
 	w.listen = func(_ *host, line string) { c.log = append(c.log, line) }

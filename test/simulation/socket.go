@@ -86,23 +86,13 @@ func (s *socket) Close() {
 	s.output(s.device.reconnect)
 }
 
-func (s *socket) Login() *member.DeviceLogin              { return &s.login }
-func (s *socket) Resolve(subject string) (string, bool)   { return subject, true }
-func (s *socket) MaySubscribe(_, _ string) bool           { return true }
-func (s *socket) MayReceive(_, _, _ string) bool          { return true }
-func (s *socket) Route(_ *member.DeviceMessage, cost int) { s.Release(cost) }
-func (s *socket) Release(cost int)                        { s.cost -= cost }
+func (s *socket) Login() *member.DeviceLogin            { return &s.login }
+func (s *socket) Resolve(subject string) (string, bool) { return subject, true }
+func (s *socket) MaySubscribe(_, _ string) bool         { return true }
+func (s *socket) MayReceive(_, _, _ string) bool        { return true }
+func (s *socket) Release(cost int)                      { s.cost -= cost }
 
-// noRouter leaves out the way through NATS, on which nothing is promised.
-type noRouter struct{}
-
-func (noRouter) Listen(_, _ string, _ bool)  {}
-func (noRouter) Route(*member.DeviceMessage) {}
-func (noRouter) Inbox() string               { return "_INBOX.devices." }
-
-func (w *world) mqttOptions() *member.MQTTOptions {
-	if !w.plan.devices {
-		return nil
-	}
-	return &member.MQTTOptions{Router: func(string) member.DeviceRouter { return noRouter{} }}
+func (s *socket) Route(m *member.DeviceMessage, cost int) {
+	s.process.router.Route(m)
+	s.Release(cost)
 }

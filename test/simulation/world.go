@@ -37,6 +37,9 @@ type world struct {
 	fullAt  int64                  // when a member last saw its disk full
 	allowed *machine.AccountLimits // that every node's configuration has; nil: none
 
+	// farDevices returns the hosts of another cluster while a leaf link reaches them. It is nil without such a link.
+	farDevices func() []*host
+
 	// listen, if set, hears every line that a member logs.
 	listen func(h *host, line string)
 

@@ -1,0 +1,115 @@
+package broker
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/machine"
+)
+
+func TestAClientThatDoesNotWaitHasTheFilterThatItHasAskedForLast(t *testing.T) {
+	for seed := range uint64(50) {
+		r, random := newRig(t), rand.New(rand.NewPCG(seed, 0))
+		publisher := r.connect("p", nil)
+		publisher.send(withRetain(publishPacket("a", "old", 1, nil)))
+		c := r.connect("c", expiresAfter(60))
+		subscribes, replays := false, 0
+		for range 12 {
+			p := packet.Packet{Type: packet.Unsubscribe, ID: 1, Filters: []packet.Filter{{Filter: "a"}}}
+			if random.IntN(2) == 0 {
+				p = subscribePacket(1, "a")
+				p.Filters[0].RetainHandling = packet.SendRetainedIfNew
+			}
+			if p.Type == packet.Subscribe && !subscribes {
+				replays++
+			}
+			subscribes = p.Type == packet.Subscribe
+			c.pass(p)
+			if random.IntN(4) == 0 {
+				r.settle()
+			}
+		}
+		r.settle()
+		retained := slices.DeleteFunc(c.received, func(p packet.Packet) bool { return !p.Retain })
+		expect(t, "the retained messages", len(retained), replays)
+		c.received = nil
+		publisher.send(publishPacket("a", "0", 0, nil), publishPacket("a", "1", 1, nil))
+		c.expect(map[bool]string{true: "a=0, a=1"}[subscribes])
+	}
+}
+
+func TestNoWildcardCoversAnInboxAndNothingIsRetainedThere(t *testing.T) {
+	r := newRig(t)
+	clean := r.connect("clean", nil).listen("#", 1)
+	persistent := r.connect("persistent", expiresAfter(60)).listen("+/x", 1)
+	named := r.connect("named", expiresAfter(60)).listen("_INBOX/#", 1)
+	r.connect("p", nil).send(withRetain(publishPacket("_INBOX/x", "0", 0, nil)), withRetain(publishPacket("_INBOX/x", "1", 1, nil)))
+	clean.expect("")
+	persistent.expect("")
+	named.expect("_INBOX/x=0, _INBOX/x=1")
+	expect(t, "the retained messages", r.broker.registry().RetainedCount(), 0)
+}
+
+func TestACommandExpiresAlthoughADeadConnectionMayHaveCarriedIt(t *testing.T) {
+	r := newRig(t)
+	stream := r.createStream(server.StreamConfig{Name: "S", Subjects: []string{"a"}, MaxMsgSize: -1}).Incarnation()
+	dead := r.connect("c", expiresAfter(60)).listen("a", 1)
+	r.commit(func(b *machine.Batch) {
+		b.Publish(stream, []byte("a"), []byte("NATS/1.0\r\nMqtt-Message-Expiry: 2\r\n\r\n"), []byte("brief"))
+		b.Publish(stream, []byte("a"), nil, []byte("lasting"))
+		b.MQTT(&mqttlog.Command{Kind: mqttlog.EndHost, From: mqttlog.Connection{Host: r.broker.Host}})
+	})
+	dead.expect("DISCONNECT 0x89, closed")
+	r.pass(3 * time.Second)
+	r.connect("c", expiresAfter(60)).expect("a=lasting again")
+}
+
+func TestEqualSubscriptionIdentifiersAreAllSent(t *testing.T) {
+	for _, properties := range []*packet.Properties{nil, expiresAfter(60)} {
+		r := newRig(t)
+		c := r.connect("c", properties)
+		subscribe := subscribePacket(1, "a/+", "+/b")
+		subscribe.Properties = &packet.Properties{SubscriptionIDs: []uint32{7}}
+		c.send(subscribe)
+		r.connect("p", nil).send(publishPacket("a/b", "x", 1, nil))
+		expect(t, "the identifiers", fmt.Sprint(c.received[1].Properties.SubscriptionIDs), "[7 7]")
+	}
+}
+
+func TestReceiveMaximumHoldsBackNoPubRel(t *testing.T) {
+	r := newRig(t)
+	c := r.connect("c", expiresAfter(60)).listen("a", 2)
+	r.connect("p", nil).send(publishPacket("a", "1", 2, nil), withID(2, publishPacket("a", "2", 2, nil)))
+	c.send(packet.Packet{Type: packet.PubRec, ID: 1}, packet.Packet{Type: packet.PubRec, ID: 2})
+	narrow := expiresAfter(60)
+	narrow.ReceiveMaximum = 1
+	r.connect("c", narrow).expect("PUBREL, PUBREL")
+}
+
+func TestPubRelsKeepTheirOrderBesideASharedSubscription(t *testing.T) {
+	r := newRig(t)
+	c := r.connect("c", nil).listen("$share/g/a", 2).listen("b", 2)
+	r.connect("p", nil).send(publishPacket("a", "1", 2, nil), withID(2, publishPacket("b", "2", 2, nil)))
+	c.expect("a=1, b=2")
+	c.send(packet.Packet{Type: packet.PubRec, ID: 1}, packet.Packet{Type: packet.PubRec, ID: 2})
+	r.pass(time.Second)
+	expect(t, "the released packet IDs", fmt.Sprint(c.received[0].ID, c.received[1].ID), "1 2")
+}
+
+func TestARepeatedBirthYieldsToAWriteThatItsHostHasNotApplied(t *testing.T) {
+	r := newRig(t)
+	r.connectAs(packet.Login{Version: packet.V5, ClientID: "c", Will: &packet.Will{Topic: "state"}}, nil)
+	h := r.broker.host
+	r.connect("other", nil).pass(withRetain(publishPacket("state", "newer", 1, nil)))
+	h.beginBirth(h.byID["c"], birthRequest, plainHeaders[0], []byte("online"))
+	h.repeatBirth(h.byID["c"])
+	r.pass(3 * time.Second)
+	r.connect("late", nil).listen("state", 0).expect("state=newer retained")
+}

@@ -1,0 +1,92 @@
+package simulation
+
+import (
+	"slices"
+
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/node/member"
+)
+
+// router is the attachment of a member's broker to NATS. Routes have their own delays, so QoS 0 may overtake the log or lag
+// behind it. Shared subscriptions get no QoS 0 here.
+type router struct {
+	process *process
+	// patterns are the interests that make the broker a subscriber. forQueues are those of a leader.
+	patterns, forQueues []string
+	delay               int64 // is added to every way to this member
+}
+
+const queuesGroup = "/" // device.ForQueues
+
+func (p *process) mqttOptions() *member.MQTTOptions {
+	if !p.host.world.plan.devices {
+		return nil
+	}
+	p.router = &router{process: p}
+	return &member.MQTTOptions{Router: func(string) member.DeviceRouter { return p.router }}
+}
+
+func (r *router) Inbox() string { return "_INBOX.devices." }
+func (r *router) GuardDevices() {}
+
+func (r *router) Borders() member.DeviceBorders {
+	return member.DeviceBorders{HasCopies: r.process.host.world.farDevices != nil}
+}
+
+func (r *router) Listen(pattern, group string, listens bool) {
+	list := &r.patterns
+	if group == queuesGroup {
+		list = &r.forQueues
+	} else if group != "" {
+		return
+	}
+	*list = slices.DeleteFunc(*list, func(other string) bool { return other == pattern })
+	if listens {
+		*list = append(*list, pattern)
+	}
+}
+
+func (r *router) Route(m *member.DeviceMessage) {
+	from := r.process.host
+	w := from.world
+	for _, h := range w.hosts {
+		if h != from && h.process != nil && !m.Logged && w.network.reaches(from.number, h.number) {
+			h.process.router.carry(from.number, *m)
+		}
+	}
+	if w.farDevices == nil {
+		return
+	}
+	plain := member.DeviceMessage{Subject: m.Subject, Header: m.Header, Payload: m.Payload, IsOutside: true}
+	copied := plain
+	copied.Subject = natsmap.CopyPrefix + m.Subject
+	for _, h := range w.farDevices() {
+		if h.process != nil {
+			h.process.router.carry(overLeafLink, plain)
+			h.process.router.carry(overLeafLink, copied)
+		}
+	}
+}
+
+// overLeafLink stands for the number of a host in another cluster.
+const overLeafLink = -1
+
+// carry brings a message from a host, behind its earlier ones.
+func (r *router) carry(from int, m member.DeviceMessage) {
+	p, w := r.process, r.process.host.world
+	send := func(group string) {
+		in := member.DeviceInput{Kind: member.DeviceHeard, Group: group, Message: &m}
+		w.at(w.nats.arrival(toBroker, from, p.host.number)+r.delay, func() {
+			p.put(mailMessage, func() { p.member.HandleDevice("", &in) })
+		})
+	}
+	matches := func(pattern string) bool {
+		return covers(pattern, m.Subject) && !(natsmap.IsWild(pattern) && natsmap.IsHidden(m.Subject))
+	}
+	if slices.ContainsFunc(r.patterns, matches) {
+		send("")
+	}
+	if qos, _ := natsmap.QoS(m.Header); qos > 0 && slices.ContainsFunc(r.forQueues, matches) {
+		send(queuesGroup)
+	}
+}
