@@ -13,6 +13,7 @@ import (
 
 	"holdfast/internal/mqtt/packet"
 	"holdfast/test/servers/mqttclient"
+	"holdfast/test/slowline"
 	"holdfast/test/tier"
 )
 
@@ -38,8 +39,9 @@ accounts {
 type place struct {
 	t          *testing.T
 	mqtt, nats string
-	leader     string // the NATS URL of the leader, if a test needs it
-	user       string // it is the password too
+	leader     string         // the NATS URL of the leader, if a test needs it
+	uplink     *slowline.Line // of a site, if a test needs it
+	user       string         // it is the password too
 }
 
 func (p place) as(user string) place {
@@ -92,7 +94,8 @@ func awaitInterest(places ...place) {
 	for _, nc := range connections {
 		for i := range places {
 			eventually(t, readyLimit, "the servers do not know each other's subscriptions", func() error {
-				_, err := nc.Request(fmt.Sprint(prefix, i), nil, callLimit)
+				// A device for # turns an early request into a timeout.
+				_, err := nc.Request(fmt.Sprint(prefix, i), nil, 2*time.Second)
 				return err
 			})
 		}
@@ -324,11 +327,7 @@ var worldStories = map[string]func(t *testing.T, w world){
 		w[0].clean().Publishes(1, "$private/a", "hidden")
 		do(t, c.nc.Publish("$private.b", nil), c.nc.Publish("end", nil))
 		for _, d := range devices {
-			for got := d.Take(); got.Topic != "end"; got = d.Take() {
-				if !strings.HasPrefix(got.Topic, "barrier/") && !strings.HasPrefix(got.Topic, "_INBOX/") || string(got.Payload) == "old" {
-					t.Fatalf("# gets %q", mqttclient.Text(got))
-				}
-			}
+			check(t, "the first topic", takeBeyondBarriers(d).Topic, "end")
 		}
 	},
 	"a shared subscription spans the members": func(t *testing.T, w world) {

@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -26,6 +27,8 @@ type fullNode struct {
 	*node
 	cluster *cluster
 	mqtt    string // the address
+	keys    jetstream.KeyValue
+	objects jetstream.ObjectStore
 }
 
 // startFullNode runs a program, or the one under test for "". Its reserve has about 5 MiB.
@@ -39,12 +42,59 @@ func startFullNode(t *testing.T, program string) *fullNode {
 	app := newClient(t, n)
 	stream := app.create(jetstream.StreamConfig{Name: "TELE", Subjects: []string{"tele.>"}})
 	app.consumer(stream, jetstream.ConsumerConfig{Durable: "worker", AckPolicy: jetstream.AckExplicitPolicy})
+	var err error
+	f.keys, err = app.js.CreateKeyValue(app.ctx, jetstream.KeyValueConfig{Bucket: "keys"})
+	must(t, err)
+	f.objects, err = app.js.CreateObjectStore(app.ctx, jetstream.ObjectStoreConfig{Bucket: "objects"})
+	must(t, err)
+	for _, name := range []string{"deleted", "purged"} {
+		_, err = f.keys.PutString(app.ctx, name, "value")
+		must(t, err)
+	}
+	_, err = f.objects.PutString(app.ctx, "deleted", "content")
+	must(t, err)
 	payload := make([]byte, 60_000)
 	for stored := 1; stored > 0; {
 		rand.Read(payload)
 		stored = app.offer("tele.filler", payload, 1)
 	}
 	return f
+}
+
+// wantUnstoredDelivered publishes without awaiting a response, until the stream has refused a message.
+func (f *fullNode) wantUnstoredDelivered(t *testing.T, app *client) {
+	device := persistent(t, f.mqtt, "display").Subscribes(1, "tele/live")
+	payload := make([]byte, 60_000)
+	wait.Until(t, time.Minute, "a refused message arrives with QoS 0", func() bool {
+		rand.Read(payload)
+		must(t, app.nc.Publish("tele.live", payload))
+		m := device.Take()
+		check(t, "the device has got the last message", bytes.Equal(m.Payload, payload), true)
+		return m.QoS == 0
+	})
+	mqttclient.Connect(t, f.mqtt, mqttclient.Options{ID: "display"}).Leaves() // a clean start ends the session
+}
+
+// wantMarkersStored deletes keys and an object, while not even an empty message fits.
+func (f *fullNode) wantMarkersStored(t *testing.T, app *client) {
+	for _, remove := range []func() error{
+		func() error { return f.keys.Delete(app.ctx, "deleted") },
+		func() error { return f.keys.Purge(app.ctx, "purged") },
+		func() error { return f.objects.Delete(app.ctx, "deleted") },
+	} {
+		for _, size := range []int{4000, 0} {
+			payload := make([]byte, size)
+			for stored := 1; stored > 0; {
+				rand.Read(payload)
+				stored = app.offer("tele.filler", payload, 1)
+			}
+		}
+		must(t, remove())
+	}
+	_, err := f.keys.Get(app.ctx, "deleted")
+	app.wantError(err, jetstream.ErrKeyNotFound, "get the deleted key")
+	_, err = f.objects.GetInfo(app.ctx, "deleted")
+	app.wantError(err, jetstream.ErrObjectNotFound, "get the deleted object")
 }
 
 // dialWithWill connects a device whose will has 32 KB.
@@ -107,6 +157,8 @@ func TestNoClientUsesUpTheReserve(t *testing.T) {
 			t.Parallel()
 			f := startFullNode(t, "")
 			app := newClient(t, f.node)
+			f.wantUnstoredDelivered(t, app)
+			f.wantMarkersStored(t, app)
 			for round := range rounds {
 				err := abuse(f, app, round)
 				_, isRefusedDevice := errors.AsType[mqttclient.Refusal](err)
