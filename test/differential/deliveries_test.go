@@ -312,22 +312,24 @@ func TestABackoffStepOfZero(t *testing.T) {
 func TestAClientThatIsGone(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	compare(t, func(s *session) {
-		s.filled(0, object{"ack_policy": "none"})
-		request := object{"batch": 1, "expires": 10 * second}
-		first, gone := s.pull(request), s.pull(request)
-		s.until("CONSUMER.INFO."+s.name+".C", nil, func(a *answer) bool { return a.text("num_waiting") == "2" })
-		gone.leave()
-		s.send(s.name+".a", "message 1")
-		s.send(s.name+".a", "message 2")
-		s.ask(s.name+".a", "message 3")
-		first.get(1)
-		// The last token of the reply subject counts the later messages only if they were stored by then.
-		delivery := s.told[len(s.told)-1].Fields
-		delivery["reply"] = strings.TrimRight(delivery["reply"], "012")
-		s.pull(request).get(1)
-		s.delete()
-	})
+	compare(t, aClientThatIsGone)
+}
+
+func aClientThatIsGone(s *session) {
+	s.filled(0, object{"ack_policy": "none"})
+	request := object{"batch": 1, "expires": 10 * second}
+	first, gone := s.pull(request), s.pull(request)
+	s.until("CONSUMER.INFO."+s.name+".C", nil, func(a *answer) bool { return a.text("num_waiting") == "2" })
+	gone.leave()
+	s.send(s.name+".a", "message 1")
+	s.send(s.name+".a", "message 2")
+	s.ask(s.name+".a", "message 3")
+	first.get(1)
+	// The last token of the reply subject counts the later messages only if they were stored by then.
+	delivery := s.told[len(s.told)-1].Fields
+	delivery["reply"] = strings.TrimRight(delivery["reply"], "012")
+	s.pull(request).get(1)
+	s.delete()
 }
 
 // TestAConsumerWaitsForADelayedMessage leaves a consumer alone whose message is to come

@@ -44,7 +44,7 @@ func (s *side) term() (term uint64) {
 // Most tests share these two clusters. reference is nats-server with JetStream, and subject is Holdfast.
 var (
 	reference = sync.OnceValue(func() *side { return startReference(servers.Shared, nodes, "") })
-	subject   = sync.OnceValue(func() *side { return startSubject(servers.Shared, nodes, "") })
+	subject   = sync.OnceValue(startSharedSubject)
 )
 
 func TestMain(m *testing.M) {
