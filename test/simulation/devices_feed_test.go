@@ -43,6 +43,12 @@ func TestASourceFeedsNeitherHistoryNorExpiredMessagesWhateverTheClocksSay(t *tes
 		s.site.hosts[0].skew = 0
 		s.pass(60 * second)
 		publish("fresh", "10")
+		s.pass(5 * second)
+		s.setDown(true) // too briefly for the consumer to end
+		publish("late", "2")
+		s.pass(3 * second)
+		s.setDown(false)
+		s.pass(20 * second)
 		if got := panel.payloads(); !slices.Equal(got, []string{"waited", "fresh"}) {
 			t.Errorf("the panel has %q", got)
 		}

@@ -10,27 +10,30 @@ import (
 // originClock measures how long the messages of a remote origin have waited there. It compares only dates of the origin with each
 // other, so the clocks of the two clusters need not agree.
 type originClock struct {
-	offset int64 // the origin's date less the log's time, as of its last response
-	// caughtUpAt is the log's time at which the origin last had nothing to send, or 0. No later message is older than that. This
-	// bounds the error when the clocks drift apart, or when the origin's is set back.
-	caughtUpAt int64
-	pending    uint64 // as the origin has last reported it
+	offset     int64 // the origin's date less the log's time, as of its last response
+	measuredAt int64
+	hasBacklog bool // the origin had further messages when it has sent the last one
 }
 
 // setClock takes the date of the origin's response. A server before 2.10 names none.
 func (f *fetcher) setClock(date time.Time, now int64) {
-	f.clock = originClock{offset: f.set.Machine.Date(now) - now}
+	f.clock = originClock{offset: f.set.Machine.Date(now) - now, measuredAt: now}
 	if !date.IsZero() {
 		f.clock.offset = date.UnixNano() - now
 	}
 }
 
-// notePending takes the number of messages that the origin has yet to send.
-func (c *originClock) notePending(messages uint64, now int64) {
-	c.pending = messages
-	if messages == 0 {
-		c.caughtUpAt = now
+// doubtsAge reports whether the fetcher has to ask for the origin's date again, before it takes a message whose age matters. If a message
+// looks old without a backlog, either the line has held it up, or the clocks have moved apart. No message may expire on a guess.
+func (f *fetcher) doubtsAge(header []byte, date, now int64) bool {
+	const trustedFor, tolerance = int64(30 * time.Second), int64(time.Second)
+	age := now + f.clock.offset - date // negative if the origin's clock was set forward
+	if f.clock.hasBacklog || now-f.clock.measuredAt < trustedFor || max(age, -age) < tolerance {
+		return false
 	}
+	historyEnd, feeds := f.stream.FeedsFrom(f.name)
+	_, expires := natsmap.MessageExpiry(header)
+	return (expires && (feeds || f.name != "")) || (historyEnd != 0 && now-age < historyEnd)
 }
 
 // ageOf returns the nanoseconds since the origin has stored a message with that date.
@@ -39,7 +42,7 @@ func (f *fetcher) ageOf(date int64) int64 {
 	if f.remote == nil {
 		return max(f.set.Machine.Date(now)-date, 0)
 	}
-	return max(min(now+f.clock.offset-date, now-f.clock.caughtUpAt), 0)
+	return max(now+f.clock.offset-date, 0)
 }
 
 // waitedSeconds returns how long a message has been in its origin, and in the streams before that.

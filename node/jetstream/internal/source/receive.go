@@ -32,7 +32,7 @@ func (f *fetcher) handle(m *frontend.Message) {
 	case f.broken: // its position may cover messages that it lacks, and must acknowledge nothing
 	case isControl(m):
 		f.heard, r.silent = now, false
-		f.handleControl(m, now)
+		f.handleControl(m)
 	default:
 		f.heard, r.silent = now, false
 		f.receive(m, now)
@@ -77,7 +77,7 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	f.receiveOn(r.deliver) // the origin starts to deliver once this subscription exists
 	f.lag = info.NumPending
 	f.setClock(info.TimeStamp, now)
-	f.clock.notePending(info.NumPending+uint64(info.NumAckPending), now)
+	f.clock.hasBacklog = info.NumPending+uint64(info.NumAckPending) > 0
 	if f.pruner != nil {
 		f.pruner.connected(now)
 	}
@@ -134,7 +134,7 @@ func (f *fetcher) retryRemote() {
 
 // handleControl takes a heartbeat or a flow control request. Any client that may publish to the
 // deliver subject can send one. So the fetcher responds only to a subject that is for flow control.
-func (f *fetcher) handleControl(m *frontend.Message, now int64) {
+func (f *fetcher) handleControl(m *frontend.Message) {
 	r := f.remote
 	if len(m.Reply) > 0 {
 		if len(r.flowResponses) < maxFlowResponses && reserved.FlowControl(m.Reply) {
@@ -153,7 +153,6 @@ func (f *fetcher) handleControl(m *frontend.Message, now int64) {
 	f.takeAnnouncedGap(m.Header)
 	stalled := string(natsheader.Value(m.Header, server.JSConsumerStalled))
 	if stalled == "" {
-		f.clock.notePending(f.clock.pending, now)
 		f.clearStall()
 		return
 	}
@@ -228,7 +227,8 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 		return
 	}
 	follows := a.ConsumerSeq == r.consumerSeq+1 || f.name == "" && a.StreamSeq == r.streamSeq+1
-	if !follows || (f.refused > 0 && f.inFlight > 0) || f.set.Admission.QueueFull() || f.isBlocked() || f.waitsForNextDay(now) {
+	if !follows || (f.refused > 0 && f.inFlight > 0) || f.set.Admission.QueueFull() || f.isBlocked() || f.waitsForNextDay(now) ||
+		f.doubtsAge(m.Header, a.Timestamp, now) {
 		f.broken = true
 		f.schedule()
 		return
@@ -243,7 +243,7 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 	f.clearStall()
 	from := machine.Origin{Seq: a.StreamSeq, Stamp: a.Timestamp, Pending: pending}
 	f.proposeFrom(&from, string(subject), header, m.Payload)
-	f.clock.notePending(pending, now)
+	f.clock.hasBacklog = pending > 0
 }
 
 // splitDelivery returns the reply subject of a delivery, and the subject that the message was
