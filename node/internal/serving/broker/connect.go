@@ -59,13 +59,9 @@ func (h *host) connect(in *device.Input) {
 	h.awaitTurn(c)
 }
 
-// requestSession ends the last connection of a client ID, and asks the leader for its session.
+// requestSession asks the leader for the session of a connection whose turn has come.
 func (h *host) requestSession(c *conn) {
 	command := &c.greeting.command
-	if old := h.byID[c.clientID]; old != nil {
-		h.end(old, takenOver, publishWill)
-	}
-	h.reportEnd(h.unreported[c.clientID])
 	c.pipeline.progressAt = h.ticks
 	h.byID[c.clientID] = c
 	if h.hasOutage() {

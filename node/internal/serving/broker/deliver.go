@@ -22,12 +22,13 @@ const (
 type outbound struct {
 	queue       []outgoing // those that the machine does not keep for it
 	queueBytes  int
-	replays     int      // in the queue
-	sent        uint64   // the number of the last delivery of the session's window that was dealt with
-	flights     []flight // in the order in which they were sent
-	uncommitted int      // flights in the step awaitsCommit
-	lastID      uint16   // unless the connection is durable
-	wrapped     bool     // lastID has overflowed since there was no flight
+	replays     int       // in the queue
+	overtaken   overtaken // while there are replays
+	sent        uint64    // the number of the last delivery of the session's window that was dealt with
+	flights     []flight  // in the order in which they were sent
+	uncommitted int       // flights in the step awaitsCommit
+	lastID      uint16    // unless the connection is durable
+	wrapped     bool      // lastID has overflowed since there was no flight
 
 	full       bool // the socket is far behind
 	unreadable bool // the next message waits for its repair
@@ -54,6 +55,21 @@ func (c *conn) lastQueued() uint64 {
 		last = unsent[len(unsent)-1].Number
 	}
 	return last + c.session.Waiting()
+}
+
+// precedesWindow reports whether the next delivery of the session comes later in the same entry as a message, which may be nil.
+// lastQueued cannot tell, because the host sees the state only after a whole entry.
+func (h *host) precedesWindow(c *conn, m *message) bool {
+	unsent := c.session.Window(c.outbound.sent)
+	if m == nil || len(unsent) == 0 {
+		return false
+	}
+	stream := h.Machine.StreamOf(unsent[0].Place().Stream)
+	if stream == nil {
+		return false
+	}
+	next, exists := stream.Message(unsent[0].Place().Seq)
+	return exists && next.Location.Index == m.location.Index && next.Location.Offset > m.location.Offset
 }
 
 // sendOrQueue sends a message at once if nothing waits before it. Otherwise it queues the message, and returns the
@@ -93,6 +109,7 @@ func (h *host) queue(c *conn, out outgoing) {
 	m.queues++
 	h.liveBytes += outgoingBytes
 	o.queueBytes += m.size()
+	o.noteOvertaken(m)
 	out.after = c.lastQueued()
 	o.queue = append(o.queue, out)
 	h.markDirty(c)
@@ -111,6 +128,9 @@ func (h *host) unqueue(c *conn) {
 		}
 	} else {
 		o.replays--
+	}
+	if o.replays == 0 {
+		o.overtaken = overtaken{}
 	}
 	o.queue[0] = outgoing{}
 	switch {
@@ -246,7 +266,7 @@ func (h *host) deliverFromQueue(c *conn) bool {
 		return false
 	}
 	out := &o.queue[0]
-	if o.sent < min(out.after, c.lastQueued()) && !o.unreadable {
+	if o.sent < min(out.after, c.lastQueued()) && !o.unreadable && !h.precedesWindow(c, out.message) {
 		return false
 	}
 	if out.replay != nil {

@@ -148,14 +148,6 @@ func (h *host) detach(c *conn, fate willFate) {
 	h.leave(command)
 }
 
-// reportEnd detaches a connection if it is in host.unreported. c may be nil.
-func (h *host) reportEnd(c *conn) {
-	if c != nil && h.unreported[c.clientID] == c {
-		delete(h.unreported, c.clientID)
-		h.detach(c, publishWill)
-	}
-}
-
 func (h *host) closeOnceRouted(c *conn) {
 	waits := false
 	if flusher, is := c.link.(device.Flusher); is && h.unreported[c.clientID] == c {
@@ -168,7 +160,10 @@ func (h *host) closeOnceRouted(c *conn) {
 
 // close finishes an ending connection.
 func (h *host) close(c *conn) {
-	h.reportEnd(c)
+	if h.unreported[c.clientID] == c {
+		delete(h.unreported, c.clientID)
+		h.detach(c, publishWill)
+	}
 	if c.greeting == nil && c.version == packet.V5 && c.farewell.Reason != packet.Success {
 		h.send(c, &packet.Packet{Type: packet.Disconnect, Reason: disconnectReason(c.farewell.Reason)})
 	}

@@ -20,6 +20,7 @@ type message struct {
 	queues          int   // the connections that have it in their queue
 	retain          bool  // it is the retained message of its topic, or is about to be
 	position        position
+	location        machine.Location // of a message that was read from the entry being applied
 	// isPassing says that the next message will overwrite this one. isBorrowed says the same of its bytes.
 	isPassing, isBorrowed bool
 
@@ -146,6 +147,7 @@ func (s *storeReader) readCommitted(e *machine.MQTTEvent, timestamp int64) *mess
 		return nil
 	}
 	s.last = message{subject: string(raw.Subject[e.SubjectAt:]), header: raw.Header, payload: raw.Payload, born: timestamp, isPassing: true, isBorrowed: true}
+	s.last.location = e.Location
 	return &s.last
 }
 

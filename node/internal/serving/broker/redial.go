@@ -28,9 +28,16 @@ func (h *host) awaitTurn(c *conn) {
 	h.takeTurns(c.clientID)
 }
 
+// takeTurns takes a client ID over. The connect makes the last will due, so it also waits until the messages before that are routed.
 func (h *host) takeTurns(clientID string) {
 	for len(h.redials[clientID]) > 0 && !h.byID[clientID].isAhead() {
 		waiting := h.redials[clientID]
+		if old := h.byID[clientID]; old != nil && waiting[0].state == connecting {
+			h.end(old, takenOver, publishWill)
+		}
+		if h.unreported[clientID] != nil {
+			return
+		}
 		if len(waiting) == 1 {
 			delete(h.redials, clientID)
 		} else {

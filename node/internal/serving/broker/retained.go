@@ -15,31 +15,42 @@ type replay struct {
 	cancelled bool
 	upTo      uint64 // the last retained message at the start; later ones arrive as live messages
 
-	// overtaken has the first value of each topic that was published as retained between the SUBSCRIBE and the start. It waits
-	// behind the replay, and so do the values up to the one that is retained now.
-	overtaken map[string][]byte
-
 	listed bool // only one replay of a connection has its list at a time
 	list   []mqttlog.Retained
 }
 
+// overtaken has the retained values that a replay would pass: those from its SUBSCRIBE up to the end of the entry in which it starts.
+// They wait behind the replay, so it leaves their topics to them.
+type overtaken struct {
+	first map[string][]byte // the payload of each topic's oldest one
+	entry uint64            // of the last start
+}
+
+// noteOvertaken follows a message that is queued after a start.
+func (o *outbound) noteOvertaken(m *message) {
+	_, isKnown := o.overtaken.first[m.subject]
+	if o.overtaken.first != nil && m.retain && !isKnown && m.location.Index == o.overtaken.entry {
+		o.overtaken.first[m.subject] = m.payload
+	}
+}
+
 // startReplays follows the SUBACK of a request with these replays.
 func (h *host) startReplays(c *conn, replays []*replay) {
-	if len(replays) == 0 {
+	o := &c.outbound
+	if len(replays) == 0 || c.state != open {
 		return
 	}
-	overtaken := map[string][]byte{}
-	for _, out := range slices.Backward(c.outbound.queue) {
-		if out.replay == replays[0] {
-			break
-		}
-		if m := out.message; m != nil && m.retain {
-			overtaken[m.subject] = m.payload
+	o.overtaken = overtaken{first: map[string][]byte{}, entry: h.Machine.Applied()}
+	for at, left := len(o.queue)-1, o.replays; left > 0; at-- {
+		switch m := o.queue[at].message; {
+		case m == nil:
+			left--
+		case m.retain:
+			o.overtaken.first[m.subject] = m.payload
 		}
 	}
 	for _, r := range replays {
 		r.started = true
-		r.overtaken = overtaken
 		if h.registry().IsOpen() {
 			r.upTo = h.registry().LastRetained()
 		}
@@ -78,7 +89,7 @@ func (h *host) deliverRetained(c *conn, r *replay) bool {
 	if m == nil { // it has been replaced, and the newer message is behind the replay
 		return true
 	}
-	if first, waits := r.overtaken[m.subject]; waits && !bytes.Equal(first, m.payload) {
+	if first, waits := c.outbound.overtaken.first[m.subject]; waits && !bytes.Equal(first, m.payload) {
 		return true
 	}
 	m.retain = true

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/machine"
 )
 
@@ -112,4 +113,43 @@ func TestARepeatedBirthYieldsToAWriteThatItsHostHasNotApplied(t *testing.T) {
 	h.repeatBirth(h.byID["c"])
 	r.pass(3 * time.Second)
 	r.connect("late", nil).listen("state", 0).expect("state=newer retained")
+}
+
+func TestARetainedValueDoesNotPassTheValuesOfItsOwnEntry(t *testing.T) {
+	r := newRig(t)
+	c, publisher := r.connect("c", expiresAfter(60)), r.connect("p", nil)
+	c.pass(subscribePacket(0, "a"))
+	publisher.send(withRetain(publishPacket("a", "1", 1, nil)), withRetain(publishPacket("a", "2", 1, nil)))
+	c.expect("SUBACK 0x00, a=1, a=2")
+}
+
+func TestTheMessagesOfOneEntryKeepTheirOrderWhateverTheirQoS(t *testing.T) {
+	r := newRig(t)
+	c := r.connect("c", expiresAfter(60)).listen("live", 0).listen("queued", 1)
+	live, queued := publishPacket("live", "x", 1, nil), publishPacket("queued", "x", 1, nil)
+	r.connect("p", nil).send(live, queued, live, queued)
+	c.expect("live=x, queued=x, live=x, queued=x")
+}
+
+// slowLink routes in the background.
+type slowLink struct {
+	client
+	isRouting bool
+}
+
+func (l *slowLink) Flush() bool { return l.isRouting }
+
+func TestATakeoverPublishesTheWillOnlyBehindTheRoutedMessages(t *testing.T) {
+	r := newRig(t)
+	login := packet.Login{Version: packet.V5, ClientID: "c", Will: &packet.Will{Topic: "will"}}
+	old := &slowLink{client: client{rig: r, version: packet.V5, login: device.Login{MaxPacketBytes: rigPacketBytes}}, isRouting: true}
+	r.broker.Take(&device.Input{Kind: device.Received, Link: old, Packet: packet.Packet{Type: packet.Connect, Login: &login}})
+	r.settle()
+	next := r.dial(login, nil)
+	expect(t, "the routed subjects", r.routedSubjects(), "")
+	old.isRouting = false
+	r.broker.Take(&device.Input{Kind: device.Drained, Link: old})
+	r.settle()
+	expect(t, "the routed subjects", r.routedSubjects(), "will")
+	next.expect("CONNACK")
 }
