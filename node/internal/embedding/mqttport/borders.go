@@ -1,6 +1,8 @@
 package mqttport
 
 import (
+	"bytes"
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,8 +26,6 @@ type borders struct {
 	uncopied []string // see device.Borders
 	// A copy must not carry a message past a denial or a mapping. So these are neither taken nor sent as copies.
 	untaken, unsent []string
-	// hasBystanders says that the leader may subscribe to ordinary subjects for absent sessions.
-	hasBystanders bool
 }
 
 func covers(filters []string, subject string) bool {
@@ -45,9 +45,13 @@ func (r *router) Borders() device.Borders {
 func (r *router) inspect(from natsprivate.Sender, account *server.Account, subject string, reply, header []byte) {
 	// An import fills the gateway's streams through a client, and those messages have to keep their QoS.
 	if len(header) > 0 && !strings.HasPrefix(subject, "$MQTT.") {
-		natsmap.Void(header, from.IsNATSClient)
+		natsmap.Void(header, func() bool {
+			// Another cluster may have voided nothing. But only NATS clients put a space before the value.
+			isOfFarClient := bytes.Contains(header, []byte("Nmqtt-Pub: ")) && from.IsOutside(r.account.LinkCluster)
+			return from.IsNATSClient() || (isOfFarClient && !isDelivery(string(reply)))
+		})
 	}
-	if len(reply) > 0 && (natsmap.IsHidden(subject) || r.borders.Load().hasBystanders) {
+	if len(reply) > 0 || strings.HasPrefix(subject, natsmap.CopyPrefix) { // the leader must take no copy from a client
 		from.SkipBystanders(account, subject)
 	}
 }
@@ -63,7 +67,6 @@ func (r *router) followBorders(a *attachment, known *borders) {
 		slices.Sort(*list)
 		*list = slices.Compact(*list)
 	}
-	b.hasBystanders = slices.ContainsFunc(b.uncopied, func(filter string) bool { return !natsmap.IsHidden(filter) })
 	r.borders.Store(&b)
 }
 
@@ -99,16 +102,25 @@ func (b *borders) addLeafLinks(a *attachment) {
 	}
 	for _, link := range natsprivate.LeafRightsOf(a.server, a.account, isOfSite) {
 		b.addInbound(&link.In)
-		if passesCopies(&link.Out) {
-			b.unsent = append(b.unsent, link.Out.Deny...)
+		b.addOutbound(&link.Out)
+	}
+	// A link may be about to connect, or may end at another member. So the configuration counts too.
+	opts := natsprivate.CurrentOptions(a.server)
+	for _, remote := range opts.LeafNode.Remotes {
+		if cmp.Or(remote.LocalAccount, server.DEFAULT_GLOBAL_ACCOUNT) == a.account.Name {
+			b.addInbound(&server.SubjectPermission{Deny: remote.DenyImports})
+			b.addOutbound(&server.SubjectPermission{Deny: remote.DenyExports})
 		}
 	}
-	// A leaf node may connect to another member, so the logins count too.
-	opts := natsprivate.CurrentOptions(a.server)
 	for _, u := range leafLogins(opts) {
 		isOfAccount := (u.Account == nil && a.account.Name == server.DEFAULT_GLOBAL_ACCOUNT) || (u.Account != nil && u.Account.Name == a.account.Name)
-		if isOfAccount && u.Permissions != nil && u.Permissions.Publish != nil {
-			b.addInbound(u.Permissions.Publish)
+		if isOfAccount && u.Permissions != nil {
+			b.addInbound(cmp.Or(u.Permissions.Publish, &server.SubjectPermission{}))
+		}
+		// The denial of a mere client must not keep the copies from all leaf nodes.
+		isMeantForLeafs := len(opts.LeafNode.Users)+len(u.AllowedConnectionTypes) > 0
+		if isOfAccount && u.Permissions != nil && isMeantForLeafs {
+			b.addOutbound(cmp.Or(u.Permissions.Subscribe, &server.SubjectPermission{}))
 		}
 	}
 }
@@ -132,6 +144,12 @@ func leafLogins(opts *server.Options) []*server.User {
 
 func passesCopies(p *server.SubjectPermission) bool {
 	return (p.Allow == nil || covers(p.Allow, natsmap.AnyCopy)) && !covers(p.Deny, natsmap.AnyCopy)
+}
+
+func (b *borders) addOutbound(p *server.SubjectPermission) {
+	if passesCopies(p) {
+		b.unsent = append(b.unsent, p.Deny...)
+	}
 }
 
 // addInbound takes the permission of one link. Other links may pass what this one denies.

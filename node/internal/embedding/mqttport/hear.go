@@ -56,7 +56,7 @@ func (r *router) queuesReceiver(a *attachment) natsprivate.Receiver {
 		original, isCopy := strings.CutPrefix(subject, natsmap.CopyPrefix)
 		switch qos, _ := natsmap.QoS(header); {
 		case qos == 0, isDelivery(reply), r.mark.IsIn(header, a.server, original, reply != ""):
-		case isCopy && (from.IsNATSClient() || covers(r.borders.Load().untaken, original)):
+		case isCopy && covers(r.borders.Load().untaken, original):
 		default:
 			m := device.Message{Subject: subject, Header: header, Payload: payload, IsOutside: isCopy || from.IsOutside(r.account.LinkCluster)}
 			r.hear(device.Input{Kind: device.Heard, Group: device.ForQueues}, m)

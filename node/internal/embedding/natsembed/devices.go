@@ -1,9 +1,6 @@
 package natsembed
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/embedding/mqttport"
@@ -28,10 +25,7 @@ func (ls *Links) newDevicePort(opts Options) *mqttport.Port {
 }
 
 func (ls *Links) inspectForDevices(account string, inspect mqttport.Inspector) {
-	ls.mu.Lock()
-	open := slices.Collect(maps.Keys(ls.open))
-	ls.mu.Unlock()
-	for _, l := range open {
+	for _, l := range ls.all() {
 		if l.name == account {
 			l.inspector.guardDevices(inspect)
 		}

@@ -42,7 +42,10 @@ func patternsOf(list *server.Sublist) []string {
 		return nil
 	}
 	patterns := []string{}
-	for _, sub := range open(list.ReverseMatch(">"), "psubs").Seq2() {
+	collect := reflect.ValueOf(list.All) // its argument has a private type
+	subs := reflect.New(collect.Type().In(0).Elem())
+	collect.Call([]reflect.Value{subs})
+	for _, sub := range subs.Elem().Seq2() {
 		patterns = append(patterns, text(sub, "subject"))
 	}
 	return patterns
