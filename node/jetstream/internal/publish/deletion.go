@@ -20,7 +20,11 @@ func (p *Publisher) takeDisk(s *machine.Stream, m *frontend.Message, diskBytes i
 	if p.Admission.TakeDiskFor(s, diskBytes) {
 		return true
 	}
-	return isDeletion(s, m) && p.Admission.TakeReserve(diskBytes, frontend.ForState)
+	use := frontend.ForUnstored // the smallest part, because this marker only adds to the history of its key
+	if s.Config().MaxMsgsPer == 1 || natsheader.Index(m.Header, server.JSMsgRollup) >= 0 {
+		use = frontend.ForState
+	}
+	return isDeletion(s, m) && p.Admission.TakeReserve(diskBytes, use)
 }
 
 // isDeletion reports whether a message marks a key or an object of the stream as deleted.
