@@ -90,7 +90,8 @@ type MQTT struct {
 	Losses    []MQTTLoss
 	Filling   []MQTTQueue // more than half full
 	Stranded  []MQTTQueue // with the messages that they keep from the other members of a shared subscription
-	// LongestAbsent has a few sessions of any account, the longest absent first.
+	// LongestAbsent has a few sessions, the longest absent first. The account's administrators see its findings, so none is of
+	// another account.
 	LongestAbsent []MQTTQueue
 }
 

@@ -60,16 +60,12 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 func (m *MQTT) nameLongestAbsent() string {
 	var names []string
 	for _, q := range m.LongestAbsent {
-		name := fmt.Sprintf("%.100q", q.Client)
-		if m.HasOthers {
-			name += " in account " + q.Account
-		}
-		names = append(names, name+" since "+q.AbsentSince.Format(time.DateOnly))
+		names = append(names, fmt.Sprintf("%.100q since %s", q.Client, q.AbsentSince.Format(time.DateOnly)))
 	}
 	if len(names) == 0 {
 		return ""
 	}
-	return " (absent longest: " + strings.Join(names, ", ") + ")"
+	return " (absent longest" + m.where() + ": " + strings.Join(names, ", ") + ")"
 }
 
 func always(remedy string) func(*MQTT, *MQTTLoss) string {

@@ -49,9 +49,8 @@ func describeCounts(r *machine.MQTTRegistry, counts []machine.MQTTCount, at Mome
 
 // mqttReader finds the losses and the filling queues of all accounts.
 type mqttReader struct {
-	clock         Clock
-	accounts      []*findings.MQTT
-	longestAbsent []findings.MQTTQueue
+	clock    Clock
+	accounts []*findings.MQTT
 }
 
 func absentQueue(s *machine.MQTTSession, messages uint64, at Moment) findings.MQTTQueue {
@@ -59,14 +58,14 @@ func absentQueue(s *machine.MQTTSession, messages uint64, at Moment) findings.MQ
 	return findings.MQTTQueue{MQTTClient: client, Messages: messages, AbsentSince: at.Date(s.Since)}
 }
 
-func (reader *mqttReader) rankAbsence(s *machine.MQTTSession, at Moment) {
+func rankAbsence(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
 	const named = 3
 	if s.Connected {
 		return
 	}
-	ranked := append(reader.longestAbsent, absentQueue(s, 0, at))
+	ranked := append(found.LongestAbsent, absentQueue(s, 0, at))
 	slices.SortFunc(ranked, findings.CompareAbsences)
-	reader.longestAbsent = ranked[:min(len(ranked), named)]
+	found.LongestAbsent = ranked[:min(len(ranked), named)]
 }
 
 // queuesPerStep makes a slice of gather take about as long as one of consumers.
@@ -86,7 +85,7 @@ func (reader *mqttReader) steps(m *machine.Machine) iter.Seq[struct{}] {
 			reader.accounts = append(reader.accounts, found)
 			for s := range r.EachSession() {
 				readSession(found, s, at)
-				reader.rankAbsence(s, at)
+				rankAbsence(found, s, at)
 				if !goesOn() {
 					return
 				}
@@ -137,9 +136,6 @@ func ReadMQTT(loop Loop, clock Clock) ([]*findings.MQTT, error) {
 	reader := &mqttReader{clock: clock}
 	if _, err := gather(loop, reader.steps, func(step struct{}) struct{} { return step }, 0); err != nil {
 		return nil, err
-	}
-	for _, account := range reader.accounts { // they share the memory for sessions
-		account.LongestAbsent = reader.longestAbsent
 	}
 	return reader.accounts, nil
 }

@@ -69,3 +69,22 @@ func BenchmarkASampleOf50000Sessions(b *testing.B) {
 	}
 	b.ReportMetric(float64(turns)/float64(b.N), "turns/op")
 }
+
+func TestTheFindingsOfAnAccountNameNoSessionOfAnother(t *testing.T) {
+	s := newStateWithSessions(t, 5)
+	s.apply(func(b *machine.Batch) {
+		b.SetAccount("OTHER")
+		b.MQTT(&mqttlog.Command{Kind: mqttlog.Open})
+	})
+	loop := func(_ context.Context, visit func(*machine.Machine)) error {
+		visit(s.Machine)
+		return nil
+	}
+	accounts, err := ReadMQTT(loop, s.clock)
+	if err != nil || len(accounts) != 2 {
+		t.Fatalf("%d accounts: %v", len(accounts), err)
+	}
+	if own, other := accounts[0].LongestAbsent, accounts[1].LongestAbsent; len(own) != 3 || len(other) != 0 {
+		t.Errorf("the account with the sessions names %v, and the other %v", own, other)
+	}
+}
