@@ -106,8 +106,13 @@ func (l *leader) restrict(s *machine.MQTTSession) {
 // sessionUser returns the name under which a session knows the user of a login. So a new password makes nobody a stranger.
 // The session may be nil.
 func (l *leader) sessionUser(s *machine.MQTTSession, login string) string {
-	if users := l.users(); s != nil && users != nil && l.sharesQueues() && users.AreSame(s.Owner, login) {
+	users := l.users()
+	switch {
+	case s == nil || users == nil || !l.sharesQueues():
+	case users.AreSame(s.Owner, login):
 		return s.Owner
+	case users.AreSame(s.User, login):
+		return s.User
 	}
 	return login
 }

@@ -28,6 +28,7 @@ func newBacklogRig(t *testing.T) *backlogRig { return newBacklogRigWith(t, Setti
 func newBacklogRigWith(t *testing.T, limitsOf func(Settings, *machine.MQTTRegistry, Sizes) mqttlog.Limits) *backlogRig {
 	r := &backlogRig{rig: newRig(t), sizes: Sizes{Store: 1 << 30, Allowed: math.MaxInt64, Memory: 1 << 30}}
 	r.broker.Limits = func() mqttlog.Limits { return limitsOf(r.settings, r.broker.registry(), r.sizes) }
+	r.broker.SettingsChanged(r.broker.Limits()) // or the first connect would log the rig's shared limits, for good
 	r.connect("c", expiresAfter(3600)).listen("a", 1).leave()
 	publisher := r.connect("p", nil)
 	r.publish = func(messages, bytes int) {

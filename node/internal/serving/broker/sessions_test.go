@@ -178,3 +178,53 @@ func TestQueuesGrowAgainWhenSpaceReturns(t *testing.T) {
 	expect(t, "the bytes", r.broker.registry().Limits.Bytes, before.Bytes)
 	expect(t, "the memory is back", r.broker.registry().Limits.Memory > uint64(ample.Memory/3), true)
 }
+
+func TestAStrangersWiderFilterDoesNotNarrowAQueue(t *testing.T) {
+	r := newRig(t)
+	r.reloadUsers(testUsers{restricted: "stranger", denied: "t.a"})
+	r.user = "owner"
+	r.connect("c", expiresAfter(60)).listen("t/a", 1).leave()
+	r.user = "stranger"
+	r.connect("c", expiresAfter(60)).listen("t/#", 1).leave()
+	r.user = "owner"
+	r.connect("p", nil).send(publishPacket("t/a", "1", 1, nil))
+	r.connect("c", expiresAfter(60)).expect("t/a=1")
+}
+
+func TestARenamedUserKeepsItsFiltersWithANewPassword(t *testing.T) {
+	r := newRig(t)
+	r.reloadUsers(testUsers{})
+	r.user = "old"
+	r.connect("c", expiresAfter(60)).leave()
+	r.user = "new"
+	r.connect("c", expiresAfter(60)).listen("q", 1).leave()
+	r.user = "new.2"
+	r.connect("c", expiresAfter(60)).listen("q", 0)
+	expect(t, "the filters that another user has removed", r.lost(mqttlog.RemovedFilter), 0)
+}
+
+func TestTheBacklogOfAGroupIsCountedWithItsLastMember(t *testing.T) {
+	for cause, end := range map[mqttlog.Cause]func(*rig){
+		mqttlog.SessionExpired: func(r *rig) { r.pass(4 * time.Second) },
+		mqttlog.OtherUser:      func(r *rig) { r.connectAs(packet.Login{Version: packet.V5, ClientID: "c", CleanStart: true}, nil) },
+	} {
+		r := newRig(t)
+		r.user = "owner"
+		r.connect("c", expiresAfter(3)).listen("$share/g/q", 1).leave()
+		r.user = "stranger"
+		r.connect("p", nil).send(publishPacket("q", "1", 1, nil), publishPacket("q", "2", 1, nil))
+		end(r)
+		expect(t, cause.String(), r.lost(cause), 2)
+	}
+}
+
+func TestFinalizingPassesOnTheSharedMessagesOfAbsentMembers(t *testing.T) {
+	r := newBacklogRigWith(t, Settings.LimitsOf)
+	crashed := r.connect("crashed", expiresAfter(60)).listen("$share/g/q", 1)
+	r.connect("sender", nil).send(publishPacket("q", "1", 1, nil))
+	live := r.connect("live", expiresAfter(60)).listen("$share/g/q", 1)
+	crashed.drop(packet.Error{})
+	live.expect("")
+	r.reloadSettings(Settings{})
+	live.expect("q=1")
+}

@@ -23,13 +23,17 @@ func (s *Session) countExpiry() {
 	if !isImposed {
 		s.countUnlessOwner(s.User) // who has set the expiry
 	}
-	isOwn := s.Owner == "" || s.Owner == s.User
-	if !r.shares() || !(isImposed || (isOwn && s.Messages() > 0)) {
-		return
+	expired := mqttlog.Reported{Cause: mqttlog.SessionExpired}
+	if isImposed || s.Owner == "" || s.Owner == s.User {
+		expired.Messages = s.Messages()
 	}
-	expired := mqttlog.Reported{Cause: mqttlog.SessionExpired, Messages: s.Messages()}
-	for _, g := range s.SoleGroups() {
-		expired.Messages += g.Messages()
+	for _, sub := range s.groups {
+		if g := sub.origin.group; g.Members() == 1 && (isImposed || !sub.isForeignTo(s.User)) {
+			expired.Messages += g.Messages()
+		}
+	}
+	if !r.shares() || (!isImposed && expired.Messages == 0) {
+		return
 	}
 	r.ledger.counts = r.all.open(r.ledger.counts, r.all.now)
 	if len(r.ledger.counts) < maxCounts/2 { // the other places are for losses that nobody has asked for

@@ -108,7 +108,7 @@ func (sub *Subscription) closeAffected() {
 	if sub.span != nil {
 		sub.span.close()
 	}
-	if !strings.ContainsAny(sub.Pattern, "*>") {
+	if !sub.hasWildcard() {
 		return
 	}
 	for _, sp := range sub.session.spans {

@@ -68,7 +68,7 @@ func (r *Registry) Configure(queue, retained command.Incarnation, limits mqttlog
 	case r.shares() && !limits.AreShared(): // no conversion goes back
 		return
 	case !r.shares() && limits.AreShared():
-		r.convert()
+		r.convert(limits)
 	case limits.SessionMessages < r.Limits.SessionMessages:
 		for _, s := range r.sessions {
 			s.revokeCredit()

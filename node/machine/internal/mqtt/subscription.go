@@ -120,7 +120,7 @@ func (r *Registry) subscribe(s *Session, c *mqttlog.Command) {
 	sub := s.Subscriptions[at]
 	if r.shares() {
 		sub.maker = cmp.Or(sub.maker, s.User)
-		if sub.IsNarrowedBy(s.User) {
+		if c.Rights != sub.Rights && sub.IsNarrowedBy(s.User) {
 			sub.setRights(c.Rights)
 		}
 	}
@@ -135,8 +135,8 @@ func (r *Registry) subscribe(s *Session, c *mqttlog.Command) {
 
 func (r *Registry) replaceOptions(sub *Subscription, options *mqttlog.Subscription) {
 	s := sub.session
-	if sub.QoS > 0 && options.QoS == 0 { // it keeps no messages any more
-		s.countForeign(s.User, sub)
+	if sub.QoS > 0 && options.QoS == 0 && sub.isForeignTo(s.User) { // it keeps no messages any more
+		s.countLoss(mqttlog.RemovedFilter)
 	}
 	switch {
 	case r.shares() && sub.Subscription == *options: // it keeps its span

@@ -1,13 +1,31 @@
 package mqtt
 
-import "holdfast/internal/mqtt/mqttlog"
+import (
+	"slices"
+	"strings"
+
+	"holdfast/internal/mqtt/mqttlog"
+)
 
 // This file has what the users of a session decide with feature.SharedQueues. A session belongs to its client ID, so it outlasts
 // a change of its user. But a stranger must not take anything from it unnoticed.
 
-// IsNarrowedBy reports whether the rights of a user apply to the messages that a subscription queues.
+// IsNarrowedBy reports whether the rights of a user apply to the messages that a subscription queues. A wide filter also
+// queues for the filters that it shadows, so none of those may be another user's.
 func (sub *Subscription) IsNarrowedBy(user string) bool {
-	return sub.session.User == user && (sub.maker == user || sub.maker == "")
+	if sub.session.User != user || sub.isForeignTo(user) {
+		return false
+	}
+	needsOtherRights := func(other *Subscription) bool {
+		return other.isForeignTo(user) && other.Group == "" && sub.shadows(other)
+	}
+	return !sub.hasWildcard() || !slices.ContainsFunc(sub.session.Subscriptions, needsOtherRights)
+}
+
+func (sub *Subscription) hasWildcard() bool { return strings.ContainsAny(sub.Pattern, "*>") }
+
+func (sub *Subscription) isForeignTo(user string) bool {
+	return sub.session.Durable && sub.maker != "" && sub.maker != user
 }
 
 func (r *Registry) restrict(c *mqttlog.Command) {
@@ -46,8 +64,15 @@ func (s *Session) changeUser(user string) {
 // countForeign counts those of some subscriptions that another user than this one has made. They are about to end.
 func (s *Session) countForeign(user string, subscriptions ...*Subscription) {
 	for _, sub := range subscriptions {
-		if s.Durable && sub.maker != "" && sub.maker != user {
-			s.countLoss(mqttlog.RemovedFilter)
+		if !sub.isForeignTo(user) {
+			continue
+		}
+		s.countLoss(mqttlog.RemovedFilter)
+		if sub.Group == "" {
+			continue
+		}
+		if g := sub.origin.group; g.Members() == 1 && g.Messages() > 0 { // they end with the last member
+			s.countLosses(mqttlog.OtherUser, g.Messages())
 		}
 	}
 }
