@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"holdfast/node"
+	"holdfast/node/config"
 )
 
 const (
@@ -70,15 +73,21 @@ alone whose client has connected since that list.`,
 	confirm, flags := confirmFlag(cmd), cmd.Flags()
 	account := flags.String("account", "", accountOfSession)
 	pattern := flags.String("match", "*", "delete the absent sessions whose client IDs match this `PATTERN` with * and ?")
-	absence := flags.Duration("absent", 0, "delete the sessions that have been absent for at least this `DURATION`")
+	absenceText := flags.String("absent", "", "delete the sessions that have been absent for at least this `DURATION`")
 	return onMonitor(cmd, func(address string) error {
+		absence, badAbsence := time.Duration(0), error(nil)
+		if flags.Changed("absent") {
+			absence, badAbsence = config.ParseDuration(*absenceText)
+		}
 		switch selects := flags.Changed("match") || flags.Changed("absent"); {
 		case selects == (flags.NArg() == 1):
 			return usagef("give either a client ID, or --match or --absent")
-		case *absence < 0:
+		case badAbsence != nil:
+			return usagef("--absent %v", badAbsence)
+		case absence < 0:
 			return usagef("--absent must not be negative")
 		case selects:
-			return node.RequestDeleteAbsentSessions(cmd.OutOrStdout(), address, *account, *pattern, *absence, confirm)
+			return node.RequestDeleteAbsentSessions(cmd.OutOrStdout(), address, *account, *pattern, absence, confirm)
 		case flags.Arg(0) == "":
 			return usagef(emptyClientID)
 		}

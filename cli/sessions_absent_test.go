@@ -39,11 +39,20 @@ func TestAbsentSessionsAreDeletedByAPattern(t *testing.T) {
 	s.awaitAbsent(3)
 	s.run(exitUsage, strings.Fields("sessions delete --yes"), "either a client ID")
 	s.run(exitUsage, strings.Fields("sessions delete toolbox --absent 1h --yes"), "either a client ID")
-	s.run(0, strings.Fields("sessions delete --absent 1h --yes"), "nothing was deleted")
+	s.run(0, strings.Fields("sessions delete --absent 7d --yes"), "nothing was deleted")
+	s.run(exitUsage, strings.Fields("sessions delete --absent= --yes"), "must be a duration")
 	s.run(0, strings.Fields("sessions delete --match * --account SHOP --yes"), "nothing was deleted")
 	s.run(0, strings.Fields("sessions delete --match tool.* --yes"), "tool.2/x", "with 2 subscriptions", "deleted sessions: 2")
 	s.run(0, []string{"sessions"}, "toolbox", "tool.3")
 	s.awaitAbsent(1)
+
+	for _, id := range []string{"a1", "a2", "b1", "b2"} {
+		s.connect("plant", mqttclient.Options{ID: id, Persistent: true}).Subscribes(1, "$share/g/plant/+").Leaves()
+	}
+	s.awaitAbsent(5)
+	s.connect("sensor", mqttclient.Options{ID: "sensor"}).Publishes(1, "plant/a", "job")
+	s.run(0, strings.Fields("sessions delete --match a? --yes"), "2 subscriptions, 0 queued messages")
+	s.run(0, strings.Fields("sessions delete --match b? --yes"), "2 subscriptions, 1 queued message")
 }
 
 func TestAnAbsentWorkerWithQoS2IsNamed(t *testing.T) {

@@ -44,6 +44,7 @@ type SharedQueue struct {
 	Filter   string `json:"filter"`
 	Messages uint64 `json:"messages"`
 	Lost     uint64 `json:"lost"`
+	Members  int    `json:"members"`
 }
 
 func (q SharedQueue) describe(account string) string {
@@ -185,9 +186,17 @@ func (s *Session) DeletionPlan() string {
 // DeletionPlanOfAll describes the effect of deleting absent sessions.
 func DeletionPlanOfAll(sessions []Session) string {
 	var subscriptions, messages uint64
+	leaving := map[[2]string]int{} // members by account and filter
 	for i := range sessions {
 		subscriptions += uint64(sessions[i].SubscriptionCount)
 		messages += sessions[i].Queue.Messages
+		for _, q := range sessions[i].SharedQueues {
+			group := [2]string{sessions[i].Account, q.Filter}
+			leaving[group]++
+			if leaving[group] == q.Members { // its messages end with the last member
+				messages += q.Messages
+			}
+		}
 	}
 	return SessionTable(sessions) + fmt.Sprintf("%s will be deleted with %s, %s, any unpublished wills and the counts of losses.",
 		counted(uint64(len(sessions)), "session", "sessions"), counted(subscriptions, "subscription", "subscriptions"),

@@ -98,7 +98,7 @@ func describeSession(s *machine.MQTTSession, subscriptions int, at Moment) nodes
 	}
 	for _, g := range s.SharedGroups() {
 		filter := natsmap.Filter{Pattern: g.Pattern, Group: g.Name}
-		shared := nodestatus.SharedQueue{Filter: filter.String(), Messages: g.Messages()}
+		shared := nodestatus.SharedQueue{Filter: filter.String(), Messages: g.Messages(), Members: g.Members()}
 		for _, c := range g.OpenCounts(at.now) {
 			shared.Lost += c.Messages
 		}
