@@ -85,3 +85,9 @@ func (users *DeviceUsers) AreSame(login, other string) bool {
 func (users *DeviceUsers) IsDeleted(login string) bool {
 	return users.byLogin[users.byLogin[login].name].isDeleted
 }
+
+// Lacks reports whether this configuration lists all users, and not this one.
+func (users *DeviceUsers) Lacks(login string) bool {
+	u, isKnown := users.byLogin[login]
+	return u.isDeleted || (!isKnown && len(users.byLogin) > 0)
+}

@@ -16,6 +16,8 @@ type Users interface {
 	AreSame(login, other string) bool
 	// IsDeleted reports whether a reload has removed the user.
 	IsDeleted(login string) bool
+	// Lacks reports whether the configuration lists all users, and not this one.
+	Lacks(login string) bool
 }
 
 // users returns nil if they are not known.
@@ -84,23 +86,34 @@ func (l *leader) reviewRights() {
 		s := l.registry().Session(review.pending[0])
 		review.pending = review.pending[1:]
 		if s != nil {
-			l.restrict(s)
+			l.restrict(s, users)
 			work += len(s.Subscriptions)
 		}
 	}
 }
 
-func (l *leader) restrict(s *machine.MQTTSession) {
+// restrict logs the rights of a session's user. It inherits the subscriptions of a user that is gone, as after a change of its name.
+func (l *leader) restrict(s *machine.MQTTSession, users Users) {
+	inherits := func(maker string) bool { return maker != "" && users.Lacks(maker) && !users.Lacks(s.User) }
+	// These come first, because the machine narrows no filter that overlaps a narrower one of another user.
 	for _, sub := range s.Subscriptions {
-		rights := l.rightsOf(s, sub.Pattern)
-		if rights == sub.Rights || !sub.IsNarrowedBy(s.User) {
-			continue
+		if inherits(sub.ForeignMaker()) {
+			l.writeRights(s, &sub.Subscription, sub.Rights)
 		}
-		l.makeRoom(len(s.ClientID) + len(s.User) + len(rights) + len(sub.Pattern) + len(sub.Group))
-		c := mqttlog.Command{Kind: mqttlog.Restrict, ClientID: s.ClientID, User: s.User, Rights: rights, Subscription: sub.Subscription}
-		l.batcher.Builder().MQTT(&c)
-		l.rights.restrictIn = l.batcher.OpenNumber()
 	}
+	for _, sub := range s.Subscriptions {
+		rights, maker := l.rightsOf(s, sub.Pattern), sub.ForeignMaker()
+		if rights != sub.Rights && (maker == "" || inherits(maker)) {
+			l.writeRights(s, &sub.Subscription, rights)
+		}
+	}
+}
+
+func (l *leader) writeRights(s *machine.MQTTSession, sub *mqttlog.Subscription, rights mqttlog.Rights) {
+	l.makeRoom(len(s.ClientID) + len(s.User) + len(rights) + len(sub.Pattern) + len(sub.Group))
+	c := mqttlog.Command{Kind: mqttlog.Restrict, ClientID: s.ClientID, User: s.User, Rights: rights, Subscription: *sub}
+	l.batcher.Builder().MQTT(&c)
+	l.rights.restrictIn = l.batcher.OpenNumber()
 }
 
 // sessionUser returns the name under which a session knows the user of a login. So a new password makes nobody a stranger.

@@ -17,6 +17,8 @@ type testUsers struct{ restricted, denied, deleted string }
 
 func (u testUsers) IsDeleted(login string) bool { return login != "" && login == u.deleted }
 
+func (u testUsers) Lacks(login string) bool { return u.IsDeleted(login) }
+
 func (testUsers) AreSame(login, other string) bool {
 	return strings.TrimSuffix(login, ".2") == strings.TrimSuffix(other, ".2")
 }
@@ -227,4 +229,29 @@ func TestFinalizingPassesOnTheSharedMessagesOfAbsentMembers(t *testing.T) {
 	live.expect("")
 	r.reloadSettings(Settings{})
 	live.expect("q=1")
+}
+
+func TestTheRightsOfARenamedUserNarrowItsQueue(t *testing.T) {
+	r := newRig(t)
+	r.user = "old"
+	r.connect("c", expiresAfter(60)).listen("t/#", 1).listen("t/cmd", 1).leave()
+	r.reloadUsers(testUsers{restricted: "new", denied: "t.busy", deleted: "old"})
+	r.user = "new"
+	r.connect("c", expiresAfter(60)).leave()
+	r.connect("p", nil).send(publishPacket("t/cmd", "1", 1, nil), publishPacket("t/busy", "2", 1, nil))
+	r.connect("c", expiresAfter(60)).expect("t/cmd=1")
+}
+
+func TestAQueuedMessageThatADenialDropsIsCounted(t *testing.T) {
+	for user, cause := range map[string]mqttlog.Cause{"owner": mqttlog.Withdrawn, "stranger": mqttlog.OtherUser} {
+		r := newRig(t)
+		r.user = "owner"
+		r.connect("c", expiresAfter(60)).listen("t/#", 1).leave()
+		r.connect("p", nil).send(publishPacket("t/a", "1", 1, nil))
+		r.reloadUsers(testUsers{restricted: user, denied: "t.a"})
+		r.user = user
+		r.forbidden = "t.a"
+		r.connect("c", expiresAfter(60)).expect("")
+		expect(t, "the losses to "+user, r.lost(cause), 1)
+	}
 }

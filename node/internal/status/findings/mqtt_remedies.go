@@ -22,7 +22,7 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 		return "raise the limits of the stream that stores these topics, so that it keeps a message until the client is back, " +
 			"and do not purge the streams of MQTT" + m.howToDeleteLoser(l)
 	},
-	mqttlog.OtherUser: always("give each client an ID of its own; another user has ended this session with its queue"),
+	mqttlog.OtherUser: always("give each client an ID of its own; another user has ended this session, or dropped its messages"),
 	mqttlog.RemovedFilter: always("give each client an ID of its own, and let this one subscribe again; " +
 		"another user has removed subscriptions from its session, which is harmless if you have renamed the user"),
 	mqttlog.SessionLimit: func(m *MQTT, _ *MQTTLoss) string {

@@ -120,7 +120,7 @@ func (r *Registry) subscribe(s *Session, c *mqttlog.Command) {
 	sub := s.Subscriptions[at]
 	if r.shares() {
 		sub.maker = cmp.Or(sub.maker, s.User)
-		if c.Rights != sub.Rights && sub.IsNarrowedBy(s.User) {
+		if c.Rights != sub.Rights && sub.isNarrowedBy(s.User) {
 			sub.setRights(c.Rights)
 		}
 	}

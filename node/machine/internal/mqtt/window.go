@@ -142,6 +142,8 @@ func (r *Registry) settle(s *Session, ack mqttlog.Ack) {
 		}
 	case ack.Kind == mqttlog.AckTooLarge:
 		s.countLoss(mqttlog.TooLarge)
+	case ack.Kind == mqttlog.AckDeclined && d.HasMessage():
+		s.countDeclined(d)
 	case d.lostBy != 0:
 		s.countLoss(d.lostBy)
 	}
@@ -184,6 +186,7 @@ func (r *Registry) withhold(s *Session, d Delivery, parks bool) {
 	case parks:
 		s.parked = append(s.parked, d)
 	default:
+		s.countDeclined(&d)
 		s.letGo(&d)
 	}
 }
