@@ -109,27 +109,27 @@ func (r *Reviewer) inspect() {
 		}
 		return
 	}
-	verdict, err := r.Compare(context.Background(), proposal)
+	_, found, err := r.compare(context.Background(), proposal)
 	if err != nil { // the node starts or stops
 		s.versions = nil
 		return
 	}
 	s.files = proposal.Files
-	r.report(obstacleOf(verdict))
+	r.report(found)
 }
 
 // noteReload takes the files that a reload has applied.
-func (r *Reviewer) noteReload(proposal *impact.Proposal, verdict impact.Verdict) {
+func (r *Reviewer) noteReload(proposal *impact.Proposal, found obstacle) {
 	r.nextStart.mu.Lock()
 	defer r.nextStart.mu.Unlock()
 	r.nextStart.files = proposal.Files
 	r.nextStart.versions = nil // a file may have changed during the reload
-	r.report(obstacleOf(verdict))
+	r.report(found)
 }
 
 func obstacleOf(verdict impact.Verdict) obstacle {
 	for _, h := range verdict.Harms {
-		if h.StopsStart && !h.IsPlanned { // the planned one is a wait, of which the Record warns
+		if h.StopsStart {
 			return obstacle{warning: failsWarning, cause: h.Line()}
 		}
 	}

@@ -123,13 +123,20 @@ func (r *Reviewer) Origin() impact.Origin {
 
 // Compare judges a located proposal. It fails while the node starts.
 func (r *Reviewer) Compare(ctx context.Context, proposal *impact.Proposal) (impact.Verdict, error) {
+	verdict, _, err := r.compare(ctx, proposal)
+	return verdict, err
+}
+
+// compare also returns the obstacle for the status. That leaves out the harms of the Record, which has its own warning.
+func (r *Reviewer) compare(ctx context.Context, proposal *impact.Proposal) (impact.Verdict, obstacle, error) {
 	running, err := r.running(ctx, proposal)
 	if err != nil {
-		return impact.Verdict{}, err
+		return impact.Verdict{}, obstacle{}, err
 	}
 	verdict := r.judge.Compare(proposal, running)
+	found := obstacleOf(verdict)
 	verdict.Harms = append(verdict.Harms, r.options.Record.Harms(proposal.Storage)...)
-	return verdict, nil
+	return verdict, found, nil
 }
 
 // AllowLoss consents to the harms that the node's files have now.
@@ -150,9 +157,11 @@ func (r *Reviewer) AllowLoss() error {
 
 // Prepare is the step of a reload that refuses harmful files.
 func (r *Reviewer) Prepare(next *config.Config) (reload.Change, error) {
-	proposal, verdict, err := Weigh(next, func(proposal *impact.Proposal) (impact.Verdict, error) {
+	var found obstacle
+	proposal, verdict, err := Weigh(next, func(proposal *impact.Proposal) (verdict impact.Verdict, err error) {
 		r.announceBoot(proposal)
-		return r.Compare(context.Background(), proposal)
+		verdict, found, err = r.compare(context.Background(), proposal)
+		return verdict, err
 	})
 	refused, others := verdict.Refused()
 	if err == nil && len(refused) > 0 {
@@ -166,7 +175,7 @@ func (r *Reviewer) Prepare(next *config.Config) (reload.Change, error) {
 		r.judge.Applied(proposal)
 		r.options.Record.Reloaded(next)
 		r.publishBoot()
-		r.noteReload(proposal, verdict)
+		r.noteReload(proposal, found)
 		return nil
 	}}
 	if verdict.HasNewMeshAuthority {
