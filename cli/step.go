@@ -3,8 +3,12 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -41,7 +45,7 @@ func stepCommand() *cobra.Command {
 		if !found {
 			return "", nil
 		}
-		return "", node.RequestAllowLoss(monitor)
+		return "", allowReload(monitor)
 	})
 	add("max-level", cobra.NoArgs, func([]string) (any, error) { return protocol.MaxLevel, nil })
 	add("forecast MONITOR", cobra.ExactArgs(1), func(args []string) (any, error) { return node.ForecastDefinitions(args[0], *file) })
@@ -65,6 +69,31 @@ func stepCommand() *cobra.Command {
 		})
 	}
 	return cmd
+}
+
+// allowTimeout leaves the node time to try a new bucket and a new uplink.
+const allowTimeout = 2 * time.Minute
+
+// allowReload lets the node's next reload pass. node.RequestAllowLoss would also let the node start empty, and so a power
+// failure during a move of the stores would give an empty site.
+func allowReload(monitor string) error {
+	request, err := http.NewRequest(http.MethodPost, "http://"+monitor+"/reload/allow", nil)
+	if err != nil {
+		return err
+	}
+	request.Host = "localhost" // the monitor refuses other names
+	withoutProxy := &http.Transport{DisableKeepAlives: true}
+	client := http.Client{Timeout: allowTimeout, Transport: withoutProxy}
+	response, err := client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode == http.StatusOK {
+		return nil
+	}
+	reason, _ := io.ReadAll(response.Body) // the status is enough without it
+	return fmt.Errorf("the node at %s responds with %s: %s", monitor, response.Status, bytes.TrimSpace(reason))
 }
 
 func contentsOf(store, archive string) (found plan.Contents) {

@@ -24,7 +24,8 @@ func (n *Node) openReviewer() (err error) {
 }
 
 // AllowLoss says that the consequences of the node's files, as they are now, are intended. The next reload then
-// applies them, although they lose data or cut somebody off. It must not be called on the loop.
+// applies them, although they lose data or cut somebody off. If they name new directories, the node may start empty there once.
+// It must not be called on the loop.
 func (n *Node) AllowLoss() error { return n.reviewer.AllowLoss() }
 
 // reviewed implements edits.Node.

@@ -139,20 +139,33 @@ func (r *Reviewer) compare(ctx context.Context, proposal *impact.Proposal) (impa
 	return verdict, found, nil
 }
 
-// AllowLoss consents to the harms that the node's files have now.
+// AllowReload lets the next reload pass with the harms that the node's files have now. A start still waits for missing data.
+func (r *Reviewer) AllowReload() error {
+	_, err := r.allow()
+	return err
+}
+
+// AllowLoss is AllowReload, and also lets the node start empty in the new directories of these files.
 func (r *Reviewer) AllowLoss() error {
+	next, err := r.allow()
+	if err == nil {
+		r.options.Record.AllowLoss(next)
+	}
+	return err
+}
+
+func (r *Reviewer) allow() (*config.Config, error) {
 	next, err := r.options.Config.Reread(r.options.Check)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	_, verdict, err := Weigh(next, func(proposal *impact.Proposal) (impact.Verdict, error) {
 		return r.Compare(context.Background(), proposal)
 	})
 	if err == nil {
 		r.judge.Allow(verdict.Harms)
-		r.options.Record.AllowLoss(next)
 	}
-	return err
+	return next, err
 }
 
 // Prepare is the step of a reload that refuses harmful files.

@@ -32,6 +32,7 @@ type NextStart struct {
 
 	warning atomic.Value                 // a string
 	allowed atomic.Pointer[record.Paths] // by --allow-loss, for the coming reload
+	applied atomic.Pointer[record.Paths] // by the last reload
 
 	reading sync.Mutex
 	archive *archive.Local // it stays, because it knows of a read that still hangs
@@ -67,10 +68,11 @@ func (n *NextStart) Harms(next forecast.Storage) []forecast.Harm {
 	if paths == n.pathsInFile() {
 		n.warning.Store(text)
 	}
+	applied := n.applied.Load()
 	switch {
 	case text == "":
 		return nil
-	case paths == pathsOf(n.config): // the edit is not the cause, so it must not be refused
+	case paths == pathsOf(n.config), applied != nil && paths == *applied: // the edit is not the cause, so it must not be refused
 		return n.harm(forecast.Standing, text)
 	}
 	return n.harm(forecast.Loss, text+"; after a reload with --allow-loss, it starts empty instead")
@@ -133,6 +135,7 @@ func (n *NextStart) AllowLoss(next *config.Config) {
 // Reloaded takes the configuration of a successful reload, and records or ends the consent to an empty start.
 func (n *NextStart) Reloaded(next *config.Config) {
 	paths, allowed := pathsOf(next), n.allowed.Swap(nil)
+	n.applied.Store(&paths)
 	n.keeper.Configure(paths)
 	// The flag may be meant for another harm. It must not excuse a disk that goes missing later.
 	if allowed != nil && *allowed == paths && paths != pathsOf(n.config) && n.whyWait(paths, nil) != "" {

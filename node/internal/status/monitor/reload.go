@@ -14,6 +14,7 @@ import (
 type Reloads interface {
 	Origin() impact.Origin
 	Compare(context.Context, *impact.Proposal) (impact.Verdict, error)
+	AllowReload() error
 	AllowLoss() error
 	// Reload returns the text for the operator.
 	Reload() (string, error)
@@ -44,6 +45,12 @@ func (m *Monitor) ServeReloads(node Reloads) {
 		}
 		return node.Compare(r.Context(), &proposal)
 	})
-	handle("POST /reload/allow", func(*http.Request) (any, error) { return "", node.AllowLoss() })
+	handle("POST /reload/allow", func(r *http.Request) (any, error) {
+		// Every deployment sends the plain request, so only this parameter says that an operator gives the data up.
+		if r.URL.Query().Get("start") == "empty" {
+			return "", node.AllowLoss()
+		}
+		return "", node.AllowReload()
+	})
 	handle("POST /reload", func(*http.Request) (any, error) { return node.Reload() })
 }

@@ -28,9 +28,9 @@ func FetchVerdict(monitor string, proposal *impact.Proposal) (verdict impact.Ver
 	return verdict, err
 }
 
-// RequestAllowLoss consents to the harms that the node finds in its files now.
+// RequestAllowLoss consents to the harms that the node finds in its files now, and to an empty start with them.
 func RequestAllowLoss(monitor string) error {
-	return callReloads(monitor, responseTimeout, http.MethodPost, "/reload/allow", nil, new(string))
+	return callReloads(monitor, responseTimeout, http.MethodPost, "/reload/allow?start=empty", nil, new(string))
 }
 
 // RequestReload makes a node reload, and returns what it says about the outcome.
