@@ -242,9 +242,11 @@ func (c *comparison) harmsToStreams() (harms []forecast.Harm) {
 // harmsToSubjects needs consent for a subject that is known to be in use. Its publishers may notice nothing, because an
 // MQTT device gets its acknowledgement without a stream too.
 func (c *comparison) harmsToSubjects() (harms []forecast.Harm) {
+	// A definition waits until a majority has it. That must not stop other edits meanwhile.
+	isEdited := c.next.Declared != c.applied.Declared
 	for _, entry := range c.Streams.Unstored {
 		kind := forecast.Loss
-		if entry.Cause == forecast.Harmless {
+		if entry.Cause == forecast.Harmless || !isEdited {
 			kind = forecast.Notice
 		}
 		harms = append(harms, forecast.Harm{Kind: kind, Entry: entry})

@@ -2,6 +2,7 @@ package impact
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -40,6 +41,7 @@ type Proposal struct {
 	Listeners         map[string]string // see listenersOf
 	StreamingEntrance string            // see streamingEntranceOf
 	Queues            QueueLimits
+	Declared          uint64 // a digest of all definitions
 
 	Members     []string // the names of those that stay
 	Mesh        Mesh
@@ -79,6 +81,7 @@ func Describe(cfg *config.Config) (*Proposal, error) {
 			p.Storage.OutsideFiles = append(p.Storage.OutsideFiles, name)
 		}
 	}
+	p.Declared = definition.Digest(fmt.Append(nil, cfg.Definitions()))
 	_, overrides := cfg.Origin()
 	for _, file := range slices.AppendSeq(slices.Concat(cfg.Files(), natsembed.FilesOf(cfg)), maps.Values(cfg.NamedFiles())) {
 		isCopy := overrides.Copy != "" && sitepath.IsWithin(file, filepath.Dir(overrides.Copy))
