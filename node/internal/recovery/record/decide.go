@@ -61,7 +61,8 @@ func decide(r *Record, s situation) Decision {
 		return Decision{Action: Continue}
 	case hasArchive:
 		return Decision{Wait, "its archive ends with a state that an operator has left; " +
-			"let the member serve until `holdfast status` shows the archive's new time, or repeat the restore"}
+			"a serving member archives its present state soon; otherwise correct archive.dir, " +
+			"or restore the state that you want, as with `holdfast restore --archive DIR`"}
 	case s.isOrdered:
 		return Decision{Action: StartByConsent}
 	case s.ArchiveFault != "":
