@@ -19,6 +19,7 @@ import (
 	"holdfast/mesh"
 	"holdfast/node/config"
 	"holdfast/node/internal/recovery/archive/objects"
+	"holdfast/node/internal/recovery/backup"
 	"holdfast/node/internal/recovery/record"
 	"holdfast/protocol"
 	"holdfast/wal"
@@ -150,6 +151,17 @@ func (l *Local) Describe() mesh.Archive {
 		found.Term = summary.term
 	}
 	return found
+}
+
+// NeedsOtherKey reports whether the newest chain is encrypted with none of the keys. It reads only the names of the objects.
+func (l *Local) NeedsOtherKey(keys wal.Keys) bool {
+	r, _, err := l.read(context.Background())
+	if err != nil {
+		return false // Describe reports that
+	}
+	needed := r.newestFirst()[0].keys
+	fits := func(key *wal.Key) bool { return key != nil && keysName(backup.Recipients{storeKey{key}}) == needed }
+	return needed != none && !fits(keys.Current) && !fits(keys.Previous)
 }
 
 // Stager implements member.LocalArchive.

@@ -38,6 +38,8 @@ type NextStart struct {
 	archive *archive.Local // it stays, because it knows of a read that still hangs
 }
 
+const unlessPeer = "unless another member has the data, "
+
 // Check is Harms for a member that does not run. Nothing is known of the other members then.
 func Check(cfg *config.Config) []forecast.Harm {
 	paths := pathsOf(cfg)
@@ -54,7 +56,28 @@ func Check(cfg *config.Config) []forecast.Harm {
 	}
 	hopedFor := []forecast.Boot{{KeepsData: true}}
 	if len(cfg.Cluster.Members) > 1 && n.whyWait(paths, hopedFor) == "" {
-		return n.harm(forecast.Notice, "unless another member has the data, "+text)
+		return n.harm(forecast.Notice, unlessPeer+text)
+	}
+	return n.harm(forecast.Standing, text)
+}
+
+// CheckKeys returns a harm if a member needs its archive, and its keys do not open it. A store with data refuses a wrong key by
+// itself. The caller has the new keys, and a running member does not.
+func CheckKeys(cfg *config.Config, readKeys func(*config.Config) (wal.Keys, error)) []forecast.Harm {
+	const text = "the next start waits for its data: its archive is encrypted with another key; " +
+		"set store_key_file or previous_store_key_file to that key"
+	paths := pathsOf(cfg)
+	hasStore, _ := wal.Holds(paths.Store)
+	if hasStore || paths.Archive == "" || cfg.ForOtherMachine() || isForbidden(paths.Store) {
+		return nil
+	}
+	keys, err := readKeys(cfg) // the check of the store reports an error
+	if err != nil || !archive.NewLocal(cfg, paths.Archive, nil, slog.New(slog.DiscardHandler)).NeedsOtherKey(keys) {
+		return nil
+	}
+	n := &NextStart{config: cfg}
+	if len(cfg.Cluster.Members) > 1 {
+		return n.harm(forecast.Notice, unlessPeer+text)
 	}
 	return n.harm(forecast.Standing, text)
 }
