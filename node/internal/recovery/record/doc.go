@@ -10,7 +10,7 @@
 //   - A member that serves a log without the recorded position reports a [Loss], unless an operator has chosen that log.
 //
 // The record is evidence, and no vote. A missing, stale, corrupt or unwritable record never stops a member that has a
-// good store or archive. It is written when the member begins to serve, at a founding, at a restore, when the archive
+// good store or archive. It is written when the member begins to serve, at a founding, at a restore, when the store or the archive
 // gets another place, at an operator's consent, at an orderly stop, and at the start of an unused member.
 // It never changes with traffic.
 package record

@@ -32,9 +32,9 @@ type Options struct {
 // Keeper owns the record of a running member. It is safe for concurrent use.
 type Keeper struct {
 	options Options
-	store   Place // as of the start, because the store keeps its files open
 
 	mu            sync.Mutex // never held while a disk is used
+	store         Place      // as of the start or of Relocate, because the store keeps its files open
 	record        Record
 	mayBeEmpty    bool
 	hasServed     bool
@@ -135,6 +135,17 @@ func (k *Keeper) Serve(log Log) {
 // Reach notes how far the member has come in the log that it gave to Serve.
 func (k *Keeper) Reach(index uint64) {
 	k.locked(func(r *Record) { r.Reached.Index = max(r.Reached.Index, index) })
+}
+
+// Relocate notes that the running member has written its store again into the directory that is at its path now. The
+// files in the former directory are an older copy from then on. It returns both places.
+func (k *Keeper) Relocate(opening Opening) (from, to Place) {
+	to = locate(k.options.Disks, k.options.Store)
+	k.locked(func(r *Record) {
+		from = k.store
+		k.store, r.Store, r.Opening = to, to, opening
+	})
+	return from, to
 }
 
 // NoteArchive notes that the archive has data, and reports whether it had another place before. It looks at the archive's disk.

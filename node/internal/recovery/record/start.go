@@ -15,8 +15,7 @@ type Start struct {
 // Decide is for the present start. It looks at the archive's disk.
 func (k *Keeper) Decide(found Found) Decision {
 	r, s := k.observe(Start{Paths: k.paths(), Found: found})
-	s.store = k.store
-	k.locked(func(*Record) { s.isOrdered = k.mayBeEmpty })
+	k.locked(func(*Record) { s.store, s.isOrdered = k.store, k.mayBeEmpty })
 	return decide(&r, s)
 }
 

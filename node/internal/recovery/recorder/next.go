@@ -30,9 +30,10 @@ type NextStart struct {
 	peers    Peers
 	isUnused func() bool
 
-	warning atomic.Value                 // a string
-	allowed atomic.Pointer[record.Paths] // by --allow-loss, for the coming reload
-	applied atomic.Pointer[record.Paths] // by the last reload
+	warning    atomic.Value                 // a string
+	relocation atomic.Value                 // a string; it stays until the node restarts
+	allowed    atomic.Pointer[record.Paths] // by --allow-loss, for the coming reload
+	applied    atomic.Pointer[record.Paths] // by the last reload
 
 	reading sync.Mutex
 	archive *archive.Local // it stays, because it knows of a read that still hangs
@@ -52,13 +53,28 @@ func Check(cfg *config.Config) []forecast.Harm {
 	n := &NextStart{config: cfg, keeper: record.Open(options), isUnused: func() bool { return false }}
 	text := n.whyWait(paths, nil)
 	if text == "" {
-		return nil
+		return n.harmsOfCopy(paths.Store)
 	}
 	hopedFor := []forecast.Boot{{KeepsData: true}}
 	if len(cfg.Cluster.Members) > 1 && n.whyWait(paths, hopedFor) == "" {
 		return n.harm(forecast.Notice, unlessPeer+text)
 	}
 	return n.harm(forecast.Standing, text)
+}
+
+// harmsOfCopy only warns, because a fresh copy is the usual way to move a store.
+func (n *NextStart) harmsOfCopy(store string) []forecast.Harm {
+	served := n.keeper.Recorded().Store
+	hasData, _ := wal.Holds(store)
+	if !hasData || served == "" {
+		return nil
+	}
+	isStillThere, _ := wal.Holds(served)
+	var disks mounts.Machine
+	if !isStillThere || disks.Locate(served).IsSame(disks.Locate(store)) {
+		return nil
+	}
+	return n.harm(forecast.Notice, "it has last served from "+served+"; "+store+" lacks those writes, unless you have copied it since")
 }
 
 // CheckKeys returns a harm if a member needs its archive, and its keys do not open it. A store with data refuses a wrong key by

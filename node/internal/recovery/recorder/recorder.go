@@ -19,6 +19,7 @@ import (
 	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/replication"
+	"holdfast/wal"
 )
 
 const (
@@ -37,6 +38,7 @@ type Recorder struct {
 	consent  *consent
 	served   protocol.StoreID // the store whose log the Keeper has judged
 	lineage  protocol.Lineage // of that log
+	opened   *wal.Store       // the last opening of that store
 	promised protocol.Attempt // by the last blank store
 	hasTerm  bool             // the record has an entry that the log has got in this run
 	savedAt  time.Time
@@ -100,10 +102,12 @@ func (r *Recorder) Follow(m *member.Member) {
 	case identity.Lineage.Blank():
 		r.promised = m.Local().Promise
 	case !isJudged && m.Serving():
-		r.served, r.lineage = identity.Store, identity.Lineage
+		r.served, r.lineage, r.opened = identity.Store, identity.Lineage, m.Store()
 		r.Keeper.Serve(r.servedLog(m))
 		r.hasTerm = hasAppliedTerm(m)
 		r.saveSoon()
+	case isJudged && m.Serving() && m.Store() != r.opened:
+		r.followReopening(m)
 	case isJudged && !r.hasTerm && hasAppliedTerm(m): // a follower serves before it has caught up
 		r.hasTerm = true
 		r.Keeper.Reach(m.Machine().Applied())
@@ -115,6 +119,22 @@ func (r *Recorder) Follow(m *member.Member) {
 		r.wasUsed, r.examined = hasData(state), state.Applied()
 	}
 	r.isUnused.Store(!r.wasUsed && !r.lineage.Blank())
+}
+
+// followReopening notices a disk that was mounted over the store. The member has then written its store onto that disk.
+func (r *Recorder) followReopening(m *member.Member) {
+	const warning = "another disk or directory has appeared at the store's path, and the node has copied its store to %s; " +
+		"the files in %s are outdated, so stop the node, and make sure that its next start and boot find the new files"
+	r.opened = m.Store()
+	if !r.consent.isStoreReplaced() {
+		return
+	}
+	from, to := r.Keeper.Relocate(record.Opening{Store: r.served, Boot: r.opened.Meta().Boot})
+	r.hasTerm = false
+	r.saveSoon()
+	if !from.IsSame(to.Location) {
+		r.Next.relocation.Store(fmt.Sprintf(warning, to, from))
+	}
 }
 
 // hasAppliedTerm reports whether the member has applied an entry of the present term. A copy of the store from before that term lacks it.

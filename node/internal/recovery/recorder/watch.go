@@ -18,10 +18,12 @@ const (
 	repairPause = time.Second
 )
 
-// Warning says why the next start would wait, as of the last look at the files. It is "" if it would not.
+// Warning says why the next start would wait, as of the last look at the files. Otherwise it says why that start may
+// find an outdated store, or is "".
 func (n *NextStart) Warning() string {
 	text, _ := n.warning.Load().(string)
-	return text
+	relocation, _ := n.relocation.Load().(string)
+	return cmp.Or(text, relocation)
 }
 
 // Watch renews the warning until done is closed. A boot reads the files whether anybody has reloaded them or not.
@@ -35,7 +37,7 @@ func (n *NextStart) Watch(done <-chan struct{}) {
 		began := time.Now()
 		n.look()
 		pause = min(max(watchPause, watchShare*time.Since(began)), longestPause)
-		if n.Warning() != "" {
+		if n.warning.Load() != "" {
 			pause = repairPause + time.Since(began)
 		}
 	}
