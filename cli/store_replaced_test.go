@@ -23,6 +23,7 @@ func TestTheRecordFollowsAStoreWhoseDirectoryIsReplaced(t *testing.T) {
 	mount("upper-disk")
 	awaitText(t, warnings, "the node has copied its store")
 	awaitText(t, record, "upper-disk")
+	e.accepts()
 	beforeStop := record()
 	e.node.Kill()
 	writeFile(t, e.file+".record", beforeStop) // as after a power failure

@@ -1,6 +1,7 @@
 package impact
 
 import (
+	"cmp"
 	"crypto/tls"
 	"maps"
 	"slices"
@@ -33,6 +34,8 @@ type Running struct {
 	HasUplink   bool
 	Sites       []fleet.Site    // as a hub's last reports show them
 	Streams     forecast.Report // for the proposal's definitions and accounts
+	// IsStoreInPlace is true if the store's path leads to the files that the node has open.
+	IsStoreInPlace bool
 	// ExcessQueued counts the messages of the MQTT queues that exceed the proposal's limits.
 	ExcessQueued uint64
 	// ExpiringSessions counts the MQTT sessions that are absent for longer than the proposal allows.
@@ -80,11 +83,12 @@ type Judge struct {
 	mu      sync.Mutex
 	applied *Proposal // of the last reload, or of the start
 	allowed []string
+	served  string // the identity of the store's directory; the node writes its store again if that is replaced
 }
 
 // NewJudge takes the description of the files of the start. file is the node's configuration, or "".
 func NewJudge(member, file string, started *Proposal) *Judge {
-	return &Judge{member: member, file: file, started: started, applied: started}
+	return &Judge{member: member, file: file, started: started, applied: started, served: started.StoreIdentity}
 }
 
 // Compare takes a located proposal. It looks at the disks of the running node.
@@ -150,16 +154,28 @@ func (j *Judge) BootWith(next *Proposal) forecast.Boot {
 	return j.editOf(next, next, Running{}).After()
 }
 
+// followStore returns the identity of the directory in which the store was last seen.
+func (j *Judge) followStore(running Running) string {
+	var found string
+	if running.IsStoreInPlace {
+		found = identityOf(j.started.Storage.Store)
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.served = cmp.Or(found, j.served)
+	return j.served
+}
+
 func (j *Judge) editOf(applied, next *Proposal, running Running) *forecast.Edit {
 	old, storage := j.started.Storage, next.Storage
 	old.LimitBytes, old.OutsideFiles = applied.Storage.LimitBytes, applied.Storage.OutsideFiles
 	if sitepath.Same(old.ArchiveDir, storage.ArchiveDir) { // another name for the same directory
 		old.ArchiveDir = storage.ArchiveDir
 	}
-	isService := unit.Runs(j.file)
+	isService, served := unit.Runs(j.file), j.followStore(running)
 	places := Places(forecast.Storage{Store: old.Store, ArchiveDir: old.ArchiveDir}.Paths(), isService)
 	switch {
-	case next.StoreIdentity == j.started.StoreIdentity:
+	case next.StoreIdentity == served:
 		places[storage.Store], old.Store = places[old.Store], storage.Store
 	case old.Store == storage.Store: // a link or a mount has changed
 		name := "the directory that was at " + old.Store + " when it started"
