@@ -14,6 +14,7 @@ const maxDeferredBytes = 128 << 10
 // leader puts the requests of all hosts into the log. It exists for one tenure.
 type leader struct {
 	*shared
+	since        int64 // the log's time at which it began
 	requests     *frontend.Requests
 	respondHere  func(response)
 	limits       mqttlog.Limits
@@ -48,6 +49,7 @@ func newLeader(s *shared, respondHere func(response)) *leader {
 	s.batcher.Join()
 	l := &leader{shared: s, requests: s.batcher.Requests(), respondHere: respondHere, limits: s.Limits(), endedWills: endedWills{}}
 	l.level = s.Machine.Level()
+	l.since = s.Node.Now()
 	l.converter = newConverter(l)
 	l.foreign.shared = s
 	l.foreign.stop()

@@ -90,6 +90,9 @@ func (l *leader) runClocks() {
 		s := cs.due.Pop().session
 		delete(cs.bySession, s)
 		switch {
+		case s.Will == nil && now < l.graceEnd(s):
+			cs.set(s, l.graceEnd(s))
+			continue
 		case s.Will == nil:
 			l.writeOwn(&mqttlog.Command{Kind: mqttlog.EndSession, Flags: mqttlog.Expired, ClientID: s.ClientID})
 		case l.hasWill(s) && l.admission.TakeReserve(willBytes(s.Will), frontend.ForPassing):
@@ -100,6 +103,15 @@ func (l *leader) runClocks() {
 		}
 		cs.batch = l.batcher.OpenNumber()
 	}
+}
+
+// graceEnd returns the log's time before which the longest absence ends no session. The site may have been down until this
+// leader began, and that is not the absence of a device.
+func (l *leader) graceEnd(s *machine.MQTTSession) int64 {
+	if s.Lifetime() == s.Expiry {
+		return 0
+	}
+	return l.since + int64(min(time.Duration(s.Lifetime())*time.Second, time.Hour))
 }
 
 func (l *leader) heardFrom(host uint64) {

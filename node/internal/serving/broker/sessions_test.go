@@ -255,3 +255,47 @@ func TestAQueuedMessageThatADenialDropsIsCounted(t *testing.T) {
 		expect(t, "the losses to "+user, r.lost(cause), 1)
 	}
 }
+
+func TestADeviceKeepsItsSessionIfTheSiteWasDownBeyondTheLongestAbsence(t *testing.T) {
+	r := newRig(t)
+	r.connect("back", expiresAfter(3600)).listen("q", 1).leave()
+	r.connect("gone", expiresAfter(3600)).leave()
+	r.connect("p", nil).send(publishPacket("q", "1", 1, nil))
+	r.reloadSettings(Settings{AbsenceSeconds: 5})
+	r.pass(2 * time.Second)
+	r.broker.Follow()
+	r.now += int64(time.Minute)
+	r.broker.Lead()
+	r.pass(3 * time.Second)
+	r.connect("back", expiresAfter(3600)).expect("q=1")
+	r.pass(3 * time.Second)
+	expect(t, "the sessions", r.broker.registry().SessionCount(), 1)
+}
+
+func TestAForgottenMemberKeepsNoMessageThatAnotherHasDeclined(t *testing.T) {
+	r := newRig(t)
+	r.connect("denied", expiresAfter(60)).listen("$share/g/t/#", 1).unreadable = "t.secret"
+	r.connect("forgotten", expiresAfter(60)).listen("$share/g/t/#", 1).leave()
+	publisher, secret := r.connect("p", nil), publishPacket("t/secret", "x", 1, nil)
+	publisher.send(secret)
+	worker := r.connect("worker", nil).listen("$share/g/t/#", 1)
+	worker.expect("t/secret=x")
+	publisher.send(secret, secret)
+	worker.expect("t/secret=x, t/secret=x")
+}
+
+func TestAnAbsentSessionCountsADroppedFlightAtOnceAndAGroupsCountEndsWithItsDeletion(t *testing.T) {
+	r := newRig(t)
+	hung, publisher := r.connect("hung", expiresAfter(60)).listen("a", 1), r.connect("p", nil)
+	r.connect("member", expiresAfter(60)).listen("$share/g/a", 1).leave()
+	message := publishPacket("a", "x", 1, nil)
+	publisher.send(message, message, message)
+	hung.leave()
+	r.reloadSettings(Settings{SessionMessages: 1})
+	r.pass(2 * time.Second)
+	publisher.send(message)
+	expect(t, "the losses of both", r.lost(mqttlog.FullQueue), 6)
+	r.broker.DeleteSession("member", func(error) {})
+	r.settle()
+	expect(t, "the losses of the session", r.lost(mqttlog.FullQueue), 3)
+}

@@ -59,11 +59,51 @@ func (d *Delivery) isAwaitedByGroup() bool {
 	return d.HasMessage() && d.Group() != "" && d.origin.group.isConnected()
 }
 
-// collectShared follows the arrival of a member. While another was connected, the absent ones have kept nothing.
+// skipAbsent goes on from a result of nextMember to a connected member. If all of those have declined the delivery, an absent member
+// keeps it until any member arrives. It returns nil if there is neither.
+func (d *Delivery) skipAbsent(next *Subscription) *Subscription {
+	for next != nil && !next.session.Connected {
+		d.declined++
+		next = d.nextMember(next.session)
+	}
+	members := d.origin.group.members
+	if at := slices.IndexFunc(members, func(sub *Subscription) bool { return !sub.session.Connected }); next == nil && at >= 0 {
+		return members[at]
+	}
+	return next
+}
+
+// collectDeclined offers an arriving member the deliveries that absent ones keep after skipAbsent.
+func (r *Registry) collectDeclined(arrived *Subscription) {
+	g := arrived.origin.group
+	isKept := func(d Delivery) bool {
+		return d.declined > 0 && d.HasMessage() && d.origin != nil && d.origin.group == g
+	}
+	for _, sub := range g.members {
+		s := sub.session
+		if s.Connected || !slices.ContainsFunc(s.waiting, isKept) {
+			continue
+		}
+		for _, d := range s.waiting {
+			if isKept(d) {
+				r.passDeclined(s, d, arrived)
+			}
+		}
+		s.waiting = slices.DeleteFunc(s.waiting, isKept)
+		r.fill(arrived.session)
+		arrived.session.enforceLimit()
+	}
+}
+
+// collectShared follows the arrival of a member. While another was connected, the absent ones have kept only what that has declined.
 func (r *Registry) collectShared(arrived *Subscription) {
+	if !r.shares() {
+		return
+	}
+	r.collectDeclined(arrived)
 	members := arrived.origin.group.members
 	isOtherConnected := func(sub *Subscription) bool { return sub != arrived && sub.session.Connected }
-	if !r.shares() || slices.ContainsFunc(members, isOtherConnected) {
+	if slices.ContainsFunc(members, isOtherConnected) {
 		return
 	}
 	for _, sub := range members {

@@ -87,7 +87,7 @@ func (r *Registry) forgetWill(s *Session) {
 	r.all.touch(s)
 	switch {
 	case s.Connected:
-	case s.ExpiresAt() <= r.all.now:
+	case s.hasExpired(r.all.now):
 		if r.shares() {
 			r.all.Settle()
 			s.countExpiry()

@@ -333,8 +333,17 @@ func (q *queue) shrink(count, bytes uint64) {
 	for i := len(q.window) - 1; isOver(); i-- {
 		if d := &q.window[i]; d.HasMessage() {
 			q.letGo(d)
-			d.lostBy = mqttlog.FullQueue
+			q.countDroppedFlight(d)
 		}
+	}
+}
+
+// countDroppedFlight leaves the count to a connected client, which may still acknowledge the message. An absent one may never return.
+func (q *queue) countDroppedFlight(d *Delivery) {
+	if q.registry.shares() && !q.session.Connected {
+		q.countLoss(mqttlog.FullQueue)
+	} else {
+		d.lostBy = mqttlog.FullQueue
 	}
 }
 

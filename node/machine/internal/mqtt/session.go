@@ -98,6 +98,12 @@ func (s *Session) ExpiresAt() int64 {
 	return s.Since + int64(s.Lifetime())*int64(time.Second)
 }
 
+// hasExpired reports whether the expiry that the client has asked for is over. Only the leader applies the longest absence,
+// because it knows whether the client has had a chance to return.
+func (s *Session) hasExpired(now int64) bool {
+	return !s.Connected && s.Expiry != mqttlog.NeverExpires && now >= s.Since+int64(s.Expiry)*int64(time.Second)
+}
+
 // Due returns the log's time at which the leader has to publish the will or, without one, to end the session.
 // It returns false if there is no such time. A will waits for its delay or the end of the session (MQTT-3.1.2-8).
 func (s *Session) Due() (at int64, ok bool) {
@@ -110,7 +116,7 @@ func (s *Session) Due() (at int64, ok bool) {
 
 // Resumes reports whether a connect at that time of the log continues the session.
 func (s *Session) Resumes(c *mqttlog.Command, now int64) bool {
-	return !c.Has(mqttlog.Clean) && s.Expiry > 0 && now < s.ExpiresAt()
+	return !c.Has(mqttlog.Clean) && s.Expiry > 0 && !s.hasExpired(now)
 }
 
 // connect gives a connection the session of its client ID. The leader has published the old will before, unless
@@ -252,6 +258,11 @@ func (r *Registry) endSession(c *mqttlog.Command) {
 			r.unlink(s, mqttlog.Deleted)
 		}
 		s.losses = nil // a full ledger would keep them without their client ID
+		if r.shares() {
+			for _, g := range s.SoleGroups() {
+				g.losses = nil
+			}
+		}
 		r.end(s)
 		r.ledger.forget(r, c.ClientID)
 		r.respond(c, mqttlog.Done)

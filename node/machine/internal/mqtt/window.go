@@ -174,13 +174,13 @@ func (s *Session) takeFromWindow(at int) Delivery {
 // withhold deals with a message that the user of a session may not read. So the rights of one user destroy nothing that another
 // could get.
 func (r *Registry) withhold(s *Session, d Delivery, parks bool) {
-	switch next := d.nextMember(s); {
+	next := d.nextMember(s)
+	if r.shares() && d.Group() != "" {
+		next = d.skipAbsent(next)
+	}
+	switch {
 	case next != nil:
-		d.declined++
-		d.order = r.nextOrder
-		d.assignTo(next)
-		s.transfer(&d, &next.session.queue)
-		next.session.waiting = append(next.session.waiting, d)
+		r.passDeclined(s, d, next)
 		r.fill(next.session)
 		next.session.enforceLimit()
 	case parks:
@@ -189,4 +189,13 @@ func (r *Registry) withhold(s *Session, d Delivery, parks bool) {
 		s.countDeclined(&d)
 		s.letGo(&d)
 	}
+}
+
+// passDeclined queues a delivery for another member. The caller has taken it from the lists of its session.
+func (r *Registry) passDeclined(from *Session, d Delivery, to *Subscription) {
+	d.declined = min(d.declined, math.MaxUint16-1) + 1
+	d.order = r.nextOrder
+	d.assignTo(to)
+	from.transfer(&d, &to.session.queue)
+	to.session.waiting = append(to.session.waiting, d)
 }
