@@ -40,6 +40,9 @@ func (r *router) RetainAtPeers(m *device.Message, qos byte) {
 		return
 	}
 	header := retainedHeader(qos, len(m.Payload) == 0, natsmap.ReadHeader(m.Header))
+	if natsmap.IsRetained(m.Header) { // it tells the peer that this cluster's streams have the flag too
+		header = natsmap.MarkRetained(header)
+	}
 	header = r.mark.Append(nil, a.server, m.Subject, false, header)
 	r.Route(&device.Message{Subject: retainedPrefix + m.Subject, Header: header, Payload: m.Payload})
 }
@@ -50,6 +53,9 @@ func (r *router) peersReceiver(a *attachment) natsprivate.Receiver {
 		qos, isRetained := retainedQoS(header)
 		if hasTopic && isRetained && !r.mark.IsIn(header, a.server, subject, false) {
 			m := device.Message{Subject: subject, Header: natsmap.AppendHeader(nil, qos, natsmap.ReadHeader(header)), Payload: payload}
+			if natsmap.IsRetained(header) {
+				m.Header = natsmap.MarkRetained(m.Header)
+			}
 			r.hear(device.Input{Kind: device.RetainedByPeer}, m)
 		}
 	})

@@ -22,13 +22,12 @@ const (
 type outbound struct {
 	queue       []outgoing // those that the machine does not keep for it
 	queueBytes  int
-	replays     int       // in the queue
-	overtaken   overtaken // while there are replays
-	sent        uint64    // the number of the last delivery of the session's window that was dealt with
-	flights     []flight  // in the order in which they were sent
-	uncommitted int       // flights in the step awaitsCommit
-	lastID      uint16    // unless the connection is durable
-	wrapped     bool      // lastID has overflowed since there was no flight
+	replays     int      // in the queue
+	sent        uint64   // the number of the last delivery of the session's window that was dealt with
+	flights     []flight // in the order in which they were sent
+	uncommitted int      // flights in the step awaitsCommit
+	lastID      uint16   // unless the connection is durable
+	wrapped     bool     // lastID has overflowed since there was no flight
 
 	full       bool // the socket is far behind
 	unreadable bool // the next message waits for its repair
@@ -109,7 +108,6 @@ func (h *host) queue(c *conn, out outgoing) {
 	m.queues++
 	h.liveBytes += outgoingBytes
 	o.queueBytes += m.size()
-	o.noteOvertaken(m)
 	out.after = c.lastQueued()
 	o.queue = append(o.queue, out)
 	h.markDirty(c)
@@ -128,9 +126,6 @@ func (h *host) unqueue(c *conn) {
 		}
 	} else {
 		o.replays--
-	}
-	if o.replays == 0 {
-		o.overtaken = overtaken{}
 	}
 	o.queue[0] = outgoing{}
 	switch {

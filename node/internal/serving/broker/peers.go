@@ -35,7 +35,11 @@ func (h *host) retainAtPeers(e *machine.MQTTEvent, timestamp int64) {
 
 // retainForPeer stores the retained message of another cluster. Its subscribers here get it through NATS.
 func (h *host) retainForPeer(m *device.Message) {
-	if _, hasTopic := natsmap.AppendTopic(nil, m.Subject); !hasTopic || isReserved(m.Subject) || !mayRetain(m.Subject, m.Payload) || h.isFed(m.Subject) {
+	if _, hasTopic := natsmap.AppendTopic(nil, m.Subject); !hasTopic || isReserved(m.Subject) || !mayRetain(m.Subject, m.Payload) {
+		return
+	}
+	// A source cannot retain the messages of release 0.8 or of a gateway, whose headers lack the flag.
+	if h.isFed(m.Subject) && natsmap.IsRetained(m.Header) {
 		return
 	}
 	// The broker has no streams yet. The gateway's stream still takes the message, and the conversion copies it.

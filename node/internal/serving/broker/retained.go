@@ -17,38 +17,30 @@ type replay struct {
 
 	listed bool // only one replay of a connection has its list at a time
 	list   []mqttlog.Retained
+	behind map[string][][]byte // outbound.queuedValues, as of the list
 }
 
-// overtaken has the retained values that a replay would pass: those from its SUBSCRIBE up to the end of the entry in which it starts.
-// They wait behind the replay, so it leaves their topics to them.
-type overtaken struct {
-	first map[string][]byte // the payload of each topic's oldest one
-	entry uint64            // of the last start
-}
-
-// noteOvertaken follows a message that is queued after a start.
-func (o *outbound) noteOvertaken(m *message) {
-	_, isKnown := o.overtaken.first[m.subject]
-	if o.overtaken.first != nil && m.retain && !isKnown && m.location.Index == o.overtaken.entry {
-		o.overtaken.first[m.subject] = m.payload
+// queuedValues returns the payloads of the queued messages that were published as retained, by subject.
+func (o *outbound) queuedValues() map[string][][]byte {
+	if len(o.queue) == o.replays {
+		return nil
 	}
+	values := map[string][][]byte{}
+	for i := range o.queue {
+		if m := o.queue[i].message; m != nil && m.retain {
+			values[m.subject] = append(values[m.subject], m.payload)
+		}
+	}
+	return values
+}
+
+// wouldOvertake reports whether a retained message also waits behind the replay, and behind an older value of its topic.
+func (r *replay) wouldOvertake(m *message) bool {
+	return slices.IndexFunc(r.behind[m.subject], func(payload []byte) bool { return bytes.Equal(payload, m.payload) }) > 0
 }
 
 // startReplays follows the SUBACK of a request with these replays.
-func (h *host) startReplays(c *conn, replays []*replay) {
-	o := &c.outbound
-	if len(replays) == 0 || c.state != open {
-		return
-	}
-	o.overtaken = overtaken{first: map[string][]byte{}, entry: h.Machine.Applied()}
-	for at, left := len(o.queue)-1, o.replays; left > 0; at-- {
-		switch m := o.queue[at].message; {
-		case m == nil:
-			left--
-		case m.retain:
-			o.overtaken.first[m.subject] = m.payload
-		}
-	}
+func (h *host) startReplays(replays []*replay) {
 	for _, r := range replays {
 		r.started = true
 		if h.registry().IsOpen() {
@@ -65,6 +57,7 @@ func (h *host) deliverRetained(c *conn, r *replay) bool {
 	registry := h.registry()
 	if !r.listed && !r.cancelled && registry.IsOpen() {
 		r.listed = true
+		r.behind = c.outbound.queuedValues()
 		r.list = slices.DeleteFunc(registry.RetainedMatching(r.options.Pattern), func(one mqttlog.Retained) bool {
 			isQueued := c.durable && min(one.QoS, r.options.QoS) > 0
 			return isQueued || one.Seq > r.upTo
@@ -86,10 +79,7 @@ func (h *host) deliverRetained(c *conn, r *replay) bool {
 		return false
 	}
 	r.list = r.list[1:]
-	if m == nil { // it has been replaced, and the newer message is behind the replay
-		return true
-	}
-	if first, waits := c.outbound.overtaken.first[m.subject]; waits && !bytes.Equal(first, m.payload) {
+	if m == nil || r.wouldOvertake(m) { // the newest value is behind the replay
 		return true
 	}
 	m.retain = true

@@ -121,6 +121,10 @@ func TestARetainedValueDoesNotPassTheValuesOfItsOwnEntry(t *testing.T) {
 	c.pass(subscribePacket(0, "a"))
 	publisher.send(withRetain(publishPacket("a", "1", 1, nil)), withRetain(publishPacket("a", "2", 1, nil)))
 	c.expect("SUBACK 0x00, a=1, a=2")
+
+	value := func(payload string) packet.Packet { return withRetain(publishPacket("b", payload, 0, nil)) }
+	c.send(subscribePacket(0, "b"), value("1"), value("2"))
+	c.expect("SUBACK 0x00, b=1, b=2")
 }
 
 func TestTheMessagesOfOneEntryKeepTheirOrderWhateverTheirQoS(t *testing.T) {
@@ -152,4 +156,16 @@ func TestATakeoverPublishesTheWillOnlyBehindTheRoutedMessages(t *testing.T) {
 	r.settle()
 	expect(t, "the routed subjects", r.routedSubjects(), "will")
 	next.expect("CONNACK")
+}
+
+func TestASourceReplacesOnlyThoseRetainedMessagesOfAPeerThatItCanRetain(t *testing.T) {
+	r := newRig(t)
+	r.createStream(server.StreamConfig{Name: "ALL", Sources: []*server.StreamSource{{Name: "FAR"}}, Metadata: map[string]string{mqttlog.FeedKey: "*"}})
+	c := r.connect("c", nil)
+	for subject, hasFlag := range map[string]bool{"new": true, "old": false} {
+		m := &device.Message{Subject: subject, Header: headerOf(1, hasFlag, nil), Payload: []byte("x")}
+		r.broker.Take(&device.Input{Kind: device.RetainedByPeer, Message: m})
+	}
+	r.settle()
+	c.listen("#", 0).expect("old=x retained")
 }
