@@ -1,6 +1,8 @@
 package recorder
 
 import (
+	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"sync/atomic"
@@ -27,6 +29,7 @@ type consent struct {
 	store  string
 	opened fs.FileInfo // the store's directory at the start
 	last   atomic.Pointer[mesh.Archive]
+	next   *NextStart
 }
 
 // Describe implements member.LocalArchive.
@@ -41,6 +44,18 @@ func (c *consent) Describe() mesh.Archive {
 	}
 	c.last.Store(&found)
 	return found
+}
+
+// Stager implements member.LocalArchive. It passes the outcome on, because the names of the objects do not foretell it.
+func (c *consent) Stager(dir *wal.Dir) (read func() (*wal.Stage, mesh.ArchiveLog, error), cancel func()) {
+	restore, cancel := c.LocalArchive.Stager(dir)
+	return func() (*wal.Stage, mesh.ArchiveLog, error) {
+		stage, log, err := restore()
+		if !errors.Is(err, context.Canceled) {
+			c.next.hasFailedRestore.Store(stage == nil)
+		}
+		return stage, log, err
+	}, cancel
 }
 
 func (c *consent) doubt(ofArchive string) string {

@@ -35,6 +35,8 @@ type NextStart struct {
 	allowed    atomic.Pointer[record.Paths] // by --allow-loss, for the coming reload
 	applied    atomic.Pointer[record.Paths] // by the last reload
 
+	hasFailedRestore atomic.Bool // the store is blank, and the last attempt to fill it from the archive has failed
+
 	reading sync.Mutex
 	archive *archive.Local // it stays, because it knows of a read that still hangs
 }
@@ -162,6 +164,10 @@ func (n *NextStart) readArchive(start *record.Start) {
 	start.ArchiveEnd, start.ArchiveFault = found.End.Lineage, found.Doubt
 	if found.Epoch > 0 && found.End.Index == 0 {
 		start.ArchiveFault = "no state can be restored from its archive; `holdfast restore --archive DIR --check` names the objects"
+	}
+	if found.End.Index > 0 && start.Paths == pathsOf(n.config) && n.hasFailedRestore.Load() { // other directories may be the remedy
+		const fault = "the running node could not restore its archive; `holdfast status` says why; correct that, and restart the node"
+		start.Found = record.Found{HasStore: start.HasStore, ArchiveFault: fault}
 	}
 }
 

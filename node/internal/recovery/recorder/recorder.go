@@ -53,7 +53,7 @@ func Open(cfg *config.Config, peers Peers, logger *slog.Logger) *Recorder {
 	r := &Recorder{Keeper: record.Open(optionsOf(cfg, logger))}
 	r.Next = &NextStart{config: cfg, keeper: r.Keeper, peers: peers, isUnused: r.isUnused.Load}
 	opened, _ := os.Stat(cfg.Store) // the caller has locked it
-	r.consent = &consent{LocalArchive: noArchive{}, keeper: r.Keeper, store: cfg.Store, opened: opened}
+	r.consent = &consent{LocalArchive: noArchive{}, keeper: r.Keeper, store: cfg.Store, opened: opened, next: r.Next}
 	within(startTimeout, r.Keeper.Begin)
 	return r
 }
@@ -95,6 +95,9 @@ func within(timeout time.Duration, work func()) {
 // Follow runs before each status, so that no status shows a log that the record has not judged.
 func (r *Recorder) Follow(m *member.Member) {
 	identity := m.Identity()
+	if !identity.Lineage.Blank() {
+		r.Next.hasFailedRestore.Store(false)
+	}
 	isJudged := identity.Store == r.served && identity.Lineage == r.lineage
 	switch {
 	case identity.Lineage.Blank() && r.consent.isStoreReplaced():
