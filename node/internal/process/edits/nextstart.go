@@ -26,6 +26,7 @@ const (
 // nextStart is the result of the last inspection of the installed files.
 type nextStart struct {
 	requests chan struct{}
+	store    string // of the running node; a mount can make it read-only without a change of any file
 
 	mu       sync.Mutex // held during an inspection, so that an older result never replaces a newer one
 	files    []string   // of the last configuration that could be read
@@ -90,7 +91,7 @@ func (s *nextStart) watch(done <-chan struct{}, inspect func()) {
 func (s *nextStart) mayBeOutdated() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.obstacle != obstacle{} || !slices.Equal(s.versions, versionsOf(s.files))
+	return s.obstacle != obstacle{} || !slices.Equal(s.versions, versionsOf(s.files)) || impact.IsReadOnly(s.store)
 }
 
 func (r *Reviewer) inspect() {

@@ -80,6 +80,7 @@ func New(options Options) (*Reviewer, error) {
 	file, _ := options.Config.Origin()
 	r := &Reviewer{options: options, judge: impact.NewJudge(options.Config.Name, file, started)}
 	r.nextStart.files, r.nextStart.versions = started.Files, versionsOf(started.Files)
+	r.nextStart.store = started.Storage.Store
 	r.nextStart.requests = make(chan struct{}, 1)
 	return r, nil
 }

@@ -87,6 +87,9 @@ func whyUnwritable(dir string, isService bool) string {
 	return ""
 }
 
+// IsReadOnly reports whether a path leads to a read-only mount. Files that were opened before may still be writable.
+func IsReadOnly(dir string) bool { return errors.Is(unix.Access(dir, unix.W_OK), unix.EROFS) }
+
 // identityOf tells a directory from another one that has come to lie at its path. It is "" for a missing one.
 func identityOf(dir string) string {
 	var info syscall.Stat_t
@@ -120,6 +123,8 @@ func (c *comparison) harmsOfFiles() (harms []forecast.Harm) {
 			"stop the node, and keep both directories, because each may have messages that the other lacks", store))
 	case unix.Access(store, unix.W_OK|unix.X_OK) == unix.EACCES:
 		harms = append(harms, c.failedStart(forecast.Notice, noStartWhile+"its account cannot write %s", store))
+	case c.next.Storage.Store == store && IsReadOnly(store):
+		harms = append(harms, c.failedStart(forecast.Notice, noStartWhile+"%s is on a read-only file system", store))
 	}
 	return harms
 }
