@@ -190,7 +190,7 @@ bench: ## three nodes and one node, each beside nats-server; BENCH="-only sync1 
 profile: build ## renews packaging/cpu.pprof, by which the compiler optimises `make dist` and `make bench`
 	@work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; \
 	$(GO) run ./test/bench -rounds 1 -seconds 5 -dir /dev/shm -binary '$(CURDIR)/holdfast' -profiles "$$work" -only holdfast,async128,async1k,consume,sync64,kvput,kvget,queue && \
-	$(GO) run ./test/mqttbench -rounds 1 -seconds 3 -dir /dev/shm -binary '$(CURDIR)/holdfast' -profiles "$$work" -only qos1,qos0 && \
+	PATH="$$PATH:$(CURDIR)/.tools/mosquitto/usr/sbin" $(GO) run ./test/mqttbench -rounds 1 -seconds 3 -dir /dev/shm -binary '$(CURDIR)/holdfast' -profiles "$$work" -only qos1,qos0 && \
 	$(GO) tool pprof -proto -symbolize=none -output packaging/cpu.pprof holdfast "$$work"/*.pprof
 
 bench-uplink: ## a site and its hub on slow lines, seven minutes; BENCH="-only fast": a fast link
@@ -200,7 +200,7 @@ bench-streaming: ## three nodes of ours beside three of nats-streaming-server; B
 	$(GO) run ./test/stanbench $(BENCH)
 
 bench-mqtt: ## one node and three beside Debian's Mosquitto, five minutes; BENCH="-only qos1 -rounds 1": a part
-	$(GO) run ./test/mqttbench $(BENCH)
+	PATH="$$PATH:$(CURDIR)/.tools/mosquitto/usr/sbin" $(GO) run ./test/mqttbench $(BENCH)
 
 demo: ## three nodes in one process: publish, kill, wipe, heal, verify
 	$(GO) run . demo
