@@ -26,7 +26,7 @@ func (m *stoppedMirrors) observe(s *Sample, add report) {
 			Cause: fmt.Sprintf("mirror %q of account %s has stopped, because its origin %q has lost messages that the mirror has",
 				mirror.Stream, mirror.Account, mirror.Origin),
 			Remedy: "save the mirror with `nats backup stream " + shell.Quote(mirror.Stream) + " DIR`, then delete it and create it again; " +
-				"a source in its place would continue by itself",
+				"if it feeds MQTT clients, publish again what they have missed; a source in its place would continue by itself",
 		}, began)
 	}
 	*m = stopped
