@@ -210,4 +210,8 @@ func TestANewArchiveOfASiteOnRAMDisksFailsTheCheck(t *testing.T) {
 	n.start(t)
 	site.awaitArchives(t)
 	n.command(t, 0, "check")
+
+	useArchive(n, "-old") // an older copy by now
+	wantWords(t, n.command(t, 1, "check"), "lacks its latest writes")
+	n.wantStatusText(t, "lacks its latest writes", true)
 }

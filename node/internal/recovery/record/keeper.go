@@ -18,7 +18,10 @@ import (
 type Options struct {
 	File          string // "": the record ends with the process
 	Configuration string // the file beside which release 0.7 kept its marks; may be ""
-	Cluster       string
+	// Former is the record from before record_dir was set, or "". It stands in for a missing File. It is also kept up to
+	// date, because that key may be removed again.
+	Former  string
+	Cluster string
 	// Store and Archive are absolute paths. Archive is "" for none.
 	Store, Archive string
 	Disks          Disks        // nil: those of this machine
@@ -53,6 +56,10 @@ func Open(options Options) *Keeper {
 		options.Disks = mounts.Machine{}
 	}
 	r, err := read(options.File)
+	if errors.Is(err, fs.ErrNotExist) && options.Former != "" {
+		r, err = read(options.Former)
+		r.Unused = false // that place may forget its writes
+	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		options.Logger.Warn("cannot read this member's record; going on without it", "error", err)
 	}
@@ -79,6 +86,9 @@ func (k *Keeper) Save() (err error) {
 		return nil
 	}
 	err = write(k.options.File, text)
+	if k.options.Former != "" {
+		_ = write(k.options.Former, text) // a read-only root is one reason for record_dir
+	}
 	if err != nil && k.Failure() == nil {
 		k.options.Logger.Warn("cannot write this member's record", "file", k.options.File, "error", err)
 	}

@@ -113,6 +113,8 @@ func (n *NextStart) Harms(next forecast.Storage) []forecast.Harm {
 	switch {
 	case text == "":
 		return nil
+	case text == outdatedArchive: // a restart completes the edit
+		return n.harm(forecast.Standing, text)
 	case paths == pathsOf(n.config), applied != nil && paths == *applied: // the edit is not the cause, so it must not be refused
 		return n.harm(forecast.Standing, text)
 	}
@@ -126,7 +128,7 @@ func (n *NextStart) harm(kind forecast.Kind, text string) []forecast.Harm {
 	return []forecast.Harm{harm}
 }
 
-// whyWait returns "" if the member would serve after a restart, and after a boot of all machines.
+// whyWait returns "" if the member would serve its data after a restart, and after a boot of all machines.
 func (n *NextStart) whyWait(paths record.Paths, peers []forecast.Boot) string {
 	start := record.Start{Paths: paths, IsUnused: n.isUnused()}
 	start.HasStore, _ = wal.Holds(paths.Store)
@@ -146,7 +148,21 @@ func (n *NextStart) whyWait(paths record.Paths, peers []forecast.Boot) string {
 	if decision := n.keeper.Predict(start); decision.Action == record.Wait && !slices.ContainsFunc(peers, keepsData) {
 		return "after the next boot, the site waits for its data: " + decision.Reason
 	}
+	isRunning := n.peers != nil
+	if isRunning && !start.ArchiveEnd.Blank() && n.archivesElsewhere(paths.Archive) && !slices.ContainsFunc(peers, keepsData) {
+		return outdatedArchive
+	}
 	return ""
+}
+
+const outdatedArchive = "after the next boot, the site lacks its latest writes, because the node still archives into the old archive.dir; " +
+	"restart the node before that boot"
+
+// archivesElsewhere reports whether the running member writes to another archive than this one, which can thus only be a copy.
+func (n *NextStart) archivesElsewhere(dir string) bool {
+	var disks mounts.Machine
+	own := pathsOf(n.config).Archive
+	return own != "" && own != dir && !disks.Locate(own).IsSame(disks.Locate(dir))
 }
 
 func isVolatile(dir string) bool { return mounts.Machine{}.Locate(dir).IsVolatile }

@@ -65,6 +65,11 @@ func optionsOf(cfg *config.Config, logger *slog.Logger) record.Options {
 		Store: paths.Store, Archive: paths.Archive, IsStoreFromFlag: flags.Store != ""}
 	dir := filepath.Dir(options.File)
 	options.Forgets = mounts.IsInMemory(dir) || (mounts.MayRevert(dir) && !cfg.OverlayLasts)
+	withoutKey := *cfg
+	withoutKey.RecordDir = ""
+	if _, err := os.Stat(withoutKey.RecordFile()); err == nil && withoutKey.RecordFile() != options.File {
+		options.Former = withoutKey.RecordFile()
+	}
 	if files := cfg.Files(); len(files) > 0 {
 		options.Configuration = files[0]
 	}

@@ -109,7 +109,7 @@ func (n *notices) showsMissing(foundings []protocol.Founding) bool {
 
 func missingWarning(loss record.Loss) string {
 	const end = "; this warning ends when the cluster has served for a day"
-	const remedy = "; to get it back, stop all nodes, and put those files back or restore a backup"
+	const remedy = "; to get it back, stop all nodes, move their new stores away, and put those files back or restore a backup"
 	switch {
 	case loss == record.Loss{}:
 		return "the cluster lacks data that another member has served, whose status says where that data was" + end
