@@ -48,7 +48,8 @@ func TestCheckJudgesTheArchive(t *testing.T) {
 
 	defer func(table string) { mounts.Table = table }(mounts.Table)
 	mounts.Table = writeFile(t, "fstab", "/dev/sdz1 /mnt/holdfast-absent ext4 nofail 0 2\n")
-	expect(t, check(`dir = "/mnt/holdfast-absent/archive"`), 0, "warning: ", "/mnt/holdfast-absent is not mounted", "is valid")
+	withoutData := writeFile(t, "n1.toml", fmt.Sprintf("store = %q\n[archive]\ndir = '/mnt/holdfast-absent/archive'", t.TempDir()))
+	expect(t, "check -c "+withoutData, exitFailed, "/mnt/holdfast-absent is not mounted", "the next start waits")
 }
 
 func TestCheckWarnsOfAFileThatABootErases(t *testing.T) {

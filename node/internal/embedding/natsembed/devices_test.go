@@ -145,13 +145,15 @@ func TestMarkOfAnUnrelatedClusterWithTheSameSettingsIsVoid(t *testing.T) {
 	}
 }
 
-func TestInterestOfDevicesCountsAsThatOfClients(t *testing.T) {
+func TestInterestOfDevicesCountsAsThatOfClientsUnlessItBeginsWithAWildcard(t *testing.T) {
 	t.Parallel()
 	srv := startSite(t, "").servers[0]
 	account := srv.nats.GlobalAccount()
 	natsprivate.Inspect(srv.nats, account, func(natsprivate.Sender, string, []byte, []byte) {})
+	router := srv.links.Router(machine.DefaultAccount)
+	router.Listen(">", "", true)
 	for _, listens := range []bool{true, false} {
-		srv.links.Router(machine.DefaultAccount).Listen(">", "", listens)
+		router.Listen("a.>", "", listens)
 		if natsprivate.HasInterest(account, "a") != listens || !natsprivate.ReachesOnlyClients(srv.nats, account, "a") {
 			t.Errorf("while a device listens (%v), the interest or the reach is wrong", listens)
 		}
