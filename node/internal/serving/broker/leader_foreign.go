@@ -179,12 +179,17 @@ func (f *foreignInterest) take(m *device.Message) *device.Message {
 		return nil
 	}
 	key := fingerprint{subject: subject, bytes: len(m.Payload), checksum: crc32.ChecksumIEEE(m.Payload)}
-	switch awaited := f.unpaired.get(key); {
-	case isCopy && awaited > 0:
-		f.unpaired.put(key, awaited-1)
+	// Each generation has its own count. So later pairs do not keep up the count of a message whose copy has never come.
+	switch u := &f.unpaired; {
+	case isCopy && u.newer[key] > 0:
+		u.newer[key]--
+		return nil
+	case isCopy && u.older[key] > 0:
+		u.older[key]--
 		return nil
 	case !isCopy && f.takesCopies():
-		f.unpaired.put(key, awaited+1)
+		u.makeSpace()
+		u.newer[key]++
 	}
 	return &device.Message{Subject: subject, Header: m.Header, Payload: m.Payload}
 }

@@ -19,13 +19,18 @@ func (r *recent[K, V]) get(key K) V {
 }
 
 func (r *recent[K, V]) put(key K, value V) {
+	r.makeSpace()
+	r.newer[key] = value
+}
+
+// makeSpace prepares the newer generation for another entry.
+func (r *recent[K, V]) makeSpace() {
 	if len(r.newer) >= maxRecent {
 		r.age()
 	}
 	if r.newer == nil {
 		r.newer = map[K]V{}
 	}
-	r.newer[key] = value
 }
 
 func (r *recent[K, V]) age() { r.newer, r.older = nil, r.newer }
