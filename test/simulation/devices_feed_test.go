@@ -54,3 +54,31 @@ func TestASourceFeedsNeitherHistoryNorExpiredMessagesWhateverTheClocksSay(t *tes
 		}
 	})
 }
+
+func TestASourceDoesNotFeedAClusterItsOwnMessages(t *testing.T) {
+	t.Parallel()
+	defer reportViolation(t)
+	s := &sites{t: t, hasDevices: true}
+	s.site = s.newCluster(2, 1, []member.Definition{declared("READINGS", "", `{"name":"READINGS","subjects":["readings.site"]}`)})
+	s.hub = s.newCluster(3, 1, nil)
+	s.site.far, s.hub.far = s.hub, s.site
+	panel := s.site.addDevice(&device{id: "panel", version: packet.V5, persistent: true, filter: packet.Filter{Filter: "#", QoS: 2}})
+	s.pass(5 * second)
+	create := func(at *cluster, config *server.StreamConfig, origin, domain string) {
+		config.Storage = server.FileStorage
+		config.Sources = []*server.StreamSource{{Name: origin, External: &server.ExternalStream{ApiPrefix: "$JS." + domain + ".API"}}}
+		call(at.client, "STREAM.CREATE."+config.Name, config, func(*server.JSApiStreamCreateResponse, bool) {})
+		s.pass(5 * second)
+	}
+	create(s.hub, &server.StreamConfig{Name: "ALL", Subjects: []string{"readings.hub"}}, "READINGS", "site")
+	create(s.site, &server.StreamConfig{Name: "BACK", Metadata: map[string]string{"holdfast.mqtt_subjects": "readings.>"}}, "ALL", "hub")
+
+	panel.publish("readings/site", "own", 2, false)
+	s.pass(2 * second)
+	s.hub.nats.send(s.hub.client, "readings.hub", "", nil, []byte("foreign"))
+	s.pass(2 * second)
+	copied := s.site.leader().member.Machine().Account("").Stream("BACK").LastSeq()
+	if got := panel.payloads(); copied != 2 || !slices.Equal(got, []string{"own", "foreign"}) {
+		t.Errorf("the source has copied %d messages, and the panel has %q", copied, got)
+	}
+}

@@ -113,6 +113,9 @@ func (s *sites) setDown(down bool) {
 // subscriber returns a process of the other cluster that subscribes to a subject, and the subject there.
 func (c *cluster) subscriber(subject string) (p *process, there string) {
 	there, isAPI := strings.CutPrefix(subject, "$JS.site.API.")
+	if !isAPI {
+		there, isAPI = strings.CutPrefix(subject, "$JS.hub.API.")
+	}
 	if isAPI {
 		there = "$JS.API." + there
 	}
