@@ -42,6 +42,8 @@ type router struct {
 	account     Account
 	mark        *bus.LoggedMark
 	inbox       string
+	queuesGroup string
+	wildGroup   string
 	outbox      outbox
 	recent      recentMessages
 
@@ -74,6 +76,8 @@ func (p *Port) routerOf(account string) *router {
 		port: p, name: account, machineName: p.opts.MachineName(account), account: described,
 		mark: bus.NewLoggedMark(described.Group), inbox: "_INBOX." + rand.Text() + ".", interests: map[interest]uint64{},
 	}
+	fresh.queuesGroup = groupName(natsmap.QueuesGroup, fresh.inbox)
+	fresh.wildGroup = groupName(natsmap.WildGroup, fresh.inbox)
 	fresh.borders.Store(&borders{})
 	r, _ := p.routers.LoadOrStore(account, fresh)
 	return r.(*router)
@@ -245,16 +249,18 @@ func subscriptionID(id uint64, index int) string { return strconv.FormatUint(2*i
 // queueOf returns the queue group of an interest, or "". The server merges groups of one name, whatever their subjects.
 // Clusters with the default name have the same Group, but connected NATS clusters have different names.
 func (r *router) queueOf(a *attachment, key interest) string {
-	name := func(prefix, identity string) string {
-		return fmt.Sprintf("%s%x", prefix, sha256.Sum256([]byte(identity)))[:natsmap.GroupBytes]
-	}
 	switch {
 	case key.group == device.ForQueues:
-		return name(natsmap.QueuesGroup, r.inbox)
+		return r.queuesGroup
 	case key.group != "":
-		return name(natsmap.SharedGroup, fmt.Sprintf("%q %q %q %q", cmp.Or(a.cluster, a.server.ID()), r.account.Group, key.pattern, key.group))
+		identity := fmt.Sprintf("%q %q %q %q", cmp.Or(a.cluster, a.server.ID()), r.account.Group, key.pattern, key.group)
+		return groupName(natsmap.SharedGroup, identity)
 	case natsmap.IsWild(key.pattern):
-		return name(natsmap.WildGroup, r.inbox)
+		return r.wildGroup
 	}
 	return ""
+}
+
+func groupName(prefix, identity string) string {
+	return fmt.Sprintf("%s%x", prefix, sha256.Sum256([]byte(identity)))[:natsmap.GroupBytes]
 }
