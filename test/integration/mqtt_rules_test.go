@@ -51,6 +51,9 @@ var ruleStories = map[string]ruleStory{
 	"deniedBySite": {play: crossesBothWays("secret/a/b", "private/a/b"), link: &leafLink{
 		remote: `deny_imports: ["secret.>", "private.*.b"], deny_exports: ["secret.>", "private.*.b"]`,
 	}},
+	"deniedToAnother": {play: crossesBothWays(), link: &leafLink{},
+		users: `{user: another, password: link, allowed_connection_types: [LEAFNODE], permissions: {subscribe: {deny: "open.>"}}}`,
+	},
 	"importer": {play: crossesAnImport, account: `imports: [{stream: {account: exporter, subject: "open.>"}}]`},
 }
 

@@ -25,6 +25,7 @@ var _ device.Guard = (*router)(nil)
 type borders struct {
 	uncopied []string // see device.Borders
 	// A copy must not carry a message past a denial or a mapping. So these are neither taken nor sent as copies.
+	// Only the denials that DenyCopies cannot extend are unsent: those of a JWT, and those that a hub gives to this server.
 	untaken, unsent []string
 }
 
@@ -102,25 +103,19 @@ func (b *borders) addLeafLinks(a *attachment) {
 	}
 	for _, link := range natsprivate.LeafRightsOf(a.server, a.account, isOfSite) {
 		b.addInbound(&link.In)
-		b.addOutbound(&link.Out)
+		b.unsent = append(b.unsent, deniedOnlyAsOriginals(&link.Out)...)
 	}
 	// A link may be about to connect, or may end at another member. So the configuration counts too.
 	opts := natsprivate.CurrentOptions(a.server)
 	for _, remote := range opts.LeafNode.Remotes {
 		if cmp.Or(remote.LocalAccount, server.DEFAULT_GLOBAL_ACCOUNT) == a.account.Name {
 			b.addInbound(&server.SubjectPermission{Deny: remote.DenyImports})
-			b.addOutbound(&server.SubjectPermission{Deny: remote.DenyExports})
 		}
 	}
 	for _, u := range leafLogins(opts) {
 		isOfAccount := (u.Account == nil && a.account.Name == server.DEFAULT_GLOBAL_ACCOUNT) || (u.Account != nil && u.Account.Name == a.account.Name)
 		if isOfAccount && u.Permissions != nil {
 			b.addInbound(cmp.Or(u.Permissions.Publish, &server.SubjectPermission{}))
-		}
-		// The denial of a mere client must not keep the copies from all leaf nodes.
-		isMeantForLeafs := len(opts.LeafNode.Users)+len(u.AllowedConnectionTypes) > 0
-		if isOfAccount && u.Permissions != nil && isMeantForLeafs {
-			b.addOutbound(cmp.Or(u.Permissions.Subscribe, &server.SubjectPermission{}))
 		}
 	}
 }
@@ -146,9 +141,34 @@ func passesCopies(p *server.SubjectPermission) bool {
 	return (p.Allow == nil || covers(p.Allow, natsmap.AnyCopy)) && !covers(p.Deny, natsmap.AnyCopy)
 }
 
-func (b *borders) addOutbound(p *server.SubjectPermission) {
-	if passesCopies(p) {
-		b.unsent = append(b.unsent, p.Deny...)
+// deniedOnlyAsOriginals returns the denials of a permission that a copy would get past.
+func deniedOnlyAsOriginals(p *server.SubjectPermission) []string {
+	if !passesCopies(p) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(p.Deny), func(denied string) bool {
+		isOfQueue := strings.ContainsAny(denied, " \t")
+		return isOfQueue || strings.HasPrefix(denied, "$MQTT.") || covers(p.Deny, natsmap.CopyPrefix+denied)
+	})
+}
+
+// DenyCopies extends the configured denials of leaf links to the copies. Each link then withholds its own, and the
+// other links still get them.
+func DenyCopies(opts *server.Options) {
+	withCopies := func(p *server.SubjectPermission) []string {
+		deny := slices.Clip(p.Deny)
+		for _, denied := range deniedOnlyAsOriginals(p) {
+			deny = append(deny, natsmap.CopyPrefix+denied)
+		}
+		return deny
+	}
+	for _, remote := range opts.LeafNode.Remotes {
+		remote.DenyExports = withCopies(&server.SubjectPermission{Deny: remote.DenyExports})
+	}
+	for _, u := range leafLogins(opts) {
+		if u.Permissions != nil && u.Permissions.Subscribe != nil {
+			u.Permissions.Subscribe.Deny = withCopies(u.Permissions.Subscribe)
+		}
 	}
 }
 

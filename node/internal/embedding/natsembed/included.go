@@ -12,6 +12,7 @@ import (
 
 	"holdfast/node/bus"
 	"holdfast/node/config"
+	"holdfast/node/internal/embedding/mqttport"
 	"holdfast/node/internal/embedding/natsfile"
 	"holdfast/node/internal/embedding/sitegate"
 	"holdfast/node/jetstream"
@@ -94,6 +95,7 @@ func readConfigured(cfg *config.Config, live bool) (*included, error) {
 	in.addMQTTPort(cfg, complain)
 	in.addHTTP(cfg, complain)
 	in.addUsers(cfg, complain)
+	mqttport.DenyCopies(in.options)
 	in.addSiteLinks(cfg, complain)
 	if err != nil && in.options.AccountResolver != nil {
 		in.options.AccountResolver.Close()
