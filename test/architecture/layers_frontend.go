@@ -32,7 +32,9 @@ var frontendLayers = map[string]layer{
 	"node/internal/serving/reserved": {pure: true},
 	serving + "rights":               {pure: true, imports: []string{"internal/feature", "internal/header", "node/machine"}, external: []string{natsSchema}},
 	"internal/sites/line":            {pure: true, imports: []string{"internal/heap"}},
-	"node/internal/serving/frontend": {pure: true, imports: []string{"internal/sites/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
+	"node/internal/serving/frontend": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
+		"internal/mqtt/mqttlog", "internal/sites/line", "node/machine",
+	}},
 
 	"node/internal/serving/definition": {pure: true, imports: []string{"internal/forecast", "internal/health", serving + "streamcheck", serving + "rights", "internal/tomltext", "internal/sites/sitelink", "internal/stan/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
 

@@ -272,8 +272,6 @@ func (l *leader) observe(e *machine.MQTTEvent) {
 
 func (l *leader) tick() {
 	l.converter.tick()
-	l.publishing.pace.tick(l.admission)
-	l.connects.pace.tick(l.admission)
 	l.connects.mayProceed = true
 	if len(l.fedSubjects) > 0 && !l.registry().IsOpen() { // the sources wait for that
 		l.open()

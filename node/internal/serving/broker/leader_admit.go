@@ -9,23 +9,9 @@ import (
 // This file decides whether the copies of a message fit. A full store refuses a copy that needs lasting space. Any other copy
 // passes through the store's reserve.
 
-// smallRetainedBytes is the size up to which a retained message may always grow, so that no limit freezes the state of a
-// device whose values differ in length. The number of topics bounds what this adds.
-const smallRetainedBytes = 1 << 10
-
 // passingBacklogBytes is the backlog up to which a connected session still gets messages in a full store. It also bounds
 // each of these messages.
 const passingBacklogBytes = 64 << 10
-
-// pace bounds the bytes that pass through a full store to a sixteenth of the reserve in a second. Checkpoints free them
-// within about three seconds. So they leave space for the streams that turn over, which share the first quarter of the reserve.
-type pace struct{ debtBytes int64 }
-
-func (p *pace) allows(a frontend.Admission) bool { return p.debtBytes <= a.ReserveBytes()/8 }
-
-func (p *pace) tick(a frontend.Admission) {
-	p.debtBytes = max(p.debtBytes-a.ReserveBytes()/16/int64(ticksPerSecond), 0)
-}
 
 // admit charges the disks and the memory for a message. It returns why the message is refused, or 0.
 func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.Stream) (cause mqttlog.Cause, detail string) {
@@ -64,7 +50,7 @@ func diskBytesOf(m *frontend.Message) int64 {
 
 // isRemoval reports whether a retained message removes another, and carries little else.
 func (l *leader) isRemoval(m *frontend.Message) bool {
-	return len(m.Payload) == 0 && len(m.Header) <= smallRetainedBytes && l.registry().RetainedOf(string(m.Subject)) != 0
+	return len(m.Payload) == 0 && len(m.Header) <= frontend.SmallRetainedBytes && l.registry().RetainedOf(string(m.Subject)) != 0
 }
 
 func (l *leader) admitToStream(stream *machine.Stream, m *frontend.Message) mqttlog.Cause {
@@ -80,25 +66,14 @@ func (l *leader) admitToStream(stream *machine.Stream, m *frontend.Message) mqtt
 }
 
 func (l *leader) admitRetained(m *frontend.Message) mqttlog.Cause {
-	r := l.registry()
-	stream, replaced := l.Machine.StreamOf(r.RetainedStream), r.RetainedOf(string(m.Subject))
-	isKept := len(m.Payload) > 0
-	isNew := isKept && replaced == 0
-	grows := func() bool {
-		return isKept && len(m.Header)+len(m.Payload) > smallRetainedBytes && outgrows(m, stream, replaced)
-	}
-	topics, bytes := mqttlog.MaxRetained(r.Limits)
-	_, used := stream.Size()
-	switch {
-	case isNew && (used >= bytes || uint64(r.RetainedCount()) >= topics):
+	switch retained := frontend.Retaining(l.Machine, l.registry(), m); {
+	case retained.ExceedsLimit():
 		return mqttlog.RetainedLimit
-	case !isNew && used >= 2*bytes && grows():
-		return mqttlog.RetainedLimit
-	case isNew && !l.admission.TakeMemory(mqttlog.RetainedMemory+machine.MessageMemory(len(m.Subject), 0, 0), frontend.ForGrowth):
+	case retained.IsNew() && !l.admission.TakeMemory(mqttlog.RetainedMemory+machine.MessageMemory(len(m.Subject), 0, 0), frontend.ForGrowth):
 		return mqttlog.NoMemory
 	case l.admission.TakeDisk(diskBytesOf(m)):
 		return 0
-	case isNew || grows():
+	case retained.IsNew() || retained.Grows():
 		return mqttlog.NoSpace
 	}
 	return l.pass(m, frontend.ForPassing)
@@ -123,22 +98,9 @@ func (l *leader) admitQueued(m *frontend.Message, qos byte) mqttlog.Cause {
 
 // pass charges the reserve for a copy. It returns why the copy is refused, or 0.
 func (l *leader) pass(m *frontend.Message, use frontend.ReserveUse) mqttlog.Cause {
-	bytes := diskBytesOf(m)
-	fits := l.publishing.pace.allows(l.admission) && l.admission.TakeReserve(bytes, use)
+	fits := l.admission.Pass(diskBytesOf(m), use, frontend.DeviceBurst)
 	if !fits {
 		return mqttlog.NoSpace
 	}
-	l.publishing.pace.debtBytes += bytes
 	return 0
-}
-
-// outgrows reports whether a message is larger than the retained message that it replaces. The index has only the size of
-// the whole command in the log, so this encodes the new message too.
-func outgrows(m *frontend.Message, retained *machine.Stream, replaced uint64) bool {
-	old, _ := retained.Message(replaced)
-	var batch machine.Batch
-	batch.Reset(0)
-	emptyLen := batch.Len()
-	batch.Publish(retained.Incarnation(), mqttlog.RetainedSubject(nil, 0, m.Subject), m.Header, m.Payload)
-	return batch.Len()-emptyLen > int(old.Size)
 }

@@ -26,7 +26,7 @@ type connects struct {
 	heldByID   map[string][]*heldConnect // the same, with at most one of each host
 	mayProceed bool                      // something has happened since the held connects were last tried
 	lastSerial uint64
-	pace       pace // of the connects with a will, in a full store
+	pace       frontend.Pace // of the connects with a will, in a full store
 }
 
 type recentConnects struct {
@@ -107,7 +107,7 @@ func (l *leader) connectLate(c *mqttlog.Command, size int) {
 func (l *leader) mayConnect(c *mqttlog.Command) bool {
 	recent := l.connects.recent[c.ClientID]
 	isPaced := recent.restedAt >= l.ticks+connectBurst*connectPause
-	if c.Will != nil && l.admission.FreeDisk() <= 0 && !l.connects.pace.allows(l.admission) {
+	if c.Will != nil && l.admission.FreeDisk() <= 0 && !l.connects.pace.Allows(l.admission, frontend.DeviceBurst) {
 		return false
 	}
 	awaitsPackets := l.hasDeviceRules() && recent.last.Host != c.From.Host && l.ticks < recent.acceptedBy
@@ -180,7 +180,7 @@ func (l *leader) admitConnect(c *mqttlog.Command, size int, old *machine.MQTTSes
 		return mqttlog.NoSpace
 	}
 	if l.admission.FreeDisk() <= 0 {
-		l.connects.pace.debtBytes += 2 * willBytes(c.Will) // it is in the log now, and again when it is published
+		l.connects.pace.Charge(l.admission, 2*willBytes(c.Will)) // it is in the log now, and again when it is published
 	}
 	return 0
 }

@@ -20,7 +20,6 @@ type publishing struct {
 	stopped    map[mqttlog.Connection]uint64
 	transforms map[*server.SubjectTransformConfig]server.SubjectTransformer
 	subject    []byte
-	pace       pace
 }
 
 func (p *publishing) forgetOld(now uint64) {

@@ -154,7 +154,8 @@ func (h *host) pass(m *device.Message, reply, topic string) *message {
 // published gives a committed message to the connections for which the machine does not queue it.
 func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 	routesWill := e.Has(mqttlog.WithWill) && h.batcher.Leads()
-	if e.Outcome != mqttlog.Done || !e.Has(mqttlog.Live) || (h.matcher.filters.Len() == 0 && !routesWill) {
+	isShared := e.Has(mqttlog.Unstored) && len(h.matcher.shared) > 0
+	if e.Outcome != mqttlog.Done || !e.Has(mqttlog.Live) || (h.matcher.filters.Len() == 0 && !routesWill && !isShared) {
 		return
 	}
 	m := h.store.readCommitted(e, timestamp)
@@ -168,6 +169,10 @@ func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 	m.retain = a.retain
 	if e.From.Host == h.Host && !e.Has(mqttlog.WithWill) {
 		a.publisher = h.byNumber[e.From.Number]
+	}
+	if isShared {
+		m = m.kept()
+		h.shareUnstored(m, e.Location.Index+uint64(e.Location.Offset))
 	}
 	receivers := h.matcher.match(m.subject, a)
 	if len(receivers) == 0 && !routesWill {
@@ -241,6 +246,19 @@ func (h *host) share(key filterKey, m *message, retain bool) {
 	out := outgoing{message: m, group: key.group}
 	out.Add(&sub.Subscription, 0, retain)
 	h.sendOrQueue(sub.conn, out)
+}
+
+// shareUnstored gives a message that a stream has refused to those local members of shared subscriptions whose turn it is.
+func (h *host) shareUnstored(m *message, turn uint64) {
+	for _, sub := range h.registry().Sharers(m.subject, turn) {
+		c := h.byNumber[sub.Holder().Number]
+		if c == nil || c.id != sub.Holder() || c.state != open {
+			continue
+		}
+		out := outgoing{message: m, group: sub.Group}
+		out.Add(&sub.Subscription, 0, m.retain)
+		h.sendOrQueue(c, out)
+	}
 }
 
 func (h *host) queueFor(receivers []receiver, m *message) {

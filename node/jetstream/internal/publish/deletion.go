@@ -20,7 +20,7 @@ func (p *Publisher) takeDisk(s *machine.Stream, m *frontend.Message, diskBytes i
 	if p.Admission.TakeDiskFor(s, diskBytes) {
 		return true
 	}
-	use := frontend.ForUnstored // the smallest part, because this marker only adds to the history of its key
+	use := frontend.ForHistory
 	if s.Config().MaxMsgsPer == 1 || natsheader.Index(m.Header, server.JSMsgRollup) >= 0 {
 		use = frontend.ForState
 	}

@@ -32,8 +32,7 @@ type unrecorded struct {
 // countShortage counts a publish that is refused before it reaches the log.
 func (p *Publisher) countShortage(s *machine.Stream, reply, header []byte, why frontend.Shortage) {
 	p.Admission.Refused(why)
-	learns := hearsErrors(reply, header) && !s.Config().NoAck
-	if !learns {
+	if !learnsOfRefusal(s, reply, header) {
 		p.countLacking(s, why)
 	}
 }
@@ -89,6 +88,10 @@ func hearsErrors(reply, header []byte) bool {
 	return !bytes.HasPrefix(header, []byte(deviceHeader))
 }
 
+func learnsOfRefusal(s *machine.Stream, reply, header []byte) bool {
+	return hearsErrors(reply, header) && !s.Config().NoAck
+}
+
 // declareSender tells the state machine if nobody will learn of a refusal of the publishes that the caller adds next.
 func (p *Publisher) declareSender(heard bool, publishes int) {
 	switch {
@@ -138,12 +141,11 @@ func (p *Publisher) addRefusals() {
 // passUnstored lets connected MQTT sessions have a message that a shortage keeps out of its stream, as NATS subscribers do.
 // A publisher that learns of the refusal repeats the message instead. The log carries it, and no stream keeps it.
 func (p *Publisher) passUnstored(s *machine.Stream, m *frontend.Message) {
-	learns := hearsErrors(m.Reply, m.Header) && !s.Config().NoAck
-	if learns || p.Admission.Overloaded() || !s.OwesSessions(m.Subject, m.Header) {
+	if learnsOfRefusal(s, m.Reply, m.Header) || p.Admission.Overloaded() || !s.OwesSessions(m.Subject, m.Header) {
 		return
 	}
 	size := len(m.Subject) + len(m.Header) + len(m.Payload) + 2*frontend.CommandOverhead
-	fits := p.Admission.TakeReserve(int64(size), frontend.ForUnstored)
+	fits := p.Admission.TakeDisk(int64(size)) || p.Admission.Pass(int64(size), frontend.ForPassing, frontend.UnstoredBurst)
 	if !fits {
 		return
 	}

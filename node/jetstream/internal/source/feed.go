@@ -64,7 +64,10 @@ func (f *fetcher) fedPublishOf(m machine.Message, date int64) *fedPublish {
 	default:
 		return nil
 	}
-	p.exceedsRetained = c.Has(mqttlog.RetainedCopy) && len(p.Payload) > 0 && !f.mayRetain(string(m.Subject))
+	if c.Has(mqttlog.RetainedCopy) {
+		content := frontend.Message{Subject: p.Subject, Header: p.Header, Payload: p.Payload}
+		p.exceedsRetained = frontend.Retaining(f.set.Machine, f.set.Account.MQTT(), &content).ExceedsLimit()
+	}
 	if p.exceedsRetained {
 		c.Flags &^= mqttlog.RetainedCopy
 	}
@@ -105,13 +108,6 @@ func (f *fetcher) isOwn(m *machine.Message) bool {
 	own := machine.SourceName(&server.StreamSource{Name: first.Name(), External: &server.ExternalStream{ApiPrefix: "$JS." + f.set.Domain + ".API"}})
 	own, _, _ = strings.Cut(own, " ")
 	return bytes.HasPrefix(natsheader.Value(m.Header, f.fieldPrefix()+server.JSStreamSource), []byte(own))
-}
-
-func (f *fetcher) mayRetain(subject string) bool {
-	r := f.set.Account.MQTT()
-	maxTopics, maxBytes := mqttlog.MaxRetained(r.Limits)
-	topics, used := f.set.Machine.StreamOf(r.RetainedStream).Size()
-	return r.RetainedOf(subject) != 0 || (topics < maxTopics && used < maxBytes)
 }
 
 // size returns the most bytes that the publish adds to a batch. p may be nil.

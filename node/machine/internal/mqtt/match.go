@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 )
 
@@ -16,3 +17,23 @@ func (r *Registry) match(subject string) {
 		r.matches = slices.DeleteFunc(r.matches, func(of *subscribers) bool { return natsmap.IsWild(of.pattern) })
 	}
 }
+
+// Sharers returns one connected member of each shared subscription to a subject. It changes no state, so every host finds
+// the same members for the same turn.
+func (r *Registry) Sharers(subject string, turn uint64) (chosen []*Subscription) {
+	r.match(subject)
+	for _, of := range r.matches {
+		for _, g := range of.groups {
+			able := slices.DeleteFunc(slices.Clone(g.members), func(sub *Subscription) bool {
+				return !sub.session.Connected || !sub.Rights.Permit(subject)
+			})
+			if len(able) > 0 {
+				chosen = append(chosen, able[turn%uint64(len(able))])
+			}
+		}
+	}
+	return chosen
+}
+
+// Holder returns the last connection of the subscription's session.
+func (sub *Subscription) Holder() mqttlog.Connection { return sub.session.Holder }
