@@ -202,6 +202,9 @@ bench-streaming: ## three nodes of ours beside three of nats-streaming-server; B
 bench-mqtt: ## one node and three beside Debian's Mosquitto, five minutes; BENCH="-only qos1 -rounds 1": a part
 	PATH="$$PATH:$(CURDIR)/.tools/mosquitto/usr/sbin" $(GO) run ./test/mqttbench $(BENCH)
 
+bench-power: ## what Holdfast, JetStream and Mosquitto lose in twenty power failures; needs root and /dev/fuse
+	PATH="$$PATH:$(CURDIR)/.tools/mosquitto/usr/sbin" $(GO) run ./test/powerbench $(BENCH)
+
 demo: ## three nodes in one process: publish, kill, wipe, heal, verify
 	$(GO) run . demo
 

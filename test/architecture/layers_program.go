@@ -53,6 +53,7 @@ var programLayers = map[string]layer{
 	"test/slowdisk":           {imports: []string{"test/servers"}},
 	"test/mqttbench":          {imports: []string{"internal/mqtt/packet", "test/servers", "test/slowdisk"}},
 	"test/bench":              {imports: []string{"test/servers", "test/slowdisk"}}, // starts the binaries, as a user would
+	"test/powerbench":         {imports: []string{"test/servers", "test/servers/mqttclient", "test/testdisk"}},
 	"test/stanbench":          {imports: []string{"test/servers"}},
 	"test/slowline":           {},
 	"test/uplinkbench":        {imports: []string{"test/servers", "test/slowline"}},
