@@ -284,6 +284,26 @@ func TestAForgottenMemberKeepsNoMessageThatAnotherHasDeclined(t *testing.T) {
 	worker.expect("t/secret=x, t/secret=x")
 }
 
+func TestADeclinedMessageReachesAWorkerThatReturnsTogetherWithTheDecliner(t *testing.T) {
+	r := newRig(t)
+	denied := r.connect("denied", expiresAfter(60)).listen("$share/g/t/#", 1)
+	denied.unreadable = "t.secret"
+	for _, id := range []string{"forgotten", "worker"} {
+		r.connect(id, expiresAfter(60)).listen("$share/g/t/#", 1).leave()
+	}
+	r.connect("p", nil).send(publishPacket("t/secret", "x", 1, nil))
+	denied.leave()
+	redial := func(id string) *client {
+		c := &client{rig: r, version: packet.V5, login: denied.login}
+		c.pass(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: id}, Properties: expiresAfter(60)})
+		return c
+	}
+	redial("denied").unreadable = "t.secret"
+	worker := redial("worker")
+	r.pass(time.Second)
+	worker.expect("CONNACK resumed, t/secret=x")
+}
+
 func TestAnAbsentSessionCountsADroppedFlightAtOnceAndAGroupsCountEndsWithItsDeletion(t *testing.T) {
 	r := newRig(t)
 	hung, publisher := r.connect("hung", expiresAfter(60)).listen("a", 1), r.connect("p", nil)

@@ -87,6 +87,9 @@ func (r *Registry) collectDeclined(arrived *Subscription) {
 		for _, d := range s.waiting {
 			if isKept(d) {
 				r.passDeclined(s, d, arrived)
+				// It goes round again, because further members may arrive before this one declines it.
+				waiting := arrived.session.waiting
+				waiting[len(waiting)-1].declined = 0
 			}
 		}
 		s.waiting = slices.DeleteFunc(s.waiting, isKept)
