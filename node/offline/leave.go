@@ -6,7 +6,7 @@ import (
 
 	"holdfast/node/config"
 	"holdfast/node/internal/recovery/archive"
-	memberrecord "holdfast/node/internal/recovery/record"
+	"holdfast/node/internal/recovery/recorder"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -14,14 +14,15 @@ import (
 // RecordRestore notes in the record of a stopped member that a restore has replaced its earlier state. Call it after
 // the restore. If the restored store is then lost, as on a RAM disk, the site returns neither empty nor with the earlier state.
 func RecordRestore(ctx context.Context, cfg *config.Config) error {
-	if isInUse(memberrecord.StoreOf(cfg.RecordFile())) {
+	keeper := recorder.OpenOffline(cfg)
+	if isInUse(keeper.Recorded().Store) {
 		return nil // a rehearsal beside the running member replaces nothing
 	}
 	var archived []protocol.Lineage // the record lacks them if only an older release has served them
 	if cfg.Archive != nil && cfg.Archive.Dir != "" {
 		archived = archive.NewestLineages(ctx, cfg.Archive.Dir)
 	}
-	return memberrecord.Leave(cfg.RecordFile(), archived...)
+	return keeper.Leave(archived...)
 }
 
 // isInUse reports whether a node runs on a store directory, which may be "".

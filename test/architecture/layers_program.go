@@ -6,7 +6,7 @@ var programLayers = map[string]layer{
 	"node/config":          {imports: []string{"internal/mqtt/mqttlog", "internal/host/beacon", embedding + "natsfile", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/host/bitrot": {},
 	"node/demo":            {imports: []string{"internal/host/bitrot", "internal/host/ports", "node", "node/config"}},
-	"node/offline":         {imports: []string{"internal/host/timetext", "internal/header", recovery + "archive", recovery + "archive/objects", recovery + "backup", recovery + "record", "node/config", "node/machine", "protocol", "wal"}},
+	"node/offline":         {imports: []string{"internal/host/timetext", "internal/header", recovery + "archive", recovery + "archive/objects", recovery + "backup", recovery + "recorder", "node/config", "node/machine", "protocol", "wal"}},
 	"":                     {imports: []string{"cli"}}, // main
 	"cli": {imports: []string{"internal/forecast", "internal/host/mounts/fate", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "protocol", "wal",
 		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",

@@ -113,6 +113,7 @@ func (j *Judge) Compare(next *Proposal, running Running) Verdict {
 
 func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Harm {
 	c := comparison{member: j.member, file: j.file, started: j.started, applied: applied, next: next, Running: running}
+	c.served = j.followStore(running)
 	edit := j.editOf(applied, next, running)
 	harms := slices.Concat(edit.HarmsOfDirectories(), c.harmsOfBoot(edit), c.harmsToStreams())
 	for i := range harms {
@@ -204,6 +205,7 @@ func (j *Judge) editOf(applied, next *Proposal, running Running) *forecast.Edit 
 
 // comparison is one call of Judge.Compare.
 type comparison struct {
+	served                 string // see Judge
 	member, file           string
 	started, applied, next *Proposal
 	Running

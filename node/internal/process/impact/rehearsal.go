@@ -117,8 +117,8 @@ func (c *comparison) harmsOfFiles() (harms []forecast.Harm) {
 	harms = append(harms, c.harmsOfAccess()...)
 	store := c.started.Storage.Store
 	switch {
-	case c.next.StoreIdentity == "" || c.next.StoreIdentity != c.started.StoreIdentity:
-	case c.next.Storage.Store != c.applied.Storage.Store && identityOf(store) != c.started.StoreIdentity:
+	case c.next.StoreIdentity == "" || c.next.StoreIdentity != c.served:
+	case c.next.Storage.Store != c.applied.Storage.Store && identityOf(store) != c.served:
 		harms = append(harms, c.harm(forecast.Loss, "the store was moved while the node runs, and the node goes on writing to %s; "+
 			"stop the node, and keep both directories, because each may have messages that the other lacks", store))
 	case unix.Access(store, unix.W_OK|unix.X_OK) == unix.EACCES:

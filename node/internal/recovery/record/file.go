@@ -57,24 +57,15 @@ func write(file string, text []byte) error {
 	return atomicfile.Write(file, text, 0o644)
 }
 
-// StoreOf returns the path of the store in a record, or "".
-func StoreOf(file string) string {
-	r, _ := read(file) // a missing or corrupt record names none
-	return r.Store.Path
-}
-
 // Leave notes in the record of a stopped member that a restore has left all lineages which the member has served, and
-// the given ones. It does nothing if file is "".
-func Leave(file string, lineages ...protocol.Lineage) error {
-	if file == "" {
-		return nil
-	}
-	r, _ := read(file) // a new record replaces a missing or corrupt one
-	r.leave(r.Ancestry)
-	r.leave(lineages)
-	r.Restored, r.Unused, r.Accepted = true, false, Paths{}
-	r.Version = version
-	return write(file, encode(&r))
+// the given ones.
+func (k *Keeper) Leave(lineages ...protocol.Lineage) error {
+	k.locked(func(r *Record) {
+		r.leave(r.Ancestry)
+		r.leave(lineages)
+		r.Restored, r.Unused, r.Accepted = true, false, Paths{}
+	})
+	return k.Save()
 }
 
 // Release 0.7 kept two marks beside the configuration. These suffixes follow its name.

@@ -2,7 +2,10 @@ package record
 
 import (
 	"path/filepath"
+	"slices"
 	"testing"
+
+	"holdfast/protocol"
 )
 
 func TestTheRecordFollowsIntoRecordDirAndBack(t *testing.T) {
@@ -21,5 +24,16 @@ func TestTheRecordFollowsIntoRecordDirAndBack(t *testing.T) {
 	}
 	if got := Open(Options{File: former, Store: store}).Recorded().Store; got != store {
 		t.Errorf("without it again, the recorded store is %q", got)
+	}
+}
+
+func TestARestoreBeforeTheFirstStartWithRecordDirLeavesTheServedLineage(t *testing.T) {
+	dir := t.TempDir()
+	options := Options{File: filepath.Join(dir, "record"), Former: filepath.Join(dir, "former")}
+	served := []protocol.Lineage{{Epoch: 1}}
+	must(t, write(options.Former, encode(&Record{Version: version, Ancestry: served})))
+	must(t, Open(options).Leave())
+	if left := Open(options).Left(); !slices.Equal(left, served) {
+		t.Errorf("the left lineages are %v", left)
 	}
 }

@@ -87,7 +87,7 @@ func (o *operated) restore() {
 	restored := o.served.clone()
 	o.found(&restored, true)
 	o.aside, o.content[o.at(o.options.Store)] = o.content[o.at(o.options.Store)], restored
-	must(o.T, Leave(o.options.File))
+	must(o.T, Open(o.options).Leave())
 	o.left[o.served.lineage()] = true
 	o.awaitsServe, o.isUnused, o.consentedFor = true, false, Paths{}
 }

@@ -64,7 +64,7 @@ func TestARestoreLeavesTheServedLineageUntilItServesAgain(t *testing.T) {
 	k := Open(options)
 	k.Serve(log)
 	must(t, k.Save())
-	must(t, Leave(options.File))
+	must(t, Open(options).Leave())
 	k = Open(options)
 	left := k.Left()
 	k.Serve(log)

@@ -27,7 +27,7 @@ type consent struct {
 	member.LocalArchive
 	keeper *record.Keeper
 	store  string
-	opened fs.FileInfo // the store's directory at the start
+	opened atomic.Pointer[fs.FileInfo] // the directory that has the member's open store
 	last   atomic.Pointer[mesh.Archive]
 	next   *NextStart
 }
@@ -66,9 +66,14 @@ func (c *consent) doubt(ofArchive string) string {
 	return decision.Reason + "; to start without that data, run `holdfast found --empty`"
 }
 
+func (c *consent) noteStore() {
+	opened, _ := os.Stat(c.store) // the member has locked it
+	c.opened.Store(&opened)
+}
+
 func (c *consent) isStoreReplaced() bool {
 	now, err := os.Stat(c.store)
-	return err == nil && !os.SameFile(now, c.opened)
+	return err == nil && !os.SameFile(now, *c.opened.Load())
 }
 
 // noArchive is the archive of a member without archive.dir.

@@ -52,10 +52,17 @@ type Recorder struct {
 func Open(cfg *config.Config, peers Peers, logger *slog.Logger) *Recorder {
 	r := &Recorder{Keeper: record.Open(optionsOf(cfg, logger))}
 	r.Next = &NextStart{config: cfg, keeper: r.Keeper, peers: peers, isUnused: r.isUnused.Load}
-	opened, _ := os.Stat(cfg.Store) // the caller has locked it
-	r.consent = &consent{LocalArchive: noArchive{}, keeper: r.Keeper, store: cfg.Store, opened: opened, next: r.Next}
+	r.consent = &consent{LocalArchive: noArchive{}, keeper: r.Keeper, store: cfg.Store, next: r.Next}
+	r.consent.noteStore()
 	within(startTimeout, r.Keeper.Begin)
 	return r
+}
+
+// OpenOffline reads the record for a command, from wherever a start would find it.
+func OpenOffline(cfg *config.Config) *record.Keeper {
+	options := optionsOf(cfg, slog.New(slog.DiscardHandler))
+	options.Configuration = "" // only a start converts the marks of 0.7
+	return record.Open(options)
 }
 
 func optionsOf(cfg *config.Config, logger *slog.Logger) record.Options {
@@ -137,6 +144,7 @@ func (r *Recorder) followReopening(m *member.Member) {
 	if !r.consent.isStoreReplaced() {
 		return
 	}
+	r.consent.noteStore()
 	from, to := r.Keeper.Relocate(record.Opening{Store: r.served, Boot: r.opened.Meta().Boot})
 	r.hasTerm = false
 	r.saveSoon()
