@@ -1,6 +1,6 @@
 // Powerbench counts the acknowledged messages that one server has lost after a power failure.
 //
-//	go run ./test/powerbench [-cuts N] [-seed N] [-mosquitto PROGRAM]
+//	go run ./test/powerbench [-cuts N] [-seed N] [-only PATTERN] [-mosquitto PROGRAM]
 //
 // Each cut begins with an empty stream or session that is safely on the disk. Four publishers then send small messages to a
 // server on a testdisk.Disk, until a random number of them is acknowledged. The server starts again with the files that a power
@@ -16,6 +16,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"regexp"
 	"syscall"
 
 	"holdfast/test/servers"
@@ -26,15 +27,17 @@ type options struct {
 	messages  int // the most that precede a cut
 	seed      uint64
 	mosquitto string
+	only      *regexp.Regexp // matches the titles
 }
 
 func main() {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
-	o := options{messages: 1000}
+	o := options{messages: 1000, only: regexp.MustCompile("")}
 	flag.IntVar(&o.cuts, "cuts", 20, "how often the power of each server fails")
 	flag.Uint64Var(&o.seed, "seed", 1, "chooses the moments, and the unsynced writes that survive")
 	flag.StringVar(&o.mosquitto, "mosquitto", "mosquitto", "the program of Mosquitto")
+	flag.TextVar(o.only, "only", o.only, "a regular expression for the names of the servers")
 	flag.Parse()
 	err := run(ctx, o, os.Stdout)
 	if err != nil {
@@ -58,6 +61,9 @@ func run(ctx context.Context, o options, out io.Writer) error {
 	}
 	fmt.Fprintln(out, "| server | acknowledged | lost | cuts with a loss | failed starts |\n| --- | ---: | ---: | ---: | ---: |")
 	for _, c := range contenders(programs, o.mosquitto) {
+		if !o.only.MatchString(c.title) {
+			continue
+		}
 		sum, err := measure(&trial{contender: c, ctx: ctx, dir: dir}, o)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.title, err)

@@ -11,14 +11,14 @@ import (
 	"holdfast/test/tier"
 )
 
-func TestACutDropsOnlyWhatWasNotSynced(t *testing.T) {
+func TestTheTableShowsALossOnlyForAServerThatSavesLater(t *testing.T) {
 	tier.Long(t)
 	mosquitto, err := filepath.Abs(tier.Program(t, "mosquitto", "../../.tools/mosquitto/usr/sbin/mosquitto"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var table strings.Builder
-	err = run(t.Context(), options{cuts: 1, messages: 20, mosquitto: mosquitto}, &table)
+	err = run(t.Context(), options{cuts: 1, messages: 20, mosquitto: mosquitto, only: regexp.MustCompile("Holdfast|persistence")}, &table)
 	if errors.Is(err, testdisk.ErrNoMount) {
 		t.Skipf("NOT TESTED on this machine: %v", err)
 	}
