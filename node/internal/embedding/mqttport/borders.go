@@ -158,7 +158,10 @@ func DenyCopies(opts *server.Options) {
 	withCopies := func(p *server.SubjectPermission) []string {
 		deny := slices.Clip(p.Deny)
 		for _, denied := range deniedOnlyAsOriginals(p) {
-			deny = append(deny, natsmap.CopyPrefix+denied)
+			ofCopies := natsmap.CopyPrefix + denied
+			if !server.SubjectMatchesFilter(natsmap.AnyCopy, ofCopies) { // the link would seem to pass no copy at all
+				deny = append(deny, ofCopies)
+			}
 		}
 		return deny
 	}
