@@ -98,7 +98,7 @@ func (l *leader) admitQueued(m *frontend.Message, qos byte) mqttlog.Cause {
 
 // pass charges the reserve for a copy. It returns why the copy is refused, or 0.
 func (l *leader) pass(m *frontend.Message, use frontend.ReserveUse) mqttlog.Cause {
-	fits := l.admission.Pass(diskBytesOf(m), use, frontend.DeviceBurst)
+	fits := l.admission.Pass(diskBytesOf(m), use)
 	if !fits {
 		return mqttlog.NoSpace
 	}

@@ -107,7 +107,7 @@ func (l *leader) connectLate(c *mqttlog.Command, size int) {
 func (l *leader) mayConnect(c *mqttlog.Command) bool {
 	recent := l.connects.recent[c.ClientID]
 	isPaced := recent.restedAt >= l.ticks+connectBurst*connectPause
-	if c.Will != nil && l.admission.FreeDisk() <= 0 && !l.connects.pace.Allows(l.admission, frontend.DeviceBurst) {
+	if c.Will != nil && l.admission.FreeDisk() <= 0 && !l.connects.pace.Allows(l.admission) {
 		return false
 	}
 	awaitsPackets := l.hasDeviceRules() && recent.last.Host != c.From.Host && l.ticks < recent.acceptedBy

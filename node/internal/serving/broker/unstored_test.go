@@ -8,7 +8,6 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
-	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 
@@ -32,14 +31,15 @@ func TestRefusedMessagesPassAFullStoreAtAPaceThatLeavesDevicesTheirTurn(t *testi
 	subscriber, publisher := r.connect("c", nil).listen("a", 1), r.connect("p", nil)
 	flood := func() (passed int) {
 		r.measure(-rigReserveBytes / 4)
-		for r.broker.admission.Pass(rigReserveBytes/160, frontend.ForPassing, frontend.UnstoredBurst) {
+		expect(t, "whether a message of four seconds passes", r.broker.admission.PassUnstored(rigReserveBytes/4), false)
+		for r.broker.admission.PassUnstored(rigReserveBytes / 160) {
 			passed++
 		}
 		return passed
 	}
-	expect(t, "the messages of a second", flood(), 11)
+	expect(t, "the messages of a second", flood(), 10)
 	publisher.send(publishPacket("a", "x", 1, nil))
 	subscriber.expect("a=x")
 	r.pass(2 * time.Second)
-	expect(t, "the messages after a pause", flood(), 11)
+	expect(t, "the messages after a pause", flood(), 10)
 }

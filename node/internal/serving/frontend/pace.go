@@ -10,25 +10,19 @@ type Pace struct {
 	asOf int64         // the log's time
 }
 
-// How far a sender may be ahead of a Pace.
-const (
-	DeviceBurst = 2 * time.Second
-	// UnstoredBurst is for the messages that a stream has refused. Nothing slows their publishers down, so they yield to the devices.
-	UnstoredBurst = time.Second
-)
+// maxDebt is how far senders may be ahead of a Pace.
+const maxDebt = 2 * time.Second
 
-// Allows reports whether a sender with that burst may go on.
-func (p *Pace) Allows(a Admission, burst time.Duration) bool {
+// Allows reports whether further bytes may pass.
+func (p *Pace) Allows(a Admission) bool {
 	p.advance(a)
-	return p.debt <= burst
+	return p.debt <= maxDebt
 }
 
 // Charge counts bytes that pass.
 func (p *Pace) Charge(a Admission, bytes int64) {
 	p.advance(a)
-	if perSecond := a.ReserveBytes() / 16; perSecond > 0 {
-		p.debt += time.Duration(bytes) * time.Second / time.Duration(perSecond)
-	}
+	p.debt += a.timeToPass(bytes)
 }
 
 func (p *Pace) advance(a Admission) {
@@ -37,12 +31,40 @@ func (p *Pace) advance(a Admission) {
 	p.asOf = now
 }
 
-// Pass is TakeReserve for a message that passes through a full store. The messages of all accounts share one Pace.
-func (a Admission) Pass(bytes int64, use ReserveUse, burst time.Duration) bool {
-	pace := &a.queue.passing
-	fits := pace.Allows(a, burst) && a.TakeReserve(bytes, use)
+func (a Admission) timeToPass(bytes int64) time.Duration {
+	perSecond := a.ReserveBytes() / 16
+	if perSecond == 0 {
+		return 0
+	}
+	return time.Duration(bytes) * time.Second / time.Duration(perSecond)
+}
+
+// passing returns the Pace that the front ends of an account share. So one account's flood refuses no message of another.
+func (a Admission) passing() *Pace {
+	q, account := a.queue, a.batcher.options.Account
+	if q.passing == nil {
+		q.passing = map[string]*Pace{}
+	}
+	if q.passing[account] == nil {
+		q.passing[account] = &Pace{}
+	}
+	return q.passing[account]
+}
+
+// Pass is TakeReserve for a message that passes through a full store.
+func (a Admission) Pass(bytes int64, use ReserveUse) bool {
+	pace := a.passing()
+	fits := pace.Allows(a) && a.TakeReserve(bytes, use)
 	if fits {
 		pace.Charge(a, bytes)
 	}
 	return fits
+}
+
+// PassUnstored is Pass for a message that a stream has refused. Nothing slows its publisher down, so it leaves half of
+// the debt to the devices.
+func (a Admission) PassUnstored(bytes int64) bool {
+	pace := a.passing()
+	pace.advance(a)
+	return pace.debt+a.timeToPass(bytes) <= maxDebt/2 && a.Pass(bytes, ForPassing)
 }

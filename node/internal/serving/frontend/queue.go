@@ -21,7 +21,7 @@ type Queue struct {
 	turnoverDisk  int64                      // the same for streams that turn over
 	diskLimited   bool                       // Admit was called
 	reserve       reserveGate
-	passing       Pace
+	passing       map[string]*Pace // by account
 	memory        memoryGate
 	requests      Requests
 	refusals      RefusalCounter

@@ -145,7 +145,7 @@ func (p *Publisher) passUnstored(s *machine.Stream, m *frontend.Message) {
 		return
 	}
 	size := len(m.Subject) + len(m.Header) + len(m.Payload) + 2*frontend.CommandOverhead
-	fits := p.Admission.TakeDisk(int64(size)) || p.Admission.Pass(int64(size), frontend.ForPassing, frontend.UnstoredBurst)
+	fits := p.Admission.TakeDisk(int64(size)) || p.Admission.PassUnstored(int64(size))
 	if !fits {
 		return
 	}
