@@ -77,6 +77,12 @@ func (s *Store) corruptDir() string {
 	return filepath.Join(filepath.Dir(s.path), directory.CorruptName)
 }
 
+// corruptPath names a file with corrupt bytes, which are as the store had them:
+//
+//	STORE-entry-INDEX-pieces-FIRST-LAST.KEY                adjacent pieces of an unpacked entry
+//	STORE-entries-FIRST-LAST-section-OFFSET-CHECKSUM.KEY   a section, and then its pack's record with only that section
+//
+// Nothing reads these files, so their format belongs to no level.
 func (s *Store) corruptPath(part string) string {
 	store := strings.TrimSuffix(filepath.Base(s.path), directory.IndexSuffix)
 	return filepath.Join(s.corruptDir(), fmt.Sprintf("%s-%s.%s", store, part, cmp.Or(s.KeyID(), plainSuffix)))

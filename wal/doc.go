@@ -67,5 +67,5 @@
 // not. Callers and snapshots see only plaintext. A store names its key by an ID. Without that key the
 // opening fails with ErrKey, which is no corruption. With it, a failed authentication is corruption.
 //
-// docs/internals/storage.md has the formats on disk and the argument for crashes.
+// Each part describes its own format. docs/internals/storage.md has the argument for crashes.
 package wal

@@ -11,6 +11,9 @@ import (
 // still needs its reserve, because a delete is written before it frees anything. So it begins with
 // higher bounds, which follow the data down to the limit and never rise. Until they reach the limit, the
 // store has no free space beyond its reserve, and its owner admits no new messages.
+//
+// A checkpoint writes all changed state before it frees the old copy. For that, the files may exceed the limit by up to
+// 16 MiB until they are trimmed.
 
 // bounds are the size limits in force, in bytes. Both are at least Options.MaxBytes.
 type bounds struct {

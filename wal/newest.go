@@ -11,6 +11,9 @@ import (
 // order of their indices, so a copy that lacks any lacks the newest. But a bad spot of the disk looks the
 // same, and costs only holes. So the file counts as older only if it lacks more than such a spot explains.
 // Only a read notices the lack of a pack that was written out of order.
+//
+// The price is that a store can be quarantined as outdated if every block of its newest 64 KiB of packs or large
+// entries is corrupt. Only the sync mark shows that a copy lacks frames.
 func (c *checked) checkNewest() error {
 	if last := c.Large.Last(); last != nil && last.Index > c.Checkpoint.Index {
 		if err := c.file.VerifyEntry(last); err != nil {

@@ -14,6 +14,9 @@ import (
 // A crash may then leave the index before or after the upkeep's transaction. Both must lead to the same
 // frames. So the transaction uses up no frame number, its segments begin with the unused rest of the old
 // ones, and frames go only into that common part (segment.Log.Prepare).
+//
+// A commit still waits for upkeep if it is no frame, or does not fit into the common part. It also waits if it would
+// leave the index less than half of the reserve, so that upkeep on a full disk keeps its space.
 
 // overlap is the upkeep in progress. It alone may use the index and Store.space, and it does not use
 // the segment.Log while it has released the lock.

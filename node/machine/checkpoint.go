@@ -230,17 +230,17 @@ const (
 	flagIntake      = 2
 	flagMigrated    = 4 // also a flag of a consumer's count
 	flagMigrating   = 8
-	flagReassigned  = 16
-	flagOutdated    = 32
-	flagIdentities  = 64
-	flagSourceDates = 128
+	flagReassigned  = 16  // adds its first account, after which the consumers of its sources are named
+	flagOutdated    = 32  // adds the subjects whose last message was declared lost
+	flagIdentities  = 64  // adds the last sequence and the lineage ID of each founding, and a mirror's origin
+	flagSourceDates = 128 // adds the date of each source's last message
 )
 
 // Flags of a consumer's count.
 const (
 	flagWatches    = 1
-	flagResumption = 2
-	flagReceiver   = 8
+	flagResumption = 2 // it waits for a reset, or has resumed in a work queue
+	flagReceiver   = 8 // adds where its receiver has left the stream's history, and the last confirmed sequence
 	flagLosses     = 16
 	flagProgress   = 32
 	flagRevocable  = 64

@@ -78,6 +78,19 @@
 // Further runs corrupt old payloads on all members at once (rot_test.go). Their client compares every
 // byte that it gets, and may miss only a message that no store had and that the alarm names.
 //
+// # More runs
+//
+// These flags of the tests add runs of one kind:
+//
+//	-operated N    operators act in any order
+//	-rot N         payloads rot on all members
+//	-blackouts N   a site returns from its archives
+//	-sites N       a hub and its site lose their stores
+//	-boots N       members boot with old dates
+//	-responses N   faults aim at the responses to publishes
+//
+// For MQTT devices, use -run ChosenSeeds -device-seeds FIRST-LAST. Those runs lose no majority.
+//
 // # Checks
 //
 // What happened is what the log says (history.go): each entry when the first

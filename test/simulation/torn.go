@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Sizes of a disk and of a store file (docs/internals/storage.md).
+// Sizes of a disk and of a store file (docs/internals/storage.md, wal/internal/layout).
 const (
 	sectorBytes = 512
 	metaBytes   = 2 * 8192 // the two meta pages

@@ -36,6 +36,19 @@
 // leader acknowledges what only itself has stored, three of them complain within a
 // minute.
 //
+// The checkers demand the following:
+//
+//   - No acknowledged message is lost, stored twice, reordered or left undelivered. Every stream is read from each
+//     node's own store, and the hub's copy is read too.
+//   - The pipeline has exactly one output for each input, without message IDs.
+//   - A stream and a persistent subscriber have each MQTT reading with QoS 2 once and in order. The last reading is
+//     retained, and each connection has one will.
+//   - No message goes to a pull request that was sent after its ack was confirmed.
+//   - Reads and conditional writes of keys are linearizable, according to porcupine.
+//   - Every publisher gets responses again when the faults end.
+//
+// With -previous, a trial mixes two builds, and each restart changes a node's build.
+//
 // No fault of a trial changes the time of day. Packets that are repeated or change
 // places would change nothing: all that nodes say goes over TCP.
 //
@@ -57,4 +70,24 @@
 //	bucket.go        a proxy that makes the S3 server fail
 //	operator.go      the remedies that the operator follows
 //	audit.go         the checks against the clients' ledger
+//
+// The site has three nodes with archives, and a hub behind a slow line. TMPDIR must be on a disk. For each month, the
+// seed draws one event and up to four circumstances. Fifteen months have every event. Then an operator, who knows
+// nothing of the event, reads the status and follows its remedies. The run ends at the first broken promise:
+//
+//  1. Each acknowledged message is there once, also at the hub, or every member's status reports its loss. A blackout
+//     explains only the messages that the archives did not have yet. A reading with QoS 1 may be there twice, unless a
+//     refusal was the cause. The screen gets each message and will once, unless a blackout or the gateway has lost the
+//     record of a delivery.
+//  2. Nothing is stuck, and the remedies make the site and the hub Healthy again.
+//  3. The site returns without an operator. Only on disks does it wait for `holdfast found`, after two stores are lost.
+//  4. `restore --time` gives the ledger of a time that the status has shown at the start of the month.
+//  5. While a member is Healthy, a copy of its archive restores into a store of the same size. That store has every
+//     entry that the status has shown as archived.
+//
+// With -from, that release sets up the site, and three more months upgrade it, go back and finalize. With -previous,
+// the whole site runs that revision. Use it to show that the test finds a known fault.
+//
+// The year fills only one archive's disk at a time, and needs loop devices for that. Its hub has one node. It does not
+// use `holdfast deploy`.
 package main

@@ -24,6 +24,9 @@ const (
 
 // Pointer is the content of the file "current": who the directory belongs to and
 // which store file is the store. It is replaced as a whole.
+//
+// The file has the fields of pointerFields, in that order. A lineage is written as EPOCH/ID, and IDs are hexadecimal. A
+// time is its Unix seconds, followed by its RFC 3339 form for people.
 type Pointer struct {
 	Owner layout.Owner
 	// Serial is the highest number of a store file that was ever current. A file

@@ -19,6 +19,12 @@ type Owner struct {
 }
 
 // Checkpoint is the record of what changes with a checkpoint, or never.
+//
+//	| version 1 | cluster | member | replaced lineage 16 | number of granted attempts | each attempt 16 |
+//	| index 8 | horizon 8 | epoch 8 | timestamp 8 | configuration | foundings | checksum 4             |
+//
+// The number and the lengths before the two names are uvarints. Package protocol encodes the configuration and the
+// foundings.
 type Checkpoint struct {
 	Owner         Owner
 	Replaced      protocol.Lineage

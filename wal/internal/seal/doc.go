@@ -12,4 +12,9 @@
 // A box has a subkey, which HKDF-SHA256 derives from the key, the cipher and the salt. Salt and nonce
 // are random. They never follow from a position, because tails of the log are replaced, and a copied
 // directory repeats its indices. The tag also covers the position, so a box cannot be moved.
+//
+// HKDF first derives a root from the secret, and then the key's ID and the subkeys from that root. A process draws a
+// new salt at its start and after 32 GiB. It chooses the cipher for its processor, so one store may hold both ciphers.
+//
+// Records, marks and the keys of the index are not sealed. The key of a pair holds only a kind and numbers.
 package seal

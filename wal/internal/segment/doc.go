@@ -6,6 +6,12 @@
 // advance, and the index names it before it is used. A commit appends one frame to a segment and
 // syncs the file ([Log]).
 //
+// Blocks have 4 KiB. The small segment takes the frames without a large entry. It is a ring of up to 4 MiB, because a
+// sync is faster in blocks that were written before. The large segment grows with the load, up to 8 MiB. With only one
+// segment, small frames would leave tiny gaps between the large entries. file.go and frame.go draw the formats.
+//
+// The free blocks are not stored. They are the blocks that the index does not name.
+//
 // A transaction of the index later takes over the frames: small entries by value, and large entries
 // by reference. The blocks of a large entry then stay until the entry is dropped. All other blocks of
 // those frames are free again ([Pool]).

@@ -2,7 +2,7 @@
 //
 // The state machine is deterministic, and entries carry their time. So a base, which is an incremental backup, and
 // the segments with the entries after it give the state at any later time. Objects never change, and their names say
-// how they fit together (names.go). docs/internals/archive.md has the format and the reasons.
+// how they fit together (names.go). docs/internals/archive.md has the reasons.
 //
 // # The promise
 //
@@ -14,6 +14,18 @@
 // of the same size. A base stays until its successor is complete, however full the disk is. For that, a full directory
 // also gives up the entries that a restore has left behind (space.go).
 //
+// # Formats
+//
+// Segments, manifests and data objects end with the trailer of a file in a backup directory. segment.go draws the
+// content of a segment. A data object has the blocks of a backup file. A manifest is that of a backup directory. It
+// also has the name of each part, the number of the checkpoint's objects, and the log's time.
+//
+// Segments and data objects are wrapped in age if there are keys. A bucket has the recipients of backups, and a
+// member's own archive has the store's key (keys.go). Other keys begin a new chain. Names and manifests hold nothing of
+// the messages, and are not encrypted.
+//
+// A member's own archive also has the files "stopped" (stop.go) and "notices", which belongs to package statusbuilder.
+//
 // # Writing
 //
 // A [Writer] has one goroutine and one target. The event loop passes each new [Position] to [Writer.Follow], which
@@ -21,9 +33,15 @@
 // [Writer.Verify] while the loop still runs, and [Writer.Close] after the last Follow and before it closes the store.
 // Close writes the remaining entries.
 //
+// A writer that may not list continues from the cursor in the last leader's report. Without a cursor, it begins a chain
+// with a full base. On the store's file system, a directory leaves a tenth of the space free, but at most 2 GiB.
+//
 // # Reading
 //
 // [Read] lists the objects. [Reader.Summary] then describes the newest chain without reading any object.
 // [Reader.Restore] makes a store directory of a [Goal], as wal.Restore does of a backup. [Reader.Stage] reads the
 // newest intact state for a running node.
+//
+// An object is read three times before it counts as missing or corrupt. After a fault, a restore lists the objects
+// again, because a running cluster merges and prunes them.
 package archive

@@ -69,6 +69,8 @@ func (l *Local) writeStopFile(stop mesh.Position) error {
 	return atomicfile.SyncDir(l.Dir)
 }
 
+// formatStop returns the one line of the stopFile: the epoch, the lineage's ID, the index, and the CRC-32 of these
+// three.
 func formatStop(stop mesh.Position) string {
 	text := fmt.Sprintf("%d %016x %d", stop.Lineage.Epoch, uint64(stop.Lineage.ID), stop.Index)
 	return fmt.Sprintf("%s %08x\n", text, crc32.ChecksumIEEE([]byte(text)))

@@ -13,4 +13,23 @@
 // backups (dirprune.go). A restore joins the files into one snapshot (dirread.go).
 //
 // A [Series] makes the same increments inside the node, as the bases of an archive (series.go).
+//
+// # A directory
+//
+//	checkpoints/NAME          a snapshot without entries
+//	entries/FIRST-LAST-HASH   a part: about 4 MiB of entries before compression, with their forms
+//	manifests/NAME            JSON in one Zstandard frame; it lists the parts, and the entries used of each
+//	lock                      locked with flock
+//	unfinished.tmp            the file that is being written
+//
+//	NAME   number, chain and time: 000012-chain1-20270102T030000Z
+//	HASH   covers the level, the recipients, the indexes, the last entry's lineage and term, the samples and the holes
+//
+// A checkpoint and a part have the blocks of a backup file, and are wrapped in age if there are recipients. dirfile.go
+// draws the trailer of each file.
+//
+// No crash may leave a manifest without its data. So each file is synced and then renamed, the manifest last. Pruning
+// removes manifests first, and data only after a sync.
+//
+// A part is reused only while the node has half of its bytes. So a backup refers to at most twice the node's entries.
 package backup

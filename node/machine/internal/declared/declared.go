@@ -53,7 +53,7 @@ func (t *Table) ForgetStream(account, stream string) {
 	}
 }
 
-// Append encodes the table.
+// Append encodes the number of records, and then the account, stream, consumer and digest of each.
 func (t *Table) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(t.digests)))
 	for _, name := range t.Names() {

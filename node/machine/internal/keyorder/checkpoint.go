@@ -11,6 +11,9 @@ import (
 
 // Append encodes the keys with waiting messages for a checkpoint. The holds follow from the consumer's
 // deliveries, and are left out.
+//
+// The number of keys comes first. Each key has its name, the number of its waiting messages, a sequence at or below the
+// first of them, and whether that sequence is exact.
 func (ks *Keys) Append(dst []byte) []byte {
 	all := slices.Concat(ks.ready, ks.searching, ks.held, ks.deferred)
 	slices.SortFunc(all, func(a, b *key) int { return strings.Compare(a.name, b.name) })

@@ -20,6 +20,9 @@ func (t *Table) hasEdits() bool {
 }
 
 // AppendEdits encodes that state. It follows AppendDaily, and appends nothing if no position has any.
+//
+// Each source has the fields of its removal, its first contact, and the later positions of the sources that it
+// continues.
 func (t *Table) AppendEdits(dst []byte) []byte {
 	if !t.hasEdits() {
 		return dst

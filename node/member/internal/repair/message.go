@@ -47,6 +47,12 @@ type wanted struct {
 
 // message is the body of a frame.Repair. It ends with a CRC32C, because the checksums in a store may
 // cover ciphertext, and so cannot verify the bytes of another member.
+//
+//	message  | type 1 | number | names | only with typeClearOf: stream, consumer | ranges ... | checksum 4 |
+//	range    | index | term | epoch | lineage ID | from 4 | to 4 | verdict 1 | number of parts | parts ... |
+//	part     | offset 4 | length | data |
+//
+// Numbers without a size are uvarints, and the others are little-endian.
 type message struct {
 	kind   byte
 	number uint64

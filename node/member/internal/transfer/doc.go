@@ -8,6 +8,10 @@
 // Both sides use the disk only in the background. The receiver's current store stays untouched:
 // the membership core decides when to ask for a snapshot, and whether to install it.
 //
+// Each side gives up after 10 s of silence. The receiver checks the announced size before it writes. While clients
+// publish much, the sender paces itself. It must not be too slow, because its store and the receiver's backlog grow
+// until the transfer ends.
+//
 // A session has one Sender and one Receiver. It passes frames to [Dispatch], reports links to them,
 // ticks them, and closes them once no background work is running.
 //

@@ -1,4 +1,12 @@
 // Package objects is the storage below an archive: a directory, or a bucket of S3.
+//
+// Servers of S3 differ, so a bucket relies on little:
+//
+//   - An upload counts only if its response has an ETag.
+//   - With If-None-Match, a repeated upload replaces nothing. A server that responds 501 gets uploads without that
+//     header.
+//   - Only AccessDenied is a missing right. Some servers also send it for a wrong key, so no refusal is remembered.
+//   - Signatures follow the server's clock (skew.go). Certificates are still checked by this machine's clock.
 package objects
 
 import (

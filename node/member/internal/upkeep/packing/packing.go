@@ -7,6 +7,10 @@
 //
 // Entries that the limits of their streams will soon remove are not packed, and the store may leave them in
 // their frames (turnover.go).
+//
+// As in JetStream, a change of a stream's compression does not affect older messages. The exception is a store that was
+// just built, for example from a snapshot. The member reads its plain entries once, and compresses those that ask for
+// it.
 package packing
 
 import (

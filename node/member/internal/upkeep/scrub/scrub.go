@@ -2,6 +2,9 @@
 // and then at an interval. It thereby finds corruption in data that no client reads, while the other
 // members still have that data. The store lists the holes for the repair, and any other corruption ends
 // the session. The package also watches the files of the store's directory.
+//
+// A round begins at a bookmark, so a node that restarts often still covers its whole store. The scrub reads past the
+// page cache, so it sees the medium and evicts nothing.
 package scrub
 
 import (
