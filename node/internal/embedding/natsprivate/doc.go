@@ -14,6 +14,8 @@
 //   - Two functions make the server dial a new link or route. The only public way is a reload, which disturbs the
 //     clients.
 //   - One gives the server a leaf connection that package sitegate has accepted.
+//   - One lets the server decide on a login, after PasswordGuard has verified its password in the queue of package
+//     passwords.
 //   - Others hand a socket to the server's own MQTT gateway, or do the handshake of a WebSocket.
 //   - A [Record] logs a device in and out, maps its subjects, and checks its permissions.
 //   - An [Injector] publishes a device's message without a second check. A response has only the permission to respond,
@@ -45,6 +47,8 @@
 //     that they deliver across. The server discards the max_payload that a hub announces.
 //   - The logins of leaf connections, and those in their handshake. A reload checks only clients again, and Leafz names
 //     no users. A leaf node with a deleted user would stay connected.
+//   - The passwords of the users in force. The server hashes every login at once, and all clients again in a reload. So
+//     a verified password takes the place of its hash.
 //   - The names of a leaf connection. A server replaces the old connection of a leaf node only if it holds both. Leafz
 //     lacks the cluster and the remote account.
 //   - The sender of a message, and its leaf targets. Rights depend on the caller. A service import would name it, but
