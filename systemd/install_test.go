@@ -21,7 +21,7 @@ import (
 
 var dist = flag.String("dist", "", "the directory that `make dist` has filled; without it, TestPackages is skipped")
 
-// TestInstall runs the commands of docs/operate/install.md and by-hand.md word for word.
+// TestInstall runs the commands of docs/operate/install.md, by-hand.md and deploy.md word for word.
 func TestInstall(t *testing.T) {
 	tier.Long(t)
 	tier.Program(t, "systemd-nspawn", "../.tools/bin/systemd-nspawn")
@@ -140,21 +140,23 @@ func TestPackages(t *testing.T) {
 
 // documented are the parts of the manual that the machines use, by page and by the name of their file.
 var documented = map[string]map[string]string{
-	"install.md": {
+	"deploy.md": {
 		"set-up":     "## Set up the site.*?```sh\n(.*?)```",
 		"add-stream": "## Add a stream.*?```sh\n(.*?)```",
+		"rebuild":    "## Share or rebuild the directory.*?```sh\n(.*?)```",
 	},
-	"deploy.md": {"rebuild": "## Share or rebuild the directory.*?```sh\n(.*?)```"},
 	"remote.md": {"login": "```sh\n(?:[^`]*\n)?(ssh [^`]*)```"},
-	"by-hand.md": {
+	"install.md": {
 		"install-archive": "\\| `.tar.gz` \\| `(.*?)`",
 		"install-deb":     "\\| `.deb` \\| `(.*?)`",
 		"remove-deb":      "\\| `.deb` \\| `.*?` \\| `(.*?)`",
 		"install-rpm":     "\\| `.rpm` \\| `(.*?)`",
 		"remove-rpm":      "\\| `.rpm` \\| `.*?` \\| `(.*?)`",
-		"copy":            "## Install\n.*?```sh\n(.*?)```",
-		"start":           "## Install\n.*?```sh.*?```sh\n(.*?)```",
-		"credential":      "## The secret as a systemd credential.*?```ini\n(.*?)```",
+	},
+	"by-hand.md": {
+		"copy":       "## Install\n.*?```sh\n(.*?)```",
+		"start":      "## Install\n.*?```sh.*?```sh\n(.*?)```",
+		"credential": "## The secret as a systemd credential.*?```ini\n(.*?)```",
 	},
 	"service.md":  {"low-port": "### A port below 1024.*?```ini\n(.*?)```"},
 	"security.md": {"password": "## Clients.*?```\n(authorization .*?)```"},

@@ -21,7 +21,7 @@ PS4='+ ${SECONDS}s '
 set -x
 
 : The recipe turns backups on, and adds a user.
-sed -n '/^## One node from a package/,/^## Grow/p' /usr/local/share/doc/holdfast/docs/operate/by-hand.md |
+sed -n '/^## Start the node/,/^## Add a stream/p' /usr/local/share/doc/holdfast/docs/operate/install.md |
 	sed -n '/^```sh/,/^```$/{/^```/!p}' | follow
 login=(-user admin -password "$(sed -n 's/^password: *//p' said)")
 is_active holdfast-backup-dir.timer

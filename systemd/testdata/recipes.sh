@@ -37,18 +37,18 @@ PS4='+ ${SECONDS}s '
 set -x
 
 if [ "$name" = n1 ]; then
-	line install.md 'holdfast init' | sed 's/ n2=.*//' | follow
+	line deploy.md 'holdfast init' | sed 's/ n2=.*//' | follow
 	cp site.toml nats.conf cluster.secret ca.pem n1/* /etc/holdfast/
 	settings=/etc/holdfast/site.toml
 	login=(-connect tls://10.0.0.1 -ca ca.pem -user admin -password "$(cat clients/admin.password)")
 	import_flags="--server tls://admin:$(cat clients/admin.password)@10.0.0.1:4222 --tlsca /etc/holdfast/ca.pem"
 else
-	block by-hand.md 'nats.include' | follow
+	block install.md 'nats.include' | follow
 	settings=/etc/holdfast/holdfast.toml
 	login=(-connect 127.0.0.1)
 	import_flags=
 fi
-block install.md '[[stream]]' | sed "s|site.toml|$settings|; /holdfast deploy/d" | follow
+block deploy.md '[[stream]]' | sed "s|site.toml|$settings|; /holdfast deploy/d" | follow
 block archive.md 'dir = ' >>$settings
 install -d -o holdfast -g holdfast /var/lib/holdfast-archive
 drop_in archive <<<$'[Service]\nReadWritePaths=-/var/lib/holdfast-archive'

@@ -150,14 +150,14 @@ func TestTheContextsOfUsersWorkAsTheManualSays(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t)
 	l.enter("holdfast init --secure n1=127.0.0.1")
-	l.enter(strings.Replace(recipe(t, "install.md", "[[stream]]"), "END\nholdfast deploy", "allow_msg_schedules = true\nEND", 1))
+	l.enter(strings.Replace(recipe(t, "deploy.md", "[[stream]]"), "END\nholdfast deploy", "allow_msg_schedules = true\nEND", 1))
 	addUser, shown, _ := strings.Cut(strings.TrimPrefix(recipe(t, "users.md", "$ holdfast user add"), "$ "), "\n")
 	l.enter(addUser, regexp.MustCompile(`[A-Z0-9]{20,}`).Split(shown, -1)...) // all but the password
 	l.serve("holdfast run -c n1/holdfast.toml --store n1/data")
 	const admin = "nats --context clients/admin.json "
 	l.await(admin+"stream ls --names", "ORDERS")
 
-	l.enter(recipe(t, "install.md", "clients/app.json"), `"stream":"ORDERS"`, `"seq":1}`)
+	l.enter(recipe(t, "deploy.md", "clients/app.json"), `"stream":"ORDERS"`, `"seq":1}`)
 	l.enter(admin + "consumer add ORDERS worker --pull --defaults")
 	l.enter(recipe(t, "users.md", "consumer info"), "ORDERS > worker", "Unprocessed Messages: 1")
 
