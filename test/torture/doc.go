@@ -71,14 +71,17 @@
 //	operator.go      the remedies that the operator follows
 //	audit.go         the checks against the clients' ledger
 //
-// The site has three nodes with archives, and a hub behind a slow line. TMPDIR must be on a disk. For each month, the
-// seed draws one event and up to four circumstances. Fifteen months have every event. Then an operator, who knows
-// nothing of the event, reads the status and follows its remedies. The run ends at the first broken promise:
+// The site has three nodes with archives, and a hub behind a slow line. The run needs namespaces, MinIO, amd64 and a
+// TMPDIR on a disk.
+//
+// For each month, the seed draws one event and up to four circumstances. Then an operator, who knows nothing of the
+// event, reads the status and follows its remedies. A run of fifteen months has every event.
+// The run ends at the first broken promise:
 //
 //  1. Each acknowledged message is there once, also at the hub, or every member's status reports its loss. A blackout
 //     explains only the messages that the archives did not have yet. A reading with QoS 1 may be there twice, unless a
-//     refusal was the cause. The screen gets each message and will once, unless a blackout or the gateway has lost the
-//     record of a delivery.
+//     refusal was the cause. An MQTT subscriber with QoS 2 gets each message and each will once, unless a blackout or
+//     the gateway has lost the record of a delivery.
 //  2. Nothing is stuck, and the remedies make the site and the hub Healthy again.
 //  3. The site returns without an operator. Only on disks does it wait for `holdfast found`, after two stores are lost.
 //  4. `restore --time` gives the ledger of a time that the status has shown at the start of the month.

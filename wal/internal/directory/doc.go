@@ -29,6 +29,6 @@
 // The new blank store reports their lineage as lost. An unreadable lineage counts as unknown, and never as a first
 // start.
 //
-// A directory with other files and no store is refused. So is a directory of another owner, unless it has never held a
-// log and has no quarantine.
+// A directory with other files and no store is refused. So is the directory of another cluster or member, unless it has
+// never held a log and has no quarantine.
 package directory

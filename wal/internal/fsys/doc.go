@@ -10,7 +10,7 @@
 //   - ZFS always copies on write, so there is no reserve. The node warns of that.
 //   - Without O_DIRECT, frames go through the page cache.
 //   - Without fallocate, the files grow without blocks, so there is no reserve.
-//   - Without holes, each file reuses only its own free space, and only the end of the segment file is returned. On a
-//     full disk, packing then goes only as fast as new entries fill the freed pages.
+//   - Without hole punching, each file reuses only its own free space, and only the end of the segment file is returned.
+//     On a full disk, packing then goes only as fast as new entries fill the freed pages.
 //   - A file system that reports no size counts as having space.
 package fsys

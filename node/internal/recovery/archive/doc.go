@@ -20,9 +20,9 @@
 // content of a segment. A data object has the blocks of a backup file. A manifest is that of a backup directory. It
 // also has the name of each part, the number of the checkpoint's objects, and the log's time.
 //
-// Segments and data objects are wrapped in age if there are keys. A bucket has the recipients of backups, and a
-// member's own archive has the store's key (keys.go). Other keys begin a new chain. Names and manifests hold nothing of
-// the messages, and are not encrypted.
+// Segments and data objects are wrapped in age if there are keys. A bucket is encrypted for the recipients of backups.
+// A member's own archive uses the store's key (keys.go), so that the node can read it without an operator. A change of
+// the keys begins a new chain. Names and manifests hold nothing of the messages, and are not encrypted.
 //
 // A member's own archive also has the files "stopped" (stop.go) and "notices", which belongs to package statusbuilder.
 //

@@ -31,5 +31,6 @@
 // No crash may leave a manifest without its data. So each file is synced and then renamed, the manifest last. Pruning
 // removes manifests first, and data only after a sync.
 //
-// A part is reused only while the node has half of its bytes. So a backup refers to at most twice the node's entries.
+// A part is reused only while the node has at least half of its bytes. So a backup refers to at most twice the node's
+// entries.
 package backup

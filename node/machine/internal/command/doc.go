@@ -20,7 +20,7 @@
 //
 //	the log index in an Incarnation   48 bits   890 years at 10,000 entries a second
 //	a slot                            16 bits   a batch has at most 65,535 commands
-//	a sequence                        63 bits   29,000 years at 10 million a second; clients use no more bits
+//	a sequence                        64 bits   clients use 63, which last 29,000 years at 10 million a second
 //	the deliveries of one message     32 bits   the count saturates
 //	a message's offset and size       32 bits   the size of an entry bounds them
 //	a time to live, in seconds        32 bits   136 years
