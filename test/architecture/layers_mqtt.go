@@ -6,6 +6,8 @@ var mqttLayers = map[string]layer{
 	"internal/mqtt/natsmap":   {pure: true, imports: []string{"internal/header", "internal/mqtt/packet"}},
 	"internal/mqtt/sparkplug": {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
 
+	"internal/mosquitto/conf": {pure: true},
+
 	"internal/mqtt/topictree": {pure: true},
 	"internal/mqtt/mqttlog":   {pure: true, imports: []string{"protocol"}},
 

@@ -1,0 +1,141 @@
+// Package conf parses the mosquitto.conf of Mosquitto 1.6 to 2.1, with the defaults of 2.0. It is pure: the caller reads the files.
+//
+// Each key is applied, has no meaning for Holdfast, or is refused. keys.go decides which. A key that restricts access is never
+// without meaning, and an unknown key might restrict it. The blocks of bridges are handed over unjudged.
+package conf
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// LoginPrefix begins the name under which a user of these files acts, and owns sessions. No [[user]] can have such a name.
+// A client without a user name has only the prefix.
+const LoginPrefix = "mosquitto:"
+
+// Line is one setting. The zero value stands for a setting that is absent.
+type Line struct {
+	File   string
+	Number int
+	Key    string
+	Value  string // the rest of the line, without the blanks around it
+	// Paths has the result of Files.Locate if the key names a file. For a directory of certificates, it has one for each file.
+	Paths []string
+}
+
+// IsSet reports whether a file has the line.
+func (l Line) IsSet() bool { return l.Key != "" }
+
+// Problemf returns a problem at the place of the line.
+func (l Line) Problemf(format string, args ...any) Problem {
+	return Problem{File: l.File, Line: l.Number, Text: fmt.Sprintf(format, args...)}
+}
+
+// Problem is a mistake in a file, or a setting that Holdfast refuses.
+type Problem struct {
+	File string
+	Line int // 0 for the whole file
+	Text string
+}
+
+func (p Problem) Error() string {
+	if p.Line == 0 {
+		return p.File + ": " + p.Text
+	}
+	return fmt.Sprintf("%s:%d: %s", p.File, p.Line, p.Text)
+}
+
+// Config is a mosquitto.conf with the files of its include_dir.
+type Config struct {
+	Listeners []Listener
+	Bridges   []Bridge
+	Limits    Limits
+	// Database is the path of mosquitto.db as the file has it, so it may be relative. It is "" without `persistence true`.
+	Database string
+	// SessionExpiry is persistent_client_expiration, or 0.
+	SessionExpiry time.Duration
+	// Unused has the lines without a meaning for Holdfast.
+	Unused []Line
+	// IsLocal says that the file names no port. Listeners then has those of Mosquitto 2.0 on loopback.
+	IsLocal bool
+}
+
+// Limits hold for all listeners. A zero stands for no limit.
+type Limits struct {
+	PacketBytes, PayloadBytes int
+	Connections               int
+	InFlight                  int
+	KeepAliveSeconds          int
+	ClientIDPrefix            string
+	RefusesRetained           bool
+	// SystemSeconds is the interval of the topics below $SYS. With 0 there are none.
+	SystemSeconds int
+}
+
+// Bridge is a block `connection NAME`.
+type Bridge struct {
+	Name  string
+	Start Line   // the line with the key connection
+	Lines []Line // the keys for bridges that follow it, in order
+}
+
+// Listener is one port.
+type Listener struct {
+	Start Line // the line that has begun it
+	Socket
+	// IsOptional says that the machine may lack the address.
+	IsOptional  bool
+	IsWebSocket bool
+	Origins     []string // that a browser may have; empty for all
+	Versions    []int    // the protocol levels that it accepts; empty for all
+
+	MaxConnections int // 0 for no limit
+	MaxQoS         int
+	UserIsClientID bool
+
+	TLS TLS
+	Security
+}
+
+// Socket says where a listener listens.
+type Socket struct {
+	Network   string // tcp, tcp4 or tcp6
+	Host      string // "" for all addresses
+	Port      int
+	Interface string // "" for all
+}
+
+// Address returns HOST:PORT.
+func (s Socket) Address() string {
+	if strings.Contains(s.Host, ":") {
+		return fmt.Sprintf("[%s]:%d", s.Host, s.Port)
+	}
+	return fmt.Sprintf("%s:%d", s.Host, s.Port)
+}
+
+// TLS is in use if Certificate is set.
+type TLS struct {
+	Certificate, Key, CAFile, CAPath, CRLFile Line
+	Version, Ciphers                          Line
+
+	RequiresCertificate           bool
+	IdentityIsUser, SubjectIsUser bool
+}
+
+// Security has the settings that per_listener_settings concerns.
+type Security struct {
+	PasswordFile, ACLFile Line
+	AllowsAnonymous       bool
+	RefusesEmptyID        bool
+	AutoIDPrefix          string // "" for the default
+}
+
+// RestrictsAccess reports whether a listener keeps somebody from a topic, by a login, an ACL or its address.
+func (c *Config) RestrictsAccess() bool {
+	return c.Limits.ClientIDPrefix != "" || slices.ContainsFunc(c.Listeners, func(l Listener) bool {
+		isBound := l.Interface != "" || (l.Host != "" && l.Host != "0.0.0.0" && l.Host != "::")
+		return isBound || !l.AllowsAnonymous || l.ACLFile.IsSet() || l.TLS.RequiresCertificate
+	})
+}

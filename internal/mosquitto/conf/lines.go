@@ -1,0 +1,38 @@
+package conf
+
+import (
+	"iter"
+	"strings"
+)
+
+const blanks = " \t\r\n\v\f"
+
+// Lines yields the lines of any of Mosquitto's text files with their numbers. It drops a byte order mark, comments, empty lines,
+// and the blanks around a line.
+func Lines(content []byte) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		number := 0
+		for line := range strings.Lines(strings.TrimPrefix(string(content), "\ufeff")) {
+			number++
+			line = strings.Trim(line, blanks)
+			if line != "" && line[0] != '#' && !yield(number, line) {
+				return
+			}
+		}
+	}
+}
+
+// CutWord splits a text that begins with a word. The rest begins with the next word.
+func CutWord(text string) (word, rest string) {
+	end := strings.IndexAny(text, blanks)
+	if end < 0 {
+		return text, ""
+	}
+	return text[:end], strings.TrimLeft(text[end:], blanks)
+}
+
+// Word returns the first word of the value. Mosquitto reads no more of a number or a switch, so a comment may follow.
+func (l Line) Word() string {
+	word, _ := CutWord(l.Value)
+	return word
+}
