@@ -7,6 +7,7 @@ var mqttLayers = map[string]layer{
 	"internal/mqtt/sparkplug": {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
 
 	"internal/mosquitto/conf": {pure: true},
+	"internal/passwords":      {},
 
 	"internal/mqtt/topictree": {pure: true},
 	"internal/mqtt/mqttlog":   {pure: true, imports: []string{"protocol"}},
