@@ -50,6 +50,7 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 	var overrides config.Overrides
 	cmd.Flags().StringVar(&overrides.Store, "store", "", "check this store `DIR` instead of the configured one")
 	cmd.Flags().StringVar(&overrides.StoreKeyFile, "key-file", "", "read the store's key from this `FILE` instead of store_key_file")
+	cmd.Flags().StringVar(&overrides.Mosquitto, "mosquitto", "", "check this `FILE` of Mosquitto, as run --mosquitto reads it")
 	original := cmd.Flags().String("in-place-of", "", "check --config as the new version of this installed `FILE`")
 	allowLoss := cmd.Flags().Bool("allow-loss", false, "only warn of files that lose messages, or cut somebody off")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -62,6 +63,9 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 		if overrides == (config.Overrides{}) && *original == "" && filepath.Base(file()) == site.ConfigFile && awaitsItsMachine(file()) {
 			site.WarnOfSecrets(cmd.OutOrStdout(), file())
 			return checkMembers(cmd.OutOrStdout(), []site.Member{{Dir: filepath.Dir(file())}})
+		}
+		if overrides.Mosquitto != "" {
+			return checkMosquitto(cmd.OutOrStdout(), file(), overrides)
 		}
 		useInstalledConfig(cmd)
 		if file() == "" {
@@ -97,6 +101,17 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 		return nil
 	}
 	return cmd
+}
+
+// checkMosquitto needs no node and no store. The file of the configuration may be "".
+func checkMosquitto(out io.Writer, file string, overrides config.Overrides) error {
+	cfg, err := config.Load(file, overrides, node.Check)
+	if err != nil {
+		return errors.New(err.Error()) // every problem exits with 1
+	}
+	printNotes(out, cfg.Notes())
+	fmt.Fprintln(out, overrides.Mosquitto, "is valid")
+	return nil
 }
 
 // compareWithNode prints the notes of a valid configuration, and what it would do to the running node.

@@ -28,6 +28,7 @@ func runCommand() *cobra.Command {
 one-node cluster on loopback. Flags override the configuration. SIGHUP reloads it.`,
 		Example: `  holdfast run
   holdfast run --mqtt 127.0.0.1:1883
+  holdfast run --mosquitto /etc/mosquitto/mosquitto.conf
   holdfast run -c /etc/holdfast/holdfast.toml`,
 	}
 	file := configFlag(cmd, "the configuration `FILE`")
@@ -35,6 +36,7 @@ one-node cluster on loopback. Flags override the configuration. SIGHUP reloads i
 	cmd.Flags().StringVar(&overrides.Store, "store", "", "the store `DIR`")
 	cmd.Flags().StringVar(&overrides.Listen, "listen", "", "`HOST:PORT` for clients; port 0 picks a free port")
 	cmd.Flags().StringVar(&overrides.MQTT, "mqtt", "", "`HOST:PORT` for MQTT devices; port 0 picks a free port")
+	cmd.Flags().StringVar(&overrides.Mosquitto, "mosquitto", "", "serve MQTT devices as this `FILE` of Mosquitto says")
 	cmd.Flags().StringVar(&overrides.Monitor, "monitor", "", "`HOST:PORT` of the monitor; port 0 picks a free port")
 	verbose := cmd.Flags().Bool("debug", false, "also log debug messages")
 	cmd.Flags().StringVar(&overrides.LogFormat, "log-format", "", "the log's `FORMAT`: text or json")

@@ -94,6 +94,7 @@ type Config struct {
 	Tunnel *Tunnel `toml:"tunnel"`
 
 	definitions []definition.Written
+	mosquitto   mosquitto
 	source      source
 }
 
@@ -166,6 +167,7 @@ type Overrides struct {
 	Store     string
 	Listen    string
 	MQTT      string
+	Mosquitto string `json:",omitempty"`
 	Monitor   string
 	LogLevel  string
 	LogFormat string
@@ -238,6 +240,9 @@ func PeekMembers(path string) (*Config, error) {
 // read returns a complete configuration, unless the decoder or check finds a problem.
 func read(path string, overrides Overrides, check func(*Config)) (*Config, error) {
 	c := &Config{}
+	if overrides.Mosquitto != "" { // Reread needs them
+		c.source.overrides = overrides
+	}
 	if path != "" {
 		c.source.file, c.source.overrides = path, overrides
 		text, err := os.ReadFile(c.source.root().Path)
@@ -251,6 +256,7 @@ func read(path string, overrides Overrides, check func(*Config)) (*Config, error
 	c.override(overrides)
 	c.complete()
 	c.derive()
+	c.readMosquitto()
 	check(c)
 	if err := c.source.errors(); err != nil {
 		return nil, err
@@ -274,6 +280,7 @@ func (c *Config) override(o Overrides) {
 		{"--key-file", "store_key_file", o.StoreKeyFile, &c.StoreKeyFile},
 		{"--listen", "nats.listen", o.Listen, &c.NATS.Listen},
 		{"--mqtt", "mqtt.listen", o.MQTT, &c.MQTT.Listen},
+		{"--mosquitto", mosquittoKey, o.Mosquitto, &c.MQTT.Include},
 		{"--monitor", "monitor.listen", o.Monitor, &c.Monitor.Listen},
 		{"--debug", "log.level", o.LogLevel, &c.Log.Level},
 		{"--log-format", "log.format", o.LogFormat, &c.Log.Format},

@@ -47,6 +47,7 @@ func (c *Config) Origin() (file string, overrides Overrides) {
 	overrides = c.source.overrides
 	overrides.DefaultStore = absolute(scratch.defaultStore())
 	overrides.Store, overrides.StoreKeyFile = absolute(overrides.Store), absolute(overrides.StoreKeyFile)
+	overrides.Mosquitto = absolute(overrides.Mosquitto)
 	return absolute(c.source.file), overrides
 }
 

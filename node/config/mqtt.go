@@ -11,6 +11,14 @@ type MQTT struct {
 	Listen string `toml:"listen" kind:"address"`
 	// NoTLS keeps Listen unencrypted although NATS.TLS is set.
 	NoTLS bool `toml:"no_tls"`
+	// PlainListen is a second port beside Listen, for the same users and without TLS. Empty: none.
+	PlainListen string `toml:"plain_listen" kind:"address"`
+	// Include is a mosquitto.conf, whose listeners have its own users and rights. Empty: none.
+	Include string `toml:"include" kind:"path"`
+	// Account is that of the devices of Include. Empty: the only account with JetStream.
+	Account string `toml:"account"`
+	// OpenNATS lets a node without NATS users admit every NATS client, although Include restricts access.
+	OpenNATS bool `toml:"open_nats"`
 	// Hosts are further names or IP addresses under which devices reach the node. Its certificate must cover them.
 	Hosts []string `toml:"hosts"`
 	// MaxQueuedMessages bounds the queue of one session. Zero: the node chooses.
@@ -30,14 +38,23 @@ func (c *Config) checkMQTT() {
 	if absence := c.MQTT.MaxSessionAbsence; absence > 0 && absence < time.Second {
 		c.source.complain("mqtt.max_session_absence", `mqtt.max_session_absence must be at least a second, such as "720h"`)
 	}
-	_, _, why := splitAddress(c.MQTT.Listen)
-	switch {
-	case c.MQTT.Listen == "" && c.MQTT.NoTLS:
+	if c.MQTT.Listen == "" && c.MQTT.NoTLS {
 		c.source.note("mqtt.no_tls", "mqtt.no_tls has no effect without mqtt.listen")
-	case c.MQTT.Listen == "":
+	}
+	if c.MQTT.Include == "" && (c.MQTT.Account != "" || c.MQTT.OpenNATS) {
+		c.source.note("mqtt", "mqtt.account and mqtt.open_nats have no effect without mqtt.include")
+	}
+	c.checkMQTTPort("mqtt.listen", c.MQTT.Listen)
+	c.checkMQTTPort("mqtt.plain_listen", c.MQTT.PlainListen)
+	c.checkMosquitto()
+}
+
+func (c *Config) checkMQTTPort(key, address string) {
+	switch _, _, why := splitAddress(address); {
+	case address == "":
 	case why != "":
-		c.checkListen("mqtt.listen", c.MQTT.Listen)
+		c.checkListen(key, address)
 	default:
-		c.CheckPort("mqtt.listen", "mqtt.listen", c.MQTT.Listen)
+		c.CheckPort(key, key, address)
 	}
 }

@@ -57,7 +57,9 @@ func (d *decoder) path(key, written string) string {
 }
 
 // publicFileKeys name files without a secret. The file of any other key counts as a secret, so a new key is safe by default.
-var publicFileKeys = []string{"backup_recipients_file", "nats.include", "nats.tls.cert", "cluster.tls.cert", "cluster.tls.ca", "archive.ca"}
+var publicFileKeys = []string{
+	"backup_recipients_file", "nats.include", mosquittoKey, "nats.tls.cert", "cluster.tls.cert", "cluster.tls.ca", "archive.ca",
+}
 
 // SecretFiles returns the paths of the files with a key or a password that the TOML files name, also of missing ones.
 // The TOML file with the hub's password is among them. It does not look into nats.include.

@@ -11,7 +11,7 @@ var ErrNoFile = errors.New("the node was started without a configuration file")
 // Reread loads the file of c again, with the same overrides and the given further checks. It does
 // not change c. The errors are those of Load, and ErrNoFile.
 func (c *Config) Reread(further ...func(*Config)) (*Config, error) {
-	if c.source.file == "" {
+	if c.source.file == "" && c.source.overrides.Mosquitto == "" {
 		return nil, ErrNoFile
 	}
 	return read(c.source.file, c.source.overrides, func(next *Config) {

@@ -68,6 +68,25 @@ func (f File) Find(written string) File {
 	return found
 }
 
+// FindDirectory is Find for a directory. In a site's directory, both the member and the site may have a part of its files.
+// The result has one path if there is no such directory.
+func (f File) FindDirectory(written string) (paths []string) {
+	found := f.Find(written)
+	name := found.Name
+	if f.site != "" {
+		name = strings.TrimPrefix(name, unit.ConfigDirectory()+"/")
+	}
+	for _, dir := range []string{f.dir, f.site} {
+		if path := filepath.Join(dir, Inside(name)); dir != "" && !filepath.IsAbs(name) && Exists(path) {
+			paths = append(paths, path)
+		}
+	}
+	if len(paths) == 0 {
+		return []string{found.Path}
+	}
+	return paths
+}
+
 // search sets the path for a relative name.
 func (f File) search(namedBySharedFile bool) File {
 	dirs := []string{f.dir}

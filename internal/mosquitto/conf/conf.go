@@ -28,6 +28,14 @@ type Line struct {
 // IsSet reports whether a file has the line.
 func (l Line) IsSet() bool { return l.Key != "" }
 
+// Place returns FILE:LINE, or only the file for a default.
+func (l Line) Place() string {
+	if l.Number == 0 {
+		return l.File
+	}
+	return fmt.Sprintf("%s:%d", l.File, l.Number)
+}
+
 // Problemf returns a problem at the place of the line.
 func (l Line) Problemf(format string, args ...any) Problem {
 	return Problem{File: l.File, Line: l.Number, Text: fmt.Sprintf(format, args...)}
@@ -40,11 +48,11 @@ type Problem struct {
 	Text string
 }
 
-func (p Problem) Error() string {
-	if p.Line == 0 {
-		return p.File + ": " + p.Text
-	}
-	return fmt.Sprintf("%s:%d: %s", p.File, p.Line, p.Text)
+func (p Problem) Error() string { return Line{File: p.File, Number: p.Line}.Place() + ": " + p.Text }
+
+// SharingRemedy says how the service gets to read one of Mosquitto's files, so that Mosquitto still can. The path is quoted for a shell.
+func SharingRemedy(path string) string {
+	return fmt.Sprintf("`chown mosquitto:holdfast %[1]s && chmod 640 %[1]s` lets both services read it, if they may enter its directory", path)
 }
 
 // Config is a mosquitto.conf with the files of its include_dir.
@@ -56,6 +64,8 @@ type Config struct {
 	Database string
 	// SessionExpiry is persistent_client_expiration, or 0.
 	SessionExpiry time.Duration
+	// QueuedMessages is max_queued_messages if that exceeds Holdfast's default, and otherwise 0.
+	QueuedMessages int
 	// Unused has the lines without a meaning for Holdfast.
 	Unused []Line
 	// IsLocal says that the file names no port. Listeners then has those of Mosquitto 2.0 on loopback.
@@ -113,6 +123,17 @@ func (s Socket) Address() string {
 		return fmt.Sprintf("[%s]:%d", s.Host, s.Port)
 	}
 	return fmt.Sprintf("%s:%d", s.Host, s.Port)
+}
+
+// Family returns the Network, narrowed by the Host. In Mosquitto, 0.0.0.0 admits no client of IPv6, and :: none of IPv4.
+func (s Socket) Family() string {
+	switch {
+	case strings.Contains(s.Host, ":"):
+		return "tcp6"
+	case s.Host != "" && strings.Trim(s.Host, "0123456789.") == "":
+		return "tcp4"
+	}
+	return s.Network
 }
 
 // TLS is in use if Certificate is set.

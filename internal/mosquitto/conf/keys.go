@@ -8,11 +8,10 @@ import (
 	"time"
 )
 
-// unusedKeys concern Mosquitto's process, its log, its database or its buffers. The limits of queues are among them, because they
-// would only make Holdfast drop messages for which it has space.
+// unusedKeys concern Mosquitto's process, its log, its database or its buffers.
 var unusedKeys = strings.Fields(`
 	allow_duplicate_messages auth_plugin_deny_special_chars autosave_interval autosave_on_changes connection_messages dhparamfile
-	log_dest log_facility log_timestamp log_timestamp_format log_type max_inflight_bytes max_queued_bytes max_queued_messages
+	log_dest log_facility log_timestamp log_timestamp_format log_type max_inflight_bytes max_queued_bytes
 	max_topic_alias max_topic_alias_broker memory_limit packet_buffer_size pid_file retain_expiry_interval retry_interval
 	set_tcp_nodelay store_clean_interval user websockets_headers_size websockets_log_level`)
 
@@ -112,6 +111,8 @@ func (p *parser) takeLimit(l Line) (isKnown bool) {
 		limits.PacketBytes = p.number(l, 0, math.MaxInt32)
 	case "message_size_limit":
 		limits.PayloadBytes = p.number(l, 0, math.MaxInt32)
+	case "max_queued_messages":
+		p.raiseQueueLimit(l)
 	case "global_max_connections":
 		limits.Connections = max(p.number(l, -1, math.MaxInt32), 0)
 	case "max_inflight_messages":
@@ -128,6 +129,19 @@ func (p *parser) takeLimit(l Line) (isKnown bool) {
 		return false
 	}
 	return true
+}
+
+// raiseQueueLimit never lowers it. That would only make Holdfast drop messages for which it has space.
+func (p *parser) raiseQueueLimit(l Line) {
+	const ownDefault = 100_000
+	switch count := p.number(l, -1, math.MaxInt32); {
+	case count <= 0:
+		p.config.QueuedMessages = math.MaxInt32
+	case count > ownDefault:
+		p.config.QueuedMessages = count
+	default:
+		p.ignore(l)
+	}
 }
 
 func (p *parser) takeListenerKey(l Line) (isKnown bool) {

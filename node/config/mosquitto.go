@@ -1,0 +1,154 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"holdfast/internal/host/shell"
+	"holdfast/internal/host/sitepath"
+	"holdfast/internal/mosquitto/conf"
+)
+
+const mosquittoKey = "mqtt.include"
+
+// mosquitto is the parsed mqtt.include.
+type mosquitto struct {
+	config   *conf.Config
+	problems []conf.Problem
+}
+
+// Mosquitto returns the content of MQTT.Include, which the caller must not change. It is nil without that file, if the file
+// has an error, and if only another machine can read it. It is for the node's own packages.
+func (c *Config) Mosquitto() *conf.Config {
+	if c.MQTT.Include == "" || len(c.mosquitto.problems) > 0 {
+		return nil
+	}
+	return c.mosquitto.config
+}
+
+// readMosquitto also runs for Peek, so that NamedFiles has the files that mqtt.include names.
+func (c *Config) readMosquitto() {
+	s := &c.source
+	if c.MQTT.Include == "" || s.isUnusable(mosquittoKey) {
+		return
+	}
+	files := &mosquittoFiles{source: s, main: sitepath.Root(c.MQTT.Include)}
+	if at := slices.IndexFunc(s.named, func(f sitepath.File) bool { return f.Path == c.MQTT.Include }); at >= 0 {
+		files.main = s.named[at]
+	}
+	parsed, problems := conf.Parse(c.MQTT.Include, files)
+	for _, bridge := range parsed.Bridges {
+		for _, line := range bridge.Lines {
+			if strings.HasSuffix(line.Key, "password") {
+				s.secrets = append(s.secrets, line.File)
+			}
+		}
+	}
+	if files.elsewhere != "" {
+		s.leaveUnchecked(mosquittoKey, c.MQTT.Include+" with "+files.elsewhere)
+		return
+	}
+	c.mosquitto = mosquitto{parsed, problems}
+	c.MQTT.MaxSessionAbsence = cmp.Or(c.MQTT.MaxSessionAbsence, parsed.SessionExpiry)
+	c.MQTT.MaxQueuedMessages = cmp.Or(c.MQTT.MaxQueuedMessages, parsed.QueuedMessages)
+}
+
+func (c *Config) checkMosquitto() {
+	parsed := c.mosquitto.config
+	if parsed == nil {
+		return
+	}
+	for _, p := range slices.Concat(c.mosquitto.problems, refuseBridges(parsed.Bridges)) {
+		c.source.problems = append(c.source.problems, keyProblem{Problem: Problem{File: p.File, Line: p.Line, Text: p.Text}, key: mosquittoKey})
+	}
+	for i, l := range parsed.Listeners {
+		// Such listeners can share a port.
+		isApart := func(other conf.Listener) bool {
+			return other.Port == l.Port && (other.Interface != l.Interface || other.Family() != l.Family())
+		}
+		if !slices.ContainsFunc(parsed.Listeners[:i], isApart) {
+			c.CheckPort(mosquittoKey, "the listener of "+l.Start.Place(), l.Address())
+		}
+	}
+	var unused []string
+	for _, line := range parsed.Unused {
+		unused = append(unused, line.Key)
+	}
+	if len(unused) > 0 {
+		slices.Sort(unused)
+		c.source.note(mosquittoKey, "these keys of %s have no effect: %s", c.MQTT.Include, strings.Join(slices.Compact(unused), ", "))
+	}
+	if parsed.IsLocal && len(c.mosquitto.problems) == 0 {
+		c.source.note(mosquittoKey, "%s has no listener, so only this machine can connect; for others, add `listener 1883`", c.MQTT.Include)
+	}
+}
+
+func refuseBridges(bridges []conf.Bridge) (problems []conf.Problem) {
+	for _, bridge := range bridges {
+		problems = append(problems, bridge.Start.Problemf("Holdfast opens no bridge; remove the block, and let the other broker dial"))
+	}
+	return problems
+}
+
+// mosquittoFiles implements conf.Files. A relative path starts beside the main file.
+type mosquittoFiles struct {
+	source *source
+	main   sitepath.File
+	// elsewhere is the first path that only the machine can read for which the configuration is meant.
+	elsewhere string
+}
+
+// isInWorkingDirectory follows Mosquitto for a file on the command line. A configuration must mean the same in any directory.
+func (f *mosquittoFiles) isInWorkingDirectory(written string) bool {
+	return f.source.flags[mosquittoKey] != "" && !filepath.IsAbs(written) && sitepath.Exists(written)
+}
+
+func (f *mosquittoFiles) Locate(key, written string) string {
+	if f.isInWorkingDirectory(written) {
+		return written
+	}
+	if f.source.overrides.OtherMachine && isElsewhere(f.main, written, nil) {
+		f.elsewhere = cmp.Or(f.elsewhere, written)
+	}
+	path := f.source.find(f.main, written).Path
+	if strings.HasSuffix(key, "keyfile") || strings.HasSuffix(key, "password_file") {
+		f.source.secrets = append(f.source.secrets, path)
+	}
+	return path
+}
+
+// List joins a member's own directory with the site's directory of that name, as deploy does.
+func (f *mosquittoFiles) List(written string) (names []string, err error) {
+	directories := f.main.FindDirectory(written)
+	if f.isInWorkingDirectory(written) {
+		directories = []string{written}
+	}
+	for _, directory := range directories {
+		entries, err := os.ReadDir(directory)
+		if err != nil && f.source.overrides.OtherMachine && filepath.IsAbs(written) {
+			f.elsewhere = cmp.Or(f.elsewhere, written)
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, entry := range entries {
+			names = append(names, entry.Name())
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
+func (*mosquittoFiles) Read(path string) ([]byte, error) {
+	content, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, fmt.Errorf("%w; %s", err, conf.SharingRemedy(shell.Path(path)))
+	}
+	return content, err
+}
