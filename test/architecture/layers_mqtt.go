@@ -6,6 +6,10 @@ var mqttLayers = map[string]layer{
 	"internal/mqtt/natsmap":   {pure: true, imports: []string{"internal/header", "internal/mqtt/packet"}},
 	"internal/mqtt/sparkplug": {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
 
+	"internal/mosquitto/access": {imports: []string{
+		"internal/host/shell", "internal/mosquitto/conf", "internal/passwords",
+		"internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/topictree",
+	}},
 	"internal/mosquitto/conf": {pure: true},
 	"internal/passwords":      {},
 

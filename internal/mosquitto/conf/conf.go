@@ -66,6 +66,8 @@ type Config struct {
 	SessionExpiry time.Duration
 	// QueuedMessages is max_queued_messages if that exceeds Holdfast's default, and otherwise 0.
 	QueuedMessages int
+	// Files has the paths of the file itself and of all that it names.
+	Files []string
 	// Unused has the lines without a meaning for Holdfast.
 	Unused []Line
 	// IsLocal says that the file names no port. Listeners then has those of Mosquitto 2.0 on loopback.

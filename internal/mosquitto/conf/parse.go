@@ -30,6 +30,7 @@ type Files interface {
 func Parse(file string, files Files) (*Config, []Problem) {
 	p := &parser{files: files, main: file, first: newDraft(), databaseName: "mosquitto.db"}
 	p.config.Limits.SystemSeconds = defaultSystemSeconds
+	p.config.Files = []string{file}
 	p.readFile(file)
 	p.finish()
 	return &p.config, p.problems
@@ -107,7 +108,7 @@ func (p *parser) includeDirectory(l Line) {
 		if !strings.HasSuffix(name, ".conf") || name == ".conf" {
 			continue
 		}
-		file := p.files.Locate(l.Key, path.Join(directory, name))
+		file := p.locate(l.Key, path.Join(directory, name))
 		if file == p.main {
 			p.refuse(l, "include_dir names the directory of this file; use a directory of its own")
 			continue
@@ -128,17 +129,23 @@ func (p *parser) list(l Line, directory string) []string {
 
 func (p *parser) ignore(l Line) { p.config.Unused = append(p.config.Unused, l) }
 
+func (p *parser) locate(key, written string) string {
+	file := p.files.Locate(key, written)
+	p.config.Files = append(p.config.Files, file)
+	return file
+}
+
 // located fills in the paths of a line that names a file, or a directory of certificates.
 func (p *parser) located(l Line) Line {
 	if !strings.HasSuffix(l.Key, "capath") {
-		l.Paths = []string{p.files.Locate(l.Key, l.Value)}
+		l.Paths = []string{p.locate(l.Key, l.Value)}
 		return l
 	}
 	for _, name := range p.list(l, l.Value) {
 		// OpenSSL trusts only the files that `openssl rehash` has named, such as 5ed36f99.0.
 		hash, serial, _ := strings.Cut(name, ".")
 		if len(hash) == 8 && strings.Trim(hash, "0123456789abcdef") == "" && serial != "" && strings.Trim(serial, "0123456789") == "" {
-			l.Paths = append(l.Paths, p.files.Locate(l.Key, path.Join(l.Value, name)))
+			l.Paths = append(l.Paths, p.locate(l.Key, path.Join(l.Value, name)))
 		}
 	}
 	return l

@@ -1,0 +1,120 @@
+// Package access decides who gets in at the listeners of a mosquitto.conf, and who may use which topic. It reads the files
+// that package conf has located: passwords, ACLs, certificates and revocations.
+//
+// [Rules] never change, so any goroutine may use them. A reload makes new ones.
+package access
+
+import (
+	"crypto/sha256"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"holdfast/internal/host/shell"
+	"holdfast/internal/mosquitto/conf"
+	"holdfast/internal/passwords"
+)
+
+// Rules are a configuration with the content of its files.
+type Rules struct {
+	Listeners []*Listener
+	Limits    conf.Limits
+	// Warnings are about lines that admit nobody, here and in Mosquitto.
+	Warnings []conf.Problem
+	// Digest covers the passwords and the ACLs. It is "" without such files.
+	Digest string
+}
+
+// Listener has the rules of one port.
+type Listener struct {
+	conf.Listener
+	TLSConfig *tls.Config // nil without TLS
+
+	users map[string]passwords.Hash // nil without a password file
+	acl   *acl                      // nil without an ACL file
+	trust *trust                    // nil unless it asks for certificates
+}
+
+// loader reads each file of passwords or rights once, however many listeners share it.
+type loader struct {
+	rules    Rules
+	problems []conf.Problem
+	users    map[string]map[string]passwords.Hash
+	acls     map[string]*acl
+}
+
+// Load returns either Rules or problems.
+func Load(c *conf.Config) (*Rules, []conf.Problem) {
+	ld := &loader{rules: Rules{Limits: c.Limits}, users: map[string]map[string]passwords.Hash{}, acls: map[string]*acl{}}
+	for _, written := range c.Listeners {
+		l := &Listener{Listener: written}
+		l.users = loadOnce(ld, ld.users, written.PasswordFile, ld.parsePasswords)
+		l.acl = loadOnce(ld, ld.acls, written.ACLFile, ld.parseACL)
+		if written.TLS.Certificate.IsSet() {
+			ld.loadTLS(l)
+		}
+		if l.users == nil && !l.AllowsAnonymous && !l.takesUsersFromCertificates() {
+			ld.warn(l.Start.Problemf("nobody can log in at port %d; add password_file, or `allow_anonymous true`", l.Port))
+		}
+		ld.rules.Listeners = append(ld.rules.Listeners, l)
+	}
+	if len(ld.problems) > 0 {
+		return nil, ld.problems
+	}
+	return &ld.rules, nil
+}
+
+func loadOnce[T any](ld *loader, loaded map[string]T, line conf.Line, parse func(file string, content []byte) T) (parsed T) {
+	if !line.IsSet() {
+		return parsed
+	}
+	file := line.Paths[0]
+	if _, isLoaded := loaded[file]; !isLoaded {
+		content := ld.read(line)
+		ld.rules.Digest = fmt.Sprintf("%x", sha256.Sum256(slices.Concat([]byte(ld.rules.Digest), content)))
+		loaded[file] = parse(file, content)
+	}
+	return loaded[file]
+}
+
+// maxProblems bounds the report about a file of the wrong kind.
+const maxProblems = 20
+
+func withProblem(list []conf.Problem, p conf.Problem) []conf.Problem {
+	if len(list) >= maxProblems || slices.Contains(list, p) {
+		return list
+	}
+	return append(list, p)
+}
+
+func (ld *loader) refuse(p conf.Problem) { ld.problems = withProblem(ld.problems, p) }
+func (ld *loader) warn(p conf.Problem)   { ld.rules.Warnings = withProblem(ld.rules.Warnings, p) }
+
+// read joins the files of a line. It returns nil after an error.
+func (ld *loader) read(line conf.Line) (all []byte) {
+	for _, path := range line.Paths {
+		content, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrPermission) {
+			err = fmt.Errorf("%w; %s", err, conf.SharingRemedy(shell.Path(path)))
+		}
+		if err != nil {
+			ld.refuse(line.Problemf("%s: %v", line.Key, err))
+			return nil
+		}
+		all = append(append(all, content...), '\n')
+	}
+	return all
+}
+
+// At returns the listener of a socket, or nil.
+func (r *Rules) At(socket conf.Socket) *Listener {
+	for _, l := range r.Listeners {
+		if l.Socket == socket {
+			return l
+		}
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package access
+
+import (
+	"slices"
+	"strings"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/topictree"
+)
+
+// Rights returns what a session may queue within the NATS pattern of a filter. An absent client may return at any listener
+// that knows its user. So the result narrows nothing if those listeners disagree, and the check at the delivery decides.
+func (r *Rules) Rights(user, clientID, pattern string) mqttlog.Rights {
+	var all []mqttlog.Rights
+	isKnown := r.Knows(user)
+	for _, l := range r.Listeners {
+		if l.knows(user) || !isKnown {
+			grants := l.Grants(user, clientID)
+			all = append(all, grants.within(pattern))
+		}
+	}
+	if len(slices.Compact(all)) != 1 {
+		return ""
+	}
+	return all[0]
+}
+
+// within leaves out the rules that cannot matter, because only sessions with equal rights share a queue.
+func (g *Grants) within(pattern string) (rights mqttlog.Rights) {
+	if g.isUnlimited {
+		return ""
+	}
+	filter, hasDenial := natsmap.Filter{Pattern: pattern}.String(), false
+	for _, r := range slices.Concat(g.lists[:]...) {
+		if !r.concerns(Read) || areApart(r.filter, filter) || strings.HasPrefix(r.filter, "$share/") {
+			continue
+		}
+		parsed, err := natsmap.ParseFilter(r.filter)
+		if err != nil || !topictree.Overlap(parsed.Pattern, pattern) { // a long client ID can make a filter that no topic matches
+			continue
+		}
+		if r.grants != 0 && covers(r.filter, filter) {
+			if !hasDenial {
+				return ""
+			}
+			return rights
+		}
+		for _, subjects := range natsmap.Subscriptions(parsed.Pattern) {
+			if r.grants == 0 {
+				rights, hasDenial = rights.Deny(subjects), true
+			} else {
+				rights = rights.Allow(subjects)
+			}
+		}
+	}
+	return rights.Deny(">")
+}
