@@ -37,6 +37,7 @@ func (h *host) connect(in *device.Input) {
 		c.clientID = fmt.Sprintf("auto-%016x-%d", h.Host, c.id.Number)
 		c.terms.isNamedByHost = true
 	}
+	h.takeFileTerms(c)
 	c.since = h.Node.Now()
 	c.pipeline.progressAt = h.ticks
 	h.byLink[c.link] = c
@@ -211,6 +212,7 @@ func (c *conn) connAck(resumed bool) *packet.Packet {
 	if c.terms.isNamedByHost {
 		properties.AssignedClientID = c.clientID // MQTT-3.2.2-16
 	}
+	c.announceFileTerms(&properties)
 	return &packet.Packet{Type: packet.ConnAck, SessionPresent: resumed && c.version > packet.V31, Properties: &properties}
 }
 

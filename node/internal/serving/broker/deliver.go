@@ -247,7 +247,7 @@ func (h *host) skip(c *conn, d *machine.MQTTDelivery, why mqttlog.AckKind) {
 // for this client. But a session with a forbidden filter may be another user's, or its rights may be a mistake, so it keeps its messages.
 func (h *host) withhold(c *conn, d *machine.MQTTDelivery) {
 	switch mayHoldID := d.QoS == 2 && d.Number <= c.session.Resend; {
-	case len(c.forbidden) == 0:
+	case len(c.forbidden) == 0 && !c.hasGrantedForeignFilter():
 		h.skip(c, d, mqttlog.AckDeclined)
 	case !mayHoldID: // otherwise it has to keep its place in the window, and so its packet ID
 		h.skip(c, d, mqttlog.AckParked)

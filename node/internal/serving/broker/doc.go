@@ -29,6 +29,8 @@
 //	retained.go   the retained messages for a new subscription
 //	replies.go    the responses of NATS clients to a device's request
 //	peers.go      the retained messages of other clusters
+//	fileterms.go  the limits of a listener of mqtt.include
+//	system.go     the topics below $SYS
 //	claims.go     one connection for each client ID, without the log
 //	reports.go    the losses and refusals that only this member has seen
 //	orders.go     an administrator deletes a session, or disconnects a client

@@ -45,6 +45,7 @@ type host struct {
 	reports     reports
 	orders      orders
 	endings     endings
+	system      system
 	inbox       string // see replies.go; "" until a device makes a request
 	logQuota    logQuota
 	liveBytes   int    // in the queues of all connections
@@ -136,7 +137,7 @@ func (h *host) take(in *device.Input) {
 		h.markDirty(c)
 	case c.state != open:
 	case in.Kind == device.Ended:
-		h.end(c, in.Why, publishWill)
+		h.end(c, in.Why, willFate(!in.DropsWill))
 	default:
 		h.receive(c, &in.Packet, in.Cost)
 	}

@@ -231,6 +231,7 @@ func (h *host) tick() {
 	h.repeatDepartures()
 	h.sentAway.forgetOld(h.ticks)
 	h.tickOrder()
+	h.tickSystem()
 	maps.DeleteFunc(h.unstoredBirths, func(_ string, c *conn) bool { return c.state != open || c.birth.message == nil })
 	var due []*conn
 	for _, c := range h.byNumber {

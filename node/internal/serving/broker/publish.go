@@ -147,6 +147,12 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		h.push(c, r)
 		return
 	}
+	if c.exceedsPayloadLimit(p) {
+		h.count(c, mqttlog.BadPacket, "a message exceeds message_size_limit: "+topic)
+		r.reason = packet.QuotaExceeded // older versions get a plain acknowledgement, as from Mosquitto
+		h.push(c, r)
+		return
+	}
 	subject, allowed := h.permit(c, topic, subject)
 	if !allowed {
 		r.reason = packet.NotAuthorized // older versions have no reason code, so their message is acknowledged

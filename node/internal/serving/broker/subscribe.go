@@ -175,6 +175,7 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 		c.outbound.queue = append(c.outbound.queue, outgoing{replay: retained, after: c.lastQueued()})
 		c.outbound.replays++
 		command.Flags = mqttlog.Replay
+		h.replaySystem(c, options)
 	}
 	isLogged := c.logs(options)
 	if _, isInForce := c.findSubscription(options); !isInForce || !isLogged {

@@ -61,6 +61,8 @@ type Login struct {
 	MaxInFlight int
 	// RejectsQoS2 is mqtt.reject_qos2_publish. The port enforces it, and the broker announces it.
 	RejectsQoS2 bool
+	// File is nil unless the connection has come through a listener of mqtt.include.
+	File *FileTerms
 }
 
 // Message is a message in NATS form. Nobody changes it after it was handed over.
@@ -146,6 +148,8 @@ type Input struct {
 
 	// Why says why a Link has Ended. A Reason other than Success is sent to a client of MQTT 5.
 	Why packet.Error
+	// DropsWill says that the user of an Ended link may no longer publish its will.
+	DropsWill bool
 
 	Message *Message
 	// Pattern and Group name the interest of a Heard message, if it has a group. ForQueues has no Pattern.
