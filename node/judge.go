@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -71,6 +72,7 @@ func (p reloadPages) Reload() (string, error) {
 	if len(outcome.RestartKeys) > 0 {
 		fmt.Fprintln(&text, "these keys take effect only with a restart of this node:", strings.Join(outcome.RestartKeys, ", "))
 	}
-	fmt.Fprintln(&text, "reloaded", p.Reviewer.Origin().File)
+	origin := p.Reviewer.Origin()
+	fmt.Fprintln(&text, "reloaded", cmp.Or(origin.File, origin.Overrides.Mosquitto))
 	return text.String(), nil
 }

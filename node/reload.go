@@ -25,7 +25,7 @@ func (n *Node) newReloader() *reload.Reloader {
 	steps := append(logLevelSteps(n.logger),
 		reload.Step{Keys: []string{"store_limit_mb"}, Prepare: n.prepareStoreLimit},
 		reload.Step{Keys: peering.ReloadedKeys, Prepare: n.preparePeers},
-		reload.Step{Keys: []string{"nats.include", "nats.tls.cert", "nats.tls.key", "mqtt.hosts", "user", "site", "site_port", "hub"}, Prepare: n.prepareServer},
+		reload.Step{Keys: serverKeys, Prepare: n.prepareServer},
 		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},
 		reload.Step{Keys: []string{"nats.copy_kbit_per_s"}, Prepare: n.prepareCopyRate},
 		reload.Step{
@@ -37,6 +37,11 @@ func (n *Node) newReloader() *reload.Reloader {
 		reload.Step{Prepare: func(next *config.Config) (reload.Change, error) { return n.reviewer.Prepare(next) }},
 	)
 	return reload.New(reload.Options{Config: n.config, Check: n.checkReload, Steps: steps, Notify: n.notify, Logger: n.logger})
+}
+
+var serverKeys = []string{
+	"nats.include", "nats.tls.cert", "nats.tls.key", "user", "site", "site_port", "hub",
+	"mqtt.hosts", "mqtt.include", "mqtt.account", "mqtt.open_nats",
 }
 
 // checkReload refuses a configuration with which the next start would fail.

@@ -21,7 +21,7 @@ func (n *Node) openLinks() (err error) {
 			n.loop.serve()
 		},
 		DeviceService: n.deviceService, DeviceInputs: n.putDeviceInputs, ServeDevices: n.loop.serve, WakeLoop: n.mail.wake,
-		OnLoop: n.call, Member: n.environment.Member,
+		OnLoop: n.call, Member: n.environment.Member, Version: Version,
 		MaxUnreadBytes: host.BufferBytes(bus.DefaultMaxUnread, 2*host.UsableMemory()),
 		Logger:         n.logger,
 	})

@@ -36,12 +36,12 @@ var nodeLayers = map[string]layer{
 		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsfile", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		"internal/sites/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 		embedding + "mqttport", serving + "broker/device", "internal/mqtt/mqttlog", "internal/mqtt/topictree",
-		"internal/header", "internal/host/ports",
+		"internal/header", "internal/host/ports", "internal/mosquitto/access", "internal/mosquitto/conf", "internal/sites/sitereport",
 	}},
 	embedding + "natsprivate": {imports: []string{"internal/mqtt/natsmap"}},
 	embedding + "mqttport": {imports: []string{
 		"internal/header", "internal/host/ports", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/bus", embedding + "natsprivate", serving + "broker/device",
-		"internal/sites/sitelink",
+		"internal/sites/sitelink", "internal/host/printable", "internal/mosquitto/access", "internal/mosquitto/conf", "internal/passwords",
 	}},
 	embedding + "sitegate": {imports: []string{"internal/header", "internal/host/ports", "internal/sites/sitelink", "internal/sites/sitereport", embedding + "natsprivate", "internal/sites/line"}},
 
@@ -52,6 +52,7 @@ var nodeLayers = map[string]layer{
 		serving + "definition", status + "collect/peerreport", status + "nodestatus",
 	}},
 	process + "impact": {imports: []string{
+		"internal/host/shell", "internal/mosquitto/conf",
 		"internal/forecast", "internal/host/mounts", "internal/host/mounts/fate", "internal/host/ports", "internal/host/sitepath", "internal/host/unit",
 		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/sitelink", "mesh/transport", "node/config", "wal",
 		embedding + "natsembed", recovery + "archive", recovery + "archive/objects", serving + "definition",

@@ -3,7 +3,10 @@
 //
 //	MQTT port ──┐           ┌─ gateway: the untouched socket goes to the NATS server
 //	            ├─ Service ─┤
-//	/mqtt ──────┘           └─ broker: TLS, CONNECT, login ──► link ◄──► broker ◄──► router ◄──► NATS
+//	WebSocket ──┘           └─ broker: TLS, CONNECT, login ──► link ◄──► broker ◄──► router ◄──► NATS
+//
+// A login is a client record in the NATS server. Only at the listeners of mqtt.include do Mosquitto's files decide
+// instead (files.go, filelogin.go, filerights.go).
 //
 // # Goroutines
 //

@@ -29,6 +29,22 @@ const maxGrants = 256
 // grant is a subscription that a user was allowed.
 type grant struct{ pattern, group string }
 
+// record has the rights of a login. It is a natsprivate.Record, which describes the methods, or a fileLogin.
+type record interface {
+	Resolve(subject string) (mapped string, allowed bool)
+	IsResponse(mapped string) bool
+	MaySubscribe(pattern, group string) bool
+	MayReceive(subject, group, reply string) bool
+	Limits() (payloadBytes, subscriptions int)
+	ActThrough(*natsprivate.Injector)
+	LogOut()
+
+	Count(messages, bytes int, now time.Time)
+	NoteActivity(now time.Time)
+	List(pattern, group string)
+	Unlist(pattern, group string)
+}
+
 // link implements device.Link.
 type link struct {
 	port *Port
@@ -43,7 +59,8 @@ type link struct {
 	keepAlive time.Duration                // with its allowance; 0 for none
 	login     atomic.Pointer[device.Login] // the reader replaces it when the limits change
 	qos2      natsprivate.QoS2Rules
-	record    natsprivate.Record
+	record    record
+	meter     *meter // nil unless the login is one of the Files
 	router    *router
 
 	reader // the reading goroutine owns it

@@ -2,13 +2,8 @@ package mqttport
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"crypto/tls"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"time"
 
@@ -19,79 +14,34 @@ import (
 	"holdfast/node/internal/serving/broker/device"
 )
 
-// admit leads a connection through TLS, its CONNECT and its login. It has a goroutine of its own, because these need a
-// large stack. WebSocket is nil at the MQTT port.
-func (p *Port) admit(conn net.Conn, webSocket *natsprivate.WebSocket, arrived func()) {
+// admit leads a connection through its CONNECT and its login. It has a goroutine of its own, because these need a large stack.
+func (p *Port) admit(a approach, arrived func()) {
 	opts := natsprivate.CurrentOptions(p.nats.Load())
-	if webSocket == nil && opts.MQTT.TLSConfig != nil {
-		secured, err := secure(conn, opts)
-		if err != nil {
-			arrived()
-			p.logRefusal(conn, fmt.Errorf("TLS handshake: %w", err))
-			_ = conn.Close()
-			return
-		}
-		conn = secured
-	}
-	l := newLink(p, conn, webSocket != nil)
-	l.qos2 = natsprivate.QoS2RulesOf(&opts.MQTT)
+	l := newLink(p, a.conn, a.isWebSocket)
 	connect, err := l.readConnect(opts)
-	if err == nil {
-		err = l.applyQoS2Rules(&connect.Packet)
+	switch {
+	case err != nil:
+	case a.files != nil:
+		err = l.logInByFiles(a.entrance, a.files, connect.Packet.Login)
+	default:
+		err = l.logIn(&connect.Packet, a.atServer, opts)
 	}
-	if err == nil {
-		err = l.logIn(connect.Packet.Login, webSocket, opts)
-	}
+	address, user := a.conn.RemoteAddr().String(), cmp.Or(connect.Packet.Login, &packet.Login{}).User
 	if err != nil {
+		p.noteRefusal(address, user, err)
 		l.refuse(err)
 		arrived()
 		return
 	}
 	arrived()
+	p.failures.forget(address, user)
 	p.awaitPredecessor(l, connect.Packet.Login.ClientID)
 	p.opts.Inputs(l.Login().Account, []device.Input{connect})
 	go l.read()
 	p.opts.Serve()
 }
 
-func (p *Port) logRefusal(conn net.Conn, err error) {
-	isProbe := errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed)
-	if !isProbe && !errors.Is(err, natsprivate.ErrNotAuthorized) {
-		p.log.warn("refused an MQTT connection", "address", conn.RemoteAddr().String(), "error", err)
-	}
-}
-
 func seconds(count float64) time.Duration { return time.Duration(count * float64(time.Second)) }
-
-// secure does the TLS handshake, unless allow_non_tls lets the device go without.
-func secure(conn net.Conn, opts *server.Options) (net.Conn, error) {
-	const handshakeRecord = 0x16
-	_ = conn.SetDeadline(time.Now().Add(seconds(opts.MQTT.TLSTimeout))) // a closed socket fails below
-	defer conn.SetDeadline(time.Time{})
-	if opts.AllowNonTLS {
-		first, err := peek(conn)
-		if err != nil || first != handshakeRecord {
-			return conn, err
-		}
-	}
-	secured := tls.Server(conn, opts.MQTT.TLSConfig)
-	if err := secured.Handshake(); err != nil {
-		return nil, err
-	}
-	if pinned := opts.MQTT.TLSPinnedCerts; pinned != nil && !isPinned(secured.ConnectionState(), pinned) {
-		return nil, errors.New("the certificate is not in pinned_certs")
-	}
-	return secured, nil
-}
-
-func isPinned(state tls.ConnectionState, pinned server.PinnedCertSet) bool {
-	if len(state.PeerCertificates) == 0 {
-		return false
-	}
-	sum := sha256.Sum256(state.PeerCertificates[0].RawSubjectPublicKeyInfo)
-	_, found := pinned[hex.EncodeToString(sum[:])]
-	return found
-}
 
 // readConnect reads the first packet. It sets the link's version as soon as that is known.
 func (l *link) readConnect(opts *server.Options) (device.Input, error) {
@@ -132,23 +82,32 @@ func (l *link) decodeConnect(size int) (device.Input, error) {
 	return in, err
 }
 
-// logIn asks the server, and adds the link to the port.
-func (l *link) logIn(connect *packet.Login, webSocket *natsprivate.WebSocket, opts *server.Options) error {
-	p := l.port
-	record, err := natsprivate.LogIn(p.nats.Load(), natsprivate.Credentials{
-		Conn: l.conn, WebSocket: webSocket, ClientID: connect.ClientID, User: connect.User, Password: string(connect.Password),
+// logIn asks the server.
+func (l *link) logIn(p *packet.Packet, webSocket *natsprivate.WebSocket, opts *server.Options) error {
+	l.qos2 = natsprivate.QoS2RulesOf(&opts.MQTT)
+	if err := l.applyQoS2Rules(p); err != nil {
+		return err
+	}
+	record, err := natsprivate.LogIn(l.port.nats.Load(), natsprivate.Credentials{
+		Conn: l.conn, WebSocket: webSocket, ClientID: p.Login.ClientID, User: p.Login.User, Password: string(p.Login.Password),
 	}, l.dropped)
 	if err != nil {
 		return err
 	}
 	who := record.Identity()
-	l.record = record
-	l.router = p.routerOf(who.Account)
-	l.keepAlive = time.Duration(connect.KeepAlive) * time.Second * 3 / 2 // MQTT-3.1.2-22
-	l.login.Store(&device.Login{
-		Account: p.opts.MachineName(who.Account), User: who.User, Address: l.conn.RemoteAddr().String(),
-		MaxPacketBytes: int(opts.MaxPayload), MaxInFlight: int(opts.MQTT.MaxAckPending), RejectsQoS2: l.qos2.RejectsPublish,
+	return l.enter(record, who.Account, p.Login, device.Login{
+		User: who.User, MaxPacketBytes: int(opts.MaxPayload), MaxInFlight: int(opts.MQTT.MaxAckPending), RejectsQoS2: l.qos2.RejectsPublish,
 	})
+}
+
+// enter completes a login, and adds the link to the port. The account has the server's name.
+func (l *link) enter(record record, account string, connect *packet.Login, login device.Login) error {
+	p := l.port
+	l.record = record
+	l.router = p.routerOf(account)
+	l.keepAlive = time.Duration(connect.KeepAlive) * time.Second * 3 / 2 // MQTT-3.1.2-22
+	login.Account, login.Address = p.opts.MachineName(account), l.conn.RemoteAddr().String()
+	l.login.Store(&login)
 	l.followLimits()
 	if !p.add(l) {
 		record.LogOut()
@@ -159,7 +118,6 @@ func (l *link) logIn(connect *packet.Login, webSocket *natsprivate.WebSocket, op
 
 // refuse responds to a connection that the broker never sees, and closes it.
 func (l *link) refuse(err error) {
-	l.port.logRefusal(l.conn, err)
 	reason := packet.ServerUnavailable
 	if violation, is := errors.AsType[*packet.Error](err); is {
 		reason = violation.Reason

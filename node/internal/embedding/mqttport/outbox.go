@@ -195,7 +195,7 @@ func (is *injectors) borrow(from *link) (injector *natsprivate.Injector) {
 		is.ofLinks[injector.Sender()] = true
 		is.mu.Unlock()
 	}
-	injector.ActFor(from.record)
+	from.record.ActThrough(injector)
 	return injector
 }
 

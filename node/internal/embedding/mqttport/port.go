@@ -2,8 +2,6 @@ package mqttport
 
 import (
 	"container/list"
-	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -12,13 +10,13 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/host/ports"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
 )
@@ -39,7 +37,9 @@ type Options struct {
 	Inspect func(account string, inspect Inspector)
 	// LinksClusters reports whether the node can be linked to other NATS clusters.
 	LinksClusters func() bool
-	Logger        *slog.Logger
+	// Version is that of the program, for the topics below $SYS.
+	Version string
+	Logger  *slog.Logger
 }
 
 // Inspector sees a message that the server is routing.
@@ -69,7 +69,7 @@ const (
 	shutdownWait = 250 * time.Millisecond
 )
 
-// Port owns the MQTT listener of a node, the links of its devices and the routers of its accounts. Its methods are
+// Port owns the MQTT listeners of a node, the links of its devices and the routers of its accounts. Its methods are
 // safe for concurrent use.
 type Port struct {
 	opts   Options
@@ -82,21 +82,28 @@ type Port struct {
 	heard    atomic.Int64                  // bytes since HeardTaken
 	gateway  gatewayUse
 	routers  sync.Map // of *router, by the server's name of the account
+	files    atomic.Pointer[Files]
+	meter    meter
+	failures failures
 
-	mu       sync.Mutex
-	listener net.Listener
-	arrivals list.List // of net.Conn, the oldest first
-	links    map[*link]struct{}
-	latest   map[clientKey]*link // see takeover.go
+	mu         sync.Mutex
+	entrances  []*entrance
+	fileLogins int
+	arrivals   list.List // of net.Conn, the oldest first
+	links      map[*link]struct{}
+	latest     map[clientKey]*link // see takeover.go
 }
 
 // New returns a Port without a listener.
 func New(opts Options) *Port {
-	return &Port{
+	p := &Port{
 		opts: opts, limits: defaultLimits, log: &limitedLog{logger: opts.Logger},
 		serving: make(chan struct{}), stopping: make(chan struct{}),
 		links: map[*link]struct{}{}, latest: map[clientKey]*link{},
 	}
+	p.meter.port, p.meter.started = p, time.Now()
+	p.failures.rows = map[failureKey]Failure{}
+	return p
 }
 
 // Listen takes the MQTT port from the options of a server that has not started. The caller calls takeOver once the
@@ -105,14 +112,11 @@ func New(opts Options) *Port {
 // The gateway keeps a listener, because without an MQTT port the server would admit the users of MQTT certificates at the
 // NATS port without one. It gets a free port on loopback, which takeOver seals.
 func (p *Port) Listen(opts *server.Options) (takeOver func(*server.Server) error, err error) {
-	config := net.ListenConfig{KeepAlive: -1} // MQTT has its own, and the line may be metered
-	listener, err := config.Listen(context.Background(), "tcp", net.JoinHostPort(opts.MQTT.Host, strconv.Itoa(max(opts.MQTT.Port, 0))))
+	listener, err := listen("tcp", net.JoinHostPort(opts.MQTT.Host, strconv.Itoa(max(opts.MQTT.Port, 0))), "")
 	if err != nil {
-		return nil, fmt.Errorf("listen for MQTT connections: %w", err)
+		return nil, err
 	}
-	p.mu.Lock()
-	p.listener = ports.FreeOnClose(listener)
-	p.mu.Unlock()
+	p.open(&entrance{kind: mainPort, listener: listener})
 	host, port := opts.MQTT.Host, listener.Addr().(*net.TCPAddr).Port
 	opts.MQTT.Host, opts.MQTT.Port = "127.0.0.1", server.RANDOM_PORT
 	return func(s *server.Server) error {
@@ -121,19 +125,19 @@ func (p *Port) Listen(opts *server.Options) (takeOver func(*server.Server) error
 		if err := seal(natsprivate.GatewayListener(s)); err != nil {
 			return fmt.Errorf("seal the listener of the NATS server's MQTT gateway: %w", err)
 		}
-		natsprivate.DivertMQTTUpgrades(s, p.upgrade)
+		natsprivate.DivertUpgrades(s, p.upgrade)
 		return disconnectGateway(s)
 	}, nil
 }
 
-// Addr returns the address of the listener, or nil before Listen.
+// Addr returns the address of the first listener, or nil.
 func (p *Port) Addr() net.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.listener == nil {
+	if len(p.entrances) == 0 {
 		return nil
 	}
-	return p.listener.Addr()
+	return p.entrances[0].listener.Addr()
 }
 
 // disconnectGateway closes all MQTT connections of the server. Those that have reached the gateway while the server was
@@ -156,58 +160,28 @@ func (p *Port) Serve(s *server.Server) {
 	p.nats.Store(s)
 	p.refreshRouters()
 	close(p.serving)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.listener != nil {
-		go p.accept(p.listener)
-	}
 }
 
-func (p *Port) accept(listener net.Listener) {
-	for {
-		conn, err := listener.Accept()
-		if errors.Is(err, net.ErrClosed) {
-			return
-		}
-		if err != nil {
-			p.log.warn("cannot accept an MQTT connection", "error", err)
-			time.Sleep(retryPause)
-			continue
-		}
-		go p.welcome(conn, p.arrive(conn))
-	}
-}
-
-// welcome serves a connection of the MQTT port until its login.
-func (p *Port) welcome(conn net.Conn, arrived func()) {
-	switch p.awaitService() {
-	case device.Gateway:
-		arrived()
-		if !p.useGateway(func() { natsprivate.AcceptMQTT(p.nats.Load(), conn) }) {
-			_ = conn.Close()
-		}
-	case device.Broker:
-		p.admit(conn, nil, arrived)
-	default:
-		arrived()
-		_ = conn.Close()
-	}
-}
-
-// upgrade serves a request for MQTT at the WebSocket port.
+// upgrade serves a request at the WebSocket port of the server, whose own handler is the gateway.
 func (p *Port) upgrade(w http.ResponseWriter, r *http.Request, gateway http.Handler) {
+	const path = "/mqtt" // by which the server knows a device
+	if !strings.HasSuffix(r.URL.EscapedPath(), path) && subprotocolOf(r) == "" {
+		gateway.ServeHTTP(w, r)
+		return
+	}
+	r.URL.Path, r.URL.RawPath = path, ""
 	switch p.awaitService() {
 	case device.Gateway:
 		if !p.useGateway(func() { gateway.ServeHTTP(w, r) }) {
 			http.Error(w, "this node does not serve MQTT now", http.StatusServiceUnavailable)
 		}
 	case device.Broker:
-		conn, webSocket, err := natsprivate.UpgradeMQTT(p.nats.Load(), w, r)
+		conn, webSocket, err := upgradeAtServer(p.nats.Load(), w, r)
 		if err != nil {
-			p.log.warn("refused an MQTT connection", "address", r.RemoteAddr, "error", err)
+			p.noteRefusal(r.RemoteAddr, "", err)
 			return
 		}
-		go p.admit(conn, webSocket, p.arrive(conn))
+		go p.admit(approach{conn: conn, isWebSocket: true, atServer: webSocket}, p.arrive(conn))
 	default:
 		http.Error(w, "this node does not serve MQTT now", http.StatusServiceUnavailable)
 	}
@@ -299,7 +273,7 @@ func (p *Port) Reloaded() {
 // HeardTaken reports that the loop has taken all Heard inputs.
 func (p *Port) HeardTaken() { p.heard.Store(0) }
 
-// StopAccepting closes the listener and the connections that have not logged in.
+// StopAccepting closes the listeners and the connections that have not logged in.
 func (p *Port) StopAccepting() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -307,8 +281,8 @@ func (p *Port) StopAccepting() {
 		return
 	}
 	close(p.stopping)
-	if p.listener != nil {
-		_ = p.listener.Close()
+	for _, e := range p.entrances {
+		_ = e.listener.Close()
 	}
 	for entry := p.arrivals.Front(); entry != nil; entry = entry.Next() {
 		_ = socketOf(entry.Value.(net.Conn)).Close()

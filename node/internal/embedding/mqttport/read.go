@@ -80,7 +80,7 @@ func (l *link) awaitBudget() (budget int, proceeds bool) {
 // hasPacket reports whether the unread bytes suffice for a packet or an error.
 func (l *link) hasPacket() bool {
 	size, err := packet.Length(l.unread)
-	return err != nil || size > l.Login().MaxPacketBytes || size > 0 && size <= len(l.unread)
+	return err != nil || size > l.Login().PacketLimit() || size > 0 && size <= len(l.unread)
 }
 
 // awaitBytes reads once, or ends the link. It returns true if a busy link has come to rest instead.
@@ -195,6 +195,7 @@ func (l *link) pass(budget int) {
 	inputs := (*batch)[:0]
 	var cost, messages, bytes int
 	var err error
+	arrived := l.unread
 	for cost < budget && l.hasPacket() {
 		inputs = append(inputs, device.Input{Kind: device.Received, Link: l})
 		in := &inputs[len(inputs)-1]
@@ -212,6 +213,9 @@ func (l *link) pass(budget int) {
 	l.mu.Lock()
 	l.readAhead += cost
 	l.mu.Unlock()
+	if l.meter != nil {
+		l.meter.received.add(arrived[:len(arrived)-len(l.unread)])
+	}
 	if messages > 0 {
 		l.record.Count(messages, bytes, l.heardAt)
 	}
@@ -235,10 +239,16 @@ func (l *link) decode(in *device.Input) error {
 	if limit := l.Login().MaxPacketBytes; size > limit {
 		return &packet.Error{Reason: packet.PacketTooLarge, Text: fmt.Sprintf("a packet has %d bytes, and max_payload is %d", size, limit)}
 	}
+	if limit := l.Login().PacketLimit(); size > limit {
+		return &packet.Error{Reason: packet.PacketTooLarge, Text: fmt.Sprintf("a packet has %d bytes, and max_packet_size is %d", size, limit)}
+	}
 	in.Cost = costOf(size)
 	err = packet.Decode(l.version, l.take(size), &in.Packet)
 	if err != nil {
 		return err
+	}
+	if terms := l.Login().File; terms != nil {
+		return applyFileTerms(terms, &in.Packet)
 	}
 	return l.applyQoS2Rules(&in.Packet)
 }
@@ -250,7 +260,7 @@ func (l *link) reportEnd() {
 	why, closed := l.why, l.closed
 	l.mu.Unlock()
 	if !closed {
-		l.port.opts.Inputs(l.Login().Account, []device.Input{{Kind: device.Ended, Link: l, Why: *why}})
+		l.port.opts.Inputs(l.Login().Account, []device.Input{{Kind: device.Ended, Link: l, Why: *why, DropsWill: why == errWillForbidden}})
 	}
 	l.mu.Lock()
 	l.hasEnded = true

@@ -2,7 +2,6 @@ package mqttport
 
 import (
 	"cmp"
-	"crypto/tls"
 	"io"
 	"net"
 	"sync"
@@ -15,8 +14,8 @@ var readBuffers = sync.Pool{New: func() any { return new([readBufferBytes]byte) 
 
 // socketOf returns the socket below TLS. Closing it never waits for the peer.
 func socketOf(conn net.Conn) net.Conn {
-	if secured, is := conn.(*tls.Conn); is {
-		return secured.NetConn()
+	if upper, is := conn.(interface{ NetConn() net.Conn }); is {
+		return socketOf(upper.NetConn())
 	}
 	return conn
 }

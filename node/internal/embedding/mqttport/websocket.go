@@ -8,7 +8,7 @@ import (
 	"holdfast/internal/mqtt/packet"
 )
 
-// The NATS server does the handshake of a WebSocket. This file has the frames of RFC 6455, section 5:
+// This file has the frames of RFC 6455, section 5:
 //
 //	FIN, 3 reserved bits, kind │ MASK, length │ 0, 2 or 8 bytes of length │ 4 bytes of mask, from a client │ payload
 const (
@@ -43,6 +43,17 @@ func appendFrame(dst []byte, kind byte, payload []byte) []byte {
 		dst = binary.BigEndian.AppendUint64(append(dst, length64), uint64(size))
 	}
 	return append(dst, payload...)
+}
+
+// firstFrameBytes takes the results of appendFrame.
+func firstFrameBytes(frames []byte) int {
+	switch frames[1] {
+	case length16:
+		return 4 + int(binary.BigEndian.Uint16(frames[2:]))
+	case length64:
+		return 10 + int(binary.BigEndian.Uint64(frames[2:]))
+	}
+	return 2 + int(frames[1])
 }
 
 // frameReader turns the frames of a client into a stream of bytes. MQTT packets need not be aligned with frames

@@ -101,6 +101,7 @@ func TestWebSocketCarriesPacketsInAnyFrames(t *testing.T) {
 		t.Fatal("the payload has changed")
 	}
 	p.expect([]byte("ping"))
+	copy(payload, "\xff\xff\xff\xff\xff") // no packet, so it gets one frame
 	for _, size := range []int{125, 126, 1<<16 - 1, 1 << 16} {
 		link.Send(payload[:size])
 		p.expect(payload[:size])

@@ -1,10 +1,13 @@
 package mqttport
 
 import (
+	"crypto/tls"
 	"errors"
 	"os"
 	"sync"
 	"time"
+
+	"holdfast/internal/mqtt/packet"
 )
 
 // These are amounts of unsent bytes.
@@ -32,17 +35,37 @@ var writeBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 func (l *link) Send(packets []byte) (full bool) {
 	l.noteDeliveries(packets)
-	if l.frames != nil {
-		return l.sendFrame(binaryFrame, packets)
+	if l.meter != nil {
+		l.meter.sent.add(packets)
 	}
-	return l.send(packets)
+	if l.frames == nil {
+		return l.send(packets)
+	}
+	// Each packet gets its own frame. Paho for C reads one packet of a frame, and then waits for the socket.
+	buffer := writeBuffers.Get().(*[]byte)
+	defer recycle(buffer)
+	for len(packets) > 0 {
+		size := firstPacketBytes(packets)
+		*buffer = appendFrame(*buffer, binaryFrame, packets[:size])
+		packets = packets[size:]
+	}
+	return l.send(*buffer)
 }
 
-func (l *link) sendFrame(kind byte, payload []byte) (full bool) {
+// firstPacketBytes returns the length of all if they begin with no whole packet.
+func firstPacketBytes(packets []byte) int {
+	size, _ := packet.Length(packets) // it is 0 after an error too
+	if size == 0 {
+		return len(packets)
+	}
+	return min(size, len(packets))
+}
+
+func (l *link) sendFrame(kind byte, payload []byte) {
 	buffer := writeBuffers.Get().(*[]byte)
 	defer recycle(buffer)
 	*buffer = appendFrame(*buffer, kind, payload)
-	return l.send(*buffer)
+	l.send(*buffer)
 }
 
 // pong ignores the pings of a device that does not read, because nothing else bounds the responses before its login.
@@ -92,11 +115,19 @@ func (l *link) send(b []byte) (full bool) {
 
 // write runs until the queue is empty.
 func (l *link) write() {
+	writeStep := func(rest []byte) (int, error) { return l.conn.Write(rest[:min(len(rest), writeStepBytes)]) }
+	if secured, hasTLS := l.conn.(*tls.Conn); hasTLS {
+		records := recordWriter{conn: secured, unitBytes: firstPacketBytes}
+		if l.frames != nil {
+			records.unitBytes = firstFrameBytes
+		}
+		writeStep = records.write
+	}
 	for buffer := l.takeQueue(); buffer != nil; buffer = l.takeQueue() {
 		for rest := *buffer; len(rest) > 0; {
-			step := min(len(rest), writeStepBytes)
 			_ = l.conn.SetWriteDeadline(time.Now().Add(l.port.limits.writeWait)) // a closed socket fails below
-			if _, err := l.conn.Write(rest[:step]); err != nil {
+			step, err := writeStep(rest)
+			if err != nil {
 				l.failWriting(err)
 				return
 			}

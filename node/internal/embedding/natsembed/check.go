@@ -18,7 +18,7 @@ func Check(cfg *config.Config) {
 	if in == nil {
 		return
 	}
-	if warning := openPorts(in.options); warning != "" {
+	if warning := openPorts(in.options, in.plainMQTT); warning != "" {
 		cfg.Warn("nats.listen", "%s", warning)
 	}
 	if warning := exposedHTTP(in.options, in.httpAddress); warning != "" {
@@ -61,6 +61,8 @@ func check(cfg *config.Config) *included {
 	in.addHTTP(cfg, cfg.Complain)
 	in.addUsers(cfg, cfg.Complain)
 	in.addSiteLinks(cfg, cfg.Complain)
+	in.addMosquitto(cfg, cfg.Complain)
+	in.noteMosquitto(cfg)
 	in.noteIgnored(cfg)
 	for _, warning := range natsfile.RepeatedSettings(cfg.NATS.Include) {
 		cfg.Warn("nats.include", "%s", warning)

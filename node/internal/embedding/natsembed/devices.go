@@ -17,7 +17,7 @@ func (ls *Links) newDevicePort(opts Options) *mqttport.Port {
 	}
 	return mqttport.New(mqttport.Options{
 		Service: service, Inputs: opts.DeviceInputs, Serve: opts.ServeDevices, Wake: opts.WakeLoop,
-		MachineName: machineName, Inspect: ls.inspectForDevices, LinksClusters: ls.LinksClusters, Logger: opts.Logger,
+		MachineName: machineName, Inspect: ls.inspectForDevices, LinksClusters: ls.LinksClusters, Version: opts.Version, Logger: opts.Logger,
 		Describe: func(account string) mqttport.Account {
 			return mqttport.Account{Group: ls.ways.group(account), LinkCluster: leafCluster(ls.cluster, account)}
 		},
@@ -57,12 +57,23 @@ func (ls *Links) HeardTaken() { ls.devices.HeardTaken() }
 
 // openDevicePort takes the MQTT port from a server that has not started. The caller calls takeOver once the server runs.
 func (s *Server) openDevicePort() (takeOver func(*server.Server) error, err error) {
-	if !s.hasMQTT() || s.links.KeepsGateway() {
-		return func(*server.Server) error { return nil }, nil
+	port, in := s.links.devices, s.links.included
+	takeOver = func(*server.Server) error { return nil }
+	if s.hasMQTT() && !s.links.KeepsGateway() {
+		s.log.hasBroker = true
+		takeOver, err = port.Listen(s.links.options)
 	}
-	s.log.hasBroker = true
-	return s.links.devices.Listen(s.links.options)
+	if err == nil && in.plainMQTT != "" {
+		err = port.ListenPlain(in.plainMQTT)
+	}
+	if err == nil {
+		err = port.SetFiles(in.mosquitto)
+	}
+	return takeOver, err
 }
+
+// FailingDevices returns the MQTT devices that have lately failed to get in at this node.
+func (s *Server) FailingDevices() []mqttport.Failure { return s.links.devices.Failures() }
 
 // StopDevices stops accepting MQTT connections. The connected devices stay until Shutdown.
 func (s *Server) StopDevices() { s.links.devices.StopAccepting() }

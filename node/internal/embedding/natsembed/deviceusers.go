@@ -2,11 +2,14 @@ package natsembed
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/mosquitto/access"
+	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/topictree"
 )
@@ -17,6 +20,9 @@ const maxRightsBytes = 4 << 10
 // DeviceUsers implements broker.Users. It knows no user of an operator or of an auth callout.
 type DeviceUsers struct {
 	byLogin map[string]deviceUser
+	files   *access.Rules // nil without mqtt.include
+	// removed has the users that a reload has taken out of those files.
+	removed map[string]bool
 }
 
 type deviceUser struct {
@@ -31,6 +37,9 @@ func (ls *Links) DeviceUsers() *DeviceUsers { return ls.deviceUsers.Load() }
 // newDeviceUsers takes the users of the previous configuration, which may be nil.
 func newDeviceUsers(in *included, previous *DeviceUsers) *DeviceUsers {
 	users, o := &DeviceUsers{byLogin: map[string]deviceUser{}}, in.options
+	if in.mosquitto != nil {
+		users.followFiles(in.mosquitto.Rules, previous)
+	}
 	if o.AuthCallout != nil || in.hasOperator() || len(o.Users)+len(o.Nkeys) == 0 { // any name may be valid
 		return users
 	}
@@ -50,6 +59,22 @@ func newDeviceUsers(in *included, previous *DeviceUsers) *DeviceUsers {
 	return users
 }
 
+func (users *DeviceUsers) followFiles(files *access.Rules, previous *DeviceUsers) {
+	users.files, users.removed = files, map[string]bool{}
+	if previous == nil || previous.files == nil {
+		return
+	}
+	for _, user := range slices.AppendSeq(previous.files.RemovedIn(files), maps.Keys(previous.removed)) {
+		users.removed[user] = !files.Knows(user)
+	}
+}
+
+// fileUser returns the name that a login has in the files of mqtt.include.
+func (users *DeviceUsers) fileUser(login string) (user string, isOfFiles bool) {
+	user, hasPrefix := strings.CutPrefix(login, conf.LoginPrefix)
+	return user, hasPrefix && users.files != nil
+}
+
 // plainSubjects sorts its result, so that equal rights have one text at all members.
 func plainSubjects(permitted []string) []string {
 	hasQueue := func(subject string) bool { return strings.ContainsAny(subject, " \t") }
@@ -57,8 +82,15 @@ func plainSubjects(permitted []string) []string {
 }
 
 // Rights returns the denials within a filter. A filter that is forbidden as a whole gets none, because that may be a mistake.
-// Its session keeps the messages, and a finding names it.
-func (users *DeviceUsers) Rights(login, _, pattern string) (rights mqttlog.Rights) {
+// Its session keeps the messages, and a finding names it. A user of mqtt.include gets its whole ACL instead.
+func (users *DeviceUsers) Rights(login, clientID, pattern string) (rights mqttlog.Rights) {
+	if user, isOfFiles := users.fileUser(login); isOfFiles {
+		rights = users.files.Rights(user, clientID, pattern)
+		if len(rights) > maxRightsBytes {
+			return ""
+		}
+		return rights
+	}
 	u := users.byLogin[login]
 	covers := func(subject string) bool { return server.SubjectMatchesFilter(pattern, subject) }
 	if len(u.deny) == 0 || slices.ContainsFunc(u.deny, covers) || (len(u.allow) > 0 && !slices.ContainsFunc(u.allow, covers)) {
@@ -83,11 +115,17 @@ func (users *DeviceUsers) AreSame(login, other string) bool {
 
 // IsDeleted reports whether an earlier configuration of this process had the user, and this one has not.
 func (users *DeviceUsers) IsDeleted(login string) bool {
+	if user, isOfFiles := users.fileUser(login); isOfFiles {
+		return users.removed[user]
+	}
 	return users.byLogin[users.byLogin[login].name].isDeleted
 }
 
 // Lacks reports whether this configuration lists all users, and not this one.
 func (users *DeviceUsers) Lacks(login string) bool {
+	if user, isOfFiles := users.fileUser(login); isOfFiles {
+		return !users.files.Knows(user)
+	}
 	u, isKnown := users.byLogin[login]
 	return u.isDeleted || (!isKnown && len(users.byLogin) > 0)
 }

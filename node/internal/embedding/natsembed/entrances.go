@@ -17,6 +17,7 @@ import (
 const (
 	ClientPort    = "clients"
 	MQTTPort      = "MQTT devices"
+	PlainMQTTPort = "MQTT devices without TLS"
 	WebSocketPort = "WebSocket clients"
 	LeafPort      = "leaf nodes"
 	GatewayPort   = "gateways"
@@ -51,6 +52,8 @@ type Port struct {
 	SharesCertificate bool
 	// AllowsPlain is the key allow_non_tls.
 	AllowsPlain bool
+	// IsReloaded says that a reload opens and closes the port, and not only a restart.
+	IsReloaded bool `json:",omitempty"`
 	// Demands names what the port asks of a client beyond TLS and a login, by the keys of nats.include.
 	Demands []string
 }
@@ -87,6 +90,9 @@ func EntrancesOf(cfg *config.Config) (Entrances, error) {
 	add(WebSocketPort, opts.Websocket.Host, opts.Websocket.Port, opts.Websocket.TLSConfig)
 	add(LeafPort, opts.LeafNode.Host, opts.LeafNode.Port, opts.LeafNode.TLSConfig)
 	add(GatewayPort, opts.Gateway.Host, opts.Gateway.Port, nil)
+	plainHost, plainNumber, _ := splitAddress(in.plainMQTT) // without an address the number is 0
+	add(PlainMQTTPort, plainHost, plainNumber, nil)
+	e.addMosquitto(in.mosquitto)
 	e.Uplinks = in.digestUplinks(cfg)
 	for _, remote := range in.remotes {
 		for _, url := range remote.URLs {
@@ -136,7 +142,11 @@ func (s *Server) Connections() (all []Connection) {
 	if clients, err := s.nats.Connz(&server.ConnzOptions{Limit: math.MaxInt32, Username: true}); err == nil { // it fails only for bad options
 		for _, c := range clients.Conns {
 			if c.Kind == "Client" && c.IP != "" {
-				all = append(all, Connection{Port: ports[c.Type], From: c.IP, User: c.AuthorizedUser, HasTLS: c.TLSVersion != ""})
+				conn := Connection{Port: ports[c.Type], From: c.IP, User: c.AuthorizedUser, HasTLS: c.TLSVersion != ""}
+				if conn.Port == MQTTPort && !conn.HasTLS && s.links.written.plainMQTT != "" {
+					conn.Port = PlainMQTTPort
+				}
+				all = append(all, conn)
 			}
 		}
 	}
@@ -153,5 +163,5 @@ func (s *Server) Connections() (all []Connection) {
 			}
 		}
 	}
-	return all
+	return append(all, s.mosquittoConnections()...)
 }

@@ -59,6 +59,10 @@ type included struct {
 	hasMQTTTable          bool // the MQTT port comes from the node's own configuration
 	mqttSharesCertificate bool // that port has the certificate of nats.tls
 
+	plainMQTT    string          // mqtt.plain_listen
+	mosquitto    *mqttport.Files // nil without mqtt.include
+	isNATSClosed bool            // see closeNATS
+
 	hasSitePort   bool   // the port for leaf nodes comes from the node's own configuration
 	uplinkAccount string // of the [hub] table; "" without one
 }
@@ -97,6 +101,7 @@ func readConfigured(cfg *config.Config, live bool) (*included, error) {
 	in.addUsers(cfg, complain)
 	mqttport.DenyCopies(in.options)
 	in.addSiteLinks(cfg, complain)
+	in.addMosquitto(cfg, complain)
 	if err != nil && in.options.AccountResolver != nil {
 		in.options.AccountResolver.Close()
 	}

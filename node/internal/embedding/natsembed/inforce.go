@@ -25,13 +25,14 @@ type InForce struct {
 }
 
 // InForce returns the present description, which the caller must not change. It is nil before Attach.
-func (s *Server) InForce() *InForce { return s.inForce.Load() }
+func (s *Server) InForce() *InForce { return withMosquitto(s.inForce.Load(), s.links.devices.Files()) }
 
 // noteInForce keeps the description of the options that the server has just taken, and logs their
 // warnings. The caller holds the keeper's lock, so no other reload runs.
 func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, certificates map[string]time.Time) {
 	uncovered := uncoveredAddress(opts, s.links.written.givenHosts) // the others keep giving the address of the start
-	warnings := health.Problems(health.Warning, health.OpenPort, openPorts(opts), exposedHTTP(opts, s.links.written.httpAddress))
+	open := openPorts(opts, s.links.written.plainMQTT)
+	warnings := health.Problems(health.Warning, health.OpenPort, open, exposedHTTP(opts, s.links.written.httpAddress))
 	warnings = append(warnings, health.Problems(health.Warning, health.CertificateNames, uncovered)...)
 	warnings = append(warnings, health.Problems(health.Warning, health.NoCertificate, s.links.written.missingCertificates(opts)...)...)
 	s.inForce.Store(&InForce{accounts, certificates, warnings})

@@ -41,6 +41,8 @@ type Options struct {
 	// of a socket then calls ServeDevices, which may run the loop. Any other caller calls WakeLoop, which must not block.
 	DeviceInputs           func(account string, inputs []device.Input)
 	ServeDevices, WakeLoop func()
+	// Version is that of the program.
+	Version string
 	// MaxUnreadBytes is bus.Options.MaxUnread for each link.
 	MaxUnreadBytes int
 	Logger         *slog.Logger
@@ -92,7 +94,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	if ignored := in.ignored(cfg); len(ignored) > 0 {
 		opts.Logger.Info("ignoring settings in nats.include: the node's own configuration sets the listen addresses, logging, storage and cluster", "settings", ignored)
 	}
-	for _, warning := range natsfile.RepeatedSettings(cfg.NATS.Include) {
+	for _, warning := range slices.Concat(natsfile.RepeatedSettings(cfg.NATS.Include), slices.Concat(in.mosquittoNotes())) {
 		opts.Logger.Warn("check the configuration", "note", warning)
 	}
 	ls := &Links{included: in, cluster: cfg.Cluster.Name, logger: opts.Logger, open: map[*accountLink]bool{}}

@@ -107,6 +107,7 @@ func isBasePath(base string) (valid bool) {
 func warnOfForeignAddresses(cfg *config.Config) {
 	warnOfForeignAddress(cfg, "nats.listen", "nats.listen", cfg.NATS.Listen)
 	warnOfForeignAddress(cfg, "mqtt.listen", "mqtt.listen", cfg.MQTT.Listen)
+	warnOfForeignAddress(cfg, "mqtt.plain_listen", "mqtt.plain_listen", cfg.MQTT.PlainListen)
 	warnOfForeignAddress(cfg, "monitor.listen", "monitor.listen", cfg.Monitor.Listen)
 	warnOfForeignAddress(cfg, "http.listen", "http.listen", cfg.HTTP.Listen)
 	warnOfForeignAddress(cfg, "cluster.listen", "the mesh address", cfg.Cluster.Listen)

@@ -1,6 +1,7 @@
 package natsembed
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"net"
@@ -8,12 +9,32 @@ import (
 	"time"
 
 	"holdfast/node/config"
+	"holdfast/node/internal/embedding/mqttport"
 	"holdfast/node/internal/embedding/natsprivate"
 )
 
 // addMQTTPort adds the table [mqtt] to the options, so that the port is like one of nats.include from here on.
 // It follows addClientPort, whose certificate it takes.
 func (in *included) addMQTTPort(cfg *config.Config, complain complainer) {
+	in.addMainMQTTPort(cfg, complain)
+	block := &in.options.MQTT
+	if block.Port != 0 {
+		block.TLSTimeout = cmp.Or(block.TLSTimeout, mqttport.HandshakeTimeout.Seconds())
+	}
+	const key = "mqtt.plain_listen"
+	in.plainMQTT = cfg.MQTT.PlainListen
+	switch {
+	case in.plainMQTT == "":
+	case block.Port == 0:
+		complain(key, "%s is a second port; for a single one, set mqtt.listen and mqtt.no_tls", key)
+	case keepsGateway(block.JsDomain, in.domain):
+		complain(key, "%s %s", key, needsBroker)
+	case mqttport.DemandsCertificates(block):
+		complain(key, "%s would admit devices without the client certificate that %s demands; remove one", key, cfg.NATS.Include)
+	}
+}
+
+func (in *included) addMainMQTTPort(cfg *config.Config, complain complainer) {
 	host, port, err := splitAddress(cfg.MQTT.Listen)
 	if err != nil {
 		return // there is no address, or config.Load reports the error

@@ -16,7 +16,8 @@ import (
 // openPorts returns a warning if other machines can connect without authentication, or else "". The
 // options are those of a server that has been created. Creating it fills in the default addresses, and
 // adds a no_auth_user if the system account is the only account.
-func openPorts(o *server.Options) string {
+func openPorts(o *server.Options, plainMQTT string) string {
+	plainHost, plainPort, _ := splitAddress(plainMQTT) // without an address the port is 0
 	hasUsers := hasLogins(o)
 	ws, mqtt, leaf := &o.Websocket, &o.MQTT, &o.LeafNode
 	var open []string
@@ -30,6 +31,7 @@ func openPorts(o *server.Options) string {
 		{"clients", o.Host, cmp.Or(o.Port, server.RANDOM_PORT), tlsUnless(o.AllowNonTLS, o.TLSConfig), false, ""},
 		{"WebSocket", ws.Host, ws.Port, ws.TLSConfig, ws.Username != "" || ws.Token != "", ws.NoAuthUser},
 		{"MQTT", mqtt.Host, mqtt.Port, mqtt.TLSConfig, mqtt.Username != "" || mqtt.Token != "", mqtt.NoAuthUser},
+		{"MQTT", plainHost, plainPort, nil, mqtt.Username != "" || mqtt.Token != "", mqtt.NoAuthUser},
 		{"leaf nodes", leaf.Host, leaf.Port, leaf.TLSConfig, leaf.Username != "" || leaf.Nkey != "" || len(leaf.Users) > 0, ""},
 	} {
 		address := net.JoinHostPort(l.host, strconv.Itoa(max(l.port, 0)))

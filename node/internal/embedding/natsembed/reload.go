@@ -72,7 +72,7 @@ func (r *Reload) ApplyIfChanged() error {
 	if err := r.server.nats.AccountResolver().Reload(); err != nil {
 		return fmt.Errorf("nats.include %s: read the directory of the resolver: %w", r.path, err)
 	}
-	return nil
+	return r.applyMosquitto()
 }
 
 // Apply changes the server, the links and the member's accounts. When it returns, clients of this node
@@ -106,7 +106,7 @@ func (r *Reload) Apply() (err error) {
 	if err != nil {
 		return fmt.Errorf("nats.include %s: %w", r.path, err)
 	}
-	return nil
+	return r.applyMosquitto()
 }
 
 // applyAccounts reloads a server whose accounts are in the file.

@@ -24,7 +24,7 @@ type Injector struct {
 	client         unsafe.Pointer
 	routing        reflect.Value // the client's state for one message
 	buffer         []byte
-	device         Record // zero before ActFor
+	hasDevice      bool
 	unflushedBytes int
 }
 
@@ -43,13 +43,33 @@ func (in *Injector) Sender() Sender { return Sender{in.client} }
 // ActFor makes the following messages those of a device, for inspectors and service imports.
 func (in *Injector) ActFor(r Record) {
 	l, d := layout(), deviceFields()
-	in.device = r
+	in.hasDevice = true
 	r.mutex().RLock()
 	defer r.mutex().RUnlock()
 	from, to := at[server.ClientOpts](r.client, l.opts), at[server.ClientOpts](in.client, l.opts)
 	to.Username, to.Nkey = from.Username, from.Nkey
 	*at[string](in.client, d.host) = *at[string](r.client, d.host)
 	*at[string](in.client, d.publicKey) = *at[string](r.client, d.publicKey)
+}
+
+// ActThrough calls ActFor.
+func (r Record) ActThrough(in *Injector) { in.ActFor(r) }
+
+// ActAs is ActFor for a device without a Record.
+func (in *Injector) ActAs(user, host string) {
+	d, opts := deviceFields(), at[server.ClientOpts](in.client, layout().opts)
+	in.hasDevice = true
+	opts.Username, opts.Nkey = user, ""
+	*at[string](in.client, d.host) = host
+	*at[string](in.client, d.publicKey) = ""
+}
+
+// MapSubject applies the mappings of an account.
+func MapSubject(a *server.Account, subject string) (mapped string) {
+	if Verified {
+		mapped, _ = selectMappedSubject(a, subject)
+	}
+	return mapped
 }
 
 // Publish routes a message. It may wait briefly for a slow subscriber, and for an inspector. Header is a whole block, or empty.
@@ -110,7 +130,7 @@ func (in *Injector) Flush() {
 	}
 	in.unflushedBytes = 0
 	// Only a device may wait again. Without one there is no sender to slow down, so the wills of all devices would pile up.
-	if in.device.client != nil {
+	if in.hasDevice {
 		*at[time.Duration](in.client, deviceFields().stalled) = 0
 	}
 }

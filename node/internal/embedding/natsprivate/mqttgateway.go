@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"strings"
 	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -29,9 +28,9 @@ func AcceptMQTT(s *server.Server, conn net.Conn) {
 	}
 }
 
-// DivertMQTTUpgrades gives a function the requests for MQTT that arrive at the WebSocket port of a running server. The
+// DivertUpgrades gives a function the requests that arrive at the WebSocket port of a running server. The
 // function also gets the server's own handler. The caller calls it once. Without that port it has no effect.
-func DivertMQTTUpgrades(s *server.Server, serve func(w http.ResponseWriter, r *http.Request, gateway http.Handler)) {
+func DivertUpgrades(s *server.Server, serve func(w http.ResponseWriter, r *http.Request, gateway http.Handler)) {
 	unlock := readLock(open(s, "websocket"))
 	web := *field[*http.Server](s, "websocket", "server")
 	unlock()
@@ -41,13 +40,7 @@ func DivertMQTTUpgrades(s *server.Server, serve func(w http.ResponseWriter, r *h
 	// The handler cannot be replaced while it serves. But this pattern is more specific than the server's, which is "/".
 	mux := web.Handler.(*http.ServeMux)
 	own, _ := mux.Handler(&http.Request{Method: http.MethodGet, URL: &url.URL{Path: "/"}})
-	mux.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.EscapedPath(), "/mqtt") {
-			serve(w, r, own)
-		} else {
-			own.ServeHTTP(w, r)
-		}
-	})
+	mux.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) { serve(w, r, own) })
 }
 
 // WebSocket is what the server has learnt from the request that began a WebSocket connection.

@@ -56,7 +56,7 @@ func versionsOf(files []string) (versions []version) {
 // Watch keeps the reports about the next start up to date, until done is closed. It may wait for the archive's disk.
 func (r *Reviewer) Watch(done <-chan struct{}) {
 	r.publishBoot()
-	if r.Origin().File == "" {
+	if origin := r.Origin(); origin.File == "" && origin.Overrides.Mosquitto == "" {
 		return
 	}
 	r.nextStart.watch(done, r.inspect)

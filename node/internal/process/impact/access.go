@@ -12,7 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"holdfast/internal/forecast"
+	"holdfast/internal/host/shell"
+	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
+	"holdfast/internal/mosquitto/conf"
 	"holdfast/node/config"
 )
 
@@ -23,9 +26,13 @@ func (c *comparison) harmsOfAccess() (harms []forecast.Harm) {
 	const format = noStartWhile + "its account cannot read %s; let its group read the file and enter the directories above it, " +
 		"or use a copy, as docs/operate/certificates.md does for certbot"
 	for _, file := range forbidden(c.next.Files) {
-		if unit.Runs(c.file) && unit.Mends(file) {
+		switch {
+		case unit.Runs(c.file) && unit.Mends(file):
 			harms = append(harms, c.harm(forecast.Notice, "the node can read %s only after `systemctl reload holdfast` or a start", file))
-		} else {
+		case slices.Contains(c.next.MosquittoFiles, file) && !sitepath.IsWithin(file, unit.ConfigDirectory()):
+			remedy := conf.SharingRemedy(shell.Path(file))
+			harms = append(harms, c.failedStart(forecast.Notice, noStartWhile+"its account cannot read %s; %s", file, remedy))
+		default:
 			harms = append(harms, c.failedStart(forecast.Notice, format, file))
 		}
 	}

@@ -30,13 +30,18 @@ func (c *comparison) harmsToClients() (harms []forecast.Harm) {
 			continue // harmsToSites also covers the sites that are offline
 		}
 		old, next := c.started.Entrances.Ports[conn.Port], c.next.Entrances.Ports[conn.Port]
+		event := "restart"
+		if applied := c.applied.Entrances.Ports[conn.Port]; applied.IsReloaded {
+			old, event = applied, "reload"
+		}
 		hasTLS := len(c.applied.Entrances.Ports[conn.Port].Chain) > 0
 		switch {
 		case next.Number == 0:
-			add(forecast.CutsOffClients, "after a restart, nothing listens for the %s that connect to %s; keep the port, or disconnect them first", conn.Port, addressOf(old))
+			add(forecast.CutsOffClients, "after a %s, nothing listens for the %s that connect to %s; keep the port, or disconnect them first",
+				event, conn.Port, addressOf(old))
 		case !bound.stillAccepts(old, next, conn):
-			add(forecast.CutsOffClients, "after a restart, the %s that connect to %s must connect to %s; correct the address, or disconnect them first",
-				conn.Port, addressOf(old), addressOf(next))
+			add(forecast.CutsOffClients, "after a %s, the %s that connect to %s must connect to %s; correct the address, or disconnect them first",
+				event, conn.Port, addressOf(old), addressOf(next))
 		case conn.HasTLS && len(next.Chain) == 0:
 			add(forecast.CutsOffClients, "the %s that demand TLS cannot connect again, because their port has no certificate any more", conn.Port)
 		case conn.HasTLS || len(next.Chain) == 0 || (old.AllowsPlain && next.AllowsPlain):

@@ -38,6 +38,7 @@ type Proposal struct {
 	StoreKeyFile                                string // may be ""
 
 	Files             []string          // the installed ones that a start reads, apart from systemd's credentials
+	MosquittoFiles    []string          `json:",omitempty"` // those that Mosquitto may need too
 	Listeners         map[string]string // see listenersOf
 	StreamingEntrance string            // see streamingEntranceOf
 	Queues            QueueLimits
@@ -88,6 +89,14 @@ func Describe(cfg *config.Config) (*Proposal, error) {
 		if !isCopy && !isCredential(file) {
 			p.Files = append(p.Files, absolute(file))
 		}
+	}
+	if parsed := cfg.Mosquitto(); parsed != nil {
+		for _, file := range parsed.Files {
+			p.MosquittoFiles = append(p.MosquittoFiles, absolute(file))
+		}
+	}
+	if overrides.Mosquitto != "" { // no TOML file names them
+		p.Files = append(p.Files, p.MosquittoFiles...)
 	}
 	p.Files = slices.Compact(slices.Sorted(slices.Values(p.Files)))
 	p.Authorities = readAuthorities(cfg)

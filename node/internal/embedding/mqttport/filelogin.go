@@ -1,0 +1,198 @@
+package mqttport
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"holdfast/internal/mosquitto/access"
+	"holdfast/internal/mosquitto/conf"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/internal/passwords"
+	"holdfast/node/internal/serving/broker/device"
+)
+
+var (
+	errListenerChanged = &packet.Error{Reason: packet.AdministrativeAction, Text: "a reload has changed or removed the listener"}
+	errWillForbidden   = &packet.Error{Reason: packet.NotAuthorized, Text: "a reload has taken the right to the topic of the will"}
+	errFull            = &packet.Error{Reason: packet.ServerBusy, Text: "max_connections or global_max_connections is reached"}
+)
+
+func notAuthorized(why string) *packet.Error {
+	return &packet.Error{Reason: packet.NotAuthorized, Text: why}
+}
+
+// fileLogin is the record of a device at a listener of the Files. This file admits the device, and filerights.go has its rights.
+type fileLogin struct {
+	link           *link
+	entrance       *entrance
+	user, clientID string // for the ACL
+	name, host     string // for operators and inspectors
+	willSubject    string // "" unless the broker keeps a will
+	claim          access.Claim
+	// password is kept because tools write a new hash for the same password. That must not disconnect the device.
+	password []byte
+
+	reviewing sync.Mutex
+	rights    atomic.Pointer[fileRights]
+	replies   []string // see MayReceive; only the loop uses the field
+}
+
+// logInByFiles may change the client ID and the keep-alive of the CONNECT.
+func (l *link) logInByFiles(e *entrance, files *Files, connect *packet.Login) error {
+	rules := files.at(e.socket)
+	f := &fileLogin{link: l, entrance: e, host: hostOf(l.conn.RemoteAddr().String()), password: bytes.Clone(connect.Password)}
+	f.claim = access.Claim{User: connect.User, HasPassword: connect.HasPassword}
+	if secured, hasTLS := l.conn.(*tls.Conn); hasTLS {
+		f.claim.Certificates = secured.ConnectionState().PeerCertificates
+	}
+	terms, err := agreeOnTerms(files, rules, connect)
+	if err != nil {
+		return err
+	}
+	user, hash, err := f.authenticate(rules, nil)
+	if err != nil {
+		return err
+	}
+	if rules.UserIsClientID {
+		if user == "" {
+			return notAuthorized("use_username_as_clientid needs a user name")
+		}
+		connect.ClientID, terms.HasRandomID = user, false
+	}
+	f.user, f.clientID, f.name = user, connect.ClientID, conf.LoginPrefix+user
+	rights := &fileRights{files: files, grants: rules.Grants(user, f.clientID), hash: hash}
+	f.rights.Store(rights)
+	if connect.Will != nil {
+		if subject, err := natsmap.Subject(connect.Will.Topic); err == nil && rights.grants.Permit(access.Write, subject) {
+			f.willSubject = subject
+		}
+	}
+	if !f.takePlace(files, rules) {
+		return errFull
+	}
+	l.meter = &l.port.meter
+	terms.System = l.meter
+	err = l.enter(f, files.Account, connect, device.Login{User: f.name, MaxInFlight: files.Limits.InFlight, File: terms})
+	if err == nil {
+		f.review() // a reload may have passed meanwhile
+	}
+	return err
+}
+
+// agreeOnTerms applies the limits of the file to a CONNECT.
+func agreeOnTerms(files *Files, rules *access.Listener, connect *packet.Login) (*device.FileTerms, error) {
+	limits := &files.Limits
+	terms := &device.FileTerms{MaxQoS: byte(rules.MaxQoS), RefusesRetained: limits.RefusesRetained}
+	terms.PacketBytes, terms.PayloadBytes = limits.PacketBytes, limits.PayloadBytes
+	if connect.ClientID == "" { // the patterns of the ACL need the ID before the broker would assign one
+		connect.ClientID = cmp.Or(rules.AutoIDPrefix, "auto-") + rand.Text()
+		terms.HasAssignedID, terms.HasRandomID = true, true
+	}
+	if most := uint16(limits.KeepAliveSeconds); most > 0 && (connect.KeepAlive == 0 || connect.KeepAlive > most) {
+		connect.KeepAlive, terms.KeepAliveSeconds = most, most
+	}
+	will := cmp.Or(connect.Will, &packet.Will{})
+	switch {
+	case len(rules.Versions) > 0 && !slices.Contains(rules.Versions, int(connect.Version)):
+		return nil, &packet.Error{Reason: packet.UnsupportedVersion, Text: "accept_protocol_versions lacks the device's version"}
+	case terms.HasAssignedID && rules.RefusesEmptyID:
+		return nil, &packet.Error{Reason: packet.ClientIDNotValid, Text: "the client ID is empty, and allow_zero_length_clientid is false"}
+	case terms.KeepAliveSeconds > 0 && connect.Version < packet.V5: // it cannot be told a shorter one
+		return nil, &packet.Error{Reason: packet.ClientIDNotValid, Text: "the device's keep-alive is 0 or exceeds max_keepalive"}
+	case !strings.HasPrefix(connect.ClientID, limits.ClientIDPrefix):
+		return nil, notAuthorized("the client ID does not begin with clientid_prefixes")
+	case limits.PayloadBytes > 0 && len(will.Payload) > limits.PayloadBytes:
+		return nil, &packet.Error{Reason: packet.PacketTooLarge, Text: "the will exceeds message_size_limit"}
+	}
+	return terms, applyFileTerms(terms, &packet.Packet{Type: packet.Publish, QoS: will.QoS, Retain: will.Retain})
+}
+
+// applyFileTerms refuses or changes a packet before the broker sees it.
+func applyFileTerms(terms *device.FileTerms, p *packet.Packet) error {
+	const retainNotSupported packet.Reason = 0x9a
+	switch {
+	case p.Type == packet.Publish && p.QoS > terms.MaxQoS:
+		return &packet.Error{Reason: packet.QoSNotSupported, Text: fmt.Sprintf("max_qos forbids a message with QoS %d", p.QoS)}
+	case p.Type == packet.Publish && p.Retain && terms.RefusesRetained:
+		return &packet.Error{Reason: retainNotSupported, Text: "retain_available forbids a retained message"}
+	}
+	for i := range p.Filters {
+		p.Filters[i].QoS = min(p.Filters[i].QoS, terms.MaxQoS)
+	}
+	return nil
+}
+
+// authenticate takes the hash that the password is known to match, or nil.
+func (f *fileLogin) authenticate(rules *access.Listener, verified *passwords.Hash) (user string, hash *passwords.Hash, err error) {
+	user, hash, err = rules.Identify(f.claim)
+	if err != nil {
+		return "", nil, notAuthorized(err.Error())
+	}
+	if hash != nil && (verified == nil || !hash.Equal(*verified)) {
+		err = passwords.Verify(*hash, f.password, passwords.CallerAt(f.link.conn))
+	}
+	if errors.Is(err, passwords.ErrWrong) {
+		err = notAuthorized(err.Error())
+	}
+	return user, hash, err
+}
+
+// takePlace counts the connection until LogOut, unless that would exceed a limit.
+func (f *fileLogin) takePlace(files *Files, rules *access.Listener) (hasPlace bool) {
+	p := f.link.port
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	isReached := func(count, limit int) bool { return limit > 0 && count >= limit }
+	if isReached(f.entrance.logins, rules.MaxConnections) || isReached(p.fileLogins, files.Limits.Connections) {
+		return false
+	}
+	f.entrance.logins++
+	p.fileLogins++
+	p.meter.logins.Add(1)
+	return true
+}
+
+func (f *fileLogin) LogOut() {
+	p := f.link.port
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f.entrance.logins--
+	p.fileLogins--
+}
+
+// review gives the login the rights of the present Files, or ends its link.
+func (f *fileLogin) review() {
+	f.reviewing.Lock()
+	defer f.reviewing.Unlock()
+	old, files := f.rights.Load(), f.link.port.Files()
+	if files == old.files {
+		return
+	}
+	rules := files.at(f.entrance.socket)
+	if rules == nil || files.Account != old.files.Account || (rules.TLSConfig == nil) != (f.link.tcp != nil) {
+		f.link.end(errListenerChanged)
+		return
+	}
+	user, hash, err := f.authenticate(rules, old.hash)
+	next := &fileRights{files: files, grants: rules.Grants(f.user, f.clientID), hash: hash}
+	if f.willSubject != "" && !next.grants.Permit(access.Write, f.willSubject) {
+		f.link.end(errWillForbidden) // the leader has the will, and would publish it if this node died
+	}
+	switch {
+	case err != nil:
+		f.link.end(notAuthorized("after a reload, " + err.Error()))
+	case user != f.user || (rules.UserIsClientID && f.clientID != user):
+		f.link.end(errListenerChanged)
+	default:
+		f.rights.Store(next)
+	}
+}

@@ -1,0 +1,92 @@
+package mqttport
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/mosquitto/access"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/passwords"
+	"holdfast/node/internal/embedding/natsprivate"
+)
+
+// fileRights are what one version of the Files gives to a login.
+type fileRights struct {
+	files  *Files
+	grants access.Grants
+	hash   *passwords.Hash // that the password matches; nil if the login needs none
+}
+
+// internalPrefixes begin the subjects of inboxes, APIs, buckets, object stores, site links and NATS Streaming. Whoever wrote
+// an ACL for Mosquitto did not mean to grant those.
+var internalPrefixes = []string{
+	"$JS.", "$JSC.", "$NRG.", "$MQTT.", "$HOLDFAST.", "$KV.", "$O.", "$OBJ.", "$GR.", "$SRV.", "$SYS", "$share",
+	"_INBOX", privateInboxes, "_R_.", "_GR_.", "_SITE.", "_STAN.",
+}
+
+const (
+	privateInboxes = "_REPLY."
+	// systemTopics are Mosquitto's part of $SYS. The broker lets devices publish only the state of a bridge there.
+	systemTopics = "$SYS.broker."
+	// maxReplies bounds the requests of NATS clients to which a device may still respond.
+	maxReplies = 256
+)
+
+func (r *fileRights) isInternal(subject string) bool {
+	begins := func(prefix string) bool { return strings.HasPrefix(subject, prefix) }
+	if (begins("$") || begins("_")) && slices.ContainsFunc(internalPrefixes, begins) {
+		return !begins(systemTopics)
+	}
+	return slices.ContainsFunc(r.files.Internal, begins)
+}
+
+func (f *fileLogin) Resolve(subject string) (mapped string, allowed bool) {
+	r, a := f.rights.Load(), f.link.router.attachment()
+	if a == nil || !r.grants.Permit(access.Write, subject) {
+		return "", false
+	}
+	if r.isInternal(subject) {
+		at := slices.Index(f.replies, subject)
+		if at >= 0 {
+			f.replies = slices.Delete(f.replies, at, at+1)
+		}
+		return subject, at >= 0
+	}
+	mapped = natsprivate.MapSubject(a.account, subject)
+	return mapped, mapped == subject || !r.isInternal(mapped)
+}
+
+// MaySubscribe grants whatever the ACL says, as Mosquitto does. But the mere interest in an internal subject would disturb NATS clients.
+func (f *fileLogin) MaySubscribe(pattern, _ string) bool {
+	return strings.HasPrefix(pattern, "$SYS") || !f.rights.Load().isInternal(pattern)
+}
+
+// MayReceive lets the device respond once to the inbox of a request, as far as its ACL covers that topic.
+func (f *fileLogin) MayReceive(subject, _, reply string) bool {
+	r := f.rights.Load()
+	if r.isInternal(subject) || !r.grants.Permit(access.Read, subject) {
+		return false
+	}
+	if natsmap.IsInbox(reply) || strings.HasPrefix(reply, privateInboxes) {
+		f.replies = append(f.replies[max(len(f.replies)+1-maxReplies, 0):], strings.Clone(reply))
+	}
+	return true
+}
+
+func (f *fileLogin) IsResponse(mapped string) bool {
+	return f.rights.Load().isInternal(mapped) && mapped[0] == '_'
+}
+
+func (f *fileLogin) ActThrough(injector *natsprivate.Injector) { injector.ActAs(f.name, f.host) }
+
+func (f *fileLogin) Limits() (payloadBytes, subscriptions int) {
+	return int(natsprivate.CurrentOptions(f.link.port.nats.Load()).MaxPayload), 0
+}
+
+// The reports of the NATS server do not list such a login.
+
+func (*fileLogin) Count(int, int, time.Time) {}
+func (*fileLogin) NoteActivity(time.Time)    {}
+func (*fileLogin) List(_, _ string)          {}
+func (*fileLogin) Unlist(_, _ string)        {}

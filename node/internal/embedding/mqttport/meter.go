@@ -1,0 +1,48 @@
+package mqttport
+
+import (
+	"sync/atomic"
+	"time"
+
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
+)
+
+// meter implements device.System for the listeners of the Files.
+type meter struct {
+	port           *Port
+	started        time.Time
+	logins         atomic.Uint64
+	received, sent flow
+}
+
+type flow struct{ bytes, packets, publishes atomic.Uint64 }
+
+// add takes whole packets.
+func (f *flow) add(raw []byte) {
+	var packets, publishes uint64
+	for rest := raw; len(rest) > 0; rest = rest[firstPacketBytes(rest):] {
+		packets++
+		if packet.Type(rest[0]>>4) == packet.Publish {
+			publishes++
+		}
+	}
+	f.bytes.Add(uint64(len(raw)))
+	f.packets.Add(packets)
+	f.publishes.Add(publishes)
+}
+
+func (f *flow) sample() device.Flow {
+	return device.Flow{Bytes: f.bytes.Load(), Packets: f.packets.Load(), Publishes: f.publishes.Load()}
+}
+
+func (m *meter) Sample() device.Traffic {
+	traffic := device.Traffic{
+		Version: m.port.opts.Version, UptimeSeconds: int(time.Since(m.started).Seconds()),
+		Logins: m.logins.Load(), Received: m.received.sample(), Sent: m.sent.sample(),
+	}
+	if files := m.port.Files(); files != nil {
+		traffic.IntervalSeconds = files.Limits.SystemSeconds
+	}
+	return traffic
+}

@@ -1,0 +1,232 @@
+package natsembed
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/mosquitto/access"
+	"holdfast/internal/mosquitto/conf"
+	"holdfast/internal/sites/sitereport"
+	"holdfast/mesh/transport"
+	"holdfast/node/config"
+	"holdfast/node/internal/embedding/mqttport"
+)
+
+const (
+	mosquittoKey = "mqtt.include"
+	// maxRaisedPayload bounds the max_payload that Mosquitto's keys bring about. Sites often write 256 MB for "no limit".
+	maxRaisedPayload = 8 << 20
+	// envelopeBytes leave space for a topic and the headers beside a payload.
+	envelopeBytes = 16 << 10
+
+	lockedUser = "(nobody)"
+	// lockedHash has the form of bcrypt, and matches no password.
+	lockedHash = "$2a$04$locked"
+)
+
+// addMosquitto reads the files that mqtt.include names. It follows all that adds users to the options.
+func (in *included) addMosquitto(cfg *config.Config, complain complainer) {
+	parsed := cfg.Mosquitto()
+	if parsed == nil {
+		return
+	}
+	switch {
+	case keepsGateway(in.options.MQTT.JsDomain, in.domain):
+		complain(mosquittoKey, "mqtt.include %s", needsBroker)
+		return
+	case in.hasOperator():
+		complain(mosquittoKey, "mqtt.include does not work in operator mode, where JWTs define all users; remove one of the two")
+		return
+	case slices.ContainsFunc(in.options.Users, func(u *server.User) bool { return strings.HasPrefix(u.Username, conf.LoginPrefix) }):
+		complain(mosquittoKey, "the names that begin with %q are for the users of mqtt.include; rename that user in %s",
+			conf.LoginPrefix, cfg.NATS.Include)
+	}
+	rules, problems := access.Load(parsed)
+	for _, problem := range problems {
+		complain(mosquittoKey, "%v", problem)
+	}
+	account := in.accountOfMosquitto(cfg, complain)
+	if rules == nil || account == "" {
+		return
+	}
+	in.mosquitto = &mqttport.Files{Rules: rules, Account: account, Internal: configuredInternals(cfg)}
+	in.raiseMaxPayload(&parsed.Limits)
+	if parsed.RestrictsAccess() && !cfg.MQTT.OpenNATS {
+		in.closeNATS(cfg, complain)
+	}
+}
+
+const needsBroker = "needs Holdfast's own broker, but this node keeps the MQTT gateway of the NATS server; " +
+	"remove js_domain from the block mqtt of nats.include, and use the tested version of that server"
+
+// accountOfMosquitto returns "" after a complaint.
+func (in *included) accountOfMosquitto(cfg *config.Config, complain complainer) string {
+	var names []string
+	for _, a := range in.served() {
+		names = append(names, a.name)
+	}
+	switch {
+	case slices.Contains(names, cfg.MQTT.Account):
+		return cfg.MQTT.Account
+	case len(names) == 1 && cfg.MQTT.Account == "":
+		return names[0]
+	case len(names) == 0:
+		complain(mosquittoKey, "mqtt.include needs an account with JetStream; enable it in %s", cfg.NATS.Include)
+	default:
+		complain("mqtt.account", "mqtt.account must name the account of the devices of mqtt.include: one of %s", strings.Join(names, ", "))
+	}
+	return ""
+}
+
+// configuredInternals returns the prefixes of the internal subjects that look like ordinary ones.
+func configuredInternals(cfg *config.Config) []string {
+	prefixes := []string{sitereport.DefaultPrefix + "."}
+	if cfg.Fleet != nil && cfg.Fleet.Subject != "" {
+		prefixes = append(prefixes, cfg.Fleet.Subject+".")
+	}
+	if cfg.Stan != nil && cfg.Stan.DiscoverPrefix != "" {
+		prefixes = append(prefixes, cfg.Stan.DiscoverPrefix+".")
+	}
+	return prefixes
+}
+
+// largestMessage returns 0 if the file has no limit.
+func largestMessage(limits *conf.Limits) int {
+	return min(cmp.Or(limits.PacketBytes, limits.PayloadBytes), cmp.Or(limits.PayloadBytes, limits.PacketBytes))
+}
+
+func (in *included) raiseMaxPayload(limits *conf.Limits) {
+	needed := min(largestMessage(limits)+envelopeBytes, maxRaisedPayload)
+	if in.options.MaxPayload == 0 && needed > server.MAX_PAYLOAD_SIZE {
+		in.options.MaxPayload = int32(needed)
+		in.files = in.files.with(fmt.Sprint("max_payload ", needed))
+	}
+}
+
+// closeNATS keeps the server's ports and the HTTP API from becoming a way around the file. A server admits everybody while it
+// has no user, so it gets one as whom nobody can log in.
+func (in *included) closeNATS(cfg *config.Config, complain complainer) {
+	opts := in.options
+	hasOnlySystemAccount := len(in.accounts) == 1 && in.accounts[0].name == in.systemAccount()
+	if hasOnlySystemAccount && !in.hasAuthorization && opts.NoAuthUser == "" {
+		complain(mosquittoKey, "%s has only the system account, so NATS clients would get round mqtt.include without a password; "+
+			"add an empty block to it: authorization {}", cfg.NATS.Include)
+	}
+	if len(opts.Users)+len(opts.Nkeys) == 0 && opts.Username == "" && opts.Authorization == "" {
+		opts.Users = []*server.User{{Username: lockedUser, Password: lockedHash}}
+		in.files = in.files.with(lockedHash)
+		in.isNATSClosed = true
+	}
+}
+
+// mosquittoNotes returns what the operator should know about valid files.
+func (in *included) mosquittoNotes() (notes, warnings []string) {
+	files := in.mosquitto
+	if files == nil {
+		return nil, nil
+	}
+	if in.isNATSClosed {
+		notes = append(notes, "mqtt.include restricts access, so the NATS port and the HTTP API admit nobody; "+
+			"add a [[user]] for them, or set open_nats = true in [mqtt]")
+	}
+	if largest := largestMessage(&files.Limits); largest == 0 || largest > in.maxPayload() {
+		notes = append(notes, fmt.Sprintf("an MQTT message may have %d bytes, and Mosquitto accepts larger ones; "+
+			"max_packet_size raises that limit to at most 8 MB, and max_payload in nats.include overrides it", in.maxPayload()))
+	}
+	for _, warning := range files.Warnings {
+		warnings = append(warnings, warning.Error())
+	}
+	for _, l := range files.Listeners {
+		if l.AllowsAnonymous && !l.ACLFile.IsSet() && !l.TLS.RequiresCertificate && !transport.Loopback(l.Address()) {
+			warnings = append(warnings, l.Start.Problemf("anybody on the network can read and publish all topics at port %d", l.Port).Error())
+		}
+	}
+	return notes, warnings
+}
+
+func (in *included) noteMosquitto(cfg *config.Config) {
+	notes, warnings := in.mosquittoNotes()
+	for _, text := range notes {
+		cfg.Note(mosquittoKey, "%s", text)
+	}
+	for _, text := range warnings {
+		cfg.Warn(mosquittoKey, "%s", text)
+	}
+	if in.mosquitto != nil {
+		for _, l := range in.mosquitto.Listeners {
+			warnOfForeignAddress(cfg, mosquittoKey, "the address of "+l.Start.Place(), l.Address())
+		}
+	}
+}
+
+// applyMosquitto needs no reload of the server, so a new password disturbs no NATS client.
+func (r *Reload) applyMosquitto() error {
+	ls, in := r.server.links, r.next.included
+	if in.mosquitto == nil && ls.devices.Files() == nil {
+		return nil
+	}
+	r.locked(func() { ls.deviceUsers.Store(newDeviceUsers(in, ls.DeviceUsers())) })
+	return ls.devices.SetFiles(in.mosquitto)
+}
+
+// withMosquitto adds the files, which change without the server. Both arguments may be nil.
+func withMosquitto(ofServer *InForce, files *mqttport.Files) *InForce {
+	if ofServer == nil || files == nil {
+		return ofServer
+	}
+	all := *ofServer
+	if files.Digest != "" {
+		all.Accounts.Full = digest([]any{all.Accounts.Full, files.Digest})
+	}
+	all.Certificates = maps.Clone(all.Certificates)
+	note := func(key string, end time.Time) {
+		if known, has := all.Certificates[key]; !end.IsZero() && (!has || end.Before(known)) {
+			all.Certificates[key] = end
+		}
+	}
+	for _, l := range files.Listeners {
+		note("mosquitto.crlfile", l.RevocationsEnd())
+		if l.TLSConfig != nil {
+			note("mosquitto.certfile", l.TLSConfig.Certificates[0].Leaf.NotAfter)
+		}
+	}
+	return &all
+}
+
+// portName leaves out the host where it can, so that a listener keeps its name when its host changes. files may be nil.
+func portName(files *mqttport.Files, socket conf.Socket) string {
+	if files != nil {
+		first := slices.IndexFunc(files.Listeners, func(l *access.Listener) bool { return l.Port == socket.Port })
+		if first >= 0 && files.Listeners[first].Socket != socket {
+			return MQTTPort + " of " + socket.Address()
+		}
+	}
+	return fmt.Sprintf("%s of port %d", MQTTPort, socket.Port)
+}
+
+func (e *Entrances) addMosquitto(files *mqttport.Files) {
+	if files == nil {
+		return
+	}
+	for _, l := range files.Listeners {
+		port := Port{Host: l.Host, Number: l.Port, IsReloaded: true}
+		if l.TLSConfig != nil {
+			port.Chain = l.TLSConfig.Certificates[0].Certificate
+		}
+		e.Ports[portName(files, l.Socket)] = port
+	}
+}
+
+func (s *Server) mosquittoConnections() (all []Connection) {
+	files := s.links.devices.Files()
+	for _, c := range s.links.devices.FileConnections() {
+		all = append(all, Connection{Port: portName(files, c.Socket), From: c.Host, HasTLS: c.HasTLS, User: c.User})
+	}
+	return all
+}
