@@ -10,6 +10,7 @@ const titles = {
   lost_messages: "Consumers have lost messages",
   mqtt_lost_messages: "MQTT clients have lost messages",
   refused_messages: "Streams have refused messages",
+  mqtt_failed_logins: "MQTT devices cannot connect",
   mqtt_refused: "MQTT clients were refused",
   refused_device: "MQTT clients are held up",
   will_lose_messages: "Unread messages will be lost",

@@ -30,6 +30,7 @@ const (
 
 	MQTTLost         = "mqtt_lost_messages"
 	MQTTRefused      = "mqtt_refused"
+	MQTTFailedLogins = "mqtt_failed_logins"
 	MQTTQueueFilling = "mqtt_queue_filling"
 	MQTTStranded     = "mqtt_stranded_messages"
 )

@@ -52,8 +52,8 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 		"use QoS 1 for messages that a stream must not miss"),
 	mqttlog.RetainedLimit: always("remove retained messages by publishing an empty retained message to their topics, or " + raiseQueueLimits +
 		", from which the limits of retained messages follow"),
-	mqttlog.BadPacket: always("correct the client, or raise max_payload if its message is too large; a client repeats such a message " +
-		"at each connect, so nothing behind it arrives; `holdfast losses` names the fault"),
+	mqttlog.BadPacket: always("correct the client, or raise max_payload or the limit of mqtt.include if its message is too large; " +
+		"a client repeats such a message at each connect, so nothing behind it arrives; `holdfast losses` names the fault"),
 	mqttlog.SubscriptionLimit: always("let the client use wildcards instead of many filters, or raise max_subscriptions if it is set"),
 }
 

@@ -27,6 +27,8 @@ type Sample struct {
 	StoppedMirrors []Mirror
 	// RefusedInboxes has the users whose clients were lately refused the default inbox prefix at this member.
 	RefusedInboxes []string
+	// FailingDevices are those of this member, the oldest first.
+	FailingDevices []FailingDevice
 }
 
 // Watcher follows the samples of one member. It keeps a few numbers for each consumer that has work or a loss.
@@ -38,6 +40,7 @@ type Watcher struct {
 	space   spaceHistory
 	backups backups
 	inboxes condition
+	logins  condition
 	sites   siteLimits
 	mirrors stoppedMirrors
 	origin  time.Time // the date at which Elapsed was 0
@@ -91,6 +94,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.backups.observe(s, w.member, add)
 	w.observeArchives(s, add)
 	w.observeInboxes(s, add)
+	w.observeLogins(s, add)
 	w.sites.observe(s, add)
 	w.mirrors.observe(s, add)
 	list := all.list()

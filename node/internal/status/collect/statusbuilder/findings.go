@@ -85,6 +85,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.FreeSpace(s), Archives: o.archiveFindings(s)}
 	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
 		sample.RefusedInboxes, sample.StoppedMirrors = upkeep.refusedInboxes, stoppedMirrors(upkeep.listed)
+		sample.FailingDevices = upkeep.failingDevices
 	}
 	for _, d := range o.member.HeldUpDevices() {
 		d.Account = cmp.Or(d.Account, server.DEFAULT_GLOBAL_ACCOUNT)

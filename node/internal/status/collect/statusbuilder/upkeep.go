@@ -13,6 +13,7 @@ import (
 	"holdfast/node/internal/process/certs"
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/status/collect/peerreport"
+	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
 )
 
@@ -53,6 +54,7 @@ type upkeepSample struct {
 	deployment     string // ID
 	warnings       []health.Problem
 	refusedInboxes []string // see natsembed.Server.RefusedInboxes
+	failingDevices []findings.FailingDevice
 }
 
 // meshExpiry caches the expiry of the member's certificate. The goroutine that samples owns it.
@@ -95,6 +97,9 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	s := &upkeepSample{backlog: backlog, accounts: inForce.Accounts.Names, warnings: inForce.Warnings, refusedInboxes: srv.RefusedInboxes()}
 	if authenticated {
 		s.accounts = inForce.Accounts.Full
+	}
+	for _, failure := range srv.FailingDevices() {
+		s.failingDevices = append(s.failingDevices, findings.FailingDevice(failure))
 	}
 	s.deployment = u.deployment.current()
 	s.sources, s.listed = nodestatus.SumUpSources(sources)
