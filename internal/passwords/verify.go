@@ -19,11 +19,12 @@ var (
 // maxRemembered bounds the remembered hashes. Only the operator adds hashes, but reloads leave old ones behind.
 const maxRemembered = 200_000
 
-var shared = sync.OnceValue(func() *verifier { return newVerifier(runtime.GOMAXPROCS(0)) })
+// shared counts the processors before a node raises GOMAXPROCS for its blocked threads.
+var shared = newVerifier(min(runtime.GOMAXPROCS(0), runtime.NumCPU()))
 
 // Verify returns nil if the password matches the hash. It may wait for long, and is safe for concurrent use.
 func Verify(hash Hash, password []byte, from Caller) error {
-	return shared().verify(hash, password, from)
+	return shared.verify(hash, password, from)
 }
 
 // verifier remembers the results of the hashes that its queue has run.

@@ -38,7 +38,7 @@ var nodeLayers = map[string]layer{
 		embedding + "mqttport", serving + "broker/device", "internal/mqtt/mqttlog", "internal/mqtt/topictree",
 		"internal/header", "internal/host/ports", "internal/mosquitto/access", "internal/mosquitto/conf", "internal/sites/sitereport",
 	}},
-	embedding + "natsprivate": {imports: []string{"internal/mqtt/natsmap"}},
+	embedding + "natsprivate": {imports: []string{"internal/mqtt/natsmap", "internal/passwords"}},
 	embedding + "mqttport": {imports: []string{
 		"internal/header", "internal/host/ports", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/bus", embedding + "natsprivate", serving + "broker/device",
 		"internal/sites/sitelink", "internal/host/printable", "internal/mosquitto/access", "internal/mosquitto/conf", "internal/passwords",

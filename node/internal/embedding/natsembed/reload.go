@@ -222,7 +222,7 @@ func (r *Reload) reloadServer() error {
 	setUnreloadable(srv, r.next.options)
 	next := r.options(natsprivate.CurrentOptions(srv))
 	certificates := certificateEnds(next)
-	if err := r.server.withSiteTables(r.next.siteTables, func() error { return srv.ReloadOptions(next) }); err != nil {
+	if err := r.server.withSiteTables(r.next.siteTables, func() error { return r.server.passwords.Reload(next) }); err != nil {
 		setUnreloadable(srv, before)
 		return err
 	}

@@ -35,6 +35,8 @@ type Server struct {
 	remotes    atomic.Pointer[[]*server.RemoteLeafOpts] // see remotesInForce; nil before the first reload
 	// applied describes the files of the start or of the last reload. The keeper's lock guards it.
 	applied fingerprint
+
+	passwords *natsprivate.PasswordGuard
 }
 
 // Start starts the server that the links were prepared for. The caller must then call Attach,
@@ -63,6 +65,7 @@ func Start(links *Links) (*Server, error) {
 	log.verifiesHubs = links.included.uplinkAccount != "" && len(links.included.remotes) == 1
 	log.inboxes.logger = links.logger
 	s := &Server{nats: srv, log: log, links: links, admitsLate: late, applied: links.included.files}
+	s.passwords = natsprivate.GuardPasswords(srv)
 	s.followUsers(links.included)
 	serveSites, err := s.openGate()
 	var takeOverMQTT func(*server.Server) error

@@ -48,6 +48,9 @@ type (
 	}
 )
 
+//go:linkname processClientOrLeafAuthentication github.com/nats-io/nats-server/v2/server.(*Server).processClientOrLeafAuthentication
+func processClientOrLeafAuthentication(s *server.Server, c *client, opts *server.Options, isReload bool) (authorized bool)
+
 // The rest serves MQTT devices.
 
 //go:linkname createMQTTClient github.com/nats-io/nats-server/v2/server.(*Server).createMQTTClient

@@ -95,11 +95,15 @@ func newClient(s *server.Server, kind int, prepare func(c reflect.Value)) reflec
 	return c
 }
 
-// standIn takes the place of a socket in a client. It has only the address.
+// standIn takes the place of a socket in a client. It neither reads nor writes.
 type standIn struct {
 	address net.Addr
-	closed  func() // may be nil
+	socket  net.Conn // may be nil
+	closed  func()   // may be nil
 }
+
+// NetConn lets passwords.CallerAt see that a device has hung up.
+func (s *standIn) NetConn() net.Conn { return s.socket }
 
 func (s *standIn) Read([]byte) (int, error)         { return 0, net.ErrClosed }
 func (s *standIn) Write(b []byte) (int, error)      { return len(b), nil }
@@ -123,7 +127,7 @@ type Credentials struct {
 	ClientID, User, Password string
 }
 
-// The errors of LogIn.
+// The errors of LogIn, besides passwords.ErrBusy and passwords.ErrHungUp.
 var (
 	ErrNotAuthorized      = errors.New("the login is wrong") // the server has logged it
 	ErrTooManyConnections = errors.New("max_connections of the server or the account is reached")
@@ -150,7 +154,7 @@ func LogIn(s *server.Server, from Credentials, closed func()) (Record, error) {
 		if from.WebSocket != nil {
 			*(**websocket)(open(c, "ws").Addr().UnsafePointer()) = from.WebSocket.state
 		}
-		*field[net.Conn](c, "nc") = &standIn{from.Conn.RemoteAddr(), closed}
+		*field[net.Conn](c, "nc") = &standIn{address: from.Conn.RemoteAddr(), socket: from.Conn, closed: closed}
 		if hasTLS {
 			*field[net.Conn](c, "nc") = secured // the server finds certificates only in this type
 		}
@@ -170,13 +174,20 @@ func LogIn(s *server.Server, from Credentials, closed func()) (Record, error) {
 			r.setFlags(connectReceived)
 			return r, nil
 		}
+		if err := loginError(c); isUnchecked(err) {
+			return Record{}, err
+		}
 		authViolation((*client)(r.client))
 	}
-	defer readLock(c)()
-	if errors.Is(*field[error](c, "authErr"), server.ErrTooManyAccountConnections) {
+	if errors.Is(loginError(c), server.ErrTooManyAccountConnections) {
 		return Record{}, ErrTooManyConnections
 	}
 	return Record{}, ErrNotAuthorized
+}
+
+func loginError(c reflect.Value) error {
+	defer readLock(c)()
+	return *field[error](c, "authErr")
 }
 
 // enlist adds the record to the server's clients, or closes it.
