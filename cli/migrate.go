@@ -29,7 +29,7 @@ type migrateSource struct {
 func migrateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "migrate",
-		Short: "Copy streams and consumers from JetStream or NATS Streaming",
+		Short: "Copy the data of JetStream, NATS Streaming or Mosquitto",
 		Long: `Copy all streams and consumers of one account into a running Holdfast cluster, with
 their sequences, times and unacknowledged messages. The source is a running
 nats-server 2.9 or later, the store of a stopped one, a backup from before 2.15,
@@ -38,11 +38,19 @@ or a NATS Streaming cluster. Nothing is deleted or acknowledged at the source.
 Run the command once while the applications work, then stop them and run it again.
 The second run copies only what has changed. Each run ends by comparing both sides,
 and exits with 1 if they differ. A stream that has other messages at the target is
-left untouched.`,
+left untouched.
+
+With --from-mosquitto, import the retained messages, sessions, subscriptions and
+queued messages of a stopped Mosquitto, and the backlogs of its bridges. All of it
+is imported or nothing, and mosquitto.db stays as it is. Run the command on the
+target's machine, before any device connects. For "holdfast run", do that before the
+first start, with the same --config or --store. The service or a cluster must run,
+but without mqtt.include; use the leader's machine, and add that key afterwards.`,
 		Example: `  holdfast migrate --from nats://old:4222 --server nats://new:4222 --dry-run
   holdfast migrate --from tls://old:4222 --from-creds old.creds --server tls://new:4222 --creds new.creds
   holdfast migrate --from-store /var/lib/nats --server nats://new:4222
-  holdfast migrate --from nats://old:4222 --stan-cluster prod --stan-monitor http://old:8222 --server nats://new:4222`,
+  holdfast migrate --from nats://old:4222 --stan-cluster prod --stan-monitor http://old:8222 --server nats://new:4222
+  holdfast migrate --from-mosquitto /etc/mosquitto/mosquitto.conf`,
 	}
 	connect, flags := serverFlags(cmd), cmd.Flags()
 	var from migrateSource
@@ -60,7 +68,14 @@ left untouched.`,
 	flags.StringVar(&from.stan.DiscoverPrefix, "stan-discover-prefix", "_STAN.discover", "its discover `PREFIX`")
 	_ = cmd.MarkFlagDirname("from-store") // fails only for an unknown flag
 	dryRun := flags.Bool("dry-run", false, "print what would be copied, and change nothing")
+	mosquitto := mosquittoFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := mosquitto.checkFlags(cmd); err != nil {
+			return err
+		}
+		if mosquitto.source != "" {
+			return mosquitto.run(cmd, *dryRun)
+		}
 		if err := from.check(); err != nil {
 			return err
 		}
@@ -100,7 +115,7 @@ func (f *migrateSource) check() error {
 	case f.stan.ClusterID != "" && f.url == "":
 		return usagef("NATS Streaming must be running; name its NATS server with --from")
 	case (f.url == "") == (f.store == ""):
-		return usagef("name the source with either --from or --from-store")
+		return usagef("name the source with either --from or --from-store, or with --from-mosquitto")
 	case f.account != "" && f.store == "":
 		return usagef("--from-account needs --from-store; with --from, the credentials choose the account")
 	}

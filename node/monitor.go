@@ -38,6 +38,7 @@ func (n *Node) addRoutes(monitor *monitor.Monitor) {
 	monitor.ServeDefinitions(definitionPages{n})
 	monitor.ServeStreams(streamPages{n})
 	monitor.ServeSessions(n.sessionPages())
+	monitor.ServeImports(n.importDatabase)
 	monitor.ServeReloads(reloadPages{Reviewer: n.reviewer, reloader: n.reloader})
 	var backups http.Handler = backup.NewHandler(n.beginBackup, n.logger)
 	if n.keys.Current != nil {

@@ -96,6 +96,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		return nil, advised(refusal(err), cfg.Name)
 	}
 	identity, meshAddress := n.member.Identity(), n.environment.session.transport.Addr() // before the loop owns them
+	n.noteUnimportedDatabase()
 	n.peers.WatchCertificate()
 	go n.reviewer.Watch(n.done)
 	go n.run()

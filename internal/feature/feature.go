@@ -86,6 +86,8 @@ const (
 	ReleasedIDs  = 9 // command: a converted MQTT session releases the packet IDs that the gateway may have left open
 	EarlyPlaces  = 9 // delivery: an uncommitted ack frees its place below MaxAckPending for an early delivery
 
+	ImportedSessions = 9 // command: a queued message of Mosquitto keeps its packet ID, its flag RETAIN and its subscription identifier
+
 	DeviceRules   = 9 // command and delivery: streams feed connected MQTT sessions too, and wills and QoS 0 keep their order
 	FeedingCopies = 9 // command: a source or mirror gives its messages to MQTT clients
 	SharedQueues  = 9 // command: MQTT sessions with one filter share its list of messages
@@ -146,6 +148,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	9: {
 		"stores and backups get the formats of release 0.9",
 		"the losses of MQTT clients get the causes unstored_will and no_leader",
+		"`holdfast migrate` imports the database of Mosquitto",
 		"a worker at its max_ack_pending gets the next messages before its acks are synced, unless that limit is 1",
 		"a persistent MQTT session gets all that a stream has stored, and an absent one draws no traffic from a hub",
 		"wills, retained messages and QoS 0 keep their order between the nodes",

@@ -62,7 +62,7 @@ func (s *Stream) checkNotConverting() *server.ApiError {
 func (a *Account) convertGateway(r *mqtt.Registry, c *mqttlog.Command) {
 	d := &a.machine.device
 	switch step := c.Step; step.Action {
-	case mqttlog.Enqueue, mqttlog.CopyRetained:
+	case mqttlog.Enqueue, mqttlog.Requeue, mqttlog.CopyRetained:
 		d.account = a
 		d.copies = mqttlog.QueueCopy // any one; see publishOfGateway
 	case mqttlog.Remove, mqttlog.RemoveStored:
@@ -93,9 +93,10 @@ func (a *Account) convertGateway(r *mqtt.Registry, c *mqttlog.Command) {
 
 // publishOfGateway applies the publish that follows a step. s is nil if its stream is gone.
 func (a *Account) publishOfGateway(step *mqttlog.Step, s *Stream, message *Message, record *msgindex.Record) {
+	isQueued := step.Action == mqttlog.Enqueue || (step.Action == mqttlog.Requeue && a.machine.Level() >= feature.ImportedSessions)
 	switch r := a.MQTT(); {
 	case s == nil:
-	case step.Action == mqttlog.Enqueue && s.incarnation == r.QueueStream:
+	case isQueued && s.incarnation == r.QueueStream:
 		r.Enqueue(step.Targets, func() mqtt.Place { return mqtt.Place{Stream: s.incarnation, Seq: s.acceptForMQTT(message, record)} })
 	case step.Action == mqttlog.CopyRetained && s.incarnation == r.RetainedStream && s.isLatestRetained(step.Numbers, message.Subject):
 		s.retain(r, message, record)

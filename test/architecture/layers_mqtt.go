@@ -16,6 +16,8 @@ var mqttLayers = map[string]layer{
 	"internal/mqtt/topictree": {pure: true},
 	"internal/mqtt/mqttlog":   {pure: true, imports: []string{"protocol"}},
 
+	"internal/mosquitto/database": {pure: true, imports: []string{"internal/mqtt/packet"}},
+
 	machinePart + "mqtt": {pure: true, imports: []string{
 		"internal/heap", "internal/losscause", "internal/mqtt/mqttlog", "internal/mqtt/packet", "internal/mqtt/topictree", "protocol",
 		machinePart + "checkpoint", machinePart + "command", machinePart + "msgindex", machinePart + "msgstore", machinePart + "ram",
@@ -24,7 +26,7 @@ var mqttLayers = map[string]layer{
 	serving + "broker": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
 		"internal/header", "internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
 		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "mqttgateway", serving + "reserved",
-		"internal/feature",
+		"internal/feature", "internal/mosquitto/database",
 	}},
 	serving + "broker/device": {pure: true, imports: []string{"internal/mqtt/packet"}},
 }

@@ -19,6 +19,7 @@ var nodeLayers = map[string]layer{
 		"node/member", "protocol", "replication", "wal", serving + "streamcheck", "node/machine", "node/offline",
 		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", recovery + "archive", recovery + "archive/objects",
 		serving + "broker", serving + "broker/device", status + "collect/clients", status + "collect/streamstats", status + "collect/topics",
+		"internal/host/shell", "internal/mosquitto/database",
 	}},
 
 	serving + "httpapi": {imports: []string{"internal/host/timetext",
@@ -87,7 +88,7 @@ var nodeLayers = map[string]layer{
 	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
 	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mqtt/mqttlog", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
-	status + "monitor":             {imports: []string{"internal/host/container", "internal/host/ports", "internal/host/shell", process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
+	status + "monitor":             {imports: []string{"internal/mosquitto/database", "internal/host/container", "internal/host/ports", "internal/host/shell", process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	status + "monitor/metrics": {imports: []string{
 		"internal/health", "internal/mqtt/mqttlog", status + "collect/streamstats", status + "collect/workmeter", status + "findings", status + "nodestatus", "node/machine",
 	}},

@@ -92,12 +92,18 @@ const (
 	RemoveStored // like Remove, unless a stream has refused the publish before this command
 	CloseGateway // ClientID as the name of a member's server; Numbers is not empty if it can be linked to other clusters
 	ReleaseIDs   // ClientID; its client gets a PUBREL for every packet ID before any message. It needs level 9
+	Requeue      // like Enqueue, with all fields of the Targets. It needs level 9
 )
 
 // Target is a session that gets a message.
 type Target struct {
 	ClientID string
 	QoS      byte
+
+	// Only Requeue has these.
+	Retain         bool
+	PacketID       uint16 // with which the client may have got the message, or 0
+	SubscriptionID uint32
 }
 
 // Step is the content of a command of the kind Convert.
@@ -140,6 +146,9 @@ func (c *Command) appendStep(f fields) fields {
 	f = f.number(uint64(len(s.Targets)))
 	for _, t := range s.Targets {
 		f = f.texts(t.ClientID).number(uint64(t.QoS))
+		if s.Action == Requeue {
+			f = f.flag(t.Retain).number(uint64(t.PacketID)).number(uint64(t.SubscriptionID))
+		}
 	}
 	for i := range s.Subscriptions {
 		f = s.Subscriptions[i].Append(f)
@@ -148,7 +157,7 @@ func (c *Command) appendStep(f fields) fields {
 }
 
 func (c *Command) readStep(r *protocol.Reader) {
-	s := &Step{Action: Action(ReadAtMost(r, uint64(ReleaseIDs)))}
+	s := &Step{Action: Action(ReadAtMost(r, uint64(Requeue)))}
 	c.Step = s
 	c.ClientID, s.Stream = ReadText(r), ReadText(r)
 	c.PacketID = uint16(ReadAtMost(r, math.MaxUint16))
@@ -162,7 +171,13 @@ func (c *Command) readStep(r *protocol.Reader) {
 		s.Numbers = append(s.Numbers, previous)
 	}
 	for left := r.Uvarint(); left > 0 && !r.Failed(); left-- {
-		s.Targets = append(s.Targets, Target{ClientID: ReadText(r), QoS: ReadQoS(r)})
+		t := Target{ClientID: ReadText(r), QoS: ReadQoS(r)}
+		if s.Action == Requeue {
+			t.Retain = r.Byte() != 0
+			t.PacketID = uint16(ReadAtMost(r, math.MaxUint16))
+			t.SubscriptionID = uint32(ReadAtMost(r, math.MaxUint32))
+		}
+		s.Targets = append(s.Targets, t)
 	}
 	for len(r.Rest) > 0 {
 		var sub Subscription

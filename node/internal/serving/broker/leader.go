@@ -24,6 +24,7 @@ type leader struct {
 	clocks       clocks
 	endedWills   endedWills
 	converter    *converter
+	importer     *importer // nil unless an import runs
 	foreign      foreignInterest
 	state        *machine.MQTTRegistry // that clocks and foreign follow
 	command      mqttlog.Command       // being handled
@@ -59,6 +60,7 @@ func newLeader(s *shared, respondHere func(response)) *leader {
 
 func (l *leader) resign() {
 	l.batcher.Leave()
+	l.importer.resign()
 	l.listenToPeers(false)
 	l.foreign.stop()
 }
@@ -80,6 +82,7 @@ func (l *leader) followRegistry() {
 	for _, s := range r.Sessions() {
 		l.clocks.follow(s)
 	}
+	l.undoAbandonedImport()
 }
 
 func (l *leader) handle(m *frontend.Message) {
@@ -272,6 +275,7 @@ func (l *leader) observe(e *machine.MQTTEvent) {
 
 func (l *leader) tick() {
 	l.converter.tick()
+	l.importer.tick()
 	l.connects.mayProceed = true
 	if len(l.fedSubjects) > 0 && !l.registry().IsOpen() { // the sources wait for that
 		l.open()
@@ -311,6 +315,7 @@ func (l *leader) followLimits() {
 func (l *leader) flush() {
 	l.followLevel()
 	l.converter.flush()
+	l.importer.flush()
 	l.resumeConnects()
 	l.reviewRights()
 	l.runClocks()
@@ -319,7 +324,7 @@ func (l *leader) flush() {
 }
 
 func (l *leader) wake() int64 {
-	if len(l.foreign.outdated) > 0 || l.converter.hasWork() || l.hasRightsToReview() {
+	if len(l.foreign.outdated) > 0 || l.converter.hasWork() || l.importer.hasWork() || l.hasRightsToReview() {
 		return l.Node.Now()
 	}
 	at := l.batcher.Wake()

@@ -15,7 +15,7 @@ const passingBacklogBytes = 64 << 10
 
 // admit charges the disks and the memory for a message. It returns why the message is refused, or 0.
 func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.Stream) (cause mqttlog.Cause, detail string) {
-	if l.admission.Overloaded() {
+	if l.admission.Overloaded() || l.isImporting() {
 		return mqttlog.Overload, ""
 	}
 	switch {

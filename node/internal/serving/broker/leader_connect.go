@@ -111,7 +111,7 @@ func (l *leader) mayConnect(c *mqttlog.Command) bool {
 		return false
 	}
 	awaitsPackets := l.hasDeviceRules() && recent.last.Host != c.From.Host && l.ticks < recent.acceptedBy
-	return l.open() && l.batcher.Decided(recent.batch) && !isPaced && !awaitsPackets
+	return !l.isImporting() && l.open() && l.batcher.Decided(recent.batch) && !isPaced && !awaitsPackets
 }
 
 func (l *leader) resumeConnects() {

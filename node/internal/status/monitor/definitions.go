@@ -40,7 +40,11 @@ func (m *Monitor) ServeDefinitions(source Definitions) {
 // serveState adds an operator's route for a text about the state, or for a value that it sends as JSON. A node that does
 // not serve may have none of that state.
 func (m *Monitor) serveState(pattern string, build func(*http.Request) (any, error)) {
-	m.HandleForOperator(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	m.HandleForOperator(pattern, m.stateHandler(build))
+}
+
+func (m *Monitor) stateHandler(build func(*http.Request) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
 		if status := m.board.Status(); status == nil || !status.Serving {
 			http.Error(w, "it does not serve; `holdfast status` says why", http.StatusServiceUnavailable)
 			return
@@ -56,5 +60,5 @@ func (m *Monitor) serveState(pattern string, build func(*http.Request) (any, err
 			w.Header().Set("Content-Type", "application/json")
 			json.NewEncoder(w).Encode(response)
 		}
-	}))
+	}
 }

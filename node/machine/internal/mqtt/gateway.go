@@ -181,7 +181,7 @@ func (r *Registry) Enqueue(targets []mqttlog.Target, store func() Place) {
 		if m == nil {
 			return
 		}
-		s.push(Delivery{QoS: t.QoS, converted: true}, m)
+		s.requeue(t, m)
 		sessions = append(sessions, s)
 	}
 	for _, s := range sessions {

@@ -1,0 +1,246 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"holdfast/internal/host/container"
+	"holdfast/internal/host/unit"
+	"holdfast/internal/mosquitto/conf"
+	"holdfast/internal/mosquitto/database"
+	"holdfast/node"
+	"holdfast/node/config"
+)
+
+// servingTimeout bounds the wait for a node that the import has started.
+const servingTimeout = time.Minute
+
+// mosquittoMigration is `holdfast migrate --from-mosquitto`.
+type mosquittoMigration struct {
+	source    string
+	file      func() string
+	overrides config.Overrides
+	options   database.ImportOptions
+	flags     *pflag.FlagSet // that belong to no other source
+}
+
+func mosquittoFlags(cmd *cobra.Command) *mosquittoMigration {
+	m := &mosquittoMigration{file: configFlag(cmd, "the target's configuration `FILE`"), flags: &pflag.FlagSet{}}
+	m.flags.StringVar(&m.source, "from-mosquitto", "", "import a stopped Mosquitto's data; `FILE` is its mosquitto.conf or mosquitto.db")
+	m.flags.StringVar(&m.overrides.Mosquitto, "mosquitto", "", "with a mosquitto.db, the `FILE` that has its bridges (default: mqtt.include)")
+	m.flags.StringVar(&m.overrides.Store, "store", "", "with --from-mosquitto, the target's store `DIR`, as for run")
+	m.flags.StringVar(&m.options.Account, "account", "", "with --from-mosquitto, the `ACCOUNT` of the devices (default: mqtt.account)")
+	m.flags.BoolVar(&m.options.Replace, "replace", false, "with --from-mosquitto, first delete all MQTT sessions and retained messages")
+	cmd.Flags().AddFlagSet(m.flags)
+	return m
+}
+
+func (m *mosquittoMigration) checkFlags(cmd *cobra.Command) (err error) {
+	cmd.Flags().Visit(func(flag *pflag.Flag) {
+		switch isOwn := m.flags.Lookup(flag.Name) != nil; {
+		case flag.Name == "config" || flag.Name == "dry-run":
+		case isOwn && m.source == "":
+			err = usagef("--%s needs --from-mosquitto FILE", flag.Name)
+		case !isOwn && m.source != "":
+			err = usagef("--%s does not go with --from-mosquitto, which works on the target's machine; name the target with --config", flag.Name)
+		}
+	})
+	return err
+}
+
+func (m *mosquittoMigration) run(cmd *cobra.Command, isDryRun bool) error {
+	if m.overrides.Store == "" && useInstalledConfig(cmd) {
+		cmd.PrintErrln("using the configuration", m.file())
+	}
+	cfg, path, err := m.locate()
+	if err != nil {
+		return err
+	}
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return fmt.Errorf("nothing was imported: %w", err)
+	}
+	db, err := database.Parse(content)
+	if err != nil {
+		return fmt.Errorf("nothing was imported from %s: %w", path, err)
+	}
+	mosquitto := cmp.Or(cfg.Mosquitto(), &conf.Config{})
+	m.options.Account = cmp.Or(m.options.Account, cfg.MQTT.Account)
+	m.options.Bridges = bridgeSessions(mosquitto.Bridges, db)
+	m.describe(cmd.OutOrStdout(), path, db)
+	warnOfRunningBroker(cmd.OutOrStdout(), mosquitto)
+	if isDryRun {
+		return nil
+	}
+	ctx, stop := untilSignal(cmd.Context())
+	defer stop()
+	send := func(monitor string) error { return m.send(ctx, cmd.OutOrStdout(), monitor, content) }
+	cfg.NATS.Listen, cfg.Monitor.Listen = "", "" // a node with only the same ports is not the target
+	if monitor, isRunning := cfg.RunningMonitor(); isRunning {
+		return send(monitor)
+	}
+	return m.withClosedNode(ctx, cmd.ErrOrStderr(), cfg, send)
+}
+
+// locate returns the target's configuration with Mosquitto's file in it, and the path of the database.
+func (m *mosquittoMigration) locate() (cfg *config.Config, path string, err error) {
+	content, err := os.ReadFile(m.source)
+	if err != nil {
+		return nil, "", err
+	}
+	isDatabase := database.HasMagic(content) || strings.HasSuffix(m.source, ".db")
+	if !isDatabase {
+		m.overrides.Mosquitto = m.source
+	}
+	m.overrides.MQTT = freeLocalPort // mqtt.listen may have one of Mosquitto's ports, and the import opens neither
+	cfg, err = config.Load(m.file(), m.overrides)
+	switch {
+	case err != nil || isDatabase:
+		return cfg, m.source, err
+	case cfg.Mosquitto().Database == "":
+		return nil, "", fmt.Errorf("%s lacks `persistence true`, so Mosquitto has saved nothing to import", m.source)
+	}
+	return cfg, cfg.Mosquitto().Database, nil
+}
+
+const freeLocalPort = "127.0.0.1:0"
+
+// localPrefix begins the client ID under which Mosquitto queues for a bridge, unless local_clientid names another.
+const localPrefix = "local."
+
+// bridgeSessions returns the names of the bridges by the client IDs of their sessions.
+func bridgeSessions(bridges []conf.Bridge, db *database.Database) map[string]string {
+	names := map[string]string{}
+	var unnamed []string
+	for _, bridge := range bridges {
+		values := map[string]string{}
+		for _, line := range bridge.Lines {
+			values[line.Key] = line.Value
+		}
+		local, remote := values["local_clientid"], cmp.Or(values["remote_clientid"], values["clientid"])
+		if local == "" && remote == "" {
+			unnamed = append(unnamed, bridge.Name)
+		} else {
+			names[cmp.Or(local, localPrefix+remote)] = bridge.Name
+		}
+	}
+	// The default is local.HOST.NAME, and this machine may have another name. A renamed machine leaves its old session behind,
+	// so the last one counts. One NAME may end with another, so the longest chooses first.
+	slices.SortFunc(unnamed, func(a, b string) int { return len(b) - len(a) })
+	for _, name := range unnamed {
+		for _, s := range slices.Backward(db.Sessions) {
+			if id := s.ClientID; names[id] == "" && strings.HasPrefix(id, localPrefix) && strings.HasSuffix(id, "."+name) {
+				names[id] = name
+				break
+			}
+		}
+	}
+	return names
+}
+
+func (m *mosquittoMigration) describe(out io.Writer, path string, db *database.Database) {
+	fmt.Fprintf(out, "%s has retained messages: %d, sessions: %d\n", path, len(db.Retained), len(db.Sessions))
+	for _, s := range db.Sessions {
+		if name, isBridge := m.options.Bridges[s.ClientID]; isBridge {
+			fmt.Fprintf(out, "the session %q is the backlog of the bridge %s; messages: %d\n", s.ClientID, name, len(s.Queue))
+		} else if strings.HasPrefix(s.ClientID, localPrefix) {
+			fmt.Fprintf(out, "warning: the session %q looks like a bridge's, but no bridge of mosquitto.conf has it; messages: %d\n",
+				s.ClientID, len(s.Queue))
+		}
+	}
+	if !db.IsFinal {
+		fmt.Fprintln(out, "warning: Mosquitto still runs, or did not stop in order; the database lacks what has happened since its last save")
+	}
+}
+
+// warnOfRunningBroker exists because a running Mosquitto leaves the database of its last stop in place.
+func warnOfRunningBroker(out io.Writer, mosquitto *conf.Config) {
+	for _, l := range mosquitto.Listeners {
+		listener, err := net.Listen(l.Family(), l.Address())
+		if err == nil {
+			listener.Close()
+		} else if errors.Is(err, syscall.EADDRINUSE) {
+			fmt.Fprintf(out, "warning: port %d is in use; if that is Mosquitto, its database is out of date until you stop it\n", l.Port)
+			return
+		}
+	}
+}
+
+// withClosedNode runs the target in this process, without its ports for devices and its bridges.
+func (m *mosquittoMigration) withClosedNode(ctx context.Context, log io.Writer, cfg *config.Config, use func(monitor string) error) error {
+	// This process would leave files that the service cannot write, and it lacks the unit's mounts.
+	isService := unit.Reads(m.file()) && !container.IsInside()
+	if isService || len(cfg.Cluster.Members) > 1 || belongsToAnother(cfg.Store) {
+		return errors.New("nothing was imported, because the node does not run; start it without mqtt.include, so that no device connects yet")
+	}
+	cfg.MQTT.Include, cfg.MQTT.Listen, cfg.MQTT.PlainListen = "", "", ""
+	cfg.NATS.Listen, cfg.Monitor.Listen = freeLocalPort, freeLocalPort
+	cfg.HTTP = config.HTTP{}
+	if cfg.NATS.Include == "" && len(cfg.Users) == 0 { // other accounts of this machine must not read the messages meanwhile
+		cfg.Users = []config.User{{Name: "nobody", PasswordHash: rand.Text()}}
+	}
+	n, err := node.Start(cfg, newLogger(log, config.Log{Level: "error"}))
+	if err != nil {
+		return fmt.Errorf("nothing was imported: %w", err)
+	}
+	starting, cancel := context.WithTimeout(ctx, servingTimeout)
+	defer cancel()
+	err = n.WaitServing(starting)
+	if err == nil {
+		fmt.Fprintln(log, "importing into the store", cfg.Store)
+		err = use(n.MonitorAddr().String())
+	}
+	stopping, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	defer cancel()
+	return errors.Join(err, n.Stop(stopping))
+}
+
+func belongsToAnother(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid()
+}
+
+func (m *mosquittoMigration) send(ctx context.Context, out io.Writer, monitor string, content []byte) error {
+	options, _ := json.Marshal(m.options) // texts always encode
+	query := url.Values{database.ImportParameter: {string(options)}}
+	target := url.URL{Scheme: "http", Host: monitor, Path: database.ImportPath, RawQuery: query.Encode()}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, target.String(), bytes.NewReader(content))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Expect", "100-continue") // so that a refusal is not lost behind a large body
+	direct := http.Transport{DisableKeepAlives: true, ExpectContinueTimeout: servingTimeout}
+	response, err := direct.RoundTrip(request)
+	if err != nil {
+		return fmt.Errorf("either all or nothing was imported; repeat the command, which tells you which: %w", err)
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	switch response.StatusCode {
+	case http.StatusOK:
+		fmt.Fprintf(out, "%s", text)
+		return err
+	case http.StatusConflict:
+		return errors.New(string(bytes.TrimSpace(text)))
+	case http.StatusNotFound, http.StatusMethodNotAllowed:
+		return errors.New("nothing was imported, because the node runs an older release; upgrade it")
+	}
+	return fmt.Errorf("nothing was imported into the node at %s: %s", monitor, bytes.TrimSpace(text))
+}

@@ -1,0 +1,249 @@
+package broker
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"holdfast/internal/mosquitto/database"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/frontend"
+)
+
+// importHost stands for the broker whose sessions are imported. The host of a member is odd.
+const importHost = 2
+
+// ImportPlan has the commands that give an account the state of Mosquitto's database.
+type ImportPlan struct {
+	options         database.ImportOptions
+	nowSeconds      int64
+	maxPayloadBytes int
+
+	steps []importStep
+
+	sessions, subscriptions, retained, queued, expiredSessions, expiredMessages int
+	longestQueue, retainedBytes, queuedBytes                                    uint64
+}
+
+// importStep is a command with what it adds to the memory.
+type importStep struct {
+	command     mqttlog.Command
+	message     *frontend.Message // may be nil
+	memoryBytes int
+}
+
+// PlanImport needs no Broker, so it can run outside the loop. It leaves out what has expired at a Unix time.
+func PlanImport(db *database.Database, options database.ImportOptions, nowSeconds int64, maxPayloadBytes int) (*ImportPlan, error) {
+	p := &ImportPlan{options: options, nowSeconds: nowSeconds, maxPayloadBytes: maxPayloadBytes}
+	var sessions []database.Session
+	for _, s := range db.Sessions {
+		if present, isAlive := p.present(*s); isAlive {
+			sessions = append(sessions, present)
+			p.addSession(&present)
+		}
+	}
+	err := p.addQueues(sessions)
+	for i := range sessions {
+		err = cmp.Or(err, p.addSubscriptions(&sessions[i], mqttlog.Connection{Host: importHost, Number: uint64(i + 1)}))
+	}
+	for _, m := range db.Retained {
+		err = cmp.Or(err, p.addPublish(m, mqttlog.Retain|mqttlog.RetainedCopy))
+	}
+	// Mosquitto publishes a message with QoS 2 at its PUBREL, and this broker before its PUBREC.
+	for _, s := range db.Sessions {
+		for _, d := range s.Held {
+			err = cmp.Or(err, p.addPublish(d.Message, flagsOfPublish(d.Message.Retain)&^(mqttlog.Live|mqttlog.StreamCopy)))
+		}
+	}
+	return p, err
+}
+
+// Summary describes the import for the operator.
+func (p *ImportPlan) Summary() string {
+	text := fmt.Sprintf("retained messages: %d, sessions: %d, subscriptions: %d, queued messages: %d",
+		p.retained, p.sessions, p.subscriptions, p.queued)
+	if p.expiredSessions+p.expiredMessages > 0 {
+		text += fmt.Sprintf("; expired and left out: sessions: %d, messages: %d", p.expiredSessions, p.expiredMessages)
+	}
+	return text
+}
+
+func (p *ImportPlan) hasExpired(m *database.Message) bool {
+	return m.ExpiresAt != 0 && m.ExpiresAt <= p.nowSeconds
+}
+
+// present returns what is left of a session by now, in the form that it gets here.
+func (p *ImportPlan) present(s database.Session) (_ database.Session, isAlive bool) {
+	bridge, isBridge := p.options.Bridges[s.ClientID]
+	if s.ExpirySeconds != mqttlog.NeverExpires && s.ExpiresAt != 0 {
+		s.ExpirySeconds = uint32(min(max(s.ExpiresAt-p.nowSeconds, 0), int64(s.ExpirySeconds)))
+	}
+	if s.ExpirySeconds == 0 && !isBridge {
+		p.expiredSessions++
+		p.expiredMessages += len(s.Queue)
+		return s, false
+	}
+	var queue []database.Delivery
+	for _, d := range s.Queue {
+		if !p.hasExpired(d.Message) {
+			queue = append(queue, d)
+			continue
+		}
+		p.expiredMessages++
+		if d.QoS == 2 && d.PacketID != 0 { // the client may keep the ID until a PUBREL
+			s.Released = append(slices.Clip(s.Released), d.PacketID)
+		}
+	}
+	s.Queue = queue
+	if isBridge {
+		return asBridge(bridge, s), true
+	}
+	p.longestQueue = max(p.longestQueue, uint64(len(queue)))
+	return s, true
+}
+
+// asBridge keeps no packet IDs, because a bridge sends its backlog with QoS 1 and IDs of its own.
+func asBridge(name string, s database.Session) database.Session {
+	for i := range s.Queue {
+		s.Queue[i] = database.Delivery{Message: s.Queue[i].Message, QoS: 1, Retain: s.Queue[i].Retain}
+	}
+	bridge := database.Session{ClientID: mqttlog.BridgeSession(name), ExpirySeconds: mqttlog.NeverExpires, Queue: s.Queue}
+	for _, sub := range s.Subscriptions {
+		own := database.Subscription{Filter: sub.Filter, QoS: min(sub.QoS, 1), RetainAsPublished: true}
+		bridge.Subscriptions = append(bridge.Subscriptions, own)
+	}
+	return bridge
+}
+
+func (p *ImportPlan) add(c mqttlog.Command, memoryBytes int) {
+	p.steps = append(p.steps, importStep{command: c, memoryBytes: memoryBytes})
+}
+
+func (p *ImportPlan) addSession(s *database.Session) {
+	p.sessions++
+	adopt := &mqttlog.Step{Action: mqttlog.Adopt}
+	for _, id := range s.Released {
+		adopt.Numbers = append(adopt.Numbers, uint64(id))
+	}
+	p.add(mqttlog.Command{Kind: mqttlog.Convert, ClientID: s.ClientID, Step: adopt}, mqttlog.SessionMemory+len(s.ClientID))
+	for _, d := range s.Held {
+		p.add(mqttlog.Command{Kind: mqttlog.Convert, ClientID: s.ClientID, PacketID: d.PacketID, Step: &mqttlog.Step{Action: mqttlog.KeepID}}, 0)
+	}
+}
+
+// addQueues stores a message once for all its sessions, and keeps the order of each queue. The numbers in a queue rise, except
+// where a subscription has added an older retained message. The rest of that queue then waits for another pass over the numbers.
+func (p *ImportPlan) addQueues(sessions []database.Session) error {
+	type turn struct {
+		pass    int
+		message *database.Message
+	}
+	targets := map[turn][]mqttlog.Target{}
+	for _, s := range sessions {
+		pass := 0
+		for i, d := range s.Queue {
+			if i > 0 && d.Message.Number <= s.Queue[i-1].Message.Number {
+				pass++
+			}
+			at := turn{pass: pass, message: d.Message}
+			targets[at] = append(targets[at], mqttlog.Target{
+				ClientID: s.ClientID, QoS: d.QoS, Retain: d.Retain, SubscriptionID: d.SubscriptionID, PacketID: d.PacketID,
+			})
+		}
+		p.queued += len(s.Queue)
+	}
+	inOrder := func(a, b turn) int {
+		return cmp.Or(cmp.Compare(a.pass, b.pass), cmp.Compare(a.message.Number, b.message.Number))
+	}
+	for _, at := range slices.SortedFunc(maps.Keys(targets), inOrder) {
+		m, err := p.translate(at.message)
+		if err != nil {
+			return err
+		}
+		p.queuedBytes += uint64(sizeOfImported(m))
+		p.steps = append(p.steps, importStep{
+			command: mqttlog.Command{Kind: mqttlog.Convert, Step: &mqttlog.Step{Action: mqttlog.Requeue, Targets: targets[at]}},
+			message: m, memoryBytes: mqttlog.MessageMemory + len(targets[at])*mqttlog.DeliveryMemory,
+		})
+	}
+	return nil
+}
+
+// addSubscriptions plays a connection that takes no message. It has no user, so the session belongs to whoever resumes it.
+// That user's rights decide on each delivery.
+func (p *ImportPlan) addSubscriptions(s *database.Session, from mqttlog.Connection) error {
+	p.add(mqttlog.Command{Kind: mqttlog.Connect, From: from, ClientID: s.ClientID, Expiry: s.ExpirySeconds}, 0)
+	for _, sub := range s.Subscriptions {
+		filter, err := natsmap.ParseFilter(sub.Filter)
+		if err != nil {
+			return fmt.Errorf("the subscription of %q to %.200q: %w; end it in Mosquitto", s.ClientID, sub.Filter, err)
+		}
+		options := mqttlog.Subscription{
+			Pattern: filter.Pattern, Group: filter.Group, ID: sub.ID, QoS: sub.QoS, NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
+		}
+		p.add(mqttlog.Command{Kind: mqttlog.Subscribe, From: from, Subscription: options}, mqttlog.SubscriptionMemory+2*len(filter.Pattern))
+		p.subscriptions++
+	}
+	p.add(mqttlog.Command{Kind: mqttlog.Detach, From: from, Expiry: s.ExpirySeconds}, 0)
+	return nil
+}
+
+func (p *ImportPlan) addPublish(original *database.Message, flags mqttlog.Flags) error {
+	if p.hasExpired(original) {
+		p.expiredMessages++
+		return nil
+	}
+	m, err := p.translate(original)
+	if err != nil {
+		return err
+	}
+	c := mqttlog.Command{Kind: mqttlog.Publish, Flags: flags, QoS: original.QoS}
+	if c.Has(mqttlog.QueueCopy) {
+		p.queued++
+	} else {
+		p.retained++
+		p.retainedBytes += uint64(sizeOfImported(m))
+	}
+	p.steps = append(p.steps, importStep{command: c, message: m, memoryBytes: mqttlog.RetainedMemory})
+	return nil
+}
+
+func (p *ImportPlan) translate(m *database.Message) (*frontend.Message, error) {
+	subject, err := natsmap.Subject(m.Topic)
+	if err != nil {
+		return nil, fmt.Errorf("the message on %.200q: %w; remove it in Mosquitto", m.Topic, err)
+	}
+	if len(m.Payload) > p.maxPayloadBytes {
+		return nil, fmt.Errorf("a message on %q has %d bytes, and the limit is %d; raise max_payload in nats.include, and restart",
+			m.Topic, len(m.Payload), p.maxPayloadBytes)
+	}
+	properties := m.Properties
+	if m.ExpiresAt != 0 {
+		properties = new(*cmp.Or(properties, &packet.Properties{}))
+		properties.MessageExpiry = new(uint32(min(m.ExpiresAt-p.nowSeconds, math.MaxUint32)))
+	}
+	return &frontend.Message{Subject: []byte(subject), Header: headerOf(m.QoS, m.Retain, properties), Payload: m.Payload}, nil
+}
+
+func sizeOfImported(m *frontend.Message) int { return len(m.Subject) + len(m.Header) + len(m.Payload) }
+
+// checkLimits finds most imports that would not fit, before anything is written.
+func (p *ImportPlan) checkLimits(limits mqttlog.Limits) error {
+	topics, _ := mqttlog.MaxRetained(limits)
+	switch bytes := max(p.queuedBytes, p.retainedBytes); {
+	case p.longestQueue > limits.SessionMessages:
+		return fmt.Errorf("a session has %d queued messages, and the limit is %d; raise max_queued_messages in [mqtt]",
+			p.longestQueue, limits.SessionMessages)
+	case bytes > limits.Bytes:
+		return fmt.Errorf("the queued or retained messages have %d bytes, and the limit is %d; "+
+			"raise max_queued_mb in [mqtt], which can have half of the store", bytes, limits.Bytes)
+	case uint64(p.retained) > topics:
+		return fmt.Errorf("there are %d retained messages, and the limit is %d; "+
+			"raise max_queued_messages in [mqtt], or give the node more memory", p.retained, topics)
+	}
+	return nil
+}
