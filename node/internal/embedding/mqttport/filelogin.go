@@ -50,7 +50,7 @@ type fileLogin struct {
 func (l *link) logInByFiles(e *entrance, files *Files, connect *packet.Login) error {
 	rules := files.at(e.socket)
 	f := &fileLogin{link: l, entrance: e, host: hostOf(l.conn.RemoteAddr().String()), password: bytes.Clone(connect.Password)}
-	f.claim = access.Claim{User: connect.User, HasPassword: connect.HasPassword}
+	f.claim = access.Claim{User: connect.User, HasPassword: len(connect.Password) > 0} // Mosquitto takes an empty one for none
 	if secured, hasTLS := l.conn.(*tls.Conn); hasTLS {
 		f.claim.Certificates = secured.ConnectionState().PeerCertificates
 	}
@@ -101,6 +101,7 @@ func agreeOnTerms(files *Files, rules *access.Listener, connect *packet.Login) (
 		connect.KeepAlive, terms.KeepAliveSeconds = most, most
 	}
 	will := cmp.Or(connect.Will, &packet.Will{})
+	hasLargeWill := limits.PayloadBytes > 0 && len(will.Payload) > limits.PayloadBytes
 	switch {
 	case len(rules.Versions) > 0 && !slices.Contains(rules.Versions, int(connect.Version)):
 		return nil, &packet.Error{Reason: packet.UnsupportedVersion, Text: "accept_protocol_versions lacks the device's version"}
@@ -110,7 +111,9 @@ func agreeOnTerms(files *Files, rules *access.Listener, connect *packet.Login) (
 		return nil, &packet.Error{Reason: packet.ClientIDNotValid, Text: "the device's keep-alive is 0 or exceeds max_keepalive"}
 	case !strings.HasPrefix(connect.ClientID, limits.ClientIDPrefix):
 		return nil, notAuthorized("the client ID does not begin with clientid_prefixes")
-	case limits.PayloadBytes > 0 && len(will.Payload) > limits.PayloadBytes:
+	case hasLargeWill && connect.Version < packet.V5:
+		return nil, notAuthorized("the will exceeds message_size_limit")
+	case hasLargeWill:
 		return nil, &packet.Error{Reason: packet.PacketTooLarge, Text: "the will exceeds message_size_limit"}
 	}
 	return terms, applyFileTerms(terms, &packet.Packet{Type: packet.Publish, QoS: will.QoS, Retain: will.Retain})
