@@ -124,7 +124,7 @@ func TestADeviceKeepsItsSessionAtTheVirtualAddress(t *testing.T) {
 	}
 
 	s := newSite(t)
-	s.run(t, recipe(t, movePage, "holdfast init")+"holdfast user add device --publish 'sensors.>' --subscribe 'sensors.>'")
+	s.run(t, recipe(t, devicesPage, "holdfast init")+"holdfast user add device --publish 'sensors.>' --subscribe 'sensors.>'")
 	s.replaceIn(t, "site.toml", "[mqtt]\n", "[mqtt]\n"+recipe(t, failoverPage, "hosts ="))
 	s.run(t, "holdfast prepare") // the part of deploy that issues certificates
 	for _, b := range boxes {
