@@ -78,6 +78,9 @@ func (k *keyTrial) value(name string) string {
 		value = file(sure(age.GenerateX25519Identity()).Recipient().String())
 	case "include":
 		value = file(keyAccounts + "max_payload: " + rest)
+	case "mosquitto":
+		host, port, _ := net.SplitHostPort(k.value("address_" + rest))
+		value = file(fmt.Sprintf("listener %s %s\nallow_anonymous true\n", port, host))
 	case "echo":
 		value = fmt.Sprint(serveEcho(k.t, "127.0.0.1", "echo"))
 	case "nkey":

@@ -40,12 +40,17 @@ func TestClientsReceiveTheSameAsFromMosquitto(t *testing.T) {
 }
 
 func startMosquitto(t *testing.T) (address string) {
+	address = servers.Address(t)
+	runMosquitto(t, listenerAt(address)+"allow_anonymous true\n", address)
+	return address
+}
+
+// runMosquitto takes the address of the last listener.
+func runMosquitto(t *testing.T, settings, address string) {
 	program, err := filepath.Abs(tier.Program(t, "mosquitto", tools+"usr/sbin/mosquitto"))
 	must(t, err)
-	address = servers.Address(t)
-	host, port, _ := net.SplitHostPort(address)
 	directory := t.TempDir()
-	settings := fmt.Sprintf("listener %s %s\nallow_anonymous true\nmax_inflight_messages 1000\nset_tcp_nodelay true\n", port, host)
+	settings += "max_inflight_messages 1000\nset_tcp_nodelay true\n"
 	if os.Getuid() == 0 { // a process that changes its account would outlive a killed test
 		settings += "user root\n"
 	}
@@ -60,7 +65,6 @@ func startMosquitto(t *testing.T) (address string) {
 		}
 		return err
 	}))
-	return address
 }
 
 // The topics and filters below a script's own first level. A device takes one filter of each family, so that its

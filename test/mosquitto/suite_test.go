@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -59,6 +60,7 @@ func TestMosquittosOwnTestsPass(t *testing.T) {
 		}
 	}
 
+	certificates := renewCertificates(t)
 	// The scripts mostly sleep, so more of them run at once than -parallel allows.
 	slots := make(chan struct{}, 10)
 	var all sync.WaitGroup
@@ -66,7 +68,7 @@ func TestMosquittosOwnTestsPass(t *testing.T) {
 		slots <- struct{}{}
 		all.Go(func() {
 			defer func() { <-slots }()
-			t.Run(strings.TrimSuffix(filepath.Base(script), ".py"), func(t *testing.T) { runScript(t, python, script) })
+			t.Run(strings.TrimSuffix(filepath.Base(script), ".py"), func(t *testing.T) { runScript(t, python, script, certificates) })
 		})
 	}
 	all.Wait()
@@ -86,7 +88,7 @@ func exclusions(t *testing.T) (patterns []string) {
 }
 
 // runScript runs one test of Mosquitto, and starts and stops nodes for it; see testdata/sitecustomize.py.
-func runScript(t *testing.T, python, script string) {
+func runScript(t *testing.T, python, script, certificates string) {
 	address := servers.Address(t)
 	_, port, _ := net.SplitHostPort(address)
 	adapter, err := filepath.Abs("testdata")
@@ -102,8 +104,9 @@ func runScript(t *testing.T, python, script string) {
 	defer cancel()
 	var output bytes.Buffer
 	command := exec.CommandContext(ctx, python, script, port)
-	command.Dir = workingDirectory(t, filepath.Dir(script))
-	command.Env = append(os.Environ(), "HOLDFAST_MQTT="+address, "PYTHONPYCACHEPREFIX="+bytecode(), "PYTHONDONTWRITEBYTECODE=",
+	command.Dir = workingDirectory(t, filepath.Dir(script), certificates)
+	command.Env = append(os.Environ(), "HOLDFAST_MQTT="+address+" "+servers.Address(t),
+		"PYTHONPYCACHEPREFIX="+bytecode(), "PYTHONDONTWRITEBYTECODE=",
 		"PYTHONPATH="+adapter+":"+filepath.Dir(filepath.Dir(script)))
 	command.ExtraFiles = []*os.File{theirRequests, theirConfirmations}
 	command.Stdout = &output
@@ -117,9 +120,14 @@ func runScript(t *testing.T, python, script string) {
 		switch request := lines.Text(); {
 		case request == "stop":
 			node.Kill() // Mosquitto gets a signal to save its state, but Holdfast must not need one
+		case request == "reload":
+			must(t, node.Reload())
 		case request == "resume" && node != nil:
 			node.Start()
 			node.AwaitServing()
+		case request == "include":
+			table := fmt.Sprintf("[mqtt]\ninclude = %q\n", filepath.Join(command.Dir, "included.conf"))
+			node = inprocess.Start(t, servers.Cluster{Tables: table})
 		default:
 			node = startNode(t, address)
 		}
@@ -132,13 +140,33 @@ func runScript(t *testing.T, python, script string) {
 // bytecode returns the directory in which all scripts share the modules that Python has compiled.
 var bytecode = sync.OnceValue(servers.Shared.TempDir)
 
-// workingDirectory returns a directory for the files that a script writes. Scripts expect their helpers there.
-func workingDirectory(t *testing.T, scripts string) string {
+// workingDirectory returns a directory for the files that a script writes. Scripts expect their helpers and passwords
+// there, and the certificates beside it.
+func workingDirectory(t *testing.T, scripts, certificates string) string {
 	directory := t.TempDir()
+	must(t, os.Symlink(certificates, filepath.Join(directory, "../ssl")))
+	passwords, err := filepath.Glob(filepath.Join(scripts, "*.pwfile"))
+	must(t, err)
 	helpers, err := filepath.Glob(filepath.Join(scripts, "*-helper.py"))
 	must(t, err)
-	for _, helper := range helpers {
+	for _, helper := range append(helpers, passwords...) {
 		must(t, os.Symlink(helper, filepath.Join(directory, filepath.Base(helper))))
+	}
+	return directory
+}
+
+// renewCertificates runs Mosquitto's script in a copy of its directory, because the certificates there have expired.
+func renewCertificates(t *testing.T) (directory string) {
+	tier.Program(t, "openssl")
+	directory = t.TempDir()
+	must(t, os.CopyFS(directory, os.DirFS(tools+"test/ssl")))
+	script, err := os.ReadFile(filepath.Join(directory, "gen.sh"))
+	must(t, err)
+	newKeys := regexp.MustCompile(`(?m)^openssl genrsa .*| \*\.key`) // they would take seconds
+	command := exec.Command("sh", "-ec", string(newKeys.ReplaceAll(script, nil)))
+	command.Dir = directory
+	if output, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
 	}
 	return directory
 }

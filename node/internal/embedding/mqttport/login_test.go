@@ -263,7 +263,7 @@ func TestUserOfACertificateCannotLogInElsewhere(t *testing.T) {
 		_ = conn.Close()
 		t.Error("the gateway's own listener takes connections")
 	}
-	if got, want := must(s.nats.Varz(nil)).MQTT.Port, s.port.listener.Addr().(*net.TCPAddr).Port; got != want {
+	if got, want := must(s.nats.Varz(nil)).MQTT.Port, s.port.Addr().(*net.TCPAddr).Port; got != want {
 		t.Errorf("the server reports the port %d, want %d", got, want)
 	}
 }

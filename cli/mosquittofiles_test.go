@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"holdfast/cli/internal/site"
+)
+
+func admitsAPlainDevice(k *keyTrial) bool {
+	conn, err := net.Dial("tcp", k.value("address_new"))
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	_, err = logInDevice(k.t, conn, "probe")
+	return err == nil
+}
+
+func TestCheckNamesTheLinesOfMosquittosFiles(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	check := func(text string) string {
+		return "check --mosquitto " + writeFile(t, filepath.Join(dir, "mosquitto.conf"), text)
+	}
+	expect(t, check("listener 1883\npsk_file keys\nacl_flie acl\n"), 1, "mosquitto.conf:2: ", "mosquitto.conf:3: ")
+	expect(t, check("listener 1883\nacl_file missing\n"), 1, "mosquitto.conf:2: acl_file: ")
+	expect(t, check("listener 1883\nlistener 1883\n"), 1, "the same port")
+	expect(t, check("listener 1883 0.0.0.0\nlistener 1883 ::\nlog_dest stdout\n"), 0, "no effect: log_dest", "1048576 bytes", "admit nobody")
+}
+
+func TestAMachineGetsTheFilesThatMosquittosFileNames(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	expect(t, "init --secure --dir "+dir+" n1=10.0.0.1", 0)
+	for name, text := range map[string]string{
+		site.SharedFile:  contentOf(filepath.Join(dir, site.SharedFile)) + "\n[mqtt]\ninclude = 'mosquitto.conf'\n",
+		"mosquitto.conf": "include_dir conf.d\n", "conf.d/users.conf": "password_file passwd\n", "passwd": "",
+		"n1/conf.d/port.conf": "listener 1883\nacl_file /etc/holdfast/acl\n", "acl": "",
+	} {
+		equal(t, "the error of mkdir", os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700), nil)
+		writeFile(t, filepath.Join(dir, name), text)
+	}
+	expect(t, "prepare --dir "+dir, 0, "is valid")
+	s := sure(site.Open(dir))
+	files := sure(s.Files(s.Members[0]))
+	for name := range strings.FieldsSeq("mosquitto.conf conf.d/users.conf conf.d/port.conf passwd acl") {
+		equal(t, fmt.Sprint("the machine gets ", name), files[name].Path != "" && !files[name].Missing, true)
+	}
+	equal(t, "the passwords are secret", files["passwd"].Secret, true)
+
+	writeFile(t, filepath.Join(dir, "conf.d/users.conf"), "password_file /only/on/the/machine\n")
+	expect(t, "prepare --dir "+dir, 0, "deploy checks it on the machine")
+}
