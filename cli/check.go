@@ -73,7 +73,7 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 		}
 		hidden := hiddenCredentials()
 		t := findTarget(file(), *original, overrides)
-		if filepath.Ext(*original) == ".conf" {
+		if filepath.Ext(*original) == ".conf" && !readsItself(t.file, *original) {
 			path, err := besideOriginal(file(), *original)
 			if err != nil {
 				return err

@@ -36,7 +36,7 @@ func findTarget(given, original string, flags config.Overrides) checkTarget {
 	case original != "" && sitepath.IsFile(beside):
 		t.file = beside
 		monitor, isRunning = config.RunningMonitor(t.file)
-	case original == "" && !isRunning && config.NeedsFilesOf(given, unit.ConfigFile):
+	case original == "" && !isRunning && config.NeedsFilesOf(given, unit.ConfigFile), !isRunning && readsItself(unit.ConfigFile, original):
 		t.file = unit.ConfigFile
 		monitor, isRunning = config.RunningMonitor(t.file)
 	}
@@ -55,6 +55,22 @@ func findTarget(given, original string, flags config.Overrides) checkTarget {
 	t.overrides.Store = cmp.Or(flags.Store, t.overrides.Store)
 	t.overrides.StoreKeyFile = cmp.Or(flags.StoreKeyFile, t.overrides.StoreKeyFile)
 	return t
+}
+
+// readsItself reports whether a configuration names a file that the node reads, and not its NATS server. Mosquitto's files are such
+// files, and may lie in another directory.
+func readsItself(file, original string) bool {
+	cfg, err := config.Peek(file)
+	if err != nil {
+		return false
+	}
+	for _, path := range cfg.NamedFiles() {
+		isOriginal := filepath.Base(path) == filepath.Base(original) && sitepath.Same(filepath.Dir(path), filepath.Dir(original))
+		if isOriginal && path != cfg.NATS.Include {
+			return true
+		}
+	}
+	return false
 }
 
 // checkCopyIsRead refuses a check that would pass without a look at the given file.

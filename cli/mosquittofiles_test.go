@@ -33,6 +33,17 @@ func TestCheckNamesTheLinesOfMosquittosFiles(t *testing.T) {
 	expect(t, check("listener 1883 0.0.0.0\nlistener 1883 ::\nlog_dest stdout\n"), 0, "no effect: log_dest", "1048576 bytes", "admit nobody")
 }
 
+func TestACopyOfMosquittosFileIsCheckedInItsPlace(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeFile(t, filepath.Join(dir, site.ConfigFile), "store = 'data'\nnats.include = 'nats.conf'\nmqtt.include = 'mosquitto.conf'\n")
+	writeFile(t, filepath.Join(dir, "nats.conf"), "max_payload: 4321\n")
+	writeFile(t, filepath.Join(dir, "acl"), "topic dney #\n")
+	original := writeFile(t, filepath.Join(dir, "mosquitto.conf"), "listener 1883\n")
+	edited := writeFile(t, filepath.Join(t.TempDir(), "edited"), "listener 1883\nacl_file acl\n")
+	expect(t, "check -c "+edited+" --in-place-of "+original, 1, "acl:1: ")
+}
+
 func TestAMachineGetsTheFilesThatMosquittosFileNames(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
