@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/internal/host/printable"
+	"holdfast/internal/passwords"
 	"holdfast/node/internal/embedding/natsprivate"
 )
 
@@ -51,7 +52,11 @@ func (p *Port) noteRefusal(address, user string, err error) {
 		return
 	}
 	user = shortened(user)
-	if !errors.Is(err, natsprivate.ErrNotAuthorized) {
+	switch {
+	case errors.Is(err, natsprivate.ErrNotAuthorized): // the server has logged it
+	case errors.Is(err, passwords.ErrHungUp), errors.Is(err, passwords.ErrBusy): // a storm must not use up the lines for other causes
+		p.log.warn("an MQTT device has to try again, because many log in at once", "address", address, "user", user, "error", err)
+	default:
 		p.log.warn("refused an MQTT connection", "address", address, "user", user, "error", err)
 	}
 	p.failures.add(failureKey{hostOf(address), user}, shortened(err.Error()))

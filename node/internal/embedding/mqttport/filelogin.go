@@ -79,7 +79,6 @@ func (l *link) logInByFiles(e *entrance, files *Files, connect *packet.Login) er
 	if !f.takePlace(files, rules) {
 		return errFull
 	}
-	l.meter = &l.port.meter
 	terms.System = l.meter
 	err = l.enter(f, files.Account, connect, device.Login{User: f.name, MaxInFlight: files.Limits.InFlight, File: terms})
 	if err == nil {

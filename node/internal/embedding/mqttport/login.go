@@ -18,6 +18,9 @@ import (
 func (p *Port) admit(a approach, arrived func()) {
 	opts := natsprivate.CurrentOptions(p.nats.Load())
 	l := newLink(p, a.conn, a.isWebSocket)
+	if a.files != nil {
+		l.meter = &p.meter
+	}
 	connect, err := l.readConnect(opts)
 	switch {
 	case err != nil:
@@ -71,6 +74,9 @@ func (l *link) readConnect(opts *server.Options) (device.Input, error) {
 
 func (l *link) decodeConnect(size int) (device.Input, error) {
 	in := device.Input{Kind: device.Received, Link: l, Cost: costOf(size)}
+	if l.meter != nil {
+		l.meter.received.add(l.unread[:size])
+	}
 	err := packet.Decode(0, l.take(size), &in.Packet)
 	if login := in.Packet.Login; login != nil {
 		l.version = login.Version
