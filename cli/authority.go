@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"crypto/x509"
 	"fmt"
 	"strings"
 	"time"
@@ -13,7 +14,9 @@ import (
 // authorityStep is a subcommand of `holdfast authority`.
 type authorityStep struct {
 	name, short string
-	perform     func(s *site.Site, accept func() error) (authority string, err error)
+	perform     func(s *site.Site, keys x509.PublicKeyAlgorithm, accept func() error) (authority string, err error)
+	// makesKey is true if perform uses keys.
+	makesKey bool
 	// asksSites is true if perform calls accept, which refuses an outdated invitation.
 	asksSites bool
 	// cutsOff is true if the next deployment needs the step's --without too.
@@ -25,22 +28,31 @@ type authorityStep struct {
 var authoritySteps = []authorityStep{
 	{
 		name: "add", short: "Add a new authority to ca.pem and to the invitations",
-		perform: func(s *site.Site, _ func() error) (string, error) { return s.AddAuthority(time.Now()) },
-		done:    "added the authority %q to ca.pem; the members keep their certificates",
+		perform: func(s *site.Site, keys x509.PublicKeyAlgorithm, _ func() error) (string, error) {
+			return s.AddAuthority(time.Now(), keys)
+		},
+		makesKey: true,
+		done:     "added the authority %q to ca.pem; the members keep their certificates",
 		next: "Run `holdfast deploy%s`. Give ca.pem to every client, and each invitation to its site.\n" +
 			"Only when all of them use the new files, run:\n  holdfast authority switch%[1]s",
 	},
 	{
 		name: "switch", short: "Let the next deploy give the members certificates from the new authority",
-		perform: (*site.Site).SwitchAuthority, asksSites: true, cutsOff: true,
+		perform: func(s *site.Site, _ x509.PublicKeyAlgorithm, accept func() error) (string, error) {
+			return s.SwitchAuthority(accept)
+		},
+		asksSites: true, cutsOff: true,
 		done: "the authority %q signs from now on",
 		next: "Run `holdfast deploy%s`. From then on, a client or site that lacks this authority cannot connect.\nThen run:\n  holdfast authority finish%[1]s",
 	},
 	{
 		name: "finish", short: "Remove the old authority and its key",
-		perform: (*site.Site).FinishAuthority, asksSites: true,
-		done: "removed the authority %q from ca.pem",
-		next: "Run `holdfast deploy%s`. Give ca.pem to every client, and each invitation to its site.\nEach of them trusts the old authority until then.",
+		perform: func(s *site.Site, _ x509.PublicKeyAlgorithm, accept func() error) (string, error) {
+			return s.FinishAuthority(accept)
+		},
+		asksSites: true,
+		done:      "removed the authority %q from ca.pem",
+		next:      "Run `holdfast deploy%s`. Give ca.pem to every client, and each invitation to its site.\nEach of them trusts the old authority until then.",
 	},
 }
 
@@ -64,6 +76,9 @@ reports. They refuse until each invited site has reported the new authority.`,
 		if step.asksSites {
 			sub.Flags().StringSliceVar(&without, "without", nil, "go on although these comma-separated `SITES` may lack the new authority")
 		}
+		if step.makesKey {
+			sub.Flags().Bool("rsa", false, "use RSA keys, or ECDSA with --rsa=false (default: as the present authority)")
+		}
 		sub.RunE = func(cmd *cobra.Command, _ []string) error { return step.run(cmd, *dir, without) }
 		prepare(sub)
 		cmd.AddCommand(sub)
@@ -76,7 +91,7 @@ func (step authorityStep) run(cmd *cobra.Command, dir string, without []string) 
 	if err != nil {
 		return err
 	}
-	authority, err := step.perform(s, func() error { return checkSites(cmd, s, without) })
+	authority, err := step.perform(s, chosenKeys(cmd), func() error { return checkSites(cmd, s, without) })
 	if err != nil {
 		return err
 	}
@@ -99,4 +114,15 @@ func (step authorityStep) run(cmd *cobra.Command, dir string, without []string) 
 	}
 	fmt.Fprintf(out, "\n"+step.next+"\n", flags)
 	return err
+}
+
+// chosenKeys returns an unknown algorithm unless the command has got the flag --rsa.
+func chosenKeys(cmd *cobra.Command) x509.PublicKeyAlgorithm {
+	switch isRSA, _ := cmd.Flags().GetBool("rsa"); {
+	case isRSA:
+		return x509.RSA
+	case cmd.Flags().Changed("rsa"):
+		return x509.ECDSA
+	}
+	return x509.UnknownPublicKeyAlgorithm
 }

@@ -63,6 +63,7 @@ directory, so that you can try the cluster on one machine.`,
 	secure := cmd.Flags().Bool("secure", false, "also write site.toml, certificates and users")
 	hub := cmd.Flags().String("hub", "", "join a hub with the `FILE` that holdfast invite has written; it needs --secure")
 	mqtt := cmd.Flags().Bool("mqtt", false, "serve MQTT devices over TLS; it needs --secure")
+	rsa := cmd.Flags().Bool("rsa", false, "make certificates with RSA keys, for firmware without ECDSA; it needs --secure")
 	storage := storageFlags(cmd)
 	tunnel := cmd.Flags().Bool("tunnel", false, "let the hub's administrators reach the members' ssh ports; it needs --hub")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -82,7 +83,11 @@ directory, so that you can try the cluster on one machine.`,
 		if *mqtt && !*secure {
 			return usagef("--mqtt needs --secure, which writes the certificates; for MQTT without TLS, set listen in the table [mqtt] of each member")
 		}
+		if *rsa && !*secure {
+			return usagef("--rsa needs --secure, which writes the certificates")
+		}
 		layout.MQTT = *mqtt
+		layout.Keys = chosenKeys(cmd)
 		layout.Tunnel, layout.SecretFile = *tunnel, *secretFile
 		if *hub != "" {
 			if !*secure {

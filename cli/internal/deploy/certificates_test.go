@@ -257,7 +257,7 @@ func TestAReplacementOfTheAuthorityLocksOutNoClient(t *testing.T) {
 				action := random.IntN(8)
 				switch action {
 				case 0:
-					if _, err := s.AddAuthority(time.Now()); err == nil {
+					if _, err := s.AddAuthority(time.Now(), x509.ECDSA); err == nil {
 						client = w.read("ca.pem")
 					}
 				case 1, 2:
@@ -297,7 +297,7 @@ func TestTheOldAuthorityStaysUntilEveryMachineHasItsNewCertificate(t *testing.T)
 		w.must(w.deploy(Options{}))
 		s, err := site.Open(w.dir)
 		w.must(err)
-		_, err = s.AddAuthority(time.Now())
+		_, err = s.AddAuthority(time.Now(), x509.ECDSA)
 		w.must(err)
 		_, err = s.SwitchAuthority(noSites)
 		w.must(err)

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"crypto/x509"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -112,7 +113,7 @@ func TestAHubShowsItsNewAuthorityOnlyIfTheOperatorNamesTheSitesThatLackIt(t *tes
 		w.must(w.deploy(options))
 		s, err := site.Open(w.dir)
 		w.must(err)
-		_, err = s.AddAuthority(time.Now())
+		_, err = s.AddAuthority(time.Now(), x509.ECDSA)
 		w.must(err)
 		w.must(w.deploy(options))
 		_, err = s.SwitchAuthority(noSites)

@@ -1,9 +1,11 @@
 package site
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -60,8 +62,8 @@ func (s *Site) authorityTemplate(now time.Time) *x509.Certificate {
 }
 
 // newAuthority returns the files of a site's first authority.
-func (s *Site) newAuthority(now time.Time) ([]file, error) {
-	key, certificate, err := certify(nil, s.authorityTemplate(now))
+func (s *Site) newAuthority(now time.Time, algorithm x509.PublicKeyAlgorithm) ([]file, error) {
+	key, certificate, err := certify(nil, s.authorityTemplate(now), algorithm)
 	return pairFiles(s.authorityKey(), key, s.path(AuthorityFile), certificate), err
 }
 
@@ -92,16 +94,37 @@ func (s *Site) issue(m Member, hosts []string, now time.Time) ([]file, error) {
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
-	key, certificate, err := certify(&authority, template)
+	// mbedTLS 2.28 and BearSSL compare the host that they dial only with the DNS names. These come last, because a strict
+	// client stops at a name that it finds malformed.
+	for _, ip := range template.IPAddresses {
+		if ip.To4() != nil {
+			template.DNSNames = append(template.DNSNames, ip.String())
+		}
+	}
+	algorithm := authority.Leaf.PublicKeyAlgorithm // firmware that needs RSA needs it for the whole chain
+	if algorithm == x509.RSA {
+		template.KeyUsage |= x509.KeyUsageKeyEncipherment
+	}
+	key, certificate, err := certify(&authority, template, algorithm)
 	if err != nil {
 		return nil, fmt.Errorf("make a certificate for member %s: %w", m.Name, err)
 	}
 	return pairFiles(m.path(KeyFile), key, m.path(CertFile), certificate), nil
 }
 
+// rsaBits is the largest size that all small TLS libraries take.
+const rsaBits = 2048
+
+func newKey(algorithm x509.PublicKeyAlgorithm) (crypto.Signer, error) {
+	if algorithm == x509.RSA {
+		return rsa.GenerateKey(rand.Reader, rsaBits)
+	}
+	return ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+}
+
 // certify makes a key and its certificate. Without a signer, the certificate signs itself.
-func certify(signer *tls.Certificate, template *x509.Certificate) (keyPEM, certificatePEM []byte, err error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+func certify(signer *tls.Certificate, template *x509.Certificate, kind x509.PublicKeyAlgorithm) (keyPEM, certificatePEM []byte, err error) {
+	key, err := newKey(kind)
 	if err != nil {
 		return nil, nil, err
 	}

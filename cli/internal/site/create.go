@@ -78,7 +78,7 @@ func (s *Site) writeSecure(l *Layout, secret []byte, now time.Time) error {
 			return err
 		}
 	}
-	files, err := s.newAuthority(now)
+	files, err := s.newAuthority(now, l.Keys)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package site
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"math"
@@ -34,6 +35,8 @@ type Layout struct {
 
 	// MQTT gives the members of a secure site a port for devices.
 	MQTT bool
+	// Keys is x509.RSA for an authority and certificates with such keys. Any other value gives ECDSA.
+	Keys x509.PublicKeyAlgorithm
 	// Tunnel lets the administrators of the hub reach the members' ssh ports.
 	Tunnel bool
 	// SecretFile is the operator's file with the cluster secret, or "".

@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
@@ -53,7 +54,8 @@ func (s *Site) keyFile(keys pemFile) file {
 }
 
 // AddAuthority appends a new authority to ca.pem, and returns its name. It drops an earlier new authority whose key is lost.
-func (s *Site) AddAuthority(now time.Time) (name string, err error) {
+// With an unknown algorithm, the new key is of the same kind as the old one.
+func (s *Site) AddAuthority(now time.Time, algorithm x509.PublicKeyAlgorithm) (name string, err error) {
 	f, err := s.readAuthorityFiles()
 	if err != nil {
 		return "", err
@@ -67,7 +69,7 @@ func (s *Site) AddAuthority(now time.Time) (name string, err error) {
 	template := s.authorityTemplate(now)
 	template.Subject.CommonName += " " + now.Format(time.DateOnly) // a browser lists its authorities by this name
 	template.Subject.SerialNumber = keyID(f.signer)
-	key, certificate, err := certify(nil, template)
+	key, certificate, err := certify(nil, template, cmp.Or(algorithm, f.signer.PublicKeyAlgorithm))
 	if err != nil {
 		return "", err
 	}

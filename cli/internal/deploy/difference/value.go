@@ -77,7 +77,9 @@ func describeCertificates(text []byte) string {
 		}
 		names := slices.Clone(c.DNSNames)
 		for _, address := range c.IPAddresses {
-			names = append(names, address.String())
+			if !slices.Contains(names, address.String()) {
+				names = append(names, address.String())
+			}
 		}
 		covers := cmp.Or(strings.Join(names, " "), c.Subject.CommonName)
 		all = append(all, fmt.Sprintf("for %q by %q from %s until %s", covers, c.Issuer.CommonName, c.NotBefore.Format(time.DateOnly), c.NotAfter.Format(time.DateOnly)))

@@ -61,7 +61,9 @@ func uncoveredAddress(opts *server.Options, hosts []string) string {
 		}
 		covered = append(covered, leaf.DNSNames...)
 		for _, ip := range leaf.IPAddresses {
-			covered = append(covered, ip.String())
+			if !slices.Contains(covered, ip.String()) {
+				covered = append(covered, ip.String())
+			}
 		}
 	}
 	return fmt.Sprintf("clients are given the address %s for this node, but its certificate covers only %q, so they may refuse it; "+

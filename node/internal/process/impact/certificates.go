@@ -136,7 +136,9 @@ func (r renewal) mayBeDialled(hosts []string) bool {
 func namesOf(certificate *x509.Certificate) []string {
 	names := slices.Clone(certificate.DNSNames)
 	for _, ip := range certificate.IPAddresses {
-		names = append(names, ip.String())
+		if !slices.Contains(names, ip.String()) {
+			names = append(names, ip.String())
+		}
 	}
 	return names
 }
