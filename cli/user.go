@@ -18,6 +18,7 @@ import (
 	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 	"holdfast/internal/host/unit/unitpath"
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node"
 	"holdfast/node/config"
 )
@@ -49,6 +50,7 @@ in /etc/holdfast. It changes nothing if the result would be invalid.
 The user can log in after a deploy or a reload. To change or remove a user, edit
 its table.`,
 		Example: `  holdfast user add sensor --publish 'readings.>'
+  holdfast user add boiler --publish-topics 'sensors/boiler/#' --subscribe-topics 'commands/boiler/+'
   holdfast user add billing --consume ORDERS/worker --write-buckets invoices`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -63,6 +65,8 @@ its table.`,
 	flags.BoolVar(&u.Admin, "admin", false, "allow everything in the account")
 	flags.StringSliceVar(&u.Publish, "publish", nil, "comma-separated `SUBJECTS` to publish to")
 	flags.StringSliceVar(&u.Subscribe, "subscribe", nil, "`SUBJECTS` to subscribe and respond to")
+	publishTopics := flags.StringSlice("publish-topics", nil, "comma-separated MQTT topic `FILTERS` to publish to")
+	subscribeTopics := flags.StringSlice("subscribe-topics", nil, "MQTT topic `FILTERS` to subscribe to")
 	flags.StringSliceVar(&u.Consume, "consume", nil, "consumers to receive from, each as `STREAM/CONSUMER`")
 	flags.StringSliceVar(&u.Read, "read", nil, "`STREAMS` to read")
 	flags.StringSliceVar(&u.ReadBuckets, "read-buckets", nil, "key-value `BUCKETS` and object stores to read")
@@ -72,6 +76,12 @@ its table.`,
 		u.Name = args[0]
 		if err := config.CheckName(u.Name); err != nil {
 			return usagef("user name %q: %v", u.Name, err)
+		}
+		var publishErr, subscribeErr error
+		u.Publish, publishErr = withTopics("publish", u.Publish, *publishTopics)
+		u.Subscribe, subscribeErr = withTopics("subscribe", u.Subscribe, *subscribeTopics)
+		if err := errors.Join(publishErr, subscribeErr); err != nil {
+			return err
 		}
 		target, err := openUserTarget(cmd, *dir, file())
 		if err != nil {
@@ -183,6 +193,11 @@ func printUser(out io.Writer, u *config.User, password string, files []string) {
 		fmt.Fprintln(out, "inbox prefix:", u.InboxPrefix(), "(private), or the default _INBOX (shared)")
 	} else {
 		fmt.Fprintln(out, "inbox prefix:", u.InboxPrefix(), "(set it in each client of this user)")
+	}
+	for _, subject := range slices.Concat(u.Publish, u.Subscribe) {
+		if natsmap.LooksLikeTopic(subject) {
+			fmt.Fprintf(out, "warning: the subject %q covers no MQTT topic; for a device, use --publish-topics and --subscribe-topics\n", subject)
+		}
 	}
 	if !u.Admin && len(slices.Concat(u.Publish, u.Subscribe, u.Consume, u.Read, u.ReadBuckets, u.WriteBuckets)) == 0 {
 		fmt.Fprintln(out, "note: the user may do nothing yet; add its rights to its table, as docs/operate/users.md describes")

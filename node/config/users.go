@@ -7,6 +7,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nkeys"
 	"golang.org/x/crypto/bcrypt"
+
+	"holdfast/internal/mqtt/natsmap"
 )
 
 // User is a client's login, and what it may do. It becomes a user of the NATS server, with derived permissions.
@@ -78,6 +80,8 @@ func (c *Config) checkUsers() {
 		c.checkLogin(u, path)
 		c.checkPasswordChange(u, path)
 		c.checkRights(u, path)
+		c.noteTopics(u, path+".publish", u.Publish)
+		c.noteTopics(u, path+".subscribe", u.Subscribe)
 	}
 }
 
@@ -156,6 +160,16 @@ func (c *Config) checkRights(u *User, path string) {
 			if !list.valid(value) {
 				c.source.complain(element(key, i), "%s of user %s: %q must be %s", list.key, u.Name, value, list.wanted)
 			}
+		}
+	}
+}
+
+// noteTopics refuses nothing, because such a text is a valid subject too.
+func (c *Config) noteTopics(u *User, key string, subjects []string) {
+	for i, subject := range subjects {
+		if filter, err := natsmap.ParseFilter(subject); err == nil && natsmap.LooksLikeTopic(subject) {
+			c.source.note(element(key, i), `user %s: the subject %q covers no MQTT topic; if you mean that topic filter, write "%s"`,
+				u.Name, subject, strings.Join(natsmap.Subscriptions(filter.Pattern), `", "`))
 		}
 	}
 }

@@ -3,7 +3,7 @@ package architecture
 // programLayers are the public packages beside node, the commands and the test harnesses.
 var programLayers = map[string]layer{
 	"node/bus":             {imports: []string{"internal/header", "internal/mqtt/natsmap", "node/internal/embedding/natsprivate", "node/internal/serving/reserved", serving + "rights"}},
-	"node/config":          {imports: []string{"internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/host/beacon", embedding + "natsfile", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal"}},
+	"node/config":          {imports: []string{"internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/host/beacon", embedding + "natsfile", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal", "internal/mqtt/natsmap"}},
 	"internal/host/bitrot": {},
 	"node/demo":            {imports: []string{"internal/host/bitrot", "internal/host/ports", "node", "node/config"}},
 	"node/offline":         {imports: []string{"internal/host/timetext", "internal/header", recovery + "archive", recovery + "archive/objects", recovery + "backup", recovery + "recorder", "node/config", "node/machine", "protocol", "wal"}},
@@ -11,6 +11,7 @@ var programLayers = map[string]layer{
 	"cli": {imports: []string{"internal/forecast", "internal/host/mounts/fate", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "protocol", "wal",
 		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",
 		"internal/host/unit/unitpath", "internal/host/container", "internal/mosquitto/conf", "internal/mosquitto/database",
+		"internal/mqtt/natsmap",
 		"cli/internal/migrate", "cli/internal/migrate/jsclient", "cli/internal/migrate/natsstore", "cli/internal/migrate/streaming"}},
 
 	"internal/host/container": {},

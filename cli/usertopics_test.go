@@ -1,0 +1,25 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"holdfast/node/config"
+)
+
+func TestUserAddTakesRightsAsTopics(t *testing.T) {
+	file := writeFile(t, "holdfast.toml", fmt.Sprintf("store = %q\n", t.TempDir()))
+	add := "user add -c " + file
+	expect(t, add+" a --publish orders/#", exitUsage, "--publish-topics 'orders/#'")
+	expect(t, add+" a --subscribe-topics a/#/b", exitUsage, "--subscribe-topics 'a/#/b'")
+	expect(t, add+" a --subscribe-topics $share/g/a", exitUsage, "leave out $share")
+	expect(t, add+" a --publish orders --publish-topics orders/#,/v1.2 --subscribe-topics cmd/+/set", 0)
+	cfg := sure(config.Load(file, config.Overrides{}))
+	u := cfg.Users[0]
+	equal(t, "the rights", fmt.Sprint(slices.Sorted(slices.Values(u.Publish)), u.Subscribe), "[/.v1//2 orders orders.>] [cmd.*.set]")
+	equal(t, "the notes", fmt.Sprint(cfg.Notes()), "[]")
+
+	expect(t, add+" b --publish door/front", 0, "covers no MQTT topic")
+	expect(t, "check -c "+file, 0, `write "door.front"`)
+}
