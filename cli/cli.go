@@ -44,6 +44,10 @@ func execute(root *cobra.Command, args []string) int {
 		root.PrintErr(root.UsageString())
 		return exitUsage
 	}
+	if flags, isForNATS := natsArguments(args); isForNATS {
+		root.AddCommand(imageCommand(flags))
+		args = []string{imageCommandName}
+	}
 	root.SetArgs(respell(root, args))
 	cmd, err := root.ExecuteC()
 	if err == nil {

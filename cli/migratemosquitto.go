@@ -109,7 +109,7 @@ func (m *mosquittoMigration) locate() (cfg *config.Config, path string, err erro
 	if !isDatabase {
 		m.overrides.Mosquitto = m.source
 	}
-	m.overrides.MQTT = freeLocalPort // mqtt.listen may have one of Mosquitto's ports, and the import opens neither
+	m.overrides.NoMQTTListen = true // it may have one of Mosquitto's ports, and the import opens neither
 	cfg, err = config.Load(m.file(), m.overrides)
 	switch {
 	case err != nil || isDatabase:
@@ -190,7 +190,7 @@ func (m *mosquittoMigration) withClosedNode(ctx context.Context, log io.Writer, 
 	if isService || len(cfg.Cluster.Members) > 1 || belongsToAnother(cfg.Store) {
 		return errors.New("nothing was imported, because the node does not run; start it without mqtt.include, so that no device connects yet")
 	}
-	cfg.MQTT.Include, cfg.MQTT.Listen, cfg.MQTT.PlainListen = "", "", ""
+	cfg.MQTT.Include, cfg.MQTT.PlainListen = "", ""
 	cfg.NATS.Listen, cfg.Monitor.Listen = freeLocalPort, freeLocalPort
 	cfg.HTTP = config.HTTP{}
 	if cfg.NATS.Include == "" && len(cfg.Users) == 0 { // other accounts of this machine must not read the messages meanwhile

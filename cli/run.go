@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/internal/host/container"
 	"holdfast/node"
 	"holdfast/node/config"
 )
@@ -44,24 +46,28 @@ one-node cluster on loopback. Flags override the configuration. SIGHUP reloads i
 		if *verbose {
 			overrides.LogLevel = "debug"
 		}
-		settings := config.Log{Format: overrides.LogFormat}
-		cfg, err := config.Load(file(), overrides, checkOverlays)
-		if err == nil {
-			settings = cfg.Log
-		} else {
-			err = withNeededKey(err, file(), overrides)
-		}
-		logger := newLogger(cmd.ErrOrStderr(), settings)
-		if err == nil {
-			err = run(cfg, logger)
-		}
-		if err != nil && settings.Format == config.LogJSON {
-			logger.Error("holdfast failed", "error", err)
-			return loggedError{err}
-		}
-		return err
+		return loadAndRun(cmd.ErrOrStderr(), file(), overrides)
 	}
 	return cmd
+}
+
+func loadAndRun(log io.Writer, file string, overrides config.Overrides) error {
+	settings := config.Log{Format: overrides.LogFormat}
+	cfg, err := config.Load(file, overrides, checkOverlays)
+	if err == nil {
+		settings = cfg.Log
+	} else {
+		err = withNeededKey(err, file, overrides)
+	}
+	logger := newLogger(log, settings)
+	if err == nil {
+		err = run(cfg, logger)
+	}
+	if err != nil && settings.Format == config.LogJSON {
+		logger.Error("holdfast failed", "error", err)
+		return loggedError{err}
+	}
+	return err
 }
 
 func run(cfg *config.Config, logger *slog.Logger) error {
@@ -86,6 +92,9 @@ func run(cfg *config.Config, logger *slog.Logger) error {
 		return err
 	}
 	go reloadOnHangup(n, hangups)
+	if container.IsInside() {
+		go announceReadiness(stopping, n, cfg.NATS.Listen, logger)
+	}
 	select {
 	case <-n.Done():
 		return n.Err()

@@ -13,7 +13,7 @@ func respell(root *cobra.Command, args []string) []string {
 	args = slices.Clone(args)
 	if isHelp(args[0]) {
 		args[0] = "help"
-	} else if slices.Contains([]string{"--version", "--version=true", "-version", "-v"}, args[0]) {
+	} else if isVersion(args[0]) {
 		// Cobra prints the bare version only with a template, which would add 6 MB to the program.
 		args[0] = "version"
 	}
@@ -56,4 +56,8 @@ func respell(root *cobra.Command, args []string) []string {
 func isHelp(word string) bool {
 	word = strings.TrimLeft(word, "-")
 	return word == "help" || word == "h"
+}
+
+func isVersion(word string) bool {
+	return slices.Contains([]string{"--version", "--version=true", "-version", "-v"}, word)
 }

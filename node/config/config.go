@@ -174,6 +174,10 @@ type Overrides struct {
 
 	StoreKeyFile string
 
+	// NATSInclude replaces nats.include, and NoMQTTListen removes mqtt.listen. The container image needs them for other servers' files.
+	NATSInclude  string `json:",omitempty"`
+	NoMQTTListen bool   `json:",omitempty"`
+
 	// OtherMachine tells checks that the file is meant for another machine; see Config.ForOtherMachine.
 	OtherMachine bool
 
@@ -272,6 +276,9 @@ func (c *Config) Notes() []Problem { return c.source.notes }
 func (c *Config) ForOtherMachine() bool { return c.source.overrides.OtherMachine }
 
 func (c *Config) override(o Overrides) {
+	if o.NoMQTTListen {
+		c.MQTT.Listen = ""
+	}
 	for _, flag := range []struct {
 		name, key, value string
 		target           *string
@@ -283,6 +290,7 @@ func (c *Config) override(o Overrides) {
 		{"--mosquitto", mosquittoKey, o.Mosquitto, &c.MQTT.Include},
 		{"--monitor", "monitor.listen", o.Monitor, &c.Monitor.Listen},
 		{"--debug", "log.level", o.LogLevel, &c.Log.Level},
+		{"-c", "nats.include", o.NATSInclude, &c.NATS.Include},
 		{"--log-format", "log.format", o.LogFormat, &c.Log.Format},
 	} {
 		if flag.value != "" {

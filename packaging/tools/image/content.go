@@ -21,7 +21,7 @@ func runSettings(version string) object {
 	return object{
 		"User":       fmt.Sprint(account, ":", account),
 		"Entrypoint": []string{"holdfast"},
-		"Cmd":        []string{"run", "--config", "/etc/holdfast/holdfast.toml"},
+		"Cmd":        []string{"nats-server"}, // see cli/container.go
 		"WorkingDir": "/",
 		// With HOLDFAST_CONTAINER, the monitor does not take a runtime's port forwarder for the operator.
 		"Env":          []string{"PATH=/usr/local/bin", "HOLDFAST_CONTAINER=1"},
@@ -50,6 +50,9 @@ func rootFiles(binary string) ([]file, error) {
 	groups := fmt.Appendf(nil, "root:x:0:\nholdfast:x:%d:\n", account)
 	return []file{
 		{name: "LICENSE", mode: 0o644, content: license},
+		// Users of the image nats mount their volumes here.
+		{name: "data/", mode: 0o755, owner: account},
+		{name: "data/jetstream/", mode: 0o755, owner: account},
 		{name: "etc/", mode: 0o755},
 		{name: "etc/group", mode: 0o644, content: groups},
 		{name: "etc/holdfast/", mode: 0o755},

@@ -30,6 +30,10 @@ type natsLogger struct {
 }
 
 func (l *natsLogger) Noticef(format string, v ...any) {
+	// Scripts wait for these two lines, but the node does not serve yet.
+	if format == "Server is ready" || strings.HasPrefix(format, "Listening for client connections") {
+		return
+	}
 	level, message := slog.LevelDebug, fmt.Sprintf(format, v...)
 	if strings.Contains(format, "Slow Consumer") || strings.Contains(message, "Router connection closed: Stale Connection") {
 		level = slog.LevelWarn

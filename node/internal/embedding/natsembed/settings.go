@@ -21,6 +21,11 @@ var ignoredSettings = []string{
 	"syslog", "remote_syslog", "disable_sublist_cache", "no_sublist_cache",
 }
 
+// imageSettings are those of them that the container image turns into the node's own.
+var imageSettings = []string{
+	"listen", "host", "net", "port", "store_dir", "storedir", "jetstream.store", "jetstream.store_dir", "jetstream.storedir",
+}
+
 // debugSettings apply only while the node logs at the debug level.
 var debugSettings = []string{"debug", "trace", "trace_verbose", "trace_headers", "max_traced_msg_len"}
 
@@ -33,11 +38,15 @@ var honouredFeatureFlags = []string{server.FeatureFlagJsAckFormatV2, server.Feat
 
 // ignored returns the settings that have no effect. It comes before the node adds to the options.
 func (in *included) ignored(cfg *config.Config) []string {
+	unused := in.unused
+	if _, overrides := cfg.Origin(); overrides.NATSInclude != "" {
+		unused = slices.DeleteFunc(slices.Clone(unused), func(key string) bool { return slices.Contains(imageSettings, strings.ToLower(key)) })
+	}
 	if len(cfg.Cluster.Members) > 1 {
-		return slices.Concat(in.unused, in.routing)
+		return slices.Concat(unused, in.routing)
 	}
 	ownCluster := hasOwnCluster(in.options, cfg)
-	return slices.Concat(in.unused, slices.DeleteFunc(slices.Clone(in.routing), func(setting string) bool {
+	return slices.Concat(unused, slices.DeleteFunc(slices.Clone(in.routing), func(setting string) bool {
 		return ownCluster || strings.EqualFold(setting, "server_name") || strings.EqualFold(setting, "cluster.name")
 	}))
 }

@@ -1,0 +1,231 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/spf13/cobra"
+
+	"holdfast/internal/host/container"
+	"holdfast/internal/host/sitepath"
+	"holdfast/internal/host/unit"
+	"holdfast/node"
+	"holdfast/node/config"
+)
+
+// This file lets the container image stand in for the images nats and eclipse-mosquitto.
+
+// imageCommandName is the image's default command. Some users of the image nats put the same word before their flags.
+const imageCommandName = "nats-server"
+
+// The places of the other images' configurations. They are variables for the tests.
+var (
+	natsImageFiles     = []string{"/nats-server.conf", "/etc/nats/nats-server.conf"}
+	mosquittoImageFile = "/mosquitto/config/mosquitto.conf"
+)
+
+// natsArguments reports whether a command line is meant for nats-server, and returns its flags.
+func natsArguments(args []string) (flags []string, isForNATS bool) {
+	switch first := args[0]; {
+	case !container.IsInside() || isHelp(first) || isVersion(first):
+		return nil, false
+	case filepath.Base(first) == imageCommandName:
+		return args[1:], true
+	default:
+		return args, strings.HasPrefix(first, "-")
+	}
+}
+
+// imageCommand takes its flags beforehand, because they have the syntax of Go's flag package.
+func imageCommand(args []string) *cobra.Command {
+	cmd := &cobra.Command{Use: imageCommandName, Hidden: true}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		f, err := parseNATSFlags(args)
+		if err != nil {
+			return fmt.Errorf("%w; this image runs one node, and takes -js, -sd, -p, -a, -m, -c, -n, -DV, --user, --pass and --auth", err)
+		}
+		overrides, err := f.overrides(cmd.ErrOrStderr())
+		if err != nil {
+			return err
+		}
+		if overrides.Store != "" {
+			// The record then lies beside the store. In another volume it would outlast the store, and the node would wait for its data.
+			os.Setenv("STATE_DIRECTORY", overrides.Store)
+		}
+		return loadAndRun(cmd.ErrOrStderr(), unit.ConfigFile, overrides)
+	}
+	prepare(cmd)
+	return cmd
+}
+
+// natsFlags are the flags of nats-server that mean something for a single node.
+type natsFlags struct {
+	file, storeDir, host, name string
+	user, password, token      string
+	port, monitorPort          int
+	isVerbose                  bool
+}
+
+func parseNATSFlags(args []string) (*natsFlags, error) {
+	f, set := &natsFlags{}, flag.NewFlagSet(imageCommandName, flag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	defineFlags(set.StringVar, map[string]*string{
+		"c config": &f.file, "sd store_dir": &f.storeDir, "a addr net": &f.host, "n name server_name": &f.name,
+		"user": &f.user, "pass": &f.password, "auth": &f.token,
+	})
+	defineFlags(set.IntVar, map[string]*int{"p port": &f.port, "m http_port": &f.monitorPort})
+	defineFlags(set.BoolVar, map[string]*bool{"D debug V trace VV DV DVV": &f.isVerbose, "js jetstream T logtime": new(bool)})
+	switch err := set.Parse(args); {
+	case err != nil:
+		return nil, err
+	case set.NArg() > 0:
+		return nil, fmt.Errorf("unexpected argument %q", set.Arg(0))
+	case f.user == "" && f.password != "":
+		return nil, errors.New("--pass needs --user")
+	case f.user != "" && f.token != "":
+		return nil, errors.New("give either --user or --auth")
+	}
+	// The image nats has a file at these places that sets little but its ports. It reads that file if it gets no flags.
+	if at := slices.IndexFunc(natsImageFiles, sitepath.Exists); at >= 0 && len(args) == 0 {
+		f.file = natsImageFiles[at]
+	}
+	if slices.Contains(natsImageFiles, filepath.Join("/", f.file)) && !sitepath.Exists(f.file) {
+		f.file = ""
+	}
+	return f, nil
+}
+
+func defineFlags[T any](define func(target *T, name string, preset T, usage string), byNames map[string]*T) {
+	for names, target := range byNames {
+		for name := range strings.FieldsSeq(names) {
+			define(target, name, *target, "")
+		}
+	}
+}
+
+// overrides puts the flags over nats-server's file, and both over the image's configuration.
+func (f *natsFlags) overrides(warnings io.Writer) (o config.Overrides, err error) {
+	own, err := config.Peek(unit.ConfigFile, "nats.listen", "monitor.listen")
+	if err != nil {
+		return o, err
+	}
+	if f.file != "" && own.NATS.Include != "" {
+		return o, fmt.Errorf("%s sets nats.include, so %s cannot apply; remove one of them", unit.ConfigFile, f.file)
+	}
+	file, err := readNATSFile(f.file)
+	if err != nil {
+		return o, err
+	}
+	o.Listen = changedAddress(own.NATS.Listen, cmp.Or(f.host, file.Host), cmp.Or(f.port, file.Port))
+	o.Monitor = changedAddress(own.Monitor.Listen, "", f.monitorPort)
+	taken := cmp.Or(file.HTTPPort, file.HTTPSPort)
+	if taken != 0 && strings.HasSuffix(cmp.Or(o.Monitor, own.Monitor.Listen), ":"+strconv.Itoa(taken)) {
+		o.Monitor = freeLocalPort // the commands find it there
+	}
+	if f.isVerbose {
+		o.LogLevel = "debug"
+	}
+	if dir := cmp.Or(f.storeDir, file.StoreDir); dir != "" {
+		o.Store = filepath.Join(dir, "holdfast")
+		if streams, _ := filepath.Glob(filepath.Join(dir, "jetstream/*/streams/*")); len(streams) > 0 && !sitepath.Exists(o.Store) {
+			fmt.Fprintf(warnings, "warning: the node starts without the streams of nats-server; `holdfast migrate --from-store %s` copies them\n", dir)
+		}
+	}
+	// A file in an unreadable directory must stop the start, or every device would get in without a password.
+	if _, err := os.Lstat(mosquittoImageFile); own.MQTT.Include == "" && !errors.Is(err, os.ErrNotExist) {
+		o.Mosquitto = mosquittoImageFile
+		fmt.Fprintf(warnings, "using %s; the data is in %s, and not in /mosquitto/data\n", o.Mosquitto, cmp.Or(o.Store, own.Store))
+	}
+	o.NoMQTTListen = o.Mosquitto != "" || file.MQTT.Port != 0
+	o.NATSInclude = f.file
+	if settings := f.settings(); settings != "" {
+		o.NATSInclude, err = writeNATSFile(cmp.Or(f.file, own.NATS.Include), settings)
+	}
+	return o, err
+}
+
+func readNATSFile(path string) (*server.Options, error) {
+	if path == "" {
+		return &server.Options{}, nil
+	}
+	opts, err := server.ProcessConfigFile(path)
+	if err == nil && opts.AccountResolver != nil {
+		opts.AccountResolver.Close()
+	}
+	return opts, err
+}
+
+// changedAddress returns "" if neither a host nor a port is given. The port -1 is a free one, as in nats-server.
+func changedAddress(address, host string, port int) string {
+	oldHost, portText, _ := net.SplitHostPort(address)
+	switch {
+	case host == "" && port == 0:
+		return ""
+	case port != 0:
+		portText = strconv.Itoa(max(port, 0))
+	}
+	return net.JoinHostPort(cmp.Or(host, oldHost), portText)
+}
+
+// settings returns the flags that only a file of nats-server can express.
+func (f *natsFlags) settings() (text string) {
+	if f.name != "" {
+		text += fmt.Sprintf("server_name: %s\n", quoteForNATS(f.name))
+	}
+	if f.user != "" {
+		text += fmt.Sprintf("authorization { user: %s, password: %s }\n", quoteForNATS(f.user), quoteForNATS(f.password))
+	}
+	if f.token != "" {
+		text += fmt.Sprintf("authorization { token: %s }\n", quoteForNATS(f.token))
+	}
+	return text
+}
+
+func quoteForNATS(text string) string {
+	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`).Replace(text) + `"`
+}
+
+// writeNATSFile writes settings behind an include, which may be "". The file stays, because each reload reads it.
+func writeNATSFile(included, settings string) (path string, err error) {
+	dir, err := os.MkdirTemp("", "holdfast-")
+	if err != nil {
+		dir, err = os.MkdirTemp("/dev/shm", "holdfast-") // it is writable in a read-only container too
+	}
+	if err != nil {
+		return "", err
+	}
+	if included != "" {
+		absolute, _ := filepath.Abs(included)
+		relative, err := filepath.Rel(dir, absolute) // the server takes no other path
+		if err != nil {
+			return "", err
+		}
+		settings = fmt.Sprintf("include %s\n%s", quoteForNATS(relative), settings)
+	}
+	path = filepath.Join(dir, "flags.conf")
+	return path, os.WriteFile(path, []byte(settings), 0o600)
+}
+
+// announceReadiness logs the lines of nats-server for which the modules of Testcontainers wait.
+func announceReadiness(ctx context.Context, n *node.Node, listen string, logger *slog.Logger) {
+	if n.WaitServing(ctx) != nil {
+		return
+	}
+	address, isListening := n.ClientAddr().(*net.TCPAddr)
+	if isListening {
+		logger.Info("Listening for client connections on " + changedAddress(listen, "", address.Port))
+		logger.Info("Server is ready")
+	}
+}

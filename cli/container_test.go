@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/host/container"
+	"holdfast/internal/host/unit"
+	"holdfast/node"
+	"holdfast/node/config"
+	"holdfast/test/servers"
+)
+
+// inImage gives the test the image's configuration, and places of its own for the files of the other images.
+func inImage(t *testing.T) {
+	own, ofNATS, ofMosquitto := unit.ConfigFile, natsImageFiles, mosquittoImageFile
+	t.Cleanup(func() { unit.ConfigFile, natsImageFiles, mosquittoImageFile = own, ofNATS, ofMosquitto })
+	dir := t.TempDir()
+	unit.ConfigFile = sure(filepath.Abs("../packaging/container.toml"))
+	natsImageFiles = []string{filepath.Join(dir, "nats-server.conf")}
+	mosquittoImageFile = filepath.Join(dir, "mosquitto.conf")
+	t.Setenv(container.Variable, "1")
+	t.Setenv("TMPDIR", dir)
+	t.Setenv("STATE_DIRECTORY", filepath.Join(dir, "state"))
+}
+
+func imageOverrides(args ...string) config.Overrides {
+	flags, _ := natsArguments(args)
+	return sure(sure(parseNATSFlags(flags)).overrides(io.Discard))
+}
+
+func TestTheImageTakesTheArgumentsAndFilesOfOtherImages(t *testing.T) {
+	expect(t, "-js", exitUsage)
+	inImage(t)
+	ports := func(line string) string {
+		cfg := sure(config.Load(unit.ConfigFile, imageOverrides(strings.Fields(line)...), node.Check))
+		return strings.ReplaceAll(fmt.Sprint([]string{cfg.NATS.Listen, cfg.Monitor.Listen, cfg.MQTT.Listen}), "0.0.0.0:", "")
+	}
+	equal(t, "the defaults", ports("nats-server"), "[4222 8222 1883]")
+	equal(t, "long flags", ports("--http_port 8000 --jetstream --debug --trace --port=4000 --user= --pass="), "[4000 8000 1883]")
+	equal(t, "the absent file of the other image", ports("/nats-server -js --config "+natsImageFiles[0]), "[4222 8222 1883]")
+
+	writeFile(t, natsImageFiles[0], "port: 4443\nhttp_port: 8222\nserver_name: a\nmqtt {port: 1883}\njetstream {store_dir: /data}\n")
+	equal(t, "a mounted file", ports("nats-server"), "[4443 127.0.0.1:0 ]")
+	equal(t, "flags and a file", ports("-p 5000 -m 9000 --auth t -config "+natsImageFiles[0]), "[5000 9000 ]")
+	equal(t, "the store", imageOverrides("nats-server").Store, "/data/holdfast")
+
+	writeFile(t, mosquittoImageFile, "listener 1883\n")
+	equal(t, "with Mosquitto's file", ports("-js"), "[4222 8222 ]")
+	expect(t, "--routes x", exitFailed, "-routes", "runs one node")
+	expect(t, "--pass x", exitFailed, "--pass needs --user")
+	expect(t, "--version", 0)
+}
+
+func TestTheImageIsReadyWhenItSaysSoAndKeepsItsLoginInAReload(t *testing.T) {
+	inImage(t)
+	const password = `$x "y" \n #`
+	file, log := writeFile(t, "nats.conf", "max_payload: 2048\n"), servers.NewLog(t, "n1")
+	overrides := imageOverrides("-DV", "-js", "-a", "127.0.0.1", "-p", "-1", "-c", file, "--user", "7", "--pass", password)
+	overrides.Monitor, overrides.MQTT = freeLocalPort, freeLocalPort
+	cfg := sure(config.Load(unit.ConfigFile, overrides))
+	logger := newLogger(log, cfg.Log)
+	n := sure(node.Start(cfg, logger))
+	t.Cleanup(n.Kill)
+	equal(t, "the early lines", log.Count("Server is ready")+log.Count("Listening for client connections"), 0)
+	announceReadiness(t.Context(), n, cfg.NATS.Listen, logger)
+	equal(t, "the lines", log.Count("Server is ready")+log.Count("Listening for client connections on "+n.ClientAddr().String()), 2)
+
+	writeFile(t, file, "max_payload: 4096\n")
+	equal(t, "the reload", n.Reload(), nil)
+	if _, err := nats.Connect(n.ClientURL(), nats.Timeout(servers.Timeout)); err == nil {
+		t.Error("a client has connected without the login")
+	}
+	conn := sure(nats.Connect(n.ClientURL(), nats.UserInfo("7", password), nats.Timeout(servers.Timeout)))
+	defer conn.Close()
+	equal(t, "the limit of the file", conn.MaxPayload(), 4096)
+}
