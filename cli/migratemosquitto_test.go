@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"holdfast/internal/host/sitepath"
+	"holdfast/internal/mosquitto/conf"
+	"holdfast/internal/mosquitto/database"
+	"holdfast/node"
+	"holdfast/node/config"
+	"holdfast/test/servers"
+)
+
+const sampleDatabase = "../internal/mosquitto/database/testdata/mosquitto.db"
+
+func TestAFirstStartNamesTheCommandThatImportsTheDatabase(t *testing.T) {
+	t.Parallel()
+	host, port, _ := net.SplitHostPort(servers.Address(t))
+	text := fmt.Sprintf("listener %s %s\npersistence true\npersistence_location %s/\n", port, host, sure(filepath.Abs(filepath.Dir(sampleDatabase))))
+	overrides := config.Overrides{
+		Store: t.TempDir(), Listen: freeLocalPort, Monitor: freeLocalPort, Mosquitto: writeFile(t, "mosquitto.conf", text),
+	}
+	start := func() (n *node.Node, advice string) {
+		log := servers.NewLog(t, "n1")
+		n = sure(node.Start(sure(config.Load("", overrides, node.Check)), newLogger(log, config.Log{})))
+		t.Cleanup(n.Kill)
+		equal(t, "the wait for the node", n.WaitServing(t.Context()), nil)
+		return n, regexp.MustCompile(`migrate --from-mosquitto [^"]*`).FindString(log.String())
+	}
+	n, command := start()
+	expect(t, command+" --account NONE", exitFailed, "nothing was imported", "--account")
+	expect(t, command, 0, "imported retained messages")
+	n.Kill()
+	expect(t, command, exitFailed, "nothing was imported", "--replace")
+	_, command = start()
+	equal(t, "the advice of a later start", command, "")
+}
+
+func TestACorruptDatabaseOrADryRunCreatesNoStore(t *testing.T) {
+	store, content := filepath.Join(t.TempDir(), "store"), string(sure(os.ReadFile(sampleDatabase)))
+	command := "migrate --store " + store + " --from-mosquitto "
+	expect(t, command+writeFile(t, "cut.db", content[:len(content)-3]), exitFailed, "nothing was imported", "corrupt at byte")
+	expect(t, command+writeFile(t, "empty.db", ""), exitFailed, "no database of Mosquitto")
+	expect(t, command+writeFile(t, "mosquitto.conf", "listener 1883\n"), exitFailed, "persistence true")
+	expect(t, command+sampleDatabase+" --dry-run", 0, "retained messages: 2, sessions: 3")
+	expect(t, command+sampleDatabase+" --from-store x", exitUsage, "does not go with")
+	expect(t, "migrate --replace", exitUsage, "needs --from-mosquitto")
+	equal(t, "the store exists", sitepath.Exists(store), false)
+}
+
+func TestEachBridgeFindsItsSession(t *testing.T) {
+	db := &database.Database{}
+	for _, id := range []string{"local.old.up", "local.pi.up", "local.pi.far.up", "local.site7", "own", "sensor.up"} {
+		db.Sessions = append(db.Sessions, &database.Session{ClientID: id})
+	}
+	found := bridgeSessions([]conf.Bridge{
+		{Name: "up"}, {Name: "far.up"},
+		{Name: "a", Lines: []conf.Line{{Key: "clientid", Value: "site7"}}},
+		{Name: "b", Lines: []conf.Line{{Key: "local_clientid", Value: "own"}, {Key: "remote_clientid", Value: "other"}}},
+	}, db)
+	equal(t, "the bridges", fmt.Sprint(found), "map[local.pi.far.up:far.up local.pi.up:up local.site7:a own:b]")
+}
