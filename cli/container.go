@@ -140,7 +140,7 @@ func (f *natsFlags) overrides(warnings io.Writer) (o config.Overrides, err error
 	if dir := cmp.Or(f.storeDir, file.StoreDir); dir != "" {
 		o.Store = filepath.Join(dir, "holdfast")
 		if streams, _ := filepath.Glob(filepath.Join(dir, "jetstream/*/streams/*")); len(streams) > 0 && !sitepath.Exists(o.Store) {
-			fmt.Fprintf(warnings, "warning: the node starts without the streams of nats-server; `holdfast migrate --from-store %s` copies them\n", dir)
+			fmt.Fprintf(warnings, "warning: the node lacks nats-server's streams; `holdfast migrate --from-store %s` copies them\n", dir)
 		}
 	}
 	// A file in an unreadable directory must stop the start, or every device would get in without a password.

@@ -44,7 +44,7 @@ type mosquittoMigration struct {
 func mosquittoFlags(cmd *cobra.Command) *mosquittoMigration {
 	m := &mosquittoMigration{file: configFlag(cmd, "the target's configuration `FILE`"), flags: &pflag.FlagSet{}}
 	m.flags.StringVar(&m.source, "from-mosquitto", "", "import a stopped Mosquitto's data; `FILE` is its mosquitto.conf or mosquitto.db")
-	m.flags.StringVar(&m.overrides.Mosquitto, "mosquitto", "", "with a mosquitto.db, the `FILE` that has its bridges (default: mqtt.include)")
+	m.flags.StringVar(&m.overrides.Mosquitto, "mosquitto", "", "with a mosquitto.db, the `FILE` that the target will run (default: mqtt.include)")
 	m.flags.StringVar(&m.overrides.Store, "store", "", "with --from-mosquitto, the target's store `DIR`, as for run")
 	m.flags.StringVar(&m.options.Account, "account", "", "with --from-mosquitto, the `ACCOUNT` of the devices (default: mqtt.account)")
 	m.flags.BoolVar(&m.options.Replace, "replace", false, "with --from-mosquitto, first delete all MQTT sessions and retained messages")
@@ -81,11 +81,15 @@ func (m *mosquittoMigration) run(cmd *cobra.Command, isDryRun bool) error {
 	if err != nil {
 		return fmt.Errorf("nothing was imported from %s: %w", path, err)
 	}
-	mosquitto := cmp.Or(cfg.Mosquitto(), &conf.Config{})
 	m.options.Account = cmp.Or(m.options.Account, cfg.MQTT.Account)
-	m.options.Bridges = bridgeSessions(mosquitto.Bridges, db)
+	if mosquitto := cfg.Mosquitto(); mosquitto != nil {
+		m.follow(mosquitto, db)
+		warnOfRunningBroker(cmd.OutOrStdout(), mosquitto)
+	} else if at := slices.IndexFunc(db.Sessions, mayBeBacklog); at >= 0 {
+		return fmt.Errorf("nothing was imported, because the session %q may be the backlog of a bridge; name mosquitto.conf with --mosquitto",
+			db.Sessions[at].ClientID)
+	}
 	m.describe(cmd.OutOrStdout(), path, db)
-	warnOfRunningBroker(cmd.OutOrStdout(), mosquitto)
 	if isDryRun {
 		return nil
 	}
@@ -121,6 +125,20 @@ func (m *mosquittoMigration) locate() (cfg *config.Config, path string, err erro
 }
 
 const freeLocalPort = "127.0.0.1:0"
+
+// follow takes from Mosquitto's configuration what its database does not say.
+func (m *mosquittoMigration) follow(mosquitto *conf.Config, db *database.Database) {
+	m.options.Bridges = bridgeSessions(mosquitto.Bridges, db)
+	m.options.MaxPayloadBytes = max(mosquitto.Limits.PacketBytes, mosquitto.Limits.PayloadBytes)
+	if !slices.ContainsFunc(mosquitto.Listeners, func(l conf.Listener) bool { return l.AllowsAnonymous }) { // see database.Session.User
+		m.options.LoginPrefix = conf.LoginPrefix
+	}
+}
+
+// mayBeBacklog reports whether a session looks like that of a bridge, which Mosquitto saves without a time to live.
+func mayBeBacklog(s *database.Session) bool {
+	return len(s.Queue) > 0 && (s.ExpirySeconds == 0 || strings.HasPrefix(s.ClientID, localPrefix))
+}
 
 // localPrefix begins the client ID under which Mosquitto queues for a bridge, unless local_clientid names another.
 const localPrefix = "local."
@@ -160,8 +178,8 @@ func (m *mosquittoMigration) describe(out io.Writer, path string, db *database.D
 	for _, s := range db.Sessions {
 		if name, isBridge := m.options.Bridges[s.ClientID]; isBridge {
 			fmt.Fprintf(out, "the session %q is the backlog of the bridge %s; messages: %d\n", s.ClientID, name, len(s.Queue))
-		} else if strings.HasPrefix(s.ClientID, localPrefix) {
-			fmt.Fprintf(out, "warning: the session %q looks like a bridge's, but no bridge of mosquitto.conf has it; messages: %d\n",
+		} else if mayBeBacklog(s) {
+			fmt.Fprintf(out, "warning: the session %q looks like a bridge's, but no bridge of mosquitto.conf will send its %d messages\n",
 				s.ClientID, len(s.Queue))
 		}
 	}
@@ -190,7 +208,9 @@ func (m *mosquittoMigration) withClosedNode(ctx context.Context, log io.Writer, 
 	if isService || len(cfg.Cluster.Members) > 1 || belongsToAnother(cfg.Store) {
 		return errors.New("nothing was imported, because the node does not run; start it without mqtt.include, so that no device connects yet")
 	}
-	cfg.MQTT.Include, cfg.MQTT.PlainListen = "", ""
+	cfg.MQTT = config.MQTT{
+		MaxQueuedMessages: cfg.MQTT.MaxQueuedMessages, MaxQueuedMB: cfg.MQTT.MaxQueuedMB, MaxSessionAbsence: cfg.MQTT.MaxSessionAbsence,
+	}
 	cfg.NATS.Listen, cfg.Monitor.Listen = freeLocalPort, freeLocalPort
 	cfg.HTTP = config.HTTP{}
 	if cfg.NATS.Include == "" && len(cfg.Users) == 0 { // other accounts of this machine must not read the messages meanwhile

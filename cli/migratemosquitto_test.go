@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"holdfast/internal/host/sitepath"
@@ -21,7 +22,8 @@ const sampleDatabase = "../internal/mosquitto/database/testdata/mosquitto.db"
 func TestAFirstStartNamesTheCommandThatImportsTheDatabase(t *testing.T) {
 	t.Parallel()
 	host, port, _ := net.SplitHostPort(servers.Address(t))
-	text := fmt.Sprintf("listener %s %s\npersistence true\npersistence_location %s/\n", port, host, sure(filepath.Abs(filepath.Dir(sampleDatabase))))
+	dir := sure(filepath.Abs(filepath.Dir(sampleDatabase)))
+	text := fmt.Sprintf("listener %s %s\npersistence true\npersistence_location %s/\n", port, host, dir)
 	overrides := config.Overrides{
 		Store: t.TempDir(), Listen: freeLocalPort, Monitor: freeLocalPort, Mosquitto: writeFile(t, "mosquitto.conf", text),
 	}
@@ -49,6 +51,9 @@ func TestACorruptDatabaseOrADryRunCreatesNoStore(t *testing.T) {
 	expect(t, command+writeFile(t, "mosquitto.conf", "listener 1883\n"), exitFailed, "persistence true")
 	expect(t, command+sampleDatabase+" --dry-run", 0, "retained messages: 2, sessions: 3")
 	expect(t, command+sampleDatabase+" --from-store x", exitUsage, "does not go with")
+	const neverExpires, withoutExpiry = "\xff\xff\xff\xff", "\x00\x00\x00\x00"
+	bridged := writeFile(t, "bridged.db", strings.Replace(content, neverExpires, withoutExpiry, 1))
+	expect(t, command+bridged, exitFailed, "backlog of a bridge", "--mosquitto")
 	expect(t, "migrate --replace", exitUsage, "needs --from-mosquitto")
 	equal(t, "the store exists", sitepath.Exists(store), false)
 }
@@ -64,4 +69,12 @@ func TestEachBridgeFindsItsSession(t *testing.T) {
 		{Name: "b", Lines: []conf.Line{{Key: "local_clientid", Value: "own"}, {Key: "remote_clientid", Value: "other"}}},
 	}, db)
 	equal(t, "the bridges", fmt.Sprint(found), "map[local.pi.far.up:far.up local.pi.up:up local.site7:a own:b]")
+}
+
+func TestSavedUsersCountOnlyIfAllClientsLogIn(t *testing.T) {
+	for allowsAnonymous, want := range map[bool]string{true: "", false: conf.LoginPrefix} {
+		var m mosquittoMigration
+		m.follow(&conf.Config{Listeners: []conf.Listener{{}, {Security: conf.Security{AllowsAnonymous: allowsAnonymous}}}}, nil)
+		equal(t, "the prefix of the users", m.options.LoginPrefix, want)
+	}
 }

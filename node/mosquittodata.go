@@ -7,6 +7,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/internal/host/shell"
 	"holdfast/internal/mosquitto/database"
 	"holdfast/node/internal/serving/broker"
@@ -31,7 +33,8 @@ func (n *Node) runImport(ctx context.Context, content []byte, options database.I
 	if err != nil {
 		return "", err
 	}
-	plan, err := broker.PlanImport(db, options, time.Now().Unix(), n.links.Settings().MaxPayload)
+	maxPayloadBytes := max(n.links.Settings().MaxPayload, min(options.MaxPayloadBytes, server.MAX_PAYLOAD_MAX_SIZE))
+	plan, err := broker.PlanImport(db, options, time.Now().Unix(), maxPayloadBytes)
 	if err != nil {
 		return "", err
 	}

@@ -66,7 +66,8 @@ func newFirmwareSite(t *testing.T, flags string) *firmwareSite {
 		HasUser: true, User: "device", HasPassword: true, Password: []byte(s.password),
 	}
 	packets := packet.Append(nil, packet.V311, &packet.Packet{Type: packet.Connect, Login: login})
-	packets = packet.Append(packets, packet.V311, &packet.Packet{Type: packet.Subscribe, ID: 1, Filters: []packet.Filter{{Filter: "state/#"}}})
+	subscribe := &packet.Packet{Type: packet.Subscribe, ID: 1, Filters: []packet.Filter{{Filter: "state/#"}}}
+	packets = packet.Append(packets, packet.V311, subscribe)
 	block, _ := pem.Decode(authority)
 	must(t, os.WriteFile(s.path("packets"), packets, 0o600))
 	must(t, os.WriteFile(s.path("ca.der"), block.Bytes, 0o600))
@@ -87,7 +88,7 @@ func TestTheLibrariesOfSmallDevicesGetTheirMessages(t *testing.T) {
 	usual := newFirmwareSite(t, "")
 	for keys, s := range map[string]*firmwareSite{"ECDSA": usual, "RSA": newFirmwareSite(t, "--rsa")} {
 		t.Run("mbedTLS verifies an IP address with "+keys, func(t *testing.T) {
-			if suite := s.serves(t, mbedTLS, 0); strings.Contains(suite, "ECDHE") && !strings.Contains(suite, keys) {
+			if suite := s.serves(t, mbedTLS, 0); !strings.Contains(suite, keys) {
 				t.Errorf("the cipher suite is %s", suite)
 			}
 		})

@@ -92,7 +92,8 @@ func finishWork(t *testing.T, address string, released, unanswered uint16) {
 	mqttclient.Connect(t, address, absentValve).Gets("cmd/all stop", "/odd level/v1.2 open", "cmd/valve held", "/odd level/v1.2 new")
 	got := mqttclient.Connect(t, address, absentPanel).Take()
 	p := got.Properties
-	if got.QoS != 2 || !got.Retain || *p.ContentType != "text/plain" || *p.MessageExpiry > 3600 || !slices.Equal(p.SubscriptionIDs, []uint32{300}) {
+	hasProperties := *p.ContentType == "text/plain" && *p.MessageExpiry <= 3600 && slices.Equal(p.SubscriptionIDs, []uint32{300})
+	if got.QoS != 2 || !got.Retain || !hasProperties {
 		t.Errorf("the panel has got %+v with %+v", got, p)
 	}
 	sender.Subscribes(1, "state/#").Gets("state/door shut")
@@ -117,7 +118,7 @@ func TestDevicesGoOnWhereMosquittoHasStopped(t *testing.T) {
 
 	t.Log(s.run(t, "holdfast migrate --from-mosquitto mosquitto.conf --store store"))
 	s.startBroker(t, address, "node.log",
-		holdfast(), "run", "--mqtt", address, "--store", "store", "--listen", "127.0.0.1:0", "--monitor", "127.0.0.1:0")
+		holdfast(), "run", "--mosquitto", "mosquitto.conf", "--store", "store", "--listen", "127.0.0.1:0", "--monitor", "127.0.0.1:0")
 	finishWork(t, address, released, unanswered)
 	if read(t, s.path("mosquitto.db")) != saved {
 		t.Error("the database has changed")

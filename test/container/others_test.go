@@ -42,7 +42,8 @@ func TestTheImageStandsInForThatOfMosquitto(t *testing.T) {
 	h := newHost(t)
 	h.sh(load + "; mkdir -p mosquitto/config mosquitto/data")
 	h.sh("cp '" + servers.ModuleRoot() + "/internal/mosquitto/database/testdata/mosquitto.db' mosquitto/data")
-	h.write("mosquitto/config/mosquitto.conf", "listener 1883\nallow_anonymous true\npersistence true\npersistence_location /mosquitto/data/\n")
+	h.write("mosquitto/config/mosquitto.conf",
+		"listener 1883\nallow_anonymous true\npersistence true\npersistence_location /mosquitto/data/\n")
 	h.sh(h.block("In place of the `eclipse-mosquitto` image", "migrate"))
 	mqttclient.Connect(t, h.address(1883), mqttclient.Options{ID: "reader"}).Subscribes(1, "state/#").Gets("state/door shut")
 }

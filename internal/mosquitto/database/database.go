@@ -15,6 +15,8 @@ type Database struct {
 	Sessions []*Session
 	// IsFinal says that Mosquitto wrote the file when it stopped. Otherwise it may have taken more messages afterwards.
 	IsFinal bool
+	// HasUsers is false for Mosquitto 1.6, which saves no Session.User.
+	HasUsers bool
 }
 
 // Message is a published message. Several deliveries may share it.
@@ -30,7 +32,9 @@ type Message struct {
 
 // Session is the state of one client ID.
 type Session struct {
-	ClientID      string
+	ClientID string
+	// User is reliable only if all clients had to log in. Mosquitto 2.0.11 gives an anonymous one the name of the session before it.
+	User          string
 	ExpirySeconds uint32 // as in MQTT 5
 	ExpiresAt     int64  // Unix seconds; 0 if the expiry has not begun
 	Subscriptions []Subscription

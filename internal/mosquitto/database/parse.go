@@ -45,16 +45,18 @@ func HasMagic(content []byte) bool { return bytes.HasPrefix(content, []byte(magi
 func Parse(content []byte) (*Database, error) {
 	file := reader{rest: content}
 	file.take(len(magic) + 4)
-	p := parser{version: file.uint32(), messages: map[uint64]*Message{}, sessions: map[string]*Session{}}
+	version := file.uint32()
+	p := parser{messages: map[uint64]*Message{}, sessions: map[string]*Session{}}
 	switch {
 	case !HasMagic(content):
 		return nil, errors.New("it is no database of Mosquitto, or its beginning is corrupt")
 	case len(file.rest) == 0:
 		return nil, errors.New("the database is corrupt: it ends before its first record")
-	case p.version != versionOf16 && p.version != versionOf20:
+	case version != versionOf16 && version != versionOf20:
 		return nil, fmt.Errorf("the database has version %d, and Holdfast reads those of Mosquitto 1.6 to 2.1; "+
-			"Mosquitto 2.0 converts an older one when you start and stop it", p.version)
+			"Mosquitto 2.0 converts an older one when you start and stop it", version)
 	}
+	p.HasUsers = version == versionOf20
 	for len(file.rest) > 0 {
 		offset := len(content) - len(file.rest)
 		if err := p.readChunk(&file); err != nil {
@@ -66,7 +68,6 @@ func Parse(content []byte) (*Database, error) {
 
 type parser struct {
 	Database
-	version  uint32
 	messages map[uint64]*Message
 	sessions map[string]*Session
 }
@@ -141,13 +142,13 @@ func (p *parser) readSession(r *reader) error {
 	s := &Session{ExpiresAt: r.time(), ExpirySeconds: r.uint32()}
 	r.uint16() // the last packet ID
 	clientBytes, userBytes := r.length(), 0
-	if p.version == versionOf20 {
+	if p.HasUsers {
 		r.uint16() // the port
 		userBytes = r.length()
 	}
 	r.skipPadding(clientBytes + userBytes)
 	s.ClientID = string(r.take(clientBytes))
-	r.take(userBytes)
+	s.User = string(r.take(userBytes))
 	if s.ClientID == "" || !packet.IsString([]byte(s.ClientID)) || p.sessions[s.ClientID] != nil {
 		return errors.New("a session has an invalid client ID")
 	}

@@ -50,7 +50,7 @@ func TestTheSampleHasEachKindOfState(t *testing.T) {
 		"panel: 1 filters, 1 queued, 0 held, released []",
 		"pump: 1 filters, 1 queued, 1 held, released [1]",
 	}
-	if !slices.Equal(got, want) || len(db.Retained) != 2 || !db.IsFinal {
+	if !slices.Equal(got, want) || len(db.Retained) != 2 || !db.IsFinal || db.Sessions[0].User != "plumber" {
 		t.Errorf("got %q in %+v", got, db)
 	}
 }
@@ -72,7 +72,14 @@ func TestOtherLayoutsOfASessionMeanTheSame(t *testing.T) {
 			return body
 		})
 		file[headBytes-1] = layout.version
-		if !reflect.DeepEqual(parsed(t, file), parsed(t, sample)) {
+		want := parsed(t, sample)
+		if layout.version == versionOf16 {
+			want.HasUsers = false
+			for _, s := range want.Sessions {
+				s.User = ""
+			}
+		}
+		if !reflect.DeepEqual(parsed(t, file), want) {
 			t.Errorf("the layout of %s gives another result", layout.name)
 		}
 	}

@@ -11,6 +11,10 @@ const (
 type ImportOptions struct {
 	Account string            `json:"account"` // "" for the only one
 	Bridges map[string]string `json:"bridges"` // their names by their local client IDs
+	// LoginPrefix comes before the user of each session. With "", a session has no user until its client returns.
+	LoginPrefix string `json:"login_prefix"`
+	// MaxPayloadBytes is the limit that mosquitto.conf will set, or 0. The node does not run that file yet.
+	MaxPayloadBytes int `json:"max_payload_bytes"`
 	// Replace first deletes the account's sessions and retained messages.
 	Replace bool `json:"replace"`
 }

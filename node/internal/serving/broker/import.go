@@ -251,6 +251,7 @@ func (i *importer) conclude() {
 		i.fail(errImportOverflows)
 		return
 	}
+	i.rights.users = nil // the leader reviews all subscriptions again
 	i.removeMark()
 }
 

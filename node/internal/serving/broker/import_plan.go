@@ -38,6 +38,9 @@ type importStep struct {
 
 // PlanImport needs no Broker, so it can run outside the loop. It leaves out what has expired at a Unix time.
 func PlanImport(db *database.Database, options database.ImportOptions, nowSeconds int64, maxPayloadBytes int) (*ImportPlan, error) {
+	if !db.HasUsers {
+		options.LoginPrefix = ""
+	}
 	p := &ImportPlan{options: options, nowSeconds: nowSeconds, maxPayloadBytes: maxPayloadBytes}
 	var sessions []database.Session
 	for _, s := range db.Sessions {
@@ -102,6 +105,10 @@ func (p *ImportPlan) present(s database.Session) (_ database.Session, isAlive bo
 	if isBridge {
 		return asBridge(bridge, s), true
 	}
+	if p.options.LoginPrefix == "" {
+		s.User = ""
+	}
+	s.User = p.options.LoginPrefix + s.User
 	p.longestQueue = max(p.longestQueue, uint64(len(queue)))
 	return s, true
 }
@@ -131,7 +138,8 @@ func (p *ImportPlan) addSession(s *database.Session) {
 	}
 	p.add(mqttlog.Command{Kind: mqttlog.Convert, ClientID: s.ClientID, Step: adopt}, mqttlog.SessionMemory+len(s.ClientID))
 	for _, d := range s.Held {
-		p.add(mqttlog.Command{Kind: mqttlog.Convert, ClientID: s.ClientID, PacketID: d.PacketID, Step: &mqttlog.Step{Action: mqttlog.KeepID}}, 0)
+		keep := &mqttlog.Step{Action: mqttlog.KeepID}
+		p.add(mqttlog.Command{Kind: mqttlog.Convert, ClientID: s.ClientID, PacketID: d.PacketID, Step: keep}, 0)
 	}
 }
 
@@ -173,17 +181,18 @@ func (p *ImportPlan) addQueues(sessions []database.Session) error {
 	return nil
 }
 
-// addSubscriptions plays a connection that takes no message. It has no user, so the session belongs to whoever resumes it.
-// That user's rights decide on each delivery.
+// addSubscriptions plays a connection that takes no message. The leader then logs the rights of its user, so that
+// forbidden messages do not push the imported ones out of the queue.
 func (p *ImportPlan) addSubscriptions(s *database.Session, from mqttlog.Connection) error {
-	p.add(mqttlog.Command{Kind: mqttlog.Connect, From: from, ClientID: s.ClientID, Expiry: s.ExpirySeconds}, 0)
+	p.add(mqttlog.Command{Kind: mqttlog.Connect, From: from, ClientID: s.ClientID, User: s.User, Expiry: s.ExpirySeconds}, 0)
 	for _, sub := range s.Subscriptions {
 		filter, err := natsmap.ParseFilter(sub.Filter)
 		if err != nil {
 			return fmt.Errorf("the subscription of %q to %.200q: %w; end it in Mosquitto", s.ClientID, sub.Filter, err)
 		}
 		options := mqttlog.Subscription{
-			Pattern: filter.Pattern, Group: filter.Group, ID: sub.ID, QoS: sub.QoS, NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
+			Pattern: filter.Pattern, Group: filter.Group, ID: sub.ID, QoS: sub.QoS,
+			NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
 		}
 		p.add(mqttlog.Command{Kind: mqttlog.Subscribe, From: from, Subscription: options}, mqttlog.SubscriptionMemory+2*len(filter.Pattern))
 		p.subscriptions++
@@ -218,7 +227,8 @@ func (p *ImportPlan) translate(m *database.Message) (*frontend.Message, error) {
 		return nil, fmt.Errorf("the message on %.200q: %w; remove it in Mosquitto", m.Topic, err)
 	}
 	if len(m.Payload) > p.maxPayloadBytes {
-		return nil, fmt.Errorf("a message on %q has %d bytes, and the limit is %d; raise max_payload in nats.include, and restart",
+		return nil, fmt.Errorf("a message on %q has %d bytes, and the limit is %d; "+
+			"set max_packet_size in mosquitto.conf; or for more than 8 MB, raise max_payload in nats.include and restart",
 			m.Topic, len(m.Payload), p.maxPayloadBytes)
 	}
 	properties := m.Properties

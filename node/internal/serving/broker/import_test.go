@@ -87,6 +87,16 @@ func TestAnImportKeepsTheOrderOfEachQueueAndLeavesOutWhatHasExpired(t *testing.T
 	r.connect("b", expiresAfter(60)).expect("t/2=old, t/1=old, t/1=old, t/4=new")
 }
 
+func TestAnImportedSessionQueuesOnlyWhatItsUserMayRead(t *testing.T) {
+	r := newRig(t)
+	r.reloadUsers(testUsers{restricted: "file:valve", denied: "t.busy"})
+	db := &database.Database{HasUsers: true, Sessions: []*database.Session{savedSession("c")}}
+	db.Sessions[0].User = "valve"
+	expect(t, "the outcome", r.imports(db, database.ImportOptions{LoginPrefix: "file:"}), nil)
+	r.connect("p", nil).send(publishPacket("t/busy", "1", 1, nil), publishPacket("t/cmd", "2", 1, nil))
+	expect(t, "the state", r.mqttState(), "1 sessions, 1 queued, 0 retained")
+}
+
 func TestADeviceWaitsForTheEndOfAnImport(t *testing.T) {
 	r := newRig(t)
 	r.beginImport(&database.Database{Sessions: []*database.Session{savedSession("c", savedMessage(1))}}, database.ImportOptions{})
