@@ -91,6 +91,7 @@ const (
 	DeviceRules   = 9 // command and delivery: streams feed connected MQTT sessions too, and wills and QoS 0 keep their order
 	FeedingCopies = 9 // command: a source or mirror gives its messages to MQTT clients
 	SharedQueues  = 9 // command: MQTT sessions with one filter share its list of messages
+	Bridges       = 9 // command: the leader dials other MQTT brokers
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -154,6 +155,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"wills, retained messages and QoS 0 keep their order between the nodes",
 		"sources and mirrors with the metadata holdfast.mqtt_subjects give their messages to MQTT clients",
 		"MQTT sessions share their queued messages, so a forgotten session harms no other",
+		"bridges to other MQTT brokers begin to keep and to send their messages",
 	},
 }
 

@@ -26,7 +26,7 @@ var admissions = map[string]string{
 		OpSkipCopied Open`,
 	"adds to a list that has a bound": `OpNoteGap Report`,
 	"changes no state":                `OpReceipts OpUnawaited OpNoteWaitingWorker OpStanPing Sync Accepted`,
-	"comes from no client":            `OpLimitAccount OpDeclare OpDeclareNext OpReassign OpCorrectDate OpLoseMessage Restrict`,
+	"comes from no client":            `OpLimitAccount OpDeclare OpDeclareNext OpReassign OpCorrectDate OpLoseMessage Restrict Bridge`,
 	"has kinds of its own":            `OpMQTT`,
 }
 

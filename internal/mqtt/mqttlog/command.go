@@ -174,6 +174,7 @@ type Command struct {
 	Acks                 []Ack
 	Counts               []Reported
 	Step                 *Step // of Convert
+	Bridge               *BridgeStep
 }
 
 // Has reports whether the command has any of the flags.
@@ -209,6 +210,8 @@ func (c *Command) Append(dst []byte) []byte {
 		for _, a := range c.Acks {
 			f = f.number(a.Connection).number(a.Delivery).number(uint64(a.Kind))
 		}
+	case Bridge:
+		f = c.Bridge.append(f.texts(c.ClientID))
 	case Convert:
 		f = c.appendStep(f)
 	case Report:
@@ -259,6 +262,9 @@ func (c *Command) Read(r *protocol.Reader) {
 		for len(r.Rest) > 0 {
 			c.Acks = append(c.Acks, Ack{Connection: r.Uvarint(), Delivery: r.Uvarint(), Kind: AckKind(ReadAtMost(r, uint64(AckParked)))})
 		}
+	case Bridge:
+		c.ClientID = ReadText(r)
+		c.Bridge = readBridgeStep(r)
 	case Convert:
 		c.readStep(r)
 	case Report:

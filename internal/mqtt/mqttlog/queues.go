@@ -17,7 +17,7 @@ const (
 
 // NeedsSharedQueues reports whether a member below that level cannot read the command.
 func (c *Command) NeedsSharedQueues() bool {
-	return c.Kind == Restrict || c.Kind == ForgetWill || c.Rights != "" || c.Limits.AreShared()
+	return c.Kind == Restrict || c.Kind == ForgetWill || c.Kind == Bridge || c.Rights != "" || c.Limits.AreShared()
 }
 
 // AreShared reports whether these are the limits of feature.SharedQueues. The first such limits convert an account.

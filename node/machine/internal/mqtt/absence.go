@@ -10,7 +10,7 @@ import (
 
 // Lifetime returns the seconds for which the session outlasts a connection, within the longest absence of its account.
 func (s *Session) Lifetime() uint32 {
-	if longest := s.registry.Limits.AbsenceSeconds; longest > 0 {
+	if longest := s.registry.Limits.AbsenceSeconds; longest > 0 && !s.IsBridge() {
 		return min(s.Expiry, longest)
 	}
 	return s.Expiry

@@ -43,7 +43,7 @@ func (q *queue) IsHalfFull() bool {
 		used, messages := r.used(), q.Messages()
 		fillsMemory := used.memory > r.Limits.Memory/2 && messages*queues >= r.Queued()
 		fillsStore := exceeds(q.Bytes(), r.Limits.Bytes, used.bytes, r.Limits.Bytes)
-		return messages > 0 && (messages > r.Limits.SessionMessages/2 || fillsMemory || fillsStore)
+		return messages > 0 && (messages > q.maxMessages(&r.Limits)/2 || fillsMemory || fillsStore)
 	}
 	return q.count > 0 && (exceeds(q.count, r.Limits.SessionMessages, r.queued, r.Limits.Messages) ||
 		exceeds(q.bytes, r.Limits.SessionBytes, r.QueuedBytes(), r.Limits.Bytes))

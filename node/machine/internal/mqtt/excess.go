@@ -13,7 +13,7 @@ func (r *Registry) AtRisk(limits mqttlog.Limits) (messages uint64) {
 		return r.Queued()
 	}
 	for _, q := range r.queues() {
-		if q.Messages() > limits.SessionMessages || q.Bytes() > limits.SessionBytes {
+		if q.Messages() > q.maxMessages(&limits) || q.Bytes() > limits.SessionBytes {
 			messages += q.Messages()
 		}
 	}
@@ -34,7 +34,9 @@ func (r *Registry) NeededLimits() (needed mqttlog.Limits) {
 	}
 	needed = r.NeededTotals()
 	cover := func(q *queue) {
-		needed.SessionMessages = max(needed.SessionMessages, q.Messages())
+		if !q.IsBridge() {
+			needed.SessionMessages = max(needed.SessionMessages, q.Messages())
+		}
 		needed.SessionBytes = max(needed.SessionBytes, q.Bytes())
 	}
 	for s := range r.EachSession() {
@@ -49,7 +51,7 @@ func (r *Registry) NeededLimits() (needed mqttlog.Limits) {
 // AbsentFor counts the sessions that have been absent for that many seconds at a time of the log, and have not expired.
 func (r *Registry) AbsentFor(seconds uint32, now int64) (sessions int) {
 	for s := range r.EachSession() {
-		if !s.Connected && now-s.Since >= int64(seconds)*int64(time.Second) && now < s.ExpiresAt() {
+		if !s.Connected && !s.IsBridge() && now-s.Since >= int64(seconds)*int64(time.Second) && now < s.ExpiresAt() {
 			sessions++
 		}
 	}

@@ -87,13 +87,14 @@ const (
 	bitOwner    // it differs from the user, and follows
 	bitDoubted  // such packet IDs follow the unreleased ones
 	bitReleases // releaseUpTo follows the packet IDs; from level 9 on
+	bitBridge   // a Bridge follows that
 )
 
 func (s *Session) encode() []byte {
 	dst := appendTexts(appendNumbers(nil, s.registry.serial), s.ClientID, s.User)
 	dst = command.AppendFlag(s.Holder.Append(dst), s.Connected)
 	bits := bitIf(s.Durable, bitDurable) | bitIf(s.Owner != s.User, bitOwner) | bitIf(s.doubted.Len() > 0, bitDoubted)
-	dst = appendNumbers(dst, bits|bitIf(s.releaseUpTo > 0, bitReleases))
+	dst = appendNumbers(dst, bits|bitIf(s.releaseUpTo > 0, bitReleases)|bitIf(s.Bridge != nil, bitBridge))
 	if s.Owner != s.User {
 		dst = appendTexts(dst, s.Owner)
 	}
@@ -104,6 +105,9 @@ func (s *Session) encode() []byte {
 	}
 	if s.releaseUpTo > 0 {
 		dst = appendNumbers(dst, s.releaseUpTo)
+	}
+	if s.Bridge != nil {
+		dst = s.Bridge.encode(dst)
 	}
 	dst = appendNumbers(dst, uint64(len(s.Subscriptions)))
 	for _, sub := range s.Subscriptions {
@@ -132,7 +136,7 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 	s.Since = int64(in.Uvarint())
 	s.Resend = in.Uvarint()
 	s.lastNumber = in.Uvarint()
-	s.windowLimit = int(mqttlog.ReadAtMost(in, maxWindow))
+	s.windowLimit = int(mqttlog.ReadAtMost(in, math.MaxInt32))
 	s.sharedWindow = int(mqttlog.ReadAtMost(in, maxWindow))
 	s.Will = mqttlog.ReadWill(in)
 	s.unreleased = readIDs(in)
@@ -141,6 +145,9 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 	}
 	if bits&bitReleases != 0 {
 		s.releaseUpTo = in.Uvarint()
+	}
+	if bits&bitBridge != 0 {
+		r.addBridge(s, readBridge(in))
 	}
 	each(in, func() {
 		var options mqttlog.Subscription

@@ -69,7 +69,7 @@ type Delivery struct {
 	converted bool          // it has come from the gateway's stream
 	// These two are only for shared subscriptions.
 	published published
-	declined  uint16 // counts the members that may not read the message
+	declined  uint16 // counts the members that may not read the message; for a bridge, see Refusal
 }
 
 // HasMessage reports whether the message can still be sent.
@@ -242,7 +242,7 @@ func (all *Accounts) lose(m *message, cause mqttlog.Cause) {
 		q.subtract(m)
 		at := slices.IndexFunc(q.window, func(d Delivery) bool { return d.message == m && int(d.slot) == slot })
 		switch {
-		case at >= 0:
+		case at >= 0 && (q.session.Connected || !q.IsBridge()): // an outage must not hide the losses of a bridge
 			q.window[at].lostBy = cause
 		case cause != 0:
 			q.countLoss(cause)

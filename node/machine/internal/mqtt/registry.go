@@ -33,6 +33,7 @@ type Registry struct {
 	retained  topictree.Tree[mqttlog.Retained]
 	stopped   []mqttlog.Connection // oldest first
 	ledger    ledger
+	bridges   []*Session // see Bridges
 
 	queued        uint64           // deliveries that have their message
 	spanned       uint64           // entries of lists, counted once for each span
@@ -75,6 +76,9 @@ func (r *Registry) Configure(queue, retained command.Incarnation, limits mqttlog
 		}
 	}
 	r.Limits = limits
+	for _, s := range r.bridges { // their windows may grow with the limit
+		r.fill(s)
+	}
 }
 
 // LogID tells this account and cluster from others: it has the fastest bits of the time of its creation. r may be nil.
@@ -140,6 +144,8 @@ func (r *Registry) Uncovered(other *Registry) *Session {
 func (r *Registry) Apply(c *mqttlog.Command) {
 	r.all.Settle()
 	switch c.Kind {
+	case mqttlog.Bridge:
+		r.respond(c, r.applyToBridge(c))
 	case mqttlog.Restrict:
 		r.restrict(c)
 	case mqttlog.ForgetWill:

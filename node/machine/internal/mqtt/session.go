@@ -29,6 +29,7 @@ type Session struct {
 	Subscriptions []*Subscription
 	// Resend is the number of the last delivery that an earlier connection may have sent.
 	Resend uint64
+	Bridge *Bridge // nil for a device
 
 	groups                    []*Subscription // the shared ones, in the same order
 	unreleased                packet.IDSet
@@ -159,6 +160,9 @@ func (r *Registry) connect(c *mqttlog.Command) {
 	s.measure()
 	r.all.touch(s)
 	r.emit(Event{Kind: mqttlog.Connected, Outcome: outcome, Flags: c.Flags, From: c.From, Request: c.Request, Session: s})
+	if s.Bridge != nil {
+		r.attachBridge(s)
+	}
 	r.fill(s)
 	for _, sub := range s.groups {
 		r.collectShared(sub)
@@ -219,7 +223,11 @@ func (r *Registry) endHost(host uint64) {
 // detach ends the connection of a session. It has sent no delivery with a number above sent.
 func (r *Registry) detach(s *Session, sent uint64) {
 	r.unlink(s, 0)
-	r.takeBack(s, max(s.Resend, min(sent, s.lastNumber)))
+	if s.Bridge != nil {
+		r.detachBridge(s)
+	} else {
+		r.takeBack(s, max(s.Resend, min(sent, s.lastNumber)))
+	}
 	if s.Expiry == 0 {
 		s.countUnlessOwner(s.User)
 	}
@@ -282,6 +290,9 @@ func (r *Registry) end(s *Session) {
 	r.strip(s)
 	r.ledger.inherit(&s.queue)
 	delete(r.sessions, s.ClientID)
+	if s.Bridge != nil {
+		r.bridges = without(r.bridges, s)
+	}
 	r.all.forget(s)
 	s.Will = nil
 	s.measure()

@@ -268,10 +268,10 @@ func (r *Registry) appendToLists(at Place, bytes uint32, p published) (full []fu
 // visitDue visits the followers that have used up their credits. The credits of a queue never exceed its free space. So a
 // queue is found at the very message that overfills it, whatever credits a member has given.
 func (l *list) visitDue(full []fullQueue) []fullQueue {
-	limit := l.registry.Limits.SessionMessages
 	for l.followers[0].creditEnd() < l.added.messages {
 		sp := (*span)(l.followers[0])
 		q := sp.queue
+		limit := q.maxMessages(&l.registry.Limits)
 		promised := q.count + q.counted.messages + sp.unseen().messages + q.credit - sp.credit
 		switch {
 		case promised > limit:

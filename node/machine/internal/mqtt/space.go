@@ -22,6 +22,9 @@ func (s *Session) hasSpace() bool {
 		return false
 	}
 	r := s.registry
+	if s.Bridge != nil {
+		return len(s.window) < r.MaxBridgeWindow()
+	}
 	return len(s.window) < leastWindow || !r.shares() || r.inWindows*privateMemory < r.Limits.Memory/4
 }
 
@@ -80,7 +83,7 @@ func (q *queue) enforceLimit() {
 	switch limits := &q.registry.Limits; {
 	case !limits.AreShared():
 		q.shrink(limits.SessionMessages, limits.SessionBytes)
-	case q.count+q.counted.messages+q.credit > limits.SessionMessages:
+	case q.count+q.counted.messages+q.credit > q.maxMessages(limits):
 		q.revokeCredit()
 		q.shrinkIfFull(0)
 	}
@@ -88,7 +91,7 @@ func (q *queue) enforceLimit() {
 
 // shrinkIfFull takes a queue that is beyond its limit down to a batch below it.
 func (q *queue) shrinkIfFull(batch uint64) {
-	limit := q.registry.Limits.SessionMessages
+	limit := q.maxMessages(&q.registry.Limits)
 	if q.Messages() > limit {
 		q.registry.all.Settle()
 	}
@@ -121,9 +124,10 @@ func (r *Registry) free(limit uint64, of func(space) uint64) {
 		if len(queues) == 0 {
 			return // no queue refers to the rest of the stream
 		}
-		losers := slices.DeleteFunc(slices.Clone(queues), (*queue).isConnected)
+		candidates := beforeBridges(queues, limit, of)
+		losers := slices.DeleteFunc(slices.Clone(candidates), (*queue).isConnected)
 		if len(losers) == 0 || r.connectedNeedMuch(queues, limit, of) {
-			losers = queues
+			losers = candidates
 		}
 		var largest uint64
 		for _, q := range losers {

@@ -67,8 +67,8 @@ func (r *Registry) fill(s *Session) {
 
 func (r *Registry) addToWindow(s *Session, d Delivery) {
 	s.lastNumber++
-	// A client that leaves one delivery open must not get its packet ID again (MQTT-2.2.1-4).
-	for len(s.window) > 0 && s.lastNumber-s.window[0].Number >= math.MaxUint16 && s.isTaken(s.lastNumber) {
+	// A client that leaves one delivery open must not get its packet ID again (MQTT-2.2.1-4). A bridge chooses its own IDs.
+	for s.Bridge == nil && len(s.window) > 0 && s.lastNumber-s.window[0].Number >= math.MaxUint16 && s.isTaken(s.lastNumber) {
 		s.lastNumber++
 	}
 	d.Number = s.lastNumber
@@ -162,7 +162,8 @@ func (s *Session) takeFromWindow(at int) Delivery {
 	d := s.window[at]
 	d.Number = 0
 	s.registry.inWindows--
-	if at == 0 {
+	if at <= len(s.window)/2 { // the shorter part moves, because the window of a bridge can be long
+		copy(s.window[1:], s.window[:at])
 		s.window = dropFirst(s.window)
 	} else {
 		s.window = slices.Delete(s.window, at, at+1)
