@@ -1,9 +1,12 @@
 package member
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
@@ -23,8 +26,9 @@ func buildBroker(b *frontendBuilder, index int) {
 		return broker.New(broker.Options{
 			Machine: b.machine, Node: node.(broker.Node), Queue: b.queue, Router: o.MQTT.Router(account.Name), Logger: o.Logger,
 			Account: account.Name, Host: o.Random() | 1, Incomplete: b.incomplete, MaxQueued: o.MaxQueued,
-			Users:  o.MQTT.Users,
-			Limits: func() mqttlog.Limits { return b.mqttLimits(index) },
+			Users:   o.MQTT.Users,
+			Bridges: b.bridgeOptions(),
+			Limits:  func() mqttlog.Limits { return b.mqttLimits(index) },
 			Gateways: broker.Gateways{
 				Servers: o.serverNames, OwnNames: o.ownServerNames, Activate: func() { b.brokers.activate(b.brokers.byAccount[account.Name]) },
 				IsOpen:        func() bool { return o.MQTT.IsGatewayOpen != nil && o.MQTT.IsGatewayOpen() },
@@ -32,6 +36,28 @@ func buildBroker(b *frontendBuilder, index int) {
 			},
 		})
 	})
+}
+
+func (b *frontendBuilder) bridgeOptions() broker.BridgeOptions {
+	options := broker.BridgeOptions{
+		LastRestore: b.lastRestore,
+		IsAlone:     func() bool { return b.members() == 1 },
+		MaxPayload:  func() int { return cmp.Or(b.options.MaxPayload, server.MAX_PAYLOAD_SIZE) },
+	}
+	if settings := b.options.MQTT.Bridges; settings != nil {
+		options.Settings = settings()
+	}
+	return options
+}
+
+// lastRestore returns the log index of the last restore by hand, or 0. A start from the member's own archive is none.
+func (b *frontendBuilder) lastRestore() uint64 {
+	for _, f := range slices.Backward(b.foundings()) {
+		if f.Voter.IsBackup() {
+			return f.Index
+		}
+	}
+	return 0
 }
 
 // mqttLimits returns the bounds of an account's queues, as they follow from this member's store and memory.

@@ -67,7 +67,10 @@ const (
 	RemovedFilter  // counts the subscriptions that another user has ended, and no messages
 	SessionLimit   // a refusal: the stored sessions or their subscriptions have used up their share of the memory budget
 
-	lastCause = SessionLimit
+	// Unstorable needs feature.Bridges. A bridge has acknowledged an incoming message that can never be stored.
+	Unstorable
+
+	lastCause = Unstorable
 )
 
 var causeNames = [...]string{
@@ -77,6 +80,7 @@ var causeNames = [...]string{
 	Withdrawn: "replaced_or_deleted", OtherUser: "other_user", NoTopic: "invalid_topic", BadPacket: "invalid_packet",
 	UnstoredWill: "unstored_will", NoLeader: "no_leader",
 	SessionExpired: "session_expired", RemovedFilter: "other_user_unsubscribed", SessionLimit: "session_limit",
+	Unstorable: "unstorable",
 }
 
 // String returns the name that operators see.

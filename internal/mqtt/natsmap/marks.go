@@ -19,6 +19,8 @@ const (
 	FieldLogged = "Holdfast-Logged"
 	fieldOrder  = "Holdfast-Order"
 	fieldOrigin = "Mqtt-Origin"
+	// fieldBridge names the bridge that has brought a message.
+	fieldBridge = "Mqtt-Bridge"
 	fieldWaited = "Mqtt-Waited"
 
 	qosLineBytes = len(blockStart + "0" + crlf)
@@ -29,7 +31,7 @@ const (
 func Void(header []byte, isOfClient func() bool) {
 	for s := natsheader.Scan(header); s.Next(); {
 		switch name := s.Name(); string(name) {
-		case fieldQoS, FieldLogged, fieldOrder, fieldOrigin, fieldWaited:
+		case fieldQoS, FieldLogged, fieldOrder, fieldOrigin, fieldBridge, fieldWaited:
 			if !isOfClient() {
 				return
 			}
@@ -120,6 +122,17 @@ func WithOrigin(header []byte, log uint32, subject string) []byte {
 func HasOrigin(header []byte, log uint32, subject string) bool {
 	value := natsheader.Value(header, fieldOrigin)
 	return value != nil && bytes.Equal(value, originText(log, subject))
+}
+
+// WithBridge is like WithOrigin for the bridge that has brought a message.
+func WithBridge(header []byte, bridge uint32, subject string) []byte {
+	return withField(header, fieldBridge, originText(bridge, subject))
+}
+
+// HasBridge reports whether a header has the mark of WithBridge.
+func HasBridge(header []byte, bridge uint32, subject string) bool {
+	value := natsheader.Value(header, fieldBridge)
+	return value != nil && bytes.Equal(value, originText(bridge, subject))
 }
 
 // Waited returns the seconds that a message has spent in other streams.

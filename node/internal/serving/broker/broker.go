@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/frontend"
@@ -27,11 +28,13 @@ type Setup struct {
 	Router   func(account string) device.Router
 	Settings Settings
 	Users    func() Users // see Options
+	// Bridges returns the present settings. It may be nil.
+	Bridges func() []*bridge.Settings
 	// MayHostOthers and IsGatewayOpen are for Gateways. Nil stands for false.
 	MayHostOthers, IsGatewayOpen func() bool
 }
 
-// Options configure a Broker. All fields but Users and MaxQueued are required.
+// Options configure a Broker. All fields but Users, Bridges and MaxQueued are required.
 type Options struct {
 	Machine *machine.Machine
 	Node    Node
@@ -48,6 +51,7 @@ type Options struct {
 	// Incomplete reports whether a stream still lacks a declared consumer, and must take no message.
 	Incomplete func(*machine.Stream) bool
 	Gateways   Gateways
+	Bridges    BridgeOptions
 	MaxQueued  int // see frontend.BatcherOptions
 }
 
@@ -100,6 +104,8 @@ type Broker struct {
 	active bool
 	leads  bool
 	leader *leader // nil until a leading member has work for MQTT, so that an account without devices costs nothing
+
+	dialers []*dialer
 }
 
 // The member finds the optional interfaces at run time, so a changed signature must fail here.
@@ -122,6 +128,7 @@ func New(options Options) *Broker {
 	b.admission = b.batcher.Admission()
 	b.interest = interest{router: options.Router, admission: b.admission}
 	b.host = newHost(&b.shared)
+	b.dialers = b.newDialers(options.Bridges.Settings)
 	b.followState()
 	return b
 }
@@ -149,7 +156,19 @@ func (b *Broker) Take(in *device.Input) {
 
 // Pump sends what the connections are owed, and forwards their requests. The member calls it in each round of its
 // loop, before its origin flushes.
-func (b *Broker) Pump() { b.host.pump() }
+func (b *Broker) Pump() {
+	b.pumpLines()
+	b.host.pump()
+	b.pumpLines()
+}
+
+func (b *Broker) pumpLines() {
+	for _, d := range b.dialers {
+		if d.line != nil {
+			d.line.pump()
+		}
+	}
+}
 
 // Stop ends all connections, and refuses new ones. It begins a planned stop.
 func (b *Broker) Stop() { b.host.stop() }
@@ -163,6 +182,10 @@ func (b *Broker) Lead() {
 	if b.registry() != nil {
 		b.needLeader()
 	}
+	for _, d := range b.dialers {
+		d.downSince = b.ticks
+	}
+	b.declareBridges()
 }
 
 func (b *Broker) needLeader() *leader {
@@ -175,6 +198,9 @@ func (b *Broker) needLeader() *leader {
 // Follow stops that. The connections of this member stay.
 func (b *Broker) Follow() {
 	b.leads = false
+	for _, d := range b.dialers {
+		d.reset("this node no longer leads")
+	}
 	if b.leader != nil {
 		b.leader.resign()
 		b.leader = nil
@@ -187,6 +213,7 @@ func (b *Broker) Wants([]byte) bool { return false }
 // Handle takes the request of a host.
 func (b *Broker) Handle(m *frontend.Message) {
 	if b.leads {
+		b.declareBridges()
 		b.needLeader().handle(m)
 	}
 }
@@ -207,10 +234,14 @@ func (b *Broker) Tick(int64) {
 	if b.leader != nil {
 		b.leader.tick()
 	}
+	for _, d := range b.dialers {
+		d.tick()
+	}
 }
 
 // Flush proposes what the leader has collected.
 func (b *Broker) Flush() {
+	b.declareBridges()
 	if b.leader != nil {
 		b.leader.flush()
 	}

@@ -21,21 +21,15 @@ type greeting struct {
 	will    *packet.Will
 }
 
-// connect begins a connection.
-func (h *host) connect(in *device.Input) {
+func (h *host) addConnection(link device.Link, clientID string, version packet.Version) *conn {
 	if h.byLink == nil {
 		h.byLink, h.byNumber, h.byID = map[device.Link]*conn{}, map[uint64]*conn{}, map[string]*conn{}
 	}
 	h.hasPeers = h.hasPeers || len(h.Node.Linked()) > 0
-	login := in.Packet.Login
 	h.numbered++
-	c := &conn{
-		link: in.Link, id: mqttlog.Connection{Host: h.Host, Number: h.numbered}, clientID: login.ClientID, version: login.Version,
-		terms: termsOf(&in.Packet, in.Link.Login()), greeting: &greeting{cost: in.Cost},
-	}
-	if c.clientID == "" { // MQTT-3.1.3-6
-		c.clientID = fmt.Sprintf("auto-%016x-%d", h.Host, c.id.Number)
-		c.terms.isNamedByHost = true
+	c := &conn{link: link, id: mqttlog.Connection{Host: h.Host, Number: h.numbered}, clientID: clientID, version: version}
+	if own, isBridge := link.(*bridgeLink); isBridge {
+		c.line = own.line
 	}
 	h.takeFileTerms(c)
 	c.since = h.Node.Now()
@@ -43,6 +37,19 @@ func (h *host) connect(in *device.Input) {
 	h.byLink[c.link] = c
 	h.byNumber[c.id.Number] = c
 	h.admission.ChargeReaders(connectionMemory)
+	return c
+}
+
+// connect begins a connection.
+func (h *host) connect(in *device.Input) {
+	login := in.Packet.Login
+	c := h.addConnection(in.Link, login.ClientID, login.Version)
+	c.terms = termsOf(&in.Packet, in.Link.Login())
+	c.greeting = &greeting{cost: in.Cost}
+	if c.clientID == "" { // MQTT-3.1.3-6
+		c.clientID = fmt.Sprintf("auto-%016x-%d", h.Host, c.id.Number)
+		c.terms.isNamedByHost = true
+	}
 
 	command := c.connectCommand()
 	if login.CleanStart {
@@ -103,6 +110,7 @@ func (c *conn) connectCommand() mqttlog.Command {
 }
 
 func (h *host) checkConnect(c *conn) *packet.Error {
+	_, isReserved := mqttlog.BridgeName(c.clientID)
 	switch {
 	case len(c.clientID) > maxClientIDBytes:
 		c.clientID = c.clientID[:maxClientIDBytes] // for the log
@@ -111,6 +119,9 @@ func (h *host) checkConnect(c *conn) *packet.Error {
 		return &packet.Error{Reason: packet.PacketTooLarge, Text: "the CONNACK is larger than the client's maximum packet size"}
 	case h.stopping:
 		return &packet.Error{Reason: packet.ServerUnavailable, Text: "the node is stopping"}
+	case c.line != nil: // only a bridge can free the memory of its backlog
+	case isReserved:
+		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "the client ID is reserved for a bridge"}
 	case h.admission.FreeMemory(frontend.ForDelivering) < 0:
 		h.count(c, mqttlog.NoMemory, "a connection")
 		return &packet.Error{Reason: packet.QuotaExceeded, Text: "the node's memory budget has no space for another connection"}

@@ -178,6 +178,9 @@ func (c *conn) holdsSession() bool {
 
 // mayFly reports whether the client takes another message with that QoS (MQTT-3.3.4-9).
 func (c *conn) mayFly(qos byte) bool {
+	if c.line != nil {
+		return c.line.sender.hasSpace() && c.line.sender.fits(0)
+	}
 	return qos == 0 || len(c.outbound.flights) < int(c.terms.receiveMaximum)
 }
 
@@ -186,6 +189,9 @@ func (h *host) deliverFromWindow(c *conn) bool {
 	o := &c.outbound
 	if !c.holdsSession() || o.unreadable {
 		return false
+	}
+	if c.line != nil {
+		return c.line.sender.next()
 	}
 	window := c.session.Window(o.sent)
 	if len(window) == 0 || (!window[0].Released && !c.mayFly(window[0].QoS)) { // MQTT-3.3.4-10
@@ -282,6 +288,11 @@ func (h *host) sendLive(c *conn, out *outgoing) {
 			return
 		}
 		h.noteValue(c, out.message)
+	}
+	if c.line != nil {
+		c.line.sender.sendLive(out)
+		h.markDirty(c)
+		return
 	}
 	var properties packet.Properties
 	p, verdict := h.render(c, out, &properties)

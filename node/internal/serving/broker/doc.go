@@ -52,6 +52,19 @@
 // a host that has fallen silent. It converts the sessions of the NATS server's gateway, too (gateway_convert.go),
 // and imports those of Mosquitto (import.go).
 //
+// # Bridges
+//
+// The rule: a message for a bridge reaches the far broker at least once and in order, waits, or is counted. Only a refusal by the
+// far side changes the order. A bridge is a persistent session whose connection the leader dials. That line holds the session
+// through the leader's own host, and only once the far side has accepted it. So an outage writes nothing.
+//
+//	bridge.go           the settings and the log; when to dial
+//	bridge_line.go      one connection: its login, its packets, its timeouts
+//	bridge_out.go       sends the session's window
+//	bridge_refusals.go  held topics and dead letters
+//	bridge_in.go        subscribes at the far side, and stores its messages
+//	bridge_view.go      the status, and the operator's orders
+//
 // # What writes nothing
 //
 // Keep-alives, QoS 0 that is not retained, a connection without a will or a stored session, and the subscriptions and acks of

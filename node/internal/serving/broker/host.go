@@ -90,6 +90,7 @@ type conn struct {
 	terms    terms
 	greeting *greeting   // while it is connecting
 	local    *localState // nil unless it was admitted without a leader
+	line     *line       // nil unless it belongs to a bridge of this cluster
 	// session is nil unless the machine has one for this connection. logged is true as soon as it may have one.
 	session *machine.MQTTSession
 	logged  bool
@@ -270,6 +271,13 @@ func (c *conn) takes(p *packet.Packet) bool {
 // send queues a packet for the next pump. A client would wait for ever for a response that it cannot take, so that ends
 // its connection.
 func (h *host) send(c *conn, p *packet.Packet) {
+	if c.line != nil { // it has no socket of its own
+		if p.Type == packet.PubAck {
+			c.line.receiver.stored()
+		}
+		h.markDirty(c)
+		return
+	}
 	if !c.takes(p) {
 		h.violate(c, packet.PacketTooLarge, "a "+p.Type.String()+" is larger than the client's maximum packet size")
 		return

@@ -109,6 +109,9 @@ func (l *leader) handle(m *frontend.Message) {
 			l.noteEndedWill(l.registry().HeldBy(c.From))
 			l.connects.forgive(l.registry().HeldBy(c.From))
 		}
+	case mqttlog.Bridge:
+		l.write(c, len(m.Reply))
+		l.subscribeIn = l.batcher.OpenNumber() // it may add filters
 	case mqttlog.Accepted:
 		l.connects.noteAccepted(c)
 	case mqttlog.Sync:

@@ -50,7 +50,7 @@ type rightsReview struct {
 // rightsOf returns the rights for a subscription of a session, which may be nil.
 func (l *leader) rightsOf(s *machine.MQTTSession, pattern string) mqttlog.Rights {
 	users := l.users()
-	if s == nil || users == nil || !l.sharesQueues() {
+	if s == nil || users == nil || !l.sharesQueues() || s.IsBridge() {
 		return ""
 	}
 	return users.Rights(s.User, s.ClientID, pattern)

@@ -91,6 +91,9 @@ func (h *host) end(c *conn, why packet.Error, fate willFate) {
 		h.detach(c, fate)
 	}
 	h.markDirty(c)
+	if c.line != nil { // a bridge has its own log lines and its own status
+		return
+	}
 	h.noteEnding(c)
 	h.logEnd(c)
 	if blamesPacket(why.Reason) {

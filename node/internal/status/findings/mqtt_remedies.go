@@ -29,6 +29,8 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 		return "stored sessions have used up their share of the memory budget" + m.nameLongestAbsent() + "; delete forgotten ones with " +
 			"`holdfast sessions delete --absent 24h`, set max_session_absence in the table [mqtt], or give the members more memory"
 	},
+	mqttlog.Unstorable: always("let the far side of the bridge send only its topics, or raise max_payload or the stream's limit; " +
+		"`holdfast losses` names the last message"),
 	mqttlog.NoTopic:  always("let the publishers use subjects without +, # or control characters, which no MQTT topic may have"),
 	mqttlog.TooLarge: always("raise the maximum packet size in the client, or publish smaller messages on its topics"),
 	mqttlog.SlowClient: always("let the client read faster or subscribe to fewer topics, or give it a client ID and a persistent session, " +

@@ -57,6 +57,9 @@ func (r *Registry) MaxBridgeWindow() int {
 	return int(max(r.Limits.Memory/bridgeWindowShare/privateMemory, leastWindow))
 }
 
+// LastNumber returns the number of the newest delivery. Those of a bridge have no gaps.
+func (s *Session) LastNumber() uint64 { return s.lastNumber }
+
 // Refusal returns the reason code for which a delivery of a bridge is a dead letter, or 0.
 func (d *Delivery) Refusal() byte { return byte(d.declined) }
 

@@ -1,0 +1,85 @@
+package bridge
+
+import (
+	"fmt"
+	"time"
+
+	"holdfast/internal/mqtt/mqttlog"
+)
+
+// Status describes a bridge as the leader sees it. It has no secret.
+type Status struct {
+	Name      string `json:"name"`
+	Account   string `json:"account"`
+	ClientID  string `json:"client_id,omitempty"`
+	Address   string `json:"address,omitempty"`
+	Connected bool   `json:"connected"`
+	// Reason says why it is not connected. DownSeconds counts from this leader's last connection, or from its election.
+	Reason      string `json:"reason,omitempty"`
+	DownSeconds int64  `json:"down_seconds,omitempty"`
+
+	// Backlog counts the messages that wait, without the dead letters. Held are those of the topics that the far side refuses.
+	Backlog       uint64 `json:"backlog"`
+	Held          int    `json:"held"`
+	DeadLetters   int    `json:"dead_letters"`
+	OldestSeconds int64  `json:"oldest_seconds"`
+	// SpaceSeconds is how long the queues' free space lasts if the backlog grows as it has so far. It is nil without such a rate.
+	SpaceSeconds *int64 `json:"space_seconds,omitempty"`
+
+	// Problems need an operator. Each is a sentence with its remedy.
+	Problems []string `json:"problems,omitempty"`
+}
+
+// String sums the status up in one line, without its problems.
+func (s *Status) String() string {
+	text := fmt.Sprintf("bridge %s: connected to %s as %q", s.Name, s.Address, s.ClientID)
+	if !s.Connected {
+		text = fmt.Sprintf("bridge %s: not connected (%s)", s.Name, s.Reason)
+	}
+	text += fmt.Sprintf("; backlog %d", s.Backlog)
+	if s.OldestSeconds > 0 {
+		text += ", the oldest for " + roughly(s.OldestSeconds)
+	}
+	if s.SpaceSeconds != nil {
+		text += ", space for " + roughly(*s.SpaceSeconds) + " more"
+	}
+	return text
+}
+
+func roughly(seconds int64) string {
+	const minute, hour, day = 60, 60 * 60, 24 * 60 * 60
+	switch {
+	case seconds >= 2*day:
+		return fmt.Sprint(seconds/day, " days")
+	case seconds >= 2*hour:
+		return fmt.Sprint(seconds/hour, " h")
+	case seconds >= 2*minute:
+		return fmt.Sprint(seconds/minute, " min")
+	}
+	return fmt.Sprint(seconds, " s")
+}
+
+// Letter is a message that the far side does not take.
+type Letter struct {
+	Number  uint64    `json:"number"`
+	Time    time.Time `json:"time"`
+	Topic   string    `json:"topic"` // the local one
+	Reason  string    `json:"reason"`
+	Payload []byte    `json:"payload"`
+}
+
+// Request is a run of `holdfast bridges`. Without an Action, it lists the dead letters of the bridge Name, or else all bridges.
+type Request struct {
+	Name    string
+	Action  mqttlog.BridgeAction
+	AsJSON  bool
+	Confirm func(risk string) bool // for mqttlog.DiscardLetters
+}
+
+// Orders has the actions that an operator can ask for, with their commands.
+var Orders = map[mqttlog.BridgeAction]struct{ Word, Outcome string }{
+	mqttlog.DefineBridge:   {"apply", "the bridge has the topics and the client ID that this node has loaded"},
+	mqttlog.ResumeBridge:   {"resume", "the bridge may connect"},
+	mqttlog.ResendLetters:  {"resend", "the dead letters are back in the backlog"},
+	mqttlog.DiscardLetters: {"discard", "the dead letters are deleted"},
+}

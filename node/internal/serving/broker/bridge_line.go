@@ -1,0 +1,338 @@
+package broker
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/machine"
+)
+
+// slowestBytesPerSecond is the slowest line for which a timeout leaves a large message enough time: 16 kbit/s.
+const slowestBytesPerSecond = 2000
+
+// lineStage is how far a line has come.
+type lineStage uint8
+
+const (
+	lineDials  lineStage = iota
+	lineLogs             // the doubt of mqttlog.FarSession, whose commit also shows that this member still leads
+	lineGreets           // it waits for the CONNACK
+	lineUp
+	lineDown
+)
+
+// line is one connection of a bridge to the far broker.
+type line struct {
+	dialer   *dialer
+	host     *host
+	settings *bridge.Settings
+	session  *machine.MQTTSession
+	address  string
+	socket   bridge.Socket
+	stage    lineStage
+	began    uint64 // a tick
+	// hasWorked says that the far side has responded to something after its CONNACK, or that the line is stable.
+	hasWorked bool
+
+	// The limits of the settings, within those that the far side has announced.
+	inFlight, packetBytes int
+	keepAlive             uint64 // ticks
+	retains               bool
+
+	unread  []byte
+	skipped int // what is left of a packet that is too large
+	heardAt uint64
+
+	// Each response confirms the bytes up to its request. That bounds what waits in the socket, also with QoS 0.
+	unsent             []byte
+	written, confirmed int
+	pings              []receipt
+	lastPing           receipt
+
+	sender     sender
+	receiver   inbound
+	subscriber farSubscriber
+}
+
+// receipt is a packet that awaits its response.
+type receipt struct {
+	end    int    // line.written behind it
+	sentAt uint64 // a tick
+}
+
+func (d *dialer) dial(s *machine.MQTTSession) {
+	l := &line{dialer: d, host: d.broker.host, settings: d.settings, session: s, began: d.broker.ticks}
+	l.address = d.settings.Addresses[d.address]
+	l.sender.line = l
+	l.receiver.line = l
+	l.subscriber = farSubscriber{line: l, far: s.Bridge.Far}
+	d.line = l
+	l.socket = d.settings.Dial(l.address, l.take)
+}
+
+// hangUp sends no DISCONNECT, so that the far side publishes the will.
+func (l *line) hangUp(why string) {
+	if l.stage == lineDown {
+		return
+	}
+	l.dialer.ended(why)
+	l.stage = lineDown
+	l.socket.Close()
+	for _, c := range [...]*conn{l.sender.conn, l.receiver.conn} {
+		if c != nil {
+			l.host.end(c, packet.Error{Text: why}, dropWill)
+		}
+	}
+}
+
+// lose follows an end that has come from the far side or from the network. Some brokers refuse a packet in this way.
+func (l *line) lose(reason packet.Reason, why string) {
+	switch reason {
+	case packet.SessionTakenOver:
+		why += "; another client uses the same client ID"
+	case packet.ServerShuttingDown, packet.ServerBusy, packet.KeepAliveTimeout, packet.AdministrativeAction:
+	default:
+		if l.subscriber.id != 0 {
+			l.subscriber.refused(hangsUp)
+		}
+		l.sender.suspect(reason)
+	}
+	l.hangUp(why)
+}
+
+const hangsUp = "it closes the connection"
+
+func (l *line) take(e bridge.Event) {
+	switch {
+	case l.stage == lineDown:
+	case e.Err != nil && l.stage == lineDials:
+		l.hangUp(e.Err.Error())
+	case e.Err != nil && l.stage < lineUp:
+		l.hangUp(fmt.Sprintf("the connection has ended before the login was accepted: %v", e.Err))
+	case e.Err != nil:
+		l.lose(packet.UnspecifiedError, "the connection was lost: "+e.Err.Error())
+	case l.stage == lineDials:
+		l.stage = lineLogs
+		if far := l.subscriber.far; !far.InDoubt {
+			far.InDoubt = true
+			l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.NoteFarSession, Far: far})
+		}
+	default:
+		l.read(e.Data)
+	}
+}
+
+func (l *line) read(data []byte) {
+	const maxHeadBytes = 66 << 10 // of a PUBLISH, up to its packet ID
+	l.heardAt = l.host.ticks
+	skipped := min(l.skipped, len(data))
+	l.skipped -= skipped
+	l.unread = append(l.unread, data[skipped:]...) // it never overwrites, because the decoded packets keep their bytes
+	for l.stage != lineDown {
+		var p packet.Packet
+		total, err := packet.Length(l.unread)
+		size := min(total, l.host.Bridges.MaxPayload()+maxHeadBytes)
+		if err == nil && (total == 0 || size > len(l.unread)) {
+			return
+		}
+		if err == nil {
+			err = decodeOrSkip(l.settings.Version, l.unread[:size], &p)
+		}
+		if err != nil {
+			l.hangUp(fmt.Sprintf("the far side has sent an invalid packet (%v); check the port, TLS and the version of MQTT", err))
+			return
+		}
+		l.skipped = max(total-len(l.unread), 0)
+		l.unread = l.unread[total-l.skipped:]
+		l.receive(&p, size)
+	}
+}
+
+// decodeOrSkip turns a PUBLISH that is cut short or invalid into one without a topic. The far side would repeat it for ever
+// without its acknowledgement.
+func decodeOrSkip(version packet.Version, raw []byte, p *packet.Packet) error {
+	err := packet.Decode(version, raw, p)
+	if err == nil || packet.Type(raw[0]>>4) != packet.Publish {
+		return err
+	}
+	_, lengthBytes := binary.Uvarint(raw[1:])
+	body := raw[1+lengthBytes:]
+	*p = packet.Packet{Type: packet.Publish, QoS: raw[0] >> 1 & 3}
+	if p.QoS == 0 {
+		return nil
+	}
+	if p.QoS > 2 || len(body) < 2 || len(body) < 4+int(binary.BigEndian.Uint16(body)) {
+		return err
+	}
+	p.ID = binary.BigEndian.Uint16(body[2+int(binary.BigEndian.Uint16(body)):])
+	return nil
+}
+
+func (l *line) receive(p *packet.Packet, size int) {
+	switch {
+	case l.stage == lineGreets && p.Type == packet.ConnAck:
+		l.accepted(p)
+	case l.stage != lineUp:
+		l.hangUp("the far side has sent a " + p.Type.String() + " instead of accepting the login")
+	case p.Type == packet.PubAck:
+		l.sender.acknowledged(p)
+	case p.Type == packet.Publish:
+		l.receiver.take(p, size)
+	case p.Type == packet.PubRel: // an earlier bridge with this ID may have subscribed with QoS 2
+		l.send(&packet.Packet{Type: packet.PubComp, ID: p.ID})
+	case p.Type == packet.SubAck, p.Type == packet.UnsubAck:
+		l.subscriber.answered(p)
+	case p.Type == packet.PingResp && len(l.pings) > 0:
+		l.confirm(l.pings[0])
+		l.pings = l.pings[1:]
+	case p.Type == packet.Disconnect:
+		l.lose(p.Reason, "the far side has disconnected: "+p.Reason.String())
+	}
+}
+
+func (l *line) send(p *packet.Packet) receipt {
+	l.written -= len(l.unsent)
+	l.unsent = packet.Append(l.unsent, l.settings.Version, p)
+	l.written += len(l.unsent)
+	return receipt{end: l.written, sentAt: l.host.ticks}
+}
+
+func (l *line) confirm(r receipt) {
+	l.confirmed = max(l.confirmed, r.end)
+	l.hasWorked = true
+	l.sender.wake()
+}
+
+func (l *line) ping() {
+	l.lastPing = l.send(&packet.Packet{Type: packet.PingReq})
+	l.pings = append(l.pings, l.lastPing)
+}
+
+func (l *line) greet() {
+	s := l.settings
+	login := &packet.Login{
+		Version: s.Version, Bridge: s.TryPrivate && s.Version < packet.V5 && !l.dialer.isPublic, ClientID: l.session.Bridge.RemoteID,
+		CleanStart: s.CleanSession, KeepAlive: uint16(s.KeepAlive.Seconds()),
+		HasUser: s.User != "", User: s.User, HasPassword: s.Password != "", Password: []byte(s.Password),
+	}
+	if s.StateTopic != "" {
+		login.Will = &packet.Will{Topic: s.StateTopic, Payload: []byte("0"), QoS: 1, Retain: !s.NoRetain}
+	}
+	// It announces no maximum packet size, because the far side would drop a larger message without a word.
+	properties := &packet.Properties{ReceiveMaximum: maxInbound}
+	if !s.CleanSession {
+		properties.SessionExpiry = &s.SessionSeconds
+	}
+	l.lastPing = l.send(&packet.Packet{Type: packet.Connect, Login: login, Properties: properties})
+	l.stage = lineGreets
+}
+
+func (l *line) accepted(p *packet.Packet) {
+	s, announced := l.settings, cmp.Or(p.Properties, &packet.Properties{})
+	if p.Reason == packet.UnsupportedVersion && !bridge.MayEcho(&l.session.Bridge.BridgeDefinition) {
+		l.dialer.isPublic = true
+	}
+	if p.Reason.Failed() { // its reason string might quote the login
+		l.hangUp("the far side refuses the login: " + p.Reason.String())
+		return
+	}
+	l.sender.lacksAcks = announced.MaximumQoS != nil && *announced.MaximumQoS == 0
+	if l.sender.lacksAcks && slices.ContainsFunc(l.session.Bridge.Out, func(r mqttlog.Route) bool { return r.QoS > 0 }) {
+		l.hangUp("the far side takes only QoS 0, so it acknowledges nothing; give the topics QoS 0")
+		return
+	}
+	l.inFlight = lowerLimit(s.InFlight, int(announced.ReceiveMaximum))
+	l.packetBytes = lowerLimit(s.PacketBytes, int(announced.MaximumPacketSize))
+	l.retains = !s.NoRetain && (announced.RetainAvailable == nil || *announced.RetainAvailable)
+	l.keepAlive = ticksOf(s.KeepAlive)
+	if seconds := announced.ServerKeepAlive; seconds != nil && *seconds > 0 {
+		l.keepAlive = min(l.keepAlive, uint64(*seconds)*ticksPerSecond)
+	}
+	l.stage = lineUp
+	l.confirmed = l.written
+	l.host.Logger.Info("MQTT bridge connected", "bridge", s.Name, "address", l.address, "session_present", p.SessionPresent)
+	if s.StateTopic != "" {
+		l.send(&packet.Packet{Type: packet.Publish, Topic: s.StateTopic, Payload: []byte("1"), Retain: l.retains})
+		l.ping()
+	}
+	l.subscriber.begin(p)
+	l.sender.begin()
+}
+
+// lowerLimit takes 0 for no limit.
+func lowerLimit(a, b int) int { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+
+// pump does what must not happen while an entry is being applied.
+func (l *line) pump() {
+	switch {
+	case l.stage == lineLogs && l.session.Bridge.Far.InDoubt:
+		l.greet()
+	case l.stage != lineUp:
+	case l.sender.conn.state >= ending:
+		l.hangUp(l.sender.conn.farewell.Text)
+	default:
+		l.receiver.pump()
+	}
+	if len(l.unsent) > 0 && l.stage != lineDown {
+		l.socket.Send(l.unsent)
+		l.unsent = l.unsent[:0]
+	}
+}
+
+func (l *line) tick() {
+	now, timeout := l.host.ticks, l.settings.AckTimeout
+	switch {
+	case l.stage != lineUp && now-l.began > ticksOf(timeout):
+		l.hangUp(fmt.Sprintf("the far side has not responded within %v", timeout))
+	case l.stage != lineUp:
+	case l.sender.isOverdue(), len(l.pings) > 0 && l.isOverdue(l.pings[0], l.heardAt):
+		l.hangUp(fmt.Sprintf("an acknowledgement has not come within %v", timeout))
+	default:
+		if now-l.began > stableTicks {
+			l.hasWorked = true
+			l.dialer.shortLines = 0
+		}
+		if now-l.lastPing.sentAt >= l.keepAlive {
+			l.ping()
+		}
+		l.subscriber.tick()
+		l.sender.tick()
+	}
+}
+
+// isOverdue reports whether a response has taken too long since some tick. Until the far side responds to a later packet, the
+// request or its response may still be behind others on a slow line. Then only a silence counts.
+func (l *line) isOverdue(r receipt, since uint64) bool {
+	timeout := ticksOf(l.settings.AckTimeout)
+	if ahead := r.end - l.confirmed; ahead > 0 {
+		since = l.heardAt
+		timeout += uint64(ahead) * ticksPerSecond / slowestBytesPerSecond
+	}
+	return l.host.ticks > max(r.sentAt, since)+timeout
+}
+
+// bridgeLink is the device.Link of a line's two connections at its own host: that of its sender, and that of its receiver.
+type bridgeLink struct {
+	line  *line
+	login device.Login
+}
+
+func (l *line) newLink() *bridgeLink {
+	login := device.Login{Account: l.host.Account, Address: l.address, MaxPacketBytes: l.host.Bridges.MaxPayload(), MaxInFlight: bridgeWindow}
+	return &bridgeLink{line: l, login: login}
+}
+
+func (b *bridgeLink) Login() *device.Login                { return &b.login }
+func (b *bridgeLink) Route(m *device.Message, _ int)      { b.line.host.Router.Route(m) }
+func (*bridgeLink) Resolve(subject string) (string, bool) { return subject, true }
+func (*bridgeLink) MaySubscribe(_, _ string) bool         { return true }
+func (*bridgeLink) MayReceive(_, _, _ string) bool        { return true }
+func (*bridgeLink) Send([]byte) bool                      { return false }
+func (*bridgeLink) Release(int)                           {}
+func (*bridgeLink) Close()                                {}

@@ -1,0 +1,235 @@
+package broker
+
+import (
+	"log/slog"
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+)
+
+// A refusal is no delivery, and takes no message out of the queue:
+//
+//	the far side blames the message itself   it becomes a dead letter
+//	"not authorized"                         its topic is held: the later messages wait, and the first is tried from time to time
+//	any other failure                        the same; but if it fails again after a later one has crossed, it is a dead letter
+//	a disconnect                             the line may be at fault; only a message that ends lines when it is alone has failed
+//
+// All of this but the dead letters is in the leader's RAM. The next leader finds it out again.
+
+const (
+	// failuresBeforeWitness is how often a message fails before a later one of its topic may overtake it.
+	failuresBeforeWitness = 3
+	// strikesBeforeBlame is the number of lines that a message ends alone before it counts as refused.
+	strikesBeforeBlame = 2
+	probePause         = 10 * ticksPerSecond
+)
+
+// refusals outlast a line.
+type refusals struct {
+	holds     []*hold // the oldest first; those that have ended stay until collectDue
+	bySubject map[string]*hold
+	due       []*hold
+	held      int // deliveries in all holds
+
+	// The deliveries up to lastSuspect were in flight at the end of a line. They go alone once a second line has ended with one.
+	lastSuspect uint64
+	isSearching bool
+	struck      uint64 // the last delivery that was alone at the end of a line
+	strikes     int
+}
+
+// hold is a topic that the far side refuses.
+type hold struct {
+	retry
+	subject   string
+	numbers   []uint64 // ascending
+	isBusy    bool     // it is due, or its probe is in flight
+	endsLines bool
+
+	// A witness is a later message that shows whether the topic is at fault.
+	triesWitness bool
+	lastWitness  uint64
+	overtaken    uint64 // the first message when a witness crossed
+}
+
+func (r *refusals) beginLine() {
+	r.due = nil
+	r.held = 0
+	for _, h := range r.holds {
+		h.numbers = nil
+		h.isBusy = false
+	}
+}
+
+func (r *refusals) isSuspect(number uint64) bool { return r.isSearching && number <= r.lastSuspect }
+
+func (r *refusals) add(h *hold, number uint64) {
+	if at, found := slices.BinarySearch(h.numbers, number); !found {
+		h.numbers = slices.Insert(h.numbers, at, number)
+		r.held++
+	}
+}
+
+func (r *refusals) remove(h *hold, number uint64) {
+	if at, found := slices.BinarySearch(h.numbers, number); found {
+		copy(h.numbers[1:], h.numbers[:at])
+		h.numbers = h.numbers[1:]
+		r.held--
+	}
+}
+
+func (r *refusals) collectDue(now uint64) {
+	r.holds = slices.DeleteFunc(r.holds, func(h *hold) bool { return r.bySubject[h.subject] != h })
+	for _, h := range r.holds {
+		if !h.isBusy && now >= h.dueAt && len(h.numbers) > 0 {
+			h.isBusy = true
+			r.due = append(r.due, h)
+		}
+	}
+}
+
+// candidate returns the delivery to try next. All before a witness have been refused, so it may overtake them.
+func (h *hold) candidate() uint64 {
+	at, _ := slices.BinarySearch(h.numbers, max(h.lastWitness, h.numbers[0])+1)
+	if h.triesWitness && at < len(h.numbers) {
+		return h.numbers[at]
+	}
+	return h.numbers[0]
+}
+
+// probe tries a message of the first due hold. It returns false if that has to wait.
+func (s *sender) probe(h *hold) bool {
+	r, number := &s.line.dialer.refusals, h.candidate()
+	outcome := notSent
+	if d := s.delivery(number); d != nil {
+		outcome = s.launch(d, crossing{isProbe: true, isAlone: h.endsLines})
+	}
+	if outcome == notSent {
+		r.remove(h, number)
+	}
+	if outcome == inFlight || len(h.numbers) == 0 {
+		r.due = r.due[1:]
+	}
+	if len(h.numbers) == 0 {
+		s.release(h)
+	}
+	return outcome != mustWait
+}
+
+// release ends a hold.
+func (s *sender) release(h *hold) {
+	r := &s.line.dialer.refusals
+	delete(r.bySubject, h.subject)
+	r.held -= len(h.numbers)
+	s.released = append(s.released, h.numbers...)
+	slices.Sort(s.released)
+	h.numbers = nil
+}
+
+// crossed follows a success.
+func (s *sender) crossed(c *crossing) {
+	r := &s.line.dialer.refusals
+	h := r.bySubject[c.subject]
+	if h == nil {
+		return
+	}
+	isFirst := len(h.numbers) == 0 || c.number <= h.numbers[0]
+	r.remove(h, c.number)
+	switch {
+	case !c.isProbe:
+	case isFirst:
+		s.release(h)
+	default:
+		h.overtaken = h.numbers[0]
+		h.triesWitness = false
+		h.isBusy = false
+	}
+}
+
+func blamesMessage(reason packet.Reason) bool {
+	return reason == packet.TopicNameInvalid || reason == packet.PacketTooLarge || reason == packet.PayloadFormatInvalid
+}
+
+// refused follows a failure, whose text is for the operator.
+func (s *sender) refused(c *crossing, reason packet.Reason, text string) {
+	l, r := s.line, &s.line.dialer.refusals
+	h, isPolicy := r.bySubject[c.subject], reason == packet.NotAuthorized
+	if blamesMessage(reason) || (c.isProbe && h.overtaken == c.number && !isPolicy) {
+		s.keepLetter(c.number, c.subject, reason)
+		if c.isProbe {
+			r.remove(h, c.number)
+			s.release(h)
+		}
+		return
+	}
+	if h == nil {
+		h = r.begin(c.subject)
+		h.fail(l.host.ticks, text)
+		l.host.log(slog.LevelWarn, "the far side of an MQTT bridge refuses a topic; its messages wait",
+			"bridge", l.settings.Name, "topic", shownTopic(c.subject), "error", text)
+	}
+	r.add(h, c.number)
+	h.endsLines = text == hangsUp
+	if !c.isProbe {
+		return
+	}
+	h.isBusy = false
+	h.fail(l.host.ticks, text)
+	h.triesWitness = c.number == h.numbers[0] && h.failures >= failuresBeforeWitness && !isPolicy
+	h.lastWitness = max(h.lastWitness, c.number)
+}
+
+func (r *refusals) begin(subject string) *hold {
+	if r.bySubject == nil {
+		r.bySubject = map[string]*hold{}
+	}
+	h := &hold{subject: subject}
+	r.bySubject[subject] = h
+	r.holds = append(r.holds, h)
+	return h
+}
+
+// suspect follows the end of a line that one of its flights may have caused.
+func (s *sender) suspect(reason packet.Reason) {
+	if len(s.flights) == 0 {
+		return
+	}
+	r, first := &s.line.dialer.refusals, &s.flights[0]
+	isExplicit := blamesMessage(reason) || reason == packet.NotAuthorized
+	if !first.isAlone {
+		r.isSearching = isExplicit || first.number <= r.lastSuspect
+		for _, c := range s.flights {
+			r.lastSuspect = max(r.lastSuspect, c.number)
+			if c.isProbe {
+				r.bySubject[c.subject].endsLines = true
+			}
+		}
+		return
+	}
+	if r.struck != first.number {
+		r.struck = first.number
+		r.strikes = 0
+	}
+	r.strikes++
+	s.line.dialer.failures = 0 // the other topics wait for the next line
+	if isExplicit || first.isProbe || r.strikes >= strikesBeforeBlame {
+		s.refused(first, max(reason, packet.UnspecifiedError), hangsUp)
+	}
+}
+
+func (s *sender) keepLetter(number uint64, subject string, reason packet.Reason) {
+	l := s.line
+	s.letters = append(s.letters, number)
+	l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.KeepLetter, Number: number, Reason: byte(reason)})
+	l.host.log(slog.LevelWarn, "the far side of an MQTT bridge does not take a message; it is kept as a dead letter",
+		"bridge", l.settings.Name, "topic", shownTopic(subject), "error", reason.String())
+}
+
+func shownTopic(subject string) string {
+	if topic, ok := natsmap.AppendTopic(nil, subject); ok {
+		return string(topic)
+	}
+	return subject
+}

@@ -1,0 +1,174 @@
+package broker
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/feature"
+	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/machine"
+)
+
+// BridgeStatus describes the bridges of the settings and those of the log, without their account. Only a leader knows of their lines.
+func (b *Broker) BridgeStatus() (all []bridge.Status) {
+	for _, d := range b.dialers {
+		all = append(all, d.status())
+	}
+	for _, s := range b.registry().Bridges() {
+		if name, _ := mqttlog.BridgeName(s.ClientID); b.dialerOf(name) == nil {
+			status := b.backlogStatus(name, s)
+			status.Reason = "the leader's files lack it"
+			complain(&status, "is not in the leader's files, and still collects messages: add it there and reload, "+
+				"or drop its backlog with `holdfast sessions delete %s`", quoted(s.ClientID))
+			all = append(all, status)
+		}
+	}
+	return all
+}
+
+func complain(s *bridge.Status, format string, args ...any) {
+	s.Problems = append(s.Problems, "the bridge "+s.Name+" "+fmt.Sprintf(format, args...))
+}
+
+// quoted returns a word for a shell.
+func quoted(word string) string {
+	if !strings.ContainsAny(word, " \t'\"$`\\*?#&;|<>()[]{}~!") {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+func (b *Broker) backlogStatus(name string, s *machine.MQTTSession) bridge.Status {
+	const leastSeconds, mostSeconds = 5, 3650 * 24 * 60 * 60 // for a rate, and for its forecast
+	status := bridge.Status{Name: name, ClientID: s.Bridge.RemoteID}
+	status.DeadLetters = countLetters(s)
+	status.Backlog = s.Messages() - uint64(status.DeadLetters)
+	if oldest := s.OldestWaiting(); oldest != 0 {
+		status.OldestSeconds = max(b.Node.Now()-oldest, 0) / int64(time.Second)
+	}
+	if status.OldestSeconds >= leastSeconds {
+		status.SpaceSeconds = new(int64(min(s.Headroom()*float64(status.OldestSeconds), mostSeconds)))
+	}
+	if status.DeadLetters > 0 {
+		complain(&status, "has dead letters (%d): read them with `holdfast bridges letters %s`, "+
+			"and then run `holdfast bridges resend %[2]s` or `holdfast bridges discard %[2]s`", status.DeadLetters, quoted(name))
+	}
+	if s.IsHalfFull() {
+		complain(&status, "has used more than half of the space for queues, and a full queue loses its oldest messages: "+
+			"let it send faster, raise max_queued_mb in [mqtt], or give the members more memory")
+	}
+	return status
+}
+
+func countLetters(s *machine.MQTTSession) (count int) {
+	window := s.Window(0)
+	for i := range window {
+		if d := &window[i]; d.Refusal() != 0 && d.HasMessage() {
+			count++
+		}
+	}
+	return count
+}
+
+func (d *dialer) status() bridge.Status {
+	b, s, name := d.broker, d.session(), d.settings.Name
+	if s == nil {
+		status := bridge.Status{Name: name, Reason: "its session is not stored yet"}
+		if b.Machine.Level() < feature.Bridges {
+			complain(&status, "keeps and sends nothing until the upgrade is finalized: run `holdfast upgrade --finalize`")
+		}
+		return status
+	}
+	status := b.backlogStatus(name, s)
+	switch l := d.line; {
+	case !b.leads:
+		status.Reason = "this node has no report from a leader"
+	case l != nil && l.stage == lineUp:
+		status.Connected = true
+		status.Address = l.address
+		if in := &l.receiver; in.retry.failures > 0 {
+			complain(&status, "cannot store an incoming message (%s), so the far side keeps it and all later ones: "+
+				"free up space, or raise the limit", in.retry.reason)
+		}
+	case d.awaitsOperator():
+		status.Reason = "it waits after a restore"
+		complain(&status, "waits, because the cluster was restored: unless this is a drill, run `holdfast bridges resume %s`", quoted(name))
+	default:
+		status.Reason = cmp.Or(d.reason, "it is dialling")
+		status.DownSeconds = int64((b.ticks - d.downSince) / ticksPerSecond)
+	}
+	if d.isDeclared && !s.Bridge.Equal(new(d.written())) {
+		complain(&status, "has other topics or another client ID than the leader's files: give all members the same files, "+
+			"reload them, and run `holdfast bridges apply %s`", quoted(name))
+	}
+	if d.shortLines >= maxShortLines {
+		complain(&status, "keeps losing its connection (%s): check the far side's policy, and that nobody else has its client ID", d.reason)
+	}
+	d.describeRefusals(&status)
+	return status
+}
+
+func (d *dialer) describeRefusals(status *bridge.Status) {
+	r := &d.refusals
+	status.Held = r.held
+	if at := slices.IndexFunc(r.holds, func(h *hold) bool { return len(h.numbers) > 0 }); at >= 0 {
+		complain(status, "holds messages back (%d), because the far side refuses topics such as %.200q (%s): "+
+			"correct its policy or its quota, and they follow within a minute", r.held, shownTopic(r.holds[at].subject), r.holds[at].reason)
+	}
+	if r.held+status.DeadLetters >= d.broker.registry().MaxBridgeWindow() {
+		complain(status, "has no memory for more refused messages, so all topics wait: correct the far side, or discard the dead letters")
+	}
+	if patterns := slices.Sorted(maps.Keys(d.refusedFilters)); len(patterns) > 0 {
+		complain(status, "cannot change its subscription to %.200q (%s): correct the far side's policy, or the filter",
+			natsmap.Filter{Pattern: patterns[0]}, d.refusedFilters[patterns[0]].reason)
+	}
+}
+
+// Letters reads the next few dead letters of a bridge's session, after the one with some number.
+func (b *Broker) Letters(s *machine.MQTTSession, after uint64) (letters []bridge.Letter, err error) {
+	const pageBytes = 256 << 10
+	defer b.host.store.forget()
+	window := s.Window(after)
+	for i, bytes := 0, 0; i < len(window) && bytes < pageBytes; i++ {
+		d := &window[i]
+		if d.Refusal() == 0 || !d.HasMessage() {
+			continue
+		}
+		m, _ := b.host.store.read(place{d.Place().Stream, d.Place().Seq})
+		if m == nil {
+			return nil, errors.New("a dead letter waits for its repair; try another node")
+		}
+		bytes += m.size()
+		letters = append(letters, bridge.Letter{
+			Number: d.Number, Time: time.Unix(0, b.Machine.Date(m.born)).UTC(), Topic: shownTopic(m.subject),
+			Reason: packet.Reason(d.Refusal()).String(), Payload: slices.Clone(m.payload),
+		})
+	}
+	return letters, nil
+}
+
+// OrderBridge is like DeleteSession for a step of a bridge. It fills in the definition from this member's files, and the last
+// restore. After an error, nothing was ordered.
+func (b *Broker) OrderBridge(name string, step mqttlog.BridgeStep, done func(error)) error {
+	switch d := b.dialerOf(name); {
+	case step.Action == mqttlog.DefineBridge && d == nil:
+		return fmt.Errorf("this node has not loaded a bridge %q; add it to its files, and reload it", name)
+	case step.Action == mqttlog.DefineBridge:
+		step.Definition = d.written()
+	case step.Action == mqttlog.ResumeBridge:
+		step.Number = b.Bridges.LastRestore()
+	}
+	b.Gateways.Activate() // this member may have no device
+	c := mqttlog.Command{Kind: mqttlog.Bridge, From: mqttlog.Connection{Host: b.Host}, ClientID: mqttlog.BridgeSession(name), Bridge: &step}
+	c.Request = b.host.orders.add(done)
+	b.host.outbox.add(&c, nil)
+	return nil
+}

@@ -1,0 +1,209 @@
+// Package farbroker is the far side of one bridge in tests. It records what arrives, and refuses what its test wants it to.
+// It is pure, so that the simulation can use it. Package farserver gives it a port.
+package farbroker
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/mqtt/packet"
+)
+
+// Verdict is the response to a message. The zero value accepts it.
+type Verdict struct {
+	Reason   packet.Reason // of the PUBACK, or of a DISCONNECT before the hang-up
+	HangsUp  bool
+	IsSilent bool
+}
+
+// Limits are those of a cloud. A zero stands for none. MQTT 5 announces the first two.
+type Limits struct {
+	PacketBytes, InFlight            int
+	InFlightBytes, PerSecond, Levels int
+	Filters                          int     // in one SUBSCRIBE
+	Throttled                        Verdict // beyond PerSecond
+}
+
+// The published limits of two clouds.
+var (
+	AWS       = Limits{PacketBytes: 128 << 10, InFlight: 100, PerSecond: 100, Levels: 8, Filters: 8, Throttled: Verdict{IsSilent: true}}
+	EventGrid = Limits{
+		PacketBytes: 512 << 10, InFlight: 100, InFlightBytes: 64 << 10, PerSecond: 100, Throttled: Verdict{Reason: packet.QuotaExceeded},
+	}
+)
+
+// Broker has one session. Its user may read and change the exported fields between two calls.
+type Broker struct {
+	Limits
+	Judge         func(*packet.Packet) Verdict // may be nil
+	RefusesFilter bool
+
+	Logins     []packet.Login
+	Got        []packet.Packet // the accepted messages
+	Faults     []string        // the limits and rules that the bridge has broken
+	HasSession bool
+	Filters    []string
+	Subscribes int
+	Pending    []packet.Packet // the commands that the bridge has not acknowledged
+
+	conn   *Conn
+	lastID uint16
+	recent []time.Duration // the messages of the last second
+}
+
+// Conn is a connection to a Broker.
+type Conn struct {
+	Broker *Broker
+	Write  func([]byte)
+	Close  func()
+
+	version  packet.Version
+	unread   []byte
+	isClosed bool
+	// The messages of one call of Read were in flight together.
+	inFlight, inFlightBytes int
+}
+
+// Command sends a message with QoS 1 until it is acknowledged, whatever the filters are.
+func (b *Broker) Command(p packet.Packet) {
+	b.lastID++
+	p.Type, p.QoS, p.ID = packet.Publish, 1, b.lastID
+	b.Pending = append(b.Pending, p)
+	if b.conn != nil {
+		b.conn.send(&p)
+	}
+}
+
+// Firsts returns the accepted messages as TOPIC=PAYLOAD, without their repetitions.
+func (b *Broker) Firsts() (all []string) {
+	seen := map[string]bool{}
+	for _, p := range b.Got {
+		if text := p.Topic + "=" + string(p.Payload); !seen[text] {
+			seen[text] = true
+			all = append(all, text)
+		}
+	}
+	return all
+}
+
+// HangUp closes the connection.
+func (b *Broker) HangUp() {
+	if b.conn != nil && !b.conn.isClosed {
+		b.conn.isClosed = true
+		b.conn.Close()
+	}
+}
+
+func (c *Conn) send(p *packet.Packet) {
+	if !c.isClosed {
+		c.Write(packet.Append(nil, c.version, p))
+	}
+}
+
+// Read takes bytes that arrive at some time.
+func (c *Conn) Read(data []byte, now time.Duration) {
+	c.unread = append(c.unread, data...)
+	c.inFlight, c.inFlightBytes = 0, 0
+	for !c.isClosed {
+		size, _ := packet.Length(c.unread)
+		if size == 0 || size > len(c.unread) {
+			return
+		}
+		var p packet.Packet
+		if err := packet.Decode(c.version, c.unread[:size], &p); err != nil {
+			c.Broker.Faults = append(c.Broker.Faults, err.Error())
+			return
+		}
+		c.unread = c.unread[size:]
+		c.take(&p, size, now)
+	}
+}
+
+func (c *Conn) take(p *packet.Packet, size int, now time.Duration) {
+	b := c.Broker
+	switch p.Type {
+	case packet.Connect:
+		c.connect(p.Login)
+	case packet.Publish:
+		c.respond(p, c.judge(p, size, now))
+	case packet.PubAck:
+		b.exceeds("the reason code of a PUBACK", int(p.Reason), int(packet.NoMatchingSubscribers))
+		b.Pending = slices.DeleteFunc(b.Pending, func(command packet.Packet) bool { return command.ID == p.ID })
+	case packet.PingReq:
+		c.send(&packet.Packet{Type: packet.PingResp})
+	case packet.Subscribe, packet.Unsubscribe:
+		b.exceeds("the number of filters", len(p.Filters), b.Limits.Filters)
+		b.Filters = slices.DeleteFunc(b.Filters, func(filter string) bool { return filter == p.Filters[0].Filter })
+		response := packet.Packet{Type: p.Type + 1, ID: p.ID, Reasons: []packet.Reason{packet.Reason(p.Filters[0].QoS)}}
+		if b.RefusesFilter {
+			response.Reasons[0] = packet.UnspecifiedError
+		} else if p.Type == packet.Subscribe {
+			b.Subscribes++
+			b.Filters = append(b.Filters, p.Filters[0].Filter)
+		}
+		c.send(&response)
+	}
+}
+
+func (c *Conn) connect(login *packet.Login) {
+	b := c.Broker
+	b.HangUp()
+	b.conn = c
+	b.Logins = append(b.Logins, *login)
+	c.version = login.Version
+	if !b.HasSession {
+		b.Filters = nil
+	}
+	limits := packet.Properties{MaximumPacketSize: uint32(b.PacketBytes), ReceiveMaximum: uint16(b.InFlight), MaximumQoS: new(byte(1))}
+	c.send(&packet.Packet{Type: packet.ConnAck, SessionPresent: b.HasSession, Properties: &limits})
+	b.HasSession = true
+	for i := range b.Pending {
+		c.send(&b.Pending[i])
+	}
+}
+
+// exceeds records a fault.
+func (b *Broker) exceeds(what string, value, limit int) bool {
+	if limit > 0 && value > limit {
+		b.Faults = append(b.Faults, fmt.Sprintf("%s is %d", what, value))
+	}
+	return limit > 0 && value > limit
+}
+
+func (c *Conn) judge(p *packet.Packet, size int, now time.Duration) Verdict {
+	b := c.Broker
+	c.inFlight += int(p.QoS)
+	c.inFlightBytes += size
+	if b.PerSecond > 0 {
+		b.recent = append(slices.DeleteFunc(b.recent, func(at time.Duration) bool { return now-at >= time.Second }), now)
+	}
+	switch {
+	case b.exceeds("the QoS", int(p.QoS), 1), b.exceeds("the size", size, b.PacketBytes),
+		b.exceeds("the number in flight", c.inFlight, b.InFlight),
+		c.inFlight > 1 && b.exceeds("the size in flight", c.inFlightBytes, b.InFlightBytes),
+		b.Levels > 0 && strings.Count(p.Topic, "/") >= b.Levels:
+		return Verdict{HangsUp: true}
+	case b.exceeds("the rate", len(b.recent), b.PerSecond):
+		return b.Throttled
+	case b.Judge != nil:
+		return b.Judge(p)
+	}
+	return Verdict{}
+}
+
+func (c *Conn) respond(p *packet.Packet, v Verdict) {
+	if v == (Verdict{}) {
+		c.Broker.Got = append(c.Broker.Got, *p)
+	}
+	switch {
+	case v.HangsUp, v.Reason != 0 && c.version < packet.V5:
+		if v.Reason != 0 && c.version == packet.V5 {
+			c.send(&packet.Packet{Type: packet.Disconnect, Reason: v.Reason})
+		}
+		c.Broker.HangUp()
+	case !v.IsSilent && p.QoS > 0:
+		c.send(&packet.Packet{Type: packet.PubAck, ID: p.ID, Reason: v.Reason})
+	}
+}
