@@ -153,6 +153,9 @@ func addSettings(t *testing.T, block string) string {
 	expect(t, "init --secure --dir "+dir+" "+flags+members, 0)
 
 	writeFile(t, filepath.Join(dir, "s3.credentials"), recipeWith("archive.md", "ini", "aws_access_key_id"))
+	if first == "[[mqtt.bridge]]" {
+		writeBridgeFiles(t, dir)
+	}
 	hash := regexp.MustCompile(`password_hash = .*`)
 	block = hash.ReplaceAllLiteralString(block, hash.FindString(contentOf(file))) // the manual shows dots
 	var settings, added map[string]any

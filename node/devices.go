@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/mqtt/bridge"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/impact"
@@ -26,6 +27,7 @@ func (n *Node) mqttSetup() *broker.Setup {
 	return &broker.Setup{
 		Router: n.links.Router, MayHostOthers: n.links.LinksClusters, IsGatewayOpen: n.links.IsGatewayOpen,
 		Settings: brokerSettings(impact.QueueLimitsOf(n.config)), Users: n.deviceUsers,
+		Bridges: func() []*bridge.Settings { return n.bridges },
 	}
 }
 

@@ -39,6 +39,7 @@ func (n *Node) addRoutes(monitor *monitor.Monitor) {
 	monitor.ServeStreams(streamPages{n})
 	monitor.ServeSessions(n.sessionPages())
 	monitor.ServeImports(n.importDatabase)
+	monitor.ServeBridges(bridgePages{n})
 	monitor.ServeReloads(reloadPages{Reviewer: n.reviewer, reloader: n.reloader})
 	var backups http.Handler = backup.NewHandler(n.beginBackup, n.logger)
 	if n.keys.Current != nil {

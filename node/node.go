@@ -11,6 +11,7 @@ import (
 	_ "time/tzdata" // time zones for schedules; the system may have none
 
 	"holdfast/internal/host/beacon"
+	"holdfast/internal/mqtt/bridge"
 	"holdfast/mesh"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
@@ -65,6 +66,7 @@ type Node struct {
 	copyRate    int               // nats.copy_kbit_per_s in bytes per second
 	chunks      []arrived         // client messages that are not handled yet
 	devices     []deviceInput     // the same for MQTT
+	bridges     []*bridge.Settings
 	peers       *peering.Peers
 	observer    *statusbuilder.Observer
 	uptime      host.Uptime
@@ -171,6 +173,11 @@ func (n *Node) openMember() (err error) {
 	if err != nil {
 		return err
 	}
+	n.bridges, err = n.readBridges(n.config)
+	if err != nil {
+		return err
+	}
+	n.observer.SetBridges(n.bridges)
 	uplinkDelay, _ := n.links.MigrateDelay()
 	n.member, err = member.Open(member.Options{
 		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: peering.MemberNames(n.config, false), Leaving: peering.MemberNames(n.config, true),

@@ -31,6 +31,7 @@ func (n *Node) newReloader() *reload.Reloader {
 		reload.Step{
 			Keys: []string{"mqtt.max_queued_messages", "mqtt.max_queued_mb", "mqtt.max_session_absence"}, Prepare: n.prepareQueueLimits,
 		},
+		reload.Step{Keys: []string{"mqtt.bridge"}, Prepare: n.prepareBridges},
 		reload.Step{Keys: []string{"tunnel"}, Prepare: n.prepareTunnels},
 		reload.Step{Prepare: n.prepareArchives},
 		reload.Step{Prepare: n.prepareDefinitions},

@@ -64,7 +64,7 @@ func (c *Config) checkMosquitto() {
 	if parsed == nil {
 		return
 	}
-	for _, p := range slices.Concat(c.mosquitto.problems, refuseBridges(parsed.Bridges)) {
+	for _, p := range c.mosquitto.problems {
 		c.source.problems = append(c.source.problems, keyProblem{Problem: Problem{File: p.File, Line: p.Line, Text: p.Text}, key: mosquittoKey})
 	}
 	for i, l := range parsed.Listeners {
@@ -87,13 +87,6 @@ func (c *Config) checkMosquitto() {
 	if parsed.IsLocal && len(c.mosquitto.problems) == 0 {
 		c.source.note(mosquittoKey, "%s has no listener, so only this machine can connect; for others, add `listener 1883`", c.MQTT.Include)
 	}
-}
-
-func refuseBridges(bridges []conf.Bridge) (problems []conf.Problem) {
-	for _, bridge := range bridges {
-		problems = append(problems, bridge.Start.Problemf("Holdfast opens no bridge; remove the block, and let the other broker dial"))
-	}
-	return problems
 }
 
 // mosquittoFiles implements conf.Files. A relative path starts beside the main file.

@@ -3,6 +3,8 @@ package config
 import (
 	"net/netip"
 	"time"
+
+	"holdfast/internal/mqtt/bridge/bridgeconf"
 )
 
 // MQTT configures the MQTT broker. The block mqtt of NATS.Include has further settings.
@@ -27,6 +29,8 @@ type MQTT struct {
 	MaxQueuedMB int `toml:"max_queued_mb" kind:"mb"`
 	// MaxSessionAbsence ends any session that has had no connection for so long. Zero: only its client's expiry does.
 	MaxSessionAbsence time.Duration `toml:"max_session_absence"`
+	// Bridges are the connections to other brokers, besides those of Include.
+	Bridges []bridgeconf.Table `toml:"bridge"`
 }
 
 func (c *Config) checkMQTT() {
@@ -47,6 +51,7 @@ func (c *Config) checkMQTT() {
 	c.checkMQTTPort("mqtt.listen", c.MQTT.Listen)
 	c.checkMQTTPort("mqtt.plain_listen", c.MQTT.PlainListen)
 	c.checkMosquitto()
+	c.checkBridges()
 }
 
 func (c *Config) checkMQTTPort(key, address string) {

@@ -50,7 +50,7 @@ func (d *decoder) path(key, written string) string {
 		return locate(expanded)
 	}
 	path := d.source.find(file.File, expanded).Path
-	if !slices.Contains(publicFileKeys, key) {
+	if !slices.Contains(publicFileKeys, withoutIndexes(key)) {
 		d.source.secrets = append(d.source.secrets, path)
 	}
 	return path
@@ -59,6 +59,7 @@ func (d *decoder) path(key, written string) string {
 // publicFileKeys name files without a secret. The file of any other key counts as a secret, so a new key is safe by default.
 var publicFileKeys = []string{
 	"backup_recipients_file", "nats.include", mosquittoKey, "nats.tls.cert", "cluster.tls.cert", "cluster.tls.ca", "archive.ca",
+	"mqtt.bridge.ca", "mqtt.bridge.cert",
 }
 
 // SecretFiles returns the paths of the files with a key or a password that the TOML files name, also of missing ones.

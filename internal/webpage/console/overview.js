@@ -1,7 +1,7 @@
 // An administrator's view of the cluster. The node has it without a leader, except for the sites.
 
 import { h, name } from "../static/dom.js";
-import { bytes, count, duration, plural } from "../static/format.js";
+import { bridgeText, bytes, count, duration, plural } from "../static/format.js";
 import { alarmCards, deploymentsOf, healths, siteTones, verdictOf, verdictParts } from "../static/health.js";
 import { memberCards } from "../static/members.js";
 import { get } from "./api.js";
@@ -76,6 +76,7 @@ export async function overviewView(route) {
         ["Free memory", o.memory_budget_bytes > 0 ? bytes(Math.max(0, o.memory_budget_bytes - o.memory_used_bytes)) : "–"]),
       h("h2", "", "Members"),
       h("ul", "members", ...memberCards(o)),
+      h("div", "", o.bridges && h("h2", "", "Bridges"), ...(o.bridges ?? []).map((b) => h("p", "card", name(b.name), `: ${bridgeText(b)}`))),
       h("div", "", o.findings.length > 0 && h("h2", "", "Findings"), ...findingCards(o.findings, { linked: true, mayAct: true })),
       h("div", "", ...sites(route)),
     ],

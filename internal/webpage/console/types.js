@@ -34,7 +34,7 @@
  *   cause: string, remedy: string, since: string}} Finding
  */
 /**
- * @typedef {Summary & Pick<Status, "room_bytes" | "memory_used_bytes" | "memory_budget_bytes"> &
+ * @typedef {Summary & Pick<Status, "bridges" | "room_bytes" | "memory_used_bytes" | "memory_budget_bytes"> &
  *   {rates: Omit<Point, "time">, findings: Finding[], unlisted?: number}} Overview
  */
 

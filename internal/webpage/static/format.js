@@ -82,3 +82,14 @@ export function splitCommands(text) {
   }
   return [...parts, { text: text.slice(from), isCommand: false }];
 }
+
+/** @param {import("./types.js").Bridge} bridge */
+export function bridgeText({ connected, reason, backlog, dead_letters, oldest_seconds, space_seconds }) {
+  return [
+    connected ? "connected" : `not connected (${reason})`,
+    `${plural(backlog, "message")} waiting`,
+    oldest_seconds > 0 && `the oldest for ${duration(oldest_seconds)}`,
+    space_seconds !== undefined && `space for ${duration(space_seconds)} more`,
+    dead_letters > 0 && plural(dead_letters, "dead letter"),
+  ].filter(Boolean).join(", ");
+}

@@ -43,6 +43,7 @@
  * @property {{account: string, hubs: string[], configured: number, connected: number}[]} [uplinks]
  * @property {{count: number, stalled: number, max_lag: number, worst?: Source[]}} [sources]
  * @property {{messages: number, bytes: number, seconds?: number}} [backlog]
+ * @property {Bridge[]} [bridges]
  * @property {string} [last_backup]
  * @property {{target: string, lag_seconds: number, error?: string}[]} [archives]
  * @property {{use: string, expires: string}[]} [certificates]
@@ -77,6 +78,10 @@
 
 /** @typedef {{kind: string, account?: string, stream?: string, consumer?: string, cause: string, remedy: string, since: string}} Finding */
 /** @typedef {{account: string, stream: string, origin: string, api?: string, lag: number, stalled?: string}} Source */
+/**
+ * @typedef {{name: string, connected: boolean, reason?: string, backlog: number, dead_letters: number, oldest_seconds: number,
+ *   space_seconds?: number}} Bridge
+ */
 /** @typedef {{now: string, status: Status | null, starting?: string, points: Point[]}} Live */
 /** @typedef {{account: string, name: string, messages: number, bytes: number, consumers: number, backlog: number}} Stream */
 /** @typedef {{account: string, stream: string, name: string, pending: number, unacknowledged: number, redelivered: number}} Consumer */

@@ -76,6 +76,7 @@ func check(cfg *config.Config) *included {
 		in.checkFleet(cfg)
 	}
 	in.checkDefinitions(cfg)
+	in.resolveBridges(cfg.Bridges(), cfg.Complain)
 	checkPidFile(cfg, in.options.PidFile)
 	warnOfForeignAddresses(cfg)
 	alone := len(cfg.Cluster.Members) < 2

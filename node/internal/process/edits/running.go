@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/internal/forecast"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/sites/fleet"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/internal/sites/sitereport"
@@ -44,6 +45,7 @@ func (r *Reviewer) running(ctx context.Context, proposal *impact.Proposal) (impa
 		running.IsStoreInPlace = p.Member.Serving() && p.Member.Store().Attached() == nil
 		running.ExcessQueued = p.ExcessQueued(proposal.Queues)
 		running.ExpiringSessions = p.AbsentSessions(proposal.Queues.AbsenceSeconds)
+		running.BridgeBacklogs = p.bridgeBacklogs()
 		if cfg.IsHub() {
 			reports = p.siteReports()
 		}
@@ -72,6 +74,17 @@ func (r *Reviewer) peers() (peers []impact.Peer) {
 		}
 	}
 	return peers
+}
+
+func (p Parts) bridgeBacklogs() map[impact.Bridge]uint64 {
+	backlogs := map[impact.Bridge]uint64{}
+	for _, r := range p.Member.Machine().MQTTRegistries() {
+		for _, s := range r.Bridges() {
+			name, _ := mqttlog.BridgeName(s.ClientID)
+			backlogs[impact.Bridge{Account: r.Account, Name: name}] = s.Messages()
+		}
+	}
+	return backlogs
 }
 
 // channels returns those of NATS Streaming.

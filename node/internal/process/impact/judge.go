@@ -40,6 +40,8 @@ type Running struct {
 	ExcessQueued uint64
 	// ExpiringSessions counts the MQTT sessions that are absent for longer than the proposal allows.
 	ExpiringSessions int
+	// BridgeBacklogs counts the messages of each bridge, with its dead letters.
+	BridgeBacklogs map[Bridge]uint64
 }
 
 // Peer is another member.
@@ -119,7 +121,7 @@ func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Har
 	for i := range harms {
 		harms[i].IsPlanned = true
 	}
-	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToSubjects(), c.harmsToQueues(), c.harmsToSessions(),
+	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToSubjects(), c.harmsToQueues(), c.harmsToSessions(), c.harmsToBridges(),
 		c.harmsOfFiles(), c.harmsOfListeners(), c.harmsToClients(), c.harmsToStreaming(),
 		c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
 }

@@ -42,7 +42,8 @@ type Proposal struct {
 	Listeners         map[string]string // see listenersOf
 	StreamingEntrance string            // see streamingEntranceOf
 	Queues            QueueLimits
-	Declared          uint64 // a digest of all definitions
+	Bridges           []Bridge `json:",omitempty"`
+	Declared          uint64   // a digest of all definitions
 
 	Members     []string // the names of those that stay
 	Mesh        Mesh
@@ -68,6 +69,10 @@ func Describe(cfg *config.Config) (*Proposal, error) {
 	p := &Proposal{Mesh: meshOf(cfg), Entrances: entrances, Hub: hubOf(cfg), Uplink: uplinkOf(cfg), Bucket: bucketDigest(cfg),
 		Listeners: listenersOf(cfg), StreamingEntrance: streamingEntranceOf(cfg), StoreIdentity: identityOf(cfg.Store),
 		Queues: QueueLimitsOf(cfg)}
+	p.Bridges, err = bridgesOf(cfg)
+	if err != nil {
+		return nil, err
+	}
 	if cfg.StoreKeyFile != "" {
 		p.StoreKeyFile = absolute(cfg.StoreKeyFile)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"holdfast/internal/health"
+	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/sites/fleet"
 	"holdfast/internal/sites/sitereport"
 	"holdfast/node/internal/serving/httpapi/logins"
@@ -22,6 +23,7 @@ type overview struct {
 	Waiting string                    `json:"waiting,omitempty"`
 	Members []nodestatus.MemberStatus `json:"members"`
 	Rates   workmeter.Sample          `json:"rates"`
+	Bridges []bridge.Status           `json:"bridges,omitempty"` // of the caller's account
 
 	MemberListChange string                    `json:"member_list_change,omitempty"`
 	Upgrade          *nodestatus.UpgradeStatus `json:"upgrade,omitempty"`
@@ -63,6 +65,7 @@ func getOverview(r *request) (any, error) {
 		MemoryBudgetBytes: s.MemoryBudgetBytes, MemoryUsedBytes: s.MemoryUsedBytes, MemoryShortage: s.MemoryShortage,
 		MemberListChange: s.MemberListChange, Upgrade: s.Upgrade, Alarms: []string{}, Warnings: []string{},
 	}
+	o.Bridges = slices.DeleteFunc(slices.Clone(s.Bridges), func(b bridge.Status) bool { return b.Account != r.Account })
 	if alone { // these texts name streams, and do not say of which account
 		o.Alarms, o.Warnings = s.Alarms, s.Warnings
 	}

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/status/nodestatus"
 )
 
@@ -25,7 +26,8 @@ func listAbsent(source Sessions, r *http.Request) ([]nodestatus.Session, error) 
 	}
 	sessions, err := source.List(r.FormValue("account"))
 	return slices.DeleteFunc(sessions, func(s nodestatus.Session) bool {
-		return s.Connected || s.Absence < absence || !pattern.MatchString(s.ClientID)
+		_, isBridge := mqttlog.BridgeName(s.ClientID) // an outage does not make it a forgotten session
+		return isBridge || s.Connected || s.Absence < absence || !pattern.MatchString(s.ClientID)
 	}), err
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"holdfast/internal/health"
+	"holdfast/internal/mqtt/bridge"
 	"holdfast/node/internal/status/findings"
 )
 
@@ -61,6 +62,8 @@ type Status struct {
 	Sources SourcesStatus `json:"sources,omitzero"`
 	// Backlog is what hubs and leaf nodes have yet to copy, as the leader sees it.
 	Backlog BacklogStatus `json:"backlog,omitzero"`
+	// Bridges are the connections to other MQTT brokers, as the leader sees them.
+	Bridges []bridge.Status `json:"bridges,omitempty"`
 	// BlockedDeadLetters counts the given-up messages whose copies cannot be stored. A warning says why.
 	BlockedDeadLetters int `json:"blocked_dead_letters,omitempty"`
 	// KeyOrder describes the consumers with order per key that hold messages back.

@@ -35,6 +35,9 @@ func (s *Status) String() string {
 		fmt.Fprintf(&b, "the store is encrypted with the key %s\n", s.StoreKeyID)
 	}
 	s.describeUpkeep(&b, time.Now())
+	for i := range s.Bridges {
+		fmt.Fprintln(&b, &s.Bridges[i])
+	}
 	for _, founding := range s.Foundings {
 		fmt.Fprintf(&b, "history: %s\n", founding)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/internal/forecast"
+	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/recovery/archive"
 	"holdfast/node/internal/status/collect/workmeter"
@@ -50,6 +51,8 @@ type Report struct {
 	Sources nodestatus.SourcesStatus `json:"sources,omitzero"`
 	// Backlog is what hubs and leaf nodes have yet to copy. Only a leader sets it.
 	Backlog nodestatus.BacklogStatus `json:"backlog,omitzero"`
+	// Bridges describes the MQTT bridges. Only a leader sets it.
+	Bridges []bridge.Status `json:"bridges,omitempty"`
 	// AvoidsLeading is its cluster.avoid_leading.
 	AvoidsLeading bool `json:"avoids_leading,omitempty"`
 	// Repairs are those of its store, or nil if there are none.

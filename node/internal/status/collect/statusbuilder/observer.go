@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"holdfast/internal/mqtt/bridge"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/host"
@@ -63,6 +64,7 @@ type Observer struct {
 	taker   *streamstats.Taker
 
 	reports   memberReports
+	bridges   []*bridge.Settings // of this member's files
 	upkeep    upkeep
 	uplinks   uplinkWatch
 	archives  archiveWatch

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"holdfast/internal/forecast"
+	"holdfast/internal/mqtt/bridge"
 	"holdfast/mesh"
 	"holdfast/node/internal/status/collect/peerreport"
 	"holdfast/node/internal/status/nodestatus"
@@ -19,7 +20,8 @@ type memberReports struct {
 	exchange peerreport.Exchange
 	boot     atomic.Pointer[forecast.Boot]
 	own      peerreport.Report
-	ticks    int // since the last look at the report
+	bridges  []bridge.Status // as this member sees them
+	ticks    int             // since the last look at the report
 }
 
 // shareReport renews this member's report from its status, and sends it to the others.
@@ -40,7 +42,9 @@ func (o *Observer) shareReport(s *nodestatus.Status, members []mesh.MemberView) 
 	}
 	o.upkeep.share(&p.own)
 	o.archives.share(&p.own)
+	p.bridges = o.ownBridges()
 	if s.Role == replication.Leader.String() {
+		p.own.Bridges = p.bridges
 		p.own.Lags = p.measureLags(s, members, o.member.Progress())
 	}
 	p.exchange.Send(&p.own, func(to string, body []byte) bool { return o.peers.Send(to, peerreport.FrameKind, body) })

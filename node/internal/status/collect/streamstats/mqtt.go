@@ -60,7 +60,7 @@ func absentQueue(s *machine.MQTTSession, messages uint64, at Moment) findings.MQ
 
 func rankAbsence(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
 	const named = 3
-	if s.Connected {
+	if s.Connected || s.IsBridge() {
 		return
 	}
 	ranked := append(found.LongestAbsent, absentQueue(s, 0, at))
@@ -105,7 +105,7 @@ func (reader *mqttReader) steps(m *machine.Machine) iter.Seq[struct{}] {
 func readSession(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
 	counts := s.OpenCounts(at.now)
 	found.Losses = append(found.Losses, describeCounts(s.Registry(), counts, at)...)
-	if !s.Connected && s.IsHalfFull() && !hasOverflowed(counts) {
+	if !s.Connected && s.Bridge == nil && s.IsHalfFull() && !hasOverflowed(counts) {
 		found.Filling = append(found.Filling, absentQueue(s, s.Messages(), at))
 	}
 	if stranded := s.StrandedShared(); stranded > 0 {

@@ -53,6 +53,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	collectStatus(to, status)
 	collectRepairs(to, status)
+	collectBridges(to, status.Bridges)
 	collectFindings(to, status)
 	collectUpkeep(to, status, c.Copies())
 	totals := c.Totals()

@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node"
+)
+
+func bridgesCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "bridges",
+		Short: "Show the bridges to other MQTT brokers, and their dead letters",
+		Long: `Show whether each bridge is connected, its backlog, and its problems. Run it on any node.
+Only root and the node's account may use the subcommands.`,
+		Example: `  holdfast bridges
+  sudo holdfast bridges letters cloud`,
+	}
+	cmd.AddCommand(
+		bridgeCommand(0, "List the messages that the far side does not take"),
+		bridgeCommand(mqttlog.ResendLetters, "Send the dead letters of a bridge again"),
+		bridgeCommand(mqttlog.DiscardLetters, "Delete the dead letters of a bridge"),
+		bridgeCommand(mqttlog.ResumeBridge, "Let a bridge connect after a restore"),
+		bridgeCommand(mqttlog.DefineBridge, "Give a bridge the topics and the client ID that this node has loaded"))
+	asJSON := cmd.Flags().Bool("json", false, "print the bridges as JSON")
+	return onMonitor(cmd, func(address string) error {
+		return node.RequestBridges(cmd.OutOrStdout(), address, bridge.Request{AsJSON: *asJSON})
+	})
+}
+
+// bridgeCommand returns the subcommand for an action, or for 0 that which lists the dead letters.
+func bridgeCommand(action mqttlog.BridgeAction, short string) *cobra.Command {
+	cmd := &cobra.Command{Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: cobra.NoFileCompletions}
+	request, word := bridge.Request{Action: action}, bridge.Orders[action].Word
+	switch action {
+	case 0:
+		word = "letters"
+		cmd.Flags().BoolVar(&request.AsJSON, "json", false, "print a line of JSON for each, with its whole payload in base64")
+	case mqttlog.DiscardLetters:
+		request.Confirm = confirmFlag(cmd)
+	}
+	cmd.Use = word + " NAME"
+	cmd.Example = "  sudo holdfast bridges " + word + " cloud"
+	onMonitor(cmd, func(address string) error {
+		request.Name = cmd.Flags().Arg(0)
+		if request.Name == "" {
+			return usagef("the name is empty; `holdfast bridges` lists the bridges")
+		}
+		return node.RequestBridges(cmd.OutOrStdout(), address, request)
+	})
+	prepare(cmd)
+	return cmd
+}

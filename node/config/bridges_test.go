@@ -1,0 +1,68 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// remarksOnBridge returns the errors or the notes of a configuration.
+func remarksOnBridge(t *testing.T, text string) string {
+	c, err := Load(write(t, "config.toml", text, 0o600), Overrides{})
+	if err != nil {
+		return "error " + err.Error()
+	}
+	return fmt.Sprint("valid ", c.Notes())
+}
+
+func expectRemark(t *testing.T, lines, got, want string) {
+	t.Helper()
+	verdict, text, _ := strings.Cut(want, " ")
+	if !strings.HasPrefix(got, verdict) || !strings.Contains(got, text) || strings.Contains(got, "hunter2") {
+		t.Errorf("%s\n got: %s\nwant: %s", lines, got, want)
+	}
+}
+
+func TestTheTableOfABridgeIsChecked(t *testing.T) {
+	const table = "[[mqtt.bridge]]\nname = 'b'\naddresses = ['127.0.0.1']\nout = ['a/#']\n"
+	for lines, want := range map[string]string{
+		"in = ['a/#']":                     "valid []",
+		"in = ['a/+']\nprotocol = '3.1.1'": "error would send each message back",
+		"in = ['b']\nprotocol = '3.1.1'":   "valid may acknowledge a message that it denies",
+		"in = ['a/#/b']":                   `error config.toml:5: bridge "b": the topic`,
+		"in = ['$share/g/a']":              "error shared subscription",
+		"topics = ['b out 0']":             "valid keeps nothing",
+		"topics = ['b up']":                "error a topic is FILTER",
+		"remote_prefix = '+/'":             "error no wildcard",
+		"cert = 'only.pem'":                "error needs both",
+		"no_tls = true\nalpn = 'x'":        "error need TLS",
+		"password_file = 'missing'":        "error no such file",
+		"password = 'hunter2'":             "error unknown key",
+		table:                              "error two bridges have the name b",
+
+		"[[mqtt.bridge]]\naddresses = ['mqtts://u:hunter2@127.0.0.1:1']": "error without a scheme",
+	} {
+		expectRemark(t, lines, remarksOnBridge(t, table+lines), want)
+	}
+}
+
+func TestEachKeyOfAMosquittoBridgeIsAppliedUnusedOrRefused(t *testing.T) {
+	const block = "connection b\naddress 127.0.0.1:1 ::1:1\ntopic # both 1 a/ \"\" # all\nremote_username u\nremote_password hunter2\n"
+	for lines, want := range map[string]string{
+		"topic b":                                "valid mosquitto.conf:6: bridge \"b\": the topic \"b\" has QoS 0, so it keeps nothing",
+		"topic \"\" in 2 here there":             "valid crosses with QoS 1",
+		"round_robin true\nstart_type automatic": "valid no effect: round_robin",
+		"cleansession true":                      "valid keeps nothing for this site",
+		"start_type lazy":                        "error mosquitto.conf:6: ",
+		"bridge_psk hunter2":                     "error mosquitto.conf:6: ",
+		"bridge_psk=hunter2":                     "error mosquitto.conf:6: ",
+		"bridge_novelty 1":                       "error mosquitto.conf:6: ",
+		"bridge_cafile missing":                  "error mosquitto.conf:6: ",
+		"keepalive_interval soon":                "error mosquitto.conf:6: ",
+		"bridge_protocol_version 5":              "error one of mqttv31, mqttv311, mqttv50",
+		"try_private false":                      "error would send each message back",
+	} {
+		file := write(t, "mosquitto.conf", block+lines, 0o600)
+		expectRemark(t, lines, remarksOnBridge(t, fmt.Sprintf("mqtt.include = %q", file)), want)
+	}
+}

@@ -1,0 +1,41 @@
+package natsembed
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"holdfast/internal/mqtt/bridge/bridgeconf"
+	"holdfast/node/config"
+)
+
+// Bridges returns the bridges of a configuration, with their accounts as the state machine names them.
+func Bridges(cfg *config.Config) ([]*bridgeconf.Bridge, error) {
+	all := cfg.Bridges()
+	if len(all) == 0 {
+		return nil, nil
+	}
+	in, err := readIncluded(cfg.NATS.Include)
+	if err != nil {
+		return nil, err
+	}
+	in.resolveBridges(all, func(_, format string, args ...any) { err = cmp.Or(err, fmt.Errorf(format, args...)) })
+	return all, err
+}
+
+func (in *included) resolveBridges(all []*bridgeconf.Bridge, complain complainer) {
+	for _, b := range all {
+		key := b.Start.Key + ".account"
+		if b.Start.File != "" {
+			key = "mqtt.account"
+		}
+		account, err := in.definitionAccount(b.Account, in.served())
+		if keepsGateway(in.options.MQTT.JsDomain, in.domain) {
+			err = errors.New("the MQTT gateway of nats-server serves this node, and has no bridges; remove js_domain from the block mqtt")
+		}
+		if err != nil {
+			complain(key, "bridge %q: %v", b.Name, err)
+		}
+		b.Account = machineName(account.name)
+	}
+}
