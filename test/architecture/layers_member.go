@@ -66,7 +66,9 @@ var memberLayers = map[string]layer{
 	memberInternal + "membertest": {imports: []string{"protocol", "replication", "wal", "node/machine", "node/replica", memberFrame}},
 
 	// Real stores in a temporary directory, everything else virtual.
-	"test/simulation": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
+	"test/simulation": {pure: true, imports: []string{
+		"internal/mqtt/bridge", "internal/mqtt/mqttlog", "test/servers/farbroker",
+		"protocol", "replication", "mesh", "wal",
 		"node/machine", "node/replica", "node/jetstream", "node/member", "internal/heap", "internal/stan/stanmap", "internal/mqtt/packet",
 		"internal/mqtt/natsmap"},
 		external: []string{natsSchema, handedLogger, "context", "os", "path/filepath", "runtime/debug", "github.com/nats-io/stan.go/pb"}},

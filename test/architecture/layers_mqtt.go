@@ -17,6 +17,15 @@ var mqttLayers = map[string]layer{
 	"internal/mqtt/mqttlog":   {pure: true, imports: []string{"protocol"}},
 
 	"internal/mosquitto/database": {pure: true, imports: []string{"internal/mqtt/packet"}},
+	"internal/mqtt/bridge": {pure: true, imports: []string{
+		"internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/topictree",
+	}},
+	"internal/mqtt/bridge/bridgeconf": {imports: []string{
+		"internal/mosquitto/conf", "internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet",
+	}},
+	"internal/mqtt/bridge/bridgedial":  {imports: []string{"internal/mqtt/bridge"}},
+	"test/servers/farbroker":           {pure: true, imports: []string{"internal/mqtt/packet"}},
+	"test/servers/farbroker/farserver": {imports: []string{"test/servers/farbroker"}},
 
 	machinePart + "mqtt": {pure: true, imports: []string{
 		"internal/heap", "internal/losscause", "internal/mqtt/mqttlog", "internal/mqtt/packet", "internal/mqtt/topictree", "protocol",
@@ -24,6 +33,7 @@ var mqttLayers = map[string]layer{
 		"internal/feature", "internal/mqtt/natsmap",
 	}},
 	serving + "broker": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
+		"internal/mqtt/bridge",
 		"internal/header", "internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
 		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "mqttgateway", serving + "reserved",
 		"internal/feature", "internal/mosquitto/database",

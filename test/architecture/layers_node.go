@@ -12,6 +12,7 @@ const (
 // nodeLayers are package node and the parts that it starts. frontendLayers has the packages below serving.
 var nodeLayers = map[string]layer{
 	"node": {imports: []string{
+		"internal/mqtt/bridge", "internal/mqtt/bridge/bridgeconf", "internal/mqtt/bridge/bridgedial",
 		"internal/host/container", "internal/mqtt/mqttlog", serving + "broker", serving + "broker/device", process + "impact", "internal/sites/fleet", "internal/sites/sitereport", recovery + "recorder", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
 		status + "bugreport", status + "collect/peerreport", status + "collect/statusbuilder", status + "collect/workmeter",
 		status + "findings", status + "monitor", status + "monitor/stanz", status + "monitorclient", status + "nodestatus", process + "certs",
@@ -22,7 +23,9 @@ var nodeLayers = map[string]layer{
 		"internal/host/shell", "internal/mosquitto/database",
 	}},
 
-	serving + "httpapi": {imports: []string{"internal/host/timetext",
+	serving + "httpapi": {imports: []string{
+		"internal/mqtt/bridge",
+		"internal/host/timetext",
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", status + "nodestatus", "internal/header",
 		serving + "httpapi/listener", serving + "httpapi/logins", serving + "reserved", serving + "rights",
 		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/streamstats", status + "collect/workmeter", status + "findings",
@@ -34,6 +37,7 @@ var nodeLayers = map[string]layer{
 	embedding + "natsfile": {},
 	embedding + "permit":   {imports: []string{"internal/sites/sitelink", "node/config", serving + "rights"}},
 	embedding + "natsembed": {imports: []string{
+		"internal/mqtt/bridge/bridgeconf",
 		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsfile", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		"internal/sites/line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 		embedding + "mqttport", serving + "broker/device", "internal/mqtt/mqttlog", "internal/mqtt/topictree",
@@ -48,6 +52,7 @@ var nodeLayers = map[string]layer{
 
 	process + "certs": {imports: []string{"node/config"}},
 	process + "edits": {imports: []string{
+		"internal/mqtt/mqttlog",
 		"internal/forecast", "internal/host/mounts", "internal/sites/fleet", "internal/sites/sitelink", "internal/sites/sitereport",
 		"node/config", "node/machine", "node/member", embedding + "natsembed", process + "impact", process + "reload",
 		serving + "definition", status + "collect/peerreport", status + "nodestatus",
@@ -65,15 +70,19 @@ var nodeLayers = map[string]layer{
 	}},
 	process + "reload": {imports: []string{"node/config", process + "host"}},
 
-	recovery + "record":           {imports: []string{"internal/host/atomicfile", "internal/host/mounts", "mesh", "protocol"}},
-	recovery + "archive":          {imports: []string{recovery + "record", "internal/host/atomicfile", "internal/host/mounts", "internal/feature", "mesh", "node/config", "node/machine", recovery + "archive/objects", recovery + "backup", "protocol", "wal"}},
-	recovery + "archive/objects":  {imports: []string{"internal/host/atomicfile"}},
-	recovery + "backup":           {imports: []string{"internal/host/atomicfile", "node/machine", "protocol", "wal"}},
-	status + "bugreport":          {imports: []string{"node/config", status + "monitorclient", "wal"}},
-	status + "collect/peerreport": {imports: []string{"internal/forecast", "internal/mqtt/mqttlog", recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus"}},
+	recovery + "record":          {imports: []string{"internal/host/atomicfile", "internal/host/mounts", "mesh", "protocol"}},
+	recovery + "archive":         {imports: []string{recovery + "record", "internal/host/atomicfile", "internal/host/mounts", "internal/feature", "mesh", "node/config", "node/machine", recovery + "archive/objects", recovery + "backup", "protocol", "wal"}},
+	recovery + "archive/objects": {imports: []string{"internal/host/atomicfile"}},
+	recovery + "backup":          {imports: []string{"internal/host/atomicfile", "node/machine", "protocol", "wal"}},
+	status + "bugreport":         {imports: []string{"node/config", status + "monitorclient", "wal"}},
+	status + "collect/peerreport": {imports: []string{
+		"internal/mqtt/bridge",
+		"internal/forecast", "internal/mqtt/mqttlog", recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus"}},
 	recovery + "recorder": {imports: []string{"internal/forecast", "internal/host/mounts", "mesh", "node/config", "node/machine",
 		"node/member", recovery + "archive", recovery + "backup", recovery + "record", "protocol", "replication", "wal"}},
-	status + "collect/statusbuilder": {imports: []string{"internal/forecast", recovery + "record", "internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
+	status + "collect/statusbuilder": {imports: []string{
+		"internal/mqtt/bridge",
+		"internal/forecast", recovery + "record", "internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
 		"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", embedding + "natsembed", status + "collect/peerreport",
 		recovery + "archive", status + "collect/streamstats", status + "collect/workmeter", status + "monitor", status + "monitor/metrics",
 		status + "monitor/statuspage", status + "nodestatus", process + "certs", process + "host", process + "peering",
@@ -88,8 +97,11 @@ var nodeLayers = map[string]layer{
 	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
 	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mqtt/mqttlog", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
-	status + "monitor":             {imports: []string{"internal/mosquitto/database", "internal/host/container", "internal/host/ports", "internal/host/shell", process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
+	status + "monitor": {imports: []string{
+		"internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mosquitto/database",
+		"internal/host/container", "internal/host/ports", "internal/host/shell", process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	status + "monitor/metrics": {imports: []string{
+		"internal/mqtt/bridge",
 		"internal/health", "internal/mqtt/mqttlog", status + "collect/streamstats", status + "collect/workmeter", status + "findings", status + "nodestatus", "node/machine",
 	}},
 	status + "monitor/peeruid": {},
@@ -98,6 +110,10 @@ var nodeLayers = map[string]layer{
 		"internal/webpage", status + "collect/streamstats", status + "collect/workmeter", status + "monitor",
 		status + "nodestatus",
 	}},
-	status + "monitorclient": {imports: []string{process + "impact", "internal/feature", "internal/forecast", "mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
-	status + "nodestatus":    {imports: []string{"internal/health", "internal/host/shell", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},
+	status + "monitorclient": {imports: []string{
+		"internal/mqtt/bridge", "internal/mqtt/mqttlog",
+		process + "impact", "internal/feature", "internal/forecast", "mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
+	status + "nodestatus": {imports: []string{
+		"internal/mqtt/bridge",
+		"internal/health", "internal/host/shell", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},
 }

@@ -2,13 +2,17 @@ package architecture
 
 // programLayers are the public packages beside node, the commands and the test harnesses.
 var programLayers = map[string]layer{
-	"node/bus":             {imports: []string{"internal/header", "internal/mqtt/natsmap", "node/internal/embedding/natsprivate", "node/internal/serving/reserved", serving + "rights"}},
-	"node/config":          {imports: []string{"internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/host/beacon", embedding + "natsfile", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal", "internal/mqtt/natsmap"}},
+	"node/bus": {imports: []string{"internal/header", "internal/mqtt/natsmap", "node/internal/embedding/natsprivate", "node/internal/serving/reserved", serving + "rights"}},
+	"node/config": {imports: []string{
+		"internal/mqtt/bridge/bridgeconf", "internal/mqtt/natsmap",
+		"internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/host/beacon", embedding + "natsfile", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/host/bitrot": {},
 	"node/demo":            {imports: []string{"internal/host/bitrot", "internal/host/ports", "node", "node/config"}},
 	"node/offline":         {imports: []string{"internal/host/timetext", "internal/header", recovery + "archive", recovery + "archive/objects", recovery + "backup", recovery + "recorder", "node/config", "node/machine", "protocol", "wal"}},
 	"":                     {imports: []string{"cli"}}, // main
-	"cli": {imports: []string{"internal/forecast", "internal/host/mounts/fate", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "protocol", "wal",
+	"cli": {imports: []string{
+		"internal/mqtt/bridge", "internal/mqtt/mqttlog",
+		"internal/forecast", "internal/host/mounts/fate", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "protocol", "wal",
 		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",
 		"internal/host/unit/unitpath", "internal/host/container", "internal/mosquitto/conf", "internal/mosquitto/database",
 		"internal/mqtt/natsmap",
@@ -45,20 +49,24 @@ var programLayers = map[string]layer{
 	"node/explore":    {imports: []string{"test/explore"}}, // released names
 	"node/simulation": {imports: []string{"test/simulation"}},
 
-	"examples/pipeline":       {},
-	"examples/atomic":         {},
-	"examples/steady":         {},
-	"packaging/tools/image":   {}, // in a module of its own
-	"test/container":          {}, // tests only
-	"systemd":                 {},
-	"test/slowdisk":           {imports: []string{"test/servers"}},
-	"test/mqttbench":          {imports: []string{"internal/mqtt/packet", "test/servers", "test/slowdisk"}},
-	"test/bench":              {imports: []string{"test/servers", "test/slowdisk"}}, // starts the binaries, as a user would
-	"test/powerbench":         {imports: []string{"test/servers", "test/servers/mqttclient", "test/testdisk"}},
-	"test/stanbench":          {imports: []string{"test/servers"}},
-	"test/slowline":           {},
-	"test/uplinkbench":        {imports: []string{"test/servers", "test/slowline"}},
-	"test/torture":            {imports: []string{"internal/host/bitrot", "internal/mqtt/packet", "test/servers", "test/servers/mqttclient", "test/servers/s3server", "test/slowline"}},
+	"examples/pipeline":     {},
+	"examples/atomic":       {},
+	"examples/steady":       {},
+	"packaging/tools/image": {}, // in a module of its own
+	"test/container":        {}, // tests only
+	"systemd":               {},
+	"test/slowdisk":         {imports: []string{"test/servers"}},
+	"test/mqttbench": {imports: []string{
+		"test/slowline",
+		"internal/mqtt/packet", "test/servers", "test/slowdisk"}},
+	"test/bench":       {imports: []string{"test/servers", "test/slowdisk"}}, // starts the binaries, as a user would
+	"test/powerbench":  {imports: []string{"test/servers", "test/servers/mqttclient", "test/testdisk"}},
+	"test/stanbench":   {imports: []string{"test/servers"}},
+	"test/slowline":    {},
+	"test/uplinkbench": {imports: []string{"test/servers", "test/slowline"}},
+	"test/torture": {imports: []string{
+		"test/servers/farbroker", "test/servers/farbroker/farserver",
+		"internal/host/bitrot", "internal/mqtt/packet", "test/servers", "test/servers/mqttclient", "test/servers/s3server", "test/slowline"}},
 	"test/soak":               {imports: []string{"test/servers"}},
 	"test/integration":        {},
 	"test/differential":       {}, // tests only, which start whole nodes
