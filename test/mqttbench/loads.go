@@ -19,6 +19,7 @@ type load struct {
 	settings        string // of Holdfast
 	savesEachChange bool   // Mosquitto
 	alone           bool   // Mosquitto has nothing to compare
+	bridge          bridging
 }
 
 const (
@@ -53,6 +54,19 @@ var loads = []load{
 	{
 		name: "backlog-long", title: "heap of a waiting message, among 2 million", format: "%.1f B", run: backlog{1, 2_000_000}.memory,
 		settings: "mqtt = { max_queued_messages = 2000000, max_queued_mb = 1024 }\n", alone: true,
+	},
+	{
+		name: "bridge-memory", title: "resident memory with a bridge's backlog of three days", format: "%.0f MiB", run: keptByBridge,
+		bridge: bridging{messages: threeDays}, alone: true,
+	},
+	{name: "bridge-near", title: "a bridge drains it on loopback", format: perSecond, run: drainBridge, bridge: bridging{messages: threeDays}},
+	{
+		name: "bridge-far", title: "the same with a round trip of 100 ms", format: perSecond, run: drainBridge,
+		bridge: bridging{messages: threeDays, roundTrip: 100 * time.Millisecond},
+	},
+	{
+		name: "bridge-slow", title: "its use of a line of 64 kbit/s, with a keep-alive of 5 s", format: "%.0f %%", run: drainBridge,
+		bridge: bridging{messages: 4000, kbit: 64, roundTrip: 100 * time.Millisecond}, alone: true,
 	},
 	{name: "three-many", title: "three nodes: QoS 1, 64 publishers", format: perSecond, run: manyPublishers.run, nodes: 3, alone: true},
 	{name: "three-qos2", title: "three nodes: QoS 2, 64 publishers", format: perSecond, run: manyWithQoS2.run, nodes: 3, alone: true},

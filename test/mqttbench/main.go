@@ -1,6 +1,6 @@
 // Mqttbench compares Holdfast's MQTT broker with Mosquitto, which must be installed.
 //
-//	go run ./test/mqttbench [-only NAME,...] [-seconds N] [-rounds N] [-dir DIRECTORY] [-binary FILE] [-profiles DIRECTORY]
+//	go run ./test/mqttbench [-only NAME,...] [-seconds N] [-rounds N] [-scale N] [-dir DIRECTORY] [-binary FILE] [-profiles DIRECTORY]
 //
 // Mosquitto has persistence and set_tcp_nodelay, and waits for no disk. Messages have 100 bytes, and subscribers have persistent
 // sessions. The servers take turns, each load starts from an empty store, and a figure is the median of its rounds. A rate counts
@@ -38,7 +38,8 @@ type options struct {
 func main() {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
-	o := options{scale: 1}
+	var o options
+	flag.IntVar(&o.scale, "scale", 1, "a divisor for the numbers of sessions and messages")
 	only := flag.String("only", "", "the loads whose names begin with one of these words")
 	seconds := flag.Float64("seconds", 3, "the length of a timed load")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each server takes its turn")
@@ -55,8 +56,8 @@ func main() {
 }
 
 func run(ctx context.Context, o options, out io.Writer) (err error) {
-	if o.rounds < 1 || o.length <= 0 {
-		return errors.New("-rounds and -seconds must be above 0")
+	if o.rounds < 1 || o.scale < 1 || o.length <= 0 {
+		return errors.New("-rounds, -scale and -seconds must be above 0")
 	}
 	o.dir, err = os.MkdirTemp(o.dir, "holdfast-mqttbench-")
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"holdfast/test/servers"
 	"holdfast/test/slowdisk"
+	"holdfast/test/slowline"
 )
 
 const timeout = time.Minute
@@ -33,6 +34,8 @@ type turn struct {
 	processes []*servers.Process
 	addresses []string        // for MQTT; the first is the leader's
 	nodes     []*servers.Node // in the same order; none for Mosquitto
+	line      *slowline.Line  // of the bridge, if the load has one
+	farSide   net.Listener
 
 	mu      sync.Mutex
 	clients []*client
@@ -42,7 +45,7 @@ type starter func(*turn) error
 
 func takeTurn(ctx context.Context, o options, l load, start starter) (m measurement, err error) {
 	t := &turn{options: o, load: l, place: servers.Here()}
-	ctx, cancel := context.WithTimeout(ctx, 2*timeout+o.length)
+	ctx, cancel := context.WithTimeout(ctx, 2*timeout+o.length+time.Duration(l.bridge.messages/o.scale)*time.Millisecond)
 	defer cancel()
 	t.ctx, t.fail = context.WithCancelCause(ctx)
 	if err := allowFiles(l.sessions / o.scale); err != nil {
@@ -62,6 +65,13 @@ func takeTurn(ctx context.Context, o options, l load, start starter) (m measurem
 		t.place = slow.Place
 	}
 	defer t.close()
+	if l.bridge.messages > 0 {
+		closeLine, err := t.openLine()
+		if err != nil {
+			return m, err
+		}
+		context.AfterFunc(t.ctx, closeLine)
+	}
 	if err := start(t); err != nil {
 		return m, err
 	}
@@ -104,6 +114,9 @@ func allowFiles(connections int) error {
 
 func startHoldfast(t *turn) error {
 	c := &servers.Cluster{Name: "bench", Folder: t.folder, Settings: t.load.settings}
+	if t.line != nil {
+		c.Tables = fmt.Sprintf(holdfastBridge, t.line.Address())
+	}
 	addresses := map[string]string{}
 	target := &servers.Target{Configure: func(c *servers.Cluster, m *servers.Member) (arguments []string, err error) {
 		addresses[m.Name], err = servers.FreeAddress()
@@ -169,6 +182,9 @@ func startMosquitto(t *turn) error {
 	}
 	if t.load.savesEachChange {
 		settings = append(settings, "autosave_on_changes true", "autosave_interval 1")
+	}
+	if t.line != nil {
+		settings = append(settings, fmt.Sprintf(mosquittoBridge, t.line.Address()))
 	}
 	file := filepath.Join(t.folder, "mosquitto.conf")
 	if err := os.WriteFile(file, []byte(strings.Join(settings, "\n")+"\n"), 0o600); err != nil {

@@ -30,6 +30,9 @@ func (p *plant) check(state *machine.Machine) {
 		}
 	}
 	p.checkViewer(stored)
+	if p.cloud != nil {
+		p.cloud.check(state, stored)
+	}
 	for _, d := range p.beacons {
 		p.checkWills(d)
 	}

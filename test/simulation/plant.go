@@ -25,6 +25,7 @@ type plant struct {
 	beacons []*device // have a retained state, which their wills replace
 	monitor *device   // subscribes to those states
 	late    *device   // asks for the retained states at the end
+	cloud   *cloud    // may be nil
 	started bool
 	last    int // readings since the faults ended
 }
@@ -46,6 +47,9 @@ func newPlant(w *world) *plant {
 		{add("worker1", packet.V5, true, "$share/work/"+readings, 1), add("worker2", packet.V311, false, "$share/work/"+readings, 1)},
 	}
 	p.monitor = add("monitor", packet.V5, true, "state/#", 2)
+	if hasBridge(w.options.Seed) {
+		p.cloud = newCloud(w)
+	}
 	w.after(second, p.act)
 	return p
 }
@@ -125,11 +129,14 @@ func (p *plant) missing(state *machine.Machine) string {
 		}
 	}
 	registry := state.Account("").MQTT()
-	if registry.Queued() > 0 {
+	if c := p.cloud; c != nil && (len(c.broker.Pending) > 0 || len(c.broker.Filters) == 0) {
+		return "the cloud has unacknowledged commands, or no subscription"
+	}
+	if registry.Queued() > uint64(len(deadLetters(state))) {
 		return fmt.Sprintf("the MQTT sessions have %d queued messages", registry.Queued())
 	}
 	for _, s := range registry.Sessions() {
-		if !s.Connected || len(s.Window(0)) > 0 {
+		if !s.Connected || (len(s.Window(0)) > 0 && s.Bridge == nil) {
 			return fmt.Sprintf("the session of %s has no connection, or an unfinished delivery", s.ClientID)
 		}
 	}

@@ -23,7 +23,7 @@ func (p *process) mqttOptions() *member.MQTTOptions {
 		return nil
 	}
 	p.router = &router{process: p}
-	return &member.MQTTOptions{Router: func(string) member.DeviceRouter { return p.router }}
+	return &member.MQTTOptions{Router: func(string) member.DeviceRouter { return p.router }, Bridges: p.bridges}
 }
 
 func (r *router) Inbox() string { return "_INBOX.devices." }

@@ -19,6 +19,7 @@ type Line struct {
 	delay    time.Duration // one way
 	up, down direction
 	ended    atomic.Int64
+	hangs    atomic.Int64 // counts the calls of Hang
 	running  sync.WaitGroup
 
 	mu    sync.Mutex
@@ -72,6 +73,9 @@ func (l *Line) Cut() {
 	l.cut()
 }
 
+// Hang leaves the present connections half open: they carry nothing more, and neither end learns of that. New ones work.
+func (l *Line) Hang() { l.hangs.Add(1) }
+
 // Mend ends a cut.
 func (l *Line) Mend() {
 	l.mu.Lock()
@@ -116,6 +120,7 @@ func (l *Line) carry(ctx context.Context, d *direction, from, to net.Conn) {
 		data []byte
 		due  time.Time
 	}
+	hangs := l.hangs.Load()
 	packets := make(chan packet, 4096)
 	l.running.Go(func() {
 		defer close(packets)
@@ -139,6 +144,10 @@ func (l *Line) carry(ctx context.Context, d *direction, from, to net.Conn) {
 	})
 	for p := range packets {
 		if !sleepUntil(ctx, p.due) {
+			return
+		}
+		if l.hangs.Load() != hangs {
+			<-ctx.Done()
 			return
 		}
 		d.carried.Add(int64(len(p.data)))

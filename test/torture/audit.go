@@ -113,7 +113,7 @@ func (y *year) audit(ctx context.Context) error {
 		check   func(context.Context) error
 	}{
 		{errWrongHealth, y.workIsDone}, {errWrongHealth, y.gauge.flush}, {errUnaccounted, y.auditJobs}, {errUnaccounted, y.auditStreams},
-		{errUnaccounted, y.auditScreen}, {errWrongHealth, y.auditWatchers}, {errUnaccounted, y.auditHub},
+		{errUnaccounted, y.auditScreen}, {errWrongHealth, y.auditWatchers}, {errUnaccounted, y.auditHub}, {errUnaccounted, y.auditCloud},
 	} {
 		if err := patiently(ctx, func() error { return step.check(ctx) }); err != nil {
 			return failed(step.promise, err)
@@ -188,18 +188,23 @@ func (y *year) auditHub(ctx context.Context) error {
 	if at := slices.IndexFunc(kept, func(m stored) bool { return !atHub[m.id] }); at >= 0 {
 		return fmt.Errorf("the hub lacks %s, which is message %d of the site's %d", kept[at].id, kept[at].seq, len(kept))
 	}
-	atRisk := map[string]bool{}
-	for _, p := range y.ledger.publishers {
-		for _, s := range p.all() {
-			atRisk[s.id] = y.wasAtRisk(s)
-		}
-	}
+	atRisk := y.ledgerAtRisk()
 	safe := func(all []stored) []stored {
 		return slices.DeleteFunc(slices.Clone(all), func(m stored) bool { return atRisk[m.id] })
 	}
 	var v verdict
 	v.checkCopy(safe(kept), safe(copied))
 	return v.err()
+}
+
+func (y *year) ledgerAtRisk() map[string]bool {
+	atRisk := map[string]bool{}
+	for _, p := range y.ledger.publishers {
+		for _, s := range p.all() {
+			atRisk[s.id] = y.wasAtRisk(s)
+		}
+	}
+	return atRisk
 }
 
 // awaitArchives waits until a target of every member's archive has all that was acknowledged before the call. It returns

@@ -34,6 +34,7 @@ type cluster struct {
 	network  *network // nil: on loopback
 	archives bool     // the nodes have an [archive]
 	mqtt     bool     // they have a port for MQTT
+	cloud    *cloud   // nil unless they have a bridge
 
 	deaths noted[string] // processes that ended by themselves
 }
@@ -95,8 +96,12 @@ func (c *cluster) configure() (err error) {
 		if c.mqtt {
 			n.Include = fmt.Sprintf("mqtt { listen: %q }", n.mqttAddress())
 		}
+		n.Tables = ""
 		if c.archives {
 			n.Tables = fmt.Sprintf("[archive]\ndir = %q\ninterval = \"1s\"\nkeep = \"10s\"", n.Path("archive"))
+		}
+		if c.cloud != nil {
+			n.Tables += c.cloud.table
 		}
 		if n.args, err = c.target.Configure(&c.Cluster, n.Member); err != nil {
 			return fmt.Errorf("configure %s: %w", n.Name, err)

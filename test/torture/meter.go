@@ -207,6 +207,11 @@ func (r *result) judgeMeters(ctx context.Context, js jetstream.JetStream, m *met
 		inStream = append(inStream, one.id)
 	}
 	r.checkReadings(metersStream, inStream, m.readings)
+	if far := m.load.cluster.cloud; far != nil {
+		if err := patiently(ctx, func() error { return far.lacks(contents, nil) }); err != nil {
+			r.broken(allDelivered, "%v", err)
+		}
+	}
 	r.checkReadings("the panel", m.got.all(), m.readings)
 	if wills := slices.Sorted(slices.Values(m.wills.all())); len(slices.Compact(wills)) < len(wills) {
 		r.broken(nothingTwice, "the wills of the meter are %s", strings.Join(m.wills.all(), " "))

@@ -180,6 +180,9 @@ func (s *site) initSite(ctx context.Context) error {
 		edit(file, `dir = "/archive"`, "dir = \"mnt/archive\"\ninterval = \"1s\""),
 		edit(file, "\n[nats]", "scrub_interval = \"2s\"\nfindings_after = \"1s\"\n\n[nats]"),
 		edit(file, "subjects = [\"ledger.>\"]\n", "subjects = [\"ledger.>\"]\n"+definitions))
+	if s.cloud != nil {
+		errs = append(errs, edit(file, definitions, definitions+s.cloud.table))
+	}
 	for _, user := range siteUsers {
 		errs = append(errs, s.atWorkstation(ctx, s.cluster, "user add "+user))
 	}

@@ -120,6 +120,13 @@ func (o *options) liveYear(ctx context.Context, folder string) (code int, err er
 			err = errors.Join(err, s.hub.keepLogs(o.logs))
 		}
 	}()
+	if o.from == "" && o.previous == "" { // an older build refuses the table
+		serving, endCloud := context.WithCancel(ctx)
+		defer endCloud()
+		if err := c.startCloud(serving, "ledger/#"); err != nil {
+			return 0, err
+		}
+	}
 	if err := s.start(ctx); err != nil {
 		return 0, fmt.Errorf("the site did not start: %w", err)
 	}

@@ -1,0 +1,179 @@
+package simulation
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/machine"
+	"holdfast/test/servers/farbroker"
+)
+
+// hasBridge reports whether the plant of a seed has a bridge. The small seeds have none, because tests rely on what their runs come to.
+func hasBridge(seed uint64) bool { return seed > 100 }
+
+// cloud is the far side of the plant's bridge. It gets all readings, and sends numbered commands to a valve.
+type cloud struct {
+	world    *world
+	broker   farbroker.Broker
+	valve    *device
+	commands []string
+	line     *cloudLine // the newest
+
+	downUntil, refusesUntil int64
+	refusal                 farbroker.Verdict
+	refused                 map[string]bool // by the topics at the site
+}
+
+func newCloud(w *world) *cloud {
+	c := &cloud{world: w, refused: map[string]bool{}}
+	c.broker.Judge = c.judge
+	c.broker.InFlight = []int{0, 4, 100}[w.random.IntN(3)]
+	c.valve = w.addDevice(&device{id: "valve", version: packet.V5, persistent: true, filter: packet.Filter{Filter: "cmd/#", QoS: 1}})
+	w.after(second, c.act)
+	return c
+}
+
+const cloudPrefix = "site/"
+
+func (p *process) bridges() []*bridge.Settings {
+	plant := p.host.world.clients.plant
+	if plant == nil || plant.cloud == nil {
+		return nil
+	}
+	s := bridge.Defaults("cloud")
+	s.Addresses = []string{"cloud"}
+	s.KeepAlive, s.AckTimeout = time.Second, time.Second
+	s.Out = []mqttlog.Route{{Pattern: plantName + ".>", To: cloudPrefix, QoS: 1}, {Pattern: "cmd.>", To: cloudPrefix, QoS: 1}}
+	s.In = []mqttlog.Route{{Pattern: "site.cmd.>", From: cloudPrefix, QoS: 1}}
+	s.Dial = func(_ string, report func(bridge.Event)) bridge.Socket { return plant.cloud.dial(p, report) }
+	return []*bridge.Settings{&s}
+}
+
+// isInvalidReading reports whether the cloud never takes a reading.
+func isInvalidReading(topic string) bool { return strings.HasSuffix(topic, "13") }
+
+func (c *cloud) judge(p *packet.Packet) (v farbroker.Verdict) {
+	switch {
+	case isInvalidReading(p.Topic):
+		v.Reason = packet.PayloadFormatInvalid
+	case c.world.now < c.refusesUntil && c.world.chance(0.5):
+		v = c.refusal
+	default:
+		return v
+	}
+	c.refused[strings.TrimPrefix(p.Topic, cloudPrefix)] = true
+	c.world.checks.saw("cloud refused a message")
+	return v
+}
+
+func (c *cloud) act() {
+	w := c.world
+	if w.clients.quiet {
+		return
+	}
+	w.after(w.between(50*millisecond, 500*millisecond), c.act)
+	switch draw := w.random.IntN(40); {
+	case c.line == nil:
+	case draw == 0:
+		c.broker.HangUp()
+		c.downUntil = w.now + w.often(0, 3*second)
+	case draw == 1:
+		c.line.hangs = true
+		w.checks.saw("line to the cloud hung")
+	case draw == 2:
+		c.broker.HasSession = false
+	case draw < 6:
+		refusals := []farbroker.Verdict{{Reason: packet.NotAuthorized}, {Reason: packet.QuotaExceeded}, {IsSilent: true}, {HangsUp: true}}
+		c.refusal = refusals[w.random.IntN(len(refusals))]
+		c.refusesUntil = w.now + w.often(0, 2*second)
+	case c.valve.subscribed:
+		c.commands = append(c.commands, fmt.Sprint("cmd/", len(c.commands)))
+		c.broker.Command(packet.Packet{Topic: cloudPrefix + c.commands[len(c.commands)-1]})
+	}
+}
+
+// cloudLine is a bridge.Socket.
+type cloudLine struct {
+	world    *world
+	conn     farbroker.Conn
+	up, down int64 // when the last bytes arrive
+	hangs    bool
+}
+
+func (c *cloud) dial(p *process, report func(bridge.Event)) *cloudLine {
+	l := &cloudLine{world: c.world}
+	respond := func(e bridge.Event) { l.carry(&l.down, func() { p.put(mailMessage, func() { report(e) }) }) }
+	l.conn.Broker = &c.broker
+	l.conn.Write = func(data []byte) { respond(bridge.Event{Data: data}) }
+	l.conn.Close = func() { respond(bridge.Event{Err: io.EOF}) }
+	if c.world.now < c.downUntil {
+		l.conn.Close()
+	} else {
+		respond(bridge.Event{})
+	}
+	c.line = l
+	return l
+}
+
+func (l *cloudLine) carry(last *int64, arrive func()) {
+	w := l.world
+	*last = max(*last, w.now+w.often(millisecond, 50*millisecond))
+	w.at(*last, func() {
+		if !l.hangs {
+			arrive()
+		}
+	})
+}
+
+func (l *cloudLine) Send(packets []byte) {
+	data := slices.Clone(packets)
+	l.world.trace.bytes(l.world.now, data)
+	l.carry(&l.up, func() { l.conn.Read(data, time.Duration(l.world.now)) })
+}
+
+// Close lets the bytes in flight arrive, perhaps after those of the next line.
+func (l *cloudLine) Close() {}
+
+// deadLetters returns the topics of those that the state keeps.
+func deadLetters(state *machine.Machine) (topics []string) {
+	for _, s := range state.Account("").MQTT().Bridges() {
+		for _, d := range s.Window(0) {
+			if d.Refusal() != 0 {
+				topics = append(topics, strings.ReplaceAll(state.StreamOf(d.Place().Stream).SubjectOf(d.Place().Seq), ".", "/"))
+			}
+		}
+	}
+	return topics
+}
+
+// check: each stored reading has reached the cloud or is a dead letter, and only a refused one was overtaken. Each command has
+// reached the valve in order, and none has come back. All leaders have used one client ID.
+func (c *cloud) check(state *machine.Machine, stored []string) {
+	w, letters := c.world, deadLetters(state)
+	var got []string
+	for _, p := range c.broker.Got {
+		got = append(got, strings.TrimPrefix(p.Topic, cloudPrefix))
+	}
+	for _, topic := range stored {
+		if slices.Contains(got, topic) == isInvalidReading(topic) || slices.Contains(letters, topic) != isInvalidReading(topic) {
+			w.fail("the cloud has got %s %d times, and the dead letters are %v", topic, count(got, topic), letters)
+		}
+	}
+	isRefused := func(topic string) bool { return c.refused[topic] }
+	if got, want := slices.DeleteFunc(firsts(got), isRefused), slices.DeleteFunc(firsts(stored), isRefused); !slices.Equal(got, want) {
+		w.fail("the cloud has other readings than the stream: %s", difference(got, want))
+	}
+	if got := firsts(w.clients.plant.topicsOf(c.valve)); !slices.Equal(got, c.commands) {
+		w.fail("the valve has other commands than the cloud has sent: %s", difference(got, c.commands))
+	}
+	hasOtherID := func(l packet.Login) bool { return l.ClientID != c.broker.Logins[0].ClientID }
+	if len(c.broker.Faults) > 0 || slices.ContainsFunc(c.broker.Logins, hasOtherID) {
+		w.fail("the bridge has changed its client ID, or has broken limits: %q", c.broker.Faults)
+	}
+}
