@@ -63,6 +63,7 @@
 //
 //	year.go          the course of a month, and which events a seed draws
 //	site.go          `init --secure` for the site and its hub, and the machines' files and disks
+//	cloud.go         the far side of the MQTT bridge, also in the trials
 //	applications.go  the site's clients; device.go, gauge.go and screen.go are those of MQTT
 //	events.go        what happens to the machines, and the circumstances in which it does
 //	upgrade.go       the upgrade of a site and a hub that an older release has set up

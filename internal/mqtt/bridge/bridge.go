@@ -43,12 +43,12 @@ type Settings struct {
 func Defaults(name string) Settings {
 	return Settings{
 		Name: name, Version: packet.V5, SessionSeconds: mqttlog.NeverExpires,
-		KeepAlive: time.Minute, AckTimeout: 30 * time.Second, InFlight: MaxInFlight, InFlightBytes: 256 << 10,
+		KeepAlive: time.Minute, AckTimeout: 30 * time.Second, InFlight: MaxInFlight, InFlightBytes: 4 << 20,
 	}
 }
 
 // MaxInFlight is the highest Settings.InFlight.
-const MaxInFlight = 2048
+const MaxInFlight = 32_768
 
 // Socket is a connection to a far broker. Its methods do not wait.
 type Socket interface {

@@ -52,6 +52,7 @@ type line struct {
 	// Each response confirms the bytes up to its request. That bounds what waits in the socket, also with QoS 0.
 	unsent             []byte
 	written, confirmed int
+	confirmedEarlier   [2]int // at the last two full seconds, the older first
 	pings              []receipt
 	lastPing           receipt
 
@@ -209,6 +210,13 @@ func (l *line) confirm(r receipt) {
 	l.sender.wake()
 }
 
+// maxUnconfirmed follows what the line has carried in the last one to two seconds. So it fills a fast line, and a ping or an
+// acknowledgement waits only for seconds on a slow one.
+func (l *line) maxUnconfirmed() int {
+	const leastBytes = 32 << 10
+	return min(leastBytes+l.confirmed-l.confirmedEarlier[0], l.settings.InFlightBytes)
+}
+
 func (l *line) ping() {
 	l.lastPing = l.send(&packet.Packet{Type: packet.PingReq})
 	l.pings = append(l.pings, l.lastPing)
@@ -297,6 +305,9 @@ func (l *line) tick() {
 		if now-l.began > stableTicks {
 			l.hasWorked = true
 			l.dialer.shortLines = 0
+		}
+		if now%ticksPerSecond == 0 {
+			l.confirmedEarlier = [2]int{l.confirmedEarlier[1], l.confirmed}
 		}
 		if now-l.lastPing.sentAt >= l.keepAlive {
 			l.ping()

@@ -13,8 +13,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// bridgeWindow exceeds what may be in flight, so that the line does not wait for the commit of its acks.
-const bridgeWindow = 4 * bridge.MaxInFlight
+// bridgeWindow is the window with which a line begins. Each checkpoint writes the window, so it grows only for a line that needs it.
+const bridgeWindow = 1024
 
 // sender sends the window of a bridge's session over one line. Each line goes through the whole window again.
 type sender struct {
@@ -30,7 +30,9 @@ type sender struct {
 
 	released []uint64 // the deliveries of holds that have ended, in ascending order
 	letters  []uint64
-	extra    int // by which the window is enlarged
+
+	mostFlights int
+	window      int // the size that it has asked for
 }
 
 // crossing is a message that awaits its PUBACK.
@@ -46,6 +48,7 @@ type crossing struct {
 func (s *sender) begin() {
 	l, link := s.line, s.line.newLink()
 	l.dialer.refusals.beginLine()
+	s.window = bridgeWindow
 	connect := packet.Packet{
 		Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: l.dialer.clientID},
 		Properties: &packet.Properties{SessionExpiry: new(uint32(mqttlog.NeverExpires))},
@@ -76,11 +79,14 @@ func (s *sender) tick() {
 	if h.ticks%(10*ticksPerSecond) == 0 {
 		s.forgetGoneLetters()
 	}
-	if extra := r.held + len(s.letters); max(extra-s.extra, s.extra-extra) > bridgeWindow/4 {
-		s.extra = extra
-		s.line.dialer.write(mqttlog.BridgeStep{Action: mqttlog.ResizeWindow, Number: uint64(bridgeWindow + extra)})
+	if wanted := s.reach() + r.held + len(s.letters); max(wanted-s.window, s.window-wanted) > s.reach()/4 {
+		s.window = wanted
+		s.line.dialer.write(mqttlog.BridgeStep{Action: mqttlog.ResizeWindow, Number: uint64(wanted)})
 	}
 }
+
+// reach is the window for the messages that can cross. It exceeds the flights, so that the line does not wait for the commit of its acks.
+func (s *sender) reach() int { return max(bridgeWindow, 4*s.mostFlights) }
 
 func (s *sender) forgetGoneLetters() {
 	kept := s.letters[:0]
@@ -126,7 +132,7 @@ func (s *sender) hasSpace() bool {
 // fits reports whether a packet stays within the bytes in flight. A larger one goes alone.
 func (s *sender) fits(size int) bool {
 	l := s.line
-	return l.written-l.confirmed+size <= l.settings.InFlightBytes || len(s.flights)+len(l.pings) == 0
+	return l.written-l.confirmed+size <= l.maxUnconfirmed() || len(s.flights)+len(l.pings) == 0
 }
 
 // next deals with one delivery, and reports whether there was one that need not wait.
@@ -216,6 +222,7 @@ func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
 		c.receipt, c.id = s.send(&p), p.ID
 		c.number, c.subject = d.Number, m.subject
 		s.flights = append(s.flights, c)
+		s.mostFlights = max(s.mostFlights, len(s.flights))
 		return inFlight
 	}
 	return notSent
@@ -282,7 +289,7 @@ func (s *sender) send(p *packet.Packet) receipt {
 	l.host.deliveries++
 	s.credit -= int(ticksPerSecond)
 	r := l.send(p)
-	if p.QoS == 0 && l.written-max(l.confirmed, l.lastPing.end) > l.settings.InFlightBytes/4 {
+	if p.QoS == 0 && l.written-max(l.confirmed, l.lastPing.end) > l.maxUnconfirmed()/4 {
 		l.ping()
 	}
 	return r
@@ -328,6 +335,6 @@ func (s *sender) acknowledged(p *packet.Packet) {
 // settle ends a delivery. The ack waits for a later commit while the window has enough to send, so a slow line causes few syncs.
 func (s *sender) settle(number uint64, kind mqttlog.AckKind) {
 	session := s.line.session
-	isAwaited := session.AwaitsAcks() && len(session.Window(s.conn.outbound.sent)) < bridgeWindow/2
+	isAwaited := session.AwaitsAcks() && len(session.Window(s.conn.outbound.sent)) < s.reach()/2
 	s.line.host.outbox.acknowledge(mqttlog.Ack{Connection: s.conn.id.Number, Delivery: number, Kind: kind}, isAwaited)
 }

@@ -200,6 +200,7 @@ func (s *sender) suspect(reason packet.Reason) {
 	isExplicit := blamesMessage(reason) || reason == packet.NotAuthorized
 	if !first.isAlone {
 		r.isSearching = isExplicit || first.number <= r.lastSuspect
+		r.lastSuspect = 0
 		for _, c := range s.flights {
 			r.lastSuspect = max(r.lastSuspect, c.number)
 			if c.isProbe {

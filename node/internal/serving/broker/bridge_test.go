@@ -218,7 +218,7 @@ func TestARefusedTopicWaitsInOrderWhileOthersPass(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newBridgeRig(t)
 			r.refuse("up/a", v)
-			held := numbered("up/a=%d", bridgeWindow+100)
+			held := numbered("up/a=%d", 8*bridgeWindow)
 			r.publish(held...)
 			r.publish("up/b=x")
 			r.run(5 * time.Minute)
