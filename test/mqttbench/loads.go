@@ -59,7 +59,7 @@ var loads = []load{
 		name: "bridge-memory", title: "resident memory with a bridge's backlog of three days", format: "%.0f MiB", run: keptByBridge,
 		bridge: bridging{messages: threeDays}, alone: true,
 	},
-	{name: "bridge-near", title: "a bridge drains it on loopback", format: perSecond, run: drainBridge, bridge: bridging{messages: threeDays}},
+	{name: "bridge-near", title: "its drain on loopback", format: perSecond, run: drainBridge, bridge: bridging{messages: threeDays}},
 	{
 		name: "bridge-far", title: "the same with a round trip of 100 ms", format: perSecond, run: drainBridge,
 		bridge: bridging{messages: threeDays, roundTrip: 100 * time.Millisecond},

@@ -16,6 +16,7 @@ type Verdict struct {
 	Reason   packet.Reason // of the PUBACK, or of a DISCONNECT before the hang-up
 	HangsUp  bool
 	IsSilent bool
+	IsLast   bool // the connection ends after the PUBACK
 }
 
 // Limits are those of a cloud. A zero stands for none. MQTT 5 announces the first two.
@@ -205,5 +206,8 @@ func (c *Conn) respond(p *packet.Packet, v Verdict) {
 		c.Broker.HangUp()
 	case !v.IsSilent && p.QoS > 0:
 		c.send(&packet.Packet{Type: packet.PubAck, ID: p.ID, Reason: v.Reason})
+	}
+	if v.IsLast {
+		c.Broker.HangUp()
 	}
 }

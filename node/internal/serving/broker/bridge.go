@@ -247,6 +247,9 @@ func (d *dialer) ended(why string) {
 	}
 	d.failures++
 	d.dialAt = b.ticks + backOff(d.failures, maxRedialPause)
+	if d.shortLines >= maxShortLines { // each line costs some writes, and the far side may charge for it
+		d.dialAt = max(d.dialAt, b.ticks+stableTicks/2)
+	}
 	d.reason = why
 	d.line = nil
 }

@@ -143,10 +143,10 @@ func (l *line) read(data []byte) {
 			return
 		}
 		if err == nil {
-			err = decodeOrSkip(l.settings.Version, l.unread[:size], &p)
+			err = decodeLeniently(l.settings.Version, l.unread[:size], &p)
 		}
 		if err != nil {
-			l.hangUp(fmt.Sprintf("the far side has sent an invalid packet (%v); check the port, TLS and the version of MQTT", err))
+			l.lose(packet.UnspecifiedError, "the far side has sent an invalid packet: "+err.Error())
 			return
 		}
 		l.skipped = max(total-len(l.unread), 0)
@@ -155,23 +155,29 @@ func (l *line) read(data []byte) {
 	}
 }
 
-// decodeOrSkip turns a PUBLISH that is cut short or invalid into one without a topic. The far side would repeat it for ever
-// without its acknowledgement.
-func decodeOrSkip(version packet.Version, raw []byte, p *packet.Packet) error {
+// decodeLeniently also takes the invalid packets that the far side would repeat on each line. A PUBLISH that is invalid or cut
+// short loses its topic. A PUBACK may have any failure: Mosquitto sends "packet too large", which the standard does not allow there.
+func decodeLeniently(version packet.Version, raw []byte, p *packet.Packet) error {
 	err := packet.Decode(version, raw, p)
-	if err == nil || packet.Type(raw[0]>>4) != packet.Publish {
-		return err
+	if err == nil {
+		return nil
 	}
 	_, lengthBytes := binary.Uvarint(raw[1:])
 	body := raw[1+lengthBytes:]
-	*p = packet.Packet{Type: packet.Publish, QoS: raw[0] >> 1 & 3}
-	if p.QoS == 0 {
-		return nil
-	}
-	if p.QoS > 2 || len(body) < 2 || len(body) < 4+int(binary.BigEndian.Uint16(body)) {
+	if len(body) < 3 {
 		return err
 	}
-	p.ID = binary.BigEndian.Uint16(body[2+int(binary.BigEndian.Uint16(body)):])
+	first := binary.BigEndian.Uint16(body) // a packet ID, or the length of a topic
+	switch kind, qos := packet.Type(raw[0]>>4), raw[0]>>1&3; {
+	case kind == packet.PubAck && packet.Reason(body[2]).Failed():
+		*p = packet.Packet{Type: kind, ID: first, Reason: packet.Reason(body[2])}
+	case kind == packet.Publish && qos == 0:
+		*p = packet.Packet{Type: kind}
+	case kind == packet.Publish && qos <= 2 && len(body) >= 4+int(first):
+		*p = packet.Packet{Type: kind, QoS: qos, ID: binary.BigEndian.Uint16(body[2+int(first):])}
+	default:
+		return err
+	}
 	return nil
 }
 
@@ -180,7 +186,7 @@ func (l *line) receive(p *packet.Packet, size int) {
 	case l.stage == lineGreets && p.Type == packet.ConnAck:
 		l.accepted(p)
 	case l.stage != lineUp:
-		l.hangUp("the far side has sent a " + p.Type.String() + " instead of accepting the login")
+		l.hangUp("the far side does not respond as an MQTT broker would; check the port and TLS")
 	case p.Type == packet.PubAck:
 		l.sender.acknowledged(p)
 	case p.Type == packet.Publish:

@@ -25,6 +25,7 @@ type sender struct {
 	flights     []crossing // the oldest first
 	progressAt  uint64     // the tick at which the oldest flight has last ended
 	lastID      uint16
+	wasRefused  bool   // by the last PUBACK
 	lastCrossed uint64 // the highest delivery that the far side has taken
 	credit      int    // of the rate limit; a message costs ticksPerSecond
 
@@ -140,8 +141,8 @@ func (s *sender) next() bool {
 	o, r := &s.conn.outbound, &s.line.dialer.refusals
 	fresh := s.line.session.Window(o.sent)
 	isIdle := len(fresh)+len(s.released) == 0
-	// A probe that ends the line must leave the other topics some time on it.
-	if len(r.due) > 0 && (isIdle || !r.due[0].endsLines || s.line.host.ticks-s.line.began > probePause) {
+	// A probe may end the line, so it leaves the other topics some time on it.
+	if len(r.due) > 0 && (isIdle || s.line.host.ticks-s.line.began > probePause) {
 		return s.probe(r.due[0])
 	}
 	if isIdle {
@@ -323,7 +324,8 @@ func (s *sender) acknowledged(p *packet.Packet) {
 		s.progressAt = s.line.host.ticks
 	}
 	s.line.confirm(c.receipt)
-	if p.Reason.Failed() {
+	s.wasRefused = p.Reason.Failed()
+	if s.wasRefused {
 		s.refused(&c, p.Reason, p.Reason.String())
 		return
 	}

@@ -193,7 +193,7 @@ func (r *refusals) begin(subject string) *hold {
 
 // suspect follows the end of a line that one of its flights may have caused.
 func (s *sender) suspect(reason packet.Reason) {
-	if len(s.flights) == 0 {
+	if len(s.flights) == 0 || s.wasRefused { // some versions of Mosquitto hang up after each refusal
 		return
 	}
 	r, first := &s.line.dialer.refusals, &s.flights[0]

@@ -187,6 +187,8 @@ func TestOneBadMessageBlocksNoOtherAndIsKept(t *testing.T) {
 	for name, v := range map[string]farbroker.Verdict{
 		"invalid": {Reason: packet.PayloadFormatInvalid}, "quota": {Reason: packet.QuotaExceeded},
 		"hang-up": {HangsUp: true}, "disconnect": {HangsUp: true, Reason: packet.PacketTooLarge},
+		"as Mosquitto":       {Reason: packet.PacketTooLarge, IsLast: true},
+		"invalid disconnect": {HangsUp: true, Reason: packet.PacketIDInUse},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newBridgeRig(t)
@@ -234,6 +236,17 @@ func TestARefusedTopicWaitsInOrderWhileOthersPass(t *testing.T) {
 			r.expectProblem("")
 		})
 	}
+}
+
+func TestManyTopicsWhoseRefusalsEndTheLineStarveNoOther(t *testing.T) {
+	r := newBridgeRig(t)
+	r.refuse("denied", farbroker.Verdict{Reason: packet.NotAuthorized, IsLast: true})
+	r.publish(numbered("up/denied%d=x", 40)...)
+	others := numbered("up/a=%d", 100)
+	r.publish(others...)
+	r.run(5 * time.Minute)
+	r.expectFar(others...)
+	expect(t, "the backlog", r.status().Backlog, 40)
 }
 
 func TestAWrongPolicyNeverEmptiesTheQueue(t *testing.T) {
@@ -456,4 +469,17 @@ func TestARefusedRetainedMessageDoesNotReplaceALaterOne(t *testing.T) {
 		expect(t, "the retained value", string(retained[len(retained)-1].Payload), "new")
 		r.expectFar("up/a=new", "up/a=old")
 	}
+}
+
+func FuzzFarSideOfABridge(f *testing.F) {
+	f.Add(packet.Append(nil, packet.V5, new(publishPacket("site/down/a", "x", 2, nil))))
+	f.Add([]byte{0x40, 3, 0, 1, 0x95, 0x32, 3, 0xff, 0xff, 0, 0xe0, 1, 0x87})
+	f.Fuzz(func(t *testing.T, data []byte) {
+		r := newBridgeRig(t)
+		r.refuse("up", farbroker.Verdict{IsSilent: true})
+		r.publish("up/a=1", "up/a=2")
+		r.run(time.Second / 2)
+		r.wire.report(bridge.Event{Data: data})
+		r.run(2 * time.Second)
+	})
 }

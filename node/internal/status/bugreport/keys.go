@@ -4,17 +4,19 @@ import "strings"
 
 // tomlKeys are the keys of the TOML file. TestEveryKeyHasARule fails when the file gets a new one.
 var tomlKeys = rules(map[rule]string{
-	block:       "nats mqtt monitor http log quarantine cluster tls member stan fleet tunnel archive stream consumer bucket object_store bridge",
+	block: "nats mqtt monitor http log quarantine cluster tls member stan fleet tunnel archive " +
+		"stream consumer bucket object_store bridge",
 	namedBlocks: "channels",
 	namedValues: "ssh_ports",
-	fileName: "include secret_file previous_secret_file cert key ca store_key_file previous_store_key_file backup_recipients_file credentials_file " +
-		"password_file",
+	fileName: "include secret_file previous_secret_file cert key ca store_key_file previous_store_key_file " +
+		"backup_recipients_file credentials_file password_file",
 	plain: `record_dir overlay_lasts no_tls plain_listen open_nats max_queued_messages max_queued_mb max_session_absence
 		name store store_limit_mb ram_disk_mb scrub_mb_per_s scrub_interval copy_kbit_per_s listen routes mesh leaving level format stores mb when_majority_lost
 		cluster_id discover_prefix account replace_durable private_channels hb_interval hb_timeout hb_fail_count
 		max_channels max_subs max_msgs max_bytes max_bytes_per_day max_age max_inactivity findings_after avoid_leading site subject host hosts bare_etags advertise ssh_port
 		dir interval keep max_bytes_per_second region path_style
-		protocol alpn try_private no_retain session_expiry keep_alive ack_timeout max_messages_per_s max_in_flight max_in_flight_kb max_packet_kb`,
+		protocol alpn try_private no_retain session_expiry keep_alive ack_timeout
+		max_messages_per_s max_in_flight max_in_flight_kb max_packet_kb`,
 	nameOnly: "user password_hash password_version previous_password_hash nkey admin publish subscribe consume read read_buckets write_buckets shared_inbox " +
 		"site_port hub collect receives into filter password domain addresses certificate_hosts authority sends mirrors " +
 		"max_msgs_per_subject allow_msg_ttl follow_deletes url endpoint client_id in out topics local_prefix remote_prefix state_topic",

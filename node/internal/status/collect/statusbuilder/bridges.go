@@ -54,7 +54,7 @@ func (o *Observer) describeBridges(s *nodestatus.Status) {
 			nodestatus.AddWarnings(s, health.Bridge, text)
 		}
 		if s.Leader != s.Name && !slices.ContainsFunc(o.bridges, func(own *bridge.Settings) bool { return own.Name == b.Name }) {
-			nodestatus.AddWarnings(s, health.Bridge, "the bridge "+b.Name+" is not in this node's files, so it stops if this node leads: "+sameFiles)
+			nodestatus.AddWarnings(s, health.Bridge, "the bridge "+b.Name+" stops if this node leads, whose files lack it: "+sameFiles)
 		}
 	}
 	for _, own := range o.bridges {
