@@ -26,7 +26,6 @@ type cloud struct {
 	line     *cloudLine // the newest
 
 	downUntil, refusesUntil int64
-	refusal                 farbroker.Verdict
 	refused                 map[string]bool // by the topics at the site
 }
 
@@ -58,17 +57,21 @@ func (p *process) bridges() []*bridge.Settings {
 // isInvalidReading reports whether the cloud never takes a reading.
 func isInvalidReading(topic string) bool { return strings.HasSuffix(topic, "13") }
 
+var cloudRefusals = []farbroker.Verdict{
+	{Reason: packet.NotAuthorized}, {Reason: packet.QuotaExceeded}, {Reason: packet.UnspecifiedError}, {IsSilent: true}, {HangsUp: true},
+}
+
 func (c *cloud) judge(p *packet.Packet) (v farbroker.Verdict) {
 	switch {
 	case isInvalidReading(p.Topic):
 		v.Reason = packet.PayloadFormatInvalid
 	case c.world.now < c.refusesUntil && c.world.chance(0.5):
-		v = c.refusal
+		v = cloudRefusals[c.world.random.IntN(len(cloudRefusals))]
 	default:
 		return v
 	}
 	c.refused[strings.TrimPrefix(p.Topic, cloudPrefix)] = true
-	c.world.checks.saw("cloud refused a message")
+	c.world.checks.saw(fmt.Sprintf("refusal %+v", v))
 	return v
 }
 
@@ -89,9 +92,7 @@ func (c *cloud) act() {
 	case draw == 2:
 		c.broker.HasSession = false
 	case draw < 6:
-		refusals := []farbroker.Verdict{{Reason: packet.NotAuthorized}, {Reason: packet.QuotaExceeded}, {IsSilent: true}, {HangsUp: true}}
-		c.refusal = refusals[w.random.IntN(len(refusals))]
-		c.refusesUntil = w.now + w.often(0, 2*second)
+		c.refusesUntil = w.now + w.between(0, second)
 	case c.valve.subscribed:
 		c.commands = append(c.commands, fmt.Sprint("cmd/", len(c.commands)))
 		c.broker.Command(packet.Packet{Topic: cloudPrefix + c.commands[len(c.commands)-1]})

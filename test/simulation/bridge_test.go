@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"testing"
 
 	"holdfast/test/tier"
@@ -8,8 +9,12 @@ import (
 
 func TestABridgeOutlivesFaults(t *testing.T) {
 	t.Parallel()
-	seen := runDevices(t, 101, 103, false)
-	for _, what := range []string{"cloud refused a message", "line to the cloud hung"} {
+	seen := runDevices(t, 101, 106, false)
+	wanted := []string{"line to the cloud hung"}
+	for _, v := range cloudRefusals {
+		wanted = append(wanted, fmt.Sprintf("refusal %+v", v))
+	}
+	for _, what := range wanted {
 		if seen[what] == 0 {
 			t.Errorf("no %s", what)
 		}
@@ -19,5 +24,5 @@ func TestABridgeOutlivesFaults(t *testing.T) {
 func TestABridgeOutlivesFaultsOfFurtherSeeds(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	runDevices(t, 104, 120, false)
+	runDevices(t, 107, 120, false)
 }
