@@ -91,7 +91,7 @@ func TestTheREADMEWorks(t *testing.T) {
 	t.Parallel()
 	const page = "../../README.md"
 	l := newLaptop(t)
-	run := regexp.MustCompile(`holdfast run[^#\n]*`).FindString(recipe(t, page, "holdfast run"))
+	run := regexp.MustCompile(`holdfast run[^#\n]*`).FindString(recipe(t, page, "make build"))
 	node := l.serve(run)
 	l.enterEach(recipe(t, page, "nats stream add"))
 	devices := recipe(t, page, "mosquitto_pub")

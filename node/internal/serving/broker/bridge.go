@@ -155,7 +155,7 @@ func (d *dialer) isWriting() bool { return d.writtenIn != 0 && !d.broker.batcher
 
 func (d *dialer) declare() {
 	l := d.broker.needLeader()
-	if d.isWriting() {
+	if d.isWriting() || l.isImporting() {
 		return
 	}
 	s, wanted := d.session(), d.written()
