@@ -31,7 +31,6 @@ func (h *host) addConnection(link device.Link, clientID string, version packet.V
 	if own, isBridge := link.(*bridgeLink); isBridge {
 		c.line = own.line
 	}
-	h.takeFileTerms(c)
 	c.since = h.Node.Now()
 	c.pipeline.progressAt = h.ticks
 	h.byLink[c.link] = c
@@ -45,6 +44,7 @@ func (h *host) connect(in *device.Input) {
 	login := in.Packet.Login
 	c := h.addConnection(in.Link, login.ClientID, login.Version)
 	c.terms = termsOf(&in.Packet, in.Link.Login())
+	h.takeFileTerms(c)
 	c.greeting = &greeting{cost: in.Cost}
 	if c.clientID == "" { // MQTT-3.1.3-6
 		c.clientID = fmt.Sprintf("auto-%016x-%d", h.Host, c.id.Number)
