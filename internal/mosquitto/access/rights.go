@@ -26,6 +26,14 @@ func (r *Rules) Rights(user, clientID, pattern string) mqttlog.Rights {
 	return all[0]
 }
 
+// MayPublish reports whether some listener lets a client publish on a subject.
+func (r *Rules) MayPublish(user, clientID, subject string) bool {
+	return slices.ContainsFunc(r.Listeners, func(l *Listener) bool {
+		grants := l.Grants(user, clientID)
+		return l.knows(user) && grants.Permit(Write, subject)
+	})
+}
+
 // within leaves out the rules that cannot matter, because only sessions with equal rights share a queue.
 func (g *Grants) within(pattern string) (rights mqttlog.Rights) {
 	if g.isUnlimited {

@@ -107,6 +107,12 @@ func (users *DeviceUsers) Rights(login, clientID, pattern string) (rights mqttlo
 	return rights
 }
 
+// MayPublish knows only the rights of mqtt.include.
+func (users *DeviceUsers) MayPublish(login, clientID, subject string) bool {
+	user, isOfFiles := users.fileUser(login)
+	return !isOfFiles || users.files.MayPublish(user, clientID, subject)
+}
+
 // AreSame reports whether two logins belong to one user.
 func (users *DeviceUsers) AreSame(login, other string) bool {
 	u, isKnown := users.byLogin[login]

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"testing"
+	"time"
 
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker/device"
@@ -14,4 +15,18 @@ func TestARandomIDOfThePortCountsAsAssigned(t *testing.T) {
 	r.clients = append(r.clients, c)
 	c.send(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: "auto-1", CleanStart: true}})
 	expect(t, "the ID is assigned", r.broker.host.byID["auto-1"].terms.isNamedByHost, true)
+}
+
+func TestADelayedWillEndsWithTheRightToItsTopic(t *testing.T) {
+	r := newRig(t)
+	r.reloadUsers(testUsers{})
+	watcher := r.connect("watcher", nil).listen("will", 0)
+	for _, user := range []string{"narrowed", "other"} {
+		r.user = user
+		will := &packet.Will{Topic: "will", Payload: []byte(user), Properties: &packet.Properties{WillDelay: 2}}
+		r.connectAs(packet.Login{Version: packet.V5, ClientID: user, Will: will}, expiresAfter(60)).drop(packet.Error{})
+	}
+	r.reloadUsers(testUsers{restricted: "narrowed", denied: "will"})
+	r.pass(4 * time.Second)
+	watcher.expect("will=other")
 }

@@ -12,6 +12,8 @@ import (
 type Users interface {
 	// Rights returns what a client may read within a filter. Unknown rights narrow nothing.
 	Rights(login, clientID, pattern string) mqttlog.Rights
+	// MayPublish reports whether a client may publish on a subject. Unknown rights forbid nothing.
+	MayPublish(login, clientID, subject string) bool
 	// AreSame reports whether two logins are one user's, as before and after a change of its password.
 	AreSame(login, other string) bool
 	// IsDeleted reports whether a reload has removed the user.
@@ -74,12 +76,14 @@ func (l *leader) reviewRights() {
 		return
 	}
 	if users != review.users {
+		previous := review.users
 		review.users = users
 		review.after = max(l.subscribeIn, review.restrictIn)
 		review.pending = nil
 		// A subscription in flight may be the first of its session.
 		for _, s := range l.registry().Sessions() {
 			review.pending = append(review.pending, s.ClientID)
+			l.reviewWill(s, previous, users)
 		}
 	}
 	for work := 0; work < maxReviewed && l.hasRightsToReview(); work++ {
@@ -89,6 +93,17 @@ func (l *leader) reviewRights() {
 			l.restrict(s, users)
 			work += len(s.Subscriptions)
 		}
+	}
+}
+
+// reviewWill drops the delayed will of an absent client that has lost the right to it. The previous users may be nil.
+// They must have had that right, because a mapping may have led the will to a subject for which it needs none.
+func (l *leader) reviewWill(s *machine.MQTTSession, previous, users Users) {
+	if previous == nil || s.Connected || !l.hasWill(s) {
+		return
+	}
+	if previous.MayPublish(s.User, s.ClientID, s.Will.Subject) && !users.MayPublish(s.User, s.ClientID, s.Will.Subject) {
+		l.forgetWill(s, "its user has lost the right to its topic")
 	}
 }
 
@@ -130,9 +145,9 @@ func (l *leader) sessionUser(s *machine.MQTTSession, login string) string {
 	return login
 }
 
-// forgetWill is publishWill for a user that was deleted.
-func (l *leader) forgetWill(s *machine.MQTTSession) {
-	l.Logger.Info("MQTT will not published: its user was deleted", "client", s.ClientID, "user", s.User)
+// forgetWill removes a will without publishing it.
+func (l *leader) forgetWill(s *machine.MQTTSession, why string) {
+	l.Logger.Info("MQTT will not published: "+why, "client", s.ClientID, "user", s.User)
 	l.writeOwn(&mqttlog.Command{Kind: mqttlog.ForgetWill, From: s.Holder, ClientID: s.ClientID})
 	l.noteEndedWill(s)
 }

@@ -45,7 +45,7 @@ func willBytes(w *mqttlog.Will) int64 {
 // has charged the reserve for that.
 func (l *leader) publishWill(s *machine.MQTTSession) {
 	if l.sharesQueues() && l.isDeleted(s.User) {
-		l.forgetWill(s)
+		l.forgetWill(s, "its user was deleted")
 		return
 	}
 	r, w := l.registry(), s.Will

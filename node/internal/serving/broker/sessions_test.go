@@ -19,6 +19,10 @@ func (u testUsers) IsDeleted(login string) bool { return login != "" && login ==
 
 func (u testUsers) Lacks(login string) bool { return u.IsDeleted(login) }
 
+func (u testUsers) MayPublish(login, _, subject string) bool {
+	return login != u.restricted || subject != u.denied
+}
+
 func (testUsers) AreSame(login, other string) bool {
 	return strings.TrimSuffix(login, ".2") == strings.TrimSuffix(other, ".2")
 }
