@@ -46,7 +46,6 @@ type importer struct {
 	failure error
 	stepIn  uint64 // the last batch with a command
 	isReady bool   // the next flush goes on, once that batch is decided
-	encoded []byte
 }
 
 // Import carries out a plan, and calls done with the outcome. With ErrUnconfirmed, the import is either complete or will be undone.
@@ -151,7 +150,7 @@ func (i *importer) begin() {
 	if !isSettled {
 		return
 	}
-	err := cmp.Or(i.checkUnused(i.plan), i.plan.checkLimits(i.limits))
+	err := cmp.Or(i.checkUnused(i.plan), i.plan.checkLimits(i.limits), i.checkReplacement())
 	if err != nil {
 		i.finish(err)
 		return
@@ -159,6 +158,26 @@ func (i *importer) begin() {
 	i.writeOwn(&mqttlog.Command{Kind: mqttlog.Convert, ClientID: importMark, Step: &mqttlog.Step{Action: mqttlog.Adopt}})
 	i.noteWritten()
 	i.stage = importClears
+}
+
+// checkReplacement refuses an import that may not fit, if a failure would cost the account's present data. Without such data,
+// the attempt itself decides. The disk frees the space of deleted messages only later, so that space does not count.
+func (i *importer) checkReplacement() error {
+	r := i.registry()
+	if r.SessionCount()+r.RetainedCount() == 0 {
+		return nil
+	}
+	needs, used := &i.plan.needs, r.Usage()
+	freedMemory := int64(used.Sessions+used.Subscriptions+used.Queues) + int64(r.RetainedCount())*mqttlog.RetainedMemory
+	switch {
+	case needs.disk > i.admission.FreeDisk():
+		return errImportLacksDisk
+	case needs.memory-freedMemory > i.admission.FreeMemory(frontend.ForGrowth):
+		return errImportLacksMemory
+	case uint64(needs.queueDisk) > i.limits.Bytes, uint64(needs.queueMemory) > i.limits.Memory:
+		return errImportOverflows
+	}
+	return nil
 }
 
 // clear removes all sessions and retained messages, but not the mark.
@@ -218,13 +237,7 @@ func (i *importer) fill() {
 
 func (i *importer) writeStep(step *importStep) (size int, err error) {
 	c, m := &step.command, step.message
-	i.encoded = c.Append(i.encoded[:0])
-	size = len(i.encoded) + frontend.CommandOverhead
-	memory := int64(step.memoryBytes)
-	if m != nil {
-		size += max(sizeOfImported(m), copiesSize(c, m))
-		memory += machine.MessageMemory(len(m.Subject), 0, 0)
-	}
+	size, memory := step.cost()
 	switch {
 	case !i.admission.TakeDisk(frontend.DiskBytes(size, 0)):
 		return 0, errImportLacksDisk

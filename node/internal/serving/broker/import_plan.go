@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
 )
 
 // importHost stands for the broker whose sessions are imported. The host of a member is odd.
@@ -24,6 +25,7 @@ type ImportPlan struct {
 	maxPayloadBytes int
 
 	steps []importStep
+	needs importNeeds
 
 	sessions, subscriptions, retained, queued, expiredSessions, expiredMessages int
 	longestQueue, retainedBytes, queuedBytes                                    uint64
@@ -34,6 +36,38 @@ type importStep struct {
 	command     mqttlog.Command
 	message     *frontend.Message // may be nil
 	memoryBytes int
+}
+
+// cost returns the bytes of a step in the log and in RAM.
+func (s *importStep) cost() (size int, memory int64) {
+	size = len(s.command.Append(nil)) + frontend.CommandOverhead
+	memory = int64(s.memoryBytes)
+	if m := s.message; m != nil {
+		size += max(sizeOfImported(m), copiesSize(&s.command, m))
+		memory += machine.MessageMemory(len(m.Subject), 0, 0)
+	}
+	return size, memory
+}
+
+// importNeeds are generous estimates in bytes, for a whole import and for the part that the limits of the queues count.
+type importNeeds struct{ disk, memory, queueDisk, queueMemory int64 }
+
+func needsOf(steps []importStep) (needs importNeeds) {
+	for i := range steps {
+		step := &steps[i]
+		size, memory := step.cost()
+		disk := frontend.DiskBytes(size, 0)
+		needs.disk += disk
+		needs.memory += memory
+		switch c := &step.command; {
+		case c.Kind == mqttlog.Subscribe: // its filter gets a list
+			needs.queueMemory += memory
+		case step.message != nil && (c.Kind == mqttlog.Convert || c.Has(mqttlog.QueueCopy)):
+			needs.queueDisk += disk
+			needs.queueMemory += memory
+		}
+	}
+	return needs
 }
 
 // PlanImport needs no Broker, so it can run outside the loop. It leaves out what has expired at a Unix time.
@@ -62,6 +96,7 @@ func PlanImport(db *database.Database, options database.ImportOptions, nowSecond
 			err = cmp.Or(err, p.addPublish(d.Message, flagsOfPublish(d.Message.Retain)&^(mqttlog.Live|mqttlog.StreamCopy)))
 		}
 	}
+	p.needs = needsOf(p.steps)
 	return p, err
 }
 

@@ -155,6 +155,14 @@ func TestAnImportReplacesDataOnlyOnRequest(t *testing.T) {
 	expect(t, "the state", r.mqttState(), "1 sessions, 2 queued, 2 retained")
 }
 
+func TestAReplacementThatDoesNotFitDeletesNothing(t *testing.T) {
+	r := newRig(t)
+	r.connect("early", expiresAfter(60)).send(withRetain(publishPacket("state", "new", 1, nil)))
+	r.reloadSettings(Settings{QueueBytes: 4000})
+	expect(t, "the outcome", r.imports(savedBacklog(100, 1), database.ImportOptions{Replace: true}), errImportOverflows)
+	expect(t, "the state", r.mqttState(), "1 sessions, 0 queued, 1 retained")
+}
+
 // The rig fails for an entry that the machine cannot apply, and for an invalid packet.
 func FuzzImport(f *testing.F) {
 	sample, err := os.ReadFile("../../../../internal/mosquitto/database/testdata/mosquitto.db")
