@@ -36,6 +36,8 @@ type Running struct {
 	Streams     forecast.Report // for the proposal's definitions and accounts
 	// IsStoreInPlace is true if the store's path leads to the files that the node has open.
 	IsStoreInPlace bool
+	// LacksBroker is true if the cluster's level is too low for Holdfast's own MQTT broker.
+	LacksBroker bool
 	// ExcessQueued counts the messages of the MQTT queues that exceed the proposal's limits.
 	ExcessQueued uint64
 	// ExpiringSessions counts the MQTT sessions that are absent for longer than the proposal allows.
@@ -122,7 +124,7 @@ func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Har
 		harms[i].IsPlanned = true
 	}
 	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToSubjects(), c.harmsToQueues(), c.harmsToSessions(), c.harmsToBridges(),
-		c.harmsOfFiles(), c.harmsOfListeners(), c.harmsToClients(), c.harmsToStreaming(),
+		c.harmsOfFiles(), c.harmsOfListeners(), c.harmsToClients(), c.harmsWithoutBroker(), c.harmsToStreaming(),
 		c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
 }
 
