@@ -178,7 +178,7 @@ func (g *PasswordGuard) prepare(a attempt) (*server.Options, error) {
 		g.mu.Lock()
 		opts, hash := CurrentOptions(g.server), g.hashes[a.Username]
 		g.mu.Unlock()
-		prepared, err := a.withSingleLogin(*opts)
+		prepared, err := a.withSingleLogin(opts)
 		hasHash := hash != "" && a.namesUser(opts)
 		if err == nil && hasHash {
 			err = a.verify(hash, a.Password)
@@ -207,7 +207,13 @@ func (g *PasswordGuard) replaceHash(name, password string) {
 }
 
 // withSingleLogin replaces the hashes of a single user or a token, which the server reads from its options.
-func (a *attempt) withSingleLogin(opts server.Options) (*server.Options, error) {
+func (a *attempt) withSingleLogin(current *server.Options) (*server.Options, error) {
+	mqtt, web := &current.MQTT, &current.Websocket
+	secrets := []string{current.Password, current.Authorization, mqtt.Password, mqtt.Token, web.Password, web.Token}
+	if !slices.ContainsFunc(secrets, isBcrypt) {
+		return current, nil // a copy would read the ports, which a starting server still writes
+	}
+	opts := *current
 	offers := map[*string]string{&opts.Password: a.Password, &opts.Authorization: a.Token}
 	if a.isMQTT {
 		offers[&opts.MQTT.Password], offers[&opts.MQTT.Token] = a.Password, a.Token

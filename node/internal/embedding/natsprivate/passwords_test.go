@@ -104,3 +104,10 @@ func TestTheGuardAdmitsOnlyWhomTheServerAdmits(t *testing.T) {
 	listed.expect(nats.UserInfo("", ""), nats.ErrAuthorization)
 	listed.expect(nats.UserInfo("device", "p"), nats.ErrAuthorization)
 }
+
+func TestAnOrdinaryLoginCopiesNoOptions(t *testing.T) {
+	opts := &server.Options{Username: "u", Password: "plain"}
+	if got, err := new(attempt).withSingleLogin(opts); got != opts || err != nil {
+		t.Errorf("the login has got other options, or the error %v", err)
+	}
+}
