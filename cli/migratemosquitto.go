@@ -23,6 +23,7 @@ import (
 
 	"holdfast/internal/host/container"
 	"holdfast/internal/host/unit"
+	"holdfast/internal/mosquitto/access"
 	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mosquitto/database"
 	"holdfast/node"
@@ -39,6 +40,8 @@ type mosquittoMigration struct {
 	overrides config.Overrides
 	options   database.ImportOptions
 	flags     *pflag.FlagSet // that belong to no other source
+
+	checksRetainSource bool
 }
 
 func mosquittoFlags(cmd *cobra.Command) *mosquittoMigration {
@@ -48,6 +51,8 @@ func mosquittoFlags(cmd *cobra.Command) *mosquittoMigration {
 	m.flags.StringVar(&m.overrides.Store, "store", "", "with --from-mosquitto, the target's store `DIR`, as for run")
 	m.flags.StringVar(&m.options.Account, "account", "", "with --from-mosquitto, the `ACCOUNT` of the devices (default: mqtt.account)")
 	m.flags.BoolVar(&m.options.Replace, "replace", false, "with --from-mosquitto, first delete all MQTT sessions and retained messages")
+	m.flags.BoolVar(&m.checksRetainSource, "check-retain-source", false,
+		"with --from-mosquitto, leave out retained messages that the ACL now forbids")
 	cmd.Flags().AddFlagSet(m.flags)
 	return m
 }
@@ -90,8 +95,11 @@ func (m *mosquittoMigration) run(cmd *cobra.Command, isDryRun bool) error {
 			db.Sessions[at].ClientID)
 	}
 	m.describe(cmd.OutOrStdout(), path, db)
-	if isDryRun {
-		return nil
+	if m.checksRetainSource {
+		content, err = withoutHiddenMessages(cmd.OutOrStdout(), cfg.Mosquitto(), db, content)
+	}
+	if err != nil || isDryRun {
+		return err
 	}
 	ctx, stop := untilSignal(cmd.Context())
 	defer stop()
@@ -133,6 +141,25 @@ func (m *mosquittoMigration) follow(mosquitto *conf.Config, db *database.Databas
 	if !slices.ContainsFunc(mosquitto.Listeners, func(l conf.Listener) bool { return l.AllowsAnonymous }) { // see database.Session.User
 		m.options.LoginPrefix = conf.LoginPrefix
 	}
+}
+
+// withoutHiddenMessages removes the retained messages that `check_retain_source true` hides. The node does not have the ACL yet.
+func withoutHiddenMessages(out io.Writer, mosquitto *conf.Config, db *database.Database, content []byte) ([]byte, error) {
+	if mosquitto == nil {
+		return nil, usagef("--check-retain-source needs the ACL; name mosquitto.conf with --mosquitto")
+	}
+	rules, problems := access.LoadACLs(mosquitto)
+	if len(problems) > 0 {
+		return nil, fmt.Errorf("nothing was imported: %w", problems[0])
+	}
+	hidden := map[uint64]bool{}
+	for _, m := range db.Retained {
+		if from := m.Publisher; rules.HidesRetained(from.Port, from.User, from.ClientID, m.Topic) {
+			hidden[m.Number] = true
+		}
+	}
+	fmt.Fprintf(out, "retained messages left out, because their publishers have lost the right to the topic: %d\n", len(hidden))
+	return database.WithoutRetained(content, hidden), nil
 }
 
 // mayBeBacklog reports whether a session looks like that of a bridge, which Mosquitto saves without a time to live.

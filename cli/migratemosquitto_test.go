@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -54,6 +55,7 @@ func TestACorruptDatabaseOrADryRunCreatesNoStore(t *testing.T) {
 	const neverExpires, withoutExpiry = "\xff\xff\xff\xff", "\x00\x00\x00\x00"
 	bridged := writeFile(t, "bridged.db", strings.Replace(content, neverExpires, withoutExpiry, 1))
 	expect(t, command+bridged, exitFailed, "backlog of a bridge", "--mosquitto")
+	expect(t, command+sampleDatabase+" --check-retain-source", exitUsage, "needs the ACL")
 	expect(t, "migrate --replace", exitUsage, "needs --from-mosquitto")
 	equal(t, "the store exists", sitepath.Exists(store), false)
 }
@@ -76,5 +78,24 @@ func TestSavedUsersCountOnlyIfAllClientsLogIn(t *testing.T) {
 		var m mosquittoMigration
 		m.follow(&conf.Config{Listeners: []conf.Listener{{}, {Security: conf.Security{AllowsAnonymous: allowsAnonymous}}}}, nil)
 		equal(t, "the prefix of the users", m.options.LoginPrefix, want)
+	}
+}
+
+func TestAnImportLeavesOutTheRetainedMessagesThatMosquittoHides(t *testing.T) {
+	content := sure(os.ReadFile(sampleDatabase))
+	db := sure(database.Parse(content))
+	first := db.Retained[0]
+	acl := "acl_file " + writeFile(t, "acl", "pattern write "+first.Topic)
+	listener := fmt.Sprintf("listener %d\n", first.Publisher.Port)
+	for text, want := range map[string]int{
+		listener + acl:       1,
+		listener:             2,
+		"listener 1\n" + acl: 2,
+	} {
+		cfg := sure(config.Load("", config.Overrides{Store: t.TempDir(), Mosquitto: writeFile(t, "mosquitto.conf", text)}))
+		kept := sure(database.Parse(sure(withoutHiddenMessages(io.Discard, cfg.Mosquitto(), db, content))))
+		if len(kept.Retained) != want || kept.Retained[0].Topic != first.Topic || len(kept.Sessions) != len(db.Sessions) {
+			t.Errorf("%q keeps %+v", text, kept)
+		}
 	}
 }

@@ -15,7 +15,7 @@ var programLayers = map[string]layer{
 		"internal/forecast", "internal/host/mounts/fate", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "protocol", "wal",
 		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",
 		"internal/host/unit/unitpath", "internal/host/container", "internal/mosquitto/conf", "internal/mosquitto/database",
-		"internal/mqtt/natsmap",
+		"internal/mosquitto/access", "internal/mqtt/natsmap",
 		"cli/internal/migrate", "cli/internal/migrate/jsclient", "cli/internal/migrate/natsstore", "cli/internal/migrate/streaming"}},
 
 	"internal/host/container": {},

@@ -67,6 +67,15 @@ func Load(c *conf.Config) (*Rules, []conf.Problem) {
 	return &ld.rules, nil
 }
 
+// LoadACLs is Load without passwords and certificates. Its result is only for [Rules.HidesRetained].
+func LoadACLs(c *conf.Config) (*Rules, []conf.Problem) {
+	var bare conf.Config
+	for _, l := range c.Listeners {
+		bare.Listeners = append(bare.Listeners, conf.Listener{Socket: l.Socket, Security: conf.Security{ACLFile: l.ACLFile}})
+	}
+	return Load(&bare)
+}
+
 func loadOnce[T any](ld *loader, loaded map[string]T, line conf.Line, parse func(file string, content []byte) T) (parsed T) {
 	if !line.IsSet() {
 		return parsed

@@ -34,6 +34,25 @@ func (r *Rules) MayPublish(user, clientID, subject string) bool {
 	})
 }
 
+// HidesRetained reports whether the publisher of a retained message has lost the right to its topic at the port that it used.
+// It reports false if no listener has that port.
+func (r *Rules) HidesRetained(port int, user, clientID, topic string) (isHidden bool) {
+	subject, err := natsmap.Subject(topic)
+	if err != nil {
+		return false
+	}
+	for _, l := range r.Listeners {
+		if l.Port != port {
+			continue
+		}
+		if grants := l.Grants(user, clientID); grants.Permit(Write, subject) {
+			return false
+		}
+		isHidden = true
+	}
+	return isHidden
+}
+
 // within leaves out the rules that cannot matter, because only sessions with equal rights share a queue.
 func (g *Grants) within(pattern string) (rights mqttlog.Rights) {
 	if g.isUnlimited {

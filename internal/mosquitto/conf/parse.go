@@ -215,7 +215,7 @@ func (p *parser) finish() {
 	hasACL := slices.ContainsFunc(p.config.Listeners, func(l Listener) bool { return l.ACLFile.IsSet() })
 	if hasACL && p.checksRetainSource.IsSet() {
 		p.refuse(p.checksRetainSource, "check_retain_source: a retained message stays when its publisher loses the right to its topic; "+
-			"remove the line, and delete such messages yourself")
+			"remove the line, import with `holdfast migrate --check-retain-source`, and delete such messages yourself from then on")
 	}
 	if p.persists {
 		p.config.Database = path.Join(p.databaseDirectory, p.databaseName)

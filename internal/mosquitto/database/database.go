@@ -28,6 +28,13 @@ type Message struct {
 	QoS        byte
 	Retain     bool
 	ExpiresAt  int64 // Unix seconds; 0 for never
+	Publisher  Publisher
+}
+
+// Publisher is the origin of a message.
+type Publisher struct {
+	ClientID, User string
+	Port           int // of its listener; 0 for a bridge or the broker itself
 }
 
 // Session is the state of one client ID.

@@ -13,6 +13,8 @@ import (
 
 const magic = "\x00\xb5\x00mosquitto db"
 
+const headBytes = len(magic) + 8
+
 // The versions of the format.
 const (
 	versionOf16 = 5
@@ -66,6 +68,21 @@ func Parse(content []byte) (*Database, error) {
 	return &p.Database, nil
 }
 
+// WithoutRetained copies a file that Parse has accepted. The messages with these numbers are no longer retained, but stay in their queues.
+func WithoutRetained(content []byte, numbers map[uint64]bool) []byte {
+	file := reader{rest: content}
+	kept := append(make([]byte, 0, len(content)), file.take(headBytes)...)
+	for len(file.rest) > 0 {
+		start := file.rest
+		kind := file.uint32()
+		body := file.take(int(file.uint32()))
+		if kind != retainedChunk || !numbers[binary.LittleEndian.Uint64(body)] {
+			kept = append(kept, start[:len(start)-len(file.rest)]...)
+		}
+	}
+	return kept
+}
+
 type parser struct {
 	Database
 	messages map[uint64]*Message
@@ -115,10 +132,11 @@ func (p *parser) readMessage(r *reader) (err error) {
 	payloadBytes := int(r.uint32())
 	r.uint16() // the publisher's packet ID
 	clientBytes, userBytes, topicBytes := r.length(), r.length(), r.length()
-	r.uint16() // the publisher's port
+	m.Publisher.Port = int(r.uint16())
 	m.QoS = r.byte()
 	m.Retain = r.byte() != 0
-	r.take(clientBytes + userBytes)
+	m.Publisher.ClientID = string(r.take(clientBytes))
+	m.Publisher.User = string(r.take(userBytes))
 	m.Topic = string(r.take(topicBytes))
 	m.Payload = r.take(payloadBytes)
 	if m.QoS > 2 || !packet.IsTopicName([]byte(m.Topic)) || p.messages[m.Number] != nil {

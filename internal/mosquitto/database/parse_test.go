@@ -14,8 +14,6 @@ import (
 //go:embed testdata/mosquitto.db
 var sample []byte
 
-const headBytes = len(magic) + 8
-
 // rewritten returns the sample with edited chunks, and the offsets at which they end.
 func rewritten(edit func(kind uint32, body []byte) []byte) (file []byte, ends []int) {
 	file = slices.Clone(sample[:headBytes])
