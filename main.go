@@ -1,3 +1,6 @@
+// OpenSSL accepts a certificate with a negative serial number, so some devices have one.
+//go:debug x509negativeserial=1
+
 // Holdfast keeps streams of messages on a few machines of your own, and always
 // comes back. See README.md.
 package main

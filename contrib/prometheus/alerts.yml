@@ -320,4 +320,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The members of cluster {{ $labels.job }} have different users or accounts"
-          description: "Give all members the same nats.include, and reload them. `holdfast status` names the members."
+          description: "Give all members the same nats.include, and with mqtt.include the same password and ACL files. Then reload them. `holdfast status` names the members."

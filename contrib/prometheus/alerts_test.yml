@@ -485,7 +485,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
               summary: "The members of cluster holdfast have different users or accounts"
-              description: "Give all members the same nats.include, and reload them. `holdfast status` names the members."
+              description: "Give all members the same nats.include, and with mqtt.include the same password and ACL files. Then reload them. `holdfast status` names the members."
 
   - name: HoldfastMessagesDestroyed
     interval: 1m

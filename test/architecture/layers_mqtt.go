@@ -36,7 +36,7 @@ var mqttLayers = map[string]layer{
 		"internal/mqtt/bridge",
 		"internal/header", "internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
 		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "mqttgateway", serving + "reserved",
-		"internal/feature", "internal/mosquitto/database",
+		"internal/feature", "internal/mosquitto/conf", "internal/mosquitto/database",
 	}},
 	serving + "broker/device": {pure: true, imports: []string{"internal/mqtt/packet"}},
 }

@@ -95,7 +95,7 @@ var nodeLayers = map[string]layer{
 	}},
 	status + "collect/topics":      {imports: []string{"internal/mqtt/natsmap", "node/machine", serving + "broker", status + "collect/streamstats"}},
 	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
-	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mqtt/mqttlog", "internal/sites/sitelink", "internal/sites/sitereport"}},
+	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
 	status + "monitor": {imports: []string{
 		"internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mosquitto/database",

@@ -275,6 +275,16 @@ func TestALargerLimitOfTheFileAdmitsLargerMessages(t *testing.T) {
 	admin.expect("largest", "last")
 }
 
+func TestMaxKeepaliveLocksOutNoDeviceOfMQTT3(t *testing.T) {
+	s := startFileSite(t, servers.Cluster{}, "")
+	s.edit("mosquitto.conf", s.settings+"max_keepalive 30\n")
+	for _, seconds := range []uint16{0, 60} {
+		login := loginOf("admin", fmt.Sprint("device", seconds))
+		login.KeepAlive = seconds
+		s.logIn(login)
+	}
+}
+
 func TestLoginsThatKeepFailingAreAFinding(t *testing.T) {
 	s := startFileSite(t, servers.Cluster{Settings: "findings_after = '1s'"}, "")
 	cause := func() string {

@@ -107,9 +107,17 @@ func hashOf(password string) string {
 	return "$6$c2FsdA==$" + base64.StdEncoding.EncodeToString(sum[:])
 }
 
-var samplePasswords = fmt.Sprintf("Living room : %s\n# comment\nplain:secret\nempty:\nLiving room:%s\n", hashOf("first"), hashOf("second"))
+var samplePasswords = fmt.Sprintf("Living room : %s\n# comment\nplain:secret\nempty:\nLiving room:%s\n", hashOf("first"), hashOf("first"))
 
-func TestOnlyTheFirstValidLineOfAUserCounts(t *testing.T) {
+func TestAUserWithTwoHashesIsRefused(t *testing.T) {
+	var ld loader
+	ld.parsePasswords("passwd", []byte(samplePasswords+"Living room:"+hashOf("second")))
+	if got := fmt.Sprint(ld.problems); !strings.Contains(got, `passwd:6: the user "Living room" has another hash in line 1`) {
+		t.Errorf("problems: %s", got)
+	}
+}
+
+func TestBadAndRepeatedLinesOfPasswordsAreSkipped(t *testing.T) {
 	for _, text := range []string{samplePasswords, edited(samplePasswords)} {
 		var ld loader
 		users := ld.parsePasswords("passwd", []byte(text))

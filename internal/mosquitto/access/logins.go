@@ -12,22 +12,26 @@ import (
 
 // parsePasswords skips a bad line, as Mosquitto does. No warning quotes the line, which may have a plain password.
 func (ld *loader) parsePasswords(file string, content []byte) map[string]passwords.Hash {
-	users := map[string]passwords.Hash{}
+	users, firstLines := map[string]passwords.Hash{}, map[string]int{}
 	for number, text := range conf.Lines(content) {
 		name, rest, _ := strings.Cut(text, ":")
 		written, _, _ := strings.Cut(rest, ":")
 		name = strings.TrimRight(name, " \t")
 		hash, err := passwords.Parse(strings.TrimSpace(written))
-		_, isRepeated := users[name]
+		earlier, isRepeated := users[name]
 		switch line := (conf.Line{File: file, Number: number}); {
 		case name == "" || written == "":
 			ld.warn(line.Problemf("this line admits nobody, because it is not USER:HASH"))
 		case err != nil:
 			ld.warn(line.Problemf("this line admits nobody, because %v; set the password with mosquitto_passwd", err))
+		case isRepeated && !hash.Equal(earlier): // either choice could admit a password that Mosquitto has refused
+			ld.refuse(line.Problemf("the user %.100q has another hash in line %d; remove one of the two lines "+
+				"(Mosquitto 2.0.11 uses the last)", name, firstLines[name]))
 		case isRepeated:
 			ld.warn(line.Problemf("this line has no effect, because an earlier one has the same user"))
 		default:
 			users[name] = hash
+			firstLines[name] = number
 		}
 	}
 	return users

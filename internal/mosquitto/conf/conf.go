@@ -15,6 +15,9 @@ import (
 // A client without a user name has only the prefix.
 const LoginPrefix = "mosquitto:"
 
+// OversizedMessage precedes the topic in the report of such a message. Unlike other invalid packets, it ends no connection.
+const OversizedMessage = "a message exceeds message_size_limit: "
+
 // Line is one setting. The zero value stands for a setting that is absent.
 type Line struct {
 	File   string

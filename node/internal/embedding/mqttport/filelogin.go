@@ -96,7 +96,9 @@ func agreeOnTerms(files *Files, rules *access.Listener, connect *packet.Login) (
 		connect.ClientID = cmp.Or(rules.AutoIDPrefix, "auto-") + rand.Text()
 		terms.HasAssignedID, terms.HasRandomID = true, true
 	}
-	if most := uint16(limits.KeepAliveSeconds); most > 0 && (connect.KeepAlive == 0 || connect.KeepAlive > most) {
+	// A device of MQTT 3 cannot be told a shorter keep-alive, so it keeps its own.
+	most := uint16(limits.KeepAliveSeconds)
+	if most > 0 && connect.Version >= packet.V5 && (connect.KeepAlive == 0 || connect.KeepAlive > most) {
 		connect.KeepAlive, terms.KeepAliveSeconds = most, most
 	}
 	will := cmp.Or(connect.Will, &packet.Will{})
@@ -106,8 +108,6 @@ func agreeOnTerms(files *Files, rules *access.Listener, connect *packet.Login) (
 		return nil, &packet.Error{Reason: packet.UnsupportedVersion, Text: "accept_protocol_versions lacks the device's version"}
 	case terms.HasAssignedID && rules.RefusesEmptyID:
 		return nil, &packet.Error{Reason: packet.ClientIDNotValid, Text: "the client ID is empty, and allow_zero_length_clientid is false"}
-	case terms.KeepAliveSeconds > 0 && connect.Version < packet.V5: // it cannot be told a shorter one
-		return nil, &packet.Error{Reason: packet.ClientIDNotValid, Text: "the device's keep-alive is 0 or exceeds max_keepalive"}
 	case !strings.HasPrefix(connect.ClientID, limits.ClientIDPrefix):
 		return nil, notAuthorized("the client ID does not begin with clientid_prefixes")
 	case hasLargeWill && connect.Version < packet.V5:

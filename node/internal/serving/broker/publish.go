@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
@@ -148,7 +149,7 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		return
 	}
 	if c.exceedsPayloadLimit(p) {
-		h.count(c, mqttlog.BadPacket, "a message exceeds message_size_limit: "+topic)
+		h.count(c, mqttlog.BadPacket, conf.OversizedMessage+topic)
 		r.reason = packet.QuotaExceeded // older versions get a plain acknowledgement, as from Mosquitto
 		h.push(c, r)
 		return

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/host/shell"
 	"holdfast/internal/losscause"
+	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/mqttlog"
 )
 
@@ -38,10 +39,17 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.UnstoredWill: always("free up the space that was lacking, which `holdfast losses` names; connected subscribers have got these wills"),
 
 	mqttlog.Forbidden: func(_ *MQTT, l *MQTTLoss) string {
+		if l.isOfMosquitto() {
+			return fmt.Sprintf("add %q to the acl_file of mosquitto.conf %s, remove any `deny` that covers it, and reload, "+
+				"or correct the topic in the client; %s", "topic write "+l.Detail, l.placeInACL(), beyondACL)
+		}
 		return fmt.Sprintf("add the subject of the topic %q to the publish of %s, or correct the topic in the client; "+
 			"no user may publish to the subjects of an API with MQTT", l.Detail, l.userTitle())
 	},
 	mqttlog.ForbiddenFilter: func(_ *MQTT, l *MQTTLoss) string {
+		if l.isOfMosquitto() { // its ACL refuses no filter
+			return fmt.Sprintf("remove the filter %q from the client; %s", l.Detail, beyondACL)
+		}
 		return fmt.Sprintf("add the subjects of the filter %q to the subscribe of %s, or narrow the filter in the client", l.Detail, l.userTitle())
 	},
 	mqttlog.StreamRefused: func(_ *MQTT, l *MQTTLoss) string {
@@ -54,9 +62,37 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 		"use QoS 1 for messages that a stream must not miss"),
 	mqttlog.RetainedLimit: always("remove retained messages by publishing an empty retained message to their topics, or " + raiseQueueLimits +
 		", from which the limits of retained messages follow"),
-	mqttlog.BadPacket: always("correct the client, or raise max_payload or the limit of mqtt.include if its message is too large; " +
-		"a client repeats such a message at each connect, so nothing behind it arrives; `holdfast losses` names the fault"),
-	mqttlog.SubscriptionLimit: always("let the client use wildcards instead of many filters, or raise max_subscriptions if it is set"),
+	mqttlog.BadPacket: func(_ *MQTT, l *MQTTLoss) string {
+		const blocks = "a client repeats such a message at each connect, so nothing behind it arrives; `holdfast losses` names the fault"
+		switch {
+		case strings.HasPrefix(l.Detail, conf.OversizedMessage):
+			return "raise message_size_limit in mosquitto.conf, reload, and reconnect the client, or let it publish smaller messages; " +
+				"these messages are dropped, although a client of MQTT 3 gets an acknowledgement; `holdfast losses` names the topic"
+		case l.isOfMosquitto():
+			return "correct the client, or change max_packet_size, max_qos or retain_available in mosquitto.conf " +
+				"if that key forbids its message; " + blocks
+		}
+		return "correct the client, or raise max_payload if its message is too large; " + blocks
+	},
+	mqttlog.SubscriptionLimit: func(_ *MQTT, l *MQTTLoss) string {
+		const useWildcards = "let the client use wildcards instead of many filters"
+		if l.isOfMosquitto() {
+			return useWildcards
+		}
+		return useWildcards + ", or raise max_subscriptions if it is set"
+	},
+}
+
+const beyondACL = "no ACL can grant the subjects of NATS itself, such as $JS, $KV and _INBOX"
+
+func (l *MQTTLoss) isOfMosquitto() bool { return strings.HasPrefix(l.User, conf.LoginPrefix) }
+
+func (l *MQTTLoss) placeInACL() string {
+	user := strings.TrimPrefix(l.User, conf.LoginPrefix)
+	if user == "" {
+		return "above the first line `user` (the client is anonymous)"
+	}
+	return fmt.Sprintf("below the line %.100q", "user "+user)
 }
 
 func (m *MQTT) nameLongestAbsent() string {

@@ -150,7 +150,8 @@ func (s *Status) upkeepProblems(now time.Time) []health.Problem {
 			warn(health.Uplink, "%s has an uplink that is down: run `holdfast status` there", m.Name)
 		}
 		if m.AccountsDiffer {
-			warn(health.Accounts, "%s has other users or accounts than this node: give both the same nats.include, and reload them", m.Name)
+			warn(health.Accounts, "%s has other users or accounts than this node: give both the same nats.include, "+
+				"and with mqtt.include the same password and ACL files; then reload them", m.Name)
 		}
 	}
 	if stalled := s.Sources.Stalled - s.Sources.Incomplete; stalled > 0 {
