@@ -67,10 +67,11 @@ const (
 	RemovedFilter  // counts the subscriptions that another user has ended, and no messages
 	SessionLimit   // a refusal: the stored sessions or their subscriptions have used up their share of the memory budget
 
-	// Unstorable needs feature.Bridges. A bridge has acknowledged an incoming message that can never be stored.
-	Unstorable
+	// These need feature.Bridges.
+	Unstorable     // a bridge has acknowledged an incoming message that can never be stored
+	ClientRejected // the client's PUBACK or PUBREC had a failure
 
-	lastCause = Unstorable
+	lastCause = ClientRejected
 )
 
 var causeNames = [...]string{
@@ -80,7 +81,7 @@ var causeNames = [...]string{
 	Withdrawn: "replaced_or_deleted", OtherUser: "other_user", NoTopic: "invalid_topic", BadPacket: "invalid_packet",
 	UnstoredWill: "unstored_will", NoLeader: "no_leader",
 	SessionExpired: "session_expired", RemovedFilter: "other_user_unsubscribed", SessionLimit: "session_limit",
-	Unstorable: "unstorable",
+	Unstorable: "unstorable", ClientRejected: "rejected_by_client",
 }
 
 // String returns the name that operators see.

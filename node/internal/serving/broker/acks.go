@@ -3,6 +3,7 @@ package broker
 import (
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/machine"
@@ -91,6 +92,10 @@ func (h *host) advanceFlight(c *conn, at int, p *packet.Packet) bool {
 	switch {
 	case p.Type == packet.PubAck && f.step == awaitsPubAck, p.Type == packet.PubComp && f.step == awaitsPubComp,
 		p.Type == packet.PubRec && f.step == awaitsPubRec && p.Reason.Failed(): // MQTT-4.3.3-4
+		isRejected := p.Reason.Failed() && p.Type != packet.PubComp // MQTT-4.4.0-2 forbids a repetition
+		if isRejected && h.Machine.Level() >= feature.Bridges {
+			h.count(c, mqttlog.ClientRejected, p.Reason.String())
+		}
 		h.land(c, at)
 	case p.Type == packet.PubRec && f.step == awaitsPubRec && f.delivery != 0:
 		f.step = awaitsCommit

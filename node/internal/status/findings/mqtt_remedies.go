@@ -32,6 +32,8 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	},
 	mqttlog.Unstorable: always("let the far side of the bridge send only its topics, or raise max_payload or the stream's limit; " +
 		"`holdfast losses` names the last message"),
+	mqttlog.ClientRejected: always("correct the quota or the policy of the client, whose last reason `holdfast losses` names; " +
+		"MQTT forbids sending such a message again"),
 	mqttlog.NoTopic:  always("let the publishers use subjects without +, # or control characters, which no MQTT topic may have"),
 	mqttlog.TooLarge: always("raise the maximum packet size in the client, or publish smaller messages on its topics"),
 	mqttlog.SlowClient: always("let the client read faster or subscribe to fewer topics, or give it a client ID and a persistent session, " +
