@@ -19,6 +19,8 @@ type Settings struct {
 	// An empty RemoteID keeps the one in the log. A new bridge then gets FirstID, or else a random one.
 	mqttlog.BridgeDefinition
 	FirstID string
+	// Internal has the prefixes of the subjects that the configuration reserves for Holdfast.
+	Internal []string
 
 	Addresses      []string
 	Version        packet.Version

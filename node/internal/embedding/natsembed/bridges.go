@@ -20,6 +20,9 @@ func Bridges(cfg *config.Config) ([]*bridgeconf.Bridge, error) {
 		return nil, err
 	}
 	in.resolveBridges(all, func(_, format string, args ...any) { err = cmp.Or(err, fmt.Errorf(format, args...)) })
+	for _, b := range all {
+		b.Internal = configuredInternals(cfg)
+	}
 	return all, err
 }
 

@@ -103,7 +103,7 @@ func (b *Broker) SetBridges(all []*bridge.Settings) {
 	previous, next := b.dialers, b.newDialers(all)
 	for i, d := range next {
 		old := b.dialerOf(d.settings.Name)
-		if old != nil && old.settings.Digest == d.settings.Digest {
+		if old != nil && old.settings.Digest == d.settings.Digest && slices.Equal(old.settings.Internal, d.settings.Internal) {
 			next[i] = old
 			continue
 		}

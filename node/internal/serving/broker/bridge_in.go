@@ -134,7 +134,7 @@ func (in *inbound) translate(p *packet.Packet) (m *device.Message, cause mqttlog
 		topic, route = bridge.Map(in.line.subscriber.inherited, p.Topic, farSubject)
 	}
 	subject, err := natsmap.Subject(topic)
-	if route == nil || err != nil || isClosedToBridges(subject) {
+	if route == nil || err != nil || in.line.isInternal(subject) {
 		return nil, mqttlog.Unstorable, p.Topic + " (no topic of the bridge admits it)"
 	}
 	header := natsmap.WithBridge(h.withOrigin(headerOf(p.QoS, p.Retain, p.Properties), subject), in.line.dialer.mark(), subject)
@@ -148,9 +148,14 @@ func (in *inbound) translate(p *packet.Packet) (m *device.Message, cause mqttlog
 	return &device.Message{Subject: subject, Header: header, Payload: p.Payload, Logged: true}, 0, ""
 }
 
-// isClosedToBridges keeps the far side from the APIs, the buckets and the inboxes of this account.
-func isClosedToBridges(subject string) bool {
-	return isReserved(subject) || natsmap.IsInbox(subject) || strings.HasPrefix(subject, "$KV.") || strings.HasPrefix(subject, "$O.")
+// internalPrefixes begin the subjects that only some users may use. A bridge has no user.
+var internalPrefixes = []string{"$KV.", "$O.", "$OBJ.", "$GR.", "$SRV.", "_REPLY.", "_SITE."}
+
+// isInternal reports whether a subject belongs to an API, a bucket, an inbox or a site link.
+func (l *line) isInternal(subject string) bool {
+	begins := func(prefix string) bool { return strings.HasPrefix(subject, prefix) }
+	isListed := slices.ContainsFunc(internalPrefixes, begins) || slices.ContainsFunc(l.settings.Internal, begins)
+	return isListed || isReserved(subject) || natsmap.IsInbox(subject)
 }
 
 func neverTakes(s *machine.Stream, subject string, size int) bool {

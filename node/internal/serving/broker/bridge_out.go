@@ -9,6 +9,7 @@ import (
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/internal/mqtt/topictree"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/machine"
 )
@@ -248,7 +249,7 @@ func (s *sender) isSuperseded(d *machine.MQTTDelivery, m *message) bool {
 	return !bytes.Equal(present.payload, m.payload)
 }
 
-// render returns the PUBLISH for the far side. It is not wanted if it has come from there, or has expired.
+// render returns the PUBLISH for the far side. It is not wanted if it has come from there, has expired, or is private.
 func (s *sender) render(out *outgoing, properties *packet.Properties) (p packet.Packet, isWanted bool) {
 	l, m := s.line, out.message
 	p, verdict := l.host.render(s.conn, out, properties)
@@ -261,7 +262,14 @@ func (s *sender) render(out *outgoing, properties *packet.Properties) (p packet.
 			p.Topic, _ = bridge.Map(l.session.Bridge.Former, m.topic, m.subject)
 		}
 	}
-	return p, verdict != expired && !natsmap.HasBridge(m.header, l.dialer.mark(), m.subject)
+	return p, verdict != expired && !natsmap.HasBridge(m.header, l.dialer.mark(), m.subject) && !s.isPrivate(m.subject)
+}
+
+// isPrivate reports whether a subject is internal, and only a leading wildcard covers it.
+func (s *sender) isPrivate(subject string) bool {
+	b := s.line.session.Bridge
+	names := func(r mqttlog.Route) bool { return !natsmap.IsWild(r.Pattern) && topictree.Overlap(r.Pattern, subject) }
+	return s.line.isInternal(subject) && !slices.ContainsFunc(b.Out, names) && !slices.ContainsFunc(b.Former, names)
 }
 
 // refusalOf returns the reason for which a packet cannot be sent, or 0.

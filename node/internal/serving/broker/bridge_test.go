@@ -483,3 +483,22 @@ func FuzzFarSideOfABridge(f *testing.F) {
 		r.run(2 * time.Second)
 	})
 }
+
+func TestAWildcardOfABridgeReachesNoInboxAndNoSiteLink(t *testing.T) {
+	r := newBridgeRig(t)
+	r.settings.Internal = []string{"discover."}
+	r.settings.Out = []mqttlog.Route{{Pattern: ">", To: "site/", QoS: 1}, {Pattern: "_REPLY.named", To: "site/", QoS: 1}}
+	r.settings.In = []mqttlog.Route{{Pattern: "site.>", From: "site/", QoS: 1}}
+	r.reload()
+	r.run(time.Second)
+	internal := []string{"_REPLY/admin/1", "_SITE/north/1", "$SRV/PING", "discover/north"}
+	for _, topic := range internal {
+		r.publish(topic + "=secret")
+		r.sensor.send(publishPacket(topic, "live", 0, nil))
+		r.far.Command(packet.Packet{Topic: "site/" + topic})
+	}
+	r.publish("up/a=1", "_REPLY/named=2")
+	r.run(20 * time.Second)
+	r.expectFar("up/a=1", "_REPLY/named=2")
+	expect(t, "the refused commands", r.lost(mqttlog.Unstorable), uint64(len(internal)))
+}
