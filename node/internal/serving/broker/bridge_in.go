@@ -250,6 +250,9 @@ func (f *farSubscriber) proceed() {
 		f.receipt = l.send(&packet.Packet{Type: request, ID: f.id, Filters: []packet.Filter{filter}})
 		return
 	}
+	if f.isSettled { // a refused change may have become needless
+		clear(l.dialer.refusedFilters)
+	}
 }
 
 func (f *farSubscriber) answered(p *packet.Packet) {

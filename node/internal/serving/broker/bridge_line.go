@@ -305,7 +305,10 @@ func (l *line) tick() {
 	case l.stage != lineUp && now-l.began > ticksOf(timeout):
 		l.hangUp(fmt.Sprintf("the far side has not responded within %v", timeout))
 	case l.stage != lineUp:
-	case l.sender.isOverdue(), len(l.pings) > 0 && l.isOverdue(l.pings[0], l.heardAt):
+	case l.sender.isOverdue():
+		l.dialer.refusals.ignored.note(l.sender.flights[0].number)
+		fallthrough
+	case len(l.pings) > 0 && l.isOverdue(l.pings[0], l.heardAt):
 		l.hangUp(fmt.Sprintf("an acknowledgement has not come within %v", timeout))
 	default:
 		if now-l.began > stableTicks {

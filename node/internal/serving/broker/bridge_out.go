@@ -102,9 +102,13 @@ func (s *sender) forgetGoneLetters() {
 	s.letters = kept
 }
 
-// delivery returns nil if the window lacks that number.
 func (s *sender) delivery(number uint64) *machine.MQTTDelivery {
-	if rest := s.line.session.Window(number - 1); len(rest) > 0 && rest[0].Number == number {
+	return findDelivery(s.line.session, number)
+}
+
+// findDelivery returns nil if the window lacks that number.
+func findDelivery(s *machine.MQTTSession, number uint64) *machine.MQTTDelivery {
+	if rest := s.Window(number - 1); len(rest) > 0 && rest[0].Number == number {
 		return &rest[0]
 	}
 	return nil
@@ -330,6 +334,9 @@ func (s *sender) acknowledged(p *packet.Packet) {
 	s.flights = s.flights[1:]
 	if at == 0 {
 		s.progressAt = s.line.host.ticks
+	}
+	if r := &s.line.dialer.refusals; r.ignored.number == c.number {
+		r.ignored = streak{}
 	}
 	s.line.confirm(c.receipt)
 	s.wasRefused = p.Reason.Failed()

@@ -36,8 +36,21 @@ type refusals struct {
 	// The deliveries up to lastSuspect were in flight at the end of a line. They go alone once a second line has ended with one.
 	lastSuspect uint64
 	isSearching bool
-	struck      uint64 // the last delivery that was alone at the end of a line
-	strikes     int
+	struck      streak // the delivery that was alone at the end of a line
+	ignored     streak // the delivery whose acknowledgement was overdue
+}
+
+// streak counts the lines in a row that have ended at one delivery.
+type streak struct {
+	number uint64
+	lines  int
+}
+
+func (s *streak) note(number uint64) {
+	if s.number != number {
+		*s = streak{number: number}
+	}
+	s.lines++
 }
 
 // hold is a topic that the far side refuses.
@@ -209,13 +222,9 @@ func (s *sender) suspect(reason packet.Reason) {
 		}
 		return
 	}
-	if r.struck != first.number {
-		r.struck = first.number
-		r.strikes = 0
-	}
-	r.strikes++
+	r.struck.note(first.number)
 	s.line.dialer.failures = 0 // the other topics wait for the next line
-	if isExplicit || first.isProbe || r.strikes >= strikesBeforeBlame {
+	if isExplicit || first.isProbe || r.struck.lines >= strikesBeforeBlame {
 		s.refused(first, max(reason, packet.UnspecifiedError), hangsUp)
 	}
 }

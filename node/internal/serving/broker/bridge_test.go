@@ -502,3 +502,41 @@ func TestAWildcardOfABridgeReachesNoInboxAndNoSiteLink(t *testing.T) {
 	r.expectFar("up/a=1", "_REPLY/named=2")
 	expect(t, "the refused commands", r.lost(mqttlog.Unstorable), uint64(len(internal)))
 }
+
+func TestABridgeWhoseMessagesAreIgnoredIsNotHealthy(t *testing.T) {
+	r := newBridgeRig(t)
+	r.refuse("up", farbroker.Verdict{IsSilent: true})
+	r.publish("up/a=1")
+	r.run(2 * maxRedialTime)
+	r.expectProblem("has got no acknowledgement")
+	r.far.Judge = nil
+	r.run(maxRedialTime)
+	r.expectFar("up/a=1")
+	r.expectProblem("")
+}
+
+func TestABridgeForgetsARefusedChangeThatItNoLongerNeeds(t *testing.T) {
+	r := newBridgeRig(t)
+	r.run(time.Second)
+	r.far.RefusesFilter = true
+	r.settings.In = nil
+	r.reload()
+	r.run(time.Second)
+	r.expectProblem("cannot change its subscription")
+	r.far.HasSession = false
+	r.far.HangUp()
+	r.run(5 * time.Second)
+	r.expectProblem("")
+}
+
+func TestANodeStopsAtAnyStageOfItsBridge(t *testing.T) {
+	for ticks := range time.Duration(10) {
+		r := newBridgeRig(t)
+		r.publish("up/a=1")
+		r.far.Command(packet.Packet{Topic: "site/down/a"})
+		r.run(ticks * frontend.TickInterval)
+		r.broker.Stop()
+		r.run(5 * time.Second)
+		expect(t, "busy or connected", r.broker.Busy() || r.status().Connected, false)
+	}
+}

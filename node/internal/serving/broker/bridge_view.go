@@ -84,6 +84,8 @@ func (d *dialer) status() bridge.Status {
 		status := bridge.Status{Name: name, Reason: "its session is not stored yet"}
 		if b.Machine.Level() < feature.Bridges {
 			complain(&status, "keeps and sends nothing until the upgrade is finalized: run `holdfast upgrade --finalize`")
+		} else if b.leads {
+			status.DownSeconds = d.downSeconds()
 		}
 		return status
 	}
@@ -103,7 +105,7 @@ func (d *dialer) status() bridge.Status {
 		complain(&status, "waits, because the cluster was restored: unless this is a drill, run `holdfast bridges resume %s`", quoted(name))
 	default:
 		status.Reason = cmp.Or(d.reason, "it is dialling")
-		status.DownSeconds = int64((b.ticks - d.downSince) / ticksPerSecond)
+		status.DownSeconds = d.downSeconds()
 	}
 	if d.isDeclared && !s.Bridge.Equal(new(d.written())) {
 		complain(&status, "has other topics or another client ID than the leader's files: give all members the same files, "+
@@ -116,12 +118,18 @@ func (d *dialer) status() bridge.Status {
 	return status
 }
 
+func (d *dialer) downSeconds() int64 { return int64((d.broker.ticks - d.downSince) / ticksPerSecond) }
+
 func (d *dialer) describeRefusals(status *bridge.Status) {
 	r := &d.refusals
 	status.Held = r.held
 	if at := slices.IndexFunc(r.holds, func(h *hold) bool { return len(h.numbers) > 0 }); at >= 0 {
 		complain(status, "holds messages back (%d), because the far side refuses topics such as %.200q (%s): "+
 			"correct its policy or its quota, and they follow within a minute", r.held, shownTopic(r.holds[at].subject), r.holds[at].reason)
+	}
+	if r.ignored.lines >= strikesBeforeBlame && findDelivery(d.session(), r.ignored.number) != nil {
+		complain(status, "has got no acknowledgement for one message on %d connections: check the far side's policy and limits, "+
+			"and set max_messages_per_s, max_packet_kb or a longer ack_timeout", r.ignored.lines)
 	}
 	if r.held+status.DeadLetters >= d.broker.registry().MaxBridgeWindow() {
 		complain(status, "has no memory for more refused messages, so all topics wait: correct the far side, or discard the dead letters")
