@@ -151,7 +151,7 @@ func TestAnOperatorLooksAfterABridge(t *testing.T) {
 	s.awaitStatus("the bridge cloud is not connected")
 	s.device().Publishes(1, "sensors/a", "waits")
 	_, metrics, _ := servers.Fetch(s.MonitorURL()+"/metrics", servers.Timeout)
-	equal(t, "the metric", strings.Contains(string(metrics), `holdfast_bridge_connected{bridge="cloud"} 0`), true)
+	equal(t, "the metric", strings.Contains(string(metrics), `holdfast_bridge_connected{account="$G",bridge="cloud"} 0`), true)
 	equal(t, "the password is in the log", s.Log.Count(bridgePassword), 0)
 	s.write("")
 	expect(t, "reload"+file, exitFailed, "removing the bridge cloud drops its backlog")
