@@ -108,6 +108,9 @@ func (b *Broker) SetBridges(all []*bridge.Settings) {
 			continue
 		}
 		d.downSince = b.ticks
+		if old != nil && (old.line == nil || old.line.stage != lineUp) { // the edit may not help
+			d.downSince = old.downSince
+		}
 		d.isNew = old == nil
 		d.isEdited = old == nil || old.isEdited || !old.settings.Equal(&d.settings.BridgeDefinition)
 	}

@@ -51,8 +51,8 @@ type line struct {
 
 	// Each response confirms the bytes up to its request. That bounds what waits in the socket, also with QoS 0.
 	unsent             []byte
-	written, confirmed int
-	confirmedEarlier   [2]int // at the last two full seconds, the older first
+	written, confirmed int64
+	confirmedEarlier   [2]int64 // at the last two full seconds, the older first
 	pings              []receipt
 	lastPing           receipt
 
@@ -63,7 +63,7 @@ type line struct {
 
 // receipt is a packet that awaits its response.
 type receipt struct {
-	end    int    // line.written behind it
+	end    int64  // line.written behind it
 	sentAt uint64 // a tick
 }
 
@@ -204,9 +204,9 @@ func (l *line) receive(p *packet.Packet, size int) {
 }
 
 func (l *line) send(p *packet.Packet) receipt {
-	l.written -= len(l.unsent)
+	l.written -= int64(len(l.unsent))
 	l.unsent = packet.Append(l.unsent, l.settings.Version, p)
-	l.written += len(l.unsent)
+	l.written += int64(len(l.unsent))
 	return receipt{end: l.written, sentAt: l.host.ticks}
 }
 
@@ -218,9 +218,9 @@ func (l *line) confirm(r receipt) {
 
 // maxUnconfirmed follows what the line has carried in the last one to two seconds. So it fills a fast line, and a ping or an
 // acknowledgement waits only for seconds on a slow one.
-func (l *line) maxUnconfirmed() int {
+func (l *line) maxUnconfirmed() int64 {
 	const leastBytes = 32 << 10
-	return min(leastBytes+l.confirmed-l.confirmedEarlier[0], l.settings.InFlightBytes)
+	return min(leastBytes+l.confirmed-l.confirmedEarlier[0], int64(l.settings.InFlightBytes))
 }
 
 func (l *line) ping() {
@@ -316,7 +316,7 @@ func (l *line) tick() {
 			l.dialer.shortLines = 0
 		}
 		if now%ticksPerSecond == 0 {
-			l.confirmedEarlier = [2]int{l.confirmedEarlier[1], l.confirmed}
+			l.confirmedEarlier = [2]int64{l.confirmedEarlier[1], l.confirmed}
 		}
 		if now-l.lastPing.sentAt >= l.keepAlive {
 			l.ping()

@@ -138,7 +138,7 @@ func (s *sender) hasSpace() bool {
 // fits reports whether a packet stays within the bytes in flight. A larger one goes alone.
 func (s *sender) fits(size int) bool {
 	l := s.line
-	return l.written-l.confirmed+size <= l.maxUnconfirmed() || len(s.flights)+len(l.pings) == 0
+	return l.written-l.confirmed+int64(size) <= l.maxUnconfirmed() || len(s.flights)+len(l.pings) == 0
 }
 
 // next deals with one delivery, and reports whether there was one that need not wait.

@@ -540,3 +540,11 @@ func TestANodeStopsAtAnyStageOfItsBridge(t *testing.T) {
 		expect(t, "busy or connected", r.broker.Busy() || r.status().Connected, false)
 	}
 }
+
+func TestAnEditDoesNotHideTheOutageOfABridge(t *testing.T) {
+	r := newBridgeRig(t)
+	r.isDown = true
+	r.run(time.Minute)
+	r.reload()
+	expect(t, "a minute down", r.status().DownSeconds >= 60, true)
+}
