@@ -165,7 +165,14 @@ func (s *Stream) acceptPublished(message *Message, h *pubheader.Headers, p *comm
 		return seq
 	}
 	r := s.account.MQTT()
-	if r == nil || !s.FeedsSessions() || s.copying() || p.Kind == PrefaceMarker || s.account.Match(message.Subject) != s {
+	if r == nil || s.copying() || p.Kind == PrefaceMarker {
+		return seq
+	}
+	if !s.FeedsSessions() {
+		s.countUnqueued(r, message)
+		return seq
+	}
+	if s.account.Match(message.Subject) != s {
 		return seq
 	}
 	qos, fromDevice := natsmap.QoS(message.Header)
@@ -177,6 +184,20 @@ func (s *Stream) acceptPublished(message *Message, h *pubheader.Headers, p *comm
 		r.Offer(message.Subject, qos, onlyAbsent, mqtt.Place{Stream: s.incarnation, Seq: seq}, stored.Location)
 	}
 	return seq
+}
+
+// countUnqueued tells the bridges of a message that their backlogs lack. A device's message has a copy for the queues.
+func (s *Stream) countUnqueued(r *mqtt.Registry, message *Message) {
+	if len(r.Bridges()) == 0 {
+		return
+	}
+	switch _, fromDevice := natsmap.QoS(message.Header); {
+	case fromDevice:
+	case s.config.SubjectTransform != nil: // the log lacks the subject under which it was published
+		r.CountUnqueued(s.config.Subjects)
+	case s.account.Match(message.Subject) == s:
+		r.CountUnqueued([]string{string(message.Subject)})
+	}
 }
 
 // OwesSessions reports whether connected MQTT sessions wait for the stream to store a message, although NATS has brought it to

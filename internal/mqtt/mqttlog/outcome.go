@@ -70,8 +70,9 @@ const (
 	// These need feature.Bridges.
 	Unstorable     // a bridge has acknowledged an incoming message that can never be stored
 	ClientRejected // the client's PUBACK or PUBREC had a failure
+	Unqueued       // its stream cannot keep the message for a bridge, so it has crossed at most with QoS 0
 
-	lastCause = ClientRejected
+	lastCause = Unqueued
 )
 
 var causeNames = [...]string{
@@ -81,7 +82,7 @@ var causeNames = [...]string{
 	Withdrawn: "replaced_or_deleted", OtherUser: "other_user", NoTopic: "invalid_topic", BadPacket: "invalid_packet",
 	UnstoredWill: "unstored_will", NoLeader: "no_leader",
 	SessionExpired: "session_expired", RemovedFilter: "other_user_unsubscribed", SessionLimit: "session_limit",
-	Unstorable: "unstorable", ClientRejected: "rejected_by_client",
+	Unstorable: "unstorable", ClientRejected: "rejected_by_client", Unqueued: "not_queued",
 }
 
 // String returns the name that operators see.

@@ -2,6 +2,8 @@ package packet
 
 import (
 	"bytes"
+	"slices"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 )
@@ -44,10 +46,37 @@ func isName(text []byte) bool {
 		}
 		r, size := utf8.DecodeRune(text[i:])
 		i += size
-		nonCharacter := 0xfdd0 <= r && r <= 0xfdef || r&0xfffe == 0xfffe
-		if nonCharacter || unicode.IsControl(r) {
+		if isDisallowed(r) {
 			return false
 		}
 	}
 	return len(text) <= MaxStringBytes && utf8.Valid(text)
+}
+
+func isDisallowed(r rune) bool {
+	isNonCharacter := 0xfdd0 <= r && r <= 0xfdef || r&0xfffe == 0xfffe
+	return isNonCharacter || unicode.IsControl(r)
+}
+
+// WithoutControls returns properties whose texts have a space for each character at which a receiver may hang up. p may be nil.
+func WithoutControls(p *Properties) *Properties {
+	if p == nil {
+		return nil
+	}
+	toSpace := func(r rune) rune {
+		if isDisallowed(r) {
+			return ' '
+		}
+		return r
+	}
+	clean := *p
+	if p.ContentType != nil {
+		clean.ContentType = new(strings.Map(toSpace, *p.ContentType))
+	}
+	clean.User = slices.Clone(p.User)
+	for i, u := range p.User {
+		clean.User[i].Name = strings.Map(toSpace, u.Name)
+		clean.User[i].Value = strings.Map(toSpace, u.Value)
+	}
+	return &clean
 }

@@ -40,6 +40,7 @@ type Broker struct {
 	Limits
 	Judge         func(*packet.Packet) Verdict // may be nil
 	RefusesFilter bool
+	Retained      map[string][]packet.Packet // follow the SUBACK of each filter
 
 	Logins     []packet.Login
 	Got        []packet.Packet // the accepted messages
@@ -145,6 +146,9 @@ func (c *Conn) take(p *packet.Packet, size int, now time.Duration) {
 			b.Filters = append(b.Filters, p.Filters[0].Filter)
 		}
 		c.send(&response)
+		for _, retained := range b.Retained[p.Filters[0].Filter] {
+			b.Command(retained)
+		}
 	}
 }
 

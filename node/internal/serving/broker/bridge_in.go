@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"hash/crc32"
 	"math"
 	"slices"
@@ -37,14 +38,16 @@ type inbound struct {
 
 type incoming struct {
 	packet.Packet
-	bytes int
+	bytes    int
+	isReplay bool // the far side has sent this retained message for a subscription of a new session
 }
 
 func (in *inbound) take(p *packet.Packet, size int) {
 	isFull := in.hasOverflowed || in.bytes > maxLiveBytes
 	switch {
 	case !isFull:
-		in.waiting = append(in.waiting, incoming{Packet: *p, bytes: size + messageOverhead})
+		isReplay := p.Retain && in.line.subscriber.awaitsReplay()
+		in.waiting = append(in.waiting, incoming{Packet: *p, bytes: size + messageOverhead, isReplay: isReplay})
 		in.bytes += size + messageOverhead
 	case p.QoS == 0 || in.line.settings.CleanSession:
 		in.line.host.report(mqttlog.Reported{ClientID: in.line.dialer.clientID, Cause: mqttlog.Overload, Detail: p.Topic, Messages: 1})
@@ -75,7 +78,7 @@ func (in *inbound) pump() {
 			in.conn.state = open
 		}
 		in.passed++
-		in.publish(in.waiting[in.passed-1].Packet)
+		in.publish(in.waiting[in.passed-1])
 	}
 }
 
@@ -107,8 +110,8 @@ func (in *inbound) stored() {
 }
 
 // publish logs a message with QoS 0 too, so that it keeps its place among the others.
-func (in *inbound) publish(p packet.Packet) {
-	h, c := in.line.host, in.conn
+func (in *inbound) publish(next incoming) {
+	h, c, p := in.line.host, in.conn, next.Packet
 	h.publishes++
 	p.QoS = min(p.QoS, 1)
 	m, cause, detail := in.translate(&p)
@@ -117,8 +120,30 @@ func (in *inbound) publish(p packet.Packet) {
 		h.push(c, request{response: packet.PubAck, done: true})
 		return
 	}
+	if own := in.ownValue(next, m.Subject); own != nil {
+		if !bytes.Equal(own.payload, m.Payload) {
+			h.count(c, mqttlog.Withdrawn, p.Topic)
+		}
+		h.push(c, request{response: packet.PubAck, done: true})
+		return
+	}
 	h.logPublish(c, &p, m)
 	h.push(c, request{response: packet.PubAck, publish: publishRequest{message: m}})
+}
+
+// ownValue returns the site's retained message to which a replayed one has to yield, or nil. A new session gets all of the
+// site's values. So the two sides would otherwise swap theirs, and the site would go back to a value that it has sent earlier.
+func (in *inbound) ownValue(p incoming, subject string) *message {
+	l, h := in.line, in.line.host
+	if !p.isReplay || !l.retains {
+		return nil
+	}
+	_, route := bridge.Map(l.session.Bridge.Out, "", subject)
+	own, _ := h.store.read(place{h.registry().RetainedStream, h.registry().RetainedOf(subject)})
+	if route == nil || own == nil || natsmap.HasBridge(own.header, l.dialer.mark(), subject) {
+		return nil
+	}
+	return own
 }
 
 // translate returns nil for a message that can never be stored.
@@ -177,6 +202,9 @@ type farSubscriber struct {
 	far       mqttlog.FarSession // as the log has it, or is about to
 	inherited []mqttlog.Route    // the filters at the CONNACK
 	isSettled bool
+	// mayEcho says that the session is new, and subscribes to topics that the bridge also sends.
+	mayEcho   bool
+	replayEnd receipt // of the ping behind the last SUBACK of such a session
 
 	id      uint16 // of the request in flight, or 0
 	route   mqttlog.Route
@@ -194,6 +222,7 @@ func (f *farSubscriber) begin(connAck *packet.Packet) {
 	if !connAck.SessionPresent && len(old.Filters) > 0 && !l.settings.CleanSession {
 		l.host.Logger.Warn("the far side has lost the session of an MQTT bridge, with any messages for this site", "bridge", l.settings.Name)
 	}
+	f.mayEcho = !connAck.SessionPresent && bridge.MayEcho(&l.session.Bridge.BridgeDefinition)
 	f.inherited = old.Filters
 	f.far = mqttlog.FarSession{Address: l.address}
 	if connAck.SessionPresent {
@@ -206,6 +235,12 @@ func (f *farSubscriber) begin(connAck *packet.Packet) {
 	}
 	f.note()
 	f.proceed()
+}
+
+// awaitsReplay reports whether the far side is sending the retained messages for a subscription that may echo. Live messages
+// have the same flag, so only their place tells them apart.
+func (f *farSubscriber) awaitsReplay() bool {
+	return f.mayEcho && (f.id != 0 || f.line.confirmed < f.replayEnd.end)
 }
 
 func (f *farSubscriber) note() {
@@ -269,6 +304,10 @@ func (f *farSubscriber) answered(p *packet.Packet) {
 	f.far.Filters = slices.DeleteFunc(f.far.Filters, func(r mqttlog.Route) bool { return r.Pattern == f.route.Pattern })
 	if p.Type == packet.SubAck {
 		f.far.Filters = append(f.far.Filters, f.route)
+	}
+	if f.mayEcho {
+		f.line.ping()
+		f.replayEnd = f.line.lastPing
 	}
 	f.note()
 	f.proceed()

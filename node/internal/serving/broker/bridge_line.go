@@ -289,6 +289,9 @@ func (l *line) pump() {
 		l.greet()
 	case l.stage != lineUp:
 	case l.sender.conn.state >= ending:
+		if l.hasWorked { // the end comes from this side, as with `bridges resend`
+			l.dialer.shortLines = 0
+		}
 		l.hangUp(l.sender.conn.farewell.Text)
 	default:
 		l.receiver.pump()

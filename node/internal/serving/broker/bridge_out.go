@@ -259,6 +259,7 @@ func (s *sender) render(out *outgoing, properties *packet.Properties) (p packet.
 	p, verdict := l.host.render(s.conn, out, properties)
 	p.Payload = m.payload // the death of a Sparkplug node keeps its time, however late it crosses
 	p.Retain = p.Retain && l.retains
+	p.Properties = packet.WithoutControls(p.Properties)
 	if verdict == sendable {
 		var route *mqttlog.Route
 		p.Topic, route = bridge.Map(l.session.Bridge.Out, m.topic, m.subject)

@@ -548,3 +548,19 @@ func TestAnEditDoesNotHideTheOutageOfABridge(t *testing.T) {
 	r.reload()
 	expect(t, "a minute down", r.status().DownSeconds >= 60, true)
 }
+
+func TestANewSessionAtTheFarSideBringsNoOldValueOfTheSiteBack(t *testing.T) {
+	r := newBridgeRig(t)
+	far := func(topic, payload string) packet.Packet {
+		return withRetain(publishPacket("site/both/"+topic, payload, 1, nil))
+	}
+	r.far.Retained = map[string][]packet.Packet{"site/both/#": {far("own", "old"), far("theirs", "x")}}
+	r.sensor.send(withRetain(publishPacket("both/own", "new", 1, nil)))
+	r.run(2 * time.Second)
+	r.expectFar("both/own=new")
+	expect(t, "the site's values", r.retainedAt("both/#"), "both/own=new retained, both/theirs=x retained")
+
+	r.far.Command(far("own", "later"))
+	r.run(time.Second)
+	expect(t, "the value after a live message", r.retainedAt("both/own"), "both/own=later retained")
+}

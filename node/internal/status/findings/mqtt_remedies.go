@@ -17,6 +17,9 @@ const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the tab
 // mqttRemedies has the remedy for each cause. It gets the client with the largest count.
 var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.FullQueue: func(m *MQTT, l *MQTTLoss) string {
+		if _, isBridge := mqttlog.BridgeName(l.Client); isBridge {
+			return "mend the bridge as `holdfast bridges` says, raise max_queued_mb in the table [mqtt], or give the members more memory"
+		}
 		return "keep the client connected and let it acknowledge faster, or " + raiseQueueLimits + m.howToDeleteLoser(l)
 	},
 	mqttlog.Removed: func(m *MQTT, l *MQTTLoss) string {
@@ -32,6 +35,8 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	},
 	mqttlog.Unstorable: always("let the far side of the bridge send only its topics, or raise max_payload or the stream's limit; " +
 		"`holdfast losses` names the last message"),
+	mqttlog.Unqueued: always("these messages of NATS programs have crossed the bridge only while its line was up; let a stream with " +
+		"the retention limits and no subject transform store them, or give their topics QoS 0 in the bridge"),
 	mqttlog.ClientRejected: always("correct the quota or the policy of the client, whose last reason `holdfast losses` names; " +
 		"MQTT forbids sending such a message again"),
 	mqttlog.NoTopic:  always("let the publishers use subjects without +, # or control characters, which no MQTT topic may have"),

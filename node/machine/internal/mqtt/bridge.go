@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/topictree"
 	"holdfast/protocol"
 )
 
@@ -170,6 +172,21 @@ func (r *Registry) replayForBridge(s *Session, retained []mqttlog.Retained) {
 		m := r.hold(Place{r.RetainedStream, one.Seq})
 		if !slices.Contains(m.holders, &s.queue) {
 			s.push(Delivery{QoS: 1, Retain: true}, m)
+		}
+	}
+}
+
+// CountUnqueued counts a message of a stream that feeds no session, for each bridge that should keep it. The message was
+// published on one of the subjects, which may have wildcards. A connected bridge counts it too, because its line may be dead.
+func (r *Registry) CountUnqueued(subjects []string) {
+	shouldKeep := func(route mqttlog.Route) bool {
+		return route.QoS > 0 && slices.ContainsFunc(subjects, func(subject string) bool {
+			return topictree.Overlap(route.Pattern, subject) && !(natsmap.IsWild(route.Pattern) && natsmap.IsHidden(subject))
+		})
+	}
+	for _, s := range r.bridges {
+		if slices.ContainsFunc(s.Bridge.Out, shouldKeep) {
+			s.countLoss(mqttlog.Unqueued)
 		}
 	}
 }
