@@ -104,7 +104,9 @@ func (m *mosquittoMigration) run(cmd *cobra.Command, isDryRun bool) error {
 	ctx, stop := untilSignal(cmd.Context())
 	defer stop()
 	send := func(monitor string) error { return m.send(ctx, cmd.OutOrStdout(), monitor, content) }
-	cfg.NATS.Listen, cfg.Monitor.Listen = "", "" // a node with only the same ports is not the target
+	if m.file() != "" || m.overrides.Store != "" { // otherwise the target is the node that `status` finds
+		cfg.NATS.Listen, cfg.Monitor.Listen = "", "" // a node with only the same ports is not the target
+	}
 	if monitor, isRunning := cfg.RunningMonitor(); isRunning {
 		return send(monitor)
 	}

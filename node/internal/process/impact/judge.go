@@ -125,7 +125,7 @@ func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Har
 	}
 	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToSubjects(), c.harmsToQueues(), c.harmsToSessions(), c.harmsToBridges(),
 		c.harmsOfFiles(), c.harmsOfListeners(), c.harmsToClients(), c.harmsWithoutBroker(), c.harmsToStreaming(),
-		c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
+		c.harmsOfOpening(), c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
 }
 
 // Allow notes the consent to harms. It holds until a reload succeeds.

@@ -137,3 +137,14 @@ func (c *comparison) harmsWithoutBroker() []forecast.Harm {
 func (p *Proposal) needsBroker() bool {
 	return len(p.MosquittoFiles) > 0 || p.Entrances.Ports[natsembed.PlainMQTTPort].Number != 0
 }
+
+// harmsOfOpening stops the edit that removes mqtt.include while only that keeps anonymous clients from the devices' data.
+func (c *comparison) harmsOfOpening() []forecast.Harm {
+	_, wasOpen := c.applied.Entrances.Logins[""]
+	_, isOpen := c.next.Entrances.Logins[""]
+	if wasOpen || !isOpen || len(c.applied.MosquittoFiles) == 0 || len(c.next.MosquittoFiles) > 0 {
+		return nil
+	}
+	const text = "without mqtt.include, NATS and HTTP admit everybody, also to the messages that its ACL protects; add a user first"
+	return []forecast.Harm{c.harm(forecast.CutsOffClients, text)}
+}

@@ -53,7 +53,8 @@ type importer struct {
 func (b *Broker) Import(plan *ImportPlan, done func(error)) error {
 	switch {
 	case b.Machine.Level() < feature.ImportedSessions:
-		return errors.New("the cluster's upgrade is not finalized; run `holdfast upgrade --finalize`")
+		return errors.New("the cluster's upgrade is not finalized; " +
+			"start the node without Mosquitto's files, run `holdfast upgrade --finalize`, and import again")
 	case !b.leads:
 		return fmt.Errorf("only the leader imports; run the command on the machine of member %s", b.Node.Leader())
 	case b.needLeader().isImporting() || b.registry().GatewayStage() != mqttlog.StageIdle:
