@@ -35,6 +35,8 @@ type dialer struct {
 	broker   *Broker
 	settings *bridge.Settings
 	clientID string // of its session
+	// lastRemoteID outlasts the deletion of that session, because the far side may keep commands under it.
+	lastRemoteID string
 	// isEdited says that a reload has changed the topics or the ID, and that the log may lack this. isNew says that it has added the bridge.
 	isEdited, isNew bool
 
@@ -190,7 +192,7 @@ func (d *dialer) written() mqttlog.BridgeDefinition {
 	}
 	// Every broker takes 23 letters and digits (MQTT-3.1.3-5).
 	random := fmt.Sprintf("holdfast%015x", (d.broker.Host^uint64(d.mark()))>>4)
-	written.RemoteID = cmp.Or(written.RemoteID, d.settings.FirstID, random)
+	written.RemoteID = cmp.Or(written.RemoteID, d.lastRemoteID, d.settings.FirstID, random)
 	return written
 }
 
@@ -207,6 +209,9 @@ func (d *dialer) awaitsOperator() bool {
 
 func (d *dialer) tick() {
 	b, s := d.broker, d.session()
+	if s != nil {
+		d.lastRemoteID = s.Bridge.RemoteID
+	}
 	if d.isEdited && s != nil && s.Bridge.Equal(new(d.written())) {
 		d.isEdited = false
 	}

@@ -122,7 +122,7 @@ func (in *inbound) publish(next incoming) {
 	}
 	if own := in.ownValue(next, m.Subject); own != nil {
 		if !bytes.Equal(own.payload, m.Payload) {
-			h.count(c, mqttlog.Withdrawn, p.Topic)
+			h.count(c, mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
 		}
 		h.push(c, request{response: packet.PubAck, done: true})
 		return
@@ -140,10 +140,28 @@ func (in *inbound) ownValue(p incoming, subject string) *message {
 	}
 	_, route := bridge.Map(l.session.Bridge.Out, "", subject)
 	own, _ := h.store.read(place{h.registry().RetainedStream, h.registry().RetainedOf(subject)})
+	if own == nil {
+		own = in.queuedRemoval(subject)
+	}
 	if route == nil || own == nil || natsmap.HasBridge(own.header, l.dialer.mark(), subject) {
 		return nil
 	}
 	return own
+}
+
+// queuedRemoval returns the last queued message of a subject if that removes its retained message, or nil.
+func (in *inbound) queuedRemoval(subject string) *message {
+	h := in.line.host
+	if !h.registry().IsOpen() {
+		return nil
+	}
+	queue := h.registry().QueueStream
+	last, _ := h.Machine.StreamOf(queue).LastOfLiteral(subject)
+	m, _ := h.store.read(place{queue, last.Seq})
+	if m == nil || len(m.payload) > 0 || !natsmap.IsRetained(m.header) {
+		return nil
+	}
+	return m
 }
 
 // translate returns nil for a message that can never be stored.
