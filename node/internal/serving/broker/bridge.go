@@ -54,6 +54,7 @@ type dialState struct {
 	shortLines        int
 	dialAt, downSince uint64 // ticks
 	reason            string // why the last attempt has ended
+	mayEcho           bool   // a new session at the far side may still replay messages of this site
 	isPublic          bool   // the far side has refused try_private
 
 	refusals       refusals
@@ -112,6 +113,9 @@ func (b *Broker) SetBridges(all []*bridge.Settings) {
 		d.downSince = b.ticks
 		if old != nil && (old.line == nil || old.line.stage != lineUp) { // the edit may not help
 			d.downSince = old.downSince
+		}
+		if old != nil {
+			d.lastRemoteID = old.lastRemoteID
 		}
 		d.isNew = old == nil
 		d.isEdited = old == nil || old.isEdited || !old.settings.Equal(&d.settings.BridgeDefinition)

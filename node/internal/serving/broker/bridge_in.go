@@ -48,6 +48,9 @@ func (in *inbound) take(p *packet.Packet, size int) {
 	case !isFull:
 		isReplay := p.Retain && in.line.subscriber.awaitsReplay()
 		in.waiting = append(in.waiting, incoming{Packet: *p, bytes: size + messageOverhead, isReplay: isReplay})
+		if isReplay {
+			in.line.subscriber.unacknowledged++
+		}
 		in.bytes += size + messageOverhead
 	case p.QoS == 0 || in.line.settings.CleanSession:
 		in.line.host.report(mqttlog.Reported{ClientID: in.line.dialer.clientID, Cause: mqttlog.Overload, Detail: p.Topic, Messages: 1})
@@ -99,6 +102,9 @@ func (in *inbound) stored() {
 	if p := &in.waiting[0]; p.QoS > 0 {
 		in.line.send(&packet.Packet{Type: responseTo[p.QoS], ID: p.ID})
 	}
+	if in.waiting[0].isReplay {
+		in.line.subscriber.acknowledged()
+	}
 	in.bytes -= in.waiting[0].bytes
 	in.waiting[0] = incoming{}
 	in.waiting = in.waiting[1:]
@@ -129,39 +135,6 @@ func (in *inbound) publish(next incoming) {
 	}
 	h.logPublish(c, &p, m)
 	h.push(c, request{response: packet.PubAck, publish: publishRequest{message: m}})
-}
-
-// ownValue returns the site's retained message to which a replayed one has to yield, or nil. A new session gets all of the
-// site's values. So the two sides would otherwise swap theirs, and the site would go back to a value that it has sent earlier.
-func (in *inbound) ownValue(p incoming, subject string) *message {
-	l, h := in.line, in.line.host
-	if !p.isReplay || !l.retains {
-		return nil
-	}
-	_, route := bridge.Map(l.session.Bridge.Out, "", subject)
-	own, _ := h.store.read(place{h.registry().RetainedStream, h.registry().RetainedOf(subject)})
-	if own == nil {
-		own = in.queuedRemoval(subject)
-	}
-	if route == nil || own == nil || natsmap.HasBridge(own.header, l.dialer.mark(), subject) {
-		return nil
-	}
-	return own
-}
-
-// queuedRemoval returns the last queued message of a subject if that removes its retained message, or nil.
-func (in *inbound) queuedRemoval(subject string) *message {
-	h := in.line.host
-	if !h.registry().IsOpen() {
-		return nil
-	}
-	queue := h.registry().QueueStream
-	last, _ := h.Machine.StreamOf(queue).LastOfLiteral(subject)
-	m, _ := h.store.read(place{queue, last.Seq})
-	if m == nil || len(m.payload) > 0 || !natsmap.IsRetained(m.header) {
-		return nil
-	}
-	return m
 }
 
 // translate returns nil for a message that can never be stored.
@@ -220,9 +193,7 @@ type farSubscriber struct {
 	far       mqttlog.FarSession // as the log has it, or is about to
 	inherited []mqttlog.Route    // the filters at the CONNACK
 	isSettled bool
-	// mayEcho says that the session is new, and subscribes to topics that the bridge also sends.
-	mayEcho   bool
-	replayEnd receipt // of the ping behind the last SUBACK of such a session
+	farReplay
 
 	id      uint16 // of the request in flight, or 0
 	route   mqttlog.Route
@@ -240,7 +211,7 @@ func (f *farSubscriber) begin(connAck *packet.Packet) {
 	if !connAck.SessionPresent && len(old.Filters) > 0 && !l.settings.CleanSession {
 		l.host.Logger.Warn("the far side has lost the session of an MQTT bridge, with any messages for this site", "bridge", l.settings.Name)
 	}
-	f.mayEcho = !connAck.SessionPresent && bridge.MayEcho(&l.session.Bridge.BridgeDefinition)
+	f.beginReplay(connAck)
 	f.inherited = old.Filters
 	f.far = mqttlog.FarSession{Address: l.address}
 	if connAck.SessionPresent {
@@ -255,12 +226,6 @@ func (f *farSubscriber) begin(connAck *packet.Packet) {
 	f.proceed()
 }
 
-// awaitsReplay reports whether the far side is sending the retained messages for a subscription that may echo. Live messages
-// have the same flag, so only their place tells them apart.
-func (f *farSubscriber) awaitsReplay() bool {
-	return f.mayEcho && (f.id != 0 || f.line.confirmed < f.replayEnd.end)
-}
-
 func (f *farSubscriber) note() {
 	f.line.dialer.write(mqttlog.BridgeStep{Action: mqttlog.NoteFarSession, Far: f.far})
 }
@@ -273,6 +238,9 @@ func (f *farSubscriber) tick() {
 	}
 	if f.id == 0 && !f.isSettled {
 		f.proceed()
+	}
+	if f.isSettled && !f.awaitsReplay() {
+		f.line.dialer.mayEcho = false
 	}
 }
 
@@ -323,10 +291,7 @@ func (f *farSubscriber) answered(p *packet.Packet) {
 	if p.Type == packet.SubAck {
 		f.far.Filters = append(f.far.Filters, f.route)
 	}
-	if f.mayEcho {
-		f.line.ping()
-		f.replayEnd = f.line.lastPing
-	}
+	f.extendReplay()
 	f.note()
 	f.proceed()
 }

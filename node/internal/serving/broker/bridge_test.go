@@ -558,7 +558,12 @@ func TestANewSessionAtTheFarSideBringsNoOldValueOfTheSiteBack(t *testing.T) {
 	r.settings.In = r.settings.In[1:] // so that this SUBSCRIBE precedes the backlog
 	r.reload()
 	r.sensor.send(withRetain(publishPacket("both/own", "new", 1, nil)), withRetain(publishPacket("both/gone", "", 1, nil)))
-	r.run(2 * time.Second)
+	for r.far.Subscribes == 0 {
+		r.run(frontend.TickInterval)
+	}
+	r.wire.down = nil // the line ends before the replay has arrived
+	r.far.HangUp()
+	r.run(5 * time.Second)
 	r.expectFar("both/own=new", "both/gone=")
 	expect(t, "the site's values", r.retainedAt("both/#"), "both/own=new retained, both/theirs=x retained")
 

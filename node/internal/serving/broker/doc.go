@@ -63,6 +63,7 @@
 //	bridge_out.go       sends the session's window
 //	bridge_refusals.go  held topics and dead letters
 //	bridge_in.go        subscribes at the far side, and stores its messages
+//	bridge_replay.go    a new session at the far side brings no old value back
 //	bridge_view.go      the status, and the operator's orders
 //
 // # What writes nothing

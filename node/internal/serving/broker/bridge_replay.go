@@ -1,0 +1,82 @@
+package broker
+
+import (
+	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+)
+
+// The far side responds to the subscriptions of a new session with its retained messages, also with those that the site has sent
+// earlier. Live messages have the same flag, so only their place tells them apart. The replay has ended once a ping behind
+// the SUBACK, and behind the acknowledgements of all replayed messages, has come back.
+
+// farReplay is a line's state for that.
+type farReplay struct {
+	unacknowledged int
+	replayEnd      receipt // of that ping
+}
+
+func (f *farSubscriber) beginReplay(connAck *packet.Packet) {
+	if !connAck.SessionPresent {
+		f.line.dialer.mayEcho = bridge.MayEcho(&f.line.session.Bridge.BridgeDefinition)
+	}
+	f.extendReplay() // the last line may have ended within the replay
+}
+
+func (f *farSubscriber) extendReplay() {
+	if f.line.dialer.mayEcho {
+		f.line.ping()
+		f.replayEnd = f.line.lastPing
+	}
+}
+
+// acknowledged follows the response to a replayed message, for which further ones may have waited.
+func (f *farSubscriber) acknowledged() {
+	f.unacknowledged--
+	if f.unacknowledged == 0 && f.mayGoOn() {
+		f.extendReplay()
+	}
+}
+
+// mayGoOn bounds the replay, because a steady flow of live messages would extend it for ever.
+func (f *farSubscriber) mayGoOn() bool {
+	return f.line.host.ticks-f.line.began < ticksOf(f.line.settings.AckTimeout)
+}
+
+func (f *farSubscriber) awaitsReplay() bool {
+	isOpen := f.id != 0 || f.line.confirmed < f.replayEnd.end || (f.unacknowledged > 0 && f.mayGoOn())
+	return f.line.dialer.mayEcho && isOpen
+}
+
+// ownValue returns the site's retained message to which a replayed one has to yield, or nil. A new session gets all of the
+// site's values. So the two sides would otherwise swap theirs, and the site would go back to a value that it has sent earlier.
+func (in *inbound) ownValue(p incoming, subject string) *message {
+	l, h := in.line, in.line.host
+	if !p.isReplay || !l.retains {
+		return nil
+	}
+	_, route := bridge.Map(l.session.Bridge.Out, "", subject)
+	own, _ := h.store.read(place{h.registry().RetainedStream, h.registry().RetainedOf(subject)})
+	if own == nil {
+		own = in.queuedRemoval(subject)
+	}
+	if route == nil || own == nil || natsmap.HasBridge(own.header, l.dialer.mark(), subject) {
+		return nil
+	}
+	return own
+}
+
+// queuedRemoval returns the last queued message of a subject if that removes its retained message, or nil.
+func (in *inbound) queuedRemoval(subject string) *message {
+	h := in.line.host
+	if !h.registry().IsOpen() {
+		return nil
+	}
+	queue := h.registry().QueueStream
+	last, _ := h.Machine.StreamOf(queue).LastOfLiteral(subject)
+	m, _ := h.store.read(place{queue, last.Seq})
+	if m == nil || len(m.payload) > 0 || !natsmap.IsRetained(m.header) {
+		return nil
+	}
+	return m
+}
