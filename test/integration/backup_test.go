@@ -239,7 +239,9 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 	files = append(files, fresh, fresh+".dir", fresh+".archive")
 	for _, file := range append(files, asDeploySends(t, fresh)...) {
 		t.Run(filepath.Base(file), func(t *testing.T) {
-			t.Parallel()
+			if !strings.HasSuffix(file, ".archive.sent") { // its messages age from the sending on, so it must not wait for a turn
+				t.Parallel()
+			}
 			c := newCluster(t, 1).configureAll(t, "", streaming)
 			n := c.nodes[0]
 			var mqtt string
