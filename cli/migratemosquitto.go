@@ -79,6 +79,9 @@ func (m *mosquittoMigration) run(cmd *cobra.Command, isDryRun bool) error {
 		return err
 	}
 	content, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) { // a relative path starts in the directory in which Mosquitto ran
+		return fmt.Errorf("nothing was imported: %w; name both files, with `--from-mosquitto DATABASE --mosquitto FILE`", err)
+	}
 	if err != nil {
 		return fmt.Errorf("nothing was imported: %w", err)
 	}

@@ -24,7 +24,7 @@ type Rules struct {
 	Limits    conf.Limits
 	// Warnings are about lines that admit nobody, here and in Mosquitto.
 	Warnings []conf.Problem
-	// Digest covers the passwords and the ACLs. It is "" without such files.
+	// Digest covers the passwords, the ACLs, and whom each listener admits without a password.
 	Digest string
 }
 
@@ -64,6 +64,9 @@ func Load(c *conf.Config) (*Rules, []conf.Problem) {
 	if len(ld.problems) > 0 {
 		return nil, ld.problems
 	}
+	for _, l := range c.Listeners {
+		ld.addToDigest(fmt.Append(nil, l.AllowsAnonymous, l.TLS.RequiresCertificate))
+	}
 	return &ld.rules, nil
 }
 
@@ -83,10 +86,14 @@ func loadOnce[T any](ld *loader, loaded map[string]T, line conf.Line, parse func
 	file := line.Paths[0]
 	if _, isLoaded := loaded[file]; !isLoaded {
 		content := ld.read(line)
-		ld.rules.Digest = fmt.Sprintf("%x", sha256.Sum256(slices.Concat([]byte(ld.rules.Digest), content)))
+		ld.addToDigest(content)
 		loaded[file] = parse(file, content)
 	}
 	return loaded[file]
+}
+
+func (ld *loader) addToDigest(content []byte) {
+	ld.rules.Digest = fmt.Sprintf("%x", sha256.Sum256(slices.Concat([]byte(ld.rules.Digest), content)))
 }
 
 // maxProblems bounds the report about a file of the wrong kind.

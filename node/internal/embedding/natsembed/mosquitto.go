@@ -181,9 +181,7 @@ func withMosquitto(ofServer *InForce, files *mqttport.Files) *InForce {
 		return ofServer
 	}
 	all := *ofServer
-	if files.Digest != "" {
-		all.Accounts.Full = digest([]any{all.Accounts.Full, files.Digest})
-	}
+	all.Accounts.Full = digest([]any{all.Accounts.Full, files.Digest})
 	all.Certificates = maps.Clone(all.Certificates)
 	note := func(key string, end time.Time) {
 		if known, has := all.Certificates[key]; !end.IsZero() && (!has || end.Before(known)) {
