@@ -56,7 +56,11 @@ func (p *parser) take(l Line) {
 	default:
 		isKnown := p.takeGeneralKey(l) || p.takeLimit(l) || p.takeListenerKey(l) || p.takeTLSKey(l) || p.takeSecurityKey(l) || p.takePluginKey(l)
 		if !isKnown {
-			p.refuse(l, "the key %.40q is unknown; correct or remove it", l.Key)
+			key, _, hasEquals := strings.Cut(l.Key, "=") // a password may follow
+			if hasEquals {
+				key += "="
+			}
+			p.refuse(l, "the key %.40q is unknown; correct or remove it", key)
 		}
 	}
 }

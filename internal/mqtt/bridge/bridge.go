@@ -3,6 +3,8 @@
 package bridge
 
 import (
+	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"time"
@@ -39,6 +41,11 @@ type Settings struct {
 	Digest [32]byte
 	// Dial returns at once. Its events must reach report on the broker's goroutine, in order, and never during a call of the broker.
 	Dial func(address string, report func(Event)) Socket
+}
+
+// Checksum covers which messages go where. It leaves out the secrets, because the status shows it.
+func (s *Settings) Checksum() uint32 {
+	return crc32.ChecksumIEEE(fmt.Append(s.BridgeDefinition.Append(nil), s.Addresses, s.User))
 }
 
 // Defaults returns the settings of a bridge that has only a name.

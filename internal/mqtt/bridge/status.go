@@ -14,6 +14,8 @@ type Status struct {
 	ClientID  string `json:"client_id,omitempty"`
 	Address   string `json:"address,omitempty"`
 	Connected bool   `json:"connected"`
+	// Checksum is that of the leader's settings, or 0 if its files lack the bridge.
+	Checksum uint32 `json:"checksum,omitempty"`
 	// Reason says why it is not connected. DownSeconds counts from this leader's last connection, or from its election.
 	Reason      string `json:"reason,omitempty"`
 	DownSeconds int64  `json:"down_seconds,omitempty"`

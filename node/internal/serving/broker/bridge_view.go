@@ -20,7 +20,9 @@ import (
 // BridgeStatus describes the bridges of the settings and those of the log, without their account. Only a leader knows of their lines.
 func (b *Broker) BridgeStatus() (all []bridge.Status) {
 	for _, d := range b.dialers {
-		all = append(all, d.status())
+		status := d.status()
+		status.Checksum = d.settings.Checksum()
+		all = append(all, status)
 	}
 	for _, s := range b.registry().Bridges() {
 		if name, _ := mqttlog.BridgeName(s.ClientID); b.dialerOf(name) == nil {

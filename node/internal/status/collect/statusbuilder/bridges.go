@@ -57,11 +57,21 @@ func (o *Observer) describeBridges(s *nodestatus.Status) {
 			nodestatus.AddWarnings(s, health.Bridge, "the bridge "+b.Name+" stops if this node leads, whose files lack it: "+sameFiles)
 		}
 	}
-	for _, own := range o.bridges {
-		if s.Leader != s.Name && !slices.ContainsFunc(s.Bridges, func(b bridge.Status) bool { return b.Name == own.Name }) {
-			nodestatus.AddWarnings(s, health.Bridge, "the bridge "+own.Name+" keeps nothing, because the leader lacks it: "+sameFiles)
+	if s.Leader != s.Name {
+		nodestatus.AddWarnings(s, health.Bridge, differencesFromLeader(o.bridges, s.Bridges)...)
+	}
+}
+
+func differencesFromLeader(files []*bridge.Settings, ofLeader []bridge.Status) (warnings []string) {
+	for _, own := range files {
+		switch at := slices.IndexFunc(ofLeader, func(b bridge.Status) bool { return b.Name == own.Name }); {
+		case at < 0:
+			warnings = append(warnings, "the bridge "+own.Name+" keeps nothing, because the leader lacks it: "+sameFiles)
+		case ofLeader[at].Checksum != 0 && ofLeader[at].Checksum != own.Checksum():
+			warnings = append(warnings, "the bridge "+own.Name+" has other topics, addresses or another login at the leader: "+sameFiles)
 		}
 	}
+	return warnings
 }
 
 const sameFiles = "give all members the same release and the same bridges, and reload them"
