@@ -111,9 +111,15 @@ const acceptPause = time.Second
 
 // Close ends the announcement. It does nothing for a nil Beacon.
 func (b *Beacon) Close() {
-	if b != nil {
-		b.listener.Close()
+	if b == nil {
+		return
 	}
+	// A child process shares the socket between its fork and its exec. Only a shutdown also stops that copy from listening.
+	raw, err := b.listener.(*net.UnixListener).SyscallConn()
+	if err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RDWR) }) // it fails only if it is closed
+	}
+	b.listener.Close()
 }
 
 // Find returns the address at which this machine reaches the monitor of the node that a configuration is meant for. That
