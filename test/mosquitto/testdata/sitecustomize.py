@@ -3,6 +3,7 @@
 The Go test owns the node. It reads requests from file descriptor 3, and confirms each with a line on descriptor 4.
 """
 
+import contextlib
 import importlib
 import os
 import re
@@ -89,6 +90,14 @@ class Socket(socket.socket):
         if FAREWELL.fullmatch(waiting):
             super().recv(len(waiting))
         return super().recv(size, flags)
+
+    def close(self) -> None:
+        """Waits until the node has seen the end. The tests assume that, because Mosquitto reads all sockets in turn."""
+        with contextlib.suppress(OSError):  # the connection has ended already, or has never begun
+            self.shutdown(socket.SHUT_WR)
+            while super().recv(4096):
+                pass
+        super().close()
 
 
 def connack_properties(packet: bytes) -> list[bytes]:
