@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"holdfast/test/servers/inprocess"
 )
 
 func TestTheCheckOfAnEmptyStoreNeedsTheKeyOfItsArchive(t *testing.T) {
@@ -23,8 +25,12 @@ func TestTheCheckOfAnEmptyStoreNeedsTheKeyOfItsArchive(t *testing.T) {
 		e.configure(archive + keys)
 		expect(t, "check -c "+e.file, exitFailed, "its archive is encrypted with another key")
 	}
+	inprocess.StartFile(t, e.file).Shutdown() // it leaves a blank store with the wrong key
 	for _, keys := range []string{right, wrong + "previous_" + right} {
 		e.configure(archive + keys)
 		expect(t, "check -c "+e.file, 0)
 	}
+	e.configure(archive + right)
+	e.start()
+	e.accepts()
 }

@@ -286,14 +286,14 @@ func unheld(folder string, names []string) error {
 // settle brings the folder into a state without leftovers of a crash.
 func (d *Dir) settle(found inspection) error {
 	switch {
-	case found.pointer != nil && Owner(found.pointer.Owner) == d.owner:
+	case found.pointer != nil && d.continues(found.pointer):
 		d.pointer = *found.pointer
 		d.written, _ = os.Lstat(d.pointerPath())
 	case found.lost != "":
 		if err := d.setPointer(d.pointerAfterLoss(found)); err != nil {
 			return err
 		}
-	default: // a new folder, or one that another owner never had anything in: its store is as good as unused
+	default: // a new directory, or an unused store of another owner or key
 		if err := d.setPointer(directory.Pointer{Owner: layout.Owner(d.owner)}); err != nil {
 			return err
 		}

@@ -121,7 +121,7 @@ func CheckKeys(path string, owner Owner, keys Keys) (report KeyReport, err error
 	if err != nil {
 		return report, err
 	}
-	if p := found.pointer; p != nil && p.Current && Owner(p.Owner) == owner {
+	if p := found.pointer; p != nil && p.Current && d.continues(p) {
 		report.From, report.Rewrite = p.Key.String(), p.Key != keys.Current.seal().ID()
 	}
 	_, report.Warnings = d.quarantineKeys()
@@ -139,7 +139,7 @@ func (d *Dir) inspectWithKeys() (inspection, error) {
 				return found, err
 			}
 		}
-	case !p.Current || Owner(p.Owner) != d.owner:
+	case !p.Current || !d.continues(p):
 	case p.Key != (layout.KeyID{}):
 		_, err = d.opt.Keys.find(p.Key)
 	case d.opt.Keys.Current != nil:
@@ -149,6 +149,15 @@ func (d *Dir) inspectWithKeys() (inspection, error) {
 		}
 	}
 	return found, err
+}
+
+// continues reports whether a start goes on from a pointer. Otherwise it replaces a store that never had any data.
+// A start with a wrong key leaves such a store, which must not refuse the right key. It still refuses a start without
+// any key, which would turn encryption off.
+func (d *Dir) continues(p *directory.Pointer) bool {
+	_, err := d.opt.Keys.find(p.Key)
+	hasOtherKey := p.Current && err != nil && d.opt.Keys.Current != nil
+	return Owner(p.Owner) == d.owner && !(hasOtherKey && p.Lost().Blank())
 }
 
 // keyOf returns the ID of a store's key, as far as either file tells it. It reads only a few pages.
