@@ -8,7 +8,7 @@ import (
 	"holdfast/test/servers/inprocess"
 )
 
-func TestTheCheckFailsWhileANodeWaitsForACorruptArchive(t *testing.T) {
+func TestTheCheckFailsIfANodeNeedsACorruptArchive(t *testing.T) {
 	t.Parallel()
 	e := newEdited(t)
 	e.configure("archive.dir = 'archive'\n")
@@ -19,11 +19,13 @@ func TestTheCheckFailsWhileANodeWaitsForACorruptArchive(t *testing.T) {
 	if err := os.RemoveAll(e.path("data")); err != nil {
 		t.Fatal(err)
 	}
+	expect(t, "check -c "+e.file, 0)
 	intact := map[string]string{}
 	for _, object := range sure(filepath.Glob(e.path("archive/*/data/*"))) {
 		intact[object] = contentOf(object)
 		writeFile(t, object, intact[object][:len(intact[object])/2])
 	}
+	expect(t, "check -c "+e.file, exitFailed, "no state can be restored from its archive")
 	e.node = inprocess.StartFile(t, e.file)
 	const fault = "could not restore its archive"
 	awaitText(t, outputOf("check -c "+e.file), fault)

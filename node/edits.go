@@ -46,7 +46,7 @@ func Compare(monitor string, cfg *config.Config) (refused HarmError, others []fo
 		}
 		return monitorclient.FetchVerdict(monitor, proposal)
 	})
-	verdict.Harms = append(verdict.Harms, recorder.CheckKeys(cfg, StoreKeys)...)
+	verdict.Harms = append(verdict.Harms, recorder.CheckArchive(cfg, StoreKeys)...)
 	refused, others = verdict.Refused()
 	return refused, others, err
 }

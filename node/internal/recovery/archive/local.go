@@ -164,6 +164,30 @@ func (l *Local) NeedsOtherKey(keys wal.Keys) bool {
 	return needed != none && !fits(keys.Current) && !fits(keys.Previous)
 }
 
+// HasOnlyCorruptBases reports whether the names of the objects promise a state that their content cannot give. It reads
+// until it has found an intact base, and needs no key. A corrupt segment only shortens the state that a start gets.
+func (l *Local) HasOnlyCorruptBases(ctx context.Context) bool {
+	r, _, err := l.read(ctx)
+	if err != nil {
+		return false // Describe reports that
+	}
+	verified := make(map[string]bool)
+	for {
+		way, _ := r.plan(r.newestFirst()[0], newest)
+		if way.base == nil {
+			return len(r.faults) > 0
+		}
+		err := r.verifyRoute(ctx, route{base: way.base}, verified)
+		if err == nil {
+			return false
+		}
+		otherError := r.note(err, way.base)
+		if otherError != nil {
+			return false
+		}
+	}
+}
+
 // Stager implements member.LocalArchive.
 func (l *Local) Stager(dir *wal.Dir) (read func() (*wal.Stage, mesh.ArchiveLog, error), cancel func()) {
 	ctx, cancel := context.WithCancel(context.Background())

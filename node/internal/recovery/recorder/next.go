@@ -1,6 +1,7 @@
 package recorder
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -41,7 +42,11 @@ type NextStart struct {
 	archive *archive.Local // it stays, because it knows of a read that still hangs
 }
 
-const unlessPeer = "unless another member has the data, "
+const (
+	unlessPeer      = "unless another member has the data, "
+	nextStartWaits  = "the next start waits for its data: "
+	noArchivedState = "no state can be restored from its archive; `holdfast restore --archive DIR --check` names the objects"
+)
 
 // Check is Harms for a member that does not run. Nothing is known of the other members then.
 func Check(cfg *config.Config) []forecast.Harm {
@@ -79,18 +84,26 @@ func (n *NextStart) harmsOfCopy(store string) []forecast.Harm {
 	return n.harm(forecast.Notice, "it has last served from "+served+"; "+store+" lacks those writes, unless you have copied it since")
 }
 
-// CheckKeys returns a harm if a member needs its archive, and its keys do not open it. A store with data refuses a wrong key by
-// itself. The caller has the new keys, and a running member does not.
-func CheckKeys(cfg *config.Config, readKeys func(*config.Config) (wal.Keys, error)) []forecast.Harm {
-	const text = "the next start waits for its data: its archive is encrypted with another key; " +
-		"set store_key_file or previous_store_key_file to that key"
+// CheckArchive returns a harm if a member needs its archive, and could not read it. A member with data refuses a wrong key
+// and audits its archive by itself. The caller has the new keys, and a running member does not.
+func CheckArchive(cfg *config.Config, readKeys func(*config.Config) (wal.Keys, error)) []forecast.Harm {
 	paths := pathsOf(cfg)
 	hasStore, _ := wal.Holds(paths.Store)
 	if hasStore || paths.Archive == "" || cfg.ForOtherMachine() || isForbidden(paths.Store) {
 		return nil
 	}
-	keys, err := readKeys(cfg) // the check of the store reports an error
-	if err != nil || !archive.NewLocal(cfg, paths.Archive, nil, slog.New(slog.DiscardHandler)).NeedsOtherKey(keys) {
+	keys, err := readKeys(cfg)
+	if err != nil {
+		return nil // the check of the store reports it
+	}
+	own := archive.NewLocal(cfg, paths.Archive, nil, slog.New(slog.DiscardHandler))
+	text := nextStartWaits
+	switch {
+	case own.NeedsOtherKey(keys):
+		text += "its archive is encrypted with another key; set store_key_file or previous_store_key_file to that key"
+	case own.HasOnlyCorruptBases(context.Background()):
+		text += noArchivedState
+	default:
 		return nil
 	}
 	n := &NextStart{config: cfg}
@@ -138,7 +151,7 @@ func (n *NextStart) whyWait(paths record.Paths, peers []forecast.Boot) string {
 	n.readArchive(&start)
 	keepsStore := func(b forecast.Boot) bool { return !b.LeavesStore }
 	if decision := n.keeper.Predict(start); decision.Action == record.Wait && !slices.ContainsFunc(peers, keepsStore) {
-		return "the next start waits for its data: " + decision.Reason
+		return nextStartWaits + decision.Reason
 	}
 	// The members mostly share archive.dir, and do not tell each other of a new one. So their archives do not count then.
 	recorded := n.keeper.Recorded().Archive
@@ -179,7 +192,7 @@ func (n *NextStart) readArchive(start *record.Start) {
 	found := n.archive.Describe()
 	start.ArchiveEnd, start.ArchiveFault = found.End.Lineage, found.Doubt
 	if found.Epoch > 0 && found.End.Index == 0 {
-		start.ArchiveFault = "no state can be restored from its archive; `holdfast restore --archive DIR --check` names the objects"
+		start.ArchiveFault = noArchivedState
 	}
 	if found.End.Index > 0 && start.Paths == pathsOf(n.config) && n.hasFailedRestore.Load() { // other directories may be the remedy
 		const fault = "the running node could not restore its archive; `holdfast status` says why; correct that, and restart the node"
