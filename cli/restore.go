@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
@@ -176,7 +177,8 @@ func restore(ctx context.Context, report io.Writer, from backupSource, name, con
 	if err != nil {
 		return err
 	}
-	to := offline.Destination{Directory: cfg.Store, Cluster: cfg.Cluster.Name, Member: cfg.Name, MaxBytes: int64(cfg.StoreLimitMB) << 20, Key: keys.Current}
+	to := offline.Destination{Directory: cfg.Store, Cluster: cfg.Cluster.Name, Member: cfg.Name,
+		MaxBytes: int64(cfg.StoreLimitMB) << 20, Key: keys.Current, Config: cfg}
 	if err := from.Restore(ctx, report, to); err != nil {
 		return fmt.Errorf("nothing was restored from %s: %w", name, err)
 	}
@@ -185,7 +187,7 @@ func restore(ctx context.Context, report io.Writer, from backupSource, name, con
 			"if the store is lost before the cluster has started, the state from before the restore may return\n", err)
 	}
 	fmt.Fprintf(report, "%s is the store of member %s of cluster %s\n", cfg.Store, cfg.Name, cfg.Cluster.Name)
-	if cfg.Store == config.DefaultStore {
+	if usesWorkingDirectory(configuration) {
 		fmt.Fprintf(report, "warning: %s does not set store, so a node finds this store only if it starts by hand in this directory; the service uses %s\n",
 			configuration, unit.StateDirectory)
 	}
@@ -198,4 +200,12 @@ func restore(ctx context.Context, report io.Writer, from backupSource, name, con
 		fmt.Fprintln(report, "start all members in any order; the others need empty store directories, or a restore of the same backup")
 	}
 	return nil
+}
+
+// usesWorkingDirectory reports whether a configuration leaves the place of its store to the working directory. A store that
+// it sets is relative to the file, so that path is absolute if the file's path is.
+func usesWorkingDirectory(configuration string) bool {
+	path, _ := filepath.Abs(configuration) // it fails only without a working directory
+	cfg, err := config.Peek(path, "store")
+	return err == nil && cfg.Store == config.DefaultStore
 }

@@ -107,3 +107,13 @@ func TestCheckWithoutAnyFileNamesBoth(t *testing.T) {
 	unit.ConfigFile += ".absent"
 	expect(t, "check", exitFailed, "--config FILE is missing", unit.ConfigFile)
 }
+
+func TestARestoreIntoAStoreWithTheDefaultNameDoesNotWarn(t *testing.T) {
+	backup := startStation(t, "", "").backUp()
+	installService(t, "")
+	writeFile(t, "copy.toml", "store = '"+config.DefaultStore+"'")
+	output := outputOf("restore --file " + backup + " -c copy.toml")()
+	if !strings.Contains(output, "is the store of member") || strings.Contains(output, "does not set store") {
+		t.Error(output)
+	}
+}

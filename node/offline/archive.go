@@ -10,6 +10,7 @@ import (
 	"holdfast/node/internal/recovery/archive"
 	"holdfast/node/internal/recovery/archive/objects"
 	"holdfast/node/internal/recovery/backup"
+	"holdfast/node/internal/recovery/recorder"
 	"holdfast/wal"
 )
 
@@ -70,6 +71,9 @@ func (a Archive) Restore(ctx context.Context, report io.Writer, to Destination) 
 		return err
 	}
 	r, err := a.read(ctx, report)
+	if err == nil && a.Chain == "" && a.Time.IsZero() && to.Config != nil {
+		err = r.RefuseLeft(recorder.OpenOffline(to.Config).Prefers)
+	}
 	if err != nil {
 		return err
 	}

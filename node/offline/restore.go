@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 
+	"holdfast/node/config"
 	"holdfast/node/internal/recovery/backup"
 	"holdfast/wal"
 )
@@ -16,6 +17,9 @@ type Destination struct {
 	Cluster, Member string
 	MaxBytes        int64    // of the store; 0: no limit
 	Key             *wal.Key // encrypts the store; nil: it is not encrypted
+	// Config leads to the member's record, and may be nil. If that record knows the newest state of a BackupDir or an Archive
+	// to be from a restore that was undone, they need the name of a backup or chain.
+	Config *config.Config
 }
 
 func (to Destination) store() (wal.Owner, wal.Options) {

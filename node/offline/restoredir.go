@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"holdfast/node/internal/recovery/backup"
+	"holdfast/node/internal/recovery/recorder"
 	"holdfast/wal"
 )
 
@@ -54,6 +55,9 @@ func (b BackupDir) Check(ctx context.Context, report io.Writer) error {
 func (b BackupDir) Restore(ctx context.Context, report io.Writer, to Destination) error {
 	return b.open(ctx, report, func(dir *backup.Dir, _ *backup.Stored, ids backup.Identities) error {
 		s, err := dir.Choose(b.Backup)
+		if err == nil && b.Backup == "" && to.Config != nil {
+			err = dir.RefuseLeft(s, recorder.OpenOffline(to.Config).Prefers)
+		}
 		if err != nil {
 			return err
 		}

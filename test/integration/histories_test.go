@@ -102,6 +102,37 @@ func TestRestoreAsksWhichHistoryAfterALoss(t *testing.T) {
 	n.wantStatusText(t, lossWarning, false)
 }
 
+func TestRestoreAsksWhichHistoryAfterADrill(t *testing.T) {
+	for _, flag := range []string{"--dir", "--archive"} {
+		t.Run(flag, func(t *testing.T) {
+			site := newRecordedSite(t, 1, archiveTable+declaredStream)
+			n, backups, archive := site.nodes[0], t.TempDir(), t.TempDir()
+			serve := func(sequence uint64) {
+				site.startAndPublish(t, sequence)
+				site.awaitArchives(t)
+				n.command(t, 0, "backup", "--dir", backups)
+				n.stop(t)
+			}
+			serve(1)
+			must(t, os.Rename(n.store(), n.path("old")))
+			n.command(t, 0, "restore", "--dir", backups)
+			serve(2)
+			must(t, os.CopyFS(archive, os.DirFS(n.path("archive")))) // as if the power failed before it got anything else
+			n.wipe(t)
+			must(t, os.Rename(n.path("old"), n.store()))
+			site.startFormed(t).stop(t)
+			n.wipe(t)
+
+			source := map[string]string{"--dir": backups, "--archive": archive}[flag]
+			refusal := n.command(t, 1, "restore", flag, source)
+			wantWords(t, refusal, "a restore that was undone")
+			choice := regexp.MustCompile(`(--\S+) (\S+) .*before that restore`).FindStringSubmatch(refusal)
+			n.command(t, 0, "restore", flag, source, choice[1], choice[2])
+			site.startAndPublish(t, 2)
+		})
+	}
+}
+
 func TestABackupNoticesAnImageOfTheStoreAndTheRecord(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()

@@ -170,6 +170,23 @@ func (r *Reader) choose(goal Goal) (*chain, error) {
 	return chosen, nil
 }
 
+// RefuseLeft asks for a choice if the operator has left the lineage of the newest state for that of another chain. The
+// archive alone does not show an undone restore until the cluster has written to it again.
+func (r *Reader) RefuseLeft(prefers func(kept, left protocol.Lineage) bool) error {
+	chosen, err := r.choose(Goal{})
+	if err != nil {
+		return err
+	}
+	for _, c := range r.newestFirst() {
+		if prefers(c.lineage, chosen.lineage) {
+			return fmt.Errorf("the newest state is from a restore that was undone, so choose one:\n"+
+				"  --chain %s   up to %s, before that restore\n  --chain %s   up to %s",
+				c.id, showDate(c.end.Date), chosen.id, showDate(chosen.end.Date))
+		}
+	}
+	return nil
+}
+
 func tooEarly(date int64) error {
 	return fmt.Errorf("the archive has no state as early as %s; --list shows the times that can be restored", showDate(date))
 }

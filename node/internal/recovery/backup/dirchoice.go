@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"holdfast/protocol"
 )
 
 // Choose is Find for a restore. Without a name, it refuses a directory whose newest backup may be that of a cluster which
@@ -20,6 +22,19 @@ func (d *Dir) Choose(name string) (*Stored, error) {
 	return nil, fmt.Errorf("the directory has backups of several histories, because the cluster has started empty or from an older "+
 		"store; the newest may lack your data, so choose one:\n%s\n%s",
 		describeChoice(newest.run, newest.manifest), strings.Join(rivals, "\n"))
+}
+
+// RefuseLeft asks for a choice if the operator has left the lineage of the newest backup for that of an earlier one. The
+// backups alone do not show an undone restore until the next backup.
+func (d *Dir) RefuseLeft(newest *Stored, prefers func(kept, left protocol.Lineage) bool) error {
+	for _, r := range slices.Backward(d.runs) {
+		m, err := d.manifest(r)
+		if err == nil && prefers(m.History.End.lineage(), newest.manifest.History.End.lineage()) {
+			return fmt.Errorf("the newest backup is from a restore that was undone, so choose one:\n%s, before that restore\n%s",
+				describeChoice(r, m), describeChoice(newest.run, newest.manifest))
+		}
+	}
+	return nil
 }
 
 // rivalsOf describes the last backup of each earlier chain that no founding has ended. A founding, as after a restore,

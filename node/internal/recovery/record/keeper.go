@@ -186,6 +186,14 @@ func (k *Keeper) Left() (left []protocol.Lineage) {
 	return left
 }
 
+// Prefers reports whether an operator has left one lineage, and has kept another one that the member has served.
+func (k *Keeper) Prefers(kept, left protocol.Lineage) (prefers bool) {
+	k.locked(func(r *Record) {
+		prefers = slices.Contains(r.Left, left) && slices.Contains(r.Ancestry, kept) && !slices.Contains(r.Left, kept)
+	})
+	return prefers
+}
+
 // Lineages returns the part of the record that helps to choose a state for a founding (rule P13).
 func (k *Keeper) Lineages() mesh.Record {
 	known := mesh.Record{Left: k.Left()}
