@@ -281,7 +281,7 @@ func (m *mosquittoMigration) send(ctx context.Context, out io.Writer, monitor st
 	direct := http.Transport{DisableKeepAlives: true, ExpectContinueTimeout: servingTimeout}
 	response, err := direct.RoundTrip(request)
 	if err != nil {
-		return fmt.Errorf("either all or nothing was imported; repeat the command, which tells you which: %w", err)
+		return fmt.Errorf("%s: %w", m.options.UnknownOutcome(), err)
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)

@@ -20,7 +20,9 @@ func (n *Node) importDatabase(ctx context.Context, content []byte, options datab
 	summary, err = n.runImport(ctx, content, options)
 	switch {
 	case errors.Is(err, broker.ErrUnconfirmed):
-		return "", errors.New("this node has stopped leading, so either all or nothing was imported; repeat the command, which tells you which")
+		return "", errors.New("this node has stopped leading, so " + options.UnknownOutcome())
+	case errors.Is(err, broker.ErrEmptied):
+		return "", err
 	case err != nil:
 		return "", fmt.Errorf("nothing was imported: %w", err)
 	}

@@ -18,3 +18,11 @@ type ImportOptions struct {
 	// Replace first deletes the account's sessions and retained messages.
 	Replace bool `json:"replace"`
 }
+
+// UnknownOutcome tells the operator what an import may have done whose end nobody has seen.
+func (o ImportOptions) UnknownOutcome() string {
+	if o.Replace {
+		return "the account has its old MQTT data, Mosquitto's, or none; repeat the command"
+	}
+	return "either all or nothing was imported; repeat the command, which tells you which"
+}

@@ -19,6 +19,9 @@ import (
 // importMark is no valid client ID (MQTT-1.5.4-2).
 const importMark = "\x00import"
 
+// ErrEmptied is part of the outcome of a replacement that has failed after it had deleted the old data.
+var ErrEmptied = errors.New("the account's old MQTT sessions and retained messages are deleted, and Mosquitto's were not imported")
+
 var (
 	errImportInterrupted = errors.New("the import was interrupted; repeat it")
 	errImportLacksDisk   = errors.New("the store lacks the space; free some, or raise store_limit_mb")
@@ -42,14 +45,15 @@ type importer struct {
 	plan *ImportPlan
 	done func(error)
 
-	stage   importStage
-	failure error
-	stepIn  uint64 // the last batch with a command
-	isReady bool   // the next flush goes on, once that batch is decided
+	stage    importStage
+	failure  error
+	replaces bool   // the account had data when the mark was written
+	stepIn   uint64 // the last batch with a command
+	isReady  bool   // the next flush goes on, once that batch is decided
 }
 
 // Import carries out a plan, and calls done with the outcome. With ErrUnconfirmed, the import is either complete or will be undone.
-// Any other outcome is final. If Import itself returns an error, nothing was begun.
+// Undoing brings no replaced data back. Any other outcome is final. If Import itself returns an error, nothing was begun.
 func (b *Broker) Import(plan *ImportPlan, done func(error)) error {
 	switch {
 	case b.Machine.Level() < feature.ImportedSessions:
@@ -118,8 +122,15 @@ func (i *importer) flush() {
 	case importFills:
 		i.fill()
 	case importEnds:
-		i.finish(i.failure)
+		i.finish(i.outcome())
 	}
+}
+
+func (i *importer) outcome() error {
+	if i.failure != nil && i.replaces {
+		return fmt.Errorf("%w: %w", ErrEmptied, i.failure)
+	}
+	return i.failure
 }
 
 func (i *importer) finish(err error) {
@@ -156,6 +167,7 @@ func (i *importer) begin() {
 		i.finish(err)
 		return
 	}
+	i.replaces = i.registry().SessionCount()+i.registry().RetainedCount() > 0
 	i.writeOwn(&mqttlog.Command{Kind: mqttlog.Convert, ClientID: importMark, Step: &mqttlog.Step{Action: mqttlog.Adopt}})
 	i.noteWritten()
 	i.stage = importClears
