@@ -20,7 +20,7 @@ import (
 
 const sampleDatabase = "../internal/mosquitto/database/testdata/mosquitto.db"
 
-func TestAFirstStartNamesTheCommandThatImportsTheDatabase(t *testing.T) {
+func TestAStartNamesTheCommandThatImportsTheDatabase(t *testing.T) {
 	t.Parallel()
 	host, port, _ := net.SplitHostPort(servers.Address(t))
 	dir := sure(filepath.Abs(filepath.Dir(sampleDatabase)))
@@ -35,7 +35,9 @@ func TestAFirstStartNamesTheCommandThatImportsTheDatabase(t *testing.T) {
 		equal(t, "the wait for the node", n.WaitServing(t.Context()), nil)
 		return n, regexp.MustCompile(`migrate --from-mosquitto [^"]*`).FindString(log.String())
 	}
-	n, command := start()
+	first, _ := start()
+	first.Kill()
+	n, command := start() // the store is no longer new
 	expect(t, command+" --account NONE", exitFailed, "nothing was imported", "--account")
 	expect(t, command, 0, "imported retained messages")
 	n.Kill()
@@ -98,4 +100,13 @@ func TestAnImportLeavesOutTheRetainedMessagesThatMosquittoHides(t *testing.T) {
 			t.Errorf("%q keeps %+v", text, kept)
 		}
 	}
+}
+
+func TestAnImportNamesTheTopicsThatNoDeviceCanRead(t *testing.T) {
+	t.Parallel()
+	content := sure(os.ReadFile(sampleDatabase))
+	topic := sure(database.Parse(content)).Retained[0].Topic
+	reserved := "$O/" + topic[len("$O/"):]
+	file := writeFile(t, "reserved.db", strings.ReplaceAll(string(content), topic, reserved))
+	expect(t, "migrate --store "+t.TempDir()+" --from-mosquitto "+file, 0, "NATS reserves them", reserved)
 }

@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/host/shell"
 	"holdfast/internal/mosquitto/database"
+	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/process/impact"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/streamcheck"
 )
@@ -49,11 +52,37 @@ func (n *Node) runImport(ctx context.Context, content []byte, options database.I
 	})
 	select {
 	case err = <-outcome:
-		return plan.Summary(), err
+		return plan.Summary() + reservedTopicsWarning(n.config, db), err
 	case <-n.done:
 	case <-ctx.Done():
 	}
 	return "", broker.ErrUnconfirmed
+}
+
+// reservedTopicsWarning returns further lines for the summary, or "".
+func reservedTopicsWarning(cfg *config.Config, db *database.Database) string {
+	counts := map[string]int{}
+	for _, m := range db.Retained {
+		counts[m.Topic]++
+	}
+	for _, s := range db.Sessions {
+		for _, d := range slices.Concat(s.Queue, s.Held) {
+			counts[d.Message.Topic]++
+		}
+	}
+	maps.DeleteFunc(counts, func(topic string, _ int) bool { return !natsembed.IsReservedTopic(cfg, topic) })
+	if len(counts) == 0 {
+		return ""
+	}
+	const maxListed = 20
+	text := "\nwarning: no device of mosquitto.conf can read or publish these topics, because NATS reserves them; give the devices others"
+	for i, topic := range slices.Sorted(maps.Keys(counts)) {
+		if i == maxListed {
+			return text + fmt.Sprintf("\n  and %d more", len(counts)-maxListed)
+		}
+		text += fmt.Sprintf("\n  %.200q, retained or queued messages: %d", topic, counts[topic])
+	}
+	return text
 }
 
 // beginImport runs on the loop.
@@ -71,23 +100,17 @@ func (n *Node) beginImport(plan *broker.ImportPlan, account string, done func(er
 	return b.Import(plan, done)
 }
 
-// noteUnimportedDatabase runs before the loop. A start never imports, because a site on RAM disks would repeat old commands.
-func (n *Node) noteUnimportedDatabase() {
-	mosquitto := n.config.Mosquitto()
-	if mosquitto == nil || mosquitto.Database == "" || n.member.Store().Last() > 0 {
+// noteUnimportedDatabase runs before any device connects. A start never imports, because a site on RAM disks would repeat old commands.
+// A member that does not serve yet cannot know the cluster's data, so it goes by the last index that its store had at the start.
+func (n *Node) noteUnimportedDatabase(lastIndex uint64) {
+	command := impact.ImportCommand(n.config)
+	if command == "" {
 		return
 	}
-	if _, err := os.Stat(mosquitto.Database); errors.Is(err, os.ErrNotExist) {
-		return
-	}
-	command := "holdfast migrate --from-mosquitto " + shell.Path(n.config.MQTT.Include)
-	file, overrides := n.config.Origin()
-	if file != "" {
-		command += " -c " + shell.Path(file)
-	}
-	if overrides.Store != "" {
-		command += " --store " + shell.Path(overrides.Store)
-	}
-	n.logger.Warn("this store is new, and a start does not import Mosquitto's retained messages and sessions",
-		"database", mosquitto.Database, "command", command)
+	_ = n.call(func() { // a node that has ended needs no advice
+		if lastIndex == 0 || (n.member.Serving() && !n.member.Machine().HasMQTT()) {
+			n.logger.Warn("this store has no MQTT data, and a start does not import Mosquitto's retained messages and sessions",
+				"database", n.config.Mosquitto().Database, "command", command)
+		}
+	})
 }

@@ -98,12 +98,13 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		return nil, advised(refusal(err), cfg.Name)
 	}
 	identity, meshAddress := n.member.Identity(), n.environment.session.transport.Addr() // before the loop owns them
-	n.noteUnimportedDatabase()
+	lastIndex := n.member.Store().Last()
 	n.peers.WatchCertificate()
 	go n.reviewer.Watch(n.done)
 	go n.run()
 	go n.record.Next.Watch(n.done)
 	n.awaitLead()
+	n.noteUnimportedDatabase(lastIndex)
 	if err := n.startServer(); err != nil {
 		n.Kill()
 		return nil, cmp.Or(n.err, refusal(err)) // if the node ended by itself, its error is the cause

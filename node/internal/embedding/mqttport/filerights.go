@@ -33,12 +33,15 @@ const (
 	maxReplies = 256
 )
 
-func (r *fileRights) isInternal(subject string) bool {
+func (r *fileRights) isInternal(subject string) bool { return IsInternal(subject, r.files.Internal) }
+
+// IsInternal reports whether no ACL reaches a subject. The further prefixes are those of Files.Internal.
+func IsInternal(subject string, further []string) bool {
 	begins := func(prefix string) bool { return strings.HasPrefix(subject, prefix) }
 	if (begins("$") || begins("_")) && slices.ContainsFunc(internalPrefixes, begins) {
 		return !begins(systemTopics)
 	}
-	return slices.ContainsFunc(r.files.Internal, begins)
+	return slices.ContainsFunc(further, begins)
 }
 
 func (f *fileLogin) Resolve(subject string) (mapped string, allowed bool) {

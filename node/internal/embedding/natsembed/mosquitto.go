@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/mosquitto/access"
 	"holdfast/internal/mosquitto/conf"
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/sites/sitereport"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
@@ -94,6 +95,12 @@ func configuredInternals(cfg *config.Config) []string {
 		prefixes = append(prefixes, cfg.Stan.DiscoverPrefix+".")
 	}
 	return prefixes
+}
+
+// IsReservedTopic reports whether the devices of mqtt.include cannot use a valid topic, whatever their ACL says.
+func IsReservedTopic(cfg *config.Config, topic string) bool {
+	subject, err := natsmap.Subject(topic)
+	return err == nil && mqttport.IsInternal(subject, configuredInternals(cfg))
 }
 
 // largestMessage returns 0 if the file has no limit.
