@@ -58,7 +58,11 @@ func (n *Node) sessionsAbsentFor(seconds uint32) (sessions int) {
 
 func (n *Node) prepareQueueLimits(next *config.Config) (reload.Change, error) {
 	settings := brokerSettings(impact.QueueLimitsOf(next))
-	return reload.Change{Apply: func() error { return n.call(func() { n.member.SetMQTTSettings(settings) }) }}, nil
+	apply := func() {
+		n.member.SetMQTTSettings(settings)
+		n.observer.SetMQTT(next.MQTT)
+	}
+	return reload.Change{Apply: func() error { return n.call(apply) }}, nil
 }
 
 // deviceService asks the loop who serves a new MQTT connection.

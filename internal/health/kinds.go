@@ -46,6 +46,7 @@ const (
 	FleetAccount     = "fleet_account"
 	MQTTConversion   = "mqtt_conversion"
 	MQTTRetained     = "mqtt_retained_limit"
+	MQTTSettings     = "mqtt_settings"
 	Bridge           = "bridge"
 
 	// Other stands for the kind of a problem that an earlier or a later release has reported.
@@ -59,7 +60,7 @@ var (
 	QuotedKinds = []string{
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
-		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate, NextStart, Bridge,
+		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate, NextStart, Bridge, MQTTSettings,
 	}
 )
 

@@ -26,6 +26,8 @@ type Rules struct {
 	Warnings []conf.Problem
 	// Digest covers the passwords, the ACLs, and whom each listener admits without a password.
 	Digest string
+	// Shared has the other settings in which the members of a cluster must agree, by a name for the operator. None is secret.
+	Shared map[string]string
 }
 
 // Listener has the rules of one port.
@@ -44,11 +46,13 @@ type loader struct {
 	problems []conf.Problem
 	users    map[string]map[string]passwords.Hash
 	acls     map[string]*acl
+	sums     map[string][sha256.Size]byte // of each file that it has read
 }
 
 // Load returns either Rules or problems.
 func Load(c *conf.Config) (*Rules, []conf.Problem) {
 	ld := &loader{rules: Rules{Limits: c.Limits}, users: map[string]map[string]passwords.Hash{}, acls: map[string]*acl{}}
+	ld.sums = map[string][sha256.Size]byte{}
 	for _, written := range c.Listeners {
 		l := &Listener{Listener: written}
 		l.users = loadOnce(ld, ld.users, written.PasswordFile, ld.parsePasswords)
@@ -64,9 +68,7 @@ func Load(c *conf.Config) (*Rules, []conf.Problem) {
 	if len(ld.problems) > 0 {
 		return nil, ld.problems
 	}
-	for _, l := range c.Listeners {
-		ld.addToDigest(fmt.Append(nil, l.AllowsAnonymous, l.TLS.RequiresCertificate))
-	}
+	ld.describe()
 	return &ld.rules, nil
 }
 
@@ -85,15 +87,9 @@ func loadOnce[T any](ld *loader, loaded map[string]T, line conf.Line, parse func
 	}
 	file := line.Paths[0]
 	if _, isLoaded := loaded[file]; !isLoaded {
-		content := ld.read(line)
-		ld.addToDigest(content)
-		loaded[file] = parse(file, content)
+		loaded[file] = parse(file, ld.read(line))
 	}
 	return loaded[file]
-}
-
-func (ld *loader) addToDigest(content []byte) {
-	ld.rules.Digest = fmt.Sprintf("%x", sha256.Sum256(slices.Concat([]byte(ld.rules.Digest), content)))
 }
 
 // maxProblems bounds the report about a file of the wrong kind.
@@ -120,6 +116,7 @@ func (ld *loader) read(line conf.Line) (all []byte) {
 			ld.refuse(line.Problemf("%s: %v", line.Key, err))
 			return nil
 		}
+		ld.sums[path] = sha256.Sum256(content)
 		all = append(append(all, content...), '\n')
 	}
 	return all

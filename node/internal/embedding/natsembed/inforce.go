@@ -22,6 +22,9 @@ type InForce struct {
 	Certificates map[string]time.Time
 	// Warnings are about ports without authentication or without a certificate, and a certificate that clients may refuse.
 	Warnings []health.Problem
+	// MQTT has the settings of the open MQTT ports in which members must agree, by a name for the operator.
+	// The value of MQTTLogin is as secret as AccountsDigest.Full.
+	MQTT map[string]string
 }
 
 // InForce returns the present description, which the caller must not change. It is nil before Attach.
@@ -35,7 +38,7 @@ func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, cert
 	warnings := health.Problems(health.Warning, health.OpenPort, open, exposedHTTP(opts, s.links.written.httpAddress))
 	warnings = append(warnings, health.Problems(health.Warning, health.CertificateNames, uncovered)...)
 	warnings = append(warnings, health.Problems(health.Warning, health.NoCertificate, s.links.written.missingCertificates(opts)...)...)
-	s.inForce.Store(&InForce{accounts, certificates, warnings})
+	s.inForce.Store(&InForce{Accounts: accounts, Certificates: certificates, Warnings: warnings, MQTT: sharedMQTTSettings(opts)})
 	for _, warning := range warnings {
 		s.links.logger.Warn(warning.Text)
 	}

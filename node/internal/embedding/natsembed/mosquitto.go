@@ -189,6 +189,9 @@ func withMosquitto(ofServer *InForce, files *mqttport.Files) *InForce {
 	}
 	all := *ofServer
 	all.Accounts.Full = digest([]any{all.Accounts.Full, files.Digest})
+	all.MQTT = maps.Clone(all.MQTT)
+	maps.Copy(all.MQTT, files.Shared)
+	all.MQTT["mqtt.account"] = files.Account
 	all.Certificates = maps.Clone(all.Certificates)
 	note := func(key string, end time.Time) {
 		if known, has := all.Certificates[key]; !end.IsZero() && (!has || end.Before(known)) {

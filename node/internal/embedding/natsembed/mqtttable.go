@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/mqttport"
@@ -53,6 +57,27 @@ func (in *included) addMainMQTTPort(cfg *config.Config, complain complainer) {
 	case !cfg.MQTT.NoTLS && block.TLSConfig == nil && cfg.NATS.TLS != (config.ClientTLS{}):
 		block.TLSConfig = in.options.TLSConfig.Clone()
 		in.mqttSharesCertificate = true
+	}
+}
+
+// MQTTLogin is a key of InForce.MQTT.
+const MQTTLogin = "the login of the block mqtt"
+
+// sharedMQTTSettings leaves out the addresses, the certificate and the timeouts, which may suit one machine.
+func sharedMQTTSettings(opts *server.Options) map[string]string {
+	block := &opts.MQTT
+	if block.Port == 0 {
+		return map[string]string{}
+	}
+	qos2 := natsprivate.QoS2RulesOf(block)
+	pinned := slices.Sorted(maps.Keys(block.TLSPinnedCerts))
+	return map[string]string{
+		MQTTLogin:                  digest(fmt.Sprintf("%q", []string{block.NoAuthUser, block.Username, block.Password, block.Token})),
+		"the TLS of the MQTT port": digest(fmt.Sprint(block.TLSConfig != nil, mqttport.DemandsCertificates(block), block.TLSMap, pinned)),
+		"max_payload":              fmt.Sprint(cmp.Or(opts.MaxPayload, server.MAX_PAYLOAD_SIZE)),
+		"max_ack_pending":          fmt.Sprint(block.MaxAckPending),
+		"reject_qos2_publish":      fmt.Sprint(qos2.RejectsPublish),
+		"downgrade_qos2_subscribe": fmt.Sprint(qos2.DowngradesSubscribe),
 	}
 }
 

@@ -33,6 +33,9 @@ type Report struct {
 	// Accounts is a digest of its users and accounts, or "" if it does not say. The digest may cover
 	// passwords, so it must never leave the mesh.
 	Accounts string `json:"accounts,omitempty"`
+	// MQTT has the settings in which members must agree, by a name for the operator. Like Accounts, its values never leave the mesh.
+	// A release that changes the form of a value must change its name too.
+	MQTT map[string]string `json:"mqtt,omitempty"`
 	// LastBackup is the time of the last backup that it knows of.
 	LastBackup time.Time `json:"last_backup,omitzero"`
 	// Archive describes archive.url. Only a leader sets it.

@@ -6,6 +6,7 @@ import (
 	"holdfast/internal/forecast"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/mesh"
+	"holdfast/node/config"
 	"holdfast/node/internal/status/collect/peerreport"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/replication"
@@ -21,6 +22,7 @@ type memberReports struct {
 	boot     atomic.Pointer[forecast.Boot]
 	own      peerreport.Report
 	bridges  []bridge.Status // as this member sees them
+	mqtt     *config.MQTT    // of the last reload; nil before the first
 	ticks    int             // since the last look at the report
 }
 
@@ -41,6 +43,7 @@ func (o *Observer) shareReport(s *nodestatus.Status, members []mesh.MemberView) 
 		p.own.Repairs = &r
 	}
 	o.upkeep.share(&p.own)
+	p.own.MQTT = o.sharedMQTTSettings()
 	o.archives.share(&p.own)
 	p.bridges = o.ownBridges()
 	if s.Role == replication.Leader.String() {

@@ -63,6 +63,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	o.describeUpgrade(s)
 	o.describeConversions(s)
 	o.describeRetained(s)
+	o.reports.compareMQTTSettings(s)
 	o.describeBridges(s)
 	for _, q := range m.Quarantine() {
 		if q.Exposed {

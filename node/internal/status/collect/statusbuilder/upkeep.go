@@ -3,6 +3,7 @@ package statusbuilder
 import (
 	"cmp"
 	"crypto/tls"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -50,8 +51,9 @@ type upkeepSample struct {
 	backlog        nodestatus.BacklogStatus
 	listed         []nodestatus.SourceStatus
 	certificates   []nodestatus.CertificateStatus
-	accounts       string // digest
-	deployment     string // ID
+	accounts       string            // digest
+	mqtt           map[string]string // see natsembed.InForce
+	deployment     string            // ID
 	warnings       []health.Problem
 	refusedInboxes []string // see natsembed.Server.RefusedInboxes
 	failingDevices []findings.FailingDevice
@@ -95,8 +97,11 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	defer u.sampling.Store(false)
 	inForce := srv.InForce()
 	s := &upkeepSample{backlog: backlog, accounts: inForce.Accounts.Names, warnings: inForce.Warnings, refusedInboxes: srv.RefusedInboxes()}
+	s.mqtt = maps.Clone(inForce.MQTT)
 	if authenticated {
 		s.accounts = inForce.Accounts.Full
+	} else {
+		delete(s.mqtt, natsembed.MQTTLogin)
 	}
 	for _, failure := range srv.FailingDevices() {
 		s.failingDevices = append(s.failingDevices, findings.FailingDevice(failure))
