@@ -108,6 +108,7 @@ func (p *Port) shakeHands(e *entrance, conn net.Conn) (a approach, err error) {
 	a = approach{conn: conn, entrance: e}
 	switch opts := natsprivate.CurrentOptions(p.nats.Load()); {
 	case e.kind == filePort:
+		p.meter.sockets.Add(1)
 		a.files = p.Files()
 		err = a.shakeHandsBy(a.files.at(e.socket))
 	case e.kind == mainPort && opts.MQTT.TLSConfig != nil:

@@ -1,6 +1,7 @@
 package mqttport
 
 import (
+	"runtime/metrics"
 	"sync/atomic"
 	"time"
 
@@ -10,10 +11,10 @@ import (
 
 // meter implements device.System for the listeners of the Files.
 type meter struct {
-	port           *Port
-	started        time.Time
-	logins         atomic.Uint64
-	received, sent flow
+	port            *Port
+	started         time.Time
+	sockets, logins atomic.Uint64
+	received, sent  flow
 }
 
 type flow struct{ bytes, packets, publishes atomic.Uint64 }
@@ -38,11 +39,17 @@ func (f *flow) sample() device.Flow {
 
 func (m *meter) Sample() device.Traffic {
 	traffic := device.Traffic{
-		Version: m.port.opts.Version, UptimeSeconds: int(time.Since(m.started).Seconds()),
-		Logins: m.logins.Load(), Received: m.received.sample(), Sent: m.sent.sample(),
+		Version: m.port.opts.Version, UptimeSeconds: int(time.Since(m.started).Seconds()), HeapBytes: heapBytes(),
+		Sockets: m.sockets.Load(), Logins: m.logins.Load(), Received: m.received.sample(), Sent: m.sent.sample(),
 	}
 	if files := m.port.Files(); files != nil {
 		traffic.IntervalSeconds = files.Limits.SystemSeconds
 	}
 	return traffic
+}
+
+func heapBytes() uint64 {
+	samples := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64()
 }

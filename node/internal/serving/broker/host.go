@@ -153,6 +153,7 @@ func (h *host) receive(c *conn, p *packet.Packet, cost int) {
 	switch p.Type {
 	case packet.Publish:
 		h.publishes++
+		h.system.receivedBytes += uint64(len(p.Payload))
 		h.publish(c, p, cost)
 	case packet.PubRel:
 		h.release(c, p.ID, cost)
@@ -288,6 +289,7 @@ func (h *host) send(c *conn, p *packet.Packet) {
 	}
 	if p.Type == packet.Publish {
 		h.deliveries++
+		h.system.sentBytes += uint64(len(p.Payload))
 	}
 	h.unsentBytes -= len(c.out)
 	c.out = packet.Append(c.out, c.version, p)

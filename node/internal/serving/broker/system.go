@@ -25,6 +25,9 @@ type system struct {
 	loads       map[string]load
 	sampledAt   int // the uptime in seconds
 	mostClients int
+
+	mostHeapBytes            uint64
+	receivedBytes, sentBytes uint64 // of the payloads of this host's devices
 }
 
 type load struct {
@@ -40,6 +43,7 @@ func (h *host) tickSystem() {
 	}
 	s.mostClients = max(s.mostClients, len(h.byID))
 	traffic := s.source.Sample()
+	s.mostHeapBytes = max(s.mostHeapBytes, traffic.HeapBytes)
 	if traffic.IntervalSeconds == 0 {
 		s.values = nil
 		return
@@ -49,7 +53,10 @@ func (h *host) tickSystem() {
 	}
 	old := s.values
 	s.values = map[string]string{}
-	s.noteTraffic(&traffic)
+	minutes := float64(max(traffic.UptimeSeconds-s.sampledAt, 1)) / 60
+	s.sampledAt = traffic.UptimeSeconds
+	s.noteTraffic(&traffic, minutes)
+	h.noteStored(minutes)
 	h.noteClients()
 	for _, subject := range slices.Sorted(maps.Keys(s.values)) {
 		if value := s.values[subject]; value != old[subject] {
@@ -67,11 +74,14 @@ func (s *system) set(value any, topics ...string) {
 	}
 }
 
-func (s *system) noteTraffic(t *device.Traffic) {
-	minutes := float64(max(t.UptimeSeconds-s.sampledAt, 1)) / 60
-	s.sampledAt = t.UptimeSeconds
+func (s *system) noteTraffic(t *device.Traffic, minutes float64) {
 	s.set("holdfast version "+t.Version, "version")
 	s.set(fmt.Sprintf("%d seconds", t.UptimeSeconds), "uptime")
+	s.set(t.HeapBytes, "heap/current")
+	s.set(s.mostHeapBytes, "heap/maximum")
+	s.set(s.receivedBytes, "publish/bytes/received")
+	s.set(s.sentBytes, "publish/bytes/sent")
+	s.average("sockets", t.Sockets, minutes)
 	s.average("connections", t.Logins, minutes)
 	for direction, flow := range map[string]device.Flow{"received": t.Received, "sent": t.Sent} {
 		s.set(flow.Bytes, "bytes/"+direction)
@@ -89,7 +99,7 @@ func (s *system) average(name string, total uint64, minutes float64) {
 		s.loads = map[string]load{}
 	}
 	l := s.loads[name]
-	rate := float64(total-l.total) / minutes
+	rate := float64(total-min(l.total, total)) / minutes // a snapshot resets the totals of the state
 	for i, period := range loadMinutes {
 		l.perMinute[i] = rate + (l.perMinute[i]-rate)*math.Exp(-minutes/float64(period))
 		s.set(fmt.Sprintf("%.2f", l.perMinute[i]), fmt.Sprintf("load/%s/%dmin", name, period))
@@ -98,19 +108,28 @@ func (s *system) average(name string, total uint64, minutes float64) {
 	s.loads[name] = l
 }
 
-// noteClients counts the connections of this host, and the stored state of the whole cluster.
+// noteClients counts the connections of this host, and the absent sessions of the whole cluster.
 func (h *host) noteClients() {
-	var absent, subscriptions, retained int
-	var queued uint64
+	var absent, subscriptions, shared int
+	count := func(group string) {
+		if group == "" {
+			subscriptions++
+		} else {
+			shared++
+		}
+	}
 	for _, c := range h.byID {
-		subscriptions += len(c.subscriptions)
+		for _, sub := range c.subscriptions {
+			count(sub.Group)
+		}
 	}
 	if r := h.registry(); r != nil {
-		retained, queued = r.RetainedCount(), r.Queued()
 		for session := range r.EachSession() {
 			if !session.Connected {
 				absent++
-				subscriptions += len(session.Subscriptions)
+				for _, sub := range session.Subscriptions {
+					count(sub.Group)
+				}
 			}
 		}
 	}
@@ -120,8 +139,27 @@ func (h *host) noteClients() {
 	s.set(len(h.byID)+absent, "clients/total")
 	s.set(s.mostClients, "clients/maximum")
 	s.set(subscriptions, "subscriptions/count")
+	s.set(shared, "shared_subscriptions/count")
+}
+
+// noteStored counts what the whole cluster keeps, and what it has given up.
+func (h *host) noteStored(minutes float64) {
+	var retained, retainedBytes, queued, queuedBytes, dropped, expired uint64
+	if r := h.registry(); r != nil {
+		queued, queuedBytes = r.Queued(), r.QueuedBytes()
+		dropped, expired = r.Tally.Dropped, r.Tally.Expired
+		retained = uint64(r.RetainedCount())
+		if stream := h.Machine.StreamOf(r.RetainedStream); stream != nil {
+			_, retainedBytes = stream.Size()
+		}
+	}
+	s := &h.system
 	s.set(retained, "retained messages/count")
-	s.set(queued+uint64(retained), "messages/stored", "store/messages/count")
+	s.set(queued+retained, "messages/stored", "store/messages/count")
+	s.set(queuedBytes+retainedBytes, "store/messages/bytes")
+	s.set(expired, "clients/expired")
+	s.set(dropped, "publish/messages/dropped")
+	s.average("publish/dropped", dropped, minutes)
 }
 
 // replaySystem queues the present values for a new subscription. They wait behind its replay, and so behind the SUBACK.

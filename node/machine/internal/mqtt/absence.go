@@ -19,6 +19,9 @@ func (s *Session) Lifetime() uint32 {
 // countExpiry comes before the end of a session that has expired. An empty session is listed only if its client did not ask for that.
 func (s *Session) countExpiry() {
 	r := s.registry
+	if s.Expiry > 0 {
+		r.Tally.Expired++
+	}
 	isImposed := s.Lifetime() < s.Expiry
 	if !isImposed {
 		s.countUnlessOwner(s.User) // who has set the expiry

@@ -56,12 +56,25 @@ const (
 	countLifetime = int64(24 * time.Hour)
 )
 
+// Tally counts from the moment at which this member has loaded the state. It differs between members, so nothing may depend on it.
+type Tally struct {
+	Dropped uint64 // messages for which a client's queue had no place
+	Expired uint64 // sessions that were to outlast their connections
+}
+
+func (t *Tally) noteLoss(cause mqttlog.Cause, messages uint64) {
+	if cause == mqttlog.FullQueue || cause == mqttlog.SlowClient {
+		t.Dropped += messages
+	}
+}
+
 // ledger has the counts that no present queue has.
 type ledger struct{ counts []Count }
 
 func (q *queue) countLoss(cause mqttlog.Cause) { q.countLosses(cause, 1) }
 
 func (q *queue) countLosses(cause mqttlog.Cause, messages uint64) {
+	q.registry.Tally.noteLoss(cause, messages)
 	all := q.registry.all
 	at, found := slices.BinarySearchFunc(q.losses, cause, func(l Loss, cause mqttlog.Cause) int { return cmp.Compare(l.Cause, cause) })
 	if !found {
@@ -119,6 +132,7 @@ func (l *ledger) forget(r *Registry, clientID string) {
 func (r *Registry) countReported(reported []mqttlog.Reported) {
 	for _, n := range reported {
 		if n.Cause != 0 {
+			r.Tally.noteLoss(n.Cause, n.Messages)
 			loss := Loss{Cause: n.Cause, Messages: n.Messages, First: r.all.now, Last: r.all.now, Index: r.all.index}
 			r.ledger.add(r, Count{Loss: loss, ClientID: n.ClientID, User: n.User, Detail: n.Detail})
 		}

@@ -24,6 +24,7 @@ type Registry struct {
 	Limits                      mqttlog.Limits
 	Gateway                     mqttlog.Conversion
 	Closed                      ClosedGateways
+	Tally                       Tally
 
 	sessions  map[string]*Session // by client ID
 	connected map[mqttlog.Connection]*Session

@@ -29,7 +29,8 @@ type Traffic struct {
 	IntervalSeconds int // 0 turns the topics off
 	Version         string
 	UptimeSeconds   int
-	Logins          uint64
+	HeapBytes       uint64
+	Sockets, Logins uint64
 	Received, Sent  Flow
 }
 
