@@ -83,6 +83,9 @@ its table.`,
 		if err := errors.Join(publishErr, subscribeErr); err != nil {
 			return err
 		}
+		if err := checkWildTopics(&u, *publishTopics, *subscribeTopics); err != nil {
+			return err
+		}
 		target, err := openUserTarget(cmd, *dir, file())
 		if err != nil {
 			return err

@@ -23,3 +23,13 @@ func TestUserAddTakesRightsAsTopics(t *testing.T) {
 	expect(t, add+" b --publish door/front", 0, "covers no MQTT topic")
 	expect(t, "check -c "+file, 0, `write "door.front"`)
 }
+
+func TestUserAddNamesTheFlagsThatALeadingWildcardNeeds(t *testing.T) {
+	add := "user add -c " + writeFile(t, "holdfast.toml", fmt.Sprintf("store = %q\n", t.TempDir()))
+	expect(t, add+" a --subscribe-topics #", exitUsage, "--subscribe-topics '#'", "--read '*'")
+	expect(t, add+" a --subscribe-topics # --read *", 0)
+	expect(t, add+" b --publish-topics #", 0)
+	both := add + " c --subscribe-topics +/state --publish-topics #"
+	expect(t, both, exitUsage, "--read '*' --consume '*/*' --write-buckets '*'")
+	expect(t, both+" --read * --consume */* --write-buckets *", 0)
+}
