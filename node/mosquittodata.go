@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/host/shell"
 	"holdfast/internal/mosquitto/database"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
@@ -103,14 +104,22 @@ func (n *Node) beginImport(plan *broker.ImportPlan, account string, done func(er
 // noteUnimportedDatabase runs before any device connects. A start never imports, because a site on RAM disks would repeat old commands.
 // A member that does not serve yet cannot know the cluster's data, so it goes by the last index that its store had at the start.
 func (n *Node) noteUnimportedDatabase(lastIndex uint64) {
-	command := impact.ImportCommand(n.config)
-	if command == "" {
+	path := impact.MosquittoDatabase(n.config)
+	if path == "" {
 		return
+	}
+	command := "holdfast migrate --from-mosquitto " + shell.Path(n.config.MQTT.Include)
+	file, overrides := n.config.Origin()
+	if file != "" {
+		command += " -c " + shell.Path(file)
+	}
+	if overrides.Store != "" {
+		command += " --store " + shell.Path(overrides.Store)
 	}
 	_ = n.call(func() { // a node that has ended needs no advice
 		if lastIndex == 0 || (n.member.Serving() && !n.member.Machine().HasMQTT()) {
 			n.logger.Warn("this store has no MQTT data, and a start does not import Mosquitto's retained messages and sessions",
-				"database", n.config.Mosquitto().Database, "command", command)
+				"database", path, "command", command)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
@@ -31,7 +32,7 @@ func TestMembersWarnOfTheMQTTSettingsInWhichTheyDiffer(t *testing.T) {
 	reload("persistent_client_expiration 1d\nmax_qos 1\nretain_available false\n", 6)
 	const warning = "n2 has other MQTT settings than this node " +
 		"(max_ack_pending; max_session_absence or persistent_client_expiration; retain_available; the listeners of mqtt.include)"
-	wait.Until(t, "the warning", func() bool { return shows(warning) })
+	wait.Until(t, time.Minute, "the warning", func() bool { return shows(warning) })
 	reload("", 5)
-	wait.Until(t, "the end of the warning", func() bool { return !shows("has other") })
+	wait.Until(t, time.Minute, "the end of the warning", func() bool { return !shows("has other") })
 }

@@ -39,7 +39,7 @@ type Proposal struct {
 
 	Files             []string          // the installed ones that a start reads, apart from systemd's credentials
 	MosquittoFiles    []string          `json:",omitempty"` // those that Mosquitto may need too
-	ImportCommand     string            `json:",omitempty"`
+	MosquittoDatabase string            `json:",omitempty"`
 	Listeners         map[string]string // see listenersOf
 	StreamingEntrance string            // see streamingEntranceOf
 	Queues            QueueLimits
@@ -69,7 +69,7 @@ func Describe(cfg *config.Config) (*Proposal, error) {
 	}
 	p := &Proposal{Mesh: meshOf(cfg), Entrances: entrances, Hub: hubOf(cfg), Uplink: uplinkOf(cfg), Bucket: bucketDigest(cfg),
 		Listeners: listenersOf(cfg), StreamingEntrance: streamingEntranceOf(cfg), StoreIdentity: identityOf(cfg.Store),
-		Queues: QueueLimitsOf(cfg), ImportCommand: ImportCommand(cfg)}
+		Queues: QueueLimitsOf(cfg), MosquittoDatabase: MosquittoDatabase(cfg)}
 	p.Bridges, err = bridgesOf(cfg)
 	if err != nil {
 		return nil, err
