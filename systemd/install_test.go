@@ -58,17 +58,18 @@ func TestInstall(t *testing.T) {
 		tier.Program(t, "rsync")
 		runMachines(t, share(t, archive), "recipes.sh", "n1", "n2")
 	})
-	// One node gets a user, a certificate from certbot, a key that it cannot read, and a disk that comes late.
+	// One node gets a user, Mosquitto's files, a certificate from certbot, a key that it cannot read, and a disk that comes late.
 	t.Run("OneNode", func(t *testing.T) {
 		t.Parallel()
 		tier.Program(t, "pebble")
-		tier.Program(t, "openssl")
+		requireMosquitto(t)
 		runMachines(t, share(t, archive), "one-node.sh", "n1")
 	})
 	// A workstation deploys a site to empty machines, and then changes it while a client publishes.
 	t.Run("Deploy", func(t *testing.T) {
 		t.Parallel()
 		requireSSH(t)
+		requireMosquitto(t)
 		runMachines(t, share(t, archive), "deploy.sh", "workstation", "n1", "n2", "n3", "n4", "n5")
 	})
 	// Two sites that can only dial out get an upgrade, and changes that would cut them off.
@@ -97,6 +98,12 @@ func requireSSH(t *testing.T) {
 	tier.Program(t, "ssh")
 	tier.Program(t, "../.tools/ssh/usr/sbin/sshd")
 	tier.Program(t, "../.tools/ssh/usr/bin/busybox")
+}
+
+func requireMosquitto(t *testing.T) {
+	tier.Program(t, "../.tools/mosquitto/usr/sbin/mosquitto")
+	tier.Program(t, "mosquitto_sub")
+	tier.Program(t, "openssl")
 }
 
 // share returns a new directory for the machines, with copies of the files and this program as their client.
@@ -145,6 +152,10 @@ var documented = map[string]map[string]string{
 		"add-stream": "## Add a stream.*?```sh\n(.*?)```",
 		"rebuild":    "## Share or rebuild the directory.*?```sh\n(.*?)```",
 	},
+	"mosquitto.md": {
+		"mosquitto-copy":   "## As a cluster.*?```sh\n(.*?)```",
+		"mosquitto-import": "## As a cluster.*?```sh.*?```sh\n(.*?)```",
+	},
 	"remote.md": {"login": "```sh\n(?:[^`]*\n)?(ssh [^`]*)```"},
 	"install.md": {
 		"install-archive": "\\| `.tar.gz` \\| `(.*?)`",
@@ -176,6 +187,7 @@ func runMachines(t *testing.T, folder, script string, names ...string) {
 	}
 	write(t, filepath.Join(folder, "machine.service"), read(t, "testdata/machine.service"))
 	write(t, filepath.Join(folder, "manual.sh"), read(t, "testdata/manual.sh"))
+	write(t, filepath.Join(folder, "mosquitto.sh"), read(t, "testdata/mosquitto.sh"))
 	write(t, filepath.Join(folder, "ssh.sh"), read(t, "testdata/ssh.sh"))
 	write(t, filepath.Join(folder, "machines"), []byte(strings.Join(names, " ")))
 	write(t, filepath.Join(folder, "machine.sh"), read(t, filepath.Join("testdata", script)))

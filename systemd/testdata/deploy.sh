@@ -39,6 +39,21 @@ greet n3 worker
 said 'add user "worker"'
 [ "$(count 'stream "ORDERS"')" = 1 ]
 
+: The site takes the place of a Mosquitto on n1, without a restart. Later members get its files too.
+. /shared/mosquitto.sh
+on n1 'set -e && . /shared/mosquitto.sh && start_mosquitto'
+leader=$(on n1 holdfast status --json | sed -n 's/.*"leader": *"n\([0-9]\)".*/\1/p')
+for step in copy import; do
+	sed "s/OLD/10.0.0.1/; s/LEADER/10.0.0.$leader/" /shared/mosquitto-$step >/shared/step
+	follow step
+done
+has_queued 10.0.0.2
+mosquitto_passwd -b mosquitto/passwd valve new
+deploy
+admits_valve 10.0.0.3
+await lacks 'has other'
+[ "$(pids)" = "$before" ]
+
 : A definition that the cluster would refuse stops the deployment, and a loss of messages needs its flag.
 sed -i 's/^max_age = "30d"/max_age = "1d"\nstorage = "memory"/' site.toml
 refused --dry-run
@@ -189,6 +204,7 @@ on n5 'test ! -e /etc/holdfast && test ! -e /usr/local/bin/holdfast'
 deploy
 [ "$(voters)" = "n1 n2 n3 n4" ]
 greet n5 app
+has_retained 10.0.0.5
 on n5 systemctl --quiet is-active holdfast-backup-dir.timer
 members="n1 n2"
 [ "$(pids)" = "$(head -n 2 <<<"$before")" ]

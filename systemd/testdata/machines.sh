@@ -37,6 +37,7 @@ if [ -z "$folder" ]; then
 fi
 mounts=(--bind="$folder:/shared" --bind-ro="$folder/machine.service:/etc/systemd/system/machine.service")
 [ ! -d "$tools/ssh" ] || mounts+=(--bind-ro="$tools/ssh:/ssh")
+[ ! -d "$tools/mosquitto" ] || mounts+=(--bind-ro="$tools/mosquitto:/mosquitto")
 boot() { machine "$@" "${mounts[@]}" /usr/lib/systemd/systemd --unit=machine.service; }
 
 # The machine "lasting" keeps its files in the folder, and boots again if its script leaves the file "reboot" there.

@@ -30,6 +30,32 @@ systemctl start holdfast-backup-dir
 fails ./client -connect 127.0.0.1
 printf '%s\n' '[[stream]]' 'name = "ORDERS"' 'subjects = ["orders.>"]' >>$config
 
+: The node takes the place of Mosquitto. An operator who skips the import is warned.
+. ./mosquitto.sh
+start_mosquitto
+block mosquitto.md 'sudo holdfast check' | fails follow
+grep -o 'chown mosquitto:holdfast [^`]*' said >remedies
+follow <remedies
+follow <<<'holdfast check'
+said 'in /var/lib/mosquitto/mosquitto.db were not imported'
+block mosquitto.md 'sudo holdfast migrate' | follow
+said 'imported retained messages: 1, sessions: 1, subscriptions: 1, queued messages: 1'
+follow <<<'holdfast check'
+fails said 'not imported'
+has_queued 127.0.0.1
+fails admits_valve 127.0.0.1
+mosquitto_passwd -b /etc/mosquitto/passwd valve new
+systemctl reload holdfast
+admits_valve 127.0.0.1
+
+: The way back stays open, and so does a restart.
+systemctl stop holdfast
+systemctl start mosquitto
+has_queued 127.0.0.1
+systemctl stop mosquitto
+systemctl start holdfast
+has_retained 127.0.0.1
+
 : Pebble issues the certificates on this machine.
 echo "127.0.0.1 localhost $host" >/etc/hosts
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -addext subjectAltName=DNS:localhost \

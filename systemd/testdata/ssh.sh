@@ -80,7 +80,7 @@ members="n1 n2 n3"
 each() { for member in $members; do on "$member" "$@"; done; }
 pids() { each systemctl show --property=MainPID --value holdfast; }
 # installed: identifies all that a deployment changes. A hash of the program would take long.
-installed() { each 'stat -c %s /usr/local/bin/holdfast && sha256sum /etc/systemd/system/holdfast.service /etc/holdfast/* /etc/holdfast/.deployed'; }
+installed() { each 'stat -c %s /usr/local/bin/holdfast && sha256sum /etc/systemd/system/holdfast.service $(find /etc/holdfast/* -type f | sort) /etc/holdfast/.deployed'; }
 
 # deploy [FLAG...], refused [FLAG...]: expect exit code 0 or 1. said PATTERN: expects that they have printed it.
 deploy() { holdfast deploy --yes "$@" 2>&1 | tee ~/said; }
