@@ -48,11 +48,7 @@ for step in copy import; do
 	follow step
 done
 has_queued 10.0.0.2
-mosquitto_passwd -b mosquitto/passwd valve new
-deploy
-admits_valve 10.0.0.3
-await lacks 'has other'
-[ "$(pids)" = "$before" ]
+mosquitto_passwd -b mosquitto/passwd valve new # the next deployment brings it
 
 : A definition that the cluster would refuse stops the deployment, and a loss of messages needs its flag.
 sed -i 's/^max_age = "30d"/max_age = "1d"\nstorage = "memory"/' site.toml
@@ -63,6 +59,9 @@ refused
 said 'the new max_age of stream "ORDERS".* removes messages earlier than the present one: the stream has [0-9]* message'
 deploy --allow-loss
 on n2 holdfast definitions | grep 'max_age = "1d"'
+admits_valve 10.0.0.3
+await lacks 'has other'
+[ "$(pids)" = "$before" ]
 
 : A store must survive a restart and a boot. So must any other file.
 cp n1/holdfast.toml ~/n1.toml
