@@ -20,19 +20,19 @@ func TestMembersWarnOfTheMQTTSettingsInWhichTheyDiffer(t *testing.T) {
 		settings = listenerAt(servers.Address(t)) + fmt.Sprintf("allow_anonymous true\nmax_connections %d\n", 10+i)
 		n.Write("mosquitto.conf", settings)
 	}
+	nodes[1].Write("nats.conf", fmt.Sprintf(block, 6))
 	nodes.Start()
 	nodes.AwaitWhole()
-	reload := func(more string, maxAckPending int) {
+	reload := func(more string) {
 		nodes[1].Write("mosquitto.conf", settings+more)
-		nodes[1].Write("nats.conf", fmt.Sprintf(block, maxAckPending))
 		must(t, nodes[1].Reload())
 	}
 	shows := func(text string) bool { return strings.Contains(nodes[0].Status().String(), text) }
 
-	reload("persistent_client_expiration 1d\nmax_qos 1\nretain_available false\n", 6)
+	reload("persistent_client_expiration 1d\nmax_qos 1\nretain_available false\n")
 	const warning = "n2 has other MQTT settings than this node " +
 		"(max_ack_pending; max_session_absence or persistent_client_expiration; retain_available; the listeners of mqtt.include)"
 	wait.Until(t, time.Minute, "the warning", func() bool { return shows(warning) })
-	reload("", 5)
-	wait.Until(t, time.Minute, "the end of the warning", func() bool { return !shows("has other") })
+	reload("")
+	wait.Until(t, time.Minute, "the remaining difference", func() bool { return shows("(max_ack_pending)") })
 }
