@@ -72,6 +72,7 @@ func (h *host) requestSession(c *conn) {
 	command := &c.greeting.command
 	c.pipeline.progressAt = h.ticks
 	h.byID[c.clientID] = c
+	h.system.mostClients = max(h.system.mostClients, len(h.byID))
 	if h.hasOutage() {
 		h.connectLocally(c, command, c.greeting.will)
 		return

@@ -41,7 +41,6 @@ func (h *host) tickSystem() {
 	if s.source == nil {
 		return
 	}
-	s.mostClients = max(s.mostClients, len(h.byID))
 	traffic := s.source.Sample()
 	s.mostHeapBytes = max(s.mostHeapBytes, traffic.HeapBytes)
 	if traffic.IntervalSeconds == 0 {

@@ -22,13 +22,14 @@ func TestSYSKeepsCountingTheDropsOfASessionThatHasExpired(t *testing.T) {
 		p.send(publishPacket("t", "1234", 1, nil))
 	}
 	p.send(withRetain(publishPacket("state", "on", 1, nil)))
+	p.leave()
 	r.pass(8 * time.Second)
 	system := &r.broker.host.system
 	system.source = idleSystem{}
 	r.pass(2 * time.Second)
 	for subject, want := range map[string]string{
 		"publish.messages.dropped": "3", "clients.expired": "1", "publish.bytes.received": "22", "publish.bytes.sent": "2",
-		"subscriptions.count": "1", "shared_subscriptions.count": "1",
+		"subscriptions.count": "1", "shared_subscriptions.count": "1", "clients.maximum": "3",
 	} {
 		expect(t, subject, system.values["$SYS.broker."+subject], want)
 	}
