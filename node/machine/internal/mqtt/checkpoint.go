@@ -10,7 +10,7 @@ import (
 	"holdfast/protocol"
 )
 
-// The kinds of keys. Each has the serial of its object, and continues in pages. docs/internals/storage.md has the values.
+// The kinds of keys. Each has the serial of its object, and continues in pages. format.go has the values.
 const (
 	keyRegistry = 35
 	keyGroup    = 36

@@ -11,6 +11,52 @@ import (
 )
 
 // This file has the values of a checkpoint. Each encode function has its restore function below it.
+//
+// The index of retained messages is not stored, but rebuilt from their stream. The table lists the main fields of each kind.
+//
+//	35    an account: name, two streams, limits, progress of the conversion from the gateway, closed gateways, stopped
+//	      connections, counts that no queue has
+//	36    a shared subscription: account, pattern, name, whose turn it is, queue
+//	37    a session: account, client ID, user, connection, flags, owner, expiry, time of the last connect or disconnect,
+//	      delivery numbers, window limits, will, packet IDs, subscriptions, queue
+//	38    a stream that feeds devices: the time of that setting, and each source with the end of its history
+//	39    up to 256 entries of a shared list: list, stream, first order, first sequence; for each entry the differences of
+//	      both, RETAIN and the QoS
+//
+// A queue has its losses, its numbered deliveries, those that its user may not read, and the waiting deliveries. A delivery is a
+// number with these bits, followed by the fields that they announce:
+//
+//	0, 1  the QoS of the delivery
+//	2, 3  the QoS of the publish, for a shared subscription
+//	4     the flag RETAIN
+//	5     It has a message. Field: the sequence, as its difference from that of the previous delivery.
+//	6     The message is in another stream than that of the previous delivery. Field: the stream, before the sequence.
+//	7     It has come through a shared subscription, or has subscription identifiers. Field: the key of the shared
+//	      subscription or 0, and the identifiers.
+//	8     The client has sent its PUBREC, and is owed a PUBREL.
+//	9     the flag RETAIN of the publish, for a shared subscription
+//	10    Its message has left while it was in flight. Field: the cause to count if the client lacks it.
+//	11    Members of its shared subscription may not read it. Field: their number.
+//	12    The present user may not read it.
+//	13    It was converted from the gateway's stream. A further run of a migration replaces only such deliveries.
+//	14    It waits behind entries of a list; from level 9 on. Field: the order of the first entry that follows it.
+//
+// From level 9 on, a waiting message is one entry in the list of its filter, which sessions share. Its order is its number among
+// the listed messages of the account. A queue has a span of each list that it waits for. That level adds the kinds 38 and 39, and
+// these fields:
+//
+//   - An account ends with three more limits, the next order, and the last ID of a list or block. The limits are the RAM of the
+//     queues, the granted bytes and the longest absence.
+//   - A queue begins with its spans. Each has the list's ID, the first order, the end plus one or 0 while it is open, and the
+//     subscription.
+//   - A subscription ends with the user who has made it, and its rights.
+//
+// An account changes to this form when the leader first writes the three limits to the log. Its deliveries stay as they are.
+// After a crash before the next checkpoint, the member repeats that change from the log.
+//
+// The value of a bridge's session also has its remote ID, its routes, what it knows of the far session, and the restore after
+// which it was resumed. A dead letter is a delivery in its window, with the reason code. internal/mqtt/mqttlog/bridge.go encodes
+// a bridge's commands.
 
 func (r *Registry) encode() []byte {
 	dst := appendNumbers(appendTexts(nil, r.Account), uint64(r.QueueStream), uint64(r.RetainedStream))
