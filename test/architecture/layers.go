@@ -61,7 +61,7 @@ var coreLayers = map[string]layer{
 	"internal/host/printable":     {pure: true},
 	"internal/host/unit/unitpath": {pure: true},
 	"internal/host/ports":         {},
-	"internal/host/beacon":        {},
+	"internal/host/beacon":        {imports: []string{"internal/host/ports"}},
 	"internal/host/unit":          {imports: []string{"internal/host/unit/unitpath"}},
 	"internal/host/mounts":        {imports: []string{"internal/host/mounts/fate", "internal/host/shell", "internal/host/sitepath"}},
 	"internal/host/mounts/fate":   {pure: true},

@@ -27,6 +27,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"holdfast/internal/host/ports"
 )
 
 const prefix = "@holdfast/"
@@ -103,7 +105,7 @@ func Announce(node Traits) (*Beacon, error) {
 			conn.Close()
 		}
 	}()
-	return &Beacon{listener}, nil
+	return &Beacon{ports.FreeOnClose(listener)}, nil
 }
 
 // acceptPause keeps a process that is out of descriptors from spinning.
@@ -111,15 +113,9 @@ const acceptPause = time.Second
 
 // Close ends the announcement. It does nothing for a nil Beacon.
 func (b *Beacon) Close() {
-	if b == nil {
-		return
+	if b != nil {
+		b.listener.Close()
 	}
-	// A child process shares the socket between its fork and its exec. Only a shutdown also stops that copy from listening.
-	raw, err := b.listener.(*net.UnixListener).SyscallConn()
-	if err == nil {
-		_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RDWR) }) // it fails only if it is closed
-	}
-	b.listener.Close()
 }
 
 // Find returns the address at which this machine reaches the monitor of the node that a configuration is meant for. That

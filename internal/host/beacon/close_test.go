@@ -1,7 +1,6 @@
 package beacon
 
 import (
-	"net"
 	"os"
 	"testing"
 )
@@ -12,7 +11,7 @@ func TestAClosedBeaconIsNotFoundWhileAChildSharesItsSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ofChild, err := b.listener.(*net.UnixListener).File()
+	ofChild, err := b.listener.(interface{ File() (*os.File, error) }).File()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ package ports
 
 import (
 	"net"
+	"os"
 
 	"golang.org/x/sys/unix"
 )
@@ -19,25 +20,34 @@ func Listen(address string) (net.Listener, error) {
 	return FreeOnClose(socket), nil
 }
 
-// FreeOnClose gives a plain TCP listener the Close of [Listen]. It returns any other listener unchanged.
+// FreeOnClose gives a plain TCP or Unix listener the Close of [Listen]. It returns any other listener unchanged.
+// A Unix socket then refuses connections, but a child keeps an abstract name until its exec.
 func FreeOnClose(socket net.Listener) net.Listener {
-	if plain, isPlain := socket.(*net.TCPListener); isPlain {
+	switch plain := socket.(type) {
+	case *net.TCPListener:
+		return listener{plain}
+	case *net.UnixListener:
 		return listener{plain}
 	}
 	return socket
 }
 
-type listener struct{ *net.TCPListener }
+type plainListener interface {
+	net.Listener
+	File() (*os.File, error)
+}
+
+type listener struct{ plainListener }
 
 // Close also shuts the socket down, which ends the listening of all its copies. That comes last and needs
 // a descriptor of its own, because a waiting Accept must end with net.ErrClosed.
 func (l listener) Close() error {
 	duplicate, err := l.File()
 	if err != nil { // the listener is closed already, or the process has no descriptor left
-		return l.TCPListener.Close()
+		return l.plainListener.Close()
 	}
 	defer duplicate.Close()
-	err = l.TCPListener.Close()
+	err = l.plainListener.Close()
 	_ = unix.Shutdown(int(duplicate.Fd()), unix.SHUT_RD) // if a sandbox refuses it, the port is still free after the child's exec
 	return err
 }
