@@ -33,7 +33,7 @@ var mqttLayers = map[string]layer{
 		"internal/feature", "internal/mqtt/natsmap",
 	}},
 	serving + "broker": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
-		"internal/mqtt/bridge",
+		"internal/host/shell", "internal/mqtt/bridge",
 		"internal/header", "internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
 		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "mqttgateway", serving + "reserved",
 		"internal/feature", "internal/mosquitto/conf", "internal/mosquitto/database",

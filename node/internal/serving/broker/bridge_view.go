@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/host/shell"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
@@ -29,7 +29,7 @@ func (b *Broker) BridgeStatus() (all []bridge.Status) {
 			status := b.backlogStatus(name, s)
 			status.Reason = "the leader's files lack it"
 			complain(&status, "is not in the leader's files, and still collects messages: add it there and reload, "+
-				"or drop its backlog with `holdfast sessions delete %s`", quoted(s.ClientID))
+				"or drop its backlog with `holdfast sessions delete %s`", shell.Quote(s.ClientID))
 			all = append(all, status)
 		}
 	}
@@ -38,14 +38,6 @@ func (b *Broker) BridgeStatus() (all []bridge.Status) {
 
 func complain(s *bridge.Status, format string, args ...any) {
 	s.Problems = append(s.Problems, "the bridge "+s.Name+" "+fmt.Sprintf(format, args...))
-}
-
-// quoted returns a word for a shell.
-func quoted(word string) string {
-	if !strings.ContainsAny(word, " \t'\"$`\\*?#&;|<>()[]{}~!") {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 func (b *Broker) backlogStatus(name string, s *machine.MQTTSession) bridge.Status {
@@ -61,7 +53,7 @@ func (b *Broker) backlogStatus(name string, s *machine.MQTTSession) bridge.Statu
 	}
 	if status.DeadLetters > 0 {
 		complain(&status, "has dead letters (%d): read them with `holdfast bridges letters %s`, "+
-			"and then run `holdfast bridges resend %[2]s` or `holdfast bridges discard %[2]s`", status.DeadLetters, quoted(name))
+			"and then run `holdfast bridges resend %[2]s` or `holdfast bridges discard %[2]s`", status.DeadLetters, shell.Quote(name))
 	}
 	if s.IsHalfFull() {
 		complain(&status, "has used more than half of the space for queues, and a full queue loses its oldest messages: "+
@@ -104,14 +96,14 @@ func (d *dialer) status() bridge.Status {
 		}
 	case d.awaitsOperator():
 		status.Reason = "it waits after a restore"
-		complain(&status, "waits, because the cluster was restored: unless this is a drill, run `holdfast bridges resume %s`", quoted(name))
+		complain(&status, "waits, because the cluster was restored: unless this is a drill, run `holdfast bridges resume %s`", shell.Quote(name))
 	default:
 		status.Reason = cmp.Or(d.reason, "it is dialling")
 		status.DownSeconds = d.downSeconds()
 	}
 	if d.isDeclared && !s.Bridge.Equal(new(d.written())) {
 		complain(&status, "has other topics or another client ID than the leader's files: give all members the same files, "+
-			"reload them, and run `holdfast bridges apply %s`", quoted(name))
+			"reload them, and run `holdfast bridges apply %s`", shell.Quote(name))
 	}
 	if d.shortLines >= maxShortLines {
 		complain(&status, "keeps losing its connection (%s): check the far side's policy, and that nobody else has its client ID", d.reason)
