@@ -18,13 +18,6 @@ type fileRights struct {
 	hash   *passwords.Hash // that the password matches; nil if the login needs none
 }
 
-// internalPrefixes begin the subjects of inboxes, APIs, buckets, object stores, site links and NATS Streaming. Whoever wrote
-// an ACL for Mosquitto did not mean to grant those.
-var internalPrefixes = []string{
-	"$JS.", "$JSC.", "$NRG.", "$MQTT.", "$HOLDFAST.", "$KV.", "$O.", "$OBJ.", "$GR.", "$SRV.", "$SYS", "$share",
-	"_INBOX", privateInboxes, "_R_.", "_GR_.", "_SITE.", "_STAN.",
-}
-
 const (
 	privateInboxes = "_REPLY."
 	// systemTopics are Mosquitto's part of $SYS. The broker lets devices publish only the state of a bridge there.
@@ -35,13 +28,10 @@ const (
 
 func (r *fileRights) isInternal(subject string) bool { return IsInternal(subject, r.files.Internal) }
 
-// IsInternal reports whether no ACL reaches a subject. The further prefixes are those of Files.Internal.
+// IsInternal reports whether a subject is one that the author of an ACL for Mosquitto did not mean to grant.
+// The further prefixes are those of Files.Internal.
 func IsInternal(subject string, further []string) bool {
-	begins := func(prefix string) bool { return strings.HasPrefix(subject, prefix) }
-	if (begins("$") || begins("_")) && slices.ContainsFunc(internalPrefixes, begins) {
-		return !begins(systemTopics)
-	}
-	return slices.ContainsFunc(further, begins)
+	return natsmap.IsInternal(subject, further) && !strings.HasPrefix(subject, systemTopics)
 }
 
 func (f *fileLogin) Resolve(subject string) (mapped string, allowed bool) {

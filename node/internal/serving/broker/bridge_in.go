@@ -5,7 +5,6 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
-	"strings"
 
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
@@ -164,14 +163,9 @@ func (in *inbound) translate(p *packet.Packet) (m *device.Message, cause mqttlog
 	return &device.Message{Subject: subject, Header: header, Payload: p.Payload, Logged: true}, 0, ""
 }
 
-// internalPrefixes begin the subjects that only some users may use. A bridge has no user.
-var internalPrefixes = []string{"$KV.", "$O.", "$OBJ.", "$GR.", "$SRV.", "_REPLY.", "_SITE."}
-
-// isInternal reports whether a subject belongs to an API, a bucket, an inbox or a site link.
+// isInternal reports whether only some users may use a subject. A bridge has no user.
 func (l *line) isInternal(subject string) bool {
-	begins := func(prefix string) bool { return strings.HasPrefix(subject, prefix) }
-	isListed := slices.ContainsFunc(internalPrefixes, begins) || slices.ContainsFunc(l.settings.Internal, begins)
-	return isListed || isReserved(subject) || natsmap.IsInbox(subject)
+	return natsmap.IsInternal(subject, l.settings.Internal) && !isBridgeNotice(subject)
 }
 
 func neverTakes(s *machine.Stream, subject string, size int) bool {
