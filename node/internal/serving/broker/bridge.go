@@ -116,6 +116,7 @@ func (b *Broker) SetBridges(all []*bridge.Settings) {
 		}
 		if old != nil {
 			d.lastRemoteID = old.lastRemoteID
+			d.mayEcho = old.mayEcho // the far side goes on with its replay
 		}
 		d.isNew = old == nil
 		d.isEdited = old == nil || old.isEdited || !old.settings.Equal(&d.settings.BridgeDefinition)

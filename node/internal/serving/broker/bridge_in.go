@@ -233,7 +233,7 @@ func (f *farSubscriber) tick() {
 	if f.id == 0 && !f.isSettled {
 		f.proceed()
 	}
-	if f.isSettled && !f.awaitsReplay() {
+	if f.line.dialer.mayEcho && !f.awaitsReplay() && !f.lacksEchoingFilter() {
 		f.line.dialer.mayEcho = false
 	}
 }

@@ -1,7 +1,10 @@
 package broker
 
 import (
+	"slices"
+
 	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
 )
@@ -48,6 +51,14 @@ func (f *farSubscriber) awaitsReplay() bool {
 	return f.line.dialer.mayEcho && isOpen
 }
 
+// lacksEchoingFilter reports whether a replay of the site's messages is still to come. The far side may refuse another filter for ever.
+func (f *farSubscriber) lacksEchoingFilter() bool {
+	isSubscribed := func(r mqttlog.Route) bool { return mqttlog.FindRoute(f.far.Filters, r.Pattern) >= 0 }
+	lacking := f.line.session.Bridge.BridgeDefinition
+	lacking.In = slices.DeleteFunc(slices.Clone(lacking.In), isSubscribed)
+	return bridge.MayEcho(&lacking)
+}
+
 // ownValue returns the site's retained message to which a replayed one has to yield, or nil. A new session gets all of the
 // site's values. So the two sides would otherwise swap theirs, and the site would go back to a value that it has sent earlier.
 func (in *inbound) ownValue(p incoming, subject string) *message {
@@ -56,11 +67,14 @@ func (in *inbound) ownValue(p incoming, subject string) *message {
 		return nil
 	}
 	_, route := bridge.Map(l.session.Bridge.Out, "", subject)
+	if route == nil {
+		return nil
+	}
 	own, _ := h.store.read(place{h.registry().RetainedStream, h.registry().RetainedOf(subject)})
 	if own == nil {
 		own = in.queuedRemoval(subject)
 	}
-	if route == nil || own == nil || natsmap.HasBridge(own.header, l.dialer.mark(), subject) {
+	if own == nil || natsmap.HasBridge(own.header, l.dialer.mark(), subject) {
 		return nil
 	}
 	return own
