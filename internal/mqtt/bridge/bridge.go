@@ -45,7 +45,7 @@ type Settings struct {
 
 // Checksum covers which messages go where. It leaves out the secrets, because the status shows it.
 func (s *Settings) Checksum() uint32 {
-	return crc32.ChecksumIEEE(fmt.Append(s.BridgeDefinition.Append(nil), s.Addresses, s.User))
+	return crc32.ChecksumIEEE(fmt.Append(s.BridgeDefinition.Append(nil), s.Account, s.Addresses, s.User))
 }
 
 // Defaults returns the settings of a bridge that has only a name.

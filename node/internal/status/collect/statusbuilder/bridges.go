@@ -53,9 +53,6 @@ func (o *Observer) describeBridges(s *nodestatus.Status) {
 			text := fmt.Sprintf("the bridge %s is not connected (%s): check the far broker, the network and the login", b.Name, b.Reason)
 			nodestatus.AddWarnings(s, health.Bridge, text)
 		}
-		if s.Leader != s.Name && !slices.ContainsFunc(o.bridges, func(own *bridge.Settings) bool { return own.Name == b.Name }) {
-			nodestatus.AddWarnings(s, health.Bridge, "the bridge "+b.Name+" stops if this node leads, whose files lack it: "+sameFiles)
-		}
 	}
 	if s.Leader != s.Name {
 		nodestatus.AddWarnings(s, health.Bridge, differencesFromLeader(o.bridges, s.Bridges)...)
@@ -63,12 +60,17 @@ func (o *Observer) describeBridges(s *nodestatus.Status) {
 }
 
 func differencesFromLeader(files []*bridge.Settings, ofLeader []bridge.Status) (warnings []string) {
+	for _, b := range ofLeader {
+		if !slices.ContainsFunc(files, func(own *bridge.Settings) bool { return own.Name == b.Name }) {
+			warnings = append(warnings, "the bridge "+b.Name+" stops if this node leads, whose files lack it: "+sameFiles)
+		}
+	}
 	for _, own := range files {
 		switch at := slices.IndexFunc(ofLeader, func(b bridge.Status) bool { return b.Name == own.Name }); {
 		case at < 0:
 			warnings = append(warnings, "the bridge "+own.Name+" keeps nothing, because the leader lacks it: "+sameFiles)
 		case ofLeader[at].Checksum != 0 && ofLeader[at].Checksum != own.Checksum():
-			warnings = append(warnings, "the bridge "+own.Name+" has other topics, addresses or another login at the leader: "+sameFiles)
+			warnings = append(warnings, "the bridge "+own.Name+" differs at the leader in its account, topics, addresses or login: "+sameFiles)
 		}
 	}
 	return warnings
