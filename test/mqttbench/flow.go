@@ -50,11 +50,13 @@ func (f flow) run(t *turn) (measurement, error) {
 	defer t.profile()()
 	stop, end := t.stopwatch(), time.Now().Add(t.length)
 	t.inParallel(f.publishers, f.publishers, func(i int) error {
+		hasSent := false // a pause of the machine must not leave a short turn without a message
 		return f.publish(publishers[i], fmt.Sprint("bench/", i), func() bool {
 			awaitSubscribers(maxAhead)
-			if time.Now().After(end) {
+			if hasSent && time.Now().After(end) {
 				return false
 			}
+			hasSent = true
 			sent.Add(1)
 			return true
 		})

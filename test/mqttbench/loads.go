@@ -136,7 +136,7 @@ func readRetained(t *turn) (measurement, error) {
 	}
 	defer t.profile()()
 	stop, end, received := t.stopwatch(), time.Now().Add(t.length), 0
-	for ; err == nil && time.Now().Before(end); received += count {
+	for ; err == nil && (received == 0 || time.Now().Before(end)); received += count {
 		err = c.subscribe("state/#", 0)
 		for i := 0; i < count && err == nil; i++ {
 			err = c.receive()
