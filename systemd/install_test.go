@@ -63,7 +63,8 @@ func TestInstall(t *testing.T) {
 		t.Parallel()
 		tier.Program(t, "pebble")
 		requireMosquitto(t)
-		runMachines(t, share(t, archive), "one-node.sh", "n1")
+		nats := tier.Program(t, "../.tools/nats/nats", "nats")
+		runMachines(t, share(t, archive, nats), "one-node.sh", "n1")
 	})
 	// A workstation deploys a site to empty machines, and then changes it while a client publishes.
 	t.Run("Deploy", func(t *testing.T) {

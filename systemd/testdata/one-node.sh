@@ -17,18 +17,29 @@ await() {
 fails() { if "$@"; then return 1; fi; }
 warns() { [[ $(holdfast status --json) == *next_start* ]]; }
 is_active() { systemctl --quiet is-active "$1"; }
+new_password() { sed -n 's/^password: *//p' said; }
 PS4='+ ${SECONDS}s '
 set -x
 
 : The recipe turns backups on, and adds a user.
 sed -n '/^## Start the node/,/^## Add a stream/p' /usr/local/share/doc/holdfast/docs/operate/install.md |
 	sed -n '/^```sh/,/^```$/{/^```/!p}' | follow
-login=(-user admin -password "$(sed -n 's/^password: *//p' said)")
+admin_password=$(new_password)
+login=(-user admin -password "$admin_password")
 is_active holdfast-backup-dir.timer
 systemctl start holdfast-backup-dir
 ./client -connect 127.0.0.1 "${login[@]}"
 fails ./client -connect 127.0.0.1
-printf '%s\n' '[[stream]]' 'name = "ORDERS"' 'subjects = ["orders.>"]' >>$config
+
+: A device publishes into a stream.
+echo "127.0.0.1 localhost $host" >/etc/hosts
+block install.md '[[stream]]' >>$config
+block install.md 'user add device' | follow
+device_password=$(new_password)
+await eval 'holdfast definitions | grep ORDERS'
+block install.md mosquitto_pub | sed "s/-P PASSWORD/-P $device_password/; s/--password PASSWORD/--password $admin_password/" |
+	HOME=/root PATH=/shared:$PATH follow
+said eggs
 
 : The node takes the place of Mosquitto. An operator who skips the import is warned.
 . ./mosquitto.sh
@@ -57,7 +68,6 @@ systemctl start holdfast
 has_retained 127.0.0.1
 
 : Pebble issues the certificates on this machine.
-echo "127.0.0.1 localhost $host" >/etc/hosts
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -addext subjectAltName=DNS:localhost \
 	-keyout pebble.key -out pebble.pem
 echo '{"pebble": {"listenAddress": "127.0.0.1:14000", "managementListenAddress": "127.0.0.1:15000",
@@ -73,15 +83,14 @@ END
 next() { ./client -connect tls://$host -ca root.pem "${login[@]}" -next "$1"; }
 block certificates.md 'certbot certonly' | follow
 block certificates.md '[nats.tls]' | follow
-await eval 'holdfast definitions | grep ORDERS'
-next 1
+next 2
 certificate() { holdfast status | grep '^certificate of tls'; }
 await certificate
 first=$(certificate) pid=$(systemctl show --property=MainPID holdfast)
 certbot renew --force-renewal --no-random-sleep-on-renew
 await eval '[ "$(certificate)" != "$first" ]'
 [ "$(systemctl show --property=MainPID holdfast)" = "$pid" ]
-next 2
+next 3
 await fails warns
 
 : The unit mends the owner of a usual file.
@@ -125,7 +134,7 @@ fails systemctl start holdfast
 await eval '[ "$(journalctl --unit=holdfast | grep -c "Dependency failed")" -ge 3 ]'
 mv /var/unplugged /var/plugged
 holdfast health --wait 90s
-next 3
+next 4
 await fails is_active holdfast-retry
 
 : The next boot would mount a disk over the store.
@@ -135,7 +144,7 @@ umount /var/lib/holdfast
 systemctl daemon-reload
 cp -a /var/plugged/. /var/lib/holdfast
 systemctl start holdfast
-next 4
+next 5
 echo '/dev/new /var/lib/holdfast ext4 nofail' >/etc/fstab
 fails holdfast check 2>said
 said 'the next boot mounts a disk over'
