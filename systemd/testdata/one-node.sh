@@ -40,6 +40,8 @@ await eval 'holdfast definitions | grep ORDERS'
 block install.md mosquitto_pub | sed "s/-P PASSWORD/-P $device_password/; s/--password PASSWORD/--password $admin_password/" |
 	HOME=/root PATH=/shared:$PATH follow
 said eggs
+sed -i '/^\[mqtt\]/,$d' $config # the other recipes begin without this table
+systemctl restart holdfast
 
 : The node takes the place of Mosquitto. An operator who skips the import is warned.
 . ./mosquitto.sh
