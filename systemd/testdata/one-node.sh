@@ -31,18 +31,6 @@ systemctl start holdfast-backup-dir
 ./client -connect 127.0.0.1 "${login[@]}"
 fails ./client -connect 127.0.0.1
 
-: A device publishes into a stream.
-echo "127.0.0.1 localhost $host" >/etc/hosts
-block install.md '[[stream]]' >>$config
-block install.md 'user add device' | follow
-device_password=$(new_password)
-await eval 'holdfast definitions | grep ORDERS'
-block install.md mosquitto_pub | sed "s/-P PASSWORD/-P $device_password/; s/--password PASSWORD/--password $admin_password/" |
-	HOME=/root PATH=/shared:$PATH follow
-said eggs
-sed -i '/^\[mqtt\]/,$d' $config # the other recipes begin without this table
-systemctl restart holdfast
-
 : The node takes the place of Mosquitto. An operator who skips the import is warned.
 . ./mosquitto.sh
 start_mosquitto
@@ -68,6 +56,18 @@ has_queued 127.0.0.1
 systemctl stop mosquitto
 systemctl start holdfast
 has_retained 127.0.0.1
+sed -i '/^\[mqtt\]/,$d' $config # the other recipes begin without this table
+systemctl restart holdfast
+
+: A device publishes into a stream.
+echo "127.0.0.1 localhost $host" >/etc/hosts
+block install.md '[[stream]]' >>$config
+block install.md 'user add device' | follow
+device_password=$(new_password)
+await eval 'holdfast definitions | grep ORDERS'
+block install.md mosquitto_pub | sed "s/-P PASSWORD/-P $device_password/; s/--password PASSWORD/--password $admin_password/" |
+	HOME=/root PATH=/shared:$PATH follow
+said eggs
 
 : Pebble issues the certificates on this machine.
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -addext subjectAltName=DNS:localhost \

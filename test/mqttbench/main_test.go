@@ -12,18 +12,14 @@ import (
 )
 
 // A load fails unless its subscribers get each message exactly once.
-func TestEveryKindOfLoadRuns(t *testing.T) {
+func TestEveryLoadRuns(t *testing.T) {
 	tier.Long(t)
 	mosquitto, err := filepath.Abs(tier.Program(t, "mosquitto", "/usr/sbin/mosquitto", "../../.tools/mosquitto/usr/sbin/mosquitto"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", os.Getenv("PATH")+":"+filepath.Dir(mosquitto))
-	kinds := []string{
-		"qos1-fan", "qos1-lone", "qos2-many", "qos0-lone", "connect", "retained", "memory-5k", "absent-5k",
-		"backlog-one", "backlog-long", "bridge-memory", "bridge-near", "failover",
-	}
-	o := options{only: kinds, length: 50 * time.Millisecond, rounds: 1, dir: t.TempDir(), scale: 100}
+	o := options{only: []string{""}, length: 50 * time.Millisecond, rounds: 1, dir: t.TempDir(), scale: 100}
 	o.binary = filepath.Join(o.dir, "holdfast")
 	if err := servers.Build(t.Context(), "", o.binary, servers.Targets[0].Source); err != nil {
 		t.Fatal(err)
@@ -32,8 +28,9 @@ func TestEveryKindOfLoadRuns(t *testing.T) {
 	if err := run(t.Context(), o, &table); err != nil {
 		t.Fatal(err)
 	}
-	const headerLines = 2
-	if rows := strings.Count(table.String(), "\n") - headerLines; rows != len(kinds) {
-		t.Errorf("the table has %d rows for %d loads:\n%s", rows, len(kinds), table.String())
+	for _, l := range loads {
+		if !strings.Contains(table.String(), "| "+l.title+" | ") || strings.Contains(table.String(), l.title+" | 0/s") {
+			t.Errorf("the table has no figure for %q:\n%s", l.title, table.String())
+		}
 	}
 }
