@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"holdfast/test/servers"
@@ -14,6 +15,8 @@ import (
 type cloud struct {
 	*farserver.Server
 	table string // for the nodes' configuration
+	// isCalm suspends the hang-ups. The status rightly warns of a far side that keeps hanging up, and no remedy ends that.
+	isCalm atomic.Bool
 }
 
 // startCloud runs one until the context ends.
@@ -31,7 +34,9 @@ func (c *cluster) startCloud(ctx context.Context, filter string) error {
 	go func() {
 		defer server.Close()
 		for servers.Wait(ctx, 17*time.Second) {
-			server.With((*farbroker.Broker).HangUp)
+			if !c.cloud.isCalm.Load() {
+				server.With((*farbroker.Broker).HangUp)
+			}
 		}
 	}()
 	return nil

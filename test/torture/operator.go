@@ -80,6 +80,10 @@ func (y *year) onMachine(ctx context.Context, n *node, line string) error {
 
 // operate follows the printed remedies until the site and the hub are Healthy, and the device is rid of its readings.
 func (y *year) operate(ctx context.Context) error {
+	if y.cloud != nil {
+		y.cloud.isCalm.Store(true)
+		defer y.cloud.isCalm.Store(false)
+	}
 	var acted time.Time
 	var failure error
 	err := patiently(ctx, func() error {
