@@ -10,7 +10,6 @@ import (
 	"holdfast/node/internal/recovery/archive"
 	"holdfast/node/internal/recovery/archive/objects"
 	"holdfast/node/internal/recovery/backup"
-	"holdfast/node/internal/recovery/recorder"
 	"holdfast/wal"
 )
 
@@ -71,8 +70,8 @@ func (a Archive) Restore(ctx context.Context, report io.Writer, to Destination) 
 		return err
 	}
 	r, err := a.read(ctx, report)
-	if err == nil && a.Chain == "" && a.Time.IsZero() && to.Config != nil {
-		err = r.RefuseLeft(recorder.OpenOffline(to.Config).Prefers)
+	if err == nil && a.Chain == "" && a.Time.IsZero() {
+		err = r.RefuseLeft(preferenceOf(to.Config))
 	}
 	if err != nil {
 		return err

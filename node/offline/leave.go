@@ -6,6 +6,7 @@ import (
 
 	"holdfast/node/config"
 	"holdfast/node/internal/recovery/archive"
+	"holdfast/node/internal/recovery/backup"
 	"holdfast/node/internal/recovery/recorder"
 	"holdfast/protocol"
 	"holdfast/wal"
@@ -23,6 +24,14 @@ func RecordRestore(ctx context.Context, cfg *config.Config) error {
 		archived = archive.NewestLineages(ctx, cfg.Archive.Dir)
 	}
 	return keeper.Leave(archived...)
+}
+
+// preferenceOf asks the record of a member. Nothing is known without a configuration.
+func preferenceOf(cfg *config.Config) backup.Prefers {
+	if cfg == nil {
+		return func(_, _ protocol.Lineage) bool { return false }
+	}
+	return recorder.OpenOffline(cfg).Prefers
 }
 
 // isInUse reports whether a node runs on a store directory, which may be "".

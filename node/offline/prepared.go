@@ -82,7 +82,7 @@ func (b BackupDir) Prepare(ctx context.Context, report io.Writer) (*Prepared, er
 		return nil, err
 	}
 	release := func() error { dir.Close(); return nil }
-	stored, err := dir.Choose(b.Backup)
+	stored, err := dir.Choose(b.Backup, preferenceOf(nil))
 	if err == nil {
 		err = stored.Verify(ctx)
 	}

@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"holdfast/node/internal/recovery/backup"
-	"holdfast/node/internal/recovery/recorder"
 	"holdfast/wal"
 )
 
@@ -54,10 +53,7 @@ func (b BackupDir) Check(ctx context.Context, report io.Writer) error {
 // It needs the name of the backup if the directory has several histories.
 func (b BackupDir) Restore(ctx context.Context, report io.Writer, to Destination) error {
 	return b.open(ctx, report, func(dir *backup.Dir, _ *backup.Stored, ids backup.Identities) error {
-		s, err := dir.Choose(b.Backup)
-		if err == nil && b.Backup == "" && to.Config != nil {
-			err = dir.RefuseLeft(s, recorder.OpenOffline(to.Config).Prefers)
-		}
+		s, err := dir.Choose(b.Backup, preferenceOf(to.Config))
 		if err != nil {
 			return err
 		}

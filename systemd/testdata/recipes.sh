@@ -120,6 +120,13 @@ line restore.md 'import --add' | sed "s|\$| $import_flags|" | follow
 said 'stream ORDERS: 3 messages imported'
 next 5
 
+: A drill leaves the data as it was.
+rm -r /var/lib/holdfast.old.*
+grep -- --dir sources | restores 2
+block restore.md holdfast.drill | follow
+systemctl start holdfast
+next 6
+
 : The key of the store is a sealed credential. A container has no TPM, so a key of the host seals it.
 head -c 32 /dev/urandom | base64 >store.key
 block encryption.md 'systemd-creds encrypt' | sed 's/--with-key=tpm2/--with-key=host/; s/#.*/<store.key/; /systemctl edit/d' | follow
@@ -129,7 +136,7 @@ block operations.md 'systemctl restart' | follow
 cat edited >$settings
 holdfast check
 block operations.md 'systemctl restart' | follow
-next 6
+next 7
 systemctl stop holdfast
 if holdfast verify --store /var/lib/holdfast; then exit 1; fi
 block encryption.md 'systemd-creds decrypt' | follow

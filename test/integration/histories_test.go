@@ -120,8 +120,14 @@ func TestRestoreAsksWhichHistoryAfterADrill(t *testing.T) {
 			must(t, os.CopyFS(archive, os.DirFS(n.path("archive")))) // as if the power failed before it got anything else
 			n.wipe(t)
 			must(t, os.Rename(n.path("old"), n.store()))
-			site.startFormed(t).stop(t)
+			site.startFormed(t).wantStatusText(t, "if you have undone a restore drill", true)
+			later := t.TempDir()
+			must(t, os.CopyFS(later, os.DirFS(backups)))
+			n.command(t, 0, "backup", "--dir", later)
+			n.stop(t)
 			n.wipe(t)
+			choices := regexp.MustCompile(`000003-.*, the newest\n.*000002-.*, from a restore that was undone`)
+			check(t, "the choices have their labels", choices.MatchString(n.command(t, 1, "restore", "--dir", later)), true)
 
 			source := map[string]string{"--dir": backups, "--archive": archive}[flag]
 			refusal := n.command(t, 1, "restore", flag, source)

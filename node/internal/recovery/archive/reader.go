@@ -172,7 +172,7 @@ func (r *Reader) choose(goal Goal) (*chain, error) {
 
 // RefuseLeft asks for a choice if the operator has left the lineage of the newest state for that of another chain. The
 // archive alone does not show an undone restore until the cluster has written to it again.
-func (r *Reader) RefuseLeft(prefers func(kept, left protocol.Lineage) bool) error {
+func (r *Reader) RefuseLeft(prefers backup.Prefers) error {
 	chosen, err := r.choose(Goal{})
 	if err != nil {
 		return err

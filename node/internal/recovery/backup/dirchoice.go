@@ -8,25 +8,31 @@ import (
 	"holdfast/protocol"
 )
 
-// Choose is Find for a restore. Without a name, it refuses a directory whose newest backup may be that of a cluster which
-// had lost its data. The nightly backup often runs between a loss and its repair.
-func (d *Dir) Choose(name string) (*Stored, error) {
+// Prefers reports whether an operator is known to have left one lineage, and to have kept another.
+type Prefers func(kept, left protocol.Lineage) bool
+
+// Choose is Find for a restore. Without a name, it refuses a directory whose newest backup may be that of a drill, or of a
+// cluster which had lost its data. The nightly backup often runs between a loss and its repair.
+func (d *Dir) Choose(name string, prefers Prefers) (*Stored, error) {
 	newest, err := d.Find(name)
 	if err != nil || name != "" {
 		return newest, err
 	}
-	rivals := d.rivalsOf(newest)
+	if err := d.refuseLeft(newest, prefers); err != nil {
+		return nil, err
+	}
+	rivals := d.rivalsOf(newest, prefers)
 	if len(rivals) == 0 {
 		return newest, nil
 	}
 	return nil, fmt.Errorf("the directory has backups of several histories, because the cluster has started empty or from an older "+
-		"store; the newest may lack your data, so choose one:\n%s\n%s",
+		"store; choose the newest if you intended that, as after a drill, and otherwise an earlier one:\n%s, the newest\n%s",
 		describeChoice(newest.run, newest.manifest), strings.Join(rivals, "\n"))
 }
 
-// RefuseLeft asks for a choice if the operator has left the lineage of the newest backup for that of an earlier one. The
+// refuseLeft asks for a choice if the operator has left the lineage of the newest backup for that of an earlier one. The
 // backups alone do not show an undone restore until the next backup.
-func (d *Dir) RefuseLeft(newest *Stored, prefers func(kept, left protocol.Lineage) bool) error {
+func (d *Dir) refuseLeft(newest *Stored, prefers Prefers) error {
 	for _, r := range slices.Backward(d.runs) {
 		m, err := d.manifest(r)
 		if err == nil && prefers(m.History.End.lineage(), newest.manifest.History.End.lineage()) {
@@ -39,7 +45,7 @@ func (d *Dir) RefuseLeft(newest *Stored, prefers func(kept, left protocol.Lineag
 
 // rivalsOf describes the last backup of each earlier chain that no founding has ended. A founding, as after a restore,
 // keeps the first entry and raises the epoch.
-func (d *Dir) rivalsOf(newest *Stored) (rivals []string) {
+func (d *Dir) rivalsOf(newest *Stored, prefers Prefers) (rivals []string) {
 	own := newest.manifest.History
 	firstEpoch := own.End.lineage().Epoch
 	isJudged := make(map[int]bool) // by chain
@@ -57,7 +63,11 @@ func (d *Dir) rivalsOf(newest *Stored) (rivals []string) {
 			continue
 		}
 		isJudged[r.chain] = true
-		if m.History.Origin != own.Origin || epoch >= firstEpoch {
+		switch isRelated := m.History.Origin == own.Origin; {
+		case isRelated && epoch < firstEpoch:
+		case isRelated && prefers(own.End.lineage(), m.History.End.lineage()): // the old stores may have returned by accident
+			rivals = append(rivals, describeChoice(r, m)+", from a restore that was undone")
+		default:
 			rivals = append(rivals, describeChoice(r, m))
 		}
 	}

@@ -110,14 +110,16 @@ func (n *notices) showsMissing(foundings []protocol.Founding) bool {
 func missingWarning(loss record.Loss) string {
 	const end = "; this warning ends when the cluster has served for a day"
 	const remedy = "; to get it back, stop all nodes, move their new stores away, and put those files back or restore a backup"
+	const afterDrill = "; if you have undone a restore drill, only its writes are missing, so do nothing"
 	switch {
 	case loss == record.Loss{}:
 		return "the cluster lacks data that another member has served, whose status says where that data was" + end
 	case loss.IsFork:
 		return "this member has changed between two copies of its store, so the cluster lacks any writes that it took in " + loss.Places +
-			"; `holdfast inspect` can export them from there" + end
+			"; `holdfast inspect` can export them from the other copy" + afterDrill + end
 	case loss.IsTotal:
 		return "the cluster has lost all data that this member has served before, which was in " + loss.Places + remedy + end
 	}
-	return "the cluster has come back with an older state than this member has served before, which was in " + loss.Places + remedy + end
+	return "the cluster has come back with an older state than this member has served before, which was in " + loss.Places +
+		remedy + afterDrill + end
 }
