@@ -138,10 +138,10 @@ func TestASiteMovesFromMosquittoAsTheManualSays(t *testing.T) {
 		local := strings.NewReplacer("/etc/mosquitto", s.Folder, "systemctl disable --now mosquitto", "")
 		return strings.TrimSpace(local.Replace(recipe(t, movePage, text)))
 	}
-	s.do(t, step("holdfast check"))
+	s.do(t, step("holdfast check --mosquitto"))
 	must(t, old.command.Process.Signal(os.Interrupt))
 	old.succeeds()
-	s.do(t, step("holdfast migrate"))
+	s.do(t, step("--from-mosquitto /etc/mosquitto/mosquitto.conf --store"))
 	monitor := " --monitor " + s.addresses["MONITOR"]
 	s.startBroker(t, step("holdfast run")+" --listen "+s.addresses["NATS"]+monitor)
 	s.do(t, "holdfast health --wait 1m"+monitor)

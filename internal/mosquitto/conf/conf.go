@@ -55,7 +55,8 @@ func (p Problem) Error() string { return Line{File: p.File, Number: p.Line}.Plac
 
 // SharingRemedy says how the service gets to read one of Mosquitto's files, so that Mosquitto still can. The path is quoted for a shell.
 func SharingRemedy(path string) string {
-	return fmt.Sprintf("`chown mosquitto:holdfast %[1]s && chmod 640 %[1]s` lets both services read it, if they may enter its directory", path)
+	return fmt.Sprintf("`chown mosquitto:holdfast %[1]s && chmod 640 %[1]s` lets both services read it, if they may enter "+
+		"its directory; on a machine without Mosquitto, use `chgrp holdfast %[1]s && chmod 640 %[1]s`", path)
 }
 
 // Config is a mosquitto.conf with the files of its include_dir.
