@@ -111,7 +111,7 @@ func TestCheckWithoutAnyFileNamesBoth(t *testing.T) {
 func TestARestoreIntoAStoreWithTheDefaultNameDoesNotWarn(t *testing.T) {
 	backup := startStation(t, "", "").backUp()
 	installService(t, "")
-	writeFile(t, "copy.toml", "store = '"+config.DefaultStore+"'")
+	equal(t, "the write", os.WriteFile("copy.toml", []byte("store = '"+config.DefaultStore+"'"), 0o600), nil)
 	output := outputOf("restore --file " + backup + " -c copy.toml")()
 	if !strings.Contains(output, "is the store of member") || strings.Contains(output, "does not set store") {
 		t.Error(output)
