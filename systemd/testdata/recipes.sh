@@ -95,6 +95,8 @@ grep -- --time sources | sed "s/2027-01-05T14:03:00Z/$moment/" | restores 4
 grep -- --dir sources | restores 2
 cp /var/backups/holdfast.backup .
 grep -- --file sources | restores 3
+block mosquitto.md 'restore --file' | follow
+next 3
 
 : An encrypted backup comes back, with a key that Holdfast reads and through pipes.
 line encryption.md 'age-keygen -o' | follow
@@ -120,10 +122,11 @@ line restore.md 'import --add' | sed "s|\$| $import_flags|" | follow
 said 'stream ORDERS: 3 messages imported'
 next 5
 
-: A drill leaves the data as it was.
-rm -r /var/lib/holdfast.old.*
+: A drill with two restores leaves the data as it was.
+block restore.md 'mkdir -m 700' | follow
+grep -- --dir sources | follow
 grep -- --dir sources | restores 2
-block restore.md holdfast.drill | follow
+block restore.md 'rmdir holdfast.real' | follow
 systemctl start holdfast
 next 6
 
