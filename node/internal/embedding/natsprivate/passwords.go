@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -152,6 +153,8 @@ func canStandIn(password string) bool { return password != "" && !isBcrypt(passw
 // Check implements server.Authentication.
 func (g *PasswordGuard) Check(connection server.ClientAuthentication) bool {
 	c := reflect.ValueOf(connection)
+	resumePings := holdFirstPing(c, CurrentOptions(g.server).PingInterval)
+	defer resumePings()
 	opts, err := g.prepare(attemptOf(c))
 	if Verified {
 		if err == nil {
@@ -166,6 +169,25 @@ func (g *PasswordGuard) Check(connection server.ClientAuthentication) bool {
 		}
 	}
 	return false
+}
+
+// firstPingDelay is the server's pause between a CONNECT and its first PING.
+const firstPingDelay = 2 * time.Second
+
+// holdFirstPing lets that pause begin again when the login has had its turn. A client such as nats.go gives up if it gets
+// a PING before the response to its login.
+func holdFirstPing(c reflect.Value, interval time.Duration) (resume func()) {
+	defer readLock(c)()
+	timer := *field[*time.Timer](c, "ping", "tmr")
+	if timer == nil || *field[int](c, "kind") != server.CLIENT {
+		return func() {}
+	}
+	wasPending := timer.Stop()
+	return func() {
+		if wasPending { // its function ignores a client that has closed meanwhile
+			timer.Reset(min(firstPingDelay, interval))
+		}
+	}
 }
 
 func isUnchecked(err error) bool {

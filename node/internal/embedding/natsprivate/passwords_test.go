@@ -105,6 +105,14 @@ func TestTheGuardAdmitsOnlyWhomTheServerAdmits(t *testing.T) {
 	listed.expect(nats.UserInfo("device", "p"), nats.ErrAuthorization)
 }
 
+// nats.go gives up if a PING comes before the PONG that confirms its login.
+func TestALoginThatWaitsGetsNoPingBeforeItsPong(t *testing.T) {
+	g := startGuarded(t, server.Options{Users: []*server.User{{Username: "u", Password: hashOfPassword("p")}}})
+	g.mu.Lock() // as a reload does
+	time.AfterFunc(firstPingDelay*3/2, g.mu.Unlock)
+	g.expect(nats.UserInfo("u", "p"), nil)
+}
+
 func TestAnOrdinaryLoginCopiesNoOptions(t *testing.T) {
 	opts := &server.Options{Username: "u", Password: "plain"}
 	if got, err := new(attempt).withSingleLogin(opts); got != opts || err != nil {
