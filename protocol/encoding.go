@@ -244,7 +244,7 @@ func (r *Reader) Voter() Voter { return Voter{Name: r.Text(MaxNameBytes), Store:
 func (r *Reader) Founding(index uint64) Founding {
 	f := Founding{Attempt: r.Attempt(), Index: index, Voter: r.Voter(),
 		Loss: Loss{Held: r.Text(maxLossBytes), SetAside: r.Text(maxLossBytes), Absent: r.Text(maxLossBytes)}}
-	f.takeArchiveDate()
+	f.readSetAsideText()
 	return f
 }
 

@@ -149,6 +149,9 @@ type Founding struct {
 	// the date of that log's end, in nanoseconds since 1970. Loss.SetAside is empty then.
 	FromArchive bool
 	ArchiveDate int64
+	// Unconfirmed counts the entries before the FOUND entry that the founder did not know to be committed. The lost
+	// stores may have committed other entries in their place. It is 0 without a Loss, for an archive, and before release 0.9.
+	Unconfirmed uint64
 }
 
 // Loss is what a founding may have cost. It is for people; no rule looks at it.

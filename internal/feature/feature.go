@@ -92,6 +92,8 @@ const (
 	FeedingCopies = 9 // command: a source or mirror gives its messages to MQTT clients
 	SharedQueues  = 9 // command: MQTT sessions with one filter share its list of messages
 	Bridges       = 9 // command: the leader dials other MQTT brokers
+
+	UnconfirmedMessages = 9 // checkpoint: a founding notes the messages of each stream that lost stores may have replaced
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.

@@ -14,10 +14,16 @@ import (
 // found continues the log in a new lineage.
 func (f *fixture) found() {
 	f.run()
+	f.foundWithCommit(len(f.node.entries))
+}
+
+// foundWithCommit is found by a member that knows only so many entries to be committed.
+func (f *fixture) foundWithCommit(commit int) {
+	data := protocol.AppendFounding(nil, protocol.Founding{Unconfirmed: uint64(len(f.node.entries) - commit)})
 	f.follow()
 	f.node.entries = append(f.node.entries, nil)
 	index := uint64(len(f.node.entries))
-	f.machine.Pass(&protocol.Entry{Index: index, Kind: protocol.KindFound, Lineage: protocol.Lineage{ID: protocol.AttemptID(index)}})
+	f.machine.Pass(&protocol.Entry{Index: index, Kind: protocol.KindFound, Lineage: protocol.Lineage{ID: protocol.AttemptID(index)}, Data: data})
 	f.member.applied(index, nil)
 	f.lead()
 }

@@ -15,6 +15,9 @@ import (
 // use sequences again that another cluster has copied already. A founder cannot always know of the loss,
 // so every founding gives every stream a new identity. A receiver that names a former identity continues
 // no later than where that identity ended.
+//
+// The founder's log may also end with entries that were never committed, as when it was a leader that was cut off.
+// The lost stores may have given their sequences to other messages, so a receiver may lack them although it is ahead.
 
 // TracksIdentities reports whether the cluster's level lets a founding renew the identities of streams,
 // and allows Batch.AdoptOrigin and Batch.ResumeConsumer.
@@ -26,8 +29,13 @@ func (m *Machine) Pass(entry *protocol.Entry) {
 	if entry.Kind != protocol.KindFound || !m.TracksIdentities() {
 		return
 	}
+	founding, _ := protocol.DecodeFounding(entry.Data, entry.Index) // replication accepts no malformed founding
 	for _, s := range m.Streams() {
-		s.identities.Renew(entry.Lineage.ID, s.messages.LastSeq())
+		confirmed := s.messages.LastSeq()
+		if founding.Unconfirmed > 0 && m.Level() >= feature.UnconfirmedMessages {
+			confirmed = s.seqBeforeEntry(entry.Index - founding.Unconfirmed)
+		}
+		s.identities.Renew(entry.Lineage.ID, s.messages.LastSeq(), confirmed)
 		s.touch()
 		for _, c := range s.consumers.all {
 			if c.feedsStream() {
@@ -40,13 +48,46 @@ func (m *Machine) Pass(entry *protocol.Entry) {
 	m.memory.update()
 }
 
+// seqBeforeEntry returns the sequence before the first live message in that log entry or a later one. Without such a
+// message, it returns the last sequence. Messages that compaction has moved there can only lower the result.
+func (s *Stream) seqBeforeEntry(index uint64) uint64 {
+	before := s.messages.LastSeq()
+	for low, high := uint64(1), before; low <= high; {
+		middle := low + (high-low)/2
+		m, found := s.Next(middle, "")
+		if found && m.Index < index {
+			low = m.Seq + 1
+			continue
+		}
+		if found {
+			before = m.Seq - 1
+		}
+		high = middle - 1
+	}
+	return before
+}
+
 // Identity names the stream's history. Under one identity, a sequence never stands for two messages.
 func (s *Stream) Identity() string { return s.identities.Current(StreamIdentity(s.Created())) }
 
 // FormerIdentity returns the last sequence that the stream shares with an identity that it had before.
 // It reports false for any other identity.
 func (s *Stream) FormerIdentity(identity string) (shared uint64, ok bool) {
-	return s.identities.Former(StreamIdentity(s.Created()), identity)
+	shared, _, ok = s.identities.Former(StreamIdentity(s.Created()), identity)
+	return shared, ok
+}
+
+// SharedWithCopy is FormerIdentity for a copy whose last message has that sequence and date. The date is in nanoseconds
+// since 1970, or 0 if it is unknown. The result leaves out the founder's unconfirmed messages if the copy has a message
+// that the stream has lost, because the histories may then have parted before them.
+func (s *Stream) SharedWithCopy(identity string, seq uint64, date int64) (shared uint64, ok bool) {
+	last, confirmed, ok := s.identities.Former(StreamIdentity(s.Created()), identity)
+	own, found := s.Message(seq)
+	differs := found && date != 0 && own.Stamp != date
+	if seq > last || differs {
+		return confirmed, ok
+	}
+	return last, ok
 }
 
 // Mirrored returns the identity of a mirror's origin, or "" if it has adopted none. It also returns the

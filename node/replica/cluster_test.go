@@ -227,8 +227,10 @@ func (c *cluster) copyStep(m *member) {
 		return
 	}
 	m.stage = nil
-	m.staged = &memory{entries: slices.Clone(from.store.entries[:from.index])}
-	last := m.staged.entries[from.index-1]
+	status, _ := from.replica.Raft()
+	end := max(from.index, min(status.Commit, from.store.Last())) // a founder applies its last batches only when others have joined
+	m.staged = &memory{entries: slices.Clone(from.store.entries[:end])}
+	last := m.staged.entries[end-1]
 	copied := mesh.Copy{From: from.name, Lineage: from.store.identity.Lineage, LastIndex: last.Index, LastTerm: last.Term}
 	for _, e := range m.staged.entries {
 		switch e.Kind {
@@ -406,6 +408,34 @@ func TestWipedMemberRejoinsWithEverything(t *testing.T) {
 		c.publish("two")
 		c.until("healed", 300_000, c.formed)
 		c.requireAll("one", "two")
+	}
+}
+
+func TestASurvivorCountsTheEntriesThatItHasNotCommitted(t *testing.T) {
+	for unconfirmed := range uint64(4) {
+		c := newCluster(t, unconfirmed, "a", "b", "c")
+		c.until("formed", 200_000, c.formed)
+		c.publish("one")
+		survivor := c.leader()
+		others := slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m == survivor })
+		for range unconfirmed {
+			if _, err := survivor.replica.Propose([]byte("cut off")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.take(survivor)
+		for _, m := range others {
+			c.stop(m)
+		}
+		c.until("stepped down", 200_000, func() bool { return c.leader() == nil })
+		for _, m := range others {
+			c.wipe(m)
+		}
+		c.until("founded", 400_000, c.formed)
+		_, _, foundings := survivor.replica.LogFacts(survivor.index)
+		if len(foundings) != 2 || foundings[1].Unconfirmed != unconfirmed {
+			t.Errorf("after %d proposals without a majority, the foundings are %+v", unconfirmed, foundings)
+		}
 	}
 }
 

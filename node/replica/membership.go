@@ -190,6 +190,16 @@ func (r *Replica) relearn(learners []protocol.Voter) {
 	}
 }
 
+// unconfirmed returns the value of Founding.Unconfirmed for a founding on this store.
+func (r *Replica) unconfirmed(f protocol.Founding) uint64 {
+	if f.Loss == (protocol.Loss{}) {
+		return 0
+	}
+	status, _ := r.Raft() // zero for a blank store
+	last := f.Index - 1
+	return last - min(last, max(status.Commit, r.hard.Commit))
+}
+
 // leave carries out what ends this replica's life over its store.
 func (r *Replica) leave(e *mesh.Effects) {
 	switch {
@@ -197,6 +207,7 @@ func (r *Replica) leave(e *mesh.Effects) {
 		r.out.Restore = e.Install
 		r.stopped = true
 	case e.Install != nil:
+		e.Install.Founding.Unconfirmed = r.unconfirmed(e.Install.Founding)
 		r.queue(e.Install.Write(r.hard)).founding = true
 		r.stopped = true
 	case e.Activate != nil:

@@ -77,7 +77,7 @@ func (a *Service) identify(rc *receiver, s *machine.Stream, earlier *machine.Con
 	if len(asked) > wire.MaxIdentity {
 		trunk = ""
 	}
-	shared, former := s.FormerIdentity(trunk)
+	shared, former := s.SharedWithCopy(trunk, rc.last, rc.lastDate)
 	current := trunk == s.Identity()
 	var branch machine.Branch
 	if earlier != nil {

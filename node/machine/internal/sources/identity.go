@@ -16,8 +16,9 @@ type Identities struct {
 
 // renewal is the end of one identity and the start of the next.
 type renewal struct {
-	last     uint64 // the stream's last sequence at that time
-	founding protocol.AttemptID
+	last      uint64 // the stream's last sequence at that time
+	confirmed uint64 // the messages after it may have had other content under the ended identity
+	founding  protocol.AttemptID
 }
 
 func (r renewal) identity(first string) string { return ShortHash(first + r.founding.String()) }
@@ -29,9 +30,9 @@ type Mirrored struct {
 	Stamp    int64  // that message's date at the origin, in nanoseconds since 1970
 }
 
-// Renew ends the current identity at the sequence last.
-func (ids *Identities) Renew(founding protocol.AttemptID, last uint64) {
-	ids.renewals = append(ids.renewals, renewal{last, founding})
+// Renew ends the current identity at the sequence last. The messages up to confirmed are known to have had that identity.
+func (ids *Identities) Renew(founding protocol.AttemptID, last, confirmed uint64) {
+	ids.renewals = append(ids.renewals, renewal{last: last, confirmed: confirmed, founding: founding})
 }
 
 // Current returns the identity of a stream that began with the identity first.
@@ -42,28 +43,36 @@ func (ids *Identities) Current(first string) string {
 	return first
 }
 
-// Former returns the sequence at which an identity ended, or false if the stream never had it or still has it.
-func (ids *Identities) Former(first, identity string) (last uint64, ok bool) {
+// Former returns the sequences with which Renew has ended an identity, or false if the stream never had it or still has it.
+func (ids *Identities) Former(first, identity string) (last, confirmed uint64, ok bool) {
 	ended := first
 	for _, r := range ids.renewals {
 		if ended == identity {
-			return r.last, true
+			return r.last, r.confirmed, true
 		}
 		ended = r.identity(first)
 	}
-	return 0, false
+	return 0, 0, false
 }
 
 // IsZero reports whether nothing is recorded.
 func (ids *Identities) IsZero() bool { return len(ids.renewals) == 0 && ids.Mirrored == Mirrored{} }
 
 // Append encodes the record for a checkpoint. It appends nothing for the zero value.
+// A renewal with unconfirmed messages takes two items of the list. The second has the same founding and the lower sequence.
 func (ids *Identities) Append(dst []byte) []byte {
 	if ids.IsZero() {
 		return dst
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(ids.renewals)))
+	var items []renewal
 	for _, r := range ids.renewals {
+		items = append(items, r)
+		if r.confirmed < r.last {
+			items = append(items, renewal{last: r.confirmed, founding: r.founding})
+		}
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(items)))
+	for _, r := range items {
 		dst = binary.LittleEndian.AppendUint64(binary.AppendUvarint(dst, r.last), uint64(r.founding))
 	}
 	dst = binary.AppendUvarint(protocol.AppendText(dst, ids.Mirrored.Identity), ids.Mirrored.Seq)
@@ -73,7 +82,13 @@ func (ids *Identities) Append(dst []byte) []byte {
 // Restore decodes a result of Append that is not empty.
 func (ids *Identities) Restore(r *protocol.Reader) {
 	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
-		ids.renewals = append(ids.renewals, renewal{r.Uvarint(), protocol.AttemptID(r.Uint64())})
+		seq := r.Uvarint()
+		founding := protocol.AttemptID(r.Uint64())
+		if at := len(ids.renewals) - 1; at >= 0 && ids.renewals[at].founding == founding && seq < ids.renewals[at].last {
+			ids.renewals[at].confirmed = seq
+		} else {
+			ids.Renew(founding, seq, seq)
+		}
 	}
 	ids.Mirrored = Mirrored{string(r.Bytes(r.Uvarint())), r.Uvarint(), int64(r.Uvarint())}
 }
