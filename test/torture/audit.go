@@ -166,7 +166,14 @@ func (y *year) auditStreams(ctx context.Context) error {
 }
 
 func (y *year) auditWatchers(context.Context) error {
+	kept := idsOf(y.settings.contents[""])
 	for _, w := range y.watchers {
+		for key := range w.keys.Range {
+			if id := key.(string); !kept[id] { // the manual asks for a new watcher then
+				w.keys.Clear()
+				return errors.Join(fmt.Errorf("the watcher at %s has the lost key %s", w.name, id), w.js.Conn().ForceReconnect())
+			}
+		}
 		for _, m := range y.settings.contents[""] {
 			if _, has := w.keys.Load(m.id); !has {
 				return fmt.Errorf("the watcher at %s lacks the key %s", w.name, m.id)

@@ -156,7 +156,8 @@ func (o *options) liveYear(ctx context.Context, folder string) (code int, err er
 	case ctx.Err() != nil:
 		return 0, ctx.Err()
 	case isBroken:
-		y.note("%v\n%s", err, c.logs(10))
+		sayLine("%s", c.logs(10))
+		y.note("%v", err) // last, because the end of an output is kept best
 		return 1, nil
 	}
 	return 0, err
