@@ -154,7 +154,7 @@ type Founding struct {
 	Unconfirmed uint64
 }
 
-// Loss is what a founding may have cost. It is for people; no rule looks at it.
+// Loss is what a founding may have cost. No rule of the mesh looks at it.
 // Each field has names of members, joined by commas.
 type Loss struct {
 	// Held: acknowledged writes that only these held are not in the lineage.

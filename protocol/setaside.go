@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// A founding whose log is not empty has no Loss.SetAside. Its encoding has one of these prefixes and a number in that place,
+// A founding whose log is not empty has no Loss.SetAside. Its encoding may have one of these prefixes and a number in that place,
 // so that older releases can decode it. They show that field only for an empty log. A prefix has a space, so it is in no
 // member's name.
 const (
@@ -25,19 +25,19 @@ func (f *Founding) setAsideText() string {
 
 // readSetAsideText reverses setAsideText in a founding that was just decoded.
 func (f *Founding) readSetAsideText() {
-	if date, ok := numberBehind(archivePrefix, f.Loss.SetAside); ok {
+	if date, ok := numberAfter(archivePrefix, f.Loss.SetAside); ok {
 		f.FromArchive = true
 		f.ArchiveDate = date
 		f.Loss.SetAside = ""
 	}
-	if count, ok := numberBehind(unconfirmedPrefix, f.Loss.SetAside); ok && count > 0 {
+	if count, ok := numberAfter(unconfirmedPrefix, f.Loss.SetAside); ok && count > 0 {
 		f.Unconfirmed = uint64(count)
 		f.Loss.SetAside = ""
 	}
 }
 
-// numberBehind accepts only the shortest form of a number, so that encoding gives the same text again.
-func numberBehind(prefix, text string) (number int64, ok bool) {
+// numberAfter accepts only the shortest form of a number, so that encoding gives the same text again.
+func numberAfter(prefix, text string) (number int64, ok bool) {
 	digits, found := strings.CutPrefix(text, prefix)
 	if !found {
 		return 0, false

@@ -93,7 +93,7 @@ const (
 	SharedQueues  = 9 // command: MQTT sessions with one filter share its list of messages
 	Bridges       = 9 // command: the leader dials other MQTT brokers
 
-	UnconfirmedMessages = 9 // checkpoint: a founding notes the messages of each stream that lost stores may have replaced
+	UnconfirmedMessages = 9 // checkpoint: a founding notes which messages were not known to be committed
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.

@@ -33,7 +33,7 @@ func (m *Machine) Pass(entry *protocol.Entry) {
 	for _, s := range m.Streams() {
 		confirmed := s.messages.LastSeq()
 		if founding.Unconfirmed > 0 && m.Level() >= feature.UnconfirmedMessages {
-			confirmed = s.seqBeforeEntry(entry.Index - founding.Unconfirmed)
+			confirmed = s.messages.LastBeforeEntry(entry.Index - founding.Unconfirmed)
 		}
 		s.identities.Renew(entry.Lineage.ID, s.messages.LastSeq(), confirmed)
 		s.touch()
@@ -48,29 +48,10 @@ func (m *Machine) Pass(entry *protocol.Entry) {
 	m.memory.update()
 }
 
-// seqBeforeEntry returns the sequence before the first live message in that log entry or a later one. Without such a
-// message, it returns the last sequence. Messages that compaction has moved there can only lower the result.
-func (s *Stream) seqBeforeEntry(index uint64) uint64 {
-	before := s.messages.LastSeq()
-	for low, high := uint64(1), before; low <= high; {
-		middle := low + (high-low)/2
-		m, found := s.Next(middle, "")
-		if found && m.Index < index {
-			low = m.Seq + 1
-			continue
-		}
-		if found {
-			before = m.Seq - 1
-		}
-		high = middle - 1
-	}
-	return before
-}
-
-// Identity names the stream's history. Under one identity, a sequence never stands for two messages.
+// Identity names the stream's history. Under one identity, a sequence never stands for two committed messages.
 func (s *Stream) Identity() string { return s.identities.Current(StreamIdentity(s.Created())) }
 
-// FormerIdentity returns the last sequence that the stream shares with an identity that it had before.
+// FormerIdentity returns the stream's last sequence at the end of an identity that it had before.
 // It reports false for any other identity.
 func (s *Stream) FormerIdentity(identity string) (shared uint64, ok bool) {
 	shared, _, ok = s.identities.Former(StreamIdentity(s.Created()), identity)

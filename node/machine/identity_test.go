@@ -50,21 +50,22 @@ func TestAStreamRemembersWhereEachIdentityEnded(t *testing.T) {
 }
 
 func TestUnconfirmedMessagesAreKeptInACheckpointFromTheirLevel(t *testing.T) {
-	for level, want := range map[byte]string{feature.UnconfirmedMessages - 1: "3 true", feature.UnconfirmedMessages: "1 true"} {
+	for level, want := range map[byte]string{feature.UnconfirmedMessages - 1: "5 true", feature.UnconfirmedMessages: "4 true"} {
 		w := newWorld(t)
 		w.reachLevel(level)
 		s := w.stream("S")
-		for range 3 {
+		for range 5 {
 			w.publish(s, "s.a")
 		}
+		w.applyMove(w.move(func(m *Moved) bool { return m.Seq == 3 })) // it is old, although its entry is unconfirmed
 		former := s.Identity()
 		w.index++
 		data := protocol.AppendFounding(nil, protocol.Founding{Unconfirmed: 2})
 		w.machine.Pass(&protocol.Entry{Index: w.index, Kind: protocol.KindFound, Lineage: protocol.Lineage{ID: 1}, Data: data})
 		m := w.restored()
 		expect(t, "digest", m.Digest(), w.machine.Digest())
-		expect(t, "a copy that is ahead", fmt.Sprint(m.Stream("S").SharedWithCopy(former, 4, 0)), want)
-		expect(t, "end of the former identity", fmt.Sprint(m.Stream("S").FormerIdentity(former)), "3 true")
+		expect(t, "a copy that is ahead", fmt.Sprint(m.Stream("S").SharedWithCopy(former, 6, 0)), want)
+		expect(t, "end of the former identity", fmt.Sprint(m.Stream("S").FormerIdentity(former)), "5 true")
 		expect(t, "the current identity", fmt.Sprint(m.Stream("S").FormerIdentity(s.Identity())), "0 false")
 	}
 }

@@ -85,6 +85,7 @@ var fieldRules = map[string]map[string]encode{
 	},
 	"pendingWrite":   {"id": back(lastWrite), "raftID": back(raftWrite), "meshID": back(meshWrite)},
 	"Local":          {"Log": skip, "Hindrance": skip},
+	"Founding":       {"Unconfirmed": skip}, // only the streams read it
 	"mesh.promises":  {"writeID": skip},
 	"mesh.announcer": {"announceAt": until(meshNow)},
 	"mesh.adviser":   {"refusedAt": skip},

@@ -167,9 +167,10 @@ func (y *year) auditStreams(ctx context.Context) error {
 
 func (y *year) auditWatchers(context.Context) error {
 	kept := idsOf(y.settings.contents[""])
+	atRisk := y.atRisk(&y.settings)
 	for _, w := range y.watchers {
 		for key := range w.keys.Range {
-			if id := key.(string); !kept[id] { // the manual asks for a new watcher then
+			if id := key.(string); atRisk[id] && !kept[id] { // the manual asks for a new watcher then
 				w.keys.Clear()
 				return errors.Join(fmt.Errorf("the watcher at %s has the lost key %s", w.name, id), w.js.Conn().ForceReconnect())
 			}
@@ -184,7 +185,7 @@ func (y *year) auditWatchers(context.Context) error {
 }
 
 // auditHub: the hub has the site's ledger, once and in order. It may also have messages that the site has lost, and has
-// those twice that their publisher has then sent again.
+// those twice that their publisher has then sent again, or that a survivor did not know to be committed.
 func (y *year) auditHub(ctx context.Context) error {
 	kept := y.ledger.contents[""]
 	copied, err := contentsOf(ctx, y.hubAdmin, hubStream, "")
@@ -195,7 +196,7 @@ func (y *year) auditHub(ctx context.Context) error {
 	if at := slices.IndexFunc(kept, func(m stored) bool { return !atHub[m.id] }); at >= 0 {
 		return fmt.Errorf("the hub lacks %s, which is message %d of the site's %d", kept[at].id, kept[at].seq, len(kept))
 	}
-	atRisk := y.ledgerAtRisk()
+	atRisk := y.atRisk(&y.ledger)
 	safe := func(all []stored) []stored {
 		return slices.DeleteFunc(slices.Clone(all), func(m stored) bool { return atRisk[m.id] })
 	}
@@ -204,9 +205,9 @@ func (y *year) auditHub(ctx context.Context) error {
 	return v.err()
 }
 
-func (y *year) ledgerAtRisk() map[string]bool {
+func (y *year) atRisk(h *history) map[string]bool {
 	atRisk := map[string]bool{}
-	for _, p := range y.ledger.publishers {
+	for _, p := range h.publishers {
 		for _, s := range p.all() {
 			atRisk[s.id] = y.wasAtRisk(s)
 		}

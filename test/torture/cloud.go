@@ -77,5 +77,5 @@ func (y *year) auditCloud(ctx context.Context) error {
 			return err
 		}
 	}
-	return y.cloud.lacks(y.ledger.contents[""], y.ledgerAtRisk())
+	return y.cloud.lacks(y.ledger.contents[""], y.atRisk(&y.ledger))
 }

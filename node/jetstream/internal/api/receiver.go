@@ -97,7 +97,7 @@ func (a *Service) identify(rc *receiver, s *machine.Stream, earlier *machine.Con
 		rc.resumeAfter(branch.Shared)
 	case current && a.isAhead(rc, s, earlier):
 		a.branchOff(rc, s, asked, sharedWith(rc, s, earlier))
-	case former && rc.contradicts(s, shared):
+	case former && rc.contradictsFormer(s, trunk, shared):
 		a.branchOff(rc, s, asked, 0)
 	case former:
 		rc.resumeAfter(shared)
@@ -162,6 +162,15 @@ func (rc *receiver) contradicts(s *machine.Stream, shared uint64) bool {
 		return m.Stamp != rc.lastDate
 	}
 	return m.Stamp > rc.lastDate
+}
+
+// contradictsFormer is contradicts for a former identity. If the message at shared is removed, the dates are compared at
+// the end of that identity. A difference there may be older than the founder's unconfirmed messages.
+func (rc *receiver) contradictsFormer(s *machine.Stream, identity string, shared uint64) bool {
+	if _, isLive := s.Message(shared); !isLive {
+		shared, _ = s.FormerIdentity(identity)
+	}
+	return rc.contradicts(s, shared)
 }
 
 // sharedWith returns a sequence up to which a receiver that is ahead has the stream's messages. Its consumer

@@ -128,6 +128,21 @@ func (x *Index) PreviousOf(seq uint64, id uint32) (uint64, bool) {
 	return 0, false
 }
 
+// TailFrom returns the lowest live sequence from which all live messages lie in that log entry or a later one.
+// It searches from the end, because compaction moves older messages into later entries.
+func (x *Index) TailFrom(entry uint64) (seq uint64, ok bool) {
+	for at := len(x.blocks) - 1; at >= 0; at-- {
+		b := x.blocks[at]
+		for i := b.previousAlive(b.count - 1); i >= 0; i = b.previousAlive(i - 1) {
+			if b.at(i).Entry < entry {
+				return seq, seq > 0
+			}
+			seq = b.first + uint64(i)
+		}
+	}
+	return seq, seq > 0
+}
+
 // Backward calls f for the live messages whose subject is in ids, from the sequence from down to the
 // block that holds to, until f returns false. f may remove IDs from ids.
 func (x *Index) Backward(from, to uint64, ids *idset.Set, f func(seq uint64, id uint32) bool) {

@@ -36,6 +36,15 @@ func (s *Store) SequenceAt(date int64) uint64 {
 	return s.last + 1
 }
 
+// LastBeforeEntry returns the sequence before the newest messages that lie in that log entry or a later one.
+// Without such messages, it returns the last sequence.
+func (s *Store) LastBeforeEntry(entry uint64) uint64 {
+	if seq, ok := s.index.TailFrom(entry); ok {
+		return seq - 1
+	}
+	return s.last
+}
+
 // Describe returns the public description of a live message.
 func (s *Store) Describe(seq uint64, r *msgindex.Record) command.Stored {
 	return command.Stored{Seq: seq, Stamp: s.Date(r.Time()), Location: s.Locate(r)}
