@@ -80,7 +80,7 @@ const (
 	MQTTBroker      = 8 // command and frame: MQTT sessions are in the state machine
 )
 
-// Level 9 comes with release 0.9.
+// Level 9 came with release 0.9.
 const (
 	OutageCauses = 9 // command: MQTT counts unstored wills, and messages that were not retained without a leader, under their own causes
 	ReleasedIDs  = 9 // command: a converted MQTT session releases the packet IDs that the gateway may have left open
@@ -158,6 +158,9 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"sources and mirrors with the metadata holdfast.mqtt_subjects give their messages to MQTT clients",
 		"MQTT sessions share their queued messages, so a forgotten session harms no other",
 		"bridges to other MQTT brokers begin to keep and to send their messages",
+	},
+	10: {
+		"stores and backups get the formats of release 1.0",
 	},
 }
 
