@@ -96,6 +96,12 @@ const (
 	UnconfirmedMessages = 9 // checkpoint: a founding notes which messages were not known to be committed
 )
 
+// Level 10 came with release 1.0.
+const (
+	PrivateInboxes = 10 // command: no MQTT filter that begins with a wildcard covers the inboxes of users and sites
+	RoutedWills    = 10 // frame: the leader reports which wills have reached all NATS servers
+)
+
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
 var descriptions = [protocol.MaxLevel + 1][]string{
 	3: {
@@ -161,6 +167,8 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	},
 	10: {
 		"stores and backups get the formats of release 1.0",
+		"an MQTT filter that begins with a wildcard gets no queued or retained message below _REPLY or _SITE",
+		"NATS subscribers get the will of a device before the messages of its next connection",
 	},
 }
 
