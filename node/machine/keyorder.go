@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
-	"holdfast/node/machine/internal/consumerloss"
 	"holdfast/node/machine/internal/keyorder"
 )
 
@@ -118,28 +117,6 @@ func (c *Consumer) updateKeys() {
 		c.touch()
 	}
 	c.position.RenewHolds()
-}
-
-// raiseLevel raises the cluster's level to at least that of an entry. Metadata that had no effect may get one.
-func (m *Machine) raiseLevel(level int) {
-	before := m.Level()
-	if m.checkpoints.RaiseLevel(level); m.Level() > before {
-		for _, c := range m.consumers { // the order has no effect
-			c.updateKeys()
-			if before < feature.LossCounts {
-				c.progress, c.losses = progress{}, consumerloss.Record{} // a member that was restored lacks them
-			}
-		}
-		if before < feature.Ledgers && m.KeepsLedgers() {
-			m.adoptLetters()
-		}
-		if before < feature.MQTTBroker && m.Level() >= feature.MQTTBroker {
-			m.awaitGateway()
-		}
-		if before < feature.FeedingCopies && m.Level() >= feature.FeedingCopies {
-			m.beginFeeds()
-		}
-	}
 }
 
 // checkKeyChange refuses an update that would change the key of an open message, or which messages wait.

@@ -129,10 +129,6 @@ func (m *Machine) Applied() uint64 { return m.applied }
 // above the times of all messages so far.
 func (m *Machine) Stamp() int64 { return m.timestamp }
 
-// Level returns the cluster's level as of the last applied entry: the highest version of a batch so
-// far, and at least protocol.BaseLevel. It never falls.
-func (m *Machine) Level() int { return m.checkpoints.Level() }
-
 // Skip notes that the entry at index is neither a batch nor a founding. See Pass.
 func (m *Machine) Skip(index uint64) { m.applied = index }
 
