@@ -24,7 +24,8 @@
 //	Session ── span ─┴─ list ── track (for each stream) ── block ── entry
 //
 // So a publish does not visit the absent sessions that share a filter (share.go). Retained messages, messages that have been in
-// a window, and the queues of level 8 stay private deliveries. A queue merges both kinds in the order of the log (span.go).
+// a window, and the queues of level 8 (level8.go) stay private deliveries. A queue merges both kinds in the order of the
+// log (span.go).
 //
 // While a session has a connection, its oldest messages move into its window, where each gets a number. The packet ID
 // follows from that number, so it is committed before any member can send it. Every member applies the same commands, and

@@ -7,12 +7,6 @@ import (
 	"holdfast/node/machine/internal/command"
 )
 
-// target is a session that gets the message being published.
-type target struct {
-	mqttlog.Terms
-	first *Subscription
-}
-
 // Admit decides whether the copies of a publish are stored. It returns Done, or the reason why they are not.
 func (r *Registry) Admit(c *mqttlog.Command) mqttlog.Outcome {
 	if c.Has(mqttlog.WithWill) {
@@ -104,10 +98,6 @@ type audience struct {
 	onlyAbsent bool     // connected clients get the message through NATS
 }
 
-func (a audience) has(g *Group) bool {
-	return !a.onlyAbsent || !slices.ContainsFunc(g.members, func(sub *Subscription) bool { return sub.session.Connected })
-}
-
 // Offer queues a message that a user's stream has stored. It goes out with the QoS of each subscription, up to qos.
 func (r *Registry) Offer(subject []byte, qos byte, onlyAbsent bool, at Place, where command.Location) {
 	if r.filters.Len() == 0 {
@@ -135,95 +125,11 @@ func (r *Registry) announceOffer(m *message, where command.Location) {
 // offer queues a message for its subscribers.
 func (r *Registry) offer(subject string, p published, to audience, store func() Place) {
 	r.match(subject)
-	if r.shares() {
-		r.share(subject, p, to.publisher, store)
+	if !r.shares() {
+		r.offerAtLevel8(p, to, store)
 		return
 	}
-	groups := r.findTargets(p, to)
-	if len(r.targets)+groups == 0 {
-		return
-	}
-	m := r.hold(store())
-	if m == nil {
-		return
-	}
-	if uint64(m.bytes) > r.Limits.SessionBytes { // it must not push out the others first
-		for i := range r.targets {
-			r.targets[i].first.session.countLoss(mqttlog.FullQueue)
-		}
-		r.eachMatchedGroup(to, func(g *Group) { g.countLoss(mqttlog.FullQueue) })
-		r.all.unhold(m)
-		r.all.streams.Remove(m.at)
-		return
-	}
-	// All queues refer to the message before the first may drop it.
-	m.holders = slices.Grow(m.holders, len(r.targets)+groups)
-	for i := range r.targets {
-		t := &r.targets[i]
-		d := Delivery{origin: t.first.origin, QoS: t.QoS, Retain: t.Retain}
-		if !slices.Equal(t.IDs, d.SubscriptionIDs()) {
-			d.origin = &origin{ids: slices.Clone(t.IDs)}
-		}
-		t.first.session.push(d, m)
-	}
-	r.eachMatchedGroup(to, func(g *Group) { g.push(Delivery{published: p}, m) })
-	for i := range r.targets {
-		s := r.targets[i].first.session
-		r.fill(s)
-		s.enforceLimit()
-	}
-	r.eachMatchedGroup(to, func(g *Group) {
-		r.distribute(g)
-		g.enforceLimit()
-	})
-	r.enforceTotals()
-}
-
-// findTargets lists the sessions of the matches that get a message with QoS 1 or 2, and counts the groups.
-func (r *Registry) findTargets(p published, to audience) (groups int) {
-	r.targets = r.targets[:0]
-	r.eachMatchedGroup(to, func(*Group) { groups++ })
-	for _, of := range r.matches {
-		if p.qos == 0 {
-			continue
-		}
-		for _, sub := range of.direct {
-			s := sub.session
-			if (sub.NoLocal && s == to.publisher) || (to.onlyAbsent && s.Connected) { // MQTT-3.8.3-3
-				continue
-			}
-			if s.target == 0 {
-				r.addTarget(sub)
-				s.target = len(r.targets)
-			}
-			r.targets[s.target-1].Add(&sub.Subscription, p.qos, p.retain)
-			if sub.ID != 0 && !r.hasDeviceRules() {
-				r.targets[s.target-1].MergeLastID()
-			}
-		}
-	}
-	for i := range r.targets {
-		r.targets[i].first.session.target = 0
-	}
-	r.targets = slices.DeleteFunc(r.targets, func(t target) bool { return t.QoS == 0 })
-	return groups
-}
-
-// addTarget reuses the list of identifiers of an earlier publish.
-func (r *Registry) addTarget(first *Subscription) {
-	r.targets = slices.Grow(r.targets, 1)[:len(r.targets)+1]
-	t := &r.targets[len(r.targets)-1]
-	*t = target{first: first, Terms: mqttlog.Terms{IDs: t.IDs[:0]}}
-}
-
-func (r *Registry) eachMatchedGroup(to audience, visit func(*Group)) {
-	for _, of := range r.matches {
-		for _, g := range of.groups {
-			if to.has(g) {
-				visit(g)
-			}
-		}
-	}
+	r.share(subject, p, to.publisher, store)
 }
 
 func (q *queue) push(d Delivery, m *message) {

@@ -347,37 +347,6 @@ func (q *queue) countDroppedFlight(d *Delivery) {
 	}
 }
 
-// enforceTotals shortens the longest queues while all queues together exceed a limit. So an absent device cannot push
-// out the few messages of another. Each pass visits all queues, so it frees more than it must.
-func (r *Registry) enforceTotals() {
-	if r.shares() {
-		r.freeSpace()
-		return
-	}
-	if r.queued <= r.Limits.Messages && r.QueuedBytes() <= r.Limits.Bytes {
-		return
-	}
-	queues := r.queues()
-	for r.queued > reduced(r.Limits.Messages) || r.QueuedBytes() > reduced(r.Limits.Bytes) {
-		var most mqttlog.Limits
-		for _, q := range queues {
-			most.Messages = max(most.Messages, q.count)
-			most.Bytes = max(most.Bytes, q.bytes)
-		}
-		switch {
-		case r.queued > reduced(r.Limits.Messages):
-			most.Messages = reduced(most.Messages)
-		case most.Bytes == 0:
-			return // no queue refers to the rest of the stream
-		default:
-			most.Bytes = reduced(most.Bytes)
-		}
-		for _, q := range queues {
-			q.shrink(most.Messages, most.Bytes)
-		}
-	}
-}
-
 // reduced takes a thirty-second off a number, and at least 1 unless it is 0.
 func reduced(n uint64) uint64 { return n - (n+31)/32 }
 

@@ -14,21 +14,6 @@ import (
 // shares reports whether the account has the queues of feature.SharedQueues.
 func (r *Registry) shares() bool { return r.Limits.AreShared() }
 
-// convert gives an account those queues. Its deliveries stay private, ahead of all that the lists will get.
-func (r *Registry) convert(limits mqttlog.Limits) {
-	r.Limits = limits
-	for _, s := range r.Sessions() {
-		r.all.touch(s) // its value gets another format
-		for _, sub := range s.Subscriptions {
-			sub.maker = s.Owner
-		}
-		r.passOnShared(s) // no later event does that while another member stays connected
-	}
-	for _, g := range r.groups {
-		r.all.touch(g)
-	}
-}
-
 // receivers get the message being published.
 type receivers struct {
 	private []privateCopy

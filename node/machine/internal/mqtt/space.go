@@ -100,8 +100,12 @@ func (q *queue) shrinkIfFull(batch uint64) {
 	}
 }
 
-// freeSpace shortens queues while all together exceed a limit.
-func (r *Registry) freeSpace() {
+// enforceTotals shortens queues while all together exceed a limit.
+func (r *Registry) enforceTotals() {
+	if !r.shares() {
+		r.enforceTotalsAtLevel8()
+		return
+	}
 	used := r.used()
 	if used.bytes > r.Limits.Bytes {
 		r.free(r.Limits.Bytes, func(s space) uint64 { return s.bytes })
