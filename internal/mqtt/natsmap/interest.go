@@ -11,32 +11,6 @@ const CopyPrefix = "$MQTT.msgs."
 // AnyCopy is a subject below CopyPrefix. Release 0.8 sends copies only while it has a subscriber.
 const AnyCopy = CopyPrefix + "any"
 
-// IsInbox reports whether a subject is one on which NATS clients, imports or gateways await responses.
-func IsInbox(subject string) bool {
-	return strings.HasPrefix(subject, "_INBOX") || strings.HasPrefix(subject, "_R_.") || strings.HasPrefix(subject, "_GR_.")
-}
-
-var internalPrefixes = []string{
-	"$JS.", "$JSC.", "$NRG.", "$MQTT.", "$HOLDFAST.", "$KV.", "$O.", "$OBJ.", "$GR.", "$SRV.", "$SYS", "$share",
-	"_REPLY.", "_SITE.", "_STAN.",
-}
-
-// IsInternal reports whether a subject belongs to an inbox, an API, a bucket, an object store, a site link or NATS Streaming,
-// or begins with one of the configured prefixes. Only the rights of a NATS user can grant such a subject.
-func IsInternal(subject string, configured []string) bool {
-	begins := func(prefix string) bool { return strings.HasPrefix(subject, prefix) }
-	if (begins("$") || begins("_")) && (IsInbox(subject) || slices.ContainsFunc(internalPrefixes, begins)) {
-		return true
-	}
-	return slices.ContainsFunc(configured, begins)
-}
-
-// IsHidden reports whether a subject is beyond the reach of the patterns that begin with a wildcard. MQTT-4.7.2-1 demands that
-// for "$". The others carry the traffic of NATS programs among themselves.
-func IsHidden(subject string) bool {
-	return strings.HasPrefix(subject, "$") || IsInbox(subject) || strings.HasPrefix(subject, "_STAN.")
-}
-
 // IsWild reports whether a pattern begins with a wildcard.
 func IsWild(pattern string) bool {
 	return pattern == ">" || pattern == "*" || strings.HasPrefix(pattern, "*.")

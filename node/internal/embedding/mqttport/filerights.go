@@ -19,7 +19,6 @@ type fileRights struct {
 }
 
 const (
-	privateInboxes = "_REPLY."
 	// systemTopics are Mosquitto's part of $SYS. The broker lets devices publish only the state of a bridge there.
 	systemTopics = "$SYS.broker."
 	// maxReplies bounds the requests of NATS clients to which a device may still respond.
@@ -61,7 +60,7 @@ func (f *fileLogin) MayReceive(subject, _, reply string) bool {
 	if r.isInternal(subject) || !r.grants.Permit(access.Read, subject) {
 		return false
 	}
-	if natsmap.IsInbox(reply) || strings.HasPrefix(reply, privateInboxes) {
+	if natsmap.IsInbox(reply) {
 		f.replies = append(f.replies[max(len(f.replies)+1-maxReplies, 0):], strings.Clone(reply))
 	}
 	return true

@@ -8,9 +8,11 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mosquitto/access"
 	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/topictree"
 )
 
@@ -99,7 +101,8 @@ func (users *DeviceUsers) Rights(login, clientID, pattern string) (rights mqttlo
 	isWide := strings.HasPrefix(pattern, "*") || strings.HasPrefix(pattern, ">")
 	for _, denied := range u.deny {
 		// A leading wildcard reaches none of these. They differ for each user, and would keep the sessions from sharing a list.
-		isOutOfReach := isWide && (strings.HasPrefix(denied, "$") || strings.HasPrefix(denied, "_INBOX"))
+		// The result must hold at every level that logs rights.
+		isOutOfReach := isWide && natsmap.IsHiddenAt(denied, feature.SharedQueues)
 		if !isOutOfReach && topictree.Overlap(denied, pattern) && len(rights)+len(denied) < maxRightsBytes {
 			rights = rights.Deny(denied)
 		}

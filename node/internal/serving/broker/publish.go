@@ -27,9 +27,6 @@ type publishRequest struct {
 // withdraw finishes a publish that has had no effect, because an earlier one ends the connection.
 func (r *request) withdraw() { *r = request{done: true, cost: r.cost} }
 
-// reservedPrefixes begin the subjects on which NATS and Holdfast take requests, or publish in their own name.
-var reservedPrefixes = [...]string{"$JS.", "$JSC.", "$NRG.", "$SYS.", "$MQTT.", "$HOLDFAST.", "_STAN.", "$share."}
-
 // isBridgeNotice reports whether a Mosquitto bridge reports its state on a subject. It does so whether or not its user may.
 func isBridgeNotice(subject string) bool {
 	return strings.HasPrefix(subject, "$SYS.broker.connection.") && strings.HasSuffix(subject, ".state")
@@ -39,10 +36,8 @@ func isReserved(subject string) bool {
 	if subject[0] != '$' && subject[0] != '_' {
 		return false
 	}
-	for _, prefix := range reservedPrefixes {
-		if strings.HasPrefix(subject, prefix) {
-			return !isBridgeNotice(subject)
-		}
+	if natsmap.IsReserved(subject) {
+		return !isBridgeNotice(subject)
 	}
 	return reserved.Reply([]byte(subject))
 }

@@ -47,15 +47,17 @@ func TestAClientThatDoesNotWaitHasTheFilterThatItHasAskedForLast(t *testing.T) {
 }
 
 func TestNoWildcardCoversAnInboxAndNothingIsRetainedThere(t *testing.T) {
-	r := newRig(t)
-	clean := r.connect("clean", nil).listen("#", 1)
-	persistent := r.connect("persistent", expiresAfter(60)).listen("+/x", 1)
-	named := r.connect("named", expiresAfter(60)).listen("_INBOX/#", 1)
-	r.connect("p", nil).send(withRetain(publishPacket("_INBOX/x", "0", 0, nil)), withRetain(publishPacket("_INBOX/x", "1", 1, nil)))
-	clean.expect("")
-	persistent.expect("")
-	named.expect("_INBOX/x=0, _INBOX/x=1")
-	expect(t, "the retained messages", r.broker.registry().RetainedCount(), 0)
+	for _, inbox := range []string{"_INBOX", "_REPLY", "_SITE"} {
+		r := newRig(t)
+		clean := r.connect("clean", nil).listen("#", 1)
+		persistent := r.connect("persistent", expiresAfter(60)).listen("+/x", 1)
+		named := r.connect("named", expiresAfter(60)).listen(inbox+"/#", 1)
+		r.connect("p", nil).send(withRetain(publishPacket(inbox+"/x", "0", 0, nil)), withRetain(publishPacket(inbox+"/x", "1", 1, nil)))
+		clean.expect("")
+		persistent.expect("")
+		named.expect(inbox + "/x=0, " + inbox + "/x=1")
+		expect(t, "the retained messages", r.broker.registry().RetainedCount(), 0)
+	}
 }
 
 func TestACommandExpiresAlthoughADeadConnectionMayHaveCarriedIt(t *testing.T) {

@@ -181,7 +181,7 @@ func (r *Registry) replayForBridge(s *Session, retained []mqttlog.Retained) {
 func (r *Registry) CountUnqueued(subjects []string) {
 	shouldKeep := func(route mqttlog.Route) bool {
 		return route.QoS > 0 && slices.ContainsFunc(subjects, func(subject string) bool {
-			return topictree.Overlap(route.Pattern, subject) && !(natsmap.IsWild(route.Pattern) && natsmap.IsHidden(subject))
+			return topictree.Overlap(route.Pattern, subject) && !(natsmap.IsWild(route.Pattern) && r.isHidden(subject))
 		})
 	}
 	for _, s := range r.bridges {

@@ -10,10 +10,24 @@ import (
 
 func (r *Registry) hasDeviceRules() bool { return r.all.Level() >= feature.DeviceRules }
 
+// isHidden decides only about new deliveries. A message that was queued at a lower level stays in its queue.
+func (r *Registry) isHidden(subject string) bool { return natsmap.IsHiddenAt(subject, r.all.Level()) }
+
+// withoutHidden removes the retained messages that are beyond the reach of a pattern. Earlier releases have retained messages on
+// inboxes. Those stay for the patterns that name them.
+func (r *Registry) withoutHidden(list []mqttlog.Retained, pattern string) []mqttlog.Retained {
+	if !natsmap.IsWild(pattern) || r.all.Level() < feature.PrivateInboxes {
+		return list
+	}
+	return slices.DeleteFunc(list, func(one mqttlog.Retained) bool {
+		return r.isHidden(r.all.subjectAt(Place{r.RetainedStream, one.Seq})[mqttlog.RetainedPrefix:])
+	})
+}
+
 // match sets r.matches to the subscribers of a subject.
 func (r *Registry) match(subject string) {
 	r.matches = r.filters.Match(r.matches[:0], subject)
-	if natsmap.IsHidden(subject) && r.hasDeviceRules() {
+	if r.isHidden(subject) && r.hasDeviceRules() {
 		r.matches = slices.DeleteFunc(r.matches, func(of *subscribers) bool { return natsmap.IsWild(of.pattern) })
 	}
 }

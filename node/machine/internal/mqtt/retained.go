@@ -30,7 +30,7 @@ func (r *Registry) RetainedOf(subject string) uint64 {
 func (r *Registry) RetainedMatching(pattern string) (list []mqttlog.Retained) {
 	r.retained.Covered(pattern, func(one *mqttlog.Retained) { list = append(list, *one) })
 	slices.SortFunc(list, func(a, b mqttlog.Retained) int { return cmp.Compare(a.Seq, b.Seq) })
-	return list
+	return r.withoutHidden(list, pattern)
 }
 
 // Retain notes a message of the stream. The caller has removed the earlier message of its topic.
