@@ -16,6 +16,7 @@ import (
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/impact"
 	"holdfast/node/internal/serving/broker"
+	"holdfast/node/internal/serving/mosquittoimport"
 	"holdfast/node/internal/serving/streamcheck"
 )
 
@@ -25,7 +26,7 @@ func (n *Node) importDatabase(ctx context.Context, content []byte, options datab
 	switch {
 	case errors.Is(err, broker.ErrUnconfirmed):
 		return "", errors.New("this node has stopped leading, so " + options.UnknownOutcome())
-	case errors.Is(err, broker.ErrEmptied):
+	case errors.Is(err, mosquittoimport.ErrEmptied):
 		return "", err
 	case err != nil:
 		return "", fmt.Errorf("nothing was imported: %w", err)
@@ -40,7 +41,7 @@ func (n *Node) runImport(ctx context.Context, content []byte, options database.I
 		return "", err
 	}
 	maxPayloadBytes := max(n.links.Settings().MaxPayload, min(options.MaxPayloadBytes, server.MAX_PAYLOAD_MAX_SIZE))
-	plan, err := broker.PlanImport(db, options, time.Now().Unix(), maxPayloadBytes)
+	plan, err := mosquittoimport.NewPlan(db, options, time.Now().Unix(), maxPayloadBytes)
 	if err != nil {
 		return "", err
 	}
@@ -87,7 +88,7 @@ func reservedTopicsWarning(cfg *config.Config, db *database.Database) string {
 }
 
 // beginImport runs on the loop.
-func (n *Node) beginImport(plan *broker.ImportPlan, account string, done func(error)) error {
+func (n *Node) beginImport(plan *mosquittoimport.Plan, account string, done func(error)) error {
 	if n.links.KeepsGateway() {
 		return errors.New("the MQTT gateway of nats-server serves this node's devices; remove js_domain from the block mqtt")
 	}

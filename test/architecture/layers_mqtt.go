@@ -36,7 +36,10 @@ var mqttLayers = map[string]layer{
 		"internal/host/shell", "internal/mqtt/bridge",
 		"internal/header", "internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
 		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "mqttgateway", serving + "reserved",
-		"internal/feature", "internal/mosquitto/conf", "internal/mosquitto/database",
+		"internal/feature", "internal/mosquitto/conf", serving + "mosquittoimport",
+	}},
+	serving + "mosquittoimport": {pure: true, imports: []string{
+		"internal/mosquitto/database", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "frontend",
 	}},
 	serving + "broker/device": {pure: true, imports: []string{"internal/mqtt/packet"}},
 }

@@ -19,7 +19,7 @@ var nodeLayers = map[string]layer{
 		process + "edits", process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
 		"node/member", "protocol", "replication", "wal", serving + "streamcheck", "node/machine", "node/offline",
 		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", recovery + "archive", recovery + "archive/objects",
-		serving + "broker", serving + "broker/device", status + "collect/clients", status + "collect/streamstats", status + "collect/topics",
+		serving + "mosquittoimport", status + "collect/clients", status + "collect/streamstats", status + "collect/topics",
 		"internal/host/shell", "internal/mosquitto/database",
 	}},
 

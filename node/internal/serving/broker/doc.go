@@ -50,7 +50,7 @@
 // The leader admits commands, adds the copies of a message, and decides which connections need the log at all (leader*.go).
 // It also has the clocks: it publishes the wills that are due, ends the sessions that have expired, and ends the connections of
 // a host that has fallen silent. It converts the sessions of the NATS server's gateway, too (gateway_convert.go),
-// and imports those of Mosquitto (import.go).
+// and runs package mosquittoimport (import.go).
 //
 // # Bridges
 //

@@ -106,7 +106,7 @@ func (v *converter) publishHeld(clientID string, seq uint64) {
 	m := &frontend.Message{Subject: []byte(held.subject), Header: natsmap.AppendHeader(nil, held.qos, nil), Payload: slices.Clone(held.payload)}
 	c := &mqttlog.Command{Kind: mqttlog.Publish, Flags: flagsOfPublish(held.retain), QoS: held.qos}
 	stream := v.chooseCopies(c, m)
-	v.makeRoom(copiesSize(c, m))
+	v.makeRoom(frontend.CopiesSize(c, m))
 	batch := v.batcher.Builder()
 	batch.MQTT(&mqttlog.Command{Kind: mqttlog.Convert, ClientID: clientID, PacketID: packetID, Step: &mqttlog.Step{Action: mqttlog.KeepID}})
 	if cause, _ := v.admit(c, m, stream); cause != 0 {

@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/mosquitto/database"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/mosquittoimport"
 )
 
 var errStillImporting = errors.New("the import has not ended")
@@ -19,7 +20,7 @@ var errStillImporting = errors.New("the import has not ended")
 // beginImport returns the place of the outcome.
 func (r *rig) beginImport(db *database.Database, options database.ImportOptions) *error {
 	outcome := new(errStillImporting)
-	plan, err := PlanImport(db, options, r.now/1e9, rigPacketBytes)
+	plan, err := mosquittoimport.NewPlan(db, options, r.now/1e9, rigPacketBytes)
 	if err == nil {
 		err = r.broker.Import(plan, func(err error) { *outcome = err })
 	}
@@ -107,7 +108,7 @@ func TestADeviceWaitsForTheEndOfAnImport(t *testing.T) {
 }
 
 func TestAnImportThatEndsAfterAnyEntryIsUndone(t *testing.T) {
-	db, whole := savedBacklog(3, stepBytes), newRig(t)
+	db, whole := savedBacklog(3, mosquittoimport.StepBytes), newRig(t)
 	expect(t, "the outcome", whole.imports(db, database.ImportOptions{}), nil)
 	for kept := 2; kept < len(whole.entries); kept++ {
 		r := newRig(t)
@@ -159,7 +160,7 @@ func TestAReplacementThatDoesNotFitDeletesNothing(t *testing.T) {
 	r := newRig(t)
 	r.connect("early", expiresAfter(60)).send(withRetain(publishPacket("state", "new", 1, nil)))
 	r.reloadSettings(Settings{QueueBytes: 4000})
-	expect(t, "the outcome", r.imports(savedBacklog(100, 1), database.ImportOptions{Replace: true}), errImportOverflows)
+	expect(t, "the outcome", r.imports(savedBacklog(100, 1), database.ImportOptions{Replace: true}), mosquittoimport.ErrOverflows)
 	expect(t, "the state", r.mqttState(), "1 sessions, 0 queued, 1 retained")
 }
 

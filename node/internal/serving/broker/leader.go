@@ -5,6 +5,7 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/mosquittoimport"
 	"holdfast/node/machine"
 )
 
@@ -15,6 +16,7 @@ const maxDeferredBytes = 128 << 10
 type leader struct {
 	*shared
 	since        int64 // the log's time at which it began
+	firstTick    uint64
 	requests     *frontend.Requests
 	respondHere  func(response)
 	limits       mqttlog.Limits
@@ -24,7 +26,7 @@ type leader struct {
 	clocks       clocks
 	endedWills   endedWills
 	converter    *converter
-	importer     *importer // nil unless an import runs
+	importer     *mosquittoimport.Importer // nil unless an import runs
 	foreign      foreignInterest
 	state        *machine.MQTTRegistry // that clocks and foreign follow
 	command      mqttlog.Command       // being handled
@@ -51,6 +53,7 @@ func newLeader(s *shared, respondHere func(response)) *leader {
 	l := &leader{shared: s, requests: s.batcher.Requests(), respondHere: respondHere, limits: s.Limits(), endedWills: endedWills{}}
 	l.level = s.Machine.Level()
 	l.since = s.Node.Now()
+	l.firstTick = s.ticks
 	l.converter = newConverter(l)
 	l.foreign.shared = s
 	l.foreign.stop()
@@ -60,7 +63,7 @@ func newLeader(s *shared, respondHere func(response)) *leader {
 
 func (l *leader) resign() {
 	l.batcher.Leave()
-	l.importer.resign()
+	l.importer.Abandon(ErrUnconfirmed)
 	l.listenToPeers(false)
 	l.foreign.stop()
 }
@@ -278,7 +281,7 @@ func (l *leader) observe(e *machine.MQTTEvent) {
 
 func (l *leader) tick() {
 	l.converter.tick()
-	l.importer.tick()
+	l.importer.Tick()
 	l.connects.mayProceed = true
 	if len(l.fedSubjects) > 0 && !l.registry().IsOpen() { // the sources wait for that
 		l.open()
@@ -318,7 +321,7 @@ func (l *leader) followLimits() {
 func (l *leader) flush() {
 	l.followLevel()
 	l.converter.flush()
-	l.importer.flush()
+	l.importer.Flush()
 	l.resumeConnects()
 	l.reviewRights()
 	l.runClocks()
@@ -327,7 +330,7 @@ func (l *leader) flush() {
 }
 
 func (l *leader) wake() int64 {
-	if len(l.foreign.outdated) > 0 || l.converter.hasWork() || l.importer.hasWork() || l.hasRightsToReview() {
+	if len(l.foreign.outdated) > 0 || l.converter.hasWork() || l.importer.HasWork() || l.hasRightsToReview() {
 		return l.Node.Now()
 	}
 	at := l.batcher.Wake()

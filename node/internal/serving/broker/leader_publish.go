@@ -69,7 +69,7 @@ func (l *leader) publish(c *mqttlog.Command, m *frontend.Message) {
 	if c.QoS == 0 && !c.Has(mqttlog.Live) {
 		l.deferCommand(m)
 	} else {
-		l.makeRoom(copiesSize(c, m))
+		l.makeRoom(frontend.CopiesSize(c, m))
 		before := l.batcher.Builder().Slots()
 		l.writePublish(c, m, stream)
 		copies := l.batcher.Builder().Slots() - before - 1
@@ -116,15 +116,6 @@ func (l *leader) chooseCopies(c *mqttlog.Command, m *frontend.Message) (stream *
 		c.Flags &^= mqttlog.QueueCopy
 	}
 	return stream
-}
-
-func copiesSize(c *mqttlog.Command, m *frontend.Message) (size int) {
-	for _, kind := range [...]mqttlog.Flags{mqttlog.StreamCopy, mqttlog.RetainedCopy, mqttlog.QueueCopy} {
-		if c.Has(kind) {
-			size += len(m.Subject) + len(m.Header) + len(m.Payload) + frontend.CommandOverhead
-		}
-	}
-	return size
 }
 
 // writePublish adds a publish with its copies to the open batch.

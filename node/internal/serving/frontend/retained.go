@@ -49,3 +49,14 @@ func (r Retained) ExceedsLimit() bool {
 	}
 	return used >= 2*bytes && r.Grows()
 }
+
+// CopiesSize returns the bytes that the copies of an MQTT publish take in a batch: the retained one, and those for a stream
+// and for the queues.
+func CopiesSize(c *mqttlog.Command, m *Message) (size int) {
+	for _, kind := range [...]mqttlog.Flags{mqttlog.StreamCopy, mqttlog.RetainedCopy, mqttlog.QueueCopy} {
+		if c.Has(kind) {
+			size += len(m.Subject) + len(m.Header) + len(m.Payload) + CommandOverhead
+		}
+	}
+	return size
+}

@@ -1,4 +1,4 @@
-package broker
+package mosquittoimport
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ import (
 // importHost stands for the broker whose sessions are imported. The host of a member is odd.
 const importHost = 2
 
-// ImportPlan has the commands that give an account the state of Mosquitto's database.
-type ImportPlan struct {
+// Plan has the commands that give an account the state of Mosquitto's database.
+type Plan struct {
 	options         database.ImportOptions
 	nowSeconds      int64
 	maxPayloadBytes int
@@ -43,7 +43,7 @@ func (s *importStep) cost() (size int, memory int64) {
 	size = len(s.command.Append(nil)) + frontend.CommandOverhead
 	memory = int64(s.memoryBytes)
 	if m := s.message; m != nil {
-		size += max(sizeOfImported(m), copiesSize(&s.command, m))
+		size += max(sizeOfImported(m), frontend.CopiesSize(&s.command, m))
 		memory += machine.MessageMemory(len(m.Subject), 0, 0)
 	}
 	return size, memory
@@ -70,12 +70,12 @@ func needsOf(steps []importStep) (needs importNeeds) {
 	return needs
 }
 
-// PlanImport needs no Broker, so it can run outside the loop. It leaves out what has expired at a Unix time.
-func PlanImport(db *database.Database, options database.ImportOptions, nowSeconds int64, maxPayloadBytes int) (*ImportPlan, error) {
+// NewPlan reads no state, so it can run outside the loop. It leaves out what has expired at a Unix time.
+func NewPlan(db *database.Database, options database.ImportOptions, nowSeconds int64, maxPayloadBytes int) (*Plan, error) {
 	if !db.HasUsers {
 		options.LoginPrefix = ""
 	}
-	p := &ImportPlan{options: options, nowSeconds: nowSeconds, maxPayloadBytes: maxPayloadBytes}
+	p := &Plan{options: options, nowSeconds: nowSeconds, maxPayloadBytes: maxPayloadBytes}
 	var sessions []database.Session
 	for _, s := range db.Sessions {
 		if present, isAlive := p.present(*s); isAlive {
@@ -93,7 +93,11 @@ func PlanImport(db *database.Database, options database.ImportOptions, nowSecond
 	// Mosquitto publishes a message with QoS 2 at its PUBREL, and this broker before its PUBREC.
 	for _, s := range db.Sessions {
 		for _, d := range s.Held {
-			err = cmp.Or(err, p.addPublish(d.Message, flagsOfPublish(d.Message.Retain)&^(mqttlog.Live|mqttlog.StreamCopy)))
+			flags := mqttlog.QueueCopy
+			if d.Message.Retain {
+				flags |= mqttlog.Retain | mqttlog.RetainedCopy
+			}
+			err = cmp.Or(err, p.addPublish(d.Message, flags))
 		}
 	}
 	p.needs = needsOf(p.steps)
@@ -101,7 +105,7 @@ func PlanImport(db *database.Database, options database.ImportOptions, nowSecond
 }
 
 // Summary describes the import for the operator.
-func (p *ImportPlan) Summary() string {
+func (p *Plan) Summary() string {
 	text := fmt.Sprintf("retained messages: %d, sessions: %d, subscriptions: %d, queued messages: %d",
 		p.retained, p.sessions, p.subscriptions, p.queued)
 	if p.expiredSessions+p.expiredMessages > 0 {
@@ -110,12 +114,12 @@ func (p *ImportPlan) Summary() string {
 	return text
 }
 
-func (p *ImportPlan) hasExpired(m *database.Message) bool {
+func (p *Plan) hasExpired(m *database.Message) bool {
 	return m.ExpiresAt != 0 && m.ExpiresAt <= p.nowSeconds
 }
 
 // present returns what is left of a session by now, in the form that it gets here.
-func (p *ImportPlan) present(s database.Session) (_ database.Session, isAlive bool) {
+func (p *Plan) present(s database.Session) (_ database.Session, isAlive bool) {
 	bridge, isBridge := p.options.Bridges[s.ClientID]
 	if s.ExpirySeconds != mqttlog.NeverExpires && s.ExpiresAt != 0 {
 		s.ExpirySeconds = uint32(min(max(s.ExpiresAt-p.nowSeconds, 0), int64(s.ExpirySeconds)))
@@ -161,11 +165,11 @@ func asBridge(name string, s database.Session) database.Session {
 	return bridge
 }
 
-func (p *ImportPlan) add(c mqttlog.Command, memoryBytes int) {
+func (p *Plan) add(c mqttlog.Command, memoryBytes int) {
 	p.steps = append(p.steps, importStep{command: c, memoryBytes: memoryBytes})
 }
 
-func (p *ImportPlan) addSession(s *database.Session) {
+func (p *Plan) addSession(s *database.Session) {
 	p.sessions++
 	adopt := &mqttlog.Step{Action: mqttlog.Adopt}
 	for _, id := range s.Released {
@@ -180,7 +184,7 @@ func (p *ImportPlan) addSession(s *database.Session) {
 
 // addQueues stores a message once for all its sessions, and keeps the order of each queue. The numbers in a queue rise, except
 // where a subscription has added an older retained message. The rest of that queue then waits for another pass over the numbers.
-func (p *ImportPlan) addQueues(sessions []database.Session) error {
+func (p *Plan) addQueues(sessions []database.Session) error {
 	type turn struct {
 		pass    int
 		message *database.Message
@@ -218,7 +222,7 @@ func (p *ImportPlan) addQueues(sessions []database.Session) error {
 
 // addSubscriptions plays a connection that takes no message. The leader then logs the rights of its user, so that
 // forbidden messages do not push the imported ones out of the queue.
-func (p *ImportPlan) addSubscriptions(s *database.Session, from mqttlog.Connection) error {
+func (p *Plan) addSubscriptions(s *database.Session, from mqttlog.Connection) error {
 	p.add(mqttlog.Command{Kind: mqttlog.Connect, From: from, ClientID: s.ClientID, User: s.User, Expiry: s.ExpirySeconds}, 0)
 	for _, sub := range s.Subscriptions {
 		filter, err := natsmap.ParseFilter(sub.Filter)
@@ -236,7 +240,7 @@ func (p *ImportPlan) addSubscriptions(s *database.Session, from mqttlog.Connecti
 	return nil
 }
 
-func (p *ImportPlan) addPublish(original *database.Message, flags mqttlog.Flags) error {
+func (p *Plan) addPublish(original *database.Message, flags mqttlog.Flags) error {
 	if p.hasExpired(original) {
 		p.expiredMessages++
 		return nil
@@ -256,7 +260,7 @@ func (p *ImportPlan) addPublish(original *database.Message, flags mqttlog.Flags)
 	return nil
 }
 
-func (p *ImportPlan) translate(m *database.Message) (*frontend.Message, error) {
+func (p *Plan) translate(m *database.Message) (*frontend.Message, error) {
 	subject, err := natsmap.Subject(m.Topic)
 	if err != nil {
 		return nil, fmt.Errorf("the message on %.200q: %w; remove it in Mosquitto", m.Topic, err)
@@ -271,13 +275,17 @@ func (p *ImportPlan) translate(m *database.Message) (*frontend.Message, error) {
 		properties = new(*cmp.Or(properties, &packet.Properties{}))
 		properties.MessageExpiry = new(uint32(min(m.ExpiresAt-p.nowSeconds, math.MaxUint32)))
 	}
-	return &frontend.Message{Subject: []byte(subject), Header: headerOf(m.QoS, m.Retain, properties), Payload: m.Payload}, nil
+	header := natsmap.AppendHeader(nil, m.QoS, properties)
+	if m.Retain {
+		header = natsmap.MarkRetained(header)
+	}
+	return &frontend.Message{Subject: []byte(subject), Header: header, Payload: m.Payload}, nil
 }
 
 func sizeOfImported(m *frontend.Message) int { return len(m.Subject) + len(m.Header) + len(m.Payload) }
 
 // checkLimits finds most imports that would not fit, before anything is written.
-func (p *ImportPlan) checkLimits(limits mqttlog.Limits) error {
+func (p *Plan) checkLimits(limits mqttlog.Limits) error {
 	topics, _ := mqttlog.MaxRetained(limits)
 	switch bytes := max(p.queuedBytes, p.retainedBytes); {
 	case p.longestQueue > limits.SessionMessages:
@@ -291,4 +299,13 @@ func (p *ImportPlan) checkLimits(limits mqttlog.Limits) error {
 			"raise max_queued_messages in [mqtt], or give the node more memory", p.retained, topics)
 	}
 	return nil
+}
+
+// CheckUnused refuses an account that has MQTT data, unless the plan replaces that. r may be nil.
+func (p *Plan) CheckUnused(r *machine.MQTTRegistry) error {
+	if r == nil || r.SessionCount()+r.RetainedCount() == 0 || p.options.Replace {
+		return nil
+	}
+	return fmt.Errorf("the target has MQTT data already (sessions: %d, retained messages: %d), from devices or an earlier import; "+
+		"to delete that for good and import Mosquitto's, add --replace", r.SessionCount(), r.RetainedCount())
 }
