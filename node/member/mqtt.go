@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/conversion"
 	"holdfast/node/internal/serving/frontend"
 )
 
@@ -29,7 +30,7 @@ func buildBroker(b *frontendBuilder, index int) {
 			Users:   o.MQTT.Users,
 			Bridges: b.bridgeOptions(),
 			Limits:  func() mqttlog.Limits { return b.mqttLimits(index) },
-			Gateways: broker.Gateways{
+			Gateways: conversion.Gateways{
 				Servers: o.serverNames, OwnNames: o.ownServerNames, Activate: func() { b.brokers.activate(b.brokers.byAccount[account.Name]) },
 				IsOpen:        func() bool { return o.MQTT.IsGatewayOpen != nil && o.MQTT.IsGatewayOpen() },
 				MayHostOthers: o.mayHostOthers,

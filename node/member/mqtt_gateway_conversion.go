@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/node/internal/serving/broker"
+	"holdfast/node/internal/serving/conversion"
 	"holdfast/node/internal/serving/mqttgateway"
 	"holdfast/node/machine"
 )
@@ -19,12 +19,12 @@ func (b *frontendBuilder) isFenced(account string, reply []byte) bool {
 // openGateways returns the names of this cluster's servers whose gateways may have connections.
 func (s *session) openGateways(account string) []string {
 	if b := s.brokers.byAccount[account]; b != nil && s.Running() {
-		return b.OpenGateways()
+		return b.Conversion().OpenGateways()
 	}
 	return s.options.serverNames()
 }
 
-// mayHostOthers is broker.Gateways.MayHostOthers. The member must have MQTTOptions.
+// mayHostOthers is conversion.Gateways.MayHostOthers. The member must have MQTTOptions.
 func (o *Options) mayHostOthers() bool {
 	return o.MQTT.MayHostOthers != nil && o.MQTT.MayHostOthers()
 }
@@ -47,7 +47,7 @@ type gatewayConversion struct {
 	Running bool
 	// Obstacle is valid while it runs, and Leftovers afterwards.
 	Obstacle mqttlog.Obstacle
-	broker.Leftovers
+	conversion.Leftovers
 }
 
 // GatewayConversions returns the conversions that run or have ended. The status uses it.
@@ -57,7 +57,7 @@ func (m *Member) GatewayConversions() (all []gatewayConversion) {
 		case isConverting(r):
 			all = append(all, gatewayConversion{Account: r.Account, Running: true, Obstacle: r.Gateway.Obstacle})
 		case r.Gateway.Ended != 0:
-			all = append(all, gatewayConversion{Account: r.Account, Leftovers: broker.LeftoversOf(m.session.machine.Account(r.Account))})
+			all = append(all, gatewayConversion{Account: r.Account, Leftovers: conversion.LeftoversOf(m.session.machine.Account(r.Account))})
 		}
 	}
 	return all
@@ -89,16 +89,16 @@ func (m *Member) ConversionCapacities() (byAccount map[string]mqttlog.Capacity) 
 	return byAccount
 }
 
-// ForecastConversion returns a function that does the next step of a broker.Forecast. The last step returns the losses.
+// ForecastConversion returns a function that does the next step of a conversion.Forecast. The last step returns the losses.
 func (m *Member) ForecastConversion(account string, capacity mqttlog.Capacity) (step func() (losses []string, isDone bool, err error)) {
-	var forecast *broker.Forecast
+	var forecast *conversion.Forecast
 	return func() ([]string, bool, error) {
 		b := m.session.brokers.byAccount[account]
 		if b == nil || !m.session.Running() {
 			return nil, false, errors.New("the node's store or its accounts have just changed; try again")
 		}
-		if forecast == nil || !forecast.IsOf(b) {
-			forecast = b.Forecast()
+		if forecast == nil || forecast.Account != b.Conversion() {
+			forecast = b.Conversion().Forecast()
 		}
 		if isDone, err := forecast.Step(); !isDone {
 			return nil, false, err

@@ -17,7 +17,7 @@ func memberComponent(imports ...string) layer {
 var memberLayers = map[string]layer{
 	"node/member": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
 		"internal/feature", "internal/stan/stanmap", "node/internal/serving/stan", "node/internal/serving/definition", serving + "rights", serving + "mqttgateway",
-		serving + "broker", serving + "broker/device", "internal/mqtt/mqttlog", "internal/mqtt/packet", memberInternal + "declare",
+		serving + "broker", serving + "conversion", serving + "broker/device", "internal/mqtt/mqttlog", "internal/mqtt/packet", memberInternal + "declare",
 		"protocol", "replication", "mesh", "wal", "node/machine", "node/replica", "node/internal/serving/frontend", "node/jetstream",
 		memberTick, memberFrame, memberInternal + "digest", memberInternal + "fitness", memberInternal + "frontends", memberInternal + "handoff",
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",

@@ -35,8 +35,12 @@ var mqttLayers = map[string]layer{
 	serving + "broker": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
 		"internal/host/shell", "internal/mqtt/bridge",
 		"internal/header", "internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
-		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "mqttgateway", serving + "reserved",
+		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "conversion", serving + "reserved",
 		"internal/feature", "internal/mosquitto/conf", serving + "mosquittoimport",
+	}},
+	serving + "conversion": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
+		"internal/feature", "internal/header", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet",
+		"node/machine", serving + "broker/device", serving + "frontend", serving + "mqttgateway",
 	}},
 	serving + "mosquittoimport": {pure: true, imports: []string{
 		"internal/mosquitto/database", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "frontend",

@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/conversion"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
@@ -50,7 +51,7 @@ type Options struct {
 	Users func() Users
 	// Incomplete reports whether a stream still lacks a declared consumer, and must take no message.
 	Incomplete func(*machine.Stream) bool
-	Gateways   Gateways
+	Gateways   conversion.Gateways
 	Bridges    BridgeOptions
 	MaxQueued  int // see frontend.BatcherOptions
 }
@@ -65,6 +66,8 @@ type shared struct {
 	admission frontend.Admission
 	interest  interest
 	ticks     uint64
+
+	conversion *conversion.Account
 
 	fedSubjects []string // machine.Account.FedSubjects
 	isGuarded   bool     // see device.Guard
@@ -127,6 +130,10 @@ func New(options Options) *Broker {
 	})
 	b.admission = b.batcher.Admission()
 	b.interest = interest{router: options.Router, admission: b.admission}
+	b.conversion = conversion.NewAccount(conversion.Options{
+		Name: options.Account, Machine: options.Machine, Node: options.Node, Logger: options.Logger,
+		Gateways: options.Gateways, MaxClientIDBytes: maxClientIDBytes,
+	})
 	b.host = newHost(&b.shared)
 	b.dialers = b.newDialers(options.Bridges.Settings)
 	b.followState()
@@ -228,7 +235,7 @@ func (b *Broker) Tick(int64) {
 	if b.ticks%ticksPerSecond == 0 { // a finalization has no event
 		b.followState()
 	}
-	if b.leads && b.leader == nil && (b.hasGatewayWork() || len(b.fedSubjects) > 0) {
+	if b.leads && b.leader == nil && (b.conversion.NeedsLeader() || len(b.fedSubjects) > 0) {
 		b.needLeader()
 	}
 	if b.leader != nil {

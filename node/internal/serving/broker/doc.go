@@ -49,8 +49,8 @@
 //
 // The leader admits commands, adds the copies of a message, and decides which connections need the log at all (leader*.go).
 // It also has the clocks: it publishes the wills that are due, ends the sessions that have expired, and ends the connections of
-// a host that has fallen silent. It converts the sessions of the NATS server's gateway, too (gateway_convert.go),
-// and runs package mosquittoimport (import.go).
+// a host that has fallen silent. Package conversion brings the sessions of the NATS server's gateway (gateway.go), and package
+// mosquittoimport those of Mosquitto (import.go). Both reach the leader only through leader_adapter.go.
 //
 // # Bridges
 //

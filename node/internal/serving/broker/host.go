@@ -54,8 +54,6 @@ type host struct {
 	unstoredBirths map[string]*conn // by subject
 
 	publishes, deliveries uint64 // see Totals
-
-	nextGatewayReport uint64 // a tick
 }
 
 func newHost(s *shared) *host {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/conversion"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/serving/mosquittoimport"
 	"holdfast/node/machine"
@@ -25,7 +26,7 @@ type leader struct {
 	connects     connects
 	clocks       clocks
 	endedWills   endedWills
-	converter    *converter
+	converter    *conversion.Converter
 	importer     *mosquittoimport.Importer // nil unless an import runs
 	foreign      foreignInterest
 	state        *machine.MQTTRegistry // that clocks and foreign follow
@@ -54,7 +55,7 @@ func newLeader(s *shared, respondHere func(response)) *leader {
 	l.level = s.Machine.Level()
 	l.since = s.Node.Now()
 	l.firstTick = s.ticks
-	l.converter = newConverter(l)
+	l.converter = conversion.NewConverter(leaderAdapter{l}, s.conversion, s.batcher, s.ticks)
 	l.foreign.shared = s
 	l.foreign.stop()
 	l.followRegistry()
@@ -102,9 +103,13 @@ func (l *leader) handle(m *frontend.Message) {
 	case mqttlog.Subscribe:
 		l.subscribe(c, m)
 	case mqttlog.Convert:
-		l.converter.handle(c, len(m.Reply))
+		if c.Step.Action == mqttlog.Claim {
+			l.converter.HandleClaim(c)
+		} else {
+			l.write(c, len(m.Reply))
+		}
 	case mqttlog.EndSession:
-		l.converter.deleteOriginal(c.ClientID)
+		l.converter.DeleteOriginal(c.ClientID)
 		l.write(c, len(m.Reply))
 	case mqttlog.Detach:
 		l.write(c, len(m.Reply))
@@ -280,7 +285,7 @@ func (l *leader) observe(e *machine.MQTTEvent) {
 }
 
 func (l *leader) tick() {
-	l.converter.tick()
+	l.converter.Tick(l.ticks)
 	l.importer.Tick()
 	l.connects.mayProceed = true
 	if len(l.fedSubjects) > 0 && !l.registry().IsOpen() { // the sources wait for that
@@ -320,7 +325,7 @@ func (l *leader) followLimits() {
 
 func (l *leader) flush() {
 	l.followLevel()
-	l.converter.flush()
+	l.converter.Flush()
 	l.importer.Flush()
 	l.resumeConnects()
 	l.reviewRights()
@@ -330,7 +335,7 @@ func (l *leader) flush() {
 }
 
 func (l *leader) wake() int64 {
-	if len(l.foreign.outdated) > 0 || l.converter.hasWork() || l.importer.HasWork() || l.hasRightsToReview() {
+	if len(l.foreign.outdated) > 0 || l.converter.HasWork() || l.importer.HasWork() || l.hasRightsToReview() {
 		return l.Node.Now()
 	}
 	at := l.batcher.Wake()

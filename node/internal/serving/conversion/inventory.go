@@ -1,4 +1,4 @@
-package broker
+package conversion
 
 import (
 	"math"
@@ -138,8 +138,9 @@ func (s *oldSession) lastPacketID(account *machine.Account) uint16 {
 		return 0
 	}
 	if retained := account.Stream(mqttlog.GatewayRetained); retained != nil {
+		const gatewayWindow = 1024 // the default of nats-server
 		count, _ := retained.Size()
-		used += min(count, defaultWindow)
+		used += min(count, gatewayWindow)
 	}
 	return uint16((used-1)%math.MaxUint16 + 1)
 }

@@ -1,4 +1,4 @@
-package broker
+package conversion
 
 import (
 	"bytes"
@@ -16,7 +16,7 @@ import (
 // staleCopies returns the client IDs of the unused copies whose originals a gateway has deleted or changed. isChanged gets the
 // sequence of the last record. An operator who deletes or purges the gateway's streams wants to keep the copies. So a
 // record counts as deleted only if its consumers are gone too, and their stream is not.
-func (v *converter) staleCopies(isChanged func(clientID string, record uint64) bool) (clientIDs []string) {
+func (v *Converter) staleCopies(isChanged func(clientID string, record uint64) bool) (clientIDs []string) {
 	records, messages := v.account.Stream(mqttlog.GatewaySessions), v.account.Stream(mqttlog.GatewayMessages)
 	if records == nil || messages == nil || v.account.MigratesGateway() {
 		return nil
@@ -52,12 +52,12 @@ func markAsCopy(header []byte, from *machine.Stream, seq uint64) []byte {
 	return fmt.Appendf(bytes.TrimSuffix(header, []byte("\r\n")), "%s:%s%d\r\n\r\n", fieldOriginal, sourceOf(from), seq)
 }
 
-func (v *converter) retainedStream() *machine.Stream {
+func (v *Converter) retainedStream() *machine.Stream {
 	return v.Machine.StreamOf(v.registry().RetainedStream)
 }
 
 // hasLostOriginal reports whether a retained message of the broker is the copy of one that has left its stream.
-func (v *converter) hasLostOriginal(from *machine.Stream, stored machine.Stored) bool {
+func (v *Converter) hasLostOriginal(from *machine.Stream, stored machine.Stored) bool {
 	m, ok := v.read(stored)
 	if !ok {
 		return false
@@ -68,7 +68,7 @@ func (v *converter) hasLostOriginal(from *machine.Stream, stored machine.Stored)
 }
 
 // earlierCopy returns the sequence of the copy that a migrated retained message replaces, if there is one.
-func (v *converter) earlierCopy(from *machine.Stream, seq uint64) []uint64 {
+func (v *Converter) earlierCopy(from *machine.Stream, seq uint64) []uint64 {
 	if !from.Migration().Begun {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (v *converter) earlierCopy(from *machine.Stream, seq uint64) []uint64 {
 }
 
 // removeClearedRetained removes the retained messages that were cleared at the source of a migration.
-func (v *converter) removeClearedRetained() (isDone bool) {
+func (v *Converter) removeClearedRetained() (isDone bool) {
 	from := v.account.Stream(mqttlog.GatewayRetained)
 	if from == nil || !from.Migration().Begun || from.Migration().Open {
 		return true

@@ -1,4 +1,4 @@
-package broker
+package conversion_test
 
 import (
 	"bytes"
@@ -14,7 +14,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/conversion"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/serving/mqttgateway"
 	"holdfast/node/machine"
@@ -22,12 +24,12 @@ import (
 
 // gatewaySite is a leader with the streams of a gateway, whose power can fail after any entry.
 type gatewaySite struct {
-	Node          // the methods that a conversion does not call
+	broker.Node   // the methods that a conversion does not call
 	device.Router // likewise
 	t             *testing.T
 	machine       *machine.Machine
 	queue         *frontend.Queue
-	broker        *Broker
+	broker        *broker.Broker
 	level         byte
 	now           int64
 	log, proposed [][]byte
@@ -119,7 +121,7 @@ func gatewayStreamConfig(name string) *server.StreamConfig {
 func newEmptyGatewaySite(t *testing.T, level byte) *gatewaySite {
 	return &gatewaySite{
 		t: t, machine: machine.New(machine.Options{}), level: level, now: 1e18, checkpoint: map[string][]byte{},
-		limits: Settings{}.LimitsWithin(1<<30, 1<<30), freeDisk: 1 << 30,
+		limits: broker.Settings{}.LimitsWithin(1<<30, 1<<30), freeDisk: 1 << 30,
 	}
 }
 
@@ -213,10 +215,10 @@ func (g *gatewaySite) restart() {
 		g.t.Fatalf("the checkpoint differs from the machine: %v", err)
 	}
 	g.machine, g.proposed, g.queue = restored, nil, new(frontend.Queue)
-	g.broker = New(Options{
+	g.broker = broker.New(broker.Options{
 		Machine: g.machine, Node: g, Queue: g.queue, Router: g, Logger: slog.New(slog.DiscardHandler), Host: 1,
 		Limits: func() mqttlog.Limits { return g.limits }, Incomplete: func(*machine.Stream) bool { return false },
-		Gateways: Gateways{
+		Gateways: conversion.Gateways{
 			Servers: func() []string { return []string{"n1", "n2"} }, OwnNames: func() []string { return []string{"n1"} },
 			Activate: func() {},
 			IsOpen:   func() bool { return g.isOpen }, MayHostOthers: func() bool { return g.hostsOthers },
@@ -325,7 +327,7 @@ func TestConversionResumesAfterAPowerFailureAtEveryStep(t *testing.T) {
 		g.addSession("n1", "crashed", true, map[string]byte{">": 1})
 		g.addSession("n1", "abandoned", false, map[string]byte{"*.x.y": 1})
 		g.addConsumer(mqttlog.GatewayMessages, "orphan_1", "$MQTT.msgs.>")
-		large := strings.Repeat(".", stepBytes)
+		large := strings.Repeat(".", conversion.StepBytes)
 		for _, payload := range []string{"acked", "unacked", "acked", "waiting" + large} {
 			g.publish(1, "doors.1", payload)
 		}
@@ -334,7 +336,7 @@ func TestConversionResumesAfterAPowerFailureAtEveryStep(t *testing.T) {
 		g.publish(2, "a", "parent")
 		g.publish(1, "a.*", "star")
 		g.deliver(overlap, 1)
-		for i := range stepWork / 2 {
+		for i := range conversion.StepWork / 2 {
 			g.publish(1, "p.x.y", fmt.Sprint(i))
 		}
 		g.publish(1, "$hidden.x.y", "never")
@@ -369,12 +371,12 @@ func TestConversionResumesAfterAPowerFailureAtEveryStep(t *testing.T) {
 		g.want("the retained messages", g.retained(), "1.w.1=open....", "0.w.+3E=sign", "2.w.3=old")
 		abandoned := "abandoned: *.x.y/1"
 		for i := range 8 {
-			abandoned += fmt.Sprintf(" #%d:p.x.y=%d/1", i+1, stepWork/2-8+i)
+			abandoned += fmt.Sprintf(" #%d:p.x.y=%d/1", i+1, conversion.StepWork/2-8+i)
 		}
 		g.want("the sessions", g.sessions(),
 			"doors: doors.*/1 #1:doors.1=unacked/1 #2:doors.1=waiting./1",
 			"overlap: a.*/2 a.>/1 zero/0 #9:PUBREL #3:PUBREL #6:a.b=both..../2 #7:a=parent/1 #8:a.+2A=star/1",
-			abandoned+fmt.Sprint(" full_queue*", stepWork/2-8))
+			abandoned+fmt.Sprint(" full_queue*", conversion.StepWork/2-8))
 		if t.Failed() {
 			t.Fatalf("the power failed after entry %d", cut)
 		}
@@ -415,7 +417,7 @@ func TestConversionKeepsWhatMayBelongToAnotherGateway(t *testing.T) {
 	g.finalize()
 	g.run(3*time.Second, nil)
 	g.want("the originals", g.originals(), "$MQTT_sess 3 0", "$MQTT_msgs 2 3", "$MQTT_qos2in 0 0", "$MQTT_out 0 2", "$MQTT_rmsgs 1 0")
-	if got := LeftoversOf(g.account()); got != (Leftovers{Collecting: 3, Unconverted: 1}) {
+	if got := conversion.LeftoversOf(g.account()); got != (conversion.Leftovers{Collecting: 3, Unconverted: 1}) {
 		t.Errorf("the leftovers are %+v", got)
 	}
 
@@ -472,8 +474,9 @@ func TestAHubKeepsASessionThatHasTheNameOfAMember(t *testing.T) {
 func TestARetainedMessageOfAClosingGatewayIsNoRefusal(t *testing.T) {
 	g := newGatewaySite(t, 7)
 	g.finalize()
+	g.broker.Follow() // so only the host can have work
 	g.broker.Take(&device.Input{Kind: device.RetainedByPeer, Message: &device.Message{Subject: "a", Payload: []byte("x")}})
-	if g.broker.host.hasWork() {
+	if g.broker.Wake() != 0 {
 		t.Error("the host sends the message to a broker that has no streams yet")
 	}
 }
@@ -481,18 +484,18 @@ func TestARetainedMessageOfAClosingGatewayIsNoRefusal(t *testing.T) {
 func TestAMembersNameIsFreeOnceItsGatewayIsClosed(t *testing.T) {
 	g := newEmptyGatewaySite(t, 8)
 	g.finalize()
-	g.want("the gateways of a new cluster", g.broker.OpenGateways())
+	g.want("the gateways of a new cluster", g.broker.Conversion().OpenGateways())
 
 	g = newGatewaySite(t, 7)
 	g.isOpen = true
 	g.finalize()
 	g.run(3*time.Second, nil)
-	g.want("the gateways after the conversion", g.broker.OpenGateways(), "n1", "n2")
+	g.want("the gateways after the conversion", g.broker.Conversion().OpenGateways(), "n1", "n2")
 	g.isOpen = false
-	g.want("the gateways of others", g.broker.OpenGateways(), "n2")
+	g.want("the gateways of others", g.broker.Conversion().OpenGateways(), "n2")
 	g.closeGateway("n2")
 	g.restart()
-	g.want("the gateways after the report", g.broker.OpenGateways())
+	g.want("the gateways after the report", g.broker.Conversion().OpenGateways())
 }
 
 func TestOnlyRestoredStreamsAreConvertedAtLevel8(t *testing.T) {
@@ -585,7 +588,7 @@ func (g *gatewaySite) forecast() []string {
 
 func (g *gatewaySite) forecastWith(capacity mqttlog.Capacity) []string {
 	g.restart()
-	forecast := g.broker.Forecast()
+	forecast := g.broker.Conversion().Forecast()
 	for isDone := false; !isDone; {
 		var err error
 		if isDone, err = forecast.Step(); err != nil {
@@ -615,7 +618,7 @@ func TestWhatTheBrokerCannotServeIsForecastAndCounted(t *testing.T) {
 	g := newGatewaySite(t, 7)
 	g.addSession("n1", "good", false, map[string]byte{"*": 1})
 	g.addSession("n1", "bell\a", false, map[string]byte{"b": 1})
-	g.addSession("n1", strings.Repeat("x", maxClientIDBytes+1), false, map[string]byte{"b": 1})
+	g.addSession("n1", strings.Repeat("x", 1025), false, map[string]byte{"b": 1})
 	g.publish(1, "a\x01", "odd")
 	g.publish(1, "a", "plain")
 	g.retain("n1", "w\x01", "1", "odd")
@@ -625,7 +628,7 @@ func TestWhatTheBrokerCannotServeIsForecastAndCounted(t *testing.T) {
 	g.finalize()
 	g.run(3*time.Second, nil)
 	g.want("the session", g.sessions()[:1], "good: */1 #1:a=plain/1 invalid_topic*1")
-	if got := LeftoversOf(g.account()); got != (Leftovers{Unconverted: 1}) {
+	if got := conversion.LeftoversOf(g.account()); got != (conversion.Leftovers{Unconverted: 1}) {
 		t.Errorf("the leftovers are %+v", got)
 	}
 }

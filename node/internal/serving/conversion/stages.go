@@ -1,4 +1,4 @@
-package broker
+package conversion
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ import (
 
 // removePublished removes the held messages that the gateway has published, and was about to delete. That needs its copy for
 // the subscribers, whose ID names the held message, and no sign that the stream for its subject has refused it.
-func (v *converter) removePublished() bool {
+func (v *Converter) removePublished() bool {
 	copies := v.account.Stream(mqttlog.GatewayMessages)
 	var published []uint64
 	isDone := v.walk(mqttlog.GatewayHeld, &v.to.Next, func(_ *machine.Stream, stored machine.Stored) {
@@ -39,12 +39,12 @@ func (v *converter) removePublished() bool {
 	return isDone
 }
 
-func (v *converter) mayHaveStored(s *machine.Stream, subject string, since int64) bool {
-	last, found := s.LastOfLiteral(string(v.publishing.storedSubject(s, []byte(subject))))
+func (v *Converter) mayHaveStored(s *machine.Stream, subject string, since int64) bool {
+	last, found := s.LastOfLiteral(string(v.leader.StoredSubject(s, []byte(subject))))
 	return found && last.Stamp > since
 }
 
-func (v *converter) eachSession(visit func(*oldSession)) bool {
+func (v *Converter) eachSession(visit func(*oldSession)) bool {
 	sessions := v.inventory.sessions
 	at, _ := slices.BinarySearchFunc(sessions, v.to.Next, func(s *oldSession, seq uint64) int { return cmp.Compare(s.seq, seq) })
 	for _, s := range sessions[at:] {
@@ -62,7 +62,7 @@ func (v *converter) eachSession(visit func(*oldSession)) bool {
 }
 
 // adopt creates a session with the PUBRELs that its client is owed.
-func (v *converter) adopt(s *oldSession) {
+func (v *Converter) adopt(s *oldSession) {
 	var ids []uint64
 	var unparsed uint64
 	releases := v.account.Stream(mqttlog.GatewayReleases)
@@ -109,7 +109,7 @@ func (v *converter) adopt(s *oldSession) {
 //
 // The client keeps that packet ID until a PUBREL, and discards any other message with it (MQTT-4.3.3-10). The gateway has had
 // the ID only in RAM. Its counter restarts with the server, and also counts messages that have left no trace. So it can be any ID.
-func (v *converter) mayHoldUnknownID(s *oldSession) bool {
+func (v *Converter) mayHoldUnknownID(s *oldSession) bool {
 	for _, pattern := range slices.Sorted(maps.Keys(s.Cons)) {
 		c := v.account.Consumer(mqttlog.GatewayMessages, s.Cons[pattern].Durable)
 		if c == nil || s.qosOfConsumer(pattern) != 2 {
@@ -129,7 +129,7 @@ func (v *converter) mayHoldUnknownID(s *oldSession) bool {
 	return false
 }
 
-func (v *converter) adoptFilters(s *oldSession) {
+func (v *Converter) adoptFilters(s *oldSession) {
 	var subscriptions []mqttlog.Subscription
 	for _, record := range v.inventory.backlogs[s.ID].records {
 		subscriptions = append(subscriptions, record.subscriptions()...)
@@ -145,7 +145,7 @@ func (v *converter) adoptFilters(s *oldSession) {
 }
 
 // fillQueues goes through the messages in their order. Like any full queue, a session loses its oldest, and counts them.
-func (v *converter) fillQueues() bool {
+func (v *Converter) fillQueues() bool {
 	var removed []uint64
 	var losers []*backlog
 	type counts struct{ fullQueue, noTopic uint64 }
@@ -191,10 +191,10 @@ func (v *converter) fillQueues() bool {
 }
 
 // enqueue copies a message for those recipients whose queues have space for it and all later ones. It returns these.
-func (v *converter) enqueue(stored machine.Stored, recipients []*backlog) (takers []*backlog) {
+func (v *Converter) enqueue(stored machine.Stored, recipients []*backlog) (takers []*backlog) {
 	isMoved, mayBeOwn := false, false
 	for _, b := range recipients {
-		if b.fits(v.limits) {
+		if b.fits(v.leader.Limits()) {
 			takers = append(takers, b)
 			isMoved = isMoved || !b.isKept
 			mayBeOwn = mayBeOwn || b.mayBeOwn
@@ -226,7 +226,7 @@ func (v *converter) enqueue(stored machine.Stored, recipients []*backlog) (taker
 }
 
 // copyRetained also runs between conversions. With moves, it removes the originals that a member has stored.
-func (v *converter) copyRetained(moves bool) bool {
+func (v *Converter) copyRetained(moves bool) bool {
 	if s := v.account.Stream(mqttlog.GatewayRetained); s != nil && uint64(s.Incarnation()) != v.to.RetainedStream {
 		v.to.RetainedStream = uint64(s.Incarnation())
 		v.to.NextRetained = 0
@@ -244,7 +244,7 @@ func (v *converter) copyRetained(moves bool) bool {
 			v.to.Unconverted++
 			return
 		}
-		if g.isOfBroker && v.to.Stage == mqttlog.StageIdle { // this broker has it already; see peers.go
+		if g.isOfBroker && v.to.Stage == mqttlog.StageIdle { // this broker has it already; see broker/peers.go
 			return
 		}
 		isMoved := moves && isOneOf(g.origin, servers)
@@ -260,7 +260,7 @@ func (v *converter) copyRetained(moves bool) bool {
 		v.writeStep(&mqttlog.Command{Step: &mqttlog.Step{Action: mqttlog.CopyRetained, Numbers: []uint64{stored.Seq}}})
 		subject := mqttlog.RetainedSubject(nil, g.qos, []byte(g.subject))
 		v.builder().Publish(v.registry().RetainedStream, subject, header, g.payload)
-		v.retainedIn = v.stepIn
+		v.leader.NoteRetained(v.stepIn)
 		if isMoved {
 			removed = append(removed, stored.Seq)
 		}
@@ -270,7 +270,7 @@ func (v *converter) copyRetained(moves bool) bool {
 }
 
 // keepsStreams reports whether somebody else may use the gateway's streams.
-func (v *converter) keepsStreams() bool {
+func (v *Converter) keepsStreams() bool {
 	if v.mayHostOthers() || len(v.inventory.kept) > 0 {
 		return true
 	}
@@ -283,7 +283,7 @@ func (v *converter) keepsStreams() bool {
 }
 
 // cleanUp deletes the originals. The streams stay while they have anything that was not moved.
-func (v *converter) cleanUp() {
+func (v *Converter) cleanUp() {
 	in := v.inventory
 	if at, _ := slices.BinarySearch(in.own, v.to.Next); at < len(in.own) {
 		records := in.own[at:min(at+stepWork, len(in.own))]
@@ -308,14 +308,14 @@ func (v *converter) cleanUp() {
 	v.to.Next = in.next
 	v.to.Unconverted += in.unparsed
 	v.to.Ended = v.Node.Now()
-	v.Logger.Info("converted the MQTT sessions and retained messages of the gateway", "account", v.Account, "sessions", v.registry().SessionCount())
+	v.Logger.Info("converted the MQTT sessions and retained messages of the gateway", "account", v.Name, "sessions", v.registry().SessionCount())
 	if keeps {
 		v.Logger.Info("kept the streams of the MQTT gateway, because another server may use them or has written to them",
-			"account", v.Account, "sessions_of_unknown_origin", len(in.kept), "unreadable_records", v.to.Unconverted)
+			"account", v.Name, "sessions_of_unknown_origin", len(in.kept), "unreadable_records", v.to.Unconverted)
 	}
 }
 
-func (v *converter) count(stream string) (messages uint64) {
+func (v *Converter) count(stream string) (messages uint64) {
 	if s := v.account.Stream(stream); s != nil {
 		messages, _ = s.Size()
 	}
@@ -323,7 +323,7 @@ func (v *converter) count(stream string) (messages uint64) {
 }
 
 // deleteOwnConsumers reports whether none was left. They would go on collecting the messages for other gateways.
-func (v *converter) deleteOwnConsumers() (isDone bool) {
+func (v *Converter) deleteOwnConsumers() (isDone bool) {
 	const workPerConsumer = 16
 	for _, c := range v.sessionConsumers() {
 		mayHoldUnparsed := v.to.Unconverted > 0 && c.Stream().Name() == mqttlog.GatewayReleases // and it collects nothing
@@ -333,14 +333,4 @@ func (v *converter) deleteOwnConsumers() (isDone bool) {
 		}
 	}
 	return !v.isWritten
-}
-
-// sessionConsumers returns the consumers of the two streams in which the gateway's sessions have theirs.
-func (s *shared) sessionConsumers() (all []*machine.Consumer) {
-	for _, name := range [...]string{mqttlog.GatewayMessages, mqttlog.GatewayReleases} {
-		if stream := s.account.Stream(name); stream != nil {
-			all = append(all, stream.Consumers()...)
-		}
-	}
-	return all
 }

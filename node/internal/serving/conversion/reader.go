@@ -1,4 +1,4 @@
-package broker
+package conversion
 
 import (
 	"holdfast/internal/mqtt/mqttlog"
@@ -8,7 +8,7 @@ import (
 
 // gatewayReader reads the streams of the gateway in bounded steps, for a conversion or its forecast.
 type gatewayReader struct {
-	of        *shared
+	*Account
 	reader    *frontend.Reader
 	inventory *inventory // nil between conversions
 	needing   []*machine.Consumer
@@ -18,8 +18,8 @@ type gatewayReader struct {
 	obstacle    mqttlog.Obstacle
 }
 
-func newGatewayReader(s *shared) gatewayReader {
-	return gatewayReader{of: s, reader: frontend.NewReader(s.Node, s.Logger)}
+func newGatewayReader(a *Account) gatewayReader {
+	return gatewayReader{Account: a, reader: frontend.NewReader(a.Node, a.Logger)}
 }
 
 func (g *gatewayReader) beginStep() {
@@ -35,7 +35,7 @@ func (g *gatewayReader) isStepFull() bool {
 // walk visits the messages of a stream from next on, and advances next. It stops when the step is full, or visit has met an
 // obstacle. It reports whether it has reached the end.
 func (g *gatewayReader) walk(stream string, next *uint64, visit func(*machine.Stream, machine.Stored)) (isDone bool) {
-	s := g.of.account.Stream(stream)
+	s := g.account.Stream(stream)
 	for s != nil && !g.isStepFull() {
 		stored, found := s.Next(*next, "")
 		if !found {
@@ -70,10 +70,10 @@ func (g *gatewayReader) takeInventory() bool {
 	if in.complete {
 		return true
 	}
-	servers := g.of.Gateways.Servers()
+	servers := g.Gateways.Servers()
 	in.complete = g.walk(mqttlog.GatewaySessions, &in.next, func(_ *machine.Stream, stored machine.Stored) {
 		if m, ok := g.read(stored); ok {
-			in.add(stored.Seq, &m, servers, g.of.mayHostOthers())
+			in.add(stored.Seq, &m, servers, g.mayHostOthers())
 		}
 	})
 	g.work++

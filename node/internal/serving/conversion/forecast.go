@@ -1,4 +1,4 @@
-package broker
+package conversion
 
 import (
 	"cmp"
@@ -19,11 +19,8 @@ type Forecast struct {
 	nextRetained, retainedWithoutTopic, retainedBytes uint64
 }
 
-// Forecast begins one with this member's state.
-func (b *Broker) Forecast() *Forecast { return &Forecast{gatewayReader: newGatewayReader(&b.shared)} }
-
-// IsOf reports whether b has begun the Forecast. Step must not be called once that Broker has retired.
-func (f *Forecast) IsOf(b *Broker) bool { return b != nil && f.of == &b.shared }
+// Forecast begins one with this member's state. Step must not be called once the Account's broker has retired.
+func (a *Account) Forecast() *Forecast { return &Forecast{gatewayReader: newGatewayReader(a)} }
 
 // Step does a bounded part of the work.
 func (f *Forecast) Step() (isDone bool, err error) {
@@ -61,13 +58,13 @@ func (f *Forecast) Losses(capacity mqttlog.Capacity) (all []string) {
 	}
 	var refused []string
 	for _, id := range slices.Sorted(maps.Keys(f.inventory.backlogs)) {
-		if len(id) > maxClientIDBytes || !packet.IsClientID([]byte(id)) {
+		if len(id) > f.MaxClientIDBytes || !packet.IsClientID([]byte(id)) {
 			refused = append(refused, id)
 		}
 	}
 	if len(refused) > 0 {
 		all = append(all, fmt.Sprintf("%d clients CANNOT CONNECT AGAIN, because their IDs have control characters or over %d bytes, such as %.40q",
-			len(refused), maxClientIDBytes, refused[:min(len(refused), maxNamed)]))
+			len(refused), f.MaxClientIDBytes, refused[:min(len(refused), maxNamed)]))
 	}
 	return all
 }

@@ -1,4 +1,4 @@
-package broker
+package conversion
 
 import (
 	"slices"
@@ -21,36 +21,40 @@ import (
 // The second is the choice between the versions of a copied session. A connection to the broker ends the original, and so
 // does an administrator who deletes the copy. An ack or a change of the session at another gateway ends the copy.
 
-// claimGatewayState sends the leader a claim for a connecting client, if the gateway's streams may have state of it.
-func (h *host) claimGatewayState(c *conn) {
-	r, clientID := h.registry(), c.clientID
+// Permit reports whether a connecting client may publish a held message. It gets the subject before and after the account's mappings.
+type Permit func(unmapped, subject string) bool
+
+// Claim returns the commands that a connecting client's host sends the leader, if the gateway's streams may have state of it.
+func (a *Account) Claim(from mqttlog.Connection, clientID string, permit Permit) (commands []*mqttlog.Command) {
+	r := a.registry()
 	if r == nil || r.Gateway.Ended == 0 {
-		return
+		return nil
 	}
-	permitted, forbidden := h.sortHeld(c, clientID)
-	send := func(step *mqttlog.Step) {
-		h.outbox.add(&mqttlog.Command{Kind: mqttlog.Convert, From: c.id, ClientID: clientID, Step: step}, nil)
+	permitted, forbidden := a.sortHeld(clientID, permit)
+	add := func(step *mqttlog.Step) {
+		commands = append(commands, &mqttlog.Command{Kind: mqttlog.Convert, From: from, ClientID: clientID, Step: step})
 	}
 	if len(forbidden) > 0 {
-		send(&mqttlog.Step{Action: mqttlog.Remove, Stream: mqttlog.GatewayHeld, Numbers: forbidden})
+		add(&mqttlog.Step{Action: mqttlog.Remove, Stream: mqttlog.GatewayHeld, Numbers: forbidden})
 	}
 	s := r.Session(clientID)
-	mayHaveOriginal := s != nil && s.IsInherited() && h.account.Stream(mqttlog.GatewaySessions) != nil
+	mayHaveOriginal := s != nil && s.IsInherited() && a.account.Stream(mqttlog.GatewaySessions) != nil
 	if len(permitted) > 0 || mayHaveOriginal {
-		send(&mqttlog.Step{Action: mqttlog.Claim, Numbers: permitted})
+		add(&mqttlog.Step{Action: mqttlog.Claim, Numbers: permitted})
 	}
+	return commands
 }
 
 // sortHeld returns the sequences of a client's held messages. One that cannot be read waits for a later connection.
-func (h *host) sortHeld(c *conn, clientID string) (permitted, forbidden []uint64) {
-	s := h.account.Stream(mqttlog.GatewayHeld)
+func (a *Account) sortHeld(clientID string, permit Permit) (permitted, forbidden []uint64) {
+	s := a.account.Stream(mqttlog.GatewayHeld)
 	if s == nil || !server.IsValidLiteralSubject(clientID) {
 		return nil, nil
 	}
-	reader := frontend.NewReader(h.Node, h.Logger)
+	reader := frontend.NewReader(a.Node, a.Logger)
 	for next := uint64(0); ; {
 		stored, found := s.Next(next, gatewayHeldPrefix+clientID+".*")
-		if !found || s.LogTime(stored.Seq) >= h.registry().Gateway.Ended { // a later one is another gateway's
+		if !found || s.LogTime(stored.Seq) >= a.registry().Gateway.Ended { // a later one is another gateway's
 			return permitted, forbidden
 		}
 		next = stored.Seq + 1
@@ -59,8 +63,7 @@ func (h *host) sortHeld(c *conn, clientID string) (permitted, forbidden []uint64
 		if !isRead || !isParsed {
 			continue
 		}
-		topic, _ := natsmap.AppendTopic(nil, held.unmapped)
-		if _, allowed := h.permit(c, string(topic), held.unmapped); allowed && !isReserved(held.subject) {
+		if permit(held.unmapped, held.subject) {
 			permitted = append(permitted, stored.Seq)
 		} else {
 			forbidden = append(forbidden, stored.Seq)
@@ -74,22 +77,18 @@ type claimedMessage struct {
 	message    *device.Message
 }
 
-// handle takes the request of a host.
-func (v *converter) handle(c *mqttlog.Command, size int) {
-	if c.Step.Action != mqttlog.Claim {
-		v.write(c, size)
-		return
-	}
+// HandleClaim carries out the current request of a host, whose step is mqttlog.Claim.
+func (v *Converter) HandleClaim(c *mqttlog.Command) {
 	for _, seq := range c.Step.Numbers {
 		v.publishHeld(c.ClientID, seq)
 	}
-	v.deleteOriginal(c.ClientID)
-	v.makeRoom(0)
+	v.DeleteOriginal(c.ClientID)
+	v.leader.PrepareBatch(0)
 	v.batcher.Attach()
 }
 
 // publishHeld publishes and removes a held message in one batch. If it is refused, it stays for the client's next connection.
-func (v *converter) publishHeld(clientID string, seq uint64) {
+func (v *Converter) publishHeld(clientID string, seq uint64) {
 	s := v.account.Stream(mqttlog.GatewayHeld)
 	if s == nil || !v.registry().IsOpen() || slices.ContainsFunc(v.claims, func(c claimedMessage) bool { return c.seq == seq }) {
 		return
@@ -104,33 +103,30 @@ func (v *converter) publishHeld(clientID string, seq uint64) {
 		return
 	}
 	m := &frontend.Message{Subject: []byte(held.subject), Header: natsmap.AppendHeader(nil, held.qos, nil), Payload: slices.Clone(held.payload)}
-	c := &mqttlog.Command{Kind: mqttlog.Publish, Flags: flagsOfPublish(held.retain), QoS: held.qos}
-	stream := v.chooseCopies(c, m)
-	v.makeRoom(frontend.CopiesSize(c, m))
-	batch := v.batcher.Builder()
-	batch.MQTT(&mqttlog.Command{Kind: mqttlog.Convert, ClientID: clientID, PacketID: packetID, Step: &mqttlog.Step{Action: mqttlog.KeepID}})
-	if cause, _ := v.admit(c, m, stream); cause != 0 {
+	keepID := &mqttlog.Command{Kind: mqttlog.Convert, ClientID: clientID, PacketID: packetID, Step: &mqttlog.Step{Action: mqttlog.KeepID}}
+	isAdmitted := v.leader.PublishAfter(keepID, m, held.qos, held.retain)
+	if !isAdmitted {
 		return
 	}
-	v.writePublish(c, m, stream)
-	batch.MQTT(&mqttlog.Command{Kind: mqttlog.Convert, Step: &mqttlog.Step{Action: mqttlog.RemoveStored, Stream: mqttlog.GatewayHeld, Numbers: []uint64{seq}}})
+	removal := &mqttlog.Step{Action: mqttlog.RemoveStored, Stream: mqttlog.GatewayHeld, Numbers: []uint64{seq}}
+	v.batcher.Builder().MQTT(&mqttlog.Command{Kind: mqttlog.Convert, Step: removal})
 	routed := &device.Message{Subject: held.subject, Header: m.Header, Payload: m.Payload, Logged: true}
 	v.claims = append(v.claims, claimedMessage{seq: seq, batch: v.batcher.OpenNumber(), message: routed})
 }
 
 // routeClaimed gives NATS subscribers the held messages that are committed.
-func (v *converter) routeClaimed() {
+func (v *Converter) routeClaimed() {
 	for len(v.claims) > 0 && v.batcher.Decided(v.claims[0].batch) {
 		s := v.account.Stream(mqttlog.GatewayHeld)
 		if s == nil || s.SubjectOf(v.claims[0].seq) == "" {
-			v.Router.Route(v.claims[0].message)
+			v.leader.Route(v.claims[0].message)
 		}
 		v.claims = v.claims[1:]
 	}
 }
 
-// deleteOriginal deletes a client's record and consumers from the gateway's streams, if its session is an unused copy.
-func (v *converter) deleteOriginal(clientID string) {
+// DeleteOriginal deletes a client's record and consumers from the gateway's streams, if its session is an unused copy.
+func (v *Converter) DeleteOriginal(clientID string) {
 	records, r := v.account.Stream(mqttlog.GatewaySessions), v.registry()
 	if records == nil || r == nil {
 		return
@@ -139,7 +135,7 @@ func (v *converter) deleteOriginal(clientID string) {
 		return
 	}
 	hash := mqttgateway.Hash(clientID)
-	v.makeRoom(frontend.CommandOverhead)
+	v.leader.PrepareBatch(frontend.CommandOverhead)
 	batch := v.batcher.Builder()
 	batch.MQTT(&mqttlog.Command{Kind: mqttlog.Convert, ClientID: clientID, Step: &mqttlog.Step{Action: mqttlog.Claim}})
 	for _, subject := range [...]string{"$MQTT.sess." + hash, "$MQTT.sess.*." + hash} { // the second has a JetStream domain
@@ -157,17 +153,17 @@ func (v *converter) deleteOriginal(clientID string) {
 
 // dropUnusedCopies ends the copied sessions whose clients have used another gateway since. It also deletes the
 // stream of held messages, once it is empty and the last of the five.
-func (v *converter) dropUnusedCopies() {
+func (v *Converter) dropUnusedCopies() {
 	r := v.registry()
 	if r == nil || r.Gateway.Ended == 0 || r.Gateway.Stage != mqttlog.StageIdle {
 		return
 	}
 	if held := v.account.Stream(mqttlog.GatewayHeld); held != nil && isLastAndEmpty(held, r.Gateway.Ended) {
-		v.makeRoom(0)
+		v.leader.PrepareBatch(0)
 		v.batcher.Builder().DeleteStream(held.Incarnation())
 	}
 	for _, id := range v.staleCopies(func(_ string, record uint64) bool { return record >= r.Gateway.Next }) {
-		v.writeOwn(&mqttlog.Command{Kind: mqttlog.Convert, ClientID: id, Step: &mqttlog.Step{Action: mqttlog.Disown}})
+		v.disown(id)
 	}
 	if slices.ContainsFunc(v.Gateways.Servers(), v.awaitsReport) { // an ack may come from the gateway of a member that lags
 		return
@@ -183,9 +179,14 @@ func (v *converter) dropUnusedCopies() {
 	}
 	for _, s := range r.Sessions() {
 		if s.IsInherited() && elsewhere[mqttgateway.Hash(s.ClientID)] {
-			v.writeOwn(&mqttlog.Command{Kind: mqttlog.Convert, ClientID: s.ClientID, Step: &mqttlog.Step{Action: mqttlog.Disown}})
+			v.disown(s.ClientID)
 		}
 	}
+}
+
+func (v *Converter) disown(clientID string) {
+	v.leader.PrepareBatch(len(clientID))
+	v.batcher.Builder().MQTT(&mqttlog.Command{Kind: mqttlog.Convert, ClientID: clientID, Step: &mqttlog.Step{Action: mqttlog.Disown}})
 }
 
 func isLastAndEmpty(held *machine.Stream, ended int64) bool {

@@ -1,20 +1,15 @@
-package broker
+package conversion
 
 import (
+	"time"
+
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 
-// The files gateway_*.go convert the state of the NATS server's MQTT gateway, which serves devices below level 8.
-//
-// The rule: a step is one batch. It has the copies, the removal of their originals, and the progress. So a power failure or
-// a new leader neither repeats nor skips anything. The machine refuses messages for the gateway's streams meanwhile.
-//
-// A session's record names the server that its client has used last. The session is moved if that is the name of a member, and
-// no other cluster can be linked, whose server might have the same name. Otherwise the gateway of a leaf node may serve it, or the
-// streams have come from a backup. Such a session is copied, and both versions stay until its client shows which one it uses
-// (gateway_claim.go).
+const ticksPerSecond = uint64(time.Second / frontend.TickInterval)
 
 const (
 	// stepWork and stepBytes bound a step. A unit of work is a message, or one of its consumers.
@@ -30,28 +25,36 @@ const (
 	spaceTicks = 30 * ticksPerSecond
 )
 
-// Gateways is what a conversion has to know about the node. All functions are required.
-type Gateways struct {
-	// Servers returns the names of the NATS servers of this cluster, in a new slice. OwnNames returns those of this member.
-	Servers, OwnNames func() []string
-	// IsOpen reports whether this member's gateway may have connections.
-	IsOpen func() bool
-	// Activate makes the member call Pump, although no device has connected.
-	Activate func()
-	// MayHostOthers reports whether the node can be linked to other NATS clusters. Their gateways may then use the
-	// streams without having a session just now, and would not create them again.
-	MayHostOthers func() bool
+// Leader is the part of the broker's leader that a conversion uses.
+type Leader interface {
+	// Open proposes the account's MQTT streams and Limits, if it lacks them. It reports whether the streams exist.
+	Open() bool
+	// Limits returns the bounds of the queues. They are valid once HasMeasuredDisk is true.
+	Limits() mqttlog.Limits
+	HasMeasuredDisk() bool
+	// PrepareBatch makes sure that the open batch can take a command of that size.
+	PrepareBatch(bytes int)
+	// PublishAfter adds a command and then a device's message to one batch. It adds the command also if it refuses the message.
+	PublishAfter(first *mqttlog.Command, m *frontend.Message, qos byte, retain bool) (isAdmitted bool)
+	// NoteRetained makes new subscriptions wait for a batch that has a retained message.
+	NoteRetained(batch uint64)
+	// Route gives NATS subscribers a committed message.
+	Route(*device.Message)
+	// StoredSubject returns the subject under which a stream stores a message.
+	StoredSubject(s *machine.Stream, subject []byte) []byte
 }
 
-// converter is the leader's part in a conversion.
-type converter struct {
-	*leader
+// Converter is the leader's part in a conversion.
+type Converter struct {
 	gatewayReader
-	claims []claimedMessage
+	leader    Leader
+	batcher   *frontend.Batcher
+	admission frontend.Admission
+	claims    []claimedMessage
 
-	ready     bool   // the next flush tries a step
+	ready     bool   // the next Flush tries a step
 	stepIn    uint64 // the batch of the last step
-	leadsFrom uint64 // a tick, like the next three
+	ticks     uint64 // the present tick; the next three are earlier ones
 	dueFrom   uint64
 	quietFrom uint64
 	stuckFrom uint64
@@ -62,30 +65,14 @@ type converter struct {
 	isWritten bool
 }
 
-func newConverter(l *leader) *converter {
-	return &converter{leader: l, gatewayReader: newGatewayReader(l.shared), leadsFrom: l.ticks}
+// NewConverter returns the Converter for a leader that begins at a tick.
+func NewConverter(leader Leader, a *Account, batcher *frontend.Batcher, ticks uint64) *Converter {
+	return &Converter{gatewayReader: newGatewayReader(a), leader: leader, batcher: batcher, admission: batcher.Admission(), ticks: ticks}
 }
 
-// hasGatewayWork reports whether an account needs its leader, although no device has connected.
-func (s *shared) hasGatewayWork() bool {
-	return s.registry().GatewayStage() != mqttlog.StageIdle || s.hasNewRetained()
-}
-
-// hasNewRetained reports whether the gateway's stream has a retained message that the broker has not copied.
-func (s *shared) hasNewRetained() bool {
-	from := s.account.Stream(mqttlog.GatewayRetained)
-	if from == nil || !s.Machine.HasBroker() {
-		return false
-	}
-	next := uint64(0)
-	if r := s.registry(); r != nil && r.Gateway.RetainedStream == uint64(from.Incarnation()) {
-		next = r.Gateway.NextRetained
-	}
-	_, found := from.Next(next, "")
-	return found
-}
-
-func (v *converter) tick() {
+// Tick takes the broker's count of ticks, once in each frontend.TickInterval.
+func (v *Converter) Tick(ticks uint64) {
+	v.ticks = ticks
 	// Between conversions, the retained messages of a second share one commit.
 	isConverting := v.registry().GatewayStage() != mqttlog.StageIdle
 	v.ready = v.ready || isConverting || (v.ticks%ticksPerSecond == 0 && v.hasNewRetained())
@@ -94,18 +81,19 @@ func (v *converter) tick() {
 	}
 }
 
-func (v *converter) hasWork() bool { return v.ready && v.batcher.Decided(v.stepIn) }
+// HasWork reports whether Flush would try a step.
+func (v *Converter) HasWork() bool { return v.ready && v.batcher.Decided(v.stepIn) }
 
-// flush does the next step, once the last one is applied.
-func (v *converter) flush() {
+// Flush does the next step, once the last one is applied.
+func (v *Converter) Flush() {
 	v.routeClaimed()
-	if !v.hasWork() {
+	if !v.HasWork() {
 		return
 	}
 	v.ready = false
 	// The limits decide which messages are dropped, and a node that has just started has yet to measure its disk.
 	needsLimits := v.registry().GatewayStage() != mqttlog.StageIdle
-	if !v.hasGatewayWork() || !v.open() || (needsLimits && (v.ticks-v.leadsFrom <= ticksPerSecond || v.registry().Limits != v.limits)) {
+	if !v.NeedsLeader() || !v.leader.Open() || (needsLimits && (!v.leader.HasMeasuredDisk() || v.registry().Limits != v.leader.Limits())) {
 		v.isQuiet()
 		return
 	}
@@ -122,7 +110,7 @@ func (v *converter) flush() {
 	v.ready = v.obstacle == 0 && (v.isStepFull() || (from.Stage != mqttlog.StageIdle && (v.isWritten || v.work > 0)))
 }
 
-func (v *converter) noteObstacle(from mqttlog.Conversion) {
+func (v *Converter) noteObstacle(from mqttlog.Conversion) {
 	hasProgressed := v.to != from || v.isWritten
 	switch {
 	case v.obstacle == 0 || from.Stage == mqttlog.StageIdle:
@@ -135,7 +123,7 @@ func (v *converter) noteObstacle(from mqttlog.Conversion) {
 	}
 }
 
-func (v *converter) runStage() {
+func (v *Converter) runStage() {
 	switch v.to.Stage {
 	case mqttlog.StageIdle:
 		v.inventory = nil
@@ -170,7 +158,7 @@ func (v *converter) runStage() {
 }
 
 // isQuiet reports whether the gateways have had the time to store their wills.
-func (v *converter) isQuiet() bool {
+func (v *Converter) isQuiet() bool {
 	if v.registry().GatewayStage() != mqttlog.StageDue {
 		return false
 	}
@@ -190,11 +178,11 @@ func (v *converter) isQuiet() bool {
 	return v.ticks-v.quietFrom >= quietTicks || v.ticks-v.dueFrom >= maxQuietTicks
 }
 
-func (v *converter) begin() {
+func (v *Converter) begin() {
 	if !v.isQuiet() {
 		return
 	}
-	v.Logger.Info("converting the MQTT sessions and retained messages of the gateway; devices wait meanwhile", "account", v.Account)
+	v.Logger.Info("converting the MQTT sessions and retained messages of the gateway; devices wait meanwhile", "account", v.Name)
 	v.dueFrom = 0
 	v.inventory = nil
 	v.to.Stage++
@@ -202,21 +190,21 @@ func (v *converter) begin() {
 }
 
 // builder returns the batch of the step, which has no earlier command. So nothing can split the step.
-func (v *converter) builder() *machine.Batch {
+func (v *Converter) builder() *machine.Batch {
 	if !v.isWritten {
-		v.makeRoom(frontend.MaxBatchBytes)
+		v.leader.PrepareBatch(frontend.MaxBatchBytes)
 		v.isWritten = true
 		v.stepIn = v.batcher.OpenNumber()
 	}
 	return v.batcher.Builder()
 }
 
-func (v *converter) writeStep(c *mqttlog.Command) {
+func (v *Converter) writeStep(c *mqttlog.Command) {
 	c.Kind = mqttlog.Convert
 	v.builder().MQTT(c)
 }
 
-func (v *converter) remove(stream string, seqs []uint64) {
+func (v *Converter) remove(stream string, seqs []uint64) {
 	if len(seqs) > 0 {
 		v.writeStep(&mqttlog.Command{Step: &mqttlog.Step{Action: mqttlog.Remove, Stream: stream, Numbers: seqs}})
 	}
@@ -224,7 +212,7 @@ func (v *converter) remove(stream string, seqs []uint64) {
 
 // takeSpace admits a part of the step. frees says that the step removes its original. That may use the space that a full
 // store reserves for streams that discard their old messages.
-func (v *converter) takeSpace(diskBytes, memoryBytes int64, frees bool) bool {
+func (v *Converter) takeSpace(diskBytes, memoryBytes int64, frees bool) bool {
 	purpose := frontend.ForReplacing
 	if v.to.Stage == mqttlog.StageIdle {
 		purpose = frontend.ForGrowth

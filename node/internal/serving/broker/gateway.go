@@ -1,0 +1,26 @@
+package broker
+
+import (
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/node/internal/serving/conversion"
+)
+
+// Conversion returns this member's view of the state that the NATS server's MQTT gateway has in the account.
+func (b *Broker) Conversion() *conversion.Account { return b.conversion }
+
+// claimGatewayState comes before a client's connect, so that its held messages are published before its new ones.
+func (h *host) claimGatewayState(c *conn) {
+	permit := func(unmapped, subject string) bool {
+		topic, _ := natsmap.AppendTopic(nil, unmapped)
+		_, allowed := h.permit(c, string(topic), unmapped)
+		return allowed && !isReserved(subject)
+	}
+	for _, command := range h.conversion.Claim(c.id, c.clientID, permit) {
+		h.outbox.add(command, nil)
+	}
+}
+
+func (h *host) reportClosedGateway() {
+	h.conversion.ReportClosed(h.ticks, h.Host, func(c *mqttlog.Command) { h.outbox.add(c, nil) })
+}
