@@ -15,7 +15,7 @@ const (
 	sliceBytes    = 64 << 10
 	sliceMessages = 2048
 	// outgoingBytes is about the RAM of a place in a connection's queue.
-	outgoingBytes = 80
+	outgoingBytes = 96
 )
 
 // outbound has the messages for one connection.
@@ -24,10 +24,13 @@ type outbound struct {
 	queueBytes  int
 	replays     int      // in the queue
 	sent        uint64   // the number of the last delivery of the session's window that was dealt with
+	newestSent  int64    // the highest log time among those deliveries
 	flights     []flight // in the order in which they were sent
 	uncommitted int      // flights in the step awaitsCommit
 	lastID      uint16   // unless the connection is durable
 	wrapped     bool     // lastID has overflowed since there was no flight
+
+	overtaking overtaking
 
 	full       bool // the socket is far behind
 	unreadable bool // the next message waits for its repair
@@ -40,11 +43,12 @@ type outgoing struct {
 	replay  *replay
 	group   string
 	after   uint64 // the number of the session's delivery that it follows
+	conditions
 	mqttlog.Terms
 }
 
 // lastQueued returns the number that the last message in the session's queue will have. A connection gets the messages of
-// that queue and of its own in the order of their arrival. So neither a will nor a birth overtakes a message with another QoS.
+// that queue and of its own in the order of their arrival, with the exception in overtake.go.
 func (c *conn) lastQueued() uint64 {
 	last := c.outbound.sent
 	if !c.holdsSession() {
@@ -109,24 +113,32 @@ func (h *host) queue(c *conn, out outgoing) {
 	h.liveBytes += outgoingBytes
 	o.queueBytes += m.size()
 	out.after = c.lastQueued()
+	out.conditions = h.conditionsFor(c, m)
 	o.queue = append(o.queue, out)
 	h.markDirty(c)
+}
+
+// discharge takes an element that leaves a connection's queue out of the counts.
+func (h *host) discharge(c *conn, out *outgoing) {
+	o, m := &c.outbound, out.message
+	if m == nil {
+		o.replays--
+		return
+	}
+	o.queueBytes -= m.size()
+	h.liveBytes -= outgoingBytes
+	m.queues--
+	if m.queues == 0 {
+		h.liveBytes -= m.size()
+	}
 }
 
 // unqueue removes the first element of a connection's queue.
 func (h *host) unqueue(c *conn) {
 	const keptElements = 2
 	o := &c.outbound
-	if m := o.queue[0].message; m != nil {
-		o.queueBytes -= m.size()
-		h.liveBytes -= outgoingBytes
-		m.queues--
-		if m.queues == 0 {
-			h.liveBytes -= m.size()
-		}
-	} else {
-		o.replays--
-	}
+	h.discharge(c, &o.queue[0])
+	o.overtaking.removeFirst(&o.queue[0])
 	o.queue[0] = outgoing{}
 	switch {
 	case len(o.queue) > 1:
@@ -154,14 +166,19 @@ func (h *host) deliver(c *conn) (hasMore bool) {
 		return false
 	}
 	h.releaseCommitted(c)
+	c.lowerFence()
 	for range sliceMessages {
 		if len(c.out) >= sliceBytes {
 			break
 		}
 		hasDelivered := h.deliverFromQueue(c) || h.deliverFromWindow(c)
-		if !hasDelivered {
+		if hasDelivered {
+			continue
+		}
+		if len(c.outbound.queue) == 0 || !c.awaitsAck() {
 			return false
 		}
+		return h.overtake(c)
 	}
 	return true
 }
@@ -210,6 +227,7 @@ func (h *host) deliverFromWindow(c *conn) bool {
 	case m == nil:
 		h.skip(c, d, mqttlog.AckMissing)
 	default:
+		o.newestSent = max(o.newestSent, m.born)
 		h.sendDelivery(c, d, m)
 	}
 	o.sent = d.Number
@@ -267,7 +285,7 @@ func (h *host) deliverFromQueue(c *conn) bool {
 		return false
 	}
 	out := &o.queue[0]
-	if o.sent < min(out.after, c.lastQueued()) && !o.unreadable && !h.precedesWindow(c, out.message) {
+	if h.waitsForSession(c, out) {
 		return false
 	}
 	if out.replay != nil {
@@ -279,6 +297,16 @@ func (h *host) deliverFromQueue(c *conn) bool {
 	h.sendLive(c, out)
 	h.unqueue(c)
 	return true
+}
+
+// waitsForSession reports whether the first element of a connection's queue has to wait for older messages of the session.
+func (h *host) waitsForSession(c *conn, out *outgoing) bool {
+	o := &c.outbound
+	if o.sent >= min(out.after, c.lastQueued()) || o.unreadable || h.precedesWindow(c, out.message) {
+		return false
+	}
+	overtakes := c.awaitsAck() && c.mayOvertake(out) && c.hasReachedFence(out)
+	return !overtakes
 }
 
 // sendLive sends a message that the machine does not keep for the connection.

@@ -161,6 +161,11 @@ func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 		a = arrival{queuedQoS: 2, isUnstored: true}
 	}
 	m.retain = a.retain
+	// A fed message may be a will of its origin. An unstored one follows the stored messages of its publisher.
+	m.keepsOrder = e.Has(mqttlog.WithWill | mqttlog.Fed | mqttlog.Unstored)
+	if e.Has(mqttlog.WithWill) {
+		h.fenceWill(m.subject)
+	}
 	if e.From.Host == h.Host && !e.Has(mqttlog.WithWill) {
 		a.publisher = h.byNumber[e.From.Number]
 	}

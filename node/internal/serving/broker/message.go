@@ -19,6 +19,7 @@ type message struct {
 	born            int64 // the log's time from which its expiry counts
 	queues          int   // the connections that have it in their queue
 	retain          bool  // it is the retained message of its topic, or is about to be
+	keepsOrder      bool  // it overtakes nothing, and is a fence; see overtake.go
 	position        position
 	location        machine.Location // of a message that was read from the entry being applied
 	// isPassing says that the next message will overwrite this one. isBorrowed says the same of its bytes.

@@ -28,16 +28,16 @@ type openRequest struct {
 	correlation []byte
 }
 
+// hasTopic reports whether a subject is the response topic of an open request. t may be nil.
+func (t *replyTable) hasTopic(subject string) bool {
+	return t != nil && slices.ContainsFunc(t.open, func(r openRequest) bool { return r.subject == subject })
+}
+
 // expectResponse returns the reply subject for a request, or "".
 func (h *host) expectResponse(c *conn, m *device.Message, properties *packet.Properties) string {
 	subject, err := natsmap.Subject(properties.ResponseTopic)
-	// A stream takes a message with QoS 0 from NATS, and would send its PubAck as the response.
-	if err != nil || (!m.Logged && h.account.Match([]byte(m.Subject)) != nil) {
+	if err != nil {
 		return ""
-	}
-	if h.inbox == "" {
-		h.inbox = fmt.Sprintf("%s%x.", h.Router.Inbox(), h.Host)
-		h.interest.add(filterKey{pattern: h.inbox + ">"})
 	}
 	if c.replies == nil {
 		c.replies = &replyTable{}
@@ -48,6 +48,14 @@ func (h *host) expectResponse(c *conn, m *device.Message, properties *packet.Pro
 	}
 	t.open[t.count%maxOpenRequests] = openRequest{subject: subject, correlation: slices.Clone(properties.CorrelationData)}
 	t.count++
+	// A stream takes a message with QoS 0 from NATS, and would send its PubAck as the response.
+	if !m.Logged && h.account.Match([]byte(m.Subject)) != nil {
+		return ""
+	}
+	if h.inbox == "" {
+		h.inbox = fmt.Sprintf("%s%x.", h.Router.Inbox(), h.Host)
+		h.interest.add(filterKey{pattern: h.inbox + ">"})
+	}
 	return fmt.Sprintf("%s%d.%d", h.inbox, c.id.Number, t.count-1)
 }
 

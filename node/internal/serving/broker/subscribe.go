@@ -249,6 +249,7 @@ func (h *host) unsubscribe(c *conn, p *packet.Packet, cost int) {
 
 // filterApplied follows the command for a filter of a request.
 func (h *host) filterApplied(c *conn, r *request, pattern, group string) {
+	c.moveFence()
 	one := c.takeLogged(r, pattern, group)
 	switch {
 	case one == nil || c.state != open:

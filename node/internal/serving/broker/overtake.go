@@ -1,0 +1,157 @@
+package broker
+
+import "slices"
+
+// A connection gets its messages in the order of their arrival. But a worker may await a response with QoS 0 before it
+// acknowledges its job, and that response must not wait behind the next jobs. So QoS 0 overtakes the messages that wait for
+// the client's acks.
+//
+// It overtakes nothing that could then contradict it:
+//
+//	an older message on its topic   the value would go backwards
+//	another message with QoS 0      one publisher's messages keep their order
+//	the fence                       a will or a retained value may lie before it
+//
+// The fence moves to the end of the queues at a connect, at a change of subscription, and at a will that the connection gets.
+// Only the first rule holds for a message on one of the connection's own response topics. Otherwise a worker that resumes
+// with a backlog would still wait for ever.
+
+// overtaking is the state of one connection for that.
+type overtaking struct {
+	fence uint64 // the number of a delivery of the session
+
+	// Each element of outbound.queue is examined once, so a client that sends no acks costs no repeated search.
+	examined int            // the first elements
+	barriers int            // of those; see outgoing.isBarrier
+	topics   map[string]int // counts their messages by subject
+}
+
+// conditions say when a message may overtake.
+type conditions struct {
+	fence       uint64 // at its arrival
+	predecessor int64  // the log's time of the last queued message on its topic, or 0
+}
+
+func (c *conn) moveFence() { c.outbound.overtaking.fence = c.lastQueued() }
+
+// fenceWill follows a will, which the machine may have queued for some of its subscribers.
+func (h *host) fenceWill(subject string) {
+	for _, r := range h.matcher.match(subject, arrival{}) {
+		r.conn.moveFence()
+	}
+}
+
+// conditionsFor is called when a message begins to wait.
+func (h *host) conditionsFor(c *conn, m *message) conditions {
+	result := conditions{fence: c.outbound.overtaking.fence}
+	// A message from the log waits here only if the session does not queue its topic.
+	isFromLog := m.location.Index != 0
+	if isFromLog || !c.holdsSession() || !h.registry().IsOpen() {
+		return result
+	}
+	queue := h.Machine.StreamOf(h.registry().QueueStream)
+	if last, exists := queue.LastOfLiteral(m.subject); exists {
+		result.predecessor = queue.LogTime(last.Seq)
+	}
+	return result
+}
+
+// isBarrier reports whether an element holds back all later messages but responses.
+func (out *outgoing) isBarrier() bool {
+	return out.replay != nil || out.QoS == 0 || out.message.keepsOrder
+}
+
+// awaitsAck reports whether only an ack lets the client have another message with QoS 1 or 2.
+func (c *conn) awaitsAck() bool {
+	if c.line != nil { // a far broker acknowledges without waiting for any message
+		return false
+	}
+	if !c.mayFly(1) {
+		return true
+	}
+	// While memory is short, the machine's window is smaller than the client's.
+	return c.holdsSession() && len(c.outbound.flights) >= max(len(c.session.Window(0)), 1)
+}
+
+// overtake sends the messages that need not wait for an ack. It reports whether it has stopped only to let others have their turn.
+func (h *host) overtake(c *conn) (hasMore bool) {
+	o, state := &c.outbound, &c.outbound.overtaking
+	kept, next := state.examined, state.examined
+	for end := min(len(o.queue), next+sliceMessages); next < end && len(c.out) < sliceBytes; next++ {
+		out := o.queue[next]
+		if h.passesExamined(c, &out) {
+			h.sendLive(c, &out)
+			h.discharge(c, &out)
+			continue
+		}
+		state.add(&out)
+		o.queue[kept] = out
+		kept++
+	}
+	o.queue = slices.Delete(o.queue, kept, next)
+	return state.examined < len(o.queue)
+}
+
+// passesExamined reports whether the next element may overtake the examined ones, and the session's queue.
+func (h *host) passesExamined(c *conn, out *outgoing) bool {
+	state := &c.outbound.overtaking
+	if !c.mayOvertake(out) || state.topics[out.message.subject] > 0 {
+		return false
+	}
+	if state.barriers == 0 && c.hasReachedFence(out) {
+		return true
+	}
+	// A retained message is an older message on the topic, and its replay may lie before the fence.
+	subject := out.message.subject
+	isRetained := h.registry().IsOpen() && h.registry().RetainedOf(subject) != 0
+	return !isRetained && c.replies.hasTopic(subject)
+}
+
+func (c *conn) mayOvertake(out *outgoing) bool {
+	return out.replay == nil && out.QoS == 0 && !out.message.keepsOrder && out.predecessor <= c.outbound.newestSent
+}
+
+func (c *conn) hasReachedFence(out *outgoing) bool {
+	return c.outbound.sent >= min(out.fence, c.outbound.overtaking.fence)
+}
+
+func (s *overtaking) add(out *outgoing) {
+	s.examined++
+	if out.isBarrier() {
+		s.barriers++
+	}
+	if out.message == nil {
+		return
+	}
+	if s.topics == nil {
+		s.topics = map[string]int{}
+	}
+	s.topics[out.message.subject]++
+}
+
+// removeFirst follows the first element out of the queue.
+func (s *overtaking) removeFirst(out *outgoing) {
+	if s.examined <= 1 {
+		*s = overtaking{fence: s.fence}
+		return
+	}
+	s.examined--
+	if out.isBarrier() {
+		s.barriers--
+	}
+	if out.message == nil {
+		return
+	}
+	subject := out.message.subject
+	s.topics[subject]--
+	if s.topics[subject] == 0 {
+		delete(s.topics, subject)
+	}
+}
+
+// lowerFence follows the messages that have left the session's queue unsent. Later messages would get their numbers.
+func (c *conn) lowerFence() {
+	if state := &c.outbound.overtaking; state.fence > c.outbound.sent {
+		state.fence = min(state.fence, c.lastQueued())
+	}
+}
