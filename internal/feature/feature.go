@@ -99,6 +99,7 @@ const (
 // Level 10 came with release 1.0.
 const (
 	PrivateInboxes = 10 // command: no MQTT filter that begins with a wildcard covers the inboxes of users and sites
+	LiveCopies     = 10 // command: the log has the reply subject of a stored request, and a copy in RAM takes back an MQTT loss
 	RoutedWills    = 10 // frame: the leader reports which wills have reached all NATS servers
 )
 
@@ -168,6 +169,8 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	10: {
 		"stores and backups get the formats of release 1.0",
 		"an MQTT filter that begins with a wildcard gets no queued or retained message below _REPLY or _SITE",
+		"a request that a stream with no_ack stores reaches a persistent MQTT session with its response topic",
+		"a message that a connected MQTT client has got no longer counts as lost when its stream has displaced it",
 		"NATS subscribers get the will of a device before the messages of its next connection",
 	},
 }

@@ -91,6 +91,7 @@ type Machine struct {
 	senders         declaredSenders
 	job             nextJob
 	device          devicePublish
+	nextReply       string       // the reply subject of the next publish; see mqttlog.ReplyTo
 	batch           *atomicBatch // nil outside an atomic batch
 	run             fastRun      // valid while run.left is above 0
 
@@ -160,6 +161,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	m.senders = declaredSenders{}
 	m.job.set = false
 	m.device.copies = 0
+	m.nextReply = ""
 	m.atSlot()
 	m.budget.Reset()
 	m.cleanUp()
@@ -179,6 +181,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 		switch op {
 		case command.OpPublish, command.OpPublishHeader:
 			m.publish(&body, op, uint32(offset), uint32(len(data)-len(r.Rest)-offset), result)
+			m.nextReply = ""
 		case command.OpPrecondition:
 			m.readPrecondition(&body)
 		case command.OpAtomic:

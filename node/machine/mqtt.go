@@ -49,6 +49,9 @@ func (m *Machine) mqttCommand(body *protocol.Reader, op command.Opcode) bool {
 	if m.Level() < feature.SharedQueues && c.NeedsSharedQueues() {
 		body.Fail()
 	}
+	if m.Level() < feature.LiveCopies && c.NeedsLiveCopies() {
+		body.Fail()
+	}
 	if body.Failed() {
 		return true
 	}
@@ -56,6 +59,8 @@ func (m *Machine) mqttCommand(body *protocol.Reader, op command.Opcode) bool {
 	switch r := a.MQTT(); {
 	case c.Kind == mqttlog.Open:
 		a.openMQTT(c.Limits)
+	case c.Kind == mqttlog.ReplyTo:
+		m.nextReply = c.Reply
 	case c.Kind == mqttlog.Publish:
 		m.beginDevicePublish(a)
 	case r != nil && c.Kind == mqttlog.Convert:

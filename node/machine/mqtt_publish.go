@@ -95,6 +95,7 @@ func (m *Machine) publishOfDevice(s *Stream, message *Message, record *msgindex.
 		return
 	}
 	d.event.Location = Location{Index: m.index, Offset: record.Offset, Size: size}
+	d.event.Reply = m.nextReply
 	if kind == mqttlog.RetainedCopy {
 		d.event.SubjectAt = mqttlog.RetainedPrefix
 	}
@@ -180,8 +181,16 @@ func (s *Stream) acceptPublished(message *Message, h *pubheader.Headers, p *comm
 		qos = 2
 	}
 	onlyAbsent := !isHeard && !fromDevice && s.machine.Level() < feature.DeviceRules
-	if stored, exists := s.Message(seq); exists && qos > 0 {
-		r.Offer(message.Subject, qos, onlyAbsent, mqtt.Place{Stream: s.incarnation, Seq: seq}, stored.Location)
+	stored, exists := s.Message(seq)
+	if !exists || qos == 0 {
+		return seq
+	}
+	at := mqtt.Place{Stream: s.incarnation, Seq: seq}
+	r.Offer(message.Subject, qos, onlyAbsent, at, stored.Location)
+	if !isHeard && !onlyAbsent {
+		e := mqtt.Event{Place: at, Location: stored.Location, Reply: s.machine.nextReply, StoredAt: record.Time()}
+		e.Lifetime = s.timeLeft(seq, e.StoredAt)
+		r.AnnounceStored(message.Subject, e)
 	}
 	return seq
 }
@@ -214,7 +223,7 @@ func (s *Stream) OwesSessions(subject, header []byte) bool {
 // passUnstored follows such a refusal. It changes no state.
 func (s *Stream) passUnstored(message *Message, where Location) {
 	if m := s.machine; m.batch == nil && s.OwesSessions(message.Subject, message.Header) {
-		e := mqtt.Event{Kind: mqttlog.Published, Flags: mqttlog.Live | mqttlog.Unstored, Account: s.account.name, Location: where}
+		e := mqtt.Event{Kind: mqttlog.Published, Flags: mqttlog.Live | mqttlog.Unstored, Account: s.account.name, Location: where, Reply: m.nextReply}
 		m.out.MQTT = append(m.out.MQTT, e)
 	}
 }

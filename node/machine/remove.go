@@ -1,7 +1,9 @@
 package machine
 
 import (
+	"cmp"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -161,6 +163,8 @@ func (s *Stream) purge(limit uint64, encoded []byte, result *Result) *server.Api
 		return nil
 	}
 	result.Seq = s.purgeMatching(request.Subject, request.Sequence, request.Keep, limit, losscause.Purge)
+	below := mqtt.Place{Stream: s.incarnation, Seq: cmp.Or(request.Sequence, math.MaxUint64)}
+	s.account.MQTT().AnnouncePurge(below, cmp.Or(request.Subject, wildcard.AnyTail))
 	return nil
 }
 

@@ -15,7 +15,7 @@ import (
 var admissions = map[string]string{
 	"needs space beyond the reserve, or belongs to a message that does": `OpPublish OpPublishHeader OpCreateStream OpPrecondition
 		OpAtomic OpFast OpOrigin OpBeginIntake OpTakeConsumer OpEndIntake OpDeadLetter OpAckJob OpSentBy OpBeginMigration
-		OpMigrateConsumer OpEndMigration OpStanOpen`,
+		OpMigrateConsumer OpEndMigration OpStanOpen ReplyTo`,
 	"takes its part of the reserve": `OpUpdateStream OpCreateConsumer OpDeliver OpDeliverNew OpTerminate OpMove OpStanConnect
 		OpStanSubscribe OpStanDeliver OpStanImport OpAudit Connect Subscribe Publish Convert`,
 	"frees space": `OpDeleteStream OpPurgeStream OpPurgeStep OpDeleteMessage OpDeleteConsumer OpRemoveInactive OpAcks OpResetConsumer
@@ -23,7 +23,7 @@ var admissions = map[string]string{
 		OpStanAcks OpRemoveRanges Detach EndHost EndSession Unsubscribe Release Acks ForgetWill`,
 	"changes only fields of a fixed size": `OpPauseConsumer OpSkipTo OpReschedule OpNoteOffset OpHoldLetters OpNumberNotices OpNoteContact
 		OpAdoptOrigin OpResumeConsumer OpNoteBranch OpCountRefusals OpNoteSmallPull OpStanPresence OpStanLimit OpStanResend
-		OpSkipCopied Open`,
+		OpSkipCopied Open Recovered`,
 	"adds to a list that has a bound": `OpNoteGap Report`,
 	"changes no state":                `OpReceipts OpUnawaited OpNoteWaitingWorker OpStanPing Sync Accepted`,
 	"comes from no client":            `OpLimitAccount OpDeclare OpDeclareNext OpReassign OpCorrectDate OpLoseMessage Restrict Bridge`,

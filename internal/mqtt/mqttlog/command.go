@@ -175,6 +175,8 @@ type Command struct {
 	Counts               []Reported
 	Step                 *Step // of Convert
 	Bridge               *BridgeStep
+	Reply                string
+	Recovery             Recovery
 }
 
 // Has reports whether the command has any of the flags.
@@ -214,6 +216,10 @@ func (c *Command) Append(dst []byte) []byte {
 		f = c.Bridge.append(f.texts(c.ClientID))
 	case Convert:
 		f = c.appendStep(f)
+	case ReplyTo:
+		f = f.texts(c.Reply)
+	case Recovered:
+		f = c.Subscription.Append(f.number(uint64(c.Recovery.Cause)).number(c.Recovery.Messages).number(c.Recovery.Index))
 	case Report:
 		for _, n := range c.Counts {
 			f = f.texts(n.ClientID, n.User, n.Detail).number(uint64(n.Cause)).number(n.Messages)
@@ -267,6 +273,11 @@ func (c *Command) Read(r *protocol.Reader) {
 		c.Bridge = readBridgeStep(r)
 	case Convert:
 		c.readStep(r)
+	case ReplyTo:
+		c.Reply = ReadText(r)
+	case Recovered:
+		c.Recovery = Recovery{Cause: ReadCause(r), Messages: r.Uvarint(), Index: r.Uvarint()}
+		c.Subscription.Read(r)
 	case Report:
 		for len(r.Rest) > 0 {
 			n := Reported{ClientID: ReadText(r), User: ReadText(r), Detail: ReadText(r)}

@@ -17,6 +17,12 @@ const (
 	PatternAdded                        // the Registry queues messages for Pattern
 	PatternRemoved                      // it no longer does
 	Offered                             // a connection of From.Host has got a message of a user's stream, which may not keep it
+
+	// These let a host keep copies of the messages of users' streams.
+	Stored    // the message at Place is queued, and its publisher awaits no acknowledgement
+	Displaced // it has made space for a newer one, and the queues count that under Cause
+	Assigned  // From gets the displaced message in the place of its shared subscription
+	Purged    // the messages below Place that match Pattern are no longer wanted
 )
 
 // Outcome is the result of a command.

@@ -15,7 +15,7 @@ const (
 	sliceBytes    = 64 << 10
 	sliceMessages = 2048
 	// outgoingBytes is about the RAM of a place in a connection's queue.
-	outgoingBytes = 96
+	outgoingBytes = 104
 )
 
 // outbound has the messages for one connection.
@@ -31,6 +31,7 @@ type outbound struct {
 	wrapped     bool     // lastID has overflowed since there was no flight
 
 	overtaking overtaking
+	copies     claimList
 
 	full       bool // the socket is far behind
 	unreadable bool // the next message waits for its repair
@@ -39,10 +40,11 @@ type outbound struct {
 
 // outgoing is a message in the queue of a connection, or the retained messages of a new subscription.
 type outgoing struct {
-	message *message
-	replay  *replay
-	group   string
-	after   uint64 // the number of the session's delivery that it follows
+	message   *message
+	replay    *replay
+	group     string
+	after     uint64 // the number of the session's delivery that it follows
+	afterCopy int64  // the log's time of the copy that it follows, or 0
 	conditions
 	mqttlog.Terms
 }
@@ -82,7 +84,7 @@ func (h *host) sendOrQueue(c *conn, out outgoing) *message {
 	if len(c.out) >= sliceBytes {
 		h.write(c)
 	}
-	isFirst := len(o.queue) == 0 && c.lastQueued() == o.sent
+	isFirst := len(o.queue)+len(o.copies.claims) == 0 && c.lastQueued() == o.sent
 	isFirst = isFirst && c.pipeline.empty() // clients expect the PUBACK or PUBREC before their own message
 	if isFirst && !o.full && c.mayFly(out.QoS) && h.unsentBytes < maxPumpBytes {
 		h.sendLive(c, &out)
@@ -113,6 +115,7 @@ func (h *host) queue(c *conn, out outgoing) {
 	h.liveBytes += outgoingBytes
 	o.queueBytes += m.size()
 	out.after = c.lastQueued()
+	out.afterCopy = o.copies.newest()
 	out.conditions = h.conditionsFor(c, m)
 	o.queue = append(o.queue, out)
 	h.markDirty(c)
@@ -154,6 +157,7 @@ func (h *host) dropLive(c *conn) {
 	for len(c.outbound.queue) > 0 {
 		h.unqueue(c)
 	}
+	h.copies.dropAll(&c.outbound.copies)
 }
 
 // deliver encodes the next messages of a connection. It reports whether it has stopped only to let others have their turn.
@@ -171,7 +175,7 @@ func (h *host) deliver(c *conn) (hasMore bool) {
 		if len(c.out) >= sliceBytes {
 			break
 		}
-		hasDelivered := h.deliverFromQueue(c) || h.deliverFromWindow(c)
+		hasDelivered := h.deliverFromQueue(c) || h.deliverCopy(c) || h.deliverFromWindow(c)
 		if hasDelivered {
 			continue
 		}
@@ -215,7 +219,7 @@ func (h *host) deliverFromWindow(c *conn) bool {
 		return false
 	}
 	d := &window[0]
-	m, readable := h.store.read(place{d.Place().Stream, d.Place().Seq})
+	m, readable := h.takeMessage(c, d)
 	o.unreadable = !readable
 	switch {
 	case o.unreadable:
@@ -302,7 +306,8 @@ func (h *host) deliverFromQueue(c *conn) bool {
 // waitsForSession reports whether the first element of a connection's queue has to wait for older messages of the session.
 func (h *host) waitsForSession(c *conn, out *outgoing) bool {
 	o := &c.outbound
-	if o.sent >= min(out.after, c.lastQueued()) || o.unreadable || h.precedesWindow(c, out.message) {
+	followsDelivery := o.sent < min(out.after, c.lastQueued()) && !h.precedesWindow(c, out.message)
+	if o.unreadable || (!followsDelivery && !o.copies.hasUpTo(out.afterCopy)) {
 		return false
 	}
 	overtakes := c.awaitsAck() && c.mayOvertake(out) && c.hasReachedFence(out)
@@ -322,6 +327,11 @@ func (h *host) sendLive(c *conn, out *outgoing) {
 		h.markDirty(c)
 		return
 	}
+	h.sendRendered(c, out)
+}
+
+// sendRendered sends a message that has no place in the session's window, if the client may have it.
+func (h *host) sendRendered(c *conn, out *outgoing) (isSent bool) {
 	var properties packet.Properties
 	p, verdict := h.render(c, out, &properties)
 	switch {
@@ -332,12 +342,13 @@ func (h *host) sendLive(c *conn, out *outgoing) {
 		h.count(c, mqttlog.NoTopic, out.message.subject)
 	}
 	if verdict != sendable {
-		return
+		return false
 	}
 	if out.QoS > 0 {
 		p.ID = h.fly(c, nil, firstStep[out.QoS])
 	}
 	h.send(c, &p)
+	return true
 }
 
 // verdict says whether a client gets a message.

@@ -26,6 +26,7 @@
 //	order.go      QoS 0 keeps its order with wills and retained messages
 //	deliver.go    sends a connection its messages, within its limits
 //	overtake.go   QoS 0 does not wait for a client's acks
+//	copies.go     a stream's limits take no live message from a connected session
 //	acks.go       the responses to those messages
 //	retained.go   the retained messages for a new subscription
 //	replies.go    the responses of NATS clients to a device's request

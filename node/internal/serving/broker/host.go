@@ -39,6 +39,7 @@ type host struct {
 	matcher     matcher
 	order       order
 	store       storeReader
+	copies      liveCopies
 	leaving     leaving
 	sentAway    sentAway
 	claims      []claim // for the other members
@@ -172,6 +173,7 @@ func (h *host) receive(c *conn, p *packet.Packet, cost int) {
 
 // observe follows an event of an entry with that timestamp.
 func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
+	h.followCopies(e)
 	if e.Kind == mqttlog.Published {
 		h.noteWill(e)
 		h.published(e, timestamp)

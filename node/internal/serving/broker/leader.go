@@ -124,7 +124,7 @@ func (l *leader) handle(m *frontend.Message) {
 		l.connects.noteAccepted(c)
 	case mqttlog.Sync:
 		l.sync(c)
-	case mqttlog.Acks:
+	case mqttlog.Acks, mqttlog.Recovered:
 		if c.Has(mqttlog.Awaited) {
 			l.write(c, len(m.Reply))
 		} else {

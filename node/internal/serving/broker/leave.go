@@ -234,11 +234,12 @@ func (h *host) tick() {
 	h.repeatDepartures()
 	h.sentAway.forgetOld(h.ticks)
 	h.tickOrder()
+	h.tickCopies()
 	h.tickSystem()
 	maps.DeleteFunc(h.unstoredBirths, func(_ string, c *conn) bool { return c.state != open || c.birth.message == nil })
 	var due []*conn
 	for _, c := range h.byNumber {
-		if h.isCutOff(c) || c.outbound.unreadable || len(c.outbound.queue)+len(c.forbidden) > 0 || c.birth.isRefused {
+		if h.isCutOff(c) || c.outbound.unreadable || len(c.outbound.queue)+len(c.outbound.copies.claims)+len(c.forbidden) > 0 || c.birth.isRefused {
 			due = append(due, c)
 		}
 	}

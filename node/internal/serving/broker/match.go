@@ -76,7 +76,8 @@ type arrival struct {
 	publisher *conn // nil unless it is local
 	// isDelivery limits the message to the filters that name its subject, because only those make a push consumer deliver.
 	isDelivery bool
-	isUnstored bool // see mqttlog.Unstored
+	// isForQueues finds only the connections that would get the message from their sessions, each with QoS 0.
+	isForQueues bool
 }
 
 // match returns the connections that get a message from this host, each once. The list is valid until the next call.
@@ -110,10 +111,10 @@ func (m *matcher) match(subject string, a arrival) []receiver {
 	for _, r := range m.receivers {
 		r.conn.outbound.receiver = 0
 		isOfMachine := r.conn.durable && r.QoS > 0
-		if a.isUnstored {
+		if a.isForQueues {
 			r.QoS = 0
 		}
-		if isOfMachine == a.isUnstored {
+		if isOfMachine == a.isForQueues {
 			kept = append(kept, r)
 		}
 	}
@@ -158,7 +159,7 @@ func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 	}
 	a := arrival{qos: e.QoS, queuedQoS: e.QoS, retain: e.Has(mqttlog.Retain)}
 	if e.Has(mqttlog.Unstored) {
-		a = arrival{queuedQoS: 2, isUnstored: true}
+		a = arrival{queuedQoS: 2, isForQueues: true}
 	}
 	m.retain = a.retain
 	// A fed message may be a will of its origin. An unstored one follows the stored messages of its publisher.

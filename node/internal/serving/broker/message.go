@@ -149,6 +149,7 @@ func (s *storeReader) readCommitted(e *machine.MQTTEvent, timestamp int64) *mess
 	}
 	s.last = message{subject: string(raw.Subject[e.SubjectAt:]), header: raw.Header, payload: raw.Payload, born: timestamp, isPassing: true, isBorrowed: true}
 	s.last.location = e.Location
+	s.last.reply = e.Reply
 	return &s.last
 }
 

@@ -13,11 +13,12 @@ import (
 // outbox collects a host's requests until its next pump. It is also the front end's part in the member's origin.
 // A request is never forwarded while an entry is being applied, and no call of the origin forwards one.
 type outbox struct {
-	host     *host
-	messages []frontend.Message
-	space    []byte // for the encoded commands; the node may keep them
-	acks     mqttlog.Command
-	newGap   bool // a connection has got a gap since the last forward
+	host      *host
+	messages  []frontend.Message
+	space     []byte // for the encoded commands; the node may keep them
+	acks      mqttlog.Command
+	recovered mqttlog.Command
+	newGap    bool // a connection has got a gap since the last forward
 }
 
 var _ interface {
@@ -25,7 +26,7 @@ var _ interface {
 	frontend.Withdrawer
 } = (*outbox)(nil)
 
-func (o *outbox) empty() bool { return len(o.messages)+len(o.acks.Acks) == 0 }
+func (o *outbox) empty() bool { return len(o.messages)+len(o.acks.Acks) == 0 && o.recovered.Kind == 0 }
 
 // add queues a command. The message is that of a publish, or nil.
 func (o *outbox) add(c *mqttlog.Command, m *device.Message) {
@@ -55,8 +56,28 @@ func (o *outbox) acknowledge(ack mqttlog.Ack, awaited bool) {
 	}
 }
 
-// closeAcks queues the acks so far, ahead of the next command.
+// takeBackLoss reports that a connection has got a message which the entry with that index has counted as lost. The filter is
+// that of a shared subscription, or zero. Successive reports of one kind share a command.
+func (o *outbox) takeBackLoss(from mqttlog.Connection, filter mqttlog.Subscription, cause mqttlog.Cause, index uint64) {
+	c := &o.recovered
+	if c.From != from || c.Subscription != filter || c.Recovery.Cause != cause {
+		o.closeRecovered()
+		*c = mqttlog.Command{Kind: mqttlog.Recovered, From: from, Subscription: filter, Recovery: mqttlog.Recovery{Cause: cause, Index: index}}
+	}
+	c.Recovery.Index = min(c.Recovery.Index, index)
+	c.Recovery.Messages++
+}
+
+func (o *outbox) closeRecovered() {
+	if o.recovered.Kind != 0 {
+		o.add(&o.recovered, nil)
+		o.recovered = mqttlog.Command{}
+	}
+}
+
+// closeAcks queues the acks and the recovered messages so far, ahead of the next command.
 func (o *outbox) closeAcks() {
+	o.closeRecovered()
 	if len(o.acks.Acks) == 0 {
 		return
 	}

@@ -114,7 +114,9 @@ func (p *Publisher) addAdmitted(s *machine.Stream, m *frontend.Message, reply, h
 			header, preface = p.prepareSchedule(subject, header)
 		}
 	}
-	p.Batcher.MakeRoom(len(header) + len(m.Payload) + len(subject) + 2*frontend.CommandOverhead + j.overhead())
+	deviceReply := p.replyForDevices(s, m)
+	p.Batcher.MakeRoom(len(header) + len(m.Payload) + len(subject) + 2*frontend.CommandOverhead + j.overhead() + deviceReply.overhead())
+	p.declareReply(deviceReply)
 	j.declare()
 	p.declareSender(hearsErrors(reply, m.Header), 1)
 	p.Batcher.AddPreface(preface)

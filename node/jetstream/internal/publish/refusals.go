@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	natsheader "holdfast/internal/header"
-	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
@@ -136,22 +135,4 @@ func (p *Publisher) addRefusals() {
 	}
 	clear(u.counts)
 	u.ofOutbox = false
-}
-
-// passUnstored lets connected MQTT sessions have a message that a shortage keeps out of its stream, as NATS subscribers do.
-// A publisher that learns of the refusal repeats the message instead. The log carries it, and no stream keeps it.
-func (p *Publisher) passUnstored(s *machine.Stream, m *frontend.Message) {
-	if learnsOfRefusal(s, m.Reply, m.Header) || p.Admission.Overloaded() || !s.OwesSessions(m.Subject, m.Header) {
-		return
-	}
-	size := len(m.Subject) + len(m.Header) + len(m.Payload) + 2*frontend.CommandOverhead
-	fits := p.Admission.TakeDisk(int64(size)) || p.Admission.PassUnstored(int64(size))
-	if !fits {
-		return
-	}
-	const noStream = 0
-	p.Batcher.MakeRoom(size)
-	p.Batcher.Builder().MQTT(&mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Live | mqttlog.Unstored | mqttlog.QueueCopy})
-	p.Batcher.Builder().Publish(noStream, m.Subject, m.Header, m.Payload)
-	p.Batcher.Attach()
 }

@@ -98,6 +98,7 @@ func (all *Accounts) Removed(account string, at Place, subject string, cause los
 		return
 	}
 	r := all.byName[account]
+	r.announceDisplaced(at, subject, cause)
 	all.unlist(at, subject, lossOf(r, at.Stream, cause))
 	if r != nil && at.Stream == r.RetainedStream {
 		r.forgetRetained(subject, at.Seq)

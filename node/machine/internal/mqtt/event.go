@@ -17,7 +17,13 @@ type Event struct {
 	// Pattern and Group are the filter of a subscription.
 	Pattern, Group string
 
-	Place Place // of an Offered message, which also has a Location
+	Place Place // of a message in a user's stream; an Offered or a Stored one also has a Location
+	// Reply is the reply subject of a Stored message, or of a Published one that is Unstored.
+	Reply string
+	// StoredAt is a time of the log. The stream lets the Stored message expire Lifetime nanoseconds later.
+	StoredAt, Lifetime int64
+	IsShared           bool          // a shared subscription matches the Stored message
+	Cause              mqttlog.Cause // of a Displaced message
 
 	// The other fields belong to Published.
 	QoS byte

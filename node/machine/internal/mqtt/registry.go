@@ -184,6 +184,8 @@ func (r *Registry) applyToSession(c *mqttlog.Command) mqttlog.Outcome {
 		r.unsubscribe(s, &c.Subscription)
 	case mqttlog.Release:
 		s.release(c.PacketID)
+	case mqttlog.Recovered:
+		r.takeBackLosses(s, c)
 	}
 	return mqttlog.Done
 }
