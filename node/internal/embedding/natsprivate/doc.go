@@ -89,6 +89,8 @@
 //   - The route listener, the INFO and the sockets of routes. A single node opens its route port when it gets
 //     members, without a restart. A new lineage closes its routes to former members. A removed member takes its client
 //     address out of the INFO and closes its routes, because a server gives the address only when a route comes up.
+//   - The pings of a route. A will must reach all servers before its device publishes at another one. No method flushes
+//     a route, and the subscribers of > would get a message that served as a marker.
 //   - The socket of a link. Loopback TCP costs six system calls for each request.
 //   - The JetStream flag in INFO. Clients read it to learn whether there is JetStream.
 package natsprivate

@@ -41,10 +41,8 @@ func HideAddresses(s *server.Server) (restore func()) {
 	}
 }
 
-// CloseRoutes closes the sockets of all routes. The server dials those of its options again.
-func CloseRoutes(s *server.Server) {
-	var routes []reflect.Value
-	unlock := readLock(s)
+func routesOf(s *server.Server) (routes []reflect.Value) {
+	defer readLock(s)()
 	for _, table := range []string{"routes", "accRoutes"} {
 		for _, group := range open(s, table).Seq2() {
 			for _, route := range group.Seq2() {
@@ -54,8 +52,12 @@ func CloseRoutes(s *server.Server) {
 			}
 		}
 	}
-	unlock()
-	for _, route := range routes {
+	return routes
+}
+
+// CloseRoutes closes the sockets of all routes. The server dials those of its options again.
+func CloseRoutes(s *server.Server) {
+	for _, route := range routesOf(s) {
 		unlock := readLock(route)
 		socket := *field[net.Conn](route, "nc")
 		unlock()
