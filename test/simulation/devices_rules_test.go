@@ -84,6 +84,68 @@ func TestAWillLiesBetweenTheMessagesOfTwoConnections(t *testing.T) {
 	})
 }
 
+func TestNATSSubscribersHearAWillBeforeTheNextBirth(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		w := skewedWorld(t, seed)
+		w.leader().host.process.router.sendDelay = 200 * millisecond
+		heard := map[string][]string{}
+		for _, h := range w.hosts {
+			h.process.router.subscriber = func(m *member.DeviceMessage) {
+				key := fmt.Sprint(m.Subject, " at host ", h.number)
+				heard[key] = append(heard[key], string(m.Payload))
+			}
+		}
+		var beacons []*device
+		for i := range 18 {
+			d := w.addBeacon(&device{id: fmt.Sprint("beacon", i), version: packet.V5, home: w.hosts[i%3]})
+			d.online = func(n int) { d.publish("state/"+d.id, fmt.Sprint("online ", n), byte(i%2), false) }
+			beacons = append(beacons, d)
+		}
+		w.runUntil(w.now+3*second, nil)
+		for i, d := range beacons {
+			d.home = w.hosts[i/3%3]
+			if w.chance(0.5) {
+				d.hangUp()
+			} else {
+				d.reconnect()
+			}
+			w.runUntil(w.now+10*millisecond, nil)
+		}
+		w.runUntil(w.now+5*second, nil)
+		for _, h := range w.hosts {
+			for _, d := range beacons {
+				key := fmt.Sprint("state.", d.id, " at host ", h.number)
+				if !slices.Equal(heard[key], []string{"online 1", "offline 1", "online 2"}) {
+					t.Fatalf("the subscriber of %s hears %q", key, heard[key])
+				}
+			}
+		}
+	})
+}
+
+func TestADeviceWaitsForItsWillOnlyUntilTheLeaderReportsOrATimeout(t *testing.T) {
+	t.Parallel()
+	defer reportViolation(t)
+	w := deviceWorld(t, 3)
+	leader, follower := w.leader().host, w.follower()
+	var heard []string
+	follower.process.router.subscriber = func(m *member.DeviceMessage) { heard = append(heard, string(m.Payload)) }
+	beacon := w.addBeacon(&device{id: "beacon", version: packet.V5, home: follower})
+	w.runUntil(w.now+second, nil)
+	expectBirthWithin := func(limit int64) {
+		t.Helper()
+		beacon.reconnect()
+		w.runUntil(w.now+limit, nil)
+		if !slices.Contains(heard, fmt.Sprint("online ", beacon.socket.number)) {
+			t.Fatalf("the subscriber hears %q from a device with the connection %d", heard, beacon.socket.number)
+		}
+	}
+	expectBirthWithin(500 * millisecond)
+	expectBirthWithin(500 * millisecond)
+	leader.process.router.sendDelay = 60 * second
+	expectBirthWithin(2500 * millisecond)
+}
+
 // numbers returns the payloads of some messages.
 func (d *device) numbers(selects func(arrival) bool) (numbers []int) {
 	for _, a := range d.got {

@@ -14,6 +14,11 @@ type router struct {
 	// patterns are the interests that make the broker a subscriber. forQueues are those of a leader.
 	patterns, forQueues []string
 	delay               int64 // is added to every way to this member
+	sendDelay           int64 // is added to the way from this member to a subscriber at another
+	// subscriber is a NATS client of this member that gets all messages of devices. It may be nil.
+	subscriber func(*member.DeviceMessage)
+	// lastArrival is the time at which all routed messages have reached those clients.
+	lastArrival int64
 }
 
 const queuesGroup = "/" // device.ForQueues
@@ -49,6 +54,7 @@ func (r *router) Listen(pattern, group string, listens bool) {
 func (r *router) Route(m *member.DeviceMessage) {
 	from := r.process.host
 	w := from.world
+	r.routeToSubscribers(m)
 	for _, h := range w.hosts {
 		if h != from && h.process != nil && !m.Logged && w.network.reaches(from.number, h.number) {
 			h.process.router.carry(from.number, *m)
@@ -66,6 +72,32 @@ func (r *router) Route(m *member.DeviceMessage) {
 			h.process.router.carry(overLeafLink, copied)
 		}
 	}
+}
+
+func (r *router) routeToSubscribers(m *member.DeviceMessage) {
+	from := r.process.host
+	w := from.world
+	for _, h := range w.hosts {
+		switch {
+		case h.process == nil || h.process.router.subscriber == nil:
+		case h == from:
+			r.subscriber(m)
+		case w.network.reaches(from.number, h.number):
+			to := h.process.router
+			at := w.nats.arrival(toBroker, from.number, h.number) + r.sendDelay + to.delay
+			r.lastArrival = max(r.lastArrival, at)
+			w.at(at, func() { to.subscriber(m) })
+		}
+	}
+}
+
+// Flush implements device.Flusher.
+func (r *router) Flush() (waits bool) {
+	p, w := r.process, r.process.host.world
+	w.at(max(w.now, r.lastArrival)+millisecond, func() {
+		p.put(mailMessage, func() { p.member.HandleDevice("", &member.DeviceInput{Kind: member.DeviceDrained}) })
+	})
+	return true
 }
 
 // overLeafLink stands for the number of a host in another cluster.

@@ -100,6 +100,22 @@ func (r *router) Inbox() string { return r.inbox }
 
 func (r *router) Route(m *device.Message) { r.outbox.add(r, nil, m, 0) }
 
+// flushTimeout is how long Flush waits for another server.
+const flushTimeout = time.Second
+
+// Flush implements device.Flusher.
+func (r *router) Flush() (waits bool) {
+	go func() {
+		r.outbox.wait()
+		if a := r.attached.Load(); a != nil {
+			natsprivate.FlushRoutes(a.server, flushTimeout)
+		}
+		r.port.opts.Inputs(r.machineName, []device.Input{{Kind: device.Drained}})
+		r.port.opts.Wake()
+	}()
+	return true
+}
+
 func (r *router) Listen(pattern, group string, listens bool) {
 	r.listen(interest{pattern: pattern, group: group}, listens)
 }

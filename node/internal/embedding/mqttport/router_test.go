@@ -249,3 +249,15 @@ func BenchmarkHearAmongManyPatterns(b *testing.B) {
 	}
 	b.ReportMetric(float64(listening.Nanoseconds())/50_000, "ns/listen")
 }
+
+func TestARouterReportsItsFlushBehindItsMessages(t *testing.T) {
+	s := startSite(t, plainPort)
+	r := s.port.Router("$G")
+	r.Listen("a", "", true)
+	r.Route(&device.Message{Subject: "a"})
+	if !r.(device.Flusher).Flush() {
+		t.Fatal("the flush does not wait")
+	}
+	s.next(device.Heard)
+	s.next(device.Drained)
+}

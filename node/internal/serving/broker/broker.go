@@ -156,6 +156,8 @@ func (b *Broker) Take(in *device.Input) {
 		b.host.queueForeign(b.leader.foreign.take(in.Message))
 	case in.Kind == device.RetainedByPeer:
 		b.host.retainForPeer(in.Message)
+	case in.Kind == device.Drained && in.Link == nil:
+		b.host.reportFlushedWills()
 	default:
 		b.host.take(in)
 	}
@@ -288,6 +290,7 @@ func (b *Broker) Observe(results *machine.Results) {
 		}
 	}
 	b.host.releaseHeld()
+	b.host.flushWills()
 	if b.leads && b.leader == nil && len(results.Events) > 0 && b.registry() != nil { // the sessions have moved here
 		b.needLeader()
 	}
@@ -322,6 +325,9 @@ func (b *Broker) Receive(from string, body []byte) error {
 		b.leader.heardFrom(f.host)
 	}
 	b.host.takeClaims(from, f.claims)
+	if f.routedWills != 0 {
+		b.host.passBarrier(f.routedWills)
+	}
 	return nil
 }
 

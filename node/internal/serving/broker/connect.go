@@ -237,6 +237,7 @@ func (h *host) accept(c *conn, resumed bool) {
 	c.greeting = nil
 	c.link.Release(greeting.cost)
 	h.beginOrder(c)
+	isBarred := h.awaitWill(c)
 	isLogged := c.logged
 	if len(greeting.early) > 0 {
 		h.deliver(c) // as if the client had waited
@@ -244,7 +245,7 @@ func (h *host) accept(c *conn, resumed bool) {
 	for i := range greeting.early {
 		h.take(&greeting.early[i])
 	}
-	if isLogged {
+	if isLogged && !isBarred { // the packets of a barred connection are not passed on yet
 		h.reportAccepted(c.id, c.clientID)
 	}
 	h.takeTurns(c.clientID)

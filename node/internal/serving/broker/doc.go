@@ -24,6 +24,7 @@
 //	subscribe.go  SUBSCRIBE and UNSUBSCRIBE
 //	match.go      which local connections get a message
 //	order.go      QoS 0 keeps its order with wills and retained messages
+//	barrier.go    NATS subscribers get a will before the device's next messages
 //	deliver.go    sends a connection its messages, within its limits
 //	overtake.go   QoS 0 does not wait for a client's acks
 //	copies.go     a stream's limits take no live message from a connected session

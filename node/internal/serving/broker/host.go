@@ -38,6 +38,7 @@ type host struct {
 	passing     message    // see message.isPassing
 	matcher     matcher
 	order       order
+	barrier     willBarrier
 	store       storeReader
 	copies      liveCopies
 	leaving     leaving

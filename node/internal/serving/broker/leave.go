@@ -235,6 +235,7 @@ func (h *host) tick() {
 	h.sentAway.forgetOld(h.ticks)
 	h.tickOrder()
 	h.tickCopies()
+	h.tickBarrier()
 	h.tickSystem()
 	maps.DeleteFunc(h.unstoredBirths, func(_ string, c *conn) bool { return c.state != open || c.birth.message == nil })
 	var due []*conn

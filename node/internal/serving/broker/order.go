@@ -24,7 +24,7 @@ import (
 type order struct {
 	lastWill uint64 // the index of the last entry that may have had a will
 	wills    recent[mqttlog.Connection, bool]
-	willOf   recent[string, bool] // by client ID
+	willOf   recent[string, uint64] // the index of the last will, by client ID
 	newest   recent[clientTopic, position]
 
 	held      []heldMessage // in the order of their arrival
@@ -56,7 +56,7 @@ func (m *heldMessage) size() int {
 // beginOrder follows the CONNACK. A connection without a will or a retained message pays nothing for the order.
 func (h *host) beginOrder(c *conn) {
 	c.follows = h.order.lastWill
-	c.isOrdered = c.hasWill() || h.order.willOf.get(c.clientID)
+	c.isOrdered = c.hasWill() || h.order.willOf.get(c.clientID) != 0
 }
 
 // markOrder adds the Order to the next message of a connection, unless that would exceed max_payload.
@@ -84,7 +84,8 @@ func (h *host) noteWill(e *machine.MQTTEvent) {
 	if e.Has(mqttlog.WithWill) && e.Outcome == mqttlog.Done {
 		h.order.lastWill = h.Machine.Applied()
 		h.order.wills.put(e.From, true)
-		h.order.willOf.put(e.Session.ClientID, true)
+		h.order.willOf.put(e.Session.ClientID, h.order.lastWill)
+		h.raiseBarrier(h.order.lastWill)
 	}
 }
 

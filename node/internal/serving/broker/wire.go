@@ -64,6 +64,9 @@ func readResponse(note []byte) (r response, err error) {
 type frame struct {
 	host   uint64
 	claims []claim
+	// routedWills is the index up to which the wills have reached all NATS servers, or 0. It needs feature.RoutedWills, and is
+	// encoded like a claim without a client ID.
+	routedWills uint64
 }
 
 // claim says that the sender has a connection with a client ID.
@@ -77,6 +80,9 @@ func (f *frame) encode() []byte {
 	for _, c := range f.claims {
 		dst = binary.AppendUvarint(protocol.AppendText(dst, c.clientID), c.serial)
 	}
+	if f.routedWills != 0 {
+		dst = binary.AppendUvarint(protocol.AppendText(dst, ""), f.routedWills)
+	}
 	return dst
 }
 
@@ -84,7 +90,12 @@ func readFrame(body []byte) (f frame, err error) {
 	in := protocol.Reader{Rest: body}
 	f.host = in.Uint64()
 	for len(in.Rest) > 0 {
-		f.claims = append(f.claims, claim{clientID: mqttlog.ReadText(&in), serial: in.Uvarint()})
+		c := claim{clientID: mqttlog.ReadText(&in), serial: in.Uvarint()}
+		if c.clientID == "" {
+			f.routedWills = c.serial
+		} else {
+			f.claims = append(f.claims, c)
+		}
 	}
 	return f, in.Done("a frame of the MQTT broker")
 }

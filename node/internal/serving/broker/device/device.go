@@ -42,7 +42,8 @@ type Reporter interface {
 	Unsubscribed(pattern, group string)
 }
 
-// Flusher is an optional part of a [Link] that routes in the background.
+// Flusher is an optional part of a [Link] or a [Router] that routes in the background. A Router also waits until its messages
+// have reached the other servers of the cluster, and its Input has no Link.
 type Flusher interface {
 	// Flush reports whether messages still wait for their routing. If so, an Input of kind Drained follows when they are routed.
 	Flush() (waits bool)
@@ -131,7 +132,7 @@ type Kind uint8
 // The kinds of Input. A Link's first Input is the Received one with its CONNECT.
 const (
 	Received       Kind = iota + 1 // Packet has arrived on Link
-	Drained                        // Link can take messages again
+	Drained                        // Link can take messages again, or a Flush has ended
 	Ended                          // nothing more is read from Link; the broker must still call Close
 	Heard                          // Message has matched an interest of the Router
 	RetainedByPeer                 // another cluster has retained Message, whose header has its QoS
