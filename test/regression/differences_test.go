@@ -3,36 +3,60 @@ package regression
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
+// differences is the one list of the intended differences to the previous release. A new release begins with an empty list.
+var differences = []difference{}
+
 // difference is an intended change of some facts. The program, the aspect and the value that this release shows are
 // regular expressions for the whole text.
-type difference struct{ program, aspect, is, changelog string }
-
-const (
-	willsLine    = "Wills no longer stop a cluster whose store is full"
-	majorityLine = "Without a majority, messages with QoS 0 keep flowing between the devices of a node"
-	importLine   = "MQTT devices follow a reloaded import"
-)
-
-// differences is the one list of the intended differences to the previous release. A new release begins with an empty list.
-var differences = []difference{
-	{"full store", "purge|QoS 1 after the purge", works, willsLine},
-	{"lost majority", "QoS 0 without a majority", works, majorityLine},
-	{"reloaded import", "the device hears after the reload", "added", importLine},
+type difference struct {
+	in                             comparison
+	program, aspect, is, changelog string
 }
 
-// findDifference returns the difference that explains a value, or nil.
-func findDifference(f fact, value string) *difference {
+// comparison names the test that shows a difference.
+type comparison int
+
+const (
+	inSites comparison = iota
+	inProduct
+	inCapacity
+)
+
+// verdict tracks which of the listed differences a comparison has shown.
+type verdict struct {
+	t     *testing.T
+	in    comparison
+	shown map[int]bool
+}
+
+func newVerdict(t *testing.T, in comparison) *verdict {
+	return &verdict{t: t, in: in, shown: map[int]bool{}}
+}
+
+// find returns the index of the difference that explains a value, or -1.
+func (v *verdict) find(f fact, value string) int {
 	matches := func(pattern, text string) bool { return regexp.MustCompile("^(?:" + pattern + ")$").MatchString(text) }
+	return slices.IndexFunc(differences, func(d difference) bool {
+		return d.in == v.in && matches(d.program, f.program) && matches(d.aspect, f.aspect) && matches(d.is, value)
+	})
+}
+
+func (v *verdict) explains(f fact, value string) bool { return v.find(f, value) >= 0 }
+
+// noteShown takes a value that differs from that of the previous release.
+func (v *verdict) noteShown(f fact, value string) { v.shown[v.find(f, value)] = true }
+
+func (v *verdict) checkAllShown() {
 	for i, d := range differences {
-		if matches(d.program, f.program) && matches(d.aspect, f.aspect) && matches(d.is, value) {
-			return &differences[i]
+		if d.in == v.in && !v.shown[i] && !v.t.Failed() {
+			v.t.Errorf("%s: %s: a difference is listed, but no run shows it", d.program, d.aspect)
 		}
 	}
-	return nil
 }
 
 func TestEachDifferenceIsInTheChangelog(t *testing.T) {

@@ -38,22 +38,18 @@ func TestProgramsSeeWhatThePreviousReleaseShowed(t *testing.T) {
 		running.Go(func() { t.Run(incident.name+" previous", func(t *testing.T) { was[i] = incident.observe(t, older) }) })
 		running.Go(func() { t.Run(incident.name+" next", func(t *testing.T) { is[i] = incident.observe(t, newer) }) })
 	}
-	seen := map[*difference]bool{}
+	v := newVerdict(t, inSites)
 	for seed := range *seeds {
-		t.Run(fmt.Sprint("seed ", seed+1), func(t *testing.T) { compare(t, seed+1, older, newer, seen) })
+		t.Run(fmt.Sprint("seed ", seed+1), func(t *testing.T) { compare(t, seed+1, older, newer, v) })
 	}
 	running.Wait()
 	for i := range incidents {
-		for _, f := range unexplained(was[i], is[i]) {
+		for _, f := range unexplained(was[i], is[i], v) {
 			t.Errorf("%s: %s: was %q, is %q", f.program, f.aspect, was[i][f], is[i][f])
 		}
-		noteExplained(was[i], is[i], seen)
+		noteExplained(was[i], is[i], v)
 	}
-	for i, d := range differences {
-		if !seen[&differences[i]] && !t.Failed() {
-			t.Errorf("%s: %s: a difference is listed, but no run shows it", d.program, d.aspect)
-		}
-	}
+	v.checkAllShown()
 }
 
 func build(t *testing.T, revision string) string {
@@ -94,20 +90,20 @@ func timeline(random *rand.Rand) []event {
 }
 
 // unexplained returns the facts that differ, although no difference is listed for them.
-func unexplained(was, is facts) []fact {
-	return slices.DeleteFunc(slices.Collect(maps.Keys(was)), func(f fact) bool { return was[f] == is[f] || findDifference(f, is[f]) != nil })
+func unexplained(was, is facts, v *verdict) []fact {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(was)), func(f fact) bool { return was[f] == is[f] || v.explains(f, is[f]) })
 }
 
-func noteExplained(was, is facts, seen map[*difference]bool) {
+func noteExplained(was, is facts, v *verdict) {
 	for f := range was {
 		if was[f] != is[f] {
-			seen[findDifference(f, is[f])] = true
+			v.noteShown(f, is[f])
 		}
 	}
 }
 
-// compare adds the intended differences that it meets to seen.
-func compare(t *testing.T, seed uint64, older, newer string, seen map[*difference]bool) {
+// compare notes the intended differences that it meets in the verdict.
+func compare(t *testing.T, seed uint64, older, newer string, v *verdict) {
 	judge, judged := newSite(t, seed, older, older), newSite(t, seed, older, newer)
 	reported := map[fact]bool{}
 	var was, is facts
@@ -122,10 +118,10 @@ func compare(t *testing.T, seed uint64, older, newer string, seen map[*differenc
 		var differing []fact
 		wait.Reached(timeout, func() bool { // sources and relays store in the background
 			was, is = judge.observe(), judged.observe()
-			differing = slices.DeleteFunc(unexplained(was, is), func(f fact) bool { return reported[f] })
+			differing = slices.DeleteFunc(unexplained(was, is, v), func(f fact) bool { return reported[f] })
 			return len(differing) == 0
 		})
-		noteExplained(was, is, seen)
+		noteExplained(was, is, v)
 		for _, f := range differing {
 			reported[f] = true
 			t.Errorf("after %s: %s: %s: was %q, is %q", e.name, f.program, f.aspect, was[f], is[f])
