@@ -401,8 +401,10 @@ func TestDevicesAndNATSClientsShareOneWorld(t *testing.T) {
 	t.Run("a reload leaves devices connected", func(t *testing.T) {
 		w := worldOf(t)
 		devices, publisher := w.subscribers("reloaded/+"), w[1].clean()
+		importers := w.as("b").subscribers("renamed/#")
 		for _, n := range c.nodes {
 			changed := strings.Replace(worldAccounts, `"old.*"`, `"before.*": "reloaded.$1", "old.*"`, 1)
+			changed = strings.Replace(changed, "prefix: imported", "prefix: renamed", 1)
 			c.include = fmt.Sprintf("%smqtt { listen: %q }\n", changed, addresses[n])
 			n.configure(t, c)
 			n.reload(t)
@@ -411,6 +413,8 @@ func TestDevicesAndNATSClientsShareOneWorld(t *testing.T) {
 		for qos := range byte(3) {
 			publisher.Publishes(qos, "before/a", fmt.Sprint(qos))
 			allGet(t, devices, fmt.Sprint("reloaded/a ", qos))
+			publisher.Publishes(qos, "exported/a", fmt.Sprint(qos))
+			allGet(t, importers, fmt.Sprint("renamed/exported/a ", qos))
 		}
 	})
 	t.Run("the broker's streams raise no problem", func(t *testing.T) {

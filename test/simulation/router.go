@@ -117,6 +117,7 @@ func (r *router) carry(from int, m member.DeviceMessage) {
 	}
 	if slices.ContainsFunc(r.patterns, matches) {
 		send("")
+		return
 	}
 	if qos, _ := natsmap.QoS(m.Header); qos > 0 && slices.ContainsFunc(r.forQueues, matches) {
 		send(queuesGroup)

@@ -57,9 +57,13 @@ func (r *router) queuesReceiver(a *attachment) natsprivate.Receiver {
 		switch qos, _ := natsmap.QoS(header); {
 		case qos == 0, isDelivery(reply), r.mark.IsIn(header, a.server, original, reply != ""):
 		case isCopy && covers(r.borders.Load().untaken, original):
-		default:
-			m := device.Message{Subject: subject, Header: header, Payload: payload, IsOutside: isCopy || from.IsOutside(r.account.LinkCluster)}
+		case isCopy:
+			m := device.Message{Subject: subject, Header: header, Payload: payload, IsOutside: true}
 			r.hear(device.Input{Kind: device.Heard, Group: device.ForQueues}, m)
+		case r.recent.repeats(from.Serial(), subject):
+		default: // the subscription of a filter may come later, so this input stands for it too
+			m := device.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, IsOutside: from.IsOutside(r.account.LinkCluster)}
+			r.hear(device.Input{Kind: device.Heard}, m)
 		}
 	})
 }

@@ -31,9 +31,9 @@ type Receiver struct{ call msgHandler }
 
 // NewReceiver wraps a function, which runs on the sender's goroutine. It must neither block nor keep the slices.
 func NewReceiver(receive func(from Sender, subject, reply string, header, payload []byte)) Receiver {
-	l := layout()
+	offset := layout().headerBytes // with the whole layout, each Receiver would keep a copy of it
 	return Receiver{func(_ *subscription, from *client, _ *server.Account, subject, reply string, message []byte) {
-		headerBytes := min(max(*at[int](unsafe.Pointer(from), l.headerBytes), 0), len(message))
+		headerBytes := min(max(*at[int](unsafe.Pointer(from), offset), 0), len(message))
 		receive(Sender{unsafe.Pointer(from)}, subject, reply, message[:headerBytes], message[headerBytes:])
 	}}
 }

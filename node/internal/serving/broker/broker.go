@@ -152,6 +152,9 @@ func (b *Broker) Take(in *device.Input) {
 	switch {
 	case in.Kind == device.Heard && in.Group != device.ForQueues:
 		b.host.hearInOrder(in.Message, filterKey{in.Pattern, in.Group})
+		if b.leader != nil && in.Group == "" && isOfForeignDevice(in.Message) {
+			b.host.queueForeign(b.leader.foreign.take(in.Message))
+		}
 	case in.Kind == device.Heard && b.leader != nil:
 		b.host.queueForeign(b.leader.foreign.take(in.Message))
 	case in.Kind == device.RetainedByPeer:

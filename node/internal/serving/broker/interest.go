@@ -15,7 +15,7 @@ func compareFilters(a, b filterKey) int {
 }
 
 // memory estimates the RAM that the NATS server takes for the interest in a filter, in bytes.
-func (k filterKey) memory() int64 { return int64(2048 + 8*len(k.pattern)) }
+func (k filterKey) memory() int64 { return int64(1792 + 8*len(k.pattern)) }
 
 // interest tells the Router of each filter once, however many connections have it.
 type interest struct {

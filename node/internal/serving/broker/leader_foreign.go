@@ -14,20 +14,23 @@ import (
 
 // A device of another account or cluster may publish with QoS 1 or 2 to the pattern of a queue, and the leader has to put that
 // message into the log. But an absent session must draw no other message, and must not look like a subscriber. So the leader
-// listens to the pattern itself only while one of its sessions is connected. Otherwise it takes the copies that brokers and
-// gateways send each other, and the few subjects that come without a copy.
+// takes the copies that brokers and gateways send each other, and the few subjects that come without a copy.
+//
+// The leader may not know all of those subjects, because the borders can be a second old, and other members can have other links.
+// So it also hears the pattern itself while one of its sessions is connected. On its own member, the host's interest does that.
 
 // patternsPerFlush keeps a new leader with many sessions from stalling its loop.
 const patternsPerFlush = 256
 
 type foreignInterest struct {
 	*shared
-	borders   device.Borders
-	hasRules  bool                // feature.DeviceRules, as of borders
-	listening map[string][]string // what the leader listens to for each pattern
-	outdated  []string            // patterns that still need an update
+	borders  device.Borders
+	hasRules bool // feature.DeviceRules, as of borders
+	covers   covers
+	direct   map[string]bool // the patterns to which the leader listens as they are
+	outdated []string        // patterns that still need an update
 
-	filtersOf map[mqttlog.Connection]map[filterKey]bool // of the connected sessions
+	filtersOf map[mqttlog.Connection]map[filterKey]bool // of the connected sessions, unless isHeardByHost
 	watchers  map[string]int                            // counts those filters by pattern
 
 	// unpaired counts the logged messages whose copies may still follow. A sender publishes the copy behind its message.
@@ -54,17 +57,22 @@ func (f *foreignInterest) restart() {
 			continue
 		}
 		for _, sub := range s.Subscriptions {
-			f.watch(s.Holder, filterKey{sub.Pattern, sub.Group})
+			if filter := (filterKey{sub.Pattern, sub.Group}); !f.isHeardByHost(s.Holder, filter) {
+				f.watch(s.Holder, filter)
+			}
 		}
 	}
 }
 
 func (f *foreignInterest) stop() {
-	for _, pattern := range slices.Sorted(maps.Keys(f.listening)) {
-		f.listen(pattern, nil)
+	for _, pattern := range slices.Sorted(maps.Keys(f.direct)) {
+		f.listenDirectly(pattern, false)
+	}
+	for _, pattern := range slices.Sorted(maps.Keys(f.covers.byPattern)) {
+		f.uncover(pattern)
 	}
 	*f = foreignInterest{
-		shared: f.shared, listening: map[string][]string{},
+		shared: f.shared, direct: map[string]bool{}, covers: covers{shared: f.shared, byPattern: map[string]*cover{}},
 		filtersOf: map[mqttlog.Connection]map[filterKey]bool{}, watchers: map[string]int{},
 	}
 }
@@ -112,10 +120,15 @@ func (f *foreignInterest) observe(e *machine.MQTTEvent) {
 	}
 }
 
+// isHeardByHost reports whether the host of this member gets all messages of a connection's filter.
+func (f *foreignInterest) isHeardByHost(c mqttlog.Connection, filter filterKey) bool {
+	return c.Host == f.Host && filter.group == ""
+}
+
 // followFilter looks whether a connection has a filter now.
 func (f *foreignInterest) followFilter(c mqttlog.Connection, filter filterKey) {
 	switch has := f.registry().HeldBy(c).HasFilter(&mqttlog.Subscription{Pattern: filter.pattern, Group: filter.group}); {
-	case has == f.filtersOf[c][filter]:
+	case has == f.filtersOf[c][filter], f.isHeardByHost(c, filter):
 		return
 	case has:
 		f.watch(c, filter)
@@ -138,36 +151,67 @@ func (f *foreignInterest) watch(c mqttlog.Connection, filter filterKey) {
 }
 
 func (f *foreignInterest) update(pattern string) {
-	if r := f.registry(); r == nil || !r.HasPattern(pattern) {
-		f.listen(pattern, nil)
-		return
+	r := f.registry()
+	isQueued := r != nil && r.HasPattern(pattern)
+	if isQueued && len(f.acrossBorders(pattern)) > 0 {
+		c := f.covers.add(pattern)
+		f.listen(c, f.acrossBorders(c.pattern))
+	} else {
+		f.uncover(pattern)
 	}
-	wanted := []string{pattern}
-	if f.hasRules && f.watchers[pattern] == 0 {
-		wanted = natsmap.Narrow(pattern, f.borders.Uncopied)
+	f.listenDirectly(pattern, isQueued && (!f.hasRules || f.watchers[pattern] > 0))
+}
+
+// acrossBorders returns the interests that bring the messages of a pattern over the known borders.
+func (f *foreignInterest) acrossBorders(pattern string) []string {
+	if !f.hasRules {
+		return nil
 	}
+	wanted := natsmap.Narrow(pattern, f.borders.Uncopied)
 	if f.takesCopies() {
 		wanted = append(wanted, natsmap.CopyPrefix+pattern, natsmap.AnyCopy)
 	}
-	f.listen(pattern, wanted)
+	return wanted
+}
+
+func (f *foreignInterest) uncover(pattern string) {
+	unused := f.covers.remove(pattern)
+	if unused != nil {
+		f.listen(unused, nil)
+	}
+}
+
+func (f *foreignInterest) listenDirectly(pattern string, listens bool) {
+	switch {
+	case listens == f.direct[pattern]:
+	case listens:
+		f.direct[pattern] = true
+		f.interest.add(filterKey{pattern, device.ForQueues})
+	default:
+		delete(f.direct, pattern)
+		f.interest.remove(filterKey{pattern, device.ForQueues})
+	}
 }
 
 // takesCopies is false below feature.DeviceRules, because members of 0.8 do not mark their own copies.
 func (f *foreignInterest) takesCopies() bool { return f.hasRules && f.borders.HasCopies }
 
 // listen begins the new interests before it ends the old ones, so that no message falls between them.
-func (f *foreignInterest) listen(pattern string, wanted []string) {
+func (f *foreignInterest) listen(c *cover, wanted []string) {
 	for _, one := range wanted {
 		f.interest.add(filterKey{one, device.ForQueues})
 	}
-	for _, one := range f.listening[pattern] {
+	for _, one := range c.listening {
 		f.interest.remove(filterKey{one, device.ForQueues})
 	}
-	if len(wanted) == 0 {
-		delete(f.listening, pattern)
-	} else {
-		f.listening[pattern] = wanted
-	}
+	c.listening = wanted
+}
+
+// isOfForeignDevice reports whether a message that the host has heard may be one for the queues. Any client can publish
+// below natsmap.CopyPrefix, so a copy counts only in the group device.ForQueues.
+func isOfForeignDevice(m *device.Message) bool {
+	qos, _ := natsmap.QoS(m.Header)
+	return qos > 0 && !m.IsDelivery && !strings.HasPrefix(m.Subject, natsmap.CopyPrefix)
 }
 
 // take returns the message that the log needs for one that was heard, or nil.

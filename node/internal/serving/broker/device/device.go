@@ -80,6 +80,7 @@ type Message struct {
 
 // ForQueues is the group of [Router.Listen] in which a leader gets the messages with QoS 1 or 2 that its log lacks, and their copies
 // below natsmap.CopyPrefix. Such an interest counts as no responder. No shared subscription has this name.
+// A message that also matches an interest with the group "" arrives only once, and with that group.
 const ForQueues = "/"
 
 // Router is the attachment of one account's broker to the NATS server of its node.
