@@ -100,6 +100,7 @@ const (
 const (
 	PrivateInboxes = 10 // command: no MQTT filter that begins with a wildcard covers the inboxes of users and sites
 	LiveCopies     = 10 // command: the log has the reply subject of a stored request, and a copy in RAM takes back an MQTT loss
+	HostOffers     = 10 // frame: a member offers the others an MQTT message that none of its devices may read
 	RoutedWills    = 10 // frame: the leader reports which wills have reached all NATS servers
 )
 
@@ -171,6 +172,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"an MQTT filter that begins with a wildcard gets no queued or retained message below _REPLY or _SITE",
 		"a request that a stream with no_ack stores reaches a persistent MQTT session with its response topic",
 		"a message that a connected MQTT client has got no longer counts as lost when its stream has displaced it",
+		"a device at another node that may not read a message neither swallows it for a shared subscription nor poses as a responder",
 		"NATS subscribers get the will of a device before the messages of its next connection",
 	},
 }

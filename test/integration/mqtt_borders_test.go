@@ -98,3 +98,26 @@ func crossesAnImport(t *testing.T, importer world, _ place) {
 	}
 	checkCrossing(t, exporter, importer, barrier, "secret/a/b")
 }
+
+// So many filters share the leader's subscriptions. The session is first at the leader, and then at the other members.
+func aLargeFleetGetsEachFarMessageOnce(t *testing.T, hub world, site place) {
+	filters, publisher := numbered("fleet/", 1100), site.clean()
+	publish := func(text string) (sent []string) {
+		awaitInterest(append(world{site}, hub...)...)
+		publisher.Publishes(1, "fleet/unwanted", text)
+		for _, topic := range []string{filters[0], filters[len(filters)-1]} {
+			publisher.Publishes(1, topic, text)
+			publisher.Publishes(1, topic, text)
+			sent = append(sent, topic+" "+text, topic+" "+text)
+		}
+		return sent
+	}
+	hub[0].session("fleet").Subscribes(1, filters...).Leaves()
+	for _, p := range hub {
+		queued := publish("absent")
+		d := p.session("fleet")
+		d.Gets(queued...)
+		d.Gets(publish("connected")...)
+		d.Leaves()
+	}
+}

@@ -41,6 +41,9 @@ var ruleStories = map[string]ruleStory{
 	"republished": {play: sessionsGetARepublishedBacklog, link: &leafLink{}},
 	"headers":     {play: keptHeadersChangeNothing, users: `{user: rules, password: rules, permissions: {publish: "plant.>"}}`},
 	"idle":        {play: aSessionDrawsNoTrafficOfPrograms, link: &leafLink{}},
+	"sharers":     {play: aDeniedMemberSwallowsNothing, users: deniedUser("deniedMember")},
+	"responders":  {play: aDeniedDeviceIsNoResponder, users: deniedUser("deniedViewer")},
+	"fleet":       {play: aLargeFleetGetsEachFarMessageOnce, link: &leafLink{}},
 	"plain":       {play: crossesBothWays(), link: &leafLink{}},
 	"listed": {play: crossesBothWays("secret/a/b"), link: &leafLink{
 		login: `permissions: {publish: ["open.*.b", "barrier.>", "_INBOX.>"], subscribe: ["open.*.b", "barrier.>", "_INBOX.>"]}`,

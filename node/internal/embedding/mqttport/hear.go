@@ -27,20 +27,27 @@ func (r *router) receiver(a *attachment, key interest, subscribed string) natspr
 		return r.peersReceiver(a)
 	case key.group == device.ForQueues:
 		return r.queuesReceiver(a)
+	case key.group == "":
+		return r.filterReceiver(a, &unshared, subscribed)
 	}
-	if key.group == "" {
-		key.pattern = "" // one Input stands for all patterns that match
-	}
-	isWild := natsmap.IsWild(subscribed)
-	// Exactly such a subscription makes a push consumer deliver, so its devices have to get those messages.
-	isListener := key.group == "" && server.IsValidLiteralSubject(subscribed)
+	return r.filterReceiver(a, new(key), subscribed)
+}
+
+// unshared has no pattern, because one Input stands for all patterns that match.
+var unshared interest
+
+// filterReceiver captures little, because each filter has one.
+func (r *router) filterReceiver(a *attachment, key *interest, subscribed string) natsprivate.Receiver {
 	return natsprivate.NewReceiver(func(from natsprivate.Sender, subject, reply string, header, payload []byte) {
 		m := device.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, IsDelivery: isDelivery(reply)}
 		if m.IsDelivery {
 			m.Subject, m.Reply = subscribed, ""
 		}
-		switch {
-		case isWild && natsmap.IsHidden(subject), m.IsDelivery && !isListener:
+		switch isWild := natsmap.IsWild(subscribed); {
+		// Only a plain, literal subscription makes a push consumer deliver, so exactly its devices get those messages.
+		case m.IsDelivery && (key.group != "" || !server.IsValidLiteralSubject(subscribed)):
+		case isWild && natsmap.IsHidden(subject):
+		case isWild && bytes.HasPrefix(header, []byte(device.NoRespondersStatus)): // an inbox of a custom prefix is not hidden
 		case strings.HasPrefix(reply, "$JS.FC."), bytes.HasPrefix(header, []byte(controlStatus)):
 		case !m.IsDelivery && r.mark.IsIn(header, a.server, subject, reply != ""):
 		case key.group == "" && (a.isOfLink(from) || r.recent.repeats(from.Serial(), m.Subject)):
@@ -66,6 +73,24 @@ func (r *router) queuesReceiver(a *attachment) natsprivate.Receiver {
 			r.hear(device.Input{Kind: device.Heard}, m)
 		}
 	})
+}
+
+// checkRequest lets the broker find out whether any device may read a request that only filters match.
+func (r *router) checkRequest(from natsprivate.Sender, account *server.Account, matches natsprivate.Matches, subject string, reply []byte) {
+	var own natsprivate.Subscriber
+	if a := r.attached.Load(); a != nil {
+		own = a.subscriber
+	}
+	wildHosts, areOnlyFilters := matches.OnlyFilters(own)
+	if areOnlyFilters && from.AwaitsNoResponders(account, string(reply)) && !r.mayHaveGateways() {
+		r.hear(device.Input{Kind: device.Requested, WildHosts: wildHosts}, device.Message{Subject: subject, Reply: string(reply)})
+	}
+}
+
+// mayHaveGateways reports whether there may be subscribers that this server does not know.
+func (r *router) mayHaveGateways() bool {
+	s := r.port.nats.Load()
+	return s == nil || natsprivate.CurrentOptions(s).Gateway.Name != ""
 }
 
 // heardOverheadBytes is about what an Input and its Message take.

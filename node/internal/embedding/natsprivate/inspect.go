@@ -4,7 +4,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -39,8 +38,7 @@ func HasInterest(a *server.Account, subject string) bool {
 		return false
 	}
 	count, inGroups := list.NumInterest(subject)
-	listens := func(group []unsafe.Pointer) bool { return !isBystander(group[0]) }
-	if count > 1 || (inGroups > 0 && slices.ContainsFunc(groupsOf(list, subject), listens)) {
+	if count > 1 || (inGroups > 0 && slices.ContainsFunc(Match(a, subject).groups, listens)) {
 		return true
 	}
 	if count == 0 {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"cmp"
 	"log/slog"
 	"slices"
@@ -157,6 +158,8 @@ func (b *Broker) Take(in *device.Input) {
 		}
 	case in.Kind == device.Heard && b.leader != nil:
 		b.host.queueForeign(b.leader.foreign.take(in.Message))
+	case in.Kind == device.Requested:
+		b.host.checkRequest(in)
 	case in.Kind == device.RetainedByPeer:
 		b.host.retainForPeer(in.Message)
 	case in.Kind == device.Drained && in.Link == nil:
@@ -320,6 +323,9 @@ func (b *Broker) MemberUnlinked(string) {}
 
 // Receive takes a frame of another member's Broker.
 func (b *Broker) Receive(from string, body []byte) error {
+	if bytes.HasPrefix(body, offerMark) {
+		return b.host.takeOffer(from, body)
+	}
 	f, err := readFrame(body)
 	if err != nil {
 		return err

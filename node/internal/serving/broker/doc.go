@@ -23,6 +23,9 @@
 //	birth.go      a connected device does not stay "offline"
 //	subscribe.go  SUBSCRIBE and UNSUBSCRIBE
 //	match.go      which local connections get a message
+//	share.go      which member of a shared subscription gets a message with QoS 0
+//	responders.go a device that may not read a request is no responder
+//	offers.go     those two ask the other hosts
 //	order.go      QoS 0 keeps its order with wills and retained messages
 //	barrier.go    NATS subscribers get a will before the device's next messages
 //	deliver.go    sends a connection its messages, within its limits

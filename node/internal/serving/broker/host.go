@@ -55,6 +55,9 @@ type host struct {
 
 	unstoredBirths map[string]*conn // by subject
 
+	offerWindows map[string]offerWindow // by member
+	offerTurn    int
+
 	publishes, deliveries uint64 // see Totals
 }
 
@@ -62,6 +65,7 @@ func newHost(s *shared) *host {
 	h := &host{shared: s, sentAway: sentAway{}, unstoredBirths: map[string]*conn{}, redials: map[string][]*conn{}, unreported: map[string]*conn{}}
 	h.order.lastWill = s.Machine.Applied()
 	h.outbox.host = h
+	h.offerWindows = map[string]offerWindow{}
 	h.store.shared = s
 	return h
 }

@@ -21,6 +21,11 @@ type subscription struct {
 	confirmed bool
 }
 
+// mayRead names no reply subject, so it grants the user no response.
+func (s *subscription) mayRead(subject string) bool {
+	return s.conn.link.MayReceive(subject, s.Group, "")
+}
+
 // filterRequest is the part of a request that belongs to a SUBSCRIBE or an UNSUBSCRIBE.
 type filterRequest struct {
 	reasons []packet.Reason

@@ -137,7 +137,11 @@ const (
 	Ended                          // nothing more is read from Link; the broker must still call Close
 	Heard                          // Message has matched an interest of the Router
 	RetainedByPeer                 // another cluster has retained Message, whose header has its QoS
+	Requested                      // only filters match the request Message of a NATS client; it has only its subjects here
 )
+
+// NoRespondersStatus begins the header of the response to a request that has reached nobody.
+const NoRespondersStatus = "NATS/1.0 503"
 
 // Input is one event for the broker of an account. The broker keeps its slices.
 type Input struct {
@@ -156,6 +160,9 @@ type Input struct {
 	Message *Message
 	// Pattern and Group name the interest of a Heard message, if it has a group. ForQueues has no Pattern.
 	Pattern, Group string
+	// WildHosts counts the brokers at which a filter that begins with a wildcard matches a Requested message. Any other
+	// filter that matches is one of this broker.
+	WildHosts int
 }
 
 // Service says who serves new MQTT connections.
