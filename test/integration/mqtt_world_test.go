@@ -249,6 +249,53 @@ var worldStories = map[string]func(t *testing.T, w world){
 			}
 		}
 	},
+	"a stream records a request to a device": func(t *testing.T, w world) {
+		c, config := w[0].client(), streamOf("recorded")
+		config.Subjects = []string{"asked.recorded"}
+		config.NoAck = true
+		stream := c.create(config)
+		d := w[1].device(mqttclient.Options{Version: packet.V5, ID: "recorded", Persistent: true}).Subscribes(1, "asked/recorded")
+		awaitInterest(w...)
+		for i, p := range []place{w[0], w[1], w[2], w[2].as("b")} {
+			nc, inbox := p.client().nc, nats.NewInbox()
+			responses, err := nc.SubscribeSync(inbox)
+			do(t, err, nc.PublishRequest("asked.recorded", inbox, fmt.Append(nil, i)))
+			request := d.Take()
+			if request.Properties == nil {
+				t.Fatalf("request %d has no response topic", i)
+			}
+			d.Publishes(0, request.Properties.ResponseTopic, "open")
+			hears(t, responses, inbox+" open")
+		}
+		c.awaitContents(stream, "0", "1", "2", "3")
+	},
+	"a connected session gets the values that a stream has replaced": func(t *testing.T, w world) {
+		const count = 3000 // more than a window
+		config := streamOf("level")
+		config.MaxMsgsPerSubject = 1
+		w[0].client().create(config)
+		devices := []*mqttclient.Client{w[0].session("gauge").Subscribes(1, "level/#"), w[1].session("display").Subscribes(1, "level/#")}
+		awaitInterest(w...)
+		nc := w[2].client().nc
+		for _, value := range numbered("value", count) {
+			do(t, nc.Publish("level.tank", []byte(value)))
+		}
+		allGet(t, devices, numbered("level/tank value", count)...)
+	},
+	"an absent session gets a device's republished message": func(t *testing.T, w world) {
+		config := streamOf("first")
+		config.RePublish = &jetstream.RePublish{Source: "first.>", Destination: "second.>"}
+		w[0].client().create(config)
+		w[1].session("away").Subscribes(1, "second/#").Leaves()
+		present := w[0].session("present").Subscribes(1, "second/both")
+		awaitInterest(w...)
+		sensor := w[2].clean()
+		sensor.Publishes(1, "first/a", "1\r\n")
+		sensor.Publishes(2, "first/both", "2")
+		sensor.Publishes(1, "first/both", "3")
+		present.Gets("second/both 2", "second/both 3")
+		w[2].session("away").Gets("second/a 1\r\n", "second/both 2", "second/both 3")
+	},
 	"a mapping applies once": func(t *testing.T, w world) {
 		c := w[0].client()
 		stream, devices, listener := c.create(streamOf("mapped")), w.subscribers("mapped/+"), w[2].listen("mapped.*")

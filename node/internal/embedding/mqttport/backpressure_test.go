@@ -38,7 +38,7 @@ func TestDeviceWaitsForASlowSubscriberThroughoutABurst(t *testing.T) {
 func TestWaitingMessagesStopOnlyTheirOwnDevice(t *testing.T) {
 	s := startSite(t, plainPort)
 	proceed := make(chan struct{})
-	natsprivate.Inspect(s.nats, s.nats.GlobalAccount(), func(_ natsprivate.Sender, subject string, _, _ []byte) {
+	natsprivate.Inspect(s.nats, s.nats.GlobalAccount(), func(_ natsprivate.Sender, subject string, _, _, _ []byte) {
 		if subject == "held" {
 			<-proceed
 		}

@@ -43,7 +43,7 @@ func (r *router) Borders() device.Borders {
 }
 
 // inspect sees each message of the account that has a reply subject or a header, before any broker or stream does.
-func (r *router) inspect(from natsprivate.Sender, account *server.Account, subject string, reply, header []byte) {
+func (r *router) inspect(from natsprivate.Sender, account *server.Account, subject string, reply, header, payload []byte) {
 	// An import fills the gateway's streams through a client, and those messages have to keep their QoS.
 	if len(header) > 0 && !strings.HasPrefix(subject, "$MQTT.") {
 		natsmap.Void(header, func() bool {
@@ -51,6 +51,9 @@ func (r *router) inspect(from natsprivate.Sender, account *server.Account, subje
 			isOfFarClient := bytes.Contains(header, []byte("Nmqtt-Pub: ")) && from.IsOutside(r.account.LinkCluster)
 			return from.IsNATSClient() || (isOfFarClient && !isDelivery(string(reply)))
 		})
+	}
+	if len(reply) == 0 {
+		r.hearRepublished(from, subject, header, payload)
 	}
 	if len(reply) > 0 || strings.HasPrefix(subject, natsmap.CopyPrefix) { // the leader must take no copy from a client
 		matches := natsprivate.Match(account, subject)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	natsheader "holdfast/internal/header"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
@@ -73,6 +74,22 @@ func (r *router) queuesReceiver(a *attachment) natsprivate.Receiver {
 			r.hear(device.Input{Kind: device.Heard}, m)
 		}
 	})
+}
+
+// hearRepublished lets the leader queue a device's message with QoS 1 or 2 that a stream republishes. Only the leader's node
+// republishes. A subscription for that would make absent sessions draw traffic from other clusters.
+func (r *router) hearRepublished(from natsprivate.Sender, subject string, header, payload []byte) {
+	if qos, _ := natsmap.QoS(header); qos == 0 || !from.IsOwnLink() {
+		return
+	}
+	// The responses to a direct get have the device's header too. They name no previous sequence, or else the pending messages.
+	if natsheader.Value(header, server.JSLastSequence) == nil || natsheader.Value(header, server.JSNumPending) != nil {
+		return
+	}
+	isRepeated := r.recent.repeats(from.Serial(), subject) // a connected device's filter brings the message too
+	if !isRepeated {
+		r.hear(device.Input{Kind: device.Heard}, device.Message{Subject: subject, Header: header, Payload: payload})
+	}
 }
 
 // checkRequest lets the broker find out whether any device may read a request that only filters match.

@@ -43,7 +43,7 @@ type Options struct {
 }
 
 // Inspector sees a message that the server is routing.
-type Inspector func(from natsprivate.Sender, account *server.Account, subject string, reply, header []byte)
+type Inspector func(from natsprivate.Sender, account *server.Account, subject string, reply, header, payload []byte)
 
 // limits bound what devices can cost. Tests shrink them.
 type limits struct {

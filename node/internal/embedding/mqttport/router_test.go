@@ -46,7 +46,7 @@ func publish(nc *nats.Conn, subjects ...string) {
 func TestRoutedMessagesArriveInOrderAsTheirUser(t *testing.T) {
 	s := startSite(t, twoAccounts)
 	senders := make(chan string, 1000)
-	natsprivate.Inspect(s.nats, natsprivate.Loaded(s.nats, "A"), func(from natsprivate.Sender, subject string, _, _ []byte) {
+	natsprivate.Inspect(s.nats, natsprivate.Loaded(s.nats, "A"), func(from natsprivate.Sender, subject string, _, _, _ []byte) {
 		if user, _ := from.Login(); subject == "ok.x" {
 			senders <- user
 		}

@@ -149,7 +149,7 @@ func TestInterestOfDevicesCountsAsThatOfClientsUnlessItBeginsWithAWildcard(t *te
 	t.Parallel()
 	srv := startSite(t, "").servers[0]
 	account := srv.nats.GlobalAccount()
-	natsprivate.Inspect(srv.nats, account, func(natsprivate.Sender, string, []byte, []byte) {})
+	natsprivate.Inspect(srv.nats, account, func(natsprivate.Sender, string, []byte, []byte, []byte) {})
 	router := srv.links.Router(machine.DefaultAccount)
 	router.Listen(">", "", true)
 	for _, listens := range []bool{true, false} {

@@ -84,10 +84,10 @@ func (in *inspector) startIfNeeded() {
 		return
 	}
 	in.started = true
-	natsprivate.Inspect(srv, account, func(from natsprivate.Sender, subject string, reply, header []byte) {
+	natsprivate.Inspect(srv, account, func(from natsprivate.Sender, subject string, reply, header, payload []byte) {
 		in.inspect(link, from, inspected{server: srv, account: account, subject: subject, reply: reply, header: header})
 		if inspect := in.devices.Load(); inspect != nil {
-			(*inspect)(from, account, subject, reply, header)
+			(*inspect)(from, account, subject, reply, header, payload)
 		}
 	})
 }

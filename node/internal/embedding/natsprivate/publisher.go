@@ -27,6 +27,11 @@ func (s Sender) IsNATSClient() bool {
 	return *at[int](s.client, l.kind) == server.CLIENT && *at[unsafe.Pointer](s.client, l.mqtt) == nil && !isInjector
 }
 
+// IsOwnLink reports whether the message has come from the streams of this node.
+func (s Sender) IsOwnLink() bool {
+	return *at[int](s.client, layout().kind) == server.LEAF && isOwnLink(reflect.NewAt(layout().client, s.client))
+}
+
 // IsOutside reports whether the message has come from another cluster. The node's own links have the leaf cluster own.
 // A route names the leaf cluster from which it has a message, but not the gateway.
 func (s Sender) IsOutside(own string) bool {
@@ -34,7 +39,7 @@ func (s Sender) IsOutside(own string) bool {
 	case server.GATEWAY:
 		return true
 	case server.LEAF:
-		return !isOwnLink(reflect.NewAt(layout().client, s.client))
+		return !s.IsOwnLink()
 	case server.ROUTER:
 		origin := *at[[]byte](s.client, deviceFields().messageOrigin)
 		return len(origin) > 0 && string(origin) != own
