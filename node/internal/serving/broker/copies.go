@@ -241,6 +241,10 @@ func (h *host) deliverCopy(c *conn) bool {
 		return false
 	}
 	claim := l.claims[0]
+	// A shared message can enter the window ahead of the session's own, so it proves nothing about those.
+	if unsent := c.session.Window(c.outbound.sent); claim.shared == nil && len(unsent) > 0 && unsent[0].Group() != "" {
+		return false
+	}
 	h.copies.dropFirst(l)
 	if !h.standsIn(claim.liveCopy) {
 		return true
