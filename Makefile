@@ -107,12 +107,8 @@ staticcheck:
 unit: ## the tests of `make test` that only compute, without the simulation and the explorer
 	$(STAGE)
 
-# The tiers run the explorer's tests that need no build tag.
-SCHEDULES = $(shell sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $$(grep -l '^//go:build' test/explore/*_test.go) | paste -s -d '|')
-
 schedules: ## what broke weaker versions of the protocol, with each rule on and off
-	$(BIG_HEAP) $(GO) vet -tags explore ./mesh ./replication ./node/replica ./test/explore
-	@$(GO) test -timeout 20m -tags explore -short -run '^($(SCHEDULES))$$' ./test/explore
+	$(STAGE)
 
 # Exhaustive searches of the real cores for half of MINUTES, random walks for the
 # other half. MEMORY_MB bounds the live heap of a search.

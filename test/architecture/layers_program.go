@@ -76,6 +76,7 @@ var programLayers = map[string]layer{
 	"test/architecture":       {},
 	"test/compat":             {}, // tests only
 	"test/tier":               {},
+	"test/internal/results":   {imports: []string{"test/tier"}},
 	"test/wait":               {},
 	"test/servers":            {imports: []string{"internal/host/ports", "test/ramdisk"}},
 	"test/ramdisk":            {},

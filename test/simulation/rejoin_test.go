@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"flag"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -14,7 +15,8 @@ import (
 func calmWorld(t *testing.T, seed uint64, change func(*plan)) *world {
 	t.Helper()
 	o := Options{Folder: folder(t, seed)}
-	if testing.Verbose() {
+	// The stages pass -v=test2json to learn of skips, and a trace would only slow them down.
+	if flag.Lookup("test.v").Value.String() == "true" {
 		o.Out = t.Output()
 	}
 	w := &world{options: o, random: rand.New(rand.NewPCG(seed, 1)), trace: newTrace(o.Out), cached: map[string][]byte{}}

@@ -12,11 +12,14 @@ import (
 	"testing"
 )
 
+// LongMessage is the message with which [Long] skips a test.
+const LongMessage = "long test; make test-long runs it"
+
 // Long skips the test under -short. Call it first in the test.
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("long test; make test-long runs it")
+		t.Skip(LongMessage)
 	}
 }
 
