@@ -49,7 +49,7 @@ var neverReleased = []string{
 	"exit 0 absent", "exit 78 check --config absent.toml",
 	`config absent = "x"`, `config nats.absent = "x"`, `config store_limit_mb = "much"`, `config cluster.when_majority_lost = "absent"`,
 	"route GET /absent 200", "route POST /status 200", "route GET /debug/pprof/absent 200",
-	"api GET /v1/absent 200", "api GET /v1/user 200 absent:string", "api GET /v1/user 200 node:number", "api GET /v1/findings 200 items.kind:string",
+	"api GET /v1/absent 200", "api GET /v1/user 200 absent:string", "api GET /v1/user 200 node:number", "api GET /v1/topics 200 items.topic:string",
 	"json status absent string", "json status epoch string", "json status waiting string", "json export absent string optional",
 	"metric holdfast_absent", "metric holdfast_member_votes{absent}", "metric holdfast_member_votes",
 	"listed reference/metrics.md holdfast_absent", "listed reference/metrics.md holdfast_source",
@@ -115,6 +115,7 @@ func startProduct(t *testing.T) *product {
 	p.placeholders = strings.NewReplacer("; ", "\n", "HASH", strconv.Quote(string(hash)), "NKEY", strconv.Quote(nkey), "PEM", strconv.Quote(certificate))
 	p.write("accounts.conf", "accounts { APP { jetstream: enabled } }\n")
 	p.write("s3.credentials", "[default]\naws_access_key_id = id\naws_secret_access_key = secret\n")
+	p.write("mosquitto.conf", "listener 11883 127.0.0.1\nallow_anonymous true\n")
 	p.write("shared.toml", "log.level = \"debug\"\n")
 
 	// The console needs a configuration file, and some released lines need a node without one.
