@@ -25,7 +25,7 @@ BIG_HEAP = GOGC=400
 # The tests that the stages name. They stand here because test/architecture checks the names in this file.
 # The race detector sees the quick integration tests, and the long form of these.
 RACED = ^(TestLeaderDiesDuringACopy|TestStoresOfEveryFormat|TestTheRemedyOfAFindingEndsItsProblem)$$
-QUICK_COMPAT = ^TestReleasedAPI$$
+QUICK_COMPAT = ^(TestReleasedAPI|TestAddedNamesHaveReasons)$$
 STAGE = @GO='$(GO)' RACED='$(RACED)' QUICK_COMPAT='$(QUICK_COMPAT)' bash .ci/stages stage $@
 
 MAKEFLAGS += --no-print-directory

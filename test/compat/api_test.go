@@ -58,9 +58,8 @@ func dependOnSources(t *testing.T) {
 	}
 }
 
-func TestReleasedAPI(t *testing.T) {
-	t.Parallel()
-	dependOnSources(t)
+func readRelease(t *testing.T) Outlines {
+	t.Helper()
 	release := Outlines{}
 	err := fs.WalkDir(os.DirFS(apiDir), ".", func(name string, _ fs.DirEntry, err error) error {
 		if path, ok := strings.CutSuffix(name, ".txt"); ok && err == nil {
@@ -71,11 +70,23 @@ func TestReleasedAPI(t *testing.T) {
 	if err != nil || len(release) == 0 && !*record {
 		t.Fatalf("no baseline in %s: %v", apiDir, err)
 	}
+	return release
+}
+
+func loadModule(t *testing.T) *Module {
+	t.Helper()
 	module, err := Load("holdfast", root)
 	if err != nil {
 		t.Fatal(err)
 	}
-	breaks, err := module.Breaks(release)
+	return module
+}
+
+func TestReleasedAPI(t *testing.T) {
+	t.Parallel()
+	dependOnSources(t)
+	module := loadModule(t)
+	breaks, err := module.Breaks(readRelease(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,9 @@
 // outline therefore declares each type in the package and under the name that the release
 // gave it. The move passes, and the type's fields and methods are still compared.
 //
+// Every exported name is frozen by its release. So TestAddedNamesHaveReasons asks for a reason
+// for each new one outside the packages that the manual supports.
+//
 // At a release, add the new lines to surface.txt and record the outlines:
 //
 //	go test ./test/compat -run TestReleasedAPI -record

@@ -119,17 +119,9 @@ func (m *Module) Record() (Outlines, error) { return m.outline(m.public) }
 // Breaks returns the changes since a release that can break a program which imports the
 // module, each as "PACKAGE: MESSAGE".
 func (m *Module) Breaks(release Outlines) (breaks []string, err error) {
-	before, err := m.check(release)
-	if err != nil {
-		return nil, fmt.Errorf("the released API: %w", err)
-	}
-	outlines, err := m.outline(before)
+	before, after, err := m.align(release)
 	if err != nil {
 		return nil, err
-	}
-	after, err := m.check(outlines)
-	if err != nil {
-		return nil, fmt.Errorf("today's API: %w", err)
 	}
 	for _, path := range slices.Sorted(maps.Keys(before)) {
 		if after[path] == nil {
@@ -143,6 +135,49 @@ func (m *Module) Breaks(release Outlines) (breaks []string, err error) {
 		}
 	}
 	return breaks, nil
+}
+
+// Additions returns the exported names that a release lacks, each as "PACKAGE: NAME". They include the new fields and
+// methods of released types. A new type stands for its fields and methods.
+func (m *Module) Additions(release Outlines) ([]string, error) {
+	before, after, err := m.align(release)
+	if err != nil {
+		return nil, err
+	}
+	added := map[string]bool{}
+	for path, today := range m.public {
+		for _, name := range today.Scope().Names() {
+			isReleased := before[path] != nil && before[path].Scope().Lookup(name) != nil
+			if token.IsExported(name) && !isReleased {
+				added[path+": "+name] = true
+			}
+		}
+	}
+	for path := range after {
+		for _, change := range apidiff.Changes(before[path], after[path]).Changes {
+			if name, isAdded := strings.CutSuffix(change.Message, ": added"); isAdded {
+				added[path+": "+name] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(added)), nil
+}
+
+// align returns the API of a release, and today's declarations of the same names.
+func (m *Module) align(release Outlines) (before, after API, err error) {
+	before, err = m.check(release)
+	if err != nil {
+		return nil, nil, fmt.Errorf("the released API: %w", err)
+	}
+	outlines, err := m.outline(before)
+	if err != nil {
+		return nil, nil, err
+	}
+	after, err = m.check(outlines)
+	if err != nil {
+		return nil, nil, fmt.Errorf("today's API: %w", err)
+	}
+	return before, after, nil
 }
 
 // check type-checks outlines. They import each other, and compiled packages of other modules.

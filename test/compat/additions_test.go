@@ -1,0 +1,68 @@
+package compat
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// supported are the packages that the manual offers to other programs. They may grow.
+var supported = []string{"holdfast/node", "holdfast/node/config", "holdfast/node/offline"}
+
+// addedNames has each exported name that this release adds to another package, with the reason why it cannot be internal.
+// A release freezes these names for good. A key reads like "holdfast/wal: (*Store).Level".
+var addedNames = map[string]string{}
+
+func TestAddedNamesHaveReasons(t *testing.T) {
+	t.Parallel()
+	dependOnSources(t)
+	added, err := loadModule(t).Additions(readRelease(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, fault := range compareAdditions(added, addedNames) {
+		t.Error(fault)
+	}
+}
+
+func compareAdditions(added []string, reasons map[string]string) (faults []string) {
+	stale := maps.Clone(reasons)
+	for _, name := range added {
+		path, _, _ := strings.Cut(name, ":")
+		if slices.Contains(supported, path) {
+			continue
+		}
+		delete(stale, name)
+		if reasons[name] == "" {
+			faults = append(faults, name+" is new; make it internal, or give its reason in addedNames")
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(stale)) {
+		faults = append(faults, name+" needs no reason; remove it from addedNames")
+	}
+	return faults
+}
+
+func TestUnlistedAndStaleNamesAreFaults(t *testing.T) {
+	faults := compareAdditions(
+		[]string{"holdfast/node: Free", "holdfast/node/machine: Unlisted", "holdfast/wal: Listed", "holdfast/wal: Unexplained"},
+		map[string]string{"holdfast/wal: Listed": "a reason", "holdfast/wal: Unexplained": "", "holdfast/wal: Gone": "a reason"})
+	if !slices.EqualFunc(faults, []string{"Unlisted is new", "Unexplained is new", "Gone needs no reason"}, strings.Contains) {
+		t.Errorf("the faults are %q", faults)
+	}
+}
+
+func TestAdditionsAreFoundAlsoBehindAnAlias(t *testing.T) {
+	t.Parallel()
+	release := must(loadExample(t, map[string]string{"store": "package store\ntype Key struct{ ID int }"}).Record())
+	got := must(loadExample(t, map[string]string{
+		"store":               "package store\nimport \"example/store/internal/core\"\ntype Key = core.Ident\nconst Limit, limit = 1, 2",
+		"store/internal/core": "package core\ntype Ident struct{ ID, Size, size int }\nfunc (*Ident) Reset() {}\nfunc Hidden() {}",
+		"extra":               "package extra\nfunc Help() {}",
+	}).Additions(release))
+	want := []string{"example/extra: Help", "example/store: (*Key).Reset", "example/store: Key.Size", "example/store: Limit"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
