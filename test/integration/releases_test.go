@@ -30,16 +30,27 @@ type twoReleases struct {
 	stored   map[string]uint64 // messages by stream
 }
 
-// buildPrevious builds the previous release from git, beside the binary under test.
-var buildPrevious = sync.OnceValues(func() (string, error) {
-	binary := filepath.Join(filepath.Dir(program), servers.PreviousRelease)
-	return binary, servers.BuildRevision(context.Background(), servers.PreviousRelease, binary)
-})
+// revision08 is release 0.8. It runs in no cluster with this source, but it may run a linked site.
+// `.ci/compile-previous` reads this line.
+const revision08 = "4d51c6b2"
 
-// previousRelease returns the binary of the previous release, or skips the test if git lacks it.
-func previousRelease(t *testing.T) string {
+var buildPrevious, build08 = builderOf(servers.PreviousRelease), builderOf(revision08)
+
+// builderOf returns a function that builds a revision once, beside the binary under test.
+func builderOf(revision string) func() (string, error) {
+	return sync.OnceValues(func() (string, error) {
+		binary := filepath.Join(filepath.Dir(program), revision)
+		return binary, servers.BuildRevision(context.Background(), revision, binary)
+	})
+}
+
+func previousRelease(t *testing.T) string { return builtRelease(t, buildPrevious) }
+func release08(t *testing.T) string       { return builtRelease(t, build08) }
+
+// builtRelease returns the binary of a release, or skips the test if git lacks it.
+func builtRelease(t *testing.T, build func() (string, error)) string {
 	t.Helper()
-	binary, err := buildPrevious()
+	binary, err := build()
 	if errors.Is(err, servers.ErrNoRevision) {
 		t.Skip(err)
 	}

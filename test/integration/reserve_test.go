@@ -178,11 +178,11 @@ func TestNoClientUsesUpTheReserve(t *testing.T) {
 	}
 }
 
-func TestAStoreThatTheWillsOfThePreviousReleaseHaveFilledComesBack(t *testing.T) {
+func TestAStoreThatTheWillsOfRelease08HaveFilledComesBack(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	f := startFullNode(t, previousRelease(t))
+	f := startFullNode(t, release08(t))
 	ctx, stopDevices := context.WithCancel(t.Context())
 	defer stopDevices()
 	var devices sync.WaitGroup
