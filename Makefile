@@ -117,6 +117,9 @@ MEMORY_MB ?= 8000
 check-long: ## the explorer, further: make check-long MINUTES=60
 	EXPLORE_MINUTES=$(MINUTES) EXPLORE_MEMORY_MB=$(MEMORY_MB) $(GO) test -count=1 -timeout 0 -v -run 'KeepsTheRules|KeepTheRules' ./test/explore
 
+test-memory: ## nodes with 512 MiB under every kind of load; the long tier has one load for each test
+	$(GO) test -count=1 -timeout 0 -v -run 'IntoMemory|AFullNode|WithoutALimit' ./test/integration -memory
+
 race: ## the process tests with the race detector, in the tests and in the nodes; needs a C compiler
 	CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 30m -p 1 ./test/integration ./test/torture ./test/soak
 

@@ -15,34 +15,34 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
-var allMemoryTests = flag.Bool("memory", false, "run all tests under a memory limit, not only the shortest")
+var allMemoryTests = flag.Bool("memory", false, "run the tests under a memory limit with all their loads")
 
 // memoryLimit is the least memory that the documentation asks for.
 const memoryLimit = 512 << 20
 
 const onDisk, inMemory = "/var/tmp", "/dev/shm"
 
+type limitedCluster struct {
+	*cluster
+	groups []memoryGroup // of the last members
+}
+
 // newLimitedCluster prepares members with their stores below a directory. The last so many of
-// them have a control group each, with memoryLimit.
-func newLimitedCluster(t *testing.T, size, limited int, stores string) *cluster {
+// them have a memoryGroup each.
+func newLimitedCluster(t *testing.T, size, limited int, stores string) limitedCluster {
 	t.Helper()
 	requireHoldfast(t)
-	if servers.RaceDetector {
-		t.Skip("the race detector takes several times the memory")
-	}
 	directory, err := os.MkdirTemp(stores, "holdfast-memory-")
 	if err != nil {
 		t.Skipf("needs %s: %v", stores, err)
 	}
 	t.Cleanup(func() { os.RemoveAll(directory) })
-	groups := make([]*memoryGroup, limited)
+	groups := make([]memoryGroup, limited)
 	for i := range groups {
-		groups[i] = newMemoryGroup(t, memoryLimit)
-		groups[i].watch(t, fmt.Sprintf("n%d", size-limited+i+1))
+		groups[i] = newMemoryGroup(t, fmt.Sprintf("%s/n%d", directory, size-limited+i+1))
 	}
 	c := newCluster(t, size)
 	for i, n := range c.nodes {
@@ -52,7 +52,7 @@ func newLimitedCluster(t *testing.T, size, limited int, stores string) *cluster 
 			n.wrapper = groups[i-size+limited].wrapper()
 		}
 	}
-	return c
+	return limitedCluster{c, groups}
 }
 
 func (c *cluster) startAll(t *testing.T) *node {
@@ -63,10 +63,11 @@ func (c *cluster) startAll(t *testing.T) *node {
 	return c.waitReady(t)
 }
 
-func longMemoryTest(t *testing.T) {
+// requireAllLoads skips a load for which the long tier has no time. Each test keeps at least one other load.
+func requireAllLoads(t *testing.T) {
 	t.Helper()
 	if !*allMemoryTests {
-		t.Skip("runs with -memory")
+		t.Skip("run by make test-memory")
 	}
 }
 
@@ -206,10 +207,7 @@ func (c *client) deletesAndPublishes() {
 // more than a node without admission survives.
 func TestANodeRefusesWhatDoesNotFitIntoMemory(t *testing.T) {
 	tier.Long(t)
-	group := newMemoryGroup(t, memoryLimit)
-	group.watch(t, "n1")
-	cluster := newLimitedCluster(t, 1, 0, onDisk)
-	cluster.nodes[0].wrapper = group.wrapper()
+	cluster := newLimitedCluster(t, 1, 1, onDisk)
 	n := cluster.startAll(t)
 	c := newClient(t, n)
 	s := c.create(jetstream.StreamConfig{})
@@ -221,17 +219,12 @@ func TestANodeRefusesWhatDoesNotFitIntoMemory(t *testing.T) {
 	if stored := c.info(s).State.Msgs; stored < uint64(f.taken) || stored > uint64(f.sent/2) {
 		t.Errorf("%d messages after a crash; %d of %d were acknowledged", stored, f.taken, f.sent)
 	}
-	setLimit := func(bytes int64) {
-		if err := group.write(group.limitFile, bytes); err != nil {
-			t.Fatal(err)
-		}
-	}
-	setLimit(2 * memoryLimit)
+	cluster.groups[0].setLimit(t, 2*memoryLimit)
 	eventually(t, readyLimit, "a higher limit has no effect", func() error {
 		_, err := c.js.Publish(c.ctx, c.subject("more"), nil)
 		return err
 	})
-	setLimit(memoryLimit)
+	cluster.groups[0].setLimit(t, memoryLimit)
 	c.deletesAndPublishes()
 }
 
@@ -239,7 +232,6 @@ func TestANodeRefusesWhatDoesNotFitIntoMemory(t *testing.T) {
 // heals, no acknowledged message is lost, and the stream can be read and deleted.
 func TestTenTimesTheLoadThatFitsIntoMemory(t *testing.T) {
 	tier.Long(t)
-	longMemoryTest(t)
 	keysOf := func(length int) func(*client) func(int) *nats.Msg {
 		return func(c *client) func(int) *nats.Msg { return keys(c, length) }
 	}
@@ -258,6 +250,9 @@ func TestTenTimesTheLoadThatFitsIntoMemory(t *testing.T) {
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
+			if test.name != "long keys" {
+				requireAllLoads(t)
+			}
 			cluster := newLimitedCluster(t, 3, test.limited, test.stores)
 			leader := cluster.startAll(t)
 			c := withConnection(t, connectAll(t, leader, cluster.others(leader)[0]))
@@ -281,7 +276,6 @@ func TestTenTimesTheLoadThatFitsIntoMemory(t *testing.T) {
 // NATS server keep for them, which the state machine's benchmark does not see.
 func TestTenTimesTheStreamsAndConsumersThatFitIntoMemory(t *testing.T) {
 	tier.Long(t)
-	longMemoryTest(t)
 	for name, request := range map[string]func(c *client, i int) (subject, body string){
 		"streams": func(_ *client, i int) (string, string) {
 			return fmt.Sprintf("STREAM.CREATE.S%d", i), fmt.Sprintf(`{"name":"S%d","subjects":["s%[1]d.a.>"]}`, i)
@@ -292,6 +286,9 @@ func TestTenTimesTheStreamsAndConsumersThatFitIntoMemory(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "consumers" {
+				requireAllLoads(t)
+			}
 			cluster := newLimitedCluster(t, 3, 3, onDisk)
 			c := newClient(t, cluster.startAll(t))
 			c.create(jetstream.StreamConfig{MaxConsumers: 1 << 20})
@@ -309,7 +306,6 @@ func TestTenTimesTheStreamsAndConsumersThatFitIntoMemory(t *testing.T) {
 // buffers, consumers that never acknowledge use up the reserve, and another one drains its stream.
 func TestAFullNodeTakesOverwritesAndIsDrained(t *testing.T) {
 	tier.Long(t)
-	longMemoryTest(t)
 	cluster := newLimitedCluster(t, 3, 3, onDisk)
 	leader := cluster.startAll(t)
 	c, values := newClient(t, leader), newClient(t, leader)
@@ -375,7 +371,6 @@ func TestAFullNodeTakesOverwritesAndIsDrained(t *testing.T) {
 // checkpoint has every page of names.
 func TestTheLargestCheckpointFitsIntoMemory(t *testing.T) {
 	tier.Long(t)
-	longMemoryTest(t)
 	cluster := newLimitedCluster(t, 1, 1, onDisk)
 	c := newClient(t, cluster.startAll(t))
 	c.create(jetstream.StreamConfig{})
@@ -402,9 +397,11 @@ func TestTheLargestCheckpointFitsIntoMemory(t *testing.T) {
 // has filled. It starts, and its stream can be deleted.
 func TestAStoreThatWasFilledWithoutALimit(t *testing.T) {
 	tier.Long(t)
-	longMemoryTest(t)
 	for length, count := range map[int]int{28: 3_000_000, 1000: 356_000} {
 		t.Run(fmt.Sprint(length), func(t *testing.T) {
+			if length == 28 {
+				requireAllLoads(t)
+			}
 			cluster := newLimitedCluster(t, 1, 1, onDisk)
 			n := cluster.nodes[0]
 			limited := n.wrapper
