@@ -59,8 +59,8 @@ func TestEveryMetadataBit(t *testing.T) {
 	tier.Long(t)
 	t.Setenv("TMPDIR", ramFolder(t))
 	for _, state := range []struct {
-		name   string
-		always bool
+		name     string
+		everyBit bool // otherwise a sample, unless -all-flips is set
 		// leave ends the process that has the store open. It returns the directory and the
 		// states that count as the right data besides the present one.
 		leave func(t *testing.T, d *Dir, s *Store) (string, []picture)
@@ -97,9 +97,6 @@ func TestEveryMetadataBit(t *testing.T) {
 			return losePowerAfter(t, d, s, fillerEntries(7, 1, 2, 17_000))
 		}},
 	} {
-		if !state.always && !*allFlips {
-			continue
-		}
 		t.Run(state.name, func(t *testing.T) {
 			var key *Key
 			if strings.HasSuffix(state.name, "with a key") {
@@ -111,6 +108,7 @@ func TestEveryMetadataBit(t *testing.T) {
 			d.abandon()
 			f := newFlipper(t, path, key, earlier)
 			f.ciphertext = ciphertext
+			f.takesSample = !state.everyBit && !*allFlips
 			f.flip(directory.LockName, f.everyByte(directory.LockName))
 			f.flip(directory.PointerName, f.everyByte(directory.PointerName))
 			for _, name := range f.stores {
@@ -164,6 +162,7 @@ type flipper struct {
 	ciphertext     [][]byte // in the place of filler
 	right, corrupt int
 	wrong          int
+	takesSample    bool
 }
 
 func newFlipper(t *testing.T, path string, key *Key, earlier []picture) *flipper {
@@ -219,10 +218,16 @@ func (f *flipper) everyByte(name string) (offsets []int) {
 	return offsets
 }
 
+// sampleStride is the distance between the bits of a sample. It is prime, and hits every field of eight bytes.
+const sampleStride = 61
+
 func (f *flipper) flip(name string, offsets []int) {
 	path := filepath.Join(f.path, name)
 	for _, at := range offsets {
 		for bit := range 8 {
+			if f.takesSample && (8*at+bit)%sampleStride != 0 {
+				continue
+			}
 			flipByte(f.t, path, int64(at), f.files[name][at]^1<<bit)
 			written, err := f.judge()
 			if err != nil {
