@@ -15,10 +15,10 @@ import (
 	"holdfast/test/tier"
 )
 
-var limitMiB = flag.Int64("limit-mib", 128, "the memory limit under which the capacities are compared")
+var limitMiB = flag.Int64("limit-mib", 64, "the memory limit under which the capacities are compared")
 
 // tolerancePercent allows for the steps in which a load grows, and for the moment at which a node notices its shortage.
-// Together they move a count by up to 2 %.
+// Together they move a count by up to 2 %, or by one step.
 const tolerancePercent = 5
 
 // load is one kind of thing that fills a node's memory budget.
@@ -34,8 +34,8 @@ var loads = []load{
 	{name: "devices with 10 filters", step: 1, add: addDevices(true, 10)},
 	{name: "devices with 10 filters beside a leaf port", hasLeafPort: true, step: 1, add: addDevices(true, 10)},
 	{name: "devices with 50 filters", step: 1, add: addDevices(true, 50)},
-	{name: "filters", step: 50, add: (*limitedNode).addFilters},
-	{name: "keys", step: 250, add: (*limitedNode).addKeys},
+	{name: "filters", step: 20, add: (*limitedNode).addFilters},
+	{name: "keys", step: 100, add: (*limitedNode).addKeys},
 	{name: "consumers", step: 10, add: (*limitedNode).addConsumers},
 }
 
@@ -97,11 +97,13 @@ type limitedNode struct {
 	device  *mqttclient.Conn // the newest
 }
 
-// showLimit runs a program in whose view both versions of control groups have the limit $0.
+// showLimit runs a program in whose view both versions of control groups have the limit $0. The runtime gets no limit,
+// because it would collect garbage all the time under so small a one.
 const showLimit = `mount -t tmpfs none /sys/fs/cgroup
 mkdir /sys/fs/cgroup/memory
 echo "$0" >/sys/fs/cgroup/memory.max
 echo "$0" >/sys/fs/cgroup/memory/memory.limit_in_bytes
+export GOMEMLIMIT=off
 exec setpriv --pdeathsig KILL "$@"`
 
 func startLimitedNode(t *testing.T, binary string, hasLeafPort bool) *limitedNode {
