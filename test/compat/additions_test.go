@@ -11,8 +11,30 @@ import (
 var supported = []string{"holdfast/node", "holdfast/node/config", "holdfast/node/offline"}
 
 // addedNames has each exported name that this release adds to another package, with the reason why it cannot be internal.
-// A release freezes these names for good. A key reads like "holdfast/wal: (*Store).Level".
-var addedNames = map[string]string{}
+// A release freezes these names for good. A type that begins with "_" is internal, but a released name leads to it.
+var addedNames = map[string]string{
+	"holdfast/node/bus: _holdfast_node_internal_embedding_natsprivate_Sender.AwaitsNoResponders": "the MQTT port asks about a request's sender",
+	"holdfast/node/bus: _holdfast_node_internal_embedding_natsprivate_Sender.IsOwnLink":          "the MQTT port recognizes messages of this node's streams",
+
+	"holdfast/node/machine: (*MQTTRegistry).AnnouncePurge":  "the machine reports a purge to the registry",
+	"holdfast/node/machine: (*MQTTRegistry).AnnounceStored": "the machine reports a stored message to the registry",
+
+	"holdfast/node/machine: (*_holdfast_internal_mqtt_mqttlog_Command).NeedsLiveCopies": "other packages check the level of a command",
+
+	"holdfast/node/machine: MQTTEvent.Cause":    "the broker needs it for its copies of live messages",
+	"holdfast/node/machine: MQTTEvent.IsShared": "the broker needs it for its copies of live messages",
+	"holdfast/node/machine: MQTTEvent.Lifetime": "the broker needs it for its copies of live messages",
+	"holdfast/node/machine: MQTTEvent.Reply":    "the broker needs it for its copies of live messages",
+	"holdfast/node/machine: MQTTEvent.StoredAt": "the broker needs it for its copies of live messages",
+
+	"holdfast/node/machine: _holdfast_internal_mqtt_mqttlog_Command.Recovery": "a command of level 10 needs it",
+	"holdfast/node/machine: _holdfast_internal_mqtt_mqttlog_Command.Reply":    "a command of level 10 needs it",
+
+	"holdfast/node/member: (*_holdfast_node_internal_serving_broker_Broker).Conversion":         "the gateway's conversion has its own package",
+	"holdfast/node/member: (*_holdfast_node_internal_serving_mosquittoimport_Plan).CheckUnused": "the import of Mosquitto's data has its own package",
+
+	"holdfast/node/member: DeviceInput.WildHosts": "the MQTT port passes it to the broker",
+}
 
 func TestAddedNamesHaveReasons(t *testing.T) {
 	t.Parallel()
