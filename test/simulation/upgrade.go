@@ -3,6 +3,7 @@ package simulation
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"holdfast/protocol"
@@ -95,7 +96,10 @@ func (w *world) admitsRelease(x, y *era) bool {
 // in the file "current". The operator then installs the new release.
 func (h *host) refusesStore() bool {
 	pointer, _ := os.ReadFile(filepath.Join(h.disk.folder, "current")) // there may be none
-	if _, level, _ := strings.Cut(string(pointer), "\nlevel \""); !h.old || level == "" || int(level[0]-'0') <= h.release() {
+	_, rest, _ := strings.Cut(string(pointer), "\nlevel \"")
+	digits, _, _ := strings.Cut(rest, `"`)
+	level, _ := strconv.Atoi(digits) // the base level is not written
+	if !h.old || level <= h.release() {
 		return false
 	}
 	h.note("the old release refuses the store")
