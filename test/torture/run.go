@@ -70,7 +70,7 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 	defer func() { err = errors.Join(err, c.end(), c.keepLogs(t.logs), os.RemoveAll(folder)) }()
 	c.Streaming, c.archives = t.streaming, c.isHoldfast() && !t.mixed
 	c.mqtt = c.isHoldfast()
-	if c.mqtt && !t.mixed {
+	if c.mqtt {
 		serving, endCloud := context.WithCancel(ctx)
 		defer endCloud()
 		if err := c.startCloud(serving, readingTopic); err != nil {
