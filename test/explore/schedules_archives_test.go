@@ -10,7 +10,6 @@ import (
 
 	"holdfast/mesh"
 	"holdfast/protocol"
-	"holdfast/test/tier"
 )
 
 func formedABC(rules []string) *World { return Formed(rules, "a", "b", "c") }
@@ -250,7 +249,6 @@ func staleStores(seed uint64) Search {
 
 // Each walk begins while the store of c lags. The same walks find the rule by which a store always wins.
 func TestWalksBesideAStaleStoreKeepTheRules(t *testing.T) {
-	tier.Long(t)
 	lagging := func(rules ...string) *World {
 		s := newScript(t, recordedABC(rules), true)
 		s.kill(s.index("c"))
@@ -275,7 +273,6 @@ func TestWalksBesideAStaleStoreKeepTheRules(t *testing.T) {
 
 // Blackouts and orderly stops come at any moment, also during a recovery. The same walks find a weaker rule.
 func TestWalksThroughBlackoutsKeepTheRules(t *testing.T) {
-	tier.Long(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
 	start, weaker, found := recordedABC(nil), recordedABC([]string{"archive-doubt"}), false
 	for seed := range uint64(max(160, 2000*environment(t, "EXPLORE_MINUTES"))) {
