@@ -2,7 +2,6 @@ package machine
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -49,20 +48,14 @@ func BenchmarkPublishToAbsentSessions(b *testing.B) {
 
 // Run it with -benchtime 2000000x.
 func BenchmarkBacklogOfASession(b *testing.B) {
-	liveHeap := func() float64 {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return float64(stats.HeapAlloc)
-	}
 	w := newBacklogWorld(b, 1<<30)
 	s := w.absent("historian", "plant.>")
-	before := liveHeap()
+	before := liveHeapBytes()
 	b.ResetTimer()
 	w.publishReadings(b.N)
 	b.StopTimer()
 	w.machine.Checkpoint()
-	b.ReportMetric((liveHeap()-before)/float64(b.N), "B/message")
+	b.ReportMetric(float64(liveHeapBytes()-before)/float64(b.N), "B/message")
 	b.ReportMetric(float64(lostBy(s)), "lost")
 
 	w.publishReadings(100)

@@ -33,6 +33,11 @@ type savedPairs map[string][]byte
 // restart adds a checkpoint, and returns the machine that the pairs then describe.
 func (saved savedPairs) restart(w *world) *Machine {
 	w.t.Helper()
+	return saved.restartWith(w, Options{BlockMessages: 8})
+}
+
+func (saved savedPairs) restartWith(w *world, options Options) *Machine {
+	w.t.Helper()
 	puts, deletes := w.machine.Checkpoint()
 	for _, key := range deletes {
 		delete(saved, string(key))
@@ -40,7 +45,7 @@ func (saved savedPairs) restart(w *world) *Machine {
 	for _, put := range puts {
 		saved[string(put.Key)] = slices.Clone(put.Value)
 	}
-	again, err := Restore(Options{BlockMessages: 8}, w.index, 0, w.machine.Stamp(), func(yield func(key, value []byte) error) error {
+	again, err := Restore(options, w.index, 0, w.machine.Stamp(), func(yield func(key, value []byte) error) error {
 		for _, key := range slices.Sorted(maps.Keys(saved)) {
 			if err := yield([]byte(key), saved[key]); err != nil {
 				return err

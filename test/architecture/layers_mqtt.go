@@ -30,7 +30,7 @@ var mqttLayers = map[string]layer{
 	machinePart + "mqtt": {pure: true, imports: []string{
 		"internal/heap", "internal/losscause", "internal/mqtt/mqttlog", "internal/mqtt/packet", "internal/mqtt/topictree", "protocol",
 		machinePart + "checkpoint", machinePart + "command", machinePart + "msgindex", machinePart + "msgstore", machinePart + "ram",
-		"internal/feature", "internal/mqtt/natsmap",
+		"internal/feature", "internal/mqtt/natsmap", machinePart + "workbudget",
 	}},
 	serving + "broker": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
 		"internal/host/shell", "internal/mqtt/bridge",

@@ -44,8 +44,13 @@ type Accounts struct {
 
 	tracks        map[command.Incarnation]*tracksOfStream
 	matchedTracks []*[]*track // reused
+	foundEntries  []entryAt   // reused
 	unsettled     []*list     // have entries that are gone
 	unneeded      Place       // the last message that was removed because nothing referred to it
+
+	// steps counts the turns of the loops that grow with a fleet, so that tests can bound the work of an entry without a clock.
+	// It differs between members, so nothing may depend on it.
+	steps int
 
 	// The command being applied.
 	now    int64  // its time, which no other command has

@@ -53,6 +53,7 @@ type list struct {
 type track struct {
 	list   *list
 	stream command.Incarnation
+	of     *tracksOfStream
 	blocks []*block // none is empty
 }
 
@@ -189,6 +190,7 @@ func (l *list) release(from, to uint64) (released tally) {
 				kept++
 			} else if b.track.stream == r.QueueStream {
 				b.bytes -= b.entries[i].bytes()
+				b.track.of.counts.add(b.seqAt(i), -1)
 				unlisted = append(unlisted, b.seqAt(i))
 			}
 		}
@@ -272,6 +274,7 @@ func (b *block) add(e entry) {
 	r := b.track.list.registry
 	b.entries = append(b.entries, e)
 	b.bytes += e.bytes()
+	r.all.steps++
 	if b.readers != nil {
 		b.readers = append(b.readers, 0)
 	}
@@ -303,6 +306,7 @@ func (r *Registry) chargeLists(bytes int64) {
 type tracksOfStream struct {
 	byPattern topictree.Tree[[]*track]
 	all       map[*track]bool
+	counts    *listCounts // nil while a search is cheap
 }
 
 // trackOf may add a track, to which the caller must add an entry.
@@ -317,8 +321,9 @@ func (l *list) trackOf(stream command.Incarnation) *track {
 	if all.tracks[stream] == nil {
 		all.tracks[stream] = &tracksOfStream{all: map[*track]bool{}}
 	}
-	all.tracks[stream].all[t] = true
-	namesakes, _ := all.tracks[stream].byPattern.Put(l.pattern)
+	t.of = all.tracks[stream]
+	t.of.all[t] = true
+	namesakes, _ := t.of.byPattern.Put(l.pattern)
 	*namesakes = append(*namesakes, t)
 	l.registry.chargeLists(t.memory())
 	return t
@@ -327,13 +332,15 @@ func (l *list) trackOf(stream command.Incarnation) *track {
 func (t *track) memory() int64 { return int64(trackMemory + 2*len(t.list.pattern)) }
 
 func (t *track) unregister() {
-	r := t.list.registry
-	of := r.all.tracks[t.stream]
+	r, of := t.list.registry, t.of
 	delete(of.all, t)
 	namesakes := of.byPattern.Get(t.list.pattern)
 	*namesakes = without(*namesakes, t)
 	if len(*namesakes) == 0 {
 		of.byPattern.Delete(t.list.pattern)
+	}
+	if of.namesakes() == 0 {
+		of.counts = nil
 	}
 	if len(of.all) == 0 {
 		delete(r.all.tracks, t.stream)
@@ -351,21 +358,19 @@ type entryAt struct {
 	index int
 }
 
-// appendEntries appends the entries that a message has in any list.
-func (all *Accounts) appendEntries(dst []entryAt, at Place, subject string) []entryAt {
-	of := all.tracks[at.Stream]
-	if of == nil {
-		return dst
-	}
+// findEntries returns the entries that a message has in any list. The result is valid until the next call.
+func (all *Accounts) findEntries(of *tracksOfStream, seq uint64, subject string) []entryAt {
+	all.foundEntries = emptied(all.foundEntries)
 	all.matchedTracks = of.byPattern.Match(all.matchedTracks[:0], subject)
 	for _, tracks := range all.matchedTracks {
+		all.steps += len(*tracks)
 		for _, t := range *tracks {
-			if b, i := t.find(at.Seq); b != nil {
-				dst = append(dst, entryAt{b, i})
+			if b, i := t.find(seq); b != nil {
+				all.foundEntries = append(all.foundEntries, entryAt{b, i})
 			}
 		}
 	}
-	return dst
+	return all.foundEntries
 }
 
 // subjectAt returns the subject of a message that its stream has.
@@ -373,19 +378,6 @@ func (all *Accounts) subjectAt(at Place) string {
 	messages := all.streams.Messages(at.Stream)
 	id, _ := messages.Index().SubjectOf(at.Seq)
 	return messages.Subjects().Name(id)
-}
-
-// removeIfUnneeded removes a message from a queue stream, unless a delivery or a list refers to it.
-func (all *Accounts) removeIfUnneeded(at Place) {
-	var few [4]entryAt
-	if all.held[at.Stream].find(at.Seq) != nil {
-		return
-	}
-	if all.tracks[at.Stream] != nil && len(all.appendEntries(few[:0], at, all.subjectAt(at))) > 0 {
-		return
-	}
-	all.unneeded = at
-	all.streams.Remove(at)
 }
 
 // goneEntry is an entry whose message has left its stream.

@@ -13,8 +13,13 @@ import (
 
 // unlist takes a message that has left its stream out of all lists.
 func (all *Accounts) unlist(at Place, subject string, cause mqttlog.Cause) {
-	var few [4]entryAt
-	for _, found := range all.appendEntries(few[:0], at, subject) {
+	of := all.tracks[at.Stream]
+	if of == nil {
+		return
+	}
+	entries := all.findEntries(of, at.Seq, subject)
+	of.counts.add(at.Seq, -len(entries))
+	for _, found := range entries {
 		b := found.block
 		b.lose(found.index, found.index+1, cause)
 		if len(b.entries) == 0 {

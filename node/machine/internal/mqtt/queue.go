@@ -192,6 +192,7 @@ func (q *queue) add(m *message) {
 	q.count++
 	q.bytes += uint64(m.bytes)
 	q.registry.queued++
+	q.registry.all.steps++
 	*q.registry.all.memory += mqttlog.DeliveryMemory
 	q.touch()
 }

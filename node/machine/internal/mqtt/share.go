@@ -244,6 +244,7 @@ func (r *Registry) appendToLists(at Place, bytes uint32, p published) (full []fu
 		l.append(at, bytes, p)
 		full = l.visitDue(full)
 	}
+	to.lists[0].trackOf(at.Stream).of.counts.add(at.Seq, len(to.lists))
 	r.nextOrder++
 	r.all.touch(r)
 	slices.SortFunc(full, func(a, b fullQueue) int { return cmp.Compare(a.queue.serial, b.queue.serial) })

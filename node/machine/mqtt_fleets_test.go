@@ -1,0 +1,61 @@
+package machine
+
+import (
+	"fmt"
+
+	"holdfast/internal/feature"
+	"holdfast/internal/mqtt/mqttlog"
+)
+
+// fleets are the other clients of TestAFleetDoesNotHarmABystander.
+var fleets = []struct {
+	name  string
+	level byte
+	act   func(*site)
+}{
+	{"broadcasts at level 9", feature.SharedQueues, (*site).broadcastBeyondTheLimit},
+	{"commands for single devices", feature.SharedQueues, (*site).commandEachDevice},
+}
+
+// leaveWithOwnLists makes absent devices that can share no list, because of their rights or their overlapping filters.
+func (s *site) leaveWithOwnLists(hasACL bool) {
+	s.repeat(s.devices, func(i int) {
+		from := s.join(fmt.Sprint(i))
+		if hasACL {
+			s.subscribeWith(from, "cmd.>", mqttlog.Rights("").Allow("cmd.all.>").Allow(fmt.Sprint("cmd.one.", i)).Deny(">"))
+		} else {
+			s.subscribe(from, "cmd.all.>", fmt.Sprint("cmd.*.", i))
+		}
+		s.crash(from)
+	})
+}
+
+func (s *site) broadcast(messages int) {
+	s.repeat(messages, func(int) {
+		s.send("cmd.all.news")
+		if s.random.IntN(10) == 0 {
+			s.send(fmt.Sprint("cmd.one.", s.random.IntN(s.devices)))
+		}
+	})
+}
+
+func (s *site) broadcastBeyondTheLimit() {
+	s.leaveWithOwnLists(oneOf(s.random, true, false))
+	s.broadcast(1000)
+	s.restart()
+	s.broadcast(100)
+	expect(s.t, "the fleet has reached the limit", len(s.registry().Counts()) > s.devices/2, true)
+	s.join("7")
+	s.commit()
+	expect(s.t, "a device keeps most of its share", s.fetch("7") > 600, true)
+}
+
+func (s *site) commandEachDevice() {
+	s.leaveWithOwnLists(true)
+	s.broadcast(1)
+	s.repeat(2*s.devices, func(i int) { s.send(fmt.Sprint("cmd.one.", i%2)) })
+	s.restart()
+	s.join("1")
+	s.commit()
+	expect(s.t, "a device gets its commands", s.fetch("1") > s.devices, true)
+}
