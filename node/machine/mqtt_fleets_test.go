@@ -15,6 +15,7 @@ var fleets = []struct {
 }{
 	{"broadcasts at level 9", feature.SharedQueues, (*site).broadcastBeyondTheLimit},
 	{"commands for single devices", feature.SharedQueues, (*site).commandEachDevice},
+	{"retained topics at level 9", feature.SharedQueues, (*site).queueRetainedTopics},
 }
 
 // leaveWithOwnLists makes absent devices that can share no list, because of their rights or their overlapping filters.
@@ -58,4 +59,21 @@ func (s *site) commandEachDevice() {
 	s.join("1")
 	s.commit()
 	expect(s.t, "a device gets its commands", s.fetch("1") > s.devices, true)
+}
+
+func (s *site) retainTopics(topics int) {
+	s.repeat(topics, func(i int) {
+		s.devicePublish(mqttlog.Command{Flags: mqttlog.Retain, QoS: 1}, fmt.Sprintf("state.%d.%d", i, i%(s.devices/2)), "x", 0)
+	})
+}
+
+// queueRetainedTopics writes a log as release 0.9 may have left it.
+func (s *site) queueRetainedTopics() {
+	s.retainTopics(20 * s.devices)
+	for i := range 60 {
+		from := s.join(fmt.Sprint(i))
+		s.subscribeWith(from, "state.>", "")
+		s.crash(from)
+		s.commit()
+	}
 }

@@ -111,6 +111,7 @@ type queue struct {
 	waiting []Delivery
 	// parked is like waiting, for the messages that the user of the present connection may not read.
 	parked       []Delivery
+	popped       int    // from these two since their last copy; not part of the state
 	count, bytes uint64 // of the deliveries that have their message
 	losses       []Loss
 
@@ -265,7 +266,7 @@ func (q *queue) withoutGone(list []Delivery) []Delivery {
 // skipGone drops the first waiting deliveries if their messages are gone, and reports whether one is left.
 func (q *queue) skipGone() bool {
 	for len(q.waiting) > 0 && !q.waiting[0].HasMessage() {
-		q.waiting = dropFirst(q.waiting)
+		q.dropOldest(&q.waiting)
 	}
 	return len(q.waiting) > 0
 }
@@ -277,8 +278,24 @@ func (q *queue) pop() Delivery {
 	}
 	d := q.waiting[0]
 	d.order = 0
-	q.waiting = dropFirst(q.waiting)
+	q.dropOldest(&q.waiting)
 	return d
+}
+
+// dropOldest shortens waiting or parked. The rest of a list pins its whole array, although the dropped part counts as free.
+// So the rest is copied once a third is dropped.
+func (q *queue) dropOldest(list *[]Delivery) {
+	const slack = 16
+	*list = dropFirst(*list)
+	if len(*list) == 0 {
+		return
+	}
+	q.popped++
+	if q.popped > (len(q.waiting)+len(q.parked))/2+slack {
+		q.waiting = slices.Clone(q.waiting)
+		q.parked = slices.Clone(q.parked)
+		q.popped = 0
+	}
 }
 
 func dropFirst(list []Delivery) []Delivery {
@@ -316,7 +333,7 @@ func (q *queue) clearDeliveries() {
 func (q *queue) shrink(count, bytes uint64) {
 	q.revokeCredit()
 	isOver := func() bool { return q.Messages() > count || q.bytes > bytes }
-	for ; isOver() && len(q.parked) > 0; q.parked = dropFirst(q.parked) {
+	for ; isOver() && len(q.parked) > 0; q.dropOldest(&q.parked) {
 		if q.parked[0].HasMessage() {
 			q.letGo(&q.parked[0])
 			q.countLoss(mqttlog.FullQueue)
