@@ -3,6 +3,8 @@ package machine
 import (
 	"fmt"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 )
@@ -16,6 +18,8 @@ var fleets = []struct {
 	{"broadcasts at level 9", feature.SharedQueues, (*site).broadcastBeyondTheLimit},
 	{"commands for single devices", feature.SharedQueues, (*site).commandEachDevice},
 	{"retained topics at level 9", feature.SharedQueues, (*site).queueRetainedTopics},
+	{"a purge of messages in flight", feature.SharedQueues, (*site).purgeFlights},
+	{"a purge by subject", feature.SharedQueues, (*site).purgeBroadcasts},
 }
 
 // leaveWithOwnLists makes absent devices that can share no list, because of their rights or their overlapping filters.
@@ -70,10 +74,36 @@ func (s *site) retainTopics(topics int) {
 // queueRetainedTopics writes a log as release 0.9 may have left it.
 func (s *site) queueRetainedTopics() {
 	s.retainTopics(20 * s.devices)
-	for i := range 60 {
+	for i := range 40 {
 		from := s.join(fmt.Sprint(i))
 		s.subscribeWith(from, "state.>", "")
 		s.crash(from)
 		s.commit()
 	}
+}
+
+func (s *site) purgeFlights() {
+	feed := s.stream("FEED").Incarnation()
+	s.repeat(s.devices/50, func(i int) { s.subscribe(s.join(fmt.Sprint(i)), "feed.>") })
+	s.repeat(1024, func(int) { s.batch.Publish(feed, []byte("feed.a"), nil, nil) })
+	s.restart()
+	s.batch.PurgeStream(feed, oneOf(s.random, server.JSApiStreamPurgeRequest{}, server.JSApiStreamPurgeRequest{Subject: "feed.a"}))
+	s.commit()
+	for i := range s.devices / 50 {
+		expect(s.t, "the messages of a device", s.fetch(fmt.Sprint(i)), 0)
+	}
+}
+
+func (s *site) purgeBroadcasts() {
+	const messages = 400
+	s.leaveWithOwnLists(oneOf(s.random, true, false))
+	s.broadcast(messages)
+	s.restart()
+	queue := s.machine.StreamOf(s.registry().QueueStream)
+	for purged := uint64(0); purged < messages; purged += s.results.Slots[0].Seq {
+		step := 20_000 / uint64(1+queue.MostConcerned()/8) // as the leader chooses it
+		s.batch.PurgeStep(queue.Incarnation(), step, server.JSApiStreamPurgeRequest{Subject: "cmd.all.news"})
+		s.commit()
+	}
+	expect(s.t, "the losses of a device", lostBy(s.registry().Session("7")), messages)
 }

@@ -191,6 +191,8 @@ func (s *Stream) Pending(from uint64, filters ...string) uint64 {
 	return s.messages.CountFrom(from, s.messages.Subjects().Matching(filters))
 }
 
-// MostConcerned returns an upper bound for the number of consumers that one message concerns. Members
-// may return different bounds.
-func (s *Stream) MostConcerned() int { return s.consumers.mostConcerned() }
+// MostConcerned returns an upper bound for the number of consumers that one message concerns, plus the
+// lists of MQTT sessions that its removal has to search. Members may return different bounds.
+func (s *Stream) MostConcerned() int {
+	return s.consumers.mostConcerned() + s.machine.mqtt.RemovalCost(s.incarnation)
+}

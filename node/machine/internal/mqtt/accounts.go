@@ -121,8 +121,8 @@ func (all *Accounts) Cleared(account string, stream command.Incarnation, cause l
 	}
 	all.unlistAll(stream, lossOf(r, stream, cause))
 	if of := all.held[stream]; of != nil {
-		for _, m := range of.bySeq {
-			all.lose(m, lossOf(r, stream, cause))
+		for _, seq := range slices.Sorted(maps.Keys(of.bySeq)) { // see findInWindow
+			all.lose(of.bySeq[seq], lossOf(r, stream, cause))
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"sort"
 
 	"holdfast/internal/heap"
-	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/topictree"
 	"holdfast/node/machine/internal/command"
 )
@@ -44,7 +43,7 @@ type list struct {
 	spans     []*span
 	followers heap.Heap[*follower] // the open spans
 	added     tally                // only its differences count
-	gone      []goneEntry          // see Accounts.Settle
+	gone      []goneEntries        // see Accounts.Settle
 	takes     bool                 // the message being published
 }
 
@@ -378,10 +377,4 @@ func (all *Accounts) subjectAt(at Place) string {
 	messages := all.streams.Messages(at.Stream)
 	id, _ := messages.Index().SubjectOf(at.Seq)
 	return messages.Subjects().Name(id)
-}
-
-// goneEntry is an entry whose message has left its stream.
-type goneEntry struct {
-	order, bytes uint64
-	cause        mqttlog.Cause // 0 if that is no loss
 }

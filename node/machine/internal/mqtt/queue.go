@@ -106,7 +106,8 @@ type queue struct {
 	session  *Session // one of these two is nil
 	group    *Group
 
-	window []Delivery // by number; a group has none
+	window    []Delivery // by number; a group has none
+	lastFound int        // see findInWindow; not part of the state
 	// waiting may have deliveries whose message is gone. They count nowhere, and a checkpoint lacks them.
 	waiting []Delivery
 	// parked is like waiting, for the messages that the user of the present connection may not read.
@@ -242,7 +243,7 @@ func (all *Accounts) lose(m *message, cause mqttlog.Cause) {
 			continue
 		}
 		q.subtract(m)
-		at := slices.IndexFunc(q.window, func(d Delivery) bool { return d.message == m && int(d.slot) == slot })
+		at := q.findInWindow(m, int32(slot))
 		switch {
 		case at >= 0 && (q.session.Connected || !q.IsBridge()): // an outage must not hide the losses of a bridge
 			q.window[at].lostBy = cause
@@ -252,6 +253,25 @@ func (all *Accounts) lose(m *message, cause mqttlog.Cause) {
 		q.waiting = q.withoutGone(q.waiting)
 		q.parked = q.withoutGone(q.parked)
 	}
+}
+
+// findInWindow returns the index of a delivery, or -1. It begins at its last result, because streams mostly remove their messages
+// in the order of the window.
+func (q *queue) findInWindow(m *message, slot int32) int {
+	at := q.lastFound
+	for looked := range len(q.window) {
+		if at >= len(q.window) {
+			at = 0
+		}
+		if d := &q.window[at]; d.message == m && d.slot == slot {
+			q.registry.all.steps += looked
+			q.lastFound = at
+			return at
+		}
+		at++
+	}
+	q.registry.all.steps += len(q.window)
+	return -1
 }
 
 // withoutGone drops the deliveries that lack their messages from a list, once they are most of it.
