@@ -73,12 +73,19 @@ func (s *session) mqttLimitsWith(settings broker.Settings, account int) mqttlog.
 	if served.Allowed != nil && served.Allowed.MaxStore > 0 {
 		sizes.Allowed = served.Allowed.MaxStore
 	}
-	registry := s.machine.Account(served.Name).MQTT()
+	state := s.machine.Account(served.Name)
+	registry := state.MQTT()
 	if s.machine.Level() < feature.SharedQueues {
 		return settings.LimitsOf(registry, sizes)
 	}
 	sizes.UsedMemory = s.machine.Memory() + s.queue.ReaderMemory()
-	return settings.SharedLimitsOf(registry, sizes)
+	return settings.For(state).SharedLimitsOf(registry, sizes)
+}
+
+// mqttCeilings returns the limits of an account that a change of the settings lowers.
+func (s *session) mqttCeilings(old, next broker.Settings, account string) mqttlog.Limits {
+	state := s.machine.Account(account)
+	return next.For(state).Lowered(old.For(state))
 }
 
 // SetMQTTSettings changes the limits of the MQTT queues. They apply while this member leads.
@@ -86,11 +93,11 @@ func (m *Member) SetMQTTSettings(settings broker.Settings) {
 	if m.options.MQTT == nil || settings == m.options.MQTT.Settings {
 		return
 	}
-	ceilings := settings.Lowered(m.options.MQTT.Settings)
+	old := m.options.MQTT.Settings
 	m.options.MQTT.Settings = settings
 	if m.session.Running() {
-		for _, b := range m.session.brokers.byAccount {
-			b.SettingsChanged(ceilings)
+		for account, b := range m.session.brokers.byAccount {
+			b.SettingsChanged(m.session.mqttCeilings(old, settings, account))
 		}
 	}
 }
@@ -101,9 +108,9 @@ func (m *Member) QueuedAtRisk(settings broker.Settings) (messages uint64) {
 	if m.options.MQTT == nil || !s.Running() || settings == m.options.MQTT.Settings {
 		return 0
 	}
-	ceilings := settings.Lowered(m.options.MQTT.Settings)
 	for _, registry := range s.machine.MQTTRegistries() {
 		if index := m.options.servedIndex(registry.Account); index >= 0 {
+			ceilings := s.mqttCeilings(m.options.MQTT.Settings, settings, registry.Account)
 			messages += registry.AtRisk(s.mqttLimitsWith(settings, index).Least(ceilings))
 		}
 	}

@@ -34,6 +34,8 @@ var addedNames = map[string]string{
 	"holdfast/node/member: (*_holdfast_node_internal_serving_mosquittoimport_Plan).CheckUnused": "the import of Mosquitto's data has its own package",
 
 	"holdfast/node/member: DeviceInput.WildHosts": "the MQTT port passes it to the broker",
+
+	"holdfast/node/member: _holdfast_node_internal_serving_broker_Settings.For": "the member gives each account its default limits",
 }
 
 func TestAddedNamesHaveReasons(t *testing.T) {

@@ -32,6 +32,7 @@ const (
 // The largest limits that a cluster chooses by itself.
 const (
 	defaultSessionMessages = 100_000
+	fedSessionMessages     = 1_000_000_000 // in effect none, because the memory ends first
 	defaultMessages        = 1_000_000
 	defaultBytes           = 1 << 30
 )
@@ -41,6 +42,24 @@ type Settings struct {
 	SessionMessages uint64 // in the queue of one session
 	QueueBytes      uint64 // of all queues of an account
 	AbsenceSeconds  uint32 // after which any session expires
+
+	isFed bool // see For
+}
+
+// For returns the settings with the defaults of an account. After an outage, a source feeds its whole backlog faster than
+// any subscriber reads. So such an account has no default limit on the messages of a queue. To slow the source instead would
+// let one stuck subscriber stop the stream.
+func (s Settings) For(account *machine.Account) Settings {
+	s.isFed = len(account.FedSubjects()) > 0
+	return s
+}
+
+// sessionMessages returns the limit of one queue with feature.SharedQueues.
+func (s Settings) sessionMessages() uint64 {
+	if s.isFed {
+		return cmp.Or(s.SessionMessages, fedSessionMessages)
+	}
+	return cmp.Or(s.SessionMessages, defaultSessionMessages)
 }
 
 // LimitsWithin returns the limits of an account whose cluster has a store and a memory budget of these sizes in bytes.
@@ -78,7 +97,7 @@ func (s Settings) SharedLimitsOf(r *machine.MQTTRegistry, sizes Sizes) mqttlog.L
 	within := s.LimitsWithin(store, sizes.Memory)
 	bearable := highestSettings.LimitsWithin(store, sizes.Memory).Bytes
 	limits := mqttlog.Limits{
-		Messages: within.Messages, SessionMessages: cmp.Or(s.SessionMessages, defaultSessionMessages),
+		Messages: within.Messages, SessionMessages: s.sessionMessages(),
 		GrantedBytes: cmp.Or(s.QueueBytes, within.Bytes), Memory: queueMemory(r, sizes), AbsenceSeconds: s.AbsenceSeconds,
 	}
 	if r != nil {
@@ -158,7 +177,7 @@ func (s Settings) Lowered(old Settings) (ceilings mqttlog.Limits) {
 	return mqttlog.Limits{
 		Messages:        ifLower(next.Messages, before.Messages),
 		Bytes:           ifLower(next.Bytes, before.Bytes),
-		SessionMessages: ifLower(next.SessionMessages, before.SessionMessages),
+		SessionMessages: ifLower(s.sessionMessages(), old.sessionMessages()),
 		SessionBytes:    ifLower(next.SessionBytes, before.SessionBytes),
 	}
 }

@@ -132,3 +132,24 @@ func TestAReloadImposesOnlyTheSettingThatItLowers(t *testing.T) {
 	reload(Settings{SessionMessages: 4, QueueBytes: 4 << 20})
 	expect(t, "the queue after a lower setting", r.queued(), 4)
 }
+
+func TestAnAccountThatASourceFeedsHasNoDefaultLimitOnAQueue(t *testing.T) {
+	r := newBacklogRig(t)
+	account := r.broker.account
+	r.broker.Limits = func() mqttlog.Limits { return r.settings.For(account).SharedLimitsOf(r.broker.registry(), r.sizes) }
+	logged := func() mqttlog.Limits {
+		r.pass(2 * time.Second)
+		return r.broker.registry().Limits
+	}
+	want := logged()
+	expect(t, "the default", want.SessionMessages, defaultSessionMessages)
+
+	r.createStream(server.StreamConfig{Name: "ALL", Sources: []*server.StreamSource{{Name: "FAR"}}, Metadata: map[string]string{mqttlog.FeedKey: "a"}})
+	expect(t, "the limit with a source", logged().SessionMessages, fedSessionMessages)
+	expect(t, "the limit on bytes", logged().Bytes, want.Bytes)
+
+	r.settings.SessionMessages = 2 * defaultSessionMessages
+	expect(t, "the operator's limit", logged().SessionMessages, r.settings.SessionMessages)
+	ceilings := Settings{}.For(account).Lowered(r.settings.For(account))
+	expect(t, "the ceiling when the operator removes it", ceilings.SessionMessages, math.MaxUint64)
+}
