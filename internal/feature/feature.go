@@ -102,6 +102,8 @@ const (
 	LiveCopies     = 10 // command: the log has the reply subject of a stored request, and a copy in RAM takes back an MQTT loss
 	HostOffers     = 10 // frame: a member offers the others an MQTT message that none of its devices may read
 	RoutedWills    = 10 // frame: the leader reports which wills have reached all NATS servers
+
+	RepeatedLists = 10 // command: the MQTT lists of one pattern are judged together, and count in the work of a removal
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -174,6 +176,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a message that a connected MQTT client has got no longer counts as lost when its stream has displaced it",
 		"a device at another node that may not read a message neither swallows it for a shared subscription nor poses as a responder",
 		"NATS subscribers get the will of a device before the messages of its next connection",
+		"absent MQTT sessions with different rights or overlapping filters lose their broadcasts before another loses its backlog",
 	},
 }
 

@@ -108,7 +108,7 @@ func (s *Stream) drop(drops []Drop) (next uint64, err *server.ApiError) {
 
 // removeExpired is remove for a message whose time is over. A bucket that follows deletes reports the end of a key,
 // because the origin's marker may expire before the mirror can copy it.
-func (s *Stream) removeExpired(seq uint64, cause losscause.Cause) (wanted int) {
+func (s *Stream) removeExpired(seq uint64, cause losscause.Cause) (work int) {
 	if s.FollowsDeletes() && strings.HasPrefix(s.config.Name, "KV_") && s.machine.Level() >= feature.ExpiryNotices {
 		r, _ := s.messages.Index().Get(seq)
 		if subjects := s.messages.Subjects(); subjects.Count(r.Subject) == 1 {

@@ -2,11 +2,13 @@ package machine
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/protocol"
 )
 
 // fleets are the other clients of TestAFleetDoesNotHarmABystander.
@@ -20,6 +22,8 @@ var fleets = []struct {
 	{"retained topics at level 9", feature.SharedQueues, (*site).queueRetainedTopics},
 	{"a purge of messages in flight", feature.SharedQueues, (*site).purgeFlights},
 	{"a purge by subject", feature.SharedQueues, (*site).purgeBroadcasts},
+	{"broadcasts", protocol.MaxLevel, (*site).broadcastBeyondTheLimit},
+	{"broadcasts that expire", protocol.MaxLevel, (*site).expireBroadcasts},
 }
 
 // leaveWithOwnLists makes absent devices that can share no list, because of their rights or their overlapping filters.
@@ -106,4 +110,14 @@ func (s *site) purgeBroadcasts() {
 		s.commit()
 	}
 	expect(s.t, "the losses of a device", lostBy(s.registry().Session("7")), messages)
+}
+
+func (s *site) expireBroadcasts() {
+	s.leaveWithOwnLists(oneOf(s.random, true, false))
+	s.repeat(400, func(int) { s.devicePublish(mqttlog.Command{QoS: 1}, "cmd.all.news", "x", 5) })
+	s.pass(time.Minute)
+	s.commit()
+	s.restart()
+	s.catchUp()
+	expect(s.t, "the messages of a device", s.registry().Session("7").Messages(), 0)
 }

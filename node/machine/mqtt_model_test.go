@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/mqtt"
+	"holdfast/protocol"
 )
 
 // mqttModel applies random commands. It follows the queues of the clients that share no subscription, and the retained messages.
@@ -83,6 +84,10 @@ func TestMQTTSessionsAgainstAModel(t *testing.T) {
 			for step := range 400 {
 				if step == finalizeAt {
 					m.finalize()
+				}
+				if step == finalizeAt+50 && m.limits.AreShared() && seed%4 > 0 {
+					m.batch.Bytes()[0] = protocol.MaxLevel
+					m.commit()
 				}
 				m.step()
 			}

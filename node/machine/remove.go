@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/losscause"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/consumerloss"
@@ -17,8 +18,8 @@ import (
 )
 
 // remove removes a live message, and tells the consumers. It returns the number of consumers that
-// want messages of its subject.
-func (s *Stream) remove(seq uint64, cause losscause.Cause) (wanted int) {
+// want messages of its subject. From feature.RepeatedLists on, it adds the cost of the MQTT lists.
+func (s *Stream) remove(seq uint64, cause losscause.Cause) (work int) {
 	r, claimed := consumerloss.Removal{Seq: seq, Cause: cause}, false
 	registry := s.countingRegistry()
 	mayBeSchedule := s.schedules.Len() > 0 && s.machine.KnowsSenders()
@@ -29,6 +30,9 @@ func (s *Stream) remove(seq uint64, cause losscause.Cause) (wanted int) {
 	id, subject, released := s.messages.Remove(seq)
 	if registry != nil {
 		s.machine.channelRemovals.Add(registry, s.incarnation, subject, r)
+	}
+	if hasMQTT && s.machine.Level() >= feature.RepeatedLists {
+		work = s.machine.mqtt.RemovalCost(s.incarnation)
 	}
 	if hasMQTT {
 		s.machine.mqtt.Removed(s.account.name, mqtt.Place{Stream: s.incarnation, Seq: seq}, subject, r.Cause)
@@ -42,7 +46,7 @@ func (s *Stream) remove(seq uint64, cause losscause.Cause) (wanted int) {
 	firstEvent := len(s.machine.out.Events)
 	for c := range s.consumers.concerned(subject) {
 		if c.position.Wants(id) {
-			wanted++
+			work++
 			claimed = claimed || c.accountsFor(r, isLetter)
 			if isLetter {
 				c.endNewcomer() // the loss of a letter always counts
@@ -60,7 +64,7 @@ func (s *Stream) remove(seq uint64, cause losscause.Cause) (wanted int) {
 	if s.cursors != nil {
 		s.cursors.removed(seq, id, subject, released)
 	}
-	return wanted
+	return work
 }
 
 // clear removes all messages at once, and raises the next sequence to at least next. The caller must

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 )
 
@@ -123,6 +124,8 @@ func (r *Registry) free(limit uint64, of func(space) uint64) {
 		return
 	}
 	queues := r.queues()
+	// A repeated entry takes memory, but no bytes of the queue stream.
+	judgesRepeats := r.all.Level() >= feature.RepeatedLists && of(space{memory: entryMemory}) > 0
 	for of(r.used()) > reduced(limit) {
 		queues = slices.DeleteFunc(queues, func(q *queue) bool { return of(q.backlog()) == 0 })
 		if len(queues) == 0 {
@@ -136,6 +139,12 @@ func (r *Registry) free(limit uint64, of func(space) uint64) {
 		var largest uint64
 		for _, q := range losers {
 			largest = max(largest, of(q.backlog()))
+		}
+		if judgesRepeats {
+			if most := mostRepeated(losers, limit/uint64(len(queues)), largest); most != nil {
+				most.shorten()
+				continue
+			}
 		}
 		for _, q := range losers {
 			if of(q.backlog()) > reduced(largest) {
