@@ -104,6 +104,7 @@ const (
 	RoutedWills    = 10 // frame: the leader reports which wills have reached all NATS servers
 
 	RepeatedLists = 10 // command: the MQTT lists of one pattern are judged together, and count in the work of a removal
+	QueueSweeps   = 10 // command: the messages of a long MQTT queue that ends are removed in steps; checkpoint values get version 12
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.

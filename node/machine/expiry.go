@@ -58,13 +58,13 @@ func (s *Stream) setDue(kind expiryKind, due int64) {
 }
 
 // NextExpiry returns the timestamp from which an entry, even a tick, expires messages or message IDs,
-// or continues a cleanup (cleanup.go). It returns 0 if there is nothing to wait for. One entry does a
-// bounded amount of work, so more ticks are due while the result stays in the past.
+// or continues a cleanup (cleanup.go) or the work of MQTT. It returns 0 if there is nothing to wait
+// for. One entry does a bounded amount of work, so more ticks are due while the result stays in the past.
 func (m *Machine) NextExpiry() int64 {
 	for len(m.backlog) > 0 && (m.backlog[0].deleted || !m.backlog[0].needsCleanup()) {
 		m.backlog = m.backlog[1:]
 	}
-	if len(m.backlog) > 0 {
+	if len(m.backlog) > 0 || m.mqtt.HasWork() {
 		return 1 // long overdue
 	}
 	for len(m.expiry) > 0 {

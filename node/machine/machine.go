@@ -166,6 +166,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	m.budget.Reset()
 	m.cleanUp()
 	m.expire()
+	m.mqtt.Continue()
 
 	r := protocol.Reader{Rest: data[command.HeaderSize:]}
 	for len(r.Rest) > 0 {

@@ -6,15 +6,15 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/protocol"
 )
 
 // newBacklogWorld has the limits of a node with 512 MiB, and blocks of the real size.
 func newBacklogWorld(b *testing.B, sessionMessages uint64) *mqttWorld {
 	w := &mqttWorld{world: newWorld(b)}
 	w.machine = New(Options{})
-	w.reachLevel(feature.SharedQueues)
+	w.reachLevel(protocol.MaxLevel)
 	w.open(sharedLimits(sessionMessages, 1<<30, 80<<20))
 	w.apply()
 	return w

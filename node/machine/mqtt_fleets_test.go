@@ -24,6 +24,7 @@ var fleets = []struct {
 	{"a purge by subject", feature.SharedQueues, (*site).purgeBroadcasts},
 	{"broadcasts", protocol.MaxLevel, (*site).broadcastBeyondTheLimit},
 	{"broadcasts that expire", protocol.MaxLevel, (*site).expireBroadcasts},
+	{"a long backlog that ends", protocol.MaxLevel, (*site).endLongBacklog},
 }
 
 // leaveWithOwnLists makes absent devices that can share no list, because of their rights or their overlapping filters.
@@ -120,4 +121,16 @@ func (s *site) expireBroadcasts() {
 	s.restart()
 	s.catchUp()
 	expect(s.t, "the messages of a device", s.registry().Session("7").Messages(), 0)
+}
+
+func (s *site) endLongBacklog() {
+	s.absent("laptop", "log")
+	s.repeat(200*s.devices, func(int) { s.send("log") })
+	// The queues are full, so the messages that nobody needs any more must make way for the next ones.
+	s.limits.Bytes = s.registry().QueuedBytes()
+	s.open(s.limits)
+	s.batch.MQTT(&mqttlog.Command{Kind: mqttlog.EndSession, ClientID: "laptop"})
+	s.send("panel")
+	s.commit()
+	expect(s.t, "the messages of the connected device", s.fetch("panel"), 1)
 }

@@ -48,6 +48,9 @@ type Accounts struct {
 	unsettled     []*list     // have entries that are gone
 	unneeded      Place       // the last message that was removed because nothing referred to it
 
+	cleared       uint64 // the messages of this entry that count against sweepMessages
+	mayHaveSweeps bool
+
 	// steps counts the turns of the loops that grow with a fleet, so that tests can bound the work of an entry without a clock.
 	// It differs between members, so nothing may depend on it.
 	steps int
@@ -72,6 +75,14 @@ func (all *Accounts) At(index uint64, now int64, events *[]Event) {
 	all.now = now
 	all.events = events
 }
+
+// Continue begins an entry, with a bounded part of the work that earlier entries have left.
+func (all *Accounts) Continue() {
+	all.continueSweeps()
+}
+
+// HasWork reports whether Continue has something to do.
+func (all *Accounts) HasWork() bool { return all.hasSweeps() }
 
 // Of returns the Registry of an account, or nil if no device has ever connected to it.
 func (all *Accounts) Of(account string) *Registry { return all.byName[account] }

@@ -54,6 +54,8 @@ import (
 // An account changes to this form when the leader first writes the three limits to the log. Its deliveries stay as they are.
 // After a crash before the next checkpoint, the member repeats that change from the log.
 //
+// From level 10 on, an account ends with the two sequences of its sweep while that is due.
+//
 // The value of a bridge's session also has its remote ID, its routes, what it knows of the far session, and the restore after
 // which it was resumed. A dead letter is a delivery in its window, with the reason code. internal/mqtt/mqttlog/bridge.go encodes
 // a bridge's commands.
@@ -73,6 +75,9 @@ func (r *Registry) encode() []byte {
 	}
 	if r.shares() {
 		dst = appendNumbers(r.Limits.AppendShared(dst), r.nextOrder, r.lastID)
+	}
+	if r.sweep.isDue() {
+		dst = appendNumbers(dst, r.sweep.next, r.sweep.end)
 	}
 	return dst
 }
@@ -102,6 +107,10 @@ func (all *Accounts) restoreRegistry(serial uint64, in *protocol.Reader) *Regist
 		r.nextOrder = in.Uvarint()
 		r.lastID = in.Uvarint()
 		r.restoredLists = map[uint64]*list{}
+	}
+	if len(in.Rest) > 0 {
+		r.sweep = sweep{next: in.Uvarint(), end: in.Uvarint()}
+		all.mayHaveSweeps = true
 	}
 	r.restoreRetained()
 	return r

@@ -190,7 +190,11 @@ func (l *list) release(from, to uint64) (released tally) {
 			} else if b.track.stream == r.QueueStream {
 				b.bytes -= b.entries[i].bytes()
 				b.track.of.counts.add(b.seqAt(i), -1)
-				unlisted = append(unlisted, b.seqAt(i))
+				if r.leavesToSweep {
+					r.sweep.include(b.seqAt(i))
+				} else {
+					unlisted = append(unlisted, b.seqAt(i))
+				}
 			}
 		}
 		b.fewest = 1 - b.common

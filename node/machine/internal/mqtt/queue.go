@@ -333,7 +333,7 @@ func dropFirst(list []Delivery) []Delivery {
 // clear discards all messages.
 func (q *queue) clear() {
 	q.registry.all.Settle()
-	q.advanceSpans(openEnd)
+	q.clearSpans()
 	q.clearDeliveries()
 }
 

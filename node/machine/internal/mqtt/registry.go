@@ -43,6 +43,9 @@ type Registry struct {
 	lastID        uint64           // see takeID
 	restoredLists map[uint64]*list // during a restore
 
+	sweep         sweep
+	leavesToSweep bool // during clearSpans
+
 	retainedMemory, listMemory, sessionMemory, subscriptionMemory int64
 
 	// Reused by each publish.

@@ -120,6 +120,9 @@ func (r *Registry) enforceTotals() {
 // limit. Beyond that they rank like the absent ones, or one stalled client would empty the queue of every sleeping device.
 func (r *Registry) free(limit uint64, of func(space) uint64) {
 	r.all.Settle()
+	for r.sweep.isDue() && of(r.used()) > limit { // no queue must lose a message to one that nobody needs
+		r.sweepStep()
+	}
 	if of(r.used()) <= limit {
 		return
 	}
