@@ -64,6 +64,25 @@ type Retained struct {
 	QoS byte
 }
 
+// RetainedCursor passes over the retained messages that a subscription gets, the oldest first. Its size does not grow with their
+// number. A message that is replaced meanwhile lies beyond End, so the subscription gets it as a live one. The zero value is done.
+type RetainedCursor struct {
+	Pattern        string
+	Rights         Rights
+	MinQoS, MaxQoS byte // of the publish
+
+	Stream    uint64   // the incarnation of the stream of retained messages
+	Next, End uint64   // the sequences that are still to be searched; End is not among them
+	Scans     bool     // reading the stream is cheaper than searching the tree of topics
+	Found     []uint64 // the next sequences; their messages may be gone
+}
+
+// Left returns an upper bound of the remaining messages.
+func (c *RetainedCursor) Left() uint64 { return uint64(len(c.Found)) + c.End - c.Next }
+
+// Pop passes the first message that was found.
+func (c *RetainedCursor) Pop() { c.Found = c.Found[1:] }
+
 // MaxRetained returns the bounds of an account's retained messages. They follow from those of its queues.
 func MaxRetained(limits Limits) (topics, bytes uint64) { return limits.Messages / 2, limits.Bytes }
 

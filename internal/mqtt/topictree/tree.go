@@ -7,7 +7,10 @@
 // A tree holds either patterns, and is searched with Match, or subjects, and is searched with Covered.
 package topictree
 
-import "strings"
+import (
+	"math"
+	"strings"
+)
 
 const (
 	anyToken = "*"
@@ -55,15 +58,6 @@ func (n *node[T]) removeChild(token string) {
 	delete(n.children, token)
 	if len(n.children) == 0 {
 		n.children = nil
-	}
-}
-
-func (n *node[T]) eachChild(visit func(*node[T])) {
-	if n.only != nil {
-		visit(n.only)
-	}
-	for _, child := range n.children {
-		visit(child)
 	}
 }
 
@@ -169,9 +163,19 @@ func (n *node[T]) appendValue(dst []*T) []*T {
 }
 
 // Covered calls visit with the value of each subject that a pattern matches, in no particular order.
-func (t *Tree[T]) Covered(pattern string, visit func(*T)) { t.root.covered(pattern, true, visit) }
+func (t *Tree[T]) Covered(pattern string, visit func(*T)) {
+	t.CoveredWithin(pattern, math.MaxInt, visit)
+}
 
-func (n *node[T]) covered(pattern string, isRoot bool, visit func(*T)) {
+// CoveredWithin is Covered, but gives up after a number of nodes. Its results depend only on the keys. The values that an
+// incomplete search visits do not.
+func (t *Tree[T]) CoveredWithin(pattern string, maxNodes int, visit func(*T)) (nodes int, isComplete bool) {
+	left := maxNodes
+	t.root.covered(pattern, true, &left, visit)
+	return maxNodes - max(left, 0), left >= 0
+}
+
+func (n *node[T]) covered(pattern string, isRoot bool, left *int, visit func(*T)) {
 	token, rest, more := strings.Cut(pattern, ".")
 	if token == anyTail {
 		rest = anyTail
@@ -181,9 +185,10 @@ func (n *node[T]) covered(pattern string, isRoot bool, visit func(*T)) {
 		}
 	}
 	descend := func(child *node[T]) {
+		*left--
 		switch {
 		case more:
-			child.covered(rest, false, visit)
+			child.covered(rest, false, left, visit)
 		case child.hasValue:
 			visit(&child.value)
 		}
@@ -194,9 +199,28 @@ func (n *node[T]) covered(pattern string, isRoot bool, visit func(*T)) {
 		}
 		return
 	}
-	n.eachChild(func(child *node[T]) {
+	n.whileChildren(func(child *node[T]) bool {
 		if !isRoot || !strings.HasPrefix(child.token, "$") {
 			descend(child)
 		}
+		return *left >= 0
 	})
+}
+
+// Matches reports whether Covered would find a subject.
+func Matches(pattern, subject string) bool {
+	for isRoot := true; ; isRoot = false {
+		wanted, patternRest, patternGoesOn := strings.Cut(pattern, ".")
+		token, subjectRest, subjectGoesOn := strings.Cut(subject, ".")
+		isWild := wanted == anyToken || wanted == anyTail
+		switch {
+		case isWild && isRoot && strings.HasPrefix(token, "$"), !isWild && wanted != token:
+			return false
+		case wanted == anyTail:
+			return true
+		case !patternGoesOn || !subjectGoesOn:
+			return patternGoesOn == subjectGoesOn || patternRest == anyTail
+		}
+		pattern, subject = patternRest, subjectRest
+	}
 }

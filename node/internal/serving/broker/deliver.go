@@ -14,6 +14,8 @@ const (
 	// sliceBytes and sliceMessages are the most that one connection gets before the others have their turn.
 	sliceBytes    = 64 << 10
 	sliceMessages = 2048
+	// sliceSearch is the same for the steps of its search for retained messages.
+	sliceSearch = 4096
 	// outgoingBytes is about the RAM of a place in a connection's queue.
 	outgoingBytes = 104
 )
@@ -162,6 +164,7 @@ func (h *host) dropLive(c *conn) {
 
 // deliver encodes the next messages of a connection. It reports whether it has stopped only to let others have their turn.
 func (h *host) deliver(c *conn) (hasMore bool) {
+	h.searchBudget = sliceSearch
 	if c.state != open || c.outbound.full {
 		return false
 	}
@@ -172,7 +175,7 @@ func (h *host) deliver(c *conn) (hasMore bool) {
 	h.releaseCommitted(c)
 	c.lowerFence()
 	for range sliceMessages {
-		if len(c.out) >= sliceBytes {
+		if len(c.out) >= sliceBytes || h.searchBudget <= 0 {
 			break
 		}
 		hasDelivered := h.deliverFromQueue(c) || h.deliverCopy(c) || h.deliverFromWindow(c)

@@ -11,10 +11,12 @@ import (
 	"holdfast/node/machine"
 )
 
-// One call of pump writes to at most so many sockets, or so many bytes. The rest waits for the next turn of the loop.
+// One call of pump writes to at most so many sockets, or so many bytes. It takes at most so many steps in search of retained
+// messages. The rest waits for the next turn of the loop.
 const (
 	maxPumpConnections = 512
 	maxPumpBytes       = 4 << 20
+	maxPumpSearch      = 32 * sliceSearch
 )
 
 // host serves the connections of this member.
@@ -52,6 +54,8 @@ type host struct {
 	logQuota    logQuota
 	liveBytes   int    // in the queues of all connections
 	leaderAt    uint64 // the last tick at which this member knew a leader
+
+	searchBudget int // what is left of sliceSearch for the connection that has its turn
 
 	unstoredBirths map[string]*conn // by subject
 
@@ -252,9 +256,10 @@ func (h *host) pump() {
 	}
 	h.outbox.forward()
 	h.actOnResponses()
-	done, bytes := 0, 0
-	for count := min(len(h.dirty), maxPumpConnections); done < count && bytes < maxPumpBytes; done++ {
+	done, bytes, searched := 0, 0, 0
+	for count := min(len(h.dirty), maxPumpConnections); done < count && bytes < maxPumpBytes && searched < maxPumpSearch; done++ {
 		bytes += h.flush(h.dirty[done])
+		searched += sliceSearch - h.searchBudget
 	}
 	h.dirty = slices.Delete(h.dirty, 0, done)
 	h.store.forget()

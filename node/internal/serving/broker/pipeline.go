@@ -88,7 +88,7 @@ func (h *host) finish(c *conn, r *request) {
 	switch {
 	case r.filters != nil:
 		response.Reasons = r.filters.reasons
-		h.startReplays(r.filters.replays)
+		h.startReplays(c, r.filters.replays)
 	case r.response == packet.PingResp:
 		h.deliver(c) // a client may ping to learn that it has all its messages
 	case r.response != packet.PubComp:

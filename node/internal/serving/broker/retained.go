@@ -13,11 +13,10 @@ type replay struct {
 	options   mqttlog.Subscription
 	started   bool // the SUBACK is sent
 	cancelled bool
-	upTo      uint64 // the last retained message at the start; later ones arrive as live messages
+	cursor    mqttlog.RetainedCursor // ends with the last retained message at the start; later ones arrive as live messages
 
-	listed bool // only one replay of a connection has its list at a time
-	list   []mqttlog.Retained
-	behind map[string][][]byte // outbound.queuedValues, as of the list
+	hasTurn bool                // it has reached the head of the queue
+	behind  map[string][][]byte // outbound.queuedValues, as of then
 }
 
 // queuedValues returns the payloads of the queued messages that were published as retained, by subject.
@@ -40,11 +39,16 @@ func (r *replay) wouldOvertake(m *message) bool {
 }
 
 // startReplays follows the SUBACK of a request with these replays.
-func (h *host) startReplays(replays []*replay) {
+func (h *host) startReplays(c *conn, replays []*replay) {
+	registry := h.registry()
 	for _, r := range replays {
 		r.started = true
-		if h.registry().IsOpen() {
-			r.upTo = h.registry().LastRetained()
+		if r.cancelled || !registry.IsOpen() {
+			continue
+		}
+		r.cursor = mqttlog.RetainedCursor{Pattern: r.options.Pattern, MaxQoS: 2, Stream: uint64(registry.RetainedStream), End: registry.LastRetained() + 1}
+		if c.durable && r.options.QoS > 0 { // the session has the others
+			r.cursor.MaxQoS = 0
 		}
 	}
 }
@@ -55,30 +59,30 @@ func (h *host) deliverRetained(c *conn, r *replay) bool {
 		return false
 	}
 	registry := h.registry()
-	if !r.listed && !r.cancelled && registry.IsOpen() {
-		r.listed = true
-		r.behind = c.outbound.queuedValues()
-		r.list = slices.DeleteFunc(registry.RetainedMatching(r.options.Pattern), func(one mqttlog.Retained) bool {
-			isQueued := c.durable && min(one.QoS, r.options.QoS) > 0
-			return isQueued || one.Seq > r.upTo
-		})
-	}
-	if len(r.list) == 0 || !registry.IsOpen() {
+	if r.cursor.Left() == 0 || !registry.IsOpen() {
 		h.unqueue(c)
 		return true
 	}
+	if !r.hasTurn {
+		r.hasTurn = true
+		r.behind = c.outbound.queuedValues()
+	}
+	one, found := registry.NextRetained(&r.cursor, &h.searchBudget)
+	if !found { // the replay has ended, or the connection's turn has
+		return true
+	}
 	var out outgoing
-	out.Add(&r.options, r.list[0].QoS, false)
+	out.Add(&r.options, one.QoS, false)
 	out.Retain = true // MQTT-3.3.1-9
 	if !c.mayFly(out.QoS) {
 		return false
 	}
-	m, readable := h.store.read(place{registry.RetainedStream, r.list[0].Seq})
+	m, readable := h.store.read(place{registry.RetainedStream, one.Seq})
 	if !readable {
 		c.outbound.unreadable = true
 		return false
 	}
-	r.list = r.list[1:]
+	r.cursor.Pop()
 	if m == nil || r.wouldOvertake(m) { // the newest value is behind the replay
 		return true
 	}

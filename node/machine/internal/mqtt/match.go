@@ -13,10 +13,15 @@ func (r *Registry) hasDeviceRules() bool { return r.all.Level() >= feature.Devic
 // isHidden decides only about new deliveries. A message that was queued at a lower level stays in its queue.
 func (r *Registry) isHidden(subject string) bool { return natsmap.IsHiddenAt(subject, r.all.Level()) }
 
+// missesHidden reports whether the retained messages on hidden subjects are beyond the reach of a pattern.
+func (r *Registry) missesHidden(pattern string) bool {
+	return natsmap.IsWild(pattern) && r.all.Level() >= feature.PrivateInboxes
+}
+
 // withoutHidden removes the retained messages that are beyond the reach of a pattern. Earlier releases have retained messages on
 // inboxes. Those stay for the patterns that name them.
 func (r *Registry) withoutHidden(list []mqttlog.Retained, pattern string) []mqttlog.Retained {
-	if !natsmap.IsWild(pattern) || r.all.Level() < feature.PrivateInboxes {
+	if !r.missesHidden(pattern) {
 		return list
 	}
 	return slices.DeleteFunc(list, func(one mqttlog.Retained) bool {

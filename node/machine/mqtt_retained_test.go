@@ -1,0 +1,47 @@
+package machine
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/protocol"
+)
+
+func newNewestMQTTWorld(t testing.TB, limits mqttlog.Limits) *mqttWorld {
+	w := newMQTTWorld(t, limits)
+	w.reachLevel(protocol.MaxLevel)
+	return w
+}
+
+func (w *mqttWorld) retain(subject, payload string, qos byte) {
+	w.devicePublish(mqttlog.Command{Flags: mqttlog.Retain, QoS: qos}, subject, payload, 0)
+}
+
+func TestACursorFindsTheRetainedMessagesOfTheTree(t *testing.T) {
+	random := rand.New(rand.NewPCG(3, 4))
+	w := newNewestMQTTWorld(t, sharedLimits(1000, 1<<20, 1<<20))
+	for i := range 3000 {
+		first := oneOf(random, "a", "a", "a", "b", "$c", "_INBOX")
+		w.retain(fmt.Sprint(first, ".", random.IntN(len(first)*200), oneOf(random, "", ".x", ".y", ".x.y")), "v", byte(i%3))
+	}
+	w.apply()
+	r := w.registry()
+	for _, pattern := range []string{">", "*", "*.*", "a.*", "b.*", "a.>", "a.7", "a.7.>", "*.*.x", "*.*.x.>", "$c.>", "_INBOX.>", "*.*.z"} {
+		var got []mqttlog.Retained
+		cursor := mqttlog.RetainedCursor{Pattern: pattern, MinQoS: 1, MaxQoS: 2, Stream: uint64(r.RetainedStream), End: r.LastRetained() + 1}
+		for cursor.Left() > 0 {
+			budget := random.IntN(3)
+			if one, found := r.NextRetained(&cursor, &budget); found {
+				got = append(got, one)
+				cursor.Pop()
+			}
+		}
+		want := slices.DeleteFunc(r.RetainedMatching(pattern), func(one mqttlog.Retained) bool { return one.QoS == 0 })
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: the cursor finds %d messages, and the tree %d", pattern, len(got), len(want))
+		}
+	}
+}
