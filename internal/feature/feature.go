@@ -103,8 +103,9 @@ const (
 	HostOffers     = 10 // frame: a member offers the others an MQTT message that none of its devices may read
 	RoutedWills    = 10 // frame: the leader reports which wills have reached all NATS servers
 
-	RepeatedLists = 10 // command: the MQTT lists of one pattern are judged together, and count in the work of a removal
-	QueueSweeps   = 10 // command: the messages of a long MQTT queue that ends are removed in steps; checkpoint values get version 12
+	RepeatedLists   = 10 // command: the MQTT lists of one pattern are judged together, and count in the work of a removal
+	QueueSweeps     = 10 // command: the messages of a long MQTT queue that ends are removed in steps; checkpoint values get version 12
+	RetainedReplays = 10 // command: an MQTT session gets the retained messages of a subscription through a cursor
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -178,6 +179,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a device at another node that may not read a message neither swallows it for a shared subscription nor poses as a responder",
 		"NATS subscribers get the will of a device before the messages of its next connection",
 		"absent MQTT sessions with different rights or overlapping filters lose their broadcasts before another loses its backlog",
+		"retained messages take no space in the queue of an MQTT session until they are sent, and an UNSUBSCRIBE cancels the rest",
 	},
 }
 

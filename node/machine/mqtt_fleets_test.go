@@ -25,6 +25,9 @@ var fleets = []struct {
 	{"broadcasts", protocol.MaxLevel, (*site).broadcastBeyondTheLimit},
 	{"broadcasts that expire", protocol.MaxLevel, (*site).expireBroadcasts},
 	{"a long backlog that ends", protocol.MaxLevel, (*site).endLongBacklog},
+	{"retained topics", protocol.MaxLevel, (*site).fetchRetainedTopics},
+	{"random client IDs", protocol.MaxLevel, (*site).forgetSessions},
+	{"many wildcard filters", protocol.MaxLevel, (*site).subscribeToManyFilters},
 }
 
 // leaveWithOwnLists makes absent devices that can share no list, because of their rights or their overlapping filters.
@@ -133,4 +136,42 @@ func (s *site) endLongBacklog() {
 	s.send("panel")
 	s.commit()
 	expect(s.t, "the messages of the connected device", s.fetch("panel"), 1)
+}
+
+func (s *site) fetchRetainedTopics() {
+	topics, subscribers := 50*s.devices, 3*s.devices/10
+	s.retainTopics(topics)
+	for i := range subscribers {
+		s.subscribeWith(s.join(fmt.Sprint(i)), "state.>", "")
+	}
+	s.commit()
+	s.restart()
+	expect(s.t, "the retained messages of a device", s.fetch(fmt.Sprint(s.random.IntN(subscribers))), topics)
+}
+
+func (s *site) forgetSessions() {
+	const topics = 3000
+	s.retainTopics(topics)
+	for i := range s.devices {
+		from := s.join(fmt.Sprint(i))
+		s.subscribeWith(from, "state.>", "")
+		s.crash(from)
+		s.commit()
+	}
+	s.restart()
+	s.join("7")
+	s.commit()
+	expect(s.t, "the retained messages of a client that returns", s.fetch("7"), topics)
+}
+
+func (s *site) subscribeToManyFilters() {
+	topics := 5 * s.devices
+	s.retainTopics(topics)
+	from := s.join("dashboard")
+	for i := range s.devices / 2 {
+		s.subscribeWith(from, fmt.Sprint("state.*.", i), "")
+	}
+	s.commit()
+	s.restart()
+	expect(s.t, "the retained messages", s.fetch("dashboard"), topics)
 }

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -53,6 +54,8 @@ type modelMessage struct {
 	qos      byte
 	mortal   bool // it may expire
 	replayed bool
+	// cursor is the pattern of the replay that has the message. Such a message is not in the queue yet.
+	cursor string
 }
 
 var (
@@ -230,6 +233,7 @@ func (m *mqttModel) actAs(s *MQTTSession) {
 	case n < 7:
 		c.Kind = mqttlog.Unsubscribe
 		delete(client.filters, c.Subscription.Pattern)
+		client.endReplay(c.Subscription.Pattern)
 	case n < 9:
 		c.Kind = mqttlog.Release
 		delete(client.unreleased, c.PacketID)
@@ -280,11 +284,29 @@ func matchesPattern(pattern, subject string) bool {
 	return pattern == subject+".>" || server.SubjectsCollide(pattern, subject)
 }
 
+func (c *modelClient) endReplay(pattern string) {
+	c.queue = slices.DeleteFunc(c.queue, func(one modelMessage) bool { return one.cursor == pattern })
+}
+
+func (m *mqttModel) isRetained(payload string) bool {
+	for subject, one := range m.retained {
+		if one.payload == payload {
+			return m.registry().RetainedOf(subject) != 0
+		}
+	}
+	return false
+}
+
 func (m *mqttModel) replay(client *modelClient, sub *mqttlog.Subscription) {
+	client.endReplay(sub.Pattern)
+	var cursor string
+	if m.machine.Level() >= feature.RetainedReplays {
+		cursor = sub.Pattern
+	}
 	var matching []modelMessage
 	for subject, one := range m.retained {
 		if qos := min(one.qos, sub.QoS); qos > 0 && matchesPattern(sub.Pattern, subject) && client.mayRead(subject) {
-			matching = append(matching, modelMessage{payload: one.payload, qos: qos, mortal: one.mortal, replayed: true})
+			matching = append(matching, modelMessage{payload: one.payload, qos: qos, mortal: one.mortal, replayed: true, cursor: cursor})
 		}
 	}
 	slices.SortFunc(matching, func(a, b modelMessage) int { return strings.Compare(a.payload, b.payload) })
@@ -432,6 +454,9 @@ func (m *mqttModel) compare() {
 }
 
 func (one modelMessage) hasTermsOf(queued queuedMessage) bool {
+	if queued.cursor != "" && queued.cursor != one.cursor {
+		return false
+	}
 	return queued.retain == one.replayed && (queued.isListed || queued.qos == one.qos || (one.anyQoS && queued.qos > 0))
 }
 
@@ -440,24 +465,32 @@ func (m *mqttModel) compareQueue(client *modelClient) {
 	s, left := client.session, deliveriesOf(client.session)
 	expect(m.t, "the messages of "+s.ClientID, s.Messages(), uint64(len(left)))
 	inWindow := slices.DeleteFunc(slices.Clone(s.Window(0)), func(d MQTTDelivery) bool { return !d.HasMessage() })
-	expect(m.t, "those behind the window", s.Waiting(), uint64(len(left)-len(inWindow)))
+	replayed, bound := m.replayedTo(s)
+	expect(m.t, "those behind the window", s.Waiting(), uint64(len(left)-len(inWindow))+bound)
 	var bytes uint64
 	for _, one := range left {
 		bytes += m.queuedBytesAt(one.at)
 	}
 	expect(m.t, "their bytes", s.Bytes(), bytes)
 	missing, mustCount := 0, 0
-	client.queue = slices.DeleteFunc(client.queue, func(one modelMessage) bool {
-		if len(left) > 0 && m.payloadAt(left[0].at) == one.payload && one.hasTermsOf(left[0]) {
+	left = append(left, replayed...)
+	slices.SortStableFunc(left, func(a, b queuedMessage) int { return cmp.Compare(a.order, b.order) })
+	var kept []modelMessage
+	for _, one := range client.queue {
+		switch {
+		case len(left) > 0 && m.payloadAt(left[0].at) == one.payload && one.hasTermsOf(left[0]):
+			one.cursor = left[0].cursor
+			kept = append(kept, one)
 			left = left[1:]
-			return false
-		}
-		missing++
-		if !one.mortal {
+		case one.cursor != "" && !m.isRetained(one.payload):
+		case one.mortal:
+			missing++
+		default:
+			missing++
 			mustCount++
 		}
-		return true
-	})
+	}
+	client.queue = kept
 	expect(m.t, "messages that do not belong into the queue of "+s.ClientID, len(left), 0)
 	losses := 0
 	for _, loss := range s.Losses() {
@@ -472,7 +505,11 @@ func (m *mqttModel) compareQueue(client *modelClient) {
 		m.t.Fatalf("entry %d: %s lacks %d messages, of which %d are lost, and counts %d", m.index, s.ClientID, missing, mustCount, counted)
 	}
 	client.losses = losses
-	if s.Messages() > m.limits.SessionMessages || (s.Connected && len(s.Window(0)) == 0 && s.Messages() > 0) {
+	limit := m.limits.SessionMessages
+	if m.machine.Level() >= feature.RetainedReplays { // a full queue must not stop a replay
+		limit++
+	}
+	if s.Messages() > limit || (s.Connected && len(s.Window(0)) == 0 && s.Messages()+bound > 0) {
 		m.t.Fatalf("entry %d: %s has %d messages, and %d in its window", m.index, s.ClientID, s.Messages(), len(s.Window(0)))
 	}
 }

@@ -45,3 +45,38 @@ func TestACursorFindsTheRetainedMessagesOfTheTree(t *testing.T) {
 		}
 	}
 }
+
+func TestASubscriptionGetsMoreRetainedMessagesThanItsQueueHolds(t *testing.T) {
+	w := newNewestMQTTWorld(t, sharedLimits(10, 1<<20, 1<<20))
+	want := []string{"before"}
+	for i := range 300 {
+		w.retain(fmt.Sprint("state.", i), fmt.Sprint(i), 1)
+		want = append(want, fmt.Sprint(i))
+	}
+	s := w.stalled("c", 100, "live")
+	w.devicePublish(mqttlog.Command{QoS: 1}, "live", "before", 0)
+	w.subscribeWith(s.Holder, "state.>", "")
+	w.subscribe(s.Holder, "state.>") // other options, and no request for the retained messages
+	w.retain("state.299", "replaced", 1)
+	want[len(want)-1] = "replaced"
+	expect(t, "the messages", fmt.Sprint(w.drain("c")), fmt.Sprint(want))
+	expect(t, "the losses", lostBy(s), 0)
+}
+
+// everyFleetFormat has a sweep, and replays that scan, have found messages, and are paused.
+func everyFleetFormat(t *testing.T) []byte {
+	w := newNewestMQTTWorld(t, sharedLimits(1e6, 1<<30, 1<<30))
+	w.absent("long", "log")
+	w.publishMany("log", 9000)
+	s := w.stalled("c", 2)
+	for i := range 1000 {
+		w.retain(fmt.Sprint("state.", i), "x", 1)
+	}
+	w.subscribeWith(s.Holder, "state.>", mqttlog.Rights("").Deny("state.3"))
+	paused := w.connect(mqttlog.Command{ClientID: "paused", Expiry: 9, Window: 2})
+	for i := range 60 {
+		w.subscribeWith(paused, fmt.Sprint("state.*.", i), "")
+	}
+	w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.EndSession, ClientID: "long"})
+	return w.applyForFormats()
+}

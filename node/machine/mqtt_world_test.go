@@ -3,6 +3,7 @@ package machine
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"testing"
@@ -99,6 +100,7 @@ type queuedMessage struct {
 	order            uint64
 	qos              byte
 	retain, isListed bool
+	cursor           string // the pattern of its replay, if it is in no queue yet
 }
 
 // deliveriesOf returns the messages of a session or a group, the oldest first.
@@ -117,6 +119,24 @@ func deliveriesOf(queue any) (all []queuedMessage) {
 	}
 	slices.SortStableFunc(all, func(a, b queuedMessage) int { return cmp.Compare(a.order, b.order) })
 	return all
+}
+
+// replayedTo returns the messages that the replays of a session have left, and their own upper bound of that number.
+func (w *mqttWorld) replayedTo(s *MQTTSession) (all []queuedMessage, bound uint64) {
+	r, budget := w.registry(), math.MaxInt
+	for _, replay := range peek(s, "replays").Seq2() {
+		cursor := fieldOf(replay, "RetainedCursor").Interface().(mqttlog.RetainedCursor)
+		cursor.Found = slices.Clone(cursor.Found)
+		bound += cursor.Left()
+		for one, found := r.NextRetained(&cursor, &budget); found; one, found = r.NextRetained(&cursor, &budget) {
+			all = append(all, queuedMessage{
+				at: mqtt.Place{Stream: r.RetainedStream, Seq: one.Seq}, order: fieldOf(replay, "order").Uint(),
+				qos: min(one.QoS, byte(fieldOf(replay, "options.QoS").Uint())), retain: true, cursor: cursor.Pattern,
+			})
+			cursor.Pop()
+		}
+	}
+	return all, bound
 }
 
 func entriesOf(track reflect.Value, from, to uint64) (all []queuedMessage) {

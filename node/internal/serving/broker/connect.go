@@ -204,7 +204,7 @@ func (h *host) connected(c *conn, e *machine.MQTTEvent) {
 
 func (h *host) takeSubscriptions(c *conn, s *machine.MQTTSession) {
 	c.durable = s.Durable
-	c.moveFence()
+	h.moveFence(c)
 	for _, sub := range s.Subscriptions {
 		h.setSubscription(c, &sub.Subscription).confirmed = true
 		if !c.link.MaySubscribe(sub.Pattern, sub.Group) {

@@ -46,6 +46,7 @@ type outgoing struct {
 	replay    *replay
 	group     string
 	after     uint64 // the number of the session's delivery that it follows
+	queuedAt  int64  // the log's time; see hasSentAllBefore
 	afterCopy int64  // the log's time of the copy that it follows, or 0
 	conditions
 	mqttlog.Terms
@@ -53,6 +54,7 @@ type outgoing struct {
 
 // lastQueued returns the number that the last message in the session's queue will have. A connection gets the messages of
 // that queue and of its own in the order of their arrival, with the exception in overtake.go.
+// The number is too high while the session has yet to find the retained messages of a subscription.
 func (c *conn) lastQueued() uint64 {
 	last := c.outbound.sent
 	if !c.holdsSession() {
@@ -62,6 +64,21 @@ func (c *conn) lastQueued() uint64 {
 		last = unsent[len(unsent)-1].Number
 	}
 	return last + c.session.Waiting()
+}
+
+// hasSentAllBefore reports whether the next delivery of the session shows that nothing older than a time of the log waits.
+// It corrects a result of lastQueued from that time, whose spare numbers have gone to later messages.
+func (h *host) hasSentAllBefore(c *conn, logTime int64) bool {
+	unsent := c.session.Window(c.outbound.sent)
+	// A shared message can enter the window ahead of the session's own.
+	if len(unsent) == 0 || unsent[0].Group() != "" {
+		return false
+	}
+	// A mirror has the times of its origin.
+	if stream := h.Machine.StreamOf(unsent[0].Place().Stream); stream == nil || stream.Config().Mirror != nil {
+		return false
+	}
+	return h.nextDeliveryTime(c) >= logTime
 }
 
 // precedesWindow reports whether the next delivery of the session comes later in the same entry as a message, which may be nil.
@@ -117,6 +134,7 @@ func (h *host) queue(c *conn, out outgoing) {
 	h.liveBytes += outgoingBytes
 	o.queueBytes += m.size()
 	out.after = c.lastQueued()
+	out.queuedAt = h.Machine.Stamp()
 	out.afterCopy = o.copies.newest()
 	out.conditions = h.conditionsFor(c, m)
 	o.queue = append(o.queue, out)
@@ -173,11 +191,11 @@ func (h *host) deliver(c *conn) (hasMore bool) {
 		return false
 	}
 	h.releaseCommitted(c)
-	c.lowerFence()
 	for range sliceMessages {
 		if len(c.out) >= sliceBytes || h.searchBudget <= 0 {
 			break
 		}
+		h.lowerFence(c)
 		hasDelivered := h.deliverFromQueue(c) || h.deliverCopy(c) || h.deliverFromWindow(c)
 		if hasDelivered {
 			continue
@@ -309,7 +327,7 @@ func (h *host) deliverFromQueue(c *conn) bool {
 // waitsForSession reports whether the first element of a connection's queue has to wait for older messages of the session.
 func (h *host) waitsForSession(c *conn, out *outgoing) bool {
 	o := &c.outbound
-	followsDelivery := o.sent < min(out.after, c.lastQueued()) && !h.precedesWindow(c, out.message)
+	followsDelivery := o.sent < min(out.after, c.lastQueued()) && !h.precedesWindow(c, out.message) && !h.hasSentAllBefore(c, out.queuedAt)
 	if o.unreadable || (!followsDelivery && !o.copies.hasUpTo(out.afterCopy)) {
 		return false
 	}

@@ -18,7 +18,8 @@ import "slices"
 
 // overtaking is the state of one connection for that.
 type overtaking struct {
-	fence uint64 // the number of a delivery of the session
+	fence    uint64 // the number of a delivery of the session
+	fencedAt int64  // the log's time of its last move
 
 	// Each element of outbound.queue is examined once, so a client that sends no acks costs no repeated search.
 	examined int            // the first elements
@@ -32,12 +33,15 @@ type conditions struct {
 	predecessor int64  // the log's time of the last queued message on its topic, or 0
 }
 
-func (c *conn) moveFence() { c.outbound.overtaking.fence = c.lastQueued() }
+func (h *host) moveFence(c *conn) {
+	c.outbound.overtaking.fence = c.lastQueued()
+	c.outbound.overtaking.fencedAt = h.Machine.Stamp()
+}
 
 // fenceWill follows a will, which the machine may have queued for some of its subscribers.
 func (h *host) fenceWill(subject string) {
 	for _, r := range h.matcher.match(subject, arrival{}) {
-		r.conn.moveFence()
+		h.moveFence(r.conn)
 	}
 }
 
@@ -132,7 +136,7 @@ func (s *overtaking) add(out *outgoing) {
 // removeFirst follows the first element out of the queue.
 func (s *overtaking) removeFirst(out *outgoing) {
 	if s.examined <= 1 {
-		*s = overtaking{fence: s.fence}
+		*s = overtaking{fence: s.fence, fencedAt: s.fencedAt}
 		return
 	}
 	s.examined--
@@ -149,9 +153,15 @@ func (s *overtaking) removeFirst(out *outgoing) {
 	}
 }
 
-// lowerFence follows the messages that have left the session's queue unsent. Later messages would get their numbers.
-func (c *conn) lowerFence() {
-	if state := &c.outbound.overtaking; state.fence > c.outbound.sent {
-		state.fence = min(state.fence, c.lastQueued())
+// lowerFence follows the messages that have left the session's queue unsent, and a replay that has ended short. Later messages
+// get their numbers.
+func (h *host) lowerFence(c *conn) {
+	state, sent := &c.outbound.overtaking, c.outbound.sent
+	if state.fence <= sent {
+		return
+	}
+	state.fence = min(state.fence, c.lastQueued())
+	if state.fence > sent && h.hasSentAllBefore(c, state.fencedAt) {
+		state.fence = sent
 	}
 }

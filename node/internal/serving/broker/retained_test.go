@@ -32,3 +32,36 @@ func TestTheSearchForRetainedMessagesTakesTurns(t *testing.T) {
 	expect(t, "the first packet", c.received[0].Type, packet.SubAck)
 	expect(t, "the retained messages", len(c.received)-1, topics)
 }
+
+// beginShortReplay connects a client with a window of one, whose session overestimates its retained messages.
+func (r *rig) beginShortReplay() (c *client, retained int) {
+	retained = defaultWindow + 100
+	r.retainMany(retained, 1)
+	other := withRetain(publishPacket("other", "x", 1, nil))
+	r.connect("other", nil).send(other, other, other)
+	return r.connect("slow", withWindow(1, 60)).listen("live/#", 1).listen("state/#", 1), retained
+}
+
+func TestABirthStaysAheadOfALaterWillBehindRetainedMessages(t *testing.T) {
+	r := newRig(t)
+	slow, retained := r.beginShortReplay()
+	device := r.connectAs(packet.Login{Version: packet.V5, ClientID: "c", Will: &packet.Will{Topic: "live/death", QoS: 1}}, nil)
+	device.send(publishPacket("live/birth", "", 0, nil))
+	device.drop(packet.Error{})
+	slow.acknowledgeAll()
+	slow.received = slow.received[retained:]
+	slow.expect("live/birth=, live/death=")
+}
+
+func TestTheFenceFallsWhenTheRetainedMessagesEnd(t *testing.T) {
+	r := newRig(t)
+	worker, retained := r.beginShortReplay()
+	publisher := r.connect("p", nil)
+	publisher.send(publishPacket("live/job", "1", 1, nil), publishPacket("live/job", "2", 1, nil))
+	for i := range retained {
+		worker.send(packet.Packet{Type: packet.PubAck, ID: worker.received[i].ID})
+	}
+	publisher.send(publishPacket("live/response", "x", 0, nil))
+	worker.received = worker.received[retained:]
+	worker.expect("live/job=1, live/response=x")
+}

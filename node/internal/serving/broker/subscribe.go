@@ -177,7 +177,7 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 	if c.local == nil && options.Group == "" && (handling == packet.SendRetained || (handling == packet.SendRetainedIfNew && !exists)) {
 		retained = &replay{options: *options}
 		f.replays = append(f.replays, retained)
-		c.outbound.queue = append(c.outbound.queue, outgoing{replay: retained, after: c.lastQueued()})
+		c.outbound.queue = append(c.outbound.queue, outgoing{replay: retained, after: c.lastQueued(), queuedAt: h.Machine.Stamp()})
 		c.outbound.replays++
 		command.Flags = mqttlog.Replay
 		h.replaySystem(c, options)
@@ -254,7 +254,7 @@ func (h *host) unsubscribe(c *conn, p *packet.Packet, cost int) {
 
 // filterApplied follows the command for a filter of a request.
 func (h *host) filterApplied(c *conn, r *request, pattern, group string) {
-	c.moveFence()
+	h.moveFence(c)
 	one := c.takeLogged(r, pattern, group)
 	switch {
 	case one == nil || c.state != open:

@@ -50,6 +50,8 @@ type Accounts struct {
 
 	cleared       uint64 // the messages of this entry that count against sweepMessages
 	mayHaveSweeps bool
+	searchBudget  int        // what this entry has left of searchSteps
+	paused        []*Session // whose replays wait for that budget; the oldest first
 
 	// steps counts the turns of the loops that grow with a fleet, so that tests can bound the work of an entry without a clock.
 	// It differs between members, so nothing may depend on it.
@@ -79,10 +81,11 @@ func (all *Accounts) At(index uint64, now int64, events *[]Event) {
 // Continue begins an entry, with a bounded part of the work that earlier entries have left.
 func (all *Accounts) Continue() {
 	all.continueSweeps()
+	all.continueReplays()
 }
 
 // HasWork reports whether Continue has something to do.
-func (all *Accounts) HasWork() bool { return all.hasSweeps() }
+func (all *Accounts) HasWork() bool { return len(all.paused) > 0 || all.hasSweeps() }
 
 // Of returns the Registry of an account, or nil if no device has ever connected to it.
 func (all *Accounts) Of(account string) *Registry { return all.byName[account] }

@@ -23,9 +23,12 @@
 //	Session ── span ─┐
 //	Session ── span ─┴─ list ── track (for each stream) ── block ── entry
 //
-// So a publish does not visit the absent sessions that share a filter (share.go). Retained messages, messages that have been in
-// a window, and the queues of level 8 (level8.go) stay private deliveries. A queue merges both kinds in the order of the
+// So a publish does not visit the absent sessions that share a filter (share.go). Messages that have been in
+// a window, and the queues of level 8 (level8.go), stay private deliveries. A queue merges both kinds in the order of the
 // log (span.go).
+//
+// From level 10 on, the retained messages of a new subscription wait as a cursor (replay.go), and are in the queue only once
+// they enter the window. One entry does a bounded amount of work for such cursors, and for long queues that end (sweep.go).
 //
 // While a session has a connection, its oldest messages move into its window, where each gets a number. The packet ID
 // follows from that number, so it is committed before any member can send it. Every member applies the same commands, and

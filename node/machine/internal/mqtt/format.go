@@ -54,7 +54,9 @@ import (
 // An account changes to this form when the leader first writes the three limits to the log. Its deliveries stay as they are.
 // After a crash before the next checkpoint, the member repeats that change from the log.
 //
-// From level 10 on, an account ends with the two sequences of its sweep while that is due.
+// From level 10 on, an account ends with the two sequences of its sweep while that is due. The replays of a session follow its
+// subscriptions. Each has the subscription and its rights, its order, and its cursor: the stream, the range that is still to be
+// searched, whether it scans, and the sequences that it has found.
 //
 // The value of a bridge's session also has its remote ID, its routes, what it knows of the far session, and the restore after
 // which it was resumed. A dead letter is a delivery in its window, with the reason code. internal/mqtt/mqttlog/bridge.go encodes
@@ -143,12 +145,16 @@ const (
 	bitDoubted  // such packet IDs follow the unreleased ones
 	bitReleases // releaseUpTo follows the packet IDs; from level 9 on
 	bitBridge   // a Bridge follows that
+	bitReplays  // they follow the subscriptions; from level 10 on
+	bitPaused   // see Accounts.pause
 )
 
 func (s *Session) encode() []byte {
 	dst := appendTexts(appendNumbers(nil, s.registry.serial), s.ClientID, s.User)
 	dst = command.AppendFlag(s.Holder.Append(dst), s.Connected)
 	bits := bitIf(s.Durable, bitDurable) | bitIf(s.Owner != s.User, bitOwner) | bitIf(s.doubted.Len() > 0, bitDoubted)
+	_, isPaused := s.registry.all.findPaused(s)
+	bits |= bitIf(len(s.replays) > 0, bitReplays) | bitIf(isPaused, bitPaused)
 	dst = appendNumbers(dst, bits|bitIf(s.releaseUpTo > 0, bitReleases)|bitIf(s.Bridge != nil, bitBridge))
 	if s.Owner != s.User {
 		dst = appendTexts(dst, s.Owner)
@@ -170,6 +176,9 @@ func (s *Session) encode() []byte {
 		if s.registry.shares() {
 			dst = appendTexts(dst, sub.maker, string(sub.Rights))
 		}
+	}
+	if len(s.replays) > 0 {
+		dst = s.appendReplays(dst)
 	}
 	return s.queue.append(dst)
 }
@@ -217,6 +226,12 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 			sub.setRights(mqttlog.Rights(command.ReadText(in)))
 		}
 	})
+	if bits&bitReplays != 0 {
+		each(in, func() { s.restoreReplay(in) })
+	}
+	if bits&bitPaused != 0 {
+		r.all.pause(s)
+	}
 	s.queue.restore(in)
 	if s.Connected {
 		r.inWindows += uint64(len(s.window))
@@ -226,6 +241,32 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 		in.Fail()
 	}
 	return s
+}
+
+func (s *Session) appendReplays(dst []byte) []byte {
+	dst = appendNumbers(dst, uint64(len(s.replays)))
+	for _, p := range s.replays {
+		dst = appendTexts(p.options.Append(dst), string(p.Rights))
+		dst = command.AppendFlag(appendNumbers(dst, p.order, p.Stream, p.Next, p.End), p.Scans)
+		dst = appendNumbers(appendNumbers(dst, uint64(len(p.Found))), p.Found...)
+	}
+	return dst
+}
+
+func (s *Session) restoreReplay(in *protocol.Reader) {
+	var options mqttlog.Subscription
+	options.Read(in)
+	p := newReplay(options, mqttlog.Rights(command.ReadText(in)))
+	p.order, p.Stream = in.Uvarint(), in.Uvarint()
+	p.Next, p.End = in.Uvarint(), in.Uvarint()
+	p.Scans = in.Byte() != 0
+	each(in, func() { p.Found = append(p.Found, in.Uvarint()) })
+	at, found := findFilter(s.Subscriptions, &options)
+	if !found || s.Subscriptions[at].replay != nil || p.Next > p.End {
+		in.Fail()
+		return
+	}
+	s.Subscriptions[at].addReplay(p)
 }
 
 func appendIDs(dst []byte, ids *packet.IDSet) []byte {

@@ -184,7 +184,11 @@ func (r *Registry) applyToSession(c *mqttlog.Command) mqttlog.Outcome {
 		if at, exists := findFilter(s.Subscriptions, &c.Subscription); exists {
 			s.countForeign(s.User, s.Subscriptions[at])
 		}
+		hadReplays := len(s.replays) > 0
 		r.unsubscribe(s, &c.Subscription)
+		if hadReplays { // messages may have waited behind one that has ended
+			r.fill(s)
+		}
 	case mqttlog.Release:
 		s.release(c.PacketID)
 	case mqttlog.Recovered:

@@ -73,7 +73,7 @@ func (r *Registry) restoreRetained() {
 }
 
 // queueRetained queues the retained messages that a new subscription gets with QoS 1 or 2 (MQTT-3.3.1-9). The member of the
-// connection sends the others.
+// connection sends the others. From feature.RetainedReplays on, beginReplay takes its place.
 func (r *Registry) queueRetained(sub *Subscription) {
 	if sub.QoS == 0 {
 		return

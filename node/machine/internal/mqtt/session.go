@@ -40,6 +40,9 @@ type Session struct {
 	// numbered, because takeBack can lower lastNumber.
 	releaseUpTo uint64
 
+	replays    []*replay // by order
+	replayLeft uint64    // the sum of their upper bounds
+
 	// These are not part of the state.
 	readyIn uint64 // the last entry with a Ready event
 	target  int    // the place in Registry.targets plus one, during a publish
@@ -245,6 +248,7 @@ func (r *Registry) detach(s *Session, sent uint64) {
 
 func (r *Registry) unlink(s *Session, flags mqttlog.Flags) {
 	s.Connected = false
+	r.all.unpause(s)
 	r.inWindows -= uint64(len(s.window))
 	s.Since = r.all.now
 	delete(r.connected, s.Holder)

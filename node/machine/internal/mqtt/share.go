@@ -108,7 +108,7 @@ func (r *Registry) findSessions(subject string, p published, publisher *Session)
 			isOnlyMatch := len(r.matches) == 1 || len(s.Subscriptions) == 1
 			switch {
 			case s == publisher, !isOnlyMatch && r.leadingMatch(s) != sub, !sub.Rights.Permit(subject):
-			case !s.hasSpace() || s.owesReleases() || len(s.spans) > 0 || s.skipGone():
+			case !s.hasSpace() || s.owesReleases() || len(s.spans)+len(s.replays) > 0 || s.skipGone():
 				to.joining = append(to.joining, sub)
 			case isOnlyMatch:
 				to.private = append(to.private, privateCopy{&s.queue, sub.deliveryOf(p)})

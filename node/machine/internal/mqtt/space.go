@@ -55,13 +55,17 @@ func (r *Registry) UsageOfAll() (sum Usage, accounts int) {
 type space struct{ memory, bytes uint64 }
 
 func (r *Registry) used() space {
-	used := space{memory: uint64(r.listMemory) + r.queued*mqttlog.DeliveryMemory + min(r.queued, r.all.heldCount)*mqttlog.MessageMemory}
+	used := space{memory: uint64(r.listMemory) + r.deliveryMemory()}
 	if stored := r.all.streams.Messages(r.QueueStream); stored != nil {
 		subjects := stored.Subjects()
 		used.memory += stored.Count()*indexMemory + uint64(subjects.Len())*subjectMemory + 2*uint64(subjects.NameBytes())
 		used.bytes = stored.Bytes()
 	}
 	return used
+}
+
+func (r *Registry) deliveryMemory() uint64 {
+	return r.queued*mqttlog.DeliveryMemory + min(r.queued, r.all.heldCount)*mqttlog.MessageMemory
 }
 
 func spaceOf(listed tally) space {

@@ -234,9 +234,9 @@ func (q *queue) advanceSpans(order uint64) {
 }
 
 // Waiting returns the number of the session's own messages that wait behind its window. For a connected session, its time
-// does not grow with that number.
+// does not grow with that number. While the session has a replay, it is only an upper bound.
 func (s *Session) Waiting() uint64 {
-	waiting := s.spanned().messages
+	waiting := s.spanned().messages + s.replayLeft
 	if len(s.waiting) == 0 {
 		return waiting
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 )
 
@@ -17,6 +18,8 @@ type Subscription struct {
 	Rights mqttlog.Rights
 	maker  string // the user who has first subscribed; "" if unknown
 	span   *span  // the open one, or nil
+
+	replay *replay // nil unless it has yet to get retained messages
 }
 
 func findFilter(list []*Subscription, filter *mqttlog.Subscription) (at int, found bool) {
@@ -127,6 +130,8 @@ func (r *Registry) subscribe(s *Session, c *mqttlog.Command) {
 	switch {
 	case options.Group != "":
 		r.collectShared(sub)
+	case c.Has(mqttlog.Replay) && r.shares() && r.all.Level() >= feature.RetainedReplays:
+		r.beginReplay(sub)
 	case c.Has(mqttlog.Replay):
 		r.queueRetained(sub)
 	}
@@ -141,9 +146,15 @@ func (r *Registry) replaceOptions(sub *Subscription, options *mqttlog.Subscripti
 	switch {
 	case r.shares() && sub.Subscription == *options: // it keeps its span
 	case options.Group == "":
+		kept := sub.replay // the client was granted those messages, and may not ask for them again
+		sub.replay = nil
 		r.unsubscribe(s, options)
 		replacement := r.addSubscription(s, options, 0)
 		replacement.maker = sub.maker
+		if kept != nil {
+			replacement.replay = kept
+			kept.sub = replacement
+		}
 	default: // the group must not lose its last member
 		sub.Subscription = *options
 		sub.origin = newOrigin(options.ID, sub.origin.group)
@@ -189,13 +200,14 @@ func (r *Registry) subscribersOf(pattern string) *subscribers {
 	return of
 }
 
-// unsubscribe ends a subscription. Its queued messages stay (MQTT 5, section 3.10.4).
+// unsubscribe ends a subscription and its replay. Its queued messages stay (MQTT 5, section 3.10.4).
 func (r *Registry) unsubscribe(s *Session, filter *mqttlog.Subscription) {
 	at, exists := findFilter(s.Subscriptions, filter)
 	if !exists {
 		return
 	}
 	sub := s.Subscriptions[at]
+	sub.endReplay()
 	s.Subscriptions = slices.Delete(s.Subscriptions, at, at+1)
 	r.chargeSubscriptions(-sub.memory())
 	if !sub.isQueued() {

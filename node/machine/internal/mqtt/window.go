@@ -41,7 +41,7 @@ func (s *Session) HasPacketID(id uint16) bool {
 // AwaitsAcks reports whether an ack would let the session take another message.
 func (s *Session) AwaitsAcks() bool {
 	hasShared := func(sub *Subscription) bool { return sub.origin.group.Messages() > 0 }
-	return len(s.waiting)+len(s.spans) > 0 || s.owesReleases() || slices.ContainsFunc(s.groups, hasShared)
+	return len(s.waiting)+len(s.spans)+len(s.replays) > 0 || s.owesReleases() || slices.ContainsFunc(s.groups, hasShared)
 }
 
 func (s *Session) owesReleases() bool { return s.lastNumber < s.releaseUpTo }
@@ -51,7 +51,8 @@ func (r *Registry) fill(s *Session) {
 	for s.Connected && len(s.window) < s.windowLimit && s.owesReleases() {
 		r.addToWindow(s, Delivery{QoS: 2, Released: true})
 	}
-	for s.hasSpace() && s.hasWaiting() {
+	r.fillFromReplays(s)
+	for len(s.replays) == 0 && s.hasSpace() && s.hasWaiting() {
 		r.addToWindow(s, s.pop())
 	}
 	for took := true; took; {
@@ -137,7 +138,7 @@ func (r *Registry) settle(s *Session, ack mqttlog.Ack) {
 	}
 	switch {
 	case ack.Kind == mqttlog.AckDone, ack.Kind == mqttlog.AckReceived:
-		if d.HasMessage() && s.Messages() == 1 {
+		if d.HasMessage() && s.Messages() == 1 && len(s.replays) == 0 {
 			s.Owner = s.User
 		}
 	case ack.Kind == mqttlog.AckTooLarge:
