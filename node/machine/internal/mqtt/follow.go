@@ -11,6 +11,9 @@ import (
 // This file decides which subscriptions share a list. If several filters of a session match a message, only the one that
 // precedes the others queues it. So the spans of a session have no message in common, and their sizes add up.
 
+// fewLists is how many lists of one pattern are searched one by one.
+const fewLists = 16
+
 // listKey is what decides the messages of a list, besides its pattern.
 type listKey struct {
 	rights mqttlog.Rights
@@ -55,10 +58,10 @@ func (sub *Subscription) listKey() listKey {
 
 // follow gives an idle subscription a span, which begins with the message being published.
 func (r *Registry) follow(sub *Subscription) *list {
-	key, lists := sub.listKey(), r.filters.Get(sub.Pattern).lists
+	key := sub.listKey()
 	sp := &span{next: r.nextOrder, end: openEnd, options: sub.Subscription}
-	if at := slices.IndexFunc(lists, func(l *list) bool { return l.key == key }); at >= 0 {
-		sp.list = lists[at]
+	if l := r.filters.Get(sub.Pattern).findList(key); l != nil {
+		sp.list = l
 	} else {
 		sp.list = &list{registry: r, id: r.takeID(), pattern: sub.Pattern, key: key}
 	}
@@ -72,7 +75,7 @@ func (sub *Subscription) startFollowing(sp *span) {
 	of := sub.session.registry.filters.Get(sub.Pattern)
 	of.removeIdle(sub)
 	if len(sp.list.followers) == 0 {
-		of.lists = append(of.lists, sp.list)
+		of.addList(sp.list)
 	}
 	sub.span = sp
 	sp.sub = sub
@@ -83,10 +86,42 @@ func (sub *Subscription) stopFollowing() {
 	of := sub.session.registry.filters.Get(sub.Pattern)
 	of.addIdle(sub)
 	if l := sub.span.list; len(l.followers) == 0 {
-		of.lists = without(of.lists, l)
+		of.removeList(l)
 	}
 	sub.span.sub = nil
 	sub.span = nil
+}
+
+// findList returns the list of the open spans with a key, or nil.
+func (of *subscribers) findList(key listKey) *list {
+	if of.byKey != nil {
+		return of.byKey[key]
+	}
+	if at := slices.IndexFunc(of.lists, func(l *list) bool { return l.key == key }); at >= 0 {
+		return of.lists[at]
+	}
+	return nil
+}
+
+func (of *subscribers) addList(l *list) {
+	of.lists = append(of.lists, l)
+	switch {
+	case of.byKey != nil:
+		of.byKey[l.key] = l
+	case len(of.lists) > fewLists:
+		of.byKey = map[listKey]*list{}
+		for _, one := range of.lists {
+			of.byKey[one.key] = one
+		}
+	}
+}
+
+func (of *subscribers) removeList(l *list) {
+	of.lists = without(of.lists, l)
+	delete(of.byKey, l.key)
+	if len(of.lists) < fewLists/2 {
+		of.byKey = nil
+	}
 }
 
 func (of *subscribers) addIdle(sub *Subscription) {

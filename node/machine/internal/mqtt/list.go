@@ -351,8 +351,12 @@ func (t *track) unregister() {
 	r.chargeLists(-t.memory())
 }
 
+// without removes an element that occurs at most once.
 func without[T comparable](all []T, one T) []T {
-	return slices.DeleteFunc(all, func(other T) bool { return other == one })
+	if at := slices.Index(all, one); at >= 0 {
+		return slices.Delete(all, at, at+1)
+	}
+	return all
 }
 
 // entryAt names an entry until its block changes.

@@ -41,6 +41,8 @@ type subscribers struct {
 	// A publish with feature.SharedQueues visits these two instead of direct.
 	idle  []*Subscription // those that fill a queue and have no open span, in the same order
 	lists []*list         // of the open spans
+
+	byKey map[listKey]*list // the same lists; nil while they are few
 }
 
 func (of *subscribers) findGroup(name string) (at int, found bool) {

@@ -27,12 +27,11 @@ func (all *Accounts) removeIfUnneeded(at Place) {
 // Sessions with different rights or overlapping filters share no list, so one pattern can have thousands. If each of them searched
 // all others for each of its messages, a fleet would stop the member for seconds. So such a stream gets listCounts.
 func (all *Accounts) countLists(at Place) int {
-	const mostSearched = 16
 	of := all.tracks[at.Stream]
 	if of == nil {
 		return 0
 	}
-	if of.counts == nil && of.namesakes() > mostSearched {
+	if of.counts == nil && of.namesakes() > fewLists {
 		of.counts = of.countEntries()
 	}
 	if of.counts == nil {
