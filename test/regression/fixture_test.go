@@ -2,7 +2,6 @@ package regression
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 
@@ -139,32 +138,4 @@ func (f *fixture) takeSendable(device *mqttclient.Client) (messages []*packet.Pa
 		}
 		messages = append(messages, p)
 	}
-}
-
-// smallWindow is a connection that adds Receive Maximum 1 to its CONNECT.
-type smallWindow struct {
-	net.Conn
-	hasConnected bool
-}
-
-func dialWithSmallWindow(address string) (net.Conn, error) {
-	conn, err := net.DialTimeout("tcp", address, servers.Timeout)
-	return &smallWindow{Conn: conn}, err
-}
-
-func (c *smallWindow) Write(raw []byte) (int, error) {
-	if c.hasConnected {
-		return c.Conn.Write(raw)
-	}
-	c.hasConnected = true
-	var connect packet.Packet
-	if err := packet.Decode(packet.V5, raw, &connect); err != nil {
-		return 0, err
-	}
-	if connect.Properties == nil {
-		connect.Properties = &packet.Properties{}
-	}
-	connect.Properties.ReceiveMaximum = 1
-	_, err := c.Conn.Write(packet.Append(nil, packet.V5, &connect))
-	return len(raw), err
 }

@@ -163,7 +163,7 @@ func (d *deviceReceiver) connect() {
 	r := d.r
 	o := mqttclient.Options{ID: "receiver", User: r.rights, Persistent: r.receiver != cleanDevice}
 	if r.presence == slow {
-		o.Dial = dialWithSmallWindow
+		o.ReceiveMaximum = 1
 	}
 	d.client = r.connectDevice(o)
 	if !d.client.SessionPresent {

@@ -73,7 +73,7 @@ func (w worker) run(f *fixture) outcome {
 
 // connectWithJobs returns the worker's connection, when all jobs wait for it.
 func (w worker) connectWithJobs(f *fixture, jobs int) *mqttclient.Client {
-	o := mqttclient.Options{ID: "worker", User: fullRights, Persistent: w.session != cleanDevice, Dial: dialWithSmallWindow}
+	o := mqttclient.Options{ID: "worker", User: fullRights, Persistent: w.session != cleanDevice, ReceiveMaximum: 1}
 	device := f.connectDevice(o).Subscribes(1, w.session.filter(f.topic("job"))).Subscribes(0, f.topic("response"))
 	if w.presence == absent {
 		device.Leaves()

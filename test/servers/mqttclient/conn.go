@@ -24,6 +24,7 @@ type Options struct {
 	Persistent     bool // the session outlasts the connection; in MQTT 5, by a day
 	User, Password string
 	KeepAlive      uint16 // seconds; the client sends no pings of its own
+	ReceiveMaximum uint16 // only in MQTT 5; 0 for the default
 	Will           *packet.Will
 	// Dial opens the connection, such as one with TLS; nil: TCP.
 	Dial func(address string) (net.Conn, error)
@@ -62,8 +63,9 @@ func Dial(address string, o Options) (*Conn, error) {
 		Version: c.version, ClientID: o.ID, CleanStart: !o.Persistent, KeepAlive: o.KeepAlive, Will: o.Will,
 		HasUser: o.User != "", User: o.User, HasPassword: o.Password != "", Password: []byte(o.Password),
 	}}
+	connect.Properties = &packet.Properties{ReceiveMaximum: o.ReceiveMaximum}
 	if o.Persistent {
-		connect.Properties = &packet.Properties{SessionExpiry: new(uint32(24 * 60 * 60))}
+		connect.Properties.SessionExpiry = new(uint32(24 * 60 * 60))
 	}
 	response, err := c.Exchange(connect, packet.ConnAck)
 	if err != nil {
