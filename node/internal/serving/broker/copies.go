@@ -65,14 +65,24 @@ func (l *claimList) newest() int64 {
 	return l.claims[len(l.claims)-1].born
 }
 
+func (l *claimList) countUpTo(logTime int64) int {
+	return sort.Search(len(l.claims), func(i int) bool { return l.claims[i].born > logTime })
+}
+
+func (l *claimList) has(kept *liveCopy) bool {
+	count := l.countUpTo(kept.born)
+	return count > 0 && l.claims[count-1].liveCopy == kept
+}
+
 func (l *claimList) hasUpTo(logTime int64) bool {
 	return len(l.claims) > 0 && l.claims[0].born <= logTime
 }
 
 // liveCopies has the copies of a host, each for as long as a list claims it.
 type liveCopies struct {
-	byPlace map[place]*liveCopy
-	bytes   int
+	byPlace  map[place]*liveCopy
+	newestOn map[string]*liveCopy // by subject
+	bytes    int
 	// forSharers has the latest messages of shared subscriptions, because any of them may come to a member at this host.
 	forSharers claimList
 }
@@ -92,16 +102,17 @@ func (all *liveCopies) add(l *claimList, claim copyClaim) {
 	if claim.claims == 0 {
 		if all.byPlace == nil {
 			all.byPlace = map[place]*liveCopy{}
+			all.newestOn = map[string]*liveCopy{}
 		}
 		claim.message = claim.kept()
 		all.byPlace[claim.at] = claim.liveCopy
+		all.newestOn[claim.subject] = claim.liveCopy
 		all.bytes += claim.size() + copyOverhead
 	}
 	claim.claims++
 	all.bytes += claimBytes
 	l.bytes += claim.size()
-	at := sort.Search(len(l.claims), func(i int) bool { return l.claims[i].born > claim.born })
-	l.claims = slices.Insert(l.claims, at, claim)
+	l.claims = slices.Insert(l.claims, l.countUpTo(claim.born), claim)
 }
 
 func (all *liveCopies) dropFirst(l *claimList) {
@@ -114,9 +125,13 @@ func (all *liveCopies) dropFirst(l *claimList) {
 	l.bytes -= first.size()
 	all.bytes -= claimBytes
 	first.claims--
-	if first.claims == 0 {
-		delete(all.byPlace, first.at)
-		all.bytes -= first.size() + copyOverhead
+	if first.claims > 0 {
+		return
+	}
+	delete(all.byPlace, first.at)
+	all.bytes -= first.size() + copyOverhead
+	if all.newestOn[first.subject] == first {
+		delete(all.newestOn, first.subject)
 	}
 }
 
@@ -272,6 +287,6 @@ func (h *host) tickCopies() {
 	}
 	h.copies.dropAll(&h.copies.forSharers)
 	if len(h.copies.byPlace) == 0 {
-		h.copies.byPlace = nil // a map keeps its largest size
+		h.copies = liveCopies{} // a map keeps its largest size
 	}
 }

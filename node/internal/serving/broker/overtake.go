@@ -1,6 +1,10 @@
 package broker
 
-import "slices"
+import (
+	"slices"
+
+	"holdfast/node/machine"
+)
 
 // A connection gets its messages in the order of their arrival. But a worker may await a response with QoS 0 before it
 // acknowledges its job, and that response must not wait behind the next jobs. So QoS 0 overtakes the messages that wait for
@@ -53,9 +57,16 @@ func (h *host) conditionsFor(c *conn, m *message) conditions {
 	if isFromLog || !c.holdsSession() || !h.registry().IsOpen() {
 		return result
 	}
-	queue := h.Machine.StreamOf(h.registry().QueueStream)
-	if last, exists := queue.LastOfLiteral(m.subject); exists {
-		result.predecessor = queue.LogTime(last.Seq)
+	if kept := h.copies.newestOn[m.subject]; kept != nil && c.outbound.copies.has(kept) {
+		result.predecessor = kept.born
+	}
+	for _, stream := range [...]*machine.Stream{h.Machine.StreamOf(h.registry().QueueStream), h.account.Match([]byte(m.subject))} {
+		if stream == nil {
+			continue
+		}
+		if last, exists := stream.LastOfLiteral(m.subject); exists && c.session.Holds(stream.Incarnation(), last.Seq) {
+			result.predecessor = max(result.predecessor, stream.LogTime(last.Seq))
+		}
 	}
 	return result
 }

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/machine"
 )
 
 func withWindow(receiveMaximum uint16, expirySeconds uint32) *packet.Properties {
@@ -137,4 +138,27 @@ func TestOvertakingKeepsTheOrderOfEachTopicAndQoS(t *testing.T) {
 		expect(t, "the received messages", received, sent)
 		expect(t, "the bytes in the queues", r.broker.host.liveBytes, 0)
 	}
+}
+
+func TestQoS0OvertakesNoStoredMessageOnItsTopic(t *testing.T) {
+	r := newRig(t)
+	stream := r.createLastValues(-1, 0)
+	publisher := r.connect("p", nil)
+	store := func(subject string, header []byte) {
+		r.commit(func(b *machine.Batch) { b.Publish(stream, []byte(subject), header, []byte("stored")) })
+	}
+	acknowledged := r.connectSlow("acknowledged").listen("level/a", 1).listen("job", 1)
+	displaced := r.connectSlow("displaced").listen("level/b", 1).listen("job", 1)
+	live := r.connectSlow("live").listen("level/+", 0).listen("job", 1)
+	publisher.sendJobs()
+	store("level.a", nil)
+	r.publishPlain(stream, "level.b", "copied")
+	store("level.b", plainHeaders[0]) // the stream has the device's message before this host has
+	publisher.send(publishPacket("level/a", "last", 0, nil), publishPacket("level/b", "last", 0, nil))
+
+	live.expect("job=1, level/a=last, level/b=last")
+	acknowledged.acknowledgeAll()
+	acknowledged.expect("job=1, job=2, job=3, level/a=stored, level/a=last")
+	displaced.acknowledgeAll()
+	displaced.expect("job=1, job=2, job=3, level/b=copied, level/b=last")
 }

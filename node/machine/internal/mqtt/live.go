@@ -5,6 +5,7 @@ import (
 
 	"holdfast/internal/losscause"
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/machine/internal/command"
 )
 
 // A queue only refers to the message of a user's stream, and the next publish may displace that message. So the hosts keep
@@ -50,21 +51,26 @@ func (r *Registry) announceDisplaced(at Place, subject string, cause losscause.C
 	}
 }
 
-// hasMessage reports whether a message still waits for a member.
-func (g *Group) hasMessage(at Place) bool {
-	if m := g.registry.all.held[at.Stream].find(at.Seq); m != nil && slices.Contains(m.holders, &g.queue) {
+// Holds reports whether a message is in the session's queue or window.
+func (s *Session) Holds(stream command.Incarnation, seq uint64) bool {
+	return s.hasMessage(Place{stream, seq})
+}
+
+func (q *queue) hasMessage(at Place) bool {
+	if m := q.registry.all.held[at.Stream].find(at.Seq); m != nil && slices.Contains(m.holders, q) {
 		return true
 	}
-	if len(g.spans) == 0 {
-		return false
-	}
-	return slices.ContainsFunc(g.spans[0].list.tracks, func(t *track) bool {
-		if t.stream != at.Stream {
-			return false
+	for _, sp := range q.spans {
+		for _, t := range sp.list.tracks {
+			if t.stream != at.Stream {
+				continue
+			}
+			if b, i := t.find(at.Seq); b != nil && sp.next <= b.orderAt(i) && b.orderAt(i) < sp.end {
+				return true
+			}
 		}
-		b, _ := t.find(at.Seq)
-		return b != nil
-	})
+	}
+	return false
 }
 
 // takeBackLosses applies mqttlog.Recovered.
