@@ -161,3 +161,19 @@ func TestAClientThatSendsNoAcksLosesOnlyItsOwnCopiesAndTheseAreCounted(t *testin
 	expect(t, "the first message, the copies and the stored message", len(stuck.received), 1+16+1)
 	expect(t, "the counted losses", r.lostMessages(), messages-len(stuck.received))
 }
+
+func TestAMemberThatMayNotReadADisplacedMessageLeavesItToAnother(t *testing.T) {
+	r := newRig(t)
+	stream := r.createLastValues(-1, 0)
+	denied, allowed := r.connect("denied", nil).listen("$share/g/level/#", 1), r.connect("allowed", nil).listen("$share/g/level/#", 1)
+	denied.unreadable = "level.a"
+	r.commit(func(b *machine.Batch) {
+		for i := range 20 {
+			addPlainPublish(b, stream, "level.a", strconv.Itoa(i))
+		}
+	})
+	allowed.acknowledgeAll()
+	denied.expect("")
+	expect(t, "the received messages", len(allowed.received), 20)
+	expect(t, "the counted losses", r.lostMessages(), 0)
+}

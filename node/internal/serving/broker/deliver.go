@@ -267,6 +267,8 @@ func (h *host) sendDelivery(c *conn, d *machine.MQTTDelivery, m *message) {
 	switch {
 	case verdict == tooLarge:
 		h.skip(c, d, mqttlog.AckTooLarge)
+	case verdict == forbidden && !d.HasMessage() && d.Group() != "":
+		h.shareDisplaced(c, d, m)
 	case verdict == forbidden:
 		h.withhold(c, d)
 	case verdict == unnamed:

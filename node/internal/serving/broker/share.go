@@ -1,8 +1,13 @@
 package broker
 
 import (
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/topictree"
 	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/machine"
 )
 
 // sharers are the local members of a shared subscription.
@@ -12,15 +17,16 @@ type sharers struct {
 }
 
 // share gives a message with QoS 0 to a member of a shared subscription that may read it. It prefers the local members.
-func (h *host) share(key filterKey, m *message, retain bool) {
+func (h *host) share(key filterKey, m *message, retain bool) (isTakenHere bool) {
 	if natsmap.IsWild(key.pattern) && natsmap.IsHidden(m.subject) {
-		return
+		return false
 	}
 	isTaken := h.shareLocally(key, m, retain)
 	if !isTaken {
 		offered := device.Message{Subject: m.subject, Reply: m.reply, Header: m.header, Payload: m.payload}
 		h.passOn(&offer{kind: sharedMessage, message: offered, filter: key, retain: retain, remaining: h.otherMembers()})
 	}
+	return isTaken
 }
 
 // takeShared takes a message for which another host has no reader.
@@ -65,4 +71,22 @@ func (h *host) shareUnstored(m *message, turn uint64) {
 		out.Add(&sub.Subscription, 0, m.retain)
 		h.sendOrQueue(c, out)
 	}
+}
+
+// shareDisplaced deals with a shared delivery that a member may not read, and that its stream no longer has. The machine cannot
+// pass that on, so another member gets this host's copy with QoS 0.
+func (h *host) shareDisplaced(c *conn, d *machine.MQTTDelivery, m *message) {
+	at := slices.IndexFunc(c.subscriptions, func(sub *subscription) bool {
+		return sub.Group == d.Group() && topictree.Matches(sub.Pattern, m.subject)
+	})
+	outcome := mqttlog.AckMissing // it counts as lost, because an offer to another host may fail
+	if at >= 0 {
+		borrowed := *m // the bytes may be those of the storeReader
+		borrowed.isPassing, borrowed.isBorrowed = true, true
+		isTakenHere := h.share(filterKey{c.subscriptions[at].Pattern, d.Group()}, &borrowed, false)
+		if isTakenHere && d.Number > c.session.Resend { // a repeated delivery may still need its PUBREL
+			outcome = mqttlog.AckDone
+		}
+	}
+	h.skip(c, d, outcome)
 }
