@@ -49,7 +49,7 @@ func (h *host) expectResponse(c *conn, m *device.Message, properties *packet.Pro
 	t.open[t.count%maxOpenRequests] = openRequest{subject: subject, correlation: slices.Clone(properties.CorrelationData)}
 	t.count++
 	// A stream takes a message with QoS 0 from NATS, and would send its PubAck as the response.
-	if !m.Logged && h.account.Match([]byte(m.Subject)) != nil {
+	if stream := h.account.Match([]byte(m.Subject)); !m.Logged && stream != nil && !stream.Config().NoAck {
 		return ""
 	}
 	if h.inbox == "" {

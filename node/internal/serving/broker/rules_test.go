@@ -171,3 +171,13 @@ func TestASourceReplacesOnlyThoseRetainedMessagesOfAPeerThatItCanRetain(t *testi
 	r.settle()
 	c.listen("#", 0).expect("old=x retained")
 }
+
+func TestADevicesRequestKeepsItsReplySubjectBesideAStreamWithoutAcks(t *testing.T) {
+	r := newRig(t)
+	r.createStream(server.StreamConfig{Name: "S", Subjects: []string{"ask"}, NoAck: true})
+	c := r.connect("c", nil).listen("response", 0)
+	c.send(publishPacket("ask", "x", 0, &packet.Properties{ResponseTopic: "response"}))
+	r.Route(&device.Message{Subject: r.routed[0].Reply, Payload: []byte("y")})
+	r.settle()
+	c.expect("response=y")
+}
