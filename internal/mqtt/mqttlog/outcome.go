@@ -17,6 +17,7 @@ const (
 	PatternAdded                        // the Registry queues messages for Pattern
 	PatternRemoved                      // it no longer does
 	Offered                             // a connection of From.Host has got a message of a user's stream, which may not keep it
+	ReplayResumed                       // From has yet to get retained messages of Pattern, below the sequence in Place
 
 	// These let a host keep copies of the messages of users' streams.
 	Stored    // the message at Place is queued, and its publisher awaits no acknowledgement

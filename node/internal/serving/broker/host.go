@@ -206,6 +206,8 @@ func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
 	case e.Kind == mqttlog.Detached:
 		h.detached(c, e)
 	case c == nil:
+	case e.Kind == mqttlog.ReplayResumed:
+		h.resumeReplay(c, e.Pattern, e.Place.Seq)
 	case e.Kind == mqttlog.Ready:
 		h.markDirty(c)
 	case e.Kind == mqttlog.Responded, e.Kind == mqttlog.Published && !e.Has(mqttlog.WithWill):

@@ -53,6 +53,23 @@ func (h *host) startReplays(c *conn, replays []*replay) {
 	}
 }
 
+// resumeReplay follows the connect of a session whose subscription has yet to get retained messages. A value that has replaced one
+// of those since the sequence from has reached no queue if it has QoS 0. So the host sends these values.
+func (h *host) resumeReplay(c *conn, pattern string, from uint64) {
+	registry := h.registry()
+	at, exists := c.findSubscription(&mqttlog.Subscription{Pattern: pattern})
+	if !exists || !registry.IsOpen() || from > registry.LastRetained() {
+		return
+	}
+	cursor := mqttlog.RetainedCursor{Pattern: pattern, Stream: uint64(registry.RetainedStream), Next: from, End: registry.LastRetained() + 1}
+	h.queueReplay(c, &replay{options: c.subscriptions[at].Subscription, started: true, cursor: cursor})
+}
+
+func (h *host) queueReplay(c *conn, r *replay) {
+	c.outbound.queue = append(c.outbound.queue, outgoing{replay: r, after: c.lastQueued(), queuedAt: h.Machine.Stamp()})
+	c.outbound.replays++
+}
+
 // deliverRetained deals with the next message of the replay at the head of the queue. It returns false if that has to wait.
 func (h *host) deliverRetained(c *conn, r *replay) bool {
 	if !r.started || c.outbound.unreadable {

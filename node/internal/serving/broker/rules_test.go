@@ -181,3 +181,17 @@ func TestADevicesRequestKeepsItsReplySubjectBesideAStreamWithoutAcks(t *testing.
 	r.settle()
 	c.expect("response=y")
 }
+
+func TestAnInterruptedReplayBringsAValueThatWasReplacedWithQoS0(t *testing.T) {
+	r := newRig(t)
+	publisher := r.connect("p", nil)
+	for _, topic := range []string{"r/1", "r/2", "r/3"} {
+		publisher.send(withRetain(publishPacket(topic, "old", 1, nil)))
+	}
+	r.connectSlow("c").listen("r/+", 1).drop(packet.Error{})
+	publisher.send(withRetain(publishPacket("r/3", "new", 0, nil)))
+	r.pass(time.Second)
+	c := r.connectSlow("c")
+	c.acknowledgeAll()
+	c.expect("r/1=old retained again, r/2=old retained, r/3=new retained")
+}

@@ -177,8 +177,7 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 	if c.local == nil && options.Group == "" && (handling == packet.SendRetained || (handling == packet.SendRetainedIfNew && !exists)) {
 		retained = &replay{options: *options}
 		f.replays = append(f.replays, retained)
-		c.outbound.queue = append(c.outbound.queue, outgoing{replay: retained, after: c.lastQueued(), queuedAt: h.Machine.Stamp()})
-		c.outbound.replays++
+		h.queueReplay(c, retained)
 		command.Flags = mqttlog.Replay
 		h.replaySystem(c, options)
 	}

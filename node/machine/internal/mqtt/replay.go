@@ -66,6 +66,13 @@ func (sub *Subscription) addReplay(p *replay) {
 	s.chargeReplay(p)
 }
 
+// announceReplays follows the event Connected, and comes before the window is filled, which may end a replay.
+func (r *Registry) announceReplays(s *Session) {
+	for _, p := range s.replays {
+		r.emit(Event{Kind: mqttlog.ReplayResumed, From: s.Holder, Pattern: p.Pattern, Place: Place{Seq: p.End}})
+	}
+}
+
 // endReplay does nothing if the subscription has none.
 func (sub *Subscription) endReplay() {
 	s, p := sub.session, sub.replay

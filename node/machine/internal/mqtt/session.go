@@ -163,6 +163,7 @@ func (r *Registry) connect(c *mqttlog.Command) {
 	s.measure()
 	r.all.touch(s)
 	r.emit(Event{Kind: mqttlog.Connected, Outcome: outcome, Flags: c.Flags, From: c.From, Request: c.Request, Session: s})
+	r.announceReplays(s)
 	if s.Bridge != nil {
 		r.attachBridge(s)
 	}
