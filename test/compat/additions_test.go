@@ -19,6 +19,7 @@ var addedNames = map[string]string{
 	"holdfast/node/machine: (*MQTTRegistry).AnnouncePurge":  "the machine reports a purge to the registry",
 	"holdfast/node/machine: (*MQTTRegistry).AnnounceStored": "the machine reports a stored message to the registry",
 	"holdfast/node/machine: (*MQTTSession).Holds":           "a host keeps QoS 0 behind a queued message on its topic",
+	"holdfast/node/machine: (*MQTTRegistry).Fanout":         "the leader bounds the work of an entry",
 	"holdfast/node/machine: (*MQTTRegistry).NextRetained":   "a host searches for retained messages in turns",
 
 	"holdfast/node/machine: (*_holdfast_internal_mqtt_mqttlog_Command).NeedsLiveCopies": "other packages check the level of a command",

@@ -75,6 +75,7 @@ func (l *leader) publish(c *mqttlog.Command, m *frontend.Message) {
 		copies := l.batcher.Builder().Slots() - before - 1
 		l.batcher.Attach()
 		l.batcher.Wait(frontend.Waiter{Completion: publisherAnswered{}, ExtraSlots: uint8(copies)}, awaited)
+		l.batcher.NoteFanout(l.account, m.Subject)
 	}
 	if c.Has(mqttlog.RetainedCopy) {
 		l.retainedIn = l.batcher.OpenNumber()

@@ -195,3 +195,16 @@ func TestAnInterruptedReplayBringsAValueThatWasReplacedWithQoS0(t *testing.T) {
 	c.acknowledgeAll()
 	c.expect("r/1=old retained again, r/2=old retained, r/3=new retained")
 }
+
+func TestABurstToAFleetIsSpreadOverEntries(t *testing.T) {
+	const devices, messages = 500, 1000
+	r := newRig(t)
+	for i := range devices {
+		r.connect(fmt.Sprint(i), expiresAfter(600)).listen("site/all/#", 1).listen(fmt.Sprint("site/+/", i), 1).drop(packet.Error{})
+	}
+	publisher := r.connect("p", nil)
+	before := len(r.entries)
+	publisher.send(slices.Repeat([]packet.Packet{publishPacket("site/all/x", "x", 1, nil)}, messages)...)
+	expect(t, "the queued messages", r.broker.registry().Queued(), devices*messages)
+	expect(t, "the entries", len(r.entries)-before, 5)
+}

@@ -14,6 +14,8 @@ const (
 	MaxBatchBytes = 512 << 10
 	// maxBatchSlots leaves slots for one Acks command of every consumer.
 	maxBatchSlots = machine.MaxSlots / 4
+	// maxBatchFanout bounds the additions to MQTT queues, because a member applies an entry without a pause.
+	maxBatchFanout = 100_000
 	// MinBatchBytes is the size below which the open batch waits while another is in flight.
 	MinBatchBytes = 256 << 10
 	// AckBytes is about the size of one ack in a batch.
@@ -79,6 +81,7 @@ type pipeline struct {
 	queuedCommands int // in closed
 	deferredAcks   int // that the Owner will write before the open batch closes
 	deferredSlots  int // that those acks will take
+	fanout         int // of the open batch; see NoteFanout
 
 	stagedBytes int   // see Admission.Stage
 	stagedDisk  int64 // see Admission.Stage
@@ -182,8 +185,16 @@ func (b *Batcher) MakeRoom(size int) {
 	}
 }
 
+// NoteFanout follows a publish in the open batch that the MQTT sessions of an account may get.
+func (b *Batcher) NoteFanout(account *machine.Account, subject []byte) {
+	if b.options.Machine.HasMQTT() {
+		b.fanout += account.MQTT().Fanout(subject)
+	}
+}
+
 func (b *Batcher) closeUnlessFits(size int) {
-	if !b.empty() && (b.OpenBytes()+size > MaxBatchBytes || b.builder.Slots()+b.deferredSlots >= maxBatchSlots) {
+	isFull := b.builder.Slots()+b.deferredSlots >= maxBatchSlots || b.fanout >= maxBatchFanout
+	if !b.empty() && (b.OpenBytes()+size > MaxBatchBytes || isFull) {
 		b.CloseBatch()
 	}
 }
@@ -307,6 +318,7 @@ func (b *Batcher) NextTimestamp(now int64) int64 { return max(now, b.queue.lastT
 
 // openBatch starts an empty batch with the next number.
 func (b *Batcher) openBatch() {
+	b.fanout = 0
 	if n := len(b.free); n > 0 {
 		b.open, b.free = b.free[n-1], b.free[:n-1]
 	} else {

@@ -56,3 +56,15 @@ func (r *Registry) Sharers(subject string, turn uint64) (chosen []*Subscription)
 
 // Holder returns the last connection of the subscription's session.
 func (sub *Subscription) Holder() mqttlog.Connection { return sub.session.Holder }
+
+// Fanout returns about how many queues and lists a publish has to visit. It returns 0 if they must be few. r may be nil.
+func (r *Registry) Fanout(subject []byte) (visits int) {
+	if r == nil || len(r.sessions) <= fewLists {
+		return 0
+	}
+	r.match(string(subject))
+	for _, of := range r.matches {
+		visits += len(of.idle) + len(of.lists) + len(of.groups)
+	}
+	return visits
+}
