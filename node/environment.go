@@ -10,6 +10,7 @@ import (
 	"holdfast/mesh/transport"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/peering"
+	"holdfast/node/internal/status/activity"
 	"holdfast/node/internal/status/collect/clients"
 	"holdfast/node/internal/status/collect/peerreport"
 	"holdfast/node/member"
@@ -243,3 +244,8 @@ func (n *Node) refused(during *session, refusal *transport.RefusedError) {
 		}
 	})
 }
+
+var _ activity.Recorder = (*environment)(nil)
+
+// Doing lets the status name the member's step if the loop stalls in it.
+func (e *environment) Doing(step activity.Step) { e.node.board.Doing(step) }

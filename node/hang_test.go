@@ -74,7 +74,7 @@ func TestTheOverviewShowsTheProblemsOfANodeWhoseDiskHangs(t *testing.T) {
 		}
 		return nil
 	})
-	if !strings.Contains(overview.Waiting, "waiting for its disk") {
+	if !strings.Contains(overview.Waiting, "its event loop is handling an operator's request") {
 		t.Errorf("the node waits for %q", overview.Waiting)
 	}
 }

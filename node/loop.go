@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/node/internal/process/host"
+	"holdfast/node/internal/status/activity"
 	"holdfast/node/jetstream"
 	"holdfast/node/member"
 )
@@ -47,6 +48,7 @@ func (l *loop) run() {
 	ticker, tickAt := time.NewTimer(member.TickInterval), l.pace.next()
 	defer ticker.Stop()
 	for ended := false; !ended; ended, n.err = n.member.Ended() {
+		n.board.Doing(activity.Idle)
 		l.turning.Unlock()
 		select {
 		case <-n.mail.ready:
@@ -93,6 +95,7 @@ func (l *loop) turn() {
 // finishTurn sends the output of a turn that began at a time.
 func (l *loop) finishTurn(began time.Time) {
 	n := l.node
+	n.board.Doing(activity.Sending)
 	l.mail.reset()
 	if worked := time.Since(began); worked > briefTurn {
 		l.heavyUntil = began.Add(worked + longTurnMemory)
@@ -131,6 +134,7 @@ func (l *loop) tryBriefTurn() bool {
 	l.damper.Turn(false)
 	settled := n.member.SettleSession()
 	l.finishTurn(now)
+	n.board.Doing(activity.Idle)
 	return settled && !(l.pace.resting() && n.member.HasTimedWork(followerRest))
 }
 
@@ -140,6 +144,7 @@ func (n *Node) tick(count int) time.Duration {
 		return 0
 	}
 	began := time.Now()
+	n.board.Doing(activity.Upkeep)
 	n.uptime.Refresh()
 	for range count {
 		n.member.Tick()
@@ -150,6 +155,7 @@ func (n *Node) tick(count int) time.Duration {
 // publishStatus does the node's periodic work, and returns the new status. Ticks is the number of ticks
 // since the last call.
 func (n *Node) publishStatus(ticks int) *Status {
+	n.board.Doing(activity.Reporting)
 	n.watchPreviousLeader()
 	n.peers.Tick()
 	n.record.Follow(n.member)
@@ -160,8 +166,10 @@ func (n *Node) publishStatus(ticks int) *Status {
 // handle passes the mail to the member. It drops input for a session that has ended.
 func (n *Node) handle(m *mail) {
 	for _, call := range m.calls {
+		n.board.Doing(activity.Calls)
 		call()
 	}
+	n.board.Doing(activity.Replicating)
 	for _, w := range m.written {
 		if w.session == n.environment.session {
 			n.member.Written(w.id, w.err)
@@ -182,6 +190,7 @@ func (n *Node) handle(m *mail) {
 	n.chunks = append(n.chunks, m.chunks...)
 	n.handleChunks()
 	if len(m.devices)+len(n.devices) > 0 {
+		n.board.Doing(activity.MQTTClients)
 		n.handleDevices(m.devices)
 	}
 }
@@ -195,6 +204,7 @@ const chunksSlice = 10 * time.Millisecond
 func (n *Node) handleChunks() {
 	done := 0
 	for begin := time.Now(); done < len(n.chunks) && time.Since(begin) < chunksSlice; done++ {
+		n.board.Doing(activity.NATSClients)
 		arrived := n.chunks[done]
 		handle := n.member.Handle
 		if arrived.Local {

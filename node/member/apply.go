@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/mesh"
+	"holdfast/node/internal/status/activity"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/replica"
@@ -60,12 +61,16 @@ func (s *session) settle() {
 	s.hastenUpkeep()
 	s.queue.SetEager(s.handoff.AnyStopping())
 	for s.behind = false; s.Running() && !s.behind; {
+		s.options.doing(activity.NATSClients)
 		s.leader.Resume()
 		s.definitions.Continue()
+		s.options.doing(activity.MQTTClients)
 		s.mqtt.Flush()
 		s.brokers.pump()
+		s.options.doing(activity.NATSClients)
 		s.origin.Flush()
 		s.frontends.Flush()
+		s.options.doing(activity.Replicating)
 		e := &s.effects
 		s.replica.Take(e)
 		s.announce()
@@ -77,6 +82,7 @@ func (s *session) settle() {
 		s.released = append(s.released, e.Released...)
 		idle := len(s.released) == 0 && len(e.Reads) == 0 && len(e.Writes) == 0
 		applied += s.apply(max(until, s.options.Elapsed()+settleTime/2)) // Flush may have used up the time
+		s.options.doing(activity.Sending)
 		s.barriers.Settle(e.Reads, e.ReadsDropped)
 		s.followRole()
 		s.leader.Flush()
@@ -97,6 +103,7 @@ func (s *session) settle() {
 func (s *session) apply(until int64) (bytes int) {
 	done := 0
 	for ; done < len(s.released) && (done == 0 || s.options.Elapsed() < until); done++ {
+		s.options.doing(activity.Applying)
 		entry := &s.released[done]
 		s.messages.Add(entry.Index, entry.Data)
 		if entry.Kind == protocol.KindBatch {

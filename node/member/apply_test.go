@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/node/internal/status/activity"
 	"holdfast/node/member/internal/membertest"
 	"holdfast/protocol"
 )
@@ -39,5 +40,19 @@ func TestOnlyBatchesOfTheOwnTermAreResults(t *testing.T) {
 	}
 	if s.apply(math.MaxInt64); !slices.Equal(m.second.applied, []uint64{2}) {
 		t.Errorf("the front end got the results of %v, want those of entry 2", m.second.applied)
+	}
+}
+
+// The status of a stalled node shows this step, so a slow entry must not look like a slow store.
+func TestTheEnvironmentKnowsTheStepThatHoldsUpTheLoop(t *testing.T) {
+	m := openAlone(t, nil)
+	var applying, opening activity.Step
+	m.session.options.Applied = func(*protocol.Entry) { applying = m.environment.step }
+	m.runUntil("the leadership", m.Serving)
+	m.options.Alive = func() { opening = m.environment.step }
+	m.Reopen()
+	m.Settle()
+	if applying != activity.Applying || opening != activity.SwitchingStores {
+		t.Errorf("the step was %q during an entry, and %q while the store was read", applying, opening)
 	}
 }

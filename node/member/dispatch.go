@@ -5,6 +5,7 @@ import (
 
 	"holdfast/mesh"
 	"holdfast/node/internal/serving/forward"
+	"holdfast/node/internal/status/activity"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 	"holdfast/node/member/internal/transfer"
@@ -201,6 +202,7 @@ func (s *session) hastenUpkeep() {
 	}
 	s.grown = 0
 	if spare, reserve := s.space.Headroom(); spare > reserve {
+		s.options.doing(activity.Upkeep)
 		s.compactor.Tick()
 		s.checkpoints.BeginIfDue()
 		s.checkpoints.Continue()

@@ -16,6 +16,7 @@ import (
 
 	"holdfast/mesh"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/status/activity"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/membertest"
 	"holdfast/node/member/internal/tick"
@@ -29,6 +30,7 @@ type loopback struct {
 	store  *wal.Store
 	writes []Queued
 	work   []func()
+	step   activity.Step
 }
 
 func (e *loopback) Begin(store *wal.Store, _ mesh.Status) error { e.store = store; return nil }
@@ -39,6 +41,7 @@ func (e *loopback) Write(id uint64, write *protocol.Write) {
 	e.writes = append(e.writes, Queued{id, write})
 }
 func (e *loopback) Background(work, done func()) { e.work = append(e.work, work, done) }
+func (e *loopback) Doing(step activity.Step)     { e.step = step }
 func (e *loopback) End()                         { e.writes, e.work = nil, nil }
 
 func (e *loopback) run(m *Member) {

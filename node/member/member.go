@@ -9,6 +9,7 @@ import (
 	"holdfast/node/internal/serving/forward"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/serving/mqttgateway"
+	"holdfast/node/internal/status/activity"
 	"holdfast/node/member/internal/declare"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/logclock"
@@ -238,6 +239,7 @@ func (m *Member) Settle() {
 		if m.session.Running() || m.session.ended == endStop {
 			return
 		}
+		m.options.doing(activity.SwitchingStores)
 		if err := m.nextSession(); err != nil {
 			m.options.Logger.Error("cannot continue", "error", err)
 			m.failed = err

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/mesh"
 	"holdfast/node/internal/serving/rights"
+	"holdfast/node/internal/status/activity"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/level"
 	"holdfast/node/member/internal/upkeep/checkpoint"
@@ -126,6 +127,8 @@ type Options struct {
 	Applied func(entry *protocol.Entry)
 	Meter   Meter // may be nil
 
+	doing func(activity.Step) // of the Environment, if that is an activity.Recorder
+
 	// CheckpointBytes is how much log is applied between two checkpoints, and
 	// CheckpointInterval the pause after which a quiet log gets one too. A checkpoint wears out
 	// a flash card more than many small messages. Zero: 12 MiB, 15 minutes.
@@ -180,6 +183,10 @@ func (o *Options) complete() {
 	}
 	if o.Levels == nil {
 		o.Levels = level.BaseLinks{}
+	}
+	o.doing = func(activity.Step) {}
+	if recorder, ok := o.Environment.(activity.Recorder); ok {
+		o.doing = recorder.Doing
 	}
 	if o.Meter == nil {
 		o.Meter = noMeter{}

@@ -24,7 +24,7 @@ var memberLayers = map[string]layer{
 		"node/internal/serving/forward", memberInternal + "level", memberInternal + "liveness", memberInternal + "reach", memberInternal + "readindex", memberInternal + "recall",
 		memberInternal + "repair", memberInternal + "stall", memberInternal + "transfer", memberInternal + "upkeep/checkpoint",
 		memberInternal + "upkeep/compaction", memberInternal + "upkeep/packing", memberInternal + "upkeep/retention",
-		memberInternal + "upkeep/scrub", memberInternal + "upkeep/space", memberInternal + "reassign"}},
+		memberInternal + "upkeep/scrub", memberInternal + "upkeep/space", memberInternal + "reassign", status + "activity"}},
 
 	memberTick:  {pure: true, imports: []string{"node/internal/serving/frontend"}},
 	memberFrame: {pure: true},

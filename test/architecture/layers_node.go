@@ -14,7 +14,7 @@ var nodeLayers = map[string]layer{
 	"node": {imports: []string{
 		"internal/mqtt/bridge", "internal/mqtt/bridge/bridgeconf", "internal/mqtt/bridge/bridgedial",
 		"internal/host/container", "internal/mqtt/mqttlog", serving + "broker", serving + "broker/device", process + "impact", "internal/sites/fleet", "internal/sites/sitereport", recovery + "recorder", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", recovery + "backup",
-		status + "bugreport", status + "collect/peerreport", status + "collect/statusbuilder", status + "collect/workmeter",
+		status + "activity", status + "bugreport", status + "collect/peerreport", status + "collect/statusbuilder", status + "collect/workmeter",
 		status + "findings", status + "monitor", status + "monitor/stanz", status + "monitorclient", status + "nodestatus", process + "certs",
 		process + "edits", process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
 		"node/member", "protocol", "replication", "wal", serving + "streamcheck", "node/machine", "node/offline",
@@ -113,7 +113,8 @@ var nodeLayers = map[string]layer{
 	status + "monitorclient": {imports: []string{
 		"internal/mqtt/bridge", "internal/mqtt/mqttlog",
 		process + "impact", "internal/feature", "internal/forecast", "mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
+	status + "activity": {pure: true},
 	status + "nodestatus": {imports: []string{
-		"internal/mqtt/bridge",
+		"internal/mqtt/bridge", status + "activity",
 		"internal/health", "internal/host/shell", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"holdfast/node/internal/status/activity"
 )
 
 // Board holds the status that a node last published. It is safe for concurrent use.
@@ -11,6 +13,7 @@ type Board struct {
 	started time.Time
 	status  atomic.Pointer[Status]
 	step    atomic.Pointer[string] // of the start; shown until there is a status
+	doing   atomic.Uint32          // the activity.Step of the event loop
 }
 
 // NewBoard returns an empty board for a node that starts now.
@@ -29,6 +32,9 @@ func (b *Board) Publish(status *Status) {
 // PublishStartStep describes what the node does while it has no status yet.
 func (b *Board) PublishStartStep(step string) { b.step.Store(&step) }
 
+// Doing notes the step that the event loop begins. It costs one atomic store.
+func (b *Board) Doing(step activity.Step) { b.doing.Store(uint32(step)) }
+
 // PublishStopping shows that the node no longer serves, while its store may still be closing. It
 // must follow a Publish.
 func (b *Board) PublishStopping() {
@@ -44,7 +50,7 @@ const stallTimeout = 5 * time.Second
 const stoppingReason = "the node is stopping"
 
 // Status returns the last published status, or nil if there is none. If the status is older than
-// stallTimeout, the event loop is blocked, and the result says that the node does not serve.
+// stallTimeout, the event loop is blocked. The result then says that the node does not serve, and names the step.
 func (b *Board) Status() *Status {
 	s := b.status.Load()
 	if s == nil {
@@ -56,7 +62,7 @@ func (b *Board) Status() *Status {
 	}
 	stalled := *s
 	stalled.Serving = false
-	stalled.Waiting = fmt.Sprintf("the node has made no progress for %d s: it is opening a large store, or waiting for its disk", int(age.Seconds()))
+	stalled.Waiting = fmt.Sprintf("the node has made no progress for %d s: its event loop is %s", int(age.Seconds()), activity.Step(b.doing.Load()))
 	return stalled.judged()
 }
 
