@@ -53,23 +53,16 @@ func (b backlog) leave(t *turn) {
 }
 
 func (b backlog) publish(t *turn) (measurement, error) {
-	const inFlight = 200
 	c, err := t.connect(t.address(0), "publisher", false)
 	if err != nil {
 		return measurement{}, err
 	}
 	defer t.profile()()
 	stop, count, numbered := t.stopwatch(), b.messages/t.scale, bytes.Clone(payload)
-	for n := 0; n < count+inFlight && err == nil; n++ {
-		if n < count {
-			binary.BigEndian.PutUint64(numbered, uint64(n))
-			topic := fmt.Sprint("bench/", n%backlogTopics)
-			c.send(&packet.Packet{Type: packet.Publish, Topic: topic, Payload: numbered, QoS: 1, ID: uint16(n%60_000 + 1)})
-		}
-		if n >= inFlight {
-			err = c.awaitAck()
-		}
-	}
+	err = c.publishAll(count, func(n int) packet.Packet {
+		binary.BigEndian.PutUint64(numbered, uint64(n))
+		return packet.Packet{Topic: fmt.Sprint("bench/", n%backlogTopics), Payload: numbered}
+	})
 	return stop(count), err
 }
 

@@ -89,10 +89,42 @@ func (c *client) expect(want packet.Type) (*packet.Packet, error) {
 }
 
 func (c *client) subscribe(filter string, qos byte) error {
-	c.send(&packet.Packet{Type: packet.Subscribe, ID: 1, Filters: []packet.Filter{{Filter: filter, QoS: qos}}})
+	return c.subscribeAll([]string{filter}, qos)
+}
+
+func (c *client) subscribeAll(filters []string, qos byte) error {
+	request := &packet.Packet{Type: packet.Subscribe, ID: 1}
+	for _, filter := range filters {
+		request.Filters = append(request.Filters, packet.Filter{Filter: filter, QoS: qos})
+	}
+	c.send(request)
 	p, err := c.expect(packet.SubAck)
-	if err == nil && p.Reasons[0] != packet.Reason(qos) {
-		err = fmt.Errorf("subscribe: %v", p.Reasons[0])
+	if err != nil {
+		return err
+	}
+	for _, reason := range p.Reasons {
+		if reason != packet.Reason(qos) {
+			return fmt.Errorf("subscribe: %v", reason)
+		}
+	}
+	return nil
+}
+
+// series returns the topic, the payload and the retain flag of the message with a number.
+type series func(n int) packet.Packet
+
+// publishAll returns when so many messages with QoS 1 have their acks.
+func (c *client) publishAll(count int, messages series) (err error) {
+	const inFlight = 200
+	for n := 0; n < count+inFlight && err == nil; n++ {
+		if n < count {
+			p := messages(n)
+			p.Type, p.QoS, p.ID = packet.Publish, 1, uint16(n%60_000+1)
+			c.send(&p)
+		}
+		if n >= inFlight {
+			err = c.awaitAck()
+		}
 	}
 	return err
 }

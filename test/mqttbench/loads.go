@@ -20,11 +20,14 @@ type load struct {
 	savesEachChange bool   // Mosquitto
 	alone           bool   // Mosquitto has nothing to compare
 	bridge          bridging
+	extraTime       time.Duration // before its turn times out
 }
 
 const (
 	perSecond = "%.0f/s"
 	slowSync  = 10 * time.Millisecond
+
+	longQueues = "mqtt = { max_queued_messages = 2000000, max_queued_mb = 1024 }\n"
 )
 
 var (
@@ -53,7 +56,7 @@ var loads = []load{
 	{name: "backlog-many", title: "the same for 10,000 sessions", format: perSecond, run: backlog{10_000, 10_000}.rate, alone: true},
 	{
 		name: "backlog-long", title: "heap of a waiting message, among 2 million", format: "%.1f B", run: backlog{1, 2_000_000}.memory,
-		settings: "mqtt = { max_queued_messages = 2000000, max_queued_mb = 1024 }\n", alone: true,
+		settings: longQueues, alone: true,
 	},
 	{
 		name: "bridge-memory", title: "resident memory with a bridge's backlog of three days", format: "%.0f MiB", run: keptByBridge,

@@ -5,6 +5,9 @@
 // Mosquitto has persistence and set_tcp_nodelay, and waits for no disk. Messages have 100 bytes, and subscribers have persistent
 // sessions. The servers take turns, each load starts from an empty store, and a figure is the median of its rounds. A rate counts
 // the messages that subscribers have got. The processor time is that of the servers, which other load distorts less.
+//
+// With -bystander, it measures instead how fleets of devices harm other clients of a node with 512 MiB. That takes one round,
+// and needs unshare(1) but no Mosquitto. docs/internals/benchmarks.md has the method.
 package main
 
 import (
@@ -33,6 +36,13 @@ type options struct {
 	profiles string
 	// scale divides the numbers of sessions and retained messages, for a test.
 	scale int
+
+	bystander     bool
+	restartBinary string
+}
+
+func (o options) selects(name string) bool {
+	return slices.ContainsFunc(o.only, func(word string) bool { return strings.HasPrefix(name, word) })
 }
 
 func main() {
@@ -46,6 +56,8 @@ func main() {
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "a directory on the disk to measure")
 	flag.StringVar(&o.binary, "binary", "", "the Holdfast to measure, instead of a new build")
 	flag.StringVar(&o.profiles, "profiles", "", "a directory for Holdfast's processor profiles")
+	flag.BoolVar(&o.bystander, "bystander", false, "measure a bystander beside fleets, instead of the comparison")
+	flag.StringVar(&o.restartBinary, "restart-binary", "", "with -bystander, another Holdfast for the start after the kill")
 	flag.Parse()
 	o.only = strings.Split(*only, ",")
 	o.length = time.Duration(*seconds * float64(time.Second))
@@ -71,9 +83,12 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 			return err
 		}
 	}
+	if o.bystander {
+		return runFleets(ctx, o, out)
+	}
 	fmt.Fprintln(out, "| load | Holdfast | Mosquitto | ratio | processor time for each, µs |\n| --- | ---: | ---: | ---: | ---: |")
 	for _, l := range loads {
-		if !slices.ContainsFunc(o.only, func(word string) bool { return strings.HasPrefix(l.name, word) }) {
+		if !o.selects(l.name) {
 			continue
 		}
 		ours, theirs, err := compare(ctx, o, l)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -32,5 +33,31 @@ func TestEveryLoadRuns(t *testing.T) {
 		if !strings.Contains(table.String(), "| "+l.title+" | ") || strings.Contains(table.String(), l.title+" | 0/s") {
 			t.Errorf("the table has no figure for %q:\n%s", l.title, table.String())
 		}
+	}
+}
+
+// At this scale no limit is reached, so every count is known.
+func TestEveryFleetRunsBesideTheBystander(t *testing.T) {
+	tier.Long(t)
+	if err := exec.Command("unshare", "-r", "-m", "true").Run(); err != nil {
+		t.Skipf("this machine does not let a process have mounts of its own: %v", err)
+	}
+	o := options{dir: t.TempDir(), scale: 200}
+	o.binary = filepath.Join(o.dir, "holdfast")
+	if err := servers.Build(t.Context(), "", o.binary, servers.Targets[0].Source); err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range fleets {
+		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
+			h, err := tryFleet(t.Context(), o, f)
+			want := h.offered
+			if strings.HasPrefix(f.name, "purge") || f.name == "end" {
+				want = 0
+			}
+			if err != nil || h.lost != 0 || h.got != want || h.offered == 0 || h.pause == 0 || h.restartPeakMiB == 0 {
+				t.Errorf("%+v: %v", h, err)
+			}
+		})
 	}
 }
