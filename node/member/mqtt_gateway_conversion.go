@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/conversion"
 	"holdfast/node/internal/serving/mqttgateway"
 	"holdfast/node/machine"
@@ -19,7 +20,7 @@ func (b *frontendBuilder) isFenced(account string, reply []byte) bool {
 // openGateways returns the names of this cluster's servers whose gateways may have connections.
 func (s *session) openGateways(account string) []string {
 	if b := s.brokers.byAccount[account]; b != nil && s.Running() {
-		return b.Conversion().OpenGateways()
+		return b.OpenGateways()
 	}
 	return s.options.serverNames()
 }
@@ -89,16 +90,16 @@ func (m *Member) ConversionCapacities() (byAccount map[string]mqttlog.Capacity) 
 	return byAccount
 }
 
-// ForecastConversion returns a function that does the next step of a conversion.Forecast. The last step returns the losses.
+// ForecastConversion returns a function that does the next step of a broker.Forecast. The last step returns the losses.
 func (m *Member) ForecastConversion(account string, capacity mqttlog.Capacity) (step func() (losses []string, isDone bool, err error)) {
-	var forecast *conversion.Forecast
+	var forecast *broker.Forecast
 	return func() ([]string, bool, error) {
 		b := m.session.brokers.byAccount[account]
 		if b == nil || !m.session.Running() {
 			return nil, false, errors.New("the node's store or its accounts have just changed; try again")
 		}
-		if forecast == nil || forecast.Account != b.Conversion() {
-			forecast = b.Conversion().Forecast()
+		if forecast == nil || !forecast.IsOf(b) {
+			forecast = b.Forecast()
 		}
 		if isDone, err := forecast.Step(); !isDone {
 			return nil, false, err

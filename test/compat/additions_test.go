@@ -33,7 +33,6 @@ var addedNames = map[string]string{
 	"holdfast/node/machine: _holdfast_internal_mqtt_mqttlog_Command.Recovery": "a command of level 10 needs it",
 	"holdfast/node/machine: _holdfast_internal_mqtt_mqttlog_Command.Reply":    "a command of level 10 needs it",
 
-	"holdfast/node/member: (*_holdfast_node_internal_serving_broker_Broker).Conversion":         "the gateway's conversion has its own package",
 	"holdfast/node/member: (*_holdfast_node_internal_serving_mosquittoimport_Plan).CheckUnused": "the import of Mosquitto's data has its own package",
 
 	"holdfast/node/member: DeviceInput.WildHosts": "the MQTT port passes it to the broker",

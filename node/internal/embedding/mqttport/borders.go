@@ -57,7 +57,7 @@ func (r *router) inspect(from natsprivate.Sender, account *server.Account, subje
 	}
 	if len(reply) > 0 || strings.HasPrefix(subject, natsmap.CopyPrefix) { // the leader must take no copy from a client
 		matches := natsprivate.Match(account, subject)
-		from.SkipBystanders(matches, subject)
+		matches.SkipBystanders(from, subject)
 		if !natsmap.IsHidden(subject) {
 			r.checkRequest(from, account, matches, subject, reply)
 		}

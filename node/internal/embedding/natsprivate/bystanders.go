@@ -81,7 +81,12 @@ func (s Sender) AwaitsNoResponders(a *server.Account, reply string) bool {
 
 // SkipBystanders withholds the message of a NATS client from the groups that would drop it, at any server. So the client learns
 // if its request has no responder. Only an inspector may call it.
-func (s Sender) SkipBystanders(m Matches, subject string) {
+func (s Sender) SkipBystanders(a *server.Account, subject string) {
+	Match(a, subject).SkipBystanders(s, subject)
+}
+
+// SkipBystanders is Sender.SkipBystanders for a caller that has the matches of the subject already.
+func (m Matches) SkipBystanders(s Sender, subject string) {
 	drops := func(group []unsafe.Pointer) bool {
 		pattern, queue := namesOf(group[0])
 		return natsmap.IsGroup(queue, natsmap.QueuesGroup) || (natsmap.IsWildSubscription(pattern, queue) && natsmap.IsHidden(subject))

@@ -484,18 +484,18 @@ func TestARetainedMessageOfAClosingGatewayIsNoRefusal(t *testing.T) {
 func TestAMembersNameIsFreeOnceItsGatewayIsClosed(t *testing.T) {
 	g := newEmptyGatewaySite(t, 8)
 	g.finalize()
-	g.want("the gateways of a new cluster", g.broker.Conversion().OpenGateways())
+	g.want("the gateways of a new cluster", g.broker.OpenGateways())
 
 	g = newGatewaySite(t, 7)
 	g.isOpen = true
 	g.finalize()
 	g.run(3*time.Second, nil)
-	g.want("the gateways after the conversion", g.broker.Conversion().OpenGateways(), "n1", "n2")
+	g.want("the gateways after the conversion", g.broker.OpenGateways(), "n1", "n2")
 	g.isOpen = false
-	g.want("the gateways of others", g.broker.Conversion().OpenGateways(), "n2")
+	g.want("the gateways of others", g.broker.OpenGateways(), "n2")
 	g.closeGateway("n2")
 	g.restart()
-	g.want("the gateways after the report", g.broker.Conversion().OpenGateways())
+	g.want("the gateways after the report", g.broker.OpenGateways())
 }
 
 func TestOnlyRestoredStreamsAreConvertedAtLevel8(t *testing.T) {
@@ -588,7 +588,7 @@ func (g *gatewaySite) forecast() []string {
 
 func (g *gatewaySite) forecastWith(capacity mqttlog.Capacity) []string {
 	g.restart()
-	forecast := g.broker.Conversion().Forecast()
+	forecast := g.broker.Forecast()
 	for isDone := false; !isDone; {
 		var err error
 		if isDone, err = forecast.Step(); err != nil {
