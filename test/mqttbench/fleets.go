@@ -45,7 +45,7 @@ var fleets = []fleet{
 	{
 		name: "retained", title: "300 sessions subscribe to 50,000 retained topics",
 		prepare: func(t *trial) { t.offer(50_000, retainedState) },
-		act:     func(t *trial) { t.eachDevice(300, func(id string) { t.leave(id, "site/#") }) },
+		act:     func(t *trial) { t.eachDevice(300, t.readWithoutAcks) },
 		inspect: readAsFirstDevice,
 	},
 	{
@@ -111,7 +111,7 @@ func (t *trial) leaveWithOverlaps() {
 }
 
 func (t *trial) readWithoutAcks(id string) {
-	if c, err := t.join(id, news); t.check(err) {
+	if c, err := t.join(id, "site/#"); t.check(err) {
 		go func() { _, _ = io.Copy(io.Discard, c.conn) }() // until the node is killed
 	}
 }
