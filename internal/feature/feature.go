@@ -179,7 +179,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a device at another node that may not read a message neither swallows it for a shared subscription nor poses as a responder",
 		"NATS subscribers get the will of a device before the messages of its next connection",
 		"absent MQTT sessions with different rights or overlapping filters lose their broadcasts before another loses its backlog",
-		"retained messages take no space in the queue of an MQTT session until they are sent, and an UNSUBSCRIBE cancels the rest",
+		"retained messages enter the queue of an MQTT session in portions, and an UNSUBSCRIBE cancels the rest",
 	},
 }
 
