@@ -57,14 +57,11 @@ func (t *trial) withLeafPort(m *servers.Member) { m.Include += servers.HubInclud
 // leafAddress uses the port for routes, which a sole node leaves free.
 func (t *trial) leafAddress() string { return t.nodes[0].Address(servers.RoutePort) }
 
-// startLimited gives the node a mount namespace, in which it reads its limit from stand-ins for the files of a control
-// group. The kernel does not enforce that limit, so the peak shows by how much a node exceeds it.
+// startLimited sets a limit that the kernel does not enforce, so the peak shows by how much a node exceeds it.
 func (t *trial) startLimited(binary string) (err error) {
-	const script = `g=/sys/fs/cgroup && mount -t tmpfs none $g && mkdir $g/memory &&
-		echo $0 > $g/memory.max && echo $0 > $g/memory/memory.limit_in_bytes && exec setpriv --pdeathsig KILL "$@"`
 	n := t.nodes[0]
 	limitBytes := cmp.Or(t.limitMiB, defaultLimitMiB) << 20
-	words := []string{"unshare", "-r", "-m", "sh", "-c", script, fmt.Sprint(limitBytes), binary}
+	words := servers.UnderMemoryLimit(limitBytes, binary)
 	n.Process, err = t.place.Start(n.Folder, n.Log(), append(words, n.Arguments...)...)
 	if err != nil {
 		return err

@@ -97,19 +97,11 @@ type limitedNode struct {
 	device  *mqttclient.Conn // the newest
 }
 
-// showLimit runs a program in whose view both versions of control groups have the limit $0. The runtime gets no limit,
-// because it would collect garbage all the time under so small a one.
-const showLimit = `mount -t tmpfs none /sys/fs/cgroup
-mkdir /sys/fs/cgroup/memory
-echo "$0" >/sys/fs/cgroup/memory.max
-echo "$0" >/sys/fs/cgroup/memory/memory.limit_in_bytes
-export GOMEMLIMIT=off
-exec setpriv --pdeathsig KILL "$@"`
-
 func startLimitedNode(t *testing.T, binary string, hasLeafPort bool) *limitedNode {
-	s := &scene{site: newEmptySite(t, "unshare", 1)}
+	words := servers.UnderMemoryLimit(*limitMiB<<20, binary)
+	s := &scene{site: newEmptySite(t, words[0], 1)}
 	node := s.nodes[0]
-	node.Arguments = append([]string{"-r", "-m", "sh", "-ec", showLimit, fmt.Sprint(*limitMiB << 20), binary}, node.Arguments...)
+	node.Arguments = append(words[1:], node.Arguments...)
 	if hasLeafPort {
 		s.cluster.Include = servers.HubInclude(servers.Address(t), "")
 	}
