@@ -185,7 +185,7 @@ func (b *Batcher) MakeRoom(size int) {
 	}
 }
 
-// NoteFanout follows a publish in the open batch that the MQTT sessions of an account may get.
+// NoteFanout follows MakeRoom for a publish that the MQTT sessions of an account may get.
 func (b *Batcher) NoteFanout(account *machine.Account, subject []byte) {
 	if b.options.Machine.HasMQTT() {
 		b.fanout += account.MQTT().Fanout(subject)
