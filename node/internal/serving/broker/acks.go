@@ -128,7 +128,7 @@ func (h *host) land(c *conn, at int) {
 	default:
 		o.flights = slices.Delete(o.flights, at, at+1)
 	}
-	if wasFull {
+	if wasFull || len(o.copies.claims) > 0 {
 		h.markDirty(c)
 	}
 }

@@ -260,6 +260,10 @@ func (h *host) deliverCopy(c *conn) bool {
 	if unsent := c.session.Window(c.outbound.sent); claim.shared == nil && len(unsent) > 0 && unsent[0].Group() != "" {
 		return false
 	}
+	// A member without space may hang. Its part of a shared subscription stays counted as lost until it acknowledges again.
+	if claim.shared != nil && !c.takesShared() {
+		return false
+	}
 	h.copies.dropFirst(l)
 	if !h.standsIn(claim.liveCopy) {
 		return true
@@ -273,6 +277,13 @@ func (h *host) deliverCopy(c *conn) bool {
 		h.outbox.takeBackLoss(c.id, filter, claim.loss, claim.displacedIn)
 	}
 	return true
+}
+
+// takesShared reports whether a member of a shared subscription has space for another message. It does whenever the next
+// delivery of its window can be sent, because that must not pass an older claim.
+func (c *conn) takesShared() bool {
+	hasUnsent := len(c.session.Window(c.outbound.sent)) > 0
+	return c.mayFly(1) && (hasUnsent || len(c.outbound.flights) < sharedWindow)
 }
 
 // tickCopies is called once a second. It frees the copies for shared subscriptions when no connection has anything left to get.

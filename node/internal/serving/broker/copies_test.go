@@ -177,3 +177,19 @@ func TestAMemberThatMayNotReadADisplacedMessageLeavesItToAnother(t *testing.T) {
 	expect(t, "the received messages", len(allowed.received), 20)
 	expect(t, "the counted losses", r.lostMessages(), 0)
 }
+
+func TestAHungMemberHidesNoLossOfItsSharedSubscription(t *testing.T) {
+	const messages = 50
+	for _, receiveMaximum := range []uint16{1, 1000} {
+		r := newRig(t)
+		stream := r.createLastValues(-1, 0)
+		hung := r.connect("hung", withWindow(receiveMaximum, 60)).listen("$share/g/level/#", 1)
+		r.publishPlain(stream, "level.a", slices.Repeat([]string{"x"}, messages)...)
+		inFlight := min(int(receiveMaximum), sharedWindow)
+		expect(t, "the losses besides the stored message", r.lostMessages(), messages-inFlight-1)
+		expect(t, "the received messages", len(hung.received), inFlight)
+		hung.acknowledgeAll()
+		expect(t, "the messages after its acks", len(hung.received), messages)
+		expect(t, "the losses then", r.lostMessages(), 0)
+	}
+}
