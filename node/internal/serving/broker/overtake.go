@@ -53,22 +53,29 @@ func (h *host) fenceWill(subject string) {
 func (h *host) conditionsFor(c *conn, m *message) conditions {
 	result := conditions{fence: c.outbound.overtaking.fence}
 	// A message from the log waits here only if the session does not queue its topic.
-	isFromLog := m.location.Index != 0
-	if isFromLog || !c.holdsSession() || !h.registry().IsOpen() {
-		return result
+	if isFromLog := m.location.Index != 0; !isFromLog {
+		result.predecessor = h.lastQueuedOn(c, m.subject)
 	}
-	if kept := h.copies.newestOn[m.subject]; kept != nil && c.outbound.copies.has(kept) {
-		result.predecessor = kept.born
+	return result
+}
+
+// lastQueuedOn returns the log's time of the last live message that a connection's session has on a subject, or 0.
+func (h *host) lastQueuedOn(c *conn, subject string) (logTime int64) {
+	if !c.holdsSession() || !h.registry().IsOpen() {
+		return 0
 	}
-	for _, stream := range [...]*machine.Stream{h.Machine.StreamOf(h.registry().QueueStream), h.account.Match([]byte(m.subject))} {
+	if kept := h.copies.newestOn[subject]; kept != nil && c.outbound.copies.has(kept) {
+		logTime = kept.born
+	}
+	for _, stream := range [...]*machine.Stream{h.Machine.StreamOf(h.registry().QueueStream), h.account.Match([]byte(subject))} {
 		if stream == nil {
 			continue
 		}
-		if last, exists := stream.LastOfLiteral(m.subject); exists && c.session.Holds(stream.Incarnation(), last.Seq) {
-			result.predecessor = max(result.predecessor, stream.LogTime(last.Seq))
+		if last, exists := stream.LastOfLiteral(subject); exists && c.session.Holds(stream.Incarnation(), last.Seq) {
+			logTime = max(logTime, stream.LogTime(last.Seq))
 		}
 	}
-	return result
+	return logTime
 }
 
 // isBarrier reports whether an element holds back all later messages but responses.

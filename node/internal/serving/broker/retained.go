@@ -13,6 +13,7 @@ type replay struct {
 	options   mqttlog.Subscription
 	started   bool // the SUBACK is sent
 	cancelled bool
+	isResumed bool                   // see resumeReplay
 	cursor    mqttlog.RetainedCursor // ends with the last retained message at the start; later ones arrive as live messages
 
 	hasTurn bool                // it has reached the head of the queue
@@ -54,7 +55,8 @@ func (h *host) startReplays(c *conn, replays []*replay) {
 }
 
 // resumeReplay follows the connect of a session whose subscription has yet to get retained messages. A value that has replaced one
-// of those since the sequence from has reached no queue if it has QoS 0. So the host sends these values.
+// of those since the sequence from has reached no queue if it has QoS 0. So the host sends these values, ahead of the
+// backlog. It leaves out the topics of that backlog, whose messages may be newer.
 func (h *host) resumeReplay(c *conn, pattern string, from uint64) {
 	registry := h.registry()
 	at, exists := c.findSubscription(&mqttlog.Subscription{Pattern: pattern})
@@ -62,11 +64,12 @@ func (h *host) resumeReplay(c *conn, pattern string, from uint64) {
 		return
 	}
 	cursor := mqttlog.RetainedCursor{Pattern: pattern, Stream: uint64(registry.RetainedStream), Next: from, End: registry.LastRetained() + 1}
-	h.queueReplay(c, &replay{options: c.subscriptions[at].Subscription, started: true, cursor: cursor})
+	h.queueReplay(c, &replay{options: c.subscriptions[at].Subscription, started: true, isResumed: true, cursor: cursor}, 0)
 }
 
-func (h *host) queueReplay(c *conn, r *replay) {
-	c.outbound.queue = append(c.outbound.queue, outgoing{replay: r, after: c.lastQueued(), queuedAt: h.Machine.Stamp()})
+// queueReplay puts a replay behind the session's delivery with that number.
+func (h *host) queueReplay(c *conn, r *replay, after uint64) {
+	c.outbound.queue = append(c.outbound.queue, outgoing{replay: r, after: after, queuedAt: h.Machine.Stamp()})
 	c.outbound.replays++
 }
 
@@ -101,6 +104,9 @@ func (h *host) deliverRetained(c *conn, r *replay) bool {
 	}
 	r.cursor.Pop()
 	if m == nil || r.wouldOvertake(m) { // the newest value is behind the replay
+		return true
+	}
+	if r.isResumed && h.lastQueuedOn(c, m.subject) != 0 {
 		return true
 	}
 	m.retain = true

@@ -185,15 +185,16 @@ func TestADevicesRequestKeepsItsReplySubjectBesideAStreamWithoutAcks(t *testing.
 func TestAnInterruptedReplayBringsAValueThatWasReplacedWithQoS0(t *testing.T) {
 	r := newRig(t)
 	publisher := r.connect("p", nil)
-	for _, topic := range []string{"r/1", "r/2", "r/3"} {
+	for _, topic := range []string{"r/1", "r/2", "r/3", "r/4"} {
 		publisher.send(withRetain(publishPacket(topic, "old", 1, nil)))
 	}
 	r.connectSlow("c").listen("r/+", 1).drop(packet.Error{})
 	publisher.send(withRetain(publishPacket("r/3", "new", 0, nil)))
+	publisher.send(withRetain(publishPacket("r/4", "new", 0, nil)), publishPacket("r/4", "newest", 1, nil))
 	r.pass(time.Second)
 	c := r.connectSlow("c")
 	c.acknowledgeAll()
-	c.expect("r/1=old retained again, r/2=old retained, r/3=new retained")
+	c.expect("r/3=new retained, r/1=old retained again, r/2=old retained, r/4=newest")
 }
 
 func TestABurstToAFleetIsSpreadOverEntries(t *testing.T) {

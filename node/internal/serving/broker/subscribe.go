@@ -177,7 +177,7 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 	if c.local == nil && options.Group == "" && (handling == packet.SendRetained || (handling == packet.SendRetainedIfNew && !exists)) {
 		retained = &replay{options: *options}
 		f.replays = append(f.replays, retained)
-		h.queueReplay(c, retained)
+		h.queueReplay(c, retained, c.lastQueued())
 		command.Flags = mqttlog.Replay
 		h.replaySystem(c, options)
 	}
