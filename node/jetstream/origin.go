@@ -260,7 +260,12 @@ func (f *forwarding) Unsubscribe(subject, queue string) {
 
 // Publish sends the response to a forwarded message through its origin.
 func (f *forwarding) Publish(subject, reply, header, payload []byte) {
-	if len(reply) > 0 || !f.requests.Respond(subject, header, payload) {
+	if len(reply) > 0 || !f.respond(subject, header, payload) {
 		f.Bus.Publish(subject, reply, header, payload)
 	}
+}
+
+// respond returns false if the response has to go over the bus.
+func (f *forwarding) respond(subject, header, payload []byte) bool {
+	return f.requests.Respond(subject, header, payload) || frontend.RespondIfUnheard(f.requests, f.Bus, subject, header, payload)
 }

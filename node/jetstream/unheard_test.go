@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/serving/frontend"
 )
 
 // A pull request that another member forwarded can arrive before the subscription of its inbox.
@@ -29,4 +31,33 @@ func TestAPullWaitsForTheSubscriptionOfItsInbox(t *testing.T) {
 	f.wait(time.Second)
 	f.wantNothingSent("gone")
 	f.want(f.pull("S", "C", "1"), "second")
+}
+
+// remoteOrigin stands for another member, to which every response is too large for Respond.
+type remoteOrigin struct {
+	frontend.Origins
+	carried []string
+}
+
+func (*remoteOrigin) Respond(frontend.Ticket, []byte, []byte) bool { return false }
+func (*remoteOrigin) IsRemote(frontend.Ticket) bool                { return true }
+func (o *remoteOrigin) Carry(_ frontend.Ticket, _, payload []byte) bool {
+	o.carried = append(o.carried, string(payload))
+	return true
+}
+
+func TestALargeResponseToAnUnknownInboxGoesThroughTheOrigin(t *testing.T) {
+	f, origin := newFixture(t), new(remoteOrigin)
+	bus := &forwarding{Bus: f.bus, requests: new(frontend.Requests)}
+	bus.requests.Connect(origin)
+	f.bus.deaf["late"] = true
+	for _, inbox := range []string{"known", "late"} {
+		bus.requests.Enter(frontend.Ticket{Origin: 2, Seq: 1}, []byte(inbox))
+		bus.Publish([]byte(inbox), nil, nil, []byte("for "+inbox))
+	}
+	f.want("known", "for known")
+	f.wantNothingSent("late")
+	if len(origin.carried) != 1 || origin.carried[0] != "for late" {
+		t.Errorf("the origin got %q", origin.carried)
+	}
 }

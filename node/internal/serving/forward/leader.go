@@ -9,7 +9,7 @@ import (
 
 const (
 	// A response goes over the NATS routes if it is large, or if the origin has not acknowledged many
-	// bytes of reports. On the mesh it would hold up the log and snapshots.
+	// bytes of reports. On the mesh it would hold up the log and snapshots. Carry makes the exception.
 	largeResponseBytes = 16 << 10
 	maxRetainedBytes   = 4 << 20
 	// A response up to this size, such as a PubAck, may use as many bytes again. Over the routes it could be lost,
@@ -244,6 +244,21 @@ func (l *Leader) Respond(t frontend.Ticket, header, payload []byte) bool {
 	}
 	if c == nil || len(payload) > largeResponseBytes || c.bytes > limit {
 		return false // a local client is reached directly
+	}
+	c.respond(t.Seq, header, payload)
+	return true
+}
+
+var _ frontend.Carrier = (*Leader)(nil)
+
+// IsRemote implements frontend.Carrier.
+func (l *Leader) IsRemote(t frontend.Ticket) bool { return t.Origin != l.cfg.Origin.cfg.ID }
+
+// Carry implements frontend.Carrier.
+func (l *Leader) Carry(t frontend.Ticket, header, payload []byte) bool {
+	c := l.find(t.Origin)
+	if c == nil || c.bytes+len(c.open)+len(header)+len(payload) > maxRetainedBytes {
+		return false
 	}
 	c.respond(t.Seq, header, payload)
 	return true

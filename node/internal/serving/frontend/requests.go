@@ -33,6 +33,14 @@ type Interceptor interface {
 	Intercept(subject, header, payload []byte) bool
 }
 
+// Carrier is an optional part of [Origins].
+type Carrier interface {
+	// IsRemote reports whether the origin of a message is on another member.
+	IsRemote(t Ticket) bool
+	// Carry is like Respond, but also takes a large response while there is room for it.
+	Carry(t Ticket, header, payload []byte) bool
+}
+
 // Requests tracks the forwarded message that a front end is working on. That message is current
 // during Frontend.Handle, during the Completion of its command, and between Enter and Leave.
 //
@@ -119,13 +127,30 @@ func (r *Requests) SettleLater() {
 // message, or hands it to this member if that waits for it. It returns false if the caller has to publish
 // the response itself.
 func (r *Requests) Respond(subject, header, payload []byte) bool {
-	c := &r.current
-	sent := c.ticket != (Ticket{}) && bytes.Equal(subject, c.reply) && r.origins.Respond(c.ticket, header, payload)
+	sent := r.isForwardedReply(subject) && r.origins.Respond(r.current.ticket, header, payload)
 	if sent {
 		return true
 	}
 	member, intercepts := r.origins.(Interceptor)
 	return intercepts && member.Intercept(subject, header, payload)
+}
+
+// RespondIfUnheard takes a response that [Requests.Respond] has declined, and sends it through the origin
+// if the bus would drop it. It returns false if the caller has to publish the response itself.
+//
+// A request comes over the mesh, and may overtake its inbox's subscription on the NATS route. The origin's
+// server has that subscription already.
+func RespondIfUnheard(r *Requests, bus interface{ Interest(string) bool }, subject, header, payload []byte) bool {
+	carrier, carries := r.origins.(Carrier)
+	if !carries || !r.isForwardedReply(subject) || !carrier.IsRemote(r.current.ticket) || bus.Interest(string(subject)) {
+		return false
+	}
+	return carrier.Carry(r.current.ticket, header, payload)
+}
+
+// isForwardedReply reports whether the current message has an origin, and subject as its reply subject.
+func (r *Requests) isForwardedReply(subject []byte) bool {
+	return r.current.ticket != (Ticket{}) && bytes.Equal(subject, r.current.reply)
 }
 
 // AfterSubscriptions calls done once every member listens to the subjects that the front ends have
