@@ -32,12 +32,12 @@ type outbound struct {
 	lastID      uint16   // unless the connection is durable
 	wrapped     bool     // lastID has overflowed since there was no flight
 
-	overtaking overtaking
-	copies     claimList
-
 	full       bool // the socket is far behind
 	unreadable bool // the next message waits for its repair
 	receiver   int  // the place in matcher.receivers plus one, during a match
+
+	copies     claimList
+	overtaking overtaking
 }
 
 // outgoing is a message in the queue of a connection, or the retained messages of a new subscription.
@@ -96,9 +96,9 @@ func (h *host) precedesWindow(c *conn, m *message) bool {
 	return exists && next.Location.Index == m.location.Index && next.Location.Offset > m.location.Offset
 }
 
-// sendOrQueue sends a message at once if nothing waits before it. Otherwise it queues the message, and returns the
+// sendOrQueue sends a message at once if nothing waits before it. Otherwise it queues the message, and sets out.message to the
 // copy that the queue has. So a message that nobody has to wait for needs no allocation.
-func (h *host) sendOrQueue(c *conn, out outgoing) *message {
+func (h *host) sendOrQueue(c *conn, out *outgoing) {
 	o := &c.outbound
 	if len(c.out) >= sliceBytes {
 		h.write(c)
@@ -106,12 +106,11 @@ func (h *host) sendOrQueue(c *conn, out outgoing) *message {
 	isFirst := len(o.queue)+len(o.copies.claims) == 0 && c.lastQueued() == o.sent
 	isFirst = isFirst && c.pipeline.empty() // clients expect the PUBACK or PUBREC before their own message
 	if isFirst && !o.full && c.mayFly(out.QoS) && h.unsentBytes < maxPumpBytes {
-		h.sendLive(c, &out)
-		return out.message
+		h.sendLive(c, out)
+		return
 	}
 	out.message = out.message.kept()
-	h.queue(c, out)
-	return out.message
+	h.queue(c, *out)
 }
 
 // queue adds a message to the queue of a connection. A client that does not read loses its own messages, and no others.

@@ -235,7 +235,9 @@ func awaitsStream(m *device.Message, s *machine.Stream) bool {
 }
 
 func (h *host) queueFor(receivers []receiver, m *message) {
+	out := outgoing{message: m}
 	for i := range receivers {
-		m = h.sendOrQueue(receivers[i].conn, outgoing{message: m, Terms: receivers[i].Terms})
+		out.Terms = receivers[i].Terms
+		h.sendOrQueue(receivers[i].conn, &out)
 	}
 }

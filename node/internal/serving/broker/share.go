@@ -49,7 +49,7 @@ func (h *host) shareLocally(key filterKey, m *message, retain bool) (isTaken boo
 		if sub.mayRead(m.subject) {
 			out := outgoing{message: m, group: key.group}
 			out.Add(&sub.Subscription, 0, retain)
-			h.sendOrQueue(sub.conn, out)
+			h.sendOrQueue(sub.conn, &out)
 			return true
 		}
 	}
@@ -69,7 +69,7 @@ func (h *host) shareUnstored(m *message, turn uint64) {
 		}
 		out := outgoing{message: m, group: sub.Group}
 		out.Add(&sub.Subscription, 0, m.retain)
-		h.sendOrQueue(c, out)
+		h.sendOrQueue(c, &out)
 	}
 }
 
