@@ -1,6 +1,8 @@
 package host
 
 import (
+	"errors"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -18,9 +20,24 @@ import (
 // UsableMemory returns how many bytes of RAM this process may use: the machine's RAM or the
 // limit of its control group, whichever is lower. Zero means unknown. A 32-bit process gets at
 // most 2 GiB, because its 3 GiB of address space must also hold the maps of two stores.
-func UsableMemory() int64 {
-	groups, _ := os.ReadFile("/proc/self/cgroup") // there may be none
-	return allowedMemory(min(sysmem.Memory(), math.MaxInt), "/sys/fs/cgroup", string(groups))
+func UsableMemory() int64 { return readLimit(0, os.ReadFile) }
+
+// readLimit is UsableMemory. If a file that exists cannot be read, for example for lack of file descriptors, it may hold
+// the limit. The result is then at most the last one, unless that is 0.
+func readLimit(last int64, readFile func(name string) ([]byte, error)) int64 {
+	hasFailed := false
+	read := func(name string) string {
+		text, err := readFile(name)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+			hasFailed = true
+		}
+		return string(text)
+	}
+	memory := allowedMemory(min(sysmem.Memory(), math.MaxInt), "/sys/fs/cgroup", read("/proc/self/cgroup"), read)
+	if hasFailed && last > 0 {
+		return min(memory, last)
+	}
+	return memory
 }
 
 // limitsRuntime is true once LimitMemory has set the Go runtime's memory limit, which applies to
@@ -61,7 +78,7 @@ func WatchMemory(storeInMemory bool) func(storeBytes int64) int64 {
 		if time.Since(read) >= limitAge && reading.CompareAndSwap(false, true) {
 			read = time.Now()
 			go func() {
-				limit.Store(UsableMemory())
+				limit.Store(readLimit(memory, os.ReadFile))
 				reading.Store(false)
 			}()
 		}
@@ -92,7 +109,7 @@ func BufferBytes(full int, memory int64) int {
 // their ancestors. groups is the text of /proc/self/cgroup, and root is the mount point of the
 // control groups. memory.high counts like memory.max: above it, the kernel all but stops a
 // process whose memory it cannot reclaim.
-func allowedMemory(memory int64, root, groups string) int64 {
+func allowedMemory(memory int64, root, groups string, read func(name string) string) int64 {
 	lower := func(text string) {
 		if limit, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64); err == nil && limit > 0 { // or "max"
 			memory = min(memory, limit)
@@ -105,15 +122,14 @@ func allowedMemory(memory int64, root, groups string) int64 {
 		if slices.Contains(strings.Split(controllers, ","), "memory") { // version 1
 			mount, files = filepath.Join(root, "memory"), []string{"memory.limit_in_bytes"}
 			if _, err := os.Stat(filepath.Join(mount, group)); err != nil || group == "/" { // in a container
-				lower(inheritedLimit(mount))
+				lower(inheritedLimit(read(filepath.Join(mount, "memory.stat"))))
 			}
 		} else if controllers != "" {
 			continue
 		}
 		for group, more := filepath.Join("/", group), true; more; group, more = filepath.Dir(group), group != "/" {
 			for _, file := range files {
-				text, _ := os.ReadFile(filepath.Join(mount, group, file)) // not every group has it
-				lower(string(text))
+				lower(read(filepath.Join(mount, group, file))) // not every group has it
 			}
 		}
 	}
@@ -122,9 +138,8 @@ func allowedMemory(memory int64, root, groups string) int64 {
 
 // inheritedLimit returns the limit that a version 1 control group inherits from its ancestors,
 // which a container cannot see.
-func inheritedLimit(directory string) string {
-	text, _ := os.ReadFile(filepath.Join(directory, "memory.stat"))
-	_, rest, _ := strings.Cut(string(text), "hierarchical_memory_limit ")
+func inheritedLimit(stat string) string {
+	_, rest, _ := strings.Cut(stat, "hierarchical_memory_limit ")
 	limit, _, _ := strings.Cut(rest, "\n")
 	return limit
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"syscall"
 	"testing"
 
 	"holdfast/node/jetstream"
@@ -31,12 +32,12 @@ func TestMemoryIsWhatTheControlGroupsAllow(t *testing.T) {
 		"0::/other\n":                         1000,
 		"0::/system.slice/holdfast.service\n": 3000,
 	} {
-		if got := allowedMemory(5000, root, groups); got != want {
+		if got := allowedMemory(5000, root, groups, readText); got != want {
 			t.Errorf("%q: %d bytes, want %d", groups, got, want)
 		}
 	}
 	limit("", "2000") // as in a container
-	if got := allowedMemory(5000, root, "0::/\n"); got != 2000 {
+	if got := allowedMemory(5000, root, "0::/\n", readText); got != 2000 {
 		t.Errorf("in a container: %d bytes", got)
 	}
 	if UsableMemory() <= 0 || jetstream.MaxQueuedWithin(UsableMemory()) <= 0 {
@@ -67,7 +68,7 @@ func TestMemoryHighAndControlGroupsOfVersion1Count(t *testing.T) {
 		"4:cpu:/a\n":                  5000,
 		"4:memory:/docker/not-seen\n": 4500,
 	} {
-		if got := allowedMemory(5000, root, groups); got != want {
+		if got := allowedMemory(5000, root, groups, readText); got != want {
 			t.Errorf("%q: %d bytes, want %d", groups, got, want)
 		}
 	}
@@ -87,5 +88,28 @@ func TestGoLeavesSomeMemoryToTheSystem(t *testing.T) {
 	const store = 64 << 20
 	if WatchMemory(true)(store); debug.SetMemoryLimit(-1) != (UsableMemory()-store)/8*5 {
 		t.Errorf("beside a store in RAM the limit is %d of %d bytes", debug.SetMemoryLimit(-1), UsableMemory())
+	}
+}
+
+func readText(name string) string {
+	text, _ := os.ReadFile(name)
+	return string(text)
+}
+
+func TestAFailedReadingNeverRaisesTheLimit(t *testing.T) {
+	files := map[string]string{"/proc/self/cgroup": "0::/node\n", "/sys/fs/cgroup/node/memory.max": "2000"}
+	for failing, want := range map[string]int64{"": 2000, "/proc/self/cgroup": 1000, "/sys/fs/cgroup/node/memory.max": 1000} {
+		got := readLimit(1000, func(name string) ([]byte, error) {
+			switch {
+			case name == failing:
+				return nil, syscall.EMFILE
+			case files[name] == "":
+				return nil, syscall.ENOENT
+			}
+			return []byte(files[name]), nil
+		})
+		if got != want {
+			t.Errorf("while %q cannot be opened, the limit is %d, want %d", failing, got, want)
+		}
 	}
 }
