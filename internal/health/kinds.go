@@ -79,6 +79,7 @@ var FindingKinds = []FindingKind{
 	{"mqtt_stranded_messages", "an absent MQTT client holds messages of a shared subscription"},
 	{"mqtt_queue_filling", "the queue of an absent MQTT client is more than half full"},
 	{"disk_filling", "a disk will be full soon"},
+	{"low_memory", "the memory budget is almost used up"},
 	{"memory_filling", "the memory budget will be full soon"},
 	{"max_ack_pending", "a consumer is stuck at its max_ack_pending"},
 	{"small_pulls", "a message exceeds the max_bytes of a worker's pulls"},

@@ -50,6 +50,7 @@ var remedyTests = map[string][2]string{
 	"mqtt_stranded_messages": {"cli/sessions_absent_test.go", `"mqtt_stranded_messages"`},
 	"mqtt_queue_filling":     {devices, `"mqtt_queue_filling"`},
 	"disk_filling":           {"node/filling_test.go", "findings.DiskFilling"},
+	"low_memory":             {"test/regression/leaks_test.go", "low_memory"},
 	"memory_filling":         {"node/filling_test.go", "findings.MemoryFilling"},
 	"refused_inbox":          {"cli/rights_test.go", "their requests time out"},
 	"site_limit":             {"cli/invited_test.go", "raise the limit in its [[site]] table"},

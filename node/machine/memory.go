@@ -12,9 +12,11 @@ import (
 
 // memoryEstimate is the sum over all streams, all consumers and the table of log space.
 type memoryEstimate struct {
-	total   int64
+	total   int64 // without ofStreaming
 	entries int64 // the share of the table of log space
 	limit   int64 // see LimitMemory; 0: none
+
+	ofConsumers, ofStreaming int64
 	// Touched since they were measured.
 	streams   []*Stream
 	consumers []*Consumer
@@ -27,7 +29,7 @@ type memoryShare struct {
 }
 
 // Memory is an estimate of the RAM that the state takes, in bytes. It costs nothing.
-func (m *Machine) Memory() int64 { return m.memory.total }
+func (m *Machine) Memory() int64 { return m.memory.total + m.memory.ofStreaming }
 
 // LimitMemory sets the bytes beyond which the machine drops lookup tables that only make it faster
 // (subjecttable.PrefixCache). It changes no result.
@@ -60,7 +62,10 @@ func (e *memoryEstimate) update() {
 			c.position.Release()
 		}
 		c.position.Unacked.Shrink()
-		e.set(&c.memory, measureConsumer(c))
+		bytes := measureConsumer(c)
+		e.ofConsumers += bytes - c.memory.bytes
+		c.stream.consumerMemory += bytes - c.memory.bytes
+		e.set(&c.memory, bytes)
 	}
 	clear(e.streams)
 	clear(e.consumers)
@@ -95,7 +100,7 @@ func measureStream(s *Stream) int64 {
 	if s.deleted {
 		return 0
 	}
-	return ram.StreamBytes(s.config, len(s.encoded)) + s.ledger.Memory() + s.messages.Memory() + s.dedup.Memory() +
+	return s.configMemory() + s.ledger.Memory() + s.messages.Memory() + s.dedup.Memory() +
 		s.schedules.Memory() + s.fast.Memory() + int64(8*cap(s.review.previous))
 }
 
@@ -111,7 +116,9 @@ func measureConsumer(c *Consumer) int64 {
 }
 
 // Fits implements subjecttable.Memory.
-func (e *memoryEstimate) Fits(extra int64) bool { return e.limit == 0 || e.total+extra <= e.limit }
+func (e *memoryEstimate) Fits(extra int64) bool {
+	return e.limit == 0 || e.total+e.ofStreaming+extra <= e.limit
+}
 
 // ForgetHeads drops the prefix indexes of subjects that no filter has used for a while. Call it once
 // a second.

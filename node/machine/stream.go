@@ -56,6 +56,8 @@ type Stream struct {
 	purging  bool   // messages are being removed in bulk, which causes no EventTerminated
 	changed  streamChanges
 	memory   memoryShare
+
+	consumerMemory int64 // the sum of their shares
 }
 
 // Incarnation distinguishes this stream from others with the same name.

@@ -15,7 +15,7 @@ func (a *Account) Streaming() *StanRegistry { return a.machine.streamingOf([]byt
 func (m *Machine) streamingOf(account []byte) *streaming.Registry {
 	if m.streaming[string(account)] == nil {
 		a := m.Account(string(account))
-		ram.SetIn((*map[string]*streaming.Registry)(&m.streaming), a.name, streaming.NewRegistry(a.name, channelStreams{a}, m.checkpoints, &m.memory.total))
+		ram.SetIn((*map[string]*streaming.Registry)(&m.streaming), a.name, streaming.NewRegistry(a.name, channelStreams{a}, m.checkpoints, &m.memory.ofStreaming))
 	}
 	return m.streaming[string(account)]
 }

@@ -1,7 +1,9 @@
 package member
 
 import (
+	"holdfast/internal/holder"
 	"holdfast/mesh"
+	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 	"holdfast/protocol"
@@ -103,6 +105,16 @@ func (m *Member) Shortage() (text string, room int64) { return m.session.space.S
 func (m *Member) MemoryUse() (budget, used int64, shortage string) {
 	budget, used = m.memory.Use()
 	return budget, used, m.memory.Shortage()
+}
+
+// MemoryHolders reports the streams, accounts and MQTT clients that hold memory. It returns the bytes of consumers that
+// MemoryUse leaves out, and that count against a new consumer.
+func (m *Member) MemoryHolders(add func(holder.Holder)) (surcharge int64) {
+	s := m.session
+	for _, b := range s.brokers.byAccount {
+		broker.MemoryHolders(b, add)
+	}
+	return frontend.MemoryHolders(s.queue, s.machine, add)
 }
 
 // Divergences returns the alarms about members whose states differ although they applied the same

@@ -22,6 +22,9 @@ const featureList = "internal/feature"
 // lossCauses names the causes of losses. It too has only constants and texts, and every package may import it.
 const lossCauses = "internal/losscause"
 
+// memoryHolders names the holders of memory, which all layers report. Every package may import it.
+const memoryHolders = "internal/holder"
+
 // natsSchema has the JSON types and the error constructors of the JetStream
 // API, which are not written a second time.
 const natsSchema = "github.com/nats-io/nats-server/v2/server"
@@ -68,6 +71,7 @@ var coreLayers = map[string]layer{
 	"internal/host/timetext":      {},
 	"internal/host/atomicfile":    {},
 	"internal/tomltext":           {pure: true},
+	memoryHolders:                 {pure: true},
 	lossCauses:                    {pure: true},
 	featureList:                   {pure: true, imports: []string{"protocol"}},
 	"replication":                 {pure: true, imports: []string{"protocol"}},

@@ -24,6 +24,14 @@ var addedNames = map[string]string{
 
 	"holdfast/node/machine: (*_holdfast_internal_mqtt_mqttlog_Command).NeedsLiveCopies": "other packages check the level of a command",
 
+	"holdfast/node/jetstream: MemoryBudget.Credit":        "the member sets the credit of small holders",
+	"holdfast/node/jetstream: MemoryBudget.StoreInRAM":    "the member sets the credit of small holders",
+	"holdfast/node/machine: (*Machine).MemoryOfConsumers": "the front ends compute the credit of a holder",
+	"holdfast/node/machine: (*Machine).MemoryOfStreaming": "the front ends compute the credit of a holder",
+	"holdfast/node/machine: (*Stream).Memory":             "the front ends compute the credit of a holder",
+	"holdfast/node/machine: (*Machine).MemoryHolders":     "the status lists the largest holders",
+	"holdfast/node/member: (*Member).MemoryHolders":       "the status lists the largest holders",
+
 	"holdfast/node/machine: MQTTEvent.Cause":    "the broker needs it for its copies of live messages",
 	"holdfast/node/machine: MQTTEvent.IsShared": "the broker needs it for its copies of live messages",
 	"holdfast/node/machine: MQTTEvent.Lifetime": "the broker needs it for its copies of live messages",

@@ -39,11 +39,15 @@ var loads = []load{
 	{name: "consumers", step: 10, add: (*limitedNode).addConsumers},
 }
 
-func TestAsMuchFitsIntoAMemoryLimitAsBefore(t *testing.T) {
-	tier.Long(t)
+func requireOwnMounts(t *testing.T) {
 	if err := exec.Command("unshare", "-r", "-m", "true").Run(); err != nil {
 		t.Skipf("this machine does not let a process have mounts of its own: %v", err)
 	}
+}
+
+func TestAsMuchFitsIntoAMemoryLimitAsBefore(t *testing.T) {
+	tier.Long(t)
+	requireOwnMounts(t)
 	older, newer := build(t, *previous), build(t, *next)
 	v := newVerdict(t, inCapacity)
 	for _, l := range loads {
@@ -92,6 +96,7 @@ func isLackOfMemory(err error) bool {
 // limitedNode believes in a memory limit that the kernel does not enforce.
 type limitedNode struct {
 	t       *testing.T
+	scene   *scene
 	js      nats.JetStreamContext
 	address string           // for devices
 	device  *mqttclient.Conn // the newest
@@ -119,7 +124,7 @@ func startLimitedNode(t *testing.T, binary string, hasLeafPort bool) *limitedNod
 		return err
 	}))
 
-	n := &limitedNode{t: t, js: jetStream(t, s.connect()), address: s.mqtt[node]}
+	n := &limitedNode{t: t, scene: s, js: jetStream(t, s.connect()), address: s.mqtt[node]}
 	_, err := n.js.AddStream(&nats.StreamConfig{Name: "bystander"})
 	check(t, err)
 	_, err = n.js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "keys"})

@@ -55,6 +55,21 @@ function sites(route) {
 }
 
 /**
+ * @param {Overview} overview
+ * @returns {Child[]}
+ */
+function memoryHolders({ memory_holders: holders }) {
+  return !holders ? [] : [
+    h("h2", "", "Largest holders of memory"),
+    table(holders, "",
+      ["Stream or client", "wide", (holder) => name(holder.stream ?? holder.client ?? "–")],
+      ["Holds", "", (holder) => holder.kind.replaceAll("_", " ")],
+      ["Count", "number optional", (holder) => (holder.count ? count(holder.count) : "–")],
+      ["Memory", "number", (holder) => bytes(holder.bytes)]),
+  ];
+}
+
+/**
  * @param {Route} route
  * @returns {Promise<View>}
  */
@@ -78,6 +93,7 @@ export async function overviewView(route) {
       h("ul", "members", ...memberCards(o)),
       h("div", "", o.bridges && h("h2", "", "Bridges"), ...(o.bridges ?? []).map((b) => h("p", "card", name(b.name), `: ${bridgeText(b)}`))),
       h("div", "", o.findings.length > 0 && h("h2", "", "Findings"), ...findingCards(o.findings, { linked: true, mayAct: true })),
+      h("div", "", ...memoryHolders(o)),
       h("div", "", ...sites(route)),
     ],
   };

@@ -35,8 +35,9 @@
  */
 /**
  * @typedef {Summary & Pick<Status, "bridges" | "room_bytes" | "memory_used_bytes" | "memory_budget_bytes"> &
- *   {rates: Omit<Point, "time">, findings: Finding[], unlisted?: number}} Overview
+ *   {rates: Omit<Point, "time">, findings: Finding[], memory_holders?: MemoryHolder[], unlisted?: number}} Overview
  */
+/** @typedef {{kind: string, stream?: string, client?: string, count?: number, bytes: number}} MemoryHolder */
 
 /**
  * @typedef {object} Stream

@@ -17,6 +17,7 @@ const titles = {
   mqtt_stranded_messages: "Absent MQTT clients hold messages of shared subscriptions",
   mqtt_queue_filling: "Queues of absent MQTT clients are filling up",
   disk_filling: "A disk is filling up",
+  low_memory: "The memory budget is almost used up",
   memory_filling: "The memory budget is filling up",
   max_ack_pending: "Stuck at max_ack_pending",
   small_pulls: "Pull requests are too small",

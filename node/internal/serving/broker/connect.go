@@ -123,7 +123,7 @@ func (h *host) checkConnect(c *conn) *packet.Error {
 	case c.line != nil: // only a bridge can free the memory of its backlog
 	case isReserved:
 		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "the client ID is reserved for a bridge"}
-	case h.admission.FreeMemory(frontend.ForDelivering) < 0:
+	case h.admission.ForReader(0).FreeMemory(frontend.ForDelivering) < 0:
 		h.count(c, mqttlog.NoMemory, "a connection")
 		return &packet.Error{Reason: packet.QuotaExceeded, Text: "the node's memory budget has no space for another connection"}
 	}

@@ -115,6 +115,7 @@ type conn struct {
 	aliases                []string
 	unreleased             packet.IDSet    // unless it is durable
 	subscriptions          []*subscription // sorted by filter
+	filterMemory           int64           // bytes that they hold
 	intents                map[filterKey]intent
 	outbound               outbound
 	replies                *replyTable

@@ -229,13 +229,15 @@ func (l *leader) subscribe(c *mqttlog.Command, m *frontend.Message) {
 		l.refuse(c, mqttlog.SessionLimit, "")
 		return
 	}
-	if !l.admission.TakeMemory(bytes, frontend.ForReplacing) {
-		l.refuse(c, mqttlog.NoMemory, "")
-		return
-	}
 	use := frontend.ForState
+	admission := l.admissionOf(s)
 	if s.HasFilter(&c.Subscription) { // most devices subscribe again at each connect
 		use = frontend.ForPassing
+		admission = l.admission.WithFullCredit()
+	}
+	if !admission.TakeMemory(bytes, frontend.ForReplacing) {
+		l.refuse(c, mqttlog.NoMemory, "")
+		return
 	}
 	if !l.admission.TakeReserve(int64(size), use) {
 		l.refuse(c, mqttlog.NoSpace, "")

@@ -69,7 +69,7 @@ func (l *leader) admitRetained(m *frontend.Message) mqttlog.Cause {
 	switch retained := frontend.Retaining(l.Machine, l.registry(), m); {
 	case retained.ExceedsLimit():
 		return mqttlog.RetainedLimit
-	case retained.IsNew() && !l.admission.TakeMemory(mqttlog.RetainedMemory+machine.MessageMemory(len(m.Subject), 0, 0), frontend.ForGrowth):
+	case retained.IsNew() && !l.retainedAdmission().TakeMemory(mqttlog.RetainedMemory+machine.MessageMemory(len(m.Subject), 0, 0), frontend.ForGrowth):
 		return mqttlog.NoMemory
 	case l.admission.TakeDisk(diskBytesOf(m)):
 		return 0
@@ -81,7 +81,8 @@ func (l *leader) admitRetained(m *frontend.Message) mqttlog.Cause {
 
 func (l *leader) admitQueued(m *frontend.Message, qos byte) mqttlog.Cause {
 	switch {
-	case !l.admission.TakeMemory(mqttlog.MessageMemory+mqttlog.DeliveryMemory, frontend.ForReplacing):
+	// The queues have their own limit, at which a new message displaces an old one.
+	case !l.admission.WithFullCredit().TakeMemory(mqttlog.MessageMemory+mqttlog.DeliveryMemory, frontend.ForReplacing):
 		return mqttlog.NoMemory
 	case l.admission.TakeDisk(diskBytesOf(m)):
 		return 0

@@ -174,7 +174,7 @@ func (l *leader) admitConnect(c *mqttlog.Command, size int, old *machine.MQTTSes
 		return mqttlog.SessionLimit
 	case old != nil && !l.admission.TakeReserve(willBytes(c.Will)+willBytes(dueWill), frontend.ForPassing):
 		return mqttlog.NoSpace
-	case old == nil && !l.admission.TakeMemory(int64(mqttlog.SessionMemory+size), frontend.ForReplacing):
+	case old == nil && !l.admissionOf(nil).TakeMemory(int64(mqttlog.SessionMemory+size), frontend.ForReplacing):
 		return mqttlog.NoMemory
 	case old == nil && !l.admission.TakeReserve(frontend.DiskBytes(size, 0), frontend.ForState):
 		return mqttlog.NoSpace

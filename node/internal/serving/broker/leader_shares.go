@@ -13,6 +13,8 @@ import (
 const (
 	sessionShare      = 8
 	subscriptionShare = 4
+	// A session with few filters may exceed their share by up to this part of it, so that the largest sessions stop first.
+	subscriptionCreditShare = 8
 )
 
 // share has the charges of the batches in flight, which the state lacks.
@@ -51,5 +53,7 @@ func (l *leader) takeSubscriptionShare(c *mqttlog.Command, bytes int64, s *machi
 		return true
 	}
 	used, _ := l.registry().UsageOfAll()
-	return l.newSubscriptions.take(l.batcher, uint64(bytes), used.Subscriptions, uint64(l.Queue.MemoryLimit()/subscriptionShare))
+	limit := l.Queue.MemoryLimit() / subscriptionShare
+	credit := max(limit/subscriptionCreditShare-storedFilterMemory(s), 0)
+	return l.newSubscriptions.take(l.batcher, uint64(bytes), used.Subscriptions, uint64(limit+credit))
 }

@@ -161,7 +161,8 @@ func TestForgottenSessionsLeaveHalfOfTheMemoryToTheStreams(t *testing.T) {
 	}
 	r.pass(2 * time.Second)
 	used := r.broker.registry().Usage()
-	if r.lost(mqttlog.SessionLimit) == 0 || used.Sessions > budget/sessionShare || used.Subscriptions > budget/subscriptionShare {
+	const mostForSubscriptions = budget/subscriptionShare + budget/subscriptionShare/subscriptionCreditShare
+	if r.lost(mqttlog.SessionLimit) == 0 || used.Sessions > budget/sessionShare || used.Subscriptions > mostForSubscriptions {
 		t.Errorf("%d refusals, and the sessions take %+v", r.lost(mqttlog.SessionLimit), used)
 	}
 	known, passing := r.connect("0", expiresAfter(3600)).listen("t/0", 1), r.connect("passing", nil).listen("t/0", 1)

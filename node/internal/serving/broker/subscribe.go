@@ -19,6 +19,7 @@ type subscription struct {
 	// confirmed says that the machine has these options, if the connection is durable. The host changes such a subscription
 	// when it applies the command. So it knows exactly which messages the machine has queued.
 	confirmed bool
+	isFirst   bool // no other connection had its filter when it began
 }
 
 // mayRead names no reply subject, so it grants the user no response.
@@ -96,11 +97,13 @@ func (h *host) setSubscription(c *conn, options *mqttlog.Subscription) *subscrip
 	sub := &subscription{Subscription: *options, conn: c}
 	c.subscriptions = slices.Insert(c.subscriptions, at, sub)
 	h.matcher.add(sub)
+	sub.isFirst = h.interest.users[filterKey{sub.Pattern, sub.Group}] == 0
 	h.interest.add(filterKey{sub.Pattern, sub.Group})
 	if reporter, is := c.link.(device.Reporter); is {
 		reporter.Subscribed(sub.Pattern, sub.Group)
 	}
 	h.admission.ChargeReaders(sub.memory())
+	c.filterMemory += sub.heldMemory()
 	return sub
 }
 
@@ -120,6 +123,7 @@ func (h *host) removeSubscription(c *conn, filter *mqttlog.Subscription) {
 		reporter.Unsubscribed(sub.Pattern, sub.Group)
 	}
 	h.admission.ChargeReaders(-sub.memory())
+	c.filterMemory -= sub.heldMemory()
 }
 
 // parseFilters translates the filters of a packet. An invalid one ends the connection.
@@ -212,7 +216,7 @@ func (h *host) checkSubscription(c *conn, options *mqttlog.Subscription, exists 
 	case len(c.subscriptions) >= limit:
 		h.count(c, mqttlog.SubscriptionLimit, filter.String())
 		return packet.QuotaExceeded
-	case h.admission.FreeMemory(frontend.ForDelivering) < 0:
+	case h.admission.ForReader(c.filterMemory).FreeMemory(frontend.ForDelivering) < 0:
 		h.count(c, mqttlog.NoMemory, "a subscription")
 		return packet.QuotaExceeded
 	}

@@ -213,14 +213,14 @@ func (v *Converter) remove(stream string, seqs []uint64) {
 // takeSpace admits a part of the step. frees says that the step removes its original. That may use the space that a full
 // store reserves for streams that discard their old messages.
 func (v *Converter) takeSpace(diskBytes, memoryBytes int64, frees bool) bool {
-	purpose := frontend.ForReplacing
+	admission, purpose := v.admission.WithFullCredit(), frontend.ForReplacing
 	if v.to.Stage == mqttlog.StageIdle {
-		purpose = frontend.ForGrowth
+		admission, purpose = v.admission, frontend.ForGrowth
 	}
 	switch {
 	case !v.admission.TakeDiskToCopy(diskBytes, frees):
 		v.obstacle = mqttlog.LacksDisk
-	case !v.admission.TakeMemory(memoryBytes, purpose):
+	case !admission.TakeMemory(memoryBytes, purpose):
 		v.obstacle = mqttlog.LacksMemory
 	}
 	return v.obstacle == 0

@@ -130,7 +130,10 @@ func (q *Queue) lessUnwritten(bytes int64) int64 {
 
 // AdmitMemory sets the memory budget until the next call. Before the first call there is no bound.
 func (q *Queue) AdmitMemory(budget MemoryBudget) {
-	q.memory = memoryGate{budget: budget, limited: true, readers: q.memory.readers}
+	q.memory = memoryGate{budget: budget, limited: true, readers: q.memory.readers, watchers: q.memory.watchers}
+	for _, b := range q.batchers {
+		q.memory.unstored += b.UnwrittenBytes()
+	}
 }
 
 // UnwrittenBytes returns the size of the batches that are not decided yet.

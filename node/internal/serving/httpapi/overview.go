@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"holdfast/internal/health"
+	memoryholder "holdfast/internal/holder"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/sites/fleet"
 	"holdfast/internal/sites/sitereport"
@@ -35,6 +36,8 @@ type overview struct {
 	MemoryUsedBytes   int64  `json:"memory_used_bytes"`
 	MemoryShortage    string `json:"memory_shortage,omitempty"`
 	QuarantineExcess  string `json:"quarantine_excess,omitempty"`
+
+	MemoryHolders []memoryholder.Holder `json:"memory_holders,omitempty"` // of the caller's account
 
 	// Problems has the visible alarms and warnings with their kinds. Findings has more about each finding.
 	Problems []health.Problem     `json:"problems"`
@@ -66,6 +69,7 @@ func getOverview(r *request) (any, error) {
 		MemberListChange: s.MemberListChange, Upgrade: s.Upgrade, Alarms: []string{}, Warnings: []string{},
 	}
 	o.Bridges = slices.DeleteFunc(slices.Clone(s.Bridges), func(b bridge.Status) bool { return b.Account != r.Account })
+	o.MemoryHolders = slices.DeleteFunc(slices.Clone(s.MemoryHolders), func(h memoryholder.Holder) bool { return !alone && h.Account != r.Account })
 	if alone { // these texts name streams, and do not say of which account
 		o.Alarms, o.Warnings = s.Alarms, s.Warnings
 	}

@@ -68,7 +68,7 @@ func (c *clients) register(m *frontend.Message, command *machine.StanConnect, ho
 	}
 	c.batcher.MakeRoom(len(m.Payload) + frontend.CommandOverhead)
 	// Consumers have to connect before they can drain a full cluster, so clients may use the reserve.
-	if !c.admission.TakeMemory(machine.StanObjectMemory+int64(len(m.Payload)), purpose+1) {
+	if !c.admission.ForStreaming().TakeMemory(machine.StanObjectMemory+int64(len(m.Payload)), purpose+1) {
 		c.responder.refuse(kindConnect, m, errNoMemory)
 		return
 	}

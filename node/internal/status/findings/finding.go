@@ -16,6 +16,7 @@ const (
 	WillLose        = "will_lose_messages"
 	DiskFilling     = "disk_filling"
 	MemoryFilling   = "memory_filling"
+	LowMemory       = "low_memory"
 	MaxAckPending   = "max_ack_pending"
 	SmallPulls      = "small_pulls"
 	NoWorker        = "no_worker"

@@ -63,7 +63,7 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 		return "raise the limit of the stream or remove messages from it, or correct the client's messages" + l.lastRefusal()
 	},
 	mqttlog.NoSpace:  always(refusalRemedies[losscause.NoSpace]),
-	mqttlog.NoMemory: always("delete the sessions that `holdfast sessions` shows as long absent, " + refusalRemedies[losscause.NoMemory]),
+	mqttlog.NoMemory: always(freeMemory),
 	mqttlog.Overload: always("let the clients keep fewer messages in flight, or give the members faster disks"),
 	mqttlog.NoLeader: always("keep a majority of the members running and connected, and let the clients publish their retained messages again; " +
 		"use QoS 1 for messages that a stream must not miss"),

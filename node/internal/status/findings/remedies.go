@@ -37,7 +37,7 @@ var refusalRemedies = map[losscause.Cause]string{
 	losscause.Condition: "a message that was republished, delivered or scheduled into this stream has a header that the stream checks; " +
 		"publish without that header, or copy the messages with a source",
 	losscause.NoSpace:  "limit or purge streams, add disk space, or raise store_limit_mb if it is set",
-	losscause.NoMemory: "limit or purge streams, or give the smallest member more memory",
+	losscause.NoMemory: freeMemory,
 	losscause.Rights:   "the leader's log names the schedule or consumer; delete it, or add the subjects to the publish of its owner",
 	losscause.Overload: "let the publishers wait for their acknowledgements",
 }

@@ -54,7 +54,7 @@ func (h *spaceHistory) observe(s Space, now time.Duration, member string, add re
 	}
 	left = h.fullIn(s, func(s Space) int64 { return s.FreeMemory })
 	if h.memory.lasts(left != forever, now, 0) {
-		add(Finding{Kind: MemoryFilling, Remedy: "limit or purge streams, or give the smallest member more memory",
+		add(Finding{Kind: MemoryFilling, Remedy: freeMemory,
 			Cause: fmt.Sprintf("the memory budget will be full %s at the present growth; %s are free", inAbout(left), sitereport.FormatBytes(s.FreeMemory))}, h.memory.began)
 	}
 }

@@ -19,6 +19,7 @@ type Sample struct {
 	MQTT       []*MQTT
 	Sites      []SiteUse
 	Space      Space
+	Memory     Memory
 	LastBackup time.Time // zero if none is known
 	// BackupTimer is that of this member's machine.
 	BackupTimer BackupTimer
@@ -38,6 +39,7 @@ type Watcher struct {
 
 	tracks  map[consumerKey]*track
 	space   spaceHistory
+	memory  condition
 	backups backups
 	inboxes condition
 	logins  condition
@@ -91,6 +93,7 @@ func (w *Watcher) Observe(s *Sample) List {
 		account.observe(add)
 	}
 	w.space.observe(s.Space, s.Elapsed, w.member, add)
+	w.observeMemory(s, add)
 	w.backups.observe(s, w.member, add)
 	w.observeArchives(s, add)
 	w.observeInboxes(s, add)

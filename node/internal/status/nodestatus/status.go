@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"holdfast/internal/health"
+	"holdfast/internal/holder"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/node/internal/status/findings"
 )
@@ -115,6 +116,8 @@ type Status struct {
 	MemoryBudgetBytes int64  `json:"memory_budget_bytes"`
 	MemoryUsedBytes   int64  `json:"memory_used_bytes"`
 	MemoryShortage    string `json:"memory_shortage,omitempty"`
+	// MemoryHolders has the five largest holders of at least 1 MiB, the largest first. Connected clients are those of this node.
+	MemoryHolders []holder.Holder `json:"memory_holders,omitempty"`
 	// ScrubbedBytes counts the bytes that the background check has verified since the store was
 	// opened. ScrubRounds counts its completed rounds.
 	ScrubbedBytes uint64 `json:"scrubbed_bytes"`

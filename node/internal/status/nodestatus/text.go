@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/internal/health"
+	"holdfast/internal/holder"
 	"holdfast/internal/sites/sitereport"
 )
 
@@ -81,6 +82,9 @@ func (s *Status) describeSpace(b *strings.Builder) {
 	fmt.Fprintf(b, "free space: %s\n", sitereport.FormatBytes(s.RoomBytes))
 	if s.MemoryBudgetBytes > 0 {
 		fmt.Fprintf(b, "memory: %s used of a budget of %s\n", sitereport.FormatBytes(s.MemoryUsedBytes), sitereport.FormatBytes(s.MemoryBudgetBytes))
+	}
+	for _, h := range s.MemoryHolders {
+		fmt.Fprintf(b, "memory holder: %s for %s\n", sitereport.FormatBytes(h.Bytes), holder.Describe(h))
 	}
 }
 

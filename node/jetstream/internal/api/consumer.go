@@ -30,8 +30,11 @@ func (a *Service) takeConsumer(s *machine.Stream, config *server.ConsumerConfig,
 	if config.DeliverPolicy == server.DeliverLastPerSubject { // a checkpoint has its list of messages, in a packed form
 		disk = max(disk, memory/4)
 	}
+	admission := a.Admission.ForConsumers(s)
 	switch {
-	case !a.Admission.TakeMemory(memory, purpose):
+	case purpose == frontend.ForGrowth && admission.ConsumerSurcharge() > admission.FreeMemory(purpose):
+		return server.NewJSMemoryResourcesExceededError()
+	case !admission.TakeMemory(memory, purpose):
 		return server.NewJSMemoryResourcesExceededError()
 	case !a.Admission.TakeReserve(disk, frontend.ForState):
 		return server.NewJSStorageResourcesExceededError()

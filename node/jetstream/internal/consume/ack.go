@@ -188,7 +188,7 @@ func (c *consumer) keepReason(text []byte) {
 	}
 	reason := letterReason(text)
 	bytes := int64(len(reason))
-	fits := c.set.Admission.TakeMemory(bytes, frontend.ForDelivering) && c.set.Admission.TakeReserve(2*bytes, frontend.ForState)
+	fits := c.admission().TakeMemory(bytes, frontend.ForDelivering) && c.set.Admission.TakeReserve(2*bytes, frontend.ForState)
 	if fits {
 		c.writeAcks(reason)
 	}

@@ -9,6 +9,12 @@ import (
 	"holdfast/node/machine"
 )
 
+// admission has the credit of all consumers of the stream. The stream's own size does not count, so a large one is drained at full speed.
+func (c *consumer) admission() frontend.Admission {
+	_, bytes := c.machine.Stream().Memory()
+	return c.set.Admission.ForHolder(bytes)
+}
+
 // takeDeliveries charges the memory and the disks for new deliveries if they fit, and reports whether they do.
 func (c *consumer) takeDeliveries(messages int) bool {
 	if c.config().AckPolicy == server.AckNone {
@@ -23,7 +29,7 @@ func (c *consumer) takeDeliveries(messages int) bool {
 
 // freeDeliveries returns how many new deliveries the memory and the disks can take.
 func (c *consumer) freeDeliveries() int {
-	inMemory := max(c.set.Admission.FreeMemory(frontend.ForDelivering), 0) / c.machine.DeliveryMemory()
+	inMemory := max(c.admission().FreeMemory(frontend.ForDelivering), 0) / c.machine.DeliveryMemory()
 	return int(min(inMemory, int64(c.set.Admission.FreeDeliveries())))
 }
 
@@ -47,6 +53,6 @@ func (c *consumer) deliveries(wanted int, timestamp int64) int {
 	again := c.machine.Redeliveries(timestamp)
 	fresh := min(max(wanted-again, 0), c.freeDeliveries())
 	c.chargeDeliveries(fresh)
-	countsGivenUp := c.set.Admission.FreeMemory(frontend.ForGivingUp) < 0 || c.set.Admission.FreeReserve(frontend.ForPassing) < 0
+	countsGivenUp := c.admission().FreeMemory(frontend.ForGivingUp) < 0 || c.set.Admission.FreeReserve(frontend.ForPassing) < 0
 	return min(wanted, again+max(fresh, machine.SpareDeliveries(c.machine, countsGivenUp)))
 }

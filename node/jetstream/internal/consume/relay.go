@@ -14,8 +14,12 @@ func (cs *Set) SubscribedLocally(subject string) bool {
 // holdRelay reports whether the outbox, the queue, the disks or the memory cannot take the deliveries
 // that a stream would store. If so, it arranges for the consumer to run again.
 func (c *consumer) holdRelay(now int64) bool {
-	if c.machine.RelaysInto() == nil ||
-		!c.set.Account.Outbox().Behind() && !c.set.Admission.QueueHalfFull() && c.set.Admission.FreeDisk() > 0 && !c.set.Admission.MemoryFull() {
+	into := c.machine.RelaysInto()
+	if into == nil {
+		return false
+	}
+	admission := c.set.Admission.ForStream(into)
+	if !c.set.Account.Outbox().Behind() && !admission.QueueHalfFull() && admission.FreeDisk() > 0 && !admission.MemoryFull() {
 		return false
 	}
 	c.retryAt = now + RetryDelay

@@ -118,7 +118,7 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	case n.Kind == machine.EventRelayed && !d.admitsRelayed(n, into, &m):
 		d.publisher.CountForbidden(into)
 	case !d.Incomplete(into) && d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
-		d.Admission.TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing):
+		d.Admission.WithFullCredit().TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing):
 		d.fullSince = 0
 		d.publisher.Store(into, &m, senderOf(n, into, m.Header))
 	case d.fullSince == 0:

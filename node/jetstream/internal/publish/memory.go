@@ -17,14 +17,16 @@ func (p *Publisher) takePublish(s *machine.Stream, m *frontend.Message) bool {
 // fitsBatch returns the memory to charge for an atomic batch, and whether it fits.
 func (p *Publisher) fitsBatch(b *atomicBatch) (bytes int64, fits bool) {
 	purpose := frontend.ForReplacing
+	held := int64(0) // by the largest stream that grows
 	for i := range b.messages {
 		s, st := b.messages[i].stream, b.messages[i].of
 		subject, header, _ := b.message(i)
 		subject = st.transforms.storedSubject(subject)
 		bytes += frontend.MessageMemory(s, subject, header)
-		if purpose == frontend.ForReplacing && !machine.Replaces(s, subject, header) {
+		if (purpose == frontend.ForReplacing || p.Admission.HeldBy(s) > held) && !machine.Replaces(s, subject, header) {
 			purpose = frontend.ForGrowth
+			held = p.Admission.HeldBy(s)
 		}
 	}
-	return bytes, bytes <= p.Admission.FreeMemory(purpose)
+	return bytes, bytes <= p.Admission.ForHolder(held).FreeMemory(purpose)
 }

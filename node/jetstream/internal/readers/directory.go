@@ -37,10 +37,10 @@ type directory struct {
 	// streams lists the readers by stream and name. A name has several readers only while announcements of different
 	// hosts cross. The last one counts.
 	streams map[machine.Incarnation]map[string][]*Reader
-	charge  func(bytes int64)
+	charge  func(stream machine.Incarnation, count, bytes int64)
 }
 
-func newDirectory(charge func(bytes int64)) directory {
+func newDirectory(charge func(stream machine.Incarnation, count, bytes int64)) directory {
 	return directory{
 		hosts:   make(map[string]map[machine.Incarnation]*Reader),
 		streams: make(map[machine.Incarnation]map[string][]*Reader),
@@ -58,11 +58,11 @@ func (d *directory) add(r *Reader) {
 	}
 	names := d.streams[r.stream]
 	names[r.name] = append(names[r.name], r)
-	d.charge(r.memory)
+	d.charge(r.stream, 1, r.memory)
 }
 
 func (d *directory) resize(r *Reader, memory int64) {
-	d.charge(memory - r.memory)
+	d.charge(r.stream, 0, memory-r.memory)
 	r.memory = memory
 }
 
@@ -91,7 +91,7 @@ func (d *directory) remove(r *Reader) {
 	if len(hosted) == 0 {
 		delete(d.hosts, r.host)
 	}
-	d.charge(-r.memory)
+	d.charge(r.stream, -1, -r.memory)
 }
 
 func (d *directory) hostedBy(host string) map[machine.Incarnation]*Reader { return d.hosts[host] }

@@ -52,7 +52,7 @@ func (rs *Service) Init(
 	e *env.Env, advisor *advisory.Advisor, logged *consume.Set, peers consume.Peers, describe func(*machine.Consumer) *server.ConsumerInfo,
 ) {
 	*rs = Service{Env: e, advisor: advisor, describe: describe, peers: peers, questions: make(map[uint64]*question)}
-	rs.directory = newDirectory(e.Admission.ChargeReaders)
+	rs.directory = newDirectory(e.Admission.ChargeWatchers)
 	rs.proof.barriers = frontend.NewReadQueue[*request.Request](e.Barriers)
 	rs.lost.barriers = frontend.NewReadQueue[*request.Request](e.Barriers)
 	local := consume.Local{Cursors: &rs.cursors, Unused: rs.removeUnused}

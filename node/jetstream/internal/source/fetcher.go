@@ -115,7 +115,7 @@ func (f *fetcher) mayPropose(now int64) bool {
 // isBlocked reports that the disks or the memory are full, or that the messages which the stream
 // republishes are not stored fast enough, or that the stream waits for its declared consumers.
 func (f *fetcher) isBlocked() bool {
-	full := !f.set.Admission.HasDiskFor(f.stream) || f.set.Admission.MemoryFull() || f.awaitsBroker()
+	full := !f.set.Admission.HasDiskFor(f.stream) || f.set.Admission.ForStream(f.stream).MemoryFull() || f.awaitsBroker()
 	behind := f.set.Account.Outbox().Behind() && f.stream.RepublishesIntoStream()
 	return full || behind || f.set.Incomplete(f.stream)
 }

@@ -85,6 +85,9 @@ func (w *Window) Digest(id []byte) (digest uint64, known bool) {
 // LastID returns the ID of the stream's last message, or "" if that message had none.
 func (w *Window) LastID() string { return w.lastID }
 
+// Len returns the number of IDs.
+func (w *Window) Len() int { return len(w.seen) }
+
 func (w *Window) add(id string, e entry) {
 	ram.SetIn(&w.seen, id, e)
 	if n := len(w.pages); n == 0 || w.pages[n-1].full() {

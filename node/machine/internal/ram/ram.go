@@ -29,6 +29,8 @@ const (
 	// OrderKeyBytes is a key of a consumer with order per key, without its name. HolderBytes is a message that
 	// holds such a key.
 	OrderKeyBytes, HolderBytes = 141, 42
+	// UncountedConsumerBytes is what ConsumerBytes lacks for the subscriptions of a consumer with acks.
+	UncountedConsumerBytes = 3760
 
 	// streamBytes and consumerBytes include the state that the leader's front end keeps.
 	streamBytes, consumerBytes = 3072, 2560

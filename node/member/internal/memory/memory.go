@@ -53,6 +53,8 @@ const (
 	overhead = 96 << 20
 	// reserveShare makes MemoryBudget.Reserve an eighth of the budget.
 	reserveShare = 8
+	// maxCreditBeyondReserve is enough for two million further messages in small streams.
+	maxCreditBeyondReserve = 20 << 20
 	// ReportTicks is the pause between two measurements of the limit, and between two reports.
 	ReportTicks = tick.PerSecond
 )
@@ -66,6 +68,20 @@ func (m RAM) budget() int64 { return max(m.Limit/2-overhead, m.Limit/8) }
 type memberBudget struct {
 	bytes      int64 // its budget less its quarantined stores, if these are in RAM
 	holdsStore bool
+}
+
+// credit returns MemoryBudget.Credit for a state of so many bytes.
+//
+// A store in RAM exists twice during a snapshot transfer, so a member whose store fills its budget can afford only a quarter
+// of the reserve. The more of the budget the state takes instead, the closer the credit comes to that of a member with a disk.
+func (b memberBudget) credit(state int64) int64 {
+	reserve := b.bytes / reserveShare
+	full := reserve + min(reserve, maxCreditBeyondReserve)
+	if !b.holdsStore || state >= b.bytes {
+		return full
+	}
+	least := reserve / 4
+	return least + int64(float64(full-least)*float64(state)/float64(b.bytes))
 }
 
 // Admission tracks the budgets of all members.
@@ -115,6 +131,7 @@ func (a *Admission) Measured(memory RAM, quarantined int64) {
 // member's store. It returns false if no budget is known.
 func (a *Admission) Decide(state, store int64, now uint64) (frontend.MemoryBudget, bool) {
 	a.smallest, a.ram = "", RAMStores{}
+	freeWithCredit := int64(math.MaxInt64)
 	for _, name := range a.members {
 		b, known := a.budgets[name]
 		if !known {
@@ -127,8 +144,10 @@ func (a *Admission) Decide(state, store int64, now uint64) (frontend.MemoryBudge
 				theirs.bytes = 0
 			}
 			used += max(store, theirs.bytes)
-			a.ram = RAMStores{any: true, margin: a.ram.Within(b.bytes + b.bytes/reserveShare/2 - used)}
+			// A further quarter of the reserve is for overwrites.
+			a.ram = RAMStores{any: true, margin: a.ram.Within(b.bytes + b.credit(state) + b.bytes/reserveShare/4 - used)}
 		}
+		freeWithCredit = min(freeWithCredit, b.bytes+b.credit(state)-used)
 		if a.smallest == "" || b.bytes-used < a.budget-a.used {
 			a.smallest, a.budget, a.used = name, b.bytes, used
 		}
@@ -141,14 +160,17 @@ func (a *Admission) Decide(state, store int64, now uint64) (frontend.MemoryBudge
 	switch free := a.budget - a.used; {
 	case !a.refusing && free <= again/4:
 		a.refusing = true
-		a.logger.Error("not enough memory: new messages, streams and consumers are refused; reads, acknowledgements, overwrites, deletes and purges continue",
+		a.logger.Error("not enough memory: the largest streams and clients cannot grow; reads, acknowledgements, overwrites, deletes and purges continue",
 			"member", a.smallest, "budget", a.budget, "used", a.used)
 	case a.refusing && free > again:
 		a.refusing = false
 		a.logger.Info("there is enough memory again", "budget", a.budget, "used", a.used)
 	}
 	a.ram.short = a.refusing && a.budgets[a.smallest].holdsStore
-	return frontend.MemoryBudget{Limit: a.budget - (a.used - state), Reserve: a.budget / reserveShare, Refusing: a.refusing}, true
+	return frontend.MemoryBudget{
+		Limit: a.budget - (a.used - state), Reserve: a.budget / reserveShare, Refusing: a.refusing,
+		Credit: freeWithCredit - (a.budget - a.used), StoreInRAM: a.budgets[a.smallest].holdsStore,
+	}, true
 }
 
 // RAMStores returns the state of the stores in RAM, as of the last decision.
@@ -162,12 +184,12 @@ func (a *Admission) Shortage() string {
 	if !a.refusing {
 		return ""
 	}
-	what, remedy := "the streams and consumers take", ""
+	what, remedy := "the streams, consumers and clients take", ""
 	if a.budgets[a.smallest].holdsStore {
-		what, remedy = "the streams, the consumers and the store on its RAM disk take", ", discard its quarantined stores"
+		what, remedy = "the streams, consumers, clients and the store on its RAM disk take", ", discard its quarantined stores"
 	}
-	return fmt.Sprintf("new messages, streams and consumers are refused: member %s has a memory budget of %d MiB, and %s %d MiB; "+
-		"delete or purge streams, delete consumers, shorten duplicate windows%s, or give %[1]s more memory (MemoryMax=, MemoryHigh=)",
+	return fmt.Sprintf("the largest streams and clients cannot grow, and small ones only for a while: member %s has a memory budget of %d MiB, and %s %d MiB; "+
+		"shrink the largest holder that `holdfast status` names%s, or give %[1]s more memory (MemoryMax=, MemoryHigh=)",
 		a.smallest, a.budget>>20, what, a.used>>20, remedy)
 }
 

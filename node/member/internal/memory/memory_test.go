@@ -76,3 +76,16 @@ func TestMalformedMemoryReportsChangeNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestAStoreInRAMGetsTheCreditOfADiskOnlyWhileItIsSmall(t *testing.T) {
+	for _, test := range []struct {
+		inRAM                bool
+		state, store, credit int64 // MiB
+	}{{false, 160, 900, 40}, {true, 160, 0, 40}, {true, 32, 128, 12}, {true, 0, 160, 5}} {
+		a := admissionOf("n1", RAM{Limit: 512 * mib, HoldsStore: test.inRAM}, 0)
+		budget, _ := a.Decide(test.state*mib, test.store*mib, 0)
+		if budget.Credit != test.credit*mib || a.ram.Within(math.MaxInt64) <= budget.Credit {
+			t.Errorf("%+v: %+v, %+v", test, budget, a.ram)
+		}
+	}
+}

@@ -74,7 +74,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 		return
 	}
 	uptime := time.Duration(s.UptimeSeconds * float64(time.Second))
-	if w.sampling || uptime < w.due {
+	if w.sampling || (uptime < w.due && !o.holders.isStale(s)) {
 		return
 	}
 	if w.interrupted {
@@ -83,6 +83,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 	w.sampling, w.due, w.interrupted = true, uptime+w.interval, false
 	_, date := o.LogClock()
 	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.FreeSpace(s), Archives: o.archiveFindings(s)}
+	sample.Memory = o.sampleHolders(s)
 	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
 		sample.RefusedInboxes, sample.StoppedMirrors = upkeep.refusedInboxes, stoppedMirrors(upkeep.listed)
 		sample.FailingDevices = upkeep.failingDevices

@@ -71,6 +71,7 @@ type Observer struct {
 	record    recordWatch
 	streams   streamWatch
 	findings  findingWatch
+	holders   holderWatch
 	fleet     fleetReporter
 	foundings foundingHistory
 	repairs   nodestatus.RepairStatus // of the last status

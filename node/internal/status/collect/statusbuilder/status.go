@@ -31,6 +31,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	}
 	s.Shortage, s.RoomBytes = m.Shortage()
 	s.MemoryBudgetBytes, s.MemoryUsedBytes, s.MemoryShortage = m.MemoryUse()
+	s.MemoryHolders = o.holders.largest
 	s.Repairs, s.CompressionSavedBytes = o.noteRepairs(), m.Store().Saved()
 	s.ScrubbedBytes, s.ScrubRounds = m.Scrubbed()
 	s.Foundings, s.LossyFoundings = o.foundings.describe(local.Foundings)

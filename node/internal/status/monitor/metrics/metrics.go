@@ -54,6 +54,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	collectStatus(to, status)
 	collectRepairs(to, status)
 	collectBridges(to, status.Bridges)
+	collectHolders(to, status)
 	collectFindings(to, status)
 	collectUpkeep(to, status, c.Copies())
 	totals := c.Totals()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/holder"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/findings"
@@ -33,7 +34,8 @@ const (
 func fullScrape() string {
 	return scrape(&nodestatus.Status{
 		Level: 2, Foundings: []string{"epoch 1"}, Role: "leader", LastBackup: time.Now(), Archives: []nodestatus.ArchiveStatus{{Target: "dir"}},
-		Findings: []nodestatus.Finding{{Kind: "no_worker"}}, Bridges: []bridge.Status{{Name: "b", SpaceSeconds: new(int64)}},
+		MemoryHolders: []holder.Holder{{Kind: holder.Keys}},
+		Findings:      []nodestatus.Finding{{Kind: "no_worker"}}, Bridges: []bridge.Status{{Name: "b", SpaceSeconds: new(int64)}},
 		Uplinks: []nodestatus.UplinkStatus{{Account: "A"}}, Certificates: []nodestatus.CertificateStatus{{Use: "tls"}},
 		Sources: nodestatus.SourcesStatus{Worst: []nodestatus.SourceStatus{{Stream: "S"}}},
 		Members: []nodestatus.MemberStatus{{Name: "n1", Version: "v1", Lag: new(uint64), Joining: &nodestatus.JoiningStatus{Total: 1}}},

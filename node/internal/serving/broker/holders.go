@@ -1,0 +1,59 @@
+package broker
+
+import (
+	"holdfast/internal/holder"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
+)
+
+// This file says how much memory each client holds, for its credit and for the status.
+
+// heldMemory is the share of a subscription in conn.filterMemory. The interest in a filter counts for its first subscriber.
+func (s *subscription) heldMemory() int64 {
+	if s.isFirst {
+		return s.memory() + filterKey{s.Pattern, s.Group}.memory()
+	}
+	return s.memory()
+}
+
+// storedFilterMemory estimates the filters of a session in the machine. The session may be nil.
+func storedFilterMemory(s *machine.MQTTSession) int64 {
+	if s == nil {
+		return 0
+	}
+	return int64(len(s.Subscriptions)) * mqttlog.SubscriptionMemory
+}
+
+// admissionOf is for a session and its filters. The session may be nil.
+func (l *leader) admissionOf(s *machine.MQTTSession) frontend.Admission {
+	used, _ := l.registry().UsageOfAll()
+	return l.admission.ForClient(int64(used.Sessions+used.Subscriptions), storedFilterMemory(s))
+}
+
+// retainedAdmission is for a new retained topic.
+func (l *leader) retainedAdmission() frontend.Admission {
+	r := l.registry()
+	return l.admission.ForHolder(l.admission.HeldBy(l.Machine.StreamOf(r.RetainedStream)) + int64(r.RetainedCount())*mqttlog.RetainedMemory)
+}
+
+// MemoryHolders reports this member's connections, and the filters of all sessions. It visits each client once.
+func MemoryHolders(b *Broker, add func(holder.Holder)) {
+	report := func(kind holder.Kind, client string, count int, bytes int64) {
+		add(holder.Holder{Kind: kind, Account: b.Account, Client: client, Count: int64(count), Bytes: bytes})
+	}
+	h := b.host
+	report(holder.Connections, "", len(h.byLink), int64(len(h.byLink))*connectionMemory)
+	for id, c := range h.byID {
+		report(holder.Filters, id, len(c.subscriptions), c.filterMemory+storedFilterMemory(c.session))
+		report(holder.Unsent, id, 0, int64(c.outbound.queueBytes+c.outbound.copies.bytes))
+	}
+	if !b.registry().IsOpen() {
+		return
+	}
+	for s := range b.registry().EachSession() {
+		if h.byID[s.ClientID] == nil {
+			report(holder.Filters, s.ClientID, len(s.Subscriptions), storedFilterMemory(s))
+		}
+	}
+}
