@@ -182,7 +182,8 @@ func (r *Recorder) servedLog(m *member.Member) record.Log {
 // NATS Streaming is a stream that nobody has declared.
 func hasData(state *machine.Machine) bool {
 	for stream := range state.EachStream() {
-		if !stream.IsNewlyDeclared() {
+		isUnusedByMQTT := stream.ServesMQTT() && stream.LastSeq() == 0
+		if !isUnusedByMQTT && !stream.IsNewlyDeclared() {
 			return true
 		}
 		for _, consumer := range stream.Consumers() {
@@ -192,7 +193,8 @@ func hasData(state *machine.Machine) bool {
 			}
 		}
 	}
-	return state.HasMQTT()
+	// The session of a bridge comes from the files. Its backlog would be in one of the streams.
+	return slices.ContainsFunc(state.MQTTRegistries(), func(r *machine.MQTTRegistry) bool { return r.SessionCount() > len(r.Bridges()) })
 }
 
 // hasUnappliedBatch reports whether the log may have data that the state does not show yet.
