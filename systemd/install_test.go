@@ -73,6 +73,12 @@ func TestInstall(t *testing.T) {
 		requireMosquitto(t)
 		runMachines(t, share(t, archive), "deploy.sh", "workstation", "n1", "n2", "n3", "n4", "n5")
 	})
+	// A site on RAM disks takes a dead member off its list, has two blackouts, and gets a spare.
+	t.Run("DeployWithoutADeadMember", func(t *testing.T) {
+		t.Parallel()
+		requireSSH(t)
+		runMachines(t, share(t, archive), "dead-member.sh", "workstation", "n1", "n2", "n3", "n4")
+	})
 	// Two sites that can only dial out get an upgrade, and changes that would cut them off.
 	t.Run("DeployThroughTheUplink", func(t *testing.T) {
 		t.Parallel()

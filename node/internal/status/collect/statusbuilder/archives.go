@@ -31,12 +31,13 @@ type archiveWatch struct {
 	// inRAM is true for a store on a RAM disk, and ownInRAM for an archive.dir on one.
 	inRAM, ownInRAM bool
 	ownDir          string
+	isTrial         bool
 }
 
 // watchArchives leaves out the store of a trial, which has no archive and is in the system's scratch space.
 func watchArchives(cfg *config.Config) archiveWatch {
 	isTrial := cfg.Archive == nil && mounts.IsScratch(cfg.Store)
-	w := archiveWatch{inRAM: cfg.StoreInMemory() && !isTrial}
+	w := archiveWatch{inRAM: cfg.StoreInMemory() && !isTrial, isTrial: isTrial}
 	dir := cfg.Store
 	if cfg.Archive != nil && cfg.Archive.Dir != "" {
 		dir = cfg.Archive.Dir
@@ -126,7 +127,7 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 		if name := s.Members[i].Name; name != s.Name {
 			report := o.reports.reportOf(name, s)
 			w.notices.merge(report.Notices)
-			volatile = volatile && report.Volatile
+			volatile = volatile && (report.Volatile || !s.Members[i].Connected) // an absent member keeps none of the new writes
 		}
 	}
 	if volatile && s.Serving {
@@ -134,7 +135,7 @@ func (o *Observer) describeLosses(s *nodestatus.Status, foundings []protocol.Fou
 		if w.shared != nil {
 			result = "the site would start empty after a power failure, because it does not return from archive.url by itself"
 		}
-		nodestatus.AddWarnings(s, health.Volatile, "all stores are on RAM disks, and no member has a working archive on a disk, so "+result+
+		nodestatus.AddWarnings(s, health.Volatile, "all running members are on RAM disks, and none has a working archive on a disk, so "+result+
 			"; set archive.dir to a directory on a disk, or repair the archive")
 	}
 	note := func(target string, writer *archive.Writer) {

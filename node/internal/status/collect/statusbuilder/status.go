@@ -61,6 +61,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 		nodestatus.AddWarnings(s, definition.KindOf(warning), warning)
 	}
 	o.describeLosses(s, local.Foundings)
+	o.describeAbsent(s, local.Leaving)
 	o.describeUpgrade(s)
 	o.describeConversions(s)
 	o.describeRetained(s)
