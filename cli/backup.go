@@ -40,6 +40,7 @@ count only with --config; the command warns if the service has some that it does
 	keep := cmd.Flags().Int("keep", 0, "with --dir, keep only the newest `N` backups, and the last one of each earlier chain")
 	var options node.BackupOptions
 	cmd.Flags().BoolVar(&options.AcceptWiped, "accept-wiped", false, "with --dir, start a new chain if the cluster began anew with empty stores")
+	cmd.Flags().BoolVar(&options.KeepChains, "keep-chains", false, "with --file, keep the directory's last backup from before each restore or loss of data")
 	cmd.Flags().StringArrayVar(&options.Recipients, "recipient", nil, "encrypt the backup for this public `KEY` of age; repeat the flag for several")
 	cmd.Flags().StringVar(&options.RecipientsFile, "recipients-file", "", "encrypt the backup for the public keys in `FILE`; the default is backup_recipients_file of the configuration")
 	cmd.Flags().BoolVar(&options.Plain, "plain", false, "do not encrypt the backup, even if the store is encrypted")
@@ -58,6 +59,8 @@ count only with --config; the command warns if the service has some that it does
 			return usagef("--keep needs --dir, and a number of at least 1")
 		case options.AcceptWiped && *dir == "":
 			return usagef("--accept-wiped needs --dir")
+		case options.KeepChains && (*file == "" || *file == "-"):
+			return usagef("--keep-chains needs --file with the name of a file")
 		case *file == "-" && isTerminal(cmd.OutOrStdout()):
 			return usagef("standard output is a terminal, and a backup is binary; redirect the output, or name a file")
 		}

@@ -28,6 +28,7 @@ func TestTheRecordFollowsAStoreWhoseDirectoryIsReplaced(t *testing.T) {
 	e.node.Kill()
 	writeFile(t, e.file+".record", beforeStop) // as after a power failure
 
+	expect(t, "found --older --yes -c "+e.file, 0, "accepts the older store") // needed unless the test runs in RAM
 	e.configure("store = 'lower-disk'\n")
 	expect(t, "check -c "+e.file, 0, "it has last served from "+e.path("data"))
 	e.configure("")

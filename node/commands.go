@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -86,28 +87,54 @@ type BackupOptions struct {
 	Plain bool
 	// AcceptWiped makes BackupToDir start a new chain if the cluster began anew with empty stores.
 	AcceptWiped bool
+	// KeepChains makes Backup rename the previous file in the same directory, if the cluster was restored or has lost data since.
+	KeepChains bool
 }
 
 // Backup is the function Backup with these options.
 func (o BackupOptions) Backup(ctx context.Context, report io.Writer, monitor, file string) error {
-	return backup.WriteFile(file, func(w io.Writer) error { return o.BackupTo(ctx, report, monitor, w) }, report)
+	if !o.KeepChains {
+		return backup.WriteFile(file, func(w io.Writer) error { return o.BackupTo(ctx, report, monitor, w) }, report)
+	}
+	rotation, err := backup.OpenRotation(filepath.Dir(file), report)
+	if err != nil {
+		return err
+	}
+	return rotation.Write(filepath.Base(file), func(w io.Writer) (backup.Header, error) {
+		return o.download(ctx, report, monitor, w, rotation)
+	})
 }
 
 // BackupTo is the function BackupTo with these options.
 func (o BackupOptions) BackupTo(ctx context.Context, report io.Writer, monitor string, w io.Writer) error {
+	_, err := o.download(ctx, report, monitor, w, nil)
+	return err
+}
+
+// download writes a whole backup to w. rotation may be nil.
+func (o BackupOptions) download(ctx context.Context, report io.Writer, monitor string, w io.Writer,
+	rotation *backup.Rotation) (header backup.Header, err error) {
 	recipients, err := backup.ParseRecipients(o.Recipients, o.RecipientsFile)
 	if err != nil {
-		return err
+		return header, err
 	}
-	body, err := monitorclient.Download(ctx, monitor, o.route(recipients))
+	route := o.route(recipients)
+	if rotation != nil {
+		route = rotation.Route(route)
+	}
+	body, err := monitorclient.Download(ctx, monitor, route)
 	if err != nil {
-		return err
+		return header, err
 	}
 	defer body.Close()
 	if len(recipients) > 0 {
 		fmt.Fprintf(report, "encrypting the backup; recipients: %d\n", len(recipients))
 	}
-	return recipients.Encrypt(w, func(w io.Writer) error { return backup.Copy(w, body, report) })
+	err = recipients.Encrypt(w, func(w io.Writer) (err error) {
+		header, err = backup.Copy(w, body, report)
+		return err
+	})
+	return header, err
 }
 
 // PrintLosses asks a node for the messages of which no member had a good copy, and prints them.

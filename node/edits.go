@@ -42,6 +42,7 @@ func Compare(monitor string, cfg *config.Config) (refused HarmError, others []fo
 	_, verdict, err := edits.Weigh(cfg, func(proposal *impact.Proposal) (impact.Verdict, error) {
 		if monitor == "" {
 			harms := append(impact.CheckDates(cfg.Name, proposal, time.Now()), impact.CheckAccess(cfg, proposal)...)
+			harms = append(harms, recorder.CheckStore(cfg, StoreKeys)...)
 			return impact.Verdict{Harms: append(harms, recorder.Check(cfg)...)}, nil
 		}
 		return monitorclient.FetchVerdict(monitor, proposal)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"holdfast/internal/host/beacon"
@@ -65,6 +66,7 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 			Next:   backup.AwaitRepairs(ctx, export, n.mayOmit(index)), LastIndex: n.member.Store().Last, Release: end,
 			Select: export.Select, Store: n.member.Store(), Split: export.Split, LogTime: n.member.LogTime(), DateOffset: n.dateOffset(),
 			Sent: func() { n.observer.NoteBackup(began) }, Lacks: n.record.BackupWitness(n.member),
+			Foundings: slices.Clone(n.member.Local().Foundings),
 		}
 	}
 	n.mail.call(func() { n.member.BeginBackup(request) })

@@ -130,6 +130,9 @@ func (n *Node) open() (err error) {
 	if n.keys, err = startKeys(cfg); err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
+	if err = n.refuseOlderStore(); err != nil { // before the opening, which raises the store's boot counter
+		return err
+	}
 	if n.dir, err = wal.OpenDir(cfg.Store, ownerOf(cfg), n.opening.StoreOptions(n.storeLimit, n.keys)); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/internal/forecast"
 	"holdfast/mesh"
+	"holdfast/node/internal/recovery/recorder"
 	"holdfast/node/internal/status/monitorclient"
 	"holdfast/node/internal/status/nodestatus"
 )
@@ -25,6 +26,20 @@ func (n *Node) peerBoots() (boots []forecast.Boot) {
 		}
 	}
 	return boots
+}
+
+// refuseOlderStore does not return ErrRefused, so the service tries again until the disk is back.
+func (n *Node) refuseOlderStore() error {
+	verdict := make(chan error)
+	go func() { verdict <- recorder.RefuseOlderStore(n.config, n.keys) }()
+	for {
+		select {
+		case err := <-verdict:
+			return err
+		case <-time.After(time.Second):
+			n.opening.Reading() // a large store takes longer than systemd waits for a silent start
+		}
+	}
 }
 
 // RequestFoundEmpty lets a cluster start empty whose members all have blank stores, and wait for data that may be

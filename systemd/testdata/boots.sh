@@ -21,6 +21,7 @@ next() {
 	./client -connect 127.0.0.1 -next "$1"
 }
 healthy() { [[ $(holdfast status) == Healthy* ]]; }
+unlisted() { shows "depends on the mount $1, which a boot may not bring back"; }
 waits_for() {
 	await shows "$1"
 	shows 'holdfast found --empty'
@@ -69,10 +70,15 @@ step_2() {
 	next 2
 	healthy
 	: >/etc/fstab
+	await unlisted /var/lib/holdfast
 }
 
 step_3() {
 	: The disk is missing, and the old copy lies below it.
+	await eval "journalctl --boot --unit=holdfast | grep 'holdfast found --older'"
+	fails holdfast health
+	fails holdfast check
+	holdfast found --older --yes
 	next 2
 	shows 'has come back with an older state'
 	fails healthy
@@ -90,7 +96,7 @@ step_3() {
 	waits_for 'its data was in /var/lib/holdfast'
 	holdfast found --empty --yes
 	next 1
-	healthy
+	await unlisted /var/data/usb
 	fails holdfast found --empty --yes
 }
 
@@ -99,7 +105,8 @@ step_4() {
 	waits_for 'its data was in /var/data/usb/store'
 	mount --bind /var/disks/usb /var/data/usb
 	next 2
-	healthy
+	echo '/var/disks/usb /var/data/usb none bind,noauto' >/etc/fstab
+	await healthy
 
 	: The archive is bound from /home, which the unit hides, onto a path behind a link.
 	disk /home/archive /var/data/archive
@@ -127,7 +134,7 @@ step_6() {
 	waits_for 'its data was in /var/data/archive'
 	mount --bind /home/archive /var/data/archive
 	next 5
-	healthy
+	await unlisted /var/data/archive
 	systemctl stop holdfast
 	rm /etc/systemd/system/machine.service.wants/holdfast.service
 }

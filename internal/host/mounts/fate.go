@@ -27,8 +27,20 @@ func FateOutsideUnit(path string) (_ fate.Fate, reason string) {
 	if point := Of(path); point != "/" && IsInMemory(path) {
 		return fate.InMemory, "is on the RAM disk " + point + ", which a boot empties"
 	}
+	return fateOfDisk(Resolve(path), systemTable(), "/")
+}
+
+// WhyUnlisted returns the reason of an absolute path with fate.Unknown, or "". It trusts the mounts that hold all of /var/lib.
+// The system cannot run without them, and often has them from its initrd or its container's runtime.
+func WhyUnlisted(path string) string {
+	_, reason := fateOfDisk(Resolve(path), systemTable(), Resolve("/var/lib"))
+	return reason
+}
+
+// systemTable returns the present mounts of a machine with systemd, or "".
+func systemTable() string {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
-		return fate.Lasts, "" // something else mounts the disks, such as a container's runtime
+		return "" // something else mounts the disks, such as a container's runtime
 	}
 	// This process may have mounts of its own, so the system's table comes first. The service cannot read it. Its own
 	// table has the system's disks too, and the sandbox only binds directories onto themselves.
@@ -36,13 +48,17 @@ func FateOutsideUnit(path string) (_ fate.Fate, reason string) {
 	if err != nil {
 		table, _ = os.ReadFile("/proc/self/mountinfo")
 	}
-	return fateOfDisk(Resolve(path), string(table))
+	return string(table)
 }
 
 // fateOfDisk looks at the mounts on which a resolved path depends. table has the format of /proc/PID/mountinfo.
-func fateOfDisk(path, table string) (_ fate.Fate, reason string) {
+// The mounts on or above the directory trusted count as lasting.
+func fateOfDisk(path, table, trusted string) (_ fate.Fate, reason string) {
 	listed := slices.Concat(inTable(), inUnits())
 	for _, point := range mountPointsOf(path, table) {
+		if sitepath.IsWithin(trusted, point) {
+			continue
+		}
 		if !slices.ContainsFunc(listed, func(m mount) bool { return filepath.IsAbs(m.point) && resolvePoint(filepath.Clean(m.point)) == point }) {
 			return fate.Unknown, fmt.Sprintf("depends on the mount %s, which a boot may not bring back, because %s does not have it", point, Table)
 		}

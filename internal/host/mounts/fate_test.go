@@ -32,13 +32,15 @@ func TestAMountThatNoListHasMayNotReturn(t *testing.T) {
 7 1 0:7 / /d/pool rw - zfs pool rw
 8 1 0:8 / /d/auto rw - autofs auto.misc rw
 9 8 0:9 / /d/auto/nas rw - nfs nas:/x rw
+10 1 8:4 / /d/var rw - ext4 /dev/sda4 rw
+11 10 8:5 / /d/var/lib/hand rw - ext4 /dev/sda5 rw
 `
 	for want, dirs := range map[fate.Fate][]string{
-		fate.Lasts:   {"handy", "in table/a", "itself/a", "pool/a", "auto/nas/a"},
-		fate.Unknown: {"hand", "hand/a", "hand/bound/a", "bound/a"},
+		fate.Lasts:   {"handy", "in table/a", "itself/a", "pool/a", "auto/nas/a", "var/lib/a"},
+		fate.Unknown: {"hand", "hand/a", "hand/bound/a", "bound/a", "var/lib/hand"},
 	} {
 		for _, dir := range dirs {
-			if got, reason := fateOfDisk("/d/"+dir, table); got != want {
+			if got, reason := fateOfDisk("/d/"+dir, table, "/d/var/lib"); got != want {
 				t.Errorf("%s gives %q, want %q: %s", dir, got, want, reason)
 			}
 		}

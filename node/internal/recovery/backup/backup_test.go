@@ -100,7 +100,7 @@ func FuzzReader(f *testing.F) {
 			return
 		}
 		var copied bytes.Buffer
-		if err := Copy(&copied, bytes.NewReader(data), io.Discard); err != nil || !bytes.Equal(copied.Bytes(), data) {
+		if _, err := Copy(&copied, bytes.NewReader(data), io.Discard); err != nil || !bytes.Equal(copied.Bytes(), data) {
 			t.Fatalf("an intact file is not copied as it is: %v", err)
 		}
 	})
@@ -145,7 +145,7 @@ func TestNoReaderHoldsTheSnapshotForEver(t *testing.T) {
 
 	body, _, released = endless(t, func(h *Handler) { h.stallTimeout = 200 * time.Millisecond })
 	wait(released, "stalls")
-	if err := Copy(io.Discard, body, io.Discard); err == nil || !strings.Contains(err.Error(), "stalled") {
+	if _, err := Copy(io.Discard, body, io.Discard); err == nil || !strings.Contains(err.Error(), "stalled") {
 		t.Errorf("the stalled reader is told: %v", err)
 	}
 }
@@ -154,7 +154,7 @@ func TestTheReaderLearnsWhyTheNodeGaveUp(t *testing.T) {
 	body, abort, released := endless(t, func(*Handler) {})
 	abort(errors.New("its disk is nearly full"))
 	var out bytes.Buffer
-	if err := Copy(&out, body, io.Discard); err == nil || !strings.Contains(err.Error(), "its disk is nearly full") {
+	if _, err := Copy(&out, body, io.Discard); err == nil || !strings.Contains(err.Error(), "its disk is nearly full") {
 		t.Errorf("the reader is told: %v", err)
 	}
 	<-released

@@ -10,11 +10,15 @@ import (
 
 // Copy passes a backup from a node on to w, and checks each block first. It reports its progress.
 // After an error, w lacks the end of the backup.
-func Copy(w io.Writer, node io.Reader, report io.Writer) error {
+func Copy(w io.Writer, node io.Reader, report io.Writer) (Header, error) {
 	r, err := NewReader(node)
 	if err != nil {
-		return fmt.Errorf("read the node's response: %w", err)
+		return Header{}, fmt.Errorf("read the node's response: %w", err)
 	}
+	return r.Header, r.copyTo(w, report)
+}
+
+func (r *Reader) copyTo(w, report io.Writer) error {
 	fmt.Fprintf(report, "backing up %s\n", r.Header)
 	progress := NewProgress(report, "copied", r.Header.Bytes)
 	if _, err := w.Write(append(newPreamble(r.Header.Level), r.block...)); err != nil {

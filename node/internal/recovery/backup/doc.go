@@ -12,6 +12,8 @@
 // checkpoint and the other entries (increment.go). The command writes them (diradd.go), and removes old
 // backups (dirprune.go). A restore joins the files into one snapshot (dirread.go).
 //
+// A [Rotation] keeps the last whole file of each chain (rotation.go). The node says where a chain ends (tip.go).
+//
 // A [Series] makes the same increments inside the node, as the bases of an archive (series.go).
 //
 // # A directory

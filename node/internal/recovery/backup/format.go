@@ -66,6 +66,9 @@ type Header struct {
 	Index   uint64    `json:"index"`           // of the last log entry
 	Bytes   int64     `json:"bytes"`           // about the size of the snapshot before compression
 	Level   int       `json:"level,omitempty"` // of the cluster; absent in version 1
+	// Only a Rotation asks for these. Diverged says that the backup does not continue the chain of the previous one.
+	Tip      string `json:"tip,omitempty"`
+	Diverged bool   `json:"diverged,omitempty"`
 }
 
 // String names the backup for people. It quotes the names, because they come from a file.

@@ -44,6 +44,8 @@ type Snapshot struct {
 	Release func()
 	// Sent is called when the reader has been sent the whole backup. It may be nil.
 	Sent func()
+	// Foundings are those of the log.
+	Foundings []protocol.Founding
 	// Lacks is called with an earlier backup of this history whose last entry the log does not have. It may be nil.
 	Lacks func(earlier Header, lineage protocol.Lineage)
 }
@@ -90,6 +92,13 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusConflict)
 		return
 	}
+	if query := r.URL.Query(); query.Has(tipParameter) {
+		if err := snapshot.compareTip(query.Get(tipParameter)); err != nil {
+			h.logger.Warn("backup refused", "error", err)
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+	}
 	began, index := time.Now(), snapshot.Header.Index
 	h.logger.Info("backup started", "index", index, "bytes", snapshot.Header.Bytes)
 	w.Header().Set("Content-Type", "application/octet-stream")
@@ -97,11 +106,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s := &sending{ctx: ctx, out: out, snapshot: snapshot, encoder: newEncoder(), pace: h.pace, load: newLoad(snapshot.LastIndex, began)}
 	body := func() error { return s.chunks(func([]byte) {}) }
 	if r.Method == http.MethodPost {
-		plan := newPlan(snapshot, base, h.partBytes)
-		if plan.history.Diverged && plan.history.Origin == base.History.Origin && snapshot.Lacks != nil {
-			snapshot.Lacks(base.Header, base.History.End.lineage())
-		}
-		body = (&increment{sending: s, plan: plan, next: 1}).send
+		body = (&increment{sending: s, plan: snapshot.planAfter(base, h.partBytes), next: 1}).send
 	}
 	if err := s.enclose(body); err != nil {
 		h.logger.Warn("backup aborted", "index", index, "sent", out.sent, "error", err)

@@ -29,7 +29,7 @@ type manifest struct {
 type history struct {
 	Origin entryTerm `json:"origin"` // of entry 1, which restores and foundings keep
 	End    entryTerm `json:"end"`    // of the last entry
-	// Diverged says that the log does not continue the log of the backup before.
+	// Diverged says that the log does not continue the log of the backup before, or only through a restore.
 	Diverged bool `json:"diverged,omitempty"`
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"holdfast/node/machine"
+	"holdfast/protocol"
 	"holdfast/wal"
 )
 
@@ -76,6 +77,21 @@ func newPlan(s *Snapshot, base *manifest, partBytes int64) *plan {
 	if base.Header.Level != s.Header.stored().Level { // the store keeps its entries in other forms now
 		p.candidates = nil
 	}
+	return p
+}
+
+// planAfter is newPlan for an operator's backup. It reports a loss that base proves, and ends the chain at a restore.
+func (s *Snapshot) planAfter(base *manifest, partBytes int64) *plan {
+	p := newPlan(s, base, partBytes)
+	if base == nil {
+		return p
+	}
+	if p.history.Diverged && p.history.Origin == base.History.Origin && s.Lacks != nil {
+		s.Lacks(base.Header, base.History.End.lineage())
+	}
+	// A restore of base itself continues its log. But that may be a drill, whose backups must not displace the last real one.
+	isLaterRestore := func(f protocol.Founding) bool { return f.Voter.IsBackup() && f.Index > base.Header.Index }
+	p.history.Diverged = p.history.Diverged || slices.ContainsFunc(s.Foundings, isLaterRestore)
 	return p
 }
 

@@ -7,6 +7,7 @@
 //
 //   - While the data may be elsewhere, a blank member refuses an empty founding (rule P13). decide.go has the table, and
 //     start.go asks it about the present start and about the next one.
+//   - A sole member does not start with a store that is both in another place and provably older (older.go).
 //   - A member that serves a log without the recorded position reports a [Loss], unless an operator has chosen that log.
 //
 // The record is evidence, and no vote. A missing, stale, corrupt or unwritable record never stops a member that has a

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"holdfast/internal/host/mounts"
+	"holdfast/mesh"
 	"holdfast/protocol"
 )
 
@@ -112,6 +113,17 @@ func (m *machine) boot() {
 	k := Open(m.options)
 	storeDir, archiveDir := m.at(m.options.Store), m.at(m.options.Archive)
 	s, isChosen := m.content[storeDir], false
+	if !s.isBlank() && m.isOutdated(k, s) {
+		m.counts["outdated"]++
+		if m.random.IntN(2) == 0 {
+			return
+		}
+		must(m.T, k.AllowOlder())
+		k = Open(m.options)
+		if reason := k.WhyOutdated(s.describe); reason != "" {
+			m.Fatalf("after the consent: %s", reason)
+		}
+	}
 	if s.isBlank() {
 		s = m.content[archiveDir].clone()
 		isOutOfSight := slices.ContainsFunc(m.servedIn, func(d directory) bool { return d.disk != ram && d != storeDir && d != archiveDir })
@@ -132,6 +144,23 @@ func (m *machine) boot() {
 		m.found(&s, isChosen && !s.isBlank())
 	}
 	m.serve(k, s, isChosen)
+}
+
+func (s state) describe() (Store, bool) {
+	return Store{Opening: s.opening, End: mesh.Position{Lineage: s.lineage(), Index: uint64(len(s.entries))}}, true
+}
+
+// isOutdated checks that a store is refused exactly if it lacks entries of a store on another disk or path.
+func (m *machine) isOutdated(k *Keeper, s state) bool {
+	reason := k.WhyOutdated(s.describe)
+	isAbandoned := m.lacks(s) && m.servedIn[0].disk != ram && m.servedIn[0] != m.at(m.options.Store)
+	// Two copies that have both served have no order.
+	isFork := s.lineage() == m.served.lineage() && !slices.Contains(m.served.entries, s.entries[len(s.entries)-1])
+	mayErr := (isAbandoned && isFork) || (m.lacks(s) && m.mayWaitForRAM())
+	if (reason != "") != isAbandoned && !mayErr {
+		m.Fatalf("it has served %+v in %v, finds %+v, and says %q", m.served, m.servedIn, s, reason)
+	}
+	return reason != ""
 }
 
 // mayWaitForRAM reports whether the former path of a RAM disk has files. The record cannot tell whose they are.
@@ -200,7 +229,7 @@ func TestASiteNeverComesBackEmptyOrOlderUnnoticed(t *testing.T) {
 			}
 		})
 	}
-	if len(counts) != 5 {
+	if len(counts) != 6 {
 		t.Errorf("some outcomes never came up: %v", counts)
 	}
 }

@@ -37,6 +37,8 @@ type Record struct {
 	Unused bool `json:"unused,omitempty"`
 	// Accepted are the directories in which `holdfast reload --allow-loss` lets the member start empty once.
 	Accepted Paths `json:"accepted,omitzero"`
+	// AllowsOlder says that an operator has run `holdfast found --older`, and that the member has not served since.
+	AllowsOlder bool `json:"allows_older,omitempty"`
 
 	Store   Place `json:"store,omitzero"`
 	Archive Place `json:"archive,omitzero"`
@@ -142,6 +144,7 @@ func (r *Record) serve(cluster string, log Log, store Place, mayBeEmpty bool) {
 	r.Cluster = cluster
 	r.History = history
 	r.Restored = false
+	r.AllowsOlder = false
 	for _, f := range newest(log.Foundings) {
 		r.Ancestry = withLast(r.Ancestry, lineageOf(f))
 	}

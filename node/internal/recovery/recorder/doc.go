@@ -2,6 +2,7 @@
 //
 //	recorder.go   tells the record which log the member serves, and whether that log is unused
 //	consent.go    gives the record's objection to an empty founding to rule P13
+//	older.go      keeps a sole member from opening a store that it has abandoned
 //	next.go       asks the same rules about the next start, for `holdfast check` and a reload
 //	watch.go      asks them from time to time, for the status
 //

@@ -32,6 +32,7 @@ type NextStart struct {
 	isUnused func() bool
 
 	warning    atomic.Value                 // a string
+	unlisted   atomic.Value                 // a string
 	relocation atomic.Value                 // a string; it stays until the node restarts
 	allowed    atomic.Pointer[record.Paths] // by --allow-loss, for the coming reload
 	applied    atomic.Pointer[record.Paths] // by the last reload

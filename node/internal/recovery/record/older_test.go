@@ -1,0 +1,35 @@
+package record
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"holdfast/mesh"
+	"holdfast/protocol"
+)
+
+func TestAnOlderStoreStartsIfItIsChosenOrNothingProvesALoss(t *testing.T) {
+	earlier, later := protocol.Lineage{Epoch: 1, ID: 1}, protocol.Lineage{Epoch: 2, ID: 2}
+	for name, excuse := range map[string]func(*Keeper, *Store){
+		"--store names it":        func(k *Keeper, _ *Store) { k.options.IsStoreFromFlag = true },
+		"the record forgets":      func(k *Keeper, _ *Store) { k.options.Forgets = true },
+		"the newer one is unused": func(k *Keeper, _ *Store) { k.record.Unused = true },
+		"the status asks for it":  func(k *Keeper, s *Store) { k.record.Loss.Missing = s.End },
+		"a recorded restore":      func(k *Keeper, _ *Store) { k.record.Restored = true },
+		"an unrecorded restore":   func(_ *Keeper, s *Store) { s.Opening.Boot = 0 },
+		"an unknown lineage":      func(_ *Keeper, s *Store) { s.End.Lineage.ID = 3 },
+	} {
+		disks := &machine{random: rand.New(rand.NewPCG(0, 0))}
+		k := Open(Options{Store: "/old", Disks: disks})
+		k.record = Record{Store: locate(disks, "/new"), Ancestry: []protocol.Lineage{earlier, later}, Reached: mesh.Position{Lineage: later}}
+		store := Store{Opening: Opening{Store: 1, Boot: 3}, End: mesh.Position{Lineage: earlier, Index: 5}}
+		read := func() (Store, bool) { return store, true }
+		if k.WhyOutdated(read) == "" {
+			t.Fatal("the store starts without an excuse")
+		}
+		excuse(k, &store)
+		if reason := k.WhyOutdated(read); reason != "" {
+			t.Errorf("%s: %s", name, reason)
+		}
+	}
+}
