@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/nakdelay"
 	"holdfast/node/internal/serving/definition"
 	"holdfast/node/machine"
 	"holdfast/protocol"
@@ -142,7 +143,8 @@ func (r *definitionReader) consumer(stream machine.ObjectName, path string, tabl
 	}
 	// The checks against the real stream need its account; see definition.Rehearsal.
 	_, refusal := machine.NormalizeConsumer(&config, &server.StreamConfig{Replicas: math.MaxInt}, machine.Limits{}, false)
-	if r.accepts(&d, table, cmp.Or(refusal, machine.CheckKeyOrder(&config, protocol.MaxLevel), machine.CheckAckInPublish(&config, protocol.MaxLevel)), before) {
+	refusal = cmp.Or(refusal, machine.CheckKeyOrder(&config, protocol.MaxLevel), machine.CheckAckInPublish(&config, protocol.MaxLevel), nakdelay.Check(&config))
+	if r.accepts(&d, table, refusal, before) {
 		addDefinition(r, d, &config)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/internal/losscause"
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/nakdelay"
 	"holdfast/node/internal/serving/definition"
 	"holdfast/node/machine"
 )
@@ -17,7 +18,7 @@ import (
 // key leaves the feature off in silence.
 var (
 	streamFeatures   = []string{machine.AtomicGroupKey, machine.FollowDeletesKey, mqttlog.FeedKey, losscause.IntendedKey}
-	consumerFeatures = []string{machine.OrderedByKey, machine.DeadLetterKey, machine.AckInPublishKey, losscause.IntendedKey}
+	consumerFeatures = []string{machine.OrderedByKey, machine.DeadLetterKey, machine.AckInPublishKey, losscause.IntendedKey, nakdelay.Key}
 )
 
 // ownMetadata matches the keys that seem to be meant for Holdfast.

@@ -18,7 +18,7 @@ func TestSilentMistakesGetAWarningWithTheirLine(t *testing.T) {
 		stream + consumer + `metadata = { "holdfast.order_by" = "subject" }`:                       {`:5: consumer "c" of stream "A": the metadata key "holdfast.order_by" has no effect; did you mean "holdfast.ordered_by"?`},
 		stream + consumer + "[stream.consumer.metadata]\nowner = 'x'\nholdfast.dead_letters = 'd'": {`:7: consumer "c" of stream "A": the metadata key "holdfast.dead_letters" has no effect; did you mean "holdfast.dead_letter"?`},
 		stream + consumer + `metadata = { "Holdfast.Ordered-By" = "subject" }`:                     {`did you mean "holdfast.ordered_by"?`},
-		stream + consumer + `metadata = { "holdfast.dlq" = "d" }`:                                  {"reads only holdfast.ordered_by, holdfast.dead_letter, holdfast.ack_in_publish, holdfast.intended_losses here"},
+		stream + consumer + `metadata = { "holdfast.dlq" = "d" }`:                                  {"reads only holdfast.ordered_by, holdfast.dead_letter, holdfast.ack_in_publish, holdfast.intended_losses, holdfast.nak_delay here"},
 		stream + `metadata = { "holdfast.ordered_by" = "subject" }`:                                {"belongs into the metadata of a consumer"},
 		stream + "metadata.holdfast.atomic_group = 'g'\n" + consumer + "metadata = { 'holdfast.ordered_by' = 'subject', 'holdfast.dead_letter' = 'd', team = 'holdfast' }": nil,
 		stream + "mirror = { name = 'O' }\nmetadata = { 'holdfast.follow_deletes' = 'true' }":                                                                              nil,

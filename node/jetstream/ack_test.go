@@ -65,6 +65,29 @@ func TestNakWithDelay(t *testing.T) {
 	}
 }
 
+func TestOnlyANakWithoutADelayWaitsForThatOfItsConsumer(t *testing.T) {
+	for word, seconds := range map[string]time.Duration{"-NAK": 3, "-NAK soon": 3, "-NAK 1s": 1, `-NAK {"delay":5000000000}`: 5, "-NAK 0s": 0} {
+		f := withWork(t, 1, func(c *server.ConsumerConfig) { c.Metadata = map[string]string{"holdfast.nak_delay": "3s"} })
+		got := f.want(f.pull("ORDERS", "work", "1"), "00000001")
+		inbox := f.pull("ORDERS", "work", `{"batch":1,"expires":10000000000}`)
+		f.ack(got[0], word)
+		if seconds > 0 {
+			f.wait(seconds*time.Second - 100*time.Millisecond)
+			f.want(inbox, "")
+		}
+		f.wait(200 * time.Millisecond)
+		f.want(inbox, "00000001")
+	}
+}
+
+func TestAnInvalidNakDelayIsRefused(t *testing.T) {
+	f := withWork(t, 1)
+	for _, value := range []string{"", "30", "-1s", "soon"} {
+		config := server.ConsumerConfig{Durable: "c", AckPolicy: server.AckExplicit, Metadata: map[string]string{"holdfast.nak_delay": value}}
+		f.wantError(server.JSConsumerCreateErrF, "CONSUMER.CREATE.ORDERS.c", server.CreateConsumerRequest{Stream: "ORDERS", Config: config})
+	}
+}
+
 // A client that sends such a delay sends it with each message.
 func TestABadDelayIsToldOnce(t *testing.T) {
 	f := withWork(t, 3)

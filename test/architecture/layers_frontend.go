@@ -53,7 +53,7 @@ var frontendLayers = map[string]layer{
 	// In the order of their imports.
 	jetStreamParts + "advisory":   jetStreamComponent(nil),
 	jetStreamParts + "counter":    jetStreamComponent(nil),
-	jetStreamParts + "consume":    jetStreamComponent(nil, "advisory"),
+	jetStreamParts + "consume":    jetStreamComponent(nil, "advisory").alsoImporting("internal/nakdelay"),
 	jetStreamParts + "readers":    jetStreamComponent(nil, "advisory", "consume"),
 	jetStreamParts + "publish":    jetStreamComponent([]string{cronPatterns}, "advisory", "counter", "consume").alsoImporting("internal/mqtt/mqttlog"),
 	jetStreamParts + "outbox":     jetStreamComponent(nil, "advisory", "publish"),
@@ -63,9 +63,10 @@ var frontendLayers = map[string]layer{
 	jetStreamParts + "describe":   jetStreamComponent(nil, "consume", "readers", "source"),
 	jetStreamParts + "backup":     jetStreamComponent([]string{backupFormat, backupCompression}, "advisory", "publish", "describe"),
 	jetStreamParts + "migration":  jetStreamComponent(nil, "publish").alsoImporting("internal/mqtt/mqttlog"),
-	jetStreamParts + "api":        jetStreamComponent(nil, "advisory", "consume", "publish", "source", "describe", "backup", "migration", "deadletter", "readers"),
+	jetStreamParts + "api":        jetStreamComponent(nil, "advisory", "consume", "publish", "source", "describe", "backup", "migration", "deadletter", "readers").alsoImporting("internal/nakdelay"),
 	jetStreamParts + "report":     jetStreamComponent([]string{backupCompression}, "describe"),
 
+	"internal/nakdelay":   {pure: true, external: []string{natsSchema}},
 	"internal/migrateapi": {pure: true, external: []string{natsSchema}},
 
 	"node/jetstream": jetStreamComponent(nil, "advisory", "describe", "counter",

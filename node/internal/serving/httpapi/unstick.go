@@ -131,7 +131,7 @@ func retryMessage(r *request) (any, error) {
 		after, err = awaitDelivery(r, seq, func(d delivery) bool { return ended(d) || d.Due.After(before.Due) })
 	}
 	if err == nil && !ended(after) {
-		err = respondTo(r, before, string(server.AckNak))
+		err = respondTo(r, before, string(server.AckNak)+" 0s") // a plain nak would wait for holdfast.nak_delay
 	}
 	if err == nil {
 		after, err = awaitDelivery(r, seq, ended)

@@ -16,7 +16,7 @@ const atConsumer = "POST /v1/streams/S/consumers/"
 func stuck(js client, name, letters string, cfg jetstream.ConsumerConfig) (jetstream.Consumer, []jetstream.Msg) {
 	cfg.Durable, cfg.AckWait = name, time.Hour
 	if letters != "" {
-		cfg.Metadata = map[string]string{"holdfast.dead_letter": letters}
+		cfg.Metadata = map[string]string{"holdfast.dead_letter": letters, "holdfast.nak_delay": "1h"} // a retry must not wait for it
 	}
 	consumer := js.consumer("S", cfg)
 	return consumer, take(js.t, consumer, 3)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/nakdelay"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/jetstream/internal/deadletter"
@@ -245,28 +246,25 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 	if keepsReplicas {
 		normal.Replicas = existing.Config().Replicas // the machine compares the request with the stored configuration
 	}
-	return normal, cmp.Or(a.checkKeyOrder(existing, normal), a.checkAckInPublish(existing, normal), deadletter.Check(s, normal, a.Machine.Level()))
+	return normal, cmp.Or(a.checkExtensions(existing, normal), deadletter.Check(s, normal, a.Machine.Level()))
 }
 
-// checkKeyOrder validates the order per key. It accepts the value that the consumer has already, because
+// checkExtensions validates the metadata that turns features on. It accepts a value that the consumer has already, because
 // earlier releases took any metadata.
-func (a *Service) checkKeyOrder(existing *machine.Consumer, config *server.ConsumerConfig) *server.ApiError {
-	if existing != nil {
-		if old, had := existing.Config().Metadata[machine.OrderedByKey]; had && old == config.Metadata[machine.OrderedByKey] {
-			return nil
+func (a *Service) checkExtensions(existing *machine.Consumer, config *server.ConsumerConfig) *server.ApiError {
+	ifChanged := func(key string, refusal *server.ApiError) *server.ApiError {
+		if existing != nil {
+			if old, had := existing.Config().Metadata[key]; had && old == config.Metadata[key] {
+				return nil
+			}
 		}
+		return refusal
 	}
-	return machine.CheckKeyOrder(config, a.Machine.Level())
-}
-
-// checkAckInPublish is checkKeyOrder for the metadata that lets a publish acknowledge a job.
-func (a *Service) checkAckInPublish(existing *machine.Consumer, config *server.ConsumerConfig) *server.ApiError {
-	if existing != nil {
-		if old, had := existing.Config().Metadata[machine.AckInPublishKey]; had && old == config.Metadata[machine.AckInPublishKey] {
-			return nil
-		}
-	}
-	return machine.CheckAckInPublish(config, a.Machine.Level())
+	return cmp.Or(
+		ifChanged(machine.OrderedByKey, machine.CheckKeyOrder(config, a.Machine.Level())),
+		ifChanged(machine.AckInPublishKey, machine.CheckAckInPublish(config, a.Machine.Level())),
+		ifChanged(nakdelay.Key, nakdelay.Check(config)),
+	)
 }
 
 // takesWholeQueue reports whether a consumer without a filter would share a work queue with another. The

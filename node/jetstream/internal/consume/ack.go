@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/nakdelay"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
@@ -110,12 +111,12 @@ func (cs *Set) dropStale(m *frontend.Message) {
 	cs.staleAck = append(cs.staleAck[:0], m.Subject...)
 }
 
-// parseNakDelay reads the delay that may follow -NAK, as a duration or as a JSON object. An invalid
-// delay counts as none.
+// parseNakDelay reads the delay that may follow -NAK, as a duration or as a JSON object. Without a valid
+// one, it returns the consumer's own delay.
 func (c *consumer) parseNakDelay(argument []byte) int64 {
 	argument = bytes.TrimSpace(argument)
 	if len(argument) == 0 {
-		return 0
+		return int64(nakdelay.Of(c.config()))
 	}
 	var delay time.Duration
 	var err error
@@ -131,7 +132,7 @@ func (c *consumer) parseNakDelay(argument []byte) int64 {
 			c.badDelay = true
 			c.set.Logger.Warn("invalid delay in a negative acknowledgement", "consumer", c.key, "delay", string(argument))
 		}
-		return 0
+		return int64(nakdelay.Of(c.config()))
 	}
 	return int64(delay)
 }
