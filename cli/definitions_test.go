@@ -89,6 +89,7 @@ func TestCheckFindsTheMistakesOfDefinitions(t *testing.T) {
 		{stream + "sources = [\n{ name = 'O', domian = 'x' },\n{ name = 'P', opt_start_time = 2026-01-01T00:00:00 }]", `:4: unknown key "domian"`, ":5: opt_start_time"},
 		{stream + "[[stream.consumer]]\n[[stream.consumer]]\nname = 'c'\nflow_control = true", ":3: this [[stream.consumer]] has no name", `:4: consumer "c" of stream "S"`},
 		{stream + "[[stream.consumer]]\nname = 'c'\nmetadata = { 'holdfast.ordered_by' = 'device' }", `:3: consumer "c"`, `"device" is not a key`},
+		{stream + "[[stream.consumer]]\nname = 'c'\nmetadata = { 'holdfast.nak_delay' = '30' }", `:3: consumer "c"`, `"30" is no delay`},
 		{stream + stream, `:4: stream "S" is defined twice`},
 		{stream + "account = 'A'", ":3: ", "this node has no accounts"},
 		{accounts + stream + stream + "account = 'C'", ":2: ", "the account is missing", ":6: ", "an account with JetStream (A, B)"},
@@ -118,6 +119,7 @@ func TestAReloadAppliesEditsAndLosesNothing(t *testing.T) {
 	s.must(s.reload())
 	s.awaitWarnings()
 	expect(t, "definitions -c "+s.file, 0, `max_age = "30m"`)
+	expect(t, "check -c "+s.file, 0, `the allow_shrink of stream "READINGS" has done its work`)
 
 	changed := s.stream("READINGS").CachedInfo().Config
 	changed.MaxMsgs = 7

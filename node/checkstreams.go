@@ -54,7 +54,7 @@ func warnOfForecast(cfg *config.Config, report forecast.Report) {
 	for _, entry := range forecast.Texts(report.Hidden) {
 		cfg.Warn("nats.include", "%s", oneLine.Replace(entry))
 	}
-	for _, entry := range forecast.Texts(report.Refused, report.Removing, report.Unstored, report.Differing, report.LockedOut) {
+	for _, entry := range forecast.Texts(report.Refused, report.Removing, report.Unstored, report.Differing, report.LockedOut, report.Leftover) {
 		cfg.Warn("", "%s", oneLine.Replace(entry))
 	}
 }

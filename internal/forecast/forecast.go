@@ -15,6 +15,7 @@ type Report struct {
 	Hidden    []Entry `json:"hidden"`             // accounts whose streams no client could reach, also if that is so already
 	LockedOut []Entry `json:"locked_out"`         // consumers that their definitions take from their users
 	Unstored  []Entry `json:"unstored,omitempty"` // subjects in use that an update takes from their stream
+	Leftover  []Entry `json:"leftover,omitempty"` // definitions whose allow_shrink no edit needs any more
 }
 
 // Entry is one effect.

@@ -41,6 +41,7 @@ type entry struct {
 	pending           bool // a reload would try to create or update the object
 	refused           bool
 	exists            bool
+	inForce           bool // the object equals the definition
 }
 
 // Add compares a definition with the state. Limits is nil if the account is not served. A stream must come
@@ -68,6 +69,7 @@ func (f *Forecast) Add(m *machine.Machine, d *Definition, limits *AccountLimits)
 			e.cause = forecast.Lowering
 		}
 	}
+	e.inForce = step.Action == InForce || step.Action == Record
 	e.describe(m, step, limits.Configs)
 	if e.pending {
 		f.keepAccount(m, d.Account, *limits)
@@ -167,7 +169,28 @@ func (f *Forecast) Report() (r forecast.Report) {
 		}
 	}
 	r.Text, r.Refused = text.String(), append(r.Refused, blocked...)
+	r.Leftover = f.leftoverShrinks()
 	return r
+}
+
+// leftoverShrinks names each allow_shrink that has done its work. It judges a stream together with its consumers, because the
+// consumer of a site has no table of its own, and inherits the key.
+func (f *Forecast) leftoverShrinks() (leftover []forecast.Entry) {
+	streamOf := func(e *entry) machine.ObjectName { return machine.ObjectName{Account: e.Account, Stream: e.Stream} }
+	needed, named := map[machine.ObjectName]bool{}, map[machine.ObjectName]bool{}
+	for _, e := range f.entries {
+		if e.AllowShrink && !e.inForce {
+			needed[streamOf(e)] = true
+		}
+	}
+	for _, e := range f.entries {
+		if e.AllowShrink && !needed[streamOf(e)] && !named[streamOf(e)] {
+			named[e.ObjectName] = true
+			text := "the allow_shrink of " + Title(e.ObjectName) + " has done its work; remove it, or a later mistake can remove messages"
+			leftover = append(leftover, forecast.Entry{Text: text})
+		}
+	}
+	return leftover
 }
 
 // rehearse finds the refusals that depend on the other objects of an account. Like the leader, it tries a refused
