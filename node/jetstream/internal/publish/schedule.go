@@ -168,6 +168,8 @@ func (p *Publisher) scheduledMessage(
 		}
 	}
 	without := []string{"Nats-Schedule", "Nats-Expected-", server.JSMsgId + ":", server.JSMessageTTL + ":", server.JSMsgRollup + ":", wire.JobPrefix}
+	// No device has published the sample. With a device's QoS 0 in its header, no session or bridge would get it.
+	without = append(without, "Nmqtt-Pub:0")
 	if !s.Config().AllowAtomicPublish { // the stream would refuse a message with the headers of a batch
 		without = append(without, "Nats-Batch-")
 	}
