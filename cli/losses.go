@@ -17,7 +17,7 @@ clear it with --clear.
 Also list the messages that each consumer has lost before their acknowledgement, by cause,
 the lost schedules, the refused messages of which nobody was told, and the losses and
 refusals of MQTT clients. These stay until you clear them, or until a day has passed
-without another loss.
+without another loss. A sample of the MQTT topics that nobody has taken follows.
 
 While a member that may have a good copy is absent, nothing is given up, and readers
 wait. --give-up ends that wait. Both flags describe the effect and ask before they act.

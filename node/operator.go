@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/mesh"
+	"holdfast/node/internal/status/collect/clients"
 	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
@@ -137,7 +139,15 @@ func unconfirmed(cause error) error {
 	return fmt.Errorf("the order may or may not take effect; see `holdfast status`: %w", cmp.Or(cause, errors.New("the leader has not confirmed it")))
 }
 
-func (o operator) Losses() (losses nodestatus.Losses, err error) {
+func (o operator) Losses() (nodestatus.Losses, error) {
+	losses, err := o.loggedLosses()
+	if directory := o.node.clients.Load(); directory != nil && err == nil {
+		losses.Untaken = directory.Untaken(context.Background(), clients.AllAccounts)
+	}
+	return losses, err
+}
+
+func (o operator) loggedLosses() (losses nodestatus.Losses, err error) {
 	err = o.node.call(func() { losses = statusbuilder.AllLosses(o.node.member) })
 	return losses, err
 }
@@ -149,7 +159,7 @@ func (o operator) ClearLosses(index uint64) error {
 	if err != nil {
 		return err
 	}
-	left, err := o.Losses()
+	left, err := o.loggedLosses()
 	switch {
 	case err != nil:
 		return err

@@ -71,6 +71,7 @@ type FindingKind struct{ Name, Title string }
 var FindingKinds = []FindingKind{
 	{"lost_messages", "a consumer has lost messages"},
 	{"mqtt_lost_messages", "an MQTT client has lost messages"},
+	{"skipped_messages", "a source has skipped messages"},
 	{"refused_messages", "a stream has refused messages"},
 	{"mqtt_refused", "an MQTT client was refused"},
 	{"mqtt_failed_logins", "an MQTT device keeps failing at its handshake or its login"},

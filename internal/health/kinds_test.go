@@ -33,6 +33,7 @@ func TestTheManualDescribesEveryKind(t *testing.T) {
 // Each entry has the file, and a text by which the test waits for the finding.
 var remedyTests = map[string][2]string{
 	"lost_messages":          {stories, `await("lost_messages"`},
+	"skipped_messages":       {stories, `await("skipped_messages"`},
 	"refused_messages":       {stories, `await("refused_messages"`},
 	"refused_device":         {"test/integration/mqtt_gateway_test.go", `await("refused_device"`},
 	"will_lose_messages":     {stories, `await("will_lose_messages"`},

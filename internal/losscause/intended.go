@@ -2,6 +2,7 @@ package losscause
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -15,6 +16,26 @@ type Set uint64
 // declarable has the causes that follow from a setting. The others are faults, which nobody intends.
 const declarable Set = 1<<MaxMsgs | 1<<MaxBytes | 1<<MaxPerSubject | 1<<MaxAge | 1<<TTL | 1<<MaxDeliver | 1<<Inactive |
 	1<<MaxMsgSize | 1<<Sealed | 1<<Condition | 1<<Retention
+
+// The names for the messages that a source passes over. Only the leader counts them, so they are no Cause.
+const (
+	SourceStart = "source_start" // a new source has begun behind them
+	DuplicateID = "duplicate_id" // the stream knew their Nats-Msg-Id
+)
+
+// statusOnly has the further names that IntendedKey may have. Declared leaves them out, because its result enters
+// the replicated state, and release 0.9 does not know them.
+var statusOnly = []string{NoInterest.String(), SourceStart, DuplicateID}
+
+// Intends reports whether IntendedKey in the metadata has a name.
+func Intends(metadata map[string]string, name string) bool {
+	for listed := range strings.SplitSeq(metadata[IntendedKey], ",") {
+		if strings.TrimSpace(listed) == name {
+			return true
+		}
+	}
+	return false
+}
 
 // Has reports whether the set has the cause.
 func (s Set) Has(c Cause) bool { return s&(1<<c) != 0 }
@@ -31,7 +52,7 @@ func (s Set) String() string {
 }
 
 // Declarable reports whether IntendedKey may name the cause.
-func (c Cause) Declarable() bool { return declarable.Has(c) }
+func (c Cause) Declarable() bool { return declarable.Has(c) || c == NoInterest }
 
 // Declared returns the causes that the metadata declares as intended. It skips the names that Check refuses, because
 // an earlier release has accepted any text.
@@ -44,7 +65,8 @@ func Declared(metadata map[string]string) Set {
 func Check(metadata map[string]string) error {
 	_, wrong := parse(metadata[IntendedKey])
 	if len(wrong) > 0 {
-		return fmt.Errorf("metadata %s: %.40q is no cause that can be intended; choose from %s", IntendedKey, wrong[0], declarable)
+		return fmt.Errorf("metadata %s: %.40q is no cause that can be intended; choose from %s,%s",
+			IntendedKey, wrong[0], declarable, strings.Join(statusOnly, ","))
 	}
 	return nil
 }
@@ -55,9 +77,9 @@ func parse(value string) (declared Set, wrong []string) {
 	}
 	for name := range strings.SplitSeq(value, ",") {
 		c, known := Named(strings.TrimSpace(name))
-		if known && c.Declarable() {
+		if known && declarable.Has(c) {
 			declared |= 1 << c
-		} else {
+		} else if !slices.Contains(statusOnly, strings.TrimSpace(name)) {
 			wrong = append(wrong, name)
 		}
 	}

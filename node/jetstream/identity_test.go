@@ -119,7 +119,7 @@ func TestANamedConsumerWaitsAfterAFoundingAndResumesBehindItsReceiver(t *testing
 }
 
 func TestANewSourceThatSkipsMessagesIsLogged(t *testing.T) {
-	for start, want := range []string{"2:s=00000002", "2:s=00000002 3:o=early"} {
+	for start := range 2 {
 		eachWayToCopy(t, func(f *fixture, _ func()) {
 			f.publish("o", "early")
 			config := server.StreamConfig{Name: "S", Subjects: []string{"s"}}
@@ -130,9 +130,12 @@ func TestANewSourceThatSkipsMessagesIsLogged(t *testing.T) {
 			config.Sources = []*server.StreamSource{{Name: "O", OptStartSeq: uint64(start)}}
 			f.updateStream(config)
 			f.wait(time.Second)
+			want, lines := "2:s=00000002 3:o=early", 0
+			if start == 0 && f.machine.Stream("O").Config().Retention == server.LimitsPolicy {
+				want, lines = "2:s=00000002", 1
+			}
 			f.wantStored("S", want)
-			lines := f.machine.Stream("O").ConsumerCount() // an origin that gets a second consumer logs it too
-			if got := strings.Count(log.String(), "opt_start_seq: 1"); start == 0 && got != lines || start == 1 && got > 0 {
+			if got := strings.Count(log.String(), "opt_start_seq: 1"); got != lines {
 				f.Errorf("with opt_start_seq %d, the log has:\n%s", start, log)
 			}
 		})

@@ -17,6 +17,8 @@ import (
 type sites struct {
 	origin, copy *fixture
 	down         bool // the line between them has failed
+	// carries may change a message on the line, or lose it. It may be nil.
+	carries func(*sent) bool
 }
 
 const originAPI = "$JS.site.API"
@@ -81,6 +83,9 @@ func (s *sites) exchange() bool {
 	remote := s.copy != s.origin
 	if remote && !s.down {
 		for _, m := range down {
+			if s.carries != nil && !s.carries(&m) {
+				continue
+			}
 			if m.subject != m.to {
 				m.reply += "@" + m.subject
 			}
@@ -89,6 +94,9 @@ func (s *sites) exchange() bool {
 			}
 		}
 		for _, m := range up {
+			if s.carries != nil && !s.carries(&m) {
+				continue
+			}
 			if request, ok := strings.CutPrefix(m.to, originAPI+"."); ok {
 				s.origin.send(wire.APIPrefix+request, m.reply, m.header, m.payload)
 			} else if strings.HasPrefix(m.to, "$JS.FC.") {

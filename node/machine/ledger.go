@@ -56,6 +56,11 @@ func (s *Stream) Ledger(now int64) (open Ledger) {
 	open.Refused = s.ledger.Refused.Open(at)
 	open.Schedules = s.ledger.Schedules.Open(at)
 	open.Unclaimed = s.ledger.Unclaimed.Open(at)
+	for i := range open.Unclaimed {
+		l := &open.Unclaimed[i]
+		isRecent := now-l.Latest < consumerloss.Lifetime // intended losses can keep the count open for longer
+		l.Unwanted = l.Cause == losscause.NoInterest && isRecent && s.expectsInterest()
+	}
 	open.Former = map[string][]ConsumerLoss{}
 	for _, f := range slices.Concat(s.ledger.Former, []ledger.Former{{Losses: s.ledger.Folded}}) {
 		if losses := f.Losses.Open(at.Declaring(f.Declared)); len(losses) > 0 {
@@ -63,6 +68,13 @@ func (s *Stream) Ledger(now int64) (open Ledger) {
 		}
 	}
 	return open
+}
+
+// expectsInterest reports whether each message is meant to find a consumer. Clients create interest streams for consumers
+// that come and go, so that holds only for a declared stream.
+func (s *Stream) expectsInterest() bool {
+	isDeclared := s.machine.Declared(ObjectName{Account: s.account.name, Stream: s.config.Name}) != 0
+	return isDeclared && !losscause.Intends(s.config.Metadata, losscause.NoInterest.String())
 }
 
 // WouldClear reports whether a Batch.ClearLossesOf with these arguments clears a loss.

@@ -1,6 +1,11 @@
 package member
 
-import "holdfast/node/internal/serving/broker"
+import (
+	"maps"
+	"slices"
+
+	"holdfast/node/internal/serving/broker"
+)
 
 // Broker returns the MQTT broker of an account, as the machine names it, or nil. The caller uses only its views and Disconnect.
 func (m *Member) Broker(account string) *broker.Broker {
@@ -8,6 +13,14 @@ func (m *Member) Broker(account string) *broker.Broker {
 		return nil
 	}
 	return m.session.brokers.byAccount[account]
+}
+
+// BrokerAccounts returns the accounts that have a Broker, in order.
+func (m *Member) BrokerAccounts() []string {
+	if !m.session.Running() {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(m.session.brokers.byAccount))
 }
 
 // MQTTTotals sums up the work for this member's connections, since it has opened its store.

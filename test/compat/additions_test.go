@@ -16,6 +16,16 @@ var addedNames = map[string]string{
 	"holdfast/node/bus: _holdfast_node_internal_embedding_natsprivate_Sender.AwaitsNoResponders": "the MQTT port asks about a request's sender",
 	"holdfast/node/bus: _holdfast_node_internal_embedding_natsprivate_Sender.IsOwnLink":          "the MQTT port recognizes messages of this node's streams",
 
+	"holdfast/node/jetstream: _holdfast_node_internal_serving_frontend_Source.Duplicates":  "the status names the messages that a source has skipped",
+	"holdfast/node/jetstream: _holdfast_node_internal_serving_frontend_Source.Skipped":     "the status names the messages that a source has skipped",
+	"holdfast/node/jetstream: _holdfast_node_internal_serving_frontend_Source.SkippedUpTo": "the status names the messages that a source has skipped",
+	"holdfast/node/member: _holdfast_node_internal_serving_frontend_Source.Duplicates":     "the status names the messages that a source has skipped",
+	"holdfast/node/member: _holdfast_node_internal_serving_frontend_Source.Skipped":        "the status names the messages that a source has skipped",
+	"holdfast/node/member: _holdfast_node_internal_serving_frontend_Source.SkippedUpTo":    "the status names the messages that a source has skipped",
+
+	"holdfast/node/machine: ConsumerLoss.Unwanted":   "the machine marks the drops of a declared interest stream",
+	"holdfast/node/member: (*Member).BrokerAccounts": "the list of losses has the untaken topics of all accounts",
+
 	"holdfast/node/machine: (*MQTTRegistry).AnnouncePurge":  "the machine reports a purge to the registry",
 	"holdfast/node/machine: (*MQTTRegistry).AnnounceStored": "the machine reports a stored message to the registry",
 	"holdfast/node/machine: (*MQTTSession).Holds":           "a host keeps QoS 0 behind a queued message on its topic",

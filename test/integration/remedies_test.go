@@ -205,6 +205,31 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 		check(t, "the mirror", strings.Join(tr.contents(tr.stream), " "), "new")
 		tr.awaitOnly()
 	},
+	"SKIPS": func(t *testing.T, tr *trouble) {
+		tr.create(jetstream.StreamConfig{Name: "EARLIER", Subjects: []string{"earlier"}})
+		tr.mustPublish("earlier", "old")
+		tr.open(jetstream.StreamConfig{Duplicates: time.Hour})
+		tr.fill(1, "own")
+		must(t, tr.stream.Purge(tr.ctx))
+		setSources := func(sources ...*jetstream.StreamSource) {
+			tr.update(func(c *jetstream.StreamConfig) { c.Sources = sources })
+		}
+		setSources(&jetstream.StreamSource{Name: "EARLIER"})
+		tr.await("skipped_messages", `1 message of its new source "EARLIER" up to sequence 1`, "add it with opt_start_seq = 1")
+		setSources()
+		setSources(&jetstream.StreamSource{Name: "EARLIER", OptStartSeq: 1})
+		tr.awaitMessages(1)
+		tr.awaitOnly()
+		for _, subject := range []string{"SKIPS.job", "earlier"} {
+			_, err := tr.js.Publish(tr.ctx, subject, nil, jetstream.WithMsgID("1"))
+			must(t, err)
+		}
+		tr.await("skipped_messages", `1 message of its source "EARLIER" with a Nats-Msg-Id`, `add "duplicate_id"`)
+		tr.update(func(c *jetstream.StreamConfig) {
+			c.Metadata = map[string]string{"holdfast.intended_losses": "duplicate_id"}
+		})
+		tr.awaitOnly()
+	},
 	"SMALL_PULLS": func(t *testing.T, tr *trouble) {
 		tr.open(jetstream.StreamConfig{})
 		w := tr.worker(jetstream.ConsumerConfig{})

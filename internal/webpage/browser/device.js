@@ -68,6 +68,14 @@ export class Device {
     return this.#request(0x33, text(topic), this.#nextID(), Buffer.from(payload));
   }
 
+  /**
+   * Publishes an empty message with QoS 1.
+   * @param {string} topic
+   */
+  publish(topic) {
+    return this.#request(0x32, text(topic), this.#nextID());
+  }
+
   async leave() {
     await once(this.socket.end(Buffer.of(0xe0, 0)), "close");
   }

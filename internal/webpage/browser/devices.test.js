@@ -50,6 +50,7 @@ before(async () => {
   await laptop.leave();
   const scribbler = await Device.connect(cluster.member("n1"), markup, "operator", true);
   await scribbler.subscribe(`nothing/${markupLevel}`);
+  await scribbler.publish(`mistyped/${markupLevel}`);
   await scribbler.retain(`notes/${markupLevel}`, markup);
   await Promise.all(Array.from({ length: 120 }, (_, i) => scribbler.retain(`meters/m${String(i).padStart(3, "0")}`, String(230 + (i % 7)))));
   boiler = await Device.connect(cluster.member("n3"), "boiler-1", "sensor", false);
@@ -101,6 +102,7 @@ visit.step("the tree of topics loads a level and a page at a time", async () => 
   for (const level of ["plant", "boiler", "Living room", "notes"]) await press(desk, level);
   await shows(desk, ".topic", /^boiler1 topiconline/);
   await shows(desk, ".topic", markupLevel + markup);
+  await shows(desk, "tr", `mistyped/${markupLevel}${markup}1`);
   await visit.both("topics", ".topic", "meters120 topics");
   await follow(desk, "temperature");
   await visit.both("retained", "pre", '"celsius": 72');

@@ -35,7 +35,7 @@ async function viewOf(route) {
   if (first === "login") return loginView(route);
   if (first === "overview") return overviewView(route);
   if (first === "clients") return name ? clientView(route, name, caller?.admin ?? false) : clientsView(route, caller?.admin ?? false);
-  if (first === "topics") return name ? retainedView(route, caller?.admin ?? false) : topicsView(route);
+  if (first === "topics") return name ? retainedView(route, caller?.admin ?? false) : topicsView(route, caller?.admin ?? false);
   if (!section) throw new Error("the console has no such page");
   if (!name) return sectionView(route, section);
   if (first === "buckets") return part ? keyView(route, name, route.names.slice(2).join("/")) : bucketView(route, name);

@@ -1,14 +1,14 @@
 // The retained messages of MQTT as a tree. A level is loaded when the user opens it, one page at a time.
 
 import { h, name } from "../static/dom.js";
-import { bytes, plural } from "../static/format.js";
+import { bytes, exact, plural } from "../static/format.js";
 import { get, send } from "./api.js";
 import { announce, confirm } from "./dialogs.js";
 import { address, go, link, reload } from "./links.js";
 import { decode, payloadSection, preview } from "./payload.js";
-import { age, button, errorText, field, figures, form, heading, set, when } from "./widgets.js";
+import { age, button, errorText, field, figures, form, heading, set, table, when } from "./widgets.js";
 
-/** @import { Page, Retained, Route, Topic, View } from "./types.js" */
+/** @import { Page, Retained, Route, Topic, Untaken, View } from "./types.js" */
 
 const previewBytes = 200;
 
@@ -93,12 +93,33 @@ async function item(route, above, { topic, below, retained }) {
 }
 
 /**
+ * Lists the topics that nobody has taken, if there are any.
  * @param {Route} route
+ */
+async function untakenSection(route) {
+  /** @type {Page<Untaken>} */
+  const { items } = await get(route, ["topics", "untaken"]);
+  if (items.length === 0) return [];
+  return [
+    h("h2", "", "Topics that nobody has taken"),
+    table(items, "",
+      ["Topic", "half wraps", ({ topic }) => name(topic)],
+      ["Client", "half wraps", ({ client }) => name(client)],
+      ["Messages", "number", ({ messages }) => exact(messages)],
+      ["Last", "number optional", ({ latest }) => age(latest)]),
+    h("p", "note", "These messages had no stream and no subscriber, so look for a mistyped topic. This is a sample of the last day."),
+  ];
+}
+
+/**
+ * @param {Route} route
+ * @param {boolean} isAdmin
  * @returns {Promise<View>}
  */
-export async function topicsView(route) {
+export async function topicsView(route, isAdmin) {
   const { prefix = "", match } = route.query, topic = prefix.slice(0, -1);
   const { items, note } = await loadLevel(route, { prefix, match });
+  const untaken = isAdmin && !prefix && !match ? await untakenSection(route) : [];
   const empty = match ? "Nothing on this level matches." : "There is no retained MQTT message that you may see.";
   return {
     title: "Topics",
@@ -107,6 +128,7 @@ export async function topicsView(route) {
       form("tools", (text) => go(["topics"], { prefix, match: text("match").trim() }),
         field("Name on this level", { name: "match", type: "search", value: match }), set(h("button", "", "Find"), { name: "find" })),
       items.length > 0 ? h("ul", "card tree", ...items) : h("p", "card note", note ?? empty),
+      ...untaken,
     ],
   };
 }

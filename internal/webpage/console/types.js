@@ -97,4 +97,6 @@
 /** @typedef {{time: string, qos: number, size: number, data: string}} Retained */
 /** @typedef {{topic: string, below: number, retained?: Retained}} Topic */
 
+/** @typedef {{topic: string, client: string, messages: number, latest: string}} Untaken */
+
 export {};

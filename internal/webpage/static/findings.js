@@ -26,6 +26,7 @@ const titles = {
   dead_letters: "Dead letters",
   refused_inbox: "Clients get no responses",
   site_limit: "A site has reached its daily limit",
+  skipped_messages: "A source has skipped messages",
   stopped_mirror: "A mirror has stopped",
   archive_behind: "An archive lacks recent changes",
   failed_backup: "The nightly backup does not work",

@@ -100,6 +100,12 @@ func (r *router) Inbox() string { return r.inbox }
 
 func (r *router) Route(m *device.Message) { r.outbox.add(r, nil, m, 0) }
 
+// HasSubscriber implements device.Audience.
+func (r *router) HasSubscriber(subject string) bool {
+	a := r.attachment()
+	return a == nil || a.hasGateways || natsprivate.HasAudience(a.account, subject, natsprivate.Audience{})
+}
+
 // flushTimeout is how long Flush waits for another server.
 const flushTimeout = time.Second
 

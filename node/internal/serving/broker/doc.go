@@ -39,6 +39,7 @@
 //	system.go     the topics below $SYS
 //	claims.go     one connection for each client ID, without the log
 //	reports.go    the losses and refusals that only this member has seen
+//	untaken.go    a sample of the topics that nobody has taken
 //	orders.go     an administrator deletes a session, or disconnects a client
 //	view.go       what operators see: connections, why they have ended, retained messages
 //	outbox.go     the requests to the leader

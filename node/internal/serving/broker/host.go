@@ -49,6 +49,7 @@ type host struct {
 	reports     reports
 	orders      orders
 	endings     endings
+	untaken     untakenSample
 	system      system
 	inbox       string // see replies.go; "" until a device makes a request
 	logQuota    logQuota

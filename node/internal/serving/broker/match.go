@@ -133,6 +133,8 @@ func (h *host) spread(publisher *conn, p *publishRequest, cost int) {
 		live := h.pass(m, "", p.topic)
 		live.retain = p.retain
 		h.queueFor(receivers, live)
+	} else if !p.retain && !h.hasTaker(m.Subject) {
+		h.untaken.add(m.Subject, publisher.clientID, h.Node.Now())
 	}
 	publisher.link.Route(m, cost)
 }

@@ -20,4 +20,14 @@ type Source struct {
 	Stopped bool `json:"stopped,omitempty"`
 	// Incomplete is true for a mirror that copies, but cannot keep all messages of its origin. Stalled then says why.
 	Incomplete bool `json:"incomplete,omitempty"`
+
+	// The last fields describe the messages that a source has passed over under this leader. They are 0 a day later, and if the
+	// stream intends that.
+
+	// SkippedUpTo is the origin's sequence behind which a new source has begun. Skipped is how many messages for the source
+	// the origin had up to there, or 0 if the origin does not say.
+	SkippedUpTo uint64 `json:"skipped_up_to,omitempty"`
+	Skipped     uint64 `json:"skipped,omitempty"`
+	// Duplicates counts the messages whose Nats-Msg-Id the stream knew from elsewhere.
+	Duplicates uint64 `json:"duplicates,omitempty"`
 }

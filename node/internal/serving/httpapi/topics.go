@@ -60,6 +60,15 @@ func listTopics(r *request) (any, error) {
 	}{page, r.api.gatewayNote(retainedMessages)}, explainTopics(err)
 }
 
+func listUntaken(r *request) (any, error) {
+	endTurn, err := r.api.listings.take(r, r.User)
+	if err != nil {
+		return nil, err
+	}
+	defer endTurn()
+	return map[string]any{"items": r.api.Clients.Untaken(r, r.Account)}, nil
+}
+
 func getRetained(r *request) (any, error) {
 	reader, badUser := topicReader(r)
 	preview, badPreview := r.preview()

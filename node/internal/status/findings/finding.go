@@ -11,6 +11,7 @@ import (
 // The kinds of findings.
 const (
 	LostMessages    = "lost_messages"
+	SkippedMessages = "skipped_messages"
 	RefusedMessages = "refused_messages"
 	RefusedDevice   = "refused_device"
 	WillLose        = "will_lose_messages"

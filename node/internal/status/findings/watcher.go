@@ -24,8 +24,9 @@ type Sample struct {
 	// BackupTimer is that of this member's machine.
 	BackupTimer BackupTimer
 	Archives    []Archive
-	// StoppedMirrors is empty unless this member leads.
+	// StoppedMirrors and Skips are empty unless this member leads.
 	StoppedMirrors []Mirror
+	Skips          []Skip
 	// RefusedInboxes has the users whose clients were lately refused the default inbox prefix at this member.
 	RefusedInboxes []string
 	// FailingDevices are those of this member, the oldest first.
@@ -45,6 +46,7 @@ type Watcher struct {
 	logins  condition
 	sites   siteLimits
 	mirrors stoppedMirrors
+	skips   skippingStreams
 	origin  time.Time // the date at which Elapsed was 0
 }
 
@@ -100,6 +102,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.observeLogins(s, add)
 	w.sites.observe(s, add)
 	w.mirrors.observe(s, add)
+	w.skips.observe(s, add)
 	list := all.list()
 	slices.SortFunc(losses, compareConsumers)
 	list.Losses = losses

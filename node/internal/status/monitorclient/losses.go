@@ -40,6 +40,7 @@ func RequestClearLosses(w io.Writer, monitor string, confirm func(risk string) b
 	if err != nil {
 		return err
 	}
+	losses.Untaken = nil // the order does not clear them
 	response := []byte(losses.String())
 	if losses.Latest() != 0 {
 		if !confirm(losses.String() + "The alarm will end on all members, and the cluster will forget this list.") {

@@ -40,6 +40,8 @@ type Losses struct {
 	// MQTT and MoreMQTT are the same for the losses and refusals of MQTT clients. ConsumersIndex covers them too.
 	MQTT     []findings.MQTTLoss `json:"mqtt,omitempty"`
 	MoreMQTT int                 `json:"more_mqtt,omitempty"`
+	// Untaken is set only for that command too, but is never cleared.
+	Untaken []UntakenTopic `json:"untaken,omitempty"`
 }
 
 // Latest returns the log index of the latest loss or gap, or 0 if there is none.

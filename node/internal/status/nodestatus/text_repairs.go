@@ -69,6 +69,7 @@ func (l *Losses) String() string {
 	for i := range l.Gaps {
 		fmt.Fprintf(&b, "%s\n", l.Gaps[i].describe())
 	}
+	l.describeUntaken(&b)
 	if l.Index == 0 {
 		return b.String()
 	}

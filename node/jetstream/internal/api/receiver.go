@@ -43,6 +43,8 @@ type receiver struct {
 	returns bool
 	// identifies says that the response has the stream's identity.
 	identifies bool
+	// impliesStart says that the request has wire.ImpliedStart.
+	impliesStart bool
 
 	refilters  bool // its request gives its durable consumer other filters
 	startsOver bool // it has copied another history of the stream, and wants all of this one
@@ -255,6 +257,9 @@ func (a *Service) grant(r *call, result *machine.Result) {
 	}
 	if rc.holdfast || last > 0 {
 		header = wire.AppendPairLine(header, wire.Missing, first, last)
+	}
+	if rc.impliesStart {
+		header = wire.AppendNumberLine(header, wire.Skipped, countSkipped(c))
 	}
 	r.responseHeader = append(header, wire.CRLF...)
 }

@@ -23,6 +23,7 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 	}
 	rc := newReceiver(r.Header, wire.ReceiverName(config), startOf(config))
 	rc.identifies, rc.startsOver = true, natsheader.Index(r.Header, wire.NextSequence) >= 0
+	rc.impliesStart = config.DeliverPolicy == server.DeliverByStartTime && natsheader.Index(r.Header, wire.ImpliedStart) >= 0
 	earlier := s.Consumer(config.Name)
 	if config.Direct && config.Sourcing && config.Name != "" {
 		if s.Config().Retention == server.LimitsPolicy {
@@ -31,6 +32,10 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 			config.Name += "-" + wire.RandomName(a.Random, 8)
 		} else {
 			wire.SourceDurably(config)
+			// Such a stream holds only the messages that still wait for somebody, so their age is no reason to skip them.
+			if rc.impliesStart {
+				config.DeliverPolicy, config.OptStartTime = server.DeliverAll, nil
+			}
 		}
 	}
 	if rc.identity == "" && config.Metadata["_nats.mirror.stream"] != "" && rc.last > s.LastSeq() {
@@ -98,6 +103,15 @@ func (a *Service) resetSourcing(r *call, s *machine.Stream, config *server.Consu
 		return
 	}
 	a.addReset(r.receiver, existing)
+}
+
+// countSkipped returns how many messages for a consumer its stream has before the consumer's start time.
+func countSkipped(c *machine.Consumer) uint64 {
+	s, config := c.Stream(), c.Config()
+	if config.OptStartTime == nil {
+		return 0
+	}
+	return wire.CountBefore(s, s.SequenceAt(config.OptStartTime.UnixNano()), consumerfilter.Of(config))
 }
 
 // warnOfSkipped logs that a new source begins behind messages of its origin. The receiver may be nats-server,

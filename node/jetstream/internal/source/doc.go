@@ -2,7 +2,8 @@
 // fetcher. The fetcher reads a stream of the same account directly (local.go), or uses a consumer
 // that it requests from the origin's JetStream API (remote.go and receive.go). identity.go decides
 // how a fetcher continues when its origin was recreated or restored, and gap.go reports the messages
-// that it can no longer get. A mirror that follows deletes also has a pruner (pruner.go). site.go has the
+// that it can no longer get. skipped.go counts those that it passes over, and progress.go notices that it
+// stands still. A mirror that follows deletes also has a pruner (pruner.go). site.go has the
 // rules by which a hub collects from an invited site.
 //
 // A [Set] owns the fetchers and their subscriptions. The position of each fetcher is part of the

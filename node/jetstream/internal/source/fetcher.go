@@ -70,7 +70,8 @@ type fetcher struct {
 	adopted     string // the identity that a mirror has recorded or proposed
 	stopped     error  // why a mirror cannot continue
 	comparison  comparison
-	skipLogged  bool // see warnOfSkipped
+	skipped     skipped
+	progress    progress
 	gaps        env.GapSeries
 	lastRefusal refusal
 	behindLast  uint64             // messages of the origin behind that of the last proposal
@@ -244,6 +245,9 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 	}
 	if f.remote != nil {
 		f.remote.settled(stored)
+	}
+	if result.Duplicate && result.Seq > 0 { // without a sequence, an earlier source has copied this very message
+		f.noteDuplicate(result.Seq)
 	}
 	refused := result.Err != nil && result.Err.ErrCode != uint16(server.JSStreamSequenceNotMatchErr)
 	if refused && f.inFlight == 0 { // this was the last proposal, as it is at every retry

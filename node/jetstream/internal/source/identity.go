@@ -116,16 +116,6 @@ func (f *fetcher) warnOfRestart() {
 		"stream", f.stream.Name(), "source", f.source.Name)
 }
 
-// warnOfSkipped logs that a new source begins behind the sequence last, because its stream has later messages.
-func (f *fetcher) warnOfSkipped(last uint64) {
-	if last == 0 || f.skipLogged || f.source.OptStartSeq > 0 || f.startTime() == f.source.OptStartTime {
-		return
-	}
-	f.skipLogged = true
-	f.set.Logger.Warn("a new source skips the messages that are older than the stream's last one; give it opt_start_seq: 1 to copy them",
-		"stream", f.stream.Name(), "source", f.source.Name, "skipped_up_to", last)
-}
-
 // requestHeader returns the header of the request for a consumer.
 func (f *fetcher) requestHeader() []byte {
 	level, mirrors, resets := f.remote.level, f.name == "", f.source.Consumer != nil
@@ -151,6 +141,9 @@ func (f *fetcher) requestHeader() []byte {
 	}
 	if contact := f.stream.FirstContact(f.name); contact.Next > 0 {
 		header = wire.AppendLine(header, wire.FirstContact, fmt.Sprint(contact.Next, " ", contact.Identity))
+	}
+	if f.startsLate() && f.source.OptStartTime == nil {
+		header = wire.AppendLine(header, wire.ImpliedStart, "true")
 	}
 	if ahead := f.stream.CopiedAhead(f.name); ahead > 0 {
 		header = wire.AppendNumberLine(header, wire.CopiedAhead, ahead)

@@ -66,7 +66,9 @@ func (f *fetcher) watchLine(now int64) {
 		w.seenAt = now
 	}
 	terms := f.lineTerms(w.flowSubject)
-	if now-max(w.seenAt, f.heard) > OriginSilence || terms != w.terms && terms != none && w.terms != none {
+	if now-max(w.seenAt, f.heard) > OriginSilence {
+		f.failAttempt(lostContact)
+	} else if terms != w.terms && terms != none && w.terms != none {
 		f.broken = true
 		f.schedule()
 	}

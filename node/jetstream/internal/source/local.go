@@ -90,8 +90,9 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 		taken = 0
 	}
 	if f.previous, f.next = taken, taken+1; taken == 0 {
-		if f.next = f.firstWanted(origin); f.next > origin.State().FirstSeq {
-			f.warnOfSkipped(f.next - 1)
+		f.next = f.firstWanted(origin)
+		if f.startsLate() {
+			f.noteLocalStart(origin)
 		}
 		f.noteContact(max(f.next, origin.State().FirstSeq))
 	}

@@ -76,6 +76,7 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	r.heartbeat = min(int64(info.Config.Heartbeat), maxSilence)
 	f.receiveOn(r.deliver) // the origin starts to deliver once this subscription exists
 	f.lag = info.NumPending
+	f.progress.noteBacklog(info.NumPending+uint64(info.NumAckPending), now)
 	f.setClock(info.TimeStamp, now)
 	f.clock.hasBacklog = info.NumPending+uint64(info.NumAckPending) > 0
 	if f.pruner != nil {
@@ -83,8 +84,8 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	}
 	if f.name == "" {
 		f.skipTo(info.Delivered.Stream)
-	} else if f.source.Consumer == nil {
-		f.warnOfSkipped(info.Delivered.Stream)
+	} else if f.startsLate() {
+		f.noteRemoteStart(m.Header, info)
 	}
 	r.streamSeq, r.countedSeq = max(r.streamSeq, info.Delivered.Stream, f.previous), info.Delivered.Stream
 	f.set.deleteOrphans(f.stream)
@@ -146,14 +147,16 @@ func (f *fetcher) handleControl(m *frontend.Message) {
 	}
 	last := natsheader.Value(m.Header, server.JSLastConsumerSeq)
 	if sent, err := strconv.ParseUint(string(last), 10, 64); err == nil && sent > 0 && sent != r.consumerSeq {
-		f.broken = true // a delivery is missing
-		f.schedule()
+		f.failAttempt(lostDelivery)
 		return
 	}
 	f.takeAnnouncedGap(m.Header)
 	stalled := string(natsheader.Value(m.Header, server.JSConsumerStalled))
 	if stalled == "" {
 		f.clearStall()
+		if f.progress.isOverdue(f.heard) {
+			f.failAttempt(withheld)
+		}
 		return
 	}
 	if !reserved.FlowControl([]byte(stalled)) {
@@ -215,11 +218,13 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 	if !ok || string(consumer) != r.consumer || a.Deliveries > 1 {
 		return
 	}
+	pending := pendingOf(reply)
 	if a.StreamSeq <= r.streamSeq {
 		// A delivery from before a reset can have the next consumer sequence too.
 		isNext, wentBack := a.ConsumerSeq == r.consumerSeq+1, a.StreamSeq <= r.countedSeq
 		if isNext && !wentBack {
 			r.consumerSeq, r.countedSeq = a.ConsumerSeq, a.StreamSeq
+			f.progress.noteBacklog(pending, now)
 		} else if wentBack && !isNext { // the consumer may be of another history
 			f.broken = true
 			f.schedule()
@@ -227,7 +232,12 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 		return
 	}
 	follows := a.ConsumerSeq == r.consumerSeq+1 || f.name == "" && a.StreamSeq == r.streamSeq+1
-	if !follows || (f.refused > 0 && f.inFlight > 0) || f.set.Admission.QueueFull() || f.isBlocked() || f.waitsForNextDay(now) ||
+	if !follows {
+		f.failAttempt(lostDelivery)
+		return
+	}
+	f.progress.advance(pending, now)
+	if (f.refused > 0 && f.inFlight > 0) || f.set.Admission.QueueFull() || f.isBlocked() || f.waitsForNextDay(now) ||
 		f.doubtsAge(m.Header, a.Timestamp, now) {
 		f.broken = true
 		f.schedule()
@@ -238,7 +248,6 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 		return
 	}
 	r.consumerSeq, r.streamSeq, r.countedSeq = a.ConsumerSeq, a.StreamSeq, a.StreamSeq
-	pending := pendingOf(reply)
 	f.lag = max(pending, 1) - 1
 	f.clearStall()
 	from := machine.Origin{Seq: a.StreamSeq, Stamp: a.Timestamp, Pending: pending}

@@ -116,7 +116,10 @@ func (f *fetcher) advanceRemote(now int64) {
 		if r.state == remoteAsking {
 			r.fails++
 			f.err = f.setupFailed(errNoResponse)
-		} else if r.silent {
+		} else {
+			f.progress.fail(lostContact, now)
+		}
+		if r.silent {
 			r.silence = min(2*r.silence, maxSilence)
 		}
 		f.broken = true
@@ -131,7 +134,7 @@ func (f *fetcher) advanceRemote(now int64) {
 		}
 		f.failComparison()
 		f.endRemote()
-		r.retryAt = max(r.requestedAt+pause, f.retryAt)
+		r.retryAt = max(r.requestedAt+pause, f.retryAt, f.progress.resumeAt)
 	}
 	if f.waitsForNextDay(now) {
 		return

@@ -4,12 +4,14 @@ import "holdfast/node/internal/serving/frontend"
 
 // States appends the state of each fetcher to a list, for monitoring.
 func (fs *Set) States(list []frontend.Source) []frontend.Source {
+	now := fs.Node.Now()
 	for _, f := range fs.all {
 		info := f.describe()
 		state := frontend.Source{Account: fs.AccountName, Stream: f.stream.Name(), Origin: info.Name, Lag: info.Lag}
 		if info.External != nil {
 			state.API = info.External.ApiPrefix
 		}
+		f.describeSkipped(&state, now)
 		switch {
 		case f.stopped != nil:
 			state.Stalled, state.Stopped = f.stopped.Error(), true
@@ -19,6 +21,8 @@ func (fs *Set) States(list []frontend.Source) []frontend.Source {
 			state.Stalled = "the origin does not exist"
 		case info.Error != nil:
 			state.Stalled = info.Error.Description
+		case f.progress.isStalled():
+			state.Stalled = f.progress.String()
 		case f.remote != nil && f.remote.state != remoteFollowing:
 			state.Stalled = "no contact with the origin"
 		case f.pruner != nil && f.pruner.problem != nil:

@@ -43,6 +43,11 @@ func FirstWanted(s *machine.Stream, c machine.Contact) uint64 {
 	return min(c.Next, shared+1)
 }
 
+// CountBefore returns how many messages of a stream pass the filters, and lie before a sequence.
+func CountBefore(s *machine.Stream, seq uint64, filters []string) uint64 {
+	return s.Pending(1, filters...) - s.Pending(seq, filters...)
+}
+
 // CoversStream reports whether filters cover every message that a stream can have.
 func CoversStream(filters []string, s *machine.Stream) bool {
 	if len(filters) == 0 {

@@ -30,6 +30,14 @@ const (
 	Missing = "Holdfast-Missing"
 )
 
+// The headers about the start of a new source.
+const (
+	// ImpliedStart is in a request whose start time is only that of the receiver's last message. No user has asked for it.
+	ImpliedStart = "Holdfast-Implied-Start"
+	// Skipped is in the response to such a request. It counts the origin's messages for the receiver before the consumer's start.
+	Skipped = "Holdfast-Skipped"
+)
+
 // MaxIdentity bounds the length of an identity, in bytes. The usual length is 8 or 17.
 const MaxIdentity = 64
 

@@ -80,12 +80,14 @@ type Loss struct {
 	Ranges []Range
 	// Declared says that the operator has declared the cause as intended. Only the results of Open have it.
 	Declared bool
+	// Unwanted says that nobody has asked for the loss, although its cause usually is intended. It is never stored.
+	Unwanted bool
 
 	revocable []uint64 // see revoke.go
 }
 
 // Intended reports whether a client or an operator has asked for the loss.
-func (l *Loss) Intended() bool { return l.Declared || l.Cause.Intended() }
+func (l *Loss) Intended() bool { return l.Declared || (l.Cause.Intended() && !l.Unwanted) }
 
 func (l *Loss) addRange(r Range) {
 	end := len(l.Ranges)

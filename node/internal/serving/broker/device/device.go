@@ -101,6 +101,12 @@ type Router interface {
 	Inbox() string
 }
 
+// Audience is an optional part of a [Router].
+type Audience interface {
+	// HasSubscriber reports whether anybody may subscribe to a subject, at any server. That includes the interests of Listen.
+	HasSubscriber(subject string) bool
+}
+
 // Peers is an optional part of a [Router]. It exchanges retained messages with the brokers and gateways of other clusters.
 type Peers interface {
 	// ListenToPeers begins or ends the Inputs of kind RetainedByPeer. It may be repeated.

@@ -45,9 +45,10 @@ type Options struct {
 	// Send queues a frame for a member. It may get lost.
 	Send func(to string, body []byte)
 
-	// Only the loop calls these two. Broker takes an account as the NATS server names it, and may return nil.
+	// Only the loop calls these three. Broker takes an account as the NATS server names it, and may return nil.
 	Broker     func(account string) *broker.Broker
-	HasGateway func() bool // the NATS server serves MQTT
+	Accounts   func() []string // with a broker, as the state machine names them
+	HasGateway func() bool     // the NATS server serves MQTT
 }
 
 // Directory is safe for concurrent use.
@@ -71,6 +72,10 @@ type frame struct {
 	Clients    []*Client `json:",omitempty"`
 	Closed     int       `json:",omitempty"`
 	Failed     bool      `json:",omitempty"`
+
+	// AsksUntaken asks for Untaken instead of Clients. A member of release 0.9 ignores that.
+	AsksUntaken bool                      `json:",omitempty"`
+	Untaken     []nodestatus.UntakenTopic `json:",omitempty"`
 }
 
 // Page is a part of the list of clients.
@@ -205,9 +210,12 @@ func (d *Directory) send(to string, f *frame) {
 func (d *Directory) respond(question *frame) *frame {
 	response := &frame{Number: question.Number}
 	var err error
-	if question.Disconnect {
+	switch {
+	case question.AsksUntaken:
+		response.Untaken, err = d.untakenHere(question.Query.Account)
+	case question.Disconnect:
 		response.Closed, err = d.disconnectHere(*question.Query)
-	} else {
+	default:
 		response.Clients, err = d.listHere(*question.Query)
 	}
 	response.Failed = err != nil

@@ -7,4 +7,5 @@
 //	client.go     what a client is, and how the parts of one are merged
 //	local.go      the connections of this member
 //	directory.go  the questions to the other members
+//	untaken.go    the topics that their MQTT clients have published in vain
 package clients

@@ -87,6 +87,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
 		sample.RefusedInboxes, sample.StoppedMirrors = upkeep.refusedInboxes, stoppedMirrors(upkeep.listed)
 		sample.FailingDevices = upkeep.failingDevices
+		sample.Skips = upkeep.skips
 	}
 	for _, d := range o.member.HeldUpDevices() {
 		d.Account = cmp.Or(d.Account, server.DEFAULT_GLOBAL_ACCOUNT)
@@ -115,6 +116,21 @@ func stoppedMirrors(sources []nodestatus.SourceStatus) (stopped []findings.Mirro
 		}
 	}
 	return stopped
+}
+
+func skipsOf(sources []nodestatus.SourceStatus) (skips []findings.Skip) {
+	for _, s := range sources {
+		if s.SkippedUpTo == 0 && s.Duplicates == 0 {
+			continue
+		}
+		if s.API != "" {
+			s.Origin += " at " + s.API
+		}
+		skips = append(skips, findings.Skip{
+			Account: s.Account, Stream: s.Stream, Origin: s.Origin, SkippedUpTo: s.SkippedUpTo, Skipped: s.Skipped, Duplicates: s.Duplicates,
+		})
+	}
+	return skips
 }
 
 // FreeSpace counts the space that compaction will free as free. Only the loop may call it.

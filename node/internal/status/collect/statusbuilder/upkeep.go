@@ -50,6 +50,7 @@ type upkeepSample struct {
 	sources        nodestatus.SourcesStatus
 	backlog        nodestatus.BacklogStatus
 	listed         []nodestatus.SourceStatus
+	skips          []findings.Skip
 	certificates   []nodestatus.CertificateStatus
 	accounts       string            // digest
 	mqtt           map[string]string // see natsembed.InForce
@@ -107,6 +108,7 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 		s.failingDevices = append(s.failingDevices, findings.FailingDevice(failure))
 	}
 	s.deployment = u.deployment.current()
+	s.skips = skipsOf(sources) // before the summary merges and cuts the list
 	s.sources, s.listed = nodestatus.SumUpSources(sources)
 	for _, uplinks := range srv.UplinksByAccount() {
 		s.uplinks, s.uplinksDown = append(s.uplinks, nodestatus.UplinkStatus(uplinks)), s.uplinksDown+max(uplinks.Configured-uplinks.Connected, 0)

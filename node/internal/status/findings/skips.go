@@ -1,0 +1,75 @@
+package findings
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"holdfast/internal/losscause"
+)
+
+// Skip describes the messages that one source has passed over. frontend.Source explains the numbers.
+type Skip struct {
+	Account, Stream, Origin          string
+	SkippedUpTo, Skipped, Duplicates uint64
+}
+
+// namedSkips bounds the counts that the finding about one stream names.
+const namedSkips = 3
+
+type streamName struct{ account, name string }
+
+// skippingStreams has the time at which each of them was first seen.
+type skippingStreams map[streamName]time.Duration
+
+func (known *skippingStreams) observe(s *Sample, add report) {
+	byStream := map[streamName][]Skip{}
+	for _, skip := range s.Skips {
+		stream := streamName{skip.Account, skip.Stream}
+		byStream[stream] = append(byStream[stream], skip)
+	}
+	present := make(skippingStreams, len(byStream))
+	for stream, skips := range byStream {
+		began, isKnown := (*known)[stream]
+		if !isKnown {
+			began = s.Elapsed
+		}
+		present[stream] = began
+		add(skipFinding(stream, skips), began)
+	}
+	*known = present
+}
+
+func skipFinding(stream streamName, skips []Skip) Finding {
+	var starts, duplicates, remedies, causes []string
+	for _, s := range skips {
+		if s.SkippedUpTo > 0 {
+			amount := "any messages"
+			if s.Skipped > 0 {
+				amount = counted(s.Skipped, "message")
+			}
+			starts = append(starts, fmt.Sprintf("%s of its new source %.100q up to sequence %d", amount, s.Origin, s.SkippedUpTo))
+		}
+		if s.Duplicates > 0 {
+			duplicates = append(duplicates, fmt.Sprintf("%s of its source %.100q with a Nats-Msg-Id that it knew already", counted(s.Duplicates, "message"), s.Origin))
+		}
+	}
+	if len(starts) > 0 {
+		causes = append(causes, losscause.SourceStart)
+		remedies = append(remedies, "to copy the older messages, remove the source and then add it with opt_start_seq = 1, which repeats those that it has copied")
+	}
+	if len(duplicates) > 0 {
+		causes = append(causes, losscause.DuplicateID)
+		remedies = append(remedies, "make the IDs unique across all origins, and publish the messages again")
+	}
+	counts := append(starts, duplicates...)
+	if len(counts) > namedSkips {
+		counts = append(counts[:namedSkips], "more")
+	}
+	return Finding{
+		Kind: SkippedMessages, Account: stream.account, Stream: stream.name,
+		Cause: fmt.Sprintf("stream %q of account %s has skipped %s", stream.name, stream.account, strings.Join(counts, ", and ")),
+		Remedy: fmt.Sprintf("%s; if this is intended, add %q to the stream's metadata %q; this finding ends a day after the last skip",
+			strings.Join(remedies, "; "), strings.Join(causes, ","), losscause.IntendedKey),
+	}
+}

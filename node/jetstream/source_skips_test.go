@@ -1,0 +1,150 @@
+package jetstream
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/losscause"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/jetstream/internal/wire"
+)
+
+func (s *sites) state() frontend.Source { return s.copy.door.sources.States(nil)[0] }
+
+func TestARebuiltWorkQueueKeepsItsJobs(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	jobs := server.StreamConfig{Name: "JOBS", Subjects: []string{"job"}, Retention: server.WorkQueuePolicy}
+	spare := server.StreamConfig{Name: "SPARE", Retention: server.WorkQueuePolicy, Sources: []*server.StreamSource{{Name: "JOBS"}}}
+	f.createStream(jobs)
+	f.fill("job", 30)
+	f.createStream(spare)
+	f.wait(5 * time.Second)
+	f.deleteStream("JOBS")
+	f.createStream(jobs)
+	f.publish("job", "late")
+	f.wait(30 * time.Second)
+	spare.Sources, jobs.Sources = nil, []*server.StreamSource{{Name: "SPARE"}}
+	f.updateStream(spare)
+	f.updateStream(jobs)
+	f.wait(5 * time.Second)
+	f.deleteStream("SPARE")
+	if state := f.machine.Stream("JOBS").State(); state.Msgs != 31 || state.FirstSeq != 2 {
+		t.Errorf("the queue has %+v", state)
+	}
+}
+
+// Each message that the origin holds for a new source is copied once or reported. Only a stream with limits may skip any.
+func TestANewSourceCopiesOrReportsEachMessage(t *testing.T) {
+	for seed := range uint64(36) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		retention := server.RetentionPolicy(seed % 3)
+		s := newSites(t, seed%2 == 0, server.StreamConfig{Retention: retention})
+		if retention == server.InterestPolicy {
+			s.origin.createConsumer("O", server.ConsumerConfig{Durable: "slow", AckPolicy: server.AckExplicit})
+		}
+		publish := func() (wanted uint64) {
+			s.wait(time.Second)
+			wanted = random.Uint64N(4)
+			s.origin.fill("r.b", random.IntN(3))
+			s.origin.fill("r.a", int(wanted))
+			s.wait(time.Second)
+			return wanted
+		}
+		older := publish()
+		config := s.trimmedHub()
+		all := older + publish()
+		config.Sources = []*server.StreamSource{s.source("r.a")}
+		s.copy.updateStream(config)
+		all += publish()
+		skipped := uint64(0)
+		if retention == server.LimitsPolicy {
+			skipped = older
+		}
+		if got := s.state(); got.Skipped != skipped || (got.SkippedUpTo > 0) != (skipped > 0) {
+			t.Errorf("seed %d: %d messages were skipped, but the state is %+v", seed, skipped, got)
+		}
+		s.copy.replaceLeader()
+		all += publish()
+		s.wait(time.Minute)
+		if got := s.copy.machine.Stream("S").State().Msgs; got != all-skipped {
+			t.Errorf("seed %d: %d messages were copied, and not %d", seed, got, all-skipped)
+		}
+		s.copy.wantGaps("")
+	}
+}
+
+func TestAWorkQueueKeepsAStartThatTheSourceNames(t *testing.T) {
+	s := newSites(t, true, server.StreamConfig{Retention: server.WorkQueuePolicy})
+	s.origin.publish("r.a", "early")
+	s.wait(time.Second)
+	config, source := s.trimmedHub(), s.source()
+	source.OptStartTime = new(time.Unix(0, s.origin.node.now))
+	config.Sources = []*server.StreamSource{source}
+	s.copy.updateStream(config)
+	s.wait(time.Second)
+	s.origin.publish("r.a", "wanted")
+	s.wait(time.Second)
+	s.copy.wantStored("S", "2:r.a=wanted")
+}
+
+func TestASourceReportsItsStartAtAnOriginThatDoesNotCount(t *testing.T) {
+	s := newSites(t, true, server.StreamConfig{Retention: server.WorkQueuePolicy})
+	s.carries = func(m *sent) bool {
+		m.header = strings.ReplaceAll(m.header, wire.ImpliedStart, "Unknown")
+		return true
+	}
+	s.origin.fill("r.a", 3)
+	s.wait(time.Second)
+	config := s.trimmedHub()
+	config.Sources = []*server.StreamSource{s.source()}
+	s.copy.updateStream(config)
+	s.wait(time.Second)
+	if got := s.state(); got.SkippedUpTo != 3 || got.Skipped != 0 {
+		t.Errorf("the state is %+v", got)
+	}
+	config.Metadata = map[string]string{losscause.IntendedKey: losscause.SourceStart}
+	s.copy.updateStream(config)
+	if got := s.state(); got.SkippedUpTo != 0 {
+		t.Errorf("an intended skip shows as %+v", got)
+	}
+}
+
+func TestASourceCountsTheIDsThatAnotherOriginHasUsed(t *testing.T) {
+	f, random := newFixture(t), rand.New(rand.NewPCG(1, 0))
+	origins := []string{"A", "AB"}
+	for _, name := range origins {
+		f.createStream(server.StreamConfig{Name: name, Subjects: []string{name}, Duplicates: 100 * time.Millisecond})
+	}
+	config := sourced(&server.StreamSource{Name: "A"}, &server.StreamSource{Name: "AB"})
+	config.Duplicates = time.Hour
+	f.createStream(config)
+	firstUser, want := map[int]string{}, map[string]uint64{}
+	compare := func() {
+		t.Helper()
+		for _, state := range f.door.sources.States(nil) {
+			if state.Duplicates != want[state.Origin] {
+				t.Fatalf("got %+v, want %v", state, want)
+			}
+		}
+	}
+	for range 40 {
+		origin, id := origins[random.IntN(2)], random.IntN(10)
+		f.publishWith(origin, fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", id), "x")
+		f.wait(time.Second)
+		if firstUser[id] == "" {
+			firstUser[id] = origin
+		} else if firstUser[id] != origin {
+			want[origin]++
+		}
+		compare()
+	}
+	f.node.now += int64(24 * time.Hour)
+	clear(want)
+	compare()
+}
