@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/internal/host/shell"
 	"holdfast/internal/mosquitto/database"
 	"holdfast/node/config"
@@ -40,7 +38,7 @@ func (n *Node) runImport(ctx context.Context, content []byte, options database.I
 	if err != nil {
 		return "", err
 	}
-	maxPayloadBytes := max(n.links.Settings().MaxPayload, min(options.MaxPayloadBytes, server.MAX_PAYLOAD_MAX_SIZE))
+	maxPayloadBytes := n.links.MaxImportedPayload(options.MaxPayloadBytes)
 	plan, err := mosquittoimport.NewPlan(db, options, time.Now().Unix(), maxPayloadBytes)
 	if err != nil {
 		return "", err

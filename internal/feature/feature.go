@@ -102,6 +102,7 @@ const (
 	LiveCopies     = 10 // command: the log has the reply subject of a stored request, and a copy in RAM takes back an MQTT loss
 	HostOffers     = 10 // frame: a member offers the others an MQTT message that none of its devices may read
 	RoutedWills    = 10 // frame: the leader reports which wills have reached all NATS servers
+	LargePackets   = 10 // meaning: a mosquitto.conf without a limit raises max_payload
 
 	RepeatedLists   = 10 // command: the MQTT lists of one pattern are judged together, and count in the work of a removal
 	QueueSweeps     = 10 // command: the messages of a long MQTT queue that ends are removed in steps; checkpoint values get version 12
@@ -177,6 +178,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a request that a stream with no_ack stores reaches a persistent MQTT session with its response topic",
 		"a message that a connected MQTT client has got no longer counts as lost when its stream has displaced it",
 		"a device at another node that may not read a message neither swallows it for a shared subscription nor poses as a responder",
+		"under a mosquitto.conf without a limit, a message may have 8 MB, unless the cluster is linked to others",
 		"NATS subscribers get the will of a device before the messages of its next connection",
 		"absent MQTT sessions with different rights or overlapping filters lose their broadcasts before another loses its backlog",
 		"retained messages enter the queue of an MQTT session in portions, and an UNSUBSCRIBE cancels the rest",

@@ -75,6 +75,7 @@ var FindingKinds = []FindingKind{
 	{"refused_messages", "a stream has refused messages"},
 	{"mqtt_refused", "an MQTT client was refused"},
 	{"mqtt_failed_logins", "an MQTT device keeps failing at its handshake or its login"},
+	{"mqtt_weak_certificates", "an MQTT device is connected with a certificate that Mosquitto refuses"},
 	{"refused_device", "a refused message holds an MQTT client up"},
 	{"will_lose_messages", "a consumer will lose unread messages"},
 	{"mqtt_stranded_messages", "an absent MQTT client holds messages of a shared subscription"},

@@ -38,11 +38,12 @@ func (c *client) read() (p packet.Packet) {
 	must(c.t, c.conn.SetReadDeadline(time.Now().Add(servers.Timeout)))
 	var raw []byte
 	for size := 0; size == 0 || len(raw) < size; {
-		next, err := c.in.ReadByte()
+		next := make([]byte, max(size-len(raw), 1))
+		_, err := io.ReadFull(c.in, next)
 		if err != nil {
 			c.t.Fatalf("read from %s: %v; the client has received %v", c.address, err, c.received())
 		}
-		raw = append(raw, next)
+		raw = append(raw, next...)
 		size, err = packet.Length(raw)
 		must(c.t, err)
 	}

@@ -50,7 +50,7 @@ func runMosquitto(t *testing.T, settings, address string) {
 	program, err := filepath.Abs(tier.Program(t, "mosquitto", tools+"usr/sbin/mosquitto"))
 	must(t, err)
 	directory := t.TempDir()
-	settings += "max_inflight_messages 1000\nset_tcp_nodelay true\n"
+	settings = "max_inflight_messages 1000\nset_tcp_nodelay true\n" + settings
 	if os.Getuid() == 0 { // a process that changes its account would outlive a killed test
 		settings += "user root\n"
 	}

@@ -17,6 +17,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node"
+	"holdfast/node/config"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
 	"holdfast/test/wait"
@@ -66,6 +68,13 @@ func (s *fileSite) edit(name, text string) {
 	s.t.Helper()
 	s.Write(name, text)
 	must(s.t, s.Reload())
+}
+
+// notes returns what `holdfast check` says of the files.
+func (s *fileSite) notes() string {
+	cfg, err := config.Load(s.File, s.Overrides, node.Check)
+	must(s.t, err)
+	return fmt.Sprint(cfg.Notes())
 }
 
 // loginOf has a persistent session. The user "" is anonymous.

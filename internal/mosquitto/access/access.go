@@ -22,12 +22,24 @@ import (
 type Rules struct {
 	Listeners []*Listener
 	Limits    conf.Limits
-	// Warnings are about lines that admit nobody, here and in Mosquitto.
+	// Warnings are about lines that admit nobody, or that put messages or logins at risk.
 	Warnings []conf.Problem
+	// Differences are the other settings under which a device can notice that this is not Mosquitto.
+	Differences []conf.Problem
 	// Digest covers the passwords, the ACLs, and whom each listener admits without a password.
 	Digest string
 	// Shared has the other settings in which the members of a cluster must agree, by a name for the operator. None is secret.
 	Shared map[string]string
+}
+
+// Options are the node's own settings for the files.
+type Options struct {
+	// StrictCertificates refuses the certificates of devices that Mosquitto refuses.
+	StrictCertificates bool
+	// StrictPatterns lets no pattern grant a topic through a name with a slash.
+	StrictPatterns bool
+	// IsReserved reports whether no device can reach a NATS pattern. It may be nil.
+	IsReserved func(pattern string) bool
 }
 
 // Listener has the rules of one port.
@@ -42,6 +54,7 @@ type Listener struct {
 
 // loader reads each file of passwords or rights once, however many listeners share it.
 type loader struct {
+	options  Options
 	rules    Rules
 	problems []conf.Problem
 	users    map[string]map[string]passwords.Hash
@@ -50,8 +63,9 @@ type loader struct {
 }
 
 // Load returns either Rules or problems.
-func Load(c *conf.Config) (*Rules, []conf.Problem) {
-	ld := &loader{rules: Rules{Limits: c.Limits}, users: map[string]map[string]passwords.Hash{}, acls: map[string]*acl{}}
+func Load(c *conf.Config, options Options) (*Rules, []conf.Problem) {
+	ld := &loader{options: options, users: map[string]map[string]passwords.Hash{}, acls: map[string]*acl{}}
+	ld.rules = Rules{Limits: c.Limits, Warnings: slices.Clone(c.Warnings), Differences: slices.Clone(c.Differences)}
 	ld.sums = map[string][sha256.Size]byte{}
 	for _, written := range c.Listeners {
 		l := &Listener{Listener: written}
@@ -78,7 +92,7 @@ func LoadACLs(c *conf.Config) (*Rules, []conf.Problem) {
 	for _, l := range c.Listeners {
 		bare.Listeners = append(bare.Listeners, conf.Listener{Socket: l.Socket, Security: conf.Security{ACLFile: l.ACLFile}})
 	}
-	return Load(&bare)
+	return Load(&bare, Options{})
 }
 
 func loadOnce[T any](ld *loader, loaded map[string]T, line conf.Line, parse func(file string, content []byte) T) (parsed T) {
@@ -87,7 +101,9 @@ func loadOnce[T any](ld *loader, loaded map[string]T, line conf.Line, parse func
 	}
 	file := line.Paths[0]
 	if _, isLoaded := loaded[file]; !isLoaded {
-		loaded[file] = parse(file, ld.read(line))
+		content := ld.read(line)
+		ld.rules.Warnings = append(ld.rules.Warnings, conf.LineEndWarnings(file, content)...)
+		loaded[file] = parse(file, content)
 	}
 	return loaded[file]
 }
@@ -104,6 +120,7 @@ func withProblem(list []conf.Problem, p conf.Problem) []conf.Problem {
 
 func (ld *loader) refuse(p conf.Problem) { ld.problems = withProblem(ld.problems, p) }
 func (ld *loader) warn(p conf.Problem)   { ld.rules.Warnings = withProblem(ld.rules.Warnings, p) }
+func (ld *loader) differ(p conf.Problem) { ld.rules.Differences = withProblem(ld.rules.Differences, p) }
 
 // read joins the files of a line. It returns nil after an error.
 func (ld *loader) read(line conf.Line) (all []byte) {

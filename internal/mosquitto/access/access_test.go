@@ -37,7 +37,7 @@ func listenerWith(acl string) (*Listener, []conf.Problem) {
 }
 
 func TestAnACLDecidesInMosquittosOrder(t *testing.T) {
-	for _, text := range []string{sampleACL, edited(sampleACL)} {
+	for _, text := range []string{sampleACL, edited(sampleACL), strings.ReplaceAll(sampleACL, "\n", "\r")} {
 		l, problems := listenerWith(text)
 		if problems != nil {
 			t.Fatal(problems)
@@ -118,7 +118,7 @@ func TestAUserWithTwoHashesIsRefused(t *testing.T) {
 }
 
 func TestBadAndRepeatedLinesOfPasswordsAreSkipped(t *testing.T) {
-	for _, text := range []string{samplePasswords, edited(samplePasswords)} {
+	for _, text := range []string{samplePasswords, edited(samplePasswords), strings.ReplaceAll(samplePasswords, "\n", "\r")} {
 		var ld loader
 		users := ld.parsePasswords("passwd", []byte(text))
 		if err := passwords.Verify(users["Living room"], []byte("first"), passwords.Caller{}); err != nil || len(users) != 1 {
@@ -135,7 +135,7 @@ func FuzzAPasswordFileAdmitsNobodyWithoutAHash(f *testing.F) {
 	f.Add(":"+hashOf(""), "")
 	f.Fuzz(func(t *testing.T, text, user string) {
 		l := Listener{users: new(loader).parsePasswords("passwd", []byte(text))}
-		if _, hash, err := l.Identify(Claim{User: user, HasPassword: true}); err == nil && (hash == nil || user == "") {
+		if who, err := l.Identify(Claim{User: user, HasPassword: true}); err == nil && (who.Hash == nil || user == "") {
 			t.Error("the user gets in")
 		}
 	})

@@ -31,10 +31,11 @@ func (r rule) concerns(action Action) bool { return r.grants == 0 || r.grants&ac
 type acl struct {
 	byUser   map[string][]rule // "" stands for the anonymous clients
 	patterns []rule
+	isStrict bool // Options.StrictPatterns
 }
 
 func (ld *loader) parseACL(file string, content []byte) *acl {
-	a, user := &acl{byUser: map[string][]rule{}}, ""
+	a, user := &acl{byUser: map[string][]rule{}, isStrict: ld.options.StrictPatterns}, ""
 	for number, text := range conf.Lines(content) {
 		switch key, value := conf.CutWord(text); {
 		case key == "user" && value != "":
@@ -52,7 +53,28 @@ func (ld *loader) parseACL(file string, content []byte) *acl {
 		slices.SortStableFunc(rules, denialsFirst)
 	}
 	slices.SortStableFunc(a.patterns, denialsFirst)
+	if !a.isStrict {
+		ld.noteSlashes(file, a.patterns)
+	}
 	return a
+}
+
+// noteSlashes names the risk of a pattern such as own/%c/#. It gives the client pump/admin a part of the topics of the client pump.
+func (ld *loader) noteSlashes(file string, patterns []rule) {
+	var hasGrant, hasDenial bool
+	for _, r := range patterns {
+		hasName := strings.Contains(r.filter, "%c") || strings.Contains(r.filter, "%u")
+		hasGrant = hasGrant || (hasName && r.grants != 0)
+		hasDenial = hasDenial || (hasName && r.grants == 0)
+	}
+	const risk = "a client ID or user name with a slash, such as pump/admin, can reach %s of pump through a pattern, as in Mosquitto 2.0; " +
+		"unless your devices have such names, set strict_patterns = true in [mqtt]"
+	switch place := (conf.Line{File: file}); {
+	case hasGrant && hasDenial:
+		ld.warn(place.Problemf(risk, "the denied topics"))
+	case hasGrant:
+		ld.differ(place.Problemf(risk, "topics"))
+	}
 }
 
 func (ld *loader) parseRule(line conf.Line) rule {
@@ -65,8 +87,12 @@ func (ld *loader) parseRule(line conf.Line) rule {
 		ld.refuse(line.Problemf("the access must be read, write, readwrite or deny"))
 	}
 	// Here $share is an ordinary level, although no topic has it.
-	if _, err := natsmap.ParseFilter(strings.Replace(filter, "$share/", "share/", 1)); err != nil {
+	parsed, err := natsmap.ParseFilter(strings.Replace(filter, "$share/", "share/", 1))
+	switch {
+	case err != nil:
 		ld.refuse(line.Problemf("%v", err))
+	case grants != 0 && ld.options.IsReserved != nil && ld.options.IsReserved(parsed.Pattern):
+		ld.differ(line.Problemf("NATS reserves the topics %.100q, so a device can at most respond to a request there; use other topics", filter))
 	}
 	return rule{filter, grants}
 }
@@ -86,9 +112,16 @@ func (l *Listener) Grants(user, clientID string) Grants {
 	names := strings.NewReplacer("%u", user, "%c", clientID)
 	hasWildcard := strings.ContainsAny(user+clientID, "+#") // it would widen a pattern
 	for _, pattern := range l.acl.patterns {
-		if !hasWildcard && (user != "" || !strings.Contains(pattern.filter, "%u")) {
-			filled = append(filled, rule{names.Replace(pattern.filter), pattern.grants})
+		if hasWildcard || (user == "" && strings.Contains(pattern.filter, "%u")) {
+			continue
 		}
+		filter := names.Replace(pattern.filter)
+		addsLevels := strings.Count(filter, "/") > strings.Count(pattern.filter, "/")
+		// A denial stays, or the strict rule would permit more than the other.
+		if l.acl.isStrict && addsLevels && pattern.grants != 0 {
+			continue
+		}
+		filled = append(filled, rule{filter, pattern.grants})
 	}
 	return Grants{lists: [2][]rule{l.acl.byUser[user], filled}}
 }

@@ -32,6 +32,8 @@ func (ld *loader) describe() {
 		"max_inflight_messages":         fmt.Sprint(limits.InFlight),
 		"max_keepalive":                 fmt.Sprint(limits.KeepAliveSeconds),
 		"clientid_prefixes":             digestOfSet([]string{limits.ClientIDPrefix}),
+		"strict_certificates":           fmt.Sprint(ld.options.StrictCertificates),
+		"strict_patterns":               fmt.Sprint(ld.options.StrictPatterns),
 		"retain_available":              fmt.Sprint(!limits.RefusesRetained),
 	}
 }

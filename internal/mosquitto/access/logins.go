@@ -44,14 +44,27 @@ type Claim struct {
 	Certificates []*x509.Certificate
 }
 
-// Identify returns the user of a device, which is "" for an anonymous one. Unless the hash is nil, the caller must verify
-// the password against it.
-func (l *Listener) Identify(claim Claim) (user string, hash *passwords.Hash, err error) {
+// Identity is what the files make of a Claim.
+type Identity struct {
+	User string          // "" for an anonymous device
+	Hash *passwords.Hash // nil if the login needs no password
+	// CertificateFlaw is why Mosquitto would refuse the device's certificate, or "".
+	CertificateFlaw string
+}
+
+// Identify checks all but the password, which the caller must verify against the Hash.
+func (l *Listener) Identify(claim Claim) (who Identity, err error) {
 	if l.trust != nil {
-		if err := l.trust.verify(claim.Certificates); err != nil {
-			return "", nil, err
+		who.CertificateFlaw, err = l.trust.verify(claim.Certificates)
+		if err != nil {
+			return Identity{}, err
 		}
 	}
+	who.User, who.Hash, err = l.findUser(claim)
+	return who, err
+}
+
+func (l *Listener) findUser(claim Claim) (user string, hash *passwords.Hash, err error) {
 	stored, isListed := l.users[claim.User]
 	switch {
 	case l.takesUsersFromCertificates():

@@ -31,13 +31,17 @@ func (ld *loader) loadTLS(l *Listener) {
 		return
 	}
 	addIntermediates(&pair, authorities)
+	ld.noteMissingCiphers(t)
 	l.TLSConfig = &tls.Config{
 		Certificates: []tls.Certificate{pair}, MinVersion: versions[t.Version.Word()], CipherSuites: ld.cipherSuites(t.Ciphers),
 	}
 	if l.trust != nil {
 		l.TLSConfig.ClientAuth = tls.RequireAnyClientCert
 		// Unlike the other hooks, this one also runs for a resumed session.
-		l.TLSConfig.VerifyConnection = func(state tls.ConnectionState) error { return l.trust.verify(state.PeerCertificates) }
+		l.TLSConfig.VerifyConnection = func(state tls.ConnectionState) error {
+			_, err := l.trust.verify(state.PeerCertificates)
+			return err
+		}
 	}
 }
 
@@ -110,17 +114,45 @@ var suites = map[string]uint16{
 	"AES256-SHA":                    tls.TLS_RSA_WITH_AES_256_CBC_SHA,
 }
 
+// wideCipherWords stand for all of those suites.
+var wideCipherWords = []string{"DEFAULT", "HIGH", "ALL"}
+
 // idleCipherWords change nothing among those suites.
 var idleCipherWords = strings.Fields(`!aNULL !eNULL !NULL !ADH !LOW !MEDIUM !EXP !EXPORT !SSLv2 !MD5 !RC4 !DES !3DES !DSS !PSK !SRP
 	!CAMELLIA @STRENGTH`)
 
+func cipherWords(line conf.Line) []string {
+	return strings.FieldsFunc(line.Value, func(r rune) bool { return strings.ContainsRune(":, ", r) })
+}
+
+func (ld *loader) noteMissingCiphers(t *conf.TLS) {
+	if versions[t.Version.Word()] == tls.VersionTLS13 {
+		return
+	}
+	var missing []string
+	hasDefaults := !t.Ciphers.IsSet()
+	for _, word := range cipherWords(t.Ciphers) {
+		hasDefaults = hasDefaults || slices.Contains(wideCipherWords, word)
+		if strings.Index(word, "-") > 0 && word[0] != '!' && suites[word] == 0 {
+			missing = append(missing, word)
+		}
+	}
+	if len(missing) > 0 {
+		ld.differ(t.Ciphers.Problemf("a device cannot connect if it has only these ciphers: %s", strings.Join(missing, ", ")))
+	}
+	if hasDefaults {
+		ld.differ(conf.Problem{File: t.Certificate.File, Text: "a device cannot connect if it has only rare ciphers of TLS 1.2, " +
+			"such as those with DHE or CCM; see docs/reference/mosquitto.md"})
+	}
+}
+
 // cipherSuites reads the common forms of OpenSSL's list. It refuses the others, because they may exclude a suite.
 func (ld *loader) cipherSuites(line conf.Line) (chosen []uint16) {
-	words := strings.FieldsFunc(line.Value, func(r rune) bool { return strings.ContainsRune(":, ", r) })
+	words := cipherWords(line)
 	hasAll := !line.IsSet()
 	for _, word := range words {
 		switch {
-		case word == "DEFAULT", word == "HIGH", word == "ALL":
+		case slices.Contains(wideCipherWords, word):
 			hasAll = true
 		case strings.Index(word, "-") > 0, strings.HasPrefix(word, "TLS_"), slices.Contains(idleCipherWords, word):
 		default:

@@ -19,8 +19,10 @@ import (
 
 // trust verifies the certificates of devices.
 type trust struct {
-	roots *x509.CertPool
-	lists []*revocations // empty without crlfile
+	authorities          *x509.CertPool // all of cafile and capath
+	roots, intermediates *x509.CertPool // the same, by whether they have signed themselves
+	isStrict             bool           // Options.StrictCertificates
+	lists                []*revocations // empty without crlfile
 }
 
 type revocations struct {
@@ -30,10 +32,18 @@ type revocations struct {
 }
 
 func (ld *loader) loadTrust(settings *conf.TLS, authorities []*x509.Certificate) *trust {
-	t := &trust{roots: x509.NewCertPool()}
+	t := &trust{authorities: x509.NewCertPool(), roots: x509.NewCertPool(), intermediates: x509.NewCertPool()}
+	t.isStrict = ld.options.StrictCertificates
 	for _, authority := range authorities {
-		t.roots.AddCert(authority)
+		if isSelfSigned(authority) {
+			authority = withImpliedConstraints(authority)
+			t.roots.AddCert(authority)
+		} else {
+			t.intermediates.AddCert(authority)
+		}
+		t.authorities.AddCert(authority)
 	}
+	ld.noteAuthorities(settings, authorities)
 	if !settings.CAFile.IsSet() && len(settings.CAPath.Paths) == 0 {
 		ld.refuse(settings.CAPath.Problemf("capath has no authority; run `openssl rehash` on that directory"))
 	}
@@ -85,25 +95,42 @@ func (l *Listener) RevocationsEnd() (first time.Time) {
 	return first
 }
 
-func (t *trust) verify(sent []*x509.Certificate) error {
+// verify also returns why Mosquitto would refuse a certificate that gets in, or "".
+func (t *trust) verify(sent []*x509.Certificate) (flaw string, err error) {
 	if len(sent) == 0 {
-		return errors.New("the device has sent no certificate")
+		return "", errors.New("the device has sent no certificate")
 	}
-	options := x509.VerifyOptions{Roots: t.roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	chains, err := chainsOf(sent, t.authorities, x509.NewCertPool())
+	if err != nil {
+		return "", err
+	}
+	flaw = t.flawOf(sent, chains)
+	if flaw != "" && t.isStrict {
+		return "", errors.New("strict_certificates refuses the device's certificate: " + flaw)
+	}
+	return flaw, t.checkRevocation(chains[0])
+}
+
+// chainsOf adds the device's intermediates to the given ones.
+func chainsOf(sent []*x509.Certificate, roots, intermediates *x509.CertPool) ([][]*x509.Certificate, error) {
+	options := x509.VerifyOptions{Roots: roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
 	for _, intermediate := range sent[1:] {
 		options.Intermediates.AddCert(intermediate)
 	}
-	chains, err := sent[0].Verify(options)
-	if err != nil || len(t.lists) == 0 {
-		return err
+	return sent[0].Verify(options)
+}
+
+func (t *trust) checkRevocation(chain []*x509.Certificate) error {
+	if len(t.lists) == 0 {
+		return nil
 	}
 	// As in Mosquitto, the issuer of the device's own certificate must have a valid list.
-	issuer := chains[0][min(1, len(chains[0])-1)]
-	err = errors.New("crlfile has no list from the issuer of the device's certificate")
+	issuer := chain[min(1, len(chain)-1)]
+	err := errors.New("crlfile has no list from the issuer of the device's certificate")
 	for _, r := range t.lists {
 		switch {
 		case !r.isOf(issuer):
-		case r.serials[sent[0].SerialNumber.String()]:
+		case r.serials[chain[0].SerialNumber.String()]:
 			return errors.New("the device's certificate is revoked")
 		case !r.hasExpired():
 			err = nil

@@ -74,6 +74,9 @@ type Config struct {
 	Files []string
 	// Unused has the lines without a meaning for Holdfast.
 	Unused []Line
+	// Differences are the settings under which a device can notice that this is not Mosquitto. Warnings are those that put
+	// messages or logins at risk.
+	Differences, Warnings []Problem
 	// IsLocal says that the file names no port. Listeners then has those of Mosquitto 2.0 on loopback.
 	IsLocal bool
 }

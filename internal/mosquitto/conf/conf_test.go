@@ -93,7 +93,7 @@ func TestListenersGetTheirSecurity(t *testing.T) {
 func TestRefusalsNameTheirLine(t *testing.T) {
 	for _, text := range []string{
 		";acl_flie A", ";acl_file", ";psk_file F", ";mount_point a/", ";plugin go-auth.so;auth_opt_a b", ";allow_anonymous no", ";topic #",
-		";listener 0 /socket", ";listener 70000", ";include_dir missing", ";queue_qos0_messages true", ";protocol mqttsn",
+		";listener 0 /socket", ";listener 70000", ";include_dir missing", ";queue_qos0_messages yes", ";protocol mqttsn",
 		";listener 1;require_certificate true", ";plugin mosquitto_acl_file.so", ";persistent_client_expiration 5",
 		"acl_file A;acl_file B", "acl_file A;per_listener_settings true", "acl_file A;check_retain_source true",
 		"per_listener_settings true;acl_file A;listener 1",

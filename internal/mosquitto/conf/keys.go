@@ -34,7 +34,6 @@ var refusedKeys = map[string]struct{ off, remedy string }{
 	"proxy_protocol_v2_require_tls":   {"false", "let the proxy pass plain TCP"},
 	"psk_file":                        {"", "give the devices passwords or certificates"},
 	"psk_hint":                        {"", "give the devices passwords or certificates"},
-	"queue_qos0_messages":             {"false", "publish with QoS 1 what an absent client must get"},
 	"tls_engine":                      {"", "put the key into a PEM file"},
 	"tls_engine_kpass_sha1":           {"", "put the key into a PEM file"},
 	"tls_keyform":                     {"pem", "put the key into a PEM file"},
@@ -86,6 +85,11 @@ func (p *parser) takeGeneralKey(l Line) (isKnown bool) {
 		p.bridge = len(p.config.Bridges)
 	case "persistence", "retained_persistence":
 		p.persists = p.boolean(l)
+	case "queue_qos0_messages":
+		if p.boolean(l) {
+			p.config.Warnings = append(p.config.Warnings, l.Problemf("queue_qos0_messages has no effect, so an absent client misses the "+
+				"messages with QoS 0; publish and subscribe with QoS 1 where it must get them"))
+		}
 	case "persistence_location":
 		p.databaseDirectory = l.Value
 	case "persistence_file":
@@ -121,6 +125,7 @@ func (p *parser) takeLimit(l Line) (isKnown bool) {
 		limits.Connections = max(p.number(l, -1, math.MaxInt32), 0)
 	case "max_inflight_messages":
 		limits.InFlight = p.number(l, 0, math.MaxUint16)
+		p.hasWindow = true
 	case "max_keepalive":
 		limits.KeepAliveSeconds = p.number(l, 0, math.MaxUint16) % math.MaxUint16 // the highest value was the default
 	case "clientid_prefixes":

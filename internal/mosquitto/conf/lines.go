@@ -7,12 +7,14 @@ import (
 
 const blanks = " \t\r\n\v\f"
 
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
 // Lines yields the lines of any of Mosquitto's text files with their numbers. It drops a byte order mark, comments, empty lines,
-// and the blanks around a line.
+// and the blanks around a line. A line ends with LF, CR or both.
 func Lines(content []byte) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		number := 0
-		for line := range strings.Lines(strings.TrimPrefix(string(content), "\ufeff")) {
+		for line := range strings.Lines(lineEnds.Replace(strings.TrimPrefix(string(content), "\ufeff"))) {
 			number++
 			line = strings.Trim(line, blanks)
 			if line != "" && line[0] != '#' && !yield(number, line) {
@@ -20,6 +22,17 @@ func Lines(content []byte) iter.Seq2[int, string] {
 			}
 		}
 	}
+}
+
+// LineEndWarnings has a warning if Mosquitto reads several lines of a file as one.
+func LineEndWarnings(file string, content []byte) []Problem {
+	for line := range strings.Lines(string(content)) {
+		if strings.Contains(strings.Trim(line, blanks), "\r") {
+			return []Problem{{File: file, Text: "a line ends with CR alone; Holdfast applies the line behind it, and Mosquitto does not; " +
+				"check that you want all lines, and save the file with LF"}}
+		}
+	}
+	return nil
 }
 
 // CutWord splits a text that begins with a word. The rest begins with the next word.

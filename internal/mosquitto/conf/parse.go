@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	defaultPort          = 1883
-	defaultSystemSeconds = 10
+	defaultPort = 1883
+	// DefaultSystemSeconds is the default of sys_interval.
+	DefaultSystemSeconds = 10
 )
 
 // Files finds what a configuration names.
@@ -29,7 +30,7 @@ type Files interface {
 // Parse reads a file and those of its include_dir. It only locates the other files. With problems, the Config is incomplete.
 func Parse(file string, files Files) (*Config, []Problem) {
 	p := &parser{files: files, main: file, first: newDraft(), databaseName: "mosquitto.db"}
-	p.config.Limits.SystemSeconds = defaultSystemSeconds
+	p.config.Limits.SystemSeconds = DefaultSystemSeconds
 	p.config.Files = []string{file}
 	p.readFile(file)
 	p.finish()
@@ -50,6 +51,7 @@ type parser struct {
 
 	isPerListener, hasSecurity bool
 	checksRetainSource         Line
+	hasWindow                  bool
 
 	persists                        bool
 	databaseDirectory, databaseName string
@@ -86,11 +88,14 @@ func (p *parser) readFile(file string) {
 		p.refuse(Line{File: file}, "%v", err)
 		return
 	}
+	p.config.Warnings = append(p.config.Warnings, LineEndWarnings(file, content)...)
 	outer := p.scope
 	p.scope = scope{listener: p.first}
 	for number, text := range Lines(content) {
 		key, value := CutWord(text)
-		p.take(Line{File: file, Number: number, Key: key, Value: value})
+		line := Line{File: file, Number: number, Key: key, Value: value}
+		p.take(line)
+		p.noteDifference(line)
 	}
 	p.scope = outer
 }
@@ -200,6 +205,7 @@ func (p *parser) security() *securityDraft {
 }
 
 func (p *parser) finish() {
+	p.noteDefaults()
 	p.applyPlugins()
 	p.addFirstListener()
 	for _, d := range p.listeners {

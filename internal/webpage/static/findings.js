@@ -11,6 +11,7 @@ const titles = {
   mqtt_lost_messages: "MQTT clients have lost messages",
   refused_messages: "Streams have refused messages",
   mqtt_failed_logins: "MQTT devices cannot connect",
+  mqtt_weak_certificates: "MQTT devices have weak certificates",
   mqtt_refused: "MQTT clients were refused",
   refused_device: "MQTT clients are held up",
   will_lose_messages: "Unread messages will be lost",

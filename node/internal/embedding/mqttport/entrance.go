@@ -108,8 +108,10 @@ func (p *Port) shakeHands(e *entrance, conn net.Conn) (a approach, err error) {
 	a = approach{conn: conn, entrance: e}
 	switch opts := natsprivate.CurrentOptions(p.nats.Load()); {
 	case e.kind == filePort:
-		p.meter.sockets.Add(1)
 		a.files = p.Files()
+		if a.files != nil {
+			p.routerOf(a.files.Account).meter.sockets.Add(1)
+		}
 		err = a.shakeHandsBy(a.files.at(e.socket))
 	case e.kind == mainPort && opts.MQTT.TLSConfig != nil:
 		a.conn, err = e.secure(conn, opts)

@@ -58,10 +58,11 @@ func (l *link) logInByFiles(e *entrance, files *Files, connect *packet.Login) er
 	if err != nil {
 		return err
 	}
-	user, hash, err := f.authenticate(rules, nil)
+	who, err := f.authenticate(rules, nil)
 	if err != nil {
 		return err
 	}
+	user := who.User
 	if rules.UserIsClientID {
 		if user == "" {
 			return notAuthorized("use_username_as_clientid needs a user name")
@@ -69,7 +70,7 @@ func (l *link) logInByFiles(e *entrance, files *Files, connect *packet.Login) er
 		connect.ClientID, terms.HasRandomID = user, false
 	}
 	f.user, f.clientID, f.name = user, connect.ClientID, conf.LoginPrefix+user
-	rights := &fileRights{files: files, grants: rules.Grants(user, f.clientID), hash: hash}
+	rights := &fileRights{files: files, grants: rules.Grants(user, f.clientID), identity: who}
 	f.rights.Store(rights)
 	if connect.Will != nil {
 		if subject, err := natsmap.Subject(connect.Will.Topic); err == nil && rights.grants.Permit(access.Write, subject) {
@@ -81,10 +82,15 @@ func (l *link) logInByFiles(e *entrance, files *Files, connect *packet.Login) er
 	}
 	terms.System = l.meter
 	err = l.enter(f, files.Account, connect, device.Login{User: f.name, MaxInFlight: files.Limits.InFlight, File: terms})
-	if err == nil {
-		f.review() // a reload may have passed meanwhile
+	if err != nil {
+		return err
 	}
-	return err
+	if who.CertificateFlaw != "" {
+		l.port.log.warn("an MQTT device has logged in with a certificate that Mosquitto and mqtt.strict_certificates refuse",
+			"address", l.Login().Address, "certificate", shortened(f.claim.Certificates[0].Subject.String()), "error", who.CertificateFlaw)
+	}
+	f.review() // a reload may have passed meanwhile
+	return nil
 }
 
 // agreeOnTerms applies the limits of the file to a CONNECT.
@@ -134,18 +140,18 @@ func applyFileTerms(terms *device.FileTerms, p *packet.Packet) error {
 }
 
 // authenticate takes the hash that the password is known to match, or nil.
-func (f *fileLogin) authenticate(rules *access.Listener, verified *passwords.Hash) (user string, hash *passwords.Hash, err error) {
-	user, hash, err = rules.Identify(f.claim)
+func (f *fileLogin) authenticate(rules *access.Listener, verified *passwords.Hash) (access.Identity, error) {
+	who, err := rules.Identify(f.claim)
 	if err != nil {
-		return "", nil, notAuthorized(err.Error())
+		return access.Identity{}, notAuthorized(err.Error())
 	}
-	if hash != nil && (verified == nil || !hash.Equal(*verified)) {
+	if hash := who.Hash; hash != nil && (verified == nil || !hash.Equal(*verified)) {
 		err = passwords.Verify(*hash, f.password, passwords.CallerAt(f.link.conn))
 	}
 	if errors.Is(err, passwords.ErrWrong) {
 		err = notAuthorized(err.Error())
 	}
-	return user, hash, err
+	return who, err
 }
 
 // takePlace counts the connection until LogOut, unless that would exceed a limit.
@@ -159,7 +165,6 @@ func (f *fileLogin) takePlace(files *Files, rules *access.Listener) (hasPlace bo
 	}
 	f.entrance.logins++
 	p.fileLogins++
-	p.meter.logins.Add(1)
 	return true
 }
 
@@ -184,15 +189,15 @@ func (f *fileLogin) review() {
 		f.link.end(errListenerChanged)
 		return
 	}
-	user, hash, err := f.authenticate(rules, old.hash)
-	next := &fileRights{files: files, grants: rules.Grants(f.user, f.clientID), hash: hash}
+	who, err := f.authenticate(rules, old.identity.Hash)
+	next := &fileRights{files: files, grants: rules.Grants(f.user, f.clientID), identity: who}
 	if f.willSubject != "" && !next.grants.Permit(access.Write, f.willSubject) {
 		f.link.end(errWillForbidden) // the leader has the will, and would publish it if this node died
 	}
 	switch {
 	case err != nil:
 		f.link.end(notAuthorized("after a reload, " + err.Error()))
-	case user != f.user || (rules.UserIsClientID && f.clientID != user):
+	case who.User != f.user || (rules.UserIsClientID && f.clientID != who.User):
 		f.link.end(errListenerChanged)
 	default:
 		f.rights.Store(next)

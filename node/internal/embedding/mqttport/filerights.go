@@ -7,15 +7,14 @@ import (
 
 	"holdfast/internal/mosquitto/access"
 	"holdfast/internal/mqtt/natsmap"
-	"holdfast/internal/passwords"
 	"holdfast/node/internal/embedding/natsprivate"
 )
 
 // fileRights are what one version of the Files gives to a login.
 type fileRights struct {
-	files  *Files
-	grants access.Grants
-	hash   *passwords.Hash // that the password matches; nil if the login needs none
+	files    *Files
+	grants   access.Grants
+	identity access.Identity // the password matches its hash
 }
 
 const (
@@ -51,7 +50,12 @@ func (f *fileLogin) Resolve(subject string) (mapped string, allowed bool) {
 
 // MaySubscribe grants whatever the ACL says, as Mosquitto does. But the mere interest in an internal subject would disturb NATS clients.
 func (f *fileLogin) MaySubscribe(pattern, _ string) bool {
-	return strings.HasPrefix(pattern, "$SYS") || !f.rights.Load().isInternal(pattern)
+	return !IsReservedPattern(pattern, f.rights.Load().files.Internal)
+}
+
+// IsReservedPattern is IsInternal for a filter. One below $SYS may cover Mosquitto's part.
+func IsReservedPattern(pattern string, further []string) bool {
+	return !strings.HasPrefix(pattern, "$SYS") && IsInternal(pattern, further)
 }
 
 // MayReceive lets the device respond once to the inbox of a request, as far as its ACL covers that topic.

@@ -60,7 +60,7 @@ type link struct {
 	login     atomic.Pointer[device.Login] // the reader replaces it when the limits change
 	qos2      natsprivate.QoS2Rules
 	record    record
-	meter     *meter // nil except at a listener of the Files
+	meter     *meter // nil until the account is known
 	router    *router
 
 	reader // the reading goroutine owns it

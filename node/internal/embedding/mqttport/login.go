@@ -19,7 +19,7 @@ func (p *Port) admit(a approach, arrived func()) {
 	opts := natsprivate.CurrentOptions(p.nats.Load())
 	l := newLink(p, a.conn, a.isWebSocket)
 	if a.files != nil {
-		l.meter = &p.meter
+		l.meter = &p.routerOf(a.files.Account).meter
 	}
 	connect, err := l.readConnect(opts)
 	switch {
@@ -111,6 +111,11 @@ func (l *link) enter(record record, account string, connect *packet.Login, login
 	p := l.port
 	l.record = record
 	l.router = p.routerOf(account)
+	if l.meter == nil { // only the login has shown the account
+		l.meter = &l.router.meter
+		l.meter.sockets.Add(1)
+	}
+	l.meter.logins.Add(1)
 	l.keepAlive = time.Duration(connect.KeepAlive) * time.Second * 3 / 2 // MQTT-3.1.2-22
 	login.Account, login.Address = p.opts.MachineName(account), l.conn.RemoteAddr().String()
 	l.login.Store(&login)

@@ -5,17 +5,21 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker/device"
 )
 
-// meter implements device.System for the listeners of the Files.
+// meter implements device.System for one account, whose users must not see the traffic of another.
 type meter struct {
 	port            *Port
-	started         time.Time
 	sockets, logins atomic.Uint64
 	received, sent  flow
 }
+
+var _ device.Metered = (*link)(nil)
+
+func (l *link) System() device.System { return l.meter }
 
 type flow struct{ bytes, packets, publishes atomic.Uint64 }
 
@@ -39,8 +43,9 @@ func (f *flow) sample() device.Flow {
 
 func (m *meter) Sample() device.Traffic {
 	traffic := device.Traffic{
-		Version: m.port.opts.Version, UptimeSeconds: int(time.Since(m.started).Seconds()), HeapBytes: heapBytes(),
-		Sockets: m.sockets.Load(), Logins: m.logins.Load(), Received: m.received.sample(), Sent: m.sent.sample(),
+		Version: m.port.opts.Version, UptimeSeconds: int(time.Since(m.port.started).Seconds()), HeapBytes: heapBytes(),
+		IntervalSeconds: conf.DefaultSystemSeconds,
+		Sockets:         m.sockets.Load(), Logins: m.logins.Load(), Received: m.received.sample(), Sent: m.sent.sample(),
 	}
 	if files := m.port.Files(); files != nil {
 		traffic.IntervalSeconds = files.Limits.SystemSeconds

@@ -83,7 +83,7 @@ type Port struct {
 	gateway  gatewayUse
 	routers  sync.Map // of *router, by the server's name of the account
 	files    atomic.Pointer[Files]
-	meter    meter
+	started  time.Time
 	failures failures
 
 	mu         sync.Mutex
@@ -101,7 +101,7 @@ func New(opts Options) *Port {
 		serving: make(chan struct{}), stopping: make(chan struct{}),
 		links: map[*link]struct{}{}, latest: map[clientKey]*link{},
 	}
-	p.meter.port, p.meter.started = p, time.Now()
+	p.started = time.Now()
 	p.failures.rows = map[failureKey]Failure{}
 	return p
 }

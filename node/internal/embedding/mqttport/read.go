@@ -243,6 +243,9 @@ func (l *link) decode(in *device.Input) error {
 		return &packet.Error{Reason: packet.PacketTooLarge, Text: fmt.Sprintf("a packet has %d bytes, and max_packet_size is %d", size, limit)}
 	}
 	in.Cost = costOf(size)
+	if l.Login().File != nil {
+		l.unread[0] = withoutIdleFlags(l.unread[0])
+	}
 	err = packet.Decode(l.version, l.take(size), &in.Packet)
 	if err != nil {
 		return err

@@ -46,6 +46,7 @@ type router struct {
 	wildGroup   string
 	outbox      outbox
 	recent      recentMessages
+	meter       meter
 
 	attached atomic.Pointer[attachment] // nil until the router is used, and while the account is missing
 	borders  atomic.Pointer[borders]    // never nil
@@ -78,6 +79,7 @@ func (p *Port) routerOf(account string) *router {
 	}
 	fresh.queuesGroup = groupName(natsmap.QueuesGroup, fresh.inbox)
 	fresh.wildGroup = groupName(natsmap.WildGroup, fresh.inbox)
+	fresh.meter.port = p
 	fresh.borders.Store(&borders{})
 	r, _ := p.routers.LoadOrStore(account, fresh)
 	return r.(*router)

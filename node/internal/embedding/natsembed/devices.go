@@ -11,9 +11,13 @@ import (
 
 // newDevicePort returns the port of the node's own MQTT broker. It does not listen yet.
 func (ls *Links) newDevicePort(opts Options) *mqttport.Port {
-	service := opts.DeviceService
-	if service == nil {
-		service = func() device.Service { return device.Gateway }
+	service := func() device.Service {
+		if opts.DeviceService == nil {
+			return device.Gateway
+		}
+		decided := opts.DeviceService()
+		ls.followLevel() // the CONNACK announces max_payload
+		return decided
 	}
 	return mqttport.New(mqttport.Options{
 		Service: service, Inputs: opts.DeviceInputs, Serve: opts.ServeDevices, Wake: opts.WakeLoop,
@@ -75,6 +79,9 @@ func (s *Server) openDevicePort() (takeOver func(*server.Server) error, err erro
 // FailingDevices returns the MQTT devices that have lately failed to get in at this node.
 func (s *Server) FailingDevices() []mqttport.Failure { return s.links.devices.Failures() }
 
+// FlawedCertificates describes the connected MQTT devices whose certificates Mosquitto would refuse.
+func (s *Server) FlawedCertificates() []string { return s.links.devices.FlawedCertificates() }
+
 // StopDevices stops accepting MQTT connections. The connected devices stay until Shutdown.
 func (s *Server) StopDevices() { s.links.devices.StopAccepting() }
 
@@ -82,10 +89,12 @@ func (s *Server) StopDevices() { s.links.devices.StopAccepting() }
 var HasBroker = natsprivate.Verified
 
 // LinksClusters reports whether this node can be linked to other NATS clusters, in either direction.
-func (ls *Links) LinksClusters() bool {
-	opts := ls.written.options
-	hasUplink := len(opts.LeafNode.Remotes)+len(ls.included.remotes) > 0
-	return hasUplink || opts.LeafNode.Port != 0 || opts.Gateway.Name != "" || ls.included.siteTables != nil
+func (ls *Links) LinksClusters() bool { return ls.written.linksClusters() }
+
+func (in *included) linksClusters() bool {
+	opts := in.options
+	hasUplink := len(opts.LeafNode.Remotes)+len(in.remotes) > 0
+	return hasUplink || opts.LeafNode.Port != 0 || opts.Gateway.Name != "" || in.siteTables != nil
 }
 
 // IsGatewayOpen reports whether the NATS server's gateway may have connections that it must give up at level 8.

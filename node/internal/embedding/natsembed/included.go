@@ -62,6 +62,7 @@ type included struct {
 	plainMQTT    string          // mqtt.plain_listen
 	mosquitto    *mqttport.Files // nil without mqtt.include
 	isNATSClosed bool            // see closeNATS
+	payload      payloadPlan
 
 	hasSitePort   bool   // the port for leaf nodes comes from the node's own configuration
 	uplinkAccount string // of the [hub] table; "" without one
@@ -374,7 +375,7 @@ func (in *included) declared(name string) *server.Account {
 	return nil
 }
 
-// maxPayload returns the size limit of a client's message in bytes.
+// maxPayload returns the size limit of a client's message in bytes, at any level of the cluster. See Links.maxPayload.
 func (in *included) maxPayload() int {
 	return int(cmp.Or(in.options.MaxPayload, server.MAX_PAYLOAD_SIZE))
 }

@@ -32,13 +32,13 @@ func (s *Server) InForce() *InForce { return withMosquitto(s.inForce.Load(), s.l
 
 // noteInForce keeps the description of the options that the server has just taken, and logs their
 // warnings. The caller holds the keeper's lock, so no other reload runs.
-func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, certificates map[string]time.Time) {
+func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, maxPayload int, certificates map[string]time.Time) {
 	uncovered := uncoveredAddress(opts, s.links.written.givenHosts) // the others keep giving the address of the start
 	open := openPorts(opts, s.links.written.plainMQTT)
 	warnings := health.Problems(health.Warning, health.OpenPort, open, exposedHTTP(opts, s.links.written.httpAddress))
 	warnings = append(warnings, health.Problems(health.Warning, health.CertificateNames, uncovered)...)
 	warnings = append(warnings, health.Problems(health.Warning, health.NoCertificate, s.links.written.missingCertificates(opts)...)...)
-	s.inForce.Store(&InForce{Accounts: accounts, Certificates: certificates, Warnings: warnings, MQTT: sharedMQTTSettings(opts)})
+	s.inForce.Store(&InForce{Accounts: accounts, Certificates: certificates, Warnings: warnings, MQTT: sharedMQTTSettings(opts, maxPayload)})
 	for _, warning := range warnings {
 		s.links.logger.Warn(warning.Text)
 	}

@@ -39,6 +39,8 @@ type keeper struct {
 	// places are the links as the member knows them, with nil for a removed account.
 	places []*accountLink
 	told   Settings
+	// hasLargePackets says that the cluster has reached feature.LargePackets.
+	hasLargePackets bool
 }
 
 // open creates the links of the plan that are missing, and returns all that are not dialled yet.
@@ -158,7 +160,7 @@ func (k *keeper) remove(leaves func(*accountLink) bool) error {
 // settings describes the placed links with the limits of the plan.
 func (k *keeper) settings() Settings {
 	first, in := k.links.included, k.plan.included
-	s := Settings{Domain: first.domain, MaxPayload: in.maxPayload(), Batches: first.batchLimits(), Strict: !first.options.NoJetStreamStrict}
+	s := Settings{Domain: first.domain, MaxPayload: k.links.maxPayload(in), Batches: first.batchLimits(), Strict: !first.options.NoJetStreamStrict}
 	s.Accounts = make([]member.Account, len(k.places))
 	for place := range k.told.Accounts {
 		s.Accounts[place].Name = k.told.Accounts[place].Name

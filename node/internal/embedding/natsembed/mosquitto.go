@@ -1,7 +1,6 @@
 package natsembed
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,10 +20,6 @@ import (
 
 const (
 	mosquittoKey = "mqtt.include"
-	// maxRaisedPayload bounds the max_payload that Mosquitto's keys bring about. Sites often write 256 MB for "no limit".
-	maxRaisedPayload = 8 << 20
-	// envelopeBytes leave space for a topic and the headers beside a payload.
-	envelopeBytes = 16 << 10
 
 	lockedUser = "(nobody)"
 	// lockedHash has the form of bcrypt, and matches no password.
@@ -33,6 +28,7 @@ const (
 
 // addMosquitto reads the files that mqtt.include names. It follows all that adds users to the options.
 func (in *included) addMosquitto(cfg *config.Config, complain complainer) {
+	in.findPayloadCeiling(cfg) // a reload may add the file
 	parsed := cfg.Mosquitto()
 	if parsed == nil {
 		return
@@ -48,7 +44,11 @@ func (in *included) addMosquitto(cfg *config.Config, complain complainer) {
 		complain(mosquittoKey, "the names that begin with %q are for the users of mqtt.include; rename that user in %s",
 			conf.LoginPrefix, cfg.NATS.Include)
 	}
-	rules, problems := access.Load(parsed)
+	internal := configuredInternals(cfg)
+	rules, problems := access.Load(parsed, access.Options{
+		StrictCertificates: cfg.MQTT.StrictCertificates, StrictPatterns: cfg.MQTT.StrictPatterns,
+		IsReserved: func(pattern string) bool { return mqttport.IsReservedPattern(pattern, internal) },
+	})
 	for _, problem := range problems {
 		complain(mosquittoKey, "%v", problem)
 	}
@@ -56,8 +56,8 @@ func (in *included) addMosquitto(cfg *config.Config, complain complainer) {
 	if rules == nil || account == "" {
 		return
 	}
-	in.mosquitto = &mqttport.Files{Rules: rules, Account: account, Internal: configuredInternals(cfg)}
-	in.raiseMaxPayload(&parsed.Limits)
+	in.mosquitto = &mqttport.Files{Rules: rules, Account: account, Internal: internal}
+	in.raiseMaxPayload()
 	if parsed.RestrictsAccess() && !cfg.MQTT.OpenNATS {
 		in.closeNATS(cfg, complain)
 	}
@@ -103,19 +103,6 @@ func IsReservedTopic(cfg *config.Config, topic string) bool {
 	return err == nil && mqttport.IsInternal(subject, configuredInternals(cfg))
 }
 
-// largestMessage returns 0 if the file has no limit.
-func largestMessage(limits *conf.Limits) int {
-	return min(cmp.Or(limits.PacketBytes, limits.PayloadBytes), cmp.Or(limits.PayloadBytes, limits.PacketBytes))
-}
-
-func (in *included) raiseMaxPayload(limits *conf.Limits) {
-	needed := min(largestMessage(limits)+envelopeBytes, maxRaisedPayload)
-	if in.options.MaxPayload == 0 && needed > server.MAX_PAYLOAD_SIZE {
-		in.options.MaxPayload = int32(needed)
-		in.files = in.files.with(fmt.Sprint("max_payload ", needed))
-	}
-}
-
 // closeNATS keeps the server's ports and the HTTP API from becoming a way around the file. A server admits everybody while it
 // has no user, so it gets one as whom nobody can log in.
 func (in *included) closeNATS(cfg *config.Config, complain complainer) {
@@ -138,13 +125,13 @@ func (in *included) mosquittoNotes() (notes, warnings []string) {
 	if files == nil {
 		return nil, nil
 	}
+	notes, warnings = in.payloadNotes()
 	if in.isNATSClosed {
 		notes = append(notes, "mqtt.include restricts access, so the NATS port and the HTTP API admit nobody; "+
 			"add a [[user]] for them, or set open_nats = true in [mqtt]")
 	}
-	if largest := largestMessage(&files.Limits); largest == 0 || largest > in.maxPayload() {
-		notes = append(notes, fmt.Sprintf("an MQTT message may have %d bytes, and Mosquitto accepts larger ones; "+
-			"max_packet_size raises that limit to at most 8 MB, and max_payload in nats.include overrides it", in.maxPayload()))
+	for _, difference := range files.Differences {
+		notes = append(notes, difference.Error())
 	}
 	for _, warning := range files.Warnings {
 		warnings = append(warnings, warning.Error())

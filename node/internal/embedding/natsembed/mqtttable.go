@@ -64,7 +64,8 @@ func (in *included) addMainMQTTPort(cfg *config.Config, complain complainer) {
 const MQTTLogin = "the login of the block mqtt"
 
 // sharedMQTTSettings leaves out the addresses, the certificate and the timeouts, which may suit one machine.
-func sharedMQTTSettings(opts *server.Options) map[string]string {
+// It takes max_payload as configured, because the members do not learn of a new level at the same moment.
+func sharedMQTTSettings(opts *server.Options, maxPayload int) map[string]string {
 	block := &opts.MQTT
 	if block.Port == 0 {
 		return map[string]string{}
@@ -74,7 +75,7 @@ func sharedMQTTSettings(opts *server.Options) map[string]string {
 	return map[string]string{
 		MQTTLogin:                  digest(fmt.Sprintf("%q", []string{block.NoAuthUser, block.Username, block.Password, block.Token})),
 		"the TLS of the MQTT port": digest(fmt.Sprint(block.TLSConfig != nil, mqttport.DemandsCertificates(block), block.TLSMap, pinned)),
-		"max_payload":              fmt.Sprint(cmp.Or(opts.MaxPayload, server.MAX_PAYLOAD_SIZE)),
+		"max_payload":              fmt.Sprint(maxPayload),
 		"max_ack_pending":          fmt.Sprint(block.MaxAckPending),
 		"reject_qos2_publish":      fmt.Sprint(qos2.RejectsPublish),
 		"downgrade_qos2_subscribe": fmt.Sprint(qos2.DowngradesSubscribe),

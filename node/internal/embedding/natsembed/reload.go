@@ -232,7 +232,7 @@ func (r *Reload) reloadServer() error {
 		r.leafs.setTimeouts(&opts.LeafNode)
 	})
 	r.server.remotes.Store(new(r.leafs.block.Remotes))
-	r.server.noteInForce(next, r.next.logins, certificates)
+	r.server.noteInForce(next, r.next.logins, r.next.maxPayload(), certificates)
 	r.server.followUsers(r.next.included)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
@@ -252,6 +252,7 @@ func (r *Reload) options(current *server.Options) *server.Options {
 	srv, in := r.server.nats, r.next.included
 	in.attached() // it declares the system account
 	next := mergeOptions(current, r.server.links.written.options, in.options)
+	next.MaxPayload = int32(r.server.links.maxPayload(in))
 	next.LeafNode = r.leafs.options(current.LeafNode)
 	for _, l := range r.staying() {
 		next.LeafNode.Remotes = append(next.LeafNode.Remotes, l.Remotes()...)

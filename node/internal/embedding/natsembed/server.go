@@ -49,6 +49,7 @@ func Start(links *Links) (*Server, error) {
 	late := !hasRoutes && !links.options.TLSMap
 	links.options.DontListen = late
 	dropUnwritablePidFile(links.options, links.logger)
+	links.startWithLevel()
 	srv, err := newServer(links.options)
 	if err == nil {
 		links.introduce(srv)
@@ -108,6 +109,7 @@ func (s *Server) Attach() error {
 		s.links.devices.Serve(s.nats)
 	}
 	go s.links.router.run(s)
+	go s.links.awaitLevel()
 	if s.links.ways.leafPort {
 		go s.watchRedials()
 	}
@@ -118,7 +120,8 @@ func (s *Server) Attach() error {
 func (s *Server) attachLinks() (err error) {
 	k, w := s.links.keeper, s.links.watcher
 	k.mu.Lock()
-	s.noteInForce(s.links.options, s.links.included.logins, certificateEnds(s.links.written.options))
+	s.noteInForce(s.links.options, s.links.included.logins, s.links.written.maxPayload(), certificateEnds(s.links.written.options))
+	k.applyMaxPayload(s.nats)
 	if k.srv = s.nats; w == nil {
 		err = k.follow(k.plan)
 	}

@@ -138,9 +138,9 @@ func (h *host) willOf(c *conn, will *packet.Will) (*mqttlog.Will, *packet.Error)
 	}
 	subject, allowed := h.permit(c, will.Topic, subject)
 	switch {
-	case !allowed && c.version == packet.V5:
+	case !allowed && c.version == packet.V5 && c.link.Login().File == nil:
 		return nil, &packet.Error{Reason: packet.NotAuthorized, Text: "the user may not publish the topic of the will"}
-	case !allowed: // such a device has always been let in
+	case !allowed: // Mosquitto admits such a device, and so does the gateway of nats-server
 		return nil, nil
 	}
 	w := &mqttlog.Will{Subject: subject, Payload: will.Payload, QoS: will.QoS, Retain: will.Retain && mayRetain(subject, will.Payload)}

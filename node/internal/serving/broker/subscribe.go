@@ -98,6 +98,7 @@ func (h *host) setSubscription(c *conn, options *mqttlog.Subscription) *subscrip
 	c.subscriptions = slices.Insert(c.subscriptions, at, sub)
 	h.matcher.add(sub)
 	sub.isFirst = h.interest.users[filterKey{sub.Pattern, sub.Group}] == 0
+	h.watchSystem(c, sub.Pattern)
 	h.interest.add(filterKey{sub.Pattern, sub.Group})
 	if reporter, is := c.link.(device.Reporter); is {
 		reporter.Subscribed(sub.Pattern, sub.Group)

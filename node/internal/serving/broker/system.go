@@ -13,14 +13,14 @@ import (
 	"holdfast/node/internal/serving/broker/device"
 )
 
-// Health checks and dashboards read Mosquitto's topics below $SYS/broker. Each host makes them for its own connections at the
-// listeners of mqtt.include. They look like retained messages with QoS 0, but neither the log nor NATS has them.
+// Health checks and dashboards read Mosquitto's topics below $SYS/broker. Each host makes them for its own devices.
+// They look like retained messages with QoS 0, but neither the log nor NATS has them.
 
 // loadMinutes are the periods of the moving averages.
 var loadMinutes = [...]int{1, 5, 15}
 
 type system struct {
-	source      device.System     // nil before the first such connection
+	source      device.System     // nil until a device subscribes to them, or comes through a listener of mqtt.include
 	values      map[string]string // by subject; nil while the topics are off
 	loads       map[string]load
 	sampledAt   int // the uptime in seconds
@@ -60,7 +60,7 @@ func (h *host) tickSystem() {
 	for _, subject := range slices.Sorted(maps.Keys(s.values)) {
 		if value := s.values[subject]; value != old[subject] {
 			receivers := h.matcher.match(subject, arrival{retain: true})
-			receivers = slices.DeleteFunc(receivers, func(r receiver) bool { return r.conn.link.Login().File == nil })
+			receivers = slices.DeleteFunc(receivers, func(r receiver) bool { return r.conn.line != nil })
 			h.queueFor(receivers, &message{subject: subject, payload: []byte(value)})
 		}
 	}
@@ -161,9 +161,20 @@ func (h *host) noteStored(minutes float64) {
 	s.average("publish/dropped", dropped, minutes)
 }
 
+// watchSystem begins the sampling if a subscription needs it. A sample visits all sessions, so a host without readers takes none.
+func (h *host) watchSystem(c *conn, pattern string) (isWatched bool) {
+	link, isMetered := c.link.(device.Metered)
+	if !isMetered || !strings.HasPrefix(pattern, "$SYS.") {
+		return false
+	}
+	h.system.source = link.System()
+	return true
+}
+
 // replaySystem queues the present values for a new subscription. They wait behind its replay, and so behind the SUBACK.
 func (h *host) replaySystem(c *conn, options *mqttlog.Subscription) {
-	if c.link.Login().File == nil || !strings.HasPrefix(options.Pattern, "$SYS.") {
+	isWatched := h.watchSystem(c, options.Pattern)
+	if !isWatched {
 		return
 	}
 	h.tickSystem()

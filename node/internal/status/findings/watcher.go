@@ -31,6 +31,8 @@ type Sample struct {
 	RefusedInboxes []string
 	// FailingDevices are those of this member, the oldest first.
 	FailingDevices []FailingDevice
+	// FlawedCertificates describes this member's devices whose certificates Mosquitto would refuse.
+	FlawedCertificates []string
 }
 
 // Watcher follows the samples of one member. It keeps a few numbers for each consumer that has work or a loss.
@@ -44,6 +46,7 @@ type Watcher struct {
 	backups backups
 	inboxes condition
 	logins  condition
+	flaws   condition // of certificates
 	sites   siteLimits
 	mirrors stoppedMirrors
 	skips   skippingStreams
@@ -100,6 +103,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.observeArchives(s, add)
 	w.observeInboxes(s, add)
 	w.observeLogins(s, add)
+	w.observeCertificates(s, add)
 	w.sites.observe(s, add)
 	w.mirrors.observe(s, add)
 	w.skips.observe(s, add)

@@ -42,6 +42,9 @@ type Reporter interface {
 	Unsubscribed(pattern, group string)
 }
 
+// Metered is an optional part of a [Link]. Only such a connection gets the topics below $SYS/broker.
+type Metered interface{ System() System }
+
 // Flusher is an optional part of a [Link] or a [Router] that routes in the background. A Router also waits until its messages
 // have reached the other servers of the cluster, and its Input has no Link.
 type Flusher interface {

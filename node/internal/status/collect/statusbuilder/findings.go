@@ -88,6 +88,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 		sample.RefusedInboxes, sample.StoppedMirrors = upkeep.refusedInboxes, stoppedMirrors(upkeep.listed)
 		sample.FailingDevices = upkeep.failingDevices
 		sample.Skips = upkeep.skips
+		sample.FlawedCertificates = upkeep.flawedDevices
 	}
 	for _, d := range o.member.HeldUpDevices() {
 		d.Account = cmp.Or(d.Account, server.DEFAULT_GLOBAL_ACCOUNT)

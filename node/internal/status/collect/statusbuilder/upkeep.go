@@ -58,6 +58,7 @@ type upkeepSample struct {
 	warnings       []health.Problem
 	refusedInboxes []string // see natsembed.Server.RefusedInboxes
 	failingDevices []findings.FailingDevice
+	flawedDevices  []string
 }
 
 // meshExpiry caches the expiry of the member's certificate. The goroutine that samples owns it.
@@ -107,6 +108,7 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	for _, failure := range srv.FailingDevices() {
 		s.failingDevices = append(s.failingDevices, findings.FailingDevice(failure))
 	}
+	s.flawedDevices = srv.FlawedCertificates()
 	s.deployment = u.deployment.current()
 	s.skips = skipsOf(sources) // before the summary merges and cuts the list
 	s.sources, s.listed = nodestatus.SumUpSources(sources)

@@ -1,0 +1,29 @@
+package conf
+
+func (p *parser) differ(l Line, text string) {
+	p.config.Differences = append(p.config.Differences, l.Problemf("%s", text))
+}
+
+// noteDifference names what a device can notice under one line.
+func (p *parser) noteDifference(l Line) {
+	switch word := l.Word(); {
+	case l.Key == "log_dest" && word == "topic":
+		p.differ(l, "nothing is published below $SYS/broker/log; read the node's log instead")
+	case l.Key == "message_size_limit" && word != "0":
+		p.differ(l, "for a message above message_size_limit, a device of MQTT 5 gets the reason 0x97 instead of 0x95")
+	case l.Key == "max_inflight_bytes" && word != "0":
+		p.differ(l, "a device can get more than max_inflight_bytes at once; protect a small one with max_inflight_messages")
+	case l.Key == "max_inflight_messages" && word == "0":
+		p.differ(l, "a device gets at most 1024 messages before it must acknowledge one; write a number to allow more")
+	case l.Key == "allow_duplicate_messages" && (word == "true" || word == "1"):
+		p.differ(l, "a device with overlapping subscriptions gets each message only once")
+	}
+}
+
+// noteDefaults names the defaults that differ. The window stays wide, because a client may acknowledge in batches of more than 20.
+func (p *parser) noteDefaults() {
+	if !p.hasWindow {
+		p.differ(Line{File: p.main}, "a device can get 1024 messages at once, and Mosquitto sends it 20; "+
+			"if small devices have backlogs, add `max_inflight_messages 20`")
+	}
+}
