@@ -98,13 +98,14 @@ var traits = slices.Concat(flaws, []trait{
 	{"an intermediate without constraints", func(c *chain) { c.intermediate.dropConstraints(); c.intermediate.KeyUsage = x509.KeyUsageCertSign }},
 	{"the intermediate as a device", func(c *chain) { c.sent = []*draft{c.intermediate} }},
 	{"the root as a device", func(c *chain) { c.sent = []*draft{c.root} }},
-	{"a trusted device", func(c *chain) { c.trusted = append(c.trusted, c.device) }},
+	{"a trusted device", func(c *chain) { c.trusted = slices.Insert(c.trusted, 0, c.device) }}, // of equal subjects, OpenSSL tries only the first
 	{"a self-signed device", func(c *chain) { c.issuer = c.device }},
 	{"a key usage for signing", func(c *chain) { c.device.KeyUsage = x509.KeyUsageDigitalSignature }},
 	{"a key usage for agreements", func(c *chain) { c.device.KeyUsage = x509.KeyUsageKeyAgreement }},
 	{"nsCertType=client", func(c *chain) { c.device.setNetscapeType(0x80) }},
 	{"clientAuth", func(c *chain) { c.device.ExtKeyUsage = append(c.device.ExtKeyUsage, x509.ExtKeyUsageClientAuth) }},
 	{"serverAuth", func(c *chain) { c.device.ExtKeyUsage = append(c.device.ExtKeyUsage, x509.ExtKeyUsageServerAuth) }},
+	{"a wrong key ID", func(c *chain) { c.device.AuthorityKeyId = []byte{3} }},
 	{"key IDs", func(c *chain) {
 		c.device.SubjectKeyId, c.device.AuthorityKeyId, c.issuer.SubjectKeyId = []byte{1}, []byte{2}, []byte{2}
 	}},

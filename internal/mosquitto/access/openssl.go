@@ -35,8 +35,11 @@ func netscapeType(c *x509.Certificate) (bits asn1.BitString, isPresent bool) {
 
 // isSelfSigned goes by the names, the key IDs and the kind of the key. OpenSSL verifies no signature for that.
 func isSelfSigned(c *x509.Certificate) bool {
-	namesOtherKey := len(c.AuthorityKeyId) > 0 && len(c.SubjectKeyId) > 0 && !bytes.Equal(c.AuthorityKeyId, c.SubjectKeyId)
-	return bytes.Equal(c.RawSubject, c.RawIssuer) && !namesOtherKey && maySignWith(c.PublicKeyAlgorithm, c.SignatureAlgorithm)
+	return bytes.Equal(c.RawSubject, c.RawIssuer) && !namesOtherKey(c, c) && maySignWith(c.PublicKeyAlgorithm, c.SignatureAlgorithm)
+}
+
+func namesOtherKey(c, issuer *x509.Certificate) bool {
+	return len(c.AuthorityKeyId) > 0 && len(issuer.SubjectKeyId) > 0 && !bytes.Equal(c.AuthorityKeyId, issuer.SubjectKeyId)
 }
 
 func maySignWith(key x509.PublicKeyAlgorithm, signature x509.SignatureAlgorithm) bool {
@@ -95,7 +98,10 @@ func flawOfChain(chain []*x509.Certificate) string {
 	case hasKinds && kinds.At(netscapeClient) == 0:
 		return "its nsCertType lacks client"
 	}
-	for _, c := range chain {
+	for i, c := range chain {
+		if i > 0 && namesOtherKey(chain[i-1], c) {
+			return "a key ID in its chain is not that of the issuer"
+		}
 		if len(c.ExtKeyUsage) > 0 && !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
 			return "an extended key usage in its chain lacks clientAuth"
 		}

@@ -15,6 +15,8 @@ func (p *parser) noteDifference(l Line) {
 		p.differ(l, "a device can get more than max_inflight_bytes at once; protect a small one with max_inflight_messages")
 	case l.Key == "max_inflight_messages" && word == "0":
 		p.differ(l, "a device gets at most 1024 messages before it must acknowledge one; write a number to allow more")
+	case l.Key == "max_inflight_messages":
+		p.differ(l, "unlike in Mosquitto, max_inflight_messages also binds a device of MQTT 5 that asks for more")
 	case l.Key == "allow_duplicate_messages" && (word == "true" || word == "1"):
 		p.differ(l, "a device with overlapping subscriptions gets each message only once")
 	}

@@ -24,6 +24,10 @@ QUOTA_EXCEEDED = 0x97
 NO_REASON = -1
 # A test removes this file to start with an empty store.
 SAVED_STATE = Path(f"mosquitto-{PORT}.db")
+# The mosquitto.conf of the node. It is empty if the node has none.
+INCLUDED = Path("included.conf")
+PLAIN_LIMIT = props.gen_uint32_prop(props.PROP_MAXIMUM_PACKET_SIZE, 1 << 20)
+RAISED_LIMIT = props.gen_uint32_prop(props.PROP_MAXIMUM_PACKET_SIZE, 8 << 20)
 # A DISCONNECT or a CONNACK of MQTT 5 with the reason code of a failure.
 FAREWELL = re.compile(rb"\xe0\x01[\x80-\xff]|\x20\x03\x00[\x80-\xff]\x00")
 # The DISCONNECTs for a malformed packet, a protocol error and an invalid topic.
@@ -68,7 +72,7 @@ def place_listener(line: re.Match[str]) -> str:
 
 def start_broker(filename: str, port: int, use_conf: bool = False) -> Node:
     settings = Path(filename).with_suffix(".conf").read_text() if use_conf else ""
-    Path("included.conf").write_text(re.sub(r"(?m)^(port|listener) (\d+).*", place_listener, settings))
+    INCLUDED.write_text(re.sub(r"(?m)^(port|listener) (\d+).*", place_listener, settings))
     persists = "persistence true" in settings
     if persists and SAVED_STATE.exists():
         request("resume")
@@ -108,6 +112,8 @@ def connack_properties(packet: bytes) -> list[bytes]:
 def packet_matches(name: str, received: bytes, expected: bytes) -> bool:
     """Allows another name for a violation, and another order in a CONNACK; see differences.md."""
     if received[:1] == expected[:1] == b"\x20" and received[:5] == expected[:5]:
+        if INCLUDED.read_text():  # a test makes its packets before it starts the broker
+            expected = expected.replace(PLAIN_LIMIT, RAISED_LIMIT)
         return connack_properties(received) == connack_properties(expected)
     return {received, expected} <= VIOLATIONS or bool(mosquitto_matches(name, received, expected))
 
@@ -119,7 +125,7 @@ def gen_connack(
     properties = properties or b""
     if rc == 0 and property_helper:
         if properties[:1] != bytes([props.PROP_MAXIMUM_PACKET_SIZE]):
-            properties += props.gen_uint32_prop(props.PROP_MAXIMUM_PACKET_SIZE, 1 << 20)
+            properties += PLAIN_LIMIT
         properties += props.gen_uint16_prop(props.PROP_TOPIC_ALIAS_MAXIMUM, 64)
     return bytes(mosquitto_connack(flags, rc, proto_ver, properties, property_helper=False))
 
