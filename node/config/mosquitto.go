@@ -32,6 +32,10 @@ func (c *Config) Mosquitto() *conf.Config {
 	return c.mosquitto.config
 }
 
+// NamedDirectories returns the existing directories whose files the node reads, such as an include_dir of MQTT.Include.
+// It returns their names, as in [Config.NamedFiles].
+func (c *Config) NamedDirectories() []string { return slices.Clone(c.source.listed) }
+
 // readMosquitto also runs for Peek, so that NamedFiles has the files that mqtt.include names.
 func (c *Config) readMosquitto() {
 	s := &c.source
@@ -134,6 +138,7 @@ func (f *mosquittoFiles) List(written string) (names []string, err error) {
 			names = append(names, entry.Name())
 		}
 	}
+	f.source.listed = append(f.source.listed, f.main.Find(written).Name)
 	slices.Sort(names)
 	return slices.Compact(names), nil
 }

@@ -48,6 +48,7 @@ type source struct {
 	files      []sourceFile    // file and its includes
 	named      []sitepath.File // see Config.NamedFiles
 	secrets    []string        // the paths of those with a secret
+	listed     []string        // see Config.NamedDirectories
 	unread     Errors          // the includes that this account may not read
 	unchecked  []string        // the keys of leaveUnchecked
 	overrides  Overrides

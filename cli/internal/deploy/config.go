@@ -57,6 +57,12 @@ func summarize(cfg *config.Config) plan.Config {
 			summary.OutsideFiles = append(summary.OutsideFiles, file)
 		}
 	}
+	for _, name := range cfg.NamedDirectories() {
+		name = strings.TrimPrefix(name, plan.ConfigDirectory)
+		if !filepath.IsAbs(name) {
+			summary.ListedDirectories = append(summary.ListedDirectories, path.Join(plan.ConfigDirectory, sitepath.Inside(name+"/")))
+		}
+	}
 	if cfg.Archive != nil {
 		summary.ArchiveURL = cfg.Archive.URL
 	}

@@ -139,6 +139,7 @@ func (d *directory) read(from *site.Site, selected func(name string) bool) error
 		if err := readFiles(sources, member); err != nil {
 			return err
 		}
+		addPlaceholders(member)
 		d.members[i] = member
 	}
 	return nil
@@ -171,6 +172,20 @@ func readFiles(sources map[string]site.Source, member *plan.Member) error {
 		}
 	}
 	return nil
+}
+
+// addPlaceholders puts a file into each directory that the node lists, and that would be empty. The node does not start
+// without the directory, and only files get to a machine and back.
+func addPlaceholders(member *plan.Member) {
+	const name, text = "placeholder.txt", "holdfast deploy keeps this directory, because the configuration names it.\n"
+	for _, dir := range member.Config.ListedDirectories {
+		isInside := func(path string) bool { return strings.HasPrefix(path, dir+"/") }
+		if !slices.ContainsFunc(slices.Collect(maps.Keys(member.Files)), isInside) {
+			path := dir + "/" + name
+			member.Files[path] = plan.NewFile([]byte(text), plan.ConfigMode)
+			member.Shared = append(member.Shared, path)
+		}
+	}
 }
 
 // remember keeps a copy of a machine's record: for the time when the machine is unreachable, and to tell later which

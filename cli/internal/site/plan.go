@@ -32,7 +32,7 @@ func (step Step) writes(path string) bool {
 }
 
 // Plan returns the steps that make the directory follow the member list, and changes nothing. It needs the authority's
-// key only if a member needs a certificate. In a directory from plain init, it only repairs file modes.
+// key only if a member needs a certificate. In a directory from plain init, it only protects the secrets.
 func (s *Site) Plan(now time.Time) ([]Step, error) {
 	steps, uncertified, err := s.PlanPossible(now)
 	for _, m := range s.Members {
@@ -47,7 +47,7 @@ func (s *Site) Plan(now time.Time) ([]Step, error) {
 // It returns the error of each such member, by name.
 func (s *Site) PlanPossible(now time.Time) (steps []Step, uncertified map[string]error, err error) {
 	if !s.Secure {
-		return s.planModes(), nil, nil
+		return slices.Concat(s.planIgnored(), s.planModes()), nil, nil
 	}
 	steps, err = s.planCopies()
 	if err != nil {
@@ -69,7 +69,7 @@ func (s *Site) PlanPossible(now time.Time) (steps []Step, uncertified map[string
 		return nil, nil, err
 	}
 	contexts, err := s.planContexts()
-	return slices.Concat(steps, dates, contexts, s.PlanInvitations(), s.planModes()), uncertified, err
+	return slices.Concat(steps, dates, contexts, s.PlanInvitations(), s.planIgnored(), s.planModes()), uncertified, err
 }
 
 // Perform writes the files of a plan.

@@ -19,7 +19,8 @@ import (
 )
 
 // No secret gets into git unnoticed. The .gitignore has the usual names from the start, and the files that a command
-// reads or writes as secrets. The operator is warned of any other secret that a configuration names.
+// reads or writes as secrets. A plan adds Mosquitto's passwords and keys.
+// The operator is warned of any other secret that a configuration names.
 
 const ignoreFile = ".gitignore"
 
@@ -101,6 +102,40 @@ func Ignore(dir string, secrets ...string) error {
 	}
 	text = fmt.Appendf(text, "# Holdfast's keys and passwords. docs/operate/deploy.md says how to share them.\n%s\n", strings.Join(lines, "\n"))
 	return file{path: path, content: text, mode: public}.write()
+}
+
+// planIgnored adds the passwords and keys of Mosquitto's listeners to an existing .gitignore. They have no usual names.
+func (s *Site) planIgnored() []Step {
+	path := s.path(ignoreFile)
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil
+	}
+	var names []string
+	for _, secret := range s.mosquittoSecrets() {
+		if name := nameIn(s.Dir, secret); name != "" && sitepath.IsFile(secret) && !matchesAny(ignoredIn(s.Dir), name) {
+			names = append(names, name)
+			text = append(text, "\n"+patternFor(name)...)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	extended := file{path: path, content: append(text, '\n'), mode: public}
+	return []Step{{Text: "add " + strings.Join(names, ", ") + " to " + path, files: []file{extended}}}
+}
+
+func (s *Site) mosquittoSecrets() (paths []string) {
+	for _, m := range s.Members {
+		cfg, err := config.Peek(m.ConfigFile())
+		if err != nil || cfg.Mosquitto() == nil { // the check reports an error
+			continue
+		}
+		for _, l := range cfg.Mosquitto().Listeners {
+			paths = slices.Concat(paths, l.PasswordFile.Paths, l.TLS.Key.Paths)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(paths)))
 }
 
 // natsSecret matches a setting in nats-server's syntax that names a file with a private key.

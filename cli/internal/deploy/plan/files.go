@@ -2,6 +2,7 @@ package plan
 
 import (
 	"maps"
+	"path"
 	"slices"
 	"strings"
 )
@@ -37,15 +38,26 @@ func (c *Change) compareFiles() (edits []Edit) {
 			edits = append(edits, Edit{Member: c.Member, Path: path, Wanted: wanted, Found: found})
 		}
 	}
-	// An edited file that the site no longer has stays, like every file that deploy has not written.
 	for _, path := range slices.Sorted(maps.Keys(c.Machine.Record.Files)) {
+		found, exists := c.Machine.Files[path]
 		_, wanted := c.Files[path]
-		if (isConfig(path) || isStorageUnit(path)) && !wanted && c.Machine.Record.knows(path, c.Machine.Files[path].Hash) {
+		isRemovable := isConfig(path) || isStorageUnit(path)
+		switch {
+		case wanted || !exists || !isRemovable:
+		case c.Machine.Record.knows(path, found.Hash):
 			c.Remove = append(c.Remove, path)
+		case c.Member.Config.lists(path):
+			// The node would go on reading this edited file. Elsewhere it stays, like every file that deploy has not written.
+			c.Remove = append(c.Remove, path)
+			if c.isEdited(path, found) {
+				edits = append(edits, Edit{Member: c.Member, Path: path, Found: found})
+			}
 		}
 	}
 	return edits
 }
+
+func (c Config) lists(file string) bool { return slices.Contains(c.ListedDirectories, path.Dir(file)) }
 
 func (c *Change) isEdited(path string, found Found) bool {
 	if c.Member.Last.knows(path, found.Hash) { // it was fetched, and the site's file has changed again since

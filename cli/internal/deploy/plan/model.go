@@ -65,6 +65,8 @@ type Config struct {
 	MeshTLS       bool
 	// ReadAtStart lists the files whose new content a reload neither applies nor reports.
 	ReadAtStart []string
+	// ListedDirectories are those in ConfigDirectory whose files the node reads, although no setting names them.
+	ListedDirectories []string
 	// Site is the cluster's name at its hub, and Dial is a hash of the settings with which it connects. Both may be "".
 	Site, Dial string
 	// SSHPort is where the tunnel reaches this member. It is 0 without [tunnel].

@@ -142,6 +142,8 @@ func (c *Change) due() Due {
 		// A file that was edited and then fetched is the same on both sides, but the node may not have read it.
 		due.Reload = due.Reload || c.changes(path) || !m.Record.knows(path, file.Hash)
 	}
+	// A deleted file of an include_dir changes no other file.
+	due.Reload = due.Reload || slices.ContainsFunc(c.Remove, isConfig)
 	_, deploysSecret := c.Member.Files[config.SecretFile]
 	if deploysSecret && m.Config != nil && len(m.Config.Peers) > 0 && !hasSecret(c.Member, m) {
 		due.Secret = true

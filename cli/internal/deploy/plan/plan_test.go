@@ -144,7 +144,7 @@ func TestALaterPlanHasOnlyWhatDiffers(t *testing.T) {
 	}{
 		"nothing":               {func(*scene) {}, "up to date"},
 		"a user":                {func(s *scene) { s.Files[usersFile] = file("more") }, reload + users},
-		"a deleted file":        {func(s *scene) { delete(s.Files, usersFile) }, "update the configuration | remove file nats.conf"},
+		"a deleted file":        {func(s *scene) { delete(s.Files, usersFile) }, reload + " | remove file nats.conf"},
 		"a file of somebody":    {func(s *scene) { s.machine.Files[ConfigDirectory+"own.key"] = found("key") }, "up to date"},
 		"a wrong mode":          {func(s *scene) { s.machine.Files[secretFile] = Found{Hash: file("secret").Hash} }, "correct the owner and the mode of cluster.secret"},
 		"a stopped node":        {func(s *scene) { s.machine.Service = Service{} }, "start"},
