@@ -44,8 +44,8 @@ func execute(root *cobra.Command, args []string) int {
 		root.PrintErr(root.UsageString())
 		return exitUsage
 	}
-	if flags, isForNATS := natsArguments(args); isForNATS {
-		root.AddCommand(imageCommand(flags))
+	if isForOtherImage(args) {
+		root.AddCommand(imageCommand(args))
 		args = []string{imageCommandName}
 	}
 	root.SetArgs(respell(root, args))

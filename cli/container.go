@@ -30,31 +30,31 @@ import (
 // imageCommandName is the image's default command. Some users of the image nats put the same word before their flags.
 const imageCommandName = "nats-server"
 
+const mosquittoCommandName = "mosquitto"
+
 // The places of the other images' configurations. They are variables for the tests.
 var (
 	natsImageFiles     = []string{"/nats-server.conf", "/etc/nats/nats-server.conf"}
 	mosquittoImageFile = "/mosquitto/config/mosquitto.conf"
 )
 
-// natsArguments reports whether a command line is meant for nats-server, and returns its flags.
-func natsArguments(args []string) (flags []string, isForNATS bool) {
-	switch first := args[0]; {
-	case !container.IsInside() || isHelp(first) || isVersion(first):
-		return nil, false
-	case filepath.Base(first) == imageCommandName:
-		return args[1:], true
-	default:
-		return args, strings.HasPrefix(first, "-")
+// isForOtherImage reports whether a command line is meant for nats-server or Mosquitto.
+func isForOtherImage(args []string) bool {
+	first := args[0]
+	if !container.IsInside() || isHelp(first) || isVersion(first) {
+		return false
 	}
+	program := filepath.Base(first)
+	return program == imageCommandName || program == mosquittoCommandName || strings.HasPrefix(first, "-")
 }
 
-// imageCommand takes its flags beforehand, because they have the syntax of Go's flag package.
+// imageCommand takes its command line beforehand, because that has the syntax of Go's flag package.
 func imageCommand(args []string) *cobra.Command {
 	cmd := &cobra.Command{Use: imageCommandName, Hidden: true}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		f, err := parseNATSFlags(args)
+		f, err := parseImageFlags(args)
 		if err != nil {
-			return fmt.Errorf("%w; this image runs one node, and takes -js, -sd, -p, -a, -m, -c, -n, -DV, --user, --pass and --auth", err)
+			return err
 		}
 		overrides, err := f.overrides(cmd.ErrOrStderr())
 		if err != nil {
@@ -70,16 +70,49 @@ func imageCommand(args []string) *cobra.Command {
 	return cmd
 }
 
-// natsFlags are the flags of nats-server that mean something for a single node.
-type natsFlags struct {
+// imageFlags are the flags of nats-server and Mosquitto that mean something for a single node.
+type imageFlags struct {
 	file, storeDir, host, name string
 	user, password, token      string
 	port, monitorPort          int
 	isVerbose                  bool
+	mosquittoFile              string
 }
 
-func parseNATSFlags(args []string) (*natsFlags, error) {
-	f, set := &natsFlags{}, flag.NewFlagSet(imageCommandName, flag.ContinueOnError)
+func parseImageFlags(args []string) (*imageFlags, error) {
+	switch program := filepath.Base(args[0]); {
+	case strings.HasPrefix(args[0], "-"): // its value may be a path that ends with such a name
+	case program == mosquittoCommandName:
+		return parseMosquittoFlags(args[1:])
+	case program == imageCommandName:
+		args = args[1:]
+	}
+	f, err := parseNATSFlags(args)
+	if err != nil {
+		return nil, fmt.Errorf("%w; this image runs one node, and takes -js, -sd, -p, -a, -m, -c, -n, -DV, --user, --pass and --auth", err)
+	}
+	return f, nil
+}
+
+// parseMosquittoFlags always names a file. Mosquitto admits no other machine without one, and the image's own port admits everybody.
+func parseMosquittoFlags(args []string) (*imageFlags, error) {
+	f, set := &imageFlags{}, flag.NewFlagSet(mosquittoCommandName, flag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	defineFlags(set.StringVar, map[string]*string{"c config-file": &f.mosquittoFile})
+	defineFlags(set.BoolVar, map[string]*bool{"v verbose": &f.isVerbose})
+	err := set.Parse(args)
+	if err == nil && set.NArg() > 0 {
+		err = fmt.Errorf("unexpected argument %q", set.Arg(0))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w; in this image, mosquitto takes only -c FILE and -v, so put other settings into that file", err)
+	}
+	f.mosquittoFile = cmp.Or(f.mosquittoFile, mosquittoImageFile)
+	return f, nil
+}
+
+func parseNATSFlags(args []string) (*imageFlags, error) {
+	f, set := &imageFlags{}, flag.NewFlagSet(imageCommandName, flag.ContinueOnError)
 	set.SetOutput(io.Discard)
 	defineFlags(set.StringVar, map[string]*string{
 		"c config": &f.file, "sd store_dir": &f.storeDir, "a addr net": &f.host, "n name server_name": &f.name,
@@ -116,7 +149,7 @@ func defineFlags[T any](define func(target *T, name string, preset T, usage stri
 }
 
 // overrides puts the flags over nats-server's file, and both over the image's configuration.
-func (f *natsFlags) overrides(warnings io.Writer) (o config.Overrides, err error) {
+func (f *imageFlags) overrides(warnings io.Writer) (o config.Overrides, err error) {
 	own, err := config.Peek(unit.ConfigFile, "nats.listen", "monitor.listen")
 	if err != nil {
 		return o, err
@@ -143,9 +176,11 @@ func (f *natsFlags) overrides(warnings io.Writer) (o config.Overrides, err error
 			fmt.Fprintf(warnings, "warning: the node lacks nats-server's streams; `holdfast migrate --from-store %s` copies them\n", dir)
 		}
 	}
-	// A file in an unreadable directory must stop the start, or every device would get in without a password.
-	if _, err := os.Lstat(mosquittoImageFile); own.MQTT.Include == "" && !errors.Is(err, os.ErrNotExist) {
-		o.Mosquitto = mosquittoImageFile
+	o.Mosquitto, err = f.chooseMosquittoFile(own.MQTT.Include, warnings)
+	if err != nil {
+		return o, err
+	}
+	if o.Mosquitto != "" {
 		fmt.Fprintf(warnings, "using %s; the data is in %s, and not in /mosquitto/data\n", o.Mosquitto, cmp.Or(o.Store, own.Store))
 	}
 	o.NoMQTTListen = o.Mosquitto != "" || file.MQTT.Port != 0
@@ -154,6 +189,26 @@ func (f *natsFlags) overrides(warnings io.Writer) (o config.Overrides, err error
 		o.NATSInclude, err = writeNATSFile(cmp.Or(f.file, own.NATS.Include), settings)
 	}
 	return o, err
+}
+
+// chooseMosquittoFile takes the mqtt.include of the image's configuration. It returns "" if no other file applies.
+func (f *imageFlags) chooseMosquittoFile(included string, warnings io.Writer) (string, error) {
+	switch {
+	case included != "" && f.mosquittoFile != "" && !sitepath.Same(included, f.mosquittoFile):
+		return "", fmt.Errorf("%s sets mqtt.include, so %s cannot apply; remove one of them", unit.ConfigFile, f.mosquittoFile)
+	case included != "":
+		return "", nil
+	case f.mosquittoFile != "":
+		return f.mosquittoFile, nil
+	}
+	// A file in an unreadable directory must stop the start, or every device would get in without a password.
+	if _, err := os.Lstat(mosquittoImageFile); !errors.Is(err, os.ErrNotExist) {
+		return mosquittoImageFile, nil
+	}
+	if others, _ := filepath.Glob(filepath.Join(filepath.Dir(mosquittoImageFile), "*.conf")); len(others) > 0 {
+		fmt.Fprintf(warnings, "warning: the logins and rights of %s do not apply; give the container the command `mosquitto -c FILE`\n", others[0])
+	}
+	return "", nil
 }
 
 func readNATSFile(path string) (*server.Options, error) {
@@ -180,7 +235,7 @@ func changedAddress(address, host string, port int) string {
 }
 
 // settings returns the flags that only a file of nats-server can express.
-func (f *natsFlags) settings() (text string) {
+func (f *imageFlags) settings() (text string) {
 	if f.name != "" {
 		text += fmt.Sprintf("server_name: %s\n", quoteForNATS(f.name))
 	}
@@ -218,14 +273,18 @@ func writeNATSFile(included, settings string) (path string, err error) {
 	return path, os.WriteFile(path, []byte(settings), 0o600)
 }
 
-// announceReadiness logs the lines of nats-server for which the modules of Testcontainers wait.
-func announceReadiness(ctx context.Context, n *node.Node, listen string, logger *slog.Logger) {
+// announceReadiness logs the lines of nats-server and Mosquitto for which the modules of Testcontainers wait.
+func announceReadiness(ctx context.Context, n *node.Node, cfg *config.Config, logger *slog.Logger) {
 	if n.WaitServing(ctx) != nil {
 		return
 	}
 	address, isListening := n.ClientAddr().(*net.TCPAddr)
 	if isListening {
-		logger.Info("Listening for client connections on " + changedAddress(listen, "", address.Port))
+		logger.Info("Listening for client connections on " + changedAddress(cfg.NATS.Listen, "", address.Port))
 		logger.Info("Server is ready")
+	}
+	if cfg.MQTT.Include != "" {
+		// The module for Rust waits for exactly this version, and the one for Node.js for the second text.
+		logger.Info("ready for MQTT clients", "in_place_of", "mosquitto version 2.0.18 running; running mosquitto as user")
 	}
 }

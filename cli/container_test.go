@@ -30,8 +30,7 @@ func inImage(t *testing.T) {
 }
 
 func imageOverrides(args ...string) config.Overrides {
-	flags, _ := natsArguments(args)
-	return sure(sure(parseNATSFlags(flags)).overrides(io.Discard))
+	return sure(sure(parseImageFlags(args)).overrides(io.Discard))
 }
 
 func TestTheImageTakesTheArgumentsAndFilesOfOtherImages(t *testing.T) {
@@ -57,6 +56,24 @@ func TestTheImageTakesTheArgumentsAndFilesOfOtherImages(t *testing.T) {
 	expect(t, "--version", 0)
 }
 
+func TestTheImageRunsTheFileOfMosquittosCommandOrFails(t *testing.T) {
+	inImage(t)
+	file := writeFile(t, filepath.Join(filepath.Dir(mosquittoImageFile), "plant.conf"), "listener 1883\n")
+	overrides := imageOverrides("/usr/sbin/mosquitto", "-v", "-c", file)
+	equal(t, "the overrides", overrides, config.Overrides{Mosquitto: file, NoMQTTListen: true, LogLevel: "debug"})
+	expect(t, "mosquitto", exitFailed, mosquittoImageFile, "no such file")
+	expect(t, "mosquitto -c "+file+".absent", exitFailed, "plant.conf.absent")
+	expect(t, "mosquitto "+file, exitFailed, "takes only -c FILE")
+	expect(t, "mosquitto -p 1884", exitFailed, "takes only -c FILE")
+
+	var warnings strings.Builder
+	sure(new(imageFlags).overrides(&warnings))
+	equal(t, "a warning without the command", strings.Contains(warnings.String(), file+" do not apply"), true)
+
+	unit.ConfigFile = writeFile(t, "holdfast.toml", "mqtt.include = 'other.conf'\n")
+	expect(t, "mosquitto -c "+file, exitFailed, "sets mqtt.include")
+}
+
 func TestTheImageIsReadyWhenItSaysSoAndKeepsItsLoginInAReload(t *testing.T) {
 	inImage(t)
 	const password = `$x "y" \n #`
@@ -68,7 +85,7 @@ func TestTheImageIsReadyWhenItSaysSoAndKeepsItsLoginInAReload(t *testing.T) {
 	n := sure(node.Start(cfg, logger))
 	t.Cleanup(n.Kill)
 	equal(t, "the early lines", log.Count("Server is ready")+log.Count("Listening for client connections"), 0)
-	announceReadiness(t.Context(), n, cfg.NATS.Listen, logger)
+	announceReadiness(t.Context(), n, cfg, logger)
 	equal(t, "the lines", log.Count("Server is ready")+log.Count("Listening for client connections on "+n.ClientAddr().String()), 2)
 
 	writeFile(t, file, "max_payload: 4096\n")

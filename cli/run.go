@@ -93,7 +93,7 @@ func run(cfg *config.Config, logger *slog.Logger) error {
 	}
 	go reloadOnHangup(n, hangups)
 	if container.IsInside() {
-		go announceReadiness(stopping, n, cfg.NATS.Listen, logger)
+		go announceReadiness(stopping, n, cfg, logger)
 	}
 	select {
 	case <-n.Done():

@@ -61,6 +61,8 @@ func rootFiles(binary string) ([]file, error) {
 		{name: "etc/ssl/", mode: 0o755},
 		{name: "etc/ssl/certs/", mode: 0o755},
 		{name: "etc/ssl/certs/ca-certificates.crt", mode: 0o644, content: publicAuthorities()},
+		// Users of the image eclipse-mosquitto name this file in their command.
+		{name: "mosquitto-no-auth.conf", mode: 0o644, content: []byte("listener 1883\nallow_anonymous true\n")},
 		{name: "tmp/", mode: 0o1777},
 		{name: "usr/", mode: 0o755},
 		{name: "usr/local/", mode: 0o755},
