@@ -3,6 +3,7 @@ package impact
 import (
 	"bytes"
 	"crypto/x509"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -102,21 +103,43 @@ func (r renewal) harmsOfNames() []forecast.Harm {
 	old, next := r.old[0], r.next[0]
 	lost := func(hosts []string) []string {
 		return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
-			return old.VerifyHostname(host) != nil || next.VerifyHostname(host) == nil
+			return stillCovers(old, next, host) && stillCovers(withCommonName(old), withCommonName(next), host)
 		})
 	}
-	names := namesOf(old)
-	const format = "no longer covers %s, so those that connect to that address refuse it; it covers only %q"
+	names := namesOf(withCommonName(old))
+	covered := fmt.Sprintf("%q", namesOf(next))
+	if len(namesOf(next)) == 0 {
+		covered = fmt.Sprintf("the common name %q, which many clients ignore", next.Subject.CommonName)
+	}
+	const format = "no longer covers %s, so those that connect to that address refuse it; it covers only %s"
 	switch given, dropped := lost(r.started.Entrances.Hosts), lost(names); {
 	case len(given) > 0:
-		return r.harms(forecast.CutsOffClients, format, strings.Join(given, " and "), namesOf(next))
+		return r.harms(forecast.CutsOffClients, format, strings.Join(given, " and "), covered)
 	case len(dropped) == 0:
 		return nil
 	case len(dropped) == len(names) || r.mayBeDialled(dropped):
-		return r.harms(forecast.CutsOffClients, format, strings.Join(dropped, " and "), namesOf(next))
+		return r.harms(forecast.CutsOffClients, format, strings.Join(dropped, " and "), covered)
 	default:
-		return r.harms(forecast.Notice, format, strings.Join(dropped, " and "), namesOf(next))
+		return r.harms(forecast.Notice, format, strings.Join(dropped, " and "), covered)
 	}
+}
+
+func stillCovers(old, next *x509.Certificate, host string) bool {
+	return old.VerifyHostname(host) != nil || next.VerifyHostname(host) == nil
+}
+
+// withCommonName returns the names as clients with OpenSSL or Mbed TLS see them. Unlike Go, they take the common name
+// of a certificate that has no other.
+func withCommonName(certificate *x509.Certificate) *x509.Certificate {
+	name := certificate.Subject.CommonName
+	canBeHost := name != "" && !strings.Contains(name, " ")
+	if len(namesOf(certificate)) > 0 || !canBeHost {
+		return certificate
+	}
+	if ip := net.ParseIP(name); ip != nil {
+		return &x509.Certificate{IPAddresses: []net.IP{ip}}
+	}
+	return &x509.Certificate{DNSNames: []string{name}}
 }
 
 func (r renewal) mayBeDialled(hosts []string) bool {
