@@ -151,7 +151,8 @@ func (s *Status) upkeepProblems(now time.Time) []health.Problem {
 		}
 		if m.AccountsDiffer {
 			warn(health.Accounts, "%s has other users or accounts than this node: give both the same nats.include, "+
-				"and with mqtt.include the same listeners, and the same password and ACL files; then reload them", m.Name)
+				"and with mqtt.include the same listeners, and copies of the same password and ACL files, "+
+				"because mosquitto_passwd writes another hash each time, also for the same password; then reload them", m.Name)
 		}
 	}
 	if stalled := s.Sources.Stalled - s.Sources.Incomplete; stalled > 0 {
