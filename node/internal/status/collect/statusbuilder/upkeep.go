@@ -10,6 +10,7 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/internal/health"
+	"holdfast/internal/host/unit"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/certs"
 	"holdfast/node/internal/process/reload"
@@ -109,6 +110,10 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 		s.failingDevices = append(s.failingDevices, findings.FailingDevice(failure))
 	}
 	s.flawedDevices = srv.FlawedCertificates()
+	if unit.RunsDisabled() {
+		const text = "the service is disabled, so this node does not start at the next boot: run `systemctl enable holdfast`"
+		s.warnings = append(slices.Clone(s.warnings), health.Warn(health.NextStart, text))
+	}
 	s.deployment = u.deployment.current()
 	s.skips = skipsOf(sources) // before the summary merges and cuts the list
 	s.sources, s.listed = nodestatus.SumUpSources(sources)
