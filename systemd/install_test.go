@@ -41,15 +41,14 @@ func TestInstall(t *testing.T) {
 	// One machine boots with disks that are new, missing, late or below an overlay.
 	t.Run("ThroughBoots", func(t *testing.T) {
 		t.Parallel()
-		folder := share(t, archive)
-		if mounts.IsInMemory(folder) {
-			t.Skip("needs a temporary directory on a disk")
-		}
-		runMachines(t, folder, "boots.sh", "lasting")
-		boots, steps := len(read(t, filepath.Join(folder, "boots"))), bytes.Count(read(t, "testdata/boots.sh"), []byte("\nstep_"))
-		if boots != steps {
-			t.Errorf("the machine has booted %d times for %d steps", boots, steps)
-		}
+		runBoots(t, share(t, archive), "boots.sh")
+	})
+	// One machine moves from Mosquitto by hand and with deploy, and boots between the steps.
+	t.Run("FromMosquitto", func(t *testing.T) {
+		t.Parallel()
+		requireSSH(t)
+		requireMosquitto(t)
+		runBoots(t, share(t, archive), "moving.sh")
 	})
 	// Two machines take backups, and restore each of them.
 	t.Run("Recipes", func(t *testing.T) {
@@ -58,7 +57,7 @@ func TestInstall(t *testing.T) {
 		tier.Program(t, "rsync")
 		runMachines(t, share(t, archive), "recipes.sh", "n1", "n2")
 	})
-	// One node gets a user, Mosquitto's files, a certificate from certbot, a key that it cannot read, and a disk that comes late.
+	// One node gets a user, a certificate from certbot, a key that it cannot read, and a disk that comes late.
 	t.Run("OneNode", func(t *testing.T) {
 		t.Parallel()
 		tier.Program(t, "pebble")
@@ -99,6 +98,18 @@ func TestInstall(t *testing.T) {
 		}
 		runMachines(t, folder, "upgrade.sh", "workstation", "n1", "n2", "n3")
 	})
+}
+
+// runBoots boots one machine for each step of a script.
+func runBoots(t *testing.T, folder, script string) {
+	if mounts.IsInMemory(folder) {
+		t.Skip("needs a temporary directory on a disk")
+	}
+	runMachines(t, folder, script, "lasting")
+	boots, steps := len(read(t, filepath.Join(folder, "boots"))), bytes.Count(read(t, "testdata/"+script), []byte("\nstep_"))
+	if boots != steps {
+		t.Errorf("the machine has booted %d times for %d steps", boots, steps)
+	}
 }
 
 func requireSSH(t *testing.T) {

@@ -1,5 +1,6 @@
 # Functions for a machine that moves from Debian's Mosquitto, whose package is unpacked in /mosquitto.
 PATH=$PATH:/mosquitto/usr/bin
+packaged_unit=/usr/local/lib/systemd/system/mosquitto.service
 
 # as_pump PROGRAM HOST ARGUMENT...: runs a client of Mosquitto over TLS.
 as_pump() { "$1" -h "$2" -p 8883 --cafile /shared/broker.pem --insecure -u pump -P secret -q 1 "${@:3}"; }
@@ -8,7 +9,7 @@ as_pump() { "$1" -h "$2" -p 8883 --cafile /shared/broker.pem --insecure -u pump 
 start_mosquitto() (
 	systemd-sysusers --inline 'u mosquitto -'
 	install -d -o mosquitto /var/lib/mosquitto
-	sed 's|/usr/sbin|/mosquitto&|' /mosquitto/lib/systemd/system/mosquitto.service >/etc/systemd/system/mosquitto.service
+	sed 's|/usr/sbin|/mosquitto&|' /mosquitto/lib/systemd/system/mosquitto.service | install -D -m 644 /dev/stdin $packaged_unit
 	cp -r /mosquitto/etc/mosquitto /etc
 	cd /etc/mosquitto
 	openssl req -config /dev/null -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=broker -days 365 \

@@ -31,33 +31,11 @@ systemctl start holdfast-backup-dir
 ./client -connect 127.0.0.1 "${login[@]}"
 fails ./client -connect 127.0.0.1
 
-: The node takes the place of Mosquitto. An operator who skips the import is warned.
-. ./mosquitto.sh
-start_mosquitto
-block mosquitto.md 'sudo holdfast check' | fails follow
-grep -o 'chown mosquitto:holdfast [^`]*' said >remedies
-follow <remedies
-follow <<<'holdfast check'
-said 'in /var/lib/mosquitto/mosquitto.db were not imported'
-block mosquitto.md 'sudo holdfast migrate' | follow
-said 'imported retained messages: 1, sessions: 1, subscriptions: 1, queued messages: 1'
-follow <<<'holdfast check'
-fails said 'not imported'
-has_queued 127.0.0.1
-fails admits_valve 127.0.0.1
-mosquitto_passwd -b /etc/mosquitto/passwd valve new
-systemctl reload holdfast
-admits_valve 127.0.0.1
-
-: The way back stays open, and so does a restart.
-systemctl stop holdfast
-systemctl start mosquitto
-has_queued 127.0.0.1
-systemctl stop mosquitto
-systemctl start holdfast
-has_retained 127.0.0.1
-sed -i '/^\[mqtt\]/,$d' $config # the other recipes begin without this table
-systemctl restart holdfast
+: The status warns while a boot would not start the service.
+systemctl disable holdfast
+await warns
+holdfast status | grep -o 'systemctl enable holdfast' | sort -u | follow
+await fails warns
 
 : A device publishes into a stream.
 echo "127.0.0.1 localhost $host" >/etc/hosts

@@ -135,7 +135,7 @@ func TestASiteMovesFromMosquittoAsTheManualSays(t *testing.T) {
 	s.do(t, "mosquitto_pub -q 1 -r -t sensors/pump -m retained "+pump)
 
 	step := func(text string) string {
-		local := strings.NewReplacer("/etc/mosquitto", s.Folder, "systemctl disable --now mosquitto", "")
+		local := strings.NewReplacer("/etc/mosquitto", s.Folder, "systemctl stop --job-mode=ignore-dependencies mosquitto", "")
 		return strings.TrimSpace(local.Replace(recipe(t, movePage, text)))
 	}
 	s.do(t, step("holdfast check --mosquitto"))

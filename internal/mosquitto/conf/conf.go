@@ -53,10 +53,10 @@ type Problem struct {
 
 func (p Problem) Error() string { return Line{File: p.File, Number: p.Line}.Place() + ": " + p.Text }
 
-// SharingRemedy says how the service gets to read one of Mosquitto's files, so that Mosquitto still can. The path is quoted for a shell.
+// SharingRemedy is for one of Mosquitto's files that the caller may not read. The path is quoted for a shell.
 func SharingRemedy(path string) string {
-	return fmt.Sprintf("`chown mosquitto:holdfast %[1]s && chmod 640 %[1]s` lets both services read it, if they may enter "+
-		"its directory; on a machine without Mosquitto, use `chgrp holdfast %[1]s && chmod 640 %[1]s`", path)
+	return fmt.Sprintf("let the node's account read %s and enter the directories above it; "+
+		"for the service, `sudo holdfast check` prints the commands", path)
 }
 
 // Config is a mosquitto.conf with the files of its include_dir.

@@ -1,6 +1,7 @@
 package impact
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -30,7 +31,7 @@ func (c *comparison) harmsOfAccess() (harms []forecast.Harm) {
 		case unit.Runs(c.file) && unit.Mends(file):
 			harms = append(harms, c.harm(forecast.Notice, "the node can read %s only after `systemctl reload holdfast` or a start", file))
 		case slices.Contains(c.next.MosquittoFiles, file) && !sitepath.IsWithin(file, unit.ConfigDirectory()):
-			remedy := conf.SharingRemedy(shell.Path(file))
+			remedy := cmp.Or(c.next.SharingRemedies[file], conf.SharingRemedy(shell.Path(file)))
 			harms = append(harms, c.failedStart(forecast.Notice, noStartWhile+"its account cannot read %s; %s", file, remedy))
 		default:
 			harms = append(harms, c.failedStart(forecast.Notice, format, file))

@@ -39,6 +39,7 @@ type Proposal struct {
 
 	Files             []string          // the installed ones that a start reads, apart from systemd's credentials
 	MosquittoFiles    []string          `json:",omitempty"` // those that Mosquitto may need too
+	SharingRemedies   map[string]string `json:",omitempty"` // by those files; see sharingRemedies
 	MosquittoDatabase string            `json:",omitempty"`
 	Listeners         map[string]string // see listenersOf
 	StreamingEntrance string            // see streamingEntranceOf
@@ -140,6 +141,9 @@ func (p *Proposal) Locate(file string) {
 	p.StoreHasData, _ = wal.Holds(store)
 	p.ArchiveHasData = mounts.HasFiles(p.Storage.ArchiveDir, "")
 	p.Places = Places(p.Storage.Paths(), unit.Runs(file))
+	if unit.Runs(file) {
+		p.SharingRemedies = sharingRemedies(p.MosquittoFiles)
+	}
 	own, _ := mounts.FateOf(file)
 	for _, path := range p.Storage.OutsideFiles {
 		if found, _ := mounts.FateOf(path); found == own { // it lasts as long as the configuration
