@@ -1,15 +1,14 @@
 package broker
 
 import (
-	"cmp"
-	"fmt"
-	"slices"
-	"time"
+	"log/slog"
 
-	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/node/internal/serving/frontend"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/internal/mqtt/sparkplug"
+	"holdfast/node/internal/serving/bridging"
+	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/machine"
 )
 
@@ -23,246 +22,159 @@ type BridgeOptions struct {
 	MaxPayload func() int
 }
 
-const (
-	maxRedialPause = 30 * ticksPerSecond
-	// A line is stable after stableTicks. The status warns once maxShortLines in a row have ended sooner.
-	stableTicks   = 10 * ticksPerSecond
-	maxShortLines = 5
-)
-
-// dialer keeps one bridge of this member's configuration defined and connected, while the member leads.
-type dialer struct {
-	broker   *Broker
-	settings *bridge.Settings
-	clientID string // of its session
-	// lastRemoteID outlasts the deletion of that session, because the far side may keep commands under it.
-	lastRemoteID string
-	// isEdited says that a reload has changed the topics or the ID, and that the log may lack this. isNew says that it has added the bridge.
-	isEdited, isNew bool
-
-	dialState
+func (b *Broker) newBridges(settings []*bridge.Settings) *bridging.Bridges {
+	return bridging.New(bridging.Options{
+		Broker: bridgeHost{b}, Machine: b.Machine, Logger: b.Logger, Account: b.Account, Settings: settings, Seed: b.Host, Now: b.Node.Now,
+		LastRestore: b.Bridges.LastRestore, IsAlone: b.Bridges.IsAlone, MaxPayload: b.Bridges.MaxPayload,
+	})
 }
 
-// dialState lasts for one tenure and one version of the settings.
-type dialState struct {
-	isDeclared bool   // the log has the settings
-	writtenIn  uint64 // the batch with the last command
+// SetBridges is bridging.Bridges.Reload.
+func (b *Broker) SetBridges(all []*bridge.Settings) { b.bridges.Reload(all) }
 
-	line              *line // nil between two attempts
-	address           int   // of the next attempt
-	failures          int
-	shortLines        int
-	dialAt, downSince uint64 // ticks
-	reason            string // why the last attempt has ended
-	mayEcho           bool   // a new session at the far side may still replay messages of this site
-	isPublic          bool   // the far side has refused try_private
+// BridgeStatus is bridging.Bridges.Status.
+func (b *Broker) BridgeStatus() (all []bridge.Status) { return b.bridges.Status() }
 
-	refusals       refusals
-	refusedFilters map[string]retry // by pattern
+// Letters is bridging.Bridges.Letters.
+func (b *Broker) Letters(s *machine.MQTTSession, after uint64) (letters []bridge.Letter, err error) {
+	defer b.host.store.forget()
+	return b.bridges.Letters(s, after)
 }
 
-// retry is something that the far side has refused.
-type retry struct {
-	failures int
-	dueAt    uint64 // a tick
-	reason   string
-}
-
-const maxRetryPause = 60 * ticksPerSecond
-
-func (r *retry) fail(now uint64, reason string) {
-	r.failures++
-	r.dueAt = now + backOff(r.failures, maxRetryPause)
-	r.reason = reason
-}
-
-// backOff returns a pause in ticks that begins with half a second, and doubles with each further failure.
-func backOff(failures int, most uint64) uint64 { return min(ticksPerSecond<<min(failures, 16)/4, most) }
-
-func ticksOf(d time.Duration) uint64 { return uint64(d / frontend.TickInterval) }
-
-func (b *Broker) dialerOf(name string) *dialer {
-	for _, d := range b.dialers {
-		if d.settings.Name == name {
-			return d
-		}
+// OrderBridge is like DeleteSession for a step of a bridge. After an error, nothing was ordered.
+func (b *Broker) OrderBridge(name string, step mqttlog.BridgeStep, done func(error)) error {
+	if err := b.bridges.Complete(name, &step); err != nil {
+		return err
 	}
+	b.Gateways.Activate() // this member may have no device
+	c := mqttlog.Command{Kind: mqttlog.Bridge, From: mqttlog.Connection{Host: b.Host}, ClientID: mqttlog.BridgeSession(name), Bridge: &step}
+	c.Request = b.host.orders.add(done)
+	b.host.outbox.add(&c, nil)
 	return nil
 }
 
-// newDialers returns those of the account, which have not begun.
-func (b *Broker) newDialers(all []*bridge.Settings) (dialers []*dialer) {
-	for _, s := range all {
-		if s.Account == b.Account {
-			dialers = append(dialers, &dialer{broker: b, settings: s, clientID: mqttlog.BridgeSession(s.Name)})
-		}
-	}
-	return dialers
-}
+// bridgeHost implements bridging.Broker.
+type bridgeHost struct{ *Broker }
 
-// SetBridges applies a reload. A leader deletes the session of each bridge that was in its settings and is no longer, so the
-// reload needs the operator's consent.
-func (b *Broker) SetBridges(all []*bridge.Settings) {
-	previous, next := b.dialers, b.newDialers(all)
-	for i, d := range next {
-		old := b.dialerOf(d.settings.Name)
-		if old != nil && old.settings.Digest == d.settings.Digest && slices.Equal(old.settings.Internal, d.settings.Internal) {
-			next[i] = old
-			continue
-		}
-		d.downSince = b.ticks
-		if old != nil && (old.line == nil || old.line.stage != lineUp) { // the edit may not help
-			d.downSince = old.downSince
-		}
-		if old != nil {
-			d.lastRemoteID = old.lastRemoteID
-			d.mayEcho = old.mayEcho // the far side goes on with its replay
-		}
-		d.isNew = old == nil
-		d.isEdited = old == nil || old.isEdited || !old.settings.Equal(&d.settings.BridgeDefinition)
-	}
-	b.dialers = next
-	for _, old := range previous {
-		successor := b.dialerOf(old.settings.Name)
-		if successor != old {
-			old.reset("its settings have changed")
-		}
-		if successor == nil && b.leads && old.session() != nil {
-			b.Logger.Warn("MQTT bridge removed", "bridge", old.settings.Name, "messages", old.session().Messages())
-			b.needLeader().writeOwn(&mqttlog.Command{Kind: mqttlog.EndSession, ClientID: old.clientID})
-		}
-	}
-	b.declareBridges()
-}
+func (b bridgeHost) IsDecided(batch uint64) bool   { return b.batcher.Decided(batch) }
+func (b bridgeHost) IsImporting() bool             { return b.needLeader().isImporting() }
+func (b bridgeHost) Activate()                     { b.Gateways.Activate() }
+func (b bridgeHost) Report(lost mqttlog.Reported)  { b.host.report(lost) }
+func (b bridgeHost) Warn(text string, args ...any) { b.host.log(slog.LevelWarn, text, args...) }
 
-// declareBridges comes before any request of a host, so that no acknowledged message precedes the session of a bridge.
-func (b *Broker) declareBridges() {
-	for _, d := range b.dialers {
-		if !d.isDeclared && b.leads && b.Machine.Level() >= feature.Bridges {
-			d.declare()
-		}
+func (b bridgeHost) Write(c *mqttlog.Command) (batch uint64) {
+	l := b.needLeader()
+	if c.Bridge == nil || c.Bridge.Action != mqttlog.DefineBridge {
+		l.writeOwn(c)
+		return b.batcher.OpenNumber()
 	}
-}
-
-// session returns nil unless the log has the bridge.
-func (d *dialer) session() *machine.MQTTSession { return d.broker.bridgeSession(d.clientID) }
-
-func (s *shared) bridgeSession(clientID string) *machine.MQTTSession {
-	for _, session := range s.registry().Bridges() {
-		if session.ClientID == clientID {
-			return session
-		}
-	}
-	return nil
-}
-
-func (d *dialer) write(step mqttlog.BridgeStep) {
-	d.broker.leader.writeOwn(&mqttlog.Command{Kind: mqttlog.Bridge, ClientID: d.clientID, Bridge: &step})
-	d.writtenIn = d.broker.batcher.OpenNumber()
-}
-
-func (d *dialer) isWriting() bool { return d.writtenIn != 0 && !d.broker.batcher.Decided(d.writtenIn) }
-
-func (d *dialer) declare() {
-	l := d.broker.needLeader()
-	if d.isWriting() || l.isImporting() {
-		return
-	}
-	s, wanted := d.session(), d.written()
-	if s != nil && !d.isEdited && !l.Bridges.IsAlone() { // this member may have missed an edit
-		wanted.RemoteID = s.Bridge.RemoteID
-		wanted.In = extended(s.Bridge.In, wanted.In)
-		wanted.Out = extended(s.Bridge.Out, wanted.Out)
-	}
-	if s != nil && s.Bridge.Equal(&wanted) {
-		d.isDeclared = true
-		return
-	}
+	// A definition may create the account's first session, and it subscribes.
 	l.followLevel()
 	if !l.sharesQueues() {
 		l.writeLimits()
 	}
-	d.write(mqttlog.BridgeStep{Action: mqttlog.DefineBridge, Definition: wanted})
-	l.subscribeIn = d.writtenIn
-	if s == nil && d.isNew { // the operator has added it since any restore
-		d.write(mqttlog.BridgeStep{Action: mqttlog.ResumeBridge, Number: l.Bridges.LastRestore()})
-	}
+	l.writeOwn(c)
+	l.subscribeIn = b.batcher.OpenNumber()
+	return l.subscribeIn
 }
 
-// written returns the definition in this member's files.
-func (d *dialer) written() mqttlog.BridgeDefinition {
-	written := d.settings.BridgeDefinition
-	if s := d.session(); s != nil {
-		written.RemoteID = cmp.Or(written.RemoteID, s.Bridge.RemoteID)
+func (b bridgeHost) Read(stream machine.Incarnation, seq uint64) (*bridging.Message, bool) {
+	m, isReadable := b.host.store.read(place{stream, seq})
+	if m == nil {
+		return nil, isReadable
 	}
-	// Every broker takes 23 letters and digits (MQTT-3.1.3-5).
-	random := fmt.Sprintf("holdfast%015x", (d.broker.Host^uint64(d.mark()))>>4)
-	written.RemoteID = cmp.Or(written.RemoteID, d.lastRemoteID, d.settings.FirstID, random)
-	return written
+	return b.host.forBridge(m), true
 }
 
-// extended adds the routes with new patterns.
-func extended(logged, written []mqttlog.Route) []mqttlog.Route {
-	isKnown := func(r mqttlog.Route) bool { return mqttlog.FindRoute(logged, r.Pattern) >= 0 }
-	return slices.Concat(logged, slices.DeleteFunc(slices.Clone(written), isKnown))
+// forBridge leaves the payload alone, so the death of a Sparkplug node keeps its time, however late it crosses.
+func (h *host) forBridge(m *message) *bridging.Message {
+	m.translate()
+	out := &bridging.Message{Subject: m.subject, Topic: m.topic, Header: m.header, Payload: m.payload, Born: m.born}
+	if m.properties != nil && m.topic != "" {
+		out.Properties = new(*m.properties)
+		out.Properties.MessageExpiry, out.IsExpired = m.timeLeft(h.Node.Now)
+	}
+	return out
 }
 
-// awaitsOperator is true after a restore by hand. A drill must not evict the real site at the far side, and take its commands.
-func (d *dialer) awaitsOperator() bool {
-	return d.session().Bridge.Resumed != d.broker.Bridges.LastRestore()
+func (b bridgeHost) OpenSession(clientID, address string, sender bridging.Sender) bridging.Session {
+	link := b.newLink(address)
+	link.sender = sender
+	connect := packet.Packet{
+		Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: clientID},
+		Properties: &packet.Properties{SessionExpiry: new(uint32(mqttlog.NeverExpires))},
+	}
+	b.host.connect(&device.Input{Kind: device.Received, Link: link, Packet: connect})
+	return bridgeConn{b.host, b.host.byLink[link]}
 }
 
-func (d *dialer) tick() {
-	b, s := d.broker, d.session()
-	if s != nil {
-		d.lastRemoteID = s.Bridge.RemoteID
-	}
-	if d.isEdited && s != nil && s.Bridge.Equal(new(d.written())) {
-		d.isEdited = false
-	}
-	switch {
-	case !b.leads || !d.isDeclared:
-	case s == nil:
-		d.reset("its session was deleted")
-	case d.line != nil:
-		d.line.tick()
-	case b.ticks < d.dialAt || b.host.stopping || d.isWriting() || b.registry().GatewayStage() != mqttlog.StageIdle:
-	case d.awaitsOperator():
-		d.dialAt = b.ticks + ticksPerSecond/2
-	default:
-		b.Gateways.Activate() // this member may have no device
-		d.dial(s)
-	}
+func (b bridgeHost) OpenPublisher(clientID, address string, done func()) bridging.Publisher {
+	link := b.newLink(address)
+	link.stored = done
+	c := b.host.addConnection(link, clientID, packet.V311) // a refusal ends a connection of that version
+	c.state = open
+	return bridgeConn{b.host, c}
 }
 
-// reset hangs up, and forgets all that the log lacks.
-func (d *dialer) reset(why string) {
-	if d.line != nil {
-		d.line.hangUp(why)
-	}
-	d.dialState = dialState{downSince: d.broker.ticks}
+func (b bridgeHost) newLink(address string) *bridgeLink {
+	login := device.Login{Account: b.Account, Address: address, MaxPacketBytes: b.Bridges.MaxPayload(), MaxInFlight: bridging.FirstWindow}
+	return &bridgeLink{host: b.host, login: login}
 }
 
-// ended follows the end of the line. A connection that has worked is followed by the first address, and any other by the next one.
-func (d *dialer) ended(why string) {
-	b, l := d.broker, d.line
-	if l.stage == lineUp || (why != d.reason && d.failures < 2*len(d.settings.Addresses)) {
-		b.Logger.Warn("MQTT bridge is not connected", "bridge", d.settings.Name, "address", l.address, "error", why)
-	}
-	d.address = (d.address + 1) % len(d.settings.Addresses)
-	if l.hasWorked {
-		d.address = 0
-		d.failures = 0
-		d.downSince = b.ticks
-	}
-	if l.stage == lineUp {
-		d.shortLines++
-	}
-	d.failures++
-	d.dialAt = b.ticks + backOff(d.failures, maxRedialPause)
-	if d.shortLines >= maxShortLines { // each line costs some writes, and the far side may charge for it
-		d.dialAt = max(d.dialAt, b.ticks+stableTicks/2)
-	}
-	d.reason = why
-	d.line = nil
+// bridgeLink is the device.Link of a bridge's connection. It has either a sender or stored.
+type bridgeLink struct {
+	host   *host
+	login  device.Login
+	sender bridging.Sender
+	stored func()
+}
+
+func (b *bridgeLink) Login() *device.Login                { return &b.login }
+func (b *bridgeLink) Route(m *device.Message, _ int)      { b.host.Router.Route(m) }
+func (*bridgeLink) Resolve(subject string) (string, bool) { return subject, true }
+func (*bridgeLink) MaySubscribe(_, _ string) bool         { return true }
+func (*bridgeLink) MayReceive(_, _, _ string) bool        { return true }
+func (*bridgeLink) Send([]byte) bool                      { return false }
+func (*bridgeLink) Release(int)                           {}
+func (*bridgeLink) Close()                                {}
+
+func (b *bridgeLink) sendLive(out *outgoing) {
+	m := b.host.forBridge(out.message)
+	b.sender.SendLive(m, out.Retain || sparkplug.IsCertificate(m.Topic))
+}
+
+// bridgeConn implements bridging.Session and bridging.Publisher.
+type bridgeConn struct {
+	host *host
+	conn *conn
+}
+
+func (b bridgeConn) End(reason string)     { b.host.end(b.conn, packet.Error{Text: reason}, dropWill) }
+func (b bridgeConn) HasEnded() bool        { return b.conn.state >= ending }
+func (b bridgeConn) Reason() string        { return b.conn.farewell.Text }
+func (b bridgeConn) IsHeld() bool          { return b.conn.holdsSession() }
+func (b bridgeConn) Wake()                 { b.host.markDirty(b.conn) }
+func (b bridgeConn) Sent() uint64          { return b.conn.outbound.sent }
+func (b bridgeConn) SetSent(number uint64) { b.conn.outbound.sent = number }
+func (b bridgeConn) AwaitRepair()          { b.conn.outbound.unreadable = true }
+func (b bridgeConn) CountDelivery()        { b.host.deliveries++ }
+func (b bridgeConn) Mute()                 { b.conn.pipeline.muted = true }
+
+func (b bridgeConn) Acknowledge(number uint64, kind mqttlog.AckKind, isUrgent bool) {
+	b.host.outbox.acknowledge(mqttlog.Ack{Connection: b.conn.id.Number, Delivery: number, Kind: kind}, isUrgent)
+}
+
+func (b bridgeConn) Header(p *packet.Packet, subject string) []byte {
+	return b.host.withOrigin(headerOf(p.QoS, p.Retain, p.Properties), subject)
+}
+
+func (b bridgeConn) Publish(p *packet.Packet, m *device.Message) {
+	b.host.publishes++
+	b.host.logPublish(b.conn, p, m)
+	b.host.push(b.conn, request{response: packet.PubAck, publish: publishRequest{message: m}})
+}
+
+func (b bridgeConn) Skip() {
+	b.host.publishes++
+	b.host.push(b.conn, request{response: packet.PubAck, done: true})
 }

@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/bridging"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 	"holdfast/test/servers/farbroker"
@@ -50,6 +51,8 @@ func newBridgeRig(t *testing.T) *bridgeRig {
 	r.broker.Bridges = BridgeOptions{
 		LastRestore: func() uint64 { return r.lastRestore }, IsAlone: func() bool { return false }, MaxPayload: func() int { return 1 << 16 },
 	}
+	r.broker.bridges = r.broker.newBridges(nil)
+	r.broker.bridges.Lead()
 	r.settings.Addresses = []string{"far"}
 	r.settings.Out = []mqttlog.Route{{Pattern: "up.>", To: "site/", QoS: 1}, {Pattern: "both.>", To: "site/", QoS: 1}}
 	r.settings.In = []mqttlog.Route{{Pattern: "site.down.>", From: "site/", QoS: 1}, {Pattern: "site.both.>", From: "site/", QoS: 1}}
@@ -80,7 +83,7 @@ func (r *bridgeRig) reload() {
 // elect begins the tenure of a member that has started with some settings.
 func (r *bridgeRig) elect(all ...*bridge.Settings) {
 	r.broker.Follow()
-	r.broker.dialers = r.broker.newDialers(all)
+	r.broker.bridges = r.broker.newBridges(all)
 	r.broker.Lead()
 	r.run(time.Second)
 }
@@ -204,7 +207,7 @@ func TestOneBadMessageBlocksNoOtherAndIsKept(t *testing.T) {
 			r.far.Judge = nil
 			r.elect(&r.settings)
 			r.expectProblem("has dead letters (2)")
-			letters, _ := r.broker.Letters(r.broker.dialers[0].session(), 0)
+			letters, _ := r.broker.Letters(r.broker.registry().Bridges()[0], 0)
 			expect(t, "the letter", letters[0].Topic+"="+string(letters[0].Payload), "up/a=bad")
 			r.order(mqttlog.ResendLetters)
 			r.expectFar("up/a=bad", "up/a=bad too")
@@ -220,7 +223,7 @@ func TestARefusedTopicWaitsInOrderWhileOthersPass(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newBridgeRig(t)
 			r.refuse("up/a", v)
-			held := numbered("up/a=%d", 8*bridgeWindow)
+			held := numbered("up/a=%d", 8*bridging.FirstWindow)
 			r.publish(held...)
 			r.publish("up/b=x")
 			r.run(5 * time.Minute)
@@ -322,7 +325,7 @@ func TestABridgeRepeatsWhatGetsNoResponse(t *testing.T) {
 
 func TestABridgeThatKeepsLosingItsLineIsNotHealthy(t *testing.T) {
 	r := newBridgeRig(t)
-	for range maxShortLines {
+	for range 5 {
 		r.publish("up/a=1")
 		r.run(2 * time.Second)
 		r.far.HangUp()

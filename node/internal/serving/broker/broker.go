@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/serving/bridging"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/conversion"
 	"holdfast/node/internal/serving/frontend"
@@ -109,7 +110,7 @@ type Broker struct {
 	leads  bool
 	leader *leader // nil until a leading member has work for MQTT, so that an account without devices costs nothing
 
-	dialers []*dialer
+	bridges *bridging.Bridges
 }
 
 // The member finds the optional interfaces at run time, so a changed signature must fail here.
@@ -136,7 +137,7 @@ func New(options Options) *Broker {
 		Gateways: options.Gateways, MaxClientIDBytes: maxClientIDBytes,
 	})
 	b.host = newHost(&b.shared)
-	b.dialers = b.newDialers(options.Bridges.Settings)
+	b.bridges = b.newBridges(options.Bridges.Settings)
 	b.followState()
 	return b
 }
@@ -172,21 +173,16 @@ func (b *Broker) Take(in *device.Input) {
 // Pump sends what the connections are owed, and forwards their requests. The member calls it in each round of its
 // loop, before its origin flushes.
 func (b *Broker) Pump() {
-	b.pumpLines()
+	b.bridges.Pump()
 	b.host.pump()
-	b.pumpLines()
-}
-
-func (b *Broker) pumpLines() {
-	for _, d := range b.dialers {
-		if d.line != nil {
-			d.line.pump()
-		}
-	}
+	b.bridges.Pump()
 }
 
 // Stop ends all connections, and refuses new ones. It begins a planned stop.
-func (b *Broker) Stop() { b.host.stop() }
+func (b *Broker) Stop() {
+	b.bridges.Stop()
+	b.host.stop()
+}
 
 // Busy reports whether a connection still waits for its end, or this leader for a will.
 func (b *Broker) Busy() bool { return b.host.busy() || (b.leader != nil && b.leader.busy()) }
@@ -197,10 +193,7 @@ func (b *Broker) Lead() {
 	if b.registry() != nil {
 		b.needLeader()
 	}
-	for _, d := range b.dialers {
-		d.downSince = b.ticks
-	}
-	b.declareBridges()
+	b.bridges.Lead()
 }
 
 func (b *Broker) needLeader() *leader {
@@ -213,9 +206,7 @@ func (b *Broker) needLeader() *leader {
 // Follow stops that. The connections of this member stay.
 func (b *Broker) Follow() {
 	b.leads = false
-	for _, d := range b.dialers {
-		d.reset("this node no longer leads")
-	}
+	b.bridges.Follow()
 	if b.leader != nil {
 		b.leader.resign()
 		b.leader = nil
@@ -228,7 +219,7 @@ func (b *Broker) Wants([]byte) bool { return false }
 // Handle takes the request of a host.
 func (b *Broker) Handle(m *frontend.Message) {
 	if b.leads {
-		b.declareBridges()
+		b.bridges.Declare()
 		b.needLeader().handle(m)
 	}
 }
@@ -249,14 +240,12 @@ func (b *Broker) Tick(int64) {
 	if b.leader != nil {
 		b.leader.tick()
 	}
-	for _, d := range b.dialers {
-		d.tick()
-	}
+	b.bridges.Tick()
 }
 
 // Flush proposes what the leader has collected.
 func (b *Broker) Flush() {
-	b.declareBridges()
+	b.bridges.Declare()
 	if b.leader != nil {
 		b.leader.flush()
 	}

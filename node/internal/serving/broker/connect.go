@@ -29,7 +29,7 @@ func (h *host) addConnection(link device.Link, clientID string, version packet.V
 	h.numbered++
 	c := &conn{link: link, id: mqttlog.Connection{Host: h.Host, Number: h.numbered}, clientID: clientID, version: version}
 	if own, isBridge := link.(*bridgeLink); isBridge {
-		c.line = own.line
+		c.line = own
 	}
 	c.since = h.Node.Now()
 	c.pipeline.progressAt = h.ticks

@@ -220,7 +220,7 @@ func (c *conn) holdsSession() bool {
 // mayFly reports whether the client takes another message with that QoS (MQTT-3.3.4-9).
 func (c *conn) mayFly(qos byte) bool {
 	if c.line != nil {
-		return c.line.sender.hasSpace() && c.line.sender.fits(0)
+		return c.line.sender.HasSpace()
 	}
 	return qos == 0 || len(c.outbound.flights) < int(c.terms.receiveMaximum)
 }
@@ -232,7 +232,7 @@ func (h *host) deliverFromWindow(c *conn) bool {
 		return false
 	}
 	if c.line != nil {
-		return c.line.sender.next()
+		return c.line.sender.SendNext()
 	}
 	window := c.session.Window(o.sent)
 	if len(window) == 0 || (!window[0].Released && !c.mayFly(window[0].QoS)) { // MQTT-3.3.4-10
@@ -345,7 +345,7 @@ func (h *host) sendLive(c *conn, out *outgoing) {
 		h.noteValue(c, out.message)
 	}
 	if c.line != nil {
-		c.line.sender.sendLive(out)
+		c.line.sendLive(out)
 		h.markDirty(c)
 		return
 	}

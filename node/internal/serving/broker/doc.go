@@ -61,17 +61,7 @@
 //
 // # Bridges
 //
-// The rule: a message for a bridge reaches the far broker at least once and in order, waits, or is counted. Only a refusal by the
-// far side changes the order. A bridge is a persistent session whose connection the leader dials. That line holds the session
-// through the leader's own host, and only once the far side has accepted it. So an outage writes nothing.
-//
-//	bridge.go           the settings and the log; when to dial
-//	bridge_line.go      one connection: its login, its packets, its timeouts
-//	bridge_out.go       sends the session's window
-//	bridge_refusals.go  held topics and dead letters
-//	bridge_in.go        subscribes at the far side, and stores its messages
-//	bridge_replay.go    a new session at the far side brings no old value back
-//	bridge_view.go      the status, and the operator's orders
+// Package bridging runs them. The file bridge.go gives each of their lines two connections without a socket.
 //
 // # What writes nothing
 //

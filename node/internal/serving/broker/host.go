@@ -99,7 +99,7 @@ type conn struct {
 	terms    terms
 	greeting *greeting   // while it is connecting
 	local    *localState // nil unless it was admitted without a leader
-	line     *line       // nil unless it belongs to a bridge of this cluster
+	line     *bridgeLink // nil unless it belongs to a bridge of this cluster
 	// session is nil unless the machine has one for this connection. logged is true as soon as it may have one.
 	session *machine.MQTTSession
 	logged  bool
@@ -288,7 +288,7 @@ func (c *conn) takes(p *packet.Packet) bool {
 func (h *host) send(c *conn, p *packet.Packet) {
 	if c.line != nil { // it has no socket of its own
 		if p.Type == packet.PubAck {
-			c.line.receiver.stored()
+			c.line.stored()
 		}
 		h.markDirty(c)
 		return

@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/mqttlog"
@@ -27,17 +26,12 @@ type publishRequest struct {
 // withdraw finishes a publish that has had no effect, because an earlier one ends the connection.
 func (r *request) withdraw() { *r = request{done: true, cost: r.cost} }
 
-// isBridgeNotice reports whether a Mosquitto bridge reports its state on a subject. It does so whether or not its user may.
-func isBridgeNotice(subject string) bool {
-	return strings.HasPrefix(subject, "$SYS.broker.connection.") && strings.HasSuffix(subject, ".state")
-}
-
 func isReserved(subject string) bool {
 	if subject[0] != '$' && subject[0] != '_' {
 		return false
 	}
 	if natsmap.IsReserved(subject) {
-		return !isBridgeNotice(subject)
+		return !natsmap.IsBridgeNotice(subject)
 	}
 	return reserved.Reply([]byte(subject))
 }
@@ -50,7 +44,7 @@ func (h *host) permit(c *conn, topic, subject string) (mapped string, allowed bo
 	if allowed && mapped != "" && !isReserved(mapped) {
 		return mapped, true
 	}
-	if !isBridgeNotice(subject) {
+	if !natsmap.IsBridgeNotice(subject) {
 		h.count(c, mqttlog.Forbidden, topic)
 	}
 	return "", false

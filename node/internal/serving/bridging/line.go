@@ -1,4 +1,4 @@
-package broker
+package bridging
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
-	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/machine"
 )
 
@@ -30,7 +29,7 @@ const (
 // line is one connection of a bridge to the far broker.
 type line struct {
 	dialer   *dialer
-	host     *host
+	site     *Bridges
 	settings *bridge.Settings
 	session  *machine.MQTTSession
 	address  string
@@ -68,7 +67,7 @@ type receipt struct {
 }
 
 func (d *dialer) dial(s *machine.MQTTSession) {
-	l := &line{dialer: d, host: d.broker.host, settings: d.settings, session: s, began: d.broker.ticks}
+	l := &line{dialer: d, site: d.site, settings: d.settings, session: s, began: d.site.ticks}
 	l.address = d.settings.Addresses[d.address]
 	l.sender.line = l
 	l.receiver.line = l
@@ -85,10 +84,11 @@ func (l *line) hangUp(why string) {
 	l.dialer.ended(why)
 	l.stage = lineDown
 	l.socket.Close()
-	for _, c := range [...]*conn{l.sender.conn, l.receiver.conn} {
-		if c != nil {
-			l.host.end(c, packet.Error{Text: why}, dropWill)
-		}
+	if l.sender.conn != nil {
+		l.sender.conn.End(why)
+	}
+	if l.receiver.conn != nil {
+		l.receiver.conn.End(why)
 	}
 }
 
@@ -131,14 +131,14 @@ func (l *line) take(e bridge.Event) {
 
 func (l *line) read(data []byte) {
 	const maxHeadBytes = 66 << 10 // of a PUBLISH, up to its packet ID
-	l.heardAt = l.host.ticks
+	l.heardAt = l.site.ticks
 	skipped := min(l.skipped, len(data))
 	l.skipped -= skipped
 	l.unread = append(l.unread, data[skipped:]...) // it never overwrites, because the decoded packets keep their bytes
 	for l.stage != lineDown {
 		var p packet.Packet
 		total, err := packet.Length(l.unread)
-		size := min(total, l.host.Bridges.MaxPayload()+maxHeadBytes)
+		size := min(total, l.site.MaxPayload()+maxHeadBytes)
 		if err == nil && (total == 0 || size > len(l.unread)) {
 			return
 		}
@@ -207,7 +207,7 @@ func (l *line) send(p *packet.Packet) receipt {
 	l.written -= int64(len(l.unsent))
 	l.unsent = packet.Append(l.unsent, l.settings.Version, p)
 	l.written += int64(len(l.unsent))
-	return receipt{end: l.written, sentAt: l.host.ticks}
+	return receipt{end: l.written, sentAt: l.site.ticks}
 }
 
 func (l *line) confirm(r receipt) {
@@ -270,7 +270,7 @@ func (l *line) accepted(p *packet.Packet) {
 	}
 	l.stage = lineUp
 	l.confirmed = l.written
-	l.host.Logger.Info("MQTT bridge connected", "bridge", s.Name, "address", l.address, "session_present", p.SessionPresent)
+	l.site.Logger.Info("MQTT bridge connected", "bridge", s.Name, "address", l.address, "session_present", p.SessionPresent)
 	if s.StateTopic != "" {
 		l.send(&packet.Packet{Type: packet.Publish, Topic: s.StateTopic, Payload: []byte("1"), Retain: l.retains})
 		l.ping()
@@ -288,11 +288,11 @@ func (l *line) pump() {
 	case l.stage == lineLogs && l.session.Bridge.Far.InDoubt:
 		l.greet()
 	case l.stage != lineUp:
-	case l.sender.conn.state >= ending:
+	case l.sender.conn.HasEnded():
 		if l.hasWorked { // the end comes from this side, as with `bridges resend`
 			l.dialer.shortLines = 0
 		}
-		l.hangUp(l.sender.conn.farewell.Text)
+		l.hangUp(l.sender.conn.Reason())
 	default:
 		l.receiver.pump()
 	}
@@ -303,7 +303,7 @@ func (l *line) pump() {
 }
 
 func (l *line) tick() {
-	now, timeout := l.host.ticks, l.settings.AckTimeout
+	now, timeout := l.site.ticks, l.settings.AckTimeout
 	switch {
 	case l.stage != lineUp && now-l.began > ticksOf(timeout):
 		l.hangUp(fmt.Sprintf("the far side has not responded within %v", timeout))
@@ -337,25 +337,5 @@ func (l *line) isOverdue(r receipt, since uint64) bool {
 		since = l.heardAt
 		timeout += uint64(ahead) * ticksPerSecond / slowestBytesPerSecond
 	}
-	return l.host.ticks > max(r.sentAt, since)+timeout
+	return l.site.ticks > max(r.sentAt, since)+timeout
 }
-
-// bridgeLink is the device.Link of a line's two connections at its own host: that of its sender, and that of its receiver.
-type bridgeLink struct {
-	line  *line
-	login device.Login
-}
-
-func (l *line) newLink() *bridgeLink {
-	login := device.Login{Account: l.host.Account, Address: l.address, MaxPacketBytes: l.host.Bridges.MaxPayload(), MaxInFlight: bridgeWindow}
-	return &bridgeLink{line: l, login: login}
-}
-
-func (b *bridgeLink) Login() *device.Login                { return &b.login }
-func (b *bridgeLink) Route(m *device.Message, _ int)      { b.line.host.Router.Route(m) }
-func (*bridgeLink) Resolve(subject string) (string, bool) { return subject, true }
-func (*bridgeLink) MaySubscribe(_, _ string) bool         { return true }
-func (*bridgeLink) MayReceive(_, _, _ string) bool        { return true }
-func (*bridgeLink) Send([]byte) bool                      { return false }
-func (*bridgeLink) Release(int)                           {}
-func (*bridgeLink) Close()                                {}

@@ -1,4 +1,4 @@
-package broker
+package bridging
 
 import (
 	"cmp"
@@ -17,8 +17,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// BridgeStatus describes the bridges of the settings and those of the log, without their account. Only a leader knows of their lines.
-func (b *Broker) BridgeStatus() (all []bridge.Status) {
+// Status describes the bridges of the settings and those of the log, without their account. Only a leader knows of their lines.
+func (b *Bridges) Status() (all []bridge.Status) {
 	for _, d := range b.dialers {
 		status := d.status()
 		status.Checksum = d.settings.Checksum()
@@ -40,13 +40,13 @@ func complain(s *bridge.Status, format string, args ...any) {
 	s.Problems = append(s.Problems, "the bridge "+s.Name+" "+fmt.Sprintf(format, args...))
 }
 
-func (b *Broker) backlogStatus(name string, s *machine.MQTTSession) bridge.Status {
+func (b *Bridges) backlogStatus(name string, s *machine.MQTTSession) bridge.Status {
 	const leastSeconds, mostSeconds = 5, 3650 * 24 * 60 * 60 // for a rate, and for its forecast
 	status := bridge.Status{Name: name, ClientID: s.Bridge.RemoteID}
 	status.DeadLetters = countLetters(s)
 	status.Backlog = s.Messages() - uint64(status.DeadLetters)
 	if oldest := s.OldestWaiting(); oldest != 0 {
-		status.OldestSeconds = max(b.Node.Now()-oldest, 0) / int64(time.Second)
+		status.OldestSeconds = max(b.Now()-oldest, 0) / int64(time.Second)
 	}
 	if status.OldestSeconds >= leastSeconds {
 		status.SpaceSeconds = new(int64(min(s.Headroom()*float64(status.OldestSeconds), mostSeconds)))
@@ -73,7 +73,7 @@ func countLetters(s *machine.MQTTSession) (count int) {
 }
 
 func (d *dialer) status() bridge.Status {
-	b, s, name := d.broker, d.session(), d.settings.Name
+	b, s, name := d.site, d.session(), d.settings.Name
 	if s == nil {
 		status := bridge.Status{Name: name, Reason: "its session is not stored yet"}
 		if b.Machine.Level() < feature.Bridges {
@@ -112,7 +112,7 @@ func (d *dialer) status() bridge.Status {
 	return status
 }
 
-func (d *dialer) downSeconds() int64 { return int64((d.broker.ticks - d.downSince) / ticksPerSecond) }
+func (d *dialer) downSeconds() int64 { return int64((d.site.ticks - d.downSince) / ticksPerSecond) }
 
 func (d *dialer) describeRefusals(status *bridge.Status) {
 	r := &d.refusals
@@ -125,7 +125,7 @@ func (d *dialer) describeRefusals(status *bridge.Status) {
 		complain(status, "has got no acknowledgement for one message on %d connections: check the far side's policy and limits, "+
 			"and set max_messages_per_s, max_packet_kb or a longer ack_timeout", r.ignored.lines)
 	}
-	if r.held+status.DeadLetters >= d.broker.registry().MaxBridgeWindow() {
+	if r.held+status.DeadLetters >= d.site.registry().MaxBridgeWindow() {
 		complain(status, "has no memory for more refused messages, so all topics wait: correct the far side, or discard the dead letters")
 	}
 	if patterns := slices.Sorted(maps.Keys(d.refusedFilters)); len(patterns) > 0 {
@@ -135,42 +135,36 @@ func (d *dialer) describeRefusals(status *bridge.Status) {
 }
 
 // Letters reads the next few dead letters of a bridge's session, after the one with some number.
-func (b *Broker) Letters(s *machine.MQTTSession, after uint64) (letters []bridge.Letter, err error) {
+func (b *Bridges) Letters(s *machine.MQTTSession, after uint64) (letters []bridge.Letter, err error) {
 	const pageBytes = 256 << 10
-	defer b.host.store.forget()
 	window := s.Window(after)
 	for i, bytes := 0, 0; i < len(window) && bytes < pageBytes; i++ {
 		d := &window[i]
 		if d.Refusal() == 0 || !d.HasMessage() {
 			continue
 		}
-		m, _ := b.host.store.read(place{d.Place().Stream, d.Place().Seq})
+		m, _ := b.Broker.Read(d.Place().Stream, d.Place().Seq)
 		if m == nil {
 			return nil, errors.New("a dead letter waits for its repair; try another node")
 		}
-		bytes += m.size()
+		bytes += len(m.Subject) + len(m.Header) + len(m.Payload) + messageOverhead
 		letters = append(letters, bridge.Letter{
-			Number: d.Number, Time: time.Unix(0, b.Machine.Date(m.born)).UTC(), Topic: shownTopic(m.subject),
-			Reason: packet.Reason(d.Refusal()).String(), Payload: slices.Clone(m.payload),
+			Number: d.Number, Time: time.Unix(0, b.Machine.Date(m.Born)).UTC(), Topic: shownTopic(m.Subject),
+			Reason: packet.Reason(d.Refusal()).String(), Payload: slices.Clone(m.Payload),
 		})
 	}
 	return letters, nil
 }
 
-// OrderBridge is like DeleteSession for a step of a bridge. It fills in the definition from this member's files, and the last
-// restore. After an error, nothing was ordered.
-func (b *Broker) OrderBridge(name string, step mqttlog.BridgeStep, done func(error)) error {
+// Complete fills in an operator's order: the definition from this member's files, or the last restore.
+func (b *Bridges) Complete(name string, step *mqttlog.BridgeStep) error {
 	switch d := b.dialerOf(name); {
 	case step.Action == mqttlog.DefineBridge && d == nil:
 		return fmt.Errorf("this node has not loaded a bridge %q; add it to its files, and reload it", name)
 	case step.Action == mqttlog.DefineBridge:
 		step.Definition = d.written()
 	case step.Action == mqttlog.ResumeBridge:
-		step.Number = b.Bridges.LastRestore()
+		step.Number = b.LastRestore()
 	}
-	b.Gateways.Activate() // this member may have no device
-	c := mqttlog.Command{Kind: mqttlog.Bridge, From: mqttlog.Connection{Host: b.Host}, ClientID: mqttlog.BridgeSession(name), Bridge: &step}
-	c.Request = b.host.orders.add(done)
-	b.host.outbox.add(&c, nil)
 	return nil
 }

@@ -1,4 +1,4 @@
-package broker
+package bridging
 
 import (
 	"slices"
@@ -43,7 +43,7 @@ func (f *farSubscriber) acknowledged() {
 
 // mayGoOn bounds the replay, because a steady flow of live messages would extend it for ever.
 func (f *farSubscriber) mayGoOn() bool {
-	return f.line.host.ticks-f.line.began < ticksOf(f.line.settings.AckTimeout)
+	return f.line.site.ticks-f.line.began < ticksOf(f.line.settings.AckTimeout)
 }
 
 func (f *farSubscriber) awaitsReplay() bool {
@@ -61,8 +61,8 @@ func (f *farSubscriber) lacksEchoingFilter() bool {
 
 // ownValue returns the site's retained message to which a replayed one has to yield, or nil. A new session gets all of the
 // site's values. So the two sides would otherwise swap theirs, and the site would go back to a value that it has sent earlier.
-func (in *inbound) ownValue(p incoming, subject string) *message {
-	l, h := in.line, in.line.host
+func (in *inbound) ownValue(p incoming, subject string) *Message {
+	l, site := in.line, in.line.site
 	if !p.isReplay || !l.retains {
 		return nil
 	}
@@ -70,26 +70,26 @@ func (in *inbound) ownValue(p incoming, subject string) *message {
 	if route == nil {
 		return nil
 	}
-	own, _ := h.store.read(place{h.registry().RetainedStream, h.registry().RetainedOf(subject)})
+	own, _ := site.Broker.Read(site.registry().RetainedStream, site.registry().RetainedOf(subject))
 	if own == nil {
 		own = in.queuedRemoval(subject)
 	}
-	if own == nil || natsmap.HasBridge(own.header, l.dialer.mark(), subject) {
+	if own == nil || natsmap.HasBridge(own.Header, l.dialer.mark(), subject) {
 		return nil
 	}
 	return own
 }
 
 // queuedRemoval returns the last queued message of a subject if that removes its retained message, or nil.
-func (in *inbound) queuedRemoval(subject string) *message {
-	h := in.line.host
-	if !h.registry().IsOpen() {
+func (in *inbound) queuedRemoval(subject string) *Message {
+	site := in.line.site
+	if !site.registry().IsOpen() {
 		return nil
 	}
-	queue := h.registry().QueueStream
-	last, _ := h.Machine.StreamOf(queue).LastOfLiteral(subject)
-	m, _ := h.store.read(place{queue, last.Seq})
-	if m == nil || len(m.payload) > 0 || !natsmap.IsRetained(m.header) {
+	queue := site.registry().QueueStream
+	last, _ := site.Machine.StreamOf(queue).LastOfLiteral(subject)
+	m, _ := site.Broker.Read(queue, last.Seq)
+	if m == nil || len(m.Payload) > 0 || !natsmap.IsRetained(m.Header) {
 		return nil
 	}
 	return m

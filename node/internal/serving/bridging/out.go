@@ -1,4 +1,4 @@
-package broker
+package bridging
 
 import (
 	"bytes"
@@ -10,18 +10,17 @@ import (
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/internal/mqtt/topictree"
-	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/machine"
 )
 
-// bridgeWindow is the window with which a line begins. Each checkpoint writes the window, so it grows only for a line that needs it.
-const bridgeWindow = 1024
+// FirstWindow is the window with which a line begins. Each checkpoint writes the window, so it grows only for a line that needs it.
+const FirstWindow = 1024
 
 // sender sends the window of a bridge's session over one line. Each line goes through the whole window again.
 type sender struct {
 	line      *line
-	conn      *conn // holds the session; its outbound.sent is how far the window was gone through
-	lacksAcks bool  // the far side takes only QoS 0
+	conn      Session
+	lacksAcks bool // the far side takes only QoS 0
 
 	flights     []crossing // the oldest first
 	progressAt  uint64     // the tick at which the oldest flight has last ended
@@ -48,37 +47,32 @@ type crossing struct {
 }
 
 func (s *sender) begin() {
-	l, link := s.line, s.line.newLink()
+	l := s.line
 	l.dialer.refusals.beginLine()
-	s.window = bridgeWindow
-	connect := packet.Packet{
-		Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: l.dialer.clientID},
-		Properties: &packet.Properties{SessionExpiry: new(uint32(mqttlog.NeverExpires))},
-	}
-	l.host.connect(&device.Input{Kind: device.Received, Link: link, Packet: connect})
-	s.conn = l.host.byLink[link]
+	s.window = FirstWindow
+	s.conn = l.site.Broker.OpenSession(l.dialer.clientID, l.address, s)
 }
 
-func (s *sender) wake() { s.line.host.markDirty(s.conn) }
+func (s *sender) wake() { s.conn.Wake() }
 
 func (s *sender) isOverdue() bool {
 	return len(s.flights) > 0 && s.line.isOverdue(s.flights[0].receipt, s.progressAt)
 }
 
 func (s *sender) tick() {
-	h, r := s.line.host, &s.line.dialer.refusals
+	site, r := s.line.site, &s.line.dialer.refusals
 	if rate := s.line.settings.PerSecond; rate > 0 && s.credit < int(ticksPerSecond) { // so a pause saves up no burst
 		s.credit += rate
 		s.wake()
 	}
-	if !s.conn.holdsSession() {
+	if !s.conn.IsHeld() {
 		return
 	}
-	if h.ticks%(ticksPerSecond/2) == 0 && len(r.holds) > 0 {
-		r.collectDue(h.ticks)
+	if site.ticks%(ticksPerSecond/2) == 0 && len(r.holds) > 0 {
+		r.collectDue(site.ticks)
 		s.wake()
 	}
-	if h.ticks%(10*ticksPerSecond) == 0 {
+	if site.ticks%(10*ticksPerSecond) == 0 {
 		s.forgetGoneLetters()
 	}
 	if wanted := s.reach() + r.held + len(s.letters); max(wanted-s.window, s.window-wanted) > s.reach()/4 {
@@ -88,7 +82,7 @@ func (s *sender) tick() {
 }
 
 // reach is the window for the messages that can cross. It exceeds the flights, so that the line does not wait for the commit of its acks.
-func (s *sender) reach() int { return max(bridgeWindow, 4*s.mostFlights) }
+func (s *sender) reach() int { return max(FirstWindow, 4*s.mostFlights) }
 
 func (s *sender) forgetGoneLetters() {
 	kept := s.letters[:0]
@@ -119,16 +113,16 @@ func (s *sender) subjectOf(d *machine.MQTTDelivery) string {
 	if !d.HasMessage() {
 		return ""
 	}
-	h := s.line.host
-	subject := h.Machine.StreamOf(d.Place().Stream).SubjectOf(d.Place().Seq)
-	if d.Place().Stream == h.registry().RetainedStream {
+	site := s.line.site
+	subject := site.Machine.StreamOf(d.Place().Stream).SubjectOf(d.Place().Seq)
+	if d.Place().Stream == site.registry().RetainedStream {
 		return subject[mqttlog.RetainedPrefix:]
 	}
 	return subject
 }
 
-// hasSpace reports whether the limits allow another message.
-func (s *sender) hasSpace() bool {
+// mayLaunch reports whether the limits allow another message.
+func (s *sender) mayLaunch() bool {
 	l := s.line
 	isPaced := l.settings.PerSecond > 0 && s.credit < int(ticksPerSecond)
 	isBlocked := len(s.flights) >= l.inFlight || (len(s.flights) > 0 && s.flights[0].isAlone)
@@ -141,13 +135,16 @@ func (s *sender) fits(size int) bool {
 	return l.written-l.confirmed+int64(size) <= l.maxUnconfirmed() || len(s.flights)+len(l.pings) == 0
 }
 
-// next deals with one delivery, and reports whether there was one that need not wait.
-func (s *sender) next() bool {
-	o, r := &s.conn.outbound, &s.line.dialer.refusals
-	fresh := s.line.session.Window(o.sent)
+// HasSpace implements Sender.
+func (s *sender) HasSpace() bool { return s.mayLaunch() && s.fits(0) }
+
+// SendNext implements Sender.
+func (s *sender) SendNext() bool {
+	r := &s.line.dialer.refusals
+	fresh := s.line.session.Window(s.conn.Sent())
 	isIdle := len(fresh)+len(s.released) == 0
 	// A probe may end the line, so it leaves the other topics some time on it.
-	if len(r.due) > 0 && (isIdle || s.line.host.ticks-s.line.began > probePause) {
+	if len(r.due) > 0 && (isIdle || s.line.site.ticks-s.line.began > probePause) {
 		return s.probe(r.due[0])
 	}
 	if isIdle {
@@ -162,7 +159,7 @@ func (s *sender) next() bool {
 	}
 	isDone := s.dispatch(&fresh[0])
 	if isDone {
-		o.sent = fresh[0].Number
+		s.conn.SetSent(fresh[0].Number)
 	}
 	return isDone
 }
@@ -197,26 +194,25 @@ const (
 
 func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
 	l := s.line
-	if !s.hasSpace() || (c.isAlone && len(s.flights) > 0) {
+	if !s.mayLaunch() || (c.isAlone && len(s.flights) > 0) {
 		return mustWait
 	}
-	m, isReadable := l.host.store.read(place{d.Place().Stream, d.Place().Seq})
+	m, isReadable := l.site.Broker.Read(d.Place().Stream, d.Place().Seq)
 	if !isReadable {
-		s.conn.outbound.unreadable = true
+		s.conn.AwaitRepair()
 		return mustWait
 	}
 	if m == nil {
 		s.settle(d.Number, mqttlog.AckMissing)
 		return notSent
 	}
-	var properties packet.Properties
-	p, isWanted := s.render(&outgoing{message: m, Terms: mqttlog.Terms{QoS: 1, Retain: d.Retain && !s.isSuperseded(d, m)}}, &properties)
+	p, isWanted := s.render(m, 1, d.Retain && !s.isSuperseded(d, m))
 	size := packet.Size(l.settings.Version, &p)
 	switch refusal := s.refusalOf(&p, size); {
 	case !isWanted:
 		s.settle(d.Number, mqttlog.AckDone)
 	case refusal != 0:
-		s.keepLetter(d.Number, m.subject, refusal)
+		s.keepLetter(d.Number, m.Subject, refusal)
 	case !s.fits(size):
 		return mustWait
 	case s.lacksAcks:
@@ -226,7 +222,7 @@ func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
 	default:
 		p.ID = s.freeID()
 		c.receipt, c.id = s.send(&p), p.ID
-		c.number, c.subject = d.Number, m.subject
+		c.number, c.subject = d.Number, m.Subject
 		s.flights = append(s.flights, c)
 		s.mostFlights = max(s.mostFlights, len(s.flights))
 		return inFlight
@@ -241,33 +237,30 @@ func (s *sender) isOvertaken(d *machine.MQTTDelivery) bool {
 
 // isSuperseded reports whether a later delivery has crossed before this one, and its topic has another retained value by now.
 // The far side may have that value, and must keep it.
-func (s *sender) isSuperseded(d *machine.MQTTDelivery, m *message) bool {
-	h := s.line.host
+func (s *sender) isSuperseded(d *machine.MQTTDelivery, m *Message) bool {
+	site := s.line.site
 	if !s.isOvertaken(d) && d.Number > s.lastCrossed {
 		return false
 	}
-	present, isReadable := h.store.read(place{h.registry().RetainedStream, h.registry().RetainedOf(m.subject)})
+	present, isReadable := site.Broker.Read(site.registry().RetainedStream, site.registry().RetainedOf(m.Subject))
 	if present == nil {
-		return isReadable && len(m.payload) > 0
+		return isReadable && len(m.Payload) > 0
 	}
-	return !bytes.Equal(present.payload, m.payload)
+	return !bytes.Equal(present.Payload, m.Payload)
 }
 
 // render returns the PUBLISH for the far side. It is not wanted if it has come from there, has expired, or is private.
-func (s *sender) render(out *outgoing, properties *packet.Properties) (p packet.Packet, isWanted bool) {
-	l, m := s.line, out.message
-	p, verdict := l.host.render(s.conn, out, properties)
-	p.Payload = m.payload // the death of a Sparkplug node keeps its time, however late it crosses
-	p.Retain = p.Retain && l.retains
-	p.Properties = packet.WithoutControls(p.Properties)
-	if verdict == sendable {
+func (s *sender) render(m *Message, qos byte, retain bool) (p packet.Packet, isWanted bool) {
+	l := s.line
+	p = packet.Packet{Type: packet.Publish, Payload: m.Payload, QoS: qos, Retain: retain && l.retains, Properties: packet.WithoutControls(m.Properties)}
+	if m.Topic != "" {
 		var route *mqttlog.Route
-		p.Topic, route = bridge.Map(l.session.Bridge.Out, m.topic, m.subject)
+		p.Topic, route = bridge.Map(l.session.Bridge.Out, m.Topic, m.Subject)
 		if route == nil {
-			p.Topic, _ = bridge.Map(l.session.Bridge.Former, m.topic, m.subject)
+			p.Topic, _ = bridge.Map(l.session.Bridge.Former, m.Topic, m.Subject)
 		}
 	}
-	return p, verdict != expired && !natsmap.HasBridge(m.header, l.dialer.mark(), m.subject) && !s.isPrivate(m.subject)
+	return p, !m.IsExpired && !natsmap.HasBridge(m.Header, l.dialer.mark(), m.Subject) && !s.isPrivate(m.Subject)
 }
 
 // isPrivate reports whether a subject is internal, and only a leading wildcard covers it.
@@ -288,11 +281,10 @@ func (s *sender) refusalOf(p *packet.Packet, size int) packet.Reason {
 	return 0
 }
 
-// sendLive sends a message with QoS 0, which no queue keeps.
-func (s *sender) sendLive(out *outgoing) {
-	var properties packet.Properties
-	p, isWanted := s.render(out, &properties)
-	h := s.line.dialer.refusals.bySubject[out.message.subject]
+// SendLive implements Sender.
+func (s *sender) SendLive(m *Message, retain bool) {
+	p, isWanted := s.render(m, 0, retain)
+	h := s.line.dialer.refusals.bySubject[m.Subject]
 	if isWanted && (h == nil || len(h.numbers) == 0) && s.refusalOf(&p, packet.Size(s.line.settings.Version, &p)) == 0 {
 		s.send(&p)
 	}
@@ -300,7 +292,7 @@ func (s *sender) sendLive(out *outgoing) {
 
 func (s *sender) send(p *packet.Packet) receipt {
 	l := s.line
-	l.host.deliveries++
+	s.conn.CountDelivery()
 	s.credit -= int(ticksPerSecond)
 	r := l.send(p)
 	if p.QoS == 0 && l.written-max(l.confirmed, l.lastPing.end) > l.maxUnconfirmed()/4 {
@@ -334,7 +326,7 @@ func (s *sender) acknowledged(p *packet.Packet) {
 	copy(s.flights[1:], s.flights[:at])
 	s.flights = s.flights[1:]
 	if at == 0 {
-		s.progressAt = s.line.host.ticks
+		s.progressAt = s.line.site.ticks
 	}
 	if r := &s.line.dialer.refusals; r.ignored.number == c.number {
 		r.ignored = streak{}
@@ -353,6 +345,6 @@ func (s *sender) acknowledged(p *packet.Packet) {
 // settle ends a delivery. The ack waits for a later commit while the window has enough to send, so a slow line causes few syncs.
 func (s *sender) settle(number uint64, kind mqttlog.AckKind) {
 	session := s.line.session
-	isAwaited := session.AwaitsAcks() && len(session.Window(s.conn.outbound.sent)) < s.reach()/2
-	s.line.host.outbox.acknowledge(mqttlog.Ack{Connection: s.conn.id.Number, Delivery: number, Kind: kind}, isAwaited)
+	isAwaited := session.AwaitsAcks() && len(session.Window(s.conn.Sent())) < s.reach()/2
+	s.conn.Acknowledge(number, kind, isAwaited)
 }

@@ -1,7 +1,6 @@
-package broker
+package bridging
 
 import (
-	"log/slog"
 	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
@@ -179,8 +178,8 @@ func (s *sender) refused(c *crossing, reason packet.Reason, text string) {
 	}
 	if h == nil {
 		h = r.begin(c.subject)
-		h.fail(l.host.ticks, text)
-		l.host.log(slog.LevelWarn, "the far side of an MQTT bridge refuses a topic; its messages wait",
+		h.fail(l.site.ticks, text)
+		l.site.Broker.Warn("the far side of an MQTT bridge refuses a topic; its messages wait",
 			"bridge", l.settings.Name, "topic", shownTopic(c.subject), "error", text)
 	}
 	r.add(h, c.number)
@@ -189,7 +188,7 @@ func (s *sender) refused(c *crossing, reason packet.Reason, text string) {
 		return
 	}
 	h.isBusy = false
-	h.fail(l.host.ticks, text)
+	h.fail(l.site.ticks, text)
 	h.triesWitness = c.number == h.numbers[0] && h.failures >= failuresBeforeWitness && !isPolicy
 	h.lastWitness = max(h.lastWitness, c.number)
 }
@@ -233,7 +232,7 @@ func (s *sender) keepLetter(number uint64, subject string, reason packet.Reason)
 	l := s.line
 	s.letters = append(s.letters, number)
 	l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.KeepLetter, Number: number, Reason: byte(reason)})
-	l.host.log(slog.LevelWarn, "the far side of an MQTT bridge does not take a message; it is kept as a dead letter",
+	l.site.Broker.Warn("the far side of an MQTT bridge does not take a message; it is kept as a dead letter",
 		"bridge", l.settings.Name, "topic", shownTopic(subject), "error", reason.String())
 }
 

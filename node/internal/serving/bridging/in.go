@@ -1,0 +1,186 @@
+package bridging
+
+import (
+	"bytes"
+	"hash/crc32"
+	"math"
+
+	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/machine"
+)
+
+const (
+	// maxInbound bounds the incoming messages that are on their way into the log.
+	maxInbound = 1024
+	// maxInboundBytes bounds the RAM of those that wait. Each takes about messageOverhead besides its packet.
+	maxInboundBytes = 16 << 20
+	messageOverhead = 192
+	// maxStorePause is the longest pause before a refused message is tried again.
+	maxStorePause = 8 * ticksPerSecond
+)
+
+// inbound stores the messages of the far side in order, and acknowledges each after its commit. It publishes like a client of
+// MQTT 3, whose connection ends at a refusal, so that nothing gets past that message. It then tries again on a new connection.
+// The line stays up meanwhile, because sending the backlog may be what frees the space.
+type inbound struct {
+	line    *line
+	conn    Publisher // nil between two attempts
+	waiting []incoming
+	bytes   int
+	passed  int // of the waiting messages, to conn
+	retry   retry
+	// hasOverflowed says that a message was passed over for lack of RAM. The far side repeats it on the next line.
+	hasOverflowed bool
+}
+
+type incoming struct {
+	packet.Packet
+	bytes    int
+	isReplay bool // the far side has sent this retained message for a subscription of a new session
+}
+
+func (in *inbound) take(p *packet.Packet, size int) {
+	isFull := in.hasOverflowed || in.bytes > maxInboundBytes
+	switch {
+	case !isFull:
+		isReplay := p.Retain && in.line.subscriber.awaitsReplay()
+		in.waiting = append(in.waiting, incoming{Packet: *p, bytes: size + messageOverhead, isReplay: isReplay})
+		if isReplay {
+			in.line.subscriber.unacknowledged++
+		}
+		in.bytes += size + messageOverhead
+	case p.QoS == 0 || in.line.settings.CleanSession:
+		in.line.dialer.countLoss(mqttlog.Overload, p.Topic)
+		in.hasOverflowed = in.hasOverflowed || p.QoS > 0
+	default:
+		in.hasOverflowed = true
+	}
+}
+
+func (in *inbound) pump() {
+	site := in.line.site
+	if c := in.conn; c != nil && c.HasEnded() {
+		in.refused(c.Reason())
+	}
+	if in.hasOverflowed && len(in.waiting) == 0 {
+		if len(in.line.unsent)+len(in.line.pings) == 0 { // the far side has all acknowledgements
+			in.line.hangUp("the far side has to repeat the messages for which this node had no space")
+		}
+		return
+	}
+	limit := maxInbound
+	if in.retry.failures > 0 {
+		limit = 1
+	}
+	for in.passed < min(len(in.waiting), limit) && site.ticks >= in.retry.dueAt {
+		if in.conn == nil {
+			in.conn = site.Broker.OpenPublisher(in.line.dialer.clientID, in.line.address, in.stored)
+		}
+		in.passed++
+		in.publish(in.waiting[in.passed-1])
+	}
+}
+
+func (in *inbound) refused(why string) {
+	in.conn.Mute()
+	in.conn = nil
+	if in.passed > 0 && in.waiting[0].QoS == 0 { // the host has counted it
+		in.stored()
+	} else {
+		in.retry.fail(in.line.site.ticks, why)
+		in.retry.dueAt = min(in.retry.dueAt, in.line.site.ticks+maxStorePause)
+	}
+	in.passed = 0
+}
+
+var responseTo = [...]packet.Type{1: packet.PubAck, 2: packet.PubRec}
+
+// stored follows the host's response to the oldest message.
+func (in *inbound) stored() {
+	if p := &in.waiting[0]; p.QoS > 0 {
+		in.line.send(&packet.Packet{Type: responseTo[p.QoS], ID: p.ID})
+	}
+	if in.waiting[0].isReplay {
+		in.line.subscriber.acknowledged()
+	}
+	in.bytes -= in.waiting[0].bytes
+	in.waiting[0] = incoming{}
+	in.waiting = in.waiting[1:]
+	in.passed--
+	in.retry = retry{}
+	if in.hasOverflowed && len(in.waiting) == 0 {
+		in.line.ping()
+	}
+}
+
+// publish logs a message with QoS 0 too, so that it keeps its place among the others.
+func (in *inbound) publish(next incoming) {
+	d, p := in.line.dialer, next.Packet
+	p.QoS = min(p.QoS, 1)
+	m, cause, detail := in.translate(&p)
+	if m == nil {
+		d.countLoss(cause, detail)
+		in.conn.Skip()
+		return
+	}
+	if own := in.ownValue(next, m.Subject); own != nil {
+		if !bytes.Equal(own.Payload, m.Payload) {
+			d.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
+		}
+		in.conn.Skip()
+		return
+	}
+	in.conn.Publish(&p, m)
+}
+
+func (d *dialer) countLoss(cause mqttlog.Cause, detail string) {
+	d.site.Broker.Report(mqttlog.Reported{ClientID: d.clientID, Cause: cause, Detail: detail, Messages: 1})
+}
+
+// translate returns nil for a message that can never be stored.
+func (in *inbound) translate(p *packet.Packet) (m *device.Message, cause mqttlog.Cause, detail string) {
+	site := in.line.site
+	farSubject, err := natsmap.Subject(p.Topic)
+	if err != nil {
+		return nil, mqttlog.Unstorable, "a message is invalid, or larger than max_payload"
+	}
+	// A removed filter brings messages until the far side has confirmed its end.
+	topic, route := bridge.Map(in.line.session.Bridge.In, p.Topic, farSubject)
+	if route == nil {
+		topic, route = bridge.Map(in.line.subscriber.inherited, p.Topic, farSubject)
+	}
+	subject, err := natsmap.Subject(topic)
+	if route == nil || err != nil || in.line.isInternal(subject) {
+		return nil, mqttlog.Unstorable, p.Topic + " (no topic of the bridge admits it)"
+	}
+	header := natsmap.WithBridge(in.conn.Header(p, subject), in.line.dialer.mark(), subject)
+	size := len(header) + len(p.Payload)
+	if size > site.MaxPayload() || len(header) > math.MaxUint16 {
+		return nil, mqttlog.Unstorable, topic + " (larger than max_payload)"
+	}
+	if s := site.account.Match([]byte(subject)); s != nil && neverTakes(s, subject, size) {
+		return nil, mqttlog.Unstorable, topic + " (stream " + s.Name() + " is sealed, or takes no message of that size)"
+	}
+	return &device.Message{Subject: subject, Header: header, Payload: p.Payload, Logged: true}, 0, ""
+}
+
+// isInternal reports whether only some users may use a subject. A bridge has no user.
+func (l *line) isInternal(subject string) bool {
+	return natsmap.IsInternal(subject, l.settings.Internal) && !natsmap.IsBridgeNotice(subject)
+}
+
+func neverTakes(s *machine.Stream, subject string, size int) bool {
+	const recordBytes = 34 // that a stream counts for each message with a header
+	config := s.Config()
+	exceeds := func(limit int64, bytes int) bool { return limit > 0 && int64(bytes) > limit }
+	return config.Sealed || exceeds(int64(config.MaxMsgSize), size) || exceeds(config.MaxBytes, size+len(subject)+recordBytes)
+}
+
+// mark is the origin of the messages that the bridge has brought. It never sends those back, also not as retained ones.
+func (d *dialer) mark() uint32 {
+	return d.site.registry().LogID() ^ crc32.ChecksumIEEE([]byte(d.clientID))
+}
