@@ -11,13 +11,19 @@ var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
 // Lines yields the lines of any of Mosquitto's text files with their numbers. It drops a byte order mark, comments, empty lines,
 // and the blanks around a line. A line ends with LF, CR or both.
-func Lines(content []byte) iter.Seq2[int, string] {
+func Lines(content []byte) iter.Seq2[int, string] { return linesWith(content, "") }
+
+// linesWith also yields the comments whose first word is key.
+func linesWith(content []byte, key string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		number := 0
 		for line := range strings.Lines(lineEnds.Replace(strings.TrimPrefix(string(content), "\ufeff"))) {
 			number++
 			line = strings.Trim(line, blanks)
-			if line != "" && line[0] != '#' && !yield(number, line) {
+			if word, _ := CutWord(line); word == "" || (word[0] == '#' && word != key) {
+				continue
+			}
+			if !yield(number, line) {
 				return
 			}
 		}

@@ -33,6 +33,13 @@ type Settings struct {
 	NoRetain       bool
 	StateTopic     string // has a retained 1 at the far side while the bridge is connected, and then 0; may be ""
 
+	// IsBlock says that a block `connection` of Mosquitto defines the bridge, so a remedy has to name the keys of such a block.
+	IsBlock bool
+	// Resubscribes makes each connection subscribe again below MQTT 5 too, where the far side then repeats its retained messages.
+	Resubscribes bool
+	// ResendsRetained makes each connection send the confirmed retained values of the one-way topics again.
+	ResendsRetained bool
+
 	KeepAlive, AckTimeout   time.Duration
 	PerSecond, PacketBytes  int // 0 for no limit
 	InFlight, InFlightBytes int
@@ -54,6 +61,14 @@ func Defaults(name string) Settings {
 		Name: name, Version: packet.V5, SessionSeconds: mqttlog.NeverExpires,
 		KeepAlive: time.Minute, AckTimeout: 30 * time.Second, InFlight: MaxInFlight, InFlightBytes: 4 << 20,
 	}
+}
+
+// RateKey returns the key that sets Settings.PerSecond in a bridge's file.
+func RateKey(s *Settings) string {
+	if s.IsBlock {
+		return "#holdfast_max_messages_per_s"
+	}
+	return "max_messages_per_s"
 }
 
 // MaxInFlight is the highest Settings.InFlight.

@@ -51,6 +51,9 @@ func placeOf(l conf.Line) Place { return Place{Key: l.Key, File: l.File, Line: l
 func FromMosquitto(c *conf.Config, read Reader) (all []*Bridge) {
 	for _, written := range c.Bridges {
 		b := block{&Bridge{Settings: bridge.Defaults(written.Name), Start: placeOf(written.Start)}, map[string]conf.Line{}}
+		b.IsBlock = true
+		b.Resubscribes = true
+		b.ResendsRetained = true
 		for _, l := range written.Lines {
 			b.add(l)
 		}
@@ -136,6 +139,7 @@ func (b block) takeLogin() {
 	b.NoRetain = !choose(b, "bridge_outgoing_retain", "true", switches)
 	b.KeepAlive = time.Duration(max(b.number("keepalive_interval", 60, math.MaxUint16), leastKeepAlive)) * time.Second
 	b.PacketBytes = int(b.number("bridge_max_packet_size", 0, math.MaxUint32))
+	b.PerSecond = int(b.number(conf.RateKey, 0, math.MaxInt32))
 	b.SessionSeconds = uint32(b.number("bridge_session_expiry_interval", math.MaxUint32, math.MaxUint32))
 	clean := placeOf(b.lines["cleansession"])
 	b.CleanSession = choose(b, "cleansession", "false", switches)

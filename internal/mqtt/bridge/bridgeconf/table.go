@@ -51,6 +51,9 @@ type Table struct {
 	MaxInFlight   int           `toml:"max_in_flight"`
 	MaxInFlightKB int           `toml:"max_in_flight_kb"`
 	MaxPacketKB   int           `toml:"max_packet_kb"`
+
+	Resubscribe    bool `toml:"resubscribe"`
+	ResendRetained bool `toml:"resend_retained"`
 }
 
 // Bridge lacks Settings.Dial, and has the account as it was written. It is incomplete if a remark is an Error.
@@ -104,6 +107,8 @@ func FromTable(t *Table, readSecret Reader) *Bridge {
 	b.StateTopic = t.StateTopic
 	b.NoRetain = t.NoRetain
 	b.TryPrivate = t.TryPrivate
+	b.Resubscribes = t.Resubscribe
+	b.ResendsRetained = t.ResendRetained
 	b.takeLimits(t)
 	b.takeTopics(t)
 	switch t.Protocol {
