@@ -33,12 +33,14 @@ Only root and the node's account may use the subcommands.`,
 func bridgeCommand(action mqttlog.BridgeAction, short string) *cobra.Command {
 	cmd := &cobra.Command{Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: cobra.NoFileCompletions}
 	request, word := bridge.Request{Action: action}, bridge.Orders[action].Word
+	var allRefused bool
 	switch action {
 	case 0:
 		word = "letters"
 		cmd.Flags().BoolVar(&request.AsJSON, "json", false, "print a line of JSON for each, with its whole payload in base64")
 	case mqttlog.DiscardLetters:
 		request.Confirm = confirmFlag(cmd)
+		cmd.Flags().BoolVar(&allRefused, "refused", false, "also delete the messages of refused topics and of removed filters")
 	}
 	cmd.Use = word + " NAME"
 	cmd.Example = "  sudo holdfast bridges " + word + " cloud"
@@ -46,6 +48,9 @@ func bridgeCommand(action mqttlog.BridgeAction, short string) *cobra.Command {
 		request.Name = cmd.Flags().Arg(0)
 		if request.Name == "" {
 			return usagef("the name is empty; `holdfast bridges` lists the bridges")
+		}
+		if allRefused {
+			request.Action = mqttlog.DiscardRefused
 		}
 		return node.RequestBridges(cmd.OutOrStdout(), address, request)
 	})

@@ -159,6 +159,18 @@ func TestAnOperatorLooksAfterABridge(t *testing.T) {
 	wait.Until(t, servers.Timeout, "the end of the bridge", func() bool { return len(s.Status().Bridges) == 0 })
 }
 
+func TestAnOperatorDiscardsARefusedTopicOfABridge(t *testing.T) {
+	t.Parallel()
+	s := startBridgeSite(t, recipes("bridges.md", "toml")[0], farbroker.Limits{})
+	s.far.With(func(b *farbroker.Broker) {
+		b.Judge = func(*packet.Packet) farbroker.Verdict { return farbroker.Verdict{Reason: packet.NotAuthorized} }
+	})
+	s.device().Publishes(1, "sensors/a", "refused")
+	s.awaitStatus("holdfast bridges discard cloud --refused")
+	expect(t, "bridges discard cloud --refused --yes -c "+s.File, 0, "the refused messages")
+	s.awaitStatus("backlog 0")
+}
+
 // bridgeKeyCase sets every key of a bridge. The tests of the broker show their effects.
 var bridgeKeyCase = keyCase{
 	base: loneNodeWith("[[mqtt.bridge]]\nname = 'old'\naccount = 'B'\naddresses = ['$address_far']\nin = ['old']\n"),

@@ -107,6 +107,8 @@ const (
 	RepeatedLists   = 10 // command: the MQTT lists of one pattern are judged together, and count in the work of a removal
 	QueueSweeps     = 10 // command: the messages of a long MQTT queue that ends are removed in steps; checkpoint values get version 12
 	RetainedReplays = 10 // command: an MQTT session gets the retained messages of a subscription through a cursor
+
+	ReconciledBridges = 10 // command: the state of a bridge has its unconfirmed retained values and its refused topics
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -182,6 +184,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"NATS subscribers get the will of a device before the messages of its next connection",
 		"absent MQTT sessions with different rights or overlapping filters lose their broadcasts before another loses its backlog",
 		"retained messages enter the queue of an MQTT session in portions, and an UNSUBSCRIBE cancels the rest",
+		"a bridge sends each retained value until the far side has acknowledged it, and a full queue loses its refused messages first",
 	},
 }
 

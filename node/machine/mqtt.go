@@ -49,6 +49,9 @@ func (m *Machine) mqttCommand(body *protocol.Reader, op command.Opcode) bool {
 	if m.Level() < feature.SharedQueues && c.NeedsSharedQueues() {
 		body.Fail()
 	}
+	if m.Level() < feature.ReconciledBridges && mqttlog.NeedsReconciledBridges(c) {
+		body.Fail()
+	}
 	if m.Level() < feature.LiveCopies && c.NeedsLiveCopies() {
 		body.Fail()
 	}

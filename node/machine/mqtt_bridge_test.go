@@ -59,3 +59,37 @@ func TestEachMessageOfABridgeIsAcknowledgedWaitsOrIsCounted(t *testing.T) {
 		checkRestore(t, w.machine)
 	}
 }
+
+// An absent device shares the bridge's list for a part of the time.
+func TestABridgeLosesAndDiscardsOnlyItsRefusedMessages(t *testing.T) {
+	for seed := range uint64(20) {
+		w, random := newMQTTWorld(t, sharedLimits(50, 20_000, 200_000)), rand.New(rand.NewPCG(seed, 0))
+		s := w.absent(mqttlog.BridgeSession("b"), "a.>")
+		write := func(step mqttlog.BridgeStep) {
+			w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Bridge, ClientID: s.ClientID, Bridge: &step})
+		}
+		write(mqttlog.BridgeStep{Action: mqttlog.DefineBridge, Definition: mqttlog.BridgeDefinition{Out: []mqttlog.Route{{Pattern: "a.>", QoS: 1}}}})
+		write(mqttlog.BridgeStep{Action: mqttlog.TrackRetained, Number: 1})
+		for round := range uint64(3) {
+			write(mqttlog.BridgeStep{Action: mqttlog.HoldTopic, Subject: "a.bad", Reason: 0x87})
+			for range 30 {
+				w.publishMany("a.bad", random.IntN(60))
+				w.publishMany("a.good", 1)
+				w.apply()
+				switch random.IntN(20) {
+				case 0:
+					w.absent("device", "a.>")
+				case 1:
+					w.connect(mqttlog.Command{ClientID: s.ClientID, Expiry: mqttlog.NeverExpires, Window: 40})
+				}
+			}
+			w.apply()
+			checkRestore(t, w.machine)
+			write(mqttlog.BridgeStep{Action: mqttlog.DiscardRefused})
+			w.apply()
+			expect(t, "the good messages", s.Messages(), 30*(round+1))
+			checkRestore(t, w.machine)
+		}
+		expect(t, "the cause of the losses", s.Losses()[0].Cause, mqttlog.FullQueue)
+	}
+}

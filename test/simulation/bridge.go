@@ -3,7 +3,9 @@ package simulation
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,11 +19,15 @@ import (
 // hasBridge reports whether the plant of a seed has a bridge. The small seeds have none, because tests rely on what their runs come to.
 func hasBridge(seed uint64) bool { return seed > 100 }
 
-// cloud is the far side of the plant's bridge. It gets all readings, and sends numbered commands to a valve.
+// cloud is the far side of the plant's bridge. It gets all readings, and sends numbered commands to a valve. It also
+// retains the values of a gauge, and forgets them with its filters now and then.
 type cloud struct {
 	world    *world
 	broker   farbroker.Broker
 	valve    *device
+	gauge    *device
+	witness  *device // asks for its values at the end
+	values   int     // that the gauge has published
 	commands []string
 	line     *cloudLine // the newest
 
@@ -34,6 +40,8 @@ func newCloud(w *world) *cloud {
 	c.broker.Judge = c.judge
 	c.broker.InFlight = []int{0, 4, 100}[w.random.IntN(3)]
 	c.valve = w.addDevice(&device{id: "valve", version: packet.V5, persistent: true, filter: packet.Filter{Filter: "cmd/#", QoS: 1}})
+	c.gauge = w.addDevice(&device{id: "gauge", version: packet.V5})
+	c.broker.Values = map[string]string{}
 	w.after(second, c.act)
 	return c
 }
@@ -49,6 +57,8 @@ func (p *process) bridges() []*bridge.Settings {
 	s.Addresses = []string{"cloud"}
 	s.KeepAlive, s.AckTimeout = time.Second, time.Second
 	s.Out = []mqttlog.Route{{Pattern: plantName + ".>", To: cloudPrefix, QoS: 1}, {Pattern: "cmd.>", To: cloudPrefix, QoS: 1}}
+	s.Out = append(s.Out, mqttlog.Route{Pattern: "gauge.>", To: cloudPrefix, QoS: 1})
+	s.ResendsRetained = true
 	s.In = []mqttlog.Route{{Pattern: "site.cmd.>", From: cloudPrefix, QoS: 1}}
 	s.Dial = func(_ string, report func(bridge.Event)) bridge.Socket { return plant.cloud.dial(p, report) }
 	return []*bridge.Settings{&s}
@@ -63,6 +73,8 @@ var cloudRefusals = []farbroker.Verdict{
 
 func (c *cloud) judge(p *packet.Packet) (v farbroker.Verdict) {
 	switch {
+	case strings.HasPrefix(p.Topic, cloudPrefix+"gauge/"): // a value with QoS 0 has no response that could refuse it
+		return v
 	case isInvalidReading(p.Topic):
 		v.Reason = packet.PayloadFormatInvalid
 	case c.world.now < c.refusesUntil && c.world.chance(0.5):
@@ -93,10 +105,43 @@ func (c *cloud) act() {
 		c.broker.HasSession = false
 	case draw < 6:
 		c.refusesUntil = w.now + w.between(0, second)
+	case draw == 6:
+		c.broker.Crash()
+		w.checks.saw("cloud forgot its filters and values")
+	case draw < 20 && c.gauge.isConnected():
+		c.values++
+		c.gauge.publish(fmt.Sprint("gauge/", c.values%gaugeTopics), fmt.Sprint(c.values), byte(draw%2), true)
 	case c.valve.subscribed:
 		c.commands = append(c.commands, fmt.Sprint("cmd/", len(c.commands)))
 		c.broker.Command(packet.Packet{Topic: cloudPrefix + c.commands[len(c.commands)-1]})
 	}
+}
+
+const gaugeTopics = 5
+
+// missing says what the cloud still waits for.
+func (c *cloud) missing(state *machine.Machine) string {
+	if len(c.broker.Pending) > 0 || len(c.broker.Filters) == 0 {
+		return "the cloud has unacknowledged commands, or no subscription"
+	}
+	if c.witness == nil {
+		c.witness = c.world.addDevice(&device{id: "witness", version: packet.V5, filter: packet.Filter{Filter: "gauge/#", QoS: 1}})
+	}
+	retained := map[string]string{}
+	for _, a := range c.witness.got {
+		retained[a.topic] = a.payload
+	}
+	if len(retained) < len(state.Account("").MQTT().RetainedMatching("gauge.>")) {
+		return "a new subscriber lacks the gauge's values"
+	}
+	for _, topic := range slices.Sorted(maps.Keys(retained)) {
+		// A later value with QoS 0 may have crossed, and then have missed the log.
+		here, _ := strconv.Atoi(retained[topic])
+		if there, _ := strconv.Atoi(c.broker.Values[cloudPrefix+topic]); there < here {
+			return fmt.Sprintf("the cloud retains %d on %s, and the site %d", there, topic, here)
+		}
+	}
+	return ""
 }
 
 // cloudLine is a bridge.Socket.
@@ -159,7 +204,9 @@ func (c *cloud) check(state *machine.Machine, stored []string) {
 	w, letters := c.world, deadLetters(state)
 	var got []string
 	for _, p := range c.broker.Got {
-		got = append(got, strings.TrimPrefix(p.Topic, cloudPrefix))
+		if !strings.HasPrefix(p.Topic, cloudPrefix+"gauge/") {
+			got = append(got, strings.TrimPrefix(p.Topic, cloudPrefix))
+		}
 	}
 	for _, topic := range stored {
 		if slices.Contains(got, topic) == isInvalidReading(topic) || slices.Contains(letters, topic) != isInvalidReading(topic) {

@@ -129,8 +129,10 @@ func (p *plant) missing(state *machine.Machine) string {
 		}
 	}
 	registry := state.Account("").MQTT()
-	if c := p.cloud; c != nil && (len(c.broker.Pending) > 0 || len(c.broker.Filters) == 0) {
-		return "the cloud has unacknowledged commands, or no subscription"
+	if p.cloud != nil {
+		if text := p.cloud.missing(state); text != "" {
+			return text
+		}
 	}
 	if registry.Queued() > uint64(len(deadLetters(state))) {
 		return fmt.Sprintf("the MQTT sessions have %d queued messages", registry.Queued())

@@ -75,13 +75,14 @@ type Request struct {
 	Name    string
 	Action  mqttlog.BridgeAction
 	AsJSON  bool
-	Confirm func(risk string) bool // for mqttlog.DiscardLetters
+	Confirm func(risk string) bool // for mqttlog.DiscardLetters and mqttlog.DiscardRefused
 }
 
-// Orders has the actions that an operator can ask for, with their commands.
+// Orders has the actions that an operator can ask for, with their routes at the monitor.
 var Orders = map[mqttlog.BridgeAction]struct{ Word, Outcome string }{
 	mqttlog.DefineBridge:   {"apply", "the bridge has the topics and the client ID that this node has loaded"},
 	mqttlog.ResumeBridge:   {"resume", "the bridge may connect"},
 	mqttlog.ResendLetters:  {"resend", "the dead letters are back in the backlog"},
 	mqttlog.DiscardLetters: {"discard", "the dead letters are deleted"},
+	mqttlog.DiscardRefused: {"discard-refused", "the refused messages and those of removed filters are deleted"},
 }

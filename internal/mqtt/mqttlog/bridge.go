@@ -36,7 +36,27 @@ const (
 	KeepLetter                             // Number of the delivery that becomes a dead letter, Reason
 	ResendLetters
 	DiscardLetters // Number of the last one
+
+	// These need feature.ReconciledBridges.
+	TrackRetained   // Number is 1 if the far side retains messages, or else 0
+	QueueRetained   // Number as the sequence of a retained value, which goes with QoS 1
+	RepeatRetained  // the same for a confirmed value, which keeps its QoS
+	ConfirmRetained // Number as that sequence
+	HoldTopic       // Subject; Number is 1 if the far side refuses it by closing the connection, or else 0; Reason
+	ReleaseTopic    // Subject
+	DiscardRefused  // the dead letters, and the messages of held topics and of removed filters
 )
+
+// NeedsReconciledBridges reports whether a command belongs to feature.ReconciledBridges.
+func NeedsReconciledBridges(c *Command) bool {
+	return c.Kind == Bridge && c.Bridge.Action >= TrackRetained
+}
+
+// Refusal is the way in which the far side has refused a message.
+type Refusal struct {
+	Reason           byte // a reason code of MQTT 5
+	ClosesConnection bool
+}
 
 // BridgeStep is the content of a command of the kind Bridge.
 type BridgeStep struct {
@@ -45,6 +65,7 @@ type BridgeStep struct {
 	Reason     byte // a reason code of MQTT 5
 	Definition BridgeDefinition
 	Far        FarSession
+	Subject    string
 }
 
 // BridgeDefinition is the part of a bridge's settings that must not depend on which member leads.
@@ -121,11 +142,18 @@ func (s *FarSession) Read(r *protocol.Reader) {
 
 func (s *BridgeStep) append(f fields) fields {
 	f = append(f, byte(s.Action), s.Reason).number(s.Number)
+	if s.Action >= TrackRetained {
+		return f.texts(s.Subject)
+	}
 	return s.Far.Append(s.Definition.Append(f))
 }
 
 func readBridgeStep(r *protocol.Reader) *BridgeStep {
-	s := &BridgeStep{Action: BridgeAction(ReadAtMost(r, uint64(DiscardLetters))), Reason: r.Byte(), Number: r.Uvarint()}
+	s := &BridgeStep{Action: BridgeAction(ReadAtMost(r, uint64(DiscardRefused))), Reason: r.Byte(), Number: r.Uvarint()}
+	if s.Action >= TrackRetained {
+		s.Subject = ReadText(r)
+		return s
+	}
 	s.Definition.Read(r)
 	s.Far.Read(r)
 	return s

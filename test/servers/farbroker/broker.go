@@ -42,6 +42,11 @@ type Broker struct {
 	RefusesFilter bool
 	Retained      map[string][]packet.Packet // follow the SUBACK of each filter
 
+	// Values makes it keep retained messages as a broker does, unless it is nil. It has their payloads by topic.
+	Values         map[string]string
+	GrantsQoS0     bool
+	IgnoresNoLocal bool
+
 	Logins     []packet.Login
 	Got        []packet.Packet // the accepted messages
 	Faults     []string        // the limits and rules that the bridge has broken
@@ -137,8 +142,12 @@ func (c *Conn) take(p *packet.Packet, size int, now time.Duration) {
 		c.send(&packet.Packet{Type: packet.PingResp})
 	case packet.Subscribe, packet.Unsubscribe:
 		b.exceeds("the number of filters", len(p.Filters), b.Limits.Filters)
+		isNew := !slices.Contains(b.Filters, p.Filters[0].Filter)
 		b.Filters = slices.DeleteFunc(b.Filters, func(filter string) bool { return filter == p.Filters[0].Filter })
 		response := packet.Packet{Type: p.Type + 1, ID: p.ID, Reasons: []packet.Reason{packet.Reason(p.Filters[0].QoS)}}
+		if b.GrantsQoS0 {
+			response.Reasons[0] = 0
+		}
 		if b.RefusesFilter {
 			response.Reasons[0] = packet.UnspecifiedError
 		} else if p.Type == packet.Subscribe {
@@ -146,6 +155,9 @@ func (c *Conn) take(p *packet.Packet, size int, now time.Duration) {
 			b.Filters = append(b.Filters, p.Filters[0].Filter)
 		}
 		c.send(&response)
+		if p.Type == packet.Subscribe && !b.RefusesFilter && (isNew || p.Filters[0].RetainHandling != packet.SendRetainedIfNew) {
+			b.replay(p.Filters[0].Filter)
+		}
 		for _, retained := range b.Retained[p.Filters[0].Filter] {
 			b.Command(retained)
 		}
@@ -201,6 +213,10 @@ func (c *Conn) judge(p *packet.Packet, size int, now time.Duration) Verdict {
 func (c *Conn) respond(p *packet.Packet, v Verdict) {
 	if v == (Verdict{}) {
 		c.Broker.Got = append(c.Broker.Got, *p)
+		c.Broker.retain(p)
+		if c.Broker.IgnoresNoLocal {
+			c.Broker.Publish(*p)
+		}
 	}
 	switch {
 	case v.HangsUp, v.Reason != 0 && c.version < packet.V5:

@@ -123,6 +123,7 @@ func (b *Bridges) Reload(all []*bridge.Settings) {
 		if old != nil {
 			d.lastRemoteID = old.lastRemoteID
 			d.mayEcho = old.mayEcho // the far side goes on with its replay
+			d.contested = old.contested
 		}
 		d.isNew = old == nil
 		d.isEdited = old == nil || old.isEdited || !old.settings.Equal(&d.settings.BridgeDefinition)

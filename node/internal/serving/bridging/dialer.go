@@ -48,6 +48,11 @@ type dialState struct {
 
 	refusals       refusals
 	refusedFilters map[string]retry // by pattern
+
+	echoes    echoes
+	contested *contested // nil unless a SUBSCRIBE may still bring retained messages of this site
+	// The ticks until which the status reports a lost session, and a far side that limits the rate.
+	lostUntil, throttledUntil uint64
 }
 
 // retry is something that the far side has refused.

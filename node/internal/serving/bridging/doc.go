@@ -3,15 +3,19 @@
 // The rule: a message for a bridge reaches the far broker at least once and in order, waits, or is counted. Only a refusal by the
 // far side changes the order. A bridge is a persistent session whose connection the leader dials. That connection is called a line.
 //
+// A bridge believes only acknowledgements. Soon after a line is up, the far side has its subscriptions and its newest retained values.
+//
 //	broker.go     all that a bridge may ask of the local broker
 //	bridges.go    the calls of that broker; reloads
 //	dialer.go     the settings and the log; when to dial
 //	line.go       one connection: its login, its packets, its timeouts
 //	out.go        sends the session's window
 //	refusals.go   held topics and dead letters
+//	retained.go   sends the retained values that the far side may lack
 //	subscribe.go  subscribes at the far side
 //	in.go         stores the far side's messages
-//	replay.go     a new session at the far side brings no old value back
+//	replay.go     a subscription repeats no command, and brings no old value back
+//	echo.go       drops the messages that provably come back
 //	status.go     the status, and the operator's orders
 //
 // The tests need a real broker, so they are the files bridge*_test.go of package broker.

@@ -1,7 +1,6 @@
 package bridging
 
 import (
-	"bytes"
 	"hash/crc32"
 	"math"
 
@@ -30,6 +29,7 @@ type inbound struct {
 	line    *line
 	conn    Publisher // nil between two attempts
 	waiting []incoming
+	newest  map[string]waitingValue // of those that will be retained, by the far side's topic
 	bytes   int
 	passed  int // of the waiting messages, to conn
 	retry   retry
@@ -39,25 +39,58 @@ type inbound struct {
 
 type incoming struct {
 	packet.Packet
-	bytes    int
-	isReplay bool // the far side has sent this retained message for a subscription of a new session
+	bytes     int
+	isReplay  bool // it prolongs a replay, or the drain before that
+	isDropped bool // it only gets its acknowledgement
+}
+
+// waitingValue is the last of some retained messages of one topic.
+type waitingValue struct {
+	payload  []byte
+	messages int
 }
 
 func (in *inbound) take(p *packet.Packet, size int) {
 	isFull := in.hasOverflowed || in.bytes > maxInboundBytes
 	switch {
 	case !isFull:
-		isReplay := p.Retain && in.line.subscriber.awaitsReplay()
-		in.waiting = append(in.waiting, incoming{Packet: *p, bytes: size + messageOverhead, isReplay: isReplay})
-		if isReplay {
-			in.line.subscriber.unacknowledged++
-		}
-		in.bytes += size + messageOverhead
+		in.add(incoming{Packet: *p, bytes: size + messageOverhead})
 	case p.QoS == 0 || in.line.settings.CleanSession:
 		in.line.dialer.countLoss(mqttlog.Overload, p.Topic)
 		in.hasOverflowed = in.hasOverflowed || p.QoS > 0
 	default:
 		in.hasOverflowed = true
+	}
+}
+
+func (in *inbound) add(next incoming) {
+	l, p := in.line, &next.Packet
+	next.isReplay = (p.Retain || (p.QoS > 0 && l.subscriber.isDraining)) && l.subscriber.awaitsReplay()
+	if next.isReplay {
+		l.subscriber.unacknowledged++
+	}
+	if next.isReplay && p.Retain {
+		next.isDropped = !in.screen(p)
+	} else {
+		l.suspectEcho(p)
+	}
+	next.isDropped = next.isDropped || l.isEcho(p)
+	if p.Retain && !next.isDropped {
+		if in.newest == nil {
+			in.newest = map[string]waitingValue{}
+		}
+		in.newest[p.Topic] = waitingValue{payload: p.Payload, messages: in.newest[p.Topic].messages + 1}
+	}
+	in.waiting = append(in.waiting, next)
+	in.bytes += next.bytes
+}
+
+func (in *inbound) forgetValue(topic string) {
+	value := in.newest[topic]
+	value.messages--
+	in.newest[topic] = value
+	if value.messages == 0 {
+		delete(in.newest, topic)
 	}
 }
 
@@ -107,6 +140,9 @@ func (in *inbound) stored() {
 	if in.waiting[0].isReplay {
 		in.line.subscriber.acknowledged()
 	}
+	if p := &in.waiting[0]; p.Retain && !p.isDropped {
+		in.forgetValue(p.Topic)
+	}
 	in.bytes -= in.waiting[0].bytes
 	in.waiting[0] = incoming{}
 	in.waiting = in.waiting[1:]
@@ -119,18 +155,15 @@ func (in *inbound) stored() {
 
 // publish logs a message with QoS 0 too, so that it keeps its place among the others.
 func (in *inbound) publish(next incoming) {
+	if next.isDropped {
+		in.conn.Skip()
+		return
+	}
 	d, p := in.line.dialer, next.Packet
 	p.QoS = min(p.QoS, 1)
 	m, cause, detail := in.translate(&p)
 	if m == nil {
 		d.countLoss(cause, detail)
-		in.conn.Skip()
-		return
-	}
-	if own := in.ownValue(next, m.Subject); own != nil {
-		if !bytes.Equal(own.Payload, m.Payload) {
-			d.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
-		}
 		in.conn.Skip()
 		return
 	}
@@ -144,18 +177,9 @@ func (d *dialer) countLoss(cause mqttlog.Cause, detail string) {
 // translate returns nil for a message that can never be stored.
 func (in *inbound) translate(p *packet.Packet) (m *device.Message, cause mqttlog.Cause, detail string) {
 	site := in.line.site
-	farSubject, err := natsmap.Subject(p.Topic)
-	if err != nil {
-		return nil, mqttlog.Unstorable, "a message is invalid, or larger than max_payload"
-	}
-	// A removed filter brings messages until the far side has confirmed its end.
-	topic, route := bridge.Map(in.line.session.Bridge.In, p.Topic, farSubject)
-	if route == nil {
-		topic, route = bridge.Map(in.line.subscriber.inherited, p.Topic, farSubject)
-	}
-	subject, err := natsmap.Subject(topic)
-	if route == nil || err != nil || in.line.isInternal(subject) {
-		return nil, mqttlog.Unstorable, p.Topic + " (no topic of the bridge admits it)"
+	topic, subject, refusal := in.localTopic(p.Topic)
+	if refusal != "" {
+		return nil, mqttlog.Unstorable, refusal
 	}
 	header := natsmap.WithBridge(in.conn.Header(p, subject), in.line.dialer.mark(), subject)
 	size := len(header) + len(p.Payload)
@@ -166,6 +190,24 @@ func (in *inbound) translate(p *packet.Packet) (m *device.Message, cause mqttlog
 		return nil, mqttlog.Unstorable, topic + " (stream " + s.Name() + " is sealed, or takes no message of that size)"
 	}
 	return &device.Message{Subject: subject, Header: header, Payload: p.Payload, Logged: true}, 0, ""
+}
+
+// localTopic maps a topic of the far side, or says why it cannot.
+func (in *inbound) localTopic(far string) (topic, subject, refusal string) {
+	farSubject, err := natsmap.Subject(far)
+	if err != nil {
+		return "", "", "a message is invalid, or larger than max_payload"
+	}
+	// A removed filter brings messages until the far side has confirmed its end.
+	topic, route := bridge.Map(in.line.session.Bridge.In, far, farSubject)
+	if route == nil {
+		topic, route = bridge.Map(in.line.subscriber.inherited, far, farSubject)
+	}
+	subject, err = natsmap.Subject(topic)
+	if route == nil || err != nil || in.line.isInternal(subject) {
+		return "", "", far + " (no topic of the bridge admits it)"
+	}
+	return topic, subject, ""
 }
 
 // isInternal reports whether only some users may use a subject. A bridge has no user.

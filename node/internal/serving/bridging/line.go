@@ -309,7 +309,7 @@ func (l *line) tick() {
 		l.hangUp(fmt.Sprintf("the far side has not responded within %v", timeout))
 	case l.stage != lineUp:
 	case l.sender.isOverdue():
-		l.dialer.refusals.ignored.note(l.sender.flights[0].number)
+		l.sender.noteOverdue()
 		fallthrough
 	case len(l.pings) > 0 && l.isOverdue(l.pings[0], l.heardAt):
 		l.hangUp(fmt.Sprintf("an acknowledgement has not come within %v", timeout))

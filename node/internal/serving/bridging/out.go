@@ -21,6 +21,8 @@ type sender struct {
 	line      *line
 	conn      Session
 	lacksAcks bool // the far side takes only QoS 0
+	hasTwoWay bool // some topic crosses in both directions
+	values    valueSender
 
 	flights     []crossing // the oldest first
 	progressAt  uint64     // the tick at which the oldest flight has last ended
@@ -39,7 +41,7 @@ type sender struct {
 // crossing is a message that awaits its PUBACK.
 type crossing struct {
 	receipt
-	number  uint64
+	number  uint64 // 0 for a live message
 	subject string
 	id      uint16
 	isProbe bool // of its topic's hold
@@ -48,7 +50,8 @@ type crossing struct {
 
 func (s *sender) begin() {
 	l := s.line
-	l.dialer.refusals.beginLine()
+	s.resumeHolds()
+	s.hasTwoWay = bridge.MayEcho(&l.session.Bridge.BridgeDefinition)
 	s.window = FirstWindow
 	s.conn = l.site.Broker.OpenSession(l.dialer.clientID, l.address, s)
 }
@@ -69,13 +72,20 @@ func (s *sender) tick() {
 		return
 	}
 	if site.ticks%(ticksPerSecond/2) == 0 && len(r.holds) > 0 {
+		s.trimHolds()
 		r.collectDue(site.ticks)
 		s.wake()
 	}
+	s.values.tick()
+	s.pingIfStalled()
 	if site.ticks%(10*ticksPerSecond) == 0 {
 		s.forgetGoneLetters()
 	}
-	if wanted := s.reach() + r.held + len(s.letters); max(wanted-s.window, s.window-wanted) > s.reach()/4 {
+	// The loss of refused messages frees places in the window, and no acknowledgement may come to fill them.
+	session := s.line.session
+	isStarved := len(session.Window(0)) < s.window && session.AwaitsAcks() && !session.IsBlockedByRefusals()
+	wanted := s.reach() + r.held + len(s.letters)
+	if max(wanted-s.window, s.window-wanted) > s.reach()/4 || (isStarved && !s.line.dialer.isWriting()) {
 		s.window = wanted
 		s.line.dialer.write(mqttlog.BridgeStep{Action: mqttlog.ResizeWindow, Number: uint64(wanted)})
 	}
@@ -135,6 +145,18 @@ func (s *sender) fits(size int) bool {
 	return l.written-l.confirmed+int64(size) <= l.maxUnconfirmed() || len(s.flights)+len(l.pings) == 0
 }
 
+// hasSentAll reports whether the line has dealt with the whole backlog.
+func (s *sender) hasSentAll() bool {
+	session := s.line.session
+	return len(session.Window(s.conn.Sent()))+len(s.released) == 0 && !session.AwaitsAcks()
+}
+
+// isIdle reports whether a new message would hardly have to wait. Beyond these bytes, send has asked for a response.
+func (s *sender) isIdle() bool {
+	l := s.line
+	return s.hasSentAll() && s.mayLaunch() && l.written-l.confirmed <= l.maxUnconfirmed()/4
+}
+
 // HasSpace implements Sender.
 func (s *sender) HasSpace() bool { return s.mayLaunch() && s.fits(0) }
 
@@ -180,7 +202,11 @@ func (s *sender) dispatch(d *machine.MQTTDelivery) (isDone bool) {
 			return true
 		}
 	}
-	return s.launch(d, crossing{isAlone: r.isSuspect(d.Number)}) != mustWait
+	isSuspect := r.searchWidth > 0 && d.Number <= r.lastSuspect
+	if isSuspect && len(s.flights) >= r.searchWidth {
+		return false
+	}
+	return s.launch(d, crossing{isAlone: isSuspect && r.searchWidth == 1}) != mustWait
 }
 
 // launching is what has become of an attempt to send a delivery.
@@ -189,7 +215,7 @@ type launching uint8
 const (
 	mustWait launching = iota
 	inFlight
-	notSent // and it never will be
+	notSent // with QoS 1, and it never will be
 )
 
 func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
@@ -202,32 +228,37 @@ func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
 		s.conn.AwaitRepair()
 		return mustWait
 	}
-	if m == nil {
+	if m == nil || s.values.isOvertaken(d, m) {
 		s.settle(d.Number, mqttlog.AckMissing)
 		return notSent
 	}
 	p, isWanted := s.render(m, 1, d.Retain && !s.isSuperseded(d, m))
-	size := packet.Size(l.settings.Version, &p)
-	switch refusal := s.refusalOf(&p, size); {
-	case !isWanted:
+	if !isWanted {
 		s.settle(d.Number, mqttlog.AckDone)
-	case refusal != 0:
+		return notSent
+	}
+	l.sign(&p, m)
+	size := packet.Size(l.settings.Version, &p)
+	if refusal := s.refusalOf(&p, size); refusal != 0 {
 		s.keepLetter(d.Number, m.Subject, refusal)
-	case !s.fits(size):
+		return notSent
+	}
+	if !s.fits(size) {
 		return mustWait
-	case s.lacksAcks:
+	}
+	if p.Retain {
+		delete(s.values.live, m.Subject)
+	}
+	isValue := d.Place().Stream == s.values.stream
+	if s.lacksAcks || (isValue && d.QoS == 0 && !c.isProbe) {
 		p.QoS = 0
 		s.send(&p)
 		s.settle(d.Number, mqttlog.AckDone)
-	default:
-		p.ID = s.freeID()
-		c.receipt, c.id = s.send(&p), p.ID
-		c.number, c.subject = d.Number, m.Subject
-		s.flights = append(s.flights, c)
-		s.mostFlights = max(s.mostFlights, len(s.flights))
-		return inFlight
+		return notSent
 	}
-	return notSent
+	c.number, c.subject = d.Number, m.Subject
+	s.fly(&p, c)
+	return inFlight
 }
 
 // isOvertaken reports whether the log has the end of a later delivery.
@@ -254,13 +285,18 @@ func (s *sender) render(m *Message, qos byte, retain bool) (p packet.Packet, isW
 	l := s.line
 	p = packet.Packet{Type: packet.Publish, Payload: m.Payload, QoS: qos, Retain: retain && l.retains, Properties: packet.WithoutControls(m.Properties)}
 	if m.Topic != "" {
-		var route *mqttlog.Route
-		p.Topic, route = bridge.Map(l.session.Bridge.Out, m.Topic, m.Subject)
-		if route == nil {
-			p.Topic, _ = bridge.Map(l.session.Bridge.Former, m.Topic, m.Subject)
-		}
+		p.Topic = l.farTopic(m)
 	}
 	return p, !m.IsExpired && !natsmap.HasBridge(m.Header, l.dialer.mark(), m.Subject) && !s.isPrivate(m.Subject)
+}
+
+// farTopic returns "" if no present or former route matches a message.
+func (l *line) farTopic(m *Message) string {
+	topic, route := bridge.Map(l.session.Bridge.Out, m.Topic, m.Subject)
+	if route == nil {
+		topic, _ = bridge.Map(l.session.Bridge.Former, m.Topic, m.Subject)
+	}
+	return topic
 }
 
 // isPrivate reports whether a subject is internal, and only a leading wildcard covers it.
@@ -284,10 +320,35 @@ func (s *sender) refusalOf(p *packet.Packet, size int) packet.Reason {
 // SendLive implements Sender.
 func (s *sender) SendLive(m *Message, retain bool) {
 	p, isWanted := s.render(m, 0, retain)
-	h := s.line.dialer.refusals.bySubject[m.Subject]
-	if isWanted && (h == nil || len(h.numbers) == 0) && s.refusalOf(&p, packet.Size(s.line.settings.Version, &p)) == 0 {
+	l := s.line
+	// The next line would send an unconfirmed value again, and so replace a newer one of the far side.
+	if p.Retain && s.values.isTracked() && !s.lacksAcks && l.isTwoWay(m) {
+		p.QoS = 1
+	}
+	h := l.dialer.refusals.bySubject[m.Subject]
+	if !isWanted || (h != nil && len(h.numbers) > 0) || s.refusalOf(&p, packet.Size(l.settings.Version, &p)) != 0 {
+		return
+	}
+	l.sign(&p, m)
+	var awaited receipt
+	if p.QoS > 0 {
+		awaited = s.fly(&p, crossing{subject: m.Subject})
+	} else {
 		s.send(&p)
 	}
+	if p.Retain {
+		s.values.noteLive(m, awaited.end)
+	}
+}
+
+// fly sends a packet with QoS 1.
+func (s *sender) fly(p *packet.Packet, c crossing) receipt {
+	p.ID = s.freeID()
+	c.id = p.ID
+	c.receipt = s.send(p)
+	s.flights = append(s.flights, c)
+	s.mostFlights = max(s.mostFlights, len(s.flights))
+	return c.receipt
 }
 
 func (s *sender) send(p *packet.Packet) receipt {
@@ -333,13 +394,16 @@ func (s *sender) acknowledged(p *packet.Packet) {
 	}
 	s.line.confirm(c.receipt)
 	s.wasRefused = p.Reason.Failed()
-	if s.wasRefused {
-		s.refused(&c, p.Reason, p.Reason.String())
-		return
+	switch {
+	case s.wasRefused:
+		s.refused(&c, mqttlog.Refusal{Reason: byte(p.Reason)})
+	case c.number == 0:
+		s.values.acknowledgeLive(&c)
+	default:
+		s.settle(c.number, mqttlog.AckDone)
+		s.lastCrossed = max(s.lastCrossed, c.number)
+		s.crossed(&c)
 	}
-	s.settle(c.number, mqttlog.AckDone)
-	s.lastCrossed = max(s.lastCrossed, c.number)
-	s.crossed(&c)
 }
 
 // settle ends a delivery. The ack waits for a later commit while the window has enough to send, so a slow line causes few syncs.

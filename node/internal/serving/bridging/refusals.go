@@ -1,6 +1,7 @@
 package bridging
 
 import (
+	"maps"
 	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
@@ -15,7 +16,7 @@ import (
 //	any other failure                        the same; but if it fails again after a later one has crossed, it is a dead letter
 //	a disconnect                             the line may be at fault; only a message that ends lines when it is alone has failed
 //
-// All of this but the dead letters is in the leader's RAM. The next leader finds it out again.
+// The log has the dead letters, and from level 10 on the held topics. The next leader finds the rest out again.
 
 const (
 	// failuresBeforeWitness is how often a message fails before a later one of its topic may overtake it.
@@ -32,9 +33,10 @@ type refusals struct {
 	due       []*hold
 	held      int // deliveries in all holds
 
-	// The deliveries up to lastSuspect were in flight at the end of a line. They go alone once a second line has ended with one.
+	// The deliveries up to lastSuspect were in flight at the end of a line. Once a second line has ended with one, only
+	// searchWidth of them are in flight. It begins at 1, and is 0 without a search.
 	lastSuspect uint64
-	isSearching bool
+	searchWidth int
 	struck      streak // the delivery that was alone at the end of a line
 	ignored     streak // the delivery whose acknowledgement was overdue
 }
@@ -55,10 +57,10 @@ func (s *streak) note(number uint64) {
 // hold is a topic that the far side refuses.
 type hold struct {
 	retry
-	subject   string
-	numbers   []uint64 // ascending
-	isBusy    bool     // it is due, or its probe is in flight
-	endsLines bool
+	subject string
+	numbers []uint64        // ascending
+	isBusy  bool            // it is due, or its probe is in flight
+	refusal mqttlog.Refusal // the last one
 
 	// A witness is a later message that shows whether the topic is at fault.
 	triesWitness bool
@@ -66,16 +68,48 @@ type hold struct {
 	overtaken    uint64 // the first message when a witness crossed
 }
 
-func (r *refusals) beginLine() {
+// resumeHolds begins a line. The log decides which topics are held, because it has outlasted any election, and knows of a discard.
+func (s *sender) resumeHolds() {
+	d, held := s.line.dialer, s.line.session.Bridge.Held
+	r := &d.refusals
 	r.due = nil
 	r.held = 0
 	for _, h := range r.holds {
 		h.numbers = nil
 		h.isBusy = false
+		if !d.isHeld(h) {
+			delete(r.bySubject, h.subject)
+		}
+	}
+	for _, subject := range slices.Sorted(maps.Keys(held)) {
+		if r.bySubject[subject] == nil {
+			h := r.begin(subject)
+			h.refusal = held[subject]
+		}
 	}
 }
 
-func (r *refusals) isSuspect(number uint64) bool { return r.isSearching && number <= r.lastSuspect }
+// isHeld reports whether the log agrees with a hold.
+func (d *dialer) isHeld(h *hold) bool {
+	_, isLogged := d.session().Bridge.Held[h.subject]
+	return isLogged || !d.site.reconciles()
+}
+
+// trimHolds forgets the deliveries that a full queue has lost, and the topics that have no message left.
+func (s *sender) trimHolds() {
+	r := &s.line.dialer.refusals
+	for _, h := range r.holds {
+		if h.isBusy || r.bySubject[h.subject] != h {
+			continue
+		}
+		for len(h.numbers) > 0 && s.delivery(h.numbers[0]) == nil {
+			r.remove(h, h.numbers[0])
+		}
+		if len(h.numbers) == 0 && s.line.site.ticks >= h.dueAt+maxRetryPause && s.hasSentAll() {
+			s.release(h)
+		}
+	}
+}
 
 func (r *refusals) add(h *hold, number uint64) {
 	if at, found := slices.BinarySearch(h.numbers, number); !found {
@@ -116,7 +150,7 @@ func (s *sender) probe(h *hold) bool {
 	r, number := &s.line.dialer.refusals, h.candidate()
 	outcome := notSent
 	if d := s.delivery(number); d != nil {
-		outcome = s.launch(d, crossing{isProbe: true, isAlone: h.endsLines})
+		outcome = s.launch(d, crossing{isProbe: true, isAlone: h.refusal.ClosesConnection})
 	}
 	if outcome == notSent {
 		r.remove(h, number)
@@ -134,6 +168,9 @@ func (s *sender) probe(h *hold) bool {
 func (s *sender) release(h *hold) {
 	r := &s.line.dialer.refusals
 	delete(r.bySubject, h.subject)
+	if s.line.site.reconciles() {
+		s.line.dialer.write(mqttlog.BridgeStep{Action: mqttlog.ReleaseTopic, Subject: h.subject})
+	}
 	r.held -= len(h.numbers)
 	s.released = append(s.released, h.numbers...)
 	slices.Sort(s.released)
@@ -143,6 +180,10 @@ func (s *sender) release(h *hold) {
 // crossed follows a success.
 func (s *sender) crossed(c *crossing) {
 	r := &s.line.dialer.refusals
+	// The width doubles with each round trip. It does not jump, because a hang-up can swallow the PUBACKs before the bad message.
+	if r.searchWidth > 0 && c.number <= r.lastSuspect {
+		r.searchWidth++
+	}
 	h := r.bySubject[c.subject]
 	if h == nil {
 		return
@@ -164,8 +205,19 @@ func blamesMessage(reason packet.Reason) bool {
 	return reason == packet.TopicNameInvalid || reason == packet.PacketTooLarge || reason == packet.PayloadFormatInvalid
 }
 
-// refused follows a failure, whose text is for the operator.
-func (s *sender) refused(c *crossing, reason packet.Reason, text string) {
+func describeRefusal(how mqttlog.Refusal) string {
+	if how.ClosesConnection {
+		return hangsUp
+	}
+	return packet.Reason(how.Reason).String()
+}
+
+// refused follows a failure.
+func (s *sender) refused(c *crossing, how mqttlog.Refusal) {
+	if c.number == 0 { // the value stays unconfirmed, and so gets a delivery
+		return
+	}
+	reason, text := packet.Reason(how.Reason), describeRefusal(how)
 	l, r := s.line, &s.line.dialer.refusals
 	h, isPolicy := r.bySubject[c.subject], reason == packet.NotAuthorized
 	if blamesMessage(reason) || (c.isProbe && h.overtaken == c.number && !isPolicy) {
@@ -176,6 +228,9 @@ func (s *sender) refused(c *crossing, reason packet.Reason, text string) {
 		}
 		return
 	}
+	if l.site.reconciles() && (h == nil || (c.isProbe && l.session.Bridge.Held[c.subject] != how)) {
+		l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.HoldTopic, Subject: c.subject, Reason: how.Reason, Number: numberOf(how.ClosesConnection)})
+	}
 	if h == nil {
 		h = r.begin(c.subject)
 		h.fail(l.site.ticks, text)
@@ -183,7 +238,7 @@ func (s *sender) refused(c *crossing, reason packet.Reason, text string) {
 			"bridge", l.settings.Name, "topic", shownTopic(c.subject), "error", text)
 	}
 	r.add(h, c.number)
-	h.endsLines = text == hangsUp
+	h.refusal = how
 	if !c.isProbe {
 		return
 	}
@@ -205,18 +260,24 @@ func (r *refusals) begin(subject string) *hold {
 
 // suspect follows the end of a line that one of its flights may have caused.
 func (s *sender) suspect(reason packet.Reason) {
+	const messageRateTooHigh = 0x96 // MQTT 5, section 3.14.2.1
+	if reason == messageRateTooHigh {
+		s.noteThrottling()
+	}
 	if len(s.flights) == 0 || s.wasRefused { // some versions of Mosquitto hang up after each refusal
 		return
 	}
 	r, first := &s.line.dialer.refusals, &s.flights[0]
 	isExplicit := blamesMessage(reason) || reason == packet.NotAuthorized
 	if !first.isAlone {
-		r.isSearching = isExplicit || first.number <= r.lastSuspect
-		r.lastSuspect = 0
+		r.searchWidth = 0
+		if isExplicit || first.number <= r.lastSuspect {
+			r.searchWidth = 1
+		}
 		for _, c := range s.flights {
 			r.lastSuspect = max(r.lastSuspect, c.number)
 			if c.isProbe {
-				r.bySubject[c.subject].endsLines = true
+				r.bySubject[c.subject].refusal.ClosesConnection = true
 			}
 		}
 		return
@@ -224,9 +285,28 @@ func (s *sender) suspect(reason packet.Reason) {
 	r.struck.note(first.number)
 	s.line.dialer.failures = 0 // the other topics wait for the next line
 	if isExplicit || first.isProbe || r.struck.lines >= strikesBeforeBlame {
-		s.refused(first, max(reason, packet.UnspecifiedError), hangsUp)
+		s.refused(first, mqttlog.Refusal{Reason: byte(max(reason, packet.UnspecifiedError)), ClosesConnection: true})
 	}
 }
+
+// pingIfStalled lets noteOverdue tell a far side that discards messages from a dead line.
+func (s *sender) pingIfStalled() {
+	l := s.line
+	if len(s.flights) > 1 && l.lastPing.end < s.flights[1].end && l.site.ticks-s.flights[1].sentAt > ticksOf(l.settings.AckTimeout)/2 {
+		l.ping()
+	}
+}
+
+// noteOverdue precedes the end of a line whose oldest flight has got no response.
+func (s *sender) noteOverdue() {
+	s.line.dialer.refusals.ignored.note(s.flights[0].number)
+	// The far side has taken some messages, has passed over several others, and has responded to a packet behind those.
+	if s.lastCrossed > 0 && len(s.flights) > 1 && s.flights[1].end < s.line.confirmed {
+		s.noteThrottling()
+	}
+}
+
+func (s *sender) noteThrottling() { s.line.dialer.throttledUntil = s.line.site.ticks + findingTicks }
 
 func (s *sender) keepLetter(number uint64, subject string, reason packet.Reason) {
 	l := s.line

@@ -1,33 +1,98 @@
 package bridging
 
 import (
+	"bytes"
+	"maps"
+	"math"
 	"slices"
 
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/internal/mqtt/topictree"
 )
 
-// The far side responds to the subscriptions of a new session with its retained messages, also with those that the site has sent
-// earlier. Live messages have the same flag, so only their place tells them apart. The replay has ended once a ping behind
-// the SUBACK, and behind the acknowledgements of all replayed messages, has come back.
+// The far side responds to a subscription with its retained messages, also with those that have crossed before. That replay must
+// repeat no command, and must bring no old value of the site back. Live messages have the same flag, so only their place tells
+// them apart. The replay has ended once a ping behind the SUBACK, and behind the acknowledgements of all replayed messages, has
+// come back. An old session is first drained in the same way, so that its waiting commands do not pass for a replay.
 
 // farReplay is a line's state for that.
 type farReplay struct {
 	unacknowledged int
 	replayEnd      receipt // of that ping
+	progressAt     uint64  // the tick of the CONNACK, or of the last SUBACK or dropped repetition
+	isDraining     bool
+
+	mayRepeat bool           // the session is old, and a SUBSCRIBE cannot turn the replay off
+	repeating []string       // the patterns whose replay has begun
+	dropped   map[string]int // by the far side's topic
+}
+
+// contested has the site's retained values that the far side may have lacked at a SUBSCRIBE, by their sequences.
+type contested struct {
+	unconfirmed map[uint64]bool
+	after       uint64
 }
 
 func (f *farSubscriber) beginReplay(connAck *packet.Packet) {
+	l := f.line
+	hasTwoWay := bridge.MayEcho(&l.session.Bridge.BridgeDefinition)
+	subscribe, _ := f.changes()
 	if !connAck.SessionPresent {
-		f.line.dialer.mayEcho = bridge.MayEcho(&f.line.session.Bridge.BridgeDefinition)
+		l.dialer.mayEcho = hasTwoWay
+	} else if slices.ContainsFunc(subscribe, f.isSubscribed) {
+		f.mayRepeat = l.settings.Version < packet.V5
+		f.isDraining = f.mayRepeat || hasTwoWay
 	}
+	f.progressAt = l.site.ticks
 	f.extendReplay() // the last line may have ended within the replay
 }
 
+// contest precedes a SUBSCRIBE.
+func (f *farSubscriber) contest() {
+	l := f.line
+	if f.isDraining || l.dialer.contested != nil || !bridge.MayEcho(&l.session.Bridge.BridgeDefinition) {
+		return
+	}
+	l.dialer.contested = &contested{} // any value, unless the log knows better
+	if unconfirmed := l.session.Bridge.Unconfirmed; unconfirmed != nil && l.site.registry().IsOpen() {
+		l.dialer.contested = &contested{unconfirmed: maps.Clone(unconfirmed), after: l.site.registry().LastRetained()}
+	}
+}
+
+// expectRepeats follows a SUBACK.
+func (f *farSubscriber) expectRepeats(pattern string) {
+	f.progressAt = f.line.site.ticks
+	if f.mayRepeat && !f.isDraining {
+		f.repeating = append(f.repeating, pattern)
+	}
+}
+
+func (f *farSubscriber) tickReplay() {
+	d := f.line.dialer
+	switch {
+	case f.awaitsReplay():
+	case f.isDraining:
+		f.isDraining = false
+		f.mayRepeat = f.mayRepeat && f.mayGoOn() // or waiting commands may still come
+		f.proceed()
+	default:
+		f.repeating = nil
+		f.dropped = nil
+		d.contested = nil
+		d.mayEcho = d.mayEcho && f.lacksEchoingFilter()
+	}
+}
+
+// minds reports whether the end of the replay matters.
+func (f *farSubscriber) minds() bool {
+	return f.isDraining || len(f.repeating) > 0 || f.line.dialer.mayEcho || f.line.dialer.contested != nil
+}
+
 func (f *farSubscriber) extendReplay() {
-	if f.line.dialer.mayEcho {
+	if f.minds() {
 		f.line.ping()
 		f.replayEnd = f.line.lastPing
 	}
@@ -43,41 +108,78 @@ func (f *farSubscriber) acknowledged() {
 
 // mayGoOn bounds the replay, because a steady flow of live messages would extend it for ever.
 func (f *farSubscriber) mayGoOn() bool {
-	return f.line.site.ticks-f.line.began < ticksOf(f.line.settings.AckTimeout)
+	return f.line.site.ticks-f.progressAt < ticksOf(f.line.settings.AckTimeout)
 }
 
 func (f *farSubscriber) awaitsReplay() bool {
 	isOpen := f.id != 0 || f.line.confirmed < f.replayEnd.end || (f.unacknowledged > 0 && f.mayGoOn())
-	return f.line.dialer.mayEcho && isOpen
+	return f.minds() && isOpen
 }
 
 // lacksEchoingFilter reports whether a replay of the site's messages is still to come. The far side may refuse another filter for ever.
 func (f *farSubscriber) lacksEchoingFilter() bool {
-	isSubscribed := func(r mqttlog.Route) bool { return mqttlog.FindRoute(f.far.Filters, r.Pattern) >= 0 }
 	lacking := f.line.session.Bridge.BridgeDefinition
-	lacking.In = slices.DeleteFunc(slices.Clone(lacking.In), isSubscribed)
+	lacking.In = slices.DeleteFunc(slices.Clone(lacking.In), f.isSubscribed)
 	return bridge.MayEcho(&lacking)
 }
 
-// ownValue returns the site's retained message to which a replayed one has to yield, or nil. A new session gets all of the
-// site's values. So the two sides would otherwise swap theirs, and the site would go back to a value that it has sent earlier.
-func (in *inbound) ownValue(p incoming, subject string) *Message {
-	l, site := in.line, in.line.site
-	if !p.isReplay || !l.retains {
-		return nil
+// screen takes a retained message that may belong to a replay, and reports whether it is stored.
+func (in *inbound) screen(p *packet.Packet) (isKept bool) {
+	l, f := in.line, &in.line.subscriber
+	_, subject, refusal := in.localTopic(p.Topic)
+	if refusal != "" {
+		return true // publish counts it
+	}
+	seq := l.site.registry().RetainedOf(subject)
+	present, _ := l.site.Broker.Read(l.site.registry().RetainedStream, seq)
+	if present == nil {
+		seq = math.MaxUint64
+		present = in.queuedRemoval(subject)
+	}
+	isOwn := present != nil && !natsmap.HasBridge(present.Header, l.dialer.mark(), subject)
+	isEqual := present != nil && bytes.Equal(present.Payload, p.Payload)
+	if earlier, isWaiting := in.newest[p.Topic]; isWaiting {
+		isOwn = false
+		isEqual = bytes.Equal(earlier.payload, p.Payload)
 	}
 	_, route := bridge.Map(l.session.Bridge.Out, "", subject)
-	if route == nil {
-		return nil
+	switch {
+	case isOwn && (route == nil || !l.retains): // the far side has never had this value
+		return true
+	case isOwn && l.dialer.wins(seq):
+		if !isEqual {
+			l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
+		}
+		return false
+	case isEqual && f.owesRepeat(p.Topic):
+		if f.dropped == nil {
+			f.dropped = map[string]int{}
+		}
+		f.dropped[p.Topic]++
+		f.progressAt = l.site.ticks
+		return false
 	}
-	own, _ := site.Broker.Read(site.registry().RetainedStream, site.registry().RetainedOf(subject))
-	if own == nil {
-		own = in.queuedRemoval(subject)
+	return true
+}
+
+// wins reports whether a replayed message has to yield to the site's own value. The far side is about to get that value, as a
+// new session gets all of them. So the two sides would otherwise swap theirs.
+func (d *dialer) wins(seq uint64) bool {
+	c := d.contested
+	return d.mayEcho || (c != nil && (seq > c.after || c.unconfirmed[seq]))
+}
+
+// owesRepeat reports whether the replay has another copy of a topic. Each matching filter brings one. So it does not matter
+// whether that copy or an equal command is dropped.
+func (f *farSubscriber) owesRepeat(topic string) bool {
+	subject, _ := natsmap.Subject(topic)
+	copies := 0
+	for _, pattern := range f.repeating {
+		if topictree.Matches(pattern, subject) {
+			copies++
+		}
 	}
-	if own == nil || natsmap.HasBridge(own.Header, l.dialer.mark(), subject) {
-		return nil
-	}
-	return own
+	return f.dropped[topic] < copies
 }
 
 // queuedRemoval returns the last queued message of a subject if that removes its retained message, or nil.

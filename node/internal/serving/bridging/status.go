@@ -109,6 +109,7 @@ func (d *dialer) status() bridge.Status {
 		complain(&status, "keeps losing its connection (%s): check the far side's policy, and that nobody else has its client ID", d.reason)
 	}
 	d.describeRefusals(&status)
+	d.describeFarSession(&status)
 	return status
 }
 
@@ -116,21 +117,54 @@ func (d *dialer) downSeconds() int64 { return int64((d.site.ticks - d.downSince)
 
 func (d *dialer) describeRefusals(status *bridge.Status) {
 	r := &d.refusals
-	status.Held = r.held
-	if at := slices.IndexFunc(r.holds, func(h *hold) bool { return len(h.numbers) > 0 }); at >= 0 {
+	discard := "`holdfast bridges discard " + shell.Quote(status.Name) + " --refused`"
+	var first *hold
+	for _, h := range r.holds {
+		if len(h.numbers) > 0 && d.isHeld(h) {
+			first = cmp.Or(first, h)
+			status.Held += len(h.numbers)
+		}
+	}
+	if first != nil {
+		remedy := "correct its policy or its quota"
+		if packet.Reason(first.refusal.Reason) == packet.QuotaExceeded {
+			remedy = "raise its quota or set " + bridge.RateKey(d.settings)
+		}
 		complain(status, "holds messages back (%d), because the far side refuses topics such as %.200q (%s): "+
-			"correct its policy or its quota, and they follow within a minute", r.held, shownTopic(r.holds[at].subject), r.holds[at].reason)
+			"%s, and they follow within a minute; or give them up with %s", status.Held, shownTopic(first.subject), describeRefusal(first.refusal), remedy, discard)
+	}
+	if d.site.ticks < d.throttledUntil {
+		complain(status, "has had to repeat messages in the last hour, because the far side discards some, as a cloud does above its rate limit: "+
+			"set %s below that limit, and reload", bridge.RateKey(d.settings))
 	}
 	if r.ignored.lines >= strikesBeforeBlame && findDelivery(d.session(), r.ignored.number) != nil {
 		complain(status, "has got no acknowledgement for one message on %d connections: check the far side's policy and limits, "+
-			"and set max_messages_per_s, max_packet_kb or a longer ack_timeout", r.ignored.lines)
+			"and set %s or a maximum packet size", r.ignored.lines, bridge.RateKey(d.settings))
 	}
-	if r.held+status.DeadLetters >= d.site.registry().MaxBridgeWindow() {
-		complain(status, "has no memory for more refused messages, so all topics wait: correct the far side, or discard the dead letters")
+	if d.session().IsBlockedByRefusals() && status.Held+status.DeadLetters >= d.site.registry().MaxBridgeWindow() {
+		complain(status, "has no memory for more refused messages, so all topics wait: correct the far side, or run %s", discard)
 	}
-	if patterns := slices.Sorted(maps.Keys(d.refusedFilters)); len(patterns) > 0 {
-		complain(status, "cannot change its subscription to %.200q (%s): correct the far side's policy, or the filter",
-			natsmap.Filter{Pattern: patterns[0]}, d.refusedFilters[patterns[0]].reason)
+}
+
+// findingTicks is how long the status reports an event that leaves no state behind.
+const findingTicks = 60 * 60 * ticksPerSecond
+
+func (d *dialer) describeFarSession(status *bridge.Status) {
+	for _, pattern := range slices.Sorted(maps.Keys(d.refusedFilters)) {
+		// Any outage can end a line during a subscription.
+		if r := d.refusedFilters[pattern]; status.Connected || r.failures > 1 {
+			complain(status, "cannot change its subscription to %.200q (%s): correct the far side's policy, or the filter",
+				natsmap.Filter{Pattern: pattern}, r.reason)
+			break
+		}
+	}
+	if d.line != nil && d.line.subscriber.downgraded != "" {
+		complain(status, "gets %.200q only with QoS 0, so the far side keeps none of those messages during an outage: "+
+			"let the far side grant QoS 1, or give the topic QoS 0", d.line.subscriber.downgraded)
+	}
+	if d.site.ticks < d.lostUntil {
+		complain(status, "has found in the last hour that the far side had lost its session, with any messages that waited for this site: "+
+			"send those again, and let the far side store its sessions for longer than an outage")
 	}
 }
 
@@ -163,6 +197,8 @@ func (b *Bridges) Complete(name string, step *mqttlog.BridgeStep) error {
 		return fmt.Errorf("this node has not loaded a bridge %q; add it to its files, and reload it", name)
 	case step.Action == mqttlog.DefineBridge:
 		step.Definition = d.written()
+	case step.Action == mqttlog.DiscardRefused && !b.reconciles():
+		return errors.New("--refused needs a finalized upgrade; run `holdfast upgrade --finalize`")
 	case step.Action == mqttlog.ResumeBridge:
 		step.Number = b.LastRestore()
 	}

@@ -9,13 +9,14 @@ import (
 	"holdfast/internal/mqtt/packet"
 )
 
-// farSubscriber keeps the subscriptions at the far side like the routes in the log. It changes one filter at a time, and
-// leaves the confirmed ones alone, because a SUBSCRIBE makes the far side repeat its retained commands.
+// farSubscriber keeps the subscriptions at the far side like the routes in the log. It changes one filter at a time.
 type farSubscriber struct {
-	line      *line
-	far       mqttlog.FarSession // as the log has it, or is about to
-	inherited []mqttlog.Route    // the filters at the CONNACK
-	isSettled bool
+	line        *line
+	far         mqttlog.FarSession // as the log has it, or is about to
+	inherited   []mqttlog.Route    // the filters at the CONNACK
+	isSettled   bool
+	answeredFor map[string]bool // the patterns whose request has succeeded on this line
+	downgraded  string          // a filter for which the far side has granted only QoS 0
 	farReplay
 
 	id      uint16 // of the request in flight, or 0
@@ -28,13 +29,11 @@ const subscribeID = math.MaxUint16
 
 func (f *farSubscriber) begin(connAck *packet.Packet) {
 	l, old := f.line, f.far
-	if !connAck.SessionPresent && old.Address != "" {
-		l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.ReplayRetained})
-	}
+	l.sender.values.begin(l, connAck.SessionPresent, old.Address)
 	if !connAck.SessionPresent && len(old.Filters) > 0 && !l.settings.CleanSession {
-		l.site.Logger.Warn("the far side has lost the session of an MQTT bridge, with any messages for this site", "bridge", l.settings.Name)
+		f.reportLostSession()
 	}
-	f.beginReplay(connAck)
+	f.answeredFor = map[string]bool{}
 	f.inherited = old.Filters
 	f.far = mqttlog.FarSession{Address: l.address}
 	if connAck.SessionPresent {
@@ -45,8 +44,19 @@ func (f *farSubscriber) begin(connAck *packet.Packet) {
 			f.far.Filters[i].QoS = mqttlog.Unconfirmed
 		}
 	}
+	f.beginReplay(connAck)
 	f.note()
 	f.proceed()
+}
+
+func (f *farSubscriber) reportLostSession() {
+	l := f.line
+	l.site.Logger.Warn("the far side has lost the session of an MQTT bridge, with any messages for this site", "bridge", l.settings.Name)
+	keepsMessages := slices.ContainsFunc(l.session.Bridge.In, func(r mqttlog.Route) bool { return r.QoS > 0 })
+	// Another address may be another broker, and the session may still wait at the first.
+	if keepsMessages && l.settings.SessionSeconds > 0 && f.far.Address == l.address {
+		l.dialer.lostUntil = l.site.ticks + findingTicks
+	}
 }
 
 func (f *farSubscriber) note() {
@@ -62,41 +72,65 @@ func (f *farSubscriber) tick() {
 	if f.id == 0 && !f.isSettled {
 		f.proceed()
 	}
-	if f.line.dialer.mayEcho && !f.awaitsReplay() && !f.lacksEchoingFilter() {
-		f.line.dialer.mayEcho = false
+	f.tickReplay()
+}
+
+// resubscribes reports whether each line subscribes again. A far side can call a session present, and still lack a filter.
+func (f *farSubscriber) resubscribes() bool {
+	return f.line.settings.Version == packet.V5 || f.line.settings.Resubscribes
+}
+
+func (f *farSubscriber) isSubscribed(r mqttlog.Route) bool {
+	return mqttlog.FindRoute(f.far.Filters, r.Pattern) >= 0
+}
+
+// changes returns the requests that this line still has to make.
+func (f *farSubscriber) changes() (subscribe, unsubscribe []mqttlog.Route) {
+	wanted := f.line.session.Bridge.In
+	for _, route := range wanted {
+		at := mqttlog.FindRoute(f.far.Filters, route.Pattern)
+		isTrusted := at >= 0 && f.far.Filters[at].QoS == route.QoS && !f.resubscribes()
+		if !isTrusted && !f.answeredFor[route.Pattern] {
+			subscribe = append(subscribe, route)
+		}
 	}
+	for _, route := range f.far.Filters {
+		if mqttlog.FindRoute(wanted, route.Pattern) < 0 {
+			unsubscribe = append(unsubscribe, route)
+		}
+	}
+	return subscribe, unsubscribe
 }
 
 func (f *farSubscriber) proceed() {
-	l, wanted := f.line, f.line.session.Bridge.In
-	f.isSettled = true
-	for i, route := range slices.Concat(wanted, f.far.Filters) {
-		at := mqttlog.FindRoute(f.far.Filters, route.Pattern)
-		request := packet.Subscribe
-		switch {
-		case mqttlog.FindRoute(wanted, route.Pattern) < 0:
-			request = packet.Unsubscribe
-		case i >= len(wanted), at >= 0 && f.far.Filters[at].QoS == route.QoS:
-			continue
-		}
-		f.isSettled = false
-		if l.site.ticks < l.dialer.refusedFilters[route.Pattern].dueAt {
-			continue
-		}
-		filter := packet.Filter{Filter: bridge.Filter(route), QoS: route.QoS}
-		if l.settings.Version == packet.V5 {
-			filter.NoLocal = true
-			filter.RetainAsPublished = true
-			filter.RetainHandling = packet.SendRetainedIfNew
-		}
-		f.id = subscribeID
-		f.route = route
-		f.receipt = l.send(&packet.Packet{Type: request, ID: f.id, Filters: []packet.Filter{filter}})
-		return
-	}
+	d := f.line.dialer
+	subscribe, unsubscribe := f.changes()
+	f.isSettled = len(subscribe)+len(unsubscribe) == 0
 	if f.isSettled { // a refused change may have become needless
-		clear(l.dialer.refusedFilters)
+		clear(d.refusedFilters)
 	}
+	isDue := func(r mqttlog.Route) bool { return d.site.ticks >= d.refusedFilters[r.Pattern].dueAt }
+	if f.isDraining { // a new filter misses messages while it waits
+		subscribe = slices.DeleteFunc(subscribe, f.isSubscribed)
+	}
+	if at := slices.IndexFunc(subscribe, isDue); at >= 0 {
+		f.contest()
+		f.request(packet.Subscribe, subscribe[at])
+	} else if at := slices.IndexFunc(unsubscribe, isDue); at >= 0 {
+		f.request(packet.Unsubscribe, unsubscribe[at])
+	}
+}
+
+func (f *farSubscriber) request(kind packet.Type, route mqttlog.Route) {
+	filter := packet.Filter{Filter: bridge.Filter(route), QoS: route.QoS}
+	if f.line.settings.Version == packet.V5 {
+		filter.NoLocal = true
+		filter.RetainAsPublished = true
+		filter.RetainHandling = packet.SendRetainedIfNew
+	}
+	f.id = subscribeID
+	f.route = route
+	f.receipt = f.line.send(&packet.Packet{Type: kind, ID: f.id, Filters: []packet.Filter{filter}})
 }
 
 func (f *farSubscriber) answered(p *packet.Packet) {
@@ -110,12 +144,23 @@ func (f *farSubscriber) answered(p *packet.Packet) {
 	}
 	f.id = 0
 	delete(f.line.dialer.refusedFilters, f.route.Pattern)
-	f.far.Filters = slices.DeleteFunc(f.far.Filters, func(r mqttlog.Route) bool { return r.Pattern == f.route.Pattern })
+	f.answeredFor[f.route.Pattern] = true
+	granted := f.route
 	if p.Type == packet.SubAck {
-		f.far.Filters = append(f.far.Filters, f.route)
+		f.expectRepeats(granted.Pattern)
+		if granted.QoS > 0 && len(p.Reasons) > 0 && p.Reasons[0] == 0 {
+			granted.QoS = 0 // so each line asks again
+			f.downgraded = bridge.Filter(granted)
+		}
+	}
+	if p.Type != packet.SubAck || !slices.Contains(f.far.Filters, granted) {
+		f.far.Filters = slices.DeleteFunc(f.far.Filters, func(r mqttlog.Route) bool { return r.Pattern == granted.Pattern })
+		if p.Type == packet.SubAck {
+			f.far.Filters = append(f.far.Filters, granted)
+		}
+		f.note()
 	}
 	f.extendReplay()
-	f.note()
 	f.proceed()
 }
 

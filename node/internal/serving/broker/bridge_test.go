@@ -367,10 +367,10 @@ func TestMessagesCrossWithTheirPropertiesAndWithoutAnEcho(t *testing.T) {
 
 	r.elect(&r.settings)
 	r.expectFar()
-	expect(t, "the subscriptions while the far side has the session", r.far.Subscribes, 2)
 	r.far.HasSession = false
 	r.elect(&r.settings)
-	r.expectFar("both/b=near", "up/state=early")
+	r.run(2 * time.Second)
+	r.expectFar("up/state=early", "both/b=near")
 	expect(t, "the filters", len(r.far.Filters), 2)
 }
 

@@ -16,7 +16,11 @@ import (
 
 // RequestBridges carries out `holdfast bridges`.
 func RequestBridges(w io.Writer, monitor string, r bridge.Request) error {
-	status, err := fetchStatusFrom(monitor, feature.Bridges)
+	level := feature.Bridges
+	if r.Action == mqttlog.DiscardRefused {
+		level = feature.ReconciledBridges
+	}
+	status, err := fetchStatusFrom(monitor, level)
 	switch {
 	case err != nil:
 		return err
@@ -83,6 +87,13 @@ func orderBridge(w io.Writer, monitor string, r bridge.Request) error {
 			return ErrDeclined
 		}
 		form.Set("letter", fmt.Sprint(last))
+	}
+	if r.Action == mqttlog.DiscardRefused {
+		risk := "This deletes the dead letters of the bridge " + r.Name + ", and all waiting messages of its refused topics and removed filters. " +
+			"The far side never gets them."
+		if !r.Confirm(risk) {
+			return ErrDeclined
+		}
 	}
 	outcome, err := callMonitor(monitor, http.MethodPost, "/bridges/"+bridge.Orders[r.Action].Word, form)
 	if err == nil {

@@ -1,12 +1,14 @@
 package mqtt
 
 import (
+	"maps"
 	"math"
 	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/topictree"
+	"holdfast/node/machine/internal/command"
 	"holdfast/protocol"
 )
 
@@ -15,7 +17,7 @@ import (
 // A delivery keeps its number until it is acknowledged, also between connections. So the dead letters, and the messages of a topic
 // that the far side refuses, simply stay in the window. The leader enlarges the window by their number, so that the others pass.
 
-// bridgeWindowShare is the part of the queues' memory that the window of a bridge may take. A delivery is much larger than an
+// bridgeWindowShare is the part of the queues' memory for MaxBridgeWindow. A delivery is much larger than an
 // entry of a list. Without this bound, a far side that refuses everything would make the backlog push itself out.
 const bridgeWindowShare = 8
 
@@ -27,6 +29,14 @@ type Bridge struct {
 	Resumed uint64 // see mqttlog.ResumeBridge
 	// lastRetained is the last retained message at the end of the last connection. No queue gets the later ones with QoS 0.
 	lastRetained uint64
+
+	// The rest is zero below feature.ReconciledBridges.
+
+	// Unconfirmed has the sequences of the outgoing retained values that lack a PUBACK. It is nil unless they are tracked.
+	Unconfirmed  map[uint64]bool
+	LastRepeated uint64                     // the sequence of the last confirmed value that was queued again
+	Held         map[string]mqttlog.Refusal // by subject
+	sifted       uint64                     // the order up to which the spans were searched for messages of held topics
 }
 
 // IsBridge is also true for an imported backlog, whose session has no Bridge until it is defined.
@@ -54,7 +64,7 @@ func (q *queue) maxMessages(limits *mqttlog.Limits) uint64 {
 	return limits.SessionMessages
 }
 
-// MaxBridgeWindow returns the size beyond which the window of a bridge takes no message.
+// MaxBridgeWindow returns the number of unfinished deliveries in a row at which the window of a bridge takes no message.
 func (r *Registry) MaxBridgeWindow() int {
 	return int(max(r.Limits.Memory/bridgeWindowShare/privateMemory, leastWindow))
 }
@@ -83,6 +93,19 @@ func (r *Registry) applyToBridge(c *mqttlog.Command) mqttlog.Outcome {
 		for _, sub := range s.Subscriptions {
 			r.replayForBridge(s, r.RetainedMatching(sub.Pattern))
 		}
+	case mqttlog.TrackRetained:
+		r.trackRetained(s, step.Number != 0)
+	case mqttlog.QueueRetained, mqttlog.RepeatRetained:
+		r.queueValue(s, step.Number, step.Action == mqttlog.RepeatRetained)
+	case mqttlog.ConfirmRetained:
+		delete(s.Bridge.Unconfirmed, step.Number)
+	case mqttlog.HoldTopic:
+		s.Bridge.hold(step.Subject, mqttlog.Refusal{Reason: step.Reason, ClosesConnection: step.Number != 0})
+	case mqttlog.ReleaseTopic:
+		delete(s.Bridge.Held, step.Subject)
+	case mqttlog.DiscardRefused:
+		r.interrupt(s)
+		s.discardRefused()
 	case mqttlog.ResizeWindow:
 		s.windowLimit = int(min(step.Number, math.MaxInt32))
 	case mqttlog.KeepLetter:
@@ -115,6 +138,7 @@ func (s *Session) discardLetters(last uint64) {
 	isDiscarded := func(d Delivery) bool { return d.Refusal() != 0 && d.Number <= last }
 	for i := range s.window {
 		if isDiscarded(s.window[i]) {
+			s.confirmValue(&s.window[i])
 			s.letGo(&s.window[i])
 		}
 	}
@@ -152,6 +176,7 @@ func (r *Registry) defineBridge(clientID string, next *mqttlog.BridgeDefinition)
 			r.replayForBridge(s, r.RetainedMatching(route.Pattern))
 		}
 	}
+	maps.DeleteFunc(b.Unconfirmed, func(seq uint64, _ bool) bool { return !s.sendsOut(r.publishedSubject(Place{r.RetainedStream, seq})) })
 	b.Far.InDoubt = b.Far.InDoubt || b.RemoteID != next.RemoteID
 	b.BridgeDefinition = *next
 	return s
@@ -166,9 +191,13 @@ func (r *Registry) addBridge(s *Session, b *Bridge) {
 	r.bridges = slices.Insert(r.bridges, at, s)
 }
 
-// replayForBridge queues those of some retained messages that the queue lacks.
+// replayForBridge queues those of some retained messages that the queue lacks. Tracked values wait for the leader instead.
 func (r *Registry) replayForBridge(s *Session, retained []mqttlog.Retained) {
 	for _, one := range retained {
+		if s.Bridge.Unconfirmed != nil {
+			s.Bridge.Unconfirmed[one.Seq] = true
+			continue
+		}
 		m := r.hold(Place{r.RetainedStream, one.Seq})
 		if !slices.Contains(m.holders, &s.queue) {
 			s.push(Delivery{QoS: 1, Retain: true}, m)
@@ -193,6 +222,9 @@ func (r *Registry) CountUnqueued(subjects []string) {
 
 // attachBridge queues the retained messages with QoS 0 that have changed during the bridge's absence.
 func (r *Registry) attachBridge(s *Session) {
+	if s.Bridge.Unconfirmed != nil {
+		return
+	}
 	for _, sub := range s.Subscriptions {
 		hasCrossed := func(one mqttlog.Retained) bool { return min(one.QoS, sub.QoS) > 0 || one.Seq <= s.Bridge.lastRetained }
 		r.replayForBridge(s, slices.DeleteFunc(r.RetainedMatching(sub.Pattern), hasCrossed))
@@ -271,4 +303,46 @@ func readBridge(in *protocol.Reader) *Bridge {
 	b.Resumed = in.Uvarint()
 	b.lastRetained = in.Uvarint()
 	return b
+}
+
+// isReconciled reports whether the bridge has any state of feature.ReconciledBridges. b may be nil.
+func (b *Bridge) isReconciled() bool {
+	return b != nil && (b.Unconfirmed != nil || len(b.Held) > 0 || b.LastRepeated+b.sifted > 0)
+}
+
+func (b *Bridge) appendReconciled(dst []byte) []byte {
+	dst = appendNumbers(dst, b.LastRepeated, b.sifted, uint64(len(b.Held)))
+	for _, subject := range slices.Sorted(maps.Keys(b.Held)) {
+		dst = append(appendTexts(dst, subject), b.Held[subject].Reason)
+		dst = command.AppendFlag(dst, b.Held[subject].ClosesConnection)
+	}
+	dst = command.AppendFlag(dst, b.Unconfirmed != nil)
+	if b.Unconfirmed == nil {
+		return dst
+	}
+	dst = appendNumbers(dst, uint64(len(b.Unconfirmed)))
+	var previous uint64
+	for _, seq := range slices.Sorted(maps.Keys(b.Unconfirmed)) {
+		dst = appendNumbers(dst, seq-previous)
+		previous = seq
+	}
+	return dst
+}
+
+func (b *Bridge) readReconciled(in *protocol.Reader) {
+	b.LastRepeated = in.Uvarint()
+	sifted := in.Uvarint()
+	each(in, func() {
+		b.hold(command.ReadText(in), mqttlog.Refusal{Reason: in.Byte(), ClosesConnection: in.Byte() != 0})
+	})
+	b.sifted = sifted
+	if in.Byte() == 0 {
+		return
+	}
+	b.Unconfirmed = map[uint64]bool{}
+	var seq uint64
+	each(in, func() {
+		seq += in.Uvarint()
+		b.Unconfirmed[seq] = true
+	})
 }

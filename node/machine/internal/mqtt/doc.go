@@ -34,7 +34,7 @@
 // follows from that number, so it is committed before any member can send it. Every member applies the same commands, and
 // the one with the connection sends the window.
 //
-// The session of a bridge has further state, and some other rules (bridge.go).
+// The session of a bridge has further state, and some other rules (bridge*.go).
 //
 // No result depends on the order of a map, or on state that a checkpoint lacks.
 package mqtt

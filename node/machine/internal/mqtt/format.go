@@ -60,7 +60,7 @@ import (
 //
 // The value of a bridge's session also has its remote ID, its routes, what it knows of the far session, and the restore after
 // which it was resumed. A dead letter is a delivery in its window, with the reason code. internal/mqtt/mqttlog/bridge.go encodes
-// a bridge's commands.
+// a bridge's commands. From level 10 on, two cursors, the held topics and the sequences of the unconfirmed retained values may follow.
 
 func (r *Registry) encode() []byte {
 	dst := appendNumbers(appendTexts(nil, r.Account), uint64(r.QueueStream), uint64(r.RetainedStream))
@@ -140,13 +140,14 @@ func (r *Registry) restoreGroup(serial uint64, in *protocol.Reader) *Group {
 
 // The bits of a session.
 const (
-	bitDurable  = 1 << iota
-	bitOwner    // it differs from the user, and follows
-	bitDoubted  // such packet IDs follow the unreleased ones
-	bitReleases // releaseUpTo follows the packet IDs; from level 9 on
-	bitBridge   // a Bridge follows that
-	bitReplays  // they follow the subscriptions; from level 10 on
-	bitPaused   // see Accounts.pause
+	bitDurable    = 1 << iota
+	bitOwner      // it differs from the user, and follows
+	bitDoubted    // such packet IDs follow the unreleased ones
+	bitReleases   // releaseUpTo follows the packet IDs; from level 9 on
+	bitBridge     // a Bridge follows that
+	bitReplays    // they follow the subscriptions; from level 10 on
+	bitPaused     // see Accounts.pause
+	bitReconciled // the Bridge has its part of level 10
 )
 
 func (s *Session) encode() []byte {
@@ -154,7 +155,7 @@ func (s *Session) encode() []byte {
 	dst = command.AppendFlag(s.Holder.Append(dst), s.Connected)
 	bits := bitIf(s.Durable, bitDurable) | bitIf(s.Owner != s.User, bitOwner) | bitIf(s.doubted.Len() > 0, bitDoubted)
 	_, isPaused := s.registry.all.findPaused(s)
-	bits |= bitIf(len(s.replays) > 0, bitReplays) | bitIf(isPaused, bitPaused)
+	bits |= bitIf(len(s.replays) > 0, bitReplays) | bitIf(isPaused, bitPaused) | bitIf(s.Bridge.isReconciled(), bitReconciled)
 	dst = appendNumbers(dst, bits|bitIf(s.releaseUpTo > 0, bitReleases)|bitIf(s.Bridge != nil, bitBridge))
 	if s.Owner != s.User {
 		dst = appendTexts(dst, s.Owner)
@@ -169,6 +170,9 @@ func (s *Session) encode() []byte {
 	}
 	if s.Bridge != nil {
 		dst = s.Bridge.encode(dst)
+	}
+	if s.Bridge.isReconciled() {
+		dst = s.Bridge.appendReconciled(dst)
 	}
 	dst = appendNumbers(dst, uint64(len(s.Subscriptions)))
 	for _, sub := range s.Subscriptions {
@@ -212,6 +216,9 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 	}
 	if bits&bitBridge != 0 {
 		r.addBridge(s, readBridge(in))
+		if bits&bitReconciled != 0 {
+			s.Bridge.readReconciled(in)
+		}
 	}
 	each(in, func() {
 		var options mqttlog.Subscription

@@ -37,12 +37,14 @@ func (r *Registry) RetainedMatching(pattern string) (list []mqttlog.Retained) {
 func (r *Registry) Retain(stored string, seq uint64) {
 	one, added := r.retained.Put(stored[mqttlog.RetainedPrefix:])
 	*one = mqttlog.Retained{Seq: seq, QoS: stored[0] - '0'}
+	r.doubtValue(stored[mqttlog.RetainedPrefix:], seq)
 	if added {
 		r.chargeRetained(int64(mqttlog.RetainedMemory + len(stored)))
 	}
 }
 
 func (r *Registry) forgetRetained(stored string, seq uint64) {
+	r.forgetValue(seq)
 	if mqttlog.IsRetainedSubject(stored) && r.RetainedOf(stored[mqttlog.RetainedPrefix:]) == seq {
 		r.retained.Delete(stored[mqttlog.RetainedPrefix:])
 		r.chargeRetained(-int64(mqttlog.RetainedMemory + len(stored)))
@@ -50,6 +52,7 @@ func (r *Registry) forgetRetained(stored string, seq uint64) {
 }
 
 func (r *Registry) clearRetained() {
+	r.forgetValues()
 	r.retained = topictree.Tree[mqttlog.Retained]{}
 	r.chargeRetained(-r.retainedMemory)
 }

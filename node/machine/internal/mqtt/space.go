@@ -24,7 +24,7 @@ func (s *Session) hasSpace() bool {
 	}
 	r := s.registry
 	if s.Bridge != nil {
-		return len(s.window) < r.MaxBridgeWindow()
+		return !s.IsBlockedByRefusals()
 	}
 	return len(s.window) < leastWindow || !r.shares() || r.inWindows*privateMemory < r.Limits.Memory/4
 }
@@ -146,6 +146,10 @@ func (r *Registry) free(limit uint64, of func(space) uint64) {
 		var largest uint64
 		for _, q := range losers {
 			largest = max(largest, of(q.backlog()))
+		}
+		hasDropped := r.dropRefused(largest, reduced(limit), of)
+		if hasDropped {
+			continue
 		}
 		if judgesRepeats {
 			if most := mostRepeated(losers, limit/uint64(len(queues)), largest); most != nil {

@@ -1,0 +1,244 @@
+package bridging
+
+import (
+	"crypto/sha256"
+	"maps"
+	"math"
+	"slices"
+
+	"holdfast/internal/feature"
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/machine"
+)
+
+// The rule: soon after the backlog has crossed, the far side has the site's newest retained values.
+//
+// The log knows which values lack a PUBACK. The line goes through those in rounds. It leaves a value alone while that is in the
+// backlog, or if it has crossed this line with QoS 0. It queues the others in small portions, and only while nothing else waits.
+
+const (
+	// A message with QoS 0 and its retained copy reach the leader by different ways. The line remembers the message for so many rounds.
+	liveRounds = 3
+	// maxLiveValues bounds that memory. A value beyond it crosses twice.
+	maxLiveValues = 1 << 16
+	// maxPortion bounds the values that one tick reads.
+	maxPortion = 256
+)
+
+// valueSender is a line's state for the retained values. Its lists have their sequences.
+type valueSender struct {
+	line    *line
+	stream  machine.Incarnation // of these sequences
+	round   uint64
+	roundAt uint64 // the tick at which the next round may begin
+	seen    uint64 // the last sequence at the beginning of this round
+
+	due, later []uint64             // the unconfirmed values for this round, and for the next
+	repeats    []uint64             // the confirmed values that this line sends again
+	queued     map[string]int64     // see findQueued; nil until a round needs it
+	live       map[string]liveValue // by subject
+}
+
+// liveValue is the last retained message of a topic, if that has crossed without the queue.
+type liveValue struct {
+	payload        [sha256.Size]byte
+	round          uint64
+	end            int64 // of its receipt, if it gets a PUBACK
+	isAcknowledged bool
+}
+
+func (b *Bridges) reconciles() bool { return b.Machine.Level() >= feature.ReconciledBridges }
+
+// isTracked is false if the far side retains nothing. A value that is sent again would only be a duplicate there.
+func (v *valueSender) isTracked() bool { return v.line.retains && v.line.site.reconciles() }
+
+func (v *valueSender) declareTracking() {
+	if tracks := v.isTracked(); tracks != (v.line.session.Bridge.Unconfirmed != nil) {
+		v.line.dialer.write(mqttlog.BridgeStep{Action: mqttlog.TrackRetained, Number: numberOf(tracks)})
+	}
+}
+
+func numberOf(flag bool) uint64 {
+	if flag {
+		return 1
+	}
+	return 0
+}
+
+// begin takes the address of the previous line, or "".
+func (v *valueSender) begin(l *line, hasSession bool, previous string) {
+	*v = valueSender{line: l, stream: l.site.registry().RetainedStream, live: map[string]liveValue{}}
+	v.declareTracking()
+	switch {
+	case previous == "":
+	case v.isTracked() && l.settings.CleanSession:
+		v.planRepeats()
+	case !hasSession:
+		l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.ReplayRetained})
+	case v.isTracked() && (l.settings.ResendsRetained || previous != l.address):
+		v.planRepeats()
+	}
+}
+
+func (v *valueSender) planRepeats() {
+	b := v.line.session.Bridge
+	var all []uint64
+	for _, route := range b.Out {
+		for _, one := range v.line.site.registry().RetainedMatching(route.Pattern) {
+			if !b.Unconfirmed[one.Seq] {
+				all = append(all, one.Seq)
+			}
+		}
+	}
+	slices.Sort(all)
+	all = slices.Compact(all)
+	// It goes on where the last line has stopped, so that short lines reach all values.
+	at, _ := slices.BinarySearch(all, b.LastRepeated+1)
+	v.repeats = slices.Concat(all[at:], all[:at])
+}
+
+func (v *valueSender) tick() {
+	l := v.line
+	if l.dialer.isWriting() || !l.site.registry().IsOpen() {
+		return
+	}
+	v.declareTracking() // the cluster may have been finalized meanwhile
+	if stream := l.site.registry().RetainedStream; stream != v.stream {
+		*v = valueSender{line: l, stream: stream, live: v.live}
+	}
+	if l.session.Bridge.Unconfirmed == nil || !l.sender.isIdle() {
+		return
+	}
+	if len(v.due) == 0 && l.site.ticks >= v.roundAt {
+		v.beginRound()
+	}
+	// A new message waits behind at most one portion, which is a small part of what the line carries in a second or two.
+	budget := int(l.maxUnconfirmed() / 4)
+	for left := maxPortion; left > 0 && budget > 0 && len(v.due)+len(v.repeats) > 0; left-- {
+		if len(v.due) > 0 {
+			budget -= v.examine(v.due[0])
+			v.due = v.due[1:]
+		} else {
+			budget -= v.repeat(v.repeats[0])
+			v.repeats = v.repeats[1:]
+		}
+	}
+}
+
+func (v *valueSender) beginRound() {
+	l := v.line
+	var fresh []uint64
+	if last := l.site.registry().LastRetained(); last > v.seen {
+		for seq := range l.session.Bridge.Unconfirmed {
+			if seq > v.seen {
+				fresh = append(fresh, seq)
+			}
+		}
+		slices.Sort(fresh)
+		v.seen = last
+	}
+	// A value from the time of this line waits for a round, because its message with QoS 0 may still be coming.
+	v.due, v.later = v.later, fresh
+	if v.round == 0 {
+		v.due, v.later = fresh, nil
+	}
+	v.round++
+	v.roundAt = l.site.ticks + ticksPerSecond
+	v.queued = nil
+	maps.DeleteFunc(v.live, func(_ string, sent liveValue) bool { return v.round-sent.round > liveRounds })
+}
+
+// examine deals with a value that was unconfirmed, and returns the bytes that it has queued.
+func (v *valueSender) examine(seq uint64) (bytes int) {
+	l := v.line
+	if !l.session.Bridge.Unconfirmed[seq] {
+		return 0
+	}
+	subject := l.site.Machine.StreamOf(v.stream).SubjectOf(seq)[mqttlog.RetainedPrefix:]
+	var m *Message
+	if !v.isQueued(subject, seq) {
+		m, _ = l.site.Broker.Read(v.stream, seq)
+	}
+	sent, isLive := v.live[subject]
+	switch {
+	case m == nil:
+	case isLive && sent.payload != sha256.Sum256(m.Payload): // the far side may have a newer value than the log
+	case sent.isAcknowledged:
+		l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.ConfirmRetained, Number: seq})
+	case isLive && sent.end == 0:
+		return 0 // the next line sends it again
+	case isLive:
+	case l.subscriber.awaitsReplay() && l.isTwoWay(m): // a command that has waited at the far side may replace it
+	default:
+		bytes = v.queue(mqttlog.QueueRetained, seq, m)
+	}
+	v.later = append(v.later, seq) // a full queue may lose it again
+	return bytes
+}
+
+// repeat is examine for a confirmed value.
+func (v *valueSender) repeat(seq uint64) (bytes int) {
+	l := v.line
+	m, _ := l.site.Broker.Read(v.stream, seq)
+	// Values have no age, so that of a two-way topic could replace a newer one of the far side.
+	if m == nil || (l.isTwoWay(m) && !l.settings.CleanSession) {
+		return 0
+	}
+	v.later = append(v.later, seq)
+	if l.dialer.shortLines >= maxShortLines { // only QoS 1 shows whether a value is what ends the lines
+		return v.queue(mqttlog.QueueRetained, seq, m)
+	}
+	return v.queue(mqttlog.RepeatRetained, seq, m)
+}
+
+func (v *valueSender) queue(action mqttlog.BridgeAction, seq uint64, m *Message) (bytes int) {
+	v.line.dialer.write(mqttlog.BridgeStep{Action: action, Number: seq})
+	return len(m.Subject) + len(m.Header) + len(m.Payload)
+}
+
+// isQueued reports whether a value has to wait for a retained message of its subject, which the window has had in this round.
+func (v *valueSender) isQueued(subject string, seq uint64) bool {
+	if v.queued == nil {
+		v.queued = v.findQueued()
+	}
+	return v.queued[subject] >= v.line.site.Machine.StreamOf(v.stream).LogTime(seq)
+}
+
+// findQueued returns the log's time up to which the values of each subject wait.
+func (v *valueSender) findQueued() map[string]int64 {
+	queued := map[string]int64{}
+	window := v.line.session.Window(0)
+	for i := range window {
+		d := &window[i]
+		if !d.Retain || !d.HasMessage() {
+			continue
+		}
+		subject, upTo := v.line.sender.subjectOf(d), int64(math.MaxInt64)
+		if d.Refusal() != 0 { // a dead letter holds no later value back
+			upTo = v.line.site.Machine.StreamOf(d.Place().Stream).LogTime(d.Place().Seq)
+		}
+		queued[subject] = max(queued[subject], upTo)
+	}
+	return queued
+}
+
+// noteLive takes the end of the message's receipt, or 0 for QoS 0.
+func (v *valueSender) noteLive(m *Message, end int64) {
+	delete(v.live, m.Subject)
+	if v.isTracked() && len(v.live) < maxLiveValues {
+		v.live[m.Subject] = liveValue{payload: sha256.Sum256(m.Payload), round: v.round, end: end}
+	}
+}
+
+func (v *valueSender) acknowledgeLive(c *crossing) {
+	if sent := v.live[c.subject]; sent.end == c.end {
+		sent.isAcknowledged = true
+		v.live[c.subject] = sent
+	}
+}
+
+// isOvertaken reports whether a delivery is a stored value, and its topic has had a live message since it was queued.
+func (v *valueSender) isOvertaken(d *machine.MQTTDelivery, m *Message) bool {
+	_, isLive := v.live[m.Subject]
+	return isLive && d.Place().Stream == v.stream
+}
