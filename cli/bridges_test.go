@@ -180,7 +180,7 @@ var bridgeKeyCase = keyCase{
 		"password_file = '$secret_far'", "no_tls = false", "ca = '$ca_100'", "cert = '$cert_100'", "key = '$key_100'", "alpn = 'mqtt'",
 		"protocol = '3.1.1'", "try_private = true", "session_expiry = '1h'", "keep_alive = '9s'", "ack_timeout = '9s'",
 		"max_messages_per_s = 9", "max_in_flight = 9", "max_in_flight_kb = 9", "max_packet_kb = 9",
-		"resubscribe = true", "resend_retained = true",
+		"resubscribe = true", "resend_retained = true", "fail_back = true",
 	}, "; mqtt.bridge."),
 	shows: statusHas("bridge new:"),
 }

@@ -49,18 +49,22 @@ func TestTheTableOfABridgeIsChecked(t *testing.T) {
 func TestEachKeyOfAMosquittoBridgeIsAppliedUnusedOrRefused(t *testing.T) {
 	const block = "connection b\naddress 127.0.0.1:1 ::1:1\ntopic # both 1 a/ \"\" # all\nremote_username u\nremote_password hunter2\n"
 	for lines, want := range map[string]string{
-		"topic b":                                "valid mosquitto.conf:6: bridge \"b\": the topic \"b\" has QoS 0, so it keeps nothing",
-		"topic \"\" in 2 here there":             "valid crosses with QoS 1",
-		"round_robin true\nstart_type automatic": "valid no effect: round_robin",
-		"cleansession true":                      "valid keeps nothing for this site",
-		"start_type lazy":                        "error mosquitto.conf:6: ",
-		"bridge_psk hunter2":                     "error mosquitto.conf:6: ",
-		"bridge_psk=hunter2":                     "error mosquitto.conf:6: ",
-		"bridge_novelty 1":                       "error mosquitto.conf:6: ",
-		"bridge_cafile missing":                  "error mosquitto.conf:6: ",
-		"keepalive_interval soon":                "error mosquitto.conf:6: ",
-		"bridge_protocol_version 5":              "error one of mqttv31, mqttv311, mqttv50",
-		"try_private false":                      "error would send each message back",
+		"topic b":                              "valid mosquitto.conf:6: bridge \"b\": the topic \"b\" has QoS 0, so it keeps nothing",
+		"topic \"\" in 2 here there":           "valid crosses with QoS 1",
+		"threshold 5\nstart_type automatic":    "valid no effect: threshold",
+		"cleansession true":                    "valid keeps nothing for this site",
+		"start_type lazy":                      "error mosquitto.conf:6: ",
+		"bridge_psk hunter2":                   "error mosquitto.conf:6: ",
+		"bridge_psk=hunter2":                   "error mosquitto.conf:6: ",
+		"bridge_novelty 1":                     "error mosquitto.conf:6: ",
+		"bridge_cafile missing":                "error mosquitto.conf:6: ",
+		"keepalive_interval soon":              "error mosquitto.conf:6: ",
+		"bridge_protocol_version 5":            "error one of mqttv31, mqttv311, mqttv50",
+		"try_private false":                    "valid would send each message back",
+		"notification_topic $JS/API/x":         "valid its state is not published here",
+		"#holdfast_max_messages_per_s many":    "error mosquitto.conf:6: ",
+		"# holdfast_max_messages_per_s many":   "valid ",
+		"topic c/d out 1\ntopic # out 1 c/ x/": `valid mosquitto.conf:7: bridge "b": a message that matches both "c/#" and the earlier topic "c/d"`,
 	} {
 		file := write(t, "mosquitto.conf", block+lines, 0o600)
 		expectRemark(t, lines, remarksOnBridge(t, fmt.Sprintf("mqtt.include = %q", file)), want)

@@ -22,6 +22,7 @@ var mqttLayers = map[string]layer{
 	}},
 	"internal/mqtt/bridge/bridgeconf": {imports: []string{
 		"internal/mosquitto/conf", "internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet",
+		"internal/mqtt/bridge/bridgedial", "internal/mqtt/topictree",
 	}},
 	"internal/mqtt/bridge/bridgedial":  {imports: []string{"internal/mqtt/bridge"}},
 	"test/servers/farbroker":           {pure: true, imports: []string{"internal/mqtt/packet"}},

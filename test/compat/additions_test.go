@@ -53,9 +53,14 @@ var addedNames = map[string]string{
 
 	"holdfast/node/member: (*_holdfast_node_internal_serving_mosquittoimport_Plan).CheckUnused": "the import of Mosquitto's data has its own package",
 
-	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.IsBlock":         "a setting of a bridge",
-	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.ResendsRetained": "a setting of a bridge",
-	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.Resubscribes":    "a setting of a bridge",
+	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.CertificateEnd":    "a setting of a bridge",
+	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.FailsBack":         "a setting of a bridge",
+	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.NotificationTopic": "a setting of a bridge",
+	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.NotifiesHere":      "a setting of a bridge",
+	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.NotifiesThere":     "a setting of a bridge",
+	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.IsBlock":           "a setting of a bridge",
+	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.ResendsRetained":   "a setting of a bridge",
+	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.Resubscribes":      "a setting of a bridge",
 
 	"holdfast/node/member: DeviceInput.WildHosts": "the MQTT port passes it to the broker",
 

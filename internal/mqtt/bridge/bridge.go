@@ -39,6 +39,13 @@ type Settings struct {
 	Resubscribes bool
 	// ResendsRetained makes each connection send the confirmed retained values of the one-way topics again.
 	ResendsRetained bool
+	// FailsBack makes the bridge leave another address once the first one is back.
+	FailsBack bool
+	// NotifiesHere and NotifiesThere publish the state on NotificationTopic, or else on $SYS/broker/connection/CLIENT_ID/state.
+	NotifiesHere, NotifiesThere bool
+	NotificationTopic           string
+	// CertificateEnd is the first expiry in the chain of the client certificate, or zero.
+	CertificateEnd time.Time
 
 	KeepAlive, AckTimeout   time.Duration
 	PerSecond, PacketBytes  int // 0 for no limit
@@ -101,6 +108,35 @@ func Map(routes []mqttlog.Route, topic, subject string) (mapped string, route *m
 		return strings.TrimSuffix(r.To, "/"), r // a/# also matches a
 	}
 	return "", nil
+}
+
+// MapByPrefix is Map with Mosquitto's rule: the first matching route that has a prefix goes before all that have none.
+func MapByPrefix(routes []mqttlog.Route, topic, subject string) (mapped string, route *mqttlog.Route) {
+	for i := range routes {
+		if !HasPrefix(routes[i]) {
+			continue
+		}
+		if mapped, route = Map(routes[i:i+1], topic, subject); route != nil {
+			return mapped, route
+		}
+	}
+	return Map(routes, topic, subject)
+}
+
+// HasPrefix reports whether a route has a prefix on either side.
+func HasPrefix(r mqttlog.Route) bool { return r.From != "" || r.To != "" }
+
+// NotificationSubject returns the local subject for a bridge's state, or "" if a bridge may not publish on that topic.
+// It takes Settings.Internal.
+func NotificationSubject(topic string, internal []string) string {
+	subject, err := natsmap.Subject(topic)
+	if err != nil || !packet.IsTopicName([]byte(topic)) {
+		return ""
+	}
+	if natsmap.IsInternal(subject, internal) && !strings.HasPrefix(subject, "$SYS.broker.") {
+		return ""
+	}
+	return subject
 }
 
 // Filter returns the topic filter of a route on the side of the publisher.

@@ -14,6 +14,7 @@ import (
 
 	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/mqtt/bridge/bridgedial"
 	"holdfast/internal/mqtt/packet"
 )
 
@@ -21,7 +22,7 @@ import (
 var unusedKeys = strings.Fields(`
 	bridge_attempt_unsubscribe bridge_fatal_sub_errors bridge_max_topic_alias bridge_receive_maximum bridge_reload_type
 	bridge_tcp_keepalive bridge_tcp_user_timeout idle_timeout local_cleansession local_clientid local_password restart_timeout
-	round_robin threshold`)
+	threshold`)
 
 // refusedKeys are accepted only with the values that turn their function off.
 var refusedKeys = map[string]struct{ off, remedy string }{
@@ -127,6 +128,7 @@ func (b block) takeLogin() {
 		}
 		b.addAddress(placeOf(addresses), address, "1883")
 	}
+	b.FailsBack = !choose(b, "round_robin", "false", switches)
 	if host, err := os.Hostname(); err == nil {
 		b.FirstID = host + "." + b.Name
 	}
@@ -149,14 +151,16 @@ func (b block) takeLogin() {
 }
 
 func (b block) takeNotifications() {
-	isAsked := b.lines["notifications"].IsSet() || b.lines["notification_topic"].IsSet()
-	notifies, isLocal := choose(b, "notifications", "true", switches), choose(b, "notifications_local_only", "false", switches)
-	topic := b.take("notification_topic").Value
-	if notifies && !isLocal {
-		b.StateTopic = topic
+	b.NotifiesHere = choose(b, "notifications", "true", switches)
+	isLocalOnly := choose(b, "notifications_local_only", "false", switches)
+	b.NotifiesThere = b.NotifiesHere && !isLocalOnly
+	topic := b.take("notification_topic")
+	b.NotificationTopic = topic.Value
+	if b.NotifiesThere {
+		b.StateTopic = topic.Value
 	}
-	if notifies && (isAsked || isLocal) {
-		b.remark(Note, b.Start, "only the far side gets notifications, and only on a notification_topic; here, use `holdfast bridges`")
+	if b.NotifiesHere && topic.IsSet() && bridge.NotificationSubject(topic.Value, nil) == "" {
+		b.remark(Warning, placeOf(topic), "its state is not published here, because that topic is invalid or reserved; choose another one")
 	}
 }
 
@@ -188,20 +192,11 @@ func (b block) takeTLS(read Reader) {
 	b.identify(fileOf(cert), fileOf(key))
 	if isInsecure {
 		b.remark(Warning, b.Start, "with bridge_insecure, any certificate of a trusted authority can pose as the far broker")
-		ignoreHostName(config)
-	}
-}
-
-// ignoreHostName still verifies the chain.
-func ignoreHostName(config *tls.Config) {
-	config.InsecureSkipVerify = true
-	config.VerifyConnection = func(state tls.ConnectionState) error {
-		options := x509.VerifyOptions{Roots: config.RootCAs, Intermediates: x509.NewCertPool()}
-		for _, link := range state.PeerCertificates[1:] {
-			options.Intermediates.AddCert(link)
+		config.InsecureSkipVerify = true
+		config.VerifyConnection = func(state tls.ConnectionState) error {
+			_, err := bridgedial.VerifyChain(state.PeerCertificates, config.RootCAs)
+			return err
 		}
-		_, err := state.PeerCertificates[0].Verify(options)
-		return err
 	}
 }
 

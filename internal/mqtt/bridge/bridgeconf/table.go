@@ -54,6 +54,7 @@ type Table struct {
 
 	Resubscribe    bool `toml:"resubscribe"`
 	ResendRetained bool `toml:"resend_retained"`
+	FailBack       bool `toml:"fail_back"`
 }
 
 // Bridge lacks Settings.Dial, and has the account as it was written. It is incomplete if a remark is an Error.
@@ -109,6 +110,7 @@ func FromTable(t *Table, readSecret Reader) *Bridge {
 	b.TryPrivate = t.TryPrivate
 	b.Resubscribes = t.Resubscribe
 	b.ResendsRetained = t.ResendRetained
+	b.FailsBack = t.FailBack
 	b.takeLimits(t)
 	b.takeTopics(t)
 	switch t.Protocol {
@@ -227,6 +229,12 @@ func (b *Bridge) identify(cert, key file) {
 	if err != nil && certText != nil && keyText != nil {
 		b.remark(Error, cert.at, "load %s with %s: %v", cert.path, key.path, err)
 	}
+	for _, der := range pair.Certificate {
+		link, err := x509.ParseCertificate(der)
+		if err == nil && (b.CertificateEnd.IsZero() || link.NotAfter.Before(b.CertificateEnd)) {
+			b.CertificateEnd = link.NotAfter
+		}
+	}
 	// With the field Certificates, Go would withhold one whose issuer the far side does not name.
 	b.TLS.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 }
@@ -249,12 +257,17 @@ func (b *Bridge) finish() {
 		b.remark(Error, b.Start, "the topic of its state must have no wildcard")
 	case isOld && b.Password != "" && b.User == "":
 		b.remark(Error, b.Start, "below MQTT 5, a password needs a user")
-	case isOld && !b.TryPrivate && bridge.MayEcho(&b.BridgeDefinition):
-		b.remark(Error, b.Start, "a topic goes out and comes in, so the far side would send each message back; "+
-			"use MQTT 5 or try_private, or separate the topics")
 	case isOld && len(b.Out) > 0:
 		b.remark(Warning, b.Start, "below MQTT 5, a broker may acknowledge a message that it denies or finds too large, "+
 			"as Mosquitto does; use MQTT 5 if the far side has it")
+	}
+	if isOld && !b.TryPrivate && bridge.MayEcho(&b.BridgeDefinition) {
+		severity := Error
+		if b.IsBlock { // it runs with Mosquitto, which gets the same echoes
+			severity = Warning
+		}
+		b.remark(severity, b.Start, "a topic goes out and comes in, so the far side would send each message back once; "+
+			"use MQTT 5 or try_private, or separate the topics")
 	}
 	b.Digest = sha256.Sum256(fmt.Appendf(nil, "%#v", b.inputs))
 }

@@ -9,6 +9,7 @@ import (
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/topictree"
 )
 
 // topicLine has what follows the filter in Mosquitto's `topic FILTER DIRECTION QOS LOCAL_PREFIX REMOTE_PREFIX`.
@@ -84,6 +85,7 @@ func (b *Bridge) addTopic(at Place, filter string, t topicLine) {
 func (b *Bridge) addRoute(at Place, routes []mqttlog.Route, route mqttlog.Route) []mqttlog.Route {
 	i := mqttlog.FindRoute(routes, route.Pattern)
 	if i < 0 {
+		b.noteOverruled(at, routes, route)
 		return append(routes, route)
 	}
 	if routes[i].From != route.From || routes[i].To != route.To {
@@ -91,4 +93,18 @@ func (b *Bridge) addRoute(at Place, routes []mqttlog.Route, route mqttlog.Route)
 	}
 	routes[i].QoS = max(routes[i].QoS, route.QoS)
 	return routes
+}
+
+// noteOverruled names the earlier lines of a block for which bridge.MapByPrefix and bridge.Map differ because of a new route.
+func (b *Bridge) noteOverruled(at Place, earlier []mqttlog.Route, route mqttlog.Route) {
+	if !b.IsBlock || route.From == route.To {
+		return
+	}
+	for _, plain := range earlier {
+		if !bridge.HasPrefix(plain) && topictree.Overlap(plain.Pattern, route.Pattern) {
+			b.remark(Warning, at, "a message that matches both %q and the earlier topic %q gets the prefixes of this line, as in Mosquitto; "+
+				"it gets none until an upgrade from 0.9 is finalized; move this line up, or separate the topics",
+				bridge.Filter(route), bridge.Filter(plain))
+		}
+	}
 }

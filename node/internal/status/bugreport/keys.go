@@ -16,7 +16,7 @@ var tomlKeys = rules(map[rule]string{
 		cluster_id discover_prefix account replace_durable private_channels hb_interval hb_timeout hb_fail_count
 		max_channels max_subs max_msgs max_bytes max_bytes_per_day max_age max_inactivity findings_after avoid_leading site subject host hosts bare_etags advertise ssh_port
 		dir interval keep max_bytes_per_second region path_style
-		protocol alpn try_private no_retain resubscribe resend_retained session_expiry keep_alive ack_timeout
+		protocol alpn try_private no_retain resubscribe resend_retained fail_back session_expiry keep_alive ack_timeout
 		max_messages_per_s max_in_flight max_in_flight_kb max_packet_kb`,
 	nameOnly: "user password_hash password_version previous_password_hash nkey admin publish subscribe consume read read_buckets write_buckets shared_inbox " +
 		"site_port hub collect receives into filter password domain addresses certificate_hosts authority sends mirrors " +

@@ -39,6 +39,16 @@ func (o *Observer) ownBridges() (all []bridge.Status) {
 // SetBridges takes the bridges of this member's files. Only the loop may call it.
 func (o *Observer) SetBridges(all []*bridge.Settings) { o.bridges = all }
 
+// bridgeCertificates are those of this member's files. A follower needs them as soon as it leads.
+func (o *Observer) bridgeCertificates() (all []nodestatus.CertificateStatus) {
+	for _, s := range o.bridges {
+		if !s.CertificateEnd.IsZero() {
+			all = append(all, nodestatus.CertificateStatus{Use: "bridge " + s.Name, Expires: s.CertificateEnd})
+		}
+	}
+	return all
+}
+
 // describeBridges takes the leader's view, if there is one.
 func (o *Observer) describeBridges(s *nodestatus.Status) {
 	leader := o.reports.reportOf(s.Leader, s)

@@ -53,6 +53,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	s.LossFindings = o.findings.own.Losses
 	o.describeRepairs(s)
 	o.upkeep.describe(s)
+	s.Certificates = append(o.bridgeCertificates(), s.Certificates...)
 	nodestatus.AddDerived(s, time.Now())
 	o.streams.describe(s, m)
 	describeDeadLetters(s, m.Machine())
