@@ -92,6 +92,7 @@ func (m *mosquittoMigration) run(cmd *cobra.Command, isDryRun bool) error {
 	m.options.Account = cmp.Or(m.options.Account, cfg.MQTT.Account)
 	if mosquitto := cfg.Mosquitto(); mosquitto != nil {
 		m.follow(mosquitto, db)
+		m.options.RemoteIDs = remoteIDs(cmd.OutOrStdout(), mosquitto.Bridges, m.options.Bridges)
 		warnOfRunningBroker(cmd.OutOrStdout(), mosquitto)
 	} else if at := slices.IndexFunc(db.Sessions, mayBeBacklog); at >= 0 {
 		return fmt.Errorf("nothing was imported, because the session %q may be the backlog of a bridge; name mosquitto.conf with --mosquitto",
@@ -180,11 +181,7 @@ func bridgeSessions(bridges []conf.Bridge, db *database.Database) map[string]str
 	names := map[string]string{}
 	var unnamed []string
 	for _, bridge := range bridges {
-		values := map[string]string{}
-		for _, line := range bridge.Lines {
-			values[line.Key] = line.Value
-		}
-		local, remote := values["local_clientid"], cmp.Or(values["remote_clientid"], values["clientid"])
+		local, remote := writtenIDs(bridge)
 		if local == "" && remote == "" {
 			unnamed = append(unnamed, bridge.Name)
 		} else {
@@ -203,6 +200,35 @@ func bridgeSessions(bridges []conf.Bridge, db *database.Database) map[string]str
 		}
 	}
 	return names
+}
+
+// writtenIDs returns "" for a client ID that a block does not set.
+func writtenIDs(bridge conf.Bridge) (local, remote string) {
+	values := map[string]string{}
+	for _, line := range bridge.Lines {
+		values[line.Key] = line.Value
+	}
+	return values["local_clientid"], cmp.Or(values["remote_clientid"], values["clientid"])
+}
+
+// remoteIDs finds and reports database.ImportOptions.RemoteIDs. It takes the result of bridgeSessions.
+func remoteIDs(out io.Writer, bridges []conf.Bridge, names map[string]string) map[string]string {
+	sessions, ids := map[string]string{}, map[string]string{}
+	for session, name := range names {
+		sessions[name] = session
+	}
+	for _, b := range bridges {
+		switch local, remote := writtenIDs(b); {
+		case remote != "":
+		case local == "" && sessions[b.Name] != "":
+			ids[b.Name] = strings.TrimPrefix(sessions[b.Name], localPrefix)
+			fmt.Fprintf(out, "the bridge %s has the client ID %q at the far side\n", b.Name, ids[b.Name])
+		default:
+			fmt.Fprintf(out, "warning: the database lacks the client ID of the bridge %s; "+
+				"if Mosquitto ran on a host with another name, add `remote_clientid THAT_HOST.%[1]s` to the block\n", b.Name)
+		}
+	}
+	return ids
 }
 
 func (m *mosquittoMigration) describe(out io.Writer, path string, db *database.Database) {

@@ -67,12 +67,17 @@ func TestEachBridgeFindsItsSession(t *testing.T) {
 	for _, id := range []string{"local.old.up", "local.pi.up", "local.pi.far.up", "local.site7", "own", "sensor.up"} {
 		db.Sessions = append(db.Sessions, &database.Session{ClientID: id})
 	}
-	found := bridgeSessions([]conf.Bridge{
+	bridges := []conf.Bridge{
 		{Name: "up"}, {Name: "far.up"},
 		{Name: "a", Lines: []conf.Line{{Key: "clientid", Value: "site7"}}},
 		{Name: "b", Lines: []conf.Line{{Key: "local_clientid", Value: "own"}, {Key: "remote_clientid", Value: "other"}}},
-	}, db)
-	equal(t, "the bridges", fmt.Sprint(found), "map[local.pi.far.up:far.up local.pi.up:up local.site7:a own:b]")
+		{Name: "c", Lines: []conf.Line{{Key: "local_clientid", Value: "local.c"}}}, {Name: "unsaved"},
+	}
+	found := bridgeSessions(bridges, db)
+	equal(t, "the bridges", fmt.Sprint(found), "map[local.c:c local.pi.far.up:far.up local.pi.up:up local.site7:a own:b]")
+	var out strings.Builder
+	equal(t, "their client IDs", fmt.Sprint(remoteIDs(&out, bridges, found)), "map[far.up:pi.far.up up:pi.up]")
+	equal(t, "the warnings", strings.Count(out.String(), "add `remote_clientid"), 2)
 }
 
 func TestSavedUsersCountOnlyIfAllClientsLogIn(t *testing.T) {

@@ -11,6 +11,8 @@ const (
 type ImportOptions struct {
 	Account string            `json:"account"` // "" for the only one
 	Bridges map[string]string `json:"bridges"` // their names by their local client IDs
+	// RemoteIDs has the client IDs that Mosquitto has made from its host's name, by the names of the bridges.
+	RemoteIDs map[string]string `json:"remote_ids,omitempty"`
 	// LoginPrefix comes before the user of each session. With "", a session has no user until its client returns.
 	LoginPrefix string `json:"login_prefix"`
 	// MaxPayloadBytes is the limit that mosquitto.conf will set, or 0. The node does not run that file yet.

@@ -176,6 +176,11 @@ func (p *Plan) addSession(s *database.Session) {
 		adopt.Numbers = append(adopt.Numbers, uint64(id))
 	}
 	p.add(mqttlog.Command{Kind: mqttlog.Convert, ClientID: s.ClientID, Step: adopt}, mqttlog.SessionMemory+len(s.ClientID))
+	if name, isBridge := mqttlog.BridgeName(s.ClientID); isBridge && p.options.RemoteIDs[name] != "" {
+		// The far side keeps commands under this ID. The topics follow when a leader has the bridge in its files.
+		define := &mqttlog.BridgeStep{Action: mqttlog.DefineBridge, Definition: mqttlog.BridgeDefinition{RemoteID: p.options.RemoteIDs[name]}}
+		p.add(mqttlog.Command{Kind: mqttlog.Bridge, ClientID: s.ClientID, Bridge: define}, 0)
+	}
 	for _, d := range s.Held {
 		keep := &mqttlog.Step{Action: mqttlog.KeepID}
 		p.add(mqttlog.Command{Kind: mqttlog.Convert, ClientID: s.ClientID, PacketID: d.PacketID, Step: keep}, 0)
