@@ -171,6 +171,19 @@ func TestAnOperatorDiscardsARefusedTopicOfABridge(t *testing.T) {
 	s.awaitStatus("backlog 0")
 }
 
+func TestTheStatusWarnsUntilTheCertificateOfABridgeIsRenewed(t *testing.T) {
+	t.Parallel()
+	s := startBridgeSite(t, recipes("bridges.md", "toml")[1], farbroker.AWS)
+	authority := writeBridgeFiles(t, filepath.Dir(s.File))
+	for _, days := range []int{5, 100} {
+		authority.Issue(3, days)
+		expect(t, "reload -c "+s.File, 0)
+		wait.Until(t, servers.Timeout, "a warning only before the renewal", func() bool {
+			return strings.Contains(s.Status().String(), "the certificate of bridge aws") == (days == 5)
+		})
+	}
+}
+
 // bridgeKeyCase sets every key of a bridge. The tests of the broker show their effects.
 var bridgeKeyCase = keyCase{
 	base: loneNodeWith("[[mqtt.bridge]]\nname = 'old'\naccount = 'B'\naddresses = ['$address_far']\nin = ['old']\n"),
