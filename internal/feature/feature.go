@@ -101,6 +101,7 @@ const (
 	PrivateInboxes = 10 // command: no MQTT filter that begins with a wildcard covers the inboxes of users and sites
 	LiveCopies     = 10 // command: the log has the reply subject of a stored request, and a copy in RAM takes back an MQTT loss
 	HostOffers     = 10 // frame: a member offers the others an MQTT message that none of its devices may read
+	BlockPrefixes  = 10 // command: a bridge of Mosquitto's file maps a topic by the first matching line that has a prefix
 	RoutedWills    = 10 // frame: the leader reports which wills have reached all NATS servers
 	LargePackets   = 10 // meaning: a mosquitto.conf without a limit raises max_payload
 
@@ -181,6 +182,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a message that a connected MQTT client has got no longer counts as lost when its stream has displaced it",
 		"a device at another node that may not read a message neither swallows it for a shared subscription nor poses as a responder",
 		"under a mosquitto.conf without a limit, a message may have 8 MB, unless the cluster is linked to others",
+		"a bridge of mosquitto.conf maps a topic by the first matching line that has a prefix; `holdfast check` names such lines",
 		"NATS subscribers get the will of a device before the messages of its next connection",
 		"absent MQTT sessions with different rights or overlapping filters lose their broadcasts before another loses its backlog",
 		"retained messages enter the queue of an MQTT session in portions, and an UNSUBSCRIBE cancels the rest",

@@ -27,6 +27,7 @@ type cloud struct {
 	valve    *device
 	gauge    *device
 	witness  *device // asks for its values at the end
+	lamp     *device // asks for the bridge's state at the end
 	values   int     // that the gauge has published
 	commands []string
 	line     *cloudLine // the newest
@@ -59,6 +60,7 @@ func (p *process) bridges() []*bridge.Settings {
 	s.Out = []mqttlog.Route{{Pattern: plantName + ".>", To: cloudPrefix, QoS: 1}, {Pattern: "cmd.>", To: cloudPrefix, QoS: 1}}
 	s.Out = append(s.Out, mqttlog.Route{Pattern: "gauge.>", To: cloudPrefix, QoS: 1})
 	s.ResendsRetained = true
+	s.NotifiesHere, s.NotificationTopic = true, linkTopic
 	s.In = []mqttlog.Route{{Pattern: "site.cmd.>", From: cloudPrefix, QoS: 1}}
 	s.Dial = func(_ string, report func(bridge.Event)) bridge.Socket { return plant.cloud.dial(p, report) }
 	return []*bridge.Settings{&s}
@@ -119,6 +121,9 @@ func (c *cloud) act() {
 
 const gaugeTopics = 5
 
+// linkTopic has the bridge's state at the site.
+const linkTopic = "link"
+
 // missing says what the cloud still waits for.
 func (c *cloud) missing(state *machine.Machine) string {
 	if len(c.broker.Pending) > 0 || len(c.broker.Filters) == 0 {
@@ -126,6 +131,10 @@ func (c *cloud) missing(state *machine.Machine) string {
 	}
 	if c.witness == nil {
 		c.witness = c.world.addDevice(&device{id: "witness", version: packet.V5, filter: packet.Filter{Filter: "gauge/#", QoS: 1}})
+		c.lamp = c.world.addDevice(&device{id: "lamp", version: packet.V5, filter: packet.Filter{Filter: linkTopic, QoS: 1}})
+	}
+	if got := c.lamp.got; len(got) == 0 || got[len(got)-1].payload != "1" {
+		return "the state of the bridge is not 1"
 	}
 	retained := map[string]string{}
 	for _, a := range c.witness.got {

@@ -73,7 +73,7 @@ var reasons = [256]struct {
 	QuotaExceeded:           {"quota exceeded", in(ConnAck, PubAck, PubRec, SubAck, Disconnect)},
 	AdministrativeAction:    {"administrative action", in(Disconnect)},
 	PayloadFormatInvalid:    {"payload format invalid", in(ConnAck, PubAck, PubRec, Disconnect)},
-	0x9a:                    {"retain not supported", in(ConnAck, Disconnect)},
+	RetainNotSupported:      {"retain not supported", in(ConnAck, Disconnect)},
 	QoSNotSupported:         {"QoS not supported", in(ConnAck, Disconnect)},
 	0x9c:                    {"use another server", in(ConnAck, Disconnect)},
 	0x9d:                    {"server moved", in(ConnAck, Disconnect)},

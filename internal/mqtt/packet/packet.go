@@ -164,6 +164,7 @@ const (
 	QuotaExceeded           Reason = 0x97
 	AdministrativeAction    Reason = 0x98
 	PayloadFormatInvalid    Reason = 0x99
+	RetainNotSupported      Reason = 0x9a
 	QoSNotSupported         Reason = 0x9b
 	ConnectionRateExceeded  Reason = 0x9f
 	MaximumConnectTimeEnded Reason = 0xa0

@@ -39,6 +39,7 @@ var (
 type Broker struct {
 	Limits
 	Judge         func(*packet.Packet) Verdict // may be nil
+	JudgeLogin    func(*packet.Login) Verdict  // may be nil
 	RefusesFilter bool
 	Retained      map[string][]packet.Packet // follow the SUBACK of each filter
 
@@ -132,7 +133,12 @@ func (c *Conn) take(p *packet.Packet, size int, now time.Duration) {
 	b := c.Broker
 	switch p.Type {
 	case packet.Connect:
-		c.connect(p.Login)
+		if b.JudgeLogin != nil {
+			c.refuseLogin(p.Login.Version, b.JudgeLogin(p.Login))
+		}
+		if !c.isClosed {
+			c.connect(p.Login)
+		}
 	case packet.Publish:
 		c.respond(p, c.judge(p, size, now))
 	case packet.PubAck:
@@ -161,6 +167,20 @@ func (c *Conn) take(p *packet.Packet, size int, now time.Duration) {
 		for _, retained := range b.Retained[p.Filters[0].Filter] {
 			b.Command(retained)
 		}
+	}
+}
+
+// refuseLogin does nothing for the zero Verdict.
+func (c *Conn) refuseLogin(version packet.Version, v Verdict) {
+	if v.Reason == packet.UnsupportedVersion {
+		version = packet.V311
+	}
+	if v.Reason != 0 {
+		c.Write(packet.Append(nil, version, &packet.Packet{Type: packet.ConnAck, Reason: v.Reason}))
+	}
+	if v != (Verdict{}) {
+		c.isClosed = true
+		c.Close()
 	}
 }
 

@@ -68,7 +68,12 @@ func (b *Bridges) Follow() {
 }
 
 // Stop prevents new lines. The present ones end with their sessions.
-func (b *Bridges) Stop() { b.isStopping = true }
+func (b *Bridges) Stop() {
+	b.isStopping = true
+	for _, d := range b.dialers {
+		d.withdrawLocalState()
+	}
+}
 
 // Tick counts one frontend.TickInterval.
 func (b *Bridges) Tick() {
@@ -132,6 +137,7 @@ func (b *Bridges) Reload(all []*bridge.Settings) {
 	for _, old := range previous {
 		successor := b.dialerOf(old.settings.Name)
 		if successor != old {
+			old.withdrawLocalState()
 			old.reset("its settings have changed")
 		}
 		if successor == nil && b.leads && old.session() != nil {

@@ -44,7 +44,10 @@ type dialState struct {
 	dialAt, downSince uint64 // ticks
 	reason            string // why the last attempt has ended
 	mayEcho           bool   // a new session at the far side may still replay messages of this site
-	isPublic          bool   // the far side has refused try_private
+
+	terms       []terms      // by address
+	vainReturns int          // to the first address, since that has last had a stable line
+	notice      *localNotice // nil before the first
 
 	refusals       refusals
 	refusedFilters map[string]retry // by pattern
@@ -78,12 +81,15 @@ func ticksOf(d time.Duration) uint64 { return uint64(d / frontend.TickInterval) 
 // session returns nil unless the log has the bridge.
 func (d *dialer) session() *machine.MQTTSession {
 	for _, session := range d.site.registry().Bridges() {
-		if session.ClientID == d.clientID {
+		if session.ClientID == d.clientID && !isOnlyImported(session) {
 			return session
 		}
 	}
 	return nil
 }
+
+// isOnlyImported reports whether a bridge has its client ID from an import, and no topics from any files yet.
+func isOnlyImported(s *machine.MQTTSession) bool { return len(s.Bridge.In)+len(s.Bridge.Out) == 0 }
 
 func (d *dialer) write(step mqttlog.BridgeStep) {
 	d.writtenIn = d.site.Broker.Write(&mqttlog.Command{Kind: mqttlog.Bridge, ClientID: d.clientID, Bridge: &step})
@@ -114,8 +120,10 @@ func (d *dialer) declare() {
 // written returns the definition in this member's files.
 func (d *dialer) written() mqttlog.BridgeDefinition {
 	written := d.settings.BridgeDefinition
-	if s := d.session(); s != nil {
-		written.RemoteID = cmp.Or(written.RemoteID, s.Bridge.RemoteID)
+	for _, s := range d.site.registry().Bridges() {
+		if s.ClientID == d.clientID { // also if it is only imported
+			written.RemoteID = cmp.Or(written.RemoteID, s.Bridge.RemoteID)
+		}
 	}
 	// Every broker takes 23 letters and digits (MQTT-3.1.3-5).
 	random := fmt.Sprintf("holdfast%015x", (d.site.Seed^uint64(d.mark()))>>4)
@@ -155,6 +163,9 @@ func (d *dialer) tick() {
 		b.Broker.Activate()
 		d.dial(s)
 	}
+	if d.isDeclared && !b.isStopping && b.registry().GatewayStage() == mqttlog.StageIdle {
+		d.tickLocalState()
+	}
 }
 
 // reset hangs up, and forgets all that the log lacks.
@@ -168,11 +179,27 @@ func (d *dialer) reset(why string) {
 // ended follows the end of the line. A connection that has worked is followed by the first address, and any other by the next one.
 func (d *dialer) ended(why string) {
 	b, l := d.site, d.line
+	d.line = nil
+	if l.sequel == firstAddressNow {
+		d.address = 0
+		d.failures = 0
+		d.downSince = b.ticks
+	}
+	if l.sequel == firstAddressNow || l.sequel == sameAddressNow {
+		b.Logger.Info("MQTT bridge dials again", "bridge", d.settings.Name, "address", l.address, "reason", why)
+		d.reason = why
+		return
+	}
 	if l.stage == lineUp || (why != d.reason && d.failures < 2*len(d.settings.Addresses)) {
 		b.Logger.Warn("MQTT bridge is not connected", "bridge", d.settings.Name, "address", l.address, "error", why)
 	}
-	d.address = (d.address + 1) % len(d.settings.Addresses)
-	if l.hasWorked {
+	if d.address == 0 && l.isReady && b.ticks-l.began > stableTicks {
+		d.vainReturns = 0
+	}
+	if l.sequel != sameAddress {
+		d.address = (d.address + 1) % len(d.settings.Addresses)
+	}
+	if l.hasWorked && !l.notice.isAwaited {
 		d.address = 0
 		d.failures = 0
 		d.downSince = b.ticks
@@ -186,5 +213,4 @@ func (d *dialer) ended(why string) {
 		d.dialAt = max(d.dialAt, b.ticks+stableTicks/2)
 	}
 	d.reason = why
-	d.line = nil
 }

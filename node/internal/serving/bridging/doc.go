@@ -9,6 +9,9 @@
 //	bridges.go    the calls of that broker; reloads
 //	dialer.go     the settings and the log; when to dial
 //	line.go       one connection: its login, its packets, its timeouts
+//	terms.go      asks less of a far side that refuses the login
+//	failback.go   returns to the first address
+//	notify.go     publishes the bridge's state on both sides
 //	out.go        sends the session's window
 //	refusals.go   held topics and dead letters
 //	retained.go   sends the retained values that the far side may lack

@@ -4,7 +4,6 @@ import (
 	"hash/crc32"
 	"math"
 
-	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
@@ -167,6 +166,10 @@ func (in *inbound) publish(next incoming) {
 		in.conn.Skip()
 		return
 	}
+	if d.settings.NotifiesHere && isState(m.Payload) && shownTopic(m.Subject) == d.notificationTopic() {
+		in.conn.Skip()
+		return
+	}
 	in.conn.Publish(&p, m)
 }
 
@@ -199,9 +202,9 @@ func (in *inbound) localTopic(far string) (topic, subject, refusal string) {
 		return "", "", "a message is invalid, or larger than max_payload"
 	}
 	// A removed filter brings messages until the far side has confirmed its end.
-	topic, route := bridge.Map(in.line.session.Bridge.In, far, farSubject)
+	topic, route := in.line.mapTopic(in.line.session.Bridge.In, far, farSubject)
 	if route == nil {
-		topic, route = bridge.Map(in.line.subscriber.inherited, far, farSubject)
+		topic, route = in.line.mapTopic(in.line.subscriber.inherited, far, farSubject)
 	}
 	subject, err = natsmap.Subject(topic)
 	if route == nil || err != nil || in.line.isInternal(subject) {

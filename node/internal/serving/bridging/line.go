@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
@@ -38,6 +39,12 @@ type line struct {
 	began    uint64 // a tick
 	// hasWorked says that the far side has responded to something after its CONNACK, or that the line is stable.
 	hasWorked bool
+	isReady   bool // it has subscribed, and may send
+
+	terms    *terms // of its address
+	sequel   sequel
+	notice   farNotice
+	failBack failBack
 
 	// The limits of the settings, within those that the far side has announced.
 	inFlight, packetBytes int
@@ -69,6 +76,7 @@ type receipt struct {
 func (d *dialer) dial(s *machine.MQTTSession) {
 	l := &line{dialer: d, site: d.site, settings: d.settings, session: s, began: d.site.ticks}
 	l.address = d.settings.Addresses[d.address]
+	l.terms = d.termsAt(d.address)
 	l.sender.line = l
 	l.receiver.line = l
 	l.subscriber = farSubscriber{line: l, far: s.Bridge.Far}
@@ -81,6 +89,8 @@ func (l *line) hangUp(why string) {
 	if l.stage == lineDown {
 		return
 	}
+	l.reopenTrial()
+	l.failBack.endProbe()
 	l.dialer.ended(why)
 	l.stage = lineDown
 	l.socket.Close()
@@ -99,6 +109,10 @@ func (l *line) lose(reason packet.Reason, why string) {
 		why += "; another client uses the same client ID"
 	case packet.ServerShuttingDown, packet.ServerBusy, packet.KeepAliveTimeout, packet.AdministrativeAction:
 	default:
+		if l.notice.isAwaited {
+			l.suspectNotices()
+			break
+		}
 		if l.subscriber.id != 0 {
 			l.subscriber.refused(hangsUp)
 		}
@@ -115,6 +129,9 @@ func (l *line) take(e bridge.Event) {
 	case e.Err != nil && l.stage == lineDials:
 		l.hangUp(e.Err.Error())
 	case e.Err != nil && l.stage < lineUp:
+		if l.stage == lineGreets {
+			l.suspectNotices()
+		}
 		l.hangUp(fmt.Sprintf("the connection has ended before the login was accepted: %v", e.Err))
 	case e.Err != nil:
 		l.lose(packet.UnspecifiedError, "the connection was lost: "+e.Err.Error())
@@ -164,6 +181,11 @@ func decodeLeniently(version packet.Version, raw []byte, p *packet.Packet) error
 	}
 	_, lengthBytes := binary.Uvarint(raw[1:])
 	body := raw[1+lengthBytes:]
+	// A broker without MQTT 5 responds in its own version, which has no properties.
+	if version == packet.V5 && packet.Type(raw[0]>>4) == packet.ConnAck && len(body) == 2 {
+		*p = packet.Packet{Type: packet.ConnAck, Reason: packet.UnsupportedVersion}
+		return nil
+	}
 	if len(body) < 3 {
 		return err
 	}
@@ -187,6 +209,8 @@ func (l *line) receive(p *packet.Packet, size int) {
 		l.accepted(p)
 	case l.stage != lineUp:
 		l.hangUp("the far side does not respond as an MQTT broker would; check the port and TLS")
+	case p.Type == packet.PubAck && p.ID == noticeID:
+		l.endNotice()
 	case p.Type == packet.PubAck:
 		l.sender.acknowledged(p)
 	case p.Type == packet.Publish:
@@ -231,12 +255,9 @@ func (l *line) ping() {
 func (l *line) greet() {
 	s := l.settings
 	login := &packet.Login{
-		Version: s.Version, Bridge: s.TryPrivate && s.Version < packet.V5 && !l.dialer.isPublic, ClientID: l.session.Bridge.RemoteID,
+		Version: s.Version, Bridge: l.isPrivate(), ClientID: l.session.Bridge.RemoteID, Will: l.will(),
 		CleanStart: s.CleanSession, KeepAlive: uint16(s.KeepAlive.Seconds()),
 		HasUser: s.User != "", User: s.User, HasPassword: s.Password != "", Password: []byte(s.Password),
-	}
-	if s.StateTopic != "" {
-		login.Will = &packet.Will{Topic: s.StateTopic, Payload: []byte("0"), QoS: 1, Retain: !s.NoRetain}
 	}
 	// It announces no maximum packet size, because the far side would drop a larger message without a word.
 	properties := &packet.Properties{ReceiveMaximum: maxInbound}
@@ -249,11 +270,8 @@ func (l *line) greet() {
 
 func (l *line) accepted(p *packet.Packet) {
 	s, announced := l.settings, cmp.Or(p.Properties, &packet.Properties{})
-	if p.Reason == packet.UnsupportedVersion && !bridge.MayEcho(&l.session.Bridge.BridgeDefinition) {
-		l.dialer.isPublic = true
-	}
-	if p.Reason.Failed() { // its reason string might quote the login
-		l.hangUp("the far side refuses the login: " + p.Reason.String())
+	if p.Reason.Failed() {
+		l.loginRefused(p.Reason)
 		return
 	}
 	l.sender.lacksAcks = announced.MaximumQoS != nil && *announced.MaximumQoS == 0
@@ -271,12 +289,23 @@ func (l *line) accepted(p *packet.Packet) {
 	l.stage = lineUp
 	l.confirmed = l.written
 	l.site.Logger.Info("MQTT bridge connected", "bridge", s.Name, "address", l.address, "session_present", p.SessionPresent)
-	if s.StateTopic != "" {
-		l.send(&packet.Packet{Type: packet.Publish, Topic: s.StateTopic, Payload: []byte("1"), Retain: l.retains})
-		l.ping()
-	}
+	l.beginNotice(p)
 	l.subscriber.begin(p)
 	l.sender.begin()
+	l.followTrial() // last, because the log needs the news of a lost session from any CONNACK
+}
+
+// isPaused reports whether the backlog has to wait. The state crosses alone, so that a hang-up can be blamed on it.
+func (l *line) isPaused() bool {
+	return l.notice.isDue || l.notice.isAwaited || l.failBack.leavingAt != 0
+}
+
+// mapTopic keeps the rule of 0.9 while such a member may lead, so that an election changes no topic.
+func (l *line) mapTopic(routes []mqttlog.Route, topic, subject string) (string, *mqttlog.Route) {
+	if l.settings.IsBlock && l.site.Machine.Level() >= feature.BlockPrefixes {
+		return bridge.MapByPrefix(routes, topic, subject)
+	}
+	return bridge.Map(routes, topic, subject)
 }
 
 // lowerLimit takes 0 for no limit.
@@ -326,6 +355,10 @@ func (l *line) tick() {
 		}
 		l.subscriber.tick()
 		l.sender.tick()
+	}
+	if l.stage == lineUp {
+		l.tickNotice()
+		l.tickFailBack()
 	}
 }
 

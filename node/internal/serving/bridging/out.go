@@ -136,7 +136,7 @@ func (s *sender) mayLaunch() bool {
 	l := s.line
 	isPaced := l.settings.PerSecond > 0 && s.credit < int(ticksPerSecond)
 	isBlocked := len(s.flights) >= l.inFlight || (len(s.flights) > 0 && s.flights[0].isAlone)
-	return !isPaced && !isBlocked
+	return !isPaced && !isBlocked && !l.isPaused()
 }
 
 // fits reports whether a packet stays within the bytes in flight. A larger one goes alone.
@@ -287,14 +287,17 @@ func (s *sender) render(m *Message, qos byte, retain bool) (p packet.Packet, isW
 	if m.Topic != "" {
 		p.Topic = l.farTopic(m)
 	}
+	if l.settings.NotifiesThere && isState(p.Payload) && p.Topic == l.dialer.notificationTopic() {
+		return p, false
+	}
 	return p, !m.IsExpired && !natsmap.HasBridge(m.Header, l.dialer.mark(), m.Subject) && !s.isPrivate(m.Subject)
 }
 
 // farTopic returns "" if no present or former route matches a message.
 func (l *line) farTopic(m *Message) string {
-	topic, route := bridge.Map(l.session.Bridge.Out, m.Topic, m.Subject)
+	topic, route := l.mapTopic(l.session.Bridge.Out, m.Topic, m.Subject)
 	if route == nil {
-		topic, _ = bridge.Map(l.session.Bridge.Former, m.Topic, m.Subject)
+		topic, _ = l.mapTopic(l.session.Bridge.Former, m.Topic, m.Subject)
 	}
 	return topic
 }
@@ -365,7 +368,7 @@ func (s *sender) send(p *packet.Packet) receipt {
 // freeID counts up, and passes over the IDs of old flights.
 func (s *sender) freeID() uint16 {
 	for {
-		s.lastID = s.lastID%(subscribeID-1) + 1
+		s.lastID = s.lastID%(noticeID-1) + 1
 		// Only a flight that a later one has overtaken can be so old.
 		mayBeTaken := len(s.flights) > 0 && s.flights[0].end < s.line.confirmed
 		if !mayBeTaken || s.findFlight(s.lastID) < 0 {

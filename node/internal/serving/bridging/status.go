@@ -25,7 +25,7 @@ func (b *Bridges) Status() (all []bridge.Status) {
 		all = append(all, status)
 	}
 	for _, s := range b.registry().Bridges() {
-		if name, _ := mqttlog.BridgeName(s.ClientID); b.dialerOf(name) == nil {
+		if name, _ := mqttlog.BridgeName(s.ClientID); b.dialerOf(name) == nil && !isOnlyImported(s) {
 			status := b.backlogStatus(name, s)
 			status.Reason = "the leader's files lack it"
 			complain(&status, "is not in the leader's files, and still collects messages: add it there and reload, "+
@@ -90,6 +90,7 @@ func (d *dialer) status() bridge.Status {
 	case l != nil && l.stage == lineUp:
 		status.Connected = true
 		status.Address = l.address
+		l.describeTerms(&status)
 		if in := &l.receiver; in.retry.failures > 0 {
 			complain(&status, "cannot store an incoming message (%s), so the far side keeps it and all later ones: "+
 				"free up space, or raise the limit", in.retry.reason)
