@@ -102,3 +102,26 @@ func crossBadLine(t *testing.T, far, protocol string) {
 		t.Errorf("the site has got %d readings, and only one is its own", readings)
 	}
 }
+
+func TestABlockReturnsToAFirstBrokerThatRetainsNothing(t *testing.T) {
+	tier.Long(t)
+	for _, version := range []string{"mqttv311", "mqttv50"} {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			site, first, second := servers.Address(t), servers.Address(t), startMosquitto(t)
+			runMosquitto(t, "retain_available false\n"+listenerAt(first)+"allow_anonymous true\n", first)
+			line, err := slowline.Open("127.0.0.1", first, 0, 0)
+			must(t, err)
+			t.Cleanup(line.Close)
+			line.Cut()
+			atFirst, atSecond := watchEnd(t, first, "link"), watchEnd(t, second, "link")
+			runHoldfast(t, listenerAt(site)+fmt.Sprintf("allow_anonymous true\nconnection cloud\naddress %s %s\n"+
+				"bridge_protocol_version %s\nnotification_topic link\ntopic a/# out 1\n", line.Address(), second, version), site)
+			atSecond.await("1")
+			line.Mend()
+			atSecond.await("0")
+			atFirst.await("1")
+			atFirst.await(watchEnd(t, site, "link").mark("a/"))
+		})
+	}
+}
