@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 )
 
@@ -64,6 +65,7 @@ func TestEachMessageOfABridgeIsAcknowledgedWaitsOrIsCounted(t *testing.T) {
 func TestABridgeLosesAndDiscardsOnlyItsRefusedMessages(t *testing.T) {
 	for seed := range uint64(20) {
 		w, random := newMQTTWorld(t, sharedLimits(50, 20_000, 200_000)), rand.New(rand.NewPCG(seed, 0))
+		w.reachLevel(feature.ReconciledBridges)
 		s := w.absent(mqttlog.BridgeSession("b"), "a.>")
 		write := func(step mqttlog.BridgeStep) {
 			w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Bridge, ClientID: s.ClientID, Bridge: &step})

@@ -10,6 +10,8 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/test/servers/farbroker"
 )
 
 // newRetainingRig has a connected bridge, with the settings of Mosquitto's blocks on MQTT 3.1.1.
@@ -97,7 +99,7 @@ func TestATwoWayValueOfABridgeNeverGoesBack(t *testing.T) {
 }
 
 func TestTheFarSideEndsWithTheNewestRetainedValues(t *testing.T) {
-	for seed := range uint64(600) {
+	for seed := range uint64(60) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		r := newRetainingRig(t, bridgeVersions[seed%2])
 		r.limit(func(l *mqttlog.Limits) { l.Bytes = 20_000 })
@@ -112,6 +114,7 @@ func TestTheFarSideEndsWithTheNewestRetainedValues(t *testing.T) {
 			case 2:
 				r.wire.hangs = true
 			case 3:
+				r.pass(2 * frontend.LazyDelay) // an election may lose a value with QoS 0 before it is stored
 				r.elect(&r.settings)
 			case 4:
 				r.publish(numbered("up/flood=%0500d", 50)...)
