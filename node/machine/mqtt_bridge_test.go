@@ -85,13 +85,13 @@ func TestABridgeLosesAndDiscardsOnlyItsRefusedMessages(t *testing.T) {
 					w.connect(mqttlog.Command{ClientID: s.ClientID, Expiry: mqttlog.NeverExpires, Window: 40})
 				}
 			}
-			w.apply()
-			checkRestore(t, w.machine)
 			write(mqttlog.BridgeStep{Action: mqttlog.DiscardRefused})
 			w.apply()
 			expect(t, "the good messages", s.Messages(), 30*(round+1))
-			checkRestore(t, w.machine)
 		}
+		write(mqttlog.BridgeStep{Action: mqttlog.HoldTopic, Subject: "a.bad", Number: 1})
+		w.apply()
+		checkRestore(t, w.machine)
 		expect(t, "the cause of the losses", s.Losses()[0].Cause, mqttlog.FullQueue)
 	}
 }

@@ -89,6 +89,12 @@ func (s *sender) resumeHolds() {
 	}
 }
 
+func (s *sender) logHold(h *hold) {
+	if l, how := s.line, h.refusal; l.site.reconciles() {
+		l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.HoldTopic, Subject: h.subject, Reason: how.Reason, Number: numberOf(how.ClosesConnection)})
+	}
+}
+
 // isHeld reports whether the log agrees with a hold.
 func (d *dialer) isHeld(h *hold) bool {
 	_, isLogged := d.session().Bridge.Held[h.subject]
@@ -97,10 +103,14 @@ func (d *dialer) isHeld(h *hold) bool {
 
 // trimHolds forgets the deliveries that a full queue has lost, and the topics that have no message left.
 func (s *sender) trimHolds() {
+	isLogCurrent := !s.line.dialer.isWriting()
 	r := &s.line.dialer.refusals
 	for _, h := range r.holds {
 		if h.isBusy || r.bySubject[h.subject] != h {
 			continue
+		}
+		if !s.line.dialer.isHeld(h) && isLogCurrent { // it is from before the finalization
+			s.logHold(h)
 		}
 		for len(h.numbers) > 0 && s.delivery(h.numbers[0]) == nil {
 			r.remove(h, h.numbers[0])
@@ -228,9 +238,7 @@ func (s *sender) refused(c *crossing, how mqttlog.Refusal) {
 		}
 		return
 	}
-	if l.site.reconciles() && (h == nil || (c.isProbe && l.session.Bridge.Held[c.subject] != how)) {
-		l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.HoldTopic, Subject: c.subject, Reason: how.Reason, Number: numberOf(how.ClosesConnection)})
-	}
+	isNews := h == nil || h.refusal != how
 	if h == nil {
 		h = r.begin(c.subject)
 		h.fail(l.site.ticks, text)
@@ -239,6 +247,9 @@ func (s *sender) refused(c *crossing, how mqttlog.Refusal) {
 	}
 	r.add(h, c.number)
 	h.refusal = how
+	if isNews {
+		s.logHold(h)
+	}
 	if !c.isProbe {
 		return
 	}

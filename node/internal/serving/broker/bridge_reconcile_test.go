@@ -8,9 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
 	"holdfast/test/servers/farbroker"
 )
 
@@ -230,4 +232,25 @@ func TestABridgeDropsOnlyAProvenEcho(t *testing.T) {
 	r.run(time.Second)
 	panel.expect("both/a=2, both/a=with copied properties")
 	expect(t, "the messages that have gone out", len(r.far.Got), 2)
+}
+
+func TestABridgeCatchesUpAtTheFinalization(t *testing.T) {
+	r := withBridge(newRigAt(t, feature.Bridges))
+	r.refuse("denied", farbroker.Verdict{Reason: packet.NotAuthorized})
+	r.run(time.Second)
+	r.wire.hangs = true
+	r.retain("up/state", "online", 0)
+	r.publish("up/denied=1", "up/a=2")
+	r.run(time.Minute)
+	r.expectFar("up/a=2")
+	err := r.broker.OrderBridge("cloud", mqttlog.BridgeStep{Action: mqttlog.DiscardRefused}, nil)
+	expect(t, "the error names the remedy", strings.Contains(fmt.Sprint(err), "--finalize"), true)
+
+	r.level = feature.ReconciledBridges
+	r.commit(func(*machine.Batch) {})
+	r.run(2 * time.Second)
+	r.expectFar("up/state=online")
+	r.expectProblem("holds messages back (1)")
+	r.order(mqttlog.DiscardRefused)
+	expect(t, "the backlog", r.status().Backlog, 0)
 }

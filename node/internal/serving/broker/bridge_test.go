@@ -45,8 +45,10 @@ type wire struct {
 func (w *wire) Send(packets []byte) { w.up = append(w.up, packets...) }
 func (w *wire) Close()              { w.hangs = true }
 
-func newBridgeRig(t *testing.T) *bridgeRig {
-	r := &bridgeRig{rig: newRig(t), settings: bridge.Defaults("cloud"), bytesPerTick: 1 << 30}
+func newBridgeRig(t *testing.T) *bridgeRig { return withBridge(newRig(t)) }
+
+func withBridge(site *rig) *bridgeRig {
+	r := &bridgeRig{rig: site, settings: bridge.Defaults("cloud"), bytesPerTick: 1 << 30}
 	r.broker.Gateways.Activate = func() {}
 	r.broker.Bridges = BridgeOptions{
 		LastRestore: func() uint64 { return r.lastRestore }, IsAlone: func() bool { return false }, MaxPayload: func() int { return 1 << 16 },
