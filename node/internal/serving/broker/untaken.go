@@ -82,7 +82,7 @@ func (s *untakenSample) makeSpaceFor(clientID string) {
 // hasTaker reports whether a subject has a stream, a session or a subscriber, or needs none. In doubt it returns true.
 func (h *host) hasTaker(subject string) bool {
 	audience, canTell := h.Router.(device.Audience)
-	if !canTell || natsmap.IsInbox(subject) || isBridgeNotice(subject) {
+	if !canTell || natsmap.IsInbox(subject) || natsmap.IsBridgeNotice(subject) {
 		return true
 	}
 	h.matcher.subject = append(h.matcher.subject[:0], subject...)
