@@ -17,6 +17,7 @@ import (
 	"holdfast/node/jetstream/internal/readers"
 	"holdfast/node/jetstream/internal/report"
 	"holdfast/node/jetstream/internal/source"
+	"holdfast/node/jetstream/internal/window"
 )
 
 // Door is the JetStream front end of one account on one node. See the package documentation.
@@ -115,6 +116,7 @@ func (d *Door) Tick(now int64) {
 	d.env.Reader.Trim()
 	d.direct.Tick(now)
 	d.readers.Tick(now)
+	d.consumers.Windows().Tick(now)
 	if !d.leads() {
 		return
 	}
@@ -161,7 +163,12 @@ func (d *Door) MemberLinked(name string) { d.readers.MemberLinked(name) }
 func (d *Door) MemberUnlinked(name string) { d.readers.MemberUnlinked(name) }
 
 // Receive takes a frame of the account's Door on another member. It keeps body.
-func (d *Door) Receive(from string, body []byte) error { return d.readers.Receive(from, body) }
+func (d *Door) Receive(from string, body []byte) error {
+	if window.IsFrame(body) {
+		return d.consumers.Windows().Receive(from, body, d.env.Node.Now())
+	}
+	return d.readers.Receive(from, body)
+}
 
 // Retire ends the ordered consumers on this node and tells their clients, when the store closes or the account is removed.
 func (d *Door) Retire() {

@@ -47,13 +47,14 @@ var frontendLayers = map[string]layer{
 	"node/internal/status/monitor/stanz": {imports: []string{"internal/stan/stanmap", "node/machine", "node/internal/serving/stan"}},
 
 	jetStreamParts + "wire":    jetStreamPart(nil),
+	jetStreamParts + "window":  jetStreamPart(nil),
 	jetStreamParts + "request": jetStreamPart(nil, "wire"),
 	jetStreamParts + "env":     jetStreamPart(nil, "wire", "request"),
 
 	// In the order of their imports.
 	jetStreamParts + "advisory":   jetStreamComponent(nil),
 	jetStreamParts + "counter":    jetStreamComponent(nil),
-	jetStreamParts + "consume":    jetStreamComponent(nil, "advisory").alsoImporting("internal/nakdelay"),
+	jetStreamParts + "consume":    jetStreamComponent(nil, "advisory", "window").alsoImporting("internal/nakdelay"),
 	jetStreamParts + "readers":    jetStreamComponent(nil, "advisory", "consume"),
 	jetStreamParts + "publish":    jetStreamComponent([]string{cronPatterns}, "advisory", "counter", "consume").alsoImporting("internal/mqtt/mqttlog"),
 	jetStreamParts + "outbox":     jetStreamComponent(nil, "advisory", "publish"),
@@ -70,5 +71,5 @@ var frontendLayers = map[string]layer{
 	"internal/migrateapi": {pure: true, external: []string{natsSchema}},
 
 	"node/jetstream": jetStreamComponent(nil, "advisory", "describe", "counter",
-		"api", "publish", "consume", "outbox", "direct", "source", "backup", "report", "migration", "deadletter", "readers"),
+		"api", "publish", "consume", "outbox", "direct", "source", "backup", "report", "migration", "deadletter", "readers", "window"),
 }

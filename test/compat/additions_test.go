@@ -26,6 +26,8 @@ var addedNames = map[string]string{
 	"holdfast/node/machine: ConsumerLoss.Unwanted":   "the machine marks the drops of a declared interest stream",
 	"holdfast/node/member: (*Member).BrokerAccounts": "the list of losses has the untaken topics of all accounts",
 
+	"holdfast/node/bus: (*Link).WatchInbox": "the JetStream front end paces a pull by the backlog of its client",
+
 	"holdfast/node/machine: (*MQTTRegistry).AnnouncePurge":  "the machine reports a purge to the registry",
 	"holdfast/node/machine: (*MQTTRegistry).AnnounceStored": "the machine reports a stored message to the registry",
 	"holdfast/node/machine: (*MQTTSession).Holds":           "a host keeps QoS 0 behind a queued message on its topic",

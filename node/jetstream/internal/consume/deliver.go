@@ -83,12 +83,18 @@ func (c *consumer) advance(now int64) {
 // serveNext proposes a delivery of at most "messages" messages to the requests whose turn it is.
 func (c *consumer) serveNext(now, timestamp int64, messages int) {
 	for target := c.nextServed(timestamp); target != nil; target = c.nextServed(timestamp) {
+		g := c.grant(target, c.machine.Ready(timestamp), c.nextCost(timestamp), now, timestamp)
+		if g.first == nil {
+			c.awaitSpace(now)
+			return
+		}
+		target = g.first
 		if target.bytes == 0 {
-			c.addDeliver(nil, min(c.demand(target, timestamp), messages), MaxDeliverBytes)
+			c.addDeliver(nil, min(c.demand(target, timestamp), messages, g.messages), g.bytes)
 			return
 		}
 		if fitting, bytes := c.fitting(target, timestamp); fitting > 0 {
-			c.addDeliver(target, min(fitting, messages), bytes)
+			c.addDeliver(target, min(fitting, messages, g.messages), min(bytes, g.bytes))
 			return
 		}
 		c.reportSmallPull(target, now)

@@ -4,7 +4,7 @@
 // its deadline and its collected acks. It decides when to propose a Deliver command. The machine
 // chooses the messages when it applies the command, and the Set then sends them. It sends most first
 // deliveries to workers before that (early.go), also into the places of uncommitted acks (places.go).
-// A delivery and an ack allocate nothing.
+// A delivery and an ack allocate nothing. A large pull is served as fast as its client reads (windows.go).
 //
 // A consumer whose source or mirror is behind a leaf connection shares the window of that line (outbound.go).
 // It has its own rules for heartbeats (outbound_beat.go), and for messages that cannot cross (outbound_limit.go).

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/jetstream/internal/window"
 	"holdfast/node/machine"
 )
 
@@ -59,10 +60,12 @@ func (c *consumer) deliverEarly(now int64) bool {
 		return false
 	}
 	first := c.nextServed(timestamp)
+	g := c.grant(first, 1, window.Cost(0), now, timestamp) // maxEarlyBytes fit into the smallest window
+	first = g.first
 	if first == nil || first.bytes > 0 || first.messages > maxEarlyMessages || !batcher.TakesEarly(c.machine.UnchangedBy) {
 		return false
 	}
-	c.foresee(min(c.demand(first, timestamp), maxEarlyMessages, c.portion), now, timestamp)
+	c.foresee(min(c.demand(first, timestamp), maxEarlyMessages, c.portion, g.messages), now, timestamp)
 	e := &c.early
 	if len(e.unsent) == 0 || !c.takeDeliveries(len(e.unsent)) {
 		e.unsent = e.unsent[:0]

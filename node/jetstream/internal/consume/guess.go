@@ -3,6 +3,7 @@ package consume
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/jetstream/internal/window"
 	"holdfast/node/jetstream/internal/wire"
 )
 
@@ -27,7 +28,7 @@ func (cs *Set) guessDeliveries() {
 		for _, c := range st.waiting {
 			if guesses < maxGuesses && c.mayGuess(now) {
 				guesses++
-				c.guess(size)
+				c.guess(size, now)
 			}
 		}
 	}
@@ -36,19 +37,24 @@ func (cs *Set) guessDeliveries() {
 	for _, c := range cs.acked {
 		if guesses < maxGuesses && c.machine.WaitingForKeys() > 0 && c.mayGuess(now) {
 			guesses++
-			c.guess(size)
+			c.guess(size, now)
 		}
 	}
 }
 
 // guess adds a Deliver whose messages are expected to have that many bytes.
-func (c *consumer) guess(size int) {
-	wanted := pushWindow
+func (c *consumer) guess(size int, now int64) {
+	wanted, bytes := pushWindow, MaxDeliverBytes
 	if c.push == nil {
-		wanted = min(c.demand(c.pulls.head, 0), MaxDeliverMessages)
+		commands := max(c.set.Batcher.Builder().Slots(), 1) // each may be a message for this consumer
+		g := c.grant(c.pulls.head, commands, window.Cost(size/commands), now, nothingDue)
+		if g.first == nil || g.first.bytes > 0 {
+			return
+		}
+		wanted, bytes = min(c.demand(g.first, 0), MaxDeliverMessages, g.messages), g.bytes
 	}
 	if wanted = min(wanted, c.portion); c.takeDeliveries(wanted) {
-		c.set.Batcher.Builder().Deliver(c.machine.Incarnation(), wanted, MaxDeliverBytes)
+		c.set.Batcher.Builder().Deliver(c.machine.Incarnation(), wanted, int64(bytes))
 		c.waitForDeliver(nil, size, true)
 	}
 }

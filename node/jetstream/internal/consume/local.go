@@ -25,6 +25,7 @@ const maxLocalBytes = 256 << 10
 func (cs *Set) InitLocal(logged *Set, local Local) {
 	cs.Init(logged.Env, logged.advisor, logged.peers)
 	cs.local, cs.listeners = &local, logged.listeners
+	cs.windows = logged.windows
 }
 
 // IsNoWait reports whether a pull request asks only for the messages that exist.

@@ -1,6 +1,9 @@
 package consume
 
-import "holdfast/node/internal/serving/frontend"
+import (
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/jetstream/internal/window"
+)
 
 // pull is a pull request that waits.
 type pull struct {
@@ -20,6 +23,9 @@ type pull struct {
 	checked        uint64          // the last burst in which the client was seen to listen
 	queued         bool            // the request is in the queue
 	reported       frontend.Demand // by Set.Waits; zero before that
+
+	window       *window.Window // nil until the request gets much
+	unpacedBytes int64          // that it has got without an open window
 
 	// The following fields are for requests in a priority group.
 	group      string

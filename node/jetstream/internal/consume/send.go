@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -83,6 +84,7 @@ func (c *consumer) sendToPull(target *pull, delivery *machine.Delivery, m machin
 		c.addPinHeader(&m)
 	}
 	c.set.send(to.reply, &m)
+	to.noteSent(len(m.Header)+len(m.Payload), now)
 	if pinned {
 		c.set.advisor.Pinned(c.machine, c.pin.group, c.pin.id)
 	}
@@ -123,6 +125,9 @@ func (c *consumer) chooseRequest(target *pull, size int, pending, unacked uint64
 			c.set.sendPullStatus(p.reply, wire.StatusTooLarge, p.messages, p.bytes)
 			c.endPull(p)
 		default:
+			if p.isFull() {
+				p = cmp.Or(c.substitute(p, size, pending, unacked), p)
+			}
 			p.delivered++
 			p.messages--
 			if p.bytes > 0 {

@@ -8,6 +8,7 @@ import (
 	"holdfast/node/jetstream/internal/advisory"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/window"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -37,6 +38,7 @@ type Set struct {
 	ticked     int64  // when deadlines were last served
 	burst      uint64 // counts bursts of deliveries; see pull.checked
 
+	windows    *window.Set // shared with the local Set
 	prefetches prefetchPool
 	sendsLarge bool // a large message has been due on a line; see outbound_beat.go
 
@@ -58,7 +60,7 @@ type Peers struct {
 
 // Init prepares the Set. It calls no other component.
 func (cs *Set) Init(e *env.Env, advisor *advisory.Advisor, peers Peers) {
-	*cs = Set{Env: e, advisor: advisor, peers: peers, scope: wire.Scope(e.Domain, e.AccountName)}
+	*cs = Set{Env: e, advisor: advisor, peers: peers, scope: wire.Scope(e.Domain, e.AccountName), windows: newWindows(e)}
 	cs.onInterest, cs.listeners = cs.interestChanged, make(map[listener][]*consumer)
 	cs.Reset()
 }

@@ -1,0 +1,110 @@
+package natsprivate
+
+import (
+	"cmp"
+	"net"
+	"reflect"
+	"slices"
+	"sync/atomic"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Client is the connection of a NATS client. It is comparable, and may be used after the connection has closed.
+type Client struct{ sender Sender }
+
+func (c Client) value() reflect.Value { return reflect.NewAt(layout().client, c.sender.client) }
+
+// Clients returns the NATS clients that have reached a server over the network.
+func Clients(s *server.Server) (clients []Client) {
+	unlock := readLock(s)
+	for _, c := range open(s, "clients").Seq2() {
+		clients = append(clients, Client{Sender{c.UnsafePointer()}})
+	}
+	unlock()
+	return slices.DeleteFunc(clients, func(c Client) bool { return !c.sender.IsNATSClient() || c.socket() == nil })
+}
+
+// socket returns the socket below TLS. It is nil for a client in this process, and for a closed one.
+func (c Client) socket() net.Conn {
+	conn := socketOf(c.value())
+	if conn == nil || conn.RemoteAddr().Network() != "tcp" {
+		return nil
+	}
+	if secured, is := conn.(interface{ NetConn() net.Conn }); is {
+		return secured.NetConn()
+	}
+	return conn
+}
+
+// Names returns the account, the user, the name that the client has given itself, and its address. None is a secret.
+func (c Client) Names() (account, user, name, address string) {
+	if socket := c.socket(); socket != nil {
+		address = socket.RemoteAddr().String()
+	}
+	v := c.value()
+	defer readLock(v)()
+	if a := *field[*server.Account](v, "acc"); a != nil {
+		account = a.Name
+	}
+	opts := field[server.ClientOpts](v, "opts")
+	return account, cmp.Or(opts.Nkey, opts.Username, *field[string](v, "pubKey")), opts.Name, address
+}
+
+// Holdings returns the number of the client's subscriptions, and the bytes that wait for its socket. Both are 0 once it is closed.
+func (c Client) Holdings() (subscriptions int, unsentBytes int64) {
+	v := c.value()
+	defer readLock(v)()
+	if *field[net.Conn](v, "nc") == nil {
+		return 0, 0
+	}
+	return open(v, "subs").Len(), *field[int64](v, "out", "pb")
+}
+
+// Queued counts all messages that the server has queued for the client so far, and the bytes of their headers and payloads.
+func (c Client) Queued() (messages, bytes int64) {
+	v := c.value()
+	defer readLock(v)()
+	return *field[int64](v, "outMsgs"), *field[int64](v, "outBytes")
+}
+
+// EditSubscriptionLimit replaces the client's max_subscriptions, which is negative for none. The client keeps the subscriptions
+// that it has. A reload or a new JWT may set the configured limit again. Edit must not use the client.
+func (c Client) EditSubscriptionLimit(edit func(limit int32) int32) {
+	v := c.value()
+	defer lock(v)()
+	limit := field[int32](v, "msubs")
+	atomic.StoreInt32(limit, edit(*limit))
+}
+
+// Abort closes the socket. The server's own way would keep the unsent bytes until the write in progress has timed out.
+func (c Client) Abort() {
+	if socket := c.socket(); socket != nil {
+		_ = socket.Close() // it fails if the client has just left
+	}
+}
+
+// InboxOwner returns the client of this server that subscribes to an inbox. Otherwise isRouted says that a client of another
+// server of the cluster does. The longest pattern counts, so that a client that watches ">" changes nothing.
+func InboxOwner(a *server.Account, inbox string) (owner Client, isHere, isRouted bool) {
+	var best reflect.Value
+	longest := 0
+	for _, sub := range subscriptionsTo(a, inbox) {
+		client := open(sub, "client")
+		unlock := readLock(client)
+		length := open(sub, "subject").Len()
+		unlock()
+		if length > longest {
+			best, longest = sub, length
+		}
+	}
+	if longest == 0 {
+		return Client{}, false, false
+	}
+	client := open(best, "client")
+	if kindOf(client) == server.ROUTER {
+		return Client{}, false, !*field[bool](best, "leaf") && text(best, "origin") == ""
+	}
+	owner = Client{Sender{client.UnsafePointer()}}
+	return owner, owner.sender.IsNATSClient(), false
+}
