@@ -259,6 +259,13 @@ groups:
           summary: "Stream {{ $labels.stream }} lags behind {{ $labels.origin }} {{ $labels.api }}"
           description: "Check the link to the origin, and that the origin keeps its messages long enough."
 
+      - alert: HoldfastClientMemory
+        expr: max by (job) (holdfast_findings{kind="client_memory"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A client of cluster {{ $labels.job }} holds much of a member's memory"
+          description: "`holdfast status` names the client, and gives the remedy."
+
       - alert: HoldfastInboxRefused
         expr: max by (job) (holdfast_findings{kind="refused_inbox"}) > 0
         labels: {severity: warning}

@@ -398,6 +398,20 @@ tests:
               summary: "Stream ALL lags behind R north"
               description: "Check the link to the origin, and that the origin keeps its messages long enough."
 
+  - name: HoldfastClientMemory
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_findings{job="holdfast",instance="n1",kind="client_memory"}', values: 0x5 1x60}
+    alert_rule_test:
+      - {alertname: HoldfastClientMemory, eval_time: 4m}
+      - alertname: HoldfastClientMemory
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "A client of cluster holdfast holds much of a member's memory"
+              description: "`holdfast status` names the client, and gives the remedy."
+
   - name: HoldfastInboxRefused
     interval: 1m
     input_series:

@@ -54,6 +54,7 @@ var remedyTests = map[string][2]string{
 	"disk_filling":           {"node/filling_test.go", "findings.DiskFilling"},
 	"low_memory":             {"test/regression/leaks_test.go", "low_memory"},
 	"memory_filling":         {"node/filling_test.go", "findings.MemoryFilling"},
+	"client_memory":          {"test/mqttbench/holders_nats.go", `"client_memory"`},
 	"refused_inbox":          {"cli/rights_test.go", "their requests time out"},
 	"site_limit":             {"cli/invited_test.go", "raise the limit in its [[site]] table"},
 	"failed_backup":          {"systemd/testdata/deploy.sh", "remove the cause, and run `systemctl start"},

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -25,15 +27,19 @@ const (
 	aftermath = 3 * time.Second
 )
 
-// trial is the turn of a fleet and a bystander at one node with limited memory.
+// trial is the turn of a fleet and a bystander at nodes with limited memory.
 type trial struct {
 	*turn
 	fleet
 	harm
-	js nats.JetStreamContext // of the fleet
+	setup
+	cluster     *servers.Cluster
+	leafAddress string
+	js          nats.JetStreamContext // of the fleet
+	images      [][]byte              // that the fleet downloads
 }
 
-// harm is the outcome of a trial. Its times are processor time of the node.
+// harm is the outcome of a trial. Its times are processor time of the first leader.
 type harm struct {
 	pause, restart          time.Duration
 	lost                    int // of the bystander's backlog
@@ -41,14 +47,27 @@ type harm struct {
 	got, offered            int // messages of the fleet itself
 }
 
-// runFleets prints a row for each fleet. It goes on after a failure, because an older release fails several trials.
+// runFleets prints a table for each setup.
 func runFleets(ctx context.Context, o options, out io.Writer) (failures error) {
-	fmt.Fprintln(out, "| beside | longest pause | lost | peak memory | start after a kill | the fleet's reader got |\n| --- | ---: | ---: | ---: | ---: | ---: |")
-	for _, f := range fleets {
+	for name := range strings.SplitSeq(o.setups, ",") {
+		s, exists := setups[name]
+		if !exists {
+			return fmt.Errorf("-setups: %q is none of disk1, disk3, ram1 and ram3", name)
+		}
+		fmt.Fprintf(out, "\n%s:\n\n", name)
+		failures = errors.Join(failures, runSetup(ctx, o, s, out))
+	}
+	return failures
+}
+
+// runSetup prints a row for each fleet. It goes on after a failure, because an older release fails several trials.
+func runSetup(ctx context.Context, o options, s setup, out io.Writer) (failures error) {
+	fmt.Fprintln(out, "| beside | longest pause | lost | peak memory | start after a kill | the fleet got |\n| --- | ---: | ---: | ---: | ---: | ---: |")
+	for _, f := range slices.Concat(fleets, holders) {
 		if !o.selects(f.name) || ctx.Err() != nil {
 			continue
 		}
-		h, err := tryFleet(ctx, o, f)
+		h, err := tryFleet(ctx, o, f, s)
 		if err != nil {
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", f.name, err))
 			fmt.Fprintf(out, "| %s | %d ms | failed | %d MiB | | |\n", f.title, h.pause.Milliseconds(), h.peakMiB)
@@ -60,10 +79,13 @@ func runFleets(ctx context.Context, o options, out io.Writer) (failures error) {
 	return failures
 }
 
-func tryFleet(ctx context.Context, o options, f fleet) (harm, error) {
-	t := &trial{fleet: f}
+func tryFleet(ctx context.Context, o options, f fleet, s setup) (harm, error) {
+	if s.isInRAM {
+		o.dir = o.ramDir
+	}
+	t := &trial{fleet: f, setup: s}
 	run := func(*turn) (measurement, error) { return measurement{}, t.run() }
-	_, err := takeTurn(ctx, o, load{name: f.name, run: run, sessions: 1000, extraTime: fleetTimeout}, t.start)
+	_, err := takeTurn(ctx, o, load{name: f.name, run: run, sessions: 2000, extraTime: fleetTimeout}, t.start)
 	return t.harm, err
 }
 
@@ -82,7 +104,6 @@ func (t *trial) run() error {
 	if err := t.killAndStart(); err != nil {
 		return err
 	}
-	t.restart = t.processorTime()
 	t.lost = queued - t.fetch("absent", "quiet/backlog")
 	if t.inspect != nil {
 		t.inspect(t)
@@ -105,6 +126,7 @@ func (t *trial) watch() error {
 	probing.Go(func() { ofWorker = t.longestPause(acting, worker) })
 	probing.Go(func() { ofDevice = t.longestPause(acting, device) })
 	t.act(t)
+	t.leave("newcomer", "quiet/new") // a new device must still get in
 	servers.Wait(t.ctx, aftermath/time.Duration(t.scale))
 	stop()
 	probing.Wait()
@@ -118,13 +140,13 @@ type step func() error
 // longestPause repeats steps, and returns the most processor time that the node took from the end of one to the end of
 // the next. That includes all threads, so it is an upper bound for a step of the event loop.
 func (t *trial) longestPause(ctx context.Context, steps []step) (longest time.Duration) {
-	last := t.processorTime()
+	last := t.leaderTime()
 	for i, more := 0, true; more; i++ {
 		more = servers.Wait(ctx, probeInterval) // a last step covers the time up to the end
 		if err := steps[i%len(steps)](); err != nil {
 			t.fail(fmt.Errorf("the bystander: %w", err))
 		}
-		now := t.processorTime()
+		now := t.leaderTime()
 		longest = max(longest, now-last)
 		last = now
 	}

@@ -21,7 +21,14 @@ type client struct {
 
 // connect returns a client that has its CONNACK.
 func (t *turn) connect(address, id string, persistent bool) (*client, error) {
-	conn, err := new(net.Dialer).DialContext(t.ctx, "tcp", address)
+	dial := func(network, address string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(t.ctx, network, address)
+	}
+	return t.connectBy(dial, address, id, persistent)
+}
+
+func (t *turn) connectBy(dial func(network, address string) (net.Conn, error), address, id string, persistent bool) (*client, error) {
+	conn, err := dial("tcp", address)
 	if err != nil {
 		return nil, err
 	}
@@ -35,6 +42,12 @@ func (t *turn) connect(address, id string, persistent bool) (*client, error) {
 		err = fmt.Errorf("connect: %v", p.Reason)
 	}
 	return c, err
+}
+
+// close frees the buffers too, because the turn keeps its clients.
+func (c *client) close() {
+	c.conn.Close()
+	c.in, c.rest, c.out, c.last = nil, nil, nil, packet.Packet{}
 }
 
 func (c *client) send(p *packet.Packet) { c.out = packet.Append(c.out, version, p) }
@@ -70,7 +83,7 @@ func (c *client) fill() error {
 	if err := c.flush(); err != nil {
 		return err
 	}
-	if len(c.in) == cap(c.in) && cap(c.in) < mostBytes {
+	if len(c.in) == cap(c.in) && (cap(c.in) < mostBytes || len(c.rest) == cap(c.in)) {
 		c.in = make([]byte, 0, max(4*cap(c.in), firstBytes))
 	}
 	kept := copy(c.in[:cap(c.in)], c.rest)

@@ -17,6 +17,7 @@ type fleet struct {
 	limitMiB     int64  // 0 stands for defaultLimitMiB
 	configure    func(*trial, *servers.Member)
 	prepare, act func(*trial)
+	resume       func(*trial) // from the kill on, so its clients wait for the nodes
 	inspect      func(*trial) // after the restart
 }
 
@@ -46,6 +47,7 @@ var fleets = []fleet{
 		name: "retained", title: "300 sessions subscribe to 50,000 retained topics",
 		prepare: func(t *trial) { t.offer(50_000, retainedState) },
 		act:     func(t *trial) { t.eachDevice(300, t.readWithoutAcks) },
+		resume:  func(t *trial) { t.eachDevice(300, t.resumeWithoutAcks) },
 		inspect: readAsFirstDevice,
 	},
 	{
@@ -72,6 +74,7 @@ var fleets = []fleet{
 			t.offerStored(1024)
 		},
 		act:     func(t *trial) { t.check(t.js.PurgeStream("NEWS")) },
+		resume:  func(t *trial) { t.eachDevice(500, t.resumeWithoutAcks) },
 		inspect: readAsFirstDevice,
 	},
 	{
@@ -113,6 +116,12 @@ func (t *trial) leaveWithOverlaps() {
 func (t *trial) readWithoutAcks(id string) {
 	if c, err := t.join(id, "site/#"); t.check(err) {
 		go func() { _, _ = io.Copy(io.Discard, c.conn) }() // until the node is killed
+	}
+}
+
+func (t *trial) resumeWithoutAcks(id string) {
+	if c := t.awaitSession(t.address(0), id); c != nil {
+		go func() { _, _ = io.Copy(io.Discard, c.conn) }() // until the trial ends
 	}
 }
 
@@ -181,7 +190,7 @@ func endOutage(t *trial) {
 	t.offered = t.scaled(150_000)
 	t.publish(address, t.offered, on(news))
 	t.publish(address, 1, endOn(news))
-	t.restartSite(site, servers.SiteInclude(t.leafAddress(), ""))
+	t.restartSite(site, servers.SiteInclude(t.leafAddress, ""))
 	// A real subscriber is slower than the source. This one would keep up, so it waits until the hub has everything.
 	t.check(servers.Await(t.ctx, fleetTimeout, pollInterval, func() error {
 		_, err := t.js.GetMsg("ALL", uint64(t.offered))

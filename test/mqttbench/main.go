@@ -6,7 +6,7 @@
 // sessions. The servers take turns, each load starts from an empty store, and a figure is the median of its rounds. A rate counts
 // the messages that subscribers have got. The processor time is that of the servers, which other load distorts less.
 //
-// With -bystander, it measures instead how fleets of devices harm other clients of a node with 512 MiB. That takes one round,
+// With -bystander, it measures instead how fleets of devices harm other clients of nodes with 512 MiB. That takes one round for each of -setups,
 // and needs unshare(1) but no Mosquitto. docs/internals/benchmarks.md has the method.
 package main
 
@@ -37,8 +37,9 @@ type options struct {
 	// scale divides the numbers of sessions and retained messages, for a test.
 	scale int
 
-	bystander     bool
-	restartBinary string
+	bystander      bool
+	restartBinary  string
+	setups, ramDir string
 }
 
 func (o options) selects(name string) bool {
@@ -58,6 +59,8 @@ func main() {
 	flag.StringVar(&o.profiles, "profiles", "", "a directory for Holdfast's processor profiles")
 	flag.BoolVar(&o.bystander, "bystander", false, "measure a bystander beside fleets, instead of the comparison")
 	flag.StringVar(&o.restartBinary, "restart-binary", "", "with -bystander, another Holdfast for the start after the kill")
+	flag.StringVar(&o.setups, "setups", "disk1,disk3,ram1,ram3", "with -bystander, the kinds of store and the numbers of nodes")
+	flag.StringVar(&o.ramDir, "ram-dir", "/dev/shm", "with -bystander, a directory on a RAM disk")
 	flag.Parse()
 	o.only = strings.Split(*only, ",")
 	o.length = time.Duration(*seconds * float64(time.Second))

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,8 +37,7 @@ func TestEveryLoadRuns(t *testing.T) {
 	}
 }
 
-// At this scale no limit is reached, so every count is known.
-func TestEveryFleetRunsBesideTheBystander(t *testing.T) {
+func trialOptions(t *testing.T) options {
 	tier.Long(t)
 	if err := exec.Command("unshare", "-r", "-m", "true").Run(); err != nil {
 		t.Skipf("this machine does not let a process have mounts of its own: %v", err)
@@ -47,15 +47,46 @@ func TestEveryFleetRunsBesideTheBystander(t *testing.T) {
 	if err := servers.Build(t.Context(), "", o.binary, servers.Targets[0].Source); err != nil {
 		t.Fatal(err)
 	}
-	for _, f := range fleets {
+	return o
+}
+
+// At this scale no limit is reached, so every count is known.
+func TestEveryFleetRunsBesideTheBystander(t *testing.T) {
+	o := trialOptions(t)
+	for _, f := range slices.Concat(fleets, holders) {
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
-			h, err := tryFleet(t.Context(), o, f)
+			h, err := tryFleet(t.Context(), o, f, setup{members: 1})
 			want := h.offered
 			if strings.HasPrefix(f.name, "purge") || f.name == "end" {
 				want = 0
 			}
 			if err != nil || h.lost != 0 || h.got != want || h.offered == 0 || h.pause == 0 || h.restartPeakMiB == 0 {
+				t.Errorf("%+v: %v", h, err)
+			}
+		})
+	}
+}
+
+// These fleets are large enough to fill a pool, a window or the heap.
+func TestClientsAreSlowedDownWithinTheMemoryLimit(t *testing.T) {
+	const limitMiB = 256
+	o := trialOptions(t)
+	for name, size := range map[string]struct{ scale, members int }{
+		"downloads-own": {4, 1},
+		"subscriptions": {3, 1},
+		"workers":       {2, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			sized := o
+			sized.scale = size.scale
+			f := holders[slices.IndexFunc(holders, func(f fleet) bool { return f.name == name })]
+			f.limitMiB = limitMiB
+			h, err := tryFleet(t.Context(), sized, f, setup{members: size.members})
+			fits := max(h.peakMiB, h.restartPeakMiB) <= limitMiB || servers.RaceDetector
+			isRefused := h.got < h.offered
+			if err != nil || h.lost != 0 || !fits || isRefused != (name == "subscriptions") {
 				t.Errorf("%+v: %v", h, err)
 			}
 		})

@@ -30,6 +30,15 @@ func (t *trial) join(id string, filters ...string) (*client, error) {
 	return c, nil
 }
 
+// awaitSession connects a persistent session once its node serves. The result may be nil if the trial has ended.
+func (t *trial) awaitSession(address, id string) (c *client) {
+	t.await(func() (err error) {
+		c, err = t.connect(address, id, true)
+		return err
+	})
+	return c
+}
+
 // leave is join for a client that crashes after its SUBACK.
 func (t *trial) leave(id string, filters ...string) {
 	if c, err := t.join(id, filters...); t.check(err) {

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -15,36 +18,64 @@ import (
 
 const defaultLimitMiB = 512
 
-// start runs the node of a trial.
+// setup is where a trial runs.
+type setup struct {
+	members int
+	isInRAM bool
+}
+
+var setups = map[string]setup{"disk1": {1, false}, "disk3": {3, false}, "ram1": {1, true}, "ram3": {3, true}}
+
+// start runs the nodes of a trial, and puts the leader first.
 func (t *trial) start(turn *turn) error {
 	t.turn = turn
-	c := &servers.Cluster{Name: "bench", Folder: t.folder, Settings: t.settings}
-	m, errMember := c.NewMember("hub")
-	address, errAddress := servers.FreeAddress()
-	if err := cmp.Or(errMember, errAddress); err != nil {
+	t.cluster = &servers.Cluster{Name: "bench", Folder: t.folder, Settings: t.settings}
+	if err := t.cluster.AddMembers(t.members); err != nil {
 		return err
 	}
-	t.nodes, t.addresses = []*servers.Node{{Member: m}}, []string{address}
-	m.Include = fmt.Sprintf("mqtt { listen: %q }\n", address)
-	if t.configure != nil {
-		t.configure(t, m)
+	members := t.cluster.Members
+	if t.members == 1 {
+		t.cluster.Members = nil // a sole node has no routes
 	}
-	var err error
-	t.nodes[0].Arguments, err = c.Configure(m)
-	if err != nil {
-		return err
+	for _, m := range members {
+		if err := t.addNode(m); err != nil {
+			return err
+		}
 	}
 	if err := t.startLimited(t.binary); err != nil {
 		return err
 	}
+	status, err := t.nodes[0].Status()
+	if err != nil {
+		return err
+	}
+	leader := max(slices.IndexFunc(t.nodes, func(n *servers.Node) bool { return n.Name == status.Leader }), 0)
+	t.nodes[0], t.nodes[leader] = t.nodes[leader], t.nodes[0]
+	t.addresses[0], t.addresses[leader] = t.addresses[leader], t.addresses[0]
 	t.js, err = t.jetStream(t.nodes[0])
+	return err
+}
+
+func (t *trial) addNode(m *servers.Member) error {
+	address, err := servers.FreeAddress()
+	if err != nil {
+		return err
+	}
+	n := &servers.Node{Member: m}
+	t.nodes, t.addresses = append(t.nodes, n), append(t.addresses, address)
+	m.MonitorTimeout = timeout
+	m.Include = fmt.Sprintf("mqtt { listen: %q }\n", address)
+	if t.configure != nil {
+		t.configure(t, m)
+	}
+	n.Arguments, err = t.cluster.Configure(m)
 	return err
 }
 
 // withACL replaces the MQTT port by a listener of Mosquitto's, on which each device has other rights.
 func (t *trial) withACL(m *servers.Member) {
 	const acl = "topic readwrite quiet/#\ntopic write site/#\ntopic read site/all/#\npattern read site/one/%c\n"
-	host, port, _ := net.SplitHostPort(t.address(0))
+	host, port, _ := net.SplitHostPort(t.addresses[len(t.addresses)-1])
 	conf := fmt.Sprintf("listener %s %s\nallow_anonymous true\nacl_file %s\n", port, host, m.Path("acl"))
 	t.check(os.WriteFile(m.Path("acl"), []byte(acl), 0o600))
 	t.check(os.WriteFile(m.Path("mosquitto.conf"), []byte(conf), 0o600))
@@ -52,28 +83,56 @@ func (t *trial) withACL(m *servers.Member) {
 	m.Settings = `mqtt = { include = "mosquitto.conf", open_nats = true, max_queued_messages = 100000 }`
 }
 
-func (t *trial) withLeafPort(m *servers.Member) { m.Include += servers.HubInclude(t.leafAddress(), "") }
-
-// leafAddress uses the port for routes, which a sole node leaves free.
-func (t *trial) leafAddress() string { return t.nodes[0].Address(servers.RoutePort) }
+func (t *trial) withLeafPort(m *servers.Member) {
+	address, err := servers.FreeAddress()
+	t.check(err)
+	t.leafAddress = address
+	m.Include += servers.HubInclude(address, "")
+}
 
 // startLimited sets a limit that the kernel does not enforce, so the peak shows by how much a node exceeds it.
 func (t *trial) startLimited(binary string) (err error) {
-	n := t.nodes[0]
-	limitBytes := cmp.Or(t.limitMiB, defaultLimitMiB) << 20
-	words := servers.UnderMemoryLimit(limitBytes, binary)
-	n.Process, err = t.place.Start(n.Folder, n.Log(), append(words, n.Arguments...)...)
-	if err != nil {
-		return err
+	words := servers.UnderMemoryLimit(cmp.Or(t.limitMiB, defaultLimitMiB)<<20, binary)
+	t.processes = nil
+	for _, n := range t.nodes {
+		n.Process, err = t.place.Start(n.Folder, n.Log(), slices.Concat(words, n.Arguments)...)
+		if err != nil {
+			return err
+		}
+		t.processes = append(t.processes, n.Process)
 	}
-	t.processes = []*servers.Process{n.Process}
-	return t.awaitNode(n, t.address(0))
+	for i, n := range t.nodes {
+		if err := t.awaitNode(n, t.address(i)); err != nil {
+			return err
+		}
+	}
+	if t.members == 1 {
+		return nil
+	}
+	return t.cluster.WaitWhole(t.ctx, fleetTimeout)
 }
 
+// killAndStart kills all nodes, as a power cut does. The clients dial while they start.
 func (t *trial) killAndStart() error {
-	t.nodes[0].Process.Kill()
-	return t.startLimited(cmp.Or(t.restartBinary, t.binary))
+	for _, p := range t.processes {
+		p.Kill()
+	}
+	var waiting sync.WaitGroup
+	waiting.Go(func() { t.awaitSession(t.address(0), "connected") })
+	waiting.Go(func() { t.awaitNATS(0) })
+	if t.resume != nil {
+		waiting.Go(func() { t.resume(t) })
+	}
+	err := t.startLimited(cmp.Or(t.restartBinary, t.binary))
+	if t.check(err) {
+		t.restart = t.leaderTime()
+	}
+	waiting.Wait()
+	return t.ctx.Err()
 }
+
+// leaderTime is the processor time of the first leader.
+func (t *trial) leaderTime() time.Duration { return processorTimeOf(t.nodes[0].Process) }
 
 // restartSite kills a site of the trial's node if it runs, and starts it with a nats.include. It returns the MQTT address.
 func (t *trial) restartSite(site *servers.Node, include string) string {
@@ -108,12 +167,22 @@ func (t *trial) jetStream(n *servers.Node) (nats.JetStreamContext, error) {
 	return conn.JetStream(nats.MaxWait(fleetTimeout))
 }
 
-// peakResidentMiB includes the pages of mapped files, which the kernel would reclaim at a real limit.
-func (t *trial) peakResidentMiB() int {
-	status, errRead := os.ReadFile(fmt.Sprintf("/proc/%d/status", t.processes[0].PID()))
-	_, figure, _ := strings.Cut(string(status), "VmHWM:")
-	var kib int
-	_, err := fmt.Sscan(figure, &kib)
-	t.check(cmp.Or(errRead, err))
-	return kib >> 10
+// peakResidentMiB is that of the largest node. It includes the pages of mapped files, which the kernel would reclaim at a real
+// limit, and the present size of a store in RAM.
+func (t *trial) peakResidentMiB() (peak int) {
+	for _, n := range t.nodes {
+		status, errRead := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Process.PID()))
+		_, figure, _ := strings.Cut(string(status), "VmHWM:")
+		var kib, storeBytes int64
+		_, err := fmt.Sscan(figure, &kib)
+		t.check(cmp.Or(errRead, err))
+		if t.isInRAM {
+			t.await(func() (err error) { // the node may delete a file meanwhile
+				_, storeBytes, err = n.StoreBytes()
+				return err
+			})
+		}
+		peak = max(peak, int(kib>>10+storeBytes>>20))
+	}
+	return peak
 }

@@ -225,11 +225,15 @@ func (t *turn) stopwatch() func(count int) measurement {
 
 func (t *turn) processorTime() (sum time.Duration) {
 	for _, p := range t.processes {
-		var used unix.Timespec
-		_ = unix.ClockGettime(int32(^p.PID()<<3|2), &used) // the clock that clock_getcpuclockid(3) returns
-		sum += time.Duration(used.Nano())
+		sum += processorTimeOf(p)
 	}
 	return sum
+}
+
+func processorTimeOf(p *servers.Process) time.Duration {
+	var used unix.Timespec
+	_ = unix.ClockGettime(int32(^p.PID()<<3|2), &used) // the clock that clock_getcpuclockid(3) returns
+	return time.Duration(used.Nano())
 }
 
 func (t *turn) residentBytes() (int, error) {

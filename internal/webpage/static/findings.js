@@ -25,6 +25,7 @@ const titles = {
   no_worker: "No worker",
   redelivering: "Repeated redeliveries",
   dead_letters: "Dead letters",
+  client_memory: "A client holds much of the memory",
   refused_inbox: "Clients get no responses",
   site_limit: "A site has reached its daily limit",
   skipped_messages: "A source has skipped messages",

@@ -21,5 +21,5 @@
 //
 // # Bounds
 //
-// See [limits].
+// See [limits]. The large packets of all links share pools (incoming.go, outgoing.go).
 package mqttport

@@ -66,6 +66,9 @@ type link struct {
 	reader // the reading goroutine owns it
 	outbox outbox
 
+	filters     atomic.Int32
+	interrupted chan struct{} // closed once the reading must end
+
 	mu        sync.Mutex
 	changed   sync.Cond     // of readAhead, the writer, why or closed
 	readAhead int           // the cost that the broker has not released
@@ -75,10 +78,13 @@ type link struct {
 	caughtUp  chan struct{} // non-nil while a later connection waits for the reader; see takeover.go
 	grants    []grant
 	writer
+
+	pooledBytes    [len(pools{})]int // the part of readAhead in each incoming pool
+	turn, admitted *turn             // before and after its Admit, or nil
 }
 
 func newLink(p *Port, conn net.Conn, isWebSocket bool) *link {
-	l := &link{port: p, conn: conn, tcp: newPlainSocket(conn)}
+	l := &link{port: p, conn: conn, tcp: newPlainSocket(conn), interrupted: make(chan struct{})}
 	l.changed.L = &l.mu
 	if isWebSocket {
 		l.frames = &frameReader{}
@@ -152,6 +158,7 @@ func (l *link) Release(cost int) {
 	defer l.mu.Unlock()
 	wasFull := l.readAhead >= maxReadAhead
 	l.readAhead -= cost
+	l.keepPooled(max(l.readAhead, 0))
 	if wasFull {
 		l.changed.Broadcast()
 	}
@@ -182,6 +189,9 @@ var longAgo = time.Unix(1, 0)
 // interruptReader needs the lock, under which the reader sets its own deadlines.
 func (l *link) interruptReader() {
 	_ = l.conn.SetReadDeadline(longAgo) // a closed socket has no reader
+	if !isDone(l.interrupted) {
+		close(l.interrupted)
+	}
 	l.changed.Broadcast()
 }
 
@@ -195,6 +205,9 @@ func (l *link) Close() {
 	l.interruptReader()
 	go func() {
 		l.outbox.wait()
+		l.mu.Lock()
+		l.keepPooled(0) // the broker releases nothing after Close
+		l.mu.Unlock()
 		l.record.LogOut()
 		l.hangUp()
 		l.port.remove(l)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/embedding/clientguard"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
 )
@@ -52,6 +53,7 @@ type limits struct {
 	connectWait   time.Duration // for a CONNECT, unless the configuration has a timeout for MQTT or a longer one for all
 	undecidedWait time.Duration // for the node to know who serves devices
 	writeWait     time.Duration // for a device to take writeStepBytes
+	stallWait     time.Duration // for the next bytes of a large packet, if its pool is full
 	closeWait     time.Duration // for a closed connection to take its last packets
 	catchUpWait   time.Duration // for the reader of a connection that is being taken over
 	heardBytes    int64         // of NATS messages that the loop has not taken
@@ -59,7 +61,7 @@ type limits struct {
 
 var defaultLimits = limits{
 	arrivals: 2048, connectBytes: 96 << 10, connectWait: 10 * time.Second, undecidedWait: 5 * time.Second,
-	writeWait: time.Minute, closeWait: 2 * time.Second, catchUpWait: time.Second, heardBytes: 32 << 20,
+	writeWait: time.Minute, stallWait: time.Minute, closeWait: 2 * time.Second, catchUpWait: time.Second, heardBytes: 32 << 20,
 }
 
 const (
@@ -85,6 +87,8 @@ type Port struct {
 	files    atomic.Pointer[Files]
 	started  time.Time
 	failures failures
+	incoming pools
+	outgoing pieces
 
 	mu         sync.Mutex
 	entrances  []*entrance
@@ -103,6 +107,10 @@ func New(opts Options) *Port {
 	}
 	p.started = time.Now()
 	p.failures.rows = map[failureKey]Failure{}
+	p.outgoing.byHash = map[uint64]*piece{}
+	poolBytes := int(min(max(clientguard.MeasureHeap().LimitBytes/10, 8<<20), 1<<30)) // 32 MiB of 512 MiB
+	p.incoming.setSize(poolBytes)
+	p.outgoing.setSize(poolBytes)
 	return p
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,6 +38,8 @@ type reader struct {
 	heardAt time.Time // of the last bytes, or of the end of a pause
 	streak  int       // of reads without a rest
 	idle    *[idleBufferBytes]byte
+	// reservedBytes is the size of the incomplete packet, if a pool counts it.
+	reservedBytes int
 }
 
 var batches = sync.Pool{New: func() any { return new([]device.Input) }}
@@ -85,10 +88,15 @@ func (l *link) hasPacket() bool {
 
 // awaitBytes reads once, or ends the link. It returns true if a busy link has come to rest instead.
 func (l *link) awaitBytes(isBusy bool) (rests bool) {
+	l.reserve()
+	watchesStall := l.watchesStall()
 	var deadline time.Time
-	if isBusy {
+	switch {
+	case isBusy:
 		deadline = l.heardAt.Add(restAfter)
-	} else if l.keepAlive > 0 {
+	case watchesStall:
+		deadline = time.Now().Add(l.port.limits.stallWait)
+	case l.keepAlive > 0:
 		// A turn of the loop may have kept the reader from bytes that have arrived in time.
 		deadline = time.Now().Add(max(l.keepAlive-time.Since(l.heardAt), restAfter))
 	}
@@ -113,8 +121,10 @@ func (l *link) awaitBytes(isBusy bool) (rests bool) {
 	case l.confirmCaughtUp():
 	case isBusy:
 		return true
-	default:
+	case !watchesStall:
 		l.end(errSilent)
+	case !l.port.incoming.of(l.reservedBytes).hasSpace():
+		l.end(errStalled)
 	}
 	return false
 }
@@ -185,6 +195,8 @@ func (l *link) take(size int) []byte {
 	l.unread = l.unread[size:]
 	if len(l.unread) == 0 {
 		l.unread = nil
+	} else if size > readBufferBytes {
+		l.unread = slices.Clone(l.unread) // the rest would keep the packet in RAM after its release
 	}
 	return raw
 }
@@ -211,8 +223,11 @@ func (l *link) pass(budget int) {
 		}
 	}
 	l.mu.Lock()
-	l.readAhead += cost
+	for i := range inputs {
+		l.chargePacket(inputs[i].Cost)
+	}
 	l.mu.Unlock()
+	l.cancelReservation()
 	if l.meter != nil {
 		l.meter.received.add(arrived[:len(arrived)-len(l.unread)])
 	}
@@ -259,6 +274,7 @@ func (l *link) decode(in *device.Input) error {
 // reportEnd is the last act of a link's last reader.
 func (l *link) reportEnd() {
 	l.unread = nil
+	l.cancelReservation()
 	l.mu.Lock()
 	why, closed := l.why, l.closed
 	l.mu.Unlock()

@@ -23,7 +23,7 @@ const writeStepBytes = 32 << 10
 
 // writer is the state of a link's writing side. The link's lock guards it.
 type writer struct {
-	queue     *[]byte // from writeBuffers; nil if nothing waits
+	queue     []chunk // nil if nothing waits
 	unsent    int     // in the queue, and with the goroutine
 	responses int     // bytes that were queued while the link was full
 	writing   bool    // a goroutine owns the socket's writing side
@@ -85,22 +85,21 @@ func recycle(buffer *[]byte) {
 	}
 }
 
-func (l *link) send(b []byte) (full bool) {
+func (l *link) send(units []byte) (full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	defer l.endTurn()
 	if l.broken {
 		return true // Ended follows
 	}
+	b := units
 	if !l.writing && l.tcp != nil {
 		b = l.tcp.write(b)
 	}
 	if len(b) == 0 {
 		return l.isFull
 	}
-	if l.queue == nil {
-		l.queue = writeBuffers.Get().(*[]byte)
-	}
-	*l.queue = append(*l.queue, b...)
+	l.enqueue(units, len(units)-len(b))
 	l.unsent += len(b)
 	if l.isFull {
 		l.responses += len(b)
@@ -115,42 +114,53 @@ func (l *link) send(b []byte) (full bool) {
 
 // write runs until the queue is empty.
 func (l *link) write() {
-	writeStep := func(rest []byte) (int, error) { return l.conn.Write(rest[:min(len(rest), writeStepBytes)]) }
-	if secured, hasTLS := l.conn.(*tls.Conn); hasTLS {
-		records := recordWriter{conn: secured, unitBytes: firstPacketBytes}
-		if l.frames != nil {
-			records.unitBytes = firstFrameBytes
-		}
-		writeStep = records.write
-	}
-	for buffer := l.takeQueue(); buffer != nil; buffer = l.takeQueue() {
-		for rest := *buffer; len(rest) > 0; {
-			_ = l.conn.SetWriteDeadline(time.Now().Add(l.port.limits.writeWait)) // a closed socket fails below
-			step, err := writeStep(rest)
-			if err != nil {
+	for chunks := l.takeQueue(); chunks != nil; chunks = l.takeQueue() {
+		for i, c := range chunks {
+			if err := l.writeChunk(c); err != nil {
+				l.discard(chunks[i:]...)
 				l.failWriting(err)
 				return
 			}
-			rest = rest[step:]
-			l.noteWritten(step)
+			l.discard(c)
+			chunks[i] = chunk{} // a slow device must not keep its written pieces in RAM
 		}
-		recycle(buffer)
 	}
 }
 
+func (l *link) writeChunk(c chunk) error {
+	writeStep := func(rest []byte) (int, error) { return l.conn.Write(rest[:min(len(rest), writeStepBytes)]) }
+	if secured, hasTLS := l.conn.(*tls.Conn); hasTLS {
+		records := recordWriter{conn: secured, unitBytes: l.unitBytes}
+		if c.shared != nil {
+			records.remaining = pieceBytes // it continues a packet
+		}
+		writeStep = records.write
+	}
+	for rest := c.bytes(); len(rest) > 0; {
+		_ = l.conn.SetWriteDeadline(time.Now().Add(l.port.limits.writeWait)) // a closed socket fails below
+		step, err := writeStep(rest)
+		if err != nil {
+			return err
+		}
+		rest = rest[step:]
+		l.noteWritten(step)
+	}
+	return nil
+}
+
 // takeQueue returns nil if nothing waits. The goroutine must end then.
-func (l *link) takeQueue() (buffer *[]byte) {
+func (l *link) takeQueue() (chunks []chunk) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	buffer, l.queue = l.queue, nil
-	if buffer == nil {
+	chunks, l.queue = l.queue, nil
+	if chunks == nil {
 		_ = l.conn.SetWriteDeadline(time.Time{}) // for the writes of send
 		l.writing = false
 		if l.closed {
 			l.changed.Broadcast()
 		}
 	}
-	return buffer
+	return chunks
 }
 
 func (l *link) noteWritten(count int) {
@@ -175,6 +185,7 @@ func (l *link) failWriting(err error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.discard(l.queue...)
 	l.writer = writer{broken: true}
 	l.changed.Broadcast()
 }

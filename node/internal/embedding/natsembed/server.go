@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/host/ports"
+	"holdfast/node/internal/embedding/clientguard"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/embedding/sitegate"
 	"holdfast/node/internal/serving/reserved"
@@ -37,6 +38,7 @@ type Server struct {
 	applied fingerprint
 
 	passwords *natsprivate.PasswordGuard
+	guard     *clientguard.Guard
 }
 
 // Start starts the server that the links were prepared for. The caller must then call Attach,
@@ -67,6 +69,7 @@ func Start(links *Links) (*Server, error) {
 	log.inboxes.logger = links.logger
 	s := &Server{nats: srv, log: log, links: links, admitsLate: late, applied: links.included.files}
 	s.passwords = natsprivate.GuardPasswords(srv)
+	s.guard = clientguard.New(srv, links.logger)
 	s.followUsers(links.included)
 	serveSites, err := s.openGate()
 	var takeOverMQTT func(*server.Server) error
@@ -86,6 +89,7 @@ func Start(links *Links) (*Server, error) {
 		return nil, err
 	}
 	serveSites()
+	s.guard.Start()
 	if system := srv.SystemAccount(); system != nil { // the limits of accounts need the counts with the links; see leaflimit.go
 		natsprivate.KeepAnswering(system, "$SYS.REQ.ACCOUNT.*.CONNS", reserved.ServerInbox)
 	}

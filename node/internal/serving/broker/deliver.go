@@ -239,6 +239,10 @@ func (h *host) deliverFromWindow(c *conn) bool {
 		return false
 	}
 	d := &window[0]
+	isAdmitted := d.Released || h.admitStored(c, place{d.Place().Stream, d.Place().Seq})
+	if !isAdmitted {
+		return false
+	}
 	m, readable := h.takeMessage(c, d)
 	o.unreadable = !readable
 	switch {

@@ -97,7 +97,12 @@ func (h *host) deliverRetained(c *conn, r *replay) bool {
 	if !c.mayFly(out.QoS) {
 		return false
 	}
-	m, readable := h.store.read(place{registry.RetainedStream, one.Seq})
+	at := place{registry.RetainedStream, one.Seq}
+	isAdmitted := h.admitStored(c, at)
+	if !isAdmitted {
+		return false
+	}
+	m, readable := h.store.read(at)
 	if !readable {
 		c.outbound.unreadable = true
 		return false

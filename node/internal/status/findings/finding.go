@@ -18,6 +18,7 @@ const (
 	DiskFilling     = "disk_filling"
 	MemoryFilling   = "memory_filling"
 	LowMemory       = "low_memory"
+	ClientMemory    = "client_memory"
 	MaxAckPending   = "max_ack_pending"
 	SmallPulls      = "small_pulls"
 	NoWorker        = "no_worker"

@@ -29,6 +29,8 @@ type Sample struct {
 	Skips          []Skip
 	// RefusedInboxes has the users whose clients were lately refused the default inbox prefix at this member.
 	RefusedInboxes []string
+	// LargeClients endanger the memory of this member.
+	LargeClients []LargeClient
 	// FailingDevices are those of this member, the oldest first.
 	FailingDevices []FailingDevice
 	// FlawedCertificates describes this member's devices whose certificates Mosquitto would refuse.
@@ -45,6 +47,7 @@ type Watcher struct {
 	memory  condition
 	backups backups
 	inboxes condition
+	clients condition
 	logins  condition
 	flaws   condition // of certificates
 	sites   siteLimits
@@ -102,6 +105,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.backups.observe(s, w.member, add)
 	w.observeArchives(s, add)
 	w.observeInboxes(s, add)
+	w.observeClients(s, add)
 	w.observeLogins(s, add)
 	w.observeCertificates(s, add)
 	w.sites.observe(s, add)

@@ -45,6 +45,12 @@ type Reporter interface {
 // Metered is an optional part of a [Link]. Only such a connection gets the topics below $SYS/broker.
 type Metered interface{ System() System }
 
+// Rationer is an optional part of a [Link] that shares its memory for large messages with other Links.
+type Rationer interface {
+	// Admit reports whether the broker may send a message of that size now. If not, an Input of kind Drained follows.
+	Admit(messageBytes int) bool
+}
+
 // Flusher is an optional part of a [Link] or a [Router] that routes in the background. A Router also waits until its messages
 // have reached the other servers of the cluster, and its Input has no Link.
 type Flusher interface {

@@ -89,6 +89,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 		sample.FailingDevices = upkeep.failingDevices
 		sample.Skips = upkeep.skips
 		sample.FlawedCertificates = upkeep.flawedDevices
+		sample.LargeClients = upkeep.largeClients
 	}
 	for _, d := range o.member.HeldUpDevices() {
 		d.Account = cmp.Or(d.Account, server.DEFAULT_GLOBAL_ACCOUNT)

@@ -60,6 +60,7 @@ type upkeepSample struct {
 	refusedInboxes []string // see natsembed.Server.RefusedInboxes
 	failingDevices []findings.FailingDevice
 	flawedDevices  []string
+	largeClients   []findings.LargeClient
 }
 
 // meshExpiry caches the expiry of the member's certificate. The goroutine that samples owns it.
@@ -113,6 +114,12 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	if unit.RunsDisabled() {
 		const text = "the service is disabled, so this node does not start at the next boot: run `systemctl enable holdfast`"
 		s.warnings = append(slices.Clone(s.warnings), health.Warn(health.NextStart, text))
+	}
+	for _, c := range srv.SuspectClients() {
+		s.largeClients = append(s.largeClients, findings.LargeClient{
+			Account: c.Account, User: c.User, Name: c.Name, Address: c.Address,
+			Subscriptions: c.Subscriptions, MaxSubscriptions: c.MaxSubscriptions, UnsentBytes: c.UnsentBytes, IsClosed: c.IsClosed,
+		})
 	}
 	s.deployment = u.deployment.current()
 	s.skips = skipsOf(sources) // before the summary merges and cuts the list

@@ -1,0 +1,183 @@
+package mqttport
+
+import (
+	"bytes"
+	"hash/maphash"
+	"sync"
+	"time"
+
+	"holdfast/node/internal/serving/broker/device"
+)
+
+// The unsent part of a large packet waits in pieces, which all links share. They are cut from the packet's end, where the
+// payload is. So the same payload gives the same pieces, whatever its topic, packet ID, properties and framing are.
+
+const (
+	pieceBytes = writeStepBytes
+	// headBytes of a packet are in no piece, because the TLS writer reads the length of the packet or frame there.
+	headBytes = 16
+	// turnWait bounds how long a pool keeps space for a message. The broker may no longer want to send it.
+	turnWait = time.Second
+)
+
+// piece does not change while it has users.
+type piece struct {
+	bytes *[pieceBytes]byte
+	hash  uint64
+	users int
+	pool  *pool
+}
+
+var freePieces = sync.Pool{New: func() any { return &piece{bytes: new([pieceBytes]byte)} }}
+
+var pieceSeed = maphash.MakeSeed()
+
+// pieces are those that links have yet to write. Each counts once against a pool.
+type pieces struct {
+	pools
+
+	mu     sync.Mutex
+	byHash map[uint64]*piece
+}
+
+// share returns a piece with that content, which the caller must release.
+func (ps *pieces) share(content []byte, packetBytes int) *piece {
+	hash := maphash.Bytes(pieceSeed, content)
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	p := ps.byHash[hash]
+	if p == nil || !bytes.Equal(p.bytes[:], content) {
+		p = freePieces.Get().(*piece)
+		copy(p.bytes[:], content)
+		p.hash, p.pool = hash, ps.of(packetBytes)
+		p.pool.add(pieceBytes)
+		ps.byHash[hash] = p
+	}
+	p.users++
+	return p
+}
+
+func (ps *pieces) release(p *piece) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	p.users--
+	if p.users == 0 {
+		delete(ps.byHash, p.hash)
+		p.pool.add(-pieceBytes)
+		p.pool = nil
+		freePieces.Put(p)
+	}
+}
+
+// chunk is a part of a link's queue. One of its fields is nil.
+type chunk struct {
+	own    *[]byte // from writeBuffers
+	shared *piece
+}
+
+func (c chunk) bytes() []byte {
+	if c.shared != nil {
+		return c.shared.bytes[:]
+	}
+	return *c.own
+}
+
+func (l *link) discard(chunks ...chunk) {
+	for _, c := range chunks {
+		if c.shared != nil {
+			l.port.outgoing.release(c.shared)
+		} else {
+			recycle(c.own)
+		}
+	}
+}
+
+// unitBytes returns the size of the first packet or frame, as far as it is there.
+func (l *link) unitBytes(units []byte) int {
+	if l.frames != nil {
+		return min(firstFrameBytes(units), len(units))
+	}
+	return firstPacketBytes(units)
+}
+
+// enqueue queues whole packets or frames, except for the bytes that are written already. It needs the lock.
+func (l *link) enqueue(units []byte, written int) {
+	done := written
+	for start := 0; len(units)-start > pieceBytes; {
+		size := l.unitBytes(units[start:])
+		end := start + size
+		count := max(end-max(start+headBytes, done), 0) / pieceBytes
+		for at := end - count*pieceBytes; at < end; at += pieceBytes {
+			l.enqueueOwn(units[done:at])
+			done = at + pieceBytes
+			l.queue = append(l.queue, chunk{shared: l.port.outgoing.share(units[at:done], size)})
+		}
+		start = end
+	}
+	l.enqueueOwn(units[done:])
+}
+
+func (l *link) enqueueOwn(b []byte) {
+	if len(b) == 0 {
+		return
+	}
+	if len(l.queue) == 0 || l.queue[len(l.queue)-1].own == nil {
+		l.queue = append(l.queue, chunk{own: writeBuffers.Get().(*[]byte)})
+	}
+	last := l.queue[len(l.queue)-1].own
+	*last = append(*last, b...)
+}
+
+var _ device.Rationer = (*link)(nil)
+
+// turn is a link's wait for space in an outgoing pool.
+type turn struct {
+	hasCome bool
+	used    chan struct{}
+}
+
+func (l *link) Admit(messageBytes int) bool {
+	if messageBytes <= pieceBytes {
+		return true
+	}
+	pool := l.port.outgoing.of(messageBytes)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.turn == nil && pool.hasSpace():
+		return true
+	case l.turn == nil:
+		l.turn = &turn{used: make(chan struct{})}
+		go l.awaitTurn(l.turn, pool, messageBytes)
+	case l.turn.hasCome:
+		// The message has no pieces before Send. So its space must stay taken until then.
+		l.admitted, l.turn = l.turn, nil
+		return true
+	}
+	return false
+}
+
+func (l *link) awaitTurn(t *turn, pool *pool, messageBytes int) {
+	isTaken := pool.take(messageBytes, l.interrupted)
+	if !isTaken {
+		return
+	}
+	defer pool.add(-messageBytes)
+	l.mu.Lock()
+	t.hasCome = true
+	l.mu.Unlock()
+	l.reportDrained()
+	select {
+	case <-t.used:
+	case <-l.interrupted:
+	case <-time.After(turnWait):
+	}
+}
+
+// endTurn follows each send, and needs the lock.
+func (l *link) endTurn() {
+	if l.admitted != nil {
+		close(l.admitted.used)
+		l.admitted = nil
+	}
+}
