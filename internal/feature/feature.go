@@ -104,6 +104,7 @@ const (
 	BlockPrefixes  = 10 // command: a bridge of Mosquitto's file maps a topic by the first matching line that has a prefix
 	RoutedWills    = 10 // frame: the leader reports which wills have reached all NATS servers
 	LargePackets   = 10 // meaning: a mosquitto.conf without a limit raises max_payload
+	PacedPulls     = 10 // frame: a member reports the backlog of a worker to the member that serves its pulls
 
 	RepeatedLists   = 10 // command: the MQTT lists of one pattern are judged together, and count in the work of a removal
 	QueueSweeps     = 10 // command: the messages of a long MQTT queue that ends are removed in steps; checkpoint values get version 12
@@ -184,6 +185,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"under a mosquitto.conf without a limit, a message may have 8 MB, unless the cluster is linked to others",
 		"a bridge of mosquitto.conf maps a topic by the first matching line that has a prefix; `holdfast check` names such lines",
 		"NATS subscribers get the will of a device before the messages of its next connection",
+		"a large pull at a follower is served as fast as its worker reads",
 		"absent MQTT sessions with different rights or overlapping filters lose their broadcasts before another loses its backlog",
 		"retained messages enter the queue of an MQTT session in portions, and an UNSUBSCRIBE cancels the rest",
 		"a bridge sends each retained value until the far side has acknowledged it, and a full queue loses its refused messages first",

@@ -15,7 +15,7 @@ import (
 func newWindows(e *env.Env) *window.Set {
 	bus, _ := e.ServerBus.(window.Bus)
 	members, hasMembers := e.Node.(frontend.Messenger)
-	mayAsk := func() bool { return hasMembers && e.Machine.Level() >= feature.HostOffers }
+	mayAsk := func() bool { return hasMembers && e.Machine.Level() >= feature.PacedPulls }
 	return &window.Set{Bus: bus, Members: members, MayAsk: mayAsk}
 }
 
