@@ -75,7 +75,8 @@ func Describe(h Holder) string {
 }
 
 const (
-	listed = 5
+	// Listed is the length of Ranking.Largest.
+	Listed = 5
 	// leastBytes keeps the list of a small site empty.
 	leastBytes = 1 << 20
 )
@@ -116,7 +117,7 @@ func (r *Ranking) Add(h Holder) {
 	if h.Bytes >= leastBytes {
 		at, _ := slices.BinarySearchFunc(r.Largest, h, compare)
 		r.Largest = slices.Insert(r.Largest, at, h)
-		r.Largest = r.Largest[:min(len(r.Largest), listed)]
+		r.Largest = r.Largest[:min(len(r.Largest), Listed)]
 	}
 }
 

@@ -131,8 +131,9 @@ func (t *trial) leak(most int, request func(nats.JetStreamContext) error) {
 	}
 }
 
+// storeSettings creates a bucket without the default limit of 1,000 watchers.
 func storeSettings(t *trial) {
-	_, err := t.js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "settings"})
+	_, err := t.js.AddStream(&nats.StreamConfig{Name: "KV_settings", Subjects: []string{"$KV.settings.>"}, MaxMsgsPerSubject: 1, MaxConsumers: 1_000_000})
 	t.check(err)
 }
 

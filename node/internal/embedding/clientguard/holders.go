@@ -11,9 +11,8 @@ import (
 
 // Holder is a connection with the memory that it holds.
 type Holder struct {
-	IsMQTT        bool
 	Account, User string // the account has the server's name
-	Name          string // any text that the client has chosen, or ""; the client ID of a device
+	Name          string // any text that the client has chosen, or ""
 	Address       string
 	Subscriptions int
 	UnsentBytes   int64

@@ -66,7 +66,6 @@ type link struct {
 	reader // the reading goroutine owns it
 	outbox outbox
 
-	filters     atomic.Int32
 	interrupted chan struct{} // closed once the reading must end
 
 	mu        sync.Mutex

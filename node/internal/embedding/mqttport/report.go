@@ -10,15 +10,11 @@ import (
 var _ device.Reporter = (*link)(nil)
 
 func (l *link) Subscribed(pattern, group string) {
-	l.filters.Add(1)
 	l.record.List(pattern, group)
 	l.record.NoteActivity(time.Now())
 }
 
-func (l *link) Unsubscribed(pattern, group string) {
-	l.filters.Add(-1)
-	l.record.Unlist(pattern, group)
-}
+func (l *link) Unsubscribed(pattern, group string) { l.record.Unlist(pattern, group) }
 
 // noteDeliveries ends the idle time in the server's reports if the packets include a message. As with a NATS client, a
 // keep-alive does not count.

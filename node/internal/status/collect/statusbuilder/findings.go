@@ -7,7 +7,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/holder"
 	"holdfast/internal/host/unit"
+	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
@@ -67,7 +69,7 @@ func logClockOf(m *member.Member) (now, date int64) {
 
 // tickFindings starts a sample if one is due. A member whose state may be stale takes none. It goes on showing
 // its last findings, but does not report them to the others.
-func (o *Observer) tickFindings(s *nodestatus.Status) {
+func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 	w := &o.findings
 	if !s.Serving || s.Waiting != "" || !o.member.KeepsUp() {
 		w.interrupted, w.shared = true, findings.List{}
@@ -83,7 +85,8 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 	w.sampling, w.due, w.interrupted = true, uptime+w.interval, false
 	_, date := o.LogClock()
 	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.FreeSpace(s), Archives: o.archiveFindings(s)}
-	sample.Memory = o.sampleHolders(s)
+	var ranking holder.Ranking
+	sample.Memory = o.sampleHolders(s, &ranking)
 	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
 		sample.RefusedInboxes, sample.StoppedMirrors = upkeep.refusedInboxes, stoppedMirrors(upkeep.listed)
 		sample.FailingDevices = upkeep.failingDevices
@@ -107,7 +110,11 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 		list := w.watcher.Observe(sample)
 		shared := list.Shortened(sharedOfKind)
 		due := uptime + time.Duration(len(sample.Consumers))*pausePerConsumer
-		o.loop.Post(func() { w.sampling, w.own, w.shared, w.due = false, list, shared, max(w.due, due) })
+		addNATSClients(&ranking, srv)
+		o.loop.Post(func() {
+			w.sampling, w.own, w.shared, w.due = false, list, shared, max(w.due, due)
+			o.holders.largest = ranking.Largest
+		})
 	}()
 }
 

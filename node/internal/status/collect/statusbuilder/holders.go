@@ -2,10 +2,12 @@ package statusbuilder
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/holder"
+	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
 )
@@ -23,14 +25,25 @@ func (w *holderWatch) isStale(s *nodestatus.Status) bool {
 }
 
 // sampleHolders runs on the loop.
-func (o *Observer) sampleHolders(s *nodestatus.Status) findings.Memory {
-	var ranking holder.Ranking
+func (o *Observer) sampleHolders(s *nodestatus.Status, ranking *holder.Ranking) findings.Memory {
 	surcharge := o.member.MemoryHolders(func(h holder.Holder) {
 		if h.Kind != holder.Streaming {
 			h.Account = cmp.Or(h.Account, server.DEFAULT_GLOBAL_ACCOUNT)
 		}
 		ranking.Add(h)
 	})
-	o.holders = holderWatch{largest: ranking.Largest, usedBytes: s.MemoryUsedBytes}
+	o.holders.usedBytes = s.MemoryUsedBytes
 	return findings.Memory{Budget: s.MemoryBudgetBytes, Used: s.MemoryUsedBytes + surcharge, Largest: ranking.LargestKind()}
+}
+
+// addNATSClients runs beside the loop.
+func addNATSClients(ranking *holder.Ranking, srv *natsembed.Server) {
+	for _, c := range srv.LargestClients(holder.Listed) {
+		name := c.Address
+		if c.Name != "" {
+			name = fmt.Sprintf("%.40s at %s", c.Name, c.Address)
+		}
+		ranking.Add(holder.Holder{Kind: holder.Subscriptions, Account: c.Account, Client: name, Count: int64(c.Subscriptions), Bytes: c.Bytes - c.UnsentBytes})
+		ranking.Add(holder.Holder{Kind: holder.Unsent, Account: c.Account, Client: name, Bytes: c.UnsentBytes})
+	}
 }

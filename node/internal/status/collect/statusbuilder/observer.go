@@ -168,7 +168,7 @@ func (o *Observer) Publish(ticks int, srv *natsembed.Server, listens bool) *node
 	o.board.Publish(status)
 	o.notifySystemd(status) // whoever learns that the node is ready may read the status at once
 	o.recordHistory(status)
-	o.tickFindings(status)
+	o.tickFindings(status, srv)
 	return status
 }
 
