@@ -44,6 +44,13 @@ var addedNames = map[string]string{
 	"holdfast/node/machine: (*Machine).MemoryHolders":     "the status lists the largest holders",
 	"holdfast/node/member: (*Member).MemoryHolders":       "the status lists the largest holders",
 
+	"holdfast/node/machine: (*MQTTSession).IsBlockedByRefusals":                       "the status of a bridge reports it",
+	"holdfast/node/machine: _holdfast_node_machine_internal_mqtt_Bridge.Held":         "the leader runs a bridge from this state",
+	"holdfast/node/machine: _holdfast_node_machine_internal_mqtt_Bridge.LastRepeated": "the leader runs a bridge from this state",
+	"holdfast/node/machine: _holdfast_node_machine_internal_mqtt_Bridge.Unconfirmed":  "the leader runs a bridge from this state",
+	"holdfast/node/machine: _holdfast_internal_mqtt_mqttlog_BridgeStep.Subject":       "a command of level 10 needs it",
+	"holdfast/node/member: _holdfast_internal_mqtt_mqttlog_BridgeStep.Subject":        "a command of level 10 needs it",
+
 	"holdfast/node/machine: MQTTEvent.Cause":    "the broker needs it for its copies of live messages",
 	"holdfast/node/machine: MQTTEvent.IsShared": "the broker needs it for its copies of live messages",
 	"holdfast/node/machine: MQTTEvent.Lifetime": "the broker needs it for its copies of live messages",
