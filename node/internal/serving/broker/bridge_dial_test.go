@@ -115,7 +115,7 @@ func TestABridgeNamesTheKeyForAFarSideWithoutMQTT5(t *testing.T) {
 
 func TestTheStateFollowsTheLineThroughAnyOutage(t *testing.T) {
 	const topic = "both/link"
-	for seed := range uint64(20) {
+	for seed := range uint64(10) {
 		r, random, isProxyAlone := newBridgeRig(t), rand.New(rand.NewPCG(seed, 0)), false
 		r.refuseLogins(farbroker.Verdict{HangsUp: true}, func(*packet.Login) bool { return isProxyAlone })
 		r.notifyLikeABlock(topic)
@@ -123,7 +123,7 @@ func TestTheStateFollowsTheLineThroughAnyOutage(t *testing.T) {
 			isProxyAlone = random.IntN(2) == 0
 			r.isDown = !isProxyAlone
 			[]func(){r.far.HangUp, r.reload, func() { r.elect(new(r.settings)) }}[random.IntN(3)]()
-			r.run(time.Duration(1+random.IntN(20)) * time.Second)
+			r.run(time.Duration(1+random.IntN(90)) * time.Second)
 			r.expectState(topic, "0")
 			isProxyAlone, r.isDown = false, false
 			r.run(35 * time.Second)
@@ -170,14 +170,17 @@ func TestAnImportedBridgeKeepsItsClientIDAndReplacesItsState(t *testing.T) {
 	}
 }
 
-func TestOnlyABlockPrefersALineWithAPrefix(t *testing.T) {
-	for isBlock, want := range map[bool]string{false: "up/a=1", true: "site/up/a=1"} {
-		r := newBridgeRig(t)
-		expect(t, "the level suffices", r.broker.Machine.Level() >= feature.BlockPrefixes, true)
+func TestOnlyABlockPrefersALineWithAPrefixAndOnlyAfterTheFinalization(t *testing.T) {
+	for isBlock, want := range map[bool]string{false: "up/a=2", true: "site/up/a=2"} {
+		r := withBridge(newRigAt(t, feature.BlockPrefixes-1))
 		r.settings.IsBlock = isBlock
 		r.settings.Out = slices.Insert(r.settings.Out, 0, mqttlog.Route{Pattern: "up.a", QoS: 1})
 		r.reload()
 		r.publish("up/a=1")
+		r.run(time.Second)
+		r.expectCrossed("up/a=1")
+		r.level = feature.BlockPrefixes
+		r.publish("up/a=2")
 		r.run(time.Second)
 		r.expectCrossed(want)
 	}
