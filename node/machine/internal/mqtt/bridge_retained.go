@@ -107,3 +107,9 @@ func (r *Registry) queueValue(s *Session, seq uint64, keepsQoS bool) {
 	}
 	s.push(d, r.hold(at))
 }
+
+// sendsSuccessor reports whether a message is a tracked value. The far side needs only the newest, so its replacement is no loss.
+func (q *queue) sendsSuccessor(m *message) bool {
+	s := q.session
+	return s != nil && s.Bridge != nil && s.Bridge.Unconfirmed != nil && m.at.Stream == q.registry.RetainedStream
+}

@@ -245,6 +245,7 @@ func (all *Accounts) lose(m *message, cause mqttlog.Cause) {
 		q.subtract(m)
 		at := q.findInWindow(m, int32(slot))
 		switch {
+		case cause == mqttlog.Withdrawn && q.sendsSuccessor(m):
 		case at >= 0 && (q.session.Connected || !q.IsBridge()): // an outage must not hide the losses of a bridge
 			q.window[at].lostBy = cause
 		case cause != 0:
