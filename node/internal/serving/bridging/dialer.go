@@ -112,6 +112,10 @@ func (d *dialer) declare() {
 		return
 	}
 	d.write(mqttlog.BridgeStep{Action: mqttlog.DefineBridge, Definition: wanted})
+	// The definition queues the retained values. Replacing one before the first line, such as an imported state, is no loss.
+	if s == nil && d.site.reconciles() && !d.settings.NoRetain {
+		d.write(mqttlog.BridgeStep{Action: mqttlog.TrackRetained, Number: numberOf(true)})
+	}
 	if s == nil && d.isNew { // the operator has added it since any restore
 		d.write(mqttlog.BridgeStep{Action: mqttlog.ResumeBridge, Number: d.site.LastRestore()})
 	}

@@ -167,6 +167,7 @@ func TestAnImportedBridgeKeepsItsClientIDAndReplacesItsState(t *testing.T) {
 		expect(t, "the client ID", r.far.Logins[len(r.far.Logins)-1].ClientID, "old.cloud")
 		r.expectCrossed("link=1 t/2=old")
 		r.expectState("link", "1")
+		expect(t, "its losses", len(r.broker.registry().Bridges()[0].Losses()), 0)
 	}
 }
 
