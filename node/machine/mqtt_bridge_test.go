@@ -95,3 +95,24 @@ func TestABridgeLosesAndDiscardsOnlyItsRefusedMessages(t *testing.T) {
 		expect(t, "the cause of the losses", s.Losses()[0].Cause, mqttlog.FullQueue)
 	}
 }
+
+func TestOnlyTheStatesOfBridgesAreNoData(t *testing.T) {
+	for seed := range uint64(20) {
+		w, random := newMQTTWorld(t, sharedLimits(5, 3000, 40_000)), rand.New(rand.NewPCG(seed, 0))
+		w.reachLevel(feature.ReconciledBridges)
+		step := mqttlog.BridgeStep{Action: mqttlog.DefineBridge, Definition: mqttlog.BridgeDefinition{Out: []mqttlog.Route{{Pattern: "a0", QoS: 1}}}}
+		w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Bridge, ClientID: mqttlog.BridgeSession("b"), Bridge: &step})
+		hasData := false
+		for range 10 {
+			c := mqttlog.Command{QoS: 1, Flags: mqttlog.Retain | mqttlog.BridgeState}
+			if random.IntN(8) == 0 {
+				c.Flags = mqttlog.Retain
+				hasData = true
+			}
+			w.devicePublish(c, fmt.Sprint("a", random.IntN(2)), "1", 0)
+			w.apply()
+			expect(t, "whether the account has data", w.registry().HasData(), hasData)
+		}
+		checkRestore(t, w.machine)
+	}
+}

@@ -143,6 +143,9 @@ func (s *Stream) retain(r *mqtt.Registry, message *Message, record *msgindex.Rec
 
 // acceptForMQTT stores a message in a stream of the broker, until its expiry (MQTT-3.3.2-5).
 func (s *Stream) acceptForMQTT(message *Message, record *msgindex.Record) uint64 {
+	if s.machine.device.command.Has(mqttlog.BridgeState) {
+		s.account.MQTT().CountBridgeState()
+	}
 	h := &pubheader.None
 	if seconds, expires := natsmap.MessageExpiry(message.Header); expires {
 		h = &pubheader.Headers{TTL: strconv.AppendUint(nil, uint64(max(seconds, 1)), 10)}

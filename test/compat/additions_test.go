@@ -34,6 +34,9 @@ var addedNames = map[string]string{
 	"holdfast/node/machine: (*MQTTRegistry).Fanout":         "the leader bounds the work of an entry",
 	"holdfast/node/machine: (*MQTTRegistry).NextRetained":   "a host searches for retained messages in turns",
 
+	"holdfast/node/machine: (*MQTTRegistry).CountBridgeState": "the machine reports a stored state to the registry",
+	"holdfast/node/machine: (*MQTTRegistry).HasData":          "the record asks whether a member is unused",
+
 	"holdfast/node/machine: (*_holdfast_internal_mqtt_mqttlog_Command).NeedsLiveCopies": "other packages check the level of a command",
 
 	"holdfast/node/jetstream: MemoryBudget.Credit":        "the member sets the credit of small holders",

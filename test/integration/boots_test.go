@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"holdfast/node/config"
+	"holdfast/test/servers"
 	"holdfast/test/servers/farbroker"
 	"holdfast/test/servers/farbroker/farserver"
 	"holdfast/test/servers/mqttclient"
@@ -139,25 +140,65 @@ func foundWithout(t *testing.T, nodes []*node, dead *node) {
 }
 
 func TestTheEmptySessionOfABridgeIsNoData(t *testing.T) {
-	site := newRecordedSite(t, 1, "")
-	n := site.nodes[0]
-	far, err := farserver.Start("127.0.0.1", farbroker.Limits{}, nil)
-	must(t, err)
-	t.Cleanup(far.Close)
-	site.stan = fmt.Sprintf("[[mqtt.bridge]]\nname = 'cloud'\naddresses = [%q]\nno_tls = true\nout = ['up/#']\nin = ['down/#']\n", far.Address())
-	address := site.listenForMQTT(t, "")[n]
-	move := func(name string) {
-		n.stop(t)
-		n.elsewhere = n.path(name)
-		n.configure(t, site)
+	t.Parallel()
+	const table = "[[mqtt.bridge]]\nname = 'cloud'\naddresses = [%q]\nno_tls = true\nout = ['up/#']\nin = ['down/#']\n"
+	const block = "listener %s %s\nallow_anonymous true\nconnection cloud\naddress %s\ntopic up/# out 1\n%s\n"
+	for name, c := range map[string]struct {
+		blockLine, stateTopic string
+		use                   func(*mqttclient.Client) // nil for a persistent session
+	}{
+		"table":         {},
+		"default topic": {"remote_clientid edge", "$SYS/broker/connection/edge/state", func(d *mqttclient.Client) { d.Publishes(1, "up/a", "1") }},
+		"bridged topic": {"notification_topic up/state", "up/state", nil},
+		"shared topic":  {"notification_topic state", "state", func(d *mqttclient.Client) { d.Retains("state", "1") }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			site := newRecordedSite(t, 1, "")
+			n := site.nodes[0]
+			far, err := farserver.Start("127.0.0.1", farbroker.Limits{}, nil)
+			must(t, err)
+			t.Cleanup(far.Close)
+			var address string
+			if c.blockLine == "" {
+				site.stan = fmt.Sprintf(table, far.Address())
+				address = site.listenForMQTT(t, "")[n]
+			} else {
+				at, file := freeAddress(t), filepath.Join(t.TempDir(), "mosquitto.conf")
+				address = at.Address(servers.ClientPort)
+				host, port, _ := strings.Cut(address, ":")
+				must(t, os.WriteFile(file, fmt.Appendf(nil, block, port, host, far.Address(), c.blockLine), 0o600))
+				site.stan = fmt.Sprintf("[mqtt]\nopen_nats = true\ninclude = %q\n", file)
+				n.configure(t, site)
+			}
+			start := func() {
+				site.startFormed(t).wantStatusText(t, "bridge cloud: connected", true)
+				if c.stateTopic != "" {
+					watcher := mqttclient.Connect(t, address, mqttclient.Options{ID: "watcher"}).Subscribes(0, c.stateTopic)
+					for state := ""; state != "1"; {
+						state = string(watcher.Take().Payload)
+					}
+				}
+			}
+			restartAndMove := func(name string) {
+				n.stop(t)
+				start() // the next process has only the store to judge by
+				n.stop(t)
+				n.elsewhere = n.path(name)
+				n.configure(t, site)
+			}
+			start()
+			restartAndMove("second")
+			n.command(t, 0, "check")
+			start()
+			n.wantStatusText(t, lossWarning, false)
+			sensor := mqttclient.Connect(t, address, mqttclient.Options{ID: "sensor", Persistent: c.use == nil})
+			if c.use != nil {
+				c.use(sensor)
+			}
+			restartAndMove("third")
+			wantWords(t, n.command(t, 1, "check"), "the next start waits")
+		})
 	}
-	site.startFormed(t).wantStatusText(t, "bridge cloud: connected", true)
-	move("second")
-	n.command(t, 0, "check")
-	site.startFormed(t).wantStatusText(t, lossWarning, false)
-	mqttclient.Connect(t, address, mqttclient.Options{ID: "sensor", Persistent: true})
-	move("third")
-	wantWords(t, n.command(t, 1, "check"), "the next start waits")
 }
 
 func TestNeitherADrillNorALossDisplacesTheLastGoodBackup(t *testing.T) {

@@ -49,7 +49,7 @@ const (
 
 // NeedsReconciledBridges reports whether a command belongs to feature.ReconciledBridges.
 func NeedsReconciledBridges(c *Command) bool {
-	return c.Kind == Bridge && c.Bridge.Action >= TrackRetained
+	return c.Has(BridgeState) || (c.Kind == Bridge && c.Bridge.Action >= TrackRetained)
 }
 
 // Refusal is the way in which the far side has refused a message.

@@ -68,6 +68,8 @@ const (
 	// Unstored is for a message that a stream has refused without telling its publisher. The connected sessions that would
 	// have got it from their queues get it with QoS 0.
 	Unstored
+	// BridgeState is for the message in which a bridge reports its own state. It needs feature.ReconciledBridges.
+	BridgeState
 )
 
 // Connection identifies a network connection for all time.

@@ -182,8 +182,7 @@ func (r *Recorder) servedLog(m *member.Member) record.Log {
 // NATS Streaming is a stream that nobody has declared.
 func hasData(state *machine.Machine) bool {
 	for stream := range state.EachStream() {
-		isUnusedByMQTT := stream.ServesMQTT() && stream.LastSeq() == 0
-		if !isUnusedByMQTT && !stream.IsNewlyDeclared() {
+		if !stream.ServesMQTT() && !stream.IsNewlyDeclared() {
 			return true
 		}
 		for _, consumer := range stream.Consumers() {
@@ -193,8 +192,7 @@ func hasData(state *machine.Machine) bool {
 			}
 		}
 	}
-	// The session of a bridge comes from the files. Its backlog would be in one of the streams.
-	return slices.ContainsFunc(state.MQTTRegistries(), func(r *machine.MQTTRegistry) bool { return r.SessionCount() > len(r.Bridges()) })
+	return slices.ContainsFunc(state.MQTTRegistries(), (*machine.MQTTRegistry).HasData)
 }
 
 // hasUnappliedBatch reports whether the log may have data that the state does not show yet.

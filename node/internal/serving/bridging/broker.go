@@ -72,7 +72,8 @@ type Publisher interface {
 	Connection
 	// Header returns the header that a device's message would get.
 	Header(p *packet.Packet, subject string) []byte
-	Publish(p *packet.Packet, m *device.Message)
+	// Publish adds the flags to those that a device's message would get.
+	Publish(p *packet.Packet, m *device.Message, flags mqttlog.Flags)
 	// Skip takes the place of a message that is not stored.
 	Skip()
 	// Mute ends the calls of done.

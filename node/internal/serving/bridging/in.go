@@ -170,7 +170,7 @@ func (in *inbound) publish(next incoming) {
 		in.conn.Skip()
 		return
 	}
-	in.conn.Publish(&p, m)
+	in.conn.Publish(&p, m, 0)
 }
 
 func (d *dialer) countLoss(cause mqttlog.Cause, detail string) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker/device"
@@ -170,6 +171,10 @@ func (d *dialer) publishState(n *localNotice) {
 	publisher := d.site.Broker.OpenPublisher(d.clientID, "", func() { n.isStored = true })
 	p := &packet.Packet{Type: packet.Publish, QoS: 1, Retain: true}
 	header := natsmap.WithBridge(publisher.Header(p, n.subject), d.mark(), n.subject) // so it stays on this side
-	publisher.Publish(p, &device.Message{Subject: n.subject, Header: header, Payload: []byte(n.state), Logged: true})
+	var flags mqttlog.Flags
+	if d.site.reconciles() {
+		flags = mqttlog.BridgeState
+	}
+	publisher.Publish(p, &device.Message{Subject: n.subject, Header: header, Payload: []byte(n.state), Logged: true}, flags)
 	publisher.End("the state is published")
 }

@@ -168,9 +168,9 @@ func (b bridgeConn) Header(p *packet.Packet, subject string) []byte {
 	return b.host.withOrigin(headerOf(p.QoS, p.Retain, p.Properties), subject)
 }
 
-func (b bridgeConn) Publish(p *packet.Packet, m *device.Message) {
+func (b bridgeConn) Publish(p *packet.Packet, m *device.Message, flags mqttlog.Flags) {
 	b.host.publishes++
-	b.host.logPublish(b.conn, p, m)
+	b.host.logPublish(b.conn, p, m, flags)
 	b.host.push(b.conn, request{response: packet.PubAck, publish: publishRequest{message: m}})
 }
 

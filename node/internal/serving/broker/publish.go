@@ -174,7 +174,7 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 	switch {
 	case p.QoS > 0:
 		r.done = false
-		h.logPublish(c, p, m)
+		h.logPublish(c, p, m, 0)
 		if isBirth {
 			h.beginBirth(c, c.pipeline.next(), headerOf(0, p.Retain, p.Properties), p.Payload)
 			h.markOrder(c, c.birth.message)
@@ -208,8 +208,9 @@ func (c *conn) stopFlag() mqttlog.Flags {
 	return 0
 }
 
-func (h *host) logPublish(c *conn, p *packet.Packet, m *device.Message) {
-	command := mqttlog.Command{Kind: mqttlog.Publish, Flags: flagsOfPublish(p.Retain) | c.stopFlag() | c.fence(), From: c.id, Request: c.pipeline.next(), QoS: p.QoS}
+func (h *host) logPublish(c *conn, p *packet.Packet, m *device.Message, flags mqttlog.Flags) {
+	flags |= flagsOfPublish(p.Retain) | c.stopFlag() | c.fence()
+	command := mqttlog.Command{Kind: mqttlog.Publish, Flags: flags, From: c.id, Request: c.pipeline.next(), QoS: p.QoS}
 	switch {
 	case c.durable:
 		command.PacketID = p.ID

@@ -161,9 +161,11 @@ func (all *Accounts) Unbind(account string, stream command.Incarnation) {
 	case r == nil:
 	case stream == r.QueueStream:
 		r.QueueStream = 0
+		r.bridgeStates = 0
 		all.touch(r)
 	case stream == r.RetainedStream:
 		r.RetainedStream = 0
+		r.bridgeStates = 0
 		all.touch(r)
 	}
 }

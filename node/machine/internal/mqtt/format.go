@@ -54,8 +54,9 @@ import (
 // An account changes to this form when the leader first writes the three limits to the log. Its deliveries stay as they are.
 // After a crash before the next checkpoint, the member repeats that change from the log.
 //
-// From level 10 on, an account ends with the two sequences of its sweep while that is due. The replays of a session follow its
-// subscriptions. Each has the subscription and its rights, its order, and its cursor: the stream, the range that is still to be
+// From level 10 on, an account may end with the two sequences of its sweep, and then the number of stored states of bridges.
+// The replays of a session follow its subscriptions.
+// Each has the subscription and its rights, its order, and its cursor: the stream, the range that is still to be
 // searched, whether it scans, and the sequences that it has found.
 //
 // The value of a bridge's session also has its remote ID, its routes, what it knows of the far session, and the restore after
@@ -78,8 +79,11 @@ func (r *Registry) encode() []byte {
 	if r.shares() {
 		dst = appendNumbers(r.Limits.AppendShared(dst), r.nextOrder, r.lastID)
 	}
-	if r.sweep.isDue() {
+	if r.sweep.isDue() || r.bridgeStates > 0 {
 		dst = appendNumbers(dst, r.sweep.next, r.sweep.end)
+	}
+	if r.bridgeStates > 0 {
+		dst = appendNumbers(dst, r.bridgeStates)
 	}
 	return dst
 }
@@ -113,6 +117,9 @@ func (all *Accounts) restoreRegistry(serial uint64, in *protocol.Reader) *Regist
 	if len(in.Rest) > 0 {
 		r.sweep = sweep{next: in.Uvarint(), end: in.Uvarint()}
 		all.mayHaveSweeps = true
+	}
+	if len(in.Rest) > 0 {
+		r.bridgeStates = in.Uvarint()
 	}
 	r.restoreRetained()
 	return r

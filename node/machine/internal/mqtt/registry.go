@@ -36,6 +36,8 @@ type Registry struct {
 	ledger    ledger
 	bridges   []*Session // see Bridges
 
+	bridgeStates uint64 // how many sequences of the two streams went to messages with mqttlog.BridgeState
+
 	queued        uint64           // deliveries that have their message
 	spanned       uint64           // entries of lists, counted once for each span
 	inWindows     uint64           // deliveries in the windows of connected sessions
