@@ -132,6 +132,8 @@ func (h *host) spread(publisher *conn, p *publishRequest, cost int) {
 	if len(receivers) > 0 {
 		live := h.pass(m, "", p.topic)
 		live.retain = p.retain
+		// The sessions already have the publisher's later messages of the same entry; see precedesWindow.
+		live.location, live.isBehind = h.order.finishing, true
 		h.queueFor(receivers, live)
 	} else if !p.retain && !h.hasTaker(m.Subject) {
 		h.untaken.add(m.Subject, publisher.clientID, h.Node.Now())

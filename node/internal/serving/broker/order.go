@@ -27,6 +27,8 @@ type order struct {
 	willOf   recent[string, uint64] // the index of the last will, by client ID
 	newest   recent[clientTopic, position]
 
+	finishing machine.Location // of a committed publish, while the packets that have waited for it finish; otherwise zero
+
 	held      []heldMessage // in the order of their arrival
 	heldBytes int
 	heldFor   uint64 // the lowest index that they wait for

@@ -53,7 +53,7 @@ func (h *host) fenceWill(subject string) {
 func (h *host) conditionsFor(c *conn, m *message) conditions {
 	result := conditions{fence: c.outbound.overtaking.fence}
 	// A message from the log waits here only if the session does not queue its topic.
-	if isFromLog := m.location.Index != 0; !isFromLog {
+	if isFromLog := m.location.Index != 0 && !m.isBehind; !isFromLog {
 		result.predecessor = h.lastQueuedOn(c, m.subject)
 	}
 	return result

@@ -162,3 +162,23 @@ func TestQoS0OvertakesNoStoredMessageOnItsTopic(t *testing.T) {
 	displaced.acknowledgeAll()
 	displaced.expect("job=1, job=2, job=3, level/b=copied, level/b=last")
 }
+
+func TestATopicKeepsThePublishersOrderAcrossQoS(t *testing.T) {
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		r := newRig(t)
+		terms := withWindow([]uint16{1, 2, 20}[seed%3], []uint32{0, 60}[seed%2])
+		subscriber := r.connect("s", terms).listen("door", 1)
+		var burst []packet.Packet
+		var want []string
+		for i := range 8 {
+			p := publishPacket("door", strconv.Itoa(i), byte(random.IntN(2)), nil)
+			p.Retain = random.IntN(2) == 0
+			burst = append(burst, p)
+			want = append(want, fmt.Sprint("door=", i))
+		}
+		r.connect("p", nil).send(burst...)
+		subscriber.acknowledgeAll()
+		subscriber.expect(strings.Join(want, ", "))
+	}
+}

@@ -131,7 +131,9 @@ func (h *host) applied(c *conn, e *machine.MQTTEvent) {
 	default:
 		r.done = true
 	}
+	h.order.finishing = e.Location
 	h.advance(c)
+	h.order.finishing = machine.Location{}
 }
 
 // answered takes the outcome of a request that is not in the log.
