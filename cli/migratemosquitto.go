@@ -102,8 +102,11 @@ func (m *mosquittoMigration) run(cmd *cobra.Command, isDryRun bool) error {
 	if m.checksRetainSource {
 		content, err = withoutHiddenMessages(cmd.OutOrStdout(), cfg.Mosquitto(), db, content)
 	}
-	if err != nil || isDryRun {
+	if err != nil {
 		return err
+	}
+	if isDryRun {
+		return node.CheckMosquittoImport(cfg, content, m.options.Bridges)
 	}
 	ctx, stop := untilSignal(cmd.Context())
 	defer stop()

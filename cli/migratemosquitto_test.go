@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
@@ -60,6 +61,28 @@ func TestACorruptDatabaseOrADryRunCreatesNoStore(t *testing.T) {
 	expect(t, command+sampleDatabase+" --check-retain-source", exitUsage, "needs the ACL")
 	expect(t, "migrate --replace", exitUsage, "needs --from-mosquitto")
 	equal(t, "the store exists", sitepath.Exists(store), false)
+}
+
+// withRetainedPayload returns the sample database with one more retained message.
+func withRetainedPayload(payloadBytes int) string {
+	size := func(n int) string { return string(binary.BigEndian.AppendUint32(nil, uint32(n))) }
+	zeros := func(n int) string { return strings.Repeat("\x00", n) }
+	const messageChunk, retainedChunk, number, topicLength = 2, 4, "12345678", "\x00\x01"
+	message := number + zeros(8) + size(payloadBytes) + zeros(6) + topicLength + zeros(4) + "t" + zeros(payloadBytes)
+	return string(sure(os.ReadFile(sampleDatabase))) +
+		size(messageChunk) + size(len(message)) + message + size(retainedChunk) + size(len(number)) + number
+}
+
+func TestADryRunRefusesTheMessagesThatTheImportRefuses(t *testing.T) {
+	t.Parallel()
+	raised := writeFile(t, "holdfast.toml", fmt.Sprintf("[nats]\ninclude = %q\n", writeFile(t, "nats.conf", "max_payload: 10MB\n")))
+	fitting, large := writeFile(t, "fitting.db", withRetainedPayload(2_000_000)), writeFile(t, "large.db", withRetainedPayload(9_000_000))
+	for _, mode := range []string{" --dry-run", ""} {
+		command := "migrate" + mode + " --replace --store " + t.TempDir() + " --from-mosquitto "
+		expect(t, command+large, exitFailed, "the limit is 8388608", "raise max_payload in nats.include")
+		expect(t, command+fitting, 0, "retained messages: 3")
+		expect(t, command+large+" -c "+raised, 0, "retained messages: 3")
+	}
 }
 
 func TestEachBridgeFindsItsSession(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -57,6 +58,25 @@ func (n *Node) runImport(ctx context.Context, content []byte, options database.I
 	case <-ctx.Done():
 	}
 	return "", broker.ErrUnconfirmed
+}
+
+// CheckMosquittoImport finds a message or a subscription in the content of a mosquitto.db that a node with that configuration
+// would refuse. It reads no store. bridges has the names of Mosquitto's bridges by the client IDs of their sessions.
+func CheckMosquittoImport(cfg *config.Config, content []byte, bridges map[string]string) error {
+	db, err := database.Parse(content)
+	if err != nil {
+		return err
+	}
+	var limitBytes int
+	if mosquitto := cfg.Mosquitto(); mosquitto != nil {
+		limitBytes = max(mosquitto.Limits.PacketBytes, mosquitto.Limits.PayloadBytes)
+	}
+	maxPayloadBytes, isKnown := natsembed.MaxImportedPayload(*cfg, limitBytes)
+	if !isKnown { // the node may run under an account that can read more
+		maxPayloadBytes = math.MaxInt
+	}
+	_, err = mosquittoimport.NewPlan(db, database.ImportOptions{Bridges: bridges}, time.Now().Unix(), maxPayloadBytes)
+	return err
 }
 
 // reservedTopicsWarning returns further lines for the summary, or "".

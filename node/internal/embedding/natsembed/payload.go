@@ -104,10 +104,25 @@ func (ls *Links) MaxImportedPayload(limitBytes int) int {
 	ls.keeper.mu.Lock()
 	defer ls.keeper.mu.Unlock()
 	in := ls.keeper.plan.included
-	if limitBytes == 0 && !in.payload.isFixed {
-		limitBytes = min(in.payload.ceilingBytes, ls.payloadCeiling())
+	return max(ls.maxPayload(in), in.raiseForImport(limitBytes, ls.payloadCeiling()))
+}
+
+// MaxImportedPayload predicts [Links.MaxImportedPayload] for a node whose upgrade is finalized. It is not known if this process
+// cannot read the server's settings.
+func MaxImportedPayload(cfg config.Config, limitBytes int) (bytes int, isKnown bool) {
+	cfg.MQTT = config.MQTT{} // a node imports before it runs Mosquitto's files
+	in := check(&cfg)
+	if in == nil {
+		return 0, false
 	}
-	return max(ls.maxPayload(in), min(limitBytes, maxRaisedPayload))
+	return max(in.maxPayload(), in.raiseForImport(limitBytes, maxRaisedPayload)), true
+}
+
+func (in *included) raiseForImport(limitBytes, ceilingBytes int) int {
+	if limitBytes == 0 && !in.payload.isFixed {
+		return min(in.payload.ceilingBytes, ceilingBytes)
+	}
+	return min(limitBytes, maxRaisedPayload)
 }
 
 // followLevel raises max_payload once no member can have the lower limit of an earlier release. It must not be called on the loop.

@@ -236,7 +236,7 @@ func (p *Plan) addSubscriptions(s *database.Session, from mqttlog.Connection) er
 		}
 		options := mqttlog.Subscription{
 			Pattern: filter.Pattern, Group: filter.Group, ID: sub.ID, QoS: sub.QoS,
-			NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
+			NoLocal: sub.NoLocal && filter.Group == "", RetainAsPublished: sub.RetainAsPublished,
 		}
 		p.add(mqttlog.Command{Kind: mqttlog.Subscribe, From: from, Subscription: options}, mqttlog.SubscriptionMemory+2*len(filter.Pattern))
 		p.subscriptions++
@@ -272,7 +272,7 @@ func (p *Plan) translate(m *database.Message) (*frontend.Message, error) {
 	}
 	if len(m.Payload) > p.maxPayloadBytes {
 		return nil, fmt.Errorf("a message on %q has %d bytes, and the limit is %d; "+
-			"set max_packet_size in mosquitto.conf; or for more than 8 MB, raise max_payload in nats.include and restart",
+			"remove it in Mosquitto, or raise max_payload in nats.include and restart",
 			m.Topic, len(m.Payload), p.maxPayloadBytes)
 	}
 	properties := m.Properties
