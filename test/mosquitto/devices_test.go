@@ -176,6 +176,26 @@ func (s *deviceScript) setIdleFlags(login *packet.Login) string {
 	return fmt.Sprintf("sets flags in its %s, and gets %v and %q with DUP %t", kind, pong.Type, echo.Topic, echo.Duplicate)
 }
 
+func TestADeviceGetsAwayWithWhatMosquittoOverlooks(t *testing.T) {
+	s := startFileSite(t, servers.Cluster{}, "")
+	sloppy := &packet.Properties{MessageExpiry: new(uint32(0)), ResponseTopic: "#"}
+	reader, writer := loginOf("admin", "reader"), loginOf("admin", "writer")
+	reader.Version, writer.Version = packet.V5, packet.V5
+	writer.Will = &packet.Will{Topic: "will", QoS: 1, Properties: sloppy}
+	watcher, device := s.logIn(reader, "#"), s.logIn(writer)
+	device.send(packet.Packet{Type: packet.PingResp})
+	device.request(packet.Packet{Type: packet.Publish, ID: 1, QoS: 1, Topic: "value", Properties: sloppy}, packet.PubAck)
+	device.hangUp()
+	for _, topic := range []string{"value", "will"} {
+		if p := watcher.next(); p.Topic != topic || p.Properties != nil {
+			t.Errorf("got %s with %+v, want %s without properties", p.Topic, p.Properties, topic)
+		}
+	}
+	if !strings.Contains(s.notes(), "takes over its persistent session; docs/reference/mosquitto.md") {
+		t.Errorf("the check does not point to the remaining differences: %s", s.notes())
+	}
+}
+
 func TestStrictPatternsKeepAnIDWithASlashFromTheTopicsOfAnother(t *testing.T) {
 	s := startFileSite(t, servers.Cluster{}, "pattern own/%c/#\npattern deny own/%c/admin/#\npattern users/%u\n")
 	if !strings.Contains(s.notes(), "the denied topics of pump") {

@@ -24,6 +24,8 @@ func (p *parser) noteDifference(l Line) {
 
 // noteDefaults names the defaults that differ. The window stays wide, because a client may acknowledge in batches of more than 20.
 func (p *parser) noteDefaults() {
+	p.differ(Line{File: p.main}, "unlike in Mosquitto, a device's will is published when a new connection takes over its persistent session; "+
+		"docs/reference/mosquitto.md lists the other differences in the protocol")
 	if !p.hasWindow {
 		p.differ(Line{File: p.main}, "a device can get 1024 messages at once, and Mosquitto sends it 20; "+
 			"if small devices have backlogs, add `max_inflight_messages 20`")

@@ -267,7 +267,7 @@ func (r *reader) properties() (*packet.Properties, error) {
 	body := slices.Concat([]byte{0, 1, 't'}, r.take(len(r.rest)))
 	head := binary.AppendUvarint([]byte{byte(packet.Publish) << 4}, uint64(len(body)))
 	var p packet.Packet
-	if err := packet.Decode(packet.V5, append(head, body...), &p); err != nil {
+	if err := packet.DecodeLeniently(packet.V5, append(head, body...), &p); err != nil {
 		return nil, fmt.Errorf("a message has invalid properties: %w", err)
 	}
 	r.rest = p.Payload

@@ -83,6 +83,15 @@ func TestOtherLayoutsOfASessionMeanTheSame(t *testing.T) {
 	}
 }
 
+func TestAnInvalidResponseTopicIsNoCorruption(t *testing.T) {
+	for _, stored := range []string{"\x03\x08\x00\x00", "\x04\x08\x00\x01#"} {
+		r := reader{rest: []byte(stored)}
+		if p, err := r.properties(); err != nil || p.ResponseTopic != "" {
+			t.Errorf("%q gives %+v, %v", stored, p, err)
+		}
+	}
+}
+
 func TestACutWithinARecordIsRefused(t *testing.T) {
 	_, ends := rewritten(func(_ uint32, body []byte) []byte { return body })
 	for size := range len(sample) {

@@ -56,6 +56,10 @@ func fixedHeader(buffered []byte) (header, body int, err *Error) {
 // A CONNECT has its own version, so the argument is ignored. After an error in a CONNECT of the right length,
 // p.Login.Version is the version in which to respond. It is 0 if the protocol is not MQTT.
 func Decode(version Version, raw []byte, p *Packet) error {
+	return decode(reader{version: version}, raw, p)
+}
+
+func decode(r reader, raw []byte, p *Packet) error {
 	*p = Packet{}
 	header, body, err := fixedHeader(raw)
 	if err != nil {
@@ -65,7 +69,7 @@ func Decode(version Version, raw []byte, p *Packet) error {
 		return &Error{Reason: MalformedPacket, Text: "the remaining length is not that of the packet (section 2.1.4)"}
 	}
 	p.Type = Type(raw[0] >> 4)
-	r := reader{version: version, rest: raw[header:]}
+	r.rest = raw[header:]
 	if p.Type == Connect {
 		p.Login = r.protocol()
 	}
@@ -88,7 +92,7 @@ func (r *reader) flags(flags byte, p *Packet) {
 		if r.version == V31 && p.Type.fixedFlags() != 0 {
 			flags &^= flagDuplicate
 		}
-		if flags != p.Type.fixedFlags() {
+		if flags != p.Type.fixedFlags() && !r.overlooksFlags(p.Type) {
 			r.fail(MalformedPacket, "the reserved flags of the fixed header are wrong (MQTT-2.1.3-1)")
 		}
 		return
@@ -100,7 +104,8 @@ func (r *reader) flags(flags byte, p *Packet) {
 		r.fail(MalformedPacket, "the QoS is 3 (MQTT-3.3.1-4)")
 	}
 	if p.Duplicate && p.QoS == 0 {
-		r.fail(MalformedPacket, "DUP is set with QoS 0 (MQTT-3.3.1-2)")
+		p.Duplicate = false
+		r.failIfStrict(MalformedPacket, "DUP is set with QoS 0 (MQTT-3.3.1-2)")
 	}
 }
 
@@ -115,6 +120,9 @@ func (r *reader) body(p *Packet) {
 	case PubAck, PubRec, PubRel, PubComp:
 		p.ID = r.packetID()
 		r.optionalReason(p)
+		if r.isLenient && r.version < V5 { // Mosquitto reads no further
+			r.rest = nil
+		}
 	case Subscribe, Unsubscribe:
 		r.filters(p)
 	case SubAck, UnsubAck:
@@ -205,7 +213,8 @@ func (r *reader) options(f *Filter) {
 	case f.RetainHandling > SendNoRetained:
 		r.fail(ProtocolError, "the retain handling is 3 (section 3.8.3.1)")
 	case f.NoLocal && strings.HasPrefix(f.Filter, SharePrefix):
-		r.fail(ProtocolError, "a shared subscription has the option No Local (MQTT-3.8.3-4)")
+		f.NoLocal = false
+		r.failIfStrict(ProtocolError, "a shared subscription has the option No Local (MQTT-3.8.3-4)")
 	}
 }
 

@@ -105,7 +105,11 @@ func (r *reader) properties(place Type) *Properties {
 func (r *reader) property(id byte, field string, p *Properties) {
 	switch id {
 	case idPayloadFormat:
-		p.PayloadFormat = new(bit(r.flag(field), 1))
+		p.PayloadFormat = new(r.byte(field))
+		if *p.PayloadFormat > 1 {
+			p.PayloadFormat = nil
+			r.failIfStrict(ProtocolError, "the "+field+" is neither 0 nor 1")
+		}
 	case idMessageExpiry:
 		p.MessageExpiry = new(r.uint32(field))
 	case idContentType:
@@ -113,7 +117,8 @@ func (r *reader) property(id byte, field string, p *Properties) {
 	case idResponseTopic:
 		p.ResponseTopic = r.name(field)
 		if p.ResponseTopic == "" || hasWildcard(p.ResponseTopic) {
-			r.fail(ProtocolError, "the response topic is empty or has a wildcard (MQTT-3.3.2-14)")
+			p.ResponseTopic = ""
+			r.failIfStrict(ProtocolError, "the response topic is empty or has a wildcard (MQTT-3.3.2-14)")
 		}
 	case idCorrelationData:
 		p.CorrelationData = r.binary(field)

@@ -7,6 +7,8 @@ type reader struct {
 	version Version
 	rest    []byte
 	err     *Error
+
+	isLenient bool // see DecodeLeniently
 }
 
 func (r *reader) fail(reason Reason, text string) {

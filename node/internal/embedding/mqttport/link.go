@@ -52,6 +52,8 @@ type link struct {
 	tcp  *plainSocket // nil with TLS
 	// frames is nil unless the connection is a WebSocket.
 	frames *frameReader
+	// isLenient is true at the listeners of a mosquitto.conf.
+	isLenient bool
 
 	// The login sets these fields.
 	version   packet.Version

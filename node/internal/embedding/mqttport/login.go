@@ -19,6 +19,7 @@ func (p *Port) admit(a approach, arrived func()) {
 	opts := natsprivate.CurrentOptions(p.nats.Load())
 	l := newLink(p, a.conn, a.isWebSocket)
 	if a.files != nil {
+		l.isLenient = true
 		l.meter = &p.routerOf(a.files.Account).meter
 	}
 	connect, err := l.readConnect(opts)
@@ -77,7 +78,7 @@ func (l *link) decodeConnect(size int) (device.Input, error) {
 	if l.meter != nil {
 		l.meter.received.add(l.unread[:size])
 	}
-	err := packet.Decode(0, l.take(size), &in.Packet)
+	err := l.takePacket(size, &in.Packet)
 	if login := in.Packet.Login; login != nil {
 		l.version = login.Version
 	}

@@ -201,6 +201,13 @@ func (l *link) take(size int) []byte {
 	return raw
 }
 
+func (l *link) takePacket(size int, p *packet.Packet) error {
+	if l.isLenient {
+		return packet.DecodeLeniently(l.version, l.take(size), p)
+	}
+	return packet.Decode(l.version, l.take(size), p)
+}
+
 // pass gives the broker the complete packets, as far as the budget allows.
 func (l *link) pass(budget int) {
 	batch := batches.Get().(*[]device.Input)
@@ -208,13 +215,15 @@ func (l *link) pass(budget int) {
 	var cost, messages, bytes int
 	var err error
 	arrived := l.unread
-	for cost < budget && l.hasPacket() {
+	for err == nil && cost < budget && l.hasPacket() {
 		inputs = append(inputs, device.Input{Kind: device.Received, Link: l})
 		in := &inputs[len(inputs)-1]
-		if err = l.decode(in); err != nil {
+		err = l.decode(in)
+		isIgnored := l.isLenient && in.Packet.Type == packet.PingResp // as by Mosquitto
+		if err != nil || isIgnored {
 			*in = device.Input{}
 			inputs = inputs[:len(inputs)-1]
-			break
+			continue
 		}
 		cost += in.Cost
 		if in.Packet.Type == packet.Publish {
@@ -258,10 +267,7 @@ func (l *link) decode(in *device.Input) error {
 		return &packet.Error{Reason: packet.PacketTooLarge, Text: fmt.Sprintf("a packet has %d bytes, and max_packet_size is %d", size, limit)}
 	}
 	in.Cost = costOf(size)
-	if l.Login().File != nil {
-		l.unread[0] = withoutIdleFlags(l.unread[0])
-	}
-	err = packet.Decode(l.version, l.take(size), &in.Packet)
+	err = l.takePacket(size, &in.Packet)
 	if err != nil {
 		return err
 	}
