@@ -130,6 +130,12 @@ func (b *Bridges) Reload(all []*bridge.Settings) {
 			d.mayEcho = old.mayEcho // the far side goes on with its replay
 			d.contested = old.contested
 		}
+		if old != nil && slices.Equal(old.settings.Out, d.settings.Out) {
+			d.crossedValues = old.crossedValues
+		}
+		if old != nil && slices.Equal(old.settings.In, d.settings.In) {
+			d.heard = old.heard
+		}
 		d.isNew = old == nil
 		d.isEdited = old == nil || old.isEdited || !old.settings.Equal(&d.settings.BridgeDefinition)
 	}

@@ -52,6 +52,9 @@ type dialState struct {
 	refusals       refusals
 	refusedFilters map[string]retry // by pattern
 
+	crossedValues map[string]crossedValue // by subject
+	heard         heardValues
+
 	echoes    echoes
 	contested *contested // nil unless a SUBSCRIBE may still bring retained messages of this site
 	// The ticks until which the status reports a lost session, and a far side that limits the rate.
@@ -153,6 +156,9 @@ func (d *dialer) tick() {
 	}
 	if d.isEdited && s != nil && s.Bridge.Equal(new(d.written())) {
 		d.isEdited = false
+	}
+	if b.leads && s != nil {
+		d.logCrossed()
 	}
 	switch {
 	case !b.leads || !d.isDeclared:

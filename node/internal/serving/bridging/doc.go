@@ -15,9 +15,11 @@
 //	out.go        sends the session's window
 //	refusals.go   held topics and dead letters
 //	retained.go   sends the retained values that the far side may lack
+//	crossed.go    logs which live values the far side has confirmed
 //	subscribe.go  subscribes at the far side
 //	in.go         stores the far side's messages
 //	replay.go     a subscription repeats no command, and brings no old value back
+//	heard.go      tells a repeated value from a new one
 //	echo.go       drops the messages that provably come back
 //	status.go     the status, and the operator's orders
 //

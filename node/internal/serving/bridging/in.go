@@ -121,7 +121,7 @@ func (in *inbound) refused(why string) {
 	in.conn.Mute()
 	in.conn = nil
 	if in.passed > 0 && in.waiting[0].QoS == 0 { // the host has counted it
-		in.stored()
+		in.finish()
 	} else {
 		in.retry.fail(in.line.site.ticks, why)
 		in.retry.dueAt = min(in.retry.dueAt, in.line.site.ticks+maxStorePause)
@@ -133,6 +133,14 @@ var responseTo = [...]packet.Type{1: packet.PubAck, 2: packet.PubRec}
 
 // stored follows the host's response to the oldest message.
 func (in *inbound) stored() {
+	if first := &in.waiting[0]; !first.isDropped {
+		in.line.noteHeard(&first.Packet)
+	}
+	in.finish()
+}
+
+// finish acknowledges and forgets the oldest message.
+func (in *inbound) finish() {
 	if p := &in.waiting[0]; p.QoS > 0 {
 		in.line.send(&packet.Packet{Type: responseTo[p.QoS], ID: p.ID})
 	}
@@ -169,6 +177,9 @@ func (in *inbound) publish(next incoming) {
 	if d.settings.NotifiesHere && isState(m.Payload) && shownTopic(m.Subject) == d.notificationTopic() {
 		in.conn.Skip()
 		return
+	}
+	if p.Retain {
+		delete(d.crossedValues, m.Subject)
 	}
 	in.conn.Publish(&p, m, 0)
 }

@@ -222,6 +222,7 @@ func (l *line) receive(p *packet.Packet, size int) {
 	case p.Type == packet.PingResp && len(l.pings) > 0:
 		l.confirm(l.pings[0])
 		l.pings = l.pings[1:]
+		l.sender.confirmPinged()
 	case p.Type == packet.Disconnect:
 		l.lose(p.Reason, "the far side has disconnected: "+p.Reason.String())
 	}
@@ -323,6 +324,7 @@ func (l *line) pump() {
 		}
 		l.hangUp(l.sender.conn.Reason())
 	default:
+		l.sender.pingBehindFlights()
 		l.receiver.pump()
 	}
 	if len(l.unsent) > 0 && l.stage != lineDown {

@@ -25,6 +25,8 @@ type sender struct {
 	values    valueSender
 
 	flights     []crossing // the oldest first
+	pinged      int        // the flights with QoS 0
+	lastPinged  int64      // the end of the newest one
 	progressAt  uint64     // the tick at which the oldest flight has last ended
 	lastID      uint16
 	wasRefused  bool   // by the last PUBACK
@@ -38,14 +40,14 @@ type sender struct {
 	window      int // the size that it has asked for
 }
 
-// crossing is a message that awaits its PUBACK.
+// crossing is a message that awaits its PUBACK. A retained value with QoS 0 awaits the response to a later ping instead.
 type crossing struct {
 	receipt
 	number  uint64 // 0 for a live message
 	subject string
-	id      uint16
-	isProbe bool // of its topic's hold
-	isAlone bool // nothing else is in flight, so that a disconnect can be blamed on it
+	id      uint16 // 0 with QoS 0
+	isProbe bool   // of its topic's hold
+	isAlone bool   // nothing else is in flight, so that a disconnect can be blamed on it
 }
 
 func (s *sender) begin() {
@@ -135,7 +137,7 @@ func (s *sender) subjectOf(d *machine.MQTTDelivery) string {
 func (s *sender) mayLaunch() bool {
 	l := s.line
 	isPaced := l.settings.PerSecond > 0 && s.credit < int(ticksPerSecond)
-	isBlocked := len(s.flights) >= l.inFlight || (len(s.flights) > 0 && s.flights[0].isAlone)
+	isBlocked := len(s.flights)-s.pinged >= l.inFlight || (len(s.flights) > 0 && s.flights[0].isAlone)
 	return !isPaced && !isBlocked && !l.isPaused()
 }
 
@@ -202,7 +204,7 @@ func (s *sender) dispatch(d *machine.MQTTDelivery) (isDone bool) {
 			return true
 		}
 	}
-	isSuspect := r.searchWidth > 0 && d.Number <= r.lastSuspect
+	isSuspect := r.isSuspect(d.Number)
 	if isSuspect && len(s.flights) >= r.searchWidth {
 		return false
 	}
@@ -215,7 +217,7 @@ type launching uint8
 const (
 	mustWait launching = iota
 	inFlight
-	notSent // with QoS 1, and it never will be
+	notSent // as a flight, and it never will be
 )
 
 func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
@@ -247,11 +249,13 @@ func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
 		return mustWait
 	}
 	if p.Retain {
-		delete(s.values.live, m.Subject)
+		s.values.forgetLive(m.Subject)
 	}
 	isValue := d.Place().Stream == s.values.stream
-	if s.lacksAcks || (isValue && d.QoS == 0 && !c.isProbe) {
+	if s.lacksAcks || (isValue && ((d.QoS == 0 && !c.isProbe) || s.hasOnlyQoS0(m.Subject))) {
 		p.QoS = 0
+	}
+	if p.QoS == 0 && !isValue {
 		s.send(&p)
 		s.settle(d.Number, mqttlog.AckDone)
 		return notSent
@@ -259,6 +263,18 @@ func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
 	c.number, c.subject = d.Number, m.Subject
 	s.fly(&p, c)
 	return inFlight
+}
+
+// hasOnlyQoS0 reports whether a subject has routes, and none with QoS 1. On MQTT 3.1.1, that is the only sign of a far side
+// that takes no QoS 1.
+func (s *sender) hasOnlyQoS0(subject string) bool {
+	qos := -1
+	for _, r := range s.line.session.Bridge.Out {
+		if topictree.Matches(r.Pattern, subject) {
+			qos = max(qos, int(r.QoS))
+		}
+	}
+	return qos == 0
 }
 
 // isOvertaken reports whether the log has the end of a later delivery.
@@ -325,7 +341,8 @@ func (s *sender) SendLive(m *Message, retain bool) {
 	p, isWanted := s.render(m, 0, retain)
 	l := s.line
 	// The next line would send an unconfirmed value again, and so replace a newer one of the far side.
-	if p.Retain && s.values.isTracked() && !s.lacksAcks && l.isTwoWay(m) {
+	needsResponse := p.Retain && s.values.isTracked() && l.isTwoWay(m)
+	if needsResponse && !s.hasOnlyQoS0(m.Subject) {
 		p.QoS = 1
 	}
 	h := l.dialer.refusals.bySubject[m.Subject]
@@ -334,7 +351,7 @@ func (s *sender) SendLive(m *Message, retain bool) {
 	}
 	l.sign(&p, m)
 	var awaited receipt
-	if p.QoS > 0 {
+	if needsResponse {
 		awaited = s.fly(&p, crossing{subject: m.Subject})
 	} else {
 		s.send(&p)
@@ -344,14 +361,41 @@ func (s *sender) SendLive(m *Message, retain bool) {
 	}
 }
 
-// fly sends a packet with QoS 1.
+// fly sends a packet that awaits a response.
 func (s *sender) fly(p *packet.Packet, c crossing) receipt {
-	p.ID = s.freeID()
+	if p.QoS > 0 {
+		p.ID = s.freeID()
+	}
 	c.id = p.ID
 	c.receipt = s.send(p)
 	s.flights = append(s.flights, c)
 	s.mostFlights = max(s.mostFlights, len(s.flights))
+	if p.QoS == 0 {
+		s.pinged++
+		s.lastPinged = c.end
+	}
+	if s.line.dialer.refusals.isSuspect(c.number) { // a shared ping would not show which value ends the line
+		s.pingBehindFlights()
+	}
 	return c.receipt
+}
+
+func (s *sender) pingBehindFlights() {
+	if s.lastPinged > s.line.lastPing.end {
+		s.line.ping()
+	}
+}
+
+// confirmPinged ends the flights with QoS 0 that the far side has read.
+func (s *sender) confirmPinged() {
+	for at := 0; s.pinged > 0 && s.flights[at].end <= s.line.confirmed; {
+		if s.flights[at].id != 0 {
+			at++
+			continue
+		}
+		s.pinged--
+		s.endFlight(at, 0)
+	}
 }
 
 func (s *sender) send(p *packet.Packet) receipt {
@@ -382,10 +426,14 @@ func (s *sender) findFlight(id uint16) int {
 }
 
 func (s *sender) acknowledged(p *packet.Packet) {
-	at := s.findFlight(p.ID)
-	if at < 0 {
-		return
+	if at := s.findFlight(p.ID); at >= 0 && p.ID != 0 {
+		s.wasRefused = p.Reason.Failed()
+		s.endFlight(at, p.Reason)
+		s.confirmPinged()
 	}
+}
+
+func (s *sender) endFlight(at int, reason packet.Reason) {
 	c := s.flights[at]
 	copy(s.flights[1:], s.flights[:at])
 	s.flights = s.flights[1:]
@@ -396,10 +444,9 @@ func (s *sender) acknowledged(p *packet.Packet) {
 		r.ignored = streak{}
 	}
 	s.line.confirm(c.receipt)
-	s.wasRefused = p.Reason.Failed()
 	switch {
-	case s.wasRefused:
-		s.refused(&c, mqttlog.Refusal{Reason: byte(p.Reason)})
+	case reason.Failed():
+		s.refused(&c, mqttlog.Refusal{Reason: byte(reason)})
 	case c.number == 0:
 		s.values.acknowledgeLive(&c)
 	default:

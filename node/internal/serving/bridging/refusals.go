@@ -16,6 +16,8 @@ import (
 //	any other failure                        the same; but if it fails again after a later one has crossed, it is a dead letter
 //	a disconnect                             the line may be at fault; only a message that ends lines when it is alone has failed
 //
+// On a topic with QoS 0, a retained value that has failed is a dead letter at once. Each further try would lose live messages.
+//
 // The log has the dead letters, and from level 10 on the held topics. The next leader finds the rest out again.
 
 const (
@@ -39,6 +41,10 @@ type refusals struct {
 	searchWidth int
 	struck      streak // the delivery that was alone at the end of a line
 	ignored     streak // the delivery whose acknowledgement was overdue
+}
+
+func (r *refusals) isSuspect(number uint64) bool {
+	return r.searchWidth > 0 && number != 0 && number <= r.lastSuspect
 }
 
 // streak counts the lines in a row that have ended at one delivery.
@@ -191,7 +197,7 @@ func (s *sender) release(h *hold) {
 func (s *sender) crossed(c *crossing) {
 	r := &s.line.dialer.refusals
 	// The width doubles with each round trip. It does not jump, because a hang-up can swallow the PUBACKs before the bad message.
-	if r.searchWidth > 0 && c.number <= r.lastSuspect {
+	if r.isSuspect(c.number) {
 		r.searchWidth++
 	}
 	h := r.bySubject[c.subject]
@@ -230,7 +236,8 @@ func (s *sender) refused(c *crossing, how mqttlog.Refusal) {
 	reason, text := packet.Reason(how.Reason), describeRefusal(how)
 	l, r := s.line, &s.line.dialer.refusals
 	h, isPolicy := r.bySubject[c.subject], reason == packet.NotAuthorized
-	if blamesMessage(reason) || (c.isProbe && h.overtaken == c.number && !isPolicy) {
+	isOfQoS0 := c.id == 0 && s.hasOnlyQoS0(c.subject)
+	if blamesMessage(reason) || isOfQoS0 || (c.isProbe && h.overtaken == c.number && !isPolicy) {
 		s.keepLetter(c.number, c.subject, reason)
 		if c.isProbe {
 			r.remove(h, c.number)
@@ -280,9 +287,11 @@ func (s *sender) suspect(reason packet.Reason) {
 	}
 	r, first := &s.line.dialer.refusals, &s.flights[0]
 	isExplicit := blamesMessage(reason) || reason == packet.NotAuthorized
-	if !first.isAlone {
+	// Each line of a search loses live messages, so that for a value with QoS 0 begins at once.
+	isPinged := first.id == 0 && first.number != 0
+	if !first.isAlone && !(isPinged && len(s.flights) == 1) {
 		r.searchWidth = 0
-		if isExplicit || first.number <= r.lastSuspect {
+		if isExplicit || isPinged || first.number <= r.lastSuspect {
 			r.searchWidth = 1
 		}
 		for _, c := range s.flights {

@@ -24,8 +24,9 @@ type farReplay struct {
 	replayEnd      receipt // of that ping
 	progressAt     uint64  // the tick of the CONNACK, or of the last SUBACK or dropped repetition
 	isDraining     bool
+	contestsAll    bool // this line sends all values, which the log may not show yet
 
-	mayRepeat bool           // the session is old, and a SUBSCRIBE cannot turn the replay off
+	mayRepeat bool           // the session is old, and a SUBSCRIBE brings the replay again
 	repeating []string       // the patterns whose replay has begun
 	dropped   map[string]int // by the far side's topic
 }
@@ -43,7 +44,7 @@ func (f *farSubscriber) beginReplay(connAck *packet.Packet) {
 	if !connAck.SessionPresent {
 		l.dialer.mayEcho = hasTwoWay
 	} else if slices.ContainsFunc(subscribe, f.isSubscribed) {
-		f.mayRepeat = l.settings.Version < packet.V5
+		f.mayRepeat = l.getsRepeats()
 		f.isDraining = f.mayRepeat || hasTwoWay
 	}
 	f.progressAt = l.site.ticks
@@ -53,11 +54,11 @@ func (f *farSubscriber) beginReplay(connAck *packet.Packet) {
 // contest precedes a SUBSCRIBE.
 func (f *farSubscriber) contest() {
 	l := f.line
-	if f.isDraining || l.dialer.contested != nil || !bridge.MayEcho(&l.session.Bridge.BridgeDefinition) {
+	if f.isDraining || (l.dialer.contested != nil && !f.contestsAll) || !bridge.MayEcho(&l.session.Bridge.BridgeDefinition) {
 		return
 	}
 	l.dialer.contested = &contested{} // any value, unless the log knows better
-	if unconfirmed := l.session.Bridge.Unconfirmed; unconfirmed != nil && l.site.registry().IsOpen() {
+	if unconfirmed := l.session.Bridge.Unconfirmed; unconfirmed != nil && !f.contestsAll && l.site.registry().IsOpen() {
 		l.dialer.contested = &contested{unconfirmed: maps.Clone(unconfirmed), after: l.site.registry().LastRetained()}
 	}
 }
@@ -81,6 +82,7 @@ func (f *farSubscriber) tickReplay() {
 	default:
 		f.repeating = nil
 		f.dropped = nil
+		f.contestsAll = false
 		d.contested = nil
 		d.mayEcho = d.mayEcho && f.lacksEchoingFilter()
 	}
@@ -138,24 +140,25 @@ func (in *inbound) screen(p *packet.Packet) (isKept bool) {
 	}
 	isOwn := present != nil && !natsmap.HasBridge(present.Header, l.dialer.mark(), subject)
 	isEqual := present != nil && bytes.Equal(present.Payload, p.Payload)
+	_, route := bridge.Map(l.session.Bridge.Out, "", subject)
+	goesOut := route != nil && l.retains
+	isNoNews := l.isNoNews(p, isEqual, isOwn, goesOut)
 	if earlier, isWaiting := in.newest[p.Topic]; isWaiting {
 		isOwn = false
-		isEqual = bytes.Equal(earlier.payload, p.Payload)
+		isNoNews = bytes.Equal(earlier.payload, p.Payload)
 	}
-	_, route := bridge.Map(l.session.Bridge.Out, "", subject)
 	switch {
-	case isOwn && (route == nil || !l.retains): // the far side has never had this value
-		return true
-	case isOwn && l.dialer.wins(seq):
+	case isOwn && goesOut && l.dialer.wins(seq):
 		if !isEqual {
 			l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
 		}
 		return false
-	case isEqual && f.owesRepeat(p.Topic):
+	case isNoNews && f.owesRepeat(p.Topic):
 		if f.dropped == nil {
 			f.dropped = map[string]int{}
 		}
 		f.dropped[p.Topic]++
+		l.noteHeard(p)
 		f.progressAt = l.site.ticks
 		return false
 	}

@@ -13,7 +13,7 @@ import (
 
 // The rule: soon after the backlog has crossed, the far side has the site's newest retained values.
 //
-// The log knows which values lack a PUBACK. The line goes through those in rounds. It leaves a value alone while that is in the
+// The log knows which values are unconfirmed. The line goes through those in rounds. It leaves a value alone while that is in the
 // backlog, or if it has crossed this line with QoS 0. It queues the others in small portions, and only while nothing else waits.
 
 const (
@@ -41,10 +41,9 @@ type valueSender struct {
 
 // liveValue is the last retained message of a topic, if that has crossed without the queue.
 type liveValue struct {
-	payload        [sha256.Size]byte
-	round          uint64
-	end            int64 // of its receipt, if it gets a PUBACK
-	isAcknowledged bool
+	payload [sha256.Size]byte
+	round   uint64
+	end     int64 // of its receipt, if it is a flight
 }
 
 func (b *Bridges) reconciles() bool { return b.Machine.Level() >= feature.ReconciledBridges }
@@ -68,14 +67,16 @@ func numberOf(flag bool) uint64 {
 // begin takes the address of the previous line, or "".
 func (v *valueSender) begin(l *line, hasSession bool, previous string) {
 	*v = valueSender{line: l, stream: l.site.registry().RetainedStream, live: map[string]liveValue{}}
+	l.dialer.crossedValues = nil // this far side may lack them
 	v.declareTracking()
 	switch {
 	case previous == "":
 	case v.isTracked() && l.settings.CleanSession:
 		v.planRepeats()
-	case !hasSession:
+	case !hasSession, v.isTracked() && previous != l.address: // another address may be another broker
+		l.subscriber.contestsAll = true
 		l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.ReplayRetained})
-	case v.isTracked() && (l.settings.ResendsRetained || previous != l.address):
+	case v.isTracked() && l.settings.ResendsRetained:
 		v.planRepeats()
 	}
 }
@@ -163,8 +164,6 @@ func (v *valueSender) examine(seq uint64) (bytes int) {
 	switch {
 	case m == nil:
 	case isLive && sent.payload != sha256.Sum256(m.Payload): // the far side may have a newer value than the log
-	case sent.isAcknowledged:
-		l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.ConfirmRetained, Number: seq})
 	case isLive && sent.end == 0:
 		return 0 // the next line sends it again
 	case isLive:
@@ -185,9 +184,6 @@ func (v *valueSender) repeat(seq uint64) (bytes int) {
 		return 0
 	}
 	v.later = append(v.later, seq)
-	if l.dialer.shortLines >= maxShortLines { // only QoS 1 shows whether a value is what ends the lines
-		return v.queue(mqttlog.QueueRetained, seq, m)
-	}
 	return v.queue(mqttlog.RepeatRetained, seq, m)
 }
 
@@ -222,9 +218,15 @@ func (v *valueSender) findQueued() map[string]int64 {
 	return queued
 }
 
-// noteLive takes the end of the message's receipt, or 0 for QoS 0.
+// forgetLive follows a newer retained message of a subject.
+func (v *valueSender) forgetLive(subject string) {
+	delete(v.live, subject)
+	delete(v.line.dialer.crossedValues, subject)
+}
+
+// noteLive takes the end of the message's receipt, or 0 if it is no flight.
 func (v *valueSender) noteLive(m *Message, end int64) {
-	delete(v.live, m.Subject)
+	v.forgetLive(m.Subject)
 	if v.isTracked() && len(v.live) < maxLiveValues {
 		v.live[m.Subject] = liveValue{payload: sha256.Sum256(m.Payload), round: v.round, end: end}
 	}
@@ -232,8 +234,7 @@ func (v *valueSender) noteLive(m *Message, end int64) {
 
 func (v *valueSender) acknowledgeLive(c *crossing) {
 	if sent := v.live[c.subject]; sent.end == c.end {
-		sent.isAcknowledged = true
-		v.live[c.subject] = sent
+		v.line.dialer.noteCrossed(c.subject, sent.payload)
 	}
 }
 

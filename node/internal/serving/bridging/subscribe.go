@@ -126,6 +126,8 @@ func (f *farSubscriber) request(kind packet.Type, route mqttlog.Route) {
 	if f.line.settings.Version == packet.V5 {
 		filter.NoLocal = true
 		filter.RetainAsPublished = true
+	}
+	if !f.line.getsRepeats() {
 		filter.RetainHandling = packet.SendRetainedIfNew
 	}
 	f.id = subscribeID

@@ -32,8 +32,9 @@ type Bridge struct {
 
 	// The rest is zero below feature.ReconciledBridges.
 
-	// Unconfirmed has the sequences of the outgoing retained values that lack a PUBACK. It is nil unless they are tracked.
+	// Unconfirmed has the sequences of the outgoing retained values that the far side may lack. It is nil unless they are tracked.
 	Unconfirmed  map[uint64]bool
+	givenUp      map[uint64]bool            // the tracked values that the operator has discarded
 	LastRepeated uint64                     // the sequence of the last confirmed value that was queued again
 	Held         map[string]mqttlog.Refusal // by subject
 	sifted       uint64                     // the order up to which the spans were searched for messages of held topics
@@ -138,7 +139,7 @@ func (s *Session) discardLetters(last uint64) {
 	isDiscarded := func(d Delivery) bool { return d.Refusal() != 0 && d.Number <= last }
 	for i := range s.window {
 		if isDiscarded(s.window[i]) {
-			s.confirmValue(&s.window[i])
+			s.Bridge.giveUp(s.valueOf(&s.window[i]))
 			s.letGo(&s.window[i])
 		}
 	}
@@ -194,6 +195,9 @@ func (r *Registry) addBridge(s *Session, b *Bridge) {
 // replayForBridge queues those of some retained messages that the queue lacks. Tracked values wait for the leader instead.
 func (r *Registry) replayForBridge(s *Session, retained []mqttlog.Retained) {
 	for _, one := range retained {
+		if s.Bridge.givenUp[one.Seq] {
+			continue
+		}
 		if s.Bridge.Unconfirmed != nil {
 			s.Bridge.Unconfirmed[one.Seq] = true
 			continue
@@ -316,13 +320,20 @@ func (b *Bridge) appendReconciled(dst []byte) []byte {
 		dst = append(appendTexts(dst, subject), b.Held[subject].Reason)
 		dst = command.AppendFlag(dst, b.Held[subject].ClosesConnection)
 	}
-	dst = command.AppendFlag(dst, b.Unconfirmed != nil)
-	if b.Unconfirmed == nil {
-		return dst
+	// The number of sets precedes them.
+	switch {
+	case b.Unconfirmed == nil:
+		return append(dst, 0)
+	case len(b.givenUp) == 0:
+		return appendValueSet(append(dst, 1), b.Unconfirmed)
 	}
-	dst = appendNumbers(dst, uint64(len(b.Unconfirmed)))
+	return appendValueSet(appendValueSet(append(dst, 2), b.Unconfirmed), b.givenUp)
+}
+
+func appendValueSet(dst []byte, set map[uint64]bool) []byte {
+	dst = appendNumbers(dst, uint64(len(set)))
 	var previous uint64
-	for _, seq := range slices.Sorted(maps.Keys(b.Unconfirmed)) {
+	for _, seq := range slices.Sorted(maps.Keys(set)) {
 		dst = appendNumbers(dst, seq-previous)
 		previous = seq
 	}
@@ -336,13 +347,21 @@ func (b *Bridge) readReconciled(in *protocol.Reader) {
 		b.hold(command.ReadText(in), mqttlog.Refusal{Reason: in.Byte(), ClosesConnection: in.Byte() != 0})
 	})
 	b.sifted = sifted
-	if in.Byte() == 0 {
-		return
+	sets := in.Byte()
+	if sets > 0 {
+		b.Unconfirmed = readValueSet(in)
 	}
-	b.Unconfirmed = map[uint64]bool{}
+	if sets > 1 {
+		b.givenUp = readValueSet(in)
+	}
+}
+
+func readValueSet(in *protocol.Reader) map[uint64]bool {
+	set := map[uint64]bool{}
 	var seq uint64
 	each(in, func() {
 		seq += in.Uvarint()
-		b.Unconfirmed[seq] = true
+		set[seq] = true
 	})
+	return set
 }

@@ -76,7 +76,7 @@ func (s *Session) discardRefused() {
 	}
 	s.dropEntries(0, func() bool { return true }, isGivenUp)
 	for subject := range b.Held {
-		delete(b.Unconfirmed, r.RetainedOf(subject))
+		b.giveUp(r.RetainedOf(subject))
 	}
 	b.Held = nil
 	b.Former = nil

@@ -5,13 +5,14 @@ import (
 	"holdfast/internal/mqtt/topictree"
 )
 
-// This file keeps Bridge.Unconfirmed. A value enters that set when it is retained, and leaves it with its PUBACK. So it does not
+// This file keeps Bridge.Unconfirmed. A value enters that set when it is retained, and leaves it once it has crossed. So it does not
 // matter how the value has missed the far side. The leader queues the values that are left, behind the backlog.
 
 func (r *Registry) trackRetained(s *Session, tracks bool) {
 	b := s.Bridge
 	if !tracks {
 		b.Unconfirmed = nil
+		b.givenUp = nil
 	}
 	if !tracks || b.Unconfirmed != nil {
 		return
@@ -59,7 +60,8 @@ func (r *Registry) doubtValue(subject string, seq uint64) {
 
 func (r *Registry) forgetValue(seq uint64) {
 	for _, s := range r.bridges {
-		if s.Bridge.Unconfirmed[seq] {
+		if s.Bridge.Unconfirmed[seq] || s.Bridge.givenUp[seq] {
+			delete(s.Bridge.givenUp, seq)
 			delete(s.Bridge.Unconfirmed, seq)
 			s.touch()
 		}
@@ -69,27 +71,48 @@ func (r *Registry) forgetValue(seq uint64) {
 func (r *Registry) forgetValues() {
 	for _, s := range r.bridges {
 		clear(s.Bridge.Unconfirmed)
+		s.Bridge.givenUp = nil
 		s.touch()
 	}
 }
 
-// confirmValue follows a delivery that was acknowledged or given up. The session may be a device's.
+// confirmValue follows a delivery that was acknowledged. The session may be a device's.
 func (s *Session) confirmValue(d *Delivery) {
-	if s.Bridge == nil || len(s.Bridge.Unconfirmed) == 0 || !d.Retain || !d.HasMessage() {
+	if s.Bridge != nil && len(s.Bridge.Unconfirmed) > 0 {
+		delete(s.Bridge.Unconfirmed, s.valueOf(d))
+	}
+}
+
+// giveUp keeps all later connections from sending a value. It takes 0 for none.
+func (b *Bridge) giveUp(seq uint64) {
+	if seq == 0 || b.Unconfirmed == nil {
 		return
+	}
+	if b.givenUp == nil {
+		b.givenUp = map[uint64]bool{}
+	}
+	b.givenUp[seq] = true
+	delete(b.Unconfirmed, seq)
+}
+
+// valueOf returns the sequence of the present retained value if a delivery carries that, or else 0.
+func (s *Session) valueOf(d *Delivery) uint64 {
+	if !d.Retain || !d.HasMessage() {
+		return 0
 	}
 	r, at := s.registry, d.Place()
 	seq := r.RetainedOf(r.publishedSubject(at))
 	// A publish stores its retained copy before that for the queues, so an older delivery has an earlier value.
 	if seq != 0 && r.all.streams.Messages(at.Stream).LogTime(at.Seq) >= r.all.streams.Messages(r.RetainedStream).LogTime(seq) {
-		delete(s.Bridge.Unconfirmed, seq)
+		return seq
 	}
+	return 0
 }
 
-// queueValue does nothing if the value has been replaced.
+// queueValue does nothing if the value has been replaced or given up.
 func (r *Registry) queueValue(s *Session, seq uint64, keepsQoS bool) {
 	at := Place{r.RetainedStream, seq}
-	if _, exists := r.sizeAt(at); !exists {
+	if _, exists := r.sizeAt(at); !exists || s.Bridge.givenUp[seq] {
 		return
 	}
 	subject := r.publishedSubject(at)
