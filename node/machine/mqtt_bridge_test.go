@@ -85,6 +85,7 @@ func TestABridgeLosesAndDiscardsOnlyItsRefusedMessages(t *testing.T) {
 					w.connect(mqttlog.Command{ClientID: s.ClientID, Expiry: mqttlog.NeverExpires, Window: 40})
 				}
 			}
+			w.retain("a.bad", "given up", 0)
 			write(mqttlog.BridgeStep{Action: mqttlog.DiscardRefused})
 			w.apply()
 			expect(t, "the good messages", s.Messages(), 30*(round+1))
