@@ -96,10 +96,7 @@ func (o BackupOptions) Backup(ctx context.Context, report io.Writer, monitor, fi
 	if !o.KeepChains {
 		return backup.WriteFile(file, func(w io.Writer) error { return o.BackupTo(ctx, report, monitor, w) }, report)
 	}
-	rotation, err := backup.OpenRotation(filepath.Dir(file), report)
-	if err != nil {
-		return err
-	}
+	rotation := backup.OpenRotation(filepath.Dir(file), report)
 	return rotation.Write(filepath.Base(file), func(w io.Writer) (backup.Header, error) {
 		return o.download(ctx, report, monitor, w, rotation)
 	})
