@@ -182,6 +182,9 @@ func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 	if len(receivers) == 0 && !routesWill {
 		return
 	}
+	if routesWill && len(receivers) == 0 && !a.retain && !h.hasTaker(m.subject) {
+		h.untaken.add(m.subject, e.Session.ClientID, h.Node.Now())
+	}
 	if routesWill {
 		m = m.kept()
 	}

@@ -16,8 +16,6 @@ const (
 	maxUntakenOfClient = 10
 	// untakenLifetime is how long a subject stays after its last message.
 	untakenLifetime = int64(24 * time.Hour)
-	// sweepInterval bounds the work for the messages that find no space in the sample.
-	sweepInterval = int64(time.Second)
 )
 
 // Untaken counts the messages on a subject that were not retained, and had no stream and no subscriber.
@@ -25,58 +23,62 @@ type Untaken struct {
 	Subject  string
 	ClientID string // of the first of these messages
 	Messages uint64
-	Latest   int64 // the log's time
+	Latest   int64  // the log's time
+	serial   uint64 // of the latest message; those of a burst have the same time
 }
 
-// untakenSample has such subjects of this member's connections. The zero value is empty.
+// untakenSample has the latest such subjects of this member's connections. The zero value is empty.
 type untakenSample struct {
+	slots     []*Untaken
 	bySubject map[string]*Untaken
-	perClient map[string]int
-	sweptAt   int64
+	serial    uint64
 }
 
 func (s *untakenSample) add(subject, clientID string, now int64) {
-	if known := s.bySubject[subject]; known != nil {
-		known.Messages++
-		known.Latest = now
-		return
-	}
-	if !s.hasSpaceFor(clientID) && now-s.sweptAt >= sweepInterval {
-		s.sweptAt = now
-		s.makeSpaceFor(clientID)
-	}
-	if !s.hasSpaceFor(clientID) {
-		return
-	}
 	if s.bySubject == nil {
-		s.bySubject, s.perClient = map[string]*Untaken{}, map[string]int{}
+		s.bySubject = map[string]*Untaken{}
 	}
-	u := &Untaken{Subject: strings.Clone(subject), ClientID: clientID, Messages: 1, Latest: now}
-	s.bySubject[u.Subject] = u
-	s.perClient[clientID]++
+	u := s.bySubject[subject]
+	if u == nil {
+		u = s.claimSlot(clientID)
+		delete(s.bySubject, u.Subject)
+		*u = Untaken{Subject: strings.Clone(subject), ClientID: clientID}
+		s.bySubject[u.Subject] = u
+	}
+	s.serial++
+	u.Messages++
+	u.Latest, u.serial = now, s.serial
 }
 
-func (s *untakenSample) hasSpaceFor(clientID string) bool {
-	return len(s.bySubject) < maxUntaken && s.perClient[clientID] < maxUntakenOfClient
+// claimSlot returns a new slot, or that of the subject that has been quiet for longest. A client at its own bound displaces
+// only its own subjects.
+func (s *untakenSample) claimSlot(clientID string) *Untaken {
+	var oldest, oldestOwn *Untaken
+	owned := 0
+	for _, u := range s.slots {
+		oldest = u.olderOf(oldest)
+		if u.ClientID == clientID {
+			oldestOwn = u.olderOf(oldestOwn)
+			owned++
+		}
+	}
+	switch {
+	case owned >= maxUntakenOfClient:
+		return oldestOwn
+	case len(s.slots) >= maxUntaken:
+		return oldest
+	}
+	u := new(Untaken)
+	s.slots = append(s.slots, u)
+	return u
 }
 
-// makeSpaceFor drops the subject that has been quiet for longest. A client at its own bound displaces only its own subjects.
-func (s *untakenSample) makeSpaceFor(clientID string) {
-	isAtBound := s.perClient[clientID] >= maxUntakenOfClient
-	var oldest *Untaken
-	for _, u := range s.bySubject { // the subject breaks a tie, so the order has no effect
-		if isAtBound && u.ClientID != clientID {
-			continue
-		}
-		if oldest == nil || u.Latest < oldest.Latest || (u.Latest == oldest.Latest && u.Subject < oldest.Subject) {
-			oldest = u
-		}
+// olderOf returns the one that has been quiet for longer. other may be nil.
+func (u *Untaken) olderOf(other *Untaken) *Untaken {
+	if other != nil && other.serial < u.serial {
+		return other
 	}
-	delete(s.bySubject, oldest.Subject)
-	s.perClient[oldest.ClientID]--
-	if s.perClient[oldest.ClientID] == 0 {
-		delete(s.perClient, oldest.ClientID)
-	}
+	return u
 }
 
 // hasTaker reports whether a subject has a stream, a session or a subscriber, or needs none. In doubt it returns true.
@@ -96,7 +98,7 @@ func (h *host) hasTaker(subject string) bool {
 // UntakenOf returns the sample of a Broker, in no order. It leaves out the subjects that have a taker by now.
 func UntakenOf(b *Broker) (sample []Untaken) {
 	now := b.host.Node.Now()
-	for _, u := range b.host.untaken.bySubject {
+	for _, u := range b.host.untaken.slots {
 		if now-u.Latest < untakenLifetime && !b.host.hasTaker(u.Subject) {
 			sample = append(sample, *u)
 		}

@@ -7,10 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/mqtt/packet"
 	"holdfast/node"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
+	"holdfast/test/servers/mqttclient"
 	"holdfast/test/wait"
 )
 
@@ -68,4 +70,8 @@ func TestOnlyItsAdministratorsSeeTheUntakenTopicsOfAnAccount(t *testing.T) {
 
 	js.stream("T", "plnat.>")
 	r.as("admin").awaitUntaken()
+
+	will := &packet.Will{Topic: "offlnie", Payload: []byte("x"), QoS: 1}
+	mqttclient.Connect(t, mqtt[1], mqttclient.Options{Version: packet.V5, User: "admin", Password: "p", ID: "dying", Will: will}).Close()
+	r.as("admin").awaitUntaken("offlnie 1")
 }
