@@ -141,6 +141,9 @@ func unconfirmed(cause error) error {
 
 func (o operator) Losses() (nodestatus.Losses, error) {
 	losses, err := o.loggedLosses()
+	if status := o.node.Status(); status != nil {
+		losses.Skips, losses.MoreSkips = nodestatus.SkipsOf(status)
+	}
 	if directory := o.node.clients.Load(); directory != nil && err == nil {
 		losses.Untaken = directory.Untaken(context.Background(), clients.AllAccounts)
 	}

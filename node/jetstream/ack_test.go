@@ -66,7 +66,7 @@ func TestNakWithDelay(t *testing.T) {
 }
 
 func TestOnlyANakWithoutADelayWaitsForThatOfItsConsumer(t *testing.T) {
-	for word, seconds := range map[string]time.Duration{"-NAK": 3, "-NAK soon": 3, "-NAK 1s": 1, `-NAK {"delay":5000000000}`: 5, "-NAK 0s": 0} {
+	for word, seconds := range map[string]time.Duration{"-NAK": 3, "-NAK soon": 3, "-NAK {}": 3, `-NAK {"delay":0}`: 0, "-NAK 1s": 1, `-NAK {"delay":5000000000}`: 5, "-NAK 0s": 0} {
 		f := withWork(t, 1, func(c *server.ConsumerConfig) { c.Metadata = map[string]string{"holdfast.nak_delay": "3s"} })
 		got := f.want(f.pull("ORDERS", "work", "1"), "00000001")
 		inbox := f.pull("ORDERS", "work", `{"batch":1,"expires":10000000000}`)

@@ -64,3 +64,22 @@ func TestACopyThatGetsOnlyHeartbeatsIsStalledWhileItHasABacklog(t *testing.T) {
 		t.Errorf("without a backlog, the state is %+v", got)
 	}
 }
+
+func TestACopyIsStalledWhileItsOriginWithholdsAMessage(t *testing.T) {
+	s := &sites{origin: newFixture(t, behindLeaf), copy: newFixture(t, behindLeaf)}
+	s.origin.createStream(server.StreamConfig{Name: "O", Subjects: []string{"r.*"}})
+	s.copy.createStream(sourced(s.source()))
+	s.wait(5 * time.Second)
+	s.origin.publish("r.a", strings.Repeat("x", leafMaxPayload+1))
+	for range 8 {
+		s.wait(35 * time.Second)
+		if got := s.state(); !strings.Contains(got.Stalled, "withholds its message 1") || got.Lag != 1 {
+			t.Fatalf("the state is %+v", got)
+		}
+	}
+	s.origin.deleteMessage("O", 1)
+	s.wait(35 * time.Second)
+	if got := s.state(); got.Stalled != "" {
+		t.Errorf("without the message, the state is %+v", got)
+	}
+}

@@ -115,7 +115,7 @@ func TestASourceReportsItsStartAtAnOriginThatDoesNotCount(t *testing.T) {
 	}
 }
 
-func TestASourceCountsTheIDsThatAnotherOriginHasUsed(t *testing.T) {
+func TestASourceCountsEachMessageWithAUsedID(t *testing.T) {
 	f, random := newFixture(t), rand.New(rand.NewPCG(1, 0))
 	origins := []string{"A", "AB"}
 	for _, name := range origins {
@@ -124,7 +124,7 @@ func TestASourceCountsTheIDsThatAnotherOriginHasUsed(t *testing.T) {
 	config := sourced(&server.StreamSource{Name: "A"}, &server.StreamSource{Name: "AB"})
 	config.Duplicates = time.Hour
 	f.createStream(config)
-	firstUser, want := map[int]string{}, map[string]uint64{}
+	isUsed, want := map[int]bool{}, map[string]uint64{}
 	compare := func() {
 		t.Helper()
 		for _, state := range f.door.sources.States(nil) {
@@ -137,14 +137,72 @@ func TestASourceCountsTheIDsThatAnotherOriginHasUsed(t *testing.T) {
 		origin, id := origins[random.IntN(2)], random.IntN(10)
 		f.publishWith(origin, fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", id), "x")
 		f.wait(time.Second)
-		if firstUser[id] == "" {
-			firstUser[id] = origin
-		} else if firstUser[id] != origin {
+		if isUsed[id] {
 			want[origin]++
 		}
+		isUsed[id] = true
 		compare()
 	}
 	f.node.now += int64(24 * time.Hour)
 	clear(want)
 	compare()
+}
+
+func TestOnlyASecondCopyOfTheSameMessageIsNoLoss(t *testing.T) {
+	atBothDistances(t, func(t *testing.T, remote bool) {
+		const header = "NATS/1.0\r\nNats-Msg-Id: 1\r\n\r\n"
+		s := newSites(t, remote, server.StreamConfig{})
+		config := sourced(s.source("r.a"), s.source("r.*"))
+		config.Duplicates = time.Hour
+		s.copy.createStream(config)
+		for recreations := range uint64(2) {
+			s.origin.publishWith("r.a", header, fmt.Sprint(recreations))
+			s.wait(time.Minute)
+			s.copy.wantStored("S", "1:r.a=0")
+			for _, got := range s.copy.door.sources.States(nil) {
+				if got.Duplicates != recreations {
+					t.Errorf("after %d recreations, the state is %+v", recreations, got)
+				}
+			}
+			s.origin.deleteStream("O")
+			s.origin.createStream(server.StreamConfig{Name: "O", Subjects: []string{"r.*"}})
+		}
+	})
+}
+
+// After any edits, a skipped message is either reported or copied, and the finding's remedy copies it.
+func TestASkipOutlastsEditsUntilItsRemedy(t *testing.T) {
+	for seed := range uint64(40) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		s := newSites(t, seed%2 == 0, server.StreamConfig{})
+		s.origin.publish("r.old", "x")
+		s.wait(time.Second)
+		config, filter := s.trimmedHub(), "r.*"
+		update := func(sources ...*server.StreamSource) {
+			config.Sources = sources
+			s.copy.updateStream(config)
+			s.wait(5 * time.Second)
+		}
+		startAt := func(seq uint64, at *time.Time) (isCopied bool) {
+			source := s.source(filter)
+			source.OptStartSeq, source.OptStartTime = seq, at
+			update(source)
+			isCopied = s.copy.machine.Stream("S").Pending(1, "r.old") > 0
+			if got := s.state(); isCopied == (got.Skipped == 1) {
+				t.Fatalf("seed %d, start %d: copied is %t, and the state is %+v", seed, seq, isCopied, got)
+			}
+			return isCopied
+		}
+		startAt(0, nil)
+		for range 3 {
+			s.origin.fill("r.new", random.IntN(2))
+			s.wait(time.Second)
+			filter = []string{"r.*", "r.>"}[random.IntN(2)]
+			startAt(random.Uint64N(3), nil)
+		}
+		update()
+		if !startAt(0, new(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))) {
+			t.Errorf("seed %d: the remedy has copied nothing", seed)
+		}
+	}
 }

@@ -215,9 +215,10 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 			tr.update(func(c *jetstream.StreamConfig) { c.Sources = sources })
 		}
 		setSources(&jetstream.StreamSource{Name: "EARLIER"})
-		tr.await("skipped_messages", `1 message of its new source "EARLIER" up to sequence 1`, "add it with opt_start_seq = 1")
+		tr.await("skipped_messages", `1 message of its new source "EARLIER" up to sequence 1`, "an early opt_start_time")
+		awaitOutput(t, []string{"losses", "--monitor", tr.node.monitorAddress()}, `1 message of its new source "EARLIER"`)
 		setSources()
-		setSources(&jetstream.StreamSource{Name: "EARLIER", OptStartSeq: 1})
+		setSources(&jetstream.StreamSource{Name: "EARLIER", OptStartTime: new(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))})
 		tr.awaitMessages(1)
 		tr.awaitOnly()
 		for _, subject := range []string{"SKIPS.job", "earlier"} {

@@ -21,7 +21,8 @@ var lossRemedies = map[losscause.Cause]func(*Consumer, *Loss) string{
 	losscause.Retention: fixed("publish the schedules again in a stream with retention limits; a work queue keeps a schedule only while " +
 		"no worker acknowledges it, and an interest stream only while a consumer has it open"),
 	losscause.NoInterest: fixed("an interest stream keeps only the messages that a consumer waits for; declare a consumer for each of " +
-		"its subjects, without an inactive_threshold, and publish the messages again"),
+		"its subjects, without an inactive_threshold; MQTT sessions and other subscribers may have received these messages, " +
+		"so publish them again only if a repetition does no harm"),
 	losscause.Outbox: fixed("these messages were stored, but not republished, because too many others waited for that; " +
 		"copy them to the other stream, and let that stream have this one as a source instead"),
 }

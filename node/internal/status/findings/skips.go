@@ -56,11 +56,13 @@ func skipFinding(stream streamName, skips []Skip) Finding {
 	}
 	if len(starts) > 0 {
 		causes = append(causes, losscause.SourceStart)
-		remedies = append(remedies, "to copy the older messages, remove the source and then add it with opt_start_seq = 1, which repeats those that it has copied")
+		// A source that returns with a start that it has had keeps its position, so no fixed start works in every case.
+		remedies = append(remedies, "to copy the older messages, remove the source, and then add it with no opt_start_seq "+
+			"and an early opt_start_time that it has never had, such as any day of the year 2000; this repeats those that it has copied")
 	}
 	if len(duplicates) > 0 {
 		causes = append(causes, losscause.DuplicateID)
-		remedies = append(remedies, "make the IDs unique across all origins, and publish the messages again")
+		remedies = append(remedies, "make the IDs unique across all origins for the stream's duplicate_window, and publish the messages again")
 	}
 	counts := append(starts, duplicates...)
 	if len(counts) > namedSkips {
@@ -69,7 +71,8 @@ func skipFinding(stream streamName, skips []Skip) Finding {
 	return Finding{
 		Kind: SkippedMessages, Account: stream.account, Stream: stream.name,
 		Cause: fmt.Sprintf("stream %q of account %s has skipped %s", stream.name, stream.account, strings.Join(counts, ", and ")),
-		Remedy: fmt.Sprintf("%s; if this is intended, add %q to the stream's metadata %q; this finding ends a day after the last skip",
+		Remedy: fmt.Sprintf("%s; if this is intended, add %q to the stream's metadata %q; this finding ends a day after the last skip, "+
+			"or sooner if the source is removed or the leader restarts or changes",
 			strings.Join(remedies, "; "), strings.Join(causes, ","), losscause.IntendedKey),
 	}
 }

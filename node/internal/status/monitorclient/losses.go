@@ -43,6 +43,7 @@ func RequestClearLosses(w io.Writer, monitor string, confirm func(risk string) b
 	losses.Untaken = nil // the order does not clear them
 	response := []byte(losses.String())
 	if losses.Latest() != 0 {
+		losses.Skips, losses.MoreSkips = nil, 0 // nor these
 		if !confirm(losses.String() + "The alarm will end on all members, and the cluster will forget this list.") {
 			return ErrDeclined
 		}

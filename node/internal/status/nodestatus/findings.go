@@ -54,3 +54,22 @@ func describeHidden(b *strings.Builder, kind string, count int) {
 	}
 	b.WriteString("\n")
 }
+
+// SkipsOf returns the values for Skips and MoreSkips of Losses.
+func SkipsOf(s *Status) (listed []Finding, more int) {
+	for _, f := range s.Findings {
+		if f.Kind == findings.SkippedMessages {
+			listed = append(listed, f)
+		}
+	}
+	return listed, max(s.FindingCounts[findings.SkippedMessages]-len(listed), 0)
+}
+
+func (l *Losses) describeSkips(b *strings.Builder) {
+	for _, f := range l.Skips {
+		fmt.Fprintf(b, "%s\n  → %s\n", f.Cause, f.Remedy)
+	}
+	if l.MoreSkips > 0 {
+		describeHidden(b, findings.SkippedMessages, l.MoreSkips)
+	}
+}

@@ -42,6 +42,9 @@ type Losses struct {
 	MoreMQTT int                 `json:"more_mqtt,omitempty"`
 	// Untaken is set only for that command too, but is never cleared.
 	Untaken []UntakenTopic `json:"untaken,omitempty"`
+	// So are Skips, which has the status's findings about skipped messages, and MoreSkips, which counts those that it does not list.
+	Skips     []Finding `json:"skips,omitempty"`
+	MoreSkips int       `json:"more_skips,omitempty"`
 }
 
 // Latest returns the log index of the latest loss or gap, or 0 if there is none.

@@ -63,7 +63,8 @@ func (l *Losses) String() string {
 	var b strings.Builder
 	l.describeConsumers(&b)
 	l.describeMQTT(&b)
-	if l.Index == 0 && len(l.Gaps)+len(l.Consumers)+len(l.MQTT) == 0 {
+	l.describeSkips(&b)
+	if l.Index == 0 && len(l.Gaps)+len(l.Consumers)+len(l.MQTT)+len(l.Skips) == 0 {
 		b.WriteString("no messages were declared lost\n")
 	}
 	for i := range l.Gaps {

@@ -121,7 +121,7 @@ func (c *consumer) parseNakDelay(argument []byte) int64 {
 	var delay time.Duration
 	var err error
 	if argument[0] == '{' {
-		var options server.ConsumerNakOptions
+		options := server.ConsumerNakOptions{Delay: nakdelay.Of(c.config())}
 		err = json.Unmarshal(argument, &options)
 		delay = options.Delay
 	} else {

@@ -73,7 +73,7 @@ func (cs *Set) Dismiss(m *machine.Consumer) {
 // a push consumer, or else the reply subject of a pull request.
 func (cs *Set) DismissLost(inbox string, push bool) {
 	if push {
-		cs.sendSequences([]byte(inbox), unreachedSeq, 0, nil)
+		cs.sendSequences([]byte(inbox), unreachedSeq, 0, 0, nil)
 	} else {
 		cs.SendStatus([]byte(inbox), wire.StatusConsumerDeleted)
 	}

@@ -33,6 +33,7 @@ type outbound struct {
 	holdUntil  int64    // no delivery before this time
 	beatAt     int64    // when the consumer last sent anything
 	blocked    string   // why the next message cannot cross, or ""
+	blockedSeq uint64   // of that message
 	largest    crossing // of the messages in flight
 	measured   crossing // the last message that was read for its size
 }
@@ -120,6 +121,7 @@ func (c *consumer) deliverOutbound(now, timestamp int64, most int) {
 	overhead := c.lineOverhead()
 	c.machine.Upcoming(timestamp, func(u machine.Upcoming) bool {
 		if blocked = c.obstacle(u, now); blocked != "" {
+			out.blockedSeq = u.Seq
 			return false
 		}
 		messages, bytes, large = messages+1, bytes+u.Size, large || u.Size > largeMessage

@@ -76,6 +76,18 @@ func (c *consumer) setBlocked(reason string) {
 	out.blocked = reason
 }
 
+// withheldSeq returns the sequence of the message that cannot cross the consumer's line, or 0.
+func (c *consumer) withheldSeq() uint64 {
+	out := c.out()
+	if out == nil || out.blocked == "" {
+		return 0
+	}
+	if _, exists := c.machine.Stream().Message(out.blockedSeq); !exists { // only the next delivery would notice that
+		return 0
+	}
+	return out.blockedSeq
+}
+
 // noteFailure records the largest message that was in flight when the source went away.
 func (c *consumer) noteFailure(now int64) {
 	out := c.out()

@@ -22,16 +22,19 @@ func (cs *Set) sendHeartbeat(to []byte, c *consumer, stalled []byte) {
 	if c.machine.AwaitsReset() || c.push != nil && c.push.dismissed {
 		last = unreachedSeq
 	}
-	cs.sendSequences(to, last, c.machine.LastSeen(), stalled)
+	cs.sendSequences(to, last, c.machine.LastSeen(), c.withheldSeq(), stalled)
 }
 
 // unreachedSeq is a consumer sequence that no receiver has counted to, so it asks for a consumer again at once.
 const unreachedSeq = 1 << 59
 
-func (cs *Set) sendSequences(to []byte, consumerSeq, streamSeq uint64, stalled []byte) {
+func (cs *Set) sendSequences(to []byte, consumerSeq, streamSeq, withheldSeq uint64, stalled []byte) {
 	b := append(cs.scratch[:0], wire.StatusHeartbeat...)
 	b = wire.AppendNumberLine(b, server.JSLastConsumerSeq, consumerSeq)
 	b = wire.AppendNumberLine(b, server.JSLastStreamSeq, streamSeq)
+	if withheldSeq > 0 {
+		b = wire.AppendNumberLine(b, wire.Withheld, withheldSeq)
+	}
 	if len(stalled) > 0 {
 		b = wire.AppendLine(b, server.JSConsumerStalled, stalled)
 	}

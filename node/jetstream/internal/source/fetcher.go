@@ -234,7 +234,9 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 	f.bytes -= size
 	f.set.counters.Applied(total, result)
 	stored := result.Err == nil && !result.Unmet
+	var originSeq uint64 // 0 if it is unknown
 	if len(f.proposed) > 0 {
+		originSeq = f.proposed[0].Seq
 		if stored {
 			f.receipt = f.proposed[0]
 		}
@@ -247,7 +249,7 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 		f.remote.settled(stored)
 	}
 	if result.Duplicate && result.Seq > 0 { // without a sequence, an earlier source has copied this very message
-		f.noteDuplicate(result.Seq)
+		f.noteDuplicate(result.Seq, originSeq)
 	}
 	refused := result.Err != nil && result.Err.ErrCode != uint16(server.JSStreamSequenceNotMatchErr)
 	if refused && f.inFlight == 0 { // this was the last proposal, as it is at every retry

@@ -7,6 +7,7 @@ import (
 
 // The rule: a copy is stalled from its second failed attempt at a message until a message arrives, or the origin has none left.
 // A new consumer proves nothing, because a line can carry each request and still break at each delivery.
+// A copy is also stalled while its origin says that it withholds a message.
 
 const (
 	// stallingFailures is 2, because any change of a leader can end one attempt.
@@ -30,11 +31,12 @@ const (
 
 // progress follows the attempts of a fetcher to get its next message. Each consumer that the origin grants is one attempt.
 type progress struct {
-	hasBacklog bool  // the origin has said that a message waits, and the present attempt has not failed yet
-	since      int64 // the time of that statement
-	failures   int   // since the last message
-	last       failure
-	resumeAt   int64 // no attempt begins before this time
+	hasBacklog  bool  // the origin has said that a message waits, and the present attempt has not failed yet
+	since       int64 // the time of that statement
+	failures    int   // since the last message
+	last        failure
+	resumeAt    int64  // no attempt begins before this time
+	withheldSeq uint64 // the message that the last heartbeat has named, or 0
 }
 
 // noteBacklog takes the number of waiting messages that the origin has named.
@@ -44,6 +46,14 @@ func (p *progress) noteBacklog(messages uint64, now int64) {
 		return
 	}
 	p.hasBacklog, p.since = true, now
+}
+
+// noteWithheld takes the value of wire.Withheld in a heartbeat, or 0.
+func (p *progress) noteWithheld(seq uint64, now int64) {
+	p.withheldSeq = seq
+	if seq > 0 {
+		p.since = now // the backlog still exists, so no new attempt has to find that out
+	}
 }
 
 // advance follows the arrival of the next message.

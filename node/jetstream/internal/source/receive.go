@@ -151,6 +151,8 @@ func (f *fetcher) handleControl(m *frontend.Message) {
 		return
 	}
 	f.takeAnnouncedGap(m.Header)
+	withheldSeq, _ := wire.ParseNumber(natsheader.Value(m.Header, wire.Withheld))
+	f.progress.noteWithheld(withheldSeq, f.heard)
 	stalled := string(natsheader.Value(m.Header, server.JSConsumerStalled))
 	if stalled == "" {
 		f.clearStall()

@@ -2,6 +2,7 @@ package source
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"time"
 
@@ -21,6 +22,7 @@ const skipLifetime = int64(24 * time.Hour)
 type skipped struct {
 	upTo, beforeStart uint64 // see SkippedUpTo and Skipped of frontend.Source
 	startedAt         int64
+	olderThan         time.Time // the start that the source was given
 
 	duplicates  uint64
 	duplicateAt int64
@@ -53,13 +55,52 @@ func (f *fetcher) noteSkipped(last, count uint64) {
 		return
 	}
 	f.skipped.upTo, f.skipped.beforeStart, f.skipped.startedAt = last, count, f.set.Node.Now()
-	f.set.Logger.Warn("a new source skips the messages that are older than the stream's last one; give it opt_start_seq: 1 to copy them",
+	f.skipped.olderThan = *f.startTime()
+	f.set.Logger.Warn("a new source skips the messages that are older than the stream's last one; to copy them, remove it and then add it with opt_start_seq: 1",
 		"stream", f.stream.Name(), "source", f.source.Name, "skipped_up_to", last)
 }
 
-// noteDuplicate counts a message that was dropped, because the stream's message seq had the same Nats-Msg-Id.
-func (f *fetcher) noteDuplicate(seq uint64) {
-	if f.intends(losscause.DuplicateID) || f.isFromOrigin(seq) { // within one origin, an equal ID does mean a repetition
+// inheritSkips takes over the counts of the closed fetchers of the same origin, so that an edit hides no loss.
+func (f *fetcher) inheritSkips() {
+	own, now := &f.skipped, f.set.Node.Now()
+	for _, old := range f.set.of[f.stream.Incarnation()] {
+		if !old.gone || old.originName() != f.originName() {
+			continue
+		}
+		s := old.skipped
+		old.skipped = skipped{} // the parts of a split source must not each count them
+		if s.upTo > 0 && now-s.startedAt < skipLifetime && f.staysBehind(&s) {
+			own.upTo, own.startedAt, own.olderThan = max(own.upTo, s.upTo), max(own.startedAt, s.startedAt), s.olderThan
+			own.beforeStart += s.beforeStart
+		}
+		if now-s.duplicateAt < skipLifetime {
+			own.duplicateAt = max(own.duplicateAt, s.duplicateAt)
+			own.duplicates += s.duplicates
+		}
+	}
+}
+
+// staysBehind reports whether a new fetcher will copy none of the messages that an earlier one has skipped at its start.
+func (f *fetcher) staysBehind(s *skipped) bool {
+	if taken, _ := f.stream.Taken(f.name); taken > 0 {
+		return taken >= s.upTo
+	}
+	if f.source.OptStartSeq > 0 {
+		return f.source.OptStartSeq > s.upTo
+	}
+	at := f.startTime()
+	return at != nil && !at.Before(s.olderThan)
+}
+
+// originName returns the part of the fetcher's name that its filters do not change.
+func (f *fetcher) originName() string {
+	origin, _, _ := strings.Cut(f.name, " ")
+	return origin
+}
+
+// noteDuplicate counts the origin's message originSeq, which was dropped because the stream's message seq had the same Nats-Msg-Id.
+func (f *fetcher) noteDuplicate(seq, originSeq uint64) {
+	if f.intends(losscause.DuplicateID) || f.isCopyOf(seq, originSeq) {
 		return
 	}
 	now := f.set.Node.Now()
@@ -72,15 +113,19 @@ func (f *fetcher) noteDuplicate(seq uint64) {
 	f.skipped.duplicateAt = now
 }
 
-// isFromOrigin reports whether the stream still has a message, and has copied it from the fetcher's origin.
-func (f *fetcher) isFromOrigin(seq uint64) bool {
+// isCopyOf reports whether the stream still has the message seq, and has copied it from that very message of the origin.
+// The origin's name proves nothing, because an origin forgets its IDs when its own window ends, or when it is recreated.
+func (f *fetcher) isCopyOf(seq, originSeq uint64) bool {
 	stored, exists := f.stream.Message(seq)
 	if !exists {
 		return false
 	}
 	m, isRead := f.set.Reader.Read(stored.Location)
-	origin, _, _ := strings.Cut(f.name, " ")
-	return isRead && bytes.HasPrefix(natsheader.Value(m.Header, server.JSStreamSource), []byte(origin+" "))
+	if !isRead {
+		return false
+	}
+	from := natsheader.Value(m.Header, server.JSStreamSource) // see takenHeader
+	return bytes.HasPrefix(from, fmt.Appendf(nil, "%s %d ", f.originName(), originSeq)) && bytes.HasSuffix(from, []byte(f.identity))
 }
 
 func (f *fetcher) intends(cause string) bool {

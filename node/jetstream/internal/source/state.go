@@ -1,6 +1,10 @@
 package source
 
-import "holdfast/node/internal/serving/frontend"
+import (
+	"fmt"
+
+	"holdfast/node/internal/serving/frontend"
+)
 
 // States appends the state of each fetcher to a list, for monitoring.
 func (fs *Set) States(list []frontend.Source) []frontend.Source {
@@ -21,6 +25,10 @@ func (fs *Set) States(list []frontend.Source) []frontend.Source {
 			state.Stalled = "the origin does not exist"
 		case info.Error != nil:
 			state.Stalled = info.Error.Description
+		case f.progress.withheldSeq > 0 && f.remote.state == remoteFollowing:
+			state.Lag = max(state.Lag, 1)
+			state.Stalled = fmt.Sprintf("the origin withholds its message %d, which exceeds max_payload or keeps breaking the line; "+
+				"the origin's status has the remedy", f.progress.withheldSeq)
 		case f.progress.isStalled():
 			state.Stalled = f.progress.String()
 		case f.remote != nil && f.remote.state != remoteFollowing:

@@ -29,3 +29,6 @@ func LineTermsOf(metadata map[string]string) LineTerms {
 	}
 	return LineTerms{MaxPayload: number(maxPayloadKey), Rate: number(rateKey)}
 }
+
+// Withheld is the header of a heartbeat with the stream sequence of the next message, while that cannot cross the line.
+const Withheld = "Holdfast-Withheld"
