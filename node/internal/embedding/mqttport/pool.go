@@ -42,10 +42,12 @@ type claim struct {
 	granted chan struct{}
 }
 
-func (p *pool) hasSpace() bool {
+func (p *pool) hasSpace() bool { return p.freeBytes() > 0 }
+
+func (p *pool) freeBytes() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.usedBytes < p.sizeBytes
+	return p.sizeBytes - p.usedBytes
 }
 
 // take waits for bytes. It returns false, and takes nothing, if cancel is closed first.

@@ -29,6 +29,7 @@ func (p *pool) await(t *testing.T, usedBytes, waiting int) {
 }
 
 func smallPools(p *Port) {
+	p.received.sizeBytes = 0
 	p.incoming.setSize(largeBytes)
 	p.outgoing.setSize(largeBytes / 2)
 }
@@ -69,6 +70,22 @@ func TestLargePacketsWaitInTheirSocketsWhileSmallerOnesPass(t *testing.T) {
 	first.Link.Release(first.Cost)
 	s.next(device.Received).Link.Close()
 	pool.await(t, 0, 0)
+}
+
+func TestSlowUploadsHoldOnlyTheBytesThatHaveArrived(t *testing.T) {
+	const slowDevices, sentBytes = 5, 1000
+	s := startSite(t, plainPort, smallPools, func(p *Port) { p.received.sizeBytes = 2 * largeBytes })
+	large := publishOf(largeBytes)
+	for range slowDevices {
+		slow, _ := s.join(s.dial())
+		must(slow.Write(large[:sentBytes]))
+	}
+	s.port.received.await(t, slowDevices*sentBytes, 0)
+	fast, _ := s.join(s.dial())
+	go fast.Write(large)
+	in := s.next(device.Received)
+	in.Link.Release(in.Cost)
+	s.port.received.await(t, slowDevices*sentBytes, 0)
 }
 
 func TestADeviceThatStopsWithinAPacketLeavesAFullPool(t *testing.T) {

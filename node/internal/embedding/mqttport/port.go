@@ -54,6 +54,7 @@ type limits struct {
 	undecidedWait time.Duration // for the node to know who serves devices
 	writeWait     time.Duration // for a device to take writeStepBytes
 	stallWait     time.Duration // for the next bytes of a large packet, if its pool is full
+	promptWait    time.Duration // for a large packet, before its device counts as slow
 	closeWait     time.Duration // for a closed connection to take its last packets
 	catchUpWait   time.Duration // for the reader of a connection that is being taken over
 	heardBytes    int64         // of NATS messages that the loop has not taken
@@ -61,7 +62,8 @@ type limits struct {
 
 var defaultLimits = limits{
 	arrivals: 2048, connectBytes: 96 << 10, connectWait: 10 * time.Second, undecidedWait: 5 * time.Second,
-	writeWait: time.Minute, stallWait: time.Minute, closeWait: 2 * time.Second, catchUpWait: time.Second, heardBytes: 32 << 20,
+	writeWait: time.Minute, stallWait: time.Minute, promptWait: 3 * time.Second,
+	closeWait: 2 * time.Second, catchUpWait: time.Second, heardBytes: 32 << 20,
 }
 
 const (
@@ -87,6 +89,7 @@ type Port struct {
 	files    atomic.Pointer[Files]
 	started  time.Time
 	failures failures
+	received pool // see incoming.go
 	incoming pools
 	outgoing pieces
 
@@ -109,6 +112,7 @@ func New(opts Options) *Port {
 	p.failures.rows = map[failureKey]Failure{}
 	p.outgoing.byHash = map[uint64]*piece{}
 	poolBytes := int(min(max(clientguard.MeasureHeap().LimitBytes/10, 8<<20), 1<<30)) // 32 MiB of 512 MiB
+	p.received.sizeBytes = poolBytes
 	p.incoming.setSize(poolBytes)
 	p.outgoing.setSize(poolBytes)
 	return p

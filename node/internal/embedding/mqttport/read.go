@@ -40,6 +40,9 @@ type reader struct {
 	idle    *[idleBufferBytes]byte
 	// reservedBytes is the size of the incomplete packet, if a pool counts it.
 	reservedBytes int
+	// receivedBytes is the part of that packet that Port.received counts.
+	receivedBytes int
+	packetBeganAt time.Time
 }
 
 var batches = sync.Pool{New: func() any { return new([]device.Input) }}
