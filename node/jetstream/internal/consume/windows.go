@@ -64,16 +64,22 @@ func (c *consumer) grant(first *pull, available, cost int, now, timestamp int64)
 		return grant{first: first, messages: MaxDeliverMessages, bytes: MaxDeliverBytes}
 	}
 	pending, unacked := c.backlog(timestamp)
-	lastPriority := lowestPriority
-	for p := first; p != nil && p.priority <= lastPriority && g.messages < MaxDeliverMessages; p = p.next {
+	var claims priorityClaims
+	for p := first; p != nil && g.messages < MaxDeliverMessages; p = p.next {
 		// nextServed has checked the first request.
 		if p != first && (!c.served(p, pending, unacked) || (g.first == nil && !p.listens(c.set.Bus))) {
 			continue
 		}
 		wanted := min(max(p.messages, 1), MaxDeliverMessages)
+		if claimed := claims.before(p); claimed > 0 {
+			wanted = min(wanted, available-claimed-g.messages)
+		}
+		if wanted <= 0 {
+			break
+		}
 		space := min(c.set.spaceBytes(p, int64(min(wanted, available))*int64(cost), now), MaxDeliverBytes)
 		if space == 0 {
-			lastPriority = p.priority // a standby worker gets nothing while this one asks
+			claims.add(p, cost)
 			continue
 		}
 		if g.first == nil {
@@ -86,6 +92,29 @@ func (c *consumer) grant(first *pull, available, cost int, now, timestamp int64)
 		g.bytes = MaxDeliverBytes
 	}
 	return g
+}
+
+// priorityClaims counts the messages that full requests still ask for. A standby worker gets only the messages beyond those.
+// The requests are added in the order of their queue.
+type priorityClaims struct {
+	priority    int // of the last request
+	all, better int // better leaves out the requests with that priority
+}
+
+func (c *priorityClaims) before(p *pull) int {
+	if p.priority > c.priority {
+		return c.all
+	}
+	return c.better
+}
+
+func (c *priorityClaims) add(p *pull, messageBytes int) {
+	const most = 1 << 29 // two of them fit into an int of 32 bits
+	messages := min(p.messages, most)
+	if p.bytes > 0 {
+		messages = min(messages, p.bytes/messageBytes+1)
+	}
+	*c = priorityClaims{priority: p.priority, all: min(c.all+messages, most), better: c.before(p)}
 }
 
 // nextCost estimates the cost of each of the next messages.
@@ -112,8 +141,13 @@ func (c *consumer) awaitSpace(now int64) {
 
 // substitute returns a later request that takes a message in place of a full one, or nil.
 func (c *consumer) substitute(full *pull, size int, pending, unacked uint64) *pull {
-	for p := full.next; p != nil && p.priority == full.priority; p = p.next {
-		fits := !p.isFull() && (p.bytes == 0 || size <= p.bytes)
+	var claims priorityClaims
+	for p := full; p != nil && uint64(claims.before(p)) <= pending; p = p.next {
+		if p.isFull() {
+			claims.add(p, size)
+			continue
+		}
+		fits := p.bytes == 0 || size <= p.bytes
 		if fits && !c.cameTooLate(p) && c.served(p, pending, unacked) && (p.checked == c.set.burst || p.listens(c.set.Bus)) {
 			p.checked = c.set.burst
 			return p
