@@ -11,6 +11,7 @@ import (
 // Memory is the use of the memory budget, in bytes.
 type Memory struct {
 	Budget, Used int64
+	Surcharge    int64 // counts only against new consumers
 	Largest      holder.Total
 }
 
@@ -22,7 +23,7 @@ const lowMemoryPercent = 85
 
 func (w *Watcher) observeMemory(s *Sample, add report) {
 	m := &s.Memory
-	isLow := m.Budget > 0 && m.Used >= m.Budget/100*lowMemoryPercent && m.Largest.Bytes > 0
+	isLow := m.Budget > 0 && m.Used+m.Surcharge >= m.Budget/100*lowMemoryPercent && m.Largest.Bytes > 0
 	if !w.memory.lasts(isLow, s.Elapsed, 0) {
 		return
 	}
@@ -31,6 +32,9 @@ func (w *Watcher) observeMemory(s *Sample, add report) {
 		holder.Describe(h), sitereport.FormatBytes(h.Bytes))
 	if m.Largest.Bytes > h.Bytes+h.Bytes/10 {
 		cause += fmt.Sprintf(", and all %s %s", holder.Noun(h.Kind), sitereport.FormatBytes(m.Largest.Bytes))
+	}
+	if m.Surcharge > 0 {
+		cause += "; a further " + sitereport.FormatBytes(m.Surcharge) + " of the consumers count only against new consumers, which are refused first"
 	}
 	f := Finding{Kind: LowMemory, Account: h.Account, Stream: h.Stream, Cause: cause, Remedy: memoryRemedy(h) + "; or give the smallest member more memory"}
 	if h.Kind == holder.Filters || h.Kind == holder.Connections { // each member has its own
@@ -44,7 +48,7 @@ func (w *Watcher) observeMemory(s *Sample, add report) {
 func memoryRemedy(h holder.Holder) string {
 	switch h.Kind {
 	case holder.IDs:
-		return fmt.Sprintf("shorten the stream's duplicate_window, in its definition or with `nats stream edit --dupe-window 2m -- %s`; a purge frees no ID", shell.Quote(h.Stream))
+		return fmt.Sprintf("shorten the stream's duplicate_window, in its definition or with `nats stream edit --dupe-window DURATION -- %s`; a purge frees no ID", shell.Quote(h.Stream))
 	case holder.Consumers:
 		return "delete the consumers that nobody uses, and give new ones an inactive_threshold; if there are only few, acknowledge their messages and lower their max_ack_pending"
 	case holder.Watchers:

@@ -33,7 +33,7 @@ func (o *Observer) sampleHolders(s *nodestatus.Status, ranking *holder.Ranking) 
 		ranking.Add(h)
 	})
 	o.holders.usedBytes = s.MemoryUsedBytes
-	return findings.Memory{Budget: s.MemoryBudgetBytes, Used: s.MemoryUsedBytes + surcharge, Largest: ranking.LargestKind()}
+	return findings.Memory{Budget: s.MemoryBudgetBytes, Used: s.MemoryUsedBytes, Surcharge: surcharge, Largest: ranking.LargestKind()}
 }
 
 // addNATSClients runs beside the loop.
