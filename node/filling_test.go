@@ -125,9 +125,9 @@ func TestTheRemediesEndTheForecastsOfAFullDiskAndAFullMemory(t *testing.T) {
 			if len(found) != 2 || found[0].Kind != findings.DiskFilling || found[1].Kind != findings.MemoryFilling {
 				t.Fatalf("after five days, the findings are %+v", found)
 			}
-			for _, finding := range found {
-				if !strings.HasPrefix(finding.Remedy, "limit or purge streams") {
-					t.Errorf("the remedy is %q", finding.Remedy)
+			for i, remedy := range []string{"limit or purge streams", "shrink the largest holder"} {
+				if !strings.HasPrefix(found[i].Remedy, remedy) {
+					t.Errorf("the remedy is %q", found[i].Remedy)
 				}
 			}
 
