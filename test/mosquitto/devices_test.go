@@ -223,9 +223,9 @@ func TestTheCheckNamesTheDifferencesThatTheFilesCanMeet(t *testing.T) {
 		{"queue_qos0_messages true", "", "an absent client misses"},
 		{"log_dest topic", "", "$SYS/broker/log"},
 		{"message_size_limit 9", "", "0x97"},
-		{"# comment\rmax_inflight_bytes 9\r", "", "more than max_inflight_bytes"},
+		{"max_inflight_bytes 9", "", "more than max_inflight_bytes"},
 		{"max_qos 1\rmax_keepalive 60", "", "mosquitto.conf: a line ends with CR alone"},
-		{"", "topic a\rtopic b\r", "acl: a line ends with CR alone"},
+		{"", "# comment\rtopic b", "acl: a line ends with CR alone"},
 		{"", "topic holdfast/fleet/#", "acl:1: NATS reserves"},
 	} {
 		s.Write("mosquitto.conf", s.settings+quiet)

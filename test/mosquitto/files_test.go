@@ -240,6 +240,19 @@ func TestAReloadChecksLoginsAndWillsAgain(t *testing.T) {
 	admin.expect("wills/last")
 }
 
+func TestADeviceConnectsAgainOnceItsWillIsPermitted(t *testing.T) {
+	s := startFileSite(t, servers.Cluster{}, "")
+	admin, login := s.logIn(loginOf("admin", "admin"), "wills/#"), loginOf("pump", "pump")
+	login.Will = &packet.Will{Topic: "wills/pump", QoS: 1}
+	pump := s.logIn(login)
+	s.edit("acl", adminACL+"pattern wills/%c\n")
+	pump.awaitEnd(pump.conn)
+	admin.publish("wills/none")
+	admin.expect("wills/none")
+	s.logIn(login).conn.Close()
+	admin.expect("wills/pump")
+}
+
 func TestAReloadOpensAndClosesListeners(t *testing.T) {
 	s := startFileSite(t, servers.Cluster{}, "")
 	s.address = servers.Address(t)

@@ -121,9 +121,13 @@ func (ld *loader) noteAuthorities(settings *conf.TLS, authorities []*x509.Certif
 	canIssue := func(c *x509.Certificate) bool { return c.Version < 3 || withImpliedConstraints(c).IsCA }
 	switch {
 	case !slices.ContainsFunc(authorities, isSelfSigned):
-		ld.warn(line.Problemf("%s has no root certificate, so Mosquitto and strict_certificates admit nobody; add the root", line.Key))
+		ld.warn(line.Problemf("%s has no root certificate that Holdfast can read, so strict_certificates admits nobody; add the root", line.Key))
 	case !slices.ContainsFunc(authorities, canIssue):
 		ld.warn(line.Problemf("%s has no authority, so only its own certificates get in; an authority needs basicConstraints=CA:TRUE", line.Key))
+	}
+	if slices.ContainsFunc(authorities, func(c *x509.Certificate) bool { return len(c.UnhandledCriticalExtensions) > 0 }) {
+		ld.warn(line.Problemf("an authority in %s has a critical extension that Holdfast cannot check, such as a constraint on directory names, "+
+			"so its devices cannot log in; issue it again without that extension", line.Key))
 	}
 	// A device's certificate is not among the files, but it is usually signed like its authority.
 	oldHashes := []x509.SignatureAlgorithm{x509.MD5WithRSA, x509.SHA1WithRSA, x509.ECDSAWithSHA1}

@@ -11,6 +11,8 @@ func (p *parser) noteDifference(l Line) {
 		p.differ(l, "nothing is published below $SYS/broker/log; read the node's log instead")
 	case l.Key == "message_size_limit" && word != "0":
 		p.differ(l, "for a message above message_size_limit, a device of MQTT 5 gets the reason 0x97 instead of 0x95")
+	case l.Key == "max_queued_messages" && word != "0":
+		p.differ(l, "max_queued_messages only raises the limit of a queue; to lower it, set that key in [mqtt]")
 	case l.Key == "max_inflight_bytes" && word != "0":
 		p.differ(l, "a device can get more than max_inflight_bytes at once; protect a small one with max_inflight_messages")
 	case l.Key == "max_inflight_messages" && word == "0":

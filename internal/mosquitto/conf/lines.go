@@ -7,17 +7,23 @@ import (
 
 const blanks = " \t\r\n\v\f"
 
-var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+// withLineFeeds converts a file whose lines all end with CR. In any other file, a stray CR must not bring a comment to life.
+func withLineFeeds(text string) string {
+	if strings.Contains(text, "\n") {
+		return text
+	}
+	return strings.ReplaceAll(text, "\r", "\n")
+}
 
 // Lines yields the lines of any of Mosquitto's text files with their numbers. It drops a byte order mark, comments, empty lines,
-// and the blanks around a line. A line ends with LF, CR or both.
+// and the blanks around a line.
 func Lines(content []byte) iter.Seq2[int, string] { return linesWith(content, "") }
 
 // linesWith also yields the comments whose first word is key.
 func linesWith(content []byte, key string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		number := 0
-		for line := range strings.Lines(lineEnds.Replace(strings.TrimPrefix(string(content), "\ufeff"))) {
+		for line := range strings.Lines(withLineFeeds(strings.TrimPrefix(string(content), "\ufeff"))) {
 			number++
 			line = strings.Trim(line, blanks)
 			if word, _ := CutWord(line); word == "" || (word[0] == '#' && word != key) {
@@ -34,7 +40,7 @@ func linesWith(content []byte, key string) iter.Seq2[int, string] {
 func LineEndWarnings(file string, content []byte) []Problem {
 	for line := range strings.Lines(string(content)) {
 		if strings.Contains(strings.Trim(line, blanks), "\r") {
-			return []Problem{{File: file, Text: "a line ends with CR alone; Holdfast applies the line behind it, and Mosquitto does not; " +
+			return []Problem{{File: file, Text: "a line ends with CR alone; Holdfast applies the line behind it only if all lines end so, and Mosquitto never; " +
 				"check that you want all lines, and save the file with LF"}}
 		}
 	}

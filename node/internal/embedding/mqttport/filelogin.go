@@ -23,6 +23,7 @@ import (
 var (
 	errListenerChanged = &packet.Error{Reason: packet.AdministrativeAction, Text: "a reload has changed or removed the listener"}
 	errWillForbidden   = &packet.Error{Reason: packet.NotAuthorized, Text: "a reload has taken the right to the topic of the will"}
+	errWillGranted     = &packet.Error{Reason: packet.AdministrativeAction, Text: "a reload has granted the topic of the will, which needs a new connection"}
 	errFull            = &packet.Error{Reason: packet.ServerBusy, Text: "max_connections or global_max_connections is reached"}
 )
 
@@ -36,7 +37,7 @@ type fileLogin struct {
 	entrance       *entrance
 	user, clientID string // for the ACL
 	name, host     string // for operators and inspectors
-	willSubject    string // "" unless the broker keeps a will
+	willSubject    string // "" without a will
 	claim          access.Claim
 	// password is kept because tools write a new hash for the same password. That must not disconnect the device.
 	password []byte
@@ -73,7 +74,7 @@ func (l *link) logInByFiles(e *entrance, files *Files, connect *packet.Login) er
 	rights := &fileRights{files: files, grants: rules.Grants(user, f.clientID), identity: who}
 	f.rights.Store(rights)
 	if connect.Will != nil {
-		if subject, err := natsmap.Subject(connect.Will.Topic); err == nil && rights.grants.Permit(access.Write, subject) {
+		if subject, err := natsmap.Subject(connect.Will.Topic); err == nil {
 			f.willSubject = subject
 		}
 	}
@@ -176,6 +177,10 @@ func (f *fileLogin) LogOut() {
 	p.fileLogins--
 }
 
+func (f *fileLogin) mayPublishWill(rights *fileRights) bool {
+	return f.willSubject != "" && rights.grants.Permit(access.Write, f.willSubject)
+}
+
 // review gives the login the rights of the present Files, or ends its link.
 func (f *fileLogin) review() {
 	f.reviewing.Lock()
@@ -191,8 +196,11 @@ func (f *fileLogin) review() {
 	}
 	who, err := f.authenticate(rules, old.identity.Hash)
 	next := &fileRights{files: files, grants: rules.Grants(f.user, f.clientID), identity: who}
-	if f.willSubject != "" && !next.grants.Permit(access.Write, f.willSubject) {
+	switch had, has := f.mayPublishWill(old), f.mayPublishWill(next); {
+	case had && !has:
 		f.link.end(errWillForbidden) // the leader has the will, and would publish it if this node died
+	case has && !had:
+		f.link.end(errWillGranted) // the broker has dropped the will at the login
 	}
 	switch {
 	case err != nil:
