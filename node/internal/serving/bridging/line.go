@@ -40,6 +40,8 @@ type line struct {
 	// hasWorked says that the far side has responded to something after its CONNACK, or that the line is stable.
 	hasWorked bool
 	isReady   bool // it has subscribed, and may send
+	// beganFinalized stays as it is, because a line cannot get a will after its login.
+	beganFinalized bool
 
 	terms    *terms // of its address
 	sequel   sequel
@@ -77,6 +79,7 @@ func (d *dialer) dial(s *machine.MQTTSession) {
 	l := &line{dialer: d, site: d.site, settings: d.settings, session: s, began: d.site.ticks}
 	l.address = d.settings.Addresses[d.address]
 	l.terms = d.termsAt(d.address)
+	l.beganFinalized = d.site.reconciles()
 	l.sender.line = l
 	l.receiver.line = l
 	l.subscriber = farSubscriber{line: l, far: s.Bridge.Far}
@@ -210,6 +213,7 @@ func (l *line) receive(p *packet.Packet, size int) {
 	case l.stage != lineUp:
 		l.hangUp("the far side does not respond as an MQTT broker would; check the port and TLS")
 	case p.Type == packet.PubAck && p.ID == noticeID:
+		l.notice.response = p.Reason
 		l.endNotice()
 	case p.Type == packet.PubAck:
 		l.sender.acknowledged(p)

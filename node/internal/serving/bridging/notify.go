@@ -12,6 +12,7 @@ import (
 
 // The rule: the topic of a bridge's state retains stateUp while messages can cross in both directions, and otherwise stateDown.
 // At the far side, the will gives stateDown. Here, each leader begins with it.
+// A leader of 0.9 would leave the local state and the default topic stale, so those wait for the finalization.
 const (
 	stateDown = "0"
 	stateUp   = "1"
@@ -42,12 +43,13 @@ func isState(payload []byte) bool { return string(payload) == stateDown || strin
 type farNotice struct {
 	receipt
 	isDue, isAwaited bool
-	graceUsed        uint64 // ticks
+	graceUsed        uint64        // ticks
+	response         packet.Reason // of the last PUBACK
 }
 
-// farStateTopic returns "" if the settings ask for no state at the far side.
+// farStateTopic returns "" if this line has no state at the far side.
 func (l *line) farStateTopic() string {
-	if l.settings.NotifiesThere {
+	if l.settings.NotifiesThere && l.beganFinalized {
 		return l.dialer.notificationTopic()
 	}
 	return l.settings.StateTopic
@@ -82,7 +84,7 @@ func (l *line) sendNotice() {
 		p.QoS = 1
 		p.ID = noticeID
 	}
-	l.notice = farNotice{receipt: l.send(&p), isAwaited: true}
+	l.notice = farNotice{receipt: l.send(&p), isAwaited: true, response: l.notice.response}
 	l.ping()
 }
 
@@ -96,16 +98,23 @@ func (l *line) endNotice() {
 	l.confirm(l.notice.receipt)
 }
 
+// isStateRefused is false for the default topic, for which nobody has asked.
+func (l *line) isStateRefused() bool {
+	return l.settings.StateTopic != "" && l.notice.response.Failed()
+}
+
 func (l *line) tickNotice() {
 	n, hasSubscribed := &l.notice, l.subscriber.id == 0
 	switch {
-	case n.isDue && hasSubscribed:
+	case n.isDue && hasSubscribed && len(l.sender.flights) == 0:
 		l.sendNotice()
 	case n.isAwaited && l.confirmed > n.end:
 		n.graceUsed++
 		if n.graceUsed > noticeGrace {
 			l.endNotice()
 		}
+	case !l.isPaused() && l.isStateRefused() && l.site.ticks >= n.sentAt+maxRetryPause:
+		n.isDue = true
 	case !l.isPaused() && hasSubscribed && l.sender.conn.IsHeld():
 		l.isReady = true
 	}
@@ -120,7 +129,7 @@ type localNotice struct {
 }
 
 func (d *dialer) tickLocalState() {
-	if !d.settings.NotifiesHere || d.site.Broker.IsImporting() {
+	if !d.settings.NotifiesHere || !d.site.reconciles() || d.site.Broker.IsImporting() {
 		return
 	}
 	state := stateDown
@@ -171,10 +180,6 @@ func (d *dialer) publishState(n *localNotice) {
 	publisher := d.site.Broker.OpenPublisher(d.clientID, "", func() { n.isStored = true })
 	p := &packet.Packet{Type: packet.Publish, QoS: 1, Retain: true}
 	header := natsmap.WithBridge(publisher.Header(p, n.subject), d.mark(), n.subject) // so it stays on this side
-	var flags mqttlog.Flags
-	if d.site.reconciles() {
-		flags = mqttlog.BridgeState
-	}
-	publisher.Publish(p, &device.Message{Subject: n.subject, Header: header, Payload: []byte(n.state), Logged: true}, flags)
+	publisher.Publish(p, &device.Message{Subject: n.subject, Header: header, Payload: []byte(n.state), Logged: true}, mqttlog.BridgeState)
 	publisher.End("the state is published")
 }

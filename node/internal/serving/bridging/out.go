@@ -48,6 +48,9 @@ type crossing struct {
 	id      uint16 // 0 with QoS 0
 	isProbe bool   // of its topic's hold
 	isAlone bool   // nothing else is in flight, so that a disconnect can be blamed on it
+
+	wasHeld    bool // it has waited in a hold
+	isRetained bool
 }
 
 func (s *sender) begin() {
@@ -175,13 +178,13 @@ func (s *sender) SendNext() bool {
 		return false
 	}
 	if len(s.released) > 0 {
-		isDone := s.dispatch(s.delivery(s.released[0]))
+		isDone := s.dispatch(s.delivery(s.released[0]), crossing{wasHeld: true})
 		if isDone {
 			s.released = s.released[1:]
 		}
 		return isDone
 	}
-	isDone := s.dispatch(&fresh[0])
+	isDone := s.dispatch(&fresh[0], crossing{})
 	if isDone {
 		s.conn.SetSent(fresh[0].Number)
 	}
@@ -189,7 +192,7 @@ func (s *sender) SendNext() bool {
 }
 
 // dispatch sends a delivery, or sets it aside. It returns false if the delivery has to wait.
-func (s *sender) dispatch(d *machine.MQTTDelivery) (isDone bool) {
+func (s *sender) dispatch(d *machine.MQTTDelivery, c crossing) (isDone bool) {
 	r := &s.line.dialer.refusals
 	if d == nil {
 		return true
@@ -208,7 +211,8 @@ func (s *sender) dispatch(d *machine.MQTTDelivery) (isDone bool) {
 	if isSuspect && len(s.flights) >= r.searchWidth {
 		return false
 	}
-	return s.launch(d, crossing{isAlone: isSuspect && r.searchWidth == 1}) != mustWait
+	c.isAlone = isSuspect && r.searchWidth == 1
+	return s.launch(d, c) != mustWait
 }
 
 // launching is what has become of an attempt to send a delivery.
@@ -234,7 +238,9 @@ func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
 		s.settle(d.Number, mqttlog.AckMissing)
 		return notSent
 	}
-	p, isWanted := s.render(m, 1, d.Retain && !s.isSuperseded(d, m))
+	// A hold drops a removal with QoS 0, so the far side would retain this value for good.
+	isRemoved := c.wasHeld && len(m.Payload) > 0 && l.site.registry().RetainedOf(m.Subject) == 0
+	p, isWanted := s.render(m, 1, d.Retain && !isRemoved && !s.isSuperseded(d, m))
 	if !isWanted {
 		s.settle(d.Number, mqttlog.AckDone)
 		return notSent
@@ -367,6 +373,7 @@ func (s *sender) fly(p *packet.Packet, c crossing) receipt {
 		p.ID = s.freeID()
 	}
 	c.id = p.ID
+	c.isRetained = p.Retain
 	c.receipt = s.send(p)
 	s.flights = append(s.flights, c)
 	s.mostFlights = max(s.mostFlights, len(s.flights))

@@ -41,6 +41,8 @@ type refusals struct {
 	searchWidth int
 	struck      streak // the delivery that was alone at the end of a line
 	ignored     streak // the delivery whose acknowledgement was overdue
+
+	hangsUpAtRetained bool // a retained message was refused in that way, and none has crossed since
 }
 
 func (r *refusals) isSuspect(number uint64) bool {
@@ -166,7 +168,7 @@ func (s *sender) probe(h *hold) bool {
 	r, number := &s.line.dialer.refusals, h.candidate()
 	outcome := notSent
 	if d := s.delivery(number); d != nil {
-		outcome = s.launch(d, crossing{isProbe: true, isAlone: h.refusal.ClosesConnection})
+		outcome = s.launch(d, crossing{isProbe: true, wasHeld: true, isAlone: h.refusal.ClosesConnection})
 	}
 	if outcome == notSent {
 		r.remove(h, number)
@@ -196,6 +198,9 @@ func (s *sender) release(h *hold) {
 // crossed follows a success.
 func (s *sender) crossed(c *crossing) {
 	r := &s.line.dialer.refusals
+	if c.isRetained {
+		r.hangsUpAtRetained = false
+	}
 	// The width doubles with each round trip. It does not jump, because a hang-up can swallow the PUBACKs before the bad message.
 	if r.isSuspect(c.number) {
 		r.searchWidth++
@@ -235,6 +240,9 @@ func (s *sender) refused(c *crossing, how mqttlog.Refusal) {
 	}
 	reason, text := packet.Reason(how.Reason), describeRefusal(how)
 	l, r := s.line, &s.line.dialer.refusals
+	if c.isRetained && how.ClosesConnection {
+		r.hangsUpAtRetained = true
+	}
 	h, isPolicy := r.bySubject[c.subject], reason == packet.NotAuthorized
 	isOfQoS0 := c.id == 0 && s.hasOnlyQoS0(c.subject)
 	if blamesMessage(reason) || isOfQoS0 || (c.isProbe && h.overtaken == c.number && !isPolicy) {

@@ -134,6 +134,11 @@ func (d *dialer) describeRefusals(status *bridge.Status) {
 		complain(status, "holds messages back (%d), because the far side refuses topics such as %.200q (%s): "+
 			"%s, and they follow within a minute; or give them up with %s", status.Held, shownTopic(first.subject), describeRefusal(first.refusal), remedy, discard)
 	}
+	// On MQTT 5, a far side announces that it retains nothing.
+	if r.hangsUpAtRetained && d.settings.Version < packet.V5 && status.Held+status.DeadLetters > 0 {
+		complain(status, "has lost its connection at a retained message: if the far side retains nothing, set `%s`, and reload",
+			noRetainSetting(d.settings))
+	}
 	if d.site.ticks < d.throttledUntil {
 		complain(status, "has had to repeat messages in the last hour, because the far side discards some, as a cloud does above its rate limit: "+
 			"set %s below that limit, and reload", bridge.RateKey(d.settings))

@@ -127,12 +127,18 @@ func (l *line) reopenTrial() {
 
 // describeTerms is silent about the default topic, for which nobody has asked.
 func (l *line) describeTerms(status *bridge.Status) {
-	if l.settings.StateTopic == "" || !l.terms.asksLess() {
-		return
+	switch topic := l.settings.StateTopic; {
+	case l.isStateRefused():
+		complain(status, "cannot publish its state on %q at the far side (%s): allow that there, and it follows within a minute",
+			topic, l.notice.response)
+	case topic != "" && l.terms.asksLess():
+		complain(status, "cannot retain its state on %q at the far side: allow that there, or set `%s`", topic, noRetainSetting(l.settings))
 	}
-	key := "no_retain = true"
-	if l.settings.IsBlock {
-		key = "bridge_outgoing_retain false"
+}
+
+func noRetainSetting(s *bridge.Settings) string {
+	if s.IsBlock {
+		return "bridge_outgoing_retain false"
 	}
-	complain(status, "cannot retain its state on %q at the far side: allow that there, or set `%s`", l.settings.StateTopic, key)
+	return "no_retain = true"
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -103,6 +104,42 @@ func TestARefusedStateHoldsUpNoMessageAndIsTriedAgain(t *testing.T) {
 		r.far.HangUp()
 		r.run(5 * time.Second)
 		r.expectCrossed(defaultStateTopic + "=1")
+	}
+}
+
+func TestABridgeWarnsWhileItsChosenStateTopicIsRefused(t *testing.T) {
+	r := newBridgeRig(t)
+	r.refuse("link", farbroker.Verdict{Reason: packet.NotAuthorized})
+	r.notifyLikeABlock("link")
+	for range 2 {
+		r.publish("up/a=1")
+		r.run(70 * time.Second)
+		r.expectCrossed("site/up/a=1")
+		r.expectProblem(`its state on "link" at the far side (not authorized)`)
+	}
+	r.far.Judge = nil
+	r.run(time.Minute)
+	r.expectCrossed("link=1")
+	r.expectProblem("")
+}
+
+func TestABridgePublishesNoStateThatAnOlderLeaderWouldLeaveBehind(t *testing.T) {
+	for topic, want := range map[string]string{"": "", "link": "link=1"} {
+		r := withBridge(newRigAt(t, feature.ReconciledBridges-1))
+		r.notifyLikeABlock(topic)
+		r.run(5 * time.Second)
+		r.expectCrossed(want)
+		expect(t, "it has a will", r.far.Logins[0].Will != nil, topic != "")
+		expect(t, "the last retained message", r.broker.registry().LastRetained(), 0)
+		r.level = feature.ReconciledBridges
+		r.publish("up/a=1")
+		r.run(5 * time.Second)
+		r.expectCrossed("site/up/a=1")
+		topic = cmp.Or(topic, defaultStateTopic)
+		r.expectState(topic, "1")
+		r.cutLine()
+		r.mendLine()
+		r.expectCrossed(topic + "=1")
 	}
 }
 
