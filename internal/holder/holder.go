@@ -38,9 +38,13 @@ const (
 	Unsent        Kind = "unsent_bytes"
 )
 
+// NATSConnections is for all clients of a node. They are outside the memory budget.
+const NATSConnections Kind = "nats_connections"
+
 var nouns = map[Kind]string{
 	IDs: "message IDs", Connections: "MQTT connections", Sessions: "MQTT sessions", Queued: "queued MQTT messages",
 	Retained: "retained messages", Streaming: "NATS Streaming subscriptions", Filters: "MQTT filters", Unsent: "unsent bytes",
+	NATSConnections: "NATS connections",
 }
 
 // Noun returns the plural for a sentence.
@@ -75,7 +79,7 @@ func Describe(h Holder) string {
 }
 
 const (
-	// Listed is the length of Ranking.Largest.
+	// Listed is the longest result of Ranking.List.
 	Listed = 5
 	// leastBytes keeps the list of a small site empty.
 	leastBytes = 1 << 20
@@ -83,13 +87,13 @@ const (
 
 // Total is the sum over the holders of one kind.
 type Total struct {
-	Bytes   int64
-	Largest Holder
+	Count, Bytes int64
+	Largest      Holder
 }
 
 // Ranking keeps the largest holders, and a total for each kind. Its zero value is ready for use.
 type Ranking struct {
-	Largest []Holder // the largest first
+	largest []Holder // the largest first
 	totals  map[Kind]Total
 }
 
@@ -109,22 +113,35 @@ func (r *Ranking) Add(h Holder) {
 		r.totals = map[Kind]Total{}
 	}
 	total := r.totals[h.Kind]
+	total.Count += h.Count
 	total.Bytes += h.Bytes
 	if compare(h, total.Largest) < 0 {
 		total.Largest = h
 	}
 	r.totals[h.Kind] = total
 	if h.Bytes >= leastBytes {
-		at, _ := slices.BinarySearchFunc(r.Largest, h, compare)
-		r.Largest = slices.Insert(r.Largest, at, h)
-		r.Largest = r.Largest[:min(len(r.Largest), Listed)]
+		at, _ := slices.BinarySearchFunc(r.largest, h, compare)
+		r.largest = slices.Insert(r.largest, at, h)
+		r.largest = r.largest[:min(len(r.largest), Listed)]
 	}
+}
+
+// List returns the largest holders, the largest first. If all holders of a kind are small, their sum stands for them, without a name.
+func (r *Ranking) List() []Holder {
+	all := slices.Clone(r.largest)
+	for kind, total := range r.totals {
+		if total.Bytes >= leastBytes && total.Largest.Bytes < leastBytes {
+			all = append(all, Holder{Kind: kind, Count: total.Count, Bytes: total.Bytes})
+		}
+	}
+	slices.SortFunc(all, compare)
+	return all[:min(len(all), Listed)]
 }
 
 // LargestKind returns the kind that takes most of the memory budget. It can be spread over many small holders.
 func (r *Ranking) LargestKind() (largest Total) {
 	for kind, total := range r.totals {
-		isInBudget := kind != Subscriptions && kind != Unsent
+		isInBudget := kind != Subscriptions && kind != Unsent && kind != NATSConnections
 		if isInBudget && cmp.Or(cmp.Compare(largest.Bytes, total.Bytes), compare(total.Largest, largest.Largest)) < 0 {
 			largest = total
 		}

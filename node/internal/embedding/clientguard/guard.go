@@ -1,11 +1,12 @@
 // Package clientguard keeps the subscriptions and the backlogs of NATS clients within the memory of the process.
 //
-// It follows the live heap after each garbage collection, so it has no timer. It touches only clients with a large share, and
-// nobody in a process without a memory limit. As the heap grows towards Go's limit, it takes these steps:
+// It follows the live heap after each garbage collection, so it has no timer. Until the last step, it touches only clients with a large
+// share. It touches nobody in a process without a memory limit. As the heap grows towards Go's limit, it takes these steps:
 //
-//	40 %  It names the large clients, and lets the large subscribers share the memory up to the next step.
-//	70 %  The server refuses their further subscriptions. They stay connected, because a library would subscribe to all again.
-//	90 %  It closes the clients with the largest backlogs.
+//	 40 %  It names the large clients, and lets the large subscribers share the memory up to the next step.
+//	 70 %  The server refuses their further subscriptions. They stay connected, because a library would subscribe to all again.
+//	 90 %  It closes the clients with the largest backlogs.
+//	110 %  It closes smaller ones too, because many of those would get the process killed.
 package clientguard
 
 import (
@@ -26,6 +27,7 @@ const (
 	warningPercent = 40
 	refusalPercent = 70
 	closingPercent = 90
+	lastPercent    = 110
 
 	largePercent = 2 // a client that holds less is left alone
 	// So are all, unless the large ones hold this much together. Otherwise something else has filled the heap.
@@ -37,6 +39,8 @@ const (
 const (
 	// subscriptionBytes is the RAM of a subscription in the server and in the node's links.
 	subscriptionBytes = 1 << 10
+	// stalledBytes is the least backlog that the last step closes.
+	stalledBytes = 256 << 10
 	// pacedBytes is the most that paced pulls leave unsent: a window and a delivery.
 	pacedBytes = 12 << 20
 	// closedListedFor is how long Suspects has a client that the guard has closed, and maxClosed bounds their number.
@@ -72,9 +76,25 @@ func (g *Guard) Review(heap Heap) {
 	}
 	g.nameSuspects(large)
 	g.limitSubscriptions(large)
-	if heap.LiveBytes >= heap.percent(closingPercent) {
-		g.closeBacklogs(large)
+	switch {
+	case heap.LiveBytes/lastPercent >= heap.percent(1): // without a limit, the product would overflow
+		g.closeBacklogs(g.stalledAmong(natsprivate.Clients(g.server)), stalledBytes)
+	case heap.LiveBytes >= heap.percent(closingPercent):
+		g.closeBacklogs(large, heap.percent(largePercent))
 	}
+}
+
+// stalledAmong returns the clients with a backlog, unless something else has filled the heap.
+func (g *Guard) stalledAmong(clients []natsprivate.Client) []usage {
+	stalled := slices.DeleteFunc(measure(clients), func(u usage) bool { return u.unpacedBytes < stalledBytes })
+	var total int64
+	for _, u := range stalled {
+		total += u.unpacedBytes
+	}
+	if total < g.heap.percent(togetherPercent) {
+		return nil
+	}
+	return stalled
 }
 
 // largeAmong returns the clients that the guard may touch, the largest first.
@@ -125,11 +145,11 @@ func (g *Guard) limitSubscriptions(large []usage) {
 	}
 }
 
-func (g *Guard) closeBacklogs(large []usage) {
+func (g *Guard) closeBacklogs(large []usage, leastBytes int64) {
 	slices.SortFunc(large, func(a, b usage) int { return cmp.Compare(b.unpacedBytes, a.unpacedBytes) })
 	excessBytes := g.heap.LiveBytes - g.heap.percent(refusalPercent)
 	for _, u := range large {
-		if excessBytes <= 0 || u.unpacedBytes < g.heap.percent(largePercent) {
+		if excessBytes <= 0 || u.unpacedBytes < leastBytes {
 			return
 		}
 		holder := g.describe(u)

@@ -76,13 +76,39 @@ func TestTheLargestSubscriberStopsFirstAndGoesOnWhenMemoryIsFree(t *testing.T) {
 	subscribe(leaky, 1, configured)
 }
 
-func TestOnlyAFullHeapClosesABacklog(t *testing.T) {
-	g := start(t, 0)
+// stall subscribes to "news", and then reads nothing.
+func stall(t *testing.T, g *Guard) net.Conn {
 	stuck := must(net.Dial("tcp", g.server.Addr().String()))
-	defer stuck.Close()
+	t.Cleanup(func() { stuck.Close() })
 	must(io.WriteString(stuck, "CONNECT {\"verbose\":false,\"name\":\"stuck\"}\r\nSUB news 1\r\nPING\r\n"))
 	for lines := bufio.NewReader(stuck); must(lines.ReadString('\n')) != "PONG\r\n"; {
 	}
+	return stuck
+}
+
+func TestManySmallBacklogsAreClosedOnlyBeyondTheLimit(t *testing.T) {
+	const clients = 30
+	g := start(t, 0)
+	for range clients {
+		stall(t, g)
+	}
+	publisher := connect(t, g, "publisher")
+	for range 12 { // the kernel takes a few MiB of each backlog
+		must(0, publisher.Publish("news", make([]byte, 1<<20)))
+	}
+	must(0, publisher.FlushTimeout(time.Minute))
+	const limitMiB = 700
+	for _, liveMiB := range []int64{limitMiB, 800} {
+		g.Review(Heap{LiveBytes: liveMiB << 20, LimitBytes: limitMiB << 20})
+		if closed := len(g.Suspects()); (closed > 0) != (liveMiB > limitMiB) {
+			t.Errorf("at %d MiB the guard names %d clients", liveMiB, closed)
+		}
+	}
+}
+
+func TestOnlyAFullHeapClosesABacklog(t *testing.T) {
+	g := start(t, 0)
+	stuck := stall(t, g)
 	publisher := connect(t, g, "publisher")
 	for g.Largest(1)[0].UnsentBytes < 32<<20 {
 		must(0, publisher.Publish("news", make([]byte, 1<<20)))

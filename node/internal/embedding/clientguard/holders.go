@@ -73,6 +73,9 @@ func (g *Guard) Largest(count int) (holders []Holder) {
 	return holders
 }
 
+// Count returns the number of clients. It takes the lock of each.
+func (g *Guard) Count() int { return len(natsprivate.Clients(g.server)) }
+
 // Suspects returns the clients that the guard has closed lately, and then those that it has named.
 func (g *Guard) Suspects() []Holder {
 	g.mu.Lock()

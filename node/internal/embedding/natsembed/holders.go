@@ -6,5 +6,8 @@ import "holdfast/node/internal/embedding/clientguard"
 // It takes the lock of every client, so the event loop must not call it.
 func (s *Server) LargestClients(count int) []clientguard.Holder { return s.guard.Largest(count) }
 
+// ClientCount returns the number of this member's NATS connections.
+func (s *Server) ClientCount() int { return s.guard.Count() }
+
 // SuspectClients returns the NATS clients that endanger the memory of this member; see clientguard.Guard.Suspects.
 func (s *Server) SuspectClients() []clientguard.Holder { return s.guard.Suspects() }

@@ -68,7 +68,7 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.NoLeader: always("keep a majority of the members running and connected, and let the clients publish their retained messages again; " +
 		"use QoS 1 for messages that a stream must not miss"),
 	mqttlog.RetainedLimit: always("remove retained messages by publishing an empty retained message to their topics, or " + raiseQueueLimits +
-		", from which the limits of retained messages follow"),
+		", from which the limits of retained messages follow; if that does not raise them, give the smallest member more memory"),
 	mqttlog.BadPacket: func(_ *MQTT, l *MQTTLoss) string {
 		const blocks = "a client repeats such a message at each connect, so nothing behind it arrives; `holdfast losses` names the fault"
 		switch {

@@ -113,7 +113,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 		addNATSClients(&ranking, srv)
 		o.loop.Post(func() {
 			w.sampling, w.own, w.shared, w.due = false, list, shared, max(w.due, due)
-			o.holders.largest = ranking.Largest
+			o.holders.largest = ranking.List()
 		})
 	}()
 }

@@ -38,6 +38,9 @@ func (o *Observer) sampleHolders(s *nodestatus.Status, ranking *holder.Ranking) 
 
 // addNATSClients runs beside the loop.
 func addNATSClients(ranking *holder.Ranking, srv *natsembed.Server) {
+	const connectionBytes = 18 << 10
+	count := int64(srv.ClientCount())
+	ranking.Add(holder.Holder{Kind: holder.NATSConnections, Count: count, Bytes: count * connectionBytes})
 	for _, c := range srv.LargestClients(holder.Listed) {
 		name := c.Address
 		if c.Name != "" {
