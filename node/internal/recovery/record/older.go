@@ -31,10 +31,12 @@ func (k *Keeper) WhyOutdated(read func() (Store, bool)) string {
 		return ""
 	}
 	return fmt.Sprintf("the store in %s is older than the one that this node has served last: %s; "+
-		"to give the newer writes up, run `holdfast found --older`", s.store.Path, elsewhere)
+		"to serve this store and give up the writes that only the other one has, run `holdfast found --older`, "+
+		"also if you are undoing an earlier use of that command", s.store.Path, elsewhere)
 }
 
-// hasPassed reports whether the member has provably served something later than a store.
+// hasPassed reports whether the member has provably served something later than a store. A store whose writes the
+// status reports as missing is no exception, because a boot without a disk can bring it back by accident.
 func (r *Record) hasPassed(s Store) bool {
 	switch lineage := s.End.Lineage; {
 	case s.Opening.Store == r.Opening.Store && s.Opening.Boot < r.Opening.Boot:
@@ -42,8 +44,6 @@ func (r *Record) hasPassed(s Store) bool {
 	case lineage == r.Reached.Lineage:
 		return s.End.Index < r.Reached.Index
 	case s.Opening.Boot == 0: // a new restore, which repeats the lineage of an earlier restore of its backup
-		return false
-	case lineage == r.Loss.Missing.Lineage: // the status has asked for this store
 		return false
 	default:
 		return slices.Contains(r.Ancestry, lineage)

@@ -109,7 +109,8 @@ func (n *notices) showsMissing(foundings []protocol.Founding) bool {
 
 func missingWarning(loss record.Loss) string {
 	const end = "; this warning ends when the cluster has served for a day"
-	const remedy = "; to get it back, stop all nodes, move their new stores away, and put those files back or restore a backup"
+	const remedy = "; to get it back, stop all nodes, move their new stores away, and put those files back or restore a backup" +
+		"; if a single node then refuses those files as older, run `holdfast found --older`"
 	const afterDrill = "; if you have undone a restore drill, only its writes are missing, so do nothing"
 	switch {
 	case loss == record.Loss{}:
