@@ -206,3 +206,57 @@ func TestASkipOutlastsEditsUntilItsRemedy(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCountOfUsedIDsOutlastsItsSource(t *testing.T) {
+	for name, end := range map[string]func(*fixture, server.StreamConfig){
+		"a day":    func(f *fixture, _ server.StreamConfig) { f.node.now += int64(24 * time.Hour) },
+		"deletion": func(f *fixture, c server.StreamConfig) { f.deleteStream(c.Name) },
+		"intent": func(f *fixture, c server.StreamConfig) {
+			c.Metadata = map[string]string{losscause.IntendedKey: losscause.DuplicateID}
+			f.updateStream(c)
+		},
+	} {
+		s := newSites(t, false, server.StreamConfig{Retention: server.WorkQueuePolicy, Duplicates: 100 * time.Millisecond})
+		config := sourced()
+		config.Duplicates = time.Hour
+		s.copy.createStream(config)
+		for _, want := range []uint64{1, 3} {
+			for _, filter := range []string{"r.a", "r.*"} {
+				config.Sources = []*server.StreamSource{s.source(filter)}
+				s.copy.updateStream(config)
+				s.origin.publishWith("r.a", "NATS/1.0\r\nNats-Msg-Id: 1\r\n\r\n", "job")
+				s.wait(5 * time.Second)
+			}
+			config.Sources = nil
+			s.copy.updateStream(config)
+			if got := s.copy.door.sources.States(nil); len(got) != 1 || got[0].Duplicates != want || got[0].Origin != "" {
+				t.Fatalf("%d jobs were dropped, but the states are %+v", want, got)
+			}
+		}
+		end(s.copy, config)
+		if got := s.copy.door.sources.States(nil); len(got) > 0 {
+			t.Errorf("after %s, the states are %+v", name, got)
+		}
+	}
+}
+
+func TestAnEarlyStartFetchesTheJobsThatAWiderFilterLeavesBehind(t *testing.T) {
+	atBothDistances(t, func(t *testing.T, remote bool) {
+		s := newSites(t, remote, server.StreamConfig{Retention: server.WorkQueuePolicy})
+		s.origin.publish("r.b", "x")
+		s.origin.publish("r.a", "x")
+		s.copy.createStream(sourced())
+		update := func(sources ...*server.StreamSource) {
+			s.copy.updateStream(sourced(sources...))
+			s.wait(5 * time.Second)
+		}
+		update(s.source("r.a"))
+		update(s.source())
+		s.copy.wantStored("S", "1:r.a=x")
+		update()
+		early := s.source()
+		early.OptStartTime = new(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))
+		update(early)
+		s.copy.wantStored("S", "1:r.a=x 2:r.b=x")
+	})
+}

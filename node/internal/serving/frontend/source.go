@@ -28,6 +28,7 @@ type Source struct {
 	// the origin had up to there, or 0 if the origin does not say.
 	SkippedUpTo uint64 `json:"skipped_up_to,omitempty"`
 	Skipped     uint64 `json:"skipped,omitempty"`
-	// Duplicates counts the messages whose Nats-Msg-Id the stream knew from elsewhere.
+	// Duplicates counts the messages whose Nats-Msg-Id the stream knew from elsewhere. An entry without an Origin
+	// has only this count, for all removed sources of its stream.
 	Duplicates uint64 `json:"duplicates,omitempty"`
 }

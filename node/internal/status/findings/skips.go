@@ -51,7 +51,11 @@ func skipFinding(stream streamName, skips []Skip) Finding {
 			starts = append(starts, fmt.Sprintf("%s of its new source %.100q up to sequence %d", amount, s.Origin, s.SkippedUpTo))
 		}
 		if s.Duplicates > 0 {
-			duplicates = append(duplicates, fmt.Sprintf("%s of its source %.100q with a Nats-Msg-Id that it knew already", counted(s.Duplicates, "message"), s.Origin))
+			from := fmt.Sprintf("its source %.100q", s.Origin)
+			if s.Origin == "" {
+				from = "its removed sources"
+			}
+			duplicates = append(duplicates, fmt.Sprintf("%s of %s with a Nats-Msg-Id that it knew already", counted(s.Duplicates, "message"), from))
 		}
 	}
 	if len(starts) > 0 {
@@ -72,7 +76,7 @@ func skipFinding(stream streamName, skips []Skip) Finding {
 		Kind: SkippedMessages, Account: stream.account, Stream: stream.name,
 		Cause: fmt.Sprintf("stream %q of account %s has skipped %s", stream.name, stream.account, strings.Join(counts, ", and ")),
 		Remedy: fmt.Sprintf("%s; if this is intended, add %q to the stream's metadata %q; this finding ends a day after the last skip, "+
-			"or sooner if the source is removed or the leader restarts or changes",
+			"or sooner if the leader restarts or changes",
 			strings.Join(remedies, "; "), strings.Join(causes, ","), losscause.IntendedKey),
 	}
 }

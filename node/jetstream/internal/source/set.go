@@ -29,6 +29,7 @@ type Set struct {
 	local   map[string][]*fetcher              // fetchers that read a stream directly, by that stream's name
 	work    []*fetcher                         // scheduled for the next Flush
 	left    []*fetcher                         // closed fetchers that may still have a consumer at their origin
+	removed []removedSources                   // at most one for each stream
 	inboxes map[string]*fetcher                // by the subjects on which fetchers get responses and deliveries
 	sites   map[string]*site                   // by name
 	looped  []loopedMessage                    // between a fetcher and the API of this front end
@@ -55,6 +56,7 @@ func (fs *Set) Reset() {
 	fs.inboxes = make(map[string]*fetcher)
 	fs.sites = make(map[string]*site)
 	fs.all, fs.work, fs.left, fs.looped, fs.header = nil, nil, nil, nil, nil
+	fs.removed = nil
 }
 
 // OriginStored schedules the fetchers that read a stream directly, because the stream has new messages.
@@ -152,6 +154,7 @@ func (fs *Set) closeStream(s *machine.Stream) {
 		f.close()
 	}
 	fs.sweep(s)
+	fs.forgetRemoved(s)
 }
 
 // sweep forgets the closed fetchers of a stream. Their replacements are open by then.
@@ -160,6 +163,11 @@ func (fs *Set) sweep(s *machine.Stream) {
 	of := fs.of[s.Incarnation()]
 	if !slices.ContainsFunc(of, gone) {
 		return
+	}
+	for _, f := range of {
+		if f.gone {
+			fs.keepDuplicates(f)
+		}
 	}
 	if of = slices.DeleteFunc(of, gone); len(of) > 0 {
 		fs.of[s.Incarnation()] = of

@@ -6,7 +6,7 @@ import (
 	"holdfast/node/internal/serving/frontend"
 )
 
-// States appends the state of each fetcher to a list, for monitoring.
+// States appends the state of each fetcher, and the counts of removed sources, to a list, for monitoring.
 func (fs *Set) States(list []frontend.Source) []frontend.Source {
 	now := fs.Node.Now()
 	for _, f := range fs.all {
@@ -40,5 +40,5 @@ func (fs *Set) States(list []frontend.Source) []frontend.Source {
 		}
 		list = append(list, state)
 	}
-	return list
+	return fs.describeRemoved(list, now)
 }

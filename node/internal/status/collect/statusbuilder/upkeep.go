@@ -123,7 +123,8 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	}
 	s.deployment = u.deployment.current()
 	s.skips = skipsOf(sources) // before the summary merges and cuts the list
-	s.sources, s.listed = nodestatus.SumUpSources(sources)
+	isRemoved := func(source nodestatus.SourceStatus) bool { return source.Origin == "" }
+	s.sources, s.listed = nodestatus.SumUpSources(slices.DeleteFunc(sources, isRemoved))
 	for _, uplinks := range srv.UplinksByAccount() {
 		s.uplinks, s.uplinksDown = append(s.uplinks, nodestatus.UplinkStatus(uplinks)), s.uplinksDown+max(uplinks.Configured-uplinks.Connected, 0)
 	}
