@@ -143,7 +143,7 @@ func (p *parser) readMessage(r *reader) (err error) {
 		return errors.New("a message has an invalid topic, QoS or number")
 	}
 	p.messages[m.Number] = m
-	m.Properties, err = r.properties()
+	m.Properties, err = r.properties(packet.DecodeLeniently)
 	return err
 }
 
@@ -183,7 +183,7 @@ func (p *parser) readDelivery(r *reader) error {
 	state, flags, isIncoming := r.byte(), r.byte(), r.byte() == 0
 	d.Retain = flags&retainBits != 0
 	s := p.sessions[string(r.take(clientBytes))]
-	properties, err := r.properties()
+	properties, err := r.properties(packet.Decode) // Mosquitto has made these, and a lenient decoding would drop the identifier
 	if properties != nil && len(properties.SubscriptionIDs) > 0 {
 		d.SubscriptionID = properties.SubscriptionIDs[0]
 	}
@@ -260,14 +260,14 @@ func (r *reader) skipPadding(followingBytes int) {
 }
 
 // properties reads the rest of a chunk, by wrapping it in a PUBLISH with the topic "t".
-func (r *reader) properties() (*packet.Properties, error) {
+func (r *reader) properties(decode func(packet.Version, []byte, *packet.Packet) error) (*packet.Properties, error) {
 	if len(r.rest) == 0 {
 		return nil, nil
 	}
 	body := slices.Concat([]byte{0, 1, 't'}, r.take(len(r.rest)))
 	head := binary.AppendUvarint([]byte{byte(packet.Publish) << 4}, uint64(len(body)))
 	var p packet.Packet
-	if err := packet.DecodeLeniently(packet.V5, append(head, body...), &p); err != nil {
+	if err := decode(packet.V5, append(head, body...), &p); err != nil {
 		return nil, fmt.Errorf("a message has invalid properties: %w", err)
 	}
 	r.rest = p.Payload
