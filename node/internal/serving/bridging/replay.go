@@ -46,6 +46,8 @@ func (f *farSubscriber) beginReplay(connAck *packet.Packet) {
 	} else if slices.ContainsFunc(subscribe, f.isSubscribed) {
 		f.mayRepeat = l.getsRepeats()
 		f.isDraining = f.mayRepeat || hasTwoWay
+	} else if len(f.inherited) == 0 && !f.contestsAll { // Mosquitto may have left this session, with commands in it
+		f.isDraining = hasTwoWay
 	}
 	f.progressAt = l.site.ticks
 	f.extendReplay() // the last line may have ended within the replay

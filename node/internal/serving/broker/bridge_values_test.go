@@ -163,3 +163,14 @@ func TestARedialOfABridgeRepeatsNoClearedCommand(t *testing.T) {
 		expect(t, "the site's value", r.retainedAt("down/a"), "")
 	}
 }
+
+func TestABridgeDeliversTheCommandsOfASessionThatItTakesOver(t *testing.T) {
+	r := newBridgeRig(t)
+	r.isDown = true
+	r.far.HasSession = true
+	r.retain("both/a", "imported", 1)
+	panel := r.connect("panel", nil).listen("both/#", 1)
+	r.far.Command(withRetain(publishPacket("site/both/a", "new", 1, nil)))
+	r.mendLine()
+	panel.expect("both/a=imported retained, both/a=new")
+}
