@@ -260,3 +260,20 @@ func TestAnEarlyStartFetchesTheJobsThatAWiderFilterLeavesBehind(t *testing.T) {
 		s.copy.wantStored("S", "1:r.a=x 2:r.b=x")
 	})
 }
+
+func TestARestoredStreamDoesNotCopyAnInterestStreamAgain(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}, Retention: server.InterestPolicy})
+	f.createConsumer("O", server.ConsumerConfig{Durable: "slow", AckPolicy: server.AckExplicit})
+	f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxMsgs: 1, Sources: []*server.StreamSource{{Name: "O"}}})
+	f.publish("o", "copied")
+	f.wait(5 * time.Second)
+	f.publish("s", "own")
+	whole, backup := f.backUp("S", "")
+	f.deleteStream("S")
+	f.wait(5 * time.Second)
+	f.restore(backup.Config, backup.State, whole, 1000)
+	f.wait(5 * time.Second)
+	f.wantStored("S", "2:s=own")
+}

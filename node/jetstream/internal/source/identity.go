@@ -142,7 +142,9 @@ func (f *fetcher) requestHeader() []byte {
 	if contact := f.stream.FirstContact(f.name); contact.Next > 0 {
 		header = wire.AppendLine(header, wire.FirstContact, fmt.Sprint(contact.Next, " ", contact.Identity))
 	}
-	if f.startsLate() && f.source.OptStartTime == nil {
+	// A stream whose last message is older than itself was restored. Its source may have copied the older messages before the backup.
+	isRestored := f.stream.NotBefore(f.name).Before(f.stream.Created())
+	if f.startsLate() && f.source.OptStartTime == nil && !isRestored {
 		header = wire.AppendLine(header, wire.ImpliedStart, "true")
 	}
 	if ahead := f.stream.CopiedAhead(f.name); ahead > 0 {
