@@ -305,8 +305,8 @@ var worldStories = map[string]func(t *testing.T, w world){
 			publisher.Publishes(qos, "old/a", fmt.Sprint(qos))
 			allGet(t, devices, fmt.Sprint("mapped/a ", qos))
 			hears(t, listener, fmt.Sprint("mapped.a ", qos))
+			c.awaitContents(stream, []string{"0", "1", "2"}[:qos+1]...) // QoS 0 takes another way into the stream, so QoS 1 could pass it
 		}
-		c.awaitContents(stream, "0", "1", "2")
 	},
 	"a stream import reaches the streams and the devices of another account": func(t *testing.T, w world) {
 		a, b := w[0].client(), w[0].as("b").client()
