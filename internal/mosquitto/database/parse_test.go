@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"holdfast/internal/mqtt/packet"
 )
 
 // sample is from Mosquitto 2.0.11. To renew it, run TestDevicesGoOnWhereMosquittoHasStopped with -keep-database.
@@ -86,7 +88,7 @@ func TestOtherLayoutsOfASessionMeanTheSame(t *testing.T) {
 func TestAnInvalidResponseTopicIsNoCorruption(t *testing.T) {
 	for _, stored := range []string{"\x03\x08\x00\x00", "\x04\x08\x00\x01#"} {
 		r := reader{rest: []byte(stored)}
-		if p, err := r.properties(); err != nil || p.ResponseTopic != "" {
+		if p, err := r.properties(packet.DecodeLeniently); err != nil || p.ResponseTopic != "" {
 			t.Errorf("%q gives %+v, %v", stored, p, err)
 		}
 	}
