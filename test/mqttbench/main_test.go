@@ -38,7 +38,6 @@ func TestEveryLoadRuns(t *testing.T) {
 }
 
 func trialOptions(t *testing.T) options {
-	tier.Long(t)
 	if err := exec.Command("unshare", "-r", "-m", "true").Run(); err != nil {
 		t.Skipf("this machine does not let a process have mounts of its own: %v", err)
 	}
@@ -52,6 +51,7 @@ func trialOptions(t *testing.T) options {
 
 // At this scale no limit is reached, so every count is known.
 func TestEveryFleetRunsBesideTheBystander(t *testing.T) {
+	tier.Long(t)
 	o := trialOptions(t)
 	for _, f := range slices.Concat(fleets, holders) {
 		t.Run(f.name, func(t *testing.T) {
@@ -70,6 +70,7 @@ func TestEveryFleetRunsBesideTheBystander(t *testing.T) {
 
 // These fleets are large enough to fill a pool, a window or the heap.
 func TestClientsAreSlowedDownWithinTheMemoryLimit(t *testing.T) {
+	tier.Long(t)
 	const limitMiB = 256
 	o := trialOptions(t)
 	for name, size := range map[string]struct{ scale, members int }{
