@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -19,9 +20,14 @@ type pipe struct {
 	writable sync.Cond
 	buffer   []byte // buffer[start:] is unread; it is emptied when all of it was read
 	start    int
+	// target is the buffer of a reader that waits. Its first filled bytes go before those of buffer.
+	target   []byte
+	filled   int
 	calm     calm
 	deadline time.Time // of writes; zero: none
 	closed   bool
+	// isUnbuffered makes a large write wait for a target. For large messages, that costs less than a second copy.
+	isUnbuffered atomic.Bool
 }
 
 func newPipe() *pipe {
@@ -34,16 +40,29 @@ func newPipe() *pipe {
 func (p *pipe) read(to []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for len(p.buffer) == 0 {
-		if p.closed {
-			return 0, io.EOF
-		}
-		p.readable.Wait()
+	if len(p.buffer) == 0 && len(to) > 0 {
+		return p.awaitWrite(to)
 	}
 	n := copy(to, p.buffer[p.start:])
 	if p.start += n; p.start == len(p.buffer) {
 		p.buffer, p.start = p.calm.keep(p.buffer)[:0], 0
 		p.writable.Signal()
+	}
+	return n, nil
+}
+
+// awaitWrite lets the writer fill the reader's buffer, which saves a copy. The caller holds the lock.
+func (p *pipe) awaitWrite(to []byte) (int, error) {
+	p.target = to
+	p.writable.Signal()
+	for p.filled == 0 && !p.closed {
+		p.readable.Wait()
+	}
+	n := p.filled
+	p.target, p.filled = nil, 0
+	p.writable.Signal() // for awaitEmpty
+	if n == 0 {
+		return 0, io.EOF
 	}
 	return n, nil
 }
@@ -82,9 +101,14 @@ func (p *pipe) put(bytes []byte) int {
 	if p.closed {
 		return 0
 	}
-	n := min(len(bytes), pipeBytes-len(p.buffer))
-	p.buffer = append(p.buffer, bytes[:n]...)
+	direct := copy(p.target[p.filled:], bytes)
+	p.filled += direct
 	p.readable.Signal()
+	if p.isUnbuffered.Load() && len(bytes)-direct >= largeMessageBytes {
+		return direct
+	}
+	n := min(len(bytes), direct+pipeBytes-len(p.buffer))
+	p.buffer = append(p.buffer, bytes[direct:n]...)
 	return n
 }
 
@@ -92,7 +116,7 @@ func (p *pipe) put(bytes []byte) int {
 func (p *pipe) awaitEmpty() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for len(p.buffer) > 0 && !p.closed {
+	for p.filled+len(p.buffer) > 0 && !p.closed {
 		p.writable.Wait()
 	}
 }

@@ -11,8 +11,12 @@ import (
 	"holdfast/node/internal/embedding/natsprivate"
 )
 
-// minRead is the least room that a read is given.
-const minRead = 4 << 10
+const (
+	// minRead is the least space that a read is given.
+	minRead = 4 << 10
+	// From largeMessageBytes on, the reader avoids copies rather than short reads.
+	largeMessageBytes = 16 << 10
+)
 
 // reader is one connection from the server. It is used by one goroutine at a
 // time: welcome's until it is handed over to serve's.
@@ -26,6 +30,7 @@ type reader struct {
 	// start belongs to the chunks that were cut out of the block.
 	block      *block
 	start, end int
+	lastBytes  int // the size of the last operation; the next is probably similar
 
 	fence uint64 // the next PONG stands for the fence after this one
 
@@ -95,7 +100,8 @@ func (r *reader) read() error {
 	if rest == 0 && r.block.refs.Load() == 1 { // a light load then touches only the first page
 		r.start, r.end = 0, 0
 	}
-	if len(r.block.buf)-r.end < minRead || len(r.block.buf)-r.start < r.parser.need {
+	expected := max(r.parser.need, min(r.lastBytes, blockSize))
+	if len(r.block.buf)-r.end < minRead || len(r.block.buf)-r.start < expected {
 		size := max(blockSize, r.parser.need+minRead, rest+minRead)
 		if r.block.refs.Load() == 1 && len(r.block.buf) >= size && len(r.block.buf) == blockSize {
 			copy(r.block.buf, r.block.buf[r.start:r.end]) // no chunk holds it
@@ -107,7 +113,13 @@ func (r *reader) read() error {
 		}
 		r.start, r.end = 0, rest
 	}
-	n, err := r.conn.Read(r.block.buf[r.end:])
+	limit := len(r.block.buf)
+	r.conn.toLink.isUnbuffered.Store(r.lastBytes >= largeMessageBytes)
+	if expected >= largeMessageBytes && r.start+2*expected > limit {
+		// Another message of this size would not fit, and all that is read of it would be moved.
+		limit = min(limit, r.start+expected+minRead)
+	}
+	n, err := r.conn.Read(r.block.buf[r.end:limit])
 	r.end += n
 	if n > 0 {
 		return nil
@@ -162,6 +174,7 @@ func (r *reader) cut() error {
 			return err
 		}
 		r.start += n
+		r.lastBytes = n
 		switch op.kind {
 		case opMessage:
 			if in := r.link.intake; in != nil {
