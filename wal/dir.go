@@ -42,7 +42,7 @@ type Owner struct {
 // Options tune a folder and its stores. The zero value is right for use.
 type Options struct {
 	MapBytes     int64            // address space reserved for the memory map; 0: 64 GiB
-	JournalBytes int64            // size of the small segment, and half that of the large one; 0: 4 MiB
+	JournalBytes int64            // size of the small segment, and half the usual size of the large one; 0: 4 MiB
 	MaxBytes     int64            // limit of the store's files, kept to about 1 MiB; a store above it keeps its reserve; 0: none
 	DropPieces   int              // one Write.Drop ends after so many pieces of 4 KiB or large entries; 0: 1024
 	SpareBytes   int64            // of free space that Store.Trim leaves, beside an eighth of what is in use; 0: 32 MiB

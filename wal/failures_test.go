@@ -65,6 +65,15 @@ var children = map[string]func(s *Store) error{
 		}
 		return fullAtCommit(s)
 	},
+	"writing several parts fails": func(s *Store) error {
+		if err := failCalls(syscall.SYS_PWRITEV, syscall.EIO, 0); err != nil {
+			return err
+		}
+		if err := s.Commit(&protocol.Write{Entries: batches(4, 3, 1, 200_000)}); !isDamage(err) {
+			return fmt.Errorf("large commit: %v", err)
+		}
+		return nil
+	},
 	"no room on opening": func(s *Store) error {
 		if err := s.Abandon(); err != nil {
 			return err

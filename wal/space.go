@@ -108,6 +108,8 @@ type space struct {
 	freedBytes int64
 	// largeBytes is the size that the large segment should have. It follows the load.
 	largeBytes int64
+	// extraBytes is how far the large segment may exceed its usual limit; see noteGrowth.
+	extraBytes int64
 	// savedPadding is how many more bytes kept frames may waste.
 	savedPadding int64
 	// unsynced: the segment file has changes that the next transaction relies on.
@@ -370,7 +372,7 @@ func (p *space) allot(entryBytes int64) (a allotment, err error) {
 	list := p.log.Rest(layout.LargeSegment)
 	rest := layout.Length(list)
 	if entryBytes > rest || p.log.NearlyFull(layout.LargeSegment) {
-		p.largeBytes = min(max(2*p.largeBytes, p.opt.JournalBytes/2), 2*p.opt.JournalBytes)
+		p.largeBytes = min(max(2*p.largeBytes, p.opt.JournalBytes/2), p.largestSegment())
 	} else if entryBytes == 0 && p.log.UsedBytes(layout.LargeSegment) == 0 {
 		least := min(p.largeBytes, p.opt.JournalBytes/leastLargeShare)
 		p.largeBytes = max(p.largeBytes/2, least) / layout.BlockBytes * layout.BlockBytes
@@ -397,6 +399,19 @@ func (p *space) allot(entryBytes int64) (a allotment, err error) {
 	a.segments[layout.LargeSegment] = layout.Slice(nil, list, entryBytes, entryBytes+size)
 	return a, nil
 }
+
+// noteGrowth takes the bytes by which a transaction has added to the data, and those that it has freed.
+//
+// A commit that does not fit into the large segment takes three syncs instead of one. But the bound on disk
+// space leaves only twice Options.JournalBytes to that segment. Data that stays raises the bound by half
+// more than it takes, so a store that grows may spend a quarter on the segment. A store that frees data
+// needs that space for its dead entries.
+func (p *space) noteGrowth(added, freed int64) {
+	p.extraBytes = min(max(p.extraBytes+added/4-freed, 0), 4*p.opt.JournalBytes)
+	p.largeBytes = min(p.largeBytes, p.largestSegment())
+}
+
+func (p *space) largestSegment() int64 { return 2*p.opt.JournalBytes + p.extraBytes }
 
 // allotSmall gives a store a new small segment, unless the one that it has is large enough.
 func (p *space) allotSmall(a *allotment) error {

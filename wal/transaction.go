@@ -103,6 +103,7 @@ func (s *Store) attempt(t *transaction) error {
 	}
 	kept, _ = layout.Sorted(kept)
 	s.space.free(next.head.Transaction, append(layout.Subtract(had, kept), t.freed...))
+	s.space.noteGrowth(int64(next.head.Log.Bytes)-int64(t.base.head.Log.Bytes), layout.Length(t.freed))
 	s.holes.forget(next, t.dropped...)
 	t.relocation.updateHoles(&s.holes, next)
 	s.log.Restart(t.segments)

@@ -20,6 +20,11 @@ func Aligned(size int) []byte {
 	return memory[skip : skip+size : skip+size]
 }
 
+// IsAligned reports whether memory begins where direct I/O may begin.
+func IsAligned(memory []byte) bool {
+	return uintptr(unsafe.Pointer(unsafe.SliceData(memory)))%directAlignment == 0
+}
+
 // IsMediumError reports whether a read failed because the device or the file system has bad data there.
 func IsMediumError(err error) bool {
 	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENODATA) || errors.Is(err, syscall.EILSEQ) || errors.Is(err, syscall.EBADMSG)

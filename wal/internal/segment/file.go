@@ -8,8 +8,6 @@ import (
 	"os"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
 	"holdfast/protocol"
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
@@ -35,9 +33,6 @@ type Header struct {
 	Key layout.KeyID
 }
 
-// maxWriteBytes bounds one write, and so the memory that a File keeps.
-const maxWriteBytes = 4 << 20
-
 // File is an open segment file.
 type File struct {
 	// Handle and Source read through the page cache. Source repeats a failed read on the device.
@@ -47,7 +42,8 @@ type File struct {
 	// a file that is only read.
 	direct *os.File
 	ops    fsys.Ops
-	buffer []byte // aligned for direct writes
+	buffer []byte   // aligned for direct writes
+	parts  [][]byte // empty; each Writer uses its memory
 }
 
 // AppendFileHeader appends the header of a segment file.
@@ -158,89 +154,6 @@ func (f *File) sync(file *os.File) error {
 	return nil
 }
 
-// Writer writes whole blocks to a list of extents, with one system call for each extent or 4 MiB.
-// Its first error ends the writing, and Finish returns it. A file has one Writer at a time.
-type Writer struct {
-	file    *File
-	list    []layout.Extent
-	written int64 // bytes of the list that are in the file
-	filled  int   // bytes in the file's buffer that follow them
-	err     error
-}
-
-// Writer begins to write at the start of a list of whole blocks.
-func (f *File) Writer(list []layout.Extent) Writer {
-	return Writer{file: f, list: list}
-}
-
-// enlarge makes the buffer hold so many bytes, or as many as it may.
-func (f *File) enlarge(bytes int) {
-	size := int(layout.RoundUp(int64(min(max(bytes, 2*len(f.buffer)), maxWriteBytes))))
-	f.buffer = append(fsys.Aligned(size)[:0], f.buffer...)[:size]
-}
-
-// Offset is the position in the list at which the next byte is written.
-func (w *Writer) Offset() int64 { return w.written + int64(w.filled) }
-
-// Err returns the first error so far.
-func (w *Writer) Err() error { return w.err }
-
-// Write appends bytes. The list must have room for them.
-func (w *Writer) Write(data []byte) {
-	if want := min(w.filled+len(data), maxWriteBytes); want > len(w.file.buffer) {
-		w.file.enlarge(want)
-	}
-	for len(data) > 0 && w.err == nil {
-		n := copy(w.file.buffer[w.filled:], data)
-		data = data[n:]
-		if w.filled += n; w.filled == maxWriteBytes {
-			w.flush()
-		}
-	}
-}
-
-// Pad fills the current block with zeros.
-func (w *Writer) Pad() {
-	end := int(layout.RoundUp(int64(w.filled)))
-	clear(w.file.buffer[w.filled:end])
-	if w.filled = end; w.filled == maxWriteBytes {
-		w.flush()
-	}
-}
-
-// Finish pads and writes the rest. It does not sync.
-func (w *Writer) Finish() error {
-	w.Pad()
-	w.flush()
-	return w.err
-}
-
-func (w *Writer) flush() {
-	var few [2]layout.Extent
-	data := w.file.buffer[:w.filled]
-	for _, e := range layout.Slice(few[:0], w.list, w.written, w.Offset()) {
-		if w.err == nil {
-			w.err = w.file.write(data[:e.Len()], e.From)
-		}
-		data = data[e.Len():]
-	}
-	w.written, w.filled = w.Offset(), 0
-}
-
-func (f *File) write(blocks []byte, at int64) error {
-	_, err := f.direct.WriteAt(blocks, at)
-	if errors.Is(err, syscall.EINVAL) { // the file system has only accepted O_DIRECT
-		_, err = unix.FcntlInt(f.direct.Fd(), unix.F_SETFL, 0)
-		if err == nil {
-			_, err = f.direct.WriteAt(blocks, at)
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("write the segment file: %w", fsys.AsDiskFull(err))
-	}
-	return nil
-}
-
 // Zero overwrites extents. A later write to them changes no metadata of the file system, which
 // halves the time of its sync.
 func (f *File) Zero(list []layout.Extent) error {
@@ -270,7 +183,7 @@ func writeLarge(w *Writer, entries []layout.Entry) {
 	for i := range entries {
 		if e := &entries[i]; e.Large() {
 			e.Extents = layout.Slice(nil, w.list, w.Offset(), w.Offset()+int64(e.Size))
-			w.Write(e.Data)
+			w.lend(e.Data)
 			w.Pad()
 		}
 	}
