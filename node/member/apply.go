@@ -69,6 +69,7 @@ func (s *session) settle() {
 		s.brokers.pump()
 		s.options.doing(activity.NATSClients)
 		s.origin.Flush()
+		s.queue.SetExtraBatches(s.origin.ExtraBatches())
 		s.frontends.Flush()
 		s.options.doing(activity.Replicating)
 		e := &s.effects

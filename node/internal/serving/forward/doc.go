@@ -51,7 +51,8 @@
 // # Fairness and bounds
 //
 // An origin has a window of bytes in flight, which bounds what waits at the leader. The window is
-// wide while one lane has the log to itself, and narrow otherwise (sharing.go). Further messages
+// wide while one lane has the log to itself, and narrow otherwise (sharing.go). A fast log widens it further
+// (throughput.go). Further messages
 // wait at the origin in lanes, usually one for each stream, atomic group or invited site. The lanes take turns
 // (deficit round robin), and only a lane with more than its share is refused. A message whose lane is unknown keeps
 // its place among all others, and so do the waiting messages when the store or their stream changes.

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"slices"
+	"sync"
 
 	"holdfast/node/internal/serving/frontend"
 )
@@ -46,14 +47,12 @@ const (
 	blockBytes = 1 << 20
 	// firstBlockBytes is enough for a light load.
 	firstBlockBytes = 32 << 10
-	// maxFreeBlocks covers a window, so that a steady load allocates nothing.
-	maxFreeBlocks = 4
 )
 
 // arena copies messages into blocks. The bytes of a released message stay valid until the next copy.
 type arena struct {
 	open *block
-	free []*block
+	free sync.Pool // of blocks, so that each burst uses the memory of the last
 }
 
 func (a *arena) copy(place int, from *frontend.Message) message {
@@ -85,8 +84,8 @@ func (a *arena) blockFor(size int) *block {
 	if b := a.open; len(b.data)+size <= cap(b.data) {
 		return b
 	}
-	if n := len(a.free); n > 0 {
-		a.open, a.free = a.free[n-1], a.free[:n-1]
+	if b, found := a.free.Get().(*block); found {
+		a.open = b
 	} else {
 		a.open = &block{data: make([]byte, 0, blockBytes)}
 	}
@@ -103,8 +102,8 @@ func (a *arena) release(m *message) {
 		return
 	}
 	b.data = b.data[:0]
-	if b != a.open && cap(b.data) == blockBytes && len(a.free) < maxFreeBlocks {
-		a.free = append(a.free, b)
+	if b != a.open && cap(b.data) == blockBytes {
+		a.free.Put(b)
 	}
 }
 

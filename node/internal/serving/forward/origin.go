@@ -211,8 +211,6 @@ func (o *Origin) Queue(place int, m *frontend.Message) {
 	o.backlog.add(laneKey{}, o.accept(place, m))
 }
 
-func (o *Origin) windowBytes() int { return o.sharing.windowBytes(o.ticks) }
-
 // takes reports whether a message can be sent now, within a window of that size.
 func (o *Origin) takes(bytes int) bool {
 	return o.window.bytes < bytes && o.window.messages.size < maxWindowMessages && o.next == nil && o.route != nil && !o.route.over
@@ -457,6 +455,7 @@ func (o *Origin) follows(t *Tenure) bool { return o.cfg.Follows == nil || o.cfg.
 // Tick gives up a leader that stays silent, and asks for news while messages wait.
 func (o *Origin) Tick() {
 	o.ticks++
+	o.window.settled.tick(o.ticks)
 	o.Heard(o.cfg.Peers.Self())
 	if o.route != nil {
 		o.route.linger.tick()

@@ -113,6 +113,7 @@ type proposal struct {
 	waiters  []Waiter      // in the order of their slots
 	data     []byte        // of the waiters
 	receipts []machine.Receipt
+	burst    burst
 }
 
 // NewBatcher returns a Batcher for a front end that does not lead yet.

@@ -41,6 +41,7 @@ func (b *Batcher) Flush(readsWait bool) {
 	}
 	for b.mayPropose() {
 		if len(b.closed) == 0 {
+			b.followBurst()
 			if b.empty() && !b.tick || b.OpenBytes() < MinBatchBytes && b.staysOpen(readsWait) {
 				return
 			}
@@ -54,12 +55,12 @@ func (b *Batcher) Flush(readsWait bool) {
 }
 
 func (b *Batcher) mayPropose() bool {
-	return len(b.inFlight)-b.earlyInFlight < b.options.MaxInFlight && b.queue.isNext(b)
+	return len(b.inFlight)-b.earlyInFlight < b.options.MaxInFlight+b.queue.extraBatches && b.queue.isNext(b)
 }
 
 // staysOpen reports whether a small open batch waits for more commands.
 func (b *Batcher) staysOpen(readsWait bool) bool {
-	if b.open.early > 0 {
+	if b.open.early > 0 || b.burstHasEnded() {
 		return false
 	}
 	commands := b.builder.Slots()
@@ -80,6 +81,8 @@ func (b *Batcher) waitsForInFlight() bool {
 // Wake returns the log's time at which Flush stops waiting for more commands, or 0 if it does not wait.
 func (b *Batcher) Wake() int64 {
 	switch {
+	case b.isInBurst() && b.mayPropose():
+		return b.open.burst.until
 	case b.lastAwaited() != nil || !b.queue.isNext(b) || b.empty():
 		return 0
 	case b.onlyDeferred():

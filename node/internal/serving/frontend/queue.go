@@ -27,6 +27,7 @@ type Queue struct {
 	refusals      RefusalCounter
 	paused        bool
 	eager         bool // see SetEager
+	extraBatches  int  // see SetExtraBatches
 	lines         line.Lines
 }
 
@@ -106,6 +107,9 @@ func (q *Queue) isNext(b *Batcher) bool {
 // Pause stops or continues proposing, around an attempt to transfer the leadership. The front ends
 // keep collecting commands. A pause ends by itself when they begin to lead anew.
 func (q *Queue) Pause(paused bool) { q.paused = paused }
+
+// SetExtraBatches lets each Batcher exceed BatcherOptions.MaxInFlight by so many batches.
+func (q *Queue) SetExtraBatches(count int) { q.extraBatches = count }
 
 // Admit sets the free space of the disks in bytes, until the next call. Publishes beyond it and
 // new streams are refused, as JetStream refuses them when its storage is used up. All other

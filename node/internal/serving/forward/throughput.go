@@ -1,0 +1,41 @@
+package forward
+
+import "holdfast/node/internal/serving/frontend"
+
+// A fast disk reaches its rate only with commits of several MiB. A slow disk or network would keep a quiet
+// stream waiting for seconds behind as much. So the window exceeds wideWindowBytes only as far as the log has
+// just taken that many bytes in one period.
+const (
+	periodTicks = ticksPerSecond / 10
+	// The window takes at most 1/windowShare of OriginConfig.MaxQueued, which follows the memory. That is 8 MiB
+	// with 2.5 GiB or more, and no more than wideWindowBytes with 640 MiB.
+	windowShare = 8
+)
+
+// throughput counts the bytes of settled messages.
+type throughput struct {
+	current, previous, earlier int // in each period
+}
+
+func (t *throughput) tick(now uint64) {
+	if now%periodTicks == 0 {
+		*t = throughput{previous: t.current, earlier: t.previous}
+	}
+}
+
+// bytesPerPeriod leaves out the current period, and averages two. A slow commit settles a whole window
+// at once, which must not count as a high throughput.
+func (t *throughput) bytesPerPeriod() int { return (t.previous + t.earlier) / 2 }
+
+func (o *Origin) windowBytes() int {
+	bytes := o.sharing.windowBytes(o.ticks)
+	if bytes < wideWindowBytes {
+		return bytes
+	}
+	return max(bytes, min(o.window.settled.bytesPerPeriod(), o.cfg.MaxQueued/windowShare))
+}
+
+// ExtraBatches returns how many further batches must be in flight to carry the part of the window that the throughput adds.
+func (o *Origin) ExtraBatches() int {
+	return max(0, o.windowBytes()-wideWindowBytes) / frontend.MinBatchBytes
+}

@@ -1,0 +1,66 @@
+package forward
+
+import (
+	"math/rand/v2"
+	"testing"
+)
+
+// A quiet stream waits behind the wide window, or behind what the log has just taken in a tenth of a second.
+func TestTheWindowFollowsTheThroughputWithinTheMemory(t *testing.T) {
+	const size = 128 << 10
+	for maxQueued, widest := range map[int]int{13 << 20: wideWindowBytes, 32 << 20: 4 << 20, 64 << 20: 8 << 20} {
+		c := newCluster(t)
+		a := c.lead("a", 1, 0)
+		a.origin.cfg.MaxQueued = maxQueued
+		random := rand.New(rand.NewPCG(1, 1))
+		settled := map[uint64]int{} // by period
+		largest := 0
+		for range 40 {
+			for a.origin.backlog.bytes < widest {
+				a.send("flood", size, "flood")
+			}
+			for range 1 << random.IntN(5) >> 1 { // the time of a commit
+				a.origin.Tick()
+			}
+			period := a.origin.ticks / periodTicks
+			settled[period] += len(a.handled) * size
+			a.answer()
+			c.run()
+			want := min(max(wideWindowBytes, (settled[period-1]+settled[period-2])/2), widest)
+			if got := len(a.handled) * size; got < want || got > want+size {
+				t.Fatalf("%d bytes are in flight, want %d", got, want)
+			}
+			largest = max(largest, want)
+		}
+		if largest != widest {
+			t.Errorf("the window reached %d bytes of %d", largest, widest)
+		}
+		a.send("flood", size, "flood")
+		a.send("quiet", 100, "quiet")
+		if got := a.origin.windowBytes(); got != narrowWindowBytes || a.origin.ExtraBatches() != 0 {
+			t.Errorf("beside another lane, the window has %d bytes and %d extra batches", got, a.origin.ExtraBatches())
+		}
+	}
+}
+
+func TestTheWindowShrinksWhenTheDiskSlowsDown(t *testing.T) {
+	const size = 128 << 10
+	c := newCluster(t)
+	a := c.lead("a", 1, 0)
+	a.origin.cfg.MaxQueued = 64 << 20
+	for _, phase := range []struct{ commitTicks, want int }{{1, 8 << 20}, {50, wideWindowBytes}} {
+		for range 15 {
+			for a.origin.backlog.bytes < 8<<20 {
+				a.send("flood", size, "flood")
+			}
+			for range phase.commitTicks {
+				a.origin.Tick()
+			}
+			a.answer()
+			c.run()
+		}
+		if got := len(a.handled) * size; got != phase.want {
+			t.Errorf("with commits of %d ticks, %d bytes are in flight, want %d", phase.commitTicks, got, phase.want)
+		}
+	}
+}
