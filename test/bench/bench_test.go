@@ -27,7 +27,7 @@ func TestParseChoosesTargetsAndLoads(t *testing.T) {
 		{"-only consume,async128", "holdfast always default limit", "consume async128"},
 		{"-only holdfast,start -against /x/old", "holdfast old", "start"},
 		{"-only archived,holdfast,sync1", "archived holdfast", "sync1"},
-		{"-only single", "holdfast always default limit", "single-sync1 single-sync32 single-async single-consume single-ordered single-kvput single-kvget"},
+		{"-only single", "holdfast always default limit", "single-sync1 single-sync32 single-async single-consume single-ordered single-kvput single-kvget single-async16k single-async128k"},
 		{"-only default,start,holdfast", "default holdfast", "start"},
 	} {
 		o, err := parse(strings.Fields(c.args))

@@ -87,6 +87,8 @@
 //	single-kvput    kv put --clients 32, with a new key for each put
 //	single-kvget    kv get
 //
+// It also stands for single-async16k and single-async128k, which are single-async with those sizes, and run on every disk.
+//
 // The section "history" shows how work grows with the stored data. It runs once for each size of -history,
 // in the first directory, which needs five times that size. It has three clusters for each system:
 //

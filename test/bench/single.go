@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -30,6 +31,8 @@ var singleLoads = []load{
 	{"single-ordered", "`js ordered`", (*turn).readOnce, onlyReads},
 	{"single-kvput", "`kv put --clients 32`", (*turn).putNewKeys, storing},
 	{"single-kvget", "`kv get`", keyValue(1, true), onlyReads},
+	{"single-async16k", "`js pub async --size 16KB`", bursts(16 << 10), anyDisk},
+	{"single-async128k", "`js pub async --size 128KB`", bursts(128 << 10), anyDisk},
 }
 
 // onlyReads leaves out `sync_interval: always`, which changes nothing for a read and makes its preparation slow.
@@ -47,6 +50,33 @@ func (t *turn) publishInBatches(ctx context.Context) error {
 	}
 	subjects, data := slices.Repeat([]string{small.stream + ".load"}, asyncBatch), payload(small.size)
 	return t.repeat(ctx, asyncBatch, []request{func() error { return publishBatch(js, subjects, data) }})
+}
+
+// bursts is publishInBatches for large messages. A batch may outlast the load's time, so it measures whole batches.
+func bursts(size int) func(*turn, context.Context) error {
+	return func(t *turn, ctx context.Context) error {
+		name := fmt.Sprint("burst", size)
+		leader, err := t.stream(ctx, streamConfig(name))
+		if err != nil {
+			return err
+		}
+		js, err := t.connect(leader)
+		if err != nil {
+			return err
+		}
+		subjects, data := slices.Repeat([]string{name + ".load"}, asyncBatch), payload(size)
+		before, err := t.cluster.usage()
+		if err != nil {
+			return err
+		}
+		var published int64
+		for end := time.Now().Add(t.length); published == 0 || time.Now().Before(end); published += asyncBatch {
+			if err := publishBatch(js, subjects, data); err != nil {
+				return err
+			}
+		}
+		return t.addRate(before, published)
+	}
 }
 
 // publishBatch publishes to each subject asynchronously, and waits for all acknowledgements.
