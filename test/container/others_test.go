@@ -51,5 +51,6 @@ func TestTheImageStandsInForThatOfMosquitto(t *testing.T) {
 		podman run -d --name holdfast -p 127.0.0.1::1883 ` + image + ` mosquitto -c /mosquitto-no-auth.conf
 		until podman logs holdfast 2>&1 | grep -q 'mosquitto version 2.0.18 running'; do sleep 0.1; done`)
 	mqttclient.Connect(t, h.address(1883), mqttclient.Options{ID: "reader"}).Subscribes(1, "state/#")
+	h.shows("podman logs holdfast 2>&1", "ready for MQTT clients")
 	h.shows("podman logs holdfast 2>&1", "running mosquitto as user")
 }
