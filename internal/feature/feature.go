@@ -104,6 +104,7 @@ const (
 	BlockPrefixes  = 10 // command: a bridge of Mosquitto's file maps a topic by the first matching line that has a prefix
 	RoutedWills    = 10 // frame: the leader reports which wills have reached all NATS servers
 	LargePackets   = 10 // meaning: a mosquitto.conf without a limit raises max_payload
+	QueuedQoS0     = 10 // command: a publish may ask that absent MQTT sessions keep it with QoS 0
 	PacedPulls     = 10 // frame: a member reports the backlog of a worker to the member that serves its pulls
 
 	RepeatedLists   = 10 // command: the MQTT lists of one pattern are judged together, and count in the work of a removal
@@ -184,6 +185,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a device at another node that may not read a message neither swallows it for a shared subscription nor poses as a responder",
 		"under a mosquitto.conf without a limit, a message may have 8 MB, unless the cluster is linked to others",
 		"a bridge of mosquitto.conf maps a topic by the first matching line that has a prefix; `holdfast check` names such lines",
+		"queue_qos0_messages of a mosquitto.conf takes effect",
 		"NATS subscribers get the will of a device before the messages of its next connection",
 		"a large pull at a follower is served as fast as its worker reads",
 		"absent MQTT sessions with different rights or overlapping filters lose their broadcasts before another loses its backlog",

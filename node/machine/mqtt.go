@@ -55,6 +55,9 @@ func (m *Machine) mqttCommand(body *protocol.Reader, op command.Opcode) bool {
 	if m.Level() < feature.LiveCopies && c.NeedsLiveCopies() {
 		body.Fail()
 	}
+	if m.Level() < feature.QueuedQoS0 && c.Has(mqttlog.KeepsQoS0) {
+		body.Fail()
+	}
 	if body.Failed() {
 		return true
 	}

@@ -49,11 +49,12 @@ type modelFilter struct {
 }
 
 type modelMessage struct {
-	anyQoS   bool // the subscriptions have changed while it was in a list
-	payload  string
-	qos      byte
-	mortal   bool // it may expire
-	replayed bool
+	anyQoS    bool // the subscriptions have changed while it was in a list
+	payload   string
+	qos       byte
+	mortal    bool // it may expire
+	replayed  bool
+	keepsQoS0 bool
 	// cursor is the pattern of the replay that has the message. Such a message is not in the queue yet.
 	cursor string
 }
@@ -317,13 +318,15 @@ func (m *mqttModel) offer(subject string, message modelMessage, from mqttlog.Con
 	for _, client := range m.clients {
 		queued := message
 		queued.qos = 0
+		isKept := false
 		for pattern, filter := range client.filters {
 			isEcho := filter.noLocal && client.session.Holder == from
 			if matchesPattern(pattern, subject) && client.mayRead(subject) && !isEcho {
 				queued.qos = max(queued.qos, min(filter.qos, message.qos))
+				isKept = message.keepsQoS0 && !client.session.Connected
 			}
 		}
-		if queued.qos > 0 {
+		if queued.qos > 0 || isKept {
 			client.queue = append(client.queue, queued)
 		}
 	}
@@ -340,6 +343,10 @@ func (m *mqttModel) publish(c mqttlog.Command, client *modelClient) {
 	c.QoS = byte(m.r.IntN(3))
 	c.Flags |= oneOf(m.r, 0, 0, mqttlog.Retain)
 	message := modelMessage{payload: m.nextPayload(), qos: c.QoS, mortal: seconds > 0}
+	if m.machine.Level() >= feature.QueuedQoS0 {
+		c.Flags |= oneOf(m.r, 0, mqttlog.KeepsQoS0, mqttlog.KeepsQoS0, mqttlog.KeepsQoS0|mqttlog.LacksSpace)
+		message.keepsQoS0 = c.Has(mqttlog.KeepsQoS0)
+	}
 	m.devicePublish(c, subject, message.payload, seconds)
 	m.commit()
 	outcome := m.results.MQTT[len(m.results.MQTT)-1].Outcome

@@ -102,12 +102,13 @@ func (m *Machine) publishOfDevice(s *Stream, message *Message, record *msgindex.
 	r.Conclude(&d.command, d.event, message.Subject, store)
 }
 
-// storeForDevice applies the copy for a user's stream. A will goes on to its subscribers even if the stream refuses it.
+// storeForDevice applies the copy for a user's stream. Nobody repeats a will or a message with QoS 0, so those go on to their
+// subscribers even if the stream refuses them.
 func (m *Machine) storeForDevice(s *Stream, message *Message, record *msgindex.Record, result *Result) {
 	d := &m.device
-	isWill := d.command.Has(mqttlog.WithWill)
+	goesOn := d.command.Has(mqttlog.WithWill) || (d.command.QoS == 0 && d.command.Has(mqttlog.KeepsQoS0))
 	if s == nil || s.ServesMQTT() {
-		if !isWill {
+		if !goesOn {
 			d.event = mqtt.Event{Outcome: mqttlog.Refused, Refusal: errDeleted}
 		}
 		return
@@ -117,7 +118,7 @@ func (m *Machine) storeForDevice(s *Stream, message *Message, record *msgindex.R
 	switch {
 	case result.Err == nil:
 		result.Seq = s.accept(message, h, &command.NoPrecondition, record)
-	case isWill:
+	case goesOn:
 		s.concludeRefusal(SenderUnheard, result.Err)
 		d.event.Stream, d.event.Refusal = s.Name(), result.Err
 	default:

@@ -27,9 +27,10 @@ func buildBroker(b *frontendBuilder, index int) {
 		return broker.New(broker.Options{
 			Machine: b.machine, Node: node.(broker.Node), Queue: b.queue, Router: o.MQTT.Router(account.Name), Logger: o.Logger,
 			Account: account.Name, Host: o.Random() | 1, Incomplete: b.incomplete, MaxQueued: o.MaxQueued,
-			Users:   o.MQTT.Users,
-			Bridges: b.bridgeOptions(),
-			Limits:  func() mqttlog.Limits { return b.mqttLimits(index) },
+			Users:      o.MQTT.Users,
+			QueuesQoS0: func() bool { return o.MQTT.Settings.QueuesQoS0 },
+			Bridges:    b.bridgeOptions(),
+			Limits:     func() mqttlog.Limits { return b.mqttLimits(index) },
 			Gateways: conversion.Gateways{
 				Servers: o.serverNames, OwnNames: o.ownServerNames, Activate: func() { b.brokers.activate(b.brokers.byAccount[account.Name]) },
 				IsOpen:        func() bool { return o.MQTT.IsGatewayOpen != nil && o.MQTT.IsGatewayOpen() },

@@ -76,6 +76,10 @@ var addedNames = map[string]string{
 
 	"holdfast/node/member: DeviceInput.WildHosts": "the MQTT port passes it to the broker",
 
+	"holdfast/node/machine: (*MQTTRegistry).HasDurableSubscriber":                      "a host decides whether QoS 0 needs the log",
+	"holdfast/node/member: _holdfast_node_internal_serving_broker_Settings.QueuesQoS0": "a setting of the broker",
+	"holdfast/node/member: _holdfast_node_internal_serving_broker_Broker.QueuesQoS0":   "the broker reads that setting after each reload",
+
 	"holdfast/node/member: _holdfast_node_internal_serving_broker_Settings.For": "the member gives each account its default limits",
 }
 

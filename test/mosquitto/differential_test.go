@@ -25,7 +25,11 @@ func TestClientsReceiveTheSameAsFromMosquitto(t *testing.T) {
 	tier.Long(t)
 	addresses := [2]string{startMosquitto(t), servers.Address(t)}
 	startNode(t, addresses[1])
-	for seed := range *seeds {
+	playScripts(t, *seeds, addresses)
+}
+
+func playScripts(t *testing.T, count int, addresses [2]string) {
+	for seed := range count {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newScript(t, seed, addresses)
 			for range stepsPerSeed {

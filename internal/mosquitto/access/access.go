@@ -82,7 +82,7 @@ func Load(c *conf.Config, options Options) (*Rules, []conf.Problem) {
 	if len(ld.problems) > 0 {
 		return nil, ld.problems
 	}
-	ld.describe()
+	ld.describe(c)
 	return &ld.rules, nil
 }
 

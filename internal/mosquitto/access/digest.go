@@ -10,7 +10,7 @@ import (
 
 // describe sets Rules.Digest and Rules.Shared. A device must get the same treatment after a failover. But each member may have its own
 // addresses, paths, certificate, number of connections and sys_interval, and its own order of the listeners.
-func (ld *loader) describe() {
+func (ld *loader) describe(c *conf.Config) {
 	var logins, terms, authorities, revocations []string
 	for _, l := range ld.rules.Listeners {
 		t := &l.TLS
@@ -34,6 +34,7 @@ func (ld *loader) describe() {
 		"clientid_prefixes":             digestOfSet([]string{limits.ClientIDPrefix}),
 		"strict_certificates":           fmt.Sprint(ld.options.StrictCertificates),
 		"strict_patterns":               fmt.Sprint(ld.options.StrictPatterns),
+		"queue_qos0_messages":           fmt.Sprint(c.QueuesQoS0),
 		"retain_available":              fmt.Sprint(!limits.RefusesRetained),
 	}
 }

@@ -70,6 +70,8 @@ type Config struct {
 	SessionExpiry time.Duration
 	// QueuedMessages is max_queued_messages if that exceeds Holdfast's default, and otherwise 0.
 	QueuedMessages int
+	// QueuesQoS0 is queue_qos0_messages.
+	QueuesQoS0 bool
 	// Files has the paths of the file itself and of all that it names.
 	Files []string
 	// Unused has the lines without a meaning for Holdfast.

@@ -89,9 +89,10 @@ func (p *parser) takeGeneralKey(l Line) (isKnown bool) {
 	case "persistence", "retained_persistence":
 		p.persists = p.boolean(l)
 	case "queue_qos0_messages":
-		if p.boolean(l) {
-			p.config.Warnings = append(p.config.Warnings, l.Problemf("queue_qos0_messages has no effect, so an absent client misses the "+
-				"messages with QoS 0; publish and subscribe with QoS 1 where it must get them"))
+		p.config.QueuesQoS0 = p.boolean(l)
+		if p.config.QueuesQoS0 {
+			p.config.Differences = append(p.config.Differences, l.Problemf("with queue_qos0_messages, QoS 0 waits for the disk like QoS 1 if a "+
+				"persistent session subscribes to its topic; after an upgrade from 0.9, the key has no effect until `holdfast upgrade --finalize`"))
 		}
 	case "persistence_location":
 		p.databaseDirectory = l.Value

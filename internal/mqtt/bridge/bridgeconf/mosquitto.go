@@ -53,6 +53,7 @@ func FromMosquitto(c *conf.Config, read Reader) (all []*Bridge) {
 	for _, written := range c.Bridges {
 		b := block{&Bridge{Settings: bridge.Defaults(written.Name), Start: placeOf(written.Start)}, map[string]conf.Line{}}
 		b.IsBlock = true
+		b.queuesQoS0 = c.QueuesQoS0
 		b.Resubscribes = true
 		b.ResendsRetained = true
 		for _, l := range written.Lines {

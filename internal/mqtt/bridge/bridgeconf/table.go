@@ -65,6 +65,8 @@ type Bridge struct {
 	Remarks []Remark
 
 	inputs []any // all that the settings follow from
+
+	queuesQoS0 bool // its file has queue_qos0_messages
 }
 
 // Place is a key of a Table, or a line of Mosquitto's files. The zero value is the whole Table.

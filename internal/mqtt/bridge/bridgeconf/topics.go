@@ -37,10 +37,11 @@ func (b *Bridge) parseTopic(at Place, line string, t topicLine) {
 	if len(words) > 3 {
 		t.local, t.remote = words[3], strings.Join(words[4:], "")
 	}
-	switch t.qos {
-	case 0:
+	isKept := b.queuesQoS0 && t.direction == "out"
+	switch {
+	case t.qos == 0 && !isKept:
 		b.remark(Warning, at, "the topic %q has QoS 0, so it keeps nothing while the line is down; give it QoS 1", words[0])
-	case 2:
+	case t.qos == 2:
 		b.remark(Note, at, "the topic %q crosses with QoS 1, so a message may arrive twice", words[0])
 	}
 	b.addTopic(at, words[0], t)

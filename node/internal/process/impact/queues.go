@@ -13,12 +13,17 @@ import (
 type QueueLimits struct {
 	Messages, MB   int
 	AbsenceSeconds uint32 `json:",omitempty"`
+	QueuesQoS0     bool   `json:",omitempty"` // from mqtt.include
 }
 
 // QueueLimitsOf takes a checked configuration.
 func QueueLimitsOf(cfg *config.Config) QueueLimits {
 	absence := uint32(min(cfg.MQTT.MaxSessionAbsence/time.Second, math.MaxUint32))
-	return QueueLimits{Messages: cfg.MQTT.MaxQueuedMessages, MB: cfg.MQTT.MaxQueuedMB, AbsenceSeconds: absence}
+	limits := QueueLimits{Messages: cfg.MQTT.MaxQueuedMessages, MB: cfg.MQTT.MaxQueuedMB, AbsenceSeconds: absence}
+	if file := cfg.Mosquitto(); file != nil {
+		limits.QueuesQoS0 = file.QueuesQoS0
+	}
+	return limits
 }
 
 func (c *comparison) harmsToQueues() []forecast.Harm {

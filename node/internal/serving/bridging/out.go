@@ -40,7 +40,7 @@ type sender struct {
 	window      int // the size that it has asked for
 }
 
-// crossing is a message that awaits its PUBACK. A retained value with QoS 0 awaits the response to a later ping instead.
+// crossing is a message that awaits its PUBACK. A retained or queued one with QoS 0 awaits the response to a later ping instead.
 type crossing struct {
 	receipt
 	number  uint64 // 0 for a live message
@@ -257,11 +257,11 @@ func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
 	if p.Retain {
 		s.values.forgetLive(m.Subject)
 	}
-	isValue := d.Place().Stream == s.values.stream
-	if s.lacksAcks || (isValue && ((d.QoS == 0 && !c.isProbe) || s.hasOnlyQoS0(m.Subject))) {
+	keepsQoS := d.Place().Stream == s.values.stream || d.QoS == 0
+	if s.lacksAcks || (keepsQoS && ((d.QoS == 0 && !c.isProbe) || s.hasOnlyQoS0(m.Subject))) {
 		p.QoS = 0
 	}
-	if p.QoS == 0 && !isValue {
+	if p.QoS == 0 && !keepsQoS {
 		s.send(&p)
 		s.settle(d.Number, mqttlog.AckDone)
 		return notSent

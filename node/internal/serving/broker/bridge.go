@@ -170,7 +170,7 @@ func (b bridgeConn) Header(p *packet.Packet, subject string) []byte {
 
 func (b bridgeConn) Publish(p *packet.Packet, m *device.Message, flags mqttlog.Flags) {
 	b.host.publishes++
-	b.host.logPublish(b.conn, p, m, flags)
+	b.host.logPublish(b.conn, p, m, flags|b.host.qos0Flag(m.Subject))
 	b.host.push(b.conn, request{response: packet.PubAck, publish: publishRequest{message: m}})
 }
 

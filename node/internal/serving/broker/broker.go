@@ -37,7 +37,7 @@ type Setup struct {
 	MayHostOthers, IsGatewayOpen func() bool
 }
 
-// Options configure a Broker. All fields but Users, Bridges and MaxQueued are required.
+// Options configure a Broker. All fields but Users, QueuesQoS0, Bridges and MaxQueued are required.
 type Options struct {
 	Machine *machine.Machine
 	Node    Node
@@ -49,6 +49,8 @@ type Options struct {
 	Host uint64
 	// Limits returns the bounds of the queues, for a leader to put into the log.
 	Limits func() mqttlog.Limits
+	// QueuesQoS0 returns that field of the present Settings.
+	QueuesQoS0 func() bool
 	// Users returns those of the present configuration, or nil.
 	Users func() Users
 	// Incomplete reports whether a stream still lacks a declared consumer, and must take no message.

@@ -110,6 +110,8 @@ type conn struct {
 	farewell  *packet.Error // why it is ending
 	isOrdered bool          // its messages with QoS 0 carry their order
 	follows   uint64        // the index in that order
+	// The requests below the number staleOrders have got their order before follows has last risen.
+	staleOrders uint64
 
 	pipeline               pipeline
 	lastTopic, lastSubject string // of a publish

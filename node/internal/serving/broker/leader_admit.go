@@ -39,7 +39,7 @@ func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.
 		cause = l.admitRetained(m)
 	}
 	if cause == 0 && c.Has(mqttlog.QueueCopy) {
-		cause = l.admitQueued(m, c.QoS)
+		cause = l.admitQueued(c, m)
 	}
 	return cause, ""
 }
@@ -79,7 +79,8 @@ func (l *leader) admitRetained(m *frontend.Message) mqttlog.Cause {
 	return l.pass(m, frontend.ForPassing)
 }
 
-func (l *leader) admitQueued(m *frontend.Message, qos byte) mqttlog.Cause {
+// admitQueued may add mqttlog.LacksSpace to the command, so that no message is refused for a session that would get QoS 0.
+func (l *leader) admitQueued(c *mqttlog.Command, m *frontend.Message) mqttlog.Cause {
 	switch {
 	// The queues have their own limit, at which a new message displaces an old one.
 	case !l.admission.WithFullCredit().TakeMemory(mqttlog.MessageMemory+mqttlog.DeliveryMemory, frontend.ForReplacing):
@@ -87,7 +88,10 @@ func (l *leader) admitQueued(m *frontend.Message, qos byte) mqttlog.Cause {
 	case l.admission.TakeDisk(diskBytesOf(m)):
 		return 0
 	}
-	isQueued, keepUp := l.registry().Receivers(string(m.Subject), qos, passingBacklogBytes)
+	if c.Has(mqttlog.KeepsQoS0) {
+		c.Flags |= mqttlog.LacksSpace
+	}
+	isQueued, keepUp := l.registry().Receivers(string(m.Subject), c.QoS, passingBacklogBytes)
 	switch {
 	case !isQueued:
 		return l.pass(m, frontend.ForPassing)

@@ -112,7 +112,7 @@ func (l *leader) chooseCopies(c *mqttlog.Command, m *frontend.Message) (stream *
 		c.Flags &^= mqttlog.StreamCopy
 	}
 	isReadable := c.Has(mqttlog.RetainedCopy) || (stream != nil && stream.Config().SubjectTransform == nil)
-	if isReadable && l.batcher.Decided(l.subscribeIn) && !l.registry().Queues(string(m.Subject)) {
+	if isReadable && !c.Has(mqttlog.KeepsQoS0) && l.batcher.Decided(l.subscribeIn) && !l.registry().Queues(string(m.Subject)) {
 		c.Flags &^= mqttlog.QueueCopy
 	}
 	return stream

@@ -50,7 +50,7 @@ func (l *leader) publishWill(s *machine.MQTTSession) {
 	}
 	r, w := l.registry(), s.Will
 	c := &mqttlog.Command{Kind: mqttlog.Publish, From: s.Holder, ClientID: s.ClientID, QoS: w.QoS}
-	c.Flags = mqttlog.WithWill | flagsOfPublish(w.Retain)
+	c.Flags = mqttlog.WithWill | flagsOfPublish(w.Retain) | l.qos0Flag(w.Subject)
 	m := &frontend.Message{Subject: []byte(w.Subject), Header: w.Header, Payload: w.Payload}
 	stream := l.chooseCopies(c, m)
 	l.makeRoom(frontend.CopiesSize(c, m) + len(s.ClientID) + len(s.User) + maxDetailBytes + 2*frontend.CommandOverhead)
@@ -107,8 +107,8 @@ func (l *leader) admitWill(c *mqttlog.Command, m *frontend.Message, stream *mach
 		lost.note(mqttlog.RetainedCopy, "retained messages", cause)
 	}
 	isQueued, _ := r.Receivers(string(m.Subject), c.QoS, passingBacklogBytes)
-	if isQueued {
-		cause := l.admitQueued(m, c.QoS)
+	if isQueued || c.Has(mqttlog.KeepsQoS0) {
+		cause := l.admitQueued(c, m)
 		lost.note(mqttlog.QueueCopy, "queues of sessions", cause)
 	}
 	return lost

@@ -42,6 +42,7 @@ type Settings struct {
 	SessionMessages uint64 // in the queue of one session
 	QueueBytes      uint64 // of all queues of an account
 	AbsenceSeconds  uint32 // after which any session expires
+	QueuesQoS0      bool   // absent sessions keep the messages that they get with QoS 0
 
 	isFed bool // see For
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -179,6 +180,10 @@ func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 		h.shareUnstored(m, e.Location.Index+uint64(e.Location.Offset))
 	}
 	receivers := h.matcher.match(m.subject, a)
+	if e.Has(mqttlog.KeepsQoS0) {
+		receivers = slices.DeleteFunc(receivers, receiver.isAbsentFromLog)
+		m.isBehind = true
+	}
 	if len(receivers) == 0 && !routesWill {
 		return
 	}

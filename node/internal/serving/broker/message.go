@@ -22,7 +22,7 @@ type message struct {
 	keepsOrder      bool  // it overtakes nothing, and is a fence; see overtake.go
 	position        position
 	location        machine.Location // of a message that was read from the entry being applied
-	isBehind        bool             // it is not in the log, and has the location of the publish that it has waited for
+	isBehind        bool             // sessions may have older messages on its topic; unless logged, it has the location that it has waited for
 	// isPassing says that the next message will overwrite this one. isBorrowed says the same of its bytes.
 	isPassing, isBorrowed bool
 

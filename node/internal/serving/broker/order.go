@@ -62,11 +62,13 @@ func (h *host) beginOrder(c *conn) {
 }
 
 // markOrder adds the Order to the next message of a connection, unless that would exceed max_payload.
-func (h *host) markOrder(c *conn, m *device.Message) {
+func (h *host) markOrder(c *conn, m *device.Message) { h.markOrderOf(c, m, c.pipeline.next()) }
+
+func (h *host) markOrderOf(c *conn, m *device.Message, request uint64) {
 	if !c.isOrdered || c.local != nil || !h.hasPeers || !h.hasDeviceRules() {
 		return
 	}
-	o := natsmap.Order{Log: h.registry().LogID(), Host: c.id.Host, Connection: c.id.Number, Index: c.follows, Number: c.pipeline.next()}
+	o := natsmap.Order{Log: h.registry().LogID(), Host: c.id.Host, Connection: c.id.Number, Index: c.follows, Number: request}
 	if header := natsmap.WithOrder(m.Header, o); len(header)+len(m.Payload) <= c.link.Login().MaxPacketBytes {
 		m.Header = header
 	}
@@ -111,7 +113,7 @@ func (h *host) hearInOrder(m *device.Message, filter filterKey) {
 	o.heldBytes += held.size()
 }
 
-// releaseHeld delivers the messages whose entries are applied. All messages of a connection wait for the same entry.
+// releaseHeld delivers the messages whose entries are applied. No message of a connection waits for a later entry than its successor.
 // In an outage no entry will come, so none waits.
 func (h *host) releaseHeld() {
 	o, applied := &h.order, h.Machine.Applied()

@@ -115,8 +115,8 @@ func (o *outbox) noteGap(r *response) {
 		return
 	}
 	request := c.pipeline.find(r.request)
-	isPublish := request != nil && request.publish.message != nil
-	if r.failure == unavailable || (isPublish && c.version < packet.V5) {
+	isRepeated := request != nil && request.publish.message != nil && !request.hasQoS0()
+	if r.failure == unavailable || (isRepeated && c.version < packet.V5) {
 		c.pipeline.hasGap = true
 		o.newGap = true
 	}

@@ -158,7 +158,7 @@ func (h *host) answered(c *conn, outcome *response) {
 		r.filters.synced = true
 		r.done = r.filters.isDone()
 	case outcome.failure == refused:
-		h.refusePublish(c, r, outcome.cause, outcome.detail)
+		h.refusePublish(c, r, outcome.request, outcome.cause, outcome.detail)
 	default:
 		r.withdraw()
 	}

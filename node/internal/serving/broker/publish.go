@@ -26,6 +26,9 @@ type publishRequest struct {
 // withdraw finishes a publish that has had no effect, because an earlier one ends the connection.
 func (r *request) withdraw() { *r = request{done: true, cost: r.cost} }
 
+// hasQoS0 is for the request of a PUBLISH.
+func (r *request) hasQoS0() bool { return r.response == 0 }
+
 func isReserved(subject string) bool {
 	if subject[0] != '$' && subject[0] != '_' {
 		return false
@@ -150,13 +153,15 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		return
 	}
 	p.Retain = p.Retain && mayRetain(subject, p.Payload)
-	m := &device.Message{Subject: subject, Payload: p.Payload, Logged: p.QoS > 0}
+	keepsQoS0 := h.qos0Flag(subject)
+	m := &device.Message{Subject: subject, Payload: p.Payload}
+	m.Logged = p.QoS > 0 || (keepsQoS0 != 0 && c.local == nil && !h.hasOutage())
 	m.Header = h.withOrigin(headerOf(p.QoS, p.Retain, p.Properties), subject)
 	if len(m.Header)+len(m.Payload) > c.link.Login().MaxPacketBytes {
 		h.violate(c, packet.PacketTooLarge, "a message with its properties is larger than max_payload")
 		return
 	}
-	if p.QoS == 0 {
+	if !m.Logged {
 		c.isOrdered = c.isOrdered || p.Retain
 		h.markOrder(c, m)
 	}
@@ -170,11 +175,14 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 	if c.local != nil && !p.Retain && h.account.Match([]byte(subject)) != nil {
 		h.countUnstored(c, "a message for a stream")
 	}
+	if keepsQoS0 != 0 && !m.Logged {
+		h.countUnstored(c, "a message with QoS 0 for absent sessions")
+	}
 	isBirth := subject == c.birth.subject
 	switch {
-	case p.QoS > 0:
+	case m.Logged:
 		r.done = false
-		h.logPublish(c, p, m, 0)
+		h.logPublish(c, p, m, keepsQoS0)
 		if isBirth {
 			h.beginBirth(c, c.pipeline.next(), headerOf(0, p.Retain, p.Properties), p.Payload)
 			h.markOrder(c, c.birth.message)
@@ -268,13 +276,17 @@ func (h *host) publishApplied(c *conn, r *request, e *machine.MQTTEvent) {
 		r.done = true
 		r.publish.message = nil
 	case mqttlog.Refused:
-		h.refusePublish(c, r, mqttlog.StreamRefused, fmt.Sprintf("stream %s: %s", e.Stream, e.Refusal))
+		h.refusePublish(c, r, e.Request, mqttlog.StreamRefused, fmt.Sprintf("stream %s: %s", e.Stream, e.Refusal))
 	default:
 		r.withdraw()
 	}
 }
 
-func (h *host) refusePublish(c *conn, r *request, cause mqttlog.Cause, detail string) {
+func (h *host) refusePublish(c *conn, r *request, number uint64, cause mqttlog.Cause, detail string) {
+	if r.hasQoS0() {
+		h.passRefused(c, r, number, cause)
+		return
+	}
 	topic, _ := natsmap.AppendTopic(nil, r.publish.message.Subject)
 	r.done = true
 	r.reason = packet.QuotaExceeded
@@ -294,6 +306,9 @@ func (h *host) finishPublish(c *conn, r *request, response *packet.Packet) {
 	switch p := &r.publish; {
 	case p.message != nil && !p.message.Logged && (c.pipeline.stopped || h.order.wills.get(c.id)):
 	case p.message != nil:
+		if r.hasQoS0() {
+			h.keepBehindLog(c, p.message)
+		}
 		h.spread(c, p, r.cost)
 		r.cost = 0
 	case p.refusal == "":

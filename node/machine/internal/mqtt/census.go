@@ -32,6 +32,7 @@ func (r *Registry) QueuedBytes() uint64 {
 
 // IsHalfFull reports whether the queue has reached half of the size at which it loses messages. When all queues together
 // reach their limit, the longest lose first, so a queue of at least the average length counts then.
+// The result belongs to the meaning of the log, because such a queue takes no QoS 0.
 func (q *queue) IsHalfFull() bool {
 	r := q.registry
 	queues := uint64(len(r.sessions) + len(r.groups))

@@ -66,5 +66,10 @@ func (r *Registry) Fanout(subject []byte) (visits int) {
 	for _, of := range r.matches {
 		visits += len(of.idle) + len(of.lists) + len(of.groups)
 	}
+	if r.unqueued != nil { // the account has publishes with mqttlog.KeepsQoS0
+		for list := range r.directMatches(string(subject)) {
+			visits += len(list)
+		}
+	}
 	return visits
 }

@@ -61,7 +61,8 @@ func (r *Registry) Conclude(c *mqttlog.Command, e Event, subject []byte, store f
 		r.all.touch(publisher)
 	}
 	if e.Outcome == mqttlog.Done && store != nil {
-		r.offer(string(subject), published{c.QoS, c.Has(mqttlog.Retain)}, audience{publisher: publisher}, store)
+		to := audience{publisher: publisher, keepsQoS0: c.Has(mqttlog.KeepsQoS0), lacksSpace: c.Has(mqttlog.LacksSpace)}
+		r.offer(string(subject), published{c.QoS, c.Has(mqttlog.Retain)}, to, store)
 	}
 	r.emit(e)
 }
@@ -92,10 +93,12 @@ func (r *Registry) forgetWill(s *Session) {
 	}
 }
 
-// audience narrows the subscribers of a message.
+// audience chooses among the subscribers of a message.
 type audience struct {
 	publisher  *Session // for No Local
 	onlyAbsent bool     // connected clients get the message through NATS
+
+	keepsQoS0, lacksSpace bool // see mqttlog.KeepsQoS0
 }
 
 // Offer queues a message that a user's stream has stored. It goes out with the QoS of each subscription, up to qos.
@@ -129,7 +132,7 @@ func (r *Registry) offer(subject string, p published, to audience, store func() 
 		r.offerAtLevel8(p, to, store)
 		return
 	}
-	r.share(subject, p, to.publisher, store)
+	r.share(subject, p, to, store)
 }
 
 func (q *queue) push(d Delivery, m *message) {

@@ -31,6 +31,7 @@ type Registry struct {
 	hosts     map[uint64]int // counts the connected sessions
 	groups    map[uint64]*Group
 	filters   topictree.Tree[subscribers]
+	unqueued  *unqueuedIndex // nil until it is needed
 	retained  topictree.Tree[mqttlog.Retained]
 	stopped   []mqttlog.Connection // oldest first
 	ledger    ledger

@@ -45,14 +45,20 @@ func (to *receivers) reset() {
 
 func emptied[T any](reused []T) []T { return slices.Delete(reused, 0, len(reused)) }
 
-// share is offer for the Registry's matches. The publisher may be nil.
-func (r *Registry) share(subject string, p published, publisher *Session, store func() Place) {
+// share is offer for the Registry's matches.
+func (r *Registry) share(subject string, p published, wanted audience, store func() Place) {
 	to := &r.receivers
 	defer to.reset()
+	if wanted.keepsQoS0 { // the sizes of the queues decide
+		r.all.Settle()
+	}
 	if p.qos > 0 {
-		r.findSessions(subject, p, publisher)
+		r.findSessions(subject, p, wanted.publisher)
 	}
 	r.findGroups(subject, p)
+	if wanted.keepsQoS0 {
+		r.addQoS0(subject, p, wanted)
+	}
 	if len(to.private)+len(to.joining)+len(to.groups)+len(to.lists) == 0 {
 		return
 	}
@@ -186,16 +192,20 @@ func (r *Registry) mergedDelivery(s *Session, p published, publisher *Session) (
 		if sub == nil || (sub.NoLocal && s == publisher) {
 			continue
 		}
-		one := sub.deliveryOf(p)
-		d.QoS = max(d.QoS, one.QoS) // MQTT-3.3.4-2
-		d.Retain = d.Retain || one.Retain
-		if d.origin == nil {
-			d.origin = one.origin
-		} else if one.origin != nil { // MQTT-3.3.4-4
-			d.origin = &origin{ids: slices.Concat(d.origin.ids, one.origin.ids)}
-		}
+		d.merge(sub.deliveryOf(p))
 	}
 	return d
+}
+
+// merge adds the terms of a further subscription.
+func (d *Delivery) merge(one Delivery) {
+	d.QoS = max(d.QoS, one.QoS) // MQTT-3.3.4-2
+	d.Retain = d.Retain || one.Retain
+	if d.origin == nil {
+		d.origin = one.origin
+	} else if one.origin != nil { // MQTT-3.3.4-4
+		d.origin = &origin{ids: slices.Concat(d.origin.ids, one.origin.ids)}
+	}
 }
 
 func (to *receivers) countLoss() {

@@ -189,6 +189,7 @@ func (r *Registry) addSubscription(s *Session, options *mqttlog.Subscription, se
 			sub.closeAffected()
 		}
 	}
+	r.unqueued.add(sub)
 	sub.origin = newOrigin(options.ID, g)
 	return sub
 }
@@ -213,6 +214,7 @@ func (r *Registry) unsubscribe(s *Session, filter *mqttlog.Subscription) {
 	s.Subscriptions = slices.Delete(s.Subscriptions, at, at+1)
 	r.chargeSubscriptions(-sub.memory())
 	if !sub.isQueued() {
+		r.unqueued.remove(sub)
 		return
 	}
 	of := r.filters.Get(sub.Pattern)
