@@ -96,6 +96,7 @@ func (l *loop) turn() {
 func (l *loop) finishTurn(began time.Time) {
 	n := l.node
 	n.board.Doing(activity.Sending)
+	l.statusPace.note(&l.mail)
 	l.mail.reset()
 	if worked := time.Since(began); worked > briefTurn {
 		l.heavyUntil = began.Add(worked + longTurnMemory)
