@@ -298,9 +298,15 @@ func (ls *Links) Close() {
 	}
 }
 
+// onBeat shortens a pause of at least watchInterval, so that it ends at a multiple of that on the wall clock. An idle node wakes
+// then anyway, for its heartbeats.
+func onBeat(pause time.Duration) time.Duration {
+	return pause - time.Duration(time.Now().Add(pause).UnixNano())%watchInterval
+}
+
 // repeat calls do until the server stops, first after watchInterval. do returns the pause before the next call.
 func (ls *Links) repeat(do func() time.Duration) {
-	for timer := time.NewTimer(watchInterval); ; timer.Reset(do()) {
+	for timer := time.NewTimer(watchInterval); ; timer.Reset(onBeat(do())) {
 		select {
 		case <-ls.router.done:
 			return

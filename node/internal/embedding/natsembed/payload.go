@@ -162,7 +162,7 @@ func (ls *Links) awaitLevel() {
 		select {
 		case <-ls.router.done:
 			return
-		case <-time.After(watchInterval):
+		case <-time.After(onBeat(watchInterval)):
 			ls.followLevel()
 		}
 	}

@@ -144,8 +144,8 @@ func (r *Router) changed() {
 
 // run applies the changes to the server until stop is called.
 func (r *Router) run(s *Server) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
+	timer := time.NewTimer(time.Second)
+	defer timer.Stop()
 	for {
 		select {
 		case <-r.done:
@@ -157,7 +157,8 @@ func (r *Router) run(s *Server) {
 			r.routeCut.check(s.nats)
 			continue
 		case <-r.wake:
-		case <-ticker.C:
+		case <-timer.C:
+			timer.Reset(onBeat(time.Second))
 			if r.forgetFormer(formerGrace); r.failure == "" {
 				continue
 			}
