@@ -76,6 +76,7 @@ var keyCases = []keyCase{
 	{base: certifiedBroker, edit: "mqtt.hosts = ['10.0.0.10']", provenBy: "TestInitGivesEveryMemberAnMQTTPortAndACertificateForItsHosts"},
 	{base: nodeWithAQueue, edit: "mqtt.max_queued_messages = 2", loss: dropsQueued, provenBy: "TestAReloadChangesTheLimitOfTheMQTTQueues"},
 	{base: nodeWithAQueue, edit: "mqtt.max_queued_mb = 1", loss: dropsQueued, provenBy: "TestAReloadChangesTheLimitOfTheMQTTQueues"},
+	{base: loneNode, edit: "mqtt.retain_delay = '5s'", provenBy: "TestAReloadDelaysRetainedUpdatesAndAStopStoresThem"},
 	{base: loneNode, edit: "mqtt.max_session_absence = '720h'", provenBy: "TestALongestAbsenceNeedsConsentIfItEndsSessions"},
 	bridgeKeyCase,
 	{base: loneNode, edit: "monitor.listen = '$address_new'", shows: listensOnTheNewAddress},

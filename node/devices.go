@@ -27,7 +27,8 @@ func (n *Node) mqttSetup() *broker.Setup {
 	return &broker.Setup{
 		Router: n.links.Router, MayHostOthers: n.links.LinksClusters, IsGatewayOpen: n.links.IsGatewayOpen,
 		Settings: brokerSettings(impact.QueueLimitsOf(n.config)), Users: n.deviceUsers,
-		Bridges: func() []*bridge.Settings { return n.bridges },
+		Bridges:     func() []*bridge.Settings { return n.bridges },
+		RetainDelay: func() time.Duration { return n.retainDelay },
 	}
 }
 
@@ -57,10 +58,11 @@ func (n *Node) sessionsAbsentFor(seconds uint32) (sessions int) {
 	return sessions
 }
 
-func (n *Node) prepareQueueLimits(next *config.Config) (reload.Change, error) {
+func (n *Node) prepareMQTTSettings(next *config.Config) (reload.Change, error) {
 	settings := brokerSettings(impact.QueueLimitsOf(next))
 	apply := func() {
 		n.member.SetMQTTSettings(settings)
+		n.retainDelay = next.MQTT.RetainDelay
 		n.observer.SetMQTT(next.MQTT)
 	}
 	return reload.Change{Apply: func() error { return n.call(apply) }}, nil

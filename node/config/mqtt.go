@@ -7,6 +7,13 @@ import (
 	"holdfast/internal/mqtt/bridge/bridgeconf"
 )
 
+// The bounds of MQTT.RetainDelay.
+const (
+	DefaultRetainDelay = 150 * time.Millisecond
+	// MaxRetainDelay is below the time for which a member remembers the order of a device's messages.
+	MaxRetainDelay = 9 * time.Second
+)
+
 // MQTT configures the MQTT broker. The block mqtt of NATS.Include has further settings.
 type MQTT struct {
 	// Listen is host:port; port 0: a free one. Empty: no port, unless NATS.Include has one.
@@ -33,6 +40,9 @@ type MQTT struct {
 	MaxQueuedMB int `toml:"max_queued_mb" kind:"mb"`
 	// MaxSessionAbsence ends any session that has had no connection for so long. Zero: only its client's expiry does.
 	MaxSessionAbsence time.Duration `toml:"max_session_absence"`
+	// RetainDelay is how long the update of a retained message with QoS 0 may wait for a sync, from DefaultRetainDelay to
+	// MaxRetainDelay. Zero: the default.
+	RetainDelay time.Duration `toml:"retain_delay"`
 	// Bridges are the connections to other brokers, besides those of Include.
 	Bridges []bridgeconf.Table `toml:"bridge"`
 }
@@ -45,6 +55,9 @@ func (c *Config) checkMQTT() {
 	}
 	if absence := c.MQTT.MaxSessionAbsence; absence > 0 && absence < time.Second {
 		c.source.complain("mqtt.max_session_absence", `mqtt.max_session_absence must be at least a second, such as "720h"`)
+	}
+	if delay := c.MQTT.RetainDelay; delay > 0 && (delay < DefaultRetainDelay || delay > MaxRetainDelay) {
+		c.source.complain("mqtt.retain_delay", `mqtt.retain_delay must be between %q and %q, such as "5s"`, DefaultRetainDelay, MaxRetainDelay)
 	}
 	if c.MQTT.Listen == "" && c.MQTT.NoTLS {
 		c.source.note("mqtt.no_tls", "mqtt.no_tls has no effect without mqtt.listen")

@@ -26,6 +26,9 @@ var addedNames = map[string]string{
 	"holdfast/node/machine: ConsumerLoss.Unwanted":   "the machine marks the drops of a declared interest stream",
 	"holdfast/node/member: (*Member).BrokerAccounts": "the list of losses has the untaken topics of all accounts",
 
+	"holdfast/node/member: MQTTOptions.RetainDelay":                                   "the node passes mqtt.retain_delay to its brokers",
+	"holdfast/node/member: _holdfast_node_internal_serving_broker_Broker.RetainDelay": "the member passes it on to each broker",
+
 	"holdfast/node/bus: (*Link).WatchInbox": "the JetStream front end paces a pull by the backlog of its client",
 
 	"holdfast/node/machine: (*MQTTRegistry).AnnouncePurge":  "the machine reports a purge to the registry",

@@ -25,6 +25,7 @@ type load struct {
 
 const (
 	perSecond = "%.0f/s"
+	perDay    = "%.2f GB a day"
 	slowSync  = 10 * time.Millisecond
 
 	longQueues = "mqtt = { max_queued_messages = 2000000, max_queued_mb = 1024 }\n"
@@ -71,6 +72,9 @@ var loads = []load{
 		name: "bridge-slow", title: "its use of a line of 64 kbit/s, with a keep-alive of 5 s", format: "%.0f %%", run: drainBridge,
 		bridge: bridging{messages: 4000, kbit: 64, roundTrip: 100 * time.Millisecond}, alone: true,
 	},
+	{name: "wear-default", title: "written for ten retained updates a second with QoS 0", format: perDay, run: wear{}.run, alone: true},
+	{name: "wear-delay", title: "the same with a retain_delay of 5 s", format: perDay, run: wear{}.run, settings: delayForFlash, alone: true},
+	{name: "wear-mixed", title: "the same beside one message a second with QoS 1", format: perDay, run: wear{isMixed: true}.run, settings: delayForFlash, alone: true},
 	{name: "three-many", title: "three nodes: QoS 1, 64 publishers", format: perSecond, run: manyPublishers.run, nodes: 3, alone: true},
 	{name: "three-qos2", title: "three nodes: QoS 2, 64 publishers", format: perSecond, run: manyWithQoS2.run, nodes: 3, alone: true},
 	{name: "three-fan", title: "three nodes: QoS 1 to 100 subscribers", format: perSecond, run: fanOut.run, nodes: 3, alone: true},

@@ -45,7 +45,7 @@ type starter func(*turn) error
 
 func takeTurn(ctx context.Context, o options, l load, start starter) (m measurement, err error) {
 	t := &turn{options: o, load: l, place: servers.Here()}
-	ctx, cancel := context.WithTimeout(ctx, 2*timeout+o.length+l.extraTime+time.Duration(l.bridge.messages/o.scale)*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, 2*timeout+wearFactor*o.length+l.extraTime+time.Duration(l.bridge.messages/o.scale)*time.Millisecond)
 	defer cancel()
 	t.ctx, t.fail = context.WithCancelCause(ctx)
 	if err := allowFiles(l.sessions / o.scale); err != nil {

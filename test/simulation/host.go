@@ -48,6 +48,8 @@ type host struct {
 	cutAt      int      // before which of them the process is killed; zero: no particular one
 	starts     int
 	old        bool // the installed binary is of the old release; see upgrade.go
+
+	retainDelay time.Duration // 0 for the default
 }
 
 func (w *world) addHost(number int) *host {

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"slices"
+	"time"
 
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/member"
@@ -28,7 +29,10 @@ func (p *process) mqttOptions() *member.MQTTOptions {
 		return nil
 	}
 	p.router = &router{process: p}
-	return &member.MQTTOptions{Router: func(string) member.DeviceRouter { return p.router }, Bridges: p.bridges}
+	return &member.MQTTOptions{
+		Router: func(string) member.DeviceRouter { return p.router }, Bridges: p.bridges,
+		RetainDelay: func() time.Duration { return p.host.retainDelay },
+	}
 }
 
 func (r *router) Inbox() string { return "_INBOX.devices." }

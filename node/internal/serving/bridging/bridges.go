@@ -23,6 +23,8 @@ type Options struct {
 	Settings []*bridge.Settings // of all accounts
 	Seed     uint64             // a random number
 	Now      func() int64       // the log's time
+	// RetainDelay returns how long the retained copy of a message with QoS 0 may wait for its commit.
+	RetainDelay func() time.Duration
 
 	// LastRestore returns the log index of the last restore by hand, or 0.
 	LastRestore func() uint64

@@ -24,7 +24,7 @@ func (d *dialer) noteCrossed(subject string, payload [sha256.Size]byte) {
 	if d.crossedValues == nil {
 		d.crossedValues = map[string]crossedValue{}
 	}
-	d.crossedValues[subject] = crossedValue{payload: payload, until: d.site.ticks + liveRounds*ticksPerSecond}
+	d.crossedValues[subject] = crossedValue{payload: payload, until: d.site.ticks + d.site.roundsToRemember()*ticksPerSecond}
 }
 
 func (d *dialer) logCrossed() {

@@ -17,7 +17,8 @@ import (
 // backlog, or if it has crossed this line with QoS 0. It queues the others in small portions, and only while nothing else waits.
 
 const (
-	// A message with QoS 0 and its retained copy reach the leader by different ways. The line remembers the message for so many rounds.
+	// A message with QoS 0 and its retained copy reach the leader by different ways. The line remembers the message for so many rounds,
+	// beyond the delay of that copy.
 	liveRounds = 3
 	// maxLiveValues bounds that memory. A value beyond it crosses twice.
 	maxLiveValues = 1 << 16
@@ -146,7 +147,7 @@ func (v *valueSender) beginRound() {
 	v.round++
 	v.roundAt = l.site.ticks + ticksPerSecond
 	v.queued = nil
-	maps.DeleteFunc(v.live, func(_ string, sent liveValue) bool { return v.round-sent.round > liveRounds })
+	maps.DeleteFunc(v.live, func(_ string, sent liveValue) bool { return v.round-sent.round > l.site.roundsToRemember() })
 }
 
 // examine deals with a value that was unconfirmed, and returns the bytes that it has queued.

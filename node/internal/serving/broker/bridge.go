@@ -25,7 +25,7 @@ type BridgeOptions struct {
 func (b *Broker) newBridges(settings []*bridge.Settings) *bridging.Bridges {
 	return bridging.New(bridging.Options{
 		Broker: bridgeHost{b}, Machine: b.Machine, Logger: b.Logger, Account: b.Account, Settings: settings, Seed: b.Host, Now: b.Node.Now,
-		LastRestore: b.Bridges.LastRestore, IsAlone: b.Bridges.IsAlone, MaxPayload: b.Bridges.MaxPayload,
+		LastRestore: b.Bridges.LastRestore, IsAlone: b.Bridges.IsAlone, MaxPayload: b.Bridges.MaxPayload, RetainDelay: b.retainDelay,
 	})
 }
 

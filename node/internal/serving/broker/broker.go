@@ -35,9 +35,10 @@ type Setup struct {
 	Bridges func() []*bridge.Settings
 	// MayHostOthers and IsGatewayOpen are for Gateways. Nil stands for false.
 	MayHostOthers, IsGatewayOpen func() bool
+	RetainDelay                  func() time.Duration // see Options
 }
 
-// Options configure a Broker. All fields but Users, QueuesQoS0, Bridges and MaxQueued are required.
+// Options configure a Broker. All fields but Users, QueuesQoS0, RetainDelay, Bridges and MaxQueued are required.
 type Options struct {
 	Machine *machine.Machine
 	Node    Node
@@ -53,6 +54,8 @@ type Options struct {
 	QueuesQoS0 func() bool
 	// Users returns those of the present configuration, or nil.
 	Users func() Users
+	// RetainDelay returns how long a retained update with QoS 0 may wait for a commit. It must be below recentTicks.
+	RetainDelay func() time.Duration
 	// Incomplete reports whether a stream still lacks a declared consumer, and must take no message.
 	Incomplete func(*machine.Stream) bool
 	Gateways   conversion.Gateways
@@ -70,8 +73,10 @@ type shared struct {
 	admission frontend.Admission
 	interest  interest
 	ticks     uint64
+	stopping  bool
 
 	conversion *conversion.Account
+	bridges    *bridging.Bridges
 
 	fedSubjects []string // machine.Account.FedSubjects
 	isGuarded   bool     // see device.Guard
@@ -111,8 +116,6 @@ type Broker struct {
 	active bool
 	leads  bool
 	leader *leader // nil until a leading member has work for MQTT, so that an account without devices costs nothing
-
-	bridges *bridging.Bridges
 }
 
 // The member finds the optional interfaces at run time, so a changed signature must fail here.
@@ -184,6 +187,9 @@ func (b *Broker) Pump() {
 func (b *Broker) Stop() {
 	b.bridges.Stop()
 	b.host.stop()
+	if b.leader != nil {
+		b.batcher.Hurry() // Busy waits for the deferred commands
+	}
 }
 
 // Busy reports whether a connection still waits for its end, or this leader for a will.

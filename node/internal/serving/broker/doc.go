@@ -67,5 +67,5 @@
 // # What writes nothing
 //
 // Keep-alives, QoS 0 that is not retained, a connection without a will or a stored session, and the subscriptions and acks of
-// such a connection. Subscribers' acks and retained QoS 0 wait for a later commit.
+// such a connection. Subscribers' acks and retained QoS 0 wait for a later commit (leader_delay.go).
 package broker

@@ -24,9 +24,8 @@ type host struct {
 	*shared
 	byLink   map[device.Link]*conn
 	byNumber map[uint64]*conn
-	byID     map[string]*conn // those that are not ending
-	numbered uint64           // connections so far
-	stopping bool
+	byID     map[string]*conn   // those that are not ending
+	numbered uint64             // connections so far
 	hasPeers bool               // another member has been linked
 	redials  map[string][]*conn // by client ID; see redial.go
 	// unreported has the ended connections whose Detach waits for their last messages, by client ID.

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"slices"
+	"time"
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/conversion"
@@ -33,6 +34,7 @@ type leader struct {
 	command      mqttlog.Command       // being handled
 	deferred     []frontend.Message
 	deferredSize int
+	delayed      map[string]uint64 // the hosts of the deferred updates that wait long, by subject
 	syncs        []waitingSync
 
 	rights                        rightsReview
@@ -55,6 +57,7 @@ func newLeader(s *shared, respondHere func(response)) *leader {
 	l.level = s.Machine.Level()
 	l.since = s.Node.Now()
 	l.firstTick = s.ticks
+	l.delayed = map[string]uint64{}
 	l.converter = conversion.NewConverter(leaderAdapter{l}, s.conversion, s.batcher, s.ticks)
 	l.foreign.shared = s
 	l.foreign.stop()
@@ -128,7 +131,7 @@ func (l *leader) handle(m *frontend.Message) {
 		if c.Has(mqttlog.Awaited) {
 			l.write(c, len(m.Reply))
 		} else {
-			l.deferCommand(m)
+			l.deferCommand(m, frontend.LazyDelay)
 		}
 	default:
 		l.write(c, len(m.Reply))
@@ -156,11 +159,11 @@ func (l *leader) writeOwn(c *mqttlog.Command) {
 }
 
 // deferCommand keeps a request that nobody waits for, so that it starts no sync of its own.
-func (l *leader) deferCommand(m *frontend.Message) {
+func (l *leader) deferCommand(m *frontend.Message, delay time.Duration) {
 	l.batcher.MakeRoomToDefer()
 	l.deferred = append(l.deferred, frontend.CloneMessage(m))
 	l.deferredSize += len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
-	l.batcher.Defer(true, false, frontend.LazyDelay)
+	l.batcher.Defer(true, false, delay)
 	l.batcher.Attach()
 	if l.deferredSize > maxDeferredBytes {
 		l.writeDeferred()
@@ -180,6 +183,7 @@ func (l *leader) writeDeferred() {
 	}
 	l.batcher.ResolveAcks(len(l.deferred))
 	clear(l.deferred)
+	clear(l.delayed)
 	l.deferred = l.deferred[:0]
 	l.deferredSize = 0
 }
@@ -333,6 +337,7 @@ func (l *leader) flush() {
 	l.reviewRights()
 	l.runClocks()
 	l.foreign.catchUp()
+	l.shareOtherCommits()
 	l.batcher.Flush(false)
 }
 

@@ -67,7 +67,7 @@ func (l *leader) publish(c *mqttlog.Command, m *frontend.Message) {
 		return
 	}
 	if c.QoS == 0 && !c.Has(mqttlog.Live) {
-		l.deferCommand(m)
+		l.deferRetained(c, m)
 	} else {
 		l.makeRoom(frontend.CopiesSize(c, m))
 		before := l.batcher.Builder().Slots()

@@ -1,6 +1,9 @@
 package frontend
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // A write that nobody waits for starts no sync of its own. It stays in the open batch until a command
 // arrives that somebody waits for, or until its delay is over. A read, a stop and a handoff end the delay.
@@ -53,6 +56,11 @@ func (b *Batcher) Hurry() {
 	} else {
 		b.closeWithin(0)
 	}
+}
+
+// OthersAwaitSync reports whether another front end has a batch in flight that the members sync at once.
+func (b *Batcher) OthersAwaitSync() bool {
+	return slices.ContainsFunc(b.queue.batchers, func(other *Batcher) bool { return other != b && other.lastAwaited() != nil })
 }
 
 // closeWithin lowers the deadline of the open batch. It reads the clock only if the delay is the shortest so far.

@@ -21,6 +21,7 @@ func (o *Observer) sharedMQTTSettings() map[string]string {
 	settings := map[string]string{
 		"max_queued_messages": fmt.Sprint(table.MaxQueuedMessages),
 		"max_queued_mb":       fmt.Sprint(table.MaxQueuedMB),
+		"retain_delay":        cmp.Or(table.RetainDelay, config.DefaultRetainDelay).String(),
 		"max_session_absence or persistent_client_expiration": table.MaxSessionAbsence.String(),
 	}
 	if table.Include != "" {
