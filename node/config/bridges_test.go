@@ -63,6 +63,8 @@ func TestEachKeyOfAMosquittoBridgeIsAppliedUnusedOrRefused(t *testing.T) {
 		"try_private false":                    "valid would send each message back",
 		"notification_topic $JS/API/x":         "valid its state is not published here",
 		"#holdfast_max_messages_per_s many":    "error mosquitto.conf:6: ",
+		"#holdfast_resubscribe never":          "error #holdfast_resubscribe must be one of",
+		"#holdfast_resend_retained never":      "error #holdfast_resend_retained must be one of",
 		"# holdfast_max_messages_per_s many":   "valid ",
 		"topic c/d out 1\ntopic # out 1 c/ x/": `valid mosquitto.conf:7: bridge "b": a message that matches both "c/#" and the earlier topic "c/d"`,
 	} {

@@ -21,8 +21,14 @@ var bridgeKeys = strings.Fields(`
 	local_username notification_topic notifications notifications_local_only password remote_clientid remote_password
 	remote_username restart_timeout round_robin start_type threshold topic try_private username`)
 
-// RateKey gives a bridge a rate limit. Mosquitto has no such key and refuses unknown ones, so it has the form of a comment.
-const RateKey = "#holdfast_max_messages_per_s"
+// These give a block some keys of a bridge's table. Mosquitto refuses unknown keys, so they have the form of comments.
+const (
+	RateKey        = "#holdfast_max_messages_per_s"
+	ResubscribeKey = "#holdfast_resubscribe"
+	ResendKey      = "#holdfast_resend_retained"
+)
+
+var commentKeys = []string{RateKey, ResubscribeKey, ResendKey}
 
 var bridgeFileKeys = []string{"bridge_cafile", "bridge_capath", "bridge_certfile", "bridge_keyfile"}
 
@@ -48,7 +54,7 @@ func (p *parser) take(l Line) {
 	switch {
 	case slices.Contains(unusedKeys, l.Key):
 		p.ignore(l)
-	case strings.HasPrefix(l.Key, "bridge_"), slices.Contains(bridgeKeys, l.Key), l.Key == RateKey:
+	case strings.HasPrefix(l.Key, "bridge_"), slices.Contains(bridgeKeys, l.Key), slices.Contains(commentKeys, l.Key):
 		p.takeBridgeKey(l)
 	case l.Value == "":
 		p.refuse(l, "the line needs a key and a value, with a space between them")

@@ -2,6 +2,7 @@ package conf
 
 import (
 	"iter"
+	"slices"
 	"strings"
 )
 
@@ -17,16 +18,16 @@ func withLineFeeds(text string) string {
 
 // Lines yields the lines of any of Mosquitto's text files with their numbers. It drops a byte order mark, comments, empty lines,
 // and the blanks around a line.
-func Lines(content []byte) iter.Seq2[int, string] { return linesWith(content, "") }
+func Lines(content []byte) iter.Seq2[int, string] { return linesWith(content, nil) }
 
-// linesWith also yields the comments whose first word is key.
-func linesWith(content []byte, key string) iter.Seq2[int, string] {
+// linesWith also yields the comments whose first word is one of the keys.
+func linesWith(content []byte, keys []string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		number := 0
 		for line := range strings.Lines(withLineFeeds(strings.TrimPrefix(string(content), "\ufeff"))) {
 			number++
 			line = strings.Trim(line, blanks)
-			if word, _ := CutWord(line); word == "" || (word[0] == '#' && word != key) {
+			if word, _ := CutWord(line); word == "" || (word[0] == '#' && !slices.Contains(keys, word)) {
 				continue
 			}
 			if !yield(number, line) {

@@ -91,7 +91,7 @@ func (p *parser) readFile(file string) {
 	p.config.Warnings = append(p.config.Warnings, LineEndWarnings(file, content)...)
 	outer := p.scope
 	p.scope = scope{listener: p.first}
-	for number, text := range linesWith(content, RateKey) {
+	for number, text := range linesWith(content, commentKeys) {
 		key, value := CutWord(text)
 		line := Line{File: file, Number: number, Key: key, Value: value}
 		p.take(line)

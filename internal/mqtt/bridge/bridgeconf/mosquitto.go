@@ -54,11 +54,11 @@ func FromMosquitto(c *conf.Config, read Reader) (all []*Bridge) {
 		b := block{&Bridge{Settings: bridge.Defaults(written.Name), Start: placeOf(written.Start)}, map[string]conf.Line{}}
 		b.IsBlock = true
 		b.queuesQoS0 = c.QueuesQoS0
-		b.Resubscribes = true
-		b.ResendsRetained = true
 		for _, l := range written.Lines {
 			b.add(l)
 		}
+		b.Resubscribes = choose(b, conf.ResubscribeKey, "true", switches)
+		b.ResendsRetained = choose(b, conf.ResendKey, "true", switches)
 		b.takeLogin()
 		b.takeNotifications()
 		b.takeTLS(read)
