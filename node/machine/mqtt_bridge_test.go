@@ -117,3 +117,30 @@ func TestOnlyTheStatesOfBridgesAreNoData(t *testing.T) {
 		checkRestore(t, w.machine)
 	}
 }
+
+func TestABridgeRemembersABoundedNumberOfValuesAndForgetsUnflaggedOnesFirst(t *testing.T) {
+	const flood = 33_000
+	w := newMQTTWorld(t, sharedLimits(5, 3000, 40_000))
+	w.reachLevel(feature.ReconciledBridges)
+	id := mqttlog.BridgeSession("b")
+	write := func(step mqttlog.BridgeStep) {
+		w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Bridge, ClientID: id, Bridge: &step})
+	}
+	write(mqttlog.BridgeStep{Action: mqttlog.DefineBridge})
+	write(mqttlog.BridgeStep{Action: mqttlog.MarkFetch, Number: 1})
+	for i, address := range []string{"first", "second"} {
+		write(mqttlog.BridgeStep{Action: mqttlog.NoteFarSession, Far: mqttlog.FarSession{Address: address}})
+		write(mqttlog.BridgeStep{Action: mqttlog.NoteCrossed, Subject: "value", Number: uint64(i + 1)})
+	}
+	for i := range flood + 1 {
+		w.devicePublish(mqttlog.Command{Flags: mqttlog.Crossed, ClientID: id, Sent: 7}, fmt.Sprint("event.", i), "x", 0)
+		if i%300 == 0 {
+			w.apply()
+		}
+	}
+	b := w.registry().Bridges()[0].Bridge
+	expect(t, "the value", fmt.Sprint(b.LastCrossed("value", "first")), "2 1 false")
+	expect(t, "the oldest event", fmt.Sprint(b.LastCrossed("event.0", "second")), "0 0 false")
+	expect(t, "the newest event", fmt.Sprint(b.LastCrossed(fmt.Sprint("event.", flood), "second")), "7 7 true")
+	checkRestore(t, w.machine)
+}

@@ -30,6 +30,7 @@ type cloud struct {
 	lamp     *device // asks for the bridge's state at the end
 	values   int     // that the gauge has published
 	commands []string
+	settings []uint64   // the sequence with which the site has first retained each, or 0
 	line     *cloudLine // the newest
 
 	downUntil, refusesUntil int64
@@ -60,8 +61,9 @@ func (p *process) bridges() []*bridge.Settings {
 	s.Out = []mqttlog.Route{{Pattern: plantName + ".>", To: cloudPrefix, QoS: 1}, {Pattern: "cmd.>", To: cloudPrefix, QoS: 1}}
 	s.Out = append(s.Out, mqttlog.Route{Pattern: "gauge.>", To: cloudPrefix, QoS: 1})
 	s.ResendsRetained = true
+	s.Resubscribes = plant.cloud.hasSettings()
 	s.NotifiesHere, s.NotificationTopic = true, linkTopic
-	s.In = []mqttlog.Route{{Pattern: "site.cmd.>", From: cloudPrefix, QoS: 1}}
+	s.In = []mqttlog.Route{{Pattern: "site.cmd.>", From: cloudPrefix, QoS: 1}, {Pattern: "site.setting.>", From: cloudPrefix, QoS: 1}}
 	s.Dial = func(_ string, report func(bridge.Event)) bridge.Socket { return plant.cloud.dial(p, report) }
 	return []*bridge.Settings{&s}
 }
@@ -95,6 +97,9 @@ func (c *cloud) act() {
 		return
 	}
 	w.after(w.between(50*millisecond, 500*millisecond), c.act)
+	if leader := w.leader(); leader != nil && leader.member.Machine().Account("").MQTT().IsOpen() {
+		c.followSettings(leader.member.Machine())
+	}
 	switch draw := w.random.IntN(40); {
 	case c.line == nil:
 	case draw == 0:
@@ -110,6 +115,8 @@ func (c *cloud) act() {
 	case draw == 6:
 		c.broker.Crash()
 		w.checks.saw("cloud forgot its filters and values")
+	case draw < 9 && c.hasSettings():
+		c.addSetting()
 	case draw < 20 && c.gauge.isConnected():
 		c.values++
 		c.gauge.publish(fmt.Sprint("gauge/", c.values%gaugeTopics), fmt.Sprint(c.values), byte(draw%2), true)
@@ -128,6 +135,10 @@ const linkTopic = "link"
 func (c *cloud) missing(state *machine.Machine) string {
 	if len(c.broker.Pending) > 0 || len(c.broker.Filters) == 0 {
 		return "the cloud has unacknowledged commands, or no subscription"
+	}
+	hasAll := c.followSettings(state)
+	if !hasAll {
+		return "the site lacks a setting of the cloud"
 	}
 	if c.witness == nil {
 		c.witness = c.world.addDevice(&device{id: "witness", version: packet.V5, filter: packet.Filter{Filter: "gauge/#", QoS: 1}})

@@ -10,7 +10,7 @@ import (
 func TestABridgeOutlivesFaults(t *testing.T) {
 	t.Parallel()
 	seen := runDevices(t, 101, 106, false)
-	wanted := []string{"line to the cloud hung", "cloud forgot its filters and values"}
+	wanted := []string{"line to the cloud hung", "cloud forgot its filters and values", "site removed the cloud's setting"}
 	for _, v := range cloudRefusals {
 		wanted = append(wanted, fmt.Sprintf("refusal %+v", v))
 	}

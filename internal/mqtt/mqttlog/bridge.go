@@ -1,6 +1,8 @@
 package mqttlog
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"slices"
 	"strings"
 
@@ -45,11 +47,23 @@ const (
 	HoldTopic       // Subject; Number is 1 if the far side refuses it by closing the connection, or else 0; Reason
 	ReleaseTopic    // Subject
 	DiscardRefused  // the dead letters, and the messages of held topics and of removed filters
+	NoteCrossed     // Subject; Number as the ValueDigest of the value that the far side has at its present address
+	ForgetCrossed   // all such digests
+	MarkFetch       // Number is 1 while the far session may hold a replay of retained messages, or else 0
 )
+
+// ValueDigest identifies a payload. It is 0 only for the empty one, which removes a retained value.
+func ValueDigest(payload []byte) uint64 {
+	if len(payload) == 0 {
+		return 0
+	}
+	sum := sha256.Sum256(payload)
+	return max(binary.LittleEndian.Uint64(sum[:]), 1)
+}
 
 // NeedsReconciledBridges reports whether a command belongs to feature.ReconciledBridges.
 func NeedsReconciledBridges(c *Command) bool {
-	return c.Has(BridgeState) || (c.Kind == Bridge && c.Bridge.Action >= TrackRetained)
+	return c.Has(BridgeState|Crossed) || (c.Kind == Bridge && c.Bridge.Action >= TrackRetained)
 }
 
 // Refusal is the way in which the far side has refused a message.
@@ -149,7 +163,7 @@ func (s *BridgeStep) append(f fields) fields {
 }
 
 func readBridgeStep(r *protocol.Reader) *BridgeStep {
-	s := &BridgeStep{Action: BridgeAction(ReadAtMost(r, uint64(DiscardRefused))), Reason: r.Byte(), Number: r.Uvarint()}
+	s := &BridgeStep{Action: BridgeAction(ReadAtMost(r, uint64(MarkFetch))), Reason: r.Byte(), Number: r.Uvarint()}
 	if s.Action >= TrackRetained {
 		s.Subject = ReadText(r)
 		return s

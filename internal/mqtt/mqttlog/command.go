@@ -70,6 +70,8 @@ const (
 	Unstored
 	// BridgeState is for the message in which a bridge reports its own state. It needs feature.ReconciledBridges.
 	BridgeState
+	// Crossed makes the bridge with ClientID remember Sent as the ValueDigest of its incoming message. It needs the same feature.
+	Crossed
 )
 
 // Connection identifies a network connection for all time.
@@ -207,7 +209,7 @@ func (c *Command) Append(dst []byte) []byte {
 		f = append(c.Subscription.Append(f), c.Rights...)
 	case Publish, Release:
 		f = f.number(uint64(c.QoS)).number(uint64(c.PacketID)).texts(c.ClientID)
-		if c.Has(IfRetained) {
+		if c.Has(IfRetained | Crossed) {
 			f = f.number(c.Sent)
 		}
 	case Acks:
@@ -263,7 +265,7 @@ func (c *Command) Read(r *protocol.Reader) {
 		c.QoS = ReadQoS(r)
 		c.PacketID = uint16(ReadAtMost(r, math.MaxUint16))
 		c.ClientID = ReadText(r)
-		if c.Has(IfRetained) {
+		if c.Has(IfRetained | Crossed) {
 			c.Sent = r.Uvarint()
 		}
 	case Acks:

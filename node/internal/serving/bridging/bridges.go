@@ -135,9 +135,6 @@ func (b *Bridges) Reload(all []*bridge.Settings) {
 		if old != nil && slices.Equal(old.settings.Out, d.settings.Out) {
 			d.crossedValues = old.crossedValues
 		}
-		if old != nil && slices.Equal(old.settings.In, d.settings.In) {
-			d.heard = old.heard
-		}
 		d.isNew = old == nil
 		d.isEdited = old == nil || old.isEdited || !old.settings.Equal(&d.settings.BridgeDefinition)
 	}

@@ -11,6 +11,10 @@ import (
 type Broker interface {
 	// Write proposes a command, and returns the number of its batch. The member must lead.
 	Write(*mqttlog.Command) (batch uint64)
+	// WriteInOrder proposes a step behind the bridge's publishes so far, and ahead of its later acknowledgements.
+	WriteInOrder(clientID string, step mqttlog.BridgeStep)
+	// Retain stores a value without delivering it, if its topic still has the value with that sequence, or none for 0.
+	Retain(m *device.Message, qos byte, replaced uint64)
 	// IsDecided reports whether a batch is applied or lost.
 	IsDecided(batch uint64) bool
 	// IsImporting reports whether an import is replacing the sessions. The member must lead.

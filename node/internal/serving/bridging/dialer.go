@@ -53,7 +53,6 @@ type dialState struct {
 	refusedFilters map[string]retry // by pattern
 
 	crossedValues map[string]crossedValue // by subject
-	heard         heardValues
 
 	echoes    echoes
 	contested *contested // nil unless a SUBSCRIBE may still bring retained messages of this site

@@ -19,7 +19,8 @@
 //	subscribe.go  subscribes at the far side
 //	in.go         stores the far side's messages
 //	replay.go     a subscription repeats no command, and brings no old value back
-//	heard.go      tells a repeated value from a new one
+//	fetch.go      remembers in the log which values have crossed
+//	conflict.go   both sides have changed a value during an outage
 //	echo.go       drops the messages that provably come back
 //	status.go     the status, and the operator's orders
 //

@@ -1,54 +1,78 @@
 package bridging
 
 import (
-	"crypto/sha256"
+	"slices"
 
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 )
 
-// The site's retained value does not always show what the far side has sent last. The site may have removed it, or a later value
-// may have come without its retain flag. So the leader remembers that for a replay.
+// The rule: a fetched value is delivered only if it differs from the last value that has crossed on its topic, in either direction.
+//
+// The replicated state has the digests of those values. An incoming message logs its digest in its own command, and an outgoing
+// one just before its acknowledgement. Below feature.ReconciledBridges there is no such state, so a bridge does not fetch.
 
-// maxHeard bounds that memory to about 2 MB. A further topic is treated as after an election.
-const maxHeard = 1 << 14
+// remembers reports whether the line logs the digests.
+func (l *line) remembers() bool { return l.settings.Resubscribes && l.site.reconciles() }
 
-// heardValues has the last stored message that the far side may retain, by the digest of its topic there.
-type heardValues map[[sha256.Size]byte]heardValue
+// fetches reports whether the line asks for the retained messages of the filters that its session has already.
+func (l *line) fetches() bool { return l.settings.Resubscribes && l.beganFinalized }
 
-type heardValue struct {
-	payload    [sha256.Size]byte
-	isRetained bool
+// losesRetainFlags reports whether live messages lack that flag, so that the far side may retain any of them.
+func (l *line) losesRetainFlags() bool { return l.settings.Version < packet.V5 && !l.isPrivate() }
+
+func (l *line) remember(subject string, digest uint64) {
+	l.site.Broker.WriteInOrder(l.dialer.clientID, mqttlog.BridgeStep{Action: mqttlog.NoteCrossed, Subject: subject, Number: digest})
 }
 
-// seesRetainFlags reports whether live messages keep that flag on their way here.
-func (l *line) seesRetainFlags() bool { return l.settings.Version == packet.V5 || l.isPrivate() }
-
-// getsRepeats reports whether a SUBSCRIBE for an existing filter brings the retained messages again.
-func (l *line) getsRepeats() bool { return l.settings.Version < packet.V5 || l.settings.Resubscribes }
-
-func (l *line) noteHeard(p *packet.Packet) {
-	if !l.getsRepeats() || (!p.Retain && l.seesRetainFlags()) {
-		return
+func (s *sender) rememberFlight(c *crossing, response packet.Reason) {
+	newest, isAwaited := s.unanswered[c.farTopic]
+	if isAwaited && !response.Failed() {
+		s.line.remember(c.subject, c.digest)
 	}
-	d, key := l.dialer, sha256.Sum256([]byte(p.Topic))
-	if d.heard == nil {
-		d.heard = heardValues{}
-	}
-	if _, isKnown := d.heard[key]; isKnown || len(d.heard) < maxHeard {
-		d.heard[key] = heardValue{payload: sha256.Sum256(p.Payload), isRetained: p.Retain}
+	if newest == c.end {
+		delete(s.unanswered, c.farTopic)
 	}
 }
 
-// isNoNews reports whether the site has had a replayed message, and nothing else on its topic since. It takes whether the site
-// retains that payload, whether the site's value is its own, and whether the site's values cross.
-func (l *line) isNoNews(p *packet.Packet, isEqual, isOwn, goesOut bool) bool {
-	last, isKnown := l.dialer.heard[sha256.Sum256([]byte(p.Topic))]
-	isLast := last.payload == sha256.Sum256(p.Payload)
-	switch {
-	case !goesOut && isLast && last.isRetained:
-		return true
-	case !isEqual, isOwn && !goesOut: // the far side has never had the site's value
-		return false
+// recollection is what has crossed on a topic. See LastCrossed of the replicated bridge.
+type recollection struct {
+	anywhere, here uint64
+	lacksFlag      bool
+}
+
+// recall also knows the messages that are on their way into the log.
+func (in *inbound) recall(farTopic, subject string) (last recollection) {
+	if earlier, isWaiting := in.newest[farTopic]; isWaiting {
+		return recollection{anywhere: earlier.digest, here: earlier.digest, lacksFlag: earlier.lacksFlag}
 	}
-	return l.seesRetainFlags() || isLast || (isOwn && !isKnown)
+	last.anywhere, last.here, last.lacksFlag = in.line.session.Bridge.LastCrossed(subject, in.line.address)
+	return last
+}
+
+// has needs both digests, because two addresses may lead to one broker or to two.
+func (r recollection) has(digest uint64) bool {
+	return digest != 0 && (digest == r.anywhere || digest == r.here)
+}
+
+// The far side queues a replay with QoS 1 like any message. If the line ends, the rest comes with the waiting commands of the next
+// line. So the log knows of a fetch from before its SUBSCRIBE until the far side has all its acknowledgements.
+
+func (f *farSubscriber) needsFetchMark() bool {
+	l := f.line
+	isQueued := !l.settings.CleanSession && slices.ContainsFunc(l.session.Bridge.In, func(r mqttlog.Route) bool { return r.QoS > 0 })
+	return l.fetches() && isQueued && !f.isDraining && !l.session.Bridge.IsFetching
+}
+
+func (f *farSubscriber) markFetch(isOpen bool) {
+	f.line.dialer.write(mqttlog.BridgeStep{Action: mqttlog.MarkFetch, Number: numberOf(isOpen)})
+}
+
+// endFetch follows the end of the replay.
+func (f *farSubscriber) endFetch() {
+	l := f.line
+	isAcknowledged := f.unacknowledged == 0 && l.confirmed >= f.behindAcks.end
+	if l.session.Bridge.IsFetching && isAcknowledged && f.id == 0 && !l.dialer.isWriting() {
+		f.markFetch(false)
+	}
 }

@@ -28,7 +28,7 @@ type inbound struct {
 	line    *line
 	conn    Publisher // nil between two attempts
 	waiting []incoming
-	newest  map[string]waitingValue // of those that will be retained, by the far side's topic
+	newest  map[string]waitingValue // of those that the far side may retain, by the far side's topic
 	bytes   int
 	passed  int // of the waiting messages, to conn
 	retry   retry
@@ -40,13 +40,26 @@ type incoming struct {
 	packet.Packet
 	bytes     int
 	isReplay  bool // it prolongs a replay, or the drain before that
-	isDropped bool // it only gets its acknowledgement
+	isValue   bool // it counts in inbound.newest
+	treatment treatment
 }
 
-// waitingValue is the last of some retained messages of one topic.
+// treatment is what an incoming message gets besides its acknowledgement.
+type treatment uint8
+
+const (
+	delivered treatment = iota
+	dropped
+	remembered   // only its digest is logged
+	onlyRetained // the subscribers have had it without its retain flag
+)
+
+// waitingValue is the last of some messages of one topic.
 type waitingValue struct {
-	payload  []byte
-	messages int
+	digest    uint64
+	lacksFlag bool
+	messages  int
+	retained  int // those with the flag
 }
 
 func (in *inbound) take(p *packet.Packet, size int) {
@@ -69,27 +82,41 @@ func (in *inbound) add(next incoming) {
 		l.subscriber.unacknowledged++
 	}
 	if next.isReplay && p.Retain {
-		next.isDropped = !in.screen(p)
+		next.treatment = in.screen(p)
 	} else {
 		l.suspectEcho(p)
 	}
-	next.isDropped = next.isDropped || l.isEcho(p)
-	if p.Retain && !next.isDropped {
-		if in.newest == nil {
-			in.newest = map[string]waitingValue{}
-		}
-		in.newest[p.Topic] = waitingValue{payload: p.Payload, messages: in.newest[p.Topic].messages + 1}
+	if l.isEcho(p) {
+		next.treatment = dropped
+	}
+	next.isValue = next.treatment == delivered && (p.Retain || (l.remembers() && l.losesRetainFlags()))
+	if next.isValue {
+		in.noteValue(p)
 	}
 	in.waiting = append(in.waiting, next)
 	in.bytes += next.bytes
 }
 
-func (in *inbound) forgetValue(topic string) {
-	value := in.newest[topic]
+func (in *inbound) noteValue(p *packet.Packet) {
+	if in.newest == nil {
+		in.newest = map[string]waitingValue{}
+	}
+	value := in.newest[p.Topic]
+	value.digest, value.lacksFlag = mqttlog.ValueDigest(p.Payload), !p.Retain
+	value.messages++
+	value.retained += int(numberOf(p.Retain))
+	in.newest[p.Topic] = value
+	// The site ends with this message, and the far side perhaps with one that is in flight. The next fetch must bring that.
+	delete(in.line.sender.unanswered, p.Topic)
+}
+
+func (in *inbound) forgetValue(p *packet.Packet) {
+	value := in.newest[p.Topic]
 	value.messages--
-	in.newest[topic] = value
+	value.retained -= int(numberOf(p.Retain))
+	in.newest[p.Topic] = value
 	if value.messages == 0 {
-		delete(in.newest, topic)
+		delete(in.newest, p.Topic)
 	}
 }
 
@@ -110,7 +137,7 @@ func (in *inbound) pump() {
 	}
 	for in.passed < min(len(in.waiting), limit) && site.ticks >= in.retry.dueAt {
 		if in.conn == nil {
-			in.conn = site.Broker.OpenPublisher(in.line.dialer.clientID, in.line.address, in.stored)
+			in.conn = site.Broker.OpenPublisher(in.line.dialer.clientID, in.line.address, in.finish)
 		}
 		in.passed++
 		in.publish(in.waiting[in.passed-1])
@@ -131,14 +158,6 @@ func (in *inbound) refused(why string) {
 
 var responseTo = [...]packet.Type{1: packet.PubAck, 2: packet.PubRec}
 
-// stored follows the host's response to the oldest message.
-func (in *inbound) stored() {
-	if first := &in.waiting[0]; !first.isDropped {
-		in.line.noteHeard(&first.Packet)
-	}
-	in.finish()
-}
-
 // finish acknowledges and forgets the oldest message.
 func (in *inbound) finish() {
 	if p := &in.waiting[0]; p.QoS > 0 {
@@ -147,9 +166,10 @@ func (in *inbound) finish() {
 	if in.waiting[0].isReplay {
 		in.line.subscriber.acknowledged()
 	}
-	if p := &in.waiting[0]; p.Retain && !p.isDropped {
-		in.forgetValue(p.Topic)
+	if p := &in.waiting[0]; p.isValue {
+		in.forgetValue(&p.Packet)
 	}
+	in.line.sender.followDrain()
 	in.bytes -= in.waiting[0].bytes
 	in.waiting[0] = incoming{}
 	in.waiting = in.waiting[1:]
@@ -162,7 +182,7 @@ func (in *inbound) finish() {
 
 // publish logs a message with QoS 0 too, so that it keeps its place among the others.
 func (in *inbound) publish(next incoming) {
-	if next.isDropped {
+	if next.treatment == dropped {
 		in.conn.Skip()
 		return
 	}
@@ -178,10 +198,22 @@ func (in *inbound) publish(next incoming) {
 		in.conn.Skip()
 		return
 	}
+	if next.treatment != delivered {
+		if next.treatment == onlyRetained {
+			d.site.Broker.Retain(m, p.QoS, d.site.registry().RetainedOf(m.Subject))
+		}
+		in.line.remember(m.Subject, mqttlog.ValueDigest(m.Payload))
+		in.conn.Skip()
+		return
+	}
 	if p.Retain {
 		delete(d.crossedValues, m.Subject)
 	}
-	in.conn.Publish(&p, m, 0)
+	var flags mqttlog.Flags
+	if next.isValue && in.line.remembers() {
+		flags = mqttlog.Crossed
+	}
+	in.conn.Publish(&p, m, flags)
 }
 
 func (d *dialer) countLoss(cause mqttlog.Cause, detail string) {

@@ -23,6 +23,9 @@ type sender struct {
 	lacksAcks bool // the far side takes only QoS 0
 	hasTwoWay bool // some topic crosses in both directions
 	values    valueSender
+	// unanswered has the end of the newest flight whose digest is to be remembered, by the far side's topic.
+	unanswered  map[string]int64
+	lastDrained uint64 // the last sequence of the retained values when the far side's queue was drained
 
 	flights     []crossing // the oldest first
 	pinged      int        // the flights with QoS 0
@@ -51,13 +54,18 @@ type crossing struct {
 
 	wasHeld    bool // it has waited in a hold
 	isRetained bool
+	// These are set for a retained message of a two-way topic, if the line remembers those.
+	farTopic string
+	digest   uint64
 }
 
 func (s *sender) begin() {
 	l := s.line
 	s.resumeHolds()
 	s.hasTwoWay = bridge.MayEcho(&l.session.Bridge.BridgeDefinition)
+	s.followDrain()
 	s.window = FirstWindow
+	s.unanswered = map[string]int64{}
 	s.conn = l.site.Broker.OpenSession(l.dialer.clientID, l.address, s)
 }
 
@@ -71,6 +79,9 @@ func (s *sender) tick() {
 	site, r := s.line.site, &s.line.dialer.refusals
 	if rate := s.line.settings.PerSecond; rate > 0 && s.credit < int(ticksPerSecond) { // so a pause saves up no burst
 		s.credit += rate
+		s.wake()
+	}
+	if site.ticks == s.line.began+maxDrainWait {
 		s.wake()
 	}
 	if !s.conn.IsHeld() {
@@ -238,9 +249,13 @@ func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
 		s.settle(d.Number, mqttlog.AckMissing)
 		return notSent
 	}
+	isShared := d.Retain && s.values.isTracked() && l.isTwoWay(m)
+	if isShared && s.awaitsDrain() {
+		return mustWait
+	}
 	// A hold drops a removal with QoS 0, so the far side would retain this value for good.
 	isRemoved := c.wasHeld && len(m.Payload) > 0 && l.site.registry().RetainedOf(m.Subject) == 0
-	p, isWanted := s.render(m, 1, d.Retain && !isRemoved && !s.isSuperseded(d, m))
+	p, isWanted := s.render(m, 1, d.Retain && !isRemoved && !s.isSuperseded(d, m) && !(isShared && s.yields(m)))
 	if !isWanted {
 		s.settle(d.Number, mqttlog.AckDone)
 		return notSent
@@ -267,7 +282,7 @@ func (s *sender) launch(d *machine.MQTTDelivery, c crossing) launching {
 		return notSent
 	}
 	c.number, c.subject = d.Number, m.Subject
-	s.fly(&p, c)
+	s.fly(&p, m, c)
 	return inFlight
 }
 
@@ -358,7 +373,7 @@ func (s *sender) SendLive(m *Message, retain bool) {
 	l.sign(&p, m)
 	var awaited receipt
 	if needsResponse {
-		awaited = s.fly(&p, crossing{subject: m.Subject})
+		awaited = s.fly(&p, m, crossing{subject: m.Subject})
 	} else {
 		s.send(&p)
 	}
@@ -368,13 +383,17 @@ func (s *sender) SendLive(m *Message, retain bool) {
 }
 
 // fly sends a packet that awaits a response.
-func (s *sender) fly(p *packet.Packet, c crossing) receipt {
+func (s *sender) fly(p *packet.Packet, m *Message, c crossing) receipt {
 	if p.QoS > 0 {
 		p.ID = s.freeID()
 	}
 	c.id = p.ID
 	c.isRetained = p.Retain
 	c.receipt = s.send(p)
+	if p.Retain && s.line.remembers() && s.line.isTwoWay(m) {
+		c.farTopic, c.digest = p.Topic, mqttlog.ValueDigest(p.Payload)
+		s.unanswered[p.Topic] = c.end
+	}
 	s.flights = append(s.flights, c)
 	s.mostFlights = max(s.mostFlights, len(s.flights))
 	if p.QoS == 0 {
@@ -451,6 +470,7 @@ func (s *sender) endFlight(at int, reason packet.Reason) {
 		r.ignored = streak{}
 	}
 	s.line.confirm(c.receipt)
+	s.rememberFlight(&c, reason)
 	switch {
 	case reason.Failed():
 		s.refused(&c, mqttlog.Refusal{Reason: byte(reason)})

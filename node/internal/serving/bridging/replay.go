@@ -26,7 +26,10 @@ type farReplay struct {
 	isDraining     bool
 	contestsAll    bool // this line sends all values, which the log may not show yet
 
-	mayRepeat bool           // the session is old, and a SUBSCRIBE brings the replay again
+	awaitsMark    bool    // a SUBSCRIBE waits until the log knows of the fetch
+	inheritsFetch bool    // the session may hold the rest of an earlier line's replay
+	behindAcks    receipt // of the ping behind the last acknowledgement of a replayed message
+
 	repeating []string       // the patterns whose replay has begun
 	dropped   map[string]int // by the far side's topic
 }
@@ -40,14 +43,17 @@ type contested struct {
 func (f *farSubscriber) beginReplay(connAck *packet.Packet) {
 	l := f.line
 	hasTwoWay := bridge.MayEcho(&l.session.Bridge.BridgeDefinition)
-	subscribe, _ := f.changes()
-	if !connAck.SessionPresent {
+	f.inheritsFetch = l.fetches() && l.session.Bridge.IsFetching
+	switch {
+	case !connAck.SessionPresent:
 		l.dialer.mayEcho = hasTwoWay
-	} else if slices.ContainsFunc(subscribe, f.isSubscribed) {
-		f.mayRepeat = l.getsRepeats()
-		f.isDraining = f.mayRepeat || hasTwoWay
-	} else if len(f.inherited) == 0 && !f.contestsAll { // Mosquitto may have left this session, with commands in it
-		f.isDraining = hasTwoWay
+	case len(f.far.Filters) > 0:
+		f.isDraining = hasTwoWay || l.fetches()
+	case !f.contestsAll: // Mosquitto may have left this session, with commands in it
+		f.isDraining = hasTwoWay || f.inheritsFetch
+	}
+	if l.beganFinalized && !l.remembers() { // this line would outdate the digests
+		l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.ForgetCrossed})
 	}
 	f.progressAt = l.site.ticks
 	f.extendReplay() // the last line may have ended within the replay
@@ -68,9 +74,14 @@ func (f *farSubscriber) contest() {
 // expectRepeats follows a SUBACK.
 func (f *farSubscriber) expectRepeats(pattern string) {
 	f.progressAt = f.line.site.ticks
-	if f.mayRepeat && !f.isDraining {
-		f.repeating = append(f.repeating, pattern)
+	if !f.line.fetches() || f.isDraining {
+		return
 	}
+	if f.inheritsFetch { // the copies of this line count from here
+		f.inheritsFetch = false
+		f.dropped = nil
+	}
+	f.repeating = append(f.repeating, pattern)
 }
 
 func (f *farSubscriber) tickReplay() {
@@ -79,9 +90,11 @@ func (f *farSubscriber) tickReplay() {
 	case f.awaitsReplay():
 	case f.isDraining:
 		f.isDraining = false
-		f.mayRepeat = f.mayRepeat && f.mayGoOn() // or waiting commands may still come
+		f.line.sender.wake()
 		f.proceed()
 	default:
+		f.endFetch()
+		f.inheritsFetch = false
 		f.repeating = nil
 		f.dropped = nil
 		f.contestsAll = false
@@ -92,7 +105,7 @@ func (f *farSubscriber) tickReplay() {
 
 // minds reports whether the end of the replay matters.
 func (f *farSubscriber) minds() bool {
-	return f.isDraining || len(f.repeating) > 0 || f.line.dialer.mayEcho || f.line.dialer.contested != nil
+	return f.isDraining || f.inheritsFetch || len(f.repeating) > 0 || f.line.dialer.mayEcho || f.line.dialer.contested != nil
 }
 
 func (f *farSubscriber) extendReplay() {
@@ -105,8 +118,13 @@ func (f *farSubscriber) extendReplay() {
 // acknowledged follows the response to a replayed message, for which further ones may have waited.
 func (f *farSubscriber) acknowledged() {
 	f.unacknowledged--
-	if f.unacknowledged == 0 && f.mayGoOn() {
-		f.extendReplay()
+	if f.unacknowledged > 0 {
+		return
+	}
+	f.line.ping()
+	f.behindAcks = f.line.lastPing
+	if f.mayGoOn() {
+		f.replayEnd = f.behindAcks
 	}
 }
 
@@ -117,7 +135,7 @@ func (f *farSubscriber) mayGoOn() bool {
 
 func (f *farSubscriber) awaitsReplay() bool {
 	isOpen := f.id != 0 || f.line.confirmed < f.replayEnd.end || (f.unacknowledged > 0 && f.mayGoOn())
-	return f.minds() && isOpen
+	return f.awaitsMark || (f.minds() && isOpen)
 }
 
 // lacksEchoingFilter reports whether a replay of the site's messages is still to come. The far side may refuse another filter for ever.
@@ -127,12 +145,12 @@ func (f *farSubscriber) lacksEchoingFilter() bool {
 	return bridge.MayEcho(&lacking)
 }
 
-// screen takes a retained message that may belong to a replay, and reports whether it is stored.
-func (in *inbound) screen(p *packet.Packet) (isKept bool) {
+// screen takes a retained message that may belong to a replay.
+func (in *inbound) screen(p *packet.Packet) treatment {
 	l, f := in.line, &in.line.subscriber
 	_, subject, refusal := in.localTopic(p.Topic)
 	if refusal != "" {
-		return true // publish counts it
+		return delivered // publish counts it
 	}
 	seq := l.site.registry().RetainedOf(subject)
 	present, _ := l.site.Broker.Read(l.site.registry().RetainedStream, seq)
@@ -140,31 +158,39 @@ func (in *inbound) screen(p *packet.Packet) (isKept bool) {
 		seq = math.MaxUint64
 		present = in.queuedRemoval(subject)
 	}
+	if in.newest[p.Topic].retained > 0 { // that is about to replace it
+		present = nil
+	}
 	isOwn := present != nil && !natsmap.HasBridge(present.Header, l.dialer.mark(), subject)
 	isEqual := present != nil && bytes.Equal(present.Payload, p.Payload)
 	_, route := bridge.Map(l.session.Bridge.Out, "", subject)
 	goesOut := route != nil && l.retains
-	isNoNews := l.isNoNews(p, isEqual, isOwn, goesOut)
-	if earlier, isWaiting := in.newest[p.Topic]; isWaiting {
-		isOwn = false
-		isNoNews = bytes.Equal(earlier.payload, p.Payload)
-	}
-	switch {
-	case isOwn && goesOut && l.dialer.wins(seq):
-		if !isEqual {
+	digest, last := mqttlog.ValueDigest(p.Payload), in.recall(p.Topic, subject)
+	if isOwn && goesOut && l.dialer.wins(seq) {
+		if !isEqual && !last.has(digest) {
 			l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
 		}
-		return false
-	case isNoNews && f.owesRepeat(p.Topic):
-		if f.dropped == nil {
-			f.dropped = map[string]int{}
-		}
-		f.dropped[p.Topic]++
-		l.noteHeard(p)
-		f.progressAt = l.site.ticks
-		return false
+		return dropped
 	}
-	return true
+	if digest == 0 || !f.owesRepeat(p.Topic) { // a replay has no removals
+		return delivered
+	}
+	result := remembered
+	switch {
+	case last.lacksFlag && digest == last.anywhere && !isEqual:
+		result = onlyRetained
+	case digest == last.here:
+		result = dropped
+	case digest == last.anywhere: // another address of the same broker
+	case isEqual && !last.lacksFlag && (goesOut || !isOwn): // it has crossed without a digest
+	case last.anywhere == 0 && isOwn && goesOut && l.isTwoWay(present) && !f.isDraining:
+		// The site's value has crossed without a digest, or not at all. Either may be the newer one, so each side keeps its own.
+		l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side retains another value than the site; publish the right one again)")
+	default:
+		return delivered
+	}
+	f.countRepeat(p.Topic)
+	return result
 }
 
 // wins reports whether a replayed message has to yield to the site's own value. The far side is about to get that value, as a
@@ -184,7 +210,18 @@ func (f *farSubscriber) owesRepeat(topic string) bool {
 			copies++
 		}
 	}
-	return f.dropped[topic] < copies
+	return f.inheritsFetch || f.dropped[topic] < copies
+}
+
+func (f *farSubscriber) countRepeat(topic string) {
+	if f.dropped == nil {
+		f.dropped = map[string]int{}
+	}
+	// The first copy from an earlier line also shows progress. Further ones may be live, and must not prolong the drain for ever.
+	if !f.inheritsFetch || f.dropped[topic] == 0 {
+		f.progressAt = f.line.site.ticks
+	}
+	f.dropped[topic]++
 }
 
 // queuedRemoval returns the last queued message of a subject if that removes its retained message, or nil.

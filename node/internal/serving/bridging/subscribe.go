@@ -77,7 +77,7 @@ func (f *farSubscriber) tick() {
 
 // resubscribes reports whether each line subscribes again. A far side can call a session present, and still lack a filter.
 func (f *farSubscriber) resubscribes() bool {
-	return f.line.settings.Version == packet.V5 || f.line.settings.Resubscribes
+	return f.line.settings.Version == packet.V5 || f.line.fetches()
 }
 
 func (f *farSubscriber) isSubscribed(r mqttlog.Route) bool {
@@ -113,6 +113,14 @@ func (f *farSubscriber) proceed() {
 	if f.isDraining { // a new filter misses messages while it waits
 		subscribe = slices.DeleteFunc(subscribe, f.isSubscribed)
 	}
+	wasMarked := f.awaitsMark
+	f.awaitsMark = slices.ContainsFunc(subscribe, isDue) && f.needsFetchMark()
+	if f.awaitsMark {
+		if !wasMarked || !d.isWriting() {
+			f.markFetch(true)
+		}
+		return
+	}
 	if at := slices.IndexFunc(subscribe, isDue); at >= 0 {
 		f.contest()
 		f.request(packet.Subscribe, subscribe[at])
@@ -127,7 +135,7 @@ func (f *farSubscriber) request(kind packet.Type, route mqttlog.Route) {
 		filter.NoLocal = true
 		filter.RetainAsPublished = true
 	}
-	if !f.line.getsRepeats() {
+	if !f.line.fetches() {
 		filter.RetainHandling = packet.SendRetainedIfNew
 	}
 	f.id = subscribeID

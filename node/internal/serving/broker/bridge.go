@@ -78,6 +78,15 @@ func (b bridgeHost) Write(c *mqttlog.Command) (batch uint64) {
 	return l.subscribeIn
 }
 
+func (b bridgeHost) WriteInOrder(clientID string, step mqttlog.BridgeStep) {
+	b.host.outbox.add(&mqttlog.Command{Kind: mqttlog.Bridge, From: mqttlog.Connection{Host: b.Host}, ClientID: clientID, Bridge: &step}, nil)
+}
+
+func (b bridgeHost) Retain(m *device.Message, qos byte, replaced uint64) {
+	flags := mqttlog.Retain | mqttlog.RetainedCopy | mqttlog.IfRetained
+	b.host.outbox.add(&mqttlog.Command{Kind: mqttlog.Publish, Flags: flags, From: mqttlog.Connection{Host: b.Host}, QoS: qos, Sent: replaced}, m)
+}
+
 func (b bridgeHost) Read(stream machine.Incarnation, seq uint64) (*bridging.Message, bool) {
 	m, isReadable := b.host.store.read(place{stream, seq})
 	if m == nil {

@@ -121,6 +121,10 @@ func (l *leader) handle(m *frontend.Message) {
 			l.connects.forgive(l.registry().HeldBy(c.From))
 		}
 	case mqttlog.Bridge:
+		if c.Bridge.Action == mqttlog.NoteCrossed {
+			l.deferCommand(m, frontend.LazyDelay)
+			break
+		}
 		l.write(c, len(m.Reply))
 		l.subscribeIn = l.batcher.OpenNumber() // it may add filters
 	case mqttlog.Accepted:

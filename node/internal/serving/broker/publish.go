@@ -220,6 +220,8 @@ func (h *host) logPublish(c *conn, p *packet.Packet, m *device.Message, flags mq
 	flags |= flagsOfPublish(p.Retain) | c.stopFlag() | c.fence()
 	command := mqttlog.Command{Kind: mqttlog.Publish, Flags: flags, From: c.id, Request: c.pipeline.next(), QoS: p.QoS}
 	switch {
+	case command.Has(mqttlog.Crossed):
+		command.ClientID, command.Sent = c.clientID, mqttlog.ValueDigest(m.Payload)
 	case c.durable:
 		command.PacketID = p.ID
 	case p.QoS == 2:

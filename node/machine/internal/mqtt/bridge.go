@@ -38,6 +38,8 @@ type Bridge struct {
 	LastRepeated uint64                     // the sequence of the last confirmed value that was queued again
 	Held         map[string]mqttlog.Refusal // by subject
 	sifted       uint64                     // the order up to which the spans were searched for messages of held topics
+	crossed      crossedTopics
+	IsFetching   bool // see mqttlog.MarkFetch
 }
 
 // IsBridge is also true for an imported backlog, whose session has no Bridge until it is defined.
@@ -100,6 +102,12 @@ func (r *Registry) applyToBridge(c *mqttlog.Command) mqttlog.Outcome {
 		r.queueValue(s, step.Number, step.Action == mqttlog.RepeatRetained)
 	case mqttlog.ConfirmRetained:
 		delete(s.Bridge.Unconfirmed, step.Number)
+	case mqttlog.NoteCrossed:
+		s.noteCrossed([]byte(step.Subject), step.Number, false)
+	case mqttlog.ForgetCrossed:
+		s.forgetCrossed()
+	case mqttlog.MarkFetch:
+		s.Bridge.IsFetching = step.Number != 0
 	case mqttlog.HoldTopic:
 		s.Bridge.hold(step.Subject, mqttlog.Refusal{Reason: step.Reason, ClosesConnection: step.Number != 0})
 	case mqttlog.ReleaseTopic:
@@ -311,7 +319,7 @@ func readBridge(in *protocol.Reader) *Bridge {
 
 // isReconciled reports whether the bridge has any state of feature.ReconciledBridges. b may be nil.
 func (b *Bridge) isReconciled() bool {
-	return b != nil && (b.Unconfirmed != nil || len(b.Held) > 0 || b.LastRepeated+b.sifted > 0)
+	return b != nil && (b.Unconfirmed != nil || len(b.Held) > 0 || b.IsFetching || b.LastRepeated+b.sifted+b.crossed.lastOrder > 0)
 }
 
 func (b *Bridge) appendReconciled(dst []byte) []byte {
@@ -320,6 +328,7 @@ func (b *Bridge) appendReconciled(dst []byte) []byte {
 		dst = append(appendTexts(dst, subject), b.Held[subject].Reason)
 		dst = command.AppendFlag(dst, b.Held[subject].ClosesConnection)
 	}
+	dst = b.crossed.append(command.AppendFlag(dst, b.IsFetching))
 	// The number of sets precedes them.
 	switch {
 	case b.Unconfirmed == nil:
@@ -347,6 +356,8 @@ func (b *Bridge) readReconciled(in *protocol.Reader) {
 		b.hold(command.ReadText(in), mqttlog.Refusal{Reason: in.Byte(), ClosesConnection: in.Byte() != 0})
 	})
 	b.sifted = sifted
+	b.IsFetching = in.Byte() != 0
+	b.crossed.read(in)
 	sets := in.Byte()
 	if sets > 0 {
 		b.Unconfirmed = readValueSet(in)

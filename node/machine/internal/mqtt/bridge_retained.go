@@ -1,7 +1,11 @@
 package mqtt
 
 import (
+	"slices"
+	"strings"
+
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/topictree"
 )
 
@@ -21,11 +25,24 @@ func (r *Registry) trackRetained(s *Session, tracks bool) {
 	for _, sub := range s.Subscriptions {
 		for _, one := range r.RetainedMatching(sub.Pattern) {
 			// A bridge that has been connected before has had the values with QoS 1 in its queue.
-			if b.Far.Address == "" || min(one.QoS, sub.QoS) == 0 {
+			if b.Far.Address == "" || (min(one.QoS, sub.QoS) == 0 && !s.mayBeOutdated(one.Seq)) {
 				b.Unconfirmed[one.Seq] = true
 			}
 		}
 	}
+}
+
+// mayBeOutdated reports whether a connection has sent an untracked value, and the far side may have changed its topic since.
+func (s *Session) mayBeOutdated(seq uint64) bool {
+	if !s.Connected && seq > s.Bridge.lastRetained { // see attachBridge
+		return false
+	}
+	subject := s.registry.publishedSubject(Place{s.registry.RetainedStream, seq})
+	return slices.ContainsFunc(s.Bridge.In, func(in mqttlog.Route) bool {
+		far := natsmap.Filter{Pattern: in.Pattern}.String()
+		local, err := natsmap.ParseFilter(in.To + strings.TrimPrefix(far, in.From))
+		return err == nil && topictree.Matches(local.Pattern, subject)
+	})
 }
 
 // outgoingQoS returns the highest QoS among the filters of a bridge that match a subject, or -1.
@@ -72,7 +89,7 @@ func (r *Registry) forgetValues() {
 	for _, s := range r.bridges {
 		clear(s.Bridge.Unconfirmed)
 		s.Bridge.givenUp = nil
-		s.touch()
+		s.forgetCrossed()
 	}
 }
 

@@ -61,7 +61,8 @@ import (
 //
 // The value of a bridge's session also has its remote ID, its routes, what it knows of the far session, and the restore after
 // which it was resumed. A dead letter is a delivery in its window, with the reason code. internal/mqtt/mqttlog/bridge.go encodes
-// a bridge's commands. From level 10 on, two cursors, the held topics and the sequences of the unconfirmed retained values may follow.
+// a bridge's commands. From level 10 on, two cursors, the held topics, the mark of a fetch, the digests of the values that have crossed,
+// and the sequences of the unconfirmed retained values may follow.
 
 func (r *Registry) encode() []byte {
 	dst := appendNumbers(appendTexts(nil, r.Account), uint64(r.QueueStream), uint64(r.RetainedStream))

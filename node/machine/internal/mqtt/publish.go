@@ -60,6 +60,9 @@ func (r *Registry) Conclude(c *mqttlog.Command, e Event, subject []byte, store f
 		publisher.measure()
 		r.all.touch(publisher)
 	}
+	if e.Outcome == mqttlog.Done && c.Has(mqttlog.Retain|mqttlog.Crossed) {
+		r.followPublish(c, subject[min(int(e.SubjectAt), len(subject)):])
+	}
 	if e.Outcome == mqttlog.Done && store != nil {
 		to := audience{publisher: publisher, keepsQoS0: c.Has(mqttlog.KeepsQoS0), lacksSpace: c.Has(mqttlog.LacksSpace)}
 		r.offer(string(subject), published{c.QoS, c.Has(mqttlog.Retain)}, to, store)

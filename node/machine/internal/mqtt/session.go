@@ -55,6 +55,9 @@ func (s *Session) measure() {
 	if !s.deleted {
 		bytes = int64(mqttlog.SessionMemory + len(s.ClientID) + len(s.User) + 4*s.unreleased.Len())
 	}
+	if !s.deleted && s.Bridge != nil {
+		bytes += s.Bridge.crossed.memory()
+	}
 	if w := s.Will; w != nil {
 		bytes += int64(len(w.Subject) + len(w.Header) + len(w.Payload))
 	}

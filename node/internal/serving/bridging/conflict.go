@@ -1,0 +1,36 @@
+package bridging
+
+import "holdfast/internal/mqtt/natsmap"
+
+// Both sides may have queued a value of one topic during an outage, and would swap them. So the site's message waits for the far
+// side's queue. If that has replaced the site's value, the message crosses without its retain flag.
+
+// maxDrainWait bounds that wait, because a steady flow of commands prolongs the drain.
+const maxDrainWait = 5 * ticksPerSecond
+
+func (s *sender) awaitsDrain() bool {
+	l := s.line
+	return l.subscriber.isDraining && l.site.ticks < l.began+maxDrainWait
+}
+
+// followDrain is called at the CONNACK, and after each incoming message.
+func (s *sender) followDrain() {
+	if r := s.line.site.registry(); s.awaitsDrain() && r.IsOpen() {
+		s.lastDrained = r.LastRetained()
+	}
+}
+
+// yields reports whether the value of a queued message has been removed since, or has been replaced by one of the far side.
+func (s *sender) yields(m *Message) bool {
+	l := s.line
+	stream, seq := l.site.registry().RetainedStream, l.site.registry().RetainedOf(m.Subject)
+	if seq == 0 {
+		return len(m.Payload) > 0
+	}
+	// A value from after the drain may be the echo of an earlier message of this backlog.
+	if seq > s.lastDrained || l.site.Machine.StreamOf(stream).LogTime(seq) <= m.Born {
+		return false
+	}
+	present, _ := l.site.Broker.Read(stream, seq)
+	return present != nil && natsmap.HasBridge(present.Header, l.dialer.mark(), m.Subject)
+}
