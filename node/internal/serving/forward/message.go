@@ -2,7 +2,6 @@ package forward
 
 import (
 	"slices"
-	"sync"
 
 	"holdfast/node/internal/serving/frontend"
 )
@@ -47,12 +46,14 @@ const (
 	blockBytes = 1 << 20
 	// firstBlockBytes is enough for a light load.
 	firstBlockBytes = 32 << 10
+	// keptBlocks covers a window, so that a steady load allocates nothing.
+	keptBlocks = 4
 )
 
 // arena copies messages into blocks. The bytes of a released message stay valid until the next copy.
 type arena struct {
 	open *block
-	free sync.Pool // of blocks, so that each burst uses the memory of the last
+	free []*block
 }
 
 func (a *arena) copy(place int, from *frontend.Message) message {
@@ -84,8 +85,9 @@ func (a *arena) blockFor(size int) *block {
 	if b := a.open; len(b.data)+size <= cap(b.data) {
 		return b
 	}
-	if b, found := a.free.Get().(*block); found {
-		a.open = b
+	if n := len(a.free); n > 0 {
+		a.open = a.free[n-1]
+		a.free = slices.Delete(a.free, n-1, n)
 	} else {
 		a.open = &block{data: make([]byte, 0, blockBytes)}
 	}
@@ -103,7 +105,14 @@ func (a *arena) release(m *message) {
 	}
 	b.data = b.data[:0]
 	if b != a.open && cap(b.data) == blockBytes {
-		a.free.Put(b)
+		a.free = append(a.free, b)
+	}
+}
+
+// tick gives up one free block. So a burst finds most of the blocks of the last, and a quiet node keeps few.
+func (a *arena) tick() {
+	if n := len(a.free); n > keptBlocks {
+		a.free = slices.Delete(a.free, n-1, n)
 	}
 }
 

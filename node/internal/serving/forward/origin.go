@@ -455,6 +455,7 @@ func (o *Origin) follows(t *Tenure) bool { return o.cfg.Follows == nil || o.cfg.
 // Tick gives up a leader that stays silent, and asks for news while messages wait.
 func (o *Origin) Tick() {
 	o.ticks++
+	o.arena.tick()
 	o.window.settled.tick(o.ticks)
 	o.Heard(o.cfg.Peers.Self())
 	if o.route != nil {

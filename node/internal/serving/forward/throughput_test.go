@@ -64,3 +64,22 @@ func TestTheWindowShrinksWhenTheDiskSlowsDown(t *testing.T) {
 		}
 	}
 }
+
+func TestTheBlocksOfABurstAreFreedOverTime(t *testing.T) {
+	c := newCluster(t)
+	a := c.lead("a", 1, 0)
+	for range 70 {
+		a.send("flood", 128<<10, "flood")
+	}
+	for a.origin.Holds() {
+		a.answer()
+		c.run()
+	}
+	afterBurst := len(a.origin.arena.free)
+	for range ticksPerSecond {
+		a.origin.Tick()
+	}
+	if later := len(a.origin.arena.free); afterBurst <= keptBlocks || later != keptBlocks {
+		t.Errorf("%d blocks are free after the burst, and %d a second later", afterBurst, later)
+	}
+}
