@@ -62,3 +62,17 @@ func TestDevicesLogInWithoutAccountsAsTheManualSays(t *testing.T) {
 	n.checkPublish(t, "-t sensors/door", true)
 	n.checkPublish(t, "-t sensors/boiler/heat", false)
 }
+
+func TestAForgottenPasswordIsReplacedAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	tier.Program(t, "mosquitto_pub")
+	t.Parallel()
+	n := startLoneNode(t, "")
+	const login = "-t orders/new -u admin -P "
+	forgotten := n.changeUsers(t, "holdfast user add admin --admin\n")
+	n.checkPublish(t, login+forgotten, true)
+
+	fresh := n.changeUsers(t, recipe(t, "users.md", "user password admin"))
+	n.checkPublish(t, login+fresh, true)
+	n.checkPublish(t, login+forgotten, false)
+}
