@@ -60,6 +60,14 @@ func TestOneNodeGrowsToThreeByHandAsTheManualSays(t *testing.T) {
 	const users = "authorization { user: app, password: secret }\n"
 	writeFile(t, path(0, "holdfast.toml"), own(0, contentOf("../packaging/holdfast.toml"))+"[[stream]]\nname = 'KEPT'\nsubjects = ['kept']\n")
 	writeFile(t, path(0, "nats.conf"), users)
+	// The node has moved from Mosquitto. One of those files is a link to a place that the new machines lack.
+	const mosquittoConf = "../mosquitto/mosquitto.conf"
+	equal(t, "making Mosquitto's directory", os.Mkdir(path(0, "../mosquitto"), 0o700), nil)
+	_, mqttPort, _ := net.SplitHostPort(sure(servers.FreeAddress()))
+	writeFile(t, path(0, mosquittoConf), "listener "+mqttPort+" "+hosts[0]+"\nallow_anonymous true\nacl_file acl\n")
+	writeFile(t, path(0, "../acl"), "topic sensors/#\n")
+	equal(t, "linking the ACL", os.Symlink("../acl", path(0, "../mosquitto/acl")), nil)
+	writeFile(t, path(0, "holdfast.toml"), contentOf(path(0, "holdfast.toml"))+"[mqtt]\ninclude = '"+mosquittoConf+"'\n")
 	first := inprocess.StartFile(t, path(0, "holdfast.toml"))
 	publish := func(member int) uint64 {
 		nc := sure(nats.Connect(sure(config.Peek(path(member, "holdfast.toml"))).NATS.Listen, nats.UserInfo("app", "secret")))
@@ -84,7 +92,9 @@ func TestOneNodeGrowsToThreeByHandAsTheManualSays(t *testing.T) {
 	writeFile(t, path(0, "cluster.secret"), strings.Repeat("random", 8))
 	writeFile(t, path(0, "holdfast.toml"), contentOf(path(0, "holdfast.toml"))+local.Replace(recipeWith("by-hand.md", "toml", "[cluster]")))
 	onModelMachines(t, root, local.Replace(recipeWith("by-hand.md", "sh", "for new in")))
+	onModelMachines(t, root, local.Replace(recipeWith("by-hand.md", "sh", "mosquitto")))
 	for member := 1; member < 3; member++ {
+		writeFile(t, path(member, mosquittoConf), strings.Replace(contentOf(path(member, mosquittoConf)), hosts[0], hosts[member], 1))
 		file := path(member, "holdfast.toml")
 		writeFile(t, file, strings.Replace(own(member, contentOf(file)), `name = "n1"`, fmt.Sprintf(`name = "n%d"`, member+1), 1))
 		expect(t, "check -c "+file, 0, "is valid")
