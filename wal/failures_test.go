@@ -74,6 +74,16 @@ var children = map[string]func(s *Store) error{
 		}
 		return nil
 	},
+	inFrame + "no room for several parts": func(s *Store) error {
+		// The first large commit makes the segment for the second.
+		if err := errors.Join(s.Commit(&protocol.Write{Entries: batches(4, 1, 1, 200_000)}), failCalls(syscall.SYS_PWRITEV, syscall.ENOSPC, 0)); err != nil {
+			return err
+		}
+		if err := s.Commit(&protocol.Write{Entries: batches(5, 3, 1, 200_000)}); err != nil {
+			return fmt.Errorf("the index has not taken the entries: %w", err)
+		}
+		return readable(s)
+	},
 	"no room on opening": func(s *Store) error {
 		if err := s.Abandon(); err != nil {
 			return err

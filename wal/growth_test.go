@@ -8,7 +8,7 @@ import (
 )
 
 func TestOnlyAStoreThatGrowsHasALargerSegment(t *testing.T) {
-	const journalBytes, entries = 256 << 10, 64
+	const journalBytes, entries = 256 << 10, 96
 	s := openStoreIn(t, openDir(t, t.TempDir(), Options{JournalBytes: journalBytes}))
 	segmentBytes := func() int64 { return layout.Length(s.states.Load().durable.head.Segments[layout.LargeSegment]) }
 	var dead []uint64

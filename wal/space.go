@@ -402,12 +402,12 @@ func (p *space) allot(entryBytes int64) (a allotment, err error) {
 
 // noteGrowth takes the bytes by which a transaction has added to the data, and those that it has freed.
 //
-// A commit that does not fit into the large segment takes three syncs instead of one. But the bound on disk
-// space leaves only twice Options.JournalBytes to that segment. Data that stays raises the bound by half
-// more than it takes, so a store that grows may spend a quarter on the segment. A store that frees data
-// needs that space for its dead entries.
+// A commit that does not fit into the large segment takes three syncs instead of one. So a store that grows
+// spends a quarter of its growth on that segment. A store that frees data needs the space for its dead entries.
 func (p *space) noteGrowth(added, freed int64) {
-	p.extraBytes = min(max(p.extraBytes+added/4-freed, 0), 4*p.opt.JournalBytes)
+	// The bound on disk space has a margin of 8 MiB and 1/24 of the data; see docs/internals/storage.md.
+	margin := 2*p.opt.JournalBytes + p.usage().live/24
+	p.extraBytes = min(max(p.extraBytes+added/4-freed, 0), margin, 4*p.opt.JournalBytes)
 	p.largeBytes = min(p.largeBytes, p.largestSegment())
 }
 

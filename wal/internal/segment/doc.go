@@ -7,7 +7,7 @@
 // syncs the file ([Log]).
 //
 // Blocks have 4 KiB. The small segment takes the frames without a large entry. It is a ring of up to 4 MiB, because a
-// sync is faster in blocks that were written before. The large segment grows with the load, up to 8 MiB. With only one
+// sync is faster in blocks that were written before. The large segment grows with the load, up to 24 MiB. With only one
 // segment, small frames would leave tiny gaps between the large entries. file.go and frame.go draw the formats.
 //
 // The free blocks are not stored. They are the blocks that the index does not name.

@@ -62,8 +62,9 @@ func (w *Writer) Write(data []byte) {
 	}
 }
 
-// lend is Write for data that does not change before Finish. It copies only what a direct write cannot take.
-// Go aligns a large allocation, so that is usually the first entry of a frame, and the last block of each other.
+// lend is Write for data that does not change before Finish. A direct write takes only whole blocks that are
+// aligned both in memory and in the file, so the rest is copied. Go aligns large allocations. The first entry of
+// a frame is copied all the same, because it follows the header within a block.
 func (w *Writer) lend(data []byte) {
 	if len(data) >= leastLentBytes && w.filled%layout.BlockBytes == 0 && fsys.IsAligned(data) {
 		whole := len(data) / layout.BlockBytes * layout.BlockBytes

@@ -15,7 +15,6 @@ type window struct {
 	messages fifo[message] // numbered from base+1; settled ones leave from the front
 	base     uint64
 	bytes    int // of the unsettled ones among messages
-	settled  throughput
 
 	// kept are the messages that the leader holds outside its batches. They may wait long, so they
 	// do not count as in flight.
@@ -58,7 +57,6 @@ func (w *window) find(seq uint64) *message {
 func (w *window) settle(seq uint64) {
 	if m := w.inFlight(seq); m != nil {
 		w.bytes -= m.cost()
-		w.settled.current += m.cost()
 		w.order.settle(m.request)
 		w.arena.release(m)
 		w.remove(m)
