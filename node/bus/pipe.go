@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// pipeBytes is how much a pipe holds before its writer has to wait.
+// pipeBytes is how much a pipe buffers at most.
 const pipeBytes = 256 << 10
 
 // pipe carries bytes from one writer to one reader, like one direction of a socket. net.Pipe has no
@@ -41,6 +41,7 @@ func (p *pipe) read(to []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.buffer) == 0 && len(to) > 0 {
+		p.buffer = p.calm.keep(p.buffer)
 		return p.awaitWrite(to)
 	}
 	n := copy(to, p.buffer[p.start:])
