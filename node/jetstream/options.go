@@ -112,7 +112,7 @@ type Options struct {
 	// MaxAnswer bounds the bytes of a response. A response may be larger than a client's message,
 	// because it carries stored messages in base64, or long lists. Default 90 MiB.
 	MaxAnswer int
-	// MaxInFlight is how many proposed batches may wait for the log. Default 4.
+	// MaxInFlight is how many proposed batches may wait for the log, unless the Queue allows more. Default 4.
 	MaxInFlight int
 	// MaxQueued is how many bytes of batches may wait to be proposed before publishes are refused.
 	// Ten times as many may wait if the messages are few and large. The Doors of one Queue share

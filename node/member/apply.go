@@ -132,6 +132,7 @@ func (s *session) apply(until int64) (bytes int) {
 		s.checkpoints.Applied(len(entry.Data))
 		s.retention.Applied(len(entry.Data))
 		s.packer.Applied(len(entry.Data))
+		s.origin.CountApplied(len(entry.Data))
 		bytes += len(entry.Data)
 	}
 	if done > 0 {

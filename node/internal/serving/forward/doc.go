@@ -51,11 +51,11 @@
 // # Fairness and bounds
 //
 // An origin has a window of bytes in flight, which bounds what waits at the leader. The window is
-// wide while one lane has the log to itself, and narrow otherwise (sharing.go). A fast log widens it further
-// (throughput.go). Further messages
-// wait at the origin in lanes, usually one for each stream, atomic group or invited site. The lanes take turns
-// (deficit round robin), and only a lane with more than its share is refused. A message whose lane is unknown keeps
-// its place among all others, and so do the waiting messages when the store or their stream changes.
+// wide while one lane has the log to itself, and narrow otherwise (sharing.go). A fast log widens the leader's own
+// further (throughput.go). Other messages wait at the origin in lanes, usually one for each stream, atomic group
+// or invited site. The lanes take turns (deficit round robin), and only a lane with more than its share is refused.
+// A message whose lane is unknown keeps its place among all others, and so do the waiting messages
+// when the store or their stream changes.
 //
 // Without a leader an origin holds messages for
 // [HoldTime]. Then it refuses them and unsubscribes, so that its NATS server responds "no responders".
@@ -64,5 +64,6 @@
 //
 // One goroutine makes all calls. An Origin belongs to the process, and a Leader to one session. In each
 // round of the apply loop the caller calls Origin.Flush and Leader.Resume before the front ends flush,
-// Origin.Applied for every entry, and Leader.Flush at the end.
+// Origin.Applied and Origin.CountApplied for every entry, and Leader.Flush at the end. It passes
+// Origin.ExtraBatches to the queue of the front ends.
 package forward

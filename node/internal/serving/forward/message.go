@@ -46,7 +46,7 @@ const (
 	blockBytes = 1 << 20
 	// firstBlockBytes is enough for a light load.
 	firstBlockBytes = 32 << 10
-	// keptBlocks covers a window, so that a steady load allocates nothing.
+	// keptBlocks stay for good, so that a moderate load allocates nothing.
 	keptBlocks = 4
 )
 

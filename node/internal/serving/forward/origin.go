@@ -71,6 +71,10 @@ type Origin struct {
 	arrivals uint64 // counts the messages
 	draining bool
 
+	throughput throughput
+	// lastLimit is the size that the window had when it last took a message. The reserve lies above that.
+	lastLimit int
+
 	// route has the messages of the window. It is nil while no leader is known. Next is a later
 	// tenure that takes over once the fate of these messages is known.
 	route, next *route
@@ -188,14 +192,18 @@ func (o *Origin) Forward(place int, m *frontend.Message) {
 		return
 	}
 	if o.backlog.empty() && o.takes(narrowWindowBytes) {
+		o.lastLimit = narrowWindowBytes
 		o.send(place, m)
 		return
 	}
 	key := laneKey{place, port.Lane(m)}
-	limit := o.windowBytes() // as it was when the window filled
+	limit := o.windowBytes() // before this message narrows it
 	o.sharing.noteLane(key, o.ticks)
 	switch {
-	case o.backlog.empty() && o.takes(limit), o.backlog.clear(key) && costOf(m) <= smallBytes && o.takes(limit+reserveBytes):
+	case o.backlog.empty() && o.takes(limit):
+		o.lastLimit = limit
+		o.send(place, m)
+	case o.backlog.clear(key) && costOf(m) <= smallBytes && o.takes(max(limit, o.lastLimit)+reserveBytes):
 		o.send(place, m)
 	case o.backlog.full(key, o.cfg.MaxQueued) && port.Refuse(m, frontend.Busy):
 		o.sharing.noteRefusal(costOf(m), o.ticks)
@@ -246,6 +254,7 @@ func (o *Origin) Flush() {
 		return
 	}
 	for l := o.nextLane(); l != nil; l = o.nextLane() {
+		o.lastLimit = o.windowBytes()
 		if m := o.backlog.take(l); o.isWithdrawn(&m) {
 			o.drop(&m)
 		} else {
@@ -456,7 +465,7 @@ func (o *Origin) follows(t *Tenure) bool { return o.cfg.Follows == nil || o.cfg.
 func (o *Origin) Tick() {
 	o.ticks++
 	o.arena.tick()
-	o.window.settled.tick(o.ticks)
+	o.throughput.tick(o.ticks)
 	o.Heard(o.cfg.Peers.Self())
 	if o.route != nil {
 		o.route.linger.tick()

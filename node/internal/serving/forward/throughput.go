@@ -12,7 +12,7 @@ const (
 	windowShare = 8
 )
 
-// throughput counts the bytes of settled messages.
+// throughput counts the bytes of applied entries.
 type throughput struct {
 	current, previous, earlier int // in each period
 }
@@ -23,16 +23,20 @@ func (t *throughput) tick(now uint64) {
 	}
 }
 
-// bytesPerPeriod leaves out the current period, and averages two. A slow commit settles a whole window
+// bytesPerPeriod leaves out the current period, and averages two. A slow commit carries a whole window
 // at once, which must not count as a high throughput.
 func (t *throughput) bytesPerPeriod() int { return (t.previous + t.earlier) / 2 }
 
+// CountApplied takes the size of an entry that the member has applied.
+func (o *Origin) CountApplied(bytes int) { o.throughput.current += bytes }
+
 func (o *Origin) windowBytes() int {
 	bytes := o.sharing.windowBytes(o.ticks)
-	if bytes < wideWindowBytes {
+	// Only the leader's own origin gets further batches. Another's messages would just wait longer there.
+	if bytes < wideWindowBytes || o.route == nil || !o.route.local {
 		return bytes
 	}
-	return max(bytes, min(o.window.settled.bytesPerPeriod(), o.cfg.MaxQueued/windowShare))
+	return max(bytes, min(o.throughput.bytesPerPeriod(), o.cfg.MaxQueued/windowShare))
 }
 
 // ExtraBatches returns how many further batches must be in flight to carry the part of the window that the throughput adds.

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -24,6 +25,7 @@ func TestTheWindowFollowsTheThroughputWithinTheMemory(t *testing.T) {
 			}
 			period := a.origin.ticks / periodTicks
 			settled[period] += len(a.handled) * size
+			a.origin.CountApplied(len(a.handled) * size)
 			a.answer()
 			c.run()
 			want := min(max(wideWindowBytes, (settled[period-1]+settled[period-2])/2), widest)
@@ -56,11 +58,34 @@ func TestTheWindowShrinksWhenTheDiskSlowsDown(t *testing.T) {
 			for range phase.commitTicks {
 				a.origin.Tick()
 			}
+			a.origin.CountApplied(len(a.handled) * size)
 			a.answer()
 			c.run()
 		}
 		if got := len(a.handled) * size; got != phase.want {
 			t.Errorf("with commits of %d ticks, %d bytes are in flight, want %d", phase.commitTicks, got, phase.want)
+		}
+	}
+}
+
+func TestAQuietMessagePassesAWindowThatHasShrunk(t *testing.T) {
+	const size = 128 << 10
+	for name, want := range map[string]int{"a": 8 << 20, "b": wideWindowBytes} {
+		c := newCluster(t)
+		a, n := c.lead("a", 1, 0), c.nodes[name]
+		n.origin.cfg.MaxQueued = 64 << 20
+		n.origin.CountApplied(64 << 20)
+		for range periodTicks {
+			n.origin.Tick()
+		}
+		n.send("flood", size, slices.Repeat([]string{"flood"}, 100)...)
+		for range 3 * periodTicks {
+			n.origin.Tick()
+		}
+		n.send("quiet", 100, "quiet")
+		c.run()
+		if at := slices.Index(a.handled, "quiet"); at != want/size {
+			t.Errorf("the quiet message of %s is at %d of %d", name, at, len(a.handled))
 		}
 	}
 }

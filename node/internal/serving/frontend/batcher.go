@@ -39,7 +39,7 @@ type BatcherOptions struct {
 	Machine *machine.Machine
 	Account string
 	Logger  *slog.Logger
-	// MaxInFlight is how many proposed batches may wait for the log.
+	// MaxInFlight is how many proposed batches may wait for the log, besides those of Queue.SetExtraBatches.
 	MaxInFlight int
 	// MaxQueued is how many bytes of closed batches may wait before the queue counts as full.
 	MaxQueued int
