@@ -83,7 +83,7 @@ var FindingKinds = []FindingKind{
 	{"disk_filling", "a disk will be full soon"},
 	{"low_memory", "the memory budget is almost used up"},
 	{"memory_filling", "the memory budget will be full soon"},
-	{"client_memory", "a NATS client holds much of the memory"},
+	{"client_memory", "a client holds much of the memory"},
 	{"max_ack_pending", "a consumer is stuck at its max_ack_pending"},
 	{"small_pulls", "a message exceeds the max_bytes of a worker's pulls"},
 	{"no_worker", "a consumer has a backlog and no worker"},

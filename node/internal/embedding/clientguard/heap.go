@@ -10,6 +10,12 @@ type Heap struct{ LiveBytes, LimitBytes int64 }
 
 func (h Heap) percent(count int64) int64 { return h.LimitBytes / 100 * count }
 
+// SpareBytes is what buffers may take without causing a refusal. Buffers that are part of
+// LiveBytes count twice, which leaves space for their garbage. The upper bound covers the growth since the measurement.
+func (h Heap) SpareBytes() int64 {
+	return min(max(h.percent(refusalPercent)-h.LiveBytes, 0), h.LimitBytes/3)
+}
+
 // MeasureHeap returns the state after the last garbage collection.
 func MeasureHeap() Heap {
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/gomemlimit:bytes"}}

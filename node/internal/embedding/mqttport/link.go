@@ -67,6 +67,8 @@ type link struct {
 
 	reader // the reading goroutine owns it
 	outbox outbox
+	// uploadedBytes shows upload.arrivedBytes to the status.
+	uploadedBytes atomic.Int64
 
 	interrupted chan struct{} // closed once the reading must end
 
@@ -80,8 +82,9 @@ type link struct {
 	grants    []grant
 	writer
 
-	pooledBytes    [len(pools{})]int // the part of readAhead in each incoming pool
+	pooledBytes    [len(pools{})]int // the part of readAhead in each pool of Port.passed
 	turn, admitted *turn             // before and after its Admit, or nil
+	isRationed     bool              // Admit has allowed a large message, which is not sent yet
 }
 
 func newLink(p *Port, conn net.Conn, isWebSocket bool) *link {

@@ -25,14 +25,15 @@ type piece struct {
 	bytes *[pieceBytes]byte
 	hash  uint64
 	users int
-	pool  *pool
+	pool  *pool // nil unless a stored message has used the piece
 }
 
 var freePieces = sync.Pool{New: func() any { return &piece{bytes: new([pieceBytes]byte)} }}
 
 var pieceSeed = maphash.MakeSeed()
 
-// pieces are those that links have yet to write. Each counts once against a pool.
+// pieces are those that links have yet to write. Those of stored messages count once against a pool. Live messages never wait for
+// a pool, so slow subscribers could keep it full with them for ever. They only reduce the spare memory.
 type pieces struct {
 	pools
 
@@ -40,8 +41,8 @@ type pieces struct {
 	byHash map[uint64]*piece
 }
 
-// share returns a piece with that content, which the caller must release.
-func (ps *pieces) share(content []byte, packetBytes int) *piece {
+// share returns a piece with that content, which the caller must release. The pool may be nil.
+func (ps *pieces) share(content []byte, pool *pool) *piece {
 	hash := maphash.Bytes(pieceSeed, content)
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -49,9 +50,12 @@ func (ps *pieces) share(content []byte, packetBytes int) *piece {
 	if p == nil || !bytes.Equal(p.bytes[:], content) {
 		p = freePieces.Get().(*piece)
 		copy(p.bytes[:], content)
-		p.hash, p.pool = hash, ps.of(packetBytes)
-		p.pool.add(pieceBytes)
+		p.hash = hash
 		ps.byHash[hash] = p
+	}
+	if p.pool == nil && pool != nil {
+		p.pool = pool
+		pool.add(pieceBytes)
 	}
 	p.users++
 	return p
@@ -63,7 +67,9 @@ func (ps *pieces) release(p *piece) {
 	p.users--
 	if p.users == 0 {
 		delete(ps.byHash, p.hash)
-		p.pool.add(-pieceBytes)
+		if p.pool != nil {
+			p.pool.add(-pieceBytes)
+		}
 		p.pool = nil
 		freePieces.Put(p)
 	}
@@ -106,11 +112,15 @@ func (l *link) enqueue(units []byte, written int) {
 	for start := 0; len(units)-start > pieceBytes; {
 		size := l.unitBytes(units[start:])
 		end := start + size
+		var pool *pool
+		if l.isRationed {
+			pool = l.port.outgoing.of(size)
+		}
 		count := max(end-max(start+headBytes, done), 0) / pieceBytes
 		for at := end - count*pieceBytes; at < end; at += pieceBytes {
 			l.enqueueOwn(units[done:at])
 			done = at + pieceBytes
-			l.queue = append(l.queue, chunk{shared: l.port.outgoing.share(units[at:done], size)})
+			l.queue = append(l.queue, chunk{shared: l.port.outgoing.share(units[at:done], pool)})
 		}
 		start = end
 	}
@@ -144,7 +154,8 @@ func (l *link) Admit(messageBytes int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.turn == nil && pool.hasSpace():
+	case l.turn == nil && pool.hasSpace(allFull):
+		l.isRationed = true
 		return true
 	case l.turn == nil:
 		l.turn = &turn{used: make(chan struct{})}
@@ -152,6 +163,7 @@ func (l *link) Admit(messageBytes int) bool {
 	case l.turn.hasCome:
 		// The message has no pieces before Send. So its space must stay taken until then.
 		l.admitted, l.turn = l.turn, nil
+		l.isRationed = true
 		return true
 	}
 	return false
@@ -176,6 +188,7 @@ func (l *link) awaitTurn(t *turn, pool *pool, messageBytes int) {
 
 // endTurn follows each send, and needs the lock.
 func (l *link) endTurn() {
+	l.isRationed = false
 	if l.admitted != nil {
 		close(l.admitted.used)
 		l.admitted = nil

@@ -6,9 +6,9 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/embedding/clientguard"
 	"holdfast/node/internal/serving/broker/device"
 )
 
@@ -28,9 +28,12 @@ func (p *pool) await(t *testing.T, usedBytes, waiting int) {
 	})
 }
 
+// fullHeap gives the smallest pools, and no spare memory.
+func fullHeap() clientguard.Heap { return clientguard.Heap{LiveBytes: 80 << 20, LimitBytes: 80 << 20} }
+
 func smallPools(p *Port) {
-	p.received.sizeBytes = 0
-	p.incoming.setSize(largeBytes)
+	p.sizePools(fullHeap)
+	p.passed.setSize(largeBytes)
 	p.outgoing.setSize(largeBytes / 2)
 }
 
@@ -48,9 +51,9 @@ func randomPublish(seed byte, topic string, payloadBytes int) []byte {
 	return packet.Append(nil, packet.V311, &packet.Packet{Type: packet.Publish, Topic: topic, Payload: payload})
 }
 
-func TestLargePacketsWaitInTheirSocketsWhileSmallerOnesPass(t *testing.T) {
+func TestLargePacketsWaitForTheBrokerWhileSmallerOnesPass(t *testing.T) {
 	s := startSite(t, plainPort, smallPools)
-	large, pool := publishOf(largeBytes), s.port.incoming.of(largeBytes)
+	large, pool := publishOf(largeBytes), s.port.passed.of(largeBytes)
 	var peers [4]*peer
 	var links [4]*link
 	for i := range peers {
@@ -72,39 +75,21 @@ func TestLargePacketsWaitInTheirSocketsWhileSmallerOnesPass(t *testing.T) {
 	pool.await(t, 0, 0)
 }
 
-func TestSlowUploadsHoldOnlyTheBytesThatHaveArrived(t *testing.T) {
-	const slowDevices, sentBytes = 5, 1000
-	s := startSite(t, plainPort, smallPools, func(p *Port) { p.received.sizeBytes = 2 * largeBytes })
-	large := publishOf(largeBytes)
-	for range slowDevices {
-		slow, _ := s.join(s.dial())
-		must(slow.Write(large[:sentBytes]))
-	}
-	s.port.received.await(t, slowDevices*sentBytes, 0)
-	fast, _ := s.join(s.dial())
-	go fast.Write(large)
-	in := s.next(device.Received)
-	in.Link.Release(in.Cost)
-	s.port.received.await(t, slowDevices*sentBytes, 0)
-}
-
-func TestADeviceThatStopsWithinAPacketLeavesAFullPool(t *testing.T) {
-	s := startSite(t, plainPort, smallPools, func(p *Port) { p.limits.stallWait = time.Millisecond })
-	p, _ := s.join(s.dial())
-	must(p.Write(publishOf(largeBytes)[:100]))
-	s.expectEnd(packet.ServerBusy)
-	s.port.incoming.of(largeBytes).await(t, 0, 0)
-}
-
 func TestSlowDevicesShareAPayloadAndOthersWaitForTheirTurn(t *testing.T) {
 	const payloadBytes = 4 << 20
 	s := startSite(t, plainPort, smallPools)
 	pool := s.port.outgoing.of(payloadBytes)
 	var slow []*peer
-	for i := range 5 {
+	var links []*link
+	for range 5 {
 		p, l := s.join(s.dial())
+		if !l.Admit(payloadBytes) {
+			t.Fatal("an empty pool has refused a message")
+		}
+		slow, links = append(slow, p), append(links, l)
+	}
+	for i, l := range links {
 		l.Send(randomPublish(0, strings.Repeat("t", i+1), payloadBytes))
-		slow = append(slow, p)
 	}
 	if used, _ := pool.state(); used > payloadBytes {
 		t.Errorf("one payload takes %d bytes", used)
@@ -141,6 +126,9 @@ func TestPacketsOfAnySizeArriveUnchangedOverEachTransport(t *testing.T) {
 			for range 1 + random.IntN(3) {
 				size := max(random.IntN(6)*pieceBytes+random.IntN(40)-20, 0)
 				all = append(all, randomPublish(byte(random.IntN(2)), "t", size)...)
+			}
+			if random.IntN(2) == 0 {
+				l.Admit(len(all) - start) // so stored and live messages share pieces
 			}
 			l.Send(all[start:])
 		}

@@ -53,7 +53,7 @@ type limits struct {
 	connectWait   time.Duration // for a CONNECT, unless the configuration has a timeout for MQTT or a longer one for all
 	undecidedWait time.Duration // for the node to know who serves devices
 	writeWait     time.Duration // for a device to take writeStepBytes
-	stallWait     time.Duration // for the next bytes of a large packet, if its pool is full
+	stallWait     time.Duration // for the next step of a large packet, while other devices wait for memory
 	promptWait    time.Duration // for a large packet, before its device counts as slow
 	closeWait     time.Duration // for a closed connection to take its last packets
 	catchUpWait   time.Duration // for the reader of a connection that is being taken over
@@ -62,7 +62,7 @@ type limits struct {
 
 var defaultLimits = limits{
 	arrivals: 2048, connectBytes: 96 << 10, connectWait: 10 * time.Second, undecidedWait: 5 * time.Second,
-	writeWait: time.Minute, stallWait: time.Minute, promptWait: 3 * time.Second,
+	writeWait: time.Minute, stallWait: 10 * time.Second, promptWait: 3 * time.Second,
 	closeWait: 2 * time.Second, catchUpWait: time.Second, heardBytes: 32 << 20,
 }
 
@@ -90,7 +90,8 @@ type Port struct {
 	started  time.Time
 	failures failures
 	received pool // see incoming.go
-	incoming pools
+	reserved pools
+	passed   pools
 	outgoing pieces
 
 	mu         sync.Mutex
@@ -111,10 +112,7 @@ func New(opts Options) *Port {
 	p.started = time.Now()
 	p.failures.rows = map[failureKey]Failure{}
 	p.outgoing.byHash = map[uint64]*piece{}
-	poolBytes := int(min(max(clientguard.MeasureHeap().LimitBytes/10, 8<<20), 1<<30)) // 32 MiB of 512 MiB
-	p.received.sizeBytes = poolBytes
-	p.incoming.setSize(poolBytes)
-	p.outgoing.setSize(poolBytes)
+	p.sizePools(clientguard.MeasureHeap)
 	return p
 }
 

@@ -38,11 +38,7 @@ type reader struct {
 	heardAt time.Time // of the last bytes, or of the end of a pause
 	streak  int       // of reads without a rest
 	idle    *[idleBufferBytes]byte
-	// reservedBytes is the size of the incomplete packet, if a pool counts it.
-	reservedBytes int
-	// receivedBytes is the part of that packet that Port.received counts.
-	receivedBytes int
-	packetBeganAt time.Time
+	upload  upload
 }
 
 var batches = sync.Pool{New: func() any { return new([]device.Input) }}
@@ -91,14 +87,18 @@ func (l *link) hasPacket() bool {
 
 // awaitBytes reads once, or ends the link. It returns true if a busy link has come to rest instead.
 func (l *link) awaitBytes(isBusy bool) (rests bool) {
-	l.reserve()
+	l.awaitMemory()
+	if l.holdsOthersUp() {
+		l.end(errStalled)
+		return false
+	}
 	watchesStall := l.watchesStall()
 	var deadline time.Time
 	switch {
 	case isBusy:
 		deadline = l.heardAt.Add(restAfter)
 	case watchesStall:
-		deadline = time.Now().Add(l.port.limits.stallWait)
+		deadline = time.Now().Add(recheckPause)
 	case l.keepAlive > 0:
 		// A turn of the loop may have kept the reader from bytes that have arrived in time.
 		deadline = time.Now().Add(max(l.keepAlive-time.Since(l.heardAt), restAfter))
@@ -126,8 +126,6 @@ func (l *link) awaitBytes(isBusy bool) (rests bool) {
 		return true
 	case !watchesStall:
 		l.end(errSilent)
-	case !l.port.incoming.of(l.reservedBytes).hasSpace():
-		l.end(errStalled)
 	}
 	return false
 }
@@ -213,6 +211,10 @@ func (l *link) takePacket(size int, p *packet.Packet) error {
 
 // pass gives the broker the complete packets, as far as the budget allows.
 func (l *link) pass(budget int) {
+	takenBytes, proceeds := l.awaitBroker()
+	if !proceeds {
+		return
+	}
 	batch := batches.Get().(*[]device.Input)
 	inputs := (*batch)[:0]
 	var cost, messages, bytes int
@@ -239,7 +241,10 @@ func (l *link) pass(budget int) {
 		l.chargePacket(inputs[i].Cost)
 	}
 	l.mu.Unlock()
-	l.cancelReservation()
+	if takenBytes > 0 {
+		l.port.passed.of(takenBytes).add(-takenBytes) // the charge has replaced them
+	}
+	l.endUpload()
 	if l.meter != nil {
 		l.meter.received.add(arrived[:len(arrived)-len(l.unread)])
 	}
@@ -283,7 +288,7 @@ func (l *link) decode(in *device.Input) error {
 // reportEnd is the last act of a link's last reader.
 func (l *link) reportEnd() {
 	l.unread = nil
-	l.cancelReservation()
+	l.endUpload()
 	l.mu.Lock()
 	why, closed := l.why, l.closed
 	l.mu.Unlock()

@@ -79,6 +79,9 @@ func (s *Server) openDevicePort() (takeOver func(*server.Server) error, err erro
 // FailingDevices returns the MQTT devices that have lately failed to get in at this node.
 func (s *Server) FailingDevices() []mqttport.Failure { return s.links.devices.Failures() }
 
+// DeviceCongestion describes the large MQTT packets that wait for memory at this node.
+func (s *Server) DeviceCongestion() mqttport.Congestion { return s.links.devices.Congestion() }
+
 // FlawedCertificates describes the connected MQTT devices whose certificates Mosquitto would refuse.
 func (s *Server) FlawedCertificates() []string { return s.links.devices.FlawedCertificates() }
 

@@ -2,6 +2,7 @@ package findings
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -38,21 +39,27 @@ func (c LargeClient) describe() (cause, remedy string) {
 
 // observeClients raises its finding at once, because it warns of refusals.
 func (w *Watcher) observeClients(s *Sample, add report) {
-	if !w.clients.lasts(len(s.LargeClients) > 0, s.Elapsed, 0) {
+	if !w.clients.lasts(len(s.LargeClients) > 0 || s.Congestion.exists(), s.Elapsed, 0) {
 		return
 	}
-	var causes []string
-	var remedies string
+	var clients, causes, remedies []string
 	for _, c := range s.LargeClients {
-		cause, remedy := c.describe()
-		causes = append(causes, cause)
-		if !strings.Contains(remedies, remedy) {
-			remedies += remedy + "; "
+		client, remedy := c.describe()
+		clients = append(clients, client)
+		if !slices.ContainsFunc(remedies, func(other string) bool { return strings.Contains(other, remedy) }) {
+			remedies = append(remedies, remedy)
 		}
+	}
+	if len(clients) > 0 {
+		causes = append(causes, fmt.Sprintf("NATS clients hold much of the memory of %s: %s", w.member, someOf(clients)))
+	}
+	if s.Congestion.exists() {
+		causes = append(causes, s.Congestion.describe(w.member))
+		remedies = append(remedies, "let fewer devices send or fetch large messages at once")
 	}
 	add(Finding{
 		Kind: ClientMemory, Member: w.member,
-		Cause:  fmt.Sprintf("NATS clients hold much of the memory of %s: %s", w.member, someOf(causes)),
-		Remedy: fmt.Sprintf("%sor give %s more memory", remedies, w.member),
+		Cause:  strings.Join(causes, "; "),
+		Remedy: fmt.Sprintf("%s; or give %s more memory", strings.Join(remedies, "; "), w.member),
 	}, w.clients.began)
 }

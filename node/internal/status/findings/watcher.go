@@ -31,6 +31,7 @@ type Sample struct {
 	RefusedInboxes []string
 	// LargeClients endanger the memory of this member.
 	LargeClients []LargeClient
+	Congestion   Congestion
 	// FailingDevices are those of this member, the oldest first.
 	FailingDevices []FailingDevice
 	// FlawedCertificates describes this member's devices whose certificates Mosquitto would refuse.

@@ -93,6 +93,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 		sample.Skips = upkeep.skips
 		sample.FlawedCertificates = upkeep.flawedDevices
 		sample.LargeClients = upkeep.largeClients
+		sample.Congestion = upkeep.congestion
 	}
 	for _, d := range o.member.HeldUpDevices() {
 		d.Account = cmp.Or(d.Account, server.DEFAULT_GLOBAL_ACCOUNT)

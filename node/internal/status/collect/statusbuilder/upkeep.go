@@ -61,6 +61,7 @@ type upkeepSample struct {
 	failingDevices []findings.FailingDevice
 	flawedDevices  []string
 	largeClients   []findings.LargeClient
+	congestion     findings.Congestion
 }
 
 // meshExpiry caches the expiry of the member's certificate. The goroutine that samples owns it.
@@ -110,6 +111,7 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	for _, failure := range srv.FailingDevices() {
 		s.failingDevices = append(s.failingDevices, findings.FailingDevice(failure))
 	}
+	s.congestion = findings.Congestion(srv.DeviceCongestion())
 	s.flawedDevices = srv.FlawedCertificates()
 	if unit.RunsDisabled() {
 		const text = "the service is disabled, so this node does not start at the next boot: run `systemctl enable holdfast`"

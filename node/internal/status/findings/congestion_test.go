@@ -1,0 +1,21 @@
+package findings
+
+import (
+	"strings"
+	"testing"
+)
+
+// The metrics allow one finding of a kind for each member.
+func TestWaitingMQTTMessagesShareAFindingWithLargeClients(t *testing.T) {
+	for _, clients := range [][]LargeClient{nil, {{Name: "leaky", Subscriptions: 9000}}} {
+		sample := Sample{LargeClients: clients, Congestion: Congestion{Incoming: 2, Holders: []string{"camera\n7"}}}
+		found := NewWatcher("n1", day).Observe(&sample).Findings
+		if len(found) != 1 || found[0].Kind != ClientMemory {
+			t.Fatalf("the findings are %+v", found)
+		}
+		cause := found[0].Cause
+		if !strings.Contains(cause, `"camera\n7"`) || strings.Contains(cause, "leaky") != (clients != nil) {
+			t.Errorf("the cause is %q", cause)
+		}
+	}
+}
