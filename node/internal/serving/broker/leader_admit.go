@@ -81,10 +81,13 @@ func (l *leader) admitRetained(m *frontend.Message) mqttlog.Cause {
 
 // admitQueued may add mqttlog.LacksSpace to the command, so that no message is refused for a session that would get QoS 0.
 func (l *leader) admitQueued(c *mqttlog.Command, m *frontend.Message) mqttlog.Cause {
+	shortage := mqttlog.NoSpace
 	switch {
 	// The queues have their own limit, at which a new message displaces an old one.
 	case !l.admission.WithFullCredit().TakeMemory(mqttlog.MessageMemory+mqttlog.DeliveryMemory, frontend.ForReplacing):
 		return mqttlog.NoMemory
+	case l.admission.StopsQueues(l.registry()):
+		shortage = mqttlog.NoMemory
 	case l.admission.TakeDisk(diskBytesOf(m)):
 		return 0
 	}
@@ -98,7 +101,7 @@ func (l *leader) admitQueued(c *mqttlog.Command, m *frontend.Message) mqttlog.Ca
 	case keepUp && len(m.Payload) <= passingBacklogBytes, len(m.Payload) == 0:
 		return l.pass(m, frontend.ForState) // it stays if a client does not acknowledge it
 	}
-	return mqttlog.NoSpace
+	return shortage
 }
 
 // pass charges the reserve for a copy. It returns why the copy is refused, or 0.

@@ -53,6 +53,17 @@ func (a Admission) HeldBy(s *machine.Stream) int64 {
 	return bytes
 }
 
+// StopsQueues reports whether an account's MQTT queues must leave the rest of a store in RAM to the small holders.
+// Unlike a large stream they get half of the credit, because nobody knows yet whether a message will displace an old one.
+func (a Admission) StopsQueues(r *machine.MQTTRegistry) bool {
+	budget := &a.queue.memory.budget
+	if !budget.StoreInRAM || !r.IsOpen() {
+		return false
+	}
+	areLarge := a.HeldBy(a.batcher.options.Machine.StreamOf(r.QueueStream)) > budget.Credit
+	return areLarge && a.ForHolder(budget.Credit/2).MemoryFull()
+}
+
 // ForNewStream is for the configuration of a stream. All streams are one holder, because each new one is small.
 func (a Admission) ForNewStream() Admission {
 	const usualBytes = 7 << 10

@@ -34,7 +34,7 @@ func (w *Watcher) observeMemory(s *Sample, add report) {
 		cause += fmt.Sprintf(", and all %s %s", holder.Noun(h.Kind), sitereport.FormatBytes(m.Largest.Bytes))
 	}
 	if m.Surcharge > 0 {
-		cause += "; a further " + sitereport.FormatBytes(m.Surcharge) + " of the consumers count only against new consumers, which are refused first"
+		cause += "; the budget counts only about half of a consumer, so new consumers are refused " + sitereport.FormatBytes(m.Surcharge) + " before it is full"
 	}
 	f := Finding{Kind: LowMemory, Account: h.Account, Stream: h.Stream, Cause: cause, Remedy: memoryRemedy(h) + "; or give the smallest member more memory"}
 	if h.Kind == holder.Filters || h.Kind == holder.Connections { // each member has its own
