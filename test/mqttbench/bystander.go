@@ -45,6 +45,7 @@ type harm struct {
 	lost                    int // of the bystander's backlog
 	peakMiB, restartPeakMiB int
 	got, offered            int // messages of the fleet itself
+	endedPulls              int // of the bystander, by a change of the leader
 }
 
 // runFleets prints a table for each setup.
@@ -70,8 +71,11 @@ func runSetup(ctx context.Context, o options, s setup, out io.Writer) (failures 
 		h, err := tryFleet(ctx, o, f, s)
 		if err != nil {
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", f.name, err))
-			fmt.Fprintf(out, "| %s | %d ms | failed | %d MiB | | |\n", f.title, h.pause.Milliseconds(), h.peakMiB)
+			fmt.Fprintf(out, "| %s | %d ms | failed | %d MiB | | %q |\n", f.title, h.pause.Milliseconds(), h.peakMiB, err)
 			continue
+		}
+		if h.endedPulls > 0 {
+			f.title += " (the leader changed)"
 		}
 		fmt.Fprintf(out, "| %s | %d ms | %d | %d MiB | %.1f s, %d MiB | %d of %d |\n",
 			f.title, h.pause.Milliseconds(), h.lost, h.peakMiB, h.restart.Seconds(), h.restartPeakMiB, h.got, h.offered)
@@ -161,13 +165,18 @@ func (t *trial) workerSteps() ([]step, error) {
 	if _, err := js.AddStream(&nats.StreamConfig{Name: "JOBS", Subjects: []string{"jobs"}, Retention: nats.WorkQueuePolicy}); err != nil {
 		return nil, err
 	}
-	jobs, err := js.PullSubscribe("jobs", "worker", nats.AckWait(fleetTimeout))
+	jobs, err := js.PullSubscribe("jobs", "worker", nats.AckWait(timeout))
 	publish := func() error {
 		_, err := js.Publish("jobs", payload)
 		return err
 	}
 	work := func() error {
 		fetched, err := jobs.Fetch(1, nats.Context(t.ctx))
+		// A busy machine can cause an election, after which a worker must pull again. The pause includes all of it.
+		for errors.Is(err, nats.ErrConsumerLeadershipChanged) {
+			t.endedPulls++
+			fetched, err = jobs.Fetch(1, nats.Context(t.ctx))
+		}
 		if err != nil {
 			return err
 		}

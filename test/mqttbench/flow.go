@@ -47,12 +47,14 @@ func (f flow) run(t *turn) (measurement, error) {
 			time.Sleep(time.Millisecond)
 		}
 	}
+	// Even the shortest turn may send so many, so they scale too. But the publishers' unwritten messages must fit.
+	ahead := min(maxAhead/t.scale+f.publishers*f.inFlight, maxAhead)
 	defer t.profile()()
 	stop, end := t.stopwatch(), time.Now().Add(t.length)
 	t.inParallel(f.publishers, f.publishers, func(i int) error {
 		hasSent := false // a pause of the machine must not leave a short turn without a message
 		return f.publish(publishers[i], fmt.Sprint("bench/", i), func() bool {
-			awaitSubscribers(maxAhead)
+			awaitSubscribers(int64(ahead))
 			if hasSent && time.Now().After(end) {
 				return false
 			}

@@ -10,6 +10,7 @@ import (
 // holders are the fleets that take memory until something stops them. Those that go on until a refusal count what was accepted.
 var holders = []fleet{
 	{name: "uploads", title: "300 devices publish two messages of 900 KB", prepare: storeUploads, act: upload, resume: upload},
+	{name: "stalled", title: "200 devices stall late in a message of 900 KB", act: uploadBesideStalled, resume: uploadBesideStalled},
 	downloads("downloads", "800 slow devices fetch one message of 900 KB", 800, 1),
 	downloads("downloads-own", "80 slow devices fetch a different one each", 80, 80),
 	{name: "unsubscribed", title: "four devices never unsubscribe", act: leakFilters, resume: leakFilters},

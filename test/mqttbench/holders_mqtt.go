@@ -37,6 +37,22 @@ func upload(t *trial) {
 	t.count(2*devices, 2*devices)
 }
 
+// uploadBesideStalled lets one device publish while the others are silent in the middle of their packets.
+func uploadBesideStalled(t *trial) {
+	photo := packet.Packet{Type: packet.Publish, Topic: "photo", Payload: noise(largeBytes)}
+	most := packet.Append(nil, packet.V311, &photo)[:largeBytes/10*9]
+	for i := range t.scaled(200) {
+		c := t.awaitSession(t.address(0), deviceID(i))
+		if t.ctx.Err() != nil {
+			return
+		}
+		go c.conn.Write(most) // the node may close this device
+	}
+	const photos = 10
+	t.publish(t.address(0), photos, func(int) packet.Packet { return photo })
+	t.count(photos, photos)
+}
+
 // downloads lets slow devices fetch retained messages. Every second device has a persistent session.
 func downloads(name, title string, devices, messages int) fleet {
 	topic := func(n int) string { return fmt.Sprint("firmware/", n) }

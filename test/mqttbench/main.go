@@ -27,6 +27,8 @@ import (
 	"holdfast/test/servers"
 )
 
+const defaultRAMDir = "/dev/shm"
+
 type options struct {
 	only     []string
 	length   time.Duration
@@ -60,7 +62,7 @@ func main() {
 	flag.BoolVar(&o.bystander, "bystander", false, "measure a bystander beside fleets, instead of the comparison")
 	flag.StringVar(&o.restartBinary, "restart-binary", "", "with -bystander, another Holdfast for the start after the kill")
 	flag.StringVar(&o.setups, "setups", "disk1,disk3,ram1,ram3", "with -bystander, the kinds of store and the numbers of nodes")
-	flag.StringVar(&o.ramDir, "ram-dir", "/dev/shm", "with -bystander, a directory on a RAM disk")
+	flag.StringVar(&o.ramDir, "ram-dir", defaultRAMDir, "with -bystander, a directory on a RAM disk")
 	flag.Parse()
 	o.only = strings.Split(*only, ",")
 	o.length = time.Duration(*seconds * float64(time.Second))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,7 +42,7 @@ func trialOptions(t *testing.T) options {
 	if err := exec.Command("unshare", "-r", "-m", "true").Run(); err != nil {
 		t.Skipf("this machine does not let a process have mounts of its own: %v", err)
 	}
-	o := options{dir: t.TempDir(), scale: 200}
+	o := options{dir: t.TempDir(), ramDir: defaultRAMDir, scale: 200}
 	o.binary = filepath.Join(o.dir, "holdfast")
 	if err := servers.Build(t.Context(), "", o.binary, servers.Targets[0].Source); err != nil {
 		t.Fatal(err)
@@ -53,10 +54,15 @@ func trialOptions(t *testing.T) options {
 func TestEveryFleetRunsBesideTheBystander(t *testing.T) {
 	tier.Long(t)
 	o := trialOptions(t)
-	for _, f := range slices.Concat(fleets, holders) {
-		t.Run(f.name, func(t *testing.T) {
+	names := slices.Sorted(maps.Keys(setups))
+	for i, f := range slices.Concat(holders, fleets) {
+		where := "disk1"
+		if i < len(holders) { // they take turns, because all pairs would take minutes
+			where = names[i%len(names)]
+		}
+		t.Run(f.name+" on "+where, func(t *testing.T) {
 			t.Parallel()
-			h, err := tryFleet(t.Context(), o, f, setup{members: 1})
+			h, err := tryFleet(t.Context(), o, f, setups[where])
 			want := h.offered
 			if strings.HasPrefix(f.name, "purge") || f.name == "end" {
 				want = 0
