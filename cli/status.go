@@ -24,7 +24,8 @@ func statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show a running node's view of its cluster",
 		Long: `Show a running node's view of its cluster: a verdict, the alarms and findings
-with their remedies, the free space, and each member's state, version and lag.
+with their remedies, the ports, clients, messages, last backup and free space,
+and each member's state, version and lag.
 The lag is the number of committed log entries that the member has not stored.
 In a site's directory, it asks the first member that responds, through ssh if needed.
 With --via, ssh goes through the tunnel of an invited site, as for deploy.

@@ -140,7 +140,7 @@ func (n *Node) open() (err error) {
 	n.record = recorder.Open(cfg, n.peerBoots, n.logger)
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
 		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper,
-		NextWait: n.record.Next.Warning})
+		NextWait: n.record.Next.Warning, HTTPAddr: n.HTTPAddr})
 	if err = n.openReviewer(); err != nil {
 		return err
 	}

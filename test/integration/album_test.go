@@ -81,6 +81,7 @@ var whatVaries = []struct {
 	{regexp.MustCompile(`(?m)^holdfast \S+$`), "holdfast …"},
 	{regexp.MustCompile(`\b\d+ s\b`), "… s"},
 	{regexp.MustCompile(`\b(last|committed|applied|index|term|entry) \d+\b`), "$1 …"},
+	{regexp.MustCompile(`(?m)^listening: .*\nclients: .*\ndata: .*\n`), ""}, // they appear with the first sample
 	{regexp.MustCompile(`(?m)^free space: .*\n(memory.*\n)*`), "free space: …\n"},
 	{regexp.MustCompile(`\b\d+ [KM]iB\b`), "… bytes"},
 	{regexp.MustCompile(`\b\d+ streams\b`), "… streams"},

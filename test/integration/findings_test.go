@@ -171,7 +171,7 @@ func TestStuckConsumersShowEverywhereUntilTheyRecover(t *testing.T) {
 	for _, n := range c.nodes {
 		n.awaitFindings(t)
 	}
-	awaitOutput(t, status, "Healthy\nfree space: ")
+	awaitOutput(t, status, "Healthy\nlistening: ")
 	awaitOutput(t, fleet, "1 site: 1 healthy")
 	follower.awaitMetric(t, `holdfast_findings{kind="no_worker"} 0`)
 }

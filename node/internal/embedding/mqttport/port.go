@@ -150,6 +150,16 @@ func (p *Port) Addr() net.Addr {
 	return p.entrances[0].listener.Addr()
 }
 
+// Usage returns the addresses of all listeners, and the number of the broker's devices that have logged in.
+func (p *Port) Usage() (addresses []string, devices int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, e := range p.entrances {
+		addresses = append(addresses, e.listener.Addr().String())
+	}
+	return addresses, len(p.links)
+}
+
 // disconnectGateway closes all MQTT connections of the server. Those that have reached the gateway while the server was
 // starting have no session yet, because JetStream is attached later.
 func disconnectGateway(s *server.Server) error {

@@ -57,6 +57,8 @@ type Status struct {
 	FindingCounts map[string]int `json:"finding_counts,omitempty"`
 	// LossFindings has all of this node's findings about lost messages, whether or not Findings lists them.
 	LossFindings findings.ByConsumer `json:"-"`
+	// Usage is nil until the node accepts clients, and in the status of release 0.9.
+	Usage *Usage `json:"usage,omitempty"`
 	// Uplinks has this node's leaf node remotes, by account.
 	Uplinks []UplinkStatus `json:"uplinks,omitempty"`
 	// Sources sums up the cluster's sources and mirrors, as the leader sees them.

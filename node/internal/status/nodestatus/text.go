@@ -18,6 +18,8 @@ func (s *Status) String() string {
 	var b strings.Builder
 	b.WriteString(s.title() + "\n")
 	s.describeProblems(&b)
+	s.describeUsage(&b)
+	s.describeLastBackup(&b, time.Now())
 	s.describeSpace(&b)
 	b.WriteString("\n")
 	fmt.Fprintf(&b, "%s of cluster %s: %s", s.Name, s.Cluster, s.Role)

@@ -8,8 +8,7 @@ import (
 	"holdfast/internal/sites/sitereport"
 )
 
-// describeUpkeep writes the facts about backups, certificates, uplinks and sources.
-func (s *Status) describeUpkeep(b *strings.Builder, now time.Time) {
+func (s *Status) describeLastBackup(b *strings.Builder, now time.Time) {
 	if s.Warnings == nil { // the node runs an earlier release, which does not say
 		return
 	}
@@ -18,6 +17,10 @@ func (s *Status) describeUpkeep(b *strings.Builder, now time.Time) {
 	} else {
 		fmt.Fprintf(b, "last backup: %s ago\n", sitereport.FormatAge(now.Sub(s.LastBackup)))
 	}
+}
+
+// describeUpkeep writes the facts about archives, certificates, uplinks and sources.
+func (s *Status) describeUpkeep(b *strings.Builder, now time.Time) {
 	for i := range s.Archives {
 		s.Archives[i].describe(b)
 	}

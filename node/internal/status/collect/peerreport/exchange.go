@@ -64,6 +64,8 @@ type Report struct {
 	Findings findings.List `json:"findings,omitzero"`
 	// Conversions has its capacity for the MQTT sessions of each account, until the upgrade to level 8 is finalized.
 	Conversions map[string]mqttlog.Capacity `json:"conversions,omitempty"`
+	// Clients are those of its own listeners. It is nil until it accepts clients.
+	Clients *nodestatus.Clients `json:"clients,omitempty"`
 	// Work is the member's last second of work as leader.
 	Work workmeter.Sample `json:"work,omitzero"`
 }

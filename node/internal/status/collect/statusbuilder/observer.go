@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"time"
 
 	"holdfast/internal/mqtt/bridge"
@@ -44,7 +45,8 @@ type Options struct {
 	Peers    *peering.Peers
 	Reloader *reload.Reloader
 	Record   *record.Keeper
-	NextWait func() string // why the next start would wait for its data, or ""
+	NextWait func() string   // why the next start would wait for its data, or ""
+	HTTPAddr func() net.Addr // of the console, or nil
 	Logger   *slog.Logger
 
 	StoreLimitBytes int64 // 0 for none
@@ -62,6 +64,8 @@ type Observer struct {
 	member  *member.Member
 	links   *natsembed.Links
 	taker   *streamstats.Taker
+
+	httpAddr func() net.Addr
 
 	reports   memberReports
 	bridges   []*bridge.Settings // of this member's files
@@ -87,7 +91,7 @@ type Observer struct {
 // New returns an Observer. The caller must hold the lock of the store's directory.
 func New(options Options) *Observer {
 	o := &Observer{config: options.Config, version: options.Version, loop: options.Loop, board: options.Board,
-		notify: options.Notify, meter: options.Meter, peers: options.Peers}
+		notify: options.Notify, meter: options.Meter, peers: options.Peers, httpAddr: options.HTTPAddr}
 	o.upkeep.backups, o.upkeep.reloads = openLastBackup(lastBackupFiles(o.config), options.Logger), options.Reloader
 	o.upkeep.deployment = watchDeployment(o.config)
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, ramDiskMB: o.config.RAMDiskMB, logger: options.Logger}

@@ -43,6 +43,7 @@ func (o *Observer) shareReport(s *nodestatus.Status, members []mesh.MemberView) 
 		p.own.Repairs = &r
 	}
 	o.upkeep.share(&p.own)
+	p.own.Clients = o.ownClients()
 	p.own.MQTT = o.sharedMQTTSettings()
 	o.archives.share(&p.own)
 	p.bridges = o.ownBridges()

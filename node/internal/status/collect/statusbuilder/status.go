@@ -56,6 +56,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	s.Certificates = append(o.bridgeCertificates(), s.Certificates...)
 	nodestatus.AddDerived(s, time.Now())
 	o.streams.describe(s, m)
+	o.describeUsage(s)
 	describeDeadLetters(s, m.Machine())
 	describeKeyOrder(s, m.Machine())
 	for _, warning := range m.DefinitionWarnings() {

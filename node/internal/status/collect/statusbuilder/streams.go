@@ -33,6 +33,7 @@ type streamWatch struct {
 	sizes     []string
 	ramDisk   string
 	accounts  []string // that have streams
+	stored    nodestatus.Stored
 }
 
 // SetStoreLimit replaces Options.StoreLimitBytes. The loop calls it.
@@ -50,6 +51,7 @@ func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
 		space := SpaceOf(w.directory, w.limitBytes, s.StoreBytes)
 		w.sizes = []string{space.RingWarning(streams), space.LimitWarning()}
 		w.ramDisk = mounts.RAMDiskWarning(w.directory, w.ramDiskMB)
+		w.stored = CountStored(m.Machine())
 		w.accounts = nil // earlier statuses keep their list
 		for _, a := range m.Machine().AccountsWithStreams() {
 			w.accounts = append(w.accounts, cmp.Or(a.Name(), server.DEFAULT_GLOBAL_ACCOUNT))

@@ -48,6 +48,7 @@ type upkeep struct {
 type upkeepSample struct {
 	uplinks        []nodestatus.UplinkStatus
 	uplinksDown    int
+	usage          nodestatus.Usage
 	sources        nodestatus.SourcesStatus
 	backlog        nodestatus.BacklogStatus
 	listed         []nodestatus.SourceStatus
@@ -112,6 +113,7 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 		s.failingDevices = append(s.failingDevices, findings.FailingDevice(failure))
 	}
 	s.congestion = findings.Congestion(srv.DeviceCongestion())
+	s.usage = sampleUsage(srv)
 	s.flawedDevices = srv.FlawedCertificates()
 	if unit.RunsDisabled() {
 		const text = "the service is disabled, so this node does not start at the next boot: run `systemctl enable holdfast`"

@@ -1,0 +1,61 @@
+package statusbuilder
+
+import (
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/status/nodestatus"
+	"holdfast/node/machine"
+)
+
+// CountStored runs on the loop, and takes one step for each stream.
+func CountStored(m *machine.Machine) (stored nodestatus.Stored) {
+	for s := range m.EachStream() {
+		stored.InStreams += s.State().Msgs
+	}
+	for _, r := range m.MQTTRegistries() {
+		stored.Retained += uint64(r.RetainedCount())
+		stored.Queued += uint64(r.Queued())
+	}
+	return stored
+}
+
+// sampleUsage returns the listeners and the clients of this member. It runs beside the loop.
+func sampleUsage(srv *natsembed.Server) (u nodestatus.Usage) {
+	if address := srv.NATS().Addr(); address != nil { // a server that stops has none
+		u.NATSAddress = address.String()
+	}
+	u.Clients.NATS = srv.ClientCount()
+	u.MQTTAddresses, u.Clients.MQTT = srv.MQTTUsage()
+	return u
+}
+
+// ownClients returns nil before the first sample.
+func (o *Observer) ownClients() *nodestatus.Clients {
+	sample := o.upkeep.sample.Load()
+	if sample == nil {
+		return nil
+	}
+	clients := sample.usage.Clients
+	return &clients
+}
+
+func (o *Observer) describeUsage(s *nodestatus.Status) {
+	sample := o.upkeep.sample.Load()
+	if sample == nil {
+		return
+	}
+	u := sample.usage
+	u.Stored = o.streams.stored
+	if address := o.httpAddr(); address != nil {
+		u.HTTPAddress = address.String()
+	}
+	u.Clients, u.CountedMembers = *o.ownClients(), 1
+	for i := range s.Members {
+		report, _ := o.reports.exchange.Of(s.Members[i].Name) // it has only the other members
+		if c := report.Clients; c != nil {
+			u.CountedMembers++
+			u.Clients.NATS += c.NATS
+			u.Clients.MQTT += c.MQTT
+		}
+	}
+	s.Usage = &u
+}
