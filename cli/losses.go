@@ -12,7 +12,7 @@ func lossesCommand() *cobra.Command {
 		Short: "List the messages that are lost or were not copied, or clear their alarm",
 		Long: `List the messages that the cluster has given up, because no member had a good copy,
 and those that a source or mirror could not copy. Their alarm or warning stays until you
-clear it with --clear.
+clear it with --clear. So does the warning that the cluster has lost all data.
 
 Also list the messages that each consumer has lost before their acknowledgement, by cause,
 the lost schedules, the refused messages of which nobody was told, and the losses and

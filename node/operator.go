@@ -143,6 +143,7 @@ func (o operator) Losses() (nodestatus.Losses, error) {
 	losses, err := o.loggedLosses()
 	if status := o.node.Status(); status != nil {
 		losses.Skips, losses.MoreSkips = nodestatus.SkipsOf(status)
+		losses.Total = status.TotalLoss
 	}
 	if directory := o.node.clients.Load(); directory != nil && err == nil {
 		losses.Untaken = directory.Untaken(context.Background(), clients.AllAccounts)
@@ -174,6 +175,15 @@ func (o operator) ClearLosses(index uint64) error {
 		return fmt.Errorf("the count of %s has grown meanwhile, and stays; remove the cause, and run the command again", left.MQTT[0].Title())
 	}
 	return nil
+}
+
+// ClearTotalLoss returns once this node's status lacks that warning.
+func (o operator) ClearTotalLoss() error {
+	order := func() error {
+		o.node.observer.ClearTotalLoss()
+		return nil
+	}
+	return o.repeat(order, func() bool { return o.node.board.Status().TotalLoss == "" }, unconfirmed)
 }
 
 func (o operator) PlanGiveUp(without []string) (string, error) {

@@ -216,7 +216,7 @@ func TestASiteGrowsByMachinesThatHaveRunOnce(t *testing.T) {
 	}
 	site.configureAll(t, "", declaredStream).startAndPublish(t, 2)
 	for _, n := range site.nodes {
-		n.wantStatusText(t, "served for a day", false)
+		n.wantStatusText(t, "; this warning ", false)
 	}
 }
 

@@ -35,7 +35,7 @@ func TestASiteThatHasServedStartsEmptyOnlyByOrderOrWithAWarning(t *testing.T) {
 	foundEmpty := func() string {
 		return runToEnd(t, nil, "found", "--empty", "--yes", "--config", site.nodes[1].path("holdfast.toml")).output
 	}
-	const warning = "served for a day"
+	const warning = "; this warning "
 	newClient(t, site.startFormed(t)).mustPublish("s", "reading")
 	wantWords(t, foundEmpty(), "has data, so the cluster cannot start empty")
 
@@ -68,7 +68,15 @@ func TestASiteThatHasServedStartsEmptyOnlyByOrderOrWithAWarning(t *testing.T) {
 	allShow(warning, true)
 	restart(func(*node) {})
 	site.waitReady(t)
-	allShow(warning, true)
+	allShow("stays until you run `holdfast losses --clear`", true)
+
+	// This member knows of the loss only from another one.
+	wantWords(t, site.nodes[0].run(t, 0, "losses"), "the cluster lacks data")
+	wantWords(t, site.nodes[0].run(t, 0, "losses", "--clear", "--yes"), "is cleared")
+	allShow(warning, false)
+	restart(func(*node) {})
+	site.waitReady(t)
+	allShow(warning, false)
 }
 
 func TestARecordOnARAMDiskIsAWarning(t *testing.T) {

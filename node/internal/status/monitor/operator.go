@@ -26,6 +26,7 @@ type Operator interface {
 	Finalize() error
 	Losses() (nodestatus.Losses, error)
 	ClearLosses(index uint64) error
+	ClearTotalLoss() error
 	PlanGiveUp(without []string) (string, error)
 	GiveUp(without []string) error
 }
@@ -80,6 +81,9 @@ func serveOperator(mux *http.ServeMux, board *nodestatus.Board, operator Operato
 			return "", errors.New("the parameter index must be the highest index that GET /losses returns")
 		}
 		return "the alarm is cleared; a finding about these losses ends in about ten seconds\n", operator.ClearLosses(index)
+	})
+	handle("POST /losses/clear-total", func(*http.Request) (string, error) {
+		return "the warning about the lost data is cleared\n", operator.ClearTotalLoss()
 	})
 	handle("GET /losses/give-up", func(r *http.Request) (string, error) { return operator.PlanGiveUp(absentMembers(r)) })
 	handle("POST /losses/give-up", func(r *http.Request) (string, error) {

@@ -41,17 +41,27 @@ func RequestClearLosses(w io.Writer, monitor string, confirm func(risk string) b
 		return err
 	}
 	losses.Untaken = nil // the order does not clear them
-	response := []byte(losses.String())
-	if losses.Latest() != 0 {
-		losses.Skips, losses.MoreSkips = nil, 0 // nor these
-		if !confirm(losses.String() + "The alarm will end on all members, and the cluster will forget this list.") {
-			return ErrDeclined
-		}
-		if response, err = callMonitor(monitor, http.MethodPost, "/losses/clear", url.Values{"index": {strconv.FormatUint(losses.Latest(), 10)}}); err != nil {
-			return err
-		}
+	if losses.Latest() == 0 && losses.Total == "" {
+		_, err = io.WriteString(w, losses.String())
+		return err
 	}
-	_, err = w.Write(response)
+	losses.Skips, losses.MoreSkips = nil, 0 // nor these
+	if !confirm(losses.String() + "The alarm will end on all members, and the cluster will forget this list.") {
+		return ErrDeclined
+	}
+	order := func(path string, values url.Values) error {
+		response, err := callMonitor(monitor, http.MethodPost, path, values)
+		if err == nil {
+			_, err = w.Write(response)
+		}
+		return err
+	}
+	if losses.Total != "" {
+		err = order("/losses/clear-total", nil)
+	}
+	if err == nil && losses.Latest() != 0 {
+		err = order("/losses/clear", url.Values{"index": {strconv.FormatUint(losses.Latest(), 10)}})
+	}
 	return err
 }
 

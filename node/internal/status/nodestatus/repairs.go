@@ -40,6 +40,8 @@ type Losses struct {
 	// MQTT and MoreMQTT are the same for the losses and refusals of MQTT clients. ConsumersIndex covers them too.
 	MQTT     []findings.MQTTLoss `json:"mqtt,omitempty"`
 	MoreMQTT int                 `json:"more_mqtt,omitempty"`
+	// Total is Status.TotalLoss, also only for that command. It has no log index.
+	Total string `json:"total,omitempty"`
 	// Untaken is set only for that command too, but is never cleared.
 	Untaken []UntakenTopic `json:"untaken,omitempty"`
 	// So are Skips, which has the status's findings about skipped messages, and MoreSkips, which counts those that it does not list.

@@ -95,6 +95,8 @@ type Status struct {
 	// LostMessages counts acknowledged messages that the cluster has lost and that a quarantined
 	// store of this node still holds. An alarm names the store.
 	LostMessages uint64 `json:"lost_messages"`
+	// TotalLoss is "" unless a warning says that the cluster has lost all data; it then describes that loss.
+	TotalLoss string `json:"-"`
 	// Repairs are those of this node. DeclaredLosses are the same on all members, and have an alarm.
 	Repairs        RepairStatus `json:"repairs"`
 	DeclaredLosses Losses       `json:"declared_losses,omitzero"`

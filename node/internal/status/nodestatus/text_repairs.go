@@ -61,10 +61,13 @@ func (s *StreamLosses) describe(maxRanges int) string {
 // String lists everything that is known about the losses.
 func (l *Losses) String() string {
 	var b strings.Builder
+	if l.Total != "" {
+		fmt.Fprintln(&b, l.Total)
+	}
 	l.describeConsumers(&b)
 	l.describeMQTT(&b)
 	l.describeSkips(&b)
-	if l.Index == 0 && len(l.Gaps)+len(l.Consumers)+len(l.MQTT)+len(l.Skips) == 0 {
+	if l.Index == 0 && l.Total == "" && len(l.Gaps)+len(l.Consumers)+len(l.MQTT)+len(l.Skips) == 0 {
 		b.WriteString("no messages were declared lost\n")
 	}
 	for i := range l.Gaps {

@@ -84,43 +84,52 @@ func (w *recordWatch) describe(s *nodestatus.Status, n *notices, foundings []pro
 	if loss != (record.Loss{}) {
 		subject := fmt.Sprintf("%s%s-%s-%d", missingPrefix, loss.In, loss.Missing.Lineage, loss.Missing.Index)
 		n.note(subject, int64(loss.In.ID))
-		if n.bySubject[subject].Shown >= noticeTime {
+		if loss.IsTotal {
+			n.noteTotal(subject)
+		}
+		// A member that does not serve may lack the foundings that say whether the loss still shows.
+		if s.Serving && n.bySubject[subject].Shown >= noticeTime && !slices.Contains(n.shownMissing(foundings), subject) {
 			w.keeper.ForgetLoss()
 		}
 	}
-	if n.showsMissing(foundings) {
-		nodestatus.AddWarnings(s, health.MissingData, missingWarning(loss))
+	switch shown := n.shownMissing(foundings); {
+	case slices.ContainsFunc(shown, n.awaitsClearing):
+		s.TotalLoss = missingWarning(loss)
+		nodestatus.AddWarnings(s, health.MissingData, s.TotalLoss+"; this warning stays until you run `holdfast losses --clear`")
+	case len(shown) > 0:
+		nodestatus.AddWarnings(s, health.MissingData, missingWarning(loss)+"; this warning ends when the cluster has served for a day")
 	}
 }
 
-// showsMissing reports whether any member has found a loss in this log that has not shown for a day. A restore ends that.
-func (n *notices) showsMissing(foundings []protocol.Founding) bool {
+// shownMissing returns the losses that any member has found in this log. A total loss shows until it is cleared, and
+// another one for a day. A restore ends both.
+func (n *notices) shownMissing(foundings []protocol.Founding) (subjects []string) {
 	for subject, notice := range n.bySubject {
-		if !strings.HasPrefix(subject, missingPrefix) || notice.Shown >= noticeTime {
+		isOver := notice.Shown >= noticeTime && !n.awaitsClearing(subject)
+		if !strings.HasPrefix(subject, missingPrefix) || isOver {
 			continue
 		}
 		at := slices.IndexFunc(foundings, func(f protocol.Founding) bool { return int64(f.Attempt.ID) == notice.Event })
 		if at >= 0 && !slices.ContainsFunc(foundings[at:], func(f protocol.Founding) bool { return f.Voter.IsBackup() }) {
-			return true
+			subjects = append(subjects, subject)
 		}
 	}
-	return false
+	return subjects
 }
 
 func missingWarning(loss record.Loss) string {
-	const end = "; this warning ends when the cluster has served for a day"
 	const remedy = "; to get it back, stop all nodes, move their new stores away, and put those files back or restore a backup" +
 		"; if a single node then refuses those files as older, run `holdfast found --older`"
 	const afterDrill = "; if you have undone a restore drill, only its writes are missing, so do nothing"
 	switch {
 	case loss == record.Loss{}:
-		return "the cluster lacks data that another member has served, whose status says where that data was" + end
+		return "the cluster lacks data that another member has served, whose status says where that data was"
 	case loss.IsFork:
 		return "this member has changed between two copies of its store, so the cluster lacks any writes that it took in " + loss.Places +
-			"; `holdfast inspect` can export them from the other copy" + afterDrill + end
+			"; `holdfast inspect` can export them from the other copy" + afterDrill
 	case loss.IsTotal:
-		return "the cluster has lost all data that this member has served before, which was in " + loss.Places + remedy + end
+		return "the cluster has lost all data that this member has served before, which was in " + loss.Places + remedy
 	}
 	return "the cluster has come back with an older state than this member has served before, which was in " + loss.Places +
-		remedy + afterDrill + end
+		remedy + afterDrill
 }
