@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/host/beacon"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/recovery/backup"
+	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/internal/status/monitor"
 	"holdfast/node/internal/status/monitor/stanz"
 	"holdfast/node/member"
@@ -61,9 +62,12 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 	request.Ready = func(export *wal.Export, index uint64) {
 		_, bytes := export.Progress()
 		began := time.Now().UTC()
+		stored := statusbuilder.CountStored(n.member.Machine())
+		contents := &backup.Contents{Streams: n.member.Machine().StreamCount(), Messages: stored.InStreams}
 		ready <- &backup.Snapshot{
-			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: began, Index: index, Bytes: bytes, Level: export.Level()},
-			Next:   backup.AwaitRepairs(ctx, export, n.mayOmit(index)), LastIndex: n.member.Store().Last, Release: end,
+			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: began, Index: index, Bytes: bytes,
+				Level: export.Level(), Contents: contents},
+			Next: backup.AwaitRepairs(ctx, export, n.mayOmit(index)), LastIndex: n.member.Store().Last, Release: end,
 			Select: export.Select, Store: n.member.Store(), Split: export.Split, LogTime: n.member.LogTime(), DateOffset: n.dateOffset(),
 			Sent: func() { n.observer.NoteBackup(began) }, Lacks: n.record.BackupWitness(n.member),
 			Foundings: slices.Clone(n.member.Local().Foundings),

@@ -95,7 +95,7 @@ func TestRestoreAsksWhichHistoryAfterALoss(t *testing.T) {
 	n.stop(t)
 	n.wipe(t)
 	refusal := n.command(t, 1, "restore", "--dir", n.path("backups"))
-	wantWords(t, refusal, "--backup 000003-chain2", "--backup 000001-chain1")
+	wantWords(t, refusal, "--backup 000003-chain2", "--backup 000001-chain1", " UTC, streams: 1, messages: 1, ", "messages: 0, ")
 	n.command(t, 0, "restore", "--dir", n.path("backups"), "--backup", regexp.MustCompile(`000001-\S+`).FindString(refusal))
 	site.startAndPublish(t, 2)
 	backUp()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"holdfast/protocol"
 )
@@ -75,5 +76,10 @@ func (d *Dir) rivalsOf(newest *Stored, prefers Prefers) (rivals []string) {
 }
 
 func describeChoice(r run, m *manifest) string {
-	return fmt.Sprintf("  --backup %s   %.1f MiB, up to log index %d", r.name, mebibytes(m.Header.Bytes), m.Header.Index)
+	h := m.Header
+	contents := fmt.Sprintf("up to log index %d", h.Index)
+	if c := h.Contents; c != nil {
+		contents = fmt.Sprintf("streams: %d, messages: %d", c.Streams, c.Messages)
+	}
+	return fmt.Sprintf("  --backup %s   %s UTC, %s, %.1f MiB", r.name, h.Time.UTC().Format(time.DateTime), contents, mebibytes(h.Bytes))
 }

@@ -66,9 +66,17 @@ type Header struct {
 	Index   uint64    `json:"index"`           // of the last log entry
 	Bytes   int64     `json:"bytes"`           // about the size of the snapshot before compression
 	Level   int       `json:"level,omitempty"` // of the cluster; absent in version 1
+	// Contents is nil in a backup of release 0.9, and in one that was made from an archive.
+	Contents *Contents `json:"contents,omitempty"`
 	// Only a Rotation asks for these. Diverged says that the backup does not continue the chain of the previous one.
 	Tip      string `json:"tip,omitempty"`
 	Diverged bool   `json:"diverged,omitempty"`
+}
+
+// Contents helps an operator to choose between backups.
+type Contents struct {
+	Streams  int    `json:"streams"`
+	Messages uint64 `json:"messages"` // also those in the MQTT broker's own streams
 }
 
 // String names the backup for people. It quotes the names, because they come from a file.
