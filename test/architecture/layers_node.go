@@ -92,7 +92,7 @@ var nodeLayers = map[string]layer{
 		serving + "streamcheck", status + "findings", "internal/mqtt/mqttlog",
 	}},
 	status + "collect/clients": {imports: []string{
-		"internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "broker",
+		"internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "broker", embedding + "mqttport",
 		status + "collect/streamstats", status + "findings", status + "nodestatus",
 	}},
 	status + "collect/topics":      {imports: []string{"internal/mqtt/natsmap", "node/machine", serving + "broker", status + "collect/streamstats"}},

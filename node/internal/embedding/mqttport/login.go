@@ -33,6 +33,11 @@ func (p *Port) admit(a approach, arrived func()) {
 	address, user := a.conn.RemoteAddr().String(), cmp.Or(connect.Packet.Login, &packet.Login{}).User
 	if err != nil {
 		p.noteRefusal(address, user, err)
+		if login := connect.Packet.Login; login != nil && a.files != nil {
+			p.refused.add(RefusedLogin{
+				Account: a.files.Account, ClientID: login.ClientID, User: user, Address: address, Reason: err.Error(), Time: time.Now(),
+			})
+		}
 		l.refuse(err)
 		arrived()
 		return

@@ -87,6 +87,7 @@ type Port struct {
 	gateway  gatewayUse
 	routers  sync.Map // of *router, by the server's name of the account
 	files    atomic.Pointer[Files]
+	refused  refusedLogins
 	started  time.Time
 	failures failures
 	received pool // see incoming.go

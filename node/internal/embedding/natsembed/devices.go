@@ -82,6 +82,11 @@ func (s *Server) FailingDevices() []mqttport.Failure { return s.links.devices.Fa
 // DeviceCongestion describes the large MQTT packets that wait for memory at this node.
 func (s *Server) DeviceCongestion() mqttport.Congestion { return s.links.devices.Congestion() }
 
+// RefusedLogins returns an account's latest failed logins at the listeners of a mosquitto.conf.
+func (s *Server) RefusedLogins(account string) []mqttport.RefusedLogin {
+	return s.links.devices.RefusedLogins(account)
+}
+
 // FlawedCertificates describes the connected MQTT devices whose certificates Mosquitto would refuse.
 func (s *Server) FlawedCertificates() []string { return s.links.devices.FlawedCertificates() }
 

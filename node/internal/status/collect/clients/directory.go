@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/embedding/mqttport"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/findings"
@@ -30,6 +31,7 @@ const (
 type Server interface {
 	// ClientsOf returns the open and the last closed connections of an account.
 	ClientsOf(account string) []*server.ConnInfo
+	RefusedLogins(account string) []mqttport.RefusedLogin
 	SubscriptionsOf(id uint64) []string
 	DisconnectClient(id uint64) (wasOpen bool)
 	UserOf(login string) string

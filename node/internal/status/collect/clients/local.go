@@ -49,6 +49,12 @@ func (d *Directory) collect(q Query) (*listing, error) {
 			d.addServerConnection(l, info)
 		}
 	}
+	if q.User == "" { // a user of Mosquitto's files is not the caller who has the same name
+		for _, r := range d.Server.RefusedLogins(q.Account) {
+			when := r.Time.UTC()
+			l.addConnection(MQTT, r.ClientID, Connection{Member: d.Name, User: r.User, Address: r.Address, Since: when, Ended: when, Reason: r.Reason})
+		}
+	}
 	return l, nil
 }
 
