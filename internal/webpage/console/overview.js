@@ -86,6 +86,11 @@ export async function overviewView(route) {
       h("div", "problems", ...alarmCards(o),
         !!o.unlisted && h("p", "card alarm warn", `Not shown: ${plural(o.unlisted, "more problem")}. There are too many, or they may concern another account. Run `,
           h("code", "", "holdfast status"), " on a member.")),
+      h("div", "", ...(o.mqtt_rates ? [
+        h("h2", "", "MQTT"),
+        figures(["Received", perSecond(o.mqtt_rates.received)], ["Sent", perSecond(o.mqtt_rates.sent)]),
+        h("h2", "", "Streams and space"),
+      ] : [])),
       figures(["Published", perSecond(o.rates.publishes)], ["Delivered", perSecond(o.rates.deliveries)], ["Acknowledged", perSecond(o.rates.acks)],
         ["Refused", perSecond(o.rates.refusals)], ["Free space", bytes(o.room_bytes)],
         ["Free memory", o.memory_budget_bytes > 0 ? bytes(Math.max(0, o.memory_budget_bytes - o.memory_used_bytes)) : "–"]),

@@ -35,7 +35,8 @@
  */
 /**
  * @typedef {Summary & Pick<Status, "bridges" | "room_bytes" | "memory_used_bytes" | "memory_budget_bytes"> &
- *   {rates: Omit<Point, "time">, findings: Finding[], memory_holders?: MemoryHolder[], unlisted?: number}} Overview
+ *   {rates: Omit<Point, "time">, findings: Finding[], memory_holders?: MemoryHolder[], unlisted?: number,
+ *   mqtt_rates?: {received: number, sent: number}}} Overview
  */
 /** @typedef {{kind: string, stream?: string, client?: string, count?: number, bytes: number}} MemoryHolder */
 

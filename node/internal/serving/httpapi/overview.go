@@ -26,6 +26,8 @@ type overview struct {
 	Rates   workmeter.Sample          `json:"rates"`
 	Bridges []bridge.Status           `json:"bridges,omitempty"` // of the caller's account
 
+	MQTTRates *nodestatus.MQTTRates `json:"mqtt_rates,omitempty"` // nil without MQTT
+
 	MemberListChange string                    `json:"member_list_change,omitempty"`
 	Upgrade          *nodestatus.UpgradeStatus `json:"upgrade,omitempty"`
 
@@ -67,6 +69,9 @@ func getOverview(r *request) (any, error) {
 		StoreBytes: s.StoreBytes, RoomBytes: s.RoomBytes, Shortage: s.Shortage, QuarantineExcess: s.QuarantineExcess,
 		MemoryBudgetBytes: s.MemoryBudgetBytes, MemoryUsedBytes: s.MemoryUsedBytes, MemoryShortage: s.MemoryShortage,
 		MemberListChange: s.MemberListChange, Upgrade: s.Upgrade, Alarms: []string{}, Warnings: []string{},
+	}
+	if u := s.Usage; u != nil && len(u.MQTTAddresses)+u.Clients.MQTT+len(s.Bridges) > 0 {
+		o.MQTTRates = &u.Clients.MQTTRates
 	}
 	o.Bridges = slices.DeleteFunc(slices.Clone(s.Bridges), func(b bridge.Status) bool { return b.Account != r.Account })
 	o.MemoryHolders = slices.DeleteFunc(slices.Clone(s.MemoryHolders), func(h memoryholder.Holder) bool { return !alone && h.Account != r.Account })

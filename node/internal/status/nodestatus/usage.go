@@ -19,11 +19,18 @@ type Usage struct {
 
 // Clients describes the connected clients of all accounts.
 type Clients struct {
-	NATS int `json:"nats"`
-	MQTT int `json:"mqtt"`
+	NATS      int       `json:"nats"`
+	MQTT      int       `json:"mqtt"`
+	MQTTRates MQTTRates `json:"mqtt_rates"`
 }
 
-// Stored counts the messages of all accounts.
+// MQTTRates are the broker's messages per second, of any QoS, whether or not they are stored.
+type MQTTRates struct {
+	Received float64 `json:"received"`
+	Sent     float64 `json:"sent"`
+}
+
+// Stored counts the messages of all accounts. The retained and the queued ones lie in streams too.
 type Stored struct {
 	InStreams uint64 `json:"in_streams"`
 	Retained  uint64 `json:"retained"`

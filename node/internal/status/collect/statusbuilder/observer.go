@@ -76,6 +76,7 @@ type Observer struct {
 	streams   streamWatch
 	findings  findingWatch
 	holders   holderWatch
+	mqttMeter mqttMeter
 	fleet     fleetReporter
 	foundings foundingHistory
 	repairs   nodestatus.RepairStatus // of the last status
@@ -194,6 +195,8 @@ func (o *Observer) recordHistory(s *nodestatus.Status) {
 	if second := int64(s.UptimeSeconds); second > o.second {
 		point := workmeter.Point{Time: int64(s.UptimeSeconds * 1000)}
 		o.second = second
+		mqtt := o.member.MQTTTotals()
+		o.mqttMeter.sample(mqtt.Publishes, mqtt.Deliveries, s.UptimeSeconds)
 		o.work, point.Sync = o.meter.Sample()
 		if point.Sample = o.work; s.Leader != s.Name {
 			point.Sample = o.reports.reportOf(s.Leader, s).Work

@@ -35,6 +35,7 @@ func (o *Observer) ownClients() *nodestatus.Clients {
 		return nil
 	}
 	clients := sample.usage.Clients
+	clients.MQTTRates = o.mqttMeter.rates
 	return &clients
 }
 
@@ -55,7 +56,25 @@ func (o *Observer) describeUsage(s *nodestatus.Status) {
 			u.CountedMembers++
 			u.Clients.NATS += c.NATS
 			u.Clients.MQTT += c.MQTT
+			u.Clients.MQTTRates.Received += c.MQTTRates.Received
+			u.Clients.MQTTRates.Sent += c.MQTTRates.Sent
 		}
 	}
 	s.Usage = &u
+}
+
+// mqttMeter turns the counts of this member's brokers into rates. The leader cannot measure them, because QoS 0 bypasses the log.
+type mqttMeter struct {
+	received, sent uint64
+	uptimeSeconds  float64
+	rates          nodestatus.MQTTRates
+}
+
+// sample needs a later uptime at each call.
+func (m *mqttMeter) sample(received, sent uint64, uptimeSeconds float64) {
+	rate := func(count, before uint64) float64 {
+		return float64(count-min(before, count)) / (uptimeSeconds - m.uptimeSeconds) // a new broker counts from zero
+	}
+	m.rates = nodestatus.MQTTRates{Received: rate(received, m.received), Sent: rate(sent, m.sent)}
+	m.received, m.sent, m.uptimeSeconds = received, sent, uptimeSeconds
 }
