@@ -86,6 +86,18 @@ visit.step("an administrator sees the verdict, all findings and the sites", asyn
   await shows(desk, "h2", "Position");
 });
 
+visit.step("the overview shows the rates of MQTT and each bridge", async () => {
+  const down = { name: "cloud", connected: false, reason: markup, down_seconds: 90, backlog: 12, oldest_seconds: 80, space_seconds: 7200, dead_letters: 1 };
+  const up = { name: "office", connected: true, address: "broker.example:8883", client_id: "north", backlog: 0, oldest_seconds: 0, dead_letters: 0 };
+  const json = { ...JSON.parse(await shop.api("GET", "overview")), bridges: [down, up], mqtt_rates: { received: 40, sent: 80 } };
+  for (const page of [desk, phone]) await page.route("**/v1/overview", (route) => route.fulfill({ json }));
+  await follow(desk, "Overview");
+  await visit.both("bridges", firstRow, `cloud${markup}down`);
+  await shows(desk, "tr", "officeconnectedbroker.example:8883as north");
+  await shows(desk, ".numbers", "Received40 / sSent80 / s");
+  for (const page of [desk, phone]) await page.unrouteAll({ behavior: "wait" });
+});
+
 visit.step("dead letters are sent again and discarded, after a confirmation", async () => {
   await follow(desk, "Dead letters");
   await follow(desk, "DEAD");

@@ -1,7 +1,7 @@
 // An administrator's view of the cluster. The node has it without a leader, except for the sites.
 
 import { h, name } from "../static/dom.js";
-import { bridgeText, bytes, count, duration, plural } from "../static/format.js";
+import { bytes, count, duration, plural } from "../static/format.js";
 import { alarmCards, deploymentsOf, healths, siteTones, verdictOf, verdictParts } from "../static/health.js";
 import { memberCards } from "../static/members.js";
 import { get } from "./api.js";
@@ -58,6 +58,27 @@ function sites(route) {
  * @param {Overview} overview
  * @returns {Child[]}
  */
+function bridgeList({ bridges }) {
+  // The far broker chooses parts of these texts, so they are never shown as commands to copy.
+  const note = (/** @type {string | false | undefined} */ text) => !!text && h("p", "muted", name(text));
+  return !bridges ? [] : [
+    h("h2", "", "Bridges"),
+    table(bridges, "",
+      ["Bridge", "wide", (b) => h("div", "", name(b.name), note(!b.connected && b.reason), ...(b.problems ?? []).map(note))],
+      ["State", "", (b) => h("div", "", b.connected ? badge("good", "connected") : badge("warn", "down"),
+        note(!!b.down_seconds && `for ${duration(b.down_seconds)}`))],
+      ["Far broker", "optional", (b) => h("div", "", name(b.address ?? "–"), note(b.client_id && `as ${b.client_id}`))],
+      ["Waiting", "number", (b) => count(b.backlog)],
+      ["Oldest", "number optional", (b) => (b.oldest_seconds > 0 ? duration(b.oldest_seconds) : "–")],
+      ["Space lasts", "number optional", (b) => (b.space_seconds === undefined ? "–" : duration(b.space_seconds))],
+      ["Dead letters", "number optional", (b) => count(b.dead_letters)]),
+  ];
+}
+
+/**
+ * @param {Overview} overview
+ * @returns {Child[]}
+ */
 function memoryHolders({ memory_holders: holders }) {
   return !holders ? [] : [
     h("h2", "", "Largest holders of memory"),
@@ -96,7 +117,7 @@ export async function overviewView(route) {
         ["Free memory", o.memory_budget_bytes > 0 ? bytes(Math.max(0, o.memory_budget_bytes - o.memory_used_bytes)) : "–"]),
       h("h2", "", "Members"),
       h("ul", "members", ...memberCards(o)),
-      h("div", "", o.bridges && h("h2", "", "Bridges"), ...(o.bridges ?? []).map((b) => h("p", "card", name(b.name), `: ${bridgeText(b)}`))),
+      h("div", "", ...bridgeList(o)),
       h("div", "", o.findings.length > 0 && h("h2", "", "Findings"), ...findingCards(o.findings, { linked: true, mayAct: true })),
       h("div", "", ...memoryHolders(o)),
       h("div", "", ...sites(route)),

@@ -80,7 +80,7 @@
 /** @typedef {{account: string, stream: string, origin: string, api?: string, lag: number, stalled?: string}} Source */
 /**
  * @typedef {{name: string, connected: boolean, reason?: string, backlog: number, dead_letters: number, oldest_seconds: number,
- *   space_seconds?: number}} Bridge
+ *   space_seconds?: number, address?: string, client_id?: string, down_seconds?: number, problems?: string[]}} Bridge
  */
 /** @typedef {{now: string, status: Status | null, starting?: string, points: Point[]}} Live */
 /** @typedef {{account: string, name: string, messages: number, bytes: number, consumers: number, backlog: number}} Stream */
