@@ -1,8 +1,9 @@
-// OpenSSL accepts a certificate with a negative serial number, so some devices have one.
+// Holdfast is a durable message broker for MQTT, NATS and JetStream clients. It runs on one
+// machine or a few, and comes back by itself after a failure. See README.md.
+//
+// Like OpenSSL, it accepts certificates with a negative serial number, because some devices have one.
+//
 //go:debug x509negativeserial=1
-
-// Holdfast keeps streams of messages on a few machines of your own, and always
-// comes back. See README.md.
 package main
 
 import (

@@ -69,7 +69,7 @@ func execute(root *cobra.Command, args []string) int {
 func newRoot(version string) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "holdfast",
-		Short:         "Holdfast keeps streams of messages on a few machines, for NATS and JetStream clients.",
+		Short:         "Holdfast is a durable message broker for MQTT, NATS and JetStream clients.",
 		Version:       version,
 		SilenceErrors: true,
 		SilenceUsage:  true,
