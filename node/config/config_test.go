@@ -89,27 +89,22 @@ func TestRelativePathsStartAtTheFile(t *testing.T) {
 	}
 }
 
-// What the file says of the example's surroundings, on the machine of the test.
 func exampleHere(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile("../../config.example.toml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	secret := write(t, "cluster.secret", longSecret, 0o600)
-	return strings.ReplaceAll(string(text), "/etc/holdfast/cluster.secret", secret)
+	return string(text)
 }
 
-func TestExampleIsValid(t *testing.T) {
+func TestExampleIsOneNodeOnLoopback(t *testing.T) {
 	c, err := Load(write(t, "config.toml", exampleHere(t), 0o644), Overrides{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Name != "n1" || len(c.Cluster.Members) != 3 || c.Cluster.Members[2].Routes != "10.0.0.3:6222" {
+	if c.Name != "n1" || len(c.Cluster.Members) > 1 || c.NATS.Listen != "127.0.0.1:4222" {
 		t.Errorf("%+v", c)
-	}
-	if secret, err := c.Secret(); err != nil || string(secret) != strings.TrimSpace(longSecret) {
-		t.Errorf("secret %q, %v", secret, err)
 	}
 	if chosen := c.Cluster.WhenMajorityLost; chosen != "" {
 		t.Errorf("when_majority_lost = %q, also for who mounts a RAM disk and follows the example", chosen)
