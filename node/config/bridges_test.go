@@ -72,3 +72,22 @@ func TestEachKeyOfAMosquittoBridgeIsAppliedUnusedOrRefused(t *testing.T) {
 		expectRemark(t, lines, remarksOnBridge(t, fmt.Sprintf("mqtt.include = %q", file)), want)
 	}
 }
+
+func TestABlockCanTurnOffFetchingAndResending(t *testing.T) {
+	type switches struct{ resubscribes, resends bool }
+	for line, want := range map[string]switches{
+		"":                                {resubscribes: true, resends: true},
+		"#holdfast_resubscribe false":     {resends: true},
+		"#holdfast_resend_retained false": {resubscribes: true},
+	} {
+		file := write(t, "mosquitto.conf", "connection b\naddress 127.0.0.1:1\ntopic a/# both 1\n"+line, 0o600)
+		c, err := Load(write(t, "config.toml", fmt.Sprintf("mqtt.include = %q", file), 0o600), Overrides{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := c.Bridges()[0]
+		if got := (switches{b.Resubscribes, b.ResendsRetained}); got != want {
+			t.Errorf("%q gives %+v, want %+v", line, got, want)
+		}
+	}
+}
