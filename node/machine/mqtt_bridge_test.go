@@ -127,7 +127,6 @@ func TestABridgeRemembersABoundedNumberOfValuesAndForgetsUnflaggedOnesFirst(t *t
 		w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Bridge, ClientID: id, Bridge: &step})
 	}
 	write(mqttlog.BridgeStep{Action: mqttlog.DefineBridge})
-	write(mqttlog.BridgeStep{Action: mqttlog.MarkFetch, Number: 1})
 	for i, address := range []string{"first", "second"} {
 		write(mqttlog.BridgeStep{Action: mqttlog.NoteFarSession, Far: mqttlog.FarSession{Address: address}})
 		write(mqttlog.BridgeStep{Action: mqttlog.NoteCrossed, Subject: "value", Number: uint64(i + 1)})

@@ -52,7 +52,6 @@ var addedNames = map[string]string{
 
 	"holdfast/node/machine: (*MQTTSession).IsBlockedByRefusals":                         "the status of a bridge reports it",
 	"holdfast/node/machine: _holdfast_node_machine_internal_mqtt_Bridge.Held":           "the leader runs a bridge from this state",
-	"holdfast/node/machine: _holdfast_node_machine_internal_mqtt_Bridge.IsFetching":     "the leader runs a bridge from this state",
 	"holdfast/node/machine: (*_holdfast_node_machine_internal_mqtt_Bridge).LastCrossed": "the leader runs a bridge from this state",
 	"holdfast/node/machine: _holdfast_node_machine_internal_mqtt_Bridge.LastRepeated":   "the leader runs a bridge from this state",
 	"holdfast/node/machine: _holdfast_node_machine_internal_mqtt_Bridge.Unconfirmed":    "the leader runs a bridge from this state",

@@ -30,15 +30,19 @@ type cloud struct {
 	lamp     *device // asks for the bridge's state at the end
 	values   int     // that the gauge has published
 	commands []string
-	settings []uint64   // the sequence with which the site has first retained each, or 0
+	settings []uint64   // the sequence with which the site has last retained each, or 0
 	line     *cloudLine // the newest
+
+	doubtful map[string]int // by the cloud's topic, the fetched copies that the site cannot tell from commands
+	repeated map[string]int // by the site's topic, how often the cloud has given a command again
 
 	downUntil, refusesUntil int64
 	refused                 map[string]bool // by the topics at the site
 }
 
 func newCloud(w *world) *cloud {
-	c := &cloud{world: w, refused: map[string]bool{}}
+	c := &cloud{world: w, refused: map[string]bool{}, doubtful: map[string]int{}, repeated: map[string]int{}}
+	c.broker.JudgeLogin = c.followLogin
 	c.broker.Judge = c.judge
 	c.broker.InFlight = []int{0, 4, 100}[w.random.IntN(3)]
 	c.valve = w.addDevice(&device{id: "valve", version: packet.V5, persistent: true, filter: packet.Filter{Filter: "cmd/#", QoS: 1}})
@@ -122,8 +126,15 @@ func (c *cloud) act() {
 		c.gauge.publish(fmt.Sprint("gauge/", c.values%gaugeTopics), fmt.Sprint(c.values), byte(draw%2), true)
 	case c.valve.subscribed:
 		c.commands = append(c.commands, fmt.Sprint("cmd/", len(c.commands)))
-		c.broker.Command(packet.Packet{Topic: cloudPrefix + c.commands[len(c.commands)-1]})
+		c.command(c.commands[len(c.commands)-1], c.hasSettings() && draw%4 == 0)
 	}
+}
+
+func (c *cloud) command(topic string, isRetained bool) {
+	if isRetained {
+		c.broker.Values[cloudPrefix+topic] = "x"
+	}
+	c.broker.Command(packet.Packet{Topic: cloudPrefix + topic, Payload: []byte("x"), Retain: isRetained})
 }
 
 const gaugeTopics = 5
@@ -170,10 +181,15 @@ type cloudLine struct {
 	conn     farbroker.Conn
 	up, down int64 // when the last bytes arrive
 	hangs    bool
+
+	dialedAt    int64
+	lacksFilter bool // an earlier line has ended before all its subscriptions were logged
 }
 
 func (c *cloud) dial(p *process, report func(bridge.Event)) *cloudLine {
-	l := &cloudLine{world: c.world}
+	l := &cloudLine{world: c.world, dialedAt: c.world.now}
+	b := p.member.Machine().Account("").MQTT().Bridges()[0].Bridge
+	l.lacksFilter = len(b.Far.Filters) < len(b.In)
 	respond := func(e bridge.Event) { l.carry(&l.down, func() { p.put(mailMessage, func() { report(e) }) }) }
 	l.conn.Broker = &c.broker
 	l.conn.Write = func(data []byte) { respond(bridge.Event{Data: data}) }
@@ -200,7 +216,14 @@ func (l *cloudLine) carry(last *int64, arrive func()) {
 func (l *cloudLine) Send(packets []byte) {
 	data := slices.Clone(packets)
 	l.world.trace.bytes(l.world.now, data)
-	l.carry(&l.up, func() { l.conn.Read(data, time.Duration(l.world.now)) })
+	l.carry(&l.up, func() {
+		c := l.world.clients.plant.cloud
+		before := c.broker.Subscribes
+		l.conn.Read(data, time.Duration(l.world.now))
+		if c.hasSettings() && c.broker.Subscribes > before {
+			c.followFetch(l)
+		}
+	})
 }
 
 // Close lets the bytes in flight arrive, perhaps after those of the next line.
@@ -237,7 +260,13 @@ func (c *cloud) check(state *machine.Machine, stored []string) {
 	if got, want := slices.DeleteFunc(firsts(got), isRefused), slices.DeleteFunc(firsts(stored), isRefused); !slices.Equal(got, want) {
 		w.fail("the cloud has other readings than the stream: %s", difference(got, want))
 	}
-	if got := firsts(w.clients.plant.topicsOf(c.valve)); !slices.Equal(got, c.commands) {
+	arrived := w.clients.plant.topicsOf(c.valve)
+	for _, topic := range c.commands {
+		if got, want := count(arrived, topic), 1+c.repeated[topic]; got < want {
+			w.fail("the valve has got %s %d times, and the cloud has given it %d times", topic, got, want)
+		}
+	}
+	if got := firsts(arrived); !slices.Equal(got, c.commands) {
 		w.fail("the valve has other commands than the cloud has sent: %s", difference(got, c.commands))
 	}
 	hasOtherID := func(l packet.Login) bool { return l.ClientID != c.broker.Logins[0].ClientID }

@@ -10,7 +10,10 @@ import (
 func TestABridgeOutlivesFaults(t *testing.T) {
 	t.Parallel()
 	seen := runDevices(t, 101, 106, false)
-	wanted := []string{"line to the cloud hung", "cloud forgot its filters and values", "site removed the cloud's setting"}
+	wanted := []string{
+		"line to the cloud hung", "cloud forgot its filters and values", "site removed the cloud's setting",
+		"cloud gave a command again after a cut during a fetch",
+	}
 	for _, v := range cloudRefusals {
 		wanted = append(wanted, fmt.Sprintf("refusal %+v", v))
 	}

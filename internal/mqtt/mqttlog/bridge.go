@@ -49,7 +49,6 @@ const (
 	DiscardRefused  // the dead letters, and the messages of held topics and of removed filters
 	NoteCrossed     // Subject; Number as the ValueDigest of the value that the far side has at its present address
 	ForgetCrossed   // all such digests
-	MarkFetch       // Number is 1 while the far session may hold a replay of retained messages, or else 0
 )
 
 // ValueDigest identifies a payload. It is 0 only for the empty one, which removes a retained value.
@@ -163,7 +162,7 @@ func (s *BridgeStep) append(f fields) fields {
 }
 
 func readBridgeStep(r *protocol.Reader) *BridgeStep {
-	s := &BridgeStep{Action: BridgeAction(ReadAtMost(r, uint64(MarkFetch))), Reason: r.Byte(), Number: r.Uvarint()}
+	s := &BridgeStep{Action: BridgeAction(ReadAtMost(r, uint64(ForgetCrossed))), Reason: r.Byte(), Number: r.Uvarint()}
 	if s.Action >= TrackRetained {
 		s.Subject = ReadText(r)
 		return s

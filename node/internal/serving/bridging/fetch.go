@@ -1,8 +1,6 @@
 package bridging
 
 import (
-	"slices"
-
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 )
@@ -53,26 +51,4 @@ func (in *inbound) recall(farTopic, subject string) (last recollection) {
 // has needs both digests, because two addresses may lead to one broker or to two.
 func (r recollection) has(digest uint64) bool {
 	return digest != 0 && (digest == r.anywhere || digest == r.here)
-}
-
-// The far side queues a replay with QoS 1 like any message. If the line ends, the rest comes with the waiting commands of the next
-// line. So the log knows of a fetch from before its SUBSCRIBE until the far side has all its acknowledgements.
-
-func (f *farSubscriber) needsFetchMark() bool {
-	l := f.line
-	isQueued := !l.settings.CleanSession && slices.ContainsFunc(l.session.Bridge.In, func(r mqttlog.Route) bool { return r.QoS > 0 })
-	return l.fetches() && isQueued && !f.isDraining && !l.session.Bridge.IsFetching
-}
-
-func (f *farSubscriber) markFetch(isOpen bool) {
-	f.line.dialer.write(mqttlog.BridgeStep{Action: mqttlog.MarkFetch, Number: numberOf(isOpen)})
-}
-
-// endFetch follows the end of the replay.
-func (f *farSubscriber) endFetch() {
-	l := f.line
-	isAcknowledged := f.unacknowledged == 0 && l.confirmed >= f.behindAcks.end
-	if l.session.Bridge.IsFetching && isAcknowledged && f.id == 0 && !l.dialer.isWriting() {
-		f.markFetch(false)
-	}
 }

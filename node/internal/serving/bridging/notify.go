@@ -104,7 +104,7 @@ func (l *line) isStateRefused() bool {
 }
 
 func (l *line) tickNotice() {
-	n, hasSubscribed := &l.notice, l.subscriber.id == 0 && !l.subscriber.awaitsMark
+	n, hasSubscribed := &l.notice, l.subscriber.id == 0
 	switch {
 	case n.isDue && hasSubscribed && len(l.sender.flights) == 0:
 		l.sendNotice()

@@ -17,6 +17,8 @@ import (
 // repeat no command, and must bring no old value of the site back. Live messages have the same flag, so only their place tells
 // them apart. The replay has ended once a ping behind the SUBACK, and behind the acknowledgements of all replayed messages, has
 // come back. An old session is first drained in the same way, so that its waiting commands do not pass for a replay.
+//
+// A cut leaves the rest of a replay among those commands. Nothing shows which copies the far side has queued, so all are delivered.
 
 // farReplay is a line's state for that.
 type farReplay struct {
@@ -26,12 +28,9 @@ type farReplay struct {
 	isDraining     bool
 	contestsAll    bool // this line sends all values, which the log may not show yet
 
-	awaitsMark    bool    // a SUBSCRIBE waits until the log knows of the fetch
-	inheritsFetch bool    // the session may hold the rest of an earlier line's replay
-	behindAcks    receipt // of the ping behind the last acknowledgement of a replayed message
-
+	isDrained bool           // no message from before this line can follow a SUBACK
 	repeating []string       // the patterns whose replay has begun
-	dropped   map[string]int // by the far side's topic
+	copies    map[string]int // that have arrived, by the far side's topic
 }
 
 // contested has the site's retained values that the far side may have lacked at a SUBSCRIBE, by their sequences.
@@ -43,14 +42,14 @@ type contested struct {
 func (f *farSubscriber) beginReplay(connAck *packet.Packet) {
 	l := f.line
 	hasTwoWay := bridge.MayEcho(&l.session.Bridge.BridgeDefinition)
-	f.inheritsFetch = l.fetches() && l.session.Bridge.IsFetching
+	f.isDrained = !connAck.SessionPresent
 	switch {
 	case !connAck.SessionPresent:
 		l.dialer.mayEcho = hasTwoWay
 	case len(f.far.Filters) > 0:
 		f.isDraining = hasTwoWay || l.fetches()
 	case !f.contestsAll: // Mosquitto may have left this session, with commands in it
-		f.isDraining = hasTwoWay || f.inheritsFetch
+		f.isDraining = hasTwoWay
 	}
 	if l.beganFinalized && !l.remembers() { // this line would outdate the digests
 		l.dialer.write(mqttlog.BridgeStep{Action: mqttlog.ForgetCrossed})
@@ -74,14 +73,9 @@ func (f *farSubscriber) contest() {
 // expectRepeats follows a SUBACK.
 func (f *farSubscriber) expectRepeats(pattern string) {
 	f.progressAt = f.line.site.ticks
-	if !f.line.fetches() || f.isDraining {
-		return
+	if f.line.fetches() && f.isDrained {
+		f.repeating = append(f.repeating, pattern)
 	}
-	if f.inheritsFetch { // the copies of this line count from here
-		f.inheritsFetch = false
-		f.dropped = nil
-	}
-	f.repeating = append(f.repeating, pattern)
 }
 
 func (f *farSubscriber) tickReplay() {
@@ -90,13 +84,12 @@ func (f *farSubscriber) tickReplay() {
 	case f.awaitsReplay():
 	case f.isDraining:
 		f.isDraining = false
+		f.isDrained = f.mayGoOn() // after the timeout, commands may still wait
 		f.line.sender.wake()
 		f.proceed()
 	default:
-		f.endFetch()
-		f.inheritsFetch = false
 		f.repeating = nil
-		f.dropped = nil
+		f.copies = nil
 		f.contestsAll = false
 		d.contested = nil
 		d.mayEcho = d.mayEcho && f.lacksEchoingFilter()
@@ -105,7 +98,7 @@ func (f *farSubscriber) tickReplay() {
 
 // minds reports whether the end of the replay matters.
 func (f *farSubscriber) minds() bool {
-	return f.isDraining || f.inheritsFetch || len(f.repeating) > 0 || f.line.dialer.mayEcho || f.line.dialer.contested != nil
+	return f.isDraining || len(f.repeating) > 0 || f.line.dialer.mayEcho || f.line.dialer.contested != nil
 }
 
 func (f *farSubscriber) extendReplay() {
@@ -118,13 +111,8 @@ func (f *farSubscriber) extendReplay() {
 // acknowledged follows the response to a replayed message, for which further ones may have waited.
 func (f *farSubscriber) acknowledged() {
 	f.unacknowledged--
-	if f.unacknowledged > 0 {
-		return
-	}
-	f.line.ping()
-	f.behindAcks = f.line.lastPing
-	if f.mayGoOn() {
-		f.replayEnd = f.behindAcks
+	if f.unacknowledged == 0 && f.mayGoOn() {
+		f.extendReplay()
 	}
 }
 
@@ -135,7 +123,7 @@ func (f *farSubscriber) mayGoOn() bool {
 
 func (f *farSubscriber) awaitsReplay() bool {
 	isOpen := f.id != 0 || f.line.confirmed < f.replayEnd.end || (f.unacknowledged > 0 && f.mayGoOn())
-	return f.awaitsMark || (f.minds() && isOpen)
+	return f.minds() && isOpen
 }
 
 // lacksEchoingFilter reports whether a replay of the site's messages is still to come. The far side may refuse another filter for ever.
@@ -166,13 +154,18 @@ func (in *inbound) screen(p *packet.Packet) treatment {
 	_, route := bridge.Map(l.session.Bridge.Out, "", subject)
 	goesOut := route != nil && l.retains
 	digest, last := mqttlog.ValueDigest(p.Payload), in.recall(p.Topic, subject)
+	isCopy := digest != 0 && f.owesCopy(p.Topic) // a replay has no removals
+	if isCopy {
+		// A copy with news counts too, or an equal command behind it would be dropped in its place.
+		f.countCopy(p.Topic)
+	}
 	if isOwn && goesOut && l.dialer.wins(seq) {
-		if !isEqual && !last.has(digest) {
+		if hasCrossed := isCopy && last.has(digest); !isEqual && !hasCrossed {
 			l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
 		}
 		return dropped
 	}
-	if digest == 0 || !f.owesRepeat(p.Topic) { // a replay has no removals
+	if !isCopy {
 		return delivered
 	}
 	result := remembered
@@ -183,13 +176,13 @@ func (in *inbound) screen(p *packet.Packet) treatment {
 		result = dropped
 	case digest == last.anywhere: // another address of the same broker
 	case isEqual && !last.lacksFlag && (goesOut || !isOwn): // it has crossed without a digest
-	case last.anywhere == 0 && isOwn && goesOut && l.isTwoWay(present) && !f.isDraining:
+	case last.anywhere == 0 && isOwn && goesOut && l.isTwoWay(present):
 		// The site's value has crossed without a digest, or not at all. Either may be the newer one, so each side keeps its own.
 		l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side retains another value than the site; publish the right one again)")
 	default:
 		return delivered
 	}
-	f.countRepeat(p.Topic)
+	f.progressAt = l.site.ticks
 	return result
 }
 
@@ -200,28 +193,23 @@ func (d *dialer) wins(seq uint64) bool {
 	return d.mayEcho || (c != nil && (seq > c.after || c.unconfirmed[seq]))
 }
 
-// owesRepeat reports whether the replay has another copy of a topic. Each matching filter brings one. So it does not matter
-// whether that copy or an equal command is dropped.
-func (f *farSubscriber) owesRepeat(topic string) bool {
+// owesCopy reports whether the replay has another copy of a topic. Each matching filter brings one, ahead of any later command.
+func (f *farSubscriber) owesCopy(topic string) bool {
 	subject, _ := natsmap.Subject(topic)
-	copies := 0
+	owed := 0
 	for _, pattern := range f.repeating {
 		if topictree.Matches(pattern, subject) {
-			copies++
+			owed++
 		}
 	}
-	return f.inheritsFetch || f.dropped[topic] < copies
+	return f.copies[topic] < owed
 }
 
-func (f *farSubscriber) countRepeat(topic string) {
-	if f.dropped == nil {
-		f.dropped = map[string]int{}
+func (f *farSubscriber) countCopy(topic string) {
+	if f.copies == nil {
+		f.copies = map[string]int{}
 	}
-	// The first copy from an earlier line also shows progress. Further ones may be live, and must not prolong the drain for ever.
-	if !f.inheritsFetch || f.dropped[topic] == 0 {
-		f.progressAt = f.line.site.ticks
-	}
-	f.dropped[topic]++
+	f.copies[topic]++
 }
 
 // queuedRemoval returns the last queued message of a subject if that removes its retained message, or nil.

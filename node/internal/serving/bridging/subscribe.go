@@ -113,14 +113,6 @@ func (f *farSubscriber) proceed() {
 	if f.isDraining { // a new filter misses messages while it waits
 		subscribe = slices.DeleteFunc(subscribe, f.isSubscribed)
 	}
-	wasMarked := f.awaitsMark
-	f.awaitsMark = slices.ContainsFunc(subscribe, isDue) && f.needsFetchMark()
-	if f.awaitsMark {
-		if !wasMarked || !d.isWriting() {
-			f.markFetch(true)
-		}
-		return
-	}
 	if at := slices.IndexFunc(subscribe, isDue); at >= 0 {
 		f.contest()
 		f.request(packet.Subscribe, subscribe[at])

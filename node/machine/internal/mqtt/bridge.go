@@ -39,7 +39,6 @@ type Bridge struct {
 	Held         map[string]mqttlog.Refusal // by subject
 	sifted       uint64                     // the order up to which the spans were searched for messages of held topics
 	crossed      crossedTopics
-	IsFetching   bool // see mqttlog.MarkFetch
 }
 
 // IsBridge is also true for an imported backlog, whose session has no Bridge until it is defined.
@@ -106,8 +105,6 @@ func (r *Registry) applyToBridge(c *mqttlog.Command) mqttlog.Outcome {
 		s.noteCrossed([]byte(step.Subject), step.Number, false)
 	case mqttlog.ForgetCrossed:
 		s.forgetCrossed()
-	case mqttlog.MarkFetch:
-		s.Bridge.IsFetching = step.Number != 0
 	case mqttlog.HoldTopic:
 		s.Bridge.hold(step.Subject, mqttlog.Refusal{Reason: step.Reason, ClosesConnection: step.Number != 0})
 	case mqttlog.ReleaseTopic:
@@ -319,7 +316,7 @@ func readBridge(in *protocol.Reader) *Bridge {
 
 // isReconciled reports whether the bridge has any state of feature.ReconciledBridges. b may be nil.
 func (b *Bridge) isReconciled() bool {
-	return b != nil && (b.Unconfirmed != nil || len(b.Held) > 0 || b.IsFetching || b.LastRepeated+b.sifted+b.crossed.lastOrder > 0)
+	return b != nil && (b.Unconfirmed != nil || len(b.Held) > 0 || b.LastRepeated+b.sifted+b.crossed.lastOrder > 0)
 }
 
 func (b *Bridge) appendReconciled(dst []byte) []byte {
@@ -328,7 +325,7 @@ func (b *Bridge) appendReconciled(dst []byte) []byte {
 		dst = append(appendTexts(dst, subject), b.Held[subject].Reason)
 		dst = command.AppendFlag(dst, b.Held[subject].ClosesConnection)
 	}
-	dst = b.crossed.append(command.AppendFlag(dst, b.IsFetching))
+	dst = b.crossed.append(dst)
 	// The number of sets precedes them.
 	switch {
 	case b.Unconfirmed == nil:
@@ -356,7 +353,6 @@ func (b *Bridge) readReconciled(in *protocol.Reader) {
 		b.hold(command.ReadText(in), mqttlog.Refusal{Reason: in.Byte(), ClosesConnection: in.Byte() != 0})
 	})
 	b.sifted = sifted
-	b.IsFetching = in.Byte() != 0
 	b.crossed.read(in)
 	sets := in.Byte()
 	if sets > 0 {

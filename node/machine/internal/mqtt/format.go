@@ -61,7 +61,7 @@ import (
 //
 // The value of a bridge's session also has its remote ID, its routes, what it knows of the far session, and the restore after
 // which it was resumed. A dead letter is a delivery in its window, with the reason code. internal/mqtt/mqttlog/bridge.go encodes
-// a bridge's commands. From level 10 on, two cursors, the held topics, the mark of a fetch, the digests of the values that have crossed,
+// a bridge's commands. From level 10 on, two cursors, the held topics, the digests of the values that have crossed,
 // and the sequences of the unconfirmed retained values may follow.
 
 func (r *Registry) encode() []byte {
