@@ -9,7 +9,8 @@ import (
 // CountStored runs on the loop, and takes one step for each stream.
 func CountStored(m *machine.Machine) (stored nodestatus.Stored) {
 	for s := range m.EachStream() {
-		stored.InStreams += s.State().Msgs
+		messages, _ := s.Size()
+		stored.InStreams += messages
 	}
 	for _, r := range m.MQTTRegistries() {
 		stored.Retained += uint64(r.RetainedCount())
