@@ -26,6 +26,8 @@ var addedNames = map[string]string{
 	"holdfast/node/machine: ConsumerLoss.Unwanted":   "the machine marks the drops of a declared interest stream",
 	"holdfast/node/member: (*Member).BrokerAccounts": "the list of losses has the untaken topics of all accounts",
 
+	"holdfast/node/jetstream: (*Queue).SetExtraBatches": "the member lets the batches in flight follow its window",
+
 	"holdfast/node/member: MQTTOptions.RetainDelay":                                   "the node passes mqtt.retain_delay to its brokers",
 	"holdfast/node/member: _holdfast_node_internal_serving_broker_Broker.RetainDelay": "the member passes it on to each broker",
 
