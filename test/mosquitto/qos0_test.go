@@ -20,6 +20,11 @@ func TestAbsentClientsGetTheSameQoS0AsFromMosquitto(t *testing.T) {
 	n.Write("mosquitto.conf", settings+listenerAt(ours))
 	n.Start()
 	n.AwaitServing()
+	// A persistent subscriber sends the markers through the log, behind the messages that they stand for.
+	keeper := &client{t: t, address: ours, version: packet.V311}
+	keeper.connect(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: keeper.version, ClientID: "keeper"}})
+	keeper.request(packet.Packet{Type: packet.Subscribe, ID: 1, Filters: []packet.Filter{{Filter: "+/marker"}}}, packet.SubAck)
+	keeper.hangUp()
 	playScripts(t, *seeds/4, [2]string{theirs, ours})
 }
 

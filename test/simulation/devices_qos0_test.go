@@ -25,6 +25,8 @@ func TestQueuedQoS0ArrivesOnceAndInOrder(t *testing.T) {
 	panel := w.addDevice(&device{id: "panel", version: packet.V5, home: w.follower(), persistent: true, filter: filter})
 	monitor := w.addDevice(&device{id: "monitor", version: packet.V5, home: w.leader().host, filter: filter})
 	sensor := w.addDevice(&device{id: "sensor", version: packet.V311, home: w.follower()})
+	// A clean session gets mixed QoS in order only at the member of the publisher.
+	neighbour := w.addDevice(&device{id: "neighbour", version: packet.V5, home: sensor.home, filter: filter})
 	w.runUntil(w.now+second, nil)
 
 	var want []string
@@ -48,7 +50,10 @@ func TestQueuedQoS0ArrivesOnceAndInOrder(t *testing.T) {
 		}
 		w.runUntil(w.now+2*second, nil)
 	}
-	for _, d := range []*device{panel, monitor} {
+	if got := monitor.payloads(); !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
+		t.Errorf("the monitor has %s", difference(got, want))
+	}
+	for _, d := range []*device{panel, neighbour} {
 		if got := d.payloads(); !slices.Equal(got, want) {
 			t.Errorf("%s has %s", d.id, difference(got, want))
 		}

@@ -110,5 +110,5 @@ func (b *birth) applied(e *machine.MQTTEvent) {
 	b.settle(e.Request)
 }
 
-// isUnawaited reports whether a request is that of a retained message with QoS 0, which has no place in the pipeline.
-func isUnawaited(request uint64) bool { return request == 0 || request&birthRequest != 0 }
+// isUnawaited reports whether a request is that of a retained message with QoS 0 or of a twin, which have no place in the pipeline.
+func isUnawaited(request uint64) bool { return request == 0 || request&(birthRequest|twinRequest) != 0 }

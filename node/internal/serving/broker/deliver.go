@@ -103,6 +103,10 @@ func (h *host) sendOrQueue(c *conn, out *outgoing) {
 	if len(c.out) >= sliceBytes {
 		h.write(c)
 	}
+	if c.lingering != notLingering {
+		h.sendLast(c, out)
+		return
+	}
 	isFirst := len(o.queue)+len(o.copies.claims) == 0 && c.lastQueued() == o.sent
 	isFirst = isFirst && c.pipeline.empty() // clients expect the PUBACK or PUBREC before their own message
 	if isFirst && !o.full && c.mayFly(out.QoS) && h.unsentBytes < maxPumpBytes {

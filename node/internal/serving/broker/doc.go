@@ -20,7 +20,8 @@
 //	outage.go     without a leader, connections carry only QoS 0
 //	pipeline.go   responses go out in the order of the requests
 //	publish.go    a device's PUBLISH and PUBREL
-//	qos0.go       a setting sends QoS 0 through the log, for absent sessions
+//	qos0.go       a setting gives QoS 0 a twin in the log, for durable sessions
+//	linger.go     those get QoS 0 until the log has their DISCONNECT
 //	birth.go      a connected device does not stay "offline"
 //	subscribe.go  SUBSCRIBE and UNSUBSCRIBE
 //	match.go      which local connections get a message

@@ -107,10 +107,9 @@ type conn struct {
 	durable   bool
 	serial    uint64        // of a connection that the leader has not logged; see claims.go
 	farewell  *packet.Error // why it is ending
-	isOrdered bool          // its messages with QoS 0 carry their order
-	follows   uint64        // the index in that order
-	// The requests below the number staleOrders have got their order before follows has last risen.
-	staleOrders uint64
+	lingering lingering
+	isOrdered bool   // its messages with QoS 0 carry their order
+	follows   uint64 // the index in that order
 
 	pipeline               pipeline
 	lastTopic, lastSubject string // of a publish
@@ -147,6 +146,8 @@ func (h *host) take(in *device.Input) {
 	case in.Kind == device.Drained:
 		c.outbound.full = false
 		h.markDirty(c)
+	case in.Kind == device.Ended && c.lingering == sendsLast:
+		c.lingering = countsLast
 	case c.state != open:
 	case in.Kind == device.Ended:
 		h.end(c, in.Why, willFate(!in.DropsWill))
@@ -208,6 +209,8 @@ func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
 		h.store.readOffered(e, timestamp)
 	case e.Kind == mqttlog.Detached:
 		h.detached(c, e)
+	case e.Request == twinRequest:
+		h.settleTwin(c, lossOfLoggedTwin[e.Outcome])
 	case c == nil:
 	case e.Kind == mqttlog.ReplayResumed:
 		h.resumeReplay(c, e.Pattern, e.Place.Seq)
@@ -237,6 +240,8 @@ func (h *host) actOnResponses() {
 			h.report(mqttlog.Reported{Cause: r.cause, Detail: "a message from another account or cluster", Messages: 1})
 		case r.from.Number == 0:
 			h.orders.finish(r.request, ErrUnconfirmed)
+		case r.request == twinRequest:
+			h.settleTwin(c, r.lossOfTwin())
 		case c == nil:
 		case !h.isDue(&r):
 			waiting = append(waiting, r)
@@ -315,7 +320,7 @@ func (h *host) send(c *conn, p *packet.Packet) {
 // flush hands the packets of a connection to its socket, and returns their size.
 func (h *host) flush(c *conn) (bytes int) {
 	hasMore := h.deliver(c)
-	if c.state == ending && c.pipeline.empty() {
+	if c.state == ending && c.pipeline.empty() && c.lingering == notLingering {
 		h.closeOnceRouted(c)
 	}
 	bytes = len(c.out)

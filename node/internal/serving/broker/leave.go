@@ -43,6 +43,7 @@ func (h *host) disconnect(c *conn, p *packet.Packet) {
 	fate := publishWill
 	if p.Reason == packet.Success { // MQTT-3.14.4-3
 		fate = dropWill
+		h.linger(c)
 	}
 	h.end(c, packet.Error{Text: "the client has disconnected"}, fate)
 }
@@ -60,7 +61,7 @@ func (h *host) violate(c *conn, reason packet.Reason, text string) {
 	h.end(c, packet.Error{Reason: reason, Text: text}, publishWill)
 }
 
-// end takes no more packets from a connection, and sends it no more messages. It closes when its requests have their
+// end takes no more packets from a connection, and sends it no more messages unless it lingers. It closes when its requests have their
 // outcomes, because the committed messages still have to be routed in its name.
 func (h *host) end(c *conn, why packet.Error, fate willFate) {
 	if c.state >= ending {
@@ -75,10 +76,9 @@ func (h *host) end(c *conn, why packet.Error, fate willFate) {
 	if h.byID[c.clientID] == c {
 		delete(h.byID, c.clientID)
 	}
-	for len(c.subscriptions) > 0 {
-		h.removeSubscription(c, &c.subscriptions[len(c.subscriptions)-1].Subscription)
+	if c.lingering == notLingering {
+		h.stopDeliveries(c)
 	}
-	h.dropLive(c)
 	if h.isDeleted(c.link.Login().User) { // the leader may not have reloaded yet
 		fate = dropWill
 	}
@@ -99,6 +99,13 @@ func (h *host) end(c *conn, why packet.Error, fate willFate) {
 	if blamesPacket(why.Reason) {
 		h.reports.add(c.reported(mqttlog.BadPacket, why.Text)) // logEnd has written its line
 	}
+}
+
+func (h *host) stopDeliveries(c *conn) {
+	for len(c.subscriptions) > 0 {
+		h.removeSubscription(c, &c.subscriptions[len(c.subscriptions)-1].Subscription)
+	}
+	h.dropLive(c)
 }
 
 // blamesPacket reports whether a connection ends because of a packet that its client will probably send again.
@@ -201,6 +208,7 @@ func (h *host) detached(c *conn, e *machine.MQTTEvent) {
 	if c == nil {
 		return
 	}
+	h.stopLingering(c)
 	c.logged = false
 	c.session = nil
 	var successor *machine.MQTTSession
@@ -260,6 +268,7 @@ func (h *host) tick() {
 // abort ends a connection without waiting for the outcomes of its requests.
 func (h *host) abort(c *conn, why packet.Error) {
 	h.end(c, why, publishWill)
+	h.stopLingering(c)
 	h.abandon(c)
 	h.markDirty(c)
 }

@@ -79,6 +79,8 @@ type arrival struct {
 	isDelivery bool
 	// isForQueues finds only the connections that would get the message from their sessions, each with QoS 0.
 	isForQueues bool
+	// hasTwin leaves out the durable connections, and isTwin all others; see qos0.go.
+	hasTwin, isTwin bool
 }
 
 // match returns the connections that get a message from this host, each once. The list is valid until the next call.
@@ -92,6 +94,9 @@ func (m *matcher) match(subject string, a arrival) []receiver {
 		}
 		for _, sub := range *list {
 			c, qos := sub.conn, a.qos
+			if (a.hasTwin && c.durable) || (a.isTwin && !c.durable) {
+				continue
+			}
 			if c.durable && a.queuedQoS > 0 {
 				qos = a.queuedQoS
 				if !sub.confirmed {
@@ -128,7 +133,7 @@ func (h *host) spread(publisher *conn, p *publishRequest, cost int) {
 	m := p.message
 	var receivers []receiver
 	if !m.Logged {
-		receivers = h.matcher.match(m.Subject, arrival{retain: p.retain, publisher: publisher})
+		receivers = h.matcher.match(m.Subject, arrival{retain: p.retain, publisher: publisher, hasTwin: p.hasTwin})
 	}
 	if len(receivers) > 0 {
 		live := h.pass(m, "", p.topic)
@@ -162,7 +167,7 @@ func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 	if m == nil {
 		return
 	}
-	a := arrival{qos: e.QoS, queuedQoS: e.QoS, retain: e.Has(mqttlog.Retain)}
+	a := arrival{qos: e.QoS, queuedQoS: e.QoS, retain: e.Has(mqttlog.Retain), isTwin: e.Request == twinRequest}
 	if e.Has(mqttlog.Unstored) {
 		a = arrival{queuedQoS: 2, isForQueues: true}
 	}
@@ -212,7 +217,7 @@ func (h *host) hear(m *device.Message, filter filterKey, at position) {
 		return
 	}
 	qos, fromDevice := natsmap.QoS(m.Header)
-	a := arrival{qos: qos, queuedQoS: qos, retain: natsmap.IsRetained(m.Header)}
+	a := arrival{qos: qos, queuedQoS: qos, retain: natsmap.IsRetained(m.Header), hasTwin: at.hasTwin}
 	if !fromDevice && h.isQueuedByStream(m) {
 		a.queuedQoS = 2
 	}
@@ -221,7 +226,7 @@ func (h *host) hear(m *device.Message, filter filterKey, at position) {
 	switch {
 	case filter.group == "":
 		h.queueFor(h.matcher.match(m.Subject, a), live)
-	case a.queuedQoS == 0:
+	case a.queuedQoS == 0 && !a.hasTwin:
 		h.share(filter, live, a.retain)
 	}
 }

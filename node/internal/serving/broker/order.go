@@ -36,8 +36,9 @@ type order struct {
 
 // position is the place of a message among those of its connection. It is zero if the message has no Order of this log.
 type position struct {
-	from   mqttlog.Connection
-	number uint64
+	from    mqttlog.Connection
+	number  uint64
+	hasTwin bool // see qos0.go
 }
 
 type clientTopic struct {
@@ -62,16 +63,28 @@ func (h *host) beginOrder(c *conn) {
 }
 
 // markOrder adds the Order to the next message of a connection, unless that would exceed max_payload.
-func (h *host) markOrder(c *conn, m *device.Message) { h.markOrderOf(c, m, c.pipeline.next()) }
-
-func (h *host) markOrderOf(c *conn, m *device.Message, request uint64) {
+func (h *host) markOrder(c *conn, m *device.Message) {
 	if !c.isOrdered || c.local != nil || !h.hasPeers || !h.hasDeviceRules() {
 		return
 	}
-	o := natsmap.Order{Log: h.registry().LogID(), Host: c.id.Host, Connection: c.id.Number, Index: c.follows, Number: request}
-	if header := natsmap.WithOrder(m.Header, o); len(header)+len(m.Payload) <= c.link.Login().MaxPacketBytes {
+	c.addOrder(m, h.nextOrder(c))
+}
+
+func (h *host) nextOrder(c *conn) natsmap.Order {
+	o := natsmap.Order{Log: h.registry().LogID(), Host: c.id.Host, Connection: c.id.Number, Number: c.pipeline.next()}
+	if c.isOrdered { // otherwise its messages without an Order would overtake one that waits
+		o.Index = c.follows
+	}
+	return o
+}
+
+func (c *conn) addOrder(m *device.Message, o natsmap.Order) (fits bool) {
+	header := natsmap.WithOrder(m.Header, o)
+	fits = len(header)+len(m.Payload) <= c.link.Login().MaxPacketBytes
+	if fits {
 		m.Header = header
 	}
+	return fits
 }
 
 // readOrder returns zeros for a message of another account or cluster.
@@ -80,7 +93,8 @@ func (s *shared) readOrder(header []byte) (at position, index uint64) {
 	if o.Number == 0 || o.Log != s.registry().LogID() {
 		return position{}, 0
 	}
-	return position{from: mqttlog.Connection{Host: o.Host, Number: o.Connection}, number: o.Number}, o.Index
+	from := mqttlog.Connection{Host: o.Host, Number: o.Connection}
+	return position{from: from, number: o.Number &^ twinMark, hasTwin: o.Number&twinMark != 0}, o.Index
 }
 
 // noteWill follows a committed publish.
@@ -113,7 +127,7 @@ func (h *host) hearInOrder(m *device.Message, filter filterKey) {
 	o.heldBytes += held.size()
 }
 
-// releaseHeld delivers the messages whose entries are applied. No message of a connection waits for a later entry than its successor.
+// releaseHeld delivers the messages whose entries are applied. All messages of a connection wait for the same entry.
 // In an outage no entry will come, so none waits.
 func (h *host) releaseHeld() {
 	o, applied := &h.order, h.Machine.Applied()

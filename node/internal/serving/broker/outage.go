@@ -69,7 +69,7 @@ func (h *host) isCutOff(c *conn) bool {
 	if c.local != nil {
 		return h.ticks >= c.local.endsAt || !h.hasOutage()
 	}
-	waits := c.state == connecting || !c.pipeline.empty() || len(c.pipeline.unconfirmed) > 0
+	waits := c.state == connecting || !c.pipeline.empty() || len(c.pipeline.unconfirmed) > 0 || c.lingering != notLingering
 	return h.hasOutage() || (waits && h.ticks-c.pipeline.progressAt >= requestTimeout)
 }
 

@@ -107,7 +107,7 @@ func (o *outbox) forward() {
 // noteGap marks a connection whose client will repeat a publish that the log may lack. A client of MQTT 3 cannot learn of a
 // refusal, so it repeats a refused publish too.
 func (o *outbox) noteGap(r *response) {
-	if r.failure == noFailure {
+	if r.failure == noFailure || r.request == twinRequest {
 		return
 	}
 	c := o.host.byNumber[r.from.Number]
@@ -115,8 +115,8 @@ func (o *outbox) noteGap(r *response) {
 		return
 	}
 	request := c.pipeline.find(r.request)
-	isRepeated := request != nil && request.publish.message != nil && !request.hasQoS0()
-	if r.failure == unavailable || (isRepeated && c.version < packet.V5) {
+	isPublish := request != nil && request.publish.message != nil
+	if r.failure == unavailable || (isPublish && c.version < packet.V5) {
 		c.pipeline.hasGap = true
 		o.newGap = true
 	}

@@ -11,7 +11,7 @@ import (
 type pipeline struct {
 	requests []request
 	finished uint64 // the number of the last request that has left; numbers begin at 1
-	// unconfirmed has the costs of retained messages with QoS 0. Nothing waits for their commit, but the socket must not
+	// unconfirmed has the costs of retained messages with QoS 0, and of twins. Nothing waits for their commit, but the socket must not
 	// read ahead of it without end.
 	unconfirmed []int
 	progressAt  uint64 // the tick since which the connection has waited for the next outcome
@@ -158,7 +158,7 @@ func (h *host) answered(c *conn, outcome *response) {
 		r.filters.synced = true
 		r.done = r.filters.isDone()
 	case outcome.failure == refused:
-		h.refusePublish(c, r, outcome.request, outcome.cause, outcome.detail)
+		h.refusePublish(c, r, outcome.cause, outcome.detail)
 	default:
 		r.withdraw()
 	}

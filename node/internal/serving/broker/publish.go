@@ -19,15 +19,13 @@ type publishRequest struct {
 	message *device.Message // to route; nil if it was refused, or routed before
 	topic   string          // of the message, unless a mapping has changed its subject
 	retain  bool
+	hasTwin bool // see qos0.go
 	// refusal is why a client of MQTT 3 has to be disconnected, or the reason string for one of MQTT 5.
 	refusal string
 }
 
 // withdraw finishes a publish that has had no effect, because an earlier one ends the connection.
 func (r *request) withdraw() { *r = request{done: true, cost: r.cost} }
-
-// hasQoS0 is for the request of a PUBLISH.
-func (r *request) hasQoS0() bool { return r.response == 0 }
 
 func isReserved(subject string) bool {
 	if subject[0] != '$' && subject[0] != '_' {
@@ -153,36 +151,35 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		return
 	}
 	p.Retain = p.Retain && mayRetain(subject, p.Payload)
-	keepsQoS0 := h.qos0Flag(subject)
-	m := &device.Message{Subject: subject, Payload: p.Payload}
-	m.Logged = p.QoS > 0 || (keepsQoS0 != 0 && c.local == nil && !h.hasOutage())
+	m := &device.Message{Subject: subject, Payload: p.Payload, Logged: p.QoS > 0}
 	m.Header = h.withOrigin(headerOf(p.QoS, p.Retain, p.Properties), subject)
 	if len(m.Header)+len(m.Payload) > c.link.Login().MaxPacketBytes {
 		h.violate(c, packet.PacketTooLarge, "a message with its properties is larger than max_payload")
 		return
 	}
-	if !m.Logged {
+	var twin *device.Message
+	if p.QoS == 0 {
 		c.isOrdered = c.isOrdered || p.Retain
-		h.markOrder(c, m)
+		twin = h.makeTwin(c, m)
+		if twin == nil {
+			h.markOrder(c, m)
+		}
 	}
 	if p.Properties != nil && p.Properties.ResponseTopic != "" {
 		m.Reply = h.expectResponse(c, m, p.Properties)
 	}
-	r.publish = publishRequest{message: m, retain: p.Retain}
+	r.publish = publishRequest{message: m, retain: p.Retain, hasTwin: twin != nil}
 	if subject == c.lastSubject {
 		r.publish.topic = topic
 	}
 	if c.local != nil && !p.Retain && h.account.Match([]byte(subject)) != nil {
 		h.countUnstored(c, "a message for a stream")
 	}
-	if keepsQoS0 != 0 && !m.Logged {
-		h.countUnstored(c, "a message with QoS 0 for absent sessions")
-	}
 	isBirth := subject == c.birth.subject
 	switch {
-	case m.Logged:
+	case p.QoS > 0:
 		r.done = false
-		h.logPublish(c, p, m, keepsQoS0)
+		h.logPublish(c, p, m, h.qos0Flag(subject))
 		if isBirth {
 			h.beginBirth(c, c.pipeline.next(), headerOf(0, p.Retain, p.Properties), p.Payload)
 			h.markOrder(c, c.birth.message)
@@ -193,6 +190,10 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 		r.cost = 0
 	case p.Retain:
 		h.retainLater(c, m, mqttlog.Command{}, cost)
+		r.cost = 0
+	}
+	if twin != nil {
+		h.logTwin(c, twin, p.Retain, r.cost)
 		r.cost = 0
 	}
 	h.push(c, r)
@@ -278,17 +279,13 @@ func (h *host) publishApplied(c *conn, r *request, e *machine.MQTTEvent) {
 		r.done = true
 		r.publish.message = nil
 	case mqttlog.Refused:
-		h.refusePublish(c, r, e.Request, mqttlog.StreamRefused, fmt.Sprintf("stream %s: %s", e.Stream, e.Refusal))
+		h.refusePublish(c, r, mqttlog.StreamRefused, fmt.Sprintf("stream %s: %s", e.Stream, e.Refusal))
 	default:
 		r.withdraw()
 	}
 }
 
-func (h *host) refusePublish(c *conn, r *request, number uint64, cause mqttlog.Cause, detail string) {
-	if r.hasQoS0() {
-		h.passRefused(c, r, number, cause)
-		return
-	}
+func (h *host) refusePublish(c *conn, r *request, cause mqttlog.Cause, detail string) {
 	topic, _ := natsmap.AppendTopic(nil, r.publish.message.Subject)
 	r.done = true
 	r.reason = packet.QuotaExceeded
@@ -308,9 +305,6 @@ func (h *host) finishPublish(c *conn, r *request, response *packet.Packet) {
 	switch p := &r.publish; {
 	case p.message != nil && !p.message.Logged && (c.pipeline.stopped || h.order.wills.get(c.id)):
 	case p.message != nil:
-		if r.hasQoS0() {
-			h.keepBehindLog(c, p.message)
-		}
 		h.spread(c, p, r.cost)
 		r.cost = 0
 	case p.refusal == "":

@@ -9,7 +9,6 @@ import (
 	"holdfast/internal/feature"
 	"holdfast/internal/mosquitto/database"
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
 )
 
@@ -71,16 +70,84 @@ func TestQoS0ThatCannotBeStoredStillReachesConnectedClients(t *testing.T) {
 	r.panel().expect("s=large")
 }
 
-func TestOtherHostsKeepQoS0BehindItsLoggedPredecessor(t *testing.T) {
+func TestQoS0FlowsWhileItsTwinFindsNoLeader(t *testing.T) {
 	r := queueingQoS0(newRig(t))
-	r.broker.host.hasPeers = true
-	r.panel().listen("a", 0)
+	r.panel().listen("a", 0).drop(packet.Error{})
+	monitor := r.connect("monitor", nil).listen("#", 0)
 	sensor := r.connect("sensor", nil)
-	sensor.send(publishPacket("a", "logged", 0, nil), publishPacket("b", "waiting", 0, nil))
-	sensor.send(publishPacket("b", "later", 0, nil))
-	for _, m := range r.routed[1:3] {
-		expect(t, "the entry that it follows", natsmap.ReadOrder(m.Header).Index, r.machine.Applied())
+	r.isLeaderless = true
+	sensor.send(publishPacket("a", "1", 0, nil), publishPacket("b", "2", 0, nil))
+	monitor.expect("a=1, b=2")
+	sensor.expect("")
+	expect(t, "the packets that hold up the socket", sensor.unreleased, 0)
+	r.isLeaderless = false
+	r.pass(2 * time.Second)
+	expect(t, "the losses", r.countOf(mqttlog.NoLeader), 1)
+}
+
+// The subscribers stand for those of another host, where NATS is slower than the log.
+func TestEachSubscriberGetsQoS0InOneWay(t *testing.T) {
+	r := queueingQoS0(newRig(t))
+	sensor := r.connect("sensor", nil)
+	sensor.send(publishPacket("a", "1", 0, nil))
+	panel := r.panel().listen("b", 0)
+	worker := r.connect("worker", nil).listen("$share/g/b", 0)
+	monitor := r.connect("monitor", nil)
+	sensor.pass(publishPacket("b", "2", 0, nil))
+	monitor.send(subscribePacket(0, "#"))
+	for _, m := range r.routed {
+		r.Route(m)
 	}
+	r.broker.host.hearInOrder(r.routed[1], filterKey{"b", "g"})
+	r.settle()
+	monitor.expect("SUBACK 0x00, a=1, b=2")
+	panel.expect("b=2")
+	worker.expect("b=2")
+}
+
+func TestQoS0AroundADisconnectIsSentOrQueuedOrCounted(t *testing.T) {
+	for _, isReading := range []bool{true, false} {
+		r := queueingQoS0(newRig(t))
+		panel := r.panel().listen("a", 0)
+		sensor := r.connect("sensor", nil)
+		sensor.pass(publishPacket("a", "before", 0, nil))
+		panel.pass(packet.Packet{Type: packet.Disconnect})
+		sensor.pass(publishPacket("a", "after", 0, nil))
+		if !isReading {
+			panel.drop(packet.Error{})
+		}
+		r.pass(2 * time.Second)
+		if isReading {
+			panel.expect("a=before, closed")
+		} else {
+			panel.expect("closed")
+		}
+		expect(t, "a loss is counted", r.countOf(mqttlog.SlowClient) == 1, !isReading)
+		expect(t, "the filters of the host", len(r.listens), 0)
+		r.panel().expect("a=after")
+	}
+}
+
+func TestADisconnectClosesWithoutALeader(t *testing.T) {
+	r := queueingQoS0(newRig(t))
+	panel := r.panel().listen("a", 0)
+	r.isLeaderless = true
+	panel.send(packet.Packet{Type: packet.Disconnect})
+	r.pass(10 * time.Second)
+	panel.expect("closed")
+}
+
+// unheardRouter is a NATS server without subscribers.
+type unheardRouter struct{ *rig }
+
+func (unheardRouter) HasSubscriber(string) bool { return false }
+
+func TestQueuedQoS0IsNotListedAsUntaken(t *testing.T) {
+	r := queueingQoS0(newRig(t))
+	r.broker.Router = unheardRouter{r}
+	r.panel().listen("a", 0).drop(packet.Error{})
+	r.connect("sensor", nil).send(publishPacket("a", "", 0, nil), publishPacket("a", "", 1, nil), publishPacket("typo", "", 0, nil))
+	expect(t, "the untaken topics", len(UntakenOf(r.broker)), 1)
 }
 
 func TestAnImportedQueueWithQoS0GoesOn(t *testing.T) {

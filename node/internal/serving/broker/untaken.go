@@ -92,7 +92,7 @@ func (h *host) hasTaker(subject string) bool {
 		return true
 	}
 	r := h.registry()
-	return r != nil && r.Queues(subject)
+	return r != nil && (r.Queues(subject) || h.qos0Flag(subject) != 0)
 }
 
 // UntakenOf returns the sample of a Broker, in no order. It leaves out the subjects that have a taker by now.
