@@ -190,6 +190,7 @@ func (s *session) buildComponents() {
 		Admit: func(bytes, turnover int64) {
 			s.queue.Admit(bytes)
 			s.queue.AdmitTurnover(turnover)
+			s.origin.SetFreeSpace(bytes)
 		},
 		AdmitReserve: func(spare, reserve int64) { frontend.AdmitReserve(s.queue, spare, reserve) },
 	})

@@ -65,5 +65,5 @@
 // One goroutine makes all calls. An Origin belongs to the process, and a Leader to one session. In each
 // round of the apply loop the caller calls Origin.Flush and Leader.Resume before the front ends flush,
 // Origin.Applied and Origin.CountApplied for every entry, and Leader.Flush at the end. It passes
-// Origin.ExtraBatches to the queue of the front ends.
+// Origin.ExtraBatches to the queue of the front ends, and calls Origin.SetFreeSpace while it leads.
 package forward

@@ -71,7 +71,8 @@ type Origin struct {
 	arrivals uint64 // counts the messages
 	draining bool
 
-	throughput throughput
+	throughput  throughput
+	widestBytes int // to which the throughput may widen the window
 	// lastLimit is the size that the window had when it last took a message. The reserve lies above that.
 	lastLimit int
 

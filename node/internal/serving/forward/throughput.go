@@ -10,6 +10,9 @@ const (
 	// The window takes at most 1/windowShare of OriginConfig.MaxQueued, which follows the memory. That is 8 MiB
 	// with 2.5 GiB or more, and no more than wideWindowBytes with 640 MiB.
 	windowShare = 8
+	// It also takes at most 1/spaceShare of the free space. The leader refuses what does not fit, whereas a message
+	// outside the window waits until a full stream has freed its old ones.
+	spaceShare = 32
 )
 
 // throughput counts the bytes of applied entries.
@@ -30,13 +33,18 @@ func (t *throughput) bytesPerPeriod() int { return (t.previous + t.earlier) / 2 
 // CountApplied takes the size of an entry that the member has applied.
 func (o *Origin) CountApplied(bytes int) { o.throughput.current += bytes }
 
+// SetFreeSpace takes the bytes that the disks can still admit.
+func (o *Origin) SetFreeSpace(bytes int64) {
+	o.widestBytes = int(min(bytes/spaceShare, int64(o.cfg.MaxQueued/windowShare)))
+}
+
 func (o *Origin) windowBytes() int {
 	bytes := o.sharing.windowBytes(o.ticks)
 	// Only the leader's own origin gets further batches. Another's messages would just wait longer there.
 	if bytes < wideWindowBytes || o.route == nil || !o.route.local {
 		return bytes
 	}
-	return max(bytes, min(o.throughput.bytesPerPeriod(), o.cfg.MaxQueued/windowShare))
+	return max(bytes, min(o.throughput.bytesPerPeriod(), o.widestBytes))
 }
 
 // ExtraBatches returns how many further batches must be in flight to carry the part of the window that the throughput adds.

@@ -7,12 +7,16 @@ import (
 )
 
 // A quiet stream waits behind the wide window, or behind what the log has just taken in a tenth of a second.
-func TestTheWindowFollowsTheThroughputWithinTheMemory(t *testing.T) {
+func TestTheWindowFollowsTheThroughputWithinMemoryAndSpace(t *testing.T) {
 	const size = 128 << 10
-	for maxQueued, widest := range map[int]int{13 << 20: wideWindowBytes, 32 << 20: 4 << 20, 64 << 20: 8 << 20} {
+	type resources struct{ queuedMiB, freeMiB int }
+	for has, widest := range map[resources]int{
+		{13, 1000}: wideWindowBytes, {32, 1000}: 4 << 20, {64, 1000}: 8 << 20, {64, 40}: wideWindowBytes, {64, -1}: wideWindowBytes,
+	} {
 		c := newCluster(t)
 		a := c.lead("a", 1, 0)
-		a.origin.cfg.MaxQueued = maxQueued
+		a.origin.cfg.MaxQueued = has.queuedMiB << 20
+		a.origin.SetFreeSpace(int64(has.freeMiB) << 20)
 		random := rand.New(rand.NewPCG(1, 1))
 		settled := map[uint64]int{} // by period
 		largest := 0
@@ -50,6 +54,7 @@ func TestTheWindowShrinksWhenTheDiskSlowsDown(t *testing.T) {
 	c := newCluster(t)
 	a := c.lead("a", 1, 0)
 	a.origin.cfg.MaxQueued = 64 << 20
+	a.origin.SetFreeSpace(1 << 30)
 	for _, phase := range []struct{ commitTicks, want int }{{1, 8 << 20}, {50, wideWindowBytes}} {
 		for range 15 {
 			for a.origin.backlog.bytes < 8<<20 {
@@ -74,6 +79,7 @@ func TestAQuietMessagePassesAWindowThatHasShrunk(t *testing.T) {
 		c := newCluster(t)
 		a, n := c.lead("a", 1, 0), c.nodes[name]
 		n.origin.cfg.MaxQueued = 64 << 20
+		n.origin.SetFreeSpace(1 << 30)
 		n.origin.CountApplied(64 << 20)
 		for range periodTicks {
 			n.origin.Tick()
