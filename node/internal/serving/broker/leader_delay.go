@@ -40,7 +40,8 @@ func (l *leader) deferRetained(c *mqttlog.Command, m *frontend.Message) {
 func (l *leader) mayWaitLong(c *mqttlog.Command, m *frontend.Message) bool {
 	subject := string(m.Subject)
 	topic, _ := natsmap.AppendTopic(nil, subject)
-	isBirth := c.Request&birthRequest != 0 || sparkplug.IsCertificate(string(topic))
+	_, hasCertificate := sparkplug.Certificate(string(topic))
+	isBirth := c.Request&birthRequest != 0 || hasCertificate || sparkplug.IsCertificate(string(topic))
 	// Admission and delivery ask the applied state whether a topic has a value.
 	isUpdate := len(m.Payload) > 0 && l.registry().RetainedOf(subject) != 0
 	if isBirth || !isUpdate || l.stopping {

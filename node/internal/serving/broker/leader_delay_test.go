@@ -46,6 +46,7 @@ func TestOnlyAPlainUpdateWaitsForTheRetainDelay(t *testing.T) {
 	for range 2 {
 		expect(t, "a birth is stored", c.storesWithin(soon, update("state", "online")), true)
 		expect(t, "a birth of Sparkplug is stored", c.storesWithin(soon, publishPacket("spBv1.0/g/NBIRTH/n", "x", 0, nil)), true)
+		expect(t, "a retained one is stored", c.storesWithin(soon, update("spBv1.0/g/NBIRTH/n", "x")), true)
 		expect(t, "a first value is stored", c.storesWithin(soon, update("a", "1")), true)
 		expect(t, "an update is stored", c.storesWithin(longDelay/2, update("a", "2")), false)
 		expect(t, "a later update keeps the deadline", c.storesWithin(longDelay/2+soon, update("a", "3")), true)

@@ -99,6 +99,7 @@ func (r *reports) add(n mqttlog.Reported) (isNew bool) {
 func (r *reports) restore(counts []mqttlog.Reported) {
 	for _, n := range counts {
 		r.add(n)
+		r.hasNews = true // no leader has seen it
 	}
 }
 
