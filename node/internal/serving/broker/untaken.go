@@ -87,12 +87,12 @@ func (h *host) hasTaker(subject string) bool {
 	if !canTell || natsmap.IsInbox(subject) || natsmap.IsBridgeNotice(subject) {
 		return true
 	}
-	h.matcher.subject = append(h.matcher.subject[:0], subject...)
-	if h.account.Match(h.matcher.subject) != nil || audience.HasSubscriber(subject) {
+	if r := h.registry(); r != nil && (r.Queues(subject) || h.qos0Flag(subject) != 0) {
 		return true
 	}
-	r := h.registry()
-	return r != nil && (r.Queues(subject) || h.qos0Flag(subject) != 0)
+	h.matcher.subject = append(h.matcher.subject[:0], subject...)
+	// The NATS server comes last, because asking it takes its locks.
+	return h.account.Match(h.matcher.subject) != nil || audience.HasSubscriber(subject)
 }
 
 // UntakenOf returns the sample of a Broker, in no order. It leaves out the subjects that have a taker by now.
