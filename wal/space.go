@@ -400,14 +400,20 @@ func (p *space) allot(entryBytes int64) (a allotment, err error) {
 	return a, nil
 }
 
-// noteGrowth takes the bytes by which a transaction has added to the data, and those that it has freed.
+// noteGrowth takes the bytes by which a transaction has added to the data.
 //
 // A commit that does not fit into the large segment takes three syncs instead of one. So a store that grows
-// spends a quarter of its growth on that segment. A store that frees data needs the space for its dead entries.
-func (p *space) noteGrowth(added, freed int64) {
+// spends a quarter of its growth on that segment.
+func (p *space) noteGrowth(added int64) {
 	// The bound on disk space has a margin of 8 MiB and 1/24 of the data; see docs/internals/storage.md.
 	margin := 2*p.opt.JournalBytes + p.usage().live/24
-	p.extraBytes = min(max(p.extraBytes+added/4-freed, 0), margin, 4*p.opt.JournalBytes)
+	p.extraBytes = min(max(p.extraBytes+added/4, 0), margin, 4*p.opt.JournalBytes)
+}
+
+// endGrowth precedes a transaction that drops entries. That one must shorten the segment itself, because a purge
+// may be the last commit for long.
+func (p *space) endGrowth() {
+	p.extraBytes = 0
 	p.largeBytes = min(p.largeBytes, p.largestSegment())
 }
 

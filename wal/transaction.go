@@ -103,7 +103,7 @@ func (s *Store) attempt(t *transaction) error {
 	}
 	kept, _ = layout.Sorted(kept)
 	s.space.free(next.head.Transaction, append(layout.Subtract(had, kept), t.freed...))
-	s.space.noteGrowth(int64(next.head.Log.Bytes)-int64(t.base.head.Log.Bytes), layout.Length(t.freed))
+	s.space.noteGrowth(int64(next.head.Log.Bytes) - int64(t.base.head.Log.Bytes))
 	s.holes.forget(next, t.dropped...)
 	t.relocation.updateHoles(&s.holes, next)
 	s.log.Restart(t.segments)
@@ -121,6 +121,10 @@ func (t *transaction) checkpointIndex() (index uint64) {
 		}
 	}
 	return index
+}
+
+func (t *transaction) drops() bool {
+	return slices.ContainsFunc(t.writes, func(w *protocol.Write) bool { return w.Drop })
 }
 
 // admit allocates the pages that a transaction will probably need. It refuses entries that would
@@ -184,6 +188,9 @@ func (s *Store) prepareSegments(t *transaction) (err error) {
 			largeBytes += layout.RoundUp(int64(entries[i].Size))
 		}
 	}
+	if t.drops() {
+		s.space.endGrowth()
+	}
 	if t.allotment, err = s.space.allot(largeBytes); err == nil && t.booting {
 		err = s.space.allotSmall(&t.allotment)
 	}
@@ -230,7 +237,7 @@ func (s *Store) prepareSegments(t *transaction) (err error) {
 // taken over. If the index has no room, it looks for more or makes the transaction smaller.
 func (s *Store) updateIndex(t *transaction) (tail []layout.Entry, err error) {
 	t.dropKeys, t.dropRuns = s.opt.DropPieces, math.MaxInt32
-	if slices.ContainsFunc(t.writes, func(w *protocol.Write) bool { return w.Drop }) {
+	if t.drops() {
 		t.dropRuns = int(min((keptFree/4+s.space.room()/2)/dropGapBytes, math.MaxInt32))
 	}
 	list := t.closing || s.db.Space().Free <= maxListedPages*layout.PageSize
