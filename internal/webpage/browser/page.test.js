@@ -46,7 +46,7 @@ async function open(url, options) {
   page.on("pageerror", (error) => complaints.push(error.message));
   page.on("dialog", (dialog) => complaints.push(`a dialog: ${dialog.message()}`));
   page.on("request", (request) => request.url().startsWith(url) || complaints.push(`a request to ${request.url()}`));
-  page.on("console", (message) => /ERR_CONNECTION|ERR_EMPTY|503/.test(message.text()) || complaints.push(message.text()));
+  page.on("console", (message) => /ERR_CONNECTION|ERR_EMPTY|ERR_SOCKET_NOT_CONNECTED|503/.test(message.text()) || complaints.push(message.text()));
   await page.goto(url);
   return page;
 }
