@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -377,16 +378,19 @@ func TestTheLargestCheckpointFitsIntoMemory(t *testing.T) {
 	f := flood{c: c, window: 4000}
 	f.until(func() bool { return f.refused > 0 }, keys(c, 1000))
 	random := rand.New(rand.NewPCG(chosenSeed(t), 0))
-	for range 5 {
+	// Refusals end only when the memory of about 1,600 keys is free. So no key is purged twice.
+	const rounds, keysPerRound = 5, 4000
+	for purged := range slices.Chunk(random.Perm(f.taken)[:rounds*keysPerRound], keysPerRound) {
 		deletes := flood{c: c, window: 256}
-		all := random.Perm(f.taken / 5)
-		round := f.sent % 5
-		deletes.until(func() bool { return deletes.sent == 4000 }, func(i int) *nats.Msg {
-			return &nats.Msg{Subject: "$JS.API.STREAM.PURGE." + c.stream, Data: fmt.Appendf(nil, `{"filter":%q}`, keys(c, 1000)(all[i]*5+round).Subject)}
+		deletes.until(func() bool { return deletes.sent == len(purged) }, func(i int) *nats.Msg {
+			return &nats.Msg{Subject: "$JS.API.STREAM.PURGE." + c.stream, Data: fmt.Appendf(nil, `{"filter":%q}`, keys(c, 1000)(purged[i]).Subject)}
 		})
-		before := f.taken
+		before, deadline := f.taken, time.Now().Add(readyLimit)
 		f.refused = 0
-		f.until(func() bool { return f.refused > 0 && f.taken > before }, keys(c, 1000))
+		f.until(func() bool { return f.refused > 0 && f.taken > before || time.Now().After(deadline) }, keys(c, 1000))
+		if f.taken == before {
+			t.Fatalf("no key is taken after %d were purged", deletes.taken)
+		}
 	}
 	cluster.nodes[0].stop(t) // with a checkpoint
 	cluster.startAll(t)
