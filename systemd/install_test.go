@@ -38,6 +38,11 @@ func TestInstall(t *testing.T) {
 		t.Parallel()
 		runMachines(t, share(t, archive), "machine.sh", "n1", "n2", "n3")
 	})
+	// A node from `init --secure` is installed on a RAM disk by hand, and grows to three.
+	t.Run("GrowOnRAMDisks", func(t *testing.T) {
+		t.Parallel()
+		runMachines(t, share(t, archive), "grow.sh", "n1", "n2", "n3")
+	})
 	// One machine boots with disks that are new, missing, late or below an overlay.
 	t.Run("ThroughBoots", func(t *testing.T) {
 		t.Parallel()

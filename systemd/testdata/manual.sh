@@ -7,6 +7,8 @@ block() {
 }
 # line PAGE TEXT: prints the one line of that block with the text.
 line() { block "$@" | grep -m 1 -F -- "$2"; }
+# inline PAGE TEXT: prints the first inline code of a page that begins with the text.
+inline() { grep -m 1 -o -- "\`$2[^\`]*" "/usr/local/share/doc/holdfast/docs/operate/$1" | cut -c 2-; }
 # follow: runs the commands of its input, and fails if any of them fails. The machine's only account is root.
 follow() {
 	local commands
