@@ -10,7 +10,7 @@ await() {
 	local deadline=$((SECONDS + 90))
 	until "$@"; do
 		[ $SECONDS -lt $deadline ]
-		sleep 0.1
+		sleep 0.5
 	done
 }
 shows() { [[ $(holdfast status --json 2>&1) == *"$1"* ]]; }

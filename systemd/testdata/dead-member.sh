@@ -17,11 +17,11 @@ next 1
 
 on n3 'systemctl stop holdfast && kill $(cat /run/sshd.pid)'
 members="n1 n2"
-await warns
+poll warns
 sed -i '/name = "n3"/d' site.toml
 rm -r n3
 deploy
-await fails warns
+poll fails warns
 blackout
 next 2
 blackout

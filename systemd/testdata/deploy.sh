@@ -23,7 +23,7 @@ each systemctl --quiet is-enabled holdfast '&&' systemctl --quiet is-active hold
 [ "$(on n2 'cd /etc/holdfast && stat -c "%F %U:%G %a" *' | sort -u)" = "regular file root:holdfast 640" ]
 [ "$(on n2 'cd /etc/holdfast && sha256sum *' | sort -k 2)" = "$({ sha256sum ca.pem cluster.secret nats.conf site.toml && cd n2 && sha256sum *; } | sort -k 2)" ]
 on n2 'touch -h -d "2 days ago" /etc/systemd/system/timers.target.wants/holdfast-backup-dir.timer'
-await reports 'run `systemctl start holdfast-backup-dir.timer holdfast-backup-dir` there'
+poll reports 'run `systemctl start holdfast-backup-dir.timer holdfast-backup-dir` there'
 on n2 systemctl start holdfast-backup-dir.timer holdfast-backup-dir
 on n2 'cd /var/backups/holdfast && mv manifests ../manifests && touch manifests'
 fails on n2 systemctl start holdfast-backup-dir.service
@@ -60,7 +60,7 @@ said 'the new max_age of stream "ORDERS".* removes messages earlier than the pre
 deploy --allow-loss
 on n2 holdfast definitions | grep 'max_age = "1d"'
 admits_valve 10.0.0.3
-await lacks 'has other'
+poll lacks 'has other'
 [ "$(pids)" = "$before" ]
 
 : A store must survive a restart and a boot. So must any other file.
@@ -91,7 +91,7 @@ deploy --dry-run
 cp ~/n1.toml n1/holdfast.toml
 
 : A failed backup is a finding at every member. Files that root has copied do not make it fail.
-await reports 'the nightly backup of n2 has failed'
+poll reports 'the nightly backup of n2 has failed'
 lacks 'no backup is known'
 on n2 'cd /var/backups/holdfast && rm manifests && umask 077 && cp -r ../manifests .'
 reports 'remove the cause, and run `systemctl start holdfast-backup-dir`'
@@ -105,7 +105,7 @@ said '^+# edited on n2'
 deploy --fetch
 test ! -e n2/site.toml
 grep 'edited on n2' site.toml
-await lacks 'the nightly backup of n2' # its remedy was carried out above
+poll lacks 'the nightly backup of n2' # its remedy was carried out above
 
 : A check that fails on one machine keeps the others as they are.
 sed -i '1i store_key_file = "absent.key"' n3/holdfast.toml

@@ -11,7 +11,7 @@ await() {
 	local deadline=$((SECONDS + 90))
 	until "$@"; do
 		[ $SECONDS -lt $deadline ]
-		sleep 0.1
+		sleep 0.5
 	done
 }
 fails() { if "$@"; then return 1; fi; }

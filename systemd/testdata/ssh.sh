@@ -10,6 +10,12 @@ await() {
 	until "$@"; do sleep 0.1; done
 }
 
+# poll COMMAND...: is await for a command that asks other machines, and would otherwise keep a processor busy.
+poll() {
+	{ local - && set +x; } 2>/dev/null
+	until "$@"; do sleep 1; done
+}
+
 # account NAME: adds an account that sshd does not take for a locked one.
 account() {
 	systemd-sysusers --inline "u $1 - - /home/$1 /bin/bash"

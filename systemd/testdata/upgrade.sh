@@ -42,7 +42,7 @@ on $first systemctl start holdfast holdfast-rollback
 for member in $members; do
 	[ $member = $first ] || on $member "flock /run/holdfast-deploy.lock sh -c 'echo 0 >/run/holdfast-deploy/left'"
 done
-for member in $members; do await on $member test ! -e /etc/systemd/system/holdfast-rollback.service; done
+for member in $members; do poll on $member test ! -e /etc/systemd/system/holdfast-rollback.service; done
 [ "$(installed)" = "$old" ]
 each holdfast health
 sed -i '/^\[http]$/,$d' n?/holdfast.toml
@@ -94,7 +94,7 @@ each systemctl start --no-block holdfast holdfast-rollback
 each holdfast health --wait 1m
 on $first grep /var/moved /etc/holdfast/holdfast.toml
 [ "$(each 'ls /etc/holdfast/.rollback' | grep -c state.kept)" -lt 3 ]
-for member in $members; do await on $member test ! -e /etc/systemd/system/holdfast-rollback.service; done
+for member in $members; do poll on $member test ! -e /etc/systemd/system/holdfast-rollback.service; done
 
 # The machines become a site on RAM disks, which hide no store.
 each 'systemctl stop holdfast && rm -rf /etc/holdfast /etc/systemd/system/holdfast.service.d'

@@ -1,7 +1,7 @@
 # The workstation of TestInstall/DeployThroughTheUplink, which also runs the hub. The site north has n1, n2 and n3, and
 # the site south has one member on the machine n4.
 if [ "$(hostname) $(id -u)" = "workstation 0" ]; then
-	(until [ -e /shared/set-up.done ]; do sleep 0.1; done && ip rule add ipproto 6 dport 22 unreachable; rm /shared/set-up.done) &
+	(until [ -e /shared/set-up.done ]; do sleep 1; done && ip rule add ipproto 6 dport 22 unreachable; rm /shared/set-up.done) &
 fi
 . /shared/ssh.sh
 mkdir "it's 100%" && cd "it's 100%"
@@ -43,11 +43,11 @@ fails ssh 10.0.0.4 true
 : One command deploys both sites, and the fleet knows before and afterwards which are behind.
 fleet_says() { holdfast fleet --dir hub north south >~/said 2>&1 && said "$1" && fails said '  directory: '; }
 echo '# an edit' | tee -a north/site.toml >>south/site.toml
-await fleet_says 'behind their directories: 2 of 2'
-await deploy --via hub --dry-run north south
+poll fleet_says 'behind their directories: 2 of 2'
+poll deploy --via hub --dry-run north south
 deploy --via hub --soak 1s north south
 said '^2 sites: 2 deployed'
-await fleet_says 'behind their directories: 0 of 2'
+poll fleet_says 'behind their directories: 0 of 2'
 said "^north .* $(tail -n 1 north/deployments.txt | cut -d ' ' -f 1)"
 
 # on MEMBER COMMAND...: logs in to a member of $site with the manual's command.
@@ -68,7 +68,7 @@ taken_back() {
 }
 
 change() {
-	await on n1 true
+	poll on n1 true
 	: A machine with an unknown key is not trusted.
 	mv $site/known_hosts ~/known_hosts
 	refused --via hub --dir $site --dry-run

@@ -87,7 +87,7 @@ func (r *rollout) printSummary(ctx context.Context) {
 	}
 	staying := names(r.staying())
 	hasProblems := func(name string) bool { return len(r.healthy[name].Status.Problems) > 0 }
-	for began := time.Now(); ctx.Err() == nil; time.Sleep(pollInterval) {
+	for began := time.Now(); ctx.Err() == nil; time.Sleep(pollPause(began)) {
 		services, err := r.services(ctx)
 		if err == nil && plan.Unhealthy(staying, services) == "" {
 			r.healthy = services

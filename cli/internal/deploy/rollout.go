@@ -16,8 +16,12 @@ import (
 	"holdfast/cli/internal/deploy/remote"
 )
 
-// pollInterval is the pause between two looks at the nodes.
-const pollInterval = 250 * time.Millisecond
+// pollPause returns the pause between two looks at the nodes. It grows with the wait, because each look starts
+// several programs on every machine, and sends a status over its line. It stays below the unit's RestartSec, for which
+// a crashed node shows as failed.
+func pollPause(began time.Time) time.Duration {
+	return min(max(time.Since(began)/3, 250*time.Millisecond), time.Second)
+}
 
 // rollout carries out a plan.
 type rollout struct {
@@ -397,7 +401,7 @@ func (r *rollout) await(ctx context.Context, look func() (waitingFor string, err
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(pollInterval):
+		case <-time.After(pollPause(began)):
 		}
 	}
 }
