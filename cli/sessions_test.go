@@ -184,7 +184,7 @@ func TestRefusedClientsMakeOneFinding(t *testing.T) {
 			t.Fatal("a forbidden publish was acknowledged")
 		}
 	}
-	remedy := s.awaitOnly("mqtt_refused", `"lamp-0", "lamp-1", "lamp-2" and 2 more`, "5 times because of forbidden")
+	remedy := s.awaitOnly("mqtt_refused", `"lamp-0", "lamp-1", "lamp-2" and 2 more`, "5 times because the user may not publish the topic")
 	if !strings.Contains(remedy, `topic "lamps/hall" to the publish of the user "sensor"`) {
 		t.Errorf("the remedy is %q", remedy)
 	}

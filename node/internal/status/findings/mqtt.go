@@ -55,7 +55,7 @@ func (l *MQTTLoss) Effect() string { return l.effect(l.Messages, "has", "was") }
 
 func (l *MQTTLoss) effect(messages uint64, has, was string) string {
 	if l.Refused {
-		return fmt.Sprintf("%s refused %s because of %s", was, counted(messages, "time"), l.Cause)
+		return was + " " + describeMQTTRefusals(messages, l.Cause)
 	}
 	switch l.Cause { // a loss from JSON has no Kind
 	case mqttlog.RemovedFilter.String():
@@ -64,6 +64,34 @@ func (l *MQTTLoss) effect(messages uint64, has, was string) string {
 		return fmt.Sprintf("%s expired as intended, with %s (%s)", has, counted(messages, "queued message"), l.Cause)
 	}
 	return fmt.Sprintf("%s lost %s to %s", has, counted(messages, "message"), l.Cause)
+}
+
+// mqttRefusalReasons has a clause for each cause of a refusal. Its keys are names, because a loss from JSON has no Kind.
+var mqttRefusalReasons = map[string]string{
+	mqttlog.Forbidden.String():         "the user may not publish the topic",
+	mqttlog.ForbiddenFilter.String():   "the user may not subscribe to the filter",
+	mqttlog.StreamRefused.String():     "a stream did not accept the message",
+	mqttlog.NoSpace.String():           "the store had no free space",
+	mqttlog.NoMemory.String():          "the memory budget was used up",
+	mqttlog.Overload.String():          "the cluster could not keep up",
+	mqttlog.NoLeader.String():          "the node had no leader",
+	mqttlog.RetainedLimit.String():     "the limit of retained messages was reached",
+	mqttlog.SubscriptionLimit.String(): "the limit of subscriptions was reached",
+	mqttlog.SessionLimit.String():      "stored sessions had used up their memory",
+	mqttlog.BadPacket.String():         "a packet broke a rule or a limit",
+}
+
+// describeMQTTRefusals ends with the name of the cause, which the manual and the metrics use.
+func describeMQTTRefusals(count uint64, cause string) string {
+	times := "once"
+	if count != 1 {
+		times = counted(count, "time")
+	}
+	reason, isKnown := mqttRefusalReasons[cause]
+	if !isKnown { // the node runs a later release than this command
+		return fmt.Sprintf("refused %s (%s)", times, cause)
+	}
+	return fmt.Sprintf("refused %s because %s (%s)", times, reason, cause)
 }
 
 // CompareMQTTLosses puts the largest count first.

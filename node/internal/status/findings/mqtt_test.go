@@ -54,3 +54,21 @@ func TestAFindingNamesUnnamedClientsAndSharedSubscriptions(t *testing.T) {
 		}
 	}
 }
+
+func TestEachRefusalOfMQTTHasAReasonInWords(t *testing.T) {
+	for _, cause := range mqttlog.Causes() {
+		loss := MQTTLoss{Cause: cause.String(), Refused: cause.IsRefusal(), Messages: 2}
+		if got := loss.Effect(); strings.HasPrefix(got, "was refused 2 times because ") != cause.IsRefusal() {
+			t.Errorf("%s reads %q", cause, got)
+		}
+	}
+	for cause, want := range map[string]string{
+		"forbidden":   "was refused once because the user may not publish the topic (forbidden)",
+		"later_cause": "was refused once (later_cause)",
+	} {
+		loss := MQTTLoss{Cause: cause, Refused: true, Messages: 1}
+		if got := loss.Effect(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
