@@ -57,6 +57,23 @@ func mayWrite(path string, dropIns ...string) bool {
 
 var listedPath = regexp.MustCompile(`"[^"]*"|\S+`)
 
+// The capability for ports below 1024 has no effect in a private user namespace.
+var lowPortSettings = []string{
+	`AmbientCapabilities\s*=.*CAP_NET_BIND_SERVICE`, `CapabilityBoundingSet\s*=.*CAP_NET_BIND_SERVICE`, `PrivateUsers\s*=\s*(no|false|off|0)`,
+}
+
+// MayUseLowPorts reports whether the drop-ins let the service listen on ports below 1024.
+func MayUseLowPorts() bool { return mayUseLowPorts(readAll(dropIns)) }
+
+func mayUseLowPorts(settings string) bool {
+	for _, needed := range lowPortSettings {
+		if !regexp.MustCompile(`(?mi)^\s*` + needed).MatchString(settings) {
+			return false
+		}
+	}
+	return true
+}
+
 // readAll joins the files that match valid patterns. It leaves out those that it cannot read.
 func readAll(patterns []string) string {
 	var all strings.Builder

@@ -39,3 +39,21 @@ func TestADropInMakesDirectoriesWritable(t *testing.T) {
 		}
 	}
 }
+
+func TestLowPortsNeedEachLineOfTheManualsDropIn(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/operate/service.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "### A port below 1024")
+	_, section, _ = strings.Cut(section, "[Service]\n")
+	dropIn, _, _ := strings.Cut(section, "```")
+	if !mayUseLowPorts(dropIn) {
+		t.Errorf("%q is not enough", dropIn)
+	}
+	for line := range strings.Lines(dropIn) {
+		if mayUseLowPorts(strings.Replace(dropIn, line, "#"+line, 1)) {
+			t.Errorf("%q is not needed", line)
+		}
+	}
+}

@@ -34,7 +34,7 @@ func listenersOf(cfg *config.Config) map[string]string {
 func (c *comparison) harmsOfListeners() (harms []forecast.Harm) {
 	const format = "the node does not start again, because it cannot listen on %s (%s): %v"
 	try := func(name, old, next string) {
-		if err := tryListening(next); next != old && err != nil {
+		if err := tryListening(next, unit.Runs(c.file)); next != old && err != nil {
 			harms = append(harms, c.failedStart(forecast.CutsOffClients, format, next, name, err))
 		}
 	}
@@ -48,7 +48,7 @@ func (c *comparison) harmsOfListeners() (harms []forecast.Harm) {
 }
 
 // tryListening takes another port if it can, so that it keeps the port from nobody. It resolves no name.
-func tryListening(address string) error {
+func tryListening(address string, isService bool) error {
 	host, port, err := net.SplitHostPort(address)
 	if _, notIP := netip.ParseAddr(host); err != nil || (notIP != nil && host != "") {
 		return nil
@@ -60,6 +60,8 @@ func tryListening(address string) error {
 	switch {
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return errors.New("this machine does not have that address")
+	case isService && unit.MayUseLowPorts(): // this process has the capabilities of its own start
+		return nil
 	case errors.Is(err, syscall.EACCES):
 		return fmt.Errorf("its account may use only the ports from %d", firstUnprivilegedPort)
 	}
