@@ -93,7 +93,7 @@ cp ~/n1.toml n1/holdfast.toml
 : A failed backup is a finding at every member. Files that root has copied do not make it fail.
 poll reports 'the nightly backup of n2 has failed'
 lacks 'no backup is known'
-on n2 'cd /var/backups/holdfast && rm manifests && umask 077 && cp -r ../manifests .'
+on n2 'cd /var/backups/holdfast && rm manifests && umask 077 && cp -r ../manifests . && chown 1234 lock'
 reports 'remove the cause, and run `systemctl start holdfast-backup-dir`'
 on n2 systemctl start holdfast-backup-dir
 fails on n2 test -e /var/lib/holdfast-backup-dir.failed
