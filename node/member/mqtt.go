@@ -186,7 +186,8 @@ func (m *Member) HandleDevice(account string, in *device.Input) {
 	b.Take(in)
 }
 
-// turnAway responds to a CONNECT that no broker can take.
+// turnAway ends a connection that no broker can take. A member that is only starting sends no CONNACK, because some clients
+// never dial again after a refusal.
 func (m *Member) turnAway(account string, in *device.Input) {
 	if in.Kind != device.Received || in.Packet.Type != packet.Connect {
 		return
@@ -194,8 +195,8 @@ func (m *Member) turnAway(account string, in *device.Input) {
 	if m.options.servedIndex(account) < 0 {
 		m.options.Logger.Warn("MQTT connection refused: its account has no JetStream; enable JetStream for the account",
 			"account", account, "user", in.Link.Login().User, "address", in.Link.Login().Address)
+		in.Link.Send(packet.Append(nil, in.Packet.Login.Version, &packet.Packet{Type: packet.ConnAck, Reason: packet.ServerUnavailable}))
 	}
-	in.Link.Send(packet.Append(nil, in.Packet.Login.Version, &packet.Packet{Type: packet.ConnAck, Reason: packet.ServerUnavailable}))
 	in.Link.Close()
 }
 

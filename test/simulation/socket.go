@@ -68,6 +68,10 @@ func (s *socket) Send(packets []byte) (full bool) {
 			w.fail("%s cannot decode %x: %v", s.device.id, rest, err)
 		}
 		rest = rest[size:]
+		// Only MQTT 5 tells this reason from an exceeded quota.
+		if p.Reason == packet.ServerUnavailable && s.device.version == packet.V5 {
+			w.fail("%s is refused for a passing cause, and may never dial again", s.device.id)
+		}
 		if p.Type == packet.ConnAck {
 			status, _ := s.process.member.Raft()
 			s.isLocal = status.Leader.Name == ""

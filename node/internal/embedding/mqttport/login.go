@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/internal/passwords"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
 )
@@ -144,7 +145,9 @@ func (l *link) refuse(err error) {
 	// Before MQTT 5, a CONNECT that breaks the format gets no response (MQTT-3.1.4-1).
 	breaksFormat := reason == packet.MalformedPacket || reason == packet.ProtocolError || reason == packet.TopicNameInvalid
 	hasCode := l.version == packet.V5 || !breaksFormat
-	if l.version != 0 && hasCode {
+	// Some clients never dial again after a refusal. So for a cause that passes by itself, the node only hangs up.
+	passes := errors.Is(err, natsprivate.ErrStopping) || errors.Is(err, passwords.ErrBusy)
+	if l.version != 0 && hasCode && !passes {
 		l.Send(packet.Append(nil, l.version, &packet.Packet{Type: packet.ConnAck, Reason: reason}))
 	}
 	l.hangUp()

@@ -69,7 +69,9 @@ func (h *host) end(c *conn, why packet.Error, fate willFate) {
 	}
 	c.state = ending
 	if c.greeting != nil && !c.pipeline.muted {
-		h.send(c, &packet.Packet{Type: packet.ConnAck, Reason: connAckReason(why.Reason)})
+		if refusesLogin(why.Reason) {
+			h.send(c, &packet.Packet{Type: packet.ConnAck, Reason: why.Reason})
+		}
 		c.pipeline.muted = true
 	}
 	c.farewell = &why
@@ -118,12 +120,14 @@ func blamesPacket(reason packet.Reason) bool {
 	return false
 }
 
-// connAckReason returns a reason that a CONNACK may have.
-func connAckReason(reason packet.Reason) packet.Reason {
-	if reason == packet.SessionTakenOver || reason == packet.ServerShuttingDown || reason == packet.AdministrativeAction {
-		return packet.ServerUnavailable
+// refusesLogin reports whether a waiting CONNECT gets a CONNACK with that reason. Some clients, such as MQTT.js and mosquitto_sub,
+// give up for good after a refusal. So for a cause that passes by itself, the node only hangs up, as if it were down.
+func refusesLogin(reason packet.Reason) bool {
+	switch reason {
+	case packet.ServerUnavailable, packet.ServerShuttingDown, packet.SessionTakenOver, packet.AdministrativeAction:
+		return false
 	}
-	return reason
+	return true
 }
 
 // disconnectReason returns a reason that a DISCONNECT may have (MQTT-3.14.2-1).

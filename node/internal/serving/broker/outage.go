@@ -96,7 +96,7 @@ func (h *host) connectLocally(c *conn, command *mqttlog.Command, will *packet.Wi
 	away, hasReturned := h.sentAway[key]
 	if away.hangUps > 0 {
 		h.sentAway[key] = absence{hangUps: away.hangUps - 1, since: h.ticks}
-		h.hangUp(c)
+		h.end(c, noLeader, dropWill)
 		return
 	}
 	var stored *machine.MQTTSession
@@ -108,7 +108,7 @@ func (h *host) connectLocally(c *conn, command *mqttlog.Command, will *packet.Wi
 	// Only the log can begin or end a persistent session. A client that was told otherwise would reuse packet IDs which the
 	// stored session still holds, and those messages would be dropped as repetitions.
 	if !resumes && (isKept || c.terms.expiry > 0) {
-		h.hangUp(c)
+		h.end(c, noLeader, dropWill)
 		return
 	}
 	c.local = &localState{endsAt: h.ticks + newcomerTicks, will: command.Will}
@@ -123,12 +123,6 @@ func (h *host) connectLocally(c *conn, command *mqttlog.Command, will *packet.Wi
 		h.takeSubscriptions(c, stored)
 	}
 	h.accept(c, resumes)
-}
-
-// hangUp ends a connection without a CONNACK. Some clients, such as mosquitto_sub, give up for good after a refusal.
-func (h *host) hangUp(c *conn) {
-	c.pipeline.muted = true
-	h.end(c, noLeader, dropWill)
 }
 
 // withholdResponse passes over a packet of a local connection that needs the log. The client repeats it on its next connection.
