@@ -32,6 +32,9 @@ const (
 	largePercent = 2 // a client that holds less is left alone
 	// So are all, unless the large ones hold this much together. Otherwise something else has filled the heap.
 	togetherPercent = 10
+	// fleetPercent is the share from which the subscriptions of many smaller clients count as those of one large client.
+	// A program that leaks often runs many times.
+	fleetPercent = 40
 	// assuredPercent is for the subscriptions of the large clients, however full the heap is.
 	assuredPercent = 20
 )
@@ -39,6 +42,8 @@ const (
 const (
 	// subscriptionBytes is the RAM of a subscription in the server and in the node's links.
 	subscriptionBytes = 1 << 10
+	// maxFleet is the most clients whose subscriptions can fill the heap and be noticed. Smaller clients are never limited.
+	maxFleet = 1000
 	// stalledBytes is the least backlog that the last step closes.
 	stalledBytes = 256 << 10
 	// pacedBytes is the most that paced pulls leave unsent: a window and a delivery.
@@ -99,9 +104,12 @@ func (g *Guard) stalledAmong(clients []natsprivate.Client) []usage {
 
 // largeAmong returns the clients that the guard may touch, the largest first.
 func (g *Guard) largeAmong(clients []natsprivate.Client) (large []usage) {
+	all := measure(clients)
+	subscriberBytes := g.largeSubscriberBytes(all)
 	var total int64
-	for _, u := range measure(clients) {
-		if bytes := u.subscribedBytes() + u.unpacedBytes; bytes >= g.heap.percent(largePercent) {
+	for _, u := range all {
+		bytes := u.subscribedBytes() + u.unpacedBytes
+		if bytes >= g.heap.percent(largePercent) || u.subscribedBytes() >= subscriberBytes {
 			large = append(large, u)
 			total += bytes
 		}
@@ -110,6 +118,22 @@ func (g *Guard) largeAmong(clients []natsprivate.Client) (large []usage) {
 		return nil
 	}
 	return large
+}
+
+// largeSubscriberBytes returns from how many bytes of subscriptions the guard may limit one of these clients.
+func (g *Guard) largeSubscriberBytes(clients []usage) int64 {
+	largeBytes, leastBytes := g.heap.percent(largePercent), g.heap.LimitBytes/maxFleet
+	var fleetBytes int64
+	for _, u := range clients {
+		// The large ones are left out, so that one of them does not turn its neighbours into suspects.
+		if bytes := u.subscribedBytes(); bytes >= leastBytes && bytes < largeBytes {
+			fleetBytes += bytes
+		}
+	}
+	if fleetBytes >= g.heap.percent(fleetPercent) {
+		return leastBytes
+	}
+	return largeBytes
 }
 
 func (g *Guard) nameSuspects(large []usage) {
@@ -130,8 +154,9 @@ func (g *Guard) nameSuspects(large []usage) {
 // limitSubscriptions sets the limits ahead of time, because the heap may double before the next collection.
 func (g *Guard) limitSubscriptions(large []usage) {
 	var subscribers []usage
+	subscriberBytes := g.largeSubscriberBytes(large)
 	for _, u := range large {
-		if u.subscribedBytes() >= g.heap.percent(largePercent) {
+		if u.subscribedBytes() >= subscriberBytes {
 			subscribers = append(subscribers, u)
 		} else {
 			g.suspects[u.client].set(u.client, noCeiling)

@@ -124,3 +124,35 @@ func TestOnlyAFullHeapClosesABacklog(t *testing.T) {
 	must(io.Copy(io.Discard, stuck))
 	must(0, publisher.FlushTimeout(time.Minute))
 }
+
+func TestManySmallerSubscribersCountAsOneLargeOne(t *testing.T) {
+	g := start(t, 0)
+	full := Heap{LiveBytes: 9500 * subscriptionBytes, LimitBytes: 10_000 * subscriptionBytes} // one percent is 100 subscriptions
+	subscribe := func(conn *nats.Conn, more int) (held uint32) {
+		for range more {
+			must(conn.ChanSubscribe(nats.NewInbox(), make(chan *nats.Msg)))
+		}
+		must(0, conn.FlushTimeout(time.Minute))
+		return must(g.server.Connz(&server.ConnzOptions{CID: must(conn.GetClientID())})).Conns[0].NumSubs
+	}
+	bystander := connect(t, g, "bystander")
+	subscribe(bystander, 5)
+	var fleet []*nats.Conn
+	for range 30 {
+		fleet = append(fleet, connect(t, g, "leaky"))
+	}
+	for _, round := range []struct{ more, held, named int }{{100, 100, 0}, {50, 150, 30}, {10, 150, 30}} {
+		for _, conn := range fleet {
+			if held := subscribe(conn, round.more); int(held) != round.held {
+				t.Fatalf("a client of the fleet has %d subscriptions, want %d", held, round.held)
+			}
+		}
+		g.Review(full)
+		if named := len(g.Suspects()); named != round.named {
+			t.Errorf("with %d subscriptions each, the guard names %d clients, want %d", round.held, named, round.named)
+		}
+	}
+	if held := subscribe(bystander, 3); held != 8 {
+		t.Errorf("the bystander has %d subscriptions, want 8", held)
+	}
+}
