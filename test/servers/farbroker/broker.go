@@ -47,6 +47,8 @@ type Broker struct {
 	Values         map[string]string
 	GrantsQoS0     bool
 	IgnoresNoLocal bool
+	// ReplayPause precedes each copy of these values, so that other responses overtake it. Only Conn.Read sends such a copy.
+	ReplayPause time.Duration
 
 	Logins     []packet.Login
 	Got        []packet.Packet // the accepted messages
@@ -70,6 +72,8 @@ type Conn struct {
 	version  packet.Version
 	unread   []byte
 	isClosed bool
+	copies   []packet.Packet // the rest of a replay
+	copiedAt time.Duration
 	// The messages of one call of Read were in flight together.
 	inFlight, inFlightBytes int
 }
@@ -114,6 +118,7 @@ func (c *Conn) send(p *packet.Packet) {
 func (c *Conn) Read(data []byte, now time.Duration) {
 	c.unread = append(c.unread, data...)
 	c.inFlight, c.inFlightBytes = 0, 0
+	c.continueReplay(now)
 	for !c.isClosed {
 		size, _ := packet.Length(c.unread)
 		if size == 0 || size > len(c.unread) {
@@ -162,7 +167,7 @@ func (c *Conn) take(p *packet.Packet, size int, now time.Duration) {
 		}
 		c.send(&response)
 		if p.Type == packet.Subscribe && !b.RefusesFilter && (isNew || p.Filters[0].RetainHandling != packet.SendRetainedIfNew) {
-			b.replay(p.Filters[0].Filter)
+			c.replay(p.Filters[0].Filter, now)
 		}
 		for _, retained := range b.Retained[p.Filters[0].Filter] {
 			b.Command(retained)

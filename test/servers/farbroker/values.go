@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"holdfast/internal/mqtt/packet"
 )
@@ -35,11 +36,22 @@ func (b *Broker) retain(p *packet.Packet) {
 	}
 }
 
-func (b *Broker) replay(filter string) {
+func (c *Conn) replay(filter string, now time.Duration) {
+	b := c.Broker
 	for _, topic := range slices.Sorted(maps.Keys(b.Values)) {
 		if matches(filter, topic) {
-			b.Command(packet.Packet{Topic: topic, Payload: []byte(b.Values[topic]), Retain: true})
+			c.copies = append(c.copies, packet.Packet{Topic: topic, Payload: []byte(b.Values[topic]), Retain: true})
 		}
+	}
+	c.copiedAt = now
+	c.continueReplay(now)
+}
+
+func (c *Conn) continueReplay(now time.Duration) {
+	for len(c.copies) > 0 && !c.isClosed && now-c.copiedAt >= c.Broker.ReplayPause {
+		c.Broker.Command(c.copies[0])
+		c.copies = c.copies[1:]
+		c.copiedAt = now
 	}
 }
 

@@ -19,6 +19,7 @@
 //	subscribe.go  subscribes at the far side
 //	in.go         stores the far side's messages
 //	replay.go     a subscription repeats no command, and brings no old value back
+//	late.go       the same for the copies that a ping has overtaken
 //	fetch.go      remembers in the log which values have crossed
 //	conflict.go   both sides have changed a value during an outage
 //	echo.go       drops the messages that provably come back

@@ -81,9 +81,12 @@ func (in *inbound) add(next incoming) {
 	if next.isReplay {
 		l.subscriber.unacknowledged++
 	}
-	if next.isReplay && p.Retain {
-		next.treatment = in.screen(p)
-	} else {
+	switch {
+	case p.Retain && next.isReplay:
+		next.treatment = in.screen(p, l.dialer.winners())
+	case p.Retain && l.subscriber.owesCopy(p.Topic) && !l.isEcho(p):
+		next.treatment = in.screenLate(p)
+	default:
 		l.suspectEcho(p)
 	}
 	if l.isEcho(p) {
@@ -108,6 +111,9 @@ func (in *inbound) noteValue(p *packet.Packet) {
 	in.newest[p.Topic] = value
 	// The site ends with this message, and the far side perhaps with one that is in flight. The next fetch must bring that.
 	delete(in.line.sender.unanswered, p.Topic)
+	if p.Retain {
+		delete(in.line.subscriber.late.held, p.Topic)
+	}
 }
 
 func (in *inbound) forgetValue(p *packet.Packet) {

@@ -393,6 +393,7 @@ func (s *sender) fly(p *packet.Packet, m *Message, c crossing) receipt {
 	if p.Retain && s.line.remembers() && s.line.isTwoWay(m) {
 		c.farTopic, c.digest = p.Topic, mqttlog.ValueDigest(p.Payload)
 		s.unanswered[p.Topic] = c.end
+		s.line.subscriber.noteSent(&c)
 	}
 	s.flights = append(s.flights, c)
 	s.mostFlights = max(s.mostFlights, len(s.flights))

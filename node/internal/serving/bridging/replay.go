@@ -15,8 +15,9 @@ import (
 
 // The far side responds to a subscription with its retained messages, also with those that have crossed before. That replay must
 // repeat no command, and must bring no old value of the site back. Live messages have the same flag, so only their place tells
-// them apart. The replay has ended once a ping behind the SUBACK, and behind the acknowledgements of all replayed messages, has
-// come back. An old session is first drained in the same way, so that its waiting commands do not pass for a replay.
+// them apart. Most brokers have ended the replay once a ping behind the SUBACK, and behind the acknowledgements of all replayed
+// messages, has come back; late.go deals with the others. An old session is first drained in the same way, so that its waiting
+// commands do not pass for a replay.
 //
 // A cut leaves the rest of a replay among those commands. Nothing shows which copies the far side has queued, so all are delivered.
 
@@ -31,6 +32,9 @@ type farReplay struct {
 	isDrained bool           // no message from before this line can follow a SUBACK
 	repeating []string       // the patterns whose replay has begun
 	copies    map[string]int // that have arrived, by the far side's topic
+
+	hasKeptValues bool // a far side without the session may have lost its values too
+	late          lateReplay
 }
 
 // contested has the site's retained values that the far side may have lacked at a SUBSCRIBE, by their sequences.
@@ -43,6 +47,7 @@ func (f *farSubscriber) beginReplay(connAck *packet.Packet) {
 	l := f.line
 	hasTwoWay := bridge.MayEcho(&l.session.Bridge.BridgeDefinition)
 	f.isDrained = !connAck.SessionPresent
+	f.hasKeptValues = connAck.SessionPresent
 	switch {
 	case !connAck.SessionPresent:
 		l.dialer.mayEcho = hasTwoWay
@@ -72,9 +77,13 @@ func (f *farSubscriber) contest() {
 
 // expectRepeats follows a SUBACK.
 func (f *farSubscriber) expectRepeats(pattern string) {
-	f.progressAt = f.line.site.ticks
-	if f.line.fetches() && f.isDrained {
+	l := f.line
+	f.progressAt = l.site.ticks
+	canTellCopies := l.fetches() || (l.losesRetainFlags() && l.dialer.winners() != nil)
+	if canTellCopies && f.isDrained {
 		f.repeating = append(f.repeating, pattern)
+		f.late.contested = l.dialer.winners()
+		f.prolongLate()
 	}
 }
 
@@ -82,14 +91,14 @@ func (f *farSubscriber) tickReplay() {
 	d := f.line.dialer
 	switch {
 	case f.awaitsReplay():
+		f.prolongLate()
 	case f.isDraining:
 		f.isDraining = false
 		f.isDrained = f.mayGoOn() // after the timeout, commands may still wait
 		f.line.sender.wake()
 		f.proceed()
 	default:
-		f.repeating = nil
-		f.copies = nil
+		f.tickLate()
 		f.contestsAll = false
 		d.contested = nil
 		d.mayEcho = d.mayEcho && f.lacksEchoingFilter()
@@ -134,7 +143,7 @@ func (f *farSubscriber) lacksEchoingFilter() bool {
 }
 
 // screen takes a retained message that may belong to a replay.
-func (in *inbound) screen(p *packet.Packet) treatment {
+func (in *inbound) screen(p *packet.Packet, winners *contested) treatment {
 	l, f := in.line, &in.line.subscriber
 	_, subject, refusal := in.localTopic(p.Topic)
 	if refusal != "" {
@@ -157,22 +166,27 @@ func (in *inbound) screen(p *packet.Packet) treatment {
 	isCopy := digest != 0 && f.owesCopy(p.Topic) // a replay has no removals
 	if isCopy {
 		// A copy with news counts too, or an equal command behind it would be dropped in its place.
-		f.countCopy(p.Topic)
+		f.countCopies(p.Topic, 1)
+		f.noteSurvivor(p.Topic, subject, digest)
 	}
-	if isOwn && goesOut && l.dialer.wins(seq) {
-		if hasCrossed := isCopy && last.has(digest); !isEqual && !hasCrossed {
+	wasHeld := isCopy && f.hasHeld(p.Topic, subject, digest)
+	if wasHeld {
+		f.progressAt = l.site.ticks
+	}
+	if isOwn && goesOut && winners.has(seq) {
+		if hasCrossed := wasHeld || (isCopy && last.has(digest)); !isEqual && !hasCrossed {
 			l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
 		}
 		return dropped
 	}
-	if !isCopy {
+	if !isCopy || !l.fetches() {
 		return delivered
 	}
 	result := remembered
 	switch {
 	case last.lacksFlag && digest == last.anywhere && !isEqual:
 		result = onlyRetained
-	case digest == last.here:
+	case digest == last.here, wasHeld:
 		result = dropped
 	case digest == last.anywhere: // another address of the same broker
 	case isEqual && !last.lacksFlag && (goesOut || !isOwn): // it has crossed without a digest
@@ -186,15 +200,24 @@ func (in *inbound) screen(p *packet.Packet) treatment {
 	return result
 }
 
-// wins reports whether a replayed message has to yield to the site's own value. The far side is about to get that value, as a
+// winners returns the site's own values to which a replayed message yields, or nil. The far side is about to get those, as a
 // new session gets all of them. So the two sides would otherwise swap theirs.
-func (d *dialer) wins(seq uint64) bool {
-	c := d.contested
-	return d.mayEcho || (c != nil && (seq > c.after || c.unconfirmed[seq]))
+func (d *dialer) winners() *contested {
+	if d.mayEcho {
+		return &contested{}
+	}
+	return d.contested
+}
+
+func (c *contested) has(seq uint64) bool {
+	return c != nil && (seq > c.after || c.unconfirmed[seq])
 }
 
 // owesCopy reports whether the replay has another copy of a topic. Each matching filter brings one, ahead of any later command.
 func (f *farSubscriber) owesCopy(topic string) bool {
+	if len(f.repeating) == 0 {
+		return false
+	}
 	subject, _ := natsmap.Subject(topic)
 	owed := 0
 	for _, pattern := range f.repeating {
@@ -205,11 +228,11 @@ func (f *farSubscriber) owesCopy(topic string) bool {
 	return f.copies[topic] < owed
 }
 
-func (f *farSubscriber) countCopy(topic string) {
+func (f *farSubscriber) countCopies(topic string, count int) {
 	if f.copies == nil {
 		f.copies = map[string]int{}
 	}
-	f.copies[topic]++
+	f.copies[topic] += count
 }
 
 // queuedRemoval returns the last queued message of a subject if that removes its retained message, or nil.

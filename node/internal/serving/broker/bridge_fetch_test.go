@@ -42,7 +42,7 @@ func (r *bridgeRig) cutFetch() {
 
 // The rule: each command arrives. A value that has crossed comes again only after a cut during a fetch.
 func TestABridgeFetchesOnlyNews(t *testing.T) {
-	for seed := range uint64(24) {
+	for seed := range uint64(36) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 2))
 			r := newBlockRig(t, bridgeVersions[seed%2], 1)
@@ -103,7 +103,12 @@ func TestABridgeFetchesOnlyNews(t *testing.T) {
 				if random.IntN(2) == 0 {
 					r.elect(&r.settings)
 				}
+				// Without the session, only the flag proves a late copy.
+				if seed >= 24 && (r.far.HasSession || lacksFlags) {
+					r.far.ReplayPause = time.Second
+				}
 				r.mendLine()
+				r.far.ReplayPause = 0
 				panel.expect(cmp.Or(strings.Join(queued, ", "), news))
 				r.expectValue(topic, model)
 			}

@@ -39,6 +39,7 @@ func TestBothSidesOfABridgeEndWithTheLastValue(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		qos := byte(seed / 2 % 2)
 		r := newBlockRig(t, bridgeVersions[seed%2], qos)
+		r.far.ReplayPause = time.Duration(seed/8%2) * time.Second
 		if qos == 0 && seed/4%2 == 0 {
 			r.retain("up/picture", "huge", 0)
 			r.run(maxRedialTime)
