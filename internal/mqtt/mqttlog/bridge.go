@@ -3,6 +3,7 @@ package mqttlog
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"hash/crc32"
 	"slices"
 	"strings"
 
@@ -20,6 +21,11 @@ func BridgeSession(name string) string { return bridgePrefix + name }
 // BridgeName undoes BridgeSession.
 func BridgeName(clientID string) (name string, isBridge bool) {
 	return strings.CutPrefix(clientID, bridgePrefix)
+}
+
+// BridgeMark identifies the bridge with a client ID in the headers of the messages that it has brought into a log.
+func BridgeMark(log uint32, clientID string) uint32 {
+	return log ^ crc32.ChecksumIEEE([]byte(clientID))
 }
 
 // Bridge is the kind of a command with a ClientID and a BridgeStep.

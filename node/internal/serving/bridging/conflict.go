@@ -13,7 +13,15 @@ func (s *sender) awaitsDrain() bool {
 	return l.subscriber.isDraining && l.site.ticks < l.began+maxDrainWait
 }
 
-// followDrain is called at the CONNACK, and after each incoming message.
+// beginDrain follows the CONNACK. Before the first line, only an import has brought values of the far side, so none is an echo.
+func (s *sender) beginDrain() {
+	isFirst := s.line.session.Bridge.Far.Address == ""
+	if r := s.line.site.registry(); (isFirst || s.awaitsDrain()) && r.IsOpen() {
+		s.lastDrained = r.LastRetained()
+	}
+}
+
+// followDrain is called after each incoming message.
 func (s *sender) followDrain() {
 	if r := s.line.site.registry(); s.awaitsDrain() && r.IsOpen() {
 		s.lastDrained = r.LastRetained()

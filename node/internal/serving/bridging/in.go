@@ -1,7 +1,6 @@
 package bridging
 
 import (
-	"hash/crc32"
 	"math"
 
 	"holdfast/internal/mqtt/mqttlog"
@@ -276,5 +275,5 @@ func neverTakes(s *machine.Stream, subject string, size int) bool {
 
 // mark is the origin of the messages that the bridge has brought. It never sends those back, also not as retained ones.
 func (d *dialer) mark() uint32 {
-	return d.site.registry().LogID() ^ crc32.ChecksumIEEE([]byte(d.clientID))
+	return mqttlog.BridgeMark(d.site.registry().LogID(), d.clientID)
 }

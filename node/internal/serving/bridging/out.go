@@ -63,7 +63,7 @@ func (s *sender) begin() {
 	l := s.line
 	s.resumeHolds()
 	s.hasTwoWay = bridge.MayEcho(&l.session.Bridge.BridgeDefinition)
-	s.followDrain()
+	s.beginDrain()
 	s.window = FirstWindow
 	s.unanswered = map[string]int64{}
 	s.conn = l.site.Broker.OpenSession(l.dialer.clientID, l.address, s)

@@ -63,6 +63,13 @@ func (f *farSubscriber) beginReplay(connAck *packet.Packet) {
 	f.extendReplay() // the last line may have ended within the replay
 }
 
+// mustFollowDrain reports whether the replay of a filter would do harm if it passed for waiting commands. A new filter misses
+// messages while it waits, so it waits only if its replay could replace values of the site.
+func (f *farSubscriber) mustFollowDrain(r mqttlog.Route) bool {
+	alone := mqttlog.BridgeDefinition{In: []mqttlog.Route{r}, Out: f.line.session.Bridge.Out}
+	return f.isSubscribed(r) || bridge.MayEcho(&alone)
+}
+
 // contest precedes a SUBSCRIBE.
 func (f *farSubscriber) contest() {
 	l := f.line

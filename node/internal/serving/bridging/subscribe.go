@@ -110,8 +110,8 @@ func (f *farSubscriber) proceed() {
 		clear(d.refusedFilters)
 	}
 	isDue := func(r mqttlog.Route) bool { return d.site.ticks >= d.refusedFilters[r.Pattern].dueAt }
-	if f.isDraining { // a new filter misses messages while it waits
-		subscribe = slices.DeleteFunc(subscribe, f.isSubscribed)
+	if f.isDraining {
+		subscribe = slices.DeleteFunc(subscribe, f.mustFollowDrain)
 	}
 	if at := slices.IndexFunc(subscribe, isDue); at >= 0 {
 		f.contest()

@@ -244,6 +244,7 @@ func (i *Importer) fill() {
 }
 
 func (i *Importer) writeStep(step *importStep) (size int, err error) {
+	step.markOrigin(i.account.MQTT().LogID())
 	c, m := &step.command, step.message
 	size, memory := step.cost()
 	switch {

@@ -36,6 +36,14 @@ type importStep struct {
 	command     mqttlog.Command
 	message     *frontend.Message // may be nil
 	memoryBytes int
+	broughtBy   string // the session of the bridge from whose far side the message has come, or ""
+}
+
+// markOrigin keeps a bridge from taking the far side's message for the site's own, which would replace a newer value there.
+func (s *importStep) markOrigin(log uint32) {
+	if m := s.message; s.broughtBy != "" {
+		m.Header = natsmap.WithBridge(m.Header, mqttlog.BridgeMark(log, s.broughtBy), string(m.Subject))
+	}
 }
 
 // cost returns the bytes of a step in the log and in RAM.
@@ -255,13 +263,18 @@ func (p *Plan) addPublish(original *database.Message, flags mqttlog.Flags) error
 		return err
 	}
 	c := mqttlog.Command{Kind: mqttlog.Publish, Flags: flags, QoS: original.QoS}
+	step := importStep{command: c, message: m, memoryBytes: mqttlog.RetainedMemory}
+	if name, isBridge := p.options.Bridges[original.Publisher.ClientID]; isBridge && original.Publisher.Port == 0 {
+		step.broughtBy = mqttlog.BridgeSession(name)
+		step.markOrigin(0) // for the size; only the importer knows the log
+	}
 	if c.Has(mqttlog.QueueCopy) {
 		p.queued++
 	} else {
 		p.retained++
 		p.retainedBytes += uint64(sizeOfImported(m))
 	}
-	p.steps = append(p.steps, importStep{command: c, message: m, memoryBytes: mqttlog.RetainedMemory})
+	p.steps = append(p.steps, step)
 	return nil
 }
 
