@@ -40,7 +40,11 @@ func (q *busyQueue) take() (piece []byte) {
 func (o *outbox) queueBusy(subject, payload []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.busy.bytes+int(o.queued.Load()) > o.link.options.MaxPending || o.link.generation.Load() != o.frontGeneration {
+	isFull := o.busy.bytes+int(o.queued.Load()) > o.link.options.MaxPending
+	if isFull {
+		o.link.noteOverflow()
+	}
+	if isFull || o.link.generation.Load() != o.frontGeneration {
 		o.dropped.Add(1)
 		return
 	}

@@ -87,6 +87,8 @@ type Link struct {
 	unread atomic.Int64  // bytes in chunks that were handed out and not released
 	times  atomic.Uint64 // that the link was attached
 
+	overflowedAt atomic.Int64 // of the root; nanoseconds since processStart, or 0 for never
+
 	strangers atomic.Uint64 // connections that were refused
 
 	ownGroups sync.Map      // the filters of each queue group of local subscriptions; see intruders.go

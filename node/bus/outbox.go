@@ -91,6 +91,9 @@ func (l *Link) Publish(subject, reply, header, payload []byte) {
 		o.queues = o.queues[:1+bytes.LastIndexByte(o.queues[:room], ' ')] // whole names
 	}
 	if cause := o.refusal(subject, reply, len(header)+len(payload)); cause != "" {
+		if cause == backedUp {
+			l.noteOverflow()
+		}
 		if n := o.dropped.Add(1); n&(n-1) == 0 { // the first, and then ever fewer
 			l.log.Warn("a message from the bus was dropped", "error", cause, "dropped_so_far", n,
 				"subject", string(subject[:min(len(subject), 200)]), "bytes", len(header)+len(payload))
@@ -202,7 +205,7 @@ func (o *outbox) refusal(subject, reply []byte, size int) string {
 	case o.aliases.Load().forbid(subject, reply):
 		return "the account maps its subject to a reserved JetStream subject"
 	case len(o.front)+int(o.queued.Load()) > o.link.options.MaxPending:
-		return "the NATS server is not keeping up"
+		return backedUp
 	}
 	return ""
 }
@@ -230,6 +233,8 @@ func hasSpace(subject []byte) bool {
 func (o *outbox) control(lines ...[]byte) {
 	if o.queued.Load() <= int64(o.link.options.MaxPending) {
 		o.enqueue(lines...)
+	} else {
+		o.link.noteOverflow()
 	}
 }
 

@@ -244,13 +244,15 @@ func (r *reader) hand(chunk *Chunk, from int, fence uint64) {
 // refuse answers a message for which there is no room.
 func (r *reader) refuse(m Message) {
 	out := &r.link.root.out // the server would not route what a spoke sends
-	if r.link.options.Refuse == nil || len(m.Reply) == 0 || out.aliases.Load().forbid(m.Reply, nil) {
+	var header, payload []byte
+	if r.link.options.Refuse != nil && len(m.Reply) > 0 && !out.aliases.Load().forbid(m.Reply, nil) {
+		header, payload = r.link.options.Refuse(m)
+	}
+	if len(header) == 0 && len(payload) == 0 {
+		r.link.noteOverflow()
 		return
 	}
-	header, payload := r.link.options.Refuse(m)
-	if len(header) > 0 || len(payload) > 0 {
-		out.control(appendMessage(nil, m.Reply, nil, nil, header, payload))
-	}
+	out.control(appendMessage(nil, m.Reply, nil, nil, header, payload))
 }
 
 // serve attaches one connection after the other until the link is closed.

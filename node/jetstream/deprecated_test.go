@@ -480,7 +480,7 @@ func TestDirectReadsAreDroppedWithoutAnOrigin(t *testing.T) {
 	f := withPlaces(t).follower()
 	f.leaderOnly()
 	f.follow()
-	failBarriers(f, "")
+	failBarriers(f, "<429 Busy, Try Again>")
 }
 
 func TestTransfersEndWithAHandover(t *testing.T) {

@@ -38,7 +38,7 @@ type fakeBus struct {
 	yielded       []string
 	watched       map[listener]bool // with what the door was told last
 	pending       int
-	full          bool // counts what is delivered as pending
+	full          bool // counts what is sent as pending
 	quiet         bool // records nothing, for benchmarks
 	count         int
 	fences        uint64
@@ -100,6 +100,9 @@ func (b *fakeBus) Heard(f func(subject, queue string, listens bool)) {
 }
 
 func (b *fakeBus) Publish(subject, reply, header, payload []byte) {
+	if b.full {
+		b.pending += len(payload)
+	}
 	if b.count++; !b.quiet {
 		b.sent = append(b.sent, sent{string(subject), string(subject), string(reply), string(header), string(payload)})
 	}

@@ -33,6 +33,8 @@ var addedNames = map[string]string{
 
 	"holdfast/node/bus: (*Link).WatchInbox": "the JetStream front end paces a pull by the backlog of its client",
 
+	"holdfast/node/bus: (*Link).OverflowedWithin": "the status shows that the link has dropped messages",
+
 	"holdfast/node/machine: (*MQTTRegistry).AnnouncePurge":  "the machine reports a purge to the registry",
 	"holdfast/node/machine: (*MQTTRegistry).AnnounceStored": "the machine reports a stored message to the registry",
 	"holdfast/node/machine: (*MQTTSession).Holds":           "a host keeps QoS 0 behind a queued message on its topic",

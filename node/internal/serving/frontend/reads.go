@@ -62,6 +62,9 @@ func (b *Barriers) Blocked(o Order, now int64) bool {
 // ReadQueue holds the reads that wait for a barrier. It has one barrier in flight at a time, which
 // serves only reads that arrived before it started.
 type ReadQueue[R Read] struct {
+	// IsBackedUp reports whether too many bytes of responses are unsent. No read is served meanwhile. It may be nil.
+	IsBackedUp func() bool
+
 	barriers *Barriers
 	next     []R    // wait for a later barrier
 	current  []R    // belong to the barrier in flight, and are not served yet
@@ -95,6 +98,11 @@ func (q *ReadQueue[R]) InFlight() bool { return q.inFlight }
 
 // Passed reports whether a barrier has succeeded and Serve has reads left.
 func (q *ReadQueue[R]) Passed() bool { return q.passed }
+
+// CanServe reports whether Serve would make progress now.
+func (q *ReadQueue[R]) CanServe() bool { return q.passed && q.hasSpace() }
+
+func (q *ReadQueue[R]) hasSpace() bool { return q.IsBackedUp == nil || !q.IsBackedUp() }
 
 // Owns reports whether context names this queue's barrier in flight.
 func (q *ReadQueue[R]) Owns(context uint64) bool { return q.inFlight && context == q.context }
@@ -136,7 +144,7 @@ func (q *ReadQueue[R]) take(list *[]R) R {
 func (q *ReadQueue[R]) Serve(serve func(R)) {
 	node := q.barriers.batcher.node
 	q.passed = true
-	for until := node.Now() + ReadSlice; len(q.current) > 0 && node.Now() < until; {
+	for until := node.Now() + ReadSlice; len(q.current) > 0 && q.hasSpace() && node.Now() < until; {
 		serve(q.take(&q.current))
 	}
 	if len(q.current) == 0 {
@@ -163,6 +171,9 @@ func (q *ReadQueue[R]) Resume(now int64, serve func(R)) {
 	node := q.barriers.batcher.node
 	until := node.Now() + ReadSlice
 	for range len(q.postponed) {
+		if !q.hasSpace() {
+			return
+		}
 		if serve(q.take(&q.postponed)); node.Now() >= until {
 			return
 		}
@@ -205,5 +216,5 @@ func (q *ReadQueue[R]) Drain(each func(R)) {
 	for _, read := range slices.Concat(q.postponed, q.current, q.next) {
 		each(read)
 	}
-	*q = NewReadQueue[R](q.barriers)
+	*q = ReadQueue[R]{IsBackedUp: q.IsBackedUp, barriers: q.barriers}
 }

@@ -4,7 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
+
+// OverflowPeriod is how long a message that the bus has dropped stays a finding.
+const OverflowPeriod = 15 * time.Minute
 
 // LargeClient is a NATS client that holds much of a member's memory; see clientguard.Holder.
 type LargeClient struct {
@@ -39,7 +43,7 @@ func (c LargeClient) describe() (cause, remedy string) {
 
 // observeClients raises its finding at once, because it warns of refusals.
 func (w *Watcher) observeClients(s *Sample, add report) {
-	if !w.clients.lasts(len(s.LargeClients) > 0 || s.Congestion.exists(), s.Elapsed, 0) {
+	if !w.clients.lasts(len(s.LargeClients) > 0 || s.Congestion.exists() || s.HasOverflowed, s.Elapsed, 0) {
 		return
 	}
 	var clients, causes, remedies []string
@@ -56,6 +60,10 @@ func (w *Watcher) observeClients(s *Sample, add report) {
 	if s.Congestion.exists() {
 		causes = append(causes, s.Congestion.describe(w.member))
 		remedies = append(remedies, "let fewer devices send or fetch large messages at once")
+	}
+	if s.HasOverflowed {
+		causes = append(causes, fmt.Sprintf("%s was overloaded, and has dropped messages to or from NATS clients in the last %.0f minutes", w.member, OverflowPeriod.Minutes()))
+		remedies = append(remedies, "let clients send fewer requests at once, and repeat those that timed out")
 	}
 	add(Finding{
 		Kind: ClientMemory, Member: w.member,

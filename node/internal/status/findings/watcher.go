@@ -32,6 +32,8 @@ type Sample struct {
 	// LargeClients endanger the memory of this member.
 	LargeClients []LargeClient
 	Congestion   Congestion
+	// HasOverflowed says that a link to the NATS server has dropped a message within OverflowPeriod.
+	HasOverflowed bool
 	// FailingDevices are those of this member, the oldest first.
 	FailingDevices []FailingDevice
 	// FlawedCertificates describes this member's devices whose certificates Mosquitto would refuse.

@@ -109,11 +109,14 @@ func (a *Service) Handle(m *frontend.Message) {
 	}
 	r := &call{endpoint: e, Request: request.New(m, subject, args, a.Node.Now())}
 	r.After = a.lastBefore(r)
-	if e.read {
-		a.wait(r)
+	if !e.read {
+		a.serve(r)
 		return
 	}
-	a.serve(r)
+	waits := a.wait(r)
+	if !waits && !a.IsImported(m.Subject) { // an imported service may respond
+		a.send(r, Unavailable(), false)
+	}
 }
 
 // serve runs a request. If a change fails before a barrier, serve responds after one, so that the
@@ -197,7 +200,11 @@ func (a *Service) send(r *call, response any, wanted bool) []byte {
 // that the client can use them at any member at once.
 func (a *Service) publish(reply, header, body []byte) {
 	ticket := a.Requests.Current()
-	publish := func() { a.Bus.Publish(reply, nil, header, body) }
+	a.heldBytes += len(body)
+	publish := func() {
+		a.heldBytes -= len(body)
+		a.Bus.Publish(reply, nil, header, body)
+	}
 	if a.Requests.AfterSubscriptions(func() { a.Requests.Resume(ticket, reply, publish) }) {
 		a.Requests.Keep()
 	} else {

@@ -36,7 +36,13 @@ func (a *Service) Flush() {
 func (a *Service) ReadsWait() bool { return a.reads.Waiting() > 0 }
 
 // HasWork reports whether Flush has requests to serve.
-func (a *Service) HasWork() bool { return a.reads.Passed() }
+func (a *Service) HasWork() bool { return a.reads.CanServe() }
+
+// IsServing reports whether requests have passed their barrier and are not served yet.
+func (a *Service) IsServing() bool { return a.reads.Passed() }
+
+// isBackedUp has a bound above those of deliveries and direct reads, so that neither starves the API.
+func (a *Service) isBackedUp() bool { return a.ServerBus.Pending()+a.heldBytes > 2*a.MaxOutbound }
 
 // NextBarrier returns the log's time at which Flush can start a barrier. It returns false if no
 // request is ready for one.

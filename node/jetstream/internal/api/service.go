@@ -39,6 +39,7 @@ type Service struct {
 	lines               map[machine.Incarnation]map[string]*line // by stream and consumer name
 	creations           map[machine.Incarnation]creations        // by stream
 	purges              []func()                                 // continue with the next tick; see purgeSteps
+	heldBytes           int                                      // of the responses that wait for subscriptions; see publish
 	responses, failures uint64                                   // since the node started; failures are the responses with an error
 }
 
@@ -79,6 +80,7 @@ type call struct {
 // Reset drops the state that exists only on a leader.
 func (a *Service) Reset() {
 	a.reads, a.pauseUntil = frontend.NewReadQueue[*call](a.Barriers), 0
+	a.reads.IsBackedUp = a.isBackedUp
 	a.lines, a.purges = make(map[machine.Incarnation]map[string]*line), nil
 	a.creations = make(map[machine.Incarnation]creations)
 }

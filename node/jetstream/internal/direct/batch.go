@@ -48,7 +48,9 @@ type batchResponse struct {
 // startBatch begins a response of several messages.
 func (ds *Service) startBatch(r *request.Request, s *machine.Stream, body *server.JSApiMsgGetRequest) {
 	if len(ds.batches) >= maxBatches {
-		ds.reads.Add(r)
+		if !ds.reads.Add(r) {
+			ds.refuse(r)
+		}
 		return
 	}
 	b := &batchResponse{reply: r.Reply, stream: s.Incarnation(), request: body, left: body.MaxBytes}

@@ -38,6 +38,8 @@ type Service struct {
 // Init prepares the Service. It calls no other component.
 func (ds *Service) Init(e *env.Env, publisher *publish.Publisher) {
 	*ds = Service{Env: e, publisher: publisher, reads: frontend.NewReadQueue[*request.Request](e.Barriers)}
+	// The bound is above that of deliveries, so busy consumers do not starve the reads.
+	ds.reads.IsBackedUp = func() bool { return e.ServerBus.Pending() > e.MaxOutbound*3/2 }
 }
 
 // Observe follows an event of the account, whichever node proposed its entry. The caller checks IsOpen first.
@@ -72,13 +74,16 @@ func (ds *Service) Barriered(context uint64, ok bool) bool {
 func (ds *Service) ReadsWait() bool { return ds.reads.Waiting() > 0 }
 
 // HasWork reports whether Flush has reads to serve.
-func (ds *Service) HasWork() bool { return ds.reads.Passed() }
+func (ds *Service) HasWork() bool { return ds.reads.CanServe() }
+
+// IsServing reports whether reads have passed their barrier and are not served yet.
+func (ds *Service) IsServing() bool { return ds.reads.Passed() }
 
 // CanSend reports whether Flush has messages to send once the bus takes them.
 func (ds *Service) CanSend() bool { return len(ds.batches) > 0 }
 
-// ReadTimeout is how long a direct read waits for proof that this node is up to date. Clients have
-// given up by then.
+// ReadTimeout is how long a direct read waits for proof that this node is up to date, and for the bus. Most
+// clients have given up by then.
 const ReadTimeout = int64(5 * time.Second)
 
 type state uint8
@@ -203,6 +208,15 @@ func (ds *Service) Handle(m *frontend.Message) {
 	r.After = ds.publisher.LastBatchFor(ds.findStream(r.Args[0]))
 	if ds.reads.Add(r) {
 		r.Ticket = ds.Requests.Keep()
+	} else {
+		ds.refuse(r)
+	}
+}
+
+// refuse asks the client to try again, unless an imported service may respond.
+func (ds *Service) refuse(r *request.Request) {
+	if !ds.IsImported([]byte(r.Subject)) {
+		ds.SendStatus(r.Reply, wire.StatusTryAgain)
 	}
 }
 
@@ -229,18 +243,31 @@ func (ds *Service) Tick(now int64) {
 	ds.backoff = false
 	ds.reads.Resume(now, ds.resume)
 	ds.resumeBatches(now)
+	if ds.IsServing() {
+		// This wait is no lag. The leader's responses would only add to the load of this node's NATS server.
+		ds.lag.servingAt = now
+	}
 	oldest, waits := ds.reads.Oldest()
-	if waits && now-oldest > lagTimeout && ds.Batcher.Follows() && ds.passOn() {
+	if waits && now-max(oldest, ds.lag.servingAt) > lagTimeout && ds.Batcher.Follows() && ds.passOn() {
 		ds.lag.behind = true
 	}
 	if waits && now-oldest > ReadTimeout {
-		ds.reads.Remove(func(r *request.Request) bool {
-			expired := now-r.Arrived > ReadTimeout
-			if expired {
-				ds.Requests.Settle(r.Ticket)
-			}
-			return expired
-		})
+		ds.expire(now)
+	}
+}
+
+// expire refuses the reads that have waited for ReadTimeout.
+func (ds *Service) expire(now int64) {
+	var expired []*request.Request
+	ds.reads.Remove(func(r *request.Request) bool {
+		isExpired := now-r.Arrived > ReadTimeout
+		if isExpired {
+			expired = append(expired, r)
+		}
+		return isExpired
+	})
+	for _, r := range expired {
+		ds.Requests.Resume(r.Ticket, r.Reply, func() { ds.refuse(r) })
 	}
 }
 

@@ -22,8 +22,9 @@ const (
 
 // lag says whether this node's barriers take too long.
 type lag struct {
-	behind  bool
-	started int64 // the time at which the last barrier began
+	behind    bool
+	started   int64 // the time at which the last barrier began
+	servingAt int64 // the last tick at which reads had passed their barrier and were not all served
 }
 
 func (l *lag) probes(now int64) bool { return l.behind && now-l.started >= probeInterval }
@@ -37,7 +38,8 @@ func (ds *Service) Takes() bool {
 
 // KeepsUp reports whether this node applies the leader's commits, as far as its barriers show.
 func (ds *Service) KeepsUp() bool {
-	return ds.IsOpen() && !(ds.reads.InFlight() && ds.Node.Now()-ds.lag.started > stallTimeout)
+	awaitsBarrier := ds.reads.InFlight() && !ds.reads.Passed()
+	return ds.IsOpen() && !(awaitsBarrier && ds.Node.Now()-ds.lag.started > stallTimeout)
 }
 
 // passOn sends the waiting reads to the leader. It returns false if this node forwards no messages.

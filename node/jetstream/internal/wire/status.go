@@ -22,6 +22,8 @@ const (
 	// StatusUnreadable says that the message exists and other nodes can read it. Clients take any 503
 	// as "no responders", and conclude nothing about the message.
 	StatusUnreadable = "NATS/1.0 503 Message Unreadable\r\n\r\n"
+	// StatusTryAgain ends a direct read that cannot wait. The bus would hold back StatusTooManyRequests until it is idle.
+	StatusTryAgain = "NATS/1.0 429 Busy, Try Again\r\n\r\n"
 
 	// The following statuses are followed by the pending counts of a pull request.
 	StatusTimeout          = "NATS/1.0 408 Request Timeout\r\n"

@@ -94,6 +94,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 		sample.FlawedCertificates = upkeep.flawedDevices
 		sample.LargeClients = upkeep.largeClients
 		sample.Congestion = upkeep.congestion
+		sample.HasOverflowed = upkeep.hasOverflowed
 	}
 	for _, d := range o.member.HeldUpDevices() {
 		d.Account = cmp.Or(d.Account, server.DEFAULT_GLOBAL_ACCOUNT)

@@ -63,6 +63,7 @@ type upkeepSample struct {
 	flawedDevices  []string
 	largeClients   []findings.LargeClient
 	congestion     findings.Congestion
+	hasOverflowed  bool
 }
 
 // meshExpiry caches the expiry of the member's certificate. The goroutine that samples owns it.
@@ -113,6 +114,7 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 		s.failingDevices = append(s.failingDevices, findings.FailingDevice(failure))
 	}
 	s.congestion = findings.Congestion(srv.DeviceCongestion())
+	s.hasOverflowed = srv.OverflowedWithin(findings.OverflowPeriod)
 	s.usage = sampleUsage(srv)
 	s.flawedDevices = srv.FlawedCertificates()
 	if unit.RunsDisabled() {
