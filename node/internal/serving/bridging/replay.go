@@ -242,7 +242,7 @@ func (f *farSubscriber) countCopies(topic string, count int) {
 	f.copies[topic] += count
 }
 
-// queuedRemoval returns the last queued message of a subject if that removes its retained message, or nil.
+// queuedRemoval returns the last queued message of a subject if that is a removal which has yet to cross, or nil.
 func (in *inbound) queuedRemoval(subject string) *Message {
 	site := in.line.site
 	if !site.registry().IsOpen() {
@@ -250,6 +250,9 @@ func (in *inbound) queuedRemoval(subject string) *Message {
 	}
 	queue := site.registry().QueueStream
 	last, _ := site.Machine.StreamOf(queue).LastOfLiteral(subject)
+	if !in.line.session.Holds(queue, last.Seq) { // the stream also has the messages that wait only for devices
+		return nil
+	}
 	m, _ := site.Broker.Read(queue, last.Seq)
 	if m == nil || len(m.Payload) > 0 || !natsmap.IsRetained(m.Header) {
 		return nil

@@ -175,3 +175,18 @@ func TestABridgeDeliversTheCommandsOfASessionThatItTakesOver(t *testing.T) {
 	r.mendLine()
 	panel.expect("both/a=imported retained, both/a=new")
 }
+
+func TestARemovalThatWaitsOnlyForADeviceReplacesNoFarValue(t *testing.T) {
+	for _, version := range bridgeVersions {
+		r := newBlockRig(t, version, 1)
+		r.connect("absent", expiresAfter(3600)).listen("both/#", 1).drop(packet.Error{})
+		r.retain("both/a", "old", 1)
+		r.retain("both/a", "", 1)
+		r.run(5 * time.Second)
+		r.cutLine()
+		r.far.HasSession = false
+		r.far.Values["site/both/a"] = "new"
+		r.mendLine()
+		r.expectValue("both/a", "new")
+	}
+}
