@@ -191,6 +191,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"absent MQTT sessions with different rights or overlapping filters lose their broadcasts before another loses its backlog",
 		"retained messages enter the queue of an MQTT session in portions, and an UNSUBSCRIBE cancels the rest",
 		"a bridge sends each retained value until the far side has acknowledged it, and a full queue loses its refused messages first",
+		"every bridge sends its outgoing retained values with QoS 0 once more, because nothing has confirmed them; clear old commands first",
 		"a bridge of mosquitto.conf sends its one-way retained values, also commands, at each connection; `#holdfast_resend_retained false` stops that",
 		"such a bridge also fetches retained values, and its first fetch can repeat a cleared command; `#holdfast_resubscribe false` stops that",
 	},
