@@ -46,12 +46,7 @@ func TestWaitingMessagesStopOnlyTheirOwnDevice(t *testing.T) {
 	sub := subscribe(s.client(), "*")
 	_, held := s.connect("")
 	_, free := s.connect("")
-	readAhead := func() int {
-		l := held.(*link)
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return l.readAhead
-	}
+	readAhead := held.(*link).unreleased
 	for range maxReadAhead / minCost {
 		held.Route(reading("held", 0, "x"), 0)
 	}

@@ -102,17 +102,6 @@ func (l *link) holdsOthersUp() bool {
 	return waiting > 0 && !hasBytes(l.conn) // with bytes in the socket, the node is the one that is late
 }
 
-// awaitBroker waits until the broker has space for a complete upload, and returns the bytes that it has taken from Port.passed.
-func (l *link) awaitBroker() (takenBytes int, proceeds bool) {
-	if !l.upload.hasBegun() {
-		return 0, true
-	}
-	size, _ := packet.Length(l.unread) // the upload began with a valid length
-	proceeds = l.port.passed.of(size).take(size, l.interrupted)
-	l.heardAt = time.Now() // the silence was ours
-	return size, proceeds
-}
-
 // endUpload takes the packet out of the first two pools.
 func (l *link) endUpload() {
 	switch u := &l.upload; {
@@ -125,24 +114,4 @@ func (l *link) endUpload() {
 	}
 	l.upload = upload{}
 	l.uploadedBytes.Store(0)
-}
-
-// chargePacket counts a packet that goes to the broker. It needs the lock.
-func (l *link) chargePacket(cost int) {
-	l.readAhead += cost
-	if cost > smallPacketBytes && !l.closed {
-		l.port.passed.of(cost).add(cost)
-		l.pooledBytes[poolIndex(cost)] += cost
-	}
-}
-
-// keepPooled gives back all but so many bytes. The broker releases sums, so the read-ahead is the only bound on the large
-// packets that it still has. It needs the lock.
-func (l *link) keepPooled(mostBytes int) {
-	for i, pooled := range l.pooledBytes {
-		if pooled > mostBytes {
-			l.port.passed[i].add(mostBytes - pooled)
-			l.pooledBytes[i] = mostBytes
-		}
-	}
 }

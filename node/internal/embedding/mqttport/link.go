@@ -83,12 +83,14 @@ type link struct {
 	writer
 
 	pooledBytes    [len(pools{})]int // the part of readAhead in each pool of Port.passed
+	smallBytes     int               // the part in Port.small
 	turn, admitted *turn             // before and after its Admit, or nil
 	isRationed     bool              // Admit has allowed a large message, which is not sent yet
 }
 
 func newLink(p *Port, conn net.Conn, isWebSocket bool) *link {
-	l := &link{port: p, conn: conn, tcp: newPlainSocket(conn), interrupted: make(chan struct{})}
+	l := &link{port: p, conn: conn, interrupted: make(chan struct{})}
+	l.tcp = newPlainSocket(conn, l.nextReadBytes)
 	l.changed.L = &l.mu
 	if isWebSocket {
 		l.frames = &frameReader{}
@@ -134,6 +136,7 @@ func (l *link) Route(m *device.Message, cost int) {
 		cost = costOf(len(m.Subject) + len(m.Header) + len(m.Payload))
 		l.mu.Lock()
 		l.readAhead += cost
+		l.keepPooled(l.readAhead)
 		l.mu.Unlock()
 	}
 	l.outbox.add(l.router, l, m, cost)
@@ -155,17 +158,6 @@ func (l *link) Flush() (waits bool) {
 func (l *link) reportDrained() {
 	l.port.opts.Inputs(l.Login().Account, []device.Input{{Kind: device.Drained, Link: l}})
 	l.port.opts.Wake()
-}
-
-func (l *link) Release(cost int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	wasFull := l.readAhead >= maxReadAhead
-	l.readAhead -= cost
-	l.keepPooled(max(l.readAhead, 0))
-	if wasFull {
-		l.changed.Broadcast()
-	}
 }
 
 // dropped is called by the server when it has ended the login.

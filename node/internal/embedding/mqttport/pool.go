@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// smallPacketBytes is the largest packet that needs no pool.
+	// smallPacketBytes is the largest packet that a link may receive without a pool.
 	smallPacketBytes = 16 << 10
 	// mediumPacketBytes is the largest packet of the first pool. Slow devices with larger ones can hold the second for minutes.
 	mediumPacketBytes = 128 << 10
@@ -33,12 +33,16 @@ func (ps *pools) setSize(bytes int) { ps[0].sizeBytes, ps[1].sizeBytes = bytes/4
 // maxPoolBytes keeps the sums within an int of 32 bits.
 const maxPoolBytes = 1 << 30
 
+// maxSmallPoolBytes is half of what a member lets wait for its leader. It ends the connections whose packets exceed that.
+const maxSmallPoolBytes = 64 << 20
+
 // sizePools precedes their first use. The figures are for a node with 512 MiB.
 func (p *Port) sizePools(measure func() clientguard.Heap) {
 	bytes := int(min(max(measure().LimitBytes/10, 8<<20), maxPoolBytes)) // 32 MiB
 	p.received.sizeBytes = bytes
 	p.reserved.setSize(bytes / 2)
 	p.passed.setSize(bytes)
+	p.small.sizeBytes = min(bytes/2, maxSmallPoolBytes)
 	p.outgoing.setSize(bytes)
 	// Slow devices fill these pools, and nobody should wait for them while the node has memory to spare.
 	spareBytes := func() int { return int(min(measure().SpareBytes(), maxPoolBytes)) } // up to 106 MiB
@@ -68,6 +72,7 @@ type claim struct {
 
 // These are levels of a pool, in percent of its size.
 const (
+	halfFull   = 50
 	mostlyFull = 75
 	allFull    = 100
 )

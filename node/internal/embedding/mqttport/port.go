@@ -93,6 +93,7 @@ type Port struct {
 	received pool // see incoming.go
 	reserved pools
 	passed   pools
+	small    pool // see readahead.go
 	outgoing pieces
 
 	mu         sync.Mutex

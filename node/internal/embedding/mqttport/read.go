@@ -14,10 +14,6 @@ import (
 )
 
 const (
-	// maxReadAhead is the unreleased cost at which a link stops reading. With minCost, that is at most 1,024 packets.
-	maxReadAhead = 1 << 20
-	minCost      = 1 << 10
-
 	// A turn of the loop grows the stack of the reader that runs it. So a new goroutine takes over after each read. Only a
 	// link with busyReads in a row, each within restAfter of the one before, keeps its goroutine until it rests.
 	busyReads = 4
@@ -26,8 +22,6 @@ const (
 	// idleBufferBytes is the size of the buffer with which a link with TLS waits.
 	idleBufferBytes = 512
 )
-
-func costOf(packetBytes int) int { return max(packetBytes, minCost) }
 
 // reader is the state of a link's reading side.
 type reader struct {
@@ -70,8 +64,9 @@ func (l *link) awaitBudget() (budget int, proceeds bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.why == nil && !l.closed {
-		if l.readAhead < maxReadAhead && l.responses <= maxResponseBytes {
-			return maxReadAhead - l.readAhead, true
+		budget = l.port.allowedReadAhead() - l.readAhead
+		if budget > 0 && l.responses <= maxResponseBytes {
+			return budget, true
 		}
 		l.changed.Wait()
 		l.heardAt = time.Now() // the silence was ours
@@ -157,7 +152,7 @@ func (l *link) fill(isBusy bool) error {
 		arrived = buffer[:count]
 	case isBusy || len(l.unread) >= idleBufferBytes:
 		buffer = readBuffers.Get().(*[readBufferBytes]byte)
-		count, err = l.conn.Read(buffer[:])
+		count, err = l.conn.Read(buffer[:l.nextReadBytes()])
 		arrived = buffer[:count]
 	default:
 		if l.idle == nil {
@@ -211,9 +206,14 @@ func (l *link) takePacket(size int, p *packet.Packet) error {
 
 // pass gives the broker the complete packets, as far as the budget allows.
 func (l *link) pass(budget int) {
-	takenBytes, proceeds := l.awaitBroker()
-	if !proceeds {
-		return
+	size, _ := packet.Length(l.unread) // decode reports an error
+	awaited := l.poolAhead(size)
+	if awaited != nil {
+		isGranted := awaited.take(size, l.interrupted)
+		if !isGranted {
+			return
+		}
+		l.heardAt = time.Now() // the silence was ours
 	}
 	batch := batches.Get().(*[]device.Input)
 	inputs := (*batch)[:0]
@@ -240,9 +240,10 @@ func (l *link) pass(budget int) {
 	for i := range inputs {
 		l.chargePacket(inputs[i].Cost)
 	}
+	l.keepPooled(l.readAhead)
 	l.mu.Unlock()
-	if takenBytes > 0 {
-		l.port.passed.of(takenBytes).add(-takenBytes) // the charge has replaced them
+	if awaited != nil {
+		awaited.add(-size) // the charge has replaced these bytes
 	}
 	l.endUpload()
 	if l.meter != nil {

@@ -25,6 +25,7 @@ func socketOf(conn net.Conn) net.Conn {
 type plainSocket struct {
 	raw               syscall.RawConn
 	tryRead, tryWrite func(fd uintptr) (done bool)
+	readBytes         func() int // is asked after the wait
 
 	buffer  *[readBufferBytes]byte
 	count   int
@@ -34,7 +35,7 @@ type plainSocket struct {
 }
 
 // newPlainSocket returns nil unless the connection is plain TCP.
-func newPlainSocket(conn net.Conn) *plainSocket {
+func newPlainSocket(conn net.Conn, readBytes func() int) *plainSocket {
 	socket, isPlain := conn.(*net.TCPConn)
 	if !isPlain {
 		return nil
@@ -43,7 +44,7 @@ func newPlainSocket(conn net.Conn) *plainSocket {
 	if err != nil {
 		return nil
 	}
-	s := &plainSocket{raw: raw}
+	s := &plainSocket{raw: raw, readBytes: readBytes}
 	s.tryRead, s.tryWrite = s.readOnce, s.writeOnce
 	return s
 }
@@ -63,7 +64,7 @@ func (s *plainSocket) read() (buffer *[readBufferBytes]byte, count int, err erro
 func (s *plainSocket) readOnce(fd uintptr) (done bool) {
 	buffer := readBuffers.Get().(*[readBufferBytes]byte)
 	for s.failure = syscall.EINTR; s.failure == syscall.EINTR; {
-		s.count, s.failure = syscall.Read(int(fd), buffer[:])
+		s.count, s.failure = syscall.Read(int(fd), buffer[:s.readBytes()])
 	}
 	if s.count > 0 {
 		s.buffer = buffer
