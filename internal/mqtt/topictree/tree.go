@@ -19,8 +19,8 @@ const (
 
 // Tree has a value for each of its keys. The zero Tree is empty.
 type Tree[T any] struct {
-	root node[T]
-	keys int
+	root        node[T]
+	keys, nodes int
 }
 
 // node keeps a single child without a map, because most nodes have at most one.
@@ -64,6 +64,9 @@ func (n *node[T]) removeChild(token string) {
 // Len returns the number of keys.
 func (t *Tree[T]) Len() int { return t.keys }
 
+// Nodes returns the number of tokens in all keys. Those of a common beginning count once.
+func (t *Tree[T]) Nodes() int { return t.nodes }
+
 // Get returns the value of a key, or nil. The pointer is valid until the key is deleted.
 func (t *Tree[T]) Get(key string) *T {
 	n := &t.root
@@ -86,6 +89,7 @@ func (t *Tree[T]) Put(key string) (value *T, added bool) {
 		child := n.child(token)
 		if child == nil {
 			child = n.addChild(token)
+			t.nodes++
 		}
 		n = child
 	}
@@ -99,19 +103,19 @@ func (t *Tree[T]) Put(key string) (value *T, added bool) {
 
 // Delete removes a key, if the tree has it.
 func (t *Tree[T]) Delete(key string) {
-	if t.root.delete(key) {
+	if t.deleteBelow(&t.root, key) {
 		t.keys--
 	}
 }
 
-func (n *node[T]) delete(key string) (found bool) {
+func (t *Tree[T]) deleteBelow(n *node[T], key string) (found bool) {
 	token, rest, more := strings.Cut(key, ".")
 	child := n.child(token)
 	if child == nil {
 		return false
 	}
 	if more {
-		found = child.delete(rest)
+		found = t.deleteBelow(child, rest)
 	} else {
 		var zero T
 		found = child.hasValue
@@ -120,6 +124,7 @@ func (n *node[T]) delete(key string) (found bool) {
 	}
 	if !child.hasValue && child.only == nil && child.children == nil {
 		n.removeChild(token)
+		t.nodes--
 	}
 	return found
 }

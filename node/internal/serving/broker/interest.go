@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"strings"
 
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/frontend"
@@ -14,8 +15,27 @@ func compareFilters(a, b filterKey) int {
 	return cmp.Or(cmp.Compare(a.pattern, b.pattern), cmp.Compare(a.group, b.group))
 }
 
+const (
+	// The interest in a filter takes interestBytes, if it has at most usualLevels that no other filter begins with.
+	interestBytes, usualLevels = 1792, 4
+	// levelBytes is each further level, in the trees of the NATS server and of the broker.
+	levelBytes = 768
+)
+
 // memory estimates the RAM that the NATS server takes for the interest in a filter, in bytes.
-func (k filterKey) memory() int64 { return int64(1792 + 8*len(k.pattern)) }
+func (k filterKey) memory() int64 {
+	bytes := interestBytes + 8*len(k.pattern)
+	if k.group != "" { // depthMemory does not know this filter
+		levels := strings.Count(k.pattern, ".") + 1
+		bytes += max(levels-usualLevels, 0) * levelBytes
+	}
+	return int64(bytes)
+}
+
+// depthMemory estimates the RAM of the further levels of all filters.
+func (m *matcher) depthMemory() int64 {
+	return int64(max(m.filters.Nodes()-usualLevels*m.filters.Len(), 0)) * levelBytes
+}
 
 // interest tells the Router of each filter once, however many connections have it.
 type interest struct {

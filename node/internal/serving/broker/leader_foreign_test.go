@@ -67,6 +67,29 @@ func (r *rig) connectFleet(devices, filters int) {
 	}
 }
 
+func TestTheLevelsOfAFilterCountUnlessOthersBeginWithThem(t *testing.T) {
+	memoryOf := func(format string) int64 {
+		r := newRig(t)
+		r.limitTo512MiB()
+		c := r.connect("device", nil).listen("$share/g/x", 0) // which gives it a session
+		free := func() int64 { return r.broker.admission.FreeMemory(frontend.ForDelivering) }
+		before := free()
+		request := subscribePacket(0, numbered(format, 100)...)
+		c.send(request)
+		taken := before - free()
+		request.Type = packet.Unsubscribe
+		c.send(request)
+		expect(t, "the free memory without "+format, free(), before)
+		return taken
+	}
+	shallow := memoryOf("a/b/c/d/e/f/g/h/i/%d")
+	for _, format := range []string{"%d/a/b/c/d/e/f/g/h/i", "$share/g/%d/a/b/c/d/e/f/g/h/i"} {
+		if deep := memoryOf(format); deep < 2*shallow {
+			t.Errorf("%s counts %d bytes, and filters with a common beginning count %d", format, deep, shallow)
+		}
+	}
+}
+
 func TestAFleetLeavesMemoryForStreams(t *testing.T) {
 	for filters, devices := range map[int]int{10: 3100, 50: 950} {
 		for _, isLinked := range []bool{false, true} {

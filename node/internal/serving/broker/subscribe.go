@@ -96,6 +96,7 @@ func (h *host) setSubscription(c *conn, options *mqttlog.Subscription) *subscrip
 	}
 	sub := &subscription{Subscription: *options, conn: c}
 	c.subscriptions = slices.Insert(c.subscriptions, at, sub)
+	depthBytes := h.matcher.depthMemory()
 	h.matcher.add(sub)
 	sub.isFirst = h.interest.users[filterKey{sub.Pattern, sub.Group}] == 0
 	h.watchSystem(c, sub.Pattern)
@@ -103,7 +104,7 @@ func (h *host) setSubscription(c *conn, options *mqttlog.Subscription) *subscrip
 	if reporter, is := c.link.(device.Reporter); is {
 		reporter.Subscribed(sub.Pattern, sub.Group)
 	}
-	h.admission.ChargeReaders(sub.memory())
+	h.admission.ChargeReaders(sub.memory() + h.matcher.depthMemory() - depthBytes)
 	c.filterMemory += sub.heldMemory()
 	return sub
 }
@@ -118,12 +119,13 @@ func (h *host) removeSubscription(c *conn, filter *mqttlog.Subscription) {
 	}
 	sub := c.subscriptions[at]
 	c.subscriptions = slices.Delete(c.subscriptions, at, at+1)
+	depthBytes := h.matcher.depthMemory()
 	h.matcher.remove(sub)
 	h.interest.remove(filterKey{sub.Pattern, sub.Group})
 	if reporter, is := c.link.(device.Reporter); is {
 		reporter.Unsubscribed(sub.Pattern, sub.Group)
 	}
-	h.admission.ChargeReaders(-sub.memory())
+	h.admission.ChargeReaders(-sub.memory() + h.matcher.depthMemory() - depthBytes)
 	c.filterMemory -= sub.heldMemory()
 }
 
