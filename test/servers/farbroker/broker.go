@@ -84,8 +84,13 @@ func (b *Broker) Command(p packet.Packet) {
 	p.Type, p.QoS, p.ID = packet.Publish, 1, b.lastID
 	b.Pending = append(b.Pending, p)
 	if b.conn != nil {
-		b.conn.send(&p)
+		b.conn.sendCommand(&b.Pending[len(b.Pending)-1])
 	}
+}
+
+func (c *Conn) sendCommand(p *packet.Packet) {
+	c.send(p)
+	p.Duplicate = p.Duplicate || !c.isClosed
 }
 
 // Firsts returns the accepted messages as TOPIC=PAYLOAD, without their repetitions.
@@ -202,7 +207,7 @@ func (c *Conn) connect(login *packet.Login) {
 	c.send(&packet.Packet{Type: packet.ConnAck, SessionPresent: b.HasSession, Properties: &limits})
 	b.HasSession = true
 	for i := range b.Pending {
-		c.send(&b.Pending[i])
+		c.sendCommand(&b.Pending[i])
 	}
 }
 

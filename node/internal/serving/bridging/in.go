@@ -91,6 +91,9 @@ func (in *inbound) add(next incoming) {
 	if l.isEcho(p) {
 		next.treatment = dropped
 	}
+	if next.treatment == delivered && in.isOutdated(p) {
+		p.Retain = false
+	}
 	next.isValue = next.treatment == delivered && (p.Retain || (l.remembers() && l.losesRetainFlags()))
 	if next.isValue {
 		in.noteValue(p)
@@ -166,6 +169,7 @@ var responseTo = [...]packet.Type{1: packet.PubAck, 2: packet.PubRec}
 // finish acknowledges and forgets the oldest message.
 func (in *inbound) finish() {
 	if p := &in.waiting[0]; p.QoS > 0 {
+		in.noteStored(&p.Packet)
 		in.line.send(&packet.Packet{Type: responseTo[p.QoS], ID: p.ID})
 	}
 	if in.waiting[0].isReplay {

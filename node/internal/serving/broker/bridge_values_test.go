@@ -190,3 +190,38 @@ func TestARemovalThatWaitsOnlyForADeviceReplacesNoFarValue(t *testing.T) {
 		r.expectValue("both/a", "new")
 	}
 }
+
+func TestARepeatedMessageReplacesNoNewerValueOfTheSite(t *testing.T) {
+	for seed := range uint64(32) {
+		random := rand.New(rand.NewPCG(seed, 2))
+		r := newBlockRig(t, bridgeVersions[seed%2], 1)
+		r.run(10 * time.Second)
+		const beforeTheCut, afterTheCut, atANewLeader, withOtherIDs = 0, 1, 2, 3
+		when, last := seed/2%4, []string{"new", ""}[seed/8%2]
+		r.bytesPerTick = 0 // the acknowledgements get lost
+		r.retainFar("both/a", "old")
+		for when != withOtherIDs && random.IntN(2) == 0 {
+			r.retainFar("both/a", fmt.Sprint(random.IntN(3)))
+		}
+		r.run(time.Second)
+		if when == beforeTheCut {
+			r.retain("both/a", last, 1)
+			r.run(time.Second)
+		}
+		r.cutLine()
+		switch when {
+		case atANewLeader:
+			r.elect(new(r.settings))
+		case withOtherIDs:
+			r.far.Pending[0].ID += 100
+			r.far.Pending[0].Duplicate = false
+		}
+		if when >= afterTheCut {
+			r.retain("both/a", last, 1)
+		}
+		r.bytesPerTick = 1 << 30
+		r.mendLine()
+		expect(t, fmt.Sprint("the far value with seed ", seed), r.far.Values["site/both/a"], last)
+		r.expectValue("both/a", last)
+	}
+}
