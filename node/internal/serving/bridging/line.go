@@ -302,7 +302,7 @@ func (l *line) accepted(p *packet.Packet) {
 
 // isPaused reports whether the backlog has to wait. The state crosses alone, so that a hang-up can be blamed on it.
 func (l *line) isPaused() bool {
-	return l.notice.isDue || l.notice.isAwaited || l.failBack.leavingAt != 0
+	return l.subscriber.holdsBacklog || l.notice.isDue || l.notice.isAwaited || l.failBack.leavingAt != 0
 }
 
 // mapTopic keeps the rule of 0.9 while such a member may lead, so that an election changes no topic.

@@ -11,12 +11,13 @@ import (
 
 // farSubscriber keeps the subscriptions at the far side like the routes in the log. It changes one filter at a time.
 type farSubscriber struct {
-	line        *line
-	far         mqttlog.FarSession // as the log has it, or is about to
-	inherited   []mqttlog.Route    // the filters at the CONNACK
-	isSettled   bool
-	answeredFor map[string]bool // the patterns whose request has succeeded on this line
-	downgraded  string          // a filter for which the far side has granted only QoS 0
+	line         *line
+	far          mqttlog.FarSession // as the log has it, or is about to
+	inherited    []mqttlog.Route    // the filters at the CONNACK
+	isSettled    bool
+	holdsBacklog bool            // the far side would drop a response to it, for lack of a filter
+	answeredFor  map[string]bool // the patterns whose request has succeeded on this line
+	downgraded   string          // a filter for which the far side has granted only QoS 0
 	farReplay
 
 	id      uint16 // of the request in flight, or 0
@@ -113,11 +114,23 @@ func (f *farSubscriber) proceed() {
 	if f.isDraining {
 		subscribe = slices.DeleteFunc(subscribe, f.mustFollowDrain)
 	}
+	f.holdBacklogFor(subscribe)
 	if at := slices.IndexFunc(subscribe, isDue); at >= 0 {
 		f.contest()
 		f.request(packet.Subscribe, subscribe[at])
 	} else if at := slices.IndexFunc(unsubscribe, isDue); at >= 0 {
 		f.request(packet.Unsubscribe, unsubscribe[at])
+	}
+}
+
+// holdBacklogFor takes the filters that the line is about to request. The backlog waits for none that has failed before.
+func (f *farSubscriber) holdBacklogFor(requests []mqttlog.Route) {
+	wasHeld := f.holdsBacklog
+	f.holdsBacklog = slices.ContainsFunc(requests, func(r mqttlog.Route) bool {
+		return !f.isSubscribed(r) && f.line.dialer.refusedFilters[r.Pattern].failures == 0
+	})
+	if wasHeld && !f.holdsBacklog {
+		f.line.sender.wake()
 	}
 }
 

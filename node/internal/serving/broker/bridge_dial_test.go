@@ -289,3 +289,23 @@ func TestAFirstAddressThatRefusesTheLoginInterruptsEverMoreRarely(t *testing.T) 
 	expect(t, "the logins at the second address", len(r.far.Logins), 5)
 	r.expectProblem("")
 }
+
+func TestABridgeSubscribesBeforeItsBacklogCanGetAResponse(t *testing.T) {
+	for _, version := range bridgeVersions {
+		r := newRetainingRig(t, version)
+		for _, pattern := range numbered("site.response.%d", 5) {
+			r.settings.In = append(r.settings.In, mqttlog.Route{Pattern: pattern, From: "site/", QoS: 1})
+		}
+		r.reload()
+		r.cutLine()
+		r.far.HasSession = false
+		r.publish("up/request=1")
+		var filters int
+		r.far.Judge = func(*packet.Packet) farbroker.Verdict {
+			filters = len(r.far.Filters)
+			return farbroker.Verdict{}
+		}
+		r.mendLine()
+		expect(t, "the far side's filters at the request", filters, len(r.settings.In))
+	}
+}
