@@ -99,7 +99,7 @@ func (l *MQTTLoss) placeInACL() string {
 	if user == "" {
 		return "above the first line `user` (the client is anonymous)"
 	}
-	return fmt.Sprintf("below the line %.100q", "user "+user)
+	return fmt.Sprintf("below the line %.100q (add that too if it is missing)", "user "+user)
 }
 
 func (m *MQTT) nameLongestAbsent() string {
