@@ -12,7 +12,7 @@ import (
 // heldMemory is the share of a subscription in conn.filterMemory. The interest in a filter counts for its first subscriber.
 func (s *subscription) heldMemory() int64 {
 	if s.isFirst {
-		return s.memory() + filterKey{s.Pattern, s.Group}.memory()
+		return s.memory() + filterKey{s.Pattern, s.Group}.memory() + int64(s.depthBytes)
 	}
 	return s.memory()
 }

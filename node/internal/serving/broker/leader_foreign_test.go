@@ -73,14 +73,17 @@ func TestTheLevelsOfAFilterCountUnlessOthersBeginWithThem(t *testing.T) {
 		r.limitTo512MiB()
 		c := r.connect("device", nil).listen("$share/g/x", 0) // which gives it a session
 		free := func() int64 { return r.broker.admission.FreeMemory(frontend.ForDelivering) }
-		before := free()
+		before, heldBefore := free(), r.broker.host.byID["device"].filterMemory
 		request := subscribePacket(0, numbered(format, 100)...)
 		c.send(request)
-		taken := before - free()
+		held := r.broker.host.byID["device"].filterMemory - heldBefore
+		if charged := before - free(); charged < held*9/10 {
+			t.Errorf("with %s, the device holds %d bytes, and the budget counts %d", format, held, charged)
+		}
 		request.Type = packet.Unsubscribe
 		c.send(request)
 		expect(t, "the free memory without "+format, free(), before)
-		return taken
+		return held
 	}
 	shallow := memoryOf("a/b/c/d/e/f/g/h/i/%d")
 	for _, format := range []string{"%d/a/b/c/d/e/f/g/h/i", "$share/g/%d/a/b/c/d/e/f/g/h/i"} {

@@ -18,8 +18,9 @@ type subscription struct {
 	place int // in the list of its filter
 	// confirmed says that the machine has these options, if the connection is durable. The host changes such a subscription
 	// when it applies the command. So it knows exactly which messages the machine has queued.
-	confirmed bool
-	isFirst   bool // no other connection had its filter when it began
+	confirmed  bool
+	isFirst    bool  // no other connection had its filter when it began
+	depthBytes int32 // what it has added to matcher.depthMemory
 }
 
 // mayRead names no reply subject, so it grants the user no response.
@@ -96,15 +97,17 @@ func (h *host) setSubscription(c *conn, options *mqttlog.Subscription) *subscrip
 	}
 	sub := &subscription{Subscription: *options, conn: c}
 	c.subscriptions = slices.Insert(c.subscriptions, at, sub)
-	depthBytes := h.matcher.depthMemory()
+	depthBefore := h.matcher.depthMemory()
 	h.matcher.add(sub)
+	depthBytes := h.matcher.depthMemory() - depthBefore
+	sub.depthBytes = int32(max(depthBytes, 0))
 	sub.isFirst = h.interest.users[filterKey{sub.Pattern, sub.Group}] == 0
 	h.watchSystem(c, sub.Pattern)
 	h.interest.add(filterKey{sub.Pattern, sub.Group})
 	if reporter, is := c.link.(device.Reporter); is {
 		reporter.Subscribed(sub.Pattern, sub.Group)
 	}
-	h.admission.ChargeReaders(sub.memory() + h.matcher.depthMemory() - depthBytes)
+	h.admission.ChargeReaders(sub.memory() + depthBytes)
 	c.filterMemory += sub.heldMemory()
 	return sub
 }
@@ -119,13 +122,13 @@ func (h *host) removeSubscription(c *conn, filter *mqttlog.Subscription) {
 	}
 	sub := c.subscriptions[at]
 	c.subscriptions = slices.Delete(c.subscriptions, at, at+1)
-	depthBytes := h.matcher.depthMemory()
+	depthBefore := h.matcher.depthMemory()
 	h.matcher.remove(sub)
 	h.interest.remove(filterKey{sub.Pattern, sub.Group})
 	if reporter, is := c.link.(device.Reporter); is {
 		reporter.Unsubscribed(sub.Pattern, sub.Group)
 	}
-	h.admission.ChargeReaders(-sub.memory() + h.matcher.depthMemory() - depthBytes)
+	h.admission.ChargeReaders(h.matcher.depthMemory() - depthBefore - sub.memory())
 	c.filterMemory -= sub.heldMemory()
 }
 
