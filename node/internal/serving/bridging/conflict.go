@@ -1,9 +1,16 @@
 package bridging
 
-import "holdfast/internal/mqtt/natsmap"
+import (
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+)
 
 // Both sides may have queued a value of one topic during an outage, and would swap them. So the site's message waits for the far
 // side's queue. If that has replaced the site's value, the message crosses without its retain flag.
+//
+// Only news may replace that value. The far side also repeats the messages whose acknowledgements it has missed, and Aedes
+// returns the site's own. Those are delivered without their retain flag.
 
 // maxDrainWait bounds that wait, because a steady flow of commands prolongs the drain.
 const maxDrainWait = 5 * ticksPerSecond
@@ -41,4 +48,28 @@ func (s *sender) yields(m *Message) bool {
 	}
 	present, _ := l.site.Broker.Read(stream, seq)
 	return present != nil && natsmap.HasBridge(present.Header, l.dialer.mark(), m.Subject)
+}
+
+// yields reports whether an incoming message is no news, and would replace a change of the site. It asks only the replicated
+// state, which outlasts a reload and an election.
+func (in *inbound) yields(p *packet.Packet) bool {
+	if !p.Retain || !in.line.sender.awaitsDrain() || !in.line.sender.values.isTracked() || in.newest[p.Topic].retained > 0 {
+		return false
+	}
+	_, subject, _ := in.localTopic(p.Topic)
+	isRepeated := p.Duplicate || in.recall(p.Topic, subject).has(mqttlog.ValueDigest(p.Payload))
+	return isRepeated && in.hasUnconfirmedChange(subject)
+}
+
+// hasUnconfirmedChange reports whether the site's own value or removal has yet to cross.
+func (in *inbound) hasUnconfirmedChange(subject string) bool {
+	l := in.line
+	var change *Message
+	switch seq := l.site.registry().RetainedOf(subject); {
+	case seq == 0:
+		change = in.queuedRemoval(subject)
+	case l.session.Bridge.Unconfirmed[seq]:
+		change, _ = l.site.Broker.Read(l.site.registry().RetainedStream, seq)
+	}
+	return change != nil && !natsmap.HasBridge(change.Header, l.dialer.mark(), subject)
 }

@@ -54,9 +54,8 @@ type dialState struct {
 
 	crossedValues map[string]crossedValue // by subject
 
-	echoes       echoes
-	redeliveries redeliveries
-	contested    *contested // nil unless a SUBSCRIBE may still bring retained messages of this site
+	echoes    echoes
+	contested *contested // nil unless a SUBSCRIBE may still bring retained messages of this site
 	// The ticks until which the status reports a lost session, and a far side that limits the rate.
 	lostUntil, throttledUntil uint64
 }
@@ -112,7 +111,6 @@ func (d *dialer) declare() {
 	}
 	if s != nil && s.Bridge.Equal(&wanted) {
 		d.isDeclared = true
-		d.redeliveries.cutAt = d.site.Machine.Stamp()
 		return
 	}
 	d.write(mqttlog.BridgeStep{Action: mqttlog.DefineBridge, Definition: wanted})
@@ -191,9 +189,6 @@ func (d *dialer) reset(why string) {
 func (d *dialer) ended(why string) {
 	b, l := d.site, d.line
 	d.line = nil
-	if l.stage == lineUp {
-		d.redeliveries.cutAt = b.Machine.Stamp()
-	}
 	if l.sequel == firstAddressNow {
 		d.address = 0
 		d.failures = 0

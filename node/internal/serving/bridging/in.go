@@ -91,7 +91,7 @@ func (in *inbound) add(next incoming) {
 	if l.isEcho(p) {
 		next.treatment = dropped
 	}
-	if next.treatment == delivered && in.isOutdated(p) {
+	if next.treatment == delivered && in.yields(p) {
 		p.Retain = false
 	}
 	next.isValue = next.treatment == delivered && (p.Retain || (l.remembers() && l.losesRetainFlags()))
@@ -169,7 +169,6 @@ var responseTo = [...]packet.Type{1: packet.PubAck, 2: packet.PubRec}
 // finish acknowledges and forgets the oldest message.
 func (in *inbound) finish() {
 	if p := &in.waiting[0]; p.QoS > 0 {
-		in.noteStored(&p.Packet)
 		in.line.send(&packet.Packet{Type: responseTo[p.QoS], ID: p.ID})
 	}
 	if in.waiting[0].isReplay {

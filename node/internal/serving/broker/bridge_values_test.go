@@ -196,28 +196,29 @@ func TestARepeatedMessageReplacesNoNewerValueOfTheSite(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 2))
 		r := newBlockRig(t, bridgeVersions[seed%2], 1)
 		r.run(10 * time.Second)
-		const beforeTheCut, afterTheCut, atANewLeader, withOtherIDs = 0, 1, 2, 3
-		when, last := seed/2%4, []string{"new", ""}[seed/8%2]
+		last := []string{"new", ""}[random.IntN(2)]
+		qos := byte(1)
+		if last != "" {
+			qos = byte(random.IntN(2))
+		}
 		r.bytesPerTick = 0 // the acknowledgements get lost
-		r.retainFar("both/a", "old")
-		for when != withOtherIDs && random.IntN(2) == 0 {
+		for range 1 + random.IntN(3) {
 			r.retainFar("both/a", fmt.Sprint(random.IntN(3)))
 		}
 		r.run(time.Second)
-		if when == beforeTheCut {
-			r.retain("both/a", last, 1)
+		steps := []func(){r.cutLine, func() { r.retain("both/a", last, qos) }}
+		for _, i := range random.Perm(len(steps)) {
+			steps[i]()
 			r.run(time.Second)
 		}
-		r.cutLine()
-		switch when {
-		case atANewLeader:
+		switch random.IntN(4) {
+		case 0:
 			r.elect(new(r.settings))
-		case withOtherIDs:
-			r.far.Pending[0].ID += 100
+		case 1:
+			r.reload()
+		case 2: // as with Aedes
+			r.far.Pending = r.far.Pending[len(r.far.Pending)-1:]
 			r.far.Pending[0].Duplicate = false
-		}
-		if when >= afterTheCut {
-			r.retain("both/a", last, 1)
 		}
 		r.bytesPerTick = 1 << 30
 		r.mendLine()
