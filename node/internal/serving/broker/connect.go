@@ -120,14 +120,19 @@ func (h *host) checkConnect(c *conn) *packet.Error {
 		return &packet.Error{Reason: packet.PacketTooLarge, Text: "the CONNACK is larger than the client's maximum packet size"}
 	case h.stopping:
 		return &packet.Error{Reason: packet.ServerUnavailable, Text: "the node is stopping"}
-	case c.line != nil: // only a bridge can free the memory of its backlog
-	case isReserved:
+	case isReserved && c.line == nil:
 		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "the client ID is reserved for a bridge"}
-	case h.admission.ForReader(0).FreeMemory(frontend.ForDelivering) < 0:
-		h.count(c, mqttlog.NoMemory, "a connection")
-		return &packet.Error{Reason: packet.QuotaExceeded, Text: "the node's memory budget has no space for another connection"}
 	}
-	return nil
+	return h.checkMemory(c)
+}
+
+func (h *host) checkMemory(c *conn) *packet.Error {
+	isBridge := c.line != nil // only a bridge can free the memory of its backlog
+	if isBridge || h.admission.ForReader(0).FreeMemory(frontend.ForDelivering) >= 0 {
+		return nil
+	}
+	h.count(c, mqttlog.NoMemory, "a connection")
+	return &packet.Error{Reason: packet.QuotaExceeded, Text: "the node's memory budget has no space for another connection"}
 }
 
 // willOf checks a will, and translates it. The permission counts now, because the login is gone when the will is due.
@@ -197,6 +202,14 @@ func (h *host) connected(c *conn, e *machine.MQTTEvent) {
 	c.logged = true
 	if c.state != connecting {
 		return
+	}
+	// The filters of a session count only from here on, so a whole fleet may have passed the check of its CONNECTs.
+	if len(e.Session.Subscriptions) > 0 {
+		if refusal := h.checkMemory(c); refusal != nil {
+			h.end(c, *refusal, dropWill)
+			h.reportAccepted(e.From, e.Session.ClientID)
+			return
+		}
 	}
 	h.takeSubscriptions(c, e.Session)
 	h.accept(c, e.Outcome == mqttlog.Resumed)

@@ -16,9 +16,9 @@ func compareFilters(a, b filterKey) int {
 }
 
 const (
-	// The interest in a filter takes interestBytes, if it has at most usualLevels that no other filter begins with.
-	interestBytes, usualLevels = 1792, 4
-	// levelBytes is each further level, in the trees of the NATS server and of the broker.
+	// interestBytes is the interest in a filter, with its last level.
+	interestBytes = 1728
+	// levelBytes is each further level that no other filter begins with, in the trees of the NATS server and of the broker.
 	levelBytes = 768
 )
 
@@ -26,15 +26,14 @@ const (
 func (k filterKey) memory() int64 {
 	bytes := interestBytes + 8*len(k.pattern)
 	if k.group != "" { // depthMemory does not know this filter
-		levels := strings.Count(k.pattern, ".") + 1
-		bytes += max(levels-usualLevels, 0) * levelBytes
+		bytes += strings.Count(k.pattern, ".") * levelBytes
 	}
 	return int64(bytes)
 }
 
 // depthMemory estimates the RAM of the further levels of all filters.
 func (m *matcher) depthMemory() int64 {
-	return int64(max(m.filters.Nodes()-usualLevels*m.filters.Len(), 0)) * levelBytes
+	return int64(m.filters.Nodes()-m.filters.Len()) * levelBytes
 }
 
 // interest tells the Router of each filter once, however many connections have it.
