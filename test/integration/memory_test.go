@@ -171,8 +171,19 @@ func (n *node) showsShortage(t *testing.T) {
 	})
 }
 
+func (n *node) showsRefusedConsumers(t *testing.T) {
+	t.Helper()
+	eventually(t, readyLimit, n.name+" does not show that it refuses consumers", func() error {
+		const want = "new consumers are refused"
+		if _, body, err := get(n.monitorURL("/status")); !strings.Contains(string(body), want) {
+			return fmt.Errorf("/status lacks %q (%v)", want, err)
+		}
+		return nil
+	})
+}
+
 // restartsAndHeals kills all members and starts them again, and then wipes the last one.
-func (c *cluster) restartsAndHeals(t *testing.T) {
+func (c *cluster) restartsAndHeals(t *testing.T) (healed *node) {
 	t.Helper()
 	for _, n := range c.nodes {
 		n.kill(t)
@@ -183,7 +194,7 @@ func (c *cluster) restartsAndHeals(t *testing.T) {
 	last.wipe(t)
 	last.start(t)
 	c.waitReady(t)
-	last.showsShortage(t)
+	return last
 }
 
 // deletesAndPublishes deletes the test's stream, and expects that a new one takes messages.
@@ -263,7 +274,7 @@ func TestTenTimesTheLoadThatFitsIntoMemory(t *testing.T) {
 			for _, n := range cluster.nodes {
 				n.showsShortage(t)
 			}
-			cluster.restartsAndHeals(t)
+			cluster.restartsAndHeals(t).showsShortage(t)
 			eventually(t, readyLimit, "the last acknowledged message cannot be read", func() error {
 				_, err := s.GetMsg(c.ctx, uint64(f.taken))
 				return err
@@ -298,7 +309,12 @@ func TestTenTimesTheStreamsAndConsumersThatFitIntoMemory(t *testing.T) {
 				subject, body := request(c, i)
 				return &nats.Msg{Subject: "$JS.API." + subject, Data: []byte(body)}
 			})
-			cluster.restartsAndHeals(t)
+			healed := cluster.restartsAndHeals(t)
+			if name == "consumers" { // they are refused before the budget is full
+				healed.showsRefusedConsumers(t)
+			} else {
+				healed.showsShortage(t)
+			}
 		})
 	}
 }
