@@ -203,7 +203,7 @@ func (n *Node) openMember() (err error) {
 			return member.Memory{Limit: memoryLimit(storeBytes), HoldsStore: storeInMemory}
 		},
 		MaxQueued: jetstream.MaxQueuedWithin(memory), TailBytes: host.BufferBytes(32<<20, memory), FeedBytes: host.BufferBytes(16<<20, memory),
-		Now: func() int64 { return time.Now().UnixNano() }, Elapsed: n.uptime.Elapsed,
+		Now: func() int64 { return time.Now().UnixNano() }, Elapsed: n.uptime.Elapsed, IsHeapFull: natsembed.IsHeapFull,
 		Random: randomNumber, Restoring: n.notify.ReceivingSnapshot, Alive: n.opening.Reading, Logger: n.logger, Meter: n.meter,
 		Archives: n.archives.holds, Applied: n.archives.offer,
 		LocalArchive: n.record.LocalArchive(n.archives.local), Record: n.record.Keeper.Lineages,

@@ -68,7 +68,7 @@ func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 	m.mqtt = mqttgateway.NewGate((*mqttMember)(m), originID)
 	m.origin = forward.NewOrigin(forward.OriginConfig{
 		Peers: forwardPeers{&m.peers}, Logger: o.Logger, ID: originID, MaxQueued: cmp.Or(o.MaxQueued, frontend.DefaultMaxQueued),
-		Now: m.clock.Now, Follows: m.follows, Intercept: m.mqtt.Intercept,
+		Now: m.clock.Now, Follows: m.follows, Intercept: m.mqtt.Intercept, IsHeapFull: o.IsHeapFull,
 	})
 	m.file.Load(o.Definitions)
 	m.memory = memory.New(o.Name, o.Members, o.Logger)

@@ -99,6 +99,7 @@ type Options struct {
 	Domain     string                                       // of JetStream; empty: none
 	MaxPayload int                                          // of a client's message, in bytes
 	MaxQueued  int                                          // bytes that wait for the log, see jetstream.Options
+	IsHeapFull func() bool                                  // if so, no burst of large messages exceeds MaxQueued; may be nil
 	CopyRate   func() int                                   // see jetstream.Options
 	Batches    batchLimits                                  // of publishers; a jetstream.BatchLimits
 	Now        func() int64                                 // the wall clock, nanoseconds since 1970; it may be wrong and jump

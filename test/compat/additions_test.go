@@ -82,6 +82,8 @@ var addedNames = map[string]string{
 	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.ResendsRetained":   "a setting of a bridge",
 	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.Resubscribes":      "a setting of a bridge",
 
+	"holdfast/node/member: Options.IsHeapFull": "the node measures its heap, which a simulated member must not do",
+
 	"holdfast/node/member: DeviceInput.WildHosts": "the MQTT port passes it to the broker",
 
 	"holdfast/node/machine: (*MQTTRegistry).HasDurableSubscriber":                      "a host decides whether QoS 0 needs the log",

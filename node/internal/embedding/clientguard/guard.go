@@ -84,7 +84,7 @@ func (g *Guard) Review(heap Heap) {
 	switch {
 	case heap.LiveBytes/lastPercent >= heap.percent(1): // without a limit, the product would overflow
 		g.closeBacklogs(g.stalledAmong(natsprivate.Clients(g.server)), stalledBytes)
-	case heap.LiveBytes >= heap.percent(closingPercent):
+	case heap.IsFull():
 		g.closeBacklogs(large, heap.percent(largePercent))
 	}
 }

@@ -16,6 +16,9 @@ func (h Heap) SpareBytes() int64 {
 	return min(max(h.percent(refusalPercent)-h.LiveBytes, 0), h.LimitBytes/3)
 }
 
+// IsFull reports whether the guard would close the largest backlogs.
+func (h Heap) IsFull() bool { return h.LiveBytes >= h.percent(closingPercent) }
+
 // MeasureHeap returns the state after the last garbage collection.
 func MeasureHeap() Heap {
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/gomemlimit:bytes"}}

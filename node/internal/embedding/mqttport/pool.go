@@ -33,7 +33,7 @@ func (ps *pools) setSize(bytes int) { ps[0].sizeBytes, ps[1].sizeBytes = bytes/4
 // maxPoolBytes keeps the sums within an int of 32 bits.
 const maxPoolBytes = 1 << 30
 
-// maxSmallPoolBytes is half of what a member lets wait for its leader. It ends the connections whose packets exceed that.
+// maxSmallPoolBytes is half of what a member lets wait for its leader. The member would disconnect devices beyond that bound.
 const maxSmallPoolBytes = 64 << 20
 
 // sizePools precedes their first use. The figures are for a node with 512 MiB.

@@ -11,3 +11,6 @@ func (s *Server) ClientCount() int { return s.guard.Count() }
 
 // SuspectClients returns the NATS clients that endanger the memory of this member; see clientguard.Guard.Suspects.
 func (s *Server) SuspectClients() []clientguard.Holder { return s.guard.Suspects() }
+
+// IsHeapFull reports whether the process is so close to its memory limit that clients may queue no more than they must.
+func IsHeapFull() bool { return clientguard.MeasureHeap().IsFull() }

@@ -13,7 +13,7 @@ const quantum = 16 << 10
 
 // A publisher of large messages may have many bytes in flight before it waits. nats.go puts an object
 // with 4,000 chunks of 128 KiB outstanding, and gives up if one is refused. So the backlog may be
-// largeFactor times as large for a lane of at most fewMessages.
+// largeFactor times as large for a lane of at most fewMessages, unless the heap is full.
 const (
 	fewMessages = 8192
 	largeFactor = 10
@@ -53,7 +53,7 @@ func (b *backlog) clear(key laneKey) bool {
 
 // full reports whether the backlog is beyond a limit, and the lane beyond its share of that. The second
 // condition keeps other lanes from shutting it out.
-func (b *backlog) full(key laneKey, limit int) bool {
+func (b *backlog) full(key laneKey, limit int, takesBursts bool) bool {
 	if b.bytes <= limit {
 		return false
 	}
@@ -61,7 +61,10 @@ func (b *backlog) full(key laneKey, limit int) bool {
 	if key.name == "" {
 		l = &b.first
 	}
-	return l != nil && l.bytes > limit/(len(b.lanes)+1) && (l.messages.size > fewMessages || b.bytes/largeFactor > limit)
+	if l == nil || l.bytes <= limit/(len(b.lanes)+1) {
+		return false
+	}
+	return !takesBursts || l.messages.size > fewMessages || b.bytes/largeFactor > limit
 }
 
 // add queues a message. A message of the lane "" may belong to any other lane. So all waiting messages

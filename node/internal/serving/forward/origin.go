@@ -43,10 +43,11 @@ type Peers interface {
 
 // OriginConfig is what an Origin needs.
 type OriginConfig struct {
-	Peers     Peers
-	Logger    *slog.Logger
-	ID        uint64 // random, and not 0
-	MaxQueued int    // the bytes that may wait for the window; see backlog.full
+	Peers      Peers
+	Logger     *slog.Logger
+	ID         uint64      // random, and not 0
+	MaxQueued  int         // the bytes that may wait for the window; see backlog.full
+	IsHeapFull func() bool // may be nil
 	// Now returns a time in nanoseconds. If it is nil, messages never wait to share a frame.
 	Now func() int64
 	// Follows reports whether a leader of that lineage may serve this member's clients. Nil: any may.
@@ -206,13 +207,18 @@ func (o *Origin) Forward(place int, m *frontend.Message) {
 		o.send(place, m)
 	case o.backlog.clear(key) && costOf(m) <= smallBytes && o.takes(max(limit, o.lastLimit)+reserveBytes):
 		o.send(place, m)
-	case o.backlog.full(key, o.cfg.MaxQueued) && port.Refuse(m, frontend.Busy):
+	case o.backlog.full(key, o.cfg.MaxQueued, o.takesBursts()) && port.Refuse(m, frontend.Busy):
 		o.sharing.noteRefusal(costOf(m), o.ticks)
-	case o.backlog.full(key, 2*o.cfg.MaxQueued) || o.backlog.bytes/largeFactor > 2*o.cfg.MaxQueued:
+	case o.backlog.full(key, 2*o.cfg.MaxQueued, true) || o.backlog.bytes/largeFactor > 2*o.cfg.MaxQueued:
 		port.Refuse(m, frontend.NoLeader)
 	default:
 		o.backlog.add(key, o.accept(place, m))
 	}
+}
+
+// takesBursts measures the heap only for a backlog beyond its plain limit.
+func (o *Origin) takesBursts() bool {
+	return o.backlog.bytes <= o.cfg.MaxQueued || o.cfg.IsHeapFull == nil || !o.cfg.IsHeapFull()
 }
 
 // Queue keeps a message for the next session, because the present one cannot take it any more.

@@ -114,3 +114,16 @@ func TestTheBlocksOfABurstAreFreedOverTime(t *testing.T) {
 		t.Errorf("%d blocks are free after the burst, and %d a second later", afterBurst, later)
 	}
 }
+
+func TestAFullHeapTakesNoBurstOfLargeMessages(t *testing.T) {
+	const size = 128 << 10
+	for isFull, factor := range map[bool]int{false: largeFactor, true: 1} {
+		a := newCluster(t).lead("a", 1, 0)
+		a.origin.cfg.IsHeapFull = func() bool { return isFull }
+		a.send("flood", size, slices.Repeat([]string{"flood"}, 120)...)
+		want := factor * a.origin.cfg.MaxQueued
+		if got := a.origin.backlog.bytes; got < want || got > want+2*size {
+			t.Errorf("full %v: %d bytes wait, want %d", isFull, got, want)
+		}
+	}
+}

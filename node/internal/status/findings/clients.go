@@ -62,7 +62,7 @@ func (w *Watcher) observeClients(s *Sample, add report) {
 		remedies = append(remedies, "let fewer devices send or fetch large messages at once")
 	}
 	if s.HasOverflowed {
-		causes = append(causes, fmt.Sprintf("%s was overloaded, and has dropped messages of NATS or with QoS 0 in the last %.0f minutes", w.member, OverflowPeriod.Minutes()))
+		causes = append(causes, fmt.Sprintf("%s was overloaded, and has dropped NATS messages or MQTT messages with QoS 0 in the last %.0f minutes", w.member, OverflowPeriod.Minutes()))
 		remedies = append(remedies, "let clients send fewer messages at once, and repeat the requests that timed out")
 	}
 	add(Finding{
