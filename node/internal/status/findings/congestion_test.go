@@ -22,7 +22,7 @@ func TestWaitingMQTTMessagesShareAFindingWithLargeClients(t *testing.T) {
 
 func TestDroppedMessagesAreAFinding(t *testing.T) {
 	found := NewWatcher("n1", day).Observe(&Sample{HasOverflowed: true}).Findings
-	if len(found) != 1 || !strings.Contains(found[0].Cause, "n1 was overloaded, and has dropped messages") {
+	if len(found) != 1 || !strings.Contains(found[0].Cause, "n1 was overloaded, and has dropped NATS messages or MQTT messages with QoS 0") {
 		t.Errorf("the findings are %+v", found)
 	}
 }
