@@ -77,7 +77,7 @@ func TestTheLevelsOfAFilterCountUnlessOthersBeginWithThem(t *testing.T) {
 		request := subscribePacket(0, numbered(format, 100)...)
 		c.send(request)
 		held := r.broker.host.byID["device"].filterMemory - heldBefore
-		if charged := before - free(); charged < held*9/10 {
+		if charged := before - free(); charged < held {
 			t.Errorf("with %s, the device holds %d bytes, and the budget counts %d", format, held, charged)
 		}
 		request.Type = packet.Unsubscribe
