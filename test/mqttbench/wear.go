@@ -16,9 +16,9 @@ const (
 	wearFactor = 10
 )
 
-// wear is a sensor that updates a retained value ten times a second, with QoS 0.
+// wear is a sensor that updates a retained value ten times a second.
 type wear struct {
-	isMixed bool // it also publishes a message with QoS 1 in each second
+	withQoS1 int // of the ten updates; the others have QoS 0
 }
 
 // run returns the gigabytes that the node would write in a day.
@@ -42,10 +42,10 @@ func (w wear) run(t *turn) (measurement, error) {
 	before, err := t.writtenBytes()
 	for i := 1; i <= updates && err == nil; i++ {
 		<-ticker.C
-		c.send(&packet.Packet{Type: packet.Publish, Topic: "state", Payload: payload, Retain: true})
-		if i == updates || (w.isMixed && i%updatesPerSecond == 0) { // the last updates count too
+		if i == updates || i%updatesPerSecond < w.withQoS1 { // the last updates count too
 			err = commit()
 		} else {
+			c.send(&packet.Packet{Type: packet.Publish, Topic: "state", Payload: payload, Retain: true})
 			err = c.flush()
 		}
 	}
