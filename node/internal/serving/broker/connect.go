@@ -9,7 +9,6 @@ import (
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker/device"
-	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 
@@ -19,6 +18,8 @@ type greeting struct {
 	cost    int            // of the CONNECT
 	command mqttlog.Command
 	will    *packet.Will
+	// expectedBytes is the most that its session's filters will take; see arrivals.go.
+	expectedBytes int64
 }
 
 func (h *host) addConnection(link device.Link, clientID string, version packet.Version) *conn {
@@ -64,7 +65,7 @@ func (h *host) connect(in *device.Input) {
 		return
 	}
 	c.greeting.command, c.greeting.will = command, login.Will
-	h.awaitTurn(c)
+	h.arrive(c)
 }
 
 // requestSession asks the leader for the session of a connection whose turn has come.
@@ -124,15 +125,6 @@ func (h *host) checkConnect(c *conn) *packet.Error {
 		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "the client ID is reserved for a bridge"}
 	}
 	return h.checkMemory(c)
-}
-
-func (h *host) checkMemory(c *conn) *packet.Error {
-	isBridge := c.line != nil // only a bridge can free the memory of its backlog
-	if isBridge || h.admission.ForReader(0).FreeMemory(frontend.ForDelivering) >= 0 {
-		return nil
-	}
-	h.count(c, mqttlog.NoMemory, "a connection")
-	return &packet.Error{Reason: packet.QuotaExceeded, Text: "the node's memory budget has no space for another connection"}
 }
 
 // willOf checks a will, and translates it. The permission counts now, because the login is gone when the will is due.
@@ -203,14 +195,6 @@ func (h *host) connected(c *conn, e *machine.MQTTEvent) {
 	if c.state != connecting {
 		return
 	}
-	// The filters of a session count only from here on, so a whole fleet may have passed the check of its CONNECTs.
-	if len(e.Session.Subscriptions) > 0 {
-		if refusal := h.checkMemory(c); refusal != nil {
-			h.end(c, *refusal, dropWill)
-			h.reportAccepted(e.From, e.Session.ClientID)
-			return
-		}
-	}
 	h.takeSubscriptions(c, e.Session)
 	h.accept(c, e.Outcome == mqttlog.Resumed)
 }
@@ -262,4 +246,5 @@ func (h *host) accept(c *conn, resumed bool) {
 		h.reportAccepted(c.id, c.clientID)
 	}
 	h.takeTurns(c.clientID)
+	h.finishArrival(greeting)
 }

@@ -27,6 +27,7 @@ type host struct {
 	byID     map[string]*conn   // those that are not ending
 	numbered uint64             // connections so far
 	hasPeers bool               // another member has been linked
+	arrivals []*conn            // oldest first; see arrivals.go
 	redials  map[string][]*conn // by client ID; see redial.go
 	// unreported has the ended connections whose Detach waits for their last messages, by client ID.
 	unreported map[string]*conn

@@ -93,32 +93,6 @@ func TestTheLevelsOfAFilterCountUnlessOthersBeginWithThem(t *testing.T) {
 	}
 }
 
-func TestAFleetThatReturnsAtOnceStaysWithinTheBudget(t *testing.T) {
-	const devices, budget = 40, 4 << 20
-	r := newRig(t)
-	var fleet []*client
-	for _, id := range numbered("device%d", devices) {
-		c := r.connect(id, expiresAfter(3600))
-		c.send(subscribePacket(1, numbered(id+"/%d", 50)...))
-		c.leave()
-		fleet = append(fleet, &client{rig: r, version: c.version, login: c.login})
-	}
-	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: budget})
-	r.clients = append(r.clients, fleet...)
-	for i, id := range numbered("device%d", devices) {
-		fleet[i].pass(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: id}, Properties: expiresAfter(3600)})
-	}
-	r.pass(time.Second)
-	if free := r.broker.admission.FreeMemory(frontend.ForDelivering); free < -budget/10 {
-		t.Errorf("the fleet exceeds the budget by %d bytes", -free)
-	}
-	expect(t, "the first device's CONNACK", fleet[0].received[0].Reason, packet.Success)
-	expect(t, "the last device's CONNACK", fleet[devices-1].received[0].Reason, packet.QuotaExceeded)
-	for _, id := range numbered("device%d", devices) {
-		expect(t, "the stored filters of "+id, len(r.broker.registry().Session(id).Subscriptions), 50)
-	}
-}
-
 func TestAFleetLeavesMemoryForStreams(t *testing.T) {
 	for filters, devices := range map[int]int{10: 3100, 50: 950} {
 		for _, isLinked := range []bool{false, true} {

@@ -188,6 +188,9 @@ func (h *host) close(c *conn) {
 	delete(h.byNumber, c.id.Number)
 	h.admission.ChargeReaders(-connectionMemory)
 	h.takeTurns(c.clientID)
+	if c.greeting != nil {
+		h.finishArrival(c.greeting)
+	}
 }
 
 func (h *host) leave(detach mqttlog.Command) {
@@ -232,6 +235,7 @@ func (h *host) detached(c *conn, e *machine.MQTTEvent) {
 // tick checks the timeouts once a second, and tells the leader that this host lives.
 func (h *host) tick() {
 	h.reportClosedGateway()
+	h.admitArrivals() // others may have freed memory
 	if h.ticks%ticksPerSecond != 0 {
 		return
 	}
@@ -301,6 +305,7 @@ func (h *host) busy() bool { return len(h.byNumber)+len(h.leaving) > 0 }
 
 func (h *host) retire() {
 	clear(h.redials)
+	h.arrivals = nil
 	for _, c := range h.connections() {
 		h.abort(c, packet.Error{Reason: packet.ServerUnavailable, Text: "the node has closed its store"})
 		h.close(c)

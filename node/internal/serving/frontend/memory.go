@@ -26,11 +26,12 @@ type MemoryBudget struct {
 // commands of any account. Each batch records the worst case that was charged for it. Once the
 // batch is applied, the machine's estimate replaces that charge.
 type memoryGate struct {
-	budget  MemoryBudget
-	limited bool
-	free    int64  // bytes up to the limit; negative while the reserve is in use
-	readers int64  // bytes of the consumers outside the log; see ChargeReaders
-	counted uint64 // one more than the applied index at which free was computed; 0 for never
+	budget   MemoryBudget
+	limited  bool
+	free     int64  // bytes up to the limit; negative while the reserve is in use
+	readers  int64  // bytes of the consumers outside the log; see ChargeReaders
+	expected int64  // see ExpectReaders
+	counted  uint64 // one more than the applied index at which free was computed; 0 for never
 
 	unstored int64                            // bytes of admitted messages that the store lacked when the budget was set
 	watchers map[machine.Incarnation]watchers // by stream
@@ -104,6 +105,12 @@ func (a Admission) ChargeReaders(bytes int64) {
 	a.queue.memory.readers += bytes
 	a.queue.memory.free -= bytes
 }
+
+// ExpectReaders announces bytes that ChargeReaders may soon get. Negative bytes withdraw them. The free memory does not change.
+func (a Admission) ExpectReaders(bytes int64) { a.queue.memory.expected += bytes }
+
+// ExpectedMemory returns the sum of ExpectReaders over all front ends.
+func (a Admission) ExpectedMemory() int64 { return a.queue.memory.expected }
 
 // MemoryLimit returns MemoryBudget.Limit, or math.MaxInt64 without a budget.
 func (q *Queue) MemoryLimit() int64 {

@@ -134,7 +134,7 @@ func (q *Queue) lessUnwritten(bytes int64) int64 {
 
 // AdmitMemory sets the memory budget until the next call. Before the first call there is no bound.
 func (q *Queue) AdmitMemory(budget MemoryBudget) {
-	q.memory = memoryGate{budget: budget, limited: true, readers: q.memory.readers, watchers: q.memory.watchers}
+	q.memory = memoryGate{budget: budget, limited: true, readers: q.memory.readers, expected: q.memory.expected, watchers: q.memory.watchers}
 	for _, b := range q.batchers {
 		q.memory.unstored += b.UnwrittenBytes()
 	}

@@ -1,0 +1,78 @@
+package broker
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/frontend"
+)
+
+const fleetBudget = 4 << 20
+
+// returnAtOnce lets 40 devices lose their connections, and dial together under fleetBudget. Each has a delayed will, a waiting
+// message, and 50 filters of that format, in which ID stands for its client ID. They return without a session expiry and a will.
+func (r *rig) returnAtOnce(filterFormat string) map[string]*client {
+	ids := numbered("device%d", 40)
+	fleet := map[string]*client{}
+	for _, id := range ids {
+		will := &packet.Will{Topic: "state/" + id, Payload: []byte("offline"), Properties: &packet.Properties{WillDelay: 3}}
+		c := r.connectAs(packet.Login{Version: packet.V5, ClientID: id, Will: will}, expiresAfter(3600)).listen("all", 1)
+		c.send(subscribePacket(1, numbered(strings.ReplaceAll(filterFormat, "ID", id), 50)...))
+		c.drop(packet.Error{})
+		fleet[id] = &client{rig: r, version: c.version, login: c.login}
+	}
+	r.connect("office", nil).send(publishPacket("all", "open", 1, nil))
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget})
+	for _, id := range ids {
+		r.clients = append(r.clients, fleet[id])
+		fleet[id].pass(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: id}})
+	}
+	r.pass(5 * time.Second)
+	return fleet
+}
+
+func TestAFleetThatReturnsAtOnceStaysWithinTheBudget(t *testing.T) {
+	r := newRig(t)
+	fleet := r.returnAtOnce("ID/%d")
+	if free := r.broker.admission.FreeMemory(frontend.ForDelivering); free < -fleetBudget/10 {
+		t.Errorf("the fleet exceeds the budget by %d bytes", -free)
+	}
+	expect(t, "the first device's CONNACK", fleet["device1"].received[0].Reason, packet.Success)
+	expect(t, "the last device's CONNACK", fleet["device39"].received[0].Reason, packet.QuotaExceeded)
+}
+
+func TestARefusedDeviceKeepsItsMessagesAndItsWill(t *testing.T) {
+	r := newRig(t)
+	watcher := r.connect("watcher", nil).listen("state/device39", 0)
+	refused := r.returnAtOnce("ID/%d")["device39"]
+	expect(t, "the CONNACK", refused.received[0].Reason, packet.QuotaExceeded)
+	watcher.expect("state/device39=offline")
+	r.limitTo512MiB()
+	if got := r.connect("device39", nil).summary(); !strings.Contains(got, "all=open") {
+		t.Errorf("the device gets %q when it is admitted", got)
+	}
+}
+
+func TestOnlyStoredFiltersWaitForTheFleetOfAnotherAccount(t *testing.T) {
+	r := newRig(t)
+	r.connect("pump", expiresAfter(3600)).listen("commands", 1).leave()
+	r.broker.admission.ExpectReaders(2 * fleetBudget)
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget}) // a new budget keeps the sum
+	pump := r.dial(packet.Login{Version: packet.V5, ClientID: "pump"}, expiresAfter(3600))
+	sensor := r.dial(packet.Login{Version: packet.V5, ClientID: "sensor"}, nil)
+	expect(t, "the packets for the pump", len(pump.received), 0)
+	expect(t, "the sensor's CONNACK", sensor.received[0].Reason, packet.Success)
+	r.broker.admission.ExpectReaders(-2 * fleetBudget)
+	r.pass(time.Second)
+	expect(t, "the pump has its session", pump.received[0].SessionPresent, true)
+}
+
+func TestAFleetWithCommonFiltersIsAdmitted(t *testing.T) {
+	r := newRig(t)
+	for id, c := range r.returnAtOnce("a/b/c/d/%d") {
+		expect(t, "the CONNACK of "+id, c.received[0].Reason, packet.Success)
+	}
+	expect(t, "the expected bytes", r.broker.admission.ExpectedMemory(), 0)
+}
