@@ -10,7 +10,7 @@ import (
 
 // differences is the one list of the intended differences to the previous release. A new release begins with an empty list.
 var differences = []difference{
-	{inCapacity, "consumers", "percent", "[56].", "A node with 512 MiB refuses new consumers from about 25,000 on"},
+	{inCapacity, "consumers", "percent", "[56].", "A node with 512 MiB refuses new consumers from about 30,000 on"},
 }
 
 // difference is an intended change of some facts. The program, the aspect and the value that this release shows are
