@@ -1,5 +1,6 @@
 # Alert rules for Holdfast. Give each cluster its own scrape job, with "holdfast" in its name.
 # docs/reference/metrics.md shows the scrape configuration, and docs/operate/runbook.md is the runbook.
+# After you change a threshold, adjust alerts_test.yml, and run `promtool test rules alerts_test.yml`.
 groups:
   - name: holdfast
     rules:

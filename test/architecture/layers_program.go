@@ -52,6 +52,7 @@ var programLayers = map[string]layer{
 	"examples/pipeline":     {},
 	"examples/atomic":       {},
 	"examples/steady":       {},
+	"examples/orders":       {},
 	"packaging/tools/image": {}, // in a module of its own
 	"test/container":        {}, // tests only
 	"systemd":               {},

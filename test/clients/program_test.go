@@ -122,13 +122,6 @@ func sample(owner servers.Owner, text string) string {
 	return found[0]
 }
 
-// saveSample writes a sample to a file, and returns its path.
-func saveSample(t *testing.T, text, directory, name string) string {
-	path := filepath.Join(directory, name)
-	must(t, os.WriteFile(path, []byte(sample(t, text)), 0o600))
-	return path
-}
-
 // npmProject returns a copy of a directory, with the modules that `make tools` has installed for it in .tools.
 func npmProject(t *testing.T, source, installed string) string {
 	modules, err := filepath.Abs(root + ".tools/" + installed + "/node_modules")

@@ -77,12 +77,26 @@ func TestMetricsPassPromtool(t *testing.T) {
 	promtool(t, fullScrape(), "check", "metrics")
 }
 
+// documentedType is the rule by which the reference gives the type of a metric.
+func documentedType(name string) string {
+	switch {
+	case strings.HasSuffix(name, "_total"):
+		return "counter"
+	case strings.HasSuffix(name, "_duration_seconds"):
+		return "histogram"
+	}
+	return "gauge"
+}
+
 func TestTheReferenceListsEveryMetric(t *testing.T) {
 	page, text := fullScrape(), read(t, reference)
-	served, listed := pairs(`(?m)^# TYPE (holdfast_\w+) (\w+)`, page), pairs("(?m)^\\| `(holdfast_\\w+)[^`]*` \\| (\\w+) \\|", text)
+	served, listed := pairs(`(?m)^# TYPE (holdfast_\w+) (\w+)`, page), pairs("(?m)^\\| `(holdfast_\\w+)[^`]*` \\| (.+) \\|", text)
 	for name, kind := range served {
-		if listed[name] != kind {
-			t.Errorf("%s is a %s, and the reference says %q", name, kind, listed[name])
+		if listed[name] == "" {
+			t.Errorf("the reference lacks %s", name)
+		}
+		if kind != documentedType(name) {
+			t.Errorf("%s is a %s, but the reference calls such a name a %s", name, kind, documentedType(name))
 		}
 	}
 	for name := range listed {
