@@ -93,7 +93,7 @@ func (s *session) frame(from string, kind byte, body []byte) {
 	var err error
 	switch kind {
 	case frame.Raft:
-		err = s.replica.StepRaft(from, body)
+		err = s.stepRaft(from, body)
 	case frame.Membership:
 		err = s.replica.StepMembership(from, body)
 	case frame.Snapshot:

@@ -45,6 +45,8 @@ type Member struct {
 	stopCleared bool
 	// doubt is the mesh.Archive.Doubt of the last blank store.
 	doubt string
+	// finishBy is the last tick of an orderly stop, or 0 before Finish.
+	finishBy uint64
 	// failed says why no further session could begin.
 	failed error
 }
@@ -228,6 +230,7 @@ func (m *Member) Tick() {
 		m.awaitNetwork()
 		m.session.tick()
 		m.watchDoubt()
+		m.continueFinish()
 	}
 }
 
@@ -283,7 +286,7 @@ func (m *Member) HasTimedWork(within time.Duration) bool {
 		return true
 	}
 	_, capturing := m.Capturing()
-	return capturing || m.session.repairer.Busy() || m.session.frontends.HasDeadline(m.clock.Now()+int64(within))
+	return capturing || m.finishBy != 0 || m.session.repairer.Busy() || m.session.frontends.HasDeadline(m.clock.Now()+int64(within))
 }
 
 // BeginHandover begins a planned stop. The member announces it, and asks the best prepared
@@ -295,14 +298,6 @@ func (m *Member) BeginHandover() bool { return m.session.Running() && m.session.
 // left, or when there is no successor to wait for. The owner calls it on every tick.
 func (m *Member) ContinueHandover() bool {
 	return m.session.Running() && m.session.handoff.ContinueStop()
-}
-
-// Finish ends the member in order. It makes a checkpoint, so that the next start has nothing to
-// apply again.
-func (m *Member) Finish() {
-	if m.session.Running() {
-		m.session.finish()
-	}
 }
 
 // Stop ends the member at once, without a handoff.

@@ -119,6 +119,8 @@ type session struct {
 	activation *mesh.Activation // for endInstall: the identity that the snapshot gets
 	stop       mesh.Position    // after an orderly stop
 	closed     bool
+	// refusesEntries is true during an orderly stop; see finish.go.
+	refusesEntries bool
 }
 
 // ending says why a session has ended, and so what the member does next.

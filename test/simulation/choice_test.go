@@ -53,6 +53,26 @@ func TestAReadOnlyArchiveIsEnough(t *testing.T) {
 	})
 }
 
+// One member cannot write its archive. If it stops last, it leads until then, and commits with the member before it.
+func TestAnOrderlyStopBesideAReadOnlyArchiveLosesNothing(t *testing.T) {
+	t.Parallel()
+	for seed := uint64(1); seed <= 12; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			defer reportViolation(t)
+			s := newRAMSite(t, seed, "n1 n2 n3", false)
+			worn := s.hosts[seed%3]
+			worn.archive.readOnly = true
+			for i := range 32 {
+				firstNumber := (i + 1) * 1000 // the texts of a host's probes must differ
+				s.after(0, (&probe{operated: s.operated, client: s.newClient(worn), sent: firstNumber}).publish)
+			}
+			s.pass(second)
+			s.stopInTurn()
+			s.recover(0, s.now)
+		})
+	}
+}
+
 // One archive keeps the state from before a restore. The power fails before the first start, and again after it.
 func TestALeftLineageNeverReturns(t *testing.T) {
 	eachOddHost(t, func(s *ramSite, worn *host, _ []*host) {
