@@ -5,7 +5,9 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
 )
 
 // The rule: a connect that is refused for lack of memory leaves its session and its last will as they were. So the refusal must
@@ -73,4 +75,30 @@ func (h *host) maxFilterMemory(clientID string) (bytes int64) {
 		bytes += alone.heldMemory()
 	}
 	return bytes
+}
+
+// The leader listens to the filters of the other hosts' sessions too, and those hosts do not know its free memory. So the leader
+// charges such a connect until it is applied, and can refuse it as well.
+
+// foreignMemory returns the bytes that the leader needs if a connect at another host resumes a session. The session may be nil.
+func (l *leader) foreignMemory(c *mqttlog.Command, s *machine.MQTTSession) (bytes int64) {
+	if s == nil || c.From.Host == l.Host || !s.Resumes(c, l.Node.Now()) {
+		return 0
+	}
+	for _, sub := range s.Subscriptions {
+		if !l.foreign.direct[sub.Pattern] {
+			bytes += filterKey{sub.Pattern, device.ForQueues}.memory()
+		}
+	}
+	return bytes
+}
+
+// awaitsMemory reports whether a connect does not fit beside the charges of earlier ones. Those can turn out too high,
+// because sessions may have the same filters.
+func (l *leader) awaitsMemory(c *mqttlog.Command) bool {
+	if l.batcher.Decided(l.connects.chargedBatch) {
+		return false
+	}
+	bytes := l.foreignMemory(c, l.registry().Session(c.ClientID))
+	return bytes > max(l.admission.ForReader(0).FreeMemory(frontend.ForDelivering), 0)
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/holder"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/frontend"
 )
@@ -75,4 +77,52 @@ func TestAFleetWithCommonFiltersIsAdmitted(t *testing.T) {
 		expect(t, "the CONNACK of "+id, c.received[0].Reason, packet.Success)
 	}
 	expect(t, "the expected bytes", r.broker.admission.ExpectedMemory(), 0)
+}
+
+// returnAtAnotherHost is returnAtOnce for the leader of that host. It returns how many devices are connected afterwards.
+func (r *rig) returnAtAnotherHost(filterFormat string, budget int64) (connected int) {
+	ids := numbered("device%d", 40)
+	for _, id := range ids {
+		c := r.connect(id, expiresAfter(3600))
+		c.send(subscribePacket(1, numbered(strings.ReplaceAll(filterFormat, "ID", id), 50)...))
+		c.leave()
+	}
+	r.pass(5 * time.Second)
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: budget})
+	for i, id := range ids {
+		from := mqttlog.Connection{Host: r.broker.Host + 1, Number: uint64(i + 1)}
+		connect := mqttlog.Command{Kind: mqttlog.Connect, From: from, ClientID: id, Expiry: 3600, Window: 10}
+		r.broker.Handle(&frontend.Message{Reply: connect.Append(nil)})
+	}
+	r.pass(time.Second)
+	for _, id := range ids {
+		s := r.broker.registry().Session(id)
+		expect(r.t, "the stored filters of "+id, len(s.Subscriptions), 50)
+		if s.Connected {
+			connected++
+		}
+	}
+	return connected
+}
+
+// Return drops the responses to other hosts.
+func (r *rig) Return(frontend.Ticket, func() []byte) (string, bool) { return "", false }
+
+func TestAFleetAtAnotherHostStaysWithinTheLeadersBudget(t *testing.T) {
+	r := newRig(t)
+	connected := r.returnAtAnotherHost("ID/%d", fleetBudget)
+	const deviceBytes = 100 << 10
+	free := r.broker.admission.FreeMemory(frontend.ForDelivering)
+	if free < -deviceBytes || free > deviceBytes {
+		t.Errorf("%d devices leave %d bytes free", connected, free)
+	}
+	var listed int64
+	MemoryHolders(r.broker, func(h holder.Holder) { listed += h.Bytes })
+	if listed < fleetBudget*8/10 {
+		t.Errorf("the holders explain %d bytes of %d", listed, fleetBudget)
+	}
+}
+
+func TestAFleetWithCommonFiltersIsAdmittedAtAnotherHost(t *testing.T) {
+	expect(t, "the connected devices", newRig(t).returnAtAnotherHost("common/%d", fleetBudget/2), 40)
 }

@@ -179,7 +179,7 @@ func (h *host) refuseSession(c *conn, cause mqttlog.Cause) {
 	if cause == mqttlog.NoSpace {
 		why.Text = "the store has no space for the session or its will"
 	}
-	h.count(c, cause, "a new session")
+	h.count(c, cause, "a session")
 	h.end(c, why, dropWill)
 }
 

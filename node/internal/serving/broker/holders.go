@@ -51,9 +51,26 @@ func MemoryHolders(b *Broker, add func(holder.Holder)) {
 	if !b.registry().IsOpen() {
 		return
 	}
+	var foreignBytes map[mqttlog.Connection]int64
+	if b.leader != nil {
+		foreignBytes = b.leader.foreign.memoryByConnection()
+	}
 	for s := range b.registry().EachSession() {
 		if h.byID[s.ClientID] == nil {
-			report(holder.Filters, s.ClientID, len(s.Subscriptions), storedFilterMemory(s))
+			report(holder.Filters, s.ClientID, len(s.Subscriptions), storedFilterMemory(s)+foreignBytes[s.Holder])
 		}
 	}
+}
+
+// memoryByConnection divides the leader's interest among the connections, by their numbers of filters.
+func (f *foreignInterest) memoryByConnection() map[mqttlog.Connection]int64 {
+	var allFilters int64
+	for _, filters := range f.filtersOf {
+		allFilters += int64(len(filters))
+	}
+	bytes := make(map[mqttlog.Connection]int64, len(f.filtersOf))
+	for c, filters := range f.filtersOf {
+		bytes[c] = f.directBytes * int64(len(filters)) / max(allFilters, 1)
+	}
+	return bytes
 }

@@ -27,6 +27,8 @@ type connects struct {
 	mayProceed bool                      // something has happened since the held connects were last tried
 	lastSerial uint64
 	pace       frontend.Pace // of the connects with a will, in a full store
+
+	chargedBatch uint64 // has the last connect that was charged its foreignMemory
 }
 
 type recentConnects struct {
@@ -111,7 +113,7 @@ func (l *leader) mayConnect(c *mqttlog.Command) bool {
 		return false
 	}
 	awaitsPackets := l.hasDeviceRules() && recent.last.Host != c.From.Host && l.ticks < recent.acceptedBy
-	return !l.isImporting() && l.open() && l.batcher.Decided(recent.batch) && !isPaced && !awaitsPackets
+	return !l.isImporting() && l.open() && l.batcher.Decided(recent.batch) && !isPaced && !awaitsPackets && !l.awaitsMemory(c)
 }
 
 func (l *leader) resumeConnects() {
@@ -148,6 +150,12 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 	if l.hasWill(old) && !cancelsWill(c, old, now) {
 		dueWill = old.Will
 	}
+	foreignBytes := l.foreignMemory(c, old)
+	fits := l.admission.ForReader(0).TakeMemory(foreignBytes, frontend.ForDelivering)
+	if !fits {
+		l.refuse(c, mqttlog.NoMemory, "")
+		return
+	}
 	cause := l.admitConnect(c, size, old, dueWill)
 	if cause != 0 {
 		l.refuse(c, cause, "")
@@ -158,6 +166,9 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 	}
 	l.write(c, size)
 	l.noteEndedWill(old)
+	if foreignBytes > 0 {
+		cs.chargedBatch = l.batcher.OpenNumber()
+	}
 	if cs.recent == nil {
 		cs.recent = map[string]recentConnects{}
 	}

@@ -33,6 +33,8 @@ type foreignInterest struct {
 	filtersOf map[mqttlog.Connection]map[filterKey]bool // of the connected sessions, unless isHeardByHost
 	watchers  map[string]int                            // counts those filters by pattern
 
+	directBytes int64 // the memory of the interest in direct
+
 	// unpaired counts the logged messages whose copies may still follow. A sender publishes the copy behind its message.
 	unpaired recent[fingerprint, int]
 }
@@ -182,14 +184,17 @@ func (f *foreignInterest) uncover(pattern string) {
 }
 
 func (f *foreignInterest) listenDirectly(pattern string, listens bool) {
+	key := filterKey{pattern, device.ForQueues}
 	switch {
 	case listens == f.direct[pattern]:
 	case listens:
 		f.direct[pattern] = true
-		f.interest.add(filterKey{pattern, device.ForQueues})
+		f.directBytes += key.memory()
+		f.interest.add(key)
 	default:
 		delete(f.direct, pattern)
-		f.interest.remove(filterKey{pattern, device.ForQueues})
+		f.directBytes -= key.memory()
+		f.interest.remove(key)
 	}
 }
 
