@@ -96,6 +96,7 @@ func TestRestoreAsksWhichHistoryAfterALoss(t *testing.T) {
 	n.wipe(t)
 	refusal := n.command(t, 1, "restore", "--dir", n.path("backups"))
 	wantWords(t, refusal, "--backup 000003-chain2", "--backup 000001-chain1", " UTC, streams: 1, messages: 1, ", "messages: 0, ")
+	wantWords(t, n.command(t, 0, "restore", "--dir", n.path("backups"), "--list"), "; streams: 1, messages: 1\n", "messages: 0\n")
 	n.command(t, 0, "restore", "--dir", n.path("backups"), "--backup", regexp.MustCompile(`000001-\S+`).FindString(refusal))
 	site.startAndPublish(t, 2)
 	backUp()

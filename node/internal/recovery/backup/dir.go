@@ -190,6 +190,9 @@ func (d *Dir) List(w io.Writer) error {
 		} else if m.Recipients != "" {
 			state += ", encrypted"
 		}
+		if m.Header.Contents != nil {
+			state += "; " + m.Header.Contents.String()
+		}
 		fmt.Fprintf(table, "%s\t%q\t%q\t%d\t%s\n", r.name, m.Header.Cluster, m.Header.Member, m.Header.Index, state)
 	}
 	return table.Flush()

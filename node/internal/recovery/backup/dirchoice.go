@@ -78,8 +78,8 @@ func (d *Dir) rivalsOf(newest *Stored, prefers Prefers) (rivals []string) {
 func describeChoice(r run, m *manifest) string {
 	h := m.Header
 	contents := fmt.Sprintf("up to log index %d", h.Index)
-	if c := h.Contents; c != nil {
-		contents = fmt.Sprintf("streams: %d, messages: %d", c.Streams, c.Messages)
+	if h.Contents != nil {
+		contents = h.Contents.String()
 	}
 	return fmt.Sprintf("  --backup %s   %s UTC, %s, %.1f MiB", r.name, h.Time.UTC().Format(time.DateTime), contents, mebibytes(h.Bytes))
 }

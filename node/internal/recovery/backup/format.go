@@ -76,7 +76,11 @@ type Header struct {
 // Contents helps an operator to choose between backups.
 type Contents struct {
 	Streams  int    `json:"streams"`
-	Messages uint64 `json:"messages"` // also those in the MQTT broker's own streams
+	Messages uint64 `json:"messages"` // also the retained and the queued ones of MQTT
+}
+
+func (c *Contents) String() string {
+	return fmt.Sprintf("streams: %d, messages: %d", c.Streams, c.Messages)
 }
 
 // String names the backup for people. It quotes the names, because they come from a file.

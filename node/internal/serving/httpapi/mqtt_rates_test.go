@@ -27,6 +27,6 @@ func TestADeviceWithQoS0ShowsInTheOverviewAndTheStatus(t *testing.T) {
 		must(t, json.Unmarshal([]byte(r.as("admin").expect(http.StatusOK, "GET /v1/overview", "").body), &overview))
 		return overview.Rates.Received > 0 && overview.Rates.Sent > 0
 	})
-	want := fmt.Sprintf(", MQTT %s, console %s\nclients: 0 NATS, 1 MQTT\ndata: 1 message in 2 streams, 1 retained, 0 queued\n", address, r.HTTPAddr())
+	want := fmt.Sprintf(", MQTT %s, console %s\nclients: 0 NATS, 1 MQTT\ndata: 0 messages in 0 streams, 1 retained, 0 queued\n", address, r.HTTPAddr())
 	wait.Until(t, timeout, want, func() bool { return strings.Contains(r.Status().String(), want) })
 }

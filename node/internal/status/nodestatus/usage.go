@@ -30,8 +30,9 @@ type MQTTRates struct {
 	Sent     float64 `json:"sent"`
 }
 
-// Stored counts the messages of all accounts. The retained and the queued ones lie in streams too.
+// Stored counts the messages of all accounts. Streams and InStreams leave out the MQTT broker's own streams.
 type Stored struct {
+	Streams   int    `json:"streams"`
 	InStreams uint64 `json:"in_streams"`
 	Retained  uint64 `json:"retained"`
 	Queued    uint64 `json:"queued"` // for MQTT sessions
@@ -44,7 +45,7 @@ func (s *Status) describeUsage(b *strings.Builder) {
 	}
 	listeners := "NATS " + u.NATSAddress
 	clients := fmt.Sprintf("%d NATS", u.Clients.NATS)
-	stored := counted(u.Stored.InStreams, "message", "messages") + " in " + counted(uint64(s.Streams), "stream", "streams")
+	stored := counted(u.Stored.InStreams, "message", "messages") + " in " + counted(uint64(u.Stored.Streams), "stream", "streams")
 	if len(u.MQTTAddresses) > 0 {
 		listeners += ", MQTT " + strings.Join(u.MQTTAddresses, " and ")
 	}

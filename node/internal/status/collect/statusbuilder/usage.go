@@ -9,7 +9,11 @@ import (
 // CountStored runs on the loop, and takes one step for each stream.
 func CountStored(m *machine.Machine) (stored nodestatus.Stored) {
 	for s := range m.EachStream() {
+		if s.ServesMQTT() {
+			continue
+		}
 		messages, _ := s.Size()
+		stored.Streams++
 		stored.InStreams += messages
 	}
 	for _, r := range m.MQTTRegistries() {
