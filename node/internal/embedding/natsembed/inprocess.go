@@ -56,7 +56,7 @@ func exposedHTTP(o *server.Options, address string) string {
 	case transport.Loopback(address):
 		return ""
 	case !needsLogin(o):
-		return fmt.Sprintf("anybody on the network can read and publish messages at %s (http.listen) without authentication; add a user, remove no_auth_user if it is set, and reload", address)
+		return fmt.Sprintf("anybody on the network can read and publish messages at %s (http.listen) without authentication; add a user and reload; if no_auth_user is set, remove it and restart the node", address)
 	case o.TLSConfig == nil:
 		return fmt.Sprintf("passwords and messages cross the network unencrypted at %s (http.listen); add [nats.tls], and reload", address)
 	}

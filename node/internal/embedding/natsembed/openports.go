@@ -45,11 +45,11 @@ func openPorts(o *server.Options, plainMQTT string) string {
 	if len(open) == 0 {
 		return ""
 	}
-	remedy := "add a table [[user]] to the configuration, or a user to the file that nats.include names"
+	remedy := "add a table [[user]] to the configuration, or a user to the file that nats.include names, and reload"
 	if hasUsers {
-		remedy = "in the file that nats.include names, remove no_auth_user, or add a user outside the system account"
+		remedy = "if the file that nats.include names has no_auth_user, remove it and restart the node; otherwise add a user outside the system account, and reload"
 	}
-	return fmt.Sprintf("anybody on the network can connect to %s without authentication; %s, and reload", strings.Join(open, " and "), remedy)
+	return fmt.Sprintf("anybody on the network can connect to %s without authentication; %s", strings.Join(open, " and "), remedy)
 }
 
 func hasLogins(o *server.Options) bool {

@@ -25,7 +25,7 @@ func TestCheckWarnsOfOpenPorts(t *testing.T) {
 		{public, user, ""},
 		{public, "authorization { token: t }", ""},
 		{public, "accounts { A { users [{user: a, password: a}] } }", ""},
-		{public, "accounts { A { users [{user: a, password: a}] } }\nno_auth_user: a", "remove no_auth_user"},
+		{public, "accounts { A { users [{user: a, password: a}] } }\nno_auth_user: a", "has no_auth_user, remove it and restart"},
 		{public, "accounts { SYS { users [{user: s, password: s}] } }\nsystem_account: SYS", "outside the system account"},
 		{public, "tls { " + certificate + " }", "(clients)"},
 		{public, "tls { verify: true, " + certificate + " }", ""},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -83,7 +84,13 @@ func serveOperator(mux *http.ServeMux, board *nodestatus.Board, operator Operato
 		return "the alarm is cleared; a finding about these losses ends in about ten seconds\n", operator.ClearLosses(index)
 	})
 	handle("POST /losses/clear-total", func(*http.Request) (string, error) {
-		return "the warning about the lost data is cleared\n", operator.ClearTotalLoss()
+		response := "the warning about the lost data is cleared\n"
+		status := board.Status()
+		runsAnotherRelease := func(m nodestatus.MemberStatus) bool { return m.Version != "" && m.Version != status.Version }
+		if slices.ContainsFunc(status.Members, runsAnotherRelease) {
+			response += "a member that still runs release 0.9 keeps its warning, and the others show it too; repeat this command after its upgrade\n"
+		}
+		return response, operator.ClearTotalLoss()
 	})
 	handle("GET /losses/give-up", func(r *http.Request) (string, error) { return operator.PlanGiveUp(absentMembers(r)) })
 	handle("POST /losses/give-up", func(r *http.Request) (string, error) {
