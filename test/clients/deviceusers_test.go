@@ -158,6 +158,7 @@ func (s *deviceSite) checkRights(t *testing.T) {
 		{"boiler", "sensors/pump", false},
 		{"dashboard", "commands/boiler/heat", true},
 		{"", "sensors/pump", true},
+		{"", "sensors/boiler", false},
 		{"", "sensors/boiler/heat", false},
 		{"", "commands/boiler/heat", false},
 	} {
