@@ -5,7 +5,7 @@ import (
 	"holdfast/replication"
 )
 
-// The rule: a follower that stops in order archives every entry that it has stored, unless it loses its leader first.
+// The rule: a follower that stops in order archives every entry that it has stored, unless it loses its leader or times out.
 // The leader may have acknowledged those entries, and may be unable to write its own archive. An archive takes only applied
 // entries. So the follower takes no further entries, and waits until it has applied its log. To the protocol, this is only
 // a loss of messages.

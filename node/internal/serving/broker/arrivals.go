@@ -14,8 +14,9 @@ import (
 // precede the commit, although the filters of a resumed session take their memory only afterwards. Such a connect therefore
 // waits while earlier ones, in any account, could use up the budget.
 
-func (h *host) freeMemory() int64 {
-	return h.admission.ForReader(0).FreeMemory(frontend.ForDelivering)
+// freeMemory returns the bytes that connections and their filters may still take. It can be negative.
+func (s *shared) freeMemory() int64 {
+	return s.admission.ForReader(0).FreeMemory(frontend.ForDelivering)
 }
 
 func (h *host) checkMemory(c *conn) *packet.Error {
@@ -29,10 +30,12 @@ func (h *host) checkMemory(c *conn) *packet.Error {
 
 // arrive takes a connect that has passed its checks.
 func (h *host) arrive(c *conn) {
-	if c.line != nil || h.maxFilterMemory(c.clientID) == 0 {
+	followsAnother := h.arrivalsByID[c.clientID] > 0
+	if !followsAnother && (c.line != nil || h.maxFilterMemory(c.clientID) == 0) {
 		h.awaitTurn(c)
 		return
 	}
+	h.arrivalsByID[c.clientID]++
 	h.arrivals = append(h.arrivals, c)
 	h.admitArrivals()
 }
@@ -43,12 +46,16 @@ func (h *host) admitArrivals() {
 		c := h.arrivals[0]
 		h.arrivals[0] = nil
 		h.arrivals = h.arrivals[1:]
+		h.arrivalsByID[c.clientID]--
+		if h.arrivalsByID[c.clientID] == 0 {
+			delete(h.arrivalsByID, c.clientID)
+		}
 		if c.state != connecting {
 			continue
 		}
 		if refusal := h.checkMemory(c); refusal != nil {
 			h.end(c, *refusal, dropWill)
-			continue
+			return // until it is closed, because the next connect may fit into its memory
 		}
 		c.greeting.expectedBytes = h.maxFilterMemory(c.clientID)
 		h.admission.ExpectReaders(c.greeting.expectedBytes)
@@ -86,7 +93,7 @@ func (l *leader) foreignMemory(c *mqttlog.Command, s *machine.MQTTSession) (byte
 		return 0
 	}
 	for _, sub := range s.Subscriptions {
-		if !l.foreign.direct[sub.Pattern] {
+		if l.registry().HasPattern(sub.Pattern) && !l.foreign.direct[sub.Pattern] {
 			bytes += filterKey{sub.Pattern, device.ForQueues}.memory()
 		}
 	}
@@ -100,5 +107,7 @@ func (l *leader) awaitsMemory(c *mqttlog.Command) bool {
 		return false
 	}
 	bytes := l.foreignMemory(c, l.registry().Session(c.ClientID))
-	return bytes > max(l.admission.ForReader(0).FreeMemory(frontend.ForDelivering), 0)
+	return !l.fitsForeignMemory(bytes)
 }
+
+func (l *leader) fitsForeignMemory(bytes int64) bool { return bytes <= max(l.freeMemory(), 0) }

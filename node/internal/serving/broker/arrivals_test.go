@@ -38,8 +38,8 @@ func (r *rig) returnAtOnce(filterFormat string) map[string]*client {
 func TestAFleetThatReturnsAtOnceStaysWithinTheBudget(t *testing.T) {
 	r := newRig(t)
 	fleet := r.returnAtOnce("ID/%d")
-	if free := r.broker.admission.FreeMemory(frontend.ForDelivering); free < -fleetBudget/10 {
-		t.Errorf("the fleet exceeds the budget by %d bytes", -free)
+	if free := r.broker.admission.FreeMemory(frontend.ForDelivering); free < -fleetBudget/20 || free > fleetBudget/20 {
+		t.Errorf("the fleet leaves %d bytes free", free)
 	}
 	expect(t, "the first device's CONNACK", fleet["device1"].received[0].Reason, packet.Success)
 	expect(t, "the last device's CONNACK", fleet["device39"].received[0].Reason, packet.QuotaExceeded)
@@ -71,6 +71,21 @@ func TestOnlyStoredFiltersWaitForTheFleetOfAnotherAccount(t *testing.T) {
 	expect(t, "the pump has its session", pump.received[0].SessionPresent, true)
 }
 
+func TestAConnectDoesNotOvertakeAWaitingOneOfItsClientID(t *testing.T) {
+	r := newRig(t)
+	r.connect("pump", expiresAfter(2)).listen("commands", 1).leave()
+	r.broker.admission.ExpectReaders(2 * fleetBudget)
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget})
+	login := packet.Login{Version: packet.V5, ClientID: "pump"}
+	r.dial(login, expiresAfter(3600))
+	r.pass(4 * time.Second) // the session expires
+	later := r.dial(login, expiresAfter(3600))
+	r.broker.admission.ExpectReaders(-2 * fleetBudget)
+	r.pass(time.Second)
+	expect(t, "the later CONNACK", later.received[0].Reason, packet.Success)
+	expect(t, "the later connection is closed", later.closed, false)
+}
+
 func TestAFleetWithCommonFiltersIsAdmitted(t *testing.T) {
 	r := newRig(t)
 	for id, c := range r.returnAtOnce("a/b/c/d/%d") {
@@ -80,11 +95,11 @@ func TestAFleetWithCommonFiltersIsAdmitted(t *testing.T) {
 }
 
 // returnAtAnotherHost is returnAtOnce for the leader of that host. It returns how many devices are connected afterwards.
-func (r *rig) returnAtAnotherHost(filterFormat string, budget int64) (connected int) {
+func (r *rig) returnAtAnotherHost(filterFormat string, qos byte, budget int64) (connected int) {
 	ids := numbered("device%d", 40)
 	for _, id := range ids {
 		c := r.connect(id, expiresAfter(3600))
-		c.send(subscribePacket(1, numbered(strings.ReplaceAll(filterFormat, "ID", id), 50)...))
+		c.send(subscribePacket(qos, numbered(strings.ReplaceAll(filterFormat, "ID", id), 50)...))
 		c.leave()
 	}
 	r.pass(5 * time.Second)
@@ -110,7 +125,7 @@ func (r *rig) Return(frontend.Ticket, func() []byte) (string, bool) { return "",
 
 func TestAFleetAtAnotherHostStaysWithinTheLeadersBudget(t *testing.T) {
 	r := newRig(t)
-	connected := r.returnAtAnotherHost("ID/%d", fleetBudget)
+	connected := r.returnAtAnotherHost("ID/%d", 1, fleetBudget)
 	const deviceBytes = 100 << 10
 	free := r.broker.admission.FreeMemory(frontend.ForDelivering)
 	if free < -deviceBytes || free > deviceBytes {
@@ -123,6 +138,7 @@ func TestAFleetAtAnotherHostStaysWithinTheLeadersBudget(t *testing.T) {
 	}
 }
 
-func TestAFleetWithCommonFiltersIsAdmittedAtAnotherHost(t *testing.T) {
-	expect(t, "the connected devices", newRig(t).returnAtAnotherHost("common/%d", fleetBudget/2), 40)
+func TestAFleetThatCostsTheLeaderLittleIsAdmittedAtAnotherHost(t *testing.T) {
+	expect(t, "the devices with common filters", newRig(t).returnAtAnotherHost("common/%d", 1, fleetBudget/2), 40)
+	expect(t, "the devices with QoS 0", newRig(t).returnAtAnotherHost("ID/%d", 0, fleetBudget/8), 40)
 }

@@ -29,6 +29,8 @@ type host struct {
 	hasPeers bool               // another member has been linked
 	arrivals []*conn            // oldest first; see arrivals.go
 	redials  map[string][]*conn // by client ID; see redial.go
+	// arrivalsByID counts the arrivals of each client ID.
+	arrivalsByID map[string]int
 	// unreported has the ended connections whose Detach waits for their last messages, by client ID.
 	unreported map[string]*conn
 
@@ -67,7 +69,10 @@ type host struct {
 }
 
 func newHost(s *shared) *host {
-	h := &host{shared: s, sentAway: sentAway{}, unstoredBirths: map[string]*conn{}, redials: map[string][]*conn{}, unreported: map[string]*conn{}}
+	h := &host{
+		shared: s, sentAway: sentAway{}, unstoredBirths: map[string]*conn{}, redials: map[string][]*conn{}, unreported: map[string]*conn{},
+		arrivalsByID: map[string]int{},
+	}
 	h.order.lastWill = s.Machine.Applied()
 	h.outbox.host = h
 	h.offerWindows = map[string]offerWindow{}

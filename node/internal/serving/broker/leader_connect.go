@@ -151,8 +151,7 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 		dueWill = old.Will
 	}
 	foreignBytes := l.foreignMemory(c, old)
-	fits := l.admission.ForReader(0).TakeMemory(foreignBytes, frontend.ForDelivering)
-	if !fits {
+	if !l.fitsForeignMemory(foreignBytes) {
 		l.refuse(c, mqttlog.NoMemory, "")
 		return
 	}
@@ -167,6 +166,7 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 	l.write(c, size)
 	l.noteEndedWill(old)
 	if foreignBytes > 0 {
+		l.admission.ChargeMemory(foreignBytes)
 		cs.chargedBatch = l.batcher.OpenNumber()
 	}
 	if cs.recent == nil {

@@ -306,6 +306,7 @@ func (h *host) busy() bool { return len(h.byNumber)+len(h.leaving) > 0 }
 func (h *host) retire() {
 	clear(h.redials)
 	h.arrivals = nil
+	clear(h.arrivalsByID)
 	for _, c := range h.connections() {
 		h.abort(c, packet.Error{Reason: packet.ServerUnavailable, Text: "the node has closed its store"})
 		h.close(c)
