@@ -100,14 +100,18 @@ func (l *leader) foreignMemory(c *mqttlog.Command, s *machine.MQTTSession) (byte
 	return bytes
 }
 
-// awaitsMemory reports whether a connect does not fit beside the charges of earlier ones. Those can turn out too high,
-// because sessions may have the same filters.
+// awaitsMemory reports whether a connect does not fit beside the estimates of work in progress. Those can turn out too high.
 func (l *leader) awaitsMemory(c *mqttlog.Command) bool {
-	if l.batcher.Decided(l.connects.chargedBatch) {
+	expected := l.admission.ExpectedMemory()
+	if expected == 0 && l.batcher.Decided(l.connects.chargedBatch) {
+		return false
+	}
+	// A later connect of the same client ID may be a part of that work.
+	if len(l.connects.heldByID[c.ClientID]) > 1 {
 		return false
 	}
 	bytes := l.foreignMemory(c, l.registry().Session(c.ClientID))
-	return !l.fitsForeignMemory(bytes)
+	return bytes > 0 && !l.fitsForeignMemory(bytes+expected)
 }
 
 func (l *leader) fitsForeignMemory(bytes int64) bool { return bytes <= max(l.freeMemory(), 0) }

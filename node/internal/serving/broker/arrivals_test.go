@@ -38,9 +38,7 @@ func (r *rig) returnAtOnce(filterFormat string) map[string]*client {
 func TestAFleetThatReturnsAtOnceStaysWithinTheBudget(t *testing.T) {
 	r := newRig(t)
 	fleet := r.returnAtOnce("ID/%d")
-	if free := r.broker.admission.FreeMemory(frontend.ForDelivering); free < -fleetBudget/20 || free > fleetBudget/20 {
-		t.Errorf("the fleet leaves %d bytes free", free)
-	}
+	r.expectFullBudget()
 	expect(t, "the first device's CONNACK", fleet["device1"].received[0].Reason, packet.Success)
 	expect(t, "the last device's CONNACK", fleet["device39"].received[0].Reason, packet.QuotaExceeded)
 }
@@ -94,8 +92,8 @@ func TestAFleetWithCommonFiltersIsAdmitted(t *testing.T) {
 	expect(t, "the expected bytes", r.broker.admission.ExpectedMemory(), 0)
 }
 
-// returnAtAnotherHost is returnAtOnce for the leader of that host. It returns how many devices are connected afterwards.
-func (r *rig) returnAtAnotherHost(filterFormat string, qos byte, budget int64) (connected int) {
+// absentFleet returns the IDs of 40 absent devices. Each has 50 filters, as in returnAtOnce.
+func (r *rig) absentFleet(filterFormat string, qos byte) []string {
 	ids := numbered("device%d", 40)
 	for _, id := range ids {
 		c := r.connect(id, expiresAfter(3600))
@@ -103,12 +101,23 @@ func (r *rig) returnAtAnotherHost(filterFormat string, qos byte, budget int64) (
 		c.leave()
 	}
 	r.pass(5 * time.Second)
-	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: budget})
+	return ids
+}
+
+// connectElsewhere gives the leader the connects of another host, and does not settle.
+func (r *rig) connectElsewhere(host uint64, ids []string) {
 	for i, id := range ids {
-		from := mqttlog.Connection{Host: r.broker.Host + 1, Number: uint64(i + 1)}
+		from := mqttlog.Connection{Host: host, Number: uint64(i + 1)}
 		connect := mqttlog.Command{Kind: mqttlog.Connect, From: from, ClientID: id, Expiry: 3600, Window: 10}
 		r.broker.Handle(&frontend.Message{Reply: connect.Append(nil)})
 	}
+}
+
+// returnAtAnotherHost returns how many devices of an absentFleet get in together.
+func (r *rig) returnAtAnotherHost(filterFormat string, qos byte, budget int64) (connected int) {
+	ids := r.absentFleet(filterFormat, qos)
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: budget})
+	r.connectElsewhere(2, ids)
 	r.pass(time.Second)
 	for _, id := range ids {
 		s := r.broker.registry().Session(id)
@@ -120,17 +129,21 @@ func (r *rig) returnAtAnotherHost(filterFormat string, qos byte, budget int64) (
 	return connected
 }
 
+func (r *rig) expectFullBudget() {
+	r.t.Helper()
+	if free := r.broker.freeMemory(); free < -fleetBudget/20 || free > fleetBudget/20 {
+		r.t.Errorf("the fleet leaves %d bytes free", free)
+	}
+	expect(r.t, "the expected bytes", r.broker.admission.ExpectedMemory(), 0)
+}
+
 // Return drops the responses to other hosts.
 func (r *rig) Return(frontend.Ticket, func() []byte) (string, bool) { return "", false }
 
 func TestAFleetAtAnotherHostStaysWithinTheLeadersBudget(t *testing.T) {
 	r := newRig(t)
-	connected := r.returnAtAnotherHost("ID/%d", 1, fleetBudget)
-	const deviceBytes = 100 << 10
-	free := r.broker.admission.FreeMemory(frontend.ForDelivering)
-	if free < -deviceBytes || free > deviceBytes {
-		t.Errorf("%d devices leave %d bytes free", connected, free)
-	}
+	r.returnAtAnotherHost("ID/%d", 1, fleetBudget)
+	r.expectFullBudget()
 	var listed int64
 	MemoryHolders(r.broker, func(h holder.Holder) { listed += h.Bytes })
 	if listed < fleetBudget*8/10 {
@@ -141,4 +154,31 @@ func TestAFleetAtAnotherHostStaysWithinTheLeadersBudget(t *testing.T) {
 func TestAFleetThatCostsTheLeaderLittleIsAdmittedAtAnotherHost(t *testing.T) {
 	expect(t, "the devices with common filters", newRig(t).returnAtAnotherHost("common/%d", 1, fleetBudget/2), 40)
 	expect(t, "the devices with QoS 0", newRig(t).returnAtAnotherHost("ID/%d", 0, fleetBudget/8), 40)
+}
+
+func TestDevicesAtTheLeaderAndAtAnotherHostShareTheBudget(t *testing.T) {
+	r := newRig(t)
+	ids := r.absentFleet("ID/%d", 1)
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget})
+	for _, id := range ids[:10] {
+		c := &client{rig: r, version: packet.V5, login: r.clients[0].login}
+		r.clients = append(r.clients, c)
+		c.pass(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: id}})
+	}
+	r.broker.Pump()
+	r.connectElsewhere(2, ids[10:])
+	r.pass(time.Second)
+	r.expectFullBudget()
+}
+
+func TestANewLeaderKeepsMemoryForTheConnectedDevices(t *testing.T) {
+	r := newRig(t)
+	ids := r.absentFleet("ID/%d", 1)
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget})
+	r.connectElsewhere(2, ids[:15])
+	r.pass(time.Second)
+	r.broker.leader.foreign.restart()
+	r.connectElsewhere(3, ids[15:])
+	r.pass(time.Second)
+	r.expectFullBudget()
 }

@@ -53,7 +53,7 @@ func (f *foreignInterest) restart() {
 		return
 	}
 	f.followBorders()
-	f.outdated = r.Patterns()
+	f.setOutdated(r.Patterns())
 	for s := range r.EachSession() {
 		if !s.Connected {
 			continue
@@ -67,6 +67,7 @@ func (f *foreignInterest) restart() {
 }
 
 func (f *foreignInterest) stop() {
+	f.setOutdated(nil)
 	for _, pattern := range slices.Sorted(maps.Keys(f.direct)) {
 		f.listenDirectly(pattern, false)
 	}
@@ -89,7 +90,7 @@ func (f *foreignInterest) followBorders() (haveChanged bool) {
 func (f *foreignInterest) tick() {
 	haveChanged := f.followBorders()
 	if haveChanged {
-		f.outdated = f.registry().Patterns()
+		f.setOutdated(f.registry().Patterns())
 	}
 	if f.ticks%recentTicks == 0 {
 		f.unpaired.age()
@@ -101,7 +102,14 @@ func (f *foreignInterest) catchUp() {
 	for _, pattern := range f.outdated[:count] {
 		f.update(pattern)
 	}
-	f.outdated = f.outdated[count:]
+	f.setOutdated(f.outdated[count:])
+}
+
+// setOutdated also announces the memory of those patterns, so that returning devices do not take it meanwhile.
+func (f *foreignInterest) setOutdated(patterns []string) {
+	const usualBytes = interestBytes + 4*levelBytes
+	f.admission.ExpectReaders(int64(len(patterns)-len(f.outdated)) * usualBytes)
+	f.outdated = patterns
 }
 
 func (f *foreignInterest) observe(e *machine.MQTTEvent) {
