@@ -63,7 +63,7 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 		_, bytes := export.Progress()
 		began := time.Now().UTC()
 		stored := statusbuilder.CountStored(n.member.Machine())
-		contents := &backup.Contents{Streams: stored.Streams, Messages: stored.InStreams + stored.Retained + stored.Queued}
+		contents := &backup.Contents{Streams: stored.Streams, Messages: stored.InStreams, OfMQTT: stored.Retained + stored.Queued}
 		ready <- &backup.Snapshot{
 			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: began, Index: index, Bytes: bytes,
 				Level: export.Level(), Contents: contents},

@@ -76,11 +76,16 @@ type Header struct {
 // Contents helps an operator to choose between backups.
 type Contents struct {
 	Streams  int    `json:"streams"`
-	Messages uint64 `json:"messages"` // also the retained and the queued ones of MQTT
+	Messages uint64 `json:"messages"`          // in those streams
+	OfMQTT   uint64 `json:"of_mqtt,omitempty"` // retained and queued messages
 }
 
 func (c *Contents) String() string {
-	return fmt.Sprintf("streams: %d, messages: %d", c.Streams, c.Messages)
+	text := fmt.Sprintf("streams: %d, messages: %d", c.Streams, c.Messages)
+	if c.OfMQTT > 0 {
+		text += fmt.Sprintf(", retained or queued: %d", c.OfMQTT)
+	}
+	return text
 }
 
 // String names the backup for people. It quotes the names, because they come from a file.
