@@ -85,11 +85,14 @@ func (h *host) maxFilterMemory(clientID string) (bytes int64) {
 }
 
 // The leader listens to the filters of the other hosts' sessions too, and those hosts do not know its free memory. So the leader
-// charges such a connect until it is applied, and can refuse it as well.
+// charges such a connect until it is applied, and can refuse it as well. Its own host did not know either while it followed.
 
-// foreignMemory returns the bytes that the leader needs if a connect at another host resumes a session. The session may be nil.
+// foreignMemory returns the bytes that the leader needs if a connect that a follower has admitted resumes a session.
+// The session may be nil.
 func (l *leader) foreignMemory(c *mqttlog.Command, s *machine.MQTTSession) (bytes int64) {
-	if s == nil || c.From.Host == l.Host || !s.Resumes(c, l.Node.Now()) {
+	_, isBridge := mqttlog.BridgeName(c.ClientID)
+	isChecked := c.From.Host == l.Host && c.From.Number > l.earlierConnections
+	if s == nil || isBridge || isChecked || !s.Resumes(c, l.Node.Now()) {
 		return 0
 	}
 	for _, sub := range s.Subscriptions {
@@ -103,6 +106,9 @@ func (l *leader) foreignMemory(c *mqttlog.Command, s *machine.MQTTSession) (byte
 // awaitsMemory reports whether a connect does not fit beside the estimates of work in progress. Those can turn out too high.
 func (l *leader) awaitsMemory(c *mqttlog.Command) bool {
 	expected := l.admission.ExpectedMemory()
+	if c.From.Host == l.Host { // that sum has this connect and its like, which must not wait for each other
+		expected = l.foreign.expectedMemory()
+	}
 	if expected == 0 && l.batcher.Decided(l.connects.chargedBatch) {
 		return false
 	}

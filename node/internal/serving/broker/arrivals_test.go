@@ -182,3 +182,20 @@ func TestANewLeaderKeepsMemoryForTheConnectedDevices(t *testing.T) {
 	r.pass(time.Second)
 	r.expectFullBudget()
 }
+
+func TestANewLeaderChecksTheConnectsThatItAdmittedAsAFollower(t *testing.T) {
+	r := newRig(t)
+	ids := r.absentFleet("ID/%d", 1)
+	r.connectElsewhere(2, ids[:15])
+	r.pass(time.Second)
+	r.broker.Follow()
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget})
+	for _, id := range ids[15:] {
+		c := &client{rig: r, version: packet.V5, login: r.clients[0].login}
+		r.clients = append(r.clients, c)
+		c.pass(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: id}})
+	}
+	r.broker.Lead()
+	r.pass(time.Second)
+	r.expectFullBudget()
+}

@@ -207,6 +207,7 @@ func (b *Broker) Lead() {
 func (b *Broker) needLeader() *leader {
 	if b.leader == nil {
 		b.leader = newLeader(&b.shared, b.host.takeResponse)
+		b.leader.earlierConnections = b.host.numbered
 	}
 	return b.leader
 }

@@ -37,6 +37,8 @@ type leader struct {
 	delayed      map[string]uint64 // the hosts of the deferred updates that wait long, by subject
 	syncs        []waitingSync
 
+	earlierConnections uint64 // how many this member's host had numbered before it led
+
 	rights                        rightsReview
 	newSessions, newSubscriptions share
 

@@ -107,9 +107,15 @@ func (f *foreignInterest) catchUp() {
 
 // setOutdated also announces the memory of those patterns, so that returning devices do not take it meanwhile.
 func (f *foreignInterest) setOutdated(patterns []string) {
-	const usualBytes = interestBytes + 4*levelBytes
-	f.admission.ExpectReaders(int64(len(patterns)-len(f.outdated)) * usualBytes)
+	before := f.expectedMemory()
 	f.outdated = patterns
+	f.admission.ExpectReaders(f.expectedMemory() - before)
+}
+
+// expectedMemory estimates the bytes that the outdated patterns may take.
+func (f *foreignInterest) expectedMemory() int64 {
+	const usualBytes = interestBytes + 4*levelBytes
+	return int64(len(f.outdated)) * usualBytes
 }
 
 func (f *foreignInterest) observe(e *machine.MQTTEvent) {
