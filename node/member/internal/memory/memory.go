@@ -148,7 +148,9 @@ func (a *Admission) Decide(state, store int64, now uint64) (frontend.MemoryBudge
 			a.ram = RAMStores{any: true, margin: a.ram.Within(b.bytes + b.credit(state) + b.bytes/reserveShare/4 - used)}
 		}
 		freeWithCredit = min(freeWithCredit, b.bytes+b.credit(state)-used)
-		if a.smallest == "" || b.bytes-used < a.budget-a.used {
+		// Among equals this member is named, because the state includes the memory of its own clients.
+		isEqual := b.bytes-used == a.budget-a.used
+		if a.smallest == "" || b.bytes-used < a.budget-a.used || (isEqual && name == a.self) {
 			a.smallest, a.budget, a.used = name, b.bytes, used
 		}
 	}

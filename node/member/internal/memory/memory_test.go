@@ -89,3 +89,12 @@ func TestAStoreInRAMGetsTheCreditOfADiskOnlyWhileItIsSmall(t *testing.T) {
 		}
 	}
 }
+
+func TestAShortageNamesThisMemberAmongEqualBudgets(t *testing.T) {
+	a := admissionOf("n2", RAM{Limit: 512 * mib}, 0)
+	a.hears(t, admissionOf("n1", RAM{Limit: 512 * mib}, 0), 0)
+	a.Decide(200*mib, 0, 0)
+	if text := a.Shortage(); !strings.Contains(text, "member n2") {
+		t.Error(text)
+	}
+}
