@@ -94,7 +94,7 @@ func buildGo(t *testing.T, source string) starter {
 func TestTheGoSampleWorks(t *testing.T) {
 	tier.Long(t)
 	s := secureSite()
-	sample := buildGo(t, "./examples/orders")
+	sample := buildGo(t, "holdfast/examples/orders")
 	t.Run("SampleGivesUp", func(t *testing.T) { s.checkSampleGivesUp(t, sample) })
 	want := refusals{wrongPassword: "Authorization Violation", unknownAuthority: "unknown authority"}
 	s.checkLogins(t, "app", want, sample, func(t *testing.T, l login) { s.checkSample(t, sample, l) })
