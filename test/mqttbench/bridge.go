@@ -78,7 +78,29 @@ func drainBridge(t *turn) (measurement, error) {
 	return t.receiveBacklog()
 }
 
-// receiveBacklog is the far broker. It fails unless one connection brings each message once and in order.
+// arrivals checks the numbers of the messages that reach the far broker.
+type arrivals struct {
+	hasArrived []bool // by number
+	count      int
+	isOrdered  bool
+}
+
+func (a *arrivals) add(number uint64) error {
+	switch {
+	case number >= uint64(len(a.hasArrived)):
+		return fmt.Errorf("the bridge has sent message %d, which nobody has published", number)
+	case a.hasArrived[number]:
+		return fmt.Errorf("the bridge has repeated message %d", number)
+	case a.isOrdered && number != uint64(a.count):
+		return fmt.Errorf("the bridge has sent message %d instead of %d", number, a.count)
+	}
+	a.hasArrived[number] = true
+	a.count++
+	return nil
+}
+
+// receiveBacklog is the far broker. It fails unless one connection brings each message once, and from Holdfast also in order.
+// In Mosquitto, a message that is published during an attempt to connect overtakes the backlog.
 func (t *turn) receiveBacklog() (m measurement, err error) {
 	t.line.Mend()
 	conn, err := t.farSide.Accept()
@@ -88,21 +110,24 @@ func (t *turn) receiveBacklog() (m measurement, err error) {
 	defer conn.Close()
 	c, b, bytes := &client{conn: conn}, t.load.bridge, 0
 	stop, count := t.stopwatch(), b.messages/t.scale
-	for n := 0; n < count; {
+	received := arrivals{hasArrived: make([]bool, count), isOrdered: len(t.nodes) > 0}
+	for received.count < count {
 		switch p, err := c.next(); {
 		case err != nil:
-			return m, fmt.Errorf("the bridge has left after %d messages: %w", n, err)
+			return m, fmt.Errorf("the bridge has left after %d messages: %w", received.count, err)
 		case p.Type == packet.Connect:
 			c.send(&packet.Packet{Type: packet.ConnAck})
 			stop = t.stopwatch()
 		case p.Type == packet.PingReq:
 			c.send(&packet.Packet{Type: packet.PingResp})
-		case p.Type != packet.Publish || binary.BigEndian.Uint64(p.Payload) != uint64(n):
-			return m, fmt.Errorf("the bridge has lost message %d", n)
+		case p.Type != packet.Publish:
+			return m, fmt.Errorf("the bridge has sent a %v after %d messages", p.Type, received.count)
 		default:
+			if err := received.add(binary.BigEndian.Uint64(p.Payload)); err != nil {
+				return m, err
+			}
 			c.send(&packet.Packet{Type: packet.PubAck, ID: p.ID})
 			bytes += packet.Size(version, p)
-			n++
 		}
 	}
 	m = stop(count)

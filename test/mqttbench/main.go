@@ -99,7 +99,7 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		ours, theirs, err := compare(ctx, o, l)
 		switch {
 		case errors.Is(err, errTooFewFiles):
-			fmt.Fprintf(out, "| %s | %v | | | |\n", l.title, err)
+			fmt.Fprintf(out, "| %s | %v | | | |\n", l.title, errTooFewFiles)
 		case err != nil:
 			return fmt.Errorf("%s: %w", l.name, err)
 		default:
@@ -117,16 +117,19 @@ type measurement struct {
 
 // compare returns the medians of a load. Mosquitto's is zero if it cannot run the load.
 func compare(ctx context.Context, o options, l load) (ours, theirs measurement, err error) {
-	starters := []starter{startHoldfast, startMosquitto}
+	brokers := []struct {
+		name  string
+		start starter
+	}{{"Holdfast", startHoldfast}, {"Mosquitto", startMosquitto}}
 	if l.alone {
-		starters = starters[:1]
+		brokers = brokers[:1]
 	}
 	var all [2][]measurement
 	for range o.rounds {
-		for i, start := range starters {
-			m, err := takeTurn(ctx, o, l, start)
+		for i, broker := range brokers {
+			m, err := takeTurn(ctx, o, l, broker.start)
 			if err != nil {
-				return ours, theirs, err
+				return ours, theirs, fmt.Errorf("%s: %w", broker.name, err)
 			}
 			all[i] = append(all[i], m)
 		}
