@@ -37,7 +37,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.tunnels.close() // while the loop still sends their last frames
 	n.mail.call(func() {
 		n.archives.orderly = true
-		n.member.Finish()
+		n.member.FinishWhenApplied()
 	})
 	select {
 	case <-n.done:

@@ -5,7 +5,7 @@ import (
 	"holdfast/replication"
 )
 
-// The rule: a follower that stops in order archives every entry that it has stored, unless it loses its leader or times out.
+// The rule: a follower that stops by FinishWhenApplied archives all its entries, unless it loses its leader or times out.
 // The leader may have acknowledged those entries, and may be unable to write its own archive. An archive takes only applied
 // entries. So the follower takes no further entries, and waits until it has applied its log. To the protocol, this is only
 // a loss of messages.
@@ -14,8 +14,15 @@ import (
 const finishTicks = tick.PerSecond
 
 // Finish ends the member in order. It makes a checkpoint, so that the next start has nothing to apply again.
-// A follower with a LocalArchive may need up to a second of further ticks and frames until Ended reports true.
 func (m *Member) Finish() {
+	if m.session.Running() {
+		m.session.finish()
+	}
+}
+
+// FinishWhenApplied is like Finish, but a follower with a LocalArchive first applies its log. That can take up to a second
+// of further ticks and frames, until Ended reports true.
+func (m *Member) FinishWhenApplied() {
 	if m.finishBy == 0 {
 		m.finishBy = m.ticks + finishTicks
 	}

@@ -45,7 +45,7 @@ type Member struct {
 	stopCleared bool
 	// doubt is the mesh.Archive.Doubt of the last blank store.
 	doubt string
-	// finishBy is the last tick of an orderly stop, or 0 before Finish.
+	// finishBy is the last tick of an orderly stop, or 0 before FinishWhenApplied.
 	finishBy uint64
 	// failed says why no further session could begin.
 	failed error

@@ -82,6 +82,8 @@ var addedNames = map[string]string{
 	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.ResendsRetained":   "a setting of a bridge",
 	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.Resubscribes":      "a setting of a bridge",
 
+	"holdfast/node/member: (*Member).FinishWhenApplied": "a stopping follower waits for its last entries, but Finish must end it at once",
+
 	"holdfast/node/member: Options.IsHeapFull": "the node measures its heap, which a simulated member must not do",
 
 	"holdfast/node/member: DeviceInput.WildHosts": "the MQTT port passes it to the broker",

@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"holdfast/mesh"
+	"holdfast/node/member"
 	"holdfast/protocol"
+	"holdfast/replication"
 )
 
 // eachOddHost runs a story once for each host of a site of three. That host has another fate than the others.
@@ -70,6 +72,31 @@ func TestAnOrderlyStopBesideAReadOnlyArchiveLosesNothing(t *testing.T) {
 			s.stopInTurn()
 			s.recover(0, s.now)
 		})
+	}
+}
+
+// An owner may call Finish last, and send no further tick or frame.
+func TestFinishEndsAFollowerAtOnce(t *testing.T) {
+	t.Parallel()
+	defer reportViolation(t)
+	s := newRAMSite(t, 1, "n1 n2 n3", false)
+	var lagging *member.Member
+	s.runUntil(s.now+10*second, func() bool {
+		for _, h := range s.hosts {
+			m := h.process.member
+			raft, _ := m.Raft()
+			if raft.Role == replication.Follower && m.Machine().Applied() < raft.Last {
+				lagging = m
+			}
+		}
+		return lagging != nil
+	})
+	if lagging == nil {
+		t.Fatal("no follower had an entry that it had not applied")
+	}
+	lagging.Finish()
+	if hasEnded, err := lagging.Ended(); !hasEnded || err != nil {
+		t.Errorf("after Finish, Ended returns %v and %v", hasEnded, err)
 	}
 }
 

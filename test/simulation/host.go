@@ -180,12 +180,12 @@ func (h *host) stop() {
 	p.put(mailCall, func() {
 		p.member.StopDevices()
 		if p.handover = p.member.BeginHandover(); !p.handover {
-			p.member.Finish()
+			p.member.FinishWhenApplied()
 		}
 	})
 	h.world.after(3*second, func() { // it does not wait for ever
 		if p.handover {
-			p.put(mailCall, p.member.Finish)
+			p.put(mailCall, p.member.FinishWhenApplied)
 		}
 	})
 }

@@ -251,7 +251,7 @@ func (p *process) tick() {
 	p.member.Tick()
 	if p.handover && !p.member.ContinueHandover() {
 		p.handover = false
-		p.member.Finish()
+		p.member.FinishWhenApplied()
 	}
 }
 
