@@ -85,9 +85,8 @@ func serveOperator(mux *http.ServeMux, board *nodestatus.Board, operator Operato
 	})
 	handle("POST /losses/clear-total", func(*http.Request) (string, error) {
 		response := "the warning about the lost data is cleared\n"
-		status := board.Status()
-		runsAnotherRelease := func(m nodestatus.MemberStatus) bool { return m.Version != "" && m.Version != status.Version }
-		if slices.ContainsFunc(status.Members, runsAnotherRelease) {
+		keepsWarning := func(m nodestatus.MemberStatus) bool { return strings.HasPrefix(m.Version, "0.9.") }
+		if slices.ContainsFunc(board.Status().Members, keepsWarning) {
 			response += "a member that still runs release 0.9 keeps its warning, and the others show it too; repeat this command after its upgrade\n"
 		}
 		return response, operator.ClearTotalLoss()
