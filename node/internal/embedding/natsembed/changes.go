@@ -58,8 +58,19 @@ func entangledChange(first, next *included, current *server.Options) string {
 		return "tls.verify_and_map"
 	case next.options.NoAuthUser != anonymous && (next.options.NoAuthUser != "" || stays):
 		return "no_auth_user"
+	case current.MQTT.Port != 0 && next.lacksUser(current.MQTT.NoAuthUser):
+		return "mqtt.no_auth_user"
+	case current.Websocket.Port != 0 && next.lacksUser(current.Websocket.NoAuthUser):
+		return "websocket.no_auth_user"
 	}
 	return ""
+}
+
+// lacksUser reports whether a name is set, but belongs to no user or nkey.
+func (in *included) lacksUser(name string) bool {
+	isUser := slices.ContainsFunc(in.options.Users, func(u *server.User) bool { return u.Username == name })
+	isNkey := slices.ContainsFunc(in.options.Nkeys, func(u *server.NkeyUser) bool { return u.Nkey == name })
+	return name != "" && !isUser && !isNkey
 }
 
 // pendingChanges returns the sorted keys that differ from the start, and need a restart.

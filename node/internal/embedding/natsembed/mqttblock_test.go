@@ -1,6 +1,7 @@
 package natsembed
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -32,6 +33,29 @@ func TestChangedRulesForQoS2NeedARestart(t *testing.T) {
 		pending := pendingChanges(includeMQTT(t, ""), includeMQTT(t, key+": true"), leafChange{})
 		if !slices.Equal(pending, []string{"mqtt"}) {
 			t.Errorf("after a change of %s, %q need a restart", key, pending)
+		}
+	}
+}
+
+// The port keeps its anonymous user until a restart, and the server refuses a reload that lacks this user.
+func TestDeletingTheAnonymousUserOfAPortNeedsARestart(t *testing.T) {
+	const bothUsers, oneUser = "authorization { users: [{user: pump}, {user: guest}] }\n", "authorization { users: [{user: pump}] }\n"
+	for key, block := range map[string]string{
+		"mqtt.no_auth_user":      "mqtt { port: 1883\n%s }",
+		"websocket.no_auth_user": "websocket { port: 8080, no_tls: true\n%s }",
+	} {
+		read := func(users, setting string) *included {
+			in, err := include(t, users+fmt.Sprintf(block, setting))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return in
+		}
+		first := read(bothUsers, "no_auth_user: guest")
+		for users, want := range map[string]string{oneUser: key, bothUsers: ""} {
+			if got := entangledChange(first, read(users, ""), first.options); got != want {
+				t.Errorf("without %s and with %q, the entangled key is %q, want %q", key, users, got, want)
+			}
 		}
 	}
 }
