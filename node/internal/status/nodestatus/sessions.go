@@ -78,6 +78,17 @@ type Queue struct {
 	MaxBytes    uint64 `json:"max_bytes"`
 }
 
+// UnlimitedMessages is the Queue.MaxMessages of a bridge, which only bytes and memory bound.
+const UnlimitedMessages = math.MaxInt64
+
+// String describes the queue and its limits.
+func (q Queue) String() string {
+	if q.MaxMessages == UnlimitedMessages {
+		return fmt.Sprintf("%d messages, %d of at most %d bytes", q.Messages, q.Bytes, q.MaxBytes)
+	}
+	return fmt.Sprintf("%d of at most %d messages, %d of at most %d bytes", q.Messages, q.MaxMessages, q.Bytes, q.MaxBytes)
+}
+
 func utc(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }
 
 func (s *Session) state() string {
@@ -154,7 +165,7 @@ func (s *Session) String() string {
 	if s.HasWill {
 		b.WriteString("will: yes\n")
 	}
-	fmt.Fprintf(&b, "queue: %d of at most %d messages, %d of at most %d bytes\n", s.Queue.Messages, s.Queue.MaxMessages, s.Queue.Bytes, s.Queue.MaxBytes)
+	fmt.Fprintf(&b, "queue: %v\n", s.Queue)
 	if s.Persistent {
 		fmt.Fprintf(&b, "subscriptions: %d\n", s.SubscriptionCount)
 	} else {

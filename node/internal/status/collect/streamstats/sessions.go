@@ -91,6 +91,9 @@ func describeSession(s *machine.MQTTSession, subscriptions int, at Moment) nodes
 		Queue:  nodestatus.Queue{Messages: s.Messages(), Bytes: s.Bytes(), MaxMessages: r.Limits.SessionMessages, MaxBytes: r.Limits.SessionBytes},
 		Losses: describeCounts(r, s.OpenCounts(at.now), at),
 	}
+	if s.IsBridge() {
+		row.Queue.MaxMessages = nodestatus.UnlimitedMessages
+	}
 	for _, g := range s.SoleGroups() { // their messages end with the session
 		row.Queue.Messages += g.Messages()
 		row.Queue.Bytes += g.Bytes()
