@@ -22,7 +22,7 @@ func Account(f protocol.Founding) string {
 	}
 	switch {
 	case f.FromArchive && f.Loss.Held != "":
-		text += fmt.Sprintf("later writes that %s acknowledged are lost", names(f.Loss.Held))
+		text += fmt.Sprintf("any later writes that %s acknowledged are lost", names(f.Loss.Held))
 	case f.Loss.Held != "" && blank:
 		text += fmt.Sprintf("no data is kept: the archives of %s cannot be read, and all earlier acknowledged writes are lost", names(f.Loss.Held))
 	case f.Loss.Held != "":
