@@ -87,9 +87,9 @@ func (h *host) maxFilterMemory(clientID string) (bytes int64) {
 // The leader listens to the filters of the other hosts' sessions too, and those hosts do not know its free memory. So the leader
 // charges such a connect until it is applied, and can refuse it as well. Its own host did not know either while it followed.
 
-// foreignMemory returns the bytes that the leader needs if a connect that a follower has admitted resumes a session.
-// The session may be nil.
-func (l *leader) foreignMemory(c *mqttlog.Command, s *machine.MQTTSession) (bytes int64) {
+// interestMemory returns the bytes that the leader needs to listen to the filters of a session that a connect resumes.
+// It is 0 if the leader's own host has admitted the connect during this tenure. The session may be nil.
+func (l *leader) interestMemory(c *mqttlog.Command, s *machine.MQTTSession) (bytes int64) {
 	_, isBridge := mqttlog.BridgeName(c.ClientID)
 	isChecked := c.From.Host == l.Host && c.From.Number > l.earlierConnections
 	if s == nil || isBridge || isChecked || !s.Resumes(c, l.Node.Now()) {
@@ -116,8 +116,8 @@ func (l *leader) awaitsMemory(c *mqttlog.Command) bool {
 	if len(l.connects.heldByID[c.ClientID]) > 1 {
 		return false
 	}
-	bytes := l.foreignMemory(c, l.registry().Session(c.ClientID))
-	return bytes > 0 && !l.fitsForeignMemory(bytes+expected)
+	bytes := l.interestMemory(c, l.registry().Session(c.ClientID))
+	return bytes > 0 && !l.fitsInterest(bytes+expected)
 }
 
-func (l *leader) fitsForeignMemory(bytes int64) bool { return bytes <= max(l.freeMemory(), 0) }
+func (l *leader) fitsInterest(bytes int64) bool { return bytes <= max(l.freeMemory(), 0) }

@@ -28,7 +28,7 @@ type connects struct {
 	lastSerial uint64
 	pace       frontend.Pace // of the connects with a will, in a full store
 
-	chargedBatch uint64 // has the last connect that was charged its foreignMemory
+	chargedBatch uint64 // has the last connect that was charged its interestMemory
 }
 
 type recentConnects struct {
@@ -150,8 +150,8 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 	if l.hasWill(old) && !cancelsWill(c, old, now) {
 		dueWill = old.Will
 	}
-	foreignBytes := l.foreignMemory(c, old)
-	if !l.fitsForeignMemory(foreignBytes) {
+	memoryBytes := l.interestMemory(c, old)
+	if !l.fitsInterest(memoryBytes) {
 		l.refuse(c, mqttlog.NoMemory, "")
 		return
 	}
@@ -165,8 +165,8 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 	}
 	l.write(c, size)
 	l.noteEndedWill(old)
-	if foreignBytes > 0 {
-		l.admission.ChargeMemory(foreignBytes)
+	if memoryBytes > 0 {
+		l.admission.ChargeMemory(memoryBytes)
 		cs.chargedBatch = l.batcher.OpenNumber()
 	}
 	if cs.recent == nil {
