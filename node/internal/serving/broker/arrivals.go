@@ -77,26 +77,35 @@ func (h *host) maxFilterMemory(clientID string) (bytes int64) {
 		return 0
 	}
 	for _, stored := range r.Session(clientID).Subscriptions {
-		depthBytes := int32(strings.Count(stored.Pattern, ".") * levelBytes)
-		alone := subscription{Subscription: stored.Subscription, isFirst: true, depthBytes: depthBytes}
-		bytes += alone.heldMemory()
+		bytes += memoryAtHost(&stored.Subscription, true)
 	}
 	return bytes
 }
 
-// The leader listens to the filters of the other hosts' sessions too, and those hosts do not know its free memory. So the leader
-// charges such a connect until it is applied, and can refuse it as well. Its own host did not know either while it followed.
+// memoryAtHost estimates the bytes of a subscription at the host of its connection. The first one with a filter pays for the interest.
+func memoryAtHost(options *mqttlog.Subscription, isFirst bool) int64 {
+	depthBytes := int32(strings.Count(options.Pattern, ".") * levelBytes)
+	sub := subscription{Subscription: *options, isFirst: isFirst, depthBytes: depthBytes}
+	return sub.heldMemory()
+}
 
-// interestMemory returns the bytes that the leader needs to listen to the filters of a session that a connect resumes.
-// It is 0 if the leader's own host has admitted the connect during this tenure. The session may be nil.
-func (l *leader) interestMemory(c *mqttlog.Command, s *machine.MQTTSession) (bytes int64) {
-	_, isBridge := mqttlog.BridgeName(c.ClientID)
-	isChecked := c.From.Host == l.Host && c.From.Number > l.earlierConnections
+// A follower does not know the leader's free memory. So the leader checks each connect that a follower has admitted, and charges
+// it until it is applied. That includes the connections that reached the leader's own host before the election.
+
+// connectMemory returns the bytes that the leader's member needs for the filters of a session that such a connect resumes.
+// The session may be nil.
+func (l *leader) connectMemory(c *mqttlog.Command, s *machine.MQTTSession) (bytes int64) {
+	_, isBridge := mqttlog.BridgeName(c.ClientID) // only a bridge can free the memory of its backlog
+	isOwn := c.From.Host == l.Host
+	isChecked := isOwn && c.From.Number > l.earlierConnections
 	if s == nil || isBridge || isChecked || !s.Resumes(c, l.Node.Now()) {
 		return 0
 	}
 	for _, sub := range s.Subscriptions {
-		if l.registry().HasPattern(sub.Pattern) && !l.foreign.direct[sub.Pattern] {
+		switch {
+		case isOwn:
+			bytes += memoryAtHost(&sub.Subscription, l.interest.users[filterKey{sub.Pattern, sub.Group}] == 0)
+		case l.registry().HasPattern(sub.Pattern) && !l.foreign.direct[sub.Pattern]: // the leader listens for the queues
 			bytes += filterKey{sub.Pattern, device.ForQueues}.memory()
 		}
 	}
@@ -106,18 +115,16 @@ func (l *leader) interestMemory(c *mqttlog.Command, s *machine.MQTTSession) (byt
 // awaitsMemory reports whether a connect does not fit beside the estimates of work in progress. Those can turn out too high.
 func (l *leader) awaitsMemory(c *mqttlog.Command) bool {
 	expected := l.admission.ExpectedMemory()
-	if c.From.Host == l.Host { // that sum has this connect and its like, which must not wait for each other
+	// That sum includes the connects that this host has admitted. A connect must not wait for itself, nor for
+	// a later one of its client ID, which is held behind it.
+	if c.From.Host == l.Host || len(l.connects.heldByID[c.ClientID]) > 1 {
 		expected = l.foreign.expectedMemory()
 	}
 	if expected == 0 && l.batcher.Decided(l.connects.chargedBatch) {
 		return false
 	}
-	// A later connect of the same client ID may be a part of that work.
-	if len(l.connects.heldByID[c.ClientID]) > 1 {
-		return false
-	}
-	bytes := l.interestMemory(c, l.registry().Session(c.ClientID))
-	return bytes > 0 && !l.fitsInterest(bytes+expected)
+	bytes := l.connectMemory(c, l.registry().Session(c.ClientID))
+	return bytes > 0 && !l.fitsMemory(bytes+expected)
 }
 
-func (l *leader) fitsInterest(bytes int64) bool { return bytes <= max(l.freeMemory(), 0) }
+func (l *leader) fitsMemory(bytes int64) bool { return bytes <= max(l.freeMemory(), 0) }

@@ -183,19 +183,61 @@ func TestANewLeaderKeepsMemoryForTheConnectedDevices(t *testing.T) {
 	r.expectFullBudget()
 }
 
-func TestANewLeaderChecksTheConnectsThatItAdmittedAsAFollower(t *testing.T) {
-	r := newRig(t)
-	ids := r.absentFleet("ID/%d", 1)
-	r.connectElsewhere(2, ids[:15])
-	r.pass(time.Second)
+// returnDuringElection lets a follower admit some devices, and elects it before their connects are in the log.
+func (r *rig) returnDuringElection(ids []string, budget int64) (fleet []*client) {
 	r.broker.Follow()
-	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget})
-	for _, id := range ids[15:] {
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: 1 << 30}) // a follower does not know of the leader's work
+	for _, id := range ids {
 		c := &client{rig: r, version: packet.V5, login: r.clients[0].login}
 		r.clients = append(r.clients, c)
+		fleet = append(fleet, c)
 		c.pass(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: id}})
 	}
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: budget})
 	r.broker.Lead()
 	r.pass(time.Second)
-	r.expectFullBudget()
+	return fleet
+}
+
+func TestANewLeaderChecksTheConnectsThatItAdmittedAsAFollower(t *testing.T) {
+	for qos := range byte(2) {
+		r := newRig(t)
+		ids := r.absentFleet("ID/%d", qos)
+		r.connectElsewhere(2, ids[:5])
+		r.pass(time.Second)
+		var refusedBytes int64 // these connections took memory until the leader had decided
+		for _, c := range r.returnDuringElection(ids[5:], fleetBudget) {
+			if c.closed {
+				refusedBytes += connectionMemory
+			}
+		}
+		if free := r.broker.freeMemory(); free < 0 || free > refusedBytes+fleetBudget/20 {
+			t.Errorf("with QoS %d, the fleet leaves %d bytes free", qos, free)
+		}
+		expect(t, "the expected bytes", r.broker.admission.ExpectedMemory(), 0)
+	}
+}
+
+func TestANewLeaderAdmitsItsOwnDeviceWhoseFiltersOthersHave(t *testing.T) {
+	r := newRig(t)
+	ids := r.absentFleet("common/%d", 1)
+	r.connect(ids[0], expiresAfter(3600))
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget})
+	const freeBytes = 50 << 10 // enough for 50 subscriptions, but not for the interest in their filters
+	fleet := r.returnDuringElection(ids[1:2], fleetBudget-r.broker.freeMemory()+freeBytes)
+	expect(t, "the CONNACK", fleet[0].received[0].Reason, packet.Success)
+}
+
+// The charges of the first devices are too high, so the last ones are held although they fit.
+func TestARedialDoesNotEndTheWaitForMemory(t *testing.T) {
+	r := newRig(t)
+	ids := r.absentFleet("common/%d", 1)
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget / 2})
+	r.connectElsewhere(2, ids)
+	r.connectElsewhere(3, ids[39:])
+	r.broker.leader.tick() // before the commit of the first connects
+	r.broker.Flush()
+	expect(t, "the held connects of the last device", len(r.broker.leader.connects.heldByID[ids[39]]), 2)
+	r.pass(5 * time.Second)
+	expect(t, "the host of the last device", r.broker.registry().Session(ids[39]).Holder.Host, 3)
 }

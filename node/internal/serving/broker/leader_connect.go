@@ -28,7 +28,7 @@ type connects struct {
 	lastSerial uint64
 	pace       frontend.Pace // of the connects with a will, in a full store
 
-	chargedBatch uint64 // has the last connect that was charged its interestMemory
+	chargedBatch uint64 // has the last connect that was charged its connectMemory
 }
 
 type recentConnects struct {
@@ -150,8 +150,8 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 	if l.hasWill(old) && !cancelsWill(c, old, now) {
 		dueWill = old.Will
 	}
-	memoryBytes := l.interestMemory(c, old)
-	if !l.fitsInterest(memoryBytes) {
+	memoryBytes := l.connectMemory(c, old)
+	if !l.fitsMemory(memoryBytes) {
 		l.refuse(c, mqttlog.NoMemory, "")
 		return
 	}
