@@ -58,12 +58,17 @@ func entangledChange(first, next *included, current *server.Options) string {
 		return "tls.verify_and_map"
 	case next.options.NoAuthUser != anonymous && (next.options.NoAuthUser != "" || stays):
 		return "no_auth_user"
-	case current.MQTT.Port != 0 && next.lacksUser(current.MQTT.NoAuthUser):
+	case current.MQTT.Port != 0 && next.deletesAnonymous(current.MQTT.NoAuthUser, next.options.MQTT.NoAuthUser):
 		return "mqtt.no_auth_user"
-	case current.Websocket.Port != 0 && next.lacksUser(current.Websocket.NoAuthUser):
+	case current.Websocket.Port != 0 && next.deletesAnonymous(current.Websocket.NoAuthUser, next.options.Websocket.NoAuthUser):
 		return "websocket.no_auth_user"
 	}
 	return ""
+}
+
+// deletesAnonymous reports whether the file lacks the no_auth_user that a port has now, but is valid for the next start.
+func (in *included) deletesAnonymous(current, next string) bool {
+	return in.lacksUser(current) && !in.lacksUser(next)
 }
 
 // lacksUser reports whether a name is set, but belongs to no user or nkey.

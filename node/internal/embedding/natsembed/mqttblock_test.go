@@ -57,5 +57,9 @@ func TestDeletingTheAnonymousUserOfAPortNeedsARestart(t *testing.T) {
 				t.Errorf("without %s and with %q, the entangled key is %q, want %q", key, users, got, want)
 			}
 		}
+		// A restart would fail with this file, so the server's own error must reach the operator.
+		if got := entangledChange(first, read(oneUser, "no_auth_user: guest"), first.options); got != "" {
+			t.Errorf("with an unchanged %s, the entangled key is %q", key, got)
+		}
 	}
 }
