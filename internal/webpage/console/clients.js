@@ -133,12 +133,19 @@ function expiry({ expiry_seconds, expires }) {
 }
 
 /**
+ * A bridge has no limit of messages. The node then reports the highest integer.
+ * @param {Session} session
+ */
+const queuedMessages = ({ queue }) =>
+  queue.max_messages > Number.MAX_SAFE_INTEGER ? exact(queue.messages) : `${exact(queue.messages)} of ${count(queue.max_messages)}`;
+
+/**
  * @param {Session} session
  * @returns {Child[]}
  */
 const sessionSection = (session) => [
   h("h2", "", "Session"),
-  figures(["Queued messages", `${exact(session.queue.messages)} of ${count(session.queue.max_messages)}`],
+  figures(["Queued messages", queuedMessages(session)],
     ["Queued bytes", `${bytes(session.queue.bytes)} of ${bytes(session.queue.max_bytes)}`],
     ["Expires", expiry(session)], ["Will", session.has_will ? "yes" : "none"]),
   h("h2", "", "Losses and refusals"),
