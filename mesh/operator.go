@@ -46,7 +46,7 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 	lost := c.reporter.lostVoters(p)
 	switch b := p.best; {
 	case p.fromArchive():
-		r.add("%s will found a new lineage, epoch %d, from its archive, which has the writes up to %s. Later writes are LOST to the cluster.",
+		r.add("%s will found a new lineage, epoch %d, from its archive, which has the writes up to %s. Any later writes are LOST to the cluster.",
 			b.Member, c.founder.nextEpoch(), formatDate(p.archive.Date))
 	case b.Blank() && p.lost:
 		r.add("%s will found a NEW, EMPTY cluster, epoch %d. The quarantined stores on %s stay in quarantine/ there; none of their data will be in the cluster.",
