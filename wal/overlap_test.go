@@ -338,7 +338,8 @@ func TestUpkeepBesideCommitsAndReaders(t *testing.T) {
 		repeat(o.FoldAhead)
 		repeat(func() error { _, err := o.Trim(); return err })
 		repeat(func() error {
-			index := max(first, o.Last()-min(o.Last(), rand.Uint64N(live)))
+			newest := o.Last()
+			index := max(first, newest-min(newest, rand.Uint64N(live)))
 			return o.View(func(r *Reader) error {
 				data, err := r.Read(nil, index, 0, uint32(sizeOf(index)))
 				if err == nil && string(data) != string(content(index, 1, len(data))) {
@@ -360,6 +361,9 @@ func TestUpkeepBesideCommitsAndReaders(t *testing.T) {
 		}
 		close(done)
 		running.Wait()
+		if t.Failed() {
+			return
+		}
 		expectEntries(t, o.Store, want[len(want)-live:])
 		must(t, same(o.afterKill(), lookAt(t, o.Store)))
 	})
