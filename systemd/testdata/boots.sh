@@ -22,6 +22,11 @@ next() {
 }
 healthy() { [[ $(holdfast status) == Healthy* ]]; }
 unlisted() { shows "depends on the mount $1, which a boot may not bring back"; }
+# The old process must be gone first, because it warns of its next start with the words that waits_for expects.
+begin_restart() {
+	systemctl stop holdfast
+	systemctl start --no-block holdfast
+}
 waits_for() {
 	await shows "$1"
 	shows 'holdfast found --empty'
@@ -53,7 +58,7 @@ step_1() {
 	configure
 	systemctl reload holdfast # which ends the consent
 	configure 'store = "/var/data/other"'
-	systemctl restart --no-block holdfast
+	begin_restart
 	waits_for 'and store is /var/data/other now'
 	configure
 	echo '/var/disks/new /var/lib/holdfast none bind' >/etc/fstab
@@ -92,7 +97,7 @@ step_3() {
 	disk /var/data/usb
 	mount --bind /var/disks/usb /var/data/usb
 	configure 'store = "/var/data/usb/store"'
-	systemctl restart --no-block holdfast
+	begin_restart
 	waits_for 'its data was in /var/lib/holdfast'
 	holdfast found --empty --yes
 	next 1
