@@ -104,6 +104,17 @@ func (r *rig) absentFleet(filterFormat string, qos byte) []string {
 	return ids
 }
 
+// connectHere gives this host the connects of some devices, and does not settle.
+func (r *rig) connectHere(ids []string) (fleet []*client) {
+	for _, id := range ids {
+		c := &client{rig: r, version: packet.V5, login: r.clients[0].login}
+		r.clients = append(r.clients, c)
+		fleet = append(fleet, c)
+		c.pass(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: id}})
+	}
+	return fleet
+}
+
 // connectElsewhere gives the leader the connects of another host, and does not settle.
 func (r *rig) connectElsewhere(host uint64, ids []string) {
 	for i, id := range ids {
@@ -160,11 +171,7 @@ func TestDevicesAtTheLeaderAndAtAnotherHostShareTheBudget(t *testing.T) {
 	r := newRig(t)
 	ids := r.absentFleet("ID/%d", 1)
 	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget})
-	for _, id := range ids[:10] {
-		c := &client{rig: r, version: packet.V5, login: r.clients[0].login}
-		r.clients = append(r.clients, c)
-		c.pass(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: id}})
-	}
+	r.connectHere(ids[:10])
 	r.broker.Pump()
 	r.connectElsewhere(2, ids[10:])
 	r.pass(time.Second)
@@ -183,23 +190,31 @@ func TestANewLeaderKeepsMemoryForTheConnectedDevices(t *testing.T) {
 	r.expectFullBudget()
 }
 
+func TestANewLeaderChecksTheConnectsThatItAdmittedAsAFollower(t *testing.T) {
+	r := newRig(t)
+	ids := r.absentFleet("ID/%d", 1)
+	r.connectElsewhere(2, ids[:15])
+	r.pass(time.Second)
+	r.broker.Follow()
+	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget})
+	r.connectHere(ids[15:])
+	r.broker.Lead()
+	r.pass(time.Second)
+	r.expectFullBudget()
+}
+
 // returnDuringElection lets a follower admit some devices, and elects it before their connects are in the log.
-func (r *rig) returnDuringElection(ids []string, budget int64) (fleet []*client) {
+func (r *rig) returnDuringElection(ids []string, budget int64) []*client {
 	r.broker.Follow()
 	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: 1 << 30}) // a follower does not know of the leader's work
-	for _, id := range ids {
-		c := &client{rig: r, version: packet.V5, login: r.clients[0].login}
-		r.clients = append(r.clients, c)
-		fleet = append(fleet, c)
-		c.pass(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: id}})
-	}
+	fleet := r.connectHere(ids)
 	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: budget})
 	r.broker.Lead()
 	r.pass(time.Second)
 	return fleet
 }
 
-func TestANewLeaderChecksTheConnectsThatItAdmittedAsAFollower(t *testing.T) {
+func TestANewLeaderChargesItsOwnDevicesWithAnyQoS(t *testing.T) {
 	for qos := range byte(2) {
 		r := newRig(t)
 		ids := r.absentFleet("ID/%d", qos)
