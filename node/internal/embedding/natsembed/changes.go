@@ -48,7 +48,6 @@ func entangledChange(first, next *included, current *server.Options) string {
 	if first.options.NoAuthUser != "" { // otherwise the server may have made one up
 		anonymous = current.NoAuthUser
 	}
-	stays := slices.ContainsFunc(next.options.Users, func(u *server.User) bool { return u.Username == anonymous })
 	switch {
 	case first.hasOperator() != next.hasOperator():
 		return "operator"
@@ -56,7 +55,7 @@ func entangledChange(first, next *included, current *server.Options) string {
 		return "system_account"
 	case first.options.TLSMap != next.options.TLSMap:
 		return "tls.verify_and_map"
-	case next.options.NoAuthUser != anonymous && (next.options.NoAuthUser != "" || stays):
+	case next.options.NoAuthUser != anonymous && (next.options.NoAuthUser != "" || next.hasUser(anonymous)):
 		return "no_auth_user"
 	case current.MQTT.Port != 0 && next.deletesAnonymous(current.MQTT.NoAuthUser, next.options.MQTT.NoAuthUser):
 		return "mqtt.no_auth_user"
@@ -73,9 +72,12 @@ func (in *included) deletesAnonymous(current, next string) bool {
 
 // lacksUser reports whether a name is set, but belongs to no user or nkey.
 func (in *included) lacksUser(name string) bool {
-	isUser := slices.ContainsFunc(in.options.Users, func(u *server.User) bool { return u.Username == name })
 	isNkey := slices.ContainsFunc(in.options.Nkeys, func(u *server.NkeyUser) bool { return u.Nkey == name })
-	return name != "" && !isUser && !isNkey
+	return name != "" && !in.hasUser(name) && !isNkey
+}
+
+func (in *included) hasUser(name string) bool {
+	return slices.ContainsFunc(in.options.Users, func(u *server.User) bool { return u.Username == name })
 }
 
 // pendingChanges returns the sorted keys that differ from the start, and need a restart.
