@@ -7,7 +7,7 @@ const (
 	// BaseLevel is the level of data and of processes that name no level. It never changes.
 	BaseLevel = 2
 	// MaxLevel is the highest level that this release supports.
-	MaxLevel = 10
+	MaxLevel = 11
 )
 
 // Level returns the level that a member needs to apply the entry. Data that is no batch of this

@@ -195,6 +195,9 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a bridge of mosquitto.conf sends its one-way retained values, also commands, at each connection; `#holdfast_resend_retained false` stops that",
 		"such a bridge also fetches retained values, and its first fetch can repeat a cleared command; `#holdfast_resubscribe false` stops that",
 	},
+	11: {
+		"stores and backups get the formats of release 1.1",
+	},
 }
 
 // Above describes what a finalization turns on in a cluster of that level, which is at most protocol.MaxLevel.
