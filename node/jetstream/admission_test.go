@@ -112,7 +112,6 @@ func TestAChannelIsRestoredWhateverItsMaxBytes(t *testing.T) {
 
 func TestPlainPublishesWithoutSpaceAreCountedInOneEntryAMinute(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "ORDERS", Subjects: []string{"orders"}})
 	f.door.queue.Admit(0)
 	f.publishWith("orders", "", "this publisher gets an error")

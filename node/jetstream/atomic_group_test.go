@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine"
-	"holdfast/protocol"
 )
 
 // groupMember is the configuration of a stream in an atomic group. The stream A has the subjects a.>.
@@ -25,23 +25,9 @@ func groupMember(name, group string, change ...func(*server.StreamConfig)) serve
 	return config
 }
 
-// applyAt applies an entry of that level, which the front end has not built.
-func (f *fixture) applyAt(level byte, add func(*machine.Batch)) {
-	var b machine.Batch
-	b.Reset(f.node.now)
-	add(&b)
-	b.Bytes()[0] = level
-	f.node.entries = append(f.node.entries, b.Bytes())
-	f.run()
-	f.node.now += int64(time.Millisecond)
-}
-
-func (f *fixture) allowGroups() { f.applyAt(protocol.MaxLevel, func(*machine.Batch) {}) }
-
 // withGroup has the streams A and B in the atomic group g.
 func withGroup(t testing.TB, change ...func(*Options)) *fixture {
 	f := newFixture(t, change...)
-	f.allowGroups()
 	f.createStream(groupMember("A", "g"))
 	f.createStream(groupMember("B", "g"))
 	return f
@@ -152,7 +138,6 @@ func TestLeaderAndOriginRespondAlikeToABatchAcrossStreams(t *testing.T) {
 
 func TestOnlyTheStreamsOfOneGroupShareABatchID(t *testing.T) {
 	h := newHall(t)
-	h.allowGroups()
 	for name, group := range map[string]string{"A": "g", "B": "g", "C": "h", "D": "h", "E": "", "F": ""} {
 		h.createStream(groupMember(name, group))
 	}
@@ -417,7 +402,7 @@ func TestAReadOfAnyStreamWaitsForTheBatchBeforeIt(t *testing.T) {
 }
 
 func TestAtomicGroupsWaitForTheUpgrade(t *testing.T) {
-	f := newFixture(t)
+	f := newFixture(t, atLevel(feature.AtomicGroups-1))
 	wantRemedy := func(err *server.ApiError) {
 		t.Helper()
 		if err == nil || !strings.Contains(err.Description, "holdfast upgrade --finalize") {
@@ -434,7 +419,7 @@ func TestAtomicGroupsWaitForTheUpgrade(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f.applyAt(protocol.BaseLevel, func(b *machine.Batch) { b.CreateStream(config) })
+		f.apply(func(b *machine.Batch) { b.CreateStream(config) })
 	}
 	f.createStream(groupMember("A", "g"))
 	f.updateStream(groupMember("A", "g", func(c *server.StreamConfig) { c.Description = "keeps its metadata" }))
@@ -442,7 +427,7 @@ func TestAtomicGroupsWaitForTheUpgrade(t *testing.T) {
 	wantRemedy(f.commitAt("b.1", "x", 2).Error)
 	f.stage("b.1", "x", 1) // each stream still has its own IDs
 
-	f.allowGroups()
+	f.finalize()
 	f.commitAt("b.2", "x", 2)
 	f.wantStored("A", "")
 	f.commitAt("a.2", "x", 2)

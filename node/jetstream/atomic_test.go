@@ -47,14 +47,15 @@ func (f *fixture) last() uint64 { return f.machine.Stream("ORDERS").State().Last
 
 func TestABatchIsOneEntry(t *testing.T) {
 	f := withAtomic(t)
+	before := len(f.node.entries)
 	f.add("b", 1, "", "x")
 	f.add("b", 2, "", "y")
-	if entries := len(f.node.entries); f.last() != 0 || entries != 1 {
+	if entries := len(f.node.entries) - before; f.last() != 0 || entries != 0 {
 		t.Fatalf("%d messages in %d entries before the commit", f.last(), entries)
 	}
 	ack := f.add("b", 3, "1", "z")
-	if ack.Error != nil || ack.Sequence != 3 || ack.BatchId != "b" || ack.BatchSize != 3 || len(f.node.entries) != 2 {
-		t.Errorf("got %+v in %d entries", ack.PubAck, len(f.node.entries))
+	if entries := len(f.node.entries) - before; ack.Error != nil || ack.Sequence != 3 || ack.BatchId != "b" || ack.BatchSize != 3 || entries != 1 {
+		t.Errorf("got %+v in %d entries", ack.PubAck, entries)
 	}
 	f.add("e", 1, "", "x")
 	if ack := f.add("e", 2, "eob", "not stored"); ack.Sequence != 4 || ack.BatchSize != 1 || f.last() != 4 {

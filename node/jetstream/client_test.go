@@ -55,6 +55,7 @@ func (n *soloNode) Listen(subject, queue string, listens bool) {
 func (n *soloNode) Forward(all []door.Message) int { return len(all) }
 
 func (n *soloNode) Propose(data []byte) (uint64, error) {
+	data[0] = protocol.MaxLevel
 	n.entries = append(n.entries, data)
 	return uint64(len(n.entries)), nil
 }
@@ -67,7 +68,7 @@ func (n *soloNode) Read(dst []byte, at machine.Location) ([]byte, error) {
 func (n *soloNode) loop(t testing.TB, chunks <-chan *bus.Chunk, stop <-chan struct{}) {
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
-	n.leader.Lead(forward.Tenure{ID: 1})
+	n.leader.Lead(forward.Tenure{ID: 1, Start: n.machine.Applied()})
 	n.door.Lead()
 	for {
 		n.link.Flush()
@@ -155,7 +156,11 @@ func connect(t testing.TB, change ...func(*server.Options)) *nats.Conn {
 		Machine: n.machine, Bus: link, Node: n, Queue: queue, Group: group, MaxPayload: server.MAX_PAYLOAD_SIZE, Random: rand.New(rand.NewPCG(1, 1)),
 	})
 	n.leader.AddPort(forward.Port{Frontend: n.door, Origin: n.door.Origin(), Bus: link})
-	n.origin.Begin(n.leader, protocol.Lineage{}, 0)
+	var first machine.Batch // it raises the level
+	first.Reset(0)
+	index := must[uint64](t)(n.Propose(first.Bytes()))
+	check(t, n.machine.Apply(index, first.Bytes(), &n.results))
+	n.origin.Begin(n.leader, protocol.Lineage{}, index)
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)

@@ -9,7 +9,6 @@ import (
 
 func TestACopyThatKeepsUpWithARingHasLostNothing(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	first, sink := firstAndSink()
 	first.MaxMsgs = 5
 	f.createStream(first)

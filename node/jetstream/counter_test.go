@@ -42,7 +42,7 @@ func TestCountersAddUp(t *testing.T) {
 			f.flush()
 		}
 	}
-	if len(f.node.entries) < 3 {
+	if len(f.node.entries) < 4 { // the first only raises the level
 		t.Fatalf("%d entries", len(f.node.entries))
 	}
 	f.run()

@@ -9,24 +9,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	natsheader "holdfast/internal/header"
 	"holdfast/node/jetstream/internal/deadletter"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
-	"holdfast/protocol"
 )
 
 const letterRetry = time.Duration(deadletter.RetryInterval) + 40*time.Millisecond
-
-// raiseLevel applies the entry that finalizes an upgrade.
-func (f *fixture) raiseLevel() {
-	f.run()
-	var batch machine.Batch
-	batch.Reset(f.machine.Stamp())
-	batch.Bytes()[0] = protocol.MaxLevel
-	f.node.entries = append(f.node.entries, batch.Bytes())
-	f.run()
-}
 
 func jobs() server.StreamConfig {
 	return server.StreamConfig{Name: "JOBS", Subjects: []string{"jobs.*"}, Retention: server.WorkQueuePolicy}
@@ -49,7 +39,6 @@ func lettersTo(subject string) server.ConsumerConfig {
 // withLetters has the work queue JOBS, whose consumer moves its dead letters to SINK.
 func withLetters(t *testing.T, change ...func(*server.StreamConfig)) *fixture {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(jobs())
 	f.createStream(sink(change...))
 	f.createConsumer("JOBS", lettersTo("dead.jobs"))
@@ -169,7 +158,6 @@ func TestHeadersThatSteerAPublishDoNotSteerItsCopy(t *testing.T) {
 
 func TestAMessageThatIsGivenUpAgainKeepsItsFirstOrigin(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(sink())
 	names := []string{"A", "B", "C", "dead"}
 	for i := 2; i >= 0; i-- {
@@ -381,7 +369,7 @@ func TestBadDeadLetterSubjectsAreRefused(t *testing.T) {
 }
 
 func TestDeadLettersBeginWithTheirLevel(t *testing.T) {
-	f := newFixture(t)
+	f := newFixture(t, atLevel(feature.DeadLetters-1))
 	f.createStream(jobs())
 	f.createStream(sink())
 	config := lettersTo("dead.jobs")
@@ -399,7 +387,7 @@ func TestDeadLettersBeginWithTheirLevel(t *testing.T) {
 	f.ack(f.take(f.pull("JOBS", "work", "1"))[0], "-NAK")
 	f.wait(letterRetry)
 	f.wantLetters("", 1, "")
-	f.raiseLevel()
+	f.finalize()
 	f.wantLetters("exhausted", 0, "")
 }
 

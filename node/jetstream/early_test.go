@@ -32,7 +32,6 @@ func (n *receivingNode) LastIndex() uint64 { return uint64(len(n.entries)) }
 // withEarlyWork is withWork on a node that delivers early.
 func withEarlyWork(t *testing.T, stream server.StreamConfig, consumer server.ConsumerConfig, n int) (*fixture, *receivingNode) {
 	f := newFixture(t)
-	f.raiseLevel()
 	node := &receivingNode{fakeNode: f.node}
 	f.reconfigure(func(o *Options) { o.Node = node })
 	f.createStream(stream)

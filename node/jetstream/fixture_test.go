@@ -18,6 +18,7 @@ import (
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 // sent is one message that the door gave to the bus.
@@ -120,7 +121,8 @@ func (b *fakeBus) Deliver(to, reply, header, payload []byte) {
 
 // fakeNode is a log that commits when it is told to.
 type fakeNode struct {
-	takes    int // at most so many messages are forwarded in one go; 0: all
+	level    byte // of the cluster
+	takes    int  // at most so many messages are forwarded in one go; 0: all
 	now      int64
 	step     int64    // passes whenever somebody looks at the clock
 	entries  [][]byte // entries[i] has index i+1
@@ -161,8 +163,14 @@ func (n *fakeNode) Propose(data []byte) (uint64, error) {
 	if n.refuse != nil {
 		return 0, n.refuse
 	}
-	n.entries = append(n.entries, data)
+	n.appendEntry(data)
 	return uint64(len(n.entries)), nil
+}
+
+// appendEntry marks a batch with the cluster's level, as a member does.
+func (n *fakeNode) appendEntry(data []byte) {
+	data[0] = n.level
+	n.entries = append(n.entries, data)
 }
 
 func (n *fakeNode) Read(dst []byte, at machine.Location) ([]byte, error) {
@@ -193,8 +201,14 @@ type fixture struct {
 
 var start = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).UnixNano()
 
+// newFixture runs at the newest level, as a new cluster does.
 func newFixture(t testing.TB, change ...func(*Options)) *fixture {
 	return newFixtureOn(t, newForwarder(), change...)
+}
+
+// atLevel is the option of newFixture for a test of a cluster that is not finalized, or of its finalization.
+func atLevel(level byte) func(*Options) {
+	return func(o *Options) { o.Node.(*fakeNode).level = level }
 }
 
 // newFixtureOn adds a door to a member, which may have others.
@@ -203,7 +217,7 @@ func newFixtureOn(t testing.TB, member *forwarder, change ...func(*Options)) *fi
 		TB:      t,
 		machine: machine.New(machine.Options{}),
 		bus:     &fakeBus{subscriptions: map[string]int{}, plain: map[string]bool{}, deaf: map[string]bool{}, heard: map[string]bool{}, watched: map[listener]bool{}},
-		node:    &fakeNode{now: start},
+		node:    &fakeNode{now: start, level: protocol.MaxLevel},
 	}
 	options := Options{Machine: f.machine, Bus: f.bus, Node: f.node, Random: rand.New(rand.NewPCG(1, 2)), Storage: server.JetStreamConfig{Strict: true}}
 	options.Logger = slog.New(slog.NewTextHandler(&f.log, nil))
@@ -212,8 +226,40 @@ func newFixtureOn(t testing.TB, member *forwarder, change ...func(*Options)) *fi
 	}
 	f.machine = options.Machine
 	f.node = options.Node.(*fakeNode)
+	if len(f.node.entries) == 0 { // a member serves only once it has applied its level
+		f.node.appendEntry(emptyBatch())
+		if err := f.machine.Apply(1, f.node.entries[0], &f.results); err != nil {
+			t.Fatal(err)
+		}
+		member.applied(1, &f.results)
+	}
 	f.join(member, options)
 	return f
+}
+
+// finalize raises the cluster to the newest level; see atLevel.
+func (f *fixture) finalize() {
+	f.run()
+	f.node.level = protocol.MaxLevel
+	f.node.appendEntry(emptyBatch())
+	f.run()
+}
+
+// emptyBatch returns the entry with which a member raises the level.
+func emptyBatch() []byte {
+	var b machine.Batch
+	b.Reset(0)
+	return b.Bytes()
+}
+
+// apply applies an entry that the front end has not built.
+func (f *fixture) apply(add func(*machine.Batch)) {
+	var b machine.Batch
+	b.Reset(f.node.now)
+	add(&b)
+	f.node.appendEntry(b.Bytes())
+	f.run()
+	f.node.now += int64(time.Millisecond)
 }
 
 // reconfigure replaces the front end with one that has other options, and makes it lead.

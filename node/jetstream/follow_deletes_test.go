@@ -9,9 +9,11 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/jetstream/internal/source"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 func follower(name string, origin server.StreamSource) server.StreamConfig {
@@ -43,7 +45,7 @@ func (f *fixture) wantProblem(text string) {
 }
 
 func TestOnlyAMirrorThatAsksFollowsDeletes(t *testing.T) {
-	f := withOrigin(t)
+	f := withOrigin(t, atLevel(feature.FollowedDeletes-1))
 	f.createStream(follower("F", server.StreamSource{Name: "O"}))
 	f.createStream(mirror(server.StreamSource{Name: "O"}))
 	f.wait(time.Second)
@@ -51,7 +53,7 @@ func TestOnlyAMirrorThatAsksFollowsDeletes(t *testing.T) {
 	f.awaitRound()
 	f.wantStored("F", "1:o.a=1 2:o.b=2 3:o.c=3 4:o.d=4") // members of the previous release could not apply the command
 
-	f.raiseLevel()
+	f.finalize()
 	f.purgeSubject("O", "o.d")
 	f.wait(time.Second)
 	f.wantStored("F", "1:o.a=1 3:o.c=3")
@@ -79,7 +81,6 @@ func TestTheMetadataThatFollowsDeletesIsChecked(t *testing.T) {
 
 func TestAFilteredMirrorFollowsADeleteThatLeavesTheCountsEqual(t *testing.T) {
 	f := withOrigin(t)
-	f.raiseLevel()
 	f.publish("o.x.y", "5")
 	f.publish("o.e", "6")
 	f.createStream(follower("F", server.StreamSource{Name: "O", FilterSubject: "o.*"}))
@@ -92,7 +93,6 @@ func TestAFilteredMirrorFollowsADeleteThatLeavesTheCountsEqual(t *testing.T) {
 func TestAMirrorFollowsDeletesOverManyPagesAndEntries(t *testing.T) {
 	const count = 30_000
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o.*"}})
 	for i := range count {
 		subject := "o.gone"
@@ -115,7 +115,6 @@ func TestAMirrorFollowsDeletesOverManyPagesAndEntries(t *testing.T) {
 
 func TestAMirrorDropsNothingAfterItsOriginWasRecreated(t *testing.T) {
 	f := withOrigin(t)
-	f.raiseLevel()
 	f.createStream(follower("F", server.StreamSource{Name: "O"}))
 	f.wait(time.Second)
 	call[server.ApiResponse](f, "STREAM.DELETE.O", nil)
@@ -131,7 +130,6 @@ func TestAMirrorDropsNothingAfterItsOriginWasRecreated(t *testing.T) {
 func TestAMirrorOfAWorkQueueDropsNothing(t *testing.T) {
 	f := newFixture(t)
 	f.bus.noSources = true
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}, Retention: server.WorkQueuePolicy})
 	f.createStream(follower("F", server.StreamSource{Name: "O"}))
 	f.publish("o", "1")
@@ -143,7 +141,6 @@ func TestAMirrorOfAWorkQueueDropsNothing(t *testing.T) {
 
 func TestAFullMirrorMakesRoomByFollowingDeletes(t *testing.T) {
 	f := withOrigin(t)
-	f.raiseLevel()
 	f.createStream(follower("F", server.StreamSource{Name: "O"}))
 	f.wait(time.Second)
 	f.door.queue.Admit(0)
@@ -167,7 +164,6 @@ func TestAFullMirrorKeepsTheLastMessageOfEachSubjectUntilItHasCaughtUp(t *testin
 
 func TestANewLeaderFollowsADeleteThatLeavesTheCountsEqual(t *testing.T) {
 	f := withOrigin(t)
-	f.raiseLevel()
 	f.createStream(follower("F", server.StreamSource{Name: "O", OptStartSeq: 2}))
 	f.wait(time.Second)
 	f.deleteMessage("O", 3)
@@ -179,7 +175,6 @@ func TestANewLeaderFollowsADeleteThatLeavesTheCountsEqual(t *testing.T) {
 // The origin's store was put back, and it has used the sequences 3 and 4 again.
 func TestAnOriginListsNothingIfTheDatesShowAnotherHistory(t *testing.T) {
 	f := withOrigin(t)
-	f.raiseLevel()
 	f.replaceLeader() // every message counts as handed out
 	second, _ := f.machine.Stream("O").Message(2)
 	last, _ := f.machine.Stream("O").Message(4)
@@ -196,7 +191,6 @@ func TestAnOriginListsNothingIfTheDatesShowAnotherHistory(t *testing.T) {
 
 func TestWatchersInTheLogSeeAKeyGo(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "KV_o", Subjects: []string{"$KV.o.>"}, MaxMsgsPer: 5})
 	f.createStream(follower("KV_f", server.StreamSource{Name: "KV_o"}))
 	for _, key := range []string{"a", "a", "b", "c"} {
@@ -241,7 +235,6 @@ type listedHub struct {
 
 func newListedHub(t *testing.T) listedHub {
 	h := listedHub{&hub{fixture: newFixture(t)}, time.Unix(1e9, 0).UTC()}
-	h.raiseLevel()
 	config := follower("M", server.StreamSource{Name: "O", External: external("")})
 	config.MaxMsgsPer = 1
 	h.createStream(config)
@@ -331,18 +324,16 @@ func TestAMirrorWithATransformDoesNotTrustAListingOfSubjects(t *testing.T) {
 // Without the transform, a listing of subjects would make the mirror drop the messages that the transform has renamed.
 func TestAMirrorThatFollowsDeletesKeepsItsTransform(t *testing.T) {
 	for _, test := range []struct {
-		before, after   string // values of the metadata
-		finalized, isOK bool
+		level         byte
+		before, after string // values of the metadata
+		isOK          bool
 	}{
-		{before: "true", after: "true", finalized: true},
-		{before: "false", after: "true", finalized: true},
-		{before: "true", after: "false", finalized: true, isOK: true},
-		{before: "true", after: "true", isOK: true}, // members of the previous release accept it
+		{level: protocol.MaxLevel, before: "true", after: "true"},
+		{level: protocol.MaxLevel, before: "false", after: "true"},
+		{level: protocol.MaxLevel, before: "true", after: "false", isOK: true},
+		{level: feature.FollowedDeletes - 1, before: "true", after: "true", isOK: true}, // the logs of that level have such updates
 	} {
-		f := withOrigin(t)
-		if test.finalized {
-			f.raiseLevel()
-		}
+		f := withOrigin(t, atLevel(test.level))
 		config := follower("F", server.StreamSource{Name: "O"})
 		config.Storage = server.FileStorage
 		config.Metadata[machine.FollowDeletesKey] = test.before
@@ -405,7 +396,6 @@ func TestAMirrorSaysWhyItCannotListItsOrigin(t *testing.T) {
 
 func TestAWatcherSeesAKeyExpire(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "KV_o", Subjects: []string{"$KV.o.>"}, MaxMsgsPer: 5, MaxAge: time.Minute})
 	config := follower("KV_f", server.StreamSource{Name: "KV_o"})
 	config.MaxAge = time.Minute
@@ -426,7 +416,6 @@ func TestAWatcherSeesAKeyExpire(t *testing.T) {
 
 func TestABucketSaysThatItLacksKeysAfterItsOriginHasRemovedItsTTL(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	origin := server.StreamConfig{Name: "KV_o", Subjects: []string{"$KV.o.>"}, MaxMsgsPer: 5, MaxAge: time.Minute}
 	config := follower("KV_f", server.StreamSource{Name: "KV_o"})
 	config.MaxAge, config.MaxMsgsPer = time.Minute, 1
@@ -454,7 +443,6 @@ func TestABucketSaysThatItLacksKeysAfterItsOriginHasRemovedItsTTL(t *testing.T) 
 func TestKeysThatExpireTogetherShareTheirLogEntries(t *testing.T) {
 	const keys = 300
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "KV_o", Subjects: []string{"$KV.o.>"}, MaxAge: time.Minute})
 	config := follower("KV_f", server.StreamSource{Name: "KV_o"})
 	config.MaxAge = time.Minute
@@ -485,7 +473,6 @@ func TestAMirrorTellsALackFromAClockThatIsAhead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := listedHub{&hub{fixture: newFixture(t)}, time.Unix(1e9, 0).UTC()}
-			h.raiseLevel()
 			config := follower("M", server.StreamSource{Name: "O", External: external("")})
 			config.MaxAge, config.AllowMsgTTL = test.limits.MaxAge, test.limits.AllowMsgTTL
 			h.createStream(config)
@@ -514,7 +501,6 @@ func TestABucketSaysThatItsTTLIsShorterBeforeItLacksAKey(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
-			f.raiseLevel()
 			origin := server.StreamConfig{Name: "KV_o", Subjects: []string{"$KV.o.>"}, MaxMsgsPer: 1, MaxAge: 2 * time.Minute}
 			config := follower("KV_f", server.StreamSource{Name: "KV_o"})
 			config.MaxAge, config.MaxMsgsPer = origin.MaxAge, 1

@@ -12,6 +12,7 @@ import (
 
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 func (f *fixture) wantGaps(want string) {
@@ -53,7 +54,6 @@ func TestAnOriginReportsOnlyRemovedMessagesThatItsReceiverWanted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
-			f.raiseLevel()
 			f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o.*"}, MaxMsgs: 3, MaxMsgsPer: test.perSubject})
 			f.fill("o.a", 10)
 			f.askAsNATS(test.identity, test.next, test.filter)
@@ -64,28 +64,29 @@ func TestAnOriginReportsOnlyRemovedMessagesThatItsReceiverWanted(t *testing.T) {
 
 // This needs no level, and nothing but the sequence from the receiver.
 func TestARequestBeyondWhatWasHandedOutSkipsNothing(t *testing.T) {
-	for _, since := range []int{0, 25} {
-		f := newFixture(t)
-		f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}})
-		f.fill("o", 10)
-		f.replaceLeader()
-		f.fill("o", since)
-		log, old := f.captureLog(), f.machine.Stream("O").Identity()
-		response := f.askAsNATS(old, 31, "")
-		told := response.value(server.JSStreamIdentity)
-		if told == old || !strings.Contains(response.payload, `"opt_start_seq":1,`) || !strings.Contains(log.String(), "copied_up_to=30") {
-			t.Errorf("the response is %+v, and the log has:\n%s", response, log)
+	alsoAtLevel(t, protocol.BaseLevel, func(t *testing.T, level func(*Options)) {
+		for _, since := range []int{0, 25} {
+			f := newFixture(t, level)
+			f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}})
+			f.fill("o", 10)
+			f.replaceLeader()
+			f.fill("o", since)
+			log, old := f.captureLog(), f.machine.Stream("O").Identity()
+			response := f.askAsNATS(old, 31, "")
+			told := response.value(server.JSStreamIdentity)
+			if told == old || !strings.Contains(response.payload, `"opt_start_seq":1,`) || !strings.Contains(log.String(), "copied_up_to=30") {
+				t.Errorf("the response is %+v, and the log has:\n%s", response, log)
+			}
+			if again := f.askAsNATS(told, 11, ""); again.value(server.JSStreamIdentity) != told || !strings.Contains(again.payload, `"opt_start_seq":11,`) {
+				t.Errorf("the next response is %+v", again)
+			}
 		}
-		if again := f.askAsNATS(told, 11, ""); again.value(server.JSStreamIdentity) != told || !strings.Contains(again.payload, `"opt_start_seq":11,`) {
-			t.Errorf("the next response is %+v", again)
-		}
-	}
+	})
 }
 
 func TestASourceInfersTheGapOfAnOriginThatNamesNone(t *testing.T) {
 	const create = "$JS.hub.API.CONSUMER.CREATE.O"
 	h := newHub(t, sourced(&server.StreamSource{Name: "O", External: external("")}))
-	h.raiseLevel()
 	h.asked(create)
 	h.accept("one", 9)
 	h.deliver(10, "o", "10", 0)
@@ -128,7 +129,6 @@ func TestOnlyTheLeaderGrantsAConsumerToASource(t *testing.T) {
 
 func TestACopyInTheSameAccountNamesWhatExpiredAheadOfIt(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}, MaxMsgs: 3})
 	full := sourced(&server.StreamSource{Name: "O"})
 	full.Discard, full.MaxMsgs = server.DiscardNew, 2
@@ -144,7 +144,6 @@ func TestACopyInTheSameAccountNamesWhatExpiredAheadOfIt(t *testing.T) {
 
 func TestACopyThatStaysBehindGetsOneGrowingGap(t *testing.T) {
 	h := newHub(t, sourced(&server.StreamSource{Name: "O", External: external("")}))
-	h.raiseLevel()
 	h.asked("$JS.hub.API.CONSUMER.CREATE.O")
 	h.accept("one", 0)
 	log := h.captureLog()
@@ -161,7 +160,6 @@ func TestACopyThatStaysBehindGetsOneGrowingGap(t *testing.T) {
 
 func TestHeartbeatsNeitherFloodTheLogNorDisplaceGaps(t *testing.T) {
 	h := newHub(t, sourced(&server.StreamSource{Name: "O", External: external("")}))
-	h.raiseLevel()
 	h.asked("$JS.hub.API.CONSUMER.CREATE.O")
 	h.accept("one", 0)
 	before := len(h.node.entries)
@@ -178,7 +176,6 @@ func TestHeartbeatsNeitherFloodTheLogNorDisplaceGaps(t *testing.T) {
 // The record of losses joins the first ranges, and one entry delivers all that is left.
 func TestAnOriginNamesEveryGapBetweenTheDeliveriesOfOneEntry(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}, AllowMsgTTL: true})
 	until := time.Unix(0, start).Add(3 * time.Second)
 	f.createConsumer("O", server.ConsumerConfig{Durable: "C", DeliverSubject: "to", AckPolicy: server.AckFlowControl, PauseUntil: &until})
@@ -203,7 +200,6 @@ func TestAnOriginNamesEveryGapBetweenTheDeliveriesOfOneEntry(t *testing.T) {
 
 func TestAFilteredCopyLearnsOfItsGapAfterDaysOffline(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o.*"}, MaxAge: time.Hour})
 	f.bus.deaf["to"] = true
 	f.createConsumer("O", server.ConsumerConfig{Durable: "C", DeliverSubject: "to", AckPolicy: server.AckFlowControl, FilterSubject: "o.north"})

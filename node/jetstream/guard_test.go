@@ -42,7 +42,7 @@ func TestAStoredConsumerWithAReservedDeliverSubjectDeliversNothing(t *testing.T)
 			var entry machine.Batch
 			entry.Reset(f.node.now)
 			entry.CreateConsumer(s.Incarnation(), stored, server.ActionCreate)
-			f.node.entries = append(f.node.entries, entry.Bytes())
+			f.node.appendEntry(entry.Bytes())
 			f.commit()
 
 			f.lead()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/protocol"
 )
@@ -29,10 +30,10 @@ func (f *fixture) foundWithCommit(commit int) {
 }
 
 // eachWayToCopy runs a test with an origin O that is read directly, and with one that is read through a consumer.
-func eachWayToCopy(t *testing.T, test func(f *fixture, createOrigin func())) {
+func eachWayToCopy(t *testing.T, test func(f *fixture, createOrigin func()), change ...func(*Options)) {
 	for _, retention := range []server.RetentionPolicy{server.LimitsPolicy, server.WorkQueuePolicy} {
 		t.Run(retention.String(), func(t *testing.T) {
-			f := newFixture(t)
+			f := newFixture(t, change...)
 			f.bus.noSources = true
 			create := func() {
 				f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}, Retention: retention})
@@ -46,7 +47,6 @@ func eachWayToCopy(t *testing.T, test func(f *fixture, createOrigin func())) {
 
 func TestLocalCopiesRepeatNothingAfterAFounding(t *testing.T) {
 	eachWayToCopy(t, func(f *fixture, _ func()) {
-		f.raiseLevel()
 		f.createStream(sourced(&server.StreamSource{Name: "O"}))
 		f.createStream(mirror(server.StreamSource{Name: "O"}))
 		f.publish("o", "1")
@@ -62,41 +62,42 @@ func TestLocalCopiesRepeatNothingAfterAFounding(t *testing.T) {
 }
 
 func TestAMirrorStopsAtARecreatedOriginAndContinuesFromARestoredOne(t *testing.T) {
-	eachWayToCopy(t, func(f *fixture, createOrigin func()) {
-		f.createStream(mirror(server.StreamSource{Name: "O"}))
-		f.publish("o", "1")
-		f.publish("o", "2")
-		f.raiseLevel() // the mirror adopts the identity without a further message
-		f.wait(3 * time.Second)
-		backup, described := f.backUp("O", "")
-		f.deleteStream("O")
-		createOrigin()
-		f.fill("o", 3)
-		for range 2 {
-			f.wait(20 * time.Second)
-			if err := f.streamInfo("M").Mirror.Error; err == nil || !strings.Contains(err.Description, "the origin was recreated") {
-				f.Fatalf("the mirror's error is %v", err)
+	alsoAtLevel(t, feature.StreamIdentities-1, func(t *testing.T, level func(*Options)) {
+		eachWayToCopy(t, func(f *fixture, createOrigin func()) {
+			f.createStream(mirror(server.StreamSource{Name: "O"}))
+			f.publish("o", "1")
+			f.publish("o", "2")
+			f.finalize() // a mirror of an older level adopts the identity without a further message
+			f.wait(3 * time.Second)
+			backup, described := f.backUp("O", "")
+			f.deleteStream("O")
+			createOrigin()
+			f.fill("o", 3)
+			for range 2 {
+				f.wait(20 * time.Second)
+				if err := f.streamInfo("M").Mirror.Error; err == nil || !strings.Contains(err.Description, "the origin was recreated") {
+					f.Fatalf("the mirror's error is %v", err)
+				}
+				f.wantStored("M", "1:o=1 2:o=2")
+				f.replaceLeader()
 			}
-			f.wantStored("M", "1:o=1 2:o=2")
-			f.replaceLeader()
-		}
 
-		f.deleteStream("O")
-		if err := f.restore(described.Config, described.State, backup, 1024).Error; err != nil {
-			f.Fatal(err)
-		}
-		f.publish("o", "3")
-		f.wait(40 * time.Second)
-		f.wantStored("M", "1:o=1 2:o=2 3:o=3")
-		if err := f.streamInfo("M").Mirror.Error; err != nil {
-			f.Error(err)
-		}
+			f.deleteStream("O")
+			if err := f.restore(described.Config, described.State, backup, 1024).Error; err != nil {
+				f.Fatal(err)
+			}
+			f.publish("o", "3")
+			f.wait(40 * time.Second)
+			f.wantStored("M", "1:o=1 2:o=2 3:o=3")
+			if err := f.streamInfo("M").Mirror.Error; err != nil {
+				f.Error(err)
+			}
+		}, level)
 	})
 }
 
 func TestANamedConsumerWaitsAfterAFoundingAndResumesBehindItsReceiver(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}, Retention: server.WorkQueuePolicy})
 	f.createConsumer("O", server.ConsumerConfig{Durable: "C", DeliverSubject: "to", AckPolicy: server.AckFlowControl, FlowControl: true, Heartbeat: time.Second})
 	f.publish("o", "kept")
@@ -152,7 +153,6 @@ func TestAStoppedMirrorComparesItsOriginAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHub(t, mirror(server.StreamSource{Name: "O", External: external("")}))
-			h.raiseLevel()
 			h.asked(create)
 			h.accept("one", 6)
 			h.deliver(7, "o", "7", 0)
@@ -182,7 +182,6 @@ func TestAStoppedMirrorComparesItsOriginAgain(t *testing.T) {
 
 func TestAConsumerThatNobodyResetsIsLogged(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}})
 	f.createConsumer("O", server.ConsumerConfig{Durable: "C", DeliverSubject: "to", AckPolicy: server.AckFlowControl})
 	f.found()

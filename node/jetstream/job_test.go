@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	natsheader "holdfast/internal/header"
 	"holdfast/node/internal/serving/rights"
 	"holdfast/node/jetstream/internal/wire"
@@ -253,7 +254,7 @@ func TestTheJobOfADeletedStreamAcknowledgesNothing(t *testing.T) {
 }
 
 func TestAckInPublishNeedsItsLevelAndAValidConsumer(t *testing.T) {
-	f := newFixture(t)
+	f := newFixture(t, atLevel(feature.AcksInPublishes-1))
 	f.createStream(orders())
 	wantRefusal := func(config server.ConsumerConfig, text string) {
 		t.Helper()
@@ -266,7 +267,7 @@ func TestAckInPublishNeedsItsLevelAndAValidConsumer(t *testing.T) {
 	header := headerOf(natsheader.Ack + ": $JS.ACK.ORDERS.work.1.1.1.1.0")
 	f.wantJobRefused(f.publishWith("orders.a", header, ""), "holdfast upgrade --finalize")
 	f.send("orders.a", "", header, "")
-	f.raiseLevel()
+	f.finalize()
 	f.wantStored("ORDERS", "")
 
 	config := takesResults()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -21,7 +22,6 @@ func orderedBy(key string) server.ConsumerConfig {
 // withKeys has the work queue JOBS with a consumer. The first letter of each payload is its key.
 func withKeys(t *testing.T, config server.ConsumerConfig, payloads ...string) *fixture {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(jobs())
 	f.createStream(sink(func(c *server.StreamConfig) { c.MaxMsgs, c.Discard = 1, server.DiscardNew }))
 	f.createConsumer("JOBS", config)
@@ -97,7 +97,7 @@ func TestANoWaitRequestGetsAMessageFarBehindAStuckKey(t *testing.T) {
 }
 
 func TestBadKeysAreRefusedWithARemedy(t *testing.T) {
-	f := newFixture(t)
+	f := newFixture(t, atLevel(feature.KeyOrder-1))
 	f.createStream(sink())
 	refused := func(config server.ConsumerConfig, remedy string) {
 		t.Helper()
@@ -107,7 +107,7 @@ func TestBadKeysAreRefusedWithARemedy(t *testing.T) {
 		}
 	}
 	refused(orderedBy("subject"), "upgrade --finalize")
-	f.raiseLevel()
+	f.finalize()
 	for _, key := range []string{"", "header", "Subject", "subject:", "subject:0", "subject:-1", "subject:64", "subject:1,", "subject:2,2", "subject:x"} {
 		refused(orderedBy(key), `"subject:2,3"`)
 	}
@@ -121,7 +121,6 @@ func TestBadKeysAreRefusedWithARemedy(t *testing.T) {
 
 func TestAFreedKeyDoesNotSetAReplayBack(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(jobs())
 	f.publish("jobs.a", "a1")
 	f.publish("jobs.a", "a2")

@@ -88,7 +88,6 @@ func newLedgerModel(t *testing.T, path passingPath, seed uint64) *ledgerModel {
 		from: server.StreamConfig{Name: "FROM", Subjects: []string{"from.>"}},
 		into: server.StreamConfig{Name: "INTO", Subjects: []string{"into"}},
 	}
-	m.raiseLevel()
 	if path.configure != nil {
 		path.configure(m)
 	}

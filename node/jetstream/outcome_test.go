@@ -62,7 +62,6 @@ func TestADelayedJobRunsOrIsCounted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
-			f.raiseLevel()
 			config := test.config
 			config.Name, config.Subjects, config.AllowMsgSchedules, config.AllowMsgTTL = "S", []string{"s.>"}, true, true
 			f.createStream(config)
@@ -81,7 +80,6 @@ func TestADelayedJobRunsOrIsCounted(t *testing.T) {
 
 func TestAScheduleThatAnInterestStreamReleasesIsCounted(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s.>"}, AllowMsgSchedules: true, Retention: server.InterestPolicy})
 	f.createConsumer("S", work())
 	f.schedule("s.one", "@every 1h", "x")
@@ -105,7 +103,6 @@ func TestTheWaitingLettersOfADeletedConsumerAreCounted(t *testing.T) {
 	} {
 		t.Run(test.want, func(t *testing.T) {
 			f := newFixture(t)
-			f.raiseLevel()
 			stream, consumer := jobs(), lettersTo("dead.jobs")
 			stream.Retention, stream.MaxAge, consumer.MaxDeliver = test.retention, 10*time.Second, 1
 			f.createStream(stream)
@@ -132,7 +129,6 @@ func TestTheWaitingLettersOfADeletedConsumerAreCounted(t *testing.T) {
 
 func TestOnlyARefusalThatReachesNobodyIsCounted(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxMsgs: 1, Discard: server.DiscardNew, AllowAtomicPublish: true})
 	f.publish("s", "fills the stream")
 	for _, reply := range []string{"", "", "inbox", "", "inbox", "inbox", ""} { // all in one entry
@@ -152,7 +148,6 @@ func TestOnlyARefusalThatReachesNobodyIsCounted(t *testing.T) {
 
 func TestARepublishedMessageThatACounterRejectsIsCounted(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "SUMS", Subjects: []string{"sums"}, AllowMsgCounter: true})
 	f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s"}, RePublish: &server.RePublish{Source: "s", Destination: "sums"}})
 	f.publish("s", "no increment")
@@ -173,7 +168,6 @@ func TestAWorkerThatTheConsumerHoldsBackIsReported(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
-			f.raiseLevel()
 			f.createStream(orders())
 			f.publish("orders.a", "1")
 			f.node.now += int64(time.Hour)
@@ -207,7 +201,6 @@ func TestTheCommitOfAnAtomicBatchHearsForAllItsMessages(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
-			f.raiseLevel()
 			test.config.Name, test.config.Subjects = "S", []string{"s"}
 			f.createStream(test.config)
 			f.ask("s", batchHeader("b", 1), "x")
@@ -228,7 +221,6 @@ func TestTheCommitOfAnAtomicBatchHearsForAllItsMessages(t *testing.T) {
 
 func TestEachMessageOfAFastBatchHearsItsRefusal(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	config := orders()
 	config.AllowBatchPublish = true
 	f.createStream(config)
@@ -247,7 +239,6 @@ func TestARefusalBeforeTheLogIsCountedForADevice(t *testing.T) {
 		"headers 1":   func(*fixture) {}, // the counter misses an increment
 	} {
 		f := newFixture(t)
-		f.raiseLevel()
 		f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s"}, AllowMsgCounter: true})
 		refuse(f)
 		f.publishWith("s", headerOf("Nmqtt-Pub:1"), "x")
@@ -271,7 +262,6 @@ func TestAScheduleThatHasExpiredInItsBackupIsCounted(t *testing.T) {
 		{pattern: "@every 30s", lines: []string{"Nats-TTL: 1m"}},
 	} {
 		f := newFixture(t)
-		f.raiseLevel()
 		f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s.>"}, AllowMsgSchedules: true, AllowMsgTTL: true, MaxAge: test.maxAge})
 		for i := range 3 {
 			f.schedule(fmt.Sprint("s.later.", i), test.pattern, "job", test.lines...)

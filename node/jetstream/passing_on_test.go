@@ -60,7 +60,6 @@ func TestHeadersForTheFirstStreamDoNotStopTheNext(t *testing.T) {
 		for path, connect := range passingOn {
 			t.Run(name+" by "+path, func(t *testing.T) {
 				f := newFixture(t)
-				f.raiseLevel()
 				first, sink := firstAndSink()
 				if c.allow != nil {
 					c.allow(&first)
@@ -83,7 +82,6 @@ func TestHeadersForTheFirstStreamDoNotStopTheNext(t *testing.T) {
 func TestTheNextStreamFollowsTheInstructionsThatItAllows(t *testing.T) {
 	for path, connect := range passingOn {
 		f := newFixture(t)
-		f.raiseLevel()
 		first, sink := firstAndSink()
 		first.AllowRollup, first.AllowMsgTTL = true, true
 		sink.AllowRollup, sink.AllowMsgTTL = true, true
@@ -105,7 +103,6 @@ func TestARollupOfTheFirstStreamSparesAStreamThatOnlyImpliesRollups(t *testing.T
 	} {
 		for _, path := range []string{"republish", "push consumer"} {
 			f := newFixture(t)
-			f.raiseLevel()
 			first, sink := firstAndSink()
 			first.AllowRollup = true
 			imply(&sink)
@@ -124,7 +121,6 @@ func TestARollupOfTheFirstStreamSparesAStreamThatOnlyImpliesRollups(t *testing.T
 
 func TestABucketWithDeleteMarkersFollowsARepublishedPurge(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	first, bucket := firstAndSink()
 	first.AllowRollup = true
 	bucket.Name, bucket.AllowRollup, bucket.SubjectDeleteMarkerTTL = "KV_b", true, time.Hour
@@ -148,7 +144,6 @@ func TestSubscribersGetNoConditionsOfARepublishedMessage(t *testing.T) {
 
 func TestTwoStreamsMayRepublishTheSameMessageID(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	first, sink := firstAndSink()
 	passingOn["republish"](f, first, sink)
 	f.createStream(server.StreamConfig{Name: "SECOND", Subjects: []string{"second"}, RePublish: &server.RePublish{Source: "second", Destination: "sink.b"}})
@@ -172,7 +167,6 @@ func TestARefusedMessageWaitsOrIsCountedOnce(t *testing.T) {
 			for rounds := 1; rounds <= 3; rounds++ {
 				t.Run(fmt.Sprint(cause, " ", path, " ", rounds), func(t *testing.T) {
 					f := newFixture(t)
-					f.raiseLevel()
 					first, sink := firstAndSink()
 					passingOn[path](f, first, sink)
 					f.publish("sink.own", "")
@@ -214,7 +208,6 @@ func (f *fixture) republishing(name, to string) {
 func TestAMessageIDEndsALoopOfRepublishing(t *testing.T) {
 	for _, entry := range []string{"a", "outside"} {
 		f := newFixture(t)
-		f.raiseLevel()
 		for name, to := range map[string]string{"OUTSIDE": "a", "A": "b", "B": "a"} {
 			f.republishing(name, to)
 		}
@@ -230,7 +223,6 @@ func TestAMessageIDEndsALoopOfRepublishing(t *testing.T) {
 
 func TestAChainOfRepublishingKeepsMessagesWithTheSameID(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	for name, to := range map[string]string{"A": "b", "OTHER": "b", "B": "c", "C": "out"} {
 		f.republishing(name, to)
 	}
@@ -242,7 +234,6 @@ func TestAChainOfRepublishingKeepsMessagesWithTheSameID(t *testing.T) {
 
 func TestADeliveryFromElsewhereLosesTheHeadersOfItsFirstStream(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	_, sink := firstAndSink()
 	f.createStream(sink)
 	for i, line := range []string{"Nats-Expected-Stream: FIRST", "Nats-Expected-Last-Sequence: 7", "Nats-TTL: 1h", "Nats-Batch-Id: b"} {
@@ -254,7 +245,6 @@ func TestADeliveryFromElsewhereLosesTheHeadersOfItsFirstStream(t *testing.T) {
 
 func TestARefusedDeliveryOfABatchIsCounted(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	first, sink := firstAndSink()
 	first.AllowAtomicPublish, sink.MaxMsgSize = true, 1
 	passingOn["push consumer"](f, first, sink)

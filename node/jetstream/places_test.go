@@ -6,7 +6,6 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/node/jetstream/internal/wire"
-	"holdfast/node/machine"
 )
 
 // withTwoPlaces returns a consumer whose two places are taken by an uncommitted delivery, and these jobs.
@@ -73,12 +72,7 @@ func TestARefusedResultFreesNoPlace(t *testing.T) {
 }
 
 func TestBelowItsLevelOnlyACommittedAckFreesAPlace(t *testing.T) {
-	f := newFixture(t)
-	var batch machine.Batch
-	batch.Reset(f.machine.Stamp())
-	batch.Bytes()[0] = feature.EarlyPlaces - 1
-	f.node.entries = append(f.node.entries, batch.Bytes())
-	f.run()
+	f := newFixture(t, atLevel(feature.EarlyPlaces-1))
 	f.reconfigure(func(o *Options) { o.Node = &receivingNode{fakeNode: f.node} })
 	config := work()
 	config.MaxAckPending = 2

@@ -8,9 +8,11 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/rights"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 func relayTo(subject, owner string) server.ConsumerConfig {
@@ -22,11 +24,8 @@ func relayTo(subject, owner string) server.ConsumerConfig {
 }
 
 // withNotes has the stream NOTES with the messages sink.own, sink.other and elsewhere, which two relays have brought there.
-func withNotes(t *testing.T, finalized bool) *fixture {
-	f := newFixture(t)
-	if finalized {
-		f.raiseLevel()
-	}
+func withNotes(t *testing.T, change ...func(*Options)) *fixture {
+	f := newFixture(t, change...)
 	f.reconfigure(func(o *Options) {
 		o.Rights = rights.Table{
 			"narrow": {Name: "narrow", Publish: []string{"in", "sink.own"}, Read: []string{"*"}},
@@ -69,8 +68,8 @@ func TestARelayWaitsBeforeASubjectOfOthers(t *testing.T) {
 		{"middle", server.StreamConfig{SubjectTransform: &server.SubjectTransformConfig{Source: "in", Destination: "unrelated"}}, all},
 		{"middle", server.StreamConfig{SubjectTransform: &server.SubjectTransformConfig{Source: "in", Destination: "elsewhere"}}, withoutLast},
 	} {
-		for _, finalized := range []bool{false, true} {
-			f := withNotes(t, finalized)
+		for _, level := range []byte{feature.RelayOwners - 1, protocol.MaxLevel} {
+			f := withNotes(t, atLevel(level))
 			log := f.captureLog()
 			f.createStream(orders())
 			test.sink.Name = "SINK"
@@ -79,7 +78,7 @@ func TestARelayWaitsBeforeASubjectOfOthers(t *testing.T) {
 			f.createConsumer("NOTES", relayTo("in", test.owner))
 			f.wait(2 * time.Second)
 			if got := f.collected(payloadOf); got != test.want {
-				t.Errorf("case %d, finalized %t: the stream has %q, want %q", i, finalized, got, test.want)
+				t.Errorf("case %d, level %d: the stream has %q, want %q", i, level, got, test.want)
 			}
 			waits := test.want != all
 			if isLogged := strings.Contains(log.String(), "may not have messages stored on"); isLogged != waits {
@@ -93,14 +92,14 @@ func TestARelayWaitsBeforeASubjectOfOthers(t *testing.T) {
 			})
 			f.wait(2 * time.Second)
 			if got := f.collected(payloadOf); got != all {
-				t.Errorf("case %d, finalized %t: with the right, the stream has %q", i, finalized, got)
+				t.Errorf("case %d, level %d: with the right, the stream has %q", i, level, got)
 			}
 		}
 	}
 }
 
 func TestARelayedRollupErasesNoMessagesOfOthers(t *testing.T) {
-	f := withNotes(t, true)
+	f := withNotes(t)
 	f.createStream(server.StreamConfig{Name: "OWN", Subjects: []string{"own"}, AllowRollup: true})
 	f.createStream(server.StreamConfig{Name: "KV_sink", Subjects: []string{"in", "sink.*"}, AllowRollup: true})
 	f.publish("sink.other", "kept")
@@ -111,12 +110,12 @@ func TestARelayedRollupErasesNoMessagesOfOthers(t *testing.T) {
 }
 
 func TestDeletingARelayDoesNotHideItsOwner(t *testing.T) {
-	f := withNotes(t, true)
+	f := withNotes(t)
 	f.createStream(server.StreamConfig{Name: "SINK", Subjects: []string{"in", "sink.*"}})
 	f.createConsumer("NOTES", server.ConsumerConfig{Durable: "relay", DeliverSubject: "sink.own", AckPolicy: server.AckNone,
 		Metadata: map[string]string{rights.OwnerKey: "narrow"}}) // nobody subscribes, so only the entry below delivers
 	relay := f.machine.Stream("NOTES").Consumer("relay").Incarnation()
-	f.applyAt(byte(f.machine.Level()), func(b *machine.Batch) {
+	f.apply(func(b *machine.Batch) {
 		b.Deliver(relay, 10, 0)
 		b.DeleteConsumer(relay)
 	})
@@ -173,7 +172,7 @@ func TestTheTableSaysWhyNobodyPulls(t *testing.T) {
 }
 
 func TestAForbiddenRelayIsNotInactive(t *testing.T) {
-	f := withNotes(t, true)
+	f := withNotes(t)
 	f.createStream(server.StreamConfig{Name: "SINK", Subjects: []string{"in"}})
 	config := relayTo("in", "away")
 	config.InactiveThreshold = time.Second

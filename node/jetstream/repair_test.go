@@ -13,7 +13,6 @@ import (
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
-	"holdfast/protocol"
 )
 
 func (f *fixture) corrupt(stream string, seqs ...uint64) {
@@ -61,9 +60,8 @@ func (f *fixture) endHole(repaired bool, stream string, seq uint64, text string)
 		f.repair()
 		return before + part + after
 	}
-	f.raiseLevel()
 	lost, _ := f.machine.Stream(stream).Message(seq)
-	f.applyAt(protocol.MaxLevel, func(b *machine.Batch) {
+	f.apply(func(b *machine.Batch) {
 		f.machine.BeginSearch(func(entry uint64) bool { return entry == lost.Index }).Next(1000, func(r machine.Reference) { b.Lose(&r) })
 	})
 	f.wait(time.Second)

@@ -12,7 +12,6 @@ import (
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
-	"holdfast/protocol"
 )
 
 // withSchedules has a stream S of s.> that takes schedules.
@@ -220,12 +219,11 @@ func scheduleHeader(pattern string, lines ...string) string {
 
 func TestSchedulesAreCheckedOnceAfterTheDateGoesBack(t *testing.T) {
 	f := withSchedules(t)
-	f.applyAt(protocol.MaxLevel, func(*machine.Batch) {})
 	f.createStream(server.StreamConfig{Name: "DELETED", AllowMsgSchedules: true})
 	for i := range publish.FiresAtOnce + 1 {
 		f.schedule(fmt.Sprint("s.", i), "@every 1m", "x")
 	}
-	f.applyAt(protocol.MaxLevel, func(b *machine.Batch) { b.CorrectDate(f.node.now, -int64(time.Hour)) })
+	f.apply(func(b *machine.Batch) { b.CorrectDate(f.node.now, -int64(time.Hour)) })
 	f.ask(wire.APIPrefix+"STREAM.DELETE.DELETED", "", "")
 	f.wait(3 * time.Second)
 	if allocations := testing.AllocsPerRun(10, func() { f.door.publisher.Tick(f.node.now) }); allocations > 0 {

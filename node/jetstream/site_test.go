@@ -51,7 +51,6 @@ func (c *collectedStream) deliver(seq uint64, subject, header, payload string) {
 
 func TestNoHeaderOfACollectedMessageActs(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	north := f.siteStream("north", "R")
 	f.createStream(server.StreamConfig{
 		Name: "ALL", Subjects: []string{"own.*"}, Sources: []*server.StreamSource{north.source()},
@@ -156,7 +155,6 @@ func TestASiteAtItsDailyLimitWaitsAndLosesNothing(t *testing.T) {
 	const limit, backlog, day = 5000, 40, 24 * time.Hour
 	for seed := range uint64(8) {
 		random, f := rand.New(rand.NewPCG(seed, 0)), newFixture(t)
-		f.raiseLevel()
 		streams := map[string]*collectedStream{"A": f.siteStream("north", "A"), "B": f.siteStream("north", "B"), "C": f.siteStream("south", "C")}
 		for _, name := range []string{"A", "B", "C"} {
 			f.createStream(server.StreamConfig{

@@ -10,7 +10,6 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/node/jetstream/internal/wire"
-	"holdfast/node/machine"
 )
 
 // sites is a cluster with the origin O and a cluster with its copy. Both may be the same cluster.
@@ -25,11 +24,9 @@ const originAPI = "$JS.site.API"
 
 func newSites(t *testing.T, remote bool, origin server.StreamConfig) *sites {
 	s := &sites{origin: newFixture(t)}
-	s.origin.raiseLevel()
 	s.copy = s.origin
 	if remote {
 		s.copy = newFixture(t)
-		s.copy.raiseLevel()
 	}
 	origin.Name, origin.Subjects = "O", []string{"r.*"}
 	s.origin.createStream(origin)
@@ -301,8 +298,7 @@ func TestSequencesBeforeTheFirstOfARecreatedOriginAreNoGap(t *testing.T) {
 
 func TestASourceWithAStartTimeRepeatsNothingAfterAnEditAtLevel7(t *testing.T) {
 	for _, upgrades := range []bool{false, true} {
-		f := newFixture(t)
-		f.applyAt(feature.SourceEdits-1, func(*machine.Batch) {})
+		f := newFixture(t, atLevel(feature.SourceEdits-1))
 		f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"r.*"}})
 		at := time.Unix(0, start)
 		config := sourced(&server.StreamSource{Name: "O", FilterSubject: "r.a", OptStartTime: &at})
@@ -314,7 +310,7 @@ func TestASourceWithAStartTimeRepeatsNothingAfterAnEditAtLevel7(t *testing.T) {
 		config.Sources[0].FilterSubject = "r.*"
 		f.updateStream(config)
 		if upgrades {
-			f.raiseLevel()
+			f.finalize()
 			f.replaceLeader()
 			config.Description = "another update"
 			f.updateStream(config)

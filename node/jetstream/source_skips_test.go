@@ -18,7 +18,6 @@ func (s *sites) state() frontend.Source { return s.copy.door.sources.States(nil)
 
 func TestARebuiltWorkQueueKeepsItsJobs(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	jobs := server.StreamConfig{Name: "JOBS", Subjects: []string{"job"}, Retention: server.WorkQueuePolicy}
 	spare := server.StreamConfig{Name: "SPARE", Retention: server.WorkQueuePolicy, Sources: []*server.StreamSource{{Name: "JOBS"}}}
 	f.createStream(jobs)
@@ -263,7 +262,6 @@ func TestAnEarlyStartFetchesTheJobsThatAWiderFilterLeavesBehind(t *testing.T) {
 
 func TestARestoredStreamDoesNotCopyAnInterestStreamAgain(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel()
 	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}, Retention: server.InterestPolicy})
 	f.createConsumer("O", server.ConsumerConfig{Durable: "slow", AckPolicy: server.AckExplicit})
 	f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxMsgs: 1, Sources: []*server.StreamSource{{Name: "O"}}})
