@@ -44,6 +44,10 @@ func (n *soloNode) Barrier(context uint64)       { n.barriers = append(n.barrier
 func (n *soloNode) StepDown(string)              {}
 func (n *soloNode) Background(work, done func()) { work(); done() }
 
+func (n *soloNode) AskReceipt()       {}
+func (n *soloNode) Received() uint64  { return n.LastIndex() }
+func (n *soloNode) LastIndex() uint64 { return uint64(len(n.entries)) }
+
 func (n *soloNode) Self() string             { return "solo" }
 func (n *soloNode) Send(string, []byte) bool { return false }
 func (n *soloNode) Broadcast([]byte)         {}

@@ -13,31 +13,22 @@ import (
 	"holdfast/node/machine"
 )
 
-// receivingNode is a fakeNode whose entries a majority receives at once, unless it is cut off.
-type receivingNode struct {
-	*fakeNode
-	received uint64
-	cutOff   bool
-}
-
-func (n *receivingNode) AskReceipt() {
-	if !n.cutOff {
-		n.received = n.LastIndex()
-	}
-}
-
-func (n *receivingNode) Received() uint64  { return n.received }
-func (n *receivingNode) LastIndex() uint64 { return uint64(len(n.entries)) }
-
-// withEarlyWork is withWork on a node that delivers early.
-func withEarlyWork(t *testing.T, stream server.StreamConfig, consumer server.ConsumerConfig, n int) (*fixture, *receivingNode) {
+// withEarlyWork is withWork for a stream and a consumer of any configuration.
+func withEarlyWork(t *testing.T, stream server.StreamConfig, consumer server.ConsumerConfig, n int) *fixture {
 	f := newFixture(t)
-	node := &receivingNode{fakeNode: f.node}
-	f.reconfigure(func(o *Options) { o.Node = node })
 	f.createStream(stream)
 	f.createConsumer("ORDERS", consumer)
 	f.fill("orders.a", n)
-	return f, node
+	return f
+}
+
+// eachWayToAwaitTheCommit runs a test in which no delivery is sent before its commit. The test passes change to its
+// consumer's configuration, and cuts its node off.
+func eachWayToAwaitTheCommit(t *testing.T, test func(t *testing.T, change func(*server.ConsumerConfig))) {
+	t.Run("an early delivery that no majority receives", func(t *testing.T) { test(t, func(*server.ConsumerConfig) {}) })
+	t.Run("a consumer that never delivers early", func(t *testing.T) {
+		test(t, func(c *server.ConsumerConfig) { c.SampleFrequency = "1" })
+	})
 }
 
 // pullUncommitted asks for messages, and lets nothing commit.
@@ -53,7 +44,7 @@ func (f *fixture) lastIsUnawaited() bool {
 }
 
 func TestAWorkerGoesOnWhileItsDeliveriesAndAcksAreUncommitted(t *testing.T) {
-	f, _ := withEarlyWork(t, orders(), work(), 10)
+	f := withEarlyWork(t, orders(), work(), 10)
 	for i := range 10 {
 		got := f.want(f.pullUncommitted("1"), fmt.Sprintf("%08d", i+1))
 		if !f.lastIsUnawaited() {
@@ -73,7 +64,7 @@ func TestWhatWaitsForAnEarlyDeliveryEndsTheDelayOfItsSync(t *testing.T) {
 		"a read":          func(f *fixture, _ sent) { f.send(wire.APIPrefix+"CONSUMER.INFO.ORDERS.work", f.inbox(), "", "") },
 		"a no-wait pull":  func(f *fixture, _ sent) { f.pullUncommitted(`{"batch":1,"no_wait":true}`) },
 	} {
-		f, _ := withEarlyWork(t, orders(), work(), 1)
+		f := withEarlyWork(t, orders(), work(), 1)
 		wait(f, f.want(f.pullUncommitted("1"), "00000001")[0])
 		f.flush()
 		if f.lastIsUnawaited() {
@@ -85,7 +76,7 @@ func TestWhatWaitsForAnEarlyDeliveryEndsTheDelayOfItsSync(t *testing.T) {
 func TestEarlyDeliveriesKeepMaxAckPending(t *testing.T) {
 	config := work()
 	config.MaxAckPending = 3
-	f, _ := withEarlyWork(t, orders(), config, 10)
+	f := withEarlyWork(t, orders(), config, 10)
 	got := f.want(f.pullUncommitted("2"), "00000001 00000002")
 	inbox := f.pullUncommitted("2")
 	f.flush()
@@ -105,7 +96,7 @@ func TestWhatCannotBearALostDeliveryWaitsForTheCommit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			config := work()
 			change(&config)
-			f, _ := withEarlyWork(t, orders(), config, 1)
+			f := withEarlyWork(t, orders(), config, 1)
 			inbox := f.pullUncommitted("1")
 			f.want(inbox, "")
 			f.run()
@@ -115,11 +106,11 @@ func TestWhatCannotBearALostDeliveryWaitsForTheCommit(t *testing.T) {
 }
 
 func TestAnEarlyDeliveryThatIsReceivedLateWaitsForTheCommit(t *testing.T) {
-	f, node := withEarlyWork(t, orders(), work(), 1)
-	node.cutOff = true
+	f := withEarlyWork(t, orders(), work(), 1)
+	f.node.cutOff = true
 	inbox := f.pullUncommitted("1")
 	f.node.now += int64(time.Second)
-	node.received = node.LastIndex()
+	f.node.received = uint64(len(f.node.entries))
 	f.flush()
 	f.want(inbox, "")
 	f.run()
@@ -127,10 +118,10 @@ func TestAnEarlyDeliveryThatIsReceivedLateWaitsForTheCommit(t *testing.T) {
 }
 
 func TestTheAckOfALostDeliverySettlesNothing(t *testing.T) {
-	f, node := withEarlyWork(t, orders(), work(), 2)
+	f := withEarlyWork(t, orders(), work(), 2)
 	got := f.want(f.pullUncommitted("2"), "00000001 00000002")
 	f.node.entries = f.node.entries[:f.machine.Applied()]
-	node.received = 0
+	f.node.received = 0
 	f.replaceLeader()
 	f.send(got[1].reply, "confirmed", "", "")
 	f.run()
@@ -170,7 +161,7 @@ func TestTheLogRecordsWhatWasSentEarly(t *testing.T) {
 func runEarlyModel(t *testing.T, stream server.StreamConfig, random *rand.Rand) (early int) {
 	config := work()
 	config.AckWait, config.MaxAckPending = time.Second, 2+random.IntN(2<<random.IntN(5))
-	f, node := withEarlyWork(t, stream, config, 15)
+	f := withEarlyWork(t, stream, config, 15)
 	type numbers struct{ stream, consumer, deliveries uint64 }
 	unrecorded, recorded := map[numbers]bool{}, map[numbers]bool{}
 	var jobs []sent
@@ -227,12 +218,12 @@ func runEarlyModel(t *testing.T, stream server.StreamConfig, random *rand.Rand) 
 			request("CONSUMER.CREATE.ORDERS.work", fmt.Sprintf(`{"stream_name":"ORDERS","config":{"durable_name":"work","ack_policy":"explicit",`+
 				`"ack_wait":1000000000,"max_ack_pending":%d,"filter_subject":%q}}`, 1+random.IntN(2*config.MaxAckPending), filter))
 		case draw < 68:
-			node.cutOff = random.IntN(3) == 0
+			f.node.cutOff = random.IntN(3) == 0
 		case draw < 73:
 			f.node.now += random.Int64N(int64(400 * time.Millisecond))
 			f.tick()
 		default:
-			for n := random.IntN(4); n > 0 && f.machine.Applied() < node.LastIndex(); n-- {
+			for n := random.IntN(4); n > 0 && f.machine.Applied() < uint64(len(f.node.entries)); n-- {
 				applyOne()
 			}
 		}
@@ -240,7 +231,7 @@ func runEarlyModel(t *testing.T, stream server.StreamConfig, random *rand.Rand) 
 		collect()
 		f.bus.sent = nil
 	}
-	for f.machine.Applied() < node.LastIndex() {
+	for f.machine.Applied() < uint64(len(f.node.entries)) {
 		applyOne()
 	}
 	if len(unrecorded) > 0 || strings.Contains(f.log.String(), "internal error") {
@@ -250,7 +241,7 @@ func runEarlyModel(t *testing.T, stream server.StreamConfig, random *rand.Rand) 
 }
 
 func TestAResultAcknowledgesAJobWhoseDeliveryIsUncommitted(t *testing.T) {
-	f, _ := withEarlyWork(t, orders(), takesResults(), 2)
+	f := withEarlyWork(t, orders(), takesResults(), 2)
 	job := f.want(f.pullUncommitted("1"), "00000001")[0]
 	f.send("orders.b", "result", headerOf(jobLine(job)), "result")
 	f.want(f.pullUncommitted("1"), "00000002")

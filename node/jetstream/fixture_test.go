@@ -127,6 +127,8 @@ type fakeNode struct {
 	step     int64    // passes whenever somebody looks at the clock
 	entries  [][]byte // entries[i] has index i+1
 	refuse   error    // what Propose answers
+	received uint64   // the index up to which a majority has the entries
+	cutOff   bool     // no majority receives an entry before its commit
 	barriers []uint64
 	cluster  *server.ClusterInfo
 	forward  []Message

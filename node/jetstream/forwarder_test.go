@@ -42,7 +42,7 @@ func (alone) Self() string             { return "self" }
 func (alone) Send(string, []byte) bool { return false }
 func (alone) Broadcast([]byte)         {}
 
-// forwardingNode connects the Node of a fixture to its member.
+// forwardingNode connects the Node of a fixture to its member. It is a frontend.Receiver, so the door delivers early.
 type forwardingNode struct {
 	Node
 	f *fixture
@@ -58,6 +58,15 @@ func (n forwardingNode) Forward(messages []Message) int {
 	}
 	return len(messages)
 }
+
+func (n forwardingNode) AskReceipt() {
+	if !n.f.node.cutOff {
+		n.f.node.received = n.LastIndex()
+	}
+}
+
+func (n forwardingNode) Received() uint64  { return n.f.node.received }
+func (n forwardingNode) LastIndex() uint64 { return uint64(len(n.f.node.entries)) }
 
 // port is the present door of a fixture, which a test may replace.
 type port struct{ f *fixture }

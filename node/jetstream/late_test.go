@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/wire"
 )
@@ -12,44 +14,51 @@ import (
 // A full batch closes when a consumer adds a command, and gets a guessed delivery for that same consumer.
 // The delivery that was proposed first must still go to no later request.
 func TestAFullBatchGivesNoDeliveryToALaterPull(t *testing.T) {
-	large := strings.Repeat("x", frontend.MaxBatchBytes)
-	for _, fullWhile := range []string{"proposing", "giving back"} {
-		f := withWork(t, 2)
-		f.send(wire.NextPrefix+"ORDERS.work", "early", "", "2")
-		if fullWhile == "proposing" {
-			f.sendFromMany("orders.a", "", large)
+	eachWayToAwaitTheCommit(t, func(t *testing.T, change func(*server.ConsumerConfig)) {
+		large := strings.Repeat("x", frontend.MaxBatchBytes)
+		for _, fullWhile := range []string{"proposing", "giving back"} {
+			f := withWork(t, 2, change)
+			f.node.cutOff = true
+			f.send(wire.NextPrefix+"ORDERS.work", "early", "", "2")
+			if fullWhile == "proposing" {
+				f.sendFromMany("orders.a", "", large)
+			}
+			f.flush()
+			f.bus.deaf["early"] = true
+			f.send(wire.NextPrefix+"ORDERS.work", "late", "", "2")
+			if fullWhile == "giving back" {
+				f.sendFromMany("orders.a", "", large)
+			}
+			if f.commit(); len(f.take("late")) > 0 {
+				t.Errorf("full while %s: a request got a message that was handed out before it came", fullWhile)
+				continue
+			}
+			f.wait(time.Second)
+			f.want("late", "00000001 00000002")
 		}
-		f.flush()
-		f.bus.deaf["early"] = true
-		f.send(wire.NextPrefix+"ORDERS.work", "late", "", "2")
-		if fullWhile == "giving back" {
-			f.sendFromMany("orders.a", "", large)
-		}
-		if f.commit(); len(f.take("late")) > 0 {
-			t.Errorf("full while %s: a request got a message that was handed out before it came", fullWhile)
-			continue
-		}
-		f.wait(time.Second)
-		f.want("late", "00000001 00000002")
-	}
+	})
 }
 
 func TestALateDeliveryIsCommittedAgainButOnlyOnce(t *testing.T) {
-	f := newFixture(t, func(o *Options) { o.Members = 3 })
-	f.createStream(orders())
-	config := work()
-	config.AckWait = time.Second
-	f.createConsumer("ORDERS", config)
-	f.fill("orders.a", 1)
-	f.send(wire.NextPrefix+"ORDERS.work", "inbox", "", "1")
-	f.stall(2 * time.Second)
-	f.commit()
-	f.want("inbox", "")
-	f.stall(2 * time.Second)
-	f.commit()
-	if got := f.want("inbox", "00000001"); len(got) == 1 && !strings.HasPrefix(got[0].reply, "$JS.ACK.ORDERS.work.1.1.") {
-		t.Errorf("the delivery that was given back counts: %s", got[0].reply)
-	}
+	eachWayToAwaitTheCommit(t, func(t *testing.T, change func(*server.ConsumerConfig)) {
+		f := newFixture(t, func(o *Options) { o.Members = 3 })
+		f.createStream(orders())
+		f.node.cutOff = true
+		config := work()
+		change(&config)
+		config.AckWait = time.Second
+		f.createConsumer("ORDERS", config)
+		f.fill("orders.a", 1)
+		f.send(wire.NextPrefix+"ORDERS.work", "inbox", "", "1")
+		f.stall(2 * time.Second)
+		f.commit()
+		f.want("inbox", "")
+		f.stall(2 * time.Second)
+		f.commit()
+		if got := f.want("inbox", "00000001"); len(got) == 1 && !strings.HasPrefix(got[0].reply, "$JS.ACK.ORDERS.work.1.1.") {
+			t.Errorf("the delivery that was given back counts: %s", got[0].reply)
+		}
+	})
 }
 
 func TestOnlyAnAppliedAckGetsAResponse(t *testing.T) {

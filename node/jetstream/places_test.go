@@ -12,7 +12,7 @@ import (
 func withTwoPlaces(t *testing.T) (*fixture, []sent) {
 	config := takesResults()
 	config.MaxAckPending = 2
-	f, _ := withEarlyWork(t, orders(), config, 10)
+	f := withEarlyWork(t, orders(), config, 10)
 	return f, f.want(f.pullUncommitted("2"), "00000001 00000002")
 }
 
@@ -73,7 +73,6 @@ func TestARefusedResultFreesNoPlace(t *testing.T) {
 
 func TestBelowItsLevelOnlyACommittedAckFreesAPlace(t *testing.T) {
 	f := newFixture(t, atLevel(feature.EarlyPlaces-1))
-	f.reconfigure(func(o *Options) { o.Node = &receivingNode{fakeNode: f.node} })
 	config := work()
 	config.MaxAckPending = 2
 	f.createStream(orders())

@@ -313,14 +313,17 @@ func TestNothingIsLostAtAByteLimit(t *testing.T) {
 // A request may lose its client between the proposal of a delivery and its
 // commit. What was handed out goes to the next one at once.
 func TestWhatNobodyTakesIsGivenBack(t *testing.T) {
-	f := withWork(t, 3)
-	inbox := f.inbox()
-	f.send(wire.NextPrefix+"ORDERS.work", inbox, "", "2")
-	f.flush()
-	f.bus.deaf[inbox] = true
-	f.run()
-	f.want(inbox, "")
-	f.want(f.pull("ORDERS", "work", "3"), "00000001 00000002 00000003")
+	eachWayToAwaitTheCommit(t, func(t *testing.T, change func(*server.ConsumerConfig)) {
+		f := withWork(t, 3, change)
+		f.node.cutOff = true
+		inbox := f.inbox()
+		f.send(wire.NextPrefix+"ORDERS.work", inbox, "", "2")
+		f.flush()
+		f.bus.deaf[inbox] = true
+		f.run()
+		f.want(inbox, "")
+		f.want(f.pull("ORDERS", "work", "3"), "00000001 00000002 00000003")
+	})
 }
 
 func TestMaxAckPendingHoldsBack(t *testing.T) {
