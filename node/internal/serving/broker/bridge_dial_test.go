@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/protocol"
 	"holdfast/test/servers/farbroker"
 )
 
@@ -131,7 +132,7 @@ func TestABridgePublishesNoStateThatAnOlderLeaderWouldLeaveBehind(t *testing.T) 
 		r.expectCrossed(want)
 		expect(t, "it has a will", r.far.Logins[0].Will != nil, topic != "")
 		expect(t, "the last retained message", r.broker.registry().LastRetained(), 0)
-		r.level = feature.ReconciledBridges
+		r.level = protocol.MaxLevel
 		r.publish("up/a=1")
 		r.run(5 * time.Second)
 		r.expectCrossed("site/up/a=1")
@@ -217,7 +218,7 @@ func TestOnlyABlockPrefersALineWithAPrefixAndOnlyAfterTheFinalization(t *testing
 		r.publish("up/a=1")
 		r.run(time.Second)
 		r.expectCrossed("up/a=1")
-		r.level = feature.BlockPrefixes
+		r.level = protocol.MaxLevel
 		r.publish("up/a=2")
 		r.run(time.Second)
 		r.expectCrossed(want)

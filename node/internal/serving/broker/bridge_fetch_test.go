@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 	"holdfast/test/servers/farbroker"
 )
 
@@ -229,7 +230,7 @@ func TestAnEchoDoesNotTakeTheRetainFlagFromABridgesBacklog(t *testing.T) {
 
 func TestAnUpgradeReplacesNoValueOfABridge(t *testing.T) {
 	for variant := range 4 {
-		r := withBridge(newRigAt(t, feature.Bridges))
+		r := withBridge(newRigAt(t, feature.ReconciledBridges-1))
 		r.far.Values = map[string]string{}
 		r.settings.Version = bridgeVersions[variant%2]
 		r.settings.Resubscribes = true
@@ -251,7 +252,7 @@ func TestAnUpgradeReplacesNoValueOfABridge(t *testing.T) {
 		}
 		r.retain("both/b", "late", 0)
 		r.run(5 * time.Second)
-		r.level = feature.ReconciledBridges
+		r.level = protocol.MaxLevel
 		r.commit(func(*machine.Batch) {})
 		for range 3 {
 			r.mendLine()

@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 	"holdfast/test/servers/farbroker"
 )
 
@@ -235,7 +236,7 @@ func TestABridgeDropsOnlyAProvenEcho(t *testing.T) {
 }
 
 func TestABridgeCatchesUpAtTheFinalization(t *testing.T) {
-	r := withBridge(newRigAt(t, feature.Bridges))
+	r := withBridge(newRigAt(t, feature.ReconciledBridges-1))
 	r.refuse("denied", farbroker.Verdict{Reason: packet.NotAuthorized})
 	r.run(time.Second)
 	r.wire.hangs = true
@@ -246,7 +247,7 @@ func TestABridgeCatchesUpAtTheFinalization(t *testing.T) {
 	err := r.broker.OrderBridge("cloud", mqttlog.BridgeStep{Action: mqttlog.DiscardRefused}, nil)
 	expect(t, "the error names the remedy", strings.Contains(fmt.Sprint(err), "--finalize"), true)
 
-	r.level = feature.ReconciledBridges
+	r.level = protocol.MaxLevel
 	r.commit(func(*machine.Batch) {})
 	r.run(2 * time.Second)
 	r.expectFar("up/state=online")

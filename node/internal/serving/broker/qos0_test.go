@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/mosquitto/database"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/protocol"
 )
 
 func queueingQoS0(r *rig) *rig {
@@ -30,7 +31,7 @@ func TestQoS0IsLoggedOnlyForDurableSubscribersAndFromItsLevelOn(t *testing.T) {
 		return len(r.entries) - before
 	}
 	expect(t, "entries below the level", entriesFor("a", "early"), 0)
-	r.level = feature.QueuedQoS0
+	r.level = protocol.MaxLevel
 	r.createStream(server.StreamConfig{Name: "OTHER"})
 	expect(t, "entries without a durable subscriber", entriesFor("b", "live"), 0)
 	expect(t, "entries with one", entriesFor("a", "kept"), 1)

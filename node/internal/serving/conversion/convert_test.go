@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/broker/device"
@@ -20,6 +22,7 @@ import (
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/serving/mqttgateway"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 // gatewaySite is a leader with the streams of a gateway, whose power can fail after any entry.
@@ -180,8 +183,10 @@ func (g *gatewaySite) deliver(consumer machine.Incarnation, messages int, acked 
 	})
 }
 
-func (g *gatewaySite) finalize() {
-	g.level = 8
+func (g *gatewaySite) finalize() { g.finalizeAt(protocol.MaxLevel) }
+
+func (g *gatewaySite) finalizeAt(level byte) {
+	g.level = level
 	g.must(func(*machine.Batch) {})
 	g.restart()
 }
@@ -319,8 +324,13 @@ func (g *gatewaySite) retain(origin, subject, flags, payload string) {
 }
 
 func TestConversionResumesAfterAPowerFailureAtEveryStep(t *testing.T) {
+	t.Run("at the newest level", func(t *testing.T) { convertWithPowerFailures(t, protocol.MaxLevel) })
+	t.Run("as in the logs of release 0.8", func(t *testing.T) { convertWithPowerFailures(t, feature.ReleasedIDs-1) })
+}
+
+func convertWithPowerFailures(t *testing.T, level byte) {
 	for cut := 0; ; cut++ {
-		g := newGatewaySite(t, 7)
+		g := newGatewaySite(t, feature.MQTTBroker-1)
 		g.limits.SessionMessages = 8
 		doors := g.addSession("n1", "doors", false, map[string]byte{"doors.*": 1})
 		overlap := g.addSession("n2", "overlap", false, map[string]byte{"a.*": 2, "a.>": 1, "zero": 0})
@@ -349,7 +359,7 @@ func TestConversionResumesAfterAPowerFailureAtEveryStep(t *testing.T) {
 		g.store("$MQTT.rmsgs.w.3", "", `{"origin":"`+mqttgateway.Hash("n1")+`","subject":"w.3","msg":"b2xk","flags":5}`)
 		g.store("$MQTT.qos2.in.sender.7", "Nmqtt-Pub:24\r\nNmqtt-Subject:other", "published")
 		g.store("$MQTT.msgs.other", "Nmqtt-Pub:2\r\nNats-Msg-Id:q2-1", "published")
-		g.finalize()
+		g.finalizeAt(level)
 
 		entries := 0
 		g.run(6*time.Second, func() {
@@ -373,9 +383,17 @@ func TestConversionResumesAfterAPowerFailureAtEveryStep(t *testing.T) {
 		for i := range 8 {
 			abandoned += fmt.Sprintf(" #%d:p.x.y=%d/1", i+1, conversion.StepWork/2-8+i)
 		}
+		overlapping := "overlap: a.*/2 a.>/1 zero/0 #9:PUBREL #3:PUBREL #6:a.b=both..../2 #7:a=parent/1 #8:a.+2A=star/1"
+		if level >= feature.ReleasedIDs { // the session has an open delivery with QoS 2
+			ids := g.completeReleases("overlap")
+			if distinct := len(slices.Compact(slices.Sorted(slices.Values(ids)))); distinct != math.MaxUint16 || ids[0] != 9 || ids[1] != 3 {
+				t.Errorf("%d packet IDs were released, beginning with %v", distinct, ids[:min(2, len(ids))])
+			}
+			overlapping = "overlap: a.*/2 a.>/1 zero/0 #4:a.b=both..../2 #5:a=parent/1 #6:a.+2A=star/1"
+		}
 		g.want("the sessions", g.sessions(),
 			"doors: doors.*/1 #1:doors.1=unacked/1 #2:doors.1=waiting./1",
-			"overlap: a.*/2 a.>/1 zero/0 #9:PUBREL #3:PUBREL #6:a.b=both..../2 #7:a=parent/1 #8:a.+2A=star/1",
+			overlapping,
 			abandoned+fmt.Sprint(" full_queue*", conversion.StepWork/2-8))
 		if t.Failed() {
 			t.Fatalf("the power failed after entry %d", cut)
@@ -387,7 +405,7 @@ func TestConversionResumesAfterAPowerFailureAtEveryStep(t *testing.T) {
 }
 
 func TestConversionWaitsForSpaceAndRepair(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	g.addSession("n1", "doors", false, map[string]byte{"doors.*": 1})
 	g.publish(1, "doors.1", "open")
 	g.corrupt, g.freeDisk = true, 0
@@ -404,7 +422,7 @@ func TestConversionWaitsForSpaceAndRepair(t *testing.T) {
 }
 
 func TestConversionKeepsWhatMayBelongToAnotherGateway(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	leaf := g.addSession("leaf", "at-leaf", false, map[string]byte{"a": 1})
 	g.addSession("former", "restored", false, map[string]byte{"a": 1})
 	g.addSession("n1", "own", false, map[string]byte{"*": 1})
@@ -434,7 +452,7 @@ func TestConversionKeepsWhatMayBelongToAnotherGateway(t *testing.T) {
 }
 
 func TestAFullStoreDoesNotWaitForTheCopyOfAForeignSession(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	g.addSession("leaf", "at-leaf", false, map[string]byte{"a": 1})
 	g.publish(1, "a", "old")
 	g.freeDisk, g.turnoverDisk = 0, 1<<20
@@ -446,7 +464,7 @@ func TestAFullStoreDoesNotWaitForTheCopyOfAForeignSession(t *testing.T) {
 }
 
 func TestAHubKeepsTheEmptyStreamsForItsLeafNodes(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	g.hostsOthers = true
 	g.finalize()
 	g.run(3*time.Second, nil)
@@ -455,7 +473,7 @@ func TestAHubKeepsTheEmptyStreamsForItsLeafNodes(t *testing.T) {
 }
 
 func TestAHubKeepsASessionThatHasTheNameOfAMember(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	consumer := g.addSession("n2", "whose", false, map[string]byte{"a": 1})
 	g.publish(1, "a", "old")
 	g.finalize()
@@ -472,7 +490,7 @@ func TestAHubKeepsASessionThatHasTheNameOfAMember(t *testing.T) {
 }
 
 func TestARetainedMessageOfAClosingGatewayIsNoRefusal(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	g.finalize()
 	g.broker.Follow() // so only the host can have work
 	g.broker.Take(&device.Input{Kind: device.RetainedByPeer, Message: &device.Message{Subject: "a", Payload: []byte("x")}})
@@ -482,11 +500,11 @@ func TestARetainedMessageOfAClosingGatewayIsNoRefusal(t *testing.T) {
 }
 
 func TestAMembersNameIsFreeOnceItsGatewayIsClosed(t *testing.T) {
-	g := newEmptyGatewaySite(t, 8)
+	g := newEmptyGatewaySite(t, protocol.MaxLevel)
 	g.finalize()
 	g.want("the gateways of a new cluster", g.broker.OpenGateways())
 
-	g = newGatewaySite(t, 7)
+	g = newGatewaySite(t, feature.MQTTBroker-1)
 	g.isOpen = true
 	g.finalize()
 	g.run(3*time.Second, nil)
@@ -498,8 +516,8 @@ func TestAMembersNameIsFreeOnceItsGatewayIsClosed(t *testing.T) {
 	g.want("the gateways after the report", g.broker.OpenGateways())
 }
 
-func TestOnlyRestoredStreamsAreConvertedAtLevel8(t *testing.T) {
-	g := newGatewaySite(t, 8)
+func TestAClusterWithABrokerConvertsOnlyRestoredStreams(t *testing.T) {
+	g := newGatewaySite(t, protocol.MaxLevel)
 	g.addSession("leaf", "at-leaf", false, map[string]byte{"a": 1})
 	g.retain("leaf", "w", "1", "imported")
 	g.store("$MQTT.rmsgs.own", "Nmqtt-RFlags:1", "for another gateway")
@@ -508,7 +526,7 @@ func TestOnlyRestoredStreamsAreConvertedAtLevel8(t *testing.T) {
 	g.want("the sessions", g.sessions())
 	g.want("the retained messages", g.retained(), "0.w=imported")
 
-	g = newEmptyGatewaySite(t, 8)
+	g = newEmptyGatewaySite(t, protocol.MaxLevel)
 	for i, name := range mqttlog.GatewayStreams[:4] {
 		if stage := g.account().MQTT().GatewayStage(); stage != mqttlog.StageIdle {
 			t.Fatalf("the stage is %d after %d streams", stage, i)
@@ -530,7 +548,7 @@ func TestTheForecastNamesALossExactlyIfTheConversionHasOne(t *testing.T) {
 		"all are too long":             {mqttlog.Limits{Messages: 6, Bytes: 1e6, SessionMessages: 4, SessionBytes: 1e6}, `"short" has 3 messages`},
 		"all are too large":            {mqttlog.Limits{Messages: 7, Bytes: 7000, SessionMessages: 4, SessionBytes: 1e6}, "all queues together"},
 	} {
-		g := newGatewaySite(t, 7)
+		g := newGatewaySite(t, feature.MQTTBroker-1)
 		g.limits = c.limits
 		g.addSession("n1", "long", false, map[string]byte{"a": 1, "b": 1, "a.>": 1})
 		g.addSession("n1", "short", false, map[string]byte{"c": 1})
@@ -557,7 +575,7 @@ func (g *gatewaySite) removeRecord(id string) {
 }
 
 func TestAnUnusedCopyEndsWhenItsOriginalIsDeletedOrChanged(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	consumers := map[string]machine.Incarnation{}
 	for _, id := range []string{"cleaned", "unsubscribed", "absent", "purged", "claimed"} {
 		consumers[id] = g.addSession("leaf", id, false, map[string]byte{"a": 1})
@@ -599,7 +617,7 @@ func (g *gatewaySite) forecastWith(capacity mqttlog.Capacity) []string {
 }
 
 func TestTheForecastNeedsSpaceOnlyForCopies(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	g.addSession("n1", "absent", false, map[string]byte{"a": 1})
 	g.publish(1, "a", strings.Repeat(".", 4000))
 	g.retain("n1", "b", "1", strings.Repeat(".", 4000))
@@ -615,7 +633,7 @@ func TestTheForecastNeedsSpaceOnlyForCopies(t *testing.T) {
 }
 
 func TestWhatTheBrokerCannotServeIsForecastAndCounted(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	g.addSession("n1", "good", false, map[string]byte{"*": 1})
 	g.addSession("n1", "bell\a", false, map[string]byte{"b": 1})
 	g.addSession("n1", strings.Repeat("x", 1025), false, map[string]byte{"b": 1})
@@ -644,7 +662,7 @@ func (g *gatewaySite) convertAgain(between func()) {
 }
 
 func TestACopyKeepsItsSubscriptionsUntilAFurtherConversionReplacesThem(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	g.addSession("old", "changed", false, map[string]byte{"a": 1, "b": 1})
 	g.addSession("old", "emptied", false, map[string]byte{"c": 1})
 	g.finalize()

@@ -10,24 +10,43 @@ import (
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/mqttgateway"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
-// convertAt finalizes a level, and lets the conversion end.
-func (g *gatewaySite) convertAt(level byte) {
-	g.level = level
-	g.must(func(*machine.Batch) {})
-	g.restart()
+// convert finalizes the upgrade, and lets the conversion end.
+func (g *gatewaySite) convert() {
+	g.finalize()
 	g.run(6*time.Second, nil)
 	g.wantProgress(mqttlog.StageIdle, 0)
 }
 
+// completeReleases connects a client that responds to every PUBREL, and returns their packet IDs.
+func (g *gatewaySite) completeReleases(clientID string) (ids []uint16) {
+	from := mqttlog.Connection{Host: 8, Number: 1}
+	apply := func(c mqttlog.Command) { g.must(func(b *machine.Batch) { b.MQTT(&c) }) }
+	apply(mqttlog.Command{Kind: mqttlog.Connect, From: from, ClientID: clientID, Expiry: mqttlog.NeverExpires, Window: 1000})
+	for {
+		var acks []mqttlog.Ack
+		for _, d := range g.account().MQTT().Session(clientID).Window(0) {
+			if d.Released {
+				ids = append(ids, d.PacketID())
+				acks = append(acks, mqttlog.Ack{Connection: from.Number, Delivery: d.Number, Kind: mqttlog.AckDone})
+			}
+		}
+		if len(acks) == 0 {
+			return ids
+		}
+		apply(mqttlog.Command{Kind: mqttlog.Acks, From: from, Acks: acks})
+	}
+}
+
 func TestAnOpenDeliveryWithQoS2GetsEveryPacketIDReleased(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	consumer := g.addSession("n1", "valve", false, map[string]byte{"a": 2})
 	g.publish(2, "a", "open")
 	g.deliver(consumer, 1)
 	g.store("$MQTT.out.pubrel."+mqttgateway.Hash("valve"), "Nmqtt-PubRel:9", "")
-	g.convertAt(feature.ReleasedIDs)
+	g.convert()
 
 	// Each connection sends a part of its window, and gets responses to fewer. Then the node restarts.
 	const window, sent, completed = 1000, 900, 800
@@ -57,7 +76,7 @@ func TestAnOpenDeliveryWithQoS2GetsEveryPacketIDReleased(t *testing.T) {
 }
 
 func TestOtherSessionsGetNoPacketIDReleased(t *testing.T) {
-	g := newGatewaySite(t, 7)
+	g := newGatewaySite(t, feature.MQTTBroker-1)
 	lowMessage := g.addSession("n1", "low-message", false, map[string]byte{"a": 2})
 	lowFilter := g.addSession("n1", "low-filter", false, map[string]byte{"b": 1})
 	g.addSession("n1", "absent", false, map[string]byte{"b": 2})
@@ -65,7 +84,7 @@ func TestOtherSessionsGetNoPacketIDReleased(t *testing.T) {
 	g.publish(2, "b", "y")
 	g.deliver(lowMessage, 1)
 	g.deliver(lowFilter, 1)
-	g.convertAt(feature.ReleasedIDs)
+	g.convert()
 	g.want("the sessions", g.sessions(), "low-message: a/2 #1:a=x/1", "low-filter: b/1 #1:b=y/1", "absent: b/2 #1:b=y/2")
 }
 
@@ -73,7 +92,7 @@ func TestOtherSessionsGetNoPacketIDReleased(t *testing.T) {
 func TestFinalizingFromLevel8ConvertsNothing(t *testing.T) {
 	g := newGatewaySite(t, feature.MQTTBroker)
 	g.addSession("n1", "valve", false, map[string]byte{"a": 2})
-	g.level++
+	g.level = protocol.MaxLevel
 	g.must(func(*machine.Batch) {})
 	if stage := g.account().MQTT().GatewayStage(); stage != mqttlog.StageIdle {
 		t.Errorf("a conversion is in stage %d", stage)

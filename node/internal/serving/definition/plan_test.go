@@ -28,6 +28,9 @@ func consumer(fields string) *Definition {
 
 func newState(t *testing.T, definitions ...*Definition) state {
 	s := state{NewRehearsal(machine.Limits{}, &machine.DefaultLimits), t}
+	s.level = protocol.MaxLevel
+	s.batch.LimitAccount(&machine.DefaultLimits) // any entry raises the level
+	s.commit()
 	for _, d := range definitions {
 		if err := s.define(d); err != nil {
 			t.Fatal(err)
@@ -38,7 +41,6 @@ func newState(t *testing.T, definitions ...*Definition) state {
 
 // commit returns the error of the last command.
 func (s state) commit() *server.ApiError {
-	s.batch.Bytes()[0] = protocol.MaxLevel
 	if err := s.apply(); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 // testLog is a Node that records proposals, barriers and forwarded messages.
@@ -27,6 +28,7 @@ func (l *testLog) Propose(data []byte) (uint64, error) {
 	if l.refuse != nil {
 		return 0, l.refuse
 	}
+	data[0] = protocol.MaxLevel
 	l.entries = append(l.entries, data)
 	return uint64(len(l.entries)), nil
 }

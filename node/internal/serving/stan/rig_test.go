@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/stan/stanmap"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 // rig is a Server that leads, with a log that commits at once and a bus that records.
@@ -39,6 +40,12 @@ func newRig(t testing.TB, change func(*stanmap.Settings)) *rig {
 		change(&settings)
 	}
 	r := &rig{t: t, machine: machine.New(machine.Options{}), now: 1_700_000_000e9, sent: map[string][]frontend.Message{}, gone: map[string]bool{}}
+	var first machine.Batch // it raises the level
+	first.Reset(0)
+	index, _ := r.Propose(first.Bytes())
+	if err := r.machine.Apply(index, first.Bytes(), &r.results); err != nil {
+		t.Fatal(err)
+	}
 	r.lead(&settings)
 	return r
 }
@@ -62,6 +69,7 @@ func (r *rig) Interest(subject string) bool           { return !r.gone[subject] 
 func (r *rig) Pending() int                           { return r.pending }
 
 func (r *rig) Propose(data []byte) (uint64, error) {
+	data[0] = protocol.MaxLevel
 	r.entries = append(r.entries, data)
 	return uint64(len(r.entries)), nil
 }

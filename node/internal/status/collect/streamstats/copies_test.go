@@ -9,7 +9,6 @@ import (
 	"holdfast/internal/sites/sitelink"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/machine"
-	"holdfast/protocol"
 )
 
 func TestAReplacedConsumerOfACopyLosesNothing(t *testing.T) {
@@ -48,7 +47,6 @@ func TestASampleHasTheBytesOfLimitedSites(t *testing.T) {
 	}, machine.Limits{}, false)
 	all := s.apply(func(b *machine.Batch) { b.CreateStream(config) }).Stream
 	s.apply(func(b *machine.Batch) {
-		b.Bytes()[0] = protocol.MaxLevel
 		b.StoreFrom(all.Incarnation(), &machine.Origin{Source: machine.SourceName(north), Seq: 1}, []byte("r"), nil, []byte("12345"))
 	})
 	var sample findings.Sample

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 // state is a machine that a test changes by commands.
@@ -35,7 +36,7 @@ func (s *state) clock() (now, date int64) {
 
 func (s *state) apply(add func(*machine.Batch)) *machine.Result {
 	s.batch.Reset(max(s.now, s.Stamp()+1))
-	s.batch.Bytes()[0] = max(s.batch.Bytes()[0], s.level)
+	s.batch.Bytes()[0] = s.level
 	add(&s.batch)
 	if err := s.Apply(s.Applied()+1, s.batch.Bytes(), &s.results); err != nil || s.results.Slots[0].Err != nil {
 		s.t.Fatal(err, s.results.Slots[0].Err)
@@ -57,7 +58,7 @@ func (s *state) addStream(name string, consumers int) {
 }
 
 func newState(t testing.TB, streams, consumersEach int) *state {
-	s := &state{Machine: machine.New(machine.Options{}), t: t}
+	s := &state{Machine: machine.New(machine.Options{}), t: t, level: protocol.MaxLevel}
 	for i := range streams {
 		s.addStream(fmt.Sprint("S", i), consumersEach)
 	}

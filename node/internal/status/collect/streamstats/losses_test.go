@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/feature"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 // watched is a stream "S" of at most 50 messages, whose state a Watcher follows.
@@ -20,7 +21,9 @@ type watched struct {
 	watcher *findings.Watcher
 }
 
-func newWatched(t *testing.T, level byte) *watched {
+func newWatched(t *testing.T) *watched { return newWatchedAt(t, protocol.MaxLevel) }
+
+func newWatchedAt(t *testing.T, level byte) *watched {
 	s := newState(t, 0, 0)
 	s.level = level
 	config, _ := machine.NormalizeStream(&server.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxMsgs: 50, Storage: server.FileStorage}, machine.Limits{}, false)
@@ -164,8 +167,8 @@ func TestFindingsFollowTheStateOfAConsumer(t *testing.T) {
 			w.publish(52)
 		}, `consumer "stan.app.d" has lost 2 unread messages to max_msgs (sequence 1-2)`, ""},
 	} {
-		for level, want := range map[byte]string{feature.Ledgers: test.want, feature.LossCounts: test.want, feature.LossCounts - 1: test.atLevel5} {
-			w := newWatched(t, level)
+		for level, want := range map[byte]string{protocol.MaxLevel: test.want, feature.Ledgers: test.want, feature.LossCounts: test.want, feature.LossCounts - 1: test.atLevel5} {
+			w := newWatchedAt(t, level)
 			test.story(w)
 			if got := w.after(3 * time.Minute); got != want {
 				t.Errorf("%s, at level %d: %q, want %q", name, level, got, want)
@@ -175,7 +178,7 @@ func TestFindingsFollowTheStateOfAConsumer(t *testing.T) {
 }
 
 func TestAFindingEndsADayAfterTheLastLoss(t *testing.T) {
-	w := newWatched(t, feature.LossCounts)
+	w := newWatched(t)
 	c := w.consumer(server.ConsumerConfig{Durable: "c", AckPolicy: server.AckExplicit})
 	w.publish(51)
 	w.respond(c, 50, machine.AckDone, 0)

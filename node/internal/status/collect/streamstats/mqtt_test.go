@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine"
 )
@@ -21,7 +20,7 @@ func (s *state) applyMQTT(commands ...mqttlog.Command) {
 }
 
 func newStateWithSessions(t testing.TB, sessions int) *state {
-	s := &state{Machine: machine.New(machine.Options{}), t: t, level: feature.MQTTBroker}
+	s := newState(t, 0, 0)
 	open := mqttlog.Command{Kind: mqttlog.Open, Limits: mqttlog.Limits{Messages: 100, Bytes: 1 << 20, SessionMessages: 10, SessionBytes: 1 << 20}}
 	commands := []mqttlog.Command{open, open}
 	for i := range sessions {

@@ -11,6 +11,7 @@ import (
 	"holdfast/internal/feature"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 func (w *watched) update(change func(*server.StreamConfig)) {
@@ -61,7 +62,7 @@ func (w *watched) declaration() map[string]string {
 }
 
 func TestARefusalThatReachesItsPublisherIsAFindingOnlyWhileItLasts(t *testing.T) {
-	w := newWatched(t, feature.Outcomes)
+	w := newWatched(t)
 	w.update(func(c *server.StreamConfig) { c.Discard = server.DiscardNew })
 	retry := func() {
 		for range 8 {
@@ -101,9 +102,9 @@ func TestTheDeclarationThatAFindingNamesEndsIt(t *testing.T) {
 			w.respond(c, 50, machine.AckDone, 0)
 		},
 	} {
-		for _, level := range []byte{feature.Ledgers, feature.Outcomes} {
+		for _, level := range []byte{feature.Outcomes - 1, protocol.MaxLevel} {
 			t.Run(fmt.Sprint(name, " ", level), func(t *testing.T) {
-				w := newWatched(t, level)
+				w := newWatchedAt(t, level)
 				story(w)
 				metadata := w.declaration()
 				w.update(func(c *server.StreamConfig) { c.Metadata = metadata })
@@ -117,7 +118,7 @@ func TestTheDeclarationThatAFindingNamesEndsIt(t *testing.T) {
 }
 
 func TestTheDeclarationOfAConsumerOutlastsItAndCoversNoOther(t *testing.T) {
-	w := newWatched(t, feature.Outcomes)
+	w := newWatched(t)
 	w.publish(3)
 	for name, metadata := range map[string]map[string]string{"old": {"holdfast.intended_losses": "inactive_threshold"}, "billing": nil} {
 		c := w.consumer(server.ConsumerConfig{Durable: name, AckPolicy: server.AckExplicit, Metadata: metadata})
@@ -127,7 +128,7 @@ func TestTheDeclarationOfAConsumerOutlastsItAndCoversNoOther(t *testing.T) {
 }
 
 func TestAWorkerThatIsHeldBackIsAWorker(t *testing.T) {
-	w := newWatched(t, feature.Outcomes)
+	w := newWatched(t)
 	c := w.consumer(server.ConsumerConfig{Durable: "c", AckPolicy: server.AckExplicit})
 	w.publish(3)
 	for range 3 {
@@ -138,7 +139,7 @@ func TestAWorkerThatIsHeldBackIsAWorker(t *testing.T) {
 }
 
 func TestALostScheduleIsAFinding(t *testing.T) {
-	w := newWatched(t, feature.Outcomes)
+	w := newWatched(t)
 	w.update(func(c *server.StreamConfig) { c.Subjects, c.AllowMsgSchedules = []string{"s", "later"}, true })
 	w.apply(func(b *machine.Batch) {
 		b.Preface(machine.PrefaceSchedule, uint64(machine.MaxStamp), uint64(machine.ScheduleFine))

@@ -9,7 +9,6 @@ import (
 
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/machine"
-	"holdfast/protocol"
 )
 
 func (w *watched) addStream(config server.StreamConfig) *machine.Stream {
@@ -37,7 +36,7 @@ func (w *watched) wantRemedy(kind, part string) {
 
 func TestARelayWithAcksIsToldToUseNone(t *testing.T) {
 	for kind, maxDeliver := range map[string]int{findings.LostMessages: 3, findings.Redelivering: -1} {
-		w := newWatched(t, protocol.MaxLevel)
+		w := newWatched(t)
 		w.addStream(server.StreamConfig{Name: "INTO", Subjects: []string{"into"}})
 		c := w.consumer(server.ConsumerConfig{
 			Durable: "c", DeliverSubject: "into", AckPolicy: server.AckExplicit, AckWait: time.Hour, MaxDeliver: maxDeliver,
@@ -52,7 +51,7 @@ func TestARelayWithAcksIsToldToUseNone(t *testing.T) {
 }
 
 func TestACounterThatRefusesAnotherCounterPointsToSources(t *testing.T) {
-	w := newWatched(t, protocol.MaxLevel)
+	w := newWatched(t)
 	sums := w.addStream(server.StreamConfig{Name: "SUMS", Subjects: []string{"sums"}, AllowMsgCounter: true})
 	w.apply(func(b *machine.Batch) {
 		b.SentBy(machine.SenderRepublisher, 1)

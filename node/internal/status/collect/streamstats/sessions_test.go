@@ -4,13 +4,11 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/node/machine"
 )
 
 func TestTheSessionOfABridgeShowsNoLimitOfMessages(t *testing.T) {
-	s := &state{Machine: machine.New(machine.Options{}), t: t, level: feature.Bridges}
+	s := newState(t, 0, 0)
 	limits := mqttlog.Limits{Messages: 100, Bytes: 1 << 20, SessionMessages: 10, SessionBytes: 1 << 20, Memory: 1 << 20}
 	open := mqttlog.Command{Kind: mqttlog.Open, Limits: limits}
 	bridge := mqttlog.Command{Kind: mqttlog.Bridge, ClientID: mqttlog.BridgeSession("far"),

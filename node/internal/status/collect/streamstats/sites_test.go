@@ -8,7 +8,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/feature"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/machine"
@@ -24,7 +23,7 @@ func TestAnExpiredKeyIsNoLossOfACopy(t *testing.T) {
 		{stream: "KV_k", lost: true},
 		{stream: "R", copies: true, lost: true},
 	} {
-		w := newWatched(t, feature.Outcomes)
+		w := newWatched(t)
 		config, _ := machine.NormalizeStream(&server.StreamConfig{Name: test.stream, Subjects: []string{"k"}, MaxAge: time.Minute}, machine.Limits{}, false)
 		w.stream = w.apply(func(b *machine.Batch) { b.CreateStream(config) }).Stream
 		consumer := &server.ConsumerConfig{Durable: "worker", AckPolicy: server.AckExplicit}
@@ -43,7 +42,7 @@ func TestAnExpiredKeyIsNoLossOfACopy(t *testing.T) {
 
 func TestTheRemediesForASiteLeaveItsConsumerAlone(t *testing.T) {
 	for _, direction := range []sitelink.Direction{sitelink.ToSite, sitelink.ToHub} {
-		w := newWatched(t, feature.Outcomes)
+		w := newWatched(t)
 		w.consumer(*sitelink.Copy{Direction: direction, Site: "north", Stream: "S"}.Consumer())
 		w.publish(51)
 		w.after(3 * time.Minute)
