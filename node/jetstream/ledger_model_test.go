@@ -13,6 +13,7 @@ import (
 
 	"holdfast/node/jetstream/internal/outbox"
 	"holdfast/node/machine"
+	"holdfast/test/tier"
 )
 
 // ledgerModel passes the messages of the stream FROM on to the stream INTO, with random limits at both ends, changes of
@@ -63,6 +64,7 @@ var passingPaths = map[string]passingPath{
 func oneOf[T any](m *ledgerModel, choices ...T) T { return choices[m.random.IntN(len(choices))] }
 
 func TestWhatIsPassedOnArrivesWaitsOrIsCounted(t *testing.T) {
+	tier.Long(t)
 	for name, path := range passingPaths {
 		t.Run(name, func(t *testing.T) {
 			var counted uint64

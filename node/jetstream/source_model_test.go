@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine"
+	"holdfast/test/tier"
 )
 
 // copyModel knows nothing of positions. A message is owed if a source had its subject when it was published. In the
@@ -45,6 +46,7 @@ var (
 )
 
 func TestASourceNeitherSkipsNorRepeats(t *testing.T) {
+	tier.Long(t)
 	limited := server.StreamConfig{MaxMsgs: 6, MaxAge: 2 * time.Minute}
 	for name, c := range map[string]struct {
 		origin  server.StreamConfig

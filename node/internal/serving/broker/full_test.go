@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/test/tier"
 )
 
 const rigReserveBytes = 4 << 20
@@ -158,6 +159,7 @@ func TestARefusedBirthDoesNotOverwriteALaterRetainedMessage(t *testing.T) {
 // The rule: whatever devices do in a full store, they keep within their part of the reserve. Once there is space again, exactly
 // the connected devices are "online".
 func TestRandomDevicesKeepWithinTheReserveAndEndInTheirTrueState(t *testing.T) {
+	tier.Long(t)
 	for seed := range uint64(4) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		r := newRig(t)

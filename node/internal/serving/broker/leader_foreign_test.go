@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/test/tier"
 )
 
 // linkedRouter belongs to a cluster that has leaf links.
@@ -94,6 +95,7 @@ func TestTheLevelsOfAFilterCountUnlessOthersBeginWithThem(t *testing.T) {
 }
 
 func TestAFleetLeavesMemoryForStreams(t *testing.T) {
+	tier.Long(t)
 	for filters, devices := range map[int]int{10: 3100, 50: 950} {
 		for _, isLinked := range []bool{false, true} {
 			t.Run(fmt.Sprint(filters, " filters, linked ", isLinked), func(t *testing.T) {
