@@ -19,6 +19,9 @@ With --finalize, raise the level while the cluster serves. All members must be
 connected and run the new release. There is no way back, so the command asks before
 it acts. It refuses if an MQTT session has more messages than its new queue takes,
 and returns when the MQTT sessions are converted.
+
+In a cluster, this release runs only beside a finalized previous release. If the node
+still runs that release and is not finalized, --finalize finalizes that release.
 Only root and the node's account may use --finalize.`,
 		Example: `  holdfast upgrade
   sudo holdfast upgrade --finalize -c /etc/holdfast/holdfast.toml`,

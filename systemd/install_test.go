@@ -93,7 +93,7 @@ func TestInstall(t *testing.T) {
 	t.Run("DeployAnUpgrade", func(t *testing.T) {
 		t.Parallel()
 		requireSSH(t)
-		folder := share(t, archive)
+		folder := share(t, archive, "../test/integration/testdata/mqtt/release-0.8-empty.backup")
 		err := servers.BuildRevision(t.Context(), servers.PreviousRelease, filepath.Join(folder, "previous"))
 		if errors.Is(err, servers.ErrNoRevision) {
 			t.Skip(err)

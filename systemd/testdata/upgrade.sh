@@ -7,11 +7,21 @@ for member in $members; do
 	cat /shared/password >>$member/nats.conf
 done
 echo text >"n2/it's a \$(file)"
-deploy --package /shared/previous
+deploy --package /shared/previous --restore --from /shared/release-0.8-empty.backup
 on n2 'cat /etc/holdfast/it*' | grep -x text
 fails /shared/client -connect 10.0.0.1
 steady -connect 10.0.0.1,10.0.0.2,10.0.0.3 -user app -password "$(cut -d '"' -f 2 /shared/password)"
 level() { on n1 holdfast status --json | sed -n 's/^ *"level": \([0-9]*\),/\1/p'; }
+
+# The restored cluster has an old level, so the new release waits until the previous one is finalized.
+old=$(installed)
+refused
+said 'no machine was changed'
+said 'run `sudo holdfast upgrade --finalize` on n2'
+[ "$(installed)" = "$old" ]
+deploy --keep-release
+on n2 holdfast upgrade --finalize --yes
+poll eval '[ "$(each holdfast upgrade | grep -c "nothing to finalize")" = 3 ]'
 before=$(level)
 
 # The new release checks beside nodes of the previous one.
@@ -25,7 +35,6 @@ said '^  no client can reach stream "ORDERS" of account $G'
 said 'pass --allow-loss'
 
 # The workstation dies in an upgrade with which no node starts. Each machine takes it back by itself.
-old=$(installed)
 for member in $members; do printf '[http]\nlisten = "127.0.0.1:443"\n' >>$member/holdfast.toml; done
 deploy_until ': restarting' --allow-loss # the running nodes foresee that failure
 kill -KILL $!

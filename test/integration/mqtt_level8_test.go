@@ -14,13 +14,14 @@ func (c *cluster) startAtLevel8(t *testing.T) *node {
 	return c.startFormed(t)
 }
 
-func TestABrokerOfRelease08AndThisOneReachEachOtherOverALink(t *testing.T) {
+// A linked cluster may run any release since 0.8. To try that one, pass its commit to the flag -previous.
+func TestABrokerOfAnEarlierReleaseAndThisOneReachEachOtherOverALink(t *testing.T) {
 	tier.Long(t)
-	start08 := func(c *cluster, t *testing.T) *node {
-		c.nodes[0].program = release08(t)
-		return c.startFormed(t)
+	start := func(c *cluster, t *testing.T) *node {
+		c.nodes[0].program = previousRelease(t)
+		return c.startAtLevel8(t)
 	}
-	linkEnds(t, holdfastEnd(1, start08), brokerEnd)
+	linkEnds(t, holdfastEnd(1, start), brokerEnd)
 }
 
 func TestBothReleasesKeepTheQueuesOfLevel8(t *testing.T) {

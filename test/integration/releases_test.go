@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -30,27 +31,18 @@ type twoReleases struct {
 	stored   map[string]uint64 // messages by stream
 }
 
-// revision08 is release 0.8. It runs in no cluster with this source, but it may run a linked site.
-// `.ci/compile-previous` reads this line.
-const revision08 = "4d51c6b2"
+var previousRevision = flag.String("previous", servers.PreviousRelease, "the git `REVISION` of the previous release")
 
-var buildPrevious, build08 = builderOf(servers.PreviousRelease), builderOf(revision08)
+// buildPrevious builds the previous release once, beside the binary under test.
+var buildPrevious = sync.OnceValues(func() (string, error) {
+	binary := filepath.Join(filepath.Dir(program), "previous")
+	return binary, servers.BuildRevision(context.Background(), *previousRevision, binary)
+})
 
-// builderOf returns a function that builds a revision once, beside the binary under test.
-func builderOf(revision string) func() (string, error) {
-	return sync.OnceValues(func() (string, error) {
-		binary := filepath.Join(filepath.Dir(program), revision)
-		return binary, servers.BuildRevision(context.Background(), revision, binary)
-	})
-}
-
-func previousRelease(t *testing.T) string { return builtRelease(t, buildPrevious) }
-func release08(t *testing.T) string       { return builtRelease(t, build08) }
-
-// builtRelease returns the binary of a release, or skips the test if git lacks it.
-func builtRelease(t *testing.T, build func() (string, error)) string {
+// previousRelease returns the binary of the previous release, or skips the test if git lacks it.
+func previousRelease(t *testing.T) string {
 	t.Helper()
-	binary, err := build()
+	binary, err := buildPrevious()
 	if errors.Is(err, servers.ErrNoRevision) {
 		t.Skip(err)
 	}
@@ -58,14 +50,18 @@ func builtRelease(t *testing.T, build func() (string, error)) string {
 	return binary
 }
 
-// startPreviousRelease starts three nodes of the previous release.
-func startPreviousRelease(t *testing.T) *twoReleases {
+// newPreviousRelease configures three nodes of the previous release.
+func newPreviousRelease(t *testing.T) *twoReleases {
 	r := &twoReleases{previous: previousRelease(t), cluster: newCluster(t, 3), t: t, stored: map[string]uint64{}}
 	for _, n := range r.nodes {
 		n.program = r.previous
-		n.start(t)
 	}
-	r.waitFormed(t)
+	return r
+}
+
+func startPreviousRelease(t *testing.T) *twoReleases {
+	r := newPreviousRelease(t)
+	r.startFormed(t)
 	return r
 }
 
@@ -273,6 +269,49 @@ func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
 	r.restart(other, program, false)
 	other.wantMetric(t, "holdfast_cluster_level "+newLevel)
 	r.wantEverything(other)
+}
+
+// The previous release runs on the data of the one before it, and an operator begins the next upgrade too early.
+func TestAnUpgradeWaitsForTheFinalizationOfThePreviousRelease(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	s := tale{t: t}
+	r := newPreviousRelease(t)
+	r.nodes[0].restore(t, "testdata/backups/release-0.9-extensions-devices.backup", nil)
+	r.startFormed(t)
+	n1, n2, n3 := r.nodes[0], r.nodes[1], r.nodes[2]
+	const remedy = "run `sudo holdfast upgrade --finalize` on n2"
+
+	s.step(1, "the commands of this release refuse")
+	wantWords(t, n2.command(t, 1, "check"), "is not finalized", remedy)
+	wantWords(t, n2.run(t, 1, "upgrade"), "is not finalized", remedy)
+
+	s.step(2, "a member that is upgraded by hand works, also as the leader, and can go back")
+	r.restart(n1, program, false)
+	r.lead(n1)
+	r.underLoad(r.nodes, func() { time.Sleep(digestInterval + time.Second) })
+	r.restart(n1, r.previous, false)
+	r.restart(n1, program, false)
+	n1.command(t, 0, "check")
+	wantWords(t, n1.run(t, 0, "upgrade"), remedy)
+	wantWords(t, n1.run(t, 1, "upgrade", "--finalize", "--yes"), remedy)
+
+	s.step(3, "this release's command finalizes the previous release")
+	r.lead(n1)
+	wantWords(t, n2.run(t, 1, "upgrade", "--finalize"), "will go to level "+previousLevel) // nobody confirms
+	r.underLoad(r.nodes, func() { wantWords(t, n2.run(t, 0, "upgrade", "--finalize", "--yes"), "finalize again") })
+	n1.wantMetric(t, "holdfast_cluster_level "+previousLevel)
+	wantWords(t, n2.run(t, 1, "upgrade", "--finalize", "--yes"), "restart it with the new binary")
+
+	s.step(4, "the upgrade goes on")
+	for _, n := range []*node{n2, n3} {
+		n.command(t, 0, "check")
+		r.restart(n, program, false)
+	}
+	n3.run(t, 0, "upgrade", "--finalize", "--yes")
+	n3.wantMetric(t, "holdfast_cluster_level "+newLevel)
+	r.wantEverything(n3)
 }
 
 func TestANewClusterStartsAtTheNewLevel(t *testing.T) {

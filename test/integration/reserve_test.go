@@ -2,12 +2,10 @@ package integration
 
 import (
 	"bytes"
-	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -31,15 +29,18 @@ type fullNode struct {
 	objects jetstream.ObjectStore
 }
 
-// startFullNode runs a program, or the one under test for "". Its reserve has about 5 MiB.
-func startFullNode(t *testing.T, program string) *fullNode {
+// newFullNode configures a node whose reserve has about 5 MiB.
+func newFullNode(t *testing.T) *fullNode {
 	c := newCluster(t, 1)
+	c.name = "kept"
 	n := c.nodes[0]
-	n.program = program
 	n.settings = "store_limit_mb = 16"
-	f := &fullNode{node: n, cluster: c, mqtt: c.listenForMQTT(t, "")[n]}
-	c.startFormed(t)
-	app := newClient(t, n)
+	return &fullNode{node: n, cluster: c, mqtt: c.listenForMQTT(t, "")[n]}
+}
+
+func startFullNode(t *testing.T) *fullNode {
+	f := newFullNode(t)
+	app := newClient(t, f.cluster.startFormed(t))
 	stream := app.create(jetstream.StreamConfig{Name: "TELE", Subjects: []string{"tele.>"}})
 	app.consumer(stream, jetstream.ConsumerConfig{Durable: "worker", AckPolicy: jetstream.AckExplicitPolicy})
 	var err error
@@ -155,7 +156,7 @@ func TestNoClientUsesUpTheReserve(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := startFullNode(t, "")
+			f := startFullNode(t)
 			app := newClient(t, f.node)
 			f.wantUnstoredDelivered(t, app)
 			f.wantMarkersStored(t, app)
@@ -178,28 +179,13 @@ func TestNoClientUsesUpTheReserve(t *testing.T) {
 	}
 }
 
+// Release 0.8 has written this store. Its devices left wills of 32 KB until the node stood still, and then it was killed.
 func TestAStoreThatTheWillsOfRelease08HaveFilledComesBack(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	f := startFullNode(t, release08(t))
-	ctx, stopDevices := context.WithCancel(t.Context())
-	defer stopDevices()
-	var devices sync.WaitGroup
-	devices.Go(func() {
-		for number := 0; ctx.Err() == nil; number++ {
-			device, err := f.dialWithWill(number)
-			if err == nil {
-				device.Close()
-			}
-		}
-	})
-	wait.Until(t, 2*time.Minute, "the node stands still", func() bool { return strings.Contains(f.logSince(t, 0), "which is full") })
-	stopDevices()
-	f.kill(t)
-	devices.Wait()
-
-	f.program = ""
+	f := newFullNode(t)
+	unpackStore(t, "testdata/release-0.8-full-of-wills.tar.gz", f.store())
 	f.cluster.startFormed(t)
 	f.wantFreed(t)
 }

@@ -1,7 +1,6 @@
 package monitorclient
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -42,9 +41,12 @@ func PrintUpgrade(w io.Writer, monitor string) error {
 // RequestFinalize asks a node to finalize the upgrade, if confirm accepts the node's description of
 // the effect and the risk. It changes nothing if the cluster has the node's highest level already.
 // It returns when the MQTT sessions are converted, and warns if the node's archive does not get the result soon.
+//
+// The node must run this release, unless it runs the previous one and the upgrade has to wait for its finalization.
 func RequestFinalize(w io.Writer, monitor string, allowLoss bool, confirm func(risk string) bool) error {
 	s, err := fetchStatusFrom(monitor, protocol.MaxLevel)
-	if err != nil {
+	_, finalizesPrevious := errors.AsType[*unfinalizedError](err)
+	if err != nil && !finalizesPrevious {
 		return err
 	}
 	if s.Level == s.MaxLevel && s.MQTTConversion == "" {
@@ -59,6 +61,10 @@ func RequestFinalize(w io.Writer, monitor string, allowLoss bool, confirm func(r
 	}
 	if err := awaitFinalized(w, monitor); err != nil {
 		return fmt.Errorf("the level was raised, but %w; run `holdfast upgrade` later, and finalize again if it shows the old level", err)
+	}
+	if finalizesPrevious {
+		fmt.Fprintf(&success, "that was the upgrade to holdfast %s, which the node still runs; "+
+			"now restart one member after the other with this release, and later finalize again\n", s.Version)
 	}
 	_, err = io.WriteString(w, success.String())
 	return err
@@ -102,38 +108,4 @@ func pollStatus(monitor string, timeout time.Duration, accepts func(*nodestatus.
 			return s, err
 		}
 	}
-}
-
-// previousLevel is the highest level of the previous release.
-const previousLevel = protocol.MaxLevel - 1
-
-// fetchStatusFrom returns the status of a node whose release supports a level.
-func fetchStatusFrom(monitor string, level int) (*nodestatus.Status, error) {
-	s, err := fetchStatus(monitor)
-	if err == nil && s.MaxLevel < level {
-		err = cmp.Or(upgradeObstacle(s), fmt.Errorf("the node at %s still runs an older release (%s); restart it with the new binary", monitor, s.Version))
-	}
-	return s, err
-}
-
-// CheckUpgradePath returns an error if a node is in a cluster with a release that is older than the previous one. This
-// release could not take its place in a rolling restart. A node that does not respond gives no error.
-func CheckUpgradePath(monitor string) error {
-	s, err := fetchStatus(monitor)
-	if err != nil {
-		return nil
-	}
-	return upgradeObstacle(s)
-}
-
-func upgradeObstacle(s *nodestatus.Status) error {
-	for _, m := range s.Members {
-		isOwnTooOld := m.Name == s.Name && s.MaxLevel < previousLevel
-		isTooOld := m.MaxLevel > 0 && m.MaxLevel < previousLevel // an absent member has no level
-		if len(s.Members) > 1 && (isOwnTooOld || isTooOld) {
-			return fmt.Errorf("the member %q runs holdfast %q, but this release runs only beside the one before it; "+
-				"upgrade through each release in turn, or stop all members before you start this release", m.Name, m.Version)
-		}
-	}
-	return nil
 }

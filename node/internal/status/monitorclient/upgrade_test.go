@@ -1,7 +1,9 @@
 package monitorclient
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -10,30 +12,47 @@ import (
 	"holdfast/protocol"
 )
 
-func TestOnlyAClusterOfThePreviousReleaseCanBeUpgradedWhileItRuns(t *testing.T) {
-	for _, test := range []struct {
-		level   int
-		members string
-		refused bool
+func TestOnlyAFinalizedClusterOfThePreviousReleaseCanBeUpgradedWhileItRuns(t *testing.T) {
+	const alone, pair = `{"name": "n1"}`, `{"name": "n1"}, {"name": "absent"}`
+	const tooOld, unfinalized = "upgrade through each release", "run `sudo holdfast upgrade --finalize` on n1"
+	for name, test := range map[string]struct {
+		level, maxLevel  int
+		members, refusal string
 	}{
-		{protocol.MaxLevel - 1, `{"name": "n1"}, {"name": "absent"}`, false},
-		{protocol.MaxLevel - 1, `{"name": "n1"}, {"name": "n2", "max_level": 2}`, true},
-		{protocol.MaxLevel - 2, `{"name": "n1"}, {"name": "n2"}`, true},
-		{protocol.MaxLevel - 2, `{"name": "n1"}`, false},
+		"finalized":               {previousLevel, previousLevel, pair, ""},
+		"not finalized":           {previousLevel - 1, previousLevel, pair, unfinalized},
+		"alone and not finalized": {previousLevel - 1, previousLevel, alone, ""},
+		"a blank store":           {0, previousLevel, pair, ""},
+		"upgraded by hand":        {previousLevel - 1, protocol.MaxLevel, pair, ""},
+		"beside an old member":    {2, previousLevel, `{"name": "n1"}, {"name": "n2", "max_level": 2}`, tooOld},
+		"old":                     {previousLevel - 1, previousLevel - 1, pair, tooOld},
+		"alone and old":           {previousLevel - 1, previousLevel - 1, alone, ""},
 	} {
-		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "application/json")
-			fmt.Fprintf(w, `{"name": "n1", "max_level": %d, "members": [%s]}`, test.level, test.members)
-		}))
-		err := CheckUpgradePath(node.Listener.Addr().String())
-		_, advice := fetchStatusFrom(node.Listener.Addr().String(), protocol.MaxLevel)
-		node.Close()
-		if advisesRestart := strings.Contains(advice.Error(), "restart it"); advisesRestart == test.refused {
-			t.Errorf("level %d with the members %s gets the advice: %v", test.level, test.members, advice)
-		}
-		if refused := strings.Contains(fmt.Sprint(err), "upgrade through each release"); refused != test.refused {
-			t.Errorf("level %d with the members %s: %v", test.level, test.members, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Content-Type", "application/json")
+				fmt.Fprintf(w, `{"name": "n1", "level": %d, "max_level": %d, "members": [%s]}`, test.level, test.maxLevel, test.members)
+			}))
+			defer node.Close()
+			address := node.Listener.Addr().String()
+			err := CheckUpgradePath(address)
+			if (err == nil) != (test.refusal == "") || !strings.Contains(fmt.Sprint(err), test.refusal) {
+				t.Errorf("the check gives %v, want %q", err, test.refusal)
+			}
+			if test.maxLevel == protocol.MaxLevel {
+				return
+			}
+			advice := cmp.Or(test.refusal, "restart it")
+			if err := PrintUpgrade(io.Discard, address); !strings.Contains(fmt.Sprint(err), advice) {
+				t.Errorf("upgrade gives %v, want %q", err, advice)
+			}
+			if test.refusal == unfinalized {
+				return
+			}
+			if err := RequestFinalize(io.Discard, address, false, nil); !strings.Contains(fmt.Sprint(err), advice) {
+				t.Errorf("finalizing gives %v, want %q", err, advice)
+			}
+		})
 	}
 }
 

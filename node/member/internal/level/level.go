@@ -156,6 +156,9 @@ func (k *Keeper) checkMembers(level int) error {
 	for i, name := range slices.Concat(peers.Members, peers.Guests) {
 		switch supported := k.cfg.Links.LevelOf(name); {
 		case name == peers.Self || supported >= level:
+		case supported > k.fence && !k.cfg.Blank:
+			return fmt.Errorf("%s runs an older release, whose upgrade is not finalized; "+
+				"run `sudo holdfast upgrade --finalize` on %[1]s, then install this release there, and restart it", name)
 		case supported > 0:
 			return fmt.Errorf("%s runs an older release; install this release there, and restart it", name)
 		case absent == nil && i < len(peers.Members):

@@ -1,0 +1,60 @@
+package monitorclient
+
+import (
+	"cmp"
+	"fmt"
+
+	"holdfast/node/internal/status/nodestatus"
+	"holdfast/protocol"
+)
+
+// previousLevel is the highest level of the previous release.
+const previousLevel = protocol.MaxLevel - 1
+
+// fetchStatusFrom returns the status of a node, and an error unless its release supports a level.
+func fetchStatusFrom(monitor string, level int) (*nodestatus.Status, error) {
+	s, err := fetchStatus(monitor)
+	if err == nil && s.MaxLevel < level {
+		err = cmp.Or(upgradeObstacle(s), fmt.Errorf("the node at %s still runs an older release (%s); restart it with the new binary", monitor, s.Version))
+	}
+	return s, err
+}
+
+// CheckUpgradePath returns an error if this release should not take the place of a running node in a rolling restart.
+// The other members must run at least the previous release, and its upgrade must be finalized.
+// A node that does not respond gives no error.
+func CheckUpgradePath(monitor string) error {
+	s, err := fetchStatus(monitor)
+	if err != nil {
+		return nil
+	}
+	return upgradeObstacle(s)
+}
+
+func upgradeObstacle(s *nodestatus.Status) error {
+	if len(s.Members) <= 1 {
+		return nil
+	}
+	for _, m := range s.Members {
+		isOwnTooOld := m.Name == s.Name && s.MaxLevel < previousLevel
+		isTooOld := m.MaxLevel > 0 && m.MaxLevel < previousLevel // an absent member has no level
+		if isOwnTooOld || isTooOld {
+			return fmt.Errorf("the member %q runs holdfast %q, but this release runs only beside the one before it; "+
+				"upgrade through each release in turn, or stop all members before you start this release", m.Name, m.Version)
+		}
+	}
+	// A node of this release is upgraded already, and its files must remain editable. A blank store has no level.
+	if s.MaxLevel == previousLevel && s.Level > 0 && s.Level < previousLevel {
+		return &unfinalizedError{s}
+	}
+	return nil
+}
+
+// unfinalizedError describes a node of the previous release whose cluster is below the level of that release.
+type unfinalizedError struct{ status *nodestatus.Status }
+
+func (e *unfinalizedError) Error() string {
+	s := e.status
+	return fmt.Sprintf("the cluster has level %d, because its upgrade to holdfast %s is not finalized, and this release runs only beside a finalized one; "+
+		"first run `sudo holdfast upgrade --finalize` on %s, which raises the level to %d and cannot be undone", s.Level, s.Version, s.Name, s.MaxLevel)
+}
