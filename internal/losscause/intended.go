@@ -24,7 +24,7 @@ const (
 )
 
 // statusOnly has the further names that IntendedKey may have. Declared leaves them out, because its result enters
-// the replicated state, and release 0.9 does not know them.
+// the replicated state, whose meaning is fixed for each released level.
 var statusOnly = []string{NoInterest.String(), SourceStart, DuplicateID}
 
 // Intends reports whether IntendedKey in the metadata has a name.

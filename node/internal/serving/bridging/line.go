@@ -305,7 +305,7 @@ func (l *line) isPaused() bool {
 	return l.subscriber.holdsBacklog || l.notice.isDue || l.notice.isAwaited || l.failBack.leavingAt != 0
 }
 
-// mapTopic keeps the rule of 0.9 while such a member may lead, so that an election changes no topic.
+// mapTopic keeps the older rule below feature.BlockPrefixes, so that only the finalization changes a topic.
 func (l *line) mapTopic(routes []mqttlog.Route, topic, subject string) (string, *mqttlog.Route) {
 	if l.settings.IsBlock && l.site.Machine.Level() >= feature.BlockPrefixes {
 		return bridge.MapByPrefix(routes, topic, subject)

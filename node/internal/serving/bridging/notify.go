@@ -12,7 +12,7 @@ import (
 
 // The rule: the topic of a bridge's state retains stateUp while messages can cross in both directions, and otherwise stateDown.
 // At the far side, the will gives stateDown. Here, each leader begins with it.
-// A leader of 0.9 would leave the local state and the default topic stale, so those wait for the finalization.
+// The local state and the default topic need feature.ReconciledBridges.
 const (
 	stateDown = "0"
 	stateUp   = "1"

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -39,25 +38,4 @@ func TestHangingLoopIsNotHealthy(t *testing.T) {
 			}
 		}
 	})
-}
-
-type clearingOperator struct{ Operator }
-
-func (clearingOperator) ClearTotalLoss() error { return nil }
-
-func TestClearingATotalLossNamesAMemberThatKeepsTheWarning(t *testing.T) {
-	for version, keepsWarning := range map[string]bool{"0.9.0": true, "0.9.0+gbfc9ffb": true, "1.0.0": false, "1.0.1": false, "": false} {
-		board, mux := nodestatus.NewBoard(), http.NewServeMux()
-		board.Publish(&nodestatus.Status{Version: "1.0.0", Members: []nodestatus.MemberStatus{{Name: "n2", Version: version}}})
-		serveOperator(mux, board, clearingOperator{})
-		response, err := http.Post("http://"+serveGuarded(t, mux)+"/losses/clear-total", "", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		text, err := io.ReadAll(response.Body)
-		response.Body.Close()
-		if err != nil || response.StatusCode != http.StatusOK || strings.Contains(string(text), "release 0.9") != keepsWarning {
-			t.Errorf("beside version %q: %s, %q, %v", version, response.Status, text, err)
-		}
-	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -84,12 +83,7 @@ func serveOperator(mux *http.ServeMux, board *nodestatus.Board, operator Operato
 		return "the alarm is cleared; a finding about these losses ends in about ten seconds\n", operator.ClearLosses(index)
 	})
 	handle("POST /losses/clear-total", func(*http.Request) (string, error) {
-		response := "the warning about the lost data is cleared\n"
-		keepsWarning := func(m nodestatus.MemberStatus) bool { return strings.HasPrefix(m.Version, "0.9.") }
-		if slices.ContainsFunc(board.Status().Members, keepsWarning) {
-			response += "a member that still runs release 0.9 keeps its warning, and the others show it too; repeat this command after its upgrade\n"
-		}
-		return response, operator.ClearTotalLoss()
+		return "the warning about the lost data is cleared\n", operator.ClearTotalLoss()
 	})
 	handle("GET /losses/give-up", func(r *http.Request) (string, error) { return operator.PlanGiveUp(absentMembers(r)) })
 	handle("POST /losses/give-up", func(r *http.Request) (string, error) {

@@ -9,18 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 )
 
 // RequestBridges carries out `holdfast bridges`.
 func RequestBridges(w io.Writer, monitor string, r bridge.Request) error {
-	level := feature.Bridges
-	if r.Action == mqttlog.DiscardRefused {
-		level = feature.ReconciledBridges
-	}
-	status, err := fetchStatusFrom(monitor, level)
+	status, err := fetchStatusFrom(monitor, previousLevel)
 	switch {
 	case err != nil:
 		return err

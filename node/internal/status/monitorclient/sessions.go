@@ -24,7 +24,7 @@ func PrintSessions(w io.Writer, monitor, account, clientID string, asJSON bool) 
 
 // requireBroker fails while the sessions are those of the gateway, because the list would wrongly be empty.
 func requireBroker(monitor string) error {
-	s, err := fetchStatusFrom(monitor, feature.MQTTBroker)
+	s, err := fetchStatusFrom(monitor, previousLevel)
 	if err == nil && s.Level > 0 && s.Level < feature.MQTTBroker {
 		return errors.New("the MQTT gateway of nats-server keeps the sessions until the upgrade is finalized, " +
 			"and this command cannot read them; see `holdfast upgrade`")

@@ -1,7 +1,6 @@
 package monitorclient
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -9,15 +8,13 @@ import (
 	"net/url"
 	"time"
 
-	"holdfast/internal/feature"
 	"holdfast/node/internal/status/nodestatus"
 )
 
 // RequestDeleteAbsent deletes the absent MQTT sessions whose client IDs match a pattern, if confirm accepts their list.
 // The account "" stands for all.
 func RequestDeleteAbsent(w io.Writer, monitor, account, pattern string, absence time.Duration, confirm func(risk string) bool) error {
-	_, tooOld := fetchStatusFrom(monitor, feature.SharedQueues)
-	if err := cmp.Or(tooOld, requireBroker(monitor)); err != nil {
+	if err := requireBroker(monitor); err != nil {
 		return err
 	}
 	form := url.Values{"account": {account}, "match": {pattern}, "absent": {absence.String()}}

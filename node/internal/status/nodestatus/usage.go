@@ -11,7 +11,7 @@ type Usage struct {
 	NATSAddress   string   `json:"nats_address"`
 	MQTTAddresses []string `json:"mqtt_addresses,omitempty"`
 	HTTPAddress   string   `json:"http_address,omitempty"`
-	// Clients is the sum over CountedMembers. A member that is down or runs release 0.9 is not counted.
+	// Clients is the sum over CountedMembers. A member that is down is not counted.
 	Clients        Clients `json:"clients"`
 	CountedMembers int     `json:"counted_members"`
 	Stored         Stored  `json:"stored"`

@@ -75,7 +75,7 @@ type frame struct {
 	Closed     int       `json:",omitempty"`
 	Failed     bool      `json:",omitempty"`
 
-	// AsksUntaken asks for Untaken instead of Clients. A member of release 0.9 ignores that.
+	// AsksUntaken asks for Untaken instead of Clients.
 	AsksUntaken bool                      `json:",omitempty"`
 	Untaken     []nodestatus.UntakenTopic `json:",omitempty"`
 }

@@ -2,8 +2,7 @@ package statusbuilder
 
 import "holdfast/node/internal/status/collect/peerreport"
 
-// totalPrefix and the subject of a loss are the subject of a second notice, which marks that loss as total. A member of
-// release 0.9 stores it and passes it on.
+// totalPrefix and the subject of a loss are the subject of a second notice, which marks that loss as total.
 const totalPrefix = "total-"
 
 // The events of that notice. A merge keeps the higher one, so a member that was absent cannot bring a cleared loss back.
