@@ -203,6 +203,17 @@ func TestDevicesGoOnAfterAnOutage(t *testing.T) {
 	}
 }
 
+func TestDevicesGoOnAtALeaderThatWasKilledAndWiped(t *testing.T) {
+	c, leader, places := startBroker(t, 3, "")
+	checkOutage(t, places[leader], func() place {
+		leader.kill(t)
+		leader.wipe(t)
+		leader.start(t)
+		c.waitFormed(t)
+		return places[leader]
+	})
+}
+
 func TestDevicesGoOnAfterARestore(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
