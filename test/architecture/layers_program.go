@@ -57,14 +57,16 @@ var programLayers = map[string]layer{
 	"test/container":        {}, // tests only
 	"systemd":               {},
 	"test/slowdisk":         {imports: []string{"test/servers"}},
-	"test/mqttbench": {imports: []string{
-		"test/slowline",
-		"internal/mqtt/packet", "test/servers", "test/slowdisk"}},
-	"test/bench":       {imports: []string{"test/servers", "test/slowdisk"}}, // starts the binaries, as a user would
-	"test/powerbench":  {imports: []string{"test/servers", "test/servers/mqttclient", "test/testdisk"}},
-	"test/stanbench":   {imports: []string{"test/servers"}},
-	"test/slowline":    {},
-	"test/uplinkbench": {imports: []string{"test/servers", "test/slowline"}},
+	"test/slowline":         {},
+
+	"test/internal/benchmark/must": {},
+	"test/internal/benchmark":      {imports: []string{"test/internal/benchmark/must", "test/servers", "test/slowdisk"}},
+	"test/bench":                   {imports: []string{"test/internal/benchmark", "test/internal/benchmark/must", "test/servers", "test/slowdisk"}}, // starts the binaries, as a user would
+	"test/mqttbench":               {imports: []string{"internal/mqtt/packet", "test/internal/benchmark", "test/internal/benchmark/must", "test/servers", "test/slowline"}},
+	"test/powerbench":              {imports: []string{"test/internal/benchmark", "test/internal/benchmark/must", "test/servers", "test/servers/mqttclient", "test/testdisk"}},
+	"test/stanbench":               {imports: []string{"test/internal/benchmark", "test/internal/benchmark/must", "test/servers"}},
+	"test/uplinkbench":             {imports: []string{"test/internal/benchmark", "test/internal/benchmark/must", "test/servers", "test/slowline"}},
+
 	"test/torture": {imports: []string{
 		"test/servers/farbroker", "test/servers/farbroker/farserver",
 		"internal/host/bitrot", "internal/mqtt/packet", "test/servers", "test/servers/mqttclient", "test/servers/s3server", "test/slowline"}},

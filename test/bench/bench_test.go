@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/internal/benchmark"
 	"holdfast/test/servers"
 	"holdfast/test/servers/natsserver"
 	"holdfast/test/slowdisk"
@@ -45,7 +46,7 @@ func TestParseChoosesTargetsAndLoads(t *testing.T) {
 			t.Errorf("%q: loads %s", c.args, got)
 		}
 	}
-	if o, err := parse([]string{"-seconds", "0.5", "-rounds", "2", "-dir", "/c++,/y+10ms"}); err != nil || o.length != 500*time.Millisecond || o.rounds != 2 ||
+	if o, err := parse([]string{"-seconds", "0.5", "-rounds", "2", "-dir", "/c++,/y+10ms"}); err != nil || o.Length != 500*time.Millisecond || o.Rounds != 2 ||
 		!slices.Equal(o.disks, []disks{{"/c++", 0}, {"/y", 10 * time.Millisecond}}) || o.secret == "" {
 		t.Errorf("got %+v, %v", o, err)
 	}
@@ -67,51 +68,24 @@ func TestParseRefusesWhatItDoesNotKnow(t *testing.T) {
 	}
 }
 
-func TestTableShowsMediansAndRatios(t *testing.T) {
-	r := newResults(servers.Targets)
-	for i, target := range servers.Targets {
-		for _, v := range []float64{3000, 1000, 2000} {
-			r.add(target, figure{"publish async, 128 B", "", perSecond}, v/float64(i+1))
-		}
-		r.add(target, figure{"leader killed", "slowest publish", seconds}, float64(i))
-		r.add(target, figure{"leader killed", "slowest publish", seconds}, float64(i)+0.5)
-	}
-	r.add(servers.Targets[0], figure{"consume", "", perSecond}, 10)
-	want := "| | Holdfast | JetStream, `sync_interval: always` | JetStream, default sync | × always | × default |\n" +
-		"| --- | ---: | ---: | ---: | ---: | ---: |\n" +
-		"| publish async, 128 B | 2000/s | 1000/s | 667/s | 2.00× | 3.00× |\n" +
-		"| leader killed: slowest publish | 0.25 s | 1.25 s | 2.25 s | 5.00× | 9.00× |\n" +
-		"| consume | 10/s | – | – | – | – |\n"
-	if got := r.table(); got != want {
-		t.Errorf("got\n%swant\n%s", got, want)
-	}
-}
-
 func TestReadersAndTheSteadyLoadHaveTablesOfTheirOwn(t *testing.T) {
-	r := newResults(servers.Targets[:1])
+	r := benchmark.NewResults(benchmark.Holdfast)
 	for _, l := range loads {
 		if slices.Contains([]string{"list", "sync1", "steady", "replay"}, l.name) {
-			r.add(servers.Targets[0], figure{l.title, "", perSecond}, 1)
+			r.Add(benchmark.Holdfast, l.title, "", benchmark.PerSecond, 1)
 		}
 	}
 	const head = "| | Holdfast |\n| --- | ---: |\n"
 	want := head + "| one synchronous publisher | 1/s |\n" +
 		"\nReaders:\n\n" + head + "| list a bucket's 30 keys | 1/s |\n| replay with an ordered consumer | 1/s |\n" +
 		"\nSteady load:\n\n" + head + "| 2,000 messages a second into a full stream | 1/s |\n"
-	if got := r.table(); got != want {
+	if got := tables(r); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
 
-func TestQuantilesAreNearestRanks(t *testing.T) {
-	var values []float64
-	for v := 2000; v > 0; v-- {
-		values = append(values, float64(v))
-	}
-	got := []float64{quantile(values, 990), quantile(values, 999), quantile([]float64{2, 1}, 999)}
-	if want := []float64{1980, 1998, 2}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
+func take(ctx context.Context, t *turn) error {
+	return benchmark.Run(ctx, func(s *benchmark.Scope) { t.run(s, t.chosenLoads()) })
 }
 
 // TestReadersAndTheSteadyLoadGiveTheirFigures runs these loads briefly on three nodes of Holdfast.
@@ -123,47 +97,47 @@ func TestReadersAndTheSteadyLoadGiveTheirFigures(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir, target := t.TempDir(), o.targets[0]
-	programs, err := servers.BuildAll(t.Context(), dir, o.targets)
+	o.programs, err = servers.BuildAll(t.Context(), dir, o.targets)
 	if err != nil {
 		t.Fatal(err)
 	}
-	turn := &turn{options: o, target: target, program: programs[target.Source], disks: disks{dir: dir}, results: newResults(o.targets)}
-	if err := turn.run(t.Context()); err != nil {
+	turn := &turn{options: o, target: target, disks: disks{dir: dir}, results: benchmark.NewResults(o.targets...)}
+	if err := take(t.Context(), turn); err != nil {
 		t.Fatal(err)
 	}
 	want := 6 // three rates and three latencies
 	if turn.countsWrites() {
 		want += 2
 	}
-	if len(turn.results.figures) != want {
-		t.Errorf("want %d figures, got\n%s", want, turn.results.table())
+	if len(turn.results.Figures) != want {
+		t.Errorf("want %d figures, got\n%s", want, tables(turn.results))
 	}
-	for f, values := range turn.results.values {
-		mayBeZero := f.unit == kibibytes // a listing need not write
+	for f, values := range turn.results.Values {
+		mayBeZero := f.Unit == benchmark.Kibibytes // a listing need not write
 		if values[target][0] <= 0 && !mayBeZero {
-			t.Errorf("%s is %v", f.title(), values[target])
+			t.Errorf("%s is %v", f, values[target])
 		}
 	}
 
 	t.Run("a single node gives a rate for each load", func(t *testing.T) {
 		alone := *o
-		alone.loads, alone.length = loadNames(), 100*time.Millisecond
+		alone.loads, alone.Length = loadNames(), 100*time.Millisecond
 		single := *turn
-		single.options, single.single, single.results = &alone, true, newResults(o.targets)
-		if err := single.run(t.Context()); err != nil {
+		single.options, single.single, single.results = &alone, true, benchmark.NewResults(o.targets...)
+		if err := take(t.Context(), &single); err != nil {
 			t.Fatal(err)
 		}
 		for _, l := range slices.Concat(jobLoads[1:], singleLoads) { // wear10 has no rate
-			rates := single.results.values[figure{l.title, "", perSecond}][target]
-			if len(rates) != 1 || rates[0] <= 0 || len(single.cluster.nodes) != 1 {
-				t.Errorf("%s on %d nodes: %v", l.name, len(single.cluster.nodes), rates)
+			rates := single.results.Values[benchmark.Figure{Load: l.title, Unit: benchmark.PerSecond}][target]
+			if len(rates) != 1 || rates[0] <= 0 || len(single.cluster.Nodes) != 1 {
+				t.Errorf("%s on %d nodes: %v", l.name, len(single.cluster.Nodes), rates)
 			}
 		}
 	})
 
 	t.Run("the section archive restores every message", func(t *testing.T) {
 		o.disks, o.changes, o.settle = []disks{{dir: dir}}, 24, 0
-		if err := runArchive(t.Context(), o, 1<<20, turn.program); err != nil {
+		if err := runArchive(t.Context(), o, 1<<20, t.Output()); err != nil {
 			t.Error(err)
 		}
 	})
@@ -193,7 +167,7 @@ func TestRequestsWithoutAnAnswerAreRepeated(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), dropped*time.Second/2)
 	defer cancel()
-	if err := (&turn{single: true}).createStream(ctx, js, streamConfig("first")); err != nil {
+	if err := createStream(ctx, js, streamConfig("first"), 1); err != nil {
 		t.Errorf("no stream is created, but %v", err)
 	}
 }
@@ -204,11 +178,11 @@ func TestNothingOfATurnIsLeft(t *testing.T) {
 	dir := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	turn := &turn{options: &options{}, target: silent, program: "/bin/sh", disks: disks{dir: dir}}
-	if err := turn.run(ctx); err == nil {
+	turn := &turn{options: &options{programs: map[string]string{silent.Source: "/bin/sh"}}, target: silent, disks: disks{dir: dir}}
+	if err := take(ctx, turn); err == nil {
 		t.Error("a stream is created where nobody listens")
 	}
-	for _, n := range turn.cluster.nodes {
+	for _, n := range turn.cluster.Nodes {
 		if n.Process == nil || n.Process.Running() {
 			t.Errorf("%s was never started, or still runs", n.Name)
 		}
@@ -240,24 +214,3 @@ func TestSyncsOfASlowDiskWait(t *testing.T) {
 var silent = &servers.Target{Name: "silent", Configure: func(*servers.Cluster, *servers.Member) ([]string, error) {
 	return []string{"-c", "exec sleep 600"}, nil
 }}
-
-// TestDeadNodesAreNamed: a process that ends although nobody asked it to is told of.
-func TestDeadNodesAreNamed(t *testing.T) {
-	c, err := newCluster(silent, "/bin/sh", t.TempDir(), "", replicas)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.stop()
-	for _, n := range c.nodes {
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if used, err := c.usage(); err != nil || used.written < 0 {
-		t.Fatal(used, err)
-	}
-	c.nodes[0].Process.Kill()
-	if err := c.dead(); err == nil || !strings.Contains(err.Error(), "n1 ended: signal: killed") {
-		t.Fatalf("got %v", err)
-	}
-}

@@ -3,16 +3,13 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"errors"
-	"fmt"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/test/servers"
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 )
 
 const (
@@ -28,132 +25,88 @@ const (
 
 // flood measures a flood alone, and then a second flood beside a quiet stream's publisher. That
 // publisher connects to the leader of its own stream.
-func flood(load traffic) func(*turn, context.Context) error {
-	return func(t *turn, ctx context.Context) error {
-		leader, err := t.stream(ctx, streamConfig("quiet"))
-		if err != nil {
-			return err
-		}
-		quiet, err := t.clients(1, []*node{leader}, publishTo("quiet"))
-		if err != nil {
-			return err
-		}
-		alone, err := t.floodDuring(ctx, load, func() { servers.Wait(ctx, t.length) })
-		if err != nil {
-			return err
-		}
+func flood(load traffic) func(*turn) {
+	return func(t *turn) {
+		quiet := publishTo("quiet")(t.connect(t.stream(streamConfig("quiet"))))
+		alone := t.floodDuring(load, func() { t.Sleep(t.Length) })
 		var latencies []float64
 		var refused float64
-		beside, err := t.floodDuring(ctx, load, func() {
-			for end := time.Now().Add(t.length); len(latencies) == 0 || time.Now().Before(end); time.Sleep(quietPause) {
+		beside := t.floodDuring(load, func() {
+			repeatFor(t.Length, func() {
 				began := time.Now()
-				if quiet[0]() != nil {
+				if quiet() != nil {
 					refused++
 				}
 				latencies = append(latencies, time.Since(began).Seconds())
-			}
+				t.Sleep(quietPause)
+			})
 		})
-		if err != nil {
-			return err
-		}
-		t.add("its rate alone", perSecond, alone)
-		t.add("its rate beside a quiet stream", perSecond, beside)
-		t.add("the quiet stream's median publish", milliseconds, median(latencies))
+		t.add("its rate alone", benchmark.PerSecond, alone)
+		t.add("its rate beside a quiet stream", benchmark.PerSecond, beside)
+		t.add("the quiet stream's median publish", milliseconds, benchmark.Median(latencies))
 		t.add("the quiet stream's publishes refused", percent, refused/float64(len(latencies)))
-		return nil
 	}
 }
 
 // floodDuring floods a new stream while during runs, and returns the acknowledged messages per
 // second. The system may refuse the others.
-func (t *turn) floodDuring(ctx context.Context, load traffic, during func()) (rate float64, err error) {
-	leader, err := t.stream(ctx, streamConfig(load.stream))
-	if err != nil {
-		return 0, err
-	}
-	js, err := t.connect(leader)
-	if err != nil {
-		return 0, err
-	}
-	p, err := startPublisher(leader.Address(servers.ClientPort), load)
-	if err != nil {
-		return 0, err
-	}
-	servers.Wait(ctx, t.warmUp())
+func (t *turn) floodDuring(load traffic, during func()) (rate float64) {
+	leader := t.stream(streamConfig(load.stream))
+	js, p := t.connect(leader), t.publisher(leader, load)
+	t.Sleep(t.warmUp())
 	began, first := time.Now(), p.acked.Load()
 	during()
 	rate = float64(p.acked.Load()-first) / time.Since(began).Seconds()
-	err = p.lost()
-	if p.close(); err != nil {
-		return 0, err
-	}
+	must.Do(p.lost())
+	p.close()
 	// The backlog must not burden the next measurement.
-	for last := uint64(0); servers.Wait(ctx, quietTime); {
-		s, err := js.Stream(ctx, load.stream)
-		if err != nil {
-			return 0, fmt.Errorf("look up the flooded stream: %w", err)
-		}
-		if s.CachedInfo().State.LastSeq == last {
-			break
-		}
-		last = s.CachedInfo().State.LastSeq
+	for last, isGrowing := uint64(0), true; isGrowing; {
+		t.Sleep(quietTime)
+		now := must.Get(js.Stream(t.Ctx, load.stream)).CachedInfo().State.LastSeq
+		last, isGrowing = now, now != last
 	}
-	if err := js.DeleteStream(ctx, load.stream); err != nil {
-		return 0, fmt.Errorf("delete the flooded stream: %w", err)
-	}
-	servers.Wait(ctx, quietTime)
-	return rate, ctx.Err()
+	must.Do(js.DeleteStream(t.Ctx, load.stream))
+	t.Sleep(quietTime)
+	return rate
 }
 
 // failover measures the time from the kill of the leader until every publisher on the other nodes
 // has an acknowledgement for a publish that it sent after the kill.
-func (t *turn) failover(ctx context.Context) error {
-	leader, err := t.stream(ctx, streamConfig("failover"))
-	if err != nil {
-		return err
-	}
-	others := slices.DeleteFunc(slices.Clone(t.cluster.nodes), func(n *node) bool { return n == leader })
-	requests, err := t.clients(failoverClients, others, resendingTo("failover"))
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, failoverTime, errors.New("the publishers did not recover"))
-	defer cancel()
+func (t *turn) failover() {
+	leader := t.stream(streamConfig("failover"))
+	requests := t.clients(failoverClients, resendingTo("failover"), t.cluster.Except(leader)...)
 	var dead atomic.Bool
 	var failures atomic.Int64
-	var running sync.WaitGroup
-	for _, publish := range requests {
-		running.Go(func() {
-			for ctx.Err() == nil {
-				afterKill := dead.Load()
-				if publish() != nil {
-					failures.Add(1)
-					servers.Wait(ctx, pollTime)
-				} else if afterKill {
-					return
-				}
+	var killedAt time.Time
+	wait := t.Background(func(context.Context) {
+		t.Sleep(t.warmUp())
+		killedAt = time.Now()
+		leader.Process.Kill()
+		dead.Store(true)
+		leader.Process = nil
+	})
+	t.Limit(failoverTime)
+	t.Parallel(failoverClients, failoverClients, func(i int) {
+		for t.Ctx.Err() == nil {
+			afterKill := dead.Load()
+			if requests[i]() != nil {
+				failures.Add(1)
+				t.Sleep(pollTime)
+			} else if afterKill {
+				return
 			}
-		})
-	}
-	servers.Wait(ctx, t.warmUp())
-	leader.told = true
-	killedAt := time.Now()
-	leader.Process.Kill()
-	dead.Store(true)
-	running.Wait()
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
+		}
+	})
+	wait()
 	t.add("all are acknowledged again after", milliseconds, time.Since(killedAt).Seconds())
 	t.add("attempts that failed", number, float64(failures.Load()))
-	return nil
 }
 
 // resendingTo prepares synchronous publishes that fail after resendTime. The call after a failure
 // sends the same message ID again, as an application would.
-func resendingTo(stream string) func(jetstream.JetStream) (request, error) {
+func resendingTo(stream string) func(jetstream.JetStream) request {
 	subject, data := stream+".load", payload(small.size)
-	return func(js jetstream.JetStream) (request, error) {
+	return func(js jetstream.JetStream) request {
 		id := rand.Text()
 		return func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), resendTime)
@@ -163,6 +116,6 @@ func resendingTo(stream string) func(jetstream.JetStream) (request, error) {
 				id = rand.Text()
 			}
 			return err
-		}, nil
+		}
 	}
 }

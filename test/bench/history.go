@@ -1,18 +1,17 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"io"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/internal/benchmark"
 	"holdfast/test/servers"
 )
 
@@ -31,37 +30,30 @@ type history struct {
 	size      int64
 	config    jetstream.StreamConfig
 	messages  uint64 // published so far
-	emptyIdle footprint
+	emptyIdle benchmark.Usage
 }
 
 // runHistory prints the table for one size.
-func runHistory(ctx context.Context, o *options, size int64, programs map[string]string) (failures error) {
+func runHistory(ctx context.Context, o *options, size int64, out io.Writer) (failures error) {
 	targets := slices.DeleteFunc(slices.Clone(o.targets), func(t *servers.Target) bool { return t == limit })
 	if len(targets) == 0 {
 		return nil
 	}
-	results, d := newResults(targets), disks{dir: o.disks[0].dir}
+	results, d := benchmark.NewResults(targets...), disks{dir: o.disks[0].dir}
 	for _, script := range []func(*history) []load{(*history).readings, (*history).logLines, (*history).backups} {
-		for _, t := range targets {
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			fmt.Fprintf(os.Stderr, "%s of %d MiB: %s\n", historyName, size>>20, t.Title)
-			h := &history{size: size, config: streamConfig(historyStream)}
-			h.turn = &turn{options: o, target: t, program: cmp.Or(programs[t.Source], t.Source), disks: d, results: results, script: script(h)}
-			if err := h.run(ctx); err != nil {
-				fmt.Fprintln(os.Stderr, "  failed:", err)
-				failures = errors.Join(failures, fmt.Errorf("%s with %d MiB: %w", t.Name, size>>20, err))
-			}
+		run := func(s *benchmark.Scope, t *servers.Target, _ int) {
+			h := &history{turn: &turn{options: o, target: t, disks: d, results: results}, size: size, config: streamConfig(historyStream)}
+			h.run(s, script(h))
 		}
+		failures = errors.Join(failures, benchmark.Rounds(ctx, fmt.Sprintf("%s of %d MiB", historyName, size>>20), 1, targets, run))
 	}
-	fmt.Printf("%s\nOne run with -history %d, and %v after each burst. %s.\n\n", results.table(), size>>20, o.settle, machine(d, false))
+	fmt.Fprintf(out, "%s\nOne run with -history %d, and %v after each burst. %s.\n\n", tables(results), size>>20, o.settle, machine(d, false))
 	return failures
 }
 
-func step(run func(context.Context) error, format string, args ...any) load {
+func step(run func(), format string, args ...any) load {
 	title := fmt.Sprintf(format, args...)
-	return load{name: title, title: title, run: func(_ *turn, ctx context.Context) error { return run(ctx) }}
+	return load{name: title, title: title, run: func(*turn) { run() }}
 }
 
 func (h *history) readings() []load {
@@ -95,81 +87,46 @@ func (h *history) backups() []load {
 func (h *history) isHoldfast() bool { return h.target.Source != servers.Named("default").Source }
 
 // store publishes a burst, and measures the leader's store once it has settled.
-func (h *history) store(b burst) func(context.Context) error {
-	return func(ctx context.Context) error {
-		leader, err := h.stream(ctx, h.config)
-		if err != nil {
-			return err
-		}
-		began := time.Now()
-		if err := h.publish(ctx, leader, b); err != nil {
-			return err
-		}
-		h.add("published", perSecond, float64(h.messages)/time.Since(began).Seconds())
-		servers.Wait(ctx, h.settle)
-		_, occupied, err := leader.StoreBytes()
-		if err != nil {
-			return err
-		}
-		h.add("on disk", mebibytes, float64(occupied))
-		return eachFile(leader.Store, func(path string, size int64) error {
+func (h *history) store(b burst) func() {
+	return func() {
+		leader, began := h.stream(h.config), time.Now()
+		h.publish(leader, b)
+		h.add("published", benchmark.PerSecond, float64(h.messages)/time.Since(began).Seconds())
+		h.Sleep(h.settle)
+		h.add("on disk", benchmark.Mebibytes, occupiedBytes(leader))
+		eachFile(leader.Store, func(path string, size int64) {
 			if h.isHoldfast() && filepath.Ext(path) == ".db" {
-				h.add("length of the index file, at most 512 MiB on armv7", mebibytes, float64(size))
+				h.add("length of the index file, at most 512 MiB on armv7", benchmark.Mebibytes, float64(size))
 			}
-			return nil
 		})
 	}
 }
 
-// footprint is what the idle nodes use together: a share of a processor, and bytes of RAM.
-type footprint struct{ processor, resident float64 }
-
 // measureIdle runs between two rounds of the scrub, because the nodes started with empty stores.
-func (h *history) measureIdle(ctx context.Context) (footprint, error) {
-	servers.Wait(ctx, 3*h.length)
-	before, err := h.cluster.usage()
-	servers.Wait(ctx, lightFactor*h.length)
-	after, afterErr := h.cluster.usage()
-	if err := errors.Join(err, afterErr, ctx.Err()); err != nil {
-		return footprint{}, err
-	}
-	h.addFootprint(before, after)
-	h.add("written", kibibytes, float64(after.written-before.written)/replicas)
-	return footprint{float64(after.processor-before.processor) / float64(after.at.Sub(before.at)), float64(after.resident)}, nil
+func (h *history) measureIdle() benchmark.Usage {
+	h.Sleep(3 * h.Length)
+	read := h.meter()
+	h.Sleep(lightFactor * h.Length)
+	used := read()
+	h.addFootprint(used)
+	h.add("written", benchmark.Kibibytes, float64(used.Written)/replicas)
+	return used
 }
 
-func (h *history) idleEmpty(ctx context.Context) (err error) {
-	h.emptyIdle, err = h.measureIdle(ctx)
-	return err
-}
+func (h *history) idleEmpty() { h.emptyIdle = h.measureIdle() }
 
-func (h *history) idleFull(ctx context.Context) error {
-	full, err := h.measureIdle(ctx)
-	if err == nil {
-		h.add("processor time, × empty", times, full.processor/h.emptyIdle.processor)
-		h.add("resident memory, × empty", times, full.resident/h.emptyIdle.resident)
-	}
-	return err
+func (h *history) idleFull() {
+	full := h.measureIdle()
+	h.add("processor time, × empty", times, processorShare(full)/processorShare(h.emptyIdle))
+	h.add("resident memory, × empty", times, float64(full.Resident)/float64(h.emptyIdle.Resident))
 }
 
 // replay consumes and acknowledges the whole stream.
-func (h *history) replay(ctx context.Context) error {
-	consumer, err := h.consumer(ctx, historyStream, plainConsumer)
-	if err != nil {
-		return err
-	}
-	var count atomic.Int64
-	began := time.Now()
-	stop, err := acknowledgeAll(consumer, &count)
-	if err != nil {
-		return err
-	}
-	defer stop()
-	err = servers.Await(ctx, historyTime, pollTime, func() error { return reached("messages were replayed", uint64(count.Load()), h.messages) })
-	if err == nil {
-		h.add("", perSecond, float64(h.messages)/time.Since(began).Seconds())
-	}
-	return err
+func (h *history) replay() {
+	consumer, began := h.consumer(historyStream, plainConsumer), time.Now()
+	count, _ := h.acknowledgeAll(consumer)
+	h.Await(historyTime, pollTime, func() error { return reached("messages were replayed", uint64(count.Load()), h.messages) })
+	h.add("", benchmark.PerSecond, float64(h.messages)/time.Since(began).Seconds())
 }
 
 func reached(what string, got, want uint64) error {

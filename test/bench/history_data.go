@@ -1,13 +1,14 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/test/internal/benchmark/must"
+	"holdfast/test/servers"
 )
 
 // bulk is the number of messages that a fast publisher sends at a time.
@@ -38,54 +39,38 @@ func logLines() func() []byte {
 	}
 }
 
-func (h *history) publish(ctx context.Context, leader *node, b burst) error {
-	messages, err := h.publishBurst(ctx, leader, historyStream, b)
-	h.messages += messages
-	return err
+func (h *history) publish(leader *servers.Node, b burst) {
+	h.messages += h.publishBurst(leader, historyStream, b)
 }
 
-// publishBurst returns the number of messages that were acknowledged.
-func (t *turn) publishBurst(ctx context.Context, leader *node, stream string, b burst) (messages uint64, err error) {
-	js, err := t.connect(leader)
-	if err != nil {
-		return 0, err
-	}
+// publishBurst returns the number of its messages.
+func (t *turn) publishBurst(leader *servers.Node, stream string, b burst) (messages uint64) {
+	js := t.connect(leader)
 	for left := b.bytes; left > 0; {
 		var group []jetstream.PubAckFuture
 		for len(group) < b.group && left > 0 {
 			data := b.next()
-			future, err := js.PublishAsync(stream+".a", data)
-			if err != nil {
-				return messages, err
-			}
-			group, left = append(group, future), left-int64(len(data))
+			group, left = append(group, must.Get(js.PublishAsync(stream+".a", data))), left-int64(len(data))
 		}
 		for _, future := range group {
 			select {
 			case <-future.Ok():
 				messages++
 			case err := <-future.Err():
-				return messages, fmt.Errorf("publish message %d of a burst: %w", messages+1, err)
-			case <-ctx.Done():
-				return messages, ctx.Err()
+				must.Fail("publish message %d of a burst: %w", messages+1, err)
+			case <-t.Ctx.Done():
+				must.Do(t.Ctx.Err())
 			}
 		}
 	}
-	return messages, nil
+	return messages
 }
 
 // groups measures the publisher of the section "history" alone, for paired rounds and for profiles.
-func (t *turn) groups(ctx context.Context) error {
-	leader, err := t.stream(ctx, streamConfig(historyStream))
-	if err != nil {
-		return err
-	}
-	defer t.profile(ctx)()
-	before, err := t.cluster.usage()
-	h := history{turn: t}
+func (t *turn) groups() {
 	const bytesPerSecond = 10 << 20 // about what the publisher reaches
-	if err := errors.Join(err, h.publish(ctx, leader, burst{int64(t.length.Seconds() * bytesPerSecond), 10, reading})); err != nil {
-		return err
-	}
-	return t.addRate(before, int64(h.messages))
+	leader, b := t.stream(streamConfig(historyStream)), burst{int64(t.Length.Seconds() * bytesPerSecond), 10, reading}
+	var messages uint64
+	used := t.measure(func() { messages = t.publishBurst(leader, historyStream, b) })
+	t.addRate(used, int(messages))
 }

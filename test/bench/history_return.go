@@ -1,29 +1,24 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
 // sampleTime is the pause between two looks at a returning follower.
 const sampleTime = 50 * time.Millisecond
 
-func (h *history) leaderAndFollower(ctx context.Context) (leader, follower *node, err error) {
-	leader, err = h.stream(ctx, h.config)
-	return leader, h.cluster.nodes[slices.IndexFunc(h.cluster.nodes, func(n *node) bool { return n != leader })], err
-}
-
 // hasAll returns nil once a follower serves and stores every message.
-func (h *history) hasAll(leader, follower *node) error {
+func (h *history) hasAll(leader, follower *servers.Node) error {
 	if h.isHoldfast() {
 		ahead, err := leader.Status()
 		own, ownErr := follower.Status()
@@ -35,86 +30,62 @@ func (h *history) hasAll(leader, follower *node) error {
 }
 
 // bringBack starts a follower, and records the time until it has every message. It calls sample meanwhile.
-func (h *history) bringBack(ctx context.Context, leader, follower *node, sample func()) error {
+func (h *history) bringBack(leader, follower *servers.Node, sample func()) {
 	began := time.Now()
-	if err := follower.Start(); err != nil {
-		return err
-	}
-	err := servers.Await(ctx, historyTime, sampleTime, func() error {
-		if sample(); !follower.Process.Running() {
-			return nil
-		}
+	must.Do(follower.Start())
+	h.cluster.Await(h.Ctx, historyTime, sampleTime, func() error {
+		sample()
 		return h.hasAll(leader, follower)
 	})
-	if err = errors.Join(err, follower.Ended()); err == nil {
-		h.add("until it has everything", seconds, time.Since(began).Seconds())
-	}
-	return err
+	h.add("until it has everything", benchmark.Seconds, time.Since(began).Seconds())
 }
 
-func (h *history) coldStart(ctx context.Context) error {
-	leader, follower, err := h.leaderAndFollower(ctx)
-	if err != nil {
-		return err
-	}
+func (h *history) coldStart() {
+	leader := h.stream(h.config)
+	follower := h.cluster.Except(leader)[0]
 	follower.Process.Kill()
-	if err := errors.Join(eachFile(follower.Store, evict), h.bringBack(ctx, leader, follower, func() {})); err != nil {
-		return err
-	}
-	used, err := usageOf(follower)
-	if err == nil {
-		h.add("read", mebibytes, float64(used.read))
-	}
-	return err
+	eachFile(follower.Store, evict)
+	h.bringBack(leader, follower, func() {})
+	h.add("read", benchmark.Mebibytes, float64(benchmark.UsedBy(follower).Read))
 }
 
 // catchUp publishes a burst while a follower is stopped. Its figures include the packing after its return.
-func (h *history) catchUp(b burst) func(context.Context) error {
-	return func(ctx context.Context) error {
-		leader, follower, err := h.leaderAndFollower(ctx)
-		if err != nil {
-			return err
-		}
-		var peak int64
+func (h *history) catchUp(b burst) func() {
+	return func() {
+		leader := h.stream(h.config)
+		follower := h.cluster.Except(leader)[0]
+		var peak float64
 		sample := func() {
-			_, occupied, _ := follower.StoreBytes() // the last call below reports an error
-			peak = max(peak, occupied)
+			_, occupied, _ := follower.StoreBytes() // occupiedBytes below reports an error
+			peak = max(peak, float64(occupied))
 		}
 		follower.Process.Stop(stopTime)
-		if err := errors.Join(h.publish(ctx, leader, b), h.bringBack(ctx, leader, follower, sample)); err != nil {
-			return err
+		h.publish(leader, b)
+		h.bringBack(leader, follower, sample)
+		for began := time.Now(); time.Since(began) < h.settle; sample() {
+			h.Sleep(sampleTime)
 		}
-		for began := time.Now(); time.Since(began) < h.settle && servers.Wait(ctx, sampleTime); {
-			sample()
-		}
-		used, err := usageOf(follower)
-		_, final, sizeErr := follower.StoreBytes()
-		if err = errors.Join(err, sizeErr); err == nil {
-			h.add("written, × what it missed", times, float64(used.written)/float64(b.bytes))
-			h.add("disk needed, × the store", times, float64(max(peak, final))/float64(final))
-		}
-		return err
+		written, final := benchmark.UsedBy(follower).Written, occupiedBytes(follower)
+		h.add("written, × what it missed", times, float64(written)/float64(b.bytes))
+		h.add("disk needed, × the store", times, max(peak, final)/final)
 	}
 }
 
 // eachFile visits the regular files below a path. It skips what is missing.
-func eachFile(root string, visit func(path string, size int64) error) error {
-	return filepath.Walk(root, func(path string, info fs.FileInfo, err error) error {
+func eachFile(root string, visit func(path string, size int64)) {
+	must.Do(filepath.Walk(root, func(path string, info fs.FileInfo, err error) error {
 		if err == nil && info.Mode().IsRegular() {
-			err = visit(path, info.Size())
+			visit(path, info.Size())
 		}
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		return err
-	})
+	}))
 }
 
 // evict takes a file out of the page cache, which needs no privileges.
-func evict(path string, _ int64) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), f.Close())
+func evict(path string, _ int64) {
+	f := must.Get(os.Open(path))
+	must.Do(errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), f.Close()))
 }

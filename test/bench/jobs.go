@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
@@ -24,7 +24,7 @@ func fetches(t *turn) bool { return anyDisk(t) && t.target != servers.Named("alw
 
 func confirmAck(m jetstream.Msg) error { return m.DoubleAck(context.Background()) }
 
-func (t *turn) wearAtTen(ctx context.Context) error { return t.wearEvery(ctx, time.Second/10) }
+func (t *turn) wearAtTen() { t.wearEvery(time.Second / 10) }
 
 // worker says how a load fetches its jobs.
 type worker struct {
@@ -34,96 +34,65 @@ type worker struct {
 }
 
 // fetch works off a backlog.
-func fetch(w worker) func(*turn, context.Context) error {
-	batch, ack, config := w.batch, w.ack, plainConsumer
+func fetch(w worker) func(*turn) {
+	config := plainConsumer
 	config.MaxAckPending = w.maxAckPending
-	return func(t *turn, ctx context.Context) error {
-		consumer, backlog, err := t.backlog(ctx, config)
-		if err != nil {
-			return err
-		}
-		work := func(length time.Duration) (jobs int, err error) {
-			for began := time.Now(); time.Since(began) < length && backlog >= batch; backlog -= batch {
-				if err := errors.Join(fetchOnce(consumer, batch, ack), ctx.Err()); err != nil {
-					return 0, err
-				}
-				jobs += batch
+	return func(t *turn) {
+		consumer, backlog := t.backlog(config)
+		work := func(length time.Duration) (jobs int) {
+			for began := time.Now(); time.Since(began) < length && backlog >= w.batch; backlog -= w.batch {
+				must.Do(t.Ctx.Err())
+				w.fetchOnce(consumer)
+				jobs += w.batch
 			}
-			return jobs, nil
+			return jobs
 		}
-		if _, err := work(t.warmUp()); err != nil {
-			return err
-		}
-		defer t.profile(ctx)()
-		syncs := t.syncs()
-		before, beforeErr := t.cluster.usage()
-		jobs, err := work(t.length)
-		after, afterErr := t.cluster.usage()
-		if err := errors.Join(beforeErr, err, afterErr); err != nil {
-			return err
-		}
+		work(t.warmUp())
+		var jobs int
+		var syncs int64
+		used := t.measure(func() {
+			before := t.syncs()
+			jobs = work(t.Length)
+			syncs = t.syncs() - before
+		})
 		if jobs == 0 {
-			return errors.New("the backlog was too short")
+			must.Fail("the backlog was too short")
 		}
-		t.add("", perSecond, float64(jobs)/after.at.Sub(before.at).Seconds())
-		t.add("processor time per message", microseconds, (after.processor-before.processor).Seconds()/float64(jobs))
-		if t.slow != nil {
-			t.add("syncs of a node for each job", times, float64(t.syncs()-syncs)/float64(jobs*t.nodes()))
+		t.add("", benchmark.PerSecond, used.Rate(jobs))
+		t.add("processor time per message", benchmark.Microseconds, used.ProcessorEach(jobs))
+		if t.cluster.Slow != nil {
+			t.add("syncs of a node for each job", times, float64(syncs)/float64(jobs*t.cluster.Size))
 		}
-		return nil
 	}
 }
 
 // backlog fills a stream, and returns a new consumer and the number of its messages.
-func (t *turn) backlog(ctx context.Context, config jetstream.ConsumerConfig) (jetstream.Consumer, int, error) {
+func (t *turn) backlog(config jetstream.ConsumerConfig) (jetstream.Consumer, int) {
 	load := small
 	load.stream = t.load.name
-	leader, err := t.stream(ctx, streamConfig(load.stream))
-	if err != nil {
-		return nil, 0, err
-	}
-	js, err := t.connect(leader)
-	if err != nil {
-		return nil, 0, err
-	}
+	leader := t.stream(streamConfig(load.stream))
 	// A busy JetStream names a leader before that listens.
-	if err := servers.Await(ctx, startTime, pollTime, func() error {
-		_, err := js.Publish(ctx, load.stream+".load", payload(load.size))
-		return err
-	}); err != nil {
-		return nil, 0, fmt.Errorf("publish the first job: %w", err)
-	}
-	published, err := t.publishFor(ctx, leader, load, t.length/2)
-	if err != nil {
-		return nil, 0, err
-	}
-	servers.Wait(ctx, quietTime)
-	consumer, err := t.consumer(ctx, load.stream, config)
-	return consumer, int(published), err
+	t.Await(startTime, pollTime, publishTo(load.stream)(t.connect(leader)))
+	published := t.publishFor(leader, load, t.Length/2)
+	t.Sleep(quietTime)
+	return t.consumer(load.stream, config), published
 }
 
-func fetchOnce(consumer jetstream.Consumer, batch int, ack func(jetstream.Msg) error) error {
-	messages, err := consumer.Fetch(batch, jetstream.FetchMaxWait(ackTime))
-	if err != nil {
-		return fmt.Errorf("fetch: %w", err)
-	}
-	got := 0
+func (w worker) fetchOnce(consumer jetstream.Consumer) {
+	messages, got := must.Get(consumer.Fetch(w.batch, jetstream.FetchMaxWait(ackTime))), 0
 	for m := range messages.Messages() {
-		if err := ack(m); err != nil {
-			return fmt.Errorf("acknowledge: %w", err)
-		}
+		must.Do(w.ack(m))
 		got++
 	}
-	if got < batch {
-		return errors.Join(fmt.Errorf("a fetch got %d of %d messages", got, batch), messages.Error())
+	if got < w.batch {
+		must.Fail("a fetch got %d of %d messages, with the error %v", got, w.batch, messages.Error())
 	}
-	return nil
 }
 
 // syncs returns the number of syncs of all nodes so far. Only slow disks count them.
 func (t *turn) syncs() int64 {
-	if t.slow == nil {
+	if t.cluster.Slow == nil {
 		return 0
 	}
-	return t.slow.Syncs.Load()
+	return t.cluster.Slow.Syncs.Load()
 }

@@ -1,14 +1,12 @@
 package main
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/test/servers"
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 )
 
 const (
@@ -19,128 +17,88 @@ const (
 
 // roundTrip publishes one message, and waits until a consumer has got and acknowledged it. It returns
 // the times from the start of the publish to its acknowledgement, and to the delivery.
-type roundTrip func() (acknowledged, delivered time.Duration, err error)
+type roundTrip func() (acknowledged, delivered time.Duration)
 
 // newRoundTrip creates a stream and its consumer, which work until the running load ends.
-func (t *turn) newRoundTrip(ctx context.Context) (roundTrip, error) {
+func (t *turn) newRoundTrip() roundTrip {
 	name := t.load.name
-	leader, err := t.stream(ctx, streamConfig(name))
-	if err != nil {
-		return nil, err
-	}
-	js, err := t.connect(leader)
-	if err != nil {
-		return nil, err
-	}
-	consumer, err := t.consumer(ctx, name, plainConsumer)
-	if err != nil {
-		return nil, err
-	}
+	js := t.connect(t.stream(streamConfig(name)))
 	arrivals := make(chan time.Time, 1)
-	if _, err := consumer.Consume(func(m jetstream.Msg) {
+	must.Get(t.consumer(name, plainConsumer).Consume(func(m jetstream.Msg) {
 		if at := time.Now(); m.Ack() == nil {
 			arrivals <- at
 		}
-	}); err != nil {
-		return nil, fmt.Errorf("consume: %w", err)
-	}
-	return func() (acknowledged, delivered time.Duration, err error) {
+	}))
+	return func() (acknowledged, delivered time.Duration) {
 		data := payload(lightBytes) // an archive would compress a repeated one
 		began := time.Now()
-		if _, err := js.Publish(ctx, name+".load", data); err != nil {
-			return 0, 0, err
-		}
+		must.Get(js.Publish(t.Ctx, name+".load", data))
 		acknowledged = time.Since(began)
 		select {
 		case at := <-arrivals:
-			return acknowledged, at.Sub(began), nil
+			delivered = at.Sub(began)
 		case <-time.After(ackTime):
-			return 0, 0, errors.New("a message was not delivered")
+			must.Fail("a message was not delivered")
 		}
-	}, nil
+		return acknowledged, delivered
+	}
 }
 
 // every makes a round trip at the start of each interval, for some time. It returns their times in seconds.
-func (r roundTrip) every(ctx context.Context, interval, length time.Duration) (acknowledged, delivered []float64, err error) {
+func (r roundTrip) every(interval, length time.Duration) (acknowledged, delivered []float64) {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for range max(1, length/interval) {
-		toAck, toDelivery, err := r()
-		if err != nil {
-			return nil, nil, err
-		}
+		toAck, toDelivery := r()
 		acknowledged, delivered = append(acknowledged, toAck.Seconds()), append(delivered, toDelivery.Seconds())
 		<-ticker.C
 	}
-	return acknowledged, delivered, ctx.Err()
+	return acknowledged, delivered
 }
 
-func (t *turn) latency(ctx context.Context) error {
-	trip, err := t.newRoundTrip(ctx)
-	if err != nil {
-		return err
-	}
-	acknowledged, delivered, err := trip.every(ctx, time.Second/10, t.length)
-	if err != nil {
-		return err
-	}
-	t.add("acknowledged after", milliseconds, median(acknowledged))
-	t.add("delivered after", milliseconds, median(delivered))
-	return nil
+func (t *turn) latency() {
+	acknowledged, delivered := t.newRoundTrip().every(time.Second/10, t.Length)
+	t.add("acknowledged after", milliseconds, benchmark.Median(acknowledged))
+	t.add("delivered after", milliseconds, benchmark.Median(delivered))
 }
 
-func (t *turn) idle(ctx context.Context) error {
-	servers.Wait(ctx, 3*t.length) // the work of the start ends
-	defer t.profile(ctx)()
-	before, err := t.cluster.usage()
-	servers.Wait(ctx, lightFactor*t.length)
-	after, afterErr := t.cluster.usage()
-	if err := errors.Join(err, afterErr, ctx.Err()); err != nil {
-		return err
-	}
-	t.addFootprint(before, after)
-	return nil
+func (t *turn) idle() {
+	t.Sleep(3 * t.Length) // the work of the start ends
+	t.addFootprint(t.measure(func() { t.Sleep(lightFactor * t.Length) }))
 }
 
-func (t *turn) addFootprint(before, after usage) {
-	t.add("processor time", percent, float64(after.processor-before.processor)/float64(after.at.Sub(before.at))/replicas)
-	t.add("resident memory", megabytes, float64(after.resident)/replicas)
-	t.add("resident memory without mapped files", megabytes, float64(after.anonymous)/replicas)
+// processorShare is the number of processors that were busy, on average.
+func processorShare(used benchmark.Usage) float64 {
+	return used.Processor.Seconds() / used.Elapsed.Seconds()
 }
 
-func (t *turn) memory(ctx context.Context) error {
-	archiveBefore, beforeErr := t.cluster.archiveBytes()
-	before, after, messages, err := t.lightLoad(ctx, time.Second/10)
-	archiveAfter, afterErr := t.cluster.archiveBytes()
-	if err := errors.Join(beforeErr, err, afterErr); err != nil {
-		return err
-	}
-	t.addFootprint(before, after)
+func (t *turn) addFootprint(used benchmark.Usage) {
+	t.add("processor time", percent, processorShare(used)/replicas)
+	t.add("resident memory", megabytes, float64(used.Resident)/replicas)
+	t.add("resident memory without mapped files", megabytes, float64(used.Anonymous)/replicas)
+}
+
+func (t *turn) memory() {
+	archiveBefore := t.archiveBytes()
+	used, messages := t.lightLoad(time.Second / 10)
+	t.addFootprint(used)
 	if t.target == archived {
-		t.add("added to the archive for each", kibibytes, float64(archiveAfter-archiveBefore)/float64(messages*replicas))
+		t.add("added to the archive for each", benchmark.Kibibytes, float64(t.archiveBytes()-archiveBefore)/float64(messages*replicas))
 	}
-	return nil
 }
 
-func (t *turn) wear(ctx context.Context) error { return t.wearEvery(ctx, time.Second) }
+func (t *turn) wear() { t.wearEvery(time.Second) }
 
-func (t *turn) wearEvery(ctx context.Context, interval time.Duration) error {
-	before, after, messages, err := t.lightLoad(ctx, interval)
-	if err == nil {
-		t.add("written for each", kibibytes, float64(after.written-before.written)/float64(messages*t.nodes()))
-	}
-	return err
+func (t *turn) wearEvery(interval time.Duration) {
+	used, messages := t.lightLoad(interval)
+	t.add("written for each", benchmark.Kibibytes, float64(used.Written)/float64(messages*t.cluster.Size))
 }
 
 // lightLoad makes a round trip in each interval. The first one is not measured.
-func (t *turn) lightLoad(ctx context.Context, interval time.Duration) (before, after usage, messages int, err error) {
-	trip, err := t.newRoundTrip(ctx)
-	if err != nil {
-		return before, after, 0, err
-	}
-	_, _, firstErr := trip.every(ctx, interval, interval)
-	before, beforeErr := t.cluster.usage()
-	times, _, err := trip.every(ctx, interval, lightFactor*t.length)
-	after, afterErr := t.cluster.usage()
-	return before, after, len(times), errors.Join(firstErr, beforeErr, err, afterErr)
+func (t *turn) lightLoad(interval time.Duration) (_ benchmark.Usage, messages int) {
+	trip := t.newRoundTrip()
+	trip.every(interval, interval)
+	used := t.meter()
+	times, _ := trip.every(interval, lightFactor*t.Length)
+	return used(), len(times)
 }

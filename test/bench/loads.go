@@ -2,24 +2,23 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
 // load is one measurement. The package comment describes each.
 type load struct {
 	name, title string
-	run         func(t *turn, ctx context.Context) error
+	run         func(*turn)
 	suits       func(*turn) bool
 }
 
@@ -28,7 +27,7 @@ func everySystem(t *turn) bool { return t.disks.syncTime == 0 }
 func storing(t *turn) bool     { return everySystem(t) && t.target != limit }
 func onlyLimit(t *turn) bool   { return everySystem(t) && t.target == limit }
 func onlyHoldfast(t *turn) bool {
-	return everySystem(t) && t.target.Source == servers.Targets[0].Source
+	return everySystem(t) && t.target.Source == benchmark.Holdfast.Source
 }
 func anyDisk(t *turn) bool { return t.target != limit }
 func anyTurn(t *turn) bool { return anyDisk(t) || everySystem(t) }
@@ -94,178 +93,123 @@ func loadNames() (names []string) {
 	return names
 }
 
-func (t *turn) start(context.Context) error {
-	t.add("", seconds, t.startedIn.Seconds())
-	return nil
-}
+func (t *turn) start() { t.add("", benchmark.Seconds, t.startedIn.Seconds()) }
 
 // steadyRate records the rate at which a running load raises its count, after a warm-up.
-func (t *turn) steadyRate(ctx context.Context, count *atomic.Int64) error {
-	servers.Wait(ctx, t.warmUp())
-	defer t.profile(ctx)()
-	before, err := t.cluster.usage()
-	first := count.Load()
-	servers.Wait(ctx, t.length)
-	if err := errors.Join(err, ctx.Err()); err != nil {
-		return err
-	}
-	return t.addRate(before, count.Load()-first)
+func (t *turn) steadyRate(count *atomic.Int64) {
+	t.Sleep(t.warmUp())
+	var messages int64
+	used := t.measure(func() {
+		first := count.Load()
+		t.Sleep(t.Length)
+		messages = count.Load() - first
+	})
+	t.addRate(used, int(messages))
 }
 
-// addRate records the rate and the processor time of the messages since an earlier reading.
-func (t *turn) addRate(before usage, messages int64) error {
-	after, err := t.cluster.usage()
-	if err != nil {
-		return err
-	}
+// addRate records the rate and the processor time of some messages.
+func (t *turn) addRate(used benchmark.Usage, messages int) {
 	if messages == 0 {
-		return errors.New("no message got through")
+		must.Fail("no message got through")
 	}
-	rate := float64(messages) / after.at.Sub(before.at).Seconds()
-	t.add("", perSecond, rate)
+	t.add("", benchmark.PerSecond, used.Rate(messages))
 	if t.disks.syncTime > 0 {
-		t.add("of the rate that one sync for each publish allows", share, rate*t.disks.syncTime.Seconds()/manyClients)
+		t.add("of the rate that one sync for each publish allows", benchmark.Share, used.Rate(messages)*t.disks.syncTime.Seconds()/manyClients)
 	}
 	if t.target != limit {
-		t.add("processor time per message", microseconds, (after.processor-before.processor).Seconds()/float64(messages))
+		t.add("processor time per message", benchmark.Microseconds, used.ProcessorEach(messages))
 	}
-	return nil
 }
 
-func async(load traffic) func(*turn, context.Context) error {
-	return func(t *turn, ctx context.Context) error {
-		leader, err := t.stream(ctx, streamConfig(load.stream))
-		if err != nil {
-			return err
+// publisher publishes to a node until it is finished or the running load ends.
+func (t *turn) publisher(n *servers.Node, load traffic) *publisher {
+	p := must.Get(startPublisher(n.Address(servers.ClientPort), load))
+	t.Cleanup(p.close)
+	return p
+}
+
+func async(load traffic) func(*turn) {
+	return func(t *turn) {
+		leader := t.stream(streamConfig(load.stream))
+		used := t.meter()
+		p := t.publisher(leader, load)
+		t.steadyRate(&p.acked)
+		must.Do(p.finish())
+		t.Sleep(quietTime)
+		if t.target != limit && t.countsWrites() {
+			t.add("bytes written per byte", factor, float64(used().Written)/float64(p.acked.Load()*int64(load.size)*replicas))
 		}
-		before, err := t.cluster.usage()
-		if err != nil {
-			return err
-		}
-		p, err := startPublisher(leader.Address(servers.ClientPort), load)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(t.steadyRate(ctx, &p.acked), p.finish()); err != nil {
-			return err
-		}
-		servers.Wait(ctx, quietTime)
-		after, err := t.cluster.usage()
-		if written := after.written - before.written; err == nil && t.target != limit && t.countsWrites() {
-			t.add("bytes written per byte", factor, float64(written)/float64(p.acked.Load()*int64(load.size)*replicas))
-		}
-		return err
 	}
 }
 
 // publishFor adds messages to a stream for some time, and returns their number.
-func (t *turn) publishFor(ctx context.Context, leader *node, load traffic, length time.Duration) (int64, error) {
-	p, err := startPublisher(leader.Address(servers.ClientPort), load)
-	if err != nil {
-		return 0, err
-	}
-	servers.Wait(ctx, length)
-	err = errors.Join(p.finish(), ctx.Err())
-	return p.acked.Load(), err
+func (t *turn) publishFor(leader *servers.Node, load traffic, length time.Duration) int {
+	p := t.publisher(leader, load)
+	t.Sleep(length)
+	must.Do(p.finish())
+	return int(p.acked.Load())
 }
 
 // fillStore publishes the data of the option -fill.
-func (t *turn) fillStore(ctx context.Context) error {
+func (t *turn) fillStore() {
 	for _, load := range []traffic{small, medium, large} {
-		leader, err := t.stream(ctx, streamConfig(load.stream))
-		if err == nil {
-			_, err = t.publishFor(ctx, leader, load, time.Duration(t.fill)*t.length)
-		}
-		if err != nil {
-			return fmt.Errorf("fill the store: %w", err)
-		}
+		t.publishFor(t.stream(streamConfig(load.stream)), load, time.Duration(t.fill)*t.Length)
 	}
-	return nil
 }
 
 // request is one synchronous operation of a client.
 type request func() error
 
 // clients connects count clients to the nodes in turn, and prepares the request of each.
-func (t *turn) clients(count int, nodes []*node, prepare func(jetstream.JetStream) (request, error)) (requests []request, err error) {
+func (t *turn) clients(count int, prepare func(jetstream.JetStream) request, nodes ...*servers.Node) (requests []request) {
 	for i := range count {
-		js, err := t.connect(nodes[i%len(nodes)])
-		if err != nil {
-			return nil, err
-		}
-		r, err := prepare(js)
-		if err != nil {
-			return nil, err
-		}
-		requests = append(requests, r)
+		requests = append(requests, prepare(t.connect(nodes[i%len(nodes)])))
 	}
-	return requests, nil
+	return requests
 }
 
 // repeat records the rate of clients that each repeat their request, which stands for so many messages.
 // Any error fails the load.
-func (t *turn) repeat(ctx context.Context, messages int64, requests []request) error {
-	ctx, stop := context.WithCancelCause(ctx)
+func (t *turn) repeat(messages int64, requests ...request) {
 	var count atomic.Int64
-	var running sync.WaitGroup
-	for _, r := range requests {
-		running.Go(func() {
+	stop := t.Background(func(ctx context.Context) {
+		t.Parallel(len(requests), len(requests), func(i int) {
 			for ctx.Err() == nil {
-				if err := r(); err != nil {
-					stop(err)
-					return
-				}
+				must.Do(requests[i]())
 				count.Add(messages)
 			}
 		})
-	}
-	err := t.steadyRate(ctx, &count)
-	if err != nil {
-		err = errors.Join(err, context.Cause(ctx))
-	}
-	stop(nil)
-	running.Wait()
-	return err
+	})
+	t.steadyRate(&count)
+	stop()
 }
 
 // publishTo prepares synchronous publishes with the default timeout of nats.go.
-func publishTo(stream string) func(jetstream.JetStream) (request, error) {
+func publishTo(stream string) func(jetstream.JetStream) request {
 	subject, data := stream+".load", payload(small.size)
-	return func(js jetstream.JetStream) (request, error) {
+	return func(js jetstream.JetStream) request {
 		return func() error {
 			_, err := js.Publish(context.Background(), subject, data)
 			return err
-		}, nil
+		}
 	}
 }
 
-func synchronous(count int, spread bool) func(*turn, context.Context) error {
-	return func(t *turn, ctx context.Context) error {
-		leader, err := t.stream(ctx, streamConfig(small.stream))
-		if err != nil {
-			return err
-		}
-		nodes := []*node{leader}
+func synchronous(count int, spread bool) func(*turn) {
+	return func(t *turn) {
+		nodes := []*servers.Node{t.stream(streamConfig(small.stream))}
 		if spread {
-			nodes = t.cluster.nodes
+			nodes = t.cluster.Nodes
 		}
-		requests, err := t.clients(count, nodes, publishTo(small.stream))
-		if err != nil {
-			return err
-		}
-		return t.repeat(ctx, 1, requests)
+		t.repeat(1, t.clients(count, publishTo(small.stream), nodes...)...)
 	}
 }
 
-func keyValue(clients int, get bool) func(*turn, context.Context) error {
-	return func(t *turn, ctx context.Context) error {
+func keyValue(clients int, get bool) func(*turn) {
+	return func(t *turn) {
 		keys, value := bucketKeys*max(1, t.fill), payload(small.size)
-		leader, err := t.filledBucket(ctx, bucket, keys, value)
-		if err != nil {
-			return err
-		}
-		requests, err := t.clients(clients, []*node{leader}, func(js jetstream.JetStream) (request, error) {
-			kv, err := js.KeyValue(ctx, bucket)
+		prepare := func(js jetstream.JetStream) request {
+			kv := must.Get(js.KeyValue(t.Ctx, bucket))
 			return func() (err error) {
 				if key := strconv.Itoa(rand.IntN(keys)); get {
 					_, err = kv.Get(context.Background(), key)
@@ -273,38 +217,27 @@ func keyValue(clients int, get bool) func(*turn, context.Context) error {
 					_, err = kv.Put(context.Background(), key, value)
 				}
 				return err
-			}, err
-		})
-		if err != nil {
-			return err
+			}
 		}
-		return t.repeat(ctx, 1, requests)
+		t.repeat(1, t.clients(clients, prepare, t.filledBucket(bucket, keys, value))...)
 	}
 }
 
 // filledBucket creates a bucket, gives each key a value, and returns the bucket's leader.
-func (t *turn) filledBucket(ctx context.Context, name string, keys int, value []byte) (*node, error) {
-	leader, err := t.stream(ctx, jetstream.StreamConfig{
+func (t *turn) filledBucket(name string, keys int, value []byte) *servers.Node {
+	leader := t.stream(jetstream.StreamConfig{
 		Name: "KV_" + name, Subjects: []string{"$KV." + name + ".>"}, MaxMsgsPerSubject: 1,
 		Discard: jetstream.DiscardNew, AllowRollup: true, DenyDelete: true, AllowDirect: true,
 	})
-	if err != nil {
-		return nil, err
-	}
-	js, err := t.connect(leader)
-	if err != nil {
-		return nil, err
-	}
+	js := t.connect(leader)
 	const batch = 1000
 	for first := 0; first < keys; first += batch {
 		var subjects []string
 		for key := first; key < min(keys, first+batch); key++ {
 			subjects = append(subjects, "$KV."+name+"."+strconv.Itoa(key))
 		}
-		if err := publishBatch(js, subjects, value); err != nil {
-			return nil, fmt.Errorf("fill the bucket: %w", err)
-		}
+		must.Do(publishBatch(js, subjects, value))
 	}
-	servers.Wait(ctx, quietTime) // JetStream's followers answer gets before they have every key
-	return leader, nil
+	t.Sleep(quietTime) // JetStream's followers answer gets before they have every key
+	return leader
 }

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/test/servers"
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 )
 
 const (
@@ -18,186 +18,118 @@ const (
 )
 
 // read is one operation of a reader. It fails unless it gets exactly the stored data.
-type read func(context.Context) error
+type read func(context.Context)
 
 // readResult says how many reads a load made, how long they took, and what each node wrote meanwhile.
 type readResult struct{ count, seconds, writtenBytes float64 }
 
 // readAtEachNode gives each node a client. These clients repeat their read one after the other,
 // each for an equal part of the load's length and at least once.
-func (t *turn) readAtEachNode(ctx context.Context, prepare func(jetstream.JetStream) (read, error)) (readResult, error) {
-	var reads []read
-	for _, n := range t.cluster.nodes {
-		js, err := t.connect(n)
-		if err != nil {
-			return readResult{}, err
-		}
-		r, err := prepare(js)
-		if err == nil {
-			_, err = r.repeatFor(ctx, t.warmUp()/replicas)
-		}
-		if err != nil {
-			return readResult{}, fmt.Errorf("warm up at %s: %w", n.Name, err)
-		}
-		reads = append(reads, r)
+func (t *turn) readAtEachNode(prepare func(jetstream.JetStream) read) (result readResult) {
+	var reads []func()
+	for i, n := range t.cluster.Nodes {
+		r := prepare(t.connect(n))
+		reads = append(reads, func() {
+			ctx, cancel := context.WithTimeout(t.Ctx, ackTime)
+			defer cancel()
+			r(ctx)
+		})
+		repeatFor(t.warmUp()/replicas, reads[i])
 	}
-	servers.Wait(ctx, quietTime)
-	defer t.profile(ctx)()
-	before, beforeErr := t.cluster.usage()
-	var result readResult
-	for i, r := range reads {
-		count, err := r.repeatFor(ctx, t.length/replicas)
-		if err != nil {
-			return readResult{}, fmt.Errorf("read at %s: %w", t.cluster.nodes[i].Name, err)
+	t.Sleep(quietTime)
+	used := t.measure(func() {
+		began := time.Now()
+		for _, r := range reads {
+			result.count += float64(repeatFor(t.Length/replicas, r))
 		}
-		result.count += float64(count)
-	}
-	result.seconds = time.Since(before.at).Seconds()
-	servers.Wait(ctx, quietTime)
-	after, afterErr := t.cluster.usage()
-	result.writtenBytes = float64(after.written-before.written) / replicas
-	return result, errors.Join(beforeErr, afterErr)
-}
-
-func (r read) repeatFor(ctx context.Context, length time.Duration) (count int, err error) {
-	for end := time.Now().Add(length); count == 0 || time.Now().Before(end); count++ {
-		ctx, cancel := context.WithTimeout(ctx, ackTime)
-		err := r(ctx)
-		cancel()
-		if err != nil {
-			return count, err
-		}
-	}
-	return count, nil
-}
-
-func (t *turn) listKeys(ctx context.Context) error {
-	if _, err := t.filledBucket(ctx, t.load.name, listedKeys, payload(small.size)); err != nil {
-		return err
-	}
-	result, err := t.readAtEachNode(ctx, func(js jetstream.JetStream) (read, error) {
-		kv, err := js.KeyValue(ctx, t.load.name)
-		return func(ctx context.Context) error {
-			keys, err := kv.Keys(ctx)
-			if err == nil && len(keys) != listedKeys {
-				return fmt.Errorf("the listing has %d keys instead of %d", len(keys), listedKeys)
-			}
-			return err
-		}, err
+		result.seconds = time.Since(began).Seconds()
+		t.Sleep(quietTime)
 	})
-	if err != nil {
-		return err
-	}
-	t.add("", perSecond, result.count/result.seconds)
-	if t.countsWrites() {
-		t.add("written by each node for one listing", kibibytes, result.writtenBytes/result.count)
-	}
-	return nil
+	result.writtenBytes = float64(used.Written) / replicas
+	return result
 }
 
-func getObject(size int) func(*turn, context.Context) error {
-	return func(t *turn, ctx context.Context) error {
-		name, stored := t.load.name, payload(size)
-		if err := t.putObject(ctx, name, stored); err != nil {
-			return fmt.Errorf("put the object: %w", err)
+func (t *turn) listKeys() {
+	t.filledBucket(t.load.name, listedKeys, payload(small.size))
+	result := t.readAtEachNode(func(js jetstream.JetStream) read {
+		kv := must.Get(js.KeyValue(t.Ctx, t.load.name))
+		return func(ctx context.Context) {
+			if keys := must.Get(kv.Keys(ctx)); len(keys) != listedKeys {
+				must.Fail("the listing has %d keys instead of %d", len(keys), listedKeys)
+			}
 		}
+	})
+	t.add("", benchmark.PerSecond, result.count/result.seconds)
+	if t.countsWrites() {
+		t.add("written by each node for one listing", benchmark.Kibibytes, result.writtenBytes/result.count)
+	}
+}
+
+func getObject(size int) func(*turn) {
+	return func(t *turn) {
+		name, stored := t.load.name, payload(size)
+		t.putObject(name, stored)
 		var got bytes.Buffer // reused, so that the client's allocations do not limit the rate
-		result, err := t.readAtEachNode(ctx, func(js jetstream.JetStream) (read, error) {
-			store, err := js.ObjectStore(ctx, name)
-			return func(ctx context.Context) error {
-				object, err := store.Get(ctx, name)
-				if err != nil {
-					return err
-				}
+		result := t.readAtEachNode(func(js jetstream.JetStream) read {
+			store := must.Get(js.ObjectStore(t.Ctx, name))
+			return func(ctx context.Context) {
+				object := must.Get(store.Get(ctx, name))
 				defer object.Close()
 				got.Reset()
-				_, err = got.ReadFrom(object)
-				if err == nil && !bytes.Equal(got.Bytes(), stored) {
-					return fmt.Errorf("the %d bytes that were read differ from the %d that were stored", got.Len(), size)
+				must.Get(got.ReadFrom(object))
+				if !bytes.Equal(got.Bytes(), stored) {
+					must.Fail("the %d bytes that were read differ from the %d that were stored", got.Len(), size)
 				}
-				return err
-			}, err
+			}
 		})
-		if err == nil {
-			t.add("", fewPerSecond, result.count/result.seconds)
-		}
-		return err
+		t.add("", fewPerSecond, result.count/result.seconds)
 	}
 }
 
 // putObject creates an object store with one object. Both have the given name.
-func (t *turn) putObject(ctx context.Context, name string, data []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
-	defer cancel()
-	leader, err := t.stream(ctx, jetstream.StreamConfig{
+func (t *turn) putObject(name string, data []byte) {
+	leader := t.stream(jetstream.StreamConfig{
 		Name: "OBJ_" + name, Subjects: []string{"$O." + name + ".C.>", "$O." + name + ".M.>"},
 		Discard: jetstream.DiscardNew, AllowRollup: true, AllowDirect: true,
 	})
-	if err != nil {
-		return err
-	}
-	js, err := t.connect(leader)
-	if err != nil {
-		return err
-	}
-	store, err := js.ObjectStore(ctx, name)
-	if err != nil {
-		return err
-	}
+	ctx, cancel := context.WithTimeout(t.Ctx, startTime)
+	defer cancel()
+	store := must.Get(t.connect(leader).ObjectStore(ctx, name))
 	// A put begins with a direct get, which JetStream serves only some time after it has a leader.
-	err = servers.Await(ctx, startTime, pollTime, func() error {
+	t.Await(startTime, pollTime, func() error {
 		_, err := store.GetInfo(ctx, name)
 		if errors.Is(err, jetstream.ErrObjectNotFound) {
 			return nil
 		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	_, err = store.PutBytes(ctx, name, data)
-	servers.Wait(ctx, quietTime) // JetStream's followers answer gets before they have the object
-	return err
+	must.Get(store.PutBytes(ctx, name, data))
+	t.Sleep(quietTime) // JetStream's followers answer gets before they have the object
 }
 
-func (t *turn) replayInOrder(ctx context.Context) error {
-	if err := t.fillKeys(ctx, t.load.name, replayedMessages, 0); err != nil {
-		return err
-	}
-	result, err := t.readAtEachNode(ctx, func(js jetstream.JetStream) (read, error) {
-		return func(ctx context.Context) error { return replayOnce(ctx, js, t.load.name, replayedMessages) }, nil
+func (t *turn) replayInOrder() {
+	t.fillKeys(t.load.name, replayedMessages, 0)
+	result := t.readAtEachNode(func(js jetstream.JetStream) read {
+		return func(ctx context.Context) { replayOnce(ctx, js, t.load.name, replayedMessages) }
 	})
-	if err == nil {
-		t.add("", perSecond, result.count*replayedMessages/result.seconds)
-	}
-	return err
+	t.add("", benchmark.PerSecond, result.count*replayedMessages/result.seconds)
 }
 
 // replayOnce reads the first messages of a stream with a new ordered consumer. It deletes the consumer, which would
 // otherwise stay for five minutes and burden later loads.
-func replayOnce(ctx context.Context, js jetstream.JetStream, stream string, count uint64) error {
-	consumer, err := js.OrderedConsumer(ctx, stream, jetstream.OrderedConsumerConfig{})
-	if err != nil {
-		return err
-	}
-	messages, err := consumer.Messages()
-	if err != nil {
-		return err
-	}
+func replayOnce(ctx context.Context, js jetstream.JetStream, stream string, count uint64) {
+	consumer := must.Get(js.OrderedConsumer(ctx, stream, jetstream.OrderedConsumerConfig{}))
+	messages := must.Get(consumer.Messages())
 	defer messages.Stop()
 	for want := uint64(1); want <= count; want++ {
 		m, err := messages.Next(jetstream.NextContext(ctx))
 		if err != nil {
-			return fmt.Errorf("wait for message %d: %w", want, err)
+			must.Fail("wait for message %d: %w", want, err)
 		}
-		metadata, err := m.Metadata()
-		if err != nil {
-			return err
-		}
-		if got := metadata.Sequence.Stream; got != want {
-			return fmt.Errorf("got message %d instead of %d", got, want)
+		if got := must.Get(m.Metadata()).Sequence.Stream; got != want {
+			must.Fail("got message %d instead of %d", got, want)
 		}
 	}
 	messages.Stop()
-	return js.DeleteConsumer(ctx, stream, consumer.CachedInfo().Name)
+	must.Do(js.DeleteConsumer(ctx, stream, consumer.CachedInfo().Name))
 }

@@ -1,12 +1,11 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"os"
-	"slices"
 	"time"
 
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
@@ -14,45 +13,31 @@ import (
 const recoveryMessages = 500_000
 
 // recovery stops a follower, wipes its store if asked to, and times its start until it votes again.
-func recovery(wipe bool) func(*turn, context.Context) error {
-	return func(t *turn, ctx context.Context) error {
-		leader, err := t.streamWith(ctx, medium, recoveryMessages)
-		if err != nil {
-			return err
+func recovery(wipe bool) func(*turn) {
+	return func(t *turn) {
+		leader := t.stream(streamConfig(medium.stream))
+		js := t.connect(leader)
+		for must.Get(js.Stream(t.Ctx, medium.stream)).CachedInfo().State.Msgs < recoveryMessages {
+			t.publishFor(leader, medium, quietTime)
 		}
-		follower := t.cluster.nodes[slices.IndexFunc(t.cluster.nodes, func(n *node) bool { return n != leader })]
+		t.Sleep(quietTime)
+		follower := t.cluster.Except(leader)[0]
 		follower.Process.Stop(stopTime)
-		_, size, err := follower.StoreBytes()
-		if err == nil && wipe {
-			err = os.RemoveAll(follower.Store)
+		size := occupiedBytes(follower)
+		if wipe {
+			must.Do(os.RemoveAll(follower.Store))
 		}
 		began := time.Now()
-		if err := errors.Join(err, follower.Start()); err != nil {
-			return err
-		}
-		if err := t.cluster.WaitWhole(ctx, time.Duration(1+t.fill)*startTime); err != nil {
-			return err
-		}
-		t.add("", seconds, time.Since(began).Seconds())
-		t.add("its store", megabytes, float64(size))
-		return nil
+		must.Do(follower.Start())
+		must.Do(t.cluster.WaitWhole(t.Ctx, time.Duration(1+t.fill)*startTime))
+		t.add("", benchmark.Seconds, time.Since(began).Seconds())
+		t.add("its store", megabytes, size)
 	}
 }
 
-// streamWith publishes until a stream has at least so many messages, and returns its leader.
-func (t *turn) streamWith(ctx context.Context, load traffic, messages uint64) (*node, error) {
-	leader, err := t.stream(ctx, streamConfig(load.stream))
-	if err != nil {
-		return nil, err
-	}
-	js, err := t.connect(leader)
-	for err == nil {
-		s, lookUpErr := js.Stream(ctx, load.stream)
-		if lookUpErr != nil || s.CachedInfo().State.Msgs >= messages {
-			servers.Wait(ctx, quietTime)
-			return leader, lookUpErr
-		}
-		_, err = t.publishFor(ctx, leader, load, quietTime)
-	}
-	return nil, err
+// occupiedBytes is the disk space of a node's store.
+func occupiedBytes(n *servers.Node) float64 {
+	_, occupied, err := n.StoreBytes()
+	must.Do(err)
+	return float64(occupied)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
@@ -38,45 +39,31 @@ var singleLoads = []load{
 // onlyReads leaves out `sync_interval: always`, which changes nothing for a read and makes its preparation slow.
 func onlyReads(t *turn) bool { return storing(t) && t.target != servers.Named("always") }
 
-// publishInBatches sends a batch of asynchronous publishes, and waits for all of them before the next.
-func (t *turn) publishInBatches(ctx context.Context) error {
-	leader, err := t.stream(ctx, streamConfig(small.stream))
-	if err != nil {
-		return err
-	}
-	js, err := t.connect(leader)
-	if err != nil {
-		return err
-	}
-	subjects, data := slices.Repeat([]string{small.stream + ".load"}, asyncBatch), payload(small.size)
-	return t.repeat(ctx, asyncBatch, []request{func() error { return publishBatch(js, subjects, data) }})
+// batches creates a stream. The result sends a batch of asynchronous publishes to it, and waits for all of them.
+func (t *turn) batches(stream string, size int) request {
+	js := t.connect(t.stream(streamConfig(stream)))
+	subjects, data := slices.Repeat([]string{stream + ".load"}, asyncBatch), payload(size)
+	return func() error { return publishBatch(js, subjects, data) }
 }
 
+func (t *turn) publishInBatches() { t.repeat(asyncBatch, t.batches(small.stream, small.size)) }
+
 // bursts is publishInBatches for large messages. A batch may outlast the load's time, so it measures whole batches.
-func bursts(size int) func(*turn, context.Context) error {
-	return func(t *turn, ctx context.Context) error {
-		name := fmt.Sprint("burst", size)
-		leader, err := t.stream(ctx, streamConfig(name))
-		if err != nil {
-			return err
-		}
-		js, err := t.connect(leader)
-		if err != nil {
-			return err
-		}
-		subjects, data := slices.Repeat([]string{name + ".load"}, asyncBatch), payload(size)
-		before, err := t.cluster.usage()
-		if err != nil {
-			return err
-		}
-		var published int64
-		for end := time.Now().Add(t.length); published == 0 || time.Now().Before(end); published += asyncBatch {
-			if err := publishBatch(js, subjects, data); err != nil {
-				return err
-			}
-		}
-		return t.addRate(before, published)
+func bursts(size int) func(*turn) {
+	return func(t *turn) {
+		publish := t.batches(fmt.Sprint("burst", size), size)
+		used := t.meter()
+		batches := repeatFor(t.Length, func() { must.Do(publish()) })
+		t.addRate(used(), batches*asyncBatch)
 	}
+}
+
+// repeatFor repeats an operation for some time and at least once. It returns how often.
+func repeatFor(length time.Duration, operation func()) (count int) {
+	for end := time.Now().Add(length); count == 0 || time.Now().Before(end); count++ {
+		operation()
+	}
+	return count
 }
 
 // publishBatch publishes to each subject asynchronously, and waits for all acknowledgements.
@@ -101,50 +88,29 @@ func publishBatch(js jetstream.JetStream, subjects []string, data []byte) error 
 }
 
 // readOnce reads a new stream with an ordered consumer. Unlike the load "replay", it finds no message cached by an earlier read.
-func (t *turn) readOnce(ctx context.Context) error {
+func (t *turn) readOnce() {
 	load := small
 	load.stream = "ordered"
-	leader, err := t.stream(ctx, streamConfig(load.stream))
-	if err != nil {
-		return err
-	}
-	published, err := t.publishFor(ctx, leader, load, t.length)
-	if err != nil {
-		return err
-	}
-	js, err := t.connect(leader)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, ackTime+10*t.length)
+	leader := t.stream(streamConfig(load.stream))
+	published := t.publishFor(leader, load, t.Length)
+	js := t.connect(leader)
+	ctx, cancel := context.WithTimeout(t.Ctx, ackTime+10*t.Length)
 	defer cancel()
-	before, err := t.cluster.usage()
-	if err != nil {
-		return err
-	}
-	if err := replayOnce(ctx, js, load.stream, uint64(published)); err != nil {
-		return err
-	}
-	return t.addRate(before, published)
+	used := t.meter()
+	replayOnce(ctx, js, load.stream, uint64(published))
+	t.addRate(used(), published)
 }
 
 // putNewKeys adds a key to a bucket with each put.
-func (t *turn) putNewKeys(ctx context.Context) error {
+func (t *turn) putNewKeys() {
 	name, value := "growing", payload(small.size)
-	leader, err := t.filledBucket(ctx, name, 0, value)
-	if err != nil {
-		return err
-	}
 	var keys atomic.Int64
-	requests, err := t.clients(singleClients, []*node{leader}, func(js jetstream.JetStream) (request, error) {
-		kv, err := js.KeyValue(ctx, name)
+	prepare := func(js jetstream.JetStream) request {
+		kv := must.Get(js.KeyValue(t.Ctx, name))
 		return func() error {
 			_, err := kv.Put(context.Background(), strconv.FormatInt(keys.Add(1), 10), value)
 			return err
-		}, err
-	})
-	if err != nil {
-		return err
+		}
 	}
-	return t.repeat(ctx, 1, requests)
+	t.repeat(1, t.clients(singleClients, prepare, t.filledBucket(name, 0, value))...)
 }

@@ -2,12 +2,11 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"fmt"
-	"net/url"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
@@ -17,81 +16,59 @@ type backlog struct{ sessions, messages int }
 const backlogTopics = 1000
 
 // rate measures the publishes.
-func (b backlog) rate(t *turn) (measurement, error) {
+func (b backlog) rate(t *turn) measurement {
 	b.leave(t)
-	m, err := b.publish(t)
-	if err != nil {
-		return m, err
-	}
-	return m, b.fetch(t)
+	m := b.publish(t)
+	b.fetch(t)
+	return m
 }
 
 // memory measures the live heap that each waiting message adds, and the processor time of its publish.
-func (b backlog) memory(t *turn) (measurement, error) {
+func (b backlog) memory(t *turn) measurement {
 	b.leave(t)
-	before, errBefore := t.heapBytes()
-	m, err := b.publish(t)
-	servers.Wait(t.ctx, 2*t.length) // an idle node returns its buffers
-	after, errAfter := t.heapBytes()
-	if err := cmp.Or(errBefore, err, errAfter); err != nil {
-		return m, err
-	}
-	m.figure = float64(after-before) / float64(b.messages/t.scale)
-	return m, b.fetch(t)
+	before := t.heapBytes()
+	m := b.publish(t)
+	t.Sleep(2 * t.Length) // an idle node returns its buffers
+	m.figure = float64(t.heapBytes()-before) / float64(b.messages/t.scale)
+	b.fetch(t)
+	return m
 }
 
 func (b backlog) leave(t *turn) {
-	t.inParallel(max(b.sessions/t.scale, 1), 64, func(i int) error {
-		c, err := t.connect(t.address(0), fmt.Sprint("device", i), true)
-		if err != nil {
-			return err
-		}
-		defer c.conn.Close()
-		return c.subscribe("bench/#", 1)
-	})
-	servers.Wait(t.ctx, t.length) // the checkpoint of the sessions is no cost of a publish
+	t.eachDevice(b.sessions, func(id string) { t.leave(id, "bench/#") })
+	t.Sleep(t.Length) // the checkpoint of the sessions is no cost of a publish
 }
 
-func (b backlog) publish(t *turn) (measurement, error) {
-	c, err := t.connect(t.address(0), "publisher", false)
-	if err != nil {
-		return measurement{}, err
-	}
+func (b backlog) publish(t *turn) measurement {
+	c := t.connect(t.address(0), "publisher", false)
 	defer t.profile()()
 	stop, count, numbered := t.stopwatch(), b.messages/t.scale, bytes.Clone(payload)
-	err = c.publishAll(count, func(n int) packet.Packet {
+	must.Do(c.publishAll(count, func(n int) packet.Packet {
 		binary.BigEndian.PutUint64(numbered, uint64(n))
 		return packet.Packet{Topic: fmt.Sprint("bench/", n%backlogTopics), Payload: numbered}
-	})
-	return stop(count), err
+	}))
+	return stop(count)
 }
 
 // fetch checks that up to ten of the sessions get all messages in order.
-func (b backlog) fetch(t *turn) error {
-	sessions := max(b.sessions/t.scale, 1)
+func (b backlog) fetch(t *turn) {
+	sessions := t.scaled(b.sessions)
 	for i := 0; i < sessions; i += (sessions + 9) / 10 {
-		c, err := t.connect(t.address(0), fmt.Sprint("device", i), true)
-		for n := 0; n < b.messages/t.scale && err == nil; n++ {
-			err = c.receive()
-			if err == nil && binary.BigEndian.Uint64(c.last.Payload) != uint64(n) {
-				err = fmt.Errorf("session %d has lost message %d", i, n)
+		c := t.connect(t.address(0), deviceID(i), true)
+		for n := range b.messages / t.scale {
+			must.Do(c.receive())
+			if binary.BigEndian.Uint64(c.last.Payload) != uint64(n) {
+				must.Fail("session %d has lost message %d", i, n)
 			}
 		}
-		if err != nil {
-			return err
-		}
 	}
-	return nil
 }
 
 // heapBytes returns the heap of Holdfast's leader after a garbage collection.
-func (t *turn) heapBytes() (live int, err error) {
-	query := url.Values{"gc": {"1"}, "debug": {"1"}}
-	_, body, err := servers.Fetch(t.nodes[0].MonitorURL("/debug/pprof/heap?"+query.Encode()), timeout)
-	if err != nil {
-		return 0, err
-	}
+func (t *turn) heapBytes() (live int) {
+	_, body, err := servers.Fetch(t.leader().MonitorURL("/debug/pprof/heap?debug=1&gc=1"), timeout)
+	must.Do(err)
 	_, figure, _ := bytes.Cut(body, []byte("# HeapAlloc = "))
-	_, err = fmt.Sscan(string(figure), &live)
-	return live, err
+	must.Get(fmt.Sscan(string(figure), &live))
+	return live
 }

@@ -1,14 +1,15 @@
 package main
 
 import (
-	"cmp"
+	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net"
 	"time"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/slowline"
 )
 
@@ -21,21 +22,13 @@ type bridging struct {
 	roundTrip      time.Duration
 }
 
-// openLine returns the function that closes it.
-func (t *turn) openLine() (_ func(), err error) {
-	t.farSide, err = net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	t.line, err = slowline.Open("127.0.0.1", t.farSide.Addr().String(), t.load.bridge.kbit, t.load.bridge.roundTrip)
-	if err != nil {
-		return nil, errors.Join(err, t.farSide.Close())
-	}
+// openLine opens a line that is cut.
+func (t *turn) openLine() {
+	t.farSide = must.Get(net.Listen("tcp", "127.0.0.1:0"))
+	context.AfterFunc(t.Ctx, func() { t.farSide.Close() })
+	t.line = must.Get(slowline.Open("127.0.0.1", t.farSide.Addr().String(), t.load.bridge.kbit, t.load.bridge.roundTrip))
+	context.AfterFunc(t.Ctx, t.line.Close)
 	t.line.Cut()
-	return func() {
-		t.farSide.Close()
-		t.line.Close()
-	}, nil
 }
 
 const (
@@ -56,25 +49,21 @@ try_private false
 notifications false
 bridge_attempt_unsubscribe false
 restart_timeout 1
-topic bench/# out 1`
+topic bench/# out 1
+`
 )
 
-// keptByBridge measures the resident memory with the whole backlog, in MiB.
-func keptByBridge(t *turn) (measurement, error) {
-	_, err := backlog{messages: t.load.bridge.messages}.publish(t)
-	resident, errResident := t.residentBytes()
-	if err := cmp.Or(err, errResident); err != nil {
-		return measurement{}, err
-	}
-	_, err = t.receiveBacklog()
-	return measurement{figure: float64(resident) / (1 << 20)}, err
+// keptByBridge measures the resident memory with the whole backlog.
+func keptByBridge(t *turn) measurement {
+	backlog{messages: t.load.bridge.messages}.publish(t)
+	resident := t.residentBytes()
+	t.receiveBacklog()
+	return measurement{figure: resident}
 }
 
-// drainBridge measures the messages a second, or on a slow line the percentage of it that they use.
-func drainBridge(t *turn) (measurement, error) {
-	if _, err := (backlog{messages: t.load.bridge.messages}).publish(t); err != nil {
-		return measurement{}, err
-	}
+// drainBridge measures the messages a second, or on a slow line the share of it that they use.
+func drainBridge(t *turn) measurement {
+	backlog{messages: t.load.bridge.messages}.publish(t)
 	return t.receiveBacklog()
 }
 
@@ -101,38 +90,32 @@ func (a *arrivals) add(number uint64) error {
 
 // receiveBacklog is the far broker. It fails unless one connection brings each message once, and from Holdfast also in order.
 // In Mosquitto, a message that is published during an attempt to connect overtakes the backlog.
-func (t *turn) receiveBacklog() (m measurement, err error) {
+func (t *turn) receiveBacklog() measurement {
 	t.line.Mend()
-	conn, err := t.farSide.Accept()
-	if err != nil {
-		return m, err
-	}
-	defer conn.Close()
-	c, b, bytes := &client{conn: conn}, t.load.bridge, 0
+	c, b, bytes := &client{conn: must.Get(t.farSide.Accept())}, t.load.bridge, 0
+	defer c.conn.Close()
 	stop, count := t.stopwatch(), b.messages/t.scale
-	received := arrivals{hasArrived: make([]bool, count), isOrdered: len(t.nodes) > 0}
+	received := arrivals{hasArrived: make([]bool, count), isOrdered: t.cluster.Target == benchmark.Holdfast}
 	for received.count < count {
 		switch p, err := c.next(); {
 		case err != nil:
-			return m, fmt.Errorf("the bridge has left after %d messages: %w", received.count, err)
+			must.Fail("the bridge has left after %d messages: %w", received.count, err)
 		case p.Type == packet.Connect:
 			c.send(&packet.Packet{Type: packet.ConnAck})
 			stop = t.stopwatch()
 		case p.Type == packet.PingReq:
 			c.send(&packet.Packet{Type: packet.PingResp})
 		case p.Type != packet.Publish:
-			return m, fmt.Errorf("the bridge has sent a %v after %d messages", p.Type, received.count)
+			must.Fail("the bridge has sent a %v after %d messages", p.Type, received.count)
 		default:
-			if err := received.add(binary.BigEndian.Uint64(p.Payload)); err != nil {
-				return m, err
-			}
+			must.Do(received.add(binary.BigEndian.Uint64(p.Payload)))
 			c.send(&packet.Packet{Type: packet.PubAck, ID: p.ID})
 			bytes += packet.Size(version, p)
 		}
 	}
-	m = stop(count)
+	m := stop(count)
 	if b.kbit > 0 {
-		m = measurement{figure: 100 * m.figure * float64(bytes) / float64(count) / float64(b.kbit*125)}
+		m = measurement{figure: m.figure * float64(bytes) / float64(count) / float64(b.kbit*125)}
 	}
-	return m, nil
+	return m
 }

@@ -8,12 +8,13 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
@@ -29,11 +30,10 @@ const (
 
 // trial is the turn of a fleet and a bystander at nodes with limited memory.
 type trial struct {
-	*turn
+	turn
 	fleet
 	harm
 	setup
-	cluster     *servers.Cluster
 	leafAddress string
 	js          nats.JetStreamContext // of the fleet
 	images      [][]byte              // that the fleet downloads
@@ -63,7 +63,7 @@ func runFleets(ctx context.Context, o options, out io.Writer) (failures error) {
 
 // runSetup prints a row for each fleet. It goes on after a failure, because an older release fails several trials.
 func runSetup(ctx context.Context, o options, s setup, out io.Writer) (failures error) {
-	fmt.Fprintln(out, "| beside | longest pause | lost | peak memory | start after a kill | the fleet got |\n| --- | ---: | ---: | ---: | ---: | ---: |")
+	fmt.Fprint(out, benchmark.Header("beside", "longest pause", "lost", "peak memory", "start after a kill", "the fleet got"))
 	for _, f := range slices.Concat(fleets, holders) {
 		if !o.selects(f.name) || ctx.Err() != nil {
 			continue
@@ -85,111 +85,97 @@ func runSetup(ctx context.Context, o options, s setup, out io.Writer) (failures 
 
 func tryFleet(ctx context.Context, o options, f fleet, s setup) (harm, error) {
 	if s.isInRAM {
-		o.dir = o.ramDir
+		o.Dir = o.ramDir
 	}
-	t := &trial{fleet: f, setup: s}
-	run := func(*turn) (measurement, error) { return measurement{}, t.run() }
-	_, err := takeTurn(ctx, o, load{name: f.name, run: run, sessions: 2000, extraTime: fleetTimeout}, t.start)
+	t := &trial{turn: turn{options: o, load: load{name: f.name}}, fleet: f, setup: s}
+	err := benchmark.Run(ctx, t.run)
 	return t.harm, err
 }
 
-func (t *trial) run() error {
+func (t *trial) run(s *benchmark.Scope) {
+	t.Scope = s
+	t.Limit(fleetTimeout + 2*timeout)
+	must.Do(allowFiles(2000 / t.scale))
+	t.startNodes()
 	queued := t.scaled(bystanderQueued)
 	t.leave("absent", "quiet/backlog")
 	t.publish(t.address(0), queued, on("quiet/backlog"))
 	if t.prepare != nil {
 		t.prepare(t)
 	}
-	err := t.watch()
-	t.peakMiB = t.peakResidentMiB()
-	if err != nil {
-		return err
-	}
-	if err := t.killAndStart(); err != nil {
-		return err
-	}
+	errWatch := must.Catch(t.watch)
+	errPeak := must.Catch(func() { t.peakMiB = t.peakResidentMiB() }) // the row of a failed trial shows it too
+	must.Do(cmp.Or(errWatch, errPeak))
+	t.killAndStart()
 	t.lost = queued - t.fetch("absent", "quiet/backlog")
 	if t.inspect != nil {
 		t.inspect(t)
 	}
 	t.restartPeakMiB = t.peakResidentMiB()
-	return nil
 }
 
 // watch lets the fleet act while the bystander's worker and device exchange messages. These must all arrive.
-func (t *trial) watch() error {
-	worker, errWorker := t.workerSteps()
-	device, errDevice := t.deviceSteps()
-	if err := cmp.Or(errWorker, errDevice); err != nil {
-		return err
-	}
+func (t *trial) watch() {
+	worker, device := t.workerSteps(), t.deviceSteps()
 	defer t.profile()()
-	acting, stop := context.WithCancel(t.ctx)
-	var probing sync.WaitGroup
 	var ofWorker, ofDevice time.Duration
-	probing.Go(func() { ofWorker = t.longestPause(acting, worker) })
-	probing.Go(func() { ofDevice = t.longestPause(acting, device) })
+	t.Cleanup(func() { t.pause = max(ofWorker, ofDevice) }) // also after a failure
+	stopWorker := t.Background(func(ctx context.Context) { t.watchPauses(ctx, worker, &ofWorker) })
+	stopDevice := t.Background(func(ctx context.Context) { t.watchPauses(ctx, device, &ofDevice) })
 	t.act(t)
 	t.leave("newcomer", "quiet/new") // a new device must still get in
-	servers.Wait(t.ctx, aftermath/time.Duration(t.scale))
-	stop()
-	probing.Wait()
-	t.pause = max(ofWorker, ofDevice)
-	return t.ctx.Err()
+	t.Sleep(aftermath / time.Duration(t.scale))
+	stopWorker()
+	stopDevice()
+	must.Do(t.Ctx.Err())
 }
 
 // step is one round trip of the bystander.
 type step func() error
 
-// longestPause repeats steps, and returns the most processor time that the node took from the end of one to the end of
+// watchPauses repeats steps, and keeps the most processor time that the first leader took from the end of one to the end of
 // the next. That includes all threads, so it is an upper bound for a step of the event loop.
-func (t *trial) longestPause(ctx context.Context, steps []step) (longest time.Duration) {
-	last := t.leaderTime()
+func (t *trial) watchPauses(ctx context.Context, steps []step, longest *time.Duration) {
+	last := benchmark.ProcessorTime(t.leader())
 	for i, more := 0, true; more; i++ {
 		more = servers.Wait(ctx, probeInterval) // a last step covers the time up to the end
-		if err := steps[i%len(steps)](); err != nil {
-			t.fail(fmt.Errorf("the bystander: %w", err))
+		err := steps[i%len(steps)]()
+		now := benchmark.ProcessorTime(t.leader())
+		*longest, last = max(*longest, now-last), now
+		if err != nil {
+			must.Fail("the bystander: %w", err)
 		}
-		now := t.leaderTime()
-		longest = max(longest, now-last)
-		last = now
 	}
-	return longest
 }
 
-func (t *trial) workerSteps() ([]step, error) {
-	js, err := t.jetStream(t.nodes[0])
-	if err != nil {
-		return nil, err
-	}
-	if _, err := js.AddStream(&nats.StreamConfig{Name: "JOBS", Subjects: []string{"jobs"}, Retention: nats.WorkQueuePolicy}); err != nil {
-		return nil, err
-	}
-	jobs, err := js.PullSubscribe("jobs", "worker", nats.AckWait(timeout))
+func (t *trial) workerSteps() []step {
+	js := t.jetStream(t.leader())
+	must.Get(js.AddStream(&nats.StreamConfig{Name: "JOBS", Subjects: []string{"jobs"}, Retention: nats.WorkQueuePolicy}))
+	jobs := must.Get(js.PullSubscribe("jobs", "worker", nats.AckWait(timeout)))
 	publish := func() error {
 		_, err := js.Publish("jobs", payload)
 		return err
 	}
 	work := func() error {
-		fetched, err := jobs.Fetch(1, nats.Context(t.ctx))
+		fetched, err := jobs.Fetch(1, nats.Context(t.Ctx))
 		// A busy machine can cause an election, after which a worker must pull again. The pause includes all of it.
 		for errors.Is(err, nats.ErrConsumerLeadershipChanged) {
 			t.endedPulls++
-			fetched, err = jobs.Fetch(1, nats.Context(t.ctx))
+			fetched, err = jobs.Fetch(1, nats.Context(t.Ctx))
 		}
 		if err != nil {
 			return err
 		}
 		return fetched[0].Ack()
 	}
-	return []step{publish, work}, err
+	return []step{publish, work}
 }
 
-func (t *trial) deviceSteps() ([]step, error) {
-	c, err := t.join("connected", "quiet/echo")
+func (t *trial) deviceSteps() []step {
+	c := t.join("connected", "quiet/echo")
 	echo := func() error {
 		c.send(&packet.Packet{Type: packet.Publish, Topic: "quiet/echo", Payload: payload, QoS: 1, ID: 1})
 		return cmp.Or(c.receive(), c.receive()) // the PUBACK and the message, in either order
 	}
-	return []step{echo}, err
+	return []step{echo}
 }

@@ -1,17 +1,18 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"net"
-	"sync"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/test/internal/benchmark/must"
 )
 
 const version = packet.V311
 
-// client is a connection that costs little, because it shares the processors with the server. It writes when it has read all
-// that has arrived. One goroutine uses it at a time.
+// client is a connection that costs little, because it shares the processors with the server. Unlike package mqttclient, it
+// writes only when it has read all that has arrived, and allocates no packet. One goroutine uses it at a time.
 type client struct {
 	conn     net.Conn
 	in, rest []byte
@@ -19,35 +20,33 @@ type client struct {
 	last     packet.Packet
 }
 
-// connect returns a client that has its CONNACK.
-func (t *turn) connect(address, id string, persistent bool) (*client, error) {
-	dial := func(network, address string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(t.ctx, network, address)
-	}
-	return t.connectBy(dial, address, id, persistent)
+// connect returns a client that has its CONNACK. The end of the turn closes it.
+func (t *turn) connect(address, id string, persistent bool) *client {
+	return must.Get(t.tryConnect(address, id, persistent))
 }
 
-func (t *turn) connectBy(dial func(network, address string) (net.Conn, error), address, id string, persistent bool) (*client, error) {
-	conn, err := dial("tcp", address)
+func (t *turn) tryConnect(address, id string, persistent bool) (*client, error) {
+	conn, err := new(net.Dialer).DialContext(t.Ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
+	return t.logIn(conn, id, persistent)
+}
+
+func (t *turn) probe(address string) error {
+	_, err := t.tryConnect(address, "probe", false)
+	return err
+}
+
+func (t *turn) logIn(conn net.Conn, id string, persistent bool) (*client, error) {
+	context.AfterFunc(t.Ctx, func() { conn.Close() })
 	c := &client{conn: conn}
-	t.mu.Lock()
-	t.clients = append(t.clients, c)
-	t.mu.Unlock()
 	c.send(&packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: version, ClientID: id, CleanStart: !persistent}})
 	p, err := c.expect(packet.ConnAck)
 	if err == nil && p.Reason.Failed() {
 		err = fmt.Errorf("connect: %v", p.Reason)
 	}
 	return c, err
-}
-
-// close frees the buffers too, because the turn keeps its clients.
-func (c *client) close() {
-	c.conn.Close()
-	c.in, c.rest, c.out, c.last = nil, nil, nil, packet.Packet{}
 }
 
 func (c *client) send(p *packet.Packet) { c.out = packet.Append(c.out, version, p) }
@@ -101,11 +100,7 @@ func (c *client) expect(want packet.Type) (*packet.Packet, error) {
 	return p, err
 }
 
-func (c *client) subscribe(filter string, qos byte) error {
-	return c.subscribeAll([]string{filter}, qos)
-}
-
-func (c *client) subscribeAll(filters []string, qos byte) error {
+func (c *client) subscribe(qos byte, filters ...string) error {
 	request := &packet.Packet{Type: packet.Subscribe, ID: 1}
 	for _, filter := range filters {
 		request.Filters = append(request.Filters, packet.Filter{Filter: filter, QoS: qos})
@@ -170,19 +165,4 @@ func (c *client) awaitAck() error {
 		}
 		c.send(&packet.Packet{Type: packet.PubRel, ID: p.ID})
 	}
-}
-
-// inParallel calls job for each number below count, on so many goroutines. An error ends the turn.
-func (t *turn) inParallel(count, goroutines int, job func(i int) error) {
-	var running sync.WaitGroup
-	for first := range min(goroutines, count) {
-		running.Go(func() {
-			for i := first; i < count && t.ctx.Err() == nil; i += goroutines {
-				if err := job(i); err != nil {
-					t.fail(err)
-				}
-			}
-		})
-	}
-	running.Wait()
 }

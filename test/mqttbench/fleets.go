@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
@@ -22,8 +23,6 @@ type fleet struct {
 }
 
 const news, newsSubject = "site/all/news", "site.all.news"
-
-const clientsAtOnce = 64
 
 var fleets = []fleet{
 	{
@@ -73,7 +72,7 @@ var fleets = []fleet{
 			t.eachDevice(500, t.readWithoutAcks)
 			t.offerStored(1024)
 		},
-		act:     func(t *trial) { t.check(t.js.PurgeStream("NEWS")) },
+		act:     func(t *trial) { must.Do(t.js.PurgeStream("NEWS")) },
 		resume:  func(t *trial) { t.eachDevice(500, t.resumeWithoutAcks) },
 		inspect: readAsFirstDevice,
 	},
@@ -83,7 +82,7 @@ var fleets = []fleet{
 			t.leaveWithOverlaps()
 			t.offerStored(4000)
 		},
-		act:     func(t *trial) { t.check(t.js.PurgeStream("NEWS", &nats.StreamPurgeRequest{Subject: newsSubject})) },
+		act:     func(t *trial) { must.Do(t.js.PurgeStream("NEWS", &nats.StreamPurgeRequest{Subject: newsSubject})) },
 		inspect: readAsFirstDevice,
 	},
 	{
@@ -93,37 +92,20 @@ var fleets = []fleet{
 			t.leave(deviceID(0), news)
 			t.offer(2_000_000, on(news))
 		},
-		act: func(t *trial) {
-			_, err := t.connect(t.address(0), deviceID(0), false)
-			t.check(err)
-		},
+		act: func(t *trial) { t.connect(t.address(0), deviceID(0), false) },
 	},
-}
-
-func deviceID(i int) string { return fmt.Sprint("device", i) }
-
-func (t *trial) eachDevice(count int, do func(id string)) {
-	t.inParallel(t.scaled(count), clientsAtOnce, func(i int) error {
-		do(deviceID(i))
-		return nil
-	})
 }
 
 func (t *trial) leaveWithOverlaps() {
 	t.eachDevice(1000, func(id string) { t.leave(id, "site/all/#", "site/+/"+id) })
 }
 
-func (t *trial) readWithoutAcks(id string) {
-	if c, err := t.join(id, "site/#"); t.check(err) {
-		go func() { _, _ = io.Copy(io.Discard, c.conn) }() // until the node is killed
-	}
-}
+func (t *trial) readWithoutAcks(id string) { go t.join(id, "site/#").discardAll() }
 
-func (t *trial) resumeWithoutAcks(id string) {
-	if c := t.awaitSession(t.address(0), id); c != nil {
-		go func() { _, _ = io.Copy(io.Discard, c.conn) }() // until the trial ends
-	}
-}
+func (t *trial) resumeWithoutAcks(id string) { go t.awaitSession(t.address(0), id).discardAll() }
+
+// discardAll reads until the node is killed or the trial ends.
+func (c *client) discardAll() { _, _ = io.Copy(io.Discard, c.conn) }
 
 func (t *trial) offer(count int, messages series) {
 	t.offered = t.scaled(count)
@@ -132,17 +114,13 @@ func (t *trial) offer(count int, messages series) {
 
 // offerStored publishes through JetStream. The queues then refer to the stream's messages, so a purge reaches them.
 func (t *trial) offerStored(count int) {
-	t.storeNews(t.js)
+	storeNews(t.js)
 	t.offered = t.scaled(count)
-	t.inParallel(t.offered, clientsAtOnce, func(n int) error {
-		_, err := t.js.Publish(newsSubject, on(news)(n).Payload)
-		return err
-	})
+	t.Parallel(t.offered, clientsAtOnce, func(n int) { must.Get(t.js.Publish(newsSubject, on(news)(n).Payload)) })
 }
 
-func (t *trial) storeNews(js nats.JetStreamContext) {
-	_, err := js.AddStream(&nats.StreamConfig{Name: "NEWS", Subjects: []string{"site.>"}})
-	t.check(err)
+func storeNews(js nats.JetStreamContext) {
+	must.Get(js.AddStream(&nats.StreamConfig{Name: "NEWS", Subjects: []string{"site.>"}}))
 }
 
 func readAsFirstDevice(t *trial) { t.got = t.fetch(deviceID(0), news) }
@@ -160,41 +138,37 @@ func subscribeToEachKind(t *trial) {
 	for kind := range stateKinds {
 		filters = append(filters, fmt.Sprint("site/+/", kind))
 	}
-	if c, err := t.join(deviceID(0), filters...); t.check(err) {
-		t.publish(t.address(0), 1, endOn("site/end/0"))
-		t.got = t.countToEnd(c)
-	}
+	c := t.join(deviceID(0), filters...)
+	t.publish(t.address(0), 1, endOn("site/end/0"))
+	t.got = c.countToEnd()
 }
 
 // endOutage lets a site store readings without its uplink. Then a source feeds them to a connected subscriber at the hub.
 func endOutage(t *trial) {
-	m, err := (&servers.Cluster{Folder: t.folder}).NewMember("site")
-	if !t.check(err) {
-		return
-	}
-	site := &servers.Node{Member: m, Program: t.binary}
-	defer func() { site.Process.Kill() }()
-	_, err = t.js.AddStream(&nats.StreamConfig{
+	must.Get(t.js.AddStream(&nats.StreamConfig{
 		Name: "ALL", Sources: []*nats.StreamSource{{Name: "NEWS", Domain: "site"}},
 		Metadata: map[string]string{"holdfast.mqtt_subjects": "site.>"},
-	})
-	t.check(err)
-	subscriber, err := t.join(deviceID(0), "site/#")
-	t.check(err)
-	address := t.restartSite(site, "")
-	js, err := t.jetStream(site)
-	if !t.check(err) {
-		return
-	}
-	t.storeNews(js)
+	}))
+	subscriber := t.join(deviceID(0), "site/#")
+	site := t.newCluster("site", 1, func(m *servers.Member) { m.Name = "site" })
+	site.Create(t.Scope, t.Dir)
+	defer site.Kill()
+	site.Start()
+	t.awaitServing(site)
+	n := site.Nodes[0]
+	storeNews(t.jetStream(n))
 	t.offered = t.scaled(150_000)
-	t.publish(address, t.offered, on(news))
-	t.publish(address, 1, endOn(news))
-	t.restartSite(site, servers.SiteInclude(t.leafAddress, ""))
+	t.publish(site.MQTTAddress(n.Member), t.offered, on(news))
+	t.publish(site.MQTTAddress(n.Member), 1, endOn(news))
+	site.Kill()
+	n.Include += servers.SiteInclude(t.leafAddress, "")
+	must.Get(site.Configure(n.Member))
+	site.Start()
+	t.awaitServing(site)
 	// A real subscriber is slower than the source. This one would keep up, so it waits until the hub has everything.
-	t.check(servers.Await(t.ctx, fleetTimeout, pollInterval, func() error {
+	t.Await(fleetTimeout, pollInterval, func() error {
 		_, err := t.js.GetMsg("ALL", uint64(t.offered))
 		return err
-	}))
-	t.got = t.countToEnd(subscriber)
+	})
+	t.got = subscriber.countToEnd()
 }

@@ -3,8 +3,6 @@ package main
 import (
 	"crypto/rand"
 	"sync/atomic"
-
-	"holdfast/test/servers"
 )
 
 // holders are the fleets that take memory until something stops them. Those that go on until a refusal count what was accepted.
@@ -33,23 +31,17 @@ var holders = []fleet{
 	{name: "consumers", title: "consumers with acks without end", prepare: storeOrders, act: leakConsumers, resume: leakConsumers},
 }
 
-// await repeats an attempt as a client does that waits for its node. It reports whether the trial goes on.
-func (t *trial) await(attempt func() error) bool {
-	return t.check(servers.Await(t.ctx, fleetTimeout, 10*pollInterval, attempt))
-}
-
 // untilRefused makes at most so many attempts. Each goroutine ends at its first error.
 func (t *trial) untilRefused(most, goroutines int, attempt func(goroutine, n int) error) {
 	offered := t.scaled(most)
 	var accepted atomic.Int64
-	t.inParallel(goroutines, goroutines, func(goroutine int) error {
+	t.Parallel(goroutines, goroutines, func(goroutine int) {
 		for n := goroutine; n < offered; n += goroutines {
 			if refusal := attempt(goroutine, n); refusal != nil {
 				break
 			}
 			accepted.Add(1)
 		}
-		return nil
 	})
 	t.count(int(accepted.Load()), offered)
 }

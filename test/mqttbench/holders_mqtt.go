@@ -10,29 +10,28 @@ import (
 	"golang.org/x/sys/unix"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
 const largeBytes = 900_000
 
 func storeUploads(t *trial) {
-	_, err := t.js.AddStream(&nats.StreamConfig{Name: "PHOTOS", Subjects: []string{"photo"}, MaxBytes: 16 << 20})
-	t.check(err)
+	must.Get(t.js.AddStream(&nats.StreamConfig{Name: "PHOTOS", Subjects: []string{"photo"}, MaxBytes: 16 << 20}))
 }
 
 // upload lets a refused device try again, because the store on a RAM disk is full at times.
 func upload(t *trial) {
 	devices, photo := t.scaled(300), noise(largeBytes)
-	t.inParallel(devices, devices, func(i int) error {
+	t.Parallel(devices, devices, func(i int) {
 		t.await(func() error {
-			c, err := t.connect(t.address(i), deviceID(i), false)
+			c, err := t.tryConnect(t.address(i), deviceID(i), false)
 			if err != nil {
 				return err
 			}
-			defer c.close()
+			defer c.conn.Close()
 			return c.publishAll(2, func(int) packet.Packet { return packet.Packet{Topic: "photo", Payload: photo} })
 		})
-		return nil
 	})
 	t.count(2*devices, 2*devices)
 }
@@ -43,9 +42,6 @@ func uploadBesideStalled(t *trial) {
 	most := packet.Append(nil, packet.V311, &photo)[:largeBytes/10*9]
 	for i := range t.scaled(200) {
 		c := t.awaitSession(t.address(0), deviceID(i))
-		if t.ctx.Err() != nil {
-			return
-		}
 		go c.conn.Write(most) // the node may close this device
 	}
 	const photos = 10
@@ -64,27 +60,26 @@ func downloads(name, title string, devices, messages int) fleet {
 	}
 	fetch := func(t *trial) {
 		count, line := t.scaled(devices), t.newSlowLine()
-		t.inParallel(count, count, func(i int) error {
+		t.Parallel(count, count, func(i int) {
 			var c *client
-			isConnected := t.await(func() (err error) {
-				c, err = t.connectBy(line.Dial, t.address(i), deviceID(i), i%2 == 0)
+			t.await(func() error {
+				conn, err := line.Dial("tcp", t.address(i))
+				if err == nil {
+					c, err = t.logIn(conn, deviceID(i), i%2 == 0)
+				}
 				return err
 			})
-			if !isConnected {
-				return nil
-			}
-			defer c.close()
+			defer c.conn.Close()
 			n := i % len(t.images)
 			c.send(&packet.Packet{Type: packet.Subscribe, ID: 1, Filters: []packet.Filter{{Filter: topic(n), QoS: 1}}})
 			for c.last.Type != packet.Publish {
 				if err := c.receive(); err != nil {
-					return fmt.Errorf("%s: %w", deviceID(i), err)
+					must.Fail("%s: %w", deviceID(i), err)
 				}
 			}
 			if !bytes.Equal(c.last.Payload, t.images[n]) {
-				return fmt.Errorf("%s has got a wrong payload", deviceID(i))
+				must.Fail("%s has got a wrong payload", deviceID(i))
 			}
-			return nil
 		})
 		t.count(count, count)
 	}
@@ -96,23 +91,20 @@ func leakFilters(t *trial) {
 	for i := range devices {
 		devices[i] = t.awaitSession(t.address(i), deviceID(i))
 	}
-	if t.ctx.Err() != nil {
-		return
-	}
 	const perPacket = 50
 	t.untilRefused(4000, len(devices), func(device, n int) error {
 		var filters []string
 		for i := range perPacket {
 			filters = append(filters, fmt.Sprintf("response/%d/%d", n, i))
 		}
-		return devices[device].subscribeAll(filters, 1)
+		return devices[device].subscribe(1, filters...)
 	})
 }
 
 // exhaustDescriptors fails if the leader's budget changes while it cannot read its memory limit.
 func exhaustDescriptors(t *trial) {
 	const descriptors, twoReadings = 200, 22 * time.Second
-	leader := t.nodes[0]
+	leader := t.leader()
 	budget := func() int64 {
 		var status struct {
 			Bytes int64 `json:"memory_budget_bytes"`
@@ -121,19 +113,17 @@ func exhaustDescriptors(t *trial) {
 		return status.Bytes
 	}
 	before := budget()
-	t.check(unix.Prlimit(leader.Process.PID(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: descriptors, Max: descriptors}, nil))
+	must.Do(unix.Prlimit(leader.Process.PID(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: descriptors, Max: descriptors}, nil))
 	var idle []net.Conn
 	for range 2 * descriptors {
-		if conn, err := net.DialTimeout("tcp", leader.Address(servers.ClientPort), timeout); t.check(err) {
-			idle = append(idle, conn)
-		}
+		idle = append(idle, must.Get(net.DialTimeout("tcp", leader.Address(servers.ClientPort), timeout)))
 	}
-	servers.Wait(t.ctx, twoReadings/time.Duration(t.scale))
+	t.Sleep(twoReadings / time.Duration(t.scale))
 	for _, conn := range idle {
 		conn.Close()
 	}
 	if after := budget(); after != before {
-		t.fail(fmt.Errorf("the memory budget has changed from %d MiB to %d MiB", before>>20, after>>20))
+		must.Fail("the memory budget has changed from %d MiB to %d MiB", before>>20, after>>20)
 	}
 	t.count(len(idle), 2*descriptors)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -12,22 +11,20 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
-// awaitNATS connects to a node once the cluster serves. It returns nil if the trial has ended.
+// awaitNATS connects to a node once the cluster serves.
 func (t *trial) awaitNATS(node int, options ...nats.Option) (conn *nats.Conn) {
 	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
 	options = append([]nats.Option{nats.Timeout(timeout), nats.NoReconnect(), quiet}, options...)
-	isConnected := t.await(func() (err error) {
-		conn, err = nats.Connect(t.nodes[node%len(t.nodes)].URL(), options...)
+	t.await(func() (err error) {
+		conn, err = nats.Connect(t.node(node).URL(), options...)
 		return err
 	})
-	if !isConnected {
-		return nil
-	}
-	context.AfterFunc(t.ctx, conn.Close)
-	js, _ := conn.JetStream() // it fails only for an option
+	context.AfterFunc(t.Ctx, conn.Close)
+	js := must.Get(conn.JetStream())
 	t.await(func() error {
 		_, err := js.AccountInfo()
 		return err
@@ -40,12 +37,11 @@ func leakSubscriptions(t *trial) *nats.Conn {
 	var refused atomic.Int64
 	conn := t.awaitNATS(0, nats.Name("leaky"), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) { refused.Add(1) }))
 	offered, never := t.scaled(400_000), make(chan *nats.Msg)
-	for n := 0; n < offered && t.ctx.Err() == nil; n++ {
-		_, err := conn.ChanSubscribe(nats.NewInbox(), never)
+	for n := range offered {
+		must.Get(conn.ChanSubscribe(nats.NewInbox(), never))
 		if n%1000 == 0 || n == offered-1 {
-			err = cmp.Or(err, conn.FlushTimeout(timeout))
+			must.Do(conn.FlushTimeout(timeout))
 		}
-		t.check(err)
 	}
 	t.count(offered-int(refused.Load()), offered)
 	return conn
@@ -54,12 +50,12 @@ func leakSubscriptions(t *trial) *nats.Conn {
 // leakAndFollowRemedy expects a finding that names a refused client, and ends when that client does.
 func leakAndFollowRemedy(t *trial) {
 	conn := leakSubscriptions(t)
-	if conn == nil || !errors.Is(conn.LastError(), nats.ErrMaxSubscriptionsExceeded) {
+	if !errors.Is(conn.LastError(), nats.ErrMaxSubscriptionsExceeded) {
 		return
 	}
 	awaitFinding := func(wanted bool) {
 		t.await(func() error {
-			_, body, err := servers.Fetch(t.nodes[0].MonitorURL("/status"), timeout)
+			_, body, err := servers.Fetch(t.leader().MonitorURL("/status"), timeout)
 			if found := strings.Contains(string(body), `"client_memory"`) && strings.Contains(string(body), `\"leaky\" at`); found != wanted {
 				return fmt.Errorf("the finding about the client exists: %v", found)
 			}
@@ -75,28 +71,21 @@ func leakAndFollowRemedy(t *trial) {
 func workers(name, title string, consumers int, include string) fleet {
 	const count, messages = 16, 500
 	prepare := func(t *trial) {
-		t.storeNews(t.js)
-		t.inParallel(t.scaled(messages), 8, func(int) error {
-			_, err := t.js.Publish(newsSubject, noise(100_000))
-			return err
-		})
+		storeNews(t.js)
+		t.Parallel(t.scaled(messages), 8, func(int) { must.Get(t.js.Publish(newsSubject, noise(100_000))) })
 	}
 	pull := func(t *trial) {
 		line, round, offered := t.newSlowLine(), rand.Text(), consumers*t.scaled(messages)
 		var got atomic.Int64
-		t.inParallel(count, count, func(i int) error {
+		t.Parallel(count, count, func(i int) {
 			conn := t.awaitNATS(i, nats.SetCustomDialer(line))
-			if conn == nil {
-				return nil
-			}
 			defer conn.Close()
-			err := startWorker(conn, fmt.Sprint(round, i%consumers), messages, &got)
-			for err == nil && got.Load() < int64(offered) && servers.Wait(t.ctx, pollInterval) {
-				if conn.IsClosed() {
-					err = fmt.Errorf("worker %d was closed: %w", i, conn.LastError())
+			startWorker(conn, fmt.Sprint(round, i%consumers), messages, &got)
+			for got.Load() < int64(offered) {
+				if t.Sleep(pollInterval); conn.IsClosed() {
+					must.Fail("worker %d was closed: %w", i, conn.LastError())
 				}
 			}
-			return err
 		})
 		t.count(int(got.Load()), offered)
 	}
@@ -104,14 +93,14 @@ func workers(name, title string, consumers int, include string) fleet {
 	return fleet{name: name, title: title, configure: configure, prepare: prepare, act: pull, resume: pull}
 }
 
-func startWorker(conn *nats.Conn, consumer string, batch int, got *atomic.Int64) error {
-	js, _ := conn.JetStream(nats.MaxWait(timeout)) // the option is valid
-	_, errAdd := js.AddConsumer("NEWS", &nats.ConsumerConfig{Durable: consumer, AckPolicy: nats.AckExplicitPolicy, AckWait: fleetTimeout})
+func startWorker(conn *nats.Conn, consumer string, batch int, got *atomic.Int64) {
+	js := must.Get(conn.JetStream(nats.MaxWait(timeout)))
+	must.Get(js.AddConsumer("NEWS", &nats.ConsumerConfig{Durable: consumer, AckPolicy: nats.AckExplicitPolicy, AckWait: fleetTimeout}))
 	inbox := nats.NewInbox()
 	pull := func() error {
 		return conn.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.NEWS."+consumer, inbox, fmt.Append(nil, batch))
 	}
-	_, errSubscribe := conn.Subscribe(inbox, func(m *nats.Msg) {
+	must.Get(conn.Subscribe(inbox, func(m *nats.Msg) {
 		// Both calls fail only for a closed connection, which the caller sees.
 		if len(m.Data) == 0 {
 			_ = pull() // the leader has changed
@@ -119,22 +108,19 @@ func startWorker(conn *nats.Conn, consumer string, batch int, got *atomic.Int64)
 		}
 		got.Add(1)
 		_ = m.Ack()
-	})
-	return cmp.Or(errAdd, errSubscribe, pull())
+	}))
+	must.Do(pull())
 }
 
 // leak repeats a request to JetStream until it is refused.
 func (t *trial) leak(most int, request func(nats.JetStreamContext) error) {
-	if conn := t.awaitNATS(0, nats.SyncQueueLen(8)); conn != nil {
-		js, _ := conn.JetStream(nats.MaxWait(timeout)) // the option is valid
-		t.untilRefused(most, clientsAtOnce, func(int, int) error { return request(js) })
-	}
+	js := must.Get(t.awaitNATS(0, nats.SyncQueueLen(8)).JetStream(nats.MaxWait(timeout)))
+	t.untilRefused(most, clientsAtOnce, func(int, int) error { return request(js) })
 }
 
 // storeSettings creates a bucket without the default limit of 1,000 watchers.
 func storeSettings(t *trial) {
-	_, err := t.js.AddStream(&nats.StreamConfig{Name: "KV_settings", Subjects: []string{"$KV.settings.>"}, MaxMsgsPerSubject: 1, MaxConsumers: 1_000_000})
-	t.check(err)
+	must.Get(t.js.AddStream(&nats.StreamConfig{Name: "KV_settings", Subjects: []string{"$KV.settings.>"}, MaxMsgsPerSubject: 1, MaxConsumers: 1_000_000}))
 }
 
 func leakWatchers(t *trial) {
@@ -149,8 +135,7 @@ func leakWatchers(t *trial) {
 
 func storeOrders(t *trial) {
 	config := &nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders"}, MaxMsgs: 1000, MaxConsumers: 1_000_000, Duplicates: 24 * time.Hour}
-	_, err := t.js.AddStream(config)
-	t.check(err)
+	must.Get(t.js.AddStream(config))
 }
 
 func publishIDs(t *trial) {

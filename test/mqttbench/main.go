@@ -17,25 +17,20 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
 const defaultRAMDir = "/dev/shm"
 
 type options struct {
-	only     []string
-	length   time.Duration
-	rounds   int
-	dir      string
-	binary   string
-	profiles string
+	benchmark.Options
+	only string
 	// scale divides the numbers of sessions and retained messages, for a test.
 	scale int
 
@@ -45,122 +40,68 @@ type options struct {
 }
 
 func (o options) selects(name string) bool {
-	return slices.ContainsFunc(o.only, func(word string) bool { return strings.HasPrefix(name, word) })
+	return slices.ContainsFunc(strings.Split(o.only, ","), func(word string) bool { return strings.HasPrefix(name, word) })
 }
 
-func main() {
-	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer cancel()
-	var o options
-	flag.IntVar(&o.scale, "scale", 1, "a divisor for the numbers of sessions and messages")
-	only := flag.String("only", "", "the loads whose names begin with one of these words")
-	seconds := flag.Float64("seconds", 3, "the length of a timed load")
-	flag.IntVar(&o.rounds, "rounds", 3, "how often each server takes its turn")
-	flag.StringVar(&o.dir, "dir", os.TempDir(), "a directory on the disk to measure")
-	flag.StringVar(&o.binary, "binary", "", "the Holdfast to measure, instead of a new build")
-	flag.StringVar(&o.profiles, "profiles", "", "a directory for Holdfast's processor profiles")
-	flag.BoolVar(&o.bystander, "bystander", false, "measure a bystander beside fleets, instead of the comparison")
-	flag.StringVar(&o.restartBinary, "restart-binary", "", "with -bystander, another Holdfast for the start after the kill")
-	flag.StringVar(&o.setups, "setups", "disk1,disk3,ram1,ram3", "with -bystander, the kinds of store and the numbers of nodes")
-	flag.StringVar(&o.ramDir, "ram-dir", defaultRAMDir, "with -bystander, a directory on a RAM disk")
-	flag.Parse()
-	o.only = strings.Split(*only, ",")
-	o.length = time.Duration(*seconds * float64(time.Second))
-	if err := run(ctx, o, os.Stdout); err != nil {
-		fmt.Fprintln(os.Stderr, "mqttbench:", err)
-		os.Exit(1)
+func main() { benchmark.Main(parse, run) }
+
+func parse(args []string) (options, error) {
+	o := options{Options: benchmark.Options{Dir: os.TempDir(), Rounds: 3, Length: 3 * time.Second, Optimized: true}}
+	flags := flag.NewFlagSet("mqttbench", flag.ContinueOnError)
+	flags.IntVar(&o.scale, "scale", 1, "a divisor for the numbers of sessions and messages")
+	flags.StringVar(&o.only, "only", "", "the loads whose names begin with one of these words")
+	flags.BoolVar(&o.bystander, "bystander", false, "measure a bystander beside fleets, instead of the comparison")
+	flags.StringVar(&o.restartBinary, "restart-binary", "", "with -bystander, another Holdfast for the start after the kill")
+	flags.StringVar(&o.setups, "setups", "disk1,disk3,ram1,ram3", "with -bystander, the kinds of store and the numbers of nodes")
+	flags.StringVar(&o.ramDir, "ram-dir", defaultRAMDir, "with -bystander, a directory on a RAM disk")
+	err := o.Parse(flags, args)
+	if err == nil && o.scale < 1 {
+		err = errors.New("-scale must be above 0")
 	}
+	return o, err
 }
 
-func run(ctx context.Context, o options, out io.Writer) (err error) {
-	if o.rounds < 1 || o.scale < 1 || o.length <= 0 {
-		return errors.New("-rounds, -scale and -seconds must be above 0")
-	}
-	o.dir, err = os.MkdirTemp(o.dir, "holdfast-mqttbench-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(o.dir)
-	if o.binary == "" {
-		o.binary = filepath.Join(o.dir, "holdfast")
-		profile := "-pgo=" + filepath.Join(servers.ModuleRoot(), "packaging", "cpu.pprof")
-		if err := servers.Build(ctx, "", o.binary, servers.Targets[0].Source, profile); err != nil {
-			return err
-		}
-	}
+func run(s *benchmark.Scope, o options, out io.Writer) {
+	o.Binary = o.Build(s, benchmark.Holdfast)[benchmark.Holdfast.Source]
 	if o.bystander {
-		return runFleets(ctx, o, out)
+		must.Do(runFleets(s.Ctx, o, out))
+		return
 	}
-	fmt.Fprintln(out, "| load | Holdfast | Mosquitto | ratio | processor time for each, µs |\n| --- | ---: | ---: | ---: | ---: |")
+	results := benchmark.NewResults(benchmark.Holdfast, benchmark.Mosquitto)
+	var failures error
 	for _, l := range loads {
-		if !o.selects(l.name) {
+		if !o.selects(l.name) || s.Ctx.Err() != nil {
 			continue
 		}
-		ours, theirs, err := compare(ctx, o, l)
-		switch {
-		case errors.Is(err, errTooFewFiles):
-			fmt.Fprintf(out, "| %s | %v | | | |\n", l.title, errTooFewFiles)
-		case err != nil:
-			return fmt.Errorf("%s: %w", l.name, err)
-		default:
-			fmt.Fprintln(out, row(l, ours, theirs))
+		if err := allowFiles(l.sessions / o.scale); err != nil {
+			fmt.Fprintf(out, "Not run: %s: %v.\n\n", l.title, err)
+			continue
 		}
+		failures = errors.Join(failures, compare(s.Ctx, o, l, results))
 	}
-	return nil
+	fmt.Fprint(out, results.Table(results.Figures), results.Legend())
+	must.Do(failures)
 }
 
 // measurement is the outcome of one turn.
 type measurement struct {
-	figure float64 // in the unit of its load
-	micros float64 // of processor time for each counted thing; 0 if the load counts none
+	figure    float64 // in the unit of its load
+	processor float64 // seconds for each counted thing; 0 if the load counts none
 }
 
-// compare returns the medians of a load. Mosquitto's is zero if it cannot run the load.
-func compare(ctx context.Context, o options, l load) (ours, theirs measurement, err error) {
-	brokers := []struct {
-		name  string
-		start starter
-	}{{"Holdfast", startHoldfast}, {"Mosquitto", startMosquitto}}
+// compare measures a load with each broker that can run it.
+func compare(ctx context.Context, o options, l load, results *benchmark.Results) error {
+	brokers := results.Targets
 	if l.alone {
 		brokers = brokers[:1]
 	}
-	var all [2][]measurement
-	for range o.rounds {
-		for i, broker := range brokers {
-			m, err := takeTurn(ctx, o, l, broker.start)
-			if err != nil {
-				return ours, theirs, fmt.Errorf("%s: %w", broker.name, err)
-			}
-			all[i] = append(all[i], m)
+	return benchmark.Rounds(ctx, l.name, o.Rounds, brokers, func(s *benchmark.Scope, broker *servers.Target, _ int) {
+		t := &turn{Scope: s, options: o, load: l}
+		t.start(broker)
+		m := l.run(t)
+		results.Add(broker, l.title, "", l.unit, m.figure)
+		if m.processor > 0 {
+			results.Add(broker, l.title, "processor time for each", benchmark.Microseconds, m.processor)
 		}
-	}
-	return median(all[0]), median(all[1]), nil
-}
-
-func median(all []measurement) (m measurement) {
-	if len(all) == 0 {
-		return m
-	}
-	var figures, micros []float64
-	for _, one := range all {
-		figures, micros = append(figures, one.figure), append(micros, one.micros)
-	}
-	slices.Sort(figures)
-	slices.Sort(micros)
-	return measurement{figure: figures[len(all)/2], micros: micros[len(all)/2]}
-}
-
-func row(l load, ours, theirs measurement) string {
-	cells := []string{l.title, fmt.Sprintf(l.format, ours.figure), "", "", ""}
-	if ours.micros > 0 {
-		cells[4] = fmt.Sprintf("%.1f", ours.micros)
-	}
-	if theirs.figure > 0 {
-		cells[2] = fmt.Sprintf(l.format, theirs.figure)
-		cells[3] = fmt.Sprintf("%.2f", ours.figure/theirs.figure)
-	}
-	if theirs.micros > 0 {
-		cells[4] += fmt.Sprintf(" against %.1f", theirs.micros)
-	}
-	return "| " + strings.Join(cells, " | ") + " |"
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/test/internal/benchmark"
 	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
@@ -22,13 +23,9 @@ func TestEveryLoadRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", os.Getenv("PATH")+":"+filepath.Dir(mosquitto))
-	o := options{only: []string{""}, length: 50 * time.Millisecond, rounds: 1, dir: t.TempDir(), scale: 100}
-	o.binary = filepath.Join(o.dir, "holdfast")
-	if err := servers.Build(t.Context(), "", o.binary, servers.Targets[0].Source); err != nil {
-		t.Fatal(err)
-	}
+	o := options{Options: benchmark.Options{Length: 50 * time.Millisecond, Rounds: 1, Dir: t.TempDir()}, scale: 100}
 	var table strings.Builder
-	if err := run(t.Context(), o, &table); err != nil {
+	if err := benchmark.Run(t.Context(), func(s *benchmark.Scope) { run(s, o, &table) }); err != nil {
 		t.Fatal(err)
 	}
 	for _, l := range loads {
@@ -42,9 +39,9 @@ func trialOptions(t *testing.T) options {
 	if err := exec.Command("unshare", "-r", "-m", "true").Run(); err != nil {
 		t.Skipf("this machine does not let a process have mounts of its own: %v", err)
 	}
-	o := options{dir: t.TempDir(), ramDir: defaultRAMDir, scale: 200}
-	o.binary = filepath.Join(o.dir, "holdfast")
-	if err := servers.Build(t.Context(), "", o.binary, servers.Targets[0].Source); err != nil {
+	o := options{Options: benchmark.Options{Dir: t.TempDir()}, ramDir: defaultRAMDir, scale: 200}
+	o.Binary = filepath.Join(o.Dir, "holdfast")
+	if err := servers.Build(t.Context(), "", o.Binary, servers.Targets[0].Source); err != nil {
 		t.Fatal(err)
 	}
 	return o

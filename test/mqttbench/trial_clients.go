@@ -3,47 +3,42 @@ package main
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/test/internal/benchmark/must"
 )
 
-// check ends the trial at an error, and reports whether it goes on. After its end, all clients fail at once.
-func (t *trial) check(err error) bool {
-	if err != nil {
-		t.fail(err)
-	}
-	return t.ctx.Err() == nil
-}
+func (t *turn) scaled(count int) int { return max(count/t.scale, 1) }
 
-func (t *trial) scaled(count int) int { return max(count/t.scale, 1) }
+func (t *turn) eachDevice(count int, do func(id string)) {
+	t.Parallel(t.scaled(count), clientsAtOnce, func(i int) { do(deviceID(i)) })
+}
 
 // join connects a persistent session, and subscribes with one packet.
-func (t *trial) join(id string, filters ...string) (*client, error) {
-	c, err := t.connect(t.address(0), id, true)
+func (t *turn) join(id string, filters ...string) *client {
+	c, err := t.tryConnect(t.address(0), id, true)
 	if err == nil {
-		err = c.subscribeAll(filters, 1)
+		err = c.subscribe(1, filters...)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("client %s: %w", id, err)
+		must.Fail("client %s: %w", id, err)
 	}
-	return c, nil
-}
-
-// awaitSession connects a persistent session once its node serves. The result may be nil if the trial has ended.
-func (t *trial) awaitSession(address, id string) (c *client) {
-	t.await(func() (err error) {
-		c, err = t.connect(address, id, true)
-		return err
-	})
 	return c
 }
 
 // leave is join for a client that crashes after its SUBACK.
-func (t *trial) leave(id string, filters ...string) {
-	if c, err := t.join(id, filters...); t.check(err) {
-		c.conn.Close()
-	}
+func (t *turn) leave(id string, filters ...string) { t.join(id, filters...).conn.Close() }
+
+// await repeats an attempt as a client does that waits for its node.
+func (t *trial) await(attempt func() error) { t.Await(fleetTimeout, 10*pollInterval, attempt) }
+
+// awaitSession connects a persistent session once its node serves.
+func (t *trial) awaitSession(address, id string) (c *client) {
+	t.await(func() (err error) {
+		c, err = t.tryConnect(address, id, true)
+		return err
+	})
+	return c
 }
 
 // on returns a series of numbered messages on one topic.
@@ -61,30 +56,25 @@ func endOn(topic string) series {
 }
 
 func (t *trial) publish(address string, count int, messages series) {
-	c, err := t.connect(address, "publisher", false)
-	if err == nil {
-		err = c.publishAll(count, messages)
-	}
-	if err != nil {
-		t.fail(fmt.Errorf("publish on %s: %w", messages(0).Topic, err))
+	if err := t.connect(address, "publisher", false).publishAll(count, messages); err != nil {
+		must.Fail("publish on %s: %w", messages(0).Topic, err)
 	}
 }
 
 // fetch resumes a session that subscribes to a topic, and counts the messages that have waited for it.
 func (t *trial) fetch(id, topic string) int {
 	t.publish(t.address(0), 1, endOn(topic))
-	c, err := t.connect(t.address(0), id, true)
-	if !t.check(err) {
-		return 0
-	}
-	return t.countToEnd(c)
+	return t.connect(t.address(0), id, true).countToEnd()
 }
 
 // countToEnd counts each number once, so that a duplicate hides no loss.
-func (t *trial) countToEnd(c *client) int {
+func (c *client) countToEnd() int {
 	seen := map[uint64]bool{}
-	for t.check(c.receive()) && len(c.last.Payload) > 0 {
+	for {
+		must.Do(c.receive())
+		if len(c.last.Payload) == 0 {
+			return len(seen)
+		}
 		seen[binary.BigEndian.Uint64(c.last.Payload)] = true
 	}
-	return len(seen)
 }

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"cmp"
-	"fmt"
-	"os"
-	"strings"
 	"time"
 
 	"holdfast/internal/mqtt/packet"
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 )
 
 const (
@@ -21,47 +19,28 @@ type wear struct {
 	withQoS1 int // of the ten updates; the others have QoS 0
 }
 
-// run returns the gigabytes that the node would write in a day.
-func (w wear) run(t *turn) (measurement, error) {
+// run returns the bytes that the node would write in a day. A RAM disk does not count them.
+func (w wear) run(t *turn) measurement {
 	const updatesPerSecond, secondsPerDay = 10, 86_400
-	c, err := t.connect(t.address(0), "sensor", false)
-	if err != nil {
-		return measurement{}, err
-	}
-	commit := func() error {
+	c := t.connect(t.address(0), "sensor", false)
+	commit := func() {
 		c.send(&packet.Packet{Type: packet.Publish, Topic: "state", Payload: payload, Retain: true, QoS: 1, ID: 1})
-		return c.awaitAck()
+		must.Do(c.awaitAck())
 	}
-	if err := commit(); err != nil {
-		return measurement{}, err
-	}
+	commit()
 	ticker := time.NewTicker(time.Second / updatesPerSecond)
 	defer ticker.Stop()
-	updates := max(1, int(wearFactor*t.length.Seconds()*updatesPerSecond))
-	stop := t.stopwatch()
-	before, err := t.writtenBytes()
-	for i := 1; i <= updates && err == nil; i++ {
+	updates := max(1, int(wearFactor*t.Length.Seconds()*updatesPerSecond))
+	read := benchmark.Meter(t.leader())
+	for i := 1; i <= updates; i++ {
 		<-ticker.C
 		if i == updates || i%updatesPerSecond < w.withQoS1 { // the last updates count too
-			err = commit()
+			commit()
 		} else {
 			c.send(&packet.Packet{Type: packet.Publish, Topic: "state", Payload: payload, Retain: true})
-			err = c.flush()
+			must.Do(c.flush())
 		}
 	}
-	after, afterErr := t.writtenBytes()
-	m := stop(updates)
-	m.figure = float64(after-before) / float64(updates) * updatesPerSecond * secondsPerDay / 1e9
-	return m, cmp.Or(err, afterErr)
-}
-
-// writtenBytes returns what the first server has sent to a disk. A RAM disk does not count.
-func (t *turn) writtenBytes() (bytes int64, err error) {
-	counters, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", t.processes[0].PID()))
-	if err != nil {
-		return 0, err
-	}
-	_, rest, _ := strings.Cut(string(counters), "\nwrite_bytes:")
-	_, err = fmt.Sscan(rest, &bytes)
-	return bytes, err
+	used := read()
+	return measurement{figure: float64(used.Written) / float64(updates) * updatesPerSecond * secondsPerDay, processor: used.ProcessorEach(updates)}
 }

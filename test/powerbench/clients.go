@@ -7,6 +7,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 	"holdfast/test/servers/mqttclient"
 )
@@ -19,11 +21,26 @@ const (
 // client is a connection to a server that is ready.
 type client interface {
 	// prepare makes the server keep the messages that follow.
-	prepare() error
+	prepare()
 	// publish returns when the message is acknowledged.
-	publish(payload string) error
-	readAll(found map[string]bool) error
-	close()
+	publish(payload string)
+	readAll(found map[string]bool)
+}
+
+// withClient connects with the protocol of the server, for one use.
+func withClient(ctx context.Context, server *benchmark.Cluster, name string, use func(client)) {
+	m := server.Members[0]
+	if server.MQTT {
+		conn := must.Get(mqttclient.Dial(server.MQTTAddress(m), mqttclient.Options{ID: name, Persistent: name == reader}))
+		defer conn.Close()
+		use(mqttClient{conn})
+		return
+	}
+	conn := must.Get(nats.Connect(m.URL(), nats.Name(name), nats.Timeout(servers.Timeout)))
+	defer conn.Close()
+	js := must.Get(jetstream.New(conn, jetstream.WithDefaultTimeout(servers.Timeout)))
+	must.Get(js.AccountInfo(ctx))
+	use(natsClient{ctx: ctx, js: js})
 }
 
 type natsClient struct {
@@ -31,82 +48,41 @@ type natsClient struct {
 	js  jetstream.JetStream
 }
 
-func dialNATS(ctx context.Context, address, name string) (client, error) {
-	conn, err := nats.Connect(address, nats.Name(name), nats.Timeout(servers.Timeout))
-	if err != nil {
-		return nil, err
-	}
-	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(servers.Timeout))
-	if err == nil {
-		_, err = js.AccountInfo(ctx)
-	}
-	if err != nil {
-		conn.Close()
-		return nil, err
-	}
-	return natsClient{ctx: ctx, js: js}, nil
+func (c natsClient) prepare() {
+	must.Get(c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: topic}))
 }
 
-func (c natsClient) close() { c.js.Conn().Close() }
-
-func (c natsClient) prepare() error {
-	_, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: topic})
-	return err
-}
-
-func (c natsClient) publish(payload string) error {
-	_, err := c.js.Publish(c.ctx, topic, []byte(payload))
-	return err
-}
+func (c natsClient) publish(payload string) { must.Get(c.js.Publish(c.ctx, topic, []byte(payload))) }
 
 // readAll asks for each sequence, so that a corrupt message hides no other.
-func (c natsClient) readAll(found map[string]bool) error {
+func (c natsClient) readAll(found map[string]bool) {
 	stream, err := c.js.Stream(c.ctx, topic)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return nil
+		return
 	}
-	if err != nil {
-		return err
-	}
+	must.Do(err)
 	for index := range stream.CachedInfo().State.LastSeq {
-		m, err := stream.GetMsg(c.ctx, index+1)
-		if err == nil {
+		if m, err := stream.GetMsg(c.ctx, index+1); !errors.Is(err, jetstream.ErrMsgNotFound) {
+			must.Do(err)
 			found[string(m.Data)] = true
-		} else if !errors.Is(err, jetstream.ErrMsgNotFound) {
-			return err
 		}
 	}
-	return nil
 }
 
 type mqttClient struct{ conn *mqttclient.Conn }
 
-func dialMQTT(_ context.Context, address, name string) (client, error) {
-	conn, err := mqttclient.Dial(address, mqttclient.Options{ID: name, Persistent: name == reader})
-	return mqttClient{conn}, err
-}
+func (c mqttClient) prepare() { must.Do(c.conn.Subscribe(1, topic)) }
 
-func (c mqttClient) close() { c.conn.Close() }
-
-func (c mqttClient) prepare() error { return c.conn.Subscribe(1, topic) }
-
-func (c mqttClient) publish(payload string) error {
-	return c.conn.Publish(mqttclient.Message(1, topic, payload))
+func (c mqttClient) publish(payload string) {
+	must.Do(c.conn.Publish(mqttclient.Message(1, topic, payload)))
 }
 
 // readAll finds the end of the session's queue by a message of its own.
-func (c mqttClient) readAll(found map[string]bool) error {
+func (c mqttClient) readAll(found map[string]bool) {
 	const end = "end"
-	err := errors.Join(c.prepare(), c.publish(end))
-	if err != nil {
-		return err
-	}
+	c.prepare()
+	c.publish(end)
 	for !found[end] {
-		m, err := c.conn.Receive()
-		if err != nil {
-			return err
-		}
-		found[string(m.Payload)] = true
+		found[string(must.Get(c.conn.Receive()).Payload)] = true
 	}
-	return nil
 }

@@ -8,21 +8,19 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"os"
-	"os/signal"
 	"regexp"
-	"syscall"
 
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
 type options struct {
+	benchmark.Options
 	cuts      int
 	messages  int // the most that precede a cut
 	seed      uint64
@@ -30,78 +28,52 @@ type options struct {
 	only      *regexp.Regexp // matches the titles
 }
 
-func main() {
-	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer cancel()
-	o := options{messages: 1000, only: regexp.MustCompile("")}
-	flag.IntVar(&o.cuts, "cuts", 20, "how often the power of each server fails")
-	flag.Uint64Var(&o.seed, "seed", 1, "chooses the moments, and the unsynced writes that survive")
-	flag.StringVar(&o.mosquitto, "mosquitto", "mosquitto", "the program of Mosquitto")
-	flag.TextVar(o.only, "only", o.only, "a regular expression for the names of the servers")
-	flag.Parse()
-	err := run(ctx, o, os.Stdout)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "powerbench:", err)
-		os.Exit(1)
+func main() { benchmark.Main(parse, run) }
+
+func parse(args []string) (options, error) {
+	o, flags := options{messages: 1000, only: regexp.MustCompile("")}, flag.NewFlagSet("powerbench", flag.ContinueOnError)
+	flags.IntVar(&o.cuts, "cuts", 20, "how often the power of each server fails")
+	flags.Uint64Var(&o.seed, "seed", 1, "chooses the moments, and the unsynced writes that survive")
+	flags.StringVar(&o.mosquitto, "mosquitto", "mosquitto", "the program of Mosquitto")
+	flags.TextVar(o.only, "only", o.only, "a regular expression for the names of the servers")
+	err := o.Parse(flags, args)
+	if err == nil && o.cuts < 1 {
+		err = errors.New("-cuts must be above 0")
 	}
+	return o, err
 }
 
-func run(ctx context.Context, o options, out io.Writer) error {
-	if o.cuts < 1 {
-		return errors.New("-cuts must be above 0")
+// contender is a server with its settings, and the protocol of its clients.
+type contender struct {
+	title    string
+	target   *servers.Target
+	settings string
+	isMQTT   bool
+}
+
+func contenders() (all []contender) {
+	for _, target := range servers.Targets {
+		all = append(all, contender{title: target.Title, target: target})
 	}
-	dir, err := os.MkdirTemp("", "holdfast-powerbench-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	programs, err := servers.BuildAll(ctx, dir, servers.Targets)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintln(out, "| server | acknowledged | lost | cuts with a loss | failed starts |\n| --- | ---: | ---: | ---: | ---: |")
-	for _, c := range contenders(programs, o.mosquitto) {
+	return append(all,
+		contender{title: "Holdfast, MQTT", target: benchmark.Holdfast, isMQTT: true},
+		contender{title: "Mosquitto, saving after each change", target: benchmark.Mosquitto, settings: benchmark.SavesEachChange, isMQTT: true},
+		contender{title: "Mosquitto, `persistence true`", target: benchmark.Mosquitto, isMQTT: true},
+	)
+}
+
+func run(s *benchmark.Scope, o options, out io.Writer) {
+	programs := o.Build(s, servers.Targets...)
+	programs[benchmark.Mosquitto.Source] = o.mosquitto
+	fmt.Fprint(out, benchmark.Header("server", "acknowledged", "lost", "cuts with a loss", "failed starts"))
+	for _, c := range contenders() {
 		if !o.only.MatchString(c.title) {
 			continue
 		}
-		sum, err := measure(&trial{contender: c, ctx: ctx, dir: dir}, o)
-		if err != nil {
-			return fmt.Errorf("%s: %w", c.title, err)
+		t := &trial{contender: c, program: programs[c.target.Source]}
+		if err := benchmark.Run(s.Ctx, func(s *benchmark.Scope) { t.measure(s, o) }); err != nil {
+			must.Fail("%s: %w", c.title, err)
 		}
-		fmt.Fprintf(out, "| %s | %d | %d | %d of %d | %d |\n", c.title, sum.acknowledged, sum.lost, sum.lossy, o.cuts, sum.failedStarts)
+		fmt.Fprintf(out, "| %s | %d | %d | %d of %d | %d |\n", c.title, t.acknowledged, t.lost, t.lossy, o.cuts, t.failedStarts)
 	}
-	return nil
-}
-
-// tally sums up the cuts of one server. A failed start counts as the loss of all its messages.
-type tally struct{ acknowledged, lost, lossy, failedStarts int }
-
-func measure(t *trial, o options) (sum tally, err error) {
-	prepared, err := t.prepare()
-	if err != nil {
-		return sum, err
-	}
-	for cut := range o.cuts {
-		random := rand.New(rand.NewPCG(o.seed, uint64(cut)))
-		acknowledged, store, err := t.cutUnderLoad(prepared, 1+random.IntN(o.messages), random)
-		if err != nil {
-			return sum, err
-		}
-		found, err := t.readBack(store)
-		if errors.Is(err, errEnded) {
-			sum.failedStarts++
-		} else if err != nil {
-			return sum, err
-		}
-		lost := 0
-		for _, payload := range acknowledged {
-			if !found[payload] {
-				lost++
-			}
-		}
-		sum.acknowledged += len(acknowledged)
-		sum.lost += lost
-		sum.lossy += min(lost, 1)
-	}
-	return sum, nil
 }

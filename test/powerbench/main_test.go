@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/test/internal/benchmark"
 	"holdfast/test/testdisk"
 	"holdfast/test/tier"
 )
@@ -18,7 +19,8 @@ func TestTheTableShowsALossOnlyForAServerThatSavesLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	var table strings.Builder
-	err = run(t.Context(), options{cuts: 1, messages: 20, mosquitto: mosquitto, only: regexp.MustCompile("Holdfast|persistence")}, &table)
+	o := options{cuts: 1, messages: 20, mosquitto: mosquitto, only: regexp.MustCompile("Holdfast|persistence")}
+	err = benchmark.Run(t.Context(), func(s *benchmark.Scope) { run(s, o, &table) })
 	if errors.Is(err, testdisk.ErrNoMount) {
 		t.Skipf("NOT TESTED on this machine: %v", err)
 	}

@@ -2,132 +2,101 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
+	"slices"
 	"sync"
 	"time"
 
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 	"holdfast/test/testdisk"
 )
 
 const publishers = 4
 
-var errEnded = errors.New("the server has ended at its start")
-
-// trial runs one contender.
+// trial runs one contender, and sums up its cuts. A failed start counts as the loss of all its messages.
 type trial struct {
 	contender
-	ctx context.Context
-	dir string
+	program string
+
+	acknowledged, lost, lossy, failedStarts int
 }
 
-// start returns a server that has admitted a client, and its address.
-func (t *trial) start(store string) (n *servers.Node, address string, err error) {
-	cluster := &servers.Cluster{}
-	cluster.Folder, err = os.MkdirTemp(t.dir, "server-")
-	if err != nil {
-		return nil, "", err
+func (t *trial) measure(s *benchmark.Scope, o options) {
+	prepared := t.prepare(s)
+	for cut := range o.cuts {
+		must.Do(benchmark.Run(s.Ctx, func(s *benchmark.Scope) {
+			random := rand.New(rand.NewPCG(o.seed, uint64(cut)))
+			acknowledged, store := t.cutUnderLoad(s, prepared, 1+random.IntN(o.messages), random)
+			found := t.readBack(s, store)
+			t.acknowledged += len(acknowledged)
+			lost := len(slices.DeleteFunc(acknowledged, func(payload string) bool { return found[payload] }))
+			t.lost += lost
+			t.lossy += min(lost, 1)
+		}))
 	}
-	target := &servers.Target{Configure: func(c *servers.Cluster, m *servers.Member) (arguments []string, err error) {
-		m.Store = store
-		arguments, address, err = t.configure(c, m)
-		return arguments, err
-	}}
-	nodes, err := cluster.OnLoopback(target, t.program, 1)
-	if err != nil {
-		return nil, "", err
-	}
-	n = nodes[0]
-	err = n.Start()
-	if err != nil {
-		return nil, "", err
-	}
-	err = servers.Await(t.ctx, servers.Timeout, 20*time.Millisecond, func() error {
-		if !n.Process.Running() {
-			return nil
-		}
-		return t.withClient(address, "probe", func(client) error { return nil })
+}
+
+// server configures a server with a store. It does not run yet.
+func (t *trial) server(s *benchmark.Scope, store string) *benchmark.Cluster {
+	c := &benchmark.Cluster{Target: t.target, Program: t.program, Size: 1, MQTT: t.isMQTT, Edit: func(m *servers.Member) { m.Store = store }}
+	c.Settings = t.settings
+	c.Create(s, "")
+	return c
+}
+
+// start returns when the server has admitted a client.
+func start(ctx context.Context, server *benchmark.Cluster) {
+	server.Start()
+	server.Await(ctx, servers.Timeout, 20*time.Millisecond, func() error {
+		return must.Catch(func() { withClient(ctx, server, "probe", func(client) {}) })
 	})
-	if ended := n.Ended(); ended != nil {
-		return nil, "", fmt.Errorf("%w: %v", errEnded, ended)
-	}
-	if err != nil {
-		n.Process.Kill()
-	}
-	return n, address, err
-}
-
-func (t *trial) withClient(address, name string, use func(client) error) error {
-	c, err := t.dial(t.ctx, address, name)
-	if err != nil {
-		return err
-	}
-	defer c.close()
-	return use(c)
 }
 
 // prepare returns the store of a server that has stopped in order, and that keeps the messages for a reader.
-func (t *trial) prepare() (store string, err error) {
-	store, err = os.MkdirTemp(t.dir, "prepared-")
-	if err != nil {
-		return "", err
-	}
-	n, address, err := t.start(store)
-	if err != nil {
-		return "", err
-	}
-	defer n.Process.Stop(servers.Timeout)
-	return store, t.withClient(address, reader, client.prepare)
+func (t *trial) prepare(s *benchmark.Scope) (store string) {
+	store = s.TempDir("")
+	server := t.server(s, store)
+	start(s.Ctx, server)
+	withClient(s.Ctx, server, reader, client.prepare)
+	server.Nodes[0].Process.Stop(servers.Timeout)
+	return store
 }
 
 // cutUnderLoad returns the payloads that were acknowledged before the power failure, and the store that it has left.
-func (t *trial) cutUnderLoad(prepared string, messages int, random *rand.Rand) (acknowledged []string, store string, err error) {
+func (t *trial) cutUnderLoad(s *benchmark.Scope, prepared string, messages int, random *rand.Rand) (acknowledged []string, store string) {
 	disk := testdisk.New()
-	err = disk.Load(prepared)
-	if err != nil {
-		return nil, "", err
-	}
-	mount, err := disk.Mount()
-	if err != nil {
-		return nil, "", err
-	}
-	defer mount.Unmount()
-	n, address, err := t.start(disk.Path())
-	if err != nil {
-		return nil, "", err
-	}
+	must.Do(disk.Load(prepared))
+	defer must.Get(disk.Mount()).Unmount()
+	server := t.server(s, disk.Path())
+	defer server.Kill() // after a failure too, it must end before its disk
+	start(s.Ctx, server)
 	l := &load{disk: disk, wanted: messages}
-	failures := make([]error, publishers)
-	var group sync.WaitGroup
-	for i := range publishers {
+	s.Parallel(publishers, publishers, func(i int) {
 		name := fmt.Sprint("publisher", i)
-		group.Go(func() { failures[i] = t.withClient(address, name, func(c client) error { return l.publish(c, name) }) })
-	}
-	group.Wait()
-	n.Process.Kill()
-	store, err = os.MkdirTemp(t.dir, "cut-")
-	err = errors.Join(append(failures, err)...)
-	if err != nil {
-		return nil, "", err
-	}
-	cut := disk.Cut()
+		withClient(s.Ctx, server, name, func(c client) { l.publish(c, name) })
+	})
+	server.Kill()
+	cut, store := disk.Cut(), s.TempDir("")
 	cut.Advance(l.moment)
-	return l.acknowledged, store, cut.Lay(random, store)
+	must.Do(cut.Lay(random, store))
+	return l.acknowledged, store
 }
 
 // readBack starts the server, and returns the payloads that it still has.
-func (t *trial) readBack(store string) (found map[string]bool, err error) {
-	defer os.RemoveAll(store)
-	n, address, err := t.start(store)
-	if err != nil {
-		return nil, err
+func (t *trial) readBack(s *benchmark.Scope, store string) (found map[string]bool) {
+	server := t.server(s, store)
+	err := must.Catch(func() { start(s.Ctx, server) })
+	if err != nil && server.Dead() != nil {
+		t.failedStarts++
+		return nil
 	}
-	defer n.Process.Kill()
+	must.Do(err)
 	found = map[string]bool{}
-	return found, t.withClient(address, reader, func(c client) error { return c.readAll(found) })
+	withClient(s.Ctx, server, reader, func(c client) { c.readAll(found) })
+	return found
 }
 
 // load collects the acknowledgements of all publishers.
@@ -140,17 +109,11 @@ type load struct {
 	moment       int // of the disk, at the last of them
 }
 
-func (l *load) publish(c client, name string) error {
-	for number := 0; ; number++ {
+func (l *load) publish(c client, name string) {
+	for number, precedesCut := 0, true; precedesCut; number++ {
 		payload := fmt.Sprintf("%s %089d", name, number)
-		err := c.publish(payload)
-		if err != nil {
-			return err
-		}
-		precedesCut := l.note(payload)
-		if !precedesCut {
-			return nil
-		}
+		c.publish(payload)
+		precedesCut = l.note(payload)
 	}
 }
 

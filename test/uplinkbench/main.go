@@ -1,6 +1,6 @@
 // Uplinkbench measures store and forward between a site of three nodes and its hub, over slow lines.
 //
-//	go run ./test/uplinkbench [-only REGEXP] [-parallel N] [-program HOLDFAST] [-dir DIRECTORY] [-keep]
+//	go run ./test/uplinkbench [-only REGEXP] [-parallel N] [-binary FILE] [-dir DIRECTORY] [-keep]
 //
 // The cases mostly wait, so several run side by side. A relay that waits for a processor slows its line down, so
 // lower -parallel on a busy machine. The case "fast" needs the processors, and runs only if
@@ -9,18 +9,18 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
-	"os/signal"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
 	"time"
 
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
 )
 
@@ -55,71 +55,52 @@ var scenarios = []scenario{
 	{name: "fast", streams: 1, count: 20_000, size: 4000},
 }
 
-var (
-	only     = flag.String("only", "", "run the cases whose names match this regular expression")
-	parallel = flag.Int("parallel", 4, "how many cases run at once")
-	program  = flag.String("program", "", "measure this binary, and not the source")
-	parent   = flag.String("dir", "", "the directory for the stores")
-	keep     = flag.Bool("keep", false, "keep the stores and logs")
-)
-
-func main() {
-	flag.Parse()
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "uplinkbench:", err)
-		os.Exit(1)
-	}
+type options struct {
+	benchmark.Options
+	only     *regexp.Regexp
+	parallel int
+	keep     bool
+	programs map[string]string // by the source of their target
 }
 
-func run() error {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	wanted, err := regexp.Compile(*only)
-	if err != nil {
-		return fmt.Errorf("-only: %w", err)
-	}
-	dir, err := os.MkdirTemp(*parent, "uplinkbench-")
-	if err != nil {
-		return err
-	}
-	if *keep {
-		fmt.Println("stores and logs:", dir)
-	} else {
-		defer os.RemoveAll(dir)
-	}
-	if *program == "" {
-		*program = filepath.Join(dir, "holdfast")
-		if err := servers.Build(ctx, "", *program, "holdfast"); err != nil {
-			return err
-		}
-	}
-	natsProgram := filepath.Join(dir, "nats-server")
-	if err := servers.Build(ctx, "", natsProgram, servers.SingleNATS.Source); err != nil {
-		return err
-	}
+func main() { benchmark.Main(parse, run) }
+
+func parse(args []string) (*options, error) {
+	o, flags := &options{Options: benchmark.Options{Dir: os.TempDir()}, only: regexp.MustCompile("")}, flag.NewFlagSet("uplinkbench", flag.ContinueOnError)
+	flags.TextVar(o.only, "only", o.only, "run the cases whose names match this regular expression")
+	flags.IntVar(&o.parallel, "parallel", 4, "how many cases run at once")
+	flags.StringVar(&o.Binary, "program", "", "the same as -binary")
+	flags.BoolVar(&o.keep, "keep", false, "keep the stores and logs")
+	return o, o.Parse(flags, args)
+}
+
+func run(s *benchmark.Scope, o *options, out io.Writer) {
+	o.programs = o.Build(s, benchmark.Holdfast, servers.SingleNATS)
 	rows, failures := make([]string, len(scenarios)), make([]error, len(scenarios))
 	var running sync.WaitGroup
-	slots := make(chan struct{}, max(*parallel, 1))
-	for i, s := range scenarios {
-		if !wanted.MatchString(s.name) || s.kbit == 0 && *only == "" {
+	slots := make(chan struct{}, max(o.parallel, 1))
+	for i, c := range scenarios {
+		if !o.only.MatchString(c.name) || c.kbit == 0 && o.only.String() == "" || s.Ctx.Err() != nil {
 			continue
 		}
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
-			if figures, err := s.measure(ctx, filepath.Join(dir, fmt.Sprint(i)), natsProgram); err != nil {
-				failures[i] = fmt.Errorf("%s: %w", s.name, err)
-			} else {
-				rows[i] = fmt.Sprintf("| %s | %d, %v | %s |\n", s.name, s.kbit, s.trip, figures)
+			err := benchmark.Run(s.Ctx, func(s *benchmark.Scope) {
+				t := &turn{Scope: s, scenario: c}
+				rows[i] = fmt.Sprintf("| %s | %d, %v | %s |\n", c.name, c.kbit, c.trip, t.measure(o))
+			})
+			if err != nil {
+				failures[i] = fmt.Errorf("%s: %w", c.name, err)
 			}
 		})
-		servers.Wait(ctx, time.Second) // a start takes the processors
+		servers.Wait(s.Ctx, time.Second) // a start takes the processors
 	}
 	running.Wait()
-	fmt.Println("| case | kbit/s, round trip | streams × messages × bytes | time | line used | sent per stored | fairness | request waits | disconnects, new leaders |")
-	fmt.Print(strings.Repeat("| --- ", 9), "|\n", strings.Join(rows, ""))
+	fmt.Fprint(out, benchmark.Header("case", "kbit/s, round trip", "streams × messages × bytes", "time", "line used", "sent per stored",
+		"fairness", "request waits", "disconnects, new leaders"), strings.Join(rows, ""))
 	if load, err := os.ReadFile("/proc/loadavg"); err == nil {
-		fmt.Println("\nload average:", strings.Fields(string(load))[:3])
+		fmt.Fprintln(out, "\nload average:", strings.Fields(string(load))[:3])
 	}
-	return errors.Join(failures...)
+	must.Do(errors.Join(failures...))
 }

@@ -3,14 +3,13 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/test/internal/benchmark/must"
 	"holdfast/test/servers"
-	"holdfast/test/slowline"
 )
 
 const (
@@ -19,42 +18,37 @@ const (
 	idleTime    = 2 * time.Minute // a multiple of all intervals of pings and heartbeats
 )
 
-func measureIdle(ctx context.Context, line *slowline.Line, site, hub *end) (string, error) {
-	add := func(e *end, config nats.StreamConfig) error { _, err := e.js.AddStream(&config); return err }
-	if err := errors.Join(
-		add(site, nats.StreamConfig{Name: "READINGS"}), add(hub, nats.StreamConfig{Name: "COMMANDS"}),
-		add(hub, nats.StreamConfig{Name: "ALL", Sources: []*nats.StreamSource{site.source("READINGS")}}),
-		add(site, nats.StreamConfig{Name: "COMMANDS", Mirror: hub.source("COMMANDS")}),
-	); err != nil {
-		return "", err
-	}
-	servers.Wait(ctx, 2*settleTime)
-	upBefore, downBefore := line.Carried()
-	disconnects := line.Disconnects()
-	servers.Wait(ctx, idleTime)
-	up, down := line.Carried()
+func (e *end) add(config nats.StreamConfig) { must.Get(e.js.AddStream(&config)) }
+
+func (t *turn) measureIdle() string {
+	t.site.add(nats.StreamConfig{Name: "READINGS"})
+	t.hub.add(nats.StreamConfig{Name: "COMMANDS"})
+	t.hub.add(nats.StreamConfig{Name: "ALL", Sources: []*nats.StreamSource{t.site.source("READINGS")}})
+	t.site.add(nats.StreamConfig{Name: "COMMANDS", Mirror: t.hub.source("COMMANDS")})
+	t.Sleep(2 * settleTime)
+	upBefore, downBefore := t.line.Carried()
+	disconnects := t.line.Disconnects()
+	t.Sleep(idleTime)
+	up, down := t.line.Carried()
 	daily := float64(up+down-upBefore-downBefore) * float64(24*time.Hour/idleTime) / (1 << 20)
-	return fmt.Sprintf("a source and a mirror | | %.1f MiB a day | | | | %d", daily, line.Disconnects()-disconnects), ctx.Err()
+	return fmt.Sprintf("a source and a mirror | | %.1f MiB a day | | | | %d", daily, t.line.Disconnects()-disconnects)
 }
 
 // fill creates the streams with their backlog, and returns them as sources.
-func (s scenario) fill(e *end) (sources []*nats.StreamSource, err error) {
+func (s scenario) fill(e *end) (sources []*nats.StreamSource) {
 	for i := range s.streams {
-		name := fmt.Sprint("S", i)
-		if _, err := e.js.AddStream(&nats.StreamConfig{Name: name}); err != nil {
-			return nil, err
-		}
-		payload := make([]byte, s.size)
-		for left := s.count - 1; left >= 0 && err == nil; left-- {
+		name, payload := fmt.Sprint("S", i), make([]byte, s.size)
+		e.add(nats.StreamConfig{Name: name})
+		for left := s.count - 1; left >= 0; left-- {
 			if rand.Read(payload); left%500 == 0 {
-				_, err = e.js.Publish(name, payload)
+				must.Get(e.js.Publish(name, payload))
 			} else {
-				err = e.conn.Publish(name, payload)
+				must.Do(e.conn.Publish(name, payload))
 			}
 		}
 		sources = append(sources, e.source(name))
 	}
-	return sources, err
+	return sources
 }
 
 // longestRequest sends requests to the other end's leader until the context ends, and returns the longest time.
@@ -76,7 +70,7 @@ type progress struct {
 
 // look returns nil once all messages are there.
 func (p *progress) look(s scenario, site, to *end) error {
-	if status, err := site.nodes[0].Status(); err == nil && status.Leader != "" && status.Leader != p.leader {
+	if status, err := site.Nodes[0].Status(); err == nil && status.Leader != "" && status.Leader != p.leader {
 		p.newLeaders, p.leader = p.newLeaders+min(len(p.leader), 1), status.Leader
 	}
 	info, err := to.js.StreamInfo("ALL", &nats.StreamInfoRequest{SubjectsFilter: ">"})
@@ -98,31 +92,25 @@ func (p *progress) look(s scenario, site, to *end) error {
 	return nil
 }
 
-func (s scenario) measureCopy(ctx context.Context, line *slowline.Line, site, hub *end) (string, error) {
-	from, to, carried := site, hub, func() int64 { up, _ := line.Carried(); return up }
-	if s.down {
-		from, to, carried = hub, site, func() int64 { _, down := line.Carried(); return down }
+func (t *turn) measureCopy() string {
+	from, to, carried := &t.site, &t.hub, func() int64 { up, _ := t.line.Carried(); return up }
+	if t.down {
+		from, to, carried = &t.hub, &t.site, func() int64 { _, down := t.line.Carried(); return down }
 	}
-	sources, err := s.fill(from)
-	if err != nil {
-		return "", err
-	}
-	servers.Wait(ctx, settleTime)
-	began, before, disconnects := time.Now(), carried(), line.Disconnects()
-	if _, err := to.js.AddStream(&nats.StreamConfig{Name: "ALL", Sources: sources}); err != nil {
-		return "", err
-	}
-	asking, stopAsking := context.WithCancel(ctx)
-	longest := make(chan time.Duration, 1)
-	go func() { longest <- longestRequest(asking, hub, site) }()
+	sources := t.fill(from)
+	t.Sleep(settleTime)
+	began, before, disconnects := time.Now(), carried(), t.line.Disconnects()
+	to.add(nats.StreamConfig{Name: "ALL", Sources: sources})
+	var longest time.Duration
+	stopAsking := t.Background(func(ctx context.Context) { longest = longestRequest(ctx, &t.hub, &t.site) })
 	var p progress
-	err = servers.Await(ctx, copyTimeout, 200*time.Millisecond, func() error { return p.look(s, site, to) })
+	t.Await(copyTimeout, 200*time.Millisecond, func() error { return p.look(t.scenario, &t.site, to) })
 	took, sent := time.Since(began).Seconds(), float64(carried()-before)
 	stopAsking()
 	used := fmt.Sprintf("%.0f MB/s", sent/took/1e6)
-	if s.kbit > 0 {
-		used = fmt.Sprintf("%.0f %%", 100*sent/took/float64(s.kbit*125))
+	if t.kbit > 0 {
+		used = fmt.Sprintf("%.0f %%", 100*sent/took/float64(t.kbit*125))
 	}
-	return fmt.Sprintf("%d × %d × %d | %.1f s | %s | %.2f | %d %% | %.1f s | %d, %d", s.streams, s.count, s.size, took, used,
-		sent/float64(s.streams*s.count*s.size), p.fairness, max(<-longest-s.trip, 0).Seconds(), line.Disconnects()-disconnects, p.newLeaders), err
+	return fmt.Sprintf("%d × %d × %d | %.1f s | %s | %.2f | %d %% | %.1f s | %d, %d", t.streams, t.count, t.size, took, used,
+		sent/float64(t.streams*t.count*t.size), p.fairness, max(longest-t.trip, 0).Seconds(), t.line.Disconnects()-disconnects, p.newLeaders)
 }
