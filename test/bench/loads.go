@@ -102,6 +102,10 @@ func (t *turn) steadyRate(count *atomic.Int64) {
 	used := t.measure(func() {
 		first := count.Load()
 		t.Sleep(t.Length)
+		// On a busy machine, a single batch may outlast a very short load.
+		for end := time.Now().Add(ackTime); count.Load() == first && time.Now().Before(end); {
+			t.Sleep(pollTime)
+		}
 		messages = count.Load() - first
 	})
 	t.addRate(used, int(messages))
