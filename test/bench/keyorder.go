@@ -74,7 +74,8 @@ func (t *turn) drainRate(stream string, config jetstream.ConsumerConfig) float64
 		}
 	}))
 	defer consuming.Stop()
-	if <-ctx.Done(); count.Load() < keyMessages {
+	<-ctx.Done()
+	if count.Load() < keyMessages {
 		must.Fail("consumer %s got %d of %d messages: %w", config.Durable, count.Load(), keyMessages, ctx.Err())
 	}
 	return keyMessages / time.Since(began).Seconds()

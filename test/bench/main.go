@@ -154,9 +154,11 @@ func run(s *benchmark.Scope, o *options, out io.Writer) {
 		err = errors.Join(err, runIn(s.Ctx, o, d, false, out), runIn(s.Ctx, o, d, true, out))
 	}
 	for _, size := range o.history {
+		must.Do(s.Ctx.Err())
 		err = errors.Join(err, runHistory(s.Ctx, o, size, out))
 	}
 	for _, size := range o.archive {
+		must.Do(s.Ctx.Err())
 		err = errors.Join(err, runArchive(s.Ctx, o, size, out))
 	}
 	must.Do(err)

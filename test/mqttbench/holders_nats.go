@@ -82,7 +82,8 @@ func workers(name, title string, consumers int, include string) fleet {
 			defer conn.Close()
 			startWorker(conn, fmt.Sprint(round, i%consumers), messages, &got)
 			for got.Load() < int64(offered) {
-				if t.Sleep(pollInterval); conn.IsClosed() {
+				t.Sleep(pollInterval)
+				if conn.IsClosed() {
 					must.Fail("worker %d was closed: %w", i, conn.LastError())
 				}
 			}

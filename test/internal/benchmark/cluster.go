@@ -114,7 +114,8 @@ func (c *Cluster) Await(ctx context.Context, limit, pause time.Duration, probe f
 		must.Do(c.Dead())
 		return probe()
 	})
-	if must.Do(c.Dead()); err != nil {
+	must.Do(c.Dead())
+	if err != nil {
 		must.Fail("%w\nthe log of %s ends:\n%s", err, c.Nodes[0].Name, c.Nodes[0].LastLines(10))
 	}
 }

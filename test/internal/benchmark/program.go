@@ -112,7 +112,8 @@ func (o *Options) Profile(s *Scope, n *servers.Node, name string) (wait func()) 
 	return s.Background(func(context.Context) {
 		url := n.MonitorURL(fmt.Sprintf("/debug/pprof/profile?seconds=%d", max(1, int(o.Length.Seconds()))))
 		code, body, err := servers.Fetch(url, o.Length+servers.Timeout)
-		if must.Do(err); code != http.StatusOK {
+		must.Do(err)
+		if code != http.StatusOK {
 			must.Fail("the profile of %s has the status %d: %s", n.Name, code, body)
 		}
 		must.Do(os.WriteFile(filepath.Join(o.Profiles, name+".pprof"), body, 0o644))
