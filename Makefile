@@ -25,8 +25,7 @@ BIG_HEAP = GOGC=400
 # The tests that the stages name. They stand here because test/architecture checks the names in this file.
 # The race detector sees the quick integration tests, and the long form of these.
 RACED = ^(TestLeaderDiesDuringACopy|TestStoresOfEveryFormat|TestTheRemedyOfAFindingEndsItsProblem)$$
-QUICK_COMPAT = ^(TestReleasedAPI|TestAddedNamesHaveReasons)$$
-STAGE = @GO='$(GO)' RACED='$(RACED)' QUICK_COMPAT='$(QUICK_COMPAT)' bash .ci/stages stage $@
+STAGE = @GO='$(GO)' RACED='$(RACED)' bash .ci/stages stage $@
 
 MAKEFLAGS += --no-print-directory
 
@@ -60,22 +59,22 @@ test-dist: dist ## the packages under systemd; the image under podman; the demo 
 	$(GO) test -count=1 -v ./test/container -dist '$(abspath dist)'
 	@GO='$(GO)' ARCHES='$(ARCHES)' sh packaging/emulate.sh
 
-test: ## unit tests, short simulations and the main process tests
+test: ## the unit tests of the core, a short simulation and the main process tests
 	$(STAGE)
 
-test-long: ## the long tests, other people's clients, the race detector and the fuzz targets
+test-long: ## all other tests: the quick ones, the long ones, other people's clients, the race detector and the fuzz targets
 	$(STAGE)
 
-compile: ## compiles and links for both tiers, and runs no test
+compile: ## compiles the product, the tests and the previous release, and runs no test
 	$(STAGE)
 
 # docs/internals/testing.md describes these.
-STAGES = ci quick-computed quick-timed long-computed long-fuzz long-patient long-integration long-browsers long-timed long-race
+STAGES = ci ci-all quick long-integration long-releases long-computed long-fuzz long-patient long-browsers long-timed long-race
 .PHONY: $(STAGES)
 $(STAGES):
 	$(STAGE)
 
-test-all: ## everything that has to pass before a change lands: lint, test and test-long
+test-all: ## everything that has to pass before a release: lint, test and test-long
 	@$(MAKE) lint
 	@$(MAKE) test
 	@$(MAKE) test-long
@@ -104,7 +103,7 @@ staticcheck:
 	$(BIG_HEAP) $(GO) tool staticcheck ./...
 	checker=$$($(GO) tool -n staticcheck) && cd packaging/tools && "$$checker" ./...
 
-unit: ## the tests of `make test` that only compute, without the simulation and the explorer
+unit: ## the tests of `make test` without the simulation and the process tests
 	$(STAGE)
 
 schedules: ## what broke weaker versions of the protocol, with each rule on and off
@@ -172,7 +171,7 @@ year: ## months of a site's life, with an operator who follows the status: make 
 soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
 	$(GO) run ./test/soak -minutes $(MINUTES)
 
-# The only targets that install packages. Only `ci` depends on one of them.
+# The only targets that install packages. Only `ci` and `ci-all` depend on one of them.
 tools: ## the programs, clients, browsers and linters that the tests need; on Debian, as root, with npm and micromamba
 	@$(BIG_HEAP) sh .ci/tools-go & building=$$!; sh .ci/tools-conda & conda=$$!; sh .ci/tools-npm & npm=$$!; failed=0; \
 	for part in tools tools-ssh tools-mosquitto tools-keepalived tools-monitoring; do sh .ci/$$part || failed=1; done; \

@@ -1,6 +1,6 @@
 // Package tier lets a test say that it belongs to the long tier, and which programs it needs.
 //
-// `make test` runs every package with -short. `make test-long` runs, without
+// `make test` runs the main packages with -short, and `make test-long` the others. It then runs, without
 // -short, each test function that calls [Long] or [testing.Short].
 //
 // Only a long test may use a program of `make tools`. So `make test` does the same on a new machine as on any other.
