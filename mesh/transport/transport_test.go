@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/test/slowline"
 	"holdfast/test/wait"
 )
 
@@ -205,17 +206,17 @@ func TestDeadProcessIsNoticedByItsConnection(t *testing.T) {
 func TestVanishedHostIsNoticedOnBothEnds(t *testing.T) {
 	w := newTown(t, "n1", "n2")
 	real := w.members[1].Address
-	line := newLine(t, real) // n1 reaches n2 over a line that can go dead
-	w.members[1].Address = line.address()
+	line := slowline.Start(t, real) // n1 reaches n2 over a line that can go dead
+	w.members[1].Address = line.Address()
 	fast := func(o *Options) { o.heartbeat = 50 * time.Millisecond }
 	n1 := w.start("n1", 1, fast)
 	n2 := w.start("n2", 1, fast, func(o *Options) { o.Listen = real })
 	n1.awaitUp("n2", 1)
 	n2.awaitUp("n1", 1)
-	line.cut()
+	line.Stall()
 	n1.awaitDown("n2")
 	n2.awaitDown("n1")
-	line.mend()
+	line.Mend()
 	n1.awaitUp("n2", 1)
 	n2.awaitUp("n1", 1)
 	n1.Send("n2", 1, []byte("again"))

@@ -2,13 +2,10 @@ package differential
 
 import (
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -19,6 +16,7 @@ import (
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
 	"holdfast/test/servers/natsserver"
+	"holdfast/test/slowline"
 )
 
 // examples returns the fenced blocks of a language in the page on leaf nodes.
@@ -54,7 +52,7 @@ func exampleStreams(t *testing.T) []string {
 type station struct {
 	addresses []string          // for clients, one for each server
 	members   inprocess.Cluster // nil for nats-server
-	uplinks   []*cable          // of a site, one for each server
+	uplinks   []*slowline.Line  // of a site, one for each server
 }
 
 // fleet is the hub and the two sites of docs/operate/leafnodes.md. Its side is a client of the hub.
@@ -70,17 +68,17 @@ type startStation func(t *testing.T, settings ...string) *station
 func startFleet(t *testing.T, name string, startHub, startSite startStation, north int) *fleet {
 	t.Helper()
 	files, leafs := examples(t, "hcl", 2), servers.Address(t)
-	// A site that learned the address of the hub would dial it past its cable.
+	// A site that learned the address of the hub would dial it past its line.
 	f := &fleet{hub: startHub(t, strings.Replace(files[0], `"0.0.0.0:7522"`, fmt.Sprintf("%q, no_advertise: true", leafs), 1))}
 	site := func(name string, size int) *station {
-		var cables []*cable
+		var lines []*slowline.Line
 		var settings []string
 		for i := range size {
-			cables = append(cables, plugIn(t, leafs))
-			settings = append(settings, strings.NewReplacer("north", name, "hub.example.com:7522", cables[i].listener.Addr().String()).Replace(files[1]))
+			lines = append(lines, slowline.Start(t, leafs))
+			settings = append(settings, strings.NewReplacer("north", name, "hub.example.com:7522", lines[i].Address()).Replace(files[1]))
 		}
 		p := startSite(t, settings...)
-		p.uplinks = cables
+		p.uplinks = lines
 		return p
 	}
 	f.north, f.south = site("north", north), site("south", 1)
@@ -121,75 +119,4 @@ func startHoldfastStation(t *testing.T, settings ...string) *station {
 	p.members.Configure()
 	p.members.Start()
 	return p
-}
-
-// cable is a TCP proxy that a test can cut.
-type cable struct {
-	listener net.Listener
-
-	mu          sync.Mutex
-	isCut       bool
-	connections []net.Conn
-	accepted    int
-}
-
-func plugIn(t *testing.T, to string) *cable {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &cable{listener: listener}
-	t.Cleanup(func() { listener.Close(); c.cut(true) })
-	go func() {
-		for {
-			near, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			c.carry(near, to)
-		}
-	}()
-	return c
-}
-
-func (c *cable) carry(near net.Conn, to string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.isCut {
-		near.Close()
-		return
-	}
-	far, err := net.Dial("tcp", to)
-	if err != nil {
-		near.Close()
-		return
-	}
-	c.accepted++
-	c.connections = append(c.connections, near, far)
-	for _, way := range [][2]net.Conn{{near, far}, {far, near}} {
-		go func() {
-			_, _ = io.Copy(way[0], way[1])
-			way[0].Close()
-		}()
-	}
-}
-
-// cut closes the connections and refuses new ones, or accepts them again.
-func (c *cable) cut(cut bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.isCut = cut; cut {
-		for _, connection := range c.connections {
-			connection.Close()
-		}
-		c.connections = nil
-	}
-}
-
-// dials returns how many connections the cable has carried.
-func (c *cable) dials() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.accepted
 }

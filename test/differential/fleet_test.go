@@ -215,9 +215,9 @@ func TestAHubWithTwoSites(t *testing.T) {
 				s.storeAndForward(streams)
 				s.ownAcks()
 				s.reach()
-				for _, c := range slices.Concat(f.north.uplinks, f.south.uplinks) {
-					if c.dials() != 1 {
-						s.fail("a server has dialled the hub %d times", c.dials())
+				for _, line := range slices.Concat(f.north.uplinks, f.south.uplinks) {
+					if line.Dials() != 1 {
+						s.fail("a server has dialled the hub %d times", line.Dials())
 					}
 				}
 			})
@@ -250,8 +250,8 @@ func TestASiteStaysReachableThroughAnyUplink(t *testing.T) {
 		s.storeAndForward(streams)
 		leader := slices.IndexFunc(f.north.members, func(n *inprocess.Node) bool { return n.Status().Role == "leader" })
 		kept := f.north.members[(leader+1)%nodes]
-		f.north.uplinks[leader].cut(true)
-		f.north.uplinks[(leader+2)%nodes].cut(true)
+		f.north.uplinks[leader].Cut()
+		f.north.uplinks[(leader+2)%nodes].Cut()
 		s.store(s.hub, "commands.all", 21, 30)
 		if !wait.Reached(untilLimit, func() bool { return kept.Status().Role == "leader" && kept.Status().Serving }) {
 			s.fail("the member with an uplink does not lead")

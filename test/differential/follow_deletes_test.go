@@ -11,13 +11,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/test/servers"
+	"holdfast/test/slowline"
 	"holdfast/test/tier"
 )
 
 // copiedBuckets is a hub with a bucket and an object store, and a site of three nodes that mirrors both.
 type copiedBuckets struct {
 	*testing.T
-	line     *cable
+	line     *slowline.Line
 	settings jetstream.KeyValue
 	firmware jetstream.ObjectStore
 	site     []jetstream.JetStream // a client at each node
@@ -41,7 +42,7 @@ func (c *copiedBuckets) connect(address string) jetstream.JetStream {
 
 func startCopiedBuckets(t *testing.T, startHub startStation) *copiedBuckets {
 	leafs := servers.Address(t)
-	c := &copiedBuckets{T: t, line: plugIn(t, leafs)}
+	c := &copiedBuckets{T: t, line: slowline.Start(t, leafs)}
 	hub := c.connect(startHub(t, fmt.Sprintf("jetstream { domain: hub }\nleafnodes { listen: %q, no_advertise: true }", leafs)).addresses[0])
 	var err error
 	c.settings, err = hub.CreateKeyValue(timeout(servers.Timeout), jetstream.KeyValueConfig{Bucket: "settings"})
@@ -49,7 +50,7 @@ func startCopiedBuckets(t *testing.T, startHub startStation) *copiedBuckets {
 	c.firmware, err = hub.CreateObjectStore(timeout(servers.Timeout), jetstream.ObjectStoreConfig{Bucket: "firmware"})
 	c.must(err)
 
-	site := fmt.Sprintf("jetstream { domain: north }\nleafnodes { remotes [{ url: \"nats://%s\" }] }", c.line.listener.Addr())
+	site := fmt.Sprintf("jetstream { domain: north }\nleafnodes { remotes [{ url: \"nats://%s\" }] }", c.line.Address())
 	for _, address := range startHoldfastStation(t, site, site, site).addresses {
 		c.site = append(c.site, c.connect(address))
 	}
@@ -137,12 +138,12 @@ func TestMirrorsFollowTheDeletesOfAnOutage(t *testing.T) {
 				watchers = append(watchers, c.watch(js))
 			}
 
-			c.line.cut(true)
+			c.line.Cut()
 			c.must(c.settings.Delete(timeout(answerLimit), "gone"))
 			c.must(c.settings.PurgeDeletes(timeout(answerLimit), jetstream.DeleteMarkersOlderThan(-1)))
 			image := c.putImage(2)
 			time.Sleep(3 * time.Second) // the length of the outage
-			c.line.cut(false)
+			c.line.Mend()
 
 			c.awaitMessages("KV_settings", 1)
 			c.wantUpdate(watchers, "gone KeyValuePurgeOp")

@@ -103,9 +103,7 @@ func (s *bridgeScript) start(block string) {
 	}
 	for i, runSite := range [...]func(t *testing.T, settings, address string){runMosquitto, runHoldfast} {
 		site, far := servers.Address(s.t), startFar(s.t)
-		line, err := slowline.Open("127.0.0.1", far, 0, 0)
-		must(s.t, err)
-		s.t.Cleanup(line.Close)
+		line := slowline.Start(s.t, far)
 		s.lines[i] = line
 		s.ends[farEnd][i] = watchEnd(s.t, far, s.stateTopic)
 		runSite(s.t, listenerAt(site)+"allow_anonymous true\nconnection cloud\naddress "+line.Address()+"\n"+block, site)

@@ -30,9 +30,7 @@ func redialBytes(t *testing.T, runSite func(t *testing.T, settings, address stri
 	const common, stateTopic = "allow_anonymous true\nmax_queued_messages 100000\n", "link"
 	addresses := [2]string{servers.Address(t), servers.Address(t)}
 	runMosquitto(t, listenerAt(addresses[farEnd])+common, addresses[farEnd])
-	line, err := slowline.Open("127.0.0.1", addresses[farEnd], 0, 0)
-	must(t, err)
-	t.Cleanup(line.Close)
+	line := slowline.Start(t, addresses[farEnd])
 	block := fmt.Sprintf("connection cloud\naddress %s\nremote_clientid site\nrestart_timeout 1\nnotification_topic %s\n", line.Address(), stateTopic)
 	kinds := strings.Split(*redialTopics, ",")
 	for i, kind := range kinds {

@@ -110,9 +110,7 @@ func TestABlockReturnsToAFirstBrokerThatRetainsNothing(t *testing.T) {
 			t.Parallel()
 			site, first, second := servers.Address(t), servers.Address(t), startMosquitto(t)
 			runMosquitto(t, "retain_available false\n"+listenerAt(first)+"allow_anonymous true\n", first)
-			line, err := slowline.Open("127.0.0.1", first, 0, 0)
-			must(t, err)
-			t.Cleanup(line.Close)
+			line := slowline.Start(t, first)
 			line.Cut()
 			atFirst, atSecond := watchEnd(t, first, "link"), watchEnd(t, second, "link")
 			runHoldfast(t, listenerAt(site)+fmt.Sprintf("allow_anonymous true\nconnection cloud\naddress %s %s\n"+
