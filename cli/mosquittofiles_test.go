@@ -13,12 +13,7 @@ import (
 
 func admitsAPlainDevice(k *keyTrial) bool {
 	conn, err := net.Dial("tcp", k.value("address_new"))
-	if err != nil {
-		return false
-	}
-	defer conn.Close()
-	_, err = logInDevice(k.t, conn, "probe")
-	return err == nil
+	return err == nil && admitsADevice(conn)
 }
 
 func TestCheckNamesTheLinesOfMosquittosFiles(t *testing.T) {

@@ -6,15 +6,13 @@ import (
 	"net"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 
-	"github.com/eclipse/paho.golang/packets"
-	"github.com/eclipse/paho.golang/paho"
-
+	"holdfast/internal/mqtt/packet"
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/servers/mqttclient"
 	"holdfast/test/testcert"
 	"holdfast/test/wait"
 )
@@ -23,48 +21,36 @@ const dropsQueued = "would drop messages that wait for MQTT devices"
 
 var certifiedBroker = loneNodeWith("nats.tls = {cert = '$cert_100', key = '$key_100'}\nmqtt.listen = '$address_mqtt'")
 
-// mqttClient is an MQTT client with a persistent session in the account A.
-type mqttClient struct {
-	*paho.Client
-	received atomic.Int32
+// deviceOfA has a persistent session in the account A.
+func deviceOfA(id string) mqttclient.Options {
+	return mqttclient.Options{Version: packet.V5, ID: id, Persistent: true, User: "A", Password: "A"}
 }
 
-func logInDevice(t *testing.T, conn net.Conn, id string) (*mqttClient, error) {
-	t.Cleanup(func() { conn.Close() })
-	d := &mqttClient{}
-	count := func(paho.PublishReceived) (bool, error) { d.received.Add(1); return true, nil }
-	d.Client = paho.NewClient(paho.ClientConfig{Conn: packets.NewThreadSafeConn(conn), PacketTimeout: servers.Timeout,
-		OnPublishReceived: []func(paho.PublishReceived) (bool, error){count}})
-	_, err := d.Connect(t.Context(), &paho.Connect{ClientID: id, Username: "A", UsernameFlag: true, Password: []byte("A"), PasswordFlag: true,
-		Properties: &paho.ConnectProperties{SessionExpiryInterval: new(uint32(3600))}})
-	return d, err
-}
-
-func connectDevice(t *testing.T, address, id string) *mqttClient {
-	return sure(logInDevice(t, sure(net.Dial("tcp", address)), id))
+// admitsADevice logs in over an open socket, and closes it.
+func admitsADevice(socket net.Conn) bool {
+	defer socket.Close()
+	probe := deviceOfA("probe")
+	probe.Dial = func(string) (net.Conn, error) { return socket, nil }
+	_, err := mqttclient.Dial("", probe)
+	return err == nil
 }
 
 func servesPlainMQTT(k *keyTrial) bool {
-	conn := sure(net.Dial("tcp", k.value("address_mqtt")))
-	defer conn.Close()
-	_, err := logInDevice(k.t, conn, "probe")
-	return err == nil
+	return admitsADevice(sure(net.Dial("tcp", k.value("address_mqtt"))))
 }
 
 // queueFor publishes messages for the absent device "valve".
 func queueFor(t *testing.T, address string, count, size int) {
-	valve := connectDevice(t, address, "valve")
-	sure(valve.Subscribe(t.Context(), &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: "commands", QoS: 1}}}))
-	_ = valve.Disconnect(&paho.Disconnect{}) // it closes the socket in any case
+	mqttclient.Connect(t, address, deviceOfA("valve")).Subscribes(1, "commands").Leaves()
 	sendCommands(t, address, count, size)
 }
 
 func sendCommands(t *testing.T, address string, count, size int) {
-	sender := connectDevice(t, address, "sender")
+	sender := mqttclient.Connect(t, address, deviceOfA("sender"))
 	for range count {
-		sure(sender.Publish(t.Context(), &paho.Publish{Topic: "commands", QoS: 1, Payload: make([]byte, size)}))
+		sender.Publishes(1, "commands", string(make([]byte, size)))
 	}
-	_ = sender.Disconnect(&paho.Disconnect{})
+	sender.Leaves()
 }
 
 func nodeWithAQueue(k *keyTrial) {
@@ -88,8 +74,10 @@ func TestTheFlagMQTTGivesADurableBrokerWithoutAFile(t *testing.T) {
 	n.Kill()
 
 	_, address = start()
-	valve := connectDevice(t, address, "valve")
-	wait.Until(t, servers.Timeout, "the queued messages", func() bool { return valve.received.Load() == 3 })
+	valve := mqttclient.Connect(t, address, deviceOfA("valve"))
+	for range 3 {
+		equal(t, "the topic of a queued message", valve.Take().Topic, "commands")
+	}
 	expect(t, "run --mqtt 1883", exitFailed, "--mqtt", "HOST:PORT")
 }
 
@@ -126,16 +114,18 @@ func TestAReloadChangesTheLimitOfTheMQTTQueues(t *testing.T) {
 func TestTheMQTTPortHasTheClientsCertificateAndFollowsItsRenewal(t *testing.T) {
 	k := newKeyTrial(t)
 	loneNodeWith("nats.tls = {cert = '$cert_100', key = '$key_100'}\nmqtt.listen = '127.0.0.1:0'")(k)
-	connect := func(id, authority string) *mqttClient {
+	connect := func(id, authority string) *mqttclient.Client {
 		trust := testcert.Trusting(t, k.value(authority))
 		trust.ServerName = "n1"
-		return sure(logInDevice(t, sure(tls.Dial("tcp", k.node.MQTTAddr().String(), trust)), id))
+		device := deviceOfA(id)
+		device.Dial = func(address string) (net.Conn, error) { return tls.Dial("tcp", address, trust) }
+		return mqttclient.Connect(t, k.node.MQTTAddr().String(), device)
 	}
 	first := connect("first", "ca_100")
 	k.edit(k.node, "nats.tls.cert = '$cert_200'; nats.tls.key = '$key_200'")
 	expect(t, "reload --allow-loss -c "+k.node.File, 0)
 	connect("second", "ca_200")
-	sure(first.Publish(t.Context(), &paho.Publish{Topic: "still/here", QoS: 1}))
+	first.Publishes(1, "still/here", "")
 
 	k.edit(k.node, "mqtt.no_tls = true")
 	expect(t, "check -c "+k.node.File, exitFailed, "MQTT devices that demand TLS cannot connect again")

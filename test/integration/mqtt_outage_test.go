@@ -271,7 +271,7 @@ func TestAnAbandonedSessionNeverFillsTheStore(t *testing.T) {
 	publisher := p.clean()
 	publisher.Publishes(1, "door", "open")
 	// A burst may have to wait until the store has reclaimed the space of the dropped messages.
-	sensor := newDevice(t, p.mqtt, 1, mqttClean)
+	sensor := newDevice(t, p.mqtt, 1, cleanSession)
 	for range 2 * storeMiB << 20 / payloadBytes {
 		eventually(t, readyLimit, "the store stays full", func() error { return sensor.publish("plant/a", strings.Repeat("x", payloadBytes)) })
 	}

@@ -69,8 +69,10 @@ func (d *device) publish(topic, payload string) error {
 	return err
 }
 
-func newDevice(t testing.TB, address string, qos, flags byte) *device {
-	d := &device{address: address, qos: qos, options: mqttclient.Options{ID: randomWord(), Persistent: flags&mqttClean == 0}}
+const keptSession, cleanSession = true, false
+
+func newDevice(t testing.TB, address string, qos byte, persistent bool) *device {
+	d := &device{address: address, qos: qos, options: mqttclient.Options{ID: randomWord(), Persistent: persistent}}
 	t.Cleanup(d.close)
 	eventually(t, readyLimit, "the device cannot connect", d.connect)
 	return d
@@ -114,7 +116,7 @@ func checkRefusals(t *testing.T, service mqttService, n *node, address string) {
 		name := "S" + randomWord()
 		config := jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}, MaxMsgs: 1, Discard: jetstream.DiscardNew}
 		s := c.create(config)
-		kept, clean, other := newDevice(t, address, qos, 0), newDevice(t, address, qos, mqttClean), newDevice(t, address, qos, 0)
+		kept, clean, other := newDevice(t, address, qos, keptSession), newDevice(t, address, qos, cleanSession), newDevice(t, address, qos, keptSession)
 		do(t, kept.publish(name+"/a", "first"))
 		kept.wantRefusal(t, name+"/a", "second")
 		kept.wantRefusal(t, name+"/a", "second")
@@ -160,7 +162,7 @@ func testMQTTAcknowledgesOnlyWhatIsStored(t *testing.T, service mqttService) {
 			acknowledged [6][]string
 		)
 		for i := range acknowledged {
-			d, own := newDevice(t, addresses[follower], byte(1+i%2), mqttClean), rand.New(rand.NewPCG(random.Uint64(), 0))
+			d, own := newDevice(t, addresses[follower], byte(1+i%2), cleanSession), rand.New(rand.NewPCG(random.Uint64(), 0))
 			group.Go(func() {
 				for number := 0; !done.Load(); number++ {
 					text := fmt.Sprintf("%d/%d%s", i, number, strings.Repeat(" too large", 6*(own.IntN(20)/19)))
@@ -211,7 +213,7 @@ func testMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t *testing.T, servi
 	follower := c.others(service.start(c, t))[0]
 	client := newClient(t, follower)
 	s := client.create(jetstream.StreamConfig{Name: "READINGS", Subjects: []string{"readings.>"}, MaxMsgs: 2, Discard: jetstream.DiscardNew})
-	devices := []*device{newDevice(t, addresses[follower], 1, 0), newDevice(t, addresses[follower], 2, 0)}
+	devices := []*device{newDevice(t, addresses[follower], 1, keptSession), newDevice(t, addresses[follower], 2, keptSession)}
 	for _, d := range devices {
 		do(t, d.publish("old/a", "fits"))
 	}
@@ -237,7 +239,7 @@ func testMQTTAcknowledgesOnlyWhatAFullStoreTakes(t *testing.T, service mqttServi
 	client := newClient(t, service.start(c, t))
 	filler := client.create(jetstream.StreamConfig{})
 	s := client.create(jetstream.StreamConfig{Name: "READINGS", Subjects: []string{"readings"}})
-	d, acknowledged := newDevice(t, address, 1, 0), 0
+	d, acknowledged := newDevice(t, address, 1, keptSession), 0
 	fillUp(client, newLedger())
 	for d.publish("readings", strings.Repeat("x", 100)) == nil { // small messages still fit for a while
 		acknowledged++
@@ -274,7 +276,7 @@ func BenchmarkMQTTAgainstThePreviousRelease(b *testing.B) {
 		b.Run(fmt.Sprint("QoS ", qos), func(b *testing.B) {
 			var senders [2][]*device
 			for i := range 2 * devices {
-				senders[i%2] = append(senders[i%2], newDevice(b, addresses[i%2], qos, mqttClean))
+				senders[i%2] = append(senders[i%2], newDevice(b, addresses[i%2], qos, cleanSession))
 			}
 			var used, took [2]float64
 			for b.Loop() {

@@ -10,21 +10,15 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/mqtt/packet"
+	"holdfast/test/servers/mqttclient"
 	"holdfast/test/tier"
 )
 
 var keepMQTT = flag.String("keep-mqtt", "", "write a store with MQTT state to testdata/mqtt under this `NAME`")
 
-// The packets that only the kept stores need.
-const (
-	mqttPublishOnce = 0x34
-	mqttPing        = 0xc0
-	mqttPong        = 0xd0
-	mqttDisconnect  = 0xe0
-)
-
 // unreleasedID is the packet ID of the publish whose sender has got PUBREC, and has sent no PUBREL.
-const unreleasedID = "\x00\x07"
+const unreleasedID = 7
 
 func TestMQTTSessionsOfEveryReleaseGoOn(t *testing.T) {
 	tier.Long(t)
@@ -81,54 +75,53 @@ func mqttStoreOwner(t *testing.T) (n *node, address string) {
 func fillMQTT(t *testing.T, app *client, address string) {
 	app.create(jetstream.StreamConfig{Name: "METERS", Subjects: []string{"meters.>"}})
 	sender := connectMQTT(t, address, "sender")
-	sender.publish(mqttRetain, "windows/1", "replaced")
-	sender.publish(mqttRetain, "windows/1", "open")
-	sender.publish(mqttRetain, "windows/2", "shut")
-	sender.publish(mqttRetain, "windows/3", "deleted")
-	sender.publish(mqttRetain, "windows/3", "")
+	sender.Retains("windows/1", "replaced")
+	sender.Retains("windows/1", "open")
+	sender.Retains("windows/2", "shut")
+	sender.Retains("windows/3", "deleted")
+	sender.Retains("windows/3", "")
 
 	doors := connectMQTT(t, address, "doors")
-	doors.subscribe("doors/+")
-	sender.publish(0, "doors/1", "acknowledged")
+	doors.Subscribes(1, "doors/+")
+	sender.Publishes(1, "doors/1", "acknowledged")
 	doors.receive("doors/1", "acknowledged")
 	doors.leave()
 	meters := connectMQTT(t, address, "meters")
-	meters.subscribeOnce("meters/#")
+	meters.Subscribes(2, "meters/#")
 	meters.leave()
 
 	withoutPubRec := connectMQTT(t, address, "without-pubrec")
-	withoutPubRec.subscribeOnce("valves/1")
+	withoutPubRec.Subscribes(2, "valves/1")
 	withoutPubComp := connectMQTT(t, address, "without-pubcomp")
-	withoutPubComp.subscribeOnce("valves/1")
+	withoutPubComp.Subscribes(2, "valves/1")
 	sender.publishOnce("valves/1", "in flight")
 	withoutPubRec.awaitPublish("valves/1", "in flight")
 	withoutPubRec.leave()
-	withoutPubComp.send(mqttReceived, withoutPubComp.awaitPublish("valves/1", "in flight"))
-	check(t, "the packet ID of PUBREL", withoutPubComp.await(mqttRelease), "\x00\x01")
+	withoutPubComp.send(packet.PubRec, withoutPubComp.awaitPublish("valves/1", "in flight"))
+	withoutPubComp.await(packet.PubRel, 1)
 	withoutPubComp.leave()
 
-	sender.publish(0, "doors/2", "first")
-	sender.publish(0, "doors/3", "second")
+	sender.Publishes(1, "doors/2", "first")
+	sender.Publishes(1, "doors/3", "second")
 	sender.publishOnce("meters/1", "released")
-	sender.send(mqttPublishOnce, mqttText("meters/2")+unreleasedID+"unreleased")
-	sender.await(mqttReceived)
+	sender.beginPublish(unreleasedID, "meters/2", "unreleased")
 	sender.leave()
 }
 
 // verifyMQTT subscribes to nothing. A new message behind the kept ones shows that each subscription lasts, and that nothing repeats.
 func verifyMQTT(t *testing.T, app *client, address string) {
 	sender := connectMQTT(t, address, "sender")
-	sender.send(mqttRelease, unreleasedID)
-	check(t, "the packet ID of PUBCOMP", sender.await(mqttComplete), unreleasedID)
+	sender.send(packet.PubRel, unreleasedID)
+	sender.await(packet.PubComp, unreleasedID)
 
 	doors := connectMQTT(t, address, "doors")
 	doors.receive("doors/2", "first")
 	doors.receive("doors/3", "second")
-	sender.publish(0, "doors/4", "new")
+	sender.Publishes(1, "doors/4", "new")
 	doors.receive("doors/4", "new")
 
 	meters := connectMQTT(t, address, "meters")
-	ids := []string{meters.awaitPublish("meters/1", "released"), meters.awaitPublish("meters/2", "unreleased")}
+	ids := []uint16{meters.awaitPublish("meters/1", "released"), meters.awaitPublish("meters/2", "unreleased")}
 	for _, id := range ids {
 		meters.complete(id)
 	}
@@ -139,91 +132,118 @@ func verifyMQTT(t *testing.T, app *client, address string) {
 	check(t, "the stored messages", strings.Join(app.contents(stream), " "), "released unreleased new")
 
 	withoutPubRec := connectMQTT(t, address, "without-pubrec")
-	withoutPubRec.completeReleases()
-	withoutPubRec.complete(withoutPubRec.awaitPublish("valves/1", "in flight"))
+	p := withoutPubRec.read()
+	for ; p.Type == packet.PubRel; p = withoutPubRec.read() { // a conversion releases the IDs that may be open
+		withoutPubRec.send(packet.PubComp, p.ID)
+	}
+	check(t, "the message without a PUBREC", mqttclient.Text(p), "valves/1 in flight")
+	withoutPubRec.complete(p.ID)
 	withoutPubComp := connectMQTT(t, address, "without-pubcomp")
-	check(t, "the packet ID of PUBREL", withoutPubComp.await(mqttRelease), "\x00\x01")
-	withoutPubComp.send(mqttComplete, "\x00\x01")
+	withoutPubComp.await(packet.PubRel, 1)
+	withoutPubComp.send(packet.PubComp, 1)
 	sender.publishOnce("valves/1", "new")
 	withoutPubRec.awaitPublish("valves/1", "new")
 	withoutPubComp.awaitPublish("valves/1", "new")
+	sender.leave()
 }
 
 // awaitKeptRetained waits, because a server reads the retained messages in the background.
 func awaitKeptRetained(t *testing.T, address string) {
 	eventually(t, readyLimit, "the retained messages", func() error {
-		c := connectMQTTWith(t, address, "", mqttClean, "")
-		defer c.conn.Close()
-		c.send(mqttSubscribe, "\x00\x01"+mqttText("windows/+")+"\x00")
-		c.await(mqttSubscribed)
-		c.send(mqttPing, "")
+		c := steppedClient{mqttclient.Connect(t, address, mqttclient.Options{}), t}
+		defer c.Close()
+		must(t, c.Send(&packet.Packet{Type: packet.Subscribe, ID: 1, Filters: []packet.Filter{{Filter: "windows/+"}}}))
+		c.await(packet.SubAck, 1)
+		c.send(packet.PingReq, 0)
 		var got []string
-		for {
-			next, err := c.in.Peek(1)
-			must(t, err)
-			if next[0] == mqttPong {
-				break
-			}
-			got = append(got, c.await(mqttPublish))
+		for p := c.read(); p.Type != packet.PingResp; p = c.read() {
+			check(t, "the type of the packet", p.Type, packet.Publish)
+			got = append(got, mqttclient.Text(p))
 		}
 		slices.Sort(got)
-		if !slices.Equal(got, []string{mqttText("windows/1") + "open", mqttText("windows/2") + "shut"}) {
+		if !slices.Equal(got, []string{"windows/1 open", "windows/2 shut"}) {
 			return fmt.Errorf("they are %q", got)
 		}
 		return nil
 	})
 }
 
-// leave returns when the server has closed the connection.
-func (c *mqttClient) leave() {
+// steppedClient takes the steps of QoS 2 one by one. It fails if the next packet is not the one that it awaits.
+type steppedClient struct {
+	*mqttclient.Client
+	t *testing.T
+}
+
+// connectMQTT connects as a client whose session is kept.
+func connectMQTT(t *testing.T, address, id string) steppedClient {
+	t.Helper()
+	return steppedClient{mqttclient.Connect(t, address, mqttclient.Options{ID: id, Persistent: true}), t}
+}
+
+func (c steppedClient) send(kind packet.Type, id uint16) {
 	c.t.Helper()
-	c.send(mqttDisconnect, "")
-	if kind, err := c.in.ReadByte(); err == nil {
-		c.t.Fatalf("got a packet %#x after DISCONNECT", kind)
+	must(c.t, c.Send(&packet.Packet{Type: kind, ID: id}))
+}
+
+func (c steppedClient) read() *packet.Packet {
+	c.t.Helper()
+	p, err := c.Read()
+	must(c.t, err)
+	return p
+}
+
+func (c steppedClient) await(kind packet.Type, id uint16) {
+	c.t.Helper()
+	if p := c.read(); p.Type != kind || p.ID != id {
+		c.t.Fatalf("got %+v, want %v with the packet ID %d", p, kind, id)
 	}
 }
 
-func (c *mqttClient) subscribeOnce(filter string) {
+// leave returns when the server has closed the connection.
+func (c steppedClient) leave() {
 	c.t.Helper()
-	c.send(mqttSubscribe, "\x00\x01"+mqttText(filter)+"\x02")
-	check(c.t, "the response to the subscription", c.await(mqttSubscribed), "\x00\x01\x02")
+	c.send(packet.Disconnect, 0)
+	if p, _ := c.Read(); p != nil {
+		c.t.Fatalf("got %+v, want the end of the connection", p)
+	}
 }
 
-func (c *mqttClient) publishOnce(topic, payload string) {
+// beginPublish sends a message with QoS 2, and does not release it.
+func (c steppedClient) beginPublish(id uint16, topic, payload string) {
 	c.t.Helper()
-	c.send(mqttPublishOnce, mqttText(topic)+"\x00\x02"+payload)
-	c.send(mqttRelease, c.await(mqttReceived))
-	c.await(mqttComplete)
+	must(c.t, c.Send(&packet.Packet{Type: packet.Publish, QoS: 2, ID: id, Topic: topic, Payload: []byte(payload)}))
+	c.await(packet.PubRec, id)
+}
+
+// publishOnce always uses the same packet ID, so a store that has not forgotten the ID loses the message.
+func (c steppedClient) publishOnce(topic, payload string) {
+	c.t.Helper()
+	const id = 2
+	c.beginPublish(id, topic, payload)
+	c.send(packet.PubRel, id)
+	c.await(packet.PubComp, id)
 }
 
 // awaitPublish returns the packet ID of a message, and does not acknowledge it.
-func (c *mqttClient) awaitPublish(topic, payload string) (id string) {
+func (c steppedClient) awaitPublish(topic, payload string) (id uint16) {
 	c.t.Helper()
-	m := c.await(mqttPublish)
-	rest, hasTopic := strings.CutPrefix(m, mqttText(topic))
-	if !hasTopic || rest[2:] != payload {
-		c.t.Fatalf("got %q, want %s on %s", m, payload, topic)
+	p := c.read()
+	if p.QoS == 0 || p.Topic != topic || string(p.Payload) != payload {
+		c.t.Fatalf("got %+v, want %s on %s with a packet ID", p, payload, topic)
 	}
-	return rest[:2]
+	return p.ID
 }
 
-// completeReleases responds to each PUBREL until another packet comes. A conversion releases the IDs that may be open.
-func (c *mqttClient) completeReleases() {
+// receive waits for a message with QoS 1, and acknowledges it.
+func (c steppedClient) receive(topic, payload string) {
 	c.t.Helper()
-	for {
-		next, err := c.in.Peek(1)
-		must(c.t, err)
-		if next[0] != mqttRelease {
-			return
-		}
-		c.send(mqttComplete, c.await(mqttRelease))
-	}
+	c.send(packet.PubAck, c.awaitPublish(topic, payload))
 }
 
 // complete acknowledges a message with QoS 2.
-func (c *mqttClient) complete(id string) {
+func (c steppedClient) complete(id uint16) {
 	c.t.Helper()
-	c.send(mqttReceived, id)
-	check(c.t, "the packet ID of PUBREL", c.await(mqttRelease), id)
-	c.send(mqttComplete, id)
+	c.send(packet.PubRec, id)
+	c.await(packet.PubRel, id)
+	c.send(packet.PubComp, id)
 }

@@ -1,7 +1,6 @@
 package mosquitto
 
 import (
-	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,15 +12,16 @@ import (
 
 	"holdfast/internal/mqtt/packet"
 	"holdfast/test/servers"
+	"holdfast/test/servers/mqttclient"
 )
 
-// client is one client ID at one broker. It acknowledges messages only when it is told to.
+// client records what one client ID gets from one broker. It acknowledges messages only when it is told to.
 type client struct {
 	t       *testing.T
 	address string
 	version packet.Version
-	conn    *net.TCPConn
-	in      *bufio.Reader
+	conn    *mqttclient.Conn
+	socket  *net.TCPConn // for bytes that the codec does not write, and to close one direction
 
 	responses []string
 	messages  []packet.Packet // since the last call of received
@@ -29,26 +29,21 @@ type client struct {
 	released  []uint16        // the packet IDs that wait for its PUBCOMP
 }
 
-func (c *client) send(p packet.Packet) {
-	_, err := c.conn.Write(packet.Append(nil, c.version, &p))
+func (c *client) dial() {
+	socket, err := net.Dial("tcp", c.address)
 	must(c.t, err)
+	c.socket, c.conn = socket.(*net.TCPConn), mqttclient.Over(socket, c.version)
+	c.t.Cleanup(c.conn.Close)
 }
 
-func (c *client) read() (p packet.Packet) {
-	must(c.t, c.conn.SetReadDeadline(time.Now().Add(servers.Timeout)))
-	var raw []byte
-	for size := 0; size == 0 || len(raw) < size; {
-		next := make([]byte, max(size-len(raw), 1))
-		_, err := io.ReadFull(c.in, next)
-		if err != nil {
-			c.t.Fatalf("read from %s: %v; the client has received %v", c.address, err, c.received())
-		}
-		raw = append(raw, next...)
-		size, err = packet.Length(raw)
-		must(c.t, err)
+func (c *client) send(p packet.Packet) { must(c.t, c.conn.Send(&p)) }
+
+func (c *client) read() packet.Packet {
+	p, err := c.conn.Read()
+	if err != nil {
+		c.t.Fatalf("read from %s: %v; the client has received %v", c.address, err, c.received())
 	}
-	must(c.t, packet.Decode(c.version, raw, &p))
-	return p
+	return *p
 }
 
 // await reads up to a packet of that type, and notes all that it reads.
@@ -91,12 +86,8 @@ func (c *client) ping() { c.request(packet.Packet{Type: packet.PingReq}, packet.
 
 // connect leaves an earlier connection open, so that the broker has to end it.
 func (c *client) connect(p packet.Packet) {
-	old := c.conn
-	conn, err := net.Dial("tcp", c.address)
-	must(c.t, err)
-	c.t.Cleanup(func() { conn.Close() })
-	c.conn = conn.(*net.TCPConn)
-	c.in = bufio.NewReader(conn)
+	old := c.socket
+	c.dial()
 	c.open = nil
 	c.released = nil
 	c.request(p, packet.ConnAck)
@@ -107,9 +98,9 @@ func (c *client) connect(p packet.Packet) {
 
 // hangUp returns when the broker has seen the end of the connection.
 func (c *client) hangUp() {
-	must(c.t, c.conn.CloseWrite())
-	c.awaitEnd(c.conn)
-	c.conn = nil
+	must(c.t, c.socket.CloseWrite())
+	c.awaitEnd(c.socket)
+	c.socket = nil
 }
 
 func (c *client) awaitEnd(conn net.Conn) {

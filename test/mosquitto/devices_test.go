@@ -111,20 +111,20 @@ func (c *client) tryPublish(topic string, size int) string {
 
 // exchange sends bytes, and returns the next packet unless the broker ends the connection.
 func (c *client) exchange(raw []byte) (p packet.Packet, isOpen bool) {
-	must(c.t, c.conn.SetDeadline(time.Now().Add(servers.Timeout)))
-	_, _ = c.conn.Write(raw) // the read fails too
-	head, err := c.in.Peek(2)
+	must(c.t, c.socket.SetWriteDeadline(time.Now().Add(servers.Timeout)))
+	_, _ = c.socket.Write(raw) // the read fails too
+	response, err := c.conn.Read()
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		c.t.Fatalf("%s does not respond", c.address)
 	}
-	if err != nil || packet.Type(head[0]>>4) == packet.Disconnect {
+	if response == nil || response.Type == packet.Disconnect {
 		return p, false
 	}
 	// Package packet refuses this reason in a PUBACK; see differences.md.
-	if whole, _ := c.in.Peek(2 + int(head[1])); packet.Type(whole[0]>>4) == packet.PubAck && len(whole) > 4 && whole[4] == byte(packet.PacketTooLarge) {
-		return packet.Packet{Type: packet.PubAck, Reason: packet.PacketTooLarge}, true
+	if response.Type != packet.PubAck || response.Reason != packet.PacketTooLarge {
+		must(c.t, err)
 	}
-	return c.read(), true
+	return *response, true
 }
 
 func (s *deviceScript) fetchABacklog(login *packet.Login) string {

@@ -1,7 +1,6 @@
 package mosquitto
 
 import (
-	"bufio"
 	"crypto/pbkdf2"
 	"crypto/sha512"
 	"encoding/base64"
@@ -86,10 +85,8 @@ func loginOf(user, clientID string) *packet.Login {
 
 // tryLogin returns the reason of the CONNACK.
 func tryLogin(t *testing.T, address string, login *packet.Login) (*client, packet.Reason) {
-	conn, err := net.Dial("tcp", address)
-	must(t, err)
-	t.Cleanup(func() { conn.Close() })
-	c := &client{t: t, address: address, version: login.Version, conn: conn.(*net.TCPConn), in: bufio.NewReader(conn)}
+	c := &client{t: t, address: address, version: login.Version}
+	c.dial()
 	c.send(packet.Packet{Type: packet.Connect, Login: login})
 	return c, c.read().Reason
 }
@@ -224,12 +221,12 @@ func TestAReloadChecksLoginsAndWillsAgain(t *testing.T) {
 
 	s.Write("acl", adminACL+"pattern wills/%c\npattern deny wills/narrowed\n")
 	s.edit("passwd", passwordLines("another salt", "admin", "pump"))
-	deleted.awaitEnd(deleted.conn)
-	narrowed.awaitEnd(narrowed.conn)
+	deleted.awaitEnd(deleted.socket)
+	narrowed.awaitEnd(narrowed.socket)
 	changed.publish("wills/changed")
 
 	s.edit("passwd", strings.Replace(passwordLines("", "admin", "new"), "new:", "pump:", 1))
-	changed.awaitEnd(changed.conn)
+	changed.awaitEnd(changed.socket)
 	admin.expect("wills/changed", "wills/changed")
 
 	s.Write("acl", "topic dney #\n")
@@ -246,7 +243,7 @@ func TestADeviceConnectsAgainOnceItsWillIsPermitted(t *testing.T) {
 	login.Will = &packet.Will{Topic: "wills/pump", QoS: 1}
 	pump := s.logIn(login)
 	s.edit("acl", adminACL+"pattern wills/%c\n")
-	pump.awaitEnd(pump.conn)
+	pump.awaitEnd(pump.socket)
 	admin.publish("wills/none")
 	admin.expect("wills/none")
 	s.logIn(login).conn.Close()
@@ -268,7 +265,7 @@ func TestAReloadOpensAndClosesListeners(t *testing.T) {
 	}
 	must(t, s.AllowLoss())
 	must(t, s.Reload())
-	pump.awaitEnd(pump.conn)
+	pump.awaitEnd(pump.socket)
 }
 
 func TestTheTopicsBelowSYSFollowTheClientsAndTheACL(t *testing.T) {

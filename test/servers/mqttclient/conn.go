@@ -58,7 +58,7 @@ func Dial(address string, o Options) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{socket: socket, version: cmp.Or(o.Version, packet.V311)}
+	c := Over(socket, cmp.Or(o.Version, packet.V311))
 	connect := &packet.Packet{Type: packet.Connect, Login: &packet.Login{
 		Version: c.version, ClientID: o.ID, CleanStart: !o.Persistent, KeepAlive: o.KeepAlive, Will: o.Will,
 		HasUser: o.User != "", User: o.User, HasPassword: o.Password != "", Password: []byte(o.Password),
@@ -74,6 +74,11 @@ func Dial(address string, o Options) (*Conn, error) {
 	}
 	c.SessionPresent = response.SessionPresent
 	return c, nil
+}
+
+// Over uses an open socket, and sends nothing. It is for a test that makes its own CONNECT.
+func Over(socket net.Conn, version packet.Version) *Conn {
+	return &Conn{socket: socket, version: version}
 }
 
 // Close ends the connection without a DISCONNECT.
@@ -111,6 +116,16 @@ func (c *Conn) Next(types ...packet.Type) (*packet.Packet, error) {
 		}
 		c.waiting = append(c.waiting, p)
 	}
+}
+
+// Read returns the oldest packet of any type, for a test that checks their order. If the codec refuses a packet,
+// Read returns the fields that it has decoded together with the error.
+func (c *Conn) Read() (*packet.Packet, error) {
+	if len(c.waiting) > 0 {
+		return c.Next(c.waiting[0].Type)
+	}
+	_ = c.socket.SetReadDeadline(time.Now().Add(servers.Timeout)) // the read reports a closed connection
+	return c.read()
 }
 
 func (c *Conn) read() (*packet.Packet, error) {
