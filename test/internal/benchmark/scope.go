@@ -23,11 +23,16 @@ type Scope struct {
 }
 
 // Run calls body in a new scope, and then its cleanups. It returns the first failure, because that often causes the others.
-func Run(ctx context.Context, body func(*Scope)) error {
+func Run(ctx context.Context, body func(*Scope)) (err error) {
 	s := &Scope{}
 	s.Ctx, s.cancel = context.WithCancelCause(ctx)
+	defer func() { err = errors.Join(err, s.end()) }() // also after the panic of a bug, because a store may fill a RAM disk
 	s.catch(func() { body(s) })
-	err := context.Cause(s.Ctx)
+	return context.Cause(s.Ctx)
+}
+
+// end cancels Ctx and runs the cleanups.
+func (s *Scope) end() (err error) {
 	s.cancel(nil)
 	s.mu.Lock()
 	cleanups := s.cleanups
@@ -90,7 +95,7 @@ func (s *Scope) Parallel(count, goroutines int, job func(i int)) {
 }
 
 // Background runs a job on another goroutine. The result ends the job's context, and waits until the job has returned.
-// The end of the scope does so too.
+// The end of the scope does so too, but then a failure of the job is not reported.
 func (s *Scope) Background(job func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(s.Ctx)
 	var running sync.WaitGroup
