@@ -79,7 +79,7 @@ func mosquittoProgram() string {
 }
 
 func (t *turn) mosquittoSettings() string {
-	settings := "log_type error\nmax_inflight_messages 1024\n" // with Holdfast's window; its own is much shorter
+	settings := "log_type error\nmax_inflight_messages 1024\n" // Holdfast's default; with its own, Mosquitto would wait for more acks
 	if t.load.savesEachChange {
 		settings += benchmark.SavesEachChange
 	}

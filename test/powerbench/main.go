@@ -1,6 +1,6 @@
 // Powerbench counts the acknowledged messages that one server has lost after a power failure.
 //
-//	go run ./test/powerbench [-cuts N] [-seed N] [-only PATTERN] [-mosquitto PROGRAM]
+//	go run ./test/powerbench [-cuts N] [-seed N] [-only PATTERN] [-mosquitto PROGRAM] [-binary FILE]
 //
 // Each cut begins with an empty stream or session that is safely on the disk. Four publishers then send small messages to a
 // server on a testdisk.Disk, until a random number of them is acknowledged. The server starts again with the files that a power
