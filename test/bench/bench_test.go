@@ -6,6 +6,7 @@ import (
 	"flag"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -97,8 +98,9 @@ func TestReadersAndTheSteadyLoadGiveTheirFigures(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir, target := t.TempDir(), o.targets[0]
-	o.programs, err = servers.BuildAll(t.Context(), dir, o.targets)
-	if err != nil {
+	program := filepath.Join(dir, "program")
+	o.programs = map[string]string{target.Source: program}
+	if err := servers.Build(t.Context(), "", program, target.Source); err != nil {
 		t.Fatal(err)
 	}
 	turn := &turn{options: o, target: target, disks: disks{dir: dir}, results: benchmark.NewResults(o.targets...)}

@@ -33,11 +33,8 @@ func (c *Cluster) OnLoopback(t *Target, program string, size int) ([]*Node, erro
 }
 
 // Start runs the node's binary. It dies with us.
-func (n *Node) Start() error { return n.StartAt(Here()) }
-
-// StartAt is Start at another place.
-func (n *Node) StartAt(place *Place) (err error) {
-	n.Process, err = place.Start(n.Folder, n.Log(), append([]string{n.Program}, n.Arguments...)...)
+func (n *Node) Start() (err error) {
+	n.Process, err = Here().Start(n.Folder, n.Log(), append([]string{n.Program}, n.Arguments...)...)
 	return err
 }
 

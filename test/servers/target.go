@@ -89,20 +89,3 @@ func ModuleRoot() string {
 	}
 	return directory
 }
-
-// BuildAll makes the binaries of the targets in a folder and returns their paths
-// by source.
-func BuildAll(ctx context.Context, folder string, targets []*Target) (map[string]string, error) {
-	programs := map[string]string{}
-	for _, t := range targets {
-		if programs[t.Source] != "" {
-			continue
-		}
-		program := filepath.Join(folder, fmt.Sprintf("program%d", len(programs)))
-		if err := Build(ctx, "", program, t.Source); err != nil {
-			return nil, err
-		}
-		programs[t.Source] = program
-	}
-	return programs, nil
-}
