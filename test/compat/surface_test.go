@@ -120,7 +120,7 @@ func startProduct(t *testing.T) *product {
 
 	// The console needs a configuration file, and some released lines need a node without one.
 	p.console = must(servers.FreeAddress())
-	p.write("console.toml", fmt.Sprintf("http.listen = %q\n", p.console))
+	p.write("console.toml", fmt.Sprintf("http.listen = %q\nmqtt.listen = %q\n", p.console, must(servers.FreeAddress())))
 	p.startNode("console", "--config", "console.toml")
 	p.addStreams()
 	p.startNode("running")

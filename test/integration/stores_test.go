@@ -58,7 +58,7 @@ func TestStoresOfEveryFormat(t *testing.T) {
 		t.Fatalf("no stores: %v", err)
 	}
 	if testing.Short() {
-		archives = []string{filepath.Join(storesFolder, "formats-1.tar.gz"), filepath.Join(storesFolder, "release-0.9-extensions-keys-losses-devices-checkpoint.tar.gz")}
+		archives = []string{filepath.Join(storesFolder, "formats-1.tar.gz"), filepath.Join(storesFolder, "release-1.0-extensions-keys-losses-devices-checkpoint.tar.gz")}
 	}
 	for _, archive := range archives {
 		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T) {

@@ -9,9 +9,7 @@ import (
 )
 
 // differences is the one list of the intended differences to the previous release. A new release begins with an empty list.
-var differences = []difference{
-	{inCapacity, "consumers", "percent", "[56].", "A node with 512 MiB refuses new consumers from about 30,000 on"},
-}
+var differences = []difference{}
 
 // difference is an intended change of some facts. The program, the aspect and the value that this release shows are
 // regular expressions for the whole text.
