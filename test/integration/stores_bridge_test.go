@@ -40,11 +40,10 @@ func TestBridgesOfEveryFormatGoOn(t *testing.T) {
 		t.Fatalf("no stores: %v", err)
 	}
 	for _, archive := range archives {
-		t.Run(filepath.Base(archive), func(t *testing.T) {
-			t.Parallel()
+		beforeAndAfterFinalizing(t, filepath.Base(archive), func(t *testing.T, finalizes bool) {
 			s := newBridgedSite(t, "in = ['commands/#']\n") // so only the store knows the client ID and the other filter
 			unpackStore(t, archive, s.store())
-			s.verify(t)
+			s.verify(t, finalizes)
 		})
 	}
 }
@@ -90,13 +89,16 @@ func (s *bridgedSite) fill(t *testing.T) {
 	sensor.Retains("sensors/mode", "night")
 }
 
-func (s *bridgedSite) verify(t *testing.T) {
+func (s *bridgedSite) verify(t *testing.T, finalizes bool) {
 	const filter = "north/commands/#"
 	s.far.With(func(b *farbroker.Broker) {
 		b.HasSession = true
 		b.Filters = []string{filter, "north/former/#"}
 	})
 	s.start(t)
+	if finalizes {
+		finalizeAndRestart(t, s.node)
+	}
 	newClientOf(t, s.node)
 	device := mqttclient.Connect(t, s.mqtt, mqttclient.Options{ID: "device"}).Subscribes(1, "commands/#")
 	device.Publishes(1, "sensors/a", "new")

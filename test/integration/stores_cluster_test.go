@@ -44,8 +44,7 @@ func TestClustersOfEveryFormat(t *testing.T) {
 		t.Fatalf("no kept clusters: %v", err)
 	}
 	for _, dir := range dirs {
-		t.Run(filepath.Base(dir)+" stores", func(t *testing.T) {
-			t.Parallel()
+		beforeAndAfterFinalizing(t, filepath.Base(dir)+" stores", func(t *testing.T, finalizes bool) {
 			c := newKeptCluster(t, 3)
 			for _, n := range c.nodes {
 				unpackStore(t, filepath.Join(dir, n.name+".tar.gz"), n.store())
@@ -53,6 +52,10 @@ func TestClustersOfEveryFormat(t *testing.T) {
 			}
 			for _, n := range c.nodes {
 				n.start(t)
+			}
+			if finalizes {
+				c.handTo(t, c.nodes[0], "DECLARED") // all members are connected to their leader
+				finalizeAndRestart(t, c.nodes...)
 			}
 			c.handTo(t, c.nodes[2], "DECLARED")
 			verifyKeptCluster(t, c.nodes[2])

@@ -26,6 +26,7 @@ const storesFolder = "testdata/stores"
 // set of formats that there has ever been since the first that is kept. The one was
 // killed, so that all of it is in the log; the other was stopped, so that all of it is
 // in a checkpoint. What is in them is always the same (see [fillStore], [hasExtensions], [hasKeys], [hasLosses] and [hasDevices]).
+// Each store must serve at its own level, and after a finalization.
 // The quick tier opens only the oldest format, and that of the previous release.
 func TestStoresOfEveryFormat(t *testing.T) {
 	requireHoldfast(t)
@@ -61,8 +62,7 @@ func TestStoresOfEveryFormat(t *testing.T) {
 		archives = []string{filepath.Join(storesFolder, "formats-1.tar.gz"), filepath.Join(storesFolder, "release-1.0-extensions-keys-losses-devices-checkpoint.tar.gz")}
 	}
 	for _, archive := range archives {
-		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T) {
-			t.Parallel()
+		beforeAndAfterFinalizing(t, strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T, finalizes bool) {
 			n, mqtt := storeOwnerWithMQTT(t, filepath.Base(archive))
 			unpackStore(t, archive, n.store())
 			if e := runToEnd(t, nil, "verify", "-c", n.path("holdfast.toml")); e.code != 0 {
@@ -72,6 +72,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 				verifyKeptLosses(t, n.store())
 			}
 			n.start(t)
+			if finalizes {
+				finalizeAndRestart(t, n)
+			}
 			verifyStore(newClientOf(t, n))
 			if hasExtensions(archive) {
 				verifyExtensions(newClient(t, n), n)
@@ -87,6 +90,33 @@ func TestStoresOfEveryFormat(t *testing.T) {
 			}
 			n.stop(t)
 		})
+	}
+}
+
+// beforeAndAfterFinalizing runs a test of kept data twice, because verifying the data changes it.
+func beforeAndAfterFinalizing(t *testing.T, name string, test func(t *testing.T, finalizes bool)) {
+	for _, finalizes := range []bool{false, true} {
+		t.Run(fmt.Sprint(name, " finalized ", finalizes), func(t *testing.T) {
+			t.Parallel()
+			test(t, finalizes)
+		})
+	}
+}
+
+// finalizeAndRestart takes all members of a cluster, and asks the first to finalize.
+// The restart makes them read their finalized stores.
+func finalizeAndRestart(t *testing.T, members ...*node) {
+	t.Helper()
+	newClientOf(t, members[0])
+	members[0].run(t, 0, "upgrade", "--finalize", "--yes")
+	for _, n := range members {
+		n.wantMetric(t, "holdfast_cluster_level "+newLevel)
+	}
+	for _, n := range members {
+		n.stop(t)
+	}
+	for _, n := range members {
+		n.start(t)
 	}
 }
 
