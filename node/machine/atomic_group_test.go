@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/schema"
 	"holdfast/protocol"
 )
@@ -14,14 +15,6 @@ func inGroup(name string) func(*server.StreamConfig) {
 	return func(c *server.StreamConfig) {
 		c.AllowAtomicPublish, c.Metadata = true, map[string]string{AtomicGroupKey: name}
 	}
-}
-
-// newGroupWorld returns a world whose level allows atomic groups.
-func newGroupWorld(t testing.TB) *world {
-	w := newWorld(t)
-	w.batch.Bytes()[0] = protocol.MaxLevel
-	w.tick()
-	return w
 }
 
 // groupMessage is one publish of a batch across streams.
@@ -48,7 +41,7 @@ func (w *world) across(messages ...groupMessage) Result {
 }
 
 func TestEachStreamOfAGroupChecksItsOwnMessages(t *testing.T) {
-	w := newGroupWorld(t)
+	w := newWorld(t)
 	a := w.stream("A", inGroup("g"))
 	b := w.stream("B", inGroup("g"), func(c *server.StreamConfig) { c.MaxMsgs, c.Discard = 4, server.DiscardNew })
 	w.publish(a, "a.0", server.JSMsgId, "known to A")
@@ -82,7 +75,7 @@ func TestEachStreamOfAGroupChecksItsOwnMessages(t *testing.T) {
 }
 
 func TestABatchNeedsAllItsStreamsInOneGroup(t *testing.T) {
-	w := newGroupWorld(t)
+	w := newWorld(t)
 	allow := func(c *server.StreamConfig) { c.AllowAtomicPublish = true }
 	a, single := w.stream("A", inGroup("g")), w.stream("SINGLE", allow)
 	sealed, deleted := w.stream("SEALED", inGroup("g")), w.stream("DELETED", inGroup("g"))
@@ -126,7 +119,7 @@ func TestAnAccountNeedsSpaceForTheWholeBatchOfAGroup(t *testing.T) {
 		"each tier fits exactly": {limit: tiers(2*size, size)},
 		"the sum exceeds a tier": {tiers(2*size-1, size), server.JSAccountResourcesExceededErr},
 	} {
-		w := newGroupWorld(t)
+		w := newWorld(t)
 		a, b := w.stream("A", inGroup("g")), w.stream("B", inGroup("g"))
 		three := w.stream("C", inGroup("g"), func(c *server.StreamConfig) { c.Replicas = 3 })
 		memory := w.stream("M", inGroup("g"), func(c *server.StreamConfig) { c.Storage = server.MemoryStorage })
@@ -142,20 +135,20 @@ func TestAnAccountNeedsSpaceForTheWholeBatchOfAGroup(t *testing.T) {
 }
 
 func TestGroupsBeginWithTheirLevel(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldAt(t, feature.AtomicGroups-1)
 	a, b := w.stream("A", inGroup("g")), w.stream("B", inGroup("g"))
 	expectRefusal(t, "at the base level", w.across(messageTo(a, "a.1"), messageTo(b, "b.1")).Err, server.JSBadRequestErr)
-	w.batch.Bytes()[0] = protocol.MaxLevel
-	expectRefusal(t, "at the next level", w.across(messageTo(a, "a.1"), messageTo(b, "b.1")).Err, 0)
+	w.level = protocol.MaxLevel
+	expectRefusal(t, "at the newest level", w.across(messageTo(a, "a.1"), messageTo(b, "b.1")).Err, 0)
 	expect(t, "the messages", contents(a)+", "+contents(b), "1:a.1, 1:b.1")
 }
 
 // A leader proposes such a message if the update that allows batches is still in flight.
 func TestAMessageOfABatchIsNotStoredAlone(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldAt(t, feature.AtomicGroups-1)
 	s := w.stream("A", inGroup("g"))
 	expectRefusal(t, "at the base level", w.publish(s, "a.1", server.JSBatchId, "b").Err, 0)
-	w.batch.Bytes()[0] = protocol.MaxLevel
-	expectRefusal(t, "at the next level", w.publish(s, "a.2", server.JSBatchId, "b").Err, server.JSAtomicPublishIncompleteBatchErr)
+	w.level = protocol.MaxLevel
+	expectRefusal(t, "at the newest level", w.publish(s, "a.2", server.JSBatchId, "b").Err, server.JSAtomicPublishIncompleteBatchErr)
 	expect(t, "the messages", contents(s), "1:a.1")
 }

@@ -2,6 +2,8 @@ package machine
 
 import (
 	"encoding/binary"
+	"fmt"
+	"hash/crc32"
 	"math"
 	"math/rand/v2"
 	"strings"
@@ -13,6 +15,8 @@ import (
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/nanos"
 	"holdfast/node/machine/internal/validate"
+	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
 // arguments are drawn from the bytes that a fuzzer makes; when there are none left, all
@@ -249,36 +253,51 @@ var calls = []func(b *Batch, a *arguments){
 // take, Apply applies, and the state can be written down and read back: what one member
 // could not apply, none could.
 func FuzzBatch(f *testing.F) {
-	for seed := range uint64(500) {
-		random, program := rand.NewChaCha8([32]byte(binary.LittleEndian.AppendUint64(make([]byte, 24), seed))), make([]byte, 600)
-		_, _ = random.Read(program)
-		f.Add(program)
+	for seed := range uint64(100) {
+		f.Add(randomProgram(seed))
 	}
-	f.Fuzz(func(t *testing.T, program []byte) {
-		m, twin := fuzzMachine(t), fuzzMachine(t)
-		a := &arguments{rest: program}
-		var b Batch
-		b.Reset(epoch)
-		b.UpdateStream(a.streamConfig())
-		var results Results
-		for index := uint64(2); len(a.rest) > 0 && index < 20; index++ {
-			a.index = index
-			for n := a.byte() % 12; n > 0; n-- {
-				calls[int(a.byte())%len(calls)](&b, a)
-			}
-			if err := m.Apply(index, b.Bytes(), &results); err != nil {
-				t.Fatal(err)
-			}
-			if err := twin.Apply(index, b.Bytes(), &Results{}); err != nil || twin.Digest() != m.Digest() {
-				t.Fatalf("entry %d means something else to another machine: %v", index, err)
-			}
-			if len(results.Slots) != b.Slots() {
-				t.Fatalf("%d results of %d commands", len(results.Slots), b.Slots())
-			}
-			b.Reset(epoch + int64(index)*int64(time.Second))
+	f.Fuzz(runProgram)
+}
+
+func TestEveryRandomBatchApplies(t *testing.T) {
+	tier.Long(t)
+	for seed := uint64(100); seed < 500; seed++ { // FuzzBatch has the first seeds
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runProgram(t, randomProgram(seed)) })
+	}
+}
+
+func randomProgram(seed uint64) []byte {
+	random, program := rand.NewChaCha8([32]byte(binary.LittleEndian.AppendUint64(make([]byte, 24), seed))), make([]byte, 600)
+	_, _ = random.Read(program)
+	return program
+}
+
+// runProgram builds and applies the batches that the bytes of a program stand for.
+func runProgram(t *testing.T, program []byte) {
+	level := drawLevel(uint64(crc32.ChecksumIEEE(program)), protocol.BaseLevel)
+	m, twin := fuzzMachine(t, level), fuzzMachine(t, level)
+	a := &arguments{rest: program}
+	var b Batch
+	b.Reset(epoch)
+	b.UpdateStream(a.streamConfig())
+	var results Results
+	for index := uint64(2); len(a.rest) > 0 && index < 20; index++ {
+		a.index = index
+		for n := a.byte() % 12; n > 0; n-- {
+			calls[int(a.byte())%len(calls)](&b, a)
 		}
-		checkRestore(t, m)
-	})
+		if err := m.Apply(index, b.Bytes(), &results); err != nil {
+			t.Fatal(err)
+		}
+		if err := twin.Apply(index, b.Bytes(), &Results{}); err != nil || twin.Digest() != m.Digest() {
+			t.Fatalf("entry %d means something else to another machine: %v", index, err)
+		}
+		if len(results.Slots) != b.Slots() {
+			t.Fatalf("%d results of %d commands", len(results.Slots), b.Slots())
+		}
+		b.Reset(epoch + int64(index)*int64(time.Second))
+	}
+	checkRestore(t, m)
 }
 
 // What does not fit into a batch any more does not spoil it.

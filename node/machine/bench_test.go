@@ -8,8 +8,6 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/protocol"
-
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -30,7 +28,7 @@ func benchStream(b *testing.B, subjects int, change ...func(*server.StreamConfig
 
 func (w *world) applyAgain() {
 	w.index++
-	if err := w.machine.Apply(w.index, w.batch.Bytes(), &w.results); err != nil {
+	if err := w.machine.Apply(w.index, w.entry(), &w.results); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -65,7 +63,6 @@ func BenchmarkApplyPublishPastConsumer(b *testing.B) {
 			publishes := w.batch
 			w.batch = Batch{}
 			w.batch.Reset(w.now)
-			w.reachLevel(protocol.MaxLevel)
 			w.consumer(s, server.ConsumerConfig{FilterSubject: filter})
 			w.batch = publishes
 			b.ReportAllocs()

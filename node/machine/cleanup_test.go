@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/workbudget"
+	"holdfast/protocol"
 )
 
 // settleWorld is a world whose entries do little work at a time.
@@ -274,6 +275,7 @@ func TestAChangeInStepsSurvivesARestore(t *testing.T) {
 	for seed := range uint64(6) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		w := settleWorld(t, 40)
+		w.level = drawLevel(seed, protocol.BaseLevel)
 		s := w.stream("A")
 		w.consumer(s, server.ConsumerConfig{Durable: "one", FilterSubject: "a.1", AckPolicy: server.AckExplicit})
 		w.consumer(s, server.ConsumerConfig{Durable: "all", AckPolicy: server.AckExplicit})

@@ -39,6 +39,10 @@ type modelConsumer struct {
 	// lost has the sequences that the current entry must count. counted has the counts before that entry.
 	lost    []uint64
 	counted map[losscause.Cause]uint64
+
+	wasDelivered map[uint64]bool            // of the messages in lost
+	revocable    map[uint64]losscause.Cause // counted deliveries, which an ack or a reset takes back from feature.Ledgers on
+	revoked      int                        // by the last entry
 }
 
 func TestEveryMessageIsAcknowledgedOpenOrCounted(t *testing.T) {
@@ -59,11 +63,10 @@ func TestEveryMessageIsAcknowledgedOpenOrCounted(t *testing.T) {
 
 func newLossModel(t *testing.T, seed uint64, causes map[losscause.Cause]bool) *lossModel {
 	m := &lossModel{
-		world: newWorld(t), random: rand.New(rand.NewPCG(seed, 0)), subjects: map[uint64]string{}, causes: causes,
+		world: newWorldAt(t, drawLevel(seed, feature.LossCounts)), random: rand.New(rand.NewPCG(seed, 0)), subjects: map[uint64]string{}, causes: causes,
 		options: Options{BlockMessages: 8, SettleWork: 40 * int(seed/3%2)}, saved: map[string][]byte{},
 	}
 	m.machine, m.replica = New(m.options), New(m.options)
-	m.reachLevel(feature.LossCounts)
 	m.world.stream("DEAD")
 	m.stream = m.world.stream("S", func(c *server.StreamConfig) {
 		c.AllowMsgTTL, c.AllowRollup = true, seed%2 == 0
@@ -83,6 +86,7 @@ func newLossModel(t *testing.T, seed uint64, causes map[losscause.Cause]bool) *l
 		}
 		m.consumers = append(m.consumers, &modelConsumer{
 			Consumer: m.consumer(m.stream, config), undelivered: map[uint64]bool{}, letters: map[uint64]bool{}, inFlight: map[uint64]uint64{},
+			wasDelivered: map[uint64]bool{}, revocable: map[uint64]losscause.Cause{},
 		})
 	}
 	return m
@@ -105,8 +109,15 @@ func (c *modelConsumer) forget(seq uint64) {
 }
 
 func (c *modelConsumer) lose(seq uint64) {
+	c.wasDelivered[seq] = !c.undelivered[seq]
 	c.forget(seq)
 	c.lost = append(c.lost, seq)
+}
+
+func (c *modelConsumer) revoke(applies func(seq uint64, cause losscause.Cause) bool) {
+	before := len(c.revocable)
+	maps.DeleteFunc(c.revocable, applies)
+	c.revoked += before - len(c.revocable)
 }
 
 func (c *modelConsumer) giveUp(seq uint64) {
@@ -158,6 +169,7 @@ func (m *lossModel) step() {
 		m.apply()
 		for _, c := range m.consumers {
 			clear(c.counted)
+			clear(c.revocable)
 		}
 	default:
 		m.pass(time.Minute)
@@ -203,6 +215,9 @@ func (m *lossModel) respond(c *modelConsumer) {
 	}
 	number := c.FloorFor(Ack{StreamSeq: seq, ConsumerSeq: c.inFlight[seq]})
 	m.ack(c.Consumer, kind, 0, seq, number)
+	if kind == AckDone && c.config.AckPolicy == server.AckAll { // the worker has gone on without those that were given up
+		c.revoke(func(lost uint64, cause losscause.Cause) bool { return lost < seq && cause != losscause.MaxDeliver })
+	}
 	_, ignored := c.Unanswered(seq) // AckAll ignores an ack at or below its floor
 	if ignored {
 		return
@@ -254,6 +269,7 @@ func (m *lossModel) reset(c *modelConsumer) {
 			c.lose(seq)
 		}
 	}
+	c.revoke(func(seq uint64, _ losscause.Cause) bool { return m.subjects[seq] != "" && again(seq) })
 	for seq := range m.subjects {
 		if again(seq) {
 			c.forget(seq)
@@ -274,20 +290,28 @@ func (m *lossModel) check() {
 		expect(m.t, "open messages", fmt.Sprint(pending, unacked, c.DeadLetters().Waiting), fmt.Sprint(len(c.undelivered), len(c.inFlight), len(c.letters)))
 
 		added, uncovered, counted := 0, slices.Clone(c.lost), map[losscause.Cause]uint64{}
+		for _, count := range c.counted {
+			added -= int(count)
+		}
 		for _, l := range c.Losses(m.now) {
 			m.causes[l.Cause], counted[l.Cause] = true, l.Count
-			if l.Count == c.counted[l.Cause] {
+			added += int(l.Count)
+			if l.Count <= c.counted[l.Cause] {
 				continue
 			}
-			added += int(l.Count - c.counted[l.Cause])
+			for _, seq := range c.lost { // the model does not know the cause of a removal
+				if c.wasDelivered[seq] && c.losses.MayRevoke(l.Cause, seq) {
+					c.revocable[seq] = l.Cause
+				}
+			}
 			for _, r := range l.Ranges {
 				uncovered = slices.DeleteFunc(uncovered, func(seq uint64) bool { return r.First <= seq && seq <= r.Last })
 			}
 		}
-		if added != len(c.lost) || len(uncovered) > 0 {
-			m.t.Fatalf("entry %d: %s has lost %v, and went from %v to %s", m.index, c.name, c.lost, c.counted, m.lossesOf(c.Consumer))
+		if added != len(c.lost)-c.revoked || len(uncovered) > 0 {
+			m.t.Fatalf("entry %d: %s has lost %v, has got %d back, and went from %v to %s", m.index, c.name, c.lost, c.revoked, c.counted, m.lossesOf(c.Consumer))
 		}
-		c.lost, c.counted = nil, counted
+		c.lost, c.revoked, c.counted = nil, 0, counted
 	}
 	m.checkReplica()
 }

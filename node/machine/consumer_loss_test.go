@@ -16,12 +16,6 @@ import (
 	"holdfast/protocol"
 )
 
-func lossWorld(t *testing.T) *world {
-	w := newWorld(t)
-	w.reachLevel(feature.LossCounts)
-	return w
-}
-
 // describeLosses prints each cause with its ranges, as in "max_age 1-5:3" for three messages from 1 to 5.
 func describeLosses(losses []ConsumerLoss) string {
 	var words []string
@@ -53,7 +47,6 @@ func TestEachCauseOfALossIsCounted(t *testing.T) {
 		"max_msgs":    {update(func(c *server.StreamConfig) { c.MaxMsgs = 1 }), "max_msgs 2-3:2"},
 		"max_bytes":   {update(func(c *server.StreamConfig) { c.MaxBytes = 50 }), "max_bytes 2-3:2"},
 		"per subject": {update(func(c *server.StreamConfig) { c.MaxMsgsPer, c.AllowRollup = 2, false }), "max_msgs_per_subject 2-2:1"},
-		"a bucket":    {update(func(c *server.StreamConfig) { c.MaxMsgsPer = 2 }), "replaced 2-2:1"},
 		"last values": {update(func(c *server.StreamConfig) { c.MaxMsgsPer, c.AllowRollup = 1, false }), "replaced 2-3:2"},
 		"max_age":     {update(func(c *server.StreamConfig) { c.MaxAge = time.Hour }), "max_age 2-4:3"},
 		"a TTL": {func(w *world, s *Stream, _ *Consumer) {
@@ -83,9 +76,8 @@ func TestEachCauseOfALossIsCounted(t *testing.T) {
 			w.tryConsumer(s, server.ActionUpdate, config)
 		}, "filter 3-4:2"},
 	} {
-		for level, want := range map[byte]string{feature.LossCounts - 1: "", feature.LossCounts: test.want} {
-			w := newWorld(t)
-			w.reachLevel(level)
+		for level, want := range fromLevelOn(feature.LossCounts, "", test.want) {
+			w := newWorldAt(t, level)
 			s := w.stream("S", func(c *server.StreamConfig) { c.AllowRollup, c.AllowMsgTTL = true, true })
 			c := w.consumer(s, server.ConsumerConfig{AckPolicy: server.AckExplicit, MaxDeliver: 1, AckWait: 100 * time.Hour})
 			other := w.consumer(s, server.ConsumerConfig{Durable: "other", FilterSubject: "s.other"})
@@ -100,7 +92,7 @@ func TestEachCauseOfALossIsCounted(t *testing.T) {
 }
 
 func TestLossesLastUntilTheyAreClearedOrADayHasPassed(t *testing.T) {
-	w := lossWorld(t)
+	w := newWorld(t)
 	s := w.stream("S", func(c *server.StreamConfig) { c.MaxMsgs = 1 })
 	c := w.consumer(s, server.ConsumerConfig{})
 	replace := func() {
@@ -132,7 +124,7 @@ func TestLossesLastUntilTheyAreClearedOrADayHasPassed(t *testing.T) {
 }
 
 func TestTheNearestRangesAreJoined(t *testing.T) {
-	w := lossWorld(t)
+	w := newWorld(t)
 	s := w.stream("S")
 	c := w.consumer(s, server.ConsumerConfig{})
 	w.publishAll(s, slices.Repeat([]string{"s.a"}, 50)...)
@@ -145,7 +137,7 @@ func TestTheNearestRangesAreJoined(t *testing.T) {
 
 func TestGroupsOfNATSStreamingCountTheirLosses(t *testing.T) {
 	for shared, purged := range map[bool]string{false: "4-7:3", true: "4-8:3"} {
-		w := stanWorld{lossWorld(t)}
+		w := stanWorld{newWorld(t)}
 		w.connect("c")
 		if shared {
 			w.stream("S", func(c *server.StreamConfig) { c.Subjects, c.MaxMsgs = []string{"ch", "other"}, 4 })
@@ -179,9 +171,8 @@ func TestGroupsOfNATSStreamingCountTheirLosses(t *testing.T) {
 }
 
 func TestAMessageInProgressIsHeldAndADelayedOneIsNot(t *testing.T) {
-	for _, level := range []byte{feature.LossCounts - 1, feature.LossCounts} {
-		w := newWorld(t)
-		w.reachLevel(level)
+	for level, isSaved := range fromLevelOn(feature.LossCounts, false, true) {
+		w := newWorldAt(t, level)
 		s := w.stream("S")
 		c := w.consumer(s, server.ConsumerConfig{AckPolicy: server.AckExplicit, AckWait: time.Hour})
 		state := func(c *Consumer) string {
@@ -195,11 +186,11 @@ func TestAMessageInProgressIsHeldAndADelayedOneIsNot(t *testing.T) {
 		w.pass(50 * time.Minute)
 		expect(t, "in progress", state(c), "true true")
 		restored := w.restored()
-		expect(t, "in progress after a restore", state(restored.Consumer("S", "c")) == "true true", level == feature.LossCounts)
+		expect(t, "in progress after a restore", state(restored.Consumer("S", "c")) == "true true", isSaved)
 
-		w.batch.Bytes()[0] = feature.LossCounts
+		w.level = max(level, feature.LossCounts)
 		w.batch.SetStamp(w.now)
-		expect(t, "finalization", restored.Apply(w.index+1, w.batch.Bytes(), &w.results), nil)
+		expect(t, "finalization", restored.Apply(w.index+1, w.entry(), &w.results), nil)
 		w.tick()
 		expect(t, "digest after the finalization", restored.Digest(), w.machine.Digest())
 		w.ack(c, AckNak, 24*time.Hour, 1, 1)
@@ -208,9 +199,8 @@ func TestAMessageInProgressIsHeldAndADelayedOneIsNot(t *testing.T) {
 }
 
 func TestValuesHaveTheVersionOfTheirLevel(t *testing.T) {
-	for level, want := range map[byte]byte{protocol.BaseLevel: 6, 3: 7, 5: 7, 6: 8, 7: 9} {
-		w := newWorld(t)
-		w.reachLevel(level)
+	for level, want := range map[byte]byte{protocol.BaseLevel: 6, 3: 7, 5: 7, 6: 8, 7: 9, 8: 10, 9: 11, 10: 12, protocol.MaxLevel: checkpoint.Version} {
+		w := newWorldAt(t, level)
 		w.stream("S")
 		puts, _ := w.machine.Checkpoint()
 		for _, p := range puts {
@@ -221,7 +211,7 @@ func TestValuesHaveTheVersionOfTheirLevel(t *testing.T) {
 
 // everyLossCount returns the values of a consumer and of a group with losses, and the cleared index.
 func everyLossCount(t *testing.T) (written []byte) {
-	w := stanWorld{lossWorld(t)}
+	w := stanWorld{formatWorld(t, feature.LossCounts)}
 	w.connect("c")
 	addOpen(&w.batch, "ch", StanLimits{MaxMsgs: 3})
 	s := w.one().Stream

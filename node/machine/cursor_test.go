@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/protocol"
 )
 
 // cursorTwins are a cursor and a consumer of the log with the same configuration.
@@ -58,7 +60,7 @@ func (w *world) changeRandomly(random *rand.Rand, s *Stream) {
 
 func TestACursorDeliversWhatAConsumerOfTheLogDelivers(t *testing.T) {
 	for seed := range uint64(40) {
-		w, random := newWorld(t), rand.New(rand.NewPCG(seed, 0))
+		w, random := newWorldAt(t, drawLevel(seed, protocol.BaseLevel)), rand.New(rand.NewPCG(seed, 0))
 		s := w.stream("S", func(c *server.StreamConfig) {
 			c.Subjects, c.AllowRollup, c.MaxMsgs, c.MaxMsgsPer = []string{"S.>"}, true, 15, []int64{-1, 1, 3}[seed%3]
 		})

@@ -7,14 +7,13 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/protocol"
+	"holdfast/internal/feature"
 )
 
 // correctDate applies a correction from the present time on.
 func (w *world) correctDate(offset time.Duration) {
 	w.pass(time.Second)
 	w.batch.CorrectDate(w.now, int64(offset))
-	w.batch.Bytes()[0] = protocol.MaxLevel
 	w.apply()
 	w.pass(time.Second)
 	w.tick()
@@ -69,11 +68,9 @@ func TestAMessageCopiedAfterACorrectionKeepsItsDateAndItsAge(t *testing.T) {
 }
 
 func TestACorrectionNeedsTheLevel(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldAt(t, feature.DateCorrections-1)
 	w.batch.CorrectDate(w.now, 1)
-	if err := w.machine.Apply(1, w.batch.Bytes(), &w.results); !errors.Is(err, protocol.ErrMalformed) {
-		t.Errorf("got %v", err)
-	}
+	expect(t, "refused", w.refusesBatch(), true)
 }
 
 // fromFirstCheckpoint restores a machine that has made no checkpoint yet.
@@ -103,7 +100,6 @@ func TestThePeakOffsetCoversCorrectionsAndTheLastNote(t *testing.T) {
 		w := newWorld(t)
 		for _, offset := range c.notes {
 			w.batch.NoteOffset(int64(offset))
-			w.batch.Bytes()[0] = protocol.MaxLevel
 			w.apply()
 		}
 		expect(t, name+": the date after the notes", w.machine.Date(w.now), w.now)
@@ -117,10 +113,7 @@ func TestThePeakOffsetCoversCorrectionsAndTheLastNote(t *testing.T) {
 }
 
 func TestANotedOffsetNeedsLevel4(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldAt(t, feature.NotedOffsets-1)
 	w.batch.NoteOffset(1)
-	w.batch.Bytes()[0] = 3
-	if err := w.machine.Apply(1, w.batch.Bytes(), &w.results); !errors.Is(err, protocol.ErrMalformed) {
-		t.Errorf("got %v", err)
-	}
+	expect(t, "refused", w.refusesBatch(), true)
 }

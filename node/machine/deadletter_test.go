@@ -1,13 +1,13 @@
 package machine
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 )
 
@@ -16,9 +16,12 @@ func letterConfig(policy server.AckPolicy) server.ConsumerConfig {
 }
 
 // letterWorld has an interest stream with four delivered messages, and the stream DEAD for their copies.
-func letterWorld(t *testing.T, level byte, policy server.AckPolicy) (*world, *Consumer) {
-	w := newWorld(t)
-	w.batch.Bytes()[0] = level
+func letterWorld(t *testing.T, policy server.AckPolicy) (*world, *Consumer) {
+	return letterWorldAt(t, protocol.MaxLevel, policy)
+}
+
+func letterWorldAt(t *testing.T, level byte, policy server.AckPolicy) (*world, *Consumer) {
+	w := newWorldAt(t, level)
 	w.stream("DEAD")
 	s := w.stream("S", func(c *server.StreamConfig) { c.Retention = server.InterestPolicy })
 	c := w.consumer(s, letterConfig(policy))
@@ -36,7 +39,7 @@ func (w *world) storeLetter(c *Consumer, into string, seq uint64) Result {
 func waitingLetters(c *Consumer) string { return fmt.Sprint(c.WaitingLetters()) }
 
 func TestALetterHasOneCopyAndIsThenAcknowledged(t *testing.T) {
-	w, c := letterWorld(t, protocol.MaxLevel, server.AckExplicit)
+	w, c := letterWorld(t, server.AckExplicit)
 	expect(t, "copy of a message that is not given up", w.storeLetter(c, "DEAD", 2).Unmet, true)
 	w.ack(c, AckTerm, 0, 2, 2, 3, 3)
 	w.ack(c, AckDone, 0, 1, 1, 2, 2)
@@ -53,7 +56,7 @@ func TestALetterHasOneCopyAndIsThenAcknowledged(t *testing.T) {
 }
 
 func TestWithAckAllOnlyTheTerminatedMessageIsALetter(t *testing.T) {
-	w, c := letterWorld(t, protocol.MaxLevel, server.AckAll)
+	w, c := letterWorld(t, server.AckAll)
 	w.ack(c, AckTerm, 0, 2, 2)
 	w.ack(c, AckDone, 0, 2, 2, 3, 3)
 	w.pass(time.Minute)
@@ -64,7 +67,7 @@ func TestWithAckAllOnlyTheTerminatedMessageIsALetter(t *testing.T) {
 }
 
 func TestACheckpointKeepsReasonsAndTheObstacle(t *testing.T) {
-	w, c := letterWorld(t, protocol.MaxLevel, server.AckExplicit)
+	w, c := letterWorld(t, server.AckExplicit)
 	w.batch.Terminate(c.Incarnation(), []Ack{{Kind: AckTerm, StreamSeq: 3, ConsumerSeq: 3}}, "why")
 	w.batch.HoldLetters(c.Incarnation(), "full")
 	w.apply()
@@ -92,7 +95,7 @@ func TestLettersThatLoseTheirMessagesAreCounted(t *testing.T) {
 		"stream":   func(w *world, c *Consumer) { w.batch.DeleteStream(c.stream.incarnation) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, c := letterWorld(t, protocol.MaxLevel, server.AckExplicit)
+			w, c := letterWorld(t, server.AckExplicit)
 			w.ack(c, AckTerm, 0, 1, 1, 2, 2)
 			w.batch.HoldLetters(c.Incarnation(), "full")
 			w.apply()
@@ -107,7 +110,7 @@ func TestLettersThatLoseTheirMessagesAreCounted(t *testing.T) {
 }
 
 func TestLettersOutlastANewFilterAndAReset(t *testing.T) {
-	w, c := letterWorld(t, protocol.MaxLevel, server.AckExplicit)
+	w, c := letterWorld(t, server.AckExplicit)
 	w.ack(c, AckTerm, 0, 1, 1, 3, 3)
 	w.batch.ResetConsumer(c.Incarnation(), 2)
 	w.apply()
@@ -124,7 +127,6 @@ func TestLettersOutlastANewFilterAndAReset(t *testing.T) {
 
 func TestAMigratedConsumerHoldsItsLettersUntilItIsUsed(t *testing.T) {
 	w := newWorld(t)
-	w.batch.Bytes()[0] = protocol.MaxLevel
 	s := w.beginMigration().Stream
 	w.migrate(s, nil, 1, 2)
 	config := letterConfig(server.AckExplicit)
@@ -141,7 +143,7 @@ func TestAMigratedConsumerHoldsItsLettersUntilItIsUsed(t *testing.T) {
 }
 
 func TestBelowItsLevelTheMetadataHasNoEffect(t *testing.T) {
-	w, c := letterWorld(t, protocol.BaseLevel, server.AckExplicit)
+	w, c := letterWorldAt(t, feature.DeadLetters-1, server.AckExplicit)
 	w.ack(c, AckTerm, 0, 1, 1)
 	w.pass(time.Minute)
 	w.deliver(c, 0)
@@ -151,7 +153,5 @@ func TestBelowItsLevelTheMetadataHasNoEffect(t *testing.T) {
 	expect(t, "originals", contents(c.stream), "4:s.d")
 	expect(t, "saved state", string(c.appendState(nil)), string(c.position.AppendState(nil)))
 	w.batch.DeadLetter(c.Incarnation(), 4)
-	if err := w.machine.Apply(w.index+1, w.batch.Bytes(), &w.results); !errors.Is(err, protocol.ErrMalformed) {
-		t.Errorf("a command of a higher level: %v", err)
-	}
+	expect(t, "the command is unknown", w.refusesBatch(), true)
 }

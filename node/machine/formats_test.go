@@ -69,6 +69,21 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 	}
 }
 
+// formatWorld returns a world that has reached released levels, each with an empty entry. The checksums
+// depend on these entries, because they cover indexes and timestamps.
+func formatWorld(t *testing.T, levels ...byte) *world {
+	w := newWorld(t)
+	for _, level := range levels {
+		w.reachLevel(level)
+	}
+	return w
+}
+
+// asBuilt returns an applied entry as a Batch has built it, before it got its level.
+func (w *world) asBuilt(index uint64) []byte {
+	return append([]byte{batchVersion}, w.entries[index][1:]...)
+}
+
 // everyCommand is a batch of every command; of those with JSON in it there is the code.
 func everyCommand() []byte {
 	const stream = Incarnation(0x123456)
@@ -120,6 +135,7 @@ func everyCommand() []byte {
 // consumers and time take messages away, mostly in steps, and the numbers that bound the steps.
 func everyEffect(t *testing.T) (written []byte) {
 	w := settleWorld(t, 80)
+	w.level = protocol.BaseLevel
 	ticks := func(count int) {
 		for range count {
 			w.tick()
@@ -198,7 +214,7 @@ func everyField() (written []byte) {
 // everyValue are the keys and values of checkpoints in which a stream has a bit of
 // everything.
 func everyValue(t *testing.T) (written []byte) {
-	w := newWorld(t)
+	w := newWorldAt(t, protocol.BaseLevel)
 	s := w.stream("S", func(c *server.StreamConfig) {
 		c.AllowMsgTTL, c.AllowMsgSchedules, c.AllowAtomicPublish, c.AllowBatchPublish = true, true, true, true
 	})
@@ -292,8 +308,7 @@ func everyPart() (written []byte) {
 const batchVersion, valueVersion = protocol.BaseLevel, checkpoint.BaseVersion
 
 func everyDeclaration(t *testing.T) []byte {
-	w := newWorld(t)
-	w.reachLevel(feature.Definitions)
+	w := formatWorld(t, feature.Definitions)
 	s := w.stream("S")
 	w.batch.Declare(Declaration{ObjectName: ObjectName{Account: "A", Stream: "T", Consumer: "c"}, Digest: 1})
 	w.batch.DeclareNext(Declaration{ObjectName: ObjectName{Stream: "S"}, Digest: 3}, true)

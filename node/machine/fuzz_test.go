@@ -18,7 +18,7 @@ import (
 
 // fuzzBatch has every kind of command in it. The stream and the consumer are
 // those that fuzzMachine creates.
-func fuzzBatch() []byte {
+func fuzzBatch(level byte) []byte {
 	stream, consumer := Incarnation(1<<16), Incarnation(1<<16|1)
 	var b Batch
 	b.Reset(epoch)
@@ -75,10 +75,11 @@ func fuzzBatch() []byte {
 	b.EndFast(stream, "g")
 	b.End(stream, []uint64{1, 2, 9})
 	b.DeleteStream(stream)
+	b.Bytes()[0] = level
 	return bytes.Clone(b.Bytes())
 }
 
-func fuzzMachine(t *testing.T) *Machine {
+func fuzzMachine(t *testing.T, level byte) *Machine {
 	m := New(Options{BlockMessages: 2})
 	var b Batch
 	b.Reset(epoch)
@@ -89,6 +90,7 @@ func fuzzMachine(t *testing.T) *Machine {
 	}
 	b.Deliver(1<<16|1, 2, 0)
 	b.LimitAccount(&DefaultLimits)
+	b.Bytes()[0] = level
 	var results Results
 	if err := m.Apply(1, b.Bytes(), &results); err != nil {
 		t.Fatal(err)
@@ -120,9 +122,11 @@ func fuzzMove() []byte {
 }
 
 // FuzzApply applies arbitrary bytes: they are refused or they mean the same to
-// every machine, and what they lead to can be restored.
+// every machine, and what they lead to can be restored. The machines begin at the base
+// level, so that the first byte can choose any level.
 func FuzzApply(f *testing.F) {
-	f.Add(fuzzBatch())
+	f.Add(fuzzBatch(protocol.MaxLevel))
+	f.Add(fuzzBatch(protocol.BaseLevel))
 	f.Add(fuzzMove())
 	f.Add([]byte{})
 	var incomplete Batch // a configuration that decodes but cannot be encoded
@@ -131,7 +135,7 @@ func FuzzApply(f *testing.F) {
 	f.Add(slices.Concat(incomplete.Bytes(), []byte{byte(command.OpCreateStream), byte(len(body))}, body))
 	f.Add([]byte{command.Version, 0, 0, 0, 0, 0, 0, 0, 0, byte(command.OpPublish), 1, 0})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		one, two := fuzzMachine(t), fuzzMachine(t)
+		one, two := fuzzMachine(t, protocol.BaseLevel), fuzzMachine(t, protocol.BaseLevel)
 		var results Results
 		err := one.Apply(2, data, &results)
 		if other := two.Apply(2, data, &results); (err == nil) != (other == nil) {
@@ -172,7 +176,7 @@ func checkRestore(t *testing.T, m *Machine) {
 }
 
 func FuzzDecodeMessage(f *testing.F) {
-	f.Add(fuzzBatch()[command.HeaderSize:])
+	f.Add(fuzzBatch(protocol.MaxLevel)[command.HeaderSize:])
 	f.Add([]byte{byte(command.OpPublishHeader), 6, 1, 0, 0, 255, 255, 255, 255})
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		m, err := DecodeMessage(raw)
@@ -193,7 +197,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(byte(checkpoint.KeyStream), append(make([]byte, 9), `{"name":"A","subjects":["a.>"]}`...))
 	f.Add(byte(checkpoint.KeyBlock), binary.LittleEndian.AppendUint64(nil, 1))
 	f.Fuzz(func(t *testing.T, kind byte, body []byte) {
-		m := fuzzMachine(t)
+		m := fuzzMachine(t, protocol.MaxLevel)
 		puts, _ := m.Checkpoint()
 		replaced := false
 		pairs := func(yield func(key, value []byte) error) error {
@@ -218,7 +222,7 @@ func FuzzRestore(f *testing.F) {
 			return
 		}
 		var results Results
-		if err := again.Apply(2, fuzzBatch(), &results); err == nil {
+		if err := again.Apply(2, fuzzBatch(protocol.MaxLevel), &results); err == nil {
 			again.Digest()
 			again.Checkpoint()
 		}
@@ -252,6 +256,7 @@ func FuzzNormalize(f *testing.F) {
 		m := New(Options{})
 		var b Batch
 		b.Reset(epoch)
+		b.Bytes()[0] = protocol.MaxLevel
 		b.CreateStream(normal)
 		if consumerNormal != nil {
 			b.CreateConsumer(1<<16, consumerNormal, server.ActionCreate)
@@ -264,14 +269,14 @@ func FuzzNormalize(f *testing.F) {
 }
 
 func TestUndecodableEntriesAreRefused(t *testing.T) {
-	valid := fuzzBatch()
+	valid := fuzzBatch(protocol.MaxLevel)
 	for name, data := range map[string][]byte{
 		"empty":           {},
 		"cut off":         valid[:len(valid)-1],
 		"unknown command": append(bytes.Clone(valid), 200, 0),
 		"stamp too large": append([]byte{command.Version, 255, 255, 255, 255, 255, 255, 255, 127}, valid[command.HeaderSize:]...),
 	} {
-		err := fuzzMachine(t).Apply(2, data, &Results{})
+		err := fuzzMachine(t, protocol.MaxLevel).Apply(2, data, &Results{})
 		if err == nil {
 			t.Errorf("%s: applied", name)
 		} else if !bytes.Contains([]byte(err.Error()), []byte(protocol.ErrMalformed.Error())) {

@@ -17,7 +17,6 @@ func (w *world) noteGap(first, last uint64) {
 
 func TestAClearedGapReturnsOnlyWhenItGrows(t *testing.T) {
 	w := newWorld(t)
-	w.reachLevel(feature.CopyGaps)
 	open := func() (ranges string) {
 		for _, g := range w.machine.Gaps() {
 			ranges += fmt.Sprintf("%d-%d ", g.First, g.Last)
@@ -55,23 +54,21 @@ func (w *world) copyOne() (*Stream, *Consumer) {
 }
 
 func TestThePositionsOfCopiesAreKeptFromTheirLevelOn(t *testing.T) {
-	for level, want := range map[byte]string{feature.CopyPositions - 1: "3 0 0", feature.CopyPositions: fmt.Sprint(3, epoch, 1)} {
-		w := newWorld(t)
-		w.reachLevel(level)
+	for level, want := range fromLevelOn(feature.CopyPositions, "3 0 0", fmt.Sprint(3, epoch, 1)) {
+		w := newWorldAt(t, level)
 		_, c := w.copyOne()
 		m := w.restored()
 		seq, date := m.Stream("S").LastCopied(SourceName(&server.StreamSource{Name: "O"}))
 		expect(t, "sequence, date and confirmed sequence", fmt.Sprint(seq, date, m.Consumer("S", "hub").Confirmed()), want)
 		expect(t, "digest", m.Digest(), w.machine.Digest())
 		w.batch.NoteBranch(c.Incarnation(), Branch{})
-		expect(t, "the command is unknown", w.machine.Apply(w.index+1, w.batch.Bytes(), &w.results) != nil, level < feature.CopyPositions)
+		expect(t, "the command is unknown", w.refusesBatch(), level < feature.CopyPositions)
 	}
 }
 
 // everyCopyFormat returns the commands about gaps and branches, and the values of a copy and of its consumer.
 func everyCopyFormat(t *testing.T) []byte {
-	w := newWorld(t)
-	w.reachLevel(feature.CopyGaps)
+	w := formatWorld(t, feature.CopyGaps)
 	s, c := w.copyOne()
 	branch := Branch{From: "one", To: "one.two", Shared: 1}
 	w.batch.NoteBranch(c.Incarnation(), branch)
@@ -83,9 +80,8 @@ func everyCopyFormat(t *testing.T) []byte {
 }
 
 func TestTheBytesOfASourceAreCountedForADayFromTheirLevelOn(t *testing.T) {
-	for level, want := range map[byte]uint64{feature.DailyBytes - 1: 0, feature.DailyBytes: 1} {
-		w := newWorld(t)
-		w.reachLevel(level)
+	for level, want := range fromLevelOn[uint64](feature.DailyBytes, 0, 1) {
+		w := newWorldAt(t, level)
 		w.copyOne()
 		m, source := w.restored(), SourceName(&server.StreamSource{Name: "O"})
 		expect(t, "digest", m.Digest(), w.machine.Digest())
@@ -98,15 +94,13 @@ func TestTheBytesOfASourceAreCountedForADayFromTheirLevelOn(t *testing.T) {
 
 // everyDailyCount is the state of a stream that has counted the bytes of its source.
 func everyDailyCount(t *testing.T) []byte {
-	w := newWorld(t)
-	w.reachLevel(feature.DailyBytes)
+	w := formatWorld(t, feature.DailyBytes)
 	s, _ := w.copyOne()
 	return s.appendState(nil)
 }
 
 func TestOverlappingGapsOfACopyShowAsOne(t *testing.T) {
 	w := newWorld(t)
-	w.reachLevel(feature.CopyGaps)
 	for _, g := range [][2]uint64{{5, 9}, {20, 21}, {6, 9}, {11, 12}, {9, 11}} {
 		w.noteGap(g[0], g[1])
 	}

@@ -17,11 +17,6 @@ func (w *world) found(id protocol.AttemptID) {
 	w.machine.Pass(&protocol.Entry{Index: w.index, Kind: protocol.KindFound, Lineage: protocol.Lineage{ID: id}})
 }
 
-func (w *world) reachLevel(level byte) {
-	w.batch.Bytes()[0] = level
-	w.tick()
-}
-
 func sourcingConsumer(filter string) server.ConsumerConfig {
 	return server.ConsumerConfig{
 		Durable: "hub", Sourcing: true, DeliverSubject: "to", FilterSubject: filter, AckPolicy: server.AckFlowControl, FlowControl: true, Heartbeat: time.Second,
@@ -30,7 +25,6 @@ func sourcingConsumer(filter string) server.ConsumerConfig {
 
 func TestAStreamRemembersWhereEachIdentityEnded(t *testing.T) {
 	w := newWorld(t)
-	w.reachLevel(feature.StreamIdentities)
 	s := w.stream("S")
 	w.consumer(s, sourcingConsumer(""))
 	w.consumer(s, server.ConsumerConfig{})
@@ -50,9 +44,8 @@ func TestAStreamRemembersWhereEachIdentityEnded(t *testing.T) {
 }
 
 func TestUnconfirmedMessagesAreKeptInACheckpointFromTheirLevel(t *testing.T) {
-	for level, want := range map[byte]string{feature.UnconfirmedMessages - 1: "5 true", feature.UnconfirmedMessages: "4 true"} {
-		w := newWorld(t)
-		w.reachLevel(level)
+	for level, want := range fromLevelOn(feature.UnconfirmedMessages, "5 true", "4 true") {
+		w := newWorldAt(t, level)
 		s := w.stream("S")
 		for range 5 {
 			w.publish(s, "s.a")
@@ -71,8 +64,7 @@ func TestUnconfirmedMessagesAreKeptInACheckpointFromTheirLevel(t *testing.T) {
 }
 
 func TestIdentitiesLeaveNoTraceBelowTheirLevel(t *testing.T) {
-	w := newWorld(t)
-	w.reachLevel(feature.StreamIdentities - 1)
+	w := newWorldAt(t, feature.StreamIdentities-1)
 	s := w.stream("M", func(c *server.StreamConfig) { c.Subjects, c.Mirror = nil, &server.StreamSource{Name: "O"} })
 	w.consumer(s, sourcingConsumer(""))
 	w.batch.StoreFrom(s.Incarnation(), &Origin{Seq: 1, Stamp: epoch}, []byte("o"), nil, nil)
@@ -82,12 +74,11 @@ func TestIdentitiesLeaveNoTraceBelowTheirLevel(t *testing.T) {
 	puts, _ := w.machine.Checkpoint()
 	expect(t, "messages, changed values and an empty record", fmt.Sprint(s.LastSeq(), len(puts), s.identities.IsZero()), "1 0 true")
 	w.batch.AdoptOrigin(s.Incarnation(), "one")
-	expect(t, "the command is unknown", w.machine.Apply(w.index+1, w.batch.Bytes(), &w.results) != nil, true)
+	expect(t, "the command is unknown", w.refusesBatch(), true)
 }
 
 func TestAResumedConsumerFreesOnlyItsOwnMessagesInSteps(t *testing.T) {
 	w := settleWorld(t, 80)
-	w.reachLevel(feature.StreamIdentities)
 	s := w.stream("S", func(c *server.StreamConfig) { c.Retention = server.WorkQueuePolicy })
 	w.publishAll(s, "s.hub.early", "s.other", "s.hub.shared")
 	w.publishAll(s, slices.Repeat([]string{"s.hub.a"}, 97)...)
@@ -110,8 +101,7 @@ func TestAResumedConsumerFreesOnlyItsOwnMessagesInSteps(t *testing.T) {
 // everyIdentityFormat returns the commands about identities, and the identity and the values that they and a
 // founding leave.
 func everyIdentityFormat(t *testing.T) []byte {
-	w := newWorld(t)
-	w.reachLevel(feature.StreamIdentities)
+	w := formatWorld(t, feature.StreamIdentities)
 	s := w.stream("M", func(c *server.StreamConfig) {
 		c.Subjects, c.Mirror, c.Retention = nil, &server.StreamSource{Name: "O"}, server.WorkQueuePolicy
 	})

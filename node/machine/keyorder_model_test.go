@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/protocol"
+	"holdfast/internal/feature"
 	"holdfast/test/tier"
 )
 
@@ -50,11 +50,10 @@ func TestKeyOrderAgreesWithAModel(t *testing.T) {
 
 func newKeyModel(t *testing.T, seed uint64) *keyModel {
 	k := &keyModel{
-		world: newWorld(t), random: rand.New(rand.NewPCG(seed, 0)), stepwise: seed&1 != 0, saved: map[string][]byte{},
+		world: newWorldAt(t, drawLevel(seed, feature.KeyOrderFilters)), random: rand.New(rand.NewPCG(seed, 0)), stepwise: seed&1 != 0, saved: map[string][]byte{},
 		keys: map[uint64]string{}, undelivered: map[uint64]bool{}, inFlight: map[uint64]uint64{}, letters: map[uint64]bool{},
 	}
 	k.machine, k.replica = New(k.options(8)), New(k.options(200))
-	k.batch.Bytes()[0] = protocol.MaxLevel
 	k.stream("DEAD")
 	s := k.stream("S", func(c *server.StreamConfig) {
 		c.Retention = []server.RetentionPolicy{server.LimitsPolicy, server.InterestPolicy, server.WorkQueuePolicy}[seed%3]

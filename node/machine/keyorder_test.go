@@ -20,16 +20,19 @@ func orderedBy(key string) server.ConsumerConfig {
 }
 
 // keyWorld has a stream with messages of these subjects, and a consumer that has delivered none.
-func keyWorld(t testing.TB, level byte, config server.ConsumerConfig, subjects ...string) (*world, *Consumer) {
-	w := newWorld(t)
-	w.batch.Bytes()[0] = level
+func keyWorld(t testing.TB, config server.ConsumerConfig, subjects ...string) (*world, *Consumer) {
+	return keyWorldAt(t, protocol.MaxLevel, config, subjects...)
+}
+
+func keyWorldAt(t testing.TB, level byte, config server.ConsumerConfig, subjects ...string) (*world, *Consumer) {
+	w := newWorldAt(t, level)
 	s := w.stream("S")
 	w.publishAll(s, subjects...)
 	return w, w.consumer(s, config)
 }
 
 func TestAKeyHasOneMessageInFlight(t *testing.T) {
-	w, c := keyWorld(t, protocol.MaxLevel, orderedBy("subject"), "s.a", "s.a", "s.b", "s.a", "s.b", "s.c")
+	w, c := keyWorld(t, orderedBy("subject"), "s.a", "s.a", "s.b", "s.a", "s.b", "s.c")
 	expect(t, "deliveries", w.deliver(c, 9), "1/1/1 3/2/1 6/3/1")
 	w.ack(c, AckDone, 0, 3, 2, 6, 3)
 	w.ack(c, AckNak, time.Second, 1, 1)
@@ -42,7 +45,7 @@ func TestAKeyHasOneMessageInFlight(t *testing.T) {
 }
 
 func TestTokensMakeTheKey(t *testing.T) {
-	w, c := keyWorld(t, protocol.MaxLevel, orderedBy("subject:4,2"), "s.a.x.bc", "s.a.y.bc.z", "s.ab.x.c", "s.a", "s.a.x")
+	w, c := keyWorld(t, orderedBy("subject:4,2"), "s.a.x.bc", "s.a.y.bc.z", "s.ab.x.c", "s.a", "s.a.x")
 	expect(t, "deliveries", w.deliver(c, 9), "1/1/1 3/2/1 4/3/1")
 	expect(t, "oldest key", c.BlockedKeys().Oldest, "a.bc")
 }
@@ -50,7 +53,7 @@ func TestTokensMakeTheKey(t *testing.T) {
 func TestTheLastMessagesOfSubjectsHoldTheirKeys(t *testing.T) {
 	config := orderedBy("subject")
 	config.DeliverPolicy, config.FilterSubject = server.DeliverLastPerSubject, "s.*"
-	w, c := keyWorld(t, protocol.MaxLevel, config, "s.a", "s.a", "s.b", "s.b")
+	w, c := keyWorld(t, config, "s.a", "s.a", "s.b", "s.b")
 	w.publishAll(c.stream, "s.a", "s.b", "s.c")
 	expect(t, "deliveries", w.deliver(c, 1)+" "+w.deliver(c, 9), "2/1/1 4/2/1 7/3/1")
 	w.ack(c, AckDone, 0, 4, 2)
@@ -59,7 +62,7 @@ func TestTheLastMessagesOfSubjectsHoldTheirKeys(t *testing.T) {
 
 func TestWaitingMessagesTakeNoMemory(t *testing.T) {
 	const waiting = 200_000 // more than one entry passes
-	w, c := keyWorld(t, protocol.MaxLevel, orderedBy("subject"), "s.stuck")
+	w, c := keyWorld(t, orderedBy("subject"), "s.stuck")
 	w.inEntries(waiting, 1000, func(int) { w.batch.Publish(c.stream.incarnation, []byte("s.stuck"), nil, nil) })
 	w.publish(c.stream, "s.other")
 	before := c.memory.bytes
@@ -75,7 +78,7 @@ func TestWaitingMessagesTakeNoMemory(t *testing.T) {
 
 func TestALongSearchDoesNotStopOtherKeys(t *testing.T) {
 	const between = 400_000
-	w, c := keyWorld(t, protocol.MaxLevel, orderedBy("subject"), "s.stuck", "s.b", "s.b")
+	w, c := keyWorld(t, orderedBy("subject"), "s.stuck", "s.b", "s.b")
 	w.deliver(c, 2)
 	w.inEntries(between, 1000, func(int) { w.batch.Publish(c.stream.incarnation, []byte("s.stuck"), nil, nil) })
 	w.publishAll(c.stream, "s.b", "s.c")
@@ -88,7 +91,7 @@ func TestALongSearchDoesNotStopOtherKeys(t *testing.T) {
 func TestTheKeyChangesOnlyWhileNothingIsOpen(t *testing.T) {
 	plain, filtered := orderedBy(""), orderedBy("subject")
 	plain.Metadata, filtered.FilterSubject = nil, "s.b"
-	w, c := keyWorld(t, protocol.MaxLevel, plain, "s.a", "s.a", "s.a", "s.b", "s.c", "s.c")
+	w, c := keyWorld(t, plain, "s.a", "s.a", "s.a", "s.b", "s.c", "s.c")
 	refused := func(config server.ConsumerConfig) bool {
 		err := w.tryConsumer(c.stream, server.ActionUpdate, config).Err
 		if err != nil && !strings.Contains(err.Description, "pause and reset") {
@@ -112,9 +115,9 @@ func TestTheKeyChangesOnlyWhileNothingIsOpen(t *testing.T) {
 }
 
 func TestOrderBeginsAtTheFinalizationAndWaitsForEarlierDeliveries(t *testing.T) {
-	w, c := keyWorld(t, 3, orderedBy("subject"), "s.a", "s.a", "s.a")
+	w, c := keyWorldAt(t, feature.KeyOrder-1, orderedBy("subject"), "s.a", "s.a", "s.a")
 	expect(t, "at level 3", w.deliver(c, 2), "1/1/1 2/2/1")
-	w.batch.Bytes()[0] = protocol.MaxLevel
+	w.level = protocol.MaxLevel
 	w.ack(c, AckDone, 0, 2, 2)
 	expect(t, "with one of two in flight", w.deliver(c, 1), "")
 	checkRestore(t, w.machine)
@@ -124,7 +127,7 @@ func TestOrderBeginsAtTheFinalizationAndWaitsForEarlierDeliveries(t *testing.T) 
 
 func TestAStreamBackupRewindsToTheOldestWaitingMessage(t *testing.T) {
 	subjects := []string{"s.a", "s.a", "s.b", "s.a", "s.c"}
-	w, c := keyWorld(t, protocol.MaxLevel, orderedBy("subject"), subjects...)
+	w, c := keyWorld(t, orderedBy("subject"), subjects...)
 	w.deliver(c, 9)
 	w.ack(c, AckDone, 0, 1, 1, 3, 2)
 	expect(t, "before", w.deliver(c, 9), "2/4/1")
@@ -152,7 +155,6 @@ func BenchmarkKeyOrder(b *testing.B) {
 		for _, keys := range []int{100, 10_000} {
 			b.Run(fmt.Sprint(key, "/", keys), func(b *testing.B) {
 				w, random := newMemoryWorld(b), rand.New(rand.NewPCG(1, 1))
-				w.batch.Bytes()[0] = protocol.MaxLevel
 				publishes(benchBatch, asItIs, func(int) (string, []byte) { return fmt.Sprint("m.", random.IntN(keys)), nil })(w, b.N)()
 				c := w.consumer(w.machine.Stream("M"), orderedBy(key))
 				b.ResetTimer()
@@ -173,20 +175,21 @@ func TestAWiderFilterDeliversWhatAPlainConsumerWould(t *testing.T) {
 	deliveries := func(level byte, metadata map[string]string) string {
 		config := orderedBy("")
 		config.Metadata, config.FilterSubject = metadata, "s.*.paid"
-		w, c := keyWorld(t, level, config)
+		w, c := keyWorldAt(t, level, config)
 		w.publishAll(c.stream, "s.1.created", "s.1.paid")
 		config.FilterSubject = "s.>"
 		expect(t, "the update's error", w.tryConsumer(c.stream, server.ActionUpdate, config).Err, nil)
 		return w.deliver(c, 1)
 	}
 	ordered := orderedBy("subject:2").Metadata
-	expect(t, "without keys", deliveries(feature.KeyOrderFilters, nil), "1/1/1")
-	expect(t, "with keys", deliveries(feature.KeyOrderFilters, ordered), "1/1/1")
-	expect(t, "beside release 0.4", deliveries(feature.KeyOrderFilters-1, ordered), "2/1/1")
+	for level, want := range fromLevelOn(feature.KeyOrderFilters, "2/1/1", "1/1/1") {
+		expect(t, fmt.Sprint("without keys at level ", level), deliveries(level, nil), "1/1/1")
+		expect(t, fmt.Sprint("with keys at level ", level), deliveries(level, ordered), want)
+	}
 }
 
 func TestDeliverNewLeavesRedeliveriesDue(t *testing.T) {
-	w, c := keyWorld(t, feature.KeyOrderTurns, orderedBy("subject"), "s.a", "s.a", "s.b")
+	w, c := keyWorld(t, orderedBy("subject"), "s.a", "s.a", "s.b")
 	w.deliver(c, 1)
 	w.ack(c, AckNak, 0, 1, 1)
 	w.batch.DeliverNew(c.incarnation, 9, 0)

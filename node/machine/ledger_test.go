@@ -13,13 +13,8 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/checkpoint"
+	"holdfast/protocol"
 )
-
-func ledgerWorld(t *testing.T) *world {
-	w := newWorld(t)
-	w.reachLevel(feature.Ledgers)
-	return w
-}
 
 func describeLedger(l Ledger) string {
 	text := ""
@@ -44,7 +39,7 @@ var jobWorker = server.ConsumerConfig{Durable: "c", AckPolicy: server.AckExplici
 // Each job that was published is done, open, refused or lost, and only one of these. The worker acknowledges at any time.
 func TestAWorkQueueAccountsForEveryJobExactlyOnce(t *testing.T) {
 	for seed := range uint64(40) {
-		w, random := ledgerWorld(t), rand.New(rand.NewPCG(seed, 0))
+		w, random := newWorldAt(t, drawLevel(seed, feature.Ledgers)), rand.New(rand.NewPCG(seed, 0))
 		s := w.stream("S", func(c *server.StreamConfig) {
 			c.Retention, c.MaxMsgs, c.MaxAge = server.WorkQueuePolicy, 12, 10*time.Minute
 			c.Discard = []server.DiscardPolicy{server.DiscardOld, server.DiscardNew}[seed%2]
@@ -52,8 +47,10 @@ func TestAWorkQueueAccountsForEveryJobExactlyOnce(t *testing.T) {
 		c, held := w.consumer(s, jobWorker), map[uint64]uint64{}
 		var published, done uint64
 		publish := func() {
-			w.publish(s, "s.a")
-			published++
+			// From feature.Outcomes on, the ledger leaves a refused job to its publisher.
+			if w.publish(s, "s.a").Err == nil || w.level < feature.Outcomes {
+				published++
+			}
 		}
 		for step := range 400 {
 			switch n := random.IntN(100); {
@@ -97,9 +94,8 @@ func TestAWorkQueueAccountsForEveryJobExactlyOnce(t *testing.T) {
 }
 
 func TestALateAckTakesBackOnlyItsOwnLoss(t *testing.T) {
-	for level, want := range map[byte]string{feature.LossCounts: "max_deliver 2-4:3", feature.Ledgers: "max_deliver 2-4:2"} {
-		w := newWorld(t)
-		w.reachLevel(level)
+	for level, want := range fromLevelOn(feature.Ledgers, "max_deliver 2-4:3", "max_deliver 2-4:2") {
+		w := newWorldAt(t, level)
 		s := w.stream("S")
 		c := w.consumer(s, jobWorker)
 		giveUp := func(count int) {
@@ -118,7 +114,7 @@ func TestALateAckTakesBackOnlyItsOwnLoss(t *testing.T) {
 
 // A reset asks for the work again, as after a fault of the worker. So the first ack no longer says that it is done.
 func TestAResetOpensAcknowledgedMessagesAgain(t *testing.T) {
-	w := ledgerWorld(t)
+	w := newWorld(t)
 	s := w.stream("S", func(c *server.StreamConfig) { c.MaxMsgs = 3 })
 	c := w.consumer(s, jobWorker)
 	w.publishAll(s, "s.a", "s.a", "s.a")
@@ -133,7 +129,7 @@ func TestAResetOpensAcknowledgedMessagesAgain(t *testing.T) {
 }
 
 func TestAGivenUpMessageThatBecomesADeadLetterIsNoLoss(t *testing.T) {
-	w := ledgerWorld(t)
+	w := newWorld(t)
 	s := w.stream("S")
 	c := w.consumer(s, jobWorker)
 	w.publishAll(s, "s.a", "s.a")
@@ -158,11 +154,11 @@ func TestARemovedConsumerLeavesItsLosses(t *testing.T) {
 	}{
 		"interest":        {server.InterestPolicy, jobWorker, false, left, "max_msgs 1-1:1 inactive_threshold 2-3:2"},
 		"limits":          {server.LimitsPolicy, jobWorker, false, left, "max_msgs 1-1:1"},
-		"by request":      {server.InterestPolicy, jobWorker, true, `"c": max_msgs 1-1:1; `, "max_msgs 1-1:1"},
+		"by request":      {server.InterestPolicy, jobWorker, true, `"c": max_msgs 1-1:1 consumer_deleted 2-3:2; `, "max_msgs 1-1:1 consumer_deleted 2-3:2"},
 		"work queue":      {server.WorkQueuePolicy, jobWorker, false, `"c": max_msgs 1-1:1; `, "max_msgs 1-1:1"},
 		"one that looked": {server.LimitsPolicy, server.ConsumerConfig{Name: "c", AckPolicy: server.AckExplicit}, false, "", ""},
 	} {
-		w := ledgerWorld(t)
+		w := newWorld(t)
 		s := w.stream("S", func(c *server.StreamConfig) { c.Retention, c.MaxMsgs = test.retention, 2 })
 		c := w.consumer(s, test.config)
 		w.publishAll(s, "s.a", "s.a", "s.a")
@@ -182,7 +178,7 @@ func TestARemovedConsumerLeavesItsLosses(t *testing.T) {
 }
 
 func TestTheJobsOfAnInactiveConsumerCountOnlyWhenTheQueueRemovesThem(t *testing.T) {
-	w := ledgerWorld(t)
+	w := newWorld(t)
 	s := w.stream("S", func(c *server.StreamConfig) { c.Retention, c.MaxMsgs = server.WorkQueuePolicy, 3 })
 	c := w.consumer(s, jobWorker)
 	w.publishAll(s, "s.a", "s.a", "s.a")
@@ -204,16 +200,15 @@ func TestAConsumerWithAcksThatOutlivesItsClientIsAWorker(t *testing.T) {
 		"the default threshold": {server.ConsumerConfig{Name: "c", AckPolicy: server.AckExplicit}, false},
 		"a pager":               {server.ConsumerConfig{Name: "stream_pager_1", AckPolicy: server.AckExplicit, InactiveThreshold: week}, false},
 	} {
-		for _, level := range []byte{feature.Ledgers, feature.LastingWorkers} {
-			w := newWorld(t)
-			w.reachLevel(level)
+		for level, lasts := range fromLevelOn(feature.LastingWorkers, false, true) {
+			w := newWorldAt(t, level)
 			s := w.stream("S", func(c *server.StreamConfig) { c.MaxMsgs = 2 })
 			c := w.consumer(s, test.config)
 			w.publishAll(s, "s.a", "s.a", "s.a")
 			expect(t, name+": it is a worker", c.IsWorker(), test.works)
 			w.removeInactive(c)
 			left := ""
-			if test.works && level == feature.LastingWorkers {
+			if test.works && lasts {
 				left = `"c": max_msgs 1-1:1 inactive_threshold 2-3:2; `
 			}
 			expect(t, fmt.Sprint(name, ": the ledger at level ", level), w.ledgerOf(w.restored().Stream("S")), left)
@@ -222,7 +217,7 @@ func TestAConsumerWithAcksThatOutlivesItsClientIsAWorker(t *testing.T) {
 }
 
 func TestThePagerOfTheNATSCLIOnlyLooks(t *testing.T) {
-	w := ledgerWorld(t)
+	w := newWorld(t)
 	s := w.stream("S", func(c *server.StreamConfig) { c.MaxMsgs = 1 })
 	c := w.consumer(s, server.ConsumerConfig{Durable: "stream_pager_4711798613", AckPolicy: server.AckExplicit, InactiveThreshold: time.Hour})
 	w.publishAll(s, "s.a", "s.a", "s.a")
@@ -233,11 +228,10 @@ func TestThePagerOfTheNATSCLIOnlyLooks(t *testing.T) {
 }
 
 func TestDeadLettersFromBeforeTheLedgerCountWhenTheyAreLost(t *testing.T) {
-	w := newWorld(t)
-	w.reachLevel(feature.LossCounts)
+	w := newWorldAt(t, feature.Ledgers-1)
 	a, _, dead := giveUpLetters(w)
 	w.publish(dead, "dead.other")
-	w.reachLevel(feature.Ledgers)
+	w.reachLevel(protocol.MaxLevel)
 	expect(t, "letters", fmt.Sprint(a.StoredLetters(), w.restored().Consumer("S", "b").StoredLetters()), "2 2")
 	w.pass(2 * time.Hour)
 	w.tick()
@@ -245,7 +239,7 @@ func TestDeadLettersFromBeforeTheLedgerCountWhenTheyAreLost(t *testing.T) {
 }
 
 func TestTheOldestFormerConsumersAreFoldedIntoOne(t *testing.T) {
-	w := ledgerWorld(t)
+	w := newWorld(t)
 	s := w.stream("S")
 	w.publishAll(s, "s.a")
 	for i := range 40 {
@@ -261,18 +255,34 @@ func TestTheOldestFormerConsumersAreFoldedIntoOne(t *testing.T) {
 }
 
 func TestAStreamCountsItsRefusalsButNoFailedCondition(t *testing.T) {
-	for level, want := range map[byte]string{feature.LossCounts: "", feature.Ledgers: "refused max_msgs 2; refused max_msg_size 1; refused headers 1; "} {
-		w := newWorld(t)
-		w.reachLevel(level)
+	const all = "refused max_msgs 2; refused max_msg_size 1; refused headers 1; "
+	for _, test := range []struct {
+		level             byte
+		isUnheard         bool
+		counted, refusing string
+	}{
+		{level: feature.Ledgers - 1},
+		{level: feature.Ledgers, counted: all},
+		{level: protocol.MaxLevel, refusing: "refused headers 1; refused max_msg_size 1; refused max_msgs 2; "}, // the publisher has got the errors
+		{level: protocol.MaxLevel, isUnheard: true, counted: all},
+	} {
+		w := newWorldAt(t, test.level)
 		s := w.stream("S", func(c *server.StreamConfig) { c.MaxMsgs, c.MaxMsgSize, c.Discard = 1, 100, server.DiscardNew })
-		w.publish(s, "s.a", server.JSMsgId, "1")
-		w.publish(s, "s.a", server.JSMsgId, "1")
-		w.publish(s, "s.a", server.JSExpectedLastSeq, "7")
-		w.publish(s, "s.a", "Nats-TTL", "1s")
-		w.publish(s, "s.a", "Long", string(make([]byte, 100)))
-		w.publish(s, "s.a")
-		w.publish(s, "s.a")
-		expect(t, "refusals", w.ledgerOf(w.restored().Stream("S")), want)
+		publish := func(headers ...string) {
+			if test.isUnheard {
+				w.batch.SentBy(SenderUnheard, 1)
+			}
+			w.publish(s, "s.a", headers...)
+		}
+		publish(server.JSMsgId, "1")
+		publish(server.JSMsgId, "1")
+		publish(server.JSExpectedLastSeq, "7")
+		publish("Nats-TTL", "1s")
+		publish("Long", string(make([]byte, 100)))
+		publish()
+		publish()
+		expect(t, "refusals", w.ledgerOf(w.restored().Stream("S")), test.counted)
+		expect(t, "refusals that go on", describeLedger(Ledger{Refused: s.Ledger(w.now).Refusing}), test.refusing)
 		w.pass(25 * time.Hour)
 		expect(t, "a day later", w.ledgerOf(s), "")
 	}
@@ -298,7 +308,7 @@ func giveUpLetters(w *world) (a, b *Consumer, dead *Stream) {
 }
 
 func TestAStreamKnowsWhoseDeadLettersItHasAndLoses(t *testing.T) {
-	w := ledgerWorld(t)
+	w := newWorld(t)
 	a, b, dead := giveUpLetters(w)
 	w.batch.DeleteMessage(dead.incarnation, 1, false)
 	w.batch.DeleteMessage(dead.incarnation, 3, false)
@@ -313,7 +323,7 @@ func TestAStreamKnowsWhoseDeadLettersItHasAndLoses(t *testing.T) {
 }
 
 func TestTheCopyOfALetterIsConfirmedForThatMessageOnly(t *testing.T) {
-	w, c := letterWorld(t, feature.LossCounts, server.AckExplicit)
+	w, c := letterWorld(t, server.AckExplicit)
 	c.WatchLetter(1)
 	c.WatchLetter(2)
 	w.ack(c, AckDone, 0, 1, 1)
@@ -325,18 +335,21 @@ func TestTheCopyOfALetterIsConfirmedForThatMessageOnly(t *testing.T) {
 }
 
 func TestOnlyABucketOrALimitOfOneReplacesValues(t *testing.T) {
-	for name, want := range map[string]string{"S": "max_msgs_per_subject 1-1:1", "KV_b": "replaced 1-1:1"} {
-		w := ledgerWorld(t)
-		s := w.stream(name, func(c *server.StreamConfig) { c.Subjects, c.MaxMsgsPer, c.AllowRollup = []string{"s.a"}, 2, true })
-		c := w.consumer(s, jobWorker)
-		w.publishAll(s, "s.a", "s.a", "s.a")
-		expect(t, name, w.lossesOf(c), want)
+	const replaced = "replaced 1-1:1"
+	for name, cause := range map[string]string{"S": "max_msgs_per_subject 1-1:1", "KV_b": replaced} {
+		for level, want := range fromLevelOn(feature.Ledgers, replaced, cause) { // level 6 takes each stream with rollups for a bucket
+			w := newWorldAt(t, level)
+			s := w.stream(name, func(c *server.StreamConfig) { c.Subjects, c.MaxMsgsPer, c.AllowRollup = []string{"s.a"}, 2, true })
+			c := w.consumer(s, jobWorker)
+			w.publishAll(s, "s.a", "s.a", "s.a")
+			expect(t, fmt.Sprint(name, " at level ", level), w.lossesOf(c), want)
+		}
 	}
 }
 
 // everyLedgerFormat returns the commands about ledgers, and the values that they leave.
 func everyLedgerFormat(t *testing.T) (written []byte) {
-	w := ledgerWorld(t)
+	w := formatWorld(t, feature.Ledgers)
 	a, _, dead := giveUpLetters(w)
 	s := a.stream
 	former, present := w.consumer(s, jobWorker), w.consumer(s, server.ConsumerConfig{Durable: "d", AckPolicy: server.AckExplicit, MaxDeliver: 1})

@@ -2,7 +2,6 @@ package machine
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -16,13 +15,12 @@ import (
 	"holdfast/protocol"
 )
 
-// lose declares messages lost, and raises the level for that.
+// lose declares messages lost.
 func (w *world) lose(s *Stream, seqs ...uint64) {
 	for _, seq := range seqs {
 		stored, _ := s.Message(seq)
 		w.batch.Lose(&Reference{Stream: s.incarnation, Number: seq, Location: stored.Location})
 	}
-	w.batch.Bytes()[0] = feature.Losses
 	w.apply()
 }
 
@@ -37,9 +35,10 @@ func everyLossCommand() []byte {
 }
 
 func everyLossValue(t *testing.T) (written []byte) {
-	w := newWorld(t)
+	w := newWorldAt(t, protocol.BaseLevel)
 	s := w.stream("S", func(c *server.StreamConfig) { c.MaxMsgsPer = 5 })
 	w.publishAll(s, "s.a", "s.b", "s.c", "s.d", "s.c")
+	w.level = feature.Losses
 	w.batch.NoteOffset(6)
 	w.lose(s, 1, 2, 5)
 	puts, _ := w.machine.Checkpoint()
@@ -76,11 +75,9 @@ func TestALossSparesAMessageThatIsInAnotherEntry(t *testing.T) {
 }
 
 func TestALossNeedsLevel4(t *testing.T) {
-	var b Batch
-	b.Reset(epoch)
-	b.ClearLosses(1)
-	b.Bytes()[0] = feature.Losses - 1
-	expect(t, "refused", errors.Is(New(Options{}).Apply(1, b.Bytes(), &Results{}), protocol.ErrMalformed), true)
+	w := newWorldAt(t, feature.Losses-1)
+	w.batch.ClearLosses(1)
+	expect(t, "refused", w.refusesBatch(), true)
 }
 
 func TestAnOlderValueOfALostKeyIsNotCurrent(t *testing.T) {
@@ -109,7 +106,7 @@ func TestAnOlderValueOfALostKeyIsNotCurrent(t *testing.T) {
 }
 
 func TestALossEndsALetterAndASchedule(t *testing.T) {
-	w, c := letterWorld(t, protocol.MaxLevel, server.AckExplicit)
+	w, c := letterWorld(t, server.AckExplicit)
 	w.ack(c, AckTerm, 0, 2, 2)
 	w.lose(c.stream, 2)
 	expect(t, "letters", c.DeadLetters(), DeadLetters{Subject: "dead.s", Lost: 1})

@@ -78,7 +78,6 @@ func pendingDeliveries(w *world, count int) func() {
 
 func blockedKeys(w *world, count int) func() {
 	publishes(benchBatch, asItIs, func(i int) (string, []byte) { return keysOf(28)(i / 2) })(w, 2*count)()
-	w.batch.Bytes()[0] = protocol.MaxLevel
 	c := w.consumer(w.machine.Stream("M"), orderedBy("subject"))
 	return func() { w.inEntries(count/100, 1, func(int) { w.batch.Deliver(c.Incarnation(), 100, 0) }) }
 }

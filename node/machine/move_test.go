@@ -11,6 +11,7 @@ import (
 	"holdfast/node/machine/internal/logspace"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/msgstore"
+	"holdfast/protocol"
 )
 
 // move returns a move of the messages that pick chooses, as of now.
@@ -67,6 +68,7 @@ func TestMovesAgainstTwin(t *testing.T) {
 	for seed := uint64(1); seed <= 25; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			p := newPair(t, seed)
+			p.level = drawLevel(seed, protocol.BaseLevel)
 			var late []byte
 			for step := range 150 {
 				p.step()

@@ -7,14 +7,12 @@ import (
 	"time"
 
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/protocol"
 )
 
 // newBacklogWorld has the limits of a node with 512 MiB, and blocks of the real size.
 func newBacklogWorld(b *testing.B, sessionMessages uint64) *mqttWorld {
 	w := &mqttWorld{world: newWorld(b)}
 	w.machine = New(Options{})
-	w.reachLevel(protocol.MaxLevel)
 	w.open(sharedLimits(sessionMessages, 1<<30, 80<<20))
 	w.apply()
 	return w

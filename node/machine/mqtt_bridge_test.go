@@ -12,7 +12,7 @@ import (
 // The session begins as an import would leave it. Small limits make it lose messages in every state.
 func TestEachMessageOfABridgeIsAcknowledgedWaitsOrIsCounted(t *testing.T) {
 	for seed := range uint64(20) {
-		w, random := newMQTTWorld(t, sharedLimits(5, 3000, 40_000)), rand.New(rand.NewPCG(seed, 0))
+		w, random := openMQTT(newWorldAt(t, drawLevel(seed, feature.Bridges)), sharedLimits(5, 3000, 40_000)), rand.New(rand.NewPCG(seed, 0))
 		s := w.absent(mqttlog.BridgeSession("b"), "a")
 		write := func(step mqttlog.BridgeStep) {
 			w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Bridge, ClientID: s.ClientID, Bridge: &step})
@@ -65,7 +65,6 @@ func TestEachMessageOfABridgeIsAcknowledgedWaitsOrIsCounted(t *testing.T) {
 func TestABridgeLosesAndDiscardsOnlyItsRefusedMessages(t *testing.T) {
 	for seed := range uint64(20) {
 		w, random := newMQTTWorld(t, sharedLimits(50, 20_000, 200_000)), rand.New(rand.NewPCG(seed, 0))
-		w.reachLevel(feature.ReconciledBridges)
 		s := w.absent(mqttlog.BridgeSession("b"), "a.>")
 		write := func(step mqttlog.BridgeStep) {
 			w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Bridge, ClientID: s.ClientID, Bridge: &step})
@@ -100,7 +99,6 @@ func TestABridgeLosesAndDiscardsOnlyItsRefusedMessages(t *testing.T) {
 func TestOnlyTheStatesOfBridgesAreNoData(t *testing.T) {
 	for seed := range uint64(20) {
 		w, random := newMQTTWorld(t, sharedLimits(5, 3000, 40_000)), rand.New(rand.NewPCG(seed, 0))
-		w.reachLevel(feature.ReconciledBridges)
 		step := mqttlog.BridgeStep{Action: mqttlog.DefineBridge, Definition: mqttlog.BridgeDefinition{Out: []mqttlog.Route{{Pattern: "a0", QoS: 1}}}}
 		w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Bridge, ClientID: mqttlog.BridgeSession("b"), Bridge: &step})
 		hasData := false
@@ -121,7 +119,6 @@ func TestOnlyTheStatesOfBridgesAreNoData(t *testing.T) {
 func TestABridgeRemembersABoundedNumberOfValuesAndForgetsUnflaggedOnesFirst(t *testing.T) {
 	const flood = 33_000
 	w := newMQTTWorld(t, sharedLimits(5, 3000, 40_000))
-	w.reachLevel(feature.ReconciledBridges)
 	id := mqttlog.BridgeSession("b")
 	write := func(step mqttlog.BridgeStep) {
 		w.batch.MQTT(&mqttlog.Command{Kind: mqttlog.Bridge, ClientID: id, Bridge: &step})

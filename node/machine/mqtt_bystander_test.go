@@ -6,8 +6,8 @@ import (
 	"runtime"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/protocol"
 )
 
 // maxEntrySteps is the work that one entry may do, whatever the size of the fleet. A step takes well below a microsecond.
@@ -45,12 +45,11 @@ func TestAFleetDoesNotHarmABystander(t *testing.T) {
 }
 
 func newSite(t *testing.T, level byte, devices int, random *rand.Rand) *site {
-	s := &site{mqttWorld: &mqttWorld{world: newWorld(t)}, random: random, devices: devices, backlog: 20 * devices, saved: savedPairs{}}
-	if level < protocol.MaxLevel { // there, the longest queue loses first
+	s := &site{mqttWorld: &mqttWorld{world: newWorldAt(t, level)}, random: random, devices: devices, backlog: 20 * devices, saved: savedPairs{}}
+	if level < feature.RepeatedLists { // there, the longest queue loses first
 		s.backlog = 100
 	}
 	s.machine = New(Options{})
-	s.reachLevel(level)
 	s.limits = sharedLimits(1<<30, 1<<30, uint64(devices)*12<<10)
 	s.open(s.limits)
 	s.apply()

@@ -18,16 +18,19 @@ var fleets = []struct {
 	act   func(*site)
 }{
 	{"broadcasts at level 9", feature.SharedQueues, (*site).broadcastBeyondTheLimit},
-	{"commands for single devices", feature.SharedQueues, (*site).commandEachDevice},
+	{"commands for single devices at level 9", feature.SharedQueues, (*site).commandEachDevice},
 	{"retained topics at level 9", feature.SharedQueues, (*site).queueRetainedTopics},
-	{"a purge of messages in flight", feature.SharedQueues, (*site).purgeFlights},
-	{"a purge by subject", feature.SharedQueues, (*site).purgeBroadcasts},
+	{"a purge of messages in flight at level 9", feature.SharedQueues, (*site).purgeFlights},
+	{"a purge by subject at level 9", feature.SharedQueues, (*site).purgeBroadcasts},
 	{"broadcasts", protocol.MaxLevel, (*site).broadcastBeyondTheLimit},
 	{"broadcasts that expire", protocol.MaxLevel, (*site).expireBroadcasts},
 	{"a long backlog that ends", protocol.MaxLevel, (*site).endLongBacklog},
 	{"retained topics", protocol.MaxLevel, (*site).fetchRetainedTopics},
 	{"random client IDs", protocol.MaxLevel, (*site).forgetSessions},
 	{"many wildcard filters", protocol.MaxLevel, (*site).subscribeToManyFilters},
+	{"commands for single devices", protocol.MaxLevel, (*site).commandEachDevice},
+	{"a purge of messages in flight", protocol.MaxLevel, (*site).purgeFlights},
+	{"a purge by subject", protocol.MaxLevel, (*site).purgeBroadcasts},
 }
 
 // leaveWithOwnLists makes absent devices that can share no list, because of their rights or their overlapping filters.

@@ -6,11 +6,12 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/protocol"
 )
 
 func TestAFinalizationHidesPrivateInboxesAndKeepsTheirMessages(t *testing.T) {
 	for _, prefix := range []string{"_REPLY.", "_SITE."} {
-		w := newMQTTWorld(t, sharedLimits(100, 1<<20, 1<<20))
+		w := openMQTT(newWorldAt(t, feature.PrivateInboxes-1), sharedLimits(100, 1<<20, 1<<20))
 		w.absent("wild", ">")
 		w.absent("both", ">", prefix+">")
 		expectRetained := func(pattern string, want int) {
@@ -23,7 +24,7 @@ func TestAFinalizationHidesPrivateInboxesAndKeepsTheirMessages(t *testing.T) {
 		w.apply()
 		expectRetained(">", 1)
 
-		w.reachLevel(feature.PrivateInboxes)
+		w.reachLevel(protocol.MaxLevel)
 		w.devicePublish(mqttlog.Command{QoS: 1}, prefix+"a", "after", 0)
 		w.apply()
 		checkRestore(t, w.machine)

@@ -70,7 +70,7 @@ func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choi
 func TestMQTTSessionsAgainstAModel(t *testing.T) {
 	seeds := uint64(72)
 	if testing.Short() {
-		seeds = 18
+		seeds = 7 // one for each upgrade
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -79,18 +79,20 @@ func TestMQTTSessionsAgainstAModel(t *testing.T) {
 				Messages: oneOf[uint64](r, 9, 40, 1000), Bytes: oneOf[uint64](r, 900, 1<<20),
 				SessionMessages: oneOf[uint64](r, 2, 8, 1000), SessionBytes: oneOf[uint64](r, 400, 1<<20),
 			}
-			m := &mqttModel{mqttWorld: newMQTTWorld(t, limits), r: r, limits: limits, saved: savedPairs{}}
+			m := &mqttModel{mqttWorld: openMQTT(newWorldAt(t, feature.MQTTBroker), limits), r: r, limits: limits, saved: savedPairs{}}
 			m.clients = map[string]*modelClient{}
 			m.retained = map[string]modelMessage{}
 			m.twin = m.saved.restart(m.world)
 			m.keepsMessages = seed%2 == 1
-			finalizeAt := []int{-1, 0, 150}[seed%3]
+			// A run begins with release 0.8. It reaches shared queues and the newest level at these steps, or never.
+			const never = -1
+			upgrade := []struct{ shared, newest int }{{0, 0}, {never, never}, {150, 200}, {0, 0}, {0, 50}, {0, never}, {150, never}}[seed%7]
 			for step := range 400 {
-				if step == finalizeAt {
+				if step == upgrade.shared {
 					m.finalize()
 				}
-				if step == finalizeAt+50 && m.limits.AreShared() && seed%4 > 0 {
-					m.batch.Bytes()[0] = protocol.MaxLevel
+				if step == upgrade.newest {
+					m.level = protocol.MaxLevel
 					m.commit()
 				}
 				m.step()
@@ -103,7 +105,7 @@ func TestMQTTSessionsAgainstAModel(t *testing.T) {
 // finalize converts the queues, which must stay as they are.
 func (m *mqttModel) finalize() {
 	queued := m.registry().Queued()
-	m.batch.Bytes()[0] = feature.SharedQueues
+	m.level = feature.SharedQueues
 	m.limits.SessionBytes = m.limits.Bytes
 	m.limits.SessionMessages = max(m.limits.SessionMessages, oneOf[uint64](m.r, 0, 32))
 	m.limits.Memory = oneOf[uint64](m.r, 12_000, 1<<30, 1<<30)

@@ -6,15 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/protocol"
 )
-
-func newNewestMQTTWorld(t testing.TB, limits mqttlog.Limits) *mqttWorld {
-	w := newMQTTWorld(t, limits)
-	w.reachLevel(protocol.MaxLevel)
-	return w
-}
 
 func (w *mqttWorld) retain(subject, payload string, qos byte) {
 	w.devicePublish(mqttlog.Command{Flags: mqttlog.Retain, QoS: qos}, subject, payload, 0)
@@ -22,7 +16,7 @@ func (w *mqttWorld) retain(subject, payload string, qos byte) {
 
 func TestACursorFindsTheRetainedMessagesOfTheTree(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
-	w := newNewestMQTTWorld(t, sharedLimits(1000, 1<<20, 1<<20))
+	w := newMQTTWorld(t, sharedLimits(1000, 1<<20, 1<<20))
 	for i := range 3000 {
 		first := oneOf(random, "a", "a", "a", "b", "$c", "_INBOX")
 		w.retain(fmt.Sprint(first, ".", random.IntN(len(first)*200), oneOf(random, "", ".x", ".y", ".x.y")), "v", byte(i%3))
@@ -47,7 +41,7 @@ func TestACursorFindsTheRetainedMessagesOfTheTree(t *testing.T) {
 }
 
 func TestASubscriptionGetsMoreRetainedMessagesThanItsQueueHolds(t *testing.T) {
-	w := newNewestMQTTWorld(t, sharedLimits(10, 1<<20, 1<<20))
+	w := newMQTTWorld(t, sharedLimits(10, 1<<20, 1<<20))
 	want := []string{"before"}
 	for i := range 300 {
 		w.retain(fmt.Sprint("state.", i), fmt.Sprint(i), 1)
@@ -65,7 +59,8 @@ func TestASubscriptionGetsMoreRetainedMessagesThanItsQueueHolds(t *testing.T) {
 
 // everyFleetFormat has a sweep, and replays that scan, have found messages, and are paused.
 func everyFleetFormat(t *testing.T) []byte {
-	w := newNewestMQTTWorld(t, sharedLimits(1e6, 1<<30, 1<<30))
+	w := openMQTT(formatWorld(t, feature.MQTTBroker, feature.SharedQueues), sharedLimits(1e6, 1<<30, 1<<30))
+	w.reachLevel(feature.QueueSweeps)
 	w.absent("long", "log")
 	w.publishMany("log", 9000)
 	s := w.stalled("c", 2)

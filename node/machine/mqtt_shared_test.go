@@ -7,8 +7,11 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/command"
+	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
 func sharedLimits(messages, bytes, memory uint64) mqttlog.Limits {
@@ -142,12 +145,6 @@ func TestAFleetThatReturnsAtOnceStaysWithinTheMemory(t *testing.T) {
 	expect(t, "the losses", len(w.registry().Counts()), 0)
 }
 
-func newSmallSharedWorld(t testing.TB) *mqttWorld {
-	w := newMQTTWorld(t, sharedLimits(6, 1<<20, 1<<20))
-	w.stream("S")
-	return w
-}
-
 func (w *mqttWorld) addEverySharedQueueCommand() {
 	w.addEveryMQTTCommand()
 	rights, filter := mqttlog.Rights("").Allow("s.a").Deny(">"), mqttlog.Subscription{Pattern: "s.*", QoS: 1}
@@ -159,21 +156,21 @@ func (w *mqttWorld) addEverySharedQueueCommand() {
 }
 
 func everySharedQueueFormat(t *testing.T) []byte {
-	w := newSmallSharedWorld(t)
+	w := openSmallMQTT(formatWorld(t, feature.MQTTBroker, feature.SharedQueues))
 	w.addEverySharedQueueCommand()
 	return w.applyForFormats()
 }
 
 func TestNoChangedByteBreaksTheSharedQueues(t *testing.T) {
-	w := newSmallSharedWorld(t)
-	w.addEverySharedQueueCommand()
-	valid := w.batch.Bytes()
-	for at := command.HeaderSize; at < len(valid); at++ {
-		changed := bytes.Clone(valid)
-		changed[at] ^= 1
-		w := newSmallSharedWorld(t)
-		if w.machine.Apply(w.index+1, changed, &w.results) == nil {
-			checkRestore(t, w.machine)
+	tier.Long(t)
+	for _, level := range []byte{feature.SharedQueues, protocol.MaxLevel} {
+		w := openSmallMQTT(newWorldAt(t, level))
+		w.addEverySharedQueueCommand()
+		valid := w.entry()
+		for at := command.HeaderSize; at < len(valid); at++ {
+			changed := bytes.Clone(valid)
+			changed[at] ^= 1
+			applyToMQTT(t, level, changed)
 		}
 	}
 }

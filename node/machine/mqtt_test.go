@@ -8,10 +8,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/command"
+	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
+// These are the limits of release 0.8. TestOnlyTheLargestBacklogsLoseWhenSpaceEnds has those of shared queues.
 func TestAnAbsentDeviceCannotPushOutTheMessagesOfAnother(t *testing.T) {
 	for name, limits := range map[string]mqttlog.Limits{
 		"messages": {Messages: 40, Bytes: 1 << 20, SessionMessages: 1000, SessionBytes: 1 << 20},
@@ -19,7 +23,7 @@ func TestAnAbsentDeviceCannotPushOutTheMessagesOfAnother(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			const published = 500
-			w := newMQTTWorld(t, limits)
+			w := openMQTT(newWorldAt(t, feature.SharedQueues-1), limits)
 			valve, laptop := w.absent("valve", "cmd"), w.absent("laptop", "plant.*")
 			for range 3 {
 				w.devicePublish(mqttlog.Command{QoS: 1}, "cmd", "close", 0)
@@ -85,33 +89,45 @@ func TestMQTTCommandsThatNoClientReliesOn(t *testing.T) {
 	}
 }
 
+// mqttFuzzLevels has a level for each kind of queue: those of single sessions, and shared ones.
+var mqttFuzzLevels = []byte{feature.SharedQueues - 1, protocol.MaxLevel}
+
 // applyToMQTT applies arbitrary bytes. They are refused, or their state can be restored.
-func applyToMQTT(t *testing.T, data []byte) {
-	w := newSmallMQTTWorld(t)
+func applyToMQTT(t *testing.T, level byte, data []byte) {
+	w := openSmallMQTT(newWorldAt(t, level))
 	if w.machine.Apply(w.index+1, data, &w.results) == nil {
 		checkRestore(t, w.machine)
 	}
 }
 
-func mqttFuzzBatch(t testing.TB) []byte {
-	w := newSmallMQTTWorld(t)
+func mqttFuzzBatch(t testing.TB, level byte) []byte {
+	w := openSmallMQTT(newWorldAt(t, level))
 	w.addEveryMQTTCommand()
 	w.batch.PurgeStream(w.registry().RetainedStream, server.JSApiStreamPurgeRequest{Subject: "0.*"})
-	return bytes.Clone(w.batch.Bytes())
+	return bytes.Clone(w.entry())
 }
 
 func FuzzApplyMQTT(f *testing.F) {
-	f.Add(mqttFuzzBatch(f))
-	f.Fuzz(applyToMQTT)
+	for _, level := range mqttFuzzLevels {
+		f.Add(mqttFuzzBatch(f, level))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, level := range mqttFuzzLevels {
+			applyToMQTT(t, level, data)
+		}
+	})
 }
 
 func TestNoChangedByteOfMQTTCommandsBreaksTheMachine(t *testing.T) {
-	valid := mqttFuzzBatch(t)
-	for at := command.HeaderSize; at < len(valid); at++ {
-		for _, bit := range []byte{1, 2, 4} {
-			changed := bytes.Clone(valid)
-			changed[at] ^= bit
-			t.Run(fmt.Sprint(at, "^", bit), func(t *testing.T) { applyToMQTT(t, changed) })
+	tier.Long(t)
+	for _, level := range mqttFuzzLevels {
+		valid := mqttFuzzBatch(t, level)
+		for at := command.HeaderSize; at < len(valid); at++ {
+			for _, bit := range []byte{1, 2, 4} {
+				changed := bytes.Clone(valid)
+				changed[at] ^= bit
+				t.Run(fmt.Sprint("level ", level, "/", at, "^", bit), func(t *testing.T) { applyToMQTT(t, level, changed) })
+			}
 		}
 	}
 }

@@ -23,14 +23,16 @@ type mqttWorld struct {
 	connections uint64
 }
 
-var wideLimits = mqttlog.Limits{Messages: 1000, Bytes: 1 << 20, SessionMessages: 1000, SessionBytes: 1 << 20}
+var wideLimits = sharedLimits(1000, 1<<20, 1<<20)
 
 func newMQTTWorld(t testing.TB, limits mqttlog.Limits) *mqttWorld {
-	w := &mqttWorld{world: newWorld(t)}
-	w.reachLevel(feature.MQTTBroker)
-	if limits.AreShared() {
-		w.reachLevel(feature.SharedQueues)
-	}
+	return openMQTT(newWorld(t), limits)
+}
+
+// openMQTT opens the broker in a world. The limits must be shared from feature.SharedQueues on, as a leader's are.
+func openMQTT(base *world, limits mqttlog.Limits) *mqttWorld {
+	w := &mqttWorld{world: base}
+	expect(w.t, "the limits are shared", limits.AreShared(), w.level >= feature.SharedQueues)
 	w.open(limits)
 	w.apply()
 	return w
@@ -220,22 +222,27 @@ func (w *mqttWorld) addEveryConvertStep() {
 	step("", mqttlog.Step{Action: mqttlog.RemoveStored, Stream: mqttlog.GatewayHeld, Numbers: []uint64{1}})
 }
 
-func newSmallMQTTWorld(t testing.TB) *mqttWorld {
-	w := newMQTTWorld(t, mqttlog.Limits{Messages: 12, Bytes: 1 << 20, SessionMessages: 6, SessionBytes: 1 << 20})
+// openSmallMQTT opens the broker with short queues, and creates the stream S.
+func openSmallMQTT(base *world) *mqttWorld {
+	limits := sharedLimits(6, 1<<20, 1<<20)
+	if base.level < feature.SharedQueues {
+		limits = mqttlog.Limits{Messages: 12, Bytes: 1 << 20, SessionMessages: 6, SessionBytes: 1 << 20}
+	}
+	w := openMQTT(base, limits)
 	w.stream("S")
 	return w
 }
 
 // everyMQTTFormat is the commands, the values of the checkpoint after them, and the digest.
 func everyMQTTFormat(t *testing.T) []byte {
-	w := newSmallMQTTWorld(t)
+	w := openSmallMQTT(formatWorld(t, feature.MQTTBroker))
 	w.addEveryMQTTCommand()
 	return w.applyForFormats()
 }
 
 func (w *mqttWorld) applyForFormats() []byte {
 	w.apply()
-	written := slices.Concat(w.entries[w.index-2], w.entries[w.index])
+	written := slices.Concat(w.asBuilt(w.index-2), w.asBuilt(w.index))
 	puts, _ := w.machine.Checkpoint()
 	for _, put := range puts {
 		if 35 <= put.Key[0] && put.Key[0] <= 39 {

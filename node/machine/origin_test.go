@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/sources"
 	"holdfast/node/machine/internal/validate"
@@ -196,7 +197,12 @@ func TestMirrorsTellWhenTheyAreReady(t *testing.T) {
 }
 
 func TestSourcesAreFollowedOneByOne(t *testing.T) {
-	w := newWorld(t)
+	for level, outlastsPurge := range fromLevelOn(feature.SourceEdits, false, true) {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) { followSourcesOneByOne(t, newWorldAt(t, level), outlastsPurge) })
+	}
+}
+
+func followSourcesOneByOne(t *testing.T, w *world, outlastsPurge bool) {
 	config := func(sources ...string) func(*server.StreamConfig) {
 		return func(c *server.StreamConfig) {
 			for _, name := range sources {
@@ -235,7 +241,8 @@ func TestSourcesAreFollowedOneByOne(t *testing.T) {
 	update("O", "P")
 	update("P")
 	update("O", "P")
-	expect(t, "after a purge it begins anew", offer("O", 0, 1, "two"), nil)
+	expect(t, "after a purge it goes on", offer("O", 4, 5, "two") == nil, outlastsPurge)
+	expect(t, "after a purge it begins anew", offer("O", 0, 1, "two") == nil, !outlastsPurge)
 }
 
 // TestASourceGoesOnBehindADuplicate: a source that comes back goes on where it was, also if

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/protocol"
 )
 
 func subjects(list ...string) func(*server.StreamConfig) {
@@ -114,11 +116,11 @@ func TestANoticeKeepsTheEntryOfARemovedMessage(t *testing.T) {
 }
 
 func TestEntriesOfTheFirstVersionLeaveNoNotices(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldAt(t, protocol.BaseLevel)
 	w.stream("B", subjects("b.*"))
 	a := w.stream("A", subjects("a.*"), republishTo("b.$1"))
 	w.batch.Publish(a.Incarnation(), []byte("a.1"), nil, nil)
-	w.batch.Bytes()[0] = 1
+	w.level = 1
 	w.apply()
 	expect(t, "notices", notices(w.machine), "")
 }

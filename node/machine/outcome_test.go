@@ -15,13 +15,12 @@ import (
 	"holdfast/node/machine/internal/checkpoint"
 )
 
-// atBothLevels runs a story at level 7, whose results members of 0.7 share, and at level 8. It also checks that a
+// atBothLevels runs a story at level 7, whose results members of 0.7 share, and from level 8 on. It also checks that a
 // checkpoint restores the state.
 func atBothLevels(t *testing.T, name, atLevel7, want string, story func(w *world) string) {
 	t.Helper()
-	for level, want := range map[byte]string{feature.Ledgers: atLevel7, feature.Outcomes: want} {
-		w := newWorld(t)
-		w.reachLevel(level)
+	for level, want := range fromLevelOn(feature.Outcomes, atLevel7, want) {
+		w := newWorldAt(t, level)
 		expect(t, fmt.Sprint(name, ", at level ", level), story(w), want)
 		w.restored()
 	}
@@ -123,7 +122,6 @@ func TestALateAckForAllCoversTheMessagesSinceThePreviousAck(t *testing.T) {
 
 func TestADeclaredLossKeepsNoOtherLossAlive(t *testing.T) {
 	w := newWorld(t)
-	w.reachLevel(feature.Outcomes)
 	s := w.stream("S", func(c *server.StreamConfig) {
 		c.MaxMsgs, c.Metadata = 1, map[string]string{losscause.IntendedKey: "max_age, max_msgs"}
 	})
@@ -154,7 +152,6 @@ func TestOnlyTheCausesOfASettingCanBeDeclared(t *testing.T) {
 
 func TestAMessageThatFindsNoPlaceInTheOutboxIsCounted(t *testing.T) {
 	w := newWorld(t)
-	w.reachLevel(feature.Outcomes)
 	w.stream("SINK")
 	long := "sink." + strings.Repeat("x", 1000) // few notices fill the outbox
 	s := w.stream("S", func(c *server.StreamConfig) { c.RePublish = &server.RePublish{Source: "s.a", Destination: long} })
@@ -168,8 +165,7 @@ func TestAMessageThatFindsNoPlaceInTheOutboxIsCounted(t *testing.T) {
 
 // everyOutcomeFormat returns the commands of level 8 about ledgers, and the values that they leave.
 func everyOutcomeFormat(t *testing.T) (written []byte) {
-	w := newWorld(t)
-	w.reachLevel(feature.Outcomes)
+	w := formatWorld(t, feature.Outcomes)
 	s := w.stream("S", func(c *server.StreamConfig) { c.AllowMsgSchedules, c.MaxMsgs = true, 2 })
 	for i := range 3 {
 		w.batch.Preface(PrefaceSchedule, uint64(epoch)+1e15, uint64(ScheduleFine))

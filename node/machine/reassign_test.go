@@ -62,7 +62,6 @@ func (saved savedPairs) restartWith(w *world, options Options) *Machine {
 
 func TestAMovedStreamKeepsItsStateAcrossACrash(t *testing.T) {
 	w, saved := newWorld(t), savedPairs{}
-	w.reachLevel(feature.Reassignments)
 	s, empty := w.stream("S"), w.streamIn("APP", "S")
 	w.consumer(empty, server.ConsumerConfig{Durable: "other"})
 	c := w.consumer(s, server.ConsumerConfig{Durable: "d", AckPolicy: server.AckExplicit})
@@ -117,7 +116,6 @@ func TestARefusedMoveChangesNothing(t *testing.T) {
 		},
 	} {
 		w := newWorld(t)
-		w.reachLevel(feature.Reassignments)
 		a, b, empty := w.stream("A"), w.stream("B"), w.streamIn("APP", "A")
 		w.publish(a, "a.1")
 		w.publish(b, "b.1")
@@ -131,19 +129,17 @@ func TestARefusedMoveChangesNothing(t *testing.T) {
 }
 
 func TestAMoveNeedsItsLevel(t *testing.T) {
-	w := newWorld(t)
-	w.reachLevel(feature.Reassignments - 1)
+	w := newWorldAt(t, feature.Reassignments-1)
 	r := toApp(w.stream("S"))
 	expect(t, "the remedy", strings.Contains(fmt.Sprint(w.machine.CheckReassignment(r)), "upgrade --finalize"), true)
 	w.batch.Reassign(r)
-	if w.machine.Apply(w.index+1, w.batch.Bytes(), &w.results) == nil {
+	if !w.refusesBatch() {
 		t.Error("level 4 knows the command")
 	}
 }
 
 func TestAChannelMovesWithItsDurables(t *testing.T) {
 	w, saved := newStanWorld(t, StanLimits{}), savedPairs{}
-	w.reachLevel(feature.Reassignments)
 	w.fill("ch", 3)
 	w.subscribe(StanSubscribe{Inbox: "a", Durable: "d", Start: command.StartFirst, MaxInFlight: 2})
 	saved.restart(w.world)
@@ -169,7 +165,6 @@ func TestAChannelMovesWithItsDurables(t *testing.T) {
 
 func TestUnstoredNoticesMoveWithTheLastStream(t *testing.T) {
 	w := newWorld(t)
-	w.reachLevel(feature.Reassignments)
 	copies := w.stream("COPIES")
 	s := w.stream("S", func(c *server.StreamConfig) { c.RePublish = &server.RePublish{Source: "s.>", Destination: "copies.>"} })
 	w.publish(s, "s.a")
@@ -181,12 +176,11 @@ func TestUnstoredNoticesMoveWithTheLastStream(t *testing.T) {
 
 // everyReassignment is the command, and the digest of the state after it.
 func everyReassignment(t *testing.T) []byte {
-	w := newWorld(t)
-	w.reachLevel(feature.Reassignments)
+	w := formatWorld(t, feature.Reassignments)
 	s := w.stream("S")
 	w.streamIn("APP", "S")
 	w.consumer(s, server.ConsumerConfig{Durable: "d"})
 	w.publish(s, "s.a")
 	w.reassign(s)
-	return protocol.AppendText(w.entries[w.index], fmt.Sprint(w.machine.Digest()))
+	return protocol.AppendText(w.asBuilt(w.index), fmt.Sprint(w.machine.Digest()))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/node/machine/internal/command"
+	"holdfast/protocol"
 )
 
 // The reference is an embedded NATS server with one replica. The same random
@@ -53,7 +54,7 @@ func newReference(t *testing.T, seed uint64) *reference {
 		t.Fatal(err)
 	}
 	t.Cleanup(nc.Close)
-	r := &reference{world: newWorld(t), random: rand.New(rand.NewPCG(seed, 2)), nc: nc, acks: make(map[string]string)}
+	r := &reference{world: newWorldAt(t, drawLevel(seed, protocol.BaseLevel)), random: rand.New(rand.NewPCG(seed, 2)), nc: nc, acks: make(map[string]string)}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(strings.Join(r.trace, "\n"))

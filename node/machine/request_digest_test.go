@@ -9,11 +9,11 @@ import (
 
 	"holdfast/internal/feature"
 	natsheader "holdfast/internal/header"
+	"holdfast/protocol"
 )
 
 func TestAnIDStandsForOneRequest(t *testing.T) {
-	w := newWorld(t)
-	w.reachLevel(feature.RequestDigests - 1)
+	w := newWorldAt(t, feature.RequestDigests-1)
 	window := func(d time.Duration) func(*server.StreamConfig) {
 		return func(c *server.StreamConfig) { c.Duplicates = d }
 	}
@@ -26,7 +26,7 @@ func TestAnIDStandsForOneRequest(t *testing.T) {
 		return fmt.Sprint(r.Seq, r.Duplicate)
 	}
 	expect(t, "below the level", publish("old", "1")+", "+publish("old", "2"), "1 false, 1 true")
-	w.reachLevel(feature.RequestDigests)
+	w.reachLevel(protocol.MaxLevel)
 	expect(t, "a repeat across the finalization", publish("old", "1"), "1 true")
 	const digest = "18446744073709551614"
 	expect(t, "the first request", publish("k", digest), "2 false")

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/workbudget"
+	"holdfast/protocol"
 )
 
 // rollers are two machines that apply the same log. The world's rolls up at once, the
@@ -22,7 +23,7 @@ type rollers struct {
 }
 
 func newRollers(t *testing.T, seed uint64, work int) *rollers {
-	r := &rollers{world: newWorld(t), random: rand.New(rand.NewPCG(seed, 3)), durable: make(map[string][]byte)}
+	r := &rollers{world: newWorldAt(t, drawLevel(seed, protocol.BaseLevel)), random: rand.New(rand.NewPCG(seed, 3)), durable: make(map[string][]byte)}
 	r.steps = New(Options{BlockMessages: 8, SettleWork: work})
 	return r
 }

@@ -6,12 +6,12 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/protocol"
+	"holdfast/internal/feature"
 )
 
 func TestAScheduledMessageEndsTheScheduleOfItsTargetOnlyAfterTheUpgrade(t *testing.T) {
-	for level, ends := range map[byte]bool{protocol.BaseLevel: false, protocol.MaxLevel: true} {
-		w := newWorld(t)
+	for level, ends := range fromLevelOn(feature.ScheduleEnds, false, true) {
+		w := newWorldAt(t, level)
 		s := w.stream("S", func(c *server.StreamConfig) { c.AllowMsgSchedules = true })
 		for subject, target := range map[string]string{"s.first": "s.second", "s.second": "s.third"} {
 			w.batch.Preface(PrefaceSchedule, uint64(w.now)+uint64(time.Hour), uint64(ScheduleFine))
@@ -19,7 +19,6 @@ func TestAScheduledMessageEndsTheScheduleOfItsTargetOnlyAfterTheUpgrade(t *testi
 		}
 		w.apply()
 		w.batch.Publish(s.Incarnation(), []byte("s.second"), header(server.JSScheduler, "s.first", server.JSScheduleNext, server.JSScheduleNextPurge), nil)
-		w.batch.Bytes()[0] = level
 		if result := w.one(); result.Err != nil {
 			t.Fatal(result.Err)
 		}

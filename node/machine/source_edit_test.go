@@ -36,9 +36,7 @@ func (w *world) offer(filter, subject string, seq uint64, identity string) bool 
 }
 
 // mergeTwo merges a source of o.a at sequence 10 and a source of o.b at sequence 5.
-func mergeTwo(t *testing.T, level byte, identityOfB string) *world {
-	w := newWorld(t)
-	w.reachLevel(level)
+func mergeTwo(w *world, identityOfB string) *world {
 	w.stream("S")
 	w.setSources("o.a", "o.b")
 	w.offer("o.a", "o.a", 10, "one")
@@ -48,17 +46,17 @@ func mergeTwo(t *testing.T, level byte, identityOfB string) *world {
 }
 
 func TestAnEditKeepsAPositionFromItsLevelOn(t *testing.T) {
-	for level, want := range map[byte]uint64{feature.SourceEdits - 1: 0, feature.SourceEdits: 5} {
-		w := mergeTwo(t, level, "one")
+	for level, want := range fromLevelOn[uint64](feature.SourceEdits, 0, 5) {
+		w := mergeTwo(newWorldAt(t, level), "one")
 		seq, _ := w.machine.Stream("S").Taken("O o.* >")
 		expect(t, "position", seq, want)
 		w.batch.NoteContact(w.machine.Stream("S").Incarnation(), "O o.* >", Contact{Next: 1})
-		expect(t, "the command is unknown", w.machine.Apply(w.index+1, w.batch.Bytes(), &w.results) != nil, level < feature.SourceEdits)
+		expect(t, "the command is unknown", w.refusesBatch(), level < feature.SourceEdits)
 	}
 }
 
 func TestAMergedSourcePassesOverCopiedMessagesAfterARestart(t *testing.T) {
-	w := mergeTwo(t, feature.SourceEdits, "one")
+	w := mergeTwo(newWorld(t), "one")
 	restored := w.restored()
 	expect(t, "digest", restored.Digest(), w.machine.Digest())
 	w.machine = restored
@@ -68,7 +66,7 @@ func TestAMergedSourcePassesOverCopiedMessagesAfterARestart(t *testing.T) {
 
 // The source of o.a has not noticed that the origin was recreated.
 func TestAPositionOfAnotherHistorySkipsNothing(t *testing.T) {
-	w := mergeTwo(t, feature.SourceEdits, "two")
+	w := mergeTwo(newWorld(t), "two")
 	_, identity := w.machine.Stream("S").Taken("O o.* >")
 	expect(t, "the identity to ask for", identity, "one")
 	stored := []bool{w.offer("o.*", "o.a", 1, "two"), w.offer("o.*", "o.b", 5, "two"), w.offer("o.*", "o.a", 6, "two")}
@@ -78,7 +76,6 @@ func TestAPositionOfAnotherHistorySkipsNothing(t *testing.T) {
 func TestARemovedSourceRemembersItsStartAfterARestart(t *testing.T) {
 	for start, want := range map[uint64]uint64{1: 10, 2: 0} {
 		w := newWorld(t)
-		w.reachLevel(feature.SourceEdits)
 		startingAt := func(seq uint64) func(*server.StreamConfig) {
 			return func(c *server.StreamConfig) {
 				c.Sources = []*server.StreamSource{{Name: "O", FilterSubject: "o.a", OptStartSeq: seq}}
@@ -96,7 +93,7 @@ func TestARemovedSourceRemembersItsStartAfterARestart(t *testing.T) {
 
 // everyEditFormat returns the command about a first contact, and the state of a stream with edited sources.
 func everyEditFormat(t *testing.T) []byte {
-	w := mergeTwo(t, feature.SourceEdits, "one")
+	w := mergeTwo(formatWorld(t, feature.SourceEdits), "one")
 	w.setSources("o.*", "p.a", "p.*")
 	w.setSources("o.*", "p.a")
 	s, contact := w.machine.Stream("S"), Contact{Next: 7, Identity: "one"}

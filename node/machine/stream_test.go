@@ -259,10 +259,9 @@ func TestDiscardNew(t *testing.T) {
 }
 
 func TestAFullBucketTakesDeletesAndReplacements(t *testing.T) {
-	for _, level := range []byte{feature.UniformLimits - 1, feature.UniformLimits} {
+	for level, isUniform := range fromLevelOn(feature.UniformLimits, false, true) {
 		for _, replicas := range []int{1, 3} {
-			w := newWorld(t)
-			w.reachLevel(level)
+			w := newWorldAt(t, level)
 			s := w.stream("A", func(c *server.StreamConfig) {
 				c.Replicas, c.Discard, c.MaxMsgsPer, c.AllowRollup = replicas, server.DiscardNew, 1, true
 			})
@@ -277,7 +276,7 @@ func TestAFullBucketTakesDeletesAndReplacements(t *testing.T) {
 				w.updateStream("A", func(c *server.StreamConfig) { c.MaxBytes = int64(s.State().Bytes) })
 				expect(t, fmt.Sprintf("%s at level %d with %d replicas", what, level, replicas), stores(key, header, size), want)
 			}
-			takes := replicas == 1 || level == feature.UniformLimits
+			takes := replicas == 1 || isUniform
 			check("new key", "a.4", "", 100, false)
 			check("larger value", "a.1", "", 101, false)
 			check("same size", "a.1", "", 100, takes)
@@ -289,16 +288,18 @@ func TestAFullBucketTakesDeletesAndReplacements(t *testing.T) {
 
 // TestUnwantedMessagesNeedNoRoom publishes what no consumer wants to a full stream.
 func TestUnwantedMessagesNeedNoRoom(t *testing.T) {
-	w := newWorld(t)
-	for replicas, name := range map[int]string{1: "A", 3: "B"} {
-		s := w.stream(name, func(c *server.StreamConfig) {
-			c.Replicas, c.Retention, c.Discard, c.MaxMsgs = replicas, server.InterestPolicy, server.DiscardNew, 1
-		})
-		lower := strings.ToLower(name)
-		w.consumer(s, server.ConsumerConfig{FilterSubject: lower + ".1", AckPolicy: server.AckExplicit})
-		w.publishAll(s, lower+".1")
-		expect(t, "wanted is refused", w.publish(s, lower+".1").Err != nil, true)
-		expect(t, "unwanted is refused", w.publish(s, lower+".2").Err != nil, replicas > 1)
+	for level, isUniform := range fromLevelOn(feature.UniformLimits, false, true) {
+		w := newWorldAt(t, level)
+		for replicas, name := range map[int]string{1: "A", 3: "B"} {
+			s := w.stream(name, func(c *server.StreamConfig) {
+				c.Replicas, c.Retention, c.Discard, c.MaxMsgs = replicas, server.InterestPolicy, server.DiscardNew, 1
+			})
+			lower := strings.ToLower(name)
+			w.consumer(s, server.ConsumerConfig{FilterSubject: lower + ".1", AckPolicy: server.AckExplicit})
+			w.publishAll(s, lower+".1")
+			expect(t, "wanted is refused", w.publish(s, lower+".1").Err != nil, true)
+			expect(t, "unwanted is refused", w.publish(s, lower+".2").Err != nil, replicas > 1 && !isUniform)
+		}
 	}
 }
 
@@ -373,7 +374,7 @@ func TestStampsRise(t *testing.T) {
 	w.batch.Reset(epoch - 1000)
 	w.batch.Publish(s.Incarnation(), []byte("a.3"), nil, nil)
 	w.index++
-	if err := w.machine.Apply(w.index, w.batch.Bytes(), &w.results); err != nil {
+	if err := w.machine.Apply(w.index, w.entry(), &w.results); err != nil {
 		t.Fatal(err)
 	}
 	next, _ := s.Message(3)

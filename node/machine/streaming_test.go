@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/stan/stanmap"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/streaming"
+	"holdfast/protocol"
 	"holdfast/test/tier"
 )
 
@@ -381,7 +382,7 @@ func TestARestoredMachineContinuesStreamingAlike(t *testing.T) {
 
 // See TestFormatsHaveTheirVersions for what a change needs.
 func TestStreamingFormatsHaveTheirVersions(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldAt(t, protocol.BaseLevel)
 	w.publishAll(w.stream("A"), "a.1", "a.1")
 	addStreamingCommands(&w.batch)
 	w.apply()

@@ -11,7 +11,12 @@ import (
 )
 
 func TestSummaryFollowsTheState(t *testing.T) {
-	w := newWorld(t)
+	for level := byte(protocol.BaseLevel); level <= protocol.MaxLevel; level++ {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) { checkSummaries(t, newWorldAt(t, level)) })
+	}
+}
+
+func checkSummaries(t *testing.T, w *world) {
 	var s *Stream
 	var c *Consumer
 	seen := map[uint64]string{w.machine.Summary(): "nothing"}
@@ -37,7 +42,7 @@ func TestSummaryFollowsTheState(t *testing.T) {
 		seen[w.machine.Summary()] = step.name
 	}
 	if got, want := fmt.Sprintf("%x", w.machine.Summary()), "d2c9c2bd34bbc16b"; got != want {
-		t.Errorf("the summary is %s, it was %s: members of two releases would raise false alarms, so change it only above level %d", got, want, protocol.BaseLevel)
+		t.Errorf("the summary is %s, it was %s: members of two releases would raise false alarms, so change it only at a level that is not released", got, want)
 	}
 }
 

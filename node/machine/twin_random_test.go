@@ -40,13 +40,14 @@ func newPair(t *testing.T, seed uint64) *pair {
 }
 
 func TestRandomAgainstTwin(t *testing.T) {
-	for seed := uint64(1); seed <= 60; seed++ {
+	seeds := uint64(100)
+	if testing.Short() {
+		seeds = 20
+	}
+	for seed := uint64(1); seed <= seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			p := newPair(t, seed)
-			if seed > 40 {
-				p.reachLevel(protocol.MaxLevel)
-				p.present[p.index] = true
-			}
+			p.level = drawLevel(seed, protocol.BaseLevel)
 			for step := range 150 {
 				p.step()
 				p.compare(step)
@@ -158,7 +159,7 @@ func (p *pair) createStream(name string) {
 	p.batch.CreateStream(normal)
 	p.expect(func(r *Result) { expect(p.t, "created", r.Err == nil && r.Created, true) })
 	p.twins[name] = newTwin(normal)
-	p.twins[name].level = p.machine.Level()
+	p.twins[name].level = int(p.level)
 }
 
 func (p *pair) randomLimits(c *server.StreamConfig) {

@@ -43,11 +43,11 @@ func TestOldEntriesKeepTheirMeaning(t *testing.T) {
 		"update":  func(w *world) { w.stream("S"); w.batch.UpdateStream(config) },
 		"restore": func(w *world) { w.batch.BeginIntake(config, 0) },
 	} {
-		for version, refused := range map[byte]bool{1: true, 2: false} {
-			w := newWorld(t)
+		for version, refused := range map[byte]bool{1: true, 2: false, protocol.MaxLevel: false} {
+			w := newWorldAt(t, protocol.BaseLevel)
 			w.stream("O", func(c *server.StreamConfig) { c.Subjects = []string{"o.*a.>"} })
 			add(w)
-			w.batch.Bytes()[0] = version
+			w.level = version
 			if err := w.one().Err; (err != nil) != refused || refused && !server.IsNatsErr(err, server.JSStreamExternalDelPrefixOverlapsErrF) {
 				t.Errorf("%s in an entry of version %d: %v", name, version, err)
 			}
@@ -63,7 +63,7 @@ func TestMoveOfTheOldestVersionIsAMove(t *testing.T) {
 }
 
 func TestTheLevelRisesWithTheFirstBatchOfItsVersionAndNeverFalls(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldAt(t, protocol.BaseLevel)
 	saved := map[string][]byte{}
 	restored := func(wantVersion byte) *Machine {
 		t.Helper()
@@ -87,11 +87,11 @@ func TestTheLevelRisesWithTheFirstBatchOfItsVersionAndNeverFalls(t *testing.T) {
 	s := w.stream("S")
 	expect(t, "the level at first", restored(checkpoint.BaseVersion).Level(), protocol.BaseLevel)
 
-	w.batch.Bytes()[0] = protocol.MaxLevel
-	w.tick()
+	w.reachLevel(protocol.MaxLevel)
 	expect(t, "the level after the finalization", restored(checkpoint.Version).Level(), protocol.MaxLevel)
 
-	w.publish(s, "S.a") // in a batch of the base level
+	w.level = protocol.BaseLevel
+	w.publish(s, "S.a")
 	w.machine = restored(checkpoint.Version)
 	expect(t, "the level after an older batch", w.machine.Level(), protocol.MaxLevel)
 	w.stream("T")

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/feature"
+	"holdfast/protocol"
 )
 
 func TestOnlyUndeliveredMessagesThatALimitRemovesAreMissed(t *testing.T) {
@@ -22,19 +25,21 @@ func TestOnlyUndeliveredMessagesThatALimitRemovesAreMissed(t *testing.T) {
 		"max_age":              {func(c *server.StreamConfig) { c.MaxAge = time.Hour }, func(w *world, _ *Stream) { w.pass(time.Hour); w.tick() }, 4},
 		"a lower limit":        {func(*server.StreamConfig) {}, func(w *world, _ *Stream) { w.updateStream("S", func(c *server.StreamConfig) { c.MaxMsgs = 1 }) }, 3},
 		"last values":          {func(c *server.StreamConfig) { c.MaxMsgsPer = 1 }, nothing, 0},
-		"a bucket's history":   {func(c *server.StreamConfig) { c.MaxMsgsPer, c.AllowRollup = 2, true }, nothing, 0},
+		"a bucket's history":   {func(c *server.StreamConfig) { c.Name, c.MaxMsgsPer, c.AllowRollup = "KV_b", 2, true }, nothing, 0},
 		"a rollup": {func(c *server.StreamConfig) { c.MaxMsgs, c.AllowRollup = 9, true },
 			func(w *world, s *Stream) { w.publish(s, "s.a", server.JSMsgRollup, "all") }, 0},
 	} {
-		w := newWorld(t)
-		s := w.stream("S", test.limit)
-		c := w.consumer(s, server.ConsumerConfig{Durable: "c", AckPolicy: server.AckExplicit})
-		other := w.consumer(s, server.ConsumerConfig{Durable: "other", FilterSubject: "s.other"})
-		w.publishAll(s, "s.a")
-		w.deliver(c, 1)
-		w.publishAll(s, "s.a", "s.a", "s.a", "s.a")
-		test.then(w, s)
-		expect(t, name, fmt.Sprint(c.Vitals().Missed, c.Vitals().MissedNew, other.Vitals().Missed), fmt.Sprint(test.want, test.want > 0, 0))
+		for _, level := range []byte{feature.LossCounts - 1, protocol.MaxLevel} { // at first, each member has counted for itself
+			w := newWorldAt(t, level)
+			s := w.stream("S", test.limit)
+			c := w.consumer(s, server.ConsumerConfig{Durable: "c", AckPolicy: server.AckExplicit})
+			other := w.consumer(s, server.ConsumerConfig{Durable: "other", FilterSubject: "s.other"})
+			w.publishAll(s, "s.a")
+			w.deliver(c, 1)
+			w.publishAll(s, "s.a", "s.a", "s.a", "s.a")
+			test.then(w, s)
+			expect(t, fmt.Sprint(name, " at level ", level), fmt.Sprint(c.Vitals().Missed, c.Vitals().MissedNew, other.Vitals().Missed), fmt.Sprint(test.want, test.want > 0, 0))
+		}
 	}
 }
 

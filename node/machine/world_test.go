@@ -1,7 +1,9 @@
 package machine
 
 import (
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/msgindex"
+	"holdfast/protocol"
 )
 
 // world is a machine with the log that it applied, so that what it points at
@@ -16,6 +19,7 @@ import (
 type world struct {
 	t       testing.TB
 	machine *Machine
+	level   byte // of the next entries
 	entries map[uint64][]byte
 	index   uint64
 	now     int64
@@ -25,10 +29,51 @@ type world struct {
 
 const epoch = int64(1_700_000_000_000_000_000)
 
-func newWorld(t testing.TB) *world {
-	w := &world{t: t, machine: New(Options{BlockMessages: 8}), entries: make(map[uint64][]byte), now: epoch}
+// newWorld returns a world of the newest level.
+func newWorld(t testing.TB) *world { return newWorldAt(t, protocol.MaxLevel) }
+
+// newWorldAt is for a test of an older level. The machine reaches the level with its first entry.
+func newWorldAt(t testing.TB, level byte) *world {
+	w := &world{t: t, level: level, machine: New(Options{BlockMessages: 8}), entries: make(map[uint64][]byte), now: epoch}
 	w.batch.Reset(w.now)
 	return w
+}
+
+// fromLevelOn returns the expected results of a feature by level: just below its first level, at that level, and at the newest.
+func fromLevelOn[T any](first byte, before, after T) map[byte]T {
+	return map[byte]T{first - 1: before, first: after, protocol.MaxLevel: after}
+}
+
+// drawLevel returns the newest level for half of the seeds. The other seeds get an older level, from oldest on.
+func drawLevel(seed uint64, oldest byte) byte {
+	random := rand.New(rand.NewPCG(seed, 0x1e7e1))
+	if random.IntN(2) == 0 {
+		return protocol.MaxLevel
+	}
+	return oldest + byte(random.IntN(int(protocol.MaxLevel-oldest)))
+}
+
+// reachLevel finalizes an upgrade with an entry of that level.
+func (w *world) reachLevel(level byte) {
+	w.level = level
+	w.tick()
+}
+
+// entry returns the batch with the world's level, as a member would propose it.
+func (w *world) entry() []byte {
+	data := w.batch.Bytes()
+	data[0] = w.level
+	return data
+}
+
+// refusesBatch reports whether the batch has a command that the level lacks. The world is unusable afterwards.
+func (w *world) refusesBatch() bool {
+	w.t.Helper()
+	err := w.machine.Apply(w.index+1, w.entry(), &w.results)
+	if err != nil && !errors.Is(err, protocol.ErrMalformed) {
+		w.t.Fatal(err)
+	}
+	return err != nil
 }
 
 // pass lets time go by.
@@ -39,8 +84,8 @@ func (w *world) apply() *Results {
 	w.t.Helper()
 	w.batch.SetStamp(w.now)
 	w.index++
-	w.entries[w.index] = append([]byte(nil), w.batch.Bytes()...)
-	if err := w.machine.Apply(w.index, w.batch.Bytes(), &w.results); err != nil {
+	w.entries[w.index] = append([]byte(nil), w.entry()...)
+	if err := w.machine.Apply(w.index, w.entry(), &w.results); err != nil {
 		w.t.Fatal(err)
 	}
 	w.now = max(w.now, w.machine.Stamp())
