@@ -12,7 +12,7 @@ import (
 
 // missed is the write of a follower that catches up.
 func missed(entries []protocol.Entry, committed uint64) *protocol.Write {
-	return &protocol.Write{Entries: entries, HardState: &protocol.HardState{Term: 1, Commit: committed}, Level: feature.Packs}
+	return &protocol.Write{Entries: entries, HardState: &protocol.HardState{Term: 1, Commit: committed}}
 }
 
 // caughtUpStore has received the entries, which begin at index 2, as a backlog.
@@ -47,10 +47,9 @@ func TestBacklogIsWrittenOnce(t *testing.T) {
 }
 
 func TestBacklogBelowLevel4StaysInTheIndex(t *testing.T) {
-	_, s := caughtUpStore(t, roomy, nil)
-	w := missed(batches(2, 100, 1, 10_000), 101)
-	w.Level = feature.Packs - 1
-	if commit(t, s, w); s.states.Load().durable.packed != 0 {
+	s := openStoreIn(t, openDir(t, ramFolder(t), roomy))
+	commit(t, s, foundedAt(feature.Packs-1))
+	if commit(t, s, missed(batches(2, 100, 1, 10_000), 101)); s.states.Load().durable.packed != 0 {
 		t.Error("the store has a pack, which release 0.3 cannot read")
 	}
 }

@@ -18,10 +18,12 @@ import (
 
 // source is a store with something of everything: dead entries, a checkpoint,
 // entries above it, several terms.
-func source(t testing.TB) *Store {
+func source(t testing.TB) *Store { return sourceAt(t, protocol.MaxLevel) }
+
+func sourceAt(t testing.TB, level int) *Store {
 	t.Helper()
 	_, s := newStore(t)
-	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 5, 1, 7000)}, &protocol.Write{Entries: batches(7, 3, 1, 20_000)})
+	commit(t, s, foundedAt(level), &protocol.Write{Entries: batches(2, 5, 1, 7000)}, &protocol.Write{Entries: batches(7, 3, 1, 20_000)})
 	commit(t, s, &protocol.Write{Entries: batches(10, 10, 3, 900)})
 	puts := []protocol.Pair{pair("empty", "")}
 	for i := range 40 {

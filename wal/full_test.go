@@ -19,6 +19,9 @@ func TestFullStoreLetsDeadEntriesGo(t *testing.T) {
 	for _, size := range []int{1000, 4000, 9000, 17_000} {
 		for _, every := range []uint64{2, 9} {
 			t.Run(fmt.Sprintf("one in %d of %d bytes", every, size), func(t *testing.T) {
+				if every == 2 {
+					tier.Long(t)
+				}
 				t.Parallel()
 				opt := roomy
 				opt.MaxBytes = 24 << 20

@@ -112,9 +112,13 @@ func checkpointAt(index uint64, dead []uint64, puts ...protocol.Pair) *protocol.
 	}}
 }
 
-// founded makes a store hold the lineage.
-func founded() *protocol.Write {
+// founded makes a store hold the lineage, at the newest level.
+func founded() *protocol.Write { return foundedAt(protocol.MaxLevel) }
+
+// foundedAt is for a test of an older level.
+func foundedAt(level int) *protocol.Write {
 	return &protocol.Write{
+		Level:    level,
 		Identity: &protocol.Identity{Store: 7, Lineage: lineage},
 		Entries:  []protocol.Entry{{Index: 1, Term: 1, Lineage: lineage, Kind: protocol.KindFound}},
 	}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
 )
@@ -84,7 +85,7 @@ func TestKeptFramesWasteOnlyWhatIsAllowed(t *testing.T) {
 
 func TestNoFrameIsKeptBelowLevel5(t *testing.T) {
 	_, s := newStore(t)
-	commit(t, s, founded())
+	commit(t, s, foundedAt(feature.KeptFrames-1))
 	must(t, packAll(s, nil))
 	s.KeepFrames(maxPadding)
 	commit(t, s, &protocol.Write{Entries: batches(2, 1, 1, 3500)})

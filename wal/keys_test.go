@@ -34,10 +34,15 @@ func withKeys(opt Options, current, previous *Key) Options {
 // small and a large entry of frames, and in a pair.
 func markedStore(t *testing.T, path string, key *Key) picture {
 	t.Helper()
+	return markedStoreAt(t, protocol.MaxLevel, path, key)
+}
+
+func markedStoreAt(t *testing.T, level int, path string, key *Key) picture {
+	t.Helper()
 	d := openDir(t, path, withKeys(flipOptions, key, nil))
 	defer d.abandon()
 	s := openStoreIn(t, d)
-	commit(t, s, founded(), fillerEntries(2, 1, 1, 80), fillerEntries(3, 1, 2, 9000), fillerEntries(4, 1, 2, 17_000))
+	commit(t, s, foundedAt(level), fillerEntries(2, 1, 1, 80), fillerEntries(3, 1, 2, 9000), fillerEntries(4, 1, 2, 17_000))
 	s.space.largeBytes = 2 * flipOptions.JournalBytes
 	commit(t, s, checkpointAt(2, []uint64{2}, pair("key", strings.Repeat(string(filler), 9)), pair("empty", "")))
 	commit(t, s, fillerEntries(5, 1, 2, 17_000))
@@ -75,9 +80,16 @@ func changedWhole(t *testing.T, d *Dir, want picture) error {
 }
 
 func TestKeyIsChangedAtTheOpening(t *testing.T) {
+	for level, plainFormat := range map[int]string{protocol.BaseLevel: "format 2", protocol.MaxLevel: "format 3"} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) { changeEachKey(t, level, plainFormat) })
+	}
+}
+
+// changeEachKey takes the format that the file "current" has at that level without a key.
+func changeEachKey(t *testing.T, level int, plainFormat string) {
 	for _, change := range keyChanges {
 		from, to, path := keyNamed(change[0]), keyNamed(change[1]), t.TempDir()
-		want := markedStore(t, path, from)
+		want := markedStoreAt(t, level, path, from)
 		if readableIn(t, path) != (from == nil) {
 			t.Fatalf("%q: readable: %v", change, from != nil)
 		}
@@ -97,7 +109,7 @@ func TestKeyIsChangedAtTheOpening(t *testing.T) {
 		}
 		// The previous key is not needed any more, and an earlier release reads only a plain store.
 		must(t, changedWhole(t, openDir(t, path, withKeys(flipOptions, to, nil)), want))
-		if current := contentOf(t, filepath.Join(path, directory.PointerName)); bytes.Contains(current, []byte("format 2")) != (to == nil) {
+		if current := contentOf(t, filepath.Join(path, directory.PointerName)); bytes.Contains(current, []byte(plainFormat)) != (to == nil) {
 			t.Errorf("%q: %s", change, current)
 		}
 	}

@@ -27,7 +27,7 @@ func TestTheLevelIsDurableBeforeTheEntriesOfItsWrite(t *testing.T) {
 	everyStop(t,
 		func(path string) {
 			d := openDir(t, path, small)
-			commit(t, openStoreIn(t, d), founded(), &protocol.Write{Level: protocol.BaseLevel})
+			commit(t, openStoreIn(t, d), foundedAt(protocol.BaseLevel))
 			if !opensInRelease2(t, d) {
 				t.Error("a store of the base level has a new format")
 			}
@@ -50,7 +50,7 @@ func TestTheLevelIsDurableBeforeTheEntriesOfItsWrite(t *testing.T) {
 }
 
 func TestTheLevelFollowsTheStore(t *testing.T) {
-	from := source(t)
+	from := sourceAt(t, protocol.BaseLevel)
 	activation := Activation{Identity: protocol.Identity{Store: 99, Lineage: lineage}}
 	d := openDir(t, t.TempDir(), small)
 	expect := func(what string, level int, s *Store, err error) {
@@ -84,7 +84,7 @@ func TestTheLevelFollowsTheStore(t *testing.T) {
 		s.Close()
 	}
 
-	s, err = switched(d, chunksOf(t, source(t), 1<<20), activation)
+	s, err = switched(d, chunksOf(t, sourceAt(t, protocol.BaseLevel), 1<<20), activation)
 	expect("a snapshot of the base level after that", protocol.BaseLevel, s, err)
 }
 
@@ -102,7 +102,7 @@ func TestAStoreOfAFutureLevelIsRefused(t *testing.T) {
 func TestTheLevelRisesOnADiskThatAnotherProgramHasFilled(t *testing.T) {
 	folder, fill := smallDisk(t, "32m")
 	s := openStoreIn(t, openDir(t, folder, Options{}))
-	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 5, 1, 100)})
+	commit(t, s, foundedAt(protocol.MaxLevel-1), &protocol.Write{Entries: batches(2, 5, 1, 100)})
 	fill()
 	commit(t, s, &protocol.Write{Entries: batches(7, 1, 1, 10), Level: protocol.MaxLevel})
 }
@@ -110,7 +110,7 @@ func TestTheLevelRisesOnADiskThatAnotherProgramHasFilled(t *testing.T) {
 func TestALackOfDescriptorsOnlyDelaysTheLevel(t *testing.T) {
 	var refuse []error
 	s := openStoreIn(t, openDir(t, t.TempDir(), refusing("write", &refuse)))
-	commit(t, s, founded())
+	commit(t, s, foundedAt(protocol.MaxLevel-1))
 	refuse = []error{syscall.EMFILE}
 	raising := &protocol.Write{Entries: batches(2, 1, 1, 10), Level: protocol.MaxLevel}
 	if err := s.Commit(raising); !errors.Is(err, ErrDiskFull) || s.Last() != 1 {
@@ -135,7 +135,7 @@ func TestTheLevelOutlastsTheFileCurrent(t *testing.T) {
 				withAndWithoutKey(t, small, func(t *testing.T, opt Options) {
 					d := openDir(t, ramFolder(t), opt)
 					s := openStoreIn(t, d)
-					commit(t, s, founded(), batchOf(level))
+					commit(t, s, foundedAt(protocol.BaseLevel), batchOf(level))
 					if place == "checkpoint" {
 						puts := []protocol.Pair{pair("\x01stream", "\x09")}
 						if level > protocol.BaseLevel {
@@ -160,7 +160,7 @@ func TestTheLevelOutlastsTheFileCurrent(t *testing.T) {
 
 func TestAnUnreadableLevelIsThatOfThePreviousRelease(t *testing.T) {
 	d, s := newStore(t)
-	commit(t, s, founded(), &protocol.Write{Level: protocol.MaxLevel})
+	commit(t, s, founded())
 	d.abandon()
 	must(t, os.Remove(d.pointerPath()))
 	must(t, os.Truncate(s.Path(), 100))

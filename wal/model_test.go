@@ -8,7 +8,9 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
+	"holdfast/test/tier"
 	"holdfast/wal/internal/layout"
 )
 
@@ -184,6 +186,9 @@ func (m *model) randomCheckpoint(random *rand.Rand, last uint64) *protocol.Check
 func TestStoreEqualsModel(t *testing.T) {
 	for seed := range uint64(10) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			if !slices.Contains([]uint64{2, 3, 6, 7}, seed) { // these still have each setting
+				tier.Long(t)
+			}
 			random := rand.New(rand.NewPCG(seed, 0))
 			path, small := t.TempDir(), small
 			small.DropPieces, small.SpareBytes = 7, 1
@@ -191,6 +196,10 @@ func TestStoreEqualsModel(t *testing.T) {
 				small.JournalBytes = 1 << 20 // nearly everything goes there
 			}
 			encrypted, packed := seed >= 5 && seed <= 7, seed >= 7
+			level := protocol.MaxLevel
+			if seed%3 == 2 && !packed {
+				level = feature.Packs - 1
+			}
 			if encrypted {
 				small.Keys = Keys{Current: keyA}
 			}
@@ -199,6 +208,7 @@ func TestStoreEqualsModel(t *testing.T) {
 			}
 			d := openDir(t, path, small)
 			s := openStoreIn(t, d)
+			commit(t, s, &protocol.Write{Level: level})
 			m := &model{entries: map[uint64]protocol.Entry{}, pairs: map[string]string{}, dropPieces: small.DropPieces}
 			m.meta = s.Meta()
 			m.meta.Boot = 0

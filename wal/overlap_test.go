@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/test/tier"
 	"holdfast/wal/internal/directory"
@@ -59,7 +58,6 @@ func newOverlapStore(t *testing.T, opt Options) *overlapStore {
 	}
 	o.Store = openStoreIn(t, openDir(t, ramFolder(t), opt))
 	o.commit(founded())
-	o.commit(&protocol.Write{Level: feature.KeptFrames})
 	for range 10 {
 		o.commit(o.next(3000))
 	}

@@ -29,14 +29,14 @@ func compressible(entries []protocol.Entry) []protocol.Entry {
 func always([]byte) bool       { return true }
 func oddSize(data []byte) bool { return len(data)%2 == 1 }
 
-// packAll raises a store to level 4, and packs what can be packed.
+// packAll packs what can be packed.
 func packAll(s *Store, compress func([]byte) bool) error {
 	var indices []uint64
 	_ = s.Indices(s.Unpacked(), math.MaxUint64, func(index uint64) error {
 		indices = append(indices, index)
 		return nil
 	})
-	err := s.Commit(&protocol.Write{Level: feature.Packs})
+	var err error
 	for done := 1; done > 0 && err == nil; indices = indices[done:] {
 		done, _, err = s.Pack(indices, compress)
 	}
@@ -46,9 +46,14 @@ func packAll(s *Store, compress func([]byte) bool) error {
 // coldStore has the entries, which begin at index 2, behind its checkpoint.
 func coldStore(t *testing.T, opt Options, entries []protocol.Entry) (*Dir, *Store) {
 	t.Helper()
+	return coldStoreAt(t, protocol.MaxLevel, opt, entries)
+}
+
+func coldStoreAt(t *testing.T, level int, opt Options, entries []protocol.Entry) (*Dir, *Store) {
+	t.Helper()
 	d := openDir(t, ramFolder(t), opt)
 	s := openStoreIn(t, d)
-	commit(t, s, founded(), &protocol.Write{Entries: entries})
+	commit(t, s, foundedAt(level), &protocol.Write{Entries: entries})
 	commit(t, s, checkpointAt(s.Last(), nil))
 	return d, s
 }
@@ -95,10 +100,11 @@ func TestPackedEntriesLeaveTheIndex(t *testing.T) {
 	withAndWithoutKey(t, small, func(t *testing.T, opt Options) {
 		const data = 800 * 10_000
 		entries := batches(2, 800, 1, 10_000)
-		d, s := coldStore(t, opt, entries)
+		d, s := coldStoreAt(t, feature.Packs-1, opt, entries)
 		if done, _, err := s.Pack([]uint64{2, 3, 4}, nil); done != 0 || err != nil {
 			t.Fatalf("below level 4 it has packed %d entries: %v", done, err)
 		}
+		commit(t, s, &protocol.Write{Level: protocol.MaxLevel})
 		must(t, packAll(s, nil))
 		must(t, s.Shrink())
 		trim(t, s)
@@ -133,7 +139,6 @@ func TestCompressedEntriesStaySmall(t *testing.T) {
 
 func TestLargeEntriesThatDoNotShrinkAreNotWrittenAgain(t *testing.T) {
 	_, s := coldStore(t, small, batches(2, 4, 2, 100_000))
-	commit(t, s, &protocol.Write{Level: feature.Packs})
 	if done, moved, err := s.Pack([]uint64{2, 3, 4, 5}, always); done != 4 || moved != 0 || err != nil {
 		t.Errorf("%d entries are done, and %d bytes moved: %v", done, moved, err)
 	}
@@ -192,7 +197,6 @@ func TestFullStoreIsPackedInItsOwnSpace(t *testing.T) {
 func TestPackingDoesNotDisturbAnExport(t *testing.T) {
 	entries := compressible(batches(2, 40, 1, 30_000))
 	_, s := coldStore(t, small, entries)
-	commit(t, s, &protocol.Write{Level: feature.Packs})
 	chunks := 0
 	expectEntries(t, restoredCopy(t, s, small, func() {
 		if chunks++; chunks == 4 {
@@ -225,7 +229,6 @@ func TestPackingBesideDropsAndReads(t *testing.T) {
 func TestGapsBetweenPacksArePacked(t *testing.T) {
 	entries := batches(2, 9, 1, 10_000)
 	d, s := coldStore(t, small, entries)
-	commit(t, s, &protocol.Write{Level: feature.Packs})
 	for _, step := range []struct {
 		indices []uint64
 		moved   int64

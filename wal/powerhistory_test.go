@@ -15,7 +15,6 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
 )
@@ -238,11 +237,14 @@ func (l *life) tell() error {
 	return err
 }
 
+// finalize raises the store to the newest level. A history's stores begin at the base level, so that cuts hit this step too.
+func (l *life) finalize() error { return l.store.Commit(&protocol.Write{Level: protocol.MaxLevel}) }
+
 // commitBesideUpkeep commits at some pause of a pack step or a fold. If the commit ends there, it tells of
 // it at once. So every cut in the rest of the upkeep must leave that commit.
 func (l *life) commitBesideUpkeep(writes []*protocol.Write) error {
 	random := rand.New(rand.NewPCG(l.history.seed, 1<<33+uint64(l.history.steps)))
-	if err := l.store.Commit(&protocol.Write{Level: feature.KeptFrames}); err != nil {
+	if err := l.finalize(); err != nil {
 		return err
 	}
 	l.store.KeepFrames(float64(random.IntN(4)))
@@ -336,8 +338,11 @@ func (l *life) do(st step) error {
 			return l.commitBesideUpkeep(st.writes)
 		}
 		err := l.store.Commit(st.writes...)
-		if err == nil && l.history.seed%4 != 0 {
-			err = packAll(l.store, oddSize)
+		if err == nil && l.history.seed%4 != 0 { // the other histories keep the base level until they switch to a copy
+			err = l.finalize()
+			if err == nil {
+				err = packAll(l.store, oddSize)
+			}
 		}
 		for again := time.Duration(1); again > 0 && err == nil; {
 			again, err = l.store.Trim()

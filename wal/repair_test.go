@@ -137,7 +137,6 @@ func TestHoleIsRepairedFromAStoreWithAnotherKey(t *testing.T) {
 // Each store cuts an entry differently. A hole must not grow on its way through them.
 func TestHoleTravelsWithItsExactBounds(t *testing.T) {
 	inEveryForm(t, func(t *testing.T, d *Dir, s *Store, entries []protocol.Entry) {
-		commit(t, s, &protocol.Write{Level: feature.Packs})
 		rot(t, s, 3, 5000)
 		holes := scrubHoles(t, s)
 		copied := restoredCopy(t, restoredCopy(t, s, withKeys(flipOptions, keyB, nil), func() {}), flipOptions, func() {})
@@ -161,7 +160,6 @@ func TestHoleTravelsWithItsExactBounds(t *testing.T) {
 
 func TestRepairLeavesOnlyWhatBothStoresLack(t *testing.T) {
 	inEveryForm(t, func(t *testing.T, d *Dir, s *Store, entries []protocol.Entry) {
-		commit(t, s, &protocol.Write{Level: feature.Packs})
 		rot(t, s, 3, 5000)
 		var parts []Part
 		for _, e := range entries {
@@ -186,6 +184,32 @@ func TestRepairLeavesOnlyWhatBothStoresLack(t *testing.T) {
 			t.Errorf("a dropped entry has the holes %v", s.Holes())
 		}
 	})
+}
+
+func TestBelowLevel4AHoleIsRepairedWholeAndNeverStored(t *testing.T) {
+	entries := batches(2, 10, 1, 15_000)
+	d, s := coldStoreAt(t, feature.Packs-1, flipOptions, entries)
+	_, peer := coldStoreAt(t, feature.Packs-1, flipOptions, entries)
+	rot(t, s, 3, 5000)
+	holes := scrubHoles(t, s)
+	must(t, s.Repair([]Part{{3, 0, entries[1].Data[:5000]}}))
+	if left := scrubHoles(t, s); len(holes) == 0 || !slices.Equal(left, holes) {
+		t.Errorf("a part has changed the holes from %v to %v", holes, left)
+	}
+	x, err := s.Export(Extent{Last: s.Last(), Epoch: 1})
+	must(t, err)
+	if x.CarryHoles() {
+		t.Error("a snapshot would have a hole, which release 0.3 cannot read")
+	}
+	x.Close()
+	d.abandon()
+	if _, _, err := CompactWith(d.path, d.opt.Keys, nil); !isDamage(err) {
+		t.Errorf("compact: %v", err)
+	}
+
+	s = openStoreIn(t, openDir(t, d.path, d.opt))
+	repairFrom(t, s, peer)
+	expectEntries(t, s, entries)
 }
 
 func TestCorruptionAboveTheCheckpointIsNoHole(t *testing.T) {

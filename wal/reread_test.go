@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"testing"
 
-	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/fsys"
 )
@@ -62,7 +61,6 @@ func TestHoleShrinksToWhatStaysUnreadable(t *testing.T) {
 	for _, size := range []int{15_000, 50_000} {
 		entries := batches(2, 8, 1, size)
 		_, s := coldStore(t, small, entries)
-		commit(t, s, &protocol.Write{Level: feature.Packs})
 		must(t, packAll(s, nil))
 		s.file.Source.From = &badFolio{}
 		must(t, s.View(func(r *Reader) error { return r.readRemains(&remains{}, 3) }))
