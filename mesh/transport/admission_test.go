@@ -277,18 +277,19 @@ func TestOvertakenDialIsDropped(t *testing.T) {
 	w := newTown(t, "n1", "n2")
 	n1 := w.start("n1", 1, plain)
 	h := w.hello("n2", "n1", 5, Presence{Store: 2, Boot: 1})
-	h.attempt = 2
+	first := h.attempt
+	h.attempt = first + 1
 	current := knock(t, n1.Addr().String())
 	if answer := current.say(t, h); answer.kind != kindWelcome {
 		t.Fatalf("answer of kind %#x", answer.kind)
 	}
-	h.attempt = 1
+	h.attempt = first
 	late := knock(t, n1.Addr().String())
 	if _, err := late.Write(appendOpening(nil, kindHello, appendHello(nil, h))); err != nil {
 		t.Fatal(err)
 	}
 	late.awaitEnd(t)
-	h.attempt = 3
+	h.attempt = first + 2
 	if answer := knock(t, n1.Addr().String()).say(t, h); answer.kind != kindWelcome {
 		t.Errorf("the newest dial is answered with kind %#x", answer.kind)
 	}

@@ -160,6 +160,7 @@ func (w *town) options(name string, incarnation uint64, r *recorder) Options {
 	return Options{
 		Cluster: "town", Self: name, Members: w.members, Secret: secret,
 		Incarnation: incarnation,
+		Level:       protocol.MaxLevel, RequiredLevel: protocol.MaxLevel,
 		Hello: func() Presence {
 			return Presence{Store: store, Boot: incarnation, Status: []byte(name)}
 		},
@@ -240,7 +241,7 @@ func (s *stranger) awaitEnd(t *testing.T) {
 }
 
 func (w *town) hello(from, to string, incarnation uint64, p Presence) hello {
-	return hello{cluster: "town", from: from, to: to, address: w.address(from), incarnation: incarnation, attempt: 1, presence: p}
+	return hello{cluster: "town", from: from, to: to, address: w.address(from), incarnation: incarnation, attempt: firstAttempt(protocol.MaxLevel) + 1, presence: p}
 }
 
 func (w *town) address(name string) string {

@@ -13,7 +13,7 @@ func withLevels(level, required int) func(*Options) {
 
 func TestARequiredLevelCutsOffOnlyOlderProcesses(t *testing.T) {
 	w := newTown(t, "n1", "n2", "n3")
-	n1, n2, old := w.start("n1", 1, withLevels(3, 2)), w.start("n2", 1, withLevels(3, 2)), w.start("n3", 1)
+	n1, n2, old := w.start("n1", 1, withLevels(3, 2)), w.start("n2", 1, withLevels(3, 2)), w.start("n3", 1, withLevels(2, 2))
 	n1.awaitUp("n2", 1)
 	n1.awaitUp("n3", 1)
 	if a, b := n1.LevelOf("n2"), n1.LevelOf("n3"); a != 3 || b != protocol.BaseLevel {
@@ -43,7 +43,7 @@ func TestARequiredLevelCutsOffOnlyOlderProcesses(t *testing.T) {
 
 func TestAProcessThatStartsWithARequiredLevelRefusesOlderOnes(t *testing.T) {
 	w := newTown(t, "n1", "n2")
-	n1, old := w.start("n1", 1, withLevels(3, 3)), w.start("n2", 1)
+	n1, old := w.start("n1", 1, withLevels(3, 3)), w.start("n2", 1, withLevels(2, 2))
 	old.awaitRefusal("n2", ReasonVersion)
 	if n1.links("n2")+old.links("n1") != 0 {
 		t.Error("a link came up")

@@ -135,6 +135,13 @@ type alone struct {
 	second      *streamMaker // of the current session
 }
 
+// newestLinks let a member without peers found its cluster at the newest level.
+type newestLinks struct{}
+
+func (newestLinks) MaxLevel() int      { return protocol.MaxLevel }
+func (newestLinks) LevelOf(string) int { return 0 }
+func (newestLinks) RequireLevel(int)   {}
+
 // openAlone opens the member in dir, or in a new directory if dir is nil.
 func openAlone(t *testing.T, dir *wal.Dir) *alone {
 	if dir == nil {
@@ -142,7 +149,7 @@ func openAlone(t *testing.T, dir *wal.Dir) *alone {
 	}
 	a := &alone{t: t}
 	options := Options{
-		Name: "n1", Members: []string{"n1"}, Dir: dir, Environment: &a.environment, Logger: membertest.Logger(),
+		Name: "n1", Members: []string{"n1"}, Dir: dir, Environment: &a.environment, Levels: newestLinks{}, Logger: membertest.Logger(),
 		Accounts: []Account{{Name: machine.DefaultAccount, Bus: quietBus{}}}, Random: rand.New(rand.NewPCG(1, 2)).Uint64,
 		Now: func() int64 { return 1.8e18 + a.elapsed }, Elapsed: func() int64 { return a.elapsed },
 	}

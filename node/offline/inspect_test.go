@@ -38,6 +38,7 @@ func killedStore(t *testing.T, payloads ...string) (path string) {
 	lineage := protocol.Lineage{Epoch: 1, ID: 1}
 	index := uint64(1)
 	write := &protocol.Write{Identity: &protocol.Identity{Store: 7, Lineage: lineage}, Entries: []protocol.Entry{{Index: index, Term: 1, Lineage: lineage, Kind: protocol.KindFound}}}
+	write.Level = protocol.MaxLevel
 	m, batch, results := machine.New(machine.Options{}), machine.Batch{}, machine.Results{}
 	for step := -1; ; step++ {
 		if err := s.Commit(write); err != nil {
@@ -48,10 +49,10 @@ func killedStore(t *testing.T, payloads ...string) (path string) {
 		}
 		index++
 		batch.Reset(int64(index) * 1000)
+		batch.Bytes()[0] = protocol.MaxLevel
 		if step < 0 {
 			batch.CreateStream(&server.StreamConfig{Name: "LOCKS", Subjects: []string{"lock.*"}, Storage: server.FileStorage, MaxMsgSize: -1})
 			batch.CorrectDate(0, dateOffset)
-			batch.Bytes()[0] = protocol.MaxLevel
 		} else {
 			batch.Publish(m.Streams()[0].Incarnation(), []byte("lock.caf\xe9"), []byte("NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: 0\r\n\r\n"), []byte(payloads[step]))
 		}

@@ -74,21 +74,29 @@ type Log struct {
 	Store   *wal.Store
 	Machine *machine.Machine
 	Index   uint64 // of the last entry that Append wrote
+	Level   int    // of the store and of the batches, from the next entry on
 
 	t            testing.TB
 	checkpointed uint64
 }
 
-// NewLog returns a Log that has only its founding entry.
+// NewLog returns a Log of the newest level that has only its founding entry.
 func NewLog(t testing.TB, options machine.Options) *Log {
+	t.Helper()
+	return NewLogAt(t, protocol.MaxLevel, options)
+}
+
+// NewLogAt is for a test of an older level. The state machine reaches the level with its first batch.
+func NewLogAt(t testing.TB, level int, options machine.Options) *Log {
 	t.Helper()
 	store, err := Dir(t, wal.Options{JournalBytes: 1 << 20}).Open()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { store.Close() })
-	l := &Log{Store: store, Machine: machine.New(options), Index: 1, t: t}
+	l := &Log{Store: store, Machine: machine.New(options), Index: 1, Level: level, t: t}
 	l.Commit(&protocol.Write{
+		Level:    level,
 		Identity: &protocol.Identity{Store: 7, Lineage: Lineage},
 		Entries:  []protocol.Entry{{Index: 1, Term: 1, Lineage: Lineage, Kind: protocol.KindFound}},
 	})
@@ -109,6 +117,7 @@ func (l *Log) Append(data []byte) {
 	l.Commit(&protocol.Write{
 		Entries:   []protocol.Entry{{Index: l.Index, Term: 1, Lineage: Lineage, Kind: protocol.KindBatch, Data: data}},
 		HardState: &protocol.HardState{Term: 1, Commit: l.Index, Release: l.Index},
+		Level:     l.Level,
 	})
 }
 
@@ -118,6 +127,7 @@ func (l *Log) Apply(fill func(*machine.Batch)) *machine.Results {
 	batch.Reset(max(l.Machine.Stamp(), 1e18))
 	fill(&batch)
 	data, results := bytes.Clone(batch.Bytes()), new(machine.Results)
+	data[0] = byte(l.Level)
 	l.Append(data)
 	if err := l.Machine.Apply(l.Index, data, results); err != nil {
 		l.t.Fatal(err)

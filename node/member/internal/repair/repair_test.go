@@ -10,7 +10,6 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/internal/feature"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/membertest"
@@ -48,10 +47,7 @@ type member struct {
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, log: membertest.NewLog(t, machine.Options{}), members: map[string]*member{}}
 	stream := c.log.CreateStream("S")
-	c.log.Apply(func(b *machine.Batch) {
-		b.Publish(stream, []byte("S.a"), nil, make([]byte, 300_000))
-		b.Bytes()[0] = feature.Losses
-	})
+	c.log.Apply(func(b *machine.Batch) { b.Publish(stream, []byte("S.a"), nil, make([]byte, 300_000)) })
 	stored, _ := c.log.Machine.Stream("S").Message(1)
 	c.message = stored.Location
 	c.n1, c.n2, c.n3 = c.add("n1"), c.add("n2"), c.add("n3")

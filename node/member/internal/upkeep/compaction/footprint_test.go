@@ -80,6 +80,7 @@ func newFootprint(t testing.TB, interval int) *footprint {
 		now: int64(1e18), interval: interval, step: fastTick, hurry: 1, slack: int64(interval / 3),
 	}
 	f.commit(&protocol.Write{
+		Level:    protocol.MaxLevel,
 		Identity: &protocol.Identity{Store: 7, Lineage: footprintLineage},
 		Entries:  []protocol.Entry{{Index: 1, Term: 1, Lineage: footprintLineage, Kind: protocol.KindFound}},
 	})
@@ -119,6 +120,7 @@ func (f *footprint) apply() *machine.Results {
 func (f *footprint) entry(data []byte) {
 	f.index++
 	data = bytes.Clone(data)
+	data[0] = protocol.MaxLevel
 	f.commit(&protocol.Write{
 		Entries:   []protocol.Entry{{Index: f.index, Term: 1, Lineage: footprintLineage, Kind: protocol.KindBatch, Data: data}},
 		HardState: &protocol.HardState{Term: 1, Commit: f.index, Release: f.index},

@@ -14,7 +14,6 @@ import (
 	"holdfast/node/member/internal/tick"
 	"holdfast/node/member/internal/upkeep/checkpoint"
 	"holdfast/node/member/internal/upkeep/packing"
-	"holdfast/protocol"
 	"holdfast/test/tier"
 )
 
@@ -38,9 +37,6 @@ func (s *turningStore) Request()                     { s.checkpoint() }
 
 func newTurningStore(t testing.TB) *turningStore {
 	s := &turningStore{footprint: newFootprint(t, checkpoint.DefaultMaxBytes)}
-	s.commit(&protocol.Write{Level: protocol.MaxLevel})
-	s.batch.Bytes()[0] = protocol.MaxLevel
-	s.apply()
 	s.packer = packing.New(packing.Config{
 		Host: s, Ticks: &s.ticks, Machine: s.machine, Store: s.store, Checkpoints: s,
 		Free: func() (spare, reserve int64) { return 1 << 40, s.store.Reserve() },

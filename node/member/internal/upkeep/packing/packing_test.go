@@ -34,15 +34,13 @@ func (s *session) Request()                     { s.applied = 0; s.log.Checkpoin
 
 func (s *session) free() (spare, reserve int64) { return s.spare, 16 << 20 }
 
-func newSession(t *testing.T) *session {
-	s := &session{T: t, spare: 1 << 30, log: membertest.NewLog(t, machine.Options{})}
+func newSession(t *testing.T) *session { return newSessionAt(t, protocol.MaxLevel) }
+
+func newSessionAt(t *testing.T, level int) *session {
+	s := &session{T: t, spare: 1 << 30, log: membertest.NewLogAt(t, level, machine.Options{})}
+	s.log.Apply(func(*machine.Batch) {}) // gives the state machine its level
 	s.packer = New(Config{Host: s, Ticks: &s.ticks, Machine: s.log.Machine, Store: s.log.Store, Checkpoints: s, Free: s.free})
 	return s
-}
-
-func (s *session) finalize() {
-	s.log.Commit(&protocol.Write{Level: feature.Packs})
-	s.log.Apply(func(b *machine.Batch) { b.Bytes()[0] = feature.Packs })
 }
 
 // readings creates a stream, and publishes readings of 100 bytes, each in its own entry.
@@ -71,12 +69,13 @@ func (s *session) pass(d time.Duration) {
 }
 
 func TestSingleReadingsAreCompressedWithinAMinuteOfTheFinalization(t *testing.T) {
-	s := newSession(t)
+	s := newSessionAt(t, feature.Packs-1)
 	s.readings("R", server.S2Compression)
 	if s.pass(time.Hour); s.steps > 0 {
 		t.Fatalf("%d steps below level %d", s.steps, feature.Packs)
 	}
-	s.finalize()
+	s.log.Level = protocol.MaxLevel
+	s.log.Apply(func(*machine.Batch) {})
 	if s.pass(time.Minute); s.log.Store.Saved() < readingCount*70 {
 		t.Errorf("%d bytes are saved", s.log.Store.Saved())
 	}
@@ -88,7 +87,6 @@ func TestSingleReadingsAreCompressedWithinAMinuteOfTheFinalization(t *testing.T)
 
 func TestOtherStreamsAndDeadMessagesAreNotCompressed(t *testing.T) {
 	s := newSession(t)
-	s.finalize()
 	s.readings("PLAIN", server.NoCompression)
 	purged := s.readings("PURGED", server.S2Compression)
 	s.log.Apply(func(b *machine.Batch) { b.PurgeStream(purged, server.JSApiStreamPurgeRequest{}) })
@@ -99,7 +97,6 @@ func TestOtherStreamsAndDeadMessagesAreNotCompressed(t *testing.T) {
 
 func TestSteadyLoadGetsNoExtraCheckpoint(t *testing.T) {
 	s := newSession(t)
-	s.finalize()
 	for range 600 {
 		s.applied += 5000
 		s.pass(time.Second)
@@ -112,7 +109,6 @@ func TestSteadyLoadGetsNoExtraCheckpoint(t *testing.T) {
 
 func TestSpaceIsReturnedAfterABurstWhoseRestGetsNoCheckpoint(t *testing.T) {
 	s := newSession(t)
-	s.finalize()
 	stream := s.readings("R", server.NoCompression)
 	for range 2 * shrinkBytes / 8000 {
 		s.log.Apply(func(b *machine.Batch) { b.Publish(stream, []byte("R"), nil, make([]byte, 8000)) })

@@ -51,7 +51,6 @@ func TestMessagesThatLimitsWillSoonRemoveAreNotPacked(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSession(t)
-			s.finalize()
 			c.config.Name = "S"
 			stream := s.stream(c.config)
 			s.pass(time.Second)
@@ -76,7 +75,6 @@ func TestPassingEntriesArePackedWhenTheyStayAfterAll(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSession(t)
-			s.finalize()
 			ring := s.stream(server.StreamConfig{Name: "S", MaxMsgs: 200})
 			s.pass(time.Second)
 			s.load(12, ring)
