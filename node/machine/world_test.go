@@ -3,7 +3,6 @@ package machine
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -44,13 +43,14 @@ func fromLevelOn[T any](first byte, before, after T) map[byte]T {
 	return map[byte]T{first - 1: before, first: after, protocol.MaxLevel: after}
 }
 
-// drawLevel returns the newest level for half of the seeds. The other seeds get an older level, from oldest on.
+// drawLevel returns the newest level for three of five seeds. The other seeds take the older levels in turn, from oldest on.
+// The period is five because many tests choose their settings with periods of two or three.
 func drawLevel(seed uint64, oldest byte) byte {
-	random := rand.New(rand.NewPCG(seed, 0x1e7e1))
-	if random.IntN(2) == 0 {
+	if seed%5 >= 2 {
 		return protocol.MaxLevel
 	}
-	return oldest + byte(random.IntN(int(protocol.MaxLevel-oldest)))
+	turn := seed/5*2 + seed%5
+	return oldest + byte(turn%uint64(protocol.MaxLevel-oldest))
 }
 
 // reachLevel finalizes an upgrade with an entry of that level.
