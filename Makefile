@@ -16,16 +16,18 @@ SHELL_GO = $(if $(GOTOOLCHAIN),GOTOOLCHAIN=$(GOTOOLCHAIN)) $(GO)
 export CGO_ENABLED = 0
 # `go test` need not run a part of vet again: `make vet` runs all of it. Nothing here keeps
 # the information for debuggers, and it takes a seventh of the compiler's time.
-export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off -gcflags=holdfast/...=-dwarf=false
+export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off -gcflags=all=-dwarf=false
 
 # With an empty build cache, the compiler and the linters spend a fifth of their time on garbage
 # collection unless their heaps may grow. Tests must not get this setting: some measure their heap.
 BIG_HEAP = GOGC=400
 
 # The tests that the stages name. They stand here because test/architecture checks the names in this file.
+# `make test` has these tests of whole clusters, simulated and real.
+MAIN_TESTS = ^(TestClustersComeBackAndLoseNothing|TestDevicesOutliveFaults|TestTourSingleNode|TestLeaderKilled|TestFollowerWiped|TestDevicesGoOnAtALeaderThatWasKilledAndWiped)$$
 # The race detector sees the quick integration tests, and the long form of these.
 RACED = ^(TestLeaderDiesDuringACopy|TestStoresOfEveryFormat|TestTheRemedyOfAFindingEndsItsProblem)$$
-STAGE = @GO='$(GO)' RACED='$(RACED)' bash .ci/stages stage $@
+STAGE = @GO='$(GO)' MAIN_TESTS='$(MAIN_TESTS)' RACED='$(RACED)' bash .ci/stages stage $@
 
 MAKEFLAGS += --no-print-directory
 
