@@ -69,9 +69,7 @@ func storedStreams(cfg *config.Config) (streams []streamcheck.Stream, report for
 			monitor = cfg.Monitor.Listen
 			cfg.Note("", "the running node may be older than release 0.8, so only its streams were compared with the files")
 		}
-		if err := monitorclient.CheckUpgradePath(monitor); err != nil {
-			cfg.Complain("", "%v", err)
-		}
+		checkRunningRelease(cfg, monitor)
 		listing, err := monitorclient.FetchStreams(monitor)
 		if err != nil {
 			return nil, report, err
@@ -84,6 +82,7 @@ func storedStreams(cfg *config.Config) (streams []streamcheck.Stream, report for
 	case state == nil:
 		return nil, report, err
 	}
+	noteOldLevel(cfg, state.Level())
 	report, err = predictOnStore(cfg, state)
 	return streamcheck.List(state), report, err
 }

@@ -15,12 +15,12 @@ level() { on n1 holdfast status --json | sed -n 's/^ *"level": \([0-9]*\),/\1/p'
 
 # The restored cluster has an old level, so the new release waits until the previous one is finalized.
 old=$(installed)
+refused --dry-run --json
 refused
-said 'no machine was changed'
-said 'run `sudo holdfast upgrade --finalize` on n2'
+said 'run `sudo holdfast upgrade --finalize` on n1'
 [ "$(installed)" = "$old" ]
 deploy --keep-release
-on n2 holdfast upgrade --finalize --yes
+on n1 holdfast upgrade --finalize --yes
 poll eval '[ "$(each holdfast upgrade | grep -c "nothing to finalize")" = 3 ]'
 before=$(level)
 

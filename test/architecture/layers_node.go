@@ -114,7 +114,7 @@ var nodeLayers = map[string]layer{
 	}},
 	status + "monitorclient": {imports: []string{
 		"internal/mqtt/bridge", "internal/mqtt/mqttlog",
-		process + "impact", "internal/feature", "internal/forecast", "mesh", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
+		process + "impact", "internal/feature", "internal/forecast", "mesh", "node/config", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
 	status + "activity": {pure: true},
 	status + "nodestatus": {imports: []string{
 		"internal/mqtt/bridge", status + "activity",

@@ -283,9 +283,20 @@ func TestAnUpgradeWaitsForTheFinalizationOfThePreviousRelease(t *testing.T) {
 	n1, n2, n3 := r.nodes[0], r.nodes[1], r.nodes[2]
 	const remedy = "run `sudo holdfast upgrade --finalize` on n2"
 
-	s.step(1, "the commands of this release refuse")
-	wantWords(t, n2.command(t, 1, "check"), "is not finalized", remedy)
-	wantWords(t, n2.run(t, 1, "upgrade"), "is not finalized", remedy)
+	s.step(1, "the commands of this release object, but the check lets a reload pass")
+	ownRemedy := "run `sudo holdfast upgrade --finalize --monitor " + n2.monitorAddress() + "` on n2"
+	wantWords(t, n2.command(t, 0, "check"), "is not finalized", ownRemedy)
+	wantWords(t, n2.run(t, 1, "upgrade"), "finalizing raises the level to "+previousLevel, "is not finalized", ownRemedy)
+	n3.stop(t)
+	wantWords(t, n3.command(t, 0, "check"), "runs only beside a finalized previous one")
+	eventually(t, readyLimit, "the absence is not shown", func() error {
+		if text := n2.run(t, 1, "upgrade", "--finalize"); !strings.Contains(text, "start it with holdfast ") {
+			return errors.New(text)
+		}
+		return nil
+	})
+	n3.start(t)
+	r.waitFormed(t)
 
 	s.step(2, "a member that is upgraded by hand works, also as the leader, and can go back")
 	r.restart(n1, program, false)
@@ -293,7 +304,6 @@ func TestAnUpgradeWaitsForTheFinalizationOfThePreviousRelease(t *testing.T) {
 	r.underLoad(r.nodes, func() { time.Sleep(digestInterval + time.Second) })
 	r.restart(n1, r.previous, false)
 	r.restart(n1, program, false)
-	n1.command(t, 0, "check")
 	wantWords(t, n1.run(t, 0, "upgrade"), remedy)
 	wantWords(t, n1.run(t, 1, "upgrade", "--finalize", "--yes"), remedy)
 
@@ -306,7 +316,9 @@ func TestAnUpgradeWaitsForTheFinalizationOfThePreviousRelease(t *testing.T) {
 
 	s.step(4, "the upgrade goes on")
 	for _, n := range []*node{n2, n3} {
-		n.command(t, 0, "check")
+		if text := n.command(t, 0, "check"); strings.Contains(text, "finalized") {
+			t.Errorf("the check of %s says:\n%s", n.name, text)
+		}
 		r.restart(n, program, false)
 	}
 	n3.run(t, 0, "upgrade", "--finalize", "--yes")

@@ -98,6 +98,8 @@ type Release struct {
 	Own   bool   // it is the running program, which the operator has not asked for by name
 	Arch  string // as GOARCH
 	Files Files  // ProgramFile, AccountFile, the units, and whatever else an archive has
+	// MaxLevel is the highest cluster level that the program supports, or 0 before release 1.1.
+	MaxLevel int
 	// Format is "deb" or "rpm" for a package, and Package is then its file.
 	Format  string
 	Package []byte

@@ -87,6 +87,9 @@ func New(members []*Member, machines []*Machine, releases []*Release) (*Plan, er
 			refusals = append(refusals, fmt.Errorf("--package %s is for %s, and no machine has that architecture", r.Name, r.Arch))
 		}
 	}
+	if err := p.checkFinalized(len(members)); err != nil {
+		refusals = append(refusals, err)
+	}
 	if len(refusals) > 0 {
 		return nil, errors.Join(refusals...)
 	}

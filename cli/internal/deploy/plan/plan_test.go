@@ -108,6 +108,39 @@ func expect(t *testing.T, s *scene, want string) {
 	}
 }
 
+func TestANewReleaseWaitsForTheFinalizationOfThePreviousOne(t *testing.T) {
+	alone := func(s *scene) { s.machine.Status.Members = s.machine.Status.Members[:1] }
+	for name, c := range map[string]struct {
+		change    func(*scene)
+		joins     bool // a further member
+		isRefused bool
+	}{
+		"not finalized":         {change: func(*scene) {}, isRefused: true},
+		"finalized":             {change: func(s *scene) { s.machine.Status.Level = 10 }},
+		"a blank store":         {change: func(s *scene) { s.machine.Status.Level = 0 }},
+		"a stopped node":        {change: func(s *scene) { s.machine.Service = Service{} }},
+		"only the files":        {change: func(s *scene) { s.releases = nil }},
+		"an old package":        {change: func(s *scene) { s.releases[0].MaxLevel = 0 }},
+		"upgraded by hand":      {change: func(s *scene) { s.machine.Status.MaxLevel = 11 }},
+		"a single member":       {change: alone},
+		"a single member grows": {change: alone, joins: true, isRefused: true},
+	} {
+		s := deployedScene(t)
+		s.machine.Status.Level, s.machine.Status.MaxLevel = 9, 10
+		s.releases = []*Release{newRelease("next.tar.gz", "amd64", "")}
+		s.releases[0].MaxLevel = 11
+		c.change(s)
+		members, machines := []*Member{s.Member}, []*Machine{s.machine}
+		if c.joins {
+			members, machines = append(members, &Member{Name: "b"}), append(machines, &Machine{Unreachable: "no route"})
+		}
+		_, err := New(members, machines, s.releases)
+		if c.isRefused != (err != nil) || c.isRefused && !strings.Contains(err.Error(), "`sudo holdfast upgrade --finalize` on a (10.0.0.1)") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 func TestTheFirstPlan(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*scene)

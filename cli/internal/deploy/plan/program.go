@@ -48,6 +48,29 @@ func (m *Machine) acceptsDefault(own *Release) bool {
 	return order > 0 || (order == 0 && !chosen) || m.Program == ""
 }
 
+// checkFinalized refuses a new release beside a node of the previous one whose upgrade is not finalized.
+// A site that has so many members after the deployment may have had a single one before.
+func (p *Plan) checkFinalized(members int) error {
+	nextLevel := 0
+	for _, c := range p.Changes {
+		if c.Release != nil {
+			nextLevel = max(nextLevel, c.Release.MaxLevel)
+		}
+	}
+	for _, c := range p.Changes {
+		s := c.Machine.Status
+		if s == nil || s.MaxLevel != nextLevel-1 || max(members, len(s.Members)) == 1 {
+			continue
+		}
+		if s.Level > 0 && s.Level < s.MaxLevel { // a blank store has no level
+			return fmt.Errorf("the cluster has level %d, because its last upgrade is not finalized, and the new release runs only beside a finalized one; "+
+				"take a backup, and run `sudo holdfast upgrade --finalize` on %s, which raises the level to %d and cannot be undone; "+
+				"or deploy only the files, with --keep-release", s.Level, c.Member, s.MaxLevel)
+		}
+	}
+	return nil
+}
+
 // IsOlder reports whether a version is of an earlier release than another. Two builds of one release have no order.
 func IsOlder(version, than string) bool {
 	return slices.Compare(releaseNumber(version), releaseNumber(than)) < 0

@@ -12,6 +12,7 @@ import (
 	"regexp"
 
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/protocol"
 	"holdfast/systemd"
 )
 
@@ -89,7 +90,21 @@ func parse(content []byte) (r *plan.Release, err error) {
 	if r.Arch == "" || r.Files[plan.ServiceFile].Content == nil || r.Files[plan.AccountFile].Content == nil {
 		return nil, errUnknown
 	}
+	r.MaxLevel = maxLevel(r.Files[plan.ProgramFile].Content)
 	return r, nil
+}
+
+// levelMark is in every program since release 1.1. Its last byte is the program's highest level. A plan needs that
+// before an upload, and cannot run a program for another architecture. The text must never change.
+var levelMark = []byte("\x00holdfast supports the cluster level " + string(rune(protocol.MaxLevel)))
+
+// maxLevel returns the highest level that a program supports, or 0 if it has no mark.
+func maxLevel(program []byte) int {
+	_, rest, _ := bytes.Cut(program, levelMark[:len(levelMark)-1])
+	if len(rest) == 0 {
+		return 0
+	}
+	return int(rest[0])
 }
 
 // units returns the files for systemd that this program was built with.

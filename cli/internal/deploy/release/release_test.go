@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/protocol"
 )
 
 // program returns the header of a program for arm64.
@@ -84,6 +85,17 @@ func TestOtherFilesAreRefused(t *testing.T) {
 		if _, err := parse([]byte(content)); err == nil || !strings.Contains(err.Error(), "make dist") {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestAProgramShowsItsLevelWithoutRunning(t *testing.T) {
+	own, err := Own("1.2.3")
+	if err != nil || own.MaxLevel != protocol.MaxLevel {
+		t.Errorf("the running program: %v, level %d", err, own.MaxLevel)
+	}
+	old, err := parse([]byte(program()))
+	if err != nil || old.MaxLevel != 0 {
+		t.Errorf("a program without the mark: %v, level %d", err, old.MaxLevel)
 	}
 }
 

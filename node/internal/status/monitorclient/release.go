@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"holdfast/node/config"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/protocol"
 )
@@ -15,7 +16,7 @@ const previousLevel = protocol.MaxLevel - 1
 func fetchStatusFrom(monitor string, level int) (*nodestatus.Status, error) {
 	s, err := fetchStatus(monitor)
 	if err == nil && s.MaxLevel < level {
-		err = cmp.Or(upgradeObstacle(s), fmt.Errorf("the node at %s still runs an older release (%s); restart it with the new binary", monitor, s.Version))
+		err = cmp.Or(upgradeObstacle(monitor, s), fmt.Errorf("the node at %s still runs an older release (%s); restart it with the new binary", monitor, s.Version))
 	}
 	return s, err
 }
@@ -28,10 +29,10 @@ func CheckUpgradePath(monitor string) error {
 	if err != nil {
 		return nil
 	}
-	return upgradeObstacle(s)
+	return upgradeObstacle(monitor, s)
 }
 
-func upgradeObstacle(s *nodestatus.Status) error {
+func upgradeObstacle(monitor string, s *nodestatus.Status) error {
 	if len(s.Members) <= 1 {
 		return nil
 	}
@@ -43,18 +44,25 @@ func upgradeObstacle(s *nodestatus.Status) error {
 				"upgrade through each release in turn, or stop all members before you start this release", m.Name, m.Version)
 		}
 	}
-	// A node of this release is upgraded already, and its files must remain editable. A blank store has no level.
+	// A node of this release is upgraded already. A blank store has no level.
 	if s.MaxLevel == previousLevel && s.Level > 0 && s.Level < previousLevel {
-		return &unfinalizedError{s}
+		return &UnfinalizedError{monitor, s}
 	}
 	return nil
 }
 
-// unfinalizedError describes a node of the previous release whose cluster is below the level of that release.
-type unfinalizedError struct{ status *nodestatus.Status }
+// UnfinalizedError describes a node of the previous release whose cluster is below the level of that release.
+type UnfinalizedError struct {
+	monitor string
+	status  *nodestatus.Status
+}
 
-func (e *unfinalizedError) Error() string {
-	s := e.status
-	return fmt.Sprintf("the cluster has level %d, because its upgrade to holdfast %s is not finalized, and this release runs only beside a finalized one; "+
-		"first run `sudo holdfast upgrade --finalize` on %s, which raises the level to %d and cannot be undone", s.Level, s.Version, s.Name, s.MaxLevel)
+func (e *UnfinalizedError) Error() string {
+	s, command := e.status, "sudo holdfast upgrade --finalize"
+	if e.monitor != config.DefaultMonitor {
+		command += " --monitor " + e.monitor
+	}
+	return fmt.Sprintf("the cluster has level %d, because its upgrade to holdfast %s is not finalized, and the next release runs only beside a finalized one; "+
+		"before you restart a member with it, take a backup, and run `%s` on %s, which raises the level to %d and cannot be undone",
+		s.Level, s.Version, command, s.Name, s.MaxLevel)
 }

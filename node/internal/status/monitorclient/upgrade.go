@@ -1,6 +1,7 @@
 package monitorclient
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,10 @@ import (
 // PrintUpgrade asks a node's monitor for the cluster's level and the members' releases, and prints them.
 func PrintUpgrade(w io.Writer, monitor string) error {
 	s, err := fetchStatusFrom(monitor, protocol.MaxLevel)
+	if _, isUnfinalized := errors.AsType[*UnfinalizedError](err); isUnfinalized {
+		_, written := io.WriteString(w, nodestatus.UpgradeText(s))
+		return cmp.Or(written, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -45,12 +50,31 @@ func PrintUpgrade(w io.Writer, monitor string) error {
 // The node must run this release, unless it runs the previous one and the upgrade has to wait for its finalization.
 func RequestFinalize(w io.Writer, monitor string, allowLoss bool, confirm func(risk string) bool) error {
 	s, err := fetchStatusFrom(monitor, protocol.MaxLevel)
-	_, finalizesPrevious := errors.AsType[*unfinalizedError](err)
-	if err != nil && !finalizesPrevious {
+	if _, isUnfinalized := errors.AsType[*UnfinalizedError](err); isUnfinalized {
+		return finalizePrevious(w, monitor, s, allowLoss, confirm)
+	}
+	if err != nil {
 		return err
 	}
+	return finalize(w, monitor, s, allowLoss, confirm)
+}
+
+func finalizePrevious(w io.Writer, monitor string, s *nodestatus.Status, allowLoss bool, confirm func(risk string) bool) error {
+	err := finalize(w, monitor, s, allowLoss, confirm)
+	if refused, isRefusal := errors.AsType[*refusal](err); isRefusal { // the node speaks of its own release
+		refused.text = strings.ReplaceAll(refused.text, "this release", "holdfast "+s.Version)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(w, "that was the upgrade to holdfast %s, which the node still runs; "+
+		"now restart one member after the other with the new binary, and later finalize again\n", s.Version)
+	return err
+}
+
+func finalize(w io.Writer, monitor string, s *nodestatus.Status, allowLoss bool, confirm func(risk string) bool) error {
 	if s.Level == s.MaxLevel && s.MQTTConversion == "" {
-		_, err = fmt.Fprintf(w, "nothing to finalize: the cluster has level %d, the highest of this release\n", s.Level)
+		_, err := fmt.Fprintf(w, "nothing to finalize: the cluster has level %d, the highest of this release\n", s.Level)
 		return err
 	}
 	var success strings.Builder
@@ -62,11 +86,7 @@ func RequestFinalize(w io.Writer, monitor string, allowLoss bool, confirm func(r
 	if err := awaitFinalized(w, monitor); err != nil {
 		return fmt.Errorf("the level was raised, but %w; run `holdfast upgrade` later, and finalize again if it shows the old level", err)
 	}
-	if finalizesPrevious {
-		fmt.Fprintf(&success, "that was the upgrade to holdfast %s, which the node still runs; "+
-			"now restart one member after the other with this release, and later finalize again\n", s.Version)
-	}
-	_, err = io.WriteString(w, success.String())
+	_, err := io.WriteString(w, success.String())
 	return err
 }
 

@@ -14,7 +14,7 @@ import (
 
 func TestOnlyAFinalizedClusterOfThePreviousReleaseCanBeUpgradedWhileItRuns(t *testing.T) {
 	const alone, pair = `{"name": "n1"}`, `{"name": "n1"}, {"name": "absent"}`
-	const tooOld, unfinalized = "upgrade through each release", "run `sudo holdfast upgrade --finalize` on n1"
+	const tooOld, unfinalized = "upgrade through each release", "run `sudo holdfast upgrade --finalize --monitor 127.0.0.1:"
 	for name, test := range map[string]struct {
 		level, maxLevel  int
 		members, refusal string
