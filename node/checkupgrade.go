@@ -23,6 +23,6 @@ func checkRunningRelease(cfg *config.Config, monitor string) {
 func noteOldLevel(cfg *config.Config, level int) {
 	if len(cfg.Cluster.Members) > 1 && level < protocol.MaxLevel-1 {
 		cfg.Note("", "the store has level %d, and this release runs only beside a finalized previous one; "+
-			"if a member still runs that release, start this member with it too, and run `sudo holdfast upgrade --finalize` on the other member", level)
+			"if another member still runs the previous release, start this member with the previous release too, and run `sudo holdfast upgrade --finalize`", level)
 	}
 }

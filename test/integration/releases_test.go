@@ -295,6 +295,9 @@ func TestAnUpgradeWaitsForTheFinalizationOfThePreviousRelease(t *testing.T) {
 		}
 		return nil
 	})
+	if text := n2.run(t, 1, "upgrade"); strings.Contains(text, "this release") {
+		t.Errorf("the command does not say which release the node means:\n%s", text)
+	}
 	n3.start(t)
 	r.waitFormed(t)
 

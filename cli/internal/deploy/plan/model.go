@@ -150,6 +150,7 @@ type Service struct {
 type Status struct {
 	Name           string         `json:"name"`
 	Cluster        string         `json:"cluster"`
+	Version        string         `json:"version"`
 	Role           string         `json:"role"`
 	Serving        bool           `json:"serving"`
 	Waiting        string         `json:"waiting"`

@@ -115,11 +115,14 @@ func TestANewReleaseWaitsForTheFinalizationOfThePreviousOne(t *testing.T) {
 		joins     bool // a further member
 		isRefused bool
 	}{
-		"not finalized":         {change: func(*scene) {}, isRefused: true},
-		"finalized":             {change: func(s *scene) { s.machine.Status.Level = 10 }},
-		"a blank store":         {change: func(s *scene) { s.machine.Status.Level = 0 }},
-		"a stopped node":        {change: func(s *scene) { s.machine.Service = Service{} }},
-		"only the files":        {change: func(s *scene) { s.releases = nil }},
+		"not finalized":  {change: func(*scene) {}, isRefused: true},
+		"finalized":      {change: func(s *scene) { s.machine.Status.Level = 10 }},
+		"a blank store":  {change: func(s *scene) { s.machine.Status.Level = 0 }},
+		"a stopped node": {change: func(s *scene) { s.machine.Service = Service{} }},
+		"only the files": {change: func(s *scene) { s.releases = nil }},
+		"installed already": {isRefused: true, change: func(s *scene) {
+			s.releases, s.machine.Version, s.machine.RunningHash = nil, "1.1.0", "that of 1.0"
+		}},
 		"an old package":        {change: func(s *scene) { s.releases[0].MaxLevel = 0 }},
 		"upgraded by hand":      {change: func(s *scene) { s.machine.Status.MaxLevel = 11 }},
 		"a single member":       {change: alone},
@@ -127,6 +130,7 @@ func TestANewReleaseWaitsForTheFinalizationOfThePreviousOne(t *testing.T) {
 	} {
 		s := deployedScene(t)
 		s.machine.Status.Level, s.machine.Status.MaxLevel = 9, 10
+		s.machine.Version, s.machine.Status.Version = "1.0.0", "1.0.0"
 		s.releases = []*Release{newRelease("next.tar.gz", "amd64", "")}
 		s.releases[0].MaxLevel = 11
 		c.change(s)

@@ -48,27 +48,38 @@ func (m *Machine) acceptsDefault(own *Release) bool {
 	return order > 0 || (order == 0 && !chosen) || m.Program == ""
 }
 
-// checkFinalized refuses a new release beside a node of the previous one whose upgrade is not finalized.
-// A site that has so many members after the deployment may have had a single one before.
+// firstLevelToFinalize is that of release 1.0. Earlier releases ran beside their successors at every level.
+const firstLevelToFinalize = 10
+
+// checkFinalized refuses to start a later release beside a node whose upgrade is not finalized.
+// The site will have so many members, and may have had a single one until now.
 func (p *Plan) checkFinalized(members int) error {
-	nextLevel := 0
-	for _, c := range p.Changes {
-		if c.Release != nil {
-			nextLevel = max(nextLevel, c.Release.MaxLevel)
-		}
-	}
 	for _, c := range p.Changes {
 		s := c.Machine.Status
-		if s == nil || s.MaxLevel != nextLevel-1 || max(members, len(s.Members)) == 1 {
+		if s == nil || s.MaxLevel < firstLevelToFinalize || max(members, len(s.Members)) == 1 {
 			continue
 		}
-		if s.Level > 0 && s.Level < s.MaxLevel { // a blank store has no level
-			return fmt.Errorf("the cluster has level %d, because its last upgrade is not finalized, and the new release runs only beside a finalized one; "+
+		isUnfinalized := s.Level > 0 && s.Level < s.MaxLevel // a blank store has no level
+		if isUnfinalized && slices.ContainsFunc(p.Changes, func(other *Change) bool { return other.startsLaterRelease(s) }) {
+			return fmt.Errorf("the cluster has level %d, because its upgrade to holdfast %s is not finalized, and a later release runs only beside a finalized one; "+
 				"take a backup, and run `sudo holdfast upgrade --finalize` on %s, which raises the level to %d and cannot be undone; "+
-				"or deploy only the files, with --keep-release", s.Level, c.Member, s.MaxLevel)
+				"or pass the file of holdfast %[2]s with --package, to stay on that release", s.Level, s.Version, c.Member, s.MaxLevel)
 		}
 	}
 	return nil
+}
+
+// startsLaterRelease reports whether the change moves its node to a later release than another node runs.
+// The machine may have that program already, if somebody has installed it without a restart.
+func (c *Change) startsLaterRelease(than *Status) bool {
+	m := c.Machine
+	switch {
+	case m.Status != nil && m.Status.MaxLevel > than.MaxLevel: // it has moved already
+		return false
+	case c.Release != nil:
+		return c.Release.MaxLevel > than.MaxLevel
+	}
+	return (c.Start || c.Due.Restart) && IsOlder(than.Version, m.Version)
 }
 
 // IsOlder reports whether a version is of an earlier release than another. Two builds of one release have no order.

@@ -20,7 +20,7 @@ import (
 func PrintUpgrade(w io.Writer, monitor string) error {
 	s, err := fetchStatusFrom(monitor, protocol.MaxLevel)
 	if _, isUnfinalized := errors.AsType[*UnfinalizedError](err); isUnfinalized {
-		_, written := io.WriteString(w, nodestatus.UpgradeText(s))
+		_, written := io.WriteString(w, namingRelease(nodestatus.UpgradeText(s), s))
 		return cmp.Or(written, err)
 	}
 	if err != nil {
@@ -61,8 +61,8 @@ func RequestFinalize(w io.Writer, monitor string, allowLoss bool, confirm func(r
 
 func finalizePrevious(w io.Writer, monitor string, s *nodestatus.Status, allowLoss bool, confirm func(risk string) bool) error {
 	err := finalize(w, monitor, s, allowLoss, confirm)
-	if refused, isRefusal := errors.AsType[*refusal](err); isRefusal { // the node speaks of its own release
-		refused.text = strings.ReplaceAll(refused.text, "this release", "holdfast "+s.Version)
+	if refused, isRefusal := errors.AsType[*refusal](err); isRefusal {
+		refused.text = namingRelease(refused.text, s)
 	}
 	if err != nil {
 		return err
@@ -70,6 +70,11 @@ func finalizePrevious(w io.Writer, monitor string, s *nodestatus.Status, allowLo
 	_, err = fmt.Fprintf(w, "that was the upgrade to holdfast %s, which the node still runs; "+
 		"now restart one member after the other with the new binary, and later finalize again\n", s.Version)
 	return err
+}
+
+// namingRelease is for the words of a node that runs another release than the command.
+func namingRelease(text string, s *nodestatus.Status) string {
+	return strings.ReplaceAll(text, "this release", "holdfast "+s.Version)
 }
 
 func finalize(w io.Writer, monitor string, s *nodestatus.Status, allowLoss bool, confirm func(risk string) bool) error {

@@ -158,7 +158,7 @@ func (k *Keeper) checkMembers(level int) error {
 		case name == peers.Self || supported >= level:
 		case supported > k.fence && !k.cfg.Blank:
 			return fmt.Errorf("%s runs an older release, whose upgrade is not finalized; "+
-				"run `sudo holdfast upgrade --finalize` on %[1]s, then install this release there, and restart it", name)
+				"take a backup, and run `sudo holdfast upgrade --finalize` on %[1]s, which cannot be undone; then install this release there, and restart it", name)
 		case supported > 0:
 			return fmt.Errorf("%s runs an older release; install this release there, and restart it", name)
 		case absent == nil && i < len(peers.Members):
