@@ -20,12 +20,18 @@ import (
 func PrintUpgrade(w io.Writer, monitor string) error {
 	s, err := fetchStatusFrom(monitor, protocol.MaxLevel)
 	if _, isUnfinalized := errors.AsType[*UnfinalizedError](err); isUnfinalized {
-		_, written := io.WriteString(w, namingRelease(nodestatus.UpgradeText(s), s))
+		_, written := io.WriteString(w, namingRelease(describeUpgrade(monitor, s), s))
 		return cmp.Or(written, err)
 	}
 	if err != nil {
 		return err
 	}
+	_, err = io.WriteString(w, describeUpgrade(monitor, s))
+	return err
+}
+
+// describeUpgrade also asks the node whether it would finalize.
+func describeUpgrade(monitor string, s *nodestatus.Status) string {
 	var caveat string
 	if s.Upgrade != nil && s.Upgrade.Ready {
 		// Only the plan reads all MQTT sessions, and only an operator gets it.
@@ -39,8 +45,7 @@ func PrintUpgrade(w io.Writer, monitor string) error {
 			caveat = fmt.Sprintf("finalizing may still refuse, because its checks did not run: %v\n", err)
 		}
 	}
-	_, err = io.WriteString(w, nodestatus.UpgradeText(s)+caveat)
-	return err
+	return nodestatus.UpgradeText(s) + caveat
 }
 
 // RequestFinalize asks a node to finalize the upgrade, if confirm accepts the node's description of

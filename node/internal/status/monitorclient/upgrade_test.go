@@ -56,6 +56,23 @@ func TestOnlyAFinalizedClusterOfThePreviousReleaseCanBeUpgradedWhileItRuns(t *te
 	}
 }
 
+func TestUpgradeShowsWhyThePreviousReleaseCannotBeFinalized(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/upgrade" {
+			http.Error(w, "a session is corrupt", http.StatusConflict)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"name": "n1", "level": 7, "max_level": %d, "upgrade": {"ready": true}, "members": [{"name": "n1"}, {"name": "n2"}]}`, previousLevel)
+	}))
+	defer node.Close()
+	var out strings.Builder
+	err := PrintUpgrade(&out, node.Listener.Addr().String())
+	if !strings.Contains(fmt.Sprint(err), "is not finalized") || !strings.HasSuffix(out.String(), "cannot be finalized yet: a session is corrupt\n") {
+		t.Errorf("got %q and the error %v", &out, err)
+	}
+}
+
 func TestUpgradeShowsEveryFailureOfThePlan(t *testing.T) {
 	for _, test := range []struct {
 		status   int
