@@ -9,14 +9,35 @@ import (
 	"holdfast/internal/mqtt/packet"
 )
 
-// Publish takes the message of another client, and reports whether the bridge has a filter for it.
-func (b *Broker) Publish(p packet.Packet) (isQueued bool) {
+// copyMark stands for the properties of a retained value's copy. It does not show on the line.
+var copyMark = &packet.Properties{}
+
+// Publish takes the message of another client.
+func (b *Broker) Publish(p packet.Packet) {
 	b.retain(&p)
-	isQueued = slices.ContainsFunc(b.Filters, func(filter string) bool { return matches(filter, p.Topic) })
-	if isQueued {
-		b.Command(p)
+	if !slices.ContainsFunc(b.Filters, func(filter string) bool { return matches(filter, p.Topic) }) {
+		return
 	}
-	return isQueued
+	login := b.Logins[len(b.Logins)-1]
+	p.Retain = p.Retain && (login.Version == packet.V5 || login.Bridge)
+	b.forward(p)
+}
+
+// forward queues a message with QoS 1. One with QoS 0 overtakes that queue, or is lost without a connection.
+func (b *Broker) forward(p packet.Packet) {
+	p.Type = packet.Publish
+	if p.QoS > 0 {
+		b.Command(p)
+	} else {
+		b.conn.send(&p)
+	}
+}
+
+// LoseSession forgets the filters and the commands, and tells the next connection so.
+func (b *Broker) LoseSession() {
+	b.HasSession = false
+	b.Filters = nil
+	b.Pending = nil
 }
 
 // Crash ends the connection, and forgets the filters and the retained values. The session is still called present.
@@ -33,15 +54,24 @@ func (b *Broker) retain(p *packet.Packet) {
 		delete(b.Values, p.Topic)
 	default:
 		b.Values[p.Topic] = string(p.Payload)
+		if b.isQoS0 == nil {
+			b.isQoS0 = map[string]bool{}
+		}
+		b.isQoS0[p.Topic] = p.QoS == 0
 	}
 }
 
 func (c *Conn) replay(filter string, now time.Duration) {
 	b := c.Broker
 	for _, topic := range slices.Sorted(maps.Keys(b.Values)) {
-		if matches(filter, topic) {
-			c.copies = append(c.copies, packet.Packet{Topic: topic, Payload: []byte(b.Values[topic]), Retain: true})
+		if !matches(filter, topic) {
+			continue
 		}
+		value := packet.Packet{Topic: topic, Payload: []byte(b.Values[topic]), Retain: true, Properties: copyMark}
+		if !b.isQoS0[topic] {
+			value.QoS = 1
+		}
+		c.copies = append(c.copies, value)
 	}
 	c.copiedAt = now
 	c.continueReplay(now)
@@ -49,7 +79,7 @@ func (c *Conn) replay(filter string, now time.Duration) {
 
 func (c *Conn) continueReplay(now time.Duration) {
 	for len(c.copies) > 0 && !c.isClosed && now-c.copiedAt >= c.Broker.ReplayPause {
-		c.Broker.Command(c.copies[0])
+		c.Broker.forward(c.copies[0])
 		c.copies = c.copies[1:]
 		c.copiedAt = now
 	}

@@ -5,7 +5,7 @@ import (
 	"holdfast/internal/mqtt/packet"
 )
 
-// The rule: a fetched value is delivered only if it differs from the last value that has crossed on its topic, in either direction.
+// A line that fetches compares each copy with the last value that has crossed on its topic, in either direction.
 //
 // The replicated state has the digests of those values. An incoming message logs its digest in its own command, and an outgoing
 // one just before its acknowledgement. Below feature.ReconciledBridges there is no such state, so a bridge does not fetch.
@@ -23,24 +23,17 @@ func (l *line) remember(subject string, digest uint64) {
 	l.site.Broker.WriteInOrder(l.dialer.clientID, mqttlog.BridgeStep{Action: mqttlog.NoteCrossed, Subject: subject, Number: digest})
 }
 
-func (s *sender) rememberFlight(c *crossing, response packet.Reason) {
-	newest, isAwaited := s.unanswered[c.farTopic]
-	if isAwaited && !response.Failed() {
-		s.line.remember(c.subject, c.digest)
-	}
-	if newest == c.end {
-		delete(s.unanswered, c.farTopic)
-	}
-}
-
 // recollection is what has crossed on a topic. See LastCrossed of the replicated bridge.
 type recollection struct {
 	anywhere, here uint64
 	lacksFlag      bool
 }
 
-// recall also knows the messages that are on their way into the log.
+// recall also knows the messages that the log does not have yet.
 func (in *inbound) recall(farTopic, subject string) (last recollection) {
+	if sent, isSent := in.line.sender.sent[farTopic]; isSent {
+		return recollection{anywhere: sent.digest, here: sent.digest}
+	}
 	if earlier, isWaiting := in.newest[farTopic]; isWaiting {
 		return recollection{anywhere: earlier.digest, here: earlier.digest, lacksFlag: earlier.lacksFlag}
 	}

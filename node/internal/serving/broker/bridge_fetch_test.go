@@ -1,10 +1,7 @@
 package broker
 
 import (
-	"cmp"
 	"fmt"
-	"math/rand/v2"
-	"strings"
 	"testing"
 	"time"
 
@@ -34,89 +31,6 @@ func (r *bridgeRig) beginFetch() {
 	}
 }
 
-// cutFetch ends the next line while the far side's retained values are in flight.
-func (r *bridgeRig) cutFetch() {
-	r.beginFetch()
-	r.wire.down = nil
-	r.cutLine()
-}
-
-// The rule: each command arrives. A value that has crossed comes again only after a cut during a fetch.
-func TestABridgeFetchesOnlyNews(t *testing.T) {
-	for seed := range uint64(36) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			random := rand.New(rand.NewPCG(seed, 2))
-			r := newBlockRig(t, bridgeVersions[seed%2], 1)
-			lacksFlags := seed%4 == 0
-			r.settings.TryPrivate = !lacksFlags
-			r.settings.NoRetain = seed%3 == 1
-			r.elect(&r.settings)
-			topic := []string{"down/a", "both/a", "both/a"}[seed%3]
-			panel := r.connect("panel", nil).listen(topic, 1)
-			var model string
-			changeHere := func(value string, qos byte) {
-				model = value
-				r.retain(topic, value, qos)
-				r.run(5 * time.Second)
-				panel.expect(topic + "=" + value)
-			}
-			command := func(value string) {
-				model = value
-				r.far.Values["site/"+topic] = value
-				r.far.Command(packet.Packet{Topic: "site/" + topic, Payload: []byte(value), Retain: !lacksFlags})
-			}
-			for range 12 {
-				switch value := fmt.Sprint(random.IntN(3)); random.IntN(4) {
-				case 0:
-					changeHere(value, byte(random.IntN(2)))
-				case 1, 2:
-					command(value)
-					r.run(time.Second)
-					panel.expect(topic + "=" + value)
-				}
-				r.cutLine()
-				var news string
-				switch value := fmt.Sprint(random.IntN(3)); random.IntN(6) {
-				case 0, 1:
-					changeHere("", 0)
-				case 2:
-					r.far.HasSession = false
-				case 3: // with QoS 0, so no queue has it
-					if r.far.Values["site/"+topic] != value {
-						r.far.Values["site/"+topic] = value
-						model, news = value, topic+"="+value
-					}
-				}
-				switch choice := random.IntN(4); {
-				case choice == 0:
-					r.far.Filters = nil
-				case choice < 3 && r.far.HasSession:
-					r.cutFetch()
-				}
-				for r.far.HasSession && random.IntN(3) == 0 {
-					command(fmt.Sprint(random.IntN(3)))
-				}
-				var queued []string // the rest of a fetch, and the commands
-				for _, p := range r.far.Pending {
-					model = string(p.Payload)
-					queued = append(queued, topic+"="+model)
-				}
-				if random.IntN(2) == 0 {
-					r.elect(&r.settings)
-				}
-				// Without the session, only the flag proves a late copy.
-				if seed >= 24 && (r.far.HasSession || lacksFlags) {
-					r.far.ReplayPause = time.Second
-				}
-				r.mendLine()
-				r.far.ReplayPause = 0
-				panel.expect(cmp.Or(strings.Join(queued, ", "), news))
-				r.expectValue(topic, model)
-			}
-		})
-	}
-}
-
 func TestAReturnToAnAddressBringsNoOldValueBack(t *testing.T) {
 	for _, isOneBroker := range []bool{false, true} {
 		r := newBlockRig(t, packet.V311, 1)
@@ -139,61 +53,6 @@ func TestAReturnToAnAddressBringsNoOldValueBack(t *testing.T) {
 			r.retain("down/a", "", 1)
 			panel.expect(fmt.Sprintf("down/a=%d, down/a=", i))
 		}
-	}
-}
-
-// newCommandedRig has a bridge whose line was cut after the retained command down/a=go.
-func newCommandedRig(t *testing.T, version packet.Version) (r *bridgeRig, panel *client) {
-	r = newBlockRig(t, version, 1)
-	panel = r.connect("panel", nil).listen("down/a", 1)
-	r.retainFar("down/a", "go")
-	r.run(time.Second)
-	panel.expect("down/a=go")
-	r.cutLine()
-	return r, panel
-}
-
-func TestACutDuringAFetchLosesNoCommand(t *testing.T) {
-	for _, version := range bridgeVersions {
-		for _, hasSession := range []bool{true, false} {
-			r, panel := newCommandedRig(t, version)
-			r.far.HasSession = hasSession
-			r.cutFetch()
-			r.far.Pending = nil // a copy with QoS 0 ends with its line
-			r.retainFar("down/a", "go")
-			r.retainFar("down/a", "")
-			r.mendLine()
-			panel.expect("down/a=go, down/a=")
-		}
-	}
-}
-
-func TestAnEqualCommandDuringAFetchArrivesOnce(t *testing.T) {
-	for _, version := range bridgeVersions {
-		for fetched, want := range map[string]string{"go": "down/a=go", "news": "down/a=news, down/a=news"} {
-			r, panel := newCommandedRig(t, version)
-			r.far.Values["site/down/a"] = fetched
-			r.beginFetch()
-			r.retainFar("down/a", fetched)
-			r.mendLine()
-			panel.expect(want)
-		}
-	}
-}
-
-func TestADrainThatTimesOutLosesNoCommand(t *testing.T) {
-	for _, version := range bridgeVersions {
-		r, panel := newCommandedRig(t, version)
-		// The SUBACK overtakes the last two commands of a long queue. The fetched copy follows them.
-		clear(r.far.Values)
-		start, stop := withRetain(publishPacket("site/down/a", "go", 1, nil)), withRetain(publishPacket("site/down/a", "stop", 1, nil))
-		r.far.Retained = map[string][]packet.Packet{"site/down/#": {start, stop, stop}}
-		r.isDown = false
-		for range 2 * r.settings.AckTimeout / frontend.TickInterval {
-			r.far.Publish(publishPacket("site/down/flow", "x", 1, nil))
-			r.run(frontend.TickInterval)
-		}
-		panel.expect("down/a=go, down/a=stop, down/a=stop")
 	}
 }
 

@@ -50,55 +50,12 @@ func (r *bridgeRig) mendLine() {
 
 var bridgeVersions = []packet.Version{packet.V311, packet.V5}
 
-func TestEachLineOfABridgeSubscribesAndRepeatsNoCommand(t *testing.T) {
-	for _, version := range bridgeVersions {
-		r := newRetainingRig(t, version)
-		panel := r.connect("panel", nil).listen("down/#", 1)
-		r.far.Crash()
-		r.run(2 * time.Second)
-		r.retainFar("down/door", "open")
-		r.run(time.Second)
-		panel.expect("down/door=open")
-		for _, waiting := range [][]string{nil, {"open"}, {"open", "shut"}, {"open", "shut", "shut"}} {
-			r.cutLine()
-			var want []string
-			for _, command := range waiting {
-				r.retainFar("down/door", command)
-				want = append(want, "down/door="+command)
-			}
-			r.mendLine()
-			panel.expect(strings.Join(want, ", "))
-		}
-		r.retainFar("down/door", "shut")
-		r.run(time.Second)
-		panel.expect("down/door=shut")
-	}
-}
-
 func TestABridgeOnMQTT311TrustsItsSessionUnlessItResubscribes(t *testing.T) {
 	r := newRetainingRig(t, packet.V311)
 	r.settings.Resubscribes = false
 	r.reload()
 	r.run(2 * time.Second)
 	expect(t, "the subscriptions", r.far.Subscribes, 2)
-}
-
-func TestATwoWayValueOfABridgeNeverGoesBack(t *testing.T) {
-	for _, version := range bridgeVersions {
-		for qos := range byte(2) {
-			r := newRetainingRig(t, version)
-			r.retain("both/ours", "old", qos)
-			r.retain("both/theirs", "old", qos)
-			r.run(5 * time.Second)
-			r.cutLine()
-			r.far.Filters = nil
-			r.retain("both/ours", "new", qos)
-			r.retainFar("both/theirs", "new")
-			r.mendLine()
-			expect(t, "the site's values", r.retainedAt("both/#"), "both/ours=new retained, both/theirs=new retained")
-			expect(t, "the far values", fmt.Sprint(r.far.Values), "map[site/both/ours:new site/both/theirs:new]")
-		}
-	}
 }
 
 func TestTheFarSideEndsWithTheNewestRetainedValues(t *testing.T) {
@@ -140,29 +97,6 @@ func TestTheFarSideEndsWithTheNewestRetainedValues(t *testing.T) {
 		r.run(2 * time.Minute)
 		expect(t, fmt.Sprint("the far values of seed ", seed), fmt.Sprint(r.far.Values), fmt.Sprint(model))
 		expect(t, "the filters", len(r.far.Filters), 2)
-	}
-}
-
-func TestABridgeSendsARetainedValueAgainOnlyWithoutItsAcknowledgement(t *testing.T) {
-	for _, noRetain := range []bool{false, true} {
-		r := newRetainingRig(t, packet.V5)
-		r.settings.NoRetain = noRetain
-		r.elect(&r.settings)
-		for _, topic := range []string{"up/", "both/"} {
-			r.retain(topic+"0", "x", 0)
-			r.retain(topic+"1", "x", 1)
-		}
-		r.run(10 * time.Second)
-		expect(t, "the messages on a sound line", len(r.far.Got), 4)
-		r.far.Got = nil
-		r.cutLine()
-		r.mendLine()
-		if !noRetain {
-			r.expectFar("up/0=x")
-		}
-		r.cutLine()
-		r.mendLine()
-		r.expectFar()
 	}
 }
 

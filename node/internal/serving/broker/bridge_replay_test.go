@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/frontend"
 )
 
@@ -20,7 +19,7 @@ func (r *bridgeRig) subscribeToBothFirst() {
 
 func TestAReloadWithinAReplayBringsNoOldValueBack(t *testing.T) {
 	r := newBridgeRig(t)
-	r.far.Retained = map[string][]packet.Packet{"site/both/#": {withRetain(publishPacket("site/both/a", "old", 1, nil))}}
+	r.far.Values = map[string]string{"site/both/a": "old"}
 	r.subscribeToBothFirst()
 	r.reload()
 	r.run(5 * time.Second)

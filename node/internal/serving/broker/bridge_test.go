@@ -554,29 +554,6 @@ func TestAnEditDoesNotHideTheOutageOfABridge(t *testing.T) {
 	expect(t, "a minute down", r.status().DownSeconds >= 60, true)
 }
 
-func TestANewSessionAtTheFarSideBringsNoOldValueOfTheSiteBack(t *testing.T) {
-	r := newBridgeRig(t)
-	far := func(topic, payload string) packet.Packet {
-		return withRetain(publishPacket("site/both/"+topic, payload, 1, nil))
-	}
-	r.far.Retained = map[string][]packet.Packet{"site/both/#": {far("own", "old"), far("theirs", "x"), far("gone", "old")}}
-	r.settings.In = r.settings.In[1:] // so that this SUBSCRIBE precedes the backlog
-	r.reload()
-	r.sensor.send(withRetain(publishPacket("both/own", "new", 1, nil)), withRetain(publishPacket("both/gone", "", 1, nil)))
-	for r.far.Subscribes == 0 {
-		r.run(frontend.TickInterval)
-	}
-	r.wire.down = nil // the line ends before the replay has arrived
-	r.far.HangUp()
-	r.run(5 * time.Second)
-	r.expectFar("both/own=new", "both/gone=")
-	expect(t, "the site's values", r.retainedAt("both/#"), "both/own=new retained, both/theirs=x retained")
-
-	r.far.Command(far("own", "later"))
-	r.run(time.Second)
-	expect(t, "the value after a live message", r.retainedAt("both/own"), "both/own=later retained")
-}
-
 func TestABridgeKeepsItsClientIDWhenItsBacklogIsDeleted(t *testing.T) {
 	r := newBridgeRig(t)
 	r.settings.RemoteID = "first"

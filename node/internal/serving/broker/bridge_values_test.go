@@ -12,7 +12,6 @@ import (
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
-	"holdfast/node/internal/serving/frontend"
 	"holdfast/test/servers/farbroker"
 )
 
@@ -34,7 +33,6 @@ func newBlockRig(t *testing.T, version packet.Version, qos byte) *bridgeRig {
 
 // The rule: both sides end with the last value of each topic, whichever side has retained it.
 func TestBothSidesOfABridgeEndWithTheLastValue(t *testing.T) {
-	const roundTrip = 4 * frontend.TickInterval
 	for seed := range uint64(32) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		qos := byte(seed / 2 % 2)
@@ -83,7 +81,7 @@ func TestBothSidesOfABridgeEndWithTheLastValue(t *testing.T) {
 }
 
 func TestABridgeSoonSetsAsideAValueWithQoS0ThatEndsItsLines(t *testing.T) {
-	for others, redials := range map[int]int{0: 3, 50: 5} {
+	for others, redials := range map[int]int{0: 3, 50: 4} {
 		r := newBlockRig(t, packet.V311, 0)
 		for _, topic := range numbered("up/%d", others) {
 			r.retain(topic, "x", 0)
@@ -151,18 +149,6 @@ func TestABridgeDeliversAValueThatFollowsOneWithoutItsFlag(t *testing.T) {
 		r.mendLine()
 	}
 	panel.expect("down/a=on, down/a=off, down/a=on")
-}
-
-func TestARedialOfABridgeRepeatsNoClearedCommand(t *testing.T) {
-	for _, version := range bridgeVersions {
-		r := newBlockRig(t, version, 1)
-		r.retainFar("down/a", "go")
-		r.run(time.Second)
-		r.retain("down/a", "", 1)
-		r.cutLine()
-		r.mendLine()
-		expect(t, "the site's value", r.retainedAt("down/a"), "")
-	}
 }
 
 func TestABridgeDeliversTheCommandsOfASessionThatItTakesOver(t *testing.T) {

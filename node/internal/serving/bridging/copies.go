@@ -1,0 +1,199 @@
+package bridging
+
+import (
+	"bytes"
+	"slices"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/internal/mqtt/topictree"
+)
+
+// The rule: the bridge delivers what the far side sends, and in doubt a repeat is better than a loss. During a replay, it takes
+// the first retained message of a topic for a copy, once for each matching filter. It drops a copy in only two cases:
+//
+//   - The session is resumed, the line fetches, and that value has crossed already.
+//   - The session is new, and the site has its own value for the topic. The far side is about to get that value.
+//
+// A new session delivers all other copies, because one may be all that is left of a new command.
+//
+// MQTT does not order a replay and a ping, and Aedes sends copies after the replay seems to have ended. Those are delivered.
+// If the line has replaced such a value at the far side meanwhile, the copy loses its retain flag. It could also be a live message,
+// so the site's value is sent again. Both sides then retain that value in either case.
+
+// maxReplayPause ends the wait for late copies.
+const maxReplayPause = 5 * ticksPerSecond
+
+// expectedCopies counts the copies of a replay.
+type expectedCopies struct {
+	patterns  []string       // whose replay has begun
+	arrived   map[string]int // by the far side's topic
+	lateUntil uint64         // a tick
+	// replaced has the digests of the values that the line has replaced since the SUBSCRIBE, by the far side's topic. A broker
+	// may read a value only when its turn comes, so the copy can have any of them.
+	replaced map[string][]uint64
+	// hasKeptValues says that a copy was a known value, which this line had not sent. Until then, the far side may have lost all.
+	hasKeptValues bool
+}
+
+func (c *expectedCopies) isOwed(topic string) bool {
+	if len(c.patterns) == 0 {
+		return false
+	}
+	subject, _ := natsmap.Subject(topic)
+	owed := 0
+	for _, pattern := range c.patterns {
+		if topictree.Matches(pattern, subject) {
+			owed++
+		}
+	}
+	return c.arrived[topic] < owed
+}
+
+// take reports whether a message counts as a copy. One with news counts too, or an equal command behind it would be dropped in its place.
+func (c *expectedCopies) take(p *packet.Packet) bool {
+	if !p.Retain || !c.isOwed(p.Topic) {
+		return false
+	}
+	if c.arrived == nil {
+		c.arrived = map[string]int{}
+	}
+	c.arrived[p.Topic]++
+	return len(p.Payload) > 0 // a replay has no removals
+}
+
+// noteReplaced takes 0 for a topic without a known value.
+func (c *expectedCopies) noteReplaced(topic string, digest uint64) {
+	if c.replaced == nil {
+		c.replaced = map[string][]uint64{}
+	}
+	c.replaced[topic] = append(c.replaced[topic], digest)
+}
+
+// isReplaced reports whether a topic had a value at the SUBSCRIBE, and the line has replaced this one since.
+func (c *expectedCopies) isReplaced(topic string, digest uint64) bool {
+	replaced := c.replaced[topic]
+	return slices.Contains(replaced, digest) && replaced[0] != 0
+}
+
+func (c *expectedCopies) expectLate(now uint64) { c.lateUntil = now + maxReplayPause }
+
+func (c *expectedCopies) endUnlessLate(now uint64) {
+	if now >= c.lateUntil {
+		*c = expectedCopies{}
+	}
+}
+
+// mayBringCopy reports whether a subscription that the line has sent may still bring a copy of a far topic.
+func (f *farSubscriber) mayBringCopy(topic string) bool {
+	if f.id == 0 {
+		return f.copies.isOwed(topic)
+	}
+	subject, _ := natsmap.Subject(topic)
+	return topictree.Matches(f.route.Pattern, subject) || f.copies.isOwed(topic)
+}
+
+// screen takes a copy during the replay.
+func (in *inbound) screen(p *packet.Packet) treatment {
+	l, f := in.line, &in.line.subscriber
+	_, subject, refusal := in.localTopic(p.Topic)
+	if refusal != "" {
+		return delivered // publish counts it
+	}
+	present, isOwn := in.presentValue(p.Topic, subject)
+	goesOut := l.sendsValuesOf(subject)
+	isEqual := present != nil && bytes.Equal(present.Payload, p.Payload)
+	digest, last := mqttlog.ValueDigest(p.Payload), in.recall(p.Topic, subject)
+	isReplaced := f.copies.isReplaced(p.Topic, digest)
+	if isEqual || isReplaced || last.has(digest) {
+		f.replay.progressAt = l.site.ticks
+	}
+	if isReplaced || in.isSurvivor(p, subject) {
+		f.copies.hasKeptValues = true
+		f.copies.expectLate(l.site.ticks)
+	}
+	switch {
+	case l.dialer.ownValuesWin && isOwn && goesOut:
+		if !isEqual {
+			l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
+		}
+		return dropped
+	case !f.screensFetch():
+		return delivered
+	case last.lacksFlag && digest == last.anywhere && !isEqual:
+		return onlyRetained
+	case digest == last.here, isReplaced:
+		return dropped
+	case digest == last.anywhere: // another address of the same broker
+		return remembered
+	case in.hasUnsentChange(p.Topic, subject): // the site's value has not crossed, so it proves nothing
+		return delivered
+	case isEqual && !last.lacksFlag && (goesOut || !isOwn): // it has crossed without a digest
+		return remembered
+	case last.anywhere == 0 && isOwn && goesOut && l.isTwoWay(present):
+		// The site's value has crossed without a digest. Either may be the newer one, so each side keeps its own.
+		l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side retains another value than the site; publish the right one again)")
+		return remembered
+	}
+	return delivered
+}
+
+// screenLate takes a message that may be a late copy. It reports whether the line has replaced that value at the far side.
+func (in *inbound) screenLate(p *packet.Packet) (isOutdated bool) {
+	l, c := in.line, &in.line.subscriber.copies
+	_, subject, _ := in.localTopic(p.Topic)
+	digest := mqttlog.ValueDigest(p.Payload)
+	isCopy := l.losesRetainFlags() || (c.hasKeptValues && c.isReplaced(p.Topic, digest))
+	isOutdated = isCopy && len(c.replaced[p.Topic]) > 0 && digest != in.recall(p.Topic, subject).here
+	if isCopy || in.isSurvivor(p, subject) {
+		c.hasKeptValues = true
+		c.expectLate(l.site.ticks)
+	}
+	if isOutdated && !l.losesRetainFlags() {
+		l.sender.values.sendAgain(subject)
+	}
+	return isOutdated
+}
+
+// isSurvivor reports whether a copy has a value that had crossed before the SUBSCRIBE.
+func (in *inbound) isSurvivor(p *packet.Packet, subject string) bool {
+	isSent := len(in.line.subscriber.copies.replaced[p.Topic]) > 0
+	return !isSent && in.recall(p.Topic, subject).has(mqttlog.ValueDigest(p.Payload))
+}
+
+// sendsValuesOf reports whether the site's retained values of a subject cross the line.
+func (l *line) sendsValuesOf(subject string) bool {
+	return l.retains && slices.ContainsFunc(l.session.Bridge.Out, func(r mqttlog.Route) bool { return topictree.Matches(r.Pattern, subject) })
+}
+
+// presentValue returns the site's value, or its removal that has yet to cross. It returns nil if a far value is about to replace that.
+func (in *inbound) presentValue(farTopic, subject string) (present *Message, isOwn bool) {
+	l := in.line
+	if in.newest[farTopic].retained > 0 {
+		return nil, false
+	}
+	present, _ = l.site.Broker.Read(l.site.registry().RetainedStream, l.site.registry().RetainedOf(subject))
+	if present == nil {
+		present = in.queuedRemoval(subject)
+	}
+	return present, present != nil && !natsmap.HasBridge(present.Header, l.dialer.mark(), subject)
+}
+
+// queuedRemoval returns the last queued message of a subject if that is a removal which has yet to cross, or nil.
+func (in *inbound) queuedRemoval(subject string) *Message {
+	site := in.line.site
+	if !site.registry().IsOpen() {
+		return nil
+	}
+	queue := site.registry().QueueStream
+	last, _ := site.Machine.StreamOf(queue).LastOfLiteral(subject)
+	if !in.line.session.Holds(queue, last.Seq) { // the stream also has the messages that wait only for devices
+		return nil
+	}
+	m, _ := site.Broker.Read(queue, last.Seq)
+	if m == nil || len(m.Payload) > 0 || !natsmap.IsRetained(m.Header) {
+		return nil
+	}
+	return m
+}
