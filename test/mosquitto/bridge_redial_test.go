@@ -15,18 +15,22 @@ import (
 
 var redialTopics = flag.String("redial-topics", "out 0,in 1,both 1", "the directions and QoS that share the retained topics of a redial")
 
-func TestARedialCostsNoMoreBytesThanWithMosquitto(t *testing.T) {
+func TestARedialRepeatsNoValueAndCostsNoMoreBytesThanWithMosquitto(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	theirs, ours := redialBytes(t, runMosquitto), redialBytes(t, runHoldfast)
+	theirs, _ := redial(t, runMosquitto)
+	ours, repeated := redial(t, runHoldfast)
+	if repeated > 0 { // Mosquitto's window holds most copies back behind the first ping
+		t.Errorf("the site has heard %d values again", repeated)
+	}
 	t.Logf("a redial costs %d bytes, and %d with Mosquitto", ours, theirs)
 	if ours > theirs {
 		t.Error("that is more")
 	}
 }
 
-// redialBytes counts both directions of the second connection of a block with 5,000 retained topics.
-func redialBytes(t *testing.T, runSite func(t *testing.T, settings, address string)) int64 {
+// redial counts both directions of the second connection of a block with 5,000 retained topics, and the values that the site hears again.
+func redial(t *testing.T, runSite func(t *testing.T, settings, address string)) (bytes int64, repeated int) {
 	const common, stateTopic = "allow_anonymous true\nmax_queued_messages 100000\n", "link"
 	addresses := [2]string{servers.Address(t), servers.Address(t)}
 	runMosquitto(t, listenerAt(addresses[farEnd])+common, addresses[farEnd])
@@ -83,6 +87,7 @@ func redialBytes(t *testing.T, runSite func(t *testing.T, settings, address stri
 	must(t, far.client.Publish(mqttclient.Retained(0, "down/end", "second")))
 	far.await("second")
 	clear(far.arrivals)
+	clear(site.arrivals)
 	upBefore, downBefore := line.Carried()
 	line.Mend()
 	site.await("second")
@@ -93,5 +98,6 @@ func redialBytes(t *testing.T, runSite func(t *testing.T, settings, address stri
 	}
 	flush()
 	up, down := line.Carried()
-	return up + down - upBefore - downBefore
+	delete(site.arrivals, "down/end second")
+	return up + down - upBefore - downBefore, len(site.arrivals)
 }

@@ -27,6 +27,7 @@ var incidents = []incident{
 	{name: "reloaded import", nodes: 1, happen: reloadImport},
 	{name: "full store", nodes: 1, happen: fillStore},
 	{name: "lost majority", nodes: 3, happen: loseMajority},
+	{name: "bridge", nodes: 1, happen: cutBridge},
 }
 
 // scene is the site of an incident. All its clients use the first node.
