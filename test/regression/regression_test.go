@@ -76,6 +76,18 @@ func check(t *testing.T, err error) {
 	}
 }
 
+// during runs a step, and names it if it ends the test.
+func during(t *testing.T, name string, step func()) {
+	returned := false
+	defer func() {
+		if !returned {
+			t.Log("failed in", name)
+		}
+	}()
+	step()
+	returned = true
+}
+
 // event happens to both sites before a round of the programs.
 type event struct {
 	name   string
@@ -105,19 +117,26 @@ func noteExplained(was, is facts, v *verdict) {
 // compare notes the intended differences that it meets in the verdict.
 func compare(t *testing.T, seed uint64, older, newer string, v *verdict) {
 	judge, judged := newSite(t, seed, older, older), newSite(t, seed, older, newer)
+	names := map[*site]string{judge: "the site that keeps the previous release", judged: "the site that is upgraded"}
 	reported := map[fact]bool{}
 	var was, is facts
 	for round, e := range timeline(rand.New(rand.NewPCG(seed, 0))) {
-		for _, s := range []*site{judge, judged} {
-			e.happen(s)
-			s.play(round)
+		at := func(s *site, step func()) {
+			during(t, fmt.Sprintf("round %d, which begins with %s, at %s", round, e.name, names[s]), step)
 		}
-		judge.awaitVerdict()
-		judged.awaitVerdict()
+		for _, s := range []*site{judge, judged} {
+			at(s, func() {
+				e.happen(s)
+				s.play(round)
+			})
+		}
+		at(judge, judge.awaitVerdict)
+		at(judged, judged.awaitVerdict)
 
 		var differing []fact
 		wait.Reached(timeout, func() bool { // sources and relays store in the background
-			was, is = judge.observe(), judged.observe()
+			at(judge, func() { was = judge.observe() })
+			at(judged, func() { is = judged.observe() })
 			differing = slices.DeleteFunc(unexplained(was, is, v), func(f fact) bool { return reported[f] })
 			return len(differing) == 0
 		})

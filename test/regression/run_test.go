@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/test/servers"
+	"holdfast/test/wait"
 )
 
 // program is an application with its users. In its tables, subjects and streams, @ stands for the ID of its run.
@@ -28,6 +29,7 @@ type run struct {
 	id         string
 	random     *rand.Rand
 	node       *servers.Node
+	others     []*servers.Node
 	mqtt       string // the node's address for devices
 	firstRound int
 
@@ -46,6 +48,7 @@ func newRun(s *site, p program, id string, random *rand.Rand) *run {
 	const latestStart = 3 // so some programs have state from before the upgrade, and others begin after it
 	r := &run{program: p, t: s.t, id: id, random: random, clients: map[string]*client{}, seen: facts{}}
 	r.node = s.nodes[random.IntN(len(s.nodes))]
+	r.others = slices.DeleteFunc(slices.Clone(s.nodes), func(n *servers.Node) bool { return n == r.node })
 	r.mqtt = s.mqtt[r.node]
 	r.firstRound = random.IntN(latestStart + 1)
 	for _, role := range slices.Sorted(maps.Keys(p.users)) {
@@ -95,16 +98,40 @@ func (r *run) disconnect() {
 	clear(r.clients)
 }
 
-// subscription subscribes once for each connection.
+// subscription subscribes once for each connection, and returns when every node knows of it. Otherwise a pull request could
+// overtake it. A leader of 1.0 then takes the listener on ">" for the client, and the delivery is lost.
 func (r *run) subscription(role, subject string) *nats.Subscription {
 	c := r.as(role)
-	if c.subs[subject] == nil {
+	isNew := c.subs[subject] == nil
+	if isNew {
 		sub, err := c.SubscribeSync(r.expand(subject))
 		check(r.t, err)
 		c.subs[subject] = sub
 	}
 	check(r.t, c.FlushTimeout(timeout))
+	if isNew {
+		for _, n := range r.others {
+			r.awaitSubscriptionsAt(n)
+		}
+	}
 	return c.subs[subject]
+}
+
+// awaitSubscriptionsAt returns when another node has the subscriptions of the run's node. They travel in order, so it has
+// them once its messages reach a later one.
+func (r *run) awaitSubscriptionsAt(n *servers.Node) {
+	marker, err := r.as("admin").SubscribeSync(nats.NewInbox())
+	check(r.t, err)
+	sender, err := nats.Connect(n.URL(), nats.UserInfo("admin", password), nats.Timeout(timeout))
+	check(r.t, err)
+	defer sender.Close()
+	wait.Until(r.t, timeout, n.Name+" knows the subscriptions of "+r.node.Name, func() bool {
+		check(r.t, sender.Publish(marker.Subject, nil))
+		arrived, _, err := marker.Pending()
+		check(r.t, err)
+		return arrived > 0
+	})
+	check(r.t, marker.Unsubscribe())
 }
 
 // take returns the messages that have arrived since the last call.

@@ -156,7 +156,7 @@ func (s *site) applyFiles() {
 // play runs a round of each program. Then it gives a new consumer a backlog, for awaitVerdict.
 func (s *site) play(round int) {
 	for _, r := range s.runs {
-		r.play(round)
+		during(s.t, fmt.Sprintf("the program %q at %s", r.name, r.node.Name), func() { r.play(round) })
 	}
 	c := s.canary
 	if round > 0 {
