@@ -114,6 +114,11 @@ const (
 	ReconciledBridges = 10 // command: the state of a bridge has its unconfirmed retained values and its refused topics
 )
 
+// Level 11 came with release 1.1.
+const (
+	LabelledPulls = 11 // frame: a forwarded pull request names the NATS server that has its inbox
+)
+
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
 var descriptions = [protocol.MaxLevel + 1][]string{
 	3: {
@@ -197,6 +202,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	},
 	11: {
 		"stores and backups get the formats of release 1.1",
+		"a subscriber with wildcards at another node no longer makes a new inbox miss the deliveries for its pull request",
 	},
 }
 
