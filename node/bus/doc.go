@@ -63,7 +63,8 @@
 // The other way round there is no gap. A client that subscribes to an inbox
 // and then sends a request is ahead of its request on every way to the link,
 // so Interest in the inbox is true when the request arrives. That does not hold at
-// another member, to which this one forwards the request.
+// another member, to which this one forwards the request. There Interest may even be true
+// for somebody else's wildcard, so only [Link.ReachesServer] shows that the inbox is known.
 //
 // # When a subscription has ended
 //

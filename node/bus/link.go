@@ -262,6 +262,21 @@ func (l *Link) Interest(subject string) bool {
 	return isDone(l.attached) && (natsprivate.HasInterest(l.account, subject) || l.host.NumOutboundGateways() > 0 && l.out.groups.reaches(subject))
 }
 
+// InboxServer returns the name of this server if one of its clients subscribes to a subject outside of
+// queue groups. Otherwise it returns "". Owner's goroutine only.
+func (l *Link) InboxServer(subject string) string {
+	if !isDone(l.attached) || !natsprivate.Match(l.account, subject).HasClient() {
+		return ""
+	}
+	return l.host.Name()
+}
+
+// ReachesServer reports whether a message to a subject would reach the server of that name, which InboxServer
+// has returned there. Owner's goroutine only.
+func (l *Link) ReachesServer(name, subject string) bool {
+	return isDone(l.attached) && (name == l.host.Name() || natsprivate.Match(l.account, subject).LeadTo(name))
+}
+
 // InterestIn reports whether a client of another account, anywhere in the NATS cluster,
 // subscribes to subject. It is for messages that arrived. Owner's goroutine only.
 func (l *Link) InterestIn(account, subject string) bool {

@@ -17,7 +17,7 @@ import (
 )
 
 // origin is the Door on the member at which a message enters the cluster. It implements frontend.Origin,
-// frontend.Accessor and frontend.Returnee.
+// frontend.Accessor, frontend.Labeller and frontend.Returnee.
 type origin Door
 
 // Origin returns the part of the Door that works on the member at which a message enters the cluster.
@@ -59,6 +59,15 @@ func (o *origin) refusesJob(m *Message) bool {
 	}
 	o.env.Bus.Publish(m.Reply, nil, nil, publish.Refusal(name, apiErr))
 	return true
+}
+
+// Label names the server of the inbox in a pull request. A request that a stream stores keeps its header.
+func (o *origin) Label(m *Message) *Message {
+	pulls := hasPrefix(m, wire.NextPrefix) || (hasPrefix(m, wire.AckPrefix) && bytes.HasPrefix(m.Payload, server.AckNext))
+	if !pulls || len(m.Reply) == 0 || o.env.Account.Match(m.Subject) != nil {
+		return m
+	}
+	return &Message{Subject: m.Subject, Reply: m.Reply, Header: o.consumers.WithInboxServer(m.Header, m.Reply), Payload: m.Payload}
 }
 
 // Returned takes a request for a reader, which the leader has handed back.

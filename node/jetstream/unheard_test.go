@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/frontend"
 )
 
@@ -31,6 +32,41 @@ func TestAPullWaitsForTheSubscriptionOfItsInbox(t *testing.T) {
 	f.wait(time.Second)
 	f.wantNothingSent("gone")
 	f.want(f.pull("S", "C", "1"), "second")
+}
+
+// routedBus has every inbox at another server, whose route may lag.
+type routedBus struct {
+	Bus
+	lags bool
+}
+
+func (*routedBus) InboxServer(string) string           { return "n2" }
+func (b *routedBus) ReachesServer(name, _ string) bool { return name == "n2" && !b.lags }
+
+// The bus has interest in every subject, as with a client that subscribes to ">".
+func TestAPullWaitsForTheServerOfItsInboxOnceTheLevelAllowsItsLabel(t *testing.T) {
+	bus := &routedBus{lags: true}
+	f := newFixture(t, atLevel(feature.LabelledPulls-1), func(o *Options) {
+		bus.Bus = o.Bus
+		o.Bus = bus
+		o.CountMembers = func() int { return 3 }
+	})
+	f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s"}})
+	f.createConsumer("S", server.ConsumerConfig{Durable: "C", AckPolicy: server.AckNone})
+	f.publish("s", "first")
+	origin := f.door.Origin().(frontend.Labeller)
+	pull := &Message{Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.C"), Reply: []byte("late")}
+	if header := origin.Label(pull).Header; len(header) > 0 {
+		t.Errorf("below the level the request has the header %q", header)
+	}
+
+	f.finalize()
+	f.handle(origin.Label(pull))
+	f.wait(100 * time.Millisecond)
+	f.wantNothingSent("late")
+	bus.lags = false
+	f.wait(100 * time.Millisecond)
+	f.want("late", "first")
 }
 
 // remoteOrigin stands for another member, to which every response is too large for Respond.

@@ -99,3 +99,41 @@ func (c *client) wantWaiting(consumer jetstream.Consumer, count int) {
 		return err
 	})
 }
+
+// The request takes the mesh, and overtakes the subscription of its inbox. A consumer without acks has only one attempt.
+func TestAListenerOnEverySubjectDoesNotTakeTheDeliveryOfALateInbox(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 3)
+	network := newNetwork(t, c)
+	c.startAll(t)
+	leader := c.waitFormed(t)
+	listener, worker := newClient(t, leader), newClient(t, c.others(leader)[0])
+	_, err := listener.nc.SubscribeSync(">")
+	do(t, err)
+	do(t, listener.nc.Flush())
+	stream := worker.create(jetstream.StreamConfig{Replicas: 3})
+	worker.consumer(stream, jetstream.ConsumerConfig{Durable: "w", AckPolicy: jetstream.AckNonePolicy})
+	store := func(payload string) {
+		_, err := worker.js.Publish(worker.ctx, worker.subject("a"), []byte(payload))
+		do(t, err)
+	}
+	pull := func() {
+		do(t, worker.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+worker.stream+".w", "inbox.1", nil))
+	}
+	store("first")
+
+	resume := network.delayRoutes()
+	inbox, err := worker.nc.SubscribeSync("inbox.*")
+	do(t, err)
+	pull()
+	store("second")
+	store("third") // a delivery for the request would have been applied by now
+	resume()
+
+	pull() // the leader drops the first request if the route has lagged for long
+	m, err := inbox.NextMsg(callLimit)
+	do(t, err)
+	check(t, "the first delivery", string(m.Data), "first")
+}

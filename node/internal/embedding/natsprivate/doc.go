@@ -91,6 +91,8 @@
 //     address out of the INFO and closes its routes, because a server gives the address only when a route comes up.
 //   - The pings of a route. A will must reach all servers before its device publishes at another one. No method flushes
 //     a route, and the subscribers of > would get a message that served as a marker.
+//   - The server at the other end of a route. A delivery must wait until that server has announced the inbox, and Routez
+//     copies every subscription.
 //   - A client's unsent bytes, its totals, its write deadline and its limit of subscriptions. Pulls are paced by the backlog
 //     behind an inbox, and Connz cannot find that client. No method limits one client, or ends a write in progress.
 //   - The socket of a link. Loopback TCP costs six system calls for each request.

@@ -2,6 +2,7 @@ package natsprivate
 
 import (
 	"reflect"
+	"slices"
 	"sync"
 	"unsafe"
 
@@ -59,6 +60,28 @@ func (m RoutedMember) IsBeside(a *server.Account, cluster, subject string) bool 
 		}
 	}
 	return false
+}
+
+// HasClient reports whether a NATS client of this server has a plain subscription among the matches.
+func (m Matches) HasClient() bool {
+	l := layout()
+	return slices.ContainsFunc(m.plain, func(sub unsafe.Pointer) bool {
+		return *at[int](*at[unsafe.Pointer](sub, l.owner), l.kind) == server.CLIENT
+	})
+}
+
+// LeadTo reports whether the route to the server of that name has a plain subscription among the matches.
+func (m Matches) LeadTo(name string) bool {
+	l := layout()
+	return slices.ContainsFunc(m.plain, func(sub unsafe.Pointer) bool {
+		owner := *at[unsafe.Pointer](sub, l.owner)
+		if *at[int](owner, l.kind) != server.ROUTER {
+			return false
+		}
+		route := reflect.NewAt(l.client, owner)
+		defer readLock(route)()
+		return *field[string](route, "route", "remoteName") == name
+	})
 }
 
 func text(holder reflect.Value, name string) string { return string(open(holder, name).Bytes()) }

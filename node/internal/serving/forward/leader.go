@@ -73,6 +73,7 @@ func NewLeader(cfg LeaderConfig) *Leader {
 // AddPort adds a front end, before Origin.Begin.
 func (l *Leader) AddPort(p Port) {
 	p.accessor, _ = p.Origin.(frontend.Accessor)
+	p.labeller, _ = p.Origin.(frontend.Labeller)
 	l.ports = append(l.ports, p)
 }
 

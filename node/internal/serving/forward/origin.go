@@ -130,6 +130,9 @@ func (o *Origin) Drain() { o.draining = true }
 func (o *Origin) Handle(place int, m *frontend.Message) {
 	port := o.ports[place].Origin
 	if o.readsBehindChange(place, m) || !port.Serve(m) && !(o.draining && port.Refuse(m, frontend.Stopping)) {
+		if labeller := o.ports[place].labeller; labeller != nil {
+			m = labeller.Label(m)
+		}
 		o.Forward(place, m)
 	}
 }

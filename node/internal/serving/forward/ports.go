@@ -18,6 +18,7 @@ type Port struct {
 	Bus    Bus
 
 	accessor frontend.Accessor // the Origin, if it is one
+	labeller frontend.Labeller // the same
 }
 
 // RemovedPort keeps the place of a front end whose account was removed. An origin may still hold

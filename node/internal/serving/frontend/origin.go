@@ -38,6 +38,12 @@ type Withdrawer interface {
 	Withdraws(m *Message) bool
 }
 
+// Labeller is an Origin that adds facts to a message which only its own member knows.
+type Labeller interface {
+	// Label returns the message to forward. That is m, or a copy with another header.
+	Label(m *Message) *Message
+}
+
 // SharedLanePrefix begins the name of a lane that several streams share. No stream's name begins with it.
 const SharedLanePrefix = "*"
 

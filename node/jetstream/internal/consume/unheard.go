@@ -3,6 +3,10 @@ package consume
 import (
 	"bytes"
 	"time"
+
+	"holdfast/internal/feature"
+	natsheader "holdfast/internal/header"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // unheardTimeout bounds how long a pull request waits for the subscription of its client.
@@ -17,10 +21,43 @@ type unheardPull struct {
 	arrived         int64
 }
 
+// inboxServerHeader names the NATS server whose client subscribes to the inbox of a pull request. Without it,
+// the leader could not tell that subscription from a wildcard of somebody else.
+const inboxServerHeader = "Holdfast-Inbox-Server"
+
+// clusterBus is a Bus that knows the servers of subscriptions; see bus.Link.
+type clusterBus interface {
+	InboxServer(subject string) string
+	ReachesServer(name, subject string) bool
+}
+
+// WithInboxServer returns the header with which this member forwards a pull request. It works in any role.
+func (cs *Set) WithInboxServer(header, reply []byte) []byte {
+	bus, knows := cs.ServerBus.(clusterBus)
+	if !knows || cs.Members() < 2 || cs.Machine.Level() < feature.LabelledPulls {
+		return header
+	}
+	name := bus.InboxServer(string(reply))
+	if name == "" {
+		return header
+	}
+	return wire.WithHeader(header, inboxServerHeader, name)
+}
+
+// hears reports whether a delivery would reach the client of a request with that header.
+func (cs *Set) hears(p *pull, header []byte) bool {
+	if !p.listens(cs.Bus) {
+		return false
+	}
+	bus, knows := cs.ServerBus.(clusterBus)
+	name := natsheader.Value(header, inboxServerHeader)
+	return !knows || name == nil || bus.ReachesServer(string(name), p.interest)
+}
+
 // holdUnheard keeps a request whose client does not listen yet, and reports whether it did.
 func (c *consumer) holdUnheard(reply, header, payload []byte) bool {
 	p := pull{interest: string(reply), importer: importerOf(c.set.ServerBus, reply, header)}
-	if p.listens(c.set.Bus) || len(c.unheard) >= MaxWaiting {
+	if c.set.hears(&p, header) || len(c.unheard) >= MaxWaiting {
 		return false
 	}
 	now := c.set.Node.Now()
@@ -37,7 +74,7 @@ func (c *consumer) retryUnheard(now int64) {
 	c.unheard = nil
 	for _, u := range held {
 		switch age := now - u.arrived; {
-		case u.listens(c.set.Bus):
+		case c.set.hears(&u.pull, u.header):
 			c.handlePull(u.reply, u.header, u.payload, false)
 		case age < unheardTimeout:
 			c.unheard = append(c.unheard, u)
