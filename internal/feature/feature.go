@@ -117,6 +117,7 @@ const (
 // Level 11 came with release 1.1.
 const (
 	LabelledPulls = 11 // frame: a forwarded pull request names the NATS server that has its inbox
+	LiveReadings = 11 // every host keeps the order of a bridge's messages with QoS 0 that are not in the log
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -203,6 +204,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	11: {
 		"stores and backups get the formats of release 1.1",
 		"a subscriber with wildcards at another node no longer makes a new inbox miss the deliveries for its pull request",
+		"a bridge writes nothing for an incoming message with QoS 0 that nobody stores",
 	},
 }
 
