@@ -50,6 +50,9 @@ type Order struct {
 
 const maxOrderBytes = 4 + 8 + 3*binary.MaxVarintLen64
 
+// MaxOrderFieldBytes is the most that WithOrder adds to a header. Base64 has six bits in a byte.
+const MaxOrderFieldBytes = len(fieldOrder+":"+crlf) + (maxOrderBytes*8+5)/6
+
 // WithOrder returns a copy of a result of [AppendHeader], with the order behind the QoS.
 func WithOrder(header []byte, o Order) []byte {
 	raw := binary.LittleEndian.AppendUint32(make([]byte, 0, maxOrderBytes), o.Log)
@@ -134,6 +137,9 @@ func HasBridge(header []byte, bridge uint32, subject string) bool {
 	value := natsheader.Value(header, fieldBridge)
 	return value != nil && bytes.Equal(value, originText(bridge, subject))
 }
+
+// IsBridged reports whether a header has the mark of any bridge.
+func IsBridged(header []byte) bool { return natsheader.Value(header, fieldBridge) != nil }
 
 // Waited returns the seconds that a message has spent in other streams.
 func Waited(header []byte) (seconds uint32) {

@@ -16,7 +16,7 @@ type pipeline struct {
 	unconfirmed []int
 	progressAt  uint64 // the tick since which the connection has waited for the next outcome
 	muted       bool   // it gets no more responses
-	stopped     bool   // a message was refused, and those behind it have no effect
+	stopped     bool   // a message was refused or is in doubt, and those behind it have no effect
 	hasGap      bool   // the log may lack a publish that the client will repeat; see outbox.Withdraws
 }
 
@@ -106,6 +106,8 @@ func (h *host) finish(c *conn, r *request) {
 func (h *host) abandon(c *conn) {
 	c.pipeline.muted = true
 	c.pipeline.unconfirmed = nil
+	// A bridge publishes its waiting messages again, and its readings must not overtake those that are in doubt.
+	c.pipeline.stopped = c.pipeline.stopped || c.line != nil
 	for i := range c.pipeline.requests {
 		if r := &c.pipeline.requests[i]; !r.done {
 			*r = request{done: true}
