@@ -33,7 +33,7 @@ func (n *Node) readBridges(cfg *config.Config) (all []*bridge.Settings, err erro
 				return nil, errors.New(r.Text)
 			}
 		}
-		b.Dial = bridgedial.Dialer{TLS: b.TLS, AcceptsCommonName: b.IsBlock, OnLoop: n.call, Done: n.done}.Dial
+		b.Dial = bridgedial.Dialer{TLS: b.TLS, BlockRule: b.BlockRule, OnLoop: n.call, Done: n.done}.Dial
 		all = append(all, &b.Settings)
 	}
 	return all, err

@@ -64,6 +64,35 @@ type chain struct {
 	root, intermediate, device *draft
 	issuer                     *draft // of the device
 	trusted, sent              []*draft
+	traits                     []string
+}
+
+func newChain(t *testing.T, chosen ...trait) *chain {
+	c := &chain{root: newDraft("root", true), intermediate: newDraft("intermediate", true), device: newDraft("pump", false)}
+	c.issuer, c.trusted, c.sent = c.root, []*draft{c.root}, []*draft{c.device}
+	for _, trait := range chosen {
+		trait.apply(c)
+		c.traits = append(c.traits, trait.name)
+	}
+	c.root.sign(t, c.root)
+	c.intermediate.sign(t, c.root)
+	c.device.sign(t, c.issuer)
+	return c
+}
+
+func (c *chain) caFile() (text string) {
+	for _, authority := range c.trusted {
+		text += pemOf("CERTIFICATE", authority.signed)
+	}
+	return text
+}
+
+func (c *chain) presented() tls.Certificate {
+	certificate := tls.Certificate{PrivateKey: c.sent[0].key}
+	for _, sent := range c.sent {
+		certificate.Certificate = append(certificate.Certificate, sent.signed)
+	}
+	return certificate
 }
 
 // trait changes a plain chain, in which the root has signed the device.
@@ -125,32 +154,18 @@ type tlsDevice struct {
 // newTLSDevice writes the files of the listener beside the node's configuration.
 func newTLSDevice(t *testing.T, n *inprocess.Node, chosen ...trait) *tlsDevice {
 	d := &tlsDevice{settings: "require_certificate true\nuse_identity_as_username true\n"}
-	c := &chain{root: newDraft("root", true), intermediate: newDraft("intermediate", true), device: newDraft("pump", false)}
-	c.issuer, c.trusted, c.sent = c.root, []*draft{c.root}, []*draft{c.device}
-	for _, trait := range chosen {
-		trait.apply(c)
-		d.traits = append(d.traits, trait.name)
-	}
+	c := newChain(t, chosen...)
+	d.traits, d.certificate = c.traits, c.presented()
 	broker := newDraft("broker", false)
 	broker.sign(t, broker)
-	c.root.sign(t, c.root)
-	c.intermediate.sign(t, c.root)
-	c.device.sign(t, c.issuer)
 
 	key, err := x509.MarshalPKCS8PrivateKey(broker.key)
 	must(t, err)
-	files := map[string]string{"certfile": pemOf("CERTIFICATE", broker.signed), "keyfile": pemOf("PRIVATE KEY", key)}
-	for _, authority := range c.trusted {
-		files["cafile"] += pemOf("CERTIFICATE", authority.signed)
-	}
+	files := map[string]string{"certfile": pemOf("CERTIFICATE", broker.signed), "keyfile": pemOf("PRIVATE KEY", key), "cafile": c.caFile()}
 	for setting, text := range files {
 		name := cryptorand.Text()
 		n.Write(name, text)
 		d.settings += setting + " " + n.Member.Path(name) + "\n"
-	}
-	d.certificate.PrivateKey = c.sent[0].key
-	for _, sent := range c.sent {
-		d.certificate.Certificate = append(d.certificate.Certificate, sent.signed)
 	}
 	return d
 }

@@ -14,15 +14,15 @@ import (
 	"time"
 
 	"holdfast/internal/mosquitto/conf"
+	"holdfast/internal/mosquitto/openssl"
 	"holdfast/internal/mqtt/packet"
 )
 
 // trust verifies the certificates of devices.
 type trust struct {
-	authorities          *x509.CertPool // all of cafile and capath
-	roots, intermediates *x509.CertPool // the same, by whether they have signed themselves
-	isStrict             bool           // Options.StrictCertificates
-	lists                []*revocations // empty without crlfile
+	authorities *openssl.Trust
+	isStrict    bool           // Options.StrictCertificates
+	lists       []*revocations // empty without crlfile
 }
 
 type revocations struct {
@@ -32,16 +32,9 @@ type revocations struct {
 }
 
 func (ld *loader) loadTrust(settings *conf.TLS, authorities []*x509.Certificate) *trust {
-	t := &trust{authorities: x509.NewCertPool(), roots: x509.NewCertPool(), intermediates: x509.NewCertPool()}
-	t.isStrict = ld.options.StrictCertificates
+	t := &trust{authorities: openssl.NewTrust(x509.NewCertPool()), isStrict: ld.options.StrictCertificates}
 	for _, authority := range authorities {
-		if isSelfSigned(authority) {
-			authority = withImpliedConstraints(authority)
-			t.roots.AddCert(authority)
-		} else {
-			t.intermediates.AddCert(authority)
-		}
-		t.authorities.AddCert(authority)
+		t.authorities.Add(authority)
 	}
 	ld.noteAuthorities(settings, authorities)
 	if !settings.CAFile.IsSet() && len(settings.CAPath.Paths) == 0 {
@@ -63,6 +56,33 @@ func (ld *loader) loadTrust(settings *conf.TLS, authorities []*x509.Certificate)
 		t.lists = append(t.lists, r)
 	}
 	return t
+}
+
+// noteAuthorities names what the certificates of devices will meet at a listener.
+func (ld *loader) noteAuthorities(settings *conf.TLS, authorities []*x509.Certificate) {
+	line := settings.CAFile
+	if !line.IsSet() {
+		line = settings.CAPath
+	}
+	switch {
+	case !slices.ContainsFunc(authorities, openssl.IsSelfSigned):
+		ld.warn(line.Problemf("%s has no root certificate that Holdfast can read, so strict_certificates admits nobody; add the root", line.Key))
+	case !slices.ContainsFunc(authorities, openssl.CanIssue):
+		ld.warn(line.Problemf("%s has no authority, so only its own certificates get in; an authority needs basicConstraints=CA:TRUE", line.Key))
+	}
+	if slices.ContainsFunc(authorities, func(c *x509.Certificate) bool { return len(c.UnhandledCriticalExtensions) > 0 }) {
+		ld.warn(line.Problemf("an authority in %s has a critical extension that Holdfast cannot check, such as a constraint on directory names, "+
+			"so its devices cannot log in; issue it again without that extension", line.Key))
+	}
+	// A device's certificate is not among the files, but it is usually signed like its authority.
+	oldHashes := []x509.SignatureAlgorithm{x509.MD5WithRSA, x509.SHA1WithRSA, x509.ECDSAWithSHA1}
+	if slices.ContainsFunc(authorities, func(c *x509.Certificate) bool { return slices.Contains(oldHashes, c.SignatureAlgorithm) }) {
+		ld.differ(line.Problemf("an authority is signed with SHA-1 or MD5; a device whose own certificate is signed so needs a new one"))
+	}
+	if !ld.options.StrictCertificates {
+		ld.differ(line.Problemf("some certificates get in that Mosquitto refuses, such as RSA with 1024 bits; the log and the status " +
+			"name their devices; to refuse them, set strict_certificates = true in [mqtt]"))
+	}
 }
 
 var errExpiredList = errors.New("the list in crlfile has expired, so all certificates of its authority are refused; renew it, and reload")
@@ -100,24 +120,14 @@ func (t *trust) verify(sent []*x509.Certificate) (flaw string, err error) {
 	if len(sent) == 0 {
 		return "", errors.New("the device has sent no certificate")
 	}
-	chains, err := chainsOf(sent, t.authorities, x509.NewCertPool())
+	chain, flaw, err := t.authorities.Verify(sent, openssl.Client)
 	if err != nil {
 		return "", err
 	}
-	flaw = t.flawOf(sent, chains)
 	if flaw != "" && t.isStrict {
 		return "", errors.New("strict_certificates refuses the device's certificate: " + flaw)
 	}
-	return flaw, t.checkRevocation(chains[0])
-}
-
-// chainsOf adds the device's intermediates to the given ones.
-func chainsOf(sent []*x509.Certificate, roots, intermediates *x509.CertPool) ([][]*x509.Certificate, error) {
-	options := x509.VerifyOptions{Roots: roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
-	for _, intermediate := range sent[1:] {
-		options.Intermediates.AddCert(intermediate)
-	}
-	return sent[0].Verify(options)
+	return flaw, t.checkRevocation(chain)
 }
 
 func (t *trust) checkRevocation(chain []*x509.Certificate) error {

@@ -1,6 +1,7 @@
 package bridgeconf
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"holdfast/internal/mosquitto/conf"
+	"holdfast/internal/mosquitto/openssl"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/bridge/bridgedial"
 	"holdfast/internal/mqtt/packet"
@@ -183,21 +185,20 @@ func (b block) takeTLS(read Reader) {
 	}
 	b.TLS = config
 	if usesSystem {
-		config.RootCAs, _ = x509.SystemCertPool() // the handshake reports their lack
+		system, _ := x509.SystemCertPool() // the handshake reports their lack
+		config.RootCAs = cmp.Or(system, config.RootCAs)
 	}
+	b.BlockRule = &bridgedial.BlockRule{Trust: openssl.NewTrust(config.RootCAs), IgnoresHost: isInsecure}
 	for _, l := range [...]conf.Line{caFile, caPath} {
 		for _, path := range l.Paths {
-			b.trust(placeOf(l), path, read)
+			for _, authority := range b.trust(placeOf(l), path, read) {
+				b.BlockRule.Trust.Add(authority)
+			}
 		}
 	}
 	b.identify(fileOf(cert), fileOf(key))
 	if isInsecure {
 		b.remark(Warning, b.Start, "with bridge_insecure, any certificate of a trusted authority can pose as the far broker")
-		config.InsecureSkipVerify = true
-		config.VerifyConnection = func(state tls.ConnectionState) error {
-			_, err := bridgedial.VerifyChain(state.PeerCertificates, config.RootCAs)
-			return err
-		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"math"
 	"net"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/mqtt/bridge/bridgedial"
 	"holdfast/internal/mqtt/packet"
 )
 
@@ -60,9 +62,10 @@ type Table struct {
 // Bridge lacks Settings.Dial, and has the account as it was written. It is incomplete if a remark is an Error.
 type Bridge struct {
 	bridge.Settings
-	TLS     *tls.Config // nil for plain TCP
-	Start   Place
-	Remarks []Remark
+	TLS       *tls.Config           // nil for plain TCP
+	BlockRule *bridgedial.BlockRule // nil unless a block has TLS
+	Start     Place
+	Remarks   []Remark
 
 	inputs []any // all that the settings follow from
 
@@ -202,15 +205,23 @@ func (b *Bridge) read(at Place, path string, read Reader) []byte {
 	return content
 }
 
-func (b *Bridge) trust(at Place, path string, read Reader) {
+// trust returns the certificates that it has added to RootCAs. It skips those that Go cannot parse.
+func (b *Bridge) trust(at Place, path string, read Reader) (added []*x509.Certificate) {
 	if b.TLS.RootCAs == nil {
 		b.TLS.RootCAs = x509.NewCertPool()
 	}
 	content := b.read(at, path, read)
-	hasAny := b.TLS.RootCAs.AppendCertsFromPEM(content)
-	if content != nil && !hasAny {
+	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
+		authority, err := x509.ParseCertificate(block.Bytes)
+		if err == nil && block.Type == "CERTIFICATE" && len(block.Headers) == 0 {
+			b.TLS.RootCAs.AddCert(authority)
+			added = append(added, authority)
+		}
+	}
+	if content != nil && added == nil {
 		b.remark(Error, at, "%s has no certificate in PEM", path)
 	}
+	return added
 }
 
 type file struct {

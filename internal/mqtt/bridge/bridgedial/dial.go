@@ -13,8 +13,8 @@ import (
 // Dialer opens the connections of one bridge.
 type Dialer struct {
 	TLS *tls.Config // nil for plain TCP
-	// AcceptsCommonName lets the common name stand for the host in a certificate that has no other name.
-	AcceptsCommonName bool
+	// BlockRule is nil if Go verifies the far side.
+	BlockRule *BlockRule
 	// OnLoop calls a function on the broker's goroutine, and waits for it. So a socket never reads ahead of the broker.
 	OnLoop func(func()) error
 	// Done closes all sockets.
@@ -69,8 +69,8 @@ func (d Dialer) connect(ctx context.Context, address string) (net.Conn, error) {
 	}
 	config := d.TLS.Clone()
 	config.ServerName, _, _ = net.SplitHostPort(address) // it was just dialled
-	if d.AcceptsCommonName && !config.InsecureSkipVerify {
-		acceptCommonName(config)
+	if d.BlockRule != nil {
+		d.BlockRule.apply(config)
 	}
 	secure := tls.Client(conn, config)
 	return secure, secure.HandshakeContext(ctx)
