@@ -7,11 +7,12 @@ var mqttLayers = map[string]layer{
 	"internal/mqtt/sparkplug": {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
 
 	"internal/mosquitto/access": {imports: []string{
-		"internal/host/shell", "internal/mosquitto/conf", "internal/passwords",
+		"internal/host/shell", "internal/mosquitto/conf", "internal/mosquitto/openssl", "internal/passwords",
 		"internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/topictree",
 	}},
-	"internal/mosquitto/conf": {pure: true},
-	"internal/passwords":      {},
+	"internal/mosquitto/conf":    {pure: true},
+	"internal/mosquitto/openssl": {},
+	"internal/passwords":         {},
 
 	"internal/mqtt/topictree": {pure: true},
 	"internal/mqtt/mqttlog":   {pure: true, imports: []string{"protocol"}},
@@ -22,9 +23,9 @@ var mqttLayers = map[string]layer{
 	}},
 	"internal/mqtt/bridge/bridgeconf": {imports: []string{
 		"internal/mosquitto/conf", "internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet",
-		"internal/mqtt/bridge/bridgedial", "internal/mqtt/topictree",
+		"internal/mosquitto/openssl", "internal/mqtt/bridge/bridgedial", "internal/mqtt/topictree",
 	}},
-	"internal/mqtt/bridge/bridgedial":  {imports: []string{"internal/mqtt/bridge"}},
+	"internal/mqtt/bridge/bridgedial":  {imports: []string{"internal/mosquitto/openssl", "internal/mqtt/bridge"}},
 	"test/servers/farbroker":           {pure: true, imports: []string{"internal/mqtt/packet"}},
 	"test/servers/farbroker/farserver": {imports: []string{"test/servers/farbroker"}},
 
