@@ -76,6 +76,9 @@ func (b *Bridge) addTopic(at Place, filter string, t topicLine) {
 	case strings.HasPrefix(local.Pattern, "$SYS."):
 		b.remark(Note, at, "the topics below $SYS here belong to each node, and do not cross")
 	}
+	if mistake, isFound := natsmap.MistakeInFilter(filter); isFound {
+		b.remark(Warning, at, "%v", mistake)
+	}
 	qos := min(t.qos, 1)
 	if t.direction != "in" {
 		b.Out = b.addRoute(at, b.Out, mqttlog.Route{Pattern: local.Pattern, From: t.local, To: t.remote, QoS: qos})
