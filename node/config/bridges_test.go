@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -72,6 +73,26 @@ func TestEachKeyOfAMosquittoBridgeIsAppliedUnusedOrRefused(t *testing.T) {
 	} {
 		file := write(t, "mosquitto.conf", block+lines, 0o600)
 		expectRemark(t, lines, remarksOnBridge(t, fmt.Sprintf("mqtt.include = %q", file)), want)
+	}
+}
+
+func TestABlockThatAsksForNoBacklogIsToldOfIt(t *testing.T) {
+	const kept = `the messages of "a/#" wait during an outage`
+	for lines, want := range map[string]string{
+		"topic a/# out 1\ncleansession true":                           ":5: bridge \"b\": despite cleansession, " + kept,
+		"local_cleansession true\ntopic b out 0\ntopic a/# out 2":      ":4: bridge \"b\": despite local_cleansession, " + kept,
+		"topic a/# out 0\ncleansession true\nqueue_qos0_messages true": "QoS 0 and remove queue_qos0_messages",
+		"topic a/# out 1":                    "",
+		"topic a/# out 0\ncleansession true": "",
+		"topic a/# out 1\ncleansession true\nlocal_cleansession false": "",
+		"topic a/# in 1\nlocal_cleansession true":                      "",
+	} {
+		file := write(t, "mosquitto.conf", "connection b\naddress 127.0.0.1:1\nbridge_protocol_version mqttv50\n"+lines, 0o600)
+		notes := load(t, fmt.Sprintf("mqtt.include = %q", file)).Notes()
+		warnings := slices.DeleteFunc(notes, func(p Problem) bool { return !p.Warning })
+		if len(warnings) != min(len(want), 1) || !strings.Contains(fmt.Sprint(warnings), want) {
+			t.Errorf("%s\n got: %s\nwant: %s", lines, warnings, want)
+		}
 	}
 }
 

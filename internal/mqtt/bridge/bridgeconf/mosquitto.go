@@ -17,6 +17,7 @@ import (
 	"holdfast/internal/mosquitto/openssl"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/bridge/bridgedial"
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 )
 
@@ -56,12 +57,14 @@ func FromMosquitto(c *conf.Config, read Reader) (all []*Bridge) {
 		b := block{&Bridge{Settings: bridge.Defaults(written.Name), Start: placeOf(written.Start)}, map[string]conf.Line{}}
 		b.IsBlock = true
 		b.queuesQoS0 = c.QueuesQoS0
+		b.cleanLine = cleanLineOf(written)
 		for _, l := range written.Lines {
 			b.add(l)
 		}
 		b.Resubscribes = choose(b, conf.ResubscribeKey, "true", switches)
 		b.ResendsRetained = choose(b, conf.ResendKey, "true", switches)
 		b.takeLogin()
+		b.warnOfBacklog()
 		b.takeNotifications()
 		b.takeTLS(read)
 		hasACL := slices.ContainsFunc(c.Listeners, func(l conf.Listener) bool { return l.ACLFile.IsSet() })
@@ -151,6 +154,37 @@ func (b block) takeLogin() {
 	if b.CleanSession && len(b.In) > 0 {
 		b.remark(Warning, clean, "with cleansession, the far side keeps nothing for this site while the line is down")
 	}
+}
+
+// cleanLineOf returns the line for which Mosquitto would keep no backlog, or the zero Line.
+func cleanLineOf(written conf.Bridge) conf.Line {
+	last := map[string]conf.Line{}
+	for _, l := range written.Lines {
+		last[l.Key] = l
+	}
+	deciding, isSet := last["local_cleansession"]
+	if !isSet {
+		deciding = last["cleansession"]
+	}
+	if !switches[deciding.Word()] {
+		return conf.Line{}
+	}
+	return deciding
+}
+
+func (b block) warnOfBacklog() {
+	isKept := func(r mqttlog.Route) bool { return r.QoS > 0 || b.queuesQoS0 }
+	first := slices.IndexFunc(b.Out, isKept)
+	if first < 0 || !b.cleanLine.IsSet() {
+		return
+	}
+	remedy := "give their topic QoS 0"
+	if b.queuesQoS0 {
+		remedy += " and remove queue_qos0_messages"
+	}
+	b.remark(Warning, placeOf(b.cleanLine), "despite %s, the messages of %q wait during an outage, and cross after it; "+
+		"if old commands must not cross, %s, or publish them with a message expiry of MQTT 5; if they may, write `local_cleansession false`",
+		b.cleanLine.Key, bridge.Filter(b.Out[first]), remedy)
 }
 
 func (b block) takeNotifications() {

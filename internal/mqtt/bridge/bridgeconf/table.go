@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/bridge/bridgedial"
 	"holdfast/internal/mqtt/packet"
@@ -69,7 +70,8 @@ type Bridge struct {
 
 	inputs []any // all that the settings follow from
 
-	queuesQoS0 bool // its file has queue_qos0_messages
+	queuesQoS0 bool      // its file has queue_qos0_messages
+	cleanLine  conf.Line // is set if its block asks for no backlog
 }
 
 // Place is a key of a Table, or a line of Mosquitto's files. The zero value is the whole Table.

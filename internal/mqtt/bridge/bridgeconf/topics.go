@@ -39,6 +39,7 @@ func (b *Bridge) parseTopic(at Place, line string, t topicLine) {
 	}
 	isKept := b.queuesQoS0 && t.direction == "out"
 	switch {
+	case t.qos == 0 && b.cleanLine.IsSet() && t.direction != "in": // the block asks for that loss
 	case t.qos == 0 && b.queuesQoS0 && t.direction == "both":
 		b.remark(Warning, at, "the topic %q has QoS 0, so the far side may keep nothing for it while the line is down; give it QoS 1", words[0])
 	case t.qos == 0 && !isKept:
