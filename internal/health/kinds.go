@@ -77,6 +77,7 @@ var FindingKinds = []FindingKind{
 	{"mqtt_failed_logins", "an MQTT device keeps failing at its handshake or its login"},
 	{"mqtt_weak_certificates", "an MQTT device is connected with a certificate that Mosquitto refuses"},
 	{"refused_device", "a refused message holds an MQTT client up"},
+	{"wrong_wildcard", "a stream stays empty, because its subject has a wildcard of MQTT"},
 	{"will_lose_messages", "a consumer will lose unread messages"},
 	{"mqtt_stranded_messages", "an absent MQTT client holds messages of a shared subscription"},
 	{"mqtt_queue_filling", "the queue of an absent MQTT client is more than half full"},

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"golang.org/x/crypto/bcrypt"
 
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/node/internal/serving/definition"
 )
@@ -187,6 +188,9 @@ func (s *source) checkCopy(key, stream string, filter []string, earlier *[]strin
 	}
 	*earlier = append(*earlier, stream)
 	for i, subject := range filter {
+		if mistake, isFound := natsmap.MistakeInSubject(subject); isFound {
+			s.warn(key+".filter", "the filter of stream %q: %v", stream, mistake)
+		}
 		overlaps := func(other string) bool { return isSubject(other) && server.SubjectsCollide(subject, other) }
 		if !isSubject(subject) {
 			s.complain(key+".filter", `filter = %q: must be a subject, such as "readings.north.>"`, subject)

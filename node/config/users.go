@@ -167,7 +167,9 @@ func (c *Config) checkRights(u *User, path string) {
 // noteTopics refuses nothing, because such a text is a valid subject too.
 func (c *Config) noteTopics(u *User, key string, subjects []string) {
 	for i, subject := range subjects {
-		if filter, err := natsmap.ParseFilter(subject); err == nil && natsmap.LooksLikeTopic(subject) {
+		if mistake, isFound := natsmap.MistakeInRight(subject); isFound {
+			c.source.warn(element(key, i), "user %s: %v", u.Name, mistake)
+		} else if filter, err := natsmap.ParseFilter(subject); err == nil && natsmap.LooksLikeTopic(subject) {
 			c.source.note(element(key, i), `user %s: the subject %q covers no MQTT topic; if you mean that topic filter, write "%s"`,
 				u.Name, subject, strings.Join(natsmap.Subscriptions(filter.Pattern), `", "`))
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/servers/mqttclient"
 	"holdfast/test/tier"
 )
 
@@ -176,6 +177,17 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 		tr.await("refused_messages", "has refused 3 messages because of max_msgs", "raise the stream's max_msgs", "`holdfast losses --clear`")
 		tr.update(func(c *jetstream.StreamConfig) { c.MaxMsgs = 2 })
 		tr.fill(1, "x")
+	},
+	"WILDCARD": func(t *testing.T, tr *trouble) {
+		tr.config.Subjects = []string{"WILDCARD/#"}
+		tr.stream = tr.create(tr.config)
+		device := mqttclient.Connect(t, tr.mqtt, mqttclient.Options{})
+		device.Publishes(1, "WILDCARD/a", "missed")
+		f := tr.await("wrong_wildcard", `"WILDCARD/#" is a NATS subject`)
+		tr.update(func(c *jetstream.StreamConfig) { c.Subjects = []string{strings.Split(f.Remedy, `"`)[1]} })
+		tr.awaitOnly()
+		device.Publishes(1, "WILDCARD/a", "stored")
+		check(t, "the stream", strings.Join(tr.contents(tr.stream), " "), "stored")
 	},
 	"MIRROR": func(t *testing.T, tr *trouble) {
 		tier.NATS(t) // a later skip would leave a stopped mirror on the shared cluster

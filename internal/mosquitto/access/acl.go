@@ -94,6 +94,9 @@ func (ld *loader) parseRule(line conf.Line) rule {
 	case grants != 0 && ld.options.IsReserved != nil && ld.options.IsReserved(parsed.Pattern):
 		ld.differ(line.Problemf("NATS reserves the topics %.100q, so a device can at most respond to a request there; use other topics", filter))
 	}
+	if mistake, isFound := natsmap.MistakeInFilter(filter); isFound {
+		ld.warn(line.Problemf("%v", mistake))
+	}
 	return rule{filter, grants}
 }
 

@@ -25,6 +25,7 @@ func LooksLikeTopic(subject string) bool {
 type Mistake struct {
 	Written, Meant string
 	rule           string
+	parent         string // must be written beside Meant; may be ""
 }
 
 // Cause says why the text does not match what its author has in mind.
@@ -32,10 +33,17 @@ func (m Mistake) Cause() string { return fmt.Sprintf("%.200q is %s", m.Written, 
 
 // String adds the right spelling to the cause.
 func (m Mistake) String() string {
-	return fmt.Sprintf("%s; if you mean a wildcard, write %q", m.Cause(), m.Meant)
+	text := fmt.Sprintf("%s; if you mean a wildcard, write %q", m.Cause(), m.Meant)
+	if m.parent != "" {
+		text += fmt.Sprintf(", %q", m.parent)
+	}
+	return text
 }
 
-var mqttWildcards = map[string]string{"*": "+", ">": "#"}
+var (
+	mqttWildcards = map[string]string{"*": "+", ">": "#"}
+	natsWildcards = map[string]string{"+": "*", "#": ">"}
+)
 
 // respell replaces whole parts of a text.
 func respell(text, separator string, replacements map[string]string) string {
@@ -58,5 +66,47 @@ func MistakeInFilter(filter string) (m Mistake, isFound bool) {
 		}
 	}
 	_, err := ParseFilter(meant)
-	return Mistake{filter, meant, "an MQTT filter here, in which only + and # between slashes are wildcards"}, meant != filter && err == nil
+	m = Mistake{Written: filter, Meant: meant, rule: "an MQTT filter here, in which only + and # between slashes are wildcards"}
+	return m, meant != filter && err == nil
+}
+
+// MistakeInSubject finds subjects such as sensors/#, sensors.+ and sensors/>, if they have a valid right spelling.
+func MistakeInSubject(subject string) (m Mistake, isFound bool) {
+	m = Mistake{Written: subject, rule: "a NATS subject here, in which only * and > between dots are wildcards"}
+	if filter := respell(subject, "/", mqttWildcards); HasTopicWildcard(filter) && LooksLikeTopic(subject) {
+		parsed, err := ParseFilter(filter)
+		m.Meant = parsed.Pattern
+		return m, err == nil
+	}
+	m.Meant = respell(subject, ".", natsWildcards)
+	if m.Meant == subject || strings.Contains("."+m.Meant, ".>.") {
+		return m, false
+	}
+	if LooksLikeTopic(m.Meant) {
+		m.Meant = strings.ReplaceAll(m.Meant, "/", ".")
+	}
+	return m, true
+}
+
+// MistakeInRight is MistakeInSubject for a user's right. The filter a/# also covers the subject a.
+func MistakeInRight(subject string) (m Mistake, isFound bool) {
+	m, isFound = MistakeInSubject(subject)
+	if parent, hasParent := strings.CutSuffix(m.Meant, ".>"); hasParent {
+		m.parent = parent
+	}
+	return m, isFound
+}
+
+// MistakeInStream is MistakeInSubject for a subject of a stream. A first wildcard would cover the subjects of JetStream itself, which
+// a stream with acks may not have. So the right spelling has a placeholder there.
+func MistakeInStream(subject string) (m Mistake, isFound bool) {
+	m, isFound = MistakeInSubject(subject)
+	if isFound && IsWild(m.Meant) {
+		m.rule += ", and a stream needs the first level of your topics by name"
+		if m.Meant == ">" {
+			m.Meant = "*.>"
+		}
+		m.Meant = "FIRST_LEVEL" + strings.TrimPrefix(m.Meant, "*")
+	}
+	return m, isFound
 }

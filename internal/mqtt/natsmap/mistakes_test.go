@@ -21,3 +21,11 @@ func TestAFilterWithAWildcardOfNATSGetsItsSpelling(t *testing.T) {
 		"a/#": "", "a.b": "", "files/*.txt": "", "a->b/+": "", "a/>/b": "",
 	})
 }
+
+func TestASubjectWithAWildcardOfMQTTGetsItsSpelling(t *testing.T) {
+	expectSpellings(t, MistakeInSubject, map[string]string{
+		"a/#": "a.>", "#": ">", "+/b/+": "*.b.*", "a.#": "a.>", "a.+.*": "a.*.*", "a/>": "a.>", "/v1.2/+": "/.v1//2.*", "north/a.#": "north.a.>",
+		">": "", "a.*": "", "a/b": "", "files.a/b.>": "", "lang.c++": "", "lang.c#": "", "a.Living+20room": "", "a.b//*": "", "a/#/b": "", "a.#.b": "",
+	})
+	expectSpellings(t, MistakeInStream, map[string]string{"a/+": "a.*", "#": "FIRST_LEVEL.>", "+/b": "FIRST_LEVEL.b", "*.b": ""})
+}

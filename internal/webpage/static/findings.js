@@ -14,6 +14,7 @@ const titles = {
   mqtt_weak_certificates: "MQTT devices have weak certificates",
   mqtt_refused: "MQTT clients were refused",
   refused_device: "MQTT clients are held up",
+  wrong_wildcard: "A stream's subject has a wildcard of MQTT",
   will_lose_messages: "Unread messages will be lost",
   mqtt_stranded_messages: "Absent MQTT clients hold messages of shared subscriptions",
   mqtt_queue_filling: "Queues of absent MQTT clients are filling up",

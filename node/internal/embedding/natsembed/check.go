@@ -59,6 +59,7 @@ func check(cfg *config.Config) *included {
 	in.warnOfInactiveThreshold(cfg)
 	in.warnOfUncoveredMQTTHosts(cfg)
 	in.addHTTP(cfg, cfg.Complain)
+	in.warnOfWildcardsInRights(cfg)
 	in.addUsers(cfg, cfg.Complain)
 	in.addSiteLinks(cfg, cfg.Complain)
 	in.addMosquitto(cfg, cfg.Complain)

@@ -22,8 +22,9 @@ type Sample struct {
 	Memory     Memory
 	LastBackup time.Time // zero if none is known
 	// BackupTimer is that of this member's machine.
-	BackupTimer BackupTimer
-	Archives    []Archive
+	BackupTimer     BackupTimer
+	Archives        []Archive
+	MisspeltStreams []MisspeltStream
 	// StoppedMirrors and Skips are empty unless this member leads.
 	StoppedMirrors []Mirror
 	Skips          []Skip
@@ -45,18 +46,19 @@ type Watcher struct {
 	member string
 	after  time.Duration
 
-	tracks  map[consumerKey]*track
-	space   spaceHistory
-	memory  condition
-	backups backups
-	inboxes condition
-	clients condition
-	logins  condition
-	flaws   condition // of certificates
-	sites   siteLimits
-	mirrors stoppedMirrors
-	skips   skippingStreams
-	origin  time.Time // the date at which Elapsed was 0
+	tracks   map[consumerKey]*track
+	space    spaceHistory
+	memory   condition
+	backups  backups
+	inboxes  condition
+	clients  condition
+	logins   condition
+	flaws    condition // of certificates
+	sites    siteLimits
+	mirrors  stoppedMirrors
+	skips    skippingStreams
+	misspelt misspeltStreams
+	origin   time.Time // the date at which Elapsed was 0
 }
 
 // NewWatcher returns the Watcher of a member. A consumer's problem becomes a finding once it has lasted for after.
@@ -114,6 +116,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.sites.observe(s, add)
 	w.mirrors.observe(s, add)
 	w.skips.observe(s, add)
+	w.misspelt.observe(s, w.after, add)
 	list := all.list()
 	slices.SortFunc(losses, compareConsumers)
 	list.Losses = losses

@@ -59,3 +59,17 @@ func TestACounterThatRefusesAnotherCounterPointsToSources(t *testing.T) {
 	})
 	w.wantRemedy(findings.RefusedMessages, "as a source")
 }
+
+func TestAWildcardOfMQTTIsAFindingOnlyUntilTheFirstMessage(t *testing.T) {
+	for _, config := range []server.StreamConfig{{}, {FirstSeq: 100}, {MaxAge: time.Second}, {Retention: server.InterestPolicy}} {
+		w := newWatched(t)
+		config.Name, config.Subjects = "SUMS", []string{"other", "calc.+"}
+		stream := w.addStream(config)
+		w.wantAfter(30*time.Second, "")
+		w.wantRemedy(findings.WrongWildcard, `"calc.*"`)
+		w.apply(func(b *machine.Batch) { b.Publish(stream.Incarnation(), []byte("calc.+"), nil, nil) })
+		w.wantAfter(time.Minute, "")
+		w.apply(func(b *machine.Batch) { b.ClearLosses(0) }) // any entry lets the message expire
+		w.wantAfter(2*time.Minute, "")
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/machine"
 )
@@ -48,6 +49,7 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 	for _, size := range sizes {
 		sample.Ledgers, removed = append(sample.Ledgers, size.ledger...), append(removed, size.removed...)
 		sample.Sites = append(sample.Sites, size.sites...)
+		sample.MisspeltStreams = append(sample.MisspeltStreams, size.misspelt...)
 		sample.Space.Streams += size.bytes
 		if math.IsInf(size.headroom, 1) {
 			sample.Space.Unlimited += size.bytes
@@ -110,6 +112,7 @@ type streamSize struct {
 	bytes    int64
 	headroom float64
 	sites    []findings.SiteUse
+	misspelt []findings.MisspeltStream // at most one
 	ledger   []findings.ConsumerLosses
 	removed  []findings.Consumer // whose dead letters the stream has
 }
@@ -138,10 +141,25 @@ func (s *Sampler) streamSize(stream *machine.Stream) streamSize {
 	}
 	size := streamSize{bytes: int64(bytes), headroom: max(full-float64(bytes), 0), sites: s.siteUses(stream), ledger: readLedger(stream, s.clock)}
 	size.id, size.lastSeq = stream.Incarnation(), stream.LastSeq()
+	size.misspelt = misspelt(stream)
 	for names, count := range stream.OrphanedLetters() {
 		size.removed = append(size.removed, findings.Consumer{
 			Account: accountName(stream), Stream: names[0], Name: names[1], StreamID: uint64(stream.Incarnation()), Removed: true, DeadLetters: count,
 		})
 	}
 	return size
+}
+
+// misspelt goes by the last sequence, because a stream that gets messages may be empty most of the time.
+func misspelt(stream *machine.Stream) []findings.MisspeltStream {
+	config := stream.Config()
+	if config.Sealed || stream.LastSeq() >= max(config.FirstSeq, 1) {
+		return nil
+	}
+	for _, subject := range config.Subjects {
+		if m, isFound := natsmap.MistakeInStream(subject); isFound {
+			return []findings.MisspeltStream{{Account: accountName(stream), Name: stream.Name(), Cause: m.Cause(), Meant: m.Meant}}
+		}
+	}
+	return nil
 }
