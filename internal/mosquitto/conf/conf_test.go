@@ -119,3 +119,18 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestAFileThatTurnsPersistenceOffIsToldWhatStays(t *testing.T) {
+	for text, want := range map[string]string{
+		"\npersistence false # forget":              "main:2: despite `persistence false`, retained messages",
+		"persistence true\nretained_persistence 0":  "main:2: despite `retained_persistence 0`",
+		"persistence false\nretain_available false": "main:1: despite `persistence false`, persistent sessions",
+		"persistence false\npersistence true":       "",
+		"persistence_location /var/lib/mosquitto/":  "",
+	} {
+		got := mustParse(t, texts{"main": text}).Warnings
+		if len(got) != min(len(want), 1) || !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("%q: got %v, want %q", text, got, want)
+		}
+	}
+}

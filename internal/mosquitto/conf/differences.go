@@ -33,3 +33,16 @@ func (p *parser) noteDefaults() {
 			"if small devices have backlogs, add `max_inflight_messages 20`")
 	}
 }
+
+// warnOfPersistence is for a file that turns persistence off, because its site may count on a restart to forget old commands.
+func (p *parser) warnOfPersistence() {
+	kept := "retained messages and persistent sessions"
+	remedy := "clear a retained command with an empty retained message, or give it a message expiry of MQTT 5"
+	if p.config.Limits.RefusesRetained {
+		kept = "persistent sessions and their queues"
+		remedy = "let the devices use clean sessions, or give commands a message expiry of MQTT 5"
+	}
+	l := p.persistence
+	p.config.Warnings = append(p.config.Warnings, l.Problemf("despite `%s %s`, %s outlast a restart; "+
+		"if old commands must not come back, %s; then remove the line", l.Key, l.Word(), kept, remedy))
+}

@@ -93,7 +93,7 @@ func (p *parser) takeGeneralKey(l Line) (isKnown bool) {
 		p.config.Bridges = append(p.config.Bridges, Bridge{Name: l.Word(), Start: l})
 		p.bridge = len(p.config.Bridges)
 	case "persistence", "retained_persistence":
-		p.persists = p.boolean(l)
+		p.persistence, p.persists = l, p.boolean(l)
 	case "queue_qos0_messages":
 		p.config.QueuesQoS0 = p.boolean(l)
 		if p.config.QueuesQoS0 {

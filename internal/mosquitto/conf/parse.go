@@ -53,6 +53,7 @@ type parser struct {
 	checksRetainSource         Line
 	hasWindow                  bool
 
+	persistence                     Line // the last one
 	persists                        bool
 	databaseDirectory, databaseName string
 }
@@ -225,6 +226,8 @@ func (p *parser) finish() {
 	}
 	if p.persists {
 		p.config.Database = path.Join(p.databaseDirectory, p.databaseName)
+	} else if p.persistence.IsSet() {
+		p.warnOfPersistence()
 	}
 }
 
