@@ -37,7 +37,7 @@ func IsCertificate(topic string) bool {
 	return hasPrefix && isBirth(birth)
 }
 
-// StampDeath returns a copy of a death message in which the first timestamp is replaced, or one is appended. It returns
+// StampDeath returns a copy of an NDEATH in which the first timestamp is replaced, or one is appended. It returns
 // the payload itself for any other topic, and if the payload is not Protocol Buffers up to its timestamp.
 //
 // The gateway does this at each delivery to an MQTT subscriber, with the time of that delivery. It does so at any QoS, and
@@ -77,11 +77,10 @@ func findTimestamp(payload []byte) (start, end int, ok bool) {
 	return start, end, true
 }
 
-// IsDeath reports whether a topic is that of a death message.
-func IsDeath(topic string) bool {
-	kind := messageType(topic)
-	return kind == "NDEATH" || kind == "DDEATH"
-}
+// IsDeath reports whether a topic is that of an edge node's death. Only that message may get a new timestamp
+// (tck-id-conformance-mqtt-aware-ndeath-timestamp), because it is a will, which was written at the connect. A DDEATH has
+// the time at which the edge node lost its device. Unlike the gateway, this package leaves it alone.
+func IsDeath(topic string) bool { return messageType(topic) == "NDEATH" }
 
 func isBirth(topic string) bool {
 	kind := messageType(topic)

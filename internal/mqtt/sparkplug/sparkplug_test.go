@@ -27,7 +27,8 @@ func TestStampDeath(t *testing.T) {
 	const stamped = "\x08\xac\x02" // the field 1 with the value 300
 	for _, test := range []struct{ name, topic, payload, want string }{
 		{"replaced", death, "\x12\x02\x08\x01\x08\x01\x18\x05", "\x12\x02\x08\x01" + stamped + "\x18\x05"},
-		{"device", "spBv1.0/g/DDEATH/n/d", "\x08\x01", stamped},
+		{"device", "spBv1.0/g/DDEATH/n/d", "\x08\x01", "\x08\x01"},
+		{"device without a timestamp", "spBv1.0/g/DDEATH/n/d", "\x18\x05", "\x18\x05"},
 		{"appended", death, "\x18\x05", "\x18\x05" + stamped},
 		{"empty", death, "", stamped},
 		{"field of another type", death, "\x0a\x00", "\x0a\x00" + stamped},
