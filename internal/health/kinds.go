@@ -47,6 +47,7 @@ const (
 	MQTTConversion   = "mqtt_conversion"
 	MQTTRetained     = "mqtt_retained_limit"
 	MQTTSettings     = "mqtt_settings"
+	MQTTListener     = "mqtt_listener"
 	Bridge           = "bridge"
 
 	// Other stands for the kind of a problem that an earlier or a later release has reported.
@@ -61,6 +62,7 @@ var (
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
 		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate, NextStart, Bridge, MQTTSettings,
+		MQTTListener,
 	}
 )
 
