@@ -11,11 +11,12 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/test/servers/inprocess"
+	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
 
 func TestTheRemediesPutARAMDiskThatWasSetByHandIntoEffect(t *testing.T) {
-	if !hasOwnMachine(t) {
+	if !tier.HasOwnMachine(t) {
 		return
 	}
 	text, clients := singleNode(t)

@@ -13,6 +13,7 @@ import (
 	"holdfast/node/config"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
+	"holdfast/test/tier"
 )
 
 func TestCommandsFindTheRunningNodeWhateverItsFileSays(t *testing.T) {
@@ -61,7 +62,7 @@ func TestCheckAsksTheRunningNodeAfterItsMonitorWasEdited(t *testing.T) {
 
 // The test needs the standard ports, so it runs itself again in a network namespace of its own.
 func TestAnIncludedMonitorOnTheStandardPortWorksAsItIs(t *testing.T) {
-	if !hasOwnMachine(t) {
+	if !tier.HasOwnMachine(t) {
 		return
 	}
 	get := func(url string) int {

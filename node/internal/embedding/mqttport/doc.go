@@ -6,7 +6,7 @@
 //	WebSocket ──┘           └─ broker: TLS, CONNECT, login ──► link ◄──► broker ◄──► router ◄──► NATS
 //
 // A login is a client record in the NATS server. Only at the listeners of mqtt.include do Mosquitto's files decide
-// instead (files.go, filelogin.go, filerights.go).
+// instead (files.go, filelogin.go, filerights.go). Those listeners follow their interfaces (filelisteners.go).
 //
 // # Goroutines
 //

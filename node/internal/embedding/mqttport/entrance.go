@@ -1,11 +1,17 @@
 package mqttport
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"net"
+	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
+	"holdfast/internal/host/ports"
 	"holdfast/internal/mosquitto/access"
 	"holdfast/internal/mosquitto/conf"
 	"holdfast/node/internal/embedding/natsprivate"
@@ -20,13 +26,12 @@ const (
 	filePort                   // a listener of the Files
 )
 
-// entrance is one listener of a Port.
+// entrance is one listener as the configuration has it. It outlasts the sockets that lead to it.
 type entrance struct {
-	kind     portKind
-	listener net.Listener
-	socket   conf.Socket // of a filePort
-	logins   int         // at a filePort; the Port's lock guards it
-	config   atomic.Pointer[watchedConfig]
+	kind   portKind
+	socket conf.Socket // of a filePort
+	logins int         // at a filePort; the Port's lock guards it
+	config atomic.Pointer[watchedConfig]
 }
 
 // approach is a connection behind its handshakes.
@@ -40,32 +45,50 @@ type approach struct {
 
 // ListenPlain opens a second port, which is like that of Listen without TLS.
 func (p *Port) ListenPlain(address string) error {
-	listener, err := listen("tcp", address, "")
-	if err == nil {
-		p.open(&entrance{kind: secondPort, listener: listener})
-	}
+	_, err := p.open(&entrance{kind: secondPort}, "tcp", address, "")
 	return err
 }
 
-func (p *Port) open(e *entrance) {
+// open takes the name of a network interface, or "" for all. It holds the lock, so that no port is taken after StopAccepting.
+func (p *Port) open(e *entrance, network, address, device string) (net.Listener, error) {
+	config := net.ListenConfig{KeepAlive: -1} // MQTT has its own, and the line may be metered
+	if device != "" {
+		config.Control = func(_, _ string, raw syscall.RawConn) (refusal error) {
+			err := raw.Control(func(fd uintptr) { refusal = syscall.BindToDevice(int(fd), device) })
+			return cmp.Or(err, refusal)
+		}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if isDone(p.stopping) {
-		_ = e.listener.Close()
-		return
+		return nil, net.ErrClosed
 	}
-	p.entrances = append(p.entrances, e)
-	go p.accept(e)
+	listener, err := config.Listen(context.Background(), network, address)
+	if err != nil {
+		return nil, fmt.Errorf("listen for MQTT connections: %w", err)
+	}
+	listener = ports.FreeOnClose(listener)
+	p.listeners = append(p.listeners, listener)
+	go p.accept(e, listener)
+	return listener, nil
 }
 
-func (p *Port) accept(e *entrance) {
+// closeListener takes a result of open. The connections that it has accepted stay.
+func (p *Port) closeListener(listener net.Listener) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_ = listener.Close() // StopAccepting may have closed it
+	p.listeners = slices.DeleteFunc(p.listeners, func(l net.Listener) bool { return l == listener })
+}
+
+func (p *Port) accept(e *entrance, listener net.Listener) {
 	select {
 	case <-p.serving:
 	case <-p.stopping:
 		return
 	}
 	for {
-		conn, err := e.listener.Accept()
+		conn, err := listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}

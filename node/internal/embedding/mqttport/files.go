@@ -1,16 +1,10 @@
 package mqttport
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
-	"syscall"
 
-	"holdfast/internal/host/ports"
 	"holdfast/internal/mosquitto/access"
 	"holdfast/internal/mosquitto/conf"
 )
@@ -35,75 +29,19 @@ func (f *Files) at(socket conf.Socket) *access.Listener {
 func (p *Port) Files() *Files { return p.files.Load() }
 
 // SetFiles opens and closes listeners, and ends the links that could not log in again. Files may be nil. After an error,
-// only the listeners that it names are missing. The caller makes one call at a time.
-func (p *Port) SetFiles(files *Files) (err error) {
+// only the listeners that it names are missing, and they open as soon as they can. A listener that waits for its interface is
+// no error. The caller makes one call at a time.
+func (p *Port) SetFiles(files *Files) error {
 	p.files.Store(files)
-	open := p.closeUnlisted(files)
+	err := p.fileListeners.reload()
 	var checks sync.WaitGroup
 	for _, l := range p.allLinks() {
 		if login, isOfFile := l.record.(*fileLogin); isOfFile {
 			checks.Go(login.review) // a new hash may have to wait for its turn
 		}
 	}
-	defer checks.Wait()
-	if files == nil {
-		return nil
-	}
-	for _, rules := range files.Listeners {
-		if !open[rules.Socket] {
-			err = errors.Join(err, p.openListener(rules))
-		}
-	}
+	checks.Wait()
 	return err
-}
-
-func (p *Port) closeUnlisted(files *Files) (open map[conf.Socket]bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	open = map[conf.Socket]bool{}
-	var kept []*entrance
-	for _, e := range p.entrances {
-		if e.kind == filePort && files.at(e.socket) == nil {
-			_ = e.listener.Close()
-			continue
-		}
-		kept = append(kept, e)
-		open[e.socket] = true
-	}
-	p.entrances = kept
-	return open
-}
-
-func (p *Port) openListener(rules *access.Listener) error {
-	listener, err := listen(rules.Family(), rules.Address(), rules.Interface)
-	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
-		return fmt.Errorf("%s: %w; stop Mosquitto if it still runs", rules.Start.Place(), err)
-	case err != nil && rules.IsOptional:
-		return nil
-	case err != nil:
-		return fmt.Errorf("%s: %w", rules.Start.Place(), err)
-	}
-	p.opts.Logger.Info("listening for MQTT devices", "address", listener.Addr().String(),
-		"tls", rules.TLSConfig != nil, "websocket", rules.IsWebSocket, "file", rules.Start.Place())
-	p.open(&entrance{kind: filePort, listener: listener, socket: rules.Socket})
-	return nil
-}
-
-// listen takes the name of a network interface, or "" for all.
-func listen(network, address, device string) (net.Listener, error) {
-	config := net.ListenConfig{KeepAlive: -1} // MQTT has its own, and the line may be metered
-	if device != "" {
-		config.Control = func(_, _ string, raw syscall.RawConn) (refusal error) {
-			err := raw.Control(func(fd uintptr) { refusal = syscall.BindToDevice(int(fd), device) })
-			return cmp.Or(err, refusal)
-		}
-	}
-	listener, err := config.Listen(context.Background(), network, address)
-	if err != nil {
-		return nil, fmt.Errorf("listen for MQTT connections: %w", err)
-	}
-	return ports.FreeOnClose(listener), nil
 }
 
 // FileConnection is a device at a listener of the Files. The NATS server knows nothing of it.

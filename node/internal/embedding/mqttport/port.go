@@ -96,8 +96,10 @@ type Port struct {
 	small    pool // see readahead.go
 	outgoing pieces
 
+	fileListeners fileListeners
+
 	mu         sync.Mutex
-	entrances  []*entrance
+	listeners  []net.Listener
 	fileLogins int
 	arrivals   list.List // of net.Conn, the oldest first
 	links      map[*link]struct{}
@@ -112,6 +114,7 @@ func New(opts Options) *Port {
 		links: map[*link]struct{}{}, latest: map[clientKey]*link{},
 	}
 	p.started = time.Now()
+	p.fileListeners.port = p
 	p.failures.rows = map[failureKey]Failure{}
 	p.outgoing.byHash = map[uint64]*piece{}
 	p.sizePools(clientguard.MeasureHeap)
@@ -124,11 +127,10 @@ func New(opts Options) *Port {
 // The gateway keeps a listener, because without an MQTT port the server would admit the users of MQTT certificates at the
 // NATS port without one. It gets a free port on loopback, which takeOver seals.
 func (p *Port) Listen(opts *server.Options) (takeOver func(*server.Server) error, err error) {
-	listener, err := listen("tcp", net.JoinHostPort(opts.MQTT.Host, strconv.Itoa(max(opts.MQTT.Port, 0))), "")
+	listener, err := p.open(&entrance{kind: mainPort}, "tcp", net.JoinHostPort(opts.MQTT.Host, strconv.Itoa(max(opts.MQTT.Port, 0))), "")
 	if err != nil {
 		return nil, err
 	}
-	p.open(&entrance{kind: mainPort, listener: listener})
 	host, port := opts.MQTT.Host, listener.Addr().(*net.TCPAddr).Port
 	opts.MQTT.Host, opts.MQTT.Port = "127.0.0.1", server.RANDOM_PORT
 	return func(s *server.Server) error {
@@ -146,18 +148,18 @@ func (p *Port) Listen(opts *server.Options) (takeOver func(*server.Server) error
 func (p *Port) Addr() net.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.entrances) == 0 {
+	if len(p.listeners) == 0 {
 		return nil
 	}
-	return p.entrances[0].listener.Addr()
+	return p.listeners[0].Addr()
 }
 
 // Usage returns the addresses of all listeners, and the number of the broker's devices that have logged in.
 func (p *Port) Usage() (addresses []string, devices int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, e := range p.entrances {
-		addresses = append(addresses, e.listener.Addr().String())
+	for _, listener := range p.listeners {
+		addresses = append(addresses, listener.Addr().String())
 	}
 	return addresses, len(p.links)
 }
@@ -303,8 +305,8 @@ func (p *Port) StopAccepting() {
 		return
 	}
 	close(p.stopping)
-	for _, e := range p.entrances {
-		_ = e.listener.Close()
+	for _, listener := range p.listeners {
+		_ = listener.Close()
 	}
 	for entry := p.arrivals.Front(); entry != nil; entry = entry.Next() {
 		_ = socketOf(entry.Value.(net.Conn)).Close()

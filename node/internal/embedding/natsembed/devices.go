@@ -3,6 +3,7 @@ package natsembed
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/health"
 	"holdfast/node/internal/embedding/mqttport"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
@@ -89,6 +90,14 @@ func (s *Server) RefusedLogins(account string) []mqttport.RefusedLogin {
 
 // FlawedCertificates describes the connected MQTT devices whose certificates Mosquitto would refuse.
 func (s *Server) FlawedCertificates() []string { return s.links.devices.FlawedCertificates() }
+
+// ClosedListeners returns a warning for each listener of mqtt.include that is not open.
+func (s *Server) ClosedListeners() (warnings []health.Problem) {
+	for _, l := range s.links.devices.ClosedListeners() {
+		warnings = append(warnings, health.Problem{Severity: health.Warning, Kind: health.MQTTListener, Text: l.Text, Remedy: l.Remedy})
+	}
+	return warnings
+}
 
 // StopDevices stops accepting MQTT connections. The connected devices stay until Shutdown.
 func (s *Server) StopDevices() { s.links.devices.StopAccepting() }

@@ -54,6 +54,8 @@ type Port struct {
 	AllowsPlain bool
 	// IsReloaded says that a reload opens and closes the port, and not only a restart.
 	IsReloaded bool `json:",omitempty"`
+	// Interface is the bind_interface of a listener of mqtt.include.
+	Interface string `json:",omitempty"`
 	// Demands names what the port asks of a client beyond TLS and a login, by the keys of nats.include.
 	Demands []string
 }

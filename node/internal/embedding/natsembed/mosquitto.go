@@ -199,7 +199,7 @@ func portName(files *mqttport.Files, socket conf.Socket) string {
 	if files != nil {
 		first := slices.IndexFunc(files.Listeners, func(l *access.Listener) bool { return l.Port == socket.Port })
 		if first >= 0 && files.Listeners[first].Socket != socket {
-			return MQTTPort + " of " + socket.Address()
+			return MQTTPort + " of " + socket.String()
 		}
 	}
 	return fmt.Sprintf("%s of port %d", MQTTPort, socket.Port)
@@ -210,7 +210,7 @@ func (e *Entrances) addMosquitto(files *mqttport.Files) {
 		return
 	}
 	for _, l := range files.Listeners {
-		port := Port{Host: l.Host, Number: l.Port, IsReloaded: true}
+		port := Port{Host: l.Host, Number: l.Port, Interface: l.Interface, IsReloaded: true}
 		if l.TLSConfig != nil {
 			port.Chain = l.TLSConfig.Certificates[0].Certificate
 		}

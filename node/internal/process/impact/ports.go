@@ -32,7 +32,7 @@ func (c *comparison) harmsToClients() (harms []forecast.Harm) {
 		old, next := c.started.Entrances.Ports[conn.Port], c.next.Entrances.Ports[conn.Port]
 		event := "restart"
 		if applied := c.applied.Entrances.Ports[conn.Port]; applied.IsReloaded {
-			old, event = applied, "reload"
+			old, next, event = applied, c.successorOf(conn.Port), "reload"
 		}
 		hasTLS := len(c.applied.Entrances.Ports[conn.Port].Chain) > 0
 		switch {
@@ -76,6 +76,18 @@ func (c *comparison) harmsToClients() (harms []forecast.Harm) {
 		harms[i].Amount = " (connections now: " + strconv.Itoa(counts[harms[i].Text]) + ")"
 	}
 	return harms
+}
+
+// successorOf returns the next form of a listener of mqtt.include. The names of listeners that share a port depend on their
+// order, so an unchanged listener may have another name.
+func (c *comparison) successorOf(name string) natsembed.Port {
+	old, ports := c.applied.Entrances.Ports[name], c.next.Entrances.Ports
+	for _, candidate := range slices.Concat([]string{name}, sortedKeys(ports)) {
+		if next := ports[candidate]; next.IsReloaded && next.Host == old.Host && next.Number == old.Number && next.Interface == old.Interface {
+			return next
+		}
+	}
+	return ports[name]
 }
 
 // lookupTimeout bounds the resolution of one host name.

@@ -42,7 +42,11 @@ func (c *comparison) harmsOfListeners() (harms []forecast.Harm) {
 		try(key, c.started.Listeners[key], c.next.Listeners[key])
 	}
 	for _, name := range sortedKeys(c.next.Entrances.Ports) {
-		try("for "+name, addressOf(c.started.Entrances.Ports[name]), addressOf(c.next.Entrances.Ports[name]))
+		next := c.next.Entrances.Ports[name]
+		if next.Interface != "" {
+			next.Host = "" // the listener waits for its address, so only its port can stop a start
+		}
+		try("for "+name, addressOf(c.started.Entrances.Ports[name]), addressOf(next))
 	}
 	return harms
 }

@@ -117,9 +117,10 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	s.hasOverflowed = srv.OverflowedWithin(findings.OverflowPeriod)
 	s.usage = sampleUsage(srv)
 	s.flawedDevices = srv.FlawedCertificates()
+	s.warnings = slices.Concat(s.warnings, srv.ClosedListeners())
 	if unit.RunsDisabled() {
 		const text = "the service is disabled, so this node does not start at the next boot: run `systemctl enable holdfast`"
-		s.warnings = append(slices.Clone(s.warnings), health.Warn(health.NextStart, text))
+		s.warnings = append(s.warnings, health.Warn(health.NextStart, text))
 	}
 	for _, c := range srv.SuspectClients() {
 		s.largeClients = append(s.largeClients, findings.LargeClient{

@@ -1,4 +1,4 @@
-package cli
+package tier
 
 import (
 	"os"
@@ -10,15 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hasOwnMachine reports whether the test is root of a network and of mounts of its own. If not, it runs the test so.
-func hasOwnMachine(t *testing.T) bool {
+// HasOwnMachine reports whether the test is root of a network and of mounts of its own. If not, it runs the test so,
+// in parallel with others, and the caller returns.
+func HasOwnMachine(t *testing.T) bool {
 	const marker = "HOLDFAST_TEST_OWN_MACHINE"
 	if os.Getenv(marker) != "" {
-		socket := sure(unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0))
-		defer unix.Close(socket)
-		loopback := sure(unix.NewIfreq("lo"))
-		loopback.SetUint16(unix.IFF_UP)
-		if err := unix.IoctlIfreq(socket, unix.SIOCSIFFLAGS, loopback); err != nil {
+		if err := bringUpLoopback(); err != nil {
 			t.Fatal(err)
 		}
 		return true
@@ -40,4 +37,15 @@ func hasOwnMachine(t *testing.T) bool {
 		t.Errorf("%v\n%s", err, &out)
 	}
 	return false
+}
+
+func bringUpLoopback() error {
+	socket, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(socket)
+	loopback, _ := unix.NewIfreq("lo") // the name is short enough
+	loopback.SetUint16(unix.IFF_UP)
+	return unix.IoctlIfreq(socket, unix.SIOCSIFFLAGS, loopback)
 }
