@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/mosquitto/conf"
 	"holdfast/mesh/transport"
 	"holdfast/protocol"
 	"holdfast/wal"
@@ -292,20 +293,23 @@ func isHostName(host string) bool {
 }
 
 // listener is an address on which this node listens because of a key.
-type listener struct{ key, label, address string }
+type listener struct {
+	key, label, address string
+	ofFile              conf.Socket // zero unless it is a listener of mqtt.include
+}
 
 func (c *Config) listeners() []listener {
 	listeners := []listener{
-		{"nats.listen", "nats.listen", c.NATS.Listen},
-		{"monitor.listen", "monitor.listen", c.Monitor.Listen},
+		{key: "nats.listen", label: "nats.listen", address: c.NATS.Listen},
+		{key: "monitor.listen", label: "monitor.listen", address: c.Monitor.Listen},
 	}
 	if self := c.self(); self != nil {
 		// A key that is left out takes its value, and so its line, from this member's entry.
 		own := func(key, address, memberKey string) listener {
 			if c.source.lines[key] == 0 {
-				return listener{c.memberKey(self.Name, memberKey), "its own " + memberKey + " address", address}
+				return listener{key: c.memberKey(self.Name, memberKey), label: "its own " + memberKey + " address", address: address}
 			}
-			return listener{key, key, address}
+			return listener{key: key, label: key, address: address}
 		}
 		if !c.alone() {
 			listeners = append(listeners, own("nats.routes", c.NATS.Routes, "routes"))
@@ -326,10 +330,13 @@ func (c *Config) checkOwnPorts() {
 // CheckPort is for further checks: it complains if the address is malformed, or if this node listens on it
 // already, also by an earlier call. The label says whose it is, the key where that comes from.
 func (c *Config) CheckPort(key, label, address string) {
-	if _, _, why := splitAddress(address); why != "" {
-		c.source.complain(key, "%s (%s): %s", label, address, why)
+	c.addListener(listener{key: key, label: label, address: address})
+}
+
+func (c *Config) addListener(added listener) {
+	if _, _, why := splitAddress(added.address); why != "" {
+		c.source.complain(added.key, "%s (%s): %s", added.label, added.address, why)
 	}
-	added := listener{key, label, address}
 	if slices.Contains(c.source.listeners, added) { // a check may run twice
 		return
 	}
@@ -339,7 +346,7 @@ func (c *Config) CheckPort(key, label, address string) {
 
 func (c *Config) compare(listeners []listener, b listener) {
 	for _, a := range listeners {
-		if !sameSocket(a.address, b.address) {
+		if !a.collides(b) {
 			continue
 		}
 		later := b.key
@@ -350,8 +357,30 @@ func (c *Config) compare(listeners []listener, b listener) {
 		if a.key == "monitor.listen" && b.key == "nats.include" {
 			remedy = "remove that port from the included file, or remove listen from the table [monitor], or give it another port"
 		}
+		if a.key == b.key && a.ofFile.Interface != b.ofFile.Interface {
+			remedy += ", or give each its own bind_interface"
+		}
 		c.source.complain(later, "%s (%s) and %s (%s) are the same port: this node needs both; %s", a.label, a.address, b.label, b.address, remedy)
 	}
+}
+
+func (a listener) collides(b listener) bool {
+	if a.ofFile.Port == 0 && b.ofFile.Port == 0 {
+		return sameSocket(a.address, b.address)
+	}
+	return a.socket().Collides(b.socket())
+}
+
+// socket follows net.Listen, which takes 0.0.0.0 and :: for both families, and prefers the IPv4 address of a name.
+func (a listener) socket() conf.Socket {
+	host, port, _ := splitAddress(a.address) // a malformed address gets port 0, and so collides with nothing
+	switch {
+	case a.ofFile.Port != 0:
+		return a.ofFile
+	case everyInterface(host):
+		return conf.Socket{Network: "tcp", Port: port}
+	}
+	return conf.Socket{Network: "tcp4", Host: host, Port: port}
 }
 
 // sameSocket reports whether two addresses cannot both be listened on.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -71,14 +72,9 @@ func (c *Config) checkMosquitto() {
 	for _, p := range c.mosquitto.problems {
 		c.source.problems = append(c.source.problems, keyProblem{Problem: Problem{File: p.File, Line: p.Line, Text: p.Text}, key: mosquittoKey})
 	}
-	for i, l := range parsed.Listeners {
-		// Such listeners can share a port.
-		isApart := func(other conf.Listener) bool {
-			return other.Port == l.Port && (other.Interface != l.Interface || other.Family() != l.Family())
-		}
-		if !slices.ContainsFunc(parsed.Listeners[:i], isApart) {
-			c.CheckPort(mosquittoKey, "the listener of "+l.Start.Place(), l.Address())
-		}
+	for _, l := range parsed.Listeners {
+		socket := c.resolved(l.Socket, parsed.Listeners).Among(parsed.Listeners)
+		c.addListener(listener{mosquittoKey, "the listener of " + l.Start.Place(), l.Address(), socket})
 	}
 	var unused []string
 	for _, line := range parsed.Unused {
@@ -91,6 +87,19 @@ func (c *Config) checkMosquitto() {
 	if parsed.IsLocal && len(c.mosquitto.problems) == 0 {
 		c.source.note(mosquittoKey, "%s has no listener, so only this machine can connect; for others, add `listener 1883`", c.MQTT.Include)
 	}
+}
+
+// resolved replaces a host name by the address that a start needs. It asks only where listeners share a port, because a name
+// server may be slow.
+func (c *Config) resolved(socket conf.Socket, all []conf.Listener) conf.Socket {
+	sharesPort := func(other conf.Listener) bool { return other.Port == socket.Port && other.Socket != socket }
+	if socket.Host == "" || c.ForOtherMachine() || !slices.ContainsFunc(all, sharesPort) {
+		return socket
+	}
+	if address, err := net.ResolveTCPAddr(socket.Family(), socket.Address()); err == nil {
+		socket.Host = address.AddrPort().Addr().Unmap().String()
+	}
+	return socket
 }
 
 // mosquittoFiles implements conf.Files. A relative path starts beside the main file.

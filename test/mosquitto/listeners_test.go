@@ -9,6 +9,8 @@ import (
 
 	"holdfast/internal/health"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node"
+	"holdfast/node/config"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
 	"holdfast/test/servers/mqttclient"
@@ -182,4 +184,39 @@ func TestDevicesStayWhenAnotherListenerJoinsTheirPort(t *testing.T) {
 
 	m.edit("mosquitto.conf", fileOf(";bind_interface vpn0", local4, "10.7.0.1;bind_interface later0"))
 	m.awaitClosed("bring later0 up")
+}
+
+func TestCheckForeseesWhichListenersOpen(t *testing.T) {
+	tier.Long(t)
+	m := ownMachine(t)
+	if m == nil {
+		return
+	}
+	for _, c := range []struct {
+		own       string // mqtt.listen
+		listeners []string
+		want      string // of the refusal or the warning
+		starts    bool
+	}{
+		{"", []string{";bind_interface vpn0", modem4}, "give each its own bind_interface", false},
+		{"[::1]:1883", []string{local4, local6}, "the same port", false},
+		{"127.0.0.1:1883", []string{"::1", ";bind_interface vpn0"}, "the same port", false},
+		{"127.0.0.1:1883", []string{vpn4, "::"}, "", true},
+		{"", []string{";bind_interface later0"}, "does not have the interface later0", true},
+		{"", []string{"10.8.0.2;bind_interface vpn0"}, "does not have 10.8.0.2 now, so the listener stays closed", true},
+	} {
+		m.Description.Tables = fmt.Sprintf("%slisten = %q\n", includeTable, c.own)
+		m.Configure()
+		m.Write("mosquitto.conf", fileOf(c.listeners...))
+		cfg, err := config.Load(m.File, m.Overrides, node.Check)
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = fmt.Sprint(cfg.Notes())
+			m.Start()
+			m.Shutdown()
+		}
+		if (err == nil) != c.starts || !strings.Contains(got, c.want) {
+			t.Errorf("%+v: check says %s", c, got)
+		}
+	}
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/host/ports"
+	"holdfast/internal/mosquitto/conf"
 	"holdfast/node/config"
 )
 
@@ -118,17 +120,37 @@ func warnOfForeignAddresses(cfg *config.Config) {
 
 // warnOfForeignAddress only warns, because the file may be meant for another machine, or the address may come later.
 func warnOfForeignAddress(cfg *config.Config, key, label, address string) {
+	if ip := foreignAddress(cfg, address); ip != nil {
+		cfg.Warn(key, "%s is %s, which this machine does not have now; a node starts only on a machine that has it", label, ip)
+	}
+}
+
+// warnOfClosedListener is warnOfForeignAddress for mqtt.include, where a listener with an interface stops no start.
+func warnOfClosedListener(cfg *config.Config, l conf.Listener) {
+	const format = "%s: this machine does not have %s now, so the listener stays closed; bring %s up, or correct the listener"
+	if l.Interface == "" || cfg.ForOtherMachine() {
+		warnOfForeignAddress(cfg, mosquittoKey, "the address of "+l.Start.Place(), l.Address())
+	} else if index, err := ports.InterfaceIndex(l.Interface); err == nil && index == 0 {
+		cfg.Warn(mosquittoKey, format, l.Start.Place(), "the interface "+l.Interface, l.Interface)
+	} else if ip := foreignAddress(cfg, l.Address()); ip != nil {
+		cfg.Warn(mosquittoKey, format, l.Start.Place(), ip, l.Interface)
+	}
+}
+
+// foreignAddress returns the IP address of HOST:PORT if this machine surely lacks it, and otherwise nil.
+func foreignAddress(cfg *config.Config, address string) net.IP {
 	parsed, err := netip.ParseAddrPort(address)
 	ip := net.IP(parsed.Addr().AsSlice())
 	if err != nil || ip.IsLoopback() || ip.IsUnspecified() || cfg.ForOtherMachine() {
-		return
+		return nil
 	}
 	own, err := net.InterfaceAddrs()
 	found := slices.ContainsFunc(own, func(a net.Addr) bool {
 		network, ok := a.(*net.IPNet)
 		return ok && network.IP.Equal(ip)
 	})
-	if err == nil && !found {
-		cfg.Warn(key, "%s is %s, which this machine does not have now; a node starts only on a machine that has it", label, ip)
+	if err != nil || found {
+		return nil
 	}
+	return ip
 }

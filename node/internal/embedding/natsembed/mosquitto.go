@@ -154,7 +154,7 @@ func (in *included) noteMosquitto(cfg *config.Config) {
 	}
 	if in.mosquitto != nil {
 		for _, l := range in.mosquitto.Listeners {
-			warnOfForeignAddress(cfg, mosquittoKey, "the address of "+l.Start.Place(), l.Address())
+			warnOfClosedListener(cfg, l.Listener)
 		}
 	}
 }
