@@ -2,9 +2,14 @@ package mosquitto
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"holdfast/internal/health"
@@ -19,6 +24,7 @@ import (
 )
 
 // machine is a network namespace with the interfaces lo, vpn0 and modem0, and a node that has not started.
+// The names localhost and vpn have an address of each family there.
 type machine struct {
 	fileSite
 	ipProgram string
@@ -37,17 +43,23 @@ func ownMachine(t *testing.T) *machine {
 	if !tier.HasOwnMachine(t) {
 		return nil
 	}
+	names := filepath.Join(t.TempDir(), "hosts")
+	must(t, os.WriteFile(names, fmt.Appendf(nil, "%s localhost\n%s localhost\n%s vpn\n%s vpn\n", local6, local4, vpn4, vpn6), 0o600))
+	must(t, syscall.Mount(names, "/etc/hosts", "", syscall.MS_BIND, ""))
 	m.t, m.Node = t, inprocess.New(t, servers.Cluster{Tables: includeTable})
 	m.addInterface("vpn0", vpn4, vpn6)
 	m.addInterface("modem0", modem4, modem6)
 	return m
 }
 
-func (m *machine) ip(format string, args ...any) {
+func (m *machine) ip(format string, args ...any) string {
 	m.t.Helper()
-	if out, err := exec.Command(m.ipProgram, strings.Fields(fmt.Sprintf(format, args...))...).CombinedOutput(); err != nil {
-		m.t.Fatalf("ip %s: %v: %s", fmt.Sprintf(format, args...), err, out)
+	line := fmt.Sprintf(format, args...)
+	out, err := exec.Command(m.ipProgram, strings.Fields(line)...).CombinedOutput()
+	if err != nil {
+		m.t.Fatalf("ip %s: %v: %s", line, err, out)
 	}
+	return string(out)
 }
 
 func (m *machine) addInterface(name string, addresses ...string) {
@@ -57,6 +69,10 @@ func (m *machine) addInterface(name string, addresses ...string) {
 	m.ip("link set %s up", name)
 	for _, address := range addresses {
 		m.ip("address add %s dev %s nodad", address, name)
+		// Linux adds the route of an IPv6 address in the background.
+		wait.Until(m.t, servers.Timeout, "the route to "+address, func() bool {
+			return strings.Contains(m.ip("route show table all"), "local "+address+" ")
+		})
 	}
 }
 
@@ -218,5 +234,171 @@ func TestCheckForeseesWhichListenersOpen(t *testing.T) {
 		if (err == nil) != c.starts || !strings.Contains(got, c.want) {
 			t.Errorf("%+v: check says %s", c, got)
 		}
+	}
+}
+
+var hosts = []string{local4, local6, vpn4, vpn6, modem4, modem6}
+
+// sample is a listener with the addresses that it names, and the further address of its name.
+type sample struct {
+	text    string
+	named   []string
+	further string
+}
+
+var samples = []sample{
+	{"", hosts, ""},
+	{"0.0.0.0", []string{local4, vpn4, modem4}, ""},
+	{"::", []string{local6, vpn6, modem6}, ""},
+	{local4, []string{local4}, ""},
+	{local6, []string{local6}, ""},
+	{"localhost", []string{local4}, local6},
+	{"localhost;socket_domain ipv6", []string{local6}, ""},
+	{";bind_interface lo", []string{local4, local6}, ""},
+	{";bind_interface vpn0", []string{vpn4, vpn6}, ""},
+	{";bind_interface vpn0;socket_domain ipv4", []string{vpn4}, ""},
+	{"vpn;bind_interface vpn0", []string{vpn4}, vpn6},
+	{";bind_interface modem0", []string{modem4, modem6}, ""},
+}
+
+// ownersOf is the model. A file is valid unless two listeners name one address. An address leads to the listener
+// that names it, or else to the listener whose name has it.
+func ownersOf(file []sample) (owners map[string]int, isValid bool) {
+	owners = map[string]int{}
+	for i, l := range file {
+		if l.further != "" {
+			owners[l.further] = i
+		}
+	}
+	var named []string
+	for i, l := range file {
+		for _, host := range l.named {
+			if slices.Contains(named, host) {
+				return nil, false
+			}
+			named, owners[host] = append(named, host), i
+		}
+	}
+	return owners, true
+}
+
+func textsOf(file []sample) (texts []string) {
+	for _, l := range file {
+		texts = append(texts, l.text)
+	}
+	return texts
+}
+
+func (m *machine) compareOwners(file []sample, hasVPN bool) error {
+	owners, _ := ownersOf(file)
+	for _, host := range hosts {
+		want, isOwned := owners[host]
+		if !isOwned || (!hasVPN && (host == vpn4 || host == vpn6)) {
+			want = nobody
+		}
+		if got := listenerOf(host); got != want {
+			return fmt.Errorf("with the listeners %q, %s leads to number %d, want %d", textsOf(file), host, got, want)
+		}
+	}
+	return nil
+}
+
+func TestEachAddressLeadsToItsListenerAfterRandomActions(t *testing.T) {
+	tier.Long(t)
+	m := ownMachine(t)
+	if m == nil {
+		return
+	}
+	random := rand.New(rand.NewPCG(1, 1))
+	file, hasVPN := samples[5:6], true
+	m.start(textsOf(file)...)
+	for range 80 {
+		switch action := random.IntN(20); {
+		case action == 0:
+			if hasVPN = !hasVPN; hasVPN {
+				m.addInterface("vpn0", vpn4, vpn6)
+			} else {
+				m.ip("link delete vpn0")
+			}
+			must(t, wait.Poll(servers.Timeout, func() error { return m.compareOwners(file, hasVPN) }))
+		case action < 3:
+			m.Shutdown()
+			m.start(textsOf(file)...)
+		default:
+			var next []sample
+			for range 1 + random.IntN(3) {
+				next = append(next, samples[random.IntN(len(samples))])
+			}
+			m.Write("mosquitto.conf", fileOf(textsOf(next)...))
+			_, checkErr := config.Load(m.File, m.Overrides, node.Check)
+			_ = m.AllowLoss() // the node may still count the last probes as devices; the reload repeats any error
+			_, isValid := ownersOf(next)
+			if err := m.Reload(); (err == nil) != isValid || (checkErr == nil) != isValid {
+				t.Fatalf("the listeners %q are valid: %t; check says %v, and the reload %v", textsOf(next), isValid, checkErr, err)
+			}
+			if isValid {
+				file = next
+			}
+		}
+		must(t, m.compareOwners(file, hasVPN))
+	}
+}
+
+func TestAFurtherAddressYieldsToWhoeverHasIt(t *testing.T) {
+	tier.Long(t)
+	m := ownMachine(t)
+	if m == nil {
+		return
+	}
+	other, err := net.Listen("tcp", "[::1]:1883")
+	must(t, err)
+	m.start("localhost")
+	must(t, other.Close())
+	must(t, m.Reload())
+	if got := listenerOf(local6); got != 0 {
+		t.Errorf("after a reload, the free address leads to %d", got)
+	}
+
+	m.address = "[::1]:1883"
+	m.logIn(loginOf("", "device"))
+	m.Write("mosquitto.conf", fileOf(local4))
+	if err := m.Reload(); !strings.Contains(fmt.Sprint(err), "must connect to 127.0.0.1:1883") {
+		t.Errorf("a reload that closes the address of a device: %v", err)
+	}
+
+	m.Shutdown()
+	m.Description.Include = "websocket { listen: '[::1]:1883', no_tls: true }" // it opens after the listeners of the file
+	m.Configure()
+	m.start("localhost")
+}
+
+func TestMosquittoListensAtTheSameAddresses(t *testing.T) {
+	tier.Long(t)
+	tier.Program(t, "mosquitto", tools+"usr/sbin/mosquitto")
+	m := ownMachine(t)
+	if m == nil {
+		return
+	}
+	admitting := func() (open []string) {
+		return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
+			conn, err := net.Dial("tcp", net.JoinHostPort(host, "1883"))
+			return err != nil || conn.Close() != nil
+		})
+	}
+	for _, listeners := range [][]string{
+		{"localhost"}, {"localhost;socket_domain ipv6"}, {"vpn"}, {";bind_interface vpn0", local4},
+		{"localhost", ";bind_interface vpn0", ";bind_interface modem0"},
+	} {
+		var theirs []string
+		t.Run("Mosquitto", func(t *testing.T) {
+			text, last := strings.ReplaceAll(fileOf(listeners...), "listener_auto_id_prefix", "#"), servers.Address(t)
+			runMosquitto(t, text+listenerAt(last), last)
+			theirs = admitting()
+		})
+		m.start(listeners...)
+		if ours := admitting(); len(ours) == 0 || !slices.Equal(ours, theirs) {
+			t.Errorf("with the listeners %q, Mosquitto listens at %q, and the node at %q", listeners, theirs, ours)
+		}
+		m.Shutdown()
 	}
 }

@@ -1,9 +1,11 @@
 package mqttport
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -23,6 +25,8 @@ const followInterval = time.Second
 // A socket is bound to the index of its interface, and not to the name. So it follows a changed address, but gets no
 // connection once a VPN or a modem has made the interface anew. Each pass therefore plans the sockets from the present
 // indexes, closes those that are not in the plan, and opens the missing ones.
+//
+// A listener with a host name is open if the name's first address is. It takes the further addresses only where they are free.
 type fileListeners struct {
 	port     *Port
 	watching sync.Once
@@ -37,15 +41,18 @@ type fileListeners struct {
 type fileListener struct {
 	entrance
 	rules   *access.Listener
-	index   int   // of its interface; 0 while that is missing
-	failure error // why it is closed
+	index   int      // of its interface; 0 while that is missing
+	hosts   []string // the addresses of its Host
+	ceded   []string // the further ones that were in use since the last reload
+	failure error    // why it is closed
 }
 
 // binding is a socket of the plan. If anything in it changes, the socket must be opened again.
 type binding struct {
 	conf.Socket
-	owner *fileListener
-	index int
+	owner     *fileListener
+	index     int
+	isFurther bool
 }
 
 // ClosedListener describes a listener of the Files that is not open.
@@ -71,7 +78,7 @@ func (f *fileListeners) reload() (err error) {
 			if at := slices.IndexFunc(old, func(l *fileListener) bool { return l.socket == rules.Socket }); at >= 0 {
 				l = old[at]
 			}
-			l.rules = rules
+			l.rules, l.ceded = rules, nil
 			f.listeners = append(f.listeners, l)
 		}
 		f.watching.Do(func() { go f.watch() })
@@ -93,11 +100,15 @@ func (f *fileListeners) watch() {
 		case <-f.port.stopping:
 			return
 		case <-ticker.C:
-			f.mu.Lock()
-			f.follow()
-			f.mu.Unlock()
+			f.refresh()
 		}
 	}
+}
+
+func (f *fileListeners) refresh() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.follow()
 }
 
 // follow makes one pass. The caller holds the lock.
@@ -112,8 +123,16 @@ func (f *fileListeners) follow() {
 		}
 	}
 	for _, b := range plan {
-		if f.sockets[b] == nil {
-			b.owner.failure = f.open(b)
+		if f.sockets[b] != nil {
+			continue
+		}
+		switch l, err := b.owner, f.open(b); {
+		case !b.isFurther:
+			l.failure = err
+		case errors.Is(err, syscall.EADDRINUSE): // another attempt could take it from a program that is restarting
+			l.ceded = append(l.ceded, b.Host)
+			f.port.log.warn("an MQTT listener leaves an address of its name to another program; if devices need it, free it and reload",
+				"file", l.rules.Start.Place(), "error", err)
 		}
 	}
 	f.report()
@@ -125,12 +144,62 @@ func (f *fileListeners) plan() (plan []binding) {
 	for _, l := range f.listeners {
 		written = append(written, l.rules.Listener)
 	}
+	var further []binding
 	for _, l := range f.listeners {
-		if l.failure = l.locate(); l.failure == nil {
-			plan = append(plan, binding{l.socket.Among(written), l, l.index})
+		if l.failure = l.prepare(); l.failure != nil {
+			continue
+		}
+		for i, host := range l.hosts {
+			socket := l.socket
+			socket.Host = host
+			if b := (binding{socket.Among(written), l, l.index, i > 0}); !b.isFurther {
+				plan = append(plan, b)
+			} else if !slices.Contains(l.ceded, host) {
+				further = append(further, b)
+			}
+		}
+	}
+	if !isDone(f.port.serving) { // the NATS server has yet to open its ports, which may name such an address
+		return plan
+	}
+	for _, b := range further {
+		if !slices.ContainsFunc(plan, func(other binding) bool { return other.Collides(b.Socket) }) {
+			plan = append(plan, b)
 		}
 	}
 	return plan
+}
+
+// prepare finds the listener's interface and addresses. An open listener keeps its addresses, so it needs no name server.
+func (l *fileListener) prepare() (err error) {
+	if err = l.locate(); err == nil && (l.hosts == nil || l.failure != nil) {
+		l.hosts, err = hostsOf(l.socket)
+	}
+	return err
+}
+
+// hostsOf returns the addresses of a socket's family. The first is the one that net.Listen would take.
+func hostsOf(socket conf.Socket) ([]string, error) {
+	if socket.Host == "" {
+		return []string{""}, nil
+	}
+	if address, err := netip.ParseAddr(socket.Host); err == nil {
+		return []string{address.String()}, nil
+	}
+	addresses, err := net.DefaultResolver.LookupIPAddr(context.Background(), socket.Host)
+	var ipv4, ipv6 []string
+	for _, address := range addresses {
+		switch isIPv4 := address.IP.To4() != nil; {
+		case isIPv4 && socket.Network != "tcp6":
+			ipv4 = append(ipv4, address.String())
+		case !isIPv4 && socket.Network != "tcp4":
+			ipv6 = append(ipv6, address.String())
+		}
+	}
+	if err == nil && len(ipv4)+len(ipv6) == 0 {
+		err = fmt.Errorf("%s has no address in the socket_domain", socket.Host)
+	}
+	return slices.Concat(ipv4, ipv6), err
 }
 
 // locate finds the listener's interface. If that is made anew before the socket is bound, the next pass sees another index.

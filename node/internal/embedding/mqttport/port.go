@@ -184,6 +184,7 @@ func (p *Port) Serve(s *server.Server) {
 	p.nats.Store(s)
 	p.refreshRouters()
 	close(p.serving)
+	p.fileListeners.refresh()
 }
 
 // upgrade serves a request at the WebSocket port of the server, whose own handler is the gateway.

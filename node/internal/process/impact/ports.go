@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"holdfast/internal/forecast"
@@ -93,21 +94,25 @@ func (c *comparison) successorOf(name string) natsembed.Port {
 // lookupTimeout bounds the resolution of one host name.
 const lookupTimeout = 3 * time.Second
 
-// boundHosts remembers the address on which the server would listen, by the host of a listen address.
-type boundHosts map[string]string
+// boundHosts remembers the addresses of the host of a listen address.
+type boundHosts map[string][]net.IP
 
-// of prefers IPv4, as net.Listen does. A name that does not resolve stands for itself.
-func (b boundHosts) of(host string) string {
-	if b[host] == "" {
+// of returns the address at which a port would admit a connection. That is the first one of IPv4, as with net.Listen. But a
+// listener of mqtt.include opens both families. A name that does not resolve stands for itself.
+func (b boundHosts) of(port natsembed.Port, conn natsembed.Connection) string {
+	ips, isKnown := b[port.Host]
+	if !isKnown {
 		ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 		defer cancel()
-		b[host] = host
-		if ips, err := net.DefaultResolver.LookupIP(ctx, "ip", host); err == nil && len(ips) > 0 {
-			firstIPv4 := slices.IndexFunc(ips, func(ip net.IP) bool { return ip.To4() != nil })
-			b[host] = ips[max(firstIPv4, 0)].String()
-		}
+		ips, _ = net.DefaultResolver.LookupIP(ctx, "ip", port.Host) // an error leaves it empty
+		b[port.Host] = ips
 	}
-	return b[host]
+	if len(ips) == 0 {
+		return port.Host
+	}
+	wantsIPv6 := port.IsReloaded && strings.Contains(conn.From, ":")
+	first := slices.IndexFunc(ips, func(ip net.IP) bool { return (ip.To4() == nil) == wantsIPv6 })
+	return ips[max(first, 0)].String()
 }
 
 // stillAccepts reports whether the address that a connection has dialled leads to the next port too. That address is
@@ -119,9 +124,9 @@ func (b boundHosts) stillAccepts(old, next natsembed.Port, conn natsembed.Connec
 	case old.Host == next.Host || isEveryInterface(next.Host):
 		return true
 	case isEveryInterface(old.Host):
-		return isLoopback(conn.From) == isLoopback(b.of(next.Host))
+		return isLoopback(conn.From) == isLoopback(b.of(next, conn))
 	}
-	return b.of(old.Host) == b.of(next.Host)
+	return b.of(old, conn) == b.of(next, conn)
 }
 
 func isEveryInterface(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
