@@ -118,6 +118,8 @@ const (
 const (
 	LabelledPulls = 11 // frame: a forwarded pull request names the NATS server that has its inbox
 	LiveReadings = 11 // every host keeps the order of a bridge's messages with QoS 0 that are not in the log
+	CopyPerIdentifier = 11 // command: an MQTT session may get one copy of a message for each subscription identifier
+	QueuedRepublishes = 11 // command: the outbox brings a republished message to MQTT sessions
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -205,6 +207,8 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"stores and backups get the formats of release 1.1",
 		"a subscriber with wildcards at another node no longer makes a new inbox miss the deliveries for its pull request",
 		"a bridge writes nothing for an incoming message with QoS 0 that nobody stores",
+		"a persistent MQTT session can get one copy of a message for each subscription identifier, as Node-RED needs",
+		"persistent MQTT sessions lose no republished message when the leader fails",
 	},
 }
 
