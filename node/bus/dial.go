@@ -2,6 +2,7 @@ package bus
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -105,11 +106,18 @@ func (l *Link) followImports(connection natsprivate.Connection) {
 
 // FollowMappings reads the mappings of the link's account again, after they have changed.
 func (l *Link) FollowMappings() error {
+	l.mapped.Store(new(slices.Collect(maps.Keys(natsprivate.Mappings(l.account)))))
 	found, err := readAliases(l.account)
 	if err == nil {
 		l.out.aliases.Store(&found)
 	}
 	return err
+}
+
+// Maps reports whether a mapping of the link's account may change a subject, as of the last FollowMappings.
+func (l *Link) Maps(subject string) bool {
+	sources := l.mapped.Load()
+	return sources != nil && slices.ContainsFunc(*sources, func(source string) bool { return server.SubjectMatchesFilter(subject, source) })
 }
 
 // registrationSlack exceeds any number of leaf connections.

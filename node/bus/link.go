@@ -83,6 +83,7 @@ type Link struct {
 	callers    callers                            // of the root
 	checksAcks func()                             // see OnChecksAcks
 	target     atomic.Pointer[natsprivate.Target] // serverSide, for callers
+	mapped     atomic.Pointer[[]string]           // the sources of the account's mappings
 
 	unread atomic.Int64  // bytes in chunks that were handed out and not released
 	times  atomic.Uint64 // that the link was attached

@@ -42,6 +42,7 @@
 //
 // If a stream stores an advisory, a republished message or a push delivery, the entry that causes the
 // message leaves a Notice in the account's Outbox. The leader proposes the message; see internal/outbox.
+// So does a device's message that a stream republishes to MQTT sessions.
 //
 // # Cursors
 //

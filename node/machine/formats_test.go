@@ -57,7 +57,8 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"senders, lost schedules and declared losses", checkpoint.OutcomeVersion, everyOutcomeFormat(t), "10 43296473", raise},
 		{"commands and values of MQTT", feature.MQTTBroker, everyMQTTFormat(t), "8 02cb533b", raise},
 		{"shared queues of MQTT", checkpoint.QueuesVersion, everySharedQueueFormat(t), "11 5bb84d63", raise},
-		{"replays and sweeps of MQTT", checkpoint.Version, everyFleetFormat(t), "12 6143513f", raise},
+		{"replays and sweeps of MQTT", checkpoint.SweepsVersion, everyFleetFormat(t), "12 6143513f", raise},
+		{"notices for MQTT sessions", checkpoint.Version, everySessionNotice(t), "13 eeec0f6d", raise},
 		{"losses of consumers", checkpoint.LossVersion, everyLossCount(t), "8 6801c022", raise},
 	} {
 		if sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written)); sum != format.want {

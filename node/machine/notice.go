@@ -67,6 +67,7 @@ func (r *Results) Notices(index int, yield func(Notice)) {
 	case e.Kind == EventRepublish && e.Stream.config.RePublish != nil:
 		to := e.Stream.config.RePublish
 		n.Subject, n.Text, n.HeadersOnly = to.Destination, to.Source, to.HeadersOnly
+		n.ForSessions = e.forSessions
 		yield(n)
 	case advisoryOf(e.Kind) != "":
 		yield(advisoryNotice(n, e.Kind, e.Consumer))

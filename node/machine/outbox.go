@@ -4,8 +4,11 @@ import (
 	"maps"
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/losscause"
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/mqtt"
 	"holdfast/node/machine/internal/outbox"
 	"holdfast/node/machine/internal/ram"
 	"holdfast/node/machine/internal/wildcard"
@@ -41,6 +44,24 @@ func (a *Account) mayStore(pattern string) bool {
 // RepublishesIntoStream reports whether a stream may store the messages that this stream republishes.
 func (s *Stream) RepublishesIntoStream() bool {
 	return s.config.RePublish != nil && s.account.mayStore(s.config.RePublish.Destination)
+}
+
+// republishesToSessions reports whether the outbox may bring the messages that this stream republishes to MQTT sessions.
+// Each notice costs a further commit, so there is none for a destination to which no session subscribes.
+func (s *Stream) republishesToSessions() bool {
+	to := s.config.RePublish
+	return to != nil && s.machine.Level() >= feature.QueuedRepublishes && mqtt.MayQueue(s.account.MQTT(), outbox.RepublishedPattern(to.Destination))
+}
+
+// queuesRepublished reports whether the outbox does so for a stored message. Only a device's message with QoS 1 or 2 is queued.
+func (s *Stream) queuesRepublished(header []byte) bool {
+	qos, _ := natsmap.QoS(header)
+	return qos > 0 && s.republishesToSessions()
+}
+
+// AwaitsOutbox reports whether the stream should take no message for now, because too many notices wait and it may add another.
+func (s *Stream) AwaitsOutbox() bool {
+	return s.account.outbox.Behind() && (s.RepublishesIntoStream() || s.republishesToSessions())
 }
 
 // RelaysInto returns the stream that stores a push consumer's deliveries, or nil. A stream never stores
@@ -80,7 +101,7 @@ func (c *Consumer) relay(deliveries []Delivery) {
 	}
 }
 
-// fillOutboxes adds the notices of the current entry that a stream stores.
+// fillOutboxes adds the notices of the current entry that a stream stores, or that MQTT sessions get.
 func (m *Machine) fillOutboxes() {
 	if m.version < firstOutboxVersion {
 		return
@@ -117,13 +138,13 @@ func (a *Account) concludeOverflow(e *Event, n *Notice) {
 	}
 }
 
-// wantsNotices is a quick test for whether a stream may store a notice of the event.
+// wantsNotices is a quick test for whether a stream or an MQTT session may take a notice of the event.
 func (a *Account) wantsNotices(e *Event) bool {
 	switch e.Kind {
 	case EventRelayed, EventAudit:
 		return true
 	case EventRepublish:
-		return e.Stream.RepublishesIntoStream()
+		return e.forSessions || e.Stream.RepublishesIntoStream()
 	}
 	return advisoryOf(e.Kind) != "" && a.mayStore(advisoryPrefix+wildcard.AnyTail)
 }

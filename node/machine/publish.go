@@ -150,7 +150,10 @@ func (s *Stream) accept(message *Message, h *pubheader.Headers, p *command.Preco
 		}
 		s.store(seq, message.Subject, r, timeToLive(s.config, h))
 		if s.config.RePublish != nil && !s.intake {
-			s.machine.event(Event{Kind: EventRepublish, Stream: s, Seq: seq, Previous: previous, Stamp: s.messages.Date(timestamp), Location: s.messages.Locate(r)})
+			s.machine.event(Event{
+				Kind: EventRepublish, Stream: s, Seq: seq, Previous: previous, Stamp: s.messages.Date(timestamp), Location: s.messages.Locate(r),
+				forSessions: s.queuesRepublished(message.Header),
+			})
 		}
 	}
 	if s.dedup.Record(h.ID, seq, timestamp) {

@@ -95,6 +95,8 @@ type Event struct {
 
 	gone    *[]string // a pointer keeps events comparable
 	account *Account  // of an EventAudit, or the account that Stream has left
+
+	forSessions bool // of an EventRepublish; see Notice.ForSessions
 }
 
 // GoneSubjects returns the subjects of an EventKeysGone. The caller may keep them, and must not change them.

@@ -247,6 +247,7 @@ func (p *port) flush() {
 			if n.leaf != nil {
 				n.leaf.carry(message)
 			}
+			p.republish(&message)
 			continue
 		}
 		at := n.arrival(toClient, c.number, h.number)

@@ -63,7 +63,7 @@ func (r *router) queuesReceiver(a *attachment) natsprivate.Receiver {
 	return natsprivate.NewReceiver(func(from natsprivate.Sender, subject, reply string, header, payload []byte) {
 		original, isCopy := strings.CutPrefix(subject, natsmap.CopyPrefix)
 		switch qos, _ := natsmap.QoS(header); {
-		case qos == 0, isDelivery(reply), r.mark.IsIn(header, a.server, original, reply != ""):
+		case qos == 0, isDelivery(reply), natsmap.IsResponse(header), r.mark.IsIn(header, a.server, original, reply != ""):
 		case isCopy && covers(r.borders.Load().untaken, original):
 		case isCopy:
 			m := device.Message{Subject: subject, Header: header, Payload: payload, IsOutside: true}
@@ -76,20 +76,25 @@ func (r *router) queuesReceiver(a *attachment) natsprivate.Receiver {
 	})
 }
 
-// hearRepublished lets the leader queue a device's message with QoS 1 or 2 that a stream republishes. Only the leader's node
-// republishes. A subscription for that would make absent sessions draw traffic from other clusters.
+// hearRepublished lets the leader queue a device's message with QoS 1 or 2 that a stream republishes, unless the outbox does
+// that. Only the leader's node republishes. A subscription for that would make absent sessions draw traffic from other clusters.
 func (r *router) hearRepublished(from natsprivate.Sender, subject string, header, payload []byte) {
 	if qos, _ := natsmap.QoS(header); qos == 0 || !from.IsOwnLink() {
 		return
 	}
-	// The responses to a direct get have the device's header too. They name no previous sequence, or else the pending messages.
-	if natsheader.Value(header, server.JSLastSequence) == nil || natsheader.Value(header, server.JSNumPending) != nil {
+	if natsmap.IsResponse(header) || (!natsmap.IsRepublished(header) && !seemsRepublished(header)) {
 		return
 	}
 	isRepeated := r.recent.repeats(from.Serial(), subject) // a connected device's filter brings the message too
 	if !isRepeated {
 		r.hear(device.Input{Kind: device.Heard}, device.Message{Subject: subject, Header: header, Payload: payload})
 	}
+}
+
+// seemsRepublished is for the messages that were sent without a mark, below feature.QueuedRepublishes. The responses to a
+// direct get have the device's header too. Most name no previous sequence, or else the pending messages.
+func seemsRepublished(header []byte) bool {
+	return natsheader.Value(header, server.JSLastSequence) != nil && natsheader.Value(header, server.JSNumPending) == nil
 }
 
 // checkRequest lets the broker find out whether any device may read a request that only filters match.
@@ -123,6 +128,9 @@ func (r *router) hear(in device.Input, m device.Message) {
 	p.heard.Add(int64(size + len(m.Subject) + heardOverheadBytes))
 	content := slices.Concat(m.Header, m.Payload)
 	m.Header, m.Payload = slices.Clip(content[:len(m.Header)]), content[len(m.Header):]
+	if natsmap.IsResponse(m.Header) { // devices get it like any other response, and no queue takes it
+		natsmap.Void(m.Header, func() bool { return true })
+	}
 	in.Message = &m
 	p.opts.Inputs(r.machineName, []device.Input{in})
 	p.opts.Wake()

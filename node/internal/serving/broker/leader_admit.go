@@ -9,10 +9,6 @@ import (
 // This file decides whether the copies of a message fit. A full store refuses a copy that needs lasting space. Any other copy
 // passes through the store's reserve.
 
-// passingBacklogBytes is the backlog up to which a connected session still gets messages in a full store. It also bounds
-// each of these messages.
-const passingBacklogBytes = 64 << 10
-
 // admit charges the disks and the memory for a message. It returns why the message is refused, or 0.
 func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.Stream) (cause mqttlog.Cause, detail string) {
 	if l.admission.Overloaded() || l.isImporting() {
@@ -20,7 +16,7 @@ func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.
 	}
 	switch {
 	case stream == nil:
-	case l.Incomplete(stream), l.account.Outbox().Behind() && stream.RepublishesIntoStream():
+	case l.Incomplete(stream), stream.AwaitsOutbox():
 		l.admission.Refused(frontend.OfQueue)
 		cause = mqttlog.Overload
 	default:
@@ -39,7 +35,7 @@ func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.
 		cause = l.admitRetained(m)
 	}
 	if cause == 0 && c.Has(mqttlog.QueueCopy) {
-		cause = l.admitQueued(c, m)
+		cause = frontend.AdmitQueued(l.admission, l.registry(), c, m)
 	}
 	return cause, ""
 }
@@ -77,31 +73,6 @@ func (l *leader) admitRetained(m *frontend.Message) mqttlog.Cause {
 		return mqttlog.NoSpace
 	}
 	return l.pass(m, frontend.ForPassing)
-}
-
-// admitQueued may add mqttlog.LacksSpace to the command, so that no message is refused for a session that would get QoS 0.
-func (l *leader) admitQueued(c *mqttlog.Command, m *frontend.Message) mqttlog.Cause {
-	shortage := mqttlog.NoSpace
-	switch {
-	// The queues have their own limit, at which a new message displaces an old one.
-	case !l.admission.WithFullCredit().TakeMemory(mqttlog.MessageMemory+mqttlog.DeliveryMemory, frontend.ForReplacing):
-		return mqttlog.NoMemory
-	case l.admission.StopsQueues(l.registry()):
-		shortage = mqttlog.NoMemory
-	case l.admission.TakeDisk(diskBytesOf(m)):
-		return 0
-	}
-	if c.Has(mqttlog.KeepsQoS0) {
-		c.Flags |= mqttlog.LacksSpace
-	}
-	isQueued, keepUp := l.registry().Receivers(string(m.Subject), c.QoS, passingBacklogBytes)
-	switch {
-	case !isQueued:
-		return l.pass(m, frontend.ForPassing)
-	case keepUp && len(m.Payload) <= passingBacklogBytes, len(m.Payload) == 0:
-		return l.pass(m, frontend.ForState) // it stays if a client does not acknowledge it
-	}
-	return shortage
 }
 
 // pass charges the reserve for a copy. It returns why the copy is refused, or 0.

@@ -241,6 +241,9 @@ func (f *foreignInterest) take(m *device.Message) *device.Message {
 	if r == nil || hasOtherWay || !r.Queues(subject) || (isCopy && !f.takesCopies()) {
 		return nil
 	}
+	if natsmap.IsInOutbox(m.Header, r.LogID(), subject) { // a stream of this account has republished it, perhaps under another leader
+		return nil
+	}
 	key := fingerprint{subject: subject, bytes: len(m.Payload), checksum: crc32.ChecksumIEEE(m.Payload)}
 	// Each generation has its own count. So later pairs do not keep up the count of a message whose copy has never come.
 	switch u := &f.unpaired; {

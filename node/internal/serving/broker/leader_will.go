@@ -106,9 +106,9 @@ func (l *leader) admitWill(c *mqttlog.Command, m *frontend.Message, stream *mach
 		cause := l.admitRetained(m)
 		lost.note(mqttlog.RetainedCopy, "retained messages", cause)
 	}
-	isQueued, _ := r.Receivers(string(m.Subject), c.QoS, passingBacklogBytes)
+	isQueued, _ := r.Receivers(string(m.Subject), c.QoS, frontend.PassingBacklogBytes)
 	if isQueued || c.Has(mqttlog.KeepsQoS0) {
-		cause := l.admitQueued(c, m)
+		cause := frontend.AdmitQueued(l.admission, r, c, m)
 		lost.note(mqttlog.QueueCopy, "queues of sessions", cause)
 	}
 	return lost

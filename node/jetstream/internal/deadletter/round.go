@@ -43,7 +43,7 @@ func (r *round) run() error {
 	r.into, r.subject = t.stream, r.publisher.StoredSubject(t.stream, []byte(c.DeadLetters().Subject))
 	r.fillQueue()
 	for i := 0; i < len(r.queue) && r.cost < roundBytes; i++ {
-		if r.Account.Outbox().Behind() && r.into.RepublishesIntoStream() {
+		if r.into.AwaitsOutbox() {
 			break
 		}
 		switch err := r.propose(r.queue[i]); {

@@ -224,7 +224,7 @@ func (ds *Service) sendOfBatch(b *batchResponse, s *machine.Stream, m *machine.M
 		header = append(header, wire.CRLF...)
 		ds.scratch = header
 	}
-	ds.Bus.Publish(b.reply, nil, header, m.Payload)
+	ds.sendMessage(b.reply, header, m.Payload)
 	b.lastSent = stored.Seq
 	b.sent++
 	return len(m.Subject) + len(m.Header) + len(m.Payload)

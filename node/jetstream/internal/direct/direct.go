@@ -315,7 +315,7 @@ func (ds *Service) serve(r *request.Request) {
 		ds.scratch = append(wire.AppendDirectHeader(ds.scratch[:0], s.Name(), &m, stored), wire.CRLF...)
 		header = ds.scratch
 	}
-	ds.Bus.Publish(r.Reply, nil, header, m.Payload)
+	ds.sendMessage(r.Reply, header, m.Payload)
 }
 
 // findStream returns the stream that serves direct reads for a name: the stream of that name, or a

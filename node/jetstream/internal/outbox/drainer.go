@@ -40,6 +40,8 @@ type Drainer struct {
 	fullSince int64  // since when the first message has lacked space; 0 if it does not
 	blocked   blockages
 
+	queuesFullSince int64 // fullSince for the MQTT queues
+
 	refused      uint64 // messages dropped for lack of space since the last warning
 	overflowSeen uint64 // Outbox.Dropped at the last warning
 	nextLog      int64
@@ -101,8 +103,8 @@ func (d *Drainer) BeforeClose() {
 	d.first, d.lastBatch = 0, d.Batcher.OpenNumber()
 }
 
-// store adds the message of a notice to the open batch, if there is one and a stream still takes it. It
-// returns the size of the message, and false if the message has to wait for space.
+// store adds the message of a notice to the open batch, if there is one and a stream or an MQTT queue still takes it.
+// It returns the size of the message, and false if the message has to wait for space.
 func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	m, ok := d.message(n)
 	if !ok {
@@ -113,24 +115,39 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 		subject = []byte(n.Subject) // the stream stores a delivery under its original subject
 	}
 	into, size := d.Account.Match(subject), len(m.Header)+len(m.Payload)
+	if into != nil && n.Kind == machine.EventRelayed && !d.admitsRelayed(n, into, &m) {
+		d.publisher.CountForbidden(into)
+		return size, true
+	}
+	fits := into == nil || (!d.Incomplete(into) && d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
+		d.Admission.WithFullCredit().TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing))
+	if !fits && d.waitsForSpace(&d.fullSince) {
+		return 0, false
+	}
+	queued, done := d.admitQueueCopy(n, into, &m) // before any write, so that neither copy is written while the other waits
+	if !done {
+		return 0, false
+	}
 	switch {
 	case into == nil:
-	case n.Kind == machine.EventRelayed && !d.admitsRelayed(n, into, &m):
-		d.publisher.CountForbidden(into)
-	case !d.Incomplete(into) && d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
-		d.Admission.WithFullCredit().TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing):
+	case fits:
 		d.fullSince = 0
 		d.publisher.Store(into, &m, senderOf(n, into, m.Header))
-	case d.fullSince == 0:
-		d.fullSince = d.Node.Now()
-		return 0, false
-	case d.Node.Now()-d.fullSince < SpaceTimeout && !d.outgrowsReserve():
-		return 0, false
 	default:
 		d.refused++
 		d.publisher.CountDropped(into, d.shortage(into, frontend.DiskBytes(size, len(m.Subject))))
 	}
+	d.addQueueCopy(&queued, n, &m)
 	return size, true
+}
+
+// waitsForSpace reports whether a message that lacks space may still wait. It sets the start of the shortage, if that is 0.
+func (d *Drainer) waitsForSpace(since *int64) bool {
+	if *since == 0 {
+		*since = d.Node.Now()
+		return true
+	}
+	return d.Node.Now()-*since < SpaceTimeout && !d.outgrowsReserve()
 }
 
 // outgrowsReserve reports whether the waiting notices endanger the next checkpoint, which writes all of them again. Clients can

@@ -70,8 +70,7 @@ func (p *Publisher) admit(s *machine.Stream, m *frontend.Message, diskBytes int6
 		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return false
 	}
-	awaitsOutbox := p.Account.Outbox().Behind() && s.RepublishesIntoStream()
-	if p.Admission.Overloaded() || awaitsOutbox {
+	if p.Admission.Overloaded() || s.AwaitsOutbox() {
 		p.countShortage(s, reply, m.Header, frontend.OfQueue)
 		p.refusePublish(reply, s, []byte(wire.StatusTooManyRequests), server.NewJSStreamTooManyRequestsError())
 		return false

@@ -5,6 +5,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/jetstream/internal/wire"
@@ -56,9 +58,31 @@ func (p *Publisher) Republish(results *machine.Results, index int) {
 			return
 		}
 		if m, ok := p.republished(st.transforms.republish, &n, stored); ok {
-			p.Bus.Publish(m.Subject, nil, m.Header, m.Payload)
+			p.Bus.Publish(m.Subject, nil, p.markedForBrokers(&n, &m), m.Payload)
 		}
 	})
+}
+
+// markedForBrokers returns the header of a republished message. That of a device says whether the outbox queues the message.
+func (p *Publisher) markedForBrokers(n *machine.Notice, m *frontend.Message) []byte {
+	if qos, _ := natsmap.QoS(m.Header); qos == 0 || p.Machine.Level() < feature.QueuedRepublishes {
+		return m.Header
+	}
+	var log uint32
+	if p.QueuesRepublished(n, m.Subject) {
+		log = p.Account.MQTT().LogID()
+	}
+	return natsmap.AsRepublished(m.Header, log, string(m.Subject))
+}
+
+// QueuesRepublished reports whether the outbox brings the message of a notice to the MQTT sessions. Only the NATS server knows
+// what becomes of a subject that the account maps, so the broker queues such a message when it hears it.
+func (p *Publisher) QueuesRepublished(n *machine.Notice, subject []byte) bool {
+	if !n.ForSessions {
+		return false
+	}
+	bus, knows := p.ServerBus.(interface{ Maps(subject string) bool })
+	return !knows || !bus.Maps(string(subject))
 }
 
 // Republished returns the message of a notice of republishing. It returns false if the message is not

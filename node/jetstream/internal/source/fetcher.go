@@ -117,8 +117,7 @@ func (f *fetcher) mayPropose(now int64) bool {
 // republishes are not stored fast enough, or that the stream waits for its declared consumers.
 func (f *fetcher) isBlocked() bool {
 	full := !f.set.Admission.HasDiskFor(f.stream) || f.set.Admission.ForStream(f.stream).MemoryFull() || f.awaitsBroker()
-	behind := f.set.Account.Outbox().Behind() && f.stream.RepublishesIntoStream()
-	return full || behind || f.set.Incomplete(f.stream)
+	return full || f.stream.AwaitsOutbox() || f.set.Incomplete(f.stream)
 }
 
 // proposeFrom proposes a message of the origin. It reports false when the message

@@ -38,9 +38,10 @@ const (
 
 const (
 	// Version is the version of the values. Each version only adds to the one before, so one decoder
-	// reads all. Version is written from level 10 on, QueuesVersion at level 9, OutcomeVersion at level 8, LedgerVersion at level 7,
-	// LossVersion at level 6, MiddleVersion at the levels 3 to 5, and BaseVersion at protocol.BaseLevel.
-	Version        = 12
+	// reads all. Version is written from level 11 on, SweepsVersion at level 10, QueuesVersion at level 9, OutcomeVersion at level 8,
+	// LedgerVersion at level 7, LossVersion at level 6, MiddleVersion at the levels 3 to 5, and BaseVersion at protocol.BaseLevel.
+	Version        = 13 // a notice in an outbox may be for MQTT sessions
+	SweepsVersion  = 12
 	QueuesVersion  = 11
 	OutcomeVersion = 10
 	LedgerVersion  = 9

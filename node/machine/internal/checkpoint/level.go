@@ -19,8 +19,10 @@ func (w *Writer) RaiseLevel(level int) {
 
 func (w *Writer) version() byte {
 	switch {
-	case w.level >= feature.QueueSweeps:
+	case w.level >= feature.QueuedRepublishes:
 		return Version
+	case w.level >= feature.QueueSweeps:
+		return SweepsVersion
 	case w.level >= feature.SharedQueues:
 		return QueuesVersion
 	case w.level >= feature.Outcomes:

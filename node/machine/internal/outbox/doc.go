@@ -10,5 +10,6 @@
 // every leader continues with the first one. A notice that refers to a stored message keeps that
 // message's entry in the log, even if the message is removed.
 //
-// An account in which no stream stores such messages gets no notices.
+// From level 11 on, MQTT sessions get a device's republished message in the same way. An account in
+// which neither a stream nor a session takes such messages gets no notices.
 package outbox

@@ -30,7 +30,16 @@ type Notice[K Kind] struct {
 	Stamp                                  int64            // of the message
 	Location                               command.Location // of the message; zero for an advisory
 	HeadersOnly                            bool
+	// ForSessions says that MQTT sessions get a republished message from this notice. It is false for a notice from below
+	// level 11, whose message the broker has queued when it heard it.
+	ForSessions bool
 }
+
+// The bits of a notice's flags in a checkpoint.
+const (
+	flagHeadersOnly = 1 << iota
+	flagForSessions // from checkpoint.Version 13 on
+)
 
 // noticeBytes is about the RAM of a Notice without its texts.
 const noticeBytes = 176
@@ -48,7 +57,14 @@ func (n *Notice[K]) numbers() [6]*uint64 {
 
 // append encodes the notice for a checkpoint. readNotice decodes it.
 func (n *Notice[K]) append(dst []byte) []byte {
-	dst = command.AppendFlag(append(dst, byte(n.Kind)), n.HeadersOnly)
+	var flags byte
+	if n.HeadersOnly {
+		flags |= flagHeadersOnly
+	}
+	if n.ForSessions {
+		flags |= flagForSessions
+	}
+	dst = append(dst, byte(n.Kind), flags)
 	for _, number := range n.numbers() {
 		dst = binary.AppendUvarint(dst, *number)
 	}
@@ -62,7 +78,8 @@ func (n *Notice[K]) append(dst []byte) []byte {
 }
 
 func readNotice[K Kind](r *protocol.Reader) Notice[K] {
-	n := Notice[K]{Kind: K(r.Byte()), HeadersOnly: r.Byte() == 1}
+	kind, flags := r.Byte(), r.Byte()
+	n := Notice[K]{Kind: K(kind), HeadersOnly: flags&flagHeadersOnly != 0, ForSessions: flags&flagForSessions != 0}
 	for _, number := range n.numbers() {
 		*number = r.Uvarint()
 	}

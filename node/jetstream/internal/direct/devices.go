@@ -1,0 +1,17 @@
+package direct
+
+import (
+	"holdfast/internal/feature"
+	"holdfast/internal/mqtt/natsmap"
+)
+
+// sendMessage sends a stored message. A broker must not take a device's message for a new one, so that gets a mark. The usual
+// response goes to an inbox to which no session subscribes, and has only the headers that JetStream would send.
+func (ds *Service) sendMessage(reply, header, payload []byte) {
+	if qos, _ := natsmap.QoS(header); qos > 0 && ds.Machine.Level() >= feature.QueuedRepublishes {
+		if r := ds.Account.MQTT(); !natsmap.IsInbox(string(reply)) || (r != nil && r.Queues(string(reply))) {
+			header = natsmap.AsResponse(header)
+		}
+	}
+	ds.Bus.Publish(reply, nil, header, payload)
+}
