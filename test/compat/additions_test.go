@@ -15,6 +15,10 @@ var supported = []string{"holdfast/node", "holdfast/node/config", "holdfast/node
 var addedNames = map[string]string{
 	"holdfast/node/bus: (*Link).InboxServer":   "the JetStream front end reaches its bus only through methods",
 	"holdfast/node/bus: (*Link).ReachesServer": "the JetStream front end reaches its bus only through methods",
+	"holdfast/node/bus: (*Link).Maps":               "the JetStream front end finds it as an optional method of its bus",
+	"holdfast/node/machine: (*Stream).AwaitsOutbox": "all front ends need it for their back pressure",
+
+	"holdfast/node/machine: _holdfast_node_machine_internal_outbox_Notice.ForSessions": "the JetStream front end drains these notices",
 }
 
 func TestAddedNamesHaveReasons(t *testing.T) {
