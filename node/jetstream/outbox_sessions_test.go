@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/jetstream/internal/outbox"
@@ -47,5 +48,31 @@ func TestARepublishedMessageWaitsForSpaceInTheQueuesAndIsThenCounted(t *testing.
 	counts := r.Counts()
 	if r.Queued() != 5 || len(counts) != 1 || counts[0].Cause != mqttlog.NoSpace || counts[0].Messages != 1 {
 		t.Errorf("%d messages are queued, and the counts are %+v", r.Queued(), counts)
+	}
+}
+
+// The broker queues a message of the old level when it hears it, so the outbox would double it.
+func TestANoticeThatOutwaitsTheFinalizationQueuesNothing(t *testing.T) {
+	f := newFixture(t, atLevel(feature.QueuedRepublishes-1))
+	config := orders()
+	config.RePublish = &server.RePublish{Source: "orders.>", Destination: "out.>"}
+	f.createStream(config)
+	f.createStream(server.StreamConfig{Name: "SINK", Subjects: []string{"out.>"}, Retention: server.WorkQueuePolicy})
+	f.addAbsentSession("out.>")
+	f.send("orders.a", "", string(natsmap.AppendHeader(nil, 1, nil)), "old")
+	f.door.queue.Admit(0)
+	f.wait(time.Second)
+	f.finalize()
+	if got := f.collected(payloadOf); got != "" {
+		t.Fatalf("%q has not waited", got)
+	}
+	f.door.queue.Admit(math.MaxInt64)
+	f.send("orders.a", "", string(natsmap.AppendHeader(nil, 1, nil)), "new")
+	f.wait(time.Second)
+	if got, queued := f.collected(payloadOf), f.door.env.Account.MQTT().Queued(); got != "old new" || queued != 1 {
+		t.Errorf("the stream has %q, and %d messages are queued", got, queued)
+	}
+	if live := f.take("out.a"); len(live) != 2 || natsmap.IsRepublished([]byte(live[0].header)) || !natsmap.IsRepublished([]byte(live[1].header)) {
+		t.Errorf("only the second message must have a mark: %+v", live)
 	}
 }
