@@ -116,8 +116,8 @@ const (
 
 // Level 11 came with release 1.1.
 const (
-	LabelledPulls = 11 // frame: a forwarded pull request names the NATS server that has its inbox
-	LiveReadings = 11 // every host keeps the order of a bridge's messages with QoS 0 that are not in the log
+	LabelledPulls     = 11 // frame: a forwarded pull request names the NATS server that has its inbox
+	LiveReadings      = 11 // every host keeps the order of a bridge's messages with QoS 0 that are not in the log
 	CopyPerIdentifier = 11 // command: an MQTT session may get one copy of a message for each subscription identifier
 	QueuedRepublishes = 11 // command: the outbox brings a republished message to MQTT sessions
 )
