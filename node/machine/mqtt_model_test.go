@@ -192,15 +192,19 @@ func (m *mqttModel) connectClient(id string) {
 		c.Flags = 0
 		c.Expiry = mqttlog.NeverExpires
 	}
+	isClean := c.Has(mqttlog.Clean)
+	if id == "sharer1" || (id == "sharer2" && m.index%2 == 0) { // nor does it follow copies
+		c.Flags |= mqttlog.SplitsByIdentifier
+	}
 	if m.r.IntN(2) == 0 {
 		c.Will = &mqttlog.Will{Subject: "t.a", Payload: []byte("gone")}
 	}
 	old := m.registry().Session(id)
-	mustResume := old != nil && old.Expiry == mqttlog.NeverExpires && c.Flags == 0
+	mustResume := old != nil && old.Expiry == mqttlog.NeverExpires && !isClean
 	m.connect(c)
 	m.commit()
 	s := m.registry().Session(id)
-	if (mustResume && s != old) || (c.Flags != 0 && s == old) {
+	if (mustResume && s != old) || (isClean && s == old) {
 		m.t.Fatalf("the connect %+v has resumed: %v", c, s == old)
 	}
 	if s != old && s.Durable && !strings.HasPrefix(id, "sharer") {

@@ -57,6 +57,9 @@ const (
 	Resent      // publish: the flag DUP, with QoS 2
 )
 
+// SplitsByIdentifier is a flag of a connect, and needs feature.CopyPerIdentifier. The session gets Copies instead of merged Terms.
+const SplitsByIdentifier Flags = 1 << 15
+
 // The flags of a publish from level 9 on.
 const (
 	// Fed is for the message that a source or mirror has stored in the previous slot. Without copies, the queues refer to that one.

@@ -22,6 +22,38 @@ func (t *Terms) Add(sub *Subscription, qos byte, retain bool) {
 	}
 }
 
+// Copy is how a client gets a message through its subscriptions with one identifier, or through those without any.
+type Copy struct {
+	ID     uint32
+	QoS    byte
+	Retain bool
+}
+
+// Terms returns those of the copy.
+func (c Copy) Terms() Terms {
+	t := Terms{QoS: c.QoS, Retain: c.Retain}
+	if c.ID != 0 {
+		t.IDs = []uint32{c.ID}
+	}
+	return t
+}
+
+// Copies take the place of Terms for a client that gets a message once for each identifier (MQTT-3.3.4-5).
+type Copies []Copy
+
+// With takes one more subscription into account. Like append, it may change the list.
+func (all Copies) With(sub *Subscription, qos byte, retain bool) Copies {
+	at := slices.IndexFunc(all, func(c Copy) bool { return c.ID == sub.ID })
+	if at < 0 {
+		at = len(all)
+		all = append(all, Copy{ID: sub.ID})
+	}
+	c := &all[at]
+	c.QoS = max(c.QoS, min(qos, sub.QoS))
+	c.Retain = c.Retain || (retain && sub.RetainAsPublished)
+	return all
+}
+
 // MergeLastID drops the last identifier if it repeats another, as the queues do below feature.DeviceRules.
 func (t *Terms) MergeLastID() {
 	if last := len(t.IDs) - 1; last > 0 && slices.Contains(t.IDs[:last], t.IDs[last]) {

@@ -63,6 +63,8 @@ import (
 // which it was resumed. A dead letter is a delivery in its window, with the reason code. internal/mqtt/mqttlog/bridge.go encodes
 // a bridge's commands. From level 10 on, two cursors, the held topics, the digests of the values that have crossed,
 // and the sequences of the unconfirmed retained values may follow.
+//
+// From level 11 on, a flag of a session says that it gets a copy for each subscription identifier. Each copy is a delivery.
 
 func (r *Registry) encode() []byte {
 	dst := appendNumbers(appendTexts(nil, r.Account), uint64(r.QueueStream), uint64(r.RetainedStream))
@@ -156,6 +158,7 @@ const (
 	bitReplays    // they follow the subscriptions; from level 10 on
 	bitPaused     // see Accounts.pause
 	bitReconciled // the Bridge has its part of level 10
+	bitSplits     // see identifiers.go; from level 11 on
 )
 
 func (s *Session) encode() []byte {
@@ -164,6 +167,7 @@ func (s *Session) encode() []byte {
 	bits := bitIf(s.Durable, bitDurable) | bitIf(s.Owner != s.User, bitOwner) | bitIf(s.doubted.Len() > 0, bitDoubted)
 	_, isPaused := s.registry.all.findPaused(s)
 	bits |= bitIf(len(s.replays) > 0, bitReplays) | bitIf(isPaused, bitPaused) | bitIf(s.Bridge.isReconciled(), bitReconciled)
+	bits |= bitIf(s.splits, bitSplits)
 	dst = appendNumbers(dst, bits|bitIf(s.releaseUpTo > 0, bitReleases)|bitIf(s.Bridge != nil, bitBridge))
 	if s.Owner != s.User {
 		dst = appendTexts(dst, s.Owner)
@@ -204,6 +208,7 @@ func (r *Registry) restoreSession(serial uint64, in *protocol.Reader) *Session {
 	}
 	bits := in.Uvarint()
 	s.Durable = bits&bitDurable != 0
+	s.splits = bits&bitSplits != 0
 	s.Owner = s.User
 	if bits&bitOwner != 0 {
 		s.Owner = command.ReadText(in)

@@ -106,7 +106,7 @@ func (r *Registry) addQoS0(subject string, p published, to audience) {
 		case isFull || s.IsHalfFull(): // a full queue would drop its oldest message, which may be an acknowledged one
 			s.countLoss(mqttlog.FullQueue)
 		default:
-			r.receivers.private = append(r.receivers.private, privateCopy{&s.queue, d})
+			r.addPrivate(s, d, subject, p, to.publisher)
 		}
 	}
 	if p.qos > 0 {

@@ -64,7 +64,9 @@ type Delivery struct {
 	QoS     byte
 	Retain  bool
 	// Released says that the client has responded with PUBREC, so it is owed a PUBREL.
-	Released  bool
+	Released bool
+	// IsExtra marks all copies of a split message but the last; see Session.ExtraCopies. It is not part of the state.
+	IsExtra   bool
 	lostBy    mqttlog.Cause // why a delivery in the window lacks its message; 0 if that is no loss
 	converted bool          // it has come from the gateway's stream
 	// These two are only for shared subscriptions.

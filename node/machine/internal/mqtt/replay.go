@@ -110,7 +110,7 @@ func (r *Registry) fillFromReplays(s *Session) {
 	for s.Connected && len(s.replays) > 0 {
 		p := s.replays[0]
 		for s.hasSpace() && s.hasWaiting() && s.isNextBefore(p) {
-			r.addToWindow(s, s.pop())
+			r.moveToWindow(s)
 		}
 		s.dischargeReplay(p)
 		r.advanceReplay(s, p)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 )
@@ -35,6 +36,7 @@ type Session struct {
 	unreleased                packet.IDSet
 	doubted                   packet.IDSet // those of the unreleased IDs that are from before a founding
 	windowLimit, sharedWindow int
+	splits                    bool   // the last connect had mqttlog.SplitsByIdentifier
 	lastNumber                uint64 // of a delivery
 	// The deliveries up to the number releaseUpTo are only PUBRELs; see mqttlog.ReleaseIDs. It stays after they are
 	// numbered, because takeBack can lower lastNumber.
@@ -47,6 +49,8 @@ type Session struct {
 	readyIn uint64 // the last entry with a Ready event
 	target  int    // the place in Registry.targets plus one, during a publish
 	bytes   int64  // see measure
+
+	extraCopies uint64 // see ExtraCopies
 }
 
 // measure updates the session's share of the machine's memory. Subscriptions and messages count by themselves.
@@ -161,6 +165,7 @@ func (r *Registry) connect(c *mqttlog.Command) {
 	s.Since = r.all.now
 	s.windowLimit = min(int(c.Window), maxWindow)
 	s.sharedWindow = min(int(c.SharedWindow), s.windowLimit)
+	s.splits = c.Has(mqttlog.SplitsByIdentifier) && r.all.Level() >= feature.CopyPerIdentifier
 	s.Holder = c.From
 	r.attach(s)
 	s.measure()

@@ -97,7 +97,7 @@ func (r *Registry) share(subject string, p published, wanted audience, store fun
 
 func (r *Registry) findSessions(subject string, p published, publisher *Session) {
 	to := &r.receivers
-	if publisher != nil && r.hasNoLocal(publisher) { // MQTT-3.8.3-3
+	if publisher != nil && (r.hasNoLocal(publisher) || publisher.refusesCopyOfEcho(subject)) { // MQTT-3.8.3-3
 		r.findEcho(subject, p, publisher)
 	} else {
 		publisher = nil
@@ -117,9 +117,9 @@ func (r *Registry) findSessions(subject string, p published, publisher *Session)
 			case !s.hasSpace() || s.owesReleases() || len(s.spans)+len(s.replays) > 0 || s.skipGone():
 				to.joining = append(to.joining, sub)
 			case isOnlyMatch:
-				to.private = append(to.private, privateCopy{&s.queue, sub.deliveryOf(p)})
+				r.addPrivate(s, sub.deliveryOf(p), subject, p, nil)
 			default:
-				to.private = append(to.private, privateCopy{&s.queue, r.mergedDelivery(s, p, nil)})
+				r.addPrivate(s, r.mergedDelivery(s, p, nil), subject, p, nil)
 			}
 		}
 	}
@@ -133,7 +133,7 @@ func (r *Registry) findEcho(subject string, p published, s *Session) {
 	}
 	r.receivers.unwanted = leading.span
 	if d := r.mergedDelivery(s, p, s); d.QoS > 0 {
-		r.receivers.private = append(r.receivers.private, privateCopy{&s.queue, d})
+		r.addPrivate(s, d, subject, p, s)
 	}
 }
 

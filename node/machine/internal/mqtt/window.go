@@ -53,7 +53,7 @@ func (r *Registry) fill(s *Session) {
 	}
 	r.fillFromReplays(s)
 	for len(s.replays) == 0 && s.hasSpace() && s.hasWaiting() {
-		r.addToWindow(s, s.pop())
+		r.moveToWindow(s)
 	}
 	for took := true; took; {
 		took = false
@@ -91,6 +91,7 @@ func (s *Session) isTaken(number uint64) bool {
 
 // takeBack returns the deliveries that no connection has sent to their queues, so that their numbers are free again.
 func (r *Registry) takeBack(s *Session, sent uint64) {
+	s.forgetExtraCopies()
 	at, _ := s.find(sent + 1)
 	unsent := slices.Concat(s.parked, s.window[at:])
 	s.parked = nil
