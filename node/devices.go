@@ -27,8 +27,9 @@ func (n *Node) mqttSetup() *broker.Setup {
 	return &broker.Setup{
 		Router: n.links.Router, MayHostOthers: n.links.LinksClusters, IsGatewayOpen: n.links.IsGatewayOpen,
 		Settings: brokerSettings(impact.QueueLimitsOf(n.config)), Users: n.deviceUsers,
-		Bridges:     func() []*bridge.Settings { return n.bridges },
-		RetainDelay: func() time.Duration { return n.retainDelay },
+		Bridges:           func() []*bridge.Settings { return n.bridges },
+		RetainDelay:       func() time.Duration { return n.mqtt.RetainDelay },
+		CopyPerIdentifier: func() bool { return n.mqtt.CopyPerIdentifier },
 	}
 }
 
@@ -62,7 +63,7 @@ func (n *Node) prepareMQTTSettings(next *config.Config) (reload.Change, error) {
 	settings := brokerSettings(impact.QueueLimitsOf(next))
 	apply := func() {
 		n.member.SetMQTTSettings(settings)
-		n.retainDelay = next.MQTT.RetainDelay
+		n.mqtt = next.MQTT
 		n.observer.SetMQTT(next.MQTT)
 	}
 	return reload.Change{Apply: func() error { return n.call(apply) }}, nil

@@ -67,7 +67,7 @@ type Node struct {
 	chunks      []arrived         // client messages that are not handled yet
 	devices     []deviceInput     // the same for MQTT
 	bridges     []*bridge.Settings
-	retainDelay time.Duration
+	mqtt        config.MQTT
 	peers       *peering.Peers
 	observer    *statusbuilder.Observer
 	uptime      host.Uptime
@@ -183,7 +183,7 @@ func (n *Node) openMember() (err error) {
 		return err
 	}
 	n.observer.SetBridges(n.bridges)
-	n.retainDelay = n.config.MQTT.RetainDelay
+	n.mqtt = n.config.MQTT
 	uplinkDelay, _ := n.links.MigrateDelay()
 	n.member, err = member.Open(member.Options{
 		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: peering.MemberNames(n.config, false), Leaving: peering.MemberNames(n.config, true),

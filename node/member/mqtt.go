@@ -27,7 +27,7 @@ func buildBroker(b *frontendBuilder, index int) {
 		return broker.New(broker.Options{
 			Machine: b.machine, Node: node.(broker.Node), Queue: b.queue, Router: o.MQTT.Router(account.Name), Logger: o.Logger,
 			Account: account.Name, Host: o.Random() | 1, Incomplete: b.incomplete, MaxQueued: o.MaxQueued,
-			Users: o.MQTT.Users, RetainDelay: o.MQTT.RetainDelay,
+			Users: o.MQTT.Users, RetainDelay: o.MQTT.RetainDelay, CopyPerIdentifier: o.MQTT.CopyPerIdentifier,
 			QueuesQoS0: func() bool { return o.MQTT.Settings.QueuesQoS0 },
 			Bridges:    b.bridgeOptions(),
 			Limits:     func() mqttlog.Limits { return b.mqttLimits(index) },

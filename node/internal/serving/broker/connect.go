@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
@@ -53,8 +54,13 @@ func (h *host) connect(in *device.Input) {
 	}
 
 	command := c.connectCommand()
+	// Even a connect without an expiry may continue a stored session.
+	c.terms.splitsSession = h.splits(c) && h.Machine.Level() >= feature.CopyPerIdentifier
+	if c.terms.splitsSession {
+		command.Flags |= mqttlog.SplitsByIdentifier
+	}
 	if login.CleanStart {
-		command.Flags = mqttlog.Clean
+		command.Flags |= mqttlog.Clean
 	}
 	refusal := h.checkConnect(c)
 	if refusal == nil && login.Will != nil {
@@ -232,6 +238,7 @@ func (h *host) accept(c *conn, resumed bool) {
 	greeting := c.greeting
 	c.state = open
 	c.greeting = nil
+	h.forgetIgnored(c)
 	c.link.Release(greeting.cost)
 	h.beginOrder(c)
 	isBarred := h.awaitWill(c)

@@ -47,8 +47,9 @@ type liveCopy struct {
 // copyClaim says that a connection has yet to get a message.
 type copyClaim struct {
 	*liveCopy
-	ids    []uint32      // of the matching subscriptions
-	shared *subscription // nil for the session's own queue
+	ids    []uint32       // of the matching subscriptions
+	split  mqttlog.Copies // see receiver.copies
+	shared *subscription  // nil for the session's own queue
 }
 
 // claimList is sorted by the log's time.
@@ -177,7 +178,7 @@ func (h *host) keepCopy(at place, e *machine.MQTTEvent) {
 		c := r.conn
 		// A client that has connected in this entry may have had the message already. A bridge reads only its backlog.
 		if c.outbound.newestSent < m.born && c.line == nil {
-			h.copies.add(&c.outbound.copies, copyClaim{liveCopy: kept, ids: r.IDs})
+			h.copies.add(&c.outbound.copies, copyClaim{liveCopy: kept, ids: r.IDs, split: r.copies})
 			h.markDirty(c)
 		}
 	}
@@ -212,7 +213,7 @@ func (h *host) standsIn(kept *liveCopy) bool {
 	return kept.displacedIn != 0 && !isExpired && h.Machine.StreamOf(kept.at.stream) != nil
 }
 
-// takeMessage is storeReader.read for the next delivery of a connection. It ends the connection's claim to the copy.
+// takeMessage is storeReader.read for the next delivery of a connection. The message's last delivery ends the claim to the copy.
 func (h *host) takeMessage(c *conn, d *machine.MQTTDelivery) (m *message, readable bool) {
 	at := place{d.Place().Stream, d.Place().Seq}
 	kept := h.copies.byPlace[at]
@@ -220,7 +221,9 @@ func (h *host) takeMessage(c *conn, d *machine.MQTTDelivery) (m *message, readab
 		return h.store.read(at)
 	}
 	// deliverCopy has dealt with all older claims.
-	if l := &c.outbound.copies; len(l.claims) > 0 && l.claims[0].liveCopy == kept && l.claims[0].shared == nil && d.Group() == "" {
+	l := &c.outbound.copies
+	isClaimed := len(l.claims) > 0 && l.claims[0].liveCopy == kept && l.claims[0].shared == nil && d.Group() == ""
+	if isClaimed && !c.hasFurtherCopy(d.Number) {
 		h.copies.dropFirst(l)
 	}
 	if !d.HasMessage() && !h.standsIn(kept) {
@@ -272,7 +275,12 @@ func (h *host) deliverCopy(c *conn) bool {
 	if claim.shared != nil {
 		filter = claim.shared.Subscription
 	}
-	isSent := h.sendRendered(c, &outgoing{message: claim.message, group: filter.Group, Terms: mqttlog.Terms{IDs: claim.ids}})
+	isSent := false
+	for terms := range h.eachCopy(c, mqttlog.Terms{IDs: claim.ids}, claim.split) {
+		if h.sendRendered(c, &outgoing{message: claim.message, group: filter.Group, Terms: terms}) {
+			isSent = true
+		}
+	}
 	if isSent && h.Machine.Level() >= feature.LiveCopies {
 		h.outbox.takeBackLoss(c.id, filter, claim.loss, claim.displacedIn)
 	}

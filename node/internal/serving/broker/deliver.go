@@ -26,7 +26,8 @@ type outbound struct {
 	queueBytes  int
 	replays     int      // in the queue
 	sent        uint64   // the number of the last delivery of the session's window that was dealt with
-	newestSent  int64    // the highest log time among those deliveries
+	extraSent   uint64   // of those deliveries, the ones with IsExtra
+	newestSent  int64    // the highest log time among their messages, once all copies are sent
 	flights     []flight // in the order in which they were sent
 	uncommitted int      // flights in the step awaitsCommit
 	lastID      uint16   // unless the connection is durable
@@ -45,7 +46,7 @@ type outgoing struct {
 	message   *message
 	replay    *replay
 	group     string
-	after     uint64 // the number of the session's delivery that it follows
+	after     uint64 // the number of the session's message that it follows; see lastQueued
 	queuedAt  int64  // the log's time; see hasSentAllBefore
 	afterCopy int64  // the log's time of the copy that it follows, or 0
 	conditions
@@ -55,16 +56,22 @@ type outgoing struct {
 // lastQueued returns the number that the last message in the session's queue will have. A connection gets the messages of
 // that queue and of its own in the order of their arrival, with the exception in overtake.go.
 // The number is too high while the session has yet to find the retained messages of a subscription.
+//
+// It is the number of a delivery without the extra copies before it, because nobody knows yet how many copies a waiting message
+// will have. So compare it with lastSent.
 func (c *conn) lastQueued() uint64 {
-	last := c.outbound.sent
 	if !c.holdsSession() {
-		return last
+		return c.lastSent()
 	}
+	last := c.outbound.sent
 	if unsent := c.session.Window(last); len(unsent) > 0 {
 		last = unsent[len(unsent)-1].Number
 	}
-	return last + c.session.Waiting()
+	return last - c.session.ExtraCopies() + c.session.Waiting()
 }
+
+// lastSent returns the number of the session's last message whose copies were all dealt with.
+func (c *conn) lastSent() uint64 { return c.outbound.sent - c.outbound.extraSent }
 
 // hasSentAllBefore reports whether the next delivery of the session shows that nothing older than a time of the log waits.
 // It corrects a result of lastQueued from that time, whose spare numbers have gone to later messages.
@@ -107,7 +114,7 @@ func (h *host) sendOrQueue(c *conn, out *outgoing) {
 		h.sendLast(c, out)
 		return
 	}
-	isFirst := len(o.queue)+len(o.copies.claims) == 0 && c.lastQueued() == o.sent
+	isFirst := len(o.queue)+len(o.copies.claims) == 0 && c.lastQueued() == c.lastSent()
 	isFirst = isFirst && c.pipeline.empty() // clients expect the PUBACK or PUBREC before their own message
 	if isFirst && !o.full && c.mayFly(out.QoS) && h.unsentBytes < maxPumpBytes {
 		h.sendLive(c, out)
@@ -259,10 +266,15 @@ func (h *host) deliverFromWindow(c *conn) bool {
 	case m == nil:
 		h.skip(c, d, mqttlog.AckMissing)
 	default:
-		o.newestSent = max(o.newestSent, m.born)
+		if !c.hasFurtherCopy(d.Number) { // QoS 0 must overtake no copy of an older value
+			o.newestSent = max(o.newestSent, m.born)
+		}
 		h.sendDelivery(c, d, m)
 	}
 	o.sent = d.Number
+	if d.IsExtra {
+		o.extraSent++
+	}
 	return true
 }
 
@@ -336,7 +348,7 @@ func (h *host) deliverFromQueue(c *conn) bool {
 // waitsForSession reports whether the first element of a connection's queue has to wait for older messages of the session.
 func (h *host) waitsForSession(c *conn, out *outgoing) bool {
 	o := &c.outbound
-	followsDelivery := o.sent < min(out.after, c.lastQueued()) && !h.precedesWindow(c, out.message) && !h.hasSentAllBefore(c, out.queuedAt)
+	followsDelivery := c.lastSent() < min(out.after, c.lastQueued()) && !h.precedesWindow(c, out.message) && !h.hasSentAllBefore(c, out.queuedAt)
 	if o.unreadable || (!followsDelivery && !o.copies.hasUpTo(out.afterCopy)) {
 		return false
 	}
@@ -426,5 +438,6 @@ func (h *host) render(c *conn, out *outgoing, properties *packet.Properties) (pa
 	case isExpired:
 		return p, expired
 	}
+	h.noteIgnored(c, &p)
 	return p, sendable
 }

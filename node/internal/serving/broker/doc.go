@@ -34,6 +34,7 @@
 //	deliver.go    sends a connection its messages, within its limits
 //	overtake.go   QoS 0 does not wait for a client's acks
 //	copies.go     a stream's limits take no live message from a connected session
+//	identifiers.go a copy of a message for each subscription identifier
 //	acks.go       the responses to those messages
 //	retained.go   the retained messages for a new subscription
 //	replies.go    the responses of NATS clients to a device's request

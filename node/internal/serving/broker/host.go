@@ -52,6 +52,7 @@ type host struct {
 	orders      orders
 	endings     endings
 	untaken     untakenSample
+	ignored     *ignoredMessage // the last one, or nil
 	system      system
 	inbox       string // see replies.go; "" until a device makes a request
 	logQuota    logQuota
@@ -137,6 +138,7 @@ type terms struct {
 	receiveMaximum uint16 // those that may be in flight
 	isBridge       bool
 	wantsReasons   bool
+	splitsSession  bool // see identifiers.go
 	isNamedByHost  bool // the client ID is assigned, and so unique
 }
 

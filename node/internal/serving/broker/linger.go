@@ -25,7 +25,7 @@ func (h *host) linger(c *conn) {
 	}
 	c.pipeline.progressAt = h.ticks
 	c.lingering = sendsLast
-	if c.lastQueued() > c.outbound.sent {
+	if c.lastQueued() > c.lastSent() {
 		c.lingering = countsLast
 	}
 	for _, out := range c.outbound.queue {

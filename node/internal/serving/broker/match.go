@@ -28,6 +28,30 @@ type matcher struct {
 type receiver struct {
 	conn *conn
 	mqttlog.Terms
+	first *subscription
+	// copies are for a connection that splits. They are nil unless several subscriptions match, and one has an identifier.
+	copies mqttlog.Copies
+}
+
+// add takes one more subscription into account.
+func (r *receiver) add(sub *subscription, qos byte, retain bool) {
+	if r.first == nil {
+		r.first = sub
+	} else if sub.ID != 0 || len(r.IDs) > 0 {
+		if r.copies == nil { // all earlier subscriptions have the identifier of the first
+			r.copies = mqttlog.Copies{{ID: r.first.ID, QoS: r.QoS, Retain: r.Retain}}
+		}
+		r.copies = r.copies.With(&sub.Subscription, qos, retain)
+	}
+	r.Add(&sub.Subscription, qos, retain)
+}
+
+// lowerToQoS0 applies to the merged terms and to each copy.
+func (r *receiver) lowerToQoS0() {
+	r.QoS = 0
+	for i := range r.copies {
+		r.copies[i].QoS = 0
+	}
 }
 
 func (m *matcher) add(sub *subscription) {
@@ -110,7 +134,7 @@ func (m *matcher) match(subject string, a arrival) []receiver {
 				m.receivers = append(m.receivers, receiver{conn: c})
 				c.outbound.receiver = len(m.receivers)
 			}
-			m.receivers[c.outbound.receiver-1].Add(&sub.Subscription, qos, a.retain)
+			m.receivers[c.outbound.receiver-1].add(sub, qos, a.retain)
 		}
 	}
 	kept := m.receivers[:0]
@@ -118,7 +142,7 @@ func (m *matcher) match(subject string, a arrival) []receiver {
 		r.conn.outbound.receiver = 0
 		isOfMachine := r.conn.durable && r.QoS > 0
 		if a.isForQueues {
-			r.QoS = 0
+			r.lowerToQoS0()
 		}
 		if isOfMachine == a.isForQueues {
 			kept = append(kept, r)
@@ -254,7 +278,10 @@ func awaitsStream(m *device.Message, s *machine.Stream) bool {
 func (h *host) queueFor(receivers []receiver, m *message) {
 	out := outgoing{message: m}
 	for i := range receivers {
-		out.Terms = receivers[i].Terms
-		h.sendOrQueue(receivers[i].conn, &out)
+		r := &receivers[i]
+		for terms := range h.eachCopy(r.conn, r.Terms, r.copies) {
+			out.Terms = terms
+			h.sendOrQueue(r.conn, &out)
+		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 
 // overtaking is the state of one connection for that.
 type overtaking struct {
-	fence    uint64 // the number of a delivery of the session
+	fence    uint64 // the number of a message of the session; see lastQueued
 	fencedAt int64  // the log's time of its last move
 
 	// Each element of outbound.queue is examined once, so a client that sends no acks costs no repeated search.
@@ -134,7 +134,7 @@ func (c *conn) mayOvertake(out *outgoing) bool {
 }
 
 func (c *conn) hasReachedFence(out *outgoing) bool {
-	return c.outbound.sent >= min(out.fence, c.outbound.overtaking.fence)
+	return c.lastSent() >= min(out.fence, c.outbound.overtaking.fence)
 }
 
 func (s *overtaking) add(out *outgoing) {
@@ -174,7 +174,7 @@ func (s *overtaking) removeFirst(out *outgoing) {
 // lowerFence follows the messages that have left the session's queue unsent, and a replay that has ended short. Later messages
 // get their numbers.
 func (h *host) lowerFence(c *conn) {
-	state, sent := &c.outbound.overtaking, c.outbound.sent
+	state, sent := &c.outbound.overtaking, c.lastSent()
 	if state.fence <= sent {
 		return
 	}

@@ -11,7 +11,7 @@ var tomlKeys = rules(map[rule]string{
 	fileName: "include secret_file previous_secret_file cert key ca store_key_file previous_store_key_file " +
 		"backup_recipients_file credentials_file password_file",
 	plain: `record_dir overlay_lasts no_tls plain_listen open_nats max_queued_messages max_queued_mb max_session_absence retain_delay
-		strict_certificates strict_patterns
+		strict_certificates strict_patterns copy_per_identifier
 		name store store_limit_mb ram_disk_mb scrub_mb_per_s scrub_interval copy_kbit_per_s listen routes mesh leaving level format stores mb when_majority_lost
 		cluster_id discover_prefix account replace_durable private_channels hb_interval hb_timeout hb_fail_count
 		max_channels max_subs max_msgs max_bytes max_bytes_per_day max_age max_inactivity findings_after avoid_leading site subject host hosts bare_etags advertise ssh_port
