@@ -13,9 +13,17 @@ func (m Planned) MQTT() string { return m.listenAddress(mqttPort) }
 // MQTTAddress returns the address that a device dials.
 func (m Planned) MQTTAddress() string { return m.address(m.host, mqttPort) }
 
-func (m Planned) mqttTable() string {
-	return fmt.Sprintf("\n# MQTT with TLS, for the same users as NATS.\n[mqtt]\nlisten = %q\n", m.MQTT())
+func (m Planned) mqttTable(copiesPerIdentifier bool) string {
+	table := fmt.Sprintf("\n# MQTT with TLS, for the same users as NATS.\n[mqtt]\nlisten = %q\n", m.MQTT())
+	if copiesPerIdentifier {
+		table += "# Node-RED needs this for overlapping subscriptions.\ncopy_per_identifier = true\n"
+	}
+	return table
 }
+
+// isNewCluster is false for members that join a cluster. Those get no key that its other members lack, and that would keep
+// them from going back to the previous release.
+func (l *Layout) isNewCluster() bool { return l.SecretFile == "" }
 
 // sharesMQTT reports whether one line in site.toml serves all members, and those that come later.
 func (l *Layout) sharesMQTT() bool {
@@ -26,26 +34,38 @@ func (l *Layout) sharedMQTT() string {
 	if !l.MQTT || !l.sharesMQTT() {
 		return ""
 	}
-	return l.Members[0].mqttTable()
+	return l.Members[0].mqttTable(l.isNewCluster())
 }
 
 func (l *Layout) ownMQTT(m Planned) string {
 	if !l.MQTT || l.sharesMQTT() {
 		return ""
 	}
-	return m.mqttTable()
+	return m.mqttTable(l.isNewCluster())
 }
 
 // mqttOfNewMember gives a new member a port for devices if another member has one that site.toml does not set.
+// It takes copy_per_identifier from that member, because the previous release refuses the key.
 func (s *Site) mqttOfNewMember(m Member) string {
-	hasPort := func(file string) bool {
-		cfg, err := config.Peek(file, "mqtt.listen")
-		return err == nil && cfg.MQTT.Listen != ""
-	}
-	if hasPort(s.path(SharedFile)) || !slices.ContainsFunc(s.Members, func(other Member) bool { return hasPort(other.ConfigFile()) }) {
+	shared := mqttOf(s.path(SharedFile))
+	if shared.Listen != "" {
 		return ""
 	}
-	return plannedFor(m).mqttTable()
+	for _, other := range s.Members {
+		if table := mqttOf(other.ConfigFile()); table.Listen != "" {
+			return plannedFor(m).mqttTable(table.CopyPerIdentifier && !shared.CopyPerIdentifier)
+		}
+	}
+	return ""
+}
+
+// mqttOf returns zeros for a file with an error, which the check of a member reports.
+func mqttOf(file string) config.MQTT {
+	cfg, err := config.Peek(file, "mqtt.listen")
+	if err != nil {
+		return config.MQTT{}
+	}
+	return cfg.MQTT
 }
 
 // sharedMQTTHosts returns mqtt.hosts of site.toml. The check of a member reports an error in that file.
