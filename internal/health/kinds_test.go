@@ -50,6 +50,7 @@ var remedyTests = map[string][2]string{
 	"mqtt_refused":           {devices, `"mqtt_refused"`},
 	"mqtt_failed_logins":     {"test/mosquitto/files_test.go", `"mqtt_failed_logins"`},
 	"mqtt_weak_certificates": {"test/mosquitto/certificates_test.go", `"mqtt_weak_certificates"`},
+	"mqtt_ignored_messages":  {"test/clients/nodered_test.go", `"mqtt_ignored_messages"`},
 	"mqtt_stranded_messages": {"cli/sessions_absent_test.go", `"mqtt_stranded_messages"`},
 	"mqtt_queue_filling":     {devices, `"mqtt_queue_filling"`},
 	"disk_filling":           {"node/filling_test.go", "findings.DiskFilling"},

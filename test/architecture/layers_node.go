@@ -89,7 +89,7 @@ var nodeLayers = map[string]layer{
 		recovery + "archive", status + "collect/streamstats", status + "collect/workmeter", status + "monitor", status + "monitor/metrics",
 		status + "monitor/statuspage", status + "nodestatus", process + "certs", process + "host", process + "peering",
 		process + "reload", serving + "definition", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
-		serving + "streamcheck", status + "findings", "internal/mqtt/mqttlog",
+		serving + "broker", serving + "streamcheck", status + "findings", "internal/mqtt/mqttlog",
 	}},
 	status + "collect/clients": {imports: []string{
 		"internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "broker", embedding + "mqttport",

@@ -9,6 +9,7 @@ import { count, duration, sentence } from "./format.js";
 const titles = {
   lost_messages: "Consumers have lost messages",
   mqtt_lost_messages: "MQTT clients have lost messages",
+  mqtt_ignored_messages: "Node-RED ignores messages",
   refused_messages: "Streams have refused messages",
   mqtt_failed_logins: "MQTT devices cannot connect",
   mqtt_weak_certificates: "MQTT devices have weak certificates",

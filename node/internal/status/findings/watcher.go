@@ -39,6 +39,7 @@ type Sample struct {
 	FailingDevices []FailingDevice
 	// FlawedCertificates describes this member's devices whose certificates Mosquitto would refuse.
 	FlawedCertificates []string
+	IgnoredMessages    []IgnoredMessage
 }
 
 // Watcher follows the samples of one member. It keeps a few numbers for each consumer that has work or a loss.
@@ -54,6 +55,7 @@ type Watcher struct {
 	clients  condition
 	logins   condition
 	flaws    condition // of certificates
+	ignored  condition // messages
 	sites    siteLimits
 	mirrors  stoppedMirrors
 	skips    skippingStreams
@@ -113,6 +115,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.observeClients(s, add)
 	w.observeLogins(s, add)
 	w.observeCertificates(s, add)
+	w.observeIgnored(s, add)
 	w.sites.observe(s, add)
 	w.mirrors.observe(s, add)
 	w.skips.observe(s, add)

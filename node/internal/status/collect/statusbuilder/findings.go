@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/holder"
 	"holdfast/internal/host/unit"
 	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
@@ -100,6 +101,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 		d.Account = cmp.Or(d.Account, server.DEFAULT_GLOBAL_ACCOUNT)
 		sample.Devices = append(sample.Devices, findings.Device(d))
 	}
+	sample.IgnoredMessages = o.ignoredMessages()
 	outage := slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.UplinksDown > 0 })
 	go func() {
 		if w.isService {
@@ -118,6 +120,19 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 			o.holders.largest = ranking.List()
 		})
 	}()
+}
+
+// ignoredMessages must run on the loop.
+func (o *Observer) ignoredMessages() (all []findings.IgnoredMessage) {
+	for _, account := range o.member.BrokerAccounts() {
+		if m := broker.IgnoredOf(o.member.Broker(account)); m != nil {
+			all = append(all, findings.IgnoredMessage{
+				Account: cmp.Or(account, server.DEFAULT_GLOBAL_ACCOUNT), ClientID: m.ClientID,
+				NeedsKey: m.NeedsKey, NeedsFinalization: m.NeedsFinalization, NeedsConnect: m.NeedsConnect,
+			})
+		}
+	}
+	return all
 }
 
 func stoppedMirrors(sources []nodestatus.SourceStatus) (stopped []findings.Mirror) {
