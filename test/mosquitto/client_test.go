@@ -1,6 +1,7 @@
 package mosquitto
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -128,9 +129,11 @@ func (c *client) acknowledge(completes bool) {
 	}
 }
 
-// received returns and forgets what the client has received. MQTT orders only the messages of one topic and QoS.
+// received returns and forgets what the client has received. MQTT orders only the messages of one topic, QoS and subscription.
 func (c *client) received() []string {
-	key := func(p packet.Packet) []byte { return append([]byte(p.Topic), 0, p.QoS) }
+	key := func(p packet.Packet) []byte {
+		return fmt.Append(append([]byte(p.Topic), 0, p.QoS), cmp.Or(p.Properties, &packet.Properties{}).SubscriptionIDs)
+	}
 	slices.SortStableFunc(c.messages, func(a, b packet.Packet) int { return slices.Compare(key(a), key(b)) })
 	all := c.responses
 	for _, p := range c.messages {

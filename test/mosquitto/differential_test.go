@@ -13,6 +13,7 @@ import (
 
 	"holdfast/internal/mqtt/packet"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
@@ -25,13 +26,28 @@ func TestClientsReceiveTheSameAsFromMosquitto(t *testing.T) {
 	tier.Long(t)
 	addresses := [2]string{startMosquitto(t), servers.Address(t)}
 	startNode(t, addresses[1])
-	playScripts(t, *seeds, addresses)
+	playScripts(t, *seeds, addresses, false)
 }
 
-func playScripts(t *testing.T, count int, addresses [2]string) {
+func TestOverlappingSubscriptionsGetTheSameCopiesAsFromMosquitto(t *testing.T) {
+	tier.Long(t)
+	addresses := [2]string{startMosquitto(t), servers.Address(t)}
+	n := inprocess.New(t, servers.Cluster{Tables: includeTable})
+	n.Write("mosquitto.conf", "allow_anonymous true\nmax_inflight_messages 1000\n"+listenerAt(addresses[1]))
+	n.Start()
+	n.AwaitServing()
+	playScripts(t, *seeds/4, addresses, true)
+}
+
+// playScripts gives two devices overlapping subscriptions if the listener sends a copy for each identifier.
+func playScripts(t *testing.T, count int, addresses [2]string, splits bool) {
 	for seed := range count {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newScript(t, seed, addresses)
+			if splits {
+				s.overlap(s.devices[2])
+				s.overlap(s.devices[3])
+			}
 			for range stepsPerSeed {
 				s.step()
 				s.compare()
@@ -72,7 +88,7 @@ func runMosquitto(t *testing.T, settings, address string) {
 }
 
 // The topics and filters below a script's own first level. A device takes one filter of each family, so that its
-// subscriptions do not overlap.
+// subscriptions do not overlap by themselves.
 var (
 	topics   = []string{"a", "a/x", "a/y", "a/x/z", "b/Living room", "b//pi.local", "b/*", "jobs/1", "jobs/2"}
 	families = [][]string{{"a/#", "a/+", "a/x", "a/x/#"}, {"b/#", "b/+", "b/+/pi.local", "b/*"}, {"will/+"}, {"jobs/+"}}
@@ -96,6 +112,7 @@ type device struct {
 	connects int
 
 	connected, durable, hasWill bool
+	overlaps                    bool // each of its subscriptions has an identifier of its own
 	aliases                     map[uint16]string
 }
 
@@ -137,6 +154,16 @@ func newScript(t *testing.T, seed int, addresses [2]string) *script {
 		c.request(packet.Packet{Type: packet.Subscribe, ID: 1, Filters: filters}, packet.SubAck)
 	})
 	return s
+}
+
+// overlap gives a device of MQTT 5 the other filters of the first family too.
+func (s *script) overlap(d *device) {
+	d.overlaps = true
+	for _, filter := range families[0] {
+		if s.prefix+filter != d.filters[0].Filter {
+			d.filters = append(d.filters, packet.Filter{Filter: s.prefix + filter, NoLocal: s.oneIn(3), RetainAsPublished: s.oneIn(2)})
+		}
+	}
 }
 
 func pick[T any](s *script, choices ...T) T { return choices[s.random.IntN(len(choices))] }
@@ -197,6 +224,11 @@ func (s *script) connect(d *device) {
 	}
 	s.record(d, "connects; takeover=%t clean=%t durable=%t will=%+v", d.connected, login.CleanStart, d.durable, login.Will)
 	d.do(func(c *client) { c.connect(p) })
+	if d.overlaps { // only Holdfast keeps the copy with QoS 0 of a message that waits for another subscription
+		c := d.twins[1]
+		c.ping()
+		c.messages = slices.DeleteFunc(c.messages, func(p packet.Packet) bool { return p.QoS == 0 && strings.HasPrefix(p.Topic, s.prefix+"a") })
+	}
 	if d.connected {
 		s.awaitWill(d)
 	}
@@ -233,7 +265,11 @@ func (s *script) leave(d *device) {
 
 func (s *script) subscribe(d *device) {
 	p := packet.Packet{Type: packet.Subscribe, ID: s.nextID()}
-	for _, at := range s.random.Perm(len(d.filters))[:pick(s, 1, 2, 3)] {
+	count := pick(s, 1, 2, 3)
+	if d.overlaps {
+		count = 1
+	}
+	for _, at := range s.random.Perm(len(d.filters))[:count] {
 		f := d.filters[at]
 		f.QoS = s.qos()
 		f.RetainHandling = pick(s, packet.SendRetained, packet.SendRetainedIfNew, packet.SendNoRetained)
@@ -242,7 +278,7 @@ func (s *script) subscribe(d *device) {
 		}
 		p.Filters = append(p.Filters, f)
 	}
-	if d.version == packet.V5 && s.oneIn(2) {
+	if d.version == packet.V5 && (s.oneIn(2) || d.overlaps) {
 		p.Properties = &packet.Properties{SubscriptionIDs: []uint32{uint32(p.ID) * 1000}}
 	}
 	s.record(d, "subscribes to %+v; id=%t", p.Filters, p.Properties != nil)

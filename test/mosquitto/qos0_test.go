@@ -25,7 +25,7 @@ func TestAbsentClientsGetTheSameQoS0AsFromMosquitto(t *testing.T) {
 	keeper.connect(packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: keeper.version, ClientID: "keeper"}})
 	keeper.request(packet.Packet{Type: packet.Subscribe, ID: 1, Filters: []packet.Filter{{Filter: "+/marker"}}}, packet.SubAck)
 	keeper.hangUp()
-	playScripts(t, *seeds/4, [2]string{theirs, ours})
+	playScripts(t, *seeds/4, [2]string{theirs, ours}, false)
 }
 
 func TestAReloadTurnsTheQueueingOfQoS0OnAndOff(t *testing.T) {
