@@ -31,7 +31,8 @@ func (p *process) mqttOptions() *member.MQTTOptions {
 	p.router = &router{process: p}
 	return &member.MQTTOptions{
 		Router: func(string) member.DeviceRouter { return p.router }, Bridges: p.bridges,
-		RetainDelay: func() time.Duration { return p.host.retainDelay },
+		RetainDelay:       func() time.Duration { return p.host.retainDelay },
+		CopyPerIdentifier: func() bool { return true },
 	}
 }
 
