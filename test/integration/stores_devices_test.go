@@ -1,6 +1,9 @@
 package integration
 
 import (
+	"fmt"
+	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,4 +42,40 @@ func verifyDevices(t *testing.T, address string) {
 	persistent(t, address, "worker").Gets("tasks first")
 	mqttclient.Connect(t, address, mqttclient.Options{ID: "pump"}).Subscribes(1, "mode").Gets("mode night") // a clean start ends the delay
 	panel.Gets("state/pump offline")
+}
+
+// hasIdentifiers reports whether a kept store with devices has a session that gets a copy for each subscription identifier.
+func hasIdentifiers(name string) bool { return strings.Contains(name, "identifiers") }
+
+var flowsLogin = mqttclient.Options{Version: packet.V5, ID: "flows", Persistent: true}
+
+// fillIdentifiers leaves the copies of one message in flight, and another message waiting.
+func fillIdentifiers(t *testing.T, address string) {
+	t.Helper()
+	flows, button := mqttclient.Connect(t, address, flowsLogin), persistent(t, address, "button")
+	for i, filter := range []string{"hall/button", "hall/#"} {
+		properties := &packet.Properties{SubscriptionIDs: []uint32{uint32(i + 1)}}
+		_, err := flows.Exchange(&packet.Packet{Type: packet.Subscribe, ID: 1, Filters: []packet.Filter{{Filter: filter, QoS: 2}}, Properties: properties}, packet.SubAck)
+		do(t, err)
+	}
+	button.Publishes(2, "hall/button", "first")
+	_, err := flows.Next(packet.Publish)
+	do(t, err, flows.Send(&packet.Packet{Type: packet.Disconnect, Properties: &packet.Properties{SessionExpiry: new(uint32(math.MaxUint32))}}))
+	flows.Ends()
+	button.Leaves()
+	button = persistent(t, address, "button") // its CONNACK follows the commit of the other connection's end
+	button.Publishes(2, "hall/button", "second")
+	button.Leaves()
+}
+
+func verifyIdentifiers(t *testing.T, address string) {
+	t.Helper()
+	flows := mqttclient.Connect(t, address, flowsLogin)
+	var got []string
+	for range 4 {
+		p := flows.Take()
+		got = append(got, fmt.Sprintf("%s%v", p.Payload, p.Properties.SubscriptionIDs))
+	}
+	slices.Sort(got)
+	check(t, "the copies", strings.Join(got, " "), "first[1] first[2] second[1] second[2]")
 }

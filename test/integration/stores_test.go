@@ -47,6 +47,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 		if hasDevices(*keepStore) {
 			fillDevices(t, mqtt)
 		}
+		if hasIdentifiers(*keepStore) {
+			fillIdentifiers(t, mqtt)
+		}
 		n.kill(t)
 		packStore(t, n.store(), filepath.Join(storesFolder, *keepStore+".tar.gz"))
 		n.start(t)
@@ -87,6 +90,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 			}
 			if hasDevices(archive) {
 				verifyDevices(t, mqtt)
+			}
+			if hasIdentifiers(archive) {
+				verifyIdentifiers(t, mqtt)
 			}
 			n.stop(t)
 		})
@@ -137,6 +143,9 @@ func storeOwnerWithMQTT(t *testing.T, name string) (owner *node, mqtt string) {
 		key, err := os.ReadFile(filepath.Join(storesFolder, "encrypted.key"))
 		do(t, err, os.WriteFile(n.path("key"), key, 0o600))
 		n.settings = "store_key_file = \"key\"\n"
+	}
+	if hasIdentifiers(name) {
+		c.nodes[0].settings += "mqtt.copy_per_identifier = true\n"
 	}
 	c.nodes[0].configure(t, c)
 	if hasDevices(name) {
