@@ -19,6 +19,12 @@ var addedNames = map[string]string{
 	"holdfast/node/machine: (*Stream).AwaitsOutbox": "all front ends need it for their back pressure",
 
 	"holdfast/node/machine: _holdfast_node_machine_internal_outbox_Notice.ForSessions": "the JetStream front end drains these notices",
+
+	"holdfast/node/machine: (*MQTTSession).ExtraCopies":   "the broker orders its own messages among the session's copies",
+	"holdfast/node/machine: MQTTDelivery.IsExtra":         "the same",
+	"holdfast/node/member: MQTTOptions.CopyPerIdentifier": "the node passes that key to its brokers",
+
+	"holdfast/node/member: _holdfast_node_internal_serving_broker_Broker.CopyPerIdentifier": "the same",
 }
 
 func TestAddedNamesHaveReasons(t *testing.T) {
