@@ -42,6 +42,7 @@ type host struct {
 	passing     message    // see message.isPassing
 	matcher     matcher
 	order       order
+	current     currentValues
 	barrier     willBarrier
 	store       storeReader
 	copies      liveCopies
@@ -125,6 +126,7 @@ type conn struct {
 	subscriptions          []*subscription // sorted by filter
 	filterMemory           int64           // bytes that they hold
 	intents                map[filterKey]intent
+	subscribedIn           uint64 // the applied index at the end of its last SUBSCRIBE with a replay; the highest number until then
 	outbound               outbound
 	replies                *replyTable
 	birth                  birth
@@ -196,8 +198,10 @@ func (h *host) receive(c *conn, p *packet.Packet, cost int) {
 func (h *host) observe(e *machine.MQTTEvent, timestamp int64) {
 	h.followCopies(e)
 	if e.Kind == mqttlog.Published {
+		h.order.lastPublish = e.Location
 		h.noteWill(e)
 		h.published(e, timestamp)
+		h.followValue(e, timestamp)
 		h.retainAtPeers(e, timestamp)
 		h.supersedeBirth(e, timestamp)
 	}

@@ -164,6 +164,9 @@ func (h *host) spread(publisher *conn, p *publishRequest, cost int) {
 		live.retain = p.retain
 		// The sessions already have the publisher's later messages of the same entry; see precedesWindow.
 		live.location, live.isBehind = h.order.finishing, true
+		if p.retain {
+			receivers = h.takeLiveValue(m.Subject, position{from: publisher.id, number: publisher.pipeline.finished}, receivers)
+		}
 		h.queueFor(receivers, live)
 	} else if !p.retain && !h.hasTaker(m.Subject) {
 		h.untaken.add(m.Subject, publisher.clientID, h.Node.Now())
@@ -248,6 +251,8 @@ func (h *host) hear(m *device.Message, filter filterKey, at position) {
 	live := h.pass(m, m.Reply, "")
 	live.retain, live.position = a.retain && fromDevice, at
 	switch {
+	case filter.group == "" && live.retain:
+		h.queueFor(h.takeLiveValue(m.Subject, at, h.matcher.match(m.Subject, a)), live)
 	case filter.group == "":
 		h.queueFor(h.matcher.match(m.Subject, a), live)
 	case a.queuedQoS == 0 && !a.hasTwin:

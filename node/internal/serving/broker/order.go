@@ -27,7 +27,8 @@ type order struct {
 	willOf   recent[string, uint64] // the index of the last will, by client ID
 	newest   recent[clientTopic, position]
 
-	finishing machine.Location // of a committed publish, while the packets that have waited for it finish; otherwise zero
+	lastPublish machine.Location
+	finishing   machine.Location // of a committed request, while the packets that have waited for it finish; otherwise zero
 
 	held      []heldMessage // in the order of their arrival
 	heldBytes int
@@ -95,6 +96,14 @@ func (s *shared) readOrder(header []byte) (at position, index uint64) {
 	}
 	from := mqttlog.Connection{Host: o.Host, Number: o.Connection}
 	return position{from: from, number: o.Number &^ twinMark, hasTwin: o.Number&twinMark != 0}, o.Index
+}
+
+// placeInEntry returns a location between the messages that precede the present event in its entry, and those that follow it.
+func (h *host) placeInEntry() machine.Location {
+	if last := h.order.lastPublish; last.Index == h.Machine.Applied() {
+		return last
+	}
+	return machine.Location{Index: h.Machine.Applied()}
 }
 
 // noteWill follows a committed publish.
@@ -186,5 +195,7 @@ func (h *host) tickOrder() {
 		o.wills.age()
 		o.willOf.age()
 		o.newest.age()
+		h.current.live.age()
+		h.current.logged.age()
 	}
 }

@@ -133,7 +133,7 @@ func (h *host) applied(c *conn, e *machine.MQTTEvent) {
 	default:
 		r.done = true
 	}
-	h.order.finishing = e.Location
+	h.order.finishing = h.placeInEntry()
 	h.advance(c)
 	h.order.finishing = machine.Location{}
 }

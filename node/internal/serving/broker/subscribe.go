@@ -14,6 +14,7 @@ import (
 // subscription is a filter of a local connection.
 type subscription struct {
 	mqttlog.Subscription
+	newcomer
 	conn  *conn
 	place int // in the list of its filter
 	// confirmed says that the machine has these options, if the connection is durable. The host changes such a subscription
@@ -39,7 +40,6 @@ type filterRequest struct {
 type loggedFilter struct {
 	options mqttlog.Subscription
 	at      int // in reasons
-	replay  *replay
 }
 
 func (f *filterRequest) isDone() bool { return len(f.logged) == 0 && f.synced }
@@ -181,11 +181,10 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 		return reason
 	}
 	command := mqttlog.Command{Kind: mqttlog.Subscribe, From: c.id, Request: c.pipeline.next(), Subscription: *options}
-	var retained *replay
 	// MQTT-3.3.1-9 to MQTT-3.3.1-11; a shared subscription gets no retained messages.
 	// Nor does a local connection, because this member may lack the commit that has replaced a message.
 	if c.local == nil && options.Group == "" && (handling == packet.SendRetained || (handling == packet.SendRetainedIfNew && !exists)) {
-		retained = &replay{options: *options}
+		retained := &replay{options: *options, code: &f.reasons[at]}
 		f.replays = append(f.replays, retained)
 		h.queueReplay(c, retained, c.lastQueued())
 		command.Flags = mqttlog.Replay
@@ -195,9 +194,12 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 	if _, isInForce := c.findSubscription(options); !isInForce || !isLogged {
 		h.setSubscription(c, options) // at once, so that no message with QoS 0 falls between the retained ones and the live ones
 	}
+	if command.Has(mqttlog.Replay) {
+		h.expectReplay(c, options)
+	}
 	if isLogged {
 		h.needSession(c)
-		f.logged = append(f.logged, loggedFilter{options: *options, at: at, replay: retained})
+		f.logged = append(f.logged, loggedFilter{options: *options, at: at})
 		h.logFilter(c, &command)
 	}
 	return packet.Reason(options.QoS)
@@ -285,9 +287,6 @@ func (h *host) filterRefused(c *conn, r *request, pattern, group string) {
 		return
 	}
 	r.filters.reasons[one.at] = packet.QuotaExceeded
-	if one.replay != nil {
-		one.replay.cancelled = true
-	}
 	if at, exists := c.findSubscription(&one.options); exists && !c.subscriptions[at].confirmed {
 		h.removeSubscription(c, &one.options)
 	}
