@@ -16,6 +16,7 @@ type router struct {
 	patterns, forQueues []string
 	delay               int64 // is added to every way to this member
 	sendDelay           int64 // is added to the way from this member to a subscriber at another
+	interestDelay       int64 // passes before the other members know of a change in patterns
 	// subscriber is a NATS client of this member that gets all messages of devices. It may be nil.
 	subscriber func(*member.DeviceMessage)
 	// lastArrival is the time at which all routed messages have reached those clients.
@@ -50,10 +51,17 @@ func (r *router) Listen(pattern, group string, listens bool) {
 	} else if group != "" {
 		return
 	}
-	*list = slices.DeleteFunc(*list, func(other string) bool { return other == pattern })
-	if listens {
-		*list = append(*list, pattern)
+	change := func() {
+		*list = slices.DeleteFunc(*list, func(other string) bool { return other == pattern })
+		if listens {
+			*list = append(*list, pattern)
+		}
 	}
+	if r.interestDelay == 0 {
+		change()
+		return
+	}
+	r.process.host.world.after(r.interestDelay, change)
 }
 
 func (r *router) Route(m *member.DeviceMessage) {
