@@ -37,6 +37,7 @@
 //	identifiers.go a copy of a message for each subscription identifier
 //	acks.go       the responses to those messages
 //	retained.go   the retained messages for a new subscription
+//	current.go    a new subscription ends with the current value
 //	replies.go    the responses of NATS clients to a device's request
 //	peers.go      the retained messages of other clusters
 //	fileterms.go  the limits of a listener of mqtt.include
