@@ -184,6 +184,7 @@ type cloudLine struct {
 
 	dialedAt    int64
 	lacksFilter bool // an earlier line has ended before all its subscriptions were logged
+	isNew       bool // it has begun a new session
 }
 
 func (c *cloud) dial(p *process, report func(bridge.Event)) *cloudLine {
@@ -219,6 +220,7 @@ func (l *cloudLine) Send(packets []byte) {
 	l.carry(&l.up, func() {
 		c := l.world.clients.plant.cloud
 		before := c.broker.Subscribes
+		l.isNew = l.isNew || !c.broker.HasSession
 		l.conn.Read(data, time.Duration(l.world.now))
 		if c.hasSettings() && c.broker.Subscribes > before {
 			c.followFetch(l)

@@ -10,8 +10,8 @@ import (
 )
 
 // A setting is a value that the cloud retains once, and that the site removes when it has got it. No queue has it, so only the
-// subscription of a new line brings it. Each later line fetches it again, but the site may store it again only after a cut
-// during a fetch, or after a drain that has timed out.
+// subscription of a new line brings it. Each later line fetches it again, but the site may store it again only in a new
+// session, after a cut during a fetch, or after a drain that has timed out.
 
 // hasSettings leaves some seeds to a bridge that does not fetch.
 func (c *cloud) hasSettings() bool { return c.world.options.Seed%3 != 0 }
@@ -38,7 +38,7 @@ func (c *cloud) followLogin(*packet.Login) farbroker.Verdict {
 // followFetch follows a SUBSCRIBE. Now and then it cuts the line, and gives the newest retained command again.
 func (c *cloud) followFetch(l *cloudLine) {
 	w := c.world
-	if mayHaveTimedOut := w.now-l.dialedAt >= second; mayHaveTimedOut || l.lacksFilter {
+	if mayHaveTimedOut := w.now-l.dialedAt >= second; mayHaveTimedOut || l.lacksFilter || l.isNew {
 		c.doubtPending()
 	}
 	if w.clients.quiet || !w.chance(0.1) {

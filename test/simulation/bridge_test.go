@@ -9,7 +9,7 @@ import (
 
 func TestABridgeOutlivesFaults(t *testing.T) {
 	t.Parallel()
-	seen := runDevices(t, 101, 106, false)
+	seen := runDevices(t, 101, 107, false)
 	wanted := []string{
 		"line to the cloud hung", "cloud forgot its filters and values", "site removed the cloud's setting",
 		"cloud gave a command again after a cut during a fetch",
@@ -27,5 +27,5 @@ func TestABridgeOutlivesFaults(t *testing.T) {
 func TestABridgeOutlivesFaultsOfFurtherSeeds(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	runDevices(t, 107, 120, false)
+	runDevices(t, 108, 120, false)
 }
