@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,7 +11,6 @@ import (
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
-	"holdfast/node/jetstream/internal/outbox"
 )
 
 // addAbsentSession does what a broker does for a device that subscribes and leaves.
@@ -29,25 +29,34 @@ func (f *fixture) addAbsentSession(pattern string) {
 	f.wait(time.Second)
 }
 
-func TestARepublishedMessageWaitsForSpaceInTheQueuesAndIsThenCounted(t *testing.T) {
+// A full store may go on taking messages for a ring, so a copy that waited would hold up ever more notices.
+func TestARepublishedMessageWithoutSpaceInTheQueuesIsCountedAndHoldsUpNoOther(t *testing.T) {
 	f := newFixture(t)
 	config := orders()
 	config.RePublish = &server.RePublish{Source: "orders.>", Destination: "out.>"}
 	f.createStream(config)
-	f.addAbsentSession("out.>")
-	for _, full := range []time.Duration{time.Second, time.Duration(outbox.SpaceTimeout) + time.Second, time.Second} {
-		f.send("orders.a", "", string(natsmap.AppendHeader(nil, 1, nil)), "reading")
-		f.door.queue.Admit(0)
-		f.wait(full)
-		f.door.queue.Admit(math.MaxInt64)
-		f.wait(time.Second)
-		f.send("orders.a", "", string(natsmap.AppendHeader(nil, 1, nil)), "with space")
-		f.wait(time.Second)
-	}
+	f.createStream(server.StreamConfig{Name: "SINK", Subjects: []string{"out.stored"}})
+	f.addAbsentSession("out.queued")
+	fromDevice := string(natsmap.AppendHeader(nil, 1, nil))
+	f.send("orders.queued", "", fromDevice, strings.Repeat("x", 100_000))
+	f.send("orders.stored", "", "", "small")
+	f.door.queue.Admit(150_000) // the first message takes most of that, and its copy does not fit
+	f.wait(time.Second)
+	f.door.queue.Admit(50_000)
+	f.wait(time.Second)
 	r := f.door.env.Account.MQTT()
-	counts := r.Counts()
-	if r.Queued() != 5 || len(counts) != 1 || counts[0].Cause != mqttlog.NoSpace || counts[0].Messages != 1 {
-		t.Errorf("%d messages are queued, and the counts are %+v", r.Queued(), counts)
+	if counts := r.Counts(); len(counts) != 1 || counts[0].Cause != mqttlog.NoSpace || counts[0].Messages != 1 {
+		t.Errorf("the counts are %+v", counts)
+	}
+	if got := f.collected(payloadOf); got != "small" {
+		t.Errorf("the stream has %q", got)
+	}
+
+	f.door.queue.Admit(math.MaxInt64)
+	f.send("orders.queued", "", fromDevice, "with space")
+	f.wait(time.Second)
+	if r.Queued() != 1 {
+		t.Errorf("%d messages are queued", r.Queued())
 	}
 }
 

@@ -40,8 +40,6 @@ type Drainer struct {
 	fullSince int64  // since when the first message has lacked space; 0 if it does not
 	blocked   blockages
 
-	queuesFullSince int64 // fullSince for the MQTT queues
-
 	refused      uint64 // messages dropped for lack of space since the last warning
 	overflowSeen uint64 // Outbox.Dropped at the last warning
 	nextLog      int64
@@ -121,13 +119,10 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	}
 	fits := into == nil || (!d.Incomplete(into) && d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
 		d.Admission.WithFullCredit().TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing))
-	if !fits && d.waitsForSpace(&d.fullSince) {
+	if !fits && d.waitsForSpace() {
 		return 0, false
 	}
-	queued, done := d.admitQueueCopy(n, into, &m) // before any write, so that neither copy is written while the other waits
-	if !done {
-		return 0, false
-	}
+	queued := d.admitQueueCopy(n, into, &m) // before any write, because it may close the open batch
 	switch {
 	case into == nil:
 	case fits:
@@ -141,13 +136,13 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	return size, true
 }
 
-// waitsForSpace reports whether a message that lacks space may still wait. It sets the start of the shortage, if that is 0.
-func (d *Drainer) waitsForSpace(since *int64) bool {
-	if *since == 0 {
-		*since = d.Node.Now()
+// waitsForSpace reports whether a message that lacks space may still wait. The first call starts the timeout.
+func (d *Drainer) waitsForSpace() bool {
+	if d.fullSince == 0 {
+		d.fullSince = d.Node.Now()
 		return true
 	}
-	return d.Node.Now()-*since < SpaceTimeout && !d.outgrowsReserve()
+	return d.Node.Now()-d.fullSince < SpaceTimeout && !d.outgrowsReserve()
 }
 
 // outgrowsReserve reports whether the waiting notices endanger the next checkpoint, which writes all of them again. Clients can

@@ -13,24 +13,20 @@ type queueCopy struct {
 	refusal mqttlog.Cause // why the copy is only counted, or 0
 }
 
-// admitQueueCopy returns false if the copy has to wait for space. Into is the stream that stores the message, or nil.
-func (d *Drainer) admitQueueCopy(n *machine.Notice, into *machine.Stream, m *frontend.Message) (q queueCopy, done bool) {
+// admitQueueCopy charges the space for the copy. Into is the stream that stores the message, or nil.
+//
+// A copy without space does not wait. The queues can be full for long while streams still take messages, and it would hold up
+// all later notices, including those for connected sessions, which even a full store serves.
+func (d *Drainer) admitQueueCopy(n *machine.Notice, into *machine.Stream, m *frontend.Message) (q queueCopy) {
 	r := d.Account.MQTT()
 	if into.FeedsSessions() || !d.publisher.QueuesRepublished(n, m.Subject) || !r.IsOpen() || !r.Queues(string(m.Subject)) {
-		return q, true
+		return q
 	}
 	q.command = mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.QueueCopy}
 	q.command.QoS, _ = natsmap.QoS(m.Header)
 	d.Batcher.MakeRoom(2 * frontend.CopiesSize(&q.command, m)) // for the stream too
 	q.refusal = frontend.AdmitQueued(d.Admission, r, &q.command, m)
-	if q.refusal != 0 {
-		return q, !d.waitsForSpace(&d.queuesFullSince)
-	}
-	// A full store still passes messages to connected sessions. Those must not wait again for each message of an absent one.
-	if d.Admission.FreeDisk() >= 0 && !d.Admission.StopsQueues(r) {
-		d.queuesFullSince = 0
-	}
-	return q, true
+	return q
 }
 
 // addQueueCopy never closes the open batch, so the copy shares the fate of the stream's message and of the notice.
