@@ -60,6 +60,32 @@ func TestARepublishedMessageWithoutSpaceInTheQueuesIsCountedAndHoldsUpNoOther(t 
 	}
 }
 
+func TestAnOutboxThatIsBehindRefusesOnlyTheMessagesThatWouldJoinIt(t *testing.T) {
+	f := newFixture(t)
+	config := orders()
+	config.RePublish = &server.RePublish{Source: "orders.>", Destination: "out.>"}
+	f.createStream(config)
+	f.createStream(server.StreamConfig{Name: "SINK", Subjects: []string{"out.>"}})
+	f.createStream(server.StreamConfig{Name: "KV", Subjects: []string{"kv.>"}, RePublish: &server.RePublish{Source: "kv.>", Destination: "seen.>"}})
+	f.addAbsentSession("seen.>")
+	f.send("orders.a", "", "", "waits for space")
+	f.door.queue.Admit(0)
+	f.wait(time.Second)
+	for i := 0; !f.door.env.Account.Outbox().Behind(); i++ { // no time passes, so the drainer goes on waiting
+		f.door.queue.Admit(math.MaxInt64)
+		f.send("orders.a", "", "", "x")
+		if i%500 == 0 {
+			f.run()
+		}
+	}
+	if got := f.ask("kv.a", "", "of a NATS client"); strings.Contains(got.payload, "error") {
+		t.Errorf("a message that no session gets: %s", got.payload)
+	}
+	if got := f.ask("kv.a", string(natsmap.AppendHeader(nil, 1, nil)), "of a device"); !strings.Contains(got.payload, "too many requests") {
+		t.Errorf("a message for a session: %s", got.payload)
+	}
+}
+
 // The broker queues a message of the old level when it hears it, so the outbox would double it.
 func TestANoticeThatOutwaitsTheFinalizationQueuesNothing(t *testing.T) {
 	f := newFixture(t, atLevel(feature.QueuedRepublishes-1))

@@ -64,6 +64,11 @@ func (s *Stream) AwaitsOutbox() bool {
 	return s.account.outbox.Behind() && (s.RepublishesIntoStream() || s.republishesToSessions())
 }
 
+// AwaitsOutboxFor is AwaitsOutbox for a message with that header. A refusal must not hit a message that would add no notice.
+func (s *Stream) AwaitsOutboxFor(header []byte) bool {
+	return s.account.outbox.Behind() && (s.RepublishesIntoStream() || s.queuesRepublished(header))
+}
+
 // RelaysInto returns the stream that stores a push consumer's deliveries, or nil. A stream never stores
 // its own deliveries, which would loop for ever. The API refuses such a consumer, but the stream may
 // have gained the subject later.

@@ -13,10 +13,11 @@ var supported = []string{"holdfast/node", "holdfast/node/config", "holdfast/node
 // addedNames has each exported name that this release adds to another package, with the reason why it cannot be internal.
 // A release freezes these names for good. A type that begins with "_" is internal, but a released name leads to it.
 var addedNames = map[string]string{
-	"holdfast/node/bus: (*Link).InboxServer":        "the JetStream front end reaches its bus only through methods",
-	"holdfast/node/bus: (*Link).ReachesServer":      "the JetStream front end reaches its bus only through methods",
-	"holdfast/node/bus: (*Link).Maps":               "the JetStream front end finds it as an optional method of its bus",
-	"holdfast/node/machine: (*Stream).AwaitsOutbox": "all front ends need it for their back pressure",
+	"holdfast/node/bus: (*Link).InboxServer":           "the JetStream front end reaches its bus only through methods",
+	"holdfast/node/bus: (*Link).ReachesServer":         "the JetStream front end reaches its bus only through methods",
+	"holdfast/node/bus: (*Link).Maps":                  "the JetStream front end finds it as an optional method of its bus",
+	"holdfast/node/machine: (*Stream).AwaitsOutbox":    "all front ends need it for their back pressure",
+	"holdfast/node/machine: (*Stream).AwaitsOutboxFor": "the same, where a publish is refused",
 
 	"holdfast/node/machine: _holdfast_node_machine_internal_outbox_Notice.ForSessions": "the JetStream front end drains these notices",
 

@@ -16,7 +16,7 @@ func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.
 	}
 	switch {
 	case stream == nil:
-	case l.Incomplete(stream), stream.AwaitsOutbox():
+	case l.Incomplete(stream), stream.AwaitsOutboxFor(m.Header):
 		l.admission.Refused(frontend.OfQueue)
 		cause = mqttlog.Overload
 	default:

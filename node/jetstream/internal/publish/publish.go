@@ -70,7 +70,7 @@ func (p *Publisher) admit(s *machine.Stream, m *frontend.Message, diskBytes int6
 		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return false
 	}
-	if p.Admission.Overloaded() || s.AwaitsOutbox() {
+	if p.Admission.Overloaded() || s.AwaitsOutboxFor(m.Header) {
 		p.countShortage(s, reply, m.Header, frontend.OfQueue)
 		p.refusePublish(reply, s, []byte(wire.StatusTooManyRequests), server.NewJSStreamTooManyRequestsError())
 		return false
