@@ -158,9 +158,21 @@ func (h *host) followValue(e *machine.MQTTEvent, timestamp int64) {
 	if e.Has(mqttlog.WithWill) { // it follows all messages of its connection
 		at.number = math.MaxUint64
 	}
-	h.current.logged.put(publisherTopic{at.from, m.subject}, loggedValue{number: at.number})
+	if h.mayHavePassedValues(at) {
+		h.current.logged.put(publisherTopic{at.from, m.subject}, loggedValue{number: at.number})
+	}
 	h.noteLiveValue(m.subject, position{})
 	h.dropOvertakenValues(m, at)
+}
+
+// mayHavePassedValues reports whether earlier values of a publisher may still go live after a committed one. Those of a
+// publisher at this host can wait only in its pipeline.
+func (h *host) mayHavePassedValues(at position) bool {
+	if at.from.Host != h.Host {
+		return true
+	}
+	c := h.byNumber[at.from.Number]
+	return c != nil && c.pipeline.finished+1 < at.number
 }
 
 // followLateCopy follows the stored copy of a value with QoS 0, and sends it to the new subscriptions that lack it.

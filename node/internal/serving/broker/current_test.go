@@ -29,3 +29,9 @@ func TestAValueThatWaitsForItsPublishersSubAckKeepsItsPlace(t *testing.T) {
 	publisher.send(subscribePacket(0, "other"), update("a", "1"), withRetain(publishPacket("a", "2", 1, nil)))
 	c.expect("a=1, a=2")
 }
+
+func TestAValueThatHasPassedNoOtherTakesNoMemory(t *testing.T) {
+	r := newRig(t)
+	r.connect("p", nil).send(withRetain(publishPacket("a", "1", 1, nil)), withID(2, withRetain(publishPacket("b", "2", 1, nil))))
+	expect(t, "remembered values", len(r.broker.host.current.logged.newer), 0)
+}
