@@ -53,7 +53,7 @@ func (s *Stream) republishesToSessions() bool {
 	return to != nil && s.machine.Level() >= feature.QueuedRepublishes && mqtt.MayQueue(s.account.MQTT(), outbox.RepublishedPattern(to.Destination))
 }
 
-// queuesRepublished reports whether the outbox does so for a stored message. Only a device's message with QoS 1 or 2 is queued.
+// queuesRepublished reports whether a message leaves a notice for MQTT sessions. Only a device's message with QoS 1 or 2 does.
 func (s *Stream) queuesRepublished(header []byte) bool {
 	qos, _ := natsmap.QoS(header)
 	return qos > 0 && s.republishesToSessions()

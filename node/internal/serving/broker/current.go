@@ -26,17 +26,17 @@ import (
 // retain_delay the leader has.
 const newTicks = recentTicks + 2*ticksPerSecond
 
-// currentValues is the host's state for that.
+// currentValues has the recent values that the host has seen, both live and in the log.
 type currentValues struct {
-	replays  uint64 // that subscriptions have asked for so far
+	replays  uint64 // counts the replays that subscriptions have asked for
 	newUntil uint64 // the tick from which no subscription is new
 	live     recent[string, liveValue]
 	logged   recent[publisherTopic, loggedValue]
 }
 
-// newcomer is the state of a subscription for that.
+// newcomer says when a subscription got its replay, and for how long it is new.
 type newcomer struct {
-	replay    uint64 // the number of its last one among currentValues.replays
+	replay    uint64 // currentValues.replays at its last SUBSCRIBE with a replay
 	startedIn uint64 // the applied index at the SUBACK that has made it new; the highest number until then
 	newUntil  uint64 // a tick
 }
@@ -44,7 +44,7 @@ type newcomer struct {
 // liveValue is the last value of a topic that this host has given to its subscriptions.
 type liveValue struct {
 	replays uint64   // currentValues.replays at that time
-	ahead   position // zero if the log has the value
+	ahead   position // of a value that has gone live ahead of the log; zero once the log has it
 }
 
 type publisherTopic struct {

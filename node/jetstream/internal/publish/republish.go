@@ -63,7 +63,7 @@ func (p *Publisher) Republish(results *machine.Results, index int) {
 	})
 }
 
-// markedForBrokers returns the header of a republished message. That of a device says whether the outbox queues the message.
+// markedForBrokers returns the header of a republished message. For a device's message, it adds whether the outbox queues it.
 func (p *Publisher) markedForBrokers(n *machine.Notice, m *frontend.Message) []byte {
 	if qos, _ := natsmap.QoS(m.Header); qos == 0 || p.Machine.Level() < feature.QueuedRepublishes {
 		return m.Header
