@@ -111,6 +111,11 @@ func TestABlockAcceptsAFarCertificateOnlyIfMosquittoOrGoDoes(t *testing.T) {
 			cases = append(cases, farCase{chain: newChain(t, names, rootWithOnlyAKeyUsage), host: host})
 		}
 	}
+	constrained := trait{"a constrained root above a trusted intermediate", func(c *chain) {
+		c.root.PermittedDNSDomains = []string{"b.example"}
+		c.issuer, c.trusted = c.intermediate, []*draft{c.root, c.intermediate}
+	}}
+	cases = append(cases, farCase{chain: newChain(t, named("127.0.0.1", "127.0.0.2"), constrained), host: "127.0.0.1"})
 	encrypts := trait{"a key usage for data", func(c *chain) { c.device.KeyUsage = x509.KeyUsageDataEncipherment }}
 	for _, other := range append(slices.Clone(traits), encrypts) {
 		cases = append(cases,

@@ -56,14 +56,25 @@ func (t *Trust) Add(c *x509.Certificate) {
 	t.all.AddCert(c)
 }
 
-// Verify takes at least one certificate, and checks no host name. It returns a chain that ends at a trusted certificate.
-// The flaw says why OpenSSL refuses the certificates nevertheless, or is "".
+// Verify takes at least one certificate, and checks no host name. If OpenSSL accepts the certificates, it returns their chain up to
+// the root. Otherwise the flaw says why OpenSSL refuses them, and the chain ends at any trusted certificate.
 func (t *Trust) Verify(sent []*x509.Certificate, role Role) (chain []*x509.Certificate, flaw string, err error) {
 	chains, err := role.chainsOf(sent, t.all, x509.NewCertPool())
 	if err != nil {
 		return nil, "", err
 	}
-	return chains[0], t.flawOf(sent, chains, role), nil
+	if at := slices.IndexFunc(chains, role.isFlawless); at >= 0 {
+		return chains[at], "", nil
+	}
+	// Those chains end at the first certificate that cafile has. OpenSSL goes on to a root.
+	rooted, err := role.chainsOf(sent, t.roots, t.intermediates.Clone())
+	if err != nil {
+		return chains[0], noRoot, nil
+	}
+	if at := slices.IndexFunc(rooted, role.isFlawless); at >= 0 {
+		return rooted[at], "", nil
+	}
+	return chains[0], role.flawOfChain(rooted[0]), nil
 }
 
 // chainsOf adds the sent intermediates to the given ones.
@@ -124,24 +135,9 @@ func withImpliedConstraints(root *x509.Certificate) *x509.Certificate {
 // CanIssue reports whether a trusted certificate can vouch for others.
 func CanIssue(c *x509.Certificate) bool { return c.Version < 3 || withImpliedConstraints(c).IsCA }
 
-// flawOf takes verified chains. It returns why OpenSSL refuses them, or "".
-func (t *Trust) flawOf(sent []*x509.Certificate, chains [][]*x509.Certificate, role Role) string {
-	isFlawless := func(chain []*x509.Certificate) bool { return role.flawOfChain(chain) == "" }
-	if slices.ContainsFunc(chains, isFlawless) {
-		return ""
-	}
-	// Those chains end at the first certificate that cafile has. OpenSSL goes on to a root.
-	chains, err := role.chainsOf(sent, t.roots, t.intermediates.Clone())
-	switch {
-	case err != nil:
-		return noRoot
-	case slices.ContainsFunc(chains, isFlawless):
-		return ""
-	}
-	return role.flawOfChain(chains[0])
-}
-
 const noRoot = "cafile has no valid root for it"
+
+func (r Role) isFlawless(chain []*x509.Certificate) bool { return r.flawOfChain(chain) == "" }
 
 func (r Role) flawOfChain(chain []*x509.Certificate) string {
 	own := chain[0]
