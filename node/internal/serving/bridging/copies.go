@@ -19,8 +19,9 @@ import (
 // A new session delivers all other copies, because one may be all that is left of a new command.
 //
 // MQTT does not order a replay and a ping, and Aedes sends copies after the replay seems to have ended. Those are delivered.
-// If the line has replaced such a value at the far side meanwhile, the copy loses its retain flag. It could also be a live message,
-// so the site's value is sent again. Both sides then retain that value in either case.
+//
+// While a copy waits at the far side, the line may send a newer value of its topic. If that copy is delivered, it loses its retain
+// flag. It could also be a live message, so the site's value is sent again. Both sides then retain that value in either case.
 
 // maxReplayPause ends the wait for late copies.
 const maxReplayPause = 5 * ticksPerSecond
@@ -63,7 +64,7 @@ func (c *expectedCopies) take(p *packet.Packet) bool {
 	return len(p.Payload) > 0 // a replay has no removals
 }
 
-// noteReplaced takes 0 for a topic without a known value.
+// noteReplaced takes the digest of the value that the line replaces, or 0 if it knows none.
 func (c *expectedCopies) noteReplaced(topic string, digest uint64) {
 	if c.replaced == nil {
 		c.replaced = map[string][]uint64{}
@@ -139,21 +140,33 @@ func (in *inbound) screen(p *packet.Packet) treatment {
 	return delivered
 }
 
-// screenLate takes a message that may be a late copy. It reports whether the line has replaced that value at the far side.
-func (in *inbound) screenLate(p *packet.Packet) (isOutdated bool) {
+// noteLate takes the first retained message of a topic after the replay, and reports whether it looks like a copy.
+// Each sign of a copy prolongs the wait for further ones.
+func (in *inbound) noteLate(p *packet.Packet) (isCopy bool) {
 	l, c := in.line, &in.line.subscriber.copies
 	_, subject, _ := in.localTopic(p.Topic)
-	digest := mqttlog.ValueDigest(p.Payload)
-	isCopy := l.losesRetainFlags() || (c.hasKeptValues && c.isReplaced(p.Topic, digest))
-	isOutdated = isCopy && len(c.replaced[p.Topic]) > 0 && digest != in.recall(p.Topic, subject).here
+	isCopy = l.losesRetainFlags() || (c.hasKeptValues && c.isReplaced(p.Topic, mqttlog.ValueDigest(p.Payload)))
 	if isCopy || in.isSurvivor(p, subject) {
 		c.hasKeptValues = true
 		c.expectLate(l.site.ticks)
 	}
-	if isOutdated && !l.losesRetainFlags() {
-		l.sender.values.sendAgain(subject)
+	return isCopy
+}
+
+// isOutdated reports whether the line has sent another value than that of a copy since the SUBSCRIBE.
+func (in *inbound) isOutdated(p *packet.Packet) bool {
+	_, subject, _ := in.localTopic(p.Topic)
+	isSent := len(in.line.subscriber.copies.replaced[p.Topic]) > 0
+	return isSent && mqttlog.ValueDigest(p.Payload) != in.recall(p.Topic, subject).here
+}
+
+// keepSentValue takes the retain flag from an outdated copy.
+func (in *inbound) keepSentValue(p *packet.Packet) {
+	p.Retain = false
+	if !in.line.losesRetainFlags() { // it may be a live message, which the far side retains now
+		_, subject, _ := in.localTopic(p.Topic)
+		in.line.sender.values.sendAgain(subject)
 	}
-	return isOutdated
 }
 
 // isSurvivor reports whether a copy has a value that had crossed before the SUBSCRIBE.

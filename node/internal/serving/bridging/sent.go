@@ -38,6 +38,7 @@ func (s *sender) noteResponse(c *crossing, response packet.Reason) {
 	case newest.end != c.end:
 	case response.Failed():
 		delete(s.sent, c.farTopic)
+		delete(s.line.subscriber.copies.replaced, c.farTopic) // a refused value has replaced nothing
 	default:
 		newest.answeredAt = s.line.site.ticks
 		s.sent[c.farTopic] = newest

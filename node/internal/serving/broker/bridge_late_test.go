@@ -6,6 +6,7 @@ import (
 
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/test/servers/farbroker"
 )
 
 func TestALongLateReplayBringsNoOldValueBack(t *testing.T) {
@@ -45,4 +46,40 @@ func TestTheRetainFlagProvesALateCopyWithoutADigest(t *testing.T) {
 	r.run(5 * time.Second)
 	r.expectValue("both/a", "own")
 	r.expectValue("both/b", "theirs")
+}
+
+// The far side's window holds a copy back, but not the response to the site's newer value.
+func TestBothSidesAgreeIfTheSiteChangesAValueWhileItsCopyWaits(t *testing.T) {
+	forgetFilters := func(far *farbroker.Broker) { far.Filters = nil }
+	changeValue := func(far *farbroker.Broker) { far.Values["site/both/z"] = "news" }
+	for name, c := range map[string]struct {
+		outage       func(*farbroker.Broker)
+		resubscribes bool
+		value, want  string
+	}{
+		"a forgotten filter":         {outage: forgetFilters, value: "new", want: "new"},
+		"a refused value":            {outage: forgetFilters, value: "bad", want: "old"},
+		"a fetch with news":          {outage: changeValue, resubscribes: true, value: "new", want: "new"},
+		"a removal in a new session": {outage: (*farbroker.Broker).LoseSession},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRetainingRig(t, packet.V5)
+			r.settings.Resubscribes = c.resubscribes
+			r.settings.In = r.settings.In[1:]
+			r.far.Window = 20
+			r.refuse("bad", farbroker.Verdict{Reason: packet.PayloadFormatInvalid})
+			r.reload()
+			for _, topic := range append(numbered("both/%d", 500), "both/z") {
+				r.retainFar(topic, "old")
+			}
+			r.run(10 * time.Second)
+			r.cutLine()
+			c.outage(&r.far)
+			r.beginFetch()
+			r.retain("both/z", c.value, 1)
+			r.run(time.Minute)
+			r.expectValue("both/z", c.want)
+			expect(t, "the far value", r.far.Values["site/both/z"], c.want)
+		})
+	}
 }

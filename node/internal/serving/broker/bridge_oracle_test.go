@@ -39,6 +39,7 @@ type topicTruth struct {
 	isOwn         bool   // the site has written it
 	isUnconfirmed bool
 	changedAt     time.Duration
+	sentAt        time.Duration // when the site's last value has left
 	// crossed has the values that have crossed, and when a later one has certainly replaced each.
 	crossed   map[string]time.Duration
 	arrivedAt time.Duration // of the last far value that has not certainly replaced the others
@@ -148,6 +149,7 @@ func (o *bridgeOracle) leaves(p packet.Packet, number int) {
 		}
 		if p.Retain {
 			o.topic(p.Topic).crossed[string(p.Payload)] = never
+			o.topic(p.Topic).sentAt = o.now()
 		}
 		o.unanswered = append(o.unanswered, outboundMessage{Packet: p, at: o.now(), number: number})
 		if o.line.isCut {
@@ -276,7 +278,9 @@ func (o *bridgeOracle) judge(p packet.Packet, isCopy bool) inboundMessage {
 		a.mayDrop = true
 		a.isCounted = value != t.value && o.now()-t.changedAt > maxDelay
 	}
-	if mayBeLateCopy := p.Retain && value != "" && !l.seen[p.Topic] && slices.Contains(crossed, value); mayBeLateCopy && isOwn {
+	mayBeLateCopy := p.Retain && value != "" && !l.seen[p.Topic] && slices.Contains(crossed, value)
+	mayBeOutdated := isFirst && isReplaying && t.sentAt >= l.subscribedAt[branch]
+	if (mayBeLateCopy || mayBeOutdated) && isOwn {
 		a.mayLoseFlag = true
 		o.allowed[p.Topic+"="+t.value]++
 		defer func() { t.isMissed = t.isMissed || t.value == "" }()
