@@ -14,13 +14,13 @@ import (
 // the first retained message of a topic for a copy, once for each matching filter. It drops a copy in only two cases:
 //
 //   - The session is resumed, the line fetches, and that value has crossed already.
-//   - The session is new, and the site has its own value for the topic. The far side is about to get that value.
+//   - The session is new, and the site has its own value for the topic. The far side is about to get that value, or the copy is no news.
 //
 // A new session delivers all other copies, because one may be all that is left of a new command.
 //
 // MQTT does not order a replay and a ping, and Aedes sends copies after the replay seems to have ended. Those are delivered.
 //
-// While a copy waits at the far side, the line may send a newer value of its topic. If that copy is delivered, it loses its retain
+// While a copy waits at the far side, the line may send a newer value of its topic. That copy is dropped, or loses its retain
 // flag. It could also be a live message, so the site's value is sent again. Both sides then retain that value in either case.
 
 // maxReplayPause ends the wait for late copies.
@@ -29,6 +29,7 @@ const maxReplayPause = 5 * ticksPerSecond
 // expectedCopies counts the copies of a replay.
 type expectedCopies struct {
 	patterns  []string       // whose replay has begun
+	ended     int            // the first patterns, whose replay is over
 	arrived   map[string]int // by the far side's topic
 	lateUntil uint64         // a tick
 	// replaced has the digests of the values that the line has replaced since the SUBSCRIBE, by the far side's topic. A broker
@@ -39,17 +40,17 @@ type expectedCopies struct {
 }
 
 func (c *expectedCopies) isOwed(topic string) bool {
-	if len(c.patterns) == 0 {
-		return false
-	}
+	return len(c.patterns) > 0 && c.arrived[topic] < countMatches(c.patterns, topic)
+}
+
+func countMatches(patterns []string, topic string) (matches int) {
 	subject, _ := natsmap.Subject(topic)
-	owed := 0
-	for _, pattern := range c.patterns {
+	for _, pattern := range patterns {
 		if topictree.Matches(pattern, subject) {
-			owed++
+			matches++
 		}
 	}
-	return c.arrived[topic] < owed
+	return matches
 }
 
 // take reports whether a message counts as a copy. One with news counts too, or an equal command behind it would be dropped in its place.
@@ -107,18 +108,20 @@ func (in *inbound) screen(p *packet.Packet) treatment {
 	isEqual := present != nil && bytes.Equal(present.Payload, p.Payload)
 	digest, last := mqttlog.ValueDigest(p.Payload), in.recall(p.Topic, subject)
 	isReplaced := f.copies.isReplaced(p.Topic, digest)
-	if isEqual || isReplaced || last.has(digest) {
+	isKnown := isEqual || isReplaced || last.has(digest)
+	if isKnown {
 		f.replay.progressAt = l.site.ticks
 	}
 	if isReplaced || in.isSurvivor(p, subject) {
 		f.copies.hasKeptValues = true
 		f.copies.expectLate(l.site.ticks)
 	}
+	ownValueWins := l.dialer.ownValuesWin && isOwn && goesOut
 	switch {
-	case l.dialer.ownValuesWin && isOwn && goesOut:
-		if !isEqual {
-			l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
-		}
+	case ownValueWins && isKnown:
+		return dropped
+	case ownValueWins && !in.hasCrossed(p.Topic, subject): // afterwards, this could be a live message
+		l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
 		return dropped
 	case !f.screensFetch():
 		return delivered
@@ -160,11 +163,10 @@ func (in *inbound) isOutdated(p *packet.Packet) bool {
 	return isSent && mqttlog.ValueDigest(p.Payload) != in.recall(p.Topic, subject).here
 }
 
-// keepSentValue takes the retain flag from an outdated copy.
-func (in *inbound) keepSentValue(p *packet.Packet) {
-	p.Retain = false
-	if !in.line.losesRetainFlags() { // it may be a live message, which the far side retains now
-		_, subject, _ := in.localTopic(p.Topic)
+// repeatSentValue follows an outdated copy. That may have been a live message, which the far side retains now.
+func (in *inbound) repeatSentValue(farTopic string) {
+	_, subject, _ := in.localTopic(farTopic)
+	if !in.line.losesRetainFlags() && !in.hasUnsentChange(farTopic, subject) {
 		in.line.sender.values.sendAgain(subject)
 	}
 }

@@ -263,12 +263,14 @@ func (o *bridgeOracle) judge(p packet.Packet, isCopy bool) inboundMessage {
 	a := inboundMessage{Packet: p, at: o.now()}
 	isOwn := t.isOwn && branch == "both"
 	isOnTopic := func(m outboundMessage) bool { return m.Topic == p.Topic && m.Retain }
-	isCrossing := slices.ContainsFunc(o.unanswered, isOnTopic) || slices.ContainsFunc(o.owed[1], isOnTopic)
-	a.mayLoseFlag = isOwn && (t.isUnconfirmed || isCrossing || value == t.value)
 	isClear, isReplaying := l.replays[branch]
 	isFirst := p.Retain && value != "" && !l.seen[p.Topic] && o.now() <= l.replayEnd
 	crossed := t.crossedSince(l.subscribedAt[branch])
 	hasWaited := p.QoS > 0 && slices.ContainsFunc(o.queued, func(other packet.Packet) bool { return other.ID == p.ID })
+	// A change of the site that has yet to leave wins only against a message that may be older.
+	isWaiting := t.isUnconfirmed || slices.ContainsFunc(o.owed[1], isOnTopic)
+	mayBeOlder := isFirst || p.Duplicate || slices.Contains(crossed, value)
+	a.mayLoseFlag = isOwn && (slices.ContainsFunc(o.unanswered, isOnTopic) || value == t.value || (isWaiting && mayBeOlder))
 	if isFirst && isReplaying && !hasWaited && l.isResumed && o.settings.Resubscribes {
 		remembersNone := slices.Contains(crossed, "")
 		a.mayDrop = slices.Contains(crossed, value) || (remembersNone && (value == t.value || isOwn))
@@ -276,7 +278,7 @@ func (o *bridgeOracle) judge(p packet.Packet, isCopy bool) inboundMessage {
 	}
 	if isFirst && l.isNew && isOwn && !a.mayDrop {
 		a.mayDrop = true
-		a.isCounted = value != t.value && o.now()-t.changedAt > maxDelay
+		a.isCounted = value != t.value && !slices.Contains(crossed, value) && o.now()-t.changedAt > maxDelay
 	}
 	mayBeLateCopy := p.Retain && value != "" && !l.seen[p.Topic] && slices.Contains(crossed, value)
 	mayBeOutdated := isFirst && isReplaying && t.sentAt >= l.subscribedAt[branch]
