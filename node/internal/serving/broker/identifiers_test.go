@@ -238,12 +238,12 @@ func TestTheReportOfIgnoredMessagesLeadsThroughTheUpgrade(t *testing.T) {
 	expect(t, "without the key", other.identifiers(), "a[1 2]")
 	expect(t, "the report of another client", IgnoredOf(r.broker), nil)
 
-	c := r.connect("nodered1", withWindow(1, 60)).listenTwice(1)
+	r.connect("nodered1", withWindow(1, 60)).listenTwice(1)
 	publisher.send(publishPacket("level/1", "b", 1, nil))
 	expect(t, "the report", *IgnoredOf(r.broker), Ignored{ClientID: "nodered1", NeedsKey: true, NeedsFinalization: true, NeedsConnect: true})
 
 	splitting(r)
-	c = r.connect("nodered1", withWindow(1, 60))
+	c := r.connect("nodered1", withWindow(1, 60))
 	publisher.send(publishPacket("level/1", "c", 1, nil))
 	expect(t, "a clean session with the key", other.identifiers(), "b[1 2] c[1] c[2]")
 	expect(t, "the report with the key", *IgnoredOf(r.broker), Ignored{ClientID: "nodered1", NeedsFinalization: true, NeedsConnect: true})
