@@ -48,6 +48,7 @@ type reading struct {
 type arrival struct {
 	topic, payload string
 	qos            byte
+	identifiers    []uint32
 	connection     int
 	at             int64
 }
@@ -195,7 +196,11 @@ func (d *device) take(p *packet.Packet) {
 		d.world.checks.saw("device got a message with QoS 2 again before its release")
 		return
 	}
-	d.got = append(d.got, arrival{topic: p.Topic, payload: string(p.Payload), qos: p.QoS, connection: d.socket.number, at: d.world.now})
+	a := arrival{topic: p.Topic, payload: string(p.Payload), qos: p.QoS, connection: d.socket.number, at: d.world.now}
+	if p.Properties != nil {
+		a.identifiers = slices.Clone(p.Properties.SubscriptionIDs)
+	}
+	d.got = append(d.got, a)
 }
 
 func (d *device) advance(p *packet.Packet) {

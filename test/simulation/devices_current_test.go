@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,31 +19,47 @@ var valueSeeds = flag.Uint64("value-seeds", 8, "how many seeds change retained v
 type valueRace struct {
 	topic                 string
 	publisher, subscriber *device
+	qos                   []byte // that the publisher chooses from
 	current               string
 	history               []string
-	repeats               bool // the subscriber has subscribed before
+	identifiers           map[string]uint32 // of the subscriber's filters; 0 for none
+	repeats               bool              // the subscriber has had the same filter before
 }
 
 func (r *valueRace) publish(value string) {
-	qos := byte(r.publisher.world.random.IntN(2))
+	qos := r.qos[r.publisher.world.random.IntN(len(r.qos))]
 	r.current = value
 	r.history = append(r.history, fmt.Sprintf("%q with QoS %d", value, qos))
 	r.publisher.publish(r.topic, value, qos, true)
 }
 
-func (r *valueRace) subscribe() {
-	filter := packet.Filter{Filter: r.topic + "/#", QoS: byte(r.subscriber.world.random.IntN(2))}
-	r.history = append(r.history, fmt.Sprint("SUBSCRIBE with QoS ", filter.QoS))
-	r.subscriber.socket.write(packet.Packet{Type: packet.Subscribe, ID: math.MaxUint16, Filters: []packet.Filter{filter}})
+func (r *valueRace) subscribe(filter string) {
+	random := r.subscriber.world.random
+	qos, id := byte(random.IntN(2)), uint32(random.IntN(3))
+	p := packet.Packet{Type: packet.Subscribe, ID: math.MaxUint16, Filters: []packet.Filter{{Filter: filter, QoS: qos}}}
+	if id != 0 {
+		p.Properties = &packet.Properties{SubscriptionIDs: []uint32{id}}
+	}
+	r.identifiers[filter] = id
+	r.history = append(r.history, fmt.Sprintf("SUBSCRIBE to %s with QoS %d as %d", filter, qos, id))
+	r.subscriber.socket.write(p)
 }
 
 // start schedules the actions. They begin when the old value is stored.
 func (r *valueRace) start(w *world) {
+	r.qos = [][]byte{{0}, {1}, {0, 1}, {0, 1}}[w.random.IntN(4)]
+	r.identifiers = map[string]uint32{}
 	r.publish("0")
-	actions := []func(){r.subscribe}
+	subscribe := func() { r.subscribe(r.topic + "/#") }
+	overlap := func() { r.subscribe(r.topic) }
+	actions := []func(){subscribe}
 	r.repeats = w.chance(0.3)
 	if r.repeats {
-		w.after(w.often(0, second), r.subscribe)
+		w.after(w.often(0, second), subscribe)
+	}
+	overlaps := w.chance(0.6)
+	if overlaps {
+		w.after(second-w.often(0, second), overlap)
 	}
 	next := 0
 	for range 1 + w.random.IntN(4) {
@@ -54,7 +70,7 @@ func (r *valueRace) start(w *world) {
 	}
 	w.random.Shuffle(len(actions), func(i, j int) { actions[i], actions[j] = actions[j], actions[i] })
 	// No replay repairs a removal that an earlier subscription has got out of order.
-	if !r.repeats && w.chance(0.2) {
+	if !r.repeats && !overlaps && w.chance(0.2) {
 		actions = append(actions, func() { r.publish("") })
 	}
 	at := second
@@ -62,6 +78,18 @@ func (r *valueRace) start(w *world) {
 		at += w.often(1, 4*millisecond)
 		w.after(at, action)
 	}
+}
+
+// heardAs returns the values that the subscriber hands to its subscriptions with an identifier.
+func (r *valueRace) heardAs(id uint32) (values []string) {
+	isMerged := r.subscriber.socket.process.host.mergesCopies
+	for _, a := range r.subscriber.got {
+		isForUnnamed := id == 0 && (isMerged || len(a.identifiers) == 0)
+		if a.topic == r.topic && (isForUnnamed || slices.Contains(a.identifiers, id)) {
+			values = append(values, a.payload)
+		}
+	}
+	return values
 }
 
 // valueWorld draws the speeds of NATS and of the log, so that either may be the faster one.
@@ -72,6 +100,7 @@ func valueWorld(t *testing.T, seed uint64, hosts int) *world {
 	options.Settings.QueuesQoS0 = seed%3 == 0
 	for _, h := range w.hosts {
 		h.retainDelay = time.Duration(w.often(0, 9*second))
+		h.mergesCopies = seed%2 == 1
 		h.slowness = 1 + w.often(0, 20)
 		h.process.router.delay = w.often(0, 30*millisecond)
 		h.process.router.interestDelay = w.often(0, 10*millisecond)
@@ -108,23 +137,17 @@ func raceValues(t *testing.T, w *world) {
 	}
 	w.runUntil(w.now+12*second, nil)
 	for _, r := range races {
-		last := ""
-		var got []string
-		var numbers []int
-		for _, a := range r.subscriber.got {
-			if a.topic != r.topic {
-				continue
-			}
-			last = a.payload
-			got = append(got, a.payload)
-			if n, err := strconv.Atoi(a.payload); err == nil {
-				numbers = append(numbers, n)
-			}
-		}
 		// Only one node keeps the order between QoS 0 and QoS 1, unless the publisher waits for a SUBACK of its own.
-		isOrdered := len(w.hosts) == 1 && !r.repeats && !slices.Contains(devices[4:], r.publisher)
-		if last != r.current || (isOrdered && !slices.IsSorted(numbers)) {
-			t.Errorf("%s (persistent: %t) hears %q from %s on %s after %s", r.subscriber.id, r.subscriber.persistent, got, r.publisher.id, r.topic, r.history)
+		isOrdered := len(r.qos) == 1 || (len(w.hosts) == 1 && !r.repeats && !slices.Contains(devices[4:], r.publisher))
+		for _, id := range r.identifiers {
+			got, last := r.heardAs(id), ""
+			if len(got) > 0 {
+				last = got[len(got)-1]
+			}
+			digits := []byte(strings.Join(got, ""))
+			if last != r.current || (isOrdered && !slices.IsSorted(digits)) {
+				t.Errorf("%s (persistent: %t) hears %q as %d from %s after %q", r.subscriber.id, r.subscriber.persistent, got, id, r.publisher.id, r.history)
+			}
 		}
 	}
 }

@@ -49,7 +49,8 @@ type host struct {
 	starts     int
 	old        bool // the installed binary is of the old release; see upgrade.go
 
-	retainDelay time.Duration // 0 for the default
+	retainDelay  time.Duration // 0 for the default
+	mergesCopies bool          // mqtt.copy_per_identifier is off
 }
 
 func (w *world) addHost(number int) *host {

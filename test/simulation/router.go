@@ -33,7 +33,7 @@ func (p *process) mqttOptions() *member.MQTTOptions {
 	return &member.MQTTOptions{
 		Router: func(string) member.DeviceRouter { return p.router }, Bridges: p.bridges,
 		RetainDelay:       func() time.Duration { return p.host.retainDelay },
-		CopyPerIdentifier: func() bool { return true },
+		CopyPerIdentifier: func() bool { return !p.host.mergesCopies },
 	}
 }
 

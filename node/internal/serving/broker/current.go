@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/topictree"
 	"holdfast/node/machine"
 )
 
@@ -21,6 +22,10 @@ import (
 //
 //	a waiting value is newer than the session's    it also waits for the session's replay
 //	a waiting value is older                       it is dropped, as QoS 0 may be
+//	the host's replay may have a newer value       it waits for the session's value
+//
+// A client may tell its subscriptions apart by their identifiers. So the host's queue has each waiting value for all of them,
+// except for a subscription that gets this value from the session's replay.
 
 // newTicks is how long a subscription is new after its SUBACK. A value that NATS has not brought is in the log by then, whichever
 // retain_delay the leader has.
@@ -162,7 +167,7 @@ func (h *host) followValue(e *machine.MQTTEvent, timestamp int64) {
 		h.current.logged.put(publisherTopic{at.from, m.subject}, loggedValue{number: at.number})
 	}
 	h.noteLiveValue(m.subject, position{})
-	h.dropOvertakenValues(m, at)
+	h.orderWithSessions(m, at)
 }
 
 // mayHavePassedValues reports whether earlier values of a publisher may still go live after a committed one. Those of a
@@ -223,9 +228,8 @@ func (h *host) awaitSessionReplay(c *conn, first *replay) {
 	o.examineAgain()
 }
 
-// dropOvertakenValues follows a committed value. Durable connections get it from their sessions or from a replay, and so
-// ahead of the older values that wait for a SUBACK.
-func (h *host) dropOvertakenValues(value *message, at position) {
+// orderWithSessions follows a committed value, for the durable connections that wait for a SUBACK.
+func (h *host) orderWithSessions(value *message, at position) {
 	if !h.hasNewcomers() {
 		return
 	}
@@ -234,19 +238,40 @@ func (h *host) dropOvertakenValues(value *message, at position) {
 		if !c.durable || c.subscribedIn < h.Machine.Applied() || len(o.queue) == 0 {
 			continue
 		}
-		if last := o.queue[len(o.queue)-1].message; last != nil && last.location == value.location { // it has its place behind them
-			continue
-		}
-		o.queue = slices.DeleteFunc(o.queue, func(out outgoing) bool {
-			m := out.message
-			if m == nil || !m.retain || m.subject != value.subject || (m.position.from == at.from && m.position.number > at.number) {
-				return false
+		last := o.queue[len(o.queue)-1].message
+		isInQueue := last != nil && last.location == value.location
+		comesFromSession := !isInQueue
+		for i := range o.queue {
+			switch out := &o.queue[i]; {
+			case out.replay == nil || !topictree.Matches(out.replay.options.Pattern, value.subject):
+			case out.replay.options.QoS > 0: // the session's replay has it, even if the queue has it for another subscription
+				comesFromSession = true
+			case !isInQueue: // the session has it for another subscription, and this replay may have a later value
+				out.after = c.lastQueued()
+				out.queuedAt = h.Machine.Stamp()
 			}
-			h.discharge(c, &out)
-			return true
-		})
-		o.examineAgain()
+		}
+		if comesFromSession {
+			h.dropOlderValues(c, value, at)
+		}
 	}
+}
+
+// dropOlderValues removes the values from a connection's queue that a committed one is about to overtake.
+func (h *host) dropOlderValues(c *conn, value *message, at position) {
+	o := &c.outbound
+	o.queue = slices.DeleteFunc(o.queue, func(out outgoing) bool {
+		m := out.message
+		if m == nil || !m.retain || m.subject != value.subject {
+			return false
+		}
+		if m.location == value.location || (m.position.from == at.from && m.position.number > at.number) {
+			return false
+		}
+		h.discharge(c, &out)
+		return true
+	})
+	o.examineAgain()
 }
 
 // examineAgain follows a change in the middle of the queue; see overtake.go.

@@ -123,7 +123,7 @@ func (m *matcher) match(subject string, a arrival) []receiver {
 			}
 			if c.durable && a.queuedQoS > 0 {
 				qos = a.queuedQoS
-				if !sub.confirmed {
+				if !sub.confirmed && sub.QoS > 0 { // the machine may not queue for it yet, and the host must not lower its QoS
 					continue
 				}
 			}

@@ -191,8 +191,11 @@ func (h *host) subscribeTo(c *conn, f *filterRequest, options *mqttlog.Subscript
 		h.replaySystem(c, options)
 	}
 	isLogged := c.logs(options)
-	if _, isInForce := c.findSubscription(options); !isInForce || !isLogged {
-		h.setSubscription(c, options) // at once, so that no message with QoS 0 falls between the retained ones and the live ones
+	// The subscription and its identifier apply at once, so that no message with QoS 0 falls between the retained ones and the live ones.
+	if at, isInForce := c.findSubscription(options); isInForce && isLogged {
+		c.subscriptions[at].ID = options.ID
+	} else {
+		h.setSubscription(c, options)
 	}
 	if command.Has(mqttlog.Replay) {
 		h.expectReplay(c, options)
@@ -270,6 +273,9 @@ func (h *host) filterApplied(c *conn, r *request, pattern, group string) {
 	switch {
 	case one == nil || c.state != open:
 	case r.response == packet.SubAck:
+		if at, exists := c.findSubscription(&one.options); exists { // a later SUBSCRIBE may have changed the identifier
+			one.options.ID = c.subscriptions[at].ID
+		}
 		h.setSubscription(c, &one.options).confirmed = true
 	case c.intents[filterKey{pattern, group}].isSubscribed: // QoS 0 goes on, as for any new subscription
 		if at, exists := c.findSubscription(&one.options); exists {
@@ -287,8 +293,16 @@ func (h *host) filterRefused(c *conn, r *request, pattern, group string) {
 		return
 	}
 	r.filters.reasons[one.at] = packet.QuotaExceeded
-	if at, exists := c.findSubscription(&one.options); exists && !c.subscriptions[at].confirmed {
+	switch at, exists := c.findSubscription(&one.options); {
+	case !exists:
+	case !c.subscriptions[at].confirmed:
 		h.removeSubscription(c, &one.options)
+	default:
+		for _, kept := range c.session.Subscriptions {
+			if mqttlog.CompareFilters(&kept.Subscription, &one.options) == 0 {
+				c.subscriptions[at].ID = kept.ID
+			}
+		}
 	}
 }
 
