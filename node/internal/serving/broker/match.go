@@ -165,7 +165,11 @@ func (h *host) spread(publisher *conn, p *publishRequest, cost int) {
 		// The sessions already have the publisher's later messages of the same entry; see precedesWindow.
 		live.location, live.isBehind = h.order.finishing, true
 		if p.retain {
-			receivers = h.takeLiveValue(m.Subject, position{from: publisher.id, number: publisher.pipeline.finished}, receivers)
+			at := position{from: publisher.id, number: publisher.pipeline.finished}
+			receivers = h.takeLiveValue(m.Subject, at, receivers)
+			if h.hasPeers && h.hasNewcomers() { // a replay may have sent a later value while this one waited in the pipeline
+				live.position = at
+			}
 		}
 		h.queueFor(receivers, live)
 	} else if !p.retain && !h.hasTaker(m.Subject) {
