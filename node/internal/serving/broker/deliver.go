@@ -17,7 +17,7 @@ const (
 	// sliceSearch is the same for the steps of its search for retained messages.
 	sliceSearch = 4096
 	// outgoingBytes is about the RAM of a place in a connection's queue.
-	outgoingBytes = 104
+	outgoingBytes = 112
 )
 
 // outbound has the messages for one connection.
@@ -49,6 +49,7 @@ type outgoing struct {
 	after     uint64 // the number of the session's message that it follows; see lastQueued
 	queuedAt  int64  // the log's time; see hasSentAllBefore
 	afterCopy int64  // the log's time of the copy that it follows, or 0
+	isExtra   bool   // another copy of its message follows, which counts for the bytes
 	conditions
 	mqttlog.Terms
 }
@@ -131,18 +132,23 @@ func (h *host) queue(c *conn, out outgoing) {
 	if h.liveBytes > maxAllLiveBytes {
 		limit = fairLiveBytes
 	}
-	if o.queueBytes > limit {
+	switch last := len(o.queue) - 1; {
+	case last >= 0 && o.queue[last].message == m: // the copies for several identifiers share the message
+		o.queue[last].isExtra = true
+		o.queueBytes += outgoingBytes
+	case o.queueBytes > limit:
 		if out.QoS > 0 {
 			h.count(c, mqttlog.SlowClient, "")
 		}
 		return
+	default:
+		o.queueBytes += m.size()
 	}
 	if m.queues == 0 {
 		h.liveBytes += m.size()
 	}
 	m.queues++
 	h.liveBytes += outgoingBytes
-	o.queueBytes += m.size()
 	out.after = c.lastQueued()
 	out.queuedAt = h.Machine.Stamp()
 	out.afterCopy = o.copies.newest()
@@ -158,7 +164,11 @@ func (h *host) discharge(c *conn, out *outgoing) {
 		o.replays--
 		return
 	}
-	o.queueBytes -= m.size()
+	if out.isExtra {
+		o.queueBytes -= outgoingBytes
+	} else {
+		o.queueBytes -= m.size()
+	}
 	h.liveBytes -= outgoingBytes
 	m.queues--
 	if m.queues == 0 {

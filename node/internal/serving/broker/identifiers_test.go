@@ -257,3 +257,35 @@ func TestTheReportOfIgnoredMessagesLeadsThroughTheUpgrade(t *testing.T) {
 	expect(t, "the next connection", r.connect("nodered1", expiresAfter(60)).identifiers(), "b[1 2] c[1] c[2]")
 	expect(t, "the report at the end", IgnoredOf(r.broker), nil)
 }
+
+func TestTheCopiesOfAWaitingMessageTakeItsSpaceOnce(t *testing.T) {
+	r := splitting(newRig(t))
+	c := r.connect("c", withWindow(1, 0)).listenTwice(1)
+	publisher := r.connect("p", nil)
+	payload := strings.Repeat("x", rigPacketBytes/2)
+	messages := maxLiveBytes / len(payload) * 3 / 4
+	for range messages {
+		publisher.send(publishPacket("level/1", payload, 1, nil))
+	}
+	c.acknowledgeAll()
+	expect(t, "the copies", len(c.received), 2*messages)
+	expect(t, "the bytes that wait", r.broker.host.byID["c"].outbound.queueBytes, 0)
+}
+
+func TestAMergedBacklogIsSplitWithTheQoSOfEachIdentifier(t *testing.T) {
+	r := newRig(t)
+	c := r.connect("c", expiresAfter(60)).listenAs(1, packet.Filter{Filter: "level/#", QoS: 1}).listenAs(2, packet.Filter{Filter: "level/1"})
+	c.full = true
+	publisher := r.connect("p", nil)
+	publisher.send(publishPacket("level/1", "sent", 1, nil))
+	publisher.send(publishPacket("level/1", "unsent", 1, nil))
+	c.drop(packet.Error{})
+	var got []string
+	for _, p := range splitting(r).connect("c", expiresAfter(60)).received {
+		if string(p.Payload) == "unsent" {
+			got = append(got, fmt.Sprint(identifiersOf(&p), " with QoS ", p.QoS))
+		}
+	}
+	slices.Sort(got)
+	expect(t, "the copies", strings.Join(got, ", "), "[1] with QoS 1, [2] with QoS 0")
+}

@@ -98,13 +98,30 @@ func (r *Registry) moveToWindow(s *Session) {
 	m := s.waiting[0].message
 	for s.hasWaiting() && !s.isSpanNext() && s.waiting[0].message == m {
 		d := s.pop()
-		// A delivery is still merged if it was made for an earlier connection that did not ask for copies.
-		var copies mqttlog.Copies
-		for _, id := range d.SubscriptionIDs() {
-			copies = copies.With(&mqttlog.Subscription{ID: id, QoS: d.QoS, RetainAsPublished: true}, d.QoS, d.Retain)
-		}
-		r.addCopiesToWindow(s, d, copies)
+		r.addCopiesToWindow(s, d, r.mergedCopies(s, &d))
 	}
+}
+
+// mergedCopies splits a delivery that was made for an earlier connection, which did not ask for copies. The delivery has only
+// the highest QoS, so each identifier gets the terms of its present subscriptions. If none of those has that QoS, all keep it.
+func (r *Registry) mergedCopies(s *Session, d *Delivery) (copies mqttlog.Copies) {
+	ids := d.SubscriptionIDs()
+	if len(ids) < 2 {
+		return nil
+	}
+	subject := r.all.subjectAt(d.Place())
+	r.match(subject)
+	copies = r.matchedCopies(s, subject, published{d.QoS, d.Retain}, nil)
+	copies = slices.DeleteFunc(copies, func(c mqttlog.Copy) bool { return !slices.Contains(ids, c.ID) })
+	if !slices.ContainsFunc(copies, func(c mqttlog.Copy) bool { return c.QoS == d.QoS }) {
+		copies = nil
+	}
+	for _, id := range ids {
+		if !slices.ContainsFunc(copies, func(c mqttlog.Copy) bool { return c.ID == id }) {
+			copies = append(copies, mqttlog.Copy{ID: id, QoS: d.QoS, Retain: d.Retain})
+		}
+	}
+	return copies
 }
 
 // listedCopies splits the delivery of a span. The subscription that has queued the message keeps its copy and its QoS, even if
