@@ -110,6 +110,7 @@ func valueWorld(t *testing.T, seed uint64, hosts int) *world {
 }
 
 // The rule: a subscription that gets a replay ends with the current value, also if one publisher changes it during the SUBSCRIBE.
+// It holds for each subscription identifier of a client.
 func TestASubscriptionEndsWithTheCurrentValue(t *testing.T) {
 	t.Parallel()
 	for seed := range *valueSeeds {
@@ -137,7 +138,7 @@ func raceValues(t *testing.T, w *world) {
 	}
 	w.runUntil(w.now+12*second, nil)
 	for _, r := range races {
-		// Only one node keeps the order between QoS 0 and QoS 1, unless the publisher waits for a SUBACK of its own.
+		// Values with one QoS keep their order. Only one node keeps the order between QoS 0 and QoS 1, unless the publisher waits for a SUBACK of its own.
 		isOrdered := len(r.qos) == 1 || (len(w.hosts) == 1 && !r.repeats && !slices.Contains(devices[4:], r.publisher))
 		for _, id := range r.identifiers {
 			got, last := r.heardAs(id), ""
