@@ -270,7 +270,8 @@ func (o *bridgeOracle) judge(p packet.Packet, isCopy bool) inboundMessage {
 	// A change of the site that has yet to leave wins only against a message that may be older.
 	isWaiting := t.isUnconfirmed || slices.ContainsFunc(o.owed[1], isOnTopic)
 	mayBeOlder := isFirst || p.Duplicate || slices.Contains(crossed, value)
-	a.mayLoseFlag = isOwn && (slices.ContainsFunc(o.unanswered, isOnTopic) || value == t.value || (isWaiting && mayBeOlder))
+	repeatsOwn := value == t.value && (p.Duplicate || !l.seen[p.Topic])
+	a.mayLoseFlag = isOwn && (slices.ContainsFunc(o.unanswered, isOnTopic) || (isWaiting && mayBeOlder) || repeatsOwn)
 	if isFirst && isReplaying && !hasWaited && l.isResumed && o.settings.Resubscribes {
 		remembersNone := slices.Contains(crossed, "")
 		a.mayDrop = slices.Contains(crossed, value) || (remembersNone && (value == t.value || isOwn))
