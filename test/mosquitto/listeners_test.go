@@ -163,6 +163,29 @@ func TestAListenerFollowsAnInterfaceThatIsMadeAnew(t *testing.T) {
 	m.awaitClosed()
 }
 
+func TestAReloadWithAMistypedListenerFails(t *testing.T) {
+	tier.Long(t)
+	m := ownMachine(t)
+	if m == nil {
+		return
+	}
+	m.start(";bind_interface vpn0")
+	m.Write("mosquitto.conf", fileOf(";bind_interface vpn0", ";bind_interface modem9"))
+	if err := m.Reload(); !strings.Contains(fmt.Sprint(err), "bring modem9 up") {
+		t.Errorf("a reload with a further listener that stays closed: %v", err)
+	}
+	m.address = vpn4 + ":1883"
+	device := m.logIn(loginOf("", "device"), "news")
+	for _, typo := range []string{";bind_interface vpn9", "vpn.invalid"} {
+		m.Write("mosquitto.conf", fileOf(typo))
+		if err := m.Reload(); !strings.Contains(fmt.Sprint(err), "disconnect them first") {
+			t.Fatalf("a reload with %q: %v", typo, err)
+		}
+		m.logIn(loginOf("", "publisher")).publish("news")
+		device.expect("news")
+	}
+}
+
 func TestAListenerOpensWhenItsPortBecomesFree(t *testing.T) {
 	tier.Long(t)
 	m := ownMachine(t)
@@ -198,7 +221,10 @@ func TestDevicesStayWhenAnotherListenerJoinsTheirPort(t *testing.T) {
 	remote.publish("news")
 	local.expect("news")
 
-	m.edit("mosquitto.conf", fileOf(";bind_interface vpn0", local4, "10.7.0.1;bind_interface later0"))
+	m.Write("mosquitto.conf", fileOf(";bind_interface vpn0", local4, "10.7.0.1;bind_interface later0"))
+	if err := m.Reload(); !strings.Contains(fmt.Sprint(err), "only in part") {
+		t.Errorf("a reload with a listener that has to wait: %v", err)
+	}
 	m.awaitClosed("bring later0 up")
 }
 

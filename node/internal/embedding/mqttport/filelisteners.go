@@ -66,7 +66,7 @@ func (p *Port) ClosedListeners() []ClosedListener {
 	return nil
 }
 
-// reload takes the Port's present Files. It fails for the closed listeners that stop a start.
+// reload takes the Port's present Files. It fails for the closed listeners that stop a start, and for any that an edit has added.
 func (f *fileListeners) reload() (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -85,7 +85,8 @@ func (f *fileListeners) reload() (err error) {
 	}
 	f.follow()
 	for _, l := range f.listeners {
-		if l.isMissed() && !l.awaitsInterface() {
+		isEdited := isDone(f.port.serving) && !slices.Contains(old, l)
+		if l.isMissed() && (isEdited || !l.awaitsInterface()) {
 			err = errors.Join(err, fmt.Errorf("%s: %w; %s", l.rules.Start.Place(), l.failure, l.remedy()))
 		}
 	}

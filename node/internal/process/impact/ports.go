@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/internal/forecast"
+	"holdfast/internal/host/ports"
 	"holdfast/mesh/transport"
 	"holdfast/node/internal/embedding/natsembed"
 )
@@ -40,6 +41,9 @@ func (c *comparison) harmsToClients() (harms []forecast.Harm) {
 		case next.Number == 0:
 			add(forecast.CutsOffClients, "after a %s, nothing listens for the %s that connect to %s; keep the port, or disconnect them first",
 				event, conn.Port, addressOf(old))
+		case next.Interface != old.Interface && lacksInterface(next.Interface):
+			add(forecast.CutsOffClients, "after a %s, the %s that connect to %s need the interface %s, which this machine lacks; "+
+				"correct bind_interface, or disconnect them first", event, conn.Port, addressOf(old), next.Interface)
 		case !bound.stillAccepts(old, next, conn):
 			add(forecast.CutsOffClients, "after a %s, the %s that connect to %s must connect to %s; correct the address, or disconnect them first",
 				event, conn.Port, addressOf(old), addressOf(next))
@@ -82,13 +86,13 @@ func (c *comparison) harmsToClients() (harms []forecast.Harm) {
 // successorOf returns the next form of a listener of mqtt.include. The names of listeners that share a port depend on their
 // order, so an unchanged listener may have another name.
 func (c *comparison) successorOf(name string) natsembed.Port {
-	old, ports := c.applied.Entrances.Ports[name], c.next.Entrances.Ports
-	for _, candidate := range slices.Concat([]string{name}, sortedKeys(ports)) {
-		if next := ports[candidate]; next.IsReloaded && next.Host == old.Host && next.Number == old.Number && next.Interface == old.Interface {
+	old, all := c.applied.Entrances.Ports[name], c.next.Entrances.Ports
+	for _, candidate := range slices.Concat([]string{name}, sortedKeys(all)) {
+		if next := all[candidate]; next.IsReloaded && next.Host == old.Host && next.Number == old.Number && next.Interface == old.Interface {
 			return next
 		}
 	}
-	return ports[name]
+	return all[name]
 }
 
 // lookupTimeout bounds the resolution of one host name.
@@ -124,9 +128,15 @@ func (b boundHosts) stillAccepts(old, next natsembed.Port, conn natsembed.Connec
 	case old.Host == next.Host || isEveryInterface(next.Host):
 		return true
 	case isEveryInterface(old.Host):
-		return isLoopback(conn.From) == isLoopback(b.of(next, conn))
+		address := b.of(next, conn)
+		return net.ParseIP(address) != nil && isLoopback(conn.From) == isLoopback(address)
 	}
 	return b.of(old, conn) == b.of(next, conn)
+}
+
+func lacksInterface(name string) bool {
+	index, err := ports.InterfaceIndex(name)
+	return name != "" && err == nil && index == 0
 }
 
 func isEveryInterface(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
