@@ -55,7 +55,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"daily bytes of sources", feature.DailyBytes, everyDailyCount(t), "6 b7e757b4", raise},
 		{"ledgers of streams", checkpoint.LedgerVersion, everyLedgerFormat(t), "9 fc4beb07", raise},
 		{"senders, lost schedules and declared losses", checkpoint.OutcomeVersion, everyOutcomeFormat(t), "10 43296473", raise},
-		{"copies for each subscription identifier", checkpoint.Version, everyIdentifierFormat(t), "13 1c9cc57e", raise},
+		{"copies for each subscription identifier", checkpoint.Version, everyIdentifierFormat(t), "13 f0719b3b", raise},
 		{"commands and values of MQTT", feature.MQTTBroker, everyMQTTFormat(t), "8 02cb533b", raise},
 		{"shared queues of MQTT", checkpoint.QueuesVersion, everySharedQueueFormat(t), "11 5bb84d63", raise},
 		{"replays and sweeps of MQTT", checkpoint.SweepsVersion, everyFleetFormat(t), "12 6143513f", raise},

@@ -20,7 +20,7 @@ func (r *Registry) EachGroup() iter.Seq[*Group] { return maps.Values(r.groups) }
 func (q *queue) Registry() *Registry { return q.registry }
 
 // Bytes returns what the messages of the queue take in the queue stream.
-func (q *queue) Bytes() uint64 { return q.bytes + q.spanned().bytes }
+func (q *queue) Bytes() uint64 { return q.private().bytes + q.spanned().bytes }
 
 // QueuedBytes returns the size of the queue stream.
 func (r *Registry) QueuedBytes() uint64 {

@@ -34,7 +34,7 @@
 // follows from that number, so it is committed before any member can send it. Every member applies the same commands, and
 // the one with the connection sends the window.
 //
-// A connect may ask for one copy of a message for each subscription identifier (identifiers.go).
+// A connect may ask for one copy of a message for each subscription identifier (identifiers.go). They count as one message (copies.go).
 //
 // A publish may ask that absent sessions keep it with QoS 0 too (qos0.go).
 //

@@ -40,6 +40,7 @@ import (
 //	12    The present user may not read it.
 //	13    It was converted from the gateway's stream. A further run of a migration replaces only such deliveries.
 //	14    It waits behind entries of a list; from level 9 on. Field: the order of the first entry that follows it.
+//	15    It is one of several copies of its message, which count as one; from level 11 on.
 //
 // From level 9 on, a waiting message is one entry in the list of its filter, which sessions share. Its order is its number among
 // the listed messages of the account. A queue has a span of each list that it waits for. That level adds the kinds 38 and 39, and
@@ -315,6 +316,7 @@ const (
 	bitParked
 	bitConverted
 	bitOrder
+	bitCopy
 )
 
 func (q *queue) append(dst []byte) []byte {
@@ -373,7 +375,8 @@ func (d *Delivery) append(dst []byte, previous *Place, bits uint64) []byte {
 	bits |= uint64(d.QoS|d.published.qos<<2) | bitIf(d.Retain, bitRetain) | bitIf(d.HasMessage(), bitMessage) |
 		bitIf(d.HasMessage() && d.message.at.Stream != previous.Stream, bitOtherStream) | bitIf(group != 0 || len(ids) > 0, bitOrigin) |
 		bitIf(d.Released, bitReleased) | bitIf(d.published.retain, bitPublishedRetain) | bitIf(d.lostBy != 0, bitLost) |
-		bitIf(d.declined != 0, bitDeclined) | bitIf(d.converted, bitConverted) | bitIf(d.order != 0, bitOrder)
+		bitIf(d.declined != 0, bitDeclined) | bitIf(d.converted, bitConverted) | bitIf(d.order != 0, bitOrder) |
+		bitIf(d.isCopy && d.HasMessage(), bitCopy)
 	dst = appendNumbers(dst, bits)
 	if bits&bitOtherStream != 0 {
 		dst = appendNumbers(dst, uint64(d.message.at.Stream))
@@ -409,6 +412,7 @@ func bitIf(set bool, bit uint64) uint64 {
 
 func (q *queue) readDelivery(in *protocol.Reader, bits uint64, previous *Place) Delivery {
 	d := Delivery{QoS: byte(bits & 3), Retain: bits&bitRetain != 0, Released: bits&bitReleased != 0, converted: bits&bitConverted != 0}
+	d.isCopy = bits&bitCopy != 0
 	d.published = published{qos: byte(bits >> 2 & 3), retain: bits&bitPublishedRetain != 0}
 	if bits&bitOtherStream != 0 {
 		previous.Stream = command.Incarnation(in.Uvarint())

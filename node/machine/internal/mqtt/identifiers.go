@@ -40,8 +40,9 @@ func (r *Registry) addPrivate(s *Session, d Delivery, subject string, p publishe
 		to.private = append(to.private, privateCopy{&s.queue, d})
 		return
 	}
-	for _, one := range r.matchedCopies(s, subject, p, publisher) {
-		to.private = append(to.private, privateCopy{&s.queue, deliveryOfCopy(one)})
+	copies := r.matchedCopies(s, subject, p, publisher)
+	for i := range copies {
+		to.private = append(to.private, privateCopy{&s.queue, deliveryOfCopy(copies, i)})
 	}
 }
 
@@ -77,8 +78,9 @@ func (s *Session) refusesCopyOfEcho(subject string) bool {
 	return s.splits && slices.ContainsFunc(s.Subscriptions, func(sub *Subscription) bool { return sub.NoLocal && sub.isUnqueuedMatch(subject) })
 }
 
-func deliveryOfCopy(c mqttlog.Copy) Delivery {
-	return Delivery{origin: newOrigin(c.ID, nil), QoS: c.QoS, Retain: c.Retain}
+func deliveryOfCopy(copies mqttlog.Copies, i int) Delivery {
+	c := copies[i]
+	return Delivery{origin: newOrigin(c.ID, nil), QoS: c.QoS, Retain: c.Retain, isCopy: len(copies) > 1}
 }
 
 // moveToWindow moves the oldest waiting message of a session into its window. It follows hasWaiting.
@@ -146,8 +148,8 @@ func (r *Registry) addCopiesToWindow(s *Session, merged Delivery, copies mqttlog
 		r.addToWindow(s, merged)
 		return
 	}
-	for i, one := range copies {
-		d := deliveryOfCopy(one)
+	for i := range copies {
+		d := deliveryOfCopy(copies, i)
 		d.IsExtra = i < len(copies)-1
 		s.refer(&d, merged.message)
 		r.addToWindow(s, d)

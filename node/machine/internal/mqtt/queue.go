@@ -67,6 +67,7 @@ type Delivery struct {
 	Released bool
 	// IsExtra marks all copies of a split message but the last; see Session.ExtraCopies. It is not part of the state.
 	IsExtra   bool
+	isCopy    bool          // its message was split into several; see copies.go
 	lostBy    mqttlog.Cause // why a delivery in the window lacks its message; 0 if that is no loss
 	converted bool          // it has come from the gateway's stream
 	// These two are only for shared subscriptions.
@@ -116,6 +117,7 @@ type queue struct {
 	parked       []Delivery
 	popped       int    // from these two since their last copy; not part of the state
 	count, bytes uint64 // of the deliveries that have their message
+	copies       copyIndex
 	losses       []Loss
 
 	// The deliveries are private. The spans have the other waiting messages.
@@ -126,7 +128,10 @@ type queue struct {
 }
 
 // Messages returns the number of messages in the queue.
-func (q *queue) Messages() uint64 { return q.count + q.spanned().messages }
+func (q *queue) Messages() uint64 { return q.private().messages + q.spanned().messages }
+
+// private returns the messages of the deliveries. The copies of a message count once.
+func (q *queue) private() tally { return tally{q.count, q.bytes}.minus(q.copies.surplus) }
 
 func (q *queue) touch() {
 	if q.session != nil {
@@ -190,6 +195,9 @@ func (q *queue) refer(d *Delivery, m *message) {
 	m.holders[d.slot] = q
 	m.refs++
 	q.add(m)
+	if d.isCopy {
+		q.copies.add(m, d.slot)
+	}
 }
 
 func (q *queue) add(m *message) {
@@ -224,6 +232,9 @@ func (q *queue) letGo(d *Delivery) {
 	m, r := d.message, q.registry
 	d.message = nil
 	q.subtract(m)
+	if d.isCopy {
+		q.copies.remove(m, d.slot)
+	}
 	m.holders[d.slot] = nil
 	m.refs--
 	if m.refs > 0 {
@@ -244,8 +255,7 @@ func (all *Accounts) lose(m *message, cause mqttlog.Cause) {
 		if q == nil {
 			continue
 		}
-		q.subtract(m)
-		at := q.findInWindow(m, int32(slot))
+		at := q.subtractGone(m, int32(slot))
 		switch {
 		case cause == mqttlog.Withdrawn && q.sendsSuccessor(m):
 		case at >= 0 && (q.session.Connected || !q.IsBridge()): // an outage must not hide the losses of a bridge
@@ -356,9 +366,16 @@ func (q *queue) clearDeliveries() {
 func (q *queue) shrink(count, bytes uint64) {
 	q.revokeCredit()
 	isOver := func() bool { return q.Messages() > count || q.bytes > bytes }
+	// The copies of a message lie side by side, and the queue gets no shorter before the last one goes. They are one loss.
+	var previous *message
+	drop := func(d *Delivery) (isNewLoss bool) {
+		isNewLoss = !d.isCopy || d.message != previous
+		previous = d.message
+		q.letGo(d)
+		return isNewLoss
+	}
 	for ; isOver() && len(q.parked) > 0; q.dropOldest(&q.parked) {
-		if q.parked[0].HasMessage() {
-			q.letGo(&q.parked[0])
+		if q.parked[0].HasMessage() && drop(&q.parked[0]) {
 			q.countLoss(mqttlog.FullQueue)
 		}
 	}
@@ -367,13 +384,12 @@ func (q *queue) shrink(count, bytes uint64) {
 			q.dropFromSpans(q.Messages() - count)
 			continue
 		}
-		d := q.pop()
-		q.letGo(&d)
-		q.countLoss(mqttlog.FullQueue)
+		if d := q.pop(); drop(&d) {
+			q.countLoss(mqttlog.FullQueue)
+		}
 	}
 	for i := len(q.window) - 1; isOver(); i-- {
-		if d := &q.window[i]; d.HasMessage() {
-			q.letGo(d)
+		if d := &q.window[i]; d.HasMessage() && drop(d) {
 			q.countDroppedFlight(d)
 		}
 	}

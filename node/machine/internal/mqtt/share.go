@@ -209,8 +209,10 @@ func (d *Delivery) merge(one Delivery) {
 }
 
 func (to *receivers) countLoss() {
-	for _, one := range to.private {
-		one.queue.countLoss(mqttlog.FullQueue)
+	for i, one := range to.private {
+		if isFurtherCopy := one.delivery.isCopy && i > 0 && to.private[i-1].queue == one.queue; !isFurtherCopy {
+			one.queue.countLoss(mqttlog.FullQueue)
+		}
 	}
 	for _, sub := range to.joining {
 		sub.session.countLoss(mqttlog.FullQueue)
@@ -268,7 +270,7 @@ func (l *list) visitDue(full []fullQueue) []fullQueue {
 		sp := (*span)(l.followers[0])
 		q := sp.queue
 		limit := q.maxMessages(&l.registry.Limits)
-		promised := q.count + q.counted.messages + sp.unseen().messages + q.credit - sp.credit
+		promised := q.private().messages + q.counted.messages + sp.unseen().messages + q.credit - sp.credit
 		switch {
 		case promised > limit:
 			sp.visit(0)

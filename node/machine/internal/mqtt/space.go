@@ -74,7 +74,7 @@ func spaceOf(listed tally) space {
 
 // privateSpace leaves out the entries of the spans.
 func (q *queue) privateSpace() space {
-	return space{q.count*privateMemory + uint64(len(q.spans))*spanMemory, q.bytes}
+	return space{q.count*privateMemory + uint64(len(q.spans))*spanMemory, q.private().bytes}
 }
 
 // backlog returns the space that the queue would take if it shared nothing.
@@ -88,7 +88,7 @@ func (q *queue) enforceLimit() {
 	switch limits := &q.registry.Limits; {
 	case !limits.AreShared():
 		q.shrink(limits.SessionMessages, limits.SessionBytes)
-	case q.count+q.counted.messages+q.credit > q.maxMessages(limits):
+	case q.private().messages+q.counted.messages+q.credit > q.maxMessages(limits):
 		q.revokeCredit()
 		q.shrinkIfFull(0)
 	}

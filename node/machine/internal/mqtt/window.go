@@ -140,7 +140,7 @@ func (r *Registry) settle(s *Session, ack mqttlog.Ack) {
 	switch {
 	case ack.Kind == mqttlog.AckDone, ack.Kind == mqttlog.AckReceived:
 		s.confirmValue(d)
-		if d.HasMessage() && s.Messages() == 1 && len(s.replays) == 0 {
+		if d.HasMessage() && s.count+s.spanned().messages == 1 && len(s.replays) == 0 {
 			s.Owner = s.User
 		}
 	case ack.Kind == mqttlog.AckTooLarge:
