@@ -35,8 +35,6 @@ type expectedCopies struct {
 	// replaced has the digests of the values that the line has replaced since the SUBSCRIBE, by the far side's topic. A broker
 	// may read a value only when its turn comes, so the copy can have any of them.
 	replaced map[string][]uint64
-	// hasKeptValues says that a copy was a known value, which this line had not sent. Until then, the far side may have lost all.
-	hasKeptValues bool
 }
 
 func (c *expectedCopies) isOwed(topic string) bool {
@@ -113,7 +111,6 @@ func (in *inbound) screen(p *packet.Packet) treatment {
 		f.replay.progressAt = l.site.ticks
 	}
 	if isReplaced || in.isSurvivor(p, subject) {
-		f.copies.hasKeptValues = true
 		f.copies.expectLate(l.site.ticks)
 	}
 	ownValueWins := l.dialer.ownValuesWin && isOwn && goesOut
@@ -148,12 +145,22 @@ func (in *inbound) screen(p *packet.Packet) treatment {
 func (in *inbound) noteLate(p *packet.Packet) (isCopy bool) {
 	l, c := in.line, &in.line.subscriber.copies
 	_, subject, _ := in.localTopic(p.Topic)
-	isCopy = l.losesRetainFlags() || (c.hasKeptValues && c.isReplaced(p.Topic, mqttlog.ValueDigest(p.Payload)))
+	isCopy = l.losesRetainFlags() || c.isReplaced(p.Topic, mqttlog.ValueDigest(p.Payload))
 	if isCopy || in.isSurvivor(p, subject) {
-		c.hasKeptValues = true
 		c.expectLate(l.site.ticks)
 	}
-	return isCopy
+	return isCopy || in.lacksHistory(p.Topic, subject)
+}
+
+// lacksHistory reports whether a new session began with the site's present value, and with no memory of the far side's.
+// Then any message could be a copy.
+func (in *inbound) lacksHistory(farTopic, subject string) bool {
+	f := &in.line.subscriber
+	before := in.recall(farTopic, subject).anywhere
+	if replaced := f.copies.replaced[farTopic]; len(replaced) > 0 {
+		before = replaced[0]
+	}
+	return !f.isResumed && before == 0 && in.line.site.registry().RetainedOf(subject) <= f.lastRetained
 }
 
 // isOutdated reports whether the line has sent another value than that of a copy since the SUBSCRIBE.

@@ -37,6 +37,30 @@ func TestALongLateReplayBringsNoOldValueBack(t *testing.T) {
 	}
 }
 
+// No other copy shows that the far side has kept its values, and a table remembers none.
+func TestTheOnlyCopyOfANewSessionComesLate(t *testing.T) {
+	for variant := range 8 {
+		r := newRetainingRig(t, packet.V5)
+		r.settings.Resubscribes = variant%2 == 0
+		r.settings.In = r.settings.In[1:]
+		r.reload()
+		hasCrossed, value := variant < 4, []string{"new", ""}[variant/2%2]
+		if hasCrossed {
+			r.retainFar("both/a", "old")
+		}
+		r.run(5 * time.Second)
+		r.cutLine()
+		r.far.LoseSession()
+		r.retainFar("both/a", "old")
+		r.far.ReplayPause = time.Second
+		r.retain("both/a", value, 1)
+		r.mendLine()
+		r.run(10 * time.Second)
+		r.expectValue("both/a", value)
+		expect(t, "the far value", r.far.Values["site/both/a"], value)
+	}
+}
+
 func TestTheRetainFlagProvesALateCopyWithoutADigest(t *testing.T) {
 	r := newBridgeRig(t)
 	r.settings.Version = packet.V311

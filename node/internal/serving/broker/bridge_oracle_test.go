@@ -269,6 +269,7 @@ func (o *bridgeOracle) judge(p packet.Packet, isCopy bool) inboundMessage {
 	hasWaited := p.QoS > 0 && slices.ContainsFunc(o.queued, func(other packet.Packet) bool { return other.ID == p.ID })
 	// A change of the site that has yet to leave wins only against a message that may be older.
 	isWaiting := t.isUnconfirmed || slices.ContainsFunc(o.owed[1], isOnTopic)
+	isUnknown := l.isNew && t.changedAt <= l.upAt+maxDelay && (!o.settings.Resubscribes || slices.Contains(crossed, ""))
 	mayBeOlder := isFirst || p.Duplicate || slices.Contains(crossed, value)
 	repeatsOwn := value == t.value && (p.Duplicate || !l.seen[p.Topic])
 	a.mayLoseFlag = isOwn && (slices.ContainsFunc(o.unanswered, isOnTopic) || (isWaiting && mayBeOlder) || repeatsOwn)
@@ -281,7 +282,7 @@ func (o *bridgeOracle) judge(p packet.Packet, isCopy bool) inboundMessage {
 		a.mayDrop = true
 		a.isCounted = value != t.value && !slices.Contains(crossed, value) && o.now()-t.changedAt > maxDelay
 	}
-	mayBeLateCopy := p.Retain && value != "" && !l.seen[p.Topic] && slices.Contains(crossed, value)
+	mayBeLateCopy := p.Retain && value != "" && !l.seen[p.Topic] && (slices.Contains(crossed, value) || isUnknown)
 	mayBeOutdated := isFirst && isReplaying && t.sentAt >= l.subscribedAt[branch]
 	if (mayBeLateCopy || mayBeOutdated) && isOwn {
 		a.mayLoseFlag = true

@@ -59,7 +59,7 @@ func TestAFarValueReplacesAnOlderOneThatWaitsBehindTheBacklog(t *testing.T) {
 func TestALiveValueInTheReplayOfANewSessionIsHeardOrCounted(t *testing.T) {
 	for variant := range 32 {
 		r := newRetainingRig(t, bridgeVersions[variant%2])
-		r.settings.TryPrivate = true
+		r.settings.TryPrivate, r.settings.Resubscribes = true, true
 		r.settings.In = r.settings.In[1:]
 		for _, pattern := range numbered("site.other%d.>", 20) {
 			r.settings.In = append(r.settings.In, mqttlog.Route{Pattern: pattern, From: "site/", QoS: 1})
