@@ -178,7 +178,7 @@ func (b block) warnOfBacklog() {
 	if first < 0 || !b.cleanLine.IsSet() {
 		return
 	}
-	remedy := "give their topic QoS 0"
+	remedy := "do not retain them, and give their topic QoS 0"
 	if b.queuesQoS0 {
 		remedy += " and remove queue_qos0_messages"
 	}
