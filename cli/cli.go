@@ -84,7 +84,7 @@ func newRoot(version string) *cobra.Command {
 	addGroup("setup", "Set up and run a node:", authorityCommand(), checkCommand(), deployCommand(), initCommand(), prepareCommand(), runCommand(),
 		inviteCommand(), userCommand())
 	addGroup("running", "Work with a running node:",
-		backupCommand(), bridgesCommand(), definitionsCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(),
+		backupCommand(), bridgesCommand(), clientsCommand(), definitionsCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(),
 		lossesCommand(), moveCommand(), reloadCommand(), reportCommand(), sessionsCommand(), statusCommand(), tunnelCommand(), upgradeCommand())
 	addGroup("data", "Work with stores and data:",
 		compactCommand(), importCommand(), inspectCommand(), migrateCommand(), renameCommand(), restoreCommand(), pruneCommand(), verifyCommand())

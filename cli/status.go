@@ -95,7 +95,9 @@ down. With --json as well, it prints one object per line.`,
 const clearScreen = "\x1b[H\x1b[J"
 
 func watchStatus(ctx context.Context, out io.Writer, address func() string, asJSON bool, interval time.Duration) error {
-	return repeatFrames(ctx, out, asJSON, interval, func() string { return statusFrame(address(), asJSON) })
+	return repeatFrames(ctx, out, asJSON, interval, func() string {
+		return frameOf(asJSON, func(w io.Writer) error { return node.PrintStatus(w, address(), asJSON) })
+	})
 }
 
 // repeatFrames prints the updates of --watch until ctx ends.
@@ -127,18 +129,18 @@ func repeatFrames(ctx context.Context, out io.Writer, asJSON bool, interval time
 	}
 }
 
-// statusFrame returns one update of --watch: the status, or the reason why there is none.
-func statusFrame(address string, asJSON bool) string {
-	var status, line bytes.Buffer
-	err := node.PrintStatus(&status, address, asJSON)
+// frameOf returns one update of --watch: the output of show, or the reason why there is none.
+func frameOf(asJSON bool, show func(io.Writer) error) string {
+	var output, line bytes.Buffer
+	err := show(&output)
 	if !asJSON {
 		if err != nil {
-			fmt.Fprintln(&status, err)
+			fmt.Fprintln(&output, err)
 		}
-		return time.Now().UTC().Format(time.DateTime) + " UTC\n" + status.String()
+		return time.Now().UTC().Format(time.DateTime) + " UTC\n" + output.String()
 	}
 	if err == nil {
-		err = json.Compact(&line, status.Bytes())
+		err = json.Compact(&line, output.Bytes())
 	}
 	if err != nil {
 		text, _ := json.Marshal(map[string]string{"error": err.Error()}) // strings always encode

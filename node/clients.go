@@ -2,14 +2,40 @@ package node
 
 import (
 	"context"
+	"errors"
+	"io"
 
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/streamcheck"
 	"holdfast/node/internal/status/collect/clients"
+	"holdfast/node/internal/status/monitor"
+	"holdfast/node/internal/status/monitorclient"
+	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
 )
+
+// ClientFilter selects clients for PrintClients and RequestDisconnectClients.
+type ClientFilter = nodestatus.ClientFilter
+
+// PrintClients asks a node for the NATS and MQTT clients of all members, and prints them, the busiest first.
+func PrintClients(w io.Writer, monitor string, filter ClientFilter, asJSON bool) error {
+	return monitorclient.PrintClients(w, monitor, filter, asJSON)
+}
+
+// RequestDisconnectClients closes the connections of the selected clients, if confirm accepts their list.
+func RequestDisconnectClients(w io.Writer, monitor string, filter ClientFilter, confirm func(risk string) bool) error {
+	return monitorclient.RequestDisconnectClients(w, monitor, filter, confirm)
+}
+
+// clientPages fails while the node starts.
+func (n *Node) clientPages() (monitor.Clients, error) {
+	if directory := n.clients.Load(); directory != nil && n.board.Status() != nil {
+		return directory, nil
+	}
+	return nil, errors.New(n.board.StartState())
+}
 
 // serveClients lets the other members ask for this node's clients. Their consoles need that, even if this node has none.
 func (n *Node) serveClients(srv *natsembed.Server) {

@@ -40,6 +40,7 @@ func (n *Node) addRoutes(monitor *monitor.Monitor) {
 	monitor.ServeDefinitions(definitionPages{n})
 	monitor.ServeStreams(streamPages{n})
 	monitor.ServeSessions(n.sessionPages())
+	monitor.ServeClients(n.clientPages)
 	monitor.ServeImports(n.importDatabase)
 	monitor.ServeBridges(bridgePages{n})
 	monitor.ServeReloads(reloadPages{Reviewer: n.reviewer, reloader: n.reloader})

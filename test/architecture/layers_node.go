@@ -93,7 +93,7 @@ var nodeLayers = map[string]layer{
 	}},
 	status + "collect/clients": {imports: []string{
 		"internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "broker", embedding + "mqttport",
-		status + "collect/streamstats", status + "findings", status + "nodestatus",
+		"internal/host/shell", status + "collect/streamstats", status + "findings", status + "nodestatus",
 	}},
 	status + "collect/topics":      {imports: []string{"internal/mqtt/natsmap", "node/machine", serving + "broker", status + "collect/streamstats"}},
 	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
@@ -117,6 +117,6 @@ var nodeLayers = map[string]layer{
 		process + "impact", "internal/feature", "internal/forecast", "mesh", "node/config", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
 	status + "activity": {pure: true},
 	status + "nodestatus": {imports: []string{
-		"internal/mqtt/bridge", status + "activity",
+		"internal/mqtt/bridge", status + "activity", "internal/host/printable",
 		"internal/health", "internal/host/shell", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},
 }

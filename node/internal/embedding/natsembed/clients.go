@@ -6,25 +6,32 @@ import (
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/embedding/natsprivate"
 )
 
-// ClientsOf returns the open and the last closed connections of an account, without the node's own clients and links. A
-// failed login has no account, so it is listed only if the server has just one.
-func (s *Server) ClientsOf(account string) []*server.ConnInfo {
+// Clients returns the open and the last closed connections, without the node's own clients and links. Each has the name of
+// its account, but a failed login may have none.
+func (s *Server) Clients() []*server.ConnInfo {
 	report, err := s.nats.Connz(&server.ConnzOptions{State: server.ConnAll, Limit: math.MaxInt32, Username: true})
 	if err != nil { // it fails only for bad options
 		return nil
 	}
-	isOnlyAccount := !s.HasOtherAccounts(account)
-	return slices.DeleteFunc(report.Conns, func(c *server.ConnInfo) bool {
-		switch {
-		case c.Kind != "Client" || c.IP == "":
-			return true
-		case c.Reason == server.AuthenticationViolation.String() && c.Account == "":
-			return !isOnlyAccount
+	for _, c := range report.Conns {
+		if c.Reason != server.AuthenticationViolation.String() {
+			c.Account = cmp.Or(c.Account, server.DEFAULT_GLOBAL_ACCOUNT)
 		}
-		return cmp.Or(c.Account, server.DEFAULT_GLOBAL_ACCOUNT) != account
-	})
+	}
+	return slices.DeleteFunc(report.Conns, func(c *server.ConnInfo) bool { return c.Kind != "Client" || c.IP == "" })
+}
+
+// AccountNames returns the accounts of the configuration, and the default one.
+func (s *Server) AccountNames() []string {
+	names := []string{server.DEFAULT_GLOBAL_ACCOUNT}
+	for _, a := range natsprivate.CurrentOptions(s.nats).Accounts {
+		names = append(names, a.GetName())
+	}
+	return names
 }
 
 // SubscriptionsOf returns the subjects of a connected client, in ascending order.

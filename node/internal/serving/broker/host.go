@@ -130,6 +130,7 @@ type conn struct {
 	outbound               outbound
 	replies                *replyTable
 	birth                  birth
+	traffic                Traffic
 }
 
 // terms are what a client has asked for in its CONNECT.
@@ -175,6 +176,7 @@ func (h *host) receive(c *conn, p *packet.Packet, cost int) {
 	switch p.Type {
 	case packet.Publish:
 		h.publishes++
+		c.traffic.countIn(p, h.Node.Now())
 		h.system.receivedBytes += uint64(len(p.Payload))
 		h.publish(c, p, cost)
 	case packet.PubRel:
@@ -321,6 +323,7 @@ func (h *host) send(c *conn, p *packet.Packet) {
 	}
 	if p.Type == packet.Publish {
 		h.deliveries++
+		c.traffic.countOut(p)
 		h.system.sentBytes += uint64(len(p.Payload))
 	}
 	h.unsentBytes -= len(c.out)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 
@@ -15,11 +16,19 @@ type Peer struct {
 	Since                   int64
 	EndedAt                 int64
 	Why                     string // "" while it is open
+
+	Number        uint64 // tells it from the other connections of this Broker
+	IsNamedByHost bool
+	// Traffic of an ended connection includes that of the earlier ones whose place it has taken.
+	Traffic Traffic
 }
 
 func (c *conn) peer() Peer {
 	login := c.link.Login()
-	return Peer{ClientID: c.clientID, User: login.User, Address: login.Address, Version: c.version, Since: c.since}
+	return Peer{
+		ClientID: c.clientID, User: login.User, Address: login.Address, Version: c.version, Since: c.since,
+		Number: c.id.Number, IsNamedByHost: c.terms.isNamedByHost, Traffic: c.traffic,
+	}
 }
 
 // maxEndings bounds each of the two generations of endings.
@@ -44,6 +53,9 @@ func (h *host) noteEnding(c *conn) {
 		key = endingKey{user: p.User}
 	}
 	e := &h.endings
+	if earlier := cmp.Or(e.newer[key], e.older[key]); earlier.User == p.User { // a user must not see the traffic of another
+		p.Traffic.add(earlier.Traffic)
+	}
 	if e.newer == nil || len(e.newer) >= maxEndings {
 		e.older = e.newer
 		e.newer = map[endingKey]Peer{}

@@ -49,6 +49,12 @@ func (m *Monitor) stateHandler(build func(*http.Request) (any, error)) http.Hand
 			http.Error(w, "it does not serve; `holdfast status` says why", http.StatusServiceUnavailable)
 			return
 		}
+		responseHandler(build)(w, r)
+	}
+}
+
+func responseHandler(build func(*http.Request) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
 		response, err := build(r)
 		switch text, isText := response.(string); {
 		case err != nil:

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,8 +16,7 @@ import (
 
 // listAbsent returns the sessions that have been absent for some time, and whose client IDs match a pattern with * and ?.
 func listAbsent(source Sessions, r *http.Request) ([]nodestatus.Session, error) {
-	wildcards := strings.NewReplacer(`\\`, `\\`, `\*`, ".*", `\?`, ".")
-	pattern, badPattern := regexp.Compile("(?s)^" + wildcards.Replace(regexp.QuoteMeta(r.FormValue("match"))) + "$")
+	pattern, badPattern := nodestatus.CompilePattern(r.FormValue("match"))
 	absence, badAbsence := time.ParseDuration(r.FormValue("absent"))
 	if err := cmp.Or(badPattern, badAbsence); err != nil {
 		return nil, fmt.Errorf("select the sessions: %w", err)

@@ -42,6 +42,8 @@ type Client struct {
 	Connections     []Connection        `json:"connections"`
 	LastEnded       *Connection         `json:"last_ended,omitempty"`
 	Session         *nodestatus.Session `json:"session,omitempty"`
+	// Traffic is nil if it is unknown.
+	Traffic *nodestatus.Traffic `json:"traffic"`
 }
 
 // Connection is an open or an ended connection.
@@ -70,6 +72,8 @@ type Query struct {
 	Match string // in lower case; a part of the name or the protocol, or of what else tells a client from others
 	State string `json:"-"` // "" for all
 	Limit int
+	// WithTraffic asks for Client.Traffic, which may take a second.
+	WithTraffic bool
 }
 
 // keyOf returns what tells a client from others. It begins with the name, so that lists are in that order.
@@ -117,14 +121,19 @@ func (l *listing) need(id, protocol, name string) *Client {
 	return l.byID[id]
 }
 
-func (l *listing) addConnection(protocol, name string, c Connection) {
-	switch client := l.client(protocol, name, &c); {
-	case client == nil:
-	case c.Ended.IsZero():
+func (l *listing) addRecord(r *record) {
+	client := l.client(r.protocol, r.name, &r.Connection)
+	if client == nil {
+		return
+	}
+	if l.WithTraffic {
+		client.addTraffic(&r.traffic)
+	}
+	if r.Ended.IsZero() {
 		client.ConnectionCount++
-		client.Connections = append(client.Connections, c)
-	default:
-		client.noteEnded(&c)
+		client.Connections = append(client.Connections, r.Connection)
+	} else {
+		client.noteEnded(&r.Connection)
 	}
 }
 
@@ -138,11 +147,25 @@ func (l *listing) addSession(s *nodestatus.Session) {
 // merge adds what another member knows of a client.
 func (l *listing) merge(part *Client) {
 	client := l.need(part.ID, part.Protocol, part.Name)
+	// A member of 1.0 reports no traffic. A sum without one of its open connections would be too low.
+	switch isUnknown := client.Traffic == nil && client.ConnectionCount > 0; {
+	case part.Traffic != nil && !isUnknown:
+		client.addTraffic(part.Traffic)
+	case part.ConnectionCount > 0:
+		client.Traffic = nil
+	}
 	client.ConnectionCount += part.ConnectionCount
 	client.Connections = append(client.Connections, part.Connections...)
 	if part.LastEnded != nil {
 		client.noteEnded(part.LastEnded)
 	}
+}
+
+func (c *Client) addTraffic(part *nodestatus.Traffic) {
+	if c.Traffic == nil {
+		c.Traffic = &nodestatus.Traffic{}
+	}
+	c.Traffic.Add(part)
 }
 
 func (c *Client) state() string {

@@ -29,8 +29,10 @@ const (
 
 // Server is this member's NATS server.
 type Server interface {
-	// ClientsOf returns the open and the last closed connections of an account.
-	ClientsOf(account string) []*server.ConnInfo
+	// Clients returns the open and the last closed connections. Only a failed login may lack its account.
+	Clients() []*server.ConnInfo
+	AccountNames() []string
+	HasOtherAccounts(account string) bool
 	RefusedLogins(account string) []mqttport.RefusedLogin
 	SubscriptionsOf(id uint64) []string
 	DisconnectClient(id uint64) (wasOpen bool)
@@ -58,6 +60,7 @@ type Directory struct {
 	Options
 	working chan struct{} // has a token for each question of another member
 	waiting sync.Map      // the number of a question gives the chan *frame for its response
+	sampler sampler
 }
 
 // New returns the Directory of a member.
@@ -66,7 +69,7 @@ func New(options Options) *Directory {
 }
 
 // frame is a question, or without a Query the response to that Number. The number is random, so that the response to an
-// earlier process fits no question.
+// earlier process fits no question. A member of 1.0 ignores the fields that it does not know.
 type frame struct {
 	Number     uint64
 	Query      *Query    `json:",omitempty"`
@@ -78,6 +81,10 @@ type frame struct {
 	// AsksUntaken asks for Untaken instead of Clients.
 	AsksUntaken bool                      `json:",omitempty"`
 	Untaken     []nodestatus.UntakenTopic `json:",omitempty"`
+
+	// Filter asks for a Ranking instead of Clients.
+	Filter  *nodestatus.ClientFilter `json:",omitempty"`
+	Ranking *nodestatus.ClientList   `json:",omitempty"`
 }
 
 // Page is a part of the list of clients.
@@ -94,6 +101,7 @@ func (d *Directory) List(ctx context.Context, q Query) (Page, error) {
 	if err != nil {
 		return Page{}, err
 	}
+	q.WithTraffic = true
 	if q.State == "" {
 		return d.merge(ctx, q, sessions), nil
 	}
@@ -163,6 +171,11 @@ func (d *Directory) Disconnect(ctx context.Context, account, id string) (closed 
 
 // askAll returns the responses of the members, including this one, and the names of those without one.
 func (d *Directory) askAll(ctx context.Context, question frame) (responses []*frame, missing []string) {
+	return d.askEach(ctx, question, d.ask)
+}
+
+// askEach is askAll with another way to ask a member.
+func (d *Directory) askEach(ctx context.Context, question frame, ask func(context.Context, string, frame) *frame) (responses []*frame, missing []string) {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	others := slices.DeleteFunc(slices.Clone(d.Status().Members), func(m nodestatus.MemberStatus) bool { return m.Name == d.Name })
@@ -170,7 +183,7 @@ func (d *Directory) askAll(ctx context.Context, question frame) (responses []*fr
 	var asking sync.WaitGroup
 	for i, m := range others {
 		if m.Connected {
-			asking.Go(func() { got[i] = d.ask(ctx, m.Name, question) })
+			asking.Go(func() { got[i] = ask(ctx, m.Name, question) })
 		}
 	}
 	note := func(name string, response *frame) {
@@ -215,6 +228,8 @@ func (d *Directory) respond(question *frame) *frame {
 	switch {
 	case question.AsksUntaken:
 		response.Untaken, err = d.untakenHere(question.Query.Account)
+	case question.Filter != nil:
+		response.Ranking, err = d.rankHere(question.Filter)
 	case question.Disconnect:
 		response.Closed, err = d.disconnectHere(*question.Query)
 	default:

@@ -6,6 +6,8 @@
 //
 //	client.go     what a client is, and how the parts of one are merged
 //	local.go      the connections of this member
+//	rates.go      their present rates
+//	ranking.go    the clients of all accounts, the busiest first
 //	directory.go  the questions to the other members
 //	untaken.go    the topics that their MQTT clients have published in vain
 package clients

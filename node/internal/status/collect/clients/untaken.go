@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/status/collect/streamstats"
@@ -41,8 +39,8 @@ func (d *Directory) untakenHere(account string) ([]nodestatus.UntakenTopic, erro
 		if account != AllAccounts {
 			return d.untakenOf(account)
 		}
-		for _, name := range d.Accounts() {
-			all = append(all, d.untakenOf(cmp.Or(name, server.DEFAULT_GLOBAL_ACCOUNT))...)
+		for _, name := range d.brokerAccounts() {
+			all = append(all, d.untakenOf(name)...)
 		}
 		return all
 	})

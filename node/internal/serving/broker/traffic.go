@@ -1,0 +1,29 @@
+package broker
+
+import "holdfast/internal/mqtt/packet"
+
+// Traffic counts the PUBLISH packets of a connection, and the bytes of their payloads. In is from the device.
+type Traffic struct {
+	MessagesIn, BytesIn   uint64
+	MessagesOut, BytesOut uint64
+	LastIn                int64 // the log's time
+}
+
+func (t *Traffic) countIn(p *packet.Packet, now int64) {
+	t.MessagesIn++
+	t.BytesIn += uint64(len(p.Payload))
+	t.LastIn = now
+}
+
+func (t *Traffic) countOut(p *packet.Packet) {
+	t.MessagesOut++
+	t.BytesOut += uint64(len(p.Payload))
+}
+
+func (t *Traffic) add(other Traffic) {
+	t.MessagesIn += other.MessagesIn
+	t.BytesIn += other.BytesIn
+	t.MessagesOut += other.MessagesOut
+	t.BytesOut += other.BytesOut
+	t.LastIn = max(t.LastIn, other.LastIn)
+}
