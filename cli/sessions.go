@@ -20,7 +20,7 @@ func sessionsCommand() *cobra.Command {
 		Short: "List, show or delete the sessions of MQTT clients",
 		Long: `List the MQTT sessions of the cluster, with their subscriptions, queues and losses.
 A client has a session here if it outlasts its connection, or has a will or a shared
-subscription. The console shows the other clients too.
+subscription. holdfast clients shows the other clients too.
 Only root and the node's account may use this command.`,
 		Example: `  sudo holdfast sessions
   sudo holdfast sessions show laptop

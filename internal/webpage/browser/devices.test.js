@@ -83,10 +83,11 @@ visit.step("the clients of all members are listed, and a session shows its queue
   await visit.both("clients", "tbody", "boiler-1");
   await shows(desk, firstRow, markup);
   await shows(desk, "tr", /billingNATS · operatorconnected.*at n2/);
-  await shows(desk, "tr", /boiler-1MQTT · sensorconnected\d+ \w+ ago.*at n3/);
+  await shows(desk, "tr", /boiler-1MQTT · sensorconnected\d+ \w+ ago.*at n3[\d.]+ \/ s\d+ \w+ ago/);
   await shows(desk, "tr", /laptop.*absent.*103 lostthe client has disconnected/);
   await follow(desk, markup);
   await visit.both("client-markup", "tbody", `nothing/${markupLevel}`);
+  await shows(desk, "dl", /Messages in122.*Messages out0.*Last message\d+ \w+ ago/);
   await follow(desk, "Clients");
   await follow(desk, "laptop");
   await visit.both("session", "tbody", "plant/+/temperature");

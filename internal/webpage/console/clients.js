@@ -1,14 +1,14 @@
 // The NATS and MQTT clients of all members, and one client with its connections and its session.
 
 import { h, name } from "../static/dom.js";
-import { bytes, count, duration, exact, plural } from "../static/format.js";
+import { bytes, count, duration, exact, plural, rate } from "../static/format.js";
 import { get, json, send } from "./api.js";
 import { confirm } from "./dialogs.js";
 import { address, go, link, reload } from "./links.js";
 import { ago, badge, button, figures, heading, pager, search, set, tab, table, twoLines } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
-/** @import { Client, Connection, Page, Route, Session, Subscription, View } from "./types.js" */
+/** @import { Client, Connection, Flow, Page, Route, Session, Subscription, View } from "./types.js" */
 
 const neverExpires = 2 ** 32 - 1;
 
@@ -42,6 +42,22 @@ function queued({ session }) {
   if (!session?.persistent) return "";
   const lost = counted(session, false);
   return h("div", "", count(session.queue.messages), lost > 0 && h("small", "clipped problem", `${count(lost)} lost`));
+}
+
+/**
+ * A member of 1.0 has no counters, and neither has a session whose connections are forgotten.
+ * @param {Client} client
+ */
+const unknown = (client) => client.connection_count > 0 && "unknown";
+
+/** @param {Client} client */
+function sending(client) {
+  const { traffic } = client;
+  if (!traffic) return unknown(client);
+  const { last_message, slowed_messages, dropped_messages } = traffic;
+  return h("div", "", rate(traffic.in.messages_per_s), !!last_message && h("small", "clipped", ago(last_message)),
+    !!slowed_messages && h("small", "clipped problem", `${count(slowed_messages)} slowed`),
+    !!dropped_messages && h("small", "clipped problem", `${count(dropped_messages)} dropped`));
 }
 
 /** @param {Route} route */
@@ -81,6 +97,8 @@ export async function clientsView(route, isAdmin) {
         ["State", "", state],
         ["Since", "optional", (c) => ago(since(c))],
         ["Address", "optional", place],
+        ["In", "number optional", sending],
+        ["Out", "number optional", (c) => (c.traffic ? rate(c.traffic.out.messages_per_s) : unknown(c))],
         ["Queued", "number", queued],
         ["Why the last connection ended", "half wraps optional", (c) => c.last_ended && name(c.last_ended.reason ?? "")]),
       pager(route, page, "after"),
@@ -156,6 +174,25 @@ const sessionSection = (session) => [
 ];
 
 /**
+ * @param {Client} client
+ * @returns {Child[]}
+ */
+function trafficSection({ protocol, traffic, connection_count }) {
+  if (!traffic) return [connection_count > 0 && h("p", "note", "The traffic is unknown, because the client's member runs 1.0.")];
+  const { last_message, max_messages_per_s, slowed_messages = 0, dropped_messages = 0 } = traffic;
+  /** @type {(title: string, flow: Flow) => [string, Child][]} */
+  const direction = (title, flow) => [
+    [`Messages ${title}`, twoLines(exact(flow.messages), rate(flow.messages_per_s))],
+    [`Bytes ${title}`, twoLines(bytes(flow.bytes), `${bytes(Math.round(flow.bytes_per_s))} / s`)],
+  ];
+  const facts = [...direction("in", traffic.in), ...direction("out", traffic.out)];
+  if (protocol === "mqtt" && (last_message || traffic.in.messages === 0)) facts.push(["Last message", ago(last_message)]);
+  if (max_messages_per_s) facts.push(["Rate limit", rate(max_messages_per_s)]);
+  if (max_messages_per_s || slowed_messages + dropped_messages > 0) facts.push(["Slowed", exact(slowed_messages)], ["Dropped", exact(dropped_messages)]);
+  return [h("h2", "", "Traffic"), figures(...facts)];
+}
+
+/**
  * Lists the subscriptions of a client's connections, or else those of its session.
  * @param {Client} client
  * @returns {Child[]}
@@ -209,6 +246,7 @@ export async function clientView(route, id, mayAct) {
       missingNote(client.missing),
       figures(["Protocol", client.protocol.toUpperCase()], ["User", client.user ? name(client.user) : "none"],
         [isConnected(client) ? "Connected" : "Left", ago(since(client))]),
+      ...trafficSection(client),
       ...connectionSection(client),
       ...(session ? sessionSection(session) : []),
       ...subscriptionSection(client),

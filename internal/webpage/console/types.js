@@ -90,9 +90,15 @@
  * @property {{cause: string, refused?: boolean, messages: number, detail?: string, latest: string}[]} [losses]
  */
 
+/** @typedef {{messages: number, bytes: number, messages_per_s: number, bytes_per_s: number}} Flow */
+/**
+ * @typedef {{in: Flow, out: Flow, last_message?: string, max_messages_per_s?: number, slowed_messages?: number,
+ *   dropped_messages?: number}} Traffic
+ */
+
 /**
  * @typedef {{id: string, protocol: string, name: string, user: string, connection_count: number, connections: Connection[],
- *   last_ended?: Connection, session?: Session}} Client
+ *   last_ended?: Connection, session?: Session, traffic: Traffic | null}} Client
  */
 
 /** @typedef {{time: string, qos: number, size: number, data: string}} Retained */
