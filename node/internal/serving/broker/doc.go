@@ -47,6 +47,7 @@
 //	untaken.go    a sample of the topics that nobody has taken
 //	orders.go     an administrator deletes a session, or disconnects a client
 //	view.go       what operators see: connections, why they have ended, retained messages
+//	traffic.go    the counters of a connection
 //	outbox.go     the requests to the leader
 //
 // A message reaches a connection on exactly one of three paths:
