@@ -29,6 +29,8 @@ var guardedRoutes = map[string]int{
 	"POST /found?without=absent":         http.StatusConflict,
 	"GET /discard?store=absent":          http.StatusConflict,
 	"POST /discard?store=absent":         http.StatusConflict,
+	"GET /clients":                       http.StatusOK,
+	"POST /clients/disconnect?id=absent": http.StatusOK,
 	"GET /debug/pprof/":                  http.StatusOK,
 	"GET /debug/pprof/heap":              http.StatusOK,
 	"GET /debug/pprof/goroutine?debug=2": http.StatusOK,
