@@ -144,6 +144,9 @@ var keyCases = []keyCase{
 	{base: nodeWithUser, edit: "user.write_buckets = ['settings']", shows: mayPublish("$KV.settings.key")},
 	{base: nodeWithUser, edit: "user.shared_inbox = true", shows: maySubscribe("_INBOX.a.b")},
 
+	{base: loneNodeWith("[[rate_limit]]\nclient = 'other'\nmax_messages_per_s = 1000\n"), provenBy: "TestTheRunbookLeadsFromASlowSiteToASlowedDevice",
+		edit: "rate_limit.client = 'pump-*'; rate_limit.user = 'sensors'; rate_limit.max_messages_per_s = 10"},
+
 	{base: hubOfASite, edit: "site.name = 'south'", shows: defines("south")},
 	{base: hubOfASite, edit: "site.password_hash = '$hash_new'", shows: func(k *keyTrial) bool { return lacksUplink(k.other) }},
 	{base: hubOfASite, edit: "site.account = 'B'; site.collect = []; site.receives = []", shows: defines(`"name":"B".*north`)},

@@ -53,6 +53,7 @@ func (n *Node) serveHTTP(srv *natsembed.Server) {
 		Inventory: n.observer.Inventory, StreamRate: n.observer.StreamRate,
 		Clients: n.clients.Load(), DeleteSession: n.sessionPages().Delete, ClearRetained: n.clearRetained,
 		KeepsGateway: n.links.KeepsGateway(),
+		RateLimits:   &n.rateLimits,
 		Topics:       topics.Tree{Loop: n.inspect, Clock: n.observer.LogClock, Broker: n.brokerOf},
 	})
 	n.http.listener.Serve(api, listener.Options{TLS: srv.ClientTLS, Hosts: n.config.HTTPHosts()})

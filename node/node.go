@@ -20,6 +20,7 @@ import (
 	"holdfast/node/internal/process/peering"
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/recovery/recorder"
+	"holdfast/node/internal/serving/ratelimit"
 	"holdfast/node/internal/status/collect/clients"
 	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/internal/status/collect/workmeter"
@@ -55,6 +56,8 @@ type Node struct {
 	reloader *reload.Reloader
 	reviewer *edits.Reviewer
 
+	rateLimits ratelimit.Limits
+
 	// announced is the content of this node's hello on the mesh. The loop writes it.
 	announced atomic.Pointer[mesh.Status]
 
@@ -88,6 +91,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		uptime: host.NewUptime(), meter: workmeter.NewMeter(time.Now), done: make(chan struct{})}
 	n.loop, n.environment, n.reloader = newLoop(n), &environment{node: n}, n.newReloader()
 	n.opening = statusbuilder.NewOpening(n.board, n.notify, logger)
+	n.setRateLimits(cfg)
 	if n.peers, err = peering.New(cfg, n.environment, logger); err != nil {
 		return nil, err
 	}
@@ -140,7 +144,7 @@ func (n *Node) open() (err error) {
 	n.record = recorder.Open(cfg, n.peerBoots, n.logger)
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
 		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper,
-		NextWait: n.record.Next.Warning, HTTPAddr: n.HTTPAddr})
+		NextWait: n.record.Next.Warning, HTTPAddr: n.HTTPAddr, RateLimits: &n.rateLimits})
 	if err = n.openReviewer(); err != nil {
 		return err
 	}

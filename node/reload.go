@@ -34,6 +34,7 @@ func (n *Node) newReloader() *reload.Reloader {
 		},
 		reload.Step{Keys: []string{"mqtt.bridge"}, Prepare: n.prepareBridges},
 		reload.Step{Keys: []string{"tunnel"}, Prepare: n.prepareTunnels},
+		reload.Step{Keys: []string{"rate_limit"}, Prepare: n.prepareRateLimits},
 		reload.Step{Prepare: n.prepareArchives},
 		reload.Step{Prepare: n.prepareDefinitions},
 		reload.Step{Prepare: func(next *config.Config) (reload.Change, error) { return n.reviewer.Prepare(next) }},

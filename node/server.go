@@ -23,6 +23,7 @@ func (n *Node) openLinks() (err error) {
 		DeviceService: n.deviceService, DeviceInputs: n.putDeviceInputs, ServeDevices: n.loop.serve, WakeLoop: n.mail.wake,
 		OnLoop: n.call, Member: n.environment.Member, Level: n.knownLevel, Version: Version,
 		MaxUnreadBytes: host.BufferBytes(bus.DefaultMaxUnread, 2*host.UsableMemory()),
+		RateLimits:     &n.rateLimits,
 		Logger:         n.logger,
 	})
 	return err

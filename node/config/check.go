@@ -32,6 +32,7 @@ func (c *Config) check(further []func(*Config)) {
 	c.checkInclude()
 	c.checkClientPort()
 	c.checkUsers()
+	c.checkRateLimits()
 	c.checkWhenMajorityLost()
 	c.checkLog()
 	c.checkStan()

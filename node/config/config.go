@@ -83,6 +83,8 @@ type Config struct {
 
 	// Users are added to those of NATS.Include.
 	Users []User `toml:"user"`
+	// RateLimits slow clients that publish too fast. There are none by default.
+	RateLimits []RateLimit `toml:"rate_limit"`
 
 	// Sites are those that this hub has invited. Like Hub, they need Load, which derives their streams.
 	// SitePort is nil without the table, which also makes a node a hub.

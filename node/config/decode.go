@@ -230,6 +230,8 @@ func (d *decoder) number(path string, value any, kind string) int64 {
 	switch {
 	case path == "store_limit_mb":
 		d.complain(path, `%s = %v: must be a whole number of MB from %d to %d, or a size such as "4GB"; omit the key for no limit`, path, value, smallestStoreLimitMB, largestStoreLimitMB)
+	case withoutIndexes(path) == "rate_limit.max_messages_per_s":
+		d.complain(path, "max_messages_per_s = %v: must be a whole number from 1 to %d; remove the table for no limit", value, largestRateLimit)
 	case kind == "mb":
 		d.complain(path, `%s = %v: must be a whole number of MB from 1 to %d, or a size such as "64MB"; omit the key for the default`, path, value, math.MaxInt32)
 	default:

@@ -20,6 +20,7 @@ import (
 	"holdfast/node/internal/embedding/clientguard"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/ratelimit"
 )
 
 // Options join a Port to the node. The functions are safe for concurrent use, and only Serve may block.
@@ -38,6 +39,8 @@ type Options struct {
 	Inspect func(account string, inspect Inspector)
 	// LinksClusters reports whether the node can be linked to other NATS clusters.
 	LinksClusters func() bool
+	// RateLimits apply to the devices. Nil stands for none.
+	RateLimits *ratelimit.Limits
 	// Version is that of the program, for the topics below $SYS.
 	Version string
 	Logger  *slog.Logger

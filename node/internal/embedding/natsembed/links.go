@@ -20,6 +20,7 @@ import (
 	"holdfast/node/internal/embedding/natsfile"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/ratelimit"
 	"holdfast/node/jetstream"
 	"holdfast/node/member"
 )
@@ -43,6 +44,8 @@ type Options struct {
 	// of a socket then calls ServeDevices, which may run the loop. Any other caller calls WakeLoop, which must not block.
 	DeviceInputs           func(account string, inputs []device.Input)
 	ServeDevices, WakeLoop func()
+	// RateLimits apply to the clients of this node. Nil stands for none.
+	RateLimits *ratelimit.Limits
 	// Version is that of the program.
 	Version string
 	// MaxUnreadBytes is bus.Options.MaxUnread for each link.

@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/webpage"
 	"holdfast/node/internal/serving/httpapi/listener"
 	"holdfast/node/internal/serving/httpapi/logins"
+	"holdfast/node/internal/serving/ratelimit"
 	"holdfast/node/internal/status/collect/clients"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/collect/topics"
@@ -43,6 +44,8 @@ type Options struct {
 	KeepsGateway bool
 	// BareETags leaves the generation out of the tags that responses have.
 	BareETags bool
+	// RateLimits apply to publishes and puts. Nil stands for none.
+	RateLimits *ratelimit.Limits
 }
 
 type api struct {

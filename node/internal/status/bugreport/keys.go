@@ -5,7 +5,7 @@ import "strings"
 // tomlKeys are the keys of the TOML file. TestEveryKeyHasARule fails when the file gets a new one.
 var tomlKeys = rules(map[rule]string{
 	block: "nats mqtt monitor http log quarantine cluster tls member stan fleet tunnel archive " +
-		"stream consumer bucket object_store bridge",
+		"stream consumer bucket object_store bridge rate_limit",
 	namedBlocks: "channels",
 	namedValues: "ssh_ports",
 	fileName: "include secret_file previous_secret_file cert key ca store_key_file previous_store_key_file " +
@@ -20,7 +20,7 @@ var tomlKeys = rules(map[rule]string{
 		max_messages_per_s max_in_flight max_in_flight_kb max_packet_kb`,
 	nameOnly: "user password_hash password_version previous_password_hash nkey admin publish subscribe consume read read_buckets write_buckets shared_inbox " +
 		"site_port hub collect receives into filter password domain addresses certificate_hosts authority sends mirrors " +
-		"max_msgs_per_subject allow_msg_ttl follow_deletes url endpoint client_id in out topics local_prefix remote_prefix state_topic",
+		"max_msgs_per_subject allow_msg_ttl follow_deletes url endpoint client client_id in out topics local_prefix remote_prefix state_topic",
 })
 
 // natsKeys are the common keys of the included file, at any depth.

@@ -15,6 +15,7 @@ import (
 	"holdfast/node/internal/process/peering"
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/recovery/record"
+	"holdfast/node/internal/serving/ratelimit"
 	"holdfast/node/internal/status/collect/peerreport"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/collect/workmeter"
@@ -49,6 +50,7 @@ type Options struct {
 	HTTPAddr func() net.Addr // of the console, or nil
 	Logger   *slog.Logger
 
+	RateLimits      *ratelimit.Limits
 	StoreLimitBytes int64 // 0 for none
 }
 
@@ -60,6 +62,7 @@ type Observer struct {
 	board   *nodestatus.Board
 	notify  *host.Notifier
 	meter   *workmeter.Meter
+	limits  *ratelimit.Limits
 	peers   *peering.Peers
 	member  *member.Member
 	links   *natsembed.Links
@@ -97,6 +100,7 @@ func New(options Options) *Observer {
 	o.upkeep.deployment = watchDeployment(o.config)
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, ramDiskMB: o.config.RAMDiskMB, logger: options.Logger}
 	o.archives = watchArchives(o.config)
+	o.limits = options.RateLimits
 	o.record = watchRecord(o.config, options.Record, options.NextWait)
 	o.SetFleet(o.config.Fleet, o.config.Hub)
 	o.watchFindings()
@@ -111,7 +115,7 @@ func (o *Observer) Watch(m *member.Member, links *natsembed.Links) { o.member, o
 func (o *Observer) AddRoutes(monitor *monitor.Monitor) {
 	monitor.Handle("GET /metrics", metrics.Handler(metrics.Sources{
 		Version: o.version, Status: o.board.Status, Totals: o.meter.Totals, Inventory: o.Inventory, Copies: o.upkeep.listedSources,
-		MQTT: o.measureMQTT,
+		MQTT: o.measureMQTT, RateLimits: o.limits.Totals,
 	}))
 	statuspage.Register(monitor.Handle, statuspage.Sources{
 		Status: o.board.Status, StartState: o.board.StartState, History: o.history.Points, Day: o.history.Day, Inventory: o.Inventory,

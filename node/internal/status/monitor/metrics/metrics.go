@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"holdfast/node/internal/serving/ratelimit"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/nodestatus"
@@ -23,6 +24,8 @@ type Sources struct {
 	Copies    func() []nodestatus.SourceStatus // the sources and mirrors that get series of their own
 	Inventory func(context.Context) (*streamstats.Inventory, error)
 	MQTT      func() (*MQTT, error) // nil while no device has ever connected
+
+	RateLimits func() map[string]ratelimit.Counts // by protocol
 }
 
 // Handler returns the handler of /metrics.
@@ -59,6 +62,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	collectUpkeep(to, status, c.Copies())
 	totals := c.Totals()
 	collectActivity(to, &totals)
+	collectRateLimits(to, c.RateLimits())
 	ctx, cancel := context.WithTimeout(context.Background(), inventoryTimeout)
 	defer cancel()
 	v, err := c.Inventory(ctx)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/node/internal/serving/ratelimit"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/nodestatus"
@@ -21,8 +22,9 @@ func scrape(status *nodestatus.Status, v *streamstats.Inventory) string {
 	response := httptest.NewRecorder()
 	Handler(Sources{
 		Version: "v1", Status: func() *nodestatus.Status { return status }, Totals: func() workmeter.Totals { return workmeter.Totals{} },
-		Copies: func() []nodestatus.SourceStatus { return status.Sources.Worst },
-		MQTT:   func() (*MQTT, error) { return &MQTT{}, nil },
+		Copies:     func() []nodestatus.SourceStatus { return status.Sources.Worst },
+		MQTT:       func() (*MQTT, error) { return &MQTT{}, nil },
+		RateLimits: new(ratelimit.Limits).Totals,
 		Inventory: func(context.Context) (*streamstats.Inventory, error) {
 			if v == nil {
 				return nil, errors.New("blocked")

@@ -1,0 +1,116 @@
+// Package ratelimit has the [[rate_limit]] tables in force at one node, for all protocols.
+//
+// The rule: in any t seconds, a client gets at most rate × (t + 1) messages through, and it is held back only to keep that
+// bound. Its rate is the lowest of the rules that match it.
+//
+// The caller knows the protocol. So it decides which messages are exempt, and whether an excess waits or is dropped.
+package ratelimit
+
+import (
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/internal/mosquitto/conf"
+)
+
+// Rule limits each client that matches both patterns. In a pattern, * stands for any text. An empty pattern matches all.
+type Rule struct {
+	Client, User string
+	PerSecond    int // from 1 to 1e9
+}
+
+// Limits are safe for concurrent use. The zero value has no rules.
+type Limits struct {
+	rules  atomic.Pointer[ruleSet] // nil without a rule
+	counts [len(protocolNames)]counters
+
+	mu sync.Mutex
+	// fullAt has the token buckets, each as the time at which it is full again. They outlast connections and reloads.
+	fullAt  map[Identity]time.Time
+	sweepAt int // the size of fullAt at which the full buckets are removed
+}
+
+// ruleSet does not change.
+type ruleSet struct {
+	rules    []Rule
+	users    map[string]string
+	replaced chan struct{}
+}
+
+// Set replaces the rules, also for the existing clients, and ends every [Client.Wait]. The map has the user of each login
+// that is not the user's name. The caller must not change the arguments afterwards.
+func (ls *Limits) Set(rules []Rule, users map[string]string) {
+	var next *ruleSet
+	if len(rules) > 0 {
+		next = &ruleSet{rules: rules, users: users, replaced: make(chan struct{})}
+	}
+	if old := ls.rules.Swap(next); old != nil {
+		close(old.replaced)
+	}
+}
+
+// HasRules costs one atomic load, so a caller can ask for each message before it does anything else. Nil Limits have none.
+func (ls *Limits) HasRules() bool { return ls != nil && ls.rules.Load() != nil }
+
+// rateOf returns the lowest matching rate, or 0.
+func (s *ruleSet) rateOf(who Identity) (perSecond int) {
+	// Holdfast shows a user of Mosquitto's files with a prefix, and those files have it without one.
+	user, isListed := s.users[who.Login]
+	if !isListed {
+		user = strings.TrimPrefix(who.Login, conf.LoginPrefix)
+	}
+	for _, r := range s.rules {
+		applies := matches(r.Client, who.Name) && (matches(r.User, user) || matches(r.User, who.Login))
+		if applies && (perSecond == 0 || r.PerSecond < perSecond) {
+			perSecond = r.PerSecond
+		}
+	}
+	return perSecond
+}
+
+func matches(pattern, text string) bool {
+	parts := strings.Split(pattern, "*")
+	if len(parts) == 1 {
+		return pattern == "" || pattern == text
+	}
+	text, isFound := strings.CutPrefix(text, parts[0])
+	for i := 1; isFound && i < len(parts)-1; i++ {
+		_, text, isFound = strings.Cut(text, parts[i])
+	}
+	return isFound && strings.HasSuffix(text, parts[len(parts)-1])
+}
+
+// take removes a token from a bucket, or returns the time until the bucket has one.
+func (ls *Limits) take(who Identity, perSecond int) (delay time.Duration) {
+	const burst, leastSweep = time.Second, 1024
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	now := time.Now()
+	missing := max(ls.fullAt[who].Sub(now), 0) + time.Second/time.Duration(perSecond)
+	if missing > burst {
+		return missing - burst
+	}
+	if len(ls.fullAt) >= ls.sweepAt {
+		// An absent bucket is a full one. So the map grows only with the clients that have sent within one second.
+		kept := map[Identity]time.Time{}
+		for other, at := range ls.fullAt {
+			if at.After(now) {
+				kept[other] = at
+			}
+		}
+		ls.fullAt, ls.sweepAt = kept, max(2*len(kept), leastSweep)
+	}
+	ls.fullAt[who] = now.Add(missing)
+	return 0
+}
+
+// Totals returns the counts of all clients since the start, by the name of the protocol.
+func (ls *Limits) Totals() map[string]Counts {
+	totals := map[string]Counts{}
+	for protocol, name := range protocolNames {
+		totals[name] = ls.counts[protocol].load()
+	}
+	return totals
+}

@@ -1,0 +1,101 @@
+package ratelimit
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestTheLowestMatchingRateWins(t *testing.T) {
+	var ls Limits
+	ls.Set([]Rule{
+		{Client: "pump-*", PerSecond: 10}, {User: "sensors", PerSecond: 20}, {Client: "*-7", User: "sensors", PerSecond: 5},
+		{Client: "a*b*b", PerSecond: 30}, {Client: "door/[1]?", PerSecond: 40}, {User: "mosquitto:old", PerSecond: 50},
+	}, map[string]string{"sensors.2": "sensors", "UKEY": "sensors"})
+	for who, want := range map[[2]string]int{
+		{"pump-1", ""}: 10, {"pump-", "app"}: 10, {"pump-1", "sensors"}: 10, {"pump-7", "app"}: 10, {"pump-7", "sensors"}: 5,
+		{"a-pump-1", ""}: 0, {"Pump-1", ""}: 0, {"", ""}: 0,
+		{"", "sensors"}: 20, {"", "sensors.2"}: 20, {"", "UKEY"}: 20, {"", "mosquitto:sensors"}: 20, {"", "sensors.3"}: 0,
+		{"abb", ""}: 30, {"a/b/b/b", ""}: 30, {"ab", ""}: 0, {"door/[1]?", ""}: 40, {"door/1x", ""}: 0,
+		{"", "mosquitto:old"}: 50, {"", "old"}: 0,
+	} {
+		if got := ls.NewClient(Identity{Name: who[0], Login: who[1]}).Rate(); got != want {
+			t.Errorf("client %q of user %q has the rate %d, want %d", who[0], who[1], got, want)
+		}
+	}
+}
+
+// The model counts thousandths of a token, and the clock moves in milliseconds.
+func TestAClientHasItsRateAndABurstOfOneSecondAcrossReconnectsAndReloads(t *testing.T) {
+	for seed := range uint64(20) {
+		synctest.Test(t, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			rate := []int{1, 4, 10, 200}[seed%4]
+			rules := []Rule{{Client: "pump-*", PerSecond: rate}}
+			var ls Limits
+			ls.Set(rules, nil)
+			connect := func(i int) *Client { return ls.NewClient(Identity{Protocol: MQTT, Name: fmt.Sprint("pump-", i)}) }
+			clients, tokens := []*Client{connect(0), connect(1)}, []int{1000 * rate, 1000 * rate}
+			var dropped uint64
+			for step := range 5000 {
+				switch i := random.IntN(2); random.IntN(20) {
+				case 0:
+					clients[i] = connect(i)
+				case 1:
+					ls.Set(rules, nil)
+				case 2:
+					ms := random.IntN(1 + 6000/rate)
+					time.Sleep(time.Duration(ms) * time.Millisecond)
+					for j := range tokens {
+						tokens[j] = min(tokens[j]+ms*rate, 1000*rate)
+					}
+				case 3:
+					for j := range 10 {
+						connect(2 + 10*step + j).Take()
+					}
+				default:
+					want := time.Duration(max(1000-tokens[i], 0)) * time.Millisecond / time.Duration(rate)
+					if got := clients[i].Take(); got != want {
+						t.Fatalf("seed %d, step %d: the delay is %v, want %v", seed, step, got, want)
+					}
+					if want == 0 {
+						tokens[i] -= 1000
+					} else {
+						clients[i].Drop()
+						dropped++
+					}
+				}
+			}
+			if got := ls.Totals()["mqtt"]; got != (Counts{Dropped: dropped}) || dropped == 0 || len(ls.fullAt) > 1024 {
+				t.Errorf("seed %d: %d messages were dropped, the totals are %+v, and %d buckets are kept", seed, dropped, got, len(ls.fullAt))
+			}
+		})
+	}
+}
+
+func TestAWaitEndsWithItsDelayAReloadOrAClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var ls Limits
+		ls.Set([]Rule{{Client: "*", PerSecond: 1}}, nil)
+		c, closed := ls.NewClient(Identity{}), make(chan struct{})
+		expectWait := func(want time.Duration, cancel chan struct{}) {
+			t.Helper()
+			begin := time.Now()
+			c.Take()
+			c.Wait(c.Take(), cancel)
+			if got := time.Since(begin); got != want {
+				t.Errorf("the wait took %v, want %v", got, want)
+			}
+		}
+		expectWait(time.Second, nil)
+		time.AfterFunc(time.Millisecond, func() { close(closed) })
+		expectWait(time.Millisecond, closed)
+		time.AfterFunc(time.Millisecond, func() { ls.Set(nil, nil) })
+		expectWait(time.Millisecond, nil)
+		if ls.HasRules() || c.Take() != 0 || c.Counts() != (Counts{Slowed: 3}) || ls.Totals()["nats"] != c.Counts() {
+			t.Errorf("without rules, the client has the rate %d and the counts %+v", c.Rate(), c.Counts())
+		}
+	})
+}
