@@ -24,6 +24,7 @@ const (
 type outbound struct {
 	queue       []outgoing // those that the machine does not keep for it
 	queueBytes  int
+	ackedBytes  int      // the part of queueBytes with QoS 1 or 2
 	replays     int      // in the queue
 	sent        uint64   // the number of the last delivery of the session's window that was dealt with
 	extraSent   uint64   // of those deliveries, the ones with IsExtra
@@ -49,7 +50,7 @@ type outgoing struct {
 	after     uint64 // the number of the session's message that it follows; see lastQueued
 	queuedAt  int64  // the log's time; see hasSentAllBefore
 	afterCopy int64  // the log's time of the copy that it follows, or 0
-	isExtra   bool   // another copy of its message follows, which counts for the bytes
+	isExtra   bool   // it follows the copy for another identifier, which counts for the message's bytes
 	conditions
 	mqttlog.Terms
 }
@@ -128,33 +129,55 @@ func (h *host) sendOrQueue(c *conn, out *outgoing) {
 // queue adds a message to the queue of a connection. A client that does not read loses its own messages, and no others.
 func (h *host) queue(c *conn, out outgoing) {
 	o, m := &c.outbound, out.message
-	limit := maxLiveBytes
-	if h.liveBytes > maxAllLiveBytes {
-		limit = fairLiveBytes
-	}
-	switch last := len(o.queue) - 1; {
-	case last >= 0 && o.queue[last].message == m: // the copies for several identifiers share the message
-		o.queue[last].isExtra = true
-		o.queueBytes += outgoingBytes
-	case o.queueBytes > limit:
+	out.isExtra = len(o.queue) > 0 && o.queue[len(o.queue)-1].message == m
+	if !out.isExtra && !h.hasQueueSpace(o, out.QoS) {
 		if out.QoS > 0 {
 			h.count(c, mqttlog.SlowClient, "")
 		}
 		return
-	default:
-		o.queueBytes += m.size()
 	}
 	if m.queues == 0 {
 		h.liveBytes += m.size()
 	}
 	m.queues++
 	h.liveBytes += outgoingBytes
+	o.addBytes(out.QoS, out.bytes())
 	out.after = c.lastQueued()
 	out.queuedAt = h.Machine.Stamp()
 	out.afterCopy = o.copies.newest()
 	out.conditions = h.conditionsFor(c, m)
 	o.queue = append(o.queue, out)
 	h.markDirty(c)
+}
+
+func (out *outgoing) bytes() int {
+	if out.isExtra {
+		return outgoingBytes
+	}
+	return out.message.size()
+}
+
+func (o *outbound) addBytes(qos byte, bytes int) {
+	o.queueBytes += bytes
+	if qos > 0 {
+		o.ackedBytes += bytes
+	}
+}
+
+// hasQueueSpace keeps a quarter of each limit for QoS 1 and 2, so that a flood with QoS 0 displaces no acknowledged message.
+func (h *host) hasQueueSpace(o *outbound, qos byte) bool {
+	limitWithin := func(allBytes int) int {
+		if h.liveBytes > allBytes {
+			return fairLiveBytes
+		}
+		return maxLiveBytes
+	}
+	if qos == 0 {
+		return o.queueBytes <= limitWithin(maxAllLiveBytes/4*3)/4*3
+	}
+	// QoS 0 can hold more than its share: its last message may be large, and the limit may have fallen since.
+	limit := limitWithin(maxAllLiveBytes)
+	return o.queueBytes <= limit || o.ackedBytes <= limit/4
 }
 
 // discharge takes an element that leaves a connection's queue out of the counts.
@@ -164,11 +187,7 @@ func (h *host) discharge(c *conn, out *outgoing) {
 		o.replays--
 		return
 	}
-	if out.isExtra {
-		o.queueBytes -= outgoingBytes
-	} else {
-		o.queueBytes -= m.size()
-	}
+	o.addBytes(out.QoS, -out.bytes())
 	h.liveBytes -= outgoingBytes
 	m.queues--
 	if m.queues == 0 {
