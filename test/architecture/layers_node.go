@@ -47,7 +47,7 @@ var nodeLayers = map[string]layer{
 	embedding + "natsprivate": {imports: []string{"internal/mqtt/natsmap", "internal/passwords"}},
 	embedding + "clientguard": {imports: []string{embedding + "natsprivate"}},
 	embedding + "mqttport": {imports: []string{
-		embedding + "clientguard", serving + "ratelimit",
+		embedding + "clientguard", serving + "ratelimit", "internal/mqtt/sparkplug",
 		"internal/header", "internal/host/ports", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/bus", embedding + "natsprivate", serving + "broker/device",
 		"internal/sites/sitelink", "internal/host/printable", "internal/mosquitto/access", "internal/mosquitto/conf", "internal/passwords",
 	}},

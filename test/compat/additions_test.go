@@ -26,6 +26,8 @@ var addedNames = map[string]string{
 	"holdfast/node/member: MQTTOptions.CopyPerIdentifier": "the node passes that key to its brokers",
 
 	"holdfast/node/member: _holdfast_node_internal_serving_broker_Broker.CopyPerIdentifier": "the same",
+
+	"holdfast/node/member: DeviceInput.IsExcess": "the broker must record the topic alias of a message that the port drops",
 }
 
 func TestAddedNamesHaveReasons(t *testing.T) {

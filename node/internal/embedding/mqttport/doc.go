@@ -21,5 +21,6 @@
 //
 // # Bounds
 //
-// See [limits]. The large packets of all links share pools (incoming.go, outgoing.go).
+// See [limits]. The large packets of all links share pools (incoming.go, outgoing.go). The operator can limit the rate of
+// a device (ratelimit.go).
 package mqttport

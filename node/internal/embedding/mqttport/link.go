@@ -65,8 +65,9 @@ type link struct {
 	meter     *meter // nil until the account is known
 	router    *router
 
-	reader // the reading goroutine owns it
-	outbox outbox
+	reader   // the reading goroutine owns it
+	outbox   outbox
+	throttle throttle
 	// uploadedBytes shows upload.arrivedBytes to the status.
 	uploadedBytes atomic.Int64
 

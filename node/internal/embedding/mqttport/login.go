@@ -124,6 +124,7 @@ func (l *link) enter(record record, account string, connect *packet.Login, login
 	}
 	l.meter.logins.Add(1)
 	l.keepAlive = time.Duration(connect.KeepAlive) * time.Second * 3 / 2 // MQTT-3.1.2-22
+	l.throttle.logIn(connect)
 	login.Account, login.Address = p.opts.MachineName(account), l.conn.RemoteAddr().String()
 	l.login.Store(&login)
 	l.followLimits()

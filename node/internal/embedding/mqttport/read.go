@@ -204,7 +204,7 @@ func (l *link) takePacket(size int, p *packet.Packet) error {
 	return packet.Decode(l.version, l.take(size), p)
 }
 
-// pass gives the broker the complete packets, as far as the budget allows.
+// pass gives the broker the complete packets, as far as the budget and the rate limit allow.
 func (l *link) pass(budget int) {
 	size, _ := packet.Length(l.unread) // decode reports an error
 	awaited := l.poolAhead(size)
@@ -219,22 +219,28 @@ func (l *link) pass(budget int) {
 	inputs := (*batch)[:0]
 	var cost, messages, bytes int
 	var err error
+	var delay time.Duration
 	arrived := l.unread
-	for err == nil && cost < budget && l.hasPacket() {
+	for err == nil && delay == 0 && cost < budget && l.hasPacket() {
 		inputs = append(inputs, device.Input{Kind: device.Received, Link: l})
 		in := &inputs[len(inputs)-1]
+		before := l.unread
 		err = l.decode(in)
+		if err == nil && in.Packet.Type == packet.Publish {
+			if delay, in.IsExcess = l.limit(&in.Packet); delay > 0 {
+				l.unread = before
+			} else {
+				messages++
+				bytes += len(in.Packet.Payload)
+			}
+		}
 		isIgnored := l.isLenient && in.Packet.Type == packet.PingResp // as by Mosquitto
-		if err != nil || isIgnored {
+		if err != nil || isIgnored || delay > 0 || in.IsExcess && !definesAlias(&in.Packet) {
 			*in = device.Input{}
 			inputs = inputs[:len(inputs)-1]
 			continue
 		}
 		cost += in.Cost
-		if in.Packet.Type == packet.Publish {
-			messages++
-			bytes += len(in.Packet.Payload)
-		}
 	}
 	l.mu.Lock()
 	for i := range inputs {
@@ -245,7 +251,9 @@ func (l *link) pass(budget int) {
 	if awaited != nil {
 		awaited.add(-size) // the charge has replaced these bytes
 	}
-	l.endUpload()
+	if len(l.unread) < len(arrived) { // a large packet that waits for the rate limit still holds its memory
+		l.endUpload()
+	}
 	if l.meter != nil {
 		l.meter.received.add(arrived[:len(arrived)-len(l.unread)])
 	}
@@ -262,6 +270,9 @@ func (l *link) pass(budget int) {
 		l.end(causeOf(err))
 	}
 	l.port.opts.Serve()
+	if delay > 0 {
+		l.awaitRate(delay)
+	}
 }
 
 func (l *link) decode(in *device.Input) error {

@@ -51,6 +51,9 @@ func (h *host) connect(in *device.Input) {
 	if c.clientID == "" { // MQTT-3.1.3-6
 		c.clientID = fmt.Sprintf("auto-%016x-%d", h.Host, c.id.Number)
 		c.terms.isNamedByHost = true
+		if limited, is := c.link.(device.Limited); is {
+			limited.AssignID(c.clientID)
+		}
 	}
 
 	command := c.connectCommand()

@@ -162,6 +162,8 @@ func (h *host) take(in *device.Input) {
 	case c.state != open:
 	case in.Kind == device.Ended:
 		h.end(c, in.Why, willFate(!in.DropsWill))
+	case in.IsExcess:
+		h.dropExcess(c, &in.Packet, in.Cost)
 	default:
 		h.receive(c, &in.Packet, in.Cost)
 	}

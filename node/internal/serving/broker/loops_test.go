@@ -7,7 +7,21 @@ import (
 	"time"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
 )
+
+func TestAMessageAboveTheRateLimitOnlyDefinesItsAlias(t *testing.T) {
+	r := newRig(t)
+	subscriber, c := r.connect("s", nil).listen("#", 0), r.connect("c", nil)
+	alias := &packet.Properties{TopicAlias: 1}
+	c.send(publishPacket("a", "1", 0, alias))
+	c.unreleased += 7
+	r.broker.host.take(&device.Input{Kind: device.Received, Link: c, Packet: publishPacket("b", "2", 0, alias), Cost: 7, IsExcess: true})
+	c.send(publishPacket("", "3", 0, alias))
+	subscriber.expect("a=1, b=3")
+	expect(t, "the cost that is not released", c.unreleased, 0)
+}
 
 func TestAFloodWithQoS0LeavesSpaceForAcknowledgedMessages(t *testing.T) {
 	for _, dashboards := range []int{1, 8} { // eight exceed the limit of the account

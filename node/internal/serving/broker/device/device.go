@@ -42,6 +42,19 @@ type Reporter interface {
 	Unsubscribed(pattern, group string)
 }
 
+// Limited is an optional part of a [Link] whose messages the operator can limit by its client ID.
+type Limited interface {
+	// AssignID gives it the client ID that the broker has chosen.
+	AssignID(clientID string)
+	RateLimit() RateLimit
+}
+
+// RateLimit is the limit of a connection, and the messages that have exceeded a limit since it began.
+type RateLimit struct {
+	PerSecond       int // 0 for none
+	Slowed, Dropped uint64
+}
+
 // Metered is an optional part of a [Link]. Only such a connection gets the topics below $SYS/broker.
 type Metered interface{ System() System }
 
@@ -166,6 +179,8 @@ type Input struct {
 	Packet packet.Packet
 	// Cost is what the Packet counts against the read-ahead of its Link. The port stops reading while too much is not released.
 	Cost int
+	// IsExcess says that a rate limit has dropped this PUBLISH. Only its topic alias takes effect.
+	IsExcess bool
 
 	// Why says why a Link has Ended. A Reason other than Success is sent to a client of MQTT 5.
 	Why packet.Error
