@@ -1,7 +1,7 @@
 package config
 
 // RateLimit caps the messages that each matching client may publish. A client must match both patterns, in which * stands for
-// any text. One of them may be empty. The lowest matching rate wins.
+// any text, and ? for one character. One of them may be empty. The lowest matching rate wins.
 type RateLimit struct {
 	// Client is an MQTT client ID, or the name of a NATS connection.
 	Client string `toml:"client"`

@@ -7,6 +7,7 @@
 package ratelimit
 
 import (
+	"path"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,7 +16,8 @@ import (
 	"holdfast/internal/mosquitto/conf"
 )
 
-// Rule limits each client that matches both patterns. In a pattern, * stands for any text. An empty pattern matches all.
+// Rule limits each client that matches both patterns. In a pattern, * stands for any text, and ? for one character.
+// An empty pattern matches all.
 type Rule struct {
 	Client, User string
 	PerSecond    int // from 1 to 1e9
@@ -70,16 +72,12 @@ func (s *ruleSet) rateOf(who Identity) (perSecond int) {
 	return perSecond
 }
 
+// path.Match gives these characters a meaning, and in a name they have none.
+var plainPattern = strings.NewReplacer("/", "\x00", "[", `\[`, `\`, `\\`)
+
 func matches(pattern, text string) bool {
-	parts := strings.Split(pattern, "*")
-	if len(parts) == 1 {
-		return pattern == "" || pattern == text
-	}
-	text, isFound := strings.CutPrefix(text, parts[0])
-	for i := 1; isFound && i < len(parts)-1; i++ {
-		_, text, isFound = strings.Cut(text, parts[i])
-	}
-	return isFound && strings.HasSuffix(text, parts[len(parts)-1])
+	isMatch, _ := path.Match(plainPattern.Replace(pattern), strings.ReplaceAll(text, "/", "\x00")) // no such pattern is malformed
+	return isMatch || pattern == ""
 }
 
 // take removes a token from a bucket, or returns the time until the bucket has one.

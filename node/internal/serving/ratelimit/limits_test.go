@@ -12,13 +12,13 @@ func TestTheLowestMatchingRateWins(t *testing.T) {
 	var ls Limits
 	ls.Set([]Rule{
 		{Client: "pump-*", PerSecond: 10}, {User: "sensors", PerSecond: 20}, {Client: "*-7", User: "sensors", PerSecond: 5},
-		{Client: "a*b*b", PerSecond: 30}, {Client: "door/[1]?", PerSecond: 40}, {User: "mosquitto:old", PerSecond: 50},
+		{Client: "a*b*b", PerSecond: 30}, {Client: `door/[1]\?`, PerSecond: 40}, {User: "mosquitto:old", PerSecond: 50},
 	}, map[string]string{"sensors.2": "sensors", "UKEY": "sensors"})
 	for who, want := range map[[2]string]int{
 		{"pump-1", ""}: 10, {"pump-", "app"}: 10, {"pump-1", "sensors"}: 10, {"pump-7", "app"}: 10, {"pump-7", "sensors"}: 5,
 		{"a-pump-1", ""}: 0, {"Pump-1", ""}: 0, {"", ""}: 0,
 		{"", "sensors"}: 20, {"", "sensors.2"}: 20, {"", "UKEY"}: 20, {"", "mosquitto:sensors"}: 20, {"", "sensors.3"}: 0,
-		{"abb", ""}: 30, {"a/b/b/b", ""}: 30, {"ab", ""}: 0, {"door/[1]?", ""}: 40, {"door/1x", ""}: 0,
+		{"abb", ""}: 30, {"a/b/b/b", ""}: 30, {"ab", ""}: 0, {`door/[1]\é`, ""}: 40, {`door/1\x`, ""}: 0,
 		{"", "mosquitto:old"}: 50, {"", "old"}: 0,
 	} {
 		if got := ls.NewClient(Identity{Name: who[0], Login: who[1]}).Rate(); got != want {
