@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/broker/device"
 )
 
 // Peer describes a present or an ended connection of this member. Its times are those of the log.
@@ -21,14 +22,20 @@ type Peer struct {
 	IsNamedByHost bool
 	// Traffic of an ended connection includes that of the earlier ones whose place it has taken.
 	Traffic Traffic
+	// Limit has such sums too, and a rate only while the connection is open.
+	Limit device.RateLimit
 }
 
 func (c *conn) peer() Peer {
 	login := c.link.Login()
-	return Peer{
+	p := Peer{
 		ClientID: c.clientID, User: login.User, Address: login.Address, Version: c.version, Since: c.since,
 		Number: c.id.Number, IsNamedByHost: c.terms.isNamedByHost, Traffic: c.traffic,
 	}
+	if limited, is := c.link.(device.Limited); is {
+		p.Limit = limited.RateLimit()
+	}
+	return p
 }
 
 // maxEndings bounds each of the two generations of endings.
@@ -43,6 +50,7 @@ type endingKey struct{ clientID, user string }
 func (h *host) noteEnding(c *conn) {
 	p := c.peer()
 	p.EndedAt = h.Node.Now()
+	p.Limit.PerSecond = 0
 	p.Why = c.farewell.Text
 	if p.Why == "" {
 		p.Why = "the connection was lost"
@@ -55,6 +63,8 @@ func (h *host) noteEnding(c *conn) {
 	e := &h.endings
 	if earlier := cmp.Or(e.newer[key], e.older[key]); earlier.User == p.User { // a user must not see the traffic of another
 		p.Traffic.add(earlier.Traffic)
+		p.Limit.Slowed += earlier.Limit.Slowed
+		p.Limit.Dropped += earlier.Limit.Dropped
 	}
 	if e.newer == nil || len(e.newer) >= maxEndings {
 		e.older = e.newer

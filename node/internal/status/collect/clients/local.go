@@ -96,6 +96,8 @@ func (d *Directory) recordOfDevice(account string, p *broker.Peer, at streamstat
 		traffic: nodestatus.Traffic{
 			In:  nodestatus.Flow{Messages: t.MessagesIn, Bytes: t.BytesIn},
 			Out: nodestatus.Flow{Messages: t.MessagesOut, Bytes: t.BytesOut},
+
+			RateLimit: float64(p.Limit.PerSecond), Slowed: p.Limit.Slowed, Dropped: p.Limit.Dropped,
 		},
 	}
 	if t.MessagesIn > 0 {
