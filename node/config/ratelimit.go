@@ -19,8 +19,9 @@ func (c *Config) checkRateLimits() {
 		if limit.Client == "" && limit.User == "" {
 			c.source.complain(path, `this [[rate_limit]] names nobody; add client = "ID" or user = "NAME", or client = "*" for all clients`)
 		}
-		if rate := limit.MaxMessagesPerSecond; rate < 1 || rate > largestRateLimit {
-			c.source.complain(path+".max_messages_per_s", "this [[rate_limit]] needs max_messages_per_s from 1 to %d; remove the table for no limit", largestRateLimit)
+		// The decoder has refused a rate below 1.
+		if key := path + ".max_messages_per_s"; limit.MaxMessagesPerSecond > largestRateLimit || limit.MaxMessagesPerSecond == 0 && c.source.lines[key] == 0 {
+			c.source.complain(key, "this [[rate_limit]] needs max_messages_per_s from 1 to %d; remove the table for no limit", largestRateLimit)
 		}
 	}
 }

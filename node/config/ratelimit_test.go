@@ -17,7 +17,7 @@ func TestARateLimitNeedsAClientOrAUserAndARate(t *testing.T) {
 		"client = 'a'\nmax_messages_per_s = 0.5":         "a whole number",
 	} {
 		_, err := Load(write(t, "holdfast.toml", "[[rate_limit]]\n"+table, 0o600), Overrides{})
-		if !strings.Contains(fmt.Sprint(err), want) {
+		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "\n") {
 			t.Errorf("%q: got %v, want %q", table, err, want)
 		}
 	}
