@@ -32,7 +32,7 @@ func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.
 		if l.isRemoval(m) { // like any delete, it always works
 			return 0, ""
 		}
-		cause = l.admitRetained(m)
+		cause = l.admitRetained(c, m)
 	}
 	if cause == 0 && c.Has(mqttlog.QueueCopy) {
 		cause = frontend.AdmitQueued(l.admission, l.registry(), c, m)
@@ -61,9 +61,9 @@ func (l *leader) admitToStream(stream *machine.Stream, m *frontend.Message) mqtt
 	return 0
 }
 
-func (l *leader) admitRetained(m *frontend.Message) mqttlog.Cause {
+func (l *leader) admitRetained(c *mqttlog.Command, m *frontend.Message) mqttlog.Cause {
 	switch retained := frontend.Retaining(l.Machine, l.registry(), m); {
-	case retained.ExceedsLimit():
+	case l.exceedsRetainedLimit(c, m, retained):
 		return mqttlog.RetainedLimit
 	case retained.IsNew() && !l.retainedAdmission().TakeMemory(mqttlog.RetainedMemory+machine.MessageMemory(len(m.Subject), 0, 0), frontend.ForGrowth):
 		return mqttlog.NoMemory

@@ -79,6 +79,7 @@ func (l *leader) publish(c *mqttlog.Command, m *frontend.Message) {
 	if c.Has(mqttlog.RetainedCopy) {
 		l.retainedIn = l.batcher.OpenNumber()
 	}
+	l.noteNewTopic(c, m)
 }
 
 // awaited stands for the address of a client that waits for a batch.

@@ -66,6 +66,7 @@ func (l *leader) publishWill(s *machine.MQTTSession) {
 		c.QoS = 0 // with a higher QoS, the hosts would leave the persistent sessions to the machine
 	}
 	l.writeCopies(c, m, stream, r.RetainedStream, queue)
+	l.noteNewTopic(c, m)
 	if lost.copies != 0 {
 		l.countLostWill(s, &lost)
 	}
@@ -103,7 +104,7 @@ func (l *leader) admitWill(c *mqttlog.Command, m *frontend.Message, stream *mach
 	}
 	// A will always replaces a retained message, or a dead device would stay "online". Its session frees as much space.
 	if c.Has(mqttlog.RetainedCopy) && len(m.Payload) > 0 && r.RetainedOf(string(m.Subject)) == 0 {
-		cause := l.admitRetained(m)
+		cause := l.admitRetained(c, m)
 		lost.note(mqttlog.RetainedCopy, "retained messages", cause)
 	}
 	isQueued, _ := r.Receivers(string(m.Subject), c.QoS, frontend.PassingBacklogBytes)
