@@ -85,7 +85,8 @@ func newRoot(version string) *cobra.Command {
 		inviteCommand(), userCommand())
 	addGroup("running", "Work with a running node:",
 		backupCommand(), bridgesCommand(), clientsCommand(), definitionsCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(),
-		lossesCommand(), moveCommand(), reloadCommand(), reportCommand(), sessionsCommand(), statusCommand(), tunnelCommand(), upgradeCommand())
+		lossesCommand(), moveCommand(), reloadCommand(), reportCommand(), retainedCommand(), sessionsCommand(), statusCommand(), tunnelCommand(),
+		upgradeCommand())
 	addGroup("data", "Work with stores and data:",
 		compactCommand(), importCommand(), inspectCommand(), migrateCommand(), renameCommand(), restoreCommand(), pruneCommand(), verifyCommand())
 	addGroup("other", "Other commands:", demoCommand(), versionCommand())

@@ -46,18 +46,26 @@ func (p sessionPages) List(account string) ([]nodestatus.Session, error) {
 	if err != nil || len(sessions) > 0 {
 		return sessions, err
 	}
-	var isServed bool
-	if ended := p.node.call(func() { isServed = p.node.member.ServesAccount(streamcheck.MachineName(account)) }); ended != nil {
-		return nil, ended
+	if err := p.node.checkAccount(account); err != nil {
+		return nil, err
 	}
-	switch {
-	case account != "" && !isServed:
-		return nil, fmt.Errorf("there is no account %q with JetStream; without --account, the command lists the sessions of all accounts", account)
-	case p.node.links.KeepsGateway():
+	if p.node.links.KeepsGateway() {
 		return nil, errors.New("the MQTT gateway of nats-server serves this node's devices, and this command cannot read its sessions; " +
 			"with js_domain, they are in the stream $MQTT_sess of that domain")
 	}
 	return sessions, nil
+}
+
+// checkAccount fails for a value of --account that names no account.
+func (n *Node) checkAccount(account string) error {
+	var isServed bool
+	if ended := n.call(func() { isServed = n.member.ServesAccount(streamcheck.MachineName(account)) }); ended != nil {
+		return ended
+	}
+	if account != "" && !isServed {
+		return fmt.Errorf("there is no account %q with JetStream; without --account, the command looks at all accounts", account)
+	}
+	return nil
 }
 
 func (p sessionPages) Delete(ctx context.Context, account, clientID string) error {

@@ -96,7 +96,7 @@ var nodeLayers = map[string]layer{
 		"internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "broker", embedding + "mqttport",
 		"internal/host/shell", status + "collect/streamstats", status + "findings", status + "nodestatus",
 	}},
-	status + "collect/topics":      {imports: []string{"internal/mqtt/natsmap", "node/machine", serving + "broker", status + "collect/streamstats"}},
+	status + "collect/topics":      {imports: []string{"internal/host/shell", "internal/mqtt/natsmap", "internal/mqtt/topictree", "node/machine", serving + "broker", status + "collect/streamstats", status + "nodestatus"}},
 	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
 	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},

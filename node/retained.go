@@ -1,0 +1,39 @@
+package node
+
+import (
+	"errors"
+	"io"
+
+	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/status/collect/topics"
+	"holdfast/node/internal/status/monitorclient"
+	"holdfast/node/internal/status/nodestatus"
+)
+
+// RequestClearRetained clears the retained MQTT messages of a topic filter, if confirm accepts their number. The account may be
+// "" if only one has such messages.
+func RequestClearRetained(w io.Writer, monitor, account, filter string, confirm func(risk string) bool) error {
+	return monitorclient.RequestClearRetained(w, monitor, account, filter, confirm)
+}
+
+// retainedPages implements monitor.Retained.
+type retainedPages struct {
+	topics.Clearer
+	node *Node
+}
+
+func (n *Node) retainedPages() retainedPages {
+	return retainedPages{topics.Clearer{Loop: n.inspect, ClearTopic: n.clearRetained}, n}
+}
+
+// Plan fails if an empty plan would mislead.
+func (p retainedPages) Plan(account, filter string) (nodestatus.RetainedPlan, error) {
+	plan, err := p.Clearer.Plan(account, filter)
+	if err != nil || plan.Messages > 0 {
+		return plan, err
+	}
+	if p.node.deviceService() == device.Gateway {
+		return plan, errors.New("the MQTT gateway of nats-server keeps this node's retained messages; clear them with empty retained messages")
+	}
+	return plan, p.node.checkAccount(account)
+}
