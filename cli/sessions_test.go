@@ -21,6 +21,8 @@ type deviceSite struct {
 	t       *testing.T
 	cluster inprocess.Cluster
 	mqtt    string
+
+	addresses map[*inprocess.Node]string // of MQTT
 }
 
 func siteAccounts(sensorMayPublish string) string {
@@ -43,7 +45,7 @@ func startDeviceSite(t *testing.T) *deviceSite {
 	s.cluster.Configure()
 	s.cluster.Start()
 	s.Node = s.cluster.Without(s.cluster.Leader())[0]
-	s.mqtt = addresses[s.Node]
+	s.mqtt, s.addresses = addresses[s.Node], addresses
 	return s
 }
 
@@ -86,15 +88,21 @@ func (s *deviceSite) awaitNoFinding() {
 	wait.Until(s.t, servers.Timeout, "the end of all findings", func() bool { return len(s.Status().Findings) == 0 })
 }
 
-// carryOut lets a shell split the first command of a remedy, and runs it.
 func (s *deviceSite) carryOut(remedy string) {
 	s.t.Helper()
-	out, err := exec.Command("sh", "-c", `printf '%s\n' `+strings.Split(remedy, "`")[1]).Output()
+	s.carryOutWith(remedy, "the session is deleted")
+}
+
+// carryOutWith lets a shell split the first command of a remedy, runs it, and checks its output.
+func (s *deviceSite) carryOutWith(remedy, want string) {
+	s.t.Helper()
+	_, command, _ := strings.Cut(remedy, "run `")
+	out, err := exec.Command("bash", "-c", `printf '%s\n' `+strings.Split(command, "`")[0]).Output()
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	words := strings.Split(strings.TrimSuffix(string(out), "\n"), "\n")
-	s.run(0, slices.Insert(words[1:], 2, "--yes"), "the session is deleted")
+	s.run(0, slices.Insert(words[1:], 2, "--yes"), want)
 }
 
 func TestAnAbsentSessionIsNamedBeforeAndAfterItsLosses(t *testing.T) {

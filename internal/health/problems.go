@@ -21,6 +21,14 @@ type Problem struct {
 	Kind     string   `json:"kind"`
 	Text     string   `json:"text"`
 	Remedy   string   `json:"remedy,omitempty"` // "" if Text has it
+	// LikelyCause is apart from Text, because other accounts may see some kinds of problems.
+	LikelyCause LikelyCause `json:"likely_cause,omitzero"`
+}
+
+// LikelyCause names something that belongs to one account.
+type LikelyCause struct {
+	Account string `json:"account"` // "" if it concerns several
+	Text    string `json:"text"`
 }
 
 // Problems returns a problem for each text that is not "".
@@ -38,12 +46,16 @@ func Warn(kind, format string, args ...any) Problem {
 	return Problem{Severity: Warning, Kind: kind, Text: fmt.Sprintf(format, args...)}
 }
 
-// Sentence returns the text with its remedy.
+// Sentence returns the text with its remedy and its likely cause.
 func (p Problem) Sentence() string {
-	if p.Remedy == "" {
-		return p.Text
+	sentence := p.Text
+	if p.Remedy != "" {
+		sentence += ": " + p.Remedy
 	}
-	return p.Text + ": " + p.Remedy
+	if p.LikelyCause.Text != "" {
+		sentence += "; " + p.LikelyCause.Text
+	}
+	return sentence
 }
 
 // String returns the problem as a line of a command's output.
@@ -90,16 +102,19 @@ type Figures struct {
 // Problems returns the warnings that follow from the figures.
 func (f Figures) Problems() (all []Problem) {
 	if 9*f.FreeBytes < f.StoreBytes && !f.NoSpace {
-		all = append(all, Problem{Warning, LowSpace, "less than 10 % of the store's space is free",
-			"limit or purge streams, add disk space, or raise store_limit_mb if it is set"})
+		all = append(all, Problem{Severity: Warning, Kind: LowSpace,
+			Text:   "less than 10 % of the store's space is free",
+			Remedy: "limit or purge streams, add disk space, or raise store_limit_mb if it is set"})
 	}
 	if f.RecentRepair {
-		all = append(all, Problem{Warning, Disk, fmt.Sprintf("the disk has corrupted data; log entries repaired since the node's start: %d", f.RepairedEntries),
-			"check the disk of this node; this warning ends a day after the last repair, or with a restart"})
+		all = append(all, Problem{Severity: Warning, Kind: Disk,
+			Text:   fmt.Sprintf("the disk has corrupted data; log entries repaired since the node's start: %d", f.RepairedEntries),
+			Remedy: "check the disk of this node; this warning ends a day after the last repair, or with a restart"})
 	}
 	if f.SourceLag > TolerableSourceLag {
-		all = append(all, Problem{Warning, Source, fmt.Sprintf("a source or mirror is %d messages behind", f.SourceLag),
-			"wait until it has caught up, or give it a faster line"})
+		all = append(all, Problem{Severity: Warning, Kind: Source,
+			Text:   fmt.Sprintf("a source or mirror is %d messages behind", f.SourceLag),
+			Remedy: "wait until it has caught up, or give it a faster line"})
 	}
 	return all
 }

@@ -164,6 +164,9 @@ func (n *node) showsShortage(t *testing.T) {
 				return fmt.Errorf("%s lacks %s (%v)", page, want, err)
 			}
 		}
+		if _, body, err := get(n.monitorURL("/status")); !strings.Contains(string(body), `"likely_cause"`) {
+			return fmt.Errorf("the alarm names no holder (%v)", err)
+		}
 		if !strings.Contains(n.lastLines(1000), "not enough memory") {
 			return errors.New("the log does not say so")
 		}

@@ -115,6 +115,12 @@ func (c *RetainedCursor) Left() uint64 { return uint64(len(c.Found)) + c.End - c
 // Pop passes the first message that was found.
 func (c *RetainedCursor) Pop() { c.Found = c.Found[1:] }
 
+// NearsRetainedLimit reports whether retained messages have nine tenths of a bound.
+func NearsRetainedLimit(limits Limits, topics, bytes uint64) bool {
+	maxTopics, maxBytes := MaxRetained(limits)
+	return topics > 0 && (topics >= maxTopics-maxTopics/10 || bytes >= maxBytes-maxBytes/10)
+}
+
 // MaxRetained returns the bounds of an account's retained messages. They follow from those of its queues.
 func MaxRetained(limits Limits) (topics, bytes uint64) { return limits.Messages / 2, limits.Bytes }
 

@@ -25,11 +25,11 @@ const problemTitles = { no_space: "No free space", no_memory: "No memory", quara
  * @param {Problem} problem
  * @returns {Verdict}
  */
-function problemVerdict({ severity, kind, text, remedy }) {
+function problemVerdict({ severity, kind, text, remedy, likely_cause: cause }) {
   const isAlarm = severity === "alarm", isShortage = kind === "no_space" || kind === "no_memory";
   return {
     tone: isAlarm ? "bad" : "warn", title: problemTitles[kind] ?? (isAlarm ? "Alarm" : "Warning"),
-    text: text + (remedy ? `: ${remedy}` : "") + (isShortage ? `. ${freeing}` : ""),
+    text: text + (remedy ? `: ${remedy}` : "") + (cause ? `; ${cause.text}` : "") + (isShortage ? `. ${freeing}` : ""),
   };
 }
 

@@ -88,7 +88,7 @@
 /** @typedef {{streams: number, consumers: number, messages: number, bytes: number, pending: number, unacknowledged: number}} Totals */
 /** @typedef {{totals: Totals, streams: Stream[], consumers: Consumer[], matching_streams: number, matching_consumers: number}} Listing */
 
-/** @typedef {{severity: "alarm" | "finding" | "warning", kind: string, text: string, remedy?: string}} Problem */
+/** @typedef {{severity: "alarm" | "finding" | "warning", kind: string, text: string, remedy?: string, likely_cause?: {text: string}}} Problem */
 /** @typedef {"down" | "silent" | "alarm" | "warning" | "healthy"} Health */
 
 /**

@@ -70,6 +70,7 @@ type link struct {
 	throttle throttle
 	// uploadedBytes shows upload.arrivedBytes to the status.
 	uploadedBytes atomic.Int64
+	isDisplaced   atomic.Bool // see displaced.go
 
 	interrupted chan struct{} // closed once the reading must end
 
@@ -233,7 +234,9 @@ func (l *link) hangUp() {
 		}
 	}
 	_ = socket.SetReadDeadline(time.Time{})
-	_, _ = io.Copy(io.Discard, socket)
+	if bytes, err := io.Copy(io.Discard, socket); bytes > 0 || err == nil {
+		l.noteResponse()
+	}
 }
 
 // isBusy reports whether the link still has something to route or to write.

@@ -93,11 +93,13 @@ type Port struct {
 	refused  refusedLogins
 	started  time.Time
 	failures failures
-	received pool // see incoming.go
-	reserved pools
-	passed   pools
-	small    pool // see readahead.go
-	outgoing pieces
+
+	displacements displacements
+	received      pool // see incoming.go
+	reserved      pools
+	passed        pools
+	small         pool // see readahead.go
+	outgoing      pieces
 
 	fileListeners fileListeners
 

@@ -81,6 +81,9 @@ func (s *Server) openDevicePort() (takeOver func(*server.Server) error, err erro
 // FailingDevices returns the MQTT devices that have lately failed to get in at this node.
 func (s *Server) FailingDevices() []mqttport.Failure { return s.links.devices.Failures() }
 
+// DisplacedDevices returns the live MQTT devices that have lately lost their client IDs at this node.
+func (s *Server) DisplacedDevices() []mqttport.Displacement { return s.links.devices.Displacements() }
+
 // DeviceCongestion describes the large MQTT packets that wait for memory at this node.
 func (s *Server) DeviceCongestion() mqttport.Congestion { return s.links.devices.Congestion() }
 

@@ -68,6 +68,9 @@ func (h *host) end(c *conn, why packet.Error, fate willFate) {
 		return
 	}
 	c.state = ending
+	if link, is := c.link.(device.Displaceable); is && why.Reason == packet.SessionTakenOver {
+		link.Displace()
+	}
 	if c.greeting != nil && !c.pipeline.muted {
 		if refusesLogin(why.Reason) {
 			h.send(c, &packet.Packet{Type: packet.ConnAck, Reason: why.Reason})

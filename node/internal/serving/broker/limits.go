@@ -214,10 +214,10 @@ func RetainedWarning(s *machine.Stream, limits mqttlog.Limits) string {
 		return ""
 	}
 	topics, bytes := s.Size()
-	maxTopics, maxBytes := mqttlog.MaxRetained(limits)
-	if topics == 0 || (topics < maxTopics-maxTopics/10 && bytes < maxBytes-maxBytes/10) {
+	if !mqttlog.NearsRetainedLimit(limits, topics, bytes) {
 		return ""
 	}
+	maxTopics, maxBytes := mqttlog.MaxRetained(limits)
 	return fmt.Sprintf("there are %d retained messages with %d bytes, and the MQTT broker refuses new retained topics from %d messages or %d bytes on; "+
 		"clear some with empty retained messages, or raise max_queued_messages and max_queued_mb in [mqtt]; "+
 		"if that does not raise the count, give the smallest member more memory", topics, bytes, maxTopics, maxBytes)

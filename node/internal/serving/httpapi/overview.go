@@ -82,6 +82,11 @@ func getOverview(r *request) (any, error) {
 		isVisible := alone || slices.Contains(namelessKinds, p.Kind)
 		return p.Severity == health.Finding || !isVisible
 	})
+	for i := range o.Problems {
+		if cause := &o.Problems[i].LikelyCause; !alone && cause.Account != r.Account {
+			*cause = health.LikelyCause{}
+		}
+	}
 	o.Findings = visibleFindings(s, func(f nodestatus.Finding) bool {
 		return alone || f.Account == r.Account || slices.Contains(namelessKinds, f.Kind)
 	})
@@ -89,7 +94,7 @@ func getOverview(r *request) (any, error) {
 	return o, nil
 }
 
-// namelessKinds are the problems that name nothing of any account.
+// namelessKinds are the problems that name nothing of any account, except in their LikelyCause.
 var namelessKinds = []string{
 	health.NoSpace, health.NoMemory, health.LowSpace, health.Disk, health.FailingDisk, health.Source, health.Quarantine,
 	findings.DiskFilling, findings.MemoryFilling, findings.FailedBackup, findings.OldBackup,

@@ -6,6 +6,8 @@
 //	loss.go      the losses that the log has counted
 //	refusal.go   the messages that a stream has refused, and the MQTT clients that this holds up
 //	mqtt.go      the losses, refusals and filling queues of MQTT clients; mqtt_remedies.go has their remedies
+//	causes.go    the topics that have likely filled a queue, or the limit of retained messages
+//	sharedids.go the devices that displace each other
 //	limits.go    the forecast of a loss to a stream's limits
 //	copies.go    the positions of hubs whose consumers have ended in an outage
 //	space.go     the forecast for the disk and the memory budget

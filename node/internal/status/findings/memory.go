@@ -62,7 +62,7 @@ func memoryRemedy(h holder.Holder) string {
 	case holder.Sessions, holder.Queued:
 		return "let the absent clients connect, or delete the sessions that `holdfast sessions` shows as long absent"
 	case holder.Retained:
-		return "remove retained messages by publishing an empty retained message to their topics"
+		return "clear the retained messages that nobody needs with `holdfast retained clear FILTER`"
 	case holder.Streaming:
 		return "unsubscribe the subscriptions that nobody uses, and acknowledge the messages of the others"
 	}

@@ -121,6 +121,12 @@ type MQTT struct {
 	// LongestAbsent has a few sessions, the longest absent first. The account's administrators see its findings, so none is of
 	// another account.
 	LongestAbsent []MQTTQueue
+	// BusiestTopics has the commonest topic in each of NamedQueues.
+	BusiestTopics map[MQTTClient]Share
+	// LargestBranch has most of the RetainedTopics. It is only known near their limit, and after a refusal.
+	LargestBranch       Share
+	RetainedTopics      int
+	IsNearRetainedLimit bool
 }
 
 // CompareAbsences puts the longest absence first.
@@ -200,10 +206,13 @@ func (m *MQTT) lossFinding(losses []MQTTLoss) Finding {
 	return f
 }
 
+// compareLengths puts the longest queue first.
+func compareLengths(a, b MQTTQueue) int {
+	return cmp.Or(cmp.Compare(b.Messages, a.Messages), compareClients(&a.MQTTClient, &b.MQTTClient))
+}
+
 func (m *MQTT) fillingFinding() Finding {
-	slices.SortFunc(m.Filling, func(a, b MQTTQueue) int {
-		return cmp.Or(cmp.Compare(b.Messages, a.Messages), compareClients(&a.MQTTClient, &b.MQTTClient))
-	})
+	slices.SortFunc(m.Filling, compareLengths)
 	longest := &m.Filling[0]
 	f := Finding{Kind: MQTTQueueFilling, Account: m.Account, Since: longest.AbsentSince.Truncate(time.Second)}
 	f.Cause = fmt.Sprintf("%s%s is absent, and its queue of %s is more than half full; a full queue loses its oldest messages",
@@ -216,7 +225,7 @@ func (m *MQTT) fillingFinding() Finding {
 		f.Cause = fmt.Sprintf("%s%s are absent, and their queues are more than half full; a full queue loses its oldest messages",
 			clients.title(), m.where())
 	}
-	f.Remedy = "start the client, or " + raiseQueueLimits + m.howToDelete(&longest.MQTTClient)
+	f.Remedy = m.nameBusiestTopic(longest.MQTTClient) + "start the client, or " + raiseQueueLimits + m.howToDelete(&longest.MQTTClient)
 	return f
 }
 

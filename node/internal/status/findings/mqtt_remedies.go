@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/host/shell"
 	"holdfast/internal/losscause"
 	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/mqttlog"
@@ -18,9 +17,10 @@ const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the tab
 var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.FullQueue: func(m *MQTT, l *MQTTLoss) string {
 		if _, isBridge := mqttlog.BridgeName(l.Client); isBridge {
-			return "mend the bridge as `holdfast bridges` says, raise max_queued_mb in the table [mqtt], or give the members more memory"
+			return m.nameBusiestTopic(l.MQTTClient) +
+				"mend the bridge as `holdfast bridges` says, raise max_queued_mb in the table [mqtt], or give the members more memory"
 		}
-		return "keep the client connected and let it acknowledge faster, or " + raiseQueueLimits + m.howToDeleteLoser(l)
+		return m.nameBusiestTopic(l.MQTTClient) + "keep the client connected and let it acknowledge faster, or " + raiseQueueLimits + m.howToDeleteLoser(l)
 	},
 	mqttlog.Removed: func(m *MQTT, l *MQTTLoss) string {
 		return "raise the limits of the stream that stores these topics, so that it keeps a message until the client is back, " +
@@ -67,8 +67,7 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.Overload: always("let the clients keep fewer messages in flight, or give the members faster disks"),
 	mqttlog.NoLeader: always("keep a majority of the members running and connected, and let the clients publish their retained messages again; " +
 		"use QoS 1 for messages that a stream must not miss"),
-	mqttlog.RetainedLimit: always("remove retained messages by publishing an empty retained message to their topics, or " + raiseQueueLimits +
-		", from which the limits of retained messages follow; if that does not raise them, give the smallest member more memory"),
+	mqttlog.RetainedLimit: (*MQTT).retainedRemedy,
 	mqttlog.BadPacket: func(_ *MQTT, l *MQTTLoss) string {
 		const blocks = "a client repeats such a message at each connect, so nothing behind it arrives; `holdfast losses` names the fault"
 		switch {
@@ -146,12 +145,5 @@ func (m *MQTT) howToDelete(c *MQTTClient) string {
 	if c.Client == "" || len(c.Client) > maxQuotedBytes {
 		return "; if it is gone for good, delete its sessions, which `holdfast sessions` lists"
 	}
-	command := "holdfast sessions delete "
-	if m.HasOthers {
-		command += "--account " + shell.Quote(m.Account) + " "
-	}
-	if strings.HasPrefix(c.Client, "-") {
-		command += "-- "
-	}
-	return fmt.Sprintf("; if %q is gone for good, run `%s%s`", c.Client, command, shell.Quote(c.Client))
+	return fmt.Sprintf("; if %q is gone for good, run `%s`", c.Client, m.command("sessions delete", c.Client))
 }

@@ -40,6 +40,7 @@ type Sample struct {
 	// FlawedCertificates describes this member's devices whose certificates Mosquitto would refuse.
 	FlawedCertificates []string
 	IgnoredMessages    []IgnoredMessage
+	Displacements      []Displacement // of all members
 }
 
 // Watcher follows the samples of one member. It keeps a few numbers for each consumer that has work or a loss.
@@ -56,6 +57,7 @@ type Watcher struct {
 	logins   condition
 	flaws    condition // of certificates
 	ignored  condition // messages
+	shared   sharedIDs
 	sites    siteLimits
 	mirrors  stoppedMirrors
 	skips    skippingStreams
@@ -116,6 +118,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.observeLogins(s, add)
 	w.observeCertificates(s, add)
 	w.observeIgnored(s, add)
+	w.shared = w.shared.observe(s, add)
 	w.sites.observe(s, add)
 	w.mirrors.observe(s, add)
 	w.skips.observe(s, add)

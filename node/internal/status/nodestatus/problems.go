@@ -37,8 +37,8 @@ func AddWarnings(s *Status, kind string, texts ...string) {
 
 // AddDerived adds the problems that follow from the other fields of a status. Call it once, when those are complete.
 func AddDerived(s *Status, now time.Time) {
-	Alarm(s, health.NoSpace, s.Shortage)
-	Alarm(s, health.NoMemory, s.MemoryShortage)
+	Add(s, shortageAlarm(health.NoSpace, s.Shortage, s.LargestInStore)...)
+	Add(s, shortageAlarm(health.NoMemory, s.MemoryShortage, s.LargestInMemory)...)
 	for _, f := range s.Findings {
 		Add(s, health.Problem{Severity: health.Finding, Kind: f.Kind, Text: f.Cause, Remedy: f.Remedy})
 	}
@@ -156,7 +156,7 @@ func (s *Status) upkeepProblems(now time.Time) []health.Problem {
 		}
 	}
 	if stalled := s.Sources.Stalled - s.Sources.Incomplete; stalled > 0 {
-		warn(health.Source, "%d of %d sources and mirrors cannot copy messages: check their origins, the uplinks to them, and whether a limit of the receiving stream refuses the messages", stalled, s.Sources.Count)
+		all = append(all, s.Sources.stalledWarning(stalled))
 	}
 	for _, c := range s.Certificates {
 		p, isDue := sitereport.CertificateProblem("the certificate of "+c.Use, c.Expires.Sub(now))

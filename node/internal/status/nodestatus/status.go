@@ -122,6 +122,10 @@ type Status struct {
 	MemoryShortage    string `json:"memory_shortage,omitempty"`
 	// MemoryHolders has the five largest holders of at least 1 MiB, the largest first. Connected clients are those of this node.
 	MemoryHolders []holder.Holder `json:"memory_holders,omitempty"`
+	// These are the likely causes of Shortage and MemoryShortage, which their alarms name.
+	LargestInStore, LargestInMemory holder.Holder `json:"-"`
+	// Writes is nil until the node has served for a second, and in the status of release 1.0.
+	Writes *Writes `json:"writes,omitempty"`
 	// ScrubbedBytes counts the bytes that the background check has verified since the store was
 	// opened. ScrubRounds counts its completed rounds.
 	ScrubbedBytes uint64 `json:"scrubbed_bytes"`
@@ -181,6 +185,12 @@ type MemberStatus struct {
 	// Lag is the number of committed log entries that the member has not stored, as the leader
 	// measured it. It is nil without a leader, and if the leader has never heard of the member.
 	Lag *uint64 `json:"lag,omitempty"`
+}
+
+// Writes is what the node's process writes to disks, at the rate of the last Seconds.
+type Writes struct {
+	BytesPerDay int64 `json:"bytes_per_day"`
+	Seconds     int64 `json:"seconds"`
 }
 
 // JoiningStatus is the progress of the snapshot transfer to a member.

@@ -82,6 +82,9 @@ func (s *Status) describeProblems(b *strings.Builder) {
 
 func (s *Status) describeSpace(b *strings.Builder) {
 	fmt.Fprintf(b, "free space: %s\n", sitereport.FormatBytes(s.RoomBytes))
+	if w := s.Writes; w != nil {
+		fmt.Fprintf(b, "writes: %s a day, at the rate of the last %d s\n", sitereport.FormatBytes(w.BytesPerDay), w.Seconds)
+	}
 	if s.MemoryBudgetBytes > 0 {
 		fmt.Fprintf(b, "memory: %s used of a budget of %s\n", sitereport.FormatBytes(s.MemoryUsedBytes), sitereport.FormatBytes(s.MemoryBudgetBytes))
 	}

@@ -64,6 +64,10 @@ type Rationer interface {
 	Admit(messageBytes int) bool
 }
 
+// Displaceable is an optional part of a [Link]. The broker calls Displace when another connection takes the client ID over,
+// before the device can learn of that.
+type Displaceable interface{ Displace() }
+
 // Flusher is an optional part of a [Link] or a [Router] that routes in the background. A Router also waits until its messages
 // have reached the other servers of the cluster, and its Input has no Link.
 type Flusher interface {

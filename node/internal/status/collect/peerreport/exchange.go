@@ -62,6 +62,8 @@ type Report struct {
 	Repairs *nodestatus.RepairStatus `json:"repairs,omitempty"`
 	// Findings has the first of the findings that it has seen itself, while its state is current.
 	Findings findings.List `json:"findings,omitzero"`
+	// Displacements are those of its own devices.
+	Displacements []findings.Displacement `json:"displacements,omitempty"`
 	// Conversions has its capacity for the MQTT sessions of each account, until the upgrade to level 8 is finalized.
 	Conversions map[string]mqttlog.Capacity `json:"conversions,omitempty"`
 	// Clients are those of its own listeners. It is nil until it accepts clients.

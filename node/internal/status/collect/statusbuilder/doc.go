@@ -6,6 +6,8 @@
 //	reports.go     each member's version, role and lag, which the members send to each other
 //	upkeep.go      uplinks, sources, certificates and accounts, which are sampled beside the event loop
 //	usage.go       the listeners, the clients of all members, and the stored messages
+//	writes.go      the bytes that the node writes a day
+//	sharedids.go   the displaced MQTT devices of all members
 //	lastbackup.go  the time of the last backup
 //	uplinks.go     this member's connections to hubs, which the choice of the leader also uses
 //	findings.go    the samples for the findings, which are also taken beside the event loop

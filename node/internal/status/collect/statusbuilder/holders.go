@@ -10,11 +10,13 @@ import (
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
+	"holdfast/node/machine"
 )
 
 // holderWatch has the largest holders of memory, as of the last sample for the findings.
 type holderWatch struct {
 	largest   []holder.Holder
+	inBudget  holder.Holder // the largest one of the kind that takes most of the budget
 	usedBytes int64
 }
 
@@ -32,8 +34,28 @@ func (o *Observer) sampleHolders(s *nodestatus.Status, ranking *holder.Ranking) 
 		}
 		ranking.Add(h)
 	})
-	o.holders.usedBytes = s.MemoryUsedBytes
+	o.holders.usedBytes, o.holders.inBudget = s.MemoryUsedBytes, ranking.LargestKind().Largest
 	return findings.Memory{Budget: s.MemoryBudgetBytes, Used: s.MemoryUsedBytes, Surcharge: surcharge, Largest: ranking.LargestKind()}
+}
+
+// largestStream runs on the loop, and takes one step for each stream. The streams of the MQTT broker go by their contents.
+func largestStream(m *machine.Machine) (largest holder.Holder) {
+	for s := range m.EachStream() {
+		messages, bytes := s.Size()
+		if int64(bytes) <= largest.Bytes {
+			continue
+		}
+		largest = holder.Holder{Kind: holder.Messages, Account: accountTitle(s.Account().Name()), Count: int64(messages), Bytes: int64(bytes)}
+		switch {
+		case !s.ServesMQTT():
+			largest.Stream = s.Name()
+		case s.Incarnation() == s.Account().MQTT().RetainedStream:
+			largest.Kind = holder.Retained
+		default:
+			largest.Kind = holder.Queued
+		}
+	}
+	return largest
 }
 
 // addNATSClients runs beside the loop.

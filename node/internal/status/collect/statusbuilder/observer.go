@@ -80,6 +80,7 @@ type Observer struct {
 	findings  findingWatch
 	holders   holderWatch
 	mqttMeter mqttMeter
+	written   writeMeter
 	fleet     fleetReporter
 	foundings foundingHistory
 	repairs   nodestatus.RepairStatus // of the last status
@@ -201,6 +202,9 @@ func (o *Observer) recordHistory(s *nodestatus.Status) {
 		o.second = second
 		mqtt := o.member.MQTTTotals()
 		o.mqttMeter.sample(mqtt.Publishes, mqtt.Deliveries, s.UptimeSeconds)
+		if o.keptUp { // a start and its catching up say nothing about a day
+			o.written.sample(host.WrittenBytes(), second)
+		}
 		o.work, point.Sync = o.meter.Sample()
 		if point.Sample = o.work; s.Leader != s.Name {
 			point.Sample = o.reports.reportOf(s.Leader, s).Work

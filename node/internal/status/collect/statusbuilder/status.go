@@ -31,7 +31,8 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	}
 	s.Shortage, s.RoomBytes = m.Shortage()
 	s.MemoryBudgetBytes, s.MemoryUsedBytes, s.MemoryShortage = m.MemoryUse()
-	s.MemoryHolders = o.holders.largest
+	s.MemoryHolders, s.Writes = o.holders.largest, o.written.writes
+	s.LargestInStore, s.LargestInMemory = o.streams.largest, o.holders.inBudget
 	s.Repairs, s.CompressionSavedBytes = o.noteRepairs(), m.Store().Saved()
 	s.ScrubbedBytes, s.ScrubRounds = m.Scrubbed()
 	s.Foundings, s.LossyFoundings = o.foundings.describe(local.Foundings)

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/health"
+	"holdfast/internal/holder"
 	"holdfast/internal/host/mounts"
 	"holdfast/node/internal/process/host"
 	"holdfast/node/internal/serving/streamcheck"
@@ -34,6 +35,7 @@ type streamWatch struct {
 	ramDisk   string
 	accounts  []string // that have streams
 	stored    nodestatus.Stored
+	largest   holder.Holder
 }
 
 // SetStoreLimit replaces Options.StoreLimitBytes. The loop calls it.
@@ -51,7 +53,7 @@ func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
 		space := SpaceOf(w.directory, w.limitBytes, s.StoreBytes)
 		w.sizes = []string{space.RingWarning(streams), space.LimitWarning()}
 		w.ramDisk = mounts.RAMDiskWarning(w.directory, w.ramDiskMB)
-		w.stored = CountStored(m.Machine())
+		w.stored, w.largest = CountStored(m.Machine()), largestStream(m.Machine())
 		w.accounts = nil // earlier statuses keep their list
 		for _, a := range m.Machine().AccountsWithStreams() {
 			w.accounts = append(w.accounts, cmp.Or(a.Name(), server.DEFAULT_GLOBAL_ACCOUNT))

@@ -61,6 +61,7 @@ type upkeepSample struct {
 	refusedInboxes []string // see natsembed.Server.RefusedInboxes
 	failingDevices []findings.FailingDevice
 	flawedDevices  []string
+	displacements  []findings.Displacement
 	largeClients   []findings.LargeClient
 	congestion     findings.Congestion
 	hasOverflowed  bool
@@ -116,6 +117,7 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	s.congestion = findings.Congestion(srv.DeviceCongestion())
 	s.hasOverflowed = srv.OverflowedWithin(findings.OverflowPeriod)
 	s.usage = sampleUsage(srv)
+	s.displacements = sampleDisplacements(srv)
 	s.flawedDevices = srv.FlawedCertificates()
 	s.warnings = slices.Concat(s.warnings, srv.ClosedListeners())
 	if unit.RunsDisabled() {
@@ -154,6 +156,7 @@ func (u *upkeep) share(report *peerreport.Report) {
 	report.LastBackup = u.backups.Last()
 	if s := u.sample.Load(); s != nil {
 		report.UplinksDown, report.Accounts, report.Sources, report.Backlog = s.uplinksDown, s.accounts, s.sources, s.backlog
+		report.Displacements = s.displacements
 	}
 }
 

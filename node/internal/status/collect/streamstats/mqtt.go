@@ -83,6 +83,10 @@ func (reader *mqttReader) steps(m *machine.Machine) iter.Seq[struct{}] {
 		for _, r := range registries {
 			found := &findings.MQTT{Account: accountOf(r), HasOthers: len(registries) > 1}
 			reader.accounts = append(reader.accounts, found)
+			if retained := m.StreamOf(r.RetainedStream); retained != nil {
+				topics, bytes := retained.Size()
+				found.RetainedTopics, found.IsNearRetainedLimit = int(topics), mqttlog.NearsRetainedLimit(r.Limits, topics, bytes)
+			}
 			for s := range r.EachSession() {
 				readSession(found, s, at)
 				rankAbsence(found, s, at)

@@ -22,6 +22,7 @@ type Sampler struct {
 
 	copies             findings.Copies
 	rates              rates
+	causes             causes
 	streams, consumers int // in the last sample
 }
 
@@ -59,6 +60,9 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 	}
 	sample.MQTT, err = ReadMQTT(s.loop, s.clock)
 	if err != nil {
+		return err
+	}
+	if err := s.findCauses(sample.MQTT); err != nil {
 		return err
 	}
 	reader := &consumerReader{clock: s.clock, check: s.check, budget: searchRows}

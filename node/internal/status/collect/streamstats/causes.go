@@ -1,0 +1,147 @@
+package streamstats
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/node/internal/status/findings"
+	"holdfast/node/machine"
+)
+
+// This file finds the likely causes of full MQTT queues and of too many retained topics. Both come from samples, so
+// their cost in RAM does not grow with the trouble.
+
+const (
+	sampledSubjects = 1024
+	// maxNamedBytes bounds the subject of a topic or a branch that a finding names.
+	maxNamedBytes = 200
+)
+
+// causes has the results of the last sample of each account.
+type causes map[string]accountCauses
+
+type accountCauses struct {
+	// busiest outlasts the backlog of a client that has returned, as the finding about its losses does.
+	busiest map[findings.MQTTClient]findings.Share
+	// branch is valid while the number of retained topics stays the same, as it does at the limit.
+	branch findings.Share
+	topics int
+}
+
+// findCauses completes the accounts.
+func (s *Sampler) findCauses(accounts []*findings.MQTT) error {
+	next := causes{}
+	for _, a := range accounts {
+		last, found := s.causes[a.Account], accountCauses{busiest: map[findings.MQTTClient]findings.Share{}}
+		for _, client := range a.NamedQueues() {
+			subjects, err := VisitOnce(s.loop, func(m *machine.Machine) []string { return sampleFullQueue(m, client) })
+			if err != nil {
+				return err
+			}
+			found.busiest[client] = cmp.Or(commonestTopic(subjects), last.busiest[client])
+		}
+		if slices.ContainsFunc(a.Losses, func(l findings.MQTTLoss) bool { return l.Kind == mqttlog.RetainedLimit }) && a.IsNearRetainedLimit {
+			found.branch, found.topics = last.branch, a.RetainedTopics
+		}
+		if found.topics > 0 && found.topics != last.topics {
+			subjects, err := sampleRetained(s.loop, a)
+			if err != nil {
+				return err
+			}
+			found.branch = largestBranch(subjects)
+		}
+		a.BusiestTopics, a.LargestBranch = found.busiest, found.branch
+		next[a.Account] = found
+	}
+	s.causes = next
+	return nil
+}
+
+// sampleFullQueue returns nothing for a short queue, whose messages have pushed no others out.
+func sampleFullQueue(m *machine.Machine, client findings.MQTTClient) []string {
+	for _, r := range RegistriesOf(m, client.Account) {
+		if s := r.Session(client.Client); s != nil && s.IsHalfFull() {
+			return s.SampleSubjects(sampledSubjects)
+		}
+		shared, err := natsmap.ParseFilter(client.Shared)
+		if err != nil {
+			return nil
+		}
+		for g := range r.EachGroup() {
+			if g.Name == shared.Group && g.Pattern == shared.Pattern && g.IsHalfFull() {
+				return g.SampleSubjects(sampledSubjects)
+			}
+		}
+	}
+	return nil
+}
+
+func sampleRetained(loop Loop, a *findings.MQTT) ([]string, error) {
+	var subjects []string
+	step, visits := a.RetainedTopics/sampledSubjects+1, 0
+	err := VisitRetained(loop, a.Account, func(_ *machine.MQTTRegistry, subject []byte) bool {
+		visits++
+		if visits%step == 0 {
+			subjects = append(subjects, string(subject))
+		}
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	return subjects, nil
+}
+
+// commonest returns the name that occurs most often, or the count 0 if none occurs twice.
+func commonest(names []string) (name string, count int) {
+	counts := map[string]int{}
+	for _, n := range names {
+		counts[n]++
+	}
+	for n, c := range counts {
+		if c > 1 && len(n) <= maxNamedBytes && cmp.Or(count-c, cmp.Compare(n, name)) < 0 {
+			name, count = n, c
+		}
+	}
+	return name, count
+}
+
+func shareOf(pattern string, count, total int) findings.Share {
+	if count == 0 {
+		return findings.Share{}
+	}
+	return findings.Share{Filter: natsmap.Filter{Pattern: pattern}.String(), Percent: max(100*count/total, 1)}
+}
+
+func commonestTopic(subjects []string) findings.Share {
+	subject, count := commonest(subjects)
+	return shareOf(subject, count, len(subjects))
+}
+
+// largestBranch begins at the largest first level. It descends while one of the next levels has most of the branch's topics,
+// so that the filter covers few topics of other devices.
+func largestBranch(subjects []string) findings.Share {
+	branch, count := commonest(nextLevels(subjects, ""))
+	for count > 0 {
+		deeper, part := commonest(nextLevels(subjects, branch))
+		if 2*part <= count {
+			break
+		}
+		branch, count = deeper, part
+	}
+	return shareOf(branch+">", count, len(subjects))
+}
+
+// nextLevels cuts the subjects below a branch behind their next dot. A branch is "", or ends with a dot.
+func nextLevels(subjects []string, branch string) (longer []string) {
+	for _, subject := range subjects {
+		rest, isBelow := strings.CutPrefix(subject, branch)
+		if level, _, goesOn := strings.Cut(rest, "."); isBelow && goesOn {
+			longer = append(longer, subject[:len(branch)+len(level)+1])
+		}
+	}
+	return longer
+}

@@ -1,0 +1,66 @@
+package findings
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// MQTTSharedID is the kind of finding for devices that displace each other, because they have one client ID.
+const MQTTSharedID = "mqtt_shared_client_id"
+
+// leastTakeovers keeps the replacement of a program that still runs from becoming a finding.
+const leastTakeovers = 3
+
+// Displacement counts how often a live device has lately lost its connection to another with the same client ID.
+// Members share these counts, because each sees only its own devices.
+type Displacement struct {
+	Account  string `json:"account"`
+	ClientID string `json:"client_id"`
+	Host     string `json:"host"`
+	Member   string `json:"-"`     // whose report has it
+	Times    int    `json:"times"` // it stops at a few
+}
+
+// sharedIDs has the accounts with that finding.
+type sharedIDs map[string]condition
+
+func (last sharedIDs) observe(s *Sample, add report) (next sharedIDs) {
+	byAccount := map[string]map[string][]Displacement{}
+	for _, d := range s.Displacements {
+		if byAccount[d.Account] == nil {
+			byAccount[d.Account] = map[string][]Displacement{}
+		}
+		byAccount[d.Account][d.ClientID] = append(byAccount[d.Account][d.ClientID], d)
+	}
+	next = sharedIDs{}
+	for account, byID := range byAccount {
+		var described []string
+		for _, id := range slices.Sorted(maps.Keys(byID)) {
+			if places, times := sumUpDisplacements(byID[id]); times >= leastTakeovers {
+				described = append(described, fmt.Sprintf("%q (from %s)", id, places))
+			}
+		}
+		if c := last[account]; c.lasts(len(described) > 0, s.Elapsed, 0) {
+			next[account] = c
+			add(Finding{
+				Kind: MQTTSharedID, Account: account,
+				Cause: fmt.Sprintf("MQTT devices of account %s keep displacing each other, likely because they share a client ID: %s",
+					account, someOf(described)),
+				Remedy: "give each device or program a client ID of its own; several may run behind one address; " +
+					"this finding ends about a minute later",
+			}, c.began)
+		}
+	}
+	return next
+}
+
+func sumUpDisplacements(all []Displacement) (places string, times int) {
+	var names []string
+	for _, d := range all {
+		names = append(names, d.Host+" at "+d.Member)
+		times += d.Times
+	}
+	slices.Sort(names)
+	return someOf(names), times
+}
