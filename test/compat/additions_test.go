@@ -21,8 +21,7 @@ var addedNames = map[string]string{
 
 	"holdfast/node/machine: _holdfast_node_machine_internal_outbox_Notice.ForSessions": "the JetStream front end drains these notices",
 
-	"holdfast/node/machine: (*MQTTSession).SampleSubjects": "the status names the topic that fills a queue",
-	"holdfast/node/machine: (*MQTTGroup).SampleSubjects":   "the same",
+	"holdfast/node/machine: (*_holdfast_node_machine_internal_mqtt_queue).SampleSubjects": "the status names the topic that fills a queue",
 
 	"holdfast/node/machine: (*MQTTSession).ExtraCopies":   "the broker orders its own messages among the session's copies",
 	"holdfast/node/machine: MQTTDelivery.IsExtra":         "the same",

@@ -82,7 +82,7 @@ var whatVaries = []struct {
 	{regexp.MustCompile(`\b\d+ s\b`), "… s"},
 	{regexp.MustCompile(`\b(last|committed|applied|index|term|entry) \d+\b`), "$1 …"},
 	{regexp.MustCompile(`(?m)^listening: .*\nclients: .*\ndata: .*\n`), ""}, // they appear with the first sample
-	{regexp.MustCompile(`(?m)^free space: .*\n(memory.*\n)*`), "free space: …\n"},
+	{regexp.MustCompile(`(?m)^free space: .*\n(writes.*\n)?(memory.*\n)*`), "free space: …\n"},
 	{regexp.MustCompile(`\b\d+ [KM]iB\b`), "… bytes"},
 	{regexp.MustCompile(`\b\d+ streams\b`), "… streams"},
 	{regexp.MustCompile(`\b\d+ bytes\b`), "… bytes"},
