@@ -25,24 +25,37 @@ func Clients(s *server.Server) (clients []Client) {
 	return slices.DeleteFunc(clients, func(c Client) bool { return !c.sender.IsNATSClient() || c.socket() == nil })
 }
 
-// socket returns the socket below TLS. It is nil for a client in this process, and for a closed one.
+// socket returns the socket below TLS and the server's wrappers. It is nil for a client in this process, and for a closed one.
 func (c Client) socket() net.Conn {
-	conn := socketOf(c.value())
-	if conn == nil || conn.RemoteAddr().Network() != "tcp" {
-		return nil
+	for conn := socketOf(c.value()); conn != nil; conn = below(conn) {
+		if socket, is := conn.(*net.TCPConn); is {
+			return socket
+		}
 	}
+	return nil
+}
+
+// below returns the connection that another wraps, or nil. The server's wrappers embed it: one holds the bytes that were read
+// to recognise TLS, and one has the address from a proxy's header.
+func below(conn net.Conn) net.Conn {
 	if secured, is := conn.(interface{ NetConn() net.Conn }); is {
 		return secured.NetConn()
 	}
-	return conn
+	if wrapper := reflect.Indirect(reflect.ValueOf(conn)); wrapper.Kind() == reflect.Struct {
+		if embedded := wrapper.FieldByName("Conn"); embedded.IsValid() {
+			inner, _ := reflect.TypeAssert[net.Conn](embedded)
+			return inner
+		}
+	}
+	return nil
 }
 
 // Names returns the account, the user, the name that the client has given itself, and its address. None is a secret.
 func (c Client) Names() (account, user, name, address string) {
-	if socket := c.socket(); socket != nil {
-		address = socket.RemoteAddr().String()
-	}
 	v := c.value()
+	if conn := socketOf(v); conn != nil {
+		address = conn.RemoteAddr().String() // behind a proxy, the socket has the proxy's address
+	}
 	defer readLock(v)()
 	if a := *field[*server.Account](v, "acc"); a != nil {
 		account = a.Name
