@@ -121,9 +121,6 @@ func (l *leader) chooseCopies(c *mqttlog.Command, m *frontend.Message) (stream *
 
 // writePublish adds a publish with its copies to the open batch.
 func (l *leader) writePublish(c *mqttlog.Command, m *frontend.Message, stream *machine.Stream) {
-	if c.Has(mqttlog.QueueCopy) {
-		l.batcher.NoteFanout(l.account, m.Subject)
-	}
 	var queue, retained machine.Incarnation
 	if r := l.registry(); r != nil { // the sessions may have moved since a deferred publish arrived
 		queue, retained = r.QueueStream, r.RetainedStream

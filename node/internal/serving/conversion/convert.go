@@ -190,7 +190,7 @@ func (v *Converter) begin() {
 }
 
 // builder returns the batch of the step, which has no earlier command. So nothing can split the step.
-func (v *Converter) builder() *machine.Batch {
+func (v *Converter) builder() *frontend.Builder {
 	if !v.isWritten {
 		v.leader.PrepareBatch(frontend.MaxBatchBytes)
 		v.isWritten = true

@@ -63,7 +63,7 @@ type Batcher struct {
 	node     Node
 	receiver Receiver // node, or nil if it is none
 	role     Role
-	builder  machine.Batch
+	builder  Builder
 	number   uint64 // of the open batch
 	pipeline
 }
@@ -81,7 +81,6 @@ type pipeline struct {
 	queuedCommands int // in closed
 	deferredAcks   int // that the Owner will write before the open batch closes
 	deferredSlots  int // that those acks will take
-	fanout         int // of the open batch; see NoteFanout
 
 	stagedBytes int   // see Admission.Stage
 	stagedDisk  int64 // see Admission.Stage
@@ -120,6 +119,7 @@ type proposal struct {
 func NewBatcher(options BatcherOptions) *Batcher {
 	b := &Batcher{options: options, queue: options.Queue, node: options.Node}
 	b.receiver, _ = options.Node.(Receiver)
+	b.builder.state = options.Machine
 	b.builder.SetAccount(options.Account)
 	b.reset()
 	return b
@@ -167,7 +167,7 @@ func (b *Batcher) Owners() []Owner {
 func (b *Batcher) IsFirst() bool { return len(b.queue.batchers) > 0 && b.queue.batchers[0] == b }
 
 // Builder returns the open batch, to which the caller adds commands.
-func (b *Batcher) Builder() *machine.Batch { return &b.builder }
+func (b *Batcher) Builder() *Builder { return &b.builder }
 
 func (b *Batcher) empty() bool { return b.builder.Slots() == 0 && b.deferredAcks == 0 }
 
@@ -186,15 +186,8 @@ func (b *Batcher) MakeRoom(size int) {
 	}
 }
 
-// NoteFanout follows MakeRoom for a publish that the MQTT sessions of an account may get.
-func (b *Batcher) NoteFanout(account *machine.Account, subject []byte) {
-	if b.options.Machine.HasMQTT() {
-		b.fanout += account.MQTT().Fanout(subject)
-	}
-}
-
 func (b *Batcher) closeUnlessFits(size int) {
-	isFull := b.builder.Slots()+b.deferredSlots >= maxBatchSlots || b.fanout >= maxBatchFanout
+	isFull := b.builder.Slots()+b.deferredSlots >= maxBatchSlots || b.builder.fanout >= maxBatchFanout
 	if !b.empty() && (b.OpenBytes()+size > MaxBatchBytes || isFull) {
 		b.CloseBatch()
 	}
@@ -319,7 +312,7 @@ func (b *Batcher) NextTimestamp(now int64) int64 { return max(now, b.queue.lastT
 
 // openBatch starts an empty batch with the next number.
 func (b *Batcher) openBatch() {
-	b.fanout = 0
+	b.builder.fanout = 0
 	if n := len(b.free); n > 0 {
 		b.open, b.free = b.free[n-1], b.free[:n-1]
 	} else {

@@ -38,6 +38,5 @@ func (d *Drainer) addQueueCopy(q *queueCopy, n *machine.Notice, m *frontend.Mess
 	case q.command.Kind != 0:
 		batch.MQTT(&q.command)
 		batch.Publish(d.Account.MQTT().QueueStream, m.Subject, m.Header, m.Payload)
-		d.Batcher.NoteFanout(d.Account, m.Subject)
 	}
 }

@@ -197,7 +197,6 @@ func (fb *fastBatches) proposeMember(s *machine.Stream, b *fastBatch, m *fronten
 	fb.Batcher.Builder().Fast(s.Incarnation(), &member)
 	fb.Batcher.AddPreface(preface)
 	fb.Batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
-	fb.Batcher.NoteFanout(fb.Account, subject)
 	fb.publisher.NoteWrite(s)
 	b.pending++
 	b.committing = last

@@ -22,7 +22,6 @@ func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, h
 	j.declare()
 	p.declareSender(hearsErrors(reply, m.Header), 1)
 	p.counters.AddToBatch(s, subject, &sum)
-	p.Batcher.NoteFanout(p.Account, subject)
 	p.waitForResult(total, reply, func(result *machine.Result) {
 		if result.Unmet { // the sum was out of date
 			total.Retry(p.keepIncrement(&kept))

@@ -120,7 +120,6 @@ func (p *Publisher) addAdmitted(s *machine.Stream, m *frontend.Message, reply, h
 	p.declareSender(hearsErrors(reply, m.Header), 1)
 	p.Batcher.AddPreface(preface)
 	p.Batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
-	p.Batcher.NoteFanout(p.Account, subject)
 	p.NoteWrite(s)
 	if j != nil {
 		p.waitForJob(j, reply)

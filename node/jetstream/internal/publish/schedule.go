@@ -106,7 +106,6 @@ func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64
 		p.Batcher.MakeRoom(size + len(target) + 2*frontend.CommandOverhead)
 		p.Batcher.AddPreface(frontend.Preface{Kind: machine.PrefaceFire, A: one.Seq, B: uint64(one.Due)})
 		p.Batcher.Builder().Publish(s.Incarnation(), target, header, payload)
-		p.Batcher.NoteFanout(p.Account, target)
 		p.Batcher.Wait(frontend.Waiter{Completion: decided}, nil)
 		p.NoteWrite(s)
 		if left++; left == FiresAtOnce {

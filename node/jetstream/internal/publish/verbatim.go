@@ -23,7 +23,6 @@ func (p *Publisher) PublishVerbatim(s *machine.Stream, m *frontend.Message) {
 	}
 	p.Batcher.MakeRoom(size + len(m.Subject) + frontend.CommandOverhead)
 	p.Batcher.Builder().Publish(s.Incarnation(), m.Subject, header, m.Payload)
-	p.Batcher.NoteFanout(p.Account, m.Subject)
 	p.NoteWrite(s)
 	p.Batcher.WaitFor(frontend.Waiter{Completion: (*pubAckCompletion)(p)}, m.Reply)
 }

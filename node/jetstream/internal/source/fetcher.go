@@ -145,9 +145,6 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	f.set.Admission.ChargeDisk(frontend.DiskBytes(len(header)+len(payload), len(target)+len(f.name)))
 	size := len(header) + len(payload) + len(target) + f.overhead()
 	f.set.Batcher.MakeRoom(size + fed.size())
-	if fed != nil {
-		f.set.Batcher.NoteFanout(f.set.Account, fed.Subject)
-	}
 	f.set.Admission.ChargeMemory(frontend.MessageMemory(f.stream, target, header))
 	if total != nil {
 		o.Said = machine.PrefaceCounter
