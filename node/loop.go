@@ -104,6 +104,7 @@ func (l *loop) finishTurn(began time.Time) {
 	n.environment.Flush()
 	n.followLeader()
 	n.links.Flush()
+	n.links.FollowBacklog(n.member, len(n.chunks) > 0)
 	if wait, ok := n.member.Wake(); ok {
 		l.alarm.Reset(wait)
 	} else {

@@ -119,6 +119,7 @@ const (
 	LabelledPulls     = 11 // frame: a forwarded pull request names the NATS server that has its inbox
 	LiveReadings      = 11 // every host keeps the order of a bridge's messages with QoS 0 that are not in the log
 	CopyPerIdentifier = 11 // command: an MQTT session may get one copy of a message for each subscription identifier
+	ReportedDrops     = 11 // frame: a follower sends the leader the number of publishes that it has dropped for overload
 	QueuedRepublishes = 11 // command: the outbox brings a republished message to MQTT sessions
 )
 

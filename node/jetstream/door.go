@@ -118,6 +118,7 @@ func (d *Door) Tick(now int64) {
 	d.direct.Tick(now)
 	d.readers.Tick(now)
 	d.consumers.Windows().Tick(now)
+	d.publisher.ReportUnforwarded()
 	if !d.leads() {
 		return
 	}
@@ -167,6 +168,9 @@ func (d *Door) MemberUnlinked(name string) { d.readers.MemberUnlinked(name) }
 func (d *Door) Receive(from string, body []byte) error {
 	if window.IsFrame(body) {
 		return d.consumers.Windows().Receive(from, body, d.env.Node.Now())
+	}
+	if publish.IsFrame(body) {
+		return d.publisher.Receive(body)
 	}
 	return d.readers.Receive(from, body)
 }

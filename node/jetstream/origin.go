@@ -17,7 +17,7 @@ import (
 )
 
 // origin is the Door on the member at which a message enters the cluster. It implements frontend.Origin,
-// frontend.Accessor, frontend.Labeller and frontend.Returnee.
+// frontend.Accessor, frontend.Labeller, frontend.Paced and frontend.Returnee.
 type origin Door
 
 // Origin returns the part of the Door that works on the member at which a message enters the cluster.
@@ -100,6 +100,19 @@ func laneOf(s *machine.Stream) string {
 		return frontend.SharedLanePrefix + group
 	}
 	return s.Name()
+}
+
+// SubjectsOf returns the subjects of the streams in a lane.
+func (o *origin) SubjectsOf(lane string) (subjects []string) {
+	if s := o.env.Account.Stream(lane); s != nil {
+		return s.Config().Subjects
+	}
+	for _, s := range o.env.Account.Streams() {
+		if laneOf(s) == lane {
+			subjects = append(subjects, s.Config().Subjects...)
+		}
+	}
+	return subjects
 }
 
 // streamNamedBy returns the stream in one of JetStream's own subjects, or "" if it names none. It
@@ -212,6 +225,9 @@ func (o *origin) refusePublish(m *Message, why frontend.Refusal) bool {
 	}
 	if name != "" || why == frontend.Busy {
 		o.env.Admission.NotForwarded(why)
+	}
+	if s != nil && why == frontend.Busy {
+		o.publisher.CountUnforwarded(s, m)
 	}
 	switch {
 	case why == frontend.Stopping && (!waits || publish.InBatch(m)), why == frontend.Overtaken && publish.MayWait(s, m):

@@ -3,6 +3,7 @@ package member
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"holdfast/mesh"
@@ -198,6 +199,16 @@ func (m *Member) forward(place int, message *frontend.Message) {
 	} else {
 		m.origin.Queue(place, message)
 	}
+}
+
+// EachFillingStream calls each for the streams whose publishes pile up at this member, with the index of their account. Their
+// senders should wait once they have sent freeBytes more, which may be negative. The callee may keep the subjects.
+func (m *Member) EachFillingStream(each func(account int, subjects []string, freeBytes int)) {
+	m.origin.EachFilling(func(place int, subjects []string, freeBytes int) {
+		if account := slices.IndexFunc(m.session.served, func(a accountFrontends) bool { return a.first == place }); account >= 0 {
+			each(account, subjects, freeBytes)
+		}
+	})
 }
 
 // Fenced reports that a fence of the bus of the account with that index has come back.

@@ -19,6 +19,8 @@ var addedNames = map[string]string{
 	"holdfast/node/machine: (*Stream).AwaitsOutbox":    "all front ends need it for their back pressure",
 	"holdfast/node/machine: (*Stream).AwaitsOutboxFor": "the same, where a publish is refused",
 
+	"holdfast/node/member: (*Member).EachFillingStream": "the node slows the senders to these streams",
+
 	"holdfast/node/machine: _holdfast_node_machine_internal_outbox_Notice.ForSessions": "the JetStream front end drains these notices",
 
 	"holdfast/node/machine: (*_holdfast_node_machine_internal_mqtt_queue).SampleSubjects": "the status names the topic that fills a queue",

@@ -21,10 +21,11 @@ const refusalPause = 5 * time.Second
 // inspector checks the reply subject, the schedule and the rollup of each message that a restricted user of one account sends.
 // The server is already routing the message, so the inspector overwrites a refused value. A response then goes to a subject
 // of underscores, and a stream refuses the header as invalid. It also tells the link whether a client may acknowledge the
-// job that its publish names, and shows each message to the MQTT port.
+// job that its publish names, and shows each message to the throttle and the MQTT port.
 type inspector struct {
-	account string
-	opts    Options
+	account  string
+	opts     Options
+	throttle *throttle
 
 	users    atomic.Pointer[restricted]
 	devices  atomic.Pointer[mqttport.Inspector]
@@ -34,7 +35,7 @@ type inspector struct {
 	mu         sync.Mutex // the keeper and the loop both start the inspection
 	server     *server.Server
 	link       *bus.Link
-	checksJobs bool
+	isRequired bool
 	started    bool
 }
 
@@ -46,8 +47,8 @@ type inspected struct {
 	reply, header []byte
 }
 
-// follow takes the users of a configuration. An account pays for the inspection only once it has a restricted user, or a
-// consumer that lets a publish acknowledge its jobs, or once the cluster has devices.
+// follow takes the users of a configuration. An account pays for the inspection only once it has a restricted user, or once
+// the cluster has devices, or after require.
 func (in *inspector) follow(srv *server.Server, link *bus.Link, users restricted) {
 	in.received.follow(users.table)
 	in.users.Store(&users)
@@ -57,11 +58,11 @@ func (in *inspector) follow(srv *server.Server, link *bus.Link, users restricted
 	in.startIfNeeded()
 }
 
-// checkJobs is called when the account has a consumer that lets a publish acknowledge its jobs.
-func (in *inspector) checkJobs() {
+// require is called when the account has a consumer that lets a publish acknowledge its jobs, or senders to slow.
+func (in *inspector) require() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.checksJobs = true
+	in.isRequired = true
 	in.startIfNeeded()
 }
 
@@ -80,11 +81,15 @@ func (in *inspector) startIfNeeded() {
 	}
 	srv, link, users := in.server, in.link, in.users.Load()
 	account := natsprivate.Loaded(srv, in.account)
-	if account == nil || (!in.checksJobs && in.devices.Load() == nil && len(users.byUser)+len(users.byNkey) == 0) {
+	if account == nil || (!in.isRequired && in.devices.Load() == nil && len(users.byUser)+len(users.byNkey) == 0) {
 		return
 	}
 	in.started = true
 	natsprivate.Inspect(srv, account, func(from natsprivate.Sender, subject string, reply, header, payload []byte) {
+		in.throttle.pace(from, in.account, subject, len(subject)+len(reply)+len(header)+len(payload))
+		if len(reply)+len(header) == 0 {
+			return
+		}
 		in.inspect(link, from, inspected{server: srv, account: account, subject: subject, reply: reply, header: header})
 		if inspect := in.devices.Load(); inspect != nil {
 			(*inspect)(from, account, subject, reply, header, payload)

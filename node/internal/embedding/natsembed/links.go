@@ -65,6 +65,7 @@ type Links struct {
 	router   *Router
 	devices  *mqttport.Port
 	keeper   *keeper
+	throttle *throttle
 	watcher  *watcher // nil without an operator
 	cluster  string
 	logger   *slog.Logger
@@ -105,6 +106,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	}
 	ls := &Links{included: in, cluster: cfg.Cluster.Name, logger: opts.Logger, open: map[*accountLink]bool{}}
 	ls.router = newRouter(cfg, opts)
+	ls.throttle = &throttle{stopped: ls.router.done, senders: map[uint64]*sender{}}
 	ls.devices = ls.newDevicePort(opts)
 	if len(cfg.Cluster.Members) == 1 {
 		// Members know each other's servers by the members' names, so a renamed server stays alone.
@@ -154,7 +156,7 @@ func (ls *Links) prepare(cfg *config.Config) (err error) {
 
 // listen opens the link to an account.
 func (ls *Links) listen(account string, y layout, opts Options) (*accountLink, error) {
-	l := &accountLink{name: account, layout: y, inspector: &inspector{account: account, opts: opts}}
+	l := &accountLink{name: account, layout: y, inspector: &inspector{account: account, opts: opts, throttle: ls.throttle}}
 	options := ls.linkOptions(l, opts)
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -165,7 +167,7 @@ func (ls *Links) listen(account string, y layout, opts Options) (*accountLink, e
 	if l.Link, err = bus.Listen(options); err != nil {
 		return nil, err
 	}
-	l.OnChecksAcks(l.inspector.checkJobs)
+	l.OnChecksAcks(l.inspector.require)
 	ls.open[l] = true
 	return l, nil
 }

@@ -61,9 +61,10 @@ func (l *natsLogger) Errorf(format string, v ...any) {
 // whatever number of replicas the configuration asks for. The default name of the cluster is not
 // generated, although the members negotiate it (names.go). The node keeps looking up a deleted
 // account that has streams, and the server logs a client that it refuses anyway. A link leaves its account
-// by a registration that fails (natsprivate.Exempt).
+// by a registration that fails (natsprivate.Exempt). The throttle pauses a read loop on purpose.
 var misleadingMessages = []string{"Error trying to connect to route", "Error flushing", "hostname of solicited routes will not be verified", "stream replicas mismatch",
-	"Cluster name was dynamically generated", "Account fetch failed", "] fetch took ", `": ` + server.ErrConnectionClosed.Error()}
+	"Cluster name was dynamically generated", "Account fetch failed", "] fetch took ", "Readloop processing time",
+	`": ` + server.ErrConnectionClosed.Error()}
 
 // peerGoneSuffixes end the error of a route handshake with a member that went down meanwhile.
 // Any other handshake error, such as a wrong secret, must be logged.

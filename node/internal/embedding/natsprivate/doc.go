@@ -20,6 +20,7 @@
 //   - A [Record] logs a device in and out, maps its subjects, and checks its permissions.
 //   - An [Injector] publishes a device's message without a second check. A response has only the permission to respond,
 //     so the server keeps it from an imported JetStream API.
+//   - An inspector that pauses a sender first flushes its earlier messages.
 //   - A [Subscriber] subscribes for the devices of an account.
 //
 // The linker checks no signature. So a test compares each declaration with the server's source, and the calls are

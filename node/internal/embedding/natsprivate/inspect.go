@@ -13,17 +13,16 @@ import (
 // subscribes to everything. The server matches the shortest wildcard first, and its accounts cache no results. So the
 // inspector comes before every subscription but those to > itself.
 
-// Inspect shows each message in an account to a function, unless its reply subject and its header are empty. The function
-// may overwrite those two, and the subscribers then get the result. It delays only the sender. The caller calls Inspect once for an
+// Inspect shows each message in an account to a function. The function may overwrite the reply subject and
+// the header, and the subscribers then get the result. It delays only the sender. The caller calls Inspect once for an
 // account, and asks HasInterest instead of the account from then on.
 func Inspect(s *server.Server, a *server.Account, inspect func(from Sender, subject string, reply, header, payload []byte)) {
 	l := layout()
 	intercept(s, a, ">", "", func(from Sender, subject string, message []byte) bool {
 		reply, headerBytes := *at[[]byte](from.client, l.reply), *at[int](from.client, l.headerBytes)
-		if header := message[:min(max(headerBytes, 0), len(message))]; len(reply)+len(header) > 0 {
-			// Like a service import, an inspector gets the line ending behind the payload.
-			inspect(from, subject, reply, header, bytes.TrimSuffix(message[len(header):], []byte("\r\n")))
-		}
+		header := message[:min(max(headerBytes, 0), len(message))]
+		// Like a service import, an inspector gets the line ending behind the payload.
+		inspect(from, subject, reply, header, bytes.TrimSuffix(message[len(header):], []byte("\r\n")))
 		return false
 	})
 }

@@ -55,7 +55,7 @@
 // further (throughput.go). Other messages wait at the origin in lanes, usually one for each stream, atomic group
 // or invited site. The lanes take turns (deficit round robin), and only a lane with more than its share is refused.
 // A message whose lane is unknown keeps its place among all others, and so do the waiting messages
-// when the store or their stream changes.
+// when the store or their stream changes. Long before a refusal, the caller can slow a lane's senders (filling.go).
 //
 // Without a leader an origin holds messages for
 // [HoldTime]. Then it refuses them and unsubscribes, so that its NATS server responds "no responders".

@@ -18,13 +18,10 @@ type message struct {
 	settled                bool
 }
 
-// messageOverhead is what a message counts beyond its bytes, in windows and bounds.
-const messageOverhead = 64
-
-func (m *message) cost() int { return len(m.data) + messageOverhead }
+func (m *message) cost() int { return len(m.data) + frontend.MessageOverhead }
 
 func costOf(m *frontend.Message) int {
-	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload) + messageOverhead
+	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload) + frontend.MessageOverhead
 }
 
 func (m *message) replySubject() []byte { return m.data[m.subject:m.reply:m.reply] }
@@ -57,7 +54,7 @@ type arena struct {
 }
 
 func (a *arena) copy(place int, from *frontend.Message) message {
-	size := costOf(from) - messageOverhead
+	size := costOf(from) - frontend.MessageOverhead
 	m := message{place: uint16(place)}
 	if size > blockBytes/2 {
 		m.data = make([]byte, 0, size)

@@ -68,6 +68,7 @@ type Origin struct {
 	backlog  backlog
 	window   window
 	sharing  sharing
+	filling  filling
 	order    order
 	arrivals uint64 // counts the messages
 	draining bool
@@ -176,7 +177,7 @@ func (o *Origin) waits(m *message) bool {
 // send puts a new message into the window, unless it has to wait for a request.
 func (o *Origin) send(place int, from *frontend.Message) {
 	if m := o.accept(place, from); o.waits(&m) {
-		o.backlog.add(laneKey{place, o.ports[place].Origin.Lane(from)}, m)
+		o.enqueue(laneKey{place, o.ports[place].Origin.Lane(from)}, m)
 	} else {
 		o.window.add(m)
 		o.deliverLocally()
@@ -215,7 +216,7 @@ func (o *Origin) Forward(place int, m *frontend.Message) {
 	case o.backlog.full(key, 2*o.cfg.MaxQueued, true) || o.backlog.bytes/largeFactor > 2*o.cfg.MaxQueued:
 		port.Refuse(m, frontend.NoLeader)
 	default:
-		o.backlog.add(key, o.accept(place, m))
+		o.enqueue(key, o.accept(place, m))
 	}
 }
 
@@ -264,7 +265,7 @@ func (o *Origin) Flush() {
 		return
 	}
 	for l := o.nextLane(); l != nil; l = o.nextLane() {
-		o.lastLimit = o.windowBytes()
+		o.lastLimit, o.filling.movedAt = o.windowBytes(), o.ticks
 		if m := o.backlog.take(l); o.isWithdrawn(&m) {
 			o.drop(&m)
 		} else {

@@ -44,6 +44,15 @@ type Labeller interface {
 	Label(m *Message) *Message
 }
 
+// Paced is an Origin whose senders can be slowed while a lane fills.
+type Paced interface {
+	// SubjectsOf returns the filters of the publishes that go into a lane. Nobody changes the list afterwards.
+	SubjectsOf(lane string) []string
+}
+
+// MessageOverhead is what a message counts beyond its bytes, in windows and lanes.
+const MessageOverhead = 64
+
 // SharedLanePrefix begins the name of a lane that several streams share. No stream's name begins with it.
 const SharedLanePrefix = "*"
 

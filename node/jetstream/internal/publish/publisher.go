@@ -25,6 +25,8 @@ type Publisher struct {
 	ownSender     machine.Sender // of that message
 	lastRepublish republishing   // of the last call of Republished
 
+	unforwarded map[machine.Incarnation]uint64 // in any role; see unforwarded.go
+
 	streams    map[machine.Incarnation]*stream
 	lastStream *machine.Stream                 // the last argument of streamOf
 	last       *stream                         // its result
@@ -48,7 +50,7 @@ func (p *Publisher) Init(
 	e *env.Env, advisor *advisory.Advisor, counters *counter.Totals, consumers *consume.Set,
 	limits BatchLimits, loadZone func(name string) (*time.Location, error),
 ) {
-	*p = Publisher{Env: e, counters: counters, consumers: consumers}
+	*p = Publisher{Env: e, counters: counters, consumers: consumers, unforwarded: map[machine.Incarnation]uint64{}}
 	p.atomic = atomicBatches{Env: e, advisor: advisor, counters: counters, publisher: p, batchLimits: limits}
 	p.fast = fastBatches{Env: e, counters: counters, publisher: p, batchLimits: limits}
 	p.zones.load = loadZone
