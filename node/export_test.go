@@ -17,6 +17,7 @@ const FollowerRest = followerRest
 var Advised = advised
 
 func (n *Node) NATS() *server.Server              { return n.server.NATS() }
+func (n *Node) Server() *natsembed.Server         { return n.server }
 func (n *Node) Links() *natsembed.Links           { return n.links }
 func (n *Node) Observer() *statusbuilder.Observer { return n.observer }
 

@@ -25,5 +25,9 @@ func (n *Node) setRateLimits(cfg *config.Config) {
 }
 
 func (n *Node) prepareRateLimits(next *config.Config) (reload.Change, error) {
-	return reload.Change{Apply: func() error { n.setRateLimits(next); return nil }}, nil
+	return reload.Change{Apply: func() error {
+		n.setRateLimits(next)
+		n.links.FollowRateLimits()
+		return nil
+	}}, nil
 }

@@ -48,7 +48,7 @@ type inspected struct {
 }
 
 // follow takes the users of a configuration. An account pays for the inspection only once it has a restricted user, or once
-// the cluster has devices, or after require.
+// the cluster has devices or the node a rate limit, or after require.
 func (in *inspector) follow(srv *server.Server, link *bus.Link, users restricted) {
 	in.received.follow(users.table)
 	in.users.Store(&users)
@@ -81,7 +81,8 @@ func (in *inspector) startIfNeeded() {
 	}
 	srv, link, users := in.server, in.link, in.users.Load()
 	account := natsprivate.Loaded(srv, in.account)
-	if account == nil || (!in.isRequired && in.devices.Load() == nil && len(users.byUser)+len(users.byNkey) == 0) {
+	isNeeded := in.isRequired || in.devices.Load() != nil || len(users.byUser)+len(users.byNkey) > 0 || in.opts.RateLimits.HasRules()
+	if account == nil || !isNeeded {
 		return
 	}
 	in.started = true

@@ -106,7 +106,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	}
 	ls := &Links{included: in, cluster: cfg.Cluster.Name, logger: opts.Logger, open: map[*accountLink]bool{}}
 	ls.router = newRouter(cfg, opts)
-	ls.throttle = &throttle{stopped: ls.router.done, senders: map[uint64]*sender{}}
+	ls.throttle = &throttle{limits: opts.RateLimits, stopped: ls.router.done, senders: map[uint64]*sender{}}
 	ls.devices = ls.newDevicePort(opts)
 	if len(cfg.Cluster.Members) == 1 {
 		// Members know each other's servers by the members' names, so a renamed server stays alone.

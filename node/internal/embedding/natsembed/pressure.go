@@ -101,10 +101,15 @@ func (t *throttle) awaitSpace(s *sender, from natsprivate.Sender, account, subje
 		if now := time.Now(); !now.Before(s.periodEnd) {
 			s.sentBytes, s.periodEnd = 0, now.Add(quietPeriod)
 		}
-		if l.freeBytes.Load() > 0 || s.sentBytes < quietBytes || !t.pause(from, s.periodEnd, p.eased) {
+		if l.freeBytes.Load() > 0 || s.sentBytes < quietBytes || !t.beginPause(from) {
 			l.freeBytes.Add(-int64(bytes))
 			s.sentBytes += bytes
 			return hasWaited
+		}
+		select {
+		case <-p.eased:
+		case <-time.After(time.Until(s.periodEnd)):
+		case <-t.stopped:
 		}
 		hasWaited = true
 	}

@@ -1,54 +1,111 @@
 package natsembed
 
 import (
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/ratelimit"
 	"holdfast/node/internal/serving/rights"
 )
 
-// throttle slows the NATS clients that send too much. It pauses a client's read goroutine, so TCP does the rest.
+// throttle slows the NATS clients that exceed their rate limit, or that flood a stream (pressure.go). It pauses a client's read
+// goroutine, and TCP does the rest. The server gives no notice of a close, so no pause is longer than a second.
 type throttle struct {
+	limits   *ratelimit.Limits // may be nil
 	stopped  <-chan struct{}
 	pressure atomic.Pointer[pressure] // nil while no stream is filling
 
 	mu      sync.RWMutex
-	senders map[uint64]*sender // by connection ID; only those that the throttle has had to look at
+	senders map[uint64]*sender // by connection ID; only those that have sent while there was a limit or a filling stream
 }
 
-// sender is the throttle's state for one connection. Only the connection's own goroutine writes it.
+// sender is the throttle's state for one connection. Only the connection's own goroutine changes it.
 type sender struct {
-	slowed atomic.Uint64 // messages
+	account string
+	limit   *ratelimit.Client // nil for a connection of the HTTP API, which limits its callers itself
+	slowed  atomic.Uint64     // messages
 
 	// sentBytes have gone to filling streams in the period that ends at periodEnd.
 	sentBytes int
 	periodEnd time.Time
 }
 
+// ThrottleOf returns the rate limit of a NATS connection in messages per second, or 0 for none. It also returns how many of
+// its messages have waited, for that limit or for a flooded stream.
+func (s *Server) ThrottleOf(id uint64) (perSecond int, slowed uint64) {
+	t := s.links.throttle
+	if known := t.find(id); known != nil {
+		slowed = known.slowed.Load()
+	}
+	if c, isOpen := natsprivate.FindClient(s.nats, id); isOpen && t.limits.HasRules() {
+		perSecond = t.limits.NewClient(identityOf(c, id)).Rate()
+	}
+	return perSecond, slowed
+}
+
+// FollowRateLimits starts the inspection of every account once the node has a rate limit. Any goroutine may call it.
+func (ls *Links) FollowRateLimits() {
+	if ls.throttle.limits.HasRules() {
+		for _, l := range ls.all() {
+			l.inspector.require()
+		}
+	}
+}
+
+func identityOf(c natsprivate.Client, id uint64) ratelimit.Identity {
+	account, login, name, _ := c.Names()
+	return ratelimit.Identity{Protocol: ratelimit.NATS, Account: account, Login: login, Name: name, Connection: id}
+}
+
 // pace returns when a message of an account may go on.
 func (t *throttle) pace(from natsprivate.Sender, account, subject string, bytes int) {
-	if t.pressure.Load() == nil || isExempt(subject) || !from.IsNATSClient() {
-		return
-	}
-	if t.pressure.Load().laneOf(account, subject) == nil {
+	mayWait := t.limits.HasRules() || t.pressure.Load().laneOf(account, subject) != nil
+	if !mayWait || isExempt(subject) || !from.IsNATSClient() {
 		return
 	}
 	s := t.senderOf(from)
-	if t.awaitSpace(s, from, account, subject, bytes) {
+	// A service import shows a message to a second account, where it must not count again.
+	wasLimited := s.limit != nil && s.account == account && t.awaitRate(s, from)
+	if wasPressed := t.awaitSpace(s, from, account, subject, bytes); wasLimited || wasPressed {
 		s.slowed.Add(1)
 	}
 }
 
-// exemptPrefixes begin the requests to the server and to NATS Streaming.
-var exemptPrefixes = []string{"$SYS.", "_STAN."}
-
-// isExempt reports whether a message is a response, an ack or a request to an API. These are what empties a stream.
+// isExempt reports whether a message is a response, an ack, a request to an API, or for NATS Streaming. A put to a bucket
+// of another domain only looks like a request.
 func isExempt(subject string) bool {
-	return rights.IsOpenReply(subject) || slices.ContainsFunc(exemptPrefixes, func(prefix string) bool { return strings.HasPrefix(subject, prefix) })
+	return (rights.IsOpenReply(subject) && !strings.Contains(subject, ".API.$KV.")) ||
+		strings.HasPrefix(subject, "$SYS.") || strings.HasPrefix(subject, "_STAN.")
+}
+
+// awaitRate returns when a message is within its sender's rate limit, and reports whether it has waited.
+func (t *throttle) awaitRate(s *sender, from natsprivate.Sender) (hasWaited bool) {
+	for {
+		delay := s.limit.Take()
+		if delay == 0 || !t.beginPause(from) {
+			return hasWaited
+		}
+		s.limit.Wait(delay, t.stopped)
+		hasWaited = true
+	}
+}
+
+// beginPause lets the sender's earlier messages go on. It returns false for a connection that is shared or closed, and
+// when the server stops.
+func (t *throttle) beginPause(from natsprivate.Sender) bool {
+	select {
+	case <-t.stopped:
+		return false
+	default:
+	}
+	_, isOwn := from.OwnConnection()
+	if isOwn {
+		from.Flush()
+	}
+	return isOwn
 }
 
 func (t *throttle) find(id uint64) *sender {
@@ -58,14 +115,19 @@ func (t *throttle) find(id uint64) *sender {
 }
 
 func (t *throttle) senderOf(from natsprivate.Sender) *sender {
-	if s := t.find(from.ID()); s != nil {
+	id := from.ID()
+	if s := t.find(id); s != nil {
 		return s
 	}
 	s := &sender{}
+	if c, isOwn := from.OwnConnection(); isOwn && t.limits != nil {
+		who := identityOf(c, id)
+		s.account, s.limit = who.Account, t.limits.NewClient(who)
+	}
+	from.WhenForgotten(t.forget)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.senders[from.ID()] = s
-	from.WhenForgotten(t.forget)
+	t.senders[id] = s
 	return s
 }
 
@@ -73,22 +135,4 @@ func (t *throttle) forget(id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.senders, id)
-}
-
-// pause waits until a time, or until changed is closed. It returns false at once for a connection that is shared or closed,
-// and when the server stops. The server gives no notice of a close, so the caller keeps each pause short.
-func (t *throttle) pause(from natsprivate.Sender, until time.Time, changed <-chan struct{}) bool {
-	if _, isOwn := from.OwnConnection(); !isOwn {
-		return false
-	}
-	from.Flush()
-	timer := time.NewTimer(time.Until(until))
-	defer timer.Stop()
-	select {
-	case <-t.stopped:
-		return false
-	case <-changed:
-	case <-timer.C:
-	}
-	return true
 }

@@ -25,6 +25,17 @@ func Clients(s *server.Server) (clients []Client) {
 	return slices.DeleteFunc(clients, func(c Client) bool { return !c.sender.IsNATSClient() || c.socket() == nil })
 }
 
+// FindClient returns the one of Clients that has an ID.
+func FindClient(s *server.Server, id uint64) (c Client, isOpen bool) {
+	unlock := readLock(s)
+	found := open(s, "clients").MapIndex(reflect.ValueOf(id))
+	unlock()
+	if !found.IsValid() {
+		return Client{}, false
+	}
+	return Sender{found.UnsafePointer()}.OwnConnection()
+}
+
 // socket returns the socket below TLS and the server's wrappers. It is nil for a client in this process, and for a closed one.
 func (c Client) socket() net.Conn {
 	for conn := socketOf(c.value()); conn != nil; conn = below(conn) {

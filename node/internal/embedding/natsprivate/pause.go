@@ -1,8 +1,6 @@
 package natsprivate
 
-import (
-	"runtime"
-)
+import "runtime"
 
 // ID returns the number under which the server lists the connection.
 func (s Sender) ID() uint64 { return *at[uint64](s.client, layout().number) }

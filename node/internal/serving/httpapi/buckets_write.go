@@ -47,6 +47,9 @@ func writeKey(r *request, m *nats.Msg) (*jetstream.PubAck, generation, error) {
 	if !keyName.MatchString(key) {
 		return nil, "", failf(http.StatusBadRequest, "%q cannot be a key; use letters, digits, - _ / and =, with single dots between them", key)
 	}
+	if err := checkRate(r); err != nil {
+		return nil, "", err
+	}
 	m.Subject = "$KV." + bucket + "." + key
 	markRepeatable(r, m)
 	g, err := generationOf(r)

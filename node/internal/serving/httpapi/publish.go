@@ -26,6 +26,9 @@ func publish(r *request) (any, error) {
 		}
 		m.Header.Add(name, strings.TrimSpace(value))
 	}
+	if err := checkRate(r); err != nil {
+		return nil, err
+	}
 	return r.withBody(r.MaxPayload(), func(body []byte) (any, error) {
 		m.Data = body
 		markRepeatable(r, m)
