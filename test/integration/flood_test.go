@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 
@@ -90,22 +91,31 @@ func publishInALoop(t *testing.T, conn *nats.Conn, subject string, payload []byt
 func TestTheDropsOfAFloodFromALeafNodeAreCounted(t *testing.T) {
 	tier.Long(t)
 	c, leafPorts := newSmallCluster(t, 3), map[*node]string{}
+	follower := c.nodes[2]
+	follower.avoidsLeading = true
 	for _, n := range c.nodes {
 		at := freeAddress(t)
 		leafPorts[n] = at.Address(servers.ClientPort)
 		c.include = servers.HubInclude(leafPorts[n], "")
 		n.configure(t, c)
 	}
-	follower := c.others(c.startAll(t))[0]
+	c.startFormed(t)
 	tr := &trouble{client: newClient(t, follower), node: follower, config: jetstream.StreamConfig{Name: "plant"}}
-	tr.open(jetstream.StreamConfig{})
+	tr.open(jetstream.StreamConfig{Retention: jetstream.InterestPolicy}) // it keeps nothing, so memory is no shortage
 	conn := connect(t, natsserver.Start(t, servers.SiteInclude(leafPorts[follower], "")).ClientURL())
 	eventually(t, readyLimit, "no drop is counted", func() error {
+		// A fast cluster would keep up with the leaf node.
+		for _, n := range c.others(follower) {
+			n.pause(t)
+		}
 		publishInALoop(t, conn, "plant.loop", make([]byte, 100), 200_000)
-		if found, err := follower.findings(); len(found) == 0 {
-			return fmt.Errorf("there is no finding: %v", err)
+		for _, n := range c.others(follower) {
+			n.resume(t)
+		}
+		if found, err := follower.findings(); !slices.ContainsFunc(found, func(f finding) bool { return f.Stream == "plant" }) {
+			return fmt.Errorf("the findings are %v, %v", found, err)
 		}
 		return nil
 	})
-	wantWords(t, follower.run(t, 0, "status")+follower.run(t, 0, "losses"), "plant", "overload")
+	wantWords(t, follower.run(t, 0, "losses"), "plant", "overload")
 }

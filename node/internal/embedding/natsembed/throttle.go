@@ -101,9 +101,9 @@ func (t *throttle) beginPause(from natsprivate.Sender) bool {
 		return false
 	default:
 	}
-	_, isOwn := from.OwnConnection()
+	c, isOwn := natsprivate.OwnConnection(from)
 	if isOwn {
-		from.Flush()
+		c.Flush()
 	}
 	return isOwn
 }
@@ -115,16 +115,16 @@ func (t *throttle) find(id uint64) *sender {
 }
 
 func (t *throttle) senderOf(from natsprivate.Sender) *sender {
-	id := from.ID()
+	id := natsprivate.IDOf(from)
 	if s := t.find(id); s != nil {
 		return s
 	}
 	s := &sender{}
-	if c, isOwn := from.OwnConnection(); isOwn && t.limits != nil {
+	if c, isOwn := natsprivate.OwnConnection(from); isOwn && t.limits != nil {
 		who := identityOf(c, id)
 		s.account, s.limit = who.Account, t.limits.NewClient(who)
 	}
-	from.WhenForgotten(t.forget)
+	natsprivate.WhenForgotten(from, t.forget)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.senders[id] = s

@@ -33,7 +33,7 @@ func FindClient(s *server.Server, id uint64) (c Client, isOpen bool) {
 	if !found.IsValid() {
 		return Client{}, false
 	}
-	return Sender{found.UnsafePointer()}.OwnConnection()
+	return OwnConnection(Sender{found.UnsafePointer()})
 }
 
 // socket returns the socket below TLS and the server's wrappers. It is nil for a client in this process, and for a closed one.
