@@ -51,6 +51,13 @@ func TestTheRunbookLeadsFromASlowSiteToASlowedDevice(t *testing.T) {
 			t.Errorf("the metrics count no %s message", metric)
 		}
 	}
+	program := s.program(s.Node, "plant", "pump-7")
+	for range 15 {
+		if err := program.Publish("plant.level", nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitRow(`\npump-7 +nats .* 10/s +[1-9]\d* +0\n`)
 	apply("")
 	awaitRow(`\npump-7 .* - +[1-9]\d* +[1-9]\d*\n`)
 	select {

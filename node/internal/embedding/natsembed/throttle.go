@@ -1,6 +1,7 @@
 package natsembed
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -40,8 +41,17 @@ func (s *Server) ThrottleOf(id uint64) (perSecond int, slowed uint64) {
 	if known := t.find(id); known != nil {
 		slowed = known.slowed.Load()
 	}
-	if c, isOpen := natsprivate.FindClient(s.nats, id); isOpen && t.limits.HasRules() {
-		perSecond = t.limits.NewClient(identityOf(c, id)).Rate()
+	if !t.limits.HasRules() {
+		return 0, slowed
+	}
+	c, isOpen := natsprivate.FindClient(s.nats, id)
+	if !isOpen {
+		return 0, slowed
+	}
+	who := identityOf(c, id)
+	// Only an account with JetStream has a link, and so an inspector.
+	if slices.ContainsFunc(s.links.all(), func(l *accountLink) bool { return l.name == who.Account }) {
+		perSecond = t.limits.NewClient(who).Rate()
 	}
 	return perSecond, slowed
 }

@@ -35,7 +35,8 @@ func (m *MQTT) nameBusiestTopic(c MQTTClient) string {
 	if busiest.Percent == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the likely cause is the topic %q, which has sent most, about %d %% of the queue: slow its publisher if that is too much; otherwise ",
+	return fmt.Sprintf("the likely cause is the topic %q, which has sent most, about %d %% of the queue: "+
+		"if that is too much, find its publisher with `holdfast clients`, and give it a [[rate_limit]]; otherwise ",
 		busiest.Filter, busiest.Percent)
 }
 
