@@ -33,6 +33,10 @@ func TestTheBranchThatFillsTheRetainedLimitIsNamedAndCleared(t *testing.T) {
 	s.connect("shop", mqttclient.Options{ID: "till"}).Retains(branch+"0", "of another account")
 	door := s.connect("plant", mqttclient.Options{ID: "door"})
 	door.Retains("-plant/pump/state", "on")
+	hub := s.connect("plant", mqttclient.Options{ID: "hub"})
+	for i := range 1000 { // they are more, but take few bytes
+		hub.Retains(fmt.Sprint("config/", i), "x")
+	}
 	readings := 0
 	for door.Publish(mqttclient.Retained(1, fmt.Sprint(branch, readings), strings.Repeat("x", 10_000))) == nil {
 		readings++
@@ -51,6 +55,7 @@ func TestTheBranchThatFillsTheRetainedLimitIsNamedAndCleared(t *testing.T) {
 
 	s.awaitRemedy("mqtt_refused", "there is space for new topics again")
 	door.Retains("new", "1")
+	s.run(0, []string{"retained", "clear", "config/#", "--yes"}, "cleared retained messages: 1000")
 	s.connect("plant", mqttclient.Options{ID: "panel"}).Subscribes(1, "#").Gets("-plant/pump/state on", "lamp online", "new 1")
 	s.connect("shop", mqttclient.Options{ID: "panel"}).Subscribes(1, "#").Gets(branch + "0 of another account")
 	s.run(0, []string{"losses", "--clear", "--yes"})
@@ -66,6 +71,7 @@ func TestAFullQueueNamesTheTopicThatHasSentMost(t *testing.T) {
 		sensor := s.connect("sensor", mqttclient.Options{ID: "sensor"})
 		for i := range 200 {
 			sensor.Publishes(1, []string{"plant/door 1.5", "plant/door 1.5", "plant/door 1.5", "plant/alarm"}[i%4], strings.Repeat("x", 40_000))
+			sensor.Publishes(1, "plant/small", "is the commonest, but takes few bytes")
 		}
 		s.awaitRemedy("mqtt_lost_messages", `the likely cause is the topic "plant/door 1.5", which has sent most, about 7`)
 		wait.Until(t, servers.Timeout, "the status has the writes", func() bool { return strings.Contains(s.run(0, []string{"status"}), " a day, at the rate") })

@@ -116,7 +116,7 @@ narrow or replace the name. The command lists the clients, and asks before it ac
 		switch err := check(); {
 		case err != nil:
 			return err
-		case cmd.Flags().NArg() == 1 && filter.Name == "":
+		case cmd.Flags().NArg() == 1 && (filter.Name == "" || filter.Name == "-"): // the list shows no name as a dash
 			return usagef("the name is empty; select a client without a name by --user or --ip")
 		case *filter == node.ClientFilter{}:
 			return usagef("give a name or a filter; `holdfast clients` lists the clients")

@@ -118,6 +118,6 @@ var nodeLayers = map[string]layer{
 		process + "impact", "internal/feature", "internal/forecast", "mesh", "node/config", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
 	status + "activity": {pure: true},
 	status + "nodestatus": {imports: []string{
-		"internal/mqtt/bridge", status + "activity", "internal/host/printable",
+		"internal/mqtt/bridge", status + "activity", "internal/host/printable", "internal/mosquitto/conf",
 		"internal/health", "internal/host/shell", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},
 }

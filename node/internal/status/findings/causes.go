@@ -49,8 +49,8 @@ func (m *MQTT) retainedRemedy(*MQTTLoss) string {
 	case branch.Percent == 0:
 		return "clear the retained messages that nobody needs with `holdfast retained clear FILTER`, or " + raise
 	default:
-		return fmt.Sprintf("the likely cause is the branch %q, which has most topics, about %d %% of %d: if nobody needs them, stop their publisher, "+
-			"and run `%s`, which asks first; otherwise %s", branch.Filter, branch.Percent, m.RetainedTopics, m.command("retained clear", branch.Filter), raise)
+		return fmt.Sprintf("the likely cause is the branch %q, which takes most, about %d %%: if nobody needs them, stop their publisher, "+
+			"and run `%s`, which asks first; otherwise %s", branch.Filter, branch.Percent, m.command("retained clear", branch.Filter), raise)
 	}
 }
 

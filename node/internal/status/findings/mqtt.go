@@ -121,9 +121,9 @@ type MQTT struct {
 	// LongestAbsent has a few sessions, the longest absent first. The account's administrators see its findings, so none is of
 	// another account.
 	LongestAbsent []MQTTQueue
-	// BusiestTopics has the commonest topic in each of NamedQueues.
+	// BusiestTopics has the topic that takes most of each of NamedQueues.
 	BusiestTopics map[MQTTClient]Share
-	// LargestBranch has most of the RetainedTopics. It is only known near their limit, and after a refusal.
+	// LargestBranch takes most of the retained messages' limits. It is only known near their limit, and after a refusal.
 	LargestBranch       Share
 	RetainedTopics      int
 	IsNearRetainedLimit bool

@@ -1,13 +1,15 @@
 package mqtt
 
 // SampleSubjects returns the subjects of all messages of a queue, or of about so many from all its parts.
-func (q *queue) SampleSubjects(most int) (subjects []string) {
+// It also returns the bytes that each takes of the queues' limit.
+func (q *queue) SampleSubjects(most int) (subjects []string, sizes []uint32) {
 	meanStep := int(q.Messages())/most + 1
 	next, turn := 0, uint32(0)
 	sample := func(length int, placeAt func(i int) Place) {
 		for next < length {
 			at := placeAt(next)
-			if _, exists := q.registry.sizeAt(at); exists {
+			if size, exists := q.registry.sizeAt(at); exists {
+				sizes = append(sizes, size)
 				subjects = append(subjects, q.registry.publishedSubject(at))
 			}
 			// With equal steps, two devices that take turns could look like one.
@@ -24,5 +26,5 @@ func (q *queue) SampleSubjects(most int) (subjects []string) {
 			sample(end-begin, func(i int) Place { return Place{b.track.stream, b.seqAt(begin + i)} })
 		})
 	}
-	return subjects
+	return subjects, sizes
 }

@@ -12,7 +12,8 @@ import (
 )
 
 // This file finds the likely causes of full MQTT queues and of too many retained topics. Both come from samples, so
-// their cost in RAM does not grow with the trouble.
+// their cost in RAM does not grow with the trouble. A message weighs as much as it takes of both limits, that of the
+// messages and that of the bytes.
 
 const (
 	sampledSubjects = 1024
@@ -63,8 +64,19 @@ func (s *Sampler) findCauses(accounts []*findings.MQTT) error {
 // sampleFullQueue returns nothing for a short queue, whose messages have pushed no others out.
 func sampleFullQueue(m *machine.Machine, client findings.MQTTClient) []string {
 	for _, r := range RegistriesOf(m, client.Account) {
+		weigh := func(subjects []string, sizes []uint32) []string {
+			var bytes uint64
+			for _, size := range sizes {
+				bytes += uint64(size)
+			}
+			sample := newWeightedSample(uint64(len(subjects)), bytes, r.Limits.SessionMessages, r.Limits.SessionBytes)
+			for i, subject := range subjects {
+				sample.add([]byte(subject), sizes[i])
+			}
+			return sample.subjects
+		}
 		if s := r.Session(client.Client); s != nil && s.IsHalfFull() {
-			return s.SampleSubjects(sampledSubjects)
+			return weigh(s.SampleSubjects(sampledSubjects))
 		}
 		shared, err := natsmap.ParseFilter(client.Shared)
 		if err != nil {
@@ -72,7 +84,7 @@ func sampleFullQueue(m *machine.Machine, client findings.MQTTClient) []string {
 		}
 		for g := range r.EachGroup() {
 			if g.Name == shared.Group && g.Pattern == shared.Pattern && g.IsHalfFull() {
-				return g.SampleSubjects(sampledSubjects)
+				return weigh(g.SampleSubjects(sampledSubjects))
 			}
 		}
 	}
@@ -80,19 +92,41 @@ func sampleFullQueue(m *machine.Machine, client findings.MQTTClient) []string {
 }
 
 func sampleRetained(loop Loop, a *findings.MQTT) ([]string, error) {
-	var subjects []string
-	step, visits := a.RetainedTopics/sampledSubjects+1, 0
-	err := VisitRetained(loop, a.Account, func(_ *machine.MQTTRegistry, subject []byte) bool {
-		visits++
-		if visits%step == 0 {
-			subjects = append(subjects, string(subject))
+	var sample *weightedSample
+	err := VisitRetained(loop, a.Account, func(r *machine.MQTTRegistry, retained *machine.Stream, subject []byte) bool {
+		if sample == nil {
+			topics, bytes := retained.Size()
+			maxTopics, maxBytes := mqttlog.MaxRetained(r.Limits)
+			sample = newWeightedSample(topics, bytes, maxTopics, maxBytes)
 		}
+		stored, _ := retained.Message(r.RetainedOf(string(subject)))
+		sample.add(subject, stored.Size)
 		return true
 	})
-	if err != nil {
+	if err != nil || sample == nil {
 		return nil, err
 	}
-	return subjects, nil
+	return sample.subjects, nil
+}
+
+// weightedSample keeps a subject for each step of weight, so a large message may occur in it many times.
+type weightedSample struct {
+	subjects     []string
+	emptyWeight  uint64 // of a message without bytes
+	step, unused uint64
+}
+
+// newWeightedSample takes the totals of all messages that will be added, and their limits.
+func newWeightedSample(messages, bytes, maxMessages, maxBytes uint64) *weightedSample {
+	emptyWeight := maxBytes/max(maxMessages, 1) + 1
+	step := (messages*emptyWeight + bytes) / min(max(messages, 1), sampledSubjects)
+	return &weightedSample{emptyWeight: emptyWeight, step: max(step, 1)}
+}
+
+func (w *weightedSample) add(subject []byte, size uint32) {
+	for w.unused += w.emptyWeight + uint64(size); w.unused >= w.step; w.unused -= w.step {
+		w.subjects = append(w.subjects, string(subject))
+	}
 }
 
 // commonest returns the name that occurs most often, or the count 0 if none occurs twice.
@@ -121,7 +155,7 @@ func commonestTopic(subjects []string) findings.Share {
 	return shareOf(subject, count, len(subjects))
 }
 
-// largestBranch begins at the largest first level. It descends while one of the next levels has most of the branch's topics,
+// largestBranch begins at the largest first level. It descends while one of the next levels has most of the branch's weight,
 // so that the filter covers few topics of other devices.
 func largestBranch(subjects []string) findings.Share {
 	branch, count := commonest(nextLevels(subjects, ""))

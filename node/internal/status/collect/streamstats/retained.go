@@ -11,14 +11,14 @@ const retainedPerStep = 8
 
 // VisitRetained visits the subjects of an account's retained messages until visit returns false. It takes many short turns
 // of the loop, in which visit runs. A subject is valid only during its visit. After an error, the loop may still call visit.
-func VisitRetained(loop Loop, account string, visit func(r *machine.MQTTRegistry, subject []byte) (goesOn bool)) error {
+func VisitRetained(loop Loop, account string, visit func(r *machine.MQTTRegistry, retained *machine.Stream, subject []byte) (goesOn bool)) error {
 	steps := func(m *machine.Machine) iter.Seq[struct{}] {
 		return func(yield func(struct{}) bool) {
 			visits := 0
 			for _, r := range RegistriesOf(m, account) {
 				for subject := range eachRetained(r) {
 					visits++
-					if !visit(r, subject) || (visits%retainedPerStep == 0 && !yield(struct{}{})) {
+					if !visit(r, m.StreamOf(r.RetainedStream), subject) || (visits%retainedPerStep == 0 && !yield(struct{}{})) {
 						return
 					}
 				}

@@ -96,7 +96,7 @@ func (c Clearer) visit(account, filter string, visit func(account, topic string,
 	if err != nil {
 		return fmt.Errorf("%q is no filter such as 'plant/+/readings/#': %w", filter, err)
 	}
-	return streamstats.VisitRetained(c.Loop, account, func(r *machine.MQTTRegistry, stored []byte) bool {
+	return streamstats.VisitRetained(c.Loop, account, func(r *machine.MQTTRegistry, _ *machine.Stream, stored []byte) bool {
 		subject := string(stored)
 		if !topictree.Matches(parsed.Pattern, subject) {
 			return true
