@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -46,7 +47,7 @@ func TestARateLimitSlowsOnlyTheCountedMessagesOfMatchingConnections(t *testing.T
 		succeed(0, n.Reload())
 		for i, conn := range conns {
 			id := succeed(conn.GetClientID())
-			perSecond, before := n.Server().ThrottleOf(id)
+			perSecond, before, _ := n.Server().ThrottleOf(id)
 			if (perSecond == rate) != (i == limited) {
 				t.Errorf("with %s, %s has the limit %d", pattern, conn.Opts.Name, perSecond)
 			}
@@ -57,7 +58,7 @@ func TestARateLimitSlowsOnlyTheCountedMessagesOfMatchingConnections(t *testing.T
 					sent[counted[subject]]++
 				}
 				succeed(0, conn.FlushTimeout(servers.Timeout))
-				_, slowed = n.Server().ThrottleOf(id)
+				_, slowed, _ = n.Server().ThrottleOf(id)
 				return slowed - before
 			}
 			if slowed := send(exempt); slowed > 0 {
@@ -92,7 +93,7 @@ func TestASlowedBacklogDelaysNeitherEarlierMessagesNorAStop(t *testing.T) {
 		succeed(0, loop.Publish("a", nil))
 	}
 	succeed(sub.NextMsg(servers.Timeout))
-	if _, slowed := n.Server().ThrottleOf(succeed(loop.GetClientID())); slowed > 20 {
+	if _, slowed, _ := n.Server().ThrottleOf(succeed(loop.GetClientID())); slowed > 20 {
 		t.Errorf("the first message has waited for %d others", slowed)
 	}
 	n.Shutdown()
@@ -132,5 +133,78 @@ func TestAPublishOrPutOverHTTPAboveItsRateGetsStatus429(t *testing.T) {
 	}
 	if reads, others := accepted("sensors", "GET", "/v1/streams"), accepted("office", "POST", "/v1/publish/S"); reads+others != 2*requests {
 		t.Errorf("only %d reads, and %d publishes of another user have passed", reads, others)
+	}
+}
+
+func TestTheConnectionsOfOneNATSClientShareItsRate(t *testing.T) {
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{Tables: "[[rate_limit]]\nclient = 'script'\nmax_messages_per_s = 10\n"})
+	began := time.Now()
+	for range 4 {
+		script := connect(t, n.ClientURL(), nats.Name("script"), nats.NoReconnect())
+		for range 5 {
+			succeed(0, script.Publish("a", nil))
+		}
+		succeed(0, script.FlushTimeout(servers.Timeout))
+		script.Close()
+	}
+	if took := time.Since(began); took < time.Second {
+		t.Errorf("20 messages have passed in %s", took)
+	}
+}
+
+func TestTheBacklogOfAClosedNATSConnectionIsDroppedAndCounted(t *testing.T) {
+	t.Parallel()
+	// The close of the larger backlog does not reach the node, because it waits behind full buffers.
+	for _, size := range []int{10, 4000} {
+		n := inprocess.Start(t, servers.Cluster{Tables: "[[rate_limit]]\nclient = 'loop'\nmax_messages_per_s = 1\n"})
+		listener := connect(t, n.ClientURL(), nats.NoReconnect())
+		stream := dial(t, n)
+		succeed(stream.AddStream(&nats.StreamConfig{Name: "S"}))
+		sub := succeed(listener.SubscribeSync("S"))
+		succeed(0, listener.Flush())
+		loop := connect(t, n.ClientURL(), nats.Name("loop"), nats.NoReconnect())
+		id := succeed(loop.GetClientID())
+		const backlog = 300
+		for range backlog {
+			succeed(0, loop.Publish("S", make([]byte, size)))
+		}
+		loop.Close()
+		var listed uint64
+		awaitProbe(t, func() error {
+			for _, c := range n.Server().Clients() {
+				if c.Cid == id && c.Stop != nil {
+					listed = uint64(c.InMsgs)
+					return nil
+				}
+			}
+			return errors.New("the connection is still open")
+		})
+		last := succeed(stream.Publish("S", nil)).Sequence
+		for heard := uint64(0); len(succeed(sub.NextMsg(servers.Timeout)).Data) > 0; {
+			if heard++; heard >= last {
+				t.Fatalf("a subscriber has got more than the %d messages of the stream", last-1)
+			}
+		}
+		_, _, dropped := n.Server().ThrottleOf(id)
+		if passed := last - 1; passed > backlog/3 || listed != passed || dropped == 0 || size == 10 && passed+dropped != backlog {
+			t.Errorf("of %d messages of %d bytes, %d have passed, %d are listed, and %d were dropped", backlog, size, passed, listed, dropped)
+		}
+	}
+}
+
+func TestTheListCountsEachMessageOfASlowedNATSClientAsItPasses(t *testing.T) {
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{Tables: "[[rate_limit]]\nclient = 'loop'\nmax_messages_per_s = 10\n"})
+	loop := connect(t, n.ClientURL(), nats.Name("loop"), nats.NoReconnect())
+	sub := succeed(loop.SubscribeSync("a"))
+	for range 3000 {
+		succeed(0, loop.Publish("a", []byte("x")))
+	}
+	for heard := range int64(20) {
+		succeed(sub.NextMsg(servers.Timeout))
+		if c := n.Server().Clients()[0]; heard > 10 && (c.InMsgs < heard || c.InBytes != c.InMsgs) {
+			t.Fatalf("after %d messages, the list has %d with %d bytes", heard+1, c.InMsgs, c.InBytes)
+		}
 	}
 }

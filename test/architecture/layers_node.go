@@ -40,14 +40,15 @@ var nodeLayers = map[string]layer{
 	embedding + "natsembed": {imports: []string{
 		"internal/mqtt/bridge/bridgeconf",
 		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsfile", embedding + "natsprivate", embedding + "permit", serving + "definition",
-		"internal/sites/line", serving + "ratelimit", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
+		"internal/sites/line", embedding + "sockets", serving + "ratelimit", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 		embedding + "clientguard", embedding + "mqttport", serving + "broker/device", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/topictree", serving + "frontend",
 		"internal/header", "internal/host/ports", "internal/mosquitto/access", "internal/mosquitto/conf", "internal/sites/sitereport",
 	}},
 	embedding + "natsprivate": {imports: []string{"internal/mqtt/natsmap", "internal/passwords"}},
+	embedding + "sockets":     {},
 	embedding + "clientguard": {imports: []string{embedding + "natsprivate"}},
 	embedding + "mqttport": {imports: []string{
-		embedding + "clientguard", serving + "ratelimit", "internal/mqtt/sparkplug",
+		embedding + "clientguard", serving + "ratelimit", "internal/mqtt/sparkplug", embedding + "sockets",
 		"internal/header", "internal/host/ports", "internal/mqtt/natsmap", "internal/mqtt/packet", "node/bus", embedding + "natsprivate", serving + "broker/device",
 		"internal/sites/sitelink", "internal/host/printable", "internal/mosquitto/access", "internal/mosquitto/conf", "internal/passwords",
 	}},

@@ -5,11 +5,9 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"holdfast/node/internal/embedding/sockets"
 	"holdfast/node/internal/serving/broker/device"
 )
 
@@ -45,24 +43,7 @@ type displacements struct {
 
 var _ device.Displaceable = (*link)(nil)
 
-func (l *link) Displace() { l.isDisplaced.Store(!l.hasHungUp()) }
-
-// hasHungUp reports whether the device has closed or reset its side, even behind bytes that are not read yet.
-func (l *link) hasHungUp() bool {
-	socket, isSocket := socketOf(l.conn).(syscall.Conn)
-	if !isSocket {
-		return false
-	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return true
-	}
-	events := 0
-	err = raw.Control(func(fd uintptr) {
-		events, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0) // it fails with -1
-	})
-	return err != nil || events != 0
-}
+func (l *link) Displace() { l.isDisplaced.Store(!sockets.HasHungUp(socketOf(l.conn))) }
 
 // noteResponse follows a hang-up to which the device has responded with bytes, or with its own.
 func (l *link) noteResponse() {

@@ -22,5 +22,5 @@
 // # Bounds
 //
 // See [limits]. The large packets of all links share pools (incoming.go, outgoing.go). The operator can limit the rate of
-// a device (ratelimit.go).
+// a device (ratelimit.go, backlog.go).
 package mqttport

@@ -46,6 +46,7 @@ func (p *Port) admit(a approach, arrived func()) {
 	arrived()
 	p.failures.forget(address, user)
 	p.awaitPredecessor(l, connect.Packet.Login.ClientID)
+	l.awaitBucket()
 	p.opts.Inputs(l.Login().Account, []device.Input{connect})
 	go l.read()
 	p.opts.Serve()

@@ -2,7 +2,6 @@ package mqttport
 
 import (
 	"cmp"
-	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -28,6 +27,10 @@ type throttle struct {
 	isBridge   bool // it carries the messages of many devices
 	// These have a bit for each topic alias. The reader keeps them without a rule too, because a reload may bring one.
 	stateAliases, inboxAliases uint64
+	// The reader keeps these for backlog.go.
+	hasGone  bool
+	probedAt time.Time
+	states   []int // the places in the present batch of those that are not charged yet
 }
 
 func (t *throttle) logIn(connect *packet.Login) {
@@ -56,9 +59,9 @@ func (l *link) rateClient() *ratelimit.Client {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	login := l.Login()
-	who := ratelimit.Identity{Protocol: ratelimit.MQTT, Account: login.Account, Login: login.User, Name: cmp.Or(l.clientID, t.assignedID)}
-	if who.Name == "" { // it has not awaited its CONNACK
-		who.Connection = rand.Uint64()
+	who := ratelimit.Identity{Protocol: ratelimit.MQTT, Account: login.Account, Login: login.User, Name: l.clientID}
+	if l.clientID == "" || login.File != nil && login.File.HasRandomID {
+		who.Name, who.AssignedName, who.Host = "", cmp.Or(l.clientID, t.assignedID), hostOf(login.Address)
 	}
 	t.client.CompareAndSwap(nil, limits.NewClient(who))
 	return t.client.Load()
@@ -103,8 +106,8 @@ func (t *throttle) classify(p *packet.Packet) (isState, isInbox bool) {
 	return isState, isInbox
 }
 
-// limit charges a PUBLISH. If it returns a delay, the reader calls awaitRate and asks again.
-func (l *link) limit(p *packet.Packet) (delay time.Duration, isDropped bool) {
+// limit charges the PUBLISH at a place of the batch. If it returns a delay, the reader calls awaitRate and asks again.
+func (l *link) limit(p *packet.Packet, place int) (delay time.Duration, isDropped bool) {
 	client := l.rateClient()
 	isLimited := client != nil && client.Rate() > 0
 	if !isLimited && !definesAlias(p) {
@@ -116,8 +119,13 @@ func (l *link) limit(p *packet.Packet) (delay time.Duration, isDropped bool) {
 	if !isLimited || isResponse {
 		return 0, false
 	}
-	delay = client.Take()
-	if delay == 0 || p.QoS > 0 || p.Retain || isState {
+	isState = isState || p.Retain
+	if l.throttle.hasGone {
+		if isState {
+			l.throttle.states = append(l.throttle.states, place)
+			return 0, false
+		}
+	} else if delay = client.Take(); delay == 0 || p.QoS > 0 || isState {
 		return delay, false
 	}
 	client.Drop()
@@ -126,7 +134,16 @@ func (l *link) limit(p *packet.Packet) (delay time.Duration, isDropped bool) {
 
 func (l *link) awaitRate(delay time.Duration) {
 	if client := l.rateClient(); client != nil {
+		l.probe()
 		client.Wait(delay, l.interrupted)
+		l.throttle.hasGone = l.hasGone()
 	}
 	l.heardAt = time.Now() // the silence was ours
+}
+
+// awaitBucket delays a CONNECT while the device's bucket is empty. A device that publishes and hangs up awaits nothing else.
+func (l *link) awaitBucket() {
+	if client := l.rateClient(); client != nil {
+		client.AwaitTurn(l.port.stopping)
+	}
 }

@@ -1,7 +1,9 @@
 package mqttport
 
 import (
+	"bytes"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strconv"
 	"testing"
@@ -148,19 +150,21 @@ func TestAReconnectFindsTheSameBucketAndAnotherDeviceHasItsOwn(t *testing.T) {
 	t.Parallel()
 	s, limits := limitedSite(t)
 	limitAll(limits, 5)
-	begin, passed := time.Now(), 0
-	for range 10 {
-		p, l := s.connectAs(packet.Login{Version: packet.V311, ClientID: "pump"})
-		passed += len(s.passed(p, readings(5, 0)...))
-		l.Close()
-	}
-	if most := mostWithin(5, begin); passed > most {
-		t.Errorf("%d messages have passed, want at most %d", passed, most)
-	}
-	for _, clientID := range []string{"valve", "", ""} {
-		p, _ := s.connectAs(packet.Login{Version: packet.V311, ClientID: clientID, CleanStart: true})
-		if got := len(s.passed(p, readings(5, 0)...)); got != 5 {
-			t.Errorf("the device %q has got %d of 5 messages through", clientID, got)
+	for _, clientID := range []string{"pump", "", "valve"} {
+		begin, passed := time.Now(), 0
+		for i := range 5 {
+			p, l := s.connectAs(packet.Login{Version: packet.V311, ClientID: clientID, CleanStart: true})
+			if clientID == "" {
+				l.AssignID(fmt.Sprint("auto-", i))
+			}
+			passed += len(s.passed(p, readings(5, 0)...))
+			l.Close()
+			if passed < 5 {
+				t.Fatalf("the device %q has got %d of its first 5 messages through", clientID, passed)
+			}
+		}
+		if most := mostWithin(5, begin); passed > most {
+			t.Errorf("%d messages of %q have passed, want at most %d", passed, clientID, most)
 		}
 	}
 }
@@ -217,4 +221,78 @@ func TestAReloadOrACloseEndsTheWaitForALimit(t *testing.T) {
 		defer l.mu.Unlock()
 		return l.hasEnded
 	})
+}
+
+// untilEnd returns the messages that reach the broker before their link ends.
+func (s *site) untilEnd() (messages []packet.Packet) {
+	s.t.Helper()
+	for timeout := time.After(time.Minute); ; {
+		select {
+		case in := <-s.inputs:
+			if in.Kind == device.Ended {
+				return messages
+			}
+			in.Link.Release(in.Cost)
+			if in.Packet.Type == packet.Publish && !in.IsExcess {
+				messages = append(messages, in.Packet)
+			}
+		case <-timeout:
+			s.t.Fatalf("the link has not ended, and %d messages have passed", len(messages))
+		}
+	}
+}
+
+func TestTheBacklogOfADeviceThatHasGoneLeavesOnlyTheLastStateOfEachTopic(t *testing.T) {
+	t.Parallel()
+	s, limits := limitedSite(t)
+	limitAll(limits, 1)
+	p, l := s.connectAs(packet.Login{Version: packet.V311, ClientID: "pump"})
+	random, want := rand.New(rand.NewPCG(1, 0)), map[string]string{}
+	backlog := readings(1000, 1) // they would take a quarter of an hour
+	for i, m := range backlog {
+		m.Topic, m.Payload, m.Retain = fmt.Sprint("level/", random.IntN(3)), []byte(strconv.Itoa(i)), random.IntN(2) == 0
+		if m.Retain {
+			want[m.Topic] = string(m.Payload)
+		}
+	}
+	p.send(backlog...)
+	p.Close()
+	passed, got := s.untilEnd(), map[string]string{}
+	for _, m := range passed {
+		if m.Retain {
+			got[m.Topic] = string(m.Payload)
+		}
+	}
+	if dropped := int(l.RateLimit().Dropped); !maps.Equal(got, want) || len(passed) > 100 || len(passed)+dropped != len(backlog) {
+		t.Errorf("%d messages have passed, and %d were dropped; the state is %v, want %v", len(passed), dropped, got, want)
+	}
+}
+
+func TestADeviceWithAWillEndsEvenIfItsCloseIsBehindFullBuffers(t *testing.T) {
+	t.Parallel()
+	s, limits := limitedSite(t)
+	limitAll(limits, 1)
+	p, _ := s.connectAs(packet.Login{Version: packet.V311, ClientID: "pump", Will: &packet.Will{Topic: "pump/state"}})
+	p.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
+	retained := bytes.Repeat([]byte{0x31, 4, 0, 1, 'a', 'x'}, 10_000)
+	for err := error(nil); err == nil; {
+		_, err = p.Write(retained)
+	}
+	p.Close()
+	s.untilEnd()
+}
+
+func TestADeviceThatRetainsAndHangsUpInALoopKeepsItsRateAndLosesNothing(t *testing.T) {
+	t.Parallel()
+	s, limits := limitedSite(t)
+	limitAll(limits, 20)
+	begin := time.Now()
+	for i := range 40 {
+		p, _ := s.connectAs(packet.Login{Version: packet.V311, CleanStart: true})
+		p.send(&packet.Packet{Type: packet.Publish, Topic: "level", Retain: true})
+		p.Close()
+		if passed := len(s.untilEnd()); passed != 1 || i >= mostWithin(20, begin) {
+			t.Fatalf("connection %d has got %d messages through after %v", i, passed, time.Since(begin))
+		}
+	}
 }

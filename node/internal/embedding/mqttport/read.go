@@ -221,13 +221,14 @@ func (l *link) pass(budget int) {
 	var err error
 	var delay time.Duration
 	arrived := l.unread
+	l.throttle.hasGone = l.throttle.hasGone && l.hasGone() // the broker may have refused its successor
 	for err == nil && delay == 0 && cost < budget && l.hasPacket() {
 		inputs = append(inputs, device.Input{Kind: device.Received, Link: l})
 		in := &inputs[len(inputs)-1]
 		before := l.unread
 		err = l.decode(in)
 		if err == nil && in.Packet.Type == packet.Publish {
-			if delay, in.IsExcess = l.limit(&in.Packet); delay > 0 {
+			if delay, in.IsExcess = l.limit(&in.Packet, len(inputs)-1); delay > 0 {
 				l.unread = before
 			} else {
 				messages++
@@ -242,6 +243,7 @@ func (l *link) pass(budget int) {
 		}
 		cost += in.Cost
 	}
+	inputs = l.keepLastStates(inputs)
 	l.mu.Lock()
 	for i := range inputs {
 		l.chargePacket(inputs[i].Cost)

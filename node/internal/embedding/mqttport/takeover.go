@@ -2,8 +2,9 @@ package mqttport
 
 import (
 	"net"
-	"syscall"
 	"time"
+
+	"holdfast/node/internal/embedding/sockets"
 )
 
 // A device may publish, disconnect and connect again at once. Each socket has its own reader, so the new CONNECT could reach
@@ -68,19 +69,4 @@ func (l *link) releaseSuccessors() {
 	}
 }
 
-// hasBytes reports whether the kernel holds unread bytes of a connection.
-func hasBytes(conn net.Conn) bool {
-	socket, isSocket := socketOf(conn).(syscall.Conn)
-	if !isSocket {
-		return false
-	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return false
-	}
-	count := 0
-	_ = raw.Control(func(fd uintptr) { // a closed socket has no bytes
-		count, _, _ = syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-	})
-	return count > 0
-}
+func hasBytes(conn net.Conn) bool { return sockets.HasBytes(socketOf(conn)) }

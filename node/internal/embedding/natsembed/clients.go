@@ -18,6 +18,7 @@ func (s *Server) Clients() []*server.ConnInfo {
 		return nil
 	}
 	for _, c := range report.Conns {
+		s.links.throttle.correctCounts(c)
 		if c.Reason != server.AuthenticationViolation.String() {
 			c.Account = cmp.Or(c.Account, server.DEFAULT_GLOBAL_ACCOUNT)
 		}

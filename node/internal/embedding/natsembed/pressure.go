@@ -101,7 +101,7 @@ func (t *throttle) awaitSpace(s *sender, from natsprivate.Sender, account, subje
 		if now := time.Now(); !now.Before(s.periodEnd) {
 			s.sentBytes, s.periodEnd = 0, now.Add(quietPeriod)
 		}
-		if l.freeBytes.Load() > 0 || s.sentBytes < quietBytes || !t.beginPause(from) {
+		if l.freeBytes.Load() > 0 || s.sentBytes < quietBytes || !t.beginPause(s, from) {
 			l.freeBytes.Add(-int64(bytes))
 			s.sentBytes += bytes
 			return hasWaited

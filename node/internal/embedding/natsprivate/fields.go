@@ -67,7 +67,7 @@ var declared = structs{
 	"mqttPublish": {"pi": "uint16", "flags": "uint8"},
 	"pubArg": {"delivered": "bool", "reply": "[]uint8", "hdr": "int", "queues": "[][]uint8",
 		"subject": "[]uint8", "size": "int", "szb": "[]uint8", "hdb": "[]uint8", "origin": "[]uint8"},
-	"readCache":   {"rts": "[]server.routeTarget", "msgs": "int32", "tst": "time.Duration"},
+	"readCache":   {"rts": "[]server.routeTarget", "msgs": "int32", "bytes": "int32", "tst": "time.Duration", "results": "map[string]*server.SublistResult"},
 	"routeTarget": {"sub": "*server.subscription", "qs": "[]uint8", "qsubs": "[]*server.subscription"},
 	"leaf": {"remote": "*server.leafNodeCfg", "remoteServer": "string", "remoteCluster": "string", "remoteAccName": "string",
 		"remoteDomain": "string"},

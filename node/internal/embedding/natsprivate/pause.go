@@ -1,6 +1,14 @@
 package natsprivate
 
-import "runtime"
+import (
+	"net"
+	"reflect"
+	"runtime"
+	"sync"
+	"sync/atomic"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
 
 // IDOf returns the number under which the server lists the connection.
 func IDOf(s Sender) uint64 { return *at[uint64](s.client, layout().number) }
@@ -17,6 +25,49 @@ func OwnConnection(s Sender) (c Client, is bool) {
 func (c Client) Flush() {
 	if Verified {
 		flushClients((*client)(c.sender.client), 0)
+	}
+}
+
+// Socket returns the socket below TLS, or nil once the server has closed it.
+func (c Client) Socket() net.Conn { return c.socket() }
+
+// Probe sends +OK, which clients ignore.
+func (c Client) Probe() {
+	if Verified {
+		sendOK((*client)(c.sender.client))
+	}
+}
+
+// Received counts the client's messages before the present one, and their bytes. Only an inspector may call it, for its sender.
+func (c Client) Received() (messages, bytes int64) {
+	v := c.value()
+	messages = atomic.LoadInt64(field[int64](v, "inMsgs")) + int64(*field[int32](v, "in", "msgs")) - 1
+	bytes = atomic.LoadInt64(field[int64](v, "inBytes")) + int64(*field[int32](v, "in", "bytes")) - int64(*field[int](v, "pa", "size"))
+	return messages, bytes
+}
+
+// skipped is a subscription that the server passes over, because gateways get their messages in another way.
+var skipped = sync.OnceValue(func() reflect.Value {
+	owner, sub := reflect.New(layout().client), reflect.New(layout().subscription)
+	*field[int](owner, "kind") = server.GATEWAY
+	open(sub, "client").Set(owner)
+	return sub
+})
+
+// Withhold keeps the present message from its subscribers, streams and links. Only an inspector in the client's account may call
+// it. The client's later messages on that subject may reach only the inspector, so it must withhold them too. A subscriber of >
+// may get the first of these messages before the inspector does.
+func (c Client) Withhold(subject string) {
+	// The server is walking through this result. The accounts cache none, so it belongs to this client alone.
+	matched := (*field[map[string]*server.SublistResult](c.value(), "in", "results"))[subject]
+	if matched == nil {
+		return
+	}
+	open(matched, "qsubs").SetZero()
+	for _, sub := range open(matched, "psubs").Seq2() {
+		if !*field[bool](sub, "si") || text(sub, "subject") != "_" { // intercept has hidden the inspector's >
+			sub.Set(skipped())
+		}
 	}
 }
 

@@ -1,13 +1,10 @@
 package httpapi
 
 import (
-	"hash/maphash"
 	"net/http"
 
 	"holdfast/node/internal/serving/ratelimit"
 )
-
-var addressSeed = maphash.MakeSeed()
 
 // checkRate charges a publish or a put to its client, which is a user at an address. So sensors that share a login each have
 // the rate, and a new connection gains nothing.
@@ -15,8 +12,7 @@ func checkRate(r *request) error {
 	if !r.api.RateLimits.HasRules() {
 		return nil
 	}
-	address := maphash.Comparable(addressSeed, r.holder.address)
-	client := r.api.RateLimits.NewClient(ratelimit.Identity{Protocol: ratelimit.HTTP, Account: r.Account, Login: r.User, Connection: address})
+	client := r.api.RateLimits.NewClient(ratelimit.Identity{Protocol: ratelimit.HTTP, Account: r.Account, Login: r.User, Host: r.holder.address.String()})
 	if client.Take() == 0 {
 		return nil
 	}

@@ -17,13 +17,22 @@ const (
 
 var protocolNames = [...]string{NATS: "nats", MQTT: "mqtt", HTTP: "http"}
 
-// Identity names a bucket. Clients with the same Identity share one.
+// Identity names a client, and so a bucket. All its connections share that bucket.
 type Identity struct {
 	Protocol       Protocol
 	Account, Login string // the login may be an nkey
 	Name           string // an MQTT client ID, or the name of a NATS connection
-	Connection     uint64 // tells connections of one name apart; 0 if a reconnect is to find the same bucket
+	Host           string // the IP address; empty for a device that has a client ID of its own
+	// AssignedName takes the place of an empty Name in the rules. Each connection has another, so it is no part of the bucket.
+	AssignedName string
 }
+
+const (
+	// recheckPause bounds a Wait, so that the caller soon notices a sender that has gone.
+	recheckPause = 100 * time.Millisecond
+	// maxDebt bounds the effect of Charge, so that a CONNECT which waits for the bucket does not time out.
+	maxDebt = 4 * time.Second
+)
 
 // Counts are the messages above a limit. A dropped message of HTTP was refused.
 type Counts struct{ Slowed, Dropped uint64 }
@@ -38,6 +47,8 @@ type Client struct {
 	who    Identity
 	match  atomic.Pointer[match]
 	counts counters
+	// isWaiting is true from the first Wait of a message until it passes or is dropped.
+	isWaiting atomic.Bool
 }
 
 // match is a client's rate under one set of rules.
@@ -63,22 +74,46 @@ func (c *Client) Rate() int {
 	return m.perSecond
 }
 
-// Take returns 0 if one message may pass, and charges it. Otherwise it returns a delay of at most a second. The caller then
-// either calls Drop, or Wait and Take again.
+// Take returns 0 if one message may pass, and charges it. Otherwise it returns a delay. The caller then either calls Drop or
+// Charge, or Wait and Take again.
 func (c *Client) Take() (delay time.Duration) {
 	if rate := c.Rate(); rate > 0 {
-		return c.limits.take(c.who, rate)
+		delay = c.limits.take(c.who, rate, false)
 	}
-	return 0
+	if delay == 0 {
+		c.isWaiting.Store(false)
+	}
+	return delay
 }
 
-// Wait counts a slowed message, and sleeps for the delay of Take. New rules end the sleep early. So does the closing of cancel,
-// which may be nil.
+// Charge counts a message that passes above the rate. The client's next messages wait for it.
+func (c *Client) Charge() {
+	if rate := c.Rate(); rate > 0 {
+		c.limits.take(c.who, rate, true)
+	}
+	c.isWaiting.Store(false)
+}
+
+// AwaitTurn sleeps until the next message could pass, unless another connection takes that turn. It ends early like Wait.
+func (c *Client) AwaitTurn(cancel <-chan struct{}) {
+	if rate := c.Rate(); rate > 0 {
+		c.sleep(c.limits.delayOf(c.who, rate), cancel)
+	}
+}
+
+// Wait sleeps for the delay of Take or for a part of it, and counts the message as slowed once. New rules end the sleep early.
+// So does the closing of cancel, which may be nil.
 func (c *Client) Wait(delay time.Duration, cancel <-chan struct{}) {
-	c.counts.slowed.Add(1)
-	c.limits.counts[c.who.Protocol].slowed.Add(1)
+	if !c.isWaiting.Swap(true) {
+		c.counts.slowed.Add(1)
+		c.limits.counts[c.who.Protocol].slowed.Add(1)
+	}
+	c.sleep(min(delay, recheckPause), cancel)
+}
+
+func (c *Client) sleep(delay time.Duration, cancel <-chan struct{}) {
 	m := c.match.Load() // of the rules that have caused the delay
-	if m == nil {
+	if m == nil || delay <= 0 {
 		return
 	}
 	select {
@@ -90,6 +125,7 @@ func (c *Client) Wait(delay time.Duration, cancel <-chan struct{}) {
 
 // Drop counts a message that the caller drops or refuses.
 func (c *Client) Drop() {
+	c.isWaiting.Store(false)
 	c.counts.dropped.Add(1)
 	c.limits.counts[c.who.Protocol].dropped.Add(1)
 }

@@ -3,10 +3,14 @@
 // The rule: in any t seconds, a client gets at most rate × (t + 1) messages through, and it is held back only to keep that
 // bound. Its rate is the lowest of the rules that match it.
 //
+// A backlog does not outlive its sender, or it would overwrite the messages of the next connection. Once the sender has gone,
+// the caller drops what would have to wait. Only a device's last states pass, by [Client.Charge].
+//
 // The caller knows the protocol. So it decides which messages are exempt, and whether an excess waits or is dropped.
 package ratelimit
 
 import (
+	"cmp"
 	"path"
 	"strings"
 	"sync"
@@ -64,7 +68,7 @@ func (s *ruleSet) rateOf(who Identity) (perSecond int) {
 		user = strings.TrimPrefix(who.Login, conf.LoginPrefix)
 	}
 	for _, r := range s.rules {
-		applies := matches(r.Client, who.Name) && (matches(r.User, user) || matches(r.User, who.Login))
+		applies := matches(r.Client, cmp.Or(who.Name, who.AssignedName)) && (matches(r.User, user) || matches(r.User, who.Login))
 		if applies && (perSecond == 0 || r.PerSecond < perSecond) {
 			perSecond = r.PerSecond
 		}
@@ -80,18 +84,38 @@ func matches(pattern, text string) bool {
 	return isMatch || pattern == ""
 }
 
-// take removes a token from a bucket, or returns the time until the bucket has one.
-func (ls *Limits) take(who Identity, perSecond int) (delay time.Duration) {
-	const burst, leastSweep = time.Second, 1024
+// burst is the time in which an empty bucket becomes full.
+const burst = time.Second
+
+// missing returns the time that a bucket would need to become full after one more message. It needs the lock.
+func (ls *Limits) missing(who Identity, perSecond int, now time.Time) time.Duration {
+	return max(ls.fullAt[who.bucket()].Sub(now), 0) + time.Second/time.Duration(perSecond)
+}
+
+func (who Identity) bucket() Identity {
+	who.AssignedName = ""
+	return who
+}
+
+// delayOf returns the time until a bucket has a token. It may be negative.
+func (ls *Limits) delayOf(who Identity, perSecond int) time.Duration {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	return ls.missing(who, perSecond, time.Now()) - burst
+}
+
+// take removes a token from a bucket. Unless the bucket may get into debt, it returns the time until there is one instead.
+func (ls *Limits) take(who Identity, perSecond int, mayOwe bool) (delay time.Duration) {
+	const leastSweep = 1024
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	now := time.Now()
-	missing := max(ls.fullAt[who].Sub(now), 0) + time.Second/time.Duration(perSecond)
-	if missing > burst {
+	missing := ls.missing(who, perSecond, now)
+	if missing > burst && !mayOwe {
 		return missing - burst
 	}
 	if len(ls.fullAt) >= ls.sweepAt {
-		// An absent bucket is a full one. So the map grows only with the clients that have sent within one second.
+		// An absent bucket is a full one. So the map grows only with the clients that have just sent.
 		kept := map[Identity]time.Time{}
 		for other, at := range ls.fullAt {
 			if at.After(now) {
@@ -100,7 +124,7 @@ func (ls *Limits) take(who Identity, perSecond int) (delay time.Duration) {
 		}
 		ls.fullAt, ls.sweepAt = kept, max(2*len(kept), leastSweep)
 	}
-	ls.fullAt[who] = now.Add(missing)
+	ls.fullAt[who.bucket()] = now.Add(min(missing, burst+maxDebt))
 	return 0
 }
 

@@ -89,12 +89,12 @@ func TestAWaitEndsWithItsDelayAReloadOrAClose(t *testing.T) {
 				t.Errorf("the wait took %v, want %v", got, want)
 			}
 		}
-		expectWait(time.Second, nil)
+		expectWait(recheckPause, nil)
 		time.AfterFunc(time.Millisecond, func() { close(closed) })
 		expectWait(time.Millisecond, closed)
 		time.AfterFunc(time.Millisecond, func() { ls.Set(nil, nil) })
 		expectWait(time.Millisecond, nil)
-		if ls.HasRules() || c.Take() != 0 || c.Counts() != (Counts{Slowed: 3}) || ls.Totals()["nats"] != c.Counts() {
+		if ls.HasRules() || c.Take() != 0 || c.Counts() != (Counts{Slowed: 1}) || ls.Totals()["nats"] != c.Counts() {
 			t.Errorf("without rules, the client has the rate %d and the counts %+v", c.Rate(), c.Counts())
 		}
 	})

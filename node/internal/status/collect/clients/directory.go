@@ -35,7 +35,7 @@ type Server interface {
 	HasOtherAccounts(account string) bool
 	RefusedLogins(account string) []mqttport.RefusedLogin
 	SubscriptionsOf(id uint64) []string
-	ThrottleOf(id uint64) (perSecond int, slowed uint64)
+	ThrottleOf(id uint64) (perSecond int, slowed, dropped uint64)
 	DisconnectClient(id uint64) (wasOpen bool)
 	UserOf(login string) string
 }

@@ -131,8 +131,8 @@ func (d *Directory) recordOfServer(info *server.ConnInfo) record {
 			Out: nodestatus.Flow{Messages: uint64(info.OutMsgs), Bytes: uint64(info.OutBytes)},
 		},
 	}
-	perSecond, slowed := d.Server.ThrottleOf(info.Cid)
-	r.traffic.RateLimit, r.traffic.Slowed = float64(perSecond), slowed
+	perSecond, slowed, dropped := d.Server.ThrottleOf(info.Cid)
+	r.traffic.RateLimit, r.traffic.Slowed, r.traffic.Dropped = float64(perSecond), slowed, dropped
 	if info.Stop != nil {
 		r.Ended, r.Reason = info.Stop.UTC(), strings.ToLower(info.Reason)
 	}

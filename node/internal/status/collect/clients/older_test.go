@@ -20,9 +20,9 @@ type oneWorker struct{ Server }
 func (oneWorker) Clients() []*server.ConnInfo {
 	return []*server.ConnInfo{{Cid: 1, Account: "A", Name: "worker", AuthorizedUser: "app", IP: "192.0.2.1", Port: 1, InMsgs: 7}}
 }
-func (oneWorker) AccountNames() []string          { return []string{"A", "B"} }
-func (oneWorker) ThrottleOf(uint64) (int, uint64) { return 0, 0 }
-func (oneWorker) UserOf(login string) string      { return login }
+func (oneWorker) AccountNames() []string                  { return []string{"A", "B"} }
+func (oneWorker) ThrottleOf(uint64) (int, uint64, uint64) { return 0, 0, 0 }
+func (oneWorker) UserOf(login string) string              { return login }
 
 func TestAMemberOf10HasUnknownCountersAndASilentOneIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
