@@ -45,6 +45,7 @@ func (c *counters) load() Counts { return Counts{c.slowed.Load(), c.dropped.Load
 type Client struct {
 	limits *Limits
 	who    Identity
+	bucket Identity // who, without its AssignedName
 	match  atomic.Pointer[match]
 	counts counters
 	// isWaiting is true from the first Wait of a message until it passes or is dropped.
@@ -58,7 +59,11 @@ type match struct {
 }
 
 // NewClient returns a Client that follows every later Set.
-func (ls *Limits) NewClient(who Identity) *Client { return &Client{limits: ls, who: who} }
+func (ls *Limits) NewClient(who Identity) *Client {
+	c := &Client{limits: ls, who: who, bucket: who}
+	c.bucket.AssignedName = ""
+	return c
+}
 
 // Rate returns the limit in messages per second, or 0 for none. It takes no lock.
 func (c *Client) Rate() int {
@@ -78,10 +83,10 @@ func (c *Client) Rate() int {
 // Charge, or Wait and Take again.
 func (c *Client) Take() (delay time.Duration) {
 	if rate := c.Rate(); rate > 0 {
-		delay = c.limits.take(c.who, rate, false)
+		delay = c.limits.take(c, rate, false)
 	}
 	if delay == 0 {
-		c.isWaiting.Store(false)
+		c.leaveQueue()
 	}
 	return delay
 }
@@ -89,15 +94,15 @@ func (c *Client) Take() (delay time.Duration) {
 // Charge counts a message that passes above the rate. The client's next messages wait for it.
 func (c *Client) Charge() {
 	if rate := c.Rate(); rate > 0 {
-		c.limits.take(c.who, rate, true)
+		c.limits.take(c, rate, true)
 	}
-	c.isWaiting.Store(false)
+	c.leaveQueue()
 }
 
 // AwaitTurn sleeps until the next message could pass, unless another connection takes that turn. It ends early like Wait.
 func (c *Client) AwaitTurn(cancel <-chan struct{}) {
 	if rate := c.Rate(); rate > 0 {
-		c.sleep(c.limits.delayOf(c.who, rate), cancel)
+		c.sleep(min(c.limits.delayOf(c, rate), burst+maxDebt), cancel)
 	}
 }
 
@@ -108,6 +113,7 @@ func (c *Client) Wait(delay time.Duration, cancel <-chan struct{}) {
 		c.counts.slowed.Add(1)
 		c.limits.counts[c.who.Protocol].slowed.Add(1)
 	}
+	c.joinQueue()
 	c.sleep(min(delay, recheckPause), cancel)
 }
 
@@ -125,7 +131,7 @@ func (c *Client) sleep(delay time.Duration, cancel <-chan struct{}) {
 
 // Drop counts a message that the caller drops or refuses.
 func (c *Client) Drop() {
-	c.isWaiting.Store(false)
+	c.leaveQueue()
 	c.counts.dropped.Add(1)
 	c.limits.counts[c.who.Protocol].dropped.Add(1)
 }

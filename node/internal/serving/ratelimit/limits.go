@@ -35,7 +35,8 @@ type Limits struct {
 	mu sync.Mutex
 	// fullAt has the token buckets, each as the time at which it is full again. They outlast connections and reloads.
 	fullAt  map[Identity]time.Time
-	sweepAt int // the size of fullAt at which the full buckets are removed
+	queues  map[Identity][]waiter // see queue.go
+	sweepAt int                   // the size of fullAt at which the full buckets are removed
 }
 
 // ruleSet does not change.
@@ -87,32 +88,30 @@ func matches(pattern, text string) bool {
 // burst is the time in which an empty bucket becomes full.
 const burst = time.Second
 
-// missing returns the time that a bucket would need to become full after one more message. It needs the lock.
-func (ls *Limits) missing(who Identity, perSecond int, now time.Time) time.Duration {
-	return max(ls.fullAt[who.bucket()].Sub(now), 0) + time.Second/time.Duration(perSecond)
+// afterNext returns the time that a bucket would need to become full after one more message, and the delay of that message,
+// which may be negative. It needs the lock.
+func (ls *Limits) afterNext(c *Client, perSecond int, now time.Time) (missing, delay time.Duration) {
+	token := time.Second / time.Duration(perSecond)
+	missing = max(ls.fullAt[c.bucket].Sub(now), 0) + token
+	return missing, missing + token*time.Duration(c.waitersAhead(now)) - burst
 }
 
-func (who Identity) bucket() Identity {
-	who.AssignedName = ""
-	return who
-}
-
-// delayOf returns the time until a bucket has a token. It may be negative.
-func (ls *Limits) delayOf(who Identity, perSecond int) time.Duration {
+func (ls *Limits) delayOf(c *Client, perSecond int) time.Duration {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	return ls.missing(who, perSecond, time.Now()) - burst
+	_, delay := ls.afterNext(c, perSecond, time.Now())
+	return delay
 }
 
 // take removes a token from a bucket. Unless the bucket may get into debt, it returns the time until there is one instead.
-func (ls *Limits) take(who Identity, perSecond int, mayOwe bool) (delay time.Duration) {
+func (ls *Limits) take(c *Client, perSecond int, mayOwe bool) time.Duration {
 	const leastSweep = 1024
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	now := time.Now()
-	missing := ls.missing(who, perSecond, now)
-	if missing > burst && !mayOwe {
-		return missing - burst
+	missing, delay := ls.afterNext(c, perSecond, now)
+	if delay > 0 && !mayOwe {
+		return delay
 	}
 	if len(ls.fullAt) >= ls.sweepAt {
 		// An absent bucket is a full one. So the map grows only with the clients that have just sent.
@@ -120,11 +119,13 @@ func (ls *Limits) take(who Identity, perSecond int, mayOwe bool) (delay time.Dur
 		for other, at := range ls.fullAt {
 			if at.After(now) {
 				kept[other] = at
+			} else {
+				delete(ls.queues, other)
 			}
 		}
 		ls.fullAt, ls.sweepAt = kept, max(2*len(kept), leastSweep)
 	}
-	ls.fullAt[who.bucket()] = now.Add(min(missing, burst+maxDebt))
+	ls.fullAt[c.bucket] = now.Add(min(missing, burst+maxDebt))
 	return 0
 }
 

@@ -3,6 +3,7 @@ package ratelimit
 import (
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -98,4 +99,36 @@ func TestAWaitEndsWithItsDelayAReloadOrAClose(t *testing.T) {
 			t.Errorf("without rules, the client has the rate %d and the counts %+v", c.Rate(), c.Counts())
 		}
 	})
+}
+
+// Otherwise one connection of a pool could wait until its request times out.
+func TestTheConnectionsOfAClientTakeTurns(t *testing.T) {
+	for _, rate := range []int{1, 10, 1000} {
+		synctest.Test(t, func(t *testing.T) {
+			const pool = 5
+			var ls Limits
+			ls.Set([]Rule{{Client: "*", PerSecond: rate}}, nil)
+			closed := ls.NewClient(Identity{})
+			for closed.Take() == 0 {
+			}
+			closed.Wait(0, nil) // it never asks again
+			var senders sync.WaitGroup
+			for range pool {
+				senders.Go(func() {
+					c := ls.NewClient(Identity{})
+					for range 50 {
+						begin := time.Now()
+						for delay := c.Take(); delay > 0; delay = c.Take() {
+							c.Wait(delay, nil)
+						}
+						if took := time.Since(begin); took > (pool+1)*time.Second/time.Duration(rate) {
+							t.Errorf("at the rate %d, a message has waited for %v", rate, took)
+							return
+						}
+					}
+				})
+			}
+			senders.Wait()
+		})
+	}
 }
