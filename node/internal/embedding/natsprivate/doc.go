@@ -20,7 +20,7 @@
 //   - A [Record] logs a device in and out, maps its subjects, and checks its permissions.
 //   - An [Injector] publishes a device's message without a second check. A response has only the permission to respond,
 //     so the server keeps it from an imported JetStream API.
-//   - An inspector that pauses a sender first flushes its earlier messages. It sends +OK to learn whether the sender has gone.
+//   - An inspector that pauses a sender first flushes its earlier messages.
 //   - A [Subscriber] subscribes for the devices of an account.
 //
 // The linker checks no signature. So a test compares each declaration with the server's source, and the calls are
@@ -98,6 +98,7 @@
 //     behind an inbox, and Connz cannot find that client. No method limits one client, or ends a write in progress.
 //   - A sender's counts within one read, and its matched subscriptions. The server adds those counts only after the read, which
 //     may take a slowed sender an hour. No method drops a message that the server is routing.
+//   - The queue of a client's writer. Only data makes a slowed sender that has gone respond with a reset, and no method sends any.
 //   - The socket of a link. Loopback TCP costs six system calls for each request.
 //   - The JetStream flag in INFO. Clients read it to learn whether there is JetStream.
 package natsprivate

@@ -60,7 +60,7 @@ var declared = structs{
 		"inMsgs": "int64", "inBytes": "int64", "replies": "map[string]*server.resp", "ping": "server.pinfo", "rttStart": "time.Time", "route": "*server.route"},
 	"route":       {"remoteName": "string"},
 	"pinfo":       {"tmr": "*time.Timer", "out": "int"},
-	"outbound":    {"sg": "*sync.Cond", "pb": "int64", "wdl": "time.Duration"},
+	"outbound":    {"sg": "*sync.Cond", "nb": "net.Buffers", "pb": "int64", "wdl": "time.Duration"},
 	"permissions": {"sub": "server.perm", "pub": "server.perm", "resp": "*server.ResponsePermission"},
 	"perm":        {"allow": "*server.Sublist", "deny": "*server.Sublist"},
 	"mqtt":        {"cid": "string", "pp": "*server.mqttPublish"},

@@ -90,9 +90,6 @@ func processInboundClientMsg(c *client, msg []byte) (bool, bool)
 //go:linkname flushClients github.com/nats-io/nats-server/v2/server.(*client).flushClients
 func flushClients(c *client, budget time.Duration) time.Time
 
-//go:linkname sendOK github.com/nats-io/nats-server/v2/server.(*client).sendOK
-func sendOK(c *client)
-
 //go:linkname processSub github.com/nats-io/nats-server/v2/server.(*client).processSub
 func processSub(c *client, subject, queue, bsid []byte, cb msgHandler, noForward bool) (*subscription, error)
 

@@ -33,8 +33,14 @@ func (c Client) Socket() net.Conn { return c.socket() }
 
 // Probe sends +OK, which clients ignore.
 func (c Client) Probe() {
-	if Verified {
-		sendOK((*client)(c.sender.client))
+	const ok = "+OK\r\n"
+	v := c.value()
+	defer lock(v)()
+	// Bytes that wait serve as well. A closed client has no writer to wake.
+	if unsent, writer := field[int64](v, "out", "pb"), *field[*sync.Cond](v, "out", "sg"); *unsent == 0 && writer != nil {
+		queue := field[net.Buffers](v, "out", "nb")
+		*queue, *unsent = append(*queue, []byte(ok)), int64(len(ok))
+		writer.Signal()
 	}
 }
 
