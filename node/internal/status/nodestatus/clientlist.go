@@ -99,7 +99,7 @@ func CompilePattern(pattern string) (*regexp.Regexp, error) {
 
 func (f *ClientFilter) allows(c *ClientRow) bool {
 	is := func(wanted, value string) bool { return wanted == "" || wanted == value }
-	ip, _, _ := net.SplitHostPort(c.Address) // the address of a Unix socket has no IP
+	ip, _, _ := net.SplitHostPort(c.Address)                                                 // the address of a Unix socket has no IP
 	isUser := is(f.User, c.User) || is(f.User, strings.TrimPrefix(c.User, conf.LoginPrefix)) // as in [[rate_limit]]
 	return isUser && is(f.Name, c.Name) && is(f.Account, c.Account) && is(f.Member, c.Member) && is(f.Protocol, c.Protocol) && is(f.IP, ip)
 }
