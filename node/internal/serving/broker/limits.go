@@ -219,6 +219,6 @@ func RetainedWarning(s *machine.Stream, limits mqttlog.Limits) string {
 	}
 	maxTopics, maxBytes := mqttlog.MaxRetained(limits)
 	return fmt.Sprintf("there are %d retained messages with %d bytes, and the MQTT broker refuses new retained topics from %d messages or %d bytes on; "+
-		"clear some with empty retained messages, or raise max_queued_messages and max_queued_mb in [mqtt]; "+
+		"clear some with `holdfast retained clear FILTER`, or raise max_queued_messages and max_queued_mb in [mqtt]; "+
 		"if that does not raise the count, give the smallest member more memory", topics, bytes, maxTopics, maxBytes)
 }

@@ -99,19 +99,28 @@ func (c *Client) Charge() {
 	c.leaveQueue()
 }
 
-// AwaitTurn sleeps until the next message could pass, unless another connection takes that turn. It ends early like Wait.
+// AwaitTurn sleeps until the next message could pass, unless another connection takes that turn. It counts and ends early like Wait.
 func (c *Client) AwaitTurn(cancel <-chan struct{}) {
-	if rate := c.Rate(); rate > 0 {
-		c.sleep(min(c.limits.delayOf(c, rate), burst+maxDebt), cancel)
+	rate := c.Rate()
+	if rate == 0 {
+		return
 	}
+	if delay := c.limits.delayOf(c, rate); delay > 0 {
+		c.countSlowed()
+		c.sleep(min(delay, burst+maxDebt), cancel)
+	}
+}
+
+func (c *Client) countSlowed() {
+	c.counts.slowed.Add(1)
+	c.limits.counts[c.who.Protocol].slowed.Add(1)
 }
 
 // Wait sleeps for the delay of Take or for a part of it, and counts the message as slowed once. New rules end the sleep early.
 // So does the closing of cancel, which may be nil.
 func (c *Client) Wait(delay time.Duration, cancel <-chan struct{}) {
 	if !c.isWaiting.Swap(true) {
-		c.counts.slowed.Add(1)
-		c.limits.counts[c.who.Protocol].slowed.Add(1)
+		c.countSlowed()
 	}
 	c.joinQueue()
 	c.sleep(min(delay, recheckPause), cancel)

@@ -132,3 +132,17 @@ func TestTheConnectionsOfAClientTakeTurns(t *testing.T) {
 		})
 	}
 }
+
+func TestAWaitForATurnCountsAsSlowed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var limits Limits
+		limits.Set([]Rule{{PerSecond: 1}}, nil)
+		client := limits.NewClient(Identity{Name: "pump"})
+		for want := range uint64(2) {
+			client.AwaitTurn(nil)
+			if delay, got := client.Take(), client.Counts().Slowed; delay != 0 || got != want {
+				t.Errorf("message %d has the delay %v, and %d are counted", want, delay, got)
+			}
+		}
+	})
+}

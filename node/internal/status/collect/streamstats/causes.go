@@ -156,7 +156,7 @@ func commonestTopic(subjects []string) findings.Share {
 }
 
 // largestBranch begins at the largest first level. It descends while one of the next levels has most of the branch's weight,
-// so that the filter covers few topics of other devices.
+// so that the filter covers few topics of other devices. The levels behind the one that varies narrow it further.
 func largestBranch(subjects []string) findings.Share {
 	branch, count := commonest(nextLevels(subjects, ""))
 	for count > 0 {
@@ -166,7 +166,21 @@ func largestBranch(subjects []string) findings.Share {
 		}
 		branch, count = deeper, part
 	}
+	if pattern, part := commonest(withWildLevel(subjects, branch)); count > 0 && 2*part > count {
+		return shareOf(pattern, part, len(subjects))
+	}
 	return shareOf(branch+">", count, len(subjects))
+}
+
+// withWildLevel puts a wildcard in place of the level below a branch, for the subjects that go on behind that level.
+func withWildLevel(subjects []string, branch string) (patterns []string) {
+	for _, subject := range subjects {
+		rest, isBelow := strings.CutPrefix(subject, branch)
+		if _, tail, goesOn := strings.Cut(rest, "."); isBelow && goesOn {
+			patterns = append(patterns, branch+"*."+tail)
+		}
+	}
+	return patterns
 }
 
 // nextLevels cuts the subjects below a branch behind their next dot. A branch is "", or ends with a dot.

@@ -24,7 +24,8 @@ func TestTheLargestBranchIsThatOfARandomFlooder(t *testing.T) {
 		for i := range flood {
 			subjects = append(subjects, fmt.Sprint(branch, i, suffix))
 		}
-		if got, want := largestBranch(subjects), (findings.Share{Filter: filter + "#", Percent: 100 * flood / len(subjects)}); got != want {
+		filter += map[string]string{"": "#", ".value": "+/value"}[suffix]
+		if got, want := largestBranch(subjects), (findings.Share{Filter: filter, Percent: 100 * flood / len(subjects)}); got != want {
 			t.Fatalf("seed %d: got %+v, want %+v", seed, got, want)
 		}
 	}
