@@ -53,7 +53,8 @@ type host struct {
 	orders      orders
 	endings     endings
 	untaken     untakenSample
-	ignored     *ignoredMessage // the last one, or nil
+	ignored     ignoredMessages
+	tickTime    tickTime
 	system      system
 	inbox       string // see replies.go; "" until a device makes a request
 	logQuota    logQuota
@@ -178,7 +179,7 @@ func (h *host) receive(c *conn, p *packet.Packet, cost int) {
 	switch p.Type {
 	case packet.Publish:
 		h.publishes++
-		c.traffic.countIn(p, h.Node.Now())
+		c.traffic.countIn(p, h.timeOfTick())
 		h.system.receivedBytes += uint64(len(p.Payload))
 		h.publish(c, p, cost)
 	case packet.PubRel:

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"iter"
 	"strings"
 	"time"
@@ -66,6 +67,9 @@ type ignoredMessage struct {
 	sentAt    int64 // the log's time
 }
 
+// ignoredMessages has the last one of each kind of session, because those need different remedies.
+type ignoredMessages struct{ durable, clean *ignoredMessage }
+
 // noteIgnored follows a PUBLISH that a client is about to get.
 func (h *host) noteIgnored(c *conn, p *packet.Packet) {
 	if p.Properties == nil || len(p.Properties.SubscriptionIDs) < 2 || !strings.HasPrefix(c.clientID, nodeREDPrefix) {
@@ -75,14 +79,18 @@ func (h *host) noteIgnored(c *conn, p *packet.Packet) {
 	if c.durable && c.terms.splitsSession {
 		return
 	}
-	h.ignored = &ignoredMessage{clientID: c.clientID, isOfFile: c.link.Login().File != nil, isDurable: c.durable, sentAt: h.Node.Now()}
+	last := &h.ignored.clean
+	if c.durable {
+		last = &h.ignored.durable
+	}
+	*last = &ignoredMessage{clientID: c.clientID, isOfFile: c.link.Login().File != nil, isDurable: c.durable, sentAt: h.Node.Now()}
 }
 
 // forgetIgnored follows a connect. Node-RED may choose another client ID at each start, so any of its IDs ends the report.
 func (h *host) forgetIgnored(c *conn) {
 	getsCopies := c.terms.splitsSession || (!c.durable && h.splits(c))
 	if getsCopies && strings.HasPrefix(c.clientID, nodeREDPrefix) {
-		h.ignored = nil
+		h.ignored = ignoredMessages{}
 	}
 }
 
@@ -94,7 +102,10 @@ type Ignored struct {
 
 // IgnoredOf returns nil if a Broker has lately sent no such message, or if nothing is missing any more.
 func IgnoredOf(b *Broker) *Ignored {
-	m := b.host.ignored
+	return cmp.Or(b.host.ignored.durable.describe(b), b.host.ignored.clean.describe(b))
+}
+
+func (m *ignoredMessage) describe(b *Broker) *Ignored {
 	if m == nil || b.Node.Now()-m.sentAt >= ignoredLifetime {
 		return nil
 	}

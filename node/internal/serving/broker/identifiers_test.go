@@ -239,6 +239,7 @@ func TestTheReportOfIgnoredMessagesLeadsThroughTheUpgrade(t *testing.T) {
 	expect(t, "the report of another client", IgnoredOf(r.broker), nil)
 
 	r.connect("nodered1", withWindow(1, 60)).listenTwice(1)
+	r.connect("nodered2", nil).listenTwice(1) // the remedy for this clean session must not hide the other's
 	publisher.send(publishPacket("level/1", "b", 1, nil))
 	expect(t, "the report", *IgnoredOf(r.broker), Ignored{ClientID: "nodered1", NeedsKey: true, NeedsFinalization: true, NeedsConnect: true})
 

@@ -9,6 +9,20 @@ type Traffic struct {
 	LastIn                int64 // the log's time
 }
 
+// tickTime is the log's time, as it was read during some tick.
+type tickTime struct {
+	untilTick uint64
+	now       int64
+}
+
+// timeOfTick reads the clock at most once in a tick. A read for each message would cost QoS 0 about 4 % of its processor time.
+func (h *host) timeOfTick() int64 {
+	if h.ticks >= h.tickTime.untilTick {
+		h.tickTime = tickTime{untilTick: h.ticks + 1, now: h.Node.Now()}
+	}
+	return h.tickTime.now
+}
+
 func (t *Traffic) countIn(p *packet.Packet, now int64) {
 	t.MessagesIn++
 	t.BytesIn += uint64(len(p.Payload))
