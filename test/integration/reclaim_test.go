@@ -20,8 +20,8 @@ type interleaved struct {
 }
 
 // fillInterleaved publishes until that is refused. Each letter of the pattern names the stream of one
-// message, and inFlight messages are sent together.
-func fillInterleaved(t *testing.T, n *node, pattern string, size, inFlight int) *interleaved {
+// message, and inFlight messages are sent together, with a pause after them.
+func fillInterleaved(t *testing.T, n *node, pattern string, size, inFlight int, pause time.Duration) *interleaved {
 	t.Helper()
 	c, names := newClient(t, n), strings.Split(pattern, "")
 	s := &interleaved{t: t, payload: []byte(strings.Repeat("x", size)), acked: map[string]uint64{}}
@@ -47,6 +47,7 @@ func fillInterleaved(t *testing.T, n *node, pattern string, size, inFlight int) 
 				t.Fatal("a publish got no response")
 			}
 		}
+		time.Sleep(pause)
 	}
 	return s
 }
@@ -119,7 +120,14 @@ func TestPurgeOfAnInterleavedStreamFreesFullDisks(t *testing.T) {
 				client.create(jetstream.StreamConfig{})
 				c.handTo(t, n, client.stream)
 			}
-			streams := fillInterleaved(t, n, test.pattern, test.size, test.inFlight)
+			// The leader learns of its followers' space five times a second, and their reserves take what comes in between.
+			// At full speed, that can be more than the purge frees, and the refusal is then right.
+			var pause time.Duration
+			if test.limitsMB[0] == 0 {
+				const bytesPerSecond = 2 << 20
+				pause = time.Duration(test.size*test.inFlight) * time.Second / bytesPerSecond
+			}
+			streams := fillInterleaved(t, n, test.pattern, test.size, test.inFlight, pause)
 			streams.purge(n, "P")
 			streams.wantSpace(n, "P")
 			streams.wantReadable(n)
@@ -150,7 +158,7 @@ func TestStoreAboveItsLimitServesReadsAndDeletes(t *testing.T) {
 			n.start(t)
 			c.waitReady(t)
 			// Two entries of one such message fill a page, unless they are encrypted.
-			streams := fillInterleaved(t, n, "APPPPPPQ", 3985, test.inFlight)
+			streams := fillInterleaved(t, n, "APPPPPPQ", 3985, test.inFlight, 0)
 			n.stop(t)
 			if test.compact {
 				n.command(t, 0, "compact")
