@@ -64,14 +64,13 @@ func (s *deviceSite) program(n *inprocess.Node, user, name string) *nats.Conn {
 	return nc
 }
 
-// echoClient gets each of its messages back.
+// echoClient gets each of its messages back. It has a topic of its own, or a connection that is still closing would get them too.
 type echoClient struct {
 	echo  func(payload string)
 	leave func()
 }
 
-func (s *deviceSite) echoClient(n *inprocess.Node, protocol, user, name string) *echoClient {
-	topic := "echo-" + name
+func (s *deviceSite) echoClient(n *inprocess.Node, protocol, user, name, topic string) *echoClient {
 	if protocol == "mqtt" {
 		c := mqttclient.Connect(s.t, mqttAddressOf(n), mqttclient.Options{Version: packet.V5, User: user, Password: "p", ID: name}).Subscribes(0, topic)
 		return &echoClient{leave: c.Leaves, echo: func(payload string) {
@@ -116,7 +115,7 @@ func TestClientsAreListedWithWhatTheyHaveSentAndGot(t *testing.T) {
 		switch p, isConnected := present[who]; {
 		case !isConnected:
 			n := s.cluster[random.IntN(len(s.cluster))]
-			p = presence{s.echoClient(n, who.protocol, who.user, who.name), row{who, n.Member.Name}}
+			p = presence{s.echoClient(n, who.protocol, who.user, who.name, fmt.Sprint("echo-", step)), row{who, n.Member.Name}}
 			if model[p.row] == nil {
 				model[p.row] = &counts{}
 			}
