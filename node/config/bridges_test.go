@@ -82,8 +82,10 @@ func TestABlockThatAsksForNoBacklogIsToldOfIt(t *testing.T) {
 		"topic a/# out 1\ncleansession true":                           ":5: bridge \"b\": despite cleansession, " + kept,
 		"local_cleansession true\ntopic b out 0\ntopic a/# out 2":      ":4: bridge \"b\": despite local_cleansession, " + kept,
 		"topic a/# out 0\ncleansession true\nqueue_qos0_messages true": "QoS 0 and remove queue_qos0_messages",
-		"topic a/# out 1":                                              "",
-		"topic a/# out 0\ncleansession true":                           "",
+
+		"topic a/# out 1":                    "",
+		"topic a/# out 0\ncleansession true": "",
+
 		"topic a/# out 1\ncleansession true\nlocal_cleansession false": "",
 		"topic a/# in 1\nlocal_cleansession true":                      "",
 	} {
