@@ -71,6 +71,9 @@ func (c *expectedCopies) noteReplaced(topic string, digest uint64) {
 	c.replaced[topic] = append(c.replaced[topic], digest)
 }
 
+// isSent reports whether the line has sent a value of a topic since the SUBSCRIBE.
+func (c *expectedCopies) isSent(topic string) bool { return len(c.replaced[topic]) > 0 }
+
 // isReplaced reports whether a topic had a value at the SUBSCRIBE, and the line has replaced this one since.
 func (c *expectedCopies) isReplaced(topic string, digest uint64) bool {
 	replaced := c.replaced[topic]
@@ -166,8 +169,7 @@ func (in *inbound) lacksHistory(farTopic, subject string) bool {
 // isOutdated reports whether the line has sent another value than that of a copy since the SUBSCRIBE.
 func (in *inbound) isOutdated(p *packet.Packet) bool {
 	_, subject, _ := in.localTopic(p.Topic)
-	isSent := len(in.line.subscriber.copies.replaced[p.Topic]) > 0
-	return isSent && mqttlog.ValueDigest(p.Payload) != in.recall(p.Topic, subject).here
+	return in.line.subscriber.copies.isSent(p.Topic) && mqttlog.ValueDigest(p.Payload) != in.recall(p.Topic, subject).here
 }
 
 // repeatSentValue follows an outdated copy. That may have been a live message, which the far side retains now.
@@ -180,8 +182,7 @@ func (in *inbound) repeatSentValue(farTopic string) {
 
 // isSurvivor reports whether a copy has a value that had crossed before the SUBSCRIBE.
 func (in *inbound) isSurvivor(p *packet.Packet, subject string) bool {
-	isSent := len(in.line.subscriber.copies.replaced[p.Topic]) > 0
-	return !isSent && in.recall(p.Topic, subject).has(mqttlog.ValueDigest(p.Payload))
+	return !in.line.subscriber.copies.isSent(p.Topic) && in.recall(p.Topic, subject).has(mqttlog.ValueDigest(p.Payload))
 }
 
 // sendsValuesOf reports whether the site's retained values of a subject cross the line.
