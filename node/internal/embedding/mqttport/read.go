@@ -96,7 +96,8 @@ func (l *link) awaitBytes(isBusy bool) (rests bool) {
 		deadline = time.Now().Add(recheckPause)
 	case l.keepAlive > 0:
 		// A turn of the loop may have kept the reader from bytes that have arrived in time.
-		deadline = time.Now().Add(max(l.keepAlive-time.Since(l.heardAt), restAfter))
+		now := time.Now()
+		deadline = now.Add(max(l.keepAlive-now.Sub(l.heardAt), restAfter))
 	}
 	l.mu.Lock()
 	isInterrupted := l.why != nil || l.closed
