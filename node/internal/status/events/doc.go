@@ -1,0 +1,2 @@
+// Package events describes what has happened to a site.
+package events
