@@ -24,6 +24,7 @@ import (
 	"holdfast/node/internal/status/collect/clients"
 	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/internal/status/collect/workmeter"
+	"holdfast/node/internal/status/journal"
 	"holdfast/node/internal/status/monitor"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/jetstream"
@@ -45,6 +46,7 @@ type Node struct {
 	beacon   *beacon.Beacon                    // nil if the node could not announce its monitor
 	http     *httpServer                       // nil without http.listen
 	board    *nodestatus.Board
+	journal  *journal.Journal
 	mail     *mailbox
 	loop     *loop
 	notify   *host.Notifier
@@ -91,6 +93,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		uptime: host.NewUptime(), meter: workmeter.NewMeter(time.Now), done: make(chan struct{})}
 	n.loop, n.environment, n.reloader = newLoop(n), &environment{node: n}, n.newReloader()
 	n.opening = statusbuilder.NewOpening(n.board, n.notify, logger)
+	n.journal = journal.New()
 	n.setRateLimits(cfg)
 	if n.peers, err = peering.New(cfg, n.environment, logger); err != nil {
 		return nil, err
