@@ -162,6 +162,7 @@ func (n *Node) publishStatus(ticks int) *Status {
 	n.peers.Tick()
 	n.record.Follow(n.member)
 	n.followArchives()
+	n.followStoreLevel()
 	return n.observer.Publish(ticks, n.server, n.listens)
 }
 

@@ -11,6 +11,7 @@ import (
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/recovery/backup"
 	"holdfast/node/internal/status/collect/statusbuilder"
+	"holdfast/node/internal/status/events"
 	"holdfast/node/internal/status/monitor"
 	"holdfast/node/internal/status/monitor/stanz"
 	"holdfast/node/member"
@@ -71,7 +72,7 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 				Level: export.Level(), Contents: contents},
 			Next: backup.AwaitRepairs(ctx, export, n.mayOmit(index)), LastIndex: n.member.Store().Last, Release: end,
 			Select: export.Select, Store: n.member.Store(), Split: export.Split, LogTime: n.member.LogTime(), DateOffset: n.dateOffset(),
-			Sent: func() { n.observer.NoteBackup(began) }, Lacks: n.record.BackupWitness(n.member),
+			Sent: func() { n.observer.NoteBackup(began); n.journal.Add(events.Backup, "made a backup") }, Lacks: n.record.BackupWitness(n.member),
 			Foundings: slices.Clone(n.member.Local().Foundings),
 		}
 	}

@@ -24,6 +24,7 @@ import (
 	"holdfast/node/internal/status/collect/clients"
 	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/internal/status/collect/workmeter"
+	"holdfast/node/internal/status/events"
 	"holdfast/node/internal/status/journal"
 	"holdfast/node/internal/status/monitor"
 	"holdfast/node/internal/status/nodestatus"
@@ -93,7 +94,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		uptime: host.NewUptime(), meter: workmeter.NewMeter(time.Now), done: make(chan struct{})}
 	n.loop, n.environment, n.reloader = newLoop(n), &environment{node: n}, n.newReloader()
 	n.opening = statusbuilder.NewOpening(n.board, n.notify, logger)
-	n.journal = journal.New()
+	n.journal = n.newJournal()
 	n.setRateLimits(cfg)
 	if n.peers, err = peering.New(cfg, n.environment, logger); err != nil {
 		return nil, err
@@ -102,6 +103,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		if n.record != nil {
 			n.record.Abandon()
 		}
+		n.journal.Close(events.StopAfterError)
 		n.release()
 		return nil, advised(refusal(err), cfg.Name)
 	}
@@ -114,6 +116,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 	n.awaitLead()
 	n.noteUnimportedDatabase(lastIndex)
 	if err := n.startServer(); err != nil {
+		n.journal.Close(events.StopAfterError)
 		n.Kill()
 		return nil, cmp.Or(n.err, refusal(err)) // if the node ended by itself, its error is the cause
 	}
@@ -144,6 +147,7 @@ func (n *Node) open() (err error) {
 	if n.dir, err = wal.OpenDir(cfg.Store, ownerOf(cfg), n.opening.StoreOptions(n.storeLimit, n.keys)); err != nil {
 		return err
 	}
+	n.journal.Open(n.journalPlaces, n.keys)
 	n.record = recorder.Open(cfg, n.peerBoots, n.logger)
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
 		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper,
@@ -167,6 +171,7 @@ func (n *Node) open() (err error) {
 	if err = n.links.NameServer(cfg, n.member.Identity().Store.String()); err != nil {
 		return err
 	}
+	n.noteRestore()
 	n.observer.Watch(n.member, n.links)
 	n.publishStatus(0)
 	return nil

@@ -28,6 +28,7 @@ const drainTime = 100 * time.Millisecond
 func (n *Node) Stop(ctx context.Context) error {
 	began := time.Now()
 	n.logger.Info("stopping", "member", n.config.Name)
+	n.journal.EndWatch()
 	n.archives.prepareStop(ctx)
 	n.http.drain(ctx)
 	n.stopDevices(ctx)
@@ -127,6 +128,7 @@ func (n *Node) await(ctx context.Context, deadline time.Time, done func() bool) 
 func (n *Node) run() {
 	defer close(n.done)
 	n.loop.run()
+	n.journal.EndWatch()
 	n.notify.Stopping()
 	n.board.PublishStopping()
 	n.finishArchives()
@@ -136,6 +138,7 @@ func (n *Node) run() {
 	if err := n.member.Close(); err != nil && n.err == nil {
 		n.err = err
 	}
+	n.closeJournal()
 	n.release()
 }
 

@@ -21,7 +21,7 @@ var nodeLayers = map[string]layer{
 		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", recovery + "archive", recovery + "archive/objects",
 		serving + "mosquittoimport", status + "collect/clients", status + "collect/streamstats", status + "collect/topics",
 		"internal/host/shell", "internal/mosquitto/database", serving + "ratelimit",
-		status + "journal",
+		status + "journal", status + "events", "internal/feature", "internal/host/mounts",
 	}},
 
 	serving + "httpapi": {imports: []string{
@@ -119,7 +119,7 @@ var nodeLayers = map[string]layer{
 		"internal/mqtt/bridge", "internal/mqtt/mqttlog",
 		process + "impact", "internal/feature", "internal/forecast", "mesh", "node/config", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
 	status + "activity": {pure: true},
-	status + "journal":  {imports: []string{status + "events"}},
+	status + "journal":  {imports: []string{status + "events", status + "nodestatus", "internal/health", "internal/host/atomicfile", "wal"}},
 	status + "nodestatus": {imports: []string{
 		"internal/mqtt/bridge", status + "activity", "internal/host/printable", "internal/mosquitto/conf",
 		"internal/health", "internal/host/shell", "internal/sites/sitereport", status + "findings", serving + "frontend", "protocol"}},

@@ -59,7 +59,7 @@ func (o *Observer) describeBridges(s *nodestatus.Status) {
 	s.Bridges = leader.Bridges
 	for _, b := range s.Bridges {
 		nodestatus.AddWarnings(s, health.Bridge, b.Problems...)
-		if time.Duration(b.DownSeconds)*time.Second >= cmp.Or(o.config.FindingsAfter, defaultFindingsAfter) {
+		if time.Duration(b.DownSeconds)*time.Second >= cmp.Or(o.config.FindingsAfter, DefaultFindingsAfter) {
 			text := fmt.Sprintf("the bridge %s is not connected (%s): check the far broker, the network and the login", b.Name, b.Reason)
 			nodestatus.AddWarnings(s, health.Bridge, text)
 		}

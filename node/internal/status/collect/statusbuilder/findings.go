@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// defaultFindingsAfter is the default of findings_after.
-	defaultFindingsAfter = time.Minute
+	// DefaultFindingsAfter is the default of findings_after.
+	DefaultFindingsAfter = time.Minute
 	// The pause between two samples is a part of findings_after, within these bounds.
 	samplesPerFinding   = 6
 	minFindingsInterval = 250 * time.Millisecond
@@ -49,7 +49,7 @@ type findingWatch struct {
 }
 
 func (o *Observer) watchFindings() {
-	after := cmp.Or(o.config.FindingsAfter, defaultFindingsAfter)
+	after := cmp.Or(o.config.FindingsAfter, DefaultFindingsAfter)
 	o.findings = findingWatch{
 		watcher: findings.NewWatcher(o.config.Name, after), sampler: streamstats.NewSampler(o.visitState, o.LogClock, o.checkDeliveries),
 		interval: min(max(after/samplesPerFinding, minFindingsInterval), maxFindingsInterval),

@@ -1,0 +1,260 @@
+package journal
+
+import (
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/health"
+	"holdfast/node/internal/status/events"
+)
+
+const (
+	retention = 30 * 24 * time.Hour
+	// All lines and samples, and the facts, fit into the file's slots.
+	maxLines   = 1000
+	maxSamples = 3000
+	// An occurrence repeats the one before it if it begins within repeatWindow of that one's beginning. A series gets one
+	// line once it has more than separateLines.
+	repeatWindow  = time.Hour
+	separateLines = 2
+
+	maxTextBytes    = 500
+	maxSubjectBytes = 32
+)
+
+// key is the same for all occurrences of one thing.
+type key struct {
+	Kind     string          `json:"kind"`
+	Severity health.Severity `json:"severity,omitempty"`
+	Account  string          `json:"account,omitempty"`
+	Subject  string          `json:"subject,omitempty"`
+}
+
+// keyOf replaces a subject by its hash if it is long, or if JSON would change it.
+func keyOf(kind string, severity health.Severity, account, subject string) key {
+	if len(subject) > maxSubjectBytes || strings.ToValidUTF8(subject, "") != subject {
+		hash := fnv.New64a()
+		hash.Write([]byte(subject))
+		subject = fmt.Sprintf("%016x", hash.Sum64())
+	}
+	return key{kind, severity, account, subject}
+}
+
+// line is an occurrence, or a series of them. Its end, if it has one, is that of the last occurrence.
+type line struct {
+	key
+	ID    string `json:"id"`
+	Text  string `json:"text"`
+	First moment `json:"first"`
+	Last  moment `json:"last"`
+	Count int    `json:"count"`
+	// Replaces has the IDs of the lines that Count includes. The file may still have them.
+	Replaces []string `json:"replaces,omitempty"`
+	// After is the last sign of life before a start that follows no orderly stop.
+	After *moment `json:"after,omitempty"`
+
+	IsOpen bool    `json:"open,omitempty"`
+	End    *moment `json:"end,omitempty"`
+	Ending string  `json:"ending,omitempty"` // the text of the end; "" for that of a problem
+	// IsEndLate says that the line has ended at some time before End.
+	IsEndLate bool `json:"late,omitempty"`
+
+	stored
+}
+
+type sample struct {
+	At   moment `json:"at"`
+	Data []byte `json:"data"`
+	stored
+}
+
+// facts are values of the status whose change is an event, also if it happens between two runs.
+type facts struct {
+	Values map[string]string `json:"values"`
+	stored
+}
+
+// stored is the state of a record in the file.
+type stored struct {
+	slot    int // from 1; 0: none yet
+	isSaved bool
+}
+
+// book is the journal's content. It has no clock and no lock.
+type book struct {
+	calendar
+	lines   []*line // in the order of First
+	samples []*sample
+	facts   facts
+}
+
+func newBook() *book {
+	return &book{calendar: calendar{boots: map[int]*boot{}}, facts: facts{Values: map[string]string{}, stored: stored{isSaved: true}}}
+}
+
+// occurrence returns a line that begins now.
+func (b *book) occurrence(k key, text string) *line {
+	hash := fnv.New64a()
+	fmt.Fprint(hash, b.bootID, int64(b.now.Up), k)
+	return &line{key: k, ID: fmt.Sprintf("%012x", hash.Sum64()>>16), Text: shortened(text, maxTextBytes), First: b.now, Last: b.now, Count: 1}
+}
+
+func shortened(text string, bytes int) string {
+	const mark = "…"
+	if len(text) <= bytes {
+		return text
+	}
+	return strings.ToValidUTF8(text[:max(bytes-len(mark), 0)], "") + mark
+}
+
+// add takes a new line, and returns the line that holds it from now on.
+func (b *book) add(l *line) *line {
+	series := b.seriesBefore(l)
+	switch {
+	case len(series) > 0 && series[0].IsOpen: // it has lasted over a restart
+		if !l.IsOpen {
+			series[0].takeEnd(l)
+		}
+		return series[0]
+	case len(series) == 0 || (len(series) < separateLines && series[0].Count == 1):
+		b.lines = append(b.lines, l)
+		b.trim()
+		return l
+	}
+	first := series[len(series)-1]
+	for _, later := range series[:len(series)-1] {
+		first.Count, first.Replaces = first.Count+later.Count, append(first.Replaces, later.ID)
+		b.remove(later)
+	}
+	first.Count, first.Last = first.Count+l.Count, l.Last
+	first.takeEnd(l)
+	return first
+}
+
+func (l *line) takeEnd(from *line) {
+	l.IsOpen, l.End, l.Ending, l.IsEndLate, l.isSaved = from.IsOpen, from.End, from.Ending, from.IsEndLate, false
+}
+
+// seriesBefore returns the lines that a new line repeats or continues, the newest first.
+func (b *book) seriesBefore(l *line) (series []*line) {
+	next := l
+	for _, earlier := range slices.Backward(b.lines) {
+		if earlier.key != l.key {
+			continue
+		}
+		pause, isKnown := b.between(earlier.Last, next.First)
+		if !earlier.IsOpen && (!isKnown || pause > repeatWindow) {
+			break
+		}
+		if series, next = append(series, earlier), earlier; earlier.Count > 1 {
+			break
+		}
+	}
+	return series
+}
+
+func (b *book) end(l *line, ending string, isLate bool) {
+	l.takeEnd(&line{End: new(b.now), Ending: shortened(ending, maxTextBytes/4), IsEndLate: isLate})
+}
+
+func (b *book) remove(l *line) {
+	b.lines = slices.DeleteFunc(b.lines, func(other *line) bool { return other == l })
+}
+
+func (b *book) addSample(s *sample) {
+	b.samples = append(b.samples, s)
+	b.trim()
+}
+
+// trim keeps the limits. Nothing is removed for its age alone, so a clock that is wrong for a while destroys nothing.
+func (b *book) trim() {
+	b.samples = slices.Delete(b.samples, 0, max(len(b.samples)-maxSamples, 0))
+	for len(b.lines) > maxLines {
+		b.remove(b.mostDispensable())
+	}
+}
+
+// mostDispensable returns an expired line, or else the oldest line of the most frequent subject of the most frequent kind.
+func (b *book) mostDispensable() (found *line) {
+	ofKind, ofKey := map[string]int{}, map[key]int{}
+	for _, l := range b.lines {
+		if !l.IsOpen && b.hasExpired(l.Last) && (l.End == nil || b.hasExpired(*l.End)) {
+			return l
+		}
+		ofKind[l.Kind]++
+		ofKey[l.key]++
+	}
+	most := 0
+	for _, l := range b.lines {
+		if rank := ofKind[l.Kind]*len(b.lines) + ofKey[l.key]; rank > most {
+			found, most = l, rank
+		}
+	}
+	return found
+}
+
+func (b *book) hasExpired(m moment) bool { return b.date(m).Before(b.date(b.now).Add(-retention)) }
+
+// events returns the beginnings and ends that have not expired, and are not before since.
+func (b *book) events(member string, since time.Time) (all []events.Event) {
+	isWanted := func(m moment) bool { return !b.hasExpired(m) && !b.date(m).Before(since) }
+	for _, l := range b.lines {
+		e := events.Event{Member: member, Kind: l.Kind, Severity: l.Severity, Subject: l.Subject, Account: l.Account}
+		if isWanted(l.Last) {
+			all = append(all, b.beginningOf(l, e))
+		}
+		if l.End != nil && isWanted(*l.End) {
+			all = append(all, b.endOf(l, e))
+		}
+	}
+	slices.SortStableFunc(all, func(a, b events.Event) int { return a.Time.Compare(b.Time) })
+	return all
+}
+
+func (b *book) beginningOf(l *line, e events.Event) events.Event {
+	e.ID, e.Time, e.Text = l.ID, b.date(l.First), l.Text
+	if l.Count > 1 {
+		e.Count, e.Last = l.Count, b.date(l.Last)
+	}
+	if l.After != nil {
+		after, layout := b.date(*l.After), "15:04 UTC"
+		if after.Format(time.DateOnly) != e.Time.Format(time.DateOnly) {
+			layout = time.DateOnly + " " + layout
+		}
+		e.Text += "; it stopped some time after " + after.Format(layout)
+	}
+	return e
+}
+
+func (b *book) endOf(l *line, e events.Event) events.Event {
+	e.ID, e.Time, e.Ends = fmt.Sprintf("%s-%d", l.ID, l.Count), b.date(*l.End), true
+	after := ""
+	if d, isKnown := b.between(l.Last, *l.End); isKnown {
+		after = ", after " + formatDuration(d)
+	}
+	switch {
+	case l.IsEndLate:
+		e.Text = "no longer reports: " + l.Text
+	case l.Ending == "":
+		e.Text = "resolved" + after + ": " + l.Text
+	default:
+		e.Text = l.Ending + after
+	}
+	return e
+}
+
+func formatDuration(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch d = d.Round(time.Second); {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s", d/time.Second)
+	case d < time.Hour:
+		return fmt.Sprintf("%d min", d/time.Minute)
+	case d < 2*day:
+		return fmt.Sprintf("%d h %d min", d/time.Hour, d%time.Hour/time.Minute)
+	}
+	return fmt.Sprintf("%d days %d h", d/day, d%day/time.Hour)
+}

@@ -1,0 +1,228 @@
+package journal
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/health"
+	"holdfast/node/internal/status/events"
+	"holdfast/node/internal/status/nodestatus"
+)
+
+// connectTime is how long after the first status a link may take to come up without an event.
+const connectTime = 10 * time.Second
+
+// watcher turns the changes of the status into lines.
+type watcher struct {
+	// settleTime is how long a member serves before it ends a line of which the status says nothing.
+	settleTime time.Duration
+
+	last       *nodestatus.Status
+	firstAt    time.Duration // Up of the first status
+	lastAt     time.Duration
+	ledTerm    string
+	problems   []problem             // of the last status
+	isLinkDown map[key]bool          // has the links that this run has judged
+	unseenFor  map[key]time.Duration // has the open lines of which the status says nothing
+}
+
+// problem is a problem of the status.
+type problem struct {
+	key       // follows from the present text
+	began key // of its line
+	text  string
+}
+
+// link is something that is up or down.
+type link struct {
+	key
+	isUp     bool
+	down, up string // the texts of the events
+}
+
+func (w *watcher) observe(b *book, s *nodestatus.Status) {
+	if w.last == nil {
+		w.last, w.firstAt, w.lastAt, w.isLinkDown = &nodestatus.Status{}, b.now.Up, b.now.Up, map[key]bool{}
+	}
+	if term := fmt.Sprint(s.Lineage, " ", s.Term); s.Leader == s.Name && term != w.ledTerm {
+		w.ledTerm = term
+		b.add(b.occurrence(key{Kind: events.Leader}, "became the leader"))
+	}
+	if s.Reloads != w.last.Reloads && !s.ReloadFailed { // a failure is a problem of the status
+		b.add(b.occurrence(key{Kind: events.Reloaded}, "reloaded its configuration"))
+	}
+	lasts, endings := map[key]bool{}, map[key]string{}
+	w.observeLinks(b, s, lasts, endings)
+	w.observeProblems(b, s, lasts, endings)
+
+	unseenFor := map[key]time.Duration{}
+	for _, l := range b.lines {
+		if !l.IsOpen || lasts[l.key] {
+			continue
+		}
+		// A problem of an earlier run may not show yet, and a member without a leader knows nothing of the bridges.
+		if unseenFor[l.key] = w.unseenFor[l.key]; s.Serving && w.last.Serving {
+			unseenFor[l.key] += b.now.Up - w.lastAt
+		}
+		if ending, hasEnded := endings[l.key]; hasEnded || unseenFor[l.key] > w.settleTime {
+			b.end(l, ending, !hasEnded)
+			delete(unseenFor, l.key)
+			delete(w.isLinkDown, l.key)
+		}
+		if ending := endings[l.key]; ending != "" {
+			w.isLinkDown[l.key] = false
+		}
+	}
+	w.last, w.lastAt, w.unseenFor = s, b.now.Up, unseenFor
+}
+
+func begin(b *book, k key, text string) {
+	l := b.occurrence(k, text)
+	l.IsOpen = true
+	b.add(l)
+}
+
+func (w *watcher) observeLinks(b *book, s *nodestatus.Status, lasts map[key]bool, endings map[key]string) {
+	for _, l := range linksOf(s) {
+		wasDown, isJudged := w.isLinkDown[l.key]
+		switch {
+		case l.isUp:
+			w.isLinkDown[l.key], endings[l.key] = false, l.up
+		case wasDown:
+			lasts[l.key] = true
+		case isJudged || b.now.Up-w.firstAt >= connectTime:
+			w.isLinkDown[l.key], lasts[l.key] = true, true
+			begin(b, l.key, l.down)
+		}
+	}
+}
+
+func linksOf(s *nodestatus.Status) []link {
+	all := []link{{key{Kind: events.NotServing}, s.Serving, strings.TrimSuffix("does not serve: "+s.Waiting, ": "), "serves again"}}
+	for i := range s.Members {
+		m := &s.Members[i]
+		if m.Name != s.Name {
+			all = append(all, link{keyOf(events.MemberDown, "", "", m.Name), m.Connected, "has no connection to " + m.Name, "is connected to " + m.Name + " again"})
+		}
+		if m.Name != s.Leader || m.Role != "leader" { // the status has the leader's view of the bridges only with its report
+			continue
+		}
+		for _, b := range s.Bridges {
+			name := fmt.Sprintf("bridge %q", b.Name)
+			all = append(all, link{keyOf(events.BridgeDown, "", b.Account, b.Name), b.Connected, strings.TrimSuffix(name+" is down: "+b.Reason, ": "), name + " is up again"})
+		}
+	}
+	return all
+}
+
+// observeProblems knows no kind of problem.
+func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]bool, endings map[key]string) {
+	present := problemsOf(s)
+	isPresent, began := map[key]bool{}, map[key]key{}
+	for _, p := range present {
+		isPresent[p.key] = true
+	}
+	var gone []problem
+	for _, p := range w.problems {
+		if began[p.key] = p.began; !isPresent[p.key] {
+			gone = append(gone, p)
+		}
+	}
+	for i := range present {
+		p := &present[i]
+		if _, isKnown := began[p.key]; !isKnown {
+			if at := formerText(gone, p); at >= 0 {
+				began[p.key], gone = gone[at].began, slices.Delete(gone, at, at+1)
+			} else {
+				began[p.key] = p.key
+				begin(b, p.key, p.text)
+			}
+		}
+		p.began = began[p.key]
+		lasts[p.began] = true
+	}
+	for _, p := range gone {
+		endings[p.began] = ""
+	}
+	w.problems = present
+}
+
+// formerText returns the index of the problem whose words have changed into those of p, or -1. Alarms and warnings have no
+// identity. So one that goes while another of its kind comes is the same, if they share at least half of their words.
+func formerText(gone []problem, p *problem) int {
+	found, most := -1, 0
+	for i, old := range gone {
+		if old.Kind != p.Kind || old.Severity != p.Severity || p.Severity == health.Finding {
+			continue
+		}
+		words, oldWords := strings.Fields(p.text), strings.Fields(old.text)
+		fewer := min(len(words), len(oldWords))
+		shared := len(slices.DeleteFunc(words, func(word string) bool { return !slices.Contains(oldWords, word) }))
+		if shared > most && 2*shared >= fewer {
+			found, most = i, shared
+		}
+	}
+	return found
+}
+
+// figure matches a number with the word after it, which is its unit. It also matches quoted names, to skip their digits.
+var figure = regexp.MustCompile(`"[^"]*"|(^|[ (])\d[\d.,:%-]*( \pL+)?`)
+
+func problemsOf(s *nodestatus.Status) (all []problem) {
+	for _, p := range s.Problems {
+		if p.Severity == health.Finding {
+			continue
+		}
+		subject := figure.ReplaceAllStringFunc(p.Text, func(match string) string {
+			if match[0] == '"' {
+				return match
+			}
+			return " #"
+		})
+		all = append(all, problem{key: keyOf(p.Kind, p.Severity, "", subject), text: p.Text})
+	}
+	for _, f := range s.Findings {
+		subject := fmt.Sprintf("%q", []string{f.Stream, f.Consumer, f.Member, f.Site, f.Reason})
+		all = append(all, problem{key: keyOf(f.Kind, health.Finding, f.Account, subject), text: f.Cause})
+	}
+	return all
+}
+
+// compareFacts records the changes that may also happen while the node is stopped.
+func compareFacts(b *book, s *nodestatus.Status) {
+	changed := func(name, value string) (former string) {
+		value = keyOf("", "", "", value).Subject
+		if former = b.facts.Values[name]; former == value {
+			return ""
+		}
+		b.facts.Values[name], b.facts.isSaved = value, false
+		return former
+	}
+	add := func(kind, subject, text string) { b.add(b.occurrence(keyOf(kind, "", "", subject), text)) }
+	if changed("release", s.Version) != "" {
+		add(events.Upgrade, s.Version, "runs another release: "+s.Version)
+	}
+	if !s.Serving {
+		return
+	}
+	if changed("finalized", fmt.Sprint(s.Upgrade == nil)) != "" && s.Upgrade == nil {
+		add(events.Upgrade, "finalized", "the upgrade is finalized")
+	}
+	var names []string
+	for i := range s.Members {
+		names = append(names, s.Members[i].Name)
+	}
+	slices.Sort(names)
+	if list := strings.Join(names, ", "); changed("members", list) != "" {
+		add(events.Members, list, "the members are now "+list)
+	}
+	hasNewStore := changed("store", s.Store) != ""
+	if changed("lineage", s.Lineage) != "" && len(s.Foundings) > 0 {
+		add(events.Founding, s.Lineage, "the cluster has a new lineage: "+s.Foundings[len(s.Foundings)-1])
+	} else if hasNewStore {
+		add(events.Healed, "", "has healed: it serves from a new store, with the data of the other members")
+	}
+}
