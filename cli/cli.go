@@ -84,9 +84,9 @@ func newRoot(version string) *cobra.Command {
 	addGroup("setup", "Set up and run a node:", authorityCommand(), checkCommand(), deployCommand(), initCommand(), prepareCommand(), runCommand(),
 		inviteCommand(), userCommand())
 	addGroup("running", "Work with a running node:",
-		backupCommand(), bridgesCommand(), clientsCommand(), definitionsCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(),
-		lossesCommand(), moveCommand(), reloadCommand(), reportCommand(), retainedCommand(), sessionsCommand(), statusCommand(), tunnelCommand(),
-		upgradeCommand())
+		backupCommand(), bridgesCommand(), clientsCommand(), definitionsCommand(), discardCommand(), eventsCommand(), fleetCommand(), foundCommand(),
+		healthCommand(), lossesCommand(), moveCommand(), reloadCommand(), reportCommand(), retainedCommand(), sessionsCommand(), statusCommand(),
+		tunnelCommand(), upgradeCommand())
 	addGroup("data", "Work with stores and data:",
 		compactCommand(), importCommand(), inspectCommand(), migrateCommand(), renameCommand(), restoreCommand(), pruneCommand(), verifyCommand())
 	addGroup("other", "Other commands:", demoCommand(), versionCommand())

@@ -19,8 +19,8 @@ func reportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "report --file FILE",
 		Short: "Write a .tar.gz for a bug report, without messages or secrets",
-		Long: `Write a .tar.gz with a node's status, metrics, profiles and versions, facts about
-its machine, a list of its store's files, and its configuration without secrets.
+		Long: `Write a .tar.gz with a node's status, events, metrics, profiles and versions, facts
+about its machine, a list of its store's files, and its configuration without secrets.
 The file holds no messages and no log. Run the command on the node's machine,
 as root or as the node's account. It overwrites nothing.
 

@@ -41,6 +41,7 @@ func (n *Node) clientPages() (monitor.Clients, error) {
 func (n *Node) serveClients(srv *natsembed.Server) {
 	n.clients.Store(clients.New(clients.Options{
 		Name: n.config.Name, Loop: n.inspect, Clock: n.observer.LogClock, Server: srv, Status: n.board.Status, Broker: n.brokerOf,
+		OwnEvents:  n.ownEvents,
 		Accounts:   func() []string { return n.member.BrokerAccounts() },
 		HasGateway: func() bool { return n.member.DeviceService() == device.Gateway },
 		Send:       func(to string, body []byte) { n.mail.call(func() { n.peers.Send(to, clients.FrameKind, body) }) },

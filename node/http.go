@@ -52,6 +52,7 @@ func (n *Node) serveHTTP(srv *natsembed.Server) {
 		Clock: n.observer.LogClock, ClearLosses: n.member.ClearLossesOf, BareETags: n.config.HTTP.BareETags,
 		Inventory: n.observer.Inventory, StreamRate: n.observer.StreamRate,
 		Clients: n.clients.Load(), DeleteSession: n.sessionPages().Delete, ClearRetained: n.clearRetained,
+		Events:       n.siteEvents,
 		KeepsGateway: n.links.KeepsGateway(),
 		RateLimits:   &n.rateLimits,
 		Topics:       topics.Tree{Loop: n.inspect, Clock: n.observer.LogClock, Broker: n.brokerOf},

@@ -41,6 +41,7 @@ func (n *Node) addRoutes(monitor *monitor.Monitor) {
 	monitor.ServeStreams(streamPages{n})
 	monitor.ServeSessions(n.sessionPages())
 	monitor.ServeClients(n.clientPages)
+	monitor.ServeEvents(n.siteEvents)
 	monitor.ServeRetained(n.retainedPages())
 	monitor.ServeImports(n.importDatabase)
 	monitor.ServeBridges(bridgePages{n})

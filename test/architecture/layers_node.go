@@ -21,7 +21,7 @@ var nodeLayers = map[string]layer{
 		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", recovery + "archive", recovery + "archive/objects",
 		serving + "mosquittoimport", status + "collect/clients", status + "collect/streamstats", status + "collect/topics",
 		"internal/host/shell", "internal/mosquitto/database", serving + "ratelimit",
-		status + "journal",
+		status + "events", status + "journal",
 	}},
 
 	serving + "httpapi": {imports: []string{
@@ -30,7 +30,7 @@ var nodeLayers = map[string]layer{
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", status + "nodestatus", "internal/header",
 		serving + "httpapi/listener", serving + "httpapi/logins", serving + "ratelimit", serving + "reserved", serving + "rights",
 		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/streamstats", status + "collect/workmeter", status + "findings",
-		serving + "broker", status + "collect/clients", status + "collect/topics",
+		serving + "broker", status + "collect/clients", status + "collect/topics", status + "events",
 	}},
 	serving + "httpapi/listener": {imports: []string{"internal/host/ports"}},
 	serving + "httpapi/logins":   {},
@@ -96,14 +96,14 @@ var nodeLayers = map[string]layer{
 	}},
 	status + "collect/clients": {imports: []string{
 		"internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "broker", embedding + "mqttport",
-		"internal/host/shell", status + "collect/streamstats", status + "findings", status + "nodestatus",
+		"internal/host/shell", status + "collect/streamstats", status + "events", status + "findings", status + "nodestatus",
 	}},
 	status + "collect/topics":      {imports: []string{"internal/host/shell", "internal/mqtt/natsmap", "internal/mqtt/topictree", "node/machine", serving + "broker", status + "collect/streamstats", status + "nodestatus"}},
 	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
 	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
 	status + "monitor": {imports: []string{
-		"internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mosquitto/database",
+		"internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mosquitto/database", status + "events",
 		"internal/host/container", "internal/host/ports", "internal/host/shell", process + "impact", "internal/forecast", "mesh", status + "monitor/peeruid", status + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	status + "monitor/metrics": {imports: []string{
 		"internal/mqtt/bridge", serving + "ratelimit",
@@ -115,8 +115,9 @@ var nodeLayers = map[string]layer{
 		"internal/webpage", status + "collect/streamstats", status + "collect/workmeter", status + "monitor",
 		status + "nodestatus",
 	}},
+	status + "events": {imports: []string{"internal/health", "internal/host/printable"}},
 	status + "monitorclient": {imports: []string{
-		"internal/mqtt/bridge", "internal/mqtt/mqttlog",
+		"internal/mqtt/bridge", "internal/mqtt/mqttlog", status + "events",
 		process + "impact", "internal/feature", "internal/forecast", "mesh", "node/config", status + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
 	status + "activity": {pure: true},
 	status + "journal":  {imports: []string{status + "events"}},

@@ -15,6 +15,7 @@ import (
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/collect/topics"
 	"holdfast/node/internal/status/collect/workmeter"
+	"holdfast/node/internal/status/events"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
 )
@@ -36,6 +37,8 @@ type Options struct {
 	StreamRate func(machine.Incarnation) (perSecond float64, known bool)
 	Clients    *clients.Directory
 	Topics     topics.Tree
+	// Events returns those of all members, not merged.
+	Events func(context.Context, events.Query) events.List
 	// DeleteSession returns when an MQTT session is gone. Its errors may wrap those of broker.Broker.DeleteSession.
 	DeleteSession func(ctx context.Context, account, clientID string) error
 	// ClearRetained is the same for the retained message of a topic.
@@ -97,6 +100,7 @@ func New(opts Options) http.Handler {
 		"DELETE /v1/clients/{client}/session":  forAdmins(deleteSession),
 
 		"GET /v1/overview": forAdmins(getOverview),
+		"GET /v1/events":   forAdmins(listEvents),
 		"GET /v1/sites":    forAdmins(listSites),
 		"POST /v1/streams/{stream}/consumers/{consumer}/retry":   forAdmins(retryMessage),
 		"POST /v1/streams/{stream}/consumers/{consumer}/give-up": forAdmins(giveUpMessage),

@@ -40,6 +40,11 @@ func monitorParts(ctx context.Context, opts Options) []part {
 			return text.Bytes(), err
 		}},
 		page("status.json", "/status", 0),
+		{"events.txt", func() ([]byte, error) {
+			var text bytes.Buffer
+			err := monitorclient.PrintEvents(&text, opts.Monitor, time.Time{}, false)
+			return text.Bytes(), err
+		}},
 		page("metrics.txt", "/metrics", 0),
 		// With debug=2, the stacks would have the values of arguments, and so bytes of messages or keys.
 		page("profiles/goroutines.txt", "/debug/pprof/goroutine?debug=1", 0),

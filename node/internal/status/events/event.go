@@ -12,6 +12,8 @@ type Event struct {
 	ID     string    `json:"id"`
 	Time   time.Time `json:"time"`
 	Member string    `json:"member"` // that has recorded it
+	// Also names the other members that have recorded the same at about the same time. Only Merge sets it.
+	Also []string `json:"also,omitempty"`
 	// Kind is one of the constants, or the kind of a problem.
 	Kind string `json:"kind"`
 	// Severity is "" unless a problem of the status begins or ends.
@@ -28,11 +30,29 @@ type Event struct {
 	Last  time.Time `json:"last,omitzero"`
 }
 
+// Newest is the time of the last occurrence.
+func (e *Event) Newest() time.Time {
+	if e.Last.After(e.Time) {
+		return e.Last
+	}
+	return e.Time
+}
+
+// Query selects events.
+type Query struct {
+	Since time.Time // of the last occurrence
+	Last  int       // bounds the events of each member to the newest; 0 selects all
+	// Known has Digests of an earlier list. A member whose events are the same leaves them out.
+	Known []string
+}
+
 // List has the events of a site, the oldest first.
 type List struct {
 	Events []Event `json:"events"`
-	// Missing names the members that have not responded, or whose release records no events.
+	// Missing names the members that have not responded.
 	Missing []string `json:"missing,omitempty"`
 	// Notes says why a member's events may be incomplete, for example because it keeps them only in RAM.
 	Notes []string `json:"notes,omitempty"`
+	// Digests has a value for each member, which changes with its events. A merged list has none.
+	Digests []string `json:"digests,omitempty"`
 }

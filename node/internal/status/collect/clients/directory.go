@@ -13,6 +13,7 @@ import (
 	"holdfast/node/internal/embedding/mqttport"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/status/collect/streamstats"
+	"holdfast/node/internal/status/events"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
 )
@@ -47,6 +48,8 @@ type Options struct {
 	Clock  streamstats.Clock
 	Server Server
 	Status func() *nodestatus.Status // never returns nil
+	// OwnEvents returns the events of this member.
+	OwnEvents func(events.Query) events.List
 	// Send queues a frame for a member. It may get lost.
 	Send func(to string, body []byte)
 
@@ -86,6 +89,10 @@ type frame struct {
 	// Filter asks for a Ranking instead of Clients.
 	Filter  *nodestatus.ClientFilter `json:",omitempty"`
 	Ranking *nodestatus.ClientList   `json:",omitempty"`
+
+	// EventQuery asks for Events instead of Clients.
+	EventQuery *events.Query `json:",omitempty"`
+	Events     *events.List  `json:",omitempty"`
 }
 
 // Page is a part of the list of clients.
@@ -227,6 +234,8 @@ func (d *Directory) respond(question *frame) *frame {
 	response := &frame{Number: question.Number}
 	var err error
 	switch {
+	case question.EventQuery != nil:
+		response.Events = new(d.OwnEvents(*question.EventQuery))
 	case question.AsksUntaken:
 		response.Untaken, err = d.untakenHere(question.Query.Account)
 	case question.Filter != nil:

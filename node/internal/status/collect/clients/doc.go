@@ -9,5 +9,6 @@
 //	rates.go      their present rates
 //	ranking.go    the clients of all accounts, the busiest first
 //	directory.go  the questions to the other members
+//	events.go     their events, which travel in the same way
 //	untaken.go    the topics that their MQTT clients have published in vain
 package clients

@@ -1,0 +1,128 @@
+package events
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"holdfast/internal/health"
+)
+
+var night = time.Date(2027, 1, 4, 23, 59, 0, 0, time.UTC)
+
+// gather returns what a node gets from some members.
+func gather(q Query, journals ...[]Event) *List {
+	var list List
+	for _, journal := range journals {
+		list.Add(new(q.Select(slices.Clone(journal))))
+	}
+	return &list
+}
+
+func TestLinesShowAnEventOfSeveralMembersOnce(t *testing.T) {
+	at := func(seconds int) time.Time { return night.Add(time.Duration(seconds) * time.Second) }
+	full := func(member string, seconds int) Event {
+		return Event{Time: at(seconds), Member: member, Kind: health.NoSpace, Severity: health.Alarm, Text: "the disk is full"}
+	}
+	list := gather(Query{Since: at(0)},
+		[]Event{
+			{Time: at(-1), Member: "n1", Kind: "started", Text: "is too old"},
+			{Time: at(-9), Last: at(70), Count: 3, Member: "n1", Kind: "started", Text: "started"},
+			full("n1", 12),
+		},
+		[]Event{
+			{Time: at(0), Member: "n2", Kind: "started", Text: "started"},
+			full("n2", 10),
+			{Time: at(61), Member: "n2", Kind: health.NoSpace, Severity: health.Alarm, Ends: true, Text: "has space again\n\x1b[2J"},
+		},
+		[]Event{full("n3", 3600)})
+	printer := Printer{Zone: time.UTC}
+	const want = `Monday, 2027-01-04 (UTC)
+23:58:51  n1     started (3 times until 2027-01-05 00:00:10)
+23:59:00  n2     started
+23:59:10  n1,n2  ALARM: the disk is full
+Tuesday, 2027-01-05 (UTC)
+00:00:01  n2     has space again��[2J
+00:59:00  n3     ALARM: the disk is full
+`
+	if got := printer.Lines(list.Merged().Events); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestLastKeepsAnOldEventThatHasJustRepeated(t *testing.T) {
+	list := gather(Query{Last: 2}, []Event{
+		{ID: "flaps", Time: night, Last: night.Add(time.Hour), Count: 2}, {ID: "old", Time: night.Add(1)}, {ID: "new", Time: night.Add(2)},
+	})
+	if len(list.Events) != 2 || list.Events[0].ID != "flaps" || list.Events[1].ID != "new" {
+		t.Errorf("got %+v", list.Events)
+	}
+}
+
+// The rule: a follower tells each occurrence that happens after its first list exactly once, as soon as it hears that member.
+// Clocks may jump, and members may be out of reach.
+func TestFollowerTellsEachOccurrenceOnce(t *testing.T) {
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		journals, untold := make([][]Event, 3), make([]map[string]bool, 3)
+		for m := range journals {
+			journals[m] = []Event{{ID: "old", Member: fmt.Sprint(m), Time: night.Add(-time.Hour)}}
+			untold[m] = map[string]bool{}
+		}
+		follower := Follower{Since: night}
+		list := gather(Query{}, journals...)
+		if news := follower.News(list); len(news) > 0 {
+			t.Fatalf("seed %d: the first list gives %+v", seed, news)
+		}
+		for step := range 100 {
+			m := random.IntN(len(journals))
+			now := night.Add(time.Duration(random.IntN(2000)-1000) * time.Hour)
+			some := &journals[m][random.IntN(len(journals[m]))]
+			switch random.IntN(4) {
+			case 0:
+				journals[m] = append(journals[m], Event{ID: fmt.Sprint(step), Member: fmt.Sprint(m), Time: now})
+				untold[m][fmt.Sprint(m, "/", step)] = true
+			case 1:
+				some.Count, some.Last = max(some.Count, 1)+1, now
+				untold[m][some.Member+"/"+some.ID] = true
+			case 2:
+				some.Time = now // the clock has been set
+			case 3:
+				var heard [][]Event
+				want, got := map[string]bool{}, map[string]bool{}
+				for m := range journals {
+					if random.IntN(3) > 0 {
+						heard = append(heard, journals[m])
+						maps.Copy(want, untold[m])
+						clear(untold[m])
+					}
+				}
+				list = gather(Query{Known: list.Digests}, heard...)
+				news := follower.News(list)
+				for _, e := range news {
+					got[e.Member+"/"+e.ID] = true
+				}
+				if !maps.Equal(got, want) || len(news) != len(want) {
+					t.Fatalf("seed %d, step %d: told %+v, want %v", seed, step, news, want)
+				}
+			}
+		}
+	}
+}
+
+func TestFollowerTellsAProblemOnceThatMembersReportInTurn(t *testing.T) {
+	problem := func(member, id string, seconds time.Duration) Event {
+		return Event{ID: id, Member: member, Time: night.Add(seconds * time.Second), Kind: health.NoSpace, Severity: health.Alarm}
+	}
+	var follower Follower
+	n1, n2 := []Event{problem("n1", "a", 1)}, []Event{problem("n2", "a", 0)}
+	first := follower.News(gather(Query{}, n1))
+	second := follower.News(gather(Query{}, n1, n2))
+	third := follower.News(gather(Query{}, n1, append(n2, problem("n2", "b", 9))))
+	if len(first) != 1 || len(second) != 0 || len(third) != 1 {
+		t.Errorf("told %+v, %+v and %+v", first, second, third)
+	}
+}

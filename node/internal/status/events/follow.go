@@ -1,0 +1,66 @@
+package events
+
+import (
+	"slices"
+	"time"
+)
+
+// Follower finds the new events in lists that it gets one after the other. An event is new by its ID and its count, and not by its
+// time. So a member with a wrong clock, or one that was out of reach, loses none.
+type Follower struct {
+	// Since applies to the first events that are heard of each member.
+	Since time.Time
+
+	counts map[string]map[string]int // by member and ID, in the member's last list
+	told   []Event                   // the latest news, which a later list of another member may repeat
+}
+
+// toldEvents bounds Follower.told.
+const toldEvents = 1000
+
+// News takes a list that is not merged. It returns the new events, merged, in the order of their last occurrences.
+func (f *Follower) News(l *List) []Event {
+	counts := map[string]map[string]int{}
+	var news List
+	for _, e := range l.Events {
+		if counts[e.Member] == nil {
+			counts[e.Member] = map[string]int{}
+		}
+		counts[e.Member][e.ID] = e.Count
+		known, isHeard := f.counts[e.Member]
+		count, isKnown := known[e.ID]
+		if isHeard && (!isKnown || e.Count > count) || !isHeard && !e.Newest().Before(f.Since) {
+			news.Events = append(news.Events, e)
+		}
+	}
+	for member, known := range f.counts {
+		if counts[member] == nil {
+			counts[member] = known
+		}
+	}
+	f.counts = counts
+	slices.SortStableFunc(news.Events, func(a, b Event) int { return a.Newest().Compare(b.Newest()) })
+	before := len(f.told)
+	for _, e := range news.Events {
+		f.tell(e)
+	}
+	fresh := slices.Clone(f.told[before:])
+	f.told = slices.Delete(f.told, 0, max(len(f.told)-toldEvents, 0))
+	return fresh
+}
+
+// tell adds an event to told, unless another member has told it.
+func (f *Follower) tell(e Event) {
+	for i := len(f.told) - 1; i >= 0; i-- {
+		first := &f.told[i]
+		if !first.isAboutTheSame(&e) {
+			continue
+		}
+		if first.Member != e.Member && !slices.Contains(first.Also, e.Member) && first.Newest().Sub(e.Newest()).Abs() <= together {
+			first.Also = append(first.Also, e.Member)
+			return
+		}
+		break
+	}
+	f.told = append(f.told, e)
+}

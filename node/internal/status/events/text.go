@@ -1,0 +1,74 @@
+package events
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/health"
+	"holdfast/internal/host/printable"
+)
+
+// maxLineBytes bounds the text of a line.
+const maxLineBytes = 2000
+
+// Printer turns events into lines. It begins each day with a line that has the date.
+type Printer struct {
+	Zone *time.Location
+	// AtNewest dates a repeated event by its last occurrence instead of its first.
+	AtNewest bool
+
+	day   string
+	width int // of the column of members
+}
+
+// Lines returns a line for each event. The time and the members are one word each, and only an alarm has "ALARM:" as the third.
+func (p *Printer) Lines(all []Event) string {
+	for i := range all {
+		p.width = max(p.width, len(all[i].members()))
+	}
+	var b strings.Builder
+	for i := range all {
+		e := &all[i]
+		at, other, word := e.Time, e.Last, "until"
+		if p.AtNewest {
+			at, other, word = e.Newest(), e.Time, "since"
+		}
+		at = at.In(p.Zone)
+		if day := at.Format("Monday, 2006-01-02 (MST)"); day != p.day {
+			p.day = day
+			fmt.Fprintln(&b, day)
+		}
+		fmt.Fprintf(&b, "%s  %-*s  %s%s", at.Format(time.TimeOnly), p.width, e.members(), e.label(), printable.Line(e.Text, maxLineBytes))
+		if e.Count > 1 {
+			fmt.Fprintf(&b, " (%d times %s %s)", e.Count, word, other.In(p.Zone).Format(time.DateTime))
+		}
+		b.WriteString("\n")
+	}
+	return b.String()
+}
+
+func (e *Event) members() string {
+	names := slices.Sorted(slices.Values(append([]string{e.Member}, e.Also...)))
+	return printable.Line(strings.Join(names, ","), maxLineBytes)
+}
+
+func (e *Event) label() string {
+	if e.Severity == health.Alarm && !e.Ends {
+		return "ALARM: "
+	}
+	return ""
+}
+
+// Remarks returns a line for each reason why the list may be incomplete.
+func (l *List) Remarks() (lines []string) {
+	for _, name := range l.Missing {
+		lines = append(lines, name+" does not respond, so its events are not listed")
+	}
+	lines = append(lines, l.Notes...)
+	for i := range lines {
+		lines[i] = printable.Line(lines[i], maxLineBytes)
+	}
+	return lines
+}
