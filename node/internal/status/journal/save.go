@@ -14,10 +14,10 @@ import (
 const (
 	blockCost = 5 * time.Minute
 	maxCredit = 190 * blockCost
-	// reserve is not spent on bulk: repetitions, and kinds with more than bulkRecords that wait. So other events are
-	// written at once, however long a problem flaps.
-	reserve     = 60 * blockCost
-	bulkRecords = 8
+	// reserve is not spent on repetitions, or on a kind with more than rareLines in a day. Samples may take half of it.
+	// So a rare event is written at once, however long a problem flaps.
+	reserve   = 60 * blockCost
+	rareLines = 8
 )
 
 // ledger is what the writer knows about the file.
@@ -91,11 +91,23 @@ func (b *book) records(yield func(record) bool) {
 	yield(record{Facts: &b.facts})
 }
 
-func (r *record) kind() string {
-	if r.Line == nil {
-		return ""
+// floors returns a function that says how much credit the write of a record must leave.
+func (b *book) floors() func(record) time.Duration {
+	recent := map[string]int{}
+	for _, l := range b.lines {
+		if !l.isSaved || b.date(b.now).Sub(b.date(l.Last)) < 24*time.Hour {
+			recent[l.Kind]++
+		}
 	}
-	return r.Line.Kind
+	return func(r record) time.Duration {
+		switch {
+		case r.Sample != nil:
+			return reserve / 2
+		case r.Line != nil && (r.Line.Count > 1 || recent[r.Line.Kind] > rareLines):
+			return reserve
+		}
+		return 0
+	}
 }
 
 func (l *ledger) earn(c *calendar) {
@@ -111,11 +123,9 @@ func (l *ledger) earn(c *calendar) {
 func (l *ledger) choose(b *book, stop *line) (chosen []record) {
 	var unsaved []record
 	var isUsed [maxSlots + 1]bool
-	waiting := map[string]int{}
 	for r := range b.records {
 		if isUsed[r.state().slot] = true; !r.state().isSaved || l.mustRewrite {
 			unsaved = append(unsaved, r)
-			waiting[r.kind()]++
 		}
 	}
 	if len(unsaved) == 0 {
@@ -123,19 +133,16 @@ func (l *ledger) choose(b *book, stop *line) (chosen []record) {
 	}
 	l.earn(&b.calendar)
 	isPaid := map[int]bool{} // by block
-	free := 1
+	floorOf, free := b.floors(), 1
 	for _, r := range unsaved {
 		for isUsed[free] {
 			free++
 		}
 		slot := cmp.Or(r.state().slot, free)
-		block, floor := (slot-1)*slotBytes/blockBytes, time.Duration(0)
-		if waiting[r.kind()] > bulkRecords || (r.Line != nil && r.Line.Count > 1) {
-			floor = reserve
-		}
+		block := (slot - 1) * slotBytes / blockBytes
 		isOwed := stop != nil && r.Line == stop && l.saysRunning
 		if !isPaid[block] && !l.mustRewrite {
-			if l.credit-blockCost < floor && !isOwed {
+			if l.credit-blockCost < floorOf(r) && !isOwed {
 				continue
 			}
 			l.credit, isPaid[block] = l.credit-blockCost, true

@@ -70,10 +70,9 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 		if ending, hasEnded := endings[l.key]; hasEnded || unseenFor[l.key] > w.settleTime {
 			b.end(l, ending, !hasEnded)
 			delete(unseenFor, l.key)
-			delete(w.isLinkDown, l.key)
-		}
-		if ending := endings[l.key]; ending != "" {
-			w.isLinkDown[l.key] = false
+			if !hasEnded {
+				delete(w.isLinkDown, l.key)
+			}
 		}
 	}
 	w.last, w.lastAt, w.unseenFor = s, b.now.Up, unseenFor
@@ -135,7 +134,8 @@ func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]b
 		p := &present[i]
 		if _, isKnown := began[p.key]; !isKnown {
 			if at := formerText(gone, p); at >= 0 {
-				began[p.key], gone = gone[at].began, slices.Delete(gone, at, at+1)
+				began[p.key] = gone[at].began
+				gone = slices.Delete(gone, at, at+1)
 			} else {
 				began[p.key] = p.key
 				begin(b, p.key, p.text)

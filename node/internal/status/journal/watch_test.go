@@ -1,0 +1,133 @@
+package journal
+
+import (
+	"testing"
+	"time"
+
+	"holdfast/internal/health"
+	"holdfast/internal/mqtt/bridge"
+	"holdfast/node/internal/status/nodestatus"
+)
+
+// night has a power failure while a bridge is down.
+func (r *rig) night() {
+	r.status.Members = []nodestatus.MemberStatus{{Name: "n1", Role: "leader"}, {Name: "n2"}}
+	r.status.Leader, r.status.Bridges = "n1", []bridge.Status{{Name: "cloud", Account: "A", Reason: "connecting"}}
+	r.run()
+	r.status.Bridges[0].Connected, r.status.Members[1].Connected = true, true
+	r.pass(3 * time.Second)
+	r.AddSample([]byte(`{"rate":7}`))
+	r.status.Bridges[0] = bridge.Status{Name: "cloud", Account: "A", Reason: "connection refused"}
+	r.pass(58 * time.Minute)
+	r.cutPower(16 * time.Minute)
+	r.loseClock()
+	r.status.Leader, r.status.Serving, r.status.Waiting = "", false, "no leader"
+	r.run()
+	r.pass(10 * time.Minute)
+	r.clockError = 0
+	r.status.Leader, r.status.Serving, r.status.Bridges[0].Connected = "n1", true, true
+	r.pass(time.Hour)
+	r.halt()
+}
+
+const nightEvents = `
+01:00:02 started
+01:00:02 became the leader
+01:58:05 bridge "cloud" is down: connection refused
+02:14:07 started after a power failure or a reboot; it stopped some time after 01:58 UTC
+02:24:07 does not serve: no leader
+03:24:07 bridge "cloud" is up again, after 1 h 26 min
+03:24:07 serves again, after 1 h 0 min
+03:24:07 became the leader
+03:24:07 stopped in an orderly way`
+
+func TestANightWithAPowerFailure(t *testing.T) {
+	r := newRig(t)
+	r.night()
+	r.expect(nightEvents)
+	if down := r.ofKind("bridge_down"); down[0].Account != "A" || down[1].Account != "A" {
+		t.Errorf("other accounts would see %+v", down)
+	}
+}
+
+func TestAProblemWhoseTextChangesIsOneProblem(t *testing.T) {
+	r := newRig(t).run()
+	for _, texts := range [][]string{
+		{`n2 cannot repair 1 entry of "7" yet: the disk is full`},
+		{`n2 cannot repair 25 entries of "7" yet: the disk is full`, `n2 cannot repair 1 entry of "8" yet: the disk is full`},
+		{`n2 cannot repair 26 entries of "7" yet: it has no leader`, `n2 cannot repair 2 entries of "8" yet: the disk is full`},
+		{`n2 cannot repair 27 entries of "7" yet: it has no leader`},
+		{"something else"},
+	} {
+		r.warn(health.Repair, texts...)
+		r.pass(time.Minute)
+	}
+	r.expect(`
+01:00:02 started
+01:01:02 n2 cannot repair 1 entry of "7" yet: the disk is full
+01:02:02 n2 cannot repair 1 entry of "8" yet: the disk is full
+01:04:02 resolved, after 2 min: n2 cannot repair 1 entry of "8" yet: the disk is full
+01:05:02 resolved, after 4 min: n2 cannot repair 1 entry of "7" yet: the disk is full
+01:05:02 something else`)
+}
+
+func TestAProblemOutlastsARestartOnlyIfItShowsAgain(t *testing.T) {
+	r := newRig(t)
+	r.warn(health.OpenPort, "stays for 5 s", "goes")
+	r.run().halt()
+	r.warn(health.OpenPort)
+	r.run()
+	r.warn(health.OpenPort, "stays for 2 min")
+	r.pass(time.Minute)
+	r.pass(2 * time.Minute)
+	r.expect(`
+01:00:02 started
+01:00:02 stays for 5 s
+01:00:02 goes
+01:00:02 stopped in an orderly way
+01:00:04 started
+01:03:04 no longer reports: goes`)
+}
+
+func TestChangesBetweenTwoRunsAreEvents(t *testing.T) {
+	r := newRig(t)
+	r.status.Upgrade = &nodestatus.UpgradeStatus{}
+	r.status.Members = []nodestatus.MemberStatus{{Name: "n1"}, {Name: "n2", Connected: true}}
+	r.run()
+	r.status.Members[1].Connected = false
+	r.pass(time.Second)
+	r.status.Version, r.status.Store, r.status.Upgrade, r.status.Members = "1.2", "b", nil, r.status.Members[:1]
+	r.run()
+	r.status.Store, r.status.Lineage, r.status.Foundings, r.status.Reloads = "c", "2/b", []string{"epoch 1", "epoch 2"}, 1
+	r.pass(time.Hour)
+	r.expect(`
+01:00:02 started
+01:00:03 has no connection to n2
+01:00:05 started after a crash; it stopped some time after 01:00 UTC
+01:00:05 runs another release: 1.2
+01:00:05 the upgrade is finalized
+01:00:05 the members are now n1
+01:00:05 has healed: it serves from a new store, with the data of the other members
+02:00:05 no longer reports: has no connection to n2
+02:00:05 reloaded its configuration
+02:00:05 the cluster has a new lineage: epoch 2`)
+}
+
+func TestBootsWhoseClockWasNeverSetStayInOrder(t *testing.T) {
+	r := newRig(t).run()
+	for range 2 {
+		r.cutPower(time.Hour)
+		r.loseClock()
+		r.run()
+	}
+	r.clockError = 100 * 365 * 24 * time.Hour // which destroys nothing
+	r.pass(time.Second)
+	r.clockError = 0
+	r.pass(time.Second)
+	r.cutPower(time.Hour)
+	r.run().expect(`
+01:00:02 started
+03:00:04 started after a power failure or a reboot; it stopped some time after 01:00 UTC
+03:00:06 started after a power failure or a reboot; it stopped some time after 03:00 UTC
+04:00:10 started after a power failure or a reboot; it stopped some time after 03:00 UTC`)
+}
