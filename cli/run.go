@@ -29,7 +29,7 @@ func runCommand() *cobra.Command {
 		Long: `Run a node until SIGTERM, SIGINT or SIGUSR2. Without a configuration, the node is a durable
 one-node cluster on loopback. Flags override the configuration. SIGHUP reloads it.`,
 		Example: `  holdfast run
-  holdfast run --mqtt 127.0.0.1:1883
+  holdfast run --mqtt 127.0.0.1:1883 --http 127.0.0.1:8080
   holdfast run --mosquitto /etc/mosquitto/mosquitto.conf
   holdfast run -c /etc/holdfast/holdfast.toml`,
 	}
@@ -40,6 +40,7 @@ one-node cluster on loopback. Flags override the configuration. SIGHUP reloads i
 	cmd.Flags().StringVar(&overrides.MQTT, "mqtt", "", "`HOST:PORT` for MQTT devices; port 0 picks a free port")
 	cmd.Flags().StringVar(&overrides.Mosquitto, "mosquitto", "", "serve MQTT devices as this `FILE` of Mosquitto says")
 	cmd.Flags().StringVar(&overrides.Monitor, "monitor", "", "`HOST:PORT` of the monitor; port 0 picks a free port")
+	cmd.Flags().StringVar(&overrides.HTTP, "http", "", "`HOST:PORT` of the console and the HTTP API; port 0 picks a free port")
 	verbose := cmd.Flags().Bool("debug", false, "also log debug messages")
 	cmd.Flags().StringVar(&overrides.LogFormat, "log-format", "", "the log's `FORMAT`: text or json")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -61,7 +62,7 @@ func loadAndRun(log io.Writer, file string, overrides config.Overrides) error {
 	}
 	logger := newLogger(log, settings)
 	if err == nil {
-		err = run(cfg, logger)
+		err = run(cfg, logger, log)
 	}
 	if err != nil && settings.Format == config.LogJSON {
 		logger.Error("holdfast failed", "error", err)
@@ -70,7 +71,7 @@ func loadAndRun(log io.Writer, file string, overrides config.Overrides) error {
 	return err
 }
 
-func run(cfg *config.Config, logger *slog.Logger) error {
+func run(cfg *config.Config, logger *slog.Logger, log io.Writer) error {
 	slog.SetDefault(logger) // libraries log through the standard logger
 	logger.Info("starting holdfast", "version", node.Version)
 	for _, note := range cfg.Notes() {
@@ -94,6 +95,9 @@ func run(cfg *config.Config, logger *slog.Logger) error {
 	go reloadOnHangup(n, hangups)
 	if container.IsInside() {
 		go announceReadiness(stopping, n, cfg, logger)
+	}
+	if isTerminal(log) && cfg.Log.Format != config.LogJSON {
+		go printAddresses(stopping, log, n)
 	}
 	select {
 	case <-n.Done():

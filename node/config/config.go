@@ -171,6 +171,7 @@ type Overrides struct {
 	MQTT      string
 	Mosquitto string `json:",omitempty"`
 	Monitor   string
+	HTTP      string `json:",omitempty"`
 	LogLevel  string
 	LogFormat string
 
@@ -291,6 +292,7 @@ func (c *Config) override(o Overrides) {
 		{"--mqtt", "mqtt.listen", o.MQTT, &c.MQTT.Listen},
 		{"--mosquitto", mosquittoKey, o.Mosquitto, &c.MQTT.Include},
 		{"--monitor", "monitor.listen", o.Monitor, &c.Monitor.Listen},
+		{"--http", "http.listen", o.HTTP, &c.HTTP.Listen},
 		{"--debug", "log.level", o.LogLevel, &c.Log.Level},
 		{"-c", "nats.include", o.NATSInclude, &c.NATS.Include},
 		{"--log-format", "log.format", o.LogFormat, &c.Log.Format},
