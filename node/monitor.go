@@ -67,13 +67,14 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 		began := time.Now().UTC()
 		stored := statusbuilder.CountStored(n.member.Machine())
 		contents := &backup.Contents{Streams: stored.Streams, Messages: stored.InStreams, OfMQTT: stored.Retained + stored.Queued}
+		foundings := slices.Clone(n.member.Local().Foundings)
 		ready <- &backup.Snapshot{
 			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: began, Index: index, Bytes: bytes,
 				Level: export.Level(), Contents: contents},
 			Next: backup.AwaitRepairs(ctx, export, n.mayOmit(index)), LastIndex: n.member.Store().Last, Release: end,
 			Select: export.Select, Store: n.member.Store(), Split: export.Split, LogTime: n.member.LogTime(), DateOffset: n.dateOffset(),
-			Sent: func() { n.observer.NoteBackup(began) }, Lacks: n.record.BackupWitness(n.member),
-			Foundings: slices.Clone(n.member.Local().Foundings),
+			Sent: func() { n.observer.NoteBackup(began, foundings) }, Lacks: n.record.BackupWitness(n.member),
+			Foundings: foundings,
 		}
 	}
 	n.mail.call(func() { n.member.BeginBackup(request) })

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -210,5 +211,48 @@ func TestAMemberOnARAMDiskRemembersItsLastBackupAfterABoot(t *testing.T) {
 	n.Start()
 	if last := n.Status().LastBackup; !last.Equal(taken) {
 		t.Errorf("the last backup is of %v, want %v", last, taken)
+	}
+}
+
+func TestTheStatusDoubtsABackupWhoseMemberHasLostItsStore(t *testing.T) {
+	t.Parallel()
+	nodes := inprocess.StartCluster(t, servers.Cluster{Secret: secret}, 3)
+	backUp := func(n *inprocess.Node) {
+		if err := node.BackupTo(t.Context(), io.Discard, n.MonitorAddr().String(), io.Discard); err != nil {
+			t.Fatal(err)
+		}
+	}
+	backUp(nodes[0])
+	for _, n := range nodes {
+		awaitShown(t, n, " s ago, on n1\n")
+	}
+	taken := nodes[0].Status().LastBackup
+	nodes[0].Kill()
+	nodes[0].Start()
+	nodes.AwaitWhole()
+	awaitShown(t, nodes[0], " s ago, on n1\n", "!WARNING: the last backup")
+
+	nodes[0].Kill()
+	besideRecord, _ := filepath.Glob(nodes[0].File + ".record*") // a store on a RAM disk has left the time there
+	for _, path := range append(besideRecord, nodes[0].Member.Store) {
+		if err := os.RemoveAll(path); err != nil {
+			t.Fatal(err)
+		}
+	}
+	nodes[0].Start()
+	for _, n := range nodes {
+		awaitShown(t, n, "WARNING: the last backup may be gone, because n1 has lost its store since", "ago, on n1; it may be gone")
+		awaitSample(t, n, "last_backup_timestamp_seconds", float64(taken.Unix()))
+	}
+	nodes.AwaitWhole()
+	awaitProbe(t, func() error { // the status has whole seconds
+		if time.Since(taken) < time.Second {
+			return errors.New("the next backup would have the same time")
+		}
+		return nil
+	})
+	backUp(nodes[1])
+	for _, n := range nodes {
+		awaitShown(t, n, " s ago, on n2\n", "!WARNING: the last backup")
 	}
 }

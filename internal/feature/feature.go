@@ -120,6 +120,7 @@ const (
 	LiveReadings      = 11 // every host keeps the order of a bridge's messages with QoS 0 that are not in the log
 	CopyPerIdentifier = 11 // command: an MQTT session may get one copy of a message for each subscription identifier
 	ReportedDrops     = 11 // frame: a follower sends the leader the number of publishes that it has dropped for overload
+	BackupMaker       = 11 // store: the file with the time of the last backup also names its member
 	QueuedRepublishes = 11 // command: the outbox brings a republished message to MQTT sessions
 )
 

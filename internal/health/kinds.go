@@ -49,6 +49,7 @@ const (
 	MQTTSettings     = "mqtt_settings"
 	MQTTListener     = "mqtt_listener"
 	Bridge           = "bridge"
+	LostBackup       = "lost_backup"
 
 	// Other stands for the kind of a problem that an earlier or a later release has reported.
 	Other = "other"
@@ -62,7 +63,7 @@ var (
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
 		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate, NextStart, Bridge, MQTTSettings,
-		MQTTListener,
+		MQTTListener, LostBackup,
 	}
 )
 

@@ -82,7 +82,7 @@ var nodeLayers = map[string]layer{
 	status + "bugreport":         {imports: []string{"node/config", status + "monitorclient", "wal"}},
 	status + "collect/peerreport": {imports: []string{
 		"internal/mqtt/bridge",
-		"internal/forecast", "internal/mqtt/mqttlog", recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus"}},
+		"internal/forecast", "internal/mqtt/mqttlog", recovery + "archive", status + "collect/workmeter", status + "findings", status + "nodestatus", "protocol"}},
 	recovery + "recorder": {imports: []string{"internal/forecast", "internal/host/mounts", "mesh", "node/config", "node/machine",
 		"node/member", recovery + "archive", recovery + "backup", recovery + "record", "protocol", "replication", "wal"}},
 	status + "collect/statusbuilder": {imports: []string{

@@ -96,7 +96,7 @@ func getOverview(r *request) (any, error) {
 
 // namelessKinds are the problems that name nothing of any account, except in their LikelyCause.
 var namelessKinds = []string{
-	health.NoSpace, health.NoMemory, health.LowSpace, health.Disk, health.FailingDisk, health.Source, health.Quarantine,
+	health.NoSpace, health.NoMemory, health.LowSpace, health.Disk, health.FailingDisk, health.Source, health.Quarantine, health.LostBackup,
 	findings.DiskFilling, findings.MemoryFilling, findings.FailedBackup, findings.OldBackup,
 }
 

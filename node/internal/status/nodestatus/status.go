@@ -74,6 +74,10 @@ type Status struct {
 	// LastBackup is when the last backup that any member has sent completely was begun. It is zero
 	// if this node knows of none.
 	LastBackup time.Time `json:"last_backup,omitzero"`
+	// LastBackupMember has made that backup, or is "" if that is unknown. LastBackupDoubt is "" unless a warning says that the
+	// backup may be of no use. It is the rest of a sentence after "the last backup".
+	LastBackupMember string `json:"last_backup_member,omitempty"`
+	LastBackupDoubt  string `json:"last_backup_doubt,omitempty"`
 	// Archives has the targets of the table [archive].
 	Archives []ArchiveStatus `json:"archives,omitempty"`
 	// Certificates lists the certificates that this node presents.

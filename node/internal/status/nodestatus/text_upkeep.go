@@ -14,9 +14,16 @@ func (s *Status) describeLastBackup(b *strings.Builder, now time.Time) {
 	}
 	if s.LastBackup.IsZero() {
 		b.WriteString("last backup: none known\n")
-	} else {
-		fmt.Fprintf(b, "last backup: %s ago\n", sitereport.FormatAge(now.Sub(s.LastBackup)))
+		return
 	}
+	fmt.Fprintf(b, "last backup: %s ago", sitereport.FormatAge(now.Sub(s.LastBackup)))
+	if s.LastBackupMember != "" {
+		fmt.Fprintf(b, ", on %s", s.LastBackupMember)
+	}
+	if s.LastBackupDoubt != "" {
+		fmt.Fprintf(b, "; it %s", s.LastBackupDoubt)
+	}
+	b.WriteString("\n")
 }
 
 // describeUpkeep writes the facts about archives, certificates, uplinks and sources.

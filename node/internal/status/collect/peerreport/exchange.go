@@ -13,6 +13,7 @@ import (
 	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
+	"holdfast/protocol"
 )
 
 // FrameKind is the kind of the mesh frames that carry reports. The member's own kinds are lower.
@@ -37,7 +38,8 @@ type Report struct {
 	// A release that changes the form of a value must change its name too.
 	MQTT map[string]string `json:"mqtt,omitempty"`
 	// LastBackup is the time of the last backup that it knows of.
-	LastBackup time.Time `json:"last_backup,omitzero"`
+	LastBackup  time.Time   `json:"last_backup,omitzero"`
+	BackupMaker BackupMaker `json:"backup_maker,omitzero"`
 	// Archive describes archive.url. Only a leader sets it.
 	Archive *Archive `json:"archive,omitempty"`
 	// Notices has the losses of the cluster's archives, by subject.
@@ -70,6 +72,15 @@ type Report struct {
 	Clients *nodestatus.Clients `json:"clients,omitempty"`
 	// Work is the member's last second of work as leader.
 	Work workmeter.Sample `json:"work,omitzero"`
+}
+
+// BackupMaker says who has made a backup. It is zero if that member ran release 1.0.
+type BackupMaker struct {
+	Member string `json:"member"`
+	// Cluster is the first founding in the backup. A restore keeps it, and a total loss does not.
+	Cluster protocol.AttemptID `json:"cluster"`
+	// HasLostStore is true once that member has found that it no longer knows of the backup.
+	HasLostStore bool `json:"has_lost_store,omitempty"`
 }
 
 // Archive is the state of the cluster's archive. The others keep the log behind the cursor, in case they come to lead.

@@ -1,6 +1,7 @@
 package statusbuilder
 
 import (
+	"encoding/json"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -10,7 +11,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/feature"
+	"holdfast/internal/health"
 	"holdfast/node/config"
+	"holdfast/node/internal/status/collect/peerreport"
+	"holdfast/node/internal/status/nodestatus"
+	"holdfast/protocol"
 )
 
 // lastBackupFile is among the names that package wal accepts in a store's directory.
@@ -19,18 +25,29 @@ const lastBackupFile = "last-backup"
 // clockSlack is how far another member's clock may be ahead.
 const clockSlack = 10 * time.Minute
 
-// lastBackup is the time of the last backup. It is safe for concurrent use, and only Save waits for the disk.
+// lastBackup is what a member knows of the last backup. It is safe for concurrent use, and only Save waits for the disk.
 //
-// The time is for operators only. It is not in the log: members report it to each other, and each keeps the
-// latest in the files of lastBackupFiles. A file that is lost or unreadable means that no backup is known.
+// It is for operators only. It is not in the log: members report it to each other, and each keeps the latest in the files of
+// lastBackupFiles. A file that is lost or unreadable means that no backup is known. The first line of a file is the time.
+// From the level feature.BackupMaker on, a second line has the peerreport.BackupMaker as JSON.
 type lastBackup struct {
+	member string
 	paths  []string
 	logger *slog.Logger
-	last   atomic.Int64 // Unix seconds; 0: none
-	stored atomic.Bool  // Save may write
+	level  atomic.Int64 // of the store
+
+	mu   sync.Mutex
+	last backupNote
+	// remembered is the time in the files at the start, or that of this member's own last backup since.
+	remembered time.Time
 
 	saving sync.Mutex
-	saved  int64
+	saved  string
+}
+
+type backupNote struct {
+	time  time.Time // in whole seconds and UTC; zero for none
+	maker peerreport.BackupMaker
 }
 
 // lastBackupFiles returns the files in which a member keeps the time. A boot erases a RAM disk, so such a member
@@ -42,58 +59,103 @@ func lastBackupFiles(cfg *config.Config) (paths []string) {
 	return append(paths, filepath.Join(cfg.Store, lastBackupFile))
 }
 
-// openLastBackup takes the latest time in some files. Save brings the others up to date.
-func openLastBackup(paths []string, logger *slog.Logger) *lastBackup {
-	times := make([]int64, len(paths))
-	for i, path := range paths {
+// openLastBackup takes the latest note in some files. Save brings the others up to date.
+func openLastBackup(member string, paths []string, logger *slog.Logger) *lastBackup {
+	r := &lastBackup{member: member, paths: paths, logger: logger}
+	var texts []string
+	for _, path := range paths {
 		text, _ := os.ReadFile(path) // there may be none
-		if at, err := time.Parse(time.RFC3339, strings.TrimSpace(string(text))); err == nil {
-			times[i] = at.Unix()
+		texts = append(texts, string(text))
+		first, rest, _ := strings.Cut(string(text), "\n")
+		if at, err := time.Parse(time.RFC3339, strings.TrimSpace(first)); err == nil && at.After(r.last.time) {
+			r.last = backupNote{time: at.UTC()}
+			_ = json.NewDecoder(strings.NewReader(rest)).Decode(&r.last.maker) // without it, the maker is unknown
 		}
 	}
-	r := &lastBackup{paths: paths, logger: logger, saved: slices.Min(times)}
-	r.last.Store(slices.Max(times))
+	r.remembered = r.last.time
+	if len(slices.Compact(texts)) == 1 {
+		r.saved = texts[0]
+	}
 	return r
 }
 
-// Last returns the time of the last backup, or zero.
-func (r *lastBackup) Last() time.Time {
-	if last := r.last.Load(); last > 0 {
-		return time.Unix(last, 0).UTC()
-	}
-	return time.Time{}
+// Last returns the last backup.
+func (r *lastBackup) Last() backupNote {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.last
 }
 
-// Note takes the time of a backup if it is the latest. A time in the future comes from a wrong clock,
-// and must not hide the age of later backups: Note ignores such a time, and replaces it if the record has one.
-func (r *lastBackup) Note(at, now time.Time) {
-	noted, limit := at.Unix(), now.Add(clockSlack).Unix()
-	for noted > 0 && noted <= limit {
-		last := r.last.Load()
-		if noted <= last && last <= limit || r.last.CompareAndSwap(last, noted) {
-			return
-		}
+// NoteOwn takes a backup that this member has made of the cluster with that first founding.
+func (r *lastBackup) NoteOwn(at time.Time, cluster protocol.AttemptID, now time.Time) {
+	r.mu.Lock()
+	r.remembered = at
+	r.mu.Unlock()
+	r.Note(backupNote{at.Truncate(time.Second).UTC(), peerreport.BackupMaker{Member: r.member, Cluster: cluster}}, now)
+}
+
+// Note takes a backup if it is the latest. A time in the future comes from a wrong clock, and must not hide the age of later
+// backups: Note ignores such a time, and replaces it if the record has one.
+func (r *lastBackup) Note(heard backupNote, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	limit := now.Add(clockSlack)
+	if heard.time.Unix() <= 0 || heard.time.After(limit) {
+		return
+	}
+	// A member stores the time of its own backup at once. If it lacks that time, it has lost the disk or the directory.
+	if heard.maker.Member == r.member && heard.time.After(r.remembered) {
+		heard.maker.HasLostStore = true
+	}
+	knowsMore := r.last.maker.Member == "" || heard.maker.HasLostStore
+	if heard.time.After(r.last.time) || r.last.time.After(limit) || heard.time.Equal(r.last.time) && knowsMore {
+		r.last = heard
 	}
 }
 
-// AllowFile lets Save write. Call it once no earlier release can open the directory, because such a release
-// does not know the file.
-func (r *lastBackup) AllowFile() { r.stored.Store(true) }
+// SetLevel tells Save which form the releases that can open the store can read.
+func (r *lastBackup) SetLevel(level int) { r.level.Store(int64(level)) }
 
-// Save writes the time if it has changed. It logs a failure, and tries again with the next time.
+// Save writes the note if it has changed. It logs a failure, and tries again with the next change.
 func (r *lastBackup) Save() {
 	r.saving.Lock()
 	defer r.saving.Unlock()
-	last := r.last.Load()
-	if last == r.saved || !r.stored.Load() {
+	last, level := r.Last(), r.level.Load()
+	text := last.time.Format(time.RFC3339) + "\n"
+	if last.maker.Member != "" && level >= feature.BackupMaker {
+		maker, _ := json.Marshal(last.maker) // of a string, a number and a flag
+		text += string(maker) + "\n"
+	}
+	if text == r.saved || last.time.IsZero() || level < feature.LastBackupFile {
 		return
 	}
-	r.saved = last
+	r.saved = text
 	for _, path := range r.paths {
-		if err := overwrite(path, time.Unix(last, 0).UTC().Format(time.RFC3339)+"\n"); err != nil {
+		if err := overwrite(path, text); err != nil {
 			r.logger.Warn("cannot store the time of the last backup", "error", err)
 		}
 	}
+}
+
+// describe adds the last backup to a status that has its members, and warns if that backup may be of no use.
+func (r *lastBackup) describe(s *nodestatus.Status, foundings []protocol.Founding) {
+	last := r.Last()
+	maker := last.maker
+	s.LastBackup, s.LastBackupMember = last.time, maker.Member
+	switch {
+	case maker.Member == "" || len(foundings) == 0:
+		return
+	case maker.Cluster != foundings[0].Attempt.ID:
+		s.LastBackupDoubt = "is of the cluster that was lost, and has none of the present data"
+	case maker.HasLostStore:
+		s.LastBackupDoubt = "may be gone, because " + maker.Member + " has lost its store since"
+	case !slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.Name == maker.Member }):
+		s.LastBackupDoubt = "may be gone, because " + maker.Member + " is no longer a member"
+	default:
+		return
+	}
+	nodestatus.Add(s, health.Problem{Severity: health.Warning, Kind: health.LostBackup, Text: "the last backup " + s.LastBackupDoubt,
+		Remedy: "take a new one with `holdfast backup --file FILE` on a member, or wait for the nightly one"})
 }
 
 // overwrite does not truncate first, so it needs no free space. A crash leaves the old text or the new one, if both

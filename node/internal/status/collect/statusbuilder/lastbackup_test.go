@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/feature"
+	"holdfast/node/internal/status/nodestatus"
+	"holdfast/protocol"
 	"holdfast/wal"
 )
 
@@ -16,7 +19,7 @@ var (
 )
 
 func TestTheLatestTimeCountsUnlessAClockIsAhead(t *testing.T) {
-	r, nextYear := openLastBackup([]string{filepath.Join(t.TempDir(), lastBackupFile)}, quiet), noon.AddDate(1, 0, 0)
+	r, nextYear := openLastBackup("n1", []string{filepath.Join(t.TempDir(), lastBackupFile)}, quiet), noon.AddDate(1, 0, 0)
 	for _, step := range []struct {
 		what          string
 		at, now, want time.Time
@@ -29,7 +32,7 @@ func TestTheLatestTimeCountsUnlessAClockIsAhead(t *testing.T) {
 		{"this clock is ahead", nextYear, nextYear, nextYear},
 		{"this clock was corrected", noon.Add(time.Hour), noon.Add(time.Hour), noon.Add(time.Hour)},
 	} {
-		if r.Note(step.at, step.now); !r.Last().Equal(step.want) {
+		if r.Note(backupNote{time: step.at}, step.now); !r.Last().time.Equal(step.want) {
 			t.Fatalf("%s: %v, want %v", step.what, r.Last(), step.want)
 		}
 	}
@@ -37,8 +40,8 @@ func TestTheLatestTimeCountsUnlessAClockIsAhead(t *testing.T) {
 
 func TestTheFileIsWrittenOnceAllowedAndDoesNotMakeTheDirectoryForeign(t *testing.T) {
 	dir := t.TempDir()
-	r := openLastBackup([]string{filepath.Join(dir, lastBackupFile)}, quiet)
-	r.Note(noon, noon)
+	r := openLastBackup("n1", []string{filepath.Join(dir, lastBackupFile)}, quiet)
+	r.NoteOwn(noon, 7, noon)
 	r.Save()
 	if names, _ := os.ReadDir(dir); len(names) > 0 {
 		t.Fatalf("the previous release would find %v", names)
@@ -46,12 +49,15 @@ func TestTheFileIsWrittenOnceAllowedAndDoesNotMakeTheDirectoryForeign(t *testing
 	if err := os.WriteFile(filepath.Join(dir, lastBackupFile), []byte("corrupt, and longer than any time"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if last := openLastBackup([]string{filepath.Join(dir, lastBackupFile)}, quiet).Last(); !last.IsZero() {
+	if last := openLastBackup("n1", []string{filepath.Join(dir, lastBackupFile)}, quiet).Last().time; !last.IsZero() {
 		t.Errorf("a corrupt file gives %v", last)
 	}
-	r.AllowFile()
+	r.SetLevel(feature.BackupMaker - 1)
 	r.Save()
-	if last := openLastBackup([]string{filepath.Join(dir, lastBackupFile)}, quiet).Last(); !last.Equal(noon) {
+	if text, _ := os.ReadFile(filepath.Join(dir, lastBackupFile)); string(text) != "2026-05-01T12:00:00Z\n" {
+		t.Errorf("release 1.0 cannot read %q", text)
+	}
+	if last := openLastBackup("n1", []string{filepath.Join(dir, lastBackupFile)}, quiet).Last().time; !last.Equal(noon) {
 		t.Errorf("after a restart: %v", last)
 	}
 	opened, err := wal.OpenDir(dir, wal.Owner{Cluster: "c", Member: "m"}, wal.Options{})
@@ -59,4 +65,33 @@ func TestTheFileIsWrittenOnceAllowedAndDoesNotMakeTheDirectoryForeign(t *testing
 		t.Fatal(err)
 	}
 	opened.Close()
+}
+
+func TestABackupIsDoubtedAfterATotalLossAndWhenItsMemberHasLeft(t *testing.T) {
+	paths := []string{filepath.Join(t.TempDir(), lastBackupFile)}
+	r := openLastBackup("n1", paths, quiet)
+	r.SetLevel(feature.BackupMaker)
+	r.NoteOwn(noon, 7, noon)
+	r.Save()
+	r = openLastBackup("n1", paths, quiet)
+	for _, c := range []struct {
+		member    string
+		foundings []protocol.AttemptID
+		want      string
+	}{
+		{"n1", []protocol.AttemptID{7, 8}, ""},
+		{"n1", nil, ""},
+		{"n1", []protocol.AttemptID{8}, "is of the cluster that was lost, and has none of the present data"},
+		{"n4", []protocol.AttemptID{7}, "may be gone, because n1 is no longer a member"},
+	} {
+		var foundings []protocol.Founding
+		for _, id := range c.foundings {
+			foundings = append(foundings, protocol.Founding{Attempt: protocol.Attempt{ID: id}})
+		}
+		s := &nodestatus.Status{Members: []nodestatus.MemberStatus{{Name: c.member}}}
+		r.describe(s, foundings)
+		if s.LastBackupDoubt != c.want || len(s.Warnings) > 0 != (c.want != "") || s.LastBackupMember != "n1" || !s.LastBackup.Equal(noon) {
+			t.Errorf("%+v gives %q, %q and %q", c, s.LastBackupMember, s.LastBackupDoubt, s.Warnings)
+		}
+	}
 }

@@ -25,6 +25,7 @@ import (
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
 	"holdfast/node/member"
+	"holdfast/protocol"
 )
 
 // Loop is the node's event loop.
@@ -97,7 +98,7 @@ type Observer struct {
 func New(options Options) *Observer {
 	o := &Observer{config: options.Config, version: options.Version, loop: options.Loop, board: options.Board,
 		notify: options.Notify, meter: options.Meter, peers: options.Peers, httpAddr: options.HTTPAddr}
-	o.upkeep.backups, o.upkeep.reloads = openLastBackup(lastBackupFiles(o.config), options.Logger), options.Reloader
+	o.upkeep.backups, o.upkeep.reloads = openLastBackup(o.config.Name, lastBackupFiles(o.config), options.Logger), options.Reloader
 	o.upkeep.deployment = watchDeployment(o.config)
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, ramDiskMB: o.config.RAMDiskMB, logger: options.Logger}
 	o.archives = watchArchives(o.config)
@@ -149,9 +150,9 @@ func (o *Observer) visitState(ctx context.Context, visit func(*machine.Machine))
 // Beacon takes the other members' reports. Any goroutine may use it.
 func (o *Observer) Beacon() *peerreport.Exchange { return &o.reports.exchange }
 
-// NoteBackup records a complete backup that began at a time. It waits for the disk, beside the loop.
-func (o *Observer) NoteBackup(began time.Time) {
-	o.upkeep.backups.Note(began, time.Now())
+// NoteBackup records a complete backup that began at a time, with these foundings. It waits for the disk, beside the loop.
+func (o *Observer) NoteBackup(began time.Time, foundings []protocol.Founding) {
+	o.upkeep.backups.NoteOwn(began, foundings[0].Attempt.ID, time.Now())
 	o.upkeep.backups.Save()
 }
 

@@ -54,6 +54,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	s.LossFindings = o.findings.own.Losses
 	o.describeRepairs(s)
 	o.upkeep.describe(s)
+	o.upkeep.backups.describe(s, local.Foundings)
 	s.Certificates = append(o.bridgeCertificates(), s.Certificates...)
 	nodestatus.AddDerived(s, time.Now())
 	o.streams.describe(s, m)

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/internal/feature"
 	"holdfast/internal/health"
 	"holdfast/internal/host/unit"
 	"holdfast/node/internal/embedding/natsembed"
@@ -84,11 +83,9 @@ func (o *Observer) tickUpkeep(srv *natsembed.Server) {
 	u.due = now.Add(samplePause(time.Since(now)))
 	for _, name := range o.member.Members() {
 		report, _ := o.reports.exchange.Of(name)
-		u.backups.Note(report.LastBackup, now)
+		u.backups.Note(backupNote{report.LastBackup, report.BackupMaker}, now)
 	}
-	if o.member.Store().Level() >= feature.LastBackupFile {
-		u.backups.AllowFile()
-	}
+	u.backups.SetLevel(int(o.member.Store().Level()))
 	keys, mesh := o.peers.Credentials()
 	go u.take(srv, sources, backlog, mesh, mesh != nil || keys != nil)
 }
@@ -153,7 +150,8 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 
 // share adds to this member's report what the others show of it.
 func (u *upkeep) share(report *peerreport.Report) {
-	report.LastBackup = u.backups.Last()
+	backup := u.backups.Last()
+	report.LastBackup, report.BackupMaker = backup.time, backup.maker
 	if s := u.sample.Load(); s != nil {
 		report.UplinksDown, report.Accounts, report.Sources, report.Backlog = s.uplinksDown, s.accounts, s.sources, s.backlog
 		report.Displacements = s.displacements
@@ -162,7 +160,6 @@ func (u *upkeep) share(report *peerreport.Report) {
 
 // describe completes a status that has the contents of the members' reports.
 func (u *upkeep) describe(s *nodestatus.Status) {
-	s.LastBackup = u.backups.Last()
 	if sample := u.sample.Load(); sample != nil {
 		s.Uplinks, s.Certificates = sample.uplinks, sample.certificates
 		nodestatus.Add(s, sample.warnings...)
