@@ -122,6 +122,7 @@ const (
 	ReportedDrops     = 11 // frame: a follower sends the leader the number of publishes that it has dropped for overload
 	BackupMaker       = 11 // store: the file with the time of the last backup also names its member
 	QueuedRepublishes = 11 // command: the outbox brings a republished message to MQTT sessions
+	EventsFile        = 11 // file: the store's directory may have the member's events
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
