@@ -1,8 +1,15 @@
 package cli
 
 import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
+
+	"holdfast/test/servers"
+	"holdfast/test/wait"
 )
 
 func TestSinceTakesAnAgeOrADate(t *testing.T) {
@@ -17,4 +24,47 @@ func TestSinceTakesAnAgeOrADate(t *testing.T) {
 			t.Errorf("%q gives %s and %v, want %q", text, since.UTC(), isValid, want)
 		}
 	}
+}
+
+func TestEventsOfAllMembersAreListedInTheOrderOfTime(t *testing.T) {
+	t.Parallel()
+	s := startDeviceSite(t)
+	leader := s.cluster.Leader()
+	name := leader.Name()
+	leader.Kill()
+	await := func(texts ...string) {
+		t.Helper()
+		wait.For(t, servers.Timeout, "the events", func() error {
+			out := s.run(0, []string{"events"})
+			if !regexp.MustCompile("(?s)" + strings.Join(texts, ".*")).MatchString(out) {
+				return fmt.Errorf("want %q in\n%s", texts, out)
+			}
+			return nil
+		})
+	}
+	await("started", "became the leader", name+" does not respond")
+	leader.Start()
+	await(name+" +started", "became the leader", name+" +started after")
+
+	var list struct {
+		Events []struct {
+			Time         time.Time
+			Member, Kind string
+		}
+	}
+	if err := json.Unmarshal([]byte(s.run(0, []string{"events", "--json", "--since", "1h"})), &list); err != nil {
+		t.Fatal(err)
+	}
+	started := map[string]bool{}
+	for i, e := range list.Events {
+		started[e.Member] = started[e.Member] || e.Kind == "start"
+		if i > 0 && e.Time.Before(list.Events[i-1].Time) {
+			t.Errorf("%+v follows %+v", e, list.Events[i-1])
+		}
+	}
+	if !started["n1"] || !started["n2"] || !started["n3"] {
+		t.Errorf("a start is missing in %+v", list.Events)
+	}
+	s.run(0, []string{"events", "--since", "2200-01-01"}, "no events were found")
+	s.run(exitUsage, []string{"events", "--since", "yesterday"}, "12h")
 }

@@ -88,11 +88,13 @@ func (l *laptop) enterEach(block string) {
 func TestTheREADMEWorks(t *testing.T) {
 	tier.Long(t)
 	tier.Program(t, "mosquitto_pub")
+	tier.Program(t, "curl")
 	t.Parallel()
 	const page = "../../README.md"
 	l := newLaptop(t)
 	run := regexp.MustCompile(`holdfast run[^#\n]*`).FindString(recipe(t, page, "make build"))
 	node := l.serve(run)
+	l.enter("curl -sf http://127.0.0.1:8080/v1/overview", `"state":"healthy"`)
 	l.enterEach(recipe(t, page, "nats stream add"))
 	devices := recipe(t, page, "mosquitto_pub")
 	l.enterEach(devices)
@@ -128,6 +130,25 @@ func TestTheExtensionsWorkAsTheManualSays(t *testing.T) {
 	l.enter(strings.ReplaceAll(batch, ":first", ":second"), "wrong last sequence")
 	l.enter("nats kv get balances alice --raw", "10")
 	l.enter("nats stream info DEPOSITS --json | jq -c '[.state.messages]'", "[1]")
+}
+
+func TestAnAlarmRunsACommandAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	l := newLaptop(t)
+	l.enter("echo 'store_limit_mb = 32' >holdfast.toml")
+	const run = "holdfast run -c holdfast.toml --store data"
+	node := l.serve(run)
+	const phone = `curl() { printf '%s\n' "$3" >>phone; }; `
+	l.startAt(t, l.place, "script.log", l.shell(phone+recipe(t, "operations.md", "--follow"))...)
+	node.Kill()
+	l.serve(run)
+	l.enter("nats stream add ORDERS --subjects 'orders.>' --defaults")
+	l.enter("until test -s phone; do nats pub -q -J orders.new '{{ Random 500000 500000 }}' --count 4 || sleep 0.1; done >/dev/null 2>&1")
+	if sent := l.enter("cat phone", "free space"); strings.Contains(sent, "started") {
+		t.Errorf("the phone has got more than the alarm:\n%s", sent)
+	}
+	l.enter("holdfast events", "started", "ALARM: ")
 }
 
 func TestASessionIsDeletedAsTheManualSays(t *testing.T) {

@@ -47,7 +47,7 @@ func TestAnAdministratorSeesTheVerdictAndOnlyTheOwnAccount(t *testing.T) {
 	r := start(t, settings, "accounts {"+a+"}")
 	equal(t, "the verdict", get[overview](r.as("a"), "/v1/overview").Verdict.State, health.Healthy)
 	equal(t, "the sites of a node that is no hub", r.as("a").names("/v1/sites?limit=1"), "")
-	for _, line := range []string{"GET /v1/overview", "GET /v1/sites"} {
+	for _, line := range []string{"GET /v1/overview", "GET /v1/sites", "GET /v1/events"} {
 		contains(t, r.as("narrow").expect(403, line, "").body, "administrator")
 	}
 	contains(t, r.as("narrow").expect(200, "GET /v1/user", "").body, `"admin":false`)
@@ -76,6 +76,13 @@ func TestAnAdministratorSeesTheVerdictAndOnlyTheOwnAccount(t *testing.T) {
 		contains(t, body, `"unlisted":`)
 		if strings.Contains(body, streams[1]) {
 			t.Errorf("%s sees another account's stream: %s", name, body)
+		}
+		wait.Until(t, timeout, "the events name the own stream", func() bool {
+			body = r.as(name).expect(200, "GET /v1/events", "").body
+			return strings.Contains(body, streams[0])
+		})
+		if strings.Contains(body, streams[1]) || !strings.Contains(body, `"kind":"start"`) {
+			t.Errorf("%s sees the events %s", name, body)
 		}
 	}
 }
