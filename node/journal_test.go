@@ -10,18 +10,19 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/host/mounts"
 	"holdfast/node"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
 )
 
 // awaitEvents waits until `holdfast events` prints all the texts.
-func awaitEvents(t *testing.T, n *inprocess.Node, texts ...string) (printed string) {
+func awaitEvents(t *testing.T, n *inprocess.Node, texts ...string) {
 	t.Helper()
 	awaitProbe(t, func() error {
 		var out bytes.Buffer
 		err := node.PrintEvents(&out, n.MonitorAddr().String(), time.Time{}, false)
-		printed = strings.Join(strings.Fields(out.String()), " ")
+		printed := strings.Join(strings.Fields(out.String()), " ")
 		for _, text := range texts {
 			if err == nil && !strings.Contains(printed, text) {
 				err = fmt.Errorf("%q is missing in:\n%s", text, &out)
@@ -29,7 +30,6 @@ func awaitEvents(t *testing.T, n *inprocess.Node, texts ...string) (printed stri
 		}
 		return err
 	})
-	return printed
 }
 
 func TestAWipedMemberKeepsItsEvents(t *testing.T) {
@@ -56,13 +56,23 @@ func TestAWipedMemberKeepsItsEvents(t *testing.T) {
 
 func TestEventsGoIntoTheStoreIfTheRecordHasNoPlace(t *testing.T) {
 	t.Parallel()
-	n := inprocess.Start(t, servers.Cluster{Settings: fmt.Sprintf("record_dir = %q", filepath.Join(os.DevNull, "record"))})
+	disk, err := os.MkdirTemp("/var/tmp", "holdfast-events-")
+	t.Cleanup(func() { os.RemoveAll(disk) })
+	if err != nil || !mounts.IsOnDisk(disk) {
+		t.Skip("needs /var/tmp on a disk")
+	}
+	n := inprocess.New(t, servers.Cluster{Settings: fmt.Sprintf("record_dir = %q", filepath.Join(os.DevNull, "record"))})
+	n.Member.Store = disk
+	n.Configure()
+	n.Start()
+	awaitProbe(t, func() error {
+		_, err := os.Stat(filepath.Join(disk, "events"))
+		return err
+	})
 	n.Shutdown()
-	if err := os.Remove(filepath.Join(n.Member.Store, "current")); err != nil { // the node must not take the file for a stranger's
+	if err := os.Remove(filepath.Join(disk, "current")); err != nil { // the node must not take the file for a stranger's
 		t.Fatal(err)
 	}
 	n.Start()
-	if printed := awaitEvents(t, n, "stopped in an orderly way"); strings.Contains(printed, "crash") {
-		t.Error(printed)
-	}
+	awaitEvents(t, n, "n1 started", "n1 stopped in an orderly way")
 }

@@ -67,6 +67,7 @@ step_1() {
 step_2() {
 	: A new disk hides the store. The operator copies the store onto it.
 	waits_for 'that path now leads to another disk'
+	await eval "holdfast events | grep 'stopped in an orderly way'" # they outlast the boot and the store
 	systemctl stop holdfast
 	umount /var/lib/holdfast
 	rm -r /var/disks/new/*
