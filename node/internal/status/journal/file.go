@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"holdfast/internal/host/atomicfile"
@@ -175,7 +176,7 @@ func (p Place) read(keys wal.Keys) (c content, err error) {
 }
 
 func (p Place) open(flags int) (_ *os.File, size int64, err error) {
-	f, err := os.OpenFile(p.Path, flags, 0o600)
+	f, err := os.OpenFile(p.Path, flags|syscall.O_NOFOLLOW, 0o600) // root may run the node in a directory of the service
 	if err != nil {
 		return nil, 0, err
 	}
@@ -186,6 +187,10 @@ func (p Place) open(flags int) (_ *os.File, size int64, err error) {
 	if err != nil {
 		f.Close()
 		return nil, 0, err
+	}
+	if dir, err := os.Stat(filepath.Dir(p.Path)); err == nil && info.Size() == 0 && os.Geteuid() == 0 {
+		owner := dir.Sys().(*syscall.Stat_t)
+		_ = f.Chown(int(owner.Uid), int(owner.Gid)) // otherwise the service reports that it cannot use the file
 	}
 	return f, info.Size(), nil
 }

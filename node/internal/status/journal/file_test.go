@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -164,4 +165,14 @@ func TestAHangingDiskStopsNothing(t *testing.T) {
 01:00:02 started after a crash; it stopped some time after 01:00 UTC
 01:00:02 made a backup
 01:00:02 stopped in an orderly way`)
+}
+
+func TestRootLeavesTheFileToTheOwnerOfItsDirectory(t *testing.T) {
+	r := newRig(t)
+	if os.Geteuid() != 0 || os.Chown(filepath.Dir(r.path()), 1234, 1234) != nil {
+		t.Skip("needs root")
+	}
+	if owner := must(os.Stat(r.run().path())).Sys().(*syscall.Stat_t); owner.Uid != 1234 {
+		t.Errorf("the owner is %d", owner.Uid)
+	}
 }

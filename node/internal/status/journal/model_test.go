@@ -10,11 +10,13 @@ import (
 	"holdfast/internal/health"
 	"holdfast/node/internal/status/events"
 	"holdfast/node/internal/status/nodestatus"
+	"holdfast/test/tier"
 )
 
 // The rule: whatever else happens, a rare event is in the journal with its true time, also after a power failure in the next
 // second. Whatever flaps takes one line. No problem stays open, the file keeps its bounds, and an idle node writes nothing.
 func TestNothingPushesOutARareEvent(t *testing.T) {
+	tier.Long(t)
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

@@ -14,8 +14,14 @@ import (
 	"holdfast/internal/health"
 	"holdfast/node/internal/status/events"
 	"holdfast/node/internal/status/nodestatus"
+	"holdfast/test/ramdisk"
 	"holdfast/wal"
 )
+
+func TestMain(m *testing.M) {
+	ramdisk.Use()
+	m.Run()
+}
 
 var firstBoot = time.Date(2027, 1, 4, 1, 0, 0, 0, time.UTC)
 

@@ -10,7 +10,8 @@ import (
 )
 
 // The writer earns one block of writes in each blockCost, and saves up to maxCredit. So it writes at most 288 + 190
-// blocks in any day, and the few that follow a stop. That is below 2 MB. The credit outlasts a restart.
+// blocks in any day, and one for a stop. That is below 2 MB. The credit outlasts a restart. Only a change of the store's
+// encryption, which rewrites the file, is free.
 const (
 	blockCost = 5 * time.Minute
 	maxCredit = 190 * blockCost
