@@ -67,7 +67,7 @@ Only root and the node's account may use this command.`,
 			return frameOf(*asJSON, func(w io.Writer) error { return node.PrintClients(w, cmp.Or(latest, address), *filter, *asJSON) })
 		})
 	}
-	return cmd
+	return alsoInSite(cmd, always)
 }
 
 // clientFilterFlags adds the filters that both commands have. The caller calls check before it uses the filter.

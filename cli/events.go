@@ -2,14 +2,13 @@ package cli
 
 import (
 	"cmp"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"holdfast/internal/host/timetext"
 	"holdfast/node"
+	"holdfast/node/config"
 )
 
 func eventsCommand() *cobra.Command {
@@ -45,7 +44,7 @@ the oldest first. Each line has the time in your zone, and the members that saw 
 		}
 		return node.FollowEvents(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr(), current, since, *asJSON)
 	}
-	return cmd
+	return alsoInSite(cmd, func() bool { return false })
 }
 
 // parseSince reads an age or a date. A date without a zone is in the zone of now, like the lines that the command prints.
@@ -56,12 +55,8 @@ func parseSince(text string, now time.Time) (since time.Time, isValid bool) {
 	case "now":
 		return now, true
 	}
-	if age, err := time.ParseDuration(text); err == nil {
+	if age, err := config.ParseDuration(text); err == nil {
 		return now.Add(-age), age >= 0
-	}
-	if number, isDays := strings.CutSuffix(text, "d"); isDays {
-		days, err := strconv.ParseUint(number, 10, 16)
-		return now.AddDate(0, 0, -int(days)), err == nil
 	}
 	for _, layout := range []string{time.DateOnly, "2006-01-02 15:04", time.DateTime} {
 		if date, err := time.ParseInLocation(layout, text, now.Location()); err == nil {

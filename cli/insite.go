@@ -1,11 +1,8 @@
 package cli
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"syscall"
@@ -17,7 +14,6 @@ import (
 	"holdfast/cli/internal/deploy/remote"
 	"holdfast/cli/internal/site"
 	"holdfast/internal/host/shell"
-	"holdfast/node/config"
 )
 
 // siteFlag adds --dir to a command that takes its addresses from a site's directory, unless one of some other flags
@@ -68,19 +64,6 @@ func adviseInSite(cmd *cobra.Command, err error) error {
 	return fmt.Errorf(inSite+"log in at a member with `ssh %s`, and run `sudo %s` there", err, shell.Path(m.Destination()), cmd.CommandPath())
 }
 
-// statusQuery is a run of `holdfast status`.
-type statusQuery struct {
-	cmd  *cobra.Command
-	out  io.Writer
-	user string // for ssh
-	// tunnels lead to the members, by name. The map is empty for direct ssh.
-	tunnels map[string]*remote.Tunnel
-	// local asks a monitor on this machine. arguments make another machine's holdfast do the same.
-	local     func(out io.Writer, address func() string) error
-	arguments []string
-	redraws   bool // it fills the terminal again and again
-}
-
 // tunnelsTo returns the ways to the members of a site through the hub that has the directory via.
 func tunnelsTo(s *site.Site, via string) (map[string]*remote.Tunnel, error) {
 	if s == nil {
@@ -104,50 +87,4 @@ func tunnelsTo(s *site.Site, via string) (map[string]*remote.Tunnel, error) {
 func nearestFirst(s *site.Site) []site.Member {
 	here := slices.DeleteFunc(slices.Clone(s.Members), func(m site.Member) bool { return !m.IsHere() })
 	return append(here, slices.DeleteFunc(slices.Clone(s.Members), site.Member.IsHere)...)
-}
-
-// respondingFirst moves the first member that responds to the front. A watch needs that, because it stays with a node
-// that is down.
-func (q statusQuery) respondingFirst(ctx context.Context, members []site.Member) []site.Member {
-	q.out = io.Discard
-	i := slices.IndexFunc(members, func(m site.Member) bool { return q.askMember(ctx, m) == nil })
-	if i < 0 {
-		return members
-	}
-	return slices.Concat(members[i:], members[:i])
-}
-
-// askSite prints the status of the first member that responds, and the reasons of those before it. A monitor listens
-// on loopback, so the members on other machines are asked through ssh.
-func (q statusQuery) askSite(ctx context.Context, members []site.Member) error {
-	for _, m := range members {
-		err := q.askMember(ctx, m)
-		if err == nil || ctx.Err() != nil {
-			return nil
-		}
-		q.cmd.PrintErrf("%s (%s): %v\n", m.Name, m.Host, err)
-		if unreachable, ok := errors.AsType[*remote.UnreachableError](err); ok && unreachable.Offline {
-			break // the other members are behind the same uplinks
-		}
-	}
-	return errors.New("no member of the site has responded")
-}
-
-func (q statusQuery) askMember(ctx context.Context, m site.Member) error {
-	listen, err := m.Monitor()
-	if err != nil {
-		return err
-	}
-	address, err := localAddress(listen, "monitor.listen", "--monitor")
-	if err != nil {
-		return fmt.Errorf("%s: %w", m.ConfigFile(), err)
-	}
-	if len(q.tunnels) == 0 && m.IsHere() {
-		return q.local(q.out, func() string {
-			running, _ := config.RunningMonitor(m.ConfigFile())
-			return cmp.Or(running, address)
-		})
-	}
-	arguments := append([]string{"status", "--monitor", address}, q.arguments...)
-	return remote.Holdfast(ctx, q.user, m.Destination(), q.tunnels[m.Name], q.out, q.redraws, arguments...)
 }

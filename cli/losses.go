@@ -30,7 +30,7 @@ Only root and the node's account may use this command.`,
 	without := cmd.Flags().String("give-up", "", "declare the waiting messages lost without the absent members with these comma-separated `NAMES`")
 	cmd.MarkFlagsMutuallyExclusive("clear", "give-up")
 	confirm := confirmFlag(cmd)
-	return onMonitor(cmd, func(address string) error {
+	onMonitor(cmd, func(address string) error {
 		switch {
 		case *clears:
 			return node.RequestClearLosses(cmd.OutOrStdout(), address, confirm)
@@ -39,4 +39,5 @@ Only root and the node's account may use this command.`,
 		}
 		return node.PrintLosses(cmd.OutOrStdout(), address)
 	})
+	return alsoInSite(cmd, always)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/spf13/cobra"
 
 	"holdfast/cli/internal/site"
 	"holdfast/node/config"
@@ -124,7 +125,9 @@ func TestWatchOutlivesTheNode(t *testing.T) {
 	defer cancel()
 	var n *inprocess.Node
 	var got []string
-	err = watchStatus(ctx, frames(func(frame string) {
+	cmd := &cobra.Command{}
+	cmd.SetContext(ctx)
+	cmd.SetOut(frames(func(frame string) {
 		switch got = append(got, frame); len(got) {
 		case 1:
 			n = inprocess.StartFile(t, file)
@@ -133,7 +136,8 @@ func TestWatchOutlivesTheNode(t *testing.T) {
 		default:
 			cancel()
 		}
-	}), func() string { return cfg.Monitor.Listen }, true, time.Millisecond)
+	}))
+	err = watchStatus(cmd, func() (string, error) { return cfg.Monitor.Listen, nil }, true, time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,9 +32,10 @@ Only root and the node's account may use this command.`,
 		prepare(sub)
 		cmd.AddCommand(sub)
 	}
-	return onMonitor(cmd, func(address string) error {
+	onMonitor(cmd, func(address string) error {
 		return node.PrintSessions(cmd.OutOrStdout(), address, *account, "", *asJSON)
 	})
+	return alsoInSite(cmd, always)
 }
 
 func sessionsShowCommand() *cobra.Command {

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -27,7 +28,7 @@ func statusCommand() *cobra.Command {
 with their remedies, the ports, clients, messages, last backup and free space,
 and each member's state, version and lag.
 The lag is the number of committed log entries that the member has not stored.
-In a site's directory, it asks the first member that responds, through ssh if needed.
+In a site's directory, it shows the first member that responds, through ssh if needed.
 With --via, ssh goes through the tunnel of an invited site, as for deploy.
 
 With --watch, the command repeats until you interrupt it, also while the node is
@@ -48,45 +49,33 @@ down. With --json as well, it prints one object per line.`,
 	cmd.MarkFlagsMutuallyExclusive("via", "config")
 	findSite := siteFlag(cmd, "monitor", "config")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		ctx, out := cmd.Context(), cmd.OutOrStdout()
-		query := statusQuery{cmd: cmd, out: out, user: *user, arguments: []string{fmt.Sprint("--json=", *asJSON)}}
-		query.local = func(out io.Writer, address func() string) error { return node.PrintStatus(out, address(), *asJSON) }
 		if *watch && *interval <= 0 {
 			return usagef("--interval %s: must be more than 0", *interval)
 		}
+		out, search := cmd.OutOrStdout(), memberSearch{user: *user, asJSON: *asJSON}
 		s, err := findSite()
 		if err == nil && *via != "" {
-			query.tunnels, err = tunnelsTo(s, *via)
+			search.tunnels, err = tunnelsTo(s, *via)
 		}
-		if err != nil {
+		switch {
+		case err != nil:
 			return err
-		}
-		var members []site.Member
-		if s != nil {
-			members = nearestFirst(s)
-		}
-		if *watch {
-			members = query.respondingFirst(ctx, members)
-			var stop context.CancelFunc
-			ctx, stop = signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-			defer stop()
-			query.local = func(out io.Writer, address func() string) error {
-				return watchStatus(ctx, out, address, *asJSON, *interval)
+		case s != nil && *watch:
+			return watchSite(cmd, search, nearestFirst(s), *interval)
+		case s != nil:
+			found, err := search.find(cmd, s.Members)
+			if err == nil {
+				_, err = out.Write(found.text)
 			}
-			query.arguments = append(query.arguments, "--watch", "--interval", interval.String())
-			query.redraws = !*asJSON && isTerminal(out)
-		}
-		if s != nil {
-			return query.askSite(ctx, members)
+			return err
+		case *watch:
+			return watchStatus(cmd, monitor, *asJSON, *interval)
 		}
 		address, err := monitor()
 		if err != nil {
 			return err
 		}
-		return query.local(out, func() string {
-			latest, _ := monitor() // a restart during a watch may move the monitor
-			return cmp.Or(latest, address)
-		})
+		return node.PrintStatus(out, address, *asJSON)
 	}
 	return cmd
 }
@@ -94,9 +83,41 @@ down. With --json as well, it prints one object per line.`,
 // clearScreen moves a terminal's cursor to the top and erases what follows.
 const clearScreen = "\x1b[H\x1b[J"
 
-func watchStatus(ctx context.Context, out io.Writer, address func() string, asJSON bool, interval time.Duration) error {
-	return repeatFrames(ctx, out, asJSON, interval, func() string {
-		return frameOf(asJSON, func(w io.Writer) error { return node.PrintStatus(w, address(), asJSON) })
+// watchSite watches the first member that responds, or else the nearest. After a failure of ssh, it goes on with the next member.
+func watchSite(cmd *cobra.Command, search memberSearch, members []site.Member, interval time.Duration) error {
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if found, _ := search.first(ctx, members); found != nil {
+		i := slices.IndexFunc(members, func(m site.Member) bool { return m.Name == found.member.Name })
+		members = slices.Concat(members[i:], members[:i])
+	}
+	for _, m := range members {
+		address, err := search.monitorOf(m)
+		if search.isHere(m) {
+			err = watchStatus(cmd, func() (string, error) { return search.monitorOf(m) }, search.asJSON, interval)
+		} else if err == nil {
+			command := search.command(m, cmd.OutOrStdout())
+			command.OnTerminal = !search.asJSON && isTerminal(command.Out)
+			err = command.Run(ctx, "status", "--monitor", address, fmt.Sprint("--json=", search.asJSON), "--watch", "--interval", interval.String())
+		}
+		if err == nil || ctx.Err() != nil {
+			return nil
+		}
+		cmd.PrintErrf("%s (%s): %v\n", m.Name, m.Host, err)
+	}
+	return errNoMember
+}
+
+func watchStatus(cmd *cobra.Command, monitor func() (string, error), asJSON bool, interval time.Duration) error {
+	address, err := monitor()
+	if err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	return repeatFrames(ctx, cmd.OutOrStdout(), asJSON, interval, func() string {
+		latest, _ := monitor() // a restart during a watch may move the monitor
+		return frameOf(asJSON, func(w io.Writer) error { return node.PrintStatus(w, cmp.Or(latest, address), asJSON) })
 	})
 }
 

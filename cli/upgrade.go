@@ -29,7 +29,7 @@ Only root and the node's account may use --finalize.`,
 	finalize := cmd.Flags().Bool("finalize", false, "raise the cluster to the highest level of this release")
 	allowLoss := cmd.Flags().Bool("allow-loss", false, "with --finalize: let MQTT sessions lose the messages that their queues cannot take")
 	confirm := confirmFlag(cmd)
-	return onMonitor(cmd, func(address string) error {
+	onMonitor(cmd, func(address string) error {
 		switch {
 		case *finalize && *allowLoss:
 			return node.RequestFinalizeWithLoss(cmd.OutOrStdout(), address, confirm)
@@ -40,4 +40,5 @@ Only root and the node's account may use --finalize.`,
 		}
 		return node.PrintUpgrade(cmd.OutOrStdout(), address)
 	})
+	return alsoInSite(cmd, func() bool { return *finalize })
 }

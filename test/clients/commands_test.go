@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -149,6 +150,34 @@ func TestAnAlarmRunsACommandAsTheManualSays(t *testing.T) {
 		t.Errorf("the phone has got more than the alarm:\n%s", sent)
 	}
 	l.enter("holdfast events", "started", "ALARM: ")
+}
+
+// The machine of n1 is dead. That of n2 has a holdfast that shows how it was called.
+func TestCommandsInASitesDirectoryRunOnceAtAMemberThatResponds(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	l := newLaptop(t)
+	l.enter("holdfast init --secure n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 && mkdir laptop machine")
+	for name, script := range map[string]string{
+		"laptop/ssh": `for last; do :; done
+case "$*" in
+*10.0.0.1*) exec sleep 1000 ;;
+*10.0.0.3*) echo 'No route to host' >&2; exit 255 ;;
+*--clear*) echo cut >>cuts; exit 255 ;;
+esac
+PATH=$PWD/machine:$PATH exec sh -c "$last"`,
+		"machine/sudo":     `shift; exec "$@"`,
+		"machine/holdfast": `printf '[%s]' "$@"; cat; echo`,
+	} {
+		must(t, os.WriteFile(l.path(name), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
+	}
+	const withSSH = "PATH=$PWD/laptop:$PATH; "
+	l.enter(withSSH+"holdfast status", "[status][--monitor][127.0.0.1:8222]")
+	for _, command := range []string{"upgrade", "losses", "sessions", "clients", "events"} {
+		l.enter(withSSH+"holdfast "+command+" </dev/null", "["+command+"][--monitor=127.0.0.1:8222][--]")
+	}
+	l.enter(withSSH+`echo yes | holdfast sessions delete -- "-a'; \$(b)"`, "[sessions][delete][--monitor=127.0.0.1:8222][--][-a'; $(b)]yes")
+	l.enter(withSSH+"! holdfast losses --clear --yes && wc -l <cuts", "unknown whether the command has run", "1\n")
 }
 
 func TestASessionIsDeletedAsTheManualSays(t *testing.T) {

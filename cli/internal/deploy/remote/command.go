@@ -13,27 +13,54 @@ import (
 	"holdfast/internal/host/shell"
 )
 
-// Holdfast runs a machine's holdfast with some arguments, and copies its output. It needs neither root nor the lock of
-// deployments. With onTerminal, the command gets the terminal of this process. The tunnel is nil for direct ssh.
-func Holdfast(ctx context.Context, user, host string, tunnel *Tunnel, out io.Writer, onTerminal bool, arguments ...string) error {
-	destination, err := destinationOf(user, host)
+// Command runs a machine's holdfast once. It does not take the lock of deployments.
+type Command struct {
+	User, Host string
+	Tunnel     *Tunnel // nil for direct ssh
+
+	In  io.Reader // may be nil
+	Out io.Writer
+	// Errors gets the error output at once. If it is nil, that output becomes the text of Run's error.
+	Errors io.Writer
+
+	AsRoot     bool
+	OnTerminal bool // the command gets the terminal of this process
+	NeverAsks  bool // ssh fails instead of asking for a password, or about a host key
+}
+
+// asRoot runs its arguments as root.
+const asRoot = `sh -c 'if [ "$(id -u)" = 0 ]; then exec "$@"; fi; exec sudo -n "$@"' sh `
+
+// Run returns an UnreachableError if ssh has failed. The command may have run all the same.
+func (c Command) Run(ctx context.Context, arguments ...string) error {
+	destination, err := destinationOf(c.User, c.Host)
 	if err != nil {
 		return err
 	}
-	line := "echo " + marker + " && holdfast"
+	line := "holdfast"
+	if c.AsRoot {
+		line = asRoot + line
+	}
 	for _, argument := range arguments {
 		line += " " + shell.Quote(argument)
 	}
 	cmd := exec.CommandContext(ctx, "ssh", "-T")
-	if onTerminal {
+	cmd.Stdin = c.In
+	if c.OnTerminal {
 		cmd.Args[1], cmd.Stdin = "-t", os.Stdin
 	}
-	if tunnel != nil {
-		cmd.Args = append(cmd.Args, tunnel.options()...)
+	if c.NeverAsks {
+		cmd.Args = append(cmd.Args, "-o", "BatchMode=yes")
 	}
-	cmd.Args = slices.Concat(cmd.Args, commonOptions, destination, []string{line})
+	if c.Tunnel != nil {
+		cmd.Args = append(cmd.Args, c.Tunnel.options()...)
+	}
+	cmd.Args = slices.Concat(cmd.Args, commonOptions, destination, []string{"echo " + marker + " && " + line})
 	var complaints bytes.Buffer
 	cmd.Stderr, cmd.WaitDelay = &complaints, exitTimeout
+	if c.Errors != nil {
+		cmd.Stderr = c.Errors
+	}
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
@@ -43,10 +70,10 @@ func Holdfast(ctx context.Context, user, host string, tunnel *Tunnel, out io.Wri
 	}
 	output := bufio.NewReader(pipe)
 	skipToMarker(output)
-	_, copyErr := io.Copy(out, output)
-	pipe.Close() // ends ssh if out takes no more
+	_, copyErr := io.Copy(c.Out, output)
+	pipe.Close() // ends ssh if Out takes no more
 	if err := cmd.Wait(); err != nil {
-		return tunnel.explain(failure(err, &complaints))
+		return c.Tunnel.explain(failure(err, &complaints))
 	}
 	return copyErr
 }

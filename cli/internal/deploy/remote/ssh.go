@@ -59,6 +59,11 @@ type UnreachableError struct {
 
 func (e *UnreachableError) Error() string { return e.Reason }
 
+// MayNeedAnswer reports whether ssh might get in if it may ask for a password, or about the host key.
+func (e *UnreachableError) MayNeedAnswer() bool {
+	return strings.Contains(e.Reason, "Permission denied") || strings.Contains(e.Reason, wrongHostKey)
+}
+
 func isUnreachable(err error) bool {
 	_, unreachable := errors.AsType[*UnreachableError](err)
 	return unreachable
@@ -72,7 +77,8 @@ type stepError struct {
 
 func (e *stepError) Error() string { return e.reason }
 
-func hasExitCode(err error, code int) bool {
+// HasExitCode reports whether a command on the machine has ended with that code.
+func HasExitCode(err error, code int) bool {
 	failed, ok := errors.AsType[*stepError](err)
 	return ok && failed.exitCode == code
 }

@@ -170,7 +170,7 @@ func (s *Session) withUploads(ctx context.Context, c *plan.Change, call caller, 
 		s.mu.Lock()
 		reconnected := s.attempts != s.uploadedAt
 		s.mu.Unlock()
-		if !reconnected || !hasExitCode(err, uploadsGone) {
+		if !reconnected || !HasExitCode(err, uploadsGone) {
 			return output, err
 		}
 		if err := s.upload(ctx, c); err != nil {
@@ -214,7 +214,7 @@ var errOldProgram = errors.New("it would run a release before 0.8, which this pr
 func (s *Session) askUploaded(ctx context.Context, c *plan.Change, response any, step string, arguments ...string) error {
 	output, err := s.withUploads(ctx, c, s.ask, step, arguments...)
 	switch {
-	case hasExitCode(err, unknownStep):
+	case HasExitCode(err, unknownStep):
 		return fmt.Errorf("%w: %w", errOldProgram, err)
 	case err != nil:
 		return err

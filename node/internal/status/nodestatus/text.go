@@ -3,6 +3,7 @@ package nodestatus
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,8 +30,8 @@ func (s *Status) String() string {
 	if !s.Serving {
 		b.WriteString("; NOT SERVING")
 	}
-	fmt.Fprintf(&b, "\nholdfast %s\nstore %s, lineage %s, epoch %d, term %d\nlog: last %d, committed %d, applied %d; %d streams, %s on disk\n",
-		s.Version, s.Store, s.Lineage, s.Epoch, s.Term, s.Last, s.Commit, s.Applied, s.Streams, sitereport.FormatBytes(s.StoreBytes))
+	fmt.Fprintf(&b, "\nholdfast %s\nstore %s, lineage %s, epoch %d, term %d\nlog: last %d, committed %d, applied %d; %s on disk\n",
+		s.Version, s.Store, s.Lineage, s.Epoch, s.Term, s.Last, s.Commit, s.Applied, sitereport.FormatBytes(s.StoreBytes))
 	if s.CompressionSavedBytes > 0 {
 		fmt.Fprintf(&b, "compression saves %s\n", sitereport.FormatBytes(s.CompressionSavedBytes))
 	}
@@ -72,6 +73,11 @@ func (s *Status) describeProblems(b *strings.Builder) {
 		}
 	}
 	describe(health.Alarm)
+	if s.Verdict.State == health.Degraded {
+		for _, name := range slices.Sorted(maps.Keys(s.Verdict.Troubles)) {
+			fmt.Fprintln(b, name, s.Verdict.Troubles[name])
+		}
+	}
 	s.describeFindings(b)
 	describe(health.Warning)
 	explains := func(m MemberStatus) bool { return m.Reason != "" && strings.HasPrefix(s.Waiting, m.Reason) }

@@ -25,7 +25,7 @@ free space: 0 B
 n1 of cluster c: leader; NOT SERVING
 holdfast v
 store 1, lineage 1/a, epoch 0, term 0
-log: last 0, committed 0, applied 0; 0 streams, 0 B on disk
+log: last 0, committed 0, applied 0; 0 B on disk
 members:
   n1           alarmed    store 1
       see above
