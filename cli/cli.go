@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -94,6 +95,7 @@ func newRoot(version string) *cobra.Command {
 	for _, cmd := range root.Commands() {
 		prepare(cmd)
 	}
+	root.SetUsageFunc(withPlainSwitches(root.UsageFunc()))
 	root.SetHelpCommandGroupID("other")
 	root.SetCompletionCommandGroupID("other")
 	root.InitDefaultHelpCmd()
@@ -107,6 +109,20 @@ func newRoot(version string) *cobra.Command {
 		help.FParseErrWhitelist.UnknownFlags = true
 	}
 	return root
+}
+
+// withPlainSwitches prints a switch as --json. The flag library prints --json[=true|false].
+func withPlainSwitches(usage func(*cobra.Command) error) func(*cobra.Command) error {
+	return func(cmd *cobra.Command) error {
+		const suffix = "[=true|false]"
+		var text strings.Builder
+		out := cmd.OutOrStderr()
+		cmd.SetOut(&text)
+		err := usage(cmd)
+		cmd.SetOut(out)
+		cmd.Print(strings.ReplaceAll(text.String(), suffix, strings.Repeat(" ", len(suffix))))
+		return err
+	}
 }
 
 // prepare gives a command the behaviour that all share. A command without Args takes no operands. An

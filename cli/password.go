@@ -22,12 +22,10 @@ Each step takes effect with a deploy or a reload.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	dir := cmd.Flags().String("dir", ".", "the site's `DIR`")
-	file := configFlag(cmd, "change this one configuration `FILE` instead")
-	cmd.MarkFlagsMutuallyExclusive("dir", "config")
+	open := userTargetFlags(cmd, "change this one configuration `FILE` instead")
 	finish := cmd.Flags().Bool("finish", false, "end the old password and its connections")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		target, err := openUserTarget(cmd, *dir, file())
+		target, err := open()
 		if err != nil {
 			return err
 		}

@@ -28,9 +28,11 @@ func userCommand() *cobra.Command {
 		Use:     "user",
 		Short:   "Manage the users in a configuration",
 		Example: `  holdfast user add sensor --publish 'readings.>'`,
-		RunE:    func(*cobra.Command, []string) error { return usagef("name a subcommand: add or password") },
+		RunE: func(*cobra.Command, []string) error {
+			return usagef("name a subcommand: add, list, password or remove")
+		},
 	}
-	for _, sub := range []*cobra.Command{userAddCommand(), userPasswordCommand()} {
+	for _, sub := range []*cobra.Command{userAddCommand(), userListCommand(), userPasswordCommand(), userRemoveCommand()} {
 		prepare(sub)
 		cmd.AddCommand(sub)
 	}
@@ -47,8 +49,7 @@ directory clients. In a directory from plain init, it appends the table to every
 member's file. Outside a site's directory, it changes the service's configuration
 in /etc/holdfast. It changes nothing if the result would be invalid.
 
-The user can log in after a deploy or a reload. To change or remove a user, edit
-its table.`,
+The user can log in after a deploy or a reload. To change its rights, edit its table.`,
 		Example: `  holdfast user add sensor --publish 'readings.>'
   holdfast user add boiler --publish-topics 'sensors/boiler/#' --subscribe-topics 'commands/boiler/+'
   holdfast user add billing --consume ORDERS/worker --write-buckets invoices`,
@@ -57,9 +58,7 @@ its table.`,
 	}
 	var u config.User
 	flags := cmd.Flags()
-	dir := flags.String("dir", ".", "the site's `DIR`")
-	file := configFlag(cmd, "append to this one configuration `FILE` instead")
-	cmd.MarkFlagsMutuallyExclusive("dir", "config")
+	open := userTargetFlags(cmd, "append to this one configuration `FILE` instead")
 	flags.StringVar(&u.Account, "account", "", "the user's `ACCOUNT`, if it is not the only one with JetStream")
 	flags.StringVar(&u.NKey, "nkey", "", "log in with this public `KEY` instead of a password")
 	flags.BoolVar(&u.Admin, "admin", false, "allow everything in the account")
@@ -86,7 +85,7 @@ its table.`,
 		if err := checkWildTopics(&u, *publishTopics, *subscribeTopics); err != nil {
 			return err
 		}
-		target, err := openUserTarget(cmd, *dir, file())
+		target, err := open()
 		if err != nil {
 			return err
 		}
@@ -104,13 +103,21 @@ type userTarget struct {
 	apply string // tells the operator the next step
 }
 
+// userTargetFlags adds --dir and --config. The function that it returns opens the target that they name.
+func userTargetFlags(cmd *cobra.Command, configUsage string) func() (*userTarget, error) {
+	dir := cmd.Flags().String("dir", ".", "the site's `DIR`")
+	file := configFlag(cmd, configUsage)
+	cmd.MarkFlagsMutuallyExclusive("dir", "config")
+	return func() (*userTarget, error) { return openUserTarget(cmd, *dir, file()) }
+}
+
 func openUserTarget(cmd *cobra.Command, dir, file string) (*userTarget, error) {
 	if file != "" {
 		check := func() error {
 			_, err := config.Load(file, config.Overrides{OtherMachine: awaitsItsMachine(file)}, node.Check)
 			return err
 		}
-		const apply = "Copy the user's table to the other members, and reload each node."
+		const apply = "Make the same change at the other members, and reload each node."
 		return &userTarget{files: []string{file}, check: check, flag: " --config " + shell.Path(file), apply: apply}, nil
 	}
 	s, err := site.Open(dir)
@@ -152,7 +159,7 @@ func openInstalledUsers() (*userTarget, error) {
 		t.files = []string{shared}
 	}
 	if len(cfg.Cluster.Members) > 1 {
-		t.apply = "Copy the user's table to the other members, and run this on each machine:\n  systemctl reload holdfast"
+		t.apply = "Make the same change at the other members, and run this on each machine:\n  systemctl reload holdfast"
 	}
 	return t, nil
 }

@@ -34,12 +34,21 @@ func TestASecureSiteStartsWithoutAWarningAndReloadsItsUsers(t *testing.T) {
 	s.reload()
 	s.connect("sensor").hadNoRefusal(t)
 
-	writeFile(t, s.shared(), before)
+	expect(t, "user list --dir "+s.dir, 0, "admin", "publish orders.>")
+	context := filepath.Join(s.dir, site.ClientsDir, "sensor.json")
+	login := contentOf(context)
+	expect(t, "user remove sensor --dir "+s.dir, 0, "removed user sensor", "holdfast deploy")
+	equal(t, "the shared file after the removal", contentOf(s.shared()), before)
+	equal(t, "the user's files", len(sure(filepath.Glob(filepath.Join(s.dir, site.ClientsDir, "sensor*")))), 0)
+	writeFile(t, context, login) // the device still has it
 	s.reload()
 	_, err := s.dial("sensor")
 	if !errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("the login of a removed user: %v", err)
 	}
+	expect(t, "user remove sensor --dir "+s.dir, exitFailed, "holdfast user list")
+	expect(t, "user remove app --dir "+s.dir, 0)
+	expect(t, "user remove admin --dir "+s.dir, exitFailed, "lets everybody in")
 }
 
 func TestARefusedUserChangesNoFile(t *testing.T) {

@@ -11,7 +11,7 @@ var programLayers = map[string]layer{
 	"node/offline":         {imports: []string{"internal/host/timetext", "internal/header", recovery + "archive", recovery + "archive/objects", recovery + "backup", recovery + "recorder", "node/config", "node/machine", "protocol", "wal"}},
 	"":                     {imports: []string{"cli"}}, // main
 	"cli": {imports: []string{
-		"internal/mqtt/bridge", "internal/mqtt/mqttlog",
+		"internal/host/printable", "internal/mqtt/bridge", "internal/mqtt/mqttlog",
 		"internal/forecast", "internal/host/mounts/fate", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "protocol", "wal",
 		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",
 		"internal/host/unit/unitpath", "internal/host/container", "internal/mosquitto/conf", "internal/mosquitto/database",

@@ -47,9 +47,16 @@ func (s *Site) previousFiles(user string) (files []file, err error) {
 }
 
 // RemovePreviousLogin removes the files of a user's old login.
-func (s *Site) RemovePreviousLogin(user string) error {
+func (s *Site) RemovePreviousLogin(user string) error { return s.removeLogin(user + previousSuffix) }
+
+// RemoveClient removes the files of all logins of a user.
+func (s *Site) RemoveClient(user string) error {
+	return errors.Join(s.removeLogin(user), s.RemovePreviousLogin(user))
+}
+
+func (s *Site) removeLogin(name string) error {
 	for _, extension := range clientExtensions {
-		err := os.Remove(s.path(ClientsDir, user+previousSuffix+extension))
+		err := os.Remove(s.path(ClientsDir, name+extension))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
