@@ -80,7 +80,8 @@ func (m *mosquittoMigration) run(cmd *cobra.Command, isDryRun bool) error {
 	}
 	content, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) { // a relative path starts in the directory in which Mosquitto ran
-		return fmt.Errorf("nothing was imported: %w; name both files, with `--from-mosquitto DATABASE --mosquitto FILE`", err)
+		return fmt.Errorf("nothing was imported: %w; Mosquitto saves that file when it stops, so stop it first; if it has never run, skip this step; "+
+			"if its database is elsewhere, name both files, with `--from-mosquitto DATABASE --mosquitto FILE`", err)
 	}
 	if err != nil {
 		return fmt.Errorf("nothing was imported: %w", err)

@@ -13,8 +13,11 @@ const natsKeys = `(?:accounts|authorization|client_advertise|debug|gateway|host|
 var (
 	natsKey       = regexp.MustCompile(`^` + natsKeys + `$`)
 	natsStatement = regexp.MustCompile(`(?im)^[\s{]*"?(?:` + natsKeys + `"?(?:[\s:={]|$)|cluster"?\s*:?\s*\{)`)
-	tableHeader   = regexp.MustCompile(`(?m)^\s*\[+\s*[\w.]+\s*(?:\]|$)`)
-	bareValue     = regexp.MustCompile(`^\s*([\w.-]+)\s*=\s*([\w~$/.][^"'#]*?)\s*(?:#.*)?$`)
+	// mosquittoStatement matches the common lines of a mosquitto.conf that no nats-server configuration has.
+	mosquittoStatement = regexp.MustCompile(`(?m)^\s*(?:acl_file|allow_anonymous|connection|include_dir|listener|log_dest|password_file|persistence\w*) +[^=\s]`)
+
+	tableHeader = regexp.MustCompile(`(?m)^\s*\[+\s*[\w.]+\s*(?:\]|$)`)
+	bareValue   = regexp.MustCompile(`^\s*([\w.-]+)\s*=\s*([\w~$/.][^"'#]*?)\s*(?:#.*)?$`)
 
 	capitalBool    = regexp.MustCompile(`([\w.-]+)\s*=\s*(True|False|TRUE|FALSE)\s*(?:[,}#]|$)`)
 	groupedNumber  = regexp.MustCompile(`([\w.-]+)\s*=\s*(\d{1,3}(?:[,.' ]\d{3})+)\s*(?:[,}#]|$)`)
@@ -25,6 +28,8 @@ var (
 const (
 	natsFileHint = "this looks like a nats-server configuration, but --config takes a TOML file; " +
 		`write one with nats.include = "FILE" to use this file's accounts, users and TLS settings`
+	mosquittoFileHint = "this looks like a mosquitto.conf, but --config takes a TOML file; " +
+		`use --mosquitto FILE instead, or write a TOML file with mqtt.include = "FILE"`
 	jsonHint = `this looks like JSON, but the file is TOML: write key = value in place of "key": value, and durations with a unit, as in "30d"; ` +
 		"`holdfast definitions` prints the streams of a running cluster in this form"
 	natsKeyHint = "; it is a nats-server setting: addresses go under [nats] and [monitor], and the rest into the file that nats.include names"
@@ -32,6 +37,9 @@ const (
 
 // explainSyntax improves the parser's message about a line of a text that is not TOML.
 func explainSyntax(text string, line int, message string) string {
+	if mosquittoStatement.MatchString(text) && !tableHeader.MatchString(text) {
+		return mosquittoFileHint
+	}
 	if natsStatement.MatchString(text) && !tableHeader.MatchString(text) {
 		return natsFileHint
 	}

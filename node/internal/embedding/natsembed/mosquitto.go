@@ -127,8 +127,8 @@ func (in *included) mosquittoNotes() (notes, warnings []string) {
 	}
 	notes, warnings = in.payloadNotes()
 	if in.isNATSClosed {
-		notes = append(notes, "mqtt.include restricts access, so the NATS port and the HTTP API admit nobody; "+
-			"add a [[user]] for them, or set open_nats = true in [mqtt]")
+		notes = append(notes, "Mosquitto's files restrict access, so the NATS port and the console admit nobody, and `nats` gets \"Authorization Violation\"; "+
+			"in a holdfast.toml for --config, add a [[user]], or set open_nats = true in [mqtt] to admit everybody")
 	}
 	for _, difference := range files.Differences {
 		notes = append(notes, difference.Error())

@@ -74,8 +74,6 @@ func (in *included) payloadNotes() (notes, warnings []string) {
 	case in.payload.ceilingBytes == 0 && largestMessage(limits) == 0:
 		return nil, []string{text + "the limit is not 8 MB, because this node has a link to other clusters; " +
 			"set one max_payload in nats.include of all linked clusters, or confirm the limit with `max_packet_size 1000000`"}
-	case in.payload.wantedBytes > 0:
-		text += fmt.Sprintf("a cluster from release 0.9 keeps %d bytes until `holdfast upgrade --finalize`; ", in.maxPayload())
 	}
 	return []string{text + "max_payload in nats.include sets another limit, up to max_pending"}, nil
 }
