@@ -82,12 +82,13 @@ func TestStatusAsksASiteThroughItsUplink(t *testing.T) {
 		}
 	}
 	line := "status --json --via " + hub.dir + " --dir " + north.dir
-	ssh(`echo holdfast-deploy; echo "$@"`)
+	ssh(`case "$*" in *n2.north*) exit 255 ;; esac; echo holdfast-deploy; echo "$@"`)
 	expect(t, line, 0, "tunnel --via '"+hub.dir+"' -- 'north' 'n1'", "HostKeyAlias=n1.north", "StrictHostKeyChecking=yes", "holdfast status --monitor", "--json=true")
 	ssh("echo 'Host key verification failed.' >&2; exit 255")
 	expect(t, line, exitFailed, "`n1.north TYPE KEY`", "`n2.north TYPE KEY`")
 	ssh("echo 'site north is offline' >&2; exit 255")
-	awaitText(t, outputOf(line), "is offline", "!n2 (")
+	_, out := holdfast(strings.Fields(line)...)
+	equal(t, "the members that are said to be offline", strings.Count(out, "is offline"), 1)
 
 	expect(t, "status --via "+hub.dir, exitUsage, "--dir")
 	expect(t, "status --via "+programs+" --dir "+north.dir, exitFailed, "--via: ")

@@ -47,8 +47,9 @@ func TestASecureSiteStartsWithoutAWarningAndReloadsItsUsers(t *testing.T) {
 		t.Errorf("the login of a removed user: %v", err)
 	}
 	expect(t, "user remove sensor --dir "+s.dir, exitFailed, "holdfast user list")
-	expect(t, "user remove app --dir "+s.dir, 0)
-	expect(t, "user remove admin --dir "+s.dir, exitFailed, "lets everybody in")
+	alone := writeFile(t, filepath.Join(t.TempDir(), "holdfast.toml"), "")
+	expect(t, "user add last --admin -c "+alone, 0)
+	expect(t, "user remove last -c "+alone, exitFailed, "lets everybody in")
 }
 
 func TestARefusedUserChangesNoFile(t *testing.T) {
