@@ -34,8 +34,9 @@ var mqttLayers = map[string]layer{
 		machinePart + "checkpoint", machinePart + "command", machinePart + "msgindex", machinePart + "msgstore", machinePart + "ram",
 		"internal/feature", "internal/mqtt/natsmap", machinePart + "workbudget",
 	}},
+	serving + "broker/watch": {pure: true, external: []string{natsSchema}, imports: []string{"internal/mqtt/natsmap", "internal/mqtt/topictree"}},
 	serving + "broker": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
-		"internal/mqtt/bridge", serving + "bridging",
+		"internal/mqtt/bridge", serving + "bridging", serving + "broker/watch",
 		"internal/header", "internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
 		"protocol", "node/machine", serving + "broker/device", serving + "frontend", serving + "conversion", serving + "reserved",
 		"internal/feature", "internal/mosquitto/conf", serving + "mosquittoimport",

@@ -46,7 +46,7 @@
 //	reports.go    the losses and refusals that only this member has seen
 //	untaken.go    a sample of the topics that nobody has taken
 //	orders.go     an administrator deletes a session, or disconnects a client
-//	view.go       what operators see: connections, why they have ended, retained messages
+//	view.go       what operators see: connections, why they have ended, retained and watched messages
 //	traffic.go    the counters of a connection
 //	outbox.go     the requests to the leader
 //

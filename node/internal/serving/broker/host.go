@@ -8,6 +8,7 @@ import (
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/broker/watch"
 	"holdfast/node/machine"
 )
 
@@ -53,6 +54,7 @@ type host struct {
 	orders      orders
 	endings     endings
 	untaken     untakenSample
+	watches     watch.Table
 	ignored     ignoredMessages
 	tickTime    tickTime
 	system      system

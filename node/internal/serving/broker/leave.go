@@ -256,6 +256,7 @@ func (h *host) tick() {
 	h.tickCopies()
 	h.tickBarrier()
 	h.tickSystem()
+	h.watches.PassSecond()
 	maps.DeleteFunc(h.unstoredBirths, func(_ string, c *conn) bool { return c.state != open || c.birth.message == nil })
 	var due []*conn
 	for _, c := range h.byNumber {

@@ -155,6 +155,7 @@ func (m *matcher) match(subject string, a arrival) []receiver {
 // spread routes the message of a connection, and then releases the cost. The subscribers on this member get QoS 0 without NATS.
 func (h *host) spread(publisher *conn, p *publishRequest, cost int) {
 	m := p.message
+	h.noteWatched(m.Subject, m.Payload, p.retain)
 	var receivers []receiver
 	if !m.Logged {
 		receivers = h.matcher.match(m.Subject, arrival{retain: p.retain, publisher: publisher, hasTwin: p.hasTwin})
@@ -227,6 +228,7 @@ func (h *host) published(e *machine.MQTTEvent, timestamp int64) {
 		h.untaken.add(m.subject, e.Session.ClientID, h.Node.Now())
 	}
 	if routesWill {
+		h.noteWatched(m.subject, m.payload, a.retain)
 		m = m.kept()
 	}
 	h.queueFor(receivers, m)

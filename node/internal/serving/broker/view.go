@@ -8,6 +8,7 @@ import (
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker/device"
+	"holdfast/node/internal/serving/broker/watch"
 )
 
 // Peer describes a present or an ended connection of this member. Its times are those of the log.
@@ -113,6 +114,15 @@ type Totals struct {
 // Totals returns the counts since this Broker was built.
 func (b *Broker) Totals() Totals {
 	return Totals{Connections: len(b.host.byID), Publishes: b.host.publishes, Deliveries: b.host.deliveries}
+}
+
+// WatchesOf returns the table in which a Broker notes the messages of its devices and bridges. A leader also notes the wills.
+func WatchesOf(b *Broker) *watch.Table { return &b.host.watches }
+
+func (h *host) noteWatched(subject string, payload []byte, retain bool) {
+	if !h.watches.IsEmpty() {
+		h.watches.Note(subject, payload, retain, h.Node.Now())
+	}
 }
 
 // RetainedValue is a retained message.

@@ -88,6 +88,7 @@ func New(opts Options) http.Handler {
 		"GET /v1/objects/{bucket}/{object...}":          getObject,
 
 		"GET /v1/topics":                       listTopics,
+		"GET /v1/topics/live":                  watchTopics,
 		"GET /v1/topics/untaken":               forAdmins(listUntaken),
 		"GET /v1/retained":                     getRetained,
 		"DELETE /v1/retained":                  forAdmins(clearRetained),

@@ -5,6 +5,11 @@ import (
 	"errors"
 	"net/http"
 
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/topictree"
+	"holdfast/node/internal/serving/broker/watch"
+	"holdfast/node/internal/serving/httpapi/logins"
+	"holdfast/node/internal/status/collect/clients"
 	"holdfast/node/internal/status/collect/topics"
 )
 
@@ -13,19 +18,45 @@ const maxTopicPreviewBytes = maxPageBytes / maxRows
 
 const retainedMessages = "the retained messages"
 
-// topicReader gives the caller the topics to which it may subscribe. No request to the NATS server checks that here, so a user
-// whose permissions are not known sees none.
-func topicReader(r *request) (topics.Reader, error) {
-	reader := topics.Reader{Account: r.Account}
+// topicPermissions gives the caller the topics to which it may subscribe. No request to the NATS server checks that here, so a
+// user whose permissions are not known sees none.
+func topicPermissions(r *request) (logins.Permissions, error) {
 	if r.IsAdmin() {
-		return reader, nil
+		return logins.Permissions{}, nil
 	}
 	permissions, known := r.KnownPermissions()
 	if !known {
-		return reader, failf(http.StatusForbidden, "the configuration does not have this user's permissions, so it sees no topics here; use an MQTT client")
+		return permissions, failf(http.StatusForbidden, "the configuration does not have this user's permissions, so it sees no topics here; use an MQTT client")
 	}
-	reader.MayReceive = permissions.MayReceive
-	return reader, nil
+	return permissions, nil
+}
+
+// topicReader also applies the parameter filter, if there is one.
+func topicReader(r *request) (topics.Reader, error) {
+	permissions, err := topicPermissions(r)
+	reader := topics.Reader{Account: r.Account}
+	if !r.IsAdmin() { // a check of each subject slows down a large tree
+		reader.MayReceive = permissions.MayReceive
+	}
+	if err != nil || r.query("filter") == "" {
+		return reader, err
+	}
+	pattern, err := topicPattern(r)
+	reader.MayReceive = func(subject string) bool {
+		return topictree.Matches(pattern, subject) && permissions.MayReceive(subject)
+	}
+	return reader, err
+}
+
+func topicPattern(r *request) (string, error) {
+	filter, err := natsmap.ParseFilter(r.query("filter"))
+	switch {
+	case err != nil:
+		return "", failf(http.StatusBadRequest, "%v; use a filter such as plant/+/temperature or plant/#", err)
+	case filter.Group != "":
+		return "", failf(http.StatusBadRequest, "looking at topics shares no messages; leave $share/NAME/ out of the filter")
+	}
+	return filter.Pattern, nil
 }
 
 func explainTopics(err error) error {
@@ -58,6 +89,32 @@ func listTopics(r *request) (any, error) {
 		topics.Page
 		Note string `json:"note,omitempty"`
 	}{page, r.api.gatewayNote(retainedMessages)}, explainTopics(err)
+}
+
+func watchTopics(r *request) (any, error) {
+	permissions, badUser := topicPermissions(r)
+	pattern, badFilter := topicPattern(r)
+	preview, badPreview := r.preview()
+	if err := errors.Join(badUser, badFilter, badPreview); err != nil {
+		return nil, err
+	}
+	q := clients.WatchQuery{Selection: watch.Selection{User: r.User, Pattern: pattern}, PreviewBytes: preview}
+	q.Allow, q.Deny = permissions.Subscribe()
+	if topic := r.query("topic"); topic != "" {
+		var err error
+		if q.Subject, err = natsmap.Subject(topic); err != nil {
+			return nil, failf(http.StatusBadRequest, "%v", err)
+		}
+	}
+	endTurn, err := r.api.listings.take(r, r.User)
+	if err != nil {
+		return nil, err
+	}
+	defer endTurn()
+	return struct {
+		clients.Watched
+		Note string `json:"note,omitempty"`
+	}{r.api.Clients.Watch(r, r.Account, q), r.api.gatewayNote("the published messages")}, nil
 }
 
 func listUntaken(r *request) (any, error) {

@@ -17,6 +17,14 @@ func (p Permissions) MayPublish(subject string) bool { return allows(p.publish, 
 // MayReceive reports whether a plain subscription of the user may get a message with that subject.
 func (p Permissions) MayReceive(subject string) bool { return allows(p.subscribe, subject) }
 
+// Subscribe returns the lists behind MayReceive, for a check at another member.
+func (p Permissions) Subscribe() (allow, deny []string) {
+	if p.subscribe == nil {
+		return nil, nil
+	}
+	return p.subscribe.Allow, p.subscribe.Deny
+}
+
 func allows(permission *server.SubjectPermission, subject string) bool {
 	if permission == nil {
 		return true

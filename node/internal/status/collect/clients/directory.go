@@ -86,6 +86,10 @@ type frame struct {
 	// Filter asks for a Ranking instead of Clients.
 	Filter  *nodestatus.ClientFilter `json:",omitempty"`
 	Ranking *nodestatus.ClientList   `json:",omitempty"`
+
+	// Watch asks for Watched instead of Clients.
+	Watch   *WatchQuery `json:",omitempty"`
+	Watched *Watched    `json:",omitempty"`
 }
 
 // Page is a part of the list of clients.
@@ -229,6 +233,8 @@ func (d *Directory) respond(question *frame) *frame {
 	switch {
 	case question.AsksUntaken:
 		response.Untaken, err = d.untakenHere(question.Query.Account)
+	case question.Watch != nil:
+		response.Watched, err = d.watchHere(question.Query.Account, question.Watch)
 	case question.Filter != nil:
 		response.Ranking, err = d.rankHere(question.Filter)
 	case question.Disconnect:

@@ -10,4 +10,5 @@
 //	ranking.go    the clients of all accounts, the busiest first
 //	directory.go  the questions to the other members
 //	untaken.go    the topics that their MQTT clients have published in vain
+//	watched.go    the last values that their MQTT clients have published while somebody watches
 package clients

@@ -3,6 +3,7 @@ package clients
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
 )
@@ -60,6 +62,29 @@ func TestAMemberOf10HasUnknownCountersAndASilentOneIsNamed(t *testing.T) {
 		words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 		if got := list.Table(time.Now()); words(got) != words(want) {
 			t.Errorf("got\n%s", got)
+		}
+	})
+}
+
+func TestAWatchNamesTheMembersThatDoNotWatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var d *Directory
+		d = New(Options{
+			Name: "new", Broker: func(string) *broker.Broker { return nil },
+			Loop: func(_ context.Context, read func(*machine.Machine)) error { read(nil); return nil },
+			Status: func() *nodestatus.Status {
+				return &nodestatus.Status{Members: []nodestatus.MemberStatus{{Name: "new"}, {Name: "old", Connected: true}, {Name: "silent", Connected: true}}}
+			},
+			Send: func(to string, body []byte) {
+				var question frame
+				if json.Unmarshal(body, &question) == nil && to == "old" {
+					d.Receive(to, fmt.Appendf(nil, `{"Number":%d}`, question.Number))
+				}
+			},
+		})
+		got, _ := json.Marshal(d.Watch(t.Context(), "A", WatchQuery{}))
+		if string(got) != `{"items":[],"missing":["silent"],"older":["old"]}` {
+			t.Errorf("got %s", got)
 		}
 	})
 }
