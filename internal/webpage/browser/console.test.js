@@ -2,6 +2,7 @@
 // The steps build on each other. The picture console-overview.png is the one in the manual.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before } from "node:test";
@@ -67,10 +68,24 @@ visit.step("a consumer shows its position, its findings and its blocked keys", a
   await shows(desk, "dl", /Delivered up to\s*message 3/);
   await visit.both("consumer", "h2", "Blocked keys: 3");
   await shows(desk, firstRow, /north\s*message 1/);
+  await shows(desk, "pre", /"ack_wait": "\d+ (s|min|h)"/);
   await desk.goto(`${shop.url}/#/streams/ORDERS/consumers/billing`);
   await visit.both("findings", ".alarm", "dead letters");
   await follow(desk, "Streams");
   await visit.both("home", ".alarm", "Open the consumer");
+});
+
+visit.step("a remedy has its button, or a command to copy", async () => {
+  await desk.goto(`${shop.url}/#/streams/${encodeURIComponent(markupName)}/consumers/${encodeURIComponent(markupName)}`);
+  await visit.both("remedy", ".alarm .actions", "Pause");
+  await desk.locator(".step").getByRole("button", { name: "Copy the command" }).click();
+  await follow(desk, "Streams");
+  await desk.locator("input[name=match]").press("Control+v");
+  const words = execFileSync("sh", ["-c", `printf '%s\\n' ${await desk.locator("input[name=match]").inputValue()}`], { encoding: "utf8" });
+  assert.deepEqual(words.trimEnd().split("\n"), ["nats", "consumer", "rm", "--", markupName, markupName]);
+  await desk.goto(`${shop.url}/#/streams/ORDERS/consumers/billing`);
+  await follow(desk, "Open the dead letters");
+  await shows(desk, "tbody", "DEAD");
 });
 
 visit.step("an administrator sees the verdict, all findings and the sites", async () => {

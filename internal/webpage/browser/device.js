@@ -69,11 +69,11 @@ export class Device {
   }
 
   /**
-   * Publishes an empty message with QoS 1.
+   * Publishes a message with QoS 1.
    * @param {string} topic
    */
-  publish(topic) {
-    return this.#request(0x32, text(topic), this.#nextID());
+  publish(topic, payload = "") {
+    return this.#request(0x32, text(topic), this.#nextID(), Buffer.from(payload));
   }
 
   async leave() {

@@ -75,6 +75,7 @@ visit.step("the list of streams has the rate, how full each is, and the backlog"
   await follow(desk, "Streams");
   await visit.both("activity", "tbody", "READINGS");
   await shows(desk, "tr", /READINGS.*\d \/ s.*65%.*13historian/);
+  assert.match(await visit.phone.locator("tr", { hasText: "READINGS" }).innerText(), /13\s+historian/);
 });
 
 visit.step("the clients of all members are listed, and a session shows its queue and its losses", async () => {
@@ -85,6 +86,7 @@ visit.step("the clients of all members are listed, and a session shows its queue
   await shows(desk, "tr", /billingNATS · operatorconnected.*at n2/);
   await shows(desk, "tr", /boiler-1MQTT · sensorconnected\d+ \w+ ago.*at n3[\d.]+ \/ s\d+ \w+ ago/);
   await shows(desk, "tr", /laptop.*absent.*103 lostthe client has disconnected/);
+  assert.match(await visit.phone.locator("tr", { hasText: "laptop" }).innerText(), /Ended \d+ \w+ ago: the client has disconnected/);
   await follow(desk, markup);
   await visit.both("client-markup", "tbody", `nothing/${markupLevel}`);
   await shows(desk, "dl", /Messages in122.*Messages out0.*Last message\d+ \w+ ago/);
@@ -101,10 +103,10 @@ visit.step("the tree of topics loads a level and a page at a time", async () => 
   const { desk } = visit;
   await follow(desk, "Topics");
   for (const level of ["plant", "boiler", "Living room", "notes"]) await press(desk, level);
-  await shows(desk, ".topic", /^boiler1 topiconline/);
+  await shows(desk, ".topic", /^boiler1 retainedonlineretained, \d+ \w+ ago/);
   await shows(desk, ".topic", markupLevel + markup);
   await shows(desk, "tr", `mistyped/${markupLevel}${markup}1`);
-  await visit.both("topics", ".topic", "meters120 topics");
+  await visit.both("topics", ".topic", "meters120 retained");
   await follow(desk, "temperature");
   await visit.both("retained", "pre", '"celsius": 72');
   await follow(desk, "Topics");
@@ -114,6 +116,7 @@ visit.step("the tree of topics loads a level and a page at a time", async () => 
   assert.equal(await desk.locator(".topic", { hasText: /^m\d/ }).count(), 50);
   await press(desk, "Show more");
   await shows(desk, ".topic", "m099");
+  await shows(desk, ":focus", "m050");
   await follow(desk, "Search this level");
   await shows(desk, "h1", "meters");
   await desk.getByLabel("Name on this level").fill("119");
@@ -135,7 +138,51 @@ visit.step("the clients are filtered by state, a value ages, and a retained mess
   await press(desk, "Clear");
   await press(desk, "Clear message");
   await shows(desk, ".tree", "boiler");
-  assert.equal(await age.count(), 0);
+  assert.equal(await desk.locator(".topic", { hasText: /stale.*retained/ }).count(), 0);
+});
+
+visit.step("the page follows what devices publish at any member, retained or not", async () => {
+  const { desk, phone } = visit;
+  const meter = await Device.connect(cluster.member("n2"), "meter", "operator", false);
+  await desk.getByLabel("Filter to watch").fill("plant/#/x");
+  await press(desk, "Find");
+  await shows(desk, ".alarm", "must be the last level");
+  await desk.getByLabel("Filter to watch").fill("plant/boiler/#");
+  await press(desk, "Find");
+  await shows(desk, ".note", "publish on plant/boiler/# while you watch");
+  await shows(desk, ".tree", /^plant2 retainedboiler/);
+  await desk.locator(".alarm").first().waitFor({ state: "detached" }); // all members watch
+  await desk.getByLabel("Name on this level").fill("half typed");
+  for (const value of ["1.4", "1.5"]) {
+    await meter.publish("plant/boiler/pressure", value);
+    await boiler.retain("plant/boiler/mode", `eco ${value}`);
+    await shows(desk, ".topic", new RegExp(`^pressure${value}\\d+ \\w+ ago`));
+    await shows(desk, ".topic", `modeeco ${value}retained`);
+  }
+  assert.equal(await desk.locator("input:focus").inputValue(), "half typed");
+  await meter.publish(`plant/boiler/${markupLevel}/x`, markup);
+  await press(desk, markupLevel);
+  await shows(desk, ".topic", `x${markup}`);
+  await phone.goto(desk.url());
+  for (const level of ["plant", "boiler", markupLevel]) await press(phone, level);
+  await visit.both("watch", ".topic", "pressure1.5");
+  assert.match(await phone.locator(".topic", { hasText: "pressure" }).innerText(), /\d+ \w+ ago/);
+
+  await follow(desk, "mode");
+  await shows(desk, "pre", "eco 1.5");
+  await boiler.publish("plant/boiler/mode", "boost");
+  await visit.both("topic", "main", "boost");
+  await shows(desk, "main", /Last message.*boost.*Retained message.*eco 1\.5/);
+  const [download] = await Promise.all([desk.waitForEvent("download"), desk.getByRole("button", { name: "Download" }).first().click()]);
+  assert.equal(readFileSync(await download.path(), "utf8"), "boost");
+  await meter.leave();
+});
+
+visit.step("the page names the members whose devices it cannot follow", async () => {
+  const page = await visit.open("topics", "operator");
+  await page.route(/\/v1\/topics\/live/, (route) => route.fulfill({ json: { items: [], older: ["n2"], missing: ["n3"], full: true } }));
+  await shows(page, "main", /narrower filter.*no response from n3.*1\.0 runs on n2, so only the retained messages.*meters120 retained/);
+  await page.close();
 });
 
 visit.step("the lists show the node's note about the gateway, as before an upgrade is finalized", async () => {
@@ -152,7 +199,7 @@ visit.step("the lists show the node's note about the gateway, as before an upgra
 
 visit.step("a user sees its own clients and the topics of its rights, and cannot act", async () => {
   const page = await visit.open("topics", "sensor");
-  await shows(page, ".tree", /^plant1 topic$/);
+  await shows(page, ".tree", /^plant2 retained$/);
   await follow(page, "Clients");
   await shows(page, firstRow, "boiler-1");
   assert.equal(await page.locator("tbody tr").count(), 1);

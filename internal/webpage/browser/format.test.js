@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { exactDuration } from "../console/durations.js";
 import { duration, splitCommands } from "../static/format.js";
 
 /** @param {string} text */
@@ -18,4 +19,9 @@ test("the node's commands are found, and backticks in users' names stay text", (
 test("a duration has one unit, in words", () => {
   const texts = [0, 1, 119.9, 120, 7199, 7200, 47.9 * 3600, 2.9 * 86_400, 1200 * 86_400].map(duration);
   assert.equal(texts.join(", "), "0 seconds, 1 second, 119 seconds, 2 minutes, 119 minutes, 2 hours, 47 hours, 2 days, 1,200 days");
+});
+
+test("the duration of a configuration is exact", () => {
+  const texts = [30e9, 90e9, 250e6, 1.5e9, 7 * 86_400e9, 1].map((nanoseconds) => exactDuration(BigInt(nanoseconds)));
+  assert.equal(texts.join(", "), "30 s, 1 min 30 s, 250 ms, 1 s 500 ms, 7 d, 1 ns");
 });

@@ -93,7 +93,9 @@ export async function clientsView(route, isAdmin) {
       search(route, "Name or protocol"),
       stateChoices(route),
       table(page.items, match || chosen ? "No client matches." : "There is no client that you may see.",
-        ["Name", "half", (c) => twoLines(link(["clients", c.id], {}, h("span", "clipped", titleOf(c))), [c.protocol.toUpperCase(), c.user].filter(Boolean).join(" · "))],
+        ["Name", "half wraps", (c) => h("div", "",
+          twoLines(link(["clients", c.id], {}, h("span", "clipped", titleOf(c))), [c.protocol.toUpperCase(), c.user].filter(Boolean).join(" · ")),
+          c.last_ended && h("small", "on-phone", `Ended ${ago(c.last_ended.ended)}: `, name(c.last_ended.reason ?? "")))],
         ["State", "", state],
         ["Since", "optional", (c) => ago(since(c))],
         ["Address", "optional", place],
@@ -224,7 +226,7 @@ function connectionSection({ connections, connection_count, last_ended }) {
     connection_count > connections.length && h("p", "note", `These are the oldest ${connections.length}.`),
     last_ended && h("h2", "", "The last connection that ended"),
     last_ended && table([last_ended], "",
-      ["Address", "half", place], ["Why", "half wraps", (c) => name(c.reason ?? "")], ["Ended", "number optional", (c) => ago(c.ended)]),
+      ["Address", "half", place], ["Why", "half wraps", (c) => h("div", "", name(c.reason ?? ""), h("small", "on-phone", ago(c.ended)))], ["Ended", "number optional", (c) => ago(c.ended)]),
   ];
 }
 

@@ -2,10 +2,11 @@
 
 import { h, name, prose } from "../static/dom.js";
 import { count, exact, plural, sentence } from "../static/format.js";
+import { remedy } from "../static/remedies.js";
 import { get } from "./api.js";
 import { link } from "./links.js";
-import { jsonCard } from "./payload.js";
-import { clearButton, pauseButton, unackedList } from "./unstick.js";
+import { configCard } from "./payload.js";
+import { clearButton, pauseButton, remedyButtons, unackedList } from "./unstick.js";
 import { ago, badge, figures, heading, pager, search, table, twoLines } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
@@ -31,10 +32,11 @@ export function findingCards(findings, { linked = false, mayAct = false }) {
     const isKnown = !!stream && !consumer.includes("."); // NATS Streaming's subscriptions have a dot
     const began = group.map(({ since }) => since).sort()[0];
     const counted = group.filter(({ kind }) => countedKinds.includes(kind));
+    const buttons = mayAct && isKnown ? remedyButtons(group, stream, consumer) : [];
     return h("section", `card alarm ${counted.length > 0 ? "bad" : "warn"}`,
-      ...group.flatMap(({ cause, remedy }) => [h("h3", "", ...prose(sentence(cause))), h("p", "", ...prose(sentence(remedy)))]),
+      ...group.flatMap((finding) => [h("h3", "", ...prose(sentence(finding.cause))), ...remedy(finding)]),
       h("small", "", `Began ${ago(began)}. `, linked && isKnown && !!consumer && !removed && link(["streams", stream, "consumers", consumer], {}, "Open the consumer")),
-      mayAct && isKnown && counted.some(({ clearable }) => clearable) && h("div", "actions", clearButton(stream, consumer)));
+      buttons.length > 0 && h("div", "actions", ...buttons));
   });
 }
 
@@ -126,7 +128,7 @@ export async function consumerView(route, stream, consumer, mayAct) {
     live: true,
     content: [
       heading([link(["streams"], {}, "Streams"), link(["streams", stream, "consumers"], {}, name(stream))], name(consumer), state(c), mayAct && pauseButton(c)),
-      h("div", "", ...findingCards(c.findings, {}),
+      h("div", "", ...findingCards(c.findings, { mayAct }),
         c.findings_cut && h("p", "card alarm warn", "The cluster has too many findings to list them all, so this consumer may have one that is not shown.")),
       figures(["Waiting", exact(c.num_pending)], ["Unacknowledged", exact(c.num_ack_pending) + (limit > 0 ? ` of ${exact(limit)}` : "")],
         ["Redelivered", exact(c.num_redelivered)], ["Workers", c.config.deliver_subject ? bound : plural(c.num_waiting, "open pull")]),
@@ -138,7 +140,7 @@ export async function consumerView(route, stream, consumer, mayAct) {
       ...lossList(c, mayAct),
       ...(c.dead_letters ? deadLetters(c.dead_letters) : []),
       h("h2", "", "Configuration"),
-      jsonCard(c.config),
+      configCard(c.config),
     ],
   };
 }

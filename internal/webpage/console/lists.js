@@ -51,14 +51,15 @@ function largestBacklog({ config, backlog }) {
 /**
  * @param {Route} route
  * @param {Section} section
+ * @param {boolean} mayAct
  * @returns {Promise<View>}
  */
-export async function sectionView(route, { title, kind, prefix, opens, empty }) {
+export async function sectionView(route, { title, kind, prefix, opens, empty }, mayAct) {
   const { match, offset } = route.query, isHome = kind === "stream";
   /** @type {[Page<Stream>, Page<Finding> | false]} */
   const [page, findings] = await Promise.all([get(route, ["streams"], { kind, match, offset, activity: isHome ? "true" : undefined }),
     isHome && !match && !offset && get(route, ["findings"])]);
-  const cards = findings ? findingCards(findings.items, { linked: true }) : [];
+  const cards = findings ? findingCards(findings.items, { linked: true, mayAct }) : [];
   const titleOf = (/** @type {Stream} */ { config }) => {
     const own = config.name.slice(prefix.length);
     return twoLines(link([opens, own], {}, name(own)), config.description ?? (prefix ? "" : config.subjects?.join(", ")));
@@ -74,10 +75,10 @@ export async function sectionView(route, { title, kind, prefix, opens, empty }) 
         ["Name", "wide", titleOf],
         !prefix && ["Messages", "number", (s) => count(s.state.messages)],
         kind === "kv" && ["Keys", "number", (s) => count(s.state.num_subjects ?? 0)],
-        ["Size", "number", (s) => bytes(s.state.bytes)],
+        ["Size", isHome ? "number optional" : "number", (s) => bytes(s.state.bytes)],
         isHome && ["Rate", "number optional", (s) => (s.rate === undefined ? "–" : rate(s.rate))],
         isHome && ["Full", "number optional", fullness],
-        isHome && ["Largest backlog", "number optional", largestBacklog],
+        isHome && [h("span", "", h("span", "optional", "Largest backlog"), h("span", "on-phone", "Backlog")), "number", largestBacklog],
         !prefix && ["Consumers", "number optional", (s) => count(s.state.consumer_count)],
         ["Last write", "number optional", (s) => (s.state.messages ? ago(s.state.last_ts) : "")]),
       pager(route, page),

@@ -13,8 +13,9 @@ import { messageView } from "./messages.js";
 import { objectsView } from "./objects.js";
 import { overviewView } from "./overview.js";
 import { streamView } from "./stream.js";
-import { retainedView, topicsView } from "./topics.js";
-import { errorText, heading, tab, renewAges } from "./widgets.js";
+import { topicView } from "./topic.js";
+import { topicsView } from "./topics.js";
+import { errorText, heading, tab } from "./widgets.js";
 
 /** @import { Route, User, View } from "./types.js" */
 
@@ -35,9 +36,9 @@ async function viewOf(route) {
   if (first === "login") return loginView(route);
   if (first === "overview") return overviewView(route);
   if (first === "clients") return name ? clientView(route, name, caller?.admin ?? false) : clientsView(route, caller?.admin ?? false);
-  if (first === "topics") return name ? retainedView(route, caller?.admin ?? false) : topicsView(route, caller?.admin ?? false);
+  if (first === "topics") return name ? topicView(route, caller?.admin ?? false) : topicsView(route, caller?.admin ?? false);
   if (!section) throw new Error("the console has no such page");
-  if (!name) return sectionView(route, section);
+  if (!name) return sectionView(route, section, caller?.admin ?? false);
   if (first === "buckets") return part ? keyView(route, name, route.names.slice(2).join("/")) : bucketView(route, name);
   if (first === "objects") return objectsView(route, name);
   if (item && part === "consumers") return consumerView(route, name, item, caller?.admin ?? false);
@@ -126,6 +127,5 @@ async function follow() {
 /** Waits for the next renewal. A hidden tab gets no frames, so it makes no requests. */
 const pause = () => new Promise((resolve) => setTimeout(() => requestAnimationFrame(resolve), renewMs));
 
-setInterval(renewAges, renewMs);
 addEventListener("hashchange", follow);
 follow();

@@ -2,6 +2,7 @@
 
 import { h } from "../static/dom.js";
 import { bytes } from "../static/format.js";
+import { exactDuration } from "./durations.js";
 import { link } from "./links.js";
 import { button, set, tab } from "./widgets.js";
 
@@ -72,11 +73,24 @@ function formatJSON(text) {
   return formatted;
 }
 
+/** The fields of streams and consumers that JetStream gives in nanoseconds. */
+const durationFields = new Set([
+  "ack_wait", "backoff", "idle_heartbeat", "inactive_threshold", "max_expires", "priority_timeout", "max_age", "duplicate_window", "subject_delete_marker_ttl",
+]);
+
 /**
- * Shows a value of the API as JSON.
- * @param {unknown} value
+ * Shows the configuration of a stream or a consumer as JSON, with its durations in words.
+ * @param {object} config
  */
-export const jsonCard = (value) => h("pre", "card", formatJSON(JSON.stringify(value)));
+export function configCard(config) {
+  /** @type {(value: unknown) => unknown} */
+  const inWords = (value) => (Array.isArray(value) ? value.map(inWords) : Number(value) > 0 ? exactDuration(BigInt(String(value))) : value);
+  /** @type {(this: unknown, key: string, value: unknown) => unknown} */
+  const replacer = function (key, value) {
+    return durationFields.has(key) && this !== Reflect.get(config, "metadata") ? inWords(value) : value;
+  };
+  return h("pre", "card", formatJSON(JSON.stringify(config, replacer)));
+}
 
 /**
  * Shows the beginning of a payload on one line.
@@ -104,6 +118,9 @@ export function render(data, format) {
   return { element, format: chosen, formats };
 }
 
+/** A live view keeps its buttons, so each finds the present payload under its title. @type {WeakMap<Route, Map<string, BlobPart>>} */
+const payloadsOfVisit = new WeakMap();
+
 /**
  * Shows a whole payload, with a choice of formats and a download.
  * @param {Route} route
@@ -115,8 +132,11 @@ export function render(data, format) {
 export function payloadSection(route, title, data, fileName) {
   const { element, format, formats } = render(data, route.query.as);
   const choices = formats.map((as) => tab(link(route.names, { ...route.query, as }, as), as === format));
+  const payloads = (payloadsOfVisit.get(route) ?? new Map()).set(title, data);
+  payloadsOfVisit.set(route, payloads);
+  const download = set(button("Download", "", () => save(payloads.get(download.dataset.title), fileName)), { "data-title": title });
   return [
-    h("div", "section", h("h2", "", title), set(h("nav", "choices", ...choices), { "aria-label": "Format" }), button("Download", "", () => save(data, fileName))),
+    h("div", "section", h("h2", "", title), set(h("nav", "choices", ...choices), { "aria-label": "Format" }), download),
     element,
   ];
 }

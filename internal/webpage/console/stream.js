@@ -6,7 +6,7 @@ import { Refusal, get } from "./api.js";
 import { consumersTab } from "./consumers.js";
 import { link } from "./links.js";
 import { messagesTab } from "./messages.js";
-import { jsonCard } from "./payload.js";
+import { configCard } from "./payload.js";
 import { publishButton } from "./publish.js";
 import { ago, errorText, figures, heading, pager, search, set, tab, table } from "./widgets.js";
 
@@ -18,7 +18,7 @@ const tabs = new Map([
   ["messages", messagesTab],
   ["consumers", consumersTab],
   ["subjects", subjectsTab],
-  ["configuration", async (_, stream) => [jsonCard(stream.config)]],
+  ["configuration", async (_, stream) => [configCard(stream.config)]],
 ]);
 
 /**

@@ -1,95 +1,143 @@
-// The retained messages of MQTT as a tree. A level is loaded when the user opens it, one page at a time.
+// The MQTT topics as a tree, which follows the retained messages and the watched ones. Only the open levels are loaded.
 
-import { h, name } from "../static/dom.js";
-import { bytes, exact, plural } from "../static/format.js";
-import { get, send } from "./api.js";
-import { announce, confirm } from "./dialogs.js";
-import { address, go, link, reload } from "./links.js";
-import { decode, payloadSection, preview } from "./payload.js";
-import { age, button, errorText, field, figures, form, heading, set, table, when } from "./widgets.js";
+import { h, name, update } from "../static/dom.js";
+import { count, exact } from "../static/format.js";
+import { Refusal, get } from "./api.js";
+import { announce } from "./dialogs.js";
+import { go, link } from "./links.js";
+import { preview } from "./payload.js";
+import { levelName, trail } from "./topic.js";
+import { gaps, latest, watch, watchedFilter } from "./watch.js";
+import { ago, button, errorText, field, form, heading, set, table } from "./widgets.js";
 
-/** @import { Page, Retained, Route, Topic, Untaken, View } from "./types.js" */
+/** @import { LastValue, Page, Route, Topic, Untaken, View } from "./types.js" */
+/** @typedef {Topic & {live?: LastValue, liveBelow?: number}} Row */
 
-const previewBytes = 200;
+const previewBytes = 200, pageRows = 50, mostRows = 1000;
 
-/** The prefixes that the user has opened. They stay open while the tab does. @type {Set<string>} */
-const opened = new Set();
+/** The prefixes that the user has opened, with the number of rows to show. They stay open while the tab does. @type {Map<string, number>} */
+const opened = new Map();
 
-/**
- * Links to the levels above a topic.
- * @param {string} topic
- */
-function trail(topic) {
-  const levels = topic.split("/").slice(0, -1);
-  const above = levels.map((level, i) => link(["topics"], { prefix: `${levels.slice(0, i + 1).join("/")}/` }, levelName(level)));
-  return [link(["topics"], {}, "Topics"), ...above];
-}
+/** The tree of one visit. It draws what it has loaded last, so a click and a renewal cannot undo each other. */
+class Tree {
+  /** @type {LastValue[]} */
+  live = [];
+  /** The retained topics, by prefix. @type {Map<string, Page<Topic> & {note?: string}>} */
+  pages = new Map();
 
-/** @param {string} level */
-const levelName = (level) => (level ? name(level) : h("i", "", "empty"));
-
-/**
- * Runs a load that a control has asked for, unless one is running.
- * @param {Route} route
- * @param {HTMLElement} control
- * @param {() => Promise<void>} load
- */
-async function loading(route, control, load) {
-  if (control.ariaBusy) return;
-  control.ariaBusy = "true";
-  try {
-    await load();
-  } catch (error) {
-    if (!route.signal.aborted) announce(errorText(error), "bad");
+  /** @param {Route} route */
+  constructor(route) {
+    this.route = route;
+    this.root = route.query.prefix ?? "";
   }
-  control.ariaBusy = null;
+
+  /** @param {string} prefix */
+  #match = (prefix) => (prefix === this.root ? this.route.query.match : undefined);
+
+  /**
+   * Loads a level, and the open ones below it.
+   * @param {string} prefix
+   */
+  async load(prefix) {
+    const params = { prefix, filter: this.route.query.filter, match: this.#match(prefix), limit: opened.get(prefix) ?? pageRows, preview: previewBytes };
+    this.pages.set(prefix, await get(this.route, ["topics"], params));
+    for (const { topic, below } of this.#level(prefix).rows) {
+      if (below > 0 && opened.has(`${topic}/`)) await this.load(`${topic}/`);
+      else this.pages.delete(`${topic}/`);
+    }
+  }
+
+  /**
+   * Merges the retained and the watched topics of a level.
+   * @param {string} prefix
+   */
+  #level(prefix) {
+    const page = this.pages.get(prefix), match = this.#match(prefix)?.toLowerCase() ?? "", limit = opened.get(prefix) ?? pageRows;
+    /** @type {Map<string, Row>} */
+    const byTopic = new Map(page?.items.map((item) => [item.topic, { ...item }]));
+    for (const live of this.live.filter(({ topic }) => topic.startsWith(prefix))) {
+      const [level = ""] = live.topic.slice(prefix.length).split("/"), topic = prefix + level;
+      if (!level.toLowerCase().includes(match)) continue;
+      const row = byTopic.get(topic) ?? { topic, below: 0 };
+      byTopic.set(topic, live.topic === topic ? { ...row, live } : { ...row, liveBelow: (row.liveBelow ?? 0) + 1 });
+    }
+    const rows = [...byTopic.values()].sort((a, b) => (a.topic < b.topic ? -1 : 1));
+    return { rows: rows.slice(0, limit), hasMore: !!page?.next || rows.length > limit, mayGrow: limit < mostRows };
+  }
+
+  /**
+   * Makes a button that opens, extends or closes a level. A live view keeps its elements, so it reads that from its attributes.
+   * @param {string} label
+   * @param {string} classes
+   * @param {string} prefix
+   * @param {number} rows 0 closes the level
+   */
+  #button(label, classes, prefix, rows) {
+    const element = button(label, classes, async () => {
+      const level = element.dataset.prefix ?? "", wanted = Number(element.dataset.rows), list = element.closest(".tree"), row = element.closest("li");
+      if (wanted > 0) opened.set(level, wanted);
+      else opened.delete(level);
+      try {
+        if (wanted > 0) await this.load(level);
+        if (list) update(list, ...this.items(this.root));
+        if (!element.isConnected) row?.querySelector(/** @type {"a"} */ ("button, a"))?.focus(); // the first further row
+      } catch (error) {
+        if (!this.route.signal.aborted) announce(errorText(error), "bad");
+      }
+    });
+    return set(element, { "data-prefix": prefix, "data-rows": String(rows) });
+  }
+
+  /**
+   * @param {string} prefix
+   * @returns {HTMLElement[]}
+   */
+  items(prefix) {
+    const { rows, hasMore, mayGrow } = this.#level(prefix), items = rows.map((row) => this.#item(prefix, row));
+    if (!hasMore) return items;
+    return [...items, h("li", "more", mayGrow && this.#button("Show more", "", prefix, rows.length + pageRows),
+      link(["topics"], { prefix, filter: this.route.query.filter }, "Search this level"))];
+  }
+
+  /**
+   * @param {string} above the prefix of its level
+   * @param {Row} row
+   */
+  #item(above, { topic, below, retained, live, liveBelow = 0 }) {
+    const prefix = `${topic}/`, label = h("span", "clipped", levelName(topic.slice(above.length))), value = latest(retained, live);
+    const isBranch = below + liveBelow > 0, isOpen = isBranch && opened.has(prefix);
+    // The link names the watch that has the value.
+    const { filter, prefix: watched } = this.route.query;
+    const toValue = (/** @type {HTMLElement} */ content) => link(["topics", "retained"], { topic, filter, prefix: watched }, content);
+    const control = isBranch ? set(this.#button("", "toggle", prefix, isOpen ? 0 : pageRows), { "aria-expanded": String(isOpen) }) : set(toValue(label), { class: "leaf" });
+    if (isBranch) control.append(label);
+    return h("li", "",
+      h("div", "topic", control,
+        isBranch && h("small", "", [below > 0 && `${count(below)} retained`, liveBelow > 0 && `${count(liveBelow)} live`].filter(Boolean).join(", ")),
+        value && h("div", "value", isBranch ? toValue(preview(value)) : preview(value)),
+        value && h("small", "age", value.isRetained && "retained, ", set(h("time", "", ago(value.time)), { datetime: value.time }))),
+      h("ul", "", ...(isOpen ? this.items(prefix) : [])));
+  }
 }
 
-/**
- * Returns the items of one page of a level, with a button for the next. The note says why the node cannot list the topics.
- * @param {Route} route
- * @param {{prefix: string, match?: string, after?: string}} query
- * @returns {Promise<{items: HTMLElement[], note?: string}>}
- */
-async function loadLevel(route, query) {
-  /** @type {Page<Topic> & {note?: string}} */
-  const page = await get(route, ["topics"], { ...query, preview: previewBytes });
-  const items = await Promise.all(page.items.map((topic) => item(route, query.prefix, topic)));
-  if (!page.next) return { items, note: page.note };
-  const more = button("Show more", "", () => loading(route, more, async () => {
-    const { items: next } = await loadLevel(route, { ...query, after: String(page.next) });
-    last.replaceWith(...next);
-    next[0]?.querySelector(/** @type {"a"} */ ("button, a"))?.focus();
-  }));
-  const last = h("li", "more", more, link(["topics"], { prefix: query.prefix }, "Search this level"));
-  return { items: [...items, last] };
-}
+/** @type {WeakMap<Route, Tree>} */
+const treeOfVisit = new WeakMap();
 
-/**
- * @param {Route} route
- * @param {string} above the prefix of its level
- * @param {Topic} topic
- */
-async function item(route, above, { topic, below, retained }) {
-  const prefix = `${topic}/`, label = levelName(topic.slice(above.length)), children = h("ul", "");
-  /** @param {boolean} open */
-  const show = async (open) => {
-    children.replaceChildren(...(open ? (await loadLevel(route, { prefix })).items : []));
-    toggle.ariaExpanded = String(open);
-    if (open) opened.add(prefix);
-    else opened.delete(prefix);
-  };
-  const toggle = button("", "toggle", () => loading(route, toggle, () => show(toggle.ariaExpanded !== "true")));
-  toggle.append(h("span", "clipped", label));
-  if (below > 0) await show(opened.has(prefix));
-  const toValue = (/** @type {HTMLElement[]} */ ...content) => link(["topics", "retained"], { topic }, ...content);
-  return h("li", "",
-    h("div", "topic",
-      below > 0 ? toggle : set(toValue(h("span", "clipped", label)), { class: "leaf" }),
-      below > 0 && h("small", "", plural(below, "topic")),
-      retained && h("div", "value", below > 0 ? toValue(preview(retained)) : preview(retained)),
-      retained && h("small", "optional", age(retained.time))),
-    children);
+/** @param {Route} route */
+async function treeSection(route) {
+  const tree = treeOfVisit.get(route) ?? new Tree(route);
+  treeOfVisit.set(route, tree);
+  const watched = await watch(route, { preview: previewBytes });
+  tree.live = watched.items;
+  await tree.load(tree.root);
+  const items = tree.items(tree.root), note = tree.pages.get(tree.root)?.note;
+  if (note) return [h("p", "card note", note)];
+  const empty = route.query.match ? "Nothing on this level matches." : "There is no retained message here that you may see, and nothing has been published yet.";
+  return [
+    gaps(watched),
+    items.length > 0 ? h("ul", "card tree", ...items) : h("p", "card note", empty),
+    h("p", "note", "These are the retained messages, and the last ones that devices and bridges publish on ", name(watchedFilter(route)), " while you watch."),
+  ];
 }
 
 /**
@@ -106,7 +154,7 @@ async function untakenSection(route) {
       ["Topic", "half wraps", ({ topic }) => name(topic)],
       ["Client", "half wraps", ({ client }) => name(client)],
       ["Messages", "number", ({ messages }) => exact(messages)],
-      ["Last", "number optional", ({ latest }) => age(latest)]),
+      ["Last", "number optional", (row) => ago(row.latest)]),
     h("p", "note", "These messages had no stream and no subscriber, so look for a mistyped topic. This is a sample of the last day."),
   ];
 }
@@ -117,50 +165,22 @@ async function untakenSection(route) {
  * @returns {Promise<View>}
  */
 export async function topicsView(route, isAdmin) {
-  const { prefix = "", match } = route.query, topic = prefix.slice(0, -1);
-  const { items, note } = await loadLevel(route, { prefix, match });
-  const untaken = isAdmin && !prefix && !match ? await untakenSection(route) : [];
-  const empty = match ? "Nothing on this level matches." : "There is no retained MQTT message that you may see.";
+  const { prefix = "", match, filter } = route.query, topic = prefix.slice(0, -1);
+  const tree = await treeSection(route).catch((error) => {
+    if (!(error instanceof Refusal && error.status === 400)) throw error;
+    return [h("p", "card alarm bad", errorText(error))]; // the form stays, so that the user can correct the filter
+  });
+  const untaken = isAdmin && !prefix && !match && !filter ? await untakenSection(route) : [];
   return {
     title: "Topics",
+    live: true,
     content: [
-      heading(prefix ? trail(topic) : [], prefix ? levelName(topic.split("/").at(-1) ?? "") : "Topics", button("Refresh", "", reload)),
-      form("tools", (text) => go(["topics"], { prefix, match: text("match").trim() }),
+      heading(prefix ? trail(route, topic) : [], prefix ? levelName(topic.split("/").at(-1) ?? "") : "Topics"),
+      form("tools", (text) => go(["topics"], { prefix, filter: text("filter"), match: text("match").trim() }),
+        field("Filter to watch", { name: "filter", type: "search", value: filter, placeholder: `${prefix}#` }),
         field("Name on this level", { name: "match", type: "search", value: match }), set(h("button", "", "Find"), { name: "find" })),
-      items.length > 0 ? h("ul", "card tree", ...items) : h("p", "card note", note ?? empty),
+      ...tree,
       ...untaken,
-    ],
-  };
-}
-
-/** @param {string} topic */
-const clearButton = (topic) => button("Clear", "", () => confirm({
-  question: "Clear this retained message?",
-  details: [h("p", "", "New subscribers of ", name(topic), " get no value until a client retains another. Present subscribers are not told.")],
-  action: "Clear message",
-  destroys: true,
-  async run() {
-    await send(address(["retained"], { topic }), { method: "DELETE" });
-    return "The retained message is cleared.";
-  },
-  after: () => go(["topics"]),
-}));
-
-/**
- * @param {Route} route
- * @param {boolean} mayAct
- * @returns {Promise<View>}
- */
-export async function retainedView(route, mayAct) {
-  const { topic = "" } = route.query, last = topic.split("/").at(-1) ?? "";
-  /** @type {Retained} */
-  const retained = await get(route, ["retained"], { topic });
-  return {
-    title: topic,
-    content: [
-      heading(trail(topic), levelName(last), button("Refresh", "", reload), mayAct && clearButton(topic)),
-      figures(["Published", when(retained.time)], ["QoS", String(retained.qos)], ["Size", bytes(retained.size)]),
-      ...payloadSection(route, "Retained message", decode(retained.data), last),
     ],
   };
 }

@@ -9,7 +9,7 @@ import { preview } from "./payload.js";
 import { button, set, table } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
-/** @import { Consumer, Message, Page, Route, Seq } from "./types.js" */
+/** @import { Consumer, Finding, Message, Page, Route, Seq } from "./types.js" */
 
 /** By the names of their routes. # stands for the sequence of the message. */
 const actions = {
@@ -64,6 +64,18 @@ export const pauseButton = (c) => actionButton(c.paused ? "resume" : "pause", { 
  * @param {string} consumer "" for the stream's own losses and refusals
  */
 export const clearButton = (stream, consumer) => actionButton("clear-losses", { stream, consumer });
+
+/**
+ * Returns the controls that carry out the remedies of one consumer or stream.
+ * @param {Finding[]} findings
+ * @param {string} stream
+ * @param {string} consumer
+ */
+export const remedyButtons = (findings, stream, consumer) => [
+  findings.some(({ kind, remedy }) => kind === "no_worker" && remedy.includes("pause")) && actionButton("pause", { stream, consumer }),
+  findings.some(({ kind }) => kind === "dead_letters") && set(link(["dead-letters"], {}, "Open the dead letters"), { class: "button" }),
+  findings.some(({ clearable }) => clearable) && clearButton(stream, consumer),
+].filter((control) => control !== false);
 
 /**
  * Reads the beginning of each message once in a visit. A message stays undefined if the user may not read it.

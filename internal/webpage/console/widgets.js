@@ -128,19 +128,6 @@ export const when = (time) => set(h("time", "", localTime(time).replace("T", " "
 export const ago = (time) => (time ? `${duration(Math.max(0, Date.now() - Date.parse(time)) / 1000)} ago` : "never");
 
 /**
- * Is like ago for a view that is not loaded again; see renewAges.
- * @param {string} time
- */
-export const age = (time) => set(h("time", "age", ago(time)), { datetime: time });
-
-export function renewAges() {
-  for (const element of document.querySelectorAll("time.age")) {
-    const text = ago(element.getAttribute("datetime") ?? undefined);
-    if (element.textContent !== text) element.textContent = text;
-  }
-}
-
-/**
  * @param {string} tone
  * @param {string} text
  */

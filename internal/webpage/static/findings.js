@@ -1,7 +1,8 @@
 // Shows the findings, in a card for each kind.
 
-import { find, h, prose, update } from "./dom.js";
+import { find, h, update } from "./dom.js";
 import { count, duration, sentence } from "./format.js";
+import { remedy } from "./remedies.js";
 
 /** @import { Finding, Status } from "./types.js" */
 
@@ -11,6 +12,7 @@ const titles = {
   mqtt_lost_messages: "MQTT clients have lost messages",
   mqtt_ignored_messages: "Node-RED ignores messages",
   refused_messages: "Streams have refused messages",
+  mqtt_shared_client_id: "MQTT devices share a client ID",
   mqtt_failed_logins: "MQTT devices cannot connect",
   mqtt_weak_certificates: "MQTT devices have weak certificates",
   mqtt_refused: "MQTT clients were refused",
@@ -56,10 +58,10 @@ export function showFindings(status, now) {
   update(find("#findings"), ...Object.entries(titles).map(([kind, title]) => {
     const shown = status.findings.filter((finding) => finding.kind === kind).slice(0, shownOfKind);
     const more = (status.finding_counts?.[kind] ?? 0) - shown.length;
-    const remedies = new Set(shown.map((finding) => finding.remedy));
+    const remedies = new Map(shown.flatMap((finding) => remedy(finding, "→ ")).map((line) => [line.textContent, line]));
     return shown.length > 0 && h("article", `card alarm ${kind.endsWith("lost_messages") || kind === "refused_messages" ? "bad" : "warn"}`,
       h("h3", "", title),
       h("ul", "", ...shown.map((finding) => item(finding, now)), more > 0 && h("li", "muted", `And ${count(more)} more.`)),
-      ...[...remedies].map((remedy) => h("p", "", "→ ", ...prose(sentence(remedy)))));
+      ...remedies.values());
   }));
 }

@@ -1,0 +1,85 @@
+// One MQTT topic, with its last and its retained message.
+
+import { h, name } from "../static/dom.js";
+import { bytes } from "../static/format.js";
+import { Refusal, get, send } from "./api.js";
+import { confirm } from "./dialogs.js";
+import { address, go, link, reload } from "./links.js";
+import { decode, payloadSection } from "./payload.js";
+import { gaps, latest, watch } from "./watch.js";
+import { ago, button, figures, heading, twoLines, when } from "./widgets.js";
+
+/** @import { Retained, Route, View } from "./types.js" */
+
+/** A larger retained message is not loaded every second. */
+const mostFollowedBytes = 64 * 1024;
+
+/** @param {string} level */
+export const levelName = (level) => (level ? name(level) : h("i", "", "empty"));
+
+/**
+ * Links to the levels above a topic.
+ * @param {Route} route
+ * @param {string} topic
+ */
+export function trail({ query: { filter } }, topic) {
+  const levels = topic.split("/").slice(0, -1);
+  const above = levels.map((level, i) => link(["topics"], { prefix: `${levels.slice(0, i + 1).join("/")}/`, filter }, levelName(level)));
+  return [link(["topics"], { filter }, "Topics"), ...above];
+}
+
+/** @param {string} topic */
+const clearButton = (topic) => button("Clear", "", () => confirm({
+  question: "Clear this retained message?",
+  details: [h("p", "", "New subscribers of ", name(topic), " get no value until a client retains another. Present subscribers are not told.")],
+  action: "Clear message",
+  destroys: true,
+  async run() {
+    await send(address(["retained"], { topic }), { method: "DELETE" });
+    return "The retained message is cleared.";
+  },
+  after: () => go(["topics"]),
+}));
+
+/**
+ * @param {Route} route
+ * @param {string} title
+ * @param {{time: string, size: number, data: string}} message
+ * @param {string} fileName
+ */
+function messageSection(route, title, { time, size, data }, fileName) {
+  const payload = decode(data);
+  return h("div", "", ...payloadSection(route, title, payload, fileName),
+    payload.length < size && h("p", "note", `This is the first ${bytes(payload.length)} of ${bytes(size)}.`),
+    h("p", "note", "Published at ", when(time), "."));
+}
+
+/**
+ * @param {Route} route
+ * @param {boolean} mayAct
+ * @returns {Promise<View>}
+ */
+export async function topicView(route, mayAct) {
+  const { topic = "" } = route.query, level = topic.split("/").at(-1) ?? "";
+  const watched = await watch(route, { topic }), [live] = watched.items;
+  /** @type {Retained | undefined} */
+  const retained = await get(route, ["retained"], { topic }).catch((error) => {
+    if (!(error instanceof Refusal && error.status === 404)) throw error;
+  });
+  const last = latest(retained, live), follows = (retained?.size ?? 0) <= mostFollowedBytes;
+  // The stored copy of a retained message may be some seconds behind, but it is never cut short.
+  const kept = last?.isRetained && decode(last.data).length === last.size ? last : retained;
+  return {
+    title: topic,
+    live: follows,
+    content: [
+      heading(trail(route, topic), levelName(level), !follows && button("Refresh", "", reload), mayAct && retained && clearButton(topic)),
+      gaps(watched),
+      last
+        ? figures(["Last message", follows ? ago(last.time) : when(last.time)], ["Size", bytes(last.size)], ["Retained", retained ? twoLines("yes", `QoS ${retained.qos}`) : "no"])
+        : h("p", "card note", watched.note ?? "This topic has no retained message that you may see. Its next message will appear here."),
+      last && !last.isRetained && messageSection(route, "Last message", last, level),
+      kept && messageSection(route, "Retained message", kept, level),
+    ],
+  };
+}
