@@ -26,11 +26,11 @@ var nodeLayers = map[string]layer{
 	serving + "httpapi": {imports: []string{
 		"internal/mqtt/bridge",
 		"internal/host/timetext",
+		"internal/mqtt/natsmap", "internal/mqtt/topictree", serving + "broker/watch",
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", status + "nodestatus", "internal/header",
 		serving + "httpapi/listener", serving + "httpapi/logins", serving + "ratelimit", serving + "reserved", serving + "rights",
 		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/streamstats", status + "collect/workmeter", status + "findings",
 		serving + "broker", status + "collect/clients", status + "collect/topics",
-		"internal/mqtt/natsmap", "internal/mqtt/topictree", serving + "broker/watch",
 	}},
 	serving + "httpapi/listener": {imports: []string{"internal/host/ports"}},
 	serving + "httpapi/logins":   {},
@@ -95,7 +95,8 @@ var nodeLayers = map[string]layer{
 		serving + "broker", serving + "ratelimit", serving + "streamcheck", status + "findings", "internal/mqtt/mqttlog",
 	}},
 	status + "collect/clients": {imports: []string{
-		"internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "broker", serving + "broker/watch", embedding + "mqttport",
+		serving + "broker/watch",
+		"internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "broker", embedding + "mqttport",
 		"internal/host/shell", status + "collect/streamstats", status + "findings", status + "nodestatus",
 	}},
 	status + "collect/topics":      {imports: []string{"internal/host/shell", "internal/mqtt/natsmap", "internal/mqtt/topictree", "node/machine", serving + "broker", status + "collect/streamstats", status + "nodestatus"}},

@@ -75,8 +75,9 @@ func TestAWatchHasTheLastValuesThatItsUserMayReceive(t *testing.T) {
 			w.want = map[string]string{}
 			w.awaitWatched(w.filter, w.want)
 		}
-		user, topic, payload := []string{"admin", "admin", "shop"}[random.IntN(3)], topics[random.IntN(len(topics))], fmt.Sprint(step)
-		d, message := devices[user][random.IntN(len(mqtt))], mqttclient.Retained(byte(random.IntN(3)), topic, payload)
+		at := random.IntN(len(topics)) // each topic stays at one member, so that no clock decides
+		user, topic, payload := []string{"admin", "admin", "shop"}[random.IntN(3)], topics[at], fmt.Sprint(step)
+		d, message := devices[user][at%len(mqtt)], mqttclient.Retained(byte(random.IntN(3)), topic, payload)
 		message.Retain = random.IntN(2) == 0
 		must(t, d.Publish(message))
 		d.Publishes(1, "$done", "") // its response follows that message, which may have none
@@ -96,6 +97,12 @@ func TestAWatchHasTheLastValuesThatItsUserMayReceive(t *testing.T) {
 	will := &packet.Will{Topic: "state", Payload: []byte("offline"), QoS: 1}
 	mqttclient.Connect(t, mqtt[1], mqttclient.Options{Version: packet.V5, User: "admin", Password: "p", ID: "dying", Will: will}).Close()
 	admin.awaitWatched("state", map[string]string{"state": "offline"})
+	for i, d := range devices["admin"] {
+		wait.Until(t, timeout, "the value of a device that has moved to another member", func() bool {
+			d.Publishes(1, "state", fmt.Sprint(i))
+			return string(get[clients.Watched](admin, "/v1/topics/live?filter=state").Items[0].Data) == fmt.Sprint(i)
+		})
+	}
 }
 
 func TestAWatchIsNoSubscriber(t *testing.T) {

@@ -83,13 +83,13 @@ type frame struct {
 	AsksUntaken bool                      `json:",omitempty"`
 	Untaken     []nodestatus.UntakenTopic `json:",omitempty"`
 
-	// Filter asks for a Ranking instead of Clients.
-	Filter  *nodestatus.ClientFilter `json:",omitempty"`
-	Ranking *nodestatus.ClientList   `json:",omitempty"`
-
 	// Watch asks for Watched instead of Clients.
 	Watch   *WatchQuery `json:",omitempty"`
 	Watched *Watched    `json:",omitempty"`
+
+	// Filter asks for a Ranking instead of Clients.
+	Filter  *nodestatus.ClientFilter `json:",omitempty"`
+	Ranking *nodestatus.ClientList   `json:",omitempty"`
 }
 
 // Page is a part of the list of clients.

@@ -45,6 +45,7 @@ type Watched struct {
 }
 
 // Watch returns the last values at all members. The first call begins the watch, and further calls keep it going.
+// If several members have a topic, their views of the log's clock decide. Those may differ by the delay of a frame.
 func (d *Directory) Watch(ctx context.Context, account string, q WatchQuery) Watched {
 	ctx, cancel := context.WithTimeout(ctx, watchTimeout)
 	defer cancel()
