@@ -27,6 +27,7 @@ var nodeLayers = map[string]layer{
 	serving + "httpapi": {imports: []string{
 		"internal/mqtt/bridge",
 		"internal/host/timetext",
+		"internal/mqtt/natsmap", "internal/mqtt/topictree", serving + "broker/watch",
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", status + "nodestatus", "internal/header",
 		serving + "httpapi/listener", serving + "httpapi/logins", serving + "ratelimit", serving + "reserved", serving + "rights",
 		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/streamstats", status + "collect/workmeter", status + "findings",
@@ -95,6 +96,7 @@ var nodeLayers = map[string]layer{
 		serving + "broker", serving + "ratelimit", serving + "streamcheck", status + "findings", "internal/mqtt/mqttlog",
 	}},
 	status + "collect/clients": {imports: []string{
+		serving + "broker/watch",
 		"internal/mqtt/natsmap", "internal/mqtt/packet", "node/machine", serving + "broker", embedding + "mqttport",
 		"internal/host/shell", status + "collect/streamstats", status + "events", status + "findings", status + "nodestatus",
 	}},
