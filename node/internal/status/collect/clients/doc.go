@@ -11,4 +11,5 @@
 //	directory.go  the questions to the other members
 //	events.go     their events, which travel in the same way
 //	untaken.go    the topics that their MQTT clients have published in vain
+//	watched.go    the last values that their MQTT clients have published while somebody watches
 package clients
