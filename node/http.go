@@ -48,7 +48,7 @@ func (n *Node) serveHTTP(srv *natsembed.Server) {
 	}
 	n.http.logins.Attach(srv)
 	api := httpapi.New(httpapi.Options{
-		Logins: n.http.logins, Status: n.board.Status, Rates: n.observer.Rates, Inspect: n.inspect,
+		Logins: n.http.logins, Status: n.board.Status, History: n.history, Inspect: n.inspect,
 		Clock: n.observer.LogClock, ClearLosses: n.member.ClearLossesOf, BareETags: n.config.HTTP.BareETags,
 		Inventory: n.observer.Inventory, StreamRate: n.observer.StreamRate,
 		Clients: n.clients.Load(), DeleteSession: n.sessionPages().Delete, ClearRetained: n.clearRetained,

@@ -22,6 +22,7 @@ import (
 	"holdfast/node/internal/recovery/recorder"
 	"holdfast/node/internal/serving/ratelimit"
 	"holdfast/node/internal/status/collect/clients"
+	"holdfast/node/internal/status/collect/history"
 	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/journal"
@@ -74,6 +75,7 @@ type Node struct {
 	bridges     []*bridge.Settings
 	mqtt        config.MQTT
 	peers       *peering.Peers
+	history     *history.History
 	observer    *statusbuilder.Observer
 	uptime      host.Uptime
 
@@ -145,8 +147,9 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	n.record = recorder.Open(cfg, n.peerBoots, n.logger)
+	n.history = history.New(n.journal, time.Now)
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
-		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper,
+		Meter: n.meter, History: n.history, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper,
 		NextWait: n.record.Next.Warning, HTTPAddr: n.HTTPAddr, RateLimits: &n.rateLimits})
 	if err = n.openReviewer(); err != nil {
 		return err

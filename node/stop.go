@@ -129,6 +129,7 @@ func (n *Node) run() {
 	n.loop.run()
 	n.notify.Stopping()
 	n.board.PublishStopping()
+	n.history.Finish()
 	n.finishArchives()
 	n.record.Finish(n.member)
 	n.tunnels.close()

@@ -20,7 +20,7 @@ var nodeLayers = map[string]layer{
 		"node/member", "protocol", "replication", "wal", serving + "streamcheck", "node/machine", "node/offline",
 		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", recovery + "archive", recovery + "archive/objects",
 		serving + "mosquittoimport", status + "collect/clients", status + "collect/streamstats", status + "collect/topics",
-		"internal/host/shell", "internal/mosquitto/database", serving + "ratelimit",
+		"internal/host/shell", "internal/mosquitto/database", serving + "ratelimit", status + "collect/history",
 		status + "events", status + "journal",
 	}},
 
@@ -30,7 +30,7 @@ var nodeLayers = map[string]layer{
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", status + "nodestatus", "internal/header",
 		serving + "httpapi/listener", serving + "httpapi/logins", serving + "ratelimit", serving + "reserved", serving + "rights",
 		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/streamstats", status + "collect/workmeter", status + "findings",
-		serving + "broker", status + "collect/clients", status + "collect/topics", status + "events",
+		serving + "broker", status + "collect/history", status + "collect/clients", status + "collect/topics", status + "events",
 	}},
 	serving + "httpapi/listener": {imports: []string{"internal/host/ports"}},
 	serving + "httpapi/logins":   {},
@@ -90,7 +90,7 @@ var nodeLayers = map[string]layer{
 		"internal/forecast", recovery + "record", "internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
 		"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", embedding + "natsembed", status + "collect/peerreport",
 		recovery + "archive", status + "collect/streamstats", status + "collect/workmeter", status + "monitor", status + "monitor/metrics",
-		status + "monitor/statuspage", status + "nodestatus", process + "certs", process + "host", process + "peering",
+		status + "collect/history", status + "monitor/statuspage", status + "nodestatus", process + "certs", process + "host", process + "peering",
 		process + "reload", serving + "definition", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
 		serving + "broker", serving + "ratelimit", serving + "streamcheck", status + "findings", "internal/mqtt/mqttlog",
 	}},
@@ -101,6 +101,7 @@ var nodeLayers = map[string]layer{
 	status + "collect/topics":      {imports: []string{"internal/host/shell", "internal/mqtt/natsmap", "internal/mqtt/topictree", "node/machine", serving + "broker", status + "collect/streamstats", status + "nodestatus"}},
 	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
 	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/sites/sitelink", "internal/sites/sitereport"}},
+	status + "collect/history":     {imports: []string{status + "collect/workmeter", status + "findings", status + "journal"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
 	status + "monitor": {imports: []string{
 		"internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mosquitto/database", status + "events",
@@ -112,7 +113,7 @@ var nodeLayers = map[string]layer{
 	status + "monitor/peeruid": {},
 	status + "monitor/stanz":   {imports: []string{"internal/stan/stanmap", serving + "stan", "node/machine"}},
 	status + "monitor/statuspage": {imports: []string{
-		"internal/webpage", status + "collect/streamstats", status + "collect/workmeter", status + "monitor",
+		"internal/webpage", status + "collect/streamstats", status + "collect/history", status + "monitor",
 		status + "nodestatus",
 	}},
 	status + "events": {imports: []string{"internal/health", "internal/host/printable"}},

@@ -12,9 +12,9 @@ import (
 	"holdfast/node/internal/serving/httpapi/logins"
 	"holdfast/node/internal/serving/ratelimit"
 	"holdfast/node/internal/status/collect/clients"
+	"holdfast/node/internal/status/collect/history"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/collect/topics"
-	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/events"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
@@ -24,9 +24,8 @@ import (
 type Options struct {
 	Logins *logins.Pool
 	// Status returns the node's last status, and never nil.
-	Status func() *nodestatus.Status
-	// Rates returns the cluster's work in the last second.
-	Rates func() workmeter.Sample
+	Status  func() *nodestatus.Status
+	History *history.History
 	// Inspect runs read on the event loop. After an error, read may still run later.
 	Inspect func(ctx context.Context, read func(*machine.Machine)) error
 	// Clock and ClearLosses may be called only within Inspect. The second is member.Member.ClearLossesOf.
@@ -101,6 +100,8 @@ func New(opts Options) http.Handler {
 
 		"GET /v1/overview": forAdmins(getOverview),
 		"GET /v1/events":   forAdmins(listEvents),
+		"GET /v1/plot":     forAdmins(getPlot),
+		"GET /v1/busiest":  forAdmins(listBusiestClients),
 		"GET /v1/sites":    forAdmins(listSites),
 		"POST /v1/streams/{stream}/consumers/{consumer}/retry":   forAdmins(retryMessage),
 		"POST /v1/streams/{stream}/consumers/{consumer}/give-up": forAdmins(giveUpMessage),

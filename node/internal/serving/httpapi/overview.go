@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"time"
 
 	"holdfast/internal/health"
 	memoryholder "holdfast/internal/holder"
@@ -27,6 +28,12 @@ type overview struct {
 	Bridges []bridge.Status           `json:"bridges,omitempty"` // of the caller's account
 
 	MQTTRates *nodestatus.MQTTRates `json:"mqtt_rates,omitempty"` // nil without MQTT
+	Usage     *usage                `json:"usage,omitempty"`
+
+	Now           time.Time          `json:"now"` // the browser's clock may differ
+	UptimeSeconds float64            `json:"uptime_seconds"`
+	LastBackup    time.Time          `json:"last_backup,omitzero"`
+	DiskForecast  *findings.Forecast `json:"disk_forecast,omitempty"`
 
 	MemberListChange string                    `json:"member_list_change,omitempty"`
 	Upgrade          *nodestatus.UpgradeStatus `json:"upgrade,omitempty"`
@@ -50,6 +57,14 @@ type overview struct {
 	Unlisted int `json:"unlisted,omitempty"`
 }
 
+// usage is a nodestatus.Usage without the stored messages of all accounts.
+type usage struct {
+	MQTTAddresses  []string           `json:"mqtt_addresses,omitempty"`
+	HTTPAddress    string             `json:"http_address"`
+	MonitorAddress string             `json:"monitor_address"`
+	Clients        nodestatus.Clients `json:"clients"`
+}
+
 // forAdmins refuses every user whom permissions restrict.
 func forAdmins(serve handler) handler {
 	return func(r *request) (any, error) {
@@ -65,10 +80,14 @@ func getOverview(r *request) (any, error) {
 	s := r.api.Status()
 	alone := isOnlyAccount(r, s)
 	o := &overview{
-		Name: s.Name, Leader: s.Leader, Verdict: s.Verdict, Waiting: s.Waiting, Members: s.Members, Rates: r.api.Rates(),
+		Name: s.Name, Leader: s.Leader, Verdict: s.Verdict, Waiting: s.Waiting, Members: s.Members, Rates: r.api.History.Last().Sample,
 		StoreBytes: s.StoreBytes, RoomBytes: s.RoomBytes, Shortage: s.Shortage, QuarantineExcess: s.QuarantineExcess,
 		MemoryBudgetBytes: s.MemoryBudgetBytes, MemoryUsedBytes: s.MemoryUsedBytes, MemoryShortage: s.MemoryShortage,
 		MemberListChange: s.MemberListChange, Upgrade: s.Upgrade, Alarms: []string{}, Warnings: []string{},
+		Now: time.Now(), UptimeSeconds: s.UptimeSeconds, LastBackup: s.LastBackup, DiskForecast: s.DiskForecast,
+	}
+	if u := s.Usage; u != nil {
+		o.Usage = &usage{u.MQTTAddresses, u.HTTPAddress, u.MonitorAddress, u.Clients}
 	}
 	if u := s.Usage; u != nil && len(u.MQTTAddresses)+u.Clients.MQTT+len(s.Bridges) > 0 {
 		o.MQTTRates = &u.Clients.MQTTRates

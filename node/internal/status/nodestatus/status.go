@@ -114,6 +114,8 @@ type Status struct {
 	// this node or a majority lacks the space for new messages; it then gives the remedy.
 	RoomBytes int64  `json:"room_bytes"`
 	Shortage  string `json:"shortage,omitempty"`
+	// DiskForecast is that of this node. It is nil until the node has measured for an hour, and during a shortage.
+	DiskForecast *findings.Forecast `json:"disk_forecast,omitempty"`
 	// MemoryBudgetBytes is the memory budget of the member that has the least left.
 	// MemoryUsedBytes is the part of it that the state, and a store in RAM, take. MemoryShortage
 	// is "" unless new data is refused for lack of memory; it then gives the remedy.

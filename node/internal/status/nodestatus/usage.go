@@ -8,9 +8,12 @@ import (
 // Usage says where clients connect, how many there are, and what the cluster stores. It may be a few seconds old.
 type Usage struct {
 	// These are the listeners of this node, as HOST:PORT.
-	NATSAddress   string   `json:"nats_address"`
-	MQTTAddresses []string `json:"mqtt_addresses,omitempty"`
-	HTTPAddress   string   `json:"http_address,omitempty"`
+	NATSAddress    string   `json:"nats_address"`
+	MQTTAddresses  []string `json:"mqtt_addresses,omitempty"`
+	HTTPAddress    string   `json:"http_address,omitempty"`
+	MonitorAddress string   `json:"monitor_address,omitempty"`
+	// HTTPHasTLS is true if HTTPAddress speaks HTTPS.
+	HTTPHasTLS bool `json:"http_has_tls,omitempty"`
 	// Clients is the sum over CountedMembers. A member that is down is not counted.
 	Clients        Clients `json:"clients"`
 	CountedMembers int     `json:"counted_members"`

@@ -44,6 +44,9 @@ type findingWatch struct {
 	due         time.Duration // uptime of the next sample
 	interrupted bool          // the state was not current at some time since the last sample began
 
+	hasRecalled  bool // the watcher has the space of earlier runs; it belongs to the watcher's owner
+	diskForecast *findings.Forecast
+
 	own, shared findings.List
 	merged      findings.List // with those of the other members
 }
@@ -112,13 +115,19 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 			o.loop.Post(func() { w.sampling, w.interrupted = false, true })
 			return
 		}
-		list := w.watcher.Observe(sample)
+		if !w.hasRecalled { // a start does not wait until the journal is read
+			earlier := o.history.EarlierSpace()
+			w.watcher.RecallSpace(earlier)
+			w.hasRecalled = len(earlier) > 0
+		}
+		o.history.NoteSpace(sample.Space)
+		list, diskForecast := w.watcher.Observe(sample), w.watcher.DiskForecast()
 		shared := list.Shortened(sharedOfKind)
 		due := uptime + time.Duration(len(sample.Consumers))*pausePerConsumer
 		addNATSClients(&ranking, srv)
 		o.loop.Post(func() {
 			w.sampling, w.own, w.shared, w.due = false, list, shared, max(w.due, due)
-			o.holders.largest = ranking.List()
+			o.holders.largest, w.diskForecast = ranking.List(), diskForecast
 		})
 	}()
 }

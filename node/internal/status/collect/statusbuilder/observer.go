@@ -16,6 +16,7 @@ import (
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/recovery/record"
 	"holdfast/node/internal/serving/ratelimit"
+	"holdfast/node/internal/status/collect/history"
 	"holdfast/node/internal/status/collect/peerreport"
 	"holdfast/node/internal/status/collect/streamstats"
 	"holdfast/node/internal/status/collect/workmeter"
@@ -43,6 +44,7 @@ type Options struct {
 	Board    *nodestatus.Board
 	Notify   *host.Notifier
 	Meter    *workmeter.Meter
+	History  *history.History
 	Peers    *peering.Peers
 	Reloader *reload.Reloader
 	Record   *record.Keeper
@@ -68,7 +70,8 @@ type Observer struct {
 	links   *natsembed.Links
 	taker   *streamstats.Taker
 
-	httpAddr func() net.Addr
+	httpAddr       func() net.Addr
+	monitorAddress string
 
 	reports   memberReports
 	bridges   []*bridge.Settings // of this member's files
@@ -88,7 +91,7 @@ type Observer struct {
 
 	sharedNoticed map[string]time.Time // by site: when the fleet was last told of its second site
 
-	history workmeter.History
+	history *history.History
 	work    workmeter.Sample // of the last second
 	second  int64            // of the uptime, at the last sample
 }
@@ -96,7 +99,7 @@ type Observer struct {
 // New returns an Observer. The caller must hold the lock of the store's directory.
 func New(options Options) *Observer {
 	o := &Observer{config: options.Config, version: options.Version, loop: options.Loop, board: options.Board,
-		notify: options.Notify, meter: options.Meter, peers: options.Peers, httpAddr: options.HTTPAddr}
+		notify: options.Notify, meter: options.Meter, history: options.History, peers: options.Peers, httpAddr: options.HTTPAddr}
 	o.upkeep.backups, o.upkeep.reloads = openLastBackup(lastBackupFiles(o.config), options.Logger), options.Reloader
 	o.upkeep.deployment = watchDeployment(o.config)
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, ramDiskMB: o.config.RAMDiskMB, logger: options.Logger}
@@ -114,21 +117,14 @@ func (o *Observer) Watch(m *member.Member, links *natsembed.Links) { o.member, o
 
 // AddRoutes adds the metrics and the status page to the monitor.
 func (o *Observer) AddRoutes(monitor *monitor.Monitor) {
+	o.monitorAddress = monitor.Addr().String()
 	monitor.Handle("GET /metrics", metrics.Handler(metrics.Sources{
 		Version: o.version, Status: o.board.Status, Totals: o.meter.Totals, Inventory: o.Inventory, Copies: o.upkeep.listedSources,
 		MQTT: o.measureMQTT, RateLimits: o.limits.Totals,
 	}))
 	statuspage.Register(monitor.Handle, statuspage.Sources{
-		Status: o.board.Status, StartState: o.board.StartState, History: o.history.Points, Day: o.history.Day, Inventory: o.Inventory,
+		Status: o.board.Status, StartState: o.board.StartState, History: o.history, Inventory: o.Inventory,
 	})
-}
-
-// Rates returns the cluster's work in the last second. Any goroutine may call it.
-func (o *Observer) Rates() (last workmeter.Sample) {
-	if points := o.history.Points(); len(points) > 0 {
-		last = points[len(points)-1].Sample
-	}
-	return last
 }
 
 // Inventory is streamstats.Taker.Take.
@@ -198,7 +194,7 @@ func (o *Observer) notifySystemd(s *nodestatus.Status) {
 // records the leader's rates, so that every node's page shows the cluster.
 func (o *Observer) recordHistory(s *nodestatus.Status) {
 	if second := int64(s.UptimeSeconds); second > o.second {
-		point := workmeter.Point{Time: int64(s.UptimeSeconds * 1000)}
+		point := history.Point{Time: int64(s.UptimeSeconds * 1000), StoreBytes: float64(s.StoreBytes)}
 		o.second = second
 		mqtt := o.member.MQTTTotals()
 		o.mqttMeter.sample(mqtt.Publishes, mqtt.Deliveries, s.UptimeSeconds)
@@ -208,6 +204,10 @@ func (o *Observer) recordHistory(s *nodestatus.Status) {
 		o.work, point.Sync = o.meter.Sample()
 		if point.Sample = o.work; s.Leader != s.Name {
 			point.Sample = o.reports.reportOf(s.Leader, s).Work
+		}
+		if s.Usage != nil {
+			c := &s.Usage.Clients
+			point.Clients, point.MQTTReceived, point.MQTTSent = float64(c.NATS+c.MQTT), c.MQTTRates.Received, c.MQTTRates.Sent
 		}
 		o.history.Add(point)
 	}

@@ -30,6 +30,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 		s.Commit, s.Last = raft.Commit, raft.Last
 	}
 	s.Shortage, s.RoomBytes = m.Shortage()
+	s.DiskForecast = o.findings.diskForecast
 	s.MemoryBudgetBytes, s.MemoryUsedBytes, s.MemoryShortage = m.MemoryUse()
 	s.MemoryHolders, s.Writes = o.holders.largest, o.written.writes
 	s.LargestInStore, s.LargestInMemory = o.streams.largest, o.holders.inBudget

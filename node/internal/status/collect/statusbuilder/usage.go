@@ -28,6 +28,7 @@ func sampleUsage(srv *natsembed.Server) (u nodestatus.Usage) {
 	if address := srv.NATS().Addr(); address != nil { // a server that stops has none
 		u.NATSAddress = address.String()
 	}
+	u.HTTPHasTLS = srv.ClientTLS() != nil
 	u.Clients.NATS = srv.ClientCount()
 	u.MQTTAddresses, u.Clients.MQTT = srv.MQTTUsage()
 	return u
@@ -50,9 +51,11 @@ func (o *Observer) describeUsage(s *nodestatus.Status) {
 		return
 	}
 	u := sample.usage
-	u.Stored = o.streams.stored
+	u.Stored, u.MonitorAddress = o.streams.stored, o.monitorAddress
 	if address := o.httpAddr(); address != nil {
 		u.HTTPAddress = address.String()
+	} else {
+		u.HTTPHasTLS = false
 	}
 	u.Clients, u.CountedMembers = *o.ownClients(), 1
 	for i := range s.Members {

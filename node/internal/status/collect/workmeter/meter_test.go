@@ -43,37 +43,11 @@ func TestABucketIncludesItsBound(t *testing.T) {
 	}
 }
 
-func TestHistoryKeepsTheLatestPoints(t *testing.T) {
-	var h History
-	for i := range int64(historyPoints + 5) {
-		h.Add(Point{Time: i})
-		if got := h.Points(); len(got) != int(min(i+1, historyPoints)) || got[len(got)-1].Time != i || got[0].Time != max(0, i+1-historyPoints) {
-			t.Fatalf("after point %d: %d points from %d", i, len(got), got[0].Time)
-		}
-	}
-}
-
 // BenchmarkMeter is the cost of one log entry, whatever the number of its messages.
 func BenchmarkMeter(b *testing.B) {
 	m, tally := NewMeter(time.Now), machine.Tally{Publishes: 100}
 	for index := uint64(1); b.Loop(); index++ {
 		m.Proposed(index)
 		m.Applied(index, &tally)
-	}
-}
-
-func TestHistoryKeepsTheMeansOfTheLastDay(t *testing.T) {
-	var h History
-	for second := range int64(26 * 3600) {
-		p := Point{Time: 1000 * second}
-		if second%2 == 1 {
-			p.Publishes, p.Commit = 10, Timing{Mean: 2, Longest: float64(second % 60)}
-		}
-		h.Add(p)
-	}
-	day := h.Day()
-	first := day[0]
-	if len(day) != 1440 || first.Time != (2*3600+59)*1000 || int(first.Publishes+0.5) != 5 || first.Commit != (Timing{Mean: 2, Longest: 59}) {
-		t.Errorf("%d points from %+v", len(day), first)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"holdfast/internal/webpage"
+	"holdfast/node/internal/status/collect/history"
 	"holdfast/node/internal/status/collect/streamstats"
-	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/monitor"
 	"holdfast/node/internal/status/nodestatus"
 )
@@ -21,30 +21,42 @@ const shownRows = 50
 type Sources struct {
 	Status     func() *nodestatus.Status // nil while the node starts
 	StartState func() string
-	History    func() []workmeter.Point
-	Day        func() []workmeter.Point
+	History    *history.History
 	Inventory  func(context.Context) (*streamstats.Inventory, error)
 }
 
 // Register passes the page's routes to handle.
 func Register(handle func(pattern string, handler http.Handler), sources Sources) {
-	webpage.Register(handle, "index.html", map[string]http.HandlerFunc{"live": sources.serveLive, "day": sources.serveDay, "streams": sources.serveStreams})
+	webpage.Register(handle, "index.html", map[string]http.HandlerFunc{
+		"live": sources.serveLive, "day": sources.serveDay, "plot": sources.servePlot, "streams": sources.serveStreams,
+	})
 }
 
 func (s Sources) serveLive(w http.ResponseWriter, _ *http.Request) {
 	live := struct {
 		Status   *nodestatus.Status `json:"status"`
 		Starting string             `json:"starting,omitempty"`
-		Points   []workmeter.Point  `json:"points"`
+		Points   []history.Point    `json:"points"`
 		Now      time.Time          `json:"now"` // the browser's clock may differ
-	}{Now: time.Now(), Status: s.Status(), Points: s.History()}
+	}{Now: time.Now(), Status: s.Status(), Points: s.History.Seconds()}
 	if live.Status == nil {
 		live.Starting = s.StartState()
 	}
 	webpage.WriteJSON(w, &live)
 }
 
-func (s Sources) serveDay(w http.ResponseWriter, _ *http.Request) { webpage.WriteJSON(w, s.Day()) }
+func (s Sources) serveDay(w http.ResponseWriter, _ *http.Request) {
+	webpage.WriteJSON(w, s.History.Minutes())
+}
+
+func (s Sources) servePlot(w http.ResponseWriter, r *http.Request) {
+	span, err := history.ParseSpan(r.URL.Query().Get("span"))
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	webpage.WriteJSON(w, s.History.Plot(span))
+}
 
 // listing is the response of /page/streams.
 type listing struct {

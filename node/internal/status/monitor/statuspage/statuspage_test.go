@@ -8,9 +8,11 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
+	"holdfast/node/internal/status/collect/history"
 	"holdfast/node/internal/status/collect/streamstats"
-	"holdfast/node/internal/status/collect/workmeter"
+	"holdfast/node/internal/status/journal"
 	"holdfast/node/internal/status/nodestatus"
 )
 
@@ -19,7 +21,7 @@ func get(target string, v *streamstats.Inventory) *httptest.ResponseRecorder {
 	mux, response := http.NewServeMux(), httptest.NewRecorder()
 	Register(mux.Handle, Sources{
 		Status: func() *nodestatus.Status { return nil }, StartState: func() string { return "starting: 5 %" },
-		History: new(workmeter.History).Points, Day: new(workmeter.History).Day,
+		History: history.New(journal.New(), time.Now),
 		Inventory: func(context.Context) (*streamstats.Inventory, error) {
 			if v == nil {
 				return nil, context.DeadlineExceeded
@@ -39,6 +41,8 @@ func TestRoutes(t *testing.T) {
 		"/page/..%2Fstatuspage.go": "404",
 		"/page/live":               `200 {"status":null,"starting":"starting: 5 %","points":[],`,
 		"/page/day":                "200 []",
+		"/page/plot?span=month":    `200 {"now":`,
+		"/page/plot?span=year":     "400 span must be minutes, hour, day or month",
 		"/page/streams":            "503 the node is not responding",
 	} {
 		response := get(target, nil)
