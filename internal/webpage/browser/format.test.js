@@ -16,6 +16,6 @@ test("the node's commands are found, and backticks in users' names stay text", (
 });
 
 test("a duration has one unit, in words", () => {
-  const texts = [0, 1, 119.9, 120, 7199, 7200, 47.9 * 3600, 2.9 * 86_400, 1200 * 86_400].map(duration);
-  assert.equal(texts.join(", "), "0 seconds, 1 second, 119 seconds, 2 minutes, 119 minutes, 2 hours, 47 hours, 2 days, 1,200 days");
+  const texts = [0, 1, 119.9, 120, 7199, 7200, 47.9 * 3600, 2.9 * 86_400, 700 * 86_400, 1200 * 86_400].map(duration);
+  assert.equal(texts.join(", "), "0 seconds, 1 second, 119 seconds, 2 minutes, 119 minutes, 2 hours, 47 hours, 2 days, 700 days, 3 years");
 });

@@ -1,22 +1,25 @@
 // An administrator's view of the cluster. The node has it without a leader, except for the sites.
 
 import { h, name } from "../static/dom.js";
-import { bytes, count, duration, plural } from "../static/format.js";
+import { bytes, count, duration, plural, rate } from "../static/format.js";
 import { alarmCards, deploymentsOf, healths, siteTones, verdictOf, verdictParts } from "../static/health.js";
-import { memberCards } from "../static/members.js";
+import { otherPageLink } from "../static/otherpage.js";
+import { Overview as SharedOverview } from "../static/overview.js";
+import { Background } from "../static/poll.js";
 import { get } from "./api.js";
 import { findingCards } from "./consumers.js";
-import { badge, errorText, figures, heading, pager, table } from "./widgets.js";
+import { link } from "./links.js";
+import { badge, errorText, heading, pager, table, twoLines } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
 /** @import { Health, Site } from "../static/types.js" */
-/** @import { Overview, Page, Route, View } from "./types.js" */
+/** @import { ClientRow, Overview, Page, Route, View } from "./types.js" */
 
-/** The sites cost the hub a request for each report, so they are renewed less often than the rest. */
-const sitesRenewMs = 15_000;
+/** The sites cost the hub a request for each report, and the clients cost each member a list. So they are renewed less often. */
+const listsRenewMs = 15_000;
 
-/** The last response about the sites, for each visit. @type {WeakMap<Route, {content: Child[], dueAt: number}>} */
-const sitesOfVisit = new WeakMap();
+/** The parts that outlast a renewal of the view. @type {WeakMap<Route, ReturnType<typeof newParts>>} */
+const partsOfVisit = new WeakMap();
 
 /**
  * @param {Route} route
@@ -39,40 +42,33 @@ function siteList(route, page) {
 }
 
 /**
- * Returns the sites as last known, and renews them in the background. So they never hold up the verdict.
- * @param {Route} route
- */
-function sites(route) {
-  const known = sitesOfVisit.get(route) ?? { content: [], dueAt: 0 };
-  sitesOfVisit.set(route, known);
-  if (Date.now() >= known.dueAt) {
-    known.dueAt = Infinity;
-    void get(route, ["sites"], { offset: route.query.offset })
-      .then((page) => siteList(route, page), (error) => [h("h2", "", "Sites"), h("p", "card note", `Their reports cannot be read. ${errorText(error)}`)])
-      .then((content) => Object.assign(known, { content, dueAt: Date.now() + sitesRenewMs }));
-  }
-  return known.content.map((child) => (child instanceof Node ? child.cloneNode(true) : child)); // update takes its nodes apart
-}
-
-/**
- * @param {Overview} overview
+ * @param {{clients: ClientRow[], missing?: string[]}} list
  * @returns {Child[]}
  */
-function bridgeList({ bridges }) {
-  // The far broker chooses parts of these texts, so they are never shown as commands to copy.
-  const note = (/** @type {string | false | undefined} */ text) => !!text && h("p", "muted", name(text));
-  return !bridges ? [] : [
-    h("h2", "", "Bridges"),
-    table(bridges, "",
-      ["Bridge", "wide", (b) => h("div", "", name(b.name), note(!b.connected && b.reason), ...(b.problems ?? []).map(note))],
-      ["State", "", (b) => h("div", "", b.connected ? badge("good", "connected") : badge("warn", "down"),
-        note(!!b.down_seconds && `for ${duration(b.down_seconds)}`))],
-      ["Far broker", "optional", (b) => h("div", "", name(b.address ?? "–"), note(b.client_id && `as ${b.client_id}`))],
-      ["Waiting", "number", (b) => count(b.backlog)],
-      ["Oldest", "number optional", (b) => (b.oldest_seconds > 0 ? duration(b.oldest_seconds) : "–")],
-      ["Space lasts", "number optional", (b) => (b.space_seconds === undefined ? "–" : duration(b.space_seconds))],
-      ["Dead letters", "number optional", (b) => count(b.dead_letters)]),
-  ];
+const busiestClients = ({ clients, missing }) => clients.length === 0 ? [] : [
+  h("div", "section", h("h2", "", "Busiest clients"), link(["clients"], {}, "All clients")),
+  table(clients, "",
+    ["Name", "wide", (c) => twoLines(link(["clients", c.id], {}, h("span", "clipped", c.name ? name(c.name) : h("i", "", "no name"))),
+      [c.protocol.toUpperCase(), c.user, `at ${c.member}`].filter(Boolean).join(" · "))],
+    ["In", "number", (c) => (c.traffic ? rate(c.traffic.in.messages_per_s) : "unknown")],
+    ["Out", "number", (c) => (c.traffic ? rate(c.traffic.out.messages_per_s) : "unknown")]),
+  !!missing && h("p", "note", `There is no response from ${missing.join(" and ")}, so the clients there are not shown.`),
+];
+
+/**
+ * These parts load in the background, so they never hold up the verdict.
+ * @param {Route} route
+ */
+function newParts(route) {
+  const failure = (/** @type {string} */ title, /** @type {string} */ text) =>
+    (/** @type {unknown} */ error) => [h("h2", "", title), h("p", "card note", `${text} ${errorText(error)}`)];
+  return {
+    shared: new SharedOverview((path, params) => get(route, [path], params).catch(() => undefined)),
+    lists: [
+      () => get(route, ["busiest"]).then(busiestClients, failure("Busiest clients", "They cannot be listed.")),
+      () => get(route, ["sites"], { offset: route.query.offset }).then((page) => siteList(route, page), failure("Sites", "Their reports cannot be read.")),
+    ].map((load) => new Background(load, listsRenewMs)),
+  };
 }
 
 /**
@@ -97,30 +93,24 @@ function memoryHolders({ memory_holders: holders }) {
 export async function overviewView(route) {
   /** @type {Overview} */
   const o = await get(route, ["overview"]);
-  const verdict = verdictOf(o), perSecond = (/** @type {number} */ rate) => `${count(rate)} / s`;
+  const verdict = verdictOf(o), parts = partsOfVisit.get(route) ?? newParts(route);
+  partsOfVisit.set(route, parts);
+  parts.shared.show(o, o.rates, Date.parse(o.now));
+  const copy = (/** @type {Child} */ child) => (child instanceof Node ? child.cloneNode(true) : child); // update takes its nodes apart
   return {
     title: verdict.title,
     live: true,
     content: [
-      heading([], "Overview"),
+      heading([], "Overview", h("span", "muted", `${o.name} is up for ${duration(o.uptime_seconds)}`),
+        otherPageLink("Status page", o.usage?.http_address, o.usage?.monitor_address)),
       h("section", `card health ${verdict.tone}`, ...verdictParts(verdict)),
       h("div", "problems", ...alarmCards(o),
         !!o.unlisted && h("p", "card alarm warn", `Not shown: ${plural(o.unlisted, "more problem")}. There are too many, or they may concern another account. Run `,
           h("code", "", "holdfast status"), " on a member.")),
-      h("div", "", ...(o.mqtt_rates ? [
-        h("h2", "", "MQTT"),
-        figures(["Received", perSecond(o.mqtt_rates.received)], ["Sent", perSecond(o.mqtt_rates.sent)]),
-        h("h2", "", "Streams and space"),
-      ] : [])),
-      figures(["Published", perSecond(o.rates.publishes)], ["Delivered", perSecond(o.rates.deliveries)], ["Acknowledged", perSecond(o.rates.acks)],
-        ["Refused", perSecond(o.rates.refusals)], ["Free space", bytes(o.room_bytes)],
-        ["Free memory", o.memory_budget_bytes > 0 ? bytes(Math.max(0, o.memory_budget_bytes - o.memory_used_bytes)) : "–"]),
-      h("h2", "", "Members"),
-      h("ul", "members", ...memberCards(o)),
-      h("div", "", ...bridgeList(o)),
-      h("div", "", o.findings.length > 0 && h("h2", "", "Findings"), ...findingCards(o.findings, { linked: true, mayAct: true })),
+      h("div", "", ...findingCards(o.findings, { linked: true, mayAct: true })),
+      parts.shared.element,
+      ...parts.lists.map((list) => h("div", "", ...(list.renew() ?? []).map(copy))),
       h("div", "", ...memoryHolders(o)),
-      h("div", "", ...sites(route)),
     ],
   };
 }

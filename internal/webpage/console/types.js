@@ -1,7 +1,7 @@
 // The responses of the HTTP API, and what the views share.
 
 /** @import { Child } from "../static/dom.js" */
-/** @import { Point, Status, Summary } from "../static/types.js" */
+/** @import { Point, Summary } from "../static/types.js" */
 
 /** @typedef {number | string} Seq a string if a number would round it */
 /** @typedef {Record<string, Seq | null | undefined>} Params those without a value are left out */
@@ -34,10 +34,10 @@
  *   cause: string, remedy: string, since: string}} Finding
  */
 /**
- * @typedef {Summary & Pick<Status, "bridges" | "room_bytes" | "memory_used_bytes" | "memory_budget_bytes"> &
- *   {rates: Omit<Point, "time">, findings: Finding[], memory_holders?: MemoryHolder[], unlisted?: number,
- *   mqtt_rates?: {received: number, sent: number}}} Overview
+ * @typedef {Summary & {now: string, rates: Pick<Point, "publishes" | "deliveries">, findings: Finding[], memory_holders?: MemoryHolder[],
+ *   unlisted?: number}} Overview
  */
+/** @typedef {Pick<Client, "id" | "name" | "protocol" | "user" | "traffic"> & {member: string}} ClientRow */
 /** @typedef {{kind: string, stream?: string, client?: string, count?: number, bytes: number}} MemoryHolder */
 
 /**

@@ -1,33 +1,37 @@
-// Draws the plots of rate and latency.
+// Draws one plot over time, with its gaps and the marks of events.
 
-import { find, h, svg, update } from "./dom.js";
-import { duration } from "./format.js";
+import { h, svg, update } from "./dom.js";
+import { clock, dayOf, moment } from "./format.js";
 
 /** @import { Point, Tone } from "./types.js" */
 /** @typedef {{label: string, tone: Tone, value: (point: Point) => number | undefined, filled?: boolean, quiet?: boolean}} Series a quiet series has no line while it is zero */
 /** @typedef {{ticks: number[], place: (value: number) => number}} Axis place is 0 at the bottom and 1 at the top */
-/** @typedef {{x: number, y: number}} Position */
+/** @typedef {{axis: (values: number[]) => Axis, tick: (n: number) => string, value: (n: number) => string}} Scale */
+/** @typedef {{time: number, tone: Tone, text: string}} Mark */
+/** @typedef {{start: number, end: number, points: Point[], last: Point, marks: Mark[], cursor?: number}} Scene times are in milliseconds */
 
-const margin = { left: 48, right: 4, top: 10, bottom: 22 };
-/** A line breaks where points are more steps apart than this, because the node was stalled. */
-const longestGap = 2.5;
-
-/** In milliseconds. Points are a step apart. The plot covers as much history as there is, in whole units, up to longest. */
-export const spans = {
-  minutes: { step: 1000, unit: 60_000, unitName: "min", longest: 300_000 },
-  day: { step: 60_000, unit: 3_600_000, unitName: "h", longest: 86_400_000 },
-};
+/** In pixels. */
+const margin = { left: 52, right: 6, top: 16, bottom: 22 }, tickSpacing = 64, narrowestGap = 3, slope = 2;
+const minute = 60_000, hour = 60 * minute, day = 24 * hour;
+const tickSteps = [minute, 2 * minute, 5 * minute, 10 * minute, 20 * minute, hour, 2 * hour, 3 * hour, 6 * hour, 12 * hour, day, 2 * day, 5 * day];
 
 /**
- * An axis for rates, from zero to a round number.
+ * An axis from zero to a round number.
  * @param {number[]} values
+ * @param {number} unit of which the number is a round multiple
  * @returns {Axis}
  */
-export function linear(values) {
-  const highest = Math.max(10, ...values), power = 10 ** Math.floor(Math.log10(highest));
-  const top = power * ([1, 2, 3, 4, 6, 8].find((step) => step * power >= highest) ?? 10);
+export function linear(values, unit = 1) {
+  const highest = Math.max(2, Math.max(0, ...values) / unit), power = 10 ** Math.floor(Math.log10(highest));
+  const top = unit * power * ([1, 2, 4, 6, 8].find((step) => step * power >= highest) ?? 10);
   return { ticks: [0, top / 2, top], place: (value) => value / top };
 }
+
+/**
+ * An axis for bytes.
+ * @param {number[]} values
+ */
+export const binary = (values) => linear(values, 1024 ** Math.floor(Math.log2(Math.max(1024, ...values)) / 10));
 
 /**
  * An axis for durations in seconds, in powers of ten, so that one slow second does not flatten the rest.
@@ -43,120 +47,121 @@ export function logarithmic(values) {
   };
 }
 
-/** A plot with a legend. The legend shows the latest values, or those under the pointer. */
+/** A plot with a legend. The legend shows the latest values, or those at the cursor. */
 export class Chart {
-  /** @type {Point[]} */
-  #points = [];
-  #span = spans.minutes;
-  /** @type {number | undefined} */
-  #pointerX;
+  /** @type {Scene | undefined} */
+  #scene;
+  #when = h("span", "when");
+  #legend = h("dl", "legend");
 
   /**
-   * @param {string} selector of the figure
+   * @param {string} id
+   * @param {string} title
    * @param {Series[]} series
-   * @param {{axis: (values: number[]) => Axis, tick: (n: number) => string, value: (n: number) => string}} scale
+   * @param {Scale} scale
    */
-  constructor(selector, series, scale) {
+  constructor(id, title, series, scale) {
     this.series = series;
     this.scale = scale;
-    this.plot = /** @type {SVGElement} */ (find(`${selector} svg`));
-    this.legend = find(`${selector} .legend`);
-    this.when = find(`${selector} .when`);
-    const point = (/** @type {PointerEvent} */ event) => {
-      this.#pointerX = event.type === "pointerleave" ? undefined : event.clientX - this.plot.getBoundingClientRect().left;
-      this.#draw();
-    };
-    for (const type of /** @type {const} */ (["pointerdown", "pointermove", "pointerleave"])) this.plot.addEventListener(type, point);
-    new ResizeObserver(() => this.#draw()).observe(this.plot);
+    this.plot = svg("svg", { role: "img", "aria-label": `${title} over time` });
+    this.element = h("figure", "card chart", h("figcaption", "", h("h3", "", title), this.#when), this.#legend, this.plot);
+    this.element.id = id;
+    new ResizeObserver(() => this.#scene && this.show(this.#scene)).observe(this.plot);
   }
 
   /**
-   * @param {Point[]} points oldest first
-   * @param {typeof spans.day} span
+   * Returns the time under the pointer.
+   * @param {PointerEvent} event
    */
-  show(points, span) {
-    const end = points.at(-1)?.time ?? 0;
-    this.#points = points.filter((point) => end - point.time <= span.longest);
-    this.#span = span;
-    this.#draw();
+  timeAt({ clientX }) {
+    const { left, width } = this.plot.getBoundingClientRect(), { start = 0, end = 0 } = this.#scene ?? {};
+    const fraction = (clientX - left - margin.left) / (width - margin.left - margin.right);
+    return start + (end - start) * Math.min(1, Math.max(0, fraction));
   }
 
-  #draw() {
-    const points = this.#points, { width, height } = this.plot.getBoundingClientRect();
+  /** @param {Scene} scene */
+  show(scene) {
+    this.#scene = scene;
+    const { start, end, points, marks, cursor } = scene, { width, height } = this.plot.getBoundingClientRect();
     const right = width - margin.right, bottom = height - margin.bottom;
-    if (right <= margin.left) return; // the page is hidden
-    const end = points.at(-1)?.time ?? 0;
-    const { step, unit, unitName } = this.#span;
-    const span = Math.max(1, Math.ceil((end - (points[0]?.time ?? 0)) / unit)) * unit;
+    if (right <= margin.left) return; // the chart is hidden
     const axis = this.scale.axis(this.series.flatMap((series) => points.flatMap((point) => series.value(point) ?? [])));
     const drawn = this.series.filter((series) => !series.quiet || points.some(series.value));
-    const x = (/** @type {number} */ time) => right - ((end - time) / span) * (right - margin.left);
+    const x = (/** @type {number} */ time) => right - ((end - time) / (end - start)) * (right - margin.left);
     const y = (/** @type {number} */ value) => bottom - axis.place(value) * (bottom - margin.top);
 
-    const pointer = this.#pointerX;
-    const picked = pointer === undefined ? undefined : points.find((point) => x(point.time + step / 2) >= pointer);
     update(this.plot,
-      ...axis.ticks.flatMap((value) => [
+      svg("g", {}, ...gaps(scene).map(([from, to]) =>
+        svg("rect", { class: "gap", x: x(from), width: Math.max(narrowestGap, x(to) - x(from)), y: margin.top, height: bottom - margin.top },
+          svg("title", {}, `No record from ${moment(from)} to ${moment(to)}`)))),
+      svg("g", {}, ...axis.ticks.flatMap((value) => [
         svg("line", { class: "grid", x1: margin.left, x2: right, y1: y(value), y2: y(value) }),
         svg("text", { x: margin.left - 7, y: y(value) + 4, "text-anchor": "end" }, this.scale.tick(value)),
-      ]),
-      svg("text", { x: margin.left, y: height - 5 }, `${span / unit} ${unitName} ago`),
-      svg("text", { x: right, y: height - 5, "text-anchor": "end" }, "now"),
-      ...drawn.toReversed().map((series) => lines(runs(points, step, series, x, y), series, bottom)),
-      picked && svg("line", { class: "cursor", x1: x(picked.time), x2: x(picked.time), y1: margin.top, y2: bottom }));
-    this.#describe(picked ?? points.at(-1));
-    update(this.when, picked && `${ago(end - picked.time, step)} ago`);
-  }
+      ])),
+      svg("g", {}, ...timeTicks(start, end, (right - margin.left) / tickSpacing).filter((time) => x(time) < width - tickSpacing / 3).map((time) =>
+        svg("text", { x: x(time), y: height - 5, "text-anchor": "middle" }, clock(time) === "00:00" ? dayOf(time) : clock(time)))),
+      svg("g", {}, ...drawn.toReversed().map((series) => lines(points, series, x, y, bottom))),
+      svg("g", {}, ...marks.map(({ time, tone, text }) =>
+        svg("path", { class: `mark ${tone}`, d: `M${x(time).toFixed(1)} ${margin.top - 3}l-4-7h8z` }, svg("title", {}, text)))),
+      cursor !== undefined && svg("line", { class: "cursor", x1: x(cursor), x2: x(cursor), y1: margin.top, y2: bottom }));
 
-  /** @param {Point | undefined} point */
-  #describe(point) {
-    update(this.legend, ...this.series.map(({ label, tone, value }) => {
-      const n = point && value(point);
+    const picked = cursor === undefined ? scene.last : points.find((point) => point.from <= cursor && cursor <= point.time);
+    update(this.#when, cursor === undefined ? "now" : `${picked ? "" : "no record at "}${moment(cursor)}`);
+    update(this.#legend, ...this.series.map(({ label, tone, value }) => {
+      const n = picked && value(picked);
       return h("div", tone, h("dt", "", label), h("dd", "", n === undefined ? "–" : this.scale.value(n)));
     }));
   }
 }
 
 /**
- * Formats an age as exactly as the points allow.
- * @param {number} milliseconds
- * @param {number} step
+ * Returns round times in the user's zone.
+ * @param {number} start
+ * @param {number} end
+ * @param {number} most
  */
-const ago = (milliseconds, step) => (step > 1000 ? duration(milliseconds / 1000) : `${Math.round(milliseconds / 1000)} s`);
-
-/**
- * Splits a series into runs of consecutive positions.
- * @param {Point[]} points
- * @param {number} step
- * @param {Series} series
- * @param {(time: number) => number} x
- * @param {(value: number) => number} y
- */
-function runs(points, step, series, x, y) {
-  /** @type {Position[][]} */
-  const all = [];
-  let previous = -Infinity;
-  for (const point of points) {
-    const value = series.value(point);
-    if (value === undefined) {
-      previous = -Infinity;
-      continue;
-    }
-    if (point.time - previous > longestGap * step) all.push([]);
-    all.at(-1)?.push({ x: x(point.time), y: y(value) });
-    previous = point.time;
+function timeTicks(start, end, most) {
+  const step = tickSteps.find((each) => (end - start) / each <= most) ?? 10 * day, ticks = [];
+  // The date counts in minutes of the user's zone, so a tick stays round when summer time begins.
+  const date = new Date(start);
+  for (date.setHours(0, 0, 0, 0); date.getTime() <= end; date.setMinutes(date.getMinutes() + step / minute)) {
+    if (date.getTime() >= start) ticks.push(date.getTime());
   }
-  return all;
+  return ticks;
 }
 
 /**
- * @param {Position[][]} all
+ * Returns the times between points of which the node has no record.
+ * @param {Scene} scene
+ * @returns {[number, number][]}
+ */
+const gaps = ({ start, points }) => points.flatMap((point, i) => {
+  const before = points[i - 1]?.time ?? start;
+  return point.from > before ? [[before, point.from]] : [];
+});
+
+/**
+ * Draws a series. A point is level over its time, and the line breaks at a gap.
+ * @param {Point[]} points
  * @param {Series} series
+ * @param {(time: number) => number} x
+ * @param {(value: number) => number} y
  * @param {number} bottom
  */
-function lines(all, series, bottom) {
-  const through = (/** @type {Position[]} */ run) => `M${run.map(({ x, y }) => `${x.toFixed(1)} ${y.toFixed(1)}`).join("L")}`;
+function lines(points, series, x, y, bottom) {
+  /** @type {{left: number, path: string[], end: number}[]} */
+  const runs = [];
+  for (const point of points) {
+    const value = series.value(point);
+    if (value === undefined) continue;
+    const left = x(point.from), right = x(point.time), inset = Math.min(slope, (right - left) / 2), level = y(value).toFixed(1);
+    let run = runs.at(-1);
+    if (run?.end !== point.from) runs.push(run = { left, path: [`M${left.toFixed(1)} ${level}`], end: 0 });
+    run.path.push(`L${(left + inset).toFixed(1)} ${level}H${(right - inset).toFixed(1)}`);
+    run.end = point.time;
+  }
+  const through = (/** @type {typeof runs[0]} */ run) => `${run.path.join("")}H${x(run.end).toFixed(1)}`;
   return svg("g", { class: series.tone },
-    series.filled && svg("path", { class: "area", d: all.map((run) => `${through(run)}V${bottom}H${run[0]?.x}Z`).join("") }),
-    svg("path", { class: "line", d: all.map((run) => `${through(run)}h0`).join("") })); // h0 makes a lone point a dot
+    series.filled && svg("path", { class: "area", d: runs.map((run) => `${through(run)}V${bottom}H${run.left.toFixed(1)}Z`).join("") }),
+    svg("path", { class: "line", d: runs.map(through).join("") }));
 }

@@ -35,7 +35,7 @@ export function latency(seconds) {
 }
 
 /** @type {[string, number][]} */
-const timeUnits = [["day", 86_400], ["hour", 3600], ["minute", 60]];
+const timeUnits = [["year", 365 * 86_400], ["day", 86_400], ["hour", 3600], ["minute", 60]];
 
 /**
  * Rounds down to the largest unit that fits twice, so that "1 day" never stands for 47 hours.
@@ -46,8 +46,25 @@ export function duration(seconds) {
   return plural(Math.floor(seconds / size), unit);
 }
 
+/** @param {number} n */
+export const decimal = (n) => (n > 0 && n < 0.1 ? "<0.1" : compact(Math.round(10 * n) / 10));
+
 /** @param {number} perSecond */
-export const rate = (perSecond) => `${perSecond > 0 && perSecond < 0.1 ? "<0.1" : compact(Math.round(10 * perSecond) / 10)} / s`;
+export const rate = (perSecond) => `${decimal(perSecond)} / s`;
+
+const dates = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
+
+/**
+ * Like the next two, it takes milliseconds since 1970, and uses the user's zone.
+ * @param {number} time
+ */
+export const dayOf = (time) => dates.format(time);
+
+/** @param {number} time */
+export const clock = (time, withSeconds = false) => new Date(time).toTimeString().slice(0, withSeconds ? 8 : 5);
+
+/** @param {number} time */
+export const moment = (time) => `${dayOf(time)}, ${clock(time)}`;
 
 /**
  * Turns a sentence of the node into one that stands alone. A name at its start keeps its case.
@@ -81,15 +98,4 @@ export function splitCommands(text) {
     from = match.index + match[0].length;
   }
   return [...parts, { text: text.slice(from), isCommand: false }];
-}
-
-/** @param {import("./types.js").Bridge} bridge */
-export function bridgeText({ connected, reason, backlog, dead_letters, oldest_seconds, space_seconds }) {
-  return [
-    connected ? "connected" : `not connected (${reason})`,
-    `${plural(backlog, "message")} waiting`,
-    oldest_seconds > 0 && `the oldest for ${duration(oldest_seconds)}`,
-    space_seconds !== undefined && `space for ${duration(space_seconds)} more`,
-    dead_letters > 0 && plural(dead_letters, "dead letter"),
-  ].filter(Boolean).join(", ");
 }

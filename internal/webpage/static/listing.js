@@ -1,7 +1,7 @@
 // Shows the tables of streams and consumers.
 
 import { bar, find, h, name, update } from "./dom.js";
-import { bytes, count, exact } from "./format.js";
+import { bytes, count, exact, plural } from "./format.js";
 
 /** @import { Child } from "./dom.js" */
 /** @import { Consumer, Listing, Stream } from "./types.js" */
@@ -66,6 +66,8 @@ function noteOn(things, shown, matching, total) {
 
 /** @param {Listing} listing */
 export function showListing({ streams, consumers, totals, matching_streams, matching_consumers }) {
+  update(find("#totals"), `${plural(totals.messages, "message")} (${bytes(totals.bytes)}) in ${plural(totals.streams, "stream")}. `,
+    `${plural(totals.consumers, "consumer")} with a backlog of ${count(totals.pending + totals.unacknowledged)}.`);
   const backlog = backlogCell(streams.map((stream) => stream.backlog));
   /** @type {Column<Stream>[]} */
   const streamColumns = [

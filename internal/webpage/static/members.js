@@ -1,9 +1,9 @@
-// Shows a card for each member.
+// Shows a card for each member and each bridge.
 
-import { bar, fact, find, h, name, prose, update } from "./dom.js";
-import { bytes, plural, sentence } from "./format.js";
+import { bar, fact, h, name, prose } from "./dom.js";
+import { bytes, count, duration, plural, sentence } from "./format.js";
 
-/** @import { Member, Summary, Tone } from "./types.js" */
+/** @import { Bridge, Member, Summary, Tone } from "./types.js" */
 
 /**
  * @param {Member} member
@@ -71,5 +71,17 @@ function card(member, status) {
 /** @param {Summary} status */
 export const memberCards = (status) => status.members.map((member) => card(member, status));
 
-/** @param {Summary} status */
-export const showMembers = (status) => update(find("#members"), ...memberCards(status));
+/** @param {Bridge} bridge */
+export function bridgeCard(bridge) {
+  const { connected, down_seconds, address, client_id, backlog, oldest_seconds, space_seconds, dead_letters } = bridge;
+  // The far broker chooses parts of these texts, so they are never shown as commands to copy.
+  const notes = [address && `To ${address}${client_id ? ` as ${client_id}` : ""}`, !connected && bridge.reason, ...bridge.problems ?? []];
+  return h("li", `card member bridge ${connected ? "good" : "warn"}`,
+    h("div", "title", h("h3", "", name(bridge.name)), !!down_seconds && h("small", "", `for ${duration(down_seconds)}`), h("span", "badge", connected ? "connected" : "down")),
+    h("dl", "",
+      fact("Waiting", count(backlog)),
+      oldest_seconds > 0 && fact("Oldest", duration(oldest_seconds)),
+      space_seconds !== undefined && fact("Space lasts", duration(space_seconds)),
+      dead_letters > 0 && fact("Dead letters", count(dead_letters))),
+    ...notes.map((text) => !!text && h("p", "muted", name(text))));
+}

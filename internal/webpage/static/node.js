@@ -1,30 +1,16 @@
-// Shows the facts about this node: its name, the key figures and its store.
+// Shows the facts about this node: its name and its store.
 
 import { fact, find, h, name, prose, update } from "./dom.js";
-import { bytes, count, duration, exact, plural, sentence } from "./format.js";
+import { bytes, duration, exact, sentence } from "./format.js";
+import { otherPageLink } from "./otherpage.js";
 
-/** @import { Status, Totals } from "./types.js" */
+/** @import { Status } from "./types.js" */
 
 /** @param {Status} status */
 export function showIdentity(status) {
-  update(find("#identity"), "node ", name(status.name), " of cluster ", name(status.cluster), ` · up ${duration(status.uptime_seconds)}`);
-}
-
-/**
- * @param {Status} status
- * @param {Totals | undefined} totals
- */
-export function showFigures(status, totals) {
-  const figure = (/** @type {string} */ term, /** @type {string | undefined} */ value, /** @type {string | undefined} */ detail) =>
-    fact(term, h("b", "", value ?? "–"), h("small", "", detail));
-  const voters = status.members.filter((member) => member.connected && member.votes).length;
-  update(find("#figures"),
-    figure("Voters online", `${voters} of ${status.members.length}`, `majority is ${Math.floor(status.members.length / 2) + 1}`),
-    figure("Streams", count(status.streams), totals && plural(totals.consumers, "consumer")),
-    figure("Messages", totals && count(totals.messages), totals && bytes(totals.bytes)),
-    figure("Backlog", totals && count(totals.pending + totals.unacknowledged), totals && `${count(totals.unacknowledged)} unacked`),
-    figure("Store", bytes(status.store_bytes), `${bytes(status.room_bytes)} free`),
-    figure("State in RAM", bytes(status.memory_used_bytes), status.memory_budget_bytes > 0 ? `of ${bytes(status.memory_budget_bytes)}` : undefined));
+  const { monitor_address, http_address, http_has_tls } = status.usage ?? {};
+  update(find("#identity"), "node ", name(status.name), " of cluster ", name(status.cluster), ` · up ${duration(status.uptime_seconds)}`,
+    otherPageLink("Console", monitor_address, http_address, http_has_tls));
 }
 
 /** @param {Status} status */

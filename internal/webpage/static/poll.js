@@ -25,3 +25,37 @@ export async function get(path) {
 export function poll(refresh, interval) {
   refresh().finally(() => setTimeout(poll, interval, refresh, interval));
 }
+
+/**
+ * Has the last response to a request that must not hold up the rest of a page.
+ * @template T
+ */
+export class Background {
+  /** @type {T | undefined} */
+  value;
+  #dueAt = 0;
+
+  /**
+   * @param {() => Promise<T | undefined>} load undefined keeps the last value
+   * @param {number} interval in milliseconds
+   * @param {() => void} [changed]
+   */
+  constructor(load, interval, changed) {
+    this.load = load;
+    this.interval = interval;
+    this.changed = changed;
+  }
+
+  /** Makes the request if it is due, and returns the last value at once. */
+  renew() {
+    if (performance.now() >= this.#dueAt) {
+      this.#dueAt = Infinity;
+      void this.load().then((value) => {
+        this.value = value ?? this.value;
+        this.#dueAt = performance.now() + this.interval;
+        this.changed?.();
+      });
+    }
+    return this.value;
+  }
+}

@@ -45,6 +45,9 @@
  * @property {{messages: number, bytes: number, seconds?: number}} [backlog]
  * @property {Bridge[]} [bridges]
  * @property {string} [last_backup]
+ * @property {string} [last_backup_member]
+ * @property {Usage} [usage]
+ * @property {{full_in_seconds?: number}} [disk_forecast]
  * @property {{target: string, lag_seconds: number, error?: string}[]} [archives]
  * @property {{use: string, expires: string}[]} [certificates]
  * @property {string[]} foundings
@@ -62,12 +65,23 @@
 
 /**
  * @typedef {Pick<Status, "name" | "leader" | "verdict" | "waiting" | "members" | "problems" | "alarms" |
- *   "member_list_change" | "upgrade">} Summary the part of a status that the console has too
+ *   "member_list_change" | "upgrade" | "usage" | "bridges" | "last_backup" | "last_backup_member" | "uptime_seconds" | "disk_forecast" |
+ *   "store_bytes" | "room_bytes" | "shortage" | "memory_used_bytes" | "memory_budget_bytes">} Summary the part of a status that the console has too
  */
 
 /**
- * @typedef {object} Point workmeter.Point
- * @property {number} time milliseconds since the node started
+ * @typedef {{mqtt_addresses?: string[], http_address?: string, http_has_tls?: boolean, monitor_address?: string,
+ *   clients: {nats: number, mqtt: number, mqtt_rates: {received: number, sent: number}}}} Usage
+ */
+
+/**
+ * @typedef {object} Point history.Point
+ * @property {number} from in milliseconds
+ * @property {number} time of its end
+ * @property {number} mqtt_received
+ * @property {number} mqtt_sent
+ * @property {number} clients
+ * @property {number} store_bytes
  * @property {number} publishes
  * @property {number} deliveries
  * @property {number} acks
@@ -82,6 +96,12 @@
  * @typedef {{name: string, connected: boolean, reason?: string, backlog: number, dead_letters: number, oldest_seconds: number,
  *   space_seconds?: number, address?: string, client_id?: string, down_seconds?: number, problems?: string[]}} Bridge
  */
+/** @typedef {{now: number, points: Point[], last: Point}} Plot */
+/**
+ * @typedef {{time: string, last?: string, count?: number, member: string, also?: string[], severity?: Problem["severity"], ends?: boolean,
+ *   text: string}} SiteEvent
+ */
+/** @typedef {{events: SiteEvent[], missing?: string[], notes?: string[]}} EventList */
 /** @typedef {{now: string, status: Status | null, starting?: string, points: Point[]}} Live */
 /** @typedef {{account: string, name: string, messages: number, bytes: number, consumers: number, backlog: number}} Stream */
 /** @typedef {{account: string, stream: string, name: string, pending: number, unacknowledged: number, redelivered: number}} Consumer */

@@ -1,0 +1,77 @@
+// The overview below the verdict and the problems. The status page and the console both show it.
+
+import { bar, fact, h, update } from "./dom.js";
+import { bytes, count, duration, rate } from "./format.js";
+import { bridgeCard, memberCards } from "./members.js";
+import { Timeline } from "./timeline.js";
+
+/** @import { Child } from "./dom.js" */
+/** @import { Get } from "./timeline.js" */
+/** @import { Point, Summary } from "./types.js" */
+
+/** @param {Summary} status */
+const hasMQTT = ({ usage, bridges }) => !!(usage?.mqtt_addresses || usage?.clients.mqtt || bridges);
+
+/**
+ * @param {string} term
+ * @param {string} value
+ * @param {Child[]} details
+ */
+const figure = (term, value, ...details) => fact(term, h("span", "value", value), h("small", "", ...details));
+
+/**
+ * @param {Summary} status
+ * @returns {string}
+ */
+function diskFull({ shortage, disk_forecast: forecast }) {
+  if (shortage) return "now";
+  if (!forecast) return "not known yet";
+  return forecast.full_in_seconds ? `in ${duration(forecast.full_in_seconds)}` : "not in sight";
+}
+
+/**
+ * @param {Summary} status
+ * @param {Pick<Point, "publishes" | "deliveries">} rates
+ * @param {number} now
+ */
+function figures(status, rates, now) {
+  const { members, last_backup, last_backup_member, store_bytes, room_bytes, memory_used_bytes, memory_budget_bytes } = status;
+  const { nats = 0, mqtt = 0, mqtt_rates } = status.usage?.clients ?? {};
+  const voters = members.filter((member) => member.connected && member.votes).length;
+  return [
+    figure("Clients", count(nats + mqtt), hasMQTT(status) ? `${count(mqtt)} MQTT, ${count(nats)} NATS` : "connected"),
+    hasMQTT(status) && mqtt_rates
+      ? figure("MQTT received", rate(mqtt_rates.received), `${rate(mqtt_rates.sent)} sent`)
+      : figure("Published", rate(rates.publishes), `${rate(rates.deliveries)} delivered`),
+    figure("Disk full", diskFull(status), `${bytes(room_bytes)} free`, bar(store_bytes / Math.max(1, store_bytes + room_bytes), status.shortage ? "bad" : "accent")),
+    figure("Last backup", last_backup ? `${duration(Math.max(0, now - Date.parse(last_backup)) / 1000)} ago` : "none known",
+      !!last_backup_member && `on ${last_backup_member}`),
+    figure("Voters online", `${voters} of ${members.length}`, `majority is ${Math.floor(members.length / 2) + 1}`),
+    figure("State in RAM", bytes(memory_used_bytes), memory_budget_bytes > 0 && `of ${bytes(memory_budget_bytes)}`),
+  ];
+}
+
+export class Overview {
+  #figures = h("dl", "card figures");
+  #peers = h("section", "");
+  #timeline;
+
+  /** @param {Get} get */
+  constructor(get) {
+    this.#timeline = new Timeline(get);
+    this.element = h("div", "", this.#figures, this.#timeline.element, this.#peers);
+  }
+
+  /**
+   * @param {Summary} status
+   * @param {Pick<Point, "publishes" | "deliveries">} rates of the last second
+   * @param {number} now by the node's clock, in milliseconds
+   */
+  show(status, rates, now) {
+    update(this.#figures, ...figures(status, rates, now));
+    this.#timeline.show(now, hasMQTT(status));
+    update(this.#peers,
+      h("h2", "", "Members"), h("ul", "members", ...memberCards(status)),
+      status.bridges && h("h2", "", "Bridges"), status.bridges && h("ul", "members", ...status.bridges.map(bridgeCard)));
+  }
+}

@@ -1,0 +1,137 @@
+// Shows what has happened in a span of time: the plots, and below them the events that are marked on them.
+
+import { Chart, binary, linear, logarithmic } from "./chart.js";
+import { h, update } from "./dom.js";
+import { eventList, marksOf } from "./events.js";
+import { bytes, compact, count, decimal, latency } from "./format.js";
+import { Background } from "./poll.js";
+
+/** @import { EventList, Plot } from "./types.js" */
+/** @typedef {(name: string, params: Record<string, string>) => Promise<any>} Get gives undefined without a response */
+
+/** By their names in a request. The times are in milliseconds. A longer plot costs the node more, so it is renewed less often. */
+const spans = {
+  minutes: { label: "5 min", length: 300_000, renew: 0 },
+  hour: { label: "Hour", length: 3_600_000, renew: 0 },
+  day: { label: "Day", length: 86_400_000, renew: 2000 },
+  month: { label: "30 days", length: 30 * 86_400_000, renew: 15_000 },
+};
+const eventsRenewMs = 4000, eventsOfEachMember = 500, eventsAtFirst = 8;
+
+const rates = { axis: linear, tick: compact, value: decimal };
+
+const newCharts = () => ({
+  mqtt: new Chart("mqtt", "MQTT messages per second", [
+    { label: "Received", tone: "accent", value: (point) => point.mqtt_received, filled: true },
+    { label: "Sent", tone: "info", value: (point) => point.mqtt_sent },
+  ], rates),
+  clients: new Chart("clients", "Clients", [
+    { label: "Connected", tone: "accent", value: (point) => point.clients, filled: true },
+  ], { ...rates, value: count }),
+  streams: new Chart("rate", "Stream messages per second", [
+    { label: "Published", tone: "accent", value: (point) => point.publishes, filled: true },
+    { label: "Delivered", tone: "info", value: (point) => point.deliveries },
+    { label: "Acked", tone: "violet", value: (point) => point.acks, quiet: true },
+    { label: "Refused", tone: "bad", value: (point) => point.refusals, quiet: true },
+  ], rates),
+  space: new Chart("space", "Used space", [
+    { label: "This node's store", tone: "accent", value: (point) => point.store_bytes, filled: true },
+  ], { axis: binary, tick: bytes, value: bytes }),
+  latency: new Chart("latency", "Latency", [
+    { label: "Mean commit", tone: "accent", value: (point) => point.commit?.mean },
+    { label: "Slowest commit", tone: "violet", value: (point) => point.commit?.longest },
+    { label: "Mean disk sync", tone: "info", value: (point) => point.sync?.mean },
+  ], { axis: logarithmic, tick: latency, value: latency }),
+});
+
+export class Timeline {
+  #charts = newCharts();
+  #choices = h("div", "spans");
+  #list = h("div", "");
+  #more = h("button", "more");
+  /** @type {keyof typeof spans} */
+  #span = "day";
+  #shownEvents = eventsAtFirst;
+  /** The time under the pointer. @type {number | undefined} */
+  #cursor;
+  /** @type {Background<Plot> | undefined} */
+  #plot;
+  /** @type {Background<EventList> | undefined} */
+  #events;
+  /** By the node's clock. */
+  #now = 0;
+  #get;
+
+  /** @param {Get} get */
+  constructor(get) {
+    this.#get = get;
+    for (const [key, { label }] of Object.entries(spans)) {
+      const choice = this.#choices.appendChild(h("button", "", label));
+      choice.addEventListener("click", () => {
+        this.#choose(/** @type {keyof typeof spans} */ (key));
+        this.#renew();
+      });
+    }
+    Object.assign(this.#choices, { role: "group", ariaLabel: "Time span" });
+    for (const chart of Object.values(this.#charts)) {
+      const point = (/** @type {PointerEvent} */ event) => {
+        this.#cursor = event.type === "pointerleave" ? undefined : chart.timeAt(event);
+        this.#draw();
+      };
+      for (const type of /** @type {const} */ (["pointerdown", "pointermove", "pointerleave"])) chart.plot.addEventListener(type, point);
+    }
+    this.#more.addEventListener("click", () => {
+      this.#shownEvents = Infinity;
+      this.#draw();
+    });
+    this.#more.hidden = true;
+    this.element = h("section", "",
+      h("div", "heading", h("h2", "", "History"), this.#choices),
+      h("div", "charts", ...Object.values(this.#charts).map((chart) => chart.element)),
+      h("h2", "", "Events"),
+      h("div", "card events", this.#list, this.#more));
+    this.#choose(this.#span);
+  }
+
+  /**
+   * Fetches the data that is due, without waiting for it.
+   * @param {number} now by the node's clock, in milliseconds
+   * @param {boolean} hasMQTT
+   */
+  show(now, hasMQTT) {
+    this.#now = now;
+    this.#charts.mqtt.element.hidden = !hasMQTT;
+    this.#renew();
+  }
+
+  #renew() {
+    if (document.hidden) return;
+    this.#plot?.renew();
+    this.#events?.renew();
+  }
+
+  /** @param {keyof typeof spans} span */
+  #choose(span) {
+    const { label, length, renew } = spans[span], draw = () => this.#draw();
+    const since = () => new Date(this.#now - length).toISOString();
+    this.#span = span;
+    this.#shownEvents = eventsAtFirst;
+    for (const choice of this.#choices.children) choice.ariaPressed = String(choice.textContent === label);
+    this.#plot = new Background(() => this.#get("plot", { span }), renew, draw);
+    this.#events = new Background(() => this.#get("events", { since: since(), last: String(eventsOfEachMember) }), eventsRenewMs, draw);
+  }
+
+  #draw() {
+    const plot = this.#plot?.value, list = this.#events?.value, events = list?.events ?? [];
+    if (list) update(this.#list, ...eventList(list, this.#shownEvents));
+    update(this.#more, `Show ${count(events.length - this.#shownEvents)} older events`);
+    this.#more.hidden = events.length <= this.#shownEvents;
+    if (!plot) return;
+    const { now: end, points, last } = plot, earliest = end - spans[this.#span].length;
+    // Another member's clock may be ahead, or the plot may be older than the list.
+    const marks = marksOf(events).filter(({ time }) => time >= earliest).map((mark) => ({ ...mark, time: Math.min(mark.time, end) }));
+    // A young site fills the plots with the history that it has.
+    const start = Math.min(end - 1000, points[0]?.from ?? end, ...marks.map(({ time }) => time));
+    for (const chart of Object.values(this.#charts)) chart.show({ start, end, points, last, marks, cursor: this.#cursor });
+  }
+}
