@@ -1,4 +1,4 @@
-// Three real nodes on loopback, and a client for them.
+// Real nodes on loopback, and a client for them.
 
 import { execFile, spawn } from "node:child_process";
 import { randomBytes, randomInt } from "node:crypto";
@@ -26,7 +26,7 @@ async function listen(server) {
 class Member {
   /** @type {ChildProcess | undefined} */
   #process;
-  ports = { clients: 0, mqtt: 0, monitor: 0, routes: 0, mesh: 0, relay: 0 };
+  ports = { clients: 0, mqtt: 0, monitor: 0, http: 0, routes: 0, mesh: 0, relay: 0 };
 
   /**
    * @param {string} name
@@ -69,15 +69,15 @@ class Member {
 
 export class Cluster {
   directory = mkdtempSync(join(tmpdir(), "holdfast-page-"));
-  members = ["n1", "n2", "n3"].map((name) => new Member(name, this));
   /** The speed of each mesh connection. */
   bytesPerSecond = Infinity;
   /** The nodes' findings_after. Set it before start. */
   findingsAfter = "1h";
 
   /** @param {string} program the holdfast binary */
-  constructor(program) {
+  constructor(program, names = ["n1", "n2", "n3"]) {
     this.program = program;
+    this.members = names.map((name) => new Member(name, this));
   }
 
   /** @param {(member: Member) => void} [configure] adds to a member's file before its start */
@@ -85,7 +85,7 @@ export class Cluster {
     const reserved = [];
     for (const { ports, relay } of this.members) {
       ports.relay = await listen(relay);
-      for (const use of /** @type {const} */ (["clients", "mqtt", "monitor", "routes", "mesh"])) {
+      for (const use of /** @type {const} */ (["clients", "mqtt", "monitor", "http", "routes", "mesh"])) {
         const server = createServer();
         reserved.push(server);
         ports[use] = await listen(server);

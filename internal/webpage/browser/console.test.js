@@ -1,5 +1,5 @@
 // Uses the console in headless Chromium, on three real nodes. test/clients runs it, with the variables of page.test.js.
-// The steps build on each other. The picture console-overview.png is the one in the manual.
+// The steps build on each other.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -78,8 +78,8 @@ visit.step("an administrator sees the verdict, all findings and the sites", asyn
   await shop.report("north", { alarms: [markup], deployment: "2026-05-01T12:00:00Z-ABCDEFGHIJ" });
   await follow(desk, "Overview");
   await shows(desk, ".health", /Serving, with \d findings.*All 3 members vote/);
-  await shows(desk, ".numbers", /Published\d.*Free space\d/);
-  await shows(desk, firstRow, `northn1: ${markup}alarm–2026-05-01T12:00:00Z-ABCDEFGHIJ`);
+  await shows(desk, ".figures", /Published[\d<].*Disk full.*free/);
+  await shows(desk, "tr", `northn1: ${markup}alarm–2026-05-01T12:00:00Z-ABCDEFGHIJ`);
   await visit.both("sites", "h2", "Sites: 1 alarm, 1 warning, 1 healthy"); // the shop reports to itself
   await shop.report("north", { verdict: "healthy" });
   await follow(desk, "Open the consumer");
@@ -89,12 +89,13 @@ visit.step("an administrator sees the verdict, all findings and the sites", asyn
 visit.step("the overview shows the rates of MQTT and each bridge", async () => {
   const down = { name: "cloud", connected: false, reason: markup, down_seconds: 90, backlog: 12, oldest_seconds: 80, space_seconds: 7200, dead_letters: 1 };
   const up = { name: "office", connected: true, address: "broker.example:8883", client_id: "north", backlog: 0, oldest_seconds: 0, dead_letters: 0 };
-  const json = { ...JSON.parse(await shop.api("GET", "overview")), bridges: [down, up], mqtt_rates: { received: 40, sent: 80 } };
+  const json = { ...JSON.parse(await shop.api("GET", "overview")), bridges: [down, up] };
+  json.usage.clients.mqtt_rates = { received: 40, sent: 80 };
   for (const page of [desk, phone]) await page.route("**/v1/overview", (route) => route.fulfill({ json }));
   await follow(desk, "Overview");
-  await visit.both("bridges", firstRow, `cloud${markup}down`);
-  await shows(desk, "tr", "officeconnectedbroker.example:8883as north");
-  await shows(desk, ".numbers", "Received40 / sSent80 / s");
+  await visit.both("bridges", ".bridge", `cloudfor 90 secondsdownWaiting12Oldest80 secondsSpace lasts2 hoursDead letters1${markup}`);
+  await shows(desk, ".bridge", "officeconnectedWaiting0To broker.example:8883 as north");
+  await shows(desk, ".figures", "MQTT received40 / s80 / s sent");
   for (const page of [desk, phone]) await page.unrouteAll({ behavior: "wait" });
 });
 

@@ -95,6 +95,7 @@ async function reaches(picture, verdict) {
     const overflowing = await page.evaluate(() =>
       [document.documentElement, ...document.querySelectorAll(".card")].filter((e) => e.scrollWidth > e.clientWidth + 1).map((e) => e.id || e.className || e.tagName));
     assert.deepEqual(overflowing, [], `too wide for the ${screen}`);
+    await page.locator("#rate .line").first().waitFor({ state: "attached" });
     const strokes = await page.evaluate(() => [...document.querySelectorAll(".line")].map((line) => getComputedStyle(line).stroke));
     assert.ok(strokes.length > 0 && !strokes.includes("none"), `a plot's line is invisible on the ${screen}`);
     if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${picture}-${screen}.png`), fullPage: true });
@@ -180,17 +181,16 @@ step("a follower's page plots the cluster's load and lists the backlog", async (
   await sleep(1000 * Number(process.env.LOAD_SECONDS ?? 0));
   await reaches("2-load", "Healthy");
   await desk.locator("#rate svg").hover();
-  await shows(desk, "#rate .when", /\d+ s ago/);
+  await shows(desk, "#rate .when", /\d\d:\d\d/);
   await desk.mouse.move(0, 0);
 });
 
-step("the plots can show the last day", async () => {
-  await desk.getByLabel("Time span").selectOption("Last day");
-  await shows(desk, "#rate svg", "1 h ago");
-  await shows(desk, "#rate .legend div", /Published[1-9]/);
-  await reaches("2-day", "Healthy");
-  await desk.getByLabel("Time span").selectOption("Last 5 minutes");
-  await shows(desk, "#rate svg", /\d min ago/);
+step("the plots can show each span", async () => {
+  for (const name of ["30 days", "Day", "Hour", "5 min"]) {
+    await Promise.all([desk.waitForResponse(/page\/plot/), desk.getByRole("button", { name }).click()]);
+    await shows(desk, ".spans [aria-pressed=true]", name);
+    await shows(desk, "#rate .legend div", /Published[1-9]/);
+  }
 });
 
 step("stuck consumers are findings, and the page is not plainly healthy beside them", async () => {
@@ -223,9 +223,9 @@ step("names stay text, and the filter finds them", async () => {
 });
 
 step("a backup shows its age, and a mirror shows that it copies", async () => {
-  await shows(desk, "#upkeep", "Last backupnone known");
+  await shows(desk, ".figures", "Last backupnone known");
   await promisify(execFile)(cluster.program, ["backup", "--file", join(cluster.directory, "backup"), "--monitor", `${host}:${victim.ports.monitor}`]);
-  await shows(desk, "#upkeep", /Last backup\d+ seconds? ago/);
+  await shows(desk, ".figures", new RegExp(`Last backup\\d+ seconds? agoon ${victim.name}`));
   await client.api("STREAM.CREATE.ARCHIVE", { name: "ARCHIVE", mirror: { name: "SENSORS" } });
   await shows(desk, "#upkeep", "Sources and mirrors1 of 1 copying");
 });
@@ -288,7 +288,7 @@ step("after the loss of a majority, the page names the command that restores ser
   for (const member of others) await member.kill();
   await shows(desk, "#health strong", "Not serving");
   await shows(desk, "#health", "1 of 3");
-  await shows(desk, "#figures", "Voters online1 of 3");
+  await shows(desk, ".figures", "Voters online1 of 3");
   for (const { name, ports } of others) {
     await shows(desk, card(name), new RegExp(`offline.*Mesh address${host}:${ports.relay}`));
     assert.doesNotMatch((await desk.locator(card(name)).textContent()) ?? "", /gone/);

@@ -36,6 +36,8 @@ export const firstRow = "tbody tr:first-child";
 export class Visit {
   /** The address of the console. Set it before begin. */
   url = "";
+  /** The address of the status page, if the visit goes there too. @type {string | undefined} */
+  otherURL;
   /** Script errors, policy violations, dialogs, and requests to anywhere but the node. @type {string[]} */
   #complaints = [];
   /** @type {Browser | undefined} */
@@ -79,7 +81,7 @@ export class Visit {
     page.setDefaultTimeout(40_000);
     page.on("pageerror", (error) => complaints.push(error.message));
     page.on("dialog", (dialog) => complaints.push(`a dialog: ${dialog.message()}`));
-    page.on("request", (request) => request.url().startsWith(this.url) || complaints.push(`a request to ${request.url()}`));
+    page.on("request", (request) => [this.url, this.otherURL].some((url) => url && request.url().startsWith(url)) || complaints.push(`a request to ${request.url()}`));
     page.on("console", (message) => message.text().startsWith("Failed to load resource") || complaints.push(message.text()));
     await page.goto(`${this.url}/#/${hash}`);
     await page.locator("[name=user]:focus").waitFor();

@@ -35,7 +35,7 @@ function diskFull({ shortage, disk_forecast: forecast }) {
  * @param {number} now
  */
 function figures(status, rates, now) {
-  const { members, last_backup, last_backup_member, store_bytes, room_bytes, memory_used_bytes, memory_budget_bytes } = status;
+  const { members, last_backup, last_backup_member, last_backup_doubt, store_bytes, room_bytes, memory_used_bytes, memory_budget_bytes } = status;
   const { nats = 0, mqtt = 0, mqtt_rates } = status.usage?.clients ?? {};
   const voters = members.filter((member) => member.connected && member.votes).length;
   return [
@@ -45,7 +45,7 @@ function figures(status, rates, now) {
       : figure("Published", rate(rates.publishes), `${rate(rates.deliveries)} delivered`),
     figure("Disk full", diskFull(status), `${bytes(room_bytes)} free`, bar(store_bytes / Math.max(1, store_bytes + room_bytes), status.shortage ? "bad" : "accent")),
     figure("Last backup", last_backup ? `${duration(Math.max(0, now - Date.parse(last_backup)) / 1000)} ago` : "none known",
-      !!last_backup_member && `on ${last_backup_member}`),
+      last_backup_doubt ? h("span", "toned warn", `It ${last_backup_doubt}`) : !!last_backup_member && `on ${last_backup_member}`),
     figure("Voters online", `${voters} of ${members.length}`, `majority is ${Math.floor(members.length / 2) + 1}`),
     figure("State in RAM", bytes(memory_used_bytes), memory_budget_bytes > 0 && `of ${bytes(memory_budget_bytes)}`),
   ];

@@ -46,6 +46,7 @@
  * @property {Bridge[]} [bridges]
  * @property {string} [last_backup]
  * @property {string} [last_backup_member]
+ * @property {string} [last_backup_doubt]
  * @property {Usage} [usage]
  * @property {{full_in_seconds?: number}} [disk_forecast]
  * @property {{target: string, lag_seconds: number, error?: string}[]} [archives]
@@ -65,8 +66,8 @@
 
 /**
  * @typedef {Pick<Status, "name" | "leader" | "verdict" | "waiting" | "members" | "problems" | "alarms" |
- *   "member_list_change" | "upgrade" | "usage" | "bridges" | "last_backup" | "last_backup_member" | "uptime_seconds" | "disk_forecast" |
- *   "store_bytes" | "room_bytes" | "shortage" | "memory_used_bytes" | "memory_budget_bytes">} Summary the part of a status that the console has too
+ *   "member_list_change" | "upgrade" | "usage" | "bridges" | "last_backup" | "last_backup_member" | "last_backup_doubt" | "disk_forecast" |
+ *   "uptime_seconds" | "store_bytes" | "room_bytes" | "shortage" | "memory_used_bytes" | "memory_budget_bytes">} Summary the part of a status that the console has too
  */
 
 /**

@@ -30,10 +30,12 @@ type overview struct {
 	MQTTRates *nodestatus.MQTTRates `json:"mqtt_rates,omitempty"` // nil without MQTT
 	Usage     *usage                `json:"usage,omitempty"`
 
-	Now           time.Time          `json:"now"` // the browser's clock may differ
-	UptimeSeconds float64            `json:"uptime_seconds"`
-	LastBackup    time.Time          `json:"last_backup,omitzero"`
-	DiskForecast  *findings.Forecast `json:"disk_forecast,omitempty"`
+	Now              time.Time          `json:"now"` // the browser's clock may differ
+	UptimeSeconds    float64            `json:"uptime_seconds"`
+	LastBackup       time.Time          `json:"last_backup,omitzero"`
+	LastBackupMember string             `json:"last_backup_member,omitempty"`
+	LastBackupDoubt  string             `json:"last_backup_doubt,omitempty"`
+	DiskForecast     *findings.Forecast `json:"disk_forecast,omitempty"`
 
 	MemberListChange string                    `json:"member_list_change,omitempty"`
 	Upgrade          *nodestatus.UpgradeStatus `json:"upgrade,omitempty"`
@@ -84,7 +86,8 @@ func getOverview(r *request) (any, error) {
 		StoreBytes: s.StoreBytes, RoomBytes: s.RoomBytes, Shortage: s.Shortage, QuarantineExcess: s.QuarantineExcess,
 		MemoryBudgetBytes: s.MemoryBudgetBytes, MemoryUsedBytes: s.MemoryUsedBytes, MemoryShortage: s.MemoryShortage,
 		MemberListChange: s.MemberListChange, Upgrade: s.Upgrade, Alarms: []string{}, Warnings: []string{},
-		Now: time.Now(), UptimeSeconds: s.UptimeSeconds, LastBackup: s.LastBackup, DiskForecast: s.DiskForecast,
+		Now: time.Now(), UptimeSeconds: s.UptimeSeconds, DiskForecast: s.DiskForecast,
+		LastBackup: s.LastBackup, LastBackupMember: s.LastBackupMember, LastBackupDoubt: s.LastBackupDoubt,
 	}
 	if u := s.Usage; u != nil {
 		o.Usage = &usage{u.MQTTAddresses, u.HTTPAddress, u.MonitorAddress, u.Clients}

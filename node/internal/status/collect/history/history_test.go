@@ -164,7 +164,8 @@ func TestTheForecastOutlastsAPowerFailure(t *testing.T) {
 	}
 	s.start(5 * time.Hour)
 	w := findings.NewWatcher("n1", time.Minute)
-	w.RecallSpace(s.EarlierSpace())
+	earlier, _ := s.EarlierSpace()
+	w.RecallSpace(earlier)
 	list := w.Observe(&findings.Sample{Space: findings.Space{FreeDisk: free}})
 	want := time.Duration(free>>20) * time.Minute
 	if got := w.DiskForecast(); got == nil || math.Abs(got.FullInSeconds/want.Seconds()-1) > 0.01 || len(list.Findings) > 0 {

@@ -132,16 +132,15 @@ func (h *History) NoteSpace(space findings.Space) {
 }
 
 // EarlierSpace returns the space in each finished step of the forecast, of the runs before this one, oldest first.
-func (h *History) EarlierSpace() (all []findings.Space) {
+// It is not known while the journal has no samples, because a start does not wait until that is read.
+func (h *History) EarlierSpace() (all []findings.Space, isKnown bool) {
 	var run uint32
 	var count int64 // of the run's steps so far
-	for _, raw := range h.steps.journal.Samples() {
+	samples := h.steps.journal.Samples()
+	for _, raw := range samples {
 		var s sample
-		if json.Unmarshal(raw.Data, &s) != nil {
+		if json.Unmarshal(raw.Data, &s) != nil || s.Run == h.steps.run {
 			continue
-		}
-		if s.Run == h.steps.run {
-			break
 		}
 		step := findings.SpaceStep.Milliseconds()
 		if s.Run != run {
@@ -152,7 +151,7 @@ func (h *History) EarlierSpace() (all []findings.Space) {
 			all = append(all, findings.Space{FreeDisk: int64(s.Space[0]), FreeMemory: int64(s.Space[1]), Streams: int64(s.Space[2]), Unlimited: int64(s.Space[3])})
 		}
 	}
-	return all
+	return all, len(samples) > 0
 }
 
 // runs yields the stored points of each run, the newest run first, as far back as start. Origin is the start of the present

@@ -34,9 +34,10 @@ const (
 // findingWatch runs the rules of package findings beside the loop. The loop owns it, except that the watcher
 // and the sampler belong to the goroutine of a sample while sampling is set.
 type findingWatch struct {
-	watcher  *findings.Watcher
-	sampler  *streamstats.Sampler
-	interval time.Duration
+	watcher     *findings.Watcher
+	hasRecalled bool // the watcher has the space of earlier runs; it is owned like the watcher
+	sampler     *streamstats.Sampler
+	interval    time.Duration
 	// isService is true for the node of the systemd unit, which the backup timers of the machine are for.
 	isService bool
 
@@ -44,7 +45,6 @@ type findingWatch struct {
 	due         time.Duration // uptime of the next sample
 	interrupted bool          // the state was not current at some time since the last sample began
 
-	hasRecalled  bool // the watcher has the space of earlier runs; it belongs to the watcher's owner
 	diskForecast *findings.Forecast
 
 	own, shared findings.List
@@ -115,10 +115,10 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 			o.loop.Post(func() { w.sampling, w.interrupted = false, true })
 			return
 		}
-		if !w.hasRecalled { // a start does not wait until the journal is read
-			earlier := o.history.EarlierSpace()
+		if !w.hasRecalled {
+			var earlier []findings.Space
+			earlier, w.hasRecalled = o.history.EarlierSpace()
 			w.watcher.RecallSpace(earlier)
-			w.hasRecalled = len(earlier) > 0
 		}
 		o.history.NoteSpace(sample.Space)
 		list, diskForecast := w.watcher.Observe(sample), w.watcher.DiskForecast()
