@@ -29,7 +29,7 @@ var nodeLayers = map[string]layer{
 		"internal/host/timetext",
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", status + "nodestatus", "internal/header",
 		serving + "httpapi/listener", serving + "httpapi/logins", serving + "ratelimit", serving + "reserved", serving + "rights",
-		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/streamstats", status + "collect/workmeter", status + "findings",
+		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", status + "collect/streamstats", status + "findings",
 		serving + "broker", status + "collect/history", status + "collect/clients", status + "collect/topics", status + "events",
 	}},
 	serving + "httpapi/listener": {imports: []string{"internal/host/ports"}},

@@ -90,7 +90,7 @@ visit.step("the overview shows the rates of MQTT and each bridge", async () => {
   const down = { name: "cloud", connected: false, reason: markup, down_seconds: 90, backlog: 12, oldest_seconds: 80, space_seconds: 7200, dead_letters: 1 };
   const up = { name: "office", connected: true, address: "broker.example:8883", client_id: "north", backlog: 0, oldest_seconds: 0, dead_letters: 0 };
   const json = { ...JSON.parse(await shop.api("GET", "overview")), bridges: [down, up] };
-  json.usage.clients.mqtt_rates = { received: 40, sent: 80 };
+  Object.assign(json.rates, { mqtt_received: 40, mqtt_sent: 80 });
   for (const page of [desk, phone]) await page.route("**/v1/overview", (route) => route.fulfill({ json }));
   await follow(desk, "Overview");
   await visit.both("bridges", ".bridge", `cloudfor 90 secondsdownWaiting12Oldest80 secondsSpace lasts2 hoursDead letters1${markup}`);

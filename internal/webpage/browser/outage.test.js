@@ -1,5 +1,5 @@
 // Cuts the power of a site with a bridge and some devices, and looks at both overviews afterwards. test/clients runs it, with the
-// variables of page.test.js. The steps build on each other. The picture outage-console-desk-light.png is the one in the manual.
+// variables of page.test.js. The steps build on each other. The picture console.png is the one in the manual.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -74,7 +74,7 @@ after(async () => {
 
 visit.step("a young site shows its devices, its bridge and its backup", async () => {
   await promisify(execFile)(program, ["backup", "--file", join(site.directory, "backup"), "--monitor", `${host}:${node.ports.monitor}`]);
-  await shows(visit.desk, ".figures", /Clients44 MQTT.*MQTT received[1-9].*Disk fullnot known yet.*Last backup\d+ \w+ agoon n1/);
+  await shows(visit.desk, ".figures", /Clients44 MQTT.*MQTT received[1-9].*Disk fullnot known yet.*Last backup\d+ \w+ago, on n1/);
   await shows(visit.desk, ".bridge", "cloudconnected");
   await visit.both("young", ".events", "became the leader");
 });
@@ -120,6 +120,9 @@ async function showsTheNight(page, picture) {
     await page.emulateMedia({ colorScheme });
     await page.screenshot({ path: join(process.env.SCREENSHOTS, `outage-${picture}-${colorScheme}.png`), fullPage: true });
   }
+  await page.emulateMedia({ colorScheme: "light" });
+  const events = await page.locator(".events").boundingBox() ?? assert.fail(), clip = { x: 0, y: 0, width: 1180, height: events.y + events.height + 20 };
+  if (picture === "console-desk") await page.screenshot({ path: join(process.env.SCREENSHOTS, "console.png"), fullPage: true, clip });
 }
 
 visit.step("both pages show the night and link to each other, and only the console names clients", async () => {
@@ -135,11 +138,12 @@ visit.step("both pages show the night and link to each other, and only the conso
 });
 
 visit.step("the pointer reads a plot, and the hour has only its own events", async () => {
-  const { desk } = visit, plot = desk.locator("#clients svg");
-  await plot.hover();
+  const { desk } = visit;
+  await desk.locator("#clients svg").hover();
   await shows(desk, "#clients .legend", "Connected4");
   await shows(desk, "#mqtt .when", /^\w+ \d+, \d\d:\d\d$/);
-  await desk.locator("#clients .gap").last().hover({ force: true });
+  const { x, y, width } = await desk.locator("#clients .grid").first().boundingBox() ?? assert.fail();
+  await desk.mouse.move(x + (width * 31) / 32, y - 10);
   await shows(desk, "#mqtt .when", "no record at");
   const backups = desk.locator(".events li", { hasText: "backup" });
   await backups.waitFor();

@@ -225,7 +225,7 @@ step("names stay text, and the filter finds them", async () => {
 step("a backup shows its age, and a mirror shows that it copies", async () => {
   await shows(desk, ".figures", "Last backupnone known");
   await promisify(execFile)(cluster.program, ["backup", "--file", join(cluster.directory, "backup"), "--monitor", `${host}:${victim.ports.monitor}`]);
-  await shows(desk, ".figures", new RegExp(`Last backup\\d+ seconds? agoon ${victim.name}`));
+  await shows(desk, ".figures", new RegExp(`Last backup\\d+ seconds?ago, on ${victim.name}`));
   await client.api("STREAM.CREATE.ARCHIVE", { name: "ARCHIVE", mirror: { name: "SENSORS" } });
   await shows(desk, "#upkeep", "Sources and mirrors1 of 1 copying");
 });

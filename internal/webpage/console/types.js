@@ -34,7 +34,7 @@
  *   cause: string, remedy: string, since: string}} Finding
  */
 /**
- * @typedef {Summary & {now: string, rates: Pick<Point, "publishes" | "deliveries">, findings: Finding[], memory_holders?: MemoryHolder[],
+ * @typedef {Summary & {now: string, rates: Point, findings: Finding[], memory_holders?: MemoryHolder[],
  *   unlisted?: number}} Overview
  */
 /** @typedef {Pick<Client, "id" | "name" | "protocol" | "user" | "traffic"> & {member: string}} ClientRow */

@@ -8,7 +8,7 @@ import { clock, dayOf, moment } from "./format.js";
 /** @typedef {{ticks: number[], place: (value: number) => number}} Axis place is 0 at the bottom and 1 at the top */
 /** @typedef {{axis: (values: number[]) => Axis, tick: (n: number) => string, value: (n: number) => string}} Scale */
 /** @typedef {{time: number, tone: Tone, text: string}} Mark */
-/** @typedef {{start: number, end: number, points: Point[], last: Point, marks: Mark[], cursor?: number}} Scene times are in milliseconds */
+/** @typedef {{start: number, end: number, points: Point[], last?: Point, marks: Mark[], cursor?: number}} Scene times are in milliseconds */
 
 /** In pixels. */
 const margin = { left: 52, right: 6, top: 16, bottom: 22 }, tickSpacing = 64, narrowestGap = 3, slope = 2;
@@ -16,14 +16,14 @@ const minute = 60_000, hour = 60 * minute, day = 24 * hour;
 const tickSteps = [minute, 2 * minute, 5 * minute, 10 * minute, 20 * minute, hour, 2 * hour, 3 * hour, 6 * hour, 12 * hour, day, 2 * day, 5 * day];
 
 /**
- * An axis from zero to a round number.
+ * An axis from zero to a round and even number above the values.
  * @param {number[]} values
  * @param {number} unit of which the number is a round multiple
  * @returns {Axis}
  */
 export function linear(values, unit = 1) {
-  const highest = Math.max(2, Math.max(0, ...values) / unit), power = 10 ** Math.floor(Math.log10(highest));
-  const top = unit * power * ([1, 2, 4, 6, 8].find((step) => step * power >= highest) ?? 10);
+  const highest = Math.max(1, Math.max(0, ...values) / unit), power = 10 ** Math.floor(Math.log10(highest));
+  const top = unit * power * ([2, 3, 4, 6, 8].find((step) => step * power > highest && (step * power) % 2 === 0) ?? 10);
   return { ticks: [0, top / 2, top], place: (value) => value / top };
 }
 
@@ -105,8 +105,9 @@ export class Chart {
         svg("path", { class: `mark ${tone}`, d: `M${x(time).toFixed(1)} ${margin.top - 3}l-4-7h8z` }, svg("title", {}, text)))),
       cursor !== undefined && svg("line", { class: "cursor", x1: x(cursor), x2: x(cursor), y1: margin.top, y2: bottom }));
 
-    const picked = cursor === undefined ? scene.last : points.find((point) => point.from <= cursor && cursor <= point.time);
-    update(this.#when, cursor === undefined ? "now" : `${picked ? "" : "no record at "}${moment(cursor)}`);
+    const isNow = cursor === undefined || cursor > (points.at(-1)?.time ?? end);
+    const picked = isNow ? scene.last : points.find((point) => point.from <= cursor && cursor <= point.time);
+    update(this.#when, isNow ? "now" : `${picked ? "" : "no record at "}${moment(cursor)}`);
     update(this.#legend, ...this.series.map(({ label, tone, value }) => {
       const n = picked && value(picked);
       return h("div", tone, h("dt", "", label), h("dd", "", n === undefined ? "–" : this.scale.value(n)));

@@ -7,12 +7,15 @@ import { clock, dayOf, exact, moment } from "./format.js";
 /** @import { Child } from "./dom.js" */
 /** @import { EventList, SiteEvent, Tone } from "./types.js" */
 
+/** These events are no problems of the status, but an operator looks for them. */
+const unplanned = ["start_after_crash", "start_after_reboot", "stop_after_error"];
+
 /**
  * @param {SiteEvent} event
  * @returns {Tone}
  */
-function toneOf({ severity, ends }) {
-  if (!severity) return "plain";
+function toneOf({ kind, severity, ends }) {
+  if (!severity) return unplanned.includes(kind) ? "warn" : "plain";
   if (ends) return "good";
   return severity === "alarm" ? "bad" : "warn";
 }

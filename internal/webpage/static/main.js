@@ -41,7 +41,7 @@ async function refreshLive() {
   const now = Date.parse(live.now);
   for (const show of [showIdentity, showAlarms, showStore]) show(status);
   showFindings(status, now);
-  overview.show(status, live.points.at(-1) ?? { publishes: 0, deliveries: 0 }, now);
+  overview.show(status, live.points.at(-1), now);
   showUpkeep(status, now);
 }
 

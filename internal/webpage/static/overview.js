@@ -31,21 +31,31 @@ function diskFull({ shortage, disk_forecast: forecast }) {
 
 /**
  * @param {Summary} status
- * @param {Pick<Point, "publishes" | "deliveries">} rates
  * @param {number} now
  */
-function figures(status, rates, now) {
-  const { members, last_backup, last_backup_member, last_backup_doubt, store_bytes, room_bytes, memory_used_bytes, memory_budget_bytes } = status;
-  const { nats = 0, mqtt = 0, mqtt_rates } = status.usage?.clients ?? {};
+function backup({ last_backup: time, last_backup_member: member, last_backup_doubt: doubt }, now) {
+  if (!time) return figure("Last backup", "none known");
+  return figure("Last backup", duration(Math.max(0, now - Date.parse(time)) / 1000),
+    member ? `ago, on ${member}` : "ago", !!doubt && h("span", "toned warn", `. It ${doubt}.`));
+}
+
+/**
+ * @param {Summary} status
+ * @param {Point | undefined} last
+ * @param {number} now
+ */
+function figures(status, last, now) {
+  const { members, store_bytes, room_bytes, memory_used_bytes, memory_budget_bytes } = status;
+  const { nats = 0, mqtt = 0 } = status.usage?.clients ?? {};
+  const { mqtt_received = 0, mqtt_sent = 0, publishes = 0, deliveries = 0 } = last ?? {};
   const voters = members.filter((member) => member.connected && member.votes).length;
   return [
     figure("Clients", count(nats + mqtt), hasMQTT(status) ? `${count(mqtt)} MQTT, ${count(nats)} NATS` : "connected"),
-    hasMQTT(status) && mqtt_rates
-      ? figure("MQTT received", rate(mqtt_rates.received), `${rate(mqtt_rates.sent)} sent`)
-      : figure("Published", rate(rates.publishes), `${rate(rates.deliveries)} delivered`),
+    hasMQTT(status)
+      ? figure("MQTT received", rate(mqtt_received), `${rate(mqtt_sent)} sent`)
+      : figure("Published", rate(publishes), `${rate(deliveries)} delivered`),
     figure("Disk full", diskFull(status), `${bytes(room_bytes)} free`, bar(store_bytes / Math.max(1, store_bytes + room_bytes), status.shortage ? "bad" : "accent")),
-    figure("Last backup", last_backup ? `${duration(Math.max(0, now - Date.parse(last_backup)) / 1000)} ago` : "none known",
-      last_backup_doubt ? h("span", "toned warn", `It ${last_backup_doubt}`) : !!last_backup_member && `on ${last_backup_member}`),
+    backup(status, now),
     figure("Voters online", `${voters} of ${members.length}`, `majority is ${Math.floor(members.length / 2) + 1}`),
     figure("State in RAM", bytes(memory_used_bytes), memory_budget_bytes > 0 && `of ${bytes(memory_budget_bytes)}`),
   ];
@@ -64,12 +74,12 @@ export class Overview {
 
   /**
    * @param {Summary} status
-   * @param {Pick<Point, "publishes" | "deliveries">} rates of the last second
+   * @param {Point | undefined} last the point of the last second
    * @param {number} now by the node's clock, in milliseconds
    */
-  show(status, rates, now) {
-    update(this.#figures, ...figures(status, rates, now));
-    this.#timeline.show(now, hasMQTT(status));
+  show(status, last, now) {
+    update(this.#figures, ...figures(status, last, now));
+    this.#timeline.show(now, last, hasMQTT(status));
     update(this.#peers,
       h("h2", "", "Members"), h("ul", "members", ...memberCards(status)),
       status.bridges && h("h2", "", "Bridges"), status.bridges && h("ul", "members", ...status.bridges.map(bridgeCard)));

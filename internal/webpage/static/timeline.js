@@ -6,7 +6,7 @@ import { eventList, marksOf } from "./events.js";
 import { bytes, compact, count, decimal, latency } from "./format.js";
 import { Background } from "./poll.js";
 
-/** @import { EventList, Plot } from "./types.js" */
+/** @import { EventList, Plot, Point } from "./types.js" */
 /** @typedef {(name: string, params: Record<string, string>) => Promise<any>} Get gives undefined without a response */
 
 /** By their names in a request. The times are in milliseconds. A longer plot costs the node more, so it is renewed less often. */
@@ -30,7 +30,7 @@ const newCharts = () => ({
   ], { ...rates, value: count }),
   streams: new Chart("rate", "Stream messages per second", [
     { label: "Published", tone: "accent", value: (point) => point.publishes, filled: true },
-    { label: "Delivered", tone: "info", value: (point) => point.deliveries },
+    { label: "Delivered", tone: "info", value: (point) => point.deliveries, quiet: true },
     { label: "Acked", tone: "violet", value: (point) => point.acks, quiet: true },
     { label: "Refused", tone: "bad", value: (point) => point.refusals, quiet: true },
   ], rates),
@@ -39,8 +39,8 @@ const newCharts = () => ({
   ], { axis: binary, tick: bytes, value: bytes }),
   latency: new Chart("latency", "Latency", [
     { label: "Mean commit", tone: "accent", value: (point) => point.commit?.mean },
-    { label: "Slowest commit", tone: "violet", value: (point) => point.commit?.longest },
-    { label: "Mean disk sync", tone: "info", value: (point) => point.sync?.mean },
+    { label: "Slowest", tone: "violet", value: (point) => point.commit?.longest },
+    { label: "Mean sync", tone: "info", value: (point) => point.sync?.mean },
   ], { axis: logarithmic, tick: latency, value: latency }),
 });
 
@@ -60,6 +60,8 @@ export class Timeline {
   #events;
   /** By the node's clock. */
   #now = 0;
+  /** @type {Point | undefined} */
+  #last;
   #get;
 
   /** @param {Get} get */
@@ -96,11 +98,14 @@ export class Timeline {
   /**
    * Fetches the data that is due, without waiting for it.
    * @param {number} now by the node's clock, in milliseconds
+   * @param {Point | undefined} last the point of the last second
    * @param {boolean} hasMQTT
    */
-  show(now, hasMQTT) {
+  show(now, last, hasMQTT) {
     this.#now = now;
+    this.#last = last;
     this.#charts.mqtt.element.hidden = !hasMQTT;
+    this.#draw();
     this.#renew();
   }
 
@@ -127,11 +132,11 @@ export class Timeline {
     update(this.#more, `Show ${count(events.length - this.#shownEvents)} older events`);
     this.#more.hidden = events.length <= this.#shownEvents;
     if (!plot) return;
-    const { now: end, points, last } = plot, earliest = end - spans[this.#span].length;
+    const { now: end, points } = plot, earliest = end - spans[this.#span].length;
     // Another member's clock may be ahead, or the plot may be older than the list.
     const marks = marksOf(events).filter(({ time }) => time >= earliest).map((mark) => ({ ...mark, time: Math.min(mark.time, end) }));
     // A young site fills the plots with the history that it has.
     const start = Math.min(end - 1000, points[0]?.from ?? end, ...marks.map(({ time }) => time));
-    for (const chart of Object.values(this.#charts)) chart.show({ start, end, points, last, marks, cursor: this.#cursor });
+    for (const chart of Object.values(this.#charts)) chart.show({ start, end, points, marks, last: this.#last, cursor: this.#cursor });
   }
 }

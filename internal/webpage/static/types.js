@@ -72,7 +72,7 @@
 
 /**
  * @typedef {{mqtt_addresses?: string[], http_address?: string, http_has_tls?: boolean, monitor_address?: string,
- *   clients: {nats: number, mqtt: number, mqtt_rates: {received: number, sent: number}}}} Usage
+ *   clients: {nats: number, mqtt: number}}} Usage
  */
 
 /**
@@ -97,9 +97,9 @@
  * @typedef {{name: string, connected: boolean, reason?: string, backlog: number, dead_letters: number, oldest_seconds: number,
  *   space_seconds?: number, address?: string, client_id?: string, down_seconds?: number, problems?: string[]}} Bridge
  */
-/** @typedef {{now: number, points: Point[], last: Point}} Plot */
+/** @typedef {{now: number, points: Point[]}} Plot */
 /**
- * @typedef {{time: string, last?: string, count?: number, member: string, also?: string[], severity?: Problem["severity"], ends?: boolean,
+ * @typedef {{kind: string, time: string, last?: string, count?: number, member: string, also?: string[], severity?: Problem["severity"], ends?: boolean,
  *   text: string}} SiteEvent
  */
 /** @typedef {{events: SiteEvent[], missing?: string[], notes?: string[]}} EventList */

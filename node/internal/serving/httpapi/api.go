@@ -24,7 +24,8 @@ import (
 type Options struct {
 	Logins *logins.Pool
 	// Status returns the node's last status, and never nil.
-	Status  func() *nodestatus.Status
+	Status func() *nodestatus.Status
+	// History has the rates of the last second, and the plots.
 	History *history.History
 	// Inspect runs read on the event loop. After an error, read may still run later.
 	Inspect func(ctx context.Context, read func(*machine.Machine)) error

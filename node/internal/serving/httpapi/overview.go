@@ -12,7 +12,7 @@ import (
 	"holdfast/internal/sites/fleet"
 	"holdfast/internal/sites/sitereport"
 	"holdfast/node/internal/serving/httpapi/logins"
-	"holdfast/node/internal/status/collect/workmeter"
+	"holdfast/node/internal/status/collect/history"
 	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
 )
@@ -24,7 +24,7 @@ type overview struct {
 	Verdict health.Verdict            `json:"verdict"`
 	Waiting string                    `json:"waiting,omitempty"`
 	Members []nodestatus.MemberStatus `json:"members"`
-	Rates   workmeter.Sample          `json:"rates"`
+	Rates   history.Point             `json:"rates"`
 	Bridges []bridge.Status           `json:"bridges,omitempty"` // of the caller's account
 
 	MQTTRates *nodestatus.MQTTRates `json:"mqtt_rates,omitempty"` // nil without MQTT
@@ -82,7 +82,7 @@ func getOverview(r *request) (any, error) {
 	s := r.api.Status()
 	alone := isOnlyAccount(r, s)
 	o := &overview{
-		Name: s.Name, Leader: s.Leader, Verdict: s.Verdict, Waiting: s.Waiting, Members: s.Members, Rates: r.api.History.Last().Sample,
+		Name: s.Name, Leader: s.Leader, Verdict: s.Verdict, Waiting: s.Waiting, Members: s.Members, Rates: r.api.History.Last(),
 		StoreBytes: s.StoreBytes, RoomBytes: s.RoomBytes, Shortage: s.Shortage, QuarantineExcess: s.QuarantineExcess,
 		MemoryBudgetBytes: s.MemoryBudgetBytes, MemoryUsedBytes: s.MemoryUsedBytes, MemoryShortage: s.MemoryShortage,
 		MemberListChange: s.MemberListChange, Upgrade: s.Upgrade, Alarms: []string{}, Warnings: []string{},

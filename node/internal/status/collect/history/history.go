@@ -94,13 +94,12 @@ type Plot struct {
 	Now int64 `json:"now"` // in milliseconds since 1970; the browser's clock may differ
 	// Points are in order, and do not overlap. There is a gap where a point's From is not the Time of the point before.
 	Points []Point `json:"points"`
-	Last   Point   `json:"last"` // the last second
 }
 
 // Plot takes each part of a span from the finest points that reach back so far.
 func (h *History) Plot(span time.Duration) Plot {
 	h.mu.Lock()
-	origin, now, last := h.origin.UnixMilli(), h.now().UnixMilli(), h.last()
+	origin, now := h.origin.UnixMilli(), h.now().UnixMilli()
 	points := underlay(slices.Clone(h.minutes), slices.Clone(h.seconds))
 	idle := h.steps.idle
 	h.mu.Unlock() // the event loop must not wait while the journal is decoded
@@ -111,7 +110,7 @@ func (h *History) Plot(span time.Duration) Plot {
 		points = underlay(run, points)
 	}
 	points = slices.DeleteFunc(points, func(p Point) bool { return p.Time <= start })
-	plot := Plot{Now: now, Points: []Point{}, Last: shifted([]Point{last}, origin)[0]}
+	plot := Plot{Now: now, Points: []Point{}}
 	if len(points) == 0 {
 		return plot
 	}
