@@ -72,9 +72,8 @@ after(async () => {
   for (const cluster of [site, cloud]) await cluster.stop();
 });
 
-visit.step("a young site shows its devices, its bridge and its backup", async () => {
-  await promisify(execFile)(program, ["backup", "--file", join(site.directory, "backup"), "--monitor", `${host}:${node.ports.monitor}`]);
-  await shows(visit.desk, ".figures", /Clients44 MQTT.*MQTT received[1-9].*Disk fullnot known yet.*Last backup\d+ \w+ago, on n1/);
+visit.step("a young site shows its devices and its bridge", async () => {
+  await shows(visit.desk, ".figures", /Clients44 MQTT.*MQTT received[1-9].*Disk fullunknown.*Last backupnone known/);
   await shows(visit.desk, ".bridge", "cloudconnected");
   await visit.both("young", ".events", "became the leader");
 });
@@ -90,6 +89,7 @@ visit.step("after a power failure, the plots have the outage and the time before
   node.start();
   await site.awaitHealth();
   await connectDevices();
+  await promisify(execFile)(program, ["backup", "--file", join(site.directory, "backup"), "--monitor", `${host}:${node.ports.monitor}`]);
   await shows(visit.desk, ".events", "started after a power failure or a reboot");
 
   /** @type {Plot} */
@@ -145,10 +145,10 @@ visit.step("the pointer reads a plot, and the hour has only its own events", asy
   const { x, y, width } = await desk.locator("#clients .grid").first().boundingBox() ?? assert.fail();
   await desk.mouse.move(x + (width * 31) / 32, y - 10);
   await shows(desk, "#mqtt .when", "no record at");
-  const backups = desk.locator(".events li", { hasText: "backup" });
-  await backups.waitFor();
+  const firstStart = desk.locator(".events li p", { hasText: /^started$/ });
+  await firstStart.waitFor();
   await press(desk, "Hour");
-  await backups.waitFor({ state: "detached" });
+  await firstStart.waitFor({ state: "detached" });
 });
 
 test("a page links to the other only if the browser can reach it", () => {

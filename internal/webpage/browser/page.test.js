@@ -130,6 +130,10 @@ async function addStream(stream, subject, ...consumers) {
  */
 const pause = (consumer) => client.api(`CONSUMER.PAUSE.${consumer}`, { pause_until: "2100-01-01T00:00:00Z" });
 
+/** @param {typeof victim} member */
+const backUp = ({ name, ports }) =>
+  promisify(execFile)(cluster.program, ["backup", "--file", join(cluster.directory, `${name}.backup`), "--monitor", `${host}:${ports.monitor}`]);
+
 /** Publishes a few hundred messages a second, and consumes a part of them. */
 function startLoad() {
   let round = 0;
@@ -187,7 +191,7 @@ step("a follower's page plots the cluster's load and lists the backlog", async (
 
 step("the plots can show each span", async () => {
   for (const name of ["30 days", "Day", "Hour", "5 min"]) {
-    await Promise.all([desk.waitForResponse(/page\/plot/), desk.getByRole("button", { name }).click()]);
+    await Promise.all([desk.waitForResponse(/page\/plot/), desk.getByRole("button", { name, exact: true }).click()]);
     await shows(desk, ".spans [aria-pressed=true]", name);
     await shows(desk, "#rate .legend div", /Published[1-9]/);
   }
@@ -224,7 +228,7 @@ step("names stay text, and the filter finds them", async () => {
 
 step("a backup shows its age, and a mirror shows that it copies", async () => {
   await shows(desk, ".figures", "Last backupnone known");
-  await promisify(execFile)(cluster.program, ["backup", "--file", join(cluster.directory, "backup"), "--monitor", `${host}:${victim.ports.monitor}`]);
+  await backUp(victim);
   await shows(desk, ".figures", new RegExp(`Last backup\\d+ seconds?ago, on ${victim.name}`));
   await client.api("STREAM.CREATE.ARCHIVE", { name: "ARCHIVE", mirror: { name: "SENSORS" } });
   await shows(desk, "#upkeep", "Sources and mirrors1 of 1 copying");
@@ -246,6 +250,9 @@ step("a wiped node shows the progress of its join, and then the cluster is healt
   const own = await open(victim.url, {});
   await shows(own, "#health strong", "Joining");
   await own.close();
+  await shows(desk, ".figures", `It may be gone, because ${victim.name} has lost its store`);
+  await backUp(watched);
+  await shows(desk, ".figures", `ago, on ${watched.name}Voters`);
   await reaches("5-joining", "Degraded");
   cluster.bytesPerSecond = Infinity;
   await shows(desk, `${card(victim.name)} .badge`, "follower");

@@ -89,6 +89,7 @@ export class Chart {
     const drawn = this.series.filter((series) => !series.quiet || points.some(series.value));
     const x = (/** @type {number} */ time) => right - ((end - time) / (end - start)) * (right - margin.left);
     const y = (/** @type {number} */ value) => bottom - axis.place(value) * (bottom - margin.top);
+    const visibleMarks = new Map(marks.map((mark) => [Math.round(x(mark.time)), mark])); // the last in each column
 
     update(this.plot,
       svg("g", {}, ...gaps(scene).map(([from, to]) =>
@@ -101,7 +102,7 @@ export class Chart {
       svg("g", {}, ...timeTicks(start, end, (right - margin.left) / tickSpacing).filter((time) => x(time) < width - tickSpacing / 3).map((time) =>
         svg("text", { x: x(time), y: height - 5, "text-anchor": "middle" }, clock(time) === "00:00" ? dayOf(time) : clock(time)))),
       svg("g", {}, ...drawn.toReversed().map((series) => lines(points, series, x, y, bottom))),
-      svg("g", {}, ...marks.map(({ time, tone, text }) =>
+      svg("g", {}, ...[...visibleMarks.values()].map(({ time, tone, text }) =>
         svg("path", { class: `mark ${tone}`, d: `M${x(time).toFixed(1)} ${margin.top - 3}l-4-7h8z` }, svg("title", {}, text)))),
       cursor !== undefined && svg("line", { class: "cursor", x1: x(cursor), x2: x(cursor), y1: margin.top, y2: bottom }));
 

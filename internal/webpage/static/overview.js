@@ -25,7 +25,7 @@ const figure = (term, value, ...details) => fact(term, h("span", "value", value)
  */
 function diskFull({ shortage, disk_forecast: forecast }) {
   if (shortage) return "now";
-  if (!forecast) return "not known yet";
+  if (!forecast) return "unknown";
   return forecast.full_in_seconds ? `in ${duration(forecast.full_in_seconds)}` : "not in sight";
 }
 
@@ -69,7 +69,7 @@ export class Overview {
   /** @param {Get} get */
   constructor(get) {
     this.#timeline = new Timeline(get);
-    this.element = h("div", "", this.#figures, this.#timeline.element, this.#peers);
+    this.element = h("div", "overview", this.#figures, this.#timeline.element, this.#peers);
   }
 
   /**

@@ -1,7 +1,7 @@
 // Shows what has happened in a span of time: the plots, and below them the events that are marked on them.
 
 import { Chart, binary, linear, logarithmic } from "./chart.js";
-import { h, update } from "./dom.js";
+import { h, prose, update } from "./dom.js";
 import { eventList, marksOf } from "./events.js";
 import { bytes, compact, count, decimal, latency } from "./format.js";
 import { Background } from "./poll.js";
@@ -128,7 +128,10 @@ export class Timeline {
 
   #draw() {
     const plot = this.#plot?.value, list = this.#events?.value, events = list?.events ?? [];
-    if (list) update(this.#list, ...eventList(list, this.#shownEvents));
+    if (list) {
+      update(this.#list, ...eventList(list, this.#shownEvents),
+        events.length >= eventsOfEachMember && h("p", "note", ...prose("There may be older events. `holdfast events` lists them.")));
+    }
     update(this.#more, `Show ${count(events.length - this.#shownEvents)} older events`);
     this.#more.hidden = events.length <= this.#shownEvents;
     if (!plot) return;

@@ -47,7 +47,7 @@ func TestAnAdministratorSeesTheVerdictAndOnlyTheOwnAccount(t *testing.T) {
 	r := start(t, settings, "accounts {"+a+"}")
 	equal(t, "the verdict", get[overview](r.as("a"), "/v1/overview").Verdict.State, health.Healthy)
 	equal(t, "the sites of a node that is no hub", r.as("a").names("/v1/sites?limit=1"), "")
-	for _, line := range []string{"GET /v1/overview", "GET /v1/sites", "GET /v1/events"} {
+	for _, line := range []string{"GET /v1/overview", "GET /v1/plot", "GET /v1/busiest", "GET /v1/sites", "GET /v1/events"} {
 		contains(t, r.as("narrow").expect(403, line, "").body, "administrator")
 	}
 	contains(t, r.as("narrow").expect(200, "GET /v1/user", "").body, `"admin":false`)
