@@ -8,16 +8,16 @@ import { clock, dayOf, exact, moment } from "./format.js";
 /** @import { EventList, SiteEvent, Tone } from "./types.js" */
 
 /** These events are no problems of the status, but an operator looks for them. */
-const unplanned = ["start_after_crash", "start_after_reboot", "stop_after_error"];
+const unplanned = ["start_after_crash", "start_after_reboot", "stop_after_error", "not_serving", "member_down", "bridge_down"];
 
 /**
  * @param {SiteEvent} event
  * @returns {Tone}
  */
 function toneOf({ kind, severity, ends }) {
-  if (!severity) return unplanned.includes(kind) ? "warn" : "plain";
   if (ends) return "good";
-  return severity === "alarm" ? "bad" : "warn";
+  if (severity === "alarm") return "bad";
+  return severity || unplanned.includes(kind) ? "warn" : "plain";
 }
 
 /** @param {SiteEvent} event */
