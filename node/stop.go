@@ -131,6 +131,7 @@ func (n *Node) run() {
 	n.journal.EndWatch()
 	n.notify.Stopping()
 	n.board.PublishStopping()
+	n.history.Finish()
 	n.finishArchives()
 	n.record.Finish(n.member)
 	n.tunnels.close()

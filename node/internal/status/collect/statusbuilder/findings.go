@@ -34,15 +34,18 @@ const (
 // findingWatch runs the rules of package findings beside the loop. The loop owns it, except that the watcher
 // and the sampler belong to the goroutine of a sample while sampling is set.
 type findingWatch struct {
-	watcher  *findings.Watcher
-	sampler  *streamstats.Sampler
-	interval time.Duration
+	watcher     *findings.Watcher
+	hasRecalled bool // the watcher has the space of earlier runs; it is owned like the watcher
+	sampler     *streamstats.Sampler
+	interval    time.Duration
 	// isService is true for the node of the systemd unit, which the backup timers of the machine are for.
 	isService bool
 
 	sampling    bool
 	due         time.Duration // uptime of the next sample
 	interrupted bool          // the state was not current at some time since the last sample began
+
+	diskForecast *findings.Forecast
 
 	own, shared findings.List
 	merged      findings.List // with those of the other members
@@ -112,13 +115,19 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 			o.loop.Post(func() { w.sampling, w.interrupted = false, true })
 			return
 		}
-		list := w.watcher.Observe(sample)
+		if !w.hasRecalled {
+			var earlier []findings.Space
+			earlier, w.hasRecalled = o.history.EarlierSpace()
+			w.watcher.RecallSpace(earlier)
+		}
+		o.history.NoteSpace(sample.Space)
+		list, diskForecast := w.watcher.Observe(sample), w.watcher.DiskForecast()
 		shared := list.Shortened(sharedOfKind)
 		due := uptime + time.Duration(len(sample.Consumers))*pausePerConsumer
 		addNATSClients(&ranking, srv)
 		o.loop.Post(func() {
 			w.sampling, w.own, w.shared, w.due = false, list, shared, max(w.due, due)
-			o.holders.largest = ranking.List()
+			o.holders.largest, w.diskForecast = ranking.List(), diskForecast
 		})
 	}()
 }
