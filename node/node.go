@@ -172,7 +172,7 @@ func (n *Node) open() (err error) {
 func (n *Node) openMember() (err error) {
 	settings, memory := n.links.Settings(), host.UsableMemory()
 	storeInMemory := n.config.StoreInMemory()
-	memoryLimit := host.WatchMemory(storeInMemory)
+	memoryLimits := host.WatchMemory(storeInMemory)
 	streaming, err := n.openStreaming()
 	if err != nil {
 		return err
@@ -204,7 +204,8 @@ func (n *Node) openMember() (err error) {
 		CopyRate: func() int { return n.copyRate },
 		Zone:     time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Reload: n.reloader.Force, Storage: n.storage(settings.Strict),
 		Memory: func(storeBytes int64) member.Memory {
-			return member.Memory{Limit: memoryLimit(storeBytes), HoldsStore: storeInMemory}
+			limits := memoryLimits(storeBytes)
+			return member.Memory{Limit: limits.Usable, HostLimit: limits.OfHost, HoldsStore: storeInMemory}
 		},
 		MaxQueued: jetstream.MaxQueuedWithin(memory), TailBytes: host.BufferBytes(32<<20, memory), FeedBytes: host.BufferBytes(16<<20, memory),
 		Now: func() int64 { return time.Now().UnixNano() }, Elapsed: n.uptime.Elapsed, IsHeapFull: natsembed.IsHeapFull,

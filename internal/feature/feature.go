@@ -121,6 +121,7 @@ const (
 	CopyPerIdentifier = 11 // command: an MQTT session may get one copy of a message for each subscription identifier
 	ReportedDrops     = 11 // frame: a follower sends the leader the number of publishes that it has dropped for overload
 	QueuedRepublishes = 11 // command: the outbox brings a republished message to MQTT sessions
+	ContainerBudget   = 11 // the memory budget of a container no longer gives way to a state that grows
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.

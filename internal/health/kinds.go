@@ -42,6 +42,7 @@ const (
 	MissingData      = "missing_data"
 	Overlay          = "overlay"
 	RAMDisk          = "ram_disk"
+	ContainerMemory  = "container_memory"
 	NoRecord         = "no_record"
 	FleetAccount     = "fleet_account"
 	MQTTConversion   = "mqtt_conversion"
@@ -62,7 +63,7 @@ var (
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
 		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate, NextStart, Bridge, MQTTSettings,
-		MQTTListener,
+		MQTTListener, ContainerMemory,
 	}
 )
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/feature"
 	"holdfast/mesh"
 	"holdfast/node/internal/serving/forward"
 	"holdfast/node/internal/serving/frontend"
@@ -34,6 +35,7 @@ type Member struct {
 	mqtt       *mqttgateway.Gate
 	quarantine *quarantine.Registry
 	memory     *memory.Admission
+	container  memory.Container
 	file       declare.File
 	repairs    repair.Totals
 	heard      mesh.Heard
@@ -115,13 +117,14 @@ func (m *Member) admitMemory(measure bool) {
 	if m.options.Memory == nil || !s.Running() {
 		return
 	}
-	used := s.store.Used()
+	state, used := s.machine.Memory()+s.queue.ReaderMemory(), s.store.Used()
 	if measure {
 		quarantined := m.quarantine.Bytes()
-		m.memory.Measured(memory.RAM(m.options.Memory(s.store.Size()+quarantined)), quarantined)
+		ram := memory.RAM(m.options.Memory(s.store.Size() + quarantined))
+		m.memory.Measured(m.container.Choose(ram, state, used+quarantined, s.machine.Level() < feature.ContainerBudget), quarantined)
 		m.peers.Broadcast(frame.Memory, m.memory.Report(used))
 	}
-	if budget, known := m.memory.Decide(s.machine.Memory()+s.queue.ReaderMemory(), used, m.ticks); known {
+	if budget, known := m.memory.Decide(state, used, m.ticks); known {
 		s.queue.AdmitMemory(budget)
 		s.machine.LimitMemory(max(budget.Limit, 1))
 	}

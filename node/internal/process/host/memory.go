@@ -2,6 +2,7 @@ package host
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"math"
 	"os"
@@ -17,14 +18,35 @@ import (
 	"github.com/nats-io/nats-server/v2/server/sysmem"
 )
 
-// UsableMemory returns how many bytes of RAM this process may use: the machine's RAM or the
-// limit of its control group, whichever is lower. Zero means unknown. A 32-bit process gets at
+// MemoryLimits are the bytes of RAM that a process may use. Zero means unknown. A 32-bit process gets at
 // most 2 GiB, because its 3 GiB of address space must also hold the maps of two stores.
-func UsableMemory() int64 { return readLimit(0, os.ReadFile) }
+type MemoryLimits struct {
+	// OfHost is the machine's RAM or the limit of a control group, whichever is lower.
+	OfHost int64
+	// Usable is lower than that in a container of LXC, as in Proxmox. Its limit is on a control group that it cannot see, and
+	// shows only in /proc/meminfo.
+	Usable int64
+}
 
-// readLimit is UsableMemory. If a file that exists cannot be read, for example for lack of file descriptors, it may hold
-// the limit. The result is then at most the last one, unless that is 0.
-func readLimit(last int64, readFile func(name string) ([]byte, error)) int64 {
+// UsableMemory returns MemoryLimits.Usable of this process.
+func UsableMemory() int64 { return readLimits(MemoryLimits{}, os.ReadFile).Usable }
+
+// ServiceMemory returns the limits of this process as if it were in the control group of the node's service.
+func ServiceMemory() MemoryLimits {
+	return readLimits(MemoryLimits{}, func(name string) ([]byte, error) {
+		text, err := os.ReadFile(name)
+		if name == ownGroups {
+			text = append(text, "0::/system.slice/holdfast.service\n"...)
+		}
+		return text, err
+	})
+}
+
+const ownGroups = "/proc/self/cgroup"
+
+// readLimits returns the limits of this process. If a file that exists cannot be read, for example for lack of file descriptors,
+// it may hold a limit. The results are then at most the last ones, unless those are 0.
+func readLimits(last MemoryLimits, readFile func(name string) ([]byte, error)) MemoryLimits {
 	hasFailed := false
 	read := func(name string) string {
 		text, err := readFile(name)
@@ -33,11 +55,16 @@ func readLimit(last int64, readFile func(name string) ([]byte, error)) int64 {
 		}
 		return string(text)
 	}
-	memory := allowedMemory(min(sysmem.Memory(), math.MaxInt), "/sys/fs/cgroup", read("/proc/self/cgroup"), read)
-	if hasFailed && last > 0 {
-		return min(memory, last)
+	memory := allowedMemory(min(sysmem.Memory(), math.MaxInt), "/sys/fs/cgroup", read(ownGroups), read)
+	limits := MemoryLimits{OfHost: memory, Usable: memory}
+	var totalKiB int64
+	if _, err := fmt.Sscanf(read("/proc/meminfo"), "MemTotal: %d kB", &totalKiB); err == nil && totalKiB > 0 {
+		limits.Usable = min(memory, totalKiB<<10)
 	}
-	return memory
+	if hasFailed && last.Usable > 0 {
+		return MemoryLimits{OfHost: min(limits.OfHost, last.OfHost), Usable: min(limits.Usable, last.Usable)}
+	}
+	return limits
 }
 
 // limitsRuntime is true once LimitMemory has set the Go runtime's memory limit, which applies to
@@ -62,36 +89,37 @@ func runtimeLimit(memory, fileBytes int64) int64 { return max(memory-fileBytes, 
 // limitAge is the pause between two readings of the limit. A reading takes dozens of system calls.
 const limitAge = 10 * time.Second
 
-// WatchMemory returns a function that reports the usable memory in bytes. If the store is in
+// WatchMemory returns a function that reports the limits of this process. If the store is in
 // RAM, the function also subtracts the store's size from the Go runtime's limit.
 //
 // A call starts a new reading of the limit if the last one is limitAge old, so a change of MemoryMax=
 // takes effect without a restart. The reading runs in its own goroutine, because the kernel may
 // block a reader of control group files.
-func WatchMemory(storeInMemory bool) func(storeBytes int64) int64 {
-	var limit, applied atomic.Int64
+func WatchMemory(storeInMemory bool) func(storeBytes int64) MemoryLimits {
+	var latest atomic.Pointer[MemoryLimits]
+	var applied atomic.Int64
 	var reading atomic.Bool
-	limit.Store(UsableMemory())
+	latest.Store(new(readLimits(MemoryLimits{}, os.ReadFile)))
 	read := time.Now()
-	return func(storeBytes int64) int64 {
-		memory := limit.Load()
+	return func(storeBytes int64) MemoryLimits {
+		limits := *latest.Load()
 		if time.Since(read) >= limitAge && reading.CompareAndSwap(false, true) {
 			read = time.Now()
 			go func() {
-				limit.Store(readLimit(memory, os.ReadFile))
+				latest.Store(new(readLimits(limits, os.ReadFile)))
 				reading.Store(false)
 			}()
 		}
 		if !storeInMemory {
 			storeBytes = 0
 		}
-		if memory > 0 && limitsRuntime.Load() {
+		if limits.Usable > 0 && limitsRuntime.Load() {
 			// Setting the limit stops the world, even if the limit stays the same.
-			if next := runtimeLimit(memory, storeBytes); applied.Swap(next) != next {
+			if next := runtimeLimit(limits.Usable, storeBytes); applied.Swap(next) != next {
 				debug.SetMemoryLimit(next)
 			}
 		}
-		return memory
+		return limits
 	}
 }
 

@@ -98,8 +98,8 @@ func readText(name string) string {
 
 func TestAFailedReadingNeverRaisesTheLimit(t *testing.T) {
 	files := map[string]string{"/proc/self/cgroup": "0::/node\n", "/sys/fs/cgroup/node/memory.max": "2000"}
-	for failing, want := range map[string]int64{"": 2000, "/proc/self/cgroup": 1000, "/sys/fs/cgroup/node/memory.max": 1000} {
-		got := readLimit(1000, func(name string) ([]byte, error) {
+	for failing, want := range map[string]int64{"": 2000, "/proc/meminfo": 1000, "/proc/self/cgroup": 1000, "/sys/fs/cgroup/node/memory.max": 1000} {
+		got := readLimits(MemoryLimits{1000, 1000}, func(name string) ([]byte, error) {
 			switch {
 			case name == failing:
 				return nil, syscall.EMFILE
@@ -107,9 +107,24 @@ func TestAFailedReadingNeverRaisesTheLimit(t *testing.T) {
 				return nil, syscall.ENOENT
 			}
 			return []byte(files[name]), nil
-		})
+		}).Usable
 		if got != want {
 			t.Errorf("while %q cannot be opened, the limit is %d, want %d", failing, got, want)
+		}
+	}
+}
+
+func TestTheLimitOfAContainerShowsInMeminfo(t *testing.T) {
+	for meminfo, want := range map[string]int64{
+		"MemTotal:          512 kB\nMemFree:          100 kB\n": 512 << 10,
+		"MemTotal:         4096 kB\n":                           1 << 20,
+		"MemTotal:            0 kB\n":                           1 << 20,
+		"":                                                      1 << 20,
+	} {
+		files := map[string]string{"/proc/self/cgroup": "0::/\n", "/sys/fs/cgroup/memory.max": "1048576", "/proc/meminfo": meminfo}
+		got := readLimits(MemoryLimits{}, func(name string) ([]byte, error) { return []byte(files[name]), nil })
+		if got != (MemoryLimits{OfHost: 1 << 20, Usable: want}) {
+			t.Errorf("with %q, the limits are %+v, want %d usable bytes", meminfo, got, want)
 		}
 	}
 }

@@ -28,6 +28,7 @@ import (
 type RAM struct {
 	Limit      int64 // bytes; 0 if unknown
 	HoldsStore bool  // the store is on a RAM disk, whose pages count against Limit
+	HostLimit  int64 // see Container
 }
 
 // RAMStores describes the members whose stores are on a RAM disk. The zero value means none.
