@@ -10,7 +10,7 @@
 //
 // # Goroutines
 //
-// An idle link has one goroutine, its reader, with a small stack and no buffer (read.go). With TLS, a second one waits
+// An idle link has one goroutine, its reader, with a small stack and no buffer (read.go, tlsbuffers.go). With TLS, a second one waits
 // for the server to drop the login. A writer exists only while the socket is behind (write.go), and a goroutine for
 // routing only while messages wait for it (outbox.go).
 //

@@ -136,34 +136,39 @@ func causeOf(err error) *packet.Error {
 	return &packet.Error{Text: err.Error()}
 }
 
-// fill reads once, and adds to the unread bytes.
+// fill reads once, and adds to the unread bytes. The device may stall at any byte, so the link waits without a buffer for them.
 func (l *link) fill(isBusy bool) error {
-	if l.failure != nil {
-		return l.failure
-	}
-	var buffer *[readBufferBytes]byte
-	var arrived []byte
-	var count int
-	var err error
 	switch {
-	case l.tcp != nil:
-		if buffer, count, err = l.tcp.read(); err != nil {
-			return err
-		}
-		arrived = buffer[:count]
-	case isBusy || len(l.unread) >= idleBufferBytes:
-		buffer = readBuffers.Get().(*[readBufferBytes]byte)
-		count, err = l.conn.Read(buffer[:l.nextReadBytes()])
-		arrived = buffer[:count]
-	default:
-		if l.idle == nil {
-			l.idle = new([idleBufferBytes]byte)
-		}
-		count, err = l.conn.Read(l.idle[:])
-		arrived = l.idle[:count]
+	case l.failure != nil:
+		return l.failure
+	case l.tcp == nil:
+		return l.fillFromRecord(isBusy)
 	}
-	if buffer != nil {
-		defer readBuffers.Put(buffer)
+	buffer, count, err := l.tcp.read(isBusy)
+	if err != nil {
+		return err
+	}
+	l.keep((*buffer)[:count])
+	putReadBuffer(buffer)
+	return nil
+}
+
+// fillFromRecord takes a whole record of TLS, so that TLS can give up its own copy.
+func (l *link) fillFromRecord(isBusy bool) error {
+	if l.idle == nil {
+		l.idle = new([idleBufferBytes]byte)
+	}
+	buffers := tlsBuffersOf(l.conn)
+	count, err := l.conn.Read(l.idle[:])
+	arrived := l.idle[:count]
+	if rest := buffers.decryptedBytes(); count > 0 && rest > 0 {
+		l.unread = slices.Grow(l.unread, count+rest)
+		arrived = append(l.unread[len(l.unread):], arrived...)
+		rest, _ = l.conn.Read(arrived[count : count+rest])
+		arrived = arrived[:count+rest]
+	}
+	if !isBusy || count == 0 { // a busy link needs them again at once
+		buffers.free()
 	}
 	if count == 0 {
 		return err
@@ -256,6 +261,9 @@ func (l *link) pass(budget int) {
 	}
 	if len(l.unread) < len(arrived) { // a large packet that waits for the rate limit still holds its memory
 		l.endUpload()
+		if !l.hasPacket() {
+			l.unread = slices.Clone(l.unread) // half a packet would keep those before it in RAM
+		}
 	}
 	if l.meter != nil {
 		l.meter.received.add(arrived[:len(arrived)-len(l.unread)])

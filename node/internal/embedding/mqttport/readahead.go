@@ -30,7 +30,11 @@ func (p *Port) allowedReadAhead() int {
 // nextReadBytes leaves those packets in the socket that the link could not pass on.
 func (l *link) nextReadBytes() int {
 	size, _ := packet.Length(l.unread) // 0 unless a valid packet has begun
-	return min(max(size-len(l.unread), l.port.allowedReadAhead()), readBufferBytes)
+	most := readBufferBytes
+	if l.upload.reservedBytes == 0 && !l.port.received.hasSpace(mostlyFull) {
+		most = stepBytes - len(l.unread)%stepBytes // the link may have to wait for memory after this step
+	}
+	return min(max(size-len(l.unread), l.port.allowedReadAhead()), most)
 }
 
 // poolAhead returns the pool for which a complete packet has to wait, or nil. A ping or a short reading waits for no other device.

@@ -3,14 +3,30 @@ package mqttport
 import (
 	"cmp"
 	"io"
+	"math/bits"
 	"net"
 	"sync"
 	"syscall"
 )
 
-const readBufferBytes = 64 << 10
+const (
+	// quietBufferBytes is the first read of a link that has been quiet.
+	quietBufferBytes = 2 << 10
+	readBufferBytes  = 64 << 10
+)
 
-var readBuffers = sync.Pool{New: func() any { return new([readBufferBytes]byte) }}
+// readBuffers has a pool for each power of two. A reader may wait for a processor with its buffer, and so may a whole fleet.
+var readBuffers [17]sync.Pool
+
+func getReadBuffer(leastBytes int) *[]byte {
+	power := bits.Len(uint(leastBytes - 1))
+	if buffer, found := readBuffers[power].Get().(*[]byte); found {
+		return buffer
+	}
+	return new(make([]byte, 1<<power))
+}
+
+func putReadBuffer(buffer *[]byte) { readBuffers[bits.Len(uint(len(*buffer)-1))].Put(buffer) }
 
 // socketOf returns the socket below TLS. Closing it never waits for the peer.
 func socketOf(conn net.Conn) net.Conn {
@@ -27,9 +43,10 @@ type plainSocket struct {
 	tryRead, tryWrite func(fd uintptr) (done bool)
 	readBytes         func() int // is asked after the wait
 
-	buffer  *[readBufferBytes]byte
-	count   int
-	failure error
+	expectsMuch bool
+	buffer      *[]byte
+	count       int
+	failure     error
 
 	unwritten []byte
 }
@@ -49,8 +66,9 @@ func newPlainSocket(conn net.Conn, readBytes func() int) *plainSocket {
 	return s
 }
 
-// read waits for bytes. Unless it fails, the caller returns the buffer to readBuffers.
-func (s *plainSocket) read() (buffer *[readBufferBytes]byte, count int, err error) {
+// read waits for bytes. Unless it fails, the caller passes the buffer to putReadBuffer.
+func (s *plainSocket) read(isBusy bool) (buffer *[]byte, count int, err error) {
+	s.expectsMuch = isBusy || s.count >= quietBufferBytes
 	if err := s.raw.Read(s.tryRead); err != nil {
 		return nil, 0, err
 	}
@@ -62,15 +80,19 @@ func (s *plainSocket) read() (buffer *[readBufferBytes]byte, count int, err erro
 }
 
 func (s *plainSocket) readOnce(fd uintptr) (done bool) {
-	buffer := readBuffers.Get().(*[readBufferBytes]byte)
+	bytes := s.readBytes()
+	if !s.expectsMuch {
+		bytes = min(bytes, quietBufferBytes)
+	}
+	buffer := getReadBuffer(bytes)
 	for s.failure = syscall.EINTR; s.failure == syscall.EINTR; {
-		s.count, s.failure = syscall.Read(int(fd), buffer[:s.readBytes()])
+		s.count, s.failure = syscall.Read(int(fd), (*buffer)[:bytes])
 	}
 	if s.count > 0 {
 		s.buffer = buffer
 		return true
 	}
-	readBuffers.Put(buffer)
+	putReadBuffer(buffer)
 	return s.failure != syscall.EAGAIN
 }
 
