@@ -42,7 +42,7 @@ var nodeLayers = map[string]layer{
 		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsfile", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		"internal/sites/line", embedding + "sockets", serving + "ratelimit", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 		embedding + "clientguard", embedding + "mqttport", serving + "broker/device", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/topictree", serving + "frontend",
-		"internal/header", "internal/host/ports", "internal/mosquitto/access", "internal/mosquitto/conf", "internal/sites/sitereport",
+		"internal/header", "internal/host/ports", "internal/mosquitto/access", "internal/mosquitto/conf", "internal/sites/sitereport", "node/internal/process/host",
 	}},
 	embedding + "natsprivate": {imports: []string{"internal/mqtt/natsmap", "internal/passwords"}},
 	embedding + "sockets":     {},

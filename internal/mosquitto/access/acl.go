@@ -106,6 +106,9 @@ type Grants struct {
 	lists       [2][]rule // of the user, and from the patterns
 }
 
+// IsUnlimited reports whether the listener has no ACL.
+func (g Grants) IsUnlimited() bool { return g.isUnlimited }
+
 // Grants returns the rights of a client that has logged in.
 func (l *Listener) Grants(user, clientID string) Grants {
 	if l.acl == nil {

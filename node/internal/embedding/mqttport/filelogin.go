@@ -209,5 +209,6 @@ func (f *fileLogin) review() {
 		f.link.end(errListenerChanged)
 	default:
 		f.rights.Store(next)
+		f.link.reportRights()
 	}
 }

@@ -74,6 +74,8 @@ func (f *fileLogin) IsResponse(mapped string) bool {
 	return f.rights.Load().isInternal(mapped) && mapped[0] == '_'
 }
 
+func (f *fileLogin) IsRestricted() bool { return !f.rights.Load().grants.IsUnlimited() }
+
 func (f *fileLogin) ActThrough(injector *natsprivate.Injector) { injector.ActAs(f.name, f.host) }
 
 func (f *fileLogin) Limits() (payloadBytes, subscriptions int) {

@@ -141,6 +141,9 @@ func (s *site) next(kind device.Kind) arrival {
 	s.t.Helper()
 	select {
 	case in := <-s.inputs:
+		if in.Kind == device.Restricted && kind != device.Restricted { // each reload repeats it
+			return s.next(kind)
+		}
 		if in.Kind != kind {
 			s.t.Fatalf("the broker got %+v with %+v, want the kind %d", in, in.Message, kind)
 		}

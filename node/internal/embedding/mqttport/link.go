@@ -35,6 +35,7 @@ type record interface {
 	IsResponse(mapped string) bool
 	MaySubscribe(pattern, group string) bool
 	MayReceive(subject, group, reply string) bool
+	IsRestricted() bool
 	Limits() (payloadBytes, subscriptions int)
 	ActThrough(*natsprivate.Injector)
 	LogOut()
@@ -129,6 +130,20 @@ func (l *link) checkSubscriptions() {
 	l.mu.Unlock()
 	if slices.ContainsFunc(grants, func(g grant) bool { return !l.record.MaySubscribe(g.pattern, g.group) }) {
 		l.end(errNarrowed)
+	}
+}
+
+var _ device.Light = (*link)(nil)
+
+func (l *link) IsLight() bool { return l.isPlain() && !l.record.IsRestricted() }
+
+func (l *link) isPlain() bool { return l.tcp != nil && l.frames == nil }
+
+// reportRights follows a reload, after which the link may no longer be light.
+func (l *link) reportRights() {
+	if l.isPlain() && l.record.IsRestricted() {
+		l.port.opts.Inputs(l.Login().Account, []device.Input{{Kind: device.Restricted, Link: l}})
+		l.port.opts.Wake()
 	}
 }
 

@@ -23,7 +23,7 @@ import (
 	"holdfast/node/internal/serving/ratelimit"
 )
 
-// Options join a Port to the node. The functions are safe for concurrent use, and only Serve may block.
+// Options join a Port to the node. The functions are safe for concurrent use, and only Serve and ReturnMemory may block.
 type Options struct {
 	// Service says who serves a new connection.
 	Service func() device.Service
@@ -41,6 +41,8 @@ type Options struct {
 	LinksClusters func() bool
 	// RateLimits apply to the devices. Nil stands for none.
 	RateLimits *ratelimit.Limits
+	// ReturnMemory gives unused heap back to the system. It may be nil.
+	ReturnMemory func()
 	// Version is that of the program, for the topics below $SYS.
 	Version string
 	Logger  *slog.Logger
@@ -109,6 +111,7 @@ type Port struct {
 	arrivals   list.List // of net.Conn, the oldest first
 	links      map[*link]struct{}
 	latest     map[clientKey]*link // see takeover.go
+	wave       wave
 }
 
 // New returns a Port without a listener.
@@ -274,6 +277,7 @@ func (p *Port) add(l *link) bool {
 		return false
 	}
 	p.links[l] = struct{}{}
+	p.followWave()
 	return true
 }
 
@@ -281,6 +285,7 @@ func (p *Port) remove(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.links, l)
+	p.followWave()
 	if key := l.key(); p.latest[key] == l {
 		delete(p.latest, key)
 	}
@@ -297,6 +302,7 @@ func (p *Port) Reloaded() {
 	p.refreshRouters()
 	for _, l := range p.allLinks() {
 		l.checkSubscriptions()
+		l.reportRights()
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"holdfast/internal/health"
 	"holdfast/node/internal/embedding/mqttport"
 	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/process/host"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/machine"
 )
@@ -23,7 +24,7 @@ func (ls *Links) newDevicePort(opts Options) *mqttport.Port {
 	return mqttport.New(mqttport.Options{
 		Service: service, Inputs: opts.DeviceInputs, Serve: opts.ServeDevices, Wake: opts.WakeLoop,
 		MachineName: machineName, Inspect: ls.inspectForDevices, LinksClusters: ls.LinksClusters, Version: opts.Version, Logger: opts.Logger,
-		RateLimits: opts.RateLimits,
+		RateLimits: opts.RateLimits, ReturnMemory: host.ReturnMemory,
 		Describe: func(account string) mqttport.Account {
 			return mqttport.Account{Group: ls.ways.group(account), LinkCluster: leafCluster(ls.cluster, account)}
 		},

@@ -261,6 +261,13 @@ func (r Record) Limits() (payloadBytes, subscriptions int) {
 	return max(int(atomic.LoadInt32(at[int32](r.client, d.maxPayload))), 0), max(int(*at[int32](r.client, d.maxSubscriptions)), 0)
 }
 
+// IsRestricted reports whether the user has permissions. The server keeps a copy of them for each client.
+func (r Record) IsRestricted() bool {
+	r.mutex().RLock()
+	defer r.mutex().RUnlock()
+	return *at[unsafe.Pointer](r.client, deviceFields().permissions) != nil
+}
+
 // Count adds received messages to the reports of the connection and the server.
 func (r Record) Count(messages, bytes int, now time.Time) {
 	d, s := deviceFields(), unsafe.Pointer(r.server)

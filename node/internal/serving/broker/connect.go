@@ -37,8 +37,22 @@ func (h *host) addConnection(link device.Link, clientID string, version packet.V
 	c.pipeline.progressAt = h.ticks
 	h.byLink[c.link] = c
 	h.byNumber[c.id.Number] = c
-	h.admission.ChargeReaders(connectionMemory)
+	h.charge(c, memoryOf(link))
 	return c
+}
+
+func memoryOf(link device.Link) int64 {
+	if light, is := link.(device.Light); is && light.IsLight() {
+		return lightConnectionMemory
+	}
+	return connectionMemory
+}
+
+// charge sets the bytes that a connection takes of the memory budget, without its filters.
+func (h *host) charge(c *conn, bytes int64) {
+	h.admission.ChargeReaders(bytes - c.memory)
+	h.connectionsMemory += bytes - c.memory
+	c.memory = bytes
 }
 
 // connect begins a connection.

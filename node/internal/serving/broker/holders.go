@@ -43,7 +43,7 @@ func MemoryHolders(b *Broker, add func(holder.Holder)) {
 		add(holder.Holder{Kind: kind, Account: b.Account, Client: client, Count: int64(count), Bytes: bytes})
 	}
 	h := b.host
-	report(holder.Connections, "", len(h.byLink), int64(len(h.byLink))*connectionMemory)
+	report(holder.Connections, "", len(h.byLink), h.connectionsMemory)
 	for id, c := range h.byID {
 		report(holder.Filters, id, len(c.subscriptions), c.filterMemory+storedFilterMemory(c.session))
 		report(holder.Unsent, id, 0, int64(c.outbound.queueBytes+c.outbound.copies.bytes))

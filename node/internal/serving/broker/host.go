@@ -61,6 +61,8 @@ type host struct {
 	liveBytes   int    // in the queues of all connections
 	leaderAt    uint64 // the last tick at which this member knew a leader
 
+	connectionsMemory int64 // the sum of conn.memory
+
 	searchBudget int // what is left of sliceSearch for the connection that has its turn
 
 	unstoredBirths map[string]*conn // by subject
@@ -126,6 +128,7 @@ type conn struct {
 	unreleased             packet.IDSet    // unless it is durable
 	subscriptions          []*subscription // sorted by filter
 	filterMemory           int64           // bytes that they hold
+	memory                 int64           // bytes of the connection itself; see charge
 	intents                map[filterKey]intent
 	subscribedIn           uint64 // the applied index at the end of its last SUBSCRIBE with a replay; the highest number until then
 	outbound               outbound
@@ -153,6 +156,8 @@ func (h *host) take(in *device.Input) {
 	case c == nil && in.Kind == device.Received && in.Packet.Type == packet.Connect:
 		h.connect(in)
 	case c == nil:
+	case in.Kind == device.Restricted:
+		h.charge(c, memoryOf(c.link))
 	case c.state == connecting:
 		c.greeting.early = append(c.greeting.early, *in)
 	case in.Kind == device.Drained:

@@ -18,15 +18,22 @@ func compareFilters(a, b filterKey) int {
 const (
 	// interestBytes is the interest in a filter, with its last level.
 	interestBytes = 1728
+	// plainInterestBytes takes its place for a filter that has no group, and does not end in #.
+	plainInterestBytes = 1408
 	// levelBytes is each further level that no other filter begins with, in the trees of the NATS server and of the broker.
 	levelBytes = 768
 )
 
 // memory estimates the RAM that the NATS server takes for the interest in a filter, in bytes.
 func (k filterKey) memory() int64 {
-	bytes := interestBytes + 8*len(k.pattern)
-	if k.group != "" { // depthMemory does not know this filter
-		bytes += strings.Count(k.pattern, ".") * levelBytes
+	bytes := 8 * len(k.pattern)
+	switch {
+	case k.group != "": // depthMemory does not know this filter
+		bytes += interestBytes + strings.Count(k.pattern, ".")*levelBytes
+	case strings.HasSuffix(k.pattern, ">"):
+		bytes += interestBytes
+	default:
+		bytes += plainInterestBytes
 	}
 	return int64(bytes)
 }

@@ -189,7 +189,7 @@ func (h *host) close(c *conn) {
 	c.link.Close()
 	delete(h.byLink, c.link)
 	delete(h.byNumber, c.id.Number)
-	h.admission.ChargeReaders(-connectionMemory)
+	h.charge(c, 0)
 	h.takeTurns(c.clientID)
 	if c.greeting != nil {
 		h.finishArrival(c.greeting)

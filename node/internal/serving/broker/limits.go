@@ -27,6 +27,9 @@ const (
 
 	// connectionMemory estimates the RAM of an idle connection, with its socket and its login.
 	connectionMemory = 20 << 10
+	// lightConnectionMemory takes its place for a device.Light connection. That takes 12 KiB, and the rest pays for the
+	// one packet that each device may have outside all pools.
+	lightConnectionMemory = 16 << 10
 )
 
 // The largest limits that a cluster chooses by itself.

@@ -55,6 +55,12 @@ type RateLimit struct {
 	Slowed, Dropped uint64
 }
 
+// Light is an optional part of a [Link].
+type Light interface {
+	// IsLight reports whether the connection has neither TLS nor a WebSocket, and its user no rights. Each of these takes RAM.
+	IsLight() bool
+}
+
 // Metered is an optional part of a [Link]. Only such a connection gets the topics below $SYS/broker.
 type Metered interface{ System() System }
 
@@ -170,6 +176,7 @@ const (
 	Heard                          // Message has matched an interest of the Router
 	RetainedByPeer                 // another cluster has retained Message, whose header has its QoS
 	Requested                      // only filters match the request Message of a NATS client; it has only its subjects here
+	Restricted                     // after a reload, the user of Link has rights; see [Light]
 )
 
 // NoRespondersStatus begins the header of the response to a request that has reached nobody.
