@@ -19,7 +19,7 @@ const (
 	// interestBytes is the interest in a filter, with its last level.
 	interestBytes = 1728
 	// plainInterestBytes takes its place for a filter that has no group, and does not end in #.
-	plainInterestBytes = 1408
+	plainInterestBytes = 1344
 	// levelBytes is each further level that no other filter begins with, in the trees of the NATS server and of the broker.
 	levelBytes = 768
 )
