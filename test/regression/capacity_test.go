@@ -1,9 +1,11 @@
 package regression
 
 import (
+	"crypto/tls"
 	"errors"
 	"flag"
 	"fmt"
+	"net"
 	"os/exec"
 	"testing"
 
@@ -12,6 +14,7 @@ import (
 	"holdfast/internal/mqtt/packet"
 	"holdfast/test/servers"
 	"holdfast/test/servers/mqttclient"
+	"holdfast/test/testcert"
 	"holdfast/test/tier"
 )
 
@@ -23,16 +26,25 @@ const tolerancePercent = 5
 
 // load is one kind of thing that fills a node's memory budget.
 type load struct {
-	name        string
-	hasLeafPort bool
-	step        int
-	add         func(n *limitedNode, first, count int) error
+	name string
+	setup
+	step int
+	add  func(n *limitedNode, first, count int) error
+}
+
+// setup is what a node and its devices have beyond the defaults.
+type setup struct {
+	hasLeafPort, hasTLS, hasRights bool
+	filterEnd                      string
 }
 
 var loads = []load{
 	{name: "clean devices with 1 filter", step: 1, add: addDevices(false, 1)},
 	{name: "devices with 10 filters", step: 1, add: addDevices(true, 10)},
-	{name: "devices with 10 filters beside a leaf port", hasLeafPort: true, step: 1, add: addDevices(true, 10)},
+	{name: "devices with 10 filters beside a leaf port", setup: setup{hasLeafPort: true}, step: 1, add: addDevices(true, 10)},
+	{name: "clean devices with TLS", setup: setup{hasTLS: true}, step: 1, add: addDevices(false, 1)},
+	{name: "clean devices with rights", setup: setup{hasRights: true}, step: 1, add: addDevices(false, 1)},
+	{name: "devices with 10 filters that end in #", setup: setup{filterEnd: "/#"}, step: 1, add: addDevices(true, 10)},
 	{name: "devices with 50 filters", step: 1, add: addDevices(true, 50)},
 	{name: "filters", step: 20, add: (*limitedNode).addFilters},
 	{name: "keys", step: 100, add: (*limitedNode).addKeys},
@@ -72,7 +84,7 @@ func TestAsMuchFitsIntoAMemoryLimitAsBefore(t *testing.T) {
 
 // measure returns how many things a new node takes, until it refuses one of them or the message of a bystander.
 func (l load) measure(t *testing.T, binary string) int {
-	n := startLimitedNode(t, binary, l.hasLeafPort)
+	n := startLimitedNode(t, binary, l.setup)
 	for count := 0; ; count += l.step {
 		err := l.add(n, count, l.step)
 		if err == nil {
@@ -95,20 +107,30 @@ func isLackOfMemory(err error) bool {
 
 // limitedNode believes in a memory limit that the kernel does not enforce.
 type limitedNode struct {
-	t       *testing.T
-	scene   *scene
-	js      nats.JetStreamContext
-	address string           // for devices
-	device  *mqttclient.Conn // the newest
+	t         *testing.T
+	scene     *scene
+	js        nats.JetStreamContext
+	address   string           // for devices
+	device    *mqttclient.Conn // the newest
+	login     mqttclient.Options
+	filterEnd string
 }
 
-func startLimitedNode(t *testing.T, binary string, hasLeafPort bool) *limitedNode {
+func startLimitedNode(t *testing.T, binary string, with setup) *limitedNode {
 	words := servers.UnderMemoryLimit(*limitMiB<<20, binary)
 	s := &scene{site: newEmptySite(t, words[0], 1)}
 	node := s.nodes[0]
 	node.Arguments = append(words[1:], node.Arguments...)
-	if hasLeafPort {
+	n := &limitedNode{t: t, scene: s, address: s.mqtt[node], login: mqttclient.Options{Version: packet.V5}, filterEnd: with.filterEnd}
+	if with.hasLeafPort {
 		s.cluster.Include = servers.HubInclude(servers.Address(t), "")
+	}
+	if with.hasTLS {
+		n.secure(node)
+	}
+	if with.hasRights {
+		s.cluster.Include = `no_auth_user: admin, authorization { users = [{user: admin}, {user: device, password: password, permissions: {subscribe: "plant.>"}}] }` + "\n"
+		n.login.User, n.login.Password = "device", password
 	}
 	s.start()
 
@@ -124,7 +146,7 @@ func startLimitedNode(t *testing.T, binary string, hasLeafPort bool) *limitedNod
 		return err
 	}))
 
-	n := &limitedNode{t: t, scene: s, js: jetStream(t, s.connect()), address: s.mqtt[node]}
+	n.js = jetStream(t, s.connect())
 	_, err := n.js.AddStream(&nats.StreamConfig{Name: "bystander"})
 	check(t, err)
 	_, err = n.js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "keys"})
@@ -132,8 +154,19 @@ func startLimitedNode(t *testing.T, binary string, hasLeafPort bool) *limitedNod
 	return n
 }
 
+// secure gives the MQTT port TLS.
+func (n *limitedNode) secure(node *servers.Node) {
+	authority := testcert.NewAuthority(n.t)
+	authority.Issue(2, 1)
+	node.Include = fmt.Sprintf("mqtt { listen: %q, tls { cert_file: %q, key_file: %q } }\n", n.address, authority.Files.Cert, authority.Files.Key)
+	config := testcert.Trusting(n.t, authority.Files.CA)
+	config.ServerName = "n1"
+	n.login.Dial = func(address string) (net.Conn, error) { return tls.Dial("tcp", address, config) }
+}
+
 func (n *limitedNode) connectDevice(number int, isPersistent bool) error {
-	device, err := mqttclient.Dial(n.address, mqttclient.Options{Version: packet.V5, ID: fmt.Sprint("device", number), Persistent: isPersistent})
+	n.login.ID, n.login.Persistent = fmt.Sprint("device", number), isPersistent
+	device, err := mqttclient.Dial(n.address, n.login)
 	if err != nil {
 		return err
 	}
@@ -145,7 +178,7 @@ func (n *limitedNode) connectDevice(number int, isPersistent bool) error {
 func (n *limitedNode) subscribe(first, count int) error {
 	var filters []string
 	for i := range count {
-		filters = append(filters, fmt.Sprintf("plant/%06d/set", first+i))
+		filters = append(filters, fmt.Sprintf("plant/%06d/set%s", first+i, n.filterEnd))
 	}
 	return n.device.Subscribe(1, filters...)
 }

@@ -85,7 +85,7 @@ func TestALeakStopsOnlyItselfAndTheStatusNamesIt(t *testing.T) {
 	binary := build(t, *next)
 	for _, l := range leaks {
 		t.Run(string(l.kind), func(t *testing.T) {
-			n := startLimitedNode(t, binary, false)
+			n := startLimitedNode(t, binary, setup{})
 			add, mend := l.begin(n)
 			count := 0
 			for ; ; count += l.step {
