@@ -36,13 +36,14 @@ func must[T any](value T, err error) T {
 
 // site is a NATS server with or without a Port. The test plays the broker.
 type site struct {
-	t       testing.TB
-	dir     string
-	nats    *server.Server
-	port    *Port // nil for a plain server
-	service atomic.Uint32
-	inputs  chan arrival
-	log     logBuffer
+	t          testing.TB
+	dir        string
+	nats       *server.Server
+	port       *Port // nil for a plain server
+	service    atomic.Uint32
+	inputs     chan arrival
+	log        logBuffer
+	restricted sync.Map // has the links of that kind of input, which each reload repeats
 }
 
 type arrival struct {
@@ -75,7 +76,11 @@ func startSite(t testing.TB, config string, prepare ...func(*Port)) *site {
 		Service: func() device.Service { return device.Service(s.service.Load()) },
 		Inputs: func(account string, inputs []device.Input) {
 			for _, in := range inputs {
-				s.inputs <- arrival{account, in}
+				if in.Kind == device.Restricted {
+					s.restricted.Store(in.Link, true)
+				} else {
+					s.inputs <- arrival{account, in}
+				}
 			}
 		},
 		Serve: func() {}, Wake: func() {}, MachineName: func(account string) string { return account },
@@ -141,9 +146,6 @@ func (s *site) next(kind device.Kind) arrival {
 	s.t.Helper()
 	select {
 	case in := <-s.inputs:
-		if in.Kind == device.Restricted && kind != device.Restricted { // each reload repeats it
-			return s.next(kind)
-		}
 		if in.Kind != kind {
 			s.t.Fatalf("the broker got %+v with %+v, want the kind %d", in, in.Message, kind)
 		}

@@ -106,7 +106,7 @@ func TestAReloadReportsTheLinksThatAreNoLongerLight(t *testing.T) {
 		t.Fatal("only the plain connection is light")
 	}
 	s.reload(users(`, permissions: {publish: "a"}`))
-	if in := s.next(device.Restricted); in.Link != plain || plain.(device.Light).IsLight() {
+	if _, isReported := s.restricted.Load(plain); !isReported || plain.(device.Light).IsLight() {
 		t.Error("a connection with rights is still light")
 	}
 }
