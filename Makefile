@@ -120,6 +120,7 @@ check-long: ## the explorer, further: make check-long MINUTES=60
 
 test-memory: ## nodes with 512 MiB under every kind of load; the long tier has one load for each test
 	$(GO) test -count=1 -timeout 0 -v -run 'IntoMemory|AFullNode|WithoutALimit' ./test/integration -memory
+	$(GO) test -count=1 -timeout 0 -v -run IntoMemory ./test/mqttbench -memory
 
 race: ## the process tests with the race detector, in the tests and in the nodes; needs a C compiler
 	CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 30m -p 1 ./test/integration ./test/torture ./test/soak

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 
@@ -10,6 +12,8 @@ import (
 )
 
 const version = packet.V311
+
+var errRefused = errors.New("refused")
 
 // client is a connection that costs little, because it shares the processors with the server. Unlike package mqttclient, it
 // writes only when it has read all that has arrived, and allocates no packet. One goroutine uses it at a time.
@@ -30,6 +34,9 @@ func (t *turn) tryConnect(address, id string, persistent bool) (*client, error) 
 	if err != nil {
 		return nil, err
 	}
+	if t.tls != nil {
+		conn = tls.Client(conn, t.tls)
+	}
 	return t.logIn(conn, id, persistent)
 }
 
@@ -44,7 +51,7 @@ func (t *turn) logIn(conn net.Conn, id string, persistent bool) (*client, error)
 	c.send(&packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: version, ClientID: id, CleanStart: !persistent}})
 	p, err := c.expect(packet.ConnAck)
 	if err == nil && p.Reason.Failed() {
-		err = fmt.Errorf("connect: %v", p.Reason)
+		err = fmt.Errorf("connect: %w: %v", errRefused, p.Reason)
 	}
 	return c, err
 }
@@ -112,7 +119,7 @@ func (c *client) subscribe(qos byte, filters ...string) error {
 	}
 	for _, reason := range p.Reasons {
 		if reason != packet.Reason(qos) {
-			return fmt.Errorf("subscribe: %v", reason)
+			return fmt.Errorf("subscribe: %w: %v", errRefused, reason)
 		}
 	}
 	return nil

@@ -22,6 +22,8 @@ type load struct {
 	savesEachChange bool   // Mosquitto
 	alone           bool   // Mosquitto has nothing to compare
 	bridge          bridging
+	isLimited       bool // to defaultLimitMiB, which the kernel does not enforce
+	hasTLS          bool
 }
 
 const (
@@ -32,6 +34,7 @@ const (
 
 var (
 	perSecond = benchmark.PerSecond
+	asCount   = &benchmark.Unit{Layout: "%.0f", Scale: 1}
 	inBytes   = &benchmark.Unit{Layout: "%.1f B", Scale: 1}
 	perDay    = &benchmark.Unit{Layout: "%.2f GB a day", Scale: 1e-9}
 )
@@ -53,11 +56,17 @@ var loads = []load{
 	{name: "qos0-fan", title: "QoS 0, one publisher to 100 subscribers", unit: perSecond, run: flow{publishers: 1, subscribers: 100, inFlight: 32}.run},
 	{name: "connect", title: "2,000 new sessions connect and subscribe", unit: perSecond, run: connectSessions, sessions: 2000},
 	{name: "retained", title: "a subscription gets 10,000 retained messages with QoS 0", unit: perSecond, run: readRetained},
+	{name: "memory-2k", title: "resident memory of an idle session, among 2,000 that connect at once", unit: benchmark.Kibibytes, run: sessionsAtOnce, sessions: 2000, alone: true},
 	{name: "memory-5k", title: "resident memory of an idle session, among 5,000", unit: benchmark.Kibibytes, run: idleSessions, sessions: 5000},
 	{name: "memory-18k", title: "resident memory of an idle session, among 18,000", unit: benchmark.Kibibytes, run: idleSessions, sessions: 18_000, alone: true},
 	{name: "memory-50k", title: "resident memory of an idle session, among 50,000", unit: benchmark.Kibibytes, run: idleSessions, sessions: 50_000, alone: true},
 	{name: "absent-5k", title: "resident memory of an absent session, among 5,000", unit: benchmark.Kibibytes, run: absentSessions(5000), alone: true},
 	{name: "absent-50k", title: "resident memory of an absent session, among 50,000", unit: benchmark.Kibibytes, run: absentSessions(50_000), alone: true},
+	fullFleet{filters: 1}.as("full-clean", "clean devices with one filter in 512 MiB"),
+	fullFleet{filters: 10, isPersistent: true}.as("full-persistent", "persistent devices with ten filters in 512 MiB"),
+	fullFleet{filters: 1, stalledBytes: 100_000}.as("full-stalled", "clean devices that stall in a packet of 100 KB"),
+	fullFleet{filters: 1, hasTLS: true}.as("full-tls", "clean devices with TLS"),
+	fullFleet{filters: 1, hasTLS: true, stalledBytes: readingBytes}.as("full-tls-stalled", "clean devices with TLS that stall in a packet of 16 KB"),
 	{name: "backlog-one", title: "10,000 messages for one absent session", unit: perSecond, run: backlog{1, 10_000}.rate, alone: true},
 	{name: "backlog-many", title: "the same for 10,000 sessions", unit: perSecond, run: backlog{10_000, 10_000}.rate, alone: true},
 	{
@@ -111,16 +120,26 @@ func connectSessions(t *turn) measurement {
 	return stop(count)
 }
 
-func idleSessions(t *turn) measurement { return t.weighSessions(t.load.sessions/t.scale, true) }
+func idleSessions(t *turn) measurement {
+	return t.weighSessions(t.load.sessions/t.scale, func(count int) { t.openSessions(count, true) })
+}
+
+func sessionsAtOnce(t *turn) measurement {
+	return t.weighSessions(t.load.sessions/t.scale, func(count int) {
+		t.Parallel(count, count, func(i int) { t.join(deviceID(i), fmt.Sprintf("dev/%d/cmd/0", i)) })
+	})
+}
 
 func absentSessions(count int) func(*turn) measurement {
-	return func(t *turn) measurement { return t.weighSessions(count/t.scale, false) }
+	return func(t *turn) measurement {
+		return t.weighSessions(count/t.scale, func(count int) { t.openSessions(count, false) })
+	}
 }
 
 // weighSessions returns the resident memory that each session adds, and the processor time that opening it takes.
-func (t *turn) weighSessions(count int, stay bool) measurement {
+func (t *turn) weighSessions(count int, open func(count int)) measurement {
 	before, stop := t.residentBytes(), t.stopwatch()
-	t.openSessions(count, stay)
+	open(count)
 	m := stop(count)
 	t.Sleep(2 * t.Length) // an idle node returns its buffers
 	m.figure = (t.residentBytes() - before) / float64(count)

@@ -87,6 +87,7 @@ func run(s *benchmark.Scope, o options, out io.Writer) {
 type measurement struct {
 	figure    float64 // in the unit of its load
 	processor float64 // seconds for each counted thing; 0 if the load counts none
+	peakBytes int64   // of resident memory; 0 if the load does not measure it
 }
 
 // compare measures a load with each broker that can run it.
@@ -102,6 +103,9 @@ func compare(ctx context.Context, o options, l load, results *benchmark.Results)
 		results.Add(broker, l.title, "", l.unit, m.figure)
 		if m.processor > 0 {
 			results.Add(broker, l.title, "processor time for each", benchmark.Microseconds, m.processor)
+		}
+		if m.peakBytes > 0 {
+			results.Add(broker, l.title, "peak of resident memory", benchmark.Mebibytes, float64(m.peakBytes))
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -25,6 +26,7 @@ type turn struct {
 	cluster *benchmark.Cluster // its first node is the leader
 	line    *slowline.Line     // of the bridge, if the load has one
 	farSide net.Listener
+	tls     *tls.Config // of the clients, if the load has TLS
 }
 
 // allowFiles lets this process, and the servers that it starts, have so many connections.
@@ -43,7 +45,7 @@ func allowFiles(connections int) error {
 
 // start returns when each node of the broker admits clients.
 func (t *turn) start(broker *servers.Target) {
-	t.Limit(2*timeout + wearFactor*t.Length + time.Duration(t.load.bridge.messages/t.scale)*time.Millisecond)
+	t.Limit(4*timeout + wearFactor*t.Length + time.Duration(t.load.bridge.messages/t.scale)*time.Millisecond)
 	if t.load.bridge.messages > 0 {
 		t.openLine()
 	}
@@ -54,9 +56,16 @@ func (t *turn) start(broker *servers.Target) {
 	} else if t.line != nil {
 		c.Tables = fmt.Sprintf(holdfastBridge, t.line.Address())
 	}
+	if t.load.hasTLS {
+		c.Edit = t.withTLS
+	}
 	t.cluster = c
 	c.Create(t.Scope, t.Dir)
-	c.Start()
+	if t.load.isLimited && t.scale == 1 { // a smaller fleet does not reach the limit
+		c.StartAs(servers.UnderMemoryLimit(defaultLimitMiB<<20, c.Program)...)
+	} else {
+		c.Start()
+	}
 	if broker == benchmark.Holdfast {
 		c.Await(t.Ctx, timeout, pollInterval, c.Whole)
 		c.LeaderFirst()

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"flag"
+	"math"
+	"testing"
+	"time"
+
+	"holdfast/test/internal/benchmark"
+	"holdfast/test/internal/benchmark/must"
+)
+
+var atFullSize = flag.Bool("memory", false, "run the fleets that fill a node with 512 MiB")
+
+func TestFullFleetsFitIntoMemory(t *testing.T) {
+	if !*atFullSize {
+		t.Skip("run by make test-memory")
+	}
+	o := trialOptions(t)
+	o.scale, o.Length = 1, 3*time.Second
+	bounds := map[string]struct{ least, most float64 }{
+		"memory-2k":        {1, 22 << 10},
+		"full-clean":       {10_000, math.Inf(1)},
+		"full-persistent":  {4400, math.Inf(1)},
+		"full-stalled":     {10_000, math.Inf(1)},
+		"full-tls":         {8174, math.Inf(1)}, // as in release 1.0
+		"full-tls-stalled": {8174, math.Inf(1)},
+	}
+	for _, l := range loads {
+		want, isBounded := bounds[l.name]
+		if !isBounded {
+			continue
+		}
+		t.Run(l.name, func(t *testing.T) {
+			var m measurement
+			err := benchmark.Run(t.Context(), func(s *benchmark.Scope) {
+				must.Do(allowFiles(l.sessions))
+				turn := &turn{Scope: s, options: o, load: l}
+				turn.start(benchmark.Holdfast)
+				m = l.run(turn)
+			})
+			t.Logf("%s: %.0f, with a peak of %d MiB", l.title, m.figure, m.peakBytes>>20)
+			if err != nil || m.figure < want.least || m.figure > want.most || m.peakBytes > defaultLimitMiB<<20 {
+				t.Errorf("want from %.0f to %.0f, within %d MiB: %v", want.least, want.most, defaultLimitMiB, err)
+			}
+		})
+	}
+}
