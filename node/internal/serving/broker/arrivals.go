@@ -16,7 +16,7 @@ import (
 
 // freeMemory returns the bytes that connections and their filters may still take. It can be negative.
 func (s *shared) freeMemory() int64 {
-	return s.admission.ForReader(0).FreeMemory(frontend.ForDelivering)
+	return s.admission.For(frontend.Connections, nil).FreeMemory(frontend.ForConnection)
 }
 
 func (h *host) checkMemory(c *conn) *packet.Error {
@@ -120,7 +120,7 @@ func (l *leader) awaitsMemory(c *mqttlog.Command) bool {
 	if c.From.Host == l.Host || len(l.connects.heldByID[c.ClientID]) > 1 {
 		expected = l.foreign.expectedMemory()
 	}
-	if expected == 0 && l.batcher.Decided(l.connects.chargedBatch) {
+	if expected == 0 && l.admission.UnappliedMemory(frontend.Connections) == 0 {
 		return false
 	}
 	bytes := l.connectMemory(c, l.registry().Session(c.ClientID))

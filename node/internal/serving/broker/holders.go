@@ -3,7 +3,6 @@ package broker
 import (
 	"holdfast/internal/holder"
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 
@@ -23,18 +22,6 @@ func storedFilterMemory(s *machine.MQTTSession) int64 {
 		return 0
 	}
 	return int64(len(s.Subscriptions)) * mqttlog.SubscriptionMemory
-}
-
-// admissionOf is for a session and its filters. The session may be nil.
-func (l *leader) admissionOf(s *machine.MQTTSession) frontend.Admission {
-	used, _ := l.registry().UsageOfAll()
-	return l.admission.ForClient(int64(used.Sessions+used.Subscriptions), storedFilterMemory(s))
-}
-
-// retainedAdmission is for a new retained topic.
-func (l *leader) retainedAdmission() frontend.Admission {
-	r := l.registry()
-	return l.admission.ForHolder(l.admission.HeldBy(l.Machine.StreamOf(r.RetainedStream)) + int64(r.RetainedCount())*mqttlog.RetainedMemory)
 }
 
 // MemoryHolders reports this member's connections, and the filters of all sessions. It visits each client once.

@@ -62,10 +62,11 @@ func (l *leader) admitToStream(stream *machine.Stream, m *frontend.Message) mqtt
 }
 
 func (l *leader) admitRetained(c *mqttlog.Command, m *frontend.Message) mqttlog.Cause {
+	topics := l.admission.For(frontend.RetainedTopics, l.Machine.StreamOf(l.registry().RetainedStream))
 	switch retained := frontend.Retaining(l.Machine, l.registry(), m); {
 	case l.exceedsRetainedLimit(c, m, retained):
 		return mqttlog.RetainedLimit
-	case retained.IsNew() && !l.retainedAdmission().TakeMemory(mqttlog.RetainedMemory+machine.MessageMemory(len(m.Subject), 0, 0), frontend.ForGrowth):
+	case retained.IsNew() && !topics.TakeMemory(mqttlog.RetainedMemory+machine.MessageMemory(len(m.Subject), 0, 0), frontend.ForGrowth):
 		return mqttlog.NoMemory
 	case l.admission.TakeDisk(diskBytesOf(m)):
 		return 0

@@ -27,8 +27,6 @@ type connects struct {
 	mayProceed bool                      // something has happened since the held connects were last tried
 	lastSerial uint64
 	pace       frontend.Pace // of the connects with a will, in a full store
-
-	chargedBatch uint64 // has the last connect that was charged its connectMemory
 }
 
 type recentConnects struct {
@@ -165,10 +163,7 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 	}
 	l.write(c, size)
 	l.noteEndedWill(old)
-	if memoryBytes > 0 {
-		l.admission.ChargeMemory(memoryBytes)
-		cs.chargedBatch = l.batcher.OpenNumber()
-	}
+	l.admission.For(frontend.Connections, nil).ChargeMemory(memoryBytes)
 	if cs.recent == nil {
 		cs.recent = map[string]recentConnects{}
 	}
@@ -179,13 +174,12 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 // admitConnect charges a connect, and the will that it makes due. It returns why the connect is refused, or 0. A known device is
 // charged only for its wills, because nobody else can drain its queue. The session and the will may be nil.
 func (l *leader) admitConnect(c *mqttlog.Command, size int, old *machine.MQTTSession, dueWill *mqttlog.Will) mqttlog.Cause {
-	fits := l.takeSessionShare(c, size, old)
 	switch {
-	case !fits:
+	case !l.fitsSessionShare(c, size, old):
 		return mqttlog.SessionLimit
 	case old != nil && !l.admission.TakeReserve(willBytes(c.Will)+willBytes(dueWill), frontend.ForPassing):
 		return mqttlog.NoSpace
-	case old == nil && !l.admissionOf(nil).TakeMemory(int64(mqttlog.SessionMemory+size), frontend.ForReplacing):
+	case old == nil && !l.admission.For(frontend.Sessions, nil).TakeMemory(int64(mqttlog.SessionMemory+size), frontend.ForClient):
 		return mqttlog.NoMemory
 	case old == nil && !l.admission.TakeReserve(frontend.DiskBytes(size, 0), frontend.ForState):
 		return mqttlog.NoSpace

@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"slices"
-
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
@@ -17,43 +15,22 @@ const (
 	subscriptionCreditShare = 8
 )
 
-// share has the charges of the batches in flight, which the state lacks.
-type share []batchCharge
-
-type batchCharge struct{ batch, bytes uint64 }
-
-// take charges bytes to the open batch, if they fit.
-func (s *share) take(batcher *frontend.Batcher, bytes, used, limit uint64) (fits bool) {
-	*s = slices.DeleteFunc(*s, func(c batchCharge) bool { return batcher.Decided(c.batch) })
-	for _, c := range *s {
-		used += c.bytes
-	}
-	if used+bytes > limit {
-		return false
-	}
-	if len(*s) == 0 || (*s)[len(*s)-1].batch != batcher.OpenNumber() {
-		*s = append(*s, batchCharge{batch: batcher.OpenNumber()})
-	}
-	(*s)[len(*s)-1].bytes += bytes
-	return true
-}
-
-// takeSessionShare passes a connect that adds no lasting session. The old session may be nil.
-func (l *leader) takeSessionShare(c *mqttlog.Command, size int, old *machine.MQTTSession) (fits bool) {
+// fitsSessionShare passes a connect that adds no lasting session. The old session may be nil.
+func (l *leader) fitsSessionShare(c *mqttlog.Command, size int, old *machine.MQTTSession) bool {
 	if !l.sharesQueues() || c.Expiry == 0 || (old != nil && old.Durable) {
 		return true
 	}
 	used, _ := l.registry().UsageOfAll()
-	return l.newSessions.take(l.batcher, uint64(mqttlog.SessionMemory+size), used.Sessions, uint64(l.Queue.MemoryLimit()/sessionShare))
+	return int64(used.Sessions)+l.admission.UnappliedMemory(frontend.Sessions)+int64(mqttlog.SessionMemory+size) <= l.Queue.MemoryLimit()/sessionShare
 }
 
-// takeSubscriptionShare passes a subscription that exists, or that ends with its connection. The session may be nil.
-func (l *leader) takeSubscriptionShare(c *mqttlog.Command, bytes int64, s *machine.MQTTSession) (fits bool) {
-	if !l.sharesQueues() || s == nil || !s.Durable || s.HasFilter(&c.Subscription) {
+// fitsSubscriptionShare passes a subscription that ends with its connection. The session may be nil.
+func (l *leader) fitsSubscriptionShare(bytes int64, s *machine.MQTTSession) bool {
+	if !l.sharesQueues() || s == nil || !s.Durable {
 		return true
 	}
 	used, _ := l.registry().UsageOfAll()
 	limit := l.Queue.MemoryLimit() / subscriptionShare
 	credit := max(limit/subscriptionCreditShare-storedFilterMemory(s), 0)
-	return l.newSubscriptions.take(l.batcher, uint64(bytes), used.Subscriptions, uint64(limit+credit))
+	return int64(used.Subscriptions)+l.admission.UnappliedMemory(frontend.Subscriptions)+bytes <= limit+credit
 }

@@ -227,7 +227,7 @@ func (h *host) checkSubscription(c *conn, options *mqttlog.Subscription, exists 
 	case len(c.subscriptions) >= limit:
 		h.count(c, mqttlog.SubscriptionLimit, filter.String())
 		return packet.QuotaExceeded
-	case h.admission.ForReader(c.filterMemory).FreeMemory(frontend.ForDelivering) < 0:
+	case h.admission.ForClient(frontend.Connections, c.filterMemory).FreeMemory(frontend.ForConnection) < 0:
 		h.count(c, mqttlog.NoMemory, "a subscription")
 		return packet.QuotaExceeded
 	}

@@ -213,7 +213,7 @@ func (v *Converter) remove(stream string, seqs []uint64) {
 // takeSpace admits a part of the step. frees says that the step removes its original. That may use the space that a full
 // store reserves for streams that discard their old messages.
 func (v *Converter) takeSpace(diskBytes, memoryBytes int64, frees bool) bool {
-	admission, purpose := v.admission.WithFullCredit(), frontend.ForReplacing
+	admission, purpose := v.admission.For(frontend.Nobody, nil), frontend.ForReplacing
 	if v.to.Stage == mqttlog.StageIdle {
 		admission, purpose = v.admission, frontend.ForGrowth
 	}

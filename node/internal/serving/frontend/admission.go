@@ -7,7 +7,11 @@ import "holdfast/node/machine"
 type Admission struct {
 	batcher *Batcher
 	queue   *Queue
-	holding holding // see credit.go
+
+	// Who asks for memory; see ledger.go.
+	owner       MemoryOwner
+	stream      *machine.Stream
+	clientBytes int64
 }
 
 // Admission returns the Admission that charges commands to this Batcher's open batch.

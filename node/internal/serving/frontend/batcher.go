@@ -100,7 +100,7 @@ type proposal struct {
 	slots     int
 	size      int    // of entry, in bytes
 	entry     []byte // set while the batch is closed
-	memory    int64  // bytes charged for its commands; see memoryGate
+	memory    charges
 	onlyAcks  bool
 	early     int  // commands; see early.go
 	unawaited bool // the members delay its sync

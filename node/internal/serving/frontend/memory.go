@@ -6,13 +6,15 @@ import (
 	"holdfast/node/machine"
 )
 
-// MemoryBudget bounds the RAM of the replicated state, as machine.Memory estimates it.
+// One inequality decides whether an owner may add n bytes to the memory:
 //
-// Beyond Limit, new messages, streams and consumers are refused, and mirrors, sources and
-// schedules wait. Commands that leave the state about as large as it is, such as overwrites, may
-// use the first half of Reserve. Deliveries may use all of it. Beyond that a consumer still gets a
-// few messages at a time, so it can drain its stream. Reads, acknowledgements, deletes and purges
-// are never refused. Small holders may exceed each of these thresholds by up to Credit.
+//	used + n <= limit + headroom[purpose] + max(credit[purpose] - held[owner], 0)
+//
+// So the largest owner stops first, and each takes at most half of the credit that is left. ledger.go has used and held.
+// Reads, acks, deletes and purges never ask. memory_model_test.go in the packages broker and jetstream checks the result.
+
+// MemoryBudget bounds the RAM of the replicated state, as machine.Memory estimates it, and of the connections and watchers.
+// Limit stops large owners. Reserve and Credit say how far other commands may go beyond it; see Purpose.
 type MemoryBudget struct {
 	Limit, Reserve int64 // bytes
 	// Refusing makes the state count as having reached Limit.
@@ -22,95 +24,56 @@ type MemoryBudget struct {
 	StoreInRAM bool
 }
 
-// memoryGate tracks the part of the MemoryBudget that is not taken by the state or by unapplied
-// commands of any account. Each batch records the worst case that was charged for it. Once the
-// batch is applied, the machine's estimate replaces that charge.
-type memoryGate struct {
-	budget   MemoryBudget
-	limited  bool
-	free     int64  // bytes up to the limit; negative while the reserve is in use
-	readers  int64  // bytes of the consumers outside the log; see ChargeReaders
-	expected int64  // see ExpectReaders
-	counted  uint64 // one more than the applied index at which free was computed; 0 for never
+// Purpose says why a command needs memory.
+type Purpose int
 
-	unstored int64                            // bytes of admitted messages that the store lacked when the budget was set
-	watchers map[machine.Incarnation]watchers // by stream
-}
-
-// Purpose is the kind of a command. Its value is how many halves of the reserve it may use.
-type Purpose int64
-
-// The purposes of commands; see MemoryBudget.
+// The figures are the MiB beyond the limit at which a large and a small owner stop, on a node with 512 MiB.
 const (
-	ForGrowth Purpose = iota
-	ForReplacing
-	ForDelivering
-	ForGivingUp // messages that reach their delivery limit; this goes beyond the reserve
+	ForGrowth     Purpose = iota //  0, 40: a new message, key or stream
+	ForQueueing                  // 20, 60: a message for MQTT queues in RAM, which may or may not displace an old one
+	ForConsumer                  // 30, 40: a new consumer
+	ForReplacing                 // 10, 50: a command that leaves the state about as large, such as an overwrite
+	ForClient                    // 30, 50: a watcher, a session or a stored filter
+	ForDelivering                // 20, 60
+	ForConnection                // 30, 60: an MQTT connection, or one of its filters
+	ForReturning                 // 32, 62: a connection to a stored session
+	ForGivingUp                  // 30, 70: messages that reach their delivery limit
+	purposes
 )
 
-// MemoryLimited reports whether there is a memory budget.
-func (a Admission) MemoryLimited() bool { return a.queue.memory.limited }
+// allowance is the row of one Purpose, in bytes.
+type allowance struct{ headroom, credit int64 }
 
-// FreeMemory returns how many bytes commands of that purpose may add. It can be negative.
-func (a Admission) FreeMemory(purpose Purpose) int64 {
-	g, m := &a.queue.memory, a.batcher.options.Machine
-	if !g.limited {
-		return math.MaxInt64
+func (b *MemoryBudget) allowances() [purposes]allowance {
+	half := b.Reserve / 2
+	// Any fleet uses up the credit that its clients share. So they get more headroom, but less than a small stream's credit.
+	ofClients := func(ceiling, margin int64) allowance {
+		headroom := max(min(b.Reserve+b.Credit, 2*b.Credit)/2, ceiling-b.Credit)
+		return allowance{headroom + margin, ceiling - headroom}
 	}
-	if applied := m.Applied(); g.counted != applied+1 {
-		g.counted, g.free = applied+1, g.budget.Limit-m.Memory()-g.readers
-		if g.budget.Refusing {
-			g.free = min(g.free, 0)
-		}
-		for _, b := range a.queue.batchers {
-			g.free -= b.unappliedMemory(applied)
-		}
+	return [purposes]allowance{
+		ForGrowth:     {0, b.Credit},
+		ForQueueing:   {b.Credit / 2, b.Credit},
+		ForConsumer:   ofClients(b.Credit, 0),
+		ForReplacing:  {half, b.Credit},
+		ForClient:     ofClients(half+b.Credit, 0),
+		ForDelivering: {2 * half, b.Credit},
+		ForConnection: ofClients(2*half+b.Credit, 0),
+		// The last device of a fleet gets in before its filters count. In another order, a smaller one would stay out.
+		ForReturning: ofClients(2*half+b.Credit, min(b.Reserve/8, 2<<20)),
+		ForGivingUp:  {3 * half, b.Credit},
 	}
-	free := g.free + a.holding.threshold(purpose, g.budget.Reserve)
-	if g.budget.StoreInRAM && purpose == ForGrowth { // one burst of a large stream would take the whole credit
-		free -= g.unstored
-	}
-	return free
 }
 
-// unappliedMemory returns the charges of the batches that the machine has not applied.
-func (b *Batcher) unappliedMemory(applied uint64) int64 {
-	if b.builder.Slots() == 0 { // the charged commands were refused for another reason
-		b.open.memory = 0
+// AdmitMemory sets the memory budget until the next call. Before the first call there is no bound.
+func (q *Queue) AdmitMemory(budget MemoryBudget) {
+	l := &q.memory
+	l.budget, l.allowances, l.limited = budget, budget.allowances(), true
+	l.counted, l.unstored = 0, 0
+	for _, b := range q.batchers {
+		l.unstored += b.UnwrittenBytes()
 	}
-	bytes := b.open.memory
-	for _, p := range b.closed {
-		bytes += p.memory
-	}
-	for _, p := range b.inFlight {
-		if p.index > applied {
-			bytes += p.memory
-		}
-	}
-	return bytes
 }
-
-// MemoryFull reports that the holder may not grow.
-func (a Admission) MemoryFull() bool { return a.FreeMemory(ForGrowth) <= 0 }
-
-// ChargeMemory counts bytes for a command of the open batch.
-func (a Admission) ChargeMemory(bytes int64) {
-	a.queue.memory.free -= bytes
-	a.batcher.open.memory += bytes
-}
-
-// ChargeReaders counts the bytes of consumers that live outside the log as part of the state. Negative bytes
-// release them. It works in any role.
-func (a Admission) ChargeReaders(bytes int64) {
-	a.queue.memory.readers += bytes
-	a.queue.memory.free -= bytes
-}
-
-// ExpectReaders announces bytes that ChargeReaders may soon get. Negative bytes withdraw them. The free memory does not change.
-func (a Admission) ExpectReaders(bytes int64) { a.queue.memory.expected += bytes }
-
-// ExpectedMemory returns the sum of ExpectReaders over all front ends.
-func (a Admission) ExpectedMemory() int64 { return a.queue.memory.expected }
 
 // MemoryLimit returns MemoryBudget.Limit, or math.MaxInt64 without a budget.
 func (q *Queue) MemoryLimit() int64 {
@@ -120,10 +83,31 @@ func (q *Queue) MemoryLimit() int64 {
 	return q.memory.budget.Limit
 }
 
-// ReaderMemory returns the sum of [Admission.ChargeReaders] over all front ends.
-func (q *Queue) ReaderMemory() int64 { return q.memory.readers }
+// MemoryLimited reports whether there is a memory budget.
+func (a Admission) MemoryLimited() bool { return a.queue.memory.limited }
 
-// TakeMemory charges bytes if they fit, and reports whether they do.
+// FreeMemory returns how many bytes the owner may add for a purpose. It can be negative.
+func (a Admission) FreeMemory(purpose Purpose) int64 {
+	if !a.MemoryLimited() {
+		return math.MaxInt64
+	}
+	l := a.ledger()
+	held, ofClient := a.Held()
+	beyondLimit := l.allowances[purpose].headroom + max(l.allowances[purpose].credit-held, 0)
+	// A client leaves as much of that as it holds. Otherwise one leak would lock out all other clients of its kind.
+	free := l.free + max(beyondLimit-ofClient, 0)
+	if l.budget.StoreInRAM && purpose <= ForConsumer { // one burst of a large stream would take the whole credit
+		free -= l.unstored
+	}
+	return free
+}
+
+// MemoryFull reports that a stream may not grow.
+func (a Admission) MemoryFull(s *machine.Stream) bool {
+	return a.For(Messages, s).FreeMemory(ForGrowth) <= 0
+}
+
+// TakeMemory charges bytes if they fit, and reports whether they do. 0 always fits.
 func (a Admission) TakeMemory(bytes int64, purpose Purpose) bool {
 	if bytes > 0 && bytes > a.FreeMemory(purpose) {
 		return false
@@ -140,8 +124,6 @@ func MessageMemory(s *machine.Stream, subject, header []byte) int64 {
 // TakeMessageMemory is TakeMemory for a message. subject is the one under which it is stored.
 func (a Admission) TakeMessageMemory(s *machine.Stream, subject, header []byte) bool {
 	bytes := MessageMemory(s, subject, header)
-	if a.ForStream(s).TakeMemory(bytes, ForGrowth) {
-		return true
-	}
-	return machine.Replaces(s, subject, header) && a.WithFullCredit().TakeMemory(bytes, ForReplacing)
+	return a.For(Messages, s).TakeMemory(bytes, ForGrowth) ||
+		machine.Replaces(s, subject, header) && a.For(Nobody, nil).TakeMemory(bytes, ForReplacing)
 }

@@ -22,7 +22,7 @@ type Queue struct {
 	diskLimited   bool                       // Admit was called
 	reserve       reserveGate
 	passing       map[string]*Pace // by account
-	memory        memoryGate
+	memory        ledger
 	requests      Requests
 	refusals      RefusalCounter
 	paused        bool
@@ -130,14 +130,6 @@ func (q *Queue) lessUnwritten(bytes int64) int64 {
 		bytes -= b.UnwrittenBytes() + b.stagedDisk
 	}
 	return bytes
-}
-
-// AdmitMemory sets the memory budget until the next call. Before the first call there is no bound.
-func (q *Queue) AdmitMemory(budget MemoryBudget) {
-	q.memory = memoryGate{budget: budget, limited: true, readers: q.memory.readers, expected: q.memory.expected, watchers: q.memory.watchers}
-	for _, b := range q.batchers {
-		q.memory.unstored += b.UnwrittenBytes()
-	}
 }
 
 // UnwrittenBytes returns the size of the batches that are not decided yet.

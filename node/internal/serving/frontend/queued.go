@@ -15,9 +15,10 @@ func AdmitQueued(a Admission, r *machine.MQTTRegistry, c *mqttlog.Command, m *Me
 	shortage, diskBytes := mqttlog.NoSpace, DiskBytes(len(m.Header)+len(m.Payload), len(m.Subject))
 	switch {
 	// The queues have their own limit, at which a new message displaces an old one.
-	case !a.WithFullCredit().TakeMemory(mqttlog.MessageMemory+mqttlog.DeliveryMemory, ForReplacing):
+	case !a.For(Nobody, nil).TakeMemory(mqttlog.MessageMemory+mqttlog.DeliveryMemory, ForReplacing):
 		return mqttlog.NoMemory
-	case a.StopsQueues(r):
+	case a.queue.memory.budget.StoreInRAM && r.IsOpen() &&
+		a.For(Messages, a.batcher.options.Machine.StreamOf(r.QueueStream)).FreeMemory(ForQueueing) <= 0:
 		shortage = mqttlog.NoMemory
 	case a.TakeDisk(diskBytes):
 		return 0

@@ -130,7 +130,7 @@ func (c *channels) open(name string) *opening {
 	if c.admission.FreeDisk() <= 0 {
 		return refused(errNoDisk)
 	}
-	if !c.admission.ForNewStream().TakeMemory(machine.StanObjectMemory+machine.StreamMemory(config), frontend.ForGrowth) {
+	if !c.admission.For(frontend.Streams, nil).TakeMemory(machine.StanObjectMemory+machine.StreamMemory(config), frontend.ForGrowth) {
 		return refused(errNoMemory)
 	}
 	o := &opening{}

@@ -61,14 +61,14 @@ func (c *clients) connect(m *frontend.Message) {
 
 // register proposes a connect request, which replaces the holder of its ID unless that is nil.
 func (c *clients) register(m *frontend.Message, command *machine.StanConnect, holder *machine.StanClient) {
-	purpose, use := frontend.ForGrowth, frontend.ForState
+	// Consumers have to connect before they can drain a full cluster, so clients may use the reserve.
+	purpose, use := frontend.ForReplacing, frontend.ForState
 	if holder != nil {
 		use = frontend.ForPassing
-		command.Replaces, purpose = holder.Serial, frontend.ForReplacing
+		command.Replaces, purpose = holder.Serial, frontend.ForDelivering
 	}
 	c.batcher.MakeRoom(len(m.Payload) + frontend.CommandOverhead)
-	// Consumers have to connect before they can drain a full cluster, so clients may use the reserve.
-	if !c.admission.ForStreaming().TakeMemory(machine.StanObjectMemory+int64(len(m.Payload)), purpose+1) {
+	if !c.admission.For(frontend.Streaming, nil).TakeMemory(machine.StanObjectMemory+int64(len(m.Payload)), purpose) {
 		c.responder.refuse(kindConnect, m, errNoMemory)
 		return
 	}

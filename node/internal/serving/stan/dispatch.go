@@ -152,7 +152,7 @@ func (d *dispatcher) beforeClose() {
 	d.deferred, d.announced = 0, false
 	if count := min(len(d.queue), batchChannels); count > 0 && !d.congested() {
 		budget := machine.StanBudget{Messages: batchMessages / count, Bytes: batchBytes / count}
-		lacksMemory := d.admission.ForStreaming().FreeMemory(frontend.ForDelivering) < maxInFlight*batchMessages*machine.DeliveryMemory
+		lacksMemory := d.admission.For(frontend.Streaming, nil).FreeMemory(frontend.ForDelivering) < maxInFlight*batchMessages*machine.DeliveryMemory
 		if lacksMemory || d.admission.FreeDeliveries() < batchMessages/2 {
 			budget.Window = smallWindow
 		}

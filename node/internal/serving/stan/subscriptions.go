@@ -54,7 +54,7 @@ func (s *subscriptions) subscribe(m *frontend.Message) *opening {
 		return s.channels.open(request.Subject)
 	}
 	s.batcher.MakeRoom(len(m.Payload) + frontend.CommandOverhead)
-	if !s.admission.ForStreaming().TakeMemory(machine.StanObjectMemory+int64(len(m.Payload)), frontend.ForReplacing) {
+	if !s.admission.For(frontend.Streaming, nil).TakeMemory(machine.StanObjectMemory+int64(len(m.Payload)), frontend.ForReplacing) {
 		return refused(errNoMemory)
 	}
 	if !s.admission.TakeReserve(frontend.DiskBytes(len(m.Payload), 0), frontend.ForState) {

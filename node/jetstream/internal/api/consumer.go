@@ -21,21 +21,19 @@ import (
 // new consumers may use the reserve of the memory: those that only read (ordered consumers, key watchers, object
 // downloads), and the first consumer of a work queue, which frees memory.
 func (a *Service) takeConsumer(s *machine.Stream, config *server.ConsumerConfig, requestBytes int) *server.ApiError {
-	name, purpose := cmp.Or(config.Durable, config.Name), frontend.ForGrowth
+	name, purpose := cmp.Or(config.Durable, config.Name), frontend.ForConsumer
 	reads := config.Durable == "" && config.AckPolicy == server.AckNone
 	if reads || s.Config().Retention == server.WorkQueuePolicy && s.ConsumerCount() == 0 || s.Consumer(name) != nil {
-		purpose = frontend.ForReplacing
+		purpose = frontend.ForClient
 	}
 	memory := machine.ConsumerMemory(s, name, config)
 	disk := configDiskBytes(memory, requestBytes)
 	if config.DeliverPolicy == server.DeliverLastPerSubject { // a checkpoint has its list of messages, in a packed form
 		disk = max(disk, memory/4)
 	}
-	admission := a.Admission.ForConsumers(s)
+	admission := a.Admission.For(frontend.Consumers, s)
 	switch {
-	case purpose == frontend.ForGrowth && admission.ConsumerSurcharge() > admission.FreeMemory(purpose):
-		return server.NewJSMemoryResourcesExceededError()
-	case !admission.TakeMemory(memory, purpose):
+	case purpose == frontend.ForConsumer && admission.ConsumerSurcharge() > admission.FreeMemory(purpose), !admission.TakeMemory(memory, purpose):
 		return server.NewJSMemoryResourcesExceededError()
 	case !a.Admission.TakeReserve(disk, frontend.ForState):
 		return server.NewJSStorageResourcesExceededError()

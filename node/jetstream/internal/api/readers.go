@@ -88,11 +88,11 @@ func (a *Service) createReader(r *call, s *machine.Stream, config *server.Consum
 	if apiErr := a.checkCount(s, config); apiErr != nil {
 		return apiErr
 	}
-	admission := a.Admission.ForWatchers(s)
+	admission := a.Admission.For(frontend.Watchers, s)
 	if r.restart.Positioned { // it takes the place of a watcher that has ended
-		admission = a.Admission.WithFullCredit()
+		admission = a.Admission.For(frontend.Nobody, nil)
 	}
-	if machine.ConsumerMemory(s, config.Name, config) > admission.FreeMemory(frontend.ForReplacing) {
+	if machine.ConsumerMemory(s, config.Name, config) > admission.FreeMemory(frontend.ForClient) {
 		return server.NewJSMemoryResourcesExceededError()
 	}
 	info, apiErr := a.readers.Open(s, config, !r.declined)
@@ -118,7 +118,7 @@ func (a *Service) updateReader(r *call, s *machine.Stream, reader *readers.Reade
 	request := readers.Request{Operation: readers.Update}
 	if action == server.ActionCreate {
 		request.Operation = readers.Create
-	} else if machine.ConsumerMemory(s, config.Name, config)-reader.Memory() > max(a.Admission.ForWatchers(s).FreeMemory(frontend.ForReplacing), 0) {
+	} else if machine.ConsumerMemory(s, config.Name, config)-reader.Memory() > max(a.Admission.For(frontend.Watchers, s).FreeMemory(frontend.ForClient), 0) {
 		return server.NewJSMemoryResourcesExceededError()
 	}
 	request.Body, _ = json.Marshal(config) // it was decoded from JSON

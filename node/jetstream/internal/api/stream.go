@@ -24,7 +24,7 @@ func (a *Service) streamCreate(r *call) *server.ApiError {
 			return apiErr
 		case a.Admission.FreeDisk() <= 0:
 			return server.NewJSStorageResourcesExceededError()
-		case !a.Admission.ForNewStream().TakeMemory(machine.StreamMemory(config), frontend.ForGrowth):
+		case !a.Admission.For(frontend.Streams, nil).TakeMemory(machine.StreamMemory(config), frontend.ForGrowth):
 			return server.NewJSMemoryResourcesExceededError()
 		}
 		a.Admission.ChargeDisk(configDiskBytes(machine.StreamMemory(config), len(r.Payload)))
@@ -44,7 +44,7 @@ func (a *Service) streamUpdate(r *call) *server.ApiError {
 	switch s := a.Account.Stream(config.Name); {
 	case s == nil:
 		return server.NewJSStreamNotFoundError()
-	case !a.Admission.ForNewStream().TakeMemory(machine.StreamUpdateMemory(s, config), frontend.ForReplacing):
+	case !a.Admission.For(frontend.Streams, nil).TakeMemory(machine.StreamUpdateMemory(s, config), frontend.ForReplacing):
 		return server.NewJSMemoryResourcesExceededError()
 	case !a.Admission.TakeReserve(configDiskBytes(machine.StreamUpdateMemory(s, config), len(r.Payload)), frontend.ForState):
 		return server.NewJSStorageResourcesExceededError()

@@ -9,10 +9,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// admission has the credit of all consumers of the stream. The stream's own size does not count, so a large one is drained at full speed.
 func (c *consumer) admission() frontend.Admission {
-	_, bytes := c.machine.Stream().Memory()
-	return c.set.Admission.ForHolder(bytes)
+	return c.set.Admission.For(frontend.Deliveries, c.machine.Stream())
 }
 
 // takeDeliveries charges the memory and the disks for new deliveries if they fit, and reports whether they do.
@@ -34,7 +32,7 @@ func (c *consumer) freeDeliveries() int {
 }
 
 func (c *consumer) chargeDeliveries(messages int) {
-	c.set.Admission.ChargeMemory(int64(messages) * c.machine.DeliveryMemory())
+	c.admission().ChargeMemory(int64(messages) * c.machine.DeliveryMemory())
 	c.set.Admission.ChargeDeliveries(messages)
 }
 

@@ -18,8 +18,8 @@ func (c *consumer) holdRelay(now int64) bool {
 	if into == nil {
 		return false
 	}
-	admission := c.set.Admission.ForStream(into)
-	if !c.set.Account.Outbox().Behind() && !admission.QueueHalfFull() && admission.FreeDisk() > 0 && !admission.MemoryFull() {
+	admission := c.set.Admission
+	if !c.set.Account.Outbox().Behind() && !admission.QueueHalfFull() && admission.FreeDisk() > 0 && !admission.MemoryFull(into) {
 		return false
 	}
 	c.retryAt = now + RetryDelay

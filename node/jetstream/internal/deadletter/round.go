@@ -109,7 +109,7 @@ func (r *round) propose(seq uint64) error {
 	if r.Admission.FreeDisk() < disk {
 		return errors.New("the cluster has no free disk space; delete messages, or add space")
 	}
-	if !r.Admission.ForStream(r.into).TakeMemory(frontend.MessageMemory(r.into, r.subject, nil), frontend.ForReplacing) { // no header has an effect
+	if !r.Admission.For(frontend.Messages, r.into).TakeMemory(frontend.MessageMemory(r.into, r.subject, nil), frontend.ForReplacing) { // no header has an effect
 		return errors.New("the memory budget is used up; delete messages, or raise the budget")
 	}
 	r.Admission.ChargeDisk(disk)

@@ -118,7 +118,7 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 		return size, true
 	}
 	fits := into == nil || (!d.Incomplete(into) && d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
-		d.Admission.WithFullCredit().TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing))
+		d.Admission.For(frontend.Nobody, nil).TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing))
 	if !fits && d.waitsForSpace() {
 		return 0, false
 	}

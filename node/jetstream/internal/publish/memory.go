@@ -16,17 +16,17 @@ func (p *Publisher) takePublish(s *machine.Stream, m *frontend.Message) bool {
 
 // fitsBatch returns the memory to charge for an atomic batch, and whether it fits.
 func (p *Publisher) fitsBatch(b *atomicBatch) (bytes int64, fits bool) {
-	purpose := frontend.ForReplacing
-	held := int64(0) // by the largest stream that grows
+	owner, purpose := p.Admission.For(frontend.Nobody, nil), frontend.ForReplacing
+	most := int64(-1) // bytes of the largest stream that grows
 	for i := range b.messages {
 		s, st := b.messages[i].stream, b.messages[i].of
 		subject, header, _ := b.message(i)
 		subject = st.transforms.storedSubject(subject)
 		bytes += frontend.MessageMemory(s, subject, header)
-		if (purpose == frontend.ForReplacing || p.Admission.HeldBy(s) > held) && !machine.Replaces(s, subject, header) {
-			purpose = frontend.ForGrowth
-			held = p.Admission.HeldBy(s)
+		stream := p.Admission.For(frontend.Messages, s)
+		if held, _ := stream.Held(); held > most && !machine.Replaces(s, subject, header) {
+			owner, purpose, most = stream, frontend.ForGrowth, held
 		}
 	}
-	return bytes, bytes <= p.Admission.ForHolder(held).FreeMemory(purpose)
+	return bytes, bytes <= owner.FreeMemory(purpose)
 }

@@ -116,7 +116,7 @@ func (f *fetcher) mayPropose(now int64) bool {
 // isBlocked reports that the disks or the memory are full, or that the messages which the stream
 // republishes are not stored fast enough, or that the stream waits for its declared consumers.
 func (f *fetcher) isBlocked() bool {
-	full := !f.set.Admission.HasDiskFor(f.stream) || f.set.Admission.ForStream(f.stream).MemoryFull() || f.awaitsBroker()
+	full := !f.set.Admission.HasDiskFor(f.stream) || f.set.Admission.MemoryFull(f.stream) || f.awaitsBroker()
 	return full || f.stream.AwaitsOutbox() || f.set.Incomplete(f.stream)
 }
 
@@ -145,7 +145,7 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	f.set.Admission.ChargeDisk(frontend.DiskBytes(len(header)+len(payload), len(target)+len(f.name)))
 	size := len(header) + len(payload) + len(target) + f.overhead()
 	f.set.Batcher.MakeRoom(size + fed.size())
-	f.set.Admission.ChargeMemory(frontend.MessageMemory(f.stream, target, header))
+	f.set.Admission.For(frontend.Messages, f.stream).ChargeMemory(frontend.MessageMemory(f.stream, target, header))
 	if total != nil {
 		o.Said = machine.PrefaceCounter
 		o.SaidA, o.SaidB = f.set.counters.Base(total)

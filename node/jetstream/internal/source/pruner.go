@@ -116,7 +116,7 @@ func (p *pruner) tick(now int64) {
 
 // isStuck reports that the mirror cannot store the next message. Dropping others may make room for it.
 func (p *pruner) isStuck() bool {
-	return p.refused > 1 || !p.set.Admission.HasDiskFor(p.stream) || p.set.Admission.ForStream(p.stream).MemoryFull()
+	return p.refused > 1 || !p.set.Admission.HasDiskFor(p.stream) || p.set.Admission.MemoryFull(p.stream)
 }
 
 func (p *pruner) isDue(now int64) bool {

@@ -139,7 +139,7 @@ func (f *fetcher) advanceRemote(now int64) {
 	if f.waitsForNextDay(now) {
 		return
 	}
-	if now >= r.retryAt && f.retryAt <= now && f.set.Admission.HasDiskFor(f.stream) && !f.set.Admission.ForStream(f.stream).MemoryFull() && !f.set.Incomplete(f.stream) {
+	if now >= r.retryAt && f.retryAt <= now && f.set.Admission.HasDiskFor(f.stream) && !f.set.Admission.MemoryFull(f.stream) && !f.set.Incomplete(f.stream) {
 		f.retryAt = 0
 		f.requestConsumer(now)
 	}
