@@ -14,35 +14,48 @@ import (
 // precede the commit, although the filters of a resumed session take their memory only afterwards. Such a connect therefore
 // waits while earlier ones, in any account, could use up the budget.
 
-// freeMemory returns the bytes that connections and their filters may still take. It can be negative.
-func (s *shared) freeMemory() int64 {
-	return s.admission.For(frontend.Connections, nil).FreeMemory(frontend.ForConnection)
+// freeMemory returns the bytes that a connection and its filters may still take. It can be negative. The session may be nil.
+func (s *shared) freeMemory(stored *machine.MQTTSession) int64 {
+	admission := s.admission.For(frontend.Connections, nil)
+	if stored == nil || !admission.MemoryLimited() {
+		return admission.FreeMemory(frontend.ForConnection)
+	}
+	// After a restart, the leader's interest for the old host would keep out the very devices for which it is held.
+	return admission.FreeMemory(frontend.ForReturning) + s.leadersInterest.memoryIfSilent(stored.Holder.Host)
 }
 
-func (h *host) checkMemory(c *conn) *packet.Error {
-	isBridge := c.line != nil // only a bridge can free the memory of its backlog
-	if isBridge || h.freeMemory() >= 0 {
-		return nil
+// refuseForMemory ends a connect that does not fit, and reports whether it did.
+func (h *host) refuseForMemory(c *conn) bool {
+	if h.freeMemory(h.registry().Session(c.clientID)) >= 0 {
+		return false
 	}
 	h.count(c, mqttlog.NoMemory, "a connection")
-	return &packet.Error{Reason: packet.QuotaExceeded, Text: "the node's memory budget has no space for another connection"}
+	h.end(c, packet.Error{Reason: packet.QuotaExceeded, Text: "the node's memory budget has no space for another connection"}, dropWill)
+	return true
 }
 
-// arrive takes a connect that has passed its checks.
+// arrive takes a connect that has passed its other checks.
 func (h *host) arrive(c *conn) {
-	followsAnother := h.arrivalsByID[c.clientID] > 0
-	if !followsAnother && (c.line != nil || h.maxFilterMemory(c.clientID) == 0) {
+	isFirst, old := h.arrivalsByID[c.clientID] == 0, h.byID[c.clientID]
+	switch {
+	case c.line != nil: // only a bridge can free the memory of its backlog
 		h.awaitTurn(c)
-		return
+	case isFirst && old != nil && old.state == open: // the device has noticed an outage before this host, and takes its own place
+		h.charge(old, 0)
+		h.admit(c)
+	case h.refuseForMemory(c):
+	case isFirst && h.maxFilterMemory(c.clientID) == 0:
+		h.awaitTurn(c)
+	default:
+		h.arrivalsByID[c.clientID]++
+		h.arrivals = append(h.arrivals, c)
+		h.admitArrivals()
 	}
-	h.arrivalsByID[c.clientID]++
-	h.arrivals = append(h.arrivals, c)
-	h.admitArrivals()
 }
 
 // admitArrivals decides on as many waiting connects as it can.
 func (h *host) admitArrivals() {
-	for len(h.arrivals) > 0 && h.admission.ExpectedMemory() <= max(h.freeMemory(), 0) {
+	for len(h.arrivals) > 0 && h.admission.ExpectedMemory() <= max(h.freeMemory(h.registry().Session(h.arrivals[0].clientID)), 0) {
 		c := h.arrivals[0]
 		h.arrivals[0] = nil
 		h.arrivals = h.arrivals[1:]
@@ -53,14 +66,17 @@ func (h *host) admitArrivals() {
 		if c.state != connecting {
 			continue
 		}
-		if refusal := h.checkMemory(c); refusal != nil {
-			h.end(c, *refusal, dropWill)
+		if h.refuseForMemory(c) {
 			return // until it is closed, because the next connect may fit into its memory
 		}
-		c.greeting.expectedBytes = h.maxFilterMemory(c.clientID)
-		h.admission.ExpectReaders(c.greeting.expectedBytes)
-		h.awaitTurn(c)
+		h.admit(c)
 	}
+}
+
+func (h *host) admit(c *conn) {
+	c.greeting.expectedBytes = h.maxFilterMemory(c.clientID)
+	h.admission.ExpectReaders(c.greeting.expectedBytes)
+	h.awaitTurn(c)
 }
 
 // finishArrival follows a connect that was accepted or closed.
@@ -72,11 +88,11 @@ func (h *host) finishArrival(g *greeting) {
 
 // maxFilterMemory returns the bytes that a stored session's filters take at this host if they share nothing with other filters.
 func (h *host) maxFilterMemory(clientID string) (bytes int64) {
-	r := h.registry()
-	if r == nil || r.Session(clientID) == nil {
+	s := h.registry().Session(clientID)
+	if s == nil {
 		return 0
 	}
-	for _, stored := range r.Session(clientID).Subscriptions {
+	for _, stored := range s.Subscriptions {
 		bytes += memoryAtHost(&stored.Subscription, true)
 	}
 	return bytes
@@ -123,8 +139,7 @@ func (l *leader) awaitsMemory(c *mqttlog.Command) bool {
 	if expected == 0 && l.admission.UnappliedMemory(frontend.Connections) == 0 {
 		return false
 	}
-	bytes := l.connectMemory(c, l.registry().Session(c.ClientID))
-	return bytes > 0 && !l.fitsMemory(bytes+expected)
+	s := l.registry().Session(c.ClientID)
+	bytes := l.connectMemory(c, s)
+	return bytes > 0 && bytes+expected > l.freeMemory(s)
 }
-
-func (l *leader) fitsMemory(bytes int64) bool { return bytes <= max(l.freeMemory(), 0) }

@@ -142,7 +142,7 @@ func (r *rig) returnAtAnotherHost(filterFormat string, qos byte, budget int64) (
 
 func (r *rig) expectFullBudget() {
 	r.t.Helper()
-	if free := r.broker.freeMemory(); free < -fleetBudget/20 || free > fleetBudget/20 {
+	if free := r.broker.freeMemory(nil); free < -fleetBudget/20 || free > fleetBudget/20 {
 		r.t.Errorf("the fleet leaves %d bytes free", free)
 	}
 	expect(r.t, "the expected bytes", r.broker.admission.ExpectedMemory(), 0)
@@ -226,7 +226,7 @@ func TestANewLeaderChargesItsOwnDevicesWithAnyQoS(t *testing.T) {
 				refusedBytes += connectionMemory
 			}
 		}
-		if free := r.broker.freeMemory(); free < 0 || free > refusedBytes+fleetBudget/20 {
+		if free := r.broker.freeMemory(nil); free < 0 || free > refusedBytes+fleetBudget/20 {
 			t.Errorf("with QoS %d, the fleet leaves %d bytes free", qos, free)
 		}
 		expect(t, "the expected bytes", r.broker.admission.ExpectedMemory(), 0)
@@ -239,7 +239,7 @@ func TestANewLeaderAdmitsItsOwnDeviceWhoseFiltersOthersHave(t *testing.T) {
 	r.connect(ids[0], expiresAfter(3600))
 	r.queue.AdmitMemory(frontend.MemoryBudget{Limit: fleetBudget})
 	const freeBytes = 50 << 10 // enough for 50 subscriptions, but not for the interest in their filters
-	fleet := r.returnDuringElection(ids[1:2], fleetBudget-r.broker.freeMemory()+freeBytes)
+	fleet := r.returnDuringElection(ids[1:2], fleetBudget-r.broker.freeMemory(nil)+freeBytes)
 	expect(t, "the CONNACK", fleet[0].received[0].Reason, packet.Success)
 }
 

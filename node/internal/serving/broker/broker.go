@@ -78,6 +78,8 @@ type shared struct {
 	ticks     uint64
 	stopping  bool
 
+	leadersInterest *foreignInterest // nil unless this member leads
+
 	conversion *conversion.Account
 	bridges    *bridging.Bridges
 	readings   readings

@@ -147,7 +147,7 @@ func (h *host) checkConnect(c *conn) *packet.Error {
 	case isReserved && c.line == nil:
 		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "the client ID is reserved for a bridge"}
 	}
-	return h.checkMemory(c)
+	return nil
 }
 
 // willOf checks a will, and translates it. The permission counts now, because the login is gone when the will is due.
@@ -183,7 +183,7 @@ func (h *host) answeredConnect(c *conn, r *response) {
 			h.claims = append(h.claims, claim{c.clientID, c.serial})
 		}
 		// This member may have applied more than the leader had, and so a later connect of the same client ID.
-		if registry := h.registry(); registry != nil && registry.Session(c.clientID) != nil {
+		if h.registry().Session(c.clientID) != nil {
 			h.end(c, takenOver, dropWill)
 			return
 		}

@@ -38,26 +38,26 @@ func MemoryHolders(b *Broker, add func(holder.Holder)) {
 	if !b.registry().IsOpen() {
 		return
 	}
-	var foreignBytes map[mqttlog.Connection]int64
-	if b.leader != nil {
-		foreignBytes = b.leader.foreign.memoryByConnection()
-	}
 	for s := range b.registry().EachSession() {
+		bytes := storedFilterMemory(s)
+		if f := b.leadersInterest; f != nil {
+			bytes += f.memoryOf(len(f.filtersOf[s.Holder]))
+		}
 		if h.byID[s.ClientID] == nil {
-			report(holder.Filters, s.ClientID, len(s.Subscriptions), storedFilterMemory(s)+foreignBytes[s.Holder])
+			report(holder.Filters, s.ClientID, len(s.Subscriptions), bytes)
 		}
 	}
 }
 
-// memoryByConnection divides the leader's interest among the connections, by their numbers of filters.
-func (f *foreignInterest) memoryByConnection() map[mqttlog.Connection]int64 {
-	var allFilters int64
-	for _, filters := range f.filtersOf {
-		allFilters += int64(len(filters))
+// memoryOf returns the part of the leader's interest that belongs to so many filters.
+func (f *foreignInterest) memoryOf(filters int) int64 {
+	return f.directBytes * int64(filters) / int64(max(f.filters, 1))
+}
+
+// memoryIfSilent returns the part of a host, unless the leader has heard that it lives. f may be nil.
+func (f *foreignInterest) memoryIfSilent(host uint64) int64 {
+	if f == nil {
+		return 0
 	}
-	bytes := make(map[mqttlog.Connection]int64, len(f.filtersOf))
-	for c, filters := range f.filtersOf {
-		bytes[c] = f.directBytes * int64(len(filters)) / max(allFilters, 1)
-	}
-	return bytes
+	return f.memoryOf(f.silent[host])
 }

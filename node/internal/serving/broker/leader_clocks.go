@@ -115,6 +115,7 @@ func (l *leader) graceEnd(s *machine.MQTTSession) int64 {
 }
 
 func (l *leader) heardFrom(host uint64) {
+	delete(l.foreign.silent, host)
 	if _, isWatched := l.clocks.heard[host]; isWatched {
 		l.clocks.heard[host] = l.ticks
 	}

@@ -149,7 +149,7 @@ func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 		dueWill = old.Will
 	}
 	memoryBytes := l.connectMemory(c, old)
-	if !l.fitsMemory(memoryBytes) {
+	if memoryBytes > max(l.freeMemory(old), 0) {
 		l.refuse(c, mqttlog.NoMemory, "")
 		return
 	}

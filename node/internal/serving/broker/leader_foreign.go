@@ -32,6 +32,8 @@ type foreignInterest struct {
 
 	filtersOf map[mqttlog.Connection]map[filterKey]bool // of the connected sessions, unless isHeardByHost
 	watchers  map[string]int                            // counts those filters by pattern
+	silent    map[uint64]int                            // and by host, for the hosts that this leader has never heard
+	filters   int                                       // and all of them
 
 	directBytes int64 // the memory of the interest in direct
 
@@ -61,6 +63,7 @@ func (f *foreignInterest) restart() {
 		for _, sub := range s.Subscriptions {
 			if filter := (filterKey{sub.Pattern, sub.Group}); !f.isHeardByHost(s.Holder, filter) {
 				f.watch(s.Holder, filter)
+				f.silent[s.Holder.Host]++
 			}
 		}
 	}
@@ -76,7 +79,7 @@ func (f *foreignInterest) stop() {
 	}
 	*f = foreignInterest{
 		shared: f.shared, direct: map[string]bool{}, covers: covers{shared: f.shared, byPattern: map[string]*cover{}},
-		filtersOf: map[mqttlog.Connection]map[filterKey]bool{}, watchers: map[string]int{},
+		filtersOf: map[mqttlog.Connection]map[filterKey]bool{}, watchers: map[string]int{}, silent: map[uint64]int{},
 	}
 }
 
@@ -150,6 +153,10 @@ func (f *foreignInterest) followFilter(c mqttlog.Connection, filter filterKey) {
 		f.watch(c, filter)
 	default:
 		delete(f.filtersOf[c], filter)
+		f.filters--
+		if f.silent[c.Host] > 0 {
+			f.silent[c.Host]--
+		}
 		f.watchers[filter.pattern]--
 		if f.watchers[filter.pattern] == 0 {
 			delete(f.watchers, filter.pattern)
@@ -163,6 +170,7 @@ func (f *foreignInterest) watch(c mqttlog.Connection, filter filterKey) {
 		f.filtersOf[c] = map[filterKey]bool{}
 	}
 	f.filtersOf[c][filter] = true
+	f.filters++
 	f.watchers[filter.pattern]++
 }
 

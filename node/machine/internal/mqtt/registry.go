@@ -104,8 +104,13 @@ func (r *Registry) Owns(stream command.Incarnation) bool {
 	return r != nil && (stream == r.QueueStream || stream == r.RetainedStream)
 }
 
-// Session returns the session of a client ID, or nil.
-func (r *Registry) Session(clientID string) *Session { return r.sessions[clientID] }
+// Session returns the session of a client ID, or nil. r may be nil.
+func (r *Registry) Session(clientID string) *Session {
+	if r == nil {
+		return nil
+	}
+	return r.sessions[clientID]
+}
 
 // HeldBy returns the session of a connection, or nil. r may be nil.
 func (r *Registry) HeldBy(c mqttlog.Connection) *Session {
