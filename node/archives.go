@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/node/config"
+	"holdfast/node/internal/buffers"
 	"holdfast/node/internal/process/host"
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/recovery/archive"
@@ -69,7 +70,7 @@ func (n *Node) openArchives() {
 		return
 	}
 	common := archive.Options{Cluster: n.config.Cluster.Name, Interval: cfg.Interval, Keep: cfg.Keep, Source: n.beginBackup}
-	common.RecentBytes = host.BufferBytes(16<<20, host.UsableMemory())
+	common.RecentBytes = buffers.ArchiveTail.Of(host.UsableMemory())
 	if cfg.Dir != "" {
 		opt := common
 		path, _ := filepath.Abs(cfg.Dir) // it fails only without a working directory

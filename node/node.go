@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/mesh"
 	"holdfast/node/config"
+	"holdfast/node/internal/buffers"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/edits"
 	"holdfast/node/internal/process/host"
@@ -207,7 +208,7 @@ func (n *Node) openMember() (err error) {
 			limits := memoryLimits(storeBytes)
 			return member.Memory{Limit: limits.Usable, HostLimit: limits.OfHost, HoldsStore: storeInMemory}
 		},
-		MaxQueued: jetstream.MaxQueuedWithin(memory), TailBytes: host.BufferBytes(32<<20, memory), FeedBytes: host.BufferBytes(16<<20, memory),
+		MaxQueued: jetstream.MaxQueuedWithin(memory), TailBytes: buffers.MessageCache.Of(memory), FeedBytes: buffers.RaftTail.Of(memory),
 		Now: func() int64 { return time.Now().UnixNano() }, Elapsed: n.uptime.Elapsed, IsHeapFull: natsembed.IsHeapFull,
 		Random: randomNumber, Restoring: n.notify.ReceivingSnapshot, Alive: n.opening.Reading, Logger: n.logger, Meter: n.meter,
 		Archives: n.archives.holds, Applied: n.archives.offer,

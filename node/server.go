@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/bus"
+	"holdfast/node/internal/buffers"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/process/host"
 )
@@ -22,7 +23,7 @@ func (n *Node) openLinks() (err error) {
 		},
 		DeviceService: n.deviceService, DeviceInputs: n.putDeviceInputs, ServeDevices: n.loop.serve, WakeLoop: n.mail.wake,
 		OnLoop: n.call, Member: n.environment.Member, Level: n.knownLevel, Version: Version,
-		MaxUnreadBytes: host.BufferBytes(bus.DefaultMaxUnread, 2*host.UsableMemory()),
+		MaxUnreadBytes: buffers.UnreadNATS.Of(host.UsableMemory()),
 		RateLimits:     &n.rateLimits,
 		Logger:         n.logger,
 	})

@@ -16,13 +16,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/buffers"
 	"holdfast/node/internal/embedding/natsprivate"
 )
 
 // Defaults and bounds of Options.
 const (
 	DefaultAccount    = "$G"
-	DefaultMaxPending = 64 << 20
+	DefaultMaxPending = buffers.UnsentNATS
 	DefaultMaxUnread  = 64 << 20
 )
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/buffers"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/serving/rights"
 	"holdfast/node/jetstream/internal/env"
@@ -45,7 +46,7 @@ var ReportMappings = report.Mappings
 
 // MaxQueuedWithin returns Options.MaxQueued for a process that may use memory bytes, so that the
 // queue takes at most a quarter of them. It returns 0 for 0, which means unknown.
-func MaxQueuedWithin(memory int64) int { return frontend.MaxQueuedWithin(memory) }
+func MaxQueuedWithin(memory int64) int { return buffers.Publishes.Of(max(memory, 1)) }
 
 // queueGroup is the default of Options.Group.
 const queueGroup = "_holdfast_"

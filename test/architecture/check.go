@@ -78,7 +78,7 @@ func (c *checker) imports(file *ast.File) {
 		switch {
 		case target == c.module || strings.HasPrefix(target, c.module+"/"):
 			inner := strings.TrimPrefix(strings.TrimPrefix(target, c.module), "/")
-			if inner != featureList && inner != lossCauses && inner != memoryHolders && !slices.Contains(c.place.imports, inner) {
+			if inner != featureList && inner != lossCauses && inner != memoryHolders && inner != bufferCaps && !slices.Contains(c.place.imports, inner) {
 				c.report(spec.Pos(), "%s must not import %s", display(c.folder), display(inner))
 			}
 		case !c.place.pure || slices.Contains(c.place.external, target):

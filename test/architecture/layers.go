@@ -25,6 +25,9 @@ const lossCauses = "internal/losscause"
 // memoryHolders names the holders of memory, which all layers report. Every package may import it.
 const memoryHolders = "internal/holder"
 
+// bufferCaps is the table of the large buffers. Every package of node may import it.
+const bufferCaps = "node/internal/buffers"
+
 // natsSchema has the JSON types and the error constructors of the JetStream
 // API, which are not written a second time.
 const natsSchema = "github.com/nats-io/nats-server/v2/server"
@@ -72,6 +75,7 @@ var coreLayers = map[string]layer{
 	"internal/host/atomicfile":    {},
 	"internal/tomltext":           {pure: true},
 	memoryHolders:                 {pure: true},
+	bufferCaps:                    {pure: true},
 	lossCauses:                    {pure: true},
 	featureList:                   {pure: true, imports: []string{"protocol"}},
 	"replication":                 {pure: true, imports: []string{"protocol"}},

@@ -8,6 +8,9 @@ import (
 // Heap is a measurement of the process. LimitBytes is Go's memory limit, which is five eighths of the usable memory.
 type Heap struct{ LiveBytes, LimitBytes int64 }
 
+// MemoryBytes returns the memory from which the limit follows. It is at least 1.
+func (h Heap) MemoryBytes() int64 { return max(min(h.LimitBytes, 1<<60)/5*8, 1) }
+
 func (h Heap) percent(count int64) int64 { return h.LimitBytes / 100 * count }
 
 // SpareBytes is what buffers may take without causing a refusal. Buffers that are part of

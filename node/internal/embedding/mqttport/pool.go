@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/node/internal/buffers"
 	"holdfast/node/internal/embedding/clientguard"
 )
 
@@ -38,7 +39,7 @@ const maxSmallPoolBytes = 64 << 20
 
 // sizePools precedes their first use. The figures are for a node with 512 MiB.
 func (p *Port) sizePools(measure func() clientguard.Heap) {
-	bytes := int(min(max(measure().LimitBytes/10, 8<<20), maxPoolBytes)) // 32 MiB
+	bytes := max(buffers.DevicePool.Of(measure().MemoryBytes()), 8<<20) // 32 MiB
 	p.received.sizeBytes = bytes
 	p.reserved.setSize(bytes / 2)
 	p.passed.setSize(bytes)

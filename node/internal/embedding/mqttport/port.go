@@ -17,6 +17,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/buffers"
 	"holdfast/node/internal/embedding/clientguard"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
@@ -68,7 +69,7 @@ type limits struct {
 var defaultLimits = limits{
 	arrivals: 2048, connectBytes: 96 << 10, connectWait: 10 * time.Second, undecidedWait: 5 * time.Second,
 	writeWait: time.Minute, stallWait: 10 * time.Second, promptWait: 3 * time.Second,
-	closeWait: 2 * time.Second, catchUpWait: time.Second, heardBytes: 32 << 20,
+	closeWait: 2 * time.Second, catchUpWait: time.Second, heardBytes: buffers.Heard,
 }
 
 const (

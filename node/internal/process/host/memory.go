@@ -123,16 +123,6 @@ func WatchMemory(storeInMemory bool) func(storeBytes int64) MemoryLimits {
 	}
 }
 
-// BufferBytes scales a buffer to the usable memory. It returns full for 2 GiB or more and for an
-// unknown amount, and proportionally less for less.
-func BufferBytes(full int, memory int64) int {
-	const ampleMiB = 2048
-	if memory <= 0 {
-		return full
-	}
-	return int(int64(full) * min(max(memory>>20, 1), ampleMiB) / ampleMiB)
-}
-
 // allowedMemory returns the minimum of memory and the limits of the process's control groups and
 // their ancestors. groups is the text of /proc/self/cgroup, and root is the mount point of the
 // control groups. memory.high counts like memory.max: above it, the kernel all but stops a

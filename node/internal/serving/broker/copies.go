@@ -9,6 +9,7 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/buffers"
 	"holdfast/node/machine"
 )
 
@@ -27,7 +28,7 @@ import (
 // maxAllCopyBytes on, each has only fairLiveBytes.
 const (
 	maxCopyBytes    = 8 << 20
-	maxAllCopyBytes = 32 << 20
+	maxAllCopyBytes = buffers.QueueCopies
 	// copyOverhead and claimBytes are about the RAM of a liveCopy without its message, and of a copyClaim.
 	copyOverhead = 128
 	claimBytes   = 64

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/buffers"
 	"holdfast/node/machine"
 )
 
@@ -22,7 +23,7 @@ const (
 	// maxLiveBytes bounds the messages that wait in RAM for one connection. Beyond maxAllLiveBytes for all connections of
 	// an account together, each has only fairLiveBytes.
 	maxLiveBytes    = 16 << 20
-	maxAllLiveBytes = 64 << 20
+	maxAllLiveBytes = buffers.LiveMessages
 	fairLiveBytes   = 64 << 10
 
 	// connectionMemory estimates the RAM of an idle connection, with its socket and its login.

@@ -5,19 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/node/internal/buffers"
 	"holdfast/node/internal/serving/frontend"
 )
 
 // quantum is how many bytes a lane may send in one turn.
 const quantum = 16 << 10
-
-// A publisher of large messages may have many bytes in flight before it waits. nats.go puts an object
-// with 4,000 chunks of 128 KiB outstanding, and gives up if one is refused. So the backlog may be
-// largeFactor times as large for a lane of at most fewMessages, unless the heap is full.
-const (
-	fewMessages = 8192
-	largeFactor = 10
-)
 
 // backlog holds the messages that wait for the window, or for an earlier request. Lanes take turns by deficit
 // round robin.
@@ -64,7 +57,7 @@ func (b *backlog) full(key laneKey, limit int, takesBursts bool) bool {
 	if l == nil || l.bytes <= limit/(len(b.lanes)+1) {
 		return false
 	}
-	return !takesBursts || l.messages.size > fewMessages || b.bytes/largeFactor > limit
+	return !takesBursts || l.messages.size > buffers.BurstMessages || b.bytes/buffers.Burst > limit
 }
 
 // add queues a message. A message of the lane "" may belong to any other lane. So all waiting messages

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"holdfast/node/internal/buffers"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 	"holdfast/protocol"
@@ -213,7 +214,7 @@ func (o *Origin) Forward(place int, m *frontend.Message) {
 		o.send(place, m)
 	case o.backlog.full(key, o.cfg.MaxQueued, o.takesBursts()) && port.Refuse(m, frontend.Busy):
 		o.sharing.noteRefusal(costOf(m), o.ticks)
-	case o.backlog.full(key, 2*o.cfg.MaxQueued, true) || o.backlog.bytes/largeFactor > 2*o.cfg.MaxQueued:
+	case o.backlog.full(key, 2*o.cfg.MaxQueued, true) || o.backlog.bytes/buffers.Burst > 2*o.cfg.MaxQueued:
 		port.Refuse(m, frontend.NoLeader)
 	default:
 		o.enqueue(key, o.accept(place, m))

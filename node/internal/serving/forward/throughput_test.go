@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"holdfast/node/internal/buffers"
 )
 
 // A quiet stream waits behind the wide window, or behind what the log has just taken in a tenth of a second.
@@ -117,7 +119,7 @@ func TestTheBlocksOfABurstAreFreedOverTime(t *testing.T) {
 
 func TestAFullHeapTakesNoBurstOfLargeMessages(t *testing.T) {
 	const size = 128 << 10
-	for isFull, factor := range map[bool]int{false: largeFactor, true: 1} {
+	for isFull, factor := range map[bool]int{false: buffers.Burst, true: 1} {
 		a := newCluster(t).lead("a", 1, 0)
 		a.origin.cfg.IsHeapFull = func() bool { return isFull }
 		a.send("flood", size, slices.Repeat([]string{"flood"}, 120)...)

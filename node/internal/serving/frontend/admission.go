@@ -1,6 +1,9 @@
 package frontend
 
-import "holdfast/node/machine"
+import (
+	"holdfast/node/internal/buffers"
+	"holdfast/node/machine"
+)
 
 // Admission decides for one front end whether the queue, the disks and the memory budget can
 // take another command. All front ends of a Queue share these three.
@@ -17,24 +20,12 @@ type Admission struct {
 // Admission returns the Admission that charges commands to this Batcher's open batch.
 func (b *Batcher) Admission() Admission { return Admission{batcher: b, queue: b.queue} }
 
-// A publisher of large messages may have many bytes in flight before it waits. nats.go puts an
-// object with 4,000 chunks of 128 KiB outstanding (500 MiB), and gives up if one is refused.
-// So the queue may be largeQueueFactor times as large while it has at most fewCommands commands.
-const (
-	fewCommands      = 8192
-	largeQueueFactor = 10
-)
-
 // DefaultMaxQueued is the default and the largest derived value of BatcherOptions.MaxQueued.
-const DefaultMaxQueued = 64 << 20
-
-// MaxQueuedWithin returns BatcherOptions.MaxQueued for a process that may use memory bytes, so
-// that the queue takes at most a quarter of them. It returns 0 for 0, which means unknown.
-func MaxQueuedWithin(memory int64) int { return int(min(memory/4/largeQueueFactor, DefaultMaxQueued)) }
+const DefaultMaxQueued = buffers.MaxPublishes
 
 // Overloaded reports whether the queue can take no further publish of a client.
 func (a Admission) Overloaded() bool {
-	return a.QueueFull() && (a.batcher.queuedCommands > fewCommands || a.queue.queuedBytes/largeQueueFactor > a.batcher.options.MaxQueued)
+	return a.QueueFull() && (a.batcher.queuedCommands > buffers.BurstMessages || a.queue.queuedBytes/buffers.Burst > a.batcher.options.MaxQueued)
 }
 
 // QueueFull reports whether more than MaxQueued bytes wait for the log.

@@ -1,6 +1,9 @@
 package frontend
 
-import "holdfast/node/machine"
+import (
+	"holdfast/node/internal/buffers"
+	"holdfast/node/machine"
+)
 
 // This file serves the deprecated mode in which only the leader listens to clients; see deprecated.go
 // in package jetstream. A member never reaches it, because origins resend their messages.
@@ -60,7 +63,7 @@ func (h *Handoff) Hold(m Message) {
 	for _, b := range h.batcher.queue.batchers {
 		bytes += b.heldBytes
 	}
-	if bytes > largeQueueFactor*h.batcher.options.MaxQueued {
+	if bytes > buffers.Burst*h.batcher.options.MaxQueued {
 		h.policy.RefuseHold(m)
 		return
 	}

@@ -4,13 +4,15 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"holdfast/node/internal/buffers"
 )
 
 const (
 	// MaxReads bounds the reads that wait in a ReadQueue. nats-server queues as many API requests.
 	MaxReads = 10_000
 	// MaxReadBytes bounds the size of those reads together. The last read may exceed the bound.
-	MaxReadBytes = 64 << 20
+	MaxReadBytes = buffers.Reads
 	// ReadSlice is how long reads are served at a stretch, in nanoseconds.
 	ReadSlice = int64(2 * time.Millisecond)
 	// DecideTimeout is how long a read waits for an earlier batch at most, in nanoseconds. A batch

@@ -8,16 +8,17 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/node/internal/buffers"
 	"holdfast/node/internal/serving/httpapi/logins"
 )
 
 const (
 	// maxBodyBytes bounds the bodies of all requests in flight. A single body may be larger, up to max_payload.
-	maxBodyBytes = 32 << 20
+	maxBodyBytes = buffers.HTTPBodies
 	// A body of up to smallBodyBytes does not count, so slow uploads cannot stop small messages.
 	smallBodyBytes = 16 << 10
 	// maxResponseBytes and smallResponseBytes are the same for responses. The response to a write is always small.
-	maxResponseBytes, smallResponseBytes = 64 << 20, 64 << 10
+	maxResponseBytes, smallResponseBytes = buffers.HTTPResponses, 64 << 10
 	// maxReads bounds the reads that are building their response. Each holds a page or a value.
 	maxReads = 32
 	// maxListings bounds the lists of subjects in flight. Each holds 100,000 subjects.

@@ -16,6 +16,8 @@ package window
 import (
 	"math"
 	"time"
+
+	"holdfast/node/internal/buffers"
 )
 
 const (
@@ -24,7 +26,7 @@ const (
 	// maxBytes holds two full deliveries, so a fast worker reads one while the next is committed.
 	maxBytes = 8 << 20
 	// sharedBytes is the sum at which all windows have shrunk to MinBytes.
-	sharedBytes = 32 << 20
+	sharedBytes = buffers.PullWindows
 	// messageBytes stands for the subjects of a delivery, which the server does not count.
 	messageBytes = 128
 
