@@ -4,11 +4,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
 )
 
 // restart replaces the broker by one that has only the replicated state.
@@ -33,6 +37,11 @@ func TestAFullFleetGetsBackInWhenAllReconnectAtOnce(t *testing.T) {
 			t.Run(fmt.Sprint(outage, " seed ", seed), func(t *testing.T) {
 				m := newMemoryModel(t, seed)
 				fleet := m.fillWithDevices(seed%3 > 0)
+				if fleet[0].expiry > 0 { // a member's tables grow a little with the entries of the reconnects
+					m.commit(func(b *machine.Batch) {
+						b.CreateStream(&server.StreamConfig{Name: "DRIFT", Storage: server.FileStorage, Description: strings.Repeat("x", 10_000)})
+					})
+				}
 				shuffle := func() { m.random.Shuffle(len(fleet), func(i, j int) { fleet[i], fleet[j] = fleet[j], fleet[i] }) }
 				for range 2 {
 					shuffle()

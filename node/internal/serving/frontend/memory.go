@@ -47,20 +47,20 @@ type allowance struct{ headroom, credit int64 }
 func (b *MemoryBudget) allowances() [purposes]allowance {
 	half := b.Reserve / 2
 	// Any fleet uses up the credit that its clients share. So they get more headroom, but less than a small stream's credit.
-	ofClients := func(ceiling, margin int64) allowance {
-		headroom := max(min(b.Reserve+b.Credit, 2*b.Credit)/2, ceiling-b.Credit)
-		return allowance{headroom + margin, ceiling - headroom}
+	ofClients := func(usual, margin int64) allowance {
+		headroom := max(usual, min((b.Reserve+b.Credit)/2, b.Credit))
+		return allowance{headroom + margin, usual + b.Credit - headroom}
 	}
 	return [purposes]allowance{
 		ForGrowth:     {0, b.Credit},
 		ForQueueing:   {b.Credit / 2, b.Credit},
-		ForConsumer:   ofClients(b.Credit, 0),
+		ForConsumer:   ofClients(0, 0),
 		ForReplacing:  {half, b.Credit},
-		ForClient:     ofClients(half+b.Credit, 0),
+		ForClient:     ofClients(half, 0),
 		ForDelivering: {2 * half, b.Credit},
-		ForConnection: ofClients(2*half+b.Credit, 0),
-		// The last device of a fleet gets in before its filters count. In another order, a smaller one would stay out.
-		ForReturning: ofClients(2*half+b.Credit, min(b.Reserve/8, 2<<20)),
+		ForConnection: ofClients(2*half, 0),
+		// A full fleet has nothing to spare for the entries and the wills of its own reconnects.
+		ForReturning: ofClients(2*half, min(b.Reserve/8, 2<<20)),
 		ForGivingUp:  {3 * half, b.Credit},
 	}
 }
