@@ -42,14 +42,17 @@ func (f fullFleet) as(name, title string) load {
 // run counts the devices that are connected in the end.
 func (f fullFleet) run(t *turn) measurement {
 	devices := make([]*client, t.scaled(mostDevices))
-	var isFull atomic.Bool
-	t.Parallel(len(devices), clientsAtOnce, func(i int) {
-		if !isFull.Load() {
-			if devices[i] = f.join(t, i, true); devices[i] == nil {
-				isFull.Store(true)
+	for _, clients := range []int{clientsAtOnce, 1} { // the last devices of the first round take each other's place
+		var isFull atomic.Bool
+		t.Parallel(len(devices), clients, func(i int) {
+			if devices[i] == nil && !isFull.Load() {
+				if devices[i] = f.join(t, i, true); devices[i] == nil {
+					isFull.Store(true)
+				}
 			}
-		}
-	})
+		})
+		t.Sleep(t.Length)
+	}
 	atOnce := func(do func(i int)) {
 		t.Parallel(len(devices), len(devices), func(i int) {
 			if devices[i] != nil {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"flag"
-	"math"
 	"testing"
 	"time"
 
@@ -18,13 +17,18 @@ func TestFullFleetsFitIntoMemory(t *testing.T) {
 	}
 	o := trialOptions(t)
 	o.scale, o.Length = 1, 3*time.Second
-	bounds := map[string]struct{ least, most float64 }{
-		"memory-2k":        {1, 22 << 10},
-		"full-clean":       {10_000, math.Inf(1)},
-		"full-persistent":  {4400, math.Inf(1)},
-		"full-stalled":     {10_000, math.Inf(1)},
-		"full-tls":         {8174, math.Inf(1)}, // as in release 1.0
-		"full-tls-stalled": {8174, math.Inf(1)},
+	// With TLS, release 1.0 admitted 8,176 devices, and their packets come on top of a larger connection.
+	const withTLS, peakWithTLSMiB = 8176, 576
+	bounds := map[string]struct {
+		least, most float64
+		peakMiB     int64
+	}{
+		"memory-2k":        {1, 22 << 10, defaultLimitMiB},
+		"full-clean":       {10_000, mostDevices - 1, defaultLimitMiB},
+		"full-persistent":  {4400, mostDevices - 1, defaultLimitMiB},
+		"full-stalled":     {10_000, mostDevices - 1, defaultLimitMiB},
+		"full-tls":         {withTLS, mostDevices - 1, peakWithTLSMiB},
+		"full-tls-stalled": {withTLS, mostDevices - 1, peakWithTLSMiB},
 	}
 	for _, l := range loads {
 		want, isBounded := bounds[l.name]
@@ -40,8 +44,8 @@ func TestFullFleetsFitIntoMemory(t *testing.T) {
 				m = l.run(turn)
 			})
 			t.Logf("%s: %.0f, with a peak of %d MiB", l.title, m.figure, m.peakBytes>>20)
-			if err != nil || m.figure < want.least || m.figure > want.most || m.peakBytes > defaultLimitMiB<<20 {
-				t.Errorf("want from %.0f to %.0f, within %d MiB: %v", want.least, want.most, defaultLimitMiB, err)
+			if err != nil || m.figure < want.least || m.figure > want.most || m.peakBytes > want.peakMiB<<20 {
+				t.Errorf("want from %.0f to %.0f, within %d MiB: %v", want.least, want.most, want.peakMiB, err)
 			}
 		})
 	}
