@@ -123,6 +123,7 @@ const (
 	BackupMaker       = 11 // store: the file with the time of the last backup also names its member
 	QueuedRepublishes = 11 // command: the outbox brings a republished message to MQTT sessions
 	EventsFile        = 11 // file: the store's directory may have the member's events
+	ContainerBudget   = 11 // the memory budget of a container no longer gives way to a state that grows
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
