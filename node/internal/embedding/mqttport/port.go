@@ -17,13 +17,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/buffers"
 	"holdfast/node/internal/embedding/clientguard"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/ratelimit"
 )
 
-// Options join a Port to the node. The functions are safe for concurrent use, and only Serve may block.
+// Options join a Port to the node. The functions are safe for concurrent use, and only Serve and ReturnMemory may block.
 type Options struct {
 	// Service says who serves a new connection.
 	Service func() device.Service
@@ -41,6 +42,8 @@ type Options struct {
 	LinksClusters func() bool
 	// RateLimits apply to the devices. Nil stands for none.
 	RateLimits *ratelimit.Limits
+	// ReturnMemory gives unused heap back to the system. It may be nil.
+	ReturnMemory func()
 	// Version is that of the program, for the topics below $SYS.
 	Version string
 	Logger  *slog.Logger
@@ -66,7 +69,7 @@ type limits struct {
 var defaultLimits = limits{
 	arrivals: 2048, connectBytes: 96 << 10, connectWait: 10 * time.Second, undecidedWait: 5 * time.Second,
 	writeWait: time.Minute, stallWait: 10 * time.Second, promptWait: 3 * time.Second,
-	closeWait: 2 * time.Second, catchUpWait: time.Second, heardBytes: 32 << 20,
+	closeWait: 2 * time.Second, catchUpWait: time.Second, heardBytes: buffers.Heard,
 }
 
 const (
@@ -109,6 +112,7 @@ type Port struct {
 	arrivals   list.List // of net.Conn, the oldest first
 	links      map[*link]struct{}
 	latest     map[clientKey]*link // see takeover.go
+	wave       wave
 }
 
 // New returns a Port without a listener.
@@ -274,6 +278,7 @@ func (p *Port) add(l *link) bool {
 		return false
 	}
 	p.links[l] = struct{}{}
+	p.followWave()
 	return true
 }
 
@@ -281,6 +286,7 @@ func (p *Port) remove(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.links, l)
+	p.followWave()
 	if key := l.key(); p.latest[key] == l {
 		delete(p.latest, key)
 	}
@@ -297,6 +303,7 @@ func (p *Port) Reloaded() {
 	p.refreshRouters()
 	for _, l := range p.allLinks() {
 		l.checkSubscriptions()
+		l.reportRights()
 	}
 }
 

@@ -37,8 +37,22 @@ func (h *host) addConnection(link device.Link, clientID string, version packet.V
 	c.pipeline.progressAt = h.ticks
 	h.byLink[c.link] = c
 	h.byNumber[c.id.Number] = c
-	h.admission.ChargeReaders(connectionMemory)
+	h.charge(c, memoryOf(link))
 	return c
+}
+
+func memoryOf(link device.Link) int64 {
+	if light, is := link.(device.Light); is && light.IsLight() {
+		return lightConnectionMemory
+	}
+	return connectionMemory
+}
+
+// charge sets the bytes that a connection takes of the memory budget, without its filters.
+func (h *host) charge(c *conn, bytes int64) {
+	h.admission.ChargeReaders(bytes - c.memory)
+	h.connectionsMemory += bytes - c.memory
+	c.memory = bytes
 }
 
 // connect begins a connection.
@@ -133,7 +147,7 @@ func (h *host) checkConnect(c *conn) *packet.Error {
 	case isReserved && c.line == nil:
 		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "the client ID is reserved for a bridge"}
 	}
-	return h.checkMemory(c)
+	return nil
 }
 
 // willOf checks a will, and translates it. The permission counts now, because the login is gone when the will is due.
@@ -169,7 +183,7 @@ func (h *host) answeredConnect(c *conn, r *response) {
 			h.claims = append(h.claims, claim{c.clientID, c.serial})
 		}
 		// This member may have applied more than the leader had, and so a later connect of the same client ID.
-		if registry := h.registry(); registry != nil && registry.Session(c.clientID) != nil {
+		if h.registry().Session(c.clientID) != nil {
 			h.end(c, takenOver, dropWill)
 			return
 		}

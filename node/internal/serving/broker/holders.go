@@ -3,7 +3,6 @@ package broker
 import (
 	"holdfast/internal/holder"
 	"holdfast/internal/mqtt/mqttlog"
-	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 
@@ -25,25 +24,13 @@ func storedFilterMemory(s *machine.MQTTSession) int64 {
 	return int64(len(s.Subscriptions)) * mqttlog.SubscriptionMemory
 }
 
-// admissionOf is for a session and its filters. The session may be nil.
-func (l *leader) admissionOf(s *machine.MQTTSession) frontend.Admission {
-	used, _ := l.registry().UsageOfAll()
-	return l.admission.ForClient(int64(used.Sessions+used.Subscriptions), storedFilterMemory(s))
-}
-
-// retainedAdmission is for a new retained topic.
-func (l *leader) retainedAdmission() frontend.Admission {
-	r := l.registry()
-	return l.admission.ForHolder(l.admission.HeldBy(l.Machine.StreamOf(r.RetainedStream)) + int64(r.RetainedCount())*mqttlog.RetainedMemory)
-}
-
 // MemoryHolders reports this member's connections, and the filters of all sessions. It visits each client once.
 func MemoryHolders(b *Broker, add func(holder.Holder)) {
 	report := func(kind holder.Kind, client string, count int, bytes int64) {
 		add(holder.Holder{Kind: kind, Account: b.Account, Client: client, Count: int64(count), Bytes: bytes})
 	}
 	h := b.host
-	report(holder.Connections, "", len(h.byLink), int64(len(h.byLink))*connectionMemory)
+	report(holder.Connections, "", len(h.byLink), h.connectionsMemory)
 	for id, c := range h.byID {
 		report(holder.Filters, id, len(c.subscriptions), c.filterMemory+storedFilterMemory(c.session))
 		report(holder.Unsent, id, 0, int64(c.outbound.queueBytes+c.outbound.copies.bytes))
@@ -51,26 +38,26 @@ func MemoryHolders(b *Broker, add func(holder.Holder)) {
 	if !b.registry().IsOpen() {
 		return
 	}
-	var foreignBytes map[mqttlog.Connection]int64
-	if b.leader != nil {
-		foreignBytes = b.leader.foreign.memoryByConnection()
-	}
 	for s := range b.registry().EachSession() {
+		bytes := storedFilterMemory(s)
+		if f := b.leadersInterest; f != nil {
+			bytes += f.memoryOf(len(f.filtersOf[s.Holder]))
+		}
 		if h.byID[s.ClientID] == nil {
-			report(holder.Filters, s.ClientID, len(s.Subscriptions), storedFilterMemory(s)+foreignBytes[s.Holder])
+			report(holder.Filters, s.ClientID, len(s.Subscriptions), bytes)
 		}
 	}
 }
 
-// memoryByConnection divides the leader's interest among the connections, by their numbers of filters.
-func (f *foreignInterest) memoryByConnection() map[mqttlog.Connection]int64 {
-	var allFilters int64
-	for _, filters := range f.filtersOf {
-		allFilters += int64(len(filters))
+// memoryOf returns the part of the leader's interest that belongs to so many filters.
+func (f *foreignInterest) memoryOf(filters int) int64 {
+	return f.directBytes * int64(filters) / int64(max(f.filters, 1))
+}
+
+// memoryIfSilent returns the part of a host, unless the leader has heard that it lives. f may be nil.
+func (f *foreignInterest) memoryIfSilent(host uint64) int64 {
+	if f == nil {
+		return 0
 	}
-	bytes := make(map[mqttlog.Connection]int64, len(f.filtersOf))
-	for c, filters := range f.filtersOf {
-		bytes[c] = f.directBytes * int64(len(filters)) / max(allFilters, 1)
-	}
-	return bytes
+	return f.memoryOf(f.silent[host])
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/node/internal/buffers"
 	"holdfast/node/machine"
 )
 
@@ -22,11 +23,14 @@ const (
 	// maxLiveBytes bounds the messages that wait in RAM for one connection. Beyond maxAllLiveBytes for all connections of
 	// an account together, each has only fairLiveBytes.
 	maxLiveBytes    = 16 << 20
-	maxAllLiveBytes = 64 << 20
+	maxAllLiveBytes = buffers.LiveMessages
 	fairLiveBytes   = 64 << 10
 
 	// connectionMemory estimates the RAM of an idle connection, with its socket and its login.
 	connectionMemory = 20 << 10
+	// lightConnectionMemory takes its place for a device.Light connection. That takes 12 KiB, and the rest pays for the
+	// one packet that each device may have outside all pools.
+	lightConnectionMemory = 16 << 10
 )
 
 // The largest limits that a cluster chooses by itself.
