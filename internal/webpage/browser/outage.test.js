@@ -19,7 +19,9 @@ import { Visit, follow, press, shows } from "./visit.js";
 
 const program = process.env.HOLDFAST ?? "holdfast", hour = 3_600_000, outageMs = 1.5 * hour;
 const site = new Cluster(program, ["n1"]), cloud = new Cluster(program, ["n1"]), visit = new Visit();
-const node = site.member("n1"), journal = join(site.directory, "n1.toml.record.events");
+const node = site.member("n1");
+/** The node chooses between these places by the file system. */
+const journals = [join(site.directory, "n1.toml.record.events"), join(site.directory, "n1", "events")];
 const deviceIDs = ["boiler-1", "meter-7", "door", markup];
 
 let startedAt = 0;
@@ -80,7 +82,7 @@ visit.step("a young site shows its devices and its bridge", async () => {
 
 visit.step("after a power failure, the plots have the outage and the time before it", async () => {
   const hasMessages = (/** @type {string} */ data) => JSON.parse(atob(data)).step.v[6] > 0;
-  await until(() => readJournal(journal).some(({ sample }) => sample && hasMessages(sample.data)));
+  const journal = await until(() => journals.find((file) => readJournal(file).some(({ sample }) => sample && hasMessages(sample.data))));
   const storeBytes = (await status()).store_bytes;
   clearInterval(load);
   await node.kill();
@@ -108,7 +110,7 @@ async function showsTheNight(page, picture) {
   await shows(page, ".health", "Healthy");
   await shows(page, ".figures", /Clients44 MQTT.*MQTT received[1-9].*Disk fullin \d+ (days|years).*Last backup.*on n1/);
   await shows(page, ".events li", "started after a power failure or a reboot");
-  await shows(page, "#mqtt .mark", "started after a power failure or a reboot");
+  await shows(page, "#mqtt .mark.warn", "n1: ");
   // The outage is a sixteenth of the day.
   await until(() => page.evaluate(() => {
     const width = (/** @type {Element} */ element) => element.getBoundingClientRect().width, grid = document.querySelector("#mqtt .grid");
@@ -146,6 +148,7 @@ visit.step("the pointer reads a plot, and the hour has only its own events", asy
   await desk.mouse.move(x + (width * 31) / 32, y - 10);
   await shows(desk, "#mqtt .when", "no record at");
   const firstStart = desk.locator(".events li p", { hasText: /^started$/ });
+  if (await desk.locator(".events .more").isVisible()) await desk.locator(".events .more").click();
   await firstStart.waitFor();
   await press(desk, "Hour");
   await firstStart.waitFor({ state: "detached" });

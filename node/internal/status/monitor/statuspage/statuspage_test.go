@@ -21,7 +21,7 @@ func get(target string, v *streamstats.Inventory) *httptest.ResponseRecorder {
 	mux, response := http.NewServeMux(), httptest.NewRecorder()
 	Register(mux.Handle, Sources{
 		Status: func() *nodestatus.Status { return nil }, StartState: func() string { return "starting: 5 %" },
-		History: history.New(journal.New(), time.Now),
+		History: history.New(journal.New(journal.Options{Clock: func() journal.Reading { return journal.Reading{Date: time.Now()} }}), time.Now),
 		Inventory: func(context.Context) (*streamstats.Inventory, error) {
 			if v == nil {
 				return nil, context.DeadlineExceeded
