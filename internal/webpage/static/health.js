@@ -2,6 +2,7 @@
 
 import { find, h, prose, svg, update } from "./dom.js";
 import { duration, sentence } from "./format.js";
+import { withButtons } from "./remedies.js";
 
 /** @import { Health, Problem, Status, Summary } from "./types.js" */
 /** @typedef {{tone: keyof typeof icons, title: string, text: string}} Verdict */
@@ -106,7 +107,7 @@ export function showVerdict(verdict, node) {
 export function alarmCards(status) {
   const names = status.members.map((member) => member.name);
   return alarmsOf(status).map(({ tone, title, text }) =>
-    h("article", `card alarm ${tone}`, h("h3", "", title), h("p", "", ...prose(sentence(text, names)))));
+    h("article", `card alarm ${tone}`, h("h3", "", title), h("p", "", ...withButtons(sentence(text, names)))));
 }
 
 /** @param {Status} status */

@@ -1,7 +1,8 @@
 // Shows a card for each member and each bridge.
 
-import { bar, fact, h, name, prose } from "./dom.js";
+import { bar, fact, h, name } from "./dom.js";
 import { bytes, count, duration, plural, sentence } from "./format.js";
+import { withButtons } from "./remedies.js";
 
 /** @import { Bridge, Member, Summary, Tone } from "./types.js" */
 
@@ -65,7 +66,7 @@ function card(member, status) {
     repaired > 0 && h("p", "muted", `Repaired ${corrupt(repaired)} since its start`),
     waiting > 0 && h("p", "muted", `Has yet to repair ${corrupt(waiting)}`),
     member.joining && progress(member.joining),
-    notes.length > 0 && h("p", "muted", ...prose(notes.join(" "))));
+    notes.length > 0 && h("p", "muted", ...withButtons(notes.join(" "))));
 }
 
 /** @param {Summary} status */

@@ -81,11 +81,16 @@ function copyable(code) {
 }
 
 /**
+ * Is prose with a button for each command.
+ * @param {string} text
+ */
+export const withButtons = (text) => prose(text).flatMap((part) => (part instanceof HTMLElement ? copyable(part) : [part]));
+
+/**
  * @param {Finding} finding
  * @param {string} lead stands before the remedy
  */
 export function remedy(finding, lead = "") {
-  const text = prose(sentence(finding.remedy)).flatMap((part) => (part instanceof HTMLElement ? copyable(part) : [part]));
   const steps = stepsOfKind[finding.kind]?.(finding) ?? [];
-  return [h("p", "", lead, ...text), ...steps.map(([purpose, command]) => h("p", "step", `${purpose}: `, ...copyable(h("code", "", command))))];
+  return [h("p", "", lead, ...withButtons(sentence(finding.remedy))), ...steps.map(([purpose, command]) => h("p", "step", `${purpose}: `, ...copyable(h("code", "", command))))];
 }
