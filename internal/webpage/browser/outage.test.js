@@ -92,7 +92,7 @@ visit.step("after a power failure, the plots have the outage and the time before
   await site.awaitHealth();
   await connectDevices();
   await promisify(execFile)(program, ["backup", "--file", join(site.directory, "backup"), "--monitor", `${host}:${node.ports.monitor}`]);
-  await shows(visit.desk, ".events", "started after a power failure or a reboot");
+  await shows(visit.desk, ".events", "started after a power failure or a reboot; it stopped some time after");
 
   /** @type {Plot} */
   const { now, points } = await (await fetch(`${node.url}page/plot?span=day`)).json();

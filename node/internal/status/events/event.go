@@ -25,6 +25,8 @@ type Event struct {
 	Account string `json:"account,omitempty"`
 	// Text follows the member's name in a line. It says no more than the status did, and may contain users' text.
 	Text string `json:"text"`
+	// StoppedAfter is the last sign of life before a start that follows no orderly stop.
+	StoppedAfter time.Time `json:"stopped_after,omitzero"`
 	// Count is 0 unless the event has repeated itself. It is then the number of all occurrences, and Last is the newest.
 	Count int       `json:"count,omitempty"`
 	Last  time.Time `json:"last,omitzero"`

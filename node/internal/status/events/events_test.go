@@ -34,7 +34,7 @@ func TestLinesShowAnEventOfSeveralMembersOnce(t *testing.T) {
 			full("n1", 12),
 		},
 		[]Event{
-			{Time: at(0), Member: "n2", Kind: "started", Text: "started"},
+			{Time: at(0), Member: "n2", Kind: "started", Text: "started", StoppedAfter: at(-60)},
 			full("n2", 10),
 			{Time: at(61), Member: "n2", Kind: health.NoSpace, Severity: health.Alarm, Ends: true, Text: "has space again\n\x1b[2J"},
 		},
@@ -42,7 +42,7 @@ func TestLinesShowAnEventOfSeveralMembersOnce(t *testing.T) {
 	printer := Printer{Zone: time.UTC}
 	const want = `Monday, 2027-01-04 (UTC)
 23:58:51  n1     started (3 times until 2027-01-05 00:00:10)
-23:59:00  n2     started
+23:59:00  n2     started; it stopped some time after 23:58
 23:59:10  n1,n2  ALARM: the disk is full
 Tuesday, 2027-01-05 (UTC)
 00:00:01  n2     has space again��[2J

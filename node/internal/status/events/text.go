@@ -41,6 +41,9 @@ func (p *Printer) Lines(all []Event) string {
 			fmt.Fprintln(&b, day)
 		}
 		fmt.Fprintf(&b, "%s  %-*s  %s%s", at.Format(time.TimeOnly), p.width, e.members(), e.label(), printable.Line(e.Text, maxLineBytes))
+		if stop := e.StoppedAfter.In(p.Zone); !stop.IsZero() {
+			fmt.Fprint(&b, "; it stopped some time after ", strings.TrimPrefix(stop.Format("2006-01-02 15:04"), at.Format("2006-01-02 ")))
+		}
 		if e.Count > 1 {
 			fmt.Fprintf(&b, " (%d times %s %s)", e.Count, word, other.In(p.Zone).Format(time.DateTime))
 		}

@@ -220,11 +220,7 @@ func (b *book) beginningOf(l *line, e events.Event) events.Event {
 		e.Count, e.Last = l.Count, b.date(l.Last)
 	}
 	if l.After != nil {
-		after, layout := b.date(*l.After), "15:04 UTC"
-		if after.Format(time.DateOnly) != e.Time.Format(time.DateOnly) {
-			layout = time.DateOnly + " " + layout
-		}
-		e.Text += "; it stopped some time after " + after.Format(layout)
+		e.StoppedAfter = b.date(*l.After)
 	}
 	return e
 }

@@ -119,6 +119,9 @@ func (r *rig) expect(want string) {
 	var got strings.Builder
 	for _, e := range r.Events(time.Time{}) {
 		fmt.Fprintf(&got, "\n%s %s", e.Time.Format(time.TimeOnly), e.Text)
+		if !e.StoppedAfter.IsZero() {
+			got.WriteString(e.StoppedAfter.Format("; it stopped some time after 15:04 UTC"))
+		}
 		if e.Count > 0 {
 			fmt.Fprintf(&got, " (%d times until %s)", e.Count, e.Last.Format(time.TimeOnly))
 		}
