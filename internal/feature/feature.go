@@ -211,6 +211,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a bridge writes nothing for an incoming message with QoS 0 that nobody stores",
 		"a persistent MQTT session can get one copy of a message for each subscription identifier, as Node-RED needs",
 		"persistent MQTT sessions lose no republished message when the leader fails",
+		"the memory budget of an LXC container refuses growth; if the status warns of container_memory, give the container more memory first",
 	},
 }
 

@@ -15,7 +15,8 @@ const (
 	readBufferBytes  = 64 << 10
 )
 
-// readBuffers has a pool for each power of two. A reader may wait for a processor with its buffer, and so may a whole fleet.
+// readBuffers has a pool for each power of two, up to readBufferBytes. A reader may wait for a processor with its buffer, and
+// so may a whole fleet.
 var readBuffers [17]sync.Pool
 
 func getReadBuffer(leastBytes int) *[]byte {

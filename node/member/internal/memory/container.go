@@ -11,8 +11,9 @@ type Container struct {
 
 // Choose returns the RAM that sets the budget, given the bytes of the state and of the store.
 //
-// While the cluster may still have the clients of 1.0 to take back, the container's budget gives way before it refuses any.
-// Afterwards, it gives way only to a state that it cannot have admitted. So a node that has filled it stays within it.
+// Until the upgrade is finalized, the container's budget gives way before it refuses anything, because returning devices
+// count only once they have connected. Afterwards, it gives way only to a state that it cannot have admitted.
+// So a node that has filled it stays within it.
 func (c *Container) Choose(ram RAM, state, store int64, isUpgrading bool) RAM {
 	c.budget = ram.budget()
 	used, reserve := state, c.budget/reserveShare
