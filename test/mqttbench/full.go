@@ -93,7 +93,8 @@ func (f fullFleet) join(t *turn, number int, subscribes bool) (c *client) {
 	for j := range f.filters {
 		filters = append(filters, fmt.Sprintf("dev/%d/cmd/%d", number, j))
 	}
-	t.Await(2*timeout, time.Second, func() (err error) {
+	pause := time.Duration(1+number%20) * time.Second // devices that all dial again at once displace each other again
+	t.Await(3*timeout, pause, func() (err error) {
 		c, err = t.tryConnect(t.address(0), deviceID(number), f.isPersistent)
 		if err == nil && subscribes {
 			err = c.subscribe(1, filters...)

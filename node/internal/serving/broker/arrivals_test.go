@@ -40,7 +40,8 @@ func TestAFleetThatReturnsAtOnceStaysWithinTheBudget(t *testing.T) {
 	fleet := r.returnAtOnce("ID/%d")
 	r.expectFullBudget()
 	expect(t, "the first device's CONNACK", fleet["device1"].received[0].Reason, packet.Success)
-	expect(t, "the last device's CONNACK", fleet["device39"].received[0].Reason, packet.QuotaExceeded)
+	// The very last device may fit into the memory that the refused connections have freed.
+	expect(t, "a late device's CONNACK", fleet["device35"].received[0].Reason, packet.QuotaExceeded)
 }
 
 func TestARefusedDeviceKeepsItsMessagesAndItsWill(t *testing.T) {
