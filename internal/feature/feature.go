@@ -123,7 +123,7 @@ const (
 	BackupMaker       = 11 // store: the file with the time of the last backup also names its member
 	QueuedRepublishes = 11 // command: the outbox brings a republished message to MQTT sessions
 	EventsFile        = 11 // file: the store's directory may have the member's events
-	ContainerBudget   = 11 // the memory budget of a container no longer gives way to a state that grows
+	ContainerBudget   = 11 // file: a container's memory budget counts, unless the store's directory notes that the member had outgrown it
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -213,7 +213,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a bridge writes nothing for an incoming message with QoS 0 that nobody stores",
 		"a persistent MQTT session can get one copy of a message for each subscription identifier, as Node-RED needs",
 		"persistent MQTT sessions lose no republished message when the leader fails",
-		"the memory budget of an LXC container refuses growth; if the status warns of container_memory, give the container more memory first",
+		"in an LXC container, the memory budget follows the container's limit; a member that warns of container_memory now keeps the host's budget",
 	},
 }
 

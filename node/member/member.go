@@ -42,6 +42,8 @@ type Member struct {
 	contacts   []string // as Options.Contacts was told last
 	visitors   []string // and Options.Visitors
 	ticks      uint64   // since Open
+	// savedOutgrown is container.Outgrown as the store's directory has it.
+	savedOutgrown int64
 	// outlived is a store of this process for which mesh.Core.Outlived was true.
 	outlived protocol.StoreID
 	// stopCleared is true once the LocalArchive has no record of an orderly stop.
@@ -77,6 +79,8 @@ func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 	})
 	m.file.Load(o.Definitions)
 	m.memory = memory.New(o.Name, o.Members, o.Logger)
+	m.savedOutgrown = o.Dir.Outgrown()
+	m.container.Outgrown = m.savedOutgrown
 	m.quarantine = quarantine.New(quarantine.Config{
 		Member: o.Name, Dir: o.Dir, Logger: o.Logger, MaxStores: o.QuarantineStores, MaxBytes: o.QuarantineBytes,
 	})
@@ -118,10 +122,10 @@ func (m *Member) admitMemory(measure bool) {
 		return
 	}
 	state, used := s.machine.Memory()+s.queue.ReaderMemory(), s.store.Used()
-	if measure {
+	isUpgrading := s.machine.Level() < feature.ContainerBudget
+	if measure || m.container.Finalizes(isUpgrading) {
 		quarantined := m.quarantine.Bytes()
-		ram := memory.RAM(m.options.Memory(s.store.Size() + quarantined))
-		m.memory.Measured(m.container.Choose(ram, state, used+quarantined, s.machine.Level() < feature.ContainerBudget), quarantined)
+		m.memory.Measured(m.chooseRAM(state, used, quarantined, isUpgrading), quarantined)
 		m.peers.Broadcast(frame.Memory, m.memory.Report(used))
 	}
 	if budget, known := m.memory.Decide(state, used, m.ticks); known {

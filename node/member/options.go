@@ -45,7 +45,8 @@ type Memory struct {
 	Limit int64
 	// HoldsStore says that the store is on a RAM disk, whose pages count against Limit.
 	HoldsStore bool
-	// HostLimit is above Limit in a container whose limit shows only in /proc/meminfo. It counts for a state that has outgrown Limit.
+	// HostLimit is above Limit in a container whose limit shows only in /proc/meminfo. It counts until an upgrade from 1.0 is
+	// finalized, and afterwards if the member had outgrown Limit by then.
 	HostLimit int64
 }
 

@@ -32,6 +32,8 @@ var addedNames = map[string]string{
 	"holdfast/node/member: _holdfast_node_internal_serving_broker_Broker.CopyPerIdentifier": "the same",
 
 	"holdfast/node/member: Memory.HostLimit":        "the node reads the limits, and the member knows whether its state has outgrown one",
+	"holdfast/wal: (*Dir).SaveOutgrown":             "a member must know after a restart that it has outgrown its container",
+	"holdfast/wal: (*Dir).Outgrown":                 "it reads that note",
 	"holdfast/node/member: (*Member).MemoryWarning": "the status says so",
 
 	"holdfast/node/member: DeviceInput.IsExcess": "the broker must record the topic alias of a message that the port drops",

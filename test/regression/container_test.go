@@ -48,7 +48,7 @@ func TestAnUpgradeStopsNoSiteThatHasOutgrownItsContainer(t *testing.T) {
 			}
 			err := node.Get("/status", &status)
 			warns := strings.Contains(fmt.Sprint(status.Problems), "container_memory")
-			if err == nil && (warns != isOfHost || (status.Budget != 2<<20) != isOfHost) {
+			if err == nil && (warns != isOfHost || (status.Budget > 8<<20) != isOfHost) {
 				return fmt.Errorf("the status is %+v", status)
 			}
 			return err
@@ -57,11 +57,20 @@ func TestAnUpgradeStopsNoSiteThatHasOutgrownItsContainer(t *testing.T) {
 	awaitBudget(true)
 	n.js = jetStream(t, s.connect())
 	check(t, n.addKeys(keys, step))
+	s.upgraded = newer
+	s.finalize()
+	// The use says nothing after a restart, because a fleet would be absent.
 	check(t, n.js.PurgeStream("KV_keys"))
+	node.Process.Stop(timeout)
+	s.start()
+	awaitBudget(true)
+	node.Process.Stop(timeout)
+	check(t, os.WriteFile(meminfo, []byte("MemTotal:          65536 kB\n"), 0o600))
+	s.start()
 	awaitBudget(false)
 
 	out, _ := exec.Command("unshare", append(inContainer, newer, "check", "--config", node.Path(servers.ConfigFile))...).CombinedOutput()
-	if !strings.Contains(string(out), "MemoryMax=16M") {
+	if !strings.Contains(string(out), "MemoryMax=64M") {
 		t.Errorf("check does not advise MemoryMax=:\n%s", out)
 	}
 }

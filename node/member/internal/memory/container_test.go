@@ -1,32 +1,59 @@
 package memory
 
-import "testing"
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+)
 
-func TestOnlyASiteThatHasOutgrownItsContainerKeepsTheBudgetOfTheHost(t *testing.T) {
-	container := RAM{Limit: 512 * mib, HostLimit: 24_000 * mib}
-	type step struct {
-		ram                    RAM
-		stateMiB               int64
-		isUpgrading, keepsHost bool
-	}
-	for name, steps := range map[string][]step{
-		"a small site":                 {{container, 100, true, false}, {container, 100, false, false}},
-		"a site that fills its credit": {{container, 100, false, false}, {container, 205, false, false}},
-		"a large site":                 {{container, 300, false, true}, {container, 150, false, true}, {container, 130, false, false}},
-		"a fleet that returns":         {{container, 30, true, false}, {container, 145, true, true}, {container, 170, false, true}},
-		"a container that gets more":   {{container, 300, true, true}, {RAM{Limit: 1024 * mib, HostLimit: container.HostLimit}, 300, true, false}},
-		"a store on a RAM disk":        {{RAM{Limit: container.Limit, HostLimit: container.HostLimit, HoldsStore: true}, 1, false, true}},
-		"a control group":              {{RAM{Limit: 512 * mib, HostLimit: 512 * mib}, 300, true, false}},
-	} {
+// The rule: the host's budget counts until the finalization, and afterwards while the container's is below the use at that
+// moment. Neither a restart nor the later use changes that.
+func TestOnlyTheUseAtTheFinalizationKeepsTheBudgetOfTheHost(t *testing.T) {
+	for seed := range uint64(500) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		ram := RAM{Limit: 512 * mib, HostLimit: 24_000 * mib, HoldsStore: random.IntN(2) == 0}
 		var c Container
-		for i, s := range steps {
-			want := s.ram.Limit
-			if s.keepsHost {
-				want = s.ram.HostLimit
+		var atFinalization int64
+		upgradeSteps := random.IntN(4) // none for a new cluster
+		for step := range 20 {
+			isUpgrading := step < upgradeSteps
+			if step != upgradeSteps && random.IntN(3) == 0 {
+				c = Container{Outgrown: c.Outgrown} // a restart
 			}
-			if got := c.Choose(s.ram, s.stateMiB*mib, 300*mib, s.isUpgrading).Limit; got != want || (c.Warning() != "") != s.keepsHost {
-				t.Errorf("%s, step %d: the limit is %d MiB, want %d; the warning is %q", name, i, got/mib, want/mib, c.Warning())
+			state, store := random.Int64N(300*mib), random.Int64N(100*mib)
+			used := state
+			if ram.HoldsStore {
+				used += store
 			}
+			if isUpgrading {
+				atFinalization = used
+			}
+			isTooSmall := atFinalization > ram.budget()
+			want := ram.Limit
+			if isUpgrading || isTooSmall {
+				want = ram.HostLimit
+			}
+			got, warning := c.Choose(ram, state, store, isUpgrading).Limit, c.Warning()
+			if got != want || (warning != "") != isTooSmall {
+				t.Fatalf("seed %d, step %d: the limit is %d MiB, want %d; the warning is %q", seed, step, got/mib, want/mib, warning)
+			}
+			if _, remedy, warns := strings.Cut(warning, "at least "); warns && !isUpgrading && random.IntN(5) == 0 {
+				_, err := fmt.Sscan(remedy, &ram.Limit)
+				if ram.Limit *= mib; err != nil || ram.budget() <= max(used, atFinalization) {
+					t.Fatalf("seed %d, step %d: %q is no remedy", seed, step, remedy)
+				}
+			}
+		}
+	}
+}
+
+func TestTheLimitOfAControlGroupHasNoException(t *testing.T) {
+	var c Container
+	for _, isUpgrading := range []bool{true, false} {
+		c.Choose(RAM{Limit: 512 * mib, HostLimit: 512 * mib}, 300*mib, 0, isUpgrading)
+		if c.Warning() != "" || c.Outgrown != 0 {
+			t.Errorf("the container is %+v", c)
 		}
 	}
 }

@@ -65,6 +65,9 @@ const (
 // disk, and for the second store that a RAM disk holds during a snapshot transfer.
 func (m RAM) budget() int64 { return max(m.Limit/2-overhead, m.Limit/8) }
 
+// limitFor returns the smallest limit that gives a budget.
+func limitFor(budget int64) int64 { return min(2*(budget+overhead), 8*budget) }
+
 // memberBudget is the budget of one member.
 type memberBudget struct {
 	bytes      int64 // its budget less its quarantined stores, if these are in RAM
