@@ -26,7 +26,7 @@ func buildBroker(b *frontendBuilder, index int) {
 	b.add("MQTT "+account.Name, index, func(node frontend.Node) frontend.Frontend { // no account has a space in its name
 		return broker.New(broker.Options{
 			Machine: b.machine, Node: node.(broker.Node), Queue: b.queue, Router: o.MQTT.Router(account.Name), Logger: o.Logger,
-			Account: account.Name, Host: o.Random() | 1, Incomplete: b.incomplete, MaxQueued: o.MaxQueued,
+			Account: account.Name, Host: o.Random() | 1, Incomplete: b.incomplete, MaxQueued: o.MaxQueued, IsHeapFull: o.IsHeapFull,
 			Users: o.MQTT.Users, RetainDelay: o.MQTT.RetainDelay, CopyPerIdentifier: o.MQTT.CopyPerIdentifier,
 			QueuesQoS0: func() bool { return o.MQTT.Settings.QueuesQoS0 },
 			Bridges:    b.bridgeOptions(),

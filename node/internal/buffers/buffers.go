@@ -15,7 +15,7 @@ var (
 var (
 	Publishes  = Share{4 * Burst, MaxPublishes} // 128 in a Burst, and 51 for open atomic batches, which get four times this
 	UnreadNATS = Share{16, 64 << 20}            // 32, for each account
-	// DevicePool is the unit of the MQTT port's pools. Incoming packets get three, and outgoing ones get one.
+	// DevicePool is the unit of the MQTT port's pools. Incoming packets get three, and outgoing ones one and a half.
 	DevicePool = Share{16, 1 << 30} // 96
 )
 
@@ -27,7 +27,7 @@ const (
 	Burst, BurstMessages = 10, 8192
 )
 
-// Slow readers fill these, and one DevicePool: 256. All but Heard exist for each account.
+// Slow readers fill these, and the outgoing part of DevicePool: 272. All but Heard exist for each account.
 const (
 	UnsentNATS   = 64 << 20
 	PullWindows  = 32 << 20

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"hash/maphash"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/node/internal/serving/broker/device"
@@ -36,6 +37,9 @@ var pieceSeed = maphash.MakeSeed()
 // a pool, so slow subscribers could keep it full with them for ever. They only reduce the spare memory.
 type pieces struct {
 	pools
+	// ownBytes is the RAM of the chunks that no piece holds. See space.go for its bound.
+	ownBytes    atomic.Int64
+	maxOwnBytes int64
 
 	mu     sync.Mutex
 	byHash map[uint64]*piece
@@ -75,7 +79,7 @@ func (ps *pieces) release(p *piece) {
 	}
 }
 
-// chunk is a part of a link's queue. One of its fields is nil.
+// chunk is a part of a link's queue. At most one of its fields is set. An empty chunk waits for space in the socket.
 type chunk struct {
 	own    *[]byte // from writeBuffers
 	shared *piece
@@ -92,7 +96,8 @@ func (l *link) discard(chunks ...chunk) {
 	for _, c := range chunks {
 		if c.shared != nil {
 			l.port.outgoing.release(c.shared)
-		} else {
+		} else if c.own != nil {
+			l.port.outgoing.ownBytes.Add(-int64(cap(*c.own)))
 			recycle(c.own)
 		}
 	}
@@ -131,11 +136,15 @@ func (l *link) enqueueOwn(b []byte) {
 	if len(b) == 0 {
 		return
 	}
+	countedBytes := 0
 	if len(l.queue) == 0 || l.queue[len(l.queue)-1].own == nil {
 		l.queue = append(l.queue, chunk{own: writeBuffers.Get().(*[]byte)})
+	} else {
+		countedBytes = cap(*l.queue[len(l.queue)-1].own)
 	}
 	last := l.queue[len(l.queue)-1].own
 	*last = append(*last, b...)
+	l.port.outgoing.ownBytes.Add(int64(cap(*last) - countedBytes))
 }
 
 var _ device.Rationer = (*link)(nil)

@@ -105,11 +105,16 @@ func (l *link) send(units []byte) (full bool) {
 		l.responses += len(b)
 	}
 	l.isFull = l.isFull || l.unsent >= fullBytes
+	l.startWriting()
+	return l.isFull
+}
+
+// startWriting needs the lock.
+func (l *link) startWriting() {
 	if !l.writing {
 		l.writing = true
 		go l.write()
 	}
-	return l.isFull
 }
 
 // write runs until the queue is empty.
@@ -128,6 +133,9 @@ func (l *link) write() {
 }
 
 func (l *link) writeChunk(c chunk) error {
+	if c == (chunk{}) {
+		return l.awaitSpace()
+	}
 	writeStep := func(rest []byte) (int, error) { return l.conn.Write(rest[:min(len(rest), writeStepBytes)]) }
 	if secured, hasTLS := l.conn.(*tls.Conn); hasTLS {
 		records := recordWriter{conn: secured, unitBytes: l.unitBytes}

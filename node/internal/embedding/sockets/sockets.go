@@ -3,6 +3,7 @@
 package sockets
 
 import (
+	"math"
 	"net"
 	"syscall"
 
@@ -26,6 +27,37 @@ func HasBytes(socket net.Conn) bool {
 		count, _, _ = syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
 	})
 	return count > 0
+}
+
+// SendBuffer returns the size of the kernel's buffer for outgoing bytes, and whether the socket is writable. Linux says so while
+// a third of that buffer is free.
+func SendBuffer(socket net.Conn) (bytes int, isWritable bool) {
+	bytes, isWritable = math.MaxInt, true
+	_ = control(socket, func(fd uintptr) { // a write to a closed socket fails at once
+		if size, err := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUF); err == nil {
+			bytes, isWritable = size, pollsWritable(fd)
+		}
+	})
+	return bytes, isWritable
+}
+
+// AwaitWritable waits until the socket is writable, or until its write deadline.
+func AwaitWritable(conn net.Conn) error {
+	socket, isSocket := conn.(syscall.Conn)
+	if !isSocket {
+		return nil
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return err
+	}
+	return raw.Write(pollsWritable)
+}
+
+// pollsWritable is true after an error too, so that the next write finds it.
+func pollsWritable(fd uintptr) bool {
+	events, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0)
+	return events != 0
 }
 
 func control(conn net.Conn, use func(fd uintptr)) error {

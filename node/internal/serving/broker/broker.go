@@ -61,6 +61,8 @@ type Options struct {
 	CopyPerIdentifier func() bool
 	// Incomplete reports whether a stream still lacks a declared consumer, and must take no message.
 	Incomplete func(*machine.Stream) bool
+	// IsHeapFull reports whether the process is close to its memory limit. It may be nil.
+	IsHeapFull func() bool
 	Gateways   conversion.Gateways
 	Bridges    BridgeOptions
 	MaxQueued  int // see frontend.BatcherOptions

@@ -34,6 +34,7 @@ type outbound struct {
 	lastID      uint16   // unless the connection is durable
 	wrapped     bool     // lastID has overflowed since there was no flight
 
+	space      int  // bytes for the next write, or 0 before hasSpace has asked
 	full       bool // the socket is far behind
 	unreadable bool // the next message waits for its repair
 	receiver   int  // the place in matcher.receivers plus one, during a match
@@ -109,7 +110,7 @@ func (h *host) precedesWindow(c *conn, m *message) bool {
 // copy that the queue has. So a message that nobody has to wait for needs no allocation.
 func (h *host) sendOrQueue(c *conn, out *outgoing) {
 	o := &c.outbound
-	if len(c.out) >= sliceBytes {
+	if len(c.out) > 0 && !c.hasSpace() {
 		h.write(c)
 	}
 	if c.lingering != notLingering {
@@ -118,7 +119,7 @@ func (h *host) sendOrQueue(c *conn, out *outgoing) {
 	}
 	isFirst := len(o.queue)+len(o.copies.claims) == 0 && c.lastQueued() == c.lastSent()
 	isFirst = isFirst && c.pipeline.empty() // clients expect the PUBACK or PUBREC before their own message
-	if isFirst && !o.full && c.mayFly(out.QoS) && h.unsentBytes < maxPumpBytes {
+	if isFirst && !o.full && c.mayFly(out.QoS) && h.unsentBytes < maxPumpBytes && c.hasSpace() {
 		h.sendLive(c, out)
 		return
 	}
@@ -167,10 +168,13 @@ func (o *outbound) addBytes(qos byte, bytes int) {
 // hasQueueSpace keeps a quarter of each limit for QoS 1 and 2, so that a flood with QoS 0 displaces no acknowledged message.
 func (h *host) hasQueueSpace(o *outbound, qos byte) bool {
 	limitWithin := func(allBytes int) int {
-		if h.liveBytes > allBytes {
-			return fairLiveBytes
+		switch {
+		case h.liveBytes <= allBytes:
+			return maxLiveBytes
+		case h.IsHeapFull != nil && h.IsHeapFull(): // the fair shares of a whole fleet exceed the RAM
+			return 0
 		}
-		return maxLiveBytes
+		return fairLiveBytes
 	}
 	if qos == 0 {
 		return o.queueBytes <= limitWithin(maxAllLiveBytes/4*3)/4*3
@@ -231,7 +235,7 @@ func (h *host) deliver(c *conn) (hasMore bool) {
 	}
 	h.releaseCommitted(c)
 	for range sliceMessages {
-		if len(c.out) >= sliceBytes || h.searchBudget <= 0 {
+		if !c.hasSpace() || h.searchBudget <= 0 {
 			break
 		}
 		h.lowerFence(c)

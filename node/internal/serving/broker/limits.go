@@ -21,7 +21,7 @@ const (
 	sharedWindow = 32
 
 	// maxLiveBytes bounds the messages that wait in RAM for one connection. Beyond maxAllLiveBytes for all connections of
-	// an account together, each has only fairLiveBytes.
+	// an account together, each has only fairLiveBytes, and only one message while the heap is full.
 	maxLiveBytes    = 16 << 20
 	maxAllLiveBytes = buffers.LiveMessages
 	fairLiveBytes   = 64 << 10

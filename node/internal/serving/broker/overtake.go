@@ -99,7 +99,7 @@ func (c *conn) awaitsAck() bool {
 func (h *host) overtake(c *conn) (hasMore bool) {
 	o, state := &c.outbound, &c.outbound.overtaking
 	kept, next := state.examined, state.examined
-	for end := min(len(o.queue), next+sliceMessages); next < end && len(c.out) < sliceBytes; next++ {
+	for end := min(len(o.queue), next+sliceMessages); next < end && c.hasSpace(); next++ {
 		out := o.queue[next]
 		if h.passesExamined(c, &out) {
 			h.sendLive(c, &out)

@@ -17,3 +17,16 @@ func (h *host) admitStored(c *conn, at place) bool {
 	}
 	return isAdmitted
 }
+
+// hasSpace reports whether the next write to a connection may have another message. It asks the port once for each write.
+func (c *conn) hasSpace() bool {
+	o := &c.outbound
+	if o.space == 0 && !o.full {
+		o.space = sliceBytes
+		if pacer, paces := c.link.(device.Pacer); paces {
+			o.space = min(sliceBytes, pacer.Space())
+		}
+		o.full = o.space == 0
+	}
+	return len(c.out) < o.space
+}

@@ -189,6 +189,7 @@ type client struct {
 	unreadable     string // a subject
 	unreleased     int
 	full, closed   bool
+	hasNoSpace     bool
 }
 
 func (c *client) Login() *device.Login                { return &c.login }

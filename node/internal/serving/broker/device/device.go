@@ -70,6 +70,12 @@ type Rationer interface {
 	Admit(messageBytes int) bool
 }
 
+// Pacer is an optional part of a [Link] that may take fewer bytes at a time than the broker would send.
+type Pacer interface {
+	// Space returns after how many bytes the next Send must begin no further message. After 0, an Input of kind Drained follows.
+	Space() (bytes int)
+}
+
 // Displaceable is an optional part of a [Link]. The broker calls Displace when another connection takes the client ID over,
 // before the device can learn of that.
 type Displaceable interface{ Displace() }
