@@ -47,7 +47,11 @@ func (n *Node) addRoutes(monitor *monitor.Monitor) {
 	monitor.ServeImports(n.importDatabase)
 	monitor.ServeBridges(bridgePages{n})
 	monitor.ServeReloads(reloadPages{Reviewer: n.reviewer, reloader: n.reloader})
-	var backups http.Handler = backup.NewHandler(n.beginBackup, n.logger)
+	sender := backup.NewHandler(n.beginBackup, n.logger)
+	monitor.HandleForOperator("POST "+backup.OutcomePath, sender.Outcomes(func() {
+		n.journal.Add(events.BackupFailed, "a backup has failed; the output of its command has the cause")
+	}))
+	var backups http.Handler = sender
 	if n.keys.Current != nil {
 		backups = backup.RequireConsent(backups)
 	}

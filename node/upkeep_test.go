@@ -214,6 +214,28 @@ func TestAMemberOnARAMDiskRemembersItsLastBackupAfterABoot(t *testing.T) {
 	}
 }
 
+// The node sends this small backup whole, before the command finds that it cannot keep it.
+func TestABackupThatWasNotWrittenIsAFailureAndDoesNotCount(t *testing.T) {
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{})
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer full.Close()
+	if node.BackupTo(t.Context(), io.Discard, n.MonitorAddr().String(), full) == nil {
+		t.Fatal("a full disk has taken the backup")
+	}
+	var events strings.Builder
+	if err := node.PrintEvents(&events, n.MonitorAddr().String(), time.Time{}, false); err != nil {
+		t.Fatal(err)
+	}
+	if got := events.String(); !strings.Contains(got, "a backup has failed") || strings.Contains(got, "made a backup") {
+		t.Errorf("the events are\n%s", got)
+	}
+	awaitShown(t, n, "last backup: none known")
+}
+
 func TestTheStatusDoubtsABackupWhoseMemberHasLostItsStore(t *testing.T) {
 	t.Parallel()
 	nodes := inprocess.StartCluster(t, servers.Cluster{Secret: secret}, 3)

@@ -42,7 +42,7 @@ type Snapshot struct {
 	LastIndex func() uint64
 	// Release lets the member free space again.
 	Release func()
-	// Sent is called when the reader has been sent the whole backup. It may be nil.
+	// Sent is called when the backup counts; see outcome.go. It may be nil.
 	Sent func()
 	// Foundings are those of the log.
 	Foundings []protocol.Founding
@@ -59,6 +59,8 @@ type Handler struct {
 	source Source
 	logger *slog.Logger
 	pace   *pace
+
+	outcomes outcomes
 
 	stallTimeout, graceTime time.Duration
 	partBytes               int64
@@ -99,6 +101,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	id := r.URL.Query().Get("id")
+	if id != "" { // the outcome may arrive before this handler has returned
+		h.outcomes.await(id, snapshot.Sent)
+	}
 	began, index := time.Now(), snapshot.Header.Index
 	h.logger.Info("backup started", "index", index, "bytes", snapshot.Header.Bytes)
 	w.Header().Set("Content-Type", "application/octet-stream")
@@ -112,7 +118,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.logger.Warn("backup aborted", "index", index, "sent", out.sent, "error", err)
 		panic(http.ErrAbortHandler) // breaks the connection, so that any HTTP client sees the failure
 	}
-	if snapshot.Sent != nil {
+	if id == "" && snapshot.Sent != nil {
 		snapshot.Sent()
 	}
 	h.logger.Info("backup sent", "index", index, "bytes", out.sent, "took", time.Since(began).Round(time.Millisecond))

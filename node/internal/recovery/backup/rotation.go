@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -53,11 +52,7 @@ func (r *Rotation) path(name string) string { return filepath.Join(r.dir, filepa
 
 // Route extends Path or PlainPath, so that the node compares its log with the newest backup.
 func (r *Rotation) Route(route string) string {
-	separator := "?"
-	if strings.Contains(route, "?") {
-		separator = "&"
-	}
-	return route + separator + url.Values{tipParameter: {r.newest.Tip}}.Encode()
+	return withParameter(route, tipParameter, r.newest.Tip)
 }
 
 // Write is WriteFile for a file of the directory. fill returns the header of the response to Route.

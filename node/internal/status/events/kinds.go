@@ -1,12 +1,13 @@
 package events
 
-// The kinds of events that are no problems of the status. Their values are released in JSON.
+// The kinds of events that are not among the problems of the status. Their values are released in JSON.
 const (
 	Start           = "start"
 	StartAfterCrash = "start_after_crash"
 	StartAfterBoot  = "start_after_reboot" // or after a power failure, without an orderly stop
 	Stop            = "stop"
 	StopAfterError  = "stop_after_error"
+	Paused          = "paused"
 	Leader          = "leader"
 	Members         = "members" // the member list has changed
 	Healed          = "healed"
@@ -14,6 +15,7 @@ const (
 	Reloaded        = "reloaded"
 	Upgrade         = "upgrade"
 	Backup          = "backup"
+	BackupFailed    = "backup_failed"
 	Restore         = "restore"
 
 	// These have a beginning and an end.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -21,6 +23,21 @@ func Download(ctx context.Context, monitor, path string) (io.ReadCloser, error) 
 // Post is Download for a request with a body.
 func Post(ctx context.Context, monitor, path string, body []byte) (io.ReadCloser, error) {
 	return startDownload(ctx, monitor, http.MethodPost, path, body)
+}
+
+// PostOutcome tells a node whether a backup was written. A node of release 1.0 has no such route, and has counted the backup already.
+func PostOutcome(monitor, path, id string, isWritten bool) error {
+	form := url.Values{"id": {id}, "written": {strconv.FormatBool(isWritten)}}
+	response, err := send(context.Background(), requestTimeout, monitor, http.MethodPost, path+"?"+form.Encode(), nil)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode == http.StatusOK || response.StatusCode == http.StatusNotFound {
+		return nil
+	}
+	text, _ := io.ReadAll(io.LimitReader(response.Body, 4<<10)) // only for the message
+	return &refusal{monitor, response.StatusCode, strings.TrimSpace(string(text))}
 }
 
 func startDownload(ctx context.Context, monitor, method, path string, body []byte) (io.ReadCloser, error) {

@@ -71,7 +71,7 @@ type Status struct {
 	BlockedDeadLetters int `json:"blocked_dead_letters,omitempty"`
 	// KeyOrder describes the consumers with order per key that hold messages back.
 	KeyOrder KeyOrderStatus `json:"key_order,omitzero"`
-	// LastBackup is when the last backup that any member has sent completely was begun. It is zero
+	// LastBackup is when the last backup that any member has completed was begun. It is zero
 	// if this node knows of none.
 	LastBackup time.Time `json:"last_backup,omitzero"`
 	// LastBackupMember has made that backup, or is "" if that is unknown. LastBackupDoubt is "" unless a warning says that the
