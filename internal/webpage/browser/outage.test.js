@@ -80,6 +80,17 @@ visit.step("a young site shows its devices and its bridge", async () => {
   await visit.both("young", ".events", "became the leader");
 });
 
+visit.step("the verdict of a node that hangs does not look current", async () => {
+  node.signal("SIGSTOP");
+  try {
+    await shows(visit.desk, "#trouble", "has not responded");
+    assert.equal(await visit.desk.locator("#view.stale").count(), 1);
+  } finally {
+    node.signal("SIGCONT");
+  }
+  await visit.desk.locator("#trouble:empty").waitFor({ state: "attached" });
+});
+
 visit.step("after a power failure, the plots have the outage and the time before it", async () => {
   const hasMessages = (/** @type {string} */ data) => JSON.parse(atob(data)).step.v[6] > 0;
   const journal = await until(() => journals.find((file) => readJournal(file).some(({ sample }) => sample && hasMessages(sample.data))));

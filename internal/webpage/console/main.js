@@ -19,7 +19,7 @@ import { errorText, heading, tab } from "./widgets.js";
 
 /** @import { Route, User, View } from "./types.js" */
 
-const renewMs = 1000;
+const renewMs = 1000, overdueMs = 6000;
 const main = find("#view"), trouble = find("#trouble");
 
 /** @type {User | undefined} */
@@ -100,6 +100,12 @@ function replace(view) {
   if (!kept) scrollTo(0, 0);
 }
 
+/** @param {string | false} text why the view is outdated */
+function showTrouble(text) {
+  main.classList.toggle("stale", !!text);
+  update(trouble, text);
+}
+
 /** Shows the view of the address until the user goes elsewhere. */
 async function follow() {
   visit.abort();
@@ -109,11 +115,13 @@ async function follow() {
   announce("");
   main.ariaBusy = "true";
   for (let shown = false; !route.signal.aborted; await pause()) {
+    // A machine that hangs refuses nothing. Its last verdict must not look current meanwhile.
+    const overdue = setTimeout(() => route.signal.aborted || showTrouble("The node has not responded for some seconds."), overdueMs);
     const view = await load(route).catch((/** @type {Refusal} */ error) => error);
+    clearTimeout(overdue);
     if (route.signal.aborted) return;
     showHeader(route);
-    main.classList.toggle("stale", view instanceof Refusal);
-    update(trouble, view instanceof Refusal && `${errorText(view)} Trying again…`);
+    showTrouble(view instanceof Refusal && `${errorText(view)} Trying again…`);
     if (view instanceof Refusal) continue;
     document.title = `${view.title} · Holdfast`;
     main.ariaBusy = null;
