@@ -48,7 +48,7 @@ func TestEventsOfAllMembersAreListedInTheOrderOfTime(t *testing.T) {
 
 	var list struct {
 		Events []struct {
-			Time         time.Time
+			Time, Last   time.Time
 			Member, Kind string
 		}
 	}
@@ -58,7 +58,7 @@ func TestEventsOfAllMembersAreListedInTheOrderOfTime(t *testing.T) {
 	started := map[string]bool{}
 	for i, e := range list.Events {
 		started[e.Member] = started[e.Member] || e.Kind == "start"
-		if i > 0 && e.Time.Before(list.Events[i-1].Time) {
+		if i > 0 && e.Last.IsZero() && e.Time.Before(list.Events[i-1].Time) {
 			t.Errorf("%+v follows %+v", e, list.Events[i-1])
 		}
 	}

@@ -145,11 +145,12 @@ func TestAnAlarmRunsACommandAsTheManualSays(t *testing.T) {
 	node.Kill()
 	l.serve(run)
 	l.enter("nats stream add ORDERS --subjects 'orders.>' --defaults")
-	l.enter("until test -s phone; do nats pub -q -J orders.new '{{ Random 500000 500000 }}' --count 4 || sleep 0.1; done >/dev/null 2>&1")
-	if sent := l.enter("cat phone", "free space"); strings.Contains(sent, "started") {
-		t.Errorf("the phone has got more than the alarm:\n%s", sent)
+	l.enter("until holdfast status | grep -q '^NO FREE SPACE'; do nats pub -q -J orders.new '{{ Random 500000 500000 }}' --count 4 || :; done >/dev/null 2>&1")
+	l.await("holdfast events", "ALARM: ")
+	l.enter(`alarm=$(holdfast events | sed -n 's/.*ALARM: //p' | tail -1 | cut -c 1-20); until grep -F "$alarm" phone; do sleep 0.1; done`, " n1: ")
+	if sent := l.enter("cat phone"); strings.Contains(sent, "started") {
+		t.Errorf("the phone has got more than the problems:\n%s", sent)
 	}
-	l.enter("holdfast events", "started", "ALARM: ")
 }
 
 // The machine of n1 is dead. That of n2 has a holdfast that shows how it was called.

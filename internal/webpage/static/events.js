@@ -8,7 +8,7 @@ import { clock, dayOf, exact, moment } from "./format.js";
 /** @import { EventList, SiteEvent, Tone } from "./types.js" */
 
 /** These events are no problems of the status, but an operator looks for them. */
-const unplanned = ["start_after_crash", "start_after_reboot", "stop_after_error", "not_serving", "member_down", "bridge_down"];
+const unplanned = ["start_after_crash", "start_after_reboot", "stop_after_error", "paused", "not_serving", "member_down", "bridge_down", "backup_failed"];
 
 /**
  * @param {SiteEvent} event
@@ -45,7 +45,7 @@ function item(event) {
     h("time", "muted", `${dayOf(time)}, ${clock(time, true)}`),
     h("span", "who", name(membersOf(event))),
     h("p", "", event.severity === "alarm" && !event.ends && h("span", "toned", "Alarm: "), name(event.text),
-      !!event.stopped_after && `; it stopped some time after ${moment(Date.parse(event.stopped_after))}`,
+      !!event.stopped_after && !event.count && `; it stopped some time after ${moment(Date.parse(event.stopped_after))}`,
       !!event.count && h("span", "muted", ` (${exact(event.count)} times since ${moment(Date.parse(event.time))})`)));
 }
 

@@ -19,7 +19,7 @@ func listEvents(r *request) (any, error) {
 		if e.Account != "" {
 			return e.Account != r.Account
 		}
-		return e.Severity != "" && !alone && !slices.Contains(namelessKinds, e.Kind)
+		return e.Severity != "" && !alone && e.Kind != events.NotServing && !slices.Contains(namelessKinds, e.Kind)
 	})
 	return list.Merged(), nil
 }

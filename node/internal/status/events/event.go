@@ -16,7 +16,7 @@ type Event struct {
 	Also []string `json:"also,omitempty"`
 	// Kind is one of the constants, or the kind of a problem.
 	Kind string `json:"kind"`
-	// Severity is "" unless a problem of the status begins or ends.
+	// Severity is "" unless a problem of the status begins or ends. Not serving is an alarm.
 	Severity health.Severity `json:"severity,omitempty"`
 	Ends     bool            `json:"ends,omitempty"`
 	// Subject tells the problems of one kind apart. Members that see the same thing give it the same subject.
@@ -48,7 +48,7 @@ type Query struct {
 	Known []string
 }
 
-// List has the events of a site, the oldest first.
+// List has the events of a site, in the order of their last occurrences.
 type List struct {
 	Events []Event `json:"events"`
 	// Missing names the members that have not responded.

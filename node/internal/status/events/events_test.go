@@ -41,11 +41,11 @@ func TestLinesShowAnEventOfSeveralMembersOnce(t *testing.T) {
 		[]Event{full("n3", 3600)})
 	printer := Printer{Zone: time.UTC}
 	const want = `Monday, 2027-01-04 (UTC)
-23:58:51  n1     started (3 times until 2027-01-05 00:00:10)
 23:59:00  n2     started; it stopped some time after 23:58
 23:59:10  n1,n2  ALARM: the disk is full
 Tuesday, 2027-01-05 (UTC)
 00:00:01  n2     has space again��[2J
+00:00:10  n1     started (3 times since 2027-01-04 23:58:51)
 00:59:00  n3     ALARM: the disk is full
 `
 	if got := printer.Lines(list.Merged().Events); got != want {
@@ -57,7 +57,7 @@ func TestLastKeepsAnOldEventThatHasJustRepeated(t *testing.T) {
 	list := gather(Query{Last: 2}, []Event{
 		{ID: "flaps", Time: night, Last: night.Add(time.Hour), Count: 2}, {ID: "old", Time: night.Add(1)}, {ID: "new", Time: night.Add(2)},
 	})
-	if len(list.Events) != 2 || list.Events[0].ID != "flaps" || list.Events[1].ID != "new" {
+	if len(list.Events) != 2 || list.Events[0].ID != "new" || list.Events[1].ID != "flaps" {
 		t.Errorf("got %+v", list.Events)
 	}
 }

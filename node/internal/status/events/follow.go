@@ -39,7 +39,7 @@ func (f *Follower) News(l *List) []Event {
 		}
 	}
 	f.counts = counts
-	slices.SortStableFunc(news.Events, func(a, b Event) int { return a.Newest().Compare(b.Newest()) })
+	sortByNewest(news.Events)
 	before := len(f.told)
 	for _, e := range news.Events {
 		f.tell(e)
@@ -56,7 +56,7 @@ func (f *Follower) tell(e Event) {
 		if !first.isAboutTheSame(&e) {
 			continue
 		}
-		if first.Member != e.Member && !slices.Contains(first.Also, e.Member) && first.Newest().Sub(e.Newest()).Abs() <= together {
+		if !first.wasSeenBy(e.Member) && first.Newest().Sub(e.Newest()).Abs() <= together {
 			first.Also = append(first.Also, e.Member)
 			return
 		}

@@ -34,7 +34,7 @@ func ParseQuery(form url.Values) (q Query, err error) {
 func (q Query) Select(all []Event) List {
 	all = slices.DeleteFunc(all, func(e Event) bool { return e.Newest().Before(q.Since) })
 	if q.Last > 0 && len(all) > q.Last {
-		slices.SortStableFunc(all, func(a, b Event) int { return a.Newest().Compare(b.Newest()) })
+		sortByNewest(all)
 		all = all[len(all)-q.Last:]
 	}
 	hash := fnv.New64a()
@@ -53,7 +53,7 @@ func (l *List) Add(other *List) {
 	l.Events = append(l.Events, other.Events...)
 	l.Notes = append(l.Notes, other.Notes...)
 	l.Digests = append(l.Digests, other.Digests...)
-	slices.SortStableFunc(l.Events, func(a, b Event) int { return a.Time.Compare(b.Time) })
+	sortByNewest(l.Events)
 }
 
 // Merged returns the list with one entry for each event that several members have recorded.
@@ -62,10 +62,6 @@ func (l List) Merged() List {
 	for _, e := range l.Events {
 		if first := findSame(merged, &e); first != nil {
 			first.Also = append(first.Also, e.Member)
-			first.Count = max(first.Count, e.Count)
-			if e.Last.After(first.Last) {
-				first.Last = e.Last
-			}
 		} else {
 			merged = append(merged, e)
 		}
@@ -76,12 +72,20 @@ func (l List) Merged() List {
 
 // findSame returns the entry in which other members describe e, or nil. The entries are in the order of time, and none is after e.
 func findSame(earlier []Event, e *Event) *Event {
-	for i := len(earlier) - 1; i >= 0 && e.Time.Sub(earlier[i].Time) <= together; i-- {
-		if first := &earlier[i]; first.isAboutTheSame(e) && first.Member != e.Member && !slices.Contains(first.Also, e.Member) {
+	for i := len(earlier) - 1; i >= 0 && e.Newest().Sub(earlier[i].Newest()) <= together; i-- {
+		if first := &earlier[i]; first.isAboutTheSame(e) && first.Count == e.Count && !first.wasSeenBy(e.Member) {
 			return first
 		}
 	}
 	return nil
+}
+
+func sortByNewest(all []Event) {
+	slices.SortStableFunc(all, func(a, b Event) int { return a.Newest().Compare(b.Newest()) })
+}
+
+func (e *Event) wasSeenBy(member string) bool {
+	return e.Member == member || slices.Contains(e.Also, member)
 }
 
 // isAboutTheSame is false for events that have neither a problem nor a subject. Those are about their own member, like a start.

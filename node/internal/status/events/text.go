@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/health"
 	"holdfast/internal/host/printable"
 )
 
@@ -16,14 +15,12 @@ const maxLineBytes = 2000
 // Printer turns events into lines. It begins each day with a line that has the date.
 type Printer struct {
 	Zone *time.Location
-	// AtNewest dates a repeated event by its last occurrence instead of its first.
-	AtNewest bool
 
 	day   string
 	width int // of the column of members
 }
 
-// Lines returns a line for each event. The time and the members are one word each, and only an alarm has "ALARM:" as the third.
+// Lines returns a line for each event. The time and the members are one word each, and the beginning of a problem has its severity as the third.
 func (p *Printer) Lines(all []Event) string {
 	for i := range all {
 		p.width = max(p.width, len(all[i].members()))
@@ -31,21 +28,17 @@ func (p *Printer) Lines(all []Event) string {
 	var b strings.Builder
 	for i := range all {
 		e := &all[i]
-		at, other, word := e.Time, e.Last, "until"
-		if p.AtNewest {
-			at, other, word = e.Newest(), e.Time, "since"
-		}
-		at = at.In(p.Zone)
+		at := e.Newest().In(p.Zone)
 		if day := at.Format("Monday, 2006-01-02 (MST)"); day != p.day {
 			p.day = day
 			fmt.Fprintln(&b, day)
 		}
 		fmt.Fprintf(&b, "%s  %-*s  %s%s", at.Format(time.TimeOnly), p.width, e.members(), e.label(), printable.Line(e.Text, maxLineBytes))
-		if stop := e.StoppedAfter.In(p.Zone); !stop.IsZero() {
+		if stop := e.StoppedAfter.In(p.Zone); !stop.IsZero() && e.Count <= 1 {
 			fmt.Fprint(&b, "; it stopped some time after ", strings.TrimPrefix(stop.Format("2006-01-02 15:04"), at.Format("2006-01-02 ")))
 		}
 		if e.Count > 1 {
-			fmt.Fprintf(&b, " (%d times %s %s)", e.Count, word, other.In(p.Zone).Format(time.DateTime))
+			fmt.Fprintf(&b, " (%d times since %s)", e.Count, e.Time.In(p.Zone).Format(time.DateTime))
 		}
 		b.WriteString("\n")
 	}
@@ -58,8 +51,8 @@ func (e *Event) members() string {
 }
 
 func (e *Event) label() string {
-	if e.Severity == health.Alarm && !e.Ends {
-		return "ALARM: "
+	if e.Severity != "" && !e.Ends {
+		return printable.Line(strings.ToUpper(string(e.Severity)), maxLineBytes) + ": "
 	}
 	return ""
 }

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -19,7 +20,7 @@ const (
 	// An occurrence repeats the one before it if it begins within repeatWindow of that one's beginning. A series gets one
 	// line once it has more than separateLines.
 	repeatWindow  = time.Hour
-	separateLines = 2
+	separateLines = 4
 
 	maxTextBytes    = 500
 	maxSubjectBytes = 32
@@ -36,11 +37,15 @@ type key struct {
 // keyOf replaces a subject by its hash if it is long, or if JSON would change it.
 func keyOf(kind string, severity health.Severity, account, subject string) key {
 	if len(subject) > maxSubjectBytes || strings.ToValidUTF8(subject, "") != subject {
-		hash := fnv.New64a()
-		hash.Write([]byte(subject))
-		subject = fmt.Sprintf("%016x", hash.Sum64())
+		subject = hashOf(subject)
 	}
 	return key{kind, severity, account, subject}
+}
+
+func hashOf(text string) string {
+	hash := fnv.New64a()
+	hash.Write([]byte(text))
+	return fmt.Sprintf("%016x", hash.Sum64())
 }
 
 // line is an occurrence, or a series of them. Its end, if it has one, is that of the last occurrence.
@@ -59,6 +64,10 @@ type line struct {
 	IsOpen bool    `json:"open,omitempty"`
 	End    *moment `json:"end,omitempty"`
 	Ending string  `json:"ending,omitempty"` // the text of the end; "" for that of a problem
+	// LastText is the text of a problem at its end, if that has changed.
+	LastText string `json:"last_text,omitempty"`
+	// Earlier is how long the occurrences before the last one have lasted together.
+	Earlier time.Duration `json:"earlier,omitempty"`
 	// IsEndLate says that the line has ended at some time before End.
 	IsEndLate bool `json:"late,omitempty"`
 
@@ -102,12 +111,17 @@ func (b *book) occurrence(k key, text string) *line {
 	return &line{key: k, ID: fmt.Sprintf("%012x", hash.Sum64()>>16), Text: shortened(text, maxTextBytes), First: b.now, Last: b.now, Count: 1}
 }
 
+// shortened drops all commands of a text that it cuts, because half a remedy can do harm.
 func shortened(text string, bytes int) string {
 	const mark = "…"
 	if len(text) <= bytes {
 		return text
 	}
-	return strings.ToValidUTF8(text[:max(bytes-len(mark), 0)], "") + mark
+	text, _, hasCommand := strings.Cut(text[:max(bytes-len(mark), 0)], "`")
+	if clause := max(strings.LastIndex(text, "; "), strings.LastIndex(text, ": ")); hasCommand && clause > 0 {
+		text = text[:clause]
+	}
+	return strings.ToValidUTF8(text, "") + mark
 }
 
 // add takes a new line, and returns the line that holds it from now on.
@@ -125,6 +139,9 @@ func (b *book) add(l *line) *line {
 		return l
 	}
 	first := series[len(series)-1]
+	for _, ended := range series {
+		first.Earlier += b.lengthOf(ended)
+	}
 	for _, later := range series[:len(series)-1] {
 		first.Count, first.Replaces = first.Count+later.Count, append(first.Replaces, later.ID)
 		b.remove(later)
@@ -135,7 +152,19 @@ func (b *book) add(l *line) *line {
 }
 
 func (l *line) takeEnd(from *line) {
-	l.IsOpen, l.End, l.Ending, l.IsEndLate, l.isSaved = from.IsOpen, from.End, from.Ending, from.IsEndLate, false
+	l.IsOpen, l.End, l.IsEndLate, l.isSaved = from.IsOpen, from.End, from.IsEndLate, false
+	l.Ending, l.LastText = from.Ending, from.LastText
+}
+
+// lengthOf returns how long the last occurrence has lasted, or 0 if that is unknown.
+func (b *book) lengthOf(l *line) time.Duration {
+	if l.End == nil || l.IsEndLate {
+		return 0
+	}
+	if length, isKnown := b.between(l.Last, *l.End); isKnown {
+		return length
+	}
+	return 0
 }
 
 // seriesBefore returns the lines that a new line repeats or continues, the newest first.
@@ -156,8 +185,14 @@ func (b *book) seriesBefore(l *line) (series []*line) {
 	return series
 }
 
-func (b *book) end(l *line, ending string, isLate bool) {
-	l.takeEnd(&line{End: new(b.now), Ending: shortened(ending, maxTextBytes/4), IsEndLate: isLate})
+// ending has the text of the end of a link, or the last text of a problem.
+type ending struct{ ofLink, ofProblem string }
+
+func (b *book) end(l *line, text ending, isLate bool) {
+	l.takeEnd(&line{End: new(b.now), Ending: shortened(text.ofLink, maxTextBytes/4), IsEndLate: isLate})
+	if last := shortened(text.ofProblem, maxTextBytes); last != l.Text {
+		l.LastText = last
+	}
 }
 
 func (b *book) remove(l *line) {
@@ -230,12 +265,15 @@ func (b *book) endOf(l *line, e events.Event) events.Event {
 	after := ""
 	if d, isKnown := b.between(l.Last, *l.End); isKnown {
 		after = ", after " + formatDuration(d)
+		if l.Count > 1 {
+			after += fmt.Sprintf(" (%s in all %d times)", formatDuration(l.Earlier+d), l.Count)
+		}
 	}
 	switch {
 	case l.IsEndLate:
 		e.Text = "no longer reports: " + l.Text
 	case l.Ending == "":
-		e.Text = "resolved" + after + ": " + l.Text
+		e.Text = "resolved" + after + ": " + cmp.Or(l.LastText, l.Text)
 	default:
 		e.Text = l.Ending + after
 	}

@@ -84,11 +84,12 @@ func encode(r record, key *wal.Key) []byte {
 		body, slot[5] = key.Wrap(body), 1
 	}
 	if headerBytes+len(body) > slotBytes {
-		if r.Line == nil || len(r.Line.Text) < 16 {
+		if r.Line == nil || len(r.Line.Text)+len(r.Line.LastText) < 32 {
 			return make([]byte, slotBytes)
 		}
 		r.Line = new(*r.Line)
-		r.Line.Text = shortened(r.Line.Text, len(r.Line.Text)*7/8)
+		most := max(len(r.Line.Text), len(r.Line.LastText)) * 7 / 8
+		r.Line.Text, r.Line.LastText = shortened(r.Line.Text, most), shortened(r.Line.LastText, most)
 		return encode(r, key)
 	}
 	slot[4] = version

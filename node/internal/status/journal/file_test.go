@@ -77,13 +77,13 @@ func TestCorruptionCostsOnlyTheSlotsThatItHits(t *testing.T) {
 func TestTheFileFollowsTheEncryptionOfTheStore(t *testing.T) {
 	first, second := must(wal.NewKey([]byte("first"))), must(wal.NewKey([]byte("second")))
 	r := newRig(t).run()
-	for range 3 { // leaves a free slot with the text
+	for range separateLines + 1 { // leaves a free slot with the text
 		r.Add(events.Backup, "a secret")
 		r.pass(time.Second)
 	}
 	for _, keys := range []wal.Keys{{Current: first}, {Current: second, Previous: first}, {Current: second}, {Previous: second}, {}} {
 		r.keys = keys
-		if got := r.run().ofKind(events.Backup); len(got) != 1 || got[0].Count != 3 {
+		if got := r.run().ofKind(events.Backup); len(got) != 1 || got[0].Count != separateLines+1 {
 			t.Fatalf("got %+v", got)
 		}
 		if bytes.Contains(r.file, []byte("a secret")) != (keys.Current == nil) {

@@ -20,6 +20,8 @@ const MaxSampleBytes = 400
 const (
 	// watchInterval is the pause between two looks at the status, and between two writes.
 	watchInterval = time.Second
+	// longPause is the time without a look that counts as an event.
+	longPause = 10 * time.Second
 	// retryPause follows a failed write.
 	retryPause = time.Minute
 	// closeTimeout is how long a stop waits for the file's disk.
@@ -90,9 +92,10 @@ func (j *Journal) Open(places func() []Place, keys wal.Keys) {
 	go func() {
 		ticker := time.NewTicker(watchInterval)
 		defer ticker.Stop()
-		for {
+		for last := j.options.Clock().Up; ; {
 			select {
 			case <-ticker.C:
+				last = j.notePause(last)
 				j.watch()
 				j.wakeWriter()
 			case <-j.closing:
@@ -113,6 +116,15 @@ func (j *Journal) Open(places func() []Place, keys wal.Keys) {
 			}
 		}
 	}()
+}
+
+// notePause takes the time of the last tick, and returns the present one.
+func (j *Journal) notePause(last time.Duration) time.Duration {
+	now := j.options.Clock().Up
+	if now-last >= longPause {
+		j.Add(events.Paused, "runs again, after its process or its machine was paused for "+formatDuration(now-last))
+	}
+	return now
 }
 
 func (j *Journal) wakeWriter() {

@@ -64,7 +64,7 @@ func (m *model) rareEvent() {
 // repeat checks that a series has one line with its count.
 func (m *model) repeat(kind string, occur func(i int)) {
 	m.pass(repeatWindow + time.Second)
-	since, count := m.now, 3+m.random.IntN(200)
+	since, count := m.now, separateLines+1+m.random.IntN(200)
 	for i := range count {
 		occur(i)
 	}

@@ -54,7 +54,7 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 	if s.Reloads != w.last.Reloads && !s.ReloadFailed { // a failure is a problem of the status
 		b.add(b.occurrence(key{Kind: events.Reloaded}, "reloaded its configuration"))
 	}
-	lasts, endings := map[key]bool{}, map[key]string{}
+	lasts, endings := map[key]bool{}, map[key]ending{}
 	w.observeLinks(b, s, lasts, endings)
 	w.observeProblems(b, s, lasts, endings)
 
@@ -67,8 +67,8 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 		if unseenFor[l.key] = w.unseenFor[l.key]; s.Serving && w.last.Serving {
 			unseenFor[l.key] += b.now.Up - w.lastAt
 		}
-		if ending, hasEnded := endings[l.key]; hasEnded || unseenFor[l.key] > w.settleTime {
-			b.end(l, ending, !hasEnded)
+		if text, hasEnded := endings[l.key]; hasEnded || unseenFor[l.key] > w.settleTime {
+			b.end(l, text, !hasEnded)
 			delete(unseenFor, l.key)
 			if !hasEnded {
 				delete(w.isLinkDown, l.key)
@@ -78,29 +78,34 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 	w.last, w.lastAt, w.unseenFor = s, b.now.Up, unseenFor
 }
 
-func begin(b *book, k key, text string) {
+// begin opens a line at the time since the boot.
+func begin(b *book, k key, text string, up time.Duration) {
 	l := b.occurrence(k, text)
-	l.IsOpen = true
+	l.IsOpen, l.First.Up, l.Last.Up = true, up, up
 	b.add(l)
 }
 
-func (w *watcher) observeLinks(b *book, s *nodestatus.Status, lasts map[key]bool, endings map[key]string) {
+func (w *watcher) observeLinks(b *book, s *nodestatus.Status, lasts map[key]bool, endings map[key]ending) {
 	for _, l := range linksOf(s) {
 		wasDown, isJudged := w.isLinkDown[l.key]
 		switch {
 		case l.isUp:
-			w.isLinkDown[l.key], endings[l.key] = false, l.up
+			w.isLinkDown[l.key], endings[l.key] = false, ending{ofLink: l.up}
 		case wasDown:
 			lasts[l.key] = true
 		case isJudged || b.now.Up-w.firstAt >= connectTime:
 			w.isLinkDown[l.key], lasts[l.key] = true, true
-			begin(b, l.key, l.down)
+			since := b.now.Up
+			if !isJudged && w.lastAt-w.firstAt < connectTime { // it has been down since the start
+				since = w.firstAt
+			}
+			begin(b, l.key, l.down, since)
 		}
 	}
 }
 
 func linksOf(s *nodestatus.Status) []link {
-	all := []link{{key{Kind: events.NotServing}, s.Serving, strings.TrimSuffix("does not serve: "+s.Waiting, ": "), "serves again"}}
+	all := []link{{key{Kind: events.NotServing, Severity: health.Alarm}, s.Serving, strings.TrimSuffix("does not serve: "+s.Waiting, ": "), "serves again"}}
 	for i := range s.Members {
 		m := &s.Members[i]
 		if m.Name != s.Name {
@@ -118,7 +123,7 @@ func linksOf(s *nodestatus.Status) []link {
 }
 
 // observeProblems knows no kind of problem.
-func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]bool, endings map[key]string) {
+func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]bool, endings map[key]ending) {
 	present := problemsOf(s)
 	isPresent, began := map[key]bool{}, map[key]key{}
 	for _, p := range present {
@@ -138,14 +143,14 @@ func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]b
 				gone = slices.Delete(gone, at, at+1)
 			} else {
 				began[p.key] = p.key
-				begin(b, p.key, p.text)
+				begin(b, p.key, p.text, b.now.Up)
 			}
 		}
 		p.began = began[p.key]
 		lasts[p.began] = true
 	}
 	for _, p := range gone {
-		endings[p.began] = ""
+		endings[p.began] = ending{ofProblem: p.text}
 	}
 	w.problems = present
 }
@@ -205,6 +210,10 @@ func compareFacts(b *book, s *nodestatus.Status) {
 	if changed("release", s.Version) != "" {
 		add(events.Upgrade, s.Version, "runs another release: "+s.Version)
 	}
+	for _, text := range newFoundings(b, s.Foundings) {
+		add(events.Founding, text, "the cluster has a new lineage: "+text)
+		changed("store", s.Store) // a founding gives a new store, which is no healing
+	}
 	if !s.Serving {
 		return
 	}
@@ -219,10 +228,27 @@ func compareFacts(b *book, s *nodestatus.Status) {
 	if list := strings.Join(names, ", "); changed("members", list) != "" {
 		add(events.Members, list, "the members are now "+list)
 	}
-	hasNewStore := changed("store", s.Store) != ""
-	if changed("lineage", s.Lineage) != "" && len(s.Foundings) > 0 {
-		add(events.Founding, s.Lineage, "the cluster has a new lineage: "+s.Foundings[len(s.Foundings)-1])
-	} else if hasNewStore {
+	if changed("store", s.Store) != "" {
 		add(events.Healed, "", "has healed: it serves from a new store, with the data of the other members")
 	}
+}
+
+// newFoundings returns those that the member has not had before. It returns none for the first that it sees.
+func newFoundings(b *book, all []string) (added []string) {
+	const name = "foundings"
+	former := b.facts.Values[name]
+	var hashes []string
+	for _, text := range all {
+		hash := hashOf(text)
+		hashes = append(hashes, hash)
+		// A restored store founds once more at its start. That step loses nothing, but saying so would hide what the restore has lost.
+		isSequel := len(added) > 0 && strings.HasSuffix(text, "no acknowledged write is lost")
+		if former != "" && !strings.Contains(former, hash) && !isSequel {
+			added = append(added, text)
+		}
+	}
+	if value := strings.Join(hashes, " "); value != "" && value != former {
+		b.facts.Values[name], b.facts.isSaved = value, false
+	}
+	return added
 }

@@ -1,11 +1,13 @@
 package journal
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"holdfast/internal/health"
 	"holdfast/internal/mqtt/bridge"
+	"holdfast/node/internal/status/events"
 	"holdfast/node/internal/status/nodestatus"
 )
 
@@ -35,9 +37,9 @@ const nightEvents = `
 01:00:02 became the leader
 01:58:05 bridge "cloud" is down: connection refused
 02:14:07 started after a power failure or a reboot; it stopped some time after 01:58 UTC
-02:24:07 does not serve: no leader
+02:14:07 does not serve: no leader
 03:24:07 bridge "cloud" is up again, after 1 h 26 min
-03:24:07 serves again, after 1 h 0 min
+03:24:07 serves again, after 1 h 10 min
 03:24:07 became the leader
 03:24:07 stopped in an orderly way`
 
@@ -66,9 +68,29 @@ func TestAProblemWhoseTextChangesIsOneProblem(t *testing.T) {
 01:00:02 started
 01:01:02 n2 cannot repair 1 entry of "7" yet: the disk is full
 01:02:02 n2 cannot repair 1 entry of "8" yet: the disk is full
-01:04:02 resolved, after 2 min: n2 cannot repair 1 entry of "8" yet: the disk is full
-01:05:02 resolved, after 4 min: n2 cannot repair 1 entry of "7" yet: the disk is full
+01:04:02 resolved, after 2 min: n2 cannot repair 2 entries of "8" yet: the disk is full
+01:05:02 resolved, after 4 min: n2 cannot repair 27 entries of "7" yet: it has no leader
 01:05:02 something else`)
+}
+
+func TestAFewOutagesStayApartAndManyKeepTheirTotal(t *testing.T) {
+	r := newRig(t).run()
+	outage := func(length time.Duration) {
+		r.status.Serving = false
+		r.pass(time.Second)
+		r.status.Serving = true
+		r.pass(length)
+	}
+	for range separateLines {
+		outage(time.Minute)
+	}
+	if got := r.ofKind("not_serving"); len(got) != 2*separateLines || got[0].Severity != health.Alarm {
+		t.Fatalf("got %+v", got)
+	}
+	outage(9 * time.Second)
+	if got := r.ofKind("not_serving"); len(got) != 2 || got[1].Text != "serves again, after 9 s (4 min in all 5 times)" {
+		t.Errorf("got %+v", got)
+	}
 }
 
 func TestAProblemOutlastsARestartOnlyIfItShowsAgain(t *testing.T) {
@@ -91,7 +113,7 @@ func TestAProblemOutlastsARestartOnlyIfItShowsAgain(t *testing.T) {
 
 func TestChangesBetweenTwoRunsAreEvents(t *testing.T) {
 	r := newRig(t)
-	r.status.Upgrade = &nodestatus.UpgradeStatus{}
+	r.status.Upgrade, r.status.Foundings = &nodestatus.UpgradeStatus{}, []string{"epoch 1"}
 	r.status.Members = []nodestatus.MemberStatus{{Name: "n1"}, {Name: "n2", Connected: true}}
 	r.run()
 	r.status.Members[1].Connected = false
@@ -111,6 +133,42 @@ func TestChangesBetweenTwoRunsAreEvents(t *testing.T) {
 02:00:05 no longer reports: has no connection to n2
 02:00:05 reloaded its configuration
 02:00:05 the cluster has a new lineage: epoch 2`)
+}
+
+func TestAFoundingIsAnEventBeforeTheClusterServesAndNamesTheLossOfARestore(t *testing.T) {
+	r := newRig(t)
+	r.status.Foundings = []string{"epoch 1"}
+	r.run()
+	r.status.Serving, r.status.Store = false, "restored"
+	r.status.Foundings = []string{"epoch 1", "epoch 2 restored; later writes are not in it", "epoch 3 founded; no acknowledged write is lost"}
+	r.pass(time.Second)
+	if got := r.ofKind(events.Founding); len(got) != 1 || !strings.HasSuffix(got[0].Text, "later writes are not in it") {
+		t.Errorf("got %+v", got)
+	}
+	r.status.Serving = true
+	r.pass(time.Second)
+	if got := r.ofKind(events.Healed); len(got) > 0 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestALongTextLosesItsWholeRemedy(t *testing.T) {
+	r := newRig(t).run()
+	r.warn(health.Membership, "two lineages: to discard one, run `holdfast discard`; but"+strings.Repeat(" that loses writes", 40))
+	r.pass(time.Second)
+	if got := r.ofKind(health.Membership); len(got) != 1 || got[0].Text != "two lineages…" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestAPausedProcessIsAnEvent(t *testing.T) {
+	r := newRig(t).run()
+	last := r.notePause(r.options.Clock().Up - time.Second)
+	r.pass(70 * time.Second)
+	r.notePause(last)
+	if got := r.ofKind(events.Paused); len(got) != 1 || !strings.HasSuffix(got[0].Text, "paused for 70 s") {
+		t.Errorf("got %+v", got)
+	}
 }
 
 func TestBootsWhoseClockWasNeverSetStayInOrder(t *testing.T) {

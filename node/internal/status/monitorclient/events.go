@@ -44,7 +44,7 @@ func PrintEvents(w io.Writer, monitor string, since time.Time, asJSON bool) erro
 // FollowEvents prints the events since a time, and then each new one, until ctx ends. It waits for a node that does not respond,
 // and writes the reason to remarks. A restart may move the monitor, so it asks for the address each time.
 func FollowEvents(ctx context.Context, w, remarks io.Writer, monitor func() string, since time.Time, asJSON bool) error {
-	follower, printer := events.Follower{Since: since}, events.Printer{Zone: time.Local, AtNewest: true}
+	follower, printer := events.Follower{Since: since}, events.Printer{Zone: time.Local}
 	var q events.Query
 	var remarked []string
 	for {
