@@ -21,7 +21,7 @@ func (s *shared) freeMemory(stored *machine.MQTTSession) int64 {
 		return admission.FreeMemory(frontend.ForConnection)
 	}
 	// After a restart, the leader's interest for the old host would keep out the very devices for which it is held.
-	return admission.FreeMemory(frontend.ForReturning) + s.leadersInterest.memoryIfSilent(stored.Holder.Host)
+	return admission.FreeMemory(frontend.ForReturning) + s.leadersInterest.memoryIfSilent(stored.ClientID)
 }
 
 // refuseForMemory ends a connect that does not fit, and reports whether it did.

@@ -54,10 +54,10 @@ func (f *foreignInterest) memoryOf(filters int) int64 {
 	return f.directBytes * int64(filters) / int64(max(f.filters, 1))
 }
 
-// memoryIfSilent returns the part of a host, unless the leader has heard that it lives. f may be nil.
-func (f *foreignInterest) memoryIfSilent(host uint64) int64 {
+// memoryIfSilent returns the part of the host that a client had before the election, unless that host has been heard. f may be nil.
+func (f *foreignInterest) memoryIfSilent(clientID string) int64 {
 	if f == nil {
 		return 0
 	}
-	return f.memoryOf(f.silent[host])
+	return f.memoryOf(f.silent[f.formerHosts[clientID]])
 }

@@ -35,6 +35,8 @@ type foreignInterest struct {
 	silent    map[uint64]int                            // and by host, for the hosts that this leader has never heard
 	filters   int                                       // and all of them
 
+	formerHosts map[string]uint64 // of the sessions that were connected at the election, by client ID
+
 	directBytes int64 // the memory of the interest in direct
 
 	// unpaired counts the logged messages whose copies may still follow. A sender publishes the copy behind its message.
@@ -60,6 +62,7 @@ func (f *foreignInterest) restart() {
 		if !s.Connected {
 			continue
 		}
+		f.formerHosts[s.ClientID] = s.Holder.Host
 		for _, sub := range s.Subscriptions {
 			if filter := (filterKey{sub.Pattern, sub.Group}); !f.isHeardByHost(s.Holder, filter) {
 				f.watch(s.Holder, filter)
@@ -79,7 +82,8 @@ func (f *foreignInterest) stop() {
 	}
 	*f = foreignInterest{
 		shared: f.shared, direct: map[string]bool{}, covers: covers{shared: f.shared, byPattern: map[string]*cover{}},
-		filtersOf: map[mqttlog.Connection]map[filterKey]bool{}, watchers: map[string]int{}, silent: map[uint64]int{},
+		filtersOf: map[mqttlog.Connection]map[filterKey]bool{}, watchers: map[string]int{},
+		silent: map[uint64]int{}, formerHosts: map[string]uint64{},
 	}
 }
 

@@ -27,7 +27,12 @@ func (m *memoryModel) restart() {
 
 func TestAFullFleetGetsBackInWhenAllReconnectAtOnce(t *testing.T) {
 	outages := map[string]func(m *memoryModel, fleet []*modelDevice){
-		"restart":              func(m *memoryModel, _ []*modelDevice) { m.restart() },
+		"restart": func(m *memoryModel, _ []*modelDevice) { m.restart() },
+		"restart and early redials": func(m *memoryModel, fleet []*modelDevice) {
+			m.restart()
+			m.reconnect(fleet[:10], false)
+			dropAll(fleet[:10])
+		},
 		"unnoticed disconnect": func(*memoryModel, []*modelDevice) {},
 		"disconnect":           func(m *memoryModel, fleet []*modelDevice) { dropAll(fleet) },
 		"partial disconnect":   func(m *memoryModel, fleet []*modelDevice) { dropAll(fleet[:len(fleet)/2]) },
