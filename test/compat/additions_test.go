@@ -30,6 +30,7 @@ var addedNames = map[string]string{
 	"holdfast/node/member: MQTTOptions.CopyPerIdentifier": "the node passes that key to its brokers",
 
 	"holdfast/node/member: _holdfast_node_internal_serving_broker_Broker.CopyPerIdentifier": "the same",
+	"holdfast/node/member: _holdfast_node_internal_serving_broker_Broker.IsHeapFull":        "a broker queues less for slow devices then",
 
 	"holdfast/node/member: Memory.HostLimit":        "the node reads the limits, and the member knows whether its state has outgrown one",
 	"holdfast/wal: (*Dir).SaveOutgrown":             "a member must know after a restart that it has outgrown its container",
