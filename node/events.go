@@ -34,6 +34,7 @@ func (n *Node) siteEvents(ctx context.Context, q events.Query) events.List {
 
 func (n *Node) ownEvents(q events.Query) events.List {
 	list := q.Select(n.journal.Events(q.Since))
+	list.Clocks = map[string]time.Time{n.config.Name: time.Now()}
 	if note := n.journal.Note(); note != "" {
 		list.Notes = []string{note}
 	}

@@ -17,8 +17,10 @@ import (
 const eventsFile = "events"
 
 func (n *Node) newJournal() *journal.Journal {
+	file, overrides := n.config.Origin()
 	return journal.New(journal.Options{
-		Member: n.config.Name, Status: n.board.Status, Logger: n.logger,
+		HasNoFile: file == "" && overrides.Mosquitto == "",
+		Member:    n.config.Name, Status: n.board.Status, Logger: n.logger,
 		FindingsAfter: cmp.Or(n.config.FindingsAfter, statusbuilder.DefaultFindingsAfter),
 		Clock: func() journal.Reading {
 			return journal.Reading{BootID: host.BootID(), Up: host.SinceBoot(), Date: time.Now()}

@@ -82,6 +82,7 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 			Sent: func() {
 				n.observer.NoteBackup(began, foundings)
 				n.journal.Add(events.Backup, "made a backup")
+				n.mail.call(func() {}) // a resting loop renews its status after a call
 			},
 		}
 	}

@@ -44,7 +44,7 @@ function item(event) {
   return h("li", toneOf(event),
     h("time", "muted", `${dayOf(time)}, ${clock(time, true)}`),
     h("span", "who", name(membersOf(event))),
-    h("p", "", event.severity === "alarm" && !event.ends && h("span", "toned", "Alarm: "), name(event.text),
+    h("p", "", event.severity === "alarm" && !event.ends && !event.continues && h("span", "toned", "Alarm: "), name(event.text),
       !!event.stopped_after && !event.count && `; it stopped some time after ${moment(Date.parse(event.stopped_after))}`,
       !!event.count && h("span", "muted", ` (${exact(event.count)} times since ${moment(Date.parse(event.time))})`)));
 }

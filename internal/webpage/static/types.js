@@ -100,7 +100,7 @@
 /** @typedef {{now: number, points: Point[]}} Plot */
 /**
  * @typedef {{kind: string, time: string, last?: string, count?: number, member: string, also?: string[], severity?: Problem["severity"], ends?: boolean,
- *   text: string, stopped_after?: string}} SiteEvent
+ *   text: string, continues?: boolean, stopped_after?: string}} SiteEvent
  */
 /** @typedef {{events: SiteEvent[], missing?: string[], notes?: string[]}} EventList */
 /** @typedef {{now: string, status: Status | null, starting?: string, points: Point[]}} Live */

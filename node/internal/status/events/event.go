@@ -19,6 +19,8 @@ type Event struct {
 	// Severity is "" unless a problem of the status begins or ends. Not serving is an alarm.
 	Severity health.Severity `json:"severity,omitempty"`
 	Ends     bool            `json:"ends,omitempty"`
+	// Continues marks the present text of a problem that has changed since its beginning. Time is that of the last change.
+	Continues bool `json:"continues,omitempty"`
 	// Subject tells the problems of one kind apart. Members that see the same thing give it the same subject.
 	Subject string `json:"subject,omitempty"`
 	// Account is "" unless the event is about that account alone.
@@ -55,6 +57,8 @@ type List struct {
 	Missing []string `json:"missing,omitempty"`
 	// Notes says why a member's events may be incomplete, for example because it keeps them only in RAM.
 	Notes []string `json:"notes,omitempty"`
+	// Clocks has the present time of each member.
+	Clocks map[string]time.Time `json:"clocks,omitempty"`
 	// Digests has a value for each member, which changes with its events. A merged list has none.
 	Digests []string `json:"digests,omitempty"`
 }

@@ -74,7 +74,7 @@ func TestFollowerTellsEachOccurrenceOnce(t *testing.T) {
 		}
 		follower := Follower{Since: night}
 		list := gather(Query{}, journals...)
-		if news := follower.News(list); len(news) > 0 {
+		if news := follower.News(list, night); len(news) > 0 {
 			t.Fatalf("seed %d: the first list gives %+v", seed, news)
 		}
 		for step := range 100 {
@@ -101,7 +101,7 @@ func TestFollowerTellsEachOccurrenceOnce(t *testing.T) {
 					}
 				}
 				list = gather(Query{Known: list.Digests}, heard...)
-				news := follower.News(list)
+				news := follower.News(list, night)
 				for _, e := range news {
 					got[e.Member+"/"+e.ID] = true
 				}
@@ -119,10 +119,24 @@ func TestFollowerTellsAProblemOnceThatMembersReportInTurn(t *testing.T) {
 	}
 	var follower Follower
 	n1, n2 := []Event{problem("n1", "a", 1)}, []Event{problem("n2", "a", 0)}
-	first := follower.News(gather(Query{}, n1))
-	second := follower.News(gather(Query{}, n1, n2))
-	third := follower.News(gather(Query{}, n1, append(n2, problem("n2", "b", 9))))
+	first := follower.News(gather(Query{}, n1), night)
+	second := follower.News(gather(Query{}, n1, n2), night)
+	third := follower.News(gather(Query{}, n1, append(n2, problem("n2", "b", 9))), night)
 	if len(first) != 1 || len(second) != 0 || len(third) != 1 {
 		t.Errorf("told %+v, %+v and %+v", first, second, third)
+	}
+}
+
+func TestAFollowerBeginsByEachMembersOwnClock(t *testing.T) {
+	boot := time.Unix(60, 0)
+	list := gather(Query{},
+		[]Event{{ID: "old", Member: "n1", Time: night.Add(-time.Hour)}, {ID: "recent", Member: "n1", Time: night.Add(-time.Minute)}},
+		[]Event{{ID: "earlier boot", Member: "n2", Time: night.Add(-time.Hour)}, {ID: "this boot", Member: "n2", Time: boot}})
+	list.Clocks = map[string]time.Time{"n1": night, "n2": boot.Add(time.Minute)}
+	for _, now := range []time.Time{night, boot} {
+		follower := Follower{Since: now.Add(-10 * time.Minute)}
+		if news := follower.News(list, now); len(news) != 2 || news[0].ID != "this boot" || news[1].ID != "recent" || len(list.Remarks(now)) != 1 {
+			t.Errorf("at %v: %+v, and %q", now, news, list.Remarks(now))
+		}
 	}
 }

@@ -11,6 +11,7 @@ const (
 	Leader          = "leader"
 	Members         = "members" // the member list has changed
 	Healed          = "healed"
+	OtherStore      = "other_store"
 	Founding        = "founding"
 	Reloaded        = "reloaded"
 	Upgrade         = "upgrade"

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -52,6 +53,10 @@ func (q Query) Select(all []Event) List {
 func (l *List) Add(other *List) {
 	l.Events = append(l.Events, other.Events...)
 	l.Notes = append(l.Notes, other.Notes...)
+	if l.Clocks == nil {
+		l.Clocks = map[string]time.Time{}
+	}
+	maps.Copy(l.Clocks, other.Clocks)
 	l.Digests = append(l.Digests, other.Digests...)
 	sortByNewest(l.Events)
 }
@@ -91,6 +96,6 @@ func (e *Event) wasSeenBy(member string) bool {
 // isAboutTheSame is false for events that have neither a problem nor a subject. Those are about their own member, like a start.
 func (e *Event) isAboutTheSame(other *Event) bool {
 	isShared := cmp.Or(string(e.Severity), e.Subject) != ""
-	return isShared && e.Kind == other.Kind && e.Severity == other.Severity && e.Ends == other.Ends &&
+	return isShared && e.Kind == other.Kind && e.Severity == other.Severity && e.Ends == other.Ends && e.Continues == other.Continues &&
 		e.Subject == other.Subject && e.Account == other.Account
 }

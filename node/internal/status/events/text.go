@@ -2,6 +2,7 @@ package events
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -51,16 +52,21 @@ func (e *Event) members() string {
 }
 
 func (e *Event) label() string {
-	if e.Severity != "" && !e.Ends {
+	if e.Severity != "" && !e.Ends && !e.Continues {
 		return printable.Line(strings.ToUpper(string(e.Severity)), maxLineBytes) + ": "
 	}
 	return ""
 }
 
 // Remarks returns a line for each reason why the list may be incomplete.
-func (l *List) Remarks() (lines []string) {
+func (l *List) Remarks(now time.Time) (lines []string) {
 	for _, name := range l.Missing {
 		lines = append(lines, name+" does not respond, so its events are not listed")
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.Clocks)) {
+		if l.Clocks[name].Sub(now).Abs() > together {
+			lines = append(lines, "the clock of "+name+" differs from this machine's, and so do the times of its events")
+		}
 	}
 	lines = append(lines, l.Notes...)
 	for i := range lines {

@@ -71,7 +71,18 @@ type line struct {
 	// IsEndLate says that the line has ended at some time before End.
 	IsEndLate bool `json:"late,omitempty"`
 
+	// present is the text of an open problem, and presentAt the time since the boot at which it has got that. They are not
+	// written, because an idle node writes nothing, although the age in a text grows.
+	present   string
+	presentAt time.Duration
+
 	stored
+}
+
+func (l *line) follow(text string, up time.Duration) {
+	if text = shortened(text, maxTextBytes); text != cmp.Or(l.present, l.Text) {
+		l.present, l.presentAt = text, up
+	}
 }
 
 type sample struct {
@@ -153,7 +164,7 @@ func (b *book) add(l *line) *line {
 
 func (l *line) takeEnd(from *line) {
 	l.IsOpen, l.End, l.IsEndLate, l.isSaved = from.IsOpen, from.End, from.IsEndLate, false
-	l.Ending, l.LastText = from.Ending, from.LastText
+	l.Ending, l.LastText, l.present = from.Ending, from.LastText, from.present
 }
 
 // lengthOf returns how long the last occurrence has lasted, or 0 if that is unknown.
@@ -240,6 +251,11 @@ func (b *book) events(member string, since time.Time) (all []events.Event) {
 		e := events.Event{Member: member, Kind: l.Kind, Severity: l.Severity, Subject: l.Subject, Account: l.Account}
 		if isWanted(l.Last) {
 			all = append(all, b.beginningOf(l, e))
+		}
+		if at := (moment{b.now.Boot, l.presentAt}); l.IsOpen && l.present != "" && isWanted(at) {
+			still := e
+			still.ID, still.Time, still.Continues, still.Text = l.ID+"-still", b.date(at), true, "still: "+l.present
+			all = append(all, still)
 		}
 		if l.End != nil && isWanted(*l.End) {
 			all = append(all, b.endOf(l, e))

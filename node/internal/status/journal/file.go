@@ -139,6 +139,11 @@ type Place struct {
 	IsVolatile bool
 }
 
+func (p Place) hasRecentEvents(now time.Time) bool {
+	info, err := os.Stat(p.Path)
+	return err == nil && info.Mode().IsRegular() && info.Size() > 0 && now.Sub(info.ModTime()) < retention
+}
+
 // content is the result of reading the file.
 type content struct {
 	records []*record

@@ -144,6 +144,14 @@ func TestTheStoreIsTheSecondPlaceOnceItIsAllowed(t *testing.T) {
 	if r.run(); len(r.Events(time.Time{})) != 3 || r.Note() != "" {
 		t.Errorf("got %+v, and the note %q", r.Events(time.Time{}), r.Note())
 	}
+	r.halt()
+	r.places[0] = Place{Path: filepath.Join(t.TempDir(), "record.events")}
+	if err := os.Chtimes(inStore, r.now, r.now); err != nil {
+		t.Fatal(err)
+	}
+	if r.run(); !strings.Contains(r.Note(), inStore+" are not listed") {
+		t.Errorf("back at the first place, the note is %q", r.Note())
+	}
 }
 
 func TestAHangingDiskStopsNothing(t *testing.T) {

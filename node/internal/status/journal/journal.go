@@ -41,7 +41,9 @@ type Options struct {
 	Status func() *nodestatus.Status // nil while the node has none
 	// FindingsAfter is how long a problem may take to show in the status.
 	FindingsAfter time.Duration
-	Logger        *slog.Logger
+	// HasNoFile says that the node has no configuration file, so a reload does nothing.
+	HasNoFile bool
+	Logger    *slog.Logger
 }
 
 // Journal is safe for concurrent use. No lock is held while the disk works.
@@ -61,7 +63,8 @@ type Journal struct {
 	isClosing bool
 
 	isLoaded bool
-	place    Place // zero: none
+	place    Place  // zero: none
+	unread   string // the path of another place that has events
 	keys     wal.Keys
 	ledger   ledger
 	failure  error // why there is no place, or of the last write
@@ -71,7 +74,7 @@ type Journal struct {
 // New returns a journal in RAM, whose first event is the start.
 func New(options Options) *Journal {
 	j := &Journal{options: options, book: newBook(), isWatched: true, writeSoon: make(chan struct{}, 1), closing: make(chan struct{}),
-		watcher: watcher{settleTime: 2 * options.FindingsAfter}}
+		watcher: watcher{settleTime: 2 * options.FindingsAfter, hasNoFile: options.HasNoFile}}
 	j.book.advance(options.Clock())
 	j.start = j.book.add(j.book.occurrence(key{Kind: events.Start}, "started"))
 	return j
@@ -204,9 +207,13 @@ func (j *Journal) load(places []Place, keys wal.Keys) {
 		j.options.Logger.Warn("cannot keep the events in a file", "file", p.Path, "error", failure)
 	}
 	b, ledger, last := load(found, j.options.Clock())
+	unread := slices.IndexFunc(places, func(p Place) bool { return p != place && p.hasRecentEvents(j.options.Clock().Date) })
 
 	j.lock()
 	defer j.mu.Unlock()
+	if unread >= 0 {
+		j.unread = places[unread].Path
+	}
 	b.advance(j.options.Clock())
 	start, stop := j.start, j.stop
 	for _, l := range j.book.lines {
@@ -304,6 +311,8 @@ func (j *Journal) Note() string {
 		return fmt.Sprintf("%s keeps its events only in RAM: %v", name, j.failure)
 	case j.waitsForStore() && j.ledger.slots == 0:
 		return name + " keeps its events only in RAM until it has joined a cluster whose upgrade is finalized"
+	case j.unread != "":
+		return fmt.Sprintf("the events that %s has kept in %s are not listed, because it now keeps them in %s", name, j.unread, j.place.Path)
 	case j.place.IsVolatile:
 		return fmt.Sprintf("a boot may erase the events of %s in %s; set record_dir to a directory on a disk", name, j.place.Path)
 	}

@@ -19,6 +19,7 @@ const connectTime = 10 * time.Second
 type watcher struct {
 	// settleTime is how long a member serves before it ends a line of which the status says nothing.
 	settleTime time.Duration
+	hasNoFile  bool
 
 	last       *nodestatus.Status
 	firstAt    time.Duration // Up of the first status
@@ -51,15 +52,21 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 		w.ledTerm = term
 		b.add(b.occurrence(key{Kind: events.Leader}, "became the leader"))
 	}
-	if s.Reloads != w.last.Reloads && !s.ReloadFailed { // a failure is a problem of the status
+	if s.Reloads != w.last.Reloads && !s.ReloadFailed && !w.hasNoFile { // a failure is a problem of the status
 		b.add(b.occurrence(key{Kind: events.Reloaded}, "reloaded its configuration"))
 	}
 	lasts, endings := map[key]bool{}, map[key]ending{}
 	w.observeLinks(b, s, lasts, endings)
 	w.observeProblems(b, s, lasts, endings)
 
-	unseenFor := map[key]time.Duration{}
+	texts, unseenFor := map[key]string{}, map[key]time.Duration{}
+	for _, p := range w.problems {
+		texts[p.began] = p.text
+	}
 	for _, l := range b.lines {
+		if l.IsOpen && texts[l.key] != "" {
+			l.follow(texts[l.key], b.now.Up)
+		}
 		if !l.IsOpen || lasts[l.key] {
 			continue
 		}
@@ -228,27 +235,31 @@ func compareFacts(b *book, s *nodestatus.Status) {
 	if list := strings.Join(names, ", "); changed("members", list) != "" {
 		add(events.Members, list, "the members are now "+list)
 	}
-	if changed("store", s.Store) != "" {
+	switch {
+	case changed("store", s.Store) == "":
+	case len(s.Members) > 1:
 		add(events.Healed, "", "has healed: it serves from a new store, with the data of the other members")
+	default:
+		add(events.OtherStore, "", "serves from another store than before")
 	}
 }
 
-// newFoundings returns those that the member has not had before. It returns none for the first that it sees.
+// newFoundings returns those that the member has never had. It returns none for the first that it sees.
 func newFoundings(b *book, all []string) (added []string) {
-	const name = "foundings"
-	former := b.facts.Values[name]
-	var hashes []string
+	const name, remembered = "foundings", 24 // a restore brings earlier ones back
+	known := strings.Fields(b.facts.Values[name])
+	isFirst := len(known) == 0
 	for _, text := range all {
-		hash := hashOf(text)
-		hashes = append(hashes, hash)
+		if slices.Contains(known, hashOf(text)) {
+			continue
+		}
+		known = append(known[max(len(known)+1-remembered, 0):], hashOf(text))
+		b.facts.Values[name], b.facts.isSaved = strings.Join(known, " "), false
 		// A restored store founds once more at its start. That step loses nothing, but saying so would hide what the restore has lost.
 		isSequel := len(added) > 0 && strings.HasSuffix(text, "no acknowledged write is lost")
-		if former != "" && !strings.Contains(former, hash) && !isSequel {
+		if !isFirst && !isSequel {
 			added = append(added, text)
 		}
-	}
-	if value := strings.Join(hashes, " "); value != "" && value != former {
-		b.facts.Values[name], b.facts.isSaved = value, false
 	}
 	return added
 }

@@ -108,6 +108,7 @@ func TestAProblemOutlastsARestartOnlyIfItShowsAgain(t *testing.T) {
 01:00:02 goes
 01:00:02 stopped in an orderly way
 01:00:04 started
+01:01:04 still: stays for 2 min
 01:03:04 no longer reports: goes`)
 }
 
@@ -129,7 +130,7 @@ func TestChangesBetweenTwoRunsAreEvents(t *testing.T) {
 01:00:05 runs another release: 1.2
 01:00:05 the upgrade is finalized
 01:00:05 the members are now n1
-01:00:05 has healed: it serves from a new store, with the data of the other members
+01:00:05 serves from another store than before
 02:00:05 no longer reports: has no connection to n2
 02:00:05 reloaded its configuration
 02:00:05 the cluster has a new lineage: epoch 2`)
@@ -147,9 +148,28 @@ func TestAFoundingIsAnEventBeforeTheClusterServesAndNamesTheLossOfARestore(t *te
 	}
 	r.status.Serving = true
 	r.pass(time.Second)
-	if got := r.ofKind(events.Healed); len(got) > 0 {
+	if got := r.ofKind(events.OtherStore); len(got) > 0 {
 		t.Errorf("got %+v", got)
 	}
+	for _, foundings := range [][]string{{"a wipe"}, {"epoch 1", "a second restore"}} {
+		r.status.Foundings = foundings
+		r.pass(time.Second)
+	}
+	if got := r.ofKind(events.Founding); len(got) != 3 {
+		t.Errorf("a restore has repeated the backup's foundings: %+v", got)
+	}
+}
+
+func TestALastingProblemShowsItsPresentText(t *testing.T) {
+	r := newRig(t).run()
+	for _, text := range []string{"1 message lost", "5001 messages lost", "5001 messages lost"} {
+		r.warn(health.Gap, text)
+		r.pass(time.Hour)
+	}
+	r.expect(`
+01:00:02 started
+02:00:02 1 message lost
+03:00:02 still: 5001 messages lost`)
 }
 
 func TestALongTextLosesItsWholeRemedy(t *testing.T) {

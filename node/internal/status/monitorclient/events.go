@@ -34,7 +34,7 @@ func PrintEvents(w io.Writer, monitor string, since time.Time, asJSON bool) erro
 	if text == "" {
 		text = "no events were found\n"
 	}
-	for _, remark := range list.Remarks() {
+	for _, remark := range list.Remarks(time.Now()) {
 		text += remark + "\n"
 	}
 	_, err = io.WriteString(w, text)
@@ -53,8 +53,8 @@ func FollowEvents(ctx context.Context, w, remarks io.Writer, monitor func() stri
 		if err != nil {
 			lines = []string{err.Error()}
 		} else {
-			lines, q.Known = list.Remarks(), list.Digests
-			if err := printNews(w, &printer, follower.News(list), asJSON); err != nil {
+			lines, q.Known = list.Remarks(time.Now()), list.Digests
+			if err := printNews(w, &printer, follower.News(list, time.Now()), asJSON); err != nil {
 				return err
 			}
 		}
