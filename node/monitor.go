@@ -12,6 +12,7 @@ import (
 	"holdfast/node/internal/recovery/backup"
 	"holdfast/node/internal/status/collect/statusbuilder"
 	"holdfast/node/internal/status/events"
+	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/monitor"
 	"holdfast/node/internal/status/monitor/stanz"
 	"holdfast/node/member"
@@ -49,7 +50,7 @@ func (n *Node) addRoutes(monitor *monitor.Monitor) {
 	monitor.ServeReloads(reloadPages{Reviewer: n.reviewer, reloader: n.reloader})
 	sender := backup.NewHandler(n.beginBackup, n.logger)
 	monitor.HandleForOperator("POST "+backup.OutcomePath, sender.Outcomes(func() {
-		n.journal.Add(events.BackupFailed, "a backup has failed; the output of its command has the cause")
+		n.journal.Warn(findings.FailedBackup, "a backup has failed; the output of its command has the cause")
 	}))
 	var backups http.Handler = sender
 	if n.keys.Current != nil {

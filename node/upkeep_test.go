@@ -230,7 +230,7 @@ func TestABackupThatWasNotWrittenIsAFailureAndDoesNotCount(t *testing.T) {
 	if err := node.PrintEvents(&events, n.MonitorAddr().String(), time.Time{}, false); err != nil {
 		t.Fatal(err)
 	}
-	if got := events.String(); !strings.Contains(got, "a backup has failed") || strings.Contains(got, "made a backup") {
+	if got := events.String(); !strings.Contains(got, "WARNING: a backup has failed") || strings.Contains(got, "made a backup") {
 		t.Errorf("the events are\n%s", got)
 	}
 	awaitShown(t, n, "last backup: none known")

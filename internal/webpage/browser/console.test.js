@@ -318,7 +318,7 @@ visit.step("the live view and a publish outlast the leader", async () => {
   await watcher.reload();
   await shows(watcher, ".health", "Not serving");
   await shows(watcher, ".member", "offline");
-  await shows(watcher, ".note", "Their reports cannot be read");
+  await shows(watcher, ".note", "their reports cannot be read");
   shop.leader.start();
   await desk.locator("#trouble:empty").waitFor({ state: "attached" });
   await press(phone, "Publish");

@@ -66,7 +66,7 @@ function newParts(route) {
     shared: new SharedOverview((path, params) => get(route, [path], params).catch(() => undefined)),
     lists: [
       () => get(route, ["busiest"]).then(busiestClients, failure("Busiest clients", "They cannot be listed.")),
-      () => get(route, ["sites"], { offset: route.query.offset }).then((page) => siteList(route, page), failure("Sites", "Their reports cannot be read.")),
+      () => get(route, ["sites"], { offset: route.query.offset }).then((page) => siteList(route, page), failure("Sites", "If any sites report to this cluster, their reports cannot be read.")),
     ].map((load) => new Background(load, listsRenewMs)),
   };
 }

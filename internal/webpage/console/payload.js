@@ -105,10 +105,11 @@ export function preview(stored) {
  * Shows a payload in the given format, or else in the first that fits.
  * @param {Uint8Array} data
  * @param {string} [format] JSON, text or hex
+ * @param {boolean} isPart The data is only the beginning of a payload.
  * @returns {{element: HTMLElement, format: string, formats: string[]}}
  */
-export function render(data, format) {
-  const cut = data.length > mostText, text = asText(data.subarray(0, mostText), cut);
+export function render(data, format, isPart = false) {
+  const cut = isPart || data.length > mostText, text = asText(data.subarray(0, mostText), cut);
   const formatted = text === undefined || cut ? undefined : formatJSON(text);
   const formats = [formatted && "JSON", text !== undefined && "text", "hex"].filter((each) => typeof each === "string");
   const chosen = formats.find((each) => each === format) ?? formats[0] ?? "hex", most = chosen === "hex" ? mostHex : mostText;
@@ -122,15 +123,16 @@ export function render(data, format) {
 const payloadsOfVisit = new WeakMap();
 
 /**
- * Shows a whole payload, with a choice of formats and a download.
+ * Shows a payload, with a choice of formats and a download.
  * @param {Route} route
  * @param {string} title
  * @param {Uint8Array<ArrayBuffer>} data
  * @param {string} fileName
+ * @param {boolean} isPart as for render
  * @returns {Child[]}
  */
-export function payloadSection(route, title, data, fileName) {
-  const { element, format, formats } = render(data, route.query.as);
+export function payloadSection(route, title, data, fileName, isPart = false) {
+  const { element, format, formats } = render(data, route.query.as, isPart);
   const choices = formats.map((as) => tab(link(route.names, { ...route.query, as }, as), as === format));
   const payloads = (payloadsOfVisit.get(route) ?? new Map()).set(title, data);
   payloadsOfVisit.set(route, payloads);

@@ -49,7 +49,7 @@ const clearButton = (topic) => button("Clear", "", () => confirm({
  */
 function messageSection(route, title, { time, size, data }, fileName) {
   const payload = decode(data);
-  return h("div", "", ...payloadSection(route, title, payload, fileName),
+  return h("div", "", ...payloadSection(route, title, payload, fileName, payload.length < size),
     payload.length < size && h("p", "note", `This is the first ${bytes(payload.length)} of ${bytes(size)}.`),
     h("p", "note", "Published at ", when(time), "."));
 }

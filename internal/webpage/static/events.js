@@ -8,7 +8,7 @@ import { clock, dayOf, exact, moment } from "./format.js";
 /** @import { EventList, SiteEvent, Tone } from "./types.js" */
 
 /** These events are no problems of the status, but an operator looks for them. */
-const unplanned = ["start_after_crash", "start_after_reboot", "stop_after_error", "paused", "not_serving", "member_down", "bridge_down", "backup_failed"];
+const unplanned = ["start_after_crash", "start_after_reboot", "stop_after_error", "paused", "not_serving", "member_down", "bridge_down"];
 
 /**
  * @param {SiteEvent} event

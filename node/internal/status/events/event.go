@@ -16,7 +16,7 @@ type Event struct {
 	Also []string `json:"also,omitempty"`
 	// Kind is one of the constants, or the kind of a problem.
 	Kind string `json:"kind"`
-	// Severity is "" unless a problem of the status begins or ends. Not serving is an alarm.
+	// Severity is "" unless the event is about a problem. Not serving is an alarm, and a failed backup is a warning.
 	Severity health.Severity `json:"severity,omitempty"`
 	Ends     bool            `json:"ends,omitempty"`
 	// Continues marks the present text of a problem that has changed since its beginning. Time is that of the last change.

@@ -16,7 +16,6 @@ const (
 	Reloaded        = "reloaded"
 	Upgrade         = "upgrade"
 	Backup          = "backup"
-	BackupFailed    = "backup_failed"
 	Restore         = "restore"
 
 	// These have a beginning and an end.

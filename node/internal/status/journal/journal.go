@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/node/internal/status/events"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/wal"
@@ -290,6 +291,13 @@ func (j *Journal) Add(kind, text string) {
 	j.lock()
 	defer j.mu.Unlock()
 	j.book.add(j.book.occurrence(key{Kind: kind}, text))
+}
+
+// Warn is Add for a failure.
+func (j *Journal) Warn(kind, text string) {
+	j.lock()
+	defer j.mu.Unlock()
+	j.book.add(j.book.occurrence(key{Kind: kind, Severity: health.Warning}, text))
 }
 
 // Events returns the events of the last 30 days whose Time or Last is not before since, the oldest first.
