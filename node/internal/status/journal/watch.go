@@ -74,7 +74,7 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 		if unseenFor[l.key] = w.unseenFor[l.key]; s.Serving && w.last.Serving {
 			unseenFor[l.key] += b.now.Up - w.lastAt
 		}
-		if text, hasEnded := endings[l.key]; hasEnded || unseenFor[l.key] > w.settleTime {
+		if text, hasEnded := endings[l.key]; hasEnded || unseenFor[l.key] > w.settleTimeOf(l) {
 			b.end(l, text, !hasEnded)
 			delete(unseenFor, l.key)
 			if !hasEnded {
@@ -83,6 +83,14 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 		}
 	}
 	w.last, w.lastAt, w.unseenFor = s, b.now.Up, unseenFor
+}
+
+// settleTimeOf is short for alarms and warnings, because most show at once. One that comes later is then news again.
+func (w *watcher) settleTimeOf(l *line) time.Duration {
+	if l.Severity == health.Alarm || l.Severity == health.Warning {
+		return min(connectTime, w.settleTime)
+	}
+	return w.settleTime
 }
 
 // begin opens a line at the time since the boot.

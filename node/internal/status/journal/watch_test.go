@@ -100,16 +100,18 @@ func TestAProblemOutlastsARestartOnlyIfItShowsAgain(t *testing.T) {
 	r.warn(health.OpenPort)
 	r.run()
 	r.warn(health.OpenPort, "stays for 2 min")
-	r.pass(time.Minute)
-	r.pass(2 * time.Minute)
+	r.pass(15 * time.Second)
+	r.warn(health.OpenPort, "stays for 2 min", "goes")
+	r.pass(time.Second)
 	r.expect(`
 01:00:02 started
 01:00:02 stays for 5 s
 01:00:02 goes
 01:00:02 stopped in an orderly way
 01:00:04 started
-01:01:04 still: stays for 2 min
-01:03:04 no longer reports: goes`)
+01:00:19 still: stays for 2 min
+01:00:19 no longer reports: goes
+01:00:20 goes`)
 }
 
 func TestChangesBetweenTwoRunsAreEvents(t *testing.T) {
