@@ -69,6 +69,8 @@ class Member {
 
   wipe() {
     rmSync(join(this.cluster.directory, this.name), { recursive: true });
+    // A store on a RAM disk has left this beside the member's record.
+    rmSync(join(this.cluster.directory, `${this.name}.toml.record.last-backup`), { force: true });
   }
 }
 
