@@ -15,3 +15,7 @@ func (m *Member) chooseRAM(state, storeBytes, quarantinedBytes int64, isUpgradin
 	}
 	return ram
 }
+
+// ShareOutgrown takes the largest result of this call at the other members, in bytes, and returns this member's.
+// Members in containers need it to keep their hosts' memory budgets together.
+func (m *Member) ShareOutgrown(heard int64) int64 { return m.container.Share(heard) }

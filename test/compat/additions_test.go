@@ -35,6 +35,7 @@ var addedNames = map[string]string{
 	"holdfast/node/member: Memory.HostLimit":        "the node reads the limits, and the member knows whether its state has outgrown one",
 	"holdfast/wal: (*Dir).SaveOutgrown":             "a member must know after a restart that it has outgrown its container",
 	"holdfast/wal: (*Dir).Outgrown":                 "it reads that note",
+	"holdfast/node/member: (*Member).ShareOutgrown": "the members' reports carry it",
 	"holdfast/node/member: (*Member).MemoryWarning": "the status says so",
 
 	"holdfast/node/member: DeviceInput.IsExcess": "the broker must record the topic alias of a message that the port drops",

@@ -57,3 +57,20 @@ func TestTheLimitOfAControlGroupHasNoException(t *testing.T) {
 		}
 	}
 }
+
+// Only the leader holds the filters of all devices, and the smallest budget counts for all.
+func TestAllMembersKeepTheBudgetOfTheHostIfOneHasOutgrownItsContainer(t *testing.T) {
+	ram := RAM{Limit: 512 * mib, HostLimit: 24_000 * mib}
+	for leadersUse, want := range map[int64]int64{200 * mib: ram.HostLimit, 100 * mib: ram.Limit} {
+		var leader, follower, wiped Container
+		leader.Choose(ram, leadersUse, 0, true)
+		follower.Share(leader.Share(0))
+		follower.Choose(ram, mib, 0, true)
+		warns := follower.Warning() != ""
+		got := follower.Choose(ram, mib, 0, false).Limit
+		wiped.Share(follower.Share(0))
+		if healed := wiped.Choose(ram, mib, 0, false).Limit; got != want || healed != want || warns != (want == ram.HostLimit) {
+			t.Errorf("with %d MiB at the leader, the limits are %d and %d MiB; a warning: %t", leadersUse/mib, got/mib, healed/mib, warns)
+		}
+	}
+}
