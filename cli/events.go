@@ -20,7 +20,7 @@ the oldest first. Each line has the time in your zone, and the members that saw 
 		Example: `  holdfast events --since 12h
   holdfast events --since now --follow`,
 	}
-	typed := cmd.Flags().String("since", "", "only events since this `TIME`: 12h, 3d, now, or 2027-01-04 02:00")
+	typed := cmd.Flags().String("since", "", "only lasting problems, and events since this `TIME`: 12h, 3d, now, or 2027-01-04 02:00")
 	asJSON := cmd.Flags().Bool("json", false, "print JSON; with --follow, one event per line")
 	follow := cmd.Flags().BoolP("follow", "f", false, "go on with each new event, also after a restart of the node")
 	monitor := monitorFlags(cmd)

@@ -65,6 +65,8 @@ func TestEventsOfAllMembersAreListedInTheOrderOfTime(t *testing.T) {
 	if !started["n1"] || !started["n2"] || !started["n3"] {
 		t.Errorf("a start is missing in %+v", list.Events)
 	}
-	s.run(0, []string{"events", "--since", "2200-01-01"}, "no events were found")
+	if out := s.run(0, []string{"events", "--since", "2200-01-01"}); strings.Contains(out, "started") {
+		t.Errorf("--since has left\n%s", out)
+	}
 	s.run(exitUsage, []string{"events", "--since", "yesterday"}, "12h")
 }

@@ -19,6 +19,8 @@ type Event struct {
 	// Severity is "" unless the event is about a problem. Not serving is an alarm, and a failed backup is a warning.
 	Severity health.Severity `json:"severity,omitempty"`
 	Ends     bool            `json:"ends,omitempty"`
+	// IsOpen is true for the beginning of a problem that lasts now. Such an event belongs to every span of time.
+	IsOpen bool `json:"open,omitempty"`
 	// Continues marks the present text of a problem that has changed since its beginning. Time is that of the last change.
 	Continues bool `json:"continues,omitempty"`
 	// Subject tells the problems of one kind apart. Members that see the same thing give it the same subject.

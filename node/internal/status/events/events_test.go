@@ -2,6 +2,7 @@ package events
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -138,5 +139,20 @@ func TestAFollowerBeginsByEachMembersOwnClock(t *testing.T) {
 		if news := follower.News(list, now); len(news) != 2 || news[0].ID != "this boot" || news[1].ID != "recent" || len(list.Remarks(now)) != 1 {
 			t.Errorf("at %v: %+v, and %q", now, news, list.Remarks(now))
 		}
+	}
+}
+
+func TestAFollowerTellsAnOldProblemThatLastsAndALongSilenceOnce(t *testing.T) {
+	follower := Follower{Since: night}
+	var told []int
+	for _, isOpen := range []bool{false, true, true} { // a node that starts has yet to confirm its problems
+		old := []Event{{ID: "a", Member: "n1", Time: night.Add(-55 * time.Hour), IsOpen: isOpen}}
+		told = append(told, len(follower.News(gather(Query{}, old), night)))
+	}
+	for _, after := range []time.Duration{0, time.Second, time.Minute, time.Hour} {
+		told = append(told, len(follower.Silence(io.EOF, night.Add(after))))
+	}
+	if want := []int{0, 1, 0, 0, 0, 1, 0}; !slices.Equal(told, want) {
+		t.Errorf("told %v, want %v", told, want)
 	}
 }

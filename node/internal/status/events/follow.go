@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"holdfast/internal/health"
 )
 
 // Follower finds the new events in lists that it gets one after the other. An event is new by its ID and its count, and not by its
@@ -12,34 +14,59 @@ type Follower struct {
 	// Since applies to the first events that are heard of each member. It is a time of the caller's clock.
 	Since time.Time
 
-	counts map[string]map[string]int // by member and ID, in the member's last list
-	told   []Event                   // the latest news, which a later list of another member may repeat
+	heard map[string]map[string]heardEvent // by member and ID, in the member's last list
+	told  []Event                          // the latest news, which a later list of another member may repeat
+
+	silentSince time.Time
+	isAlarmed   bool
 }
 
-// toldEvents bounds Follower.told.
-const toldEvents = 1000
+const (
+	// toldEvents bounds Follower.told.
+	toldEvents = 1000
+	// silenceAlarm is how long the node may fail to respond without an alarm. A restart takes less.
+	silenceAlarm = time.Minute
+)
+
+// heardEvent is an event as of the last list.
+type heardEvent struct {
+	count  int
+	isTold bool
+}
+
+// Silence follows a request that has failed. It returns one alarm for each long silence.
+func (f *Follower) Silence(cause error, now time.Time) []Event {
+	f.silentSince = cmp.Or(f.silentSince, now)
+	if f.isAlarmed || now.Sub(f.silentSince) < silenceAlarm {
+		return nil
+	}
+	f.isAlarmed = true
+	return []Event{{Time: now, Member: "-", Kind: NoResponse, Severity: health.Alarm, Text: "the node has not responded for a minute: " + cause.Error()}}
+}
 
 // News takes a list that is not merged. It returns the new events, merged, in the order of their last occurrences.
 func (f *Follower) News(l *List, now time.Time) []Event {
-	counts := map[string]map[string]int{}
+	heard := map[string]map[string]heardEvent{}
 	var news List
+	f.silentSince, f.isAlarmed = time.Time{}, false
 	for _, e := range l.Events {
-		if counts[e.Member] == nil {
-			counts[e.Member] = map[string]int{}
+		if heard[e.Member] == nil {
+			heard[e.Member] = map[string]heardEvent{}
 		}
-		counts[e.Member][e.ID] = e.Count
-		known, isHeard := f.counts[e.Member]
-		count, isKnown := known[e.ID]
-		if isHeard && (!isKnown || e.Count > count) || !isHeard && f.isRecent(&e, cmp.Or(l.Clocks[e.Member], now), now) {
-			news.Events = append(news.Events, e)
+		known, isHeard := f.heard[e.Member]
+		before, isKnown := known[e.ID]
+		isNew := isHeard && (!isKnown || e.Count > before.count) || !isHeard && f.isRecent(&e, cmp.Or(l.Clocks[e.Member], now), now)
+		if isNew || e.IsOpen && !before.isTold {
+			news.Events, before.isTold = append(news.Events, e), true
+		}
+		heard[e.Member][e.ID] = heardEvent{e.Count, before.isTold}
+	}
+	for member, known := range f.heard {
+		if heard[member] == nil {
+			heard[member] = known
 		}
 	}
-	for member, known := range f.counts {
-		if counts[member] == nil {
-			counts[member] = known
-		}
-	}
-	f.counts = counts
+	f.heard = heard
 	sortByNewest(news.Events)
 	before := len(f.told)
 	for _, e := range news.Events {

@@ -18,6 +18,9 @@ const (
 	Backup          = "backup"
 	Restore         = "restore"
 
+	// NoResponse comes from a Follower, and not from a member.
+	NoResponse = "no_response"
+
 	// These have a beginning and an end.
 	NotServing = "not_serving"
 	MemberDown = "member_down" // its subject is the other member

@@ -33,14 +33,14 @@ func ParseQuery(form url.Values) (q Query, err error) {
 
 // Select returns the list of one member for the query. It reuses all.
 func (q Query) Select(all []Event) List {
-	all = slices.DeleteFunc(all, func(e Event) bool { return e.Newest().Before(q.Since) })
+	all = slices.DeleteFunc(all, func(e Event) bool { return !e.IsOpen && e.Newest().Before(q.Since) })
 	if q.Last > 0 && len(all) > q.Last {
 		sortByNewest(all)
 		all = all[len(all)-q.Last:]
 	}
 	hash := fnv.New64a()
 	for i := range all {
-		fmt.Fprintln(hash, all[i].Member, all[i].ID, all[i].Count)
+		fmt.Fprintln(hash, all[i].Member, all[i].ID, all[i].Count, all[i].IsOpen)
 	}
 	digest := strconv.FormatUint(hash.Sum64(), 16)
 	if len(all) == 0 || slices.Contains(q.Known, digest) {

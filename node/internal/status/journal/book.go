@@ -75,6 +75,7 @@ type line struct {
 	// written, because an idle node writes nothing, although the age in a text grows.
 	present   string
 	presentAt time.Duration
+	isSeen    bool // the last status has confirmed this open line
 
 	stored
 }
@@ -249,7 +250,7 @@ func (b *book) events(member string, since time.Time) (all []events.Event) {
 	isWanted := func(m moment) bool { return !b.hasExpired(m) && !b.date(m).Before(since) }
 	for _, l := range b.lines {
 		e := events.Event{Member: member, Kind: l.Kind, Severity: l.Severity, Subject: l.Subject, Account: l.Account}
-		if isWanted(l.Last) {
+		if isWanted(l.Last) || l.IsOpen && l.isSeen {
 			all = append(all, b.beginningOf(l, e))
 		}
 		if at := (moment{b.now.Boot, l.presentAt}); l.IsOpen && l.present != "" && isWanted(at) {
@@ -266,7 +267,7 @@ func (b *book) events(member string, since time.Time) (all []events.Event) {
 }
 
 func (b *book) beginningOf(l *line, e events.Event) events.Event {
-	e.ID, e.Time, e.Text = l.ID, b.date(l.First), l.Text
+	e.ID, e.Time, e.Text, e.IsOpen = l.ID, b.date(l.First), l.Text, l.IsOpen && l.isSeen
 	if l.Count > 1 {
 		e.Count, e.Last = l.Count, b.date(l.Last)
 	}

@@ -64,6 +64,7 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 		texts[p.began] = p.text
 	}
 	for _, l := range b.lines {
+		l.isSeen = lasts[l.key]
 		if l.IsOpen && texts[l.key] != "" {
 			l.follow(texts[l.key], b.now.Up)
 		}
@@ -90,7 +91,7 @@ func (w *watcher) settleTimeOf(l *line) time.Duration {
 	if l.Severity == health.Alarm || l.Severity == health.Warning {
 		return min(connectTime, w.settleTime)
 	}
-	return w.settleTime
+	return max(w.settleTime, 2*connectTime) // a link is judged only after connectTime
 }
 
 // begin opens a line at the time since the boot.
@@ -204,9 +205,17 @@ func problemsOf(s *nodestatus.Status) (all []problem) {
 		})
 		all = append(all, problem{key: keyOf(p.Kind, p.Severity, "", subject), text: p.Text})
 	}
+	listed := map[string]int{}
 	for _, f := range s.Findings {
+		listed[f.Kind]++
 		subject := fmt.Sprintf("%q", []string{f.Stream, f.Consumer, f.Member, f.Site, f.Reason})
 		all = append(all, problem{key: keyOf(f.Kind, health.Finding, f.Account, subject), text: f.Cause})
+	}
+	for _, kind := range health.FindingKinds {
+		if more := s.FindingCounts[kind.Name] - listed[kind.Name]; more > 0 {
+			text := fmt.Sprintf("%s; %d more findings of this kind are not listed", kind.Title, more)
+			all = append(all, problem{key: keyOf(kind.Name, health.Finding, "", "more"), text: text})
+		}
 	}
 	return all
 }

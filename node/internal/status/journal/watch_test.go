@@ -211,3 +211,20 @@ func TestBootsWhoseClockWasNeverSetStayInOrder(t *testing.T) {
 03:00:06 started after a power failure or a reboot; it stopped some time after 03:00 UTC
 04:00:10 started after a power failure or a reboot; it stopped some time after 03:00 UTC`)
 }
+
+func TestAProblemThatLastsOverAWeekendIsStillListed(t *testing.T) {
+	r := newRig(t)
+	r.warn(health.OpenPort, "stays")
+	r.status.FindingCounts = map[string]int{"lost_messages": 3}
+	r.run().cutPower(55 * time.Hour)
+	r.run()
+	var open []string
+	for _, e := range r.Events(r.now.Add(-time.Hour)) {
+		if e.IsOpen {
+			open = append(open, e.Text)
+		}
+	}
+	if got := strings.Join(open, ", "); got != "stays, a consumer has lost messages; 3 more findings of this kind are not listed" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -49,14 +49,16 @@ func FollowEvents(ctx context.Context, w, remarks io.Writer, monitor func() stri
 	var remarked []string
 	for {
 		var lines []string
+		var news []events.Event
 		list, err := fetchEvents(monitor(), q)
 		if err != nil {
-			lines = []string{err.Error()}
+			lines, news = []string{err.Error()}, follower.Silence(err, time.Now())
 		} else {
 			lines, q.Known = list.Remarks(time.Now()), list.Digests
-			if err := printNews(w, &printer, follower.News(list, time.Now()), asJSON); err != nil {
-				return err
-			}
+			news = follower.News(list, time.Now())
+		}
+		if err := printNews(w, &printer, news, asJSON); err != nil {
+			return err
 		}
 		for _, line := range lines {
 			if !slices.Contains(remarked, line) {
