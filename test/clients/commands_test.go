@@ -141,7 +141,8 @@ func TestAnAlarmRunsACommandAsTheManualSays(t *testing.T) {
 	const run = "holdfast run -c holdfast.toml --store data"
 	node := l.serve(run)
 	const phone = `curl() { printf '%s\n' "$3" >>phone; }; `
-	l.startAt(t, l.place, "script.log", l.shell(phone+recipe(t, "operations.md", "--follow"))...)
+	l.startAt(t, l.place, "script.log", l.shell("echo $$ >group; "+phone+recipe(t, "operations.md", "--follow"))...)
+	defer l.enter("kill -KILL -$(cat group)") // the harness ends only the shell, and not its pipeline
 	node.Kill()
 	l.serve(run)
 	l.enter("nats stream add ORDERS --subjects 'orders.>' --defaults")
