@@ -194,9 +194,12 @@ func (d *deviceReceiver) catchUp() {
 }
 
 func (d *deviceReceiver) takeUntilMarker() {
+	// A NATS request that waits for an absent sharer keeps its response topic only while the node has a copy in RAM. Other
+	// trials' sharers make that copy, and a tick drops it. The manual promises no such topic.
+	hasTopicByLuck := d.r.sender == natsRequest && d.r.receiver == sharedDevice && d.r.presence == absent
 	for p := d.client.Take(); string(p.Payload) != marker; p = d.client.Take() {
 		d.r.noteArrival(string(p.Payload), p.QoS)
-		if p.Properties != nil && p.Properties.ResponseTopic != "" {
+		if p.Properties != nil && p.Properties.ResponseTopic != "" && !hasTopicByLuck {
 			d.client.Publishes(0, p.Properties.ResponseTopic, response)
 		}
 	}
