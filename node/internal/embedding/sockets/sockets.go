@@ -43,15 +43,7 @@ func SendBuffer(socket net.Conn) (bytes int, isWritable bool) {
 
 // AwaitWritable waits until the socket is writable, or until its write deadline.
 func AwaitWritable(conn net.Conn) error {
-	socket, isSocket := conn.(syscall.Conn)
-	if !isSocket {
-		return nil
-	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return err
-	}
-	return raw.Write(pollsWritable)
+	return withRaw(conn, func(raw syscall.RawConn) error { return raw.Write(pollsWritable) })
 }
 
 // pollsWritable is true after an error too, so that the next write finds it.
@@ -61,6 +53,11 @@ func pollsWritable(fd uintptr) bool {
 }
 
 func control(conn net.Conn, use func(fd uintptr)) error {
+	return withRaw(conn, func(raw syscall.RawConn) error { return raw.Control(use) })
+}
+
+// withRaw does nothing for a connection that is no socket.
+func withRaw(conn net.Conn, use func(syscall.RawConn) error) error {
 	socket, isSocket := conn.(syscall.Conn)
 	if !isSocket {
 		return nil
@@ -69,5 +66,5 @@ func control(conn net.Conn, use func(fd uintptr)) error {
 	if err != nil {
 		return err
 	}
-	return raw.Control(use)
+	return use(raw)
 }
