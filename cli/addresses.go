@@ -18,9 +18,16 @@ func printAddresses(ctx context.Context, terminal io.Writer, n *node.Node) {
 	if usage == nil { // the node is stopping
 		return
 	}
+	var console string
+	switch {
+	case usage.HTTPHasTLS:
+		console = "https://" + usage.HTTPAddress
+	case usage.HTTPAddress != "":
+		console = "http://" + usage.HTTPAddress
+	}
 	text := "\nHoldfast is ready. Ctrl-C stops it.\n"
 	for _, row := range [][2]string{
-		{"console", n.ConsoleURL()},
+		{"console", console},
 		{"status page", "http://" + n.MonitorAddr().String()},
 		{"NATS clients", usage.NATSAddress},
 		{"MQTT devices", strings.Join(usage.MQTTAddresses, " and ")},

@@ -58,22 +58,11 @@ func (n *Node) serveHTTP(srv *natsembed.Server) {
 		Topics:       topics.Tree{Loop: n.inspect, Clock: n.observer.LogClock, Broker: n.brokerOf},
 	})
 	n.http.listener.Serve(api, listener.Options{TLS: srv.ClientTLS, Hosts: n.config.HTTPHosts()})
-	n.logger.Info("serving the console and the HTTP API", "address", httpScheme(srv)+n.HTTPAddr().String())
-}
-
-// ConsoleURL returns the address of the console with its scheme, or "" without http.listen. Its host may be unspecified.
-func (n *Node) ConsoleURL() string {
-	if n.http == nil {
-		return ""
-	}
-	return httpScheme(n.server) + n.HTTPAddr().String()
-}
-
-func httpScheme(srv *natsembed.Server) string {
+	scheme := "http://"
 	if srv.ClientTLS() != nil {
-		return "https://"
+		scheme = "https://"
 	}
-	return "http://"
+	n.logger.Info("serving the console and the HTTP API", "address", scheme+n.HTTPAddr().String())
 }
 
 // drain closes the port, and lets the requests in flight finish while the node still serves.
