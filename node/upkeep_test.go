@@ -197,13 +197,6 @@ func TestAMemberOnARAMDiskRemembersItsLastBackupAfterABoot(t *testing.T) {
 	}
 	awaitShown(t, n, " s ago")
 	taken := n.Status().LastBackup
-	awaitProbe(t, func() error { // the node saves the time beside its loop
-		text, err := os.ReadFile(filepath.Join(n.Member.Store, "last-backup"))
-		if err == nil && len(text) == 0 {
-			return io.EOF
-		}
-		return err
-	})
 	n.Kill()
 	if err := os.RemoveAll(n.Member.Store); err != nil {
 		t.Fatal(err)
@@ -245,6 +238,9 @@ func TestTheStatusDoubtsABackupWhoseMemberHasLostItsStore(t *testing.T) {
 		}
 	}
 	backUp(nodes[0])
+	if note, err := os.ReadFile(filepath.Join(nodes[0].Member.Store, "last-backup")); !strings.Contains(string(note), "n1") {
+		t.Fatalf("the backup is done, but a crash would leave its member with the note %q: %v", note, err)
+	}
 	for _, n := range nodes {
 		awaitShown(t, n, " s ago, on n1\n")
 	}

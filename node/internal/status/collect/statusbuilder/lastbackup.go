@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"holdfast/internal/feature"
@@ -34,7 +33,6 @@ type lastBackup struct {
 	member string
 	paths  []string
 	logger *slog.Logger
-	level  atomic.Int64 // of the store
 
 	mu   sync.Mutex
 	last backupNote
@@ -113,14 +111,12 @@ func (r *lastBackup) Note(heard backupNote, now time.Time) {
 	}
 }
 
-// SetLevel tells Save which form the releases that can open the store can read.
-func (r *lastBackup) SetLevel(level int) { r.level.Store(int64(level)) }
-
-// Save writes the note if it has changed. It logs a failure, and tries again with the next change.
-func (r *lastBackup) Save() {
+// Save writes the note if it has changed, in a form that every release can read that opens a store of that level.
+// It logs a failure, and tries again with the next change.
+func (r *lastBackup) Save(level int) {
 	r.saving.Lock()
 	defer r.saving.Unlock()
-	last, level := r.Last(), r.level.Load()
+	last := r.Last()
 	text := last.time.Format(time.RFC3339) + "\n"
 	if last.maker.Member != "" && level >= feature.BackupMaker {
 		maker, _ := json.Marshal(last.maker) // of a string, a number and a flag

@@ -42,7 +42,7 @@ func TestTheFileIsWrittenOnceAllowedAndDoesNotMakeTheDirectoryForeign(t *testing
 	dir := t.TempDir()
 	r := openLastBackup("n1", []string{filepath.Join(dir, lastBackupFile)}, quiet)
 	r.NoteOwn(noon, 7, noon)
-	r.Save()
+	r.Save(feature.LastBackupFile - 1)
 	if names, _ := os.ReadDir(dir); len(names) > 0 {
 		t.Fatalf("the previous release would find %v", names)
 	}
@@ -52,8 +52,7 @@ func TestTheFileIsWrittenOnceAllowedAndDoesNotMakeTheDirectoryForeign(t *testing
 	if last := openLastBackup("n1", []string{filepath.Join(dir, lastBackupFile)}, quiet).Last().time; !last.IsZero() {
 		t.Errorf("a corrupt file gives %v", last)
 	}
-	r.SetLevel(feature.BackupMaker - 1)
-	r.Save()
+	r.Save(feature.BackupMaker - 1)
 	if text, _ := os.ReadFile(filepath.Join(dir, lastBackupFile)); string(text) != "2026-05-01T12:00:00Z\n" {
 		t.Errorf("release 1.0 cannot read %q", text)
 	}
@@ -70,9 +69,8 @@ func TestTheFileIsWrittenOnceAllowedAndDoesNotMakeTheDirectoryForeign(t *testing
 func TestABackupIsDoubtedAfterATotalLossAndWhenItsMemberHasLeft(t *testing.T) {
 	paths := []string{filepath.Join(t.TempDir(), lastBackupFile)}
 	r := openLastBackup("n1", paths, quiet)
-	r.SetLevel(feature.BackupMaker)
 	r.NoteOwn(noon, 7, noon)
-	r.Save()
+	r.Save(feature.BackupMaker)
 	r = openLastBackup("n1", paths, quiet)
 	for _, c := range []struct {
 		member    string

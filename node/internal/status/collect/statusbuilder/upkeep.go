@@ -89,9 +89,13 @@ func (o *Observer) tickUpkeep(srv *natsembed.Server) {
 		u.backups.Note(backupNote{report.LastBackup, report.BackupMaker}, now)
 	}
 	u.outgrown = o.member.ShareOutgrown(outgrown)
-	u.backups.SetLevel(int(o.member.Store().Level()))
+	level := int(o.member.Store().Level())
 	keys, mesh := o.peers.Credentials()
-	go u.take(srv, sources, backlog, mesh, mesh != nil || keys != nil)
+	go func() {
+		defer u.sampling.Store(false)
+		u.take(srv, sources, backlog, mesh, mesh != nil || keys != nil)
+		u.backups.Save(level)
+	}()
 }
 
 // samplePause returns the pause after a sample that has held the loop for some time. That time includes any
@@ -103,7 +107,6 @@ func samplePause(held time.Duration) time.Duration {
 // take completes and publishes a sample. mesh is nil without a certificate. authenticated says that the
 // mesh is encrypted and admits only members.
 func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, backlog nodestatus.BacklogStatus, mesh *tls.Config, authenticated bool) {
-	defer u.sampling.Store(false)
 	inForce := srv.InForce()
 	s := &upkeepSample{backlog: backlog, accounts: inForce.Accounts.Names, warnings: inForce.Warnings, refusedInboxes: srv.RefusedInboxes()}
 	s.mqtt = maps.Clone(inForce.MQTT)
@@ -149,7 +152,6 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	}
 	slices.SortFunc(s.certificates, func(a, b nodestatus.CertificateStatus) int { return cmp.Compare(a.Use, b.Use) })
 	u.sample.Store(s)
-	u.backups.Save()
 }
 
 // share adds to this member's report what the others show of it.
