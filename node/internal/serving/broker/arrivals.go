@@ -113,8 +113,7 @@ func memoryAtHost(options *mqttlog.Subscription, isFirst bool) int64 {
 func (l *leader) connectMemory(c *mqttlog.Command, s *machine.MQTTSession) (bytes int64) {
 	_, isBridge := mqttlog.BridgeName(c.ClientID) // only a bridge can free the memory of its backlog
 	isOwn := c.From.Host == l.Host
-	isChecked := isOwn && c.From.Number > l.earlierConnections
-	if s == nil || isBridge || isChecked || !s.Resumes(c, l.Node.Now()) {
+	if s == nil || isBridge || l.isOwnConnection(c.From) || !s.Resumes(c, l.Node.Now()) {
 		return 0
 	}
 	for _, sub := range s.Subscriptions {

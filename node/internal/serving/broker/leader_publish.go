@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
@@ -56,6 +57,10 @@ func (l *leader) publish(c *mqttlog.Command, m *frontend.Message) {
 		l.respond(response{from: c.From, request: c.Request, failure: superseded})
 		return
 	}
+	if l.isOfEarlierLine(c, m) {
+		l.respond(response{from: c.From, request: c.Request, failure: unavailable})
+		return
+	}
 	if !l.registry().IsOpen() {
 		l.open()
 		l.refusePublish(c, mqttlog.StreamRefused, "a stream of the MQTT broker was deleted")
@@ -80,6 +85,12 @@ func (l *leader) publish(c *mqttlog.Command, m *frontend.Message) {
 		l.retainedIn = l.batcher.OpenNumber()
 	}
 	l.noteNewTopic(c, m)
+}
+
+// isOfEarlierLine reports whether a bridge has read a message under an earlier leader. Storing it now could put it behind newer
+// ones. It is not acknowledged, so the far side repeats it like any other message of a broken connection.
+func (l *leader) isOfEarlierLine(c *mqttlog.Command, m *frontend.Message) bool {
+	return c.Has(mqttlog.Stops) && !l.isOwnConnection(c.From) && natsmap.IsBridged(m.Header)
 }
 
 // awaited stands for the address of a client that waits for a batch.
