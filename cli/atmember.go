@@ -3,14 +3,14 @@ package cli
 import (
 	"bytes"
 	"cmp"
-	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"os"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -21,118 +21,7 @@ import (
 	"holdfast/node/config"
 )
 
-var errNoMember = errors.New("no member of the site has responded")
-
-// memberSearch finds a member of a site that responds. A monitor listens on loopback, so the members on other machines are
-// asked through ssh.
-type memberSearch struct {
-	user string // for ssh
-	// tunnels lead to the members, by name. The map is empty for direct ssh.
-	tunnels map[string]*remote.Tunnel
-	asJSON  bool
-}
-
-// memberStatus is a member's response, or the reason why it has none.
-type memberStatus struct {
-	member site.Member
-	text   []byte
-	err    error
-}
-
-func (s memberSearch) isHere(m site.Member) bool { return len(s.tunnels) == 0 && m.IsHere() }
-
-func (s memberSearch) command(m site.Member, out io.Writer) remote.Command {
-	return remote.Command{User: s.user, Host: m.Destination(), Tunnel: s.tunnels[m.Name], Out: out}
-}
-
-// monitorOf returns the address of a member's monitor, on the member's machine.
-func (s memberSearch) monitorOf(m site.Member) (string, error) {
-	if running, found := config.RunningMonitor(m.ConfigFile()); found && s.isHere(m) {
-		return running, nil
-	}
-	listen, err := m.Monitor()
-	if err != nil {
-		return "", err
-	}
-	address, err := localAddress(listen, "monitor.listen", "--monitor")
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", m.ConfigFile(), err)
-	}
-	return address, nil
-}
-
-func (s memberSearch) ask(ctx context.Context, m site.Member, neverAsks bool) memberStatus {
-	var text bytes.Buffer
-	address, err := s.monitorOf(m)
-	switch {
-	case err != nil:
-	case s.isHere(m):
-		err = node.PrintStatus(&text, address, s.asJSON)
-	default:
-		command := s.command(m, &text)
-		command.NeverAsks = neverAsks
-		err = command.Run(ctx, "status", "--monitor", address, fmt.Sprint("--json=", s.asJSON))
-	}
-	return memberStatus{m, text.Bytes(), err}
-}
-
-// first returns the first response, or nil, and the failures before it. A member on this machine comes before the others.
-// Those are asked at once, because a dead machine takes long to fail.
-func (s memberSearch) first(ctx context.Context, members []site.Member) (found *memberStatus, failures []memberStatus) {
-	var asking sync.WaitGroup
-	defer asking.Wait() // no ssh outlasts this process
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var elsewhere []site.Member
-	for _, m := range members {
-		if !s.isHere(m) {
-			elsewhere = append(elsewhere, m)
-		} else if status := s.ask(ctx, m, true); status.err == nil {
-			return &status, failures
-		} else {
-			failures = append(failures, status)
-		}
-	}
-	responses := make(chan memberStatus, len(elsewhere))
-	for _, m := range elsewhere {
-		asking.Go(func() { responses <- s.ask(ctx, m, true) })
-	}
-	for range elsewhere {
-		status := <-responses
-		if status.err == nil {
-			return &status, failures
-		}
-		failures = append(failures, status)
-		if unreachable, ok := errors.AsType[*remote.UnreachableError](status.err); ok && unreachable.Offline {
-			return nil, failures // the other members are behind the same uplinks
-		}
-	}
-	slices.SortFunc(failures, func(a, b memberStatus) int { return cmp.Compare(a.member.Name, b.member.Name) })
-	// ssh can ask its questions on the terminal for only one machine at a time.
-	for i, failure := range failures {
-		if unreachable, ok := errors.AsType[*remote.UnreachableError](failure.err); !ok || !unreachable.MayNeedAnswer() {
-			continue
-		}
-		if failures[i] = s.ask(ctx, failure.member, false); failures[i].err == nil {
-			return &failures[i], nil
-		}
-	}
-	return nil, failures
-}
-
-// find is like first, but prints the failures.
-func (s memberSearch) find(cmd *cobra.Command, members []site.Member) (*memberStatus, error) {
-	found, failures := s.first(cmd.Context(), members)
-	for _, f := range failures {
-		cmd.PrintErrf("%s (%s): %v\n", f.member.Name, f.member.Host, f.err)
-	}
-	if found == nil {
-		return nil, errNoMember
-	}
-	return found, nil
-}
-
-// alsoInSite lets a command and its subcommands run at a member, if they find no local node in a site's directory.
+// alsoInSite lets a command and its subcommands run at a member, in the directory of a site to which no local node belongs.
 func alsoInSite(cmd *cobra.Command, needsRoot func() bool) *cobra.Command {
 	for _, sub := range cmd.Commands() {
 		alsoInSite(sub, needsRoot)
@@ -143,10 +32,10 @@ func alsoInSite(cmd *cobra.Command, needsRoot func() bool) *cobra.Command {
 		if len(members) == 0 {
 			return run(cmd, args)
 		}
-		var search memberSearch
+		search := memberSearch{asJSON: true, needsThisRelease: true}
 		found, err := search.find(cmd, members)
 		if err != nil {
-			return runError{err}
+			return runError{fmt.Errorf(`%w; if ssh needs another account or address, write a line such as n1 = "pi@10.0.0.1" into %s`, err, site.SSHFile)}
 		}
 		address, err := search.monitorOf(found.member)
 		if err == nil {
@@ -159,7 +48,7 @@ func alsoInSite(cmd *cobra.Command, needsRoot func() bool) *cobra.Command {
 			return run(cmd, args)
 		}
 		command := search.command(found.member, cmd.OutOrStdout())
-		command.AsRoot = needsRoot()
+		command.AsRoot, command.Zone = needsRoot(), localZone()
 		return runAtMember(cmd, args, found.member.Name, command)
 	}
 	return cmd
@@ -167,7 +56,7 @@ func alsoInSite(cmd *cobra.Command, needsRoot func() bool) *cobra.Command {
 
 func always() bool { return true }
 
-// membersInsteadOfLocalNode returns nil unless the command names no node, finds none, and runs in a site's directory.
+// membersInsteadOfLocalNode returns nil unless the command names no node, and runs in the directory of a site to which no local node belongs.
 func membersInsteadOfLocalNode(cmd *cobra.Command) []site.Member {
 	if cmd.Flags().Changed("monitor") || cmd.Flag("config").Value.String() != "" {
 		return nil
@@ -177,10 +66,20 @@ func membersInsteadOfLocalNode(cmd *cobra.Command) []site.Member {
 		return nil
 	}
 	running, _ := config.RunningMonitor("")
-	if err := node.CheckHealth(cmp.Or(running, config.DefaultMonitor)); !errors.Is(err, syscall.ECONNREFUSED) {
-		return nil
+	var status bytes.Buffer
+	err := node.PrintStatus(&status, cmp.Or(running, config.DefaultMonitor), true)
+	if errors.Is(err, syscall.ECONNREFUSED) || (err == nil && isOfAnotherSite(status.Bytes(), s)) {
+		return s.Members
 	}
-	return s.Members
+	return nil
+}
+
+// isOfAnotherSite takes the status of the local node. Two sites may have the same names, so the member's address counts too.
+func isOfAnotherSite(status []byte, s *site.Site) bool {
+	var local nodeIdentity
+	_ = json.Unmarshal(status, &local) // another program is no member either
+	isLocal := func(m site.Member) bool { return m.Name == local.Name && m.IsHere() }
+	return local.Cluster != s.Cluster || !slices.ContainsFunc(s.Members, isLocal)
 }
 
 // runAtMember runs a command line once. It may have changed something, so it is never tried again.
@@ -204,4 +103,16 @@ func runAtMember(cmd *cobra.Command, args []string, member string, command remot
 		return runError{fmt.Errorf("the command has failed at %s", member)}
 	}
 	return nil
+}
+
+// localZone returns a name for the time zone of this machine. For a zone without a name, it is that of the present offset.
+func localZone() string {
+	link, _ := os.Readlink("/etc/localtime") // it may be a copy
+	_, linked, _ := strings.Cut(link, "zoneinfo/")
+	name := cmp.Or(strings.TrimPrefix(os.Getenv("TZ"), ":"), linked)
+	if _, err := time.LoadLocation(name); err == nil && name != "" {
+		return name
+	}
+	_, seconds := time.Now().Zone()
+	return fmt.Sprintf("Etc/GMT%+d", -seconds/3600)
 }

@@ -154,32 +154,39 @@ func TestAnAlarmRunsACommandAsTheManualSays(t *testing.T) {
 	}
 }
 
-// The machine of n1 is dead. That of n2 has a holdfast that shows how it was called.
+// The machines of n1 and n3 are dead, and that of n4 has release 1.0. That of n2 has a holdfast that shows how it was called.
+// The laptop runs a node of another cluster.
 func TestCommandsInASitesDirectoryRunOnceAtAMemberThatResponds(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	l := newLaptop(t)
-	l.enter("holdfast init --secure n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 && mkdir laptop machine")
+	l.serve("holdfast run")
+	l.enter("holdfast init --secure --dir site n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 n4=10.0.0.4 && mkdir laptop machine")
 	for name, script := range map[string]string{
 		"laptop/ssh": `for last; do :; done
 case "$*" in
 *10.0.0.1*) exec sleep 1000 ;;
 *10.0.0.3*) echo 'No route to host' >&2; exit 255 ;;
+*10.0.0.4*--json=true*) echo holdfast-deploy; echo '{"version": "v1.0.0", "max_level": 10}'; exit ;;
+*10.0.0.4*) exit 1 ;;
 *--clear*) echo cut >>cuts; exit 255 ;;
 esac
-PATH=$PWD/machine:$PATH exec sh -c "$last"`,
-		"machine/sudo":     `shift; exec "$@"`,
-		"machine/holdfast": `printf '[%s]' "$@"; cat; echo`,
+TZ=UTC PATH=$PWD/../machine:$PATH exec sh -c "$last"`,
+		"machine/sudo": `shift; exec "$@"`,
+		"machine/holdfast": `case "$*" in status*--json=true) exec echo '{"max_level": 99}' ;; esac
+printf '[%s]' "$@"; cat; echo " in $TZ"`,
 	} {
 		must(t, os.WriteFile(l.path(name), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
 	}
-	const withSSH = "PATH=$PWD/laptop:$PATH; "
+	const withSSH = "PATH=$PWD/laptop:$PATH; cd site; "
 	l.enter(withSSH+"holdfast status", "[status][--monitor][127.0.0.1:8222]")
 	for _, command := range []string{"upgrade", "losses", "sessions", "clients", "events"} {
 		l.enter(withSSH+"holdfast "+command+" </dev/null", "["+command+"][--monitor=127.0.0.1:8222][--]")
 	}
+	l.enter(withSSH+"TZ=Asia/Tokyo holdfast events </dev/null", " in Asia/Tokyo")
 	l.enter(withSSH+`echo yes | holdfast sessions delete -- "-a'; \$(b)"`, "[sessions][delete][--monitor=127.0.0.1:8222][--][-a'; $(b)]yes")
 	l.enter(withSSH+"! holdfast losses --clear --yes && wc -l <cuts", "unknown whether the command has run", "1\n")
+	l.enter(withSSH+`printf '%s = "10.0.0.4"\n' n1 n2 >ssh.toml; ! holdfast upgrade --finalize --yes`, "n4 (10.0.0.4): it still runs holdfast v1.0.0")
 }
 
 func TestASessionIsDeletedAsTheManualSays(t *testing.T) {

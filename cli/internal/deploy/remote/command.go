@@ -23,6 +23,8 @@ type Command struct {
 	// Errors gets the error output at once. If it is nil, that output becomes the text of Run's error.
 	Errors io.Writer
 
+	Zone string // the time zone of the command; "" for that of the machine
+
 	AsRoot     bool
 	OnTerminal bool // the command gets the terminal of this process
 	NeverAsks  bool // ssh fails instead of asking for a password, or about a host key
@@ -38,6 +40,9 @@ func (c Command) Run(ctx context.Context, arguments ...string) error {
 		return err
 	}
 	line := "holdfast"
+	if c.Zone != "" {
+		line = "env " + shell.Quote("TZ="+c.Zone) + " " + line
+	}
 	if c.AsRoot {
 		line = asRoot + line
 	}
