@@ -150,9 +150,8 @@ func (s *Status) upkeepProblems(now time.Time) []health.Problem {
 			warn(health.Uplink, "%s has an uplink that is down: run `holdfast status` there", m.Name)
 		}
 		if m.AccountsDiffer {
-			warn(health.Accounts, "%s has other users or accounts than this node: give both the same nats.include, "+
-				"and with mqtt.include the same listeners, and copies of the same password and ACL files, "+
-				"because mosquitto_passwd writes another hash each time, also for the same password; then reload them", m.Name)
+			warn(health.Accounts, "%s has other users or accounts than this node: give both the same files, and reload them; "+
+				"copy the hashes of passwords, because one password gets another hash each time", m.Name)
 		}
 	}
 	if stalled := s.Sources.Stalled - s.Sources.Incomplete; stalled > 0 {
