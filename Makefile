@@ -90,6 +90,11 @@ scripts: ## eslint and tsc on all JavaScript, ruff and mypy on all Python, also 
 page: ## the status page and the console in Chromium and Firefox while nodes are killed and wiped: make page SCREENSHOTS=/tmp/pictures
 	HOLDFAST_REQUIRE_TOOLS=1 $(GO) test -count=1 -timeout 20m -v -run Browser ./test/clients
 
+pictures: ## renews docs/console.png and docs/status-page.png, from two busy sites of `make page`
+	@work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; \
+	SCREENSHOTS=$$work LOAD_SECONDS=40 HOLDFAST_REQUIRE_TOOLS=1 $(GO) test -count=1 -timeout 20m -run 'ShowsThePages/^(outage|page)\.' ./test/clients && \
+	cp "$$work/console.png" "$$work/status-page.png" docs
+
 format:
 	@unformatted=$$($$($(GO) env GOROOT)/bin/gofmt -l $$(git ls-files '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "gofmt -w these files:" $$unformatted; exit 1; fi

@@ -1,5 +1,5 @@
 // Cuts the power of a site with a bridge and some devices, and looks at both overviews afterwards. test/clients runs it, with the
-// variables of page.test.js. The steps build on each other. The picture console.png is the one in the manual.
+// variables of page.test.js. The steps build on each other.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -11,6 +11,7 @@ import { otherURL } from "../static/otherpage.js";
 import { Cluster, host } from "./cluster.js";
 import { Device } from "./device.js";
 import { backdate, readJournal } from "./journal.js";
+import { pictureForManual } from "./manual.js";
 import { hash, markup, until } from "./shop.js";
 import { Visit, follow, press, shows } from "./visit.js";
 
@@ -80,17 +81,6 @@ visit.step("a young site shows its devices and its bridge", async () => {
   await visit.both("young", ".events", "became the leader");
 });
 
-visit.step("the verdict of a node that hangs does not look current", async () => {
-  node.signal("SIGSTOP");
-  try {
-    await shows(visit.desk, "#trouble", "has not responded");
-    assert.equal(await visit.desk.locator("#view.stale").count(), 1);
-  } finally {
-    node.signal("SIGCONT");
-  }
-  await visit.desk.locator("#trouble:empty").waitFor({ state: "attached" });
-});
-
 visit.step("after a power failure, the plots have the outage and the time before it", async () => {
   const hasMessages = (/** @type {string} */ data) => JSON.parse(atob(data)).step.v[6] > 0;
   const journal = await until(() => journals.find((file) => readJournal(file).some(({ sample }) => sample && hasMessages(sample.data))));
@@ -134,8 +124,7 @@ async function showsTheNight(page, picture) {
     await page.screenshot({ path: join(process.env.SCREENSHOTS, `outage-${picture}-${colorScheme}.png`), fullPage: true });
   }
   await page.emulateMedia({ colorScheme: "light" });
-  const events = await page.locator(".events").boundingBox() ?? assert.fail(), clip = { x: 0, y: 0, width: 1180, height: events.y + events.height + 20 };
-  if (picture === "console-desk") await page.screenshot({ path: join(process.env.SCREENSHOTS, "console.png"), fullPage: true, clip });
+  if (picture === "console-desk") await pictureForManual(page, "console.png");
 }
 
 visit.step("both pages show the night and link to each other, and only the console names clients", async () => {
@@ -163,6 +152,18 @@ visit.step("the pointer reads a plot, and the hour has only its own events", asy
   await firstStart.waitFor();
   await press(desk, "Hour");
   await firstStart.waitFor({ state: "detached" });
+});
+
+// This step comes after the pictures, because it leaves an alarm among the events.
+visit.step("the verdict of a node that hangs does not look current", async () => {
+  node.signal("SIGSTOP");
+  try {
+    await shows(visit.desk, "#trouble", "has not responded");
+    assert.equal(await visit.desk.locator("#view.stale").count(), 1);
+  } finally {
+    node.signal("SIGCONT");
+  }
+  await visit.desk.locator("#trouble:empty").waitFor({ state: "attached" });
 });
 
 test("a page links to the other only if the browser can reach it", () => {

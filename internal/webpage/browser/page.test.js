@@ -14,6 +14,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { launchChromium } from "./browsers.js";
 import { Client, Cluster, host } from "./cluster.js";
+import { pictureForManual } from "./manual.js";
 
 /** @import { Browser, BrowserContextOptions, Page } from "playwright-core" */
 
@@ -254,6 +255,7 @@ step("a wiped node shows the progress of its join, and then the cluster is healt
   await backUp(watched);
   await shows(desk, ".figures", `ago, on ${watched.name}Voters`);
   await reaches("5-joining", "Degraded");
+  await pictureForManual(desk, "status-page.png");
   cluster.bytesPerSecond = Infinity;
   await shows(desk, `${card(victim.name)} .badge`, "follower");
   await reaches("6-healed", "Healthy");
