@@ -22,6 +22,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"holdfast/internal/host/container"
+	"holdfast/internal/host/shell"
 	"holdfast/internal/host/unit"
 	"holdfast/internal/mosquitto/access"
 	"holdfast/internal/mosquitto/conf"
@@ -82,6 +83,10 @@ func (m *mosquittoMigration) run(cmd *cobra.Command, isDryRun bool) error {
 	if errors.Is(err, os.ErrNotExist) { // a relative path starts in the directory in which Mosquitto ran
 		return fmt.Errorf("nothing was imported: %w; Mosquitto saves that file when it stops, so stop it first; if it has never run, skip this step; "+
 			"if its database is elsewhere, name both files, with `--from-mosquitto DATABASE --mosquitto FILE`", err)
+	}
+	if errors.Is(err, os.ErrPermission) {
+		return fmt.Errorf("nothing was imported: %w; make a copy with `(umask 077; sudo cat %s > copy.db)`, "+
+			"and name both files, with `--from-mosquitto copy.db --mosquitto FILE`", err, shell.Path(path))
 	}
 	if err != nil {
 		return fmt.Errorf("nothing was imported: %w", err)

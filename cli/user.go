@@ -117,7 +117,10 @@ func openUserTarget(cmd *cobra.Command, dir, file string) (*userTarget, error) {
 			_, err := config.Load(file, config.Overrides{OtherMachine: awaitsItsMachine(file)}, node.Check)
 			return err
 		}
-		const apply = "Make the same change at the other members, and reload each node."
+		apply := "Make the same change at the other members, and reload each node."
+		if cfg, err := config.Peek(file); err == nil && len(cfg.Cluster.Members) < 2 {
+			apply = "To apply it, start or reload the node with that file."
+		}
 		return &userTarget{files: []string{file}, check: check, flag: " --config " + shell.Path(file), apply: apply}, nil
 	}
 	s, err := site.Open(dir)
