@@ -30,6 +30,19 @@ func TestCheckNamesTheLinesOfMosquittosFiles(t *testing.T) {
 	expect(t, asTOML, 1, "use --mosquitto FILE")
 }
 
+func TestTheNotesOnDebiansFileBeginWithTheClosedPortAndNameNoForeignKey(t *testing.T) {
+	t.Parallel()
+	file := writeFile(t, filepath.Join(t.TempDir(), "mosquitto.conf"), "pid_file /run/mosquitto.pid\npersistence true\nlog_dest stdout\n")
+	_, out := holdfast("check", "--mosquitto", file)
+	first, rest, _ := strings.Cut(out, "\n")
+	for _, word := range []string{"warning: ", "Authorization Violation", "holdfast user add"} {
+		equal(t, "the first line has "+word, strings.Contains(first, word), true)
+	}
+	for _, word := range []string{"warning: ", "mqtt.include", "nats.include", "max_pending", "upgrade"} {
+		equal(t, "the other lines have "+word, strings.Contains(rest, word), false)
+	}
+}
+
 func TestACopyOfMosquittosFileIsCheckedInItsPlace(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

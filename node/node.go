@@ -176,6 +176,7 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	n.noteRestore()
+	n.logUnfinalized()
 	n.observer.Watch(n.member, n.links)
 	n.publishStatus(0)
 	return nil

@@ -61,14 +61,12 @@ const (
 // PlanFinalize refuses to lose messages without allowLoss.
 func (o operator) PlanFinalize(allowLoss bool) (plan string, err error) {
 	n := o.node
-	var level int
-	var notes []string
+	var effects []string
 	var capacities map[string]mqttlog.Capacity
 	ended := n.call(func() {
-		level = n.member.Machine().Level()
-		notes = n.observer.FinalizeNotes()
+		effects = n.observer.FinalizeEffects()
 		capacities = n.observer.ConversionCapacities()
-		if level < protocol.MaxLevel {
+		if n.member.Machine().Level() < protocol.MaxLevel {
 			err = n.member.UpgradeObstacle()
 		}
 	})
@@ -88,7 +86,7 @@ func (o operator) PlanFinalize(allowLoss bool) (plan string, err error) {
 	if len(losses) > 0 && !allowLoss {
 		return "", nodestatus.FinalizeRefusal(losses)
 	}
-	return nodestatus.FinalizePlan(level, append(notes, losses...)...), nil
+	return nodestatus.FinalizePlan(append(losses, effects...)), nil
 }
 
 // forecastConversion lets the loop serve between its steps, because a backlog may have millions of messages.

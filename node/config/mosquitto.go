@@ -76,17 +76,6 @@ func (c *Config) checkMosquitto() {
 		socket := c.resolved(l.Socket, parsed.Listeners).Among(parsed.Listeners)
 		c.addListener(listener{mosquittoKey, "the listener of " + l.Start.Place(), l.Address(), socket})
 	}
-	var unused []string
-	for _, line := range parsed.Unused {
-		unused = append(unused, line.Key)
-	}
-	if len(unused) > 0 {
-		slices.Sort(unused)
-		c.source.note(mosquittoKey, "these keys of %s have no effect: %s", c.MQTT.Include, strings.Join(slices.Compact(unused), ", "))
-	}
-	if parsed.IsLocal && len(c.mosquitto.problems) == 0 {
-		c.source.note(mosquittoKey, "%s has no listener, so only this machine can connect; for others, add `listener 1883`", c.MQTT.Include)
-	}
 }
 
 // resolved replaces a host name by the address that a start needs. It asks only where listeners share a port, because a name

@@ -19,3 +19,6 @@ func (m *Member) chooseRAM(state, storeBytes, quarantinedBytes int64, isUpgradin
 // ShareOutgrown takes the largest result of this call at the other members, in bytes, and returns this member's.
 // Members in containers need it to keep their hosts' memory budgets together.
 func (m *Member) ShareOutgrown(heard int64) int64 { return m.container.Share(heard) }
+
+// MayBeInContainer is false if this member knows that a finalization leaves its memory budget alone.
+func (m *Member) MayBeInContainer() bool { return m.container.MayLowerBudget() }

@@ -40,7 +40,7 @@ var nodeLayers = map[string]layer{
 	embedding + "natsfile": {},
 	embedding + "permit":   {imports: []string{"internal/sites/sitelink", "node/config", serving + "rights"}},
 	embedding + "natsembed": {imports: []string{
-		"internal/mqtt/bridge/bridgeconf",
+		"internal/mqtt/bridge/bridgeconf", "internal/host/shell",
 		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsfile", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		"internal/sites/line", embedding + "sockets", serving + "ratelimit", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 		embedding + "clientguard", embedding + "mqttport", serving + "broker/device", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/topictree", serving + "frontend",

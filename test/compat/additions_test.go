@@ -39,6 +39,9 @@ var addedNames = map[string]string{
 	"holdfast/node/member: (*Member).MemoryWarning": "the status says so",
 
 	"holdfast/node/member: DeviceInput.IsExcess": "the broker must record the topic alias of a message that the port drops",
+
+	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.HasOverruledTopic": "`holdfast upgrade` and `holdfast check` name only the effects that apply",
+	"holdfast/node/member: (*Member).MayBeInContainer":                                "the same",
 }
 
 func TestAddedNamesHaveReasons(t *testing.T) {

@@ -97,8 +97,7 @@ func (p *parser) takeGeneralKey(l Line) (isKnown bool) {
 	case "queue_qos0_messages":
 		p.config.QueuesQoS0 = p.boolean(l)
 		if p.config.QueuesQoS0 {
-			p.config.Differences = append(p.config.Differences, l.Problemf("with queue_qos0_messages, QoS 0 waits for the disk on its way to a "+
-				"persistent session; after an upgrade from 0.9, the key has no effect until `holdfast upgrade --finalize`"))
+			p.differ(l, "with queue_qos0_messages, QoS 0 waits for the disk on its way to a persistent session")
 		}
 	case "persistence_location":
 		p.databaseDirectory = l.Value

@@ -35,6 +35,8 @@ type Settings struct {
 
 	// IsBlock says that a block `connection` of Mosquitto defines the bridge, so a remedy has to name the keys of such a block.
 	IsBlock bool
+	// HasOverruledTopic says that Map and MapByPrefix differ for some messages of a block.
+	HasOverruledTopic bool
 	// Resubscribes makes each connection subscribe again below MQTT 5 too, where the far side then repeats its retained messages.
 	Resubscribes bool
 	// ResendsRetained makes each connection send the confirmed retained values of the one-way topics again.

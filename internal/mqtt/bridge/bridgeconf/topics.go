@@ -109,8 +109,9 @@ func (b *Bridge) noteOverruled(at Place, earlier []mqttlog.Route, route mqttlog.
 	}
 	for _, plain := range earlier {
 		if !bridge.HasPrefix(plain) && topictree.Overlap(plain.Pattern, route.Pattern) {
+			b.HasOverruledTopic = true
 			b.remark(Warning, at, "a message that matches both %q and the earlier topic %q gets the prefixes of this line, as in Mosquitto; "+
-				"it gets none until an upgrade from 0.9 is finalized; move this line up, or separate the topics",
+				"move this line up, or separate the topics",
 				bridge.Filter(route), bridge.Filter(plain))
 		}
 	}

@@ -101,9 +101,10 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	if ignored := in.ignored(cfg); len(ignored) > 0 {
 		opts.Logger.Info("ignoring settings in nats.include: the node's own configuration sets the listen addresses, logging, storage and cluster", "settings", ignored)
 	}
-	for _, warning := range slices.Concat(natsfile.RepeatedSettings(cfg.NATS.Include), slices.Concat(in.mosquittoNotes())) {
+	for _, warning := range natsfile.RepeatedSettings(cfg.NATS.Include) {
 		opts.Logger.Warn("check the configuration", "note", warning)
 	}
+	in.logMosquitto(cfg, opts.Logger)
 	ls := &Links{included: in, cluster: cfg.Cluster.Name, logger: opts.Logger, open: map[*accountLink]bool{}}
 	ls.router = newRouter(cfg, opts)
 	ls.throttle = &throttle{limits: opts.RateLimits, stopped: ls.router.done, senders: map[uint64]*sender{}}

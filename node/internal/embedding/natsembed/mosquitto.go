@@ -13,7 +13,6 @@ import (
 	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/sites/sitereport"
-	"holdfast/mesh/transport"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/mqttport"
 )
@@ -35,14 +34,14 @@ func (in *included) addMosquitto(cfg *config.Config, complain complainer) {
 	}
 	switch {
 	case keepsGateway(in.options.MQTT.JsDomain, in.domain):
-		complain(mosquittoKey, "mqtt.include %s", needsBroker)
+		complain(mosquittoKey, "%s %s", cfg.MQTT.Include, needsBroker)
 		return
 	case in.hasOperator():
-		complain(mosquittoKey, "mqtt.include does not work in operator mode, where JWTs define all users; remove one of the two")
+		complain(mosquittoKey, "%s does not work in operator mode, where JWTs define all users; remove one of the two", cfg.MQTT.Include)
 		return
 	case slices.ContainsFunc(in.options.Users, func(u *server.User) bool { return strings.HasPrefix(u.Username, conf.LoginPrefix) }):
-		complain(mosquittoKey, "the names that begin with %q are for the users of mqtt.include; rename that user in %s",
-			conf.LoginPrefix, cfg.NATS.Include)
+		complain(mosquittoKey, "the names that begin with %q are for the users of %s; rename that user in %s",
+			conf.LoginPrefix, cfg.MQTT.Include, cfg.NATS.Include)
 	}
 	internal := configuredInternals(cfg)
 	rules, problems := access.Load(parsed, access.Options{
@@ -78,9 +77,9 @@ func (in *included) accountOfMosquitto(cfg *config.Config, complain complainer) 
 	case len(names) == 1 && cfg.MQTT.Account == "":
 		return names[0]
 	case len(names) == 0:
-		complain(mosquittoKey, "mqtt.include needs an account with JetStream; enable it in %s", cfg.NATS.Include)
+		complain(mosquittoKey, "%s needs an account with JetStream; enable it in %s", cfg.MQTT.Include, cfg.NATS.Include)
 	default:
-		complain("mqtt.account", "mqtt.account must name the account of the devices of mqtt.include: one of %s", strings.Join(names, ", "))
+		complain("mqtt.account", "mqtt.account must name the account of the devices of %s: one of %s", cfg.MQTT.Include, strings.Join(names, ", "))
 	}
 	return ""
 }
@@ -109,53 +108,13 @@ func (in *included) closeNATS(cfg *config.Config, complain complainer) {
 	opts := in.options
 	hasOnlySystemAccount := len(in.accounts) == 1 && in.accounts[0].name == in.systemAccount()
 	if hasOnlySystemAccount && !in.hasAuthorization && opts.NoAuthUser == "" {
-		complain(mosquittoKey, "%s has only the system account, so NATS clients would get round mqtt.include without a password; "+
-			"add an empty block to it: authorization {}", cfg.NATS.Include)
+		complain(mosquittoKey, "%s has only the system account, so NATS clients would get round %s without a password; "+
+			"add an empty block to it: authorization {}", cfg.NATS.Include, cfg.MQTT.Include)
 	}
 	if len(opts.Users)+len(opts.Nkeys) == 0 && opts.Username == "" && opts.Authorization == "" {
 		opts.Users = []*server.User{{Username: lockedUser, Password: lockedHash}}
 		in.files = in.files.with(lockedHash)
 		in.isNATSClosed = true
-	}
-}
-
-// mosquittoNotes returns what the operator should know about valid files.
-func (in *included) mosquittoNotes() (notes, warnings []string) {
-	files := in.mosquitto
-	if files == nil {
-		return nil, nil
-	}
-	notes, warnings = in.payloadNotes()
-	if in.isNATSClosed {
-		notes = append(notes, "Mosquitto's files restrict access, so the NATS port and the console admit nobody, and `nats` gets \"Authorization Violation\"; "+
-			"in a holdfast.toml for --config, add a [[user]], or set open_nats = true in [mqtt] to admit everybody")
-	}
-	for _, difference := range files.Differences {
-		notes = append(notes, difference.Error())
-	}
-	for _, warning := range files.Warnings {
-		warnings = append(warnings, warning.Error())
-	}
-	for _, l := range files.Listeners {
-		if l.AllowsAnonymous && !l.ACLFile.IsSet() && !l.TLS.RequiresCertificate && !transport.Loopback(l.Address()) {
-			warnings = append(warnings, l.Start.Problemf("anybody on the network can read and publish all topics at port %d", l.Port).Error())
-		}
-	}
-	return notes, warnings
-}
-
-func (in *included) noteMosquitto(cfg *config.Config) {
-	notes, warnings := in.mosquittoNotes()
-	for _, text := range notes {
-		cfg.Note(mosquittoKey, "%s", text)
-	}
-	for _, text := range warnings {
-		cfg.Warn(mosquittoKey, "%s", text)
-	}
-	if in.mosquitto != nil {
-		for _, l := range in.mosquitto.Listeners {
-			warnOfClosedListener(cfg, l.Listener)
-		}
 	}
 }
 

@@ -61,8 +61,8 @@ func (in *included) raiseMaxPayload() {
 	in.mosquitto.Shared["the largest packet, which `holdfast check` names"] = fmt.Sprint(max(in.maxPayload(), in.payload.wantedBytes))
 }
 
-// payloadNotes names the limit if Mosquitto has a higher one.
-func (in *included) payloadNotes() (notes, warnings []string) {
+// payloadNotes names the limit if Mosquitto has a higher one. natsFile is nats.include, or "".
+func (in *included) payloadNotes(natsFile string) (notes, warnings []string) {
 	limits, bytes := &in.mosquitto.Limits, max(in.maxPayload(), in.payload.wantedBytes)
 	if limits.PacketBytes > 0 && limits.PacketBytes <= bytes {
 		return nil, nil
@@ -70,12 +70,14 @@ func (in *included) payloadNotes() (notes, warnings []string) {
 	text := fmt.Sprintf("a device is disconnected for an MQTT packet above %d bytes, which Mosquitto accepts; ", bytes)
 	switch {
 	case in.payload.isFixed:
-		return []string{text + "that is max_payload in nats.include"}, nil
+		return []string{text + "that is max_payload in " + natsFile}, nil
 	case in.payload.ceilingBytes == 0 && largestMessage(limits) == 0:
 		return nil, []string{text + "the limit is not 8 MB, because this node has a link to other clusters; " +
 			"set one max_payload in nats.include of all linked clusters, or confirm the limit with `max_packet_size 1000000`"}
+	case natsFile == "":
+		return []string{text + "docs/reference/mosquitto.md says how to change that limit"}, nil
 	}
-	return []string{text + "max_payload in nats.include sets another limit, up to max_pending"}, nil
+	return []string{text + "max_payload in " + natsFile + " sets another limit, up to max_pending"}, nil
 }
 
 // payloadCeiling returns how far this node may raise max_payload now, or 0. The ports for links and max_pending are those of the start.

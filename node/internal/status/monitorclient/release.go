@@ -23,13 +23,13 @@ func fetchStatusFrom(monitor string, level int) (*nodestatus.Status, error) {
 
 // CheckUpgradePath returns an error if this release should not take the place of a running node in a rolling restart.
 // The other members must run at least the previous release, and its upgrade must be finalized.
-// A node that does not respond gives no error.
-func CheckUpgradePath(monitor string) error {
+// A node that does not respond gives no error. The level is that of the cluster, or 0 if it is not known.
+func CheckUpgradePath(monitor string) (level int, err error) {
 	s, err := fetchStatus(monitor)
 	if err != nil {
-		return nil
+		return 0, nil
 	}
-	return upgradeObstacle(monitor, s)
+	return s.Level, upgradeObstacle(monitor, s)
 }
 
 func upgradeObstacle(monitor string, s *nodestatus.Status) error {

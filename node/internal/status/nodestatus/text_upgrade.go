@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"holdfast/internal/feature"
 	"holdfast/internal/health"
 	"holdfast/protocol"
 )
@@ -18,10 +17,10 @@ func (u *UpgradeStatus) String() string {
 	return "the upgrade cannot be finalized yet: " + u.Obstacle
 }
 
-// FinalizePlan describes the effect and the risk of a finalization in a cluster of that level. The notes are its further effects.
-func FinalizePlan(level int, notes ...string) string {
+// FinalizePlan describes a finalization with these effects, and its risk.
+func FinalizePlan(effects []string) string {
 	return fmt.Sprintf("The cluster will go to level %d:\n%sTHERE IS NO WAY BACK: older releases will refuse the stores and new backups, and the cluster will refuse their nodes.\n",
-		protocol.MaxLevel, bullets(append(feature.Above(level), notes...)))
+		protocol.MaxLevel, bullets(effects))
 }
 
 // FinalizeRefusal is the error for a finalization that would cause these losses.

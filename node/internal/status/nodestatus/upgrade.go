@@ -6,7 +6,7 @@ type UpgradeStatus struct {
 	// messages. Otherwise Obstacle gives the reason and the remedy.
 	Ready    bool   `json:"ready"`
 	Obstacle string `json:"obstacle,omitempty"`
-	// Features are what finalizing turns on.
+	// Features are what finalizing turns on at this site.
 	Features []string `json:"features"`
 }
 

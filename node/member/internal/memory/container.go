@@ -22,6 +22,9 @@ type Container struct {
 // Finalizes reports whether the upgrade has ended since the last call of Choose.
 func (c *Container) Finalizes(isUpgrading bool) bool { return c.isUpgrading && !isUpgrading }
 
+// MayLowerBudget reports whether a finalization may do that. It is true before the first call of Choose.
+func (c *Container) MayLowerBudget() bool { return c.keepsHost || !c.isUpgrading }
+
 // Share takes the largest result of Share at the other members, and returns this member's. So a wiped member learns it too.
 func (c *Container) Share(heard int64) (own int64) {
 	c.heard = heard

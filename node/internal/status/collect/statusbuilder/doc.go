@@ -11,6 +11,7 @@
 //	lastbackup.go  the time of the last backup
 //	uplinks.go     this member's connections to hubs, which the choice of the leader also uses
 //	findings.go    the samples for the findings, which are also taken beside the event loop
+//	parts.go       what the site has, and so which effects of a finalization apply to it
 //	fleet.go       the reports for `holdfast fleet`
 //
 // The Observer belongs to the event loop, unless a method says otherwise. Before the first status,

@@ -50,8 +50,8 @@ func (o *Observer) describeConversions(s *nodestatus.Status) {
 	}
 }
 
-// FinalizeNotes says what a finalization does to MQTT devices. Only the loop may call it.
-func (o *Observer) FinalizeNotes() []string {
+// conversionEffects says what a finalization does to the devices of the MQTT gateway.
+func (o *Observer) conversionEffects() []string {
 	accounts := o.member.AccountsToConvert()
 	if len(accounts) == 0 {
 		return nil
