@@ -25,7 +25,7 @@ func TestCheckNamesTheLinesOfMosquittosFiles(t *testing.T) {
 	expect(t, check("listener 1883\npsk_file keys\nacl_flie acl\n"), 1, "mosquitto.conf:2: ", "mosquitto.conf:3: ")
 	expect(t, check("listener 1883\nacl_file missing\n"), 1, "mosquitto.conf:2: acl_file: ")
 	expect(t, check("listener 1883\nlistener 1883\n"), 1, "the same port")
-	expect(t, check("listener 1883 0.0.0.0\nlistener 1883 ::\nlog_dest stdout\n"), 0, "no effect: log_dest", "8388608 bytes", "admit nobody")
+	expect(t, check("listener 1883 0.0.0.0\nlistener 1883 ::\nlog_dest stdout\n"), 0, "no effect: log_dest", "8388608 bytes", "admits nobody")
 	asTOML := strings.Replace(check("pid_file /run/mosquitto.pid\npersistence true\n"), "--mosquitto", "-c", 1)
 	expect(t, asTOML, 1, "use --mosquitto FILE")
 }

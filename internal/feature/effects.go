@@ -107,7 +107,7 @@ var effects = [protocol.MaxLevel + 1][]effect{
 		{needs: MQTT | NoAckStream, text: "a request that a stream with no_ack stores reaches a persistent MQTT session with its response topic"},
 		{needs: MQTT, text: "a message that a connected MQTT client has got no longer counts as lost when its stream has displaced it"},
 		{needs: MQTT | Cluster,
-			text: "a device at another node that may not read a message leaves it to the others of its shared subscription, and counts as no responder"},
+			text: "a device at another node that may not read a message leaves it to the others of its shared subscription, and does not count as a responder"},
 		{needs: MosquittoFile, text: "under a mosquitto.conf without a limit, a message may have 8 MB, unless the cluster is linked to others"},
 		{needs: OverruledTopic, isHazard: true,
 			text: "a bridge of mosquitto.conf maps a topic by the first matching line that has a prefix; `holdfast check` names such lines"},

@@ -220,7 +220,7 @@ func TestTheCheckNamesTheDifferencesThatTheFilesCanMeet(t *testing.T) {
 	for _, c := range []struct{ settings, acl, want string }{
 		{"", "", "`max_inflight_messages 20`"},
 		{"", "", "above 8388608 bytes"},
-		{"queue_qos0_messages true", "", "no effect until `holdfast upgrade --finalize`"},
+		{"queue_qos0_messages true", "", "QoS 0 waits for the disk"},
 		{"log_dest topic", "", "$SYS/broker/log"},
 		{"message_size_limit 9", "", "0x97"},
 		{"max_inflight_bytes 9", "", "more than max_inflight_bytes"},
