@@ -25,9 +25,22 @@ func TestCheckNamesTheLinesOfMosquittosFiles(t *testing.T) {
 	expect(t, check("listener 1883\npsk_file keys\nacl_flie acl\n"), 1, "mosquitto.conf:2: ", "mosquitto.conf:3: ")
 	expect(t, check("listener 1883\nacl_file missing\n"), 1, "mosquitto.conf:2: acl_file: ")
 	expect(t, check("listener 1883\nlistener 1883\n"), 1, "the same port")
-	expect(t, check("listener 1883 0.0.0.0\nlistener 1883 ::\nlog_dest stdout\n"), 0, "no effect: log_dest", "8388608 bytes", "admit nobody")
+	expect(t, check("listener 1883 0.0.0.0\nlistener 1883 ::\nlog_dest stdout\n"), 0, "no effect: log_dest", "8388608 bytes", "admits nobody")
 	asTOML := strings.Replace(check("pid_file /run/mosquitto.pid\npersistence true\n"), "--mosquitto", "-c", 1)
 	expect(t, asTOML, 1, "use --mosquitto FILE")
+}
+
+func TestTheNotesOnDebiansFileBeginWithTheClosedPortAndNameNoForeignKey(t *testing.T) {
+	t.Parallel()
+	file := writeFile(t, filepath.Join(t.TempDir(), "mosquitto.conf"), "pid_file /run/mosquitto.pid\npersistence true\nlog_dest stdout\n")
+	_, out := holdfast("check", "--mosquitto", file)
+	first, rest, _ := strings.Cut(out, "\n")
+	for _, word := range []string{"warning: ", "Authorization Violation", "holdfast user add"} {
+		equal(t, "the first line has "+word, strings.Contains(first, word), true)
+	}
+	for _, word := range []string{"warning: ", "mqtt.include", "nats.include", "max_pending", "upgrade"} {
+		equal(t, "the other lines have "+word, strings.Contains(rest, word), false)
+	}
 }
 
 func TestACopyOfMosquittosFileIsCheckedInItsPlace(t *testing.T) {
