@@ -86,7 +86,7 @@ func (o operator) PlanFinalize(allowLoss bool) (plan string, err error) {
 	if len(losses) > 0 && !allowLoss {
 		return "", nodestatus.FinalizeRefusal(losses)
 	}
-	return nodestatus.FinalizePlan(append(losses, effects...)), nil
+	return nodestatus.FinalizePlan(n.config.Cluster.Name, append(losses, effects...)), nil
 }
 
 // forecastConversion lets the loop serve between its steps, because a backlog may have millions of messages.

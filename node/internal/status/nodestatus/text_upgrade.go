@@ -18,9 +18,9 @@ func (u *UpgradeStatus) String() string {
 }
 
 // FinalizePlan describes a finalization with these effects, and its risk.
-func FinalizePlan(effects []string) string {
-	return fmt.Sprintf("The cluster will go to level %d:\n%sTHERE IS NO WAY BACK: older releases will refuse the stores and new backups, and the cluster will refuse their nodes.\n",
-		protocol.MaxLevel, bullets(effects))
+func FinalizePlan(cluster string, effects []string) string {
+	return fmt.Sprintf("The cluster %s will go to level %d:\n%sTHERE IS NO WAY BACK: older releases will refuse the stores and new backups, and the cluster will refuse their nodes.\n",
+		cluster, protocol.MaxLevel, bullets(effects))
 }
 
 // FinalizeRefusal is the error for a finalization that would cause these losses.
