@@ -14,7 +14,8 @@ import (
 // payload is. So the same payload gives the same pieces, whatever its topic, packet ID, properties and framing are.
 
 const (
-	pieceBytes = writeStepBytes
+	// pieceBytes is half a TLS record. The other half is for the packets before a large one; see Space.
+	pieceBytes = 8 << 10
 	// headBytes of a packet are in no piece, because the TLS writer reads the length of the packet or frame there.
 	headBytes = 16
 	// turnWait bounds how long a pool keeps space for a message. The broker may no longer want to send it.
@@ -26,20 +27,21 @@ type piece struct {
 	bytes *[pieceBytes]byte
 	hash  uint64
 	users int
-	pool  *pool // nil unless a stored message has used the piece
+	pool  *pool // nil while it counts as copied
 }
 
 var freePieces = sync.Pool{New: func() any { return &piece{bytes: new([pieceBytes]byte)} }}
 
 var pieceSeed = maphash.MakeSeed()
 
-// pieces are those that links have yet to write. Those of stored messages count once against a pool. Live messages never wait for
-// a pool, so slow subscribers could keep it full with them for ever. They only reduce the spare memory.
+// pieces are those that links have yet to write. Each counts once: against a pool if a stored message has waited for that, and
+// otherwise as copied. Live messages never wait for a pool, so slow subscribers could keep it full with them for ever.
 type pieces struct {
 	pools
-	// ownBytes is the RAM of the chunks that no piece holds. See space.go for its bound.
-	ownBytes    atomic.Int64
-	maxOwnBytes int64
+	// copiedBytes is the RAM of the chunks and TLS records that no pool counts. See space.go for its bound.
+	copiedBytes    atomic.Int64
+	maxCopiedBytes int64
+	links          atomic.Int64 // the number of Port.links
 
 	mu     sync.Mutex
 	byHash map[uint64]*piece
@@ -56,10 +58,12 @@ func (ps *pieces) share(content []byte, pool *pool) *piece {
 		copy(p.bytes[:], content)
 		p.hash = hash
 		ps.byHash[hash] = p
+		ps.copiedBytes.Add(pieceBytes)
 	}
 	if p.pool == nil && pool != nil {
 		p.pool = pool
 		pool.add(pieceBytes)
+		ps.copiedBytes.Add(-pieceBytes)
 	}
 	p.users++
 	return p
@@ -73,15 +77,40 @@ func (ps *pieces) release(p *piece) {
 		delete(ps.byHash, p.hash)
 		if p.pool != nil {
 			p.pool.add(-pieceBytes)
+		} else {
+			ps.copiedBytes.Add(-pieceBytes)
 		}
 		p.pool = nil
 		freePieces.Put(p)
 	}
 }
 
+// extend appends to a buffer that counts as copied, or to nil. The caller must free the result.
+func (ps *pieces) extend(buffer *[]byte, more []byte) *[]byte {
+	var earlier []byte
+	if buffer != nil {
+		earlier = *buffer
+	}
+	if size := len(earlier) + len(more); buffer == nil || size > cap(earlier) {
+		defer ps.free(buffer)
+		buffer = getBuffer(size)
+		ps.copiedBytes.Add(int64(cap(*buffer)))
+		*buffer = append(*buffer, earlier...)
+	}
+	*buffer = append(*buffer, more...)
+	return buffer
+}
+
+func (ps *pieces) free(buffer *[]byte) {
+	if buffer != nil {
+		ps.copiedBytes.Add(-int64(cap(*buffer)))
+		putBuffer(buffer)
+	}
+}
+
 // chunk is a part of a link's queue. At most one of its fields is set. An empty chunk waits for space in the socket.
 type chunk struct {
-	own    *[]byte // from writeBuffers
+	own    *[]byte // from extend
 	shared *piece
 }
 
@@ -96,10 +125,8 @@ func (l *link) discard(chunks ...chunk) {
 	for _, c := range chunks {
 		if c.shared != nil {
 			l.port.outgoing.release(c.shared)
-		} else if c.own != nil {
-			l.port.outgoing.ownBytes.Add(-int64(cap(*c.own)))
-			recycle(c.own)
 		}
+		l.port.outgoing.free(c.own)
 	}
 }
 
@@ -136,15 +163,11 @@ func (l *link) enqueueOwn(b []byte) {
 	if len(b) == 0 {
 		return
 	}
-	countedBytes := 0
 	if len(l.queue) == 0 || l.queue[len(l.queue)-1].own == nil {
-		l.queue = append(l.queue, chunk{own: writeBuffers.Get().(*[]byte)})
-	} else {
-		countedBytes = cap(*l.queue[len(l.queue)-1].own)
+		l.queue = append(l.queue, chunk{})
 	}
-	last := l.queue[len(l.queue)-1].own
-	*last = append(*last, b...)
-	l.port.outgoing.ownBytes.Add(int64(cap(*last) - countedBytes))
+	last := &l.queue[len(l.queue)-1]
+	last.own = l.port.outgoing.extend(last.own, b)
 }
 
 var _ device.Rationer = (*link)(nil)
@@ -163,17 +186,19 @@ func (l *link) Admit(messageBytes int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
+	case l.turn != nil && l.turn.hasCome:
+		// The message has no pieces before Send. So its space must stay taken until then.
+		l.admitted, l.turn = l.turn, nil
+		l.isRationed = true
+		return true
+	case l.port.outgoing.needsNoPool(messageBytes):
+		return true
 	case l.turn == nil && pool.hasSpace(allFull):
 		l.isRationed = true
 		return true
 	case l.turn == nil:
 		l.turn = &turn{used: make(chan struct{})}
 		go l.awaitTurn(l.turn, pool, messageBytes)
-	case l.turn.hasCome:
-		// The message has no pieces before Send. So its space must stay taken until then.
-		l.admitted, l.turn = l.turn, nil
-		l.isRationed = true
-		return true
 	}
 	return false
 }

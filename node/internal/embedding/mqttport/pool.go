@@ -45,7 +45,7 @@ func (p *Port) sizePools(measure func() clientguard.Heap) {
 	p.passed.setSize(bytes)
 	p.small.sizeBytes = min(bytes/2, maxSmallPoolBytes)
 	p.outgoing.setSize(bytes)
-	p.outgoing.maxOwnBytes = int64(bytes / 2)
+	p.outgoing.maxCopiedBytes = int64(bytes / 2)
 	// Slow devices fill these pools, and nobody should wait for them while the node has memory to spare.
 	spareBytes := func() int { return int(min(measure().SpareBytes(), maxPoolBytes)) } // up to 106 MiB
 	p.received.spareBytes = spareBytes

@@ -55,6 +55,10 @@ type pipedDevice struct {
 
 func (p *pipedPort) connect(t *testing.T, id string) pipedDevice {
 	near, far := net.Pipe()
+	return p.connectOver(t, id, near, far)
+}
+
+func (p *pipedPort) connectOver(t *testing.T, id string, near, far net.Conn) pipedDevice {
 	d := pipedDevice{Conn: far, link: newLink(p.Port, near, false), inputs: make(chan device.Input, 4)}
 	d.link.record, d.link.version, d.link.clientID = anyLogin{}, packet.V311, id
 	d.link.login.Store(&device.Login{MaxPacketBytes: 1 << 20})

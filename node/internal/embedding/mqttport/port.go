@@ -278,6 +278,7 @@ func (p *Port) add(l *link) bool {
 		return false
 	}
 	p.links[l] = struct{}{}
+	p.outgoing.links.Store(int64(len(p.links)))
 	p.followWave()
 	return true
 }
@@ -286,6 +287,7 @@ func (p *Port) remove(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.links, l)
+	p.outgoing.links.Store(int64(len(p.links)))
 	p.followWave()
 	if key := l.key(); p.latest[key] == l {
 		delete(p.latest, key)

@@ -149,7 +149,7 @@ func (l *link) fill(isBusy bool) error {
 		return err
 	}
 	l.keep((*buffer)[:count])
-	putReadBuffer(buffer)
+	putBuffer(buffer)
 	return nil
 }
 

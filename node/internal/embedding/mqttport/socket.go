@@ -3,9 +3,7 @@ package mqttport
 import (
 	"cmp"
 	"io"
-	"math/bits"
 	"net"
-	"sync"
 	"syscall"
 )
 
@@ -14,20 +12,6 @@ const (
 	quietBufferBytes = 2 << 10
 	readBufferBytes  = 64 << 10
 )
-
-// readBuffers has a pool for each power of two, up to readBufferBytes. A reader may wait for a processor with its buffer, and
-// so may a whole fleet.
-var readBuffers [17]sync.Pool
-
-func getReadBuffer(leastBytes int) *[]byte {
-	power := bits.Len(uint(leastBytes - 1))
-	if buffer, found := readBuffers[power].Get().(*[]byte); found {
-		return buffer
-	}
-	return new(make([]byte, 1<<power))
-}
-
-func putReadBuffer(buffer *[]byte) { readBuffers[bits.Len(uint(len(*buffer)-1))].Put(buffer) }
 
 // socketOf returns the socket below TLS. Closing it never waits for the peer.
 func socketOf(conn net.Conn) net.Conn {
@@ -67,7 +51,7 @@ func newPlainSocket(conn net.Conn, readBytes func() int) *plainSocket {
 	return s
 }
 
-// read waits for bytes. Unless it fails, the caller passes the buffer to putReadBuffer.
+// read waits for bytes. Unless it fails, the caller passes the buffer to putBuffer.
 func (s *plainSocket) read(isBusy bool) (buffer *[]byte, count int, err error) {
 	s.expectsMuch = isBusy || s.count >= quietBufferBytes
 	if err := s.raw.Read(s.tryRead); err != nil {
@@ -85,7 +69,7 @@ func (s *plainSocket) readOnce(fd uintptr) (done bool) {
 	if !s.expectsMuch {
 		bytes = min(bytes, quietBufferBytes)
 	}
-	buffer := getReadBuffer(bytes)
+	buffer := getBuffer(bytes)
 	for s.failure = syscall.EINTR; s.failure == syscall.EINTR; {
 		s.count, s.failure = syscall.Read(int(fd), (*buffer)[:bytes])
 	}
@@ -93,7 +77,7 @@ func (s *plainSocket) readOnce(fd uintptr) (done bool) {
 		s.buffer = buffer
 		return true
 	}
-	putReadBuffer(buffer)
+	putBuffer(buffer)
 	return s.failure != syscall.EAGAIN
 }
 

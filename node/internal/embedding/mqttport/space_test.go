@@ -10,7 +10,7 @@ import (
 )
 
 func TestBeyondTheBoundOfAllCopiesALinkGetsOnlyWhatItsSocketTakes(t *testing.T) {
-	s := startSite(t, plainPort, func(p *Port) { p.outgoing.maxOwnBytes = 0 })
+	s := startSite(t, plainPort, func(p *Port) { p.outgoing.maxCopiedBytes = 0 })
 	message := packet.Append(nil, packet.V5, &packet.Packet{Type: packet.Publish, Topic: "all", Payload: make([]byte, 1000)})
 	first, firstLink := s.connect("")
 	second, secondLink := s.connect("")
@@ -23,7 +23,7 @@ func TestBeyondTheBoundOfAllCopiesALinkGetsOnlyWhatItsSocketTakes(t *testing.T) 
 			t.Fatal("the copies for a device that does not read do not count")
 		}
 	}
-	s.port.outgoing.ownBytes.Add(1) // the kernel may yet take those copies
+	s.port.outgoing.copiedBytes.Add(1) // the kernel may yet take those copies
 
 	sentBytes := 0
 	for ; l.Space() > 0; sentBytes += len(message) {
@@ -39,5 +39,5 @@ func TestBeyondTheBoundOfAllCopiesALinkGetsOnlyWhatItsSocketTakes(t *testing.T) 
 	}
 
 	_ = first.Close()
-	eventually(t, "no copy counts", func() bool { return s.port.outgoing.ownBytes.Load() == 1 })
+	eventually(t, "no copy counts", func() bool { return s.port.outgoing.copiedBytes.Load() == 1 })
 }

@@ -33,7 +33,8 @@ type recordSocket struct {
 	hasHello, wantsSmallRecords bool // the handshake sets them
 
 	mu     sync.Mutex // TLS also writes while it reads
-	joined *[]byte    // nil outside of join and flush
+	copies *pieces    // counts the joined records; nil outside of join and flush
+	joined *[]byte
 }
 
 // NetConn returns the socket.
@@ -42,56 +43,28 @@ func (s *recordSocket) NetConn() net.Conn { return s.Conn }
 func (s *recordSocket) Write(record []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.joined == nil {
+	if s.copies == nil {
 		return s.Conn.Write(record)
 	}
-	*s.joined = append(*s.joined, record...)
+	s.joined = s.copies.extend(s.joined, record)
 	return len(record), nil
 }
 
-func (s *recordSocket) join() {
+func (s *recordSocket) join(copies *pieces) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.joined = writeBuffers.Get().(*[]byte)
+	s.copies = copies
 }
 
-func (s *recordSocket) flush() error {
+func (s *recordSocket) flush() (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, err := s.Conn.Write(*s.joined)
-	recycle(s.joined)
-	s.joined = nil
+	if s.joined != nil {
+		_, err = s.Conn.Write(*s.joined)
+		s.copies.free(s.joined)
+	}
+	s.copies, s.joined = nil, nil
 	return err
-}
-
-// recordWriter cuts whole packets or frames into records.
-type recordWriter struct {
-	conn      *tls.Conn
-	unitBytes func(rest []byte) int
-	remaining int // of the unit that has begun
-}
-
-// write writes about writeStepBytes from the beginning of the rest.
-func (w *recordWriter) write(rest []byte) (count int, err error) {
-	mostBytes := writeStepBytes
-	socket, isOurs := w.conn.NetConn().(*recordSocket) // the NATS server does the TLS of its WebSocket port
-	if isOurs {
-		socket.join()
-		defer func() { err = errors.Join(err, socket.flush()) }()
-		if socket.wantsSmallRecords {
-			mostBytes = smallRecordBytes
-		}
-	}
-	for err == nil && count < min(len(rest), writeStepBytes) {
-		if w.remaining == 0 {
-			w.remaining = w.unitBytes(rest[count:])
-		}
-		size := min(w.remaining, mostBytes)
-		_, err = w.conn.Write(rest[count : count+size])
-		count += size
-		w.remaining -= size
-	}
-	return count, err
 }
 
 // watchedConfig is a configuration that shows each hello to its recordSocket. Connections share it, or no session could be resumed.

@@ -27,6 +27,8 @@ const (
 	length16       = 126
 	length64       = 127
 	maskBytes      = 4
+
+	maxFrameHeadBytes = 10 // without a mask
 )
 
 // normalClosure is the status 1000.

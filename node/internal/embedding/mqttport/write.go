@@ -1,10 +1,8 @@
 package mqttport
 
 import (
-	"crypto/tls"
 	"errors"
 	"os"
-	"sync"
 	"time"
 
 	"holdfast/internal/mqtt/packet"
@@ -18,9 +16,6 @@ const (
 	maxResponseBytes = 1 << 20
 )
 
-// writeStepBytes is the most that one write must achieve within limits.writeWait.
-const writeStepBytes = 32 << 10
-
 // writer is the state of a link's writing side. The link's lock guards it.
 type writer struct {
 	queue     []chunk // nil if nothing waits
@@ -31,8 +26,6 @@ type writer struct {
 	broken    bool    // a write has failed
 }
 
-var writeBuffers = sync.Pool{New: func() any { return new([]byte) }}
-
 func (l *link) Send(packets []byte) (full bool) {
 	l.noteDeliveries(packets)
 	if l.meter != nil {
@@ -42,8 +35,8 @@ func (l *link) Send(packets []byte) (full bool) {
 		return l.send(packets)
 	}
 	// Each packet gets its own frame. Paho for C reads one packet of a frame, and then waits for the socket.
-	buffer := writeBuffers.Get().(*[]byte)
-	defer recycle(buffer)
+	buffer := getBuffer(len(packets) + maxFrameHeadBytes)
+	defer putBuffer(buffer)
 	for len(packets) > 0 {
 		size := firstPacketBytes(packets)
 		*buffer = appendFrame(*buffer, binaryFrame, packets[:size])
@@ -62,8 +55,8 @@ func firstPacketBytes(packets []byte) int {
 }
 
 func (l *link) sendFrame(kind byte, payload []byte) {
-	buffer := writeBuffers.Get().(*[]byte)
-	defer recycle(buffer)
+	buffer := getBuffer(len(payload) + maxFrameHeadBytes)
+	defer putBuffer(buffer)
 	*buffer = appendFrame(*buffer, kind, payload)
 	l.send(*buffer)
 }
@@ -78,14 +71,13 @@ func (l *link) pong(ping []byte) {
 	}
 }
 
-func recycle(buffer *[]byte) {
-	if cap(*buffer) <= 2*fullBytes {
-		*buffer = (*buffer)[:0]
-		writeBuffers.Put(buffer)
-	}
-}
-
 func (l *link) send(units []byte) (full bool) {
+	var begun chan struct{}
+	defer func() { // after the unlock
+		if begun != nil {
+			<-begun
+		}
+	}()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.endTurn()
@@ -105,55 +97,35 @@ func (l *link) send(units []byte) (full bool) {
 		l.responses += len(b)
 	}
 	l.isFull = l.isFull || l.unsent >= fullBytes
-	l.startWriting()
+	// With TLS, even the bytes that the socket would take wait for the goroutine. The broker copies a fleet's messages faster than
+	// those goroutines encrypt them. So beyond the bound, it waits for each to begin. That never depends on a device.
+	if !l.writing && l.tcp == nil && l.port.outgoing.isBeyondBound() {
+		begun = make(chan struct{})
+	}
+	l.startWriting(begun)
 	return l.isFull
 }
 
-// startWriting needs the lock.
-func (l *link) startWriting() {
+// startWriting needs the lock. A new goroutine closes begun, unless that is nil.
+func (l *link) startWriting(begun chan<- struct{}) {
 	if !l.writing {
 		l.writing = true
-		go l.write()
+		go l.write(begun)
 	}
 }
 
 // write runs until the queue is empty.
-func (l *link) write() {
-	for chunks := l.takeQueue(); chunks != nil; chunks = l.takeQueue() {
-		for i, c := range chunks {
-			if err := l.writeChunk(c); err != nil {
-				l.discard(chunks[i:]...)
-				l.failWriting(err)
-				return
-			}
-			l.discard(c)
-			chunks[i] = chunk{} // a slow device must not keep its written pieces in RAM
+func (l *link) write(begun chan<- struct{}) {
+	chunks := l.takeQueue()
+	if begun != nil {
+		close(begun)
+	}
+	for ; chunks != nil; chunks = l.takeQueue() {
+		if err := l.writeChunks(chunks); err != nil {
+			l.failWriting(err)
+			return
 		}
 	}
-}
-
-func (l *link) writeChunk(c chunk) error {
-	if c == (chunk{}) {
-		return l.awaitSpace()
-	}
-	writeStep := func(rest []byte) (int, error) { return l.conn.Write(rest[:min(len(rest), writeStepBytes)]) }
-	if secured, hasTLS := l.conn.(*tls.Conn); hasTLS {
-		records := recordWriter{conn: secured, unitBytes: l.unitBytes}
-		if c.shared != nil {
-			records.remaining = pieceBytes // it continues a packet
-		}
-		writeStep = records.write
-	}
-	for rest := c.bytes(); len(rest) > 0; {
-		_ = l.conn.SetWriteDeadline(time.Now().Add(l.port.limits.writeWait)) // a closed socket fails below
-		step, err := writeStep(rest)
-		if err != nil {
-			return err
-		}
-		rest = rest[step:]
-		l.noteWritten(step)
-	}
-	return nil
 }
 
 // takeQueue returns nil if nothing waits. The goroutine must end then.
