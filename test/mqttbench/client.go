@@ -30,7 +30,7 @@ func (t *turn) connect(address, id string, persistent bool) *client {
 }
 
 func (t *turn) tryConnect(address, id string, persistent bool) (*client, error) {
-	conn, err := new(net.Dialer).DialContext(t.Ctx, "tcp", address)
+	conn, err := t.dialer.DialContext(t.Ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

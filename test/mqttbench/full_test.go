@@ -19,6 +19,8 @@ func TestFullFleetsFitIntoMemory(t *testing.T) {
 	o.scale, o.Length = 1, 3*time.Second
 	// With TLS, release 1.0 admitted 8,176 devices, and their packets come on top of a larger connection.
 	const withTLS, peakWithTLSMiB = 8176, 576
+	// The slow fleet's kernel buffers need the rest.
+	const slowPeakMiB = 400
 	bounds := map[string]struct {
 		least, most float64
 		peakMiB     int64
@@ -28,6 +30,7 @@ func TestFullFleetsFitIntoMemory(t *testing.T) {
 		"full-persistent":  {4400, mostDevices - 1, defaultLimitMiB},
 		"full-stalled":     {10_000, mostDevices - 1, defaultLimitMiB},
 		"full-tls":         {withTLS, mostDevices - 1, peakWithTLSMiB},
+		"full-tls-slow":    {slowDevices, slowDevices, slowPeakMiB},
 		"full-tls-stalled": {withTLS, mostDevices - 1, peakWithTLSMiB},
 	}
 	for _, l := range loads {

@@ -67,6 +67,10 @@ var loads = []load{
 	fullFleet{filters: 1, stalledBytes: 100_000}.as("full-stalled", "clean devices that stall in a packet of 100 KB"),
 	fullFleet{filters: 1, hasTLS: true}.as("full-tls", "clean devices with TLS"),
 	fullFleet{filters: 1, hasTLS: true, stalledBytes: readingBytes}.as("full-tls-stalled", "clean devices with TLS that stall in a packet of 16 KB"),
+	{
+		name: "full-tls-slow", title: "persistent devices with TLS that stall in broadcasts of 30 KB", unit: asCount, run: broadcastToSlowFleet,
+		sessions: slowDevices, isLimited: true, hasTLS: true, alone: true,
+	},
 	{name: "backlog-one", title: "10,000 messages for one absent session", unit: perSecond, run: backlog{1, 10_000}.rate, alone: true},
 	{name: "backlog-many", title: "the same for 10,000 sessions", unit: perSecond, run: backlog{10_000, 10_000}.rate, alone: true},
 	{

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"errors"
 	"net"
-	"syscall"
 	"time"
 )
 
@@ -15,16 +13,8 @@ func (t *trial) newSlowLine() slowLine {
 	return slowLine{ends: time.Now().Add(15 * time.Second / time.Duration(t.scale))}
 }
 
-// Dial asks for the packets of Ethernet. With those of loopback, the node's kernel would take megabytes at once.
 func (l slowLine) Dial(network, address string) (net.Conn, error) {
-	dialer := net.Dialer{Timeout: timeout, Control: func(_, _ string, raw syscall.RawConn) error {
-		var errSegment, errBuffer error
-		err := raw.Control(func(fd uintptr) {
-			errSegment = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, 1400)
-			errBuffer = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 32<<10)
-		})
-		return errors.Join(err, errSegment, errBuffer)
-	}}
+	dialer := net.Dialer{Timeout: timeout, Control: narrowLine(32 << 10)}
 	conn, err := dialer.Dial(network, address)
 	if err != nil {
 		return nil, err

@@ -26,6 +26,7 @@ type turn struct {
 	cluster *benchmark.Cluster // its first node is the leader
 	line    *slowline.Line     // of the bridge, if the load has one
 	farSide net.Listener
+	dialer  net.Dialer  // of the clients
 	tls     *tls.Config // of the clients, if the load has TLS
 }
 

@@ -21,6 +21,6 @@
 //
 // # Bounds
 //
-// See [limits]. The large packets of all links share pools (incoming.go, outgoing.go). The operator can limit the rate of
-// a device (ratelimit.go, backlog.go).
+// See [limits]. The large packets of all links share pools (incoming.go, outgoing.go). A device that reads slowly holds about
+// one TLS record (space.go). The operator can limit the rate of a device (ratelimit.go, backlog.go).
 package mqttport
