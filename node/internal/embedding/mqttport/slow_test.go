@@ -104,7 +104,7 @@ func runStalledFleet(t *testing.T, config *tls.Config, size int, isBroadcast boo
 		go d.deliver(&loop, count, size, messagesOf(i))
 		synctest.Wait()
 	}
-	// The first device may take all that it can hold, because the bound is not reached yet. The rest of 24 KiB is for goroutines.
+	// The first device may take fullBytes, because the bound is not reached yet. A record has 18 KiB, and the rest is slack.
 	if each := (liveHeapBytes() - before - 2*boundBytes - fullBytes - size) / devices; each > 24<<10 {
 		t.Errorf("each device holds %d bytes", each)
 	}
