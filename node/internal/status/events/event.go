@@ -12,7 +12,7 @@ type Event struct {
 	ID     string    `json:"id"`
 	Time   time.Time `json:"time"`
 	Member string    `json:"member"` // that has recorded it
-	// Also names the other members that have recorded the same at about the same time. Only Merge sets it.
+	// Also names the other members that have recorded the same occurrence. Only join sets it.
 	Also []string `json:"also,omitempty"`
 	// Kind is one of the constants, or the kind of a problem.
 	Kind string `json:"kind"`
@@ -24,6 +24,7 @@ type Event struct {
 	// Continues marks the present text of a problem that has changed since its beginning. Time is that of the last change.
 	Continues bool `json:"continues,omitempty"`
 	// Subject tells the problems of one kind apart. Members that see the same thing give it the same subject.
+	// An event without one is about its own member.
 	Subject string `json:"subject,omitempty"`
 	// Account is "" unless the event is about that account alone.
 	Account string `json:"account,omitempty"`
@@ -34,6 +35,14 @@ type Event struct {
 	// Count is 0 unless the event has repeated itself. It is then the number of all occurrences, and Last is the newest.
 	Count int       `json:"count,omitempty"`
 	Last  time.Time `json:"last,omitzero"`
+	// Period is that of the last occurrence, if the event is about something with a beginning and an end.
+	Period Period `json:"period,omitzero"`
+}
+
+// Period is the time for which something is known to have lasted.
+type Period struct {
+	From  time.Time `json:"from"`
+	Until time.Time `json:"until"`
 }
 
 // Newest is the time of the last occurrence.

@@ -26,7 +26,8 @@ func gather(q Query, journals ...[]Event) *List {
 func TestLinesShowAnEventOfSeveralMembersOnce(t *testing.T) {
 	at := func(seconds int) time.Time { return night.Add(time.Duration(seconds) * time.Second) }
 	full := func(member string, seconds int) Event {
-		return Event{Time: at(seconds), Member: member, Kind: health.NoSpace, Severity: health.Alarm, Text: "the disk is full"}
+		return Event{Time: at(seconds), Member: member, Kind: health.NoSpace, Severity: health.Alarm, Subject: "disk", Text: "the disk is full",
+			Period: Period{at(seconds), at(seconds + 51)}}
 	}
 	list := gather(Query{Since: at(0)},
 		[]Event{
@@ -111,20 +112,6 @@ func TestFollowerTellsEachOccurrenceOnce(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-func TestFollowerTellsAProblemOnceThatMembersReportInTurn(t *testing.T) {
-	problem := func(member, id string, seconds time.Duration) Event {
-		return Event{ID: id, Member: member, Time: night.Add(seconds * time.Second), Kind: health.NoSpace, Severity: health.Alarm}
-	}
-	var follower Follower
-	n1, n2 := []Event{problem("n1", "a", 1)}, []Event{problem("n2", "a", 0)}
-	first := follower.News(gather(Query{}, n1), night)
-	second := follower.News(gather(Query{}, n1, n2), night)
-	third := follower.News(gather(Query{}, n1, append(n2, problem("n2", "b", 9))), night)
-	if len(first) != 1 || len(second) != 0 || len(third) != 1 {
-		t.Errorf("told %+v, %+v and %+v", first, second, third)
 	}
 }
 

@@ -31,6 +31,8 @@ const (
 // heardEvent is an event as of the last list.
 type heardEvent struct {
 	count  int
+	period Period
+	isOpen bool
 	isTold bool
 }
 
@@ -59,7 +61,7 @@ func (f *Follower) News(l *List, now time.Time) []Event {
 		if isNew || e.IsOpen && !before.isTold {
 			news.Events, before.isTold = append(news.Events, e), true
 		}
-		heard[e.Member][e.ID] = heardEvent{e.Count, before.isTold}
+		heard[e.Member][e.ID] = heardEvent{e.Count, e.Period, e.IsOpen, before.isTold}
 	}
 	for member, known := range f.heard {
 		if heard[member] == nil {
@@ -67,10 +69,13 @@ func (f *Follower) News(l *List, now time.Time) []Event {
 		}
 	}
 	f.heard = heard
+	f.renewPeriods(l.Clocks)
 	sortByNewest(news.Events)
 	before := len(f.told)
 	for _, e := range news.Events {
-		f.tell(e)
+		if !join(f.told, &e) {
+			f.told = append(f.told, e)
+		}
 	}
 	fresh := slices.Clone(f.told[before:])
 	f.told = slices.Delete(f.told, 0, max(len(f.told)-toldEvents, 0))
@@ -83,18 +88,17 @@ func (f *Follower) isRecent(e *Event, membersNow, now time.Time) bool {
 	return f.Since.IsZero() || age >= -together && age <= now.Sub(f.Since)
 }
 
-// tell adds an event to told, unless another member has told it.
-func (f *Follower) tell(e Event) {
-	for i := len(f.told) - 1; i >= 0; i-- {
-		first := &f.told[i]
-		if !first.isAboutTheSame(&e) {
+// renewPeriods brings the periods of the told events up to date. That of a member without a response does not grow.
+func (f *Follower) renewPeriods(clocks map[string]time.Time) {
+	for i := range f.told {
+		told := &f.told[i]
+		heard, isListed := f.heard[told.Member][told.ID]
+		if !isListed || heard.count != told.Count {
 			continue
 		}
-		if !first.wasSeenBy(e.Member) && first.Newest().Sub(e.Newest()).Abs() <= together {
-			first.Also = append(first.Also, e.Member)
-			return
+		told.Period = heard.period
+		if now, hasResponded := clocks[told.Member]; hasResponded && heard.isOpen { // a list leaves out unchanged events
+			told.Period.Until = now
 		}
-		break
 	}
-	f.told = append(f.told, e)
 }

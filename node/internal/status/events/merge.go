@@ -1,7 +1,6 @@
 package events
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -11,9 +10,6 @@ import (
 	"strconv"
 	"time"
 )
-
-// together is how far apart two members may date the same event. Beyond that, both are shown.
-const together = time.Minute
 
 // ParseQuery reads the parameters since, last and known of a request.
 func ParseQuery(form url.Values) (q Query, err error) {
@@ -61,41 +57,6 @@ func (l *List) Add(other *List) {
 	sortByNewest(l.Events)
 }
 
-// Merged returns the list with one entry for each event that several members have recorded.
-func (l List) Merged() List {
-	merged := []Event{}
-	for _, e := range l.Events {
-		if first := findSame(merged, &e); first != nil {
-			first.Also = append(first.Also, e.Member)
-		} else {
-			merged = append(merged, e)
-		}
-	}
-	l.Events, l.Digests = merged, nil
-	return l
-}
-
-// findSame returns the entry in which other members describe e, or nil. The entries are in the order of time, and none is after e.
-func findSame(earlier []Event, e *Event) *Event {
-	for i := len(earlier) - 1; i >= 0 && e.Newest().Sub(earlier[i].Newest()) <= together; i-- {
-		if first := &earlier[i]; first.isAboutTheSame(e) && first.Count == e.Count && !first.wasSeenBy(e.Member) {
-			return first
-		}
-	}
-	return nil
-}
-
 func sortByNewest(all []Event) {
 	slices.SortStableFunc(all, func(a, b Event) int { return a.Newest().Compare(b.Newest()) })
-}
-
-func (e *Event) wasSeenBy(member string) bool {
-	return e.Member == member || slices.Contains(e.Also, member)
-}
-
-// isAboutTheSame is false for events that have neither a problem nor a subject. Those are about their own member, like a start.
-func (e *Event) isAboutTheSame(other *Event) bool {
-	isShared := cmp.Or(string(e.Severity), e.Subject) != ""
-	return isShared && e.Kind == other.Kind && e.Severity == other.Severity && e.Ends == other.Ends && e.Continues == other.Continues &&
-		e.Subject == other.Subject && e.Account == other.Account
 }

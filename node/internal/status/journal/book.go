@@ -249,7 +249,7 @@ func (b *book) hasExpired(m moment) bool { return b.date(m).Before(b.date(b.now)
 func (b *book) events(member string, since time.Time) (all []events.Event) {
 	isWanted := func(m moment) bool { return !b.hasExpired(m) && !b.date(m).Before(since) }
 	for _, l := range b.lines {
-		e := events.Event{Member: member, Kind: l.Kind, Severity: l.Severity, Subject: l.Subject, Account: l.Account}
+		e := events.Event{Member: member, Kind: l.Kind, Severity: l.Severity, Subject: l.Subject, Account: l.Account, Period: b.periodOf(l)}
 		if isWanted(l.Last) || l.IsOpen && l.isSeen {
 			all = append(all, b.beginningOf(l, e))
 		}
@@ -264,6 +264,20 @@ func (b *book) events(member string, since time.Time) (all []events.Event) {
 	}
 	slices.SortStableFunc(all, func(a, b events.Event) int { return a.Time.Compare(b.Time) })
 	return all
+}
+
+// periodOf leaves out the time of which the member is not sure.
+func (b *book) periodOf(l *line) events.Period {
+	until := l.Last
+	switch {
+	case !l.IsOpen && l.End == nil:
+		return events.Period{}
+	case l.IsOpen && l.isSeen:
+		until = b.now
+	case !l.IsOpen && !l.IsEndLate:
+		until = *l.End
+	}
+	return events.Period{From: b.date(l.Last), Until: b.date(until)}
 }
 
 func (b *book) beginningOf(l *line, e events.Event) events.Event {
