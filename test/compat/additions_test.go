@@ -25,6 +25,8 @@ var addedNames = map[string]string{
 
 	"holdfast/node/machine: (*_holdfast_node_machine_internal_mqtt_queue).SampleSubjects": "the status names the topic that fills a queue",
 
+	"holdfast/node/machine: (*MQTTRegistry).LossesCleared": "a broker drops the counts that it holds at a clear",
+
 	"holdfast/node/machine: (*MQTTSession).ExtraCopies":   "the broker orders its own messages among the session's copies",
 	"holdfast/node/machine: MQTTDelivery.IsExtra":         "the same",
 	"holdfast/node/member: MQTTOptions.CopyPerIdentifier": "the node passes that key to its brokers",

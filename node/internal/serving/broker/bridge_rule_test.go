@@ -227,7 +227,7 @@ func (s *bridgeStory) rest() {
 	s.wait(2 * drainWait)
 	expect(s.t, "the filters", len(s.far.Filters), 2)
 	counted := s.lost(mqttlog.Withdrawn)
-	for _, report := range s.broker.host.reports.pending { // a repeated report waits for a minute
+	for _, report := range s.broker.host.reports.pending { // a repeated report waits for up to a minute
 		counted += report.Messages
 	}
 	s.oracle.checkAtRest(counted)

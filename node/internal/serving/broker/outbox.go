@@ -183,7 +183,7 @@ func (o *outbox) Refuse(m *frontend.Message, why frontend.Refusal) bool {
 		o.host.takeResponse(response{from: mqttlog.Connection{Host: c.From.Host, Number: ack.Connection}, failure: unavailable})
 	}
 	if why == frontend.NoLeader {
-		o.host.reports.restore(c.Counts)
+		o.host.reports.restore(o.host, c.Counts)
 	}
 	if c.Kind != mqttlog.Detach { // see leaving
 		o.host.takeResponse(response{from: c.From, request: c.Request, failure: unavailable})

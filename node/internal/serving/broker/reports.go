@@ -1,8 +1,9 @@
 package broker
 
 import (
+	"cmp"
 	"log/slog"
-	"slices"
+	"maps"
 	"strings"
 
 	"holdfast/internal/feature"
@@ -10,8 +11,8 @@ import (
 )
 
 const (
-	// repeatPause is the time between two reports that name no new client or cause. A device that is refused for
-	// months must not wear out the flash.
+	// repeatPause is the longest time between two reports of a series. A device that is refused for months must not wear
+	// out the flash.
 	repeatPause = 60 * ticksPerSecond
 	// maxReported bounds one report. Further clients are counted without their names.
 	maxReported = 256
@@ -25,10 +26,16 @@ const (
 type reports struct {
 	pending []mqttlog.Reported
 	places  map[reportKey]int
-	known   map[reportKey]bool // were in the last report
-	hasNews bool
-	sentAt  uint64
+	series  map[reportKey]series // of the keys that were reported lately
+	cleared uint64               // the last clear of losses that this host has followed
 }
+
+// series has the ticks of the first and the last report of a key. It ends with a clear, an outage, or a quiet repeatPause.
+type series struct{ first, last uint64 }
+
+// isDue lets a count wait for as long as its series has lasted. So a burst is complete soon, and the reports of a loop become rare.
+// The first count of a key has the zero series, and is due at once.
+func (s series) isDue(now uint64) bool { return now-s.last >= min(s.last-s.first, repeatPause) }
 
 type reportKey struct {
 	clientID string
@@ -57,7 +64,7 @@ func (c *conn) reported(cause mqttlog.Cause, detail string) mqttlog.Reported {
 }
 
 func (h *host) report(n mqttlog.Reported) {
-	if !h.reports.add(n) {
+	if !h.reports.add(h, n) {
 		return
 	}
 	text := "MQTT client loses messages"
@@ -75,7 +82,8 @@ func shortened(detail string) string {
 }
 
 // add reports whether the client or the cause is new.
-func (r *reports) add(n mqttlog.Reported) (isNew bool) {
+func (r *reports) add(h *host, n mqttlog.Reported) (isNew bool) {
+	r.followClear(h) // the clear must not cover this count
 	n.Detail = shortened(n.Detail)
 	key := reportKey{n.ClientID, n.Cause}
 	if _, listed := r.places[key]; !listed && len(r.pending) >= maxReported {
@@ -91,44 +99,74 @@ func (r *reports) add(n mqttlog.Reported) (isNew bool) {
 	}
 	r.places[key] = len(r.pending)
 	r.pending = append(r.pending, n)
-	r.hasNews = r.hasNews || !r.known[key]
-	return !r.known[key]
+	_, isKnown := r.series[key]
+	return !isKnown
+}
+
+// followClear drops the pending counts that a clear of the losses covers, because they would come back as new.
+// A count stays if the operator has not seen its client and its cause.
+func (r *reports) followClear(h *host) {
+	registry := h.registry()
+	if registry == nil || registry.LossesCleared() == r.cleared {
+		return
+	}
+	r.cleared = registry.LossesCleared()
+	if len(r.series) == 0 {
+		return
+	}
+	isCleared := map[reportKey]bool{}
+	for _, c := range registry.Counts() {
+		key := reportKey{c.ClientID, c.Cause}
+		if _, isKnown := r.series[key]; isKnown && !c.HasSession && c.Index <= r.cleared {
+			isCleared[key] = true
+		}
+	}
+	clear(r.series) // the next count of any key is due at once
+	pending := r.pending
+	r.pending, r.places = nil, nil
+	for _, n := range pending {
+		if !isCleared[reportKey{n.ClientID, n.Cause}] {
+			r.add(h, n)
+		}
+	}
 }
 
 // restore takes back a report that has reached no leader.
-func (r *reports) restore(counts []mqttlog.Reported) {
+func (r *reports) restore(h *host, counts []mqttlog.Reported) {
 	for _, n := range counts {
-		r.add(n)
-		r.hasNews = true // no leader has seen it
+		r.add(h, n)
+		delete(r.series, reportKey{n.ClientID, n.Cause})
 	}
 }
 
 // send is called once a second.
 func (r *reports) send(h *host) {
-	switch {
-	case h.hasOutage(): // the counts wait, and go to the next leader at once
-	case r.hasNews:
-		r.sendNow(h)
-	case h.ticks-r.sentAt < repeatPause:
-	case len(r.pending) == 0:
-		r.known = nil
-	default:
-		r.sendNow(h)
+	if h.hasOutage() { // the counts wait, and go to the next leader at once
+		clear(r.series)
+		return
 	}
+	r.followClear(h)
+	for key := range r.places {
+		if r.series[key].isDue(h.ticks) {
+			r.sendNow(h)
+			break
+		}
+	}
+	maps.DeleteFunc(r.series, func(_ reportKey, s series) bool { return h.ticks-s.last >= repeatPause })
 }
 
 func (r *reports) sendNow(h *host) {
-	if len(r.pending) == 0 {
+	if r.followClear(h); len(r.pending) == 0 {
 		return
 	}
-	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Report, From: mqttlog.Connection{Host: h.Host}, Counts: slices.Clone(r.pending)}, nil)
-	if !r.hasNews || len(r.known) > maxReported || r.known == nil {
-		r.known = map[reportKey]bool{}
+	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Report, From: mqttlog.Connection{Host: h.Host}, Counts: r.pending}, nil)
+	if r.series == nil {
+		r.series = map[reportKey]series{}
 	}
 	for key := range r.places {
-		r.known[key] = true
+		r.series[key] = series{cmp.Or(r.series[key].first, h.ticks), h.ticks}
 	}
-	*r = reports{known: r.known, sentAt: h.ticks}
+	r.pending, r.places = nil, nil
 }
 
 // logQuota keeps a flood of devices from filling the journal.

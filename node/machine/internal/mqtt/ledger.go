@@ -26,6 +26,14 @@ func (l *Loss) add(more Loss) {
 	l.Index = max(l.Index, more.Index)
 }
 
+// LossesCleared returns the log index up to which the operator has cleared all losses.
+func (r *Registry) LossesCleared() uint64 {
+	if r.all.LossesCleared == nil {
+		return 0
+	}
+	return r.all.LossesCleared()
+}
+
 // hasEnded reports whether a loss is cleared or old at a time of the log, as that of a consumer would be.
 func (all *Accounts) hasEnded(l *Loss, now int64) bool {
 	isCleared := all.LossesCleared != nil && l.Index <= all.LossesCleared()
