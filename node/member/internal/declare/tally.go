@@ -50,9 +50,9 @@ func count(files map[string][]definition.Definition, members int, declared []mac
 		default:
 			t.removed = append(t.removed, object)
 		}
-		if best != nil {
-			t.disputes = append(t.disputes, fmt.Sprintf("the definition of %s is not agreed: it needs %d connected members, and is only in the file of %s; make the files equal, and reload",
-				definition.Title(object), majority, strings.Join(with, ", ")))
+		if best != nil && len(others) > 0 { // the files of absent members are unknown
+			t.disputes = append(t.disputes, fmt.Sprintf("the definition of %s is not agreed: it needs %d connected members, and the file of %s differs from that of %s; make the files equal, and reload",
+				definition.Title(object), majority, strings.Join(others, ", "), strings.Join(with, ", ")))
 		}
 	}
 	slices.SortFunc(t.agreed, definition.Compare)
