@@ -105,6 +105,21 @@ func TestAnEditRemovesMessagesOnlyWithConsent(t *testing.T) {
 	}
 }
 
+func TestTheDriftOfAFilterSaysThatSkippedMessagesNeedAReset(t *testing.T) {
+	for fields, needsReset := range map[string]bool{`,"filter_subject":"s.a"`: true, `,"filter_subjects":["s.a","s.b"]`: true, `,"max_deliver":3`: false} {
+		s := newState(t, stream(""), consumer(""))
+		existing := s.machine.Stream("S")
+		config, _ := consumer(fields).consumerConfig(existing, s.limits)
+		s.batch.CreateConsumer(existing.Incarnation(), config, server.ActionUpdate)
+		if err := s.commit(); err != nil {
+			t.Fatal(err)
+		}
+		if step := Plan(s.machine, consumer(""), &s.limits); step.Action != Drift || strings.Contains(step.Problem, "reset") != needsReset {
+			t.Errorf("%s: %+v", fields, step)
+		}
+	}
+}
+
 func TestALimitThatTheMessagesFitNeedsNoConsent(t *testing.T) {
 	s := newState(t, stream(""))
 	s.publish("s.a", "s.a", "s.b")
