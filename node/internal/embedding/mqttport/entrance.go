@@ -113,14 +113,14 @@ func (p *Port) welcome(e *entrance, conn net.Conn, arrived func()) {
 		}
 		return
 	case service == device.Gateway:
-		p.noteRefusal(conn.RemoteAddr().String(), "", errNeedsBroker)
+		p.noteRefusal(conn.RemoteAddr().String(), "", "", errNeedsBroker)
 	case service == device.Broker:
 		a, err := p.shakeHands(e, conn)
 		if err == nil {
 			p.admit(a, arrived)
 			return
 		}
-		p.noteRefusal(conn.RemoteAddr().String(), "", err)
+		p.noteRefusal(conn.RemoteAddr().String(), "", "", err)
 	}
 	arrived()
 	_ = conn.Close()

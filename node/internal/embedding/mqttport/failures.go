@@ -18,7 +18,7 @@ import (
 const (
 	// failureMemory is for how long a device stays known after its last attempt.
 	failureMemory = 15 * time.Minute
-	maxFailures   = 1024
+	maxFailures   = 2048
 	maxTextBytes  = 200
 )
 
@@ -30,7 +30,9 @@ type Failure struct {
 }
 
 // failureKey has the user, because many devices may share an address. It has none for a failure before the CONNECT.
-type failureKey struct{ host, user string }
+// A failed login counts in two rows. The row with its client ID outlasts the logins of other devices of that user.
+// The row without one counts a device that has a new client ID each time.
+type failureKey struct{ host, user, clientID string }
 
 // failures has the devices that have not got in since they failed.
 type failures struct {
@@ -46,7 +48,7 @@ func hostOf(address string) string {
 func shortened(text string) string { return printable.Line(text, maxTextBytes) }
 
 // noteRefusal logs and counts a connection that has not got in.
-func (p *Port) noteRefusal(address, user string, err error) {
+func (p *Port) noteRefusal(address, user, clientID string, err error) {
 	isProbe := errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET)
 	if isProbe {
 		return
@@ -59,7 +61,10 @@ func (p *Port) noteRefusal(address, user string, err error) {
 	default:
 		p.log.warn("refused an MQTT connection", "address", address, "user", user, "error", err)
 	}
-	p.failures.add(failureKey{hostOf(address), user}, shortened(err.Error()))
+	p.failures.add(failureKey{host: hostOf(address), user: user}, shortened(err.Error()))
+	if clientID != "" {
+		p.failures.add(failureKey{hostOf(address), user, shortened(clientID)}, shortened(err.Error()))
+	}
 }
 
 func (fs *failures) add(key failureKey, cause string) {
@@ -81,11 +86,12 @@ func (fs *failures) add(key failureKey, cause string) {
 }
 
 // forget follows a login.
-func (fs *failures) forget(address, user string) {
+func (fs *failures) forget(address, user, clientID string) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	delete(fs.rows, failureKey{host: hostOf(address)})
-	delete(fs.rows, failureKey{hostOf(address), shortened(user)})
+	delete(fs.rows, failureKey{host: hostOf(address), user: shortened(user)})
+	delete(fs.rows, failureKey{hostOf(address), shortened(user), shortened(clientID)})
 }
 
 // Failures returns the oldest first.

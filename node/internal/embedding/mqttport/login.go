@@ -31,10 +31,11 @@ func (p *Port) admit(a approach, arrived func()) {
 	default:
 		err = l.logIn(&connect.Packet, a.atServer, opts)
 	}
-	address, user := a.conn.RemoteAddr().String(), cmp.Or(connect.Packet.Login, &packet.Login{}).User
+	login := cmp.Or(connect.Packet.Login, &packet.Login{})
+	address, user := a.conn.RemoteAddr().String(), login.User
 	if err != nil {
-		p.noteRefusal(address, user, err)
-		if login := connect.Packet.Login; login != nil && a.files != nil {
+		p.noteRefusal(address, user, login.ClientID, err)
+		if connect.Packet.Login != nil && a.files != nil {
 			p.refused.add(RefusedLogin{
 				Account: a.files.Account, ClientID: login.ClientID, User: user, Address: address, Reason: err.Error(), Time: time.Now(),
 			})
@@ -44,7 +45,7 @@ func (p *Port) admit(a approach, arrived func()) {
 		return
 	}
 	arrived()
-	p.failures.forget(address, user)
+	p.failures.forget(address, user, login.ClientID)
 	p.awaitPredecessor(l, connect.Packet.Login.ClientID)
 	l.awaitBucket()
 	p.opts.Inputs(l.Login().Account, []device.Input{connect})

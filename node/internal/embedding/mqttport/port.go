@@ -212,7 +212,7 @@ func (p *Port) upgrade(w http.ResponseWriter, r *http.Request, gateway http.Hand
 	case device.Broker:
 		conn, webSocket, err := upgradeAtServer(p.nats.Load(), w, r)
 		if err != nil {
-			p.noteRefusal(r.RemoteAddr, "", err)
+			p.noteRefusal(r.RemoteAddr, "", "", err)
 			return
 		}
 		go p.admit(approach{conn: conn, isWebSocket: true, atServer: webSocket}, p.arrive(conn))

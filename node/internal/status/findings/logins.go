@@ -21,7 +21,9 @@ func (w *Watcher) observeLogins(s *Sample, add report) {
 	var devices []string
 	for _, d := range s.FailingDevices {
 		if d.Attempts >= leastAttempts && d.Last.Sub(d.First) >= w.after {
-			devices = append(devices, fmt.Sprintf("%s (%s)", d.Host, d.Cause))
+			if device := fmt.Sprintf("%s (%s)", d.Host, d.Cause); !slices.Contains(devices, device) {
+				devices = append(devices, device)
+			}
 		}
 	}
 	if !w.logins.lasts(len(devices) > 0, s.Elapsed, 0) {
@@ -29,7 +31,7 @@ func (w *Watcher) observeLogins(s *Sample, add report) {
 	}
 	add(Finding{
 		Kind: MQTTFailedLogins, Member: w.member,
-		Cause: fmt.Sprintf("MQTT devices keep failing to connect to %s: %s", w.member, someOf(slices.Compact(devices))),
+		Cause: fmt.Sprintf("MQTT devices keep failing to connect to %s: %s", w.member, someOf(devices)),
 		Remedy: "correct these devices, or their users and certificates at the node, whose log names the users; " +
 			"this finding ends when they get in, or 15 minutes after their last attempt",
 	}, w.logins.began)
