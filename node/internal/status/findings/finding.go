@@ -65,6 +65,8 @@ type Finding struct {
 	Site string `json:"site,omitempty"`
 	// Reason is "" unless the finding is about the MQTT clients of Account with that cause of losses or refusals.
 	Reason string `json:"reason,omitempty"`
+	// Client is "" unless the finding is about the MQTT devices of Account with that client ID.
+	Client string `json:"client,omitempty"`
 	// Cause is a sentence that stands alone, with the names in it.
 	Cause  string `json:"cause"`
 	Remedy string `json:"remedy"`
@@ -112,7 +114,8 @@ func (l *listing) add(f Finding) *Finding {
 
 func compareAge(a, b Finding) int {
 	return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream),
-		cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Member, b.Member), cmp.Compare(a.Site, b.Site), cmp.Compare(a.Reason, b.Reason))
+		cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Member, b.Member), cmp.Compare(a.Site, b.Site), cmp.Compare(a.Reason, b.Reason),
+		cmp.Compare(a.Client, b.Client))
 }
 
 func (l *listing) list() List {
@@ -138,11 +141,11 @@ func (l List) Shortened(most int) List {
 // Merge returns the findings of several members. Of two findings about the same thing it keeps the one that
 // began first, because that member has seen more. It drops the kinds of later releases.
 func Merge(lists ...List) List {
-	type identity struct{ kind, account, stream, consumer, member, site, reason string }
+	type identity struct{ kind, account, stream, consumer, member, site, reason, client string }
 	first := map[identity]Finding{}
 	for _, l := range lists {
 		for _, f := range l.Findings {
-			id := identity{f.Kind, f.Account, f.Stream, f.Consumer, f.Member, f.Site, f.Reason}
+			id := identity{f.Kind, f.Account, f.Stream, f.Consumer, f.Member, f.Site, f.Reason, f.Client}
 			other, known := first[id]
 			if slices.Contains(Kinds, f.Kind) && (!known || f.Since.Before(other.Since)) {
 				first[id] = f

@@ -2,7 +2,6 @@ package findings
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 )
 
@@ -22,31 +21,26 @@ type Displacement struct {
 	Times    int    `json:"times"` // it stops at a few
 }
 
-// sharedIDs has the accounts with that finding.
-type sharedIDs map[string]condition
+// sharedIDs has the client IDs with that finding. Each has its own, so that the events show its beginning and its end.
+type sharedIDs map[sharedID]condition
+
+type sharedID struct{ account, clientID string }
 
 func (last sharedIDs) observe(s *Sample, add report) (next sharedIDs) {
-	byAccount := map[string]map[string][]Displacement{}
+	byID := map[sharedID][]Displacement{}
 	for _, d := range s.Displacements {
-		if byAccount[d.Account] == nil {
-			byAccount[d.Account] = map[string][]Displacement{}
-		}
-		byAccount[d.Account][d.ClientID] = append(byAccount[d.Account][d.ClientID], d)
+		id := sharedID{d.Account, d.ClientID}
+		byID[id] = append(byID[id], d)
 	}
 	next = sharedIDs{}
-	for account, byID := range byAccount {
-		var described []string
-		for _, id := range slices.Sorted(maps.Keys(byID)) {
-			if places, times := sumUpDisplacements(byID[id]); times >= leastTakeovers {
-				described = append(described, fmt.Sprintf("%q (from %s)", id, places))
-			}
-		}
-		if c := last[account]; c.lasts(len(described) > 0, s.Elapsed, 0) {
-			next[account] = c
+	for id, all := range byID {
+		places, times := sumUpDisplacements(all)
+		if c := last[id]; c.lasts(times >= leastTakeovers, s.Elapsed, 0) {
+			next[id] = c
 			add(Finding{
-				Kind: MQTTSharedID, Account: account,
-				Cause: fmt.Sprintf("MQTT devices of account %s keep displacing each other, likely because they share a client ID: %s",
-					account, someOf(described)),
+				Kind: MQTTSharedID, Account: id.account, Client: id.clientID,
+				Cause: fmt.Sprintf("MQTT devices of account %s keep displacing each other, likely because they share a client ID: %q (from %s)",
+					id.account, id.clientID, places),
 				Remedy: "give each device or program a client ID of its own; several may run behind one address; " +
 					"this finding ends about a minute later",
 			}, c.began)

@@ -208,7 +208,7 @@ func problemsOf(s *nodestatus.Status) (all []problem) {
 	listed := map[string]int{}
 	for _, f := range s.Findings {
 		listed[f.Kind]++
-		subject := fmt.Sprintf("%q", []string{f.Stream, f.Consumer, f.Member, f.Site, f.Reason})
+		subject := fmt.Sprintf("%q", []string{f.Stream, f.Consumer, f.Member, f.Site, f.Reason, f.Client})
 		all = append(all, problem{key: keyOf(f.Kind, health.Finding, f.Account, subject), text: f.Cause})
 	}
 	for _, kind := range health.FindingKinds {

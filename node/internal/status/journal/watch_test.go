@@ -8,6 +8,7 @@ import (
 	"holdfast/internal/health"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/node/internal/status/events"
+	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/nodestatus"
 )
 
@@ -227,4 +228,23 @@ func TestAProblemThatLastsOverAWeekendIsStillListed(t *testing.T) {
 	if got := strings.Join(open, ", "); got != "stays, a consumer has lost messages; 3 more findings of this kind are not listed" {
 		t.Errorf("got %q", got)
 	}
+}
+
+func TestASecondSharedClientIDHasItsOwnEvents(t *testing.T) {
+	r, watcher := newRig(t).run(), findings.NewWatcher("n1", time.Minute)
+	for _, ids := range [][]string{{"pump-A"}, {"pump-A", "pump-B"}, {"pump-A"}, nil} {
+		var sample findings.Sample
+		for _, id := range ids {
+			sample.Displacements = append(sample.Displacements, findings.Displacement{Account: "A", ClientID: id, Host: "h", Member: "n1", Times: 3})
+		}
+		r.status.Findings = findings.Merge(watcher.Observe(&sample)).Findings
+		r.pass(time.Minute)
+	}
+	const text = "MQTT devices of account A keep displacing each other, likely because they share a client ID: "
+	r.expect(`
+01:00:02 started
+01:01:02 ` + text + `"pump-A" (from h at n1)
+01:02:02 ` + text + `"pump-B" (from h at n1)
+01:03:02 resolved, after 60 s: ` + text + `"pump-B" (from h at n1)
+01:04:02 resolved, after 3 min: ` + text + `"pump-A" (from h at n1)`)
 }
