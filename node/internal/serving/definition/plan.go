@@ -132,7 +132,7 @@ func planUpdate[C any](d *Definition, o object[C], config *C, applied bool) (ste
 		step = Step{Action: Drift, Problem: fmt.Sprintf(driftPrefix+"%s differs from its definition in %s; change it back, or edit the definition (see `holdfast definitions --diff`)",
 			Title(d.ObjectName), strings.Join(keys, ", "))}
 		if slices.Contains(keys, "filter_subject") || slices.Contains(keys, "filter_subjects") {
-			step.Problem += "; the messages that the filter has passed over meanwhile are delivered only if you then reset the consumer to the first of them"
+			step.Problem += "; if the filter has passed over messages meanwhile, also reset the consumer to the first of them, or it never delivers them"
 		}
 	case len(fixed) > 0:
 		step = d.refuse("JetStream forbids this change of " + strings.Join(fixed, ", ") + "; undo the edit, or delete the object with its data to have it created anew")
