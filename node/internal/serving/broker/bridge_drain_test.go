@@ -47,7 +47,7 @@ func TestAQueuedEchoReplacesNoNewerValueOfTheSite(t *testing.T) {
 	}
 }
 
-// The queue of such a far side looks like steady live traffic, so two pings cannot end the drain as they end a replay.
+// Holdfast responds to a ping before it has committed the acknowledgements ahead of that ping.
 func TestNoQueuedCommandPassesForACopyIfTheFarSideFreesItsWindowLate(t *testing.T) {
 	for _, version := range bridgeVersions {
 		r := newBlockRig(t, version, 1)
