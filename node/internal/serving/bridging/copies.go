@@ -121,7 +121,7 @@ func (in *inbound) screen(p *packet.Packet) treatment {
 	case ownValueWins && isKnown:
 		return dropped
 	case ownValueWins && !in.hasCrossed(p.Topic, subject): // afterwards, this could be a live message
-		l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (the far side's retained value, which the site's own has replaced)")
+		l.dialer.countLoss(mqttlog.Withdrawn, p.Topic+" (a far value that the site's own has replaced; without resubscribe, it may be the site's earlier value)")
 		return dropped
 	case !f.screensFetch():
 		return delivered

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,6 +100,20 @@ func TestANewSessionCountsNoEarlierValueOfTheSite(t *testing.T) {
 	r.mendLine()
 	r.expectValue("both/a", "21")
 	expect(t, "the counted values", r.lost(mqttlog.Withdrawn), 0)
+}
+
+func TestABridgeThatRemembersNoValuesSaysThatALossMayBeItsOwnValue(t *testing.T) {
+	r := newRetainingRig(t, packet.V5)
+	r.retain("both/a", "20", 1)
+	r.run(5 * time.Second)
+	r.cutLine()
+	r.far.LoseSession()
+	r.retain("both/a", "21", 1)
+	r.mendLine()
+	r.expectValue("both/a", "21")
+	if counts := r.broker.registry().Counts(); len(counts) != 1 || !strings.Contains(counts[0].Detail, "may be the site's earlier value") {
+		t.Errorf("the losses are %+v", counts)
+	}
 }
 
 func TestAReplayEndsAlthoughAnotherFilterIsRefused(t *testing.T) {
