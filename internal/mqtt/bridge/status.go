@@ -82,7 +82,7 @@ type Request struct {
 var Orders = map[mqttlog.BridgeAction]struct{ Word, Outcome string }{
 	mqttlog.DefineBridge:   {"apply", "the bridge has the topics and the client ID that this node has loaded"},
 	mqttlog.ResumeBridge:   {"resume", "the bridge may connect"},
-	mqttlog.ResendLetters:  {"resend", "the dead letters are back in the backlog"},
+	mqttlog.ResendLetters:  {"resend", "any dead letters are back in the backlog"},
 	mqttlog.DiscardLetters: {"discard", "the dead letters are deleted"},
 	mqttlog.DiscardRefused: {"discard-refused", "the refused messages and those of removed filters are deleted"},
 }

@@ -163,7 +163,9 @@ func (in *inbound) lacksHistory(farTopic, subject string) bool {
 	if replaced := f.copies.replaced[farTopic]; len(replaced) > 0 {
 		before = replaced[0]
 	}
-	return !f.isResumed && before == 0 && in.line.site.registry().RetainedOf(subject) <= f.lastRetained
+	// A removal leaves no sequence, so only its time tells whether it has come since.
+	hasChanged := in.line.site.registry().RetainedOf(subject) > f.lastRetained || in.line.sender.sent[farTopic].born > f.acceptedAt
+	return !f.isResumed && before == 0 && !hasChanged
 }
 
 // isOutdated reports whether the line has sent another value than that of a copy since the SUBSCRIBE.

@@ -14,15 +14,16 @@ const sentMemory = 10 * ticksPerSecond
 // sentValue is the newest retained message of a two-way topic, unless the far side has sent a value since.
 type sentValue struct {
 	digest     uint64
+	born       int64  // the log's time
 	end        int64  // of its receipt
 	answeredAt uint64 // a tick, or 0 while it is in flight
 }
 
-func (s *sender) noteSent(c *crossing) {
+func (s *sender) noteSent(c *crossing, born int64) {
 	if l := s.line; l.subscriber.mayBringCopy(c.farTopic) {
 		l.subscriber.copies.noteReplaced(c.farTopic, l.receiver.recall(c.farTopic, c.subject).here)
 	}
-	s.sent[c.farTopic] = sentValue{digest: c.digest, end: c.end}
+	s.sent[c.farTopic] = sentValue{digest: c.digest, born: born, end: c.end}
 }
 
 // isInFlight reports whether the line has sent a value of a far topic, and no response has shown that the far side has read it.

@@ -30,7 +30,13 @@ const (
 // The rule: the bridge delivers what the far side sends, and in doubt a repeat is better than a loss. bridge_oracle_test.go has
 // the exceptions. Both sides use the same two payloads, so the bridge cannot tell their messages apart by those.
 func TestABridgeTakesNoLiveMessageForAnOldOne(t *testing.T) {
+	seeds := []uint64{152, 163} // the site clears a value in a new session, and the far side soon sets one
 	for seed := range *bridgeSeeds {
+		if !slices.Contains(seeds, seed) {
+			seeds = append(seeds, seed)
+		}
+	}
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newBridgeStory(t, seed)
 			for range 4 {
