@@ -31,6 +31,9 @@ type LikelyCause struct {
 	Text    string `json:"text"`
 }
 
+// IsRealShare reports whether a part is large enough to be named as a likely cause. An operator may delete what is named.
+func IsRealShare(part, whole int64) bool { return part > 0 && part >= whole/5 }
+
 // Problems returns a problem for each text that is not "".
 func Problems(severity Severity, kind string, texts ...string) (all []Problem) {
 	for _, text := range texts {

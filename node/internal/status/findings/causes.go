@@ -5,17 +5,20 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/health"
 	"holdfast/internal/host/shell"
 	"holdfast/internal/mqtt/mqttlog"
 )
 
 // Topics stand in remedies only, because a site reports the causes of its findings to its hub.
 
-// Share is the estimated part that a topic or a branch has of some messages. It is zero if none stands out.
+// Share is the estimated part that a topic or a branch has of some messages. It is zero if it is unknown.
 type Share struct {
 	Filter  string
 	Percent int
 }
+
+func (s Share) isReal() bool { return health.IsRealShare(int64(s.Percent), 100) }
 
 // NamedQueues returns the clients for which the findings need MQTT.BusiestTopics.
 func (m *MQTT) NamedQueues() (clients []MQTTClient) {
@@ -32,7 +35,7 @@ func (m *MQTT) NamedQueues() (clients []MQTTClient) {
 // nameBusiestTopic returns the beginning of a remedy for the queue of a client, or "".
 func (m *MQTT) nameBusiestTopic(c MQTTClient) string {
 	busiest := m.BusiestTopics[c]
-	if busiest.Percent == 0 {
+	if !busiest.isReal() {
 		return ""
 	}
 	return fmt.Sprintf("the likely cause is the topic %q, which has sent most, about %d %% of the queue: "+
@@ -46,7 +49,7 @@ func (m *MQTT) retainedRemedy(*MQTTLoss) string {
 	switch branch := m.LargestBranch; {
 	case !m.IsNearRetainedLimit: // the largest branch is now an innocent one
 		return "there is space for new topics again, so let the clients publish their retained messages again"
-	case branch.Percent == 0:
+	case !branch.isReal():
 		return "clear the retained messages that nobody needs with `holdfast retained clear FILTER`, or " + raise
 	default:
 		return fmt.Sprintf("the likely cause is the branch %q, which takes most, about %d %%: if nobody needs them, stop their publisher, "+

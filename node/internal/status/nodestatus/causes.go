@@ -8,16 +8,48 @@ import (
 	"holdfast/internal/sites/sitereport"
 )
 
-// shortageAlarm returns the alarm of a shortage, with its largest holder if that is known. Without a text, there is none.
-func shortageAlarm(kind, text string, largest holder.Holder) []health.Problem {
+// FullStore says what takes the space of a member's store. It is zero unless that member itself is short of space.
+type FullStore struct {
+	Largest holder.Holder
+	// OtherBytes is the rest of the used disk. It is 0 if the store has reached its own limit, to which other files do not count.
+	OtherBytes int64
+}
+
+// shortageAlarm returns the alarm of a shortage. Without a text, there is none.
+func shortageAlarm(kind, text string, cause func() health.LikelyCause) []health.Problem {
 	alarms := health.Problems(health.Alarm, kind, text)
-	if len(alarms) > 0 && largest.Bytes > 0 {
-		alarms[0].LikelyCause = health.LikelyCause{
-			Account: largest.Account,
-			Text:    fmt.Sprintf("the likely cause is the %s, with %s", holder.Describe(largest), sitereport.FormatBytes(largest.Bytes)),
-		}
+	if len(alarms) > 0 {
+		alarms[0].LikelyCause = cause()
 	}
 	return alarms
+}
+
+func (s *Status) causeOfFullStore() health.LikelyCause {
+	switch f := s.FullStore; {
+	case health.IsRealShare(min(f.Largest.Bytes, s.StoreBytes), s.StoreBytes+f.OtherBytes): // the files may be compressed
+		return blame(f.Largest)
+	case f.OtherBytes > s.StoreBytes:
+		return health.LikelyCause{Text: fmt.Sprintf("the likely cause is other files on this member's disk: they take %s, and the whole store only %s",
+			sitereport.FormatBytes(f.OtherBytes), sitereport.FormatBytes(s.StoreBytes))}
+	}
+	return health.LikelyCause{}
+}
+
+func (s *Status) causeOfFullMemory() health.LikelyCause {
+	switch all := s.LargestInMemory; {
+	case health.IsRealShare(all.Largest.Bytes, s.MemoryUsedBytes):
+		return blame(all.Largest)
+	case health.IsRealShare(all.Bytes, s.MemoryUsedBytes): // many small holders
+		return blame(holder.Holder{Kind: all.Largest.Kind, Count: all.Count, Bytes: all.Bytes})
+	}
+	return health.LikelyCause{}
+}
+
+func blame(h holder.Holder) health.LikelyCause {
+	return health.LikelyCause{
+		Account: h.Account,
+		Text:    fmt.Sprintf("the likely cause is the %s, with %s", holder.Describe(h), sitereport.FormatBytes(h.Bytes)),
+	}
 }
 
 // stalledWarning needs at least one stalled copy, which is then the first of the worst.

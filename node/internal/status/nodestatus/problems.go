@@ -37,8 +37,8 @@ func AddWarnings(s *Status, kind string, texts ...string) {
 
 // AddDerived adds the problems that follow from the other fields of a status. Call it once, when those are complete.
 func AddDerived(s *Status, now time.Time) {
-	Add(s, shortageAlarm(health.NoSpace, s.Shortage, s.LargestInStore)...)
-	Add(s, shortageAlarm(health.NoMemory, s.MemoryShortage, s.LargestInMemory)...)
+	Add(s, shortageAlarm(health.NoSpace, s.Shortage, s.causeOfFullStore)...)
+	Add(s, shortageAlarm(health.NoMemory, s.MemoryShortage, s.causeOfFullMemory)...)
 	for _, f := range s.Findings {
 		Add(s, health.Problem{Severity: health.Finding, Kind: f.Kind, Text: f.Cause, Remedy: f.Remedy})
 	}

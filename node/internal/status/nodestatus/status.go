@@ -128,8 +128,9 @@ type Status struct {
 	MemoryShortage    string `json:"memory_shortage,omitempty"`
 	// MemoryHolders has the five largest holders of at least 1 MiB, the largest first. Connected clients are those of this node.
 	MemoryHolders []holder.Holder `json:"memory_holders,omitempty"`
-	// These are the likely causes of Shortage and MemoryShortage, which their alarms name.
-	LargestInStore, LargestInMemory holder.Holder `json:"-"`
+	// The alarms of Shortage and MemoryShortage take their likely causes from these.
+	FullStore       FullStore    `json:"-"`
+	LargestInMemory holder.Total `json:"-"`
 	// Writes is nil until the node has served for a second, and in the status of release 1.0.
 	Writes *Writes `json:"writes,omitempty"`
 	// ScrubbedBytes counts the bytes that the background check has verified since the store was

@@ -16,7 +16,7 @@ import (
 // holderWatch has the largest holders of memory, as of the last sample for the findings.
 type holderWatch struct {
 	largest   []holder.Holder
-	inBudget  holder.Holder // the largest one of the kind that takes most of the budget
+	inBudget  holder.Total // the kind that takes most of the budget
 	usedBytes int64
 }
 
@@ -34,7 +34,7 @@ func (o *Observer) sampleHolders(s *nodestatus.Status, ranking *holder.Ranking) 
 		}
 		ranking.Add(h)
 	})
-	o.holders.usedBytes, o.holders.inBudget = s.MemoryUsedBytes, ranking.LargestKind().Largest
+	o.holders.usedBytes, o.holders.inBudget = s.MemoryUsedBytes, ranking.LargestKind()
 	return findings.Memory{Budget: s.MemoryBudgetBytes, Used: s.MemoryUsedBytes, Surcharge: surcharge, Largest: ranking.LargestKind()}
 }
 

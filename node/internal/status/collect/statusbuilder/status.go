@@ -32,7 +32,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	s.DiskForecast = o.findings.diskForecast
 	s.MemoryBudgetBytes, s.MemoryUsedBytes, s.MemoryShortage = m.MemoryUse()
 	s.MemoryHolders, s.Writes = o.holders.largest, o.written.writes
-	s.LargestInStore, s.LargestInMemory = o.streams.largest, o.holders.inBudget
+	s.FullStore, s.LargestInMemory = o.streams.fullStore(s, m), o.holders.inBudget
 	s.Repairs, s.CompressionSavedBytes = o.noteRepairs(), m.Store().Saved()
 	s.ScrubbedBytes, s.ScrubRounds = m.Scrubbed()
 	s.Foundings, s.LossyFoundings = o.foundings.describe(local.Foundings)

@@ -69,6 +69,18 @@ func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
 	nodestatus.AddWarnings(s, health.RAMDisk, w.ramDisk)
 }
 
+// fullStore measures the disk anew, because another program can fill it between two checks.
+func (w *streamWatch) fullStore(s *nodestatus.Status, m *member.Member) (full nodestatus.FullStore) {
+	if s.Shortage == "" || s.RoomBytes > 2*m.Store().Reserve() { // a leader also reports the shortage of its followers
+		return full
+	}
+	full.Largest = w.largest
+	if size, free := host.DiskBytes(w.directory); w.limitBytes <= 0 || w.limitBytes > s.StoreBytes+free {
+		full.OtherBytes = max(size-free-s.StoreBytes, 0)
+	}
+	return full
+}
+
 // noteHidden logs the warnings once they have lasted for a second. A reload removes accounts before it adds
 // others, and an operator's accounts arrive after the start, so an earlier line could give a wrong remedy.
 func (w *streamWatch) noteHidden(hidden []string) {
