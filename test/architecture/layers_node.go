@@ -102,7 +102,7 @@ var nodeLayers = map[string]layer{
 	}},
 	status + "collect/topics":      {imports: []string{"internal/host/shell", "internal/mqtt/natsmap", "internal/mqtt/topictree", "node/machine", serving + "broker", status + "collect/streamstats", status + "nodestatus"}},
 	status + "collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", status + "nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", status + "findings"}},
-	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/sites/sitelink", "internal/sites/sitereport"}},
+	status + "findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	status + "collect/history":     {imports: []string{status + "collect/workmeter", status + "findings", status + "journal"}},
 	status + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
 	status + "monitor": {imports: []string{

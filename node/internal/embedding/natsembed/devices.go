@@ -2,6 +2,8 @@ package natsembed
 
 import (
 	"github.com/nats-io/nats-server/v2/server"
+	"slices"
+	"strconv"
 
 	"holdfast/internal/health"
 	"holdfast/node/internal/embedding/mqttport"
@@ -102,6 +104,21 @@ func (s *Server) ClosedListeners() (warnings []health.Problem) {
 		warnings = append(warnings, health.Problem{Severity: health.Warning, Kind: health.MQTTListener, Text: l.Text, Remedy: l.Remedy})
 	}
 	return warnings
+}
+
+// UserIDPorts returns the ports with use_username_as_clientid, by account.
+func (s *Server) UserIDPorts() map[string][]string {
+	files := s.links.devices.Files()
+	if files == nil {
+		return nil
+	}
+	var ports []string
+	for _, l := range files.Listeners {
+		if port := strconv.Itoa(l.Port); l.UserIsClientID && !slices.Contains(ports, port) {
+			ports = append(ports, port)
+		}
+	}
+	return map[string][]string{files.Account: ports}
 }
 
 // StopDevices stops accepting MQTT connections. The connected devices stay until Shutdown.

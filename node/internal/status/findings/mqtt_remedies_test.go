@@ -16,6 +16,11 @@ func TestARemedyNamesThePlaceThatGovernsTheUser(t *testing.T) {
 		{mqttlog.Forbidden, "pump", "a/b", `the publish of the user "pump"`},
 		{mqttlog.Forbidden, "mosquitto:pump", "a/b", `"topic write a/b" to the acl_file of mosquitto.conf below the line "user pump"`},
 		{mqttlog.Forbidden, "mosquitto:", "a/b", "above the first line `user`"},
+		{mqttlog.Forbidden, "mosquitto:pump", "$SYS/app/x", `change the topic "$SYS/app/x" in the client`},
+		{mqttlog.Forbidden, "pump", "$SYS/app/x", `change the topic "$SYS/app/x" in the client`},
+		{mqttlog.Forbidden, "mosquitto:", "$KV/a/b", `change the topic "$KV/a/b" in the client`},
+		{mqttlog.Forbidden, "pump", "$KV/a/b", `the publish of the user "pump"`},
+		{mqttlog.Forbidden, "mosquitto:pump", "$aws/a", `"topic write $aws/a"`},
 		{mqttlog.ForbiddenFilter, "mosquitto:pump", "$KV/#", "no ACL can grant"},
 		{mqttlog.BadPacket, "mosquitto:pump", conf.OversizedMessage + "a/b", "gets an acknowledgement"},
 		{mqttlog.BadPacket, "mosquitto:pump", "", "max_packet_size"},
@@ -25,6 +30,18 @@ func TestARemedyNamesThePlaceThatGovernsTheUser(t *testing.T) {
 		loss.User, loss.Detail = c.user, c.detail
 		if got := mqttRemedies[c.cause](&MQTT{}, &loss); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+func TestARemedyBlamesNoTopicWithASmallShare(t *testing.T) {
+	for percent, isBlamed := range map[int]bool{0: false, 2: false, 70: true} {
+		share := Share{Filter: "plant/door", Percent: percent}
+		m := &MQTT{IsNearRetainedLimit: true, LargestBranch: share, BusiestTopics: map[MQTTClient]Share{{}: share}}
+		for _, cause := range []mqttlog.Cause{mqttlog.FullQueue, mqttlog.RetainedLimit} {
+			if got := mqttRemedies[cause](m, &MQTTLoss{}); strings.Contains(got, share.Filter) != isBlamed {
+				t.Errorf("%v with %d %%: %s", cause, percent, got)
+			}
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // MQTTSharedID is the kind of finding for devices that displace each other, because they have one client ID.
@@ -47,12 +48,21 @@ func (last sharedIDs) observe(s *Sample, add report) (next sharedIDs) {
 				Kind: MQTTSharedID, Account: account,
 				Cause: fmt.Sprintf("MQTT devices of account %s keep displacing each other, likely because they share a client ID: %s",
 					account, someOf(described)),
-				Remedy: "give each device or program a client ID of its own; several may run behind one address; " +
+				Remedy: ownUsersRemedy(s.UserIDPorts[account]) + "give each device or program a client ID of its own; several may run behind one address; " +
 					"this finding ends about a minute later",
 			}, c.began)
 		}
 	}
 	return next
+}
+
+// ownUsersRemedy returns the beginning of the remedy if the account has ports at which no client ID helps.
+func ownUsersRemedy(ports []string) string {
+	if len(ports) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("at port %s, use_username_as_clientid in mosquitto.conf makes the user name the client ID, "+
+		"so give each device there a user or a certificate of its own; at other ports, ", strings.Join(ports, " and "))
 }
 
 func sumUpDisplacements(all []Displacement) (places string, times int) {

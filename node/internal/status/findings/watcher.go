@@ -41,6 +41,8 @@ type Sample struct {
 	FlawedCertificates []string
 	IgnoredMessages    []IgnoredMessage
 	Displacements      []Displacement // of all members
+	// UserIDPorts has the ports of this member with use_username_as_clientid, by account.
+	UserIDPorts map[string][]string
 }
 
 // Watcher follows the samples of one member. It keeps a few numbers for each consumer that has work or a loss.

@@ -94,6 +94,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
 		sample.RefusedInboxes, sample.StoppedMirrors = upkeep.refusedInboxes, stoppedMirrors(upkeep.listed)
 		sample.FailingDevices = upkeep.failingDevices
+		sample.UserIDPorts = upkeep.userIDPorts
 		sample.Skips = upkeep.skips
 		sample.FlawedCertificates = upkeep.flawedDevices
 		sample.LargeClients = upkeep.largeClients

@@ -62,6 +62,7 @@ type upkeepSample struct {
 	failingDevices []findings.FailingDevice
 	flawedDevices  []string
 	displacements  []findings.Displacement
+	userIDPorts    map[string][]string
 	largeClients   []findings.LargeClient
 	congestion     findings.Congestion
 	hasOverflowed  bool
@@ -124,6 +125,7 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	s.displacements = sampleDisplacements(srv)
 	s.flawedDevices = srv.FlawedCertificates()
 	s.warnings = slices.Concat(s.warnings, srv.ClosedListeners())
+	s.userIDPorts = srv.UserIDPorts()
 	if unit.RunsDisabled() {
 		const text = "the service is disabled, so this node does not start at the next boot: run `systemctl enable holdfast`"
 		s.warnings = append(s.warnings, health.Warn(health.NextStart, text))
