@@ -163,6 +163,26 @@ func TestAListenerFollowsAnInterfaceThatIsMadeAnew(t *testing.T) {
 	m.awaitClosed()
 }
 
+func TestTheStatusWarnsOfAListenerThatNobodyCanReach(t *testing.T) {
+	tier.Long(t)
+	m := ownMachine(t)
+	if m == nil {
+		return
+	}
+	m.start(";bind_interface vpn0")
+	for _, file := range []string{"bind_interface vpn0\n", fileOf(local4 + ";bind_interface vpn0"), fileOf("localhost;bind_interface vpn0")} {
+		m.edit("mosquitto.conf", file)
+		m.awaitClosed("remove bind_interface")
+		for _, host := range hosts {
+			if conn, err := net.Dial("tcp", net.JoinHostPort(host, "1883")); err == nil {
+				t.Errorf("%q is open at %s (%v)", file, host, conn.Close())
+			}
+		}
+		m.edit("mosquitto.conf", fileOf(local4+";bind_interface lo", ";bind_interface vpn0"))
+		m.awaitClosed()
+	}
+}
+
 func TestAReloadWithAMistypedListenerFails(t *testing.T) {
 	tier.Long(t)
 	m := ownMachine(t)
@@ -246,6 +266,9 @@ func TestCheckForeseesWhichListenersOpen(t *testing.T) {
 		{"127.0.0.1:1883", []string{vpn4, "::"}, "", true},
 		{"", []string{";bind_interface later0"}, "does not have the interface later0", true},
 		{"", []string{"10.8.0.2;bind_interface vpn0"}, "does not have 10.8.0.2 now, so the listener stays closed", true},
+		{"", []string{";bind_interface vpn0"}, "only devices that arrive through vpn0", true},
+		{"", []string{"localhost;bind_interface vpn0"}, "no device can reach", true},
+		{"", []string{";bind_interface vpn0:1"}, "vpn0:1 is the label of an address", false},
 	} {
 		m.Description.Tables = fmt.Sprintf("%slisten = %q\n", includeTable, c.own)
 		m.Configure()
@@ -359,7 +382,9 @@ func TestEachAddressLeadsToItsListenerAfterRandomActions(t *testing.T) {
 			_, checkErr := config.Load(m.File, m.Overrides, node.Check)
 			_ = m.AllowLoss() // the node may still count the last probes as devices; the reload repeats any error
 			_, isValid := ownersOf(next)
-			if err := m.Reload(); (err == nil) != isValid || (checkErr == nil) != isValid {
+			err := m.Reload()
+			isApplied := err == nil || (!hasVPN && strings.Contains(err.Error(), "bring vpn0 up")) // an added listener has to wait
+			if isApplied != isValid || (checkErr == nil) != isValid {
 				t.Fatalf("the listeners %q are valid: %t; check says %v, and the reload %v", textsOf(next), isValid, checkErr, err)
 			}
 			if isValid {

@@ -9,6 +9,9 @@ func (p *parser) noteDifference(l Line) {
 	switch word := l.Word(); {
 	case l.Key == "log_dest" && word == "topic":
 		p.differ(l, "nothing is published below $SYS/broker/log; read the node's log instead")
+	case l.Key == "bind_interface" && word != loopbackInterface:
+		p.differ(l, "unlike in Mosquitto, the listener admits only devices that arrive through "+word+", whichever address they dial; "+
+			"if containers or VPN clients need it, remove the line, and name the interface's address, as in `listener 1883 ADDRESS`")
 	case l.Key == "message_size_limit" && word != "0":
 		p.differ(l, "for a message above message_size_limit, a device of MQTT 5 gets the reason 0x97 instead of 0x95")
 	case l.Key == "max_queued_messages" && word != "0":
@@ -45,4 +48,11 @@ func (p *parser) warnOfPersistence() {
 	l := p.persistence
 	p.config.Warnings = append(p.config.Warnings, l.Problemf("despite `%s %s`, %s outlast a restart; "+
 		"if old commands must not come back, %s; then remove the line", l.Key, l.Word(), kept, remedy))
+}
+
+// warnOfUnreachable does not refuse the file, because its other listeners work.
+func (p *parser) warnOfUnreachable(l *Listener) {
+	if why, remedy := l.Unreachable(); why != "" {
+		p.config.Warnings = append(p.config.Warnings, l.Start.Problemf("no device can reach the listener, because %s; %s", why, remedy))
+	}
 }

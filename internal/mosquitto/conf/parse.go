@@ -212,6 +212,7 @@ func (p *parser) finish() {
 	for _, d := range p.listeners {
 		p.completeSecurity(d)
 		p.checkTLS(&d.Listener)
+		p.warnOfUnreachable(&d.Listener)
 		p.config.Listeners = append(p.config.Listeners, d.Listener)
 	}
 	if p.config.IsLocal {

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -22,13 +23,25 @@ func (s Socket) String() string {
 // interface share its port only with sockets that are bound to other interfaces. So a socket on loopback gets its
 // interface where it needs one.
 func (s Socket) Among(listeners []Listener) Socket {
-	host := s.normalized().Host
-	isLoopback := host == "::1" || (strings.HasPrefix(host, "127.") && strings.Trim(host, "0123456789.") == "")
 	isInTheWay := func(l Listener) bool { return l.Interface != "" && l.Collides(s) }
-	if s.Interface == "" && isLoopback && slices.ContainsFunc(listeners, isInTheWay) {
+	if s.Interface == "" && s.isLoopback() && slices.ContainsFunc(listeners, isInTheWay) {
 		s.Interface = loopbackInterface
 	}
 	return s
+}
+
+func (s Socket) isLoopback() bool {
+	host := s.normalized().Host
+	return host == "::1" || (strings.HasPrefix(host, "127.") && strings.Trim(host, "0123456789.") == "")
+}
+
+// Unreachable says why the socket gets no connection, although Linux opens it. Both results are "" if it gets them.
+func (s Socket) Unreachable() (why, remedy string) {
+	if s.Interface == "" || s.Interface == loopbackInterface || !s.isLoopback() {
+		return "", ""
+	}
+	return fmt.Sprintf("it has the loopback address %s, but is bound to %s", s.Host, s.Interface),
+		fmt.Sprintf("remove bind_interface to serve this machine, or put it below a line `listener %d` without an address to serve %s", s.Port, s.Interface)
 }
 
 // Collides reports whether Linux refuses to open both sockets. It resolves no name, so it is false where the result

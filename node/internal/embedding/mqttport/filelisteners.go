@@ -20,7 +20,7 @@ import (
 // followInterval is the time between two looks at the interfaces, and between two attempts to open a closed listener.
 const followInterval = time.Second
 
-// fileListeners keeps one rule: each listener of the Files is open, or is among the ClosedListeners.
+// fileListeners keeps one rule: each listener of the Files is open to devices, or is among the ClosedListeners.
 //
 // A socket is bound to the index of its interface, and not to the name. So it follows a changed address, but gets no
 // connection once a VPN or a modem has made the interface anew. Each pass therefore plans the sockets from the present
@@ -237,19 +237,34 @@ func (f *fileListeners) open(b binding) error {
 func (f *fileListeners) report() {
 	var all []ClosedListener
 	for _, l := range f.listeners {
-		if !l.isMissed() {
+		why, remedy := l.unreachable()
+		if why == "" && l.isMissed() {
+			why, remedy = l.failure.Error(), l.remedy()+"; the listener opens by itself as soon as it can"
+		}
+		if why == "" {
 			continue
 		}
-		closed := ClosedListener{
-			Text:   fmt.Sprintf("the MQTT listener of %s is closed (%v)", l.rules.Start.Place(), l.failure),
-			Remedy: l.remedy() + "; the listener opens by itself as soon as it can",
-		}
+		closed := ClosedListener{Text: fmt.Sprintf("the MQTT listener of %s is closed (%s)", l.rules.Start.Place(), why), Remedy: remedy}
 		if !slices.Contains(f.port.ClosedListeners(), closed) {
-			f.port.log.warn("an MQTT listener is closed", "file", l.rules.Start.Place(), "error", l.failure, "remedy", l.remedy())
+			f.port.log.warn("an MQTT listener is closed", "file", l.rules.Start.Place(), "error", why, "remedy", remedy)
 		}
 		all = append(all, closed)
 	}
 	f.closed.Store(&all)
+}
+
+// unreachable is conf.Socket.Unreachable for all addresses of the listener's name.
+func (l *fileListener) unreachable() (why, remedy string) {
+	if l.rules.IsOptional { // the listener before it says the same
+		return "", ""
+	}
+	socket := l.socket
+	for _, socket.Host = range l.hosts {
+		if why, remedy = socket.Unreachable(); why == "" {
+			break
+		}
+	}
+	return why, remedy
 }
 
 // isMissed reports whether the listener is closed, although it should be open.
