@@ -124,6 +124,6 @@ func checkBackupRecipients(cfg *config.Config) {
 func checkContainerMemory(cfg *config.Config) {
 	if limits := host.ServiceMemory(); limits.Usable < limits.OfHost {
 		cfg.Note("", "this container has %[1]d MiB of memory, and a service may see that of the host instead; "+
-			"if the node runs as a service, and its status has no warning that it has outgrown the container, run `sudo systemctl set-property holdfast MemoryMax=%[1]dM`", limits.Usable>>20)
+			"if the node runs as a service, and its status has no warning that it has outgrown the container, or that warning says so, run `sudo systemctl set-property holdfast MemoryMax=%[1]dM`", limits.Usable>>20)
 	}
 }

@@ -65,7 +65,12 @@ func (c *Container) Warning() string {
 		return ""
 	}
 	wanted := c.largestUse() / 4 * 5 // a full budget would refuse growth at once
-	return fmt.Sprintf("the streams, consumers and clients have outgrown the memory budget of this container, which is %d MiB, so the budget of its host "+
+	text := fmt.Sprintf("the streams, consumers and clients have outgrown the memory budget of this container, which is %d MiB, so the budget of its host "+
 		"counts, and the node may be killed for lack of memory; give the container at least %d MiB of memory",
 		c.budget>>20, limitFor(wanted)>>20+1)
+	if !c.isUpgrading {
+		text += fmt.Sprintf("; that was at the upgrade, so if every member now uses well below %d MiB with all devices connected, "+
+			"set MemoryMax= as `holdfast check` prints it instead", c.budget>>20)
+	}
+	return text
 }

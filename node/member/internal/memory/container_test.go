@@ -35,7 +35,8 @@ func TestOnlyTheUseAtTheFinalizationKeepsTheBudgetOfTheHost(t *testing.T) {
 				want = ram.HostLimit
 			}
 			got, warning := c.Choose(ram, state, store, isUpgrading).Limit, c.Warning()
-			if got != want || (warning != "") != isTooSmall {
+			hasWayOut := strings.Contains(warning, "MemoryMax=") // after the finalization, shrinking alone ends nothing
+			if got != want || (warning != "") != isTooSmall || hasWayOut != (isTooSmall && !isUpgrading) {
 				t.Fatalf("seed %d, step %d: the limit is %d MiB, want %d; the warning is %q", seed, step, got/mib, want/mib, warning)
 			}
 			if _, remedy, warns := strings.Cut(warning, "at least "); warns && !isUpgrading && random.IntN(5) == 0 {
