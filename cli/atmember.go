@@ -34,8 +34,11 @@ func alsoInSite(cmd *cobra.Command, needsRoot func() bool) *cobra.Command {
 		}
 		search := memberSearch{asJSON: true, needsThisRelease: true}
 		found, err := search.find(cmd, members)
+		if errors.Is(err, errNoMember) {
+			err = fmt.Errorf(`%w; if ssh needs another account or address, write a line such as n1 = "pi@10.0.0.1" into %s`, err, site.SSHFile)
+		}
 		if err != nil {
-			return runError{fmt.Errorf(`%w; if ssh needs another account or address, write a line such as n1 = "pi@10.0.0.1" into %s`, err, site.SSHFile)}
+			return runError{err}
 		}
 		address, err := search.monitorOf(found.member)
 		if err == nil {

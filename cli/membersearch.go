@@ -20,7 +20,10 @@ import (
 	"holdfast/protocol"
 )
 
-var errNoMember = errors.New("no member of the site has responded")
+var (
+	errNoMember     = errors.New("no member of the site has responded")
+	errOlderRelease = errors.New("which is older than this command")
+)
 
 // memberSearch finds a member of a site that responds. A monitor listens on loopback, so the members on other machines are
 // asked through ssh.
@@ -45,7 +48,7 @@ func checkRelease(status []byte) error {
 		return fmt.Errorf("its status is unreadable: %w", err)
 	}
 	if n.MaxLevel < protocol.MaxLevel {
-		return fmt.Errorf("it still runs holdfast %s; upgrade it, or log in and run the command there", n.Version)
+		return fmt.Errorf("it still runs holdfast %s, %w", n.Version, errOlderRelease)
 	}
 	return nil
 }
@@ -147,8 +150,12 @@ func (s memberSearch) find(cmd *cobra.Command, members []site.Member) (*memberSt
 	for _, f := range failures {
 		cmd.PrintErrf("%s (%s): %v\n", f.member.Name, f.member.Host, f.err)
 	}
-	if found == nil {
-		return nil, errNoMember
+	switch {
+	case found != nil:
+		return found, nil
+	case slices.ContainsFunc(failures, func(f memberStatus) bool { return errors.Is(f.err, errOlderRelease) }):
+		return nil, errors.New("no member with this release has responded; upgrade the site with `holdfast deploy`, " +
+			"or log in to a member, whose own holdfast has `upgrade`, `losses` and `sessions`")
 	}
-	return found, nil
+	return nil, errNoMember
 }

@@ -186,7 +186,7 @@ printf '[%s]' "$@"; cat; echo " in $TZ"`,
 	l.enter(withSSH+"TZ=Asia/Tokyo holdfast events </dev/null", " in Asia/Tokyo")
 	l.enter(withSSH+`echo yes | holdfast sessions delete -- "-a'; \$(b)"`, "[sessions][delete][--monitor=127.0.0.1:8222][--][-a'; $(b)]yes")
 	l.enter(withSSH+"! holdfast losses --clear --yes && wc -l <cuts", "unknown whether the command has run", "1\n")
-	l.enter(withSSH+`printf '%s = "10.0.0.4"\n' n1 n2 >ssh.toml; ! holdfast upgrade --finalize --yes`, "n4 (10.0.0.4): it still runs holdfast v1.0.0")
+	l.enter(withSSH+`printf '%s = "10.0.0.4"\n' n1 n2 >ssh.toml; ! holdfast upgrade --finalize --yes`, "n4 (10.0.0.4): it still runs holdfast v1.0.0", "holdfast deploy")
 }
 
 func TestASessionIsDeletedAsTheManualSays(t *testing.T) {
