@@ -55,6 +55,16 @@ Tuesday, 2027-01-05 (UTC)
 	}
 }
 
+func TestWarningsWithOtherFiguresHaveLinesOfTheirOwn(t *testing.T) {
+	expiring := func(member, text string) []Event {
+		return []Event{{Time: night, Member: member, Kind: "certificate", Severity: health.Warning, Subject: "expires in #", Text: text}}
+	}
+	list := gather(Query{}, expiring("n1", "expires in 12 days"), expiring("n2", "expires in 47 h"), expiring("n3", "expires in 12 days"))
+	if got := list.Merged().Events; len(got) != 2 || !slices.Equal(got[0].Also, []string{"n3"}) || got[1].Text != "expires in 47 h" {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestLastKeepsAnOldEventThatHasJustRepeated(t *testing.T) {
 	list := gather(Query{Last: 2}, []Event{
 		{ID: "flaps", Time: night, Last: night.Add(time.Hour), Count: 2}, {ID: "old", Time: night.Add(1)}, {ID: "new", Time: night.Add(2)},

@@ -3,6 +3,8 @@ package events
 import (
 	"slices"
 	"time"
+
+	"holdfast/internal/health"
 )
 
 // together is how far apart two members may date the same event. Beyond that, both are shown.
@@ -40,6 +42,10 @@ func (e *Event) standsFor(other *Event) bool {
 	isAboutTheSame := e.Subject != "" && e.Subject == other.Subject && e.Kind == other.Kind && e.Severity == other.Severity &&
 		e.Account == other.Account && e.Ends == other.Ends && e.Continues == other.Continues && e.Count == other.Count
 	if !isAboutTheSame || e.Member == other.Member || slices.Contains(e.Also, other.Member) {
+		return false
+	}
+	// The subject of an alarm or a warning leaves out its figures, which may be each member's own.
+	if (e.Severity == health.Alarm || e.Severity == health.Warning) && e.Text != other.Text {
 		return false
 	}
 	if e.Time.Sub(other.Time).Abs() > together || e.Newest().Sub(other.Newest()).Abs() > together {
