@@ -266,14 +266,14 @@ func newFoundings(b *book, all []string) (added []string) {
 	const name, remembered = "foundings", 24 // a restore brings earlier ones back
 	known := strings.Fields(b.facts.Values[name])
 	isFirst := len(known) == 0
-	for _, text := range all {
+	for i, text := range all {
 		if slices.Contains(known, hashOf(text)) {
 			continue
 		}
 		known = append(known[max(len(known)+1-remembered, 0):], hashOf(text))
 		b.facts.Values[name], b.facts.isSaved = strings.Join(known, " "), false
 		// A restored store founds once more at its start. That step loses nothing, but saying so would hide what the restore has lost.
-		isSequel := len(added) > 0 && strings.HasSuffix(text, "no acknowledged write is lost")
+		isSequel := i > 0 && strings.Contains(all[i-1], " restored") && strings.HasSuffix(text, "no acknowledged write is lost")
 		if !isFirst && !isSequel {
 			added = append(added, text)
 		}

@@ -163,6 +163,17 @@ func TestAFoundingIsAnEventBeforeTheClusterServesAndNamesTheLossOfARestore(t *te
 	}
 }
 
+func TestARestoreOntoAnEmptyMachineDoesNotSayThatNothingIsLost(t *testing.T) {
+	r := newRig(t)
+	r.status.Foundings = []string{"epoch 1", "epoch 2 restored; later writes are not in it"}
+	r.run()
+	r.status.Foundings = append(r.status.Foundings, "epoch 3 founded; no acknowledged write is lost")
+	r.pass(time.Second)
+	if got := r.ofKind(events.Founding); len(got) > 0 {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestALastingProblemShowsItsPresentText(t *testing.T) {
 	r := newRig(t).run()
 	for _, text := range []string{"1 message lost", "5001 messages lost", "5001 messages lost"} {
