@@ -10,6 +10,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -100,8 +101,12 @@ func (s memberSearch) ask(ctx context.Context, m site.Member, neverAsks bool) me
 	return memberStatus{m, text.Bytes(), err}
 }
 
-// first returns the first response, or nil, and the failures before it. A member on this machine comes before the others.
-// Those are asked at once, because a dead machine takes long to fail.
+// patienceForEarlier is how long a response waits for those of the members that are listed before its own. Each member has its own
+// view, so the same one should be shown each time.
+const patienceForEarlier = 2 * time.Second
+
+// first returns the response of the first listed member that has one, or nil, and the failures so far. A member on this machine
+// comes before the others. Those are asked at once, because a dead machine takes long to fail.
 func (s memberSearch) first(ctx context.Context, members []site.Member) (found *memberStatus, failures []memberStatus) {
 	var asking sync.WaitGroup
 	defer asking.Wait() // no ssh outlasts this process
@@ -121,15 +126,27 @@ func (s memberSearch) first(ctx context.Context, members []site.Member) (found *
 	for _, m := range elsewhere {
 		asking.Go(func() { responses <- s.ask(ctx, m, true) })
 	}
-	for range elsewhere {
-		status := <-responses
-		if status.err == nil {
-			return &status, failures
+	var patience <-chan time.Time
+	for awaited := slices.Clone(elsewhere); len(awaited) > 0; {
+		var status memberStatus
+		select {
+		case status = <-responses:
+		case <-patience:
+			return found, failures
 		}
-		failures = append(failures, status)
-		if unreachable, ok := errors.AsType[*remote.UnreachableError](status.err); ok && unreachable.Offline {
-			return nil, failures // the other members are behind the same uplinks
+		at := slices.IndexFunc(awaited, func(m site.Member) bool { return m.Name == status.member.Name })
+		switch unreachable, isUnreachable := errors.AsType[*remote.UnreachableError](status.err); {
+		case at < 0: // it is listed after one that has responded
+		case status.err == nil:
+			found, awaited, patience = &status, awaited[:at], time.After(patienceForEarlier)
+		case isUnreachable && unreachable.Offline && found == nil:
+			return nil, append(failures, status) // the other members are behind the same uplinks
+		default:
+			failures, awaited = append(failures, status), slices.Delete(awaited, at, at+1)
 		}
+	}
+	if found != nil {
+		return found, failures
 	}
 	slices.SortFunc(failures, func(a, b memberStatus) int { return cmp.Compare(a.member.Name, b.member.Name) })
 	// ssh can ask its questions on the terminal for only one machine at a time.

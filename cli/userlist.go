@@ -51,7 +51,7 @@ func printUsers(out io.Writer, users []config.User) error {
 		} else if u.PreviousPasswordHash != "" {
 			login = "two passwords"
 		}
-		row := fmt.Sprintf("%s\t%s\t%s\t%s", u.Name, cmp.Or(u.Account, "-"), login, rightsOf(u))
+		row := fmt.Sprintf("%s\t%s\t%s\t%s", u.Name, cmp.Or(u.Account, "(default)"), login, rightsOf(u))
 		fmt.Fprintln(table, printable.Text(row))
 	}
 	return table.Flush()

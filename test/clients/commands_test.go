@@ -168,7 +168,8 @@ case "$*" in
 *10.0.0.1*) exec sleep 1000 ;;
 *10.0.0.3*) echo 'No route to host' >&2; exit 255 ;;
 *10.0.0.4*--json=true*) echo holdfast-deploy; echo '{"version": "v1.0.0", "max_level": 10}'; exit ;;
-*10.0.0.4*) exit 1 ;;
+*10.0.0.4*) echo holdfast-deploy; echo 'the status of n4'; exit ;;
+*10.0.0.2*status*) sleep 0.1 ;;
 *--clear*) echo cut >>cuts; exit 255 ;;
 esac
 TZ=UTC PATH=$PWD/../machine:$PATH exec sh -c "$last"`,
