@@ -3,6 +3,7 @@ package bridging
 import (
 	"maps"
 
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 )
 
@@ -28,6 +29,16 @@ func (s *sender) noteSent(c *crossing, born int64) {
 
 // isInFlight reports whether the line has sent a value of a far topic, and no response has shown that the far side has read it.
 func (s *sender) isInFlight(farTopic string) bool { return s.sent[farTopic].end > s.line.confirmed }
+
+// awaitsRemoval reports whether the far side has yet to respond to one. Aedes can serve a later SUBSCRIBE first.
+func (s *sender) awaitsRemoval() bool {
+	for _, v := range s.sent {
+		if v.digest == mqttlog.ValueDigest(nil) && v.answeredAt == 0 {
+			return true
+		}
+	}
+	return false
+}
 
 // noteResponse follows the end of a flight.
 func (s *sender) noteResponse(c *crossing, response packet.Reason) {

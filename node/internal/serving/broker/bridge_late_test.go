@@ -107,3 +107,25 @@ func TestBothSidesAgreeIfTheSiteChangesAValueWhileItsCopyWaits(t *testing.T) {
 		})
 	}
 }
+
+// Aedes can serve a SUBSCRIBE before a removal that has come ahead of it. That copy would bring the old value back.
+func TestASubscriptionWaitsForTheResponseToARemoval(t *testing.T) {
+	r := newRetainingRig(t, packet.V5)
+	r.settings.Resubscribes = true
+	r.settings.In = r.settings.In[1:]
+	r.reload()
+	r.retain("both/a", "old", 1)
+	r.run(5 * time.Second)
+	r.cutLine()
+	r.retain("both/a", "", 1)
+	r.far.Judge = func(*packet.Packet) farbroker.Verdict { return farbroker.Verdict{IsSilent: true} }
+	before, logins := r.far.Subscribes, len(r.far.Logins)
+	r.isDown = false
+	for len(r.far.Logins) == logins {
+		r.run(frontend.TickInterval)
+	}
+	r.run(time.Second)
+	expect(t, "the subscriptions before the response", r.far.Subscribes, before)
+	r.run(6 * time.Second)
+	expect(t, "the subscriptions if it never comes", r.far.Subscribes, before+1)
+}
