@@ -35,6 +35,7 @@ type outbound struct {
 	wrapped     bool     // lastID has overflowed since there was no flight
 
 	space      int  // bytes for the next write, or 0 before hasSpace has asked
+	isAllSpace bool // the port has offered no more than that
 	full       bool // the socket is far behind
 	unreadable bool // the next message waits for its repair
 	receiver   int  // the place in matcher.receivers plus one, during a match

@@ -359,7 +359,7 @@ func (h *host) flush(c *conn) (bytes int) {
 
 func (h *host) write(c *conn) {
 	const maxBuffers, maxBufferBytes = 256, 4 * sliceBytes
-	c.outbound.space = 0
+	c.outbound.space, c.outbound.isAllSpace = 0, false
 	if len(c.out) == 0 {
 		return
 	}

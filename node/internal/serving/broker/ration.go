@@ -18,15 +18,21 @@ func (h *host) admitStored(c *conn, at place) bool {
 	return isAdmitted
 }
 
-// hasSpace reports whether the next write to a connection may have another message. It asks the port once for each write.
+// trustedBytes is how far one response of the port holds. The port counts only what was written, so it offers the same space to
+// every receiver of a broadcast. Those that are written first may use it up.
+const trustedBytes = 8 << 10
+
+// hasSpace reports whether the next write to a connection may have another message.
 func (c *conn) hasSpace() bool {
 	o := &c.outbound
-	if o.space == 0 && !o.full {
-		o.space = sliceBytes
+	if len(c.out) >= o.space && !o.isAllSpace && !o.full {
+		offered := sliceBytes
 		if pacer, paces := c.link.(device.Pacer); paces {
-			o.space = min(sliceBytes, pacer.Space())
+			offered = min(sliceBytes, pacer.Space())
 		}
-		o.full = o.space == 0
+		o.space = min(offered, len(c.out)+trustedBytes)
+		o.full = offered == 0
+		o.isAllSpace = o.space == offered && !o.full // after Drained, it asks again
 	}
 	return len(c.out) < o.space
 }

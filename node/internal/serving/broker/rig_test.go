@@ -190,6 +190,7 @@ type client struct {
 	unreleased     int
 	full, closed   bool
 	hasNoSpace     bool
+	stalledPort    *stalledPort // may be nil
 }
 
 func (c *client) Login() *device.Login                { return &c.login }
@@ -221,6 +222,9 @@ func (c *client) Close() {
 
 // Send checks what holds for every packet.
 func (c *client) Send(packets []byte) bool {
+	if c.stalledPort != nil {
+		c.stalledPort.spareBytes -= len(packets)
+	}
 	for rest := slices.Clone(packets); len(rest) > 0; {
 		var p packet.Packet
 		size, _ := packet.Length(rest)

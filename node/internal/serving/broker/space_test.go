@@ -8,9 +8,12 @@ import (
 	"holdfast/internal/mqtt/packet"
 )
 
+// stalledPort copies all that its clients get. Beyond its bound, none of them has space.
+type stalledPort struct{ spareBytes int }
+
 // Space implements device.Pacer.
 func (c *client) Space() int {
-	if c.hasNoSpace {
+	if c.hasNoSpace || (c.stalledPort != nil && c.stalledPort.spareBytes < 0) {
 		return 0
 	}
 	return sliceBytes
@@ -29,6 +32,40 @@ func TestMessagesWaitInTheirQueueUntilTheSocketHasSpace(t *testing.T) {
 		stuck.drain()
 		stuck.expect("a=0, a=1, a=2")
 	})
+}
+
+// The port tells each client of a broadcast that it has space, before it has seen a byte for any of them.
+func TestABurstForAStalledFleetStopsAtTheBoundOfThePort(t *testing.T) {
+	const devices, messages, messageBytes, boundBytes = 200, 30, 3000, 1 << 20
+	for qos := range byte(3) {
+		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
+			withAndWithoutSession(t, func(t *testing.T, r *rig, properties *packet.Properties) {
+				port := &stalledPort{spareBytes: boundBytes}
+				var fleet [devices]*client
+				for i := range fleet {
+					fleet[i] = r.connect(fmt.Sprint("device", i), properties).listen("all", qos)
+					fleet[i].stalledPort = port
+				}
+				var burst [messages]packet.Packet
+				for i := range burst {
+					burst[i] = publishPacket("all", fmt.Sprintf("%*d", messageBytes, i), qos, nil)
+					burst[i].ID *= uint16(i + 1)
+				}
+				r.connect("p", nil).send(burst[:]...)
+				if excess, allowed := -port.spareBytes, maxPumpBytes+devices*(8<<10+messageBytes); excess <= 0 || excess > allowed {
+					t.Errorf("the copies exceed their bound by %d bytes, want 1 to %d", excess, allowed)
+				}
+				for _, c := range fleet {
+					c.stalledPort = nil
+					c.drain()
+					expect(t, "messages of a device that reads again", len(c.received), messages)
+					for i, p := range c.received {
+						expect(t, "payload", string(p.Payload), string(burst[i].Payload))
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestWithAFullHeapSlowClientsHaveNoShareBeyondTheBoundOfAll(t *testing.T) {
