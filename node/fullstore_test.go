@@ -3,6 +3,7 @@ package node_test
 import (
 	"crypto/rand"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -59,6 +60,11 @@ func TestANewLeaderAdmitsNothingToAFullStore(t *testing.T) {
 				t.Error("the full store takes a publish")
 			}
 			awaitFull()
+			wait.Until(t, servers.Timeout, "a refusal for lack of space", func() bool {
+				_, err := js.Publish("ORIGIN", payload)
+				return err != nil && strings.Contains(err.Error(), "insufficient resources")
+			})
+			awaitEvents(t, c.Leader(), "were refused for lack of free space", `messages of stream "ORIGIN"`)
 			info, err := js.StreamInfo("COPY")
 			must(err)
 			if info.State.Msgs > 0 {

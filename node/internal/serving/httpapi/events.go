@@ -15,11 +15,15 @@ func listEvents(r *request) (any, error) {
 	}
 	alone := isOnlyAccount(r, r.api.Status())
 	list := r.api.Events(r, q)
-	list.Events = slices.DeleteFunc(list.Events, func(e events.Event) bool {
-		if e.Account != "" {
-			return e.Account != r.Account
-		}
-		return e.Severity != "" && !alone && e.Kind != events.NotServing && !slices.Contains(namelessKinds, e.Kind)
-	})
+	list.Events = slices.DeleteFunc(list.Events, func(e events.Event) bool { return (!alone || e.Account != "") && isForeign(&e, r.Account) })
 	return list.Merged(), nil
+}
+
+// isForeign reports whether an event may name something of another account.
+func isForeign(e *events.Event, account string) bool {
+	if e.Account != "" {
+		return e.Account != account
+	}
+	isNameless := e.Kind == events.NotServing || e.Kind == events.Refusing || slices.Contains(namelessKinds, e.Kind)
+	return e.Kind == events.LikelyCause || e.Severity != "" && !isNameless
 }

@@ -17,6 +17,7 @@ const (
 	Upgrade         = "upgrade"
 	Backup          = "backup"
 	Restore         = "restore"
+	LikelyCause     = "likely_cause" // of a shortage; apart from its alarm, which all accounts may see
 
 	// NoResponse comes from a Follower, and not from a member.
 	NoResponse = "no_response"
@@ -25,4 +26,5 @@ const (
 	NotServing = "not_serving"
 	MemberDown = "member_down" // its subject is the other member
 	BridgeDown = "bridge_down"
+	Refusing   = "refusing" // publishes, for lack of free space
 )

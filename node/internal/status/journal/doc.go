@@ -8,6 +8,7 @@
 //
 //	journal.go  the API and the two goroutines
 //	watch.go    which events follow from the status
+//	shortage.go the refusals and the likely cause of a shortage
 //	book.go     the lines and samples in RAM: repetitions and limits
 //	dates.go    the dates of moments, after the clock was set
 //	save.go     which records are written when

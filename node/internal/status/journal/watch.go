@@ -28,6 +28,9 @@ type watcher struct {
 	problems   []problem             // of the last status
 	isLinkDown map[key]bool          // has the links that this run has judged
 	unseenFor  map[key]time.Duration // has the open lines of which the status says nothing
+
+	causes         map[key]bool // the likely causes of the last status
+	refusedEarlier uint64       // RefusedForSpace before the present refusals
 }
 
 // problem is a problem of the status.
@@ -58,6 +61,7 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 	lasts, endings := map[key]bool{}, map[key]ending{}
 	w.observeLinks(b, s, lasts, endings)
 	w.observeProblems(b, s, lasts, endings)
+	w.observeCauses(b, s)
 
 	texts, unseenFor := map[key]string{}, map[key]time.Duration{}
 	for _, p := range w.problems {
@@ -140,7 +144,7 @@ func linksOf(s *nodestatus.Status) []link {
 
 // observeProblems knows no kind of problem.
 func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]bool, endings map[key]ending) {
-	present := problemsOf(s)
+	present := append(problemsOf(s), w.refusals(s)...)
 	isPresent, began := map[key]bool{}, map[key]key{}
 	for _, p := range present {
 		isPresent[p.key] = true
@@ -192,18 +196,21 @@ func formerText(gone []problem, p *problem) int {
 // figure matches a number with the word after it, which is its unit. It also matches quoted names, to skip their digits.
 var figure = regexp.MustCompile(`"[^"]*"|(^|[ (])\d[\d.,:%-]*( \pL+)?`)
 
+func withoutFigures(text string) string {
+	return figure.ReplaceAllStringFunc(text, func(match string) string {
+		if match[0] == '"' {
+			return match
+		}
+		return " #"
+	})
+}
+
 func problemsOf(s *nodestatus.Status) (all []problem) {
 	for _, p := range s.Problems {
 		if p.Severity == health.Finding {
 			continue
 		}
-		subject := figure.ReplaceAllStringFunc(p.Text, func(match string) string {
-			if match[0] == '"' {
-				return match
-			}
-			return " #"
-		})
-		all = append(all, problem{key: keyOf(p.Kind, p.Severity, "", subject), text: p.Text})
+		all = append(all, problem{key: keyOf(p.Kind, p.Severity, "", withoutFigures(p.Text)), text: p.Text})
 	}
 	listed := map[string]int{}
 	for _, f := range s.Findings {

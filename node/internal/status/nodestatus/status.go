@@ -118,6 +118,8 @@ type Status struct {
 	// this node or a majority lacks the space for new messages; it then gives the remedy.
 	RoomBytes int64  `json:"room_bytes"`
 	Shortage  string `json:"shortage,omitempty"`
+	// RefusedForSpace counts the publishes to streams that this node has refused for lack of free space since its start.
+	RefusedForSpace uint64 `json:"-"`
 	// DiskForecast is that of this node. It is nil until the node has measured for an hour, and during a shortage.
 	DiskForecast *findings.Forecast `json:"disk_forecast,omitempty"`
 	// MemoryBudgetBytes is the memory budget of the member that has the least left.

@@ -7,6 +7,7 @@ import (
 	"holdfast/internal/health"
 	"holdfast/mesh"
 	"holdfast/node/internal/serving/definition"
+	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/protocol"
 )
@@ -29,6 +30,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 		s.Commit, s.Last = raft.Commit, raft.Last
 	}
 	s.Shortage, s.RoomBytes = m.Shortage()
+	s.RefusedForSpace = o.meter.Totals().Refusals[workmeter.DiskFull]
 	s.DiskForecast = o.findings.diskForecast
 	s.MemoryBudgetBytes, s.MemoryUsedBytes, s.MemoryShortage = m.MemoryUse()
 	s.MemoryHolders, s.Writes = o.holders.largest, o.written.writes
