@@ -149,9 +149,13 @@ func (m *MQTT) howToDeleteLoser(l *MQTTLoss) string {
 	return m.howToDelete(&l.MQTTClient)
 }
 
-// howToDelete returns the part of a remedy that is for a client that will not come back.
+// howToDelete returns the part of a remedy that is for a client that will not come back. The session of a bridge is its
+// backlog. A warning of its own says how to delete that of a bridge that is no longer configured.
 func (m *MQTT) howToDelete(c *MQTTClient) string {
 	const maxQuotedBytes = 100
+	if _, isBridge := mqttlog.BridgeName(c.Client); isBridge {
+		return "; if the bridge is down, mend it as `holdfast bridges` says"
+	}
 	if c.Client == "" || len(c.Client) > maxQuotedBytes {
 		return "; if it is gone for good, delete its sessions, which `holdfast sessions` lists"
 	}

@@ -45,3 +45,16 @@ func TestARemedyBlamesNoTopicWithASmallShare(t *testing.T) {
 		}
 	}
 }
+
+func TestNoRemedyDeletesTheSessionOfABridge(t *testing.T) {
+	var loss MQTTLoss
+	loss.Client, loss.HasSession = "$bridge/cloud", true
+	for cause, remedy := range mqttRemedies {
+		if got := remedy(&MQTT{}, &loss); strings.Contains(got, "gone for good") {
+			t.Errorf("%v: %s", cause, got)
+		}
+	}
+	if got := mqttRemedies[mqttlog.Removed](&MQTT{}, &loss); !strings.Contains(got, "`holdfast bridges`") {
+		t.Error(got)
+	}
+}
