@@ -26,6 +26,7 @@ type Status struct {
 	DeadLetters   int    `json:"dead_letters"`
 	OldestSeconds int64  `json:"oldest_seconds"`
 	// SpaceSeconds is how long the queues' free space lasts if the backlog grows as it has so far. It is nil without such a rate.
+	// It ignores the limits of the streams that hold the backlog.
 	SpaceSeconds *int64 `json:"space_seconds,omitempty"`
 
 	// Problems need an operator. Each is a sentence with its remedy.
@@ -43,7 +44,7 @@ func (s *Status) String() string {
 		text += ", the oldest for " + roughly(s.OldestSeconds)
 	}
 	if s.SpaceSeconds != nil {
-		text += ", space for " + roughly(*s.SpaceSeconds) + " more"
+		text += "; the queues have space for " + roughly(*s.SpaceSeconds) + " more, but a stream's limits may remove messages sooner"
 	}
 	return text
 }

@@ -108,7 +108,7 @@ visit.step("the overview shows the rates of MQTT and each bridge", async () => {
   Object.assign(json.rates, { mqtt_received: 40, mqtt_sent: 80 });
   for (const page of [desk, phone]) await page.route("**/v1/overview", (route) => route.fulfill({ json }));
   await follow(desk, "Overview");
-  await visit.both("bridges", ".bridge", `cloudfor 90 secondsdownWaiting12Oldest80 secondsSpace lasts2 hoursDead letters1${markup}`);
+  await visit.both("bridges", ".bridge", `cloudfor 90 secondsdownWaiting12Oldest80 secondsQueue space lasts2 hoursDead letters1${markup}`);
   await shows(desk, ".bridge", "officeconnectedWaiting0To broker.example:8883 as north");
   await shows(desk, ".figures", "MQTT received40 / s80 / s sent");
   for (const page of [desk, phone]) await page.unrouteAll({ behavior: "wait" });

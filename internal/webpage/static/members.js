@@ -76,13 +76,14 @@ export const memberCards = (status) => status.members.map((member) => card(membe
 export function bridgeCard(bridge) {
   const { connected, down_seconds, address, client_id, backlog, oldest_seconds, space_seconds, dead_letters } = bridge;
   // The far broker chooses parts of these texts, so they are never shown as commands to copy.
-  const notes = [address && `To ${address}${client_id ? ` as ${client_id}` : ""}`, !connected && bridge.reason, ...bridge.problems ?? []];
+  const notes = [address && `To ${address}${client_id ? ` as ${client_id}` : ""}`, !connected && bridge.reason, ...bridge.problems ?? [],
+    space_seconds !== undefined && "A stream's limits may remove waiting messages before the queues are full."];
   return h("li", `card member bridge ${connected ? "good" : "warn"}`,
     h("div", "title", h("h3", "", name(bridge.name)), !!down_seconds && h("small", "", `for ${duration(down_seconds)}`), h("span", "badge", connected ? "connected" : "down")),
     h("dl", "",
       fact("Waiting", count(backlog)),
       oldest_seconds > 0 && fact("Oldest", duration(oldest_seconds)),
-      space_seconds !== undefined && fact("Space lasts", duration(space_seconds)),
+      space_seconds !== undefined && fact("Queue space lasts", duration(space_seconds)),
       dead_letters > 0 && fact("Dead letters", count(dead_letters))),
     ...notes.map((text) => !!text && h("p", "muted", name(text))));
 }
