@@ -304,7 +304,7 @@ func (b *book) endOf(l *line, e events.Event) events.Event {
 	case l.IsEndLate:
 		e.Text = "no longer reports: " + l.Text
 	case l.Ending == "":
-		e.Text = "resolved" + after + ": " + cmp.Or(l.LastText, l.Text)
+		e.Text = "ended" + after + ": " + cmp.Or(l.LastText, l.Text)
 	default:
 		e.Text = l.Ending + after
 	}

@@ -36,10 +36,10 @@ func TestAFullStoreLeavesItsRefusalsAndItsLikelyCause(t *testing.T) {
 01:01:02 almost no free space
 01:01:02 lacks free space; the likely cause is the 80 messages of "IMAGES"
 01:02:02 publishes to streams were refused for lack of free space: at least 2
-01:05:02 resolved, after 4 min: almost no free space
-01:05:02 resolved, after 3 min: publishes to streams were refused for lack of free space: at least 39
+01:05:02 ended, after 4 min: almost no free space
+01:05:02 ended, after 3 min: publishes to streams were refused for lack of free space: at least 39
 01:06:02 publishes to streams were refused for lack of free space: at least 1
-01:06:03 resolved, after 1 s: publishes to streams were refused for lack of free space: at least 1`)
+01:06:03 ended, after 1 s: publishes to streams were refused for lack of free space: at least 1`)
 	r.status.RefusedForSpace = 0
 	if refusals := r.run().ofKind(events.Refusing); len(refusals) != 4 || !strings.HasSuffix(refusals[1].Text, "at least 39") {
 		t.Errorf("after a crash: %+v", refusals)

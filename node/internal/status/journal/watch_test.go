@@ -69,8 +69,8 @@ func TestAProblemWhoseTextChangesIsOneProblem(t *testing.T) {
 01:00:02 started
 01:01:02 n2 cannot repair 1 entry of "7" yet: the disk is full
 01:02:02 n2 cannot repair 1 entry of "8" yet: the disk is full
-01:04:02 resolved, after 2 min: n2 cannot repair 2 entries of "8" yet: the disk is full
-01:05:02 resolved, after 4 min: n2 cannot repair 27 entries of "7" yet: it has no leader
+01:04:02 ended, after 2 min: n2 cannot repair 2 entries of "8" yet: the disk is full
+01:05:02 ended, after 4 min: n2 cannot repair 27 entries of "7" yet: it has no leader
 01:05:02 something else`)
 }
 
@@ -245,6 +245,6 @@ func TestASecondSharedClientIDHasItsOwnEvents(t *testing.T) {
 01:00:02 started
 01:01:02 ` + text + `"pump-A" (from h at n1)
 01:02:02 ` + text + `"pump-B" (from h at n1)
-01:03:02 resolved, after 60 s: ` + text + `"pump-B" (from h at n1)
-01:04:02 resolved, after 3 min: ` + text + `"pump-A" (from h at n1)`)
+01:03:02 ended, after 60 s: ` + text + `"pump-B" (from h at n1)
+01:04:02 ended, after 3 min: ` + text + `"pump-A" (from h at n1)`)
 }
