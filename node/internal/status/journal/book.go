@@ -68,6 +68,8 @@ type line struct {
 	LastText string `json:"last_text,omitempty"`
 	// Earlier is how long the occurrences before the last one have lasted together.
 	Earlier time.Duration `json:"earlier,omitempty"`
+	// IsFirstLate says that the line may have begun before First, as a finding that the status did not list.
+	IsFirstLate bool `json:"first_late,omitempty"`
 	// IsEndLate says that the line has ended at some time before End.
 	IsEndLate bool `json:"late,omitempty"`
 
@@ -282,6 +284,9 @@ func (b *book) periodOf(l *line) events.Period {
 
 func (b *book) beginningOf(l *line, e events.Event) events.Event {
 	e.ID, e.Time, e.Text, e.IsOpen = l.ID, b.date(l.First), l.Text, l.IsOpen && l.isSeen
+	if l.IsFirstLate {
+		e.Text = "now listed: " + e.Text
+	}
 	if l.Count > 1 {
 		e.Count, e.Last = l.Count, b.date(l.Last)
 	}
@@ -295,7 +300,11 @@ func (b *book) endOf(l *line, e events.Event) events.Event {
 	e.ID, e.Time, e.Ends = fmt.Sprintf("%s-%d", l.ID, l.Count), b.date(*l.End), true
 	after := ""
 	if d, isKnown := b.between(l.Last, *l.End); isKnown {
-		after = ", after " + formatDuration(d)
+		after = ", after "
+		if l.IsFirstLate {
+			after += "at least "
+		}
+		after += formatDuration(d)
 		if l.Count > 1 {
 			after += fmt.Sprintf(" (%s in all %d times)", formatDuration(l.Earlier+d), l.Count)
 		}

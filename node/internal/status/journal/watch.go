@@ -72,7 +72,7 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 		if l.IsOpen && texts[l.key] != "" {
 			l.follow(texts[l.key], b.now.Up)
 		}
-		if !l.IsOpen || lasts[l.key] {
+		if !l.IsOpen || lasts[l.key] || mayBeUnlisted(s, l.key) {
 			continue
 		}
 		// A problem of an earlier run may not show yet, and a member without a leader knows nothing of the bridges.
@@ -98,11 +98,11 @@ func (w *watcher) settleTimeOf(l *line) time.Duration {
 	return max(w.settleTime, 2*connectTime) // a link is judged only after connectTime
 }
 
-// begin opens a line at the time since the boot.
-func begin(b *book, k key, text string, up time.Duration) {
+// opening returns an open line that begins at the time since the boot.
+func opening(b *book, k key, text string, up time.Duration) *line {
 	l := b.occurrence(k, text)
 	l.IsOpen, l.First.Up, l.Last.Up = true, up, up
-	b.add(l)
+	return l
 }
 
 func (w *watcher) observeLinks(b *book, s *nodestatus.Status, lasts map[key]bool, endings map[key]ending) {
@@ -119,7 +119,7 @@ func (w *watcher) observeLinks(b *book, s *nodestatus.Status, lasts map[key]bool
 			if !isJudged && w.lastAt-w.firstAt < connectTime { // it has been down since the start
 				since = w.firstAt
 			}
-			begin(b, l.key, l.down, since)
+			b.add(opening(b, l.key, l.down, since))
 		}
 	}
 }
@@ -163,7 +163,9 @@ func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]b
 				gone = slices.Delete(gone, at, at+1)
 			} else {
 				began[p.key] = p.key
-				begin(b, p.key, p.text, b.now.Up)
+				l := opening(b, p.key, p.text, b.now.Up)
+				l.IsFirstLate = mayBeUnlisted(w.last, p.key)
+				b.add(l)
 			}
 		}
 		p.began = began[p.key]
@@ -212,19 +214,33 @@ func problemsOf(s *nodestatus.Status) (all []problem) {
 		}
 		all = append(all, problem{key: keyOf(p.Kind, p.Severity, "", withoutFigures(p.Text)), text: p.Text})
 	}
-	listed := map[string]int{}
 	for _, f := range s.Findings {
-		listed[f.Kind]++
 		subject := fmt.Sprintf("%q", []string{f.Stream, f.Consumer, f.Member, f.Site, f.Reason, f.Client})
 		all = append(all, problem{key: keyOf(f.Kind, health.Finding, f.Account, subject), text: f.Cause})
 	}
 	for _, kind := range health.FindingKinds {
-		if more := s.FindingCounts[kind.Name] - listed[kind.Name]; more > 0 {
+		if more := unlisted(s, kind.Name); more > 0 {
 			text := fmt.Sprintf("%s; %d more findings of this kind are not listed", kind.Title, more)
 			all = append(all, problem{key: keyOf(kind.Name, health.Finding, "", "more"), text: text})
 		}
 	}
 	return all
+}
+
+// unlisted counts the findings of a kind that the status does not list.
+func unlisted(s *nodestatus.Status, kind string) int {
+	count := s.FindingCounts[kind]
+	for i := range s.Findings {
+		if s.Findings[i].Kind == kind {
+			count--
+		}
+	}
+	return count
+}
+
+// mayBeUnlisted reports whether a problem can last although the status does not have it.
+func mayBeUnlisted(s *nodestatus.Status, k key) bool {
+	return k.Severity == health.Finding && unlisted(s, k.Kind) > 0
 }
 
 // compareFacts records the changes that may also happen while the node is stopped.

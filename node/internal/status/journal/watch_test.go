@@ -248,3 +248,35 @@ func TestASecondSharedClientIDHasItsOwnEvents(t *testing.T) {
 01:03:02 ended, after 60 s: ` + text + `"pump-B" (from h at n1)
 01:04:02 ended, after 3 min: ` + text + `"pump-A" (from h at n1)`)
 }
+
+func TestAFindingDoesNotEndOrBeginByItsPlaceInTheList(t *testing.T) {
+	r := newRig(t).run()
+	list := func(count int, names ...string) {
+		r.status.Findings, r.status.FindingCounts = nil, map[string]int{"no_worker": count}
+		for _, name := range names {
+			r.status.Findings = append(r.status.Findings, nodestatus.Finding{Kind: "no_worker", Consumer: name, Cause: name + " has no worker"})
+		}
+		r.pass(time.Hour)
+	}
+	list(1, "a")
+	list(2, "a")
+	list(2, "b")
+	list(2, "a")
+	r.halt()
+	r.status.Findings[0].Consumer, r.status.Findings[0].Cause = "b", "b has no worker"
+	r.run()
+	list(2, "b")
+	list(1, "b")
+	list(0)
+	const more = "a consumer has a backlog and no worker; 1 more findings of this kind are not listed"
+	r.expect(`
+01:00:02 started
+02:00:02 a has no worker
+03:00:02 ` + more + `
+04:00:02 now listed: b has no worker
+05:00:02 stopped in an orderly way
+05:00:04 started
+07:00:04 no longer reports: a has no worker
+07:00:04 ended, after 4 h 0 min: ` + more + `
+08:00:04 ended, after at least 4 h 0 min: b has no worker`)
+}
