@@ -69,8 +69,8 @@ func TestAProblemWhoseTextChangesIsOneProblem(t *testing.T) {
 01:00:02 started
 01:01:02 n2 cannot repair 1 entry of "7" yet: the disk is full
 01:02:02 n2 cannot repair 1 entry of "8" yet: the disk is full
-01:04:02 resolved, after 2 min: n2 cannot repair 2 entries of "8" yet: the disk is full
-01:05:02 resolved, after 4 min: n2 cannot repair 27 entries of "7" yet: it has no leader
+01:04:02 ended, after 2 min: n2 cannot repair 2 entries of "8" yet: the disk is full
+01:05:02 ended, after 4 min: n2 cannot repair 27 entries of "7" yet: it has no leader
 01:05:02 something else`)
 }
 
@@ -256,6 +256,38 @@ func TestASecondSharedClientIDHasItsOwnEvents(t *testing.T) {
 01:00:02 started
 01:01:02 ` + text + `"pump-A" (from h at n1)
 01:02:02 ` + text + `"pump-B" (from h at n1)
-01:03:02 resolved, after 60 s: ` + text + `"pump-B" (from h at n1)
-01:04:02 resolved, after 3 min: ` + text + `"pump-A" (from h at n1)`)
+01:03:02 ended, after 60 s: ` + text + `"pump-B" (from h at n1)
+01:04:02 ended, after 3 min: ` + text + `"pump-A" (from h at n1)`)
+}
+
+func TestAFindingDoesNotEndOrBeginByItsPlaceInTheList(t *testing.T) {
+	r := newRig(t).run()
+	list := func(count int, names ...string) {
+		r.status.Findings, r.status.FindingCounts = nil, map[string]int{"no_worker": count}
+		for _, name := range names {
+			r.status.Findings = append(r.status.Findings, nodestatus.Finding{Kind: "no_worker", Consumer: name, Cause: name + " has no worker"})
+		}
+		r.pass(time.Hour)
+	}
+	list(1, "a")
+	list(2, "a")
+	list(2, "b")
+	list(2, "a")
+	r.halt()
+	r.status.Findings[0].Consumer, r.status.Findings[0].Cause = "b", "b has no worker"
+	r.run()
+	list(2, "b")
+	list(1, "b")
+	list(0)
+	const more = "a consumer has a backlog and no worker; 1 more findings of this kind are not listed"
+	r.expect(`
+01:00:02 started
+02:00:02 a has no worker
+03:00:02 ` + more + `
+04:00:02 now listed: b has no worker
+05:00:02 stopped in an orderly way
+05:00:04 started
+07:00:04 no longer reports: a has no worker
+07:00:04 ended, after 4 h 0 min: ` + more + `
+08:00:04 ended, after at least 4 h 0 min: b has no worker`)
 }
