@@ -69,10 +69,20 @@ func TestFullStoreOfRelease03IsCompressedInPlace(t *testing.T) {
 	}
 	fill(10)
 	uncompressed := len(sequences)
-	n.stop(t)
-	n.limitStore(t, c, 28) // a finalization needs some free space
-	c.startFormed(t)
-	n.run(t, 0, "upgrade", "--finalize", "--yes")
+	// A finalization needs some free space. The faster the store was filled, the more of its reserve is in use.
+	for limitMB := 28; ; limitMB++ {
+		n.stop(t)
+		n.limitStore(t, c, limitMB)
+		c.startFormed(t)
+		e := runToEnd(t, nil, "upgrade", "--finalize", "--yes", "--monitor", n.monitorAddress())
+		if e.code == 0 {
+			break
+		}
+		wantWords(t, e.output, "raise store_limit_mb")
+		if limitMB == 31 {
+			t.Fatal(e.output)
+		}
+	}
 	holds(uncompressed*7/2, "compression frees no space")
 	if s, err := n.status(); err != nil || s.SavedBytes < int64(uncompressed)*1000 {
 		t.Errorf("the status shows a saving of %d bytes: %v", s.SavedBytes, err)
