@@ -39,13 +39,16 @@ func (l *leader) exceedsRetainedLimit(c *mqttlog.Command, m *frontend.Message, r
 	if _, isInFlight := l.newTopics[string(m.Subject)]; isInFlight {
 		others--
 	}
-	if len(m.Header)+len(m.Payload) <= frontend.SmallRetainedBytes && l.isOnWillTopic(c, m) {
+	if len(m.Header)+len(m.Payload) <= frontend.SmallRetainedBytes && l.mayBeOnWillTopic(c, m) {
 		return others >= limit+limit*willReservePercent/100
 	}
 	return others >= limit || retained.ExceedsLimit()
 }
 
-func (l *leader) isOnWillTopic(c *mqttlog.Command, m *frontend.Message) bool {
+func (l *leader) mayBeOnWillTopic(c *mqttlog.Command, m *frontend.Message) bool {
 	s := l.registry().HeldBy(c.From)
+	if s == nil && c.Has(mqttlog.FromSession) { // a follower has applied the connect first, or the machine will drop the message
+		return true
+	}
 	return c.Has(mqttlog.WithWill) || (s != nil && s.Will != nil && s.Will.Subject == string(m.Subject))
 }

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/internal/serving/frontend"
 )
 
 // The rule: a new topic is retained below the limit. A small message on its client's will topic has a tenth more.
@@ -63,4 +64,15 @@ func TestRandomFloodsLeaveTheReserveToWillTopics(t *testing.T) {
 			expect(t, fmt.Sprintf("the retained topics of seed %d after step %d", seed, step), r.broker.registry().RetainedCount(), len(retained))
 		}
 	}
+}
+
+// A follower can apply a connect before the leader does, so the device's birth can reach a leader that lacks its will.
+func TestABirthMayUseTheReserveBeforeTheLeaderHasAppliedItsConnect(t *testing.T) {
+	r := newRig(t)
+	r.connectAs(loginWithWill("other", "other", "offline"), nil)
+	birth := mqttlog.Command{Kind: mqttlog.Publish, From: mqttlog.Connection{Host: r.broker.Host + 1, Number: 1}}
+	m := &frontend.Message{Subject: []byte("lamp")}
+	expect(t, "a device without a session may", r.broker.leader.mayBeOnWillTopic(&birth, m), false)
+	birth.Flags |= mqttlog.FromSession
+	expect(t, "a device with one may", r.broker.leader.mayBeOnWillTopic(&birth, m), true)
 }
