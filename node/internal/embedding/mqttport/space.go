@@ -38,7 +38,8 @@ func (l *link) Space() (bytes int) {
 	bufferBytes, isWritable := sockets.SendBuffer(socketOf(l.conn))
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if bytes = min(bufferBytes/sendBufferShare, pieceBytes) - l.unsent; isWritable && bytes > 0 {
+	bytes = min(bufferBytes/sendBufferShare, pieceBytes) - l.unsent
+	if isWritable && bytes > 0 {
 		return bytes
 	}
 	if !l.broken { // otherwise Ended follows

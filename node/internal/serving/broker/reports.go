@@ -156,7 +156,8 @@ func (r *reports) send(h *host) {
 }
 
 func (r *reports) sendNow(h *host) {
-	if r.followClear(h); len(r.pending) == 0 {
+	r.followClear(h)
+	if len(r.pending) == 0 {
 		return
 	}
 	h.outbox.add(&mqttlog.Command{Kind: mqttlog.Report, From: mqttlog.Connection{Host: h.Host}, Counts: r.pending}, nil)

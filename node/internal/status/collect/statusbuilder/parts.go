@@ -18,7 +18,8 @@ func (o *Observer) FinalizeEffects() []string {
 			continue
 		}
 		report, _ := o.reports.exchange.Of(m.Name)
-		if lacks &= report.Lacks; !m.Connected { // its files may have changed since its report
+		lacks &= report.Lacks
+		if !m.Connected { // its files may have changed since its report
 			lacks = 0
 		}
 	}
@@ -51,8 +52,11 @@ func (o *Observer) lackingParts(s *nodestatus.Status) (lacks feature.Parts) {
 	return lacks | o.streams.lacks
 }
 
-// lackingInStreams takes one step for each stream.
+// lackingInStreams takes one step for each stream, until the finalization.
 func lackingInStreams(m *machine.Machine) feature.Parts {
+	if m.Level() == protocol.MaxLevel {
+		return 0
+	}
 	lacks := feature.NoAckStream | feature.RepublishingStream
 	for s := range m.EachStream() {
 		if s.Config().NoAck {
