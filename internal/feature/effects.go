@@ -128,9 +128,7 @@ var effects = [protocol.MaxLevel + 1][]effect{
 	11: {
 		{text: "stores and backups get the formats of release 1.1"},
 		{needs: Cluster, text: "a subscriber with wildcards at another node no longer makes a new inbox miss the deliveries for its pull request"},
-		{needs: Bridge, text: "a bridge writes nothing for an incoming message with QoS 0 that nobody stores"},
-		{needs: Bridge | Cluster, isHazard: true,
-			text: "at a follower, a bridge's stored message can overtake one with QoS 0, which is dropped if it has the same topic; use QoS 1 where that matters"},
+		{needs: Bridge, text: "on a single node, a bridge writes nothing for an incoming message with QoS 0 that nobody stores"},
 		{needs: MQTT, text: "a persistent MQTT session can get one copy of a message for each subscription identifier, as Node-RED needs"},
 		{needs: MQTT | RepublishingStream, text: "persistent MQTT sessions lose no republished message when the leader fails, and such a message gets the header Mqtt-Sent"},
 		{needs: MQTT, text: "a session gets the response to a direct get of a device's message only while it is connected, and with QoS 0"},

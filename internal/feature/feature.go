@@ -112,7 +112,7 @@ const (
 // Level 11 came with release 1.1.
 const (
 	LabelledPulls     = 11 // frame: a forwarded pull request names the NATS server that has its inbox
-	LiveReadings      = 11 // every host keeps the order of a bridge's messages with QoS 0 that are not in the log
+	LiveReadings      = 11 // delivery: a sole member does not log a bridge's messages with QoS 0 that nobody stores
 	CopyPerIdentifier = 11 // command: an MQTT session may get one copy of a message for each subscription identifier
 	ReportedDrops     = 11 // frame: a follower sends the leader the number of publishes that it has dropped for overload
 	BackupMaker       = 11 // store: the file with the time of the last backup also names its member

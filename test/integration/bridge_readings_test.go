@@ -8,17 +8,23 @@ import (
 	"holdfast/test/tier"
 )
 
-func TestTheReadingsOfABridgeReachAllNodesOnceWithoutTheLog(t *testing.T) {
+func TestTheReadingsOfABridgeReachAllNodesOnceAndInOrder(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
+	for _, members := range []int{1, 3} {
+		t.Run(fmt.Sprint(members, " members"), func(t *testing.T) { bringReadings(t, members) })
+	}
+}
+
+func bringReadings(t *testing.T, members int) {
 	far := newCluster(t, 1)
 	farAddress := far.listenForMQTT(t, "")[far.nodes[0]]
 	far.startFormed(t)
 	cloud := mqttclient.Connect(t, farAddress, mqttclient.Options{ID: "cloud"})
 	cloud.Retains("meter", "first")
 
-	c := newCluster(t, 3)
+	c := newCluster(t, members)
 	c.stan = fmt.Sprintf("[[mqtt.bridge]]\nname = 'cloud'\naddresses = [%q]\nno_tls = true\nin = ['meter']\nout = ['meter']\n", farAddress)
 	addresses := c.listenForMQTT(t, "")
 	leader := c.startFormed(t)
@@ -49,16 +55,16 @@ func TestTheReadingsOfABridgeReachAllNodesOnceWithoutTheLog(t *testing.T) {
 	}
 	after, err := leader.status()
 	must(t, err)
-	if entries := after.Last - before.Last; entries >= readings/2 { // the bridge may still write its own state
+	if entries := after.Last - before.Last; members == 1 && entries >= readings/2 { // the bridge may still write its own state
 		t.Errorf("%d readings have taken %d entries", readings, entries)
 	}
 
-	// These readings arrive while the message before them awaits its commit.
-	burst := []string{"meter logged"}
-	must(t, cloud.Send(mqttclient.Retained(0, "meter", "logged")))
+	// Readings and stored messages alternate, and none waits for the one before it.
+	var burst []string
 	for i := range readings {
+		must(t, cloud.Send(mqttclient.Retained(0, "meter", fmt.Sprint("logged ", i))))
 		cloud.Publishes(0, "meter", fmt.Sprint(i))
-		burst = append(burst, fmt.Sprint("meter ", i))
+		burst = append(burst, fmt.Sprint("meter logged ", i), fmt.Sprint("meter ", i))
 	}
 	allHear(burst...)
 	cloud.Publishes(1, "meter", "last")

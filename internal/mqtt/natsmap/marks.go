@@ -50,9 +50,6 @@ type Order struct {
 
 const maxOrderBytes = 4 + 8 + 3*binary.MaxVarintLen64
 
-// MaxOrderFieldBytes is the most that WithOrder adds to a header. Base64 has six bits in a byte.
-const MaxOrderFieldBytes = len(fieldOrder+":"+crlf) + (maxOrderBytes*8+5)/6
-
 // WithOrder returns a copy of a result of [AppendHeader], with the order behind the QoS.
 func WithOrder(header []byte, o Order) []byte {
 	raw := binary.LittleEndian.AppendUint32(make([]byte, 0, maxOrderBytes), o.Log)

@@ -111,11 +111,27 @@ func onTopic(messages []string, topic string) []string {
 	return slices.DeleteFunc(slices.Clone(messages), func(m string) bool { return !strings.HasPrefix(m, topic+"=") })
 }
 
-// The rule: a message with QoS 0 is logged only if somebody may store it. Each subscriber gets each message once, in the order of
-// its topic. Only a follower that has applied a later message of that topic goes without it.
+func TestAFollowerGetsAReadingBeforeTheStoredMessagesBehindIt(t *testing.T) {
+	r := newReadingsRig(t, feature.LiveReadings, packet.V5, false)
+	r.hasPeers = true
+	r.subscribe(r.follower, "panel", "#", 0, 0)
+	for _, p := range []packet.Packet{
+		publishPacket("site/down/a", "1", 0, nil), publishPacket("site/down/b", "2", 0, nil),
+		{Type: packet.Publish, Topic: "site/down/a", Payload: []byte("3"), Retain: true},
+	} {
+		r.wire.report(bridge.Event{Data: packet.Append(nil, packet.V5, &p)})
+	}
+	r.run(frontend.TickInterval)
+	r.follow(r.heardCount, len(r.entries)) // the log is faster than the route
+	r.catchUp()
+	expect(t, "the messages", fmt.Sprint(r.got["panel"]), "[down/a=1 down/b=2 down/a=3]")
+}
+
+// The rule: a sole member logs a message with QoS 0 only if somebody may store it. Each subscriber at any member gets each
+// message once, in the order of its topic and in the order of its QoS.
 func TestABridgeLogsOnlyTheReadingsThatSomebodyStores(t *testing.T) {
 	topics := []string{"down/a", "down/b", "down/stream", "down/shared", "down/queued", "both/a"}
-	for seed := range uint64(24) {
+	for seed := range uint64(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 7))
 			isFinalized, version, tryPrivate := seed != 0, []packet.Version{packet.V5, packet.V311}[seed%2], seed%8 != 1
@@ -124,11 +140,16 @@ func TestABridgeLogsOnlyTheReadingsThatSomebodyStores(t *testing.T) {
 				level--
 			}
 			r := newReadingsRig(t, level, version, tryPrivate)
+			r.hasPeers = seed%5 > 2
+			members := []*rig{r.rig}
+			if r.hasPeers {
+				members = append(members, r.follower)
+			}
 			// The queue for QoS 0 would take all topics of a persistent session, and the two-way topics of the bridge itself.
 			queuesQoS0 := seed%3 == 0
 			r.broker.QueuesQoS0 = func() bool { return queuesQoS0 }
 			isStored := map[string]bool{"both/a": queuesQoS0}
-			for place, at := range []*rig{r.rig, r.follower} {
+			for place, at := range members {
 				name := []string{"leader", "follower"}[place]
 				r.subscribe(at, name, "#", byte(random.IntN(2)), 0)
 				if !queuesQoS0 {
@@ -136,25 +157,15 @@ func TestABridgeLogsOnlyTheReadingsThatSomebodyStores(t *testing.T) {
 				}
 			}
 			var sent []string
-			mayMiss := map[string]bool{}
-			follow := func(routed, index int) {
-				for _, m := range r.routed[r.heardCount:routed] {
-					topic := strings.ReplaceAll(m.Subject, ".", "/")
-					message := topic + "=" + string(m.Payload)
-					mayMiss[message] = !m.Logged && slices.ContainsFunc(onTopic(sent, topic), func(other string) bool {
-						return other > message && r.entryOf(other) != 0 && r.entryOf(other) <= len(r.follower.entries)
-					})
-				}
-				r.follow(routed, index)
-			}
+			var sentWith [2][]string // by QoS
 			between := func(low, high int) int { return low + random.IntN(high-low+1) }
 			takersAt, sentBeforeTakers := 5+random.IntN(20), 0
 			for step := range 40 {
 				if step == takersAt {
 					sentBeforeTakers = len(sent)
-					follow(len(r.routed), len(r.entries))
+					r.follow(len(r.routed), len(r.entries))
 					r.createStream(server.StreamConfig{Name: "S", Subjects: []string{"down.stream"}, MaxMsgSize: -1})
-					r.subscribe(r.follower, "worker", "$share/g/down/shared", 0, 0)
+					r.subscribe(members[len(members)-1], "worker", "$share/g/down/shared", 0, 0)
 					r.connect("absent", expiresAfter(3600)).listen("down/queued", 0).drop(packet.Error{})
 					isStored["down/stream"], isStored["down/shared"], isStored["down/queued"] = true, true, queuesQoS0
 				}
@@ -166,17 +177,18 @@ func TestABridgeLogsOnlyTheReadingsThatSomebodyStores(t *testing.T) {
 					p.Retain = random.IntN(6) == 0
 					burst = packet.Append(burst, version, &p)
 					sent = append(sent, topic+"="+payload)
+					sentWith[p.QoS] = append(sentWith[p.QoS], topic+"="+payload)
 					mayBeRetained := p.Retain || (version == packet.V311 && !tryPrivate)
-					needsLog[topic+"="+payload] = p.QoS > 0 || mayBeRetained || isStored[topic] || !isFinalized
+					needsLog[topic+"="+payload] = p.QoS > 0 || mayBeRetained || isStored[topic] || !isFinalized || r.hasPeers
 				}
 				r.wire.report(bridge.Event{Data: burst})
 				r.run(frontend.TickInterval)
 				for message, want := range needsLog {
 					expect(t, message+" is logged", r.entryOf(message) != 0, want)
 				}
-				follow(between(r.heardCount, len(r.routed)), between(len(r.follower.entries), len(r.entries)))
+				r.follow(between(r.heardCount, len(r.routed)), between(len(r.follower.entries), len(r.entries)))
 			}
-			follow(len(r.routed), len(r.entries))
+			r.follow(len(r.routed), len(r.entries))
 			r.catchUp()
 
 			for _, m := range r.routed {
@@ -189,8 +201,11 @@ func TestABridgeLogsOnlyTheReadingsThatSomebodyStores(t *testing.T) {
 			delete(r.subscribers, "worker")
 			for name := range r.subscribers {
 				for _, topic := range topics {
-					want := slices.DeleteFunc(onTopic(sent, topic), func(m string) bool { return mayMiss[m] && strings.HasPrefix(name, "follower") })
-					expect(t, name, fmt.Sprint(onTopic(r.got[name], topic)), fmt.Sprint(want))
+					expect(t, name, fmt.Sprint(onTopic(r.got[name], topic)), fmt.Sprint(onTopic(sent, topic)))
+				}
+				for _, want := range sentWith {
+					got := slices.DeleteFunc(slices.Clone(r.got[name]), func(m string) bool { return !slices.Contains(want, m) })
+					expect(t, name, fmt.Sprint(got), fmt.Sprint(want))
 				}
 			}
 			r.expectFar()

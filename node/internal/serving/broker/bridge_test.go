@@ -23,6 +23,7 @@ import (
 // bridgeRig has a bridge that sends up/# and both/#, and takes down/# and both/#. At the far side, they are below site/.
 type bridgeRig struct {
 	*rig
+	hasPeers bool // the cluster has further members
 	far      farbroker.Broker
 	settings bridge.Settings
 	sensor   *client
@@ -51,7 +52,7 @@ func withBridge(site *rig) *bridgeRig {
 	r := &bridgeRig{rig: site, settings: bridge.Defaults("cloud"), bytesPerTick: 1 << 30}
 	r.broker.Gateways.Activate = func() {}
 	r.broker.Bridges = BridgeOptions{
-		LastRestore: func() uint64 { return r.lastRestore }, IsAlone: func() bool { return false }, MaxPayload: func() int { return 1 << 16 },
+		LastRestore: func() uint64 { return r.lastRestore }, IsAlone: func() bool { return !r.hasPeers }, MaxPayload: func() int { return 1 << 16 },
 	}
 	r.broker.bridges = r.broker.newBridges(nil)
 	r.broker.bridges.Lead()
@@ -430,6 +431,7 @@ func TestAnIncomingMessageIsAcknowledgedOnceItIsStoredOrCounted(t *testing.T) {
 
 func TestOnlyAnEditTakesATopicFromABridge(t *testing.T) {
 	r := newBridgeRig(t)
+	r.hasPeers = true
 	r.run(time.Second)
 	r.elect()
 	r.expectProblem("is not in the leader's files")

@@ -84,7 +84,6 @@ type shared struct {
 
 	conversion *conversion.Account
 	bridges    *bridging.Bridges
-	readings   readings
 
 	fedSubjects []string // machine.Account.FedSubjects
 	isGuarded   bool     // see device.Guard
@@ -165,7 +164,6 @@ func (b *Broker) Activate() (isFirst bool) {
 // Take passes on an event of a device's socket or of the NATS server.
 func (b *Broker) Take(in *device.Input) {
 	switch {
-	case in.Kind == device.Heard && b.host.skipsReading(in):
 	case in.Kind == device.Heard && in.Group != device.ForQueues:
 		b.host.hearInOrder(in.Message, filterKey{in.Pattern, in.Group})
 		if b.leader != nil && in.Group == "" && isOfForeignDevice(in.Message) {
@@ -252,9 +250,6 @@ func (b *Broker) Tick(int64) {
 	if b.ticks%ticksPerSecond == 0 { // a finalization has no event
 		b.followState()
 	}
-	if b.ticks%recentTicks == 0 {
-		b.readings.loggedAt.age()
-	}
 	if b.leads && b.leader == nil && (b.conversion.NeedsLeader() || len(b.fedSubjects) > 0) {
 		b.needLeader()
 	}
@@ -300,7 +295,6 @@ func (b *Broker) Observe(results *machine.Results) {
 		if e.Account != b.Account {
 			continue
 		}
-		b.host.noteBridged(e, results.Stamp)
 		b.host.observe(e, results.Stamp)
 		if b.leader != nil {
 			b.leader.observe(e)

@@ -67,8 +67,8 @@
 //
 // # Bridges
 //
-// Package bridging runs them. The file bridge.go gives each of their lines two connections without a socket. An incoming
-// message with QoS 0 that nobody stores goes out live (readings.go).
+// Package bridging runs them. The file bridge.go gives each of their lines two connections without a socket. At a sole member,
+// an incoming message with QoS 0 that nobody stores goes out live (readings.go).
 //
 // # What writes nothing
 //

@@ -34,6 +34,8 @@ type host struct {
 	arrivalsByID map[string]int
 	// unreported has the ended connections whose Detach waits for their last messages, by client ID.
 	unreported map[string]*conn
+	// publishers are the connections that bring in the messages of bridges, oldest first. Some may have closed.
+	publishers []*conn
 
 	outbox      outbox
 	responses   []response // that wait for pump, or for this member to apply their index
