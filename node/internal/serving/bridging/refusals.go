@@ -42,7 +42,7 @@ type refusals struct {
 	struck      streak // the delivery that was alone at the end of a line
 	ignored     streak // the delivery whose acknowledgement was overdue
 
-	hangsUpAtRetained bool // a retained message was refused in that way, and none has crossed since
+	endedAtRetained bool // a retained message is blamed for the end of a line, and none has crossed since
 }
 
 func (r *refusals) isSuspect(number uint64) bool {
@@ -199,7 +199,7 @@ func (s *sender) release(h *hold) {
 func (s *sender) crossed(c *crossing) {
 	r := &s.line.dialer.refusals
 	if c.isRetained {
-		r.hangsUpAtRetained = false
+		r.endedAtRetained = false
 	}
 	// The width doubles with each round trip. It does not jump, because a hang-up can swallow the PUBACKs before the bad message.
 	if r.isSuspect(c.number) {
@@ -241,7 +241,7 @@ func (s *sender) refused(c *crossing, how mqttlog.Refusal) {
 	reason, text := packet.Reason(how.Reason), describeRefusal(how)
 	l, r := s.line, &s.line.dialer.refusals
 	if c.isRetained && how.ClosesConnection {
-		r.hangsUpAtRetained = true
+		r.endedAtRetained = true
 	}
 	h, isPolicy := r.bySubject[c.subject], reason == packet.NotAuthorized
 	isOfQoS0 := c.id == 0 && s.hasOnlyQoS0(c.subject)

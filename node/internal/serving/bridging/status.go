@@ -135,9 +135,10 @@ func (d *dialer) describeRefusals(status *bridge.Status) {
 			"%s, and they follow within a minute; or give them up with %s", status.Held, shownTopic(first.subject), describeRefusal(first.refusal), remedy, discard)
 	}
 	// On MQTT 5, a far side announces that it retains nothing.
-	if r.hangsUpAtRetained && d.settings.Version < packet.V5 && status.Held+status.DeadLetters > 0 {
-		complain(status, "has lost its connection at a retained message: if the far side retains nothing, set `%s`, and reload",
-			noRetainSetting(d.settings))
+	if r.endedAtRetained && d.settings.Version < packet.V5 && status.Held+status.DeadLetters > 0 {
+		complain(status, "has lost its connection while a retained message was in flight; "+
+			"the cause may be the network, the far side's policy for that topic, or the retain flag: "+
+			"check the far side's log, and only if it supports no retained messages, set `%s`, and reload", noRetainSetting(d.settings))
 	}
 	if d.site.ticks < d.throttledUntil {
 		complain(status, "has had to repeat messages in the last hour, because the far side discards some, as a cloud does above its rate limit: "+

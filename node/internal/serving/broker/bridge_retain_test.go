@@ -42,3 +42,16 @@ func TestABridgeNamesTheKeyForAFarSideThatHangsUpAtRetainedMessages(t *testing.T
 		r.expectProblem("")
 	}
 }
+
+// A far side's policy ends the connection in the same way, and the bridge cannot tell the two apart.
+func TestABridgeDoesNotBlameTheRetainFlagAloneForAHangUp(t *testing.T) {
+	r := newBlockRig(t, packet.V311, 1)
+	r.refuse("up/forbidden", farbroker.Verdict{HangsUp: true})
+	r.retain("up/forbidden", "x", 1)
+	r.run(20 * time.Second)
+	r.expectProblem("the cause may be the network, the far side's policy for that topic, or the retain flag")
+	r.far.Judge = nil
+	r.run(time.Minute)
+	r.expectProblem("")
+	expect(t, "the far value", r.far.Values["site/up/forbidden"], "x")
+}
