@@ -171,7 +171,8 @@ func (p *parser) takeListenerKey(l Line) (isKnown bool) {
 	case "bind_address":
 		p.first.Start, p.first.Host = l, l.Word()
 	case "bind_interface":
-		if d.Interface = l.Word(); strings.Contains(d.Interface, ":") { // Linux allows no colon in the name of an interface
+		d.Interface = l.Word()
+		if strings.Contains(d.Interface, ":") { // Linux allows no colon in the name of an interface
 			p.refuse(l, "%s is the label of an address, and Holdfast binds only to interfaces; "+
 				"remove the line, and name that address, as in `listener 1883 ADDRESS`", d.Interface)
 		}
