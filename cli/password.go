@@ -29,7 +29,7 @@ Each step takes effect with a deploy or a reload.`,
 		if err != nil {
 			return err
 		}
-		table, err := site.FindUser(args[0], target.files)
+		table, err := site.FindUser(args[0], target.configs)
 		if err != nil {
 			return err
 		}

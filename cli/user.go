@@ -97,10 +97,12 @@ The user can log in after a deploy or a reload. To change its rights, edit its t
 // userTarget has the users that a command changes: those of a site's directory, or of one configuration.
 type userTarget struct {
 	site  *site.Site // nil for one configuration
-	files []string
-	check func() error
-	flag  string // names the target in another command
-	apply string // tells the operator the next step
+	files []string   // get a new user
+	// configs have the present users. A site has one for each member, because a member may include files of its own.
+	configs []string
+	check   func() error
+	flag    string // names the target in another command
+	apply   string // tells the operator the next step
 }
 
 // userTargetFlags adds --dir and --config. The function that it returns opens the target that they name.
@@ -121,7 +123,7 @@ func openUserTarget(cmd *cobra.Command, dir, file string) (*userTarget, error) {
 		if cfg, err := config.Peek(file); err == nil && len(cfg.Cluster.Members) < 2 {
 			apply = "To apply it, start or reload the node with that file."
 		}
-		return &userTarget{files: []string{file}, check: check, flag: " --config " + shell.Path(file), apply: apply}, nil
+		return &userTarget{files: []string{file}, configs: []string{file}, check: check, flag: " --config " + shell.Path(file), apply: apply}, nil
 	}
 	s, err := site.Open(dir)
 	if !cmd.Flags().Changed("dir") && (errors.Is(err, site.ErrNoSite) || sitepath.Same(dir, unit.ConfigDirectory())) {
@@ -135,7 +137,13 @@ func openUserTarget(cmd *cobra.Command, dir, file string) (*userTarget, error) {
 		return nil, errors.New("no member has all its files; run `holdfast prepare` first")
 	}
 	check := func() error { return checkMembers(io.Discard, members) }
-	return &userTarget{site: s, files: s.UserFiles(), check: check, flag: dirFlag(s.Dir), apply: "To apply it, run:\n  holdfast deploy" + dirFlag(s.Dir)}, nil
+	t := &userTarget{site: s, files: s.UserFiles(), check: check, flag: dirFlag(s.Dir), apply: "To apply it, run:\n  holdfast deploy" + dirFlag(s.Dir)}
+	for _, m := range s.Members {
+		if sitepath.Exists(m.ConfigFile()) {
+			t.configs = append(t.configs, m.ConfigFile())
+		}
+	}
+	return t, nil
 }
 
 // openInstalledUsers returns the users of this machine's service.
@@ -157,7 +165,7 @@ func openInstalledUsers() (*userTarget, error) {
 		_, err := config.Load(unit.ConfigFile, config.Overrides{}, node.Check)
 		return err
 	}
-	t := &userTarget{files: []string{unit.ConfigFile}, check: check, apply: "To apply it, run:\n  systemctl reload holdfast"}
+	t := &userTarget{files: []string{unit.ConfigFile}, configs: []string{unit.ConfigFile}, check: check, apply: "To apply it, run:\n  systemctl reload holdfast"}
 	if shared := filepath.Join(unit.ConfigDirectory(), site.SharedFile); slices.Contains(cfg.Files(), shared) {
 		t.files = []string{shared}
 	}

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -18,7 +20,7 @@ func userListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List the users and their rights",
-		Long:    `List the [[user]] tables. The users of a nats.conf or a mosquitto.conf are in those files.`,
+		Long:    `List the [[user]] tables of all members. A nats.conf or a mosquitto.conf may have more users.`,
 		Example: `  holdfast user list`,
 	}
 	open := userTargetFlags(cmd, "read this one configuration `FILE` instead")
@@ -27,34 +29,55 @@ func userListCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		cfg, err := config.Peek(target.files[0])
-		if err != nil {
-			return err
-		}
-		return printUsers(cmd.OutOrStdout(), cfg.Users)
+		return printUsers(cmd.OutOrStdout(), target.configs)
 	}
 	return cmd
 }
 
-func printUsers(out io.Writer, users []config.User) error {
-	if len(users) == 0 {
+// printUsers prints each different row once. If the members differ, a further column says which of them have the row.
+func printUsers(out io.Writer, configs []string) error {
+	var rows []string
+	members := map[string][]string{} // by row
+	for _, path := range configs {
+		cfg, err := config.Peek(path)
+		if err != nil {
+			return err
+		}
+		for i := range cfg.Users {
+			row := rowOf(&cfg.Users[i])
+			if members[row] == nil {
+				rows = append(rows, row)
+			}
+			members[row] = append(members[row], cfg.Name)
+		}
+	}
+	if len(rows) == 0 {
 		_, err := fmt.Fprintln(out, "there is no [[user]] table; `holdfast user add` adds one")
 		return err
 	}
-	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NAME\tACCOUNT\tLOGIN\tRIGHTS")
-	for i := range users {
-		u := &users[i]
-		login := "password"
-		if u.NKey != "" {
-			login = "nkey"
-		} else if u.PreviousPasswordHash != "" {
-			login = "two passwords"
+	header := "NAME\tACCOUNT\tLOGIN\tRIGHTS"
+	if slices.ContainsFunc(rows, func(row string) bool { return len(members[row]) < len(configs) }) {
+		header += "\tMEMBERS"
+		for i, row := range rows {
+			rows[i] += "\t" + strings.Join(members[row], ", ")
 		}
-		row := fmt.Sprintf("%s\t%s\t%s\t%s", u.Name, cmp.Or(u.Account, "(default)"), login, rightsOf(u))
+	}
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, header)
+	for _, row := range rows {
 		fmt.Fprintln(table, printable.Text(row))
 	}
 	return table.Flush()
+}
+
+func rowOf(u *config.User) string {
+	login := "password"
+	if u.NKey != "" {
+		login = "nkey"
+	} else if u.PreviousPasswordHash != "" {
+		login = "two passwords"
+	}
+	return fmt.Sprintf("%s\t%s\t%s\t%s", u.Name, cmp.Or(u.Account, "(default)"), login, rightsOf(u))
 }
 
 func rightsOf(u *config.User) string {
@@ -80,8 +103,8 @@ func userRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
 		Short: "Remove a user",
-		Long: `Delete a [[user]] table, and the user's files in the directory clients. A deploy or a reload
-then closes the user's connections. The command changes nothing if the result would be invalid.`,
+		Long: `Delete a [[user]] table at every member, and the user's files in the directory clients. A deploy or
+a reload then closes the user's connections. Nothing changes if the result would be invalid.`,
 		Example:           `  holdfast user remove sensor`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -92,7 +115,10 @@ then closes the user's connections. The command changes nothing if the result wo
 		if err != nil {
 			return err
 		}
-		files, err := site.RemoveUser(args[0], target.files, target.check)
+		if target.site != nil && len(target.configs) < len(target.site.Members) {
+			return errors.New("no user was removed, because a member has no holdfast.toml; run `holdfast prepare` first")
+		}
+		files, err := site.RemoveUser(args[0], target.configs, target.check)
 		if err != nil {
 			return fmt.Errorf("no user was removed:\n%w", err)
 		}

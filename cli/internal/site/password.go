@@ -20,10 +20,10 @@ type UserTable struct {
 	Files []string
 }
 
-// FindUser finds a user with a password in configurations, or in the files that they include. All must agree on its passwords.
+// FindUser finds a user with a password in configurations, or in the files that they include. All that have the user must agree
+// on its passwords.
 func FindUser(name string, configs []string) (*UserTable, error) {
 	var table *UserTable
-	listed := map[string]bool{}
 	for _, path := range configs {
 		cfg, err := config.Peek(path)
 		if err != nil {
@@ -31,7 +31,7 @@ func FindUser(name string, configs []string) (*UserTable, error) {
 		}
 		at := slices.IndexFunc(cfg.Users, func(u config.User) bool { return u.Name == name })
 		if at < 0 {
-			return nil, fmt.Errorf("%s has no [[user]] named %s; `holdfast user add` adds one", path, name)
+			continue
 		}
 		u := cfg.Users[at]
 		if u.PasswordHash == "" {
@@ -41,13 +41,27 @@ func FindUser(name string, configs []string) (*UserTable, error) {
 			table = &UserTable{User: u}
 		}
 		if u.PasswordHash != table.PasswordHash || u.PreviousPasswordHash != table.PreviousPasswordHash || u.PasswordVersion != table.PasswordVersion {
-			return nil, fmt.Errorf("%s and %s give user %s different passwords; make the tables the same", configs[0], path, name)
+			return nil, fmt.Errorf("%s and %s give user %s different passwords; make the tables the same", table.Files[0], path, name)
 		}
 		file, err := fileWithHash(&u, cfg.Files())
 		if err != nil {
 			return nil, err
 		}
-		target, err := filepath.Abs(file)
+		table.Files = append(table.Files, file)
+	}
+	if table == nil {
+		return nil, fmt.Errorf("there is no [[user]] named %s in %s; `holdfast user add` adds one", name, strings.Join(configs, ", "))
+	}
+	var err error
+	table.Files, err = distinctFiles(table.Files)
+	return table, err
+}
+
+// distinctFiles keeps the first path to each file. Hard links count as different files, because an edit replaces only one of them.
+func distinctFiles(paths []string) (files []string, err error) {
+	listed := map[string]bool{}
+	for _, path := range paths {
+		target, err := filepath.Abs(path)
 		if err == nil {
 			target, err = filepath.EvalSymlinks(target)
 		}
@@ -55,11 +69,11 @@ func FindUser(name string, configs []string) (*UserTable, error) {
 			return nil, err
 		}
 		if !listed[target] {
-			table.Files = append(table.Files, file)
+			files = append(files, path)
 		}
 		listed[target] = true
 	}
-	return table, nil
+	return files, nil
 }
 
 func fileWithHash(u *config.User, files []string) (found string, err error) {

@@ -6,15 +6,15 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/BurntSushi/toml"
 
-	"holdfast/internal/host/sitepath"
 	"holdfast/node/config"
 )
 
-// RemoveUser deletes the table of a user from configurations, or from the files that they include. It then calls accept, which
-// may refuse the result. It returns the changed files. After any error the files are as before.
+// RemoveUser deletes the table of a user from each configuration that has it, or from the files that they include. It then calls
+// accept, which may refuse the result. It returns the changed files. After any error the files are as before.
 func RemoveUser(name string, configs []string, accept func() error) (files []string, err error) {
 	for _, path := range configs {
 		cfg, err := config.Peek(path)
@@ -22,20 +22,25 @@ func RemoveUser(name string, configs []string, accept func() error) (files []str
 		case err != nil:
 			return nil, err
 		case !slices.ContainsFunc(cfg.Users, func(u config.User) bool { return u.Name == name }):
-			return nil, fmt.Errorf("%s has no [[user]] named %q; `holdfast user list` lists the users", path, name)
+			continue
 		case len(cfg.Users) == 1:
 			return nil, fmt.Errorf("%s is the last [[user]] in %s, and a node without users lets everybody in; add another user first", name, path)
 		}
-		at := slices.IndexFunc(cfg.Files(), func(file string) bool {
+		with := slices.DeleteFunc(cfg.Files(), func(file string) bool {
 			text, _ := os.ReadFile(file) // Peek has read it
-			return withoutUser(string(text), name) != string(text)
+			return withoutUser(string(text), name) == string(text)
 		})
-		if at < 0 {
+		if len(with) == 0 {
 			return nil, fmt.Errorf("user %s has no table of its own that begins with [[user]] in %s; delete its keys by hand", name, path)
 		}
-		if file := cfg.Files()[at]; !slices.ContainsFunc(files, func(listed string) bool { return sitepath.Same(listed, file) }) {
-			files = append(files, file)
-		}
+		files = append(files, with...)
+	}
+	if len(files) == 0 {
+		return nil, fmt.Errorf("there is no [[user]] named %q in %s; `holdfast user list` lists the users", name, strings.Join(configs, ", "))
+	}
+	files, err = distinctFiles(files)
+	if err != nil {
+		return nil, err
 	}
 	return files, editAll(files, func(text string) string { return withoutUser(text, name) }, accept)
 }
