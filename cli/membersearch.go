@@ -8,9 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -101,12 +101,35 @@ func (s memberSearch) ask(ctx context.Context, m site.Member, neverAsks bool) me
 	return memberStatus{m, text.Bytes(), err}
 }
 
-// patienceForEarlier is how long a response waits for those of the members that are listed before its own. Each member has its own
-// view, so the same one should be shown each time.
-const patienceForEarlier = 2 * time.Second
+// disconnectedLine matches the line of a member without a mesh connection in the text of a status, also in that of release 1.0.
+var disconnectedLine = regexp.MustCompile(`(?m)^  (\S+) +(?:gone|unknown) +store `)
 
-// first returns the response of the first listed member that has one, or nil, and the failures so far. A member on this machine
-// comes before the others. Those are asked at once, because a dead machine takes long to fail.
+// disconnectedIn returns the members to which the sender of a status has no mesh connection.
+func (s memberSearch) disconnectedIn(status []byte) (names []string) {
+	if !s.asJSON {
+		for _, match := range disconnectedLine.FindAllSubmatch(status, -1) {
+			names = append(names, string(match[1]))
+		}
+		return names
+	}
+	var view struct {
+		Members []struct {
+			Name      string
+			Connected bool
+		}
+	}
+	_ = json.Unmarshal(status, &view) // an unreadable status names nobody
+	for _, m := range view.Members {
+		if !m.Connected {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// first returns the response of the first listed member that has one, or nil, and the failures so far. Each member has its own
+// view, so the same one should be shown each time. A member on this machine comes before the others. Those are asked at once.
+// A dead machine takes long to fail, so first does not wait for a member that a response reports as disconnected.
 func (s memberSearch) first(ctx context.Context, members []site.Member) (found *memberStatus, failures []memberStatus) {
 	var asking sync.WaitGroup
 	defer asking.Wait() // no ssh outlasts this process
@@ -126,19 +149,17 @@ func (s memberSearch) first(ctx context.Context, members []site.Member) (found *
 	for _, m := range elsewhere {
 		asking.Go(func() { responses <- s.ask(ctx, m, true) })
 	}
-	var patience <-chan time.Time
 	for awaited := slices.Clone(elsewhere); len(awaited) > 0; {
-		var status memberStatus
-		select {
-		case status = <-responses:
-		case <-patience:
-			return found, failures
-		}
+		status := <-responses
 		at := slices.IndexFunc(awaited, func(m site.Member) bool { return m.Name == status.member.Name })
 		switch unreachable, isUnreachable := errors.AsType[*remote.UnreachableError](status.err); {
-		case at < 0: // it is listed after one that has responded
+		case at < 0: // it is no longer awaited
 		case status.err == nil:
-			found, awaited, patience = &status, awaited[:at], time.After(patienceForEarlier)
+			found, awaited = &status, awaited[:at]
+			// A member that misses a majority may itself be cut off, or may have just started.
+			if down := s.disconnectedIn(status.text); len(down) <= len(members)/2 {
+				awaited = slices.DeleteFunc(awaited, func(m site.Member) bool { return slices.Contains(down, m.Name) })
+			}
 		case isUnreachable && unreachable.Offline && found == nil:
 			return nil, append(failures, status) // the other members are behind the same uplinks
 		default:

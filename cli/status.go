@@ -28,7 +28,7 @@ func statusCommand() *cobra.Command {
 with their remedies, the ports, clients, messages, last backup and free space,
 and each member's state, version and lag.
 The lag is the number of committed log entries that the member has not stored.
-In a site's directory, it shows the first member that responds, through ssh if needed.
+In a site's directory, it shows the first listed member that is up, through ssh if needed.
 With --via, ssh goes through the tunnel of an invited site, as for deploy.
 
 With --watch, the command repeats until you interrupt it, also while the node is

@@ -169,12 +169,12 @@ case "$*" in
 *10.0.0.3*) echo 'No route to host' >&2; exit 255 ;;
 *10.0.0.4*--json=true*) echo holdfast-deploy; echo '{"version": "v1.0.0", "max_level": 10}'; exit ;;
 *10.0.0.4*) echo holdfast-deploy; echo 'the status of n4'; exit ;;
-*10.0.0.2*status*) sleep 0.1 ;;
 *--clear*) echo cut >>cuts; exit 255 ;;
 esac
 TZ=UTC PATH=$PWD/../machine:$PATH exec sh -c "$last"`,
 		"machine/sudo": `shift; exec "$@"`,
-		"machine/holdfast": `case "$*" in status*--json=true) exec echo '{"max_level": 99}' ;; esac
+		"machine/holdfast": `case "$*" in status*--json=true) exec echo '{"max_level": 99, "members": [{"name": "n1", "connected": false}]}' ;;
+status*) echo '  n1           gone       store unknown' ;; esac
 printf '[%s]' "$@"; cat; echo " in $TZ"`,
 	} {
 		must(t, os.WriteFile(l.path(name), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
