@@ -3,10 +3,12 @@ package cli
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"slices"
 	"strings"
 	"syscall"
@@ -92,11 +94,16 @@ func runAtMember(cmd *cobra.Command, args []string, member string, command remot
 	if cmd.Flag("yes") != nil {
 		command.In = cmd.InOrStdin()
 	}
+	isEndless := cmd.Flags().Changed("watch") || cmd.Flags().Changed("follow")
 	// With a terminal, Ctrl-C also ends the command on the machine.
-	command.OnTerminal = isTerminal(command.Out) && (cmd.Flags().Changed("watch") || cmd.Flags().Changed("follow"))
+	command.OnTerminal = isTerminal(command.Out) && isEndless
 	command.Errors = cmd.ErrOrStderr()
 	err := command.Run(cmd.Context(), slices.Concat(words, []string{"--"}, args)...)
-	if _, isLost := errors.AsType[*remote.UnreachableError](err); isLost {
+	_, isLost := errors.AsType[*remote.UnreachableError](err)
+	if isLost && isEndless {
+		return runError{fmt.Errorf("%s has gone away; run the command again to go on at a member that is up", member)}
+	}
+	if isLost {
 		return runError{fmt.Errorf("the connection to %s has ended, so it is unknown whether the command has run there", member)}
 	}
 	if remote.HasExitCode(err, exitUsage) {
@@ -106,6 +113,14 @@ func runAtMember(cmd *cobra.Command, args []string, member string, command remot
 		return runError{fmt.Errorf("the command has failed at %s", member)}
 	}
 	return nil
+}
+
+// untilCtrlC returns the context of an endless command that may run at a member. It leaves the other signals fatal. A machine that
+// shuts down sends those, and the workstation must not take that for a success.
+func untilCtrlC(parent context.Context) (context.Context, context.CancelFunc) {
+	ctx, stop := signal.NotifyContext(parent, os.Interrupt)
+	context.AfterFunc(ctx, stop) // a second Ctrl-C ends a command that hangs
+	return ctx, stop
 }
 
 // localZone returns a name for the time zone of this machine. For a zone without a name, it is that of the present offset.

@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"io"
 	"net/netip"
-	"os"
-	"os/signal"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -60,7 +57,7 @@ Only root and the node's account may use this command.`,
 		if !*asJSON && !flags.Changed("limit") {
 			filter.Limit = watchedClients
 		}
-		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+		ctx, stop := untilCtrlC(cmd.Context())
 		defer stop()
 		return repeatFrames(ctx, cmd.OutOrStdout(), *asJSON, *interval, func() string {
 			latest, _ := monitor() // a restart during a watch may move the monitor

@@ -36,7 +36,7 @@ the oldest first. Each line has the time in your zone, and the members that saw 
 		if !*follow {
 			return node.PrintEvents(cmd.OutOrStdout(), address, since, *asJSON)
 		}
-		ctx, stop := untilSignal(cmd.Context())
+		ctx, stop := untilCtrlC(cmd.Context())
 		defer stop()
 		current := func() string {
 			latest, _ := monitor()

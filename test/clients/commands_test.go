@@ -169,6 +169,7 @@ case "$*" in
 *10.0.0.3*) echo 'No route to host' >&2; exit 255 ;;
 *10.0.0.4*--json=true*) echo holdfast-deploy; echo '{"version": "v1.0.0", "max_level": 10}'; exit ;;
 *10.0.0.4*) echo holdfast-deploy; echo 'the status of n4'; exit ;;
+*--follow*) echo holdfast-deploy; echo 'an event'; exit 255 ;;
 *--clear*) echo cut >>cuts; exit 255 ;;
 esac
 TZ=UTC PATH=$PWD/../machine:$PATH exec sh -c "$last"`,
@@ -185,9 +186,24 @@ printf '[%s]' "$@"; cat; echo " in $TZ"`,
 		l.enter(withSSH+"holdfast "+command+" </dev/null", "["+command+"][--monitor=127.0.0.1:8222][--]")
 	}
 	l.enter(withSSH+"TZ=Asia/Tokyo holdfast events </dev/null", " in Asia/Tokyo")
+	l.enter(withSSH+"holdfast events --follow || echo code $?", "an event", "n2 has gone away", "code 1")
 	l.enter(withSSH+`echo yes | holdfast sessions delete -- "-a'; \$(b)"`, "[sessions][delete][--monitor=127.0.0.1:8222][--][-a'; $(b)]yes")
 	l.enter(withSSH+"! holdfast losses --clear --yes && wc -l <cuts", "unknown whether the command has run", "1\n")
 	l.enter(withSSH+`printf '%s = "10.0.0.4"\n' n1 n2 >ssh.toml; ! holdfast upgrade --finalize --yes`, "n4 (10.0.0.4): it still runs holdfast v1.0.0", "holdfast deploy")
+}
+
+// A machine that shuts down sends these signals. Through ssh, the exit code is all that tells them from Ctrl-C.
+func TestOnlyCtrlCEndsFollowingWithSuccess(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	l := newLaptop(t)
+	l.serve("holdfast run")
+	for _, command := range []string{"events --follow", "clients --watch"} {
+		for signal, code := range map[string]string{"INT": "0", "TERM": "143", "HUP": "129"} {
+			l.enter(`rm -f out; (until [ -s out ]; do sleep 0.1; done; kill -`+signal+` $(cat pid)) &
+sh -c 'echo $$ >pid; exec env --default-signal holdfast `+command+` >out' && echo code 0 || echo code $?`, "code "+code+"\n")
+		}
+	}
 }
 
 func TestASessionIsDeletedAsTheManualSays(t *testing.T) {
