@@ -66,6 +66,8 @@ var (
 		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate, NextStart, Bridge, MQTTSettings,
 		MQTTListener, LostBackup, ContainerMemory,
 	}
+	// LossKinds are the problems that count lost messages. Their texts change only with the losses, and not with time.
+	LossKinds = []string{LostWrites, DeclaredLosses, Gap, "lost_messages", "mqtt_lost_messages", "skipped_messages", "refused_messages"}
 )
 
 // FindingKind is a kind of finding, with a title that names nothing.

@@ -48,7 +48,7 @@ func hashOf(text string) string {
 	return fmt.Sprintf("%016x", hash.Sum64())
 }
 
-// line is an occurrence, or a series of them. Its end, if it has one, is that of the last occurrence.
+// line is an occurrence, or a series of them. Its text and its end, if it has one, are those of the last occurrence.
 type line struct {
 	key
 	ID    string `json:"id"`
@@ -72,6 +72,8 @@ type line struct {
 	IsFirstLate bool `json:"first_late,omitempty"`
 	// IsEndLate says that the line has ended at some time before End.
 	IsEndLate bool `json:"late,omitempty"`
+	// Continues marks a change of a loss that has an open line already.
+	Continues bool `json:"continues,omitempty"`
 
 	// present is the text of an open problem, and presentAt the time since the boot at which it has got that. They are not
 	// written, because an idle node writes nothing, although the age in a text grows.
@@ -82,10 +84,29 @@ type line struct {
 	stored
 }
 
-func (l *line) follow(text string, up time.Duration) {
-	if text = shortened(text, maxTextBytes); text != cmp.Or(l.present, l.Text) {
-		l.present, l.presentAt = text, up
+func (l *line) follow(text string, up time.Duration) (hasChanged bool) {
+	text = shortened(text, maxTextBytes)
+	if text == cmp.Or(l.present, l.Text) {
+		return false
 	}
+	l.present, l.presentAt = text, up
+	return true
+}
+
+func (l *line) isLoss() bool { return slices.Contains(health.LossKinds, l.Kind) }
+
+// addFurtherLoss gives the present text of an open loss a line of its own, so that its time is written too.
+func (b *book) addFurtherLoss(open *line) {
+	k := open.key
+	k.Subject = hashOf("further " + k.Subject)
+	further := b.occurrence(k, "now: "+open.present)
+	further.Continues = true
+	for _, l := range b.lines { // a new run finds the text that the last run has recorded
+		if l.key == k && l.Text == further.Text && compareMoments(l.Last, open.Last) >= 0 {
+			return
+		}
+	}
+	b.add(further)
 }
 
 type sample struct {
@@ -160,7 +181,7 @@ func (b *book) add(l *line) *line {
 		first.Count, first.Replaces = first.Count+later.Count, append(first.Replaces, later.ID)
 		b.remove(later)
 	}
-	first.Count, first.Last = first.Count+l.Count, l.Last
+	first.Count, first.Last, first.Text = first.Count+l.Count, l.Last, l.Text
 	first.takeEnd(l)
 	return first
 }
@@ -255,7 +276,7 @@ func (b *book) events(member string, since time.Time) (all []events.Event) {
 		if isWanted(l.Last) || l.IsOpen && l.isSeen {
 			all = append(all, b.beginningOf(l, e))
 		}
-		if at := (moment{b.now.Boot, l.presentAt}); l.IsOpen && l.present != "" && isWanted(at) {
+		if at := (moment{b.now.Boot, l.presentAt}); l.IsOpen && l.present != "" && !l.isLoss() && isWanted(at) {
 			still := e
 			still.ID, still.Time, still.Continues, still.Text = l.ID+"-still", b.date(at), true, "still: "+l.present
 			all = append(all, still)
@@ -284,6 +305,7 @@ func (b *book) periodOf(l *line) events.Period {
 
 func (b *book) beginningOf(l *line, e events.Event) events.Event {
 	e.ID, e.Time, e.Text, e.IsOpen = l.ID, b.date(l.First), l.Text, l.IsOpen && l.isSeen
+	e.Continues = l.Continues
 	if l.IsFirstLate {
 		e.Text = "now listed: " + e.Text
 	}

@@ -21,8 +21,8 @@ const MaxSampleBytes = 400
 const (
 	// watchInterval is the pause between two looks at the status, and between two writes.
 	watchInterval = time.Second
-	// longPause is the time without a look that counts as an event.
-	longPause = 10 * time.Second
+	// longPause is the time without a look that counts as an outage. After that time, the status says so too.
+	longPause = nodestatus.StallTimeout
 	// retryPause follows a failed write.
 	retryPause = time.Minute
 	// closeTimeout is how long a stop waits for the file's disk.
@@ -125,8 +125,14 @@ func (j *Journal) Open(places func() []Place, keys wal.Keys) {
 // notePause takes the time of the last tick, and returns the present one.
 func (j *Journal) notePause(last time.Duration) time.Duration {
 	now := j.options.Clock().Up
-	if now-last >= longPause {
-		j.Add(events.Paused, "runs again, after its process or its machine was paused for "+formatDuration(now-last))
+	if now-last < longPause {
+		return now
+	}
+	j.Add(events.Paused, "runs again, after its process or its machine was paused for "+formatDuration(now-last))
+	j.lock()
+	defer j.mu.Unlock()
+	if j.isWatched {
+		j.watcher.observePause(j.book, last)
 	}
 	return now
 }

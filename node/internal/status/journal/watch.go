@@ -67,10 +67,14 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 	for _, p := range w.problems {
 		texts[p.began] = p.text
 	}
+	var losses []*line
 	for _, l := range b.lines {
 		l.isSeen = lasts[l.key]
 		if l.IsOpen && texts[l.key] != "" {
-			l.follow(texts[l.key], b.now.Up)
+			hasChanged := l.follow(texts[l.key], b.now.Up)
+			if hasChanged && l.isLoss() {
+				losses = append(losses, l)
+			}
 		}
 		if !l.IsOpen || lasts[l.key] || mayBeUnlisted(s, l.key) {
 			continue
@@ -86,6 +90,9 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 				delete(w.isLinkDown, l.key)
 			}
 		}
+	}
+	for _, l := range losses {
+		b.addFurtherLoss(l)
 	}
 	w.last, w.lastAt, w.unseenFor = s, b.now.Up, unseenFor
 }
@@ -124,8 +131,18 @@ func (w *watcher) observeLinks(b *book, s *nodestatus.Status, lasts map[key]bool
 	}
 }
 
+var notServing = key{Kind: events.NotServing, Severity: health.Alarm}
+
+// observePause begins an outage at the last look before a pause. No status can tell that time, because nothing ran.
+func (w *watcher) observePause(b *book, since time.Duration) {
+	if w.last != nil && !w.isLinkDown[notServing] {
+		w.isLinkDown[notServing] = true
+		b.add(opening(b, notServing, "does not serve: its process or its machine is paused", since))
+	}
+}
+
 func linksOf(s *nodestatus.Status) []link {
-	all := []link{{key{Kind: events.NotServing, Severity: health.Alarm}, s.Serving, strings.TrimSuffix("does not serve: "+s.Waiting, ": "), "serves again"}}
+	all := []link{{notServing, s.Serving, strings.TrimSuffix("does not serve: "+s.Waiting, ": "), "serves again"}}
 	for i := range s.Members {
 		m := &s.Members[i]
 		if m.Name != s.Name {

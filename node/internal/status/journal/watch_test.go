@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -176,14 +177,14 @@ func TestARestoreOntoAnEmptyMachineDoesNotSayThatNothingIsLost(t *testing.T) {
 
 func TestALastingProblemShowsItsPresentText(t *testing.T) {
 	r := newRig(t).run()
-	for _, text := range []string{"1 message lost", "5001 messages lost", "5001 messages lost"} {
-		r.warn(health.Gap, text)
+	for _, text := range []string{"1 message behind", "5001 messages behind", "5001 messages behind"} {
+		r.warn(health.Source, text)
 		r.pass(time.Hour)
 	}
 	r.expect(`
 01:00:02 started
-02:00:02 1 message lost
-03:00:02 still: 5001 messages lost`)
+02:00:02 1 message behind
+03:00:02 still: 5001 messages behind`)
 }
 
 func TestALongTextLosesItsWholeRemedy(t *testing.T) {
@@ -290,4 +291,60 @@ func TestAFindingDoesNotEndOrBeginByItsPlaceInTheList(t *testing.T) {
 07:00:04 no longer reports: a has no worker
 07:00:04 ended, after 4 h 0 min: ` + more + `
 08:00:04 ended, after at least 4 h 0 min: b has no worker`)
+}
+
+func TestAPauseCountsAsAnOutageFromItsBeginning(t *testing.T) {
+	for _, servesAtOnce := range []bool{false, true} {
+		r := newRig(t).run()
+		last := r.options.Clock().Up
+		r.now = r.now.Add(10 * time.Minute)
+		r.notePause(last)
+		r.status.Serving = servesAtOnce
+		r.pass(0)
+		r.status.Serving = true
+		r.pass(0)
+		r.expect(`
+01:00:02 started
+01:00:02 does not serve: its process or its machine is paused
+01:10:02 runs again, after its process or its machine was paused for 10 min
+01:10:02 serves again, after 10 min`)
+	}
+}
+
+func TestALaterLossKeepsItsTimeOverARestartAndAfterTheEnd(t *testing.T) {
+	r := newRig(t).run()
+	lose := func(after time.Duration, messages int) {
+		r.status.Findings = []nodestatus.Finding{{Kind: findings.LostMessages, Consumer: "c", Cause: fmt.Sprint("c has lost ", messages)}}
+		r.pass(after)
+	}
+	lose(time.Hour, 1)
+	lose(2*time.Hour, 5001)
+	lose(time.Hour, 5001)
+	r.run()
+	lose(time.Hour, 6000)
+	for i := range 99 {
+		lose(time.Second, 6001+i)
+	}
+	r.status.Findings = nil
+	r.pass(time.Hour)
+	r.expect(`
+01:00:02 started
+02:00:02 c has lost 1
+04:00:02 now: c has lost 5001
+05:00:04 started after a crash; it stopped some time after 04:00 UTC
+06:00:04 now: c has lost 6099 (100 times until 06:01:43)
+07:01:43 ended, after 5 h 1 min: c has lost 6099`)
+}
+
+func TestASecondGapOfAStreamHasItsOwnTime(t *testing.T) {
+	r := newRig(t).run()
+	r.warn(health.Gap, "lacks sequences 1-2")
+	r.pass(time.Hour)
+	r.warn(health.Gap, "lacks sequences 1-2", "lacks sequences 7-5000")
+	r.pass(time.Hour)
+	r.run().expect(`
+01:00:02 started
+02:00:02 lacks sequences 1-2
+03:00:02 now: lacks sequences 7-5000
+03:00:04 started after a crash; it stopped some time after 03:00 UTC`)
 }

@@ -43,21 +43,21 @@ func (b *Board) PublishStopping() {
 	b.status.Store(end.judged())
 }
 
-// stallTimeout is the age at which a status no longer counts as serving.
-const stallTimeout = 5 * time.Second
+// StallTimeout is the age at which a status no longer counts as serving.
+const StallTimeout = 5 * time.Second
 
 // stoppingReason is Status.Waiting of a node that closes its store.
 const stoppingReason = "the node is stopping"
 
 // Status returns the last published status, or nil if there is none. If the status is older than
-// stallTimeout, the event loop is blocked. The result then says that the node does not serve, and names the step.
+// StallTimeout, the event loop is blocked. The result then says that the node does not serve, and names the step.
 func (b *Board) Status() *Status {
 	s := b.status.Load()
 	if s == nil {
 		return nil
 	}
 	age := b.Uptime() - time.Duration(s.UptimeSeconds*float64(time.Second))
-	if age < stallTimeout || s.Waiting == stoppingReason {
+	if age < StallTimeout || s.Waiting == stoppingReason {
 		return s
 	}
 	stalled := *s

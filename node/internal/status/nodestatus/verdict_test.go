@@ -34,7 +34,7 @@ func TestTheTextOpensWithAVerdict(t *testing.T) {
 
 func TestTheVerdictOfAStalledOrStoppingNodeIsNotHealthy(t *testing.T) {
 	for name, end := range map[string]func(*Board){
-		"stalled":  func(b *Board) { b.started = b.started.Add(-stallTimeout) },
+		"stalled":  func(b *Board) { b.started = b.started.Add(-StallTimeout) },
 		"stopping": (*Board).PublishStopping,
 	} {
 		board := NewBoard()
