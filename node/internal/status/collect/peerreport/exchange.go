@@ -84,6 +84,8 @@ type BackupMaker struct {
 	Member string `json:"member"`
 	// Cluster is the first founding in the backup. A restore keeps it, and a total loss does not.
 	Cluster protocol.AttemptID `json:"cluster"`
+	// Renames counts the changes of that member's name since the backup.
+	Renames int `json:"renames,omitempty"`
 	// HasLostStore is true once that member has found that it no longer knows of the backup.
 	HasLostStore bool `json:"has_lost_store,omitempty"`
 }

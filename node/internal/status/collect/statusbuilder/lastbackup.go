@@ -28,7 +28,7 @@ const clockSlack = 10 * time.Minute
 //
 // It is for operators only. It is not in the log: members report it to each other, and each keeps the latest in the files of
 // lastBackupFiles. A file that is lost or unreadable means that no backup is known. The first line of a file is the time.
-// From the level feature.BackupMaker on, a second line has the peerreport.BackupMaker as JSON.
+// From the level feature.BackupMaker on, a second line has a storedMaker as JSON.
 type lastBackup struct {
 	member string
 	paths  []string
@@ -46,6 +46,23 @@ type lastBackup struct {
 type backupNote struct {
 	time  time.Time // in whole seconds and UTC; zero for none
 	maker peerreport.BackupMaker
+}
+
+type storedMaker struct {
+	peerreport.BackupMaker
+	// Writer is the member that has written the file, by the name that it had then.
+	Writer string `json:"writer"`
+}
+
+// readMaker returns the maker in a file of a member. If that is the member itself, it gets the member's present name.
+func readMaker(text, member string) peerreport.BackupMaker {
+	var stored storedMaker
+	_ = json.NewDecoder(strings.NewReader(text)).Decode(&stored) // without it, the maker is unknown
+	if stored.Member != "" && stored.Member == stored.Writer && stored.Member != member {
+		stored.Member = member
+		stored.Renames++
+	}
+	return stored.BackupMaker
 }
 
 // lastBackupFiles returns the files in which a member keeps the time. A boot erases a RAM disk, so such a member
@@ -66,8 +83,7 @@ func openLastBackup(member string, paths []string, logger *slog.Logger) *lastBac
 		texts = append(texts, string(text))
 		first, rest, _ := strings.Cut(string(text), "\n")
 		if at, err := time.Parse(time.RFC3339, strings.TrimSpace(first)); err == nil && at.After(r.last.time) {
-			r.last = backupNote{time: at.UTC()}
-			_ = json.NewDecoder(strings.NewReader(rest)).Decode(&r.last.maker) // without it, the maker is unknown
+			r.last = backupNote{at.UTC(), readMaker(rest, member)}
 		}
 	}
 	r.remembered = r.last.time
@@ -105,7 +121,9 @@ func (r *lastBackup) Note(heard backupNote, now time.Time) {
 	if heard.maker.Member == r.member && heard.time.After(r.remembered) {
 		heard.maker.HasLostStore = true
 	}
-	knowsMore := r.last.maker.Member == "" || heard.maker.HasLostStore
+	// A new member may have taken the maker's former name. It lacks the time too, but has lost nothing.
+	known := r.last.maker
+	knowsMore := known.Member == "" || heard.maker.Renames > known.Renames || heard.maker.Renames == known.Renames && heard.maker.HasLostStore
 	if heard.time.After(r.last.time) || r.last.time.After(limit) || heard.time.Equal(r.last.time) && knowsMore {
 		r.last = heard
 	}
@@ -119,7 +137,7 @@ func (r *lastBackup) Save(level int) {
 	last := r.Last()
 	text := last.time.Format(time.RFC3339) + "\n"
 	if last.maker.Member != "" && level >= feature.BackupMaker {
-		maker, _ := json.Marshal(last.maker) // of a string, a number and a flag
+		maker, _ := json.Marshal(storedMaker{last.maker, r.member}) // of strings, numbers and a flag
 		text += string(maker) + "\n"
 	}
 	if text == r.saved || last.time.IsZero() || level < feature.LastBackupFile {

@@ -93,3 +93,33 @@ func TestABackupIsDoubtedAfterATotalLossAndWhenItsMemberHasLeft(t *testing.T) {
 		}
 	}
 }
+
+func TestABackupFollowsItsMemberToANewName(t *testing.T) {
+	files := map[string][]string{}
+	open := func(machine, member string) *lastBackup {
+		if files[machine] == nil {
+			files[machine] = []string{filepath.Join(t.TempDir(), lastBackupFile)}
+		}
+		return openLastBackup(member, files[machine], quiet)
+	}
+	maker, other := open("a", "n1"), open("b", "n2")
+	maker.NoteOwn(noon, 7, noon)
+	other.Note(maker.Last(), noon)
+	maker.Save(feature.BackupMaker)
+	other.Save(feature.BackupMaker)
+
+	all := []*lastBackup{open("c", "n1"), open("b", "n5"), open("a", "n4")} // a new machine takes the old name
+	for _, from := range []int{1, 0, 2, 0, 1} {
+		for _, r := range all {
+			r.Note(all[from].Last(), noon)
+			r.Save(feature.BackupMaker)
+		}
+	}
+	for _, r := range append(all, open("a", "n4")) {
+		s := &nodestatus.Status{Members: []nodestatus.MemberStatus{{Name: "n1"}, {Name: "n4"}, {Name: "n5"}}}
+		r.describe(s, []protocol.Founding{{Attempt: protocol.Attempt{ID: 7}}})
+		if s.LastBackupMember != "n4" || s.LastBackupDoubt != "" {
+			t.Errorf("%s says that the backup is on %s, and doubts it: %q", r.member, s.LastBackupMember, s.LastBackupDoubt)
+		}
+	}
+}
