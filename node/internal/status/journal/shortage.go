@@ -32,7 +32,8 @@ func (w *watcher) observeCauses(b *book, s *nodestatus.Status) {
 		}
 		text := shortages[p.Kind] + p.LikelyCause.Text
 		k := keyOf(events.LikelyCause, "", p.LikelyCause.Account, withoutFigures(text))
-		if named[k] = true; !w.causes[k] {
+		named[k] = true
+		if !w.causes[k] {
 			b.add(b.occurrence(k, text))
 		}
 	}

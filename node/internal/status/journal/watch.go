@@ -274,7 +274,7 @@ func compareFacts(b *book, s *nodestatus.Status) {
 	if changed("release", s.Version) != "" {
 		add(events.Upgrade, s.Version, "runs another release: "+s.Version)
 	}
-	for _, text := range newFoundings(b, s.Foundings) {
+	for _, text := range newFoundings(b, s.NotableFoundings) {
 		add(events.Founding, text, "the cluster has a new lineage: "+text)
 		changed("store", s.Store) // a founding gives a new store, which is no healing
 	}
@@ -306,15 +306,13 @@ func newFoundings(b *book, all []string) (added []string) {
 	const name, remembered = "foundings", 24 // a restore brings earlier ones back
 	known := strings.Fields(b.facts.Values[name])
 	isFirst := len(known) == 0
-	for i, text := range all {
+	for _, text := range all {
 		if slices.Contains(known, hashOf(text)) {
 			continue
 		}
 		known = append(known[max(len(known)+1-remembered, 0):], hashOf(text))
 		b.facts.Values[name], b.facts.isSaved = strings.Join(known, " "), false
-		// A restored store founds once more at its start. That step loses nothing, but saying so would hide what the restore has lost.
-		isSequel := i > 0 && strings.Contains(all[i-1], " restored") && strings.HasSuffix(text, "no acknowledged write is lost")
-		if !isFirst && !isSequel {
+		if !isFirst {
 			added = append(added, text)
 		}
 	}

@@ -118,14 +118,14 @@ func TestAProblemOutlastsARestartOnlyIfItShowsAgain(t *testing.T) {
 
 func TestChangesBetweenTwoRunsAreEvents(t *testing.T) {
 	r := newRig(t)
-	r.status.Upgrade, r.status.Foundings = &nodestatus.UpgradeStatus{}, []string{"epoch 1"}
+	r.status.Upgrade, r.status.NotableFoundings = &nodestatus.UpgradeStatus{}, []string{"epoch 1"}
 	r.status.Members = []nodestatus.MemberStatus{{Name: "n1"}, {Name: "n2", Connected: true}}
 	r.run()
 	r.status.Members[1].Connected = false
 	r.pass(time.Second)
 	r.status.Version, r.status.Store, r.status.Upgrade, r.status.Members = "1.2", "b", nil, r.status.Members[:1]
 	r.run()
-	r.status.Store, r.status.Lineage, r.status.Foundings, r.status.Reloads = "c", "2/b", []string{"epoch 1", "epoch 2"}, 1
+	r.status.Store, r.status.Lineage, r.status.NotableFoundings, r.status.Reloads = "c", "2/b", []string{"epoch 1", "epoch 2"}, 1
 	r.pass(time.Hour)
 	r.expect(`
 01:00:02 started
@@ -142,10 +142,10 @@ func TestChangesBetweenTwoRunsAreEvents(t *testing.T) {
 
 func TestAFoundingIsAnEventBeforeTheClusterServesAndNamesTheLossOfARestore(t *testing.T) {
 	r := newRig(t)
-	r.status.Foundings = []string{"epoch 1"}
+	r.status.NotableFoundings = []string{"epoch 1"}
 	r.run()
 	r.status.Serving, r.status.Store = false, "restored"
-	r.status.Foundings = []string{"epoch 1", "epoch 2 restored; later writes are not in it", "epoch 3 founded; no acknowledged write is lost"}
+	r.status.NotableFoundings = []string{"epoch 1", "epoch 2 restored; later writes are not in it"}
 	r.pass(time.Second)
 	if got := r.ofKind(events.Founding); len(got) != 1 || !strings.HasSuffix(got[0].Text, "later writes are not in it") {
 		t.Errorf("got %+v", got)
@@ -156,22 +156,11 @@ func TestAFoundingIsAnEventBeforeTheClusterServesAndNamesTheLossOfARestore(t *te
 		t.Errorf("got %+v", got)
 	}
 	for _, foundings := range [][]string{{"a wipe"}, {"epoch 1", "a second restore"}} {
-		r.status.Foundings = foundings
+		r.status.NotableFoundings = foundings
 		r.pass(time.Second)
 	}
 	if got := r.ofKind(events.Founding); len(got) != 3 {
 		t.Errorf("a restore has repeated the backup's foundings: %+v", got)
-	}
-}
-
-func TestARestoreOntoAnEmptyMachineDoesNotSayThatNothingIsLost(t *testing.T) {
-	r := newRig(t)
-	r.status.Foundings = []string{"epoch 1", "epoch 2 restored; later writes are not in it"}
-	r.run()
-	r.status.Foundings = append(r.status.Foundings, "epoch 3 founded; no acknowledged write is lost")
-	r.pass(time.Second)
-	if got := r.ofKind(events.Founding); len(got) > 0 {
-		t.Errorf("got %+v", got)
 	}
 }
 

@@ -94,6 +94,9 @@ type Status struct {
 	// Foundings describes what each founding of the lineage kept and lost. It lists the last ten
 	// at most, oldest first.
 	Foundings []string `json:"foundings"`
+	// NotableFoundings is Foundings without the one with which a restored store starts. That founding loses nothing, but an
+	// event that said so would hide what the restore has lost.
+	NotableFoundings []string `json:"-"`
 	// LossyFoundings counts all foundings that may have lost data.
 	LossyFoundings int `json:"lossy_foundings"`
 	// LostMessages counts acknowledged messages that the cluster has lost and that a quarantined

@@ -37,7 +37,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	s.FullStore, s.LargestInMemory = o.streams.fullStore(s, m), o.holders.inBudget
 	s.Repairs, s.CompressionSavedBytes = o.noteRepairs(), m.Store().Saved()
 	s.ScrubbedBytes, s.ScrubRounds = m.Scrubbed()
-	s.Foundings, s.LossyFoundings = o.foundings.describe(local.Foundings)
+	o.foundings.describe(s, local.Foundings)
 	view := m.View()
 	s.Waiting, s.MemberListChange, s.SecretRotation = view.Waiting, view.ListChange, o.peers.SecretRotation()
 	losses, lostMessages := m.Losses()
@@ -91,26 +91,35 @@ const shownFoundings = 10
 type foundingHistory struct {
 	last         protocol.Founding
 	descriptions []string
+	notable      []string
 	lossy        int
 }
 
-func (h *foundingHistory) describe(foundings []protocol.Founding) (descriptions []string, lossy int) {
+func (h *foundingHistory) describe(s *nodestatus.Status, foundings []protocol.Founding) {
 	if len(foundings) == 0 {
 		*h = foundingHistory{}
-		return []string{}, 0
+		s.Foundings = []string{}
+		return
 	}
 	if last := foundings[len(foundings)-1]; h.last != last {
 		*h = foundingHistory{last: last}
 		for i, f := range foundings {
-			if f.Loss != (protocol.Loss{}) {
+			isLossy := f.Loss != (protocol.Loss{})
+			if isLossy {
 				h.lossy++
 			}
-			if i >= len(foundings)-shownFoundings {
-				h.descriptions = append(h.descriptions, mesh.Account(f))
+			if i < len(foundings)-shownFoundings {
+				continue
+			}
+			text := mesh.Account(f)
+			h.descriptions = append(h.descriptions, text)
+			followsRestore := i > 0 && foundings[i-1].Voter.IsBackup()
+			if !followsRestore || isLossy || f.FromArchive || f.Voter.IsBackup() {
+				h.notable = append(h.notable, text)
 			}
 		}
 	}
-	return h.descriptions, h.lossy
+	s.Foundings, s.NotableFoundings, s.LossyFoundings = h.descriptions, h.notable, h.lossy
 }
 
 func (o *Observer) memberStatus(member *mesh.MemberView, voters protocol.Configuration) nodestatus.MemberStatus {
