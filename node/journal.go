@@ -2,13 +2,16 @@ package node
 
 import (
 	"cmp"
+	"fmt"
 	"path/filepath"
 	"time"
 
 	"holdfast/internal/feature"
 	"holdfast/internal/host/mounts"
 	"holdfast/node/internal/process/host"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/status/collect/statusbuilder"
+	"holdfast/node/internal/status/collect/workmeter"
 	"holdfast/node/internal/status/events"
 	"holdfast/node/internal/status/journal"
 )
@@ -53,6 +56,33 @@ func (n *Node) noteRestore() {
 			n.journal.Add(events.Restore, "has a store that was restored from a backup")
 		}
 	}
+}
+
+// recordingMeter is the member's meter, which also turns deletions and purges into events.
+type recordingMeter struct {
+	*workmeter.Meter
+	journal *journal.Journal
+}
+
+// RecordRemoval leaves the consumer out of the event's subject, so that a program whose consumers come and go gets one line.
+func (m recordingMeter) RecordRemoval(r frontend.Removal) {
+	stream := fmt.Sprintf("stream %q of account %s", r.Stream, r.Account)
+	var kind, text string
+	switch r.Kind {
+	case frontend.StreamDeleted:
+		kind, text = events.StreamDeleted, "deleted "+stream
+	case frontend.StreamPurged:
+		kind, text = events.StreamPurged, "purged all messages of "+stream
+	case frontend.StreamPartlyPurged:
+		kind, text = events.StreamPurged, "purged messages of "+stream
+	case frontend.ConsumerDeleted:
+		kind, text = events.ConsumerDeleted, fmt.Sprintf("deleted a durable consumer of %s, %q,", stream, r.Consumer)
+	}
+	requester := "a client"
+	if r.User != "" {
+		requester = fmt.Sprintf("user %q", r.User)
+	}
+	m.journal.AddAbout(kind, r.Account, fmt.Sprintf("%d %q %q", r.Kind, r.Stream, r.User), text+" at the request of "+requester)
 }
 
 // followStoreLevel runs on the loop. Release 1.0 would not heal in a directory with a file that it does not know.

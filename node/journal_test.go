@@ -2,16 +2,22 @@ package node_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/crypto/bcrypt"
+
 	"holdfast/internal/host/mounts"
 	"holdfast/node"
+	"holdfast/node/internal/status/events"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
 )
@@ -52,6 +58,58 @@ func TestAWipedMemberKeepsItsEvents(t *testing.T) {
 	awaitEvents(t, leader, "has no connection to "+name)
 	nodes.Start()
 	awaitEvents(t, leader, name+" made a backup", name+" started after a crash", name+" has healed", "is connected to "+name+" again")
+}
+
+func TestDeletionsAndPurgesAreEventsAndALoopTakesOneLine(t *testing.T) {
+	t.Parallel()
+	hash, err := bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := inprocess.Start(t, servers.Cluster{Tables: strings.ReplaceAll(jobUsers, "HASH", string(hash))})
+	s, ctx := newJobSite(t, n, "admin"), t.Context()
+	worker, err := jetstream.New(s.login(n, "worker"))
+	s.must(err)
+	bucket, err := s.js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "totals"})
+	s.must(err)
+	totals, err := worker.Stream(ctx, "KV_totals")
+	s.must(err)
+	for i := range 20 {
+		_, err = bucket.Put(ctx, fmt.Sprint(i), nil)
+		s.must(err)
+		s.must(totals.Purge(ctx, jetstream.WithPurgeSubject(fmt.Sprint("$KV.totals.", i))))
+	}
+	s.must(totals.Purge(ctx, jetstream.WithPurgeSubject("$KV.totals.none")))
+	jobs, err := s.js.Stream(ctx, "JOBS")
+	s.must(err)
+	s.nextJob()
+	s.must(jobs.Purge(ctx))
+	s.must(jobs.Purge(ctx)) // removes nothing
+	ephemeral, err := jobs.CreateConsumer(ctx, jetstream.ConsumerConfig{})
+	s.must(err)
+	s.must(jobs.DeleteConsumer(ctx, ephemeral.CachedInfo().Name))
+	s.must(jobs.DeleteConsumer(ctx, "work"))
+	s.must(s.js.DeleteStream(ctx, "OUT"))
+
+	var out bytes.Buffer
+	var list events.List
+	s.must(node.PrintEvents(&out, n.MonitorAddr().String(), time.Time{}, true))
+	s.must(json.Unmarshal(out.Bytes(), &list))
+	var got []string
+	for _, e := range list.Events {
+		if e.Account == "$G" && e.Severity == "" {
+			got = append(got, fmt.Sprint(e.Kind, " ", e.Count, " ", e.Text))
+		}
+	}
+	want := []string{
+		`stream_purged 20 purged messages of stream "KV_totals" of account $G at the request of user "worker"`,
+		`stream_purged 0 purged all messages of stream "JOBS" of account $G at the request of a client`,
+		`consumer_deleted 0 deleted a durable consumer of stream "JOBS" of account $G, "work", at the request of a client`,
+		`stream_deleted 0 deleted stream "OUT" of account $G at the request of a client`,
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 func TestEventsGoIntoTheStoreIfTheRecordHasNoPlace(t *testing.T) {

@@ -222,7 +222,7 @@ func (n *Node) openMember() (err error) {
 		},
 		MaxQueued: jetstream.MaxQueuedWithin(memory), TailBytes: buffers.MessageCache.Of(memory), FeedBytes: buffers.RaftTail.Of(memory),
 		Now: func() int64 { return time.Now().UnixNano() }, Elapsed: n.uptime.Elapsed, IsHeapFull: natsembed.IsHeapFull,
-		Random: randomNumber, Restoring: n.notify.ReceivingSnapshot, Alive: n.opening.Reading, Logger: n.logger, Meter: n.meter,
+		Random: randomNumber, Restoring: n.notify.ReceivingSnapshot, Alive: n.opening.Reading, Logger: n.logger, Meter: recordingMeter{n.meter, n.journal},
 		Archives: n.archives.holds, Applied: n.archives.offer,
 		LocalArchive: n.record.LocalArchive(n.archives.local), Record: n.record.Keeper.Lineages,
 	})

@@ -121,6 +121,7 @@ func (b *fakeBus) Deliver(to, reply, header, payload []byte) {
 
 // fakeNode is a log that commits when it is told to.
 type fakeNode struct {
+	removals []frontend.Removal
 	level    byte // of the cluster
 	takes    int  // at most so many messages are forwarded in one go; 0: all
 	now      int64

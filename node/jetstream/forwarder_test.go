@@ -48,6 +48,10 @@ type forwardingNode struct {
 	f *fixture
 }
 
+func (n forwardingNode) RecordRemoval(r frontend.Removal) {
+	n.f.node.removals = append(n.f.node.removals, r)
+}
+
 func (n forwardingNode) Listen(subject, queue string, listens bool) {
 	n.f.member.leader.Listen(n.f.door.options.Account, subject, queue, listens)
 }

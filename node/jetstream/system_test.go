@@ -184,4 +184,7 @@ func TestAccountPurge(t *testing.T) {
 	if got := h.asked(wire.APIPrefix+"ACCOUNT.PURGE.NOBODY", ""); !strings.Contains(got, `"initiated":true`) {
 		t.Errorf("purge of nothing: %s", got)
 	}
+	if got := h.node.removals; len(got) != 2 || got[1].Account != "$G" || got[1].Stream != "X" {
+		t.Errorf("the events would name %+v", got)
+	}
 }

@@ -205,6 +205,14 @@ func (n *frontendNode) CountDeliveries(count int) {
 	}
 }
 
+var _ frontend.RemovalRecorder = (*frontendNode)(nil)
+
+func (n *frontendNode) RecordRemoval(removal frontend.Removal) {
+	if recorder, ok := n.session.options.Meter.(frontend.RemovalRecorder); ok {
+		recorder.RecordRemoval(removal)
+	}
+}
+
 func (n *frontendNode) Background(work, done func()) { n.session.Background(work, done) }
 
 func (n *frontendNode) Now() int64 { return n.session.clock.Now() }

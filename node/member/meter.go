@@ -8,7 +8,8 @@ import (
 )
 
 // Meter measures the work of a member as leader. Each entry is reported only by the member that
-// proposed it, so the figures of all members add up to those of the cluster.
+// proposed it, so the figures of all members add up to those of the cluster. A Meter that is a
+// frontend.RemovalRecorder also learns of deletions and purges.
 type Meter interface {
 	// Proposed reports that the member has appended a batch at index.
 	Proposed(index uint64)

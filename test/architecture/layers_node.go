@@ -21,7 +21,7 @@ var nodeLayers = map[string]layer{
 		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins", recovery + "archive", recovery + "archive/objects",
 		serving + "mosquittoimport", status + "collect/clients", status + "collect/streamstats", status + "collect/topics",
 		"internal/host/shell", "internal/mosquitto/database", serving + "ratelimit", status + "collect/history",
-		status + "journal", status + "events", "internal/feature", "internal/host/mounts",
+		status + "journal", status + "events", "internal/feature", "internal/host/mounts", serving + "frontend",
 	}},
 
 	serving + "httpapi": {imports: []string{

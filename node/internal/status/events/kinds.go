@@ -19,6 +19,11 @@ const (
 	Restore         = "restore"
 	LikelyCause     = "likely_cause" // of a shortage; apart from its alarm, which all accounts may see
 
+	// The leader records these requests once it has carried them out.
+	StreamDeleted   = "stream_deleted"
+	StreamPurged    = "stream_purged"
+	ConsumerDeleted = "consumer_deleted" // a durable one
+
 	// NoResponse comes from a Follower, and not from a member.
 	NoResponse = "no_response"
 

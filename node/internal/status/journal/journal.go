@@ -299,6 +299,14 @@ func (j *Journal) Add(kind, text string) {
 	j.book.add(j.book.occurrence(key{Kind: kind}, text))
 }
 
+// AddAbout is Add for an event about one account. Only events with the same subject count as repetitions. No event of
+// another member stands for it.
+func (j *Journal) AddAbout(kind, account, subject, text string) {
+	j.lock()
+	defer j.mu.Unlock()
+	j.book.add(j.book.occurrence(keyOf(kind, "", account, j.options.Member+" "+subject), text))
+}
+
 // Warn is Add for a failure.
 func (j *Journal) Warn(kind, text string) {
 	j.lock()

@@ -333,7 +333,11 @@ func (a *Service) consumerDelete(r *call) *server.ApiError {
 	a.acceptReceipt(r.Header, c)
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
 	a.Batcher.Builder().DeleteConsumer(c.Incarnation())
-	a.propose(r)
+	if c.Config().Durable == "" {
+		a.propose(r)
+	} else {
+		a.proposeRemoval(r, frontend.Removal{Kind: frontend.ConsumerDeleted, Stream: c.Stream().Name(), Consumer: c.Name()})
+	}
 	return nil
 }
 

@@ -31,7 +31,7 @@ func (a *Service) streamPurge(r *call) *server.ApiError {
 	default:
 		a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 		a.Batcher.Builder().PurgeStream(s.Incarnation(), body)
-		a.propose(r)
+		a.proposeRemoval(r, frontend.Removal{Kind: frontend.StreamPurged, Stream: s.Name()})
 	}
 	return nil
 }
@@ -67,6 +67,9 @@ func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStream
 	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	a.Batcher.Builder().PurgeStep(s.Incarnation(), step, body)
 	a.proposeWith(r, func(result *machine.Result) any {
+		if purged == 0 && result.Seq > 0 { // now, because this leader may not see the last step
+			a.recordRemoval(r, a.AccountName, frontend.Removal{Kind: frontend.StreamPartlyPurged, Stream: s.Name()})
+		}
 		purged += result.Seq
 		if result.Err == nil && (result.Seq == step || result.Unmet) {
 			bound(&body, result)

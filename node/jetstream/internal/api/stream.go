@@ -128,7 +128,7 @@ func (a *Service) streamDelete(r *call) *server.ApiError {
 	}
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
 	a.Batcher.Builder().DeleteStream(s.Incarnation())
-	a.propose(r)
+	a.proposeRemoval(r, frontend.Removal{Kind: frontend.StreamDeleted, Stream: s.Name()})
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
 )
 
 // The front end of the system account serves the requests of operators for the whole cluster, and
@@ -155,7 +156,14 @@ func (a *Service) accountPurge(r *call) any {
 		a.Batcher.MakeRoom(frontend.CommandOverhead)
 		a.Batcher.Builder().DeleteStream(s.Incarnation())
 	}
-	a.propose(r)
+	a.proposeWith(r, func(result *machine.Result) any {
+		for _, s := range streams {
+			if s.Account().Stream(s.Name()) != s {
+				a.recordRemoval(r, r.Args[0], frontend.Removal{Kind: frontend.StreamDeleted, Stream: s.Name()})
+			}
+		}
+		return r.endpoint.applied(&a.outcomes, r, result)
+	})
 	return nil
 }
 
