@@ -128,11 +128,12 @@ func (j *Journal) notePause(last time.Duration) time.Duration {
 	if now-last < longPause {
 		return now
 	}
-	j.Add(events.Paused, "runs again, after its process or its machine was paused for "+formatDuration(now-last))
+	since := last + watchInterval // the node may have run until this tick was due
+	j.Add(events.Paused, "runs again, after its process or its machine was paused for "+formatDuration(now-since))
 	j.lock()
 	defer j.mu.Unlock()
 	if j.isWatched {
-		j.watcher.observePause(j.book, last)
+		j.watcher.observePause(j.book, since)
 	}
 	return now
 }

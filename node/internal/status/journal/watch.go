@@ -133,7 +133,7 @@ func (w *watcher) observeLinks(b *book, s *nodestatus.Status, lasts map[key]bool
 
 var notServing = key{Kind: events.NotServing, Severity: health.Alarm}
 
-// observePause begins an outage at the last look before a pause. No status can tell that time, because nothing ran.
+// observePause begins an outage at the beginning of a pause. No status can tell that time, because nothing ran.
 func (w *watcher) observePause(b *book, since time.Duration) {
 	if w.last != nil && !w.isLinkDown[notServing] {
 		w.isLinkDown[notServing] = true

@@ -188,7 +188,7 @@ func TestALongTextLosesItsWholeRemedy(t *testing.T) {
 func TestAPausedProcessIsAnEvent(t *testing.T) {
 	r := newRig(t).run()
 	last := r.notePause(r.options.Clock().Up - time.Second)
-	r.pass(70 * time.Second)
+	r.pass(watchInterval + 70*time.Second)
 	r.notePause(last)
 	if got := r.ofKind(events.Paused); len(got) != 1 || !strings.HasSuffix(got[0].Text, "paused for 70 s") {
 		t.Errorf("got %+v", got)
@@ -286,7 +286,7 @@ func TestAPauseCountsAsAnOutageFromItsBeginning(t *testing.T) {
 	for _, servesAtOnce := range []bool{false, true} {
 		r := newRig(t).run()
 		last := r.options.Clock().Up
-		r.now = r.now.Add(10 * time.Minute)
+		r.now = r.now.Add(watchInterval + 10*time.Minute)
 		r.notePause(last)
 		r.status.Serving = servesAtOnce
 		r.pass(0)
@@ -294,9 +294,9 @@ func TestAPauseCountsAsAnOutageFromItsBeginning(t *testing.T) {
 		r.pass(0)
 		r.expect(`
 01:00:02 started
-01:00:02 does not serve: its process or its machine is paused
-01:10:02 runs again, after its process or its machine was paused for 10 min
-01:10:02 serves again, after 10 min`)
+01:00:03 does not serve: its process or its machine is paused
+01:10:03 runs again, after its process or its machine was paused for 10 min
+01:10:03 serves again, after 10 min`)
 	}
 }
 
