@@ -21,8 +21,8 @@ const MaxSampleBytes = 400
 const (
 	// watchInterval is the pause between two looks at the status, and between two writes.
 	watchInterval = time.Second
-	// longPause is the time without a look that counts as an event.
-	longPause = 10 * time.Second
+	// longPause is the time without a look that counts as an outage. After that time, the status says so too.
+	longPause = nodestatus.StallTimeout
 	// retryPause follows a failed write.
 	retryPause = time.Minute
 	// closeTimeout is how long a stop waits for the file's disk.
@@ -125,8 +125,15 @@ func (j *Journal) Open(places func() []Place, keys wal.Keys) {
 // notePause takes the time of the last tick, and returns the present one.
 func (j *Journal) notePause(last time.Duration) time.Duration {
 	now := j.options.Clock().Up
-	if now-last >= longPause {
-		j.Add(events.Paused, "runs again, after its process or its machine was paused for "+formatDuration(now-last))
+	if now-last < longPause {
+		return now
+	}
+	since := last + watchInterval // the node may have run until this tick was due
+	j.Add(events.Paused, "runs again, after its process or its machine was paused for "+formatDuration(now-since))
+	j.lock()
+	defer j.mu.Unlock()
+	if j.isWatched {
+		j.watcher.observePause(j.book, since)
 	}
 	return now
 }
@@ -291,6 +298,14 @@ func (j *Journal) Add(kind, text string) {
 	j.lock()
 	defer j.mu.Unlock()
 	j.book.add(j.book.occurrence(key{Kind: kind}, text))
+}
+
+// AddAbout is Add for an event about one account. Only events with the same subject count as repetitions. No event of
+// another member stands for it.
+func (j *Journal) AddAbout(kind, account, subject, text string) {
+	j.lock()
+	defer j.mu.Unlock()
+	j.book.add(j.book.occurrence(keyOf(kind, "", account, j.options.Member+" "+subject), text))
 }
 
 // Warn is Add for a failure.

@@ -67,10 +67,14 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 	for _, p := range w.problems {
 		texts[p.began] = p.text
 	}
+	var losses []*line
 	for _, l := range b.lines {
 		l.isSeen = lasts[l.key]
 		if l.IsOpen && texts[l.key] != "" {
-			l.follow(texts[l.key], b.now.Up)
+			hasChanged := l.follow(texts[l.key], b.now.Up)
+			if hasChanged && l.isLoss() {
+				losses = append(losses, l)
+			}
 		}
 		if !l.IsOpen || lasts[l.key] || mayBeUnlisted(s, l.key) {
 			continue
@@ -86,6 +90,9 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 				delete(w.isLinkDown, l.key)
 			}
 		}
+	}
+	for _, l := range losses {
+		b.addFurtherLoss(l)
 	}
 	w.last, w.lastAt, w.unseenFor = s, b.now.Up, unseenFor
 }
@@ -124,8 +131,18 @@ func (w *watcher) observeLinks(b *book, s *nodestatus.Status, lasts map[key]bool
 	}
 }
 
+var notServing = key{Kind: events.NotServing, Severity: health.Alarm}
+
+// observePause begins an outage at the beginning of a pause. No status can tell that time, because nothing ran.
+func (w *watcher) observePause(b *book, since time.Duration) {
+	if w.last != nil && !w.isLinkDown[notServing] {
+		w.isLinkDown[notServing] = true
+		b.add(opening(b, notServing, "does not serve: its process or its machine is paused", since))
+	}
+}
+
 func linksOf(s *nodestatus.Status) []link {
-	all := []link{{key{Kind: events.NotServing, Severity: health.Alarm}, s.Serving, strings.TrimSuffix("does not serve: "+s.Waiting, ": "), "serves again"}}
+	all := []link{{notServing, s.Serving, strings.TrimSuffix("does not serve: "+s.Waiting, ": "), "serves again"}}
 	for i := range s.Members {
 		m := &s.Members[i]
 		if m.Name != s.Name {
@@ -257,7 +274,7 @@ func compareFacts(b *book, s *nodestatus.Status) {
 	if changed("release", s.Version) != "" {
 		add(events.Upgrade, s.Version, "runs another release: "+s.Version)
 	}
-	for _, text := range newFoundings(b, s.Foundings) {
+	for _, text := range newFoundings(b, s.NotableFoundings) {
 		add(events.Founding, text, "the cluster has a new lineage: "+text)
 		changed("store", s.Store) // a founding gives a new store, which is no healing
 	}
@@ -289,15 +306,13 @@ func newFoundings(b *book, all []string) (added []string) {
 	const name, remembered = "foundings", 24 // a restore brings earlier ones back
 	known := strings.Fields(b.facts.Values[name])
 	isFirst := len(known) == 0
-	for i, text := range all {
+	for _, text := range all {
 		if slices.Contains(known, hashOf(text)) {
 			continue
 		}
 		known = append(known[max(len(known)+1-remembered, 0):], hashOf(text))
 		b.facts.Values[name], b.facts.isSaved = strings.Join(known, " "), false
-		// A restored store founds once more at its start. That step loses nothing, but saying so would hide what the restore has lost.
-		isSequel := i > 0 && strings.Contains(all[i-1], " restored") && strings.HasSuffix(text, "no acknowledged write is lost")
-		if !isFirst && !isSequel {
+		if !isFirst {
 			added = append(added, text)
 		}
 	}

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -117,14 +118,14 @@ func TestAProblemOutlastsARestartOnlyIfItShowsAgain(t *testing.T) {
 
 func TestChangesBetweenTwoRunsAreEvents(t *testing.T) {
 	r := newRig(t)
-	r.status.Upgrade, r.status.Foundings = &nodestatus.UpgradeStatus{}, []string{"epoch 1"}
+	r.status.Upgrade, r.status.NotableFoundings = &nodestatus.UpgradeStatus{}, []string{"epoch 1"}
 	r.status.Members = []nodestatus.MemberStatus{{Name: "n1"}, {Name: "n2", Connected: true}}
 	r.run()
 	r.status.Members[1].Connected = false
 	r.pass(time.Second)
 	r.status.Version, r.status.Store, r.status.Upgrade, r.status.Members = "1.2", "b", nil, r.status.Members[:1]
 	r.run()
-	r.status.Store, r.status.Lineage, r.status.Foundings, r.status.Reloads = "c", "2/b", []string{"epoch 1", "epoch 2"}, 1
+	r.status.Store, r.status.Lineage, r.status.NotableFoundings, r.status.Reloads = "c", "2/b", []string{"epoch 1", "epoch 2"}, 1
 	r.pass(time.Hour)
 	r.expect(`
 01:00:02 started
@@ -141,10 +142,10 @@ func TestChangesBetweenTwoRunsAreEvents(t *testing.T) {
 
 func TestAFoundingIsAnEventBeforeTheClusterServesAndNamesTheLossOfARestore(t *testing.T) {
 	r := newRig(t)
-	r.status.Foundings = []string{"epoch 1"}
+	r.status.NotableFoundings = []string{"epoch 1"}
 	r.run()
 	r.status.Serving, r.status.Store = false, "restored"
-	r.status.Foundings = []string{"epoch 1", "epoch 2 restored; later writes are not in it", "epoch 3 founded; no acknowledged write is lost"}
+	r.status.NotableFoundings = []string{"epoch 1", "epoch 2 restored; later writes are not in it"}
 	r.pass(time.Second)
 	if got := r.ofKind(events.Founding); len(got) != 1 || !strings.HasSuffix(got[0].Text, "later writes are not in it") {
 		t.Errorf("got %+v", got)
@@ -155,7 +156,7 @@ func TestAFoundingIsAnEventBeforeTheClusterServesAndNamesTheLossOfARestore(t *te
 		t.Errorf("got %+v", got)
 	}
 	for _, foundings := range [][]string{{"a wipe"}, {"epoch 1", "a second restore"}} {
-		r.status.Foundings = foundings
+		r.status.NotableFoundings = foundings
 		r.pass(time.Second)
 	}
 	if got := r.ofKind(events.Founding); len(got) != 3 {
@@ -163,27 +164,16 @@ func TestAFoundingIsAnEventBeforeTheClusterServesAndNamesTheLossOfARestore(t *te
 	}
 }
 
-func TestARestoreOntoAnEmptyMachineDoesNotSayThatNothingIsLost(t *testing.T) {
-	r := newRig(t)
-	r.status.Foundings = []string{"epoch 1", "epoch 2 restored; later writes are not in it"}
-	r.run()
-	r.status.Foundings = append(r.status.Foundings, "epoch 3 founded; no acknowledged write is lost")
-	r.pass(time.Second)
-	if got := r.ofKind(events.Founding); len(got) > 0 {
-		t.Errorf("got %+v", got)
-	}
-}
-
 func TestALastingProblemShowsItsPresentText(t *testing.T) {
 	r := newRig(t).run()
-	for _, text := range []string{"1 message lost", "5001 messages lost", "5001 messages lost"} {
-		r.warn(health.Gap, text)
+	for _, text := range []string{"1 message behind", "5001 messages behind", "5001 messages behind"} {
+		r.warn(health.Source, text)
 		r.pass(time.Hour)
 	}
 	r.expect(`
 01:00:02 started
-02:00:02 1 message lost
-03:00:02 still: 5001 messages lost`)
+02:00:02 1 message behind
+03:00:02 still: 5001 messages behind`)
 }
 
 func TestALongTextLosesItsWholeRemedy(t *testing.T) {
@@ -198,7 +188,7 @@ func TestALongTextLosesItsWholeRemedy(t *testing.T) {
 func TestAPausedProcessIsAnEvent(t *testing.T) {
 	r := newRig(t).run()
 	last := r.notePause(r.options.Clock().Up - time.Second)
-	r.pass(70 * time.Second)
+	r.pass(watchInterval + 70*time.Second)
 	r.notePause(last)
 	if got := r.ofKind(events.Paused); len(got) != 1 || !strings.HasSuffix(got[0].Text, "paused for 70 s") {
 		t.Errorf("got %+v", got)
@@ -290,4 +280,60 @@ func TestAFindingDoesNotEndOrBeginByItsPlaceInTheList(t *testing.T) {
 07:00:04 no longer reports: a has no worker
 07:00:04 ended, after 4 h 0 min: ` + more + `
 08:00:04 ended, after at least 4 h 0 min: b has no worker`)
+}
+
+func TestAPauseCountsAsAnOutageFromItsBeginning(t *testing.T) {
+	for _, servesAtOnce := range []bool{false, true} {
+		r := newRig(t).run()
+		last := r.options.Clock().Up
+		r.now = r.now.Add(watchInterval + 10*time.Minute)
+		r.notePause(last)
+		r.status.Serving = servesAtOnce
+		r.pass(0)
+		r.status.Serving = true
+		r.pass(0)
+		r.expect(`
+01:00:02 started
+01:00:03 does not serve: its process or its machine is paused
+01:10:03 runs again, after its process or its machine was paused for 10 min
+01:10:03 serves again, after 10 min`)
+	}
+}
+
+func TestALaterLossKeepsItsTimeOverARestartAndAfterTheEnd(t *testing.T) {
+	r := newRig(t).run()
+	lose := func(after time.Duration, messages int) {
+		r.status.Findings = []nodestatus.Finding{{Kind: findings.LostMessages, Consumer: "c", Cause: fmt.Sprint("c has lost ", messages)}}
+		r.pass(after)
+	}
+	lose(time.Hour, 1)
+	lose(2*time.Hour, 5001)
+	lose(time.Hour, 5001)
+	r.run()
+	lose(time.Hour, 6000)
+	for i := range 99 {
+		lose(time.Second, 6001+i)
+	}
+	r.status.Findings = nil
+	r.pass(time.Hour)
+	r.expect(`
+01:00:02 started
+02:00:02 c has lost 1
+04:00:02 now: c has lost 5001
+05:00:04 started after a crash; it stopped some time after 04:00 UTC
+06:00:04 now: c has lost 6099 (100 times until 06:01:43)
+07:01:43 ended, after 5 h 1 min: c has lost 6099`)
+}
+
+func TestASecondGapOfAStreamHasItsOwnTime(t *testing.T) {
+	r := newRig(t).run()
+	r.warn(health.Gap, "lacks sequences 1-2")
+	r.pass(time.Hour)
+	r.warn(health.Gap, "lacks sequences 1-2", "lacks sequences 7-5000")
+	r.pass(time.Hour)
+	r.run().expect(`
+01:00:02 started
+02:00:02 lacks sequences 1-2
+03:00:02 now: lacks sequences 7-5000
+03:00:04 started after a crash; it stopped some time after 03:00 UTC`)
 }
