@@ -98,7 +98,7 @@ func (m *mosquittoMigration) run(cmd *cobra.Command, isDryRun bool) error {
 	m.options.Account = cmp.Or(m.options.Account, cfg.MQTT.Account)
 	if mosquitto := cfg.Mosquitto(); mosquitto != nil {
 		m.follow(mosquitto, db)
-		m.options.RemoteIDs = remoteIDs(cmd.OutOrStdout(), mosquitto.Bridges, m.options.Bridges)
+		m.options.RemoteIDs = remoteIDs(cmd.OutOrStdout(), mosquitto.Bridges, db, m.options)
 		warnOfRunningBroker(cmd.OutOrStdout(), mosquitto)
 	} else if at := slices.IndexFunc(db.Sessions, mayBeBacklog); at >= 0 {
 		return fmt.Errorf("nothing was imported, because the session %q may be the backlog of a bridge; name mosquitto.conf with --mosquitto",
@@ -152,6 +152,7 @@ const freeLocalPort = "127.0.0.1:0"
 // follow takes from Mosquitto's configuration what its database does not say.
 func (m *mosquittoMigration) follow(mosquitto *conf.Config, db *database.Database) {
 	m.options.Bridges = bridgeSessions(mosquitto.Bridges, db)
+	m.options.Publishers = bridgePublishers(mosquitto.Bridges, db, m.options.Bridges)
 	m.options.MaxPayloadBytes = max(mosquitto.Limits.PacketBytes, mosquitto.Limits.PayloadBytes)
 	if !slices.ContainsFunc(mosquitto.Listeners, func(l conf.Listener) bool { return l.AllowsAnonymous }) { // see database.Session.User
 		m.options.LoginPrefix = conf.LoginPrefix
@@ -202,13 +203,48 @@ func bridgeSessions(bridges []conf.Bridge, db *database.Database) map[string]str
 	slices.SortFunc(unnamed, func(a, b string) int { return len(b) - len(a) })
 	for _, name := range unnamed {
 		for _, s := range slices.Backward(db.Sessions) {
-			if id := s.ClientID; names[id] == "" && strings.HasPrefix(id, localPrefix) && strings.HasSuffix(id, "."+name) {
+			if id := s.ClientID; names[id] == "" && isDefaultID(id, name) {
 				names[id] = name
 				break
 			}
 		}
 	}
 	return names
+}
+
+// isDefaultID reports whether a client ID is local.HOST.NAME for some host.
+func isDefaultID(id, name string) bool {
+	remote, isLocal := strings.CutPrefix(id, localPrefix)
+	return isLocal && strings.HasSuffix(remote, "."+name)
+}
+
+// bridgePublishers finds database.ImportOptions.Publishers. It takes the result of bridgeSessions. A bridge with cleansession
+// leaves no session. A retained message may also be older than the host's name, or than the client ID in the block.
+func bridgePublishers(bridges []conf.Bridge, db *database.Database, sessions map[string]string) map[string]string {
+	names := map[string]string{}
+	for _, m := range db.Retained {
+		id := m.Publisher.ClientID
+		if m.Publisher.Port != 0 || sessions[id] != "" {
+			continue
+		}
+		for _, b := range bridges {
+			if isDefaultID(id, b.Name) && len(b.Name) > len(names[id]) { // one NAME may end with another
+				names[id] = b.Name
+			}
+		}
+	}
+	return names
+}
+
+// lastDefaultID returns HOST.NAME from the newest retained message that a bridge has brought under one of the publishers, or "".
+func lastDefaultID(name string, db *database.Database, publishers map[string]string) (id string) {
+	var newest uint64
+	for _, m := range db.Retained {
+		if from := m.Publisher; from.Port == 0 && publishers[from.ClientID] == name && m.Number >= newest {
+			id, newest = strings.TrimPrefix(from.ClientID, localPrefix), m.Number
+		}
+	}
+	return id
 }
 
 // writtenIDs returns "" for a client ID that a block does not set.
@@ -220,20 +256,26 @@ func writtenIDs(bridge conf.Bridge) (local, remote string) {
 	return values["local_clientid"], cmp.Or(values["remote_clientid"], values["clientid"])
 }
 
-// remoteIDs finds and reports database.ImportOptions.RemoteIDs. It takes the result of bridgeSessions.
-func remoteIDs(out io.Writer, bridges []conf.Bridge, names map[string]string) map[string]string {
+// remoteIDs finds and reports database.ImportOptions.RemoteIDs. It takes no ID from a retained message. That may stem from
+// a disk image that many sites share, and sites with one ID would disconnect each other.
+func remoteIDs(out io.Writer, bridges []conf.Bridge, db *database.Database, options database.ImportOptions) map[string]string {
 	sessions, ids := map[string]string{}, map[string]string{}
-	for session, name := range names {
+	for session, name := range options.Bridges {
 		sessions[name] = session
 	}
 	for _, b := range bridges {
-		switch local, remote := writtenIDs(b); {
+		local, remote := writtenIDs(b)
+		last := lastDefaultID(b.Name, db, options.Publishers)
+		switch {
 		case remote != "":
 		case local == "" && sessions[b.Name] != "":
 			ids[b.Name] = strings.TrimPrefix(sessions[b.Name], localPrefix)
 			fmt.Fprintf(out, "the bridge %s has the client ID %q at the far side\n", b.Name, ids[b.Name])
+		case last != "":
+			fmt.Fprintf(out, "warning: the bridge %s has brought a retained message with the client ID %q; "+
+				"to keep that ID on a host with another name, add `remote_clientid %[2]s` to the block\n", b.Name, last)
 		default:
-			fmt.Fprintf(out, "warning: the database lacks the client ID of the bridge %s; "+
+			fmt.Fprintf(out, "warning: no session or retained message shows the remote client ID of the bridge %s; "+
 				"if Mosquitto ran on a host with another name, add `remote_clientid THAT_HOST.%[1]s` to the block\n", b.Name)
 		}
 	}
@@ -249,6 +291,14 @@ func (m *mosquittoMigration) describe(out io.Writer, path string, db *database.D
 			fmt.Fprintf(out, "warning: the session %q looks like a bridge's, but no bridge of mosquitto.conf will send its %d messages\n",
 				s.ClientID, len(s.Queue))
 		}
+	}
+	isOfUnknownBridge := func(saved *database.Message) bool {
+		from := saved.Publisher
+		return from.Port == 0 && strings.HasPrefix(from.ClientID, localPrefix) && m.options.BridgeOf(from) == ""
+	}
+	if at := slices.IndexFunc(db.Retained, isOfUnknownBridge); at >= 0 {
+		fmt.Fprintf(out, "warning: the retained messages of %q count as this site's own, and can replace a far side's values; "+
+			"if that bridge still exists, import with the mosquitto.conf that has its block\n", db.Retained[at].Publisher.ClientID)
 	}
 	if !db.IsFinal {
 		fmt.Fprintln(out, "warning: Mosquitto still runs, or did not stop in order; the database lacks what has happened since its last save")

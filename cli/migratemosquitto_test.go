@@ -99,14 +99,52 @@ func TestEachBridgeFindsItsSession(t *testing.T) {
 	found := bridgeSessions(bridges, db)
 	equal(t, "the bridges", fmt.Sprint(found), "map[local.c:c local.pi.far.up:far.up local.pi.up:up local.site7:a own:b]")
 	var out strings.Builder
-	equal(t, "their client IDs", fmt.Sprint(remoteIDs(&out, bridges, found)), "map[far.up:pi.far.up up:pi.up]")
+	equal(t, "their client IDs", fmt.Sprint(remoteIDs(&out, bridges, db, database.ImportOptions{Bridges: found})), "map[far.up:pi.far.up up:pi.up]")
 	equal(t, "the warnings", strings.Count(out.String(), "add `remote_clientid"), 2)
+}
+
+func TestEachBridgeFindsTheRetainedMessagesThatItHasBrought(t *testing.T) {
+	cases := []struct {
+		from   database.Publisher
+		bridge string
+	}{
+		{database.Publisher{ClientID: "local.pi.clean"}, "clean"},
+		{database.Publisher{ClientID: "local.old.example.org.clean"}, "clean"},
+		{database.Publisher{ClientID: "local.pi.far.clean"}, "far.clean"},
+		{database.Publisher{ClientID: "local.pi.kept"}, "kept"},
+		{database.Publisher{ClientID: "local.old.kept"}, "kept"},
+		{database.Publisher{ClientID: "local.site.clean"}, "named"},
+		{database.Publisher{ClientID: "local.pi.named"}, "named"},
+		{database.Publisher{ClientID: "local.pi.clean", Port: 1883}, ""},
+		{database.Publisher{ClientID: "local.clean"}, ""},
+		{database.Publisher{}, ""},
+	}
+	db := &database.Database{IsFinal: true, Sessions: []*database.Session{{ClientID: "local.old.kept"}, {ClientID: "local.pi.kept"}}}
+	for i, c := range cases {
+		db.Retained = append(db.Retained, &database.Message{Number: uint64(len(cases) - i), Publisher: c.from})
+	}
+	bridges := []conf.Bridge{
+		{Name: "clean"}, {Name: "far.clean"}, {Name: "kept"}, {Name: "silent"},
+		{Name: "named", Lines: []conf.Line{{Key: "remote_clientid", Value: "site.clean"}}},
+	}
+	var m mosquittoMigration
+	m.follow(&conf.Config{Bridges: bridges}, db)
+	for _, c := range cases {
+		equal(t, fmt.Sprint("the bridge of ", c.from), m.options.BridgeOf(c.from), c.bridge)
+	}
+	equal(t, "the backlogs", fmt.Sprint(m.options.Bridges), "map[local.pi.kept:kept local.site.clean:named]")
+	var out strings.Builder
+	equal(t, "the client IDs", fmt.Sprint(remoteIDs(&out, bridges, db, m.options)), "map[kept:pi.kept]")
+	m.describe(&out, "mosquitto.db", db)
+	for _, want := range []string{"`remote_clientid pi.clean`", "`remote_clientid THAT_HOST.silent`", `of "local.clean" count as this site's own`} {
+		equal(t, "the output has "+want, strings.Contains(out.String(), want), true)
+	}
 }
 
 func TestSavedUsersCountOnlyIfAllClientsLogIn(t *testing.T) {
 	for allowsAnonymous, want := range map[bool]string{true: "", false: conf.LoginPrefix} {
 		var m mosquittoMigration
-		m.follow(&conf.Config{Listeners: []conf.Listener{{}, {Security: conf.Security{AllowsAnonymous: allowsAnonymous}}}}, nil)
+		m.follow(&conf.Config{Listeners: []conf.Listener{{}, {Security: conf.Security{AllowsAnonymous: allowsAnonymous}}}}, &database.Database{})
 		equal(t, "the prefix of the users", m.options.LoginPrefix, want)
 	}
 }

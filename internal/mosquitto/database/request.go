@@ -1,5 +1,7 @@
 package database
 
+import "cmp"
+
 // ImportPath is the route of a node's monitor that imports a database. The body of the POST is the file. The parameter
 // ImportParameter has the ImportOptions in JSON.
 const (
@@ -11,6 +13,8 @@ const (
 type ImportOptions struct {
 	Account string            `json:"account"` // "" for the only one
 	Bridges map[string]string `json:"bridges"` // their names by their local client IDs
+	// Publishers has the names of the bridges by further client IDs, under which they have brought retained messages.
+	Publishers map[string]string `json:"publishers,omitempty"`
 	// RemoteIDs has the client IDs that Mosquitto has made from its host's name, by the names of the bridges.
 	RemoteIDs map[string]string `json:"remote_ids,omitempty"`
 	// LoginPrefix comes before the user of each session. With "", a session has no user until its client returns.
@@ -19,6 +23,14 @@ type ImportOptions struct {
 	MaxPayloadBytes int `json:"max_payload_bytes"`
 	// Replace first deletes the account's sessions and retained messages.
 	Replace bool `json:"replace"`
+}
+
+// BridgeOf returns the name of the bridge that a publisher stands for, or "".
+func (o ImportOptions) BridgeOf(from Publisher) string {
+	if from.Port != 0 {
+		return ""
+	}
+	return cmp.Or(o.Bridges[from.ClientID], o.Publishers[from.ClientID])
 }
 
 // UnknownOutcome tells the operator what an import may have done whose end nobody has seen.

@@ -45,6 +45,23 @@ func TestAnImportedValueWinsUnlessItCameFromTheFarSide(t *testing.T) {
 	}
 }
 
+func TestAnImportedValueOfABridgeWithoutASessionYields(t *testing.T) {
+	const clientID = "local.old.cloud"
+	for _, version := range bridgeVersions {
+		r := newBlockRig(t, version, 1)
+		r.cutLine()
+		r.far.HasSession = false
+		r.far.Values = map[string]string{"site/both/brought": "new"}
+		db := &database.Database{Retained: []*database.Message{
+			{Number: 1, Topic: "both/brought", Payload: []byte("old"), QoS: 1, Retain: true, Publisher: database.Publisher{ClientID: clientID}},
+		}}
+		expect(t, "the outcome", r.imports(db, database.ImportOptions{Replace: true, Publishers: map[string]string{clientID: "cloud"}}), nil)
+		r.mendLine()
+		r.expectValue("both/brought", "new")
+		expect(t, "the far value", r.far.Values["site/both/brought"], "new")
+	}
+}
+
 func TestTheSitesValueWinsUnderAnAddedTwoWayFilter(t *testing.T) {
 	for _, version := range bridgeVersions {
 		r := newBlockRig(t, version, 1)

@@ -264,7 +264,7 @@ func (p *Plan) addPublish(original *database.Message, flags mqttlog.Flags) error
 	}
 	c := mqttlog.Command{Kind: mqttlog.Publish, Flags: flags, QoS: original.QoS}
 	step := importStep{command: c, message: m, memoryBytes: mqttlog.RetainedMemory}
-	if name, isBridge := p.options.Bridges[original.Publisher.ClientID]; isBridge && original.Publisher.Port == 0 {
+	if name := p.options.BridgeOf(original.Publisher); name != "" {
 		step.broughtBy = mqttlog.BridgeSession(name)
 		step.markOrigin(0) // for the size; only the importer knows the log
 	}
