@@ -81,7 +81,7 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 			defer os.RemoveAll(filepath.Dir(path))
 			t.overrides.Copy, t.overrides.Original = throughInclude(t.file, path, *original)
 		}
-		cfg, err := config.Load(t.file, t.overrides, node.Check, node.CheckStore, checkPlaces(t.file), t.checkCopyIsRead)
+		cfg, err := config.Load(t.file, t.overrides, node.Check, config.CheckHostNames, node.CheckStore, checkPlaces(t.file), t.checkCopyIsRead)
 		if err != nil && hidden != "" && strings.Contains(err.Error(), hidden) {
 			return checkWithoutCredentials(cmd.OutOrStdout(), t.file, t.overrides, hidden)
 		}
@@ -105,7 +105,7 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 
 // checkMosquitto needs no node and no store. The file of the configuration may be "".
 func checkMosquitto(out io.Writer, file string, overrides config.Overrides) error {
-	cfg, err := config.Load(file, overrides, node.Check, node.CheckWithoutStore)
+	cfg, err := config.Load(file, overrides, node.Check, config.CheckHostNames, node.CheckWithoutStore)
 	if err != nil {
 		return errors.New(err.Error()) // every problem exits with 1
 	}

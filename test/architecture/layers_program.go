@@ -5,7 +5,7 @@ var programLayers = map[string]layer{
 	"node/bus": {imports: []string{"internal/header", "internal/mqtt/natsmap", "node/internal/embedding/natsprivate", "node/internal/serving/reserved", serving + "rights"}},
 	"node/config": {imports: []string{
 		"internal/mqtt/bridge/bridgeconf", "internal/mqtt/natsmap", "internal/nakdelay",
-		"internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/host/beacon", embedding + "natsfile", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal"}},
+		"internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/host/beacon", embedding + "natsfile", "internal/host/mounts", "internal/host/ports", "internal/host/timetext", "internal/host/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/host/bitrot": {},
 	"node/demo":            {imports: []string{"internal/host/bitrot", "internal/host/ports", "node", "node/config"}},
 	"node/offline":         {imports: []string{"internal/host/timetext", "internal/header", recovery + "archive", recovery + "archive/objects", recovery + "backup", recovery + "recorder", "node/config", "node/machine", "protocol", "wal"}},
