@@ -9,6 +9,7 @@ import (
 	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/sites/sitereport"
 )
 
 const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the table [mqtt] on every member " +
@@ -47,7 +48,12 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.UnstoredWill: always("free up the space that was lacking, which `holdfast losses` names; connected subscribers have got these wills"),
 
 	mqttlog.Forbidden: func(_ *MQTT, l *MQTTLoss) string {
-		if l.isBeyondRights() {
+		subject, _ := natsmap.Subject(l.Detail) // "" for an invalid topic
+		if l.isOfMosquitto() && natsmap.IsInbox(subject) {
+			return fmt.Sprintf("change the topic %q in the client; it is an inbox of NATS, where this device can only respond once "+
+				"to a request, if no ACL forbids that", l.Detail)
+		}
+		if natsmap.IsReserved(subject) || (l.isOfMosquitto() && natsmap.IsInternal(subject, []string{sitereport.DefaultPrefix + "."})) {
 			return fmt.Sprintf("change the topic %q in the client; it belongs to the broker or to NATS, so no right lets this device publish it", l.Detail)
 		}
 		if l.isOfMosquitto() {
@@ -96,12 +102,6 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 const beyondACL = "no ACL can grant the subjects of NATS itself, such as $JS, $KV and _INBOX"
 
 func (l *MQTTLoss) isOfMosquitto() bool { return strings.HasPrefix(l.User, conf.LoginPrefix) }
-
-// isBeyondRights is for a forbidden topic. An ACL can grant an inbox, but only for a response.
-func (l *MQTTLoss) isBeyondRights() bool {
-	subject, _ := natsmap.Subject(l.Detail) // "" for an invalid topic
-	return natsmap.IsReserved(subject) || (l.isOfMosquitto() && natsmap.IsInternal(subject, nil) && !natsmap.IsInbox(subject))
-}
 
 func (l *MQTTLoss) placeInACL() string {
 	user := strings.TrimPrefix(l.User, conf.LoginPrefix)
