@@ -17,7 +17,7 @@ func (w *Watcher) observeIgnored(s *Sample, add report) {
 			Kind: MQTTIgnoredMessages, Member: w.member, Account: m.Account,
 			Cause: fmt.Sprintf("the MQTT client %q at %s is likely Node-RED, which ignores a message that matches several of its subscriptions",
 				m.ClientID, w.member),
-			Remedy: m.remedy(),
+			Remedy: m.remedy(s.OlderMembers),
 		}, w.ignored.began)
 	}
 }
@@ -29,8 +29,11 @@ type IgnoredMessage struct {
 	NeedsKey, NeedsFinalization, NeedsConnect bool
 }
 
-func (m *IgnoredMessage) remedy() string {
+func (m *IgnoredMessage) remedy(olderMembers []string) string {
 	var steps []string
+	if len(olderMembers) > 0 && (m.NeedsKey || m.NeedsFinalization) { // their release would refuse the key, and not start with it
+		steps = append(steps, "install this release on "+strings.Join(olderMembers, ", "))
+	}
 	if m.NeedsKey {
 		steps = append(steps, "set copy_per_identifier = true in [mqtt] on every member, and reload")
 	}

@@ -107,6 +107,11 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 	}
 	sample.Displacements = o.reports.displacements(s)
 	sample.IgnoredMessages = o.ignoredMessages()
+	for _, m := range s.Members {
+		if m.MaxLevel > 0 && m.MaxLevel < s.MaxLevel {
+			sample.OlderMembers = append(sample.OlderMembers, m.Name)
+		}
+	}
 	outage := slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.UplinksDown > 0 })
 	go func() {
 		if w.isService {
