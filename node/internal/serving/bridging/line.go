@@ -176,7 +176,7 @@ func (l *line) read(data []byte) {
 }
 
 // decodeLeniently also takes the invalid packets that the far side would repeat on each line. A PUBLISH that is invalid or cut
-// short loses its topic. A PUBACK may have any failure: Mosquitto sends "packet too large", which the standard does not allow there.
+// short loses its topic. A PUBACK may have any reason code: Mosquitto sends "packet too large", and mochi-mqtt "granted QoS 1".
 func decodeLeniently(version packet.Version, raw []byte, p *packet.Packet) error {
 	err := packet.Decode(version, raw, p)
 	if err == nil {
@@ -184,9 +184,16 @@ func decodeLeniently(version packet.Version, raw []byte, p *packet.Packet) error
 	}
 	_, lengthBytes := binary.Uvarint(raw[1:])
 	body := raw[1+lengthBytes:]
-	// A broker without MQTT 5 responds in its own version, which has no properties.
-	if version == packet.V5 && packet.Type(raw[0]>>4) == packet.ConnAck && len(body) == 2 {
-		*p = packet.Packet{Type: packet.ConnAck, Reason: packet.UnsupportedVersion}
+	if packet.Type(raw[0]>>4) == packet.ConnAck && len(body) == 2 {
+		switch reason := packet.Reason(body[1]); {
+		// A broker without MQTT 5 responds in its own version, which has no properties. mochi-mqtt calls try_private a protocol error.
+		case version == packet.V5, reason == packet.ProtocolError:
+			*p = packet.Packet{Type: packet.ConnAck, Reason: packet.UnsupportedVersion}
+		case reason.Failed(): // a code of MQTT 5
+			*p = packet.Packet{Type: packet.ConnAck, Reason: reason}
+		default:
+			return err
+		}
 		return nil
 	}
 	if len(body) < 3 {
@@ -196,6 +203,8 @@ func decodeLeniently(version packet.Version, raw []byte, p *packet.Packet) error
 	switch kind, qos := packet.Type(raw[0]>>4), raw[0]>>1&3; {
 	case kind == packet.PubAck && packet.Reason(body[2]).Failed():
 		*p = packet.Packet{Type: kind, ID: first, Reason: packet.Reason(body[2])}
+	case kind == packet.PubAck && version == packet.V5:
+		*p = packet.Packet{Type: kind, ID: first}
 	case kind == packet.Publish && qos == 0:
 		*p = packet.Packet{Type: kind}
 	case kind == packet.Publish && qos <= 2 && len(body) >= 4+int(first):
