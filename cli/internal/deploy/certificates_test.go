@@ -189,6 +189,27 @@ func TestARenewalKeepsTheNewHostOfAMember(t *testing.T) {
 	})
 }
 
+func TestTheRemedyForALostAuthorityKeyCertifiesANewHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := secureSite(t, "n1=old.test")
+		w.nodes = map[string]*model{"new.test": {world: w, name: "n1", files: map[string]plan.Found{}}}
+		w.must(os.Remove(filepath.Join(w.dir, "authority/ca.key")))
+		w.write(site.SharedFile, strings.Replace(w.read(site.SharedFile), "old.test", "new.test", 1))
+		w.refused(Options{}, "run `holdfast authority add`, give the clients the new ca.pem, run `holdfast authority switch`, and only then deploy")
+		s, err := site.Open(w.dir)
+		w.must(err)
+		_, err = s.AddAuthority(time.Now(), x509.ECDSA)
+		w.must(err)
+		client := w.read("ca.pem")
+		_, err = s.SwitchAuthority(noSites)
+		w.must(err)
+		w.must(w.deploy(Options{}))
+		if !w.accepts(client, w.nodes["new.test"].content(site.CertFile), "new.test") {
+			t.Error("a client with the new ca.pem refuses the member")
+		}
+	})
+}
+
 func TestARenewalLeavesTheOperatorsCertificatesAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, other := misdatedSite(t), secureSite(t, "n1=other.test")

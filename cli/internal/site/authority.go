@@ -72,7 +72,8 @@ func pairFiles(keyFile string, key []byte, certFile string, certificate []byte) 
 }
 
 // errNoAuthority marks the error for a certificate that the directory cannot sign.
-var errNoAuthority = errors.New("if the key is lost, replace the authority with `holdfast authority`")
+var errNoAuthority = errors.New("if the key is lost, run `holdfast authority add`, give the clients the new ca.pem, " +
+	"run `holdfast authority switch`, and only then deploy")
 
 // issue returns the files of a new key and certificate for a member.
 func (s *Site) issue(m Member, hosts []string, now time.Time) ([]file, error) {
