@@ -67,7 +67,11 @@ func (t *track) explain(c *Consumer, kind string) (cause, remedy string) {
 			reason, remedy, _ := strings.CutLast(c.NoPuller.Error(), "; ")
 			return backlog + " and no worker, and " + reason, remedy + "; or start a worker as an administrator, or pause or delete the consumer"
 		}
-		return backlog + " and no worker", c.revive("start a worker") + ", or pause or delete the consumer"
+		remedy = c.revive("start a worker") + ", or pause or delete the consumer"
+		if !c.FeedsCopy { // the worker's user is unknown, and may lack a right that another user has
+			remedy += "; if a worker is running, check that its user's consume or permissions allow this consumer"
+		}
+		return backlog + " and no worker", remedy
 	case Redelivering:
 		return fmt.Sprintf("redelivers the same messages, up to %d times so far", c.MostDeliveries),
 			"look for errors in the workers' log; raise ack_wait if they need longer, or set max_deliver together with dead letters"

@@ -13,3 +13,13 @@ func TestNoWorkerSaysThatRightsRefuseThePulls(t *testing.T) {
 		t.Errorf("the cause is %q, and the remedy %q", cause, remedy)
 	}
 }
+
+// The node cannot tell which user the worker has, so another user's right to pull proves nothing.
+func TestNoWorkerAdvisesToCheckTheRightsOfARunningWorker(t *testing.T) {
+	for _, feedsCopy := range []bool{false, true} {
+		_, remedy := new(track).explain(&Consumer{Pending: 2, FeedsCopy: feedsCopy}, NoWorker)
+		if strings.Contains(remedy, "its user's consume") == feedsCopy {
+			t.Errorf("with FeedsCopy = %t, the remedy is %q", feedsCopy, remedy)
+		}
+	}
+}
