@@ -3,11 +3,17 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"path/filepath"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"holdfast/internal/feature"
 	"holdfast/internal/host/mounts"
+	"holdfast/node/config"
 	"holdfast/node/internal/process/host"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/status/collect/statusbuilder"
@@ -20,10 +26,8 @@ import (
 const eventsFile = "events"
 
 func (n *Node) newJournal() *journal.Journal {
-	file, overrides := n.config.Origin()
 	return journal.New(journal.Options{
-		HasNoFile: file == "" && overrides.Mosquitto == "",
-		Member:    n.config.Name, Status: n.board.Status, Logger: n.logger,
+		Member: n.config.Name, Status: n.board.Status, Logger: n.logger,
 		FindingsAfter: cmp.Or(n.config.FindingsAfter, statusbuilder.DefaultFindingsAfter),
 		Clock: func() journal.Reading {
 			return journal.Reading{BootID: host.BootID(), Up: host.SinceBoot(), Date: time.Now()}
@@ -56,6 +60,59 @@ func (n *Node) noteRestore() {
 			n.journal.Add(events.Restore, "has a store that was restored from a backup")
 		}
 	}
+}
+
+// recordReload names keys and users, and never a value. The users have an event of their own, which the HTTP API hides.
+func (n *Node) recordReload(before, after *config.Config) {
+	text := "reloaded its configuration"
+	if keys := before.ChangedKeys(after); len(keys) > 0 {
+		slices.Sort(keys)
+		text += "; changed keys: " + strings.Join(keys, ", ")
+	}
+	n.journal.AddAbout(events.Reloaded, "", text, text)
+	if changes := describeUserChanges(before.Users, after.Users); changes != "" {
+		n.journal.AddAbout(events.Users, "", changes, "reloaded its users: "+changes)
+	}
+}
+
+// describeUserChanges returns "" if both lists have the same users.
+func describeUserChanges(before, after []config.User) string {
+	unmatched := map[string]config.User{}
+	for _, u := range before {
+		unmatched[u.Name] = u
+	}
+	names := map[string][]string{}
+	for _, u := range after {
+		switch former, existed := unmatched[u.Name]; {
+		case !existed:
+			names["added"] = append(names["added"], u.Name)
+		case !reflect.DeepEqual(former, u):
+			names["changed"] = append(names["changed"], u.Name)
+		}
+		delete(unmatched, u.Name)
+	}
+	names["removed"] = slices.Sorted(maps.Keys(unmatched))
+	var parts []string
+	for _, verb := range []string{"added", "changed", "removed"} {
+		if len(names[verb]) > 0 {
+			parts = append(parts, verb+" "+quoteSome(names[verb]))
+		}
+	}
+	return strings.Join(parts, "; ")
+}
+
+// quoteSome lists the first names, and counts the others.
+func quoteSome(names []string) string {
+	const most = 5
+	var quoted []string
+	for _, name := range names[:min(len(names), most)] {
+		quoted = append(quoted, strconv.Quote(name))
+	}
+	text := strings.Join(quoted, ", ")
+	if len(names) > most {
+		text += fmt.Sprintf(" and %d more", len(names)-most)
+	}
+	return text
 }
 
 // recordingMeter is the member's meter, which also turns deletions and purges into events.

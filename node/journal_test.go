@@ -60,6 +60,57 @@ func TestAWipedMemberKeepsItsEvents(t *testing.T) {
 	awaitEvents(t, leader, name+" made a backup", name+" started after a crash", name+" has healed", "is connected to "+name+" again")
 }
 
+func TestAReloadNamesTheKeysAndUsersThatHaveChangedSinceTheLastOne(t *testing.T) {
+	t.Parallel()
+	hash, err := bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	users := strings.ReplaceAll(jobUsers, "HASH", string(hash))
+	n := inprocess.Start(t, servers.Cluster{Tables: users})
+	reload := func() {
+		t.Helper()
+		n.Configure()
+		if err := n.Reload(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	users = strings.NewReplacer("JOBS/work", "JOBS/wrok", `"sensor"`, `"probe"`).Replace(users)
+	n.Description.Tables = users
+	reload()
+	reload()
+	for i := range 7 {
+		users += fmt.Sprintf("\n[[user]]\nname = \"u%d\"\npassword_hash = %q\nadmin = true\n", i, hash)
+	}
+	n.Description.Tables, n.Member.Settings = users, "scrub_mb_per_s = 64"
+	reload()
+
+	var out bytes.Buffer
+	var list events.List
+	if err := node.PrintEvents(&out, n.MonitorAddr().String(), time.Time{}, true); err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(out.Bytes(), &list); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, e := range list.Events {
+		if e.Kind == events.Reloaded || e.Kind == events.Users {
+			got = append(got, e.Kind+": "+e.Text)
+		}
+	}
+	want := []string{
+		`reloaded: reloaded its configuration; changed keys: user`,
+		`users: reloaded its users: added "probe"; changed "worker"; removed "sensor"`,
+		`reloaded: reloaded its configuration`,
+		`reloaded: reloaded its configuration; changed keys: scrub_mb_per_s, user`,
+		`users: reloaded its users: added "u0", "u1", "u2", "u3", "u4" and 2 more`,
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestDeletionsAndPurgesAreEventsAndALoopTakesOneLine(t *testing.T) {
 	t.Parallel()
 	hash, err := bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)

@@ -39,7 +39,7 @@ func (n *Node) newReloader() *reload.Reloader {
 		reload.Step{Prepare: n.prepareDefinitions},
 		reload.Step{Prepare: func(next *config.Config) (reload.Change, error) { return n.reviewer.Prepare(next) }},
 	)
-	return reload.New(reload.Options{Config: n.config, Check: n.checkReload, Steps: steps, Notify: n.notify, Logger: n.logger})
+	return reload.New(reload.Options{Config: n.config, Check: n.checkReload, Steps: steps, Applied: n.recordReload, Notify: n.notify, Logger: n.logger})
 }
 
 var serverKeys = []string{

@@ -52,8 +52,10 @@ type Options struct {
 	Config *config.Config // as of the start
 	Check  func(*config.Config)
 	Steps  []Step // in the order in which they are applied
-	Notify *host.Notifier
-	Logger *slog.Logger
+	// Applied is called after a reload that has succeeded. Before is the configuration of the last such reload, or of the start.
+	Applied func(before, after *config.Config)
+	Notify  *host.Notifier
+	Logger  *slog.Logger
 }
 
 // Reloader runs one reload at a time. It is safe for concurrent use.
@@ -61,13 +63,14 @@ type Reloader struct {
 	options Options
 	outcome atomic.Pointer[Outcome]
 
-	mu          sync.Mutex // held during a reload
-	restartKeys []string   // of the last file that was applied
+	mu          sync.Mutex     // held during a reload
+	restartKeys []string       // of the last file that was applied
+	applied     *config.Config // of the last reload that has succeeded, or of the start
 	finished    uint64
 }
 
 // New returns a Reloader.
-func New(options Options) *Reloader { return &Reloader{options: options} }
+func New(options Options) *Reloader { return &Reloader{options: options, applied: options.Config} }
 
 // Outcome returns the outcome of the last reload, or nil before the first.
 func (r *Reloader) Outcome() *Outcome { return r.outcome.Load() }
@@ -84,7 +87,7 @@ func (r *Reloader) run(force bool) error {
 	r.options.Notify.Reloading()
 	defer r.options.Notify.Reloaded()
 	var warnings []string
-	changes, err := r.prepare()
+	next, changes, err := r.prepare()
 	if err == nil {
 		for _, change := range changes {
 			warnings = append(warnings, change.Warnings...)
@@ -98,6 +101,10 @@ func (r *Reloader) run(force bool) error {
 			r.options.Logger.Error("configuration not reloaded; nothing was changed", "error", strings.TrimSpace(line))
 		}
 	}
+	if err == nil {
+		r.options.Applied(r.applied, next)
+		r.applied = next
+	}
 	r.finished++
 	r.outcome.Store(&Outcome{
 		Number:      r.finished,
@@ -108,17 +115,17 @@ func (r *Reloader) run(force bool) error {
 	return err
 }
 
-// prepare returns the changes to make. The last has the changed keys that no step applies.
-func (r *Reloader) prepare() (changes []Change, err error) {
-	next, err := r.options.Config.Reread(r.options.Check)
+// prepare returns the new configuration and the changes to make. The last change has the changed keys that no step applies.
+func (r *Reloader) prepare() (next *config.Config, changes []Change, err error) {
+	next, err = r.options.Config.Reread(r.options.Check)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	pending := r.options.Config.ChangedKeys(next)
 	for _, step := range r.options.Steps {
 		change, err := step.Prepare(next)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		changes = append(changes, change)
 		pending = slices.DeleteFunc(pending, func(key string) bool { return slices.Contains(step.Keys, key) })
@@ -126,7 +133,7 @@ func (r *Reloader) prepare() (changes []Change, err error) {
 	for _, note := range next.Notes() {
 		r.options.Logger.Warn("check the configuration", "note", note)
 	}
-	return append(changes, Change{RestartKeys: pending}), nil
+	return next, append(changes, Change{RestartKeys: pending}), nil
 }
 
 func (r *Reloader) apply(changes []Change, force bool) (err error) {

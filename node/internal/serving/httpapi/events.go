@@ -7,7 +7,8 @@ import (
 	"holdfast/node/internal/status/events"
 )
 
-// listEvents hides the events of the problems that getOverview hides.
+// listEvents hides the events of the problems that getOverview hides. It also hides the names of changed users from
+// everybody, because even a site with one account may have users in the system account.
 func listEvents(r *request) (any, error) {
 	q, err := events.ParseQuery(r.http.URL.Query())
 	if err != nil {
@@ -15,7 +16,9 @@ func listEvents(r *request) (any, error) {
 	}
 	alone := isOnlyAccount(r, r.api.Status())
 	list := r.api.Events(r, q)
-	list.Events = slices.DeleteFunc(list.Events, func(e events.Event) bool { return (!alone || e.Account != "") && isForeign(&e, r.Account) })
+	list.Events = slices.DeleteFunc(list.Events, func(e events.Event) bool {
+		return e.Kind == events.Users || (!alone || e.Account != "") && isForeign(&e, r.Account)
+	})
 	return list.Merged(), nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/crypto/bcrypt"
 
 	"holdfast/internal/health"
 	"holdfast/internal/sites/fleet"
@@ -84,6 +85,20 @@ func TestAnAdministratorSeesTheVerdictAndOnlyTheOwnAccount(t *testing.T) {
 		if strings.Contains(body, streams[1]) || !strings.Contains(body, `"kind":"start"`) {
 			t.Errorf("%s sees the events %s", name, body)
 		}
+	}
+}
+
+func TestTheEventsOfAReloadNameNoUserOfAnotherAccount(t *testing.T) {
+	t.Parallel()
+	const accounts = "accounts { A { jetstream: enabled, users [{user: a, password: p}] }, B { jetstream: enabled } }"
+	r := start(t, listens, accounts)
+	hash, err := bcrypt.GenerateFromPassword([]byte("p"), bcrypt.MinCost)
+	must(t, err)
+	r.reload(listens+fmt.Sprintf("[[user]]\nname = 'stranger'\naccount = 'B'\nadmin = true\npassword_hash = %q\n", hash), accounts)
+	body := r.as("a").expect(200, "GET /v1/events", "").body
+	contains(t, body, "changed keys: user")
+	if strings.Contains(body, "stranger") {
+		t.Errorf("a sees the events %s", body)
 	}
 }
 

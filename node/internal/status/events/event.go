@@ -28,7 +28,8 @@ type Event struct {
 	Subject string `json:"subject,omitempty"`
 	// Account is "" unless the event is about that account alone.
 	Account string `json:"account,omitempty"`
-	// Text follows the member's name in a line. It says no more than the status did, and may contain users' text.
+	// Text follows the member's name in a line. It says no more than the status did, except for the names of
+	// changed keys and users. It may contain users' text.
 	Text string `json:"text"`
 	// StoppedAfter is the last sign of life before a start that follows no orderly stop.
 	StoppedAfter time.Time `json:"stopped_after,omitzero"`

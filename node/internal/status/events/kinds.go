@@ -14,6 +14,7 @@ const (
 	OtherStore      = "other_store"
 	Founding        = "founding"
 	Reloaded        = "reloaded"
+	Users           = "users" // a reload has changed [[user]] tables, which may be of any account
 	Upgrade         = "upgrade"
 	Backup          = "backup"
 	Restore         = "restore"

@@ -61,6 +61,9 @@ type line struct {
 	// After is the last sign of life before a start that follows no orderly stop.
 	After *moment `json:"after,omitempty"`
 
+	// Since is the beginning that the status gave a finding when it listed the last occurrence. It is by the cluster's clock.
+	Since time.Time `json:"since,omitzero"`
+
 	IsOpen bool    `json:"open,omitempty"`
 	End    *moment `json:"end,omitempty"`
 	Ending string  `json:"ending,omitempty"` // the text of the end; "" for that of a problem
@@ -181,7 +184,7 @@ func (b *book) add(l *line) *line {
 		first.Count, first.Replaces = first.Count+later.Count, append(first.Replaces, later.ID)
 		b.remove(later)
 	}
-	first.Count, first.Last, first.Text = first.Count+l.Count, l.Last, l.Text
+	first.Count, first.Last, first.Text, first.Since = first.Count+l.Count, l.Last, l.Text, l.Since
 	first.takeEnd(l)
 	return first
 }
@@ -304,7 +307,7 @@ func (b *book) periodOf(l *line) events.Period {
 }
 
 func (b *book) beginningOf(l *line, e events.Event) events.Event {
-	e.ID, e.Time, e.Text, e.IsOpen = l.ID, b.date(l.First), l.Text, l.IsOpen && l.isSeen
+	e.ID, e.Time, e.Text, e.IsOpen = l.ID, b.date(l.First), l.Text+l.sinceSuffix(), l.IsOpen && l.isSeen
 	e.Continues = l.Continues
 	if l.IsFirstLate {
 		e.Text = "now listed: " + e.Text
@@ -327,6 +330,9 @@ func (b *book) endOf(l *line, e events.Event) events.Event {
 			after += "at least "
 		}
 		after += formatDuration(d)
+		if l.Severity == health.Finding {
+			after += " in the status"
+		}
 		if l.Count > 1 {
 			after += fmt.Sprintf(" (%s in all %d times)", formatDuration(l.Earlier+d), l.Count)
 		}
@@ -334,12 +340,26 @@ func (b *book) endOf(l *line, e events.Event) events.Event {
 	switch {
 	case l.IsEndLate:
 		e.Text = "no longer reports: " + l.Text
+	case l.Severity == health.Finding: // the status may list it late, and for a while after its cause has gone
+		e.Text = "no longer listed" + after + ": " + cmp.Or(l.LastText, l.Text) + l.sinceSuffix()
 	case l.Ending == "":
 		e.Text = "ended" + after + ": " + cmp.Or(l.LastText, l.Text)
 	default:
 		e.Text = l.Ending + after
 	}
 	return e
+}
+
+// sinceSuffix returns "" unless the line has the beginning of a finding.
+func (l *line) sinceSuffix() string {
+	if !isSet(l.Since) {
+		return ""
+	}
+	since := l.Since.UTC().Format(time.DateTime)
+	if l.Count > 1 {
+		return " (the last time since " + since + " UTC)"
+	}
+	return " (since " + since + " UTC)"
 }
 
 func formatDuration(d time.Duration) string {

@@ -42,9 +42,7 @@ type Options struct {
 	Status func() *nodestatus.Status // nil while the node has none
 	// FindingsAfter is how long a problem may take to show in the status.
 	FindingsAfter time.Duration
-	// HasNoFile says that the node has no configuration file, so a reload does nothing.
-	HasNoFile bool
-	Logger    *slog.Logger
+	Logger        *slog.Logger
 }
 
 // Journal is safe for concurrent use. No lock is held while the disk works.
@@ -75,7 +73,7 @@ type Journal struct {
 // New returns a journal in RAM, whose first event is the start.
 func New(options Options) *Journal {
 	j := &Journal{options: options, book: newBook(), isWatched: true, writeSoon: make(chan struct{}, 1), closing: make(chan struct{}),
-		watcher: watcher{settleTime: 2 * options.FindingsAfter, hasNoFile: options.HasNoFile}}
+		watcher: watcher{settleTime: 2 * options.FindingsAfter}}
 	j.book.advance(options.Clock())
 	j.start = j.book.add(j.book.occurrence(key{Kind: events.Start}, "started"))
 	return j
@@ -300,8 +298,8 @@ func (j *Journal) Add(kind, text string) {
 	j.book.add(j.book.occurrence(key{Kind: kind}, text))
 }
 
-// AddAbout is Add for an event about one account. Only events with the same subject count as repetitions. No event of
-// another member stands for it.
+// AddAbout is Add for an event with a subject. Only events with the same subject count as repetitions. No event of
+// another member stands for it. The account is "" unless the event is about that account alone.
 func (j *Journal) AddAbout(kind, account, subject, text string) {
 	j.lock()
 	defer j.mu.Unlock()

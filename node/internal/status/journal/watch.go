@@ -19,7 +19,6 @@ const connectTime = 10 * time.Second
 type watcher struct {
 	// settleTime is how long a member serves before it ends a line of which the status says nothing.
 	settleTime time.Duration
-	hasNoFile  bool
 
 	last       *nodestatus.Status
 	firstAt    time.Duration // Up of the first status
@@ -38,6 +37,7 @@ type problem struct {
 	key       // follows from the present text
 	began key // of its line
 	text  string
+	since time.Time // of a finding
 }
 
 // link is something that is up or down.
@@ -54,9 +54,6 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 	if term := fmt.Sprint(s.Lineage, " ", s.Term); s.Leader == s.Name && term != w.ledTerm {
 		w.ledTerm = term
 		b.add(b.occurrence(key{Kind: events.Leader}, "became the leader"))
-	}
-	if s.Reloads != w.last.Reloads && !s.ReloadFailed && !w.hasNoFile { // a failure is a problem of the status
-		b.add(b.occurrence(key{Kind: events.Reloaded}, "reloaded its configuration"))
 	}
 	lasts, endings := map[key]bool{}, map[key]ending{}
 	w.observeLinks(b, s, lasts, endings)
@@ -181,7 +178,7 @@ func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]b
 			} else {
 				began[p.key] = p.key
 				l := opening(b, p.key, p.text, b.now.Up)
-				l.IsFirstLate = mayBeUnlisted(w.last, p.key)
+				l.Since, l.IsFirstLate = p.since, mayBeUnlisted(w.last, p.key)
 				b.add(l)
 			}
 		}
@@ -233,7 +230,7 @@ func problemsOf(s *nodestatus.Status) (all []problem) {
 	}
 	for _, f := range s.Findings {
 		subject := fmt.Sprintf("%q", []string{f.Stream, f.Consumer, f.Member, f.Site, f.Reason, f.Client})
-		all = append(all, problem{key: keyOf(f.Kind, health.Finding, f.Account, subject), text: f.Cause})
+		all = append(all, problem{key: keyOf(f.Kind, health.Finding, f.Account, subject), text: f.Cause, since: f.Since})
 	}
 	for _, kind := range health.FindingKinds {
 		if more := unlisted(s, kind.Name); more > 0 {

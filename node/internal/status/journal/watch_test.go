@@ -125,7 +125,7 @@ func TestChangesBetweenTwoRunsAreEvents(t *testing.T) {
 	r.pass(time.Second)
 	r.status.Version, r.status.Store, r.status.Upgrade, r.status.Members = "1.2", "b", nil, r.status.Members[:1]
 	r.run()
-	r.status.Store, r.status.Lineage, r.status.NotableFoundings, r.status.Reloads = "c", "2/b", []string{"epoch 1", "epoch 2"}, 1
+	r.status.Store, r.status.Lineage, r.status.NotableFoundings = "c", "2/b", []string{"epoch 1", "epoch 2"}
 	r.pass(time.Hour)
 	r.expect(`
 01:00:02 started
@@ -136,7 +136,6 @@ func TestChangesBetweenTwoRunsAreEvents(t *testing.T) {
 01:00:05 the members are now n1
 01:00:05 serves from another store than before
 02:00:05 no longer reports: has no connection to n2
-02:00:05 reloaded its configuration
 02:00:05 the cluster has a new lineage: epoch 2`)
 }
 
@@ -246,8 +245,40 @@ func TestASecondSharedClientIDHasItsOwnEvents(t *testing.T) {
 01:00:02 started
 01:01:02 ` + text + `"pump-A" (from h at n1)
 01:02:02 ` + text + `"pump-B" (from h at n1)
-01:03:02 ended, after 60 s: ` + text + `"pump-B" (from h at n1)
-01:04:02 ended, after 3 min: ` + text + `"pump-A" (from h at n1)`)
+01:03:02 no longer listed, after 60 s in the status: ` + text + `"pump-B" (from h at n1)
+01:04:02 no longer listed, after 3 min in the status: ` + text + `"pump-A" (from h at n1)`)
+}
+
+func TestAFindingKeepsItsBeginningOverARestartAndASeriesHasTheLast(t *testing.T) {
+	r := newRig(t).run()
+	list := func() {
+		r.status.Findings = []nodestatus.Finding{{Kind: "no_worker", Cause: "c has no worker", Since: r.now}}
+		r.pass(time.Minute)
+	}
+	unlist := func() {
+		r.status.Findings = nil
+		r.pass(30 * time.Second)
+	}
+	list()
+	r.halt()
+	r.status.Findings[0].Since = r.now // a new run has not seen the beginning
+	r.run()
+	unlist()
+	r.expect(`
+01:00:02 started
+01:01:02 c has no worker (since 2027-01-04 01:00:02 UTC)
+01:01:02 stopped in an orderly way
+01:01:04 started
+01:01:34 no longer listed, after 32 s in the status: c has no worker (since 2027-01-04 01:00:02 UTC)`)
+
+	for range separateLines {
+		list()
+		unlist()
+	}
+	const want = "c has no worker (the last time since 2027-01-04 01:06:04 UTC)"
+	if got := r.ofKind("no_worker"); len(got) != 2 || got[0].Text != want {
+		t.Errorf("got %+v, want a series with the text %q", got, want)
+	}
 }
 
 func TestAFindingDoesNotEndOrBeginByItsPlaceInTheList(t *testing.T) {
@@ -278,8 +309,8 @@ func TestAFindingDoesNotEndOrBeginByItsPlaceInTheList(t *testing.T) {
 05:00:02 stopped in an orderly way
 05:00:04 started
 07:00:04 no longer reports: a has no worker
-07:00:04 ended, after 4 h 0 min: ` + more + `
-08:00:04 ended, after at least 4 h 0 min: b has no worker`)
+07:00:04 no longer listed, after 4 h 0 min in the status: ` + more + `
+08:00:04 no longer listed, after at least 4 h 0 min in the status: b has no worker`)
 }
 
 func TestAPauseCountsAsAnOutageFromItsBeginning(t *testing.T) {
@@ -322,7 +353,7 @@ func TestALaterLossKeepsItsTimeOverARestartAndAfterTheEnd(t *testing.T) {
 04:00:02 now: c has lost 5001
 05:00:04 started after a crash; it stopped some time after 04:00 UTC
 06:00:04 now: c has lost 6099 (100 times until 06:01:43)
-07:01:43 ended, after 5 h 1 min: c has lost 6099`)
+07:01:43 no longer listed, after 5 h 1 min in the status: c has lost 6099`)
 }
 
 func TestASecondGapOfAStreamHasItsOwnTime(t *testing.T) {

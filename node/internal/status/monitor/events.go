@@ -9,7 +9,7 @@ import (
 )
 
 // ServeEvents adds the routes of `holdfast events` and of the status page. They need no leader. Anybody may read them, because an
-// event says no more than /status did.
+// event says no more than /status did, except for the names of the keys and users that a reload has changed.
 func (m *Monitor) ServeEvents(gather func(context.Context, events.Query) events.List) {
 	serve := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		q, err := events.ParseQuery(r.URL.Query())
