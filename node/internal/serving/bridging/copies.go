@@ -22,6 +22,7 @@ import (
 //
 // While a copy waits at the far side, the line may send a newer value of its topic. That copy is dropped, or loses its retain
 // flag. It could also be a live message, so the site's value is sent again. Both sides then retain that value in either case.
+// That would undo a command. So after the replay, it needs a sign that the far side has kept its values.
 
 // maxReplayPause ends the wait for late copies.
 const maxReplayPause = 5 * ticksPerSecond
@@ -35,6 +36,8 @@ type expectedCopies struct {
 	// replaced has the digests of the values that the line has replaced since the SUBSCRIBE, by the far side's topic. A broker
 	// may read a value only when its turn comes, so the copy can have any of them.
 	replaced map[string][]uint64
+	// hasKeptValues says that a copy was a known value. Until then, the far side may have lost all its values.
+	hasKeptValues bool
 }
 
 func (c *expectedCopies) isOwed(topic string) bool {
@@ -114,6 +117,7 @@ func (in *inbound) screen(p *packet.Packet) treatment {
 		f.replay.progressAt = l.site.ticks
 	}
 	if isReplaced || in.isSurvivor(p, subject) {
+		f.copies.hasKeptValues = true
 		f.copies.expectLate(l.site.ticks)
 	}
 	ownValueWins := l.dialer.ownValuesWin && isOwn && goesOut
@@ -148,11 +152,15 @@ func (in *inbound) screen(p *packet.Packet) treatment {
 func (in *inbound) noteLate(p *packet.Packet) (isCopy bool) {
 	l, c := in.line, &in.line.subscriber.copies
 	_, subject, _ := in.localTopic(p.Topic)
-	isCopy = l.losesRetainFlags() || c.isReplaced(p.Topic, mqttlog.ValueDigest(p.Payload))
+	// A guess is enough only until the far side has read the site's value. Afterwards, its clients may respond to that value.
+	isUnread := in.hasUnsentChange(p.Topic, subject)
+	isReplaced := c.isReplaced(p.Topic, mqttlog.ValueDigest(p.Payload))
+	isCopy = l.losesRetainFlags() || (isReplaced && (isUnread || c.hasKeptValues))
 	if isCopy || in.isSurvivor(p, subject) {
+		c.hasKeptValues = true
 		c.expectLate(l.site.ticks)
 	}
-	return isCopy || in.lacksHistory(p.Topic, subject)
+	return isCopy || (isUnread && in.lacksHistory(p.Topic, subject))
 }
 
 // lacksHistory reports whether a new session began with the site's present value, and with no memory of the far side's.

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -38,10 +39,11 @@ func TestALongLateReplayBringsNoOldValueBack(t *testing.T) {
 }
 
 // No other copy shows that the far side has kept its values, and a table remembers none.
-func TestTheOnlyCopyOfANewSessionComesLate(t *testing.T) {
+func TestTheOnlyCopyOfANewSessionComesLateButAheadOfTheSitesValue(t *testing.T) {
 	for variant := range 8 {
 		r := newRetainingRig(t, packet.V5)
 		r.settings.Resubscribes = variant%2 == 0
+		r.settings.PerSecond = 50
 		r.settings.In = r.settings.In[1:]
 		r.reload()
 		hasCrossed, value := variant < 4, []string{"new", ""}[variant/2%2]
@@ -53,11 +55,39 @@ func TestTheOnlyCopyOfANewSessionComesLate(t *testing.T) {
 		r.far.LoseSession()
 		r.retainFar("both/a", "old")
 		r.far.ReplayPause = time.Second
+		r.publish(numbered("up/%d=x", 100)...)
 		r.retain("both/a", value, 1)
 		r.mendLine()
 		r.run(10 * time.Second)
 		r.expectValue("both/a", value)
 		expect(t, "the far value", r.far.Values["site/both/a"], value)
+	}
+}
+
+// Far clients reconnect and publish in the same seconds as the bridge.
+func TestALiveValueStaysAfterTheFarSideHasRestartedEmpty(t *testing.T) {
+	for variant := range 32 {
+		version, resubscribes, qos := bridgeVersions[variant%2], variant&2 != 0, byte(variant/4%2)
+		before, command := []string{"on", "off"}[variant/8%2], []string{"off", "dim"}[variant/16]
+		t.Run(fmt.Sprintf("MQTT %d, resubscribe %t, QoS %d, %s before, then %s", version, resubscribes, qos, before, command), func(t *testing.T) {
+			r := newRetainingRig(t, version)
+			r.settings.TryPrivate, r.settings.Resubscribes = true, resubscribes
+			r.reload()
+			r.retain("both/a", before, 1)
+			r.run(6 * time.Second)
+			r.cutLine()
+			r.far.LoseSession()
+			clear(r.far.Values)
+			r.retain("both/a", "on", qos)
+			r.far.Got = nil
+			r.beginFetch()
+			r.run(3 * time.Second)
+			r.expectFar("both/a=on")
+			r.retainFar("both/a", command)
+			r.run(time.Minute)
+			r.expectValue("both/a", command)
+			expect(t, "the far value", r.far.Values["site/both/a"], command)
+		})
 	}
 }
 

@@ -269,7 +269,7 @@ func (o *bridgeOracle) judge(p packet.Packet, isCopy bool) inboundMessage {
 	hasWaited := p.QoS > 0 && slices.ContainsFunc(o.queued, func(other packet.Packet) bool { return other.ID == p.ID })
 	// A change of the site that has yet to leave wins only against a message that may be older.
 	isWaiting := t.isUnconfirmed || slices.ContainsFunc(o.owed[1], isOnTopic)
-	isUnknown := l.isNew && t.changedAt <= l.upAt+maxDelay && (!o.settings.Resubscribes || slices.Contains(crossed, ""))
+	isUnknown := l.isNew && isWaiting && t.changedAt <= l.upAt+maxDelay && (!o.settings.Resubscribes || slices.Contains(crossed, ""))
 	mayBeOlder := isFirst || p.Duplicate || slices.Contains(crossed, value)
 	repeatsOwn := value == t.value && (p.Duplicate || !l.seen[p.Topic])
 	a.mayLoseFlag = isOwn && (slices.ContainsFunc(o.unanswered, isOnTopic) || (isWaiting && mayBeOlder) || repeatsOwn)
