@@ -272,7 +272,7 @@ func (o *bridgeOracle) judge(p packet.Packet, isCopy bool) inboundMessage {
 	isUnknown := l.isNew && isWaiting && t.changedAt <= l.upAt+maxDelay && (!o.settings.Resubscribes || slices.Contains(crossed, ""))
 	mayBeOlder := isFirst || p.Duplicate || slices.Contains(crossed, value)
 	repeatsOwn := value == t.value && (p.Duplicate || !l.seen[p.Topic])
-	a.mayLoseFlag = isOwn && (slices.ContainsFunc(o.unanswered, isOnTopic) || (isWaiting && mayBeOlder) || repeatsOwn)
+	a.mayLoseFlag = slices.ContainsFunc(o.unanswered, isOnTopic) || (isOwn && ((isWaiting && mayBeOlder) || repeatsOwn))
 	if isFirst && isReplaying && !hasWaited && l.isResumed && o.settings.Resubscribes {
 		remembersNone := slices.Contains(crossed, "")
 		a.mayDrop = slices.Contains(crossed, value) || (remembersNone && (value == t.value || isOwn))
