@@ -20,8 +20,9 @@ func clientsCommand() *cobra.Command {
 		Use:   "clients",
 		Short: "List or disconnect the NATS and MQTT clients of all members",
 		Long: `List the NATS and MQTT clients of all members, the busiest sender first.
-IN counts the messages and bytes from a client, and OUT those to it. The rates take a
-second to measure. NATS connections with the same name, user and IP address are one client.
+IN counts the messages and bytes from a client, and OUT those to it. The rates are those of
+the last second. Only MQTT clients have a LAST MESSAGE.
+NATS connections with the same name, user and IP address are one client.
 Only root and the node's account may use this command.`,
 		Example: `  sudo holdfast clients --watch
   sudo holdfast clients --all --match 'pump-*'`,
@@ -33,7 +34,7 @@ Only root and the node's account may use this command.`,
 	flags.IntVar(&filter.Limit, "limit", 0, "list at most this `NUMBER`, or all with 0; the table of --watch has 20")
 	asJSON := flags.Bool("json", false, "print JSON; with --watch, one object per line")
 	watch := flags.BoolP("watch", "w", false, "show the list again and again")
-	interval := flags.Duration("interval", 2*time.Second, "the `DURATION` between two updates of --watch")
+	interval := flags.Duration("interval", 2*time.Second, "the `DURATION` for which --watch pauses")
 	disconnect := clientsDisconnectCommand()
 	prepare(disconnect)
 	cmd.AddCommand(disconnect)

@@ -10,8 +10,8 @@ import (
 const (
 	// rateWindow is the shortest time over which a rate is measured.
 	rateWindow = time.Second
-	// keepSamples is how long the samples wait for another question. Older ones would give no present rate.
-	keepSamples = 5 * time.Second
+	// keepSamples is how long a sample serves further questions. An older one would give no present rate.
+	keepSamples = rateWindow * 3 / 2
 )
 
 // counter names counts that only grow. Those of one connection have its number, and an account unless the NATS server keeps them.
@@ -39,6 +39,8 @@ type reading struct {
 	heir   counter
 }
 
+func (s *sample) isRecent() bool { return s != nil && time.Since(s.at) <= keepSamples }
+
 // sampler takes rates from two samples. It reads and keeps nothing while nobody asks. The zero value is ready.
 type sampler struct {
 	mu           sync.Mutex
@@ -46,19 +48,24 @@ type sampler struct {
 	forget       *time.Timer
 }
 
-// measure returns the result of read with the rates filled in. Unless somebody has just asked, that takes rateWindow.
+// measure returns the result of read with the rates filled in. It waits for up to rateWindow.
 func (s *sampler) measure(read func() ([]record, error)) ([]record, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.older == nil {
+	if s.forget != nil {
+		s.forget.Stop() // it would expire during the wait, and drop the new samples
+	}
+	defer s.forgetLater()
+	if !s.newer.isRecent() {
 		_, first, err := takeSample(read)
 		if err != nil {
 			return nil, err
 		}
 		s.newer = first
-		time.Sleep(rateWindow)
 	}
-	defer s.forgetLater()
+	if !s.older.isRecent() {
+		time.Sleep(rateWindow - time.Since(s.newer.at))
+	}
 	records, now, err := takeSample(read)
 	if err != nil {
 		return nil, err
@@ -71,9 +78,6 @@ func (s *sampler) measure(read func() ([]record, error)) ([]record, error) {
 }
 
 func (s *sampler) forgetLater() {
-	if s.forget != nil {
-		s.forget.Stop()
-	}
 	s.forget = time.AfterFunc(keepSamples, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()

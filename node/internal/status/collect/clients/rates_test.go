@@ -81,7 +81,7 @@ func TestSamplesAreTakenAndKeptOnlyWhileSomebodyAsks(t *testing.T) {
 		}
 		ask(2, rateWindow)
 		ask(3, 0)
-		time.Sleep(keepSamples / 2)
+		time.Sleep(rateWindow)
 		ask(4, 0)
 		time.Sleep(time.Hour)
 		s.mu.Lock()
@@ -91,4 +91,27 @@ func TestSamplesAreTakenAndKeptOnlyWhileSomebodyAsks(t *testing.T) {
 		s.mu.Unlock()
 		ask(6, rateWindow)
 	})
+}
+
+func TestARateIsThatOfTheLastSecondWheneverSomebodyHasAskedBefore(t *testing.T) {
+	for pause := 100 * time.Millisecond; pause < 6*time.Second; pause += 100 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			var s sampler
+			limitedAt := time.Now().Add(2 * time.Second)
+			read := func() ([]record, error) { // 5,000 messages a second, and then 10
+				since := time.Since(limitedAt).Milliseconds()
+				return []record{sending(counter{number: 1}, uint64(10_000+5*min(since, 0)+max(since, 0)/100))}, nil
+			}
+			for range 50 {
+				asked := time.Now()
+				got, _ := s.measure(read)
+				rate, since := got[0].traffic.In.MessagesPerS, time.Since(limitedAt)
+				if since >= 1500*time.Millisecond && math.Round(rate) != 10 || time.Since(asked) > rateWindow {
+					t.Fatalf("with pauses of %v: the rate is %v at %v after the limit, and took %v", pause, rate, since, time.Since(asked))
+				}
+				time.Sleep(pause)
+				synctest.Wait() // the samples may expire at this instant
+			}
+		})
+	}
 }
