@@ -41,6 +41,9 @@ const (
 // NATSConnections is for all clients of a node. They are outside the memory budget.
 const NATSConnections Kind = "nats_connections"
 
+// FreeMemory is the remedy of the problems that may name no holder, because other accounts see them.
+const FreeMemory = "shrink the largest holder of memory that `holdfast status` names, or give the smallest member more memory"
+
 var nouns = map[Kind]string{
 	IDs: "message IDs", Connections: "MQTT connections", Sessions: "MQTT sessions", Queued: "queued MQTT messages",
 	Retained: "retained messages", Streaming: "NATS Streaming subscriptions", Filters: "MQTT filters", Unsent: "unsent bytes",

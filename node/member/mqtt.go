@@ -9,12 +9,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
+	"holdfast/internal/health"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/serving/broker"
 	"holdfast/node/internal/serving/broker/device"
 	"holdfast/node/internal/serving/conversion"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
 )
 
 // buildBroker adds the MQTT broker of an account. A member needs it even without a port for MQTT, because it may lead.
@@ -221,15 +223,46 @@ func (m *Member) RetainedWarning(account string) string {
 	if m.options.MQTT == nil || !s.Running() || index < 0 {
 		return ""
 	}
-	state := s.machine.Account(account)
+	retained, limits := s.retainedOf(index)
+	return broker.RetainedWarning(retained, limits, m.IsLoweredByRAMDisk(account, mqttlog.RetainedLimit))
+}
+
+// retainedOf returns the stream of an account's retained messages, which may be nil, and the limits that apply to it.
+func (s *session) retainedOf(account int) (*machine.Stream, mqttlog.Limits) {
+	state := s.machine.Account(s.options.Accounts[account].Name)
 	if !s.machine.HasBroker() {
-		return broker.RetainedWarning(state.Stream(mqttlog.GatewayRetained), s.mqttLimits(index))
+		return state.Stream(mqttlog.GatewayRetained), s.mqttLimits(account)
 	}
 	r := state.MQTT()
 	if !r.IsOpen() {
-		return ""
+		return nil, mqttlog.Limits{}
 	}
-	return broker.RetainedWarning(s.machine.StreamOf(r.RetainedStream), r.Limits)
+	return s.machine.StreamOf(r.RetainedStream), r.Limits
+}
+
+// IsLoweredByRAMDisk reports whether other data on a RAM disk has lowered a limit of an account by a real share. The limit is
+// mqttlog.RetainedLimit, SessionLimit or FullQueue. Each follows from the part of the memory budget that the store leaves.
+func (m *Member) IsLoweredByRAMDisk(account string, limit mqttlog.Cause) bool {
+	s, index := m.session, m.options.servedIndex(account)
+	if m.options.MQTT == nil || !s.Running() || index < 0 {
+		return false
+	}
+	retained, limits := s.retainedOf(index)
+	var own uint64
+	switch r := s.machine.Account(account).MQTT(); {
+	case limit == mqttlog.RetainedLimit && retained != nil:
+		_, own = retained.Size()
+	case limit == mqttlog.FullQueue && r.IsOpen():
+		own = r.QueuedBytes()
+	}
+	budget, _ := m.memory.Use()
+	left := s.queue.MemoryLimit() // the whole budget, unless the store is in RAM
+	other := min(budget-left, s.machine.LiveBytes()-int64(own))
+	if !health.IsRealShare(other, budget) {
+		return false
+	}
+	// Retained messages also have limits that do not follow from the memory.
+	return limit != mqttlog.RetainedLimit || broker.RetainedWouldFit(m.options.MQTT.Settings, retained, limits, left+other)
 }
 
 // ServesAccount reports whether an account exists and has JetStream.

@@ -16,7 +16,7 @@ func memberComponent(imports ...string) layer {
 // A component reaches another through an interface that it declares, and not through an import.
 var memberLayers = map[string]layer{
 	"node/member": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
-		"internal/feature", "internal/stan/stanmap", "node/internal/serving/stan", "node/internal/serving/definition", serving + "rights", serving + "mqttgateway",
+		"internal/feature", "internal/health", "internal/stan/stanmap", "node/internal/serving/stan", "node/internal/serving/definition", serving + "rights", serving + "mqttgateway",
 		serving + "broker", serving + "conversion", serving + "broker/device", "internal/mqtt/mqttlog", "internal/mqtt/packet", memberInternal + "declare",
 		"protocol", "replication", "mesh", "wal", "node/machine", "node/replica", "node/internal/serving/frontend", "node/jetstream",
 		memberTick, memberFrame, memberInternal + "digest", memberInternal + "fitness", memberInternal + "frontends", memberInternal + "handoff",

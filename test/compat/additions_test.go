@@ -40,6 +40,8 @@ var addedNames = map[string]string{
 	"holdfast/node/member: (*Member).ShareOutgrown": "the members' reports carry it",
 	"holdfast/node/member: (*Member).MemoryWarning": "the status says so",
 
+	"holdfast/node/member: (*Member).IsLoweredByRAMDisk": "a finding must not blame the clients that such a limit refuses",
+
 	"holdfast/node/member: DeviceInput.IsExcess": "the broker must record the topic alias of a message that the port drops",
 
 	"holdfast/node/member: _holdfast_internal_mqtt_bridge_Settings.HasOverruledTopic": "`holdfast upgrade` and `holdfast check` name only the effects that apply",

@@ -76,3 +76,28 @@ func TestABirthMayUseTheReserveBeforeTheLeaderHasAppliedItsConnect(t *testing.T)
 	birth.Flags |= mqttlog.FromSession
 	expect(t, "a device with one may", r.broker.leader.mayBeOnWillTopic(&birth, m), true)
 }
+
+func TestMoreMemoryHelpsOnlyRetainedMessagesAtTheLimitThatFollowsFromIt(t *testing.T) {
+	const topics, small, large = 1024, 1 << 20, 160 << 20
+	r := newRig(t)
+	sender := r.connect("sender", nil)
+	for i := range topics {
+		sender.pass(withRetain(publishPacket(fmt.Sprint("state/", i), "1", 0, nil)))
+	}
+	r.pass(time.Second)
+	retained := r.machine.StreamOf(r.broker.registry().RetainedStream)
+	for name, c := range map[string]struct {
+		limits      mqttlog.Limits
+		memoryBytes int64
+		want        bool
+	}{
+		"at the limit of topics":  {mqttlog.Limits{Messages: 2 * topics, Bytes: large}, large, true},
+		"with too little memory":  {mqttlog.Limits{Messages: 2 * topics, Bytes: large}, small, false},
+		"at the limit of bytes":   {mqttlog.Limits{Messages: 2 * topics, Bytes: topics}, large, false},
+		"well within both limits": {mqttlog.Limits{Messages: 4 * topics, Bytes: large}, large, false},
+	} {
+		if got := RetainedWouldFit(Settings{}, retained, c.limits, c.memoryBytes); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"holdfast/internal/holder"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/buffers"
 	"holdfast/node/machine"
@@ -212,8 +213,21 @@ func (b *Broker) SettingsChanged(ceilings mqttlog.Limits) {
 	}
 }
 
+// RetainedWouldFit reports whether retained messages are near their limit, but would not be with a memory budget of so many
+// bytes. retained may be nil.
+func RetainedWouldFit(s Settings, retained *machine.Stream, limits mqttlog.Limits, memoryBytes int64) bool {
+	if retained == nil {
+		return false
+	}
+	topics, bytes := retained.Size()
+	raised := limits
+	raised.Messages = s.LimitsWithin(0, memoryBytes).Messages
+	return mqttlog.NearsRetainedLimit(limits, topics, bytes) && !mqttlog.NearsRetainedLimit(raised, topics, bytes)
+}
+
 // RetainedWarning describes a stream of retained messages that has nine tenths of a limit, or returns "". s may be nil.
-func RetainedWarning(s *machine.Stream, limits mqttlog.Limits) string {
+// isLowered says that other data on a RAM disk has lowered that limit.
+func RetainedWarning(s *machine.Stream, limits mqttlog.Limits, isLowered bool) string {
 	if s == nil {
 		return ""
 	}
@@ -222,7 +236,11 @@ func RetainedWarning(s *machine.Stream, limits mqttlog.Limits) string {
 		return ""
 	}
 	maxTopics, maxBytes := mqttlog.MaxRetained(limits)
-	return fmt.Sprintf("there are %d retained messages with %d bytes, and the MQTT broker refuses new retained topics from %d messages or %d bytes on; "+
-		"clear some with `holdfast retained clear FILTER`, or raise max_queued_messages and max_queued_mb in [mqtt]; "+
-		"if that does not raise the count, give the smallest member more memory", topics, bytes, maxTopics, maxBytes)
+	remedy := "clear some with `holdfast retained clear FILTER`, or raise max_queued_messages and max_queued_mb in [mqtt]; " +
+		"if that does not raise the count, give the smallest member more memory"
+	if isLowered {
+		remedy = "other data on a RAM disk has lowered this limit: " + holder.FreeMemory
+	}
+	return fmt.Sprintf("there are %d retained messages with %d bytes, and the MQTT broker refuses new retained topics from %d messages or %d bytes on; %s",
+		topics, bytes, maxTopics, maxBytes, remedy)
 }

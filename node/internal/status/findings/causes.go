@@ -6,8 +6,10 @@ import (
 	"strings"
 
 	"holdfast/internal/health"
+	"holdfast/internal/holder"
 	"holdfast/internal/host/shell"
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/sites/sitereport"
 )
 
 // Topics stand in remedies only, because a site reports the causes of its findings to its hub.
@@ -43,12 +45,40 @@ func (m *MQTT) nameBusiestTopic(c MQTTClient) string {
 		busiest.Filter, busiest.Percent)
 }
 
+// LoweredLimits says which limits of an account have shrunk, because other data on a RAM disk takes the memory budget.
+type LoweredLimits struct {
+	Retained, Sessions, Queues bool
+	// Largest holds most of the budget. It may be of another account.
+	Largest holder.Holder
+}
+
+// loweredRemedy names only a stream of this account, because its administrators see the finding.
+func (m *MQTT) loweredRemedy(limit string) string {
+	cause := "other data on a RAM disk has lowered " + limit
+	h := m.lowered.Largest
+	if h.Account != m.Account || h.Kind != holder.Messages {
+		return cause + ": " + holder.FreeMemory
+	}
+	return fmt.Sprintf("%s, above all the stream %q with %s: %s; or give the smallest member more memory",
+		cause, h.Stream, sitereport.FormatBytes(h.Bytes), memoryRemedy(h))
+}
+
+// noteLoweredQueues only adds to a remedy, because the log does not say which of its limits a queue has reached.
+func (m *MQTT) noteLoweredQueues() string {
+	if !m.lowered.Queues {
+		return ""
+	}
+	return "; " + m.loweredRemedy("the memory for queues, which no setting raises")
+}
+
 func (m *MQTT) retainedRemedy(*MQTTLoss) string {
 	const raise = raiseQueueLimits + ", from which the limits of retained messages follow; " +
 		"if that does not raise them, give the smallest member more memory"
 	switch branch := m.LargestBranch; {
 	case !m.IsNearRetainedLimit: // the largest branch is now an innocent one
 		return "there is space for new topics again, so let the clients publish their retained messages again"
+	case m.lowered.Retained:
+		return m.loweredRemedy("this limit")
 	case !branch.isReal():
 		return "clear the retained messages that nobody needs with `holdfast retained clear FILTER`, or " + raise
 	default:

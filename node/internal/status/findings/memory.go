@@ -15,9 +15,6 @@ type Memory struct {
 	Largest      holder.Total
 }
 
-// freeMemory is the remedy of the findings that may name no holder, because other accounts see them.
-const freeMemory = "shrink the largest holder of memory that `holdfast status` names, or give the smallest member more memory"
-
 // lowMemoryPercent is the use of the budget from which the largest holder is a finding.
 const lowMemoryPercent = 85
 

@@ -127,6 +127,8 @@ type MQTT struct {
 	LargestBranch       Share
 	RetainedTopics      int
 	IsNearRetainedLimit bool
+
+	lowered LoweredLimits
 }
 
 // CompareAbsences puts the longest absence first.
@@ -225,7 +227,8 @@ func (m *MQTT) fillingFinding() Finding {
 		f.Cause = fmt.Sprintf("%s%s are absent, and their queues are more than half full; a full queue loses its oldest messages",
 			clients.title(), m.where())
 	}
-	f.Remedy = m.nameBusiestTopic(longest.MQTTClient) + "start the client, or " + raiseQueueLimits + m.howToDelete(&longest.MQTTClient)
+	f.Remedy = m.nameBusiestTopic(longest.MQTTClient) + "start the client, or " + raiseQueueLimits + m.noteLoweredQueues() +
+		m.howToDelete(&longest.MQTTClient)
 	return f
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/holder"
 	"holdfast/internal/losscause"
 	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/mqttlog"
@@ -20,9 +21,11 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.FullQueue: func(m *MQTT, l *MQTTLoss) string {
 		if _, isBridge := mqttlog.BridgeName(l.Client); isBridge {
 			return m.nameBusiestTopic(l.MQTTClient) +
-				"mend the bridge as `holdfast bridges` says, raise max_queued_mb in the table [mqtt], or give the members more memory"
+				"mend the bridge as `holdfast bridges` says, raise max_queued_mb in the table [mqtt], or give the members more memory" +
+				m.noteLoweredQueues()
 		}
-		return m.nameBusiestTopic(l.MQTTClient) + "keep the client connected and let it acknowledge faster, or " + raiseQueueLimits + m.howToDeleteLoser(l)
+		return m.nameBusiestTopic(l.MQTTClient) + "keep the client connected and let it acknowledge faster, or " + raiseQueueLimits +
+			m.noteLoweredQueues() + m.howToDeleteLoser(l)
 	},
 	mqttlog.Removed: func(m *MQTT, l *MQTTLoss) string {
 		return "raise the limits of the stream that stores these topics, so that it keeps a message until the client is back, " +
@@ -32,8 +35,12 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.RemovedFilter: always("give each client an ID of its own, and let this one subscribe again; " +
 		"another user has removed subscriptions from its session, which is harmless if you have renamed the user"),
 	mqttlog.SessionLimit: func(m *MQTT, _ *MQTTLoss) string {
-		return "stored sessions have used up their share of the memory budget" + m.nameLongestAbsent() + "; delete forgotten ones with " +
-			"`holdfast sessions delete --absent 24h`, set max_session_absence in the table [mqtt], or give the members more memory"
+		if m.lowered.Sessions {
+			return m.loweredRemedy("their share of the memory budget")
+		}
+		return "if clients are still refused, stored sessions have used up their share of the memory budget" + m.nameLongestAbsent() +
+			"; delete forgotten ones with `holdfast sessions delete --absent 24h`, " +
+			"set max_session_absence in the table [mqtt], or give the members more memory"
 	},
 	mqttlog.Unstorable: always("let the far side of the bridge send only its topics, or raise max_payload or the stream's limit; " +
 		"`holdfast losses` names the last message"),
@@ -73,7 +80,7 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 		return "raise the limit of the stream or remove messages from it, or correct the client's messages" + l.lastRefusal()
 	},
 	mqttlog.NoSpace:  always(refusalRemedies[losscause.NoSpace]),
-	mqttlog.NoMemory: always(freeMemory),
+	mqttlog.NoMemory: always(holder.FreeMemory),
 	mqttlog.Overload: always("let the clients keep fewer messages in flight, or give the members faster disks"),
 	mqttlog.NoLeader: always("keep a majority of the members running and connected, and let the clients publish their retained messages again; " +
 		"use QoS 1 for messages that a stream must not miss"),

@@ -3,7 +3,9 @@ package findings
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"holdfast/internal/holder"
 	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/mqttlog"
 )
@@ -60,5 +62,33 @@ func TestNoRemedyDeletesTheSessionOfABridge(t *testing.T) {
 	}
 	if got := mqttRemedies[mqttlog.Removed](&MQTT{}, &loss); !strings.Contains(got, "`holdfast bridges`") {
 		t.Error(got)
+	}
+}
+
+func TestALimitThatARAMDiskHasLoweredBlamesTheOtherData(t *testing.T) {
+	for cause, lowered := range map[mqttlog.Cause]LoweredLimits{
+		mqttlog.RetainedLimit: {Retained: true}, mqttlog.SessionLimit: {Sessions: true}, mqttlog.FullQueue: {Queues: true},
+	} {
+		for account, want := range map[string]string{"OWN": `the stream "IMAGES"`, "OTHER": holder.FreeMemory} {
+			lowered.Largest = holder.Holder{Kind: holder.Messages, Account: account, Stream: "IMAGES", Bytes: 145 << 20}
+			got := NewWatcher("n1", time.Minute).Observe(&Sample{
+				MQTT: []*MQTT{{
+					Account: "OWN", Losses: []MQTTLoss{{Kind: cause, Messages: 1}},
+					IsNearRetainedLimit: true, LargestBranch: Share{Filter: "plant/#", Percent: 100},
+				}},
+				Lowered: map[string]LoweredLimits{"OWN": lowered},
+			}).Findings[0].Remedy
+			if !strings.Contains(got, "a RAM disk has lowered") || !strings.Contains(got, want) {
+				t.Errorf("%v with a stream of %s lacks the cause: %s", cause, account, got)
+			}
+			for _, innocent := range []string{"plant/#", "retained clear", "sessions delete"} {
+				if strings.Contains(got, innocent) {
+					t.Errorf("%v names %q: %s", cause, innocent, got)
+				}
+			}
+			if account == "OTHER" && strings.Contains(got, "IMAGES") {
+				t.Errorf("%v names the stream of another account: %s", cause, got)
+			}
+		}
 	}
 }

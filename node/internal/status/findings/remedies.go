@@ -3,6 +3,7 @@ package findings
 import (
 	"fmt"
 
+	"holdfast/internal/holder"
 	"holdfast/internal/host/shell"
 	"holdfast/internal/losscause"
 )
@@ -40,7 +41,7 @@ var refusalRemedies = map[losscause.Cause]string{
 	losscause.Condition: "a message that was republished, delivered or scheduled into this stream has a header that the stream checks; " +
 		"publish without that header, or copy the messages with a source",
 	losscause.NoSpace:  "limit or purge streams, add disk space, or raise store_limit_mb if it is set",
-	losscause.NoMemory: freeMemory,
+	losscause.NoMemory: holder.FreeMemory,
 	losscause.Rights:   "the leader's log names the schedule or consumer; delete it, or add the subjects to the publish of its owner",
 	losscause.Overload: "let the publishers wait for their acknowledgements",
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/holder"
 	"holdfast/internal/sites/sitereport"
 )
 
@@ -79,7 +80,7 @@ func (h *spaceHistory) observe(s Space, now time.Duration, member string, add re
 	}
 	left, isNear = h.fullIn(s, func(s Space) int64 { return s.FreeMemory })
 	if h.memory.lasts(isNear, now, 0) {
-		add(Finding{Kind: MemoryFilling, Remedy: freeMemory,
+		add(Finding{Kind: MemoryFilling, Remedy: holder.FreeMemory,
 			Cause: fmt.Sprintf("the memory budget will be full %s at the present growth; %s are free", inAbout(left), sitereport.FormatBytes(s.FreeMemory))}, h.memory.began)
 	}
 }

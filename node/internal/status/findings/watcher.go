@@ -17,6 +17,7 @@ type Sample struct {
 	Ledgers    []ConsumerLosses // the losses that no present consumer has
 	Devices    []Device         // by account and stream
 	MQTT       []*MQTT
+	Lowered    map[string]LoweredLimits // by account
 	Sites      []SiteUse
 	Space      Space
 	Memory     Memory
@@ -111,6 +112,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	}
 	w.observeDevices(s, add)
 	for _, account := range s.MQTT {
+		account.lowered = s.Lowered[account.Account]
 		account.observe(add)
 	}
 	w.space.observe(s.Space, s.Elapsed, w.member, add)

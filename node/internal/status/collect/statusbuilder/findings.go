@@ -91,6 +91,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.FreeSpace(s), Archives: o.archiveFindings(s)}
 	var ranking holder.Ranking
 	sample.Memory = o.sampleHolders(s, &ranking)
+	sample.Lowered = o.loweredLimits(sample.Memory.Largest.Largest)
 	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
 		sample.RefusedInboxes, sample.StoppedMirrors = upkeep.refusedInboxes, stoppedMirrors(upkeep.listed)
 		sample.FailingDevices = upkeep.failingDevices

@@ -1,11 +1,16 @@
 package statusbuilder
 
 import (
+	"cmp"
 	"fmt"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/internal/health"
+	"holdfast/internal/holder"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/internal/status/collect/streamstats"
+	"holdfast/node/internal/status/findings"
 	"holdfast/node/internal/status/monitor/metrics"
 	"holdfast/node/internal/status/nodestatus"
 	"holdfast/node/machine"
@@ -44,6 +49,20 @@ func (o *Observer) mqttSizes(m *machine.Machine) *metrics.MQTT {
 		sum.QueuedBytes += r.QueuedBytes()
 	}
 	return sum
+}
+
+// loweredLimits must run on the loop. It takes the largest holder of the memory budget.
+func (o *Observer) loweredLimits(largest holder.Holder) map[string]findings.LoweredLimits {
+	all := map[string]findings.LoweredLimits{}
+	for _, r := range o.member.Machine().MQTTRegistries() {
+		all[cmp.Or(r.Account, server.DEFAULT_GLOBAL_ACCOUNT)] = findings.LoweredLimits{
+			Retained: o.member.IsLoweredByRAMDisk(r.Account, mqttlog.RetainedLimit),
+			Sessions: o.member.IsLoweredByRAMDisk(r.Account, mqttlog.SessionLimit),
+			Queues:   o.member.IsLoweredByRAMDisk(r.Account, mqttlog.FullQueue),
+			Largest:  largest,
+		}
+	}
+	return all
 }
 
 // describeRetained warns before the broker refuses a retained topic.
