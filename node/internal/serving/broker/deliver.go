@@ -124,20 +124,22 @@ func (h *host) sendOrQueue(c *conn, out *outgoing) {
 		h.sendLive(c, out)
 		return
 	}
-	out.message = out.message.kept()
-	h.queue(c, *out)
+	out.message = h.queue(c, *out)
 }
 
 // queue adds a message to the queue of a connection. A client that does not read loses its own messages, and no others.
-func (h *host) queue(c *conn, out outgoing) {
-	o, m := &c.outbound, out.message
-	out.isExtra = len(o.queue) > 0 && o.queue[len(o.queue)-1].message == m
+// It returns the form of the message that further queues share. A dropped message is not copied.
+func (h *host) queue(c *conn, out outgoing) *message {
+	o := &c.outbound
+	out.isExtra = len(o.queue) > 0 && o.queue[len(o.queue)-1].message == out.message
 	if !out.isExtra && !h.hasQueueSpace(o, out.QoS) {
 		if out.QoS > 0 {
 			h.count(c, mqttlog.SlowClient, "")
 		}
-		return
+		return out.message
 	}
+	m := out.message.kept()
+	out.message = m
 	if m.queues == 0 {
 		h.liveBytes += m.size()
 	}
@@ -150,6 +152,7 @@ func (h *host) queue(c *conn, out outgoing) {
 	out.conditions = h.conditionsFor(c, m)
 	o.queue = append(o.queue, out)
 	h.markDirty(c)
+	return m
 }
 
 func (out *outgoing) bytes() int {

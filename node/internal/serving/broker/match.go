@@ -163,6 +163,7 @@ func (h *host) spread(publisher *conn, p *publishRequest, cost int) {
 	if len(receivers) > 0 {
 		live := h.pass(m, "", p.topic)
 		live.retain = p.retain
+		live.isBorrowed = true // the payload is part of a read from the socket, and a queue would keep all of that read in RAM
 		// The sessions already have the publisher's later messages of the same entry; see precedesWindow.
 		live.location, live.isBehind = h.order.finishing, true
 		if p.retain {

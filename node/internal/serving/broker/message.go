@@ -23,7 +23,7 @@ type message struct {
 	position        position
 	location        machine.Location // of a message that was read from the entry being applied
 	isBehind        bool             // sessions may have older messages on its topic; unless logged, it has the location that it has waited for
-	// isPassing says that the next message will overwrite this one. isBorrowed says the same of its bytes.
+	// isPassing says that the next message will overwrite this one. isBorrowed says that its bytes lie in a larger buffer.
 	isPassing, isBorrowed bool
 
 	// translate sets these for the first delivery.

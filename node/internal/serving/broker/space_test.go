@@ -89,3 +89,25 @@ func TestWithAFullHeapSlowClientsHaveNoShareBeyondTheBoundOfAll(t *testing.T) {
 		t.Errorf("the queues hold %d bytes and then %d more, want the bound and then one message", before, more)
 	}
 }
+
+// The payload of a device's packet is part of a whole read from its socket. The bounds count only the payload.
+func TestAWaitingMessageDoesNotKeepTheReadOfItsPublisher(t *testing.T) {
+	for qos := range byte(3) {
+		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
+			r := newRig(t)
+			first, second := r.connect("first", nil).listen("a", qos), r.connect("second", nil).listen("a", qos)
+			first.hasNoSpace, second.hasNoSpace = true, true
+			p := publishPacket("a", "value", qos, nil)
+			r.connect("p", nil).send(p)
+			if held := r.broker.host.liveBytes; held == 0 || held >= 2*(messageOverhead+outgoingBytes) {
+				t.Errorf("the queues hold %d bytes, want one message that both share", held)
+			}
+			copy(p.Payload, "other") // only a queue that points into the read can see this
+			for _, c := range []*client{first, second} {
+				c.hasNoSpace = false
+				c.drain()
+				c.expect("a=value")
+			}
+		})
+	}
+}
