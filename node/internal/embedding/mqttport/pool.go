@@ -86,6 +86,9 @@ func (p *pool) hasSpace(level int) bool {
 	return len(p.waiting) == 0 && p.isBelow(level)
 }
 
+// hasSpare reports whether spare memory lets the pool exceed its size.
+func (p *pool) hasSpare() bool { return p.spareBytes != nil && p.spareBytes() > p.sizeBytes }
+
 func (p *pool) isBelow(level int) bool {
 	if p.usedBytes < p.sizeBytes/100*level {
 		return true

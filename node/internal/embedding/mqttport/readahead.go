@@ -31,7 +31,11 @@ func (p *Port) allowedReadAhead() int {
 func (l *link) nextReadBytes() int {
 	size, _ := packet.Length(l.unread) // 0 unless a valid packet has begun
 	most := readBufferBytes
-	if l.upload.reservedBytes == 0 && !l.port.received.hasSpace(mostlyFull) {
+	mayWaitToReceive := l.upload.reservedBytes == 0 && !l.port.received.hasSpace(mostlyFull)
+	// A large packet that arrives in one read is no upload. It passes a full pool, and so do those behind it.
+	// That is faster, so it is allowed while the node has memory to spare.
+	mayWaitToPass := !l.port.passed.of(readBufferBytes).hasSpace(allFull) && !l.port.received.hasSpare()
+	if mayWaitToReceive || mayWaitToPass {
 		most = stepBytes - len(l.unread)%stepBytes // the link may have to wait for memory after this step
 	}
 	return min(max(size-len(l.unread), l.port.allowedReadAhead()), most)

@@ -70,3 +70,19 @@ func TestAShortPacketPassesAFullPool(t *testing.T) {
 	pool.add(-pool.sizeBytes)
 	s.next(device.Received)
 }
+
+func TestALargePacketThatFitsIntoOneReadWaitsWhileMemoryIsShort(t *testing.T) {
+	const payloadBytes = 30_000
+	s := startSite(t, plainPort)
+	s.port.sizePools(fullHeap)
+	p, l := s.join(s.dial())
+	l.Release(l.unreleased())
+	pool := s.port.passed.of(payloadBytes)
+	pool.add(pool.sizeBytes)
+	must(p.Write(publishOf(payloadBytes)))
+	pool.await(t, pool.sizeBytes, 1)
+	pool.add(-pool.sizeBytes)
+	if got := len(s.next(device.Received).Packet.Payload); got != payloadBytes {
+		t.Errorf("the broker has got %d bytes, want %d", got, payloadBytes)
+	}
+}
