@@ -53,15 +53,23 @@ func TestAReloadChangesTheLimitOfTheStore(t *testing.T) {
 			rand.Read(payload)
 			publish := func() error { _, err := js.Publish("S", payload); return err }
 			// fill returns how many MB it has stored until the status reports a shortage. A single refusal may
-			// only mean that the node has not measured its store again yet.
+			// only mean that the node has not measured its store again yet. For that reason, a later publish may pass too.
 			fill := func() int {
 				count := 0
+				var refusal error
 				wait.Until(t, time.Minute, "a full store", func() bool {
 					for publish() == nil && count < 400 {
 						count++
 					}
-					return n.Status().Shortage != "" && publish() != nil
+					if n.Status().Shortage == "" {
+						return false
+					}
+					refusal = publish()
+					return refusal != nil
 				})
+				if !strings.Contains(refusal.Error(), "insufficient") {
+					t.Fatalf("a publish to the full store: %v", refusal)
+				}
 				return count / 4
 			}
 			reload := func(mb int) {
@@ -85,9 +93,6 @@ func TestAReloadChangesTheLimitOfTheStore(t *testing.T) {
 				t.Error("a ring of 20 MB fits into 16")
 			}
 			fill()
-			if err := publish(); !strings.Contains(fmt.Sprint(err), "insufficient") {
-				t.Fatalf("a publish to the full store: %v", err)
-			}
 
 			reload(64)
 			wait.For(t, time.Minute, "a publish below the higher limit", publish)
