@@ -205,7 +205,7 @@ bench-uplink: ## a site and its hub on slow lines, seven minutes; BENCH="-only f
 bench-streaming: ## three nodes of ours beside three of nats-streaming-server; BENCH="-rounds 1": under a minute
 	$(GO) run ./test/stanbench $(BENCH)
 
-bench-mqtt: ## one node and three beside Debian's Mosquitto, five minutes; BENCH="-only qos1 -rounds 1": a part
+bench-mqtt: ## one node and three beside Debian's Mosquitto, over half an hour; BENCH="-only qos1 -rounds 1": a part
 	PATH="$$PATH:$(CURDIR)/.tools/mosquitto/usr/sbin" $(GO) run ./test/mqttbench $(BENCH)
 
 bench-power: ## what Holdfast, JetStream and Mosquitto lose in twenty power failures; needs root and /dev/fuse
