@@ -68,7 +68,7 @@ func TestALoopDoesNotHarmABystander(t *testing.T) {
 					}
 				}
 				tr.awaitMessages(sent)
-				tr.awaitOnly()
+				tr.awaitOnly("low_memory") // on a RAM disk, the largest flood takes about 85 % of the budget
 				must(t, tr.js.DeleteStream(tr.ctx, name))
 			}
 		})

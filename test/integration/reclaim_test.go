@@ -120,13 +120,10 @@ func TestPurgeOfAnInterleavedStreamFreesFullDisks(t *testing.T) {
 				client.create(jetstream.StreamConfig{})
 				c.handTo(t, n, client.stream)
 			}
-			// The leader learns of its followers' space five times a second, and their reserves take what comes in between.
+			// The leader learns of the members' space at intervals, and their reserves take what comes in between.
 			// At full speed, that can be more than the purge frees, and the refusal is then right.
-			var pause time.Duration
-			if test.limitsMB[0] == 0 {
-				const bytesPerSecond = 2 << 20
-				pause = time.Duration(test.size*test.inFlight) * time.Second / bytesPerSecond
-			}
+			const bytesPerSecond = 2 << 20
+			pause := time.Duration(test.size*test.inFlight) * time.Second / bytesPerSecond
 			streams := fillInterleaved(t, n, test.pattern, test.size, test.inFlight, pause)
 			streams.purge(n, "P")
 			streams.wantSpace(n, "P")

@@ -264,10 +264,11 @@ func TestNoFirstBootWhileAFormerMemberHasData(t *testing.T) {
 	orders := &channel{name: "ORDERS", subject: "orders"}
 	orders.create(t, n1, "kept", 10)
 	c.waitStored(t)
-	for _, n := range []*node{n1, n2} {
+	for _, n := range []*node{n2, n1} { // the founder leads, and its end would let n2 elect n3
 		n.kill(t)
 		n.wipe(t)
 	}
+	n3.wantMetric(t, "holdfast_leader 0") // a leader would give the others its data, and the advice could name one of them
 
 	start(replaced, replaced...)
 	for _, n := range replaced {
