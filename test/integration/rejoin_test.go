@@ -104,7 +104,7 @@ func fill(t *testing.T, c *client, ledger *ledger, count int) {
 	}
 }
 
-// mustStatus is the status of a node that answers.
+// mustStatus is the status of a node that responds. It may lack what a client has just done; see freshStatus.
 func (n *node) mustStatus(t testing.TB) servers.Status {
 	t.Helper()
 	s, err := n.status()

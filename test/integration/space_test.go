@@ -106,7 +106,7 @@ func purgeGivesRoomBack(t *testing.T, restartBefore, restartAfter bool) {
 		}
 		c.publishedAll()
 	}
-	if taken := n.mustStatus(t).StoreBytes; taken < published {
+	if taken := n.freshStatus(t).StoreBytes; taken < published {
 		t.Fatalf("the store takes %d bytes with %d in it", taken, published)
 	}
 	if restartBefore {
