@@ -99,13 +99,17 @@ func TestPurgeOfAnInterleavedStreamFreesFullDisks(t *testing.T) {
 		limitsMB       []int // the first member leads
 		pattern        string
 		size, inFlight int
+		atFullSpeed    bool
 	}{
-		"all members are full":    {[]int{24, 24, 24}, "AAAP", 1000, 256},
-		"only followers are full": {[]int{0, 24, 24}, "AAAP", 1000, 256},
-		"seven streams stay":      {[]int{40}, "ABCDEFGP", 1000, 256},
-		"small messages":          {[]int{16}, "AAAP", 64, 2000},
-		"one message in an entry": {[]int{16}, "AABP", 2500, 1},
-		"large messages":          {[]int{0, 24, 24}, "AAAP", 60_000, 8},
+		"all members are full":    {[]int{24, 24, 24}, "AAAP", 1000, 256, false},
+		"only followers are full": {[]int{0, 24, 24}, "AAAP", 1000, 256, false},
+		"seven streams stay":      {[]int{40}, "ABCDEFGP", 1000, 256, false},
+		"small messages":          {[]int{16}, "AAAP", 64, 2000, false},
+		"one message in an entry": {[]int{16}, "AABP", 2500, 1, false},
+		"large messages":          {[]int{0, 24, 24}, "AAAP", 60_000, 8, false},
+		"a flood at one node":     {[]int{40}, "AP", 1000, 256, true},
+		"a flood at three":        {[]int{24, 24, 24}, "AP", 1000, 256, true},
+		"a flood of small ones":   {[]int{16}, "AP", 64, 2000, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -121,9 +125,12 @@ func TestPurgeOfAnInterleavedStreamFreesFullDisks(t *testing.T) {
 				c.handTo(t, n, client.stream)
 			}
 			// The leader learns of the members' space at intervals, and their reserves take what comes in between.
-			// At full speed, that can be more than the purge frees, and the refusal is then right.
-			const bytesPerSecond = 2 << 20
-			pause := time.Duration(test.size*test.inFlight) * time.Second / bytesPerSecond
+			// At full speed, that can be more than a small purge frees. So a flood is followed by a purge of half the data.
+			var pause time.Duration
+			if !test.atFullSpeed {
+				const bytesPerSecond = 2 << 20
+				pause = time.Duration(test.size*test.inFlight) * time.Second / bytesPerSecond
+			}
 			streams := fillInterleaved(t, n, test.pattern, test.size, test.inFlight, pause)
 			streams.purge(n, "P")
 			streams.wantSpace(n, "P")
