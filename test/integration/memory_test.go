@@ -16,6 +16,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/mqtt/packet"
+	"holdfast/test/servers/mqttclient"
 	"holdfast/test/tier"
 )
 
@@ -285,6 +287,30 @@ func TestTenTimesTheLoadThatFitsIntoMemory(t *testing.T) {
 			c.deletesAndPublishes()
 		})
 	}
+}
+
+// The only device has a clean session and stays connected, so no connect makes the leader log its limits.
+func TestTheLimitOfRetainedTopicsFollowsARAMDisk(t *testing.T) {
+	tier.Long(t)
+	cluster := newLimitedCluster(t, 1, 1, inMemory)
+	n := cluster.nodes[0]
+	address := cluster.listenForMQTT(t, "")[n]
+	c := newClient(t, cluster.startAll(t))
+	device := mqttclient.Connect(t, address, mqttclient.Options{Version: packet.V5, ID: "device"})
+	publishAll(t, device, 3000, func(i int) *packet.Packet { return mqttclient.Retained(1, fmt.Sprint("state/", i), "on") })
+	const warning = "refuses new retained topics"
+	n.freshStatus(t)
+	n.wantStatusText(t, warning, false)
+
+	s := c.create(jetstream.StreamConfig{})
+	f := flood{c: c, window: 1000}
+	f.until(func() bool { return f.refused > 0 }, func(int) *nats.Msg { return &nats.Msg{Subject: c.subject("a"), Data: make([]byte, 4096)} })
+	n.wantStatusText(t, "other data on a RAM disk has lowered this limit", true)
+	check(t, "a new topic is refused", device.Publish(mqttclient.Retained(1, "state/new", "on")) != nil, true)
+
+	do(t, s.Purge(c.ctx))
+	n.wantStatusText(t, warning, false)
+	device.Retains("state/new", "on")
 }
 
 // TestTenTimesTheStreamsAndConsumersThatFitIntoMemory also calibrates what the front end and the
