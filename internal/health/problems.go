@@ -87,6 +87,8 @@ const (
 	TolerableSourceLag = 10_000
 	// MaxBackupAge is the age from which the last backup is a problem.
 	MaxBackupAge = 48 * time.Hour
+	// BackupCommand is the command that a remedy names. Only the configuration has the recipients that an encrypted store needs.
+	BackupCommand = "holdfast backup -c CONFIG --file FILE"
 	// ExpiryNotice is how long before its end a certificate is a problem.
 	ExpiryNotice = 14 * 24 * time.Hour
 	// RepairNotice is how long the repair of a corrupt log entry is a problem.

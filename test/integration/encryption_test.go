@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/health"
 	"holdfast/node/offline"
 	"holdfast/test/tier"
 )
@@ -351,11 +352,14 @@ func TestEncryptedBackup(t *testing.T) {
 	n.run(t, 0, "backup", "--file", file, "--recipient", recipients[0], "--recipient", recipients[1])
 	n.command(t, 0, "restore", "--check", "--file", file, "--identity", n.path("other"))
 
-	// The nightly timer has only the configuration, and not the node's credentials.
+	// The nightly timer and a remedy have only the configuration, and not the node's credentials.
 	write(t, n.path("recipients"), "# the vault\n"+recipients[0]+"\n")
 	n.settings = "store_key_file = \"$UNSET_DIRECTORY/key\"\nbackup_recipients_file = \"recipients\"\n"
 	n.configure(t, c)
-	n.command(t, 0, "backup", "--file", file)
+	remedy := strings.NewReplacer("CONFIG", n.path("holdfast.toml"), "FILE", file).Replace(health.BackupCommand)
+	if e := runToEnd(t, nil, strings.Fields(remedy)[1:]...); e.code != 0 {
+		t.Fatalf("the remedy `%s` has failed:\n%s", remedy, e.output)
+	}
 	backup, err := os.ReadFile(file)
 	do(t, err)
 	check(t, "it is a file of age", bytes.HasPrefix(backup, []byte("age-encryption.org/v1\n")) && !bytes.Contains(backup, []byte("HFBACKUP")), true)

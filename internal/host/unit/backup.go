@@ -17,7 +17,7 @@ const (
 type BackupTimer struct {
 	Name    string    // of the timer and its service, without the suffix
 	Enabled time.Time // by the machine's clock at that time
-	Failed  bool      // the last run has failed
+	Failed  time.Time // of the last run, by the same clock; zero unless that run has failed
 }
 
 // ReadBackupTimer reads only files, because the node's sandbox may have no way to ask systemd. If both timers are on,
@@ -30,9 +30,11 @@ func readBackupTimer(timersDir, failuresDir string) (timer BackupTimer) {
 		if err != nil {
 			continue
 		}
-		_, err = os.Lstat(filepath.Join(failuresDir, name+".failed"))
-		failed := err == nil
-		if timer.Name == "" || (failed && !timer.Failed) {
+		var failed time.Time
+		if mark, err := os.Lstat(filepath.Join(failuresDir, name+".failed")); err == nil {
+			failed = mark.ModTime()
+		}
+		if timer.Name == "" || (!failed.IsZero() && timer.Failed.IsZero()) {
 			timer = BackupTimer{Name: name, Enabled: link.ModTime(), Failed: failed}
 		}
 	}

@@ -20,7 +20,7 @@ func TestEachBackupTimerHasItsOwnFailure(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, step.file), nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if got := readBackupTimer(dir, dir); got.Name != step.name || got.Failed != step.failed {
+		if got := readBackupTimer(dir, dir); got.Name != step.name || got.Failed.IsZero() == step.failed {
 			t.Errorf("got %+v after %+v", got, step)
 		}
 	}

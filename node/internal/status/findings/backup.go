@@ -17,13 +17,13 @@ const (
 type BackupTimer struct {
 	Name    string // of the timer and its service, without the suffix
 	Enabled time.Time
-	Failed  bool // the last run has failed
+	Failed  time.Time // of the last run; zero unless that run has failed
 }
 
 // backups follows the cluster's last backup, and this member's timer.
 type backups struct {
-	last, timer eventAge
-	failure     condition
+	last, timer, failed eventAge
+	failure             condition
 }
 
 func (b *backups) observe(s *Sample, member string, add report) {
@@ -31,7 +31,7 @@ func (b *backups) observe(s *Sample, member string, add report) {
 		age := b.last.of(s.LastBackup, s)
 		if age >= health.MaxBackupAge {
 			add(Finding{Kind: OldBackup, Cause: "the last backup is " + sitereport.FormatAge(age) + " old",
-				Remedy: "take one with `holdfast backup --file FILE` on a member; `systemctl status holdfast-backup-dir holdfast-backup` on the members shows why the nightly one is missing"},
+				Remedy: "take one with `" + health.BackupCommand + "` on a member; `systemctl status holdfast-backup-dir holdfast-backup` on the members shows why the nightly one is missing"},
 				(s.Elapsed - age + health.MaxBackupAge).Round(time.Minute))
 		}
 	}
@@ -42,7 +42,9 @@ func (b *backups) observeTimer(s *Sample, member string, add report) {
 	timer := s.BackupTimer
 	f := Finding{Kind: FailedBackup, Member: member}
 	switch {
-	case b.failure.lasts(timer.Failed, s.Elapsed, 0):
+	case b.failure.lasts(!timer.Failed.IsZero(), s.Elapsed, 0):
+		// The run may have failed before this node started. A further failure does not move the beginning.
+		b.failure.began = min(b.failure.began, s.Elapsed-b.failed.of(timer.Failed, s))
 		f.Cause = fmt.Sprintf("the nightly backup of %s has failed", member)
 		f.Remedy = fmt.Sprintf("`journalctl -u %[1]s` there shows why; remove the cause, and run `systemctl start %[1]s`", timer.Name)
 		add(f, b.failure.began)

@@ -289,11 +289,32 @@ func TestANightlyBackupThatFailsOrNeverRuns(t *testing.T) {
 		}, "[26h0m0s failed_backup]"},
 		"it fails for a day, while other members take backups": {func(at time.Duration, s *Sample) {
 			s.BackupTimer, s.LastBackup = on, startDate.Add(at.Truncate(day))
-			s.BackupTimer.Failed = at >= day && at < 2*day
+			if at >= day && at < 2*day {
+				s.BackupTimer.Failed = startDate.Add(day)
+			}
 		}, "[24h0m0s failed_backup][48h0m0s ]"},
 	} {
 		if got, _ := history(4*day, time.Minute, test.state); got != test.want {
 			t.Errorf("%s: %s, want %s", name, got, test.want)
+		}
+	}
+}
+
+func TestAFailedBackupKeepsItsTimeAfterARestart(t *testing.T) {
+	lastNight := startDate.Add(-5 * time.Hour)
+	for name, test := range map[string]struct {
+		failed func(at time.Duration) time.Time
+		want   time.Time
+	}{
+		"it has failed before the start": {func(time.Duration) time.Time { return lastNight }, lastNight},
+		"it fails again each night":      {func(at time.Duration) time.Time { return lastNight.Add((at + 5*time.Hour).Truncate(day)) }, lastNight},
+		"its clock was a year ahead":     {func(time.Duration) time.Time { return startDate.Add(365 * day) }, startDate},
+	} {
+		_, last := history(40*time.Hour, time.Minute, func(at time.Duration, s *Sample) {
+			s.BackupTimer = BackupTimer{Name: "holdfast-backup-dir", Enabled: startDate.Add(-day), Failed: test.failed(at)}
+		})
+		if len(last.Findings) != 1 || !last.Findings[0].Since.Equal(test.want) {
+			t.Errorf("%s: got %+v, want one finding since %v", name, last.Findings, test.want)
 		}
 	}
 }

@@ -169,7 +169,7 @@ func (r *lastBackup) describe(s *nodestatus.Status, foundings []protocol.Foundin
 		return
 	}
 	nodestatus.Add(s, health.Problem{Severity: health.Warning, Kind: health.LostBackup, Text: "the last backup " + s.LastBackupDoubt,
-		Remedy: "take a new one with `holdfast backup --file FILE` on a member, or wait for the nightly one"})
+		Remedy: "take a new one with `" + health.BackupCommand + "` on a member, or wait for the nightly one"})
 }
 
 // overwrite does not truncate first, so it needs no free space. A crash leaves the old text or the new one, if both
