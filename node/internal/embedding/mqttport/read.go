@@ -144,12 +144,12 @@ func (l *link) fill(isBusy bool) error {
 	case l.tcp == nil:
 		return l.fillFromRecord(isBusy)
 	}
-	buffer, count, err := l.tcp.read(isBusy)
+	arrived, err := l.tcp.read(isBusy)
 	if err != nil {
 		return err
 	}
-	l.keep((*buffer)[:count])
-	putBuffer(buffer)
+	l.keep(arrived)
+	l.tcp.releaseBuffer()
 	return nil
 }
 

@@ -11,7 +11,13 @@ const (
 	// quietBufferBytes is the first read of a link that has been quiet.
 	quietBufferBytes = 2 << 10
 	readBufferBytes  = 64 << 10
+	// maxLargeReads is the number of links that may hold a buffer above quietBufferBytes at one time.
+	maxLargeReads = 64
 )
+
+// largeReads has an element for each link that holds such a buffer. A link needs it only for a copy, and never while it waits for
+// its device. But the garbage collector can make a whole fleet wait in that copy.
+var largeReads = make(chan struct{}, maxLargeReads)
 
 // socketOf returns the socket below TLS. Closing it never waits for the peer.
 func socketOf(conn net.Conn) net.Conn {
@@ -51,34 +57,42 @@ func newPlainSocket(conn net.Conn, readBytes func() int) *plainSocket {
 	return s
 }
 
-// read waits for bytes. Unless it fails, the caller passes the buffer to putBuffer.
-func (s *plainSocket) read(isBusy bool) (buffer *[]byte, count int, err error) {
+// read waits for bytes. Unless it fails, the caller copies them and then calls releaseBuffer.
+func (s *plainSocket) read(isBusy bool) ([]byte, error) {
 	s.expectsMuch = isBusy || s.count >= quietBufferBytes
 	if err := s.raw.Read(s.tryRead); err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	buffer, s.buffer = s.buffer, nil
-	if buffer == nil {
-		return nil, 0, cmp.Or(s.failure, io.EOF)
+	if s.buffer == nil {
+		return nil, cmp.Or(s.failure, io.EOF)
 	}
-	return buffer, s.count, nil
+	return (*s.buffer)[:s.count], nil
 }
 
 func (s *plainSocket) readOnce(fd uintptr) (done bool) {
-	bytes := s.readBytes()
-	if !s.expectsMuch {
-		bytes = min(bytes, quietBufferBytes)
+	most := quietBufferBytes
+	if s.expectsMuch {
+		largeReads <- struct{}{}
+		most = readBufferBytes
 	}
-	buffer := getBuffer(bytes)
+	bytes := min(s.readBytes(), most)
+	s.buffer = getBuffer(bytes)
 	for s.failure = syscall.EINTR; s.failure == syscall.EINTR; {
-		s.count, s.failure = syscall.Read(int(fd), (*buffer)[:bytes])
+		s.count, s.failure = syscall.Read(int(fd), (*s.buffer)[:bytes])
 	}
 	if s.count > 0 {
-		s.buffer = buffer
 		return true
 	}
-	putBuffer(buffer)
+	s.releaseBuffer()
 	return s.failure != syscall.EAGAIN
+}
+
+func (s *plainSocket) releaseBuffer() {
+	putBuffer(s.buffer)
+	s.buffer = nil
+	if s.expectsMuch {
+		<-largeReads
+	}
 }
 
 // write returns what the socket has not taken at once. After an error that is everything.
