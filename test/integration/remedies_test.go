@@ -339,7 +339,8 @@ func TestTheRemedyOfAnOldBackupEndsIt(t *testing.T) {
 	f := n.awaitFindings(t, "old_backup:")[0]
 	check(t, "the cause", f.Cause, "the last backup is 3 days old")
 	file := n.path("new.backup")
-	n.run(t, 0, commandIn(strings.Replace(f.Remedy, "FILE", file, 1))[1:]...)
+	remedy := strings.NewReplacer("CONFIG", n.path("holdfast.toml"), "FILE", file).Replace(f.Remedy)
+	n.run(t, 0, commandIn(remedy)[1:]...)
 	mustPipe(t, "restore", "--check", "--file", file)
 	n.awaitFindings(t)
 }
