@@ -159,6 +159,10 @@ func (l *link) Route(m *device.Message, cost int) {
 	l.outbox.add(l.router, l, m, cost)
 }
 
+var _ device.Responder = (*link)(nil)
+
+func (l *link) ExpectResponse() { l.outbox.needsFlush.Store(true) }
+
 var _ device.Flusher = (*link)(nil)
 
 func (l *link) Flush() (waits bool) {

@@ -3,6 +3,7 @@ package mqttport
 import (
 	"bytes"
 	"sync"
+	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -26,6 +27,8 @@ type outbox struct {
 	cost    int           // of the waiting messages
 	done    chan struct{} // nil unless a goroutine is publishing
 	first   sync.Once
+	// needsFlush says that the next messages wait for the subscriptions of the other servers; see device.Responder.
+	needsFlush atomic.Bool
 	// unheard is the last message that had no audience. A device mostly repeats its topic. Only the loop uses the field.
 	unheard audienceQuery
 }
@@ -54,7 +57,7 @@ func (o *outbox) isUnheard(r *router, m *device.Message, isFromLink bool) bool {
 
 // add queues a message. The link is nil for the router's own.
 func (o *outbox) add(r *router, from *link, m *device.Message, cost int) {
-	if !o.isBusy() && o.isUnheard(r, m, from != nil) {
+	if !o.needsFlush.Load() && !o.isBusy() && o.isUnheard(r, m, from != nil) {
 		if from != nil {
 			from.Release(cost)
 		}
@@ -75,6 +78,9 @@ func (o *outbox) run(r *router, from *link) {
 		o.first.Do(r.outbox.wait) // it may have the will of the device's last connection
 	}
 	for messages, cost := o.take(); messages != nil; messages, cost = o.take() {
+		if o.needsFlush.Swap(false) {
+			r.flushRoutes()
+		}
 		if a := r.attached.Load(); a != nil {
 			r.publish(a, from, messages)
 		}

@@ -96,6 +96,7 @@ type Port struct {
 	refused  refusedLogins
 	started  time.Time
 	failures failures
+	flushes  sharedFlush
 
 	displacements displacements
 	received      pool // see incoming.go

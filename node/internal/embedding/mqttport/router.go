@@ -108,16 +108,11 @@ func (r *router) HasSubscriber(subject string) bool {
 	return a == nil || a.hasGateways || natsprivate.HasAudience(a.account, subject, natsprivate.Audience{})
 }
 
-// flushTimeout is how long Flush waits for another server.
-const flushTimeout = time.Second
-
 // Flush implements device.Flusher.
 func (r *router) Flush() (waits bool) {
 	go func() {
 		r.outbox.wait()
-		if a := r.attached.Load(); a != nil {
-			natsprivate.FlushRoutes(a.server, flushTimeout)
-		}
+		r.flushRoutes()
 		r.port.opts.Inputs(r.machineName, []device.Input{{Kind: device.Drained}})
 		r.port.opts.Wake()
 	}()

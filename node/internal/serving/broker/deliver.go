@@ -476,5 +476,6 @@ func (h *host) render(c *conn, out *outgoing, properties *packet.Properties) (pa
 		return p, expired
 	}
 	h.noteIgnored(c, &p)
+	c.noteRequest(m, &p)
 	return p, sendable
 }

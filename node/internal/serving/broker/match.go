@@ -182,7 +182,7 @@ func (h *host) spread(publisher *conn, p *publishRequest, cost int) {
 
 // pass returns a message that is valid until the next call. The topic is "" if it is not known yet.
 func (h *host) pass(m *device.Message, reply, topic string) *message {
-	h.passing = message{subject: m.Subject, reply: reply, topic: topic, header: m.Header, payload: m.Payload, isPassing: true}
+	h.passing = message{subject: m.Subject, reply: reply, topic: topic, header: m.Header, payload: m.Payload, isPassing: true, isDirect: true}
 	if _, expires := natsmap.MessageExpiry(m.Header); expires {
 		h.passing.born = h.Node.Now()
 	}

@@ -59,6 +59,17 @@ func (h *host) expectResponse(c *conn, m *device.Message, properties *packet.Pro
 	return fmt.Sprintf("%s%d.%d", h.inbox, c.id.Number, t.count-1)
 }
 
+// noteRequest follows the rendering of a message. The log or an offer can bring a request before NATS has brought the
+// requester's subscription, and NATS would then drop the response.
+func (c *conn) noteRequest(m *message, p *packet.Packet) {
+	if m.isDirect || p.Properties == nil || p.Properties.ResponseTopic == "" {
+		return
+	}
+	if responder, is := c.link.(device.Responder); is {
+		responder.ExpectResponse()
+	}
+}
+
 // hearResponse gives a response to the device that has asked, if it subscribes to its response topic.
 func (h *host) hearResponse(m *device.Message) {
 	first, second, _ := strings.Cut(m.Subject[len(h.inbox):], ".")

@@ -188,6 +188,7 @@ type client struct {
 	received       []packet.Packet
 	unreadable     string // a subject
 	unreleased     int
+	owedResponses  int
 	full, closed   bool
 	hasNoSpace     bool
 	stalledPort    *stalledPort // may be nil
@@ -195,6 +196,7 @@ type client struct {
 
 func (c *client) Login() *device.Login                { return &c.login }
 func (c *client) MaySubscribe(pattern, _ string) bool { return pattern != c.rig.forbidden }
+func (c *client) ExpectResponse()                     { c.owedResponses++ }
 func (c *client) Release(cost int)                    { c.unreleased -= cost }
 
 func (c *client) MayReceive(subject, _, _ string) bool {

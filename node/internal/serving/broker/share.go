@@ -31,7 +31,9 @@ func (h *host) share(key filterKey, m *message, retain bool) (isTakenHere bool) 
 
 // takeShared takes a message for which another host has no reader.
 func (h *host) takeShared(o *offer) {
-	isTaken := h.shareLocally(o.filter, h.pass(&o.message, o.message.Reply, ""), o.retain)
+	m := h.pass(&o.message, o.message.Reply, "")
+	m.isDirect = false
+	isTaken := h.shareLocally(o.filter, m, o.retain)
 	if !isTaken {
 		h.passOn(o)
 	}

@@ -80,6 +80,13 @@ type Pacer interface {
 // before the device can learn of that.
 type Displaceable interface{ Displace() }
 
+// Responder is an optional part of a [Link] whose NATS server learns the subscriptions of other servers with a delay.
+type Responder interface {
+	// ExpectResponse says that the device gets a request that may have overtaken the requester's subscription. The Link
+	// waits for the present subscriptions of the other servers before it routes the next message.
+	ExpectResponse()
+}
+
 // Flusher is an optional part of a [Link] or a [Router] that routes in the background. A Router also waits until its messages
 // have reached the other servers of the cluster, and its Input has no Link.
 type Flusher interface {
