@@ -66,10 +66,7 @@ func TestSessionsTellRepublishedMessagesFromOthers(t *testing.T) {
 	c := newCluster(t, 3)
 	addresses := c.listenForMQTT(t, worldAccounts)
 	leader := c.startFormed(t)
-	var w world
-	for _, n := range append([]*node{leader}, c.others(leader)...) {
-		w = append(w, place{t: t, mqtt: addresses[n], nats: n.clientURL(), user: "a"})
-	}
+	w := c.world(t, leader, addresses)
 	client, sensor := w[0].client(), w[1].clean()
 
 	// The copy in SECOND has the headers of a republish, and so has the response to its direct get.

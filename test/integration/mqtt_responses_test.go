@@ -27,11 +27,9 @@ func TestAResponseReachesANewSubscription(t *testing.T) {
 	for i := range 2 * pairs {
 		all.Go(func() {
 			t.Run(fmt.Sprint(i), func(t *testing.T) {
-				var w world
-				for _, n := range append([]*node{leader}, c.others(leader)...) {
-					w = append(w, place{t: t, mqtt: addresses[n], nats: n.clientURL(), user: "a"})
-				}
-				topic, at := fmt.Sprint("valve", i), w[2*(i%2)]
+				w := c.world(t, leader, addresses)
+				otherMembers := []place{w[0], w[2]}
+				topic, at := fmt.Sprint("valve", i), otherMembers[i%2]
 				valve := w[1].device(mqttclient.Options{Version: packet.V5, ID: topic, Persistent: true}).Subscribes(1, topic+"/set")
 				respond := func() { valve.Publishes(0, valve.Take().Properties.ResponseTopic, "open") }
 				if i < pairs {

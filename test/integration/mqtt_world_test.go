@@ -133,6 +133,14 @@ func streamOf(root string) jetstream.StreamConfig {
 // world has the places of a cluster's members. The first one leads.
 type world []place
 
+// world returns the places of user a in a cluster with worldAccounts.
+func (c *cluster) world(t *testing.T, leader *node, mqttAddresses map[*node]string) (w world) {
+	for _, n := range append([]*node{leader}, c.others(leader)...) {
+		w = append(w, place{t: t, mqtt: mqttAddresses[n], nats: n.clientURL(), user: "a"})
+	}
+	return w
+}
+
 func (w world) as(user string) (other world) {
 	for _, p := range w {
 		other = append(other, p.as(user))
@@ -432,21 +440,15 @@ func TestDevicesAndNATSClientsShareOneWorld(t *testing.T) {
 	c := newCluster(t, 3)
 	addresses := c.listenForMQTT(t, worldAccounts)
 	leader := c.startFormed(t)
-	worldOf := func(t *testing.T) (w world) {
-		for _, n := range append([]*node{leader}, c.others(leader)...) {
-			w = append(w, place{t: t, mqtt: addresses[n], nats: n.clientURL(), user: "a"})
-		}
-		return w
-	}
 	t.Run("at once", func(t *testing.T) {
 		var stories sync.WaitGroup
 		for name, story := range worldStories {
-			stories.Go(func() { t.Run(name, func(t *testing.T) { story(t, worldOf(t)) }) })
+			stories.Go(func() { t.Run(name, func(t *testing.T) { story(t, c.world(t, leader, addresses)) }) })
 		}
 		stories.Wait()
 	})
 	t.Run("a reload leaves devices connected", func(t *testing.T) {
-		w := worldOf(t)
+		w := c.world(t, leader, addresses)
 		devices, publisher := w.subscribers("reloaded/+"), w[1].clean()
 		importers := w.as("b").subscribers("renamed/#")
 		for _, n := range c.nodes {
