@@ -45,7 +45,9 @@ func TestWaitingMessagesStopOnlyTheirOwnDevice(t *testing.T) {
 	})
 	sub := subscribe(s.client(), "*")
 	_, held := s.connect("")
-	_, free := s.connect("")
+	other := s.dial()
+	other.clientID = "valve"
+	free := s.logIn(other, "")
 	readAhead := held.(*link).unreleased
 	for range maxReadAhead / minCost {
 		held.Route(reading("held", 0, "x"), 0)

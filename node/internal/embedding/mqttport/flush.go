@@ -30,7 +30,7 @@ func (f *sharedFlush) do(flush func()) {
 
 // flushRoutes returns when the other servers of the cluster have the messages of this one, and this one has their subscriptions.
 func (r *router) flushRoutes() {
-	if a := r.attached.Load(); a != nil {
+	if a := r.attachment(); a != nil {
 		r.port.flushes.do(func() { natsprivate.FlushRoutes(a.server, flushTimeout) })
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/internal/embedding/natsprivate"
@@ -66,9 +67,11 @@ type link struct {
 	meter     *meter // nil until the account is known
 	router    *router
 
-	reader   // the reading goroutine owns it
-	outbox   outbox
-	throttle throttle
+	reader // the reading goroutine owns it
+	outbox outbox
+	// predecessor is the previous link of the client ID. It is weak, so that a closed link can be freed.
+	predecessor weak.Pointer[link]
+	throttle    throttle
 	// uploadedBytes shows upload.arrivedBytes to the status.
 	uploadedBytes atomic.Int64
 	isDisplaced   atomic.Bool // see displaced.go

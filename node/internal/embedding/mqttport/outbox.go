@@ -75,7 +75,7 @@ func (o *outbox) add(r *router, from *link, m *device.Message, cost int) {
 
 func (o *outbox) run(r *router, from *link) {
 	if from != nil {
-		o.first.Do(r.outbox.wait) // it may have the will of the device's last connection
+		o.first.Do(from.awaitEarlierMessages)
 	}
 	for messages, cost := o.take(); messages != nil; messages, cost = o.take() {
 		if o.needsFlush.Swap(false) {
