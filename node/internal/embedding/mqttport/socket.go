@@ -15,8 +15,8 @@ const (
 	maxLargeReads = 64
 )
 
-// largeReads has an element for each link that holds such a buffer. A link needs it only for a copy, and never while it waits for
-// its device. But the garbage collector can make a whole fleet wait in that copy.
+// largeReads has an element for each link that holds such a buffer. A link needs it for a copy, and for the pongs of a
+// WebSocket. It never holds one while it waits for its device. But the garbage collector can make a whole fleet wait in that copy.
 var largeReads = make(chan struct{}, maxLargeReads)
 
 // socketOf returns the socket below TLS. Closing it never waits for the peer.

@@ -20,7 +20,7 @@ type message struct {
 	queues          int   // the connections that have it in their queue
 	retain          bool  // it is the retained message of its topic, or is about to be
 	keepsOrder      bool  // it overtakes nothing, and is a fence; see overtake.go
-	isDirect        bool  // it has come from this member or through NATS, and so behind the subscriptions of its publisher
+	isDirect        bool  // it has come from this member or through NATS, so this member knows its publisher's subscriptions
 	position        position
 	location        machine.Location // of a message that was read from the entry being applied
 	isBehind        bool             // sessions may have older messages on its topic; unless logged, it has the location that it has waited for

@@ -59,8 +59,8 @@ func (h *host) expectResponse(c *conn, m *device.Message, properties *packet.Pro
 	return fmt.Sprintf("%s%d.%d", h.inbox, c.id.Number, t.count-1)
 }
 
-// noteRequest follows the rendering of a message. The log or an offer can bring a request before NATS has brought the
-// requester's subscription, and NATS would then drop the response.
+// noteRequest tells the link of a request that has come through the log or an offer. NATS may not have brought the requester's
+// subscription yet, and would then drop the response.
 func (c *conn) noteRequest(m *message, p *packet.Packet) {
 	if m.isDirect || p.Properties == nil || p.Properties.ResponseTopic == "" {
 		return
