@@ -126,3 +126,22 @@ func TestPlainPublishesWithoutSpaceAreCountedInOneEntryAMinute(t *testing.T) {
 		t.Errorf("%d entries have counted %+v", added, refused)
 	}
 }
+
+func TestTheNextWriteCarriesTheCountOfAFloodsDrops(t *testing.T) {
+	f := newFixture(t)
+	f.createStream(server.StreamConfig{Name: "ORDERS", Subjects: []string{"orders"}})
+	drop := func(count int) {
+		for range count {
+			f.door.Origin().Refuse(&Message{Subject: []byte("orders"), Payload: []byte("x")}, frontend.Busy)
+		}
+		f.wait(time.Second)
+	}
+	drop(1) // the first drop gets an entry of its own
+	entries := len(f.node.entries)
+	drop(499)
+	f.publishWith("orders", "", "from the backlog")
+	refused := f.machine.Stream("ORDERS").Ledger(f.machine.Stamp()).Refused
+	if added := len(f.node.entries) - entries; len(refused) != 1 || refused[0].Cause.String() != "overload" || refused[0].Count != 500 || added != 1 {
+		t.Errorf("%d entries have counted %+v", added, refused)
+	}
+}

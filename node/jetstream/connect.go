@@ -67,9 +67,10 @@ func (d *Door) connect() {
 // hooks is the Door as package frontend sees it. It keeps these methods out of the Door's API.
 type hooks Door
 
-// BeforeClose adds settled notices, acks and deliveries to the batch that is closing.
+// BeforeClose adds settled notices, counts of refusals, acks and deliveries to the batch that is closing.
 func (h *hooks) BeforeClose() {
 	h.outbox.BeforeClose()
+	h.publisher.RecordRefusals()
 	h.consumers.BeforeClose()
 }
 

@@ -96,7 +96,6 @@ func (d *Drainer) BeforeClose() {
 	if d.first == 0 {
 		return
 	}
-	d.publisher.RecordDropped()
 	d.Batcher.Builder().SettleNotices(d.first, d.cursor)
 	d.first, d.lastBatch = 0, d.Batcher.OpenNumber()
 }

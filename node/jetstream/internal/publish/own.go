@@ -25,10 +25,10 @@ func (p *Publisher) Attach(m *frontend.Message) {
 	case s == nil || p.Incomplete(s):
 		return
 	case !p.takePublish(s, m):
-		p.countLacking(s, frontend.OfMemory)
+		p.CountDropped(s, frontend.OfMemory)
 		return
 	case !p.Admission.TakeDiskFor(s, frontend.DiskBytes(len(m.Payload), len(m.Subject))):
-		p.countLacking(s, frontend.OfDisk)
+		p.CountDropped(s, frontend.OfDisk)
 		return
 	}
 	p.declareSender(false, 1)

@@ -78,7 +78,7 @@ func (p *Publisher) Tick(now int64) {
 	p.fast.tick(now)
 	p.tickRescheduling(now)
 	p.tickSchedules(now)
-	p.recordRefusals(now)
+	p.proposeRefusals(now)
 }
 
 // HasDeadline reports whether a delete marker or a schedule is due at or before that time.

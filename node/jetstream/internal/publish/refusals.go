@@ -17,26 +17,27 @@ import (
 // leader counts it. The shortage has an alarm while it lasts, and a publisher with a reply subject gets an error. So
 // the ledger needs only the messages whose publishers never learn of it.
 
-// refusalPause lies between two proposals of the counts, so that a flood of refused messages does not wear the disk.
+// The counts join each batch that the account proposes anyway. refusalPause lies between two batches of their own, so that
+// a flood of refused messages does not wear the disk.
 const refusalPause = int64(time.Minute)
 
 // unrecorded has the refusals that the log does not have yet. A change of leader loses them, except those of the outbox,
 // whose notices then come again.
 type unrecorded struct {
-	counts   map[machine.Incarnation]machine.Refusals
-	dueAt    int64
-	ofOutbox bool // some belong into the batch that settles their notices
+	counts map[machine.Incarnation]machine.Refusals
+	dueAt  int64 // of the next batch of their own
 }
 
 // countShortage counts a publish that is refused before it reaches the log.
 func (p *Publisher) countShortage(s *machine.Stream, reply, header []byte, why frontend.Shortage) {
 	p.Admission.Refused(why)
 	if !learnsOfRefusal(s, reply, header) {
-		p.countLacking(s, why)
+		p.CountDropped(s, why)
 	}
 }
 
-func (p *Publisher) countLacking(s *machine.Stream, why frontend.Shortage) {
+// CountDropped counts a message that a shortage has kept out of a stream.
+func (p *Publisher) CountDropped(s *machine.Stream, why frontend.Shortage) {
 	counts := p.unrecorded.counts[s.Incarnation()]
 	switch why {
 	case frontend.OfDisk:
@@ -49,16 +50,11 @@ func (p *Publisher) countLacking(s *machine.Stream, why frontend.Shortage) {
 	p.unrecorded.counts[s.Incarnation()] = counts
 }
 
-// CountDropped counts a message of the outbox that a shortage has kept out of a stream for too long.
-func (p *Publisher) CountDropped(s *machine.Stream, why frontend.Shortage) {
-	p.countLacking(s, why)
-	p.unrecorded.ofOutbox = true
-}
-
-// CountForbidden counts a push delivery that a stream does not store, because its owner lacks the right.
+// CountForbidden counts a message that a stream does not store, because its owner lacks the right.
 func (p *Publisher) CountForbidden(s *machine.Stream) {
-	p.countForbidden(s)
-	p.unrecorded.ofOutbox = true
+	counts := p.unrecorded.counts[s.Incarnation()]
+	counts.Rights++
+	p.unrecorded.counts[s.Incarnation()] = counts
 }
 
 // countRejected counts a message that has failed a check before the log, and whose publisher does not learn of that.
@@ -66,7 +62,6 @@ func (p *Publisher) countRejected(s *machine.Stream) {
 	counts := p.unrecorded.counts[s.Incarnation()]
 	counts.Headers++
 	p.unrecorded.counts[s.Incarnation()] = counts
-	p.unrecorded.ofOutbox = p.unrecorded.ofOutbox || p.storesOwn
 }
 
 // deviceHeader begins the header of an MQTT device's message. Its node waits for the response, but MQTT 3.1.1 cannot
@@ -100,35 +95,26 @@ func (p *Publisher) declareSender(heard bool, publishes int) {
 	}
 }
 
-func (p *Publisher) countForbidden(s *machine.Stream) {
-	counts := p.unrecorded.counts[s.Incarnation()]
-	counts.Rights++
-	p.unrecorded.counts[s.Incarnation()] = counts
-}
-
-// RecordDropped adds the counts of the outbox to the open batch, without closing it. The caller settles their notices
-// in the same batch, so each message is counted exactly once.
-func (p *Publisher) RecordDropped() {
-	if p.unrecorded.ofOutbox {
-		p.addRefusals()
-	}
-}
-
-func (p *Publisher) recordRefusals(now int64) {
+// proposeRefusals starts a batch for the counts that have found no other.
+func (p *Publisher) proposeRefusals(now int64) {
 	u := &p.unrecorded
 	if len(u.counts) == 0 || now < u.dueAt {
 		return
 	}
 	p.Batcher.MakeRoom(len(u.counts) * frontend.CommandOverhead)
-	p.addRefusals()
+	p.RecordRefusals()
 	u.dueAt = now + refusalPause
 }
 
-func (p *Publisher) addRefusals() {
+// RecordRefusals adds the counts to the open batch, without closing it. Call it before each batch closes. The counts of
+// the outbox are then in the batch that settles their notices, so each of its messages is counted exactly once.
+func (p *Publisher) RecordRefusals() {
 	u := &p.unrecorded
+	if len(u.counts) == 0 {
+		return
+	}
 	for _, stream := range slices.Sorted(maps.Keys(u.counts)) {
 		p.Batcher.Builder().CountRefusals(stream, u.counts[stream])
 	}
 	clear(u.counts)
-	u.ofOutbox = false
 }

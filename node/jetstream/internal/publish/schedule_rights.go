@@ -38,7 +38,7 @@ func (p *Publisher) mayFire(s *machine.Stream, st *stream, seq uint64, header []
 		return true
 	}
 	st.forbidden.add(seq, p.Node.Now())
-	p.countForbidden(s)
+	p.CountForbidden(s)
 	if len(st.forbidden.sequences) <= maxLoggedSchedules {
 		p.Logger.Warn("a schedule waits", "account", p.AccountName, "stream", s.Name(), "sequence", seq, "error", err)
 	}
