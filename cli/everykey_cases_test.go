@@ -77,7 +77,6 @@ var keyCases = []keyCase{
 	{base: nodeWithAQueue, edit: "mqtt.max_queued_messages = 2", loss: dropsQueued, provenBy: "TestAReloadChangesTheLimitOfTheMQTTQueues"},
 	{base: nodeWithAQueue, edit: "mqtt.max_queued_mb = 1", loss: dropsQueued, provenBy: "TestAReloadChangesTheLimitOfTheMQTTQueues"},
 	{base: loneNode, edit: "mqtt.retain_delay = '5s'", provenBy: "TestAReloadDelaysRetainedUpdatesAndAStopStoresThem"},
-	{base: loneNode, edit: "mqtt.copy_per_identifier = true", provenBy: "clients.TestAFindingLeadsToTheKeyThatNodeREDNeeds"},
 	{base: loneNode, edit: "mqtt.max_session_absence = '720h'", provenBy: "TestALongestAbsenceNeedsConsentIfItEndsSessions"},
 	bridgeKeyCase,
 	{base: loneNode, edit: "monitor.listen = '$address_new'", shows: listensOnTheNewAddress},

@@ -178,7 +178,6 @@ func TestInitGivesEveryMemberAnMQTTPortAndACertificateForItsHosts(t *testing.T) 
 		for name, listen := range map[string]string{"n1": strings.Replace(c.listen, "8884", "8883", 1), "n2": c.listen} {
 			cfg := sure(config.Load(filepath.Join(dir, name, "holdfast.toml"), config.Overrides{OtherMachine: true}, node.Check))
 			equal(t, "mqtt.listen of "+name, cfg.MQTT.Listen, listen)
-			equal(t, "mqtt.copy_per_identifier of "+name, cfg.MQTT.CopyPerIdentifier, true)
 			for _, host := range []string{"10.0.0.10", "mqtt.example.org"} {
 				if err := sure(cfg.ClientCertificate()).Leaf.VerifyHostname(host); err != nil {
 					t.Errorf("%s: %v", name, err)
@@ -187,29 +186,4 @@ func TestInitGivesEveryMemberAnMQTTPortAndACertificateForItsHosts(t *testing.T) 
 		}
 	}
 	expect(t, "init --mqtt --dir "+t.TempDir()+" n1=10.0.0.1", exitUsage, "--mqtt needs --secure")
-}
-
-func TestANewMemberTakesCopyPerIdentifierFromTheOthers(t *testing.T) {
-	const key = "copy_per_identifier = true\n"
-	for _, line := range []string{key, ""} {
-		dir := t.TempDir()
-		expect(t, "init --secure --mqtt --dir "+dir+" n1=127.0.0.1", 0)
-		first, shared := filepath.Join(dir, "n1", "holdfast.toml"), filepath.Join(dir, "site.toml")
-		writeFile(t, first, strings.Replace(contentOf(first), key, line, 1))
-		const second = `{ name = "n2", mesh = "127.0.0.1:7423", routes = "127.0.0.1:6223" },`
-		writeFile(t, shared, strings.Replace(contentOf(shared), "member = [\n", "member = [\n"+second+"\n", 1))
-		expect(t, "prepare --dir "+dir, 0)
-		if text := contentOf(filepath.Join(dir, "n2", "holdfast.toml")); !strings.Contains(text, "[mqtt]") || strings.Contains(text, key) != (line == key) {
-			t.Errorf("beside a member with %q, the new one has:\n%s", line, text)
-		}
-	}
-}
-
-func TestAJoiningMemberGetsCopyPerIdentifierLikeANewCluster(t *testing.T) {
-	dir, joining := t.TempDir(), t.TempDir()
-	expect(t, "init --secure --mqtt --dir "+dir+" n1=10.0.0.1", 0)
-	expect(t, "init --secure --mqtt --secret "+filepath.Join(dir, "cluster.secret")+" --dir "+joining+" n2=10.0.0.2", 0)
-	if text := contentOf(filepath.Join(joining, "site.toml")); !strings.Contains(text, "copy_per_identifier = true") {
-		t.Errorf("the key is missing:\n%s", text)
-	}
 }

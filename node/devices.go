@@ -23,9 +23,8 @@ func (n *Node) mqttSetup() *broker.Setup {
 	return &broker.Setup{
 		Router: n.links.Router, MayHostOthers: n.links.LinksClusters,
 		Settings: brokerSettings(impact.QueueLimitsOf(n.config)), Users: n.deviceUsers,
-		Bridges:           func() []*bridge.Settings { return n.bridges },
-		RetainDelay:       func() time.Duration { return n.mqtt.RetainDelay },
-		CopyPerIdentifier: func() bool { return n.mqtt.CopyPerIdentifier },
+		Bridges:     func() []*bridge.Settings { return n.bridges },
+		RetainDelay: func() time.Duration { return n.mqtt.RetainDelay },
 	}
 }
 

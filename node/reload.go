@@ -29,7 +29,7 @@ func (n *Node) newReloader() *reload.Reloader {
 		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},
 		reload.Step{Keys: []string{"nats.copy_kbit_per_s"}, Prepare: n.prepareCopyRate},
 		reload.Step{
-			Keys:    []string{"mqtt.max_queued_messages", "mqtt.max_queued_mb", "mqtt.max_session_absence", "mqtt.retain_delay", "mqtt.copy_per_identifier"},
+			Keys:    []string{"mqtt.max_queued_messages", "mqtt.max_queued_mb", "mqtt.max_session_absence", "mqtt.retain_delay"},
 			Prepare: n.prepareMQTTSettings,
 		},
 		reload.Step{Keys: []string{"mqtt.bridge"}, Prepare: n.prepareBridges},

@@ -79,7 +79,7 @@ type FindingKind struct{ Name, Title string }
 var FindingKinds = []FindingKind{
 	{"lost_messages", "a consumer has lost messages"},
 	{"mqtt_lost_messages", "an MQTT client has lost messages"},
-	{"mqtt_ignored_messages", "Node-RED ignores messages that match several of its subscriptions"},
+	{"mqtt_ignored_messages", "Node-RED ignores messages that match several of its subscriptions"}, // only from nodes of 1.1
 	{"skipped_messages", "a source has skipped messages"},
 	{"refused_messages", "a stream has refused messages"},
 	{"mqtt_refused", "an MQTT client was refused"},

@@ -63,6 +63,8 @@ func (d *decoder) table(path string, tree map[string]any, target reflect.Value, 
 		i, full := slices.Index(keys, key), join(path, key)
 		switch {
 		case slices.Contains(others, key):
+		case retiredKeys[full] != "":
+			d.source.noteRetired(full)
 		case i < 0 || key == "":
 			d.complain(full, "unknown key %q%s%s", written, within(path), d.hint(path, key, keys, others))
 		case d.given[full] && target.Field(i).Kind() != reflect.Struct:

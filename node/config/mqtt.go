@@ -43,9 +43,6 @@ type MQTT struct {
 	// RetainDelay is how long the update of a retained message with QoS 0 may wait for a sync, from DefaultRetainDelay to
 	// MaxRetainDelay. Zero: the default.
 	RetainDelay time.Duration `toml:"retain_delay"`
-	// CopyPerIdentifier sends a client with overlapping subscriptions one copy of a message for each subscription identifier.
-	// The listeners of Include always do that.
-	CopyPerIdentifier bool `toml:"copy_per_identifier"`
 	// Bridges are the connections to other brokers, besides those of Include.
 	Bridges []bridgeconf.Table `toml:"bridge"`
 }

@@ -29,7 +29,7 @@ func buildBroker(b *frontendBuilder, index int) {
 		return broker.New(broker.Options{
 			Machine: b.machine, Node: node.(broker.Node), Queue: b.queue, Router: o.MQTT.Router(account.Name), Logger: o.Logger,
 			Account: account.Name, Host: o.Random() | 1, Incomplete: b.incomplete, MaxQueued: o.MaxQueued, IsHeapFull: o.IsHeapFull,
-			Users: o.MQTT.Users, RetainDelay: o.MQTT.RetainDelay, CopyPerIdentifier: o.MQTT.CopyPerIdentifier,
+			Users: o.MQTT.Users, RetainDelay: o.MQTT.RetainDelay,
 			QueuesQoS0: func() bool { return o.MQTT.Settings.QueuesQoS0 },
 			Bridges:    b.bridgeOptions(),
 			Limits:     func() mqttlog.Limits { return b.mqttLimits(index) },

@@ -13,7 +13,6 @@ import (
 	"holdfast/test/servers/inprocess"
 	"holdfast/test/servers/mqttclient"
 	"holdfast/test/tier"
-	"holdfast/test/wait"
 )
 
 // hall is a Node-RED whose inputs on hall/button and on hall/# pass their messages to out/lamp and to out/log.
@@ -69,25 +68,9 @@ func TestNodeREDGetsOverlappingMessagesAtAPortOfAMosquittoConf(t *testing.T) {
 	startHall(t, address, "hall").pressReachesBothFlows()
 }
 
-func TestAFindingLeadsToTheKeyThatNodeREDNeeds(t *testing.T) {
+func TestNodeREDGetsOverlappingMessagesWithDefaultSettings(t *testing.T) {
 	tier.Long(t)
 	address := servers.Address(t)
-	n := inprocess.Start(t, servers.Cluster{Settings: "findings_after = '1s'", Tables: fmt.Sprintf("[mqtt]\nlisten = %q\n", address)})
-	h := startHall(t, address, "")
-	findings := func() string { return fmt.Sprintf("%#v", n.Status().Findings) }
-
-	// The second message shows that both flows have missed the first.
-	h.Publishes(1, "hall/button", "lost")
-	h.Publishes(1, "hall/door", "open")
-	h.Gets("out/log open")
-	wait.Until(t, servers.Timeout, "the finding", func() bool { return strings.Contains(findings(), `"mqtt_ignored_messages"`) })
-	if !strings.Contains(findings(), "set copy_per_identifier = true in [mqtt]") {
-		t.Errorf("the finding does not name the key: %s", findings())
-	}
-
-	n.Description.Tables += "copy_per_identifier = true\n"
-	n.Configure()
-	must(t, n.Reload())
-	h.pressReachesBothFlows()
-	wait.Until(t, servers.Timeout, "the end of the finding", func() bool { return !strings.Contains(findings(), `"mqtt_ignored_messages"`) })
+	inprocess.Start(t, servers.Cluster{Tables: fmt.Sprintf("[mqtt]\nlisten = %q\n", address)})
+	startHall(t, address, "").pressReachesBothFlows()
 }

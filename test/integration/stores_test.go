@@ -144,9 +144,6 @@ func storeOwnerWithMQTT(t *testing.T, name string) (owner *node, mqtt string) {
 		do(t, err, os.WriteFile(n.path("key"), key, 0o600))
 		n.settings = "store_key_file = \"key\"\n"
 	}
-	if hasIdentifiers(name) {
-		c.nodes[0].settings += "mqtt.copy_per_identifier = true\n"
-	}
 	c.nodes[0].configure(t, c)
 	if hasDevices(name) {
 		mqtt = c.listenForMQTT(t, "")[c.nodes[0]]

@@ -13,7 +13,6 @@ import (
 
 	"holdfast/internal/mqtt/packet"
 	"holdfast/test/servers"
-	"holdfast/test/servers/inprocess"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
@@ -32,19 +31,16 @@ func TestClientsReceiveTheSameAsFromMosquitto(t *testing.T) {
 func TestOverlappingSubscriptionsGetTheSameCopiesAsFromMosquitto(t *testing.T) {
 	tier.Long(t)
 	addresses := [2]string{startMosquitto(t), servers.Address(t)}
-	n := inprocess.New(t, servers.Cluster{Tables: includeTable})
-	n.Write("mosquitto.conf", "allow_anonymous true\nmax_inflight_messages 1000\n"+listenerAt(addresses[1]))
-	n.Start()
-	n.AwaitServing()
+	startNode(t, addresses[1])
 	playScripts(t, *seeds/4, addresses, true)
 }
 
-// playScripts gives two devices overlapping subscriptions if the listener sends a copy for each identifier.
-func playScripts(t *testing.T, count int, addresses [2]string, splits bool) {
+// playScripts can give two devices overlapping subscriptions.
+func playScripts(t *testing.T, count int, addresses [2]string, overlaps bool) {
 	for seed := range count {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newScript(t, seed, addresses)
-			if splits {
+			if overlaps {
 				s.overlap(s.devices[2])
 				s.overlap(s.devices[3])
 			}

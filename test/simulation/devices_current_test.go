@@ -82,9 +82,8 @@ func (r *valueRace) start(w *world) {
 
 // heardAs returns the values that the subscriber hands to its subscriptions with an identifier.
 func (r *valueRace) heardAs(id uint32) (values []string) {
-	isMerged := r.subscriber.socket.process.host.mergesCopies
 	for _, a := range r.subscriber.got {
-		isForUnnamed := id == 0 && (isMerged || len(a.identifiers) == 0)
+		isForUnnamed := id == 0 && len(a.identifiers) == 0
 		if a.topic == r.topic && (isForUnnamed || slices.Contains(a.identifiers, id)) {
 			values = append(values, a.payload)
 		}
@@ -100,7 +99,6 @@ func valueWorld(t *testing.T, seed uint64, hosts int) *world {
 	options.Settings.QueuesQoS0 = seed%3 == 0
 	for _, h := range w.hosts {
 		h.retainDelay = time.Duration(w.often(0, 9*second))
-		h.mergesCopies = seed%2 == 1
 		h.slowness = 1 + w.often(0, 20)
 		h.process.router.delay = w.often(0, 30*millisecond)
 		h.process.router.interestDelay = w.often(0, 10*millisecond)

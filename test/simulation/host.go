@@ -49,8 +49,7 @@ type host struct {
 	starts     int
 	old        bool // the installed binary is of the old release; see upgrade.go
 
-	retainDelay  time.Duration // 0 for the default
-	mergesCopies bool          // mqtt.copy_per_identifier is off
+	retainDelay time.Duration // 0 for the default
 }
 
 func (w *world) addHost(number int) *host {

@@ -33,8 +33,7 @@ func (p *process) mqttOptions() *broker.Setup {
 	p.router = &router{process: p}
 	return &broker.Setup{
 		Router: func(string) mqttdevice.Router { return p.router }, Bridges: p.bridges,
-		RetainDelay:       func() time.Duration { return p.host.retainDelay },
-		CopyPerIdentifier: func() bool { return !p.host.mergesCopies },
+		RetainDelay: func() time.Duration { return p.host.retainDelay },
 	}
 }
 

@@ -33,12 +33,11 @@ type Setup struct {
 	// Bridges returns the present settings. It may be nil.
 	Bridges func() []*bridge.Settings
 	// MayHostOthers is for Gateways. Nil stands for false.
-	MayHostOthers     func() bool
-	RetainDelay       func() time.Duration // see Options
-	CopyPerIdentifier func() bool          // see Options
+	MayHostOthers func() bool
+	RetainDelay   func() time.Duration // see Options
 }
 
-// Options configure a Broker. All fields but Users, QueuesQoS0, RetainDelay, CopyPerIdentifier, Bridges and MaxQueued are required.
+// Options configure a Broker. All fields but Users, QueuesQoS0, RetainDelay, Bridges and MaxQueued are required.
 type Options struct {
 	Machine *machine.Machine
 	Node    Node
@@ -56,8 +55,6 @@ type Options struct {
 	Users func() Users
 	// RetainDelay returns how long a retained update with QoS 0 may wait for a commit. It must be below recentTicks.
 	RetainDelay func() time.Duration
-	// CopyPerIdentifier returns mqtt.copy_per_identifier of the present configuration.
-	CopyPerIdentifier func() bool
 	// Incomplete reports whether a stream still lacks a declared consumer, and must take no message.
 	Incomplete func(*machine.Stream) bool
 	// IsHeapFull reports whether the process is close to its memory limit. It may be nil.

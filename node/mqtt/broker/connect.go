@@ -69,8 +69,7 @@ func (h *host) connect(in *device.Input) {
 
 	command := c.connectCommand()
 	// Even a connect without an expiry may continue a stored session.
-	c.terms.splitsSession = h.splits(c)
-	if c.terms.splitsSession {
+	if c.splits() {
 		command.Flags |= mqttlog.SplitsByIdentifier
 	}
 	if login.CleanStart {
@@ -252,7 +251,6 @@ func (h *host) accept(c *conn, resumed bool) {
 	greeting := c.greeting
 	c.state = open
 	c.greeting = nil
-	h.forgetIgnored(c)
 	c.link.Release(greeting.cost)
 	h.beginOrder(c)
 	isBarred := h.awaitWill(c)

@@ -276,7 +276,7 @@ func (h *host) deliverCopy(c *conn) bool {
 		filter = claim.shared.Subscription
 	}
 	isSent := false
-	for terms := range h.eachCopy(c, mqttlog.Terms{IDs: claim.ids}, claim.split) {
+	for terms := range c.eachCopy(mqttlog.Terms{IDs: claim.ids}, claim.split) {
 		if h.sendRendered(c, &outgoing{message: claim.message, group: filter.Group, Terms: terms}) {
 			isSent = true
 		}

@@ -475,7 +475,6 @@ func (h *host) render(c *conn, out *outgoing, properties *packet.Properties) (pa
 	case isExpired:
 		return p, expired
 	}
-	h.noteIgnored(c, &p)
 	c.noteRequest(m, &p)
 	return p, sendable
 }

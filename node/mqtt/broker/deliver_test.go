@@ -76,18 +76,15 @@ func TestAMessageExpiresWhileItsSubscriberIsAway(t *testing.T) {
 	c.expect("a=10")
 }
 
-func TestOverlappingSubscriptionsGetOneMessageWithAllIdentifiers(t *testing.T) {
+func TestOverlappingSubscriptionsWithoutIdentifiersGetOneMessageWithTheHighestQoS(t *testing.T) {
 	withAndWithoutSession(t, func(t *testing.T, r *rig, properties *packet.Properties) {
 		c := r.connect("c", properties)
 		for qos, filter := range []string{"a/#", "+/b", "a/b"} {
-			p := subscribePacket(byte(qos), filter)
-			p.Properties = &packet.Properties{SubscriptionIDs: []uint32{uint32(qos + 1)}}
-			c.send(p)
+			c.send(subscribePacket(byte(qos), filter))
 		}
 		c.expect("SUBACK 0x00, SUBACK 0x01, SUBACK 0x02")
 		r.connect("p", nil).send(publishPacket("a/b", "x", 2, nil))
 		expect(t, "QoS", c.received[0].QoS, 2)
-		expect(t, "identifiers", len(c.received[0].Properties.SubscriptionIDs), 3)
 		c.expect("a/b=x")
 		r.connect("p", nil).send(publishPacket("a/c", "x", 2, nil))
 		expect(t, "QoS", c.received[0].QoS, 0)

@@ -57,7 +57,6 @@ type host struct {
 	endings     endings
 	untaken     untakenSample
 	watches     watch.Table
-	ignored     ignoredMessages
 	tickTime    tickTime
 	system      system
 	inbox       string // see replies.go; "" until a device makes a request
@@ -149,7 +148,6 @@ type terms struct {
 	receiveMaximum uint16 // those that may be in flight
 	isBridge       bool
 	wantsReasons   bool
-	splitsSession  bool // see identifiers.go
 	isNamedByHost  bool // the client ID is assigned, and so unique
 }
 

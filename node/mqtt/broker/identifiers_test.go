@@ -16,11 +16,6 @@ import (
 	"holdfast/node/machine"
 )
 
-func splitting(r *rig) *rig {
-	r.broker.CopyPerIdentifier = func() bool { return true }
-	return r
-}
-
 // listenAs subscribes with an identifier, unless that is 0.
 func (c *client) listenAs(id uint32, f packet.Filter) *client {
 	p := packet.Packet{Type: packet.Subscribe, ID: 1, Filters: []packet.Filter{f}}
@@ -120,7 +115,7 @@ func (f *flows) take(p *packet.Packet) {
 
 func TestEachIdentifierGetsEachMessageOnceAndInOrder(t *testing.T) {
 	for seed := range uint64(150) {
-		r, random := splitting(newRig(t)), rand.New(rand.NewPCG(seed, 0))
+		r, random := newRig(t), rand.New(rand.NewPCG(seed, 0))
 		expiry := []uint32{0, 600, 600}[seed%3]
 		f := &flows{filters: map[packet.Filter]uint32{}, got: map[uint32][]string{}, want: map[uint32][]string{}}
 		f.dial(r, expiry, random)
@@ -174,7 +169,7 @@ func TestEachIdentifierGetsEachMessageOnceAndInOrder(t *testing.T) {
 }
 
 func TestQoS0KeepsItsPlaceAmongTheCopiesOfABacklog(t *testing.T) {
-	r := splitting(newRig(t))
+	r := newRig(t)
 	c, publisher := r.connectSlow("c").listenTwice(1), r.connect("p", nil)
 	c.full = true
 	var want, got []string
@@ -193,7 +188,7 @@ func TestQoS0KeepsItsPlaceAmongTheCopiesOfABacklog(t *testing.T) {
 }
 
 func TestEachIdentifierGetsAPlainPublishThatItsStreamHasDisplaced(t *testing.T) {
-	r := splitting(newRig(t))
+	r := newRig(t)
 	stream := r.createLastValues(-1, 0)
 	c := r.connectSlow("c").listenTwice(1)
 	for _, payload := range []string{"a", "b", "c"} {
@@ -214,7 +209,7 @@ func TestEachIdentifierGetsAPlainPublishThatItsStreamHasDisplaced(t *testing.T) 
 }
 
 func TestAWaitingMessageKeepsTheCopyOfAnEndedSubscription(t *testing.T) {
-	r := splitting(newRig(t))
+	r := newRig(t)
 	c, publisher := r.connectSlow("c").listenTwice(1), r.connect("p", nil)
 	publisher.send(publishPacket("level/1", "a", 1, nil), publishPacket("level/1", "b", 1, nil))
 	c.send(packet.Packet{Type: packet.Unsubscribe, ID: 1, Filters: []packet.Filter{{Filter: "level/#"}}})
@@ -223,37 +218,14 @@ func TestAWaitingMessageKeepsTheCopyOfAnEndedSubscription(t *testing.T) {
 }
 
 func TestAnAbsentSessionKeepsEachCopyOfQueuedQoS0(t *testing.T) {
-	r := queueingQoS0(splitting(newRig(t)))
+	r := queueingQoS0(newRig(t))
 	r.panel().listenTwice(0).drop(packet.Error{})
 	r.connect("p", nil).send(publishPacket("level/1", "a", 0, nil))
 	expect(t, "the copies", r.panel().identifiers(), "a[1] a[2]")
 }
 
-func TestTheReportOfIgnoredMessagesLeadsThroughItsRemedy(t *testing.T) {
-	r := newRig(t)
-	publisher, other := r.connect("p", nil), r.connect("other", nil).listenTwice(1)
-	publisher.send(publishPacket("level/1", "a", 1, nil))
-	expect(t, "without the key", other.identifiers(), "a[1 2]")
-	expect(t, "the report of another client", IgnoredOf(r.broker), nil)
-
-	c := r.connect("nodered1", withWindow(1, 60)).listenTwice(1)
-	r.connect("nodered2", nil).listenTwice(1) // the remedy for this clean session must not hide the other's
-	publisher.send(publishPacket("level/1", "b", 1, nil))
-	expect(t, "the report", *IgnoredOf(r.broker), Ignored{ClientID: "nodered1", NeedsKey: true, NeedsConnect: true})
-
-	splitting(r)
-	publisher.send(publishPacket("level/1", "c", 1, nil))
-	expect(t, "a clean session with the key", other.identifiers(), "b[1 2] c[1] c[2]")
-	expect(t, "the report with the key", *IgnoredOf(r.broker), Ignored{ClientID: "nodered1", NeedsConnect: true})
-
-	// The client may hold the packet ID of the message that it has got, so that one stays merged.
-	c.drop(packet.Error{})
-	expect(t, "the next connection", r.connect("nodered1", expiresAfter(60)).identifiers(), "b[1 2] c[1] c[2]")
-	expect(t, "the report at the end", IgnoredOf(r.broker), nil)
-}
-
 func TestTheCopiesOfAWaitingMessageTakeItsSpaceOnce(t *testing.T) {
-	r := splitting(newRig(t))
+	r := newRig(t)
 	c := r.connect("c", withWindow(1, 0)).listenTwice(1)
 	publisher := r.connect("p", nil)
 	payload := strings.Repeat("x", rigPacketBytes/2)
@@ -269,13 +241,15 @@ func TestTheCopiesOfAWaitingMessageTakeItsSpaceOnce(t *testing.T) {
 func TestAMergedBacklogIsSplitWithTheQoSOfEachIdentifier(t *testing.T) {
 	r := newRig(t)
 	c := r.connect("c", expiresAfter(60)).listenAs(1, packet.Filter{Filter: "level/#", QoS: 1}).listenAs(2, packet.Filter{Filter: "level/1"})
+	c.drop(packet.Error{})
+	c = r.connectAs(packet.Login{Version: packet.V311, ClientID: "c"}, nil) // its session merges, as every session could in 1.1
 	c.full = true
 	publisher := r.connect("p", nil)
 	publisher.send(publishPacket("level/1", "sent", 1, nil))
 	publisher.send(publishPacket("level/1", "unsent", 1, nil))
 	c.drop(packet.Error{})
 	var got []string
-	for _, p := range splitting(r).connect("c", expiresAfter(60)).received {
+	for _, p := range r.connect("c", expiresAfter(60)).received {
 		if string(p.Payload) == "unsent" {
 			got = append(got, fmt.Sprint(identifiersOf(&p), " with QoS ", p.QoS))
 		}

@@ -299,7 +299,7 @@ func (h *host) queueFor(receivers []receiver, m *message) {
 	out := outgoing{message: m}
 	for i := range receivers {
 		r := &receivers[i]
-		for terms := range h.eachCopy(r.conn, r.Terms, r.copies) {
+		for terms := range r.conn.eachCopy(r.Terms, r.copies) {
 			out.Terms = terms
 			h.sendOrQueue(r.conn, &out)
 		}

@@ -74,15 +74,16 @@ func TestACommandExpiresAlthoughADeadConnectionMayHaveCarriedIt(t *testing.T) {
 	r.connect("c", expiresAfter(60)).expect("a=lasting again")
 }
 
-func TestEqualSubscriptionIdentifiersAreAllSent(t *testing.T) {
+func TestFiltersWithOneIdentifierShareOneCopy(t *testing.T) {
 	for _, properties := range []*packet.Properties{nil, expiresAfter(60)} {
 		r := newRig(t)
 		c := r.connect("c", properties)
 		subscribe := subscribePacket(1, "a/+", "+/b")
 		subscribe.Properties = &packet.Properties{SubscriptionIDs: []uint32{7}}
 		c.send(subscribe)
+		c.expect("SUBACK 0x01")
 		r.connect("p", nil).send(publishPacket("a/b", "x", 1, nil))
-		expect(t, "the identifiers", fmt.Sprint(c.received[1].Properties.SubscriptionIDs), "[7 7]")
+		expect(t, "the copies", c.identifiers(), "x[7]")
 	}
 }
 

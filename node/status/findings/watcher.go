@@ -41,7 +41,6 @@ type Sample struct {
 	LimitedClients []LimitedClient
 	// FlawedCertificates describes this member's devices whose certificates Mosquitto would refuse.
 	FlawedCertificates []string
-	IgnoredMessages    []IgnoredMessage
 	Displacements      []Displacement // of all members
 	// UserIDPorts has the ports of this member with use_username_as_clientid, by account.
 	UserIDPorts map[string][]string
@@ -60,7 +59,6 @@ type Watcher struct {
 	clients  condition
 	logins   condition
 	flaws    condition // of certificates
-	ignored  condition // messages
 	shared   sharedIDs
 	limited  limitedAccounts
 	sites    siteLimits
@@ -122,7 +120,6 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.observeClients(s, add)
 	w.observeLogins(s, add)
 	w.observeCertificates(s, add)
-	w.observeIgnored(s, add)
 	w.shared = w.shared.observe(s, add)
 	w.limited = w.limited.observe(s, w.member, add)
 	w.sites.observe(s, add)

@@ -12,7 +12,6 @@ import (
 	"holdfast/node/embedding/natsembed"
 	"holdfast/node/machine"
 	"holdfast/node/member"
-	"holdfast/node/mqtt/broker"
 	"holdfast/node/status/collect/streamstats"
 	"holdfast/node/status/findings"
 	"holdfast/node/status/nodestatus"
@@ -103,7 +102,6 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 		sample.HasOverflowed = upkeep.hasOverflowed
 	}
 	sample.Displacements = o.reports.displacements(s)
-	sample.IgnoredMessages = o.ignoredMessages()
 	outage := slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.UplinksDown > 0 })
 	go func() {
 		if w.isService {
@@ -129,19 +127,6 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 			o.holders.largest, w.diskForecast = ranking.List(), diskForecast
 		})
 	}()
-}
-
-// ignoredMessages must run on the loop.
-func (o *Observer) ignoredMessages() (all []findings.IgnoredMessage) {
-	for _, account := range o.member.BrokerAccounts() {
-		if m := broker.IgnoredOf(o.member.Broker(account)); m != nil {
-			all = append(all, findings.IgnoredMessage{
-				Account: cmp.Or(account, server.DEFAULT_GLOBAL_ACCOUNT), ClientID: m.ClientID,
-				NeedsKey: m.NeedsKey, NeedsConnect: m.NeedsConnect,
-			})
-		}
-	}
-	return all
 }
 
 func (o *Observer) limitedClients() (all []findings.LimitedClient) {

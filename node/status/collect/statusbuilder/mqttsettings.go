@@ -29,9 +29,6 @@ func (o *Observer) sharedMQTTSettings() map[string]string {
 	}
 	if sample := o.upkeep.sample.Load(); sample != nil {
 		maps.Copy(settings, sample.mqtt)
-		if _, hasOwnPort := sample.mqtt["reject_qos2_publish"]; hasOwnPort {
-			settings["copy_per_identifier"] = fmt.Sprint(table.CopyPerIdentifier)
-		}
 	}
 	return settings
 }
