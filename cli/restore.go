@@ -30,8 +30,8 @@ The command refuses a truncated or corrupt file, and never overwrites a store. T
 new store is encrypted if the configuration has a key.
 
 With --dir, it takes the newest backup of a directory, or the one that --backup names.
-If the cluster has started empty or from an older store between two backups, it
-names the last backup of each history, and you must choose.
+If the directory has several chains, as after a restore, a drill or a loss of data,
+it names the last backup of each, and you must choose.
 
 With --archive, it takes the newest state of a continuous archive, or the state at
 --time. The time since then does not count towards max_age. The table [archive] of

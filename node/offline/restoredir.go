@@ -50,7 +50,7 @@ func (b BackupDir) Check(ctx context.Context, report io.Writer) error {
 }
 
 // Restore is the function Restore for this backup. It verifies the checksums of all files before it writes.
-// It needs the name of the backup if the directory has several histories.
+// It needs the name of the backup if the directory has several chains.
 func (b BackupDir) Restore(ctx context.Context, report io.Writer, to Destination) error {
 	return b.open(ctx, report, func(dir *backup.Dir, _ *backup.Stored, ids backup.Identities) error {
 		s, err := dir.Choose(b.Backup, preferenceOf(to.Config))

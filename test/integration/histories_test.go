@@ -118,6 +118,8 @@ func TestRestoreAsksWhichHistoryAfterADrill(t *testing.T) {
 			must(t, os.Rename(n.store(), n.path("old")))
 			n.command(t, 0, "restore", "--dir", backups)
 			serve(2)
+			fresh := newCluster(t, 1).configureAll(t, "", "").nodes[0] // a new machine has no record of the drill
+			wantWords(t, fresh.command(t, 1, "restore", "--dir", backups), "--backup 000002-chain2", "--backup 000001-chain1")
 			must(t, os.CopyFS(archive, os.DirFS(n.path("archive")))) // as if the power failed before it got anything else
 			n.wipe(t)
 			must(t, os.Rename(n.path("old"), n.store()))

@@ -12,8 +12,8 @@ import (
 // Prefers reports whether an operator is known to have left one lineage, and to have kept another.
 type Prefers func(kept, left protocol.Lineage) bool
 
-// Choose is Find for a restore. Without a name, it refuses a directory whose newest backup may be that of a drill, or of a
-// cluster which had lost its data. The nightly backup often runs between a loss and its repair.
+// Choose is Find for a restore. Without a name, it refuses a directory with several chains. The newest backup may then be
+// that of a drill, or of a cluster which had lost its data. The backups cannot tell a drill from a real restore.
 func (d *Dir) Choose(name string, prefers Prefers) (*Stored, error) {
 	newest, err := d.Find(name)
 	if err != nil || name != "" {
@@ -26,8 +26,8 @@ func (d *Dir) Choose(name string, prefers Prefers) (*Stored, error) {
 	if len(rivals) == 0 {
 		return newest, nil
 	}
-	return nil, fmt.Errorf("the directory has backups of several histories, because the cluster has started empty or from an older "+
-		"store; choose the newest if you intended that, as after a drill, and otherwise an earlier one:\n%s, the newest\n%s",
+	return nil, fmt.Errorf("the directory has backups of several histories, because the cluster was restored, or has started empty or "+
+		"from an older store; choose the newest, unless it is from a drill or lacks your data:\n%s, the newest\n%s",
 		describeChoice(newest.run, newest.manifest), strings.Join(rivals, "\n"))
 }
 
@@ -44,33 +44,26 @@ func (d *Dir) refuseLeft(newest *Stored, prefers Prefers) error {
 	return nil
 }
 
-// rivalsOf describes the last backup of each earlier chain that no founding has ended. A founding, as after a restore,
-// keeps the first entry and raises the epoch.
+// rivalsOf describes the last readable backup of each other chain. It also names the unreadable ones that are newer.
 func (d *Dir) rivalsOf(newest *Stored, prefers Prefers) (rivals []string) {
 	own := newest.manifest.History
-	firstEpoch := own.End.lineage().Epoch
-	isJudged := make(map[int]bool) // by chain
+	isDescribed := map[int]bool{newest.run.chain: true}
 	for _, r := range slices.Backward(d.runs) {
-		if isJudged[r.chain] {
+		if isDescribed[r.chain] {
 			continue
 		}
 		m, err := d.manifest(r)
-		if err != nil { // it cannot be restored, and --list says why
+		if err != nil {
+			rivals = append(rivals, fmt.Sprintf("  %s cannot be restored: %v", r.name, err))
 			continue
 		}
-		epoch := m.History.End.lineage().Epoch
-		if r.chain == newest.run.chain {
-			firstEpoch = epoch
-			continue
+		isDescribed[r.chain] = true
+		choice := describeChoice(r, m)
+		// The old stores may have returned by accident, so an undone restore is a choice too.
+		if m.History.Origin == own.Origin && prefers(own.End.lineage(), m.History.End.lineage()) {
+			choice += ", from a restore that was undone"
 		}
-		isJudged[r.chain] = true
-		switch isRelated := m.History.Origin == own.Origin; {
-		case isRelated && epoch < firstEpoch:
-		case isRelated && prefers(own.End.lineage(), m.History.End.lineage()): // the old stores may have returned by accident
-			rivals = append(rivals, describeChoice(r, m)+", from a restore that was undone")
-		default:
-			rivals = append(rivals, describeChoice(r, m))
-		}
+		rivals = append(rivals, choice)
 	}
 	return rivals
 }
