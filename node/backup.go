@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"syscall"
 
+	"holdfast/internal/host"
+	"holdfast/internal/host/mounts"
 	"holdfast/node/recovery/backup"
 	"holdfast/node/status/monitorclient"
 )
@@ -99,11 +100,12 @@ func (o BackupOptions) download(ctx context.Context, report io.Writer, monitor, 
 	return header, err
 }
 
-// BackupToDir adds a backup to a directory, and fetches only what the directory lacks. If keep is
-// positive, it then removes all backups but the newest keep, and the last one of each earlier chain.
-// An error leaves the earlier backups whole, but keep also applies if the disk is full.
+// BackupToDir adds a backup to a directory, and fetches only what the directory lacks. If keep is positive, it then
+// removes all backups but the newest keep, and the last one of each earlier chain. It then also deletes old backups
+// early if the new one or the node's store needs their space. The backups that remain after an error are whole.
 func (o BackupOptions) BackupToDir(ctx context.Context, report io.Writer, monitor, path string, keep int) error {
 	var dir *backup.Dir
+	var retention backup.Retention
 	err := withOutcome(report, monitor, func(id string) error {
 		recipients, err := backup.ParseRecipients(o.Recipients, o.RecipientsFile)
 		if err != nil {
@@ -116,29 +118,62 @@ func (o BackupOptions) BackupToDir(ctx context.Context, report io.Writer, monito
 		if len(recipients) > 0 {
 			fmt.Fprintf(report, "encrypting the backup; recipients: %d\n", len(recipients))
 		}
-		return dir.Add(recipients, func(body []byte) (io.ReadCloser, error) {
+		request := func(body []byte) (io.ReadCloser, error) {
 			return monitorclient.Post(ctx, monitor, o.route(recipients, id), body)
-		})
+		}
+		if keep <= 0 {
+			return dir.Add(recipients, request)
+		}
+		retention = retentionOf(ctx, report, monitor, path)
+		return dir.AddWithin(retention, recipients, request)
 	})
 	if dir == nil {
 		return err
 	}
 	defer dir.Close()
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		err = fmt.Errorf("%w; free up space or lower --keep, and run the command again", err)
-		if keep > 0 { // otherwise a lower number could never take effect
-			err = errors.Join(err, dir.Prune(keep))
-		}
+	isFull := errors.Is(err, backup.ErrNoSpace) || backup.IsDiskFull(err)
+	switch {
+	case isFull && keep > 0:
+		err = fmt.Errorf("%w; free up space or use a larger disk, and run the command again", err)
+		err = errors.Join(err, dir.SpareStore(retention))
+	case isFull:
+		err = fmt.Errorf("%w; free up space, or add --keep to let the command delete old backups", err)
 	}
 	if err != nil {
 		return fmt.Errorf("no backup was added to %s: %w", path, err)
 	}
-	if keep > 0 {
-		if err := dir.Prune(keep); err != nil {
-			return fmt.Errorf("the backup is complete, but older files remain in %s: %w", path, err)
-		}
+	if keep <= 0 {
+		return nil
+	}
+	if err = dir.Prune(keep); err == nil {
+		err = dir.SpareStore(retention)
+	}
+	if err != nil {
+		return fmt.Errorf("the backup is complete, but older files remain in %s: %w", path, err)
 	}
 	return nil
+}
+
+// retentionOf connects a directory of backups with its disk, and with the events of the node.
+func retentionOf(ctx context.Context, report io.Writer, monitor, path string) backup.Retention {
+	var storeDevice []byte
+	// A node of release 1.1 does not say. Any other failure ends the backup too.
+	if response, err := monitorclient.Download(ctx, monitor, backup.DevicePath); err == nil {
+		storeDevice, _ = io.ReadAll(response)
+		response.Close()
+	}
+	return backup.Retention{
+		Disk:        func() (size, free int64) { return host.DiskBytes(path) },
+		SharesStore: len(storeDevice) > 0 && string(storeDevice) == mounts.DeviceOf(path),
+		Deleted: func(d backup.Deletion) {
+			response, err := monitorclient.Post(ctx, monitor, d.Route(), nil)
+			if err != nil {
+				fmt.Fprintf(report, "warning: no event records that deletion: %v\n", err)
+				return
+			}
+			response.Close()
+		},
+	}
 }
 
 func (o BackupOptions) route(recipients backup.Recipients, id string) string {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/host/beacon"
+	"holdfast/internal/host/mounts"
 	"holdfast/node/embedding/natsembed"
 	"holdfast/node/member"
 	"holdfast/node/recovery/backup"
@@ -51,6 +52,10 @@ func (n *Node) addRoutes(monitor *monitor.Monitor) {
 	sender := backup.NewHandler(n.beginBackup, n.logger)
 	monitor.HandleForOperator("POST "+backup.OutcomePath, sender.Outcomes(func() {
 		n.journal.Warn(findings.FailedBackup, "a backup has failed; the output of its command has the cause")
+	}))
+	monitor.HandleForOperator("GET "+backup.DevicePath, backup.ServeDevice(func() string { return mounts.DeviceOf(n.config.Store) }))
+	monitor.HandleForOperator("POST "+backup.DeletionPath, backup.ServeDeletions(func(d backup.Deletion) {
+		n.journal.AddAbout(events.BackupDeleted, "", d.Name, d.String())
 	}))
 	var backups http.Handler = sender
 	if n.keys.Current != nil {

@@ -110,11 +110,12 @@ func TestBackupDirectoryOnAFullDisk(t *testing.T) {
 		add
 		add --recipient "$1"
 		before=$(ls -R "$DIR")
-		add --recipient "$2" --keep 2 && exit 1
+		add --recipient "$2" && exit 1
 		test "$before" = "$(ls -R "$DIR")"
-		add --recipient "$2" --keep 1 && exit 1
+		add --recipient "$2" --keep 14
 		"$0" restore --dir "$DIR" --check
-		add --recipient "$2" --keep 1 --accept-wiped`
+		ls "$DIR/manifests" | cut -c 1-6 | xargs | grep -x '000002 000003'
+		"$0" events --monitor "$MONITOR" | grep 'deleted backup 000001-.* no space for the new backup'`
 	command := exec.CommandContext(t.Context(), "unshare", "-r", "-m", "sh", "-exc", script, program)
 	command.Env = append(os.Environ(), "DIR="+t.TempDir(), "MONITOR="+n.monitorAddress())
 	for range 2 {
@@ -123,7 +124,7 @@ func TestBackupDirectoryOnAFullDisk(t *testing.T) {
 		must(t, err)
 		command.Args = append(command.Args, identity.Recipient().String())
 	}
-	if out, err := command.CombinedOutput(); err != nil || strings.Count(string(out), "lower --keep") != 2 {
-		t.Errorf("got %v, want two runs that name the remedy:\n%s", err, out)
+	if out, err := command.CombinedOutput(); err != nil || strings.Count(string(out), "add --keep to") != 1 {
+		t.Errorf("got %v, want one run that names the remedy:\n%s", err, out)
 	}
 }

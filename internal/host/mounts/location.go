@@ -53,6 +53,13 @@ func (Machine) IsEmpty(path string) bool {
 	return errors.Is(err, fs.ErrNotExist) || (err == nil && len(files) == 0)
 }
 
+// DeviceOf returns the kernel's number for the file system of a directory, or "" without /proc. All mounts and
+// subvolumes of a file system have the same number, in every namespace, until the next boot.
+func DeviceOf(dir string) string {
+	m, _ := mountOf(dir)
+	return m.device
+}
+
 // identityOf returns "" for a file system without an identity, such as NFS.
 func identityOf(dir string) string {
 	var stat unix.Statfs_t

@@ -78,9 +78,10 @@ func (m *member) snapshot(ctx context.Context, _ func(error)) (*Snapshot, error)
 	if err != nil {
 		return nil, err
 	}
+	_, bytes := export.Progress()
 	next := AwaitRepairs(ctx, export, func(context.Context, uint64) (bool, error) { return true, nil })
 	return &Snapshot{
-		Header: Header{Cluster: m.cluster, Index: m.store.Last(), Level: export.Level(), Time: time.Unix(1e9, 0)},
+		Header: Header{Cluster: m.cluster, Index: m.store.Last(), Bytes: bytes, Level: export.Level(), Time: time.Unix(1e9, 0)},
 		Next:   next, Select: export.Select, Store: m.store, LastIndex: m.store.Last, Release: export.Close,
 	}, nil
 }
@@ -144,7 +145,14 @@ func (v *vault) try(m *member, keep, limit int) error {
 	must(v.t, err)
 	defer d.Close()
 	d.AcceptWiped = v.wiped
-	if err := d.Add(v.recipients, func(body []byte) (io.ReadCloser, error) {
+	if err := d.Add(v.recipients, v.request(m, limit)); err != nil {
+		return err
+	}
+	return d.Prune(keep)
+}
+
+func (v *vault) request(m *member, limit int) Request {
+	return func(body []byte) (io.ReadCloser, error) {
 		response, err := http.Post(m.url, "", bytes.NewReader(body))
 		must(v.t, err)
 		defer response.Body.Close()
@@ -152,10 +160,7 @@ func (v *vault) try(m *member, keep, limit int) error {
 			return nil, errors.New(string(v.response))
 		}
 		return io.NopCloser(bytes.NewReader(v.response[:min(limit, len(v.response))])), nil
-	}); err != nil {
-		return err
 	}
-	return d.Prune(keep)
 }
 
 // add adds a backup, and returns about how many entries the node sent.

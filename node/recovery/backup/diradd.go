@@ -6,46 +6,78 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 
 	"holdfast/internal/host/atomicfile"
 )
 
-// Add adds a backup. Request posts a body to the node's monitor, and returns the response. The manifest
-// is written last, so after an error the directory has the same backups as before, and the new files are gone.
-func (d *Dir) Add(recipients Recipients, request func(body []byte) (io.ReadCloser, error)) (err error) {
+// Request posts a body to the node's monitor, and returns the response.
+type Request func(body []byte) (io.ReadCloser, error)
+
+// Add adds a backup. The manifest is written last, so after an error the directory has the same backups as before, and
+// the new files are gone.
+func (d *Dir) Add(recipients Recipients, request Request) error {
+	_, err := d.add(recipients, request, math.MaxInt64)
+	return err
+}
+
+// transfer describes one response of the node.
+type transfer struct {
+	// isTrial says that the backup was only measured.
+	isTrial bool
+	// diskBytes is the space for the new files that were complete at the end.
+	diskBytes int64
+}
+
+// add is Add. If the node's snapshot has more bytes than measureAbove, it only measures the new files.
+func (d *Dir) add(recipients Recipients, request Request, measureAbove int64) (transfer, error) {
 	base, from, err := d.base(recipients.Fingerprint())
 	if err != nil {
-		return err
+		return transfer{}, err
 	}
 	response, err := request(base)
 	if err != nil {
-		return err
+		return transfer{}, err
 	}
 	defer response.Close()
 	node, err := NewReader(response)
 	if err != nil {
-		return fmt.Errorf("read the node's response: %w", err)
+		return transfer{}, fmt.Errorf("read the node's response: %w", err)
 	}
-	fmt.Fprintf(d.report, "backing up %s\n", node.Header)
 	a := &adding{files: d.files, node: node, recipients: recipients}
-	defer func() {
-		if err != nil {
-			d.discard(a.added)
-		}
-	}()
-	a.manifest = manifest{Version: manifestVersion, Header: node.Header, Recipients: recipients.Fingerprint()}
+	a.isTrial = node.Header.Bytes > measureAbove
+	if a.isTrial {
+		fmt.Fprintln(d.report, "free space is short, so the backup is measured before it is written")
+	} else {
+		fmt.Fprintf(d.report, "backing up %s\n", node.Header)
+	}
+	err = d.store(a, from)
+	if err != nil {
+		d.discard(a.added)
+	}
+	return a.transfer, err
+}
+
+// store reads a response that follows the backup base.
+func (d *Dir) store(a *adding, base run) error {
+	a.manifest = manifest{Version: manifestVersion, Header: a.node.Header, Recipients: a.recipients.Fingerprint()}
 	if err := a.advance(); err != nil {
 		return err
 	}
 	if err := a.take(kindHistory, &a.manifest.History); err != nil {
 		return err
 	}
-	r, err := d.nextRun(from, &a.manifest)
+	if a.isTrial {
+		err := a.receive(run{}, NewProgress(d.report, "measured", a.node.Header.Bytes))
+		a.diskBytes += int64(len(a.manifest.encode())) + blockBytes
+		return err
+	}
+	r, err := d.nextRun(base, &a.manifest)
 	if err != nil {
 		return err
 	}
-	if err := a.receive(r, NewProgress(d.report, "backed up", node.Header.Bytes)); err != nil {
+	if err := a.receive(r, NewProgress(d.report, "backed up", a.node.Header.Bytes)); err != nil {
 		return err
 	}
 	bytes, err := d.measure(r.dataFiles(&a.manifest), make(map[string]int64))
@@ -115,6 +147,7 @@ func (d *Dir) nextRun(base run, m *manifest) (next run, err error) {
 
 // adding turns a node's response into files.
 type adding struct {
+	transfer
 	files      files
 	node       *Reader
 	recipients Recipients
@@ -174,16 +207,31 @@ func (a *adding) receive(r run, progress *Progress) error {
 // writeChunks writes the next chunks to a file. Then it calls name, because a part's description follows them.
 func (a *adding) writeChunks(name func() (string, error)) error {
 	var file string
-	bytes, err := a.files.write(func(w io.Writer) (_ string, err error) {
+	fill := func(w io.Writer) (_ string, err error) {
 		if err = a.recipients.Encrypt(w, a.copyChunks); err == nil {
 			file, err = name()
 		}
 		return file, err
-	})
+	}
+	if a.isTrial {
+		var bytes byteCounter
+		_, err := fill(&bytes)
+		a.diskBytes += int64(bytes) + trailerBytes + blockBytes
+		return err
+	}
+	bytes, err := a.files.write(fill)
 	if err == nil && bytes > 0 {
 		a.written, a.added = a.written+bytes, append(a.added, file)
+		a.diskBytes += bytes + blockBytes
 	}
 	return err
+}
+
+type byteCounter int64
+
+func (c *byteCounter) Write(data []byte) (int, error) {
+	*c += byteCounter(len(data))
+	return len(data), nil
 }
 
 func (a *adding) copyChunks(w io.Writer) error {

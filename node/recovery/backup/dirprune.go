@@ -13,38 +13,59 @@ import (
 // backup stays wherever a complete one would, but does not count. Prune removes the other backups, and
 // then the files that no backup needs.
 func (d *Dir) Prune(keep int) error {
+	for _, r := range d.beyond(keep) {
+		if err := d.removeManifest(r); err != nil {
+			return err
+		}
+		fmt.Fprintf(d.report, "removed backup %s\n", r.name)
+	}
+	return d.removeUnneeded()
+}
+
+// beyond returns the backups that Prune removes, oldest first.
+func (d *Dir) beyond(keep int) (surplus []run) {
+	sizes := make(map[string]int64)
+	served := make(map[int]bool) // the chains that have a complete backup
+	for _, r := range slices.Backward(d.runs) {
+		if keep <= 0 && served[r.chain] {
+			surplus = append(surplus, r)
+			continue
+		}
+		m, err := d.manifest(r)
+		if err == nil {
+			_, err = d.measure(r.dataFiles(m), sizes)
+		}
+		if err == nil {
+			keep, served[r.chain] = keep-1, true
+		}
+	}
+	slices.Reverse(surplus)
+	return surplus
+}
+
+func (d *Dir) removeManifest(r run) error {
+	if err := d.files.root.Remove(r.manifestFile()); err != nil {
+		return err
+	}
+	d.runs = slices.DeleteFunc(d.runs, func(other run) bool { return other == r })
+	return nil
+}
+
+// removeUnneeded removes the files that no backup needs.
+func (d *Dir) removeUnneeded() error {
 	unneeded, err := d.storedData()
 	if err != nil {
 		return err
 	}
-	sizes := make(map[string]int64)
-	served := make(map[int]bool) // the chains that have a complete backup
-	var unreadable error
-	for i, r := range slices.Backward(d.runs) {
-		if keep <= 0 && served[r.chain] {
-			if err := d.files.root.Remove(r.manifestFile()); err != nil {
-				return err
-			}
-			d.runs = slices.Delete(d.runs, i, i+1)
-			fmt.Fprintf(d.report, "removed backup %s\n", r.name)
-			continue
-		}
+	for _, r := range d.runs {
 		m, err := d.manifest(r)
 		if err != nil {
-			unreadable = err
-			continue
+			fmt.Fprintf(d.report, "warning: %v; no data is removed while that backup is kept; delete that file, or replace it from a copy\n", err)
+			return nil
 		}
-		names := r.dataFiles(m)
-		for _, name := range names {
+		for _, name := range r.dataFiles(m) {
 			delete(unneeded, name)
 		}
-		if _, err := d.measure(names, sizes); err == nil {
-			keep, served[r.chain] = keep-1, true
-		}
-	}
-	if unreadable != nil {
-		fmt.Fprintf(d.report, "warning: %v; no data is removed while that backup is kept; delete that file, or replace it from a copy\n", unreadable)
-		return nil
 	}
 	// A manifest must not come back after a power loss, without its files.
 	if err := atomicfile.SyncDir(d.files.path(manifestsDir)); err != nil {

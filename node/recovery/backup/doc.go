@@ -10,7 +10,8 @@
 // A [Dir] holds many backups that share their files of entries. The command posts the newest manifest
 // (manifest.go) to the node. The node decides which files serve again (plan.go), and sends only the
 // checkpoint and the other entries (increment.go). The command writes them (diradd.go), and removes old
-// backups (dirprune.go). A restore joins the files into one snapshot (dirread.go).
+// backups by their number (dirprune.go) and for lack of space (dirspace.go).
+// A restore joins the files into one snapshot (dirread.go).
 //
 // A [Rotation] keeps the last whole file of each chain (rotation.go). The node says where a chain ends (tip.go).
 //

@@ -17,6 +17,7 @@ const (
 	Users           = "users" // a reload has changed [[user]] tables, which may be of any account
 	Upgrade         = "upgrade"
 	Backup          = "backup"
+	BackupDeleted   = "backup_deleted" // early, for lack of space
 	Restore         = "restore"
 	LikelyCause     = "likely_cause" // of a shortage; apart from its alarm, which all accounts may see
 
