@@ -2,11 +2,13 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"holdfast/internal/host/unit"
 	"holdfast/node"
@@ -23,15 +25,16 @@ began. Run it on the machine of any member, as root or as the node's account.
 The file appears, or replaces an older one, only when it is complete.
 
 With --dir, the command adds a backup to a directory, and writes only what the
-directory lacks. Its files never change, so rsync carries little.
+directory lacks. Its files never change, so rsync carries little. With --keep, it
+deletes old backups early if the new one or the node's store needs their space.
 
 With a recipient, the backup is encrypted with age for that public key. A node with
-an encrypted store needs a recipient or --plain. The recipients of a configuration
-count only with --config; the command warns if the service has some that it does not use.`,
-		Example: `  sudo holdfast backup -c /etc/holdfast/holdfast.toml --dir /var/backups/holdfast --keep 14
-  sudo holdfast backup -c /etc/holdfast/holdfast.toml --file /var/backups/holdfast.backup
+an encrypted store needs a recipient or --plain. The default recipients are those of
+the configuration, which is /etc/holdfast/holdfast.toml unless you name another.`,
+		Example: `  sudo holdfast backup --dir /var/backups/holdfast --keep 14
+  sudo holdfast backup --file /var/backups/holdfast.backup
   sudo holdfast backup --recipients-file backup.recipients --file holdfast.backup
-  sudo holdfast backup -c /etc/holdfast/holdfast.toml --file - | ssh vault 'cat > holdfast.backup'`,
+  sudo holdfast backup --file - | ssh vault 'cat > holdfast.backup'`,
 	}
 	configuration := configFlag(cmd, "take the monitor's address and the recipients from this configuration `FILE`")
 	monitor := monitorFlags(cmd)
@@ -68,16 +71,10 @@ count only with --config; the command warns if the service has some that it does
 		if err != nil {
 			return err
 		}
-		switch {
-		case named || options.Plain:
-		case configuration() == "":
-			warnOfUnusedRecipients(cmd)
-		default:
-			cfg, err := config.Peek(configuration(), "backup_recipients_file")
-			if err != nil {
-				return err
+		if !named && !options.Plain {
+			if options.RecipientsFile, err = configuredRecipients(cmd, configuration); err != nil {
+				return fmt.Errorf("%w\nthe configuration says whether backups are encrypted, so correct it, or add --recipient or --plain", err)
 			}
-			options.RecipientsFile = cfg.BackupRecipientsFile
 		}
 		if *file == "-" {
 			return options.BackupTo(cmd.Context(), cmd.ErrOrStderr(), address, cmd.OutOrStdout())
@@ -92,12 +89,20 @@ count only with --config; the command warns if the service has some that it does
 	return cmd
 }
 
-// warnOfUnusedRecipients does not encrypt the backup, because a script may restore it without a key.
-func warnOfUnusedRecipients(cmd *cobra.Command) {
-	cfg, err := config.Peek(unit.ConfigFile, "backup_recipients_file")
-	if err == nil && cfg.BackupRecipientsFile != "" {
-		cmd.PrintErrf("warning: this backup is NOT ENCRYPTED for the service's backup_recipients_file; add -c %s, or --plain\n", unit.ConfigFile)
+// configuredRecipients returns backup_recipients_file of the given or the installed configuration.
+func configuredRecipients(cmd *cobra.Command, configuration func() string) (string, error) {
+	// Root and the service's account can read the installed file. Anybody else gets a backup only from a node of their own.
+	if unix.Access(unit.ConfigFile, unix.R_OK) == nil {
+		useInstalledConfig(cmd)
 	}
+	if configuration() == "" {
+		return "", nil
+	}
+	cfg, err := config.Peek(configuration(), "backup_recipients_file")
+	if err != nil {
+		return "", err
+	}
+	return cfg.BackupRecipientsFile, nil
 }
 
 // untilSignal returns a context that the first signal ends, so that the command can remove its

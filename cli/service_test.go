@@ -52,7 +52,7 @@ func TestCommandsFindTheStoreOfTheService(t *testing.T) {
 	}
 }
 
-func TestABackupWarnsIfItLeavesOutTheRecipientsOfTheService(t *testing.T) {
+func TestABackupUsesTheRecipientsOfTheService(t *testing.T) {
 	//lint:ignore SA1019 sites have such keys
 	recipients := writeFile(t, "backup.recipients", sure(age.GenerateX25519Identity()).Recipient().String())
 	text, _ := singleNode(t)
@@ -62,16 +62,15 @@ func TestABackupWarnsIfItLeavesOutTheRecipientsOfTheService(t *testing.T) {
 	service.connect().create(jetstream.StreamConfig{Name: "S"})
 
 	monitor := "--monitor=" + sure(config.Peek(unit.ConfigFile)).Monitor.Listen
-	for flag, want := range map[string]struct{ isEncrypted, warns bool }{
-		"--config=" + unit.ConfigFile: {isEncrypted: true},
-		"--plain=false":               {warns: true},
-		"--plain":                     {},
-	} {
-		code, out := holdfast("backup", "--file", "backup", monitor, flag)
+	for flag, isEncrypted := range map[string]bool{"--config=" + unit.ConfigFile: true, "--plain=false": true, "--plain": false} {
+		code, _ := holdfast("backup", "--file", "backup", monitor, flag)
 		equal(t, "the exit code with "+flag, code, 0)
-		equal(t, "encrypted with "+flag, strings.HasPrefix(contentOf("backup"), "age-encryption.org/"), want.isEncrypted)
-		equal(t, "a warning with "+flag, strings.Contains(out, "NOT ENCRYPTED"), want.warns)
+		equal(t, "encrypted with "+flag, strings.HasPrefix(contentOf("backup"), "age-encryption.org/"), isEncrypted)
 	}
+
+	unit.ConfigFile = writeFile(t, "broken.toml", "backup_recipients_file = ")
+	expect(t, "backup --file other "+monitor, exitFailed, "--plain")
+	expect(t, "backup --file other --plain "+monitor, 0)
 }
 
 // A node that was started by hand with the service's file may have its store in the working directory.
