@@ -107,14 +107,14 @@ var keyCases = []keyCase{
 	{base: streamingNode, edit: "stan.hb_fail_count = 7"},
 	{base: streamingNode, edit: "stan.max_channels = 7", shows: pageHas("/streaming/storez", `"max_channels": 7,`)},
 	{base: streamingNode, edit: "stan.max_subs = 7", shows: pageHas("/streaming/storez", `"max_subscriptions": 7,`)},
-	{base: streamingNode, edit: "stan.max_msgs = 2", loss: lowersChannels, shows: defines(`"max_msgs":2,`)},
-	{base: streamingNode, edit: "stan.max_bytes = 300", loss: lowersChannels, shows: defines(`"max_bytes":300,`)},
-	{base: streamingNode, edit: "stan.max_age = '100ms'", loss: lowersChannels, shows: hasEmptied("A/orders")},
+	{base: streamingNode, edit: "stan.max_msgs = 2", loss: lowersChannels, shows: waitsFor("--max-msgs=2")},
+	{base: streamingNode, edit: "stan.max_bytes = 300", loss: lowersChannels, shows: waitsFor("--max-bytes=300")},
+	{base: streamingNode, edit: "stan.max_age = '100ms'", loss: lowersChannels, shows: waitsFor("--max-age=100ms")},
 	{base: streamingNode, edit: "stan.max_inactivity = '100ms'", loss: lowersChannels, shows: hasEmptied("A/orders")},
 	{base: streamingNode, edit: "stan.channels.orders.max_subs = 7", shows: pageHas("/streaming/storez", `"max_subscriptions": 7,`)},
-	{base: streamingNode, edit: "stan.channels.orders.max_msgs = 2", loss: lowersChannels, shows: defines(`"max_msgs":2,`)},
-	{base: streamingNode, edit: "stan.channels.orders.max_bytes = 300", loss: lowersChannels, shows: defines(`"max_bytes":300,`)},
-	{base: streamingNode, edit: "stan.channels.orders.max_age = '100ms'", loss: lowersChannels, shows: hasEmptied("A/orders")},
+	{base: streamingNode, edit: "stan.channels.orders.max_msgs = 2", loss: lowersChannels, shows: waitsFor("--max-msgs=2")},
+	{base: streamingNode, edit: "stan.channels.orders.max_bytes = 300", loss: lowersChannels, shows: waitsFor("--max-bytes=300")},
+	{base: streamingNode, edit: "stan.channels.orders.max_age = '100ms'", loss: lowersChannels, shows: waitsFor("--max-age=100ms")},
 	{base: streamingNode, edit: "stan.channels.orders.max_inactivity = '100ms'", loss: lowersChannels, shows: hasEmptied("A/orders")},
 
 	{base: reportingNode, edit: "fleet.site = 'south'", shows: statusHas("holdfast.fleet.south")},
@@ -230,6 +230,9 @@ func defines(pattern string) func(*keyTrial) bool {
 		return regexp.MustCompile(pattern).MatchString(all)
 	}
 }
+
+// waitsFor takes the flag with which the operator would apply a limit of NATS Streaming.
+func waitsFor(flag string) func(*keyTrial) bool { return statusHas("nats stream edit " + flag) }
 
 func hasEmptied(stream string) func(*keyTrial) bool {
 	return func(k *keyTrial) bool { return k.messages()[stream] == 0 }

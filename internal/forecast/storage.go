@@ -173,7 +173,8 @@ func (e *Edit) HarmsOfLimits() (harms []Harm) {
 	check("ram_disk_mb", int64(e.Old.RAMDiskMB)<<20, int64(e.Next.RAMDiskMB)<<20, e.StoreBytes)
 	check("store_limit_mb or max_file_store", e.Old.LimitBytes, e.Next.LimitBytes, e.DataBytes) // the files shrink to a limit
 	if e.shrinksChannel() {
-		harms = append(harms, NewHarm(Loss, "a lower limit in [stan] applies to the existing channels too"))
+		harms = append(harms, NewHarm(Loss, "a lower limit in [stan] applies to the existing channels too; "+
+			"their max_msgs, max_bytes and max_age wait for `nats stream edit` if they would remove messages"))
 	}
 	return harms
 }

@@ -32,6 +32,7 @@ const (
 	StoreSize        = "store_size"
 	Definition       = "definition"
 	Drift            = "drift"
+	ChannelLimit     = "channel_limit"
 	OpenPort         = "open_port"
 	CertificateNames = "certificate_names"
 	NoCertificate    = "no_certificate"
@@ -64,7 +65,7 @@ var (
 	// QuotedKinds are the other warnings. A report has their texts.
 	QuotedKinds = []string{
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
-		StoreSize, Definition, Drift, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
+		StoreSize, Definition, Drift, ChannelLimit, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
 		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate, NextStart, Bridge, MQTTSettings,
 		MQTTListener, LostBackup, ContainerMemory,
 	}

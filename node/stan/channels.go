@@ -39,10 +39,11 @@ type channelState struct {
 	limits          stanmap.Limits
 	// since is when this leader first saw the channel. Inactivity counts from then at the earliest,
 	// so that the time in which the cluster was down deletes nothing.
-	since    int64
-	expiring bool     // a command that may delete the channel is not applied yet
-	opened   *opening // the channel's last opening under this leader, or nil
-	rebindAt int64    // see rebindPause
+	since      int64
+	expiring   bool     // a command that may delete the channel is not applied yet
+	isLimiting bool     // a command with new limits is not applied yet
+	opened     *opening // the channel's last opening under this leader, or nil
+	rebindAt   int64    // see rebindPause
 }
 
 // subjectIn returns the subject of the channel's messages in its stream. The configuration does not
@@ -70,12 +71,7 @@ type opening struct {
 
 func refused(text string) *opening { return &opening{done: true, err: text} }
 
-func messageLimits(l *stanmap.Limits) machine.StanLimits {
-	return machine.StanLimits{MaxMsgs: l.MaxMsgs, MaxBytes: l.MaxBytes, MaxAge: l.MaxAge}
-}
-
-// track begins to look after a channel. It applies the configured limits only if they have changed,
-// so that it does not undo what an operator has set for the stream.
+// track begins to look after a channel.
 func (c *channels) track(channel *machine.StanChannel) {
 	c.dispatcher.want(channel)
 	if c.states[channel] != nil {
@@ -85,15 +81,7 @@ func (c *channels) track(channel *machine.StanChannel) {
 	state.public, state.private = []byte(stanmap.Subject(channel.Name, false)), []byte(stanmap.Subject(channel.Name, true))
 	c.states[channel] = state
 	c.list = append(c.list, state)
-	if limits := messageLimits(&state.limits); limits != channel.Limits {
-		c.batcher.MakeRoom(len(channel.Name) + frontend.CommandOverhead)
-		c.batcher.Builder().StanLimit(channel.Name, limits)
-		c.batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) {
-			if result.Err != nil {
-				c.Logger.Warn("the stream of a NATS Streaming channel keeps its old limits", "channel", channel.Name, "error", result.Err.Description)
-			}
-		})}, nil)
-	}
+	c.applyLimits(state)
 }
 
 // find returns a channel whose stream can take commands now, or nil.
@@ -170,11 +158,14 @@ func (c *channels) restartInactivity(now int64) {
 func (c *channels) tick(now int64) {
 	for range min(channelChecks, len(c.list)) {
 		c.cursor %= len(c.list)
-		switch state := c.list[c.cursor]; {
-		case state.channel.Deleted():
+		state := c.list[c.cursor]
+		if state.channel.Deleted() {
 			delete(c.states, state.channel)
 			c.list = slices.Delete(c.list, c.cursor, c.cursor+1)
 			continue
+		}
+		c.applyLimits(state)
+		switch {
 		case state.channel.Stream == 0:
 			c.rebind(state, now)
 		case state.limits.MaxInactivity > 0 && !state.expiring:

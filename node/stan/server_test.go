@@ -207,19 +207,6 @@ func TestAPublishThatMeetsTheExpiryOfItsChannelBeginsANewOne(t *testing.T) {
 	expect(t, "the stream is a new one", r.machine.Stream("ch") != old && r.machine.Stream("ch").LastSeq() == 1, true)
 }
 
-func TestChangedLimitsApplyToExistingChannels(t *testing.T) {
-	r := newRig(t, nil)
-	r.connect("c")
-	for _, data := range []string{"1", "2", "3"} {
-		r.publish("a.b", data)
-	}
-	settings, two := *r.server.Settings, int64(2)
-	settings.Channels = map[string]stanmap.Overrides{"a.*": {MaxMsgs: &two}}
-	r.lead(&settings)
-	r.subscribe("a.b", nil)
-	expect(t, "messages", r.delivered(), "23")
-}
-
 func TestAFullClusterRefusesPublishesAndStillDelivers(t *testing.T) {
 	r := newRig(t, nil)
 	r.connect("c")

@@ -36,12 +36,12 @@ var frontendLayers = map[string]layer{
 		"internal/mqtt/mqttlog", "internal/sites/line", "node/machine",
 	}},
 
-	"node/serving/definition": {pure: true, imports: []string{"internal/forecast", "internal/health", "node/serving/streamcheck", "node/serving/rights", "internal/tomltext", "internal/sites/sitelink", "internal/stan/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
+	"node/serving/definition": {pure: true, imports: []string{"internal/forecast", "internal/mqtt/natsmap", "internal/health", "node/serving/streamcheck", "node/serving/rights", "internal/tomltext", "internal/sites/sitelink", "internal/stan/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
 
 	"node/serving/streamcheck": {pure: true, imports: []string{"internal/host/shell", "internal/stan/stanmap", "node/machine"}, external: []string{natsSchema}},
 
 	"node/stan": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
-		"internal/stan/stanmap", "internal/stan/stanpb", "node/machine", "node/serving/frontend", "internal/header", "internal/reserved",
+		"internal/host/shell", "internal/stan/stanmap", "internal/stan/stanpb", "node/machine", "node/serving/frontend", "internal/header", "internal/reserved",
 	}},
 	"internal/stan/stanpb":      {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
 	"node/status/monitor/stanz": {imports: []string{"internal/stan/stanmap", "node/machine", "node/stan"}},
@@ -64,7 +64,7 @@ var frontendLayers = map[string]layer{
 	jetStreamParts + "describe":   jetStreamComponent(nil, "consume", "readers", "source"),
 	jetStreamParts + "backup":     jetStreamComponent([]string{backupFormat, backupCompression}, "advisory", "publish", "describe"),
 	jetStreamParts + "migration":  jetStreamComponent(nil, "publish").alsoImporting("internal/mqtt/mqttlog"),
-	jetStreamParts + "api":        jetStreamComponent(nil, "advisory", "consume", "publish", "source", "describe", "backup", "migration", "deadletter", "readers").alsoImporting("internal/nakdelay"),
+	jetStreamParts + "api":        jetStreamComponent(nil, "advisory", "consume", "publish", "source", "describe", "backup", "migration", "deadletter", "readers").alsoImporting("internal/nakdelay").alsoImporting("internal/mqtt/natsmap"),
 	jetStreamParts + "report":     jetStreamComponent([]string{backupCompression}, "describe"),
 
 	"internal/nakdelay":   {pure: true, external: []string{natsSchema}},

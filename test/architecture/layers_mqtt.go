@@ -7,7 +7,7 @@ var mqttLayers = map[string]layer{
 	"internal/mqtt/sparkplug": {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
 
 	"internal/mosquitto/access": {imports: []string{
-		"internal/host/usertext",
+		"internal/forecast", "internal/host/usertext",
 		"internal/host/shell", "internal/mosquitto/conf", "internal/mosquitto/openssl", "internal/passwords",
 		"internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/topictree",
 	}},

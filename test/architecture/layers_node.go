@@ -31,7 +31,7 @@ var nodeLayers = map[string]layer{
 	"internal/natsfile":              {imports: []string{"internal/host/usertext"}},
 	"node/embedding/internal/permit": {imports: []string{"internal/sites/sitelink", "node/config", "node/serving/rights"}},
 	"node/embedding/natsembed": {imports: []string{
-		"internal/host/usertext",
+		"internal/forecast", "internal/host/usertext",
 		"internal/mqtt/bridge/bridgeconf", "internal/host/shell",
 		"internal/health", "internal/sites/sitelink", "internal/host/sitepath", "internal/host/unit", "mesh/transport", "node/nats/bus", "node/config", "internal/natsfile", "node/nats/natsprivate", "node/embedding/internal/permit", "node/serving/definition",
 		"internal/sites/line", "node/nats/sockets", "node/serving/ratelimit", "internal/reserved", "node/serving/rights", "node/jetstream", "node/machine", "node/member", "node/embedding/internal/sitegate",
@@ -79,7 +79,7 @@ var nodeLayers = map[string]layer{
 	"node/recovery/recorder": {imports: []string{"internal/forecast", "internal/host/mounts", "mesh", "node/config", "node/machine",
 		"node/member", "node/recovery/archive", "node/recovery/backup", "node/recovery/record", "protocol", "replication", "wal"}},
 	"node/status/collect/statusbuilder": {imports: []string{
-		"internal/mqtt/bridge",
+		"internal/mqtt/bridge", "node/stan",
 		"internal/forecast", "node/recovery/record", "internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
 		"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", "node/embedding/natsembed", "node/status/collect/peerreport",
 		"node/recovery/archive", "node/status/collect/streamstats", "node/status/collect/workmeter", "node/status/monitor", "node/status/internal/metrics",

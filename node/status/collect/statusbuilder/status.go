@@ -67,6 +67,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	for _, warning := range m.DefinitionWarnings() {
 		nodestatus.AddWarnings(s, definition.KindOf(warning), warning)
 	}
+	o.describeChannelLimits(s)
 	o.describeLosses(s, local.Foundings)
 	o.describeAbsent(s, local.Leaving)
 	o.describeUpgrade(s)
