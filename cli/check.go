@@ -121,6 +121,9 @@ func checkMosquitto(out io.Writer, file string, overrides config.Overrides) erro
 // compareWithNode prints the notes of a valid configuration, and what it would do to the running node.
 func compareWithNode(out io.Writer, t checkTarget, cfg *config.Config, allowLoss bool) error {
 	refused, others, err := node.Compare(t.monitor, cfg)
+	if t.monitor == "" && os.Getenv(stagedVariable) == "" { // deploy knows the installed files
+		refused = append(refused, node.CheckSpelling(cfg)...)
+	}
 	harms := slices.Concat(others, refused)
 	printNotes(out, slices.DeleteFunc(slices.Clone(cfg.Notes()), func(note config.Problem) bool {
 		return slices.ContainsFunc(harms, func(h forecast.Harm) bool { return strings.HasPrefix(note.Text, h.Text) })

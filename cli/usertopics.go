@@ -16,6 +16,11 @@ func withTopics(flag string, subjects, filters []string) ([]string, error) {
 		return nil, usagef("--%s takes NATS subjects, in which # and + are no wildcards; for MQTT topics, write --%[1]s-topics %s",
 			flag, shell.Quote(subjects[at]))
 	}
+	for _, subject := range subjects {
+		if mistake, isFound := natsmap.MistakeInRight(subject); isFound {
+			return nil, usagef("--%s: %v", flag, mistake)
+		}
+	}
 	for _, text := range filters {
 		filter, err := natsmap.ParseFilter(text)
 		if filter.Group != "" {

@@ -25,7 +25,7 @@ type Entry struct {
 	Text   string `json:"text"`
 	Amount string `json:"amount,omitempty"`
 	Cause  Cause  `json:"cause,omitempty"`
-	// Object and Keys are the title of a pending object without its account, and the keys that change.
+	// Object and Keys are the title of a pending object without its account, and the keys that change. Removing has no Keys.
 	Object string   `json:"object,omitempty"`
 	Keys   []string `json:"keys,omitempty"`
 }

@@ -88,7 +88,7 @@ func (r *definitionReader) stream(kind, path string, table map[string]any) {
 	config := r.streamConfig(kind, path, table)
 	d.Stream = config.Name
 	r.warnOfMetadata(&d, config.Metadata)
-	r.warnOfStreamWildcards(&d, config)
+	r.warnOfWildcards(&d, definition.MistakesOfStream(config))
 	_, refusal := machine.NormalizeStream(config, machine.Limits{}, false)
 	if r.accepts(&d, table, refusal, before) {
 		addDefinition(r, d, config)
@@ -138,7 +138,7 @@ func (r *definitionReader) consumer(stream machine.ObjectName, path string, tabl
 	config.Name = cmp.Or(config.Name, config.Durable)
 	d.Consumer, table["name"] = config.Name, config.Name
 	r.warnOfMetadata(&d, config.Metadata)
-	r.warnOfConsumerWildcards(&d, &config)
+	r.warnOfWildcards(&d, definition.MistakesOfConsumer(&config))
 	if config.Direct || config.Sourcing {
 		r.complain(path, "direct and sourcing mark the consumers that sources create for themselves; remove these keys")
 	}

@@ -1,47 +1,30 @@
 package config
 
 import (
-	"github.com/nats-io/nats-server/v2/server"
+	"slices"
 
+	"holdfast/internal/forecast"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/serving/definition"
 )
 
-// warnOfWildcards warns of the subjects under one key of a definition that have a wildcard in MQTT's spelling.
-func (r *definitionReader) warnOfWildcards(d *definition.Written, key string, find func(string) (natsmap.Mistake, bool), subjects ...string) {
-	for _, subject := range subjects {
-		if mistake, isFound := find(subject); isFound {
-			r.warn(join(d.Path, key), "%s: %v", definition.Title(d.ObjectName), mistake)
-		}
+func (r *definitionReader) warnOfWildcards(d *definition.Written, mistakes []definition.Mistake) {
+	for _, m := range mistakes {
+		r.warn(join(d.Path, m.Key), "%s: %v", definition.Title(d.ObjectName), m)
 	}
 }
 
-func (r *definitionReader) warnOfStreamWildcards(d *definition.Written, c *server.StreamConfig) {
-	r.warnOfWildcards(d, "subjects", natsmap.MistakeInStream, c.Subjects...)
-	warnOfFilter := func(key, filter string) { r.warnOfWildcards(d, key, natsmap.MistakeInSubject, filter) }
-	warnOfSource := func(key string, source *server.StreamSource) {
-		warnOfFilter(key+".filter_subject", source.FilterSubject)
-		for _, transform := range source.SubjectTransforms {
-			warnOfFilter(key+".subject_transforms", transform.Source)
+// Misspellings returns the wildcards of MQTT in the definitions and in the rights of the users. It is for the node's own packages.
+func (c *Config) Misspellings() (all []forecast.Misspelling) {
+	for _, d := range c.definitions {
+		all = append(all, d.Misspellings()...)
+	}
+	for _, u := range c.Users {
+		for _, subject := range slices.Concat(u.Publish, u.Subscribe) {
+			if mistake, isFound := natsmap.MistakeInRight(subject); isFound {
+				all = append(all, forecast.Misspelling{Owner: "user " + u.Name, Written: subject, Advice: mistake.String()})
+			}
 		}
 	}
-	for i, source := range c.Sources {
-		if source != nil {
-			warnOfSource(element("sources", i), source)
-		}
-	}
-	if c.Mirror != nil {
-		warnOfSource("mirror", c.Mirror)
-	}
-	if c.SubjectTransform != nil {
-		warnOfFilter("subject_transform.src", c.SubjectTransform.Source)
-	}
-	if c.RePublish != nil {
-		warnOfFilter("republish.src", c.RePublish.Source)
-	}
-}
-
-func (r *definitionReader) warnOfConsumerWildcards(d *definition.Written, c *server.ConsumerConfig) {
-	r.warnOfWildcards(d, "filter_subject", natsmap.MistakeInSubject, c.FilterSubject)
-	r.warnOfWildcards(d, "filter_subjects", natsmap.MistakeInSubject, c.FilterSubjects...)
+	return all
 }

@@ -18,6 +18,7 @@ import (
 	"holdfast/node/machine"
 	"holdfast/node/member"
 	"holdfast/node/process/impact"
+	"holdfast/node/serving/definition"
 )
 
 // Parts are the parts of a node that its event loop owns.
@@ -47,6 +48,7 @@ func (r *Reviewer) running(ctx context.Context, proposal *impact.Proposal) (impa
 		running.ExcessQueued = p.ExcessQueued(proposal.Queues)
 		running.ExpiringSessions = p.AbsentSessions(proposal.Queues.AbsenceSeconds)
 		running.BridgeBacklogs = p.bridgeBacklogs()
+		running.Misspellings = definition.StoredMisspellings(p.Member.Machine(), proposal.Misspellings)
 		if cfg.IsHub() {
 			reports = p.siteReports()
 		}

@@ -179,8 +179,9 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 		tr.fill(1, "x")
 	},
 	"WILDCARD": func(t *testing.T, tr *trouble) {
-		tr.config.Subjects = []string{"WILDCARD/#"}
-		tr.stream = tr.create(tr.config)
+		var err error
+		tr.stream, err = tr.js.Stream(tr.ctx, "WILDCARD")
+		must(t, err)
 		device := mqttclient.Connect(t, tr.mqtt, mqttclient.Options{})
 		device.Publishes(1, "WILDCARD/a", "missed")
 		f := tr.await("wrong_wildcard", `"WILDCARD/#" is a NATS subject`)
@@ -294,6 +295,7 @@ func TestTheRemedyOfAFindingEndsItsProblem(t *testing.T) {
 	for _, n := range c.nodes {
 		n.settings = quickFindings
 	}
+	c.stan = "[[stream]]\nname = 'WILDCARD'\nsubjects = ['WILDCARD/#']\n" // only a start accepts that subject
 	addresses := c.listenForMQTT(t, "")
 	for _, n := range c.nodes {
 		n.start(t)

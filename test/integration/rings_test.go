@@ -151,7 +151,7 @@ func TestARingTurnsOverInAFullStore(t *testing.T) {
 // The file is one that release 0.4 loads, so the ring is created.
 func TestADeclaredRingThatIsTooLargeGetsAWarningWhoseRemedyWorks(t *testing.T) {
 	tier.Long(t)
-	const table = "\n[[stream]]\nname = 'FRAMES'\nallow_shrink = true\nmax_bytes = '%dMiB'\n"
+	const table = "\n[[stream]]\nname = 'FRAMES'\nmax_bytes = '%dMiB'\n"
 	const warning = `stream "FRAMES" of account $G discards old messages only at 15 MiB, but the store's limit of 16 MiB fits 6 MiB`
 	cluster, c := startLimited(t, 16, fmt.Sprintf(table, 15))
 	n := cluster.nodes[0]
@@ -160,7 +160,7 @@ func TestADeclaredRingThatIsTooLargeGetsAWarningWhoseRemedyWorks(t *testing.T) {
 	for c.offer("FRAMES", make([]byte, 16<<10), 1) > 0 {
 	}
 
-	cluster.stan = fmt.Sprintf(table, 6)
+	cluster.stan = fmt.Sprintf(table, 6) + "allow_shrink = true\n"
 	n.configure(t, cluster)
 	checked := n.check(t)
 	check(t, "the warning of the ring", strings.Contains(checked, "discards old messages"), false)

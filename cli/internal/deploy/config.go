@@ -74,6 +74,7 @@ func summarize(cfg *config.Config) plan.Config {
 		definitions = append(definitions, fmt.Sprintln(d.Stream, d.Consumer, d.Config, d.AllowShrink))
 		summary.AllowsShrink = summary.AllowsShrink || d.AllowShrink
 	}
+	summary.Misspellings = cfg.Misspellings()
 	if len(definitions) > 0 {
 		slices.Sort(definitions)
 		summary.Definitions = plan.NewFile([]byte(strings.Join(definitions, "")), 0).Hash

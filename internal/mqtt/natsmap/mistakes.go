@@ -21,7 +21,7 @@ func LooksLikeTopic(subject string) bool {
 	return HasTopicWildcard(subject) || slices.ContainsFunc(strings.Split(subject, "."), hasSeparator)
 }
 
-// Mistake is a text with a wildcard in the other protocol's spelling. That is valid, so a caller only warns of it.
+// Mistake is a text with a wildcard in the other protocol's spelling. That is valid, so one that is in use must keep working.
 type Mistake struct {
 	Written, Meant string
 	rule           string

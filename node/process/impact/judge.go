@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -44,6 +43,8 @@ type Running struct {
 	ExpiringSessions int
 	// BridgeBacklogs counts the messages of each bridge, with its dead letters.
 	BridgeBacklogs map[Bridge]uint64
+	// Misspellings are those of the proposal that the streams and consumers have already.
+	Misspellings []forecast.Misspelling
 }
 
 // Peer is another member.
@@ -123,7 +124,7 @@ func (j *Judge) harmsOf(applied, next *Proposal, running Running) []forecast.Har
 	for i := range harms {
 		harms[i].IsPlanned = true
 	}
-	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToSubjects(), c.harmsToQueues(), c.harmsToSessions(), c.harmsToBridges(),
+	return slices.Concat(harms, edit.HarmsOfLimits(), c.harmsToSubjects(), c.harmsOfSpelling(), c.harmsToQueues(), c.harmsToSessions(), c.harmsToBridges(),
 		c.harmsOfFiles(), c.harmsOfListeners(), c.harmsToClients(), c.harmsWithoutImport(), c.harmsToStreaming(),
 		c.harmsOfOpening(), c.harmsOfCertificates(), c.harmsToMembers(), c.harmsToSites(), c.harmsToUplink())
 }
@@ -238,40 +239,6 @@ func (c *comparison) harmsOfBoot(edit *forecast.Edit) []forecast.Harm {
 	harms := forecast.BootHarms(before, after)
 	if !forecast.KeepsData(after) {
 		harms = append(harms, edit.HarmsOfLastArchive()...)
-	}
-	return harms
-}
-
-// harmsToStreams only names a definition that removes messages, because its allow_shrink is the operator's consent.
-// A definition that the cluster refuses changes nothing.
-func (c *comparison) harmsToStreams() (harms []forecast.Harm) {
-	add := func(kind forecast.Kind, entry forecast.Entry) {
-		entry.Text = strings.ReplaceAll(entry.Text, "\n  ", "; ")
-		entry.Amount = strings.ReplaceAll(entry.Amount, "\n  ", "; ")
-		harms = append(harms, forecast.Harm{Kind: kind, Entry: entry})
-	}
-	for _, entry := range c.Streams.Hidden {
-		if entry.Cause != forecast.Harmless {
-			add(forecast.Loss, entry)
-		}
-	}
-	for _, entry := range slices.Concat(c.Streams.Removing, c.Streams.Refused) {
-		add(forecast.Notice, entry)
-	}
-	return harms
-}
-
-// harmsToSubjects needs consent for a subject that is known to be in use. Its publishers may notice nothing, because an
-// MQTT device gets its acknowledgement without a stream too.
-func (c *comparison) harmsToSubjects() (harms []forecast.Harm) {
-	// A definition waits until a majority has it. That must not stop other edits meanwhile.
-	isEdited := c.next.Declared != c.applied.Declared
-	for _, entry := range c.Streams.Unstored {
-		kind := forecast.Loss
-		if entry.Cause == forecast.Harmless || !isEdited {
-			kind = forecast.Notice
-		}
-		harms = append(harms, forecast.Harm{Kind: kind, Entry: entry})
 	}
 	return harms
 }

@@ -44,8 +44,10 @@ type Proposal struct {
 	Listeners         map[string]string // see listenersOf
 	StreamingEntrance string            // see streamingEntranceOf
 	Queues            QueueLimits
-	Bridges           []Bridge `json:",omitempty"`
-	Declared          uint64   // a digest of all definitions
+	Bridges           []Bridge               `json:",omitempty"`
+	Declared          uint64                 // a digest of all definitions
+	Shrinkable        map[string][]uint64    `json:",omitempty"` // see shrinkableOf
+	Misspellings      []forecast.Misspelling `json:",omitempty"`
 
 	Members     []string // the names of those that stay
 	Mesh        Mesh
@@ -75,6 +77,10 @@ func Describe(cfg *config.Config) (*Proposal, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.Misspellings, err = natsembed.Misspellings(cfg)
+	if err != nil {
+		return nil, err
+	}
 	if cfg.StoreKeyFile != "" {
 		p.StoreKeyFile = absolute(cfg.StoreKeyFile)
 	}
@@ -90,6 +96,7 @@ func Describe(cfg *config.Config) (*Proposal, error) {
 		}
 	}
 	p.Declared = definition.Digest(fmt.Append(nil, cfg.Definitions()))
+	p.Shrinkable = shrinkableOf(cfg)
 	_, overrides := cfg.Origin()
 	for _, file := range slices.AppendSeq(slices.Concat(cfg.Files(), natsembed.FilesOf(cfg)), maps.Values(cfg.NamedFiles())) {
 		isCopy := overrides.Copy != "" && sitepath.IsWithin(file, filepath.Dir(overrides.Copy))

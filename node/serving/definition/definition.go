@@ -111,6 +111,11 @@ func Title(name machine.ObjectName) string {
 	return title
 }
 
+// ShortTitle is Title without the account.
+func (d *Definition) ShortTitle() string {
+	return Title(machine.ObjectName{Stream: d.Stream, Consumer: d.Consumer})
+}
+
 // Encode returns definitions as members send them: account, stream, consumer, configuration and a flag for each.
 func Encode(all []Definition) (data []byte) {
 	for _, d := range all {

@@ -144,7 +144,7 @@ func (f *Forecast) Report() (r forecast.Report) {
 		effect := forecast.Entry{Text: e.headline + e.details, Cause: e.cause}
 		switch {
 		case e.pending:
-			effect.Object, effect.Keys = Title(machine.ObjectName{Stream: e.Stream, Consumer: e.Consumer}), e.keys
+			effect.Object, effect.Keys = e.ShortTitle(), e.keys
 			r.Pending = append(r.Pending, effect)
 		case e.refused:
 			if e.stored != "" {
@@ -157,6 +157,7 @@ func (f *Forecast) Report() (r forecast.Report) {
 		fmt.Fprintln(&text, effect)
 		if e.pending && e.removes != "" {
 			loss := forecast.Entry{Text: fmt.Sprintf("the new %s of %s removes messages%s", e.removes, Title(e.ObjectName), whenRemoved(e.removes)), Amount: ": " + e.stored}
+			loss.Object = e.ShortTitle()
 			r.Removing = append(r.Removing, loss)
 			fmt.Fprintln(&text, "loss:", loss)
 		}
@@ -186,7 +187,7 @@ func (f *Forecast) leftoverShrinks() (leftover []forecast.Entry) {
 	for _, e := range f.entries {
 		if e.AllowShrink && !needed[streamOf(e)] && !named[streamOf(e)] {
 			named[e.ObjectName] = true
-			text := "the allow_shrink of " + Title(e.ObjectName) + " has done its work; remove it, or a later mistake can remove messages"
+			text := "the allow_shrink of " + Title(e.ObjectName) + " has done its work; remove it, because a start obeys it without a check"
 			leftover = append(leftover, forecast.Entry{Text: text})
 		}
 	}

@@ -48,7 +48,7 @@ func (p *Plan) othersHaveData(c *Change) bool {
 // Harms returns the harms of the plan, apart from those to streams, sorted by their texts.
 func (p *Plan) Harms() []forecast.Harm {
 	before, after := p.boots()
-	harms := slices.Concat(forecast.BootHarms(before, after), p.harmsOfEmptyStart())
+	harms := slices.Concat(forecast.BootHarms(before, after), p.harmsOfEmptyStart(), p.harmsOfSpelling())
 	for _, c := range p.Changes {
 		if c.Member.Leaving {
 			continue
@@ -64,6 +64,18 @@ func (p *Plan) Harms() []forecast.Harm {
 	}
 	slices.SortFunc(harms, func(a, b forecast.Harm) int { return strings.Compare(a.Line(), b.Line()) })
 	return slices.CompactFunc(harms, func(a, b forecast.Harm) bool { return a.Line() == b.Line() })
+}
+
+// harmsOfSpelling compares the files if no node runs that could. A restore brings back a site with the files that it had.
+func (p *Plan) harmsOfSpelling() []forecast.Harm {
+	if p.Restore != nil || slices.ContainsFunc(p.Changes, func(c *Change) bool { return c.Machine.Running }) {
+		return nil
+	}
+	var old, next []forecast.Misspelling
+	for _, c := range p.Changes {
+		old, next = append(old, c.before().Misspellings...), append(next, c.Member.Config.Misspellings...)
+	}
+	return forecast.HarmsOfSpelling(old, next)
 }
 
 // boots returns what a boot does to the members of the installed files, and to those that stay.

@@ -84,6 +84,8 @@ type Config struct {
 	// Definitions is a hash of the streams, buckets and consumers, or "" if there are none.
 	Definitions  string
 	AllowsShrink bool // one of them does
+	// Misspellings are those of the TOML files.
+	Misspellings []forecast.Misspelling
 }
 
 // keeps reports whether the configuration has a member, and does not mark it as leaving.
