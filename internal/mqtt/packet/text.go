@@ -2,7 +2,6 @@ package packet
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -58,25 +57,25 @@ func isDisallowed(r rune) bool {
 	return isNonCharacter || unicode.IsControl(r)
 }
 
-// WithoutControls returns properties whose texts have a space for each character at which a receiver may hang up. p may be nil.
-func WithoutControls(p *Properties) *Properties {
+// ReplaceControls puts a space in the place of each character at which a receiver may hang up (section 1.5.4). p may be nil.
+// It leaves the response topic alone, which must pass [IsTopicName].
+func ReplaceControls(p *Properties) {
 	if p == nil {
-		return nil
+		return
 	}
-	toSpace := func(r rune) rune {
-		if isDisallowed(r) {
-			return ' '
-		}
-		return r
-	}
-	clean := *p
 	if p.ContentType != nil {
-		clean.ContentType = new(strings.Map(toSpace, *p.ContentType))
+		*p.ContentType = strings.Map(controlToSpace, *p.ContentType)
 	}
-	clean.User = slices.Clone(p.User)
 	for i, u := range p.User {
-		clean.User[i].Name = strings.Map(toSpace, u.Name)
-		clean.User[i].Value = strings.Map(toSpace, u.Value)
+		p.User[i] = UserProperty{Name: strings.Map(controlToSpace, u.Name), Value: strings.Map(controlToSpace, u.Value)}
 	}
-	return &clean
+	p.AssignedClientID = strings.Map(controlToSpace, p.AssignedClientID)
+	p.ReasonString = strings.Map(controlToSpace, p.ReasonString)
+}
+
+func controlToSpace(r rune) rune {
+	if isDisallowed(r) {
+		return ' '
+	}
+	return r
 }

@@ -323,6 +323,9 @@ func (h *host) send(c *conn, p *packet.Packet) {
 		h.markDirty(c)
 		return
 	}
+	if p.Type != packet.Publish { // the receivers of a message share the result of sendableProperties
+		packet.ReplaceControls(p.Properties)
+	}
 	if !c.takes(p) {
 		h.violate(c, packet.PacketTooLarge, "a "+p.Type.String()+" is larger than the client's maximum packet size")
 		return

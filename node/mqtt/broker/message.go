@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
@@ -67,7 +68,7 @@ func (m *message) translate() {
 		topic, _ := natsmap.AppendTopic(space[:0], m.subject)
 		m.topic = string(topic)
 	}
-	m.properties = natsmap.ReadHeader(m.header)
+	m.properties = sendableProperties(m.header, m.payload)
 	// The response topic of another account means nothing here.
 	hasResponseTopic := m.properties != nil && m.properties.ResponseTopic != "" && !strings.HasPrefix(m.reply, importedReply)
 	if m.reply == "" || hasResponseTopic {
@@ -79,6 +80,17 @@ func (m *message) translate() {
 		}
 		m.properties.ResponseTopic = string(topic)
 	}
+}
+
+// sendableProperties returns the properties in a header without anything that MQTT lets a receiver refuse. Such a receiver hangs up,
+// and its session would get the same message at each connect. It returns nil if there are none.
+func sendableProperties(header, payload []byte) *packet.Properties {
+	p := natsmap.ReadHeader(header)
+	packet.ReplaceControls(p)
+	if claimsText := p != nil && p.PayloadFormat != nil && *p.PayloadFormat == 1; claimsText && !utf8.Valid(payload) {
+		p.PayloadFormat = nil // MQTT 5, section 3.3.2.3.2
+	}
+	return p
 }
 
 // timeLeft returns the seconds until the message expires (MQTT-3.3.2-6), or nil if it never does.

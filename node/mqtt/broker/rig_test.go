@@ -280,6 +280,8 @@ func (c *client) Send(packets []byte) bool {
 			c.rig.t.Fatalf("the broker has sent a %v to a closed link", p.Type)
 		case c.maxPacketBytes > 0 && size > int(c.maxPacketBytes):
 			c.rig.t.Fatalf("a %v has %d bytes, but the client takes only %d (MQTT-3.1.2-24)", p.Type, size, c.maxPacketBytes)
+		case hasRefusableText(&p):
+			c.rig.t.Fatalf("a client may refuse the text of this %v: %q", p.Type, rest[:size])
 		}
 		c.received = append(c.received, p)
 		rest = rest[size:]

@@ -343,7 +343,7 @@ func (s *sender) isSuperseded(d *machine.MQTTDelivery, m *Message) bool {
 // render returns the PUBLISH for the far side. It is not wanted if it has come from there, has expired, or is private.
 func (s *sender) render(m *Message, qos byte, retain bool) (p packet.Packet, isWanted bool) {
 	l := s.line
-	p = packet.Packet{Type: packet.Publish, Payload: m.Payload, QoS: qos, Retain: retain && l.retains, Properties: packet.WithoutControls(m.Properties)}
+	p = packet.Packet{Type: packet.Publish, Payload: m.Payload, QoS: qos, Retain: retain && l.retains, Properties: m.Properties}
 	if m.Topic != "" {
 		p.Topic = l.farTopic(m)
 	}
