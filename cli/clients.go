@@ -22,6 +22,7 @@ func clientsCommand() *cobra.Command {
 		Long: `List the NATS and MQTT clients of all members, the busiest sender first.
 IN counts the messages and bytes from a client, and OUT those to it. The rates are those of
 the last second. Only MQTT clients have a LAST MESSAGE.
+MISSED counts the messages with QoS 0 that were dropped for a slow MQTT subscriber.
 NATS connections with the same name, user and IP address are one client.
 Only root and the node's account may use this command.`,
 		Example: `  sudo holdfast clients --watch

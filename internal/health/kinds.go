@@ -85,6 +85,7 @@ var FindingKinds = []FindingKind{
 	{"refused_messages", "a stream has refused messages"},
 	{"mqtt_refused", "an MQTT client was refused"},
 	{"rate_limited", "a rate limit drops the messages of a client"},
+	{"mqtt_slow_subscriber", "a slow MQTT subscriber misses messages with QoS 0"},
 	{"mqtt_shared_client_id", "MQTT devices with one client ID keep displacing each other"},
 	{"mqtt_failed_logins", "an MQTT device keeps failing at its handshake or its login"},
 	{"mqtt_weak_certificates", "an MQTT device is connected with a certificate that Mosquitto refuses"},

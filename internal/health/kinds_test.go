@@ -48,6 +48,7 @@ var remedyTests = map[string][2]string{
 	"mqtt_lost_messages":     {devices, `"mqtt_lost_messages"`},
 	"mqtt_refused":           {devices, `"mqtt_refused"`},
 	"rate_limited":           {"cli/ratelimit_test.go", `"rate_limited"`},
+	"mqtt_slow_subscriber":   {"cli/slowsubscriber_test.go", `"mqtt_slow_subscriber"`},
 	"mqtt_shared_client_id":  {"cli/causes_test.go", `"mqtt_shared_client_id"`},
 	"mqtt_failed_logins":     {"test/mosquitto/files_test.go", `"mqtt_failed_logins"`},
 	"mqtt_weak_certificates": {"test/mosquitto/certificates_test.go", `"mqtt_weak_certificates"`},

@@ -30,6 +30,7 @@ func (m *Member) MQTTTotals() (sum broker.Totals) {
 		sum.Connections += t.Connections
 		sum.Publishes += t.Publishes
 		sum.Deliveries += t.Deliveries
+		sum.Missed += t.Missed
 	}
 	return sum
 }

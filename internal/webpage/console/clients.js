@@ -181,6 +181,7 @@ function trafficSection({ protocol, traffic }) {
   ];
   const facts = [...direction("in", traffic.in), ...direction("out", traffic.out)];
   if (protocol === "mqtt" && (last_message || traffic.in.messages === 0)) facts.push(["Last message", ago(last_message)]);
+  if (traffic.missed_messages) facts.push(["Missed with QoS 0", exact(traffic.missed_messages)]);
   if (max_messages_per_s) facts.push(["Rate limit", rate(max_messages_per_s)]);
   if (max_messages_per_s || slowed_messages + dropped_messages > 0) facts.push(["Slowed", exact(slowed_messages)], ["Dropped", exact(dropped_messages)]);
   return [h("h2", "", "Traffic"), figures(...facts)];

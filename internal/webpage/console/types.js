@@ -93,7 +93,7 @@
 /** @typedef {{messages: number, bytes: number, messages_per_s: number, bytes_per_s: number}} Flow */
 /**
  * @typedef {{in: Flow, out: Flow, last_message?: string, max_messages_per_s?: number, slowed_messages?: number,
- *   dropped_messages?: number}} Traffic
+ *   dropped_messages?: number, missed_messages?: number}} Traffic
  */
 
 /**

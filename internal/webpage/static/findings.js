@@ -13,6 +13,7 @@ const titles = {
   mqtt_ignored_messages: "Node-RED ignores messages",
   refused_messages: "Streams have refused messages",
   rate_limited: "A rate limit drops messages",
+  mqtt_slow_subscriber: "Slow MQTT subscribers miss messages",
   mqtt_shared_client_id: "MQTT devices share a client ID",
   mqtt_failed_logins: "MQTT devices cannot connect",
   mqtt_weak_certificates: "MQTT devices have weak certificates",

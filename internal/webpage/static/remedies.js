@@ -56,6 +56,7 @@ const stepsOfKind = {
   rate_limited: () => [reload],
   site_limit: () => [reload],
   archive_behind: () => [log],
+  mqtt_slow_subscriber: () => [clients],
   mqtt_shared_client_id: () => [clients],
   mqtt_ignored_messages: (f) => (f.remedy.includes("reload") ? [reload] : []),
   mqtt_failed_logins: () => [log],

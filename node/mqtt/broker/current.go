@@ -237,7 +237,8 @@ func (h *host) awaitSessionReplay(c *conn, first *replay) {
 	if at < 0 {
 		return
 	}
-	o.queue = slices.Insert(o.queue, at, outgoing{replay: &replay{started: true}, after: c.lastQueued(), queuedAt: h.Machine.Stamp()})
+	empty := outgoing{replay: &replay{started: true}, after: c.lastQueued(), queuedAt: h.Machine.Stamp(), queuedTick: o.queue[at].queuedTick}
+	o.queue = slices.Insert(o.queue, at, empty)
 	o.replays++
 	o.examineAgain()
 }

@@ -25,6 +25,7 @@ type outbound struct {
 	queue       []outgoing // those that the machine does not keep for it
 	queueBytes  int
 	ackedBytes  int      // the part of queueBytes with QoS 1 or 2
+	overflow    overflow // see missed.go
 	replays     int      // in the queue
 	sent        uint64   // the number of the last delivery of the session's window that was dealt with
 	extraSent   uint64   // of those deliveries, the ones with IsExtra
@@ -53,6 +54,8 @@ type outgoing struct {
 	queuedAt  int64  // the log's time; see hasSentAllBefore
 	afterCopy int64  // the log's time of the copy that it follows, or 0
 	isExtra   bool   // it follows the copy for another identifier, which counts for the message's bytes
+	// queuedTick is for laggards.go, because queuedAt stands still while nothing is written. It may overflow.
+	queuedTick uint32
 	conditions
 	mqttlog.Terms
 }
@@ -132,27 +135,30 @@ func (h *host) sendOrQueue(c *conn, out *outgoing) {
 func (h *host) queue(c *conn, out outgoing) *message {
 	o := &c.outbound
 	out.isExtra = len(o.queue) > 0 && o.queue[len(o.queue)-1].message == out.message
-	if !out.isExtra && !h.hasQueueSpace(o, out.QoS) {
-		if out.QoS > 0 {
-			h.count(c, mqttlog.SlowClient, "")
-		}
+	if !out.isExtra && !h.hasQueueSpace(o, out.QoS) && !h.takeSpace(c, &out) {
+		h.countDrop(c, out.QoS)
 		return out.message
 	}
 	m := out.message.kept()
 	out.message = m
-	if m.queues == 0 {
-		h.liveBytes += m.size()
-	}
+	h.liveBytes += m.bytesToQueue()
 	m.queues++
-	h.liveBytes += outgoingBytes
 	o.addBytes(out.QoS, out.bytes())
 	out.after = c.lastQueued()
-	out.queuedAt = h.Machine.Stamp()
+	out.queuedAt, out.queuedTick = h.Machine.Stamp(), uint32(h.ticks)
 	out.afterCopy = o.copies.newest()
 	out.conditions = h.conditionsFor(c, m)
 	o.queue = append(o.queue, out)
 	h.markDirty(c)
 	return m
+}
+
+// bytesToQueue returns the RAM that a message takes if one more queue gets it.
+func (m *message) bytesToQueue() int {
+	if m.queues > 0 {
+		return outgoingBytes
+	}
+	return outgoingBytes + m.size()
 }
 
 func (out *outgoing) bytes() int {
@@ -171,21 +177,25 @@ func (o *outbound) addBytes(qos byte, bytes int) {
 
 // hasQueueSpace keeps a quarter of each limit for QoS 1 and 2, so that a flood with QoS 0 displaces no acknowledged message.
 func (h *host) hasQueueSpace(o *outbound, qos byte) bool {
-	limitWithin := func(allBytes int) int {
-		switch {
-		case h.liveBytes <= allBytes:
-			return maxLiveBytes
-		case h.IsHeapFull != nil && h.IsHeapFull(): // the fair shares of a whole fleet exceed the RAM
-			return 0
-		}
-		return fairLiveBytes
-	}
+	allBytes := maxAllLiveBytes
 	if qos == 0 {
-		return o.queueBytes <= limitWithin(maxAllLiveBytes/4*3)/4*3
+		allBytes = maxAllLiveBytes / 4 * 3
+	}
+	switch {
+	case h.liveBytes <= allBytes:
+		return o.isWithin(maxLiveBytes, qos)
+	case h.IsHeapFull != nil && h.IsHeapFull(): // the fair shares of a whole fleet exceed the RAM
+		return o.isWithin(0, qos)
+	}
+	return o.isWithin(fairLiveBytes, qos)
+}
+
+func (o *outbound) isWithin(limitBytes int, qos byte) bool {
+	if qos == 0 {
+		return o.queueBytes <= limitBytes/4*3
 	}
 	// QoS 0 can hold more than its share: its last message may be large, and the limit may have fallen since.
-	limit := limitWithin(maxAllLiveBytes)
-	return o.queueBytes <= limit || o.ackedBytes <= limit/4
+	return o.queueBytes <= limitBytes || o.ackedBytes <= limitBytes/4
 }
 
 // discharge takes an element that leaves a connection's queue out of the counts.
@@ -196,11 +206,11 @@ func (h *host) discharge(c *conn, out *outgoing) {
 		return
 	}
 	o.addBytes(out.QoS, -out.bytes())
-	h.liveBytes -= outgoingBytes
-	m.queues--
-	if m.queues == 0 {
-		h.liveBytes -= m.size()
+	if o.queueBytes == 0 {
+		o.overflow = overflow{}
 	}
+	m.queues--
+	h.liveBytes -= m.bytesToQueue()
 }
 
 // unqueue removes the first element of a connection's queue.
@@ -208,7 +218,7 @@ func (h *host) unqueue(c *conn) {
 	const keptElements = 2
 	o := &c.outbound
 	h.discharge(c, &o.queue[0])
-	o.overtaking.removeFirst(&o.queue[0])
+	o.overtaking.remove(&o.queue[0])
 	o.queue[0] = outgoing{}
 	switch {
 	case len(o.queue) > 1:

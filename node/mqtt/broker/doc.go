@@ -32,6 +32,8 @@
 //	order.go      QoS 0 keeps its order with wills and retained messages
 //	barrier.go    NATS subscribers get a will before the device's next messages
 //	deliver.go    sends a connection its messages, within its limits
+//	laggards.go   a client that keeps up takes its space from those that do not
+//	missed.go     counts the messages that a queue drops, and names the slow subscribers
 //	overtake.go   QoS 0 does not wait for a client's acks
 //	copies.go     a stream's limits take no live message from a connected session
 //	identifiers.go a copy of a message for each subscription identifier

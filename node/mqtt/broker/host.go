@@ -49,6 +49,7 @@ type host struct {
 	barrier     willBarrier
 	store       storeReader
 	copies      liveCopies
+	laggards    *laggards // nil until a queue lacks space
 	leaving     leaving
 	sentAway    sentAway
 	claims      []claim // for the other members
@@ -73,7 +74,7 @@ type host struct {
 	offerWindows map[string]offerWindow // by member
 	offerTurn    int
 
-	publishes, deliveries uint64 // see Totals
+	publishes, deliveries, missed uint64 // see Totals
 }
 
 func newHost(s *shared) *host {

@@ -238,6 +238,9 @@ func (h *host) detached(c *conn, e *machine.MQTTEvent) {
 func (h *host) tick() {
 	h.reportClosedGateway()
 	h.admitArrivals() // others may have freed memory
+	if h.ticks%rankingTicks == 0 {
+		h.laggards = nil
+	}
 	if h.ticks%ticksPerSecond != 0 {
 		return
 	}

@@ -151,8 +151,8 @@ func (s *overtaking) add(out *outgoing) {
 	s.topics[out.message.subject]++
 }
 
-// removeFirst follows the first element out of the queue.
-func (s *overtaking) removeFirst(out *outgoing) {
+// remove follows the first element, or another examined one, out of the queue.
+func (s *overtaking) remove(out *outgoing) {
 	if s.examined <= 1 {
 		*s = overtaking{fence: s.fence, fencedAt: s.fencedAt}
 		return

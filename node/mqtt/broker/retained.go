@@ -89,7 +89,7 @@ func (h *host) resumeReplay(c *conn, pattern string, from uint64) {
 
 // queueReplay puts a replay behind the session's delivery with that number.
 func (h *host) queueReplay(c *conn, r *replay, after uint64) {
-	c.outbound.queue = append(c.outbound.queue, outgoing{replay: r, after: after, queuedAt: h.Machine.Stamp()})
+	c.outbound.queue = append(c.outbound.queue, outgoing{replay: r, after: after, queuedAt: h.Machine.Stamp(), queuedTick: uint32(h.ticks)})
 	c.outbound.replays++
 }
 

@@ -7,6 +7,9 @@ type Traffic struct {
 	MessagesIn, BytesIn   uint64
 	MessagesOut, BytesOut uint64
 	LastIn                int64 // the log's time
+	// Missed counts the messages with QoS 0 that the connection's queue has dropped. LastMissed is the log's time.
+	Missed     uint64
+	LastMissed int64
 }
 
 // tickTime is the log's time, as it was read during some tick.
@@ -40,4 +43,6 @@ func (t *Traffic) add(other Traffic) {
 	t.MessagesOut += other.MessagesOut
 	t.BytesOut += other.BytesOut
 	t.LastIn = max(t.LastIn, other.LastIn)
+	t.Missed += other.Missed
+	t.LastMissed = max(t.LastMissed, other.LastMissed)
 }

@@ -105,11 +105,12 @@ func (b *Broker) Subscriptions(clientID string, most int) (first []mqttlog.Subsc
 type Totals struct {
 	Connections           int
 	Publishes, Deliveries uint64 // PUBLISH packets that it has received and sent
+	Missed                uint64 // see Traffic
 }
 
 // Totals returns the counts since this Broker was built.
 func (b *Broker) Totals() Totals {
-	return Totals{Connections: len(b.host.byID), Publishes: b.host.publishes, Deliveries: b.host.deliveries}
+	return Totals{Connections: len(b.host.byID), Publishes: b.host.publishes, Deliveries: b.host.deliveries, Missed: b.host.missed}
 }
 
 // WatchesOf returns the table in which a Broker notes the messages of its devices and bridges. A leader also notes the wills.

@@ -37,6 +37,8 @@ type Sample struct {
 	HasOverflowed bool
 	// FailingDevices are those of this member, the oldest first.
 	FailingDevices []FailingDevice
+	// SlowSubscribers miss messages with QoS 0 at this member. A client may be listed twice.
+	SlowSubscribers []MQTTClient
 	// LimitedClients have lost messages at this member within DropPeriod, the earliest first.
 	LimitedClients []LimitedClient
 	// FlawedCertificates describes this member's devices whose certificates Mosquitto would refuse.
@@ -61,6 +63,7 @@ type Watcher struct {
 	flaws    condition // of certificates
 	shared   sharedIDs
 	limited  limitedAccounts
+	slow     slowSubscribers
 	sites    siteLimits
 	mirrors  stoppedMirrors
 	skips    skippingStreams
@@ -122,6 +125,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.observeCertificates(s, add)
 	w.shared = w.shared.observe(s, add)
 	w.limited = w.limited.observe(s, w.member, add)
+	w.slow = w.slow.observe(s, w.member, add)
 	w.sites.observe(s, add)
 	w.mirrors.observe(s, add)
 	w.skips.observe(s, add)

@@ -18,6 +18,8 @@ type Traffic struct {
 	Out Flow `json:"out"`
 	// LastMessage is when a device has last published. NATS clients have no such time.
 	LastMessage time.Time `json:"last_message,omitzero"`
+	// Missed counts the messages with QoS 0 that were dropped for a device, because it has read too slowly.
+	Missed uint64 `json:"missed_messages,omitempty"`
 
 	// RateLimit is in messages a second, and 0 without a limit. Slowed and Dropped count messages from the client.
 	RateLimit float64 `json:"max_messages_per_s,omitempty"`
@@ -40,6 +42,7 @@ func (t *Traffic) Add(other *Traffic) {
 	if other.LastMessage.After(t.LastMessage) {
 		t.LastMessage = other.LastMessage
 	}
+	t.Missed += other.Missed
 	t.RateLimit = max(t.RateLimit, other.RateLimit)
 	t.Slowed += other.Slowed
 	t.Dropped += other.Dropped

@@ -36,10 +36,14 @@ func (l *ClientList) writeRows(b *strings.Builder, now time.Time) {
 	anyLimited := slices.ContainsFunc(l.Clients, func(c ClientRow) bool {
 		return c.Traffic.RateLimit > 0 || c.Traffic.Slowed > 0 || c.Traffic.Dropped > 0
 	})
+	anyMissed := slices.ContainsFunc(l.Clients, func(c ClientRow) bool { return c.Traffic.Missed > 0 })
 	table := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	writeLine := func(account, client string, traffic, limits []string) {
+	writeLine := func(account, client string, traffic []string, missed string, limits []string) {
 		if severalAccounts {
 			client = account + "\t" + client
+		}
+		if anyMissed {
+			traffic = append(traffic, missed)
 		}
 		if anyLimited {
 			traffic = append(traffic, limits...)
@@ -47,7 +51,7 @@ func (l *ClientList) writeRows(b *strings.Builder, now time.Time) {
 		fmt.Fprintf(table, "%s\t%s\n", client, strings.Join(traffic, "\t"))
 	}
 	writeLine("ACCOUNT", "NAME\tPROTOCOL\tUSER\tMEMBER\tADDRESS",
-		[]string{"IN/S", "OUT/S", "IN", "OUT", "LAST MESSAGE"}, []string{"LIMIT", "SLOWED", "DROPPED"})
+		[]string{"IN/S", "OUT/S", "IN", "OUT", "LAST MESSAGE"}, "MISSED", []string{"LIMIT", "SLOWED", "DROPPED"})
 	for _, c := range l.Clients {
 		client := strings.Join([]string{word(c.Name), c.Protocol, word(c.User), c.Member, c.place()}, "\t")
 		t := c.Traffic
@@ -58,8 +62,8 @@ func (l *ClientList) writeRows(b *strings.Builder, now time.Time) {
 		if t.RateLimit > 0 {
 			limit = fmt.Sprint(t.RateLimit, "/s")
 		}
-		writeLine(word(c.Account), client,
-			[]string{t.In.rate(), t.Out.rate(), t.In.total(), t.Out.total(), last}, []string{limit, fmt.Sprint(t.Slowed), fmt.Sprint(t.Dropped)})
+		writeLine(word(c.Account), client, []string{t.In.rate(), t.Out.rate(), t.In.total(), t.Out.total(), last},
+			fmt.Sprint(t.Missed), []string{limit, fmt.Sprint(t.Slowed), fmt.Sprint(t.Dropped)})
 	}
 	table.Flush()
 }

@@ -96,6 +96,7 @@ func (d *Directory) recordOfDevice(account string, p *broker.Peer, at streamstat
 			In:  nodestatus.Flow{Messages: t.MessagesIn, Bytes: t.BytesIn},
 			Out: nodestatus.Flow{Messages: t.MessagesOut, Bytes: t.BytesOut},
 
+			Missed:    t.Missed,
 			RateLimit: float64(p.Limit.PerSecond), Slowed: p.Limit.Slowed, Dropped: p.Limit.Dropped,
 		},
 	}

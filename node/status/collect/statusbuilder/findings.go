@@ -12,6 +12,7 @@ import (
 	"holdfast/node/embedding/natsembed"
 	"holdfast/node/machine"
 	"holdfast/node/member"
+	"holdfast/node/mqtt/broker"
 	"holdfast/node/status/collect/streamstats"
 	"holdfast/node/status/findings"
 	"holdfast/node/status/nodestatus"
@@ -102,6 +103,7 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 		sample.HasOverflowed = upkeep.hasOverflowed
 	}
 	sample.Displacements = o.reports.displacements(s)
+	sample.SlowSubscribers = o.slowSubscribers()
 	outage := slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.UplinksDown > 0 })
 	go func() {
 		if w.isService {
@@ -127,6 +129,16 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 			o.holders.largest, w.diskForecast = ranking.List(), diskForecast
 		})
 	}()
+}
+
+// slowSubscribers must run on the loop.
+func (o *Observer) slowSubscribers() (all []findings.MQTTClient) {
+	for _, account := range o.member.BrokerAccounts() {
+		for p := range broker.SlowSubscribersOf(o.member.Broker(account), o.findings.watcher.MissPeriod()) {
+			all = append(all, findings.MQTTClient{Account: cmp.Or(account, server.DEFAULT_GLOBAL_ACCOUNT), Client: p.ClientID, User: p.User})
+		}
+	}
+	return all
 }
 
 func (o *Observer) limitedClients() (all []findings.LimitedClient) {

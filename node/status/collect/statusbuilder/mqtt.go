@@ -41,7 +41,9 @@ func (o *Observer) mqttSizes(m *machine.Machine) *metrics.MQTT {
 		return nil
 	}
 	own := o.member.MQTTTotals()
-	sum := &metrics.MQTT{Connections: own.Connections, Publishes: own.Publishes, Deliveries: own.Deliveries, Counts: map[mqttlog.Cause]uint64{}}
+	sum := &metrics.MQTT{
+		Connections: own.Connections, Publishes: own.Publishes, Deliveries: own.Deliveries, Missed: own.Missed, Counts: map[mqttlog.Cause]uint64{},
+	}
 	for _, r := range m.MQTTRegistries() {
 		sum.Sessions += r.SessionCount()
 		sum.Retained += r.RetainedCount()

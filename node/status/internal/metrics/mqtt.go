@@ -2,10 +2,10 @@ package metrics
 
 import "holdfast/internal/mqtt/mqttlog"
 
-// MQTT sums up the broker over all accounts. The first three fields are about this node, and the others about the cluster.
+// MQTT sums up the broker over all accounts. The first four fields are about this node, and the others about the cluster.
 type MQTT struct {
-	Connections           int
-	Publishes, Deliveries uint64
+	Connections                   int
+	Publishes, Deliveries, Missed uint64
 
 	Sessions, Retained  int
 	Queued, QueuedBytes uint64
@@ -16,6 +16,7 @@ var (
 	mqttConnections = describe("mqtt_connections", "The MQTT connections of this node.")
 	mqttPublishes   = describe("mqtt_publishes_total", "The messages that MQTT clients have sent to this node.")
 	mqttDeliveries  = describe("mqtt_deliveries_total", "The messages that this node has sent to MQTT clients.")
+	mqttMissed      = describe("mqtt_missed_messages_total", "The messages with QoS 0 that this node has dropped for slow MQTT subscribers.")
 	mqttSessions    = describe("mqtt_sessions", "The MQTT sessions in the log.")
 	mqttRetained    = describe("mqtt_retained_messages", "The retained messages of MQTT.")
 	mqttQueued      = describe("mqtt_queued_messages", "The messages in the queues of all MQTT sessions.")
@@ -28,6 +29,7 @@ func collectMQTT(to sink, m *MQTT) {
 	to.gauge(mqttConnections, float64(m.Connections))
 	to.counter(mqttPublishes, m.Publishes)
 	to.counter(mqttDeliveries, m.Deliveries)
+	to.counter(mqttMissed, m.Missed)
 	to.gauge(mqttSessions, float64(m.Sessions))
 	to.gauge(mqttRetained, float64(m.Retained))
 	to.gauge(mqttQueued, float64(m.Queued))
