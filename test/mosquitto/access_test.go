@@ -26,6 +26,8 @@ var (
 type accessScript struct {
 	*script
 	addresses [2][2]string // by broker and listener
+	// deniesByName says that a pattern denies topics with a name. Only Holdfast applies that to the prefixes of a name too.
+	deniesByName bool
 }
 
 func TestTheSameFilesGiveTheSameAccessAsInMosquitto(t *testing.T) {
@@ -61,7 +63,9 @@ func (s *accessScript) drawACL() (text string) {
 	rule := func(key string, names ...string) {
 		filter := s.drawLevels(append(names, "a", "x", "+", "+", "b.ob", "*")...) + pick(s.script, "", "/#")
 		access := pick(s.script, "", "read ", "write ", "readwrite ", "deny ")
-		text += key + " " + access + pick(s.script, filter, filter, filter, "#") + pick(s.script, "\n", " \n", "\r\n")
+		filter = pick(s.script, filter, filter, filter, "#")
+		s.deniesByName = s.deniesByName || (access == "deny " && strings.Contains(filter, "%"))
+		text += key + " " + access + filter + pick(s.script, "\n", " \n", "\r\n")
 	}
 	for _, heading := range []string{"", "user ann\n", "user b.ob\n", "user +\n", "user ann\n"} {
 		text += heading
@@ -128,6 +132,9 @@ func (s *accessScript) run() {
 		login.Version = pick(s.script, packet.V311, packet.V5)
 		if login.HasUser && s.oneIn(6) {
 			login.HasPassword, login.Password = s.oneIn(2), []byte("wrong")
+		}
+		if s.deniesByName && strings.Contains(login.User+id, "/") {
+			continue
 		}
 		both, isAdmitted := s.logIn(listener, login)
 		if !isAdmitted {

@@ -198,17 +198,19 @@ func TestADeviceGetsAwayWithWhatMosquittoOverlooks(t *testing.T) {
 
 func TestStrictPatternsKeepAnIDWithASlashFromTheTopicsOfAnother(t *testing.T) {
 	s := startFileSite(t, servers.Cluster{}, "pattern own/%c/#\npattern deny own/%c/admin/#\npattern users/%u\n")
-	if !strings.Contains(s.notes(), "the denied topics of pump") {
+	if !strings.Contains(s.notes(), "can reach topics of pump") {
 		t.Errorf("the check does not name the risk: %s", s.notes())
 	}
 	admin, stranger := s.logIn(loginOf("admin", "admin"), "#"), s.logIn(loginOf("guest", "pump/admin"))
-	stranger.publish("own/pump/admin/before")
+	stranger.publish("own/pump/admin/denied")
+	s.logIn(loginOf("guest", "pump/state")).publish("own/pump/state/before")
+	inner := s.logIn(loginOf("guest", "pump/inner"))
 	s.Description.Tables += "strict_patterns = true\n"
 	s.Configure()
 	must(t, s.Reload())
-	stranger.publish("own/pump/admin/after", "users/guest")
+	inner.publish("own/pump/inner/after", "users/guest")
 	s.logIn(loginOf("pump", "pump")).publish("own/pump/state")
-	admin.expect("own/pump/admin/before", "users/guest", "own/pump/state")
+	admin.expect("own/pump/state/before", "users/guest", "own/pump/state")
 	if strings.Contains(s.notes(), "slash") {
 		t.Errorf("the check still names the risk: %s", s.notes())
 	}

@@ -72,6 +72,26 @@ func TestABadLineOfAnACLIsRefused(t *testing.T) {
 	}
 }
 
+func TestADenialAppliesForEachPrefixOfAName(t *testing.T) {
+	l, _ := listenerWith("pattern own/%c/#\npattern deny own/%c/admin/#\npattern both/%u/%c/#\npattern deny both/%u/%c/key\n")
+	deep := strings.Repeat("a/", maxPrefixes) + "a"
+	for _, c := range []struct {
+		user, clientID, topic string
+		want                  bool
+	}{
+		{"u", "pump/admin", "own/pump/admin/key", false}, {"u", "pump/admin/x", "own/pump/admin/x", false},
+		{"u", "hall1/pump/admin", "own/hall1/pump/admin", false}, {"u/c", "key", "both/u/c/key", true}, {"u", "c/key", "both/u/c/key", false},
+		{"u", "hall1/pump", "own/hall1/pump/state", true}, {"u", "hall1/pump", "own/hall1/pump/admin", false},
+		{"u", "pump/administrator", "own/pump/administrator", true}, {"u", deep, "own/" + deep, false},
+	} {
+		subject, _ := natsmap.Subject(c.topic)
+		grants := l.Grants(c.user, c.clientID)
+		if grants.Permit(Read, subject) != c.want || grants.Permit(Write, subject) != c.want || grants.within(">").Permit(subject) != c.want {
+			t.Errorf("%+v does not hold", c)
+		}
+	}
+}
+
 func TestRightsNarrowNothingIfTheListenersOfAUserDisagree(t *testing.T) {
 	strict, _ := listenerWith(sampleACL)
 	rules := Rules{Listeners: []*Listener{strict, {users: map[string]passwords.Hash{"pump": {}}}}}

@@ -61,19 +61,12 @@ func (ld *loader) parseACL(file string, content []byte) *acl {
 
 // noteSlashes names the risk of a pattern such as own/%c/#. It gives the client pump/admin a part of the topics of the client pump.
 func (ld *loader) noteSlashes(file string, patterns []rule) {
-	var hasGrant, hasDenial bool
-	for _, r := range patterns {
-		hasName := strings.Contains(r.filter, "%c") || strings.Contains(r.filter, "%u")
-		hasGrant = hasGrant || (hasName && r.grants != 0)
-		hasDenial = hasDenial || (hasName && r.grants == 0)
+	grantsByName := func(r rule) bool {
+		return r.grants != 0 && (strings.Contains(r.filter, "%c") || strings.Contains(r.filter, "%u"))
 	}
-	const risk = "a client ID or user name with a slash, such as pump/admin, can reach %s of pump through a pattern, as in Mosquitto 2.0; " +
-		"unless your devices have such names, set strict_patterns = true in [mqtt]"
-	switch place := (conf.Line{File: file}); {
-	case hasGrant && hasDenial:
-		ld.warn(place.Problemf(risk, "the denied topics"))
-	case hasGrant:
-		ld.differ(place.Problemf(risk, "topics"))
+	if slices.ContainsFunc(patterns, grantsByName) {
+		ld.differ(conf.Line{File: file}.Problemf("a client ID or user name with a slash, such as pump/admin, can reach topics of pump " +
+			"through a pattern, as in Mosquitto 2.0; unless your devices have such names, set strict_patterns = true in [mqtt]"))
 	}
 }
 
@@ -114,22 +107,60 @@ func (l *Listener) Grants(user, clientID string) Grants {
 	if l.acl == nil {
 		return Grants{isUnlimited: true}
 	}
-	var filled []rule
+	return Grants{lists: [2][]rule{l.acl.byUser[user], l.acl.fillPatterns(user, clientID)}}
+}
+
+// maxPrefixes bounds the denials that one pattern makes for a client, because the client chooses its ID.
+const maxPrefixes = 64
+
+// fillPatterns returns the rules that the patterns make for a client. A slash in a name puts the client's topics among those of
+// a shorter name, as pump/admin lies within pump. So a denial also applies for each such prefix.
+func (a *acl) fillPatterns(user, clientID string) (filled []rule) {
+	if strings.ContainsAny(user+clientID, "+#") { // it would widen a pattern
+		return nil
+	}
 	names := strings.NewReplacer("%u", user, "%c", clientID)
-	hasWildcard := strings.ContainsAny(user+clientID, "+#") // it would widen a pattern
-	for _, pattern := range l.acl.patterns {
-		if hasWildcard || (user == "" && strings.Contains(pattern.filter, "%u")) {
+	for _, pattern := range a.patterns {
+		if user == "" && strings.Contains(pattern.filter, "%u") {
 			continue
 		}
 		filter := names.Replace(pattern.filter)
 		addsLevels := strings.Count(filter, "/") > strings.Count(pattern.filter, "/")
-		// A denial stays, or the strict rule would permit more than the other.
-		if l.acl.isStrict && addsLevels && pattern.grants != 0 {
-			continue
+		switch {
+		case addsLevels && pattern.grants == 0:
+			users, clientIDs := prefixesFor(pattern, "%u", user), prefixesFor(pattern, "%c", clientID)
+			if len(users)*len(clientIDs) > maxPrefixes {
+				return nil // no grant may outlast its denials
+			}
+			filled = appendDenials(filled, pattern, users, clientIDs)
+		case !addsLevels || !a.isStrict:
+			filled = append(filled, rule{filter, pattern.grants})
 		}
-		filled = append(filled, rule{filter, pattern.grants})
 	}
-	return Grants{lists: [2][]rule{l.acl.byUser[user], filled}}
+	return filled
+}
+
+// prefixesFor returns a name and, if the pattern has its placeholder, the parts before each of its slashes.
+func prefixesFor(pattern rule, placeholder, name string) []string {
+	prefixes := []string{name}
+	if !strings.Contains(pattern.filter, placeholder) {
+		return prefixes
+	}
+	for end := 1; end < len(name); end++ { // nobody has the empty name
+		if name[end] == '/' {
+			prefixes = append(prefixes, name[:end])
+		}
+	}
+	return prefixes
+}
+
+func appendDenials(rules []rule, pattern rule, users, clientIDs []string) []rule {
+	for _, user := range users {
+		for _, clientID := range clientIDs {
+			rules = append(rules, rule{filter: strings.NewReplacer("%u", user, "%c", clientID).Replace(pattern.filter)})
+		}
+	}
+	return rules
 }
 
 // Permit takes the subject of a topic. It judges the topic, because several subjects of NATS clients can stand for one.
