@@ -13,7 +13,7 @@ import (
 func TestCheckNamesTheSpellingOfTheOtherProtocolsWildcard(t *testing.T) {
 	acl := writeFile(t, "acl", "topic read acl.>\npattern deny %c/*\n")
 	mosquitto := writeFile(t, "mosquitto.conf", "acl_file "+acl)
-	nats := writeFile(t, "nats.conf", `authorization { users = [{user: a, password: b, permissions: {subscribe: {deny: ["denied/# q"]}}}] }`)
+	nats := writeFile(t, "nats.conf", `authorization { users = [{user: a, password: b, permissions: {subscribe: {allow: ["allowed/# q"]}}}] }`)
 	file := writeFile(t, "holdfast.toml", fmt.Sprintf(`store = %q
 nats.include = %q
 mqtt.include = %q
@@ -36,7 +36,7 @@ publish = ["pumps.#"]
 		"warning: "+file+`:6: stream "S": "sensors/#" is a NATS subject here, in which only * and > between dots are wildcards; `+
 			`if you mean a wildcard, write "sensors.>"`,
 		`write "FIRST_LEVEL.state"`, `:7: stream "S": "source/+"`, `:8: stream "S": "sensors/#"`, `:11: consumer "c"`, `write "sensors.*.heat"`,
-		"warning: "+file+`:15: user pump: "pumps.#"`, `write "pumps.>", "pumps"`, `write "denied.>", "denied"`, `acl:1: "acl.>" is an MQTT filter`, `write "%c/+"`)
+		"warning: "+file+`:15: user pump: "pumps.#"`, `write "pumps.>", "pumps"`, `write "allowed.>", "allowed"`, `acl:1: "acl.>" is an MQTT filter`, `write "%c/+"`)
 }
 
 func TestAnEditCannotAddTheOtherProtocolsWildcard(t *testing.T) {

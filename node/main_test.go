@@ -52,3 +52,10 @@ func awaitProbe(t testing.TB, probe func() error) {
 	t.Helper()
 	wait.For(t, servers.Timeout, "the probe fails", probe)
 }
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

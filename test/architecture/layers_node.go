@@ -29,7 +29,7 @@ var nodeLayers = map[string]layer{
 	"node/serving/ratelimit": {imports: []string{"internal/mosquitto/conf"}},
 
 	"internal/natsfile":              {imports: []string{"internal/host/usertext"}},
-	"node/embedding/internal/permit": {imports: []string{"internal/sites/sitelink", "node/config", "node/serving/rights"}},
+	"node/embedding/internal/permit": {imports: []string{"internal/mqtt/natsmap", "internal/sites/sitelink", "node/config", "node/serving/rights"}},
 	"node/embedding/natsembed": {imports: []string{
 		"internal/forecast", "internal/host/usertext",
 		"internal/mqtt/bridge/bridgeconf", "internal/host/shell",

@@ -97,6 +97,23 @@ func MistakeInRight(subject string) (m Mistake, isFound bool) {
 	return m, isFound
 }
 
+// MeantByDenial returns the subjects of a denial that is spelled as a topic or a topic filter, and nothing for any other.
+func MeantByDenial(subject string) []string {
+	m, isFound := MistakeInRight(subject)
+	switch {
+	case isFound && m.parent != "":
+		return []string{m.Meant, m.parent}
+	case isFound:
+		return []string{m.Meant}
+	case !LooksLikeTopic(subject) || strings.ContainsAny(subject, "*>"):
+		return nil
+	}
+	if meant, err := Subject(subject); err == nil {
+		return []string{meant}
+	}
+	return nil
+}
+
 // MistakeInStream is MistakeInSubject for a subject of a stream. A first wildcard would cover the subjects of JetStream itself, which
 // a stream with acks may not have. So the right spelling has a placeholder there.
 func MistakeInStream(subject string) (m Mistake, isFound bool) {

@@ -99,6 +99,7 @@ func readConfigured(cfg *config.Config, live bool) (*included, error) {
 	in.addClientPort(cfg, false, complain)
 	in.addMQTTPort(cfg, complain)
 	in.addHTTP(cfg, complain)
+	in.completeDenials()
 	in.addUsers(cfg, complain)
 	mqttport.DenyCopies(in.options)
 	in.addSiteLinks(cfg, complain)

@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/host/ports"
 	"holdfast/internal/reserved"
+	"holdfast/node/embedding/internal/permit"
 	"holdfast/node/embedding/internal/sitegate"
 	"holdfast/node/nats/clientguard"
 	"holdfast/node/nats/natsprivate"
@@ -68,7 +69,7 @@ func Start(links *Links) (*Server, error) {
 	log.verifiesHubs = links.included.uplinkAccount != "" && len(links.included.remotes) == 1
 	log.inboxes.logger = links.logger
 	s := &Server{nats: srv, log: log, links: links, admitsLate: late, applied: links.included.files}
-	s.passwords = natsprivate.GuardPasswords(srv)
+	s.passwords = natsprivate.GuardPasswords(srv, permit.OwnDenials)
 	s.guard = clientguard.New(srv, links.logger)
 	s.followUsers(links.included)
 	serveSites, err := s.openGate()

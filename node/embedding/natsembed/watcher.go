@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/embedding/internal/permit"
 	"holdfast/node/member"
 	"holdfast/node/nats/natsprivate"
 )
@@ -115,6 +116,11 @@ func (w *watcher) sync() (compared time.Duration) {
 
 // follow applies the JWTs of these accounts under a configuration. The caller holds the keeper's lock.
 func (w *watcher) follow(in *included, loaded map[string]loadedAccount) error {
+	for name, a := range loaded {
+		if a.accountVersion != w.followed[name].accountVersion {
+			natsprivate.Denials(permit.OwnDenials).ApplyTo(a.account)
+		}
+	}
 	w.followed = loaded
 	err := w.keeper.follow(in.planOfJWTs(loaded, w.keeper.plan.ways))
 	if err != nil {

@@ -20,7 +20,7 @@ func (in *included) warnOfWildcardsInRights(cfg *config.Config) {
 		}
 		for _, right := range []*server.SubjectPermission{p.Publish, p.Subscribe} {
 			if right != nil {
-				subjects = append(append(subjects, right.Allow...), right.Deny...)
+				subjects = append(subjects, right.Allow...) // completeDenials translates the denials
 			}
 		}
 	}

@@ -16,6 +16,7 @@
 //   - One gives the server a leaf connection that package sitegate has accepted.
 //   - One lets the server decide on a login, after PasswordGuard has verified its password in the queue of package
 //     passwords.
+//   - One renews the users of a server with a callout, because a reload leaves them alone while the guard is in place.
 //   - One does the handshake of a WebSocket.
 //   - A [Record] logs a device in and out, maps its subjects, and checks its permissions.
 //   - An [Injector] publishes a device's message without a second check. A response has only the permission to respond,
@@ -46,6 +47,8 @@
 //     no users. A leaf node with a deleted user would stay connected.
 //   - The passwords of the users in force. The server hashes every login at once, and all clients again in a reload. So
 //     a verified password takes the place of its hash.
+//   - A client's user, its denials and its cache of verdicts. No method shows the permissions of a JWT or a callout, or
+//     adds [Denials] to them.
 //   - The names of a leaf connection. A server replaces the old connection of a leaf node only if it holds both. Leafz
 //     lacks the cluster and the remote account.
 //   - The sender of a message, and its leaf targets. Rights depend on the caller. A service import would name it, but

@@ -106,14 +106,7 @@ func denyGroupTo(client reflect.Value, queue string) {
 	if open(client, "perms").IsNil() {
 		return // a reload has just made its user an administrator
 	}
-	denials := field[*server.Sublist](client, "perms", "sub", "deny")
-	if *denials == nil {
-		*denials = server.NewSublistNoCache()
-	}
-	denial := reflect.New(layout().subscription)
-	*field[[]byte](denial, "subject") = []byte(">")
-	*field[[]byte](denial, "queue") = []byte(queue)
-	reflect.ValueOf((*denials).Insert).Call([]reflect.Value{denial}) // it fails only for an invalid subject
+	addDenial(open(client, "perms", "sub"), ">", []byte(queue))
 }
 
 func kindOf(client reflect.Value) int { return client.Interface().(interface{ Kind() int }).Kind() }

@@ -47,6 +47,11 @@ type (
 //go:linkname processClientOrLeafAuthentication github.com/nats-io/nats-server/v2/server.(*Server).processClientOrLeafAuthentication
 func processClientOrLeafAuthentication(s *server.Server, c *client, opts *server.Options, isReload bool) (authorized bool)
 
+// The caller holds the server's lock.
+//
+//go:linkname buildNkeysAndUsersFromOptions github.com/nats-io/nats-server/v2/server.(*Server).buildNkeysAndUsersFromOptions
+func buildNkeysAndUsersFromOptions(s *server.Server, nko []*server.NkeyUser, uo []*server.User) (map[string]*server.NkeyUser, map[string]*server.User)
+
 // The rest serves MQTT devices.
 
 //go:linkname wsUpgrade github.com/nats-io/nats-server/v2/server.(*Server).wsUpgrade

@@ -22,8 +22,11 @@ import (
 // The guard is the server's custom authentication, but it admits nobody. It puts a verified password in the place of its
 // hash, and lets the server decide as usual. Both accept the same password. The server keeps the password of each connected
 // client in RAM anyway.
+//
+// It also adds Denials to the permissions of a JWT or an auth callout (denials.go).
 type PasswordGuard struct {
-	server *server.Server
+	server  *server.Server
+	denials Denials
 
 	mu       sync.Mutex        // held during a reload
 	hashes   map[string]string // by user
@@ -31,8 +34,8 @@ type PasswordGuard struct {
 }
 
 // GuardPasswords takes a server that has not started. All its reloads must then go through the guard.
-func GuardPasswords(s *server.Server) *PasswordGuard {
-	g := &PasswordGuard{server: s, verified: map[string]string{}}
+func GuardPasswords(s *server.Server, denials Denials) *PasswordGuard {
+	g := &PasswordGuard{server: s, denials: denials, verified: map[string]string{}}
 	g.install(CurrentOptions(s))
 	return g
 }
@@ -58,10 +61,10 @@ func hashesOf(opts *server.Options) map[string]string {
 }
 
 func (g *PasswordGuard) install(opts *server.Options) {
+	opts.CustomClientAuthentication = g
 	if !decidesByPasswords(opts) {
 		return
 	}
-	opts.CustomClientAuthentication = g
 	g.hashes = hashesOf(opts)
 	inUse := map[string]bool{}
 	for _, hash := range g.hashes {
@@ -74,6 +77,9 @@ func (g *PasswordGuard) install(opts *server.Options) {
 func (g *PasswordGuard) Reload(next *server.Options) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if !decidesByPasswords(next) {
+		return g.reloadIssued(next)
+	}
 	hashes, known := hashesOf(next), map[string]string{}
 	for name, hash := range hashes {
 		if password, isVerified := g.verified[hash]; isVerified {
@@ -153,12 +159,15 @@ func canStandIn(password string) bool { return password != "" && !isBcrypt(passw
 // Check implements server.Authentication.
 func (g *PasswordGuard) Check(connection server.ClientAuthentication) bool {
 	c := reflect.ValueOf(connection)
+	if opts := CurrentOptions(g.server); !decidesByPasswords(opts) {
+		return g.checkIssued(c, opts)
+	}
 	resumePings := holdFirstPing(c, CurrentOptions(g.server).PingInterval)
 	defer resumePings()
 	opts, err := g.prepare(attemptOf(c))
 	if err == nil {
 		const isReload = false
-		return processClientOrLeafAuthentication(g.server, (*client)(c.UnsafePointer()), opts, isReload)
+		return g.decide(c, opts, isReload)
 	}
 	if isUnchecked(err) { // a client that is told of a wrong login may never try again
 		unlock := lock(c)
@@ -167,6 +176,15 @@ func (g *PasswordGuard) Check(connection server.ClientAuthentication) bool {
 		closeConnection((*client)(c.UnsafePointer()), server.AuthenticationTimeout)
 	}
 	return false
+}
+
+// decide lets the server decide on a login.
+func (g *PasswordGuard) decide(c reflect.Value, opts *server.Options, isReload bool) bool {
+	isAdmitted := processClientOrLeafAuthentication(g.server, (*client)(c.UnsafePointer()), opts, isReload)
+	if isAdmitted && !decidesByPasswords(opts) {
+		g.denials.apply(c)
+	}
+	return isAdmitted
 }
 
 // firstPingDelay is the server's pause between a CONNECT and its first PING.

@@ -32,7 +32,7 @@ func startGuarded(t *testing.T, opts server.Options) guardedServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := guardedServer{GuardPasswords(s), t}
+	g := guardedServer{GuardPasswords(s, func(*server.Permissions) (_, _ []string) { return nil, nil }), t}
 	s.Start()
 	t.Cleanup(s.Shutdown)
 	if !s.ReadyForConnections(time.Minute) {

@@ -1,5 +1,5 @@
-// Package permit derives the permissions of the NATS server from the [[user]] tables of one account. It keeps no
-// state.
+// Package permit derives the permissions of the NATS server from the [[user]] tables of one account. It also
+// completes the denials of the users that are defined as for nats-server (foreign.go). It keeps no state.
 //
 // A user gets a list of allowed subjects, so a subject that this package does not know is refused. The server has
 // no way to allow "every subject but these, except for those". So a publish subject that begins with a wildcard, and

@@ -16,11 +16,12 @@ const api = "$JS.API."
 // privateInboxes matches those of every user.
 var privateInboxes = inboxOf(&config.User{Name: "*"})
 
-// alwaysDenied are closed to everybody but administrators, even if a publish list names them.
-var alwaysDenied = []string{
-	"$SYS.REQ.ACCOUNT.PING.CONNZ", "$SYS.REQ.SERVER.PING.CONNZ", // they show the queue group of the streams
-	api + "STREAM.MIGRATE.>", api + "HOLDFAST.>", "$JS.holdfast-stan.API.>", sitelink.AllTunnels,
-}
+// ownAPI has the requests that nats-server lacks. They write into any stream, stop NATS Streaming, or reach a site's ssh ports.
+var ownAPI = []string{api + "STREAM.MIGRATE.>", api + "HOLDFAST.>", "$JS.holdfast-stan.API.>", sitelink.AllTunnels}
+
+// alwaysDenied are closed to a [[user]] without admin, even if its publish list names them. The two below $SYS show the queue
+// group of the streams.
+var alwaysDenied = append([]string{"$SYS.REQ.ACCOUNT.PING.CONNZ", "$SYS.REQ.SERVER.PING.CONNZ"}, ownAPI...)
 
 const sharedInboxes = rights.SharedInboxPrefix + ">"
 
