@@ -19,8 +19,8 @@ import (
 // A message that tells a state is never dropped, because no later one may correct it. That is a retained message, one on the
 // will's topic, and any message of Sparkplug, whose host asks for all births again after a gap.
 //
-// States come in bursts, as when a gateway connects. With QoS 0, nothing but TCP slows such a burst, so the device's pings would wait
-// behind it. Therefore these states spend the device's savings first. A loop on one retained topic gets no savings, because each
+// States come in bursts, as when a gateway connects. The device's pings would wait behind such a burst, and its next readings would
+// find the bucket empty. Therefore states spend the device's savings first. A loop on one retained topic gets no savings, because each
 // of its values only replaces the one before.
 
 // throttle is a link's state for that.
@@ -158,7 +158,7 @@ func (t *throttle) take(client *ratelimit.Client, p *packet.Packet, isState bool
 	name := topicNameOf(p)
 	isLoop := p.Retain && name.repeats(t.lastRetained)
 	isPaid := false
-	if isState && p.QoS == 0 && !isLoop {
+	if isState && !isLoop {
 		isPaid = client.TakeSaved()
 	}
 	if !isPaid {

@@ -28,7 +28,7 @@ func unusedRateOf(messages int) unusedRate { return unusedRate{1000 * messages, 
 func (u *unusedRate) gain(thousandths int) { u.left = min(u.left+thousandths, u.most) }
 
 // The rule: a device that is below its rate on average loses nothing, and never waits. So its pings pass, it gets no probe, and it stays
-// connected. It may be ahead by ten seconds, and with its states of QoS 0 by 3,000 messages. The model's device sends bursts up to these bounds.
+// connected. It may be ahead by ten seconds, and with its states by 3,000 messages. The model's device sends bursts up to these bounds.
 func TestADeviceBelowItsRateOnAverageNeitherWaitsNorLosesAMessage(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
@@ -60,7 +60,7 @@ func TestADeviceBelowItsRateOnAverageNeitherWaitsNorLosesAMessage(t *testing.T) 
 						{Topic: "gateway/online"},
 						{Topic: fmt.Sprint("setting/", random.IntN(10)), Retain: true},
 					}[kind]
-					maySave := kind >= 2 && p.Topic != lastRetained
+					maySave := kind >= 1 && p.Topic != lastRetained
 					if all.left < 1000 || !maySave && others.left < 1000 {
 						continue
 					}

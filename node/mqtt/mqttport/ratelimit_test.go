@@ -132,7 +132,7 @@ func TestALimitedDeviceLosesOnlyPlainReadingsAndKeepsItsRate(t *testing.T) {
 				if inputs = inputs[1:]; topic != m.Topic {
 					t.Fatalf("message %d on %s goes to %s", number, m.Topic, topic)
 				}
-				if number >= 20 && !isResponse && (m.QoS > 0 || !isState) {
+				if number >= 20 && !isResponse && !isState {
 					charged++
 				}
 			}
