@@ -232,7 +232,7 @@ func TestABridgeThatIsThrottledStillCatchesUpWithAFastTopic(t *testing.T) {
 	r.far.InFlight = 100
 	r.throttle(200, 4)
 	r.publish(numbered("up/a=old%d", 1000)...)
-	for i := range 5 * time.Minute / (10 * frontend.TickInterval) { // more than one message in each round trip
+	for i := range 30 * time.Second / (10 * frontend.TickInterval) { // more than one message in each round trip
 		r.publish(numbered(fmt.Sprint("up/a=", int(i), "-%d"), 10)...)
 		r.run(10 * frontend.TickInterval)
 	}

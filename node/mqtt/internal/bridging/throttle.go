@@ -11,11 +11,11 @@ import (
 // keeps its order only while it has one message in flight. That is slow, so the bridge does it only for a backlog, and only
 // once the far side has taken a message soon after refusing it in that way. A full store refuses for longer.
 //
-// A loss is worse than a changed order. So the bridge goes back to full speed if the backlog does not shrink.
+// A loss is worse than a changed order. So the bridge goes back to full speed if the backlog grows.
 
 const (
-	// progressInterval is the time within which the backlog must shrink.
-	progressInterval = 60 * ticksPerSecond
+	// progressInterval lies between two comparisons of the backlog. It outlasts the pauses after the first refusals.
+	progressInterval = 10 * ticksPerSecond
 	// maxThrottledFailures is how often a rate limit may refuse one message. Those tries take about a minute.
 	maxThrottledFailures = 8
 )
@@ -65,7 +65,7 @@ func (s *sender) tickThrottle() {
 		return
 	}
 	if t.keepsOrder && l.site.ticks >= t.checkAt {
-		t.keepsOrder = l.session.Messages() < t.backlog
+		t.keepsOrder = l.session.Messages() <= t.backlog
 		t.backlog = l.session.Messages()
 		t.checkAt = l.site.ticks + progressInterval
 	}
