@@ -43,7 +43,8 @@ var refusalRemedies = map[losscause.Cause]string{
 	losscause.NoSpace:  "limit or purge streams, add disk space, or raise store_limit_mb if it is set",
 	losscause.NoMemory: holder.FreeMemory,
 	losscause.Rights:   "the leader's log names the schedule or consumer; delete it, or add the subjects to the publish of its owner",
-	losscause.Overload: "let the publishers wait for their acknowledgements",
+	losscause.Overload: "find the busiest publisher with `holdfast clients`, and give it a [[rate_limit]], or let it wait for its acknowledgements; " +
+		"a faster disk helps too",
 }
 
 func (l *ConsumerLosses) refusalRemedy(cause losscause.Cause) string {
