@@ -30,7 +30,10 @@ func alsoInSite(cmd *cobra.Command, needsRoot func() bool) *cobra.Command {
 	}
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		members := membersInsteadOfLocalNode(cmd)
+		members, err := membersInsteadOfLocalNode(cmd)
+		if err != nil {
+			return runError{err}
+		}
 		if len(members) == 0 {
 			return run(cmd, args)
 		}
@@ -62,21 +65,24 @@ func alsoInSite(cmd *cobra.Command, needsRoot func() bool) *cobra.Command {
 func always() bool { return true }
 
 // membersInsteadOfLocalNode returns nil unless the command names no node, and runs in the directory of a site to which no local node belongs.
-func membersInsteadOfLocalNode(cmd *cobra.Command) []site.Member {
+func membersInsteadOfLocalNode(cmd *cobra.Command) ([]site.Member, error) {
 	if cmd.Flags().Changed("monitor") || cmd.Flag("config").Value.String() != "" {
-		return nil
+		return nil, nil
 	}
-	s, _ := site.Find(".") // the command has not needed the directory, so its mistakes are for others to report
+	s, err := site.Find(".")
+	if err != nil { // the local node may belong to another site
+		return nil, fmt.Errorf("%w\nthe command needs the members of this site, so correct that, or name a node with --monitor", err)
+	}
 	if s == nil {
-		return nil
+		return nil, nil
 	}
 	running, _ := config.RunningMonitor("")
 	var status bytes.Buffer
-	err := node.PrintStatus(&status, cmp.Or(running, config.DefaultMonitor), true)
+	err = node.PrintStatus(&status, cmp.Or(running, config.DefaultMonitor), true)
 	if errors.Is(err, syscall.ECONNREFUSED) || (err == nil && isOfAnotherSite(status.Bytes(), s)) {
-		return s.Members
+		return s.Members, nil
 	}
-	return nil
+	return nil, nil
 }
 
 // isOfAnotherSite takes the status of the local node. Two sites may have the same names, so the member must be on this machine too.

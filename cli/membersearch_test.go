@@ -77,3 +77,11 @@ func TestBothFormsOfAStatusNameTheDisconnectedMembers(t *testing.T) {
 	n1.Shutdown()
 	await("[n1]")
 }
+
+func TestAMistakeInTheSitesFileDoesNotSendACommandToAnotherNode(t *testing.T) {
+	siteBehindSSH(t)
+	if err := os.WriteFile("site.toml", []byte("oops = = 1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "losses", 1, "site.toml", "name a node with --monitor")
+}
