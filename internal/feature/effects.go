@@ -4,5 +4,6 @@ package feature
 func Effects() []string {
 	return []string{
 		"stores and backups get the formats of release 2.0",
+		"a failed upload of an object leaves its old version in place",
 	}
 }

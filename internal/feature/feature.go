@@ -103,3 +103,8 @@ const (
 	QueuedRepublishes = 11 // command: the outbox brings a republished message to MQTT sessions
 	EventsFile        = 11 // file: the store's directory may have the member's events
 )
+
+// Level 12 came with release 2.0.
+const (
+	WholeObjects = 12 // command: the description of an object whose chunks are missing replaces no stored one
+)

@@ -120,7 +120,7 @@ func (c *Checker) Check(message *command.Message, h *pubheader.Headers, p *comma
 	if len(h.ExpectedLastID) > 0 && string(h.ExpectedLastID) != c.ids.LastID() {
 		return 0, server.NewJSStreamWrongLastMsgIDError(c.ids.LastID())
 	}
-	return 0, nil
+	return 0, c.checkObject(message, batch)
 }
 
 // checkHeaders makes the checks up to the message ID. A sequence above 0 means a duplicate.
