@@ -31,7 +31,7 @@ func (n *Node) mqttSetup() *broker.Setup {
 func brokerSettings(limits impact.QueueLimits) broker.Settings {
 	return broker.Settings{
 		SessionMessages: uint64(limits.Messages), QueueBytes: uint64(limits.MB) << 20, AbsenceSeconds: limits.AbsenceSeconds,
-		QueuesQoS0: limits.QueuesQoS0,
+		OnlyRaises: limits.OnlyRaises, QueuesQoS0: limits.QueuesQoS0,
 	}
 }
 

@@ -214,8 +214,8 @@ func (n *Node) openMember() (err error) {
 		Dir:                 n.dir, Environment: n.environment, Levels: n.environment, Raised: n.recordRaise, Flush: n.environment.Flush,
 		Accounts: settings.Accounts, LacksAccount: n.links.LookUp, Definitions: definitions,
 		Streaming: streaming, MQTT: n.mqttSetup(), Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
-		CopyRate: func() int { return n.copyRate },
-		Zone:     time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Reload: n.reloader.Force, Storage: n.storage(settings.Strict),
+		CopyRate: func() int { return n.copyRate }, DiskBytes: n.diskBytes,
+		Zone: time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Reload: n.reloader.Force, Storage: n.storage(settings.Strict),
 		Memory: func(storeBytes int64) member.Memory {
 			return member.Memory{Limit: memoryLimits(storeBytes).Usable, HoldsStore: storeInMemory}
 		},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/host"
 	"holdfast/node/config"
 	"holdfast/node/embedding/natsembed"
 	"holdfast/node/process/reload"
@@ -46,4 +47,10 @@ func (n *Node) storage(strict bool) server.JetStreamConfig {
 		directory = absolute
 	}
 	return server.JetStreamConfig{MaxMemory: limit, MaxStore: limit, StoreDir: directory, SyncAlways: true, Strict: strict}
+}
+
+// diskBytes measures the store's file system, which may have grown since the start.
+func (n *Node) diskBytes() int64 {
+	size, _ := host.DiskBytes(n.config.Store)
+	return size
 }

@@ -23,6 +23,8 @@ const mosquittoKey = "mqtt.include"
 type mosquitto struct {
 	config   *conf.Config
 	problems []conf.Problem
+	// setsQueueLimit says that MQTT.MaxQueuedMessages is from that file.
+	setsQueueLimit bool
 }
 
 // Mosquitto returns the content of MQTT.Include, which the caller must not change. It is nil without that file, if the file
@@ -33,6 +35,10 @@ func (c *Config) Mosquitto() *conf.Config {
 	}
 	return c.mosquitto.config
 }
+
+// HasMosquittosQueueLimit reports whether MQTT.MaxQueuedMessages is from MQTT.Include, so that it may only raise the node's
+// default. It is for the node's own packages.
+func (c *Config) HasMosquittosQueueLimit() bool { return c.mosquitto.setsQueueLimit }
 
 // NamedDirectories returns the existing directories whose files the node reads, such as an include_dir of MQTT.Include.
 // It returns their names, as in [Config.NamedFiles].
@@ -60,7 +66,7 @@ func (c *Config) readMosquitto() {
 		s.leaveUnchecked(mosquittoKey, c.MQTT.Include+" with "+files.elsewhere)
 		return
 	}
-	c.mosquitto = mosquitto{parsed, problems}
+	c.mosquitto = mosquitto{parsed, problems, c.MQTT.MaxQueuedMessages == 0 && parsed.QueuedMessages > 0}
 	c.MQTT.MaxSessionAbsence = cmp.Or(c.MQTT.MaxSessionAbsence, parsed.SessionExpiry)
 	c.MQTT.MaxQueuedMessages = cmp.Or(c.MQTT.MaxQueuedMessages, parsed.QueuedMessages)
 }

@@ -97,6 +97,8 @@ type Options struct {
 	// Storage describes the store in reports, and says whether requests are decoded strictly. A MaxStore above 0
 	// also bounds the max_bytes of a stream that discards old messages.
 	Storage server.JetStreamConfig
+	// DiskBytes returns the size of the store's file system, or 0 if it is unknown. That bounds such a stream too. It may be nil.
+	DiskBytes func() int64
 	// Queue is shared by the Doors of one node. Nil means that this Door is the only one.
 	Queue *Queue
 	// Zone finds a time zone by name, as time.LoadLocation does. If it is nil, schedules that name
@@ -140,6 +142,9 @@ func (o *Options) setDefaults() {
 	if o.CopyRate == nil {
 		o.CopyRate = func() int { return 0 }
 	}
+	if o.DiskBytes == nil {
+		o.DiskBytes = func() int64 { return 0 }
+	}
 	if o.Incomplete == nil {
 		o.Incomplete = func(*machine.Stream) bool { return false }
 	}
@@ -154,7 +159,7 @@ func (o *Options) settings() env.Settings {
 		AccountName: wire.AccountName(o.Account), System: o.System, Domain: o.Domain, NodeName: o.Name,
 		Members: o.CountMembers, ScopedReplies: o.ScopedReplies, Imports: o.Imports, Rights: o.Rights, Served: o.Served, Titles: o.Titles,
 		Limits: o.Limits, Allowed: o.Allowed, MaxPayload: o.MaxPayload, MaxResponse: o.MaxAnswer, MaxOutbound: o.MaxOutbound,
-		CopyRate: o.CopyRate, Incomplete: o.Incomplete, StoreLimitBytes: o.Storage.MaxStore, ScopedRequests: o.ScopedRequests,
+		CopyRate: o.CopyRate, Incomplete: o.Incomplete, StoreLimitBytes: o.Storage.MaxStore, DiskBytes: o.DiskBytes, ScopedRequests: o.ScopedRequests,
 	}
 }
 

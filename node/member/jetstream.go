@@ -54,7 +54,7 @@ func jetStreamOptions(b *frontendBuilder, index int) jetstream.Options {
 		Account: account.Name, Group: b.secretGroup(account.Group), System: account.System, Imports: account.Imports,
 		Bus: account.Bus, Limits: account.Limits, Allowed: account.Allowed, ScopedReplies: account.ScopedReplies, Rights: account.Rights,
 		Name: o.Name, CountMembers: b.members, Served: b.served, Titles: b.titles, Domain: o.Domain, ScopedRequests: account.ScopedRequests,
-		Server: o.Server, Inspect: o.Inspect, Reload: o.Reload, Storage: o.Storage, Zone: o.Zone,
+		Server: o.Server, Inspect: o.Inspect, Reload: o.Reload, Storage: o.Storage, DiskBytes: o.DiskBytes, Zone: o.Zone,
 		MaxPayload: o.MaxPayload, MaxQueued: o.MaxQueued, Batches: o.Batches, CopyRate: o.CopyRate,
 		Incomplete: b.incomplete, Fenced: func(reply []byte) bool { return b.isFenced(account.Name, reply) },
 	}

@@ -77,6 +77,7 @@ func (s *session) mqttLimitsWith(settings broker.Settings, account int) mqttlog.
 	}
 	state := s.machine.Account(served.Name)
 	sizes.UsedMemory = s.machine.Memory() + s.queue.ReaderMemory()
+	sizes.Budget, sizes.IsStoreInRAM = s.queue.WholeMemoryBudget()
 	return settings.For(state).SharedLimitsOf(state.MQTT(), sizes)
 }
 
@@ -86,7 +87,8 @@ func (s *session) mqttCeilings(old, next broker.Settings, account string) mqttlo
 	if state.MQTT().GatewayStage() != mqttlog.StageIdle { // a conversion obeys no limit
 		old = next
 	}
-	return next.For(state).Lowered(old.For(state))
+	budget, _ := s.queue.WholeMemoryBudget()
+	return next.For(state).Lowered(old.For(state), budget)
 }
 
 // SetMQTTSettings changes the limits of the MQTT queues. They apply while this member leads.

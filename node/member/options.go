@@ -111,6 +111,7 @@ type Options struct {
 	Inspect    func(read func(*server.Server), done func()) // has the NATS server read, see jetstream.Options
 	Reload     func() error                                 // reloads the node's configuration, see jetstream.Options; may be nil
 	Storage    server.JetStreamConfig                       // what reports say about the store; Strict is also for requests
+	DiskBytes  func() int64                                 // the size of the store's file system, see jetstream.Options; may be nil
 	// Memory is asked for the limit once a second, and is told how many bytes the files of the
 	// store and the quarantine take. Nil: memory is not admitted.
 	Memory func(storeBytes int64) Memory

@@ -13,7 +13,7 @@ import (
 // admissions says for each kind of command why no client can use up the reserve of a full store with it.
 // node/serving/frontend/reserve.go has the parts of the reserve.
 var admissions = map[string]string{
-	"needs space beyond the reserve, or belongs to a message that does": `OpPublish OpPublishHeader OpCreateStream OpPrecondition
+	"needs space beyond the reserve or the part of small writers, or belongs to a message that does": `OpPublish OpPublishHeader OpCreateStream OpPrecondition
 		OpAtomic OpFast OpOrigin OpBeginIntake OpTakeConsumer OpEndIntake OpDeadLetter OpAckJob OpSentBy OpBeginMigration
 		OpMigrateConsumer OpEndMigration OpStanOpen ReplyTo`,
 	"takes its part of the reserve": `OpUpdateStream OpCreateConsumer OpDeliver OpDeliverNew OpTerminate OpMove OpStanConnect

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/host"
 	"holdfast/test/tier"
 )
 
@@ -148,6 +149,28 @@ func TestARingTurnsOverInAFullStore(t *testing.T) {
 	})
 }
 
+func TestAStreamWithoutLimitsLeavesSpaceForSmallWriters(t *testing.T) {
+	tier.Long(t)
+	cluster, c := startLimited(t, 16, "")
+	logs, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "LOGS"})
+	must(t, err)
+	_, err = c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "ORDERS"})
+	must(t, err)
+	for _, size := range []int{60_000, 2000} {
+		payload := make([]byte, size)
+		for stored := 1; stored > 0; {
+			rand.Read(payload)
+			stored = c.offer("LOGS", payload, 1)
+		}
+	}
+	cluster.nodes[0].wantStatusText(t, "publishes are refused", true)
+	check(t, "stored orders", c.offer("ORDERS", []byte("eggs"), 1), 1)
+
+	must(t, logs.Purge(c.ctx))
+	cluster.nodes[0].wantStatusText(t, "publishes are refused", false)
+	c.pour("LOGS", 60_000, 1, 2<<20)
+}
+
 // The file is one that release 0.4 loads, so the ring is created.
 func TestADeclaredRingThatIsTooLargeGetsAWarningWhoseRemedyWorks(t *testing.T) {
 	tier.Long(t)
@@ -173,8 +196,11 @@ func TestADeclaredRingThatIsTooLargeGetsAWarningWhoseRemedyWorks(t *testing.T) {
 func TestCheckAndStatusWarnOfSizesThatCannotFit(t *testing.T) {
 	cluster, c := startLimited(t, 1<<30, "")
 	n := cluster.nodes[0]
+	diskBytes, _ := host.DiskBytes(n.store())
+	_, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "A", MaxBytes: 2 * diskBytes})
+	c.wantErrorCode(err, 10047, "a ring beyond the file system")
 	for _, name := range []string{"A", "B"} {
-		_, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: name, MaxBytes: 1 << 48})
+		_, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: name, MaxBytes: diskBytes / 2})
 		check(t, "a ring within the limit", err, nil)
 	}
 	warnings := []string{"store_limit_mb counts MiB and not bytes", "2 streams discard old messages only at", "the store's disk space"}

@@ -75,7 +75,7 @@ type Config struct {
 	SQLite Line
 	// SessionExpiry is persistent_client_expiration, or 0.
 	SessionExpiry time.Duration
-	// QueuedMessages is max_queued_messages if that exceeds Holdfast's default, and otherwise 0.
+	// QueuedMessages is max_queued_messages if that exceeds Holdfast's lowest default, and otherwise 0.
 	QueuedMessages int
 	// QueuesQoS0 is queue_qos0_messages.
 	QueuesQoS0 bool

@@ -150,11 +150,11 @@ func (p *parser) takeLimit(l Line) (isKnown bool) {
 
 // raiseQueueLimit never lowers it. That would only make Holdfast drop messages for which it has space.
 func (p *parser) raiseQueueLimit(l Line) {
-	const ownDefault = 100_000
+	const lowestDefault = 100_000
 	switch count := p.number(l, -1, math.MaxInt32); {
 	case count <= 0:
 		p.config.QueuedMessages = math.MaxInt32
-	case count > ownDefault:
+	case count > lowestDefault:
 		p.config.QueuedMessages = count
 	default:
 		p.ignore(l)

@@ -92,18 +92,21 @@ type Limits struct {
 	SessionMessages, SessionBytes uint64 // of one queue
 
 	// These are 0 below feature.SharedQueues. From there on, Memory bounds the queues instead of Messages, which is left for the
-	// retained messages, and SessionBytes equals Bytes.
+	// retained messages. SessionBytes then bounds only their bytes. It equals Bytes, unless a RAM disk has lowered that.
 	Memory         uint64 // bytes of RAM for all queues
 	GrantedBytes   uint64 // what Bytes is while the store is large enough
 	AbsenceSeconds uint32 // after which any session expires; 0 for never
 }
+
+// BytesOfOneQueue returns the most bytes that one queue can have.
+func (l Limits) BytesOfOneQueue() uint64 { return min(l.Bytes, l.SessionBytes) }
 
 // Least returns the lower of each limit that a setting can lower.
 func (l Limits) Least(other Limits) Limits {
 	l.SessionMessages = min(l.SessionMessages, other.SessionMessages)
 	l.GrantedBytes = min(l.GrantedBytes, other.Bytes)
 	l.Bytes = min(l.Bytes, other.Bytes)
-	l.SessionBytes = l.Bytes
+	l.SessionBytes = min(l.SessionBytes, other.Bytes)
 	return l
 }
 

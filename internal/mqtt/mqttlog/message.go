@@ -122,7 +122,9 @@ func NearsRetainedLimit(limits Limits, topics, bytes uint64) bool {
 }
 
 // MaxRetained returns the bounds of an account's retained messages. They follow from those of its queues.
-func MaxRetained(limits Limits) (topics, bytes uint64) { return limits.Messages / 2, limits.Bytes }
+func MaxRetained(limits Limits) (topics, bytes uint64) {
+	return limits.Messages / 2, max(limits.Bytes, limits.SessionBytes)
+}
 
 // FeedKey is the key in a stream's metadata that lists subjects, with spaces between them. MQTT clients get the messages that
 // the stream's sources or mirror copy on these subjects.

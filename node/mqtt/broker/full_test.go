@@ -20,8 +20,12 @@ const rigReserveBytes = 4 << 20
 // measure tells the leader its space beyond the reserve, as its member does ten times a second.
 func (r *rig) measure(spareBytes int64) {
 	r.queue.Admit(max(spareBytes, 0))
+	r.queue.AdmitTurnover(spareBytes + rigReserveBytes/4)
 	frontend.AdmitReserve(&r.queue, spareBytes, rigReserveBytes)
 }
+
+// fillStore leaves no space even for the small writers.
+func (r *rig) fillStore() { r.measure(-rigReserveBytes / 16) }
 
 func (r *rig) countOf(cause mqttlog.Cause) (messages uint64) {
 	for _, c := range r.broker.registry().Counts() {
@@ -49,7 +53,7 @@ func TestAWillThatFitsNowhereReachesConnectedSubscribersAndIsCounted(t *testing.
 	r.connect("absent", expiresAfter(3600)).listen("tele/#", 1).drop(packet.Error{})
 	persistent := r.connect("persistent", expiresAfter(3600)).listen("tele/#", 1)
 	clean := r.connect("clean", nil).listen("tele/#", 1)
-	r.measure(0)
+	r.fillStore()
 
 	r.connectAs(loginWithWill("a", "tele/a", "offline"), nil).drop(packet.Error{})
 	persistent.expect("tele/a=offline")
@@ -73,7 +77,7 @@ func TestAWillWaitsWhileTheReserveIsUsedUp(t *testing.T) {
 	r.pass(time.Second)
 	monitor.expect("")
 	r.dial(loginWithWill("a", "a", "offline"), nil).expect("CONNACK 0x97, closed")
-	r.measure(0)
+	r.fillStore()
 	r.pass(time.Second)
 	monitor.expect("a=offline")
 }
@@ -87,7 +91,7 @@ func TestAFullStoreRefusesOnlyMessagesThatNeedLastingSpace(t *testing.T) {
 	sender := r.connect("sender", nil)
 	sender.send(withRetain(publishPacket("old", "1", 1, nil)))
 	sender.expect("PUBACK")
-	r.measure(0)
+	r.fillStore()
 	for _, test := range []struct {
 		packet.Packet
 		response string
@@ -113,12 +117,49 @@ func TestAFullStoreRefusesOnlyMessagesThatNeedLastingSpace(t *testing.T) {
 	expect(t, "retained after the removal", r.retainedAt("#"), "")
 }
 
+func TestSmallWritersOfMQTTShareASixteenthOfTheReserve(t *testing.T) {
+	for _, large := range []string{"stored", "retained", "absent"} {
+		t.Run(large, func(t *testing.T) {
+			r := newRig(t)
+			r.createStream(server.StreamConfig{Name: "T", Subjects: []string{"stored.>"}, MaxMsgSize: -1})
+			r.connect("absent", expiresAfter(3600)).listen("absent/#", 1).leave()
+			sender := r.connect("sender", nil)
+			publish := func(kind, name string, bytes int) string {
+				p := publishPacket(kind+"/"+name, strings.Repeat("x", bytes), 1, nil)
+				p.Retain = kind == "retained"
+				sender.send(p)
+				return sender.summary()
+			}
+			expect(t, "the response before the store is full", publish(large, "large", rigReserveBytes/16), "PUBACK")
+			for _, kind := range []string{"stored", "retained", "absent"} {
+				want := "PUBACK"
+				if kind == large {
+					want = "PUBACK 0x97"
+				}
+				r.measure(0)
+				expect(t, "the response for "+kind, publish(kind, "small", 4), want)
+			}
+		})
+	}
+}
+
+func TestARetainedAlarmWaitsForItsAbsentSubscriberInAFullStore(t *testing.T) {
+	r := newRig(t)
+	r.connect("absent", expiresAfter(3600)).listen("alarm", 1).leave()
+	sender := r.connect("sender", nil)
+	r.measure(0)
+	sender.send(withRetain(publishPacket("alarm", "fire", 1, nil)))
+	sender.expect("PUBACK")
+	expect(t, "retained", r.retainedAt("alarm"), "alarm=fire retained")
+	expect(t, "the queue", r.broker.registry().Session("absent").Messages(), 1)
+}
+
 func TestAFloodOfPassingMessagesLeavesSpaceForStreamsThatTurnOver(t *testing.T) {
 	r := newRig(t)
 	sender := r.connect("sender", nil)
 	payload, passedBytes := strings.Repeat("x", 32<<10), 0
 	for range 100 {
-		r.measure(0)
+		r.fillStore()
 		sender.send(publishPacket("a", payload, 1, nil))
 		if sender.summary() == "PUBACK" {
 			passedBytes += len(payload)
@@ -148,7 +189,7 @@ func TestARefusedBirthDoesNotOverwriteALaterRetainedMessage(t *testing.T) {
 	r := newRig(t)
 	other := r.connect("other", nil)
 	other.send(withRetain(publishPacket("a", "old", 1, nil)))
-	r.measure(0)
+	r.fillStore()
 	r.connectAs(loginWithWill("a", "a", "offline"), nil).send(withRetain(publishPacket("a", strings.Repeat("x", 2000), 1, nil)))
 	other.send(withRetain(publishPacket("a", "newer", 1, nil)))
 	r.measure(1 << 30)

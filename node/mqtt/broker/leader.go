@@ -330,12 +330,15 @@ func (l *leader) followLimits() {
 	if !l.batcher.Decided(l.openIn) {
 		return // Options.Limits would still keep the old ones
 	}
-	differs := func(a, b uint64) bool { return max(a, b)-min(a, b) > max(a, b)/8 }
+	differsBy := func(share, a, b uint64) bool { return max(a, b)-min(a, b) > max(a, b)/share }
+	differs := func(a, b uint64) bool { return differsBy(8, a, b) }
 	now, old := l.Limits(), l.limits
 	forAll := differs(now.Messages, old.Messages) || differs(now.Bytes, old.Bytes) || differs(now.Memory, old.Memory)
 	forOne := differs(now.SessionMessages, old.SessionMessages) || differs(now.SessionBytes, old.SessionBytes)
 	isOtherSetting := now.AreShared() && now.SessionMessages != old.SessionMessages
-	if forAll || forOne || isOtherSetting {
+	// On a RAM disk, an error of an eighth would take all the memory that long queues must leave free.
+	nearsEndOfRAM := now.Bytes < now.SessionBytes && l.state.QueuedBytes() > old.Bytes/2 && differsBy(32, now.Bytes, old.Bytes)
+	if forAll || forOne || isOtherSetting || nearsEndOfRAM {
 		l.limits = now
 	}
 }

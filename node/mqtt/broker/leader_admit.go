@@ -6,8 +6,8 @@ import (
 	"holdfast/node/serving/frontend"
 )
 
-// This file decides whether the copies of a message fit. A full store refuses a copy that needs lasting space. Any other copy
-// passes through the store's reserve.
+// This file decides whether the copies of a message fit. A full store refuses a copy that needs lasting space, unless
+// it is for a small writer. Any other copy passes through the store's reserve.
 
 // admit charges the disks and the memory for a message. It returns why the message is refused, or 0.
 func (l *leader) admit(c *mqttlog.Command, m *frontend.Message, stream *machine.Stream) (cause mqttlog.Cause, detail string) {
@@ -62,7 +62,8 @@ func (l *leader) admitToStream(stream *machine.Stream, m *frontend.Message) mqtt
 }
 
 func (l *leader) admitRetained(c *mqttlog.Command, m *frontend.Message) mqttlog.Cause {
-	topics := l.admission.For(frontend.RetainedTopics, l.Machine.StreamOf(l.registry().RetainedStream))
+	stream := l.Machine.StreamOf(l.registry().RetainedStream)
+	topics := l.admission.For(frontend.RetainedTopics, stream)
 	switch retained := frontend.Retaining(l.Machine, l.registry(), m); {
 	case l.exceedsRetainedLimit(c, m, retained):
 		return mqttlog.RetainedLimit
@@ -70,10 +71,12 @@ func (l *leader) admitRetained(c *mqttlog.Command, m *frontend.Message) mqttlog.
 		return mqttlog.NoMemory
 	case l.admission.TakeDisk(diskBytesOf(m)):
 		return 0
-	case retained.IsNew() || retained.Grows():
-		return mqttlog.NoSpace
+	case !retained.IsNew() && !retained.Grows():
+		return l.pass(m, frontend.ForPassing)
+	case l.admission.TakeSmall(stream, diskBytesOf(m)):
+		return 0
 	}
-	return l.pass(m, frontend.ForPassing)
+	return mqttlog.NoSpace
 }
 
 // pass charges the reserve for a copy. It returns why the copy is refused, or 0.

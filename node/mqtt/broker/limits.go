@@ -34,20 +34,22 @@ const (
 	lightConnectionMemory = 16 << 10
 )
 
-// The largest limits that a cluster chooses by itself.
+// The bounds of the limits that a cluster chooses by itself.
 const (
-	defaultSessionMessages = 100_000
-	fedSessionMessages     = 1_000_000_000 // in effect none, because the memory ends first
-	defaultMessages        = 1_000_000
-	defaultBytes           = 1 << 30
+	leastSessionMessages = 100_000
+	fedSessionMessages   = 1_000_000_000 // in effect none, because the memory ends first
+	defaultMessages      = 1_000_000
+	defaultBytes         = 1 << 30
 )
 
 // Settings are the limits that an operator has set. Zero stands for the default.
 type Settings struct {
 	SessionMessages uint64 // in the queue of one session
-	QueueBytes      uint64 // of all queues of an account
-	AbsenceSeconds  uint32 // after which any session expires
-	QueuesQoS0      bool   // absent sessions keep the messages that they get with QoS 0
+	// OnlyRaises says that SessionMessages is from Mosquitto's file, and does not lower the default.
+	OnlyRaises     bool
+	QueueBytes     uint64 // of all queues of an account
+	AbsenceSeconds uint32 // after which any session expires
+	QueuesQoS0     bool   // absent sessions keep the messages that they get with QoS 0
 
 	isFed bool // see For
 }
@@ -60,12 +62,18 @@ func (s Settings) For(account *machine.Account) Settings {
 	return s
 }
 
-// sessionMessages returns the limit of one queue.
-func (s Settings) sessionMessages() uint64 {
+// sessionMessages returns the limit of one queue for a memory budget of that size. By default a queue may take a sixteenth of
+// the budget. Without any limit, one forgotten session would take the memory that keys and messages need.
+func (s Settings) sessionMessages(budgetBytes int64) uint64 {
+	const waitingMessageMemory, step = 25, 1000 // members with nearly equal budgets choose the same limit
+	byDefault := min(max(uint64(budgetBytes)/16/waitingMessageMemory/step*step, leastSessionMessages), fedSessionMessages)
 	if s.isFed {
-		return cmp.Or(s.SessionMessages, fedSessionMessages)
+		byDefault = fedSessionMessages
 	}
-	return cmp.Or(s.SessionMessages, defaultSessionMessages)
+	if s.OnlyRaises {
+		return max(s.SessionMessages, byDefault)
+	}
+	return cmp.Or(s.SessionMessages, byDefault)
 }
 
 // By default the queues get an eighth of the store, and the retained messages follow from an eighth of the memory. So absent
@@ -94,6 +102,9 @@ type Sizes struct {
 	Memory  int64
 	// UsedMemory is what the whole state takes of Memory.
 	UsedMemory int64
+	// Budget is the whole memory budget, or 0 if there is none. Memory is less if IsStoreInRAM, by the size of the store.
+	Budget       int64
+	IsStoreInRAM bool
 }
 
 // SharedLimitsOf returns the limits for the present queues of an account, and never takes a message out of them. r may be nil.
@@ -105,12 +116,13 @@ func (s Settings) SharedLimitsOf(r *machine.MQTTRegistry, sizes Sizes) mqttlog.L
 	store := min(sizes.Store, sizes.Allowed)
 	bearable := Settings{QueueBytes: math.MaxInt64}.bytesWithin(store)
 	limits := mqttlog.Limits{
-		Messages: s.messagesWithin(sizes.Memory), SessionMessages: s.sessionMessages(),
+		Messages: s.messagesWithin(sizes.Memory), SessionMessages: s.sessionMessages(sizes.Budget),
 		GrantedBytes: cmp.Or(s.QueueBytes, s.bytesWithin(store)), Memory: queueMemory(r, sizes), AbsenceSeconds: s.AbsenceSeconds,
 	}
 	if r.GatewayStage() != mqttlog.StageIdle {
 		return limits.Lifted()
 	}
+	var keptBytes uint64
 	if r != nil {
 		old, needed := r.Limits, r.NeededTotals()
 		if old.AreLifted() {
@@ -126,13 +138,29 @@ func (s Settings) SharedLimitsOf(r *machine.MQTTRegistry, sizes Sizes) mqttlog.L
 		if needed.Bytes > limits.GrantedBytes/2 {
 			limits.GrantedBytes = max(limits.GrantedBytes, old.GrantedBytes, old.Bytes)
 		}
-		bearable = max(bearable, min(old.Bytes, needed.Bytes))
+		keptBytes = min(old.Bytes, needed.Bytes)
 		// The queues of level 8 had no limit on their memory.
 		limits.Memory = max(limits.Memory, min(cmp.Or(old.Memory, math.MaxUint64), needed.Memory))
 	}
-	limits.Bytes = min(limits.GrantedBytes, bearable)
-	limits.SessionBytes = limits.Bytes
+	limits.SessionBytes = min(limits.GrantedBytes, max(bearable, keptBytes))
+	limits.Bytes = min(limits.SessionBytes, max(queueBytesInRAM(r, sizes), keptBytes))
 	return limits
+}
+
+// queueBytesInRAM returns the bytes to which the memory budget lets the queues of an account grow. On a RAM disk their messages
+// are memory, so they follow the rule of queueMemory: they leave the last eighth, but a sixteenth is theirs in any case.
+func queueBytesInRAM(r *machine.MQTTRegistry, sizes Sizes) uint64 {
+	if !sizes.IsStoreInRAM {
+		return math.MaxUint64
+	}
+	const least = 1 << 20
+	own, accounts := int64(0), 1
+	if r != nil {
+		own = int64(r.QueuedBytes())
+		_, accounts = r.UsageOfAll()
+	}
+	growth := sizes.Memory - sizes.UsedMemory - sizes.Budget/8
+	return uint64(max(own+growth, sizes.Budget/16/int64(accounts), least))
 }
 
 // queueMemory returns the RAM to which the queues of an account may grow. The sessions, subscriptions and queues of all accounts
@@ -152,7 +180,7 @@ func queueMemory(r *machine.MQTTRegistry, sizes Sizes) uint64 {
 }
 
 // Lowered returns the ceilings for mqttlog.Limits.Least. One that these settings do not make lower than the old ones is math.MaxUint64.
-func (s Settings) Lowered(old Settings) (ceilings mqttlog.Limits) {
+func (s Settings) Lowered(old Settings, budgetBytes int64) (ceilings mqttlog.Limits) {
 	ifLower := func(next, before uint64) uint64 {
 		if next < before {
 			return next
@@ -161,7 +189,7 @@ func (s Settings) Lowered(old Settings) (ceilings mqttlog.Limits) {
 	}
 	return mqttlog.Limits{
 		Bytes:           ifLower(s.bytesWithin(math.MaxInt64), old.bytesWithin(math.MaxInt64)),
-		SessionMessages: ifLower(s.sessionMessages(), old.sessionMessages()),
+		SessionMessages: ifLower(s.sessionMessages(budgetBytes), old.sessionMessages(budgetBytes)),
 	}
 }
 

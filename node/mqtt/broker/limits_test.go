@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/test/tier"
 )
 
 // backlogRig has an absent session. A test changes the settings and the sizes without a reload, as an election does.
@@ -91,6 +92,7 @@ func TestOnlyAReloadShortensTheQueues(t *testing.T) {
 		for step := range 20 {
 			r.settings = Settings{SessionMessages: random.Uint64N(4) * 500, QueueBytes: random.Uint64N(4) << 20}
 			r.sizes = Sizes{Store: 1 << (20 + random.IntN(10)), Allowed: 1 << (20 + random.IntN(10)), Memory: 1 << (20 + random.IntN(10))}
+			r.sizes.Budget, r.sizes.IsStoreInRAM = r.sizes.Memory, random.IntN(2) == 0
 			r.publish(1+random.IntN(10), 1000)
 			if r.queued() < backlog {
 				t.Fatalf("seed %d, step %d: %+v and %+v cut the queue to %d messages", seed, step, r.settings, r.sizes, r.queued())
@@ -115,7 +117,7 @@ func TestAReloadImposesOnlyTheSettingThatItLowers(t *testing.T) {
 	r.publish(20, 100)
 	r.settings = Settings{SessionMessages: 5, QueueBytes: 2 << 20}
 	reload := func(next Settings) {
-		ceilings := next.Lowered(r.settings)
+		ceilings := next.Lowered(r.settings, r.sizes.Budget)
 		r.settings = next
 		r.broker.SettingsChanged(ceilings)
 		r.publish(1, 100)
@@ -135,14 +137,52 @@ func TestAnAccountThatASourceFeedsHasNoDefaultLimitOnAQueue(t *testing.T) {
 		return r.broker.registry().Limits
 	}
 	want := logged()
-	expect(t, "the default", want.SessionMessages, defaultSessionMessages)
+	expect(t, "the default", want.SessionMessages, leastSessionMessages)
 
 	r.createStream(server.StreamConfig{Name: "ALL", Sources: []*server.StreamSource{{Name: "FAR"}}, Metadata: map[string]string{mqttlog.FeedKey: "a"}})
 	expect(t, "the limit with a source", logged().SessionMessages, fedSessionMessages)
 	expect(t, "the limit on bytes", logged().Bytes, want.Bytes)
 
-	r.settings.SessionMessages = 2 * defaultSessionMessages
+	r.settings.SessionMessages = 2 * leastSessionMessages
 	expect(t, "the operator's limit", logged().SessionMessages, r.settings.SessionMessages)
-	ceilings := Settings{}.For(account).Lowered(r.settings.For(account))
+	ceilings := Settings{}.For(account).Lowered(r.settings.For(account), r.sizes.Budget)
 	expect(t, "the ceiling when the operator removes it", ceilings.SessionMessages, math.MaxUint64)
+}
+
+func TestTheLimitOfAQueueFollowsTheMemoryBudget(t *testing.T) {
+	const budgetBytes = 160 << 20
+	for name, test := range map[string]struct {
+		Settings
+		budgetBytes int64
+		want        uint64
+	}{
+		"the default":                    {Settings{}, budgetBytes, 419_000},
+		"a small budget":                 {Settings{}, 32 << 20, 100_000},
+		"no budget":                      {Settings{}, 0, 100_000},
+		"a lower setting":                {Settings{SessionMessages: 200_000}, budgetBytes, 200_000},
+		"a lower one of Mosquitto":       {Settings{SessionMessages: 200_000, OnlyRaises: true}, budgetBytes, 419_000},
+		"a higher one of Mosquitto":      {Settings{SessionMessages: 500_000, OnlyRaises: true}, budgetBytes, 500_000},
+		"one of Mosquitto with a source": {Settings{SessionMessages: 500_000, OnlyRaises: true, isFed: true}, budgetBytes, fedSessionMessages},
+	} {
+		sizes := Sizes{Store: 1 << 30, Allowed: math.MaxInt64, Memory: budgetBytes, Budget: test.budgetBytes}
+		expect(t, name, test.SharedLimitsOf(nil, sizes).SessionMessages, test.want)
+	}
+	setting := Settings{SessionMessages: 200_000}
+	expect(t, "the ceiling of a new setting below the default", setting.Lowered(Settings{}, budgetBytes).SessionMessages, 200_000)
+	expect(t, "the ceiling when it is removed", Settings{}.Lowered(setting, budgetBytes).SessionMessages, math.MaxUint64)
+}
+
+func TestAnAbsentDeviceGetsASixteenthOfTheMemoryBudgetAndNoMore(t *testing.T) {
+	tier.Long(t)
+	const budgetBytes = 52 << 20
+	r := newBacklogRig(t)
+	r.sizes.Memory, r.sizes.Budget = budgetBytes, budgetBytes
+	r.publish(130_000, 1)
+	expect(t, "the queue", r.queued(), 130_000)
+
+	r.publish(20_000, 1)
+	expect(t, "the kept and the lost messages", r.queued()+r.broker.registry().Session("c").OpenCounts(0)[0].Messages, 150_000)
+	if used := r.broker.registry().Usage().Queues; used > budgetBytes/16+budgetBytes/160 {
+		t.Errorf("the queue takes %d of %d bytes, which keys and messages then lack", used, budgetBytes)
+	}
 }

@@ -278,7 +278,7 @@ func TestADiskThatOthersFillTakesNoMessageOutOfAQueue(t *testing.T) {
 	expect(t, "the queue after further messages", queued(), 8)
 
 	settings.QueueBytes = 2 << 20
-	r.broker.SettingsChanged(settings.Lowered(Settings{}))
+	r.broker.SettingsChanged(settings.Lowered(Settings{}, 0))
 	r.pass(2 * time.Second)
 	publish(1)
 	expect(t, "the queue under a lower setting", queued(), 4)

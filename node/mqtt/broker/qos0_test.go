@@ -56,7 +56,7 @@ func TestQoS0ThatCannotBeStoredStillReachesConnectedClients(t *testing.T) {
 	monitor := r.connect("monitor", nil).listen("#", 0)
 	sensor := r.connectAs(packet.Login{Version: packet.V311, ClientID: "sensor", CleanStart: true}, nil)
 	sensor.send(withRetain(publishPacket("s", "large", 0, nil)))
-	r.measure(0)
+	r.fillStore()
 	sensor.send(withRetain(publishPacket("s", "full", 0, nil)), publishPacket("a", "0", 0, nil), publishPacket("a", "1", 1, nil))
 	r.pass(2 * time.Second)
 	sensor.expect("PUBACK")

@@ -43,7 +43,7 @@ func (r *rig) reloadSettings(settings Settings) {
 	r.broker.Limits = func() mqttlog.Limits {
 		return settings.SharedLimitsOf(r.broker.registry(), Sizes{Store: 1 << 30, Allowed: math.MaxInt64, Memory: 1 << 30})
 	}
-	r.broker.SettingsChanged(settings.Lowered(Settings{}))
+	r.broker.SettingsChanged(settings.Lowered(Settings{}, 0))
 	r.settle()
 }
 

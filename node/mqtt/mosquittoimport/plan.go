@@ -304,14 +304,17 @@ func sizeOfImported(m *frontend.Message) int { return len(m.Subject) + len(m.Hea
 
 // checkLimits finds most imports that would not fit, before anything is written.
 func (p *Plan) checkLimits(limits mqttlog.Limits) error {
-	topics, _ := mqttlog.MaxRetained(limits)
+	topics, maxBytes := mqttlog.MaxRetained(limits)
 	switch bytes := max(p.queuedBytes, p.retainedBytes); {
 	case p.longestQueue > limits.SessionMessages:
 		return fmt.Errorf("a session has %d queued messages, and the limit is %d; raise max_queued_messages in [mqtt]",
 			p.longestQueue, limits.SessionMessages)
-	case bytes > limits.Bytes:
+	case bytes > maxBytes:
 		return fmt.Errorf("the queued or retained messages have %d bytes, and the limit is %d; "+
-			"raise max_queued_mb in [mqtt], which can have half of the store", bytes, limits.Bytes)
+			"raise max_queued_mb in [mqtt], which can have half of the store", bytes, maxBytes)
+	case p.queuedBytes > limits.Bytes:
+		return fmt.Errorf("the queued messages have %d bytes, and the memory budget lets a RAM disk take %d; give the node more memory",
+			p.queuedBytes, limits.Bytes)
 	case uint64(p.retained) > topics:
 		return fmt.Errorf("there are %d retained messages, and the limit is %d; "+
 			"raise max_queued_messages in [mqtt], or give the node more memory", p.retained, topics)

@@ -14,12 +14,13 @@ type QueueLimits struct {
 	Messages, MB   int
 	AbsenceSeconds uint32 `json:",omitempty"`
 	QueuesQoS0     bool   `json:",omitempty"` // from mqtt.include
+	OnlyRaises     bool   `json:",omitempty"` // Messages is from there too, and does not lower the default
 }
 
 // QueueLimitsOf takes a checked configuration.
 func QueueLimitsOf(cfg *config.Config) QueueLimits {
 	absence := uint32(min(cfg.MQTT.MaxSessionAbsence/time.Second, math.MaxUint32))
-	limits := QueueLimits{Messages: cfg.MQTT.MaxQueuedMessages, MB: cfg.MQTT.MaxQueuedMB, AbsenceSeconds: absence}
+	limits := QueueLimits{Messages: cfg.MQTT.MaxQueuedMessages, MB: cfg.MQTT.MaxQueuedMB, AbsenceSeconds: absence, OnlyRaises: cfg.HasMosquittosQueueLimit()}
 	if file := cfg.Mosquitto(); file != nil {
 		limits.QueuesQoS0 = file.QueuesQoS0
 	}

@@ -50,7 +50,7 @@ func (a Admission) FreeDisk() int64 { return a.queue.freeDisk }
 
 // HasDiskFor reports whether there is any space for new messages of a stream. See TakeDiskFor.
 func (a Admission) HasDiskFor(s *machine.Stream) bool {
-	return a.queue.freeDisk > 0 || (a.queue.turnoverDisk > 0 && s.TurnsOver(0))
+	return a.FreeDiskFor(s) > 0 || (a.queue.turnoverDisk > 0 && s.TurnsOver(0))
 }
 
 // ChargeDisk counts bytes as used until the next [Queue.Admit].
@@ -74,12 +74,13 @@ func (a Admission) TakeDisk(bytes int64) bool {
 
 // TakeDiskFor is TakeDisk for a message of a stream. A stream that discards an old message for it may use
 // the space of [Queue.AdmitTurnover], because only new messages make it free the space of its old ones.
+// Any other stream may be a small writer.
 func (a Admission) TakeDiskFor(s *machine.Stream, bytes int64) bool {
 	if a.TakeDisk(bytes) {
 		return true
 	}
 	if !s.TurnsOver(bytes) {
-		return false
+		return a.TakeSmall(s, bytes)
 	}
 	a.queue.turnoverDisk -= bytes
 	if a.queue.turnoverDisk < 0 {

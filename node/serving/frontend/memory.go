@@ -22,6 +22,8 @@ type MemoryBudget struct {
 	Credit   int64 // bytes
 	// StoreInRAM says that the stored bytes of a stream are memory too.
 	StoreInRAM bool
+	// Whole is Limit with the bytes of a store in RAM.
+	Whole int64
 }
 
 // Purpose says why a command needs memory.
@@ -81,6 +83,11 @@ func (q *Queue) MemoryLimit() int64 {
 		return math.MaxInt64
 	}
 	return q.memory.budget.Limit
+}
+
+// WholeMemoryBudget returns the budget in bytes, of which MemoryLimit lacks the size of a store in RAM. It is 0 without a budget.
+func (q *Queue) WholeMemoryBudget() (bytes int64, isStoreInRAM bool) {
+	return q.memory.budget.Whole, q.memory.budget.StoreInRAM
 }
 
 // MemoryLimited reports whether there is a memory budget.

@@ -32,6 +32,8 @@ func AdmitQueued(a Admission, r *machine.MQTTRegistry, c *mqttlog.Command, m *Me
 	case !isQueued:
 	case keepUp && len(m.Payload) <= PassingBacklogBytes, len(m.Payload) == 0:
 		use = ForState // it stays if a client does not acknowledge it
+	case shortage == mqttlog.NoSpace && a.TakeSmall(a.batcher.options.Machine.StreamOf(r.QueueStream), diskBytes):
+		return 0
 	default:
 		return shortage
 	}

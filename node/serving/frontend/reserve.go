@@ -5,6 +5,7 @@ import "math"
 // A full store still has its reserve, and each kind of command may use only a part of that. So no client can take the
 // space that a purge, a delete or an ack needs. The parts overlap, because each is counted from the same end:
 //
+//	 1/16  small writers; see small.go
 //	 2/16  ForHistory
 //	 4/16  streams that turn over; see Admission.TakeDiskFor
 //	 7/16  ForState
@@ -18,7 +19,9 @@ import "math"
 type ReserveUse int64
 
 const (
-	// ForHistory adds the marker of a deletion to the history of a key. It frees nothing, so it gets the least.
+	// forSmall adds a message of a small writer. It stays, so it gets the least.
+	forSmall ReserveUse = 1
+	// ForHistory adds the marker of a deletion to the history of a key. It frees nothing, so it gets little.
 	ForHistory ReserveUse = 2
 	// ForState adds something other than a stream or its messages, such as a consumer, a session or the marker of a deletion.
 	// It gets less than half, because one checkpoint may have to write all of that again.

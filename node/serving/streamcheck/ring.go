@@ -10,7 +10,7 @@ import (
 )
 
 // A ring is a stream that discards old messages at its max_bytes. It discards nothing before it has
-// reached that size. So a ring that fills the store first stops, and all other streams stop with it.
+// reached that size. So a ring that fills the store first stops, and all other large streams stop with it.
 
 const (
 	mebibyte = 1 << 20
@@ -39,24 +39,30 @@ func FittingBytes(storeBytes int64) int64 {
 	return usable / mebibyte * ringPercent / 100 * mebibyte
 }
 
-// CheckRing refuses a ring that a store with that limit cannot hold. A limit of 0 or less is none. Old is the
-// stream's present configuration, or nil. A ring that exists may keep or lower its max_bytes.
-func CheckRing(config, old *server.StreamConfig, limitBytes int64) *server.ApiError {
-	size, fitting := RingBytes(config), FittingBytes(limitBytes)
-	if limitBytes <= 0 || size <= fitting {
-		return nil
-	}
+// CheckRing refuses a ring that a store with that limit cannot hold, or that is larger than the store's whole file system.
+// Old is the stream's present configuration, or nil. A ring that exists may keep or lower its max_bytes.
+func (s Space) CheckRing(config, old *server.StreamConfig) *server.ApiError {
+	size := RingBytes(config)
 	if old != nil && size <= RingBytes(old) {
 		return nil
 	}
+	exceedsLimit, exceedsDisk := s.Limit > 0 && size > FittingBytes(s.Limit), s.Disk > 0 && size > s.Disk
+	if !exceedsLimit && !exceedsDisk {
+		return nil
+	}
+	bound, storeBytes := "file system", s.Disk
+	if s.Limit > 0 && (s.Disk == 0 || s.Limit < s.Disk) {
+		bound, storeBytes = "limit", s.Limit
+	}
+	fitting := FittingBytes(storeBytes)
 	refusal := *server.NewJSStorageResourcesExceededError() // the server shares the original
-	refusal.Description += fmt.Sprintf(": the store could fill up before this stream discards old messages; its limit of %d MiB fits a max_bytes of %d (%d MiB)",
-		limitBytes/mebibyte, fitting, fitting/mebibyte)
+	refusal.Description += fmt.Sprintf(": the store could fill up before this stream discards old messages; its %s of %d MiB fits a max_bytes of %d (%d MiB)",
+		bound, storeBytes/mebibyte, fitting, fitting/mebibyte)
 	return &refusal
 }
 
-// CheckFileStore refuses a stream whose max_bytes exceeds the node's max_file_store. The arguments are those of
-// CheckRing. A channel is exempt, because NATS Streaming opens it without this check and with a large default.
+// CheckFileStore refuses a stream whose max_bytes exceeds the node's max_file_store. A limit of 0 or less is none. Old is
+// as for CheckRing. A channel is exempt, because NATS Streaming opens it without this check and with a large default.
 func CheckFileStore(config, old *server.StreamConfig, limitBytes int64) *server.ApiError {
 	exempt := config.Storage == server.MemoryStorage || config.Metadata[stanmap.ChannelKey] != ""
 	doesNotGrow := old != nil && old.Storage == config.Storage && config.MaxBytes <= old.MaxBytes

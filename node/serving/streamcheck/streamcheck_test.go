@@ -44,7 +44,7 @@ func TestOnlyARingThatGrowsIsRefused(t *testing.T) {
 		{ring(156), nil, false}, {ring(157), nil, true}, {refusing, nil, false}, {ring(230), refusing, true},
 		{ring(230), ring(230), false}, {ring(200), ring(230), false}, {ring(231), ring(230), true},
 	} {
-		if err := CheckRing(test.config, test.old, 256<<20); (err != nil) != test.refused {
+		if err := (Space{Limit: 256 << 20}).CheckRing(test.config, test.old); (err != nil) != test.refused {
 			t.Errorf("case %d: %v", i, err)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the table [mqtt] on every member " +
-	"(the queues get at most half of the store and of the memory budget)"
+	"(the queues get at most half of the store, and only as much RAM as the memory budget leaves)"
 
 // mqttRemedies has the remedy for each cause. It gets the client with the largest count.
 var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{

@@ -106,7 +106,7 @@ func (r *round) propose(seq uint64) error {
 		return fmt.Errorf("stream %q refuses them (%s); make space in that stream, or change its configuration", r.into.Name(), refusal.Description)
 	}
 	disk := frontend.DiskBytes(len(r.header)+len(original.Payload), len(r.subject))
-	if r.Admission.FreeDisk() < disk {
+	if r.Admission.FreeDiskFor(r.into) < disk {
 		return errors.New("the cluster has no free disk space; delete messages, or add space")
 	}
 	if !r.Admission.For(frontend.Messages, r.into).TakeMemory(frontend.MessageMemory(r.into, r.subject, nil), frontend.ForReplacing) { // no header has an effect

@@ -65,6 +65,7 @@ type Settings struct {
 	Incomplete    func(*machine.Stream) bool
 
 	StoreLimitBytes int64 // 0 or less for none
+	DiskBytes       func() int64
 	ScopedRequests  bool
 }
 

@@ -10,7 +10,8 @@ import (
 
 // CheckSize is CheckFileStore, and also refuses a new or growing ring that the store cannot hold.
 func (e *Env) CheckSize(config *server.StreamConfig) *server.ApiError {
-	return cmp.Or(streamcheck.CheckRing(config, e.storedConfig(config.Name), e.StoreLimitBytes), e.CheckFileStore(config))
+	space := streamcheck.Space{Limit: e.StoreLimitBytes, Disk: e.DiskBytes()}
+	return cmp.Or(space.CheckRing(config, e.storedConfig(config.Name)), e.CheckFileStore(config))
 }
 
 // CheckFileStore refuses a new or growing stream whose max_bytes exceeds the node's max_file_store.

@@ -116,7 +116,7 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 		d.publisher.CountForbidden(into)
 		return size, true
 	}
-	fits := into == nil || (!d.Incomplete(into) && d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
+	fits := into == nil || (!d.Incomplete(into) && d.Admission.FreeDiskFor(into) >= frontend.DiskBytes(size, len(m.Subject)) &&
 		d.Admission.For(frontend.Nobody, nil).TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing))
 	if !fits && d.waitsForSpace() {
 		return 0, false
@@ -164,7 +164,7 @@ func (d *Drainer) shortage(into *machine.Stream, diskBytes int64) frontend.Short
 	switch {
 	case d.Incomplete(into):
 		return frontend.OfQueue
-	case d.Admission.FreeDisk() < diskBytes:
+	case d.Admission.FreeDiskFor(into) < diskBytes:
 		return frontend.OfDisk
 	}
 	return frontend.OfMemory

@@ -20,11 +20,23 @@ func (p *Publisher) takeDisk(s *machine.Stream, m *frontend.Message, diskBytes i
 	if p.Admission.TakeDiskFor(s, diskBytes) {
 		return true
 	}
+	if !isDeletion(s, m) {
+		return isOverwrite(s, m) && p.Admission.TakeOverwrite(diskBytes)
+	}
 	use := frontend.ForHistory
 	if s.Config().MaxMsgsPer == 1 || natsheader.Index(m.Header, server.JSMsgRollup) >= 0 {
 		use = frontend.ForState
 	}
-	return isDeletion(s, m) && p.Admission.TakeReserve(diskBytes, use)
+	return p.Admission.TakeReserve(diskBytes, use)
+}
+
+// isOverwrite reports whether a message is for a key that its bucket has.
+func isOverwrite(s *machine.Stream, m *frontend.Message) bool {
+	if !strings.HasPrefix(s.Name(), "KV_") {
+		return false
+	}
+	_, exists := s.LastOfLiteral(string(m.Subject))
+	return exists
 }
 
 // isDeletion reports whether a message marks a key or an object of the stream as deleted.

@@ -93,7 +93,7 @@ func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64
 		}
 		size := len(header) + len(payload)
 		disk := frontend.DiskBytes(size, len(target))
-		if p.Admission.FreeDisk() < disk || p.Admission.QueueFull() || !p.Admission.TakeMessageMemory(s, target, header) {
+		if p.Admission.FreeDiskFor(s) < disk || p.Admission.QueueFull() || !p.Admission.TakeMessageMemory(s, target, header) {
 			return
 		}
 		p.Admission.ChargeDisk(disk)

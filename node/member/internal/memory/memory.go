@@ -35,6 +35,7 @@ type RAMStores struct {
 	any    bool
 	margin int64 // bytes by which these stores may still grow
 	short  bool
+	tight  bool
 }
 
 // Within lowers a disk's free space, in bytes, to what the stores in RAM may still take.
@@ -47,6 +48,10 @@ func (s RAMStores) Within(spare int64) int64 {
 
 // Short reports whether memory is short on a member whose store is in RAM.
 func (s RAMStores) Short() bool { return s.short }
+
+// Tight reports whether such a member has less than a sixteenth of its budget left. Full MQTT queues leave an eighth, which
+// their dropped messages would use up between two of the usual checkpoints.
+func (s RAMStores) Tight() bool { return s.tight }
 
 const (
 	// overhead is for the program, the NATS server and the buffers.
@@ -169,9 +174,10 @@ func (a *Admission) Decide(state, store int64, now uint64) (frontend.MemoryBudge
 		a.logger.Info("there is enough memory again", "budget", a.budget, "used", a.used)
 	}
 	a.ram.short = a.refusing && a.budgets[a.smallest].holdsStore
+	a.ram.tight = a.budget-a.used < a.budget/16 && a.budgets[a.smallest].holdsStore
 	return frontend.MemoryBudget{
 		Limit: a.budget - (a.used - state), Reserve: a.budget / reserveShare, Refusing: a.refusing,
-		Credit: freeWithCredit - (a.budget - a.used), StoreInRAM: a.budgets[a.smallest].holdsStore,
+		Credit: freeWithCredit - (a.budget - a.used), StoreInRAM: a.budgets[a.smallest].holdsStore, Whole: a.budget,
 	}, true
 }
 

@@ -98,3 +98,13 @@ func TestAShortageNamesThisMemberAmongEqualBudgets(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestAStoreInRAMDropsItsDeadEntriesBeforeAnythingIsRefused(t *testing.T) {
+	a := admissionOf("n1", RAM{Limit: 512 * mib, HoldsStore: true}, 0)
+	for storeMiB, isTight := range map[int64]bool{140: false, 155: true} {
+		budget, _ := a.Decide(0, storeMiB*mib, 0)
+		if a.RAMStores().Tight() != isTight || budget.Refusing || budget.Whole != 160*mib {
+			t.Errorf("with a store of %d MiB: %+v, %+v", storeMiB, a.RAMStores(), budget)
+		}
+	}
+}

@@ -69,7 +69,7 @@ func sampleFullQueue(m *machine.Machine, client findings.MQTTClient) []string {
 			for _, size := range sizes {
 				bytes += uint64(size)
 			}
-			sample := newWeightedSample(uint64(len(subjects)), bytes, r.Limits.SessionMessages, r.Limits.SessionBytes)
+			sample := newWeightedSample(uint64(len(subjects)), bytes, r.Limits.SessionMessages, r.Limits.BytesOfOneQueue())
 			for i, subject := range subjects {
 				sample.add([]byte(subject), sizes[i])
 			}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node/machine"
 	"holdfast/node/status/findings"
@@ -132,7 +133,11 @@ func (s *Sampler) streamSize(stream *machine.Stream) streamSize {
 		full = min(full, float64(bytes)*float64(config.MaxMsgs)/float64(max(messages, 1)))
 	}
 	if stream.ServesMQTT() { // the broker bounds its streams
-		limit := stream.Account().MQTT().Limits.Bytes
+		r := stream.Account().MQTT()
+		limit := r.Limits.Bytes
+		if stream.Incarnation() == r.RetainedStream {
+			_, limit = mqttlog.MaxRetained(r.Limits)
+		}
 		full = min(full, float64(limit))
 	}
 	if config.MaxAge > 0 {

@@ -88,7 +88,7 @@ func describeSession(s *machine.MQTTSession, subscriptions int, at Moment) nodes
 		Account: accountOf(r), ClientID: s.ClientID, User: s.User, Connected: s.Connected, Since: at.Date(s.Since),
 		Persistent: s.Durable, ExpirySeconds: s.Lifetime(), HasWill: s.Will != nil, Revision: strconv.FormatInt(s.Since, 36),
 		SubscriptionCount: len(s.Subscriptions), Subscriptions: []nodestatus.Subscription{},
-		Queue:  nodestatus.Queue{Messages: s.Messages(), Bytes: s.Bytes(), MaxMessages: r.Limits.SessionMessages, MaxBytes: r.Limits.SessionBytes},
+		Queue:  nodestatus.Queue{Messages: s.Messages(), Bytes: s.Bytes(), MaxMessages: r.Limits.SessionMessages, MaxBytes: r.Limits.BytesOfOneQueue()},
 		Losses: describeCounts(r, s.OpenCounts(at.now), at),
 	}
 	if s.IsBridge() {

@@ -106,8 +106,8 @@ func (m *Monitor) Headroom() (spare, reserve int64) {
 func (m *Monitor) Refusing() bool { return m.refusal != "" }
 
 // NeedsCheckpoints is like Short, but is also true on a leader whose followers are full. Its compaction
-// frees their space, and advances only with its own checkpoints.
-func (m *Monitor) NeedsCheckpoints() bool { return m.Short() || m.quorumShort }
+// frees their space, and advances only with its own checkpoints. For a store in RAM it becomes true before any refusal.
+func (m *Monitor) NeedsCheckpoints() bool { return m.Short() || m.quorumShort || m.ram.Tight() }
 
 // Exhausted reports whether this member's store is using its reserve.
 func (m *Monitor) Exhausted() bool { return m.spare < 0 }
