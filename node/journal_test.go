@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/crypto/bcrypt"
 
@@ -134,7 +135,9 @@ func TestDeletionsAndPurgesAreEventsAndALoopTakesOneLine(t *testing.T) {
 	jobs, err := s.js.Stream(ctx, "JOBS")
 	s.must(err)
 	s.nextJob()
-	s.must(jobs.Purge(ctx))
+	claim := nats.Header{"Holdfast-Caller": {"worker", "stranger"}}
+	_, err = s.js.Conn().RequestMsgWithContext(ctx, &nats.Msg{Subject: "$JS.API.STREAM.PURGE.JOBS", Header: claim})
+	s.must(err)
 	s.must(jobs.Purge(ctx)) // removes nothing
 	ephemeral, err := jobs.CreateConsumer(ctx, jetstream.ConsumerConfig{})
 	s.must(err)

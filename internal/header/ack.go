@@ -15,18 +15,3 @@ const (
 func HasAck(block []byte) bool {
 	return len(block) > len(Ack) && bytes.Contains(block, []byte(Ack)) && Index(block, Ack) >= 0
 }
-
-// WithoutAck returns a copy of a block without the field Ack, or nil if the block has nothing else.
-func WithoutAck(block []byte) []byte {
-	kept := bytes.Clone(block[:lineEnd(block, 0)])
-	for s := Scan(block); s.NextLine(); {
-		if string(s.Name()) != Ack {
-			kept = append(kept, crlf...)
-			kept = append(kept, s.Line()...)
-		}
-	}
-	if string(kept) == version {
-		return nil
-	}
-	return append(kept, crlf+crlf...)
-}

@@ -126,6 +126,21 @@ func Replace(block []byte, name string, value []byte) ([]byte, bool) {
 	return slices.Concat(block[:start], value, block[s.end:]), true
 }
 
+// Without returns a copy of a block without the lines with the given name, or nil if the block has nothing else.
+func Without(block []byte, name string) []byte {
+	kept := bytes.Clone(block[:lineEnd(block, 0)])
+	for s := Scan(block); s.NextLine(); {
+		if string(s.Name()) != name {
+			kept = append(kept, crlf...)
+			kept = append(kept, s.Line()...)
+		}
+	}
+	if string(kept) == version {
+		return nil
+	}
+	return append(kept, crlf+crlf...)
+}
+
 // Prepend returns a copy of a block, which may be nil, with another field before its first one. The copy has no
 // status. The name and the value must have no line break.
 func Prepend(block []byte, name string, value []byte) []byte {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -132,6 +133,13 @@ func (cs *callers) take(from natsprivate.Sender) bool {
 		from.RouteTo(target, label)
 	}
 	return true
+}
+
+// dropClaims removes the callers that the sender of a command has named itself. Any other message keeps its header, which is data.
+func dropClaims(m *Message) {
+	if len(m.Header) > 0 && len(m.Subject) > 0 && m.Subject[0] == '$' && isCommand(unsafe.String(&m.Subject[0], len(m.Subject))) {
+		m.Header = rights.WithoutClaims(m.Header)
+	}
 }
 
 // markCaller moves the label of a command into its header.

@@ -56,3 +56,39 @@ func TestARestrictedCommandReachesNoGroupWithoutItsCaller(t *testing.T) {
 		t.Errorf("the link got %+v; want each ack once, and only the first with a caller", got)
 	}
 }
+
+func TestAClientCannotNameTheCaller(t *testing.T) {
+	t.Parallel()
+	const field, purge = "Holdfast-Caller", "$JS.API.STREAM.PURGE.ORDERS"
+	events, handler := inbox()
+	link := listen(t, handler, func(o *Options) { o.Local = &Local{Group: GroupPrefix + "own", Routes: true} })
+	options := serverOptions()
+	options.LeafNode.Remotes, options.Users = link.Remotes(), []*server.User{{Username: "reader"}, {Username: "admin"}}
+	n := &node{t: t, server: run(t, options, link), link: link, events: events}
+	link.NameCallers(n.server, map[string]string{"reader": "reader"}, nil)
+	link.SubscribeLocal("$JS.API.>", apiGroup)
+	link.SubscribeLocal("orders", "")
+	link.Subscribe("$JS.FC.>", "")
+	n.settle()
+
+	for _, c := range []struct{ user, subject, other, want string }{
+		{"admin", purge, "", ""},
+		{"admin", purge, "Kept", "NATS/1.0\r\nKept: 1\r\n\r\n"},
+		{"admin", "$JS.FC.ORDERS.worker.1", "", ""},
+		{"reader", purge, "", "NATS/1.0\r\nHoldfast-Caller: reader\r\n\r\n"},
+		{"admin", "orders", "Holdfast-Ack", "NATS/1.0\r\nHoldfast-Ack: unchecked\r\n\r\n"},
+		{"admin", "orders", "", "NATS/1.0\r\nHoldfast-Caller: one\r\nHoldfast-Caller: two\r\n\r\n"},
+	} {
+		header := nats.Header{field: {"one", "two"}}
+		if c.other != "" {
+			header.Set(c.other, "1")
+		}
+		client := n.client(nats.UserInfo(c.user, ""))
+		if err := errors.Join(client.PublishMsg(&nats.Msg{Subject: c.subject, Header: header}), client.Flush()); err != nil {
+			t.Fatal(err)
+		}
+		if got := n.settle(); len(got) != 1 || got[0].header != c.want {
+			t.Errorf("%+v: the link got %+v", c, got)
+		}
+	}
+}

@@ -75,6 +75,7 @@ func (in *intake) markJob(m *Message, queues []byte) []byte {
 	if !natsheader.HasAck(m.Header) || bytes.HasPrefix(m.Reply, []byte(ackPrefix)) {
 		return queues
 	}
+	m.Header = rights.WithoutClaims(m.Header)
 	job := natsheader.Value(m.Header, natsheader.Ack)
 	if rest, user, found := cutLabel(queues, mayAckLabel); found {
 		rest, _, isMarked := cutLabel(rest, markedLabel)
@@ -96,7 +97,7 @@ func (in *intake) markJob(m *Message, queues []byte) []byte {
 		m.Reply = nil
 		// A message with this account's mark may be the original, which must not be stored without its ack.
 		if !bytes.HasPrefix(job, []byte(jobMark(in.local.Group))) {
-			m.Header = natsheader.WithoutAck(m.Header)
+			m.Header = natsheader.Without(m.Header, natsheader.Ack)
 			return rest
 		}
 	}

@@ -188,9 +188,12 @@ func (r *reader) cut() error {
 					continue
 				}
 				nameRequester(r.link.account, &op.message)
+				dropClaims(&op.message)
 				markCaller(&op.message, op.queues)
 			} else if isMarker(op.message.Subject) {
 				continue
+			} else {
+				dropClaims(&op.message)
 			}
 			if refuse {
 				r.refuse(op.message)

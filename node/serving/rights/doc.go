@@ -5,8 +5,8 @@
 //
 //	client ── permissions ── bus: names the caller ── origin: checks the table ── leader: checks the table and the owner
 //
-// The bus learns the caller from the connection, and puts its name first in the request's header ([Mark]). The mark only
-// ever takes rights away, so a client gains none by setting it. An admin who sets it appears under that name in an event.
+// The bus learns the caller from the connection, and puts its name first in the request's header ([Mark]). Before that, it
+// removes a client's own ([WithoutClaims]), so that no event names the wrong user.
 //
 // # The rule
 //

@@ -11,6 +11,15 @@ func Mark(block, caller []byte) []byte { return header.Prepend(block, callerFiel
 // Unmark returns a copy of a marked header without the caller.
 func Unmark(block []byte) []byte { return header.WithoutPrepended(block) }
 
+// WithoutClaims returns a client's header without the fields in which the client names a caller itself. It removes all of them,
+// because a later change of the header could bring any line to the place of the mark.
+func WithoutClaims(block []byte) []byte {
+	if len(block) == 0 || header.Index(block, callerField) < 0 {
+		return block
+	}
+	return header.Without(block, callerField)
+}
+
 // callerOf returns the name in a header, and false if the header has no mark.
 func callerOf(block []byte) (name []byte, marked bool) { return header.Prepended(block, callerField) }
 
