@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"holdfast/node"
 	"holdfast/test/servers"
@@ -146,6 +148,13 @@ func askMonitor(t *testing.T, monitor string) {
 			want = http.StatusForbidden
 		}
 		expect(route, want)
+	}
+	var status, events strings.Builder
+	if err := errors.Join(node.PrintStatus(&status, monitor, false), node.PrintEvents(&events, monitor, time.Time{}, false)); err != nil {
+		t.Error(err)
+	}
+	if strings.Contains(status.String(), "sudo holdfast status") != refused || strings.Contains(events.String(), "sudo holdfast events") != refused {
+		t.Errorf("uid %d reads:\n%s%s", os.Geteuid(), &status, &events)
 	}
 	decline := func(string) bool { return false }
 	remedy := fmt.Sprintf("only root and the node's own account (uid %d) may do this; the request came from uid %d: run the command again with sudo", serviceUID, otherUID)

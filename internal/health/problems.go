@@ -129,3 +129,11 @@ func CheckContainer(node string, problems []Problem) error {
 	return fmt.Errorf("%s needs the memory budget of its container's host, but from release 2.0 on the container's own limit sets the budget, "+
 		"so the cluster would refuse new data; upgrade only when this warning (%s) has ended: %s", node, ContainerMemory, problems[i].Sentence())
 }
+
+// DescribeKind returns a text for any kind of problem or event. It names nothing but the kind.
+func DescribeKind(kind string) string {
+	if title := TitleOf(kind); title != "" {
+		return title + " (" + kind + ")"
+	}
+	return kind
+}

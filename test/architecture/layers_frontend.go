@@ -44,7 +44,7 @@ var frontendLayers = map[string]layer{
 		"internal/host/shell", "internal/stan/stanmap", "internal/stan/stanpb", "node/machine", "node/serving/frontend", "internal/header", "internal/reserved",
 	}},
 	"internal/stan/stanpb":      {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
-	"node/status/monitor/stanz": {imports: []string{"internal/stan/stanmap", "node/machine", "node/stan"}},
+	"node/status/monitor/stanz": {imports: []string{"node/status/monitor", "internal/stan/stanmap", "node/machine", "node/stan"}},
 
 	jetStreamParts + "wire":    jetStreamPart(nil),
 	jetStreamParts + "window":  jetStreamPart(nil),

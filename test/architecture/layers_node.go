@@ -105,7 +105,7 @@ var nodeLayers = map[string]layer{
 		"internal/health", "internal/mqtt/mqttlog", "node/status/collect/streamstats", "node/status/collect/workmeter", "node/status/findings", "node/status/nodestatus", "node/machine",
 	}},
 	"node/status/internal/peeruid": {},
-	"node/status/monitor/stanz":    {imports: []string{"internal/stan/stanmap", "node/stan", "node/machine"}},
+	"node/status/monitor/stanz":    {imports: []string{"node/status/monitor", "internal/stan/stanmap", "node/stan", "node/machine"}},
 	"node/status/internal/statuspage": {imports: []string{
 		"internal/webpage", "node/status/collect/streamstats", "node/status/collect/history", "node/status/monitor",
 		"node/status/nodestatus",

@@ -2,6 +2,7 @@ package servers
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -66,6 +67,8 @@ type Member struct {
 
 	// MonitorTimeout bounds a request to the member's monitor; 0: 2 s.
 	MonitorTimeout time.Duration
+	// DialMonitor connects from the member's network namespace, because the monitor hides its texts from others; nil: it is ours.
+	DialMonitor func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // NewMember returns a member on a free loopback address, with a new folder below the cluster's. It is not listed yet.

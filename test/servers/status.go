@@ -63,11 +63,12 @@ func (m *Member) Status() (Status, error) {
 // defaultMonitorTimeout is short, so that a tool soon gives up on a node that it has frozen.
 const defaultMonitorTimeout = 2 * time.Second
 
-var monitorTransport = &http.Transport{DisableKeepAlives: true}
-
 // Fetch returns the status code and the body of a page. It cuts the body at 16 MiB.
 func Fetch(url string, timeout time.Duration) (code int, body []byte, err error) {
-	client := http.Client{Timeout: timeout, Transport: monitorTransport}
+	return fetch(&http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}, url)
+}
+
+func fetch(client *http.Client, url string) (code int, body []byte, err error) {
 	response, err := client.Get(url)
 	if err != nil {
 		return 0, nil, err
@@ -82,7 +83,8 @@ func (m *Member) MonitorURL(page string) string { return "http://" + m.Address(M
 
 // Get reads a page of the member's monitor, JSON, into what answer points to.
 func (m *Member) Get(page string, answer any) error {
-	code, body, err := Fetch(m.MonitorURL(page), cmp.Or(m.MonitorTimeout, defaultMonitorTimeout))
+	transport := &http.Transport{DisableKeepAlives: true, DialContext: m.DialMonitor}
+	code, body, err := fetch(&http.Client{Timeout: cmp.Or(m.MonitorTimeout, defaultMonitorTimeout), Transport: transport}, m.MonitorURL(page))
 	if err != nil {
 		return err
 	}

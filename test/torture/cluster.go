@@ -77,6 +77,7 @@ func newCluster(folder string, target *servers.Target, programs []string, size i
 		}
 		if c.network != nil {
 			n.place, n.Host, n.Port = c.network.hosts[i].place, c.network.hosts[i].address, firstPort
+			n.DialMonitor = c.network.hosts[i].dial
 			n.disk, err = newDisk(medium, inFiles)
 		} else {
 			err = n.ChooseLoopback()

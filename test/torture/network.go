@@ -1,12 +1,18 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
+	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"holdfast/test/servers"
 )
@@ -35,6 +41,22 @@ type host struct {
 	address string
 	mac     string
 	thread  int // of the place
+
+	namespace *os.File
+}
+
+// dial connects from the host. It takes a thread of its own, because that of the place may be running a command.
+func (h *host) dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		runtime.LockOSThread() // the thread ends with this goroutine
+		if err = unix.Setns(int(h.namespace.Fd()), unix.CLONE_NEWNET); err == nil {
+			conn, err = new(net.Dialer).DialContext(ctx, network, address)
+		}
+	}()
+	<-done
+	return conn, err
 }
 
 // direction is from whom to whom, by the numbers of the nodes.
@@ -65,7 +87,11 @@ func newNetwork(size int) (*network, error) {
 		h := &host{address: hostAddress(i), mac: fmt.Sprintf("02:00:00:00:07:%02x", i+1)}
 		h.place, err = servers.NewPlace(func() error {
 			h.thread = syscall.Gettid()
-			return syscall.Unshare(syscall.CLONE_NEWNET)
+			err := syscall.Unshare(syscall.CLONE_NEWNET)
+			if err == nil {
+				h.namespace, err = os.Open("/proc/thread-self/ns/net")
+			}
+			return err
 		})
 		if err != nil {
 			return nil, fmt.Errorf("make a network namespace: %w", err)
@@ -98,7 +124,7 @@ func newNetwork(size int) (*network, error) {
 func (w *network) end() error {
 	err := ipAll(servers.Here(), "link del hub")
 	for i, h := range w.hosts {
-		err = errors.Join(err, ipAll(servers.Here(), fmt.Sprintf("link del port%d", i+1)))
+		err = errors.Join(err, ipAll(servers.Here(), fmt.Sprintf("link del port%d", i+1)), h.namespace.Close())
 		h.place.End()
 	}
 	return err

@@ -111,7 +111,13 @@ export function alarmCards(status) {
 }
 
 /** @param {Status} status */
-export const showAlarms = (status) => update(find("#alarms"), ...alarmCards(status));
+function hiddenCard({ details_hidden: text, usage }) {
+  const other = usage?.http_address ? ", or log in to the console as an administrator" : "";
+  return !!text && h("article", "card alarm info", h("h3", "", "Details are hidden"), h("p", "", ...withButtons(sentence(text + other))));
+}
+
+/** @param {Status} status */
+export const showAlarms = (status) => update(find("#alarms"), ...alarmCards(status), hiddenCard(status));
 
 /**
  * Returns the IDs of the deployments that a site's members report, the oldest first.

@@ -31,6 +31,7 @@
  * @property {number} commit
  * @property {number} applied
  * @property {{state: string, title: string, troubles?: Record<string, string>}} verdict
+ * @property {string} [details_hidden]
  * @property {string} [waiting]
  * @property {string} [member_list_change]
  * @property {{ready: boolean, obstacle?: string}} [upgrade]

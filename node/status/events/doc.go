@@ -6,5 +6,6 @@
 //	merge.go    selects events, and adds the lists of several members
 //	join.go     when one line stands for the events of several members
 //	follow.go   finds the new events in each list
+//	public.go   the part of a list that anybody may see
 //	text.go     the lines of `holdfast events`
 package events

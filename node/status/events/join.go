@@ -44,8 +44,7 @@ func (e *Event) standsFor(other *Event) bool {
 	if !isAboutTheSame || e.Member == other.Member || slices.Contains(e.Also, other.Member) {
 		return false
 	}
-	// The subject of an alarm or a warning leaves out its figures, which may be each member's own.
-	if (e.Severity == health.Alarm || e.Severity == health.Warning) && e.Text != other.Text {
+	if e.comparedText() != other.comparedText() {
 		return false
 	}
 	if e.Time.Sub(other.Time).Abs() > together || e.Newest().Sub(other.Newest()).Abs() > together {
@@ -58,6 +57,14 @@ func (e *Event) standsFor(other *Event) bool {
 		return overlap >= max(a.length(), b.length())/2
 	}
 	return overlap >= 0
+}
+
+// comparedText is the text of an alarm or a warning, or else "". Their subjects leave out the figures, which may be each member's own.
+func (e *Event) comparedText() string {
+	if e.Severity == health.Alarm || e.Severity == health.Warning {
+		return e.Text
+	}
+	return ""
 }
 
 func (p Period) length() time.Duration { return p.Until.Sub(p.From) }

@@ -5,6 +5,10 @@
 //	GET, POST /found, /discard, ...   root and the node's own account, on this machine (operator.go)
 //	GET /definitions, /debug/pprof/   the same accounts (access.go has the check)
 //
+// Only those accounts see user names, client IDs, topics, the addresses of other machines, and the texts that may have any
+// of these. Others get what a list allows: [nodestatus.Public], events.List.Public, and that of natspages.go. The lists have the names
+// that the metrics have as labels, such as those of members, accounts, streams and consumers.
+//
 // The packages below this one add their routes through Options.Routes: metrics, statuspage and stanz.
 //
 // Health and status read only the node's [nodestatus.Board], so they respond even while the event loop

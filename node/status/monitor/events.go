@@ -8,8 +8,7 @@ import (
 	"holdfast/node/status/events"
 )
 
-// ServeEvents adds the routes of `holdfast events` and of the status page. They need no leader. Anybody may read them, because an
-// event says no more than /status did, except for the names of the keys and users that a reload has changed.
+// ServeEvents adds the routes of `holdfast events` and of the status page. They need no leader.
 func (m *Monitor) ServeEvents(gather func(context.Context, events.Query) events.List) {
 	serve := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		q, err := events.ParseQuery(r.URL.Query())
@@ -18,6 +17,9 @@ func (m *Monitor) ServeEvents(gather func(context.Context, events.Query) events.
 			return
 		}
 		list := gather(r.Context(), q)
+		if !IsOperator(r) {
+			list = list.Public(Alias, howToRun("events"))
+		}
 		if r.FormValue("merge") != "false" {
 			list = list.Merged()
 		}

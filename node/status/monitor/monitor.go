@@ -70,6 +70,7 @@ func Listen(opts Options) (*Monitor, error) {
 }
 
 // Handle adds a route for anybody who reaches the monitor. The pattern is that of http.ServeMux.
+// The handler must ask IsOperator before it shows a user name, a client ID, another machine's address or a topic.
 func (m *Monitor) Handle(pattern string, handler http.Handler) { m.mux.Handle(pattern, handler) }
 
 // HandleForOperator adds a route for root and the node's own account, on this machine.
@@ -83,12 +84,12 @@ func (m *Monitor) Addr() net.Addr { return m.address }
 // Close closes the listener and all connections.
 func (m *Monitor) Close() { m.server.Close() }
 
-func (m *Monitor) serveHealth(w http.ResponseWriter, _ *http.Request) {
+func (m *Monitor) serveHealth(w http.ResponseWriter, r *http.Request) {
 	status := m.board.Status()
 	if status == nil || !status.Serving {
 		reason := m.board.StartState()
 		if status != nil && status.Waiting != "" {
-			reason = status.Waiting
+			reason = StatusFor(r, status).Waiting
 		}
 		http.Error(w, "not serving: "+reason, http.StatusServiceUnavailable)
 		return
@@ -96,8 +97,8 @@ func (m *Monitor) serveHealth(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprintln(w, "ok")
 }
 
-func (m *Monitor) serveStatus(w http.ResponseWriter, _ *http.Request) {
-	status := m.board.Status()
+func (m *Monitor) serveStatus(w http.ResponseWriter, r *http.Request) {
+	status := StatusFor(r, m.board.Status())
 	if status == nil {
 		http.Error(w, m.board.StartState(), http.StatusServiceUnavailable)
 		return

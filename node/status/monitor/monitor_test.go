@@ -32,10 +32,21 @@ func TestHangingLoopIsNotHealthy(t *testing.T) {
 			m.board.Publish(&nodestatus.Status{Serving: true})
 			time.Sleep(silent) // on the test's virtual clock
 			response := httptest.NewRecorder()
-			m.serveHealth(response, nil)
+			m.serveHealth(response, httptest.NewRequest(http.MethodGet, "/healthz", nil))
 			if response.Code != want {
 				t.Errorf("silent for %v: %d %s", silent, response.Code, response.Body)
 			}
 		}
 	})
+}
+
+// The reason may have the address of another member.
+func TestAHealthCheckOfAnybodyGetsTheCodeWithoutTheReason(t *testing.T) {
+	m := &Monitor{board: nodestatus.NewBoard()}
+	m.board.Publish(&nodestatus.Status{Waiting: "n2 at 10.0.0.2 is down"})
+	response := httptest.NewRecorder()
+	m.serveHealth(response, httptest.NewRequest(http.MethodGet, "/healthz", nil))
+	if body := response.Body.String(); response.Code != http.StatusServiceUnavailable || strings.Contains(body, "10.0.0.2") || !strings.Contains(body, "holdfast status") {
+		t.Errorf("%d %s", response.Code, body)
+	}
 }

@@ -32,6 +32,8 @@ func RequestBridges(w io.Writer, monitor string, r bridge.Request) error {
 	}
 	if len(lines) == 0 {
 		lines = []string{"there are no bridges"}
+	} else if status.DetailsHidden != "" {
+		lines = append(lines, status.DetailsHidden)
 	}
 	_, err = fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return err

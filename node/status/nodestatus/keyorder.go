@@ -23,7 +23,7 @@ type BlockedKeysStatus struct {
 
 // OldestKeyStatus is the blocked key that the oldest message holds.
 type OldestKeyStatus struct {
-	// Key is always "". A key is a part of a subject, and anybody may read a Status.
+	// Key is always "". A key is a part of a subject, and a Status goes into bug reports.
 	Key      string    `json:"key"`
 	Sequence uint64    `json:"sequence"` // of the message that holds the key
 	Stored   time.Time `json:"stored"`   // the time of that message

@@ -67,7 +67,7 @@ type StreamLosses struct {
 	Sequences  []SequenceRange `json:"sequences"`
 	Incomplete bool            `json:"incomplete,omitempty"`
 	// Outdated counts how often a subject lost its newest message and kept an older one. Subjects has the
-	// first 16 of them, but not in a Status, which anybody may read and which goes into bug reports.
+	// first 16 of them, but not in a Status, which goes into bug reports.
 	Outdated uint64   `json:"outdated,omitempty"`
 	Subjects []string `json:"subjects,omitempty"`
 }

@@ -26,6 +26,8 @@ type Status struct {
 	Last    uint64 `json:"last"`
 	// Verdict sums up the other fields.
 	Verdict health.Verdict `json:"verdict,omitzero"`
+	// DetailsHidden is "" unless the reader is no operator; it then says how to see more. See Public.
+	DetailsHidden string `json:"details_hidden,omitempty"`
 	// Serving is true if clients of this node can use the JetStream API.
 	Serving bool `json:"serving"`
 	// Waiting gives the reason why the node waits and the remedy, or is "".

@@ -19,6 +19,7 @@ func (s *Status) String() string {
 	var b strings.Builder
 	b.WriteString(s.Verdict.Title + "\n")
 	s.describeProblems(&b)
+	b.WriteString(HiddenText(s))
 	s.describeUsage(&b)
 	s.describeLastBackup(&b, time.Now())
 	s.describeSpace(&b)

@@ -59,6 +59,9 @@ func UpgradeText(s *Status) string {
 		b.WriteString("this level is too old for this release, whose leader raises it without a question; `holdfast check` says what that changes\n")
 	}
 	b.WriteString(ConversionText(s))
+	if s.MQTTConversion != "" || s.Upgrade != nil && !s.Upgrade.Ready {
+		b.WriteString(HiddenText(s))
+	}
 	return b.String()
 }
 

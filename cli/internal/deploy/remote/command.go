@@ -25,13 +25,16 @@ type Command struct {
 
 	Zone string // the time zone of the command; "" for that of the machine
 
-	AsRoot     bool
+	AsRoot     bool // otherwise the command runs as root only if sudo needs no password for it
 	OnTerminal bool // the command gets the terminal of this process
 	NeverAsks  bool // ssh fails instead of asking for a password, or about a host key
 }
 
 // asRoot runs its arguments as root.
 const asRoot = `sh -c 'if [ "$(id -u)" = 0 ]; then exec "$@"; fi; exec sudo -n "$@"' sh `
+
+// asRootIfAllowed runs its arguments as root if it can, because the monitor hides names from other accounts.
+const asRootIfAllowed = `sh -c 'if [ "$(id -u)" != 0 ] && sudo -n env holdfast version </dev/null >/dev/null 2>&1; then exec sudo -n env "$@"; fi; exec "$@"' sh `
 
 // Run returns an UnreachableError if ssh has failed. The command may have run all the same.
 func (c Command) Run(ctx context.Context, arguments ...string) error {
@@ -45,6 +48,8 @@ func (c Command) Run(ctx context.Context, arguments ...string) error {
 	}
 	if c.AsRoot {
 		line = asRoot + line
+	} else {
+		line = asRootIfAllowed + line
 	}
 	for _, argument := range arguments {
 		line += " " + shell.Quote(argument)

@@ -45,12 +45,16 @@ func findMonitor(ctx context.Context, client *http.Client, addresses []string, c
 		var page struct {
 			ClusterID   string `json:"cluster_id"`
 			State, Role string
+			// Only Holdfast has this field. Its client IDs are then aliases, under which no client would find its durables.
+			DetailsHidden string `json:"details_hidden"`
 		}
 		switch err := m.get(ctx, "serverz", nil, &page); {
 		case err != nil:
 			failures = append(failures, err)
 		case page.ClusterID != clusterID:
 			failures = append(failures, fmt.Errorf("%s belongs to the cluster %q, not to %q", base.Redacted(), page.ClusterID, clusterID))
+		case page.DetailsHidden != "":
+			failures = append(failures, fmt.Errorf("%s hides the client IDs; run this command on that node's machine, with sudo", base.Redacted()))
 		case page.State == "FT_STANDBY":
 			failures = append(failures, fmt.Errorf("%s is a standby server; name the active one", base.Redacted()))
 		case page.State == "CLUSTERED" && page.Role != "Leader":

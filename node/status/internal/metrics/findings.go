@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"slices"
+	"strings"
 
 	"holdfast/node/status/findings"
 	"holdfast/node/status/nodestatus"
@@ -13,13 +14,14 @@ var (
 )
 
 // collectFindings leaves the names of ephemeral consumers out, because their series would have no bound over time.
+// It also leaves out those of NATS Streaming's subscriptions, which have client IDs in them.
 func collectFindings(to sink, s *nodestatus.Status) {
 	for _, kind := range findings.Kinds {
 		to.gauge(findingCount, float64(s.FindingCounts[kind]), kind)
 	}
 	seen := map[[5]string]bool{}
 	for _, f := range slices.Concat(s.Findings, s.LossFindings[:min(len(s.LossFindings), maxListed)]) {
-		if f.Ephemeral {
+		if f.Ephemeral || strings.HasPrefix(f.Consumer, "stan.") {
 			f.Consumer = ""
 		}
 		labels := [...]string{f.Kind, f.Account, f.Stream, f.Consumer, f.Member}

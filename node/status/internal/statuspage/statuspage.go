@@ -32,13 +32,13 @@ func Register(handle func(pattern string, handler http.Handler), sources Sources
 	})
 }
 
-func (s Sources) serveLive(w http.ResponseWriter, _ *http.Request) {
+func (s Sources) serveLive(w http.ResponseWriter, r *http.Request) {
 	live := struct {
 		Status   *nodestatus.Status `json:"status"`
 		Starting string             `json:"starting,omitempty"`
 		Points   []history.Point    `json:"points"`
 		Now      time.Time          `json:"now"` // the browser's clock may differ
-	}{Now: time.Now(), Status: s.Status(), Points: s.History.Seconds()}
+	}{Now: time.Now(), Status: monitor.StatusFor(r, s.Status()), Points: s.History.Seconds()}
 	if live.Status == nil {
 		live.Starting = s.StartState()
 	}

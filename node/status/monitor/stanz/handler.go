@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/stan/stanmap"
 	"holdfast/node/machine"
 	"holdfast/node/stan"
+	"holdfast/node/status/monitor"
 )
 
 // View is the state of a node. It is valid only during the call that gets it.
@@ -66,6 +67,10 @@ func (p *pages) handler(build page) http.HandlerFunc {
 		var missing string
 		var err error
 		query := parseQuery(r.URL.Query())
+		if query.isPublic = !monitor.IsOperator(r); query.isPublic && query.client != "" {
+			http.Error(w, hiddenDetails, http.StatusForbidden)
+			return
+		}
 		select {
 		case p.slots <- struct{}{}:
 			err = p.Inspect(ctx, func(view *View) { body, missing = build(view, query) })
@@ -95,6 +100,17 @@ type query struct {
 	client, channel string
 	subs            bool
 	offset, limit   int
+	isPublic        bool // the sender is no operator
+}
+
+const hiddenDetails = "client IDs and inboxes are hidden; to see them, ask on the node's machine, as root or as the node's account"
+
+// shown returns a client ID or an inbox as the sender may see it.
+func (q query) shown(name string) string {
+	if q.isPublic {
+		return monitor.Alias(name)
+	}
+	return name
 }
 
 func parseQuery(values url.Values) query {

@@ -18,6 +18,8 @@ type heading struct {
 	ClusterID string    `json:"cluster_id"`
 	ServerID  string    `json:"server_id"`
 	Now       time.Time `json:"now"`
+
+	DetailsHidden string `json:"details_hidden,omitempty"`
 }
 
 type totals struct {
@@ -109,8 +111,12 @@ type subscription struct {
 	IsStalled    bool   `json:"is_stalled"`
 }
 
-func (p *pages) heading(view *View) heading {
-	return heading{ClusterID: p.Settings.ClusterID, ServerID: view.ServerID, Now: time.Now()}
+func (p *pages) heading(view *View, q query) heading {
+	h := heading{ClusterID: p.Settings.ClusterID, ServerID: view.ServerID, Now: time.Now()}
+	if q.isPublic {
+		h.DetailsHidden = hiddenDetails
+	}
+	return h
 }
 
 func totalsOf(channels []*machine.StanChannel) (t totals) {
@@ -122,10 +128,10 @@ func totalsOf(channels []*machine.StanChannel) (t totals) {
 	return t
 }
 
-func (p *pages) serverz(view *View, _ query) (any, string) {
+func (p *pages) serverz(view *View, q query) (any, string) {
 	channels := view.Registry.Channels()
 	page := &serverPage{
-		heading: p.heading(view), Version: p.Version, Go: runtime.Version(), State: "STANDALONE",
+		heading: p.heading(view, q), Version: p.Version, Go: runtime.Version(), State: "STANDALONE",
 		Start: p.started, Uptime: uptime(time.Since(p.started)),
 		Clients: view.Registry.ClientCount(), Channels: len(channels), totals: totalsOf(channels),
 		InMsgs: view.Traffic.InMsgs, InBytes: view.Traffic.InBytes, OutMsgs: view.Traffic.OutMsgs, OutBytes: view.Traffic.OutBytes,
@@ -163,9 +169,12 @@ func uptime(d time.Duration) string {
 	return fmt.Sprintf("%dd%dh%dm%ds", d/day, d%day/time.Hour, d%time.Hour/time.Minute, d%time.Minute/time.Second)
 }
 
-func (p *pages) storez(view *View, _ query) (any, string) {
-	page := &storePage{heading: p.heading(view), Type: "FILE", totals: totalsOf(view.Registry.Channels())}
+func (p *pages) storez(view *View, q query) (any, string) {
+	page := &storePage{heading: p.heading(view, q), Type: "FILE", totals: totalsOf(view.Registry.Channels())}
 	page.Limits.MaxChannels, page.Limits.Limits = p.Settings.MaxChannels, p.Settings.Limits
+	if q.isPublic { // the patterns are subjects
+		return page, ""
+	}
 	page.Limits.Channels = make(map[string]stanmap.Limits)
 	for pattern := range p.Settings.Channels {
 		page.Limits.Channels[pattern] = p.Settings.LimitsOf(pattern)
@@ -181,7 +190,7 @@ func (p *pages) clientsz(view *View, q query) (any, string) {
 		return nil, fmt.Sprintf("Client %s not found", q.client)
 	}
 	all := view.Registry.Clients()
-	page := &clientsPage{heading: p.heading(view), Clients: []*client{}}
+	page := &clientsPage{heading: p.heading(view, q), Clients: []*client{}}
 	for _, c := range window(all, q) {
 		page.Clients = append(page.Clients, p.client(c, q))
 	}
@@ -190,12 +199,12 @@ func (p *pages) clientsz(view *View, q query) (any, string) {
 }
 
 func (p *pages) client(c *machine.StanClient, q query) *client {
-	described := &client{ID: c.ID, HBInbox: c.HeartbeatInbox, SubsCount: len(c.Subscriptions)}
+	described := &client{ID: q.shown(c.ID), HBInbox: q.shown(c.HeartbeatInbox), SubsCount: len(c.Subscriptions)}
 	if q.subs {
 		described.Subscriptions = make(map[string][]*subscription)
 		for _, s := range c.Subscriptions {
 			name := s.Group.Channel.Name
-			described.Subscriptions[name] = append(described.Subscriptions[name], p.subscription(s))
+			described.Subscriptions[name] = append(described.Subscriptions[name], p.subscription(s, q))
 		}
 	}
 	return described
@@ -210,7 +219,7 @@ func (p *pages) channelsz(view *View, q query) (any, string) {
 	}
 	all := view.Registry.Channels()
 	shown := window(all, q)
-	page := &channelsPage{heading: p.heading(view), paging: paging{Offset: q.offset, Limit: q.limit, Count: len(shown), Total: len(all)}}
+	page := &channelsPage{heading: p.heading(view, q), paging: paging{Offset: q.offset, Limit: q.limit, Count: len(shown), Total: len(all)}}
 	for _, c := range shown {
 		if q.subs {
 			page.Channels = append(page.Channels, p.channel(c, q))
@@ -229,26 +238,26 @@ func (p *pages) channel(c *machine.StanChannel, q query) *channel {
 	}
 	for _, g := range c.Groups {
 		if len(g.Subscriptions) == 0 {
-			described.Subscriptions = append(described.Subscriptions, closedDurable(g))
+			described.Subscriptions = append(described.Subscriptions, closedDurable(g, q))
 		}
 		for _, s := range g.Subscriptions {
-			described.Subscriptions = append(described.Subscriptions, p.subscription(s))
+			described.Subscriptions = append(described.Subscriptions, p.subscription(s, q))
 		}
 	}
 	return described
 }
 
-func (p *pages) subscription(s *machine.StanSubscription) *subscription {
+func (p *pages) subscription(s *machine.StanSubscription, q query) *subscription {
 	described := named(s.Group)
-	described.ClientID, described.Inbox, described.AckInbox = s.ClientID, s.Inbox, stan.AckInbox(p.Settings.ClusterID, s.Serial)
+	described.ClientID, described.Inbox, described.AckInbox = q.shown(s.ClientID), q.shown(s.Inbox), q.shown(stan.AckInbox(p.Settings.ClusterID, s.Serial))
 	described.MaxInflight, described.AckWait = s.MaxInFlight, int(s.AckWait/time.Second)
 	described.LastSent, described.PendingCount, described.IsStalled = s.LastSent, s.Pending, s.Pending >= s.MaxInFlight
 	return described
 }
 
-func closedDurable(g *machine.StanGroup) *subscription {
+func closedDurable(g *machine.StanGroup, q query) *subscription {
 	described := named(g)
-	described.ClientID, described.Inbox, described.IsOffline = g.Former.ClientID, g.Former.Inbox, true
+	described.ClientID, described.Inbox, described.IsOffline = q.shown(g.Former.ClientID), q.shown(g.Former.Inbox), true
 	described.MaxInflight, described.AckWait = g.Former.MaxInFlight, int(g.Former.AckWait/time.Second)
 	described.LastSent, described.PendingCount = g.LastSent, g.Pending()
 	return described
