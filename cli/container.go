@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/internal/host/container"
+	"holdfast/internal/host/shell"
 	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 	"holdfast/internal/natsfile"
@@ -33,11 +34,8 @@ const imageCommandName = "nats-server"
 
 const mosquittoCommandName = "mosquitto"
 
-// The places of the other images' configurations. They are variables for the tests.
-var (
-	natsImageFiles     = []string{"/nats-server.conf", "/etc/nats/nats-server.conf"}
-	mosquittoImageFile = "/mosquitto/config/mosquitto.conf"
-)
+// natsImageFiles are the places of that image's configuration. It is a variable for the tests.
+var natsImageFiles = []string{"/nats-server.conf", "/etc/nats/nats-server.conf"}
 
 // isForOtherImage reports whether a command line is meant for nats-server or Mosquitto.
 func isForOtherImage(args []string) bool {
@@ -64,6 +62,9 @@ func imageCommand(args []string) *cobra.Command {
 		if overrides.Store != "" {
 			// The record then lies beside the store. In another volume it would outlast the store, and the node would wait for its data.
 			os.Setenv("STATE_DIRECTORY", overrides.Store)
+		}
+		if err := checkUnusedMosquittoFile(overrides, cmd.ErrOrStderr()); err != nil {
+			return err
 		}
 		return loadAndRun(cmd.ErrOrStderr(), unit.ConfigFile, overrides)
 	}
@@ -108,7 +109,7 @@ func parseMosquittoFlags(args []string) (*imageFlags, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; in this image, mosquitto takes only -c FILE and -v, so put other settings into that file", err)
 	}
-	f.mosquittoFile = cmp.Or(f.mosquittoFile, mosquittoImageFile)
+	f.mosquittoFile = cmp.Or(f.mosquittoFile, container.MosquittoFile())
 	return f, nil
 }
 
@@ -177,12 +178,12 @@ func (f *imageFlags) overrides(warnings io.Writer) (o config.Overrides, err erro
 			fmt.Fprintf(warnings, "warning: the node lacks nats-server's streams; `holdfast migrate --from-store %s` copies them\n", dir)
 		}
 	}
-	o.Mosquitto, err = f.chooseMosquittoFile(own.MQTT.Include, warnings)
+	o.Mosquitto, err = f.chooseMosquittoFile(own.MQTT.Include)
 	if err != nil {
 		return o, err
 	}
 	if o.Mosquitto != "" {
-		fmt.Fprintf(warnings, "using %s; the data is in %s, and not in /mosquitto/data\n", o.Mosquitto, cmp.Or(o.Store, own.Store))
+		fmt.Fprintf(warnings, "using %s\n", o.Mosquitto)
 	}
 	o.NoMQTTListen = o.Mosquitto != "" || file.MQTT.Port != 0
 	o.NATSInclude = f.file
@@ -193,7 +194,7 @@ func (f *imageFlags) overrides(warnings io.Writer) (o config.Overrides, err erro
 }
 
 // chooseMosquittoFile takes the mqtt.include of the image's configuration. It returns "" if no other file applies.
-func (f *imageFlags) chooseMosquittoFile(included string, warnings io.Writer) (string, error) {
+func (f *imageFlags) chooseMosquittoFile(included string) (string, error) {
 	switch {
 	case included != "" && f.mosquittoFile != "" && !sitepath.Same(included, f.mosquittoFile):
 		return "", fmt.Errorf("%s sets mqtt.include, so %s cannot apply; remove one of them", unit.ConfigFile, f.mosquittoFile)
@@ -203,13 +204,33 @@ func (f *imageFlags) chooseMosquittoFile(included string, warnings io.Writer) (s
 		return f.mosquittoFile, nil
 	}
 	// A file in an unreadable directory must stop the start, or every device would get in without a password.
-	if _, err := os.Lstat(mosquittoImageFile); !errors.Is(err, os.ErrNotExist) {
-		return mosquittoImageFile, nil
-	}
-	if others, _ := filepath.Glob(filepath.Join(filepath.Dir(mosquittoImageFile), "*.conf")); len(others) > 0 {
-		fmt.Fprintf(warnings, "warning: the logins and rights of %s do not apply; give the container the command `mosquitto -c FILE`\n", others[0])
+	if _, err := os.Lstat(container.MosquittoFile()); !errors.Is(err, os.ErrNotExist) {
+		return container.MosquittoFile(), nil
 	}
 	return "", nil
+}
+
+// checkUnusedMosquittoFile stops a node that would admit anybody, although its operator has mounted a file of Mosquitto.
+func checkUnusedMosquittoFile(overrides config.Overrides, warnings io.Writer) error {
+	file := container.OtherMosquittoFile()
+	if file == "" {
+		return nil
+	}
+	cfg, err := config.Load(unit.ConfigFile, overrides)
+	if err != nil || cfg.MQTT.Include != "" {
+		return nil // the start reports the error
+	}
+	unused := fmt.Sprintf("the logins and rights of %s do not apply", file)
+	remedy := fmt.Sprintf("give the container the command `mosquitto -c %s`", shell.Path(file))
+	isOpen, err := node.AdmitsAnybody(cfg)
+	switch {
+	case err != nil:
+		return err
+	case isOpen:
+		return fmt.Errorf("%s, so anybody could connect; %s, or do not mount that file", unused, remedy)
+	}
+	fmt.Fprintf(warnings, "warning: %s; %s\n", unused, remedy)
+	return nil
 }
 
 func readNATSFile(path string) (*server.Options, error) {

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,12 +19,15 @@ import (
 
 // inImage gives the test the image's configuration, and places of its own for the files of the other images.
 func inImage(t *testing.T) {
-	own, ofNATS, ofMosquitto := unit.ConfigFile, natsImageFiles, mosquittoImageFile
-	t.Cleanup(func() { unit.ConfigFile, natsImageFiles, mosquittoImageFile = own, ofNATS, ofMosquitto })
+	own, state, ofNATS, root := unit.ConfigFile, unit.StateDirectory, natsImageFiles, container.Root
+	t.Cleanup(func() {
+		unit.ConfigFile, unit.StateDirectory, natsImageFiles, container.Root = own, state, ofNATS, root
+	})
 	dir := t.TempDir()
 	unit.ConfigFile = sure(filepath.Abs("../packaging/container.toml"))
 	natsImageFiles = []string{filepath.Join(dir, "nats-server.conf")}
-	mosquittoImageFile = filepath.Join(dir, "mosquitto.conf")
+	container.Root, unit.StateDirectory = dir, filepath.Join(dir, "state")
+	equal(t, "the error of mkdir", os.MkdirAll(filepath.Dir(container.MosquittoFile()), 0o700), nil)
 	t.Setenv(container.Variable, "1")
 	t.Setenv("TMPDIR", dir)
 	t.Setenv("STATE_DIRECTORY", filepath.Join(dir, "state"))
@@ -49,7 +53,7 @@ func TestTheImageTakesTheArgumentsAndFilesOfOtherImages(t *testing.T) {
 	equal(t, "flags and a file", ports("-p 5000 -m 9000 --auth t -config "+natsImageFiles[0]), "[5000 9000 ]")
 	equal(t, "the store", imageOverrides("nats-server").Store, "/data/holdfast")
 
-	writeFile(t, mosquittoImageFile, "listener 1883\n")
+	writeFile(t, container.MosquittoFile(), "listener 1883\n")
 	equal(t, "with Mosquitto's file", ports("-js"), "[4222 8222 ]")
 	expect(t, "--routes x", exitFailed, "-routes", "runs one node")
 	expect(t, "--pass x", exitFailed, "--pass needs --user")
@@ -58,17 +62,13 @@ func TestTheImageTakesTheArgumentsAndFilesOfOtherImages(t *testing.T) {
 
 func TestTheImageRunsTheFileOfMosquittosCommandOrFails(t *testing.T) {
 	inImage(t)
-	file := writeFile(t, filepath.Join(filepath.Dir(mosquittoImageFile), "plant.conf"), "listener 1883\n")
+	file := writeFile(t, filepath.Join(filepath.Dir(container.MosquittoFile()), "plant.conf"), "listener 1883\n")
 	overrides := imageOverrides("/usr/sbin/mosquitto", "-v", "-c", file)
 	equal(t, "the overrides", overrides, config.Overrides{Mosquitto: file, NoMQTTListen: true, LogLevel: "debug"})
-	expect(t, "mosquitto", exitFailed, mosquittoImageFile, "no such file")
+	expect(t, "mosquitto", exitFailed, container.MosquittoFile(), "no such file")
 	expect(t, "mosquitto -c "+file+".absent", exitFailed, "plant.conf.absent")
 	expect(t, "mosquitto "+file, exitFailed, "takes only -c FILE")
 	expect(t, "mosquitto -p 1884", exitFailed, "takes only -c FILE")
-
-	var warnings strings.Builder
-	sure(new(imageFlags).overrides(&warnings))
-	equal(t, "a warning without the command", strings.Contains(warnings.String(), file+" do not apply"), true)
 
 	unit.ConfigFile = writeFile(t, "holdfast.toml", "mqtt.include = 'other.conf'\n")
 	expect(t, "mosquitto -c "+file, exitFailed, "sets mqtt.include")
@@ -96,4 +96,48 @@ func TestTheImageIsReadyWhenItSaysSoAndKeepsItsLoginInAReload(t *testing.T) {
 	conn := sure(nats.Connect(n.ClientURL(), nats.UserInfo("7", password), nats.Timeout(servers.Timeout)))
 	defer conn.Close()
 	equal(t, "the limit of the file", conn.MaxPayload(), 4096)
+}
+
+func TestTheImageDoesNotAdmitAnybodyBesideAnUnusedFileOfMosquitto(t *testing.T) {
+	inImage(t)
+	file := writeFile(t, filepath.Join(filepath.Dir(container.MosquittoFile()), "plant.conf"), "listener 1883\n")
+	var warnings strings.Builder
+	check := func(args ...string) string {
+		return fmt.Sprint(checkUnusedMosquittoFile(imageOverrides(args...), &warnings))
+	}
+	onlySystem := writeFile(t, "nats.conf", "accounts { SYS { users: [{user: a, password: b}] } }\nsystem_account: SYS")
+	for _, args := range [][]string{{"nats-server"}, {"-js"}, {"-c", onlySystem}} {
+		if got := check(args...); !strings.Contains(got, "anybody could connect; give the container the command `mosquitto -c "+file+"`") {
+			t.Errorf("%q: %s", args, got)
+		}
+	}
+	equal(t, "with the command", check("mosquitto", "-c", file)+warnings.String(), "<nil>")
+	equal(t, "with a login", check("--user", "a", "--pass", "b"), "<nil>")
+	equal(t, "its warning", strings.Contains(warnings.String(), file+" do not apply"), true)
+}
+
+func TestAllCommandsOfTheImageFindTheStoreAtMosquittosLocation(t *testing.T) {
+	inImage(t)
+	t.Setenv("STATE_DIRECTORY", "")
+	location := filepath.Join(container.Root, "mounted")
+	store := filepath.Join(location, "holdfast")
+	equal(t, "the error of mkdir", os.MkdirAll(store+unit.RecordSuffix, 0o700), nil)
+	writeFile(t, container.MosquittoFile(), "listener 1883\npersistence_location "+location+"/\n")
+
+	started := sure(config.Load(unit.ConfigFile, imageOverrides("nats-server")))
+	file, overrides := started.Origin()
+	for name, cfg := range map[string]*config.Config{
+		"a start": started, "a reload": sure(started.Reread()), "a check": sure(config.Load(file, overrides)), "verify": sure(config.Peek(unit.ConfigFile, "store")),
+	} {
+		equal(t, "the store of "+name, cfg.Store, store)
+		equal(t, "the record of "+name, cfg.RecordFile(), store+unit.RecordSuffix+"/record")
+	}
+
+	equal(t, "the error of mkdir", os.MkdirAll(unit.StateDirectory+unit.RecordSuffix, 0o700), nil)
+	_, err := config.Load(unit.ConfigFile, imageOverrides("nats-server"))
+	equal(t, "a start with two stores fails", strings.Contains(fmt.Sprint(err), "have a store"), true)
+	expect(t, "verify -c "+unit.ConfigFile, exitFailed, "have a store")
+
+	unit.ConfigFile = writeFile(t, "holdfast.toml", "store = '/named'\n")
+	equal(t, "a configured store", sure(config.Peek(unit.ConfigFile, "store")).Store, "/named")
 }

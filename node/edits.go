@@ -8,6 +8,7 @@ import (
 	"holdfast/internal/forecast"
 	"holdfast/node/config"
 	"holdfast/node/edits"
+	"holdfast/node/embedding/natsembed"
 	"holdfast/node/process/impact"
 	"holdfast/node/recovery/recorder"
 	"holdfast/node/status/monitorclient"
@@ -51,6 +52,9 @@ func Compare(monitor string, cfg *config.Config) (refused HarmError, others []fo
 	refused, others = verdict.Refused()
 	return refused, others, err
 }
+
+// AdmitsAnybody reports whether a client of a checked configuration needs no login.
+func AdmitsAnybody(cfg *config.Config) (bool, error) { return natsembed.AdmitsAnybody(cfg) }
 
 // DescribePlaces says whether the service can keep data at some paths of this machine.
 func DescribePlaces(paths []string) map[string]forecast.Place { return impact.Places(paths, true) }

@@ -40,10 +40,10 @@ func advised(err error, name string) error {
 	case errors.Is(err, syscall.EACCES) && errors.As(err, new(*net.OpError)):
 		return fmt.Errorf("%w: a port below 1024 needs the capability CAP_NET_BIND_SERVICE; see \"A port below 1024\" in docs/operate/service.md", err)
 	case errors.Is(err, syscall.EACCES) && container.IsInside():
-		return fmt.Errorf("%w; the container runs as uid %d, and keeps its data below /var/lib: mount a named volume there, "+
-			"or give the mounted files to that uid, or run the container as their owner with --user", err, os.Geteuid())
+		return fmt.Errorf("%w; the container runs as uid %d: keep its data in a named volume, "+
+			"or give the mounted files to that uid with `chown -R`, or run the container as their owner with --user", err, os.Geteuid())
 	case errors.Is(err, syscall.EROFS) && container.IsInside():
-		return fmt.Errorf("%w; the container keeps its data below /var/lib: mount a writable volume there", err)
+		return fmt.Errorf("%w; the container must write its store: mount a volume there, without :ro", err)
 	case errors.Is(err, syscall.EROFS):
 		return fmt.Errorf("%w: the kernel remounts a disk read-only after errors, so check the kernel log; as a service, holdfast may write only below /var/lib/holdfast: mount the disk there, or add ReadWritePaths=-DIR with `systemctl edit holdfast`", err)
 	case errors.Is(err, wal.ErrNoResources): // it names its remedy, and the disk is not full

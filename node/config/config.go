@@ -309,6 +309,7 @@ func (c *Config) complete() {
 	fill := func(target *string, value string) { *target = cmp.Or(*target, value) }
 	if c.Store == "" {
 		c.Store = c.source.defaultStore()
+		c.chooseStoreInImage()
 	}
 	fill(&c.NATS.Listen, DefaultListen)
 	if c.Monitor.Listen == "" {

@@ -59,6 +59,7 @@ type source struct {
 	problems   []keyProblem      // with the values
 	notes      []Problem
 	strayStore string     // see defaultStore
+	imageStore string     // see chooseStoreInImage
 	listeners  []listener // those of further checks
 }
 

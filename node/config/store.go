@@ -6,8 +6,10 @@ import (
 	"path/filepath"
 	"strings"
 
+	"holdfast/internal/host/container"
 	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
+	"holdfast/internal/mosquitto/conf"
 )
 
 // stateDirectory returns the directory that systemd makes for the service, or "". systemd tells only the
@@ -15,7 +17,7 @@ import (
 func (s *source) stateDirectory() string {
 	first, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":") // systemd separates several paths by colons
 	if first == "" && unit.Reads(s.file) {
-		return unit.StateDirectory
+		return cmp.Or(s.imageStore, unit.StateDirectory)
 	}
 	return first
 }
@@ -33,6 +35,39 @@ func (s *source) defaultStore() string {
 	s.warn("store", "store is not set, and %s exists, so this command uses it; the service uses %s; set store to the directory with your data",
 		s.strayStore, unit.StateDirectory)
 	return DefaultStore
+}
+
+// chooseStoreInImage lets the default store of the container image follow the mount for Mosquitto's data. The record follows the store.
+// Every command reads the configuration, so all choose alike.
+func (c *Config) chooseStoreInImage() {
+	s := &c.source
+	if !container.IsInside() || c.Store != unit.StateDirectory || os.Getenv("STATE_DIRECTORY") != "" {
+		return
+	}
+	store, warning, err := container.ChooseStore(persistenceLocation(c.MQTT.Include))
+	if err != nil {
+		s.complain("store", "%v", err)
+		return
+	}
+	if warning != "" {
+		s.warn("store", "%s", warning)
+	}
+	c.Store, s.imageStore = store, store
+}
+
+// persistenceLocation takes mqtt.include. Without that, it reads the mounted file, because only a start has it on its command line.
+func persistenceLocation(file string) string {
+	if file == "" && sitepath.Exists(container.MosquittoFile()) {
+		file = container.MosquittoFile()
+	}
+	if file == "" {
+		file = container.OtherMosquittoFile()
+	}
+	if file == "" {
+		return ""
+	}
+	parsed, _ := conf.Parse(file, &mosquittoFiles{source: &source{}, main: sitepath.Root(file)}) // readMosquitto reports the problems
+	return parsed.DataDirectory
 }
 
 // checkStoreIsClear keeps a command from working on one store while the operator means the other.

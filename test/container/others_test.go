@@ -47,6 +47,11 @@ func TestTheImageStandsInForThatOfMosquitto(t *testing.T) {
 	h.sh(h.block("In place of the `eclipse-mosquitto` image", "migrate"))
 	mqttclient.Connect(t, h.address(1883), mqttclient.Options{ID: "reader"}).Subscribes(1, "state/#").Gets("state/door shut")
 
+	h.sh(`podman rm --force --volumes holdfast
+		podman run -d --name holdfast -v "$PWD/mosquitto:/mosquitto" -p 127.0.0.1::1883 ` + image + `
+		podman exec holdfast holdfast health --wait 30s`)
+	mqttclient.Connect(t, h.address(1883), mqttclient.Options{ID: "reader"}).Subscribes(1, "state/#").Gets("state/door shut")
+
 	h.sh(`podman rm --force holdfast
 		podman run -d --name holdfast -p 127.0.0.1::1883 ` + image + ` mosquitto -c /mosquitto-no-auth.conf
 		until podman logs holdfast 2>&1 | grep -q 'mosquitto version 2.0.18 running'; do sleep 0.1; done`)

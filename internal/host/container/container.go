@@ -1,4 +1,5 @@
-// Package container tells whether the process runs in Holdfast's container image.
+// Package container tells whether the process runs in Holdfast's container image. It also knows the places at which users of
+// the image eclipse-mosquitto mount their files (mosquitto.go) and their data (store.go).
 package container
 
 import "os"

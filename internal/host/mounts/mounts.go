@@ -133,6 +133,13 @@ func Of(path string) string {
 	return path
 }
 
+// PointOf returns the mount point of an absolute path, and the nearest directory that exists. Unlike Of, it tells two mounts of
+// one file system apart. The point is "" without /proc.
+func PointOf(path string) (point, existing string) {
+	m, existing := mountOf(Resolve(path))
+	return m.point, existing
+}
+
 // Erased are the directories that the system empties: at a boot, by age, at a logout, or when the service stops.
 var Erased = []string{"/tmp", "/var/tmp", "/dev/shm", "/run/user"}
 

@@ -71,6 +71,8 @@ type Config struct {
 	Limits    Limits
 	// Database is the path of mosquitto.db as the file has it, so it may be relative. It is "" without `persistence true`.
 	Database string
+	// DataDirectory is persistence_location, or "". It may be relative.
+	DataDirectory string
 	// SQLite is the line that loads the plugin with which Mosquitto 2.1 keeps its data in SQLite. Database is then "".
 	SQLite Line
 	// SessionExpiry is persistent_client_expiration, or 0.

@@ -63,6 +63,9 @@ func rootFiles(binary string) ([]file, error) {
 		{name: "etc/ssl/certs/ca-certificates.crt", mode: 0o644, content: publicAuthorities()},
 		// Users of the image eclipse-mosquitto name this file in their command.
 		{name: "mosquitto-no-auth.conf", mode: 0o644, content: []byte("listener 1883\nallow_anonymous true\n")},
+		// It is no volume of the image, because a new store would prefer such an unnamed volume to one that the user mounts at /var/lib.
+		{name: "mosquitto/", mode: 0o755, owner: account},
+		{name: "mosquitto/data/", mode: 0o755, owner: account},
 		{name: "tmp/", mode: 0o1777},
 		{name: "usr/", mode: 0o755},
 		{name: "usr/local/", mode: 0o755},
