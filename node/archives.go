@@ -69,7 +69,7 @@ func (n *Node) openArchives() {
 	if cfg == nil {
 		return
 	}
-	common := archive.Options{Cluster: n.config.Cluster.Name, Interval: cfg.Interval, Keep: cfg.Keep, Source: n.beginBackup}
+	common := archive.Options{Cluster: n.config.Cluster.Name, Interval: cfg.Interval, Keep: cfg.Keep, Source: n.beginBase}
 	common.RecentBytes = buffers.ArchiveTail.Of(host.UsableMemory())
 	if cfg.Dir != "" {
 		opt := common

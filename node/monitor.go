@@ -65,13 +65,22 @@ func (n *Node) addRoutes(monitor *monitor.Monitor) {
 	monitor.HandleForOperator("POST "+backup.Path, backups)
 }
 
-// beginBackup implements backup.Source on the loop.
+// beginBackup implements backup.Source for an operator.
 func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backup.Snapshot, error) {
+	return n.beginSnapshot(ctx, &member.Backup{Failed: abort, FinishesErasures: true})
+}
+
+// beginBase implements backup.Source for an archive. That has the erased messages in its log anyway, and must not wait.
+func (n *Node) beginBase(ctx context.Context, abort func(cause error)) (*backup.Snapshot, error) {
+	return n.beginSnapshot(ctx, &member.Backup{Failed: abort})
+}
+
+// beginSnapshot completes a request, and waits until the loop has carried it out.
+func (n *Node) beginSnapshot(ctx context.Context, request *member.Backup) (*backup.Snapshot, error) {
 	if n.board.Status() == nil { // the store is still being opened, and no event loop runs
 		return nil, errors.New(n.board.StartState())
 	}
 	ready := make(chan *backup.Snapshot, 1)
-	request := &member.Backup{Failed: abort}
 	end := func() { n.mail.call(func() { n.member.EndBackup(request) }) }
 	request.Ready = func(export *wal.Export, index uint64) {
 		_, bytes := export.Progress()
@@ -81,7 +90,8 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 		foundings := slices.Clone(n.member.Local().Foundings)
 		ready <- &backup.Snapshot{
 			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: began, Index: index, Bytes: bytes,
-				Level: export.Level(), Contents: contents},
+				Level: export.Level(), Contents: contents, HasErased: request.Erasures.Finished < request.Erasures.Due},
+			Erasures: request.Erasures.All, FinishedErasures: request.Erasures.Finished,
 			Next: backup.AwaitRepairs(ctx, export, n.mayOmit(index)), LastIndex: n.member.Store().Last, Release: end,
 			Select: export.Select, Store: n.member.Store(), Split: export.Split, LogTime: n.member.LogTime(), DateOffset: n.dateOffset(),
 			Lacks: n.record.BackupWitness(n.member), Foundings: foundings,

@@ -4,6 +4,7 @@ package feature
 func Effects() []string {
 	return []string{
 		"stores and backups get the formats of release 2.0",
+		"a delete that asks for an erase removes the message's bytes from the log and from new backups",
 		"a failed upload of an object leaves its old version in place",
 	}
 }

@@ -107,4 +107,5 @@ const (
 // Level 12 came with release 2.0.
 const (
 	WholeObjects = 12 // command: the description of an object whose chunks are missing replaces no stored one
+	Erasures     = 12 // checkpoint and frame: compaction rewrites the entry of a message whose delete asks for an erasure
 )

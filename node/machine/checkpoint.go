@@ -200,6 +200,8 @@ func (m *Machine) checkpointChanges() {
 	m.gaps.Checkpoint(m.saved(0))
 	m.cleared.Checkpoint(m.saved(0))
 	m.declared.Checkpoint(m.saved(0))
+	m.SweepErasures()
+	m.erasures.Checkpoint(m.saved(0))
 	m.space.Checkpoint(m.checkpoints)
 	m.memory.measureEntries(&m.space)
 	m.changes = changes{}

@@ -96,7 +96,9 @@ func (m *Machine) applyMove(index uint64, data []byte, out *Results) error {
 	out.reset(index, m.now, m.Date(m.now))
 	out.Slots = append(out.Slots, Result{})
 	mover := msgstore.NewMover(index, len(data))
+	carried := uint64(0)
 	err := command.EachMoved(data, func(from command.MovedFrom, offset uint32, raw []byte, message *Message) {
+		carried++
 		if s := m.byID[message.Stream]; s != nil && mover.Move(&s.messages, from, message.Subject, offset, uint32(len(raw))) {
 			s.touch()
 			out.Slots[0].Seq++
@@ -106,6 +108,7 @@ func (m *Machine) applyMove(index uint64, data []byte, out *Results) error {
 		return fmt.Errorf("apply entry %d: %w", index, err)
 	}
 	mover.Finish()
+	m.erasures.Moved(index, m.isLive(index), out.Slots[0].Seq < carried)
 	m.applied, m.out = index, nil
 	m.space.Applied(index, len(data))
 	m.memory.update()

@@ -60,6 +60,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"shared queues of MQTT", checkpoint.QueuesVersion, everySharedQueueFormat(t), "11 5bb84d63", raise},
 		{"replays and sweeps of MQTT", checkpoint.SweepsVersion, everyFleetFormat(t), "12 6143513f", raise},
 		{"notices for MQTT sessions", checkpoint.Version, everySessionNotice(t), "13 eeec0f6d", raise},
+		{"erasures", feature.Erasures, everyErasureValue(t), "12 1dfb2ac5", raise},
 		{"losses of consumers", checkpoint.LossVersion, everyLossCount(t), "8 6801c022", raise},
 	} {
 		if sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written)); sum != format.want {

@@ -49,6 +49,7 @@ type Machine struct {
 	byID      map[Incarnation]*Stream
 	consumers map[Incarnation]*Consumer
 	space     logspace.Table
+	erasures  logspace.Erasures
 	shared    msgstore.Shared
 	expiry    heap.Heap[*expiryTimes]
 	backlog   []*Stream   // the streams that need cleanup, by incarnation; see cleanup.go
@@ -246,9 +247,9 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		}
 	case command.OpDeleteMessage:
 		s, seq := m.namedStream(body, result), body.Uvarint()
-		body.Byte()
+		erase := body.Byte() != 0
 		if s != nil && !body.Failed() {
-			result.Err = s.deleteMessage(seq, result)
+			result.Err = s.deleteMessage(seq, erase, result)
 		}
 	case command.OpCreateConsumer:
 		s, action, config := m.namedStream(body, result), body.Uvarint(), rest(body)

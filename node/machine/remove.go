@@ -124,18 +124,22 @@ func (s *Stream) evictForPublish(seq uint64, cause losscause.Cause, n int) bool 
 }
 
 // deleteMessage applies a delete command, with the same errors as the NATS server.
-func (s *Stream) deleteMessage(seq uint64, result *Result) *server.ApiError {
+func (s *Stream) deleteMessage(seq uint64, erase bool, result *Result) *server.ApiError {
 	switch {
 	case s.config.Sealed:
 		return server.NewJSStreamSealedError()
 	case s.config.DenyDelete:
 		return server.NewJSStreamMsgDeleteFailedError(errors.New("message delete not permitted"))
 	}
-	if _, ok := s.Message(seq); !ok {
+	stored, ok := s.Message(seq)
+	if !ok {
 		return s.missing(seq)
 	}
 	result.Seq = seq
 	s.remove(seq, losscause.Delete)
+	if m := s.machine; erase && m.Level() >= feature.Erasures {
+		m.erasures.Add(stored.Index, m.isLive(stored.Index) || stored.Index == m.index) // the entry may get more messages
+	}
 	return nil
 }
 

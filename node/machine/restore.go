@@ -51,6 +51,9 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 	if all, err = m.gaps.Restore(all); err != nil {
 		return nil, err
 	}
+	if all, err = m.erasures.Restore(all); err != nil {
+		return nil, err
+	}
 	all, err = m.cleared.Restore(all)
 	if err != nil {
 		return nil, err

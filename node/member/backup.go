@@ -1,6 +1,7 @@
 package member
 
 import (
+	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/transfer"
 )
 
@@ -27,4 +28,10 @@ func (s *session) barriered(context uint64, ok bool) {
 	} else {
 		s.frontends.Barriered(context, ok)
 	}
+}
+
+// hurryErasures tells the leader, whichever member that is, that a backup waits for its compaction.
+func (s *session) hurryErasures() {
+	s.compactor.HurryErasures()
+	s.peers.Broadcast(frame.Erase, nil)
 }

@@ -113,6 +113,8 @@ func (s *session) frame(from string, kind byte, body []byte) {
 		err = s.space.Receive(from, body)
 	case frame.Position:
 		err = s.retention.Receive(from, body)
+	case frame.Erase:
+		s.compactor.HurryErasures()
 	case frame.Fitness:
 		err = s.ranking.Receive(from, body)
 	case frame.Definitions:
@@ -176,6 +178,7 @@ func (s *session) tick() {
 	s.scrubber.Tick()
 	s.grown = 0
 	s.compactor.Tick()
+	s.eraser.Tick()
 	s.packer.Tick()
 	s.checkpoints.BeginIfDue()
 	if s.ticks.Every(tick.PerSecond) {

@@ -27,6 +27,7 @@ import (
 	"holdfast/node/member/internal/transfer"
 	"holdfast/node/member/internal/upkeep/checkpoint"
 	"holdfast/node/member/internal/upkeep/compaction"
+	"holdfast/node/member/internal/upkeep/erasure"
 	"holdfast/node/member/internal/upkeep/packing"
 	"holdfast/node/member/internal/upkeep/retention"
 	"holdfast/node/member/internal/upkeep/scrub"
@@ -98,6 +99,7 @@ type session struct {
 	retention   *retention.Policy
 	checkpoints *checkpoint.Checkpointer
 	compactor   *compaction.Compactor
+	eraser      *erasure.Eraser
 	packer      *packing.Packer
 	scrubber    *scrub.Scrubber
 	directory   *scrub.Checker
@@ -210,6 +212,9 @@ func (s *session) buildComponents() {
 		Host: s, Ticks: ticks, Logger: logger, Machine: s.machine, Store: s.store,
 		Checkpoints: s.checkpoints, Headroom: s.space.Headroom, Refusing: s.space.Refusing, SlackBytes: o.RewriteSlackBytes,
 	})
+	s.eraser = erasure.New(erasure.Config{
+		Ticks: ticks, Machine: s.machine, Store: s.store, Checkpoints: s.checkpoints, Horizon: s.retention.Horizon, HurryLeader: s.hurryErasures,
+	})
 	s.packer = packing.New(packing.Config{
 		Host: s, Ticks: ticks, Machine: s.machine, Store: s.store, Checkpoints: s.checkpoints, Free: s.space.Local,
 	})
@@ -234,7 +239,7 @@ func (s *session) buildComponents() {
 		Random: o.Random, Background: s.Background, Progress: o.Restoring,
 	})
 	s.backups = transfer.NewBackups(transfer.BackupsConfig{
-		Ticks: ticks, Store: s.store, Replica: s.replica, Checkpoints: s.checkpoints,
+		Ticks: ticks, Store: s.store, Replica: s.replica, Checkpoints: s.checkpoints, Erasures: s.eraser,
 		Applied: func() uint64 { return s.machine.Applied() }, Barrier: s.barriers.Request,
 	})
 
@@ -334,5 +339,6 @@ func (s *session) releaseState() {
 	s.leader, s.served, s.packer = nil, nil, nil
 	s.origin.End()
 	s.checkpoints.ReleaseMachine()
+	s.eraser.ReleaseMachine()
 	s.repairer.ReleaseMachine()
 }

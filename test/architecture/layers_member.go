@@ -23,7 +23,7 @@ var memberLayers = map[string]layer{
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",
 		"node/serving/forward", memberInternal + "level", memberInternal + "liveness", memberInternal + "reach", memberInternal + "readindex", memberInternal + "recall",
 		memberInternal + "repair", memberInternal + "stall", memberInternal + "transfer", memberInternal + "upkeep/checkpoint",
-		memberInternal + "upkeep/compaction", memberInternal + "upkeep/packing", memberInternal + "upkeep/retention",
+		memberInternal + "upkeep/compaction", memberInternal + "upkeep/erasure", memberInternal + "upkeep/packing", memberInternal + "upkeep/retention",
 		memberInternal + "upkeep/scrub", memberInternal + "upkeep/space", memberInternal + "reassign", "internal/activity"}},
 
 	memberTick:  {pure: true, imports: []string{"node/serving/frontend"}},
@@ -57,6 +57,7 @@ var memberLayers = map[string]layer{
 
 	memberInternal + "upkeep/checkpoint": memberComponent("protocol", "wal", "node/machine"),
 	memberInternal + "upkeep/compaction": memberComponent("wal", "node/machine"),
+	memberInternal + "upkeep/erasure":    {pure: true, imports: []string{memberTick}},
 	memberInternal + "upkeep/packing":    {pure: true, imports: []string{"wal", "node/machine", memberTick}, external: []string{natsSchema}},
 	memberInternal + "upkeep/retention":  memberComponent("protocol", "replication", memberFrame),
 	memberInternal + "upkeep/scrub":      memberComponent("wal"),

@@ -19,7 +19,7 @@ func Copy(w io.Writer, node io.Reader, report io.Writer) (Header, error) {
 }
 
 func (r *Reader) copyTo(w, report io.Writer) error {
-	fmt.Fprintf(report, "backing up %s\n", r.Header)
+	r.Header.announce(report)
 	progress := NewProgress(report, "copied", r.Header.Bytes)
 	if _, err := w.Write(append(newPreamble(r.Header.Level), r.block...)); err != nil {
 		return err

@@ -36,13 +36,14 @@ func must(t testing.TB, err error) {
 
 // member is a store behind a Handler. Members with the same seed append the same data.
 type member struct {
-	t       *testing.T
-	store   *wal.Store
-	url     string
-	cluster string
-	lineage protocol.Lineage
-	term    uint64
-	seed    byte
+	t                          *testing.T
+	store                      *wal.Store
+	url                        string
+	cluster                    string
+	lineage                    protocol.Lineage
+	term                       uint64
+	seed                       byte
+	erasures, finishedErasures uint64
 }
 
 var owner = wal.Owner{Cluster: "c", Member: "n1"}
@@ -83,6 +84,7 @@ func (m *member) snapshot(ctx context.Context, _ func(error)) (*Snapshot, error)
 	return &Snapshot{
 		Header: Header{Cluster: m.cluster, Index: m.store.Last(), Bytes: bytes, Level: export.Level(), Time: time.Unix(1e9, 0)},
 		Next:   next, Select: export.Select, Store: m.store, LastIndex: m.store.Last, Release: export.Close,
+		Erasures: m.erasures, FinishedErasures: m.finishedErasures,
 	}, nil
 }
 
@@ -252,6 +254,27 @@ func TestMostlyDeadAndSmallFilesAreReplaced(t *testing.T) {
 		t.Errorf("small files remain: %v", v.files(entriesDir))
 	}
 	v.wantBackups(1)
+}
+
+func TestNoNewBackupSharesAFileWithAnErasedMessage(t *testing.T) {
+	v, m := newVault(t), newMember(t, 1, 30)
+	secret := m.data(5)[:32]
+	v.add(m, 1)
+	m.erasures = 1 // an absent member still needs the entry
+	v.wantSent(m, 0)
+	m.drop(func(index uint64) bool { return index == 5 })
+	m.finishedErasures = 1
+	if sent := v.add(m, 1); sent < 9 || sent > 10 {
+		t.Errorf("the node sent %d entries, want those of one file", sent)
+	}
+	for _, path := range v.files(entriesDir) {
+		if content, _ := os.ReadFile(path); bytes.Contains(content, secret) {
+			t.Errorf("%s has the erased message", path)
+		}
+	}
+	m.drop(func(index uint64) bool { return index == 6 || index == 25 }) // they have expired
+	v.wantSent(m, 0)
+	v.wantBackups(2)
 }
 
 func TestFaultyFilesAreNamedAndWrittenAgain(t *testing.T) {

@@ -50,7 +50,7 @@ func (d *Dir) add(recipients Recipients, request Request, measureAbove int64) (t
 	if a.isTrial {
 		fmt.Fprintln(d.report, "free space is short, so the backup is measured before it is written")
 	} else {
-		fmt.Fprintf(d.report, "backing up %s\n", node.Header)
+		node.Header.announce(d.report)
 	}
 	err = d.store(a, from)
 	if err != nil {

@@ -35,5 +35,5 @@
 // removes manifests first, and data only after a sync.
 //
 // A part is reused only while the node has at least half of its bytes. So a backup refers to at most twice the node's
-// entries.
+// entries. After an erasure, an older part is reused only while the node has all its entries.
 package backup

@@ -68,6 +68,8 @@ type Header struct {
 	Level   int       `json:"level,omitempty"` // of the cluster; absent in version 1
 	// Contents is nil in a backup of release 0.9, and in one that was made from an archive.
 	Contents *Contents `json:"contents,omitempty"`
+	// HasErased says that the backup may have messages that were erased before it began. It is set from level 12 on.
+	HasErased bool `json:"has_erased,omitempty"`
 	// Only a Rotation asks for these. Diverged says that the backup does not continue the chain of the previous one.
 	Tip      string `json:"tip,omitempty"`
 	Diverged bool   `json:"diverged,omitempty"`
@@ -91,6 +93,15 @@ func (c *Contents) String() string {
 // String names the backup for people. It quotes the names, because they come from a file.
 func (h Header) String() string {
 	return fmt.Sprintf("cluster %q as of log index %d, taken on %q at %s", h.Cluster, h.Index, h.Member, h.Time.Format(time.RFC3339))
+}
+
+// announce reports the beginning of a backup.
+func (h Header) announce(report io.Writer) {
+	fmt.Fprintf(report, "backing up %s\n", h)
+	if h.HasErased {
+		fmt.Fprintln(report, "warning: this backup may have the bytes of erased messages, because a member or an archive is behind, or a "+
+			"disk is nearly full; take another one when `holdfast status` is healthy")
+	}
 }
 
 // stored returns the header as a file has it.

@@ -38,6 +38,8 @@ type Snapshot struct {
 	// nanoseconds. Only a Series needs them.
 	Split               func() *wal.Export
 	LogTime, DateOffset int64
+	// Erasures is the number of messages that clients have erased. The store lacks the first FinishedErasures of them.
+	Erasures, FinishedErasures uint64
 	// LastIndex returns the index of the store's newest entry, which shows whether clients publish.
 	LastIndex func() uint64
 	// Release lets the member free space again.

@@ -52,6 +52,8 @@ type part struct {
 	Holes []byte `json:"holes,omitempty"`
 	// Used are the entries that belong to this backup. It is empty if all do.
 	Used indexSet `json:"used,omitempty"`
+	// Erasures is the number of erasures whose messages the file is known to lack. It is set from level 12 on.
+	Erasures uint64 `json:"erasures,omitempty"`
 	// File is the name that a Series has given the part.
 	File string `json:"file,omitempty"`
 	// Lacking tells the node that the directory has no usable file. It is never stored.

@@ -30,10 +30,11 @@ var errStop = errors.New("stop")
 // plan decides on the node which files of the directory's newest backup serve the next backup too.
 // It reads the sizes and the first bytes of some entries, and no more.
 type plan struct {
-	store     *wal.Store // drops no entry meanwhile
-	last      uint64     // index of the backup
-	partBytes int64
-	history   history
+	store                      *wal.Store // drops no entry meanwhile
+	last                       uint64     // index of the backup
+	partBytes                  int64
+	history                    history
+	erasures, finishedErasures uint64 // as in Snapshot
 	// candidates are the parts that are known to hold entries of this log.
 	candidates []part
 }
@@ -61,7 +62,7 @@ func termOf(store *wal.Store, index uint64) entryTerm {
 // that was started from an older copy of its store directories, which uses terms again. So the newest
 // entry that is reused must also have the same fingerprint.
 func newPlan(s *Snapshot, base *manifest, partBytes int64) *plan {
-	p := &plan{store: s.Store, last: s.Header.Index, partBytes: partBytes}
+	p := &plan{store: s.Store, last: s.Header.Index, partBytes: partBytes, erasures: s.Erasures, finishedErasures: s.FinishedErasures}
 	p.history = history{Origin: termOf(p.store, 1), End: termOf(p.store, p.last)}
 	if base == nil {
 		return p
@@ -72,6 +73,11 @@ func newPlan(s *Snapshot, base *manifest, partBytes int64) *plan {
 		if p.history.Diverged = p.history.Diverged || known && !same; same {
 			p.candidates = p.withoutSmallRuns(base.Parts[:i+1])
 			break
+		}
+	}
+	if p.history.Diverged { // the two histories have given the same numbers to different erasures
+		for i := range p.candidates {
+			p.candidates[i].Erasures = 0
 		}
 	}
 	if base.Header.Level != s.Header.stored().Level { // the store keeps its entries in other forms now
@@ -144,7 +150,7 @@ func (p *plan) withoutSmallRuns(parts []part) (kept []part) {
 }
 
 // reuse returns a candidate as a part of the new backup. It returns nil if the file has holes, lacks an
-// entry that the store has, or is more than half dead.
+// entry that the store has, is more than half dead, or may have an erased message.
 func (p *plan) reuse(old part) (*part, error) {
 	first, last, _ := old.Entries.span()
 	var present setBuilder
@@ -157,6 +163,12 @@ func (p *plan) reuse(old part) (*part, error) {
 	}) != nil
 	switch {
 	case lacks, len(old.Holes) > 0:
+		return nil, nil
+	case bytes.Equal(present.finish(), old.Entries): // the file has no more than the store
+		old.Used, old.Erasures = nil, p.finishedErasures
+		return &old, nil
+	case old.Erasures < p.erasures:
+		// Compaction leaves copies of a message in dead entries. So any dead entry may have one that was erased later.
 		return nil, nil
 	case bytes.Equal(present.finish(), old.used()):
 		return &old, nil
@@ -172,7 +184,7 @@ func (p *plan) reuse(old part) (*part, error) {
 // cut describes the next new part within a range, which ends once it has so many bytes. It returns nil
 // if the store has no entry in the range.
 func (p *plan) cut(first, last uint64, bytes int64) (*part, error) {
-	var next part
+	next := part{Erasures: p.finishedErasures}
 	var entries setBuilder
 	var indexes []uint64
 	err := p.store.Indices(first, last+1, func(index uint64) error {

@@ -32,6 +32,7 @@ const (
 	KeyClearedLosses = 28 // the log index up to which the losses of consumers are cleared, by 0; from level 6 on
 	KeyLedger        = 29 // of a stream; from level 7 on; continues in pages like KeyStreamState
 	KeyDeclared      = 30 // the digests of the applied definitions, by 0; from level 4 on; continues in pages like KeyStreamState
+	KeyErasures      = 31 // the entries with erased messages, by 0; from level 12 on; continues in pages like KeyStreamState
 	// Package streaming has the kinds from 32 to 34, and package mqtt those from 35 to 39.
 	KeyLevel = 255 // the cluster's level, by 0; absent at protocol.BaseLevel
 )

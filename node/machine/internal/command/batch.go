@@ -127,7 +127,7 @@ func (b *Batch) PurgeStep(stream Incarnation, limit uint64, request server.JSApi
 }
 
 // DeleteMessage removes one message. Its bytes leave the log together with the entry that holds
-// them. The erase flag is recorded but has no effect.
+// them. The erase flag has an effect from feature.Erasures on.
 func (b *Batch) DeleteMessage(stream Incarnation, seq uint64, erase bool) int {
 	return b.add(OpDeleteMessage, AppendFlag(binary.AppendUvarint(stream.append(nil), seq), erase))
 }

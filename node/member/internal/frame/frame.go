@@ -25,6 +25,7 @@ const (
 	Definitions  byte = 40 // the definitions in the members' files; package declare
 	Reassign     byte = 44 // an order to move streams to another account; package reassign; only at level 5
 	Counterpart  byte = 45 // from a front end to the one with its name; package frontends; only at level 5
+	Erase        byte = 46 // empty; a backup waits for the leader's compaction; package erasure; only at level 12
 )
 
 // Transport is the part of member.Environment that carries frames.

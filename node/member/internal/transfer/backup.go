@@ -17,9 +17,18 @@ const (
 	maxBackups = 4
 	// barrierTicks is how long a backup waits for its barrier while the member applies nothing.
 	barrierTicks = 10 * tick.PerSecond
+	// erasureTicks is how long a backup waits for erasures. It then goes on, because a backup matters more.
+	erasureTicks = 90 * tick.PerSecond
 	// checkpointTicks is how long a backup waits for its checkpoint.
 	checkpointTicks = 120 * tick.PerSecond
 )
+
+// Erasures is the part of erasure.Eraser that Backups uses.
+type Erasures interface {
+	Progress() (count, finished uint64)
+	Hurry()
+	IsHeld() bool
+}
 
 // BackupsConfig is what Backups needs.
 type BackupsConfig struct {
@@ -27,6 +36,7 @@ type BackupsConfig struct {
 	Store       *wal.Store
 	Replica     SenderReplica
 	Checkpoints Checkpoints
+	Erasures    Erasures
 	// Applied returns the index of the newest applied entry.
 	Applied func() uint64
 	// Barrier begins a read barrier. Backups.Barriered ends it.
@@ -48,6 +58,10 @@ type Backup struct {
 	Ready func(export *wal.Export, index uint64)
 	// Failed says why the member has given the backup up, before or after Ready.
 	Failed func(cause error)
+	// FinishesErasures makes the backup wait until the store lacks the messages that were erased before it began.
+	FinishesErasures bool
+	// Erasures is set before Ready.
+	Erasures ErasureCounts
 
 	context  uint64
 	step     backupStep
@@ -55,11 +69,19 @@ type Backup struct {
 	applied  uint64 // as of the last tick
 }
 
+// ErasureCounts says which erased messages a snapshot may have.
+type ErasureCounts struct {
+	Due      uint64 // the erasures that the backup has waited for
+	Finished uint64 // the snapshot lacks the messages of so many
+	All      uint64 // as of its last entry
+}
+
 type backupStep uint8
 
 const (
 	needsBarrier backupStep = iota
 	awaitsBarrier
+	awaitsErasures
 	awaitsCheckpoint
 	isRead
 )
@@ -122,6 +144,19 @@ func (s *Backups) Barriered(context uint64, ok bool) {
 		b.step = needsBarrier
 		return
 	}
+	if b.FinishesErasures {
+		b.Erasures.Due, _ = s.cfg.Erasures.Progress()
+	}
+	b.step, b.deadline = awaitsErasures, s.cfg.Ticks.Now()+erasureTicks
+	s.pinAfterErasures(b)
+}
+
+// pinAfterErasures pins the checkpoint once the wait for erasures is over. No entry could leave the store after that.
+func (s *Backups) pinAfterErasures(b *Backup) {
+	if _, finished := s.cfg.Erasures.Progress(); finished < b.Erasures.Due && !s.cfg.Erasures.IsHeld() && s.cfg.Ticks.Now() < b.deadline {
+		s.cfg.Erasures.Hurry()
+		return
+	}
 	b.step, b.deadline = awaitsCheckpoint, s.cfg.Ticks.Now()+checkpointTicks
 	s.cfg.Checkpoints.Pin(b.pinName(), func() { s.export(b) })
 }
@@ -136,6 +171,7 @@ func (s *Backups) export(b *Backup) {
 		s.fail(b, err)
 		return
 	}
+	b.Erasures.All, b.Erasures.Finished = s.cfg.Erasures.Progress()
 	b.Ready(export, end.Last)
 }
 
@@ -148,6 +184,8 @@ func (s *Backups) Tick() {
 		}
 		switch {
 		case b.step == isRead:
+		case b.step == awaitsErasures:
+			s.pinAfterErasures(b)
 		case b.step == awaitsCheckpoint && now >= b.deadline:
 			s.fail(b, fmt.Errorf("its disk has not written a checkpoint for %s; `holdfast status` shows why", tick.Duration(checkpointTicks)))
 		case now >= b.deadline:

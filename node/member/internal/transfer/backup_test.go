@@ -17,23 +17,24 @@ type backingUp struct {
 	*Backups
 	SenderReplica
 	Checkpoints
-	log     *membertest.Log
-	ticks   tick.Counter
-	backup  Backup
-	asked   int    // barriers
-	pins    int    // of the checkpoint
-	start   func() // of the pin that waits
-	index   uint64 // that Ready got
-	failure error
+	log      *membertest.Log
+	ticks    tick.Counter
+	backup   Backup
+	erasures erasures
+	asked    int    // barriers
+	pins     int    // of the checkpoint
+	start    func() // of the pin that waits
+	index    uint64 // that Ready got
+	failure  error
 }
 
 func beginBackup(t *testing.T) *backingUp {
 	b := &backingUp{log: membertest.NewLog(t, machine.Options{})}
 	b.Backups = NewBackups(BackupsConfig{
-		Ticks: &b.ticks, Store: b.log.Store, Replica: b, Checkpoints: b,
+		Ticks: &b.ticks, Store: b.log.Store, Replica: b, Checkpoints: b, Erasures: &b.erasures,
 		Applied: b.log.Machine.Applied, Barrier: func(uint64) { b.asked++ },
 	})
-	b.backup = Backup{Ready: func(_ *wal.Export, index uint64) { b.index = index }, Failed: func(err error) { b.failure = err }}
+	b.backup = Backup{FinishesErasures: true, Ready: func(_ *wal.Export, index uint64) { b.index = index }, Failed: func(err error) { b.failure = err }}
 	b.Begin(&b.backup)
 	return b
 }
@@ -97,6 +98,34 @@ func TestEveryEndOfABackupReleasesTheCheckpoint(t *testing.T) {
 		b.End(&b.backup)
 		if !released || b.pins != 0 || (b.failure == nil) != (c.failure == "") || b.failure != nil && !strings.Contains(b.failure.Error(), c.failure) {
 			t.Errorf("%s: %d pins, failure %v", c.name, b.pins, b.failure)
+		}
+	}
+}
+
+type erasures struct {
+	count, finished   uint64
+	isHeld, isHurried bool
+}
+
+func (e *erasures) Progress() (count, finished uint64) { return e.count, e.finished }
+func (e *erasures) Hurry()                             { e.isHurried = true }
+func (e *erasures) IsHeld() bool                       { return e.isHeld }
+
+func TestBackupWaitsOnlyForEarlierErasuresThatCanFinish(t *testing.T) {
+	for name, end := range map[string]func(*backingUp){
+		"they finish":            func(b *backingUp) { b.erasures.count, b.erasures.finished = 9, 2 },
+		"a member is absent":     func(b *backingUp) { b.erasures.isHeld = true },
+		"they take far too long": func(b *backingUp) { b.ticks.Advance(erasureTicks) },
+	} {
+		b := beginBackup(t)
+		b.erasures.count = 2
+		b.Barriered(b.backup.context, true)
+		if b.after(barrierTicks); b.pins > 0 || !b.erasures.isHurried {
+			t.Errorf("%s: the backup has not waited", name)
+		}
+		end(b)
+		if b.after(1); b.pins != 1 || b.failure != nil {
+			t.Errorf("%s: the backup has %d pins, and the error %v", name, b.pins, b.failure)
 		}
 	}
 }

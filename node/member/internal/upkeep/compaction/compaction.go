@@ -8,6 +8,9 @@
 //
 // On a nearly full disk, a round moves only as much as fits, and frees smaller shares of dead data
 // (machine.Machine.BeginReclaim).
+//
+// A round of another kind empties the entries that have an erased message (machine.Machine.BeginErasure). Some clients ask
+// for an erasure with every delete, so a pause after each such round bounds the wear of the disks.
 package compaction
 
 import (
@@ -32,6 +35,12 @@ const (
 	reclaimStepBytes = 256 << 10
 	// reclaimTicks is the pause between two searches for space on such a disk.
 	reclaimTicks = tick.PerSecond / 2
+	// After a round for erasures, the next one waits for erasureTicks, or for that long for each erasureBytes that the round
+	// has moved. So erasures write about 1.5 GB a day at most, while fewer than maxMarkedEntries wait.
+	erasureTicks = 60 * tick.PerSecond
+	erasureBytes = 1 << 20
+	// maxMarkedEntries end that pause, because they take RAM and enlarge each checkpoint.
+	maxMarkedEntries = 1 << 16
 	// stepRows bounds the index rows that a step reads and changes.
 	stepRows = 32 << 10
 	// readsPerTransaction is the number of messages that one transaction reads.
@@ -75,6 +84,7 @@ type Config struct {
 type Compactor struct {
 	cfg Config
 	progress
+	nextErasure uint64 // the tick at which a round for erasures may begin
 }
 
 // progress is reset whenever the leadership changes.
@@ -90,6 +100,7 @@ type progress struct {
 	// that refuses publishes may get no checkpoint after the end of a round.
 	freeing  uint64
 	reclaims bool   // the round began on a nearly full disk
+	erases   bool   // the round is for erasures
 	reading  bool   // a step is being read
 	index    uint64 // of the step that was proposed last
 	found    bool   // the round has found all messages; its last step may be in flight
@@ -101,6 +112,9 @@ type progress struct {
 
 // New returns a Compactor that is between rounds.
 func New(cfg Config) *Compactor { return &Compactor{cfg: cfg} }
+
+// HurryErasures ends the pause before the next round for erasures.
+func (c *Compactor) HurryErasures() { c.nextErasure = 0 }
 
 // Tick begins the next step if there is work.
 func (c *Compactor) Tick() {
@@ -140,7 +154,13 @@ func (c *Compactor) Tick() {
 
 // beginRound begins a round if one is due.
 func (c *Compactor) beginRound(spare, reserve int64) {
-	switch c.reclaims = spare < reserve; {
+	c.reclaims = spare < reserve
+	if !c.reclaims && c.isErasureDue() {
+		c.round = c.cfg.Machine.BeginErasure()
+	}
+	c.erases = c.round != nil
+	switch {
+	case c.erases:
 	case !c.reclaims && c.cfg.Checkpoints.Count() >= c.awaited:
 		c.round = c.cfg.Machine.BeginRewrite(c.cfg.SlackBytes, c.cfg.Store.PairBytes())
 	case c.reclaims && c.cfg.Ticks.Every(reclaimTicks):
@@ -153,9 +173,16 @@ func (c *Compactor) beginRound(spare, reserve int64) {
 	}
 }
 
+func (c *Compactor) isErasureDue() bool {
+	return c.cfg.Ticks.Now() >= c.nextErasure || c.cfg.Machine.MarkedEntries() >= maxMarkedEntries && c.cfg.Ticks.Every(erasureTicks)
+}
+
 // endRound ends a round whose steps have all been applied.
 func (c *Compactor) endRound() {
 	c.last, c.round, c.awaited = c.round, nil, c.cfg.Checkpoints.Count()+1
+	if c.erases {
+		c.nextErasure = c.cfg.Ticks.Now() + uint64(max(c.bytes, erasureBytes))*erasureTicks/erasureBytes
+	}
 	if c.messages > 0 {
 		stored, live := c.cfg.Machine.Space()
 		c.cfg.Logger.Info("log compacted", "messages", c.messages, "bytes", c.bytes,
