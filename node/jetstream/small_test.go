@@ -75,7 +75,7 @@ func TestSmallWritersTakeNothingBeyondTheMemoryOfARAMDisk(t *testing.T) {
 	}
 }
 
-func TestSmallCopiesGoOnInAFullStore(t *testing.T) {
+func TestAFullStoreRepublishesIntoASmallStreamAndLetsAMirrorWait(t *testing.T) {
 	f := newFixture(t)
 	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}, RePublish: &server.RePublish{Source: "o", Destination: "again"}})
 	f.createStream(server.StreamConfig{Name: "AGAIN", Subjects: []string{"again"}})
@@ -83,7 +83,7 @@ func TestSmallCopiesGoOnInAFullStore(t *testing.T) {
 	f.measure(0)
 	f.publish("o", "1")
 	f.wait(time.Second)
-	f.wantStored("M", "1:o=1")
+	f.wantStored("M", "")
 	f.wantStored("AGAIN", "1:again=1")
 }
 

@@ -48,9 +48,10 @@ func DiskBytes(size, subject int) int64 { return int64(size+size/8+subject) + 2*
 // FreeDisk returns how many bytes new messages may still take. It can be negative.
 func (a Admission) FreeDisk() int64 { return a.queue.freeDisk }
 
-// HasDiskFor reports whether there is any space for new messages of a stream. See TakeDiskFor.
+// HasDiskFor reports whether there is any space for the messages that a source or mirror copies into a stream. See TakeDiskFor.
+// It is no small writer: it loses nothing by waiting, and its backlog would take the space of those that cannot wait.
 func (a Admission) HasDiskFor(s *machine.Stream) bool {
-	return a.FreeDiskFor(s) > 0 || (a.queue.turnoverDisk > 0 && s.TurnsOver(0))
+	return a.queue.freeDisk > 0 || (a.queue.turnoverDisk > 0 && s.TurnsOver(0))
 }
 
 // ChargeDisk counts bytes as used until the next [Queue.Admit].
