@@ -102,6 +102,11 @@ func (c *channels) open(name string) *opening {
 	if o := c.opening[name]; o != nil {
 		return o
 	}
+	known := c.states[c.registry.Channel([]byte(name))]
+	isNew := known == nil || known.expiring
+	if isNew && c.isBarred(name) {
+		return refused(fmt.Sprintf(errForeignStream, name))
+	}
 	limits := c.Settings.LimitsOf(name)
 	command := machine.StanOpen{Name: name, Subject: stanmap.Subject(name, c.Settings.PrivateChannels), MaxChannels: c.Settings.MaxChannels, Limits: messageLimits(&limits)}
 	if refusal := c.registry.Admit(&command); refusal != 0 && c.expiring == 0 {
@@ -133,9 +138,20 @@ func (c *channels) open(name string) *opening {
 		if channel := c.registry.Channel([]byte(name)); channel != nil {
 			c.track(channel)
 			c.states[channel].opened = o
+			if isNew && c.isBarred(name) { // the stream was ahead in the log
+				o.err = fmt.Sprintf(errForeignStream, name)
+				c.remove(c.states[channel], 0)
+			}
 		}
 	})}, nil)
 	return o
+}
+
+// isBarred reports whether a new channel would join a stream that NATS Streaming has not created, without the operator's consent.
+// Permissions see only the subjects below _STAN, so any client could read and write that stream.
+func (c *channels) isBarred(name string) bool {
+	stream := c.account.Match([]byte(stanmap.Subject(name, c.Settings.PrivateChannels)))
+	return stream != nil && stream.Config().Metadata[stanmap.ChannelKey] == "" && !c.Settings.Names(name)
 }
 
 func (c *channels) errorOf(name string, result *machine.Result) string {
@@ -198,13 +214,21 @@ func (c *channels) expire(state *channelState, now int64) {
 	if since, idle := c.registry.IdleSince(channel); !idle || now-max(since, state.since) < int64(limit) {
 		return
 	}
+	if !c.isBarred(channel.Name) { // its clients could not open it again
+		c.remove(state, limit)
+	}
+}
+
+// remove proposes to delete a channel if it has been idle for so long.
+func (c *channels) remove(state *channelState, limit time.Duration) {
+	channel := state.channel
 	state.expiring = true
 	c.expiring++
 	c.batcher.MakeRoom(len(channel.Name) + frontend.CommandOverhead)
 	c.batcher.Builder().StanExpire(channel.Name, limit)
 	c.batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(*machine.Result) {
 		state.expiring = false
-		if c.expiring--; channel.Deleted() {
+		if c.expiring--; channel.Deleted() && limit > 0 {
 			c.Logger.Info("NATS Streaming channel deleted after inactivity", "channel", channel.Name, "max_inactivity", limit)
 		}
 	})}, nil)

@@ -34,12 +34,13 @@ const (
 
 // The errors for conditions that nats-streaming-server does not have.
 const (
-	errNoDisk      = "stan: insufficient resources: the cluster's disks are full"
-	errNoMemory    = "stan: insufficient resources: the cluster's memory is full"
-	errBusy        = "stan: too many requests wait for the log; try again"
-	errMigrating   = "stan: the channel is being migrated; try again when the migration has ended"
-	errUnfitStream = "stan: JetStream stream %q listens on the channel's subject, but a channel needs a stream with limits retention and no subject transform"
-	errBadPosition = "stan: the positions of a durable must ascend and must not be beyond the channel's last message"
+	errNoDisk        = "stan: insufficient resources: the cluster's disks are full"
+	errNoMemory      = "stan: insufficient resources: the cluster's memory is full"
+	errBusy          = "stan: too many requests wait for the log; try again"
+	errMigrating     = "stan: the channel is being migrated; try again when the migration has ended"
+	errUnfitStream   = "stan: JetStream stream %q listens on the channel's subject, but a channel needs a stream with limits retention and no subject transform"
+	errForeignStream = "stan: a JetStream stream has the subject of channel %[1]q; to let the channel use that stream, add [stan.channels.%[1]q] to the configuration of each node, and restart them"
+	errBadPosition   = "stan: the positions of a durable must ascend and must not be beyond the channel's last message"
 )
 
 var refusals = [...]string{

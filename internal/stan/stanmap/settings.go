@@ -79,6 +79,17 @@ func (s *Settings) LimitsOf(channel string) Limits {
 	return limits
 }
 
+// Names reports whether Channels has a channel, or a pattern that covers it.
+func (s *Settings) Names(channel string) bool {
+	tokens := strings.Split(channel, ".")
+	for pattern := range s.Channels {
+		if covers(strings.Split(pattern, "."), tokens) {
+			return true
+		}
+	}
+	return false
+}
+
 func covers(pattern, name []string) bool {
 	for i, token := range pattern {
 		switch {
