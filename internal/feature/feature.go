@@ -108,4 +108,5 @@ const (
 const (
 	WholeObjects = 12 // command: the description of an object whose chunks are missing replaces no stored one
 	Erasures     = 12 // checkpoint and frame: compaction rewrites the entry of a message whose delete asks for an erasure
+	OwnSessions  = 12 // command: every leader logs the rights of the MQTT session ID$user:NAME as those of the client ID
 )

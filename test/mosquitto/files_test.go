@@ -209,6 +209,27 @@ func TestAStrangerWithTheSameClientIDTakesNoMessage(t *testing.T) {
 	s.logIn(loginOf("pump", "p1")).expect("commands/open")
 }
 
+func TestAStrangersCleanStartErasesNoMessage(t *testing.T) {
+	s := startFileSite(t, servers.Cluster{}, "user pump\ntopic commands/#\nuser guest\ntopic news\npattern read to/%c\n")
+	s.logIn(loginOf("pump", "p1"), "#").hangUp()
+	admin := s.logIn(loginOf("admin", "admin"))
+	admin.publish("commands/open")
+	clean := loginOf("guest", "p1")
+	clean.CleanStart = true
+	s.logIn(clean).hangUp()
+	s.logIn(loginOf("guest", "p1"), "#").hangUp()
+	admin.publish("to/p1")
+	s.logIn(loginOf("guest", "p1")).expect("to/p1")
+	s.logIn(loginOf("pump", "p1")).expect("commands/open", "to/p1")
+}
+
+func TestAUserWithTheSameACLContinuesASessionWithAWiderFilter(t *testing.T) {
+	s := startFileSite(t, servers.Cluster{}, "pattern read to/%c\n")
+	s.logIn(loginOf("pump", "p1"), "#").hangUp()
+	s.logIn(loginOf("admin", "admin")).publish("to/p1")
+	s.logIn(loginOf("guest", "p1")).expect("to/p1")
+}
+
 func TestAReloadChecksLoginsAndWillsAgain(t *testing.T) {
 	s := startFileSite(t, servers.Cluster{}, "pattern wills/%c\n")
 	withWill := func(user, clientID string) *client {

@@ -53,6 +53,31 @@ func (r *Rules) HidesRetained(port int, user, clientID, topic string) (isHidden 
 	return isHidden
 }
 
+// MayRead reports whether a client may read some of the topics of a filter's NATS pattern, and whether it may read all.
+func (g *Grants) MayRead(pattern string) (some, all bool) {
+	if g.within(pattern) == "" {
+		return true, true
+	}
+	filter := natsmap.Filter{Pattern: pattern}.String()
+	for _, r := range slices.Concat(g.lists[:]...) {
+		_, isRelevant := r.readsWithin(filter, pattern)
+		if isRelevant && (r.grants != 0 || covers(r.filter, filter)) {
+			return r.grants != 0, false
+		}
+	}
+	return false, false
+}
+
+// readsWithin reports whether a rule decides on reading some topics of a filter, which comes in both spellings.
+// It also returns the rule's own NATS pattern.
+func (r rule) readsWithin(filter, pattern string) (ownPattern string, isRelevant bool) {
+	if !r.concerns(Read) || areApart(r.filter, filter) || strings.HasPrefix(r.filter, "$share/") {
+		return "", false
+	}
+	parsed, err := natsmap.ParseFilter(r.filter) // a long client ID can make a filter that no topic matches
+	return parsed.Pattern, err == nil && topictree.Overlap(parsed.Pattern, pattern)
+}
+
 // within leaves out the rules that cannot matter, because only sessions with equal rights share a queue.
 func (g *Grants) within(pattern string) (rights mqttlog.Rights) {
 	if g.isUnlimited {
@@ -60,11 +85,8 @@ func (g *Grants) within(pattern string) (rights mqttlog.Rights) {
 	}
 	filter, hasDenial := natsmap.Filter{Pattern: pattern}.String(), false
 	for _, r := range slices.Concat(g.lists[:]...) {
-		if !r.concerns(Read) || areApart(r.filter, filter) || strings.HasPrefix(r.filter, "$share/") {
-			continue
-		}
-		parsed, err := natsmap.ParseFilter(r.filter)
-		if err != nil || !topictree.Overlap(parsed.Pattern, pattern) { // a long client ID can make a filter that no topic matches
+		ownPattern, isRelevant := r.readsWithin(filter, pattern)
+		if !isRelevant {
 			continue
 		}
 		if r.grants != 0 && covers(r.filter, filter) {
@@ -73,7 +95,7 @@ func (g *Grants) within(pattern string) (rights mqttlog.Rights) {
 			}
 			return rights
 		}
-		for _, subjects := range natsmap.Subscriptions(parsed.Pattern) {
+		for _, subjects := range natsmap.Subscriptions(ownPattern) {
 			if r.grants == 0 {
 				rights, hasDenial = rights.Deny(subjects), true
 			} else {

@@ -122,6 +122,14 @@ func (users *DeviceUsers) AreSame(login, other string) bool {
 	return isKnown && u.name == users.byLogin[other].name
 }
 
+// NameOf returns the user of a login, or "" if it is anonymous.
+func (users *DeviceUsers) NameOf(login string) string {
+	if login == conf.LoginPrefix {
+		return ""
+	}
+	return cmp.Or(users.byLogin[login].name, login)
+}
+
 // IsDeleted reports whether an earlier configuration of this process had the user, and this one has not.
 func (users *DeviceUsers) IsDeleted(login string) bool {
 	if user, isOfFiles := users.fileUser(login); isOfFiles {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"strings"
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
@@ -67,6 +68,10 @@ func (h *host) connect(in *device.Input) {
 		c.link.AssignID(c.clientID)
 	}
 
+	refusal := h.checkConnect(c)
+	if refusal == nil {
+		h.chooseSession(c)
+	}
 	command := c.connectCommand()
 	// Even a connect without an expiry may continue a stored session.
 	if c.splits() {
@@ -75,7 +80,6 @@ func (h *host) connect(in *device.Input) {
 	if login.CleanStart {
 		command.Flags |= mqttlog.Clean
 	}
-	refusal := h.checkConnect(c)
 	if refusal == nil && login.Will != nil {
 		command.Will, refusal = h.willOf(c, login.Will)
 	}
@@ -142,6 +146,8 @@ func (h *host) checkConnect(c *conn) *packet.Error {
 		return &packet.Error{Reason: packet.ServerUnavailable, Text: "the node is stopping"}
 	case isReserved && c.line == nil:
 		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "the client ID is reserved for a bridge"}
+	case strings.Contains(c.clientID, userMark) && c.line == nil:
+		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "a client ID must not contain " + userMark}
 	}
 	return nil
 }
@@ -223,10 +229,15 @@ func (h *host) takeSubscriptions(c *conn, s *machine.MQTTSession) {
 	h.moveFence(c)
 	for _, sub := range s.Subscriptions {
 		h.setSubscription(c, &sub.Subscription).confirmed = true
-		if !c.link.MaySubscribe(sub.Pattern, sub.Group) {
-			c.forbidden = append(c.forbidden, filterKey{sub.Pattern, sub.Group})
-			h.count(c, mqttlog.ForbiddenFilter, natsmap.Filter{Pattern: sub.Pattern, Group: sub.Group}.String())
+		if c.link.MaySubscribe(sub.Pattern, sub.Group) {
+			continue
 		}
+		c.forbidden = append(c.forbidden, filterKey{sub.Pattern, sub.Group})
+		filter := natsmap.Filter{Pattern: sub.Pattern, Group: sub.Group}.String()
+		if sub.ForeignMaker() != "" {
+			filter = "" // a user sees its refusals in the console
+		}
+		h.count(c, mqttlog.ForbiddenFilter, filter)
 	}
 }
 

@@ -28,7 +28,7 @@ func (c *conn) announceFileTerms(properties *packet.Properties) {
 		properties.ServerKeepAlive = &terms.KeepAliveSeconds
 	}
 	if terms.HasAssignedID {
-		properties.AssignedClientID = c.clientID
+		properties.AssignedClientID = presentedID(c.clientID)
 	}
 }
 

@@ -16,6 +16,8 @@ type Users interface {
 	MayPublish(login, clientID, subject string) bool
 	// AreSame reports whether two logins are one user's, as before and after a change of its password.
 	AreSame(login, other string) bool
+	// NameOf returns the user of a login, whatever its password, or "" if the login is anonymous.
+	NameOf(login string) string
 	// IsDeleted reports whether a reload has removed the user.
 	IsDeleted(login string) bool
 	// Lacks reports whether the configuration lists all users, and not this one.
@@ -56,7 +58,7 @@ func (l *leader) rightsOf(s *machine.MQTTSession, pattern string) mqttlog.Rights
 	if s == nil || users == nil || !l.sharesQueues() || s.IsBridge() {
 		return ""
 	}
-	return users.Rights(s.User, s.ClientID, pattern)
+	return users.Rights(s.User, presentedID(s.ClientID), pattern)
 }
 
 func (l *leader) hasRightsToReview() bool {
@@ -103,7 +105,8 @@ func (l *leader) reviewWill(s *machine.MQTTSession, previous, users Users) {
 	if previous == nil || s.Connected || !l.hasWill(s) {
 		return
 	}
-	if previous.MayPublish(s.User, s.ClientID, s.Will.Subject) && !users.MayPublish(s.User, s.ClientID, s.Will.Subject) {
+	clientID := presentedID(s.ClientID)
+	if previous.MayPublish(s.User, clientID, s.Will.Subject) && !users.MayPublish(s.User, clientID, s.Will.Subject) {
 		l.forgetWill(s, "its user has lost the right to its topic")
 	}
 }

@@ -24,6 +24,12 @@ func (r *rig) lost(cause mqttlog.Cause) (messages uint64) {
 
 func (c *client) leave() { c.send(packet.Packet{Type: packet.Disconnect}) }
 
+// becomeLastUser continues the session c while no message waits. That user then gets it also without a right to its topics.
+func (r *rig) becomeLastUser(user string) {
+	r.user = user
+	r.connect("c", expiresAfter(60)).leave()
+}
+
 func TestASharedMessageGoesToAMemberThatMayReadIt(t *testing.T) {
 	for _, isAbsent := range []bool{false, true} {
 		r := newRig(t)
@@ -126,8 +132,9 @@ func TestAnotherUserNeitherUnsubscribesNorEndsASessionUnnoticed(t *testing.T) {
 	r := newRig(t)
 	r.user = "owner"
 	r.connect("c", expiresAfter(60)).listen("q", 1).leave()
+	r.becomeLastUser("stranger")
 	r.connect("p", nil).send(publishPacket("q", "1", 1, nil))
-	r.user, r.forbidden = "stranger", "q"
+	r.forbidden = "q"
 	stranger := r.connect("c", nil)
 	stranger.send(packet.Packet{Type: packet.Unsubscribe, ID: 1, Filters: []packet.Filter{{Filter: "q"}}})
 	stranger.expect("UNSUBACK 0x87")
@@ -152,9 +159,10 @@ func TestAUserWhoTakesOnlyAPartOfAQueueDoesNotOwnIt(t *testing.T) {
 	r := newRig(t)
 	r.user = "owner"
 	r.connect("c", expiresAfter(60)).listen("q", 1).leave()
+	r.becomeLastUser("stranger")
 	p := r.connect("p", nil)
 	p.send(publishPacket("q", "1", 1, nil))
-	r.user, r.forbidden = "stranger", "q"
+	r.forbidden = "q"
 	stranger := r.connect("c", expiresAfter(60)).listen("own", 1)
 	p.send(publishPacket("own", "x", 1, nil))
 	stranger.send(packet.Packet{Type: packet.PubAck, ID: stranger.received[0].ID})

@@ -280,9 +280,9 @@ func TestAQueuedMessageThatADenialDropsIsCounted(t *testing.T) {
 		r := newRig(t)
 		r.user = "owner"
 		r.connect("c", expiresAfter(60)).listen("t/#", 1).leave()
+		r.becomeLastUser(user)
 		r.connect("p", nil).send(publishPacket("t/a", "1", 1, nil))
 		r.reloadUsers(testUsers{restricted: user, denied: "t.a"})
-		r.user = user
 		r.forbidden = "t.a"
 		r.connect("c", expiresAfter(60)).expect("")
 		expect(t, "the losses to "+user, r.lost(cause), 1)

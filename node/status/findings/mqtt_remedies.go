@@ -71,6 +71,10 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 			"no user may publish to the subjects of an API with MQTT", l.Detail, l.userTitle())
 	},
 	mqttlog.ForbiddenFilter: func(_ *MQTT, l *MQTTLoss) string {
+		if l.Detail == "" {
+			return "another user has made that subscription, which `holdfast sessions` shows; give each client an ID of its own, " +
+				"or add the subjects of its filter to the subscribe of " + l.userTitle()
+		}
 		if l.isOfMosquitto() { // its ACL refuses no filter
 			return fmt.Sprintf("remove the filter %q from the client; %s", l.Detail, beyondACL)
 		}

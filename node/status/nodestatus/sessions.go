@@ -37,6 +37,8 @@ type Session struct {
 	Losses            []findings.MQTTLoss `json:"losses,omitempty"` // and refusals
 	// SharedQueues has those with messages or losses. The queue of a group without other members counts in Queue and Losses.
 	SharedQueues []SharedQueue `json:"shared_queues,omitempty"`
+	// HiddenFilters are those of other users, which the fields above lack if a user asks for its own clients.
+	HiddenFilters []string `json:"-"`
 }
 
 // SharedQueue has the messages of a shared subscription that wait for any of its members.

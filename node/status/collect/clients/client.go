@@ -164,6 +164,15 @@ func (c *Client) addTraffic(part *nodestatus.Traffic) {
 	c.Traffic.Add(part)
 }
 
+func (c *Client) hideFilters(filters []string) {
+	for i := range c.Connections {
+		one := &c.Connections[i]
+		listed := len(one.Subscriptions)
+		one.Subscriptions = slices.DeleteFunc(one.Subscriptions, func(sub nodestatus.Subscription) bool { return slices.Contains(filters, sub.Filter) })
+		one.SubscriptionCount -= listed - len(one.Subscriptions)
+	}
+}
+
 func (c *Client) state() string {
 	switch {
 	case c.ConnectionCount > 0, c.Session != nil && c.Session.Connected:

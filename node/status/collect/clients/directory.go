@@ -105,6 +105,9 @@ func (d *Directory) merge(ctx context.Context, q Query, sessions []nodestatus.Se
 	}
 	for _, response := range responses {
 		for _, part := range response.Clients {
+			if q.ID != "" && len(sessions) > 0 { // a connection has the filters of the session that it continues
+				part.hideFilters(sessions[0].HiddenFilters)
+			}
 			l.merge(part)
 		}
 	}
@@ -121,6 +124,9 @@ func (p Page) cut(limit int) Page {
 
 func (d *Directory) sessionsOf(q Query) ([]nodestatus.Session, error) {
 	source := streamstats.Sessions{Loop: d.Loop, Clock: d.Clock}
+	if q.User != "" {
+		source.IsViewer = func(login string) bool { return d.Server.UserOf(login) == q.User }
+	}
 	if q.ID == "" {
 		return source.List(q.Account)
 	}

@@ -22,6 +22,8 @@ const listedSubscriptions = 3
 type Sessions struct {
 	Loop  Loop
 	Clock Clock
+	// IsViewer, unless it is nil, says which logins are those of the user who asks. The filters of other users are then hidden.
+	IsViewer func(login string) bool
 }
 
 // RegistriesOf returns the MQTT state of an account as the NATS server names it, or with "" of all.
@@ -46,7 +48,14 @@ func (v Sessions) List(account string) ([]nodestatus.Session, error) {
 			}
 		}
 	}
-	rows, err := gather(v.Loop, each, func(s *machine.MQTTSession) nodestatus.Session { return describeSession(s, listedSubscriptions, at) }, 0)
+	describe := func(s *machine.MQTTSession) nodestatus.Session {
+		row := describeSession(s, listedSubscriptions, at)
+		if v.IsViewer != nil && v.IsViewer(s.User) { // a viewer's list has no other session
+			v.hideForeign(&row, s)
+		}
+		return row
+	}
+	rows, err := gather(v.Loop, each, describe, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -61,12 +70,32 @@ func (v Sessions) Find(account, clientID string) ([]nodestatus.Session, error) {
 		at := MomentOf(v.Clock)
 		for _, r := range RegistriesOf(m, account) {
 			if s := r.Session(clientID); s != nil {
-				rows = append(rows, describeSession(s, len(s.Subscriptions), at))
+				row := describeSession(s, len(s.Subscriptions), at)
+				if v.IsViewer != nil {
+					v.hideForeign(&row, s)
+				}
+				rows = append(rows, row)
 				addLedger(rows[len(rows)-1:], describeCounts(r, r.OpenLedger(at.now), at))
 			}
 		}
 		return rows
 	})
+}
+
+// hideForeign removes the filters that another user than the viewer has subscribed to.
+func (v Sessions) hideForeign(row *nodestatus.Session, s *machine.MQTTSession) {
+	isHidden := map[string]bool{}
+	for _, sub := range s.Subscriptions {
+		if !v.IsViewer(cmp.Or(sub.ForeignMaker(), s.User)) {
+			filter := natsmap.Filter{Pattern: sub.Pattern, Group: sub.Group}.String()
+			isHidden[filter] = true
+			row.HiddenFilters = append(row.HiddenFilters, filter)
+		}
+	}
+	row.SubscriptionCount -= len(row.HiddenFilters)
+	row.Subscriptions = slices.DeleteFunc(row.Subscriptions, func(sub nodestatus.Subscription) bool { return isHidden[sub.Filter] })
+	row.SharedQueues = slices.DeleteFunc(row.SharedQueues, func(q nodestatus.SharedQueue) bool { return isHidden[q.Filter] })
+	row.Losses = slices.DeleteFunc(row.Losses, func(l findings.MQTTLoss) bool { return isHidden[l.Shared] })
 }
 
 func compareSessions(a, b nodestatus.Session) int {
