@@ -153,7 +153,7 @@ func TestTheStepsOfAReplacementKeepTheirOrderAndTheOperatorsFiles(t *testing.T) 
 	equal(t, "the steps that are left", len(sure(sure(site.Open(hub.dir)).Plan(time.Now()))), 0)
 
 	plain := t.TempDir()
-	expect(t, "init n1=10.0.0.1 --dir "+plain, 0)
+	expect(t, "init --open n1=10.0.0.1 --dir "+plain, 0)
 	expect(t, "authority add --dir "+plain, exitFailed, "init --secure")
 }
 

@@ -41,7 +41,7 @@ deleted, or if clients, members or sites could no longer connect. It also fails
 for a file that root can read, and the node's account cannot.
 
 It changes nothing. Without --config, it checks /etc/holdfast/holdfast.toml, or
-every member in the directory of init --secure. A copy of a node's configuration
+every member in the directory of a secure site. A copy of a node's configuration
 is checked as if it were installed. For a copy of another file, add --in-place-of.`,
 		Example: `  sudo holdfast check
   sudo holdfast check -c edited.toml

@@ -15,7 +15,7 @@ import (
 	"holdfast/node/config"
 )
 
-// inSiteDirectory reports whether the working directory is one of init --secure. A member's directory has site.toml too.
+// inSiteDirectory reports whether the working directory is that of a secure site. A member's directory has site.toml too.
 func inSiteDirectory() bool {
 	_, shared := os.Stat(site.SharedFile)
 	_, own := os.Stat(site.ConfigFile)

@@ -18,8 +18,8 @@ func TestDeployTakesSeveralDirectories(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", filepath.Dir(ssh))
-	expect(t, "init --dir north n1=north.test", 0)
-	expect(t, "init --dir south n1=south.test", 0)
+	expect(t, "init --open --dir north n1=north.test", 0)
+	expect(t, "init --open --dir south n1=south.test", 0)
 
 	expect(t, "deploy north south --fetch", exitUsage, "--fetch works on one directory")
 	expect(t, "deploy north south --restore", exitUsage, "--restore works on one directory")

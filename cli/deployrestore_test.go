@@ -23,7 +23,7 @@ func TestDeployFindsTheSourceOfARestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, "init --dir edge --secure --archive s3://backups/edge --s3-keys keys --s3-endpoint https://127.0.0.1:9000 a=10.0.0.1", 0)
-	expect(t, "init --dir bare a=10.0.0.1", 0)
+	expect(t, "init --open --dir bare a=10.0.0.1", 0)
 	locate := func(from string) (*siteRestore, deploy.Options, error) {
 		cmd, options := &cobra.Command{}, deploy.Options{Directory: "edge", From: from}
 		cmd.Flags().Bool("fetch", false, "")

@@ -80,7 +80,7 @@ func TestOneNodeGrowsToThreeByHandAsTheManualSays(t *testing.T) {
 	equal(t, "the first message", publish(0), 1)
 
 	// The commands that init prints leave the node alone, and serve the empty machines.
-	_, printed := holdfast("init", "--dir", filepath.Join(root, "new"), "n1=10.0.0.1", "n2=10.0.0.2", "n3=10.0.0.3")
+	_, printed := holdfast("init", "--open", "--dir", filepath.Join(root, "new"), "n1=10.0.0.1", "n2=10.0.0.2", "n3=10.0.0.3")
 	for line := range strings.Lines(local.Replace(printed)) {
 		if strings.Contains(line, "scp ") {
 			onModelMachines(t, root, line)

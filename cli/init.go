@@ -22,15 +22,19 @@ func initCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init NAME=ADDRESS...",
 		Short: "Write a configuration for each member of a cluster, and a secret",
-		Long: `Write a directory for each member, with its holdfast.toml, the shared
-cluster.secret, and a nats.conf for the users and TLS of clients. Copy the files
-to /etc/holdfast on that member's new machine. The command overwrites nothing.
+		Long: `Write a directory for each member, with its holdfast.toml. The command overwrites
+nothing.
 
-With --secure, clients need TLS and a password. The members, users and streams
-then stand once, in site.toml. The command also writes an authority, a certificate
-for each member, and a context of the nats command for each of the users app,
-admin and sys. The directories authority and clients stay on this machine.
-Each member serves the console on port 8443.
+A site that other machines can reach is secure: its clients need TLS and a password.
+The members, users and streams stand once, in site.toml. The command also writes an
+authority, a certificate for each member, and a context of the nats command for each
+of the users app, admin and sys. The directories authority and clients stay on this
+machine. Each member serves the console on port 8443.
+
+With --open or --secret, or on loopback, clients need no password, unless you add
+--secure. Each member's directory then has the shared cluster.secret, and a nats.conf
+for users and TLS. Copy the files to /etc/holdfast on that member's new machine.
+
 With --mqtt, each member also serves MQTT over TLS on port 8883.
 With --hub, the cluster also joins the hub that wrote the file, and gets the
 site's name unless --cluster gives another.
@@ -47,11 +51,11 @@ command prints each member's ports, and refuses to move one below 1024.
 
 If all addresses are loopback addresses, each store is in its member's
 directory, so that you can try the cluster on one machine.`,
-		Example: `  holdfast init --secure --cluster edge-1 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
-  holdfast init --secure --mqtt n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
-  holdfast init --secure --hub north.toml n1=10.1.0.1
-  holdfast init --secure --ram-disk 1GB --archive s3://backups/edge-1 --s3-keys keys.txt n1=10.0.0.1
-  holdfast init --avoid-leading n3 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+		Example: `  holdfast init --cluster edge-1 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+  holdfast init --mqtt n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+  holdfast init --hub north.toml n1=10.1.0.1
+  holdfast init --ram-disk 1GB --archive s3://backups/edge-1 --s3-keys keys.txt n1=10.0.0.1
+  holdfast init --open --avoid-leading n3 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
   holdfast init --dir trial n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1`,
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -60,14 +64,18 @@ directory, so that you can try the cluster on one machine.`,
 	dir := cmd.Flags().String("dir", ".", "write the members' directories into `DIR`")
 	secretFile := cmd.Flags().String("secret", "", "use the secret in `FILE` instead of a new one, to add members to a cluster")
 	avoiding := cmd.Flags().StringSlice("avoid-leading", nil, "comma-separated `NAMES` of the members that lead only while no other can")
-	secure := cmd.Flags().Bool("secure", false, "also write site.toml, certificates and users")
-	hub := cmd.Flags().String("hub", "", "join a hub with the `FILE` that holdfast invite has written; it needs --secure")
-	mqtt := cmd.Flags().Bool("mqtt", false, "serve MQTT devices over TLS; it needs --secure")
-	rsa := cmd.Flags().Bool("rsa", false, "make certificates with RSA keys, for firmware without ECDSA; it needs --secure")
+	secure := cmd.Flags().Bool("secure", false, "write site.toml, certificates and users also on loopback, or with --secret")
+	open := cmd.Flags().Bool("open", false, "write no users and no certificates, so that anybody on the network can connect")
+	hub := cmd.Flags().String("hub", "", "join a hub with the `FILE` that holdfast invite has written; only for a secure site")
+	mqtt := cmd.Flags().Bool("mqtt", false, "serve MQTT devices over TLS; only for a secure site")
+	rsa := cmd.Flags().Bool("rsa", false, "make certificates with RSA keys, for firmware without ECDSA; only for a secure site")
 	storage := storageFlags(cmd)
 	tunnel := cmd.Flags().Bool("tunnel", false, "let the hub's administrators reach the members' ssh ports; it needs --hub")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		layout, err := site.NewLayout(*cluster, *secure, args)
+		if *open && *secure {
+			return usagef("--open and --secure exclude each other; give one of them")
+		}
+		layout, err := site.NewLayout(*cluster, *secure, *open || *secretFile != "", args)
 		if err == nil {
 			err = layout.MarkAvoiding(*avoiding)
 		}
@@ -80,17 +88,17 @@ directory, so that you can try the cluster on one machine.`,
 		if *tunnel && *hub == "" {
 			return usagef("--tunnel needs --hub, because the tunnel leads through the uplink")
 		}
-		if *mqtt && !*secure {
+		if *mqtt && !layout.Secure {
 			return usagef("--mqtt needs --secure, which writes the certificates; for MQTT without TLS, set listen in the table [mqtt] of each member")
 		}
-		if *rsa && !*secure {
+		if *rsa && !layout.Secure {
 			return usagef("--rsa needs --secure, which writes the certificates")
 		}
 		layout.MQTT = *mqtt
 		layout.Keys = chosenKeys(cmd)
 		layout.Tunnel, layout.SecretFile = *tunnel, *secretFile
 		if *hub != "" {
-			if !*secure {
+			if !layout.Secure {
 				return usagef("--hub needs --secure, because the site's clients can reach the hub")
 			}
 			name, err := layout.Join(*hub)

@@ -18,10 +18,10 @@ import (
 
 func TestInitWritesEachMembersFiles(t *testing.T) {
 	dir := t.TempDir()
-	expect(t, "init --cluster edge --avoid-leading c --dir "+dir+" a=10.0.0.1,b=10.0.0.1 c=fd00::3 d=d.example.org:7500", 0, "root@[fd00::3]:/etc/holdfast/",
+	expect(t, "init --open --cluster edge --avoid-leading c --dir "+dir+" a=10.0.0.1,b=10.0.0.1 c=fd00::3 d=d.example.org:7500", 0, "root@[fd00::3]:/etc/holdfast/",
 		"d: clients 0.0.0.0:4300, mesh d.example.org:7500")
 	expect(t, fmt.Sprintf("init --dir %[1]s/more --secret %[1]s/a/%s e=10.0.0.5", dir, site.SecretFile), 0)
-	expect(t, "init --dir "+dir+" f=10.0.0.6:6222", 0, "warning: member f: 6222 is a usual port for routes")
+	expect(t, "init --open --dir "+dir+" f=10.0.0.6:6222", 0, "warning: member f: 6222 is a usual port for routes")
 	var first []byte
 	for name, want := range map[string]string{
 		"a":      "edge 4 0.0.0.0:4222 10.0.0.1:6222 10.0.0.1:7422 127.0.0.1:8222",
@@ -51,13 +51,29 @@ func TestInitWritesEachMembersFiles(t *testing.T) {
 	}
 }
 
+func TestInitIsSecureBeyondLoopback(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFile(t, "secret", strings.Repeat("random", 8))
+	for operands, isSecure := range map[string]bool{
+		"a=10.0.0.1": true, "a=a.example.org": true, "--mqtt --rsa a=10.0.0.1": true, "--secure a=127.0.0.1": true, "--secure --secret secret a=10.0.0.1": true,
+		"a=127.0.0.1": false, "--open a=10.0.0.1": false, "--secret secret a=10.0.0.1": false,
+	} {
+		dir := t.TempDir()
+		expect(t, "init --dir "+dir+" "+operands, 0)
+		c := sure(config.Load(filepath.Join(dir, "a", site.ConfigFile), config.Overrides{}))
+		if (len(c.Users) > 0) != isSecure || (c.NATS.TLS.Cert != "") != isSecure {
+			t.Errorf("%s: %d users, and the certificate %q", operands, len(c.Users), c.NATS.TLS.Cert)
+		}
+	}
+}
+
 func TestInitWritesTheArchiveAndKeepsItsKeyOffTheMachines(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("keys", []byte("aws_access_key_id = a\naws_secret_access_key = b\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	const flags = " --ram-disk 1GB --archive s3://backups/edge --s3-keys keys --s3-endpoint https://127.0.0.1:9000 --s3-path-style a=10.0.0.1"
-	for dir, kind := range map[string]string{"plain": "", "secure": " --secure"} {
+	for dir, kind := range map[string]string{"plain": " --open", "secure": ""} {
 		expect(t, "init --dir "+dir+kind+flags, 0, site.IdentityFile+": the only key", "holdfast deploy --dir "+dir)
 		s, err := site.Open(dir)
 		if err != nil {
@@ -100,6 +116,7 @@ func TestInitLeavesNothingAfterAnError(t *testing.T) {
 		text     string
 	}{
 		{"", exitUsage, "name the members"},
+		{"--open --secure a=10.0.0.1", exitUsage, "exclude each other"},
 		{"10.0.0.1", exitUsage, "NAME=ADDRESS"},
 		{"../a=10.0.0.1", exitUsage, "letters"},
 		{"--cluster a/b a=10.0.0.1", exitUsage, "--cluster"},
@@ -136,7 +153,7 @@ func TestSuggestedCommandsQuotePaths(t *testing.T) {
 	}
 	for want, args := range map[string][]string{
 		"holdfast run -c 'my site/a/holdfast.toml'": {"init", "--dir", "my site", "a=127.0.0.1"},
-		"scp './site: 2/a'/* 'root@[fd00::3]:":      {"init", "--dir", "site: 2", "a=fd00::3"},
+		"scp './site: 2/a'/* 'root@[fd00::3]:":      {"init", "--open", "--dir", "site: 2", "a=fd00::3"},
 		"&& chmod 640 'my secret' for":              {"init", "--secret", "my secret", "a=127.0.0.1"},
 		"write --config 'my file.toml'":             {"check", "my file.toml"},
 	} {

@@ -185,5 +185,5 @@ func (f *inviteFlags) inviteToNATS(out io.Writer, table config.Site) error {
 
 func (f *inviteFlags) printInvitation(out io.Writer, stepsAtHub string) {
 	fmt.Fprintf(out, "wrote %s: it has the site's password; keep it safe\n\n%s\n\n", f.output, stepsAtHub)
-	fmt.Fprintf(out, "Then make a new site from the file, or include it in an existing one:\n  holdfast init --secure --hub %s --dir DIR NAME=ADDRESS...\n", shell.Path(f.output))
+	fmt.Fprintf(out, "Then make a new site from the file, or include it in an existing one:\n  holdfast init --hub %s --dir DIR NAME=ADDRESS...\n", shell.Path(f.output))
 }

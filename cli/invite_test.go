@@ -32,7 +32,7 @@ func contentOf(file string) string { return string(sure(os.ReadFile(file))) }
 func newHub(t *testing.T, members int) *secureSite {
 	hub := newSecureSite(t, members)
 	hub.append(hub.shared(), recipes("sites.md", "toml")[0])
-	expect(t, recipeLine(0, 0)+" --dir "+hub.dir, 0, "added site north", "holdfast deploy", "init --secure --hub")
+	expect(t, recipeLine(0, 0)+" --dir "+hub.dir, 0, "added site north", "holdfast deploy", "init --hub")
 	return hub
 }
 
@@ -57,7 +57,7 @@ func TestInviteWritesTheTableAndTheSiteOfTheManual(t *testing.T) {
 	equal(t, "the hub's addresses", len(cfg.Hub.Addresses), 2)
 	equal(t, "the subject of the reports", cfg.FleetSubject(), "holdfast.fleet.north.n1")
 
-	expect(t, "init --hub "+hub.invitation("north")+" --dir "+t.TempDir()+" n1=10.1.0.1", exitUsage, "--secure")
+	expect(t, "init --open --hub "+hub.invitation("north")+" --dir "+t.TempDir()+" n1=10.1.0.1", exitUsage, "--secure")
 	expect(t, "init --secure --hub "+hub.shared()+" --dir "+t.TempDir()+" n1=10.1.0.1", exitFailed, "no invitation")
 }
 

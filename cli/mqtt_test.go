@@ -185,5 +185,5 @@ func TestInitGivesEveryMemberAnMQTTPortAndACertificateForItsHosts(t *testing.T) 
 			}
 		}
 	}
-	expect(t, "init --mqtt --dir "+t.TempDir()+" n1=10.0.0.1", exitUsage, "--mqtt needs --secure")
+	expect(t, "init --open --mqtt --dir "+t.TempDir()+" n1=10.0.0.1", exitUsage, "--mqtt needs --secure")
 }

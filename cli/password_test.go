@@ -261,7 +261,7 @@ func TestARefusedPasswordChangeChangesNoFile(t *testing.T) {
 func TestAPasswordChangesInAFileThatAllMembersInclude(t *testing.T) {
 	t.Parallel()
 	dir, hash := t.TempDir(), passwordHash.FindString(contentOf(newSecureSite(t, 1).shared()))
-	expect(t, "init n1=10.0.0.1 n2=10.0.0.2 --dir "+dir, 0)
+	expect(t, "init --open n1=10.0.0.1 n2=10.0.0.2 --dir "+dir, 0)
 	users := writeFile(t, filepath.Join(dir, "users.toml"), fmt.Sprintf("[[user]]\nname = 'u'\npassword_hash = %q\n", hash))
 	for _, m := range sure(site.Open(dir)).Members {
 		writeFile(t, m.ConfigFile(), "include = ['../users.toml']\n"+contentOf(m.ConfigFile()))

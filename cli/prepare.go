@@ -13,7 +13,7 @@ func prepareCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prepare",
 		Short: "Write the directories and certificates that the members in site.toml need",
-		Long: `Make the directory of init --secure follow the member list in site.toml, and check
+		Long: `Make the directory of a secure site follow the member list in site.toml, and check
 every member's configuration. A new member gets its directory. A member gets a
 new certificate if its own is missing, does not cover its address, or ends within
 five years. The clients' contexts get the current addresses.

@@ -22,5 +22,5 @@ func TestCertificatesKeepTheKindOfKeyThatTheOperatorHasChosen(t *testing.T) {
 		equal(t, "the key and the signature", fmt.Sprint(leaf.PublicKeyAlgorithm, leaf.SignatureAlgorithm), c.want)
 		equal(t, "the DNS names", fmt.Sprint(leaf.DNSNames), "[localhost 10.0.0.1 127.0.0.1]")
 	}
-	expect(t, "init --rsa n1=10.0.0.1 --dir "+t.TempDir(), exitUsage, "--rsa needs --secure")
+	expect(t, "init --open --rsa n1=10.0.0.1 --dir "+t.TempDir(), exitUsage, "--rsa needs --secure")
 }

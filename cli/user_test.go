@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -111,7 +112,7 @@ func userTables(names ...string) (text string) {
 // siteWithUserFiles returns a site of two members that include users.toml, and writes the given files into it.
 func siteWithUserFiles(t *testing.T, initFlags string, files map[string]string) *secureSite {
 	s := &secureSite{t: t, dir: t.TempDir()}
-	expect(t, "init n1=10.0.0.1 n2=10.0.0.2 "+initFlags+" --dir "+s.dir, 0)
+	expect(t, "init n1=10.0.0.1 n2=10.0.0.2 "+cmp.Or(initFlags, "--open")+" --dir "+s.dir, 0)
 	including := []string{s.config(1), s.config(2)}
 	if files["users.toml"] != "" {
 		including = []string{s.shared()}

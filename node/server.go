@@ -25,6 +25,7 @@ func (n *Node) openLinks() (err error) {
 		OnLoop: n.call, Member: n.environment.Member, Version: Version,
 		MaxUnreadBytes: buffers.UnreadNATS.Of(host.UsableMemory()),
 		RateLimits:     &n.rateLimits,
+		HadUsers:       n.record.Keeper.HadUsers(),
 		Logger:         n.logger,
 	})
 	return err
@@ -65,6 +66,7 @@ func (n *Node) startServer() error {
 	if err := srv.Attach(); err != nil {
 		return err
 	}
+	n.reviewer.Started()
 	n.serveTunnels(srv)
 	n.serveClients(srv)
 	if n.call(func() { n.listens = true }) != nil {

@@ -9,6 +9,7 @@ const (
 	Divergence     = "divergence"
 	DeclaredLosses = "declared_losses"
 	SharedName     = "shared_name"
+	NoUsers        = "no_users"
 
 	LowSpace    = "low_space"
 	Disk        = "disk"

@@ -18,7 +18,7 @@ func TestTheManualDescribesEveryKind(t *testing.T) {
 			firstCells += cells[1]
 		}
 	}
-	kinds := slices.Concat([]string{NoSpace, NoMemory, Membership, LostWrites, Divergence, DeclaredLosses, SharedName}, MeasuredKinds, QuotedKinds)
+	kinds := slices.Concat([]string{NoSpace, NoMemory, Membership, LostWrites, Divergence, DeclaredLosses, SharedName, NoUsers}, MeasuredKinds, QuotedKinds)
 	for _, kind := range FindingKinds {
 		kinds = append(kinds, kind.Name)
 	}

@@ -45,10 +45,13 @@ type Observer interface {
 }
 
 // Record knows whether the next start would wait for its data, and says so in the status by itself.
+// It also remembers that the node has had users.
 type Record interface {
 	Harms(next forecast.Storage) []forecast.Harm
 	AllowLoss(next *config.Config)
 	Reloaded(next *config.Config)
+	HadUsers() bool
+	SetHadUsers(bool)
 }
 
 // Options are what a Reviewer needs.
@@ -67,6 +70,7 @@ type Options struct {
 // Reviewer judges the edits of one node. It is safe for concurrent use.
 type Reviewer struct {
 	options   Options
+	started   *impact.Proposal
 	judge     *impact.Judge
 	nextStart nextStart
 }
@@ -78,7 +82,7 @@ func New(options Options) (*Reviewer, error) {
 		return nil, err
 	}
 	file, _ := options.Config.Origin()
-	r := &Reviewer{options: options, judge: impact.NewJudge(options.Config.Name, file, started)}
+	r := &Reviewer{options: options, started: started, judge: impact.NewJudge(options.Config.Name, file, started)}
 	r.nextStart.files, r.nextStart.versions = started.Files, versionsOf(started.Files)
 	r.nextStart.store = started.Storage.Store
 	r.nextStart.requests = make(chan struct{}, 1)
@@ -160,13 +164,17 @@ func (r *Reviewer) allow() (*config.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, verdict, err := Weigh(next, func(proposal *impact.Proposal) (impact.Verdict, error) {
+	proposal, verdict, err := Weigh(next, func(proposal *impact.Proposal) (impact.Verdict, error) {
 		return r.Compare(context.Background(), proposal)
 	})
-	if err == nil {
-		r.judge.Allow(verdict.Harms)
+	if err != nil {
+		return nil, err
 	}
-	return next, err
+	r.judge.Allow(verdict.Harms)
+	if r.judge.Opens(proposal) { // at once, because some edits need a restart, and their reload fails
+		r.options.Record.SetHadUsers(false)
+	}
+	return next, nil
 }
 
 // Prepare is the step of a reload that refuses harmful files.
@@ -188,6 +196,7 @@ func (r *Reviewer) Prepare(next *config.Config) (reload.Change, error) {
 	change := reload.Change{Apply: func() error {
 		r.judge.Applied(proposal)
 		r.options.Record.Reloaded(next)
+		r.noteUsers(proposal)
 		r.publishBoot()
 		r.noteReload(proposal, found)
 		return nil
@@ -199,6 +208,15 @@ func (r *Reviewer) Prepare(next *config.Config) (reload.Change, error) {
 		change.Warnings = append(change.Warnings, h.String())
 	}
 	return change, nil
+}
+
+// Started notes that the node admits clients with the files of its start. No reload may precede it.
+func (r *Reviewer) Started() { r.noteUsers(r.started) }
+
+func (r *Reviewer) noteUsers(applied *impact.Proposal) {
+	if applied.Entrances.Guard.HasUsers {
+		r.options.Record.SetHadUsers(true)
+	}
 }
 
 func (r *Reviewer) publishBoot() { r.options.Observer.SetBoot(r.judge.NextBoot()) }

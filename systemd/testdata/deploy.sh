@@ -146,7 +146,7 @@ rm n1/new.txt
 cp -a ~/good/. .
 
 : A node that has encrypted its store keeps the key.
-holdfast init --dir ~/other n1=10.0.0.4 >/dev/null
+holdfast init --open --dir ~/other n1=10.0.0.4 >/dev/null
 deploy --dir ~/other
 head -c 32 /dev/urandom | base64 >~/other/n1/store.secret
 sed -i '1i store_key_file = "store.secret"' ~/other/n1/holdfast.toml

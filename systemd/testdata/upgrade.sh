@@ -1,7 +1,7 @@
-# The workstation of TestInstall/DeployAnUpgrade. It has the files of plain init, as every release writes them.
+# The workstation of TestInstall/DeployAnUpgrade. It has the files of init --open, as every release writes them.
 . /shared/ssh.sh
 mkdir "it's a \$site" && cd "it's a \$site"
-holdfast init --cluster plain n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+holdfast init --open --cluster plain n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
 for member in $members; do
 	printf '[[stream]]\nname = "ORDERS"\nsubjects = ["orders.>"]\nmax_age = "1d"\n' >>$member/holdfast.toml
 	cat /shared/password >>$member/nats.conf
@@ -108,7 +108,7 @@ for member in $members; do poll on $member test ! -e /etc/systemd/system/holdfas
 # The machines become a site on RAM disks, which hide no store.
 each 'systemctl stop holdfast && rm -rf /etc/holdfast /etc/systemd/system/holdfast.service.d'
 mkdir ~/ram && cd ~/ram
-holdfast init --cluster plain --ram-disk 64MB --archive '/var/my archive' n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+holdfast init --open --cluster plain --ram-disk 64MB --archive '/var/my archive' n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
 for member in $members; do printf '[[stream]]\nname = "ORDERS"\nsubjects = ["orders.>"]\n' >>$member/holdfast.toml; done
 refused
 said 'would hide its files'

@@ -32,7 +32,7 @@ func newDeviceSite(t *testing.T, prepare func(*deviceSite)) *deviceSite {
 	s.host, s.port, _ = net.SplitHostPort(address(m, mqttPort))
 
 	command, _, _ := strings.Cut(recipe(t, devicesPage, "holdfast init"), "n1=")
-	s.advice = s.run(t, command+"n1="+m.Address(servers.MeshPort))
+	s.advice = s.run(t, command+"--secure n1="+m.Address(servers.MeshPort))
 	s.run(t, recipe(t, devicesPage, "holdfast user add"))
 	prepare(s)
 	// Another test may have the monitor's port on 127.0.0.1.

@@ -79,7 +79,7 @@ func newGuide(t *testing.T, n, old *node) guide {
 	g := guide{t: t, directory: t.TempDir(), text: strings.NewReplacer(
 		"10.0.0.1:4222", old.clientAddress(), "10.0.0.1:8222", old.monitorAddress(), "/var/lib/nats", n.path("old"),
 		"10.0.0.2:4222", old.clientAddress(), "10.0.0.2:8222", old.monitorAddress(),
-		"10.0.1.1:4222", n.clientAddress(), "n1=10.0.1.1 n2=10.0.1.2 n3=10.0.1.3", "n1="+n.meshAddress(),
+		"10.0.1.1:4222", n.clientAddress(), "n1=10.0.1.1 n2=10.0.1.2 n3=10.0.1.3", "--secure n1="+n.meshAddress(),
 	).Replace(string(page) + string(cornerCases))}
 	g.holdfast(g.commands("holdfast init")[0], 0)
 	for _, name := range []string{"old.conf", "nats.conf", "stan.conf"} {

@@ -17,7 +17,7 @@ import (
 
 func secureSite(t *testing.T, members string) *world {
 	w := &world{T: t, dir: t.TempDir()}
-	layout, err := site.NewLayout("edge", true, []string{members})
+	layout, err := site.NewLayout("edge", true, false, []string{members})
 	w.must(err)
 	w.must(site.Create(w.dir, layout, []byte("a secret that is long enough"), time.Now()))
 	return w

@@ -41,7 +41,7 @@ func TestADirectoryOfRelease05IgnoresItsKeysOnceItHasAHistory(t *testing.T) {
 func TestInitRefusesTheHistoryOfAnotherSite(t *testing.T) {
 	w := &world{T: t, dir: t.TempDir()}
 	w.write(site.HistoryFile, historyTitle)
-	layout, err := site.NewLayout("edge", true, []string{"n1=n1.test"})
+	layout, err := site.NewLayout("edge", true, false, []string{"n1=n1.test"})
 	w.must(err)
 	err = site.Create(w.dir, layout, []byte(rand.Text()), time.Now())
 	if err == nil || !strings.Contains(err.Error(), site.HistoryFile) || w.read(site.HistoryFile) != historyTitle {

@@ -22,7 +22,7 @@ import (
 // initialized returns a new directory for the world's machines.
 func (w *world) initialized() string {
 	dir := w.TempDir()
-	layout, err := site.NewLayout("edge", true, []string{"n1=n1.test n2=n2.test n3=n3.test"})
+	layout, err := site.NewLayout("edge", true, false, []string{"n1=n1.test n2=n2.test n3=n3.test"})
 	w.must(err)
 	w.must(site.Create(dir, layout, []byte(rand.Text()), time.Now()))
 	return dir

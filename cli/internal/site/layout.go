@@ -68,11 +68,12 @@ type Planned struct {
 }
 
 // NewLayout reads operands of the form NAME=HOST or NAME=HOST:PORT, also with commas between them.
-func NewLayout(cluster string, secure bool, operands []string) (*Layout, error) {
+// The layout is secure if it is told to be, or if other machines can reach it and mayBeOpen is false.
+func NewLayout(cluster string, secure, mayBeOpen bool, operands []string) (*Layout, error) {
 	if err := config.CheckName(cluster); err != nil {
 		return nil, fmt.Errorf("--cluster %q: %w", cluster, err)
 	}
-	l := &Layout{Cluster: cluster, Local: true, Secure: secure}
+	l := &Layout{Cluster: cluster, Local: true}
 	for _, operand := range strings.Fields(strings.ReplaceAll(strings.Join(operands, " "), ",", " ")) {
 		if err := l.add(operand); err != nil {
 			return nil, fmt.Errorf("member %q: %w", operand, err)
@@ -81,7 +82,11 @@ func NewLayout(cluster string, secure bool, operands []string) (*Layout, error) 
 	if len(l.Members) == 0 {
 		return nil, errors.New("name the members, as in: holdfast init n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3")
 	}
+	l.Secure = secure || !l.Local && !mayBeOpen
 	for _, m := range l.Members {
+		if err := CheckDirectoryName(m.Name); err != nil && l.Secure {
+			return nil, fmt.Errorf("member %q: %w", m.Name, err)
+		}
 		if !l.Local && transport.Loopback(m.Mesh()) {
 			return nil, fmt.Errorf("member %q: the other machines cannot reach the loopback address %s; give its address on the network", m.Name, m.host)
 		}
@@ -95,9 +100,6 @@ func (l *Layout) add(operand string) error {
 		return errors.New("write NAME=ADDRESS, such as n1=10.0.0.1")
 	}
 	if err := config.CheckName(name); err != nil {
-		return err
-	}
-	if err := CheckDirectoryName(name); err != nil && l.Secure {
 		return err
 	}
 	if slices.ContainsFunc(l.Members, func(m Planned) bool { return strings.EqualFold(m.Name, name) }) {

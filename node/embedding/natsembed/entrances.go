@@ -37,6 +37,7 @@ type Entrances struct {
 	// Logins has a digest of each user's password, by the name that its connections show. The name "" is there if a
 	// client needs no login. The users of JWTs and of a callout are missing.
 	Logins map[string]string
+	Guard  Guard `json:",omitzero"`
 	// MaxConnections bounds the clients. 0: the server's default.
 	MaxConnections int
 }
@@ -94,6 +95,7 @@ func EntrancesOf(cfg *config.Config) (Entrances, error) {
 	add(GatewayPort, opts.Gateway.Host, opts.Gateway.Port, nil)
 	plainHost, plainNumber, _ := splitAddress(in.plainMQTT) // without an address the number is 0
 	add(PlainMQTTPort, plainHost, plainNumber, nil)
+	e.Guard = in.guard(cfg)
 	e.addMosquitto(in.mosquitto)
 	e.Uplinks = in.digestUplinks(cfg)
 	for _, remote := range in.remotes {

@@ -62,6 +62,7 @@ type included struct {
 	plainMQTT    string          // mqtt.plain_listen
 	mosquitto    *mqttport.Files // nil without mqtt.include
 	isNATSClosed bool            // see closeNATS
+	lockedPorts  []string        // see lockIfOpen
 	payload      payloadPlan
 
 	hasSitePort   bool   // the port for leaf nodes comes from the node's own configuration

@@ -20,7 +20,7 @@ type InForce struct {
 	Accounts AccountsDigest
 	// Certificates has the earliest expiry in each block that has certificates, by the block's key.
 	Certificates map[string]time.Time
-	// Warnings are about ports without authentication or without a certificate, and a certificate that clients may refuse.
+	// Warnings are the problems of the ports, their logins and their certificates. One may be an alarm.
 	Warnings []health.Problem
 	// MQTT has the settings of the open MQTT ports in which members must agree, by a name for the operator.
 	// The value of MQTTLogin is as secret as AccountsDigest.Full.
@@ -38,6 +38,7 @@ func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, maxP
 	warnings := health.Problems(health.Warning, health.OpenPort, open, exposedHTTP(opts, s.links.written.httpAddress))
 	warnings = append(warnings, health.Problems(health.Warning, health.CertificateNames, uncovered)...)
 	warnings = append(warnings, health.Problems(health.Warning, health.NoCertificate, s.links.written.missingCertificates(opts)...)...)
+	warnings = append(warnings, s.links.included.lockAlarms(opts)...)
 	s.inForce.Store(&InForce{Accounts: accounts, Certificates: certificates, Warnings: warnings, MQTT: sharedMQTTSettings(opts, maxPayload)})
 	for _, warning := range warnings {
 		s.links.logger.Warn(warning.Text)

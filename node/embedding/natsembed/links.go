@@ -44,6 +44,8 @@ type Options struct {
 	ServeDevices, WakeLoop func()
 	// RateLimits apply to the clients of this node. Nil stands for none.
 	RateLimits *ratelimit.Limits
+	// HadUsers makes the server admit nobody if its files would admit everybody on the network.
+	HadUsers bool
 	// Version is that of the program.
 	Version string
 	// MaxUnreadBytes is bus.Options.MaxUnread for each link.
@@ -90,6 +92,9 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	in, err := readConfigured(cfg, true)
 	if err != nil {
 		return nil, err
+	}
+	if opts.HadUsers {
+		in.lockIfOpen(cfg)
 	}
 	if ignored := in.ignored(cfg); len(ignored) > 0 {
 		opts.Logger.Info("ignoring settings in nats.include: the node's own configuration sets the listen addresses, logging, storage and cluster", "settings", ignored)

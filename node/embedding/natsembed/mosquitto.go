@@ -100,14 +100,12 @@ func IsReservedTopic(cfg *config.Config, topic string) bool {
 // has no user, so it gets one as whom nobody can log in.
 func (in *included) closeNATS(cfg *config.Config, complain complainer) {
 	opts := in.options
-	hasOnlySystemAccount := len(in.accounts) == 1 && in.accounts[0].name == in.systemAccount()
-	if hasOnlySystemAccount && !in.hasAuthorization && opts.NoAuthUser == "" {
+	if in.admitsBesideSystemAccount() {
 		complain(mosquittoKey, "%s has only the system account, so NATS clients would get round %s without a password; "+
 			"add an empty block to it: authorization {}", cfg.NATS.Include, cfg.MQTT.Include)
 	}
 	if len(opts.Users)+len(opts.Nkeys) == 0 && opts.Username == "" && opts.Authorization == "" {
-		opts.Users = []*server.User{{Username: lockedUser, Password: lockedHash}}
-		in.files = in.files.with(lockedHash)
+		in.addLockedUser(lockedUser)
 		in.isNATSClosed = true
 	}
 }

@@ -13,14 +13,17 @@ import (
 	"holdfast/mesh/transport"
 )
 
-// openPorts returns a warning if other machines can connect without authentication, or else "". The
-// options are those of a server that has been created. Creating it fills in the default addresses, and
-// adds a no_auth_user if the system account is the only account.
-func openPorts(o *server.Options, plainMQTT string) string {
+// networkPort is a port that other machines can reach, and that demands no client certificate.
+type networkPort struct {
+	name       string // its address, and who connects there
+	ownUsers   bool   // its block has logins, which take the place of the server's
+	noAuthUser string
+}
+
+// networkPorts takes the address of the client port apart, because only the options of a server have it.
+func networkPorts(o *server.Options, host string, port int, plainMQTT string) (ports []networkPort) {
 	plainHost, plainPort, _ := splitAddress(plainMQTT) // without an address the port is 0
-	hasUsers := hasLogins(o)
 	ws, mqtt, leaf := &o.Websocket, &o.MQTT, &o.LeafNode
-	var open []string
 	for _, l := range []struct {
 		name, host string
 		port       int
@@ -28,18 +31,29 @@ func openPorts(o *server.Options, plainMQTT string) string {
 		ownUsers   bool
 		noAuthUser string
 	}{
-		{"clients", o.Host, cmp.Or(o.Port, server.RANDOM_PORT), tlsUnless(o.AllowNonTLS, o.TLSConfig), false, ""},
+		{"clients", host, cmp.Or(port, server.RANDOM_PORT), tlsUnless(o.AllowNonTLS, o.TLSConfig), false, ""},
 		{"WebSocket", ws.Host, ws.Port, ws.TLSConfig, ws.Username != "" || ws.Token != "", ws.NoAuthUser},
 		{"MQTT", mqtt.Host, mqtt.Port, mqtt.TLSConfig, mqtt.Username != "" || mqtt.Token != "", mqtt.NoAuthUser},
 		{"MQTT", plainHost, plainPort, nil, mqtt.Username != "" || mqtt.Token != "", mqtt.NoAuthUser},
 		{"leaf nodes", leaf.Host, leaf.Port, leaf.TLSConfig, leaf.Username != "" || leaf.Nkey != "" || len(leaf.Users) > 0, ""},
 	} {
-		address := net.JoinHostPort(l.host, strconv.Itoa(max(l.port, 0)))
-		switch {
-		case l.port == 0 || transport.Loopback(address):
-		case l.tls != nil && l.tls.ClientAuth == tls.RequireAndVerifyClientCert:
-		case l.noAuthUser != "" || !l.ownUsers && (!hasUsers || o.NoAuthUser != ""):
-			open = append(open, fmt.Sprintf("%s (%s)", address, l.name))
+		address := net.JoinHostPort(cmp.Or(l.host, server.DEFAULT_HOST), strconv.Itoa(max(l.port, 0)))
+		demandsCertificate := l.tls != nil && l.tls.ClientAuth == tls.RequireAndVerifyClientCert
+		if l.port != 0 && !transport.Loopback(address) && !demandsCertificate {
+			ports = append(ports, networkPort{fmt.Sprintf("%s (%s)", address, l.name), l.ownUsers, l.noAuthUser})
+		}
+	}
+	return ports
+}
+
+// openPorts returns a warning if other machines can connect without authentication, or else "". The
+// options are those of a server that has been created. Creating it adds a no_auth_user if the system account is the only account.
+func openPorts(o *server.Options, plainMQTT string) string {
+	hasUsers := hasLogins(o)
+	var open []string
+	for _, port := range networkPorts(o, o.Host, o.Port, plainMQTT) {
+		if port.noAuthUser != "" || !port.ownUsers && (!hasUsers || o.NoAuthUser != "") {
+			open = append(open, port.name)
 		}
 	}
 	if len(open) == 0 {

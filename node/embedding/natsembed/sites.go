@@ -113,7 +113,7 @@ func (in *included) addSitePort(cfg *config.Config, complain complainer) {
 		return
 	}
 	if opts.TLSConfig == nil {
-		complain(key, "a hub needs a certificate for its sites; set cert and key in [nats.tls], as `holdfast init --secure` does")
+		complain(key, "a hub needs a certificate for its sites; set cert and key in [nats.tls], as `holdfast init` does")
 		return
 	}
 	host, port, err := splitAddress(cfg.SiteAddress())

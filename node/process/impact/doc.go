@@ -2,6 +2,7 @@
 //
 //   - Does the next boot open the data that is served now, and which messages go? Package forecast has those rules.
 //   - Can the clients (ports.go, certificates.go), the members (members.go) and the sites (sites.go) that connect now still connect?
+//   - Does anybody get in who needs a login now (opening.go)?
 //   - Does the next start work (rehearsal.go, access.go)?
 //   - Can the bucket of the archive still be reached (bucket.go)?
 //

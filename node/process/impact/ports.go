@@ -148,14 +148,3 @@ func addressOf(port natsembed.Port) string {
 }
 
 func sortedKeys[V any](byName map[string]V) []string { return slices.Sorted(maps.Keys(byName)) }
-
-// harmsOfOpening stops the edit that removes mqtt.include while only that keeps anonymous clients from the devices' data.
-func (c *comparison) harmsOfOpening() []forecast.Harm {
-	_, wasOpen := c.applied.Entrances.Logins[""]
-	_, isOpen := c.next.Entrances.Logins[""]
-	if wasOpen || !isOpen || len(c.applied.MosquittoFiles) == 0 || len(c.next.MosquittoFiles) > 0 {
-		return nil
-	}
-	const text = "without mqtt.include, NATS and HTTP admit everybody, also to the messages that its ACL protects; add a user first"
-	return []forecast.Harm{c.harm(forecast.CutsOffClients, text)}
-}

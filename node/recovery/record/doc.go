@@ -12,6 +12,6 @@
 //
 // The record is evidence, and no vote. A missing, stale, corrupt or unwritable record never stops a member that has a
 // good store or archive. It is written when the member begins to serve, at a founding, at a restore, when the store or the archive
-// gets another place, at an operator's consent, at an orderly stop, and at the start of an unused member.
+// gets another place, with the first user, at an operator's consent, at an orderly stop, and at the start of an unused member.
 // It never changes with traffic.
 package record

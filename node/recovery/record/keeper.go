@@ -234,3 +234,12 @@ func (k *Keeper) Refutes(stop mesh.Position) (refutes bool) {
 	})
 	return refutes
 }
+
+// HadUsers returns Record.HadUsers.
+func (k *Keeper) HadUsers() (had bool) {
+	k.locked(func(r *Record) { had = r.HadUsers })
+	return had
+}
+
+// SetHadUsers sets it.
+func (k *Keeper) SetHadUsers(had bool) { k.locked(func(r *Record) { r.HadUsers = had }) }

@@ -1,0 +1,87 @@
+package natsembed
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/health"
+	"holdfast/mesh/transport"
+	"holdfast/node/config"
+)
+
+// The rule: a node that has had users opens no port to the network, until its operator consents. The server admits everybody
+// while it has no user. So a reload refuses such files (package impact), and a start admits nobody.
+
+// standInUser stands in for the users that are gone. Nobody can log in with it.
+const standInUser = "(no user left)"
+
+// Guard says what keeps strangers away from the server of a configuration.
+type Guard struct {
+	// HasUsers is true if clients on the network need a login that the operator has defined.
+	HasUsers bool `json:",omitempty"`
+	// LacksUsers is true if the server admits everybody, although no setting asks for that.
+	LacksUsers bool `json:",omitempty"`
+	// Ports names the ports beyond loopback that have no other protection than the server's users.
+	Ports []string `json:",omitempty"`
+}
+
+// guard follows all that adds users and ports to the options.
+func (in *included) guard(cfg *config.Config) Guard {
+	opts := in.options
+	g := Guard{LacksUsers: !hasLogins(opts) || in.admitsBesideSystemAccount()}
+	var hasOwnUsers bool
+	host, number, _ := splitAddress(cfg.NATS.Listen) // config.Load has checked it
+	for _, port := range networkPorts(opts, host, number, in.plainMQTT) {
+		hasOwnUsers = hasOwnUsers || port.ownUsers
+		if !port.ownUsers {
+			g.Ports = append(g.Ports, port.name)
+		}
+	}
+	if in.httpAddress != "" && !transport.Loopback(in.httpAddress) {
+		g.Ports = append(g.Ports, in.httpAddress+" (HTTP)")
+	}
+	if g.LacksUsers {
+		g.HasUsers = hasOwnUsers && len(g.Ports) == 0
+	} else {
+		g.HasUsers = opts.NoAuthUser == "" && !in.isNATSClosed
+	}
+	return g
+}
+
+// admitsBesideSystemAccount reports whether the server admits clients without a login, because it has only the system account.
+func (in *included) admitsBesideSystemAccount() bool {
+	hasOnlySystemAccount := len(in.accounts) == 1 && in.accounts[0].name == in.systemAccount()
+	return hasOnlySystemAccount && !in.hasAuthorization && in.options.NoAuthUser == "" && !in.hasOperator()
+}
+
+// lockIfOpen is for the start of a node that has had users.
+func (in *included) lockIfOpen(cfg *config.Config) {
+	g := in.guard(cfg)
+	if !g.LacksUsers || len(g.Ports) == 0 {
+		return
+	}
+	if in.admitsBesideSystemAccount() { // the server counts its accounts to tell
+		in.options.Accounts = append(in.options.Accounts, server.NewAccount("HOLDFAST-LOCKED"))
+	}
+	in.addLockedUser(standInUser)
+	in.lockedPorts = g.Ports
+}
+
+// addLockedUser makes the server demand a login, and adds none that works.
+func (in *included) addLockedUser(name string) {
+	in.options.Users = append(in.options.Users, &server.User{Username: name, Password: lockedHash})
+	in.files = in.files.with(name, lockedHash)
+}
+
+// lockAlarms takes the options in force. The first reload that succeeds ends the lock of the start.
+func (in *included) lockAlarms(opts *server.Options) []health.Problem {
+	if !slices.ContainsFunc(opts.Users, func(u *server.User) bool { return u.Username == standInUser }) {
+		return nil
+	}
+	const text = "this node has had users, and its files have none now, so it admits nobody at %s; " +
+		"add a user and reload, or run `holdfast reload --allow-loss` to admit everybody"
+	return health.Problems(health.Alarm, health.NoUsers, fmt.Sprintf(text, strings.Join(in.lockedPorts, " and ")))
+}
